@@ -273,11 +273,24 @@ func (a answer) hash() uint64 {
 	return xxhash.Sum64(b)
 }
 
+// unpackedRange is call.Range and what a door does after it: it unpacks a large answer.
+var unpackedRange = func() call.Unary[*pb.RangeRequest, call.RangeAnswer] {
+	u := call.Range
+	u.Finish = func(r *pb.RangeRequest, o call.Outcome) (call.RangeAnswer, error) {
+		a, err := call.Range.Finish(r, o)
+		if err == nil {
+			err = a.Result.Unpack()
+		}
+		return a, err
+	}
+	return u
+}()
+
 // do has the member serve one request.
 func do(m *node.Member, d door, msg proto.Message, done func(answer)) {
 	switch r := msg.(type) {
 	case *pb.RangeRequest:
-		serve(m, d, &call.Range, r, func(a call.RangeAnswer) proto.Message { return a.Response() }, true, done)
+		serve(m, d, &unpackedRange, r, func(a call.RangeAnswer) proto.Message { return a.Response() }, true, done)
 	case *pb.PutRequest:
 		serve(m, d, &call.Put, r, asItIs[*pb.PutResponse], false, done)
 	case *pb.DeleteRangeRequest:

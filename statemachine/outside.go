@@ -261,17 +261,33 @@ func (s *store) wholeOf(o *outline, key []byte, at Revision) ([]byte, error) {
 		err = errOtherValue
 	}
 	if err != nil {
-		unread := &ValueError{Key: bytes.Clone(key), Revision: at, Err: err}
-		if s.values.Damaged != nil {
-			s.values.Damaged(unread)
-		}
-		return nil, unread
+		return nil, s.unreadable(key, at, err)
 	}
 	return kv, nil
 }
 
+// unreadable reports a value that can't be read, and returns its ValueError.
+func (s *store) unreadable(key []byte, at Revision, err error) error {
+	unread := &ValueError{Key: bytes.Clone(key), Revision: at, Err: err}
+	if s.values.Damaged != nil {
+		s.values.Damaged(unread)
+	}
+	return unread
+}
+
 // read returns what a slot holds.
 func (o *outsiders) read(slot uint32) ([]byte, error) {
+	if h := o.at(slot).Load(); h.kv != nil {
+		return h.kv, nil
+	}
+	return o.readBy(o.Files.ReadPiece, slot)
+}
+
+// pieceReader is ValueFiles.ReadPiece, or PackedFiles.ReadPacked.
+type pieceReader func(p Piece, size int, base func() ([]byte, error)) ([]byte, error)
+
+// readBy is read by another way to the files.
+func (o *outsiders) readBy(readPiece pieceReader, slot uint32) ([]byte, error) {
 	for {
 		h := o.at(slot).Load()
 		if h.kv != nil {
@@ -283,7 +299,7 @@ func (o *outsiders) read(slot uint32) ([]byte, error) {
 			}
 			return o.read(h.base)
 		}
-		kv, err := o.Files.ReadPiece(h.piece, int(h.size), base)
+		kv, err := readPiece(h.piece, int(h.size), base)
 		if err == nil || o.at(slot).Load() == h {
 			return kv, err
 		}

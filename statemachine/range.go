@@ -37,6 +37,7 @@ type RangeResult struct {
 	// Load has brought them.
 	outside  bool
 	bodies   *[][]byte
+	packed   bool // some bodies are still compressed: see LoadPacked
 	keysOnly bool
 	hasLease bool // of a keys-only answer: whether it carries the lease, see keysOnlyFields
 	one      [1]*version
@@ -340,7 +341,7 @@ func (r *RangeResult) kv(i int) []byte {
 	if v := r.versions[i]; v.outline() == nil {
 		return v.kv()
 	}
-	if r.bodies == nil {
+	if r.bodies == nil || r.isPacked(i) {
 		panic("statemachine: a value is asked for that was not loaded")
 	}
 	return (*r.bodies)[i]

@@ -9,13 +9,13 @@ import (
 )
 
 // RangeAnswer is a range's answer that is not put into a message yet, so that a door can write the stored bytes straight out. It
-// stays valid after its view is released.
+// stays valid after its view is released. A large list may be packed (RangeResult.Packed).
 type RangeAnswer struct {
 	Header *pb.ResponseHeader
 	Result *statemachine.RangeResult
 }
 
-// Response is the answer as the API's message.
+// Response is the answer as the API's message. A packed one needs RangeResult.Unpack before.
 func (a RangeAnswer) Response() *pb.RangeResponse {
 	r := a.Result.Response()
 	r.Header = a.Header
@@ -38,13 +38,21 @@ var Range = Unary[*pb.RangeRequest, RangeAnswer]{
 			err = o.roomFor(result)
 		}
 		if err == nil {
-			err = result.Load()
+			err = o.load(result)
 		}
 		if err != nil {
 			return RangeAnswer{}, err
 		}
 		return RangeAnswer{Header: header(o.Status, o.View.Revision()), Result: result}, nil
 	},
+}
+
+// load brings the values of an answer. Those of a large list stay compressed until they are sent.
+func (o *Outcome) load(answer *statemachine.RangeResult) error {
+	if answer.Len() > 1 && answer.Size() >= o.Limits.largeAnswer() {
+		return answer.LoadPacked()
+	}
+	return answer.Load()
 }
 
 func mayRange(a statemachine.Access, r *pb.RangeRequest) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
@@ -22,6 +23,34 @@ var (
 func (f *Files) ReadPiece(
 	p statemachine.Piece, size int, base func() ([]byte, error),
 ) ([]byte, error) {
+	value, err := f.ReadPacked(p, size, base)
+	if err != nil || len(value) == size {
+		return value, err
+	}
+	if value, err = f.Unpack(make([]byte, 0, size), value, size); err != nil {
+		return nil, corrupt(p.File, p.Offset, wrongSize)
+	}
+	return value, nil
+}
+
+const wrongSize = "the piece does not hold a value of the expected size"
+
+// Unpack implements statemachine.PackedFiles. Its error is a wal.ErrCorrupt.
+func (f *Files) Unpack(to, packed []byte, size int) ([]byte, error) {
+	to = slices.Grow(to, size)
+	// With little room beyond size, the decoder's assembly writes nothing behind the end, not even
+	// for a moment. That takes a tenth longer.
+	value, err := f.decoder.DecodeAll(packed, to[len(to):])
+	if err != nil || len(value) != size {
+		return nil, fmt.Errorf("%w: %s", wal.ErrCorrupt, wrongSize)
+	}
+	return append(to, value...), nil // it lies there already, unless the decoder wanted more room
+}
+
+// ReadPacked implements statemachine.PackedFiles. Its errors are those of ReadPiece.
+func (f *Files) ReadPacked(
+	p statemachine.Piece, size int, base func() ([]byte, error),
+) ([]byte, error) {
 	frame, err := f.frame(p, nil)
 	if err != nil {
 		return nil, err
@@ -33,11 +62,8 @@ func (f *Files) ReadPiece(
 			return payload, nil
 		}
 	case kindCompressed:
-		// No room beyond size: then the decoder's assembly writes nothing behind the end, not even
-		// for a moment. That takes a tenth longer.
-		value, err := f.decoder.DecodeAll(payload, make([]byte, 0, size))
-		if err == nil && len(value) == size {
-			return value, nil
+		if len(payload) < size {
+			return payload, nil
 		}
 	case kindDifference:
 		if len(payload) < baseBytes || base == nil {
@@ -55,7 +81,7 @@ func (f *Files) ReadPiece(
 			return value, nil
 		}
 	}
-	return nil, corrupt(p.File, p.Offset, "the piece does not hold a value of the expected size")
+	return nil, corrupt(p.File, p.Offset, wrongSize)
 }
 
 // frame reads the frame of a piece, into buffer if it is large enough.

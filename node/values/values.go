@@ -6,8 +6,8 @@
 // The caller decides which values go there and what is garbage. It copies what it still needs out
 // of a file that is mostly garbage, and removes the file once no snapshot names anything there.
 //
-// Concurrency: ReadPiece, List and Scrubber are for any goroutine. All else is for one caller at a
-// time, who may work while others read.
+// Concurrency: ReadPiece, ReadPacked, Unpack, List and Scrubber are for any goroutine. All else is
+// for one caller at a time, who may work while others read.
 //
 // # Format
 //
@@ -115,7 +115,10 @@ type File struct {
 	Bytes  int64 // its size
 }
 
-var _ statemachine.ValueFiles = (*Files)(nil)
+var (
+	_ statemachine.ValueFiles  = (*Files)(nil)
+	_ statemachine.PackedFiles = (*Files)(nil)
+)
 
 // Open finds the files of values on a disk. It reads none of them: whether a value is intact shows
 // when it is read.

@@ -62,7 +62,7 @@ const largeAnswer = 64 << 10
 // Task returns that has called it; any other goroutine calls Flush.
 func (c *Call) Answer(message mem.BufferSlice) {
 	if message.Len() > largeAnswer {
-		c.answerInPieces(message)
+		c.answerSlowly(message.Free, func(s *stream) error { return s.send(message, false) })
 		return
 	}
 	c.conn.mu.Lock()
@@ -81,21 +81,26 @@ func (c *Call) Answer(message mem.BufferSlice) {
 	c.Work.Pause()
 }
 
-// answerInPieces holds no more of the answer for the client than it takes.
-func (c *Call) answerInPieces(message mem.BufferSlice) {
+// AnswerInPieces is Answer for a message that is made while it is sent: see PieceCodec.
+func (c *Call) AnswerInPieces(size int, next func() ([]byte, error)) {
+	c.answerSlowly(func() {}, func(s *stream) error { return s.sendPieces(size, next) })
+}
+
+// answerSlowly has a goroutine send the answer as the client takes it, and then call free.
+func (c *Call) answerSlowly(free func(), send func(*stream) error) {
 	work := c.Work // the caller may use its Call again
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
 	if c.conn.broken { // the server may be closed by now: see Server.running
-		message.Free()
+		free()
 		work.Pause()
 		return
 	}
 	s := c.conn.newStream(c.request, c.request.Method.Owner.(*method))
 	c.conn.server.running.Go(func() {
 		s.TakeTurns(work)
-		s.finish(s.send(message, false))
-		message.Free()
+		s.finish(send(s))
+		free()
 	})
 }
 

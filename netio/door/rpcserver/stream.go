@@ -294,6 +294,11 @@ func (s *stream) SendMsg(m any) error {
 func (s *stream) SendMore(m any) error { return s.note(s.encode(m)) }
 
 func (s *stream) encode(m any) error {
+	if codec, can := s.conn.server.config.Codec.(PieceCodec); can && s.compressor == nil {
+		if size, next := codec.InPieces(m); next != nil {
+			return s.sendPieces(size, next)
+		}
+	}
 	data, err := s.conn.server.config.Codec.Marshal(m)
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
@@ -352,7 +357,11 @@ func (s *stream) TrySend(m any) bool {
 // send sends a message piece by piece, as the client takes it.
 func (s *stream) send(data mem.BufferSlice, compressed bool) error {
 	prefix := rpc.Prefix(data.Len(), compressed)
-	left := unsent{next: prefix[:], data: data}
+	return s.sendBytes(unsent{next: prefix[:], data: data})
+}
+
+// sendBytes returns when all of left is in the connection's output.
+func (s *stream) sendBytes(left unsent) error {
 	c := s.conn
 	for {
 		s.work.Step(s.ctx.Done())

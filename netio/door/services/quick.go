@@ -212,12 +212,10 @@ func (c *quickCall[Req, Resp]) Run() {
 // end answers the call, and is the last that is done with it.
 func (c *quickCall[Req, Resp]) end() {
 	resp, _, err := c.pending.Answer()
-	var data mem.BufferSlice
+	var answer outgoing
 	if err == nil {
 		c.how.count(c.srv, resp)
-		if data, err = c.srv.codec.Marshal(c.how.encode(resp)); err != nil {
-			err = status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
-		}
+		answer, err = c.srv.outgoing(c.how.encode(resp))
 	}
 	c.pending.Release()
 	took := time.Since(c.start)
@@ -226,15 +224,35 @@ func (c *quickCall[Req, Resp]) end() {
 	if c.srv.isSlow(c.method, took) {
 		c.srv.warnSlow(c.Peer().Addr, c.method, c.start, took, &c.way, err)
 	}
-	if err != nil {
+	switch {
+	case err != nil:
 		c.Fail(st)
-	} else {
-		c.Answer(data)
+	case answer.next != nil:
+		c.AnswerInPieces(answer.size, answer.next)
+	default:
+		c.Answer(answer.data)
 	}
 	c.srv.underWay.Add(-1)
 	how := c.how
 	*c = quickCall[Req, Resp]{}
 	how.spare.Put(c)
+}
+
+// outgoing is an encoded answer: data, or size bytes that next makes piece by piece.
+type outgoing struct {
+	data mem.BufferSlice
+	size int
+	next func() ([]byte, error)
+}
+
+func (srv *Server) outgoing(m any) (o outgoing, err error) {
+	if o.size, o.next = srv.codec.InPieces(m); o.next != nil {
+		return o, nil
+	}
+	if o.data, err = srv.codec.Marshal(m); err != nil {
+		err = status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
+	}
+	return o, err
 }
 
 // quicken has a server begin such calls.

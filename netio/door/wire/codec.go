@@ -18,7 +18,11 @@ import (
 )
 
 // Encoded is an answer that is on the wire's form already: it is sent as it is.
-type Encoded struct{ data mem.BufferSlice }
+type Encoded struct {
+	data mem.BufferSlice
+	// packed takes the place of data where the answer is made while it is sent.
+	packed *packedRange
+}
 
 // Codec is the server's side of "proto": the messages of the hot path go by hand, all others as gRPC does it. What it reads and
 // writes is what every protobuf implementation reads and writes.
@@ -42,7 +46,9 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	var err error
 	switch m := v.(type) {
 	case *Encoded:
-		data = m.data
+		if data = m.data; m.packed != nil {
+			data, err = m.packed.whole()
+		}
 	case *pb.PutResponse:
 		data = encodePut(m)
 	case *pb.LeaseKeepAliveResponse:

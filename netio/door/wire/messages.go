@@ -201,6 +201,9 @@ func appendVarint(dst []byte, field byte, v uint64) []byte {
 
 // EncodeRange writes a RangeResponse around key-values that the state machine holds encoded already.
 func EncodeRange(h Header, r *statemachine.RangeResult) *Encoded {
+	if r.Packed() {
+		return &Encoded{packed: &packedRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}}
+	}
 	if size := r.Size(); size > wholeMax {
 		return inParts(h.append(nil), r, size, appendRangeEnd(nil, r))
 	}
@@ -219,12 +222,12 @@ func EncodeChunk(c *call.Chunk, s node.Status) *Encoded {
 // pooled is an answer of at most size bytes, in memory that is used again once it is sent.
 func pooled(size int, write func([]byte) []byte) *Encoded {
 	if mem.IsBelowBufferPoolingThreshold(size) {
-		return &Encoded{mem.BufferSlice{mem.SliceBuffer(write(make([]byte, 0, size)))}}
+		return &Encoded{data: mem.BufferSlice{mem.SliceBuffer(write(make([]byte, 0, size)))}}
 	}
 	pool := mem.DefaultBufferPool()
 	buf := pool.Get(size)
 	*buf = write((*buf)[:0])
-	return &Encoded{mem.BufferSlice{mem.NewBuffer(buf, pool)}}
+	return &Encoded{data: mem.BufferSlice{mem.NewBuffer(buf, pool)}}
 }
 
 func appendRange(b []byte, h Header, r *statemachine.RangeResult) []byte {

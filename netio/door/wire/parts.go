@@ -48,7 +48,7 @@ func shared(before []byte, r *statemachine.RangeResult, after []byte) *Encoded {
 	if len(after) > 0 {
 		parts = append(parts, mem.SliceBuffer(after))
 	}
-	return &Encoded{parts}
+	return &Encoded{data: parts}
 }
 
 // inPieces copies the key-values into pieces of memory that are used again, each as soon as it is sent.
@@ -76,5 +76,5 @@ func inPieces(before []byte, r *statemachine.RangeResult, size int, after []byte
 		put(one)
 	}
 	put(after)
-	return &Encoded{append(parts, mem.NewBuffer(piece, pool))}
+	return &Encoded{data: append(parts, mem.NewBuffer(piece, pool))}
 }

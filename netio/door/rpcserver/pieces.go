@@ -1,0 +1,36 @@
+package rpcserver
+
+import (
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/node/rpc"
+)
+
+// PieceCodec is a Config.Codec that makes some large messages while they are sent. Such a message
+// is never in memory as a whole, and the client reads its beginning while the rest is made.
+type PieceCodec interface {
+	// InPieces returns the size of a message in bytes, and what makes its next piece. A piece is
+	// valid until next is called again. An error ends the call within the message, so no client
+	// takes it for whole. Where next is nil, Marshal encodes the message.
+	InPieces(m any) (size int, next func() ([]byte, error))
+}
+
+var errPieces = status.Error(codes.Internal, "detcd: the pieces of an answer do not fit its size")
+
+// sendPieces sends a message of a PieceCodec, as the client takes it.
+func (s *stream) sendPieces(size int, next func() ([]byte, error)) error {
+	prefix := rpc.Prefix(size, false)
+	err := s.sendBytes(unsent{next: prefix[:]})
+	for size > 0 && err == nil {
+		var piece []byte
+		if piece, err = next(); err != nil {
+			return err
+		}
+		if size -= len(piece); size < 0 || len(piece) == 0 {
+			return errPieces
+		}
+		err = s.sendBytes(unsent{next: piece})
+	}
+	return err
+}

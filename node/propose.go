@@ -120,7 +120,7 @@ func (p *proposals) propose(rank Rank, request *pb.InternalRaftRequest, done fun
 	if g := request.GetLeaseGrant(); g != nil && g.GetID() == 0 {
 		g.ID = p.leaseIDs.next()
 	}
-	size := proto.Size(request)
+	size := statemachine.RequestSize(request)
 	if !rank.Owed && (!p.window.admits(rank, size) || len(p.early.list) >= p.config.MaxPendingRequests) {
 		markProposalsFull.Hit()
 		p.crowd.refuse(rank)

@@ -217,13 +217,21 @@ func (e *Envelope) sizeAtMost() int {
 		size += len(e.Callers[i].User) + len(e.Callers[i].Address) + 4*binary.MaxVarintLen64
 	}
 	for _, r := range e.Requests {
-		if isPlainPut(r) {
-			size += len(r.Put.Key) + len(r.Put.Value) + 64
-		} else {
-			size += proto.Size(r) + binary.MaxVarintLen64
-		}
+		size += RequestSize(r) + binary.MaxVarintLen64
 	}
 	return size
+}
+
+// RequestSize is proto.Size, which takes long for a message of so many fields.
+func RequestSize(r *pb.InternalRaftRequest) int {
+	if isPlainPut(r) {
+		return sizeIntField(int64(r.ID)) + sizeMessageField(sizeOfPut(r.Put))
+	}
+	if u, is := fieldsOfUpdate(r); is {
+		txn, _, _, _ := u.sizes()
+		return sizeMessageField(txn)
+	}
+	return proto.Size(r)
 }
 
 func (o Origin) append(b []byte) []byte {
@@ -245,6 +253,9 @@ func appendRequests(out []byte, requests []*pb.InternalRaftRequest) []byte {
 func appendRequest(out []byte, r *pb.InternalRaftRequest) []byte {
 	if isPlainPut(r) {
 		return appendPut(out, r)
+	}
+	if u, is := fieldsOfUpdate(r); is {
+		return u.append(out)
 	}
 	out = binary.AppendUvarint(out, uint64(proto.Size(r)))
 	out, err := proto.MarshalOptions{Deterministic: true, UseCachedSize: true}.MarshalAppend(out, r)

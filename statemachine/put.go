@@ -35,16 +35,31 @@ func isPlainPut(r *pb.InternalRaftRequest) bool {
 
 // appendPut encodes a plain put as proto.Marshal would, with its length before it.
 func appendPut(out []byte, r *pb.InternalRaftRequest) []byte {
-	p := r.Put
+	size := sizeOfPut(r.Put)
+	out = binary.AppendUvarint(out, uint64(sizeIntField(int64(r.ID))+sizeMessageField(size)))
+	out = appendIntField(out, requestID<<3|byte(protowire.VarintType), int64(r.ID))
+	return appendPutFields(beginMessageField(out, requestPut, size), r.Put)
+}
+
+// sizeMessageField is the size of a field that holds a message of so many bytes.
+func sizeMessageField(size int) int { return 1 + protowire.SizeBytes(size) }
+
+// beginMessageField appends what stands before a message of so many bytes.
+func beginMessageField(out []byte, number byte, size int) []byte {
+	return protowire.AppendVarint(append(out, number<<3|byte(protowire.BytesType)), uint64(size))
+}
+
+func sizeOfPut(p *pb.PutRequest) int {
 	size := sizeBytesField(len(p.Key)) + sizeBytesField(len(p.Value)) + sizeIntField(p.Lease)
 	for _, flag := range [...]bool{p.PrevKv, p.IgnoreValue, p.IgnoreLease} {
 		if flag {
 			size += 2
 		}
 	}
-	out = binary.AppendUvarint(out, uint64(sizeIntField(int64(r.ID))+1+protowire.SizeBytes(size)))
-	out = appendIntField(out, requestID<<3|byte(protowire.VarintType), int64(r.ID))
-	out = protowire.AppendVarint(append(out, requestPut<<3|byte(protowire.BytesType)), uint64(size))
+	return size
+}
+
+func appendPutFields(out []byte, p *pb.PutRequest) []byte {
 	out = appendBytesField(out, putKey<<3|byte(protowire.BytesType), p.Key)
 	out = appendBytesField(out, putValue<<3|byte(protowire.BytesType), p.Value)
 	out = appendIntField(out, putLease<<3|byte(protowire.VarintType), p.Lease)

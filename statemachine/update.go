@@ -5,10 +5,11 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 )
 
 // Nearly all that Kubernetes writes is one kind of transaction: if a key was last changed at this
-// revision, put it; else read it, or do nothing. That is decoded by hand, as plain puts are.
+// revision, put it; else read it, or do nothing. That is coded by hand, as plain puts are.
 
 // update is such a request with room for all its parts: one allocation in the place of some twenty.
 type update struct {
@@ -60,6 +61,80 @@ func decodeUpdate(data []byte) *pb.InternalRaftRequest {
 		u.branches[1], u.txn.Failure = &u.ops[1], u.branches[1:]
 	}
 	return &u.request
+}
+
+// updateFields are all that such a request says.
+type updateFields struct {
+	key      []byte
+	revision int64
+	put      *pb.PutRequest
+	read     []byte // the key that is read if the comparison fails; nil: none is
+}
+
+// fieldsOfUpdate is false for a request of another form, and for one that says anything more.
+func fieldsOfUpdate(r *pb.InternalRaftRequest) (u updateFields, is bool) {
+	t := r.GetTxn()
+	if t == nil || r.ID != 0 || r.Header != nil {
+		return u, false
+	}
+	if len(t.Compare) != 1 || len(t.Success) != 1 || len(t.Failure) > 1 {
+		return u, false
+	}
+	c, put := t.Compare[0], t.Success[0].GetRequestPut()
+	revision, _ := c.GetTargetUnion().(*pb.Compare_ModRevision)
+	if revision == nil || put == nil || !allKnown(r, t, c, t.Success[0], put) {
+		return u, false
+	}
+	u = updateFields{key: c.Key, revision: revision.ModRevision, put: put}
+	if len(t.Failure) == 1 {
+		read := t.Failure[0].GetRequestRange()
+		if u.read = read.GetKey(); len(u.read) == 0 || !namesOnlyKey(read) || !allKnown(t.Failure[0], read) {
+			return u, false
+		}
+	}
+	return u, c.Result == pb.Compare_EQUAL && c.Target == pb.Compare_MOD && len(c.RangeEnd) == 0
+}
+
+// allKnown says that the messages have no fields of a later API.
+func allKnown(messages ...proto.Message) bool {
+	for _, m := range messages {
+		if len(m.ProtoReflect().GetUnknown()) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+func namesOnlyKey(r *pb.RangeRequest) bool {
+	return len(r.RangeEnd) == 0 && r.Limit == 0 && r.Revision == 0 && r.SortOrder == 0 &&
+		r.SortTarget == 0 && !r.Serializable && !r.KeysOnly && !r.CountOnly && !hasRevisionFilter(r)
+}
+
+// sizes are those of the encoded messages within the request. read is 0 where there is none.
+func (u *updateFields) sizes() (txn, compare, put, read int) {
+	compare = 2 + sizeBytesField(len(u.key)) + 1 + protowire.SizeVarint(uint64(u.revision))
+	put, read = sizeOfPut(u.put), sizeBytesField(len(u.read))
+	txn = sizeMessageField(compare) + sizeMessageField(sizeMessageField(put))
+	if read > 0 {
+		txn += sizeMessageField(sizeMessageField(read))
+	}
+	return txn, compare, put, read
+}
+
+// append encodes the request as proto.Marshal would, with its length before it.
+func (u *updateFields) append(out []byte) []byte {
+	txn, compare, put, read := u.sizes()
+	out = protowire.AppendVarint(out, uint64(sizeMessageField(txn)))
+	out = beginMessageField(beginMessageField(out, requestTxn, txn), txnCompare, compare)
+	out = append(out, compareTarget<<3, byte(pb.Compare_MOD))
+	out = appendBytesField(out, compareKey<<3|byte(protowire.BytesType), u.key)
+	out = protowire.AppendVarint(append(out, compareMod<<3), uint64(u.revision))
+	out = beginMessageField(beginMessageField(out, txnSuccess, sizeMessageField(put)), opPut, put)
+	if out = appendPutFields(out, u.put); read == 0 {
+		return out
+	}
+	out = beginMessageField(beginMessageField(out, txnFailure, sizeMessageField(read)), opRange, read)
+	return appendBytesField(out, rangeKey<<3|byte(protowire.BytesType), u.read)
 }
 
 // firstField returns the bytes of the field that a message begins with, and what follows it. Both

@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 // kubernetesWrites are a creation and an update, encoded.
@@ -34,6 +36,60 @@ func readsAsTheLibrary(t *testing.T, data []byte) {
 	got, want := decodeUpdate(data), &pb.InternalRaftRequest{}
 	if err := proto.Unmarshal(data, want); got != nil && (err != nil || !proto.Equal(got, want)) {
 		t.Fatalf("%x is read as %v, and by the library as %v (%v)", data, got, want, err)
+	}
+	if want.Txn != nil && fieldsSet(want) == 1 {
+		writesAsTheLibrary(t, want)
+	}
+}
+
+func fieldsSet(m proto.Message) (n int) {
+	m.ProtoReflect().Range(func(protoreflect.FieldDescriptor, protoreflect.Value) bool {
+		n++
+		return true
+	})
+	return n
+}
+
+func writesAsTheLibrary(t *testing.T, r *pb.InternalRaftRequest) {
+	want, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := appendRequest(nil, r)
+	if !bytes.Equal(got, protowire.AppendBytes(nil, want)) || RequestSize(r) != len(want) {
+		t.Fatalf("%v is written as %x of size %d, and by the library as %x", r, got, RequestSize(r), want)
+	}
+}
+
+// No field gets lost, also none that a later version of the API adds to these messages.
+func TestUpdate_IsWrittenWithEachField(t *testing.T) {
+	parts := func(r *pb.InternalRaftRequest) []proto.Message {
+		return []proto.Message{r.Txn, r.Txn.Compare[0], r.Txn.Success[0].GetRequestPut(),
+			r.Txn.Failure[0].GetRequestRange()}
+	}
+	plain := decodeUpdate(kubernetesWrites(t)[1])
+	if _, byHand := fieldsOfUpdate(plain); !byHand {
+		t.Error("an update is left to the library")
+	}
+	for i, part := range parts(plain) {
+		fields := part.ProtoReflect().Descriptor().Fields()
+		for n := range fields.Len() {
+			r, field := proto.CloneOf(plain), fields.Get(n)
+			m := parts(r)[i].ProtoReflect()
+			switch field.Kind() {
+			case protoreflect.MessageKind:
+				m.Mutable(field).List().AppendMutable()
+			case protoreflect.BoolKind:
+				m.Set(field, protoreflect.ValueOfBool(true))
+			case protoreflect.EnumKind:
+				m.Set(field, protoreflect.ValueOfEnum(1))
+			case protoreflect.BytesKind:
+				m.Set(field, protoreflect.ValueOfBytes(make([]byte, 200)))
+			default:
+				m.Set(field, protoreflect.ValueOfInt64(-1))
+			}
+			writesAsTheLibrary(t, r)
+		}
 	}
 }
 

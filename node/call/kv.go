@@ -3,7 +3,6 @@ package call
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine"
 )
@@ -142,7 +141,7 @@ func reading(serializable bool) Kind {
 }
 
 func propose(l Limits, r *pb.InternalRaftRequest) (Step, error) {
-	if proto.Size(r) > l.MaxRequestBytes {
+	if statemachine.RequestSize(r) > l.MaxRequestBytes {
 		return Step{}, rpctypes.ErrGRPCRequestTooLarge
 	}
 	return Step{Need: Need{Kind: Propose, Request: r}}, nil

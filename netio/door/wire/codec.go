@@ -51,6 +51,10 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 		}
 	case *pb.PutResponse:
 		data = encodePut(m)
+	case *pb.TxnResponse:
+		if data = encodePuts(m); data == nil {
+			data, err = c.proto.Marshal(v)
+		}
 	case *pb.LeaseKeepAliveResponse:
 		data = encodeKeepAlive(m)
 	default:

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -160,6 +161,34 @@ func TestCodec_WritesPutsAsTheLibraryDoes(t *testing.T) {
 		got := &pb.PutResponse{}
 		if err := proto.Unmarshal(data.Materialize(), got); err != nil || !proto.Equal(got, want) {
 			t.Fatalf("got %v, error %v; want %v", got, err, want)
+		}
+	})
+}
+
+func TestCodec_WritesTransactionsAsTheLibraryDoes(t *testing.T) {
+	c := NewCodec()
+	header := rapid.Custom(func(t *rapid.T) *pb.ResponseHeader {
+		n := rapid.SliceOfN(rapid.Uint64(), 4, 4).Draw(t, "numbers")
+		return Header{n[0], n[1], n[2], int64(n[3])}.message()
+	})
+	rapid.Check(t, func(t *rapid.T) {
+		want := &pb.TxnResponse{Header: header.Draw(t, "header"), Succeeded: rapid.Bool().Draw(t, "ok")}
+		for range rapid.IntRange(0, 3).Draw(t, "operations") {
+			put := &pb.PutResponse{Header: header.Draw(t, "header of a put")}
+			op := &pb.ResponseOp{Response: &pb.ResponseOp_ResponsePut{ResponsePut: put}}
+			switch rapid.IntRange(0, 9).Draw(t, "kind") {
+			case 7:
+				put.Header = nil
+			case 8:
+				put.PrevKv = &mvccpb.KeyValue{Key: someBytes.Draw(t, "key")}
+			case 9:
+				op.Response = &pb.ResponseOp_ResponseRange{ResponseRange: &pb.RangeResponse{Count: 1}}
+			}
+			want.Responses = append(want.Responses, op)
+		}
+		data, err := c.Marshal(want)
+		if encoded, _ := proto.Marshal(want); err != nil || !bytes.Equal(data.Materialize(), encoded) {
+			t.Fatalf("%v is written as %x, error %v; want %x", want, data.Materialize(), err, encoded)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -34,6 +35,31 @@ func decodeTxn(data []byte, m *pb.TxnRequest) bool {
 		return size
 	})
 	return usual && err == nil
+}
+
+// encodePuts writes the answer to a transaction that has only put, without prev_kv. It returns nil
+// for any other.
+func encodePuts(m *pb.TxnResponse) mem.BufferSlice {
+	const succeeded, responses, responsePut = 2, 3, 2 // numbers of fields
+	for _, op := range m.GetResponses() {
+		if put := op.GetResponsePut(); put.GetHeader() == nil || put.PrevKv != nil {
+			return nil
+		}
+	}
+	b := make([]byte, 0, headerMax+2+len(m.GetResponses())*(4+headerMax))
+	if h := m.GetHeader(); h != nil {
+		b = HeaderOf(h).append(b)
+	}
+	if m.GetSucceeded() {
+		b = appendVarint(b, succeeded, 1)
+	}
+	for _, op := range m.GetResponses() {
+		b = append(b, responses<<3|byte(protowire.BytesType), 0, responsePut<<3|byte(protowire.BytesType), 0)
+		start := len(b)
+		b = HeaderOf(op.GetResponsePut().Header).append(b)
+		b[start-3], b[start-1] = byte(len(b)-start+2), byte(len(b)-start) // both are below 128
+	}
+	return mem.BufferSlice{mem.SliceBuffer(b)}
 }
 
 func readCompare(data []byte, c *pb.Compare) bool {

@@ -6,6 +6,8 @@ COMMIT  ?= $(shell git describe --always --dirty --abbrev=7 --exclude='*' 2>/dev
 LDFLAGS := -X github.com/detcd/detcd/netio/build.commit=$(COMMIT)
 # gRPC's pages of traces, which detcd never serves, make the linker keep every method of every type: 4 MB of a member's memory.
 TAGS    := -tags grpcnotrace
+# As releases are built. With cgo a member takes more processor time: see cmd/detcd/slack.
+PURE    := CGO_ENABLED=0
 
 # No path of this machine in what is built. So all clones of the repository share the build cache, and the tests of the same code are not compiled again.
 # With a profile (cmd/detcd-sim/default.pgo) a program compiles all that it imports for itself alone: that pays for long runs only.
@@ -20,10 +22,10 @@ help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
 
 build: ## build the binaries into ./bin
-	$(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/...
+	$(PURE) $(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/...
 
 run: ## start one member on 127.0.0.1:2379, data in ./default.etcd (ARGS="--flag …" for more)
-	$(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/detcd ./cmd/detcd
+	$(PURE) $(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/detcd ./cmd/detcd
 	exec $(BIN)/detcd $(ARGS)
 
 test: ## all that CI runs; fails if a process is left that it started

@@ -219,7 +219,7 @@ func bench(ctx context.Context, o options) error {
 func (o *options) build(ctx context.Context, dir string) error {
 	goBuild := func(out, in string, args ...string) error {
 		cmd := exec.CommandContext(ctx, "go", append([]string{"build", "-o", out}, args...)...)
-		cmd.Dir = in
+		cmd.Dir, cmd.Env = in, append(os.Environ(), "CGO_ENABLED=0") // as the releases of both are
 		if text, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("go build %s: %w\n%s", strings.Join(args, " "), err, text)
 		}

@@ -23,6 +23,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/grpclog"
 
+	"github.com/detcd/detcd/cmd/detcd/slack"
 	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/netio/chart"
 	"github.com/detcd/detcd/netio/driver"
@@ -42,6 +43,7 @@ const (
 )
 
 func main() {
+	slack.Allow()
 	os.Exit(run(os.Args[1:], os.Environ(), os.Stdout, os.Stderr))
 }
 

@@ -16,6 +16,8 @@ type usageLoad struct {
 	measure time.Duration
 	// scattered has the keys written out of order, so that neighbours lie far apart in memory.
 	scattered bool
+	// first is how long the very first du of each contender took.
+	first map[*cluster]time.Duration
 }
 
 const methodUsage = "/detcd.v1.Inspect/Usage"
@@ -76,10 +78,13 @@ func (l usageLoad) run(ctx context.Context, c *cluster, started func()) ([]figur
 		return nil, fmt.Errorf("puts alone: %w", err)
 	}
 	begin := time.Now()
-	if err := du(0); err != nil { // the puts have outdated many sums that the server had kept
+	if err := du(0); err != nil { // it has to take in what the puts have changed
 		return nil, err
 	}
-	first := time.Since(begin)
+	afterPuts := time.Since(begin)
+	if l.first[c] == 0 {
+		l.first[c] = afterPuts
+	}
 	asked := make(chan error, 1)
 	go func() { asked <- l.repeat(&answers, du) }()
 	if err := errors.Join(l.repeat(&beside, put), <-asked); err != nil {
@@ -87,7 +92,8 @@ func (l usageLoad) run(ctx context.Context, c *cluster, started func()) ([]figur
 	}
 	return []figure{
 		timeFigure("du", answers.quantile(0.5), "du"),
-		timeFigure("du after the puts alone", first, "du after the puts alone"),
+		timeFigure("the very first", l.first[c], "the very first"),
+		timeFigure("du after the puts alone", afterPuts, "du after the puts alone"),
 		timeFigure("p99.9 of puts alone", alone.quantile(0.999), "puts alone"),
 		timeFigure("beside du", beside.quantile(0.999), "beside du"),
 	}, nil

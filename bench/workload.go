@@ -158,7 +158,9 @@ func (o options) workloads() (works []workload, others []string, err error) {
 		case "footprint":
 			works = append(works, o.footprint)
 		case "du":
-			works = append(works, usageLoad{o.footprint, o.measure, false}, usageLoad{o.footprint, o.measure, true})
+			for _, scattered := range []bool{false, true} {
+				works = append(works, usageLoad{o.footprint, o.measure, scattered, map[*cluster]time.Duration{}})
+			}
 		case "catchup":
 			works = append(works, o.catchUp)
 		case "lease":

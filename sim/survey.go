@@ -24,7 +24,8 @@ func (r *resident) survey() {
 	defer v.Release()
 	all, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: true})
 	may := v.Access(statemachine.Itself)
-	usage, _ := v.Usage(may, &statemachine.UsageQuery{Separator: []byte("/"), Parts: 1, Largest: 1}, nil)
+	query := &statemachine.UsageQuery{Separator: []byte("/"), Parts: 1, Largest: 1, Since: v.Revision() * 3 / 4}
+	usage, _ := v.Usage(may, query, nil)
 	found := v.Find(may, &statemachine.FindQuery{Pattern: statemachine.NewPattern("", false), Limit: v.Keys() + 1}, nil)
 	right := err == nil && usage.Total.Keys == int64(all.Len()) && len(found.Keys) == all.Len()
 	for i := 0; right && i < all.Len(); i++ {
@@ -35,5 +36,10 @@ func (r *resident) survey() {
 		run.fail(&Failure{Promise: "du and find tell what is there", Story: fmt.Sprintf(
 			"at revision %d %s has %d keys (%v). du counts %d, and find tells %v",
 			v.Revision(), r.seat.name, v.Keys(), err, usage.Total.Keys, found.Keys)})
+	}
+	if counted := v.CountUsage(query.Since); usage.Total != counted {
+		run.fail(&Failure{Promise: "du and find tell what is there", Story: fmt.Sprintf(
+			"at revision %d du on %s tells %+v. Counted anew, it is %+v",
+			v.Revision(), r.seat.name, usage.Total, counted)})
 	}
 }

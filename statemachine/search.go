@@ -25,11 +25,14 @@ type searching struct {
 }
 
 // look counts a key or a version.
-func (s *searching) look() { s.lookAt(1) }
+func (s *searching) look() {
+	if s.looked++; s.looked%searchStep == 0 {
+		s.ask()
+	}
+}
 
-// lookAt counts several, at most searchStep.
-func (s *searching) lookAt(n int64) {
-	if s.looked += n; s.looked%searchStep < n && s.goOn != nil && !s.ended {
+func (s *searching) ask() {
+	if s.goOn != nil && !s.ended {
 		s.ended = !s.goOn()
 	}
 }

@@ -63,7 +63,7 @@ type KeySize struct {
 // Usage adds up all versions below the prefix. It is false where goOn has ended that.
 //
 // The first question looks at each of them, later ones at what has changed (usagesums.go). Sums
-// that are always there would cost each put a part of what it takes now.
+// that each write keeps up to date would cost a put a part of what it takes now.
 func (v *View) Usage(a Access, q *UsageQuery, goOn GoOn) (Usage, bool) {
 	s := usageSearch{searching: searching{goOn: goOn}, view: v, query: q}
 	s.parts.most, s.largest.most = q.Parts, q.Largest
@@ -80,6 +80,12 @@ func (v *View) Usage(a Access, q *UsageQuery, goOn GoOn) (Usage, bool) {
 	return s.answer, !s.ended
 }
 
+// CountUsage is Usage.Total of all keys, without any sum that was kept. It is for the simulator.
+func (v *View) CountUsage(since int64) Amount {
+	s := usageSearch{view: v, query: &UsageQuery{Since: since}}
+	return s.sumOf(auth.Range{}).Amount
+}
+
 // usageSearch adds up, one part after the other, as the keys have that order.
 type usageSearch struct {
 	searching
@@ -92,7 +98,8 @@ type usageSearch struct {
 	single  bool // the part is a key, and not what begins so
 	// passed and ahead are the stretches with a sum, before and after where the search stands.
 	passed, ahead []stretch
-	largestSeen   int64 // in the stretch under way
+	// replaced are versions of which a newer one was seen in the event log. Looked up, never ranged.
+	replaced map[*version]bool
 }
 
 // scan looks at all keys of a range.
@@ -102,17 +109,11 @@ func (s *usageSearch) scan(r auth.Range) {
 	live.begin(v.keys.store, v.keys.live, r, true)
 	dead.begin(v.keys.store, v.keys.dead, r, true)
 	for first := firstOf(&live, &dead); first != nil && !s.ended; first = firstOf(&live, &dead) {
-		s.enter(first.key)
-		for live.key != nil && !s.ended && s.holds(live.key) {
-			if rest := live.fetched(); !s.single && s.holds(rest[len(rest)-1].key()) {
-				s.addAllLive(rest)
-				live.fetch()
-			} else {
-				s.addLive(live.next())
-			}
-		}
-		for dead.key != nil && !s.ended && s.holds(dead.key) {
-			s.addDead(dead.next())
+		key := first.key
+		s.enter(key)
+		a := s.amountOf(first.next())
+		if s.part.add(&a); a.Keys > 0 {
+			s.largest.add(KeySize{key, a.bytes()}, a.bytes())
 		}
 	}
 }
@@ -149,71 +150,43 @@ func (s *usageSearch) endPart() {
 	s.part.Amount = Amount{}
 }
 
-// addAllLive is addLive for keys of one part. Most keys have one version, which is the short kind.
-func (s *usageSearch) addAllLive(newest []*version) {
-	var sum Amount
-	since := s.query.Since
-	anyRecent := since < s.view.rev
-	for _, v := range newest {
-		bytes := int64(v.kvSize()) + versionOverhead + keyOverhead
-		if v.isLong() || bytes > s.largest.least {
-			s.addLive(v)
-			continue
-		}
-		sum.Keys++
-		sum.Live += bytes
-		s.largestSeen = max(s.largestSeen, bytes)
-		if anyRecent && v.main() > since {
-			sum.Recent++
-		}
-	}
-	s.part.add(&sum)
-	s.lookAt(sum.Keys)
-}
-
-func (s *usageSearch) addLive(newest *version) {
+// amountOf is what a key takes. It is zero for a deleted one that nobody can read any more.
+func (s *usageSearch) amountOf(newest *version) (a Amount) {
 	s.look()
-	v, main, _ := s.view.keys.store.asOf(newest, s.view.rev)
-	bytes := v.bytes() + keyOverhead
-	s.part.Keys++
-	s.part.Live += bytes
-	bytes += s.addOlder(v, main)
-	s.largestSeen = max(s.largestSeen, bytes)
-	s.largest.add(KeySize{v.key(), bytes}, bytes)
-}
-
-func (s *usageSearch) addDead(newest *version) {
-	s.look()
-	v, main, _ := s.view.keys.store.asOf(newest, s.view.rev)
-	if main <= s.view.compacted {
-		return
+	v, main, deletion := s.view.keys.store.asOf(newest, s.view.rev)
+	switch {
+	case !deletion:
+		a.Keys, a.Live = 1, v.bytes()+keyOverhead
+	case main > s.view.compacted:
+		a.History = v.bytes() + keyOverhead
+	default:
+		return a
 	}
-	s.part.History += v.bytes() + keyOverhead
-	s.addOlder(v, main)
-}
-
-// addOlder adds what was before a version of that revision, as far as it can be read, and returns how
-// many bytes that takes.
-func (s *usageSearch) addOlder(v *version, main int64) (sum int64) {
-	if main > s.query.Since {
-		s.part.Recent++
-	}
-	for main > s.view.compacted && !s.ended {
-		if v = s.view.keys.store.before(v); v == nil {
-			break
+	for !s.ended {
+		if main > s.query.Since {
+			a.Recent++
 		}
-		var deletion bool
-		if main, deletion = v.made(); main <= s.view.compacted && deletion {
+		if v = s.older(v, main); v == nil {
 			break
 		}
 		s.look()
-		sum += v.bytes()
-		if main > s.query.Since {
-			s.part.Recent++
+		main = v.main()
+		a.History += v.bytes()
+	}
+	return a
+}
+
+// older returns the version before v, which is of revision main; nil: none can be read.
+func (s *usageSearch) older(v *version, main int64) *version {
+	if main <= s.view.compacted {
+		return nil
+	}
+	if v = s.view.keys.store.before(v); v != nil {
+		if main, deletion := v.made(); main <= s.view.compacted && deletion {
+			return nil
 		}
 	}
-	s.part.History += sum
-	return sum
+	return v
 }
 
 // top keeps the largest items; of equal ones those that came first.

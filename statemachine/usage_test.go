@@ -220,6 +220,13 @@ func TestUsage_KeptSumsAreRight(t *testing.T) {
 				q.Since = s.rev - s.random.Int64N(30)
 			case 2:
 				q.Prefix = []byte([]string{"", "", "/", "/b/"}[s.random.IntN(4)])
+			case 4:
+				q.Parts, q.Largest = 1+s.random.IntN(4), 1+s.random.IntN(4)
+				q.Separator = []byte([]string{"/", "/", "a"}[s.random.IntN(3)])
+			case 5:
+				for range s.random.IntN(20) {
+					s.write()
+				}
 			case 3: // a question that comes late leaves its sums, too
 				old.Usage(everybody, q, nil)
 				old.Release()
@@ -236,6 +243,38 @@ func TestUsage_KeptSumsAreRight(t *testing.T) {
 	}
 	if kept < 10_000 {
 		t.Errorf("only %d sums were kept for a later question", kept)
+	}
+}
+
+// After writes, a question looks at what they have changed, also where each key is a part.
+func TestUsage_LooksAtLittleOnceItIsUpToDate(t *testing.T) {
+	g := &grown{t: t, m: New()}
+	const keys, written = 2 * usageLag, 3000
+	put := func(i int) { g.put(fmt.Sprintf("/k/%06d", i*7919%keys), "value") }
+	ask := func(prefix string, since int64) (looked int) {
+		q := &UsageQuery{Prefix: []byte(prefix), Separator: []byte("/"), Parts: 10, Largest: 10, Since: since}
+		u, _ := g.m.Publish().Usage(Access{free: true}, q, func() bool { looked += searchStep; return true })
+		if u.Total.Keys != keys || u.Total.Recent != g.m.Revision()-since {
+			t.Errorf("below %q: %+v", prefix, u.Total)
+		}
+		return looked
+	}
+	for i := range keys {
+		put(i)
+	}
+	if !g.m.Publish().UsageOutdated(1) || ask("", 1) < keys || g.m.Publish().UsageOutdated(1) {
+		t.Error("the first question did not look at all keys, or was not known to")
+	}
+	for n, prefix := range []string{"", "/k/"} {
+		for i := range written {
+			put(n*written + i)
+		}
+		if looked := ask(prefix, int64(n+1)*written); looked > keys/2 {
+			t.Errorf("below %q, %d keys and versions were looked at", prefix, looked)
+		}
+	}
+	if !g.m.Publish().UsageOutdated(keys) {
+		t.Error("the sums are taken for up to date, though most writes are no longer recent")
 	}
 }
 

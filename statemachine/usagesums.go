@@ -2,14 +2,16 @@ package statemachine
 
 import (
 	"bytes"
+	"slices"
 	"sort"
 
 	"github.com/detcd/detcd/statemachine/auth"
 	"github.com/detcd/detcd/statemachine/keytree"
 )
 
-// A question about sizes leaves the sums of stretches of keys behind. The next one finds in the
-// event log which of them have changed, and looks only at these. Writes do nothing for that.
+// A question about sizes leaves the sums of stretches of keys behind. The next one brings them up to
+// date by the event log, and looks only at keys that may be among the largest. Writes do nothing for
+// that.
 
 // usageSums are the sums that were left last. They never change; any reader may replace them.
 type usageSums struct {
@@ -21,40 +23,171 @@ type usageSums struct {
 type stretch struct {
 	auth.Range
 	Amount
-	largest int64 // what its largest key takes
+	deleted int64 // how many of its keys are deleted, and can still be read
+	// No key that exists takes more than largest, and no deleted one more than largestDeleted. Unless
+	// loose is set, one takes as much.
+	largest, largestDeleted int64
+	loose                   bool
+	// depth is the length from which on no key has a usualSeparator.
+	depth int
 }
 
-// stretchKeys is how many keys a stretch has. A million keys make some thousand stretches.
+// usualSeparator is the one for which the sums know where keys have it.
+const usualSeparator = '/'
+
+// fits widens the bounds of the stretch, so that they hold for a key of that size.
+func (st *stretch) fits(key []byte, size int64, deleted bool) {
+	if deleted {
+		st.largestDeleted = max(st.largestDeleted, size)
+	} else {
+		st.largest = max(st.largest, size)
+	}
+	if st.depth < len(key) && bytes.IndexByte(key[st.depth:], usualSeparator) >= 0 {
+		st.depth = bytes.LastIndexByte(key, usualSeparator) + 1
+	}
+}
+
+// stretchKeys is how many keys a new stretch has. A million keys make some thousand stretches.
 func (v *View) stretchKeys() int { return 2 + (v.keys.live.Len()+v.keys.dead.Len())/4096 }
 
-// validSums returns the stretches whose sums are still right for this view.
-func (s *usageSearch) validSums() (valid []stretch) {
-	v, old := s.view, s.view.keys.store.sums.Load()
+// sumOf looks at all keys of a range.
+func (s *usageSearch) sumOf(r auth.Range) stretch {
+	sum, rd := stretch{Range: r}, &s.view.keys
+	for _, t := range []*keytree.Tree{rd.live, rd.dead} {
+		var keys searchedKeys
+		for keys.begin(rd.store, t, r, true); keys.key != nil && !s.ended; {
+			for _, v := range keys.fetched() {
+				if t == rd.live && !v.isLong() {
+					s.addShort(&sum, v)
+				} else if a := s.amountOf(v); a != (Amount{}) {
+					sum.add(&a)
+					sum.deleted += 1 - a.Keys
+					sum.fits(v.key(), a.bytes(), a.Keys == 0)
+				}
+			}
+			keys.fetch()
+		}
+	}
+	return sum
+}
+
+// addShort adds a key that exists and has one version, as most keys do.
+func (s *usageSearch) addShort(sum *stretch, v *version) {
+	s.look()
+	size := int64(v.kvSize()) + versionOverhead + keyOverhead
+	sum.Keys++
+	sum.Live += size
+	if since := s.query.Since; since < s.view.rev && v.main() > since {
+		sum.Recent++
+	}
+	sum.fits(v.key(), size, false)
+}
+
+// usageLag is how many keys and versions a question may have to look at before its sums count as
+// outdated. That takes some milliseconds.
+const usageLag = 32 << 10
+
+// UsageOutdated says whether the next Usage with that UsageQuery.Since would take long. A member
+// then asks by itself, so that nobody else has to wait.
+func (v *View) UsageOutdated(since int64) bool {
+	if int64(v.keys.live.Len()+v.keys.dead.Len())+v.EventCount() <= usageLag {
+		return false
+	}
+	old := v.keys.store.sums.Load()
+	if old == nil || old.compacted != v.compacted || old.since != since && old.since < v.compacted {
+		return true
+	}
+	return v.eventsBetween(old.rev, v.rev).len()+v.eventsBetween(old.since, since).len() > usageLag
+}
+
+// events are positions in the event log.
+type events struct{ from, to int64 }
+
+func (e events) len() int64 { return e.to - e.from }
+
+// eventsBetween are those after the lesser of two revisions, up to the greater one.
+func (v *View) eventsBetween(a, b int64) events {
+	a, b = min(a, v.rev), min(b, v.rev)
+	return events{v.log.find(min(a, b) + 1), v.log.find(max(a, b) + 1)}
+}
+
+// validSums returns the sums that were left, as they are for this view and this query. It leaves out
+// those that it can't bring up to date.
+func (s *usageSearch) validSums() []stretch {
+	v, since, old := s.view, s.query.Since, s.view.keys.store.sums.Load()
 	if old == nil || old.rev > v.rev || old.compacted > v.compacted || old.rev < v.compacted {
 		return nil
 	}
-	first := v.log.find(old.rev + 1)
-	if v.log.end-first > int64(v.keys.live.Len()/4) {
-		return nil // to look at all keys is quicker
+	// With more events than this, it is quicker to look at all keys.
+	most := (int64(v.keys.live.Len()) + v.EventCount()) / 4
+	written := v.eventsBetween(old.rev, v.rev)
+	if written.len() > most {
+		return nil
 	}
-	written := make([]bool, len(old.stretches))
-	for pos := first; pos < v.log.end && !s.ended; pos++ {
-		s.look()
-		key := v.log.at(pos).key()
-		at := sort.Search(len(written), func(i int) bool { return old.stretches[i].End > string(key) })
-		if at < len(written) && old.stretches[at].Start <= string(key) {
-			written[at] = true
-		}
-	}
-	valid = make([]stretch, 0, len(written))
-	for i, one := range old.stretches {
+	aged := v.eventsBetween(min(old.since, old.rev), min(since, old.rev))
+	told := old.since == since || aged.len() <= most && min(old.since, since) >= v.compacted
+	sums := slices.DeleteFunc(slices.Clone(old.stretches), func(one stretch) bool {
 		compacted := v.compacted != old.compacted && one.History != 0
-		aged := s.query.Since < old.since || s.query.Since > old.since && one.Recent != 0
-		if !written[i] && !compacted && !aged {
-			valid = append(valid, one)
+		return compacted || !told && (since < old.since || one.Recent != 0)
+	})
+	if told {
+		s.eachEvent(sums, aged, func(st *stretch, _ *version) {
+			if since > old.since {
+				st.Recent--
+			} else {
+				st.Recent++
+			}
+		})
+	}
+	s.replaced = make(map[*version]bool)
+	s.eachEvent(sums, written, s.addEvent)
+	long := 4 * int64(v.stretchKeys()) // such a one is summed up again, in parts
+	return slices.DeleteFunc(sums, func(one stretch) bool { return one.Keys+one.deleted > long })
+}
+
+// eachEvent calls f with those of the events whose key lies in one of the stretches, newest first.
+func (s *usageSearch) eachEvent(sums []stretch, e events, f func(*stretch, *version)) {
+	for pos := e.to - 1; pos >= e.from && !s.ended; pos-- {
+		s.look()
+		v := s.view.log.at(pos)
+		key := v.key()
+		at := sort.Search(len(sums), func(i int) bool { return sums[i].End > string(key) })
+		if at < len(sums) && sums[at].Start <= string(key) {
+			f(&sums[at], v)
 		}
 	}
-	return valid
+}
+
+// addEvent changes a sum by a new version: what was the key's newest one is history now.
+func (s *usageSearch) addEvent(st *stretch, v *version) {
+	main, deletion := v.made()
+	was := s.older(v, main)
+	if was != nil && was.deleted() {
+		st.deleted--
+		st.History -= keyOverhead
+	} else if was != nil {
+		st.Keys--
+		st.Live -= was.bytes() + keyOverhead
+		st.History += was.bytes()
+	}
+	if deletion {
+		st.deleted++
+		st.History += v.bytes() + keyOverhead
+	} else {
+		st.Keys++
+		st.Live += v.bytes() + keyOverhead
+	}
+	if main > s.query.Since {
+		st.Recent++
+	}
+	st.loose = st.loose || deletion || was != nil && was.deleted()
+	if was != nil {
+		s.replaced[was] = true
+	}
+	if !s.replaced[v] {
+		a := s.amountOf(v)
+		st.fits(v.key(), a.bytes(), deletion)
+	}
 }
 
 // addRange adds the keys of a range, by their sums where it can. Ranges must come in order.
@@ -77,13 +210,15 @@ func (s *usageSearch) addRange(r auth.Range) {
 
 // addKnown adds the beginning of a range, which lies in a stretch. It returns where that ends.
 func (s *usageSearch) addKnown(r auth.Range, known *stretch) string {
-	r.End = earlier(r.End, known.End)
-	if r == known.Range && known.largest <= s.largest.least && s.inOnePart(r) {
-		s.look()
-		s.part.add(&known.Amount)
-	} else {
-		s.scan(r)
+	if r.End = earlier(r.End, known.End); r == known.Range {
+		if s.addSum(known) {
+			return r.End
+		}
+		if known.loose {
+			*known = s.sumOf(r) // so that the next question may do without its keys
+		}
 	}
+	s.scan(r)
 	return r.End
 }
 
@@ -98,23 +233,47 @@ func (s *usageSearch) addUnknown(r auth.Range) string {
 			r.End = earlier(r.End, string(keys.store.keyOf(chain)))
 		}
 	}
-	if !s.inOnePart(r) {
+	if r.End == "" {
 		s.scan(r)
 		return r.End
 	}
-	before, looked := s.part.Amount, s.looked
-	s.part.Amount, s.largestSeen = Amount{}, 0
-	if s.scan(r); s.looked-looked > int64(size/4) { // so there are never many more than at first
-		s.passed = append(s.passed, stretch{r, s.part.Amount, s.largestSeen})
+	looked := s.looked
+	sum := s.sumOf(r)
+	if s.looked-looked > int64(size/4) { // so there are never many more than at first
+		s.passed = append(s.passed, sum)
 	}
-	s.part.add(&before)
-	return r.End
+	return s.addKnown(r, &sum)
+}
+
+// addSum adds a stretch without a look at its keys. It is false where the answer may name one of
+// them, or where they belong to several parts that are no single keys.
+func (s *usageSearch) addSum(st *stretch) bool {
+	s.look()
+	switch {
+	case st.Amount == Amount{}:
+	case st.largest > s.largest.least:
+		return false
+	case s.inOnePart(st.Range):
+		s.part.add(&st.Amount)
+	case s.allSingle(st) && max(st.largest, st.largestDeleted) <= s.parts.least:
+		s.endPart()
+		s.answer.Total.add(&st.Amount)
+		s.answer.PartsInAll += st.Keys + st.deleted
+	default:
+		return false
+	}
+	return true
 }
 
 // inOnePart says whether all keys of a range belong to one part, and makes that the part under way.
 func (s *usageSearch) inOnePart(r auth.Range) bool {
 	s.enter([]byte(r.Start))
 	return !s.single && bytes.HasPrefix([]byte(r.End), s.part.Prefix)
+}
+
+// allSingle says that each key of a stretch is a part of its own.
+func (s *usageSearch) allSingle(st *stretch) bool {
+	return string(s.query.Separator) == string(usualSeparator) && st.depth <= len(s.query.Prefix)
 }
 
 // earlier is the lesser of two ends of ranges; the first may be empty, for none.

@@ -2,12 +2,12 @@ package call
 
 import (
 	"cmp"
-	"math"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -38,17 +38,14 @@ func UsageWhile(goOn statemachine.GoOn) Unary[*inspectpb.UsageRequest, *inspectp
 }
 
 func tellUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome, goOn statemachine.GoOn) (*inspectpb.UsageResponse, error) {
-	q := &statemachine.UsageQuery{
-		Prefix: r.GetPrefix(), Separator: r.GetSeparator(), Since: o.Status.Lately.Revision,
-		Parts: within(r.GetParts(), partsUsual, partsMost), Largest: within(r.GetLargest(), largestUsual, largestMost),
+	amount := func(a *statemachine.Amount) *inspectpb.Amount {
+		told := &inspectpb.Amount{Keys: a.Keys, LiveBytes: a.Live, HistoryBytes: a.History}
+		if o.Status.Lately.For > 0 { // else nothing is known to be recent
+			told.RecentWrites = a.Recent
+		}
+		return told
 	}
-	if len(q.Separator) == 0 {
-		q.Separator = []byte("/")
-	}
-	if o.Status.Lately.For == 0 {
-		q.Since = math.MaxInt64
-	}
-	u, ended := o.View.Usage(a, q, goOn)
+	u, ended := o.View.Usage(a, usageQuery(r, o.Status), goOn)
 	if !ended {
 		return nil, Impatient(ErrClientGone, Work)
 	}
@@ -68,8 +65,24 @@ func tellUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome, goOn
 	return resp, o.roomForNames(bytes)
 }
 
-func amount(a *statemachine.Amount) *inspectpb.Amount {
-	return &inspectpb.Amount{Keys: a.Keys, LiveBytes: a.Live, HistoryBytes: a.History, RecentWrites: a.Recent}
+// PrepareUsage adds up the sizes of all keys if the next Usage would else take long: see
+// View.UsageOutdated. A member does so now and then, outside of its turns.
+func PrepareUsage(v *statemachine.View, s node.Status, goOn statemachine.GoOn) {
+	if q := usageQuery(nil, s); v.UsageOutdated(q.Since) {
+		v.Usage(v.Access(statemachine.Itself), q, goOn)
+	}
+}
+
+func usageQuery(r *inspectpb.UsageRequest, s node.Status) *statemachine.UsageQuery {
+	q := &statemachine.UsageQuery{
+		Prefix: r.GetPrefix(), Separator: r.GetSeparator(), Since: s.Lately.Revision,
+		Parts:   within(r.GetParts(), partsUsual, partsMost),
+		Largest: within(r.GetLargest(), largestUsual, largestMost),
+	}
+	if len(q.Separator) == 0 {
+		q.Separator = []byte("/")
+	}
+	return q
 }
 
 // roomForNames refuses an answer if there is no memory for the keys that it names: they may be long.

@@ -44,6 +44,39 @@ func searching[Req, Resp any, P interface {
 	})
 }
 
+const (
+	// usageEvery is the least time between two looks at whether the sums of sizes are outdated.
+	usageEvery = time.Second
+	// usageRest is how many times as long as adding them up has taken the next look waits at least.
+	usageRest = 100
+	// usageBusy is from how many changes between two looks on the sums would be outdated again at once.
+	usageBusy = 16 << 10
+)
+
+// prepareUsage keeps the sums of sizes up to date, so that also the first du is quick, until ctx ends.
+// It takes a hundredth of one processor at most.
+func (srv *Server) prepareUsage(ctx context.Context) {
+	next := time.NewTimer(usageEvery)
+	defer next.Stop()
+	for events := int64(0); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-next.C:
+		}
+		begun := time.Now()
+		if s := srv.backend.Status(); s.Lately.Revision > 0 { // the member has begun
+			v := srv.backend.AcquireView()
+			if v.EventCount()-events < usageBusy {
+				call.PrepareUsage(v, s, goOnFor(ctx, nil, 0))
+			}
+			events = v.EventCount()
+			v.Release()
+		}
+		next.Reset(max(usageEvery, usageRest*time.Since(begun)))
+	}
+}
+
 // goOnFor is what a search asks whether it is to go on.
 func goOnFor(ctx context.Context, work *shares.Work, most time.Duration) statemachine.GoOn {
 	begun := time.Now()

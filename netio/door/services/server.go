@@ -126,6 +126,7 @@ func New(c Config, b Backend) *Server {
 	ctx, end := context.WithCancel(context.Background())
 	srv.end = end
 	srv.running.Go(func() { srv.watchLeader(ctx) })
+	srv.running.Go(func() { srv.prepareUsage(ctx) })
 	return srv
 }
 

@@ -93,6 +93,12 @@ func (c *crowd) refuse(rank Rank) {
 	c.refusals[i].last = c.now()
 }
 
+// any says whether tick has something to tell or to take back, where so many requests wait. Mostly
+// it has not.
+func (c *crowd) any(writes, reads int) bool {
+	return max(writes, reads) >= crowdFrom || len(c.refusals) > 0 || c.told != nil
+}
+
 // tick looks who waits. Each of tallies tells of a client's requests in one place.
 func (c *crowd) tick(tallies ...func(tell func(client string, requests int, oldest port.Instant))) {
 	now := c.now()

@@ -49,11 +49,13 @@ func (l *raftLogger) Info(v ...any) { l.pass(port.Info, fmt.Sprint(v...)) }
 
 // Infof passes on what a person may want to know.
 func (l *raftLogger) Infof(f string, v ...any) {
-	level := port.Info
-	if strings.HasSuffix(f, "missing from unstable log; ignoring") {
-		level = port.Debug // an ordinary thing where writes are asynchronous
+	// An ordinary thing where writes are asynchronous. It comes so often that its numbers are left out.
+	const usual = "missing from unstable log; ignoring"
+	if strings.HasSuffix(f, usual) {
+		l.pass(port.Debug, "an entry is "+usual)
+		return
 	}
-	l.pass(level, fmt.Sprintf(f, v...))
+	l.pass(port.Info, fmt.Sprintf(f, v...))
 }
 
 func (l *raftLogger) Warning(v ...any)            { l.pass(port.Warn, fmt.Sprint(v...)) }

@@ -47,7 +47,11 @@ var atTick = []func(*Member){
 	func(m *Member) { m.changes.tick() },
 	func(m *Member) { m.reads.tick() },
 	func(m *Member) { m.asks.tick() },
-	func(m *Member) { m.crowd.tick(m.proposals.window.tally, m.reads.window.tally) },
+	func(m *Member) {
+		if writes, reads := m.proposals.window, m.reads.window; m.crowd.any(writes.count, reads.count) {
+			m.crowd.tick(writes.tally, reads.tally)
+		}
+	},
 	func(m *Member) { m.duties.tick(m.now()) },
 	func(m *Member) { m.writer.settle() },
 }

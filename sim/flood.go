@@ -26,6 +26,7 @@ func (c *Setup) pickFlood() {
 	}
 	c.usualPace()
 	c.Node.MaxPendingRequests, c.Node.Limits.ProposedBytes = floodPending, floodProposed
+	c.Node.MaxPendingBytes = floodPendingBytes
 }
 
 // flood is a client that asks for as much as a member lets it, all the time. It is not in the history of
@@ -46,6 +47,9 @@ const (
 	floodWork = time.Millisecond
 	// floodProposed is Limits.ProposedBytes, and floodPending MaxPendingRequests, where there is a flood.
 	floodProposed, floodPending = 64 << 10, 1000
+	// floodLarge is the size of large values. floodPendingBytes is MaxPendingBytes: as many of them
+	// wait as make the same work as floodPending small ones.
+	floodLarge, floodPendingBytes = 8 << 10, floodPending / 5 * floodLarge
 	// floodWindow is how much of the work is under way at a time, by floodProposed.
 	floodWindow = 32 * floodWork
 	floodLasts  = 2 * time.Second
@@ -74,6 +78,7 @@ func (r *Run) floods() {
 	within := 40*failoverHop + 8*r.setup.DiskMost + 4*floodWindow
 	n := &r.setup.Node
 	bounded := n.Limits.ProposedBytes == floodProposed && n.MaxPendingRequests == floodPending // a plan may say something else
+	bounded = bounded && (n.MaxPendingBytes == 0 || n.MaxPendingBytes == floodPendingBytes)
 	if r.failure != nil || !r.setup.Floods || !bounded || r.setup.Users || r.setup.Mix.Alarms || within > floodLasts/5 {
 		return
 	}
@@ -90,7 +95,7 @@ func (r *Run) floods() {
 		return
 	}
 	chance := r.world.Stream("flood")
-	f := &flood{run: r, to: r.asked(chance), work: floodWork, value: make([]byte, []int{10, 8 << 10}[chance.Intn(2)])}
+	f := &flood{run: r, to: r.asked(chance), work: floodWork, value: make([]byte, []int{10, floodLarge}[chance.Intn(2)])}
 	if f.to.now == nil || f.to.learns {
 		return
 	}
@@ -133,7 +138,7 @@ func (f *flood) pour() {
 	}
 	m := f.to.now.member
 	f.to.host.Do(0, world.Request, func() {
-		for n := range f.run.setup.Node.MaxPendingRequests - f.waiting + floodBeyond {
+		for n := range f.room() - f.waiting + floodBeyond {
 			f.waiting++
 			put := &pb.PutRequest{Key: fmt.Appendf(nil, "%s%d", floodKey, n%10), Value: f.value}
 			call.Do(f.run.gate, m, call.Caller{Address: "flood"}, &call.Put, put, func(_ *pb.PutResponse, _ *call.Outcome, err error) {
@@ -144,6 +149,15 @@ func (f *flood) pour() {
 		}
 	})
 	f.run.world.After(20*time.Millisecond, world.Client, f.pour)
+}
+
+// room is how many of the flood's requests a member has room for, at most.
+func (f *flood) room() int {
+	n := &f.run.setup.Node
+	if n.MaxPendingBytes == 0 {
+		return n.MaxPendingRequests
+	}
+	return min(n.MaxPendingRequests, n.MaxPendingBytes/len(f.value))
 }
 
 // asksBeside makes a request at the member that is flooded, which has to be answered within a time.

@@ -52,6 +52,9 @@ type summary struct {
 	Seconds float64 // of wall-clock time
 	// PerCPUSecond is how many seconds are simulated in a second of a processor, for all seeds and for those of three members.
 	PerCPUSecond, PerCPUSecondOfThree float64
+	// PerCPUSecondAsBytes is the same for seeds whose calls go through the code of a connection, and
+	// PerCPUSecondDirect for the others.
+	PerCPUSecondAsBytes, PerCPUSecondDirect float64
 }
 
 type many struct {
@@ -59,13 +62,29 @@ type many struct {
 	self  string
 	out   io.Writer
 
-	mu       sync.Mutex
-	next     uint64
-	stop     bool
-	err      error
-	sum      summary
-	threeCPU time.Duration
-	threeSim time.Duration
+	mu   sync.Mutex
+	next uint64
+	stop bool
+	err  error
+	sum  summary
+	// Of the seeds with three members; of those whose calls go as bytes, and of the others.
+	three, asBytes, direct speed
+}
+
+// speed is how much was simulated in how much time of a processor.
+type speed struct{ simulated, cpu time.Duration }
+
+func (s *speed) add(r *report) {
+	s.simulated += r.Result.Simulated
+	s.cpu += r.CPU
+}
+
+// ratio is 0 where nothing was measured.
+func (s speed) ratio() float64 {
+	if s.cpu == 0 {
+		return 0
+	}
+	return s.simulated.Seconds() / s.cpu.Seconds()
 }
 
 func (m *many) work() {
@@ -138,8 +157,12 @@ func (m *many) take(r report) {
 	m.sum.Totals.Add(r.Result)
 	m.sum.CPU += r.CPU
 	if r.Result.Members == 3 {
-		m.threeCPU += r.CPU
-		m.threeSim += r.Result.Simulated
+		m.three.add(&r)
+	}
+	if r.Result.Counts.Posts > 0 {
+		m.asBytes.add(&r)
+	} else {
+		m.direct.add(&r)
 	}
 	if r.Result.Failure != nil {
 		fmt.Fprintf(os.Stderr, "%s\n%s\n", r.Line, r.Story)
@@ -162,9 +185,8 @@ func (m *many) summary() error {
 	if s.CPU > 0 {
 		s.PerCPUSecond = float64(s.Totals.SimulatedSeconds) / s.CPU.Seconds()
 	}
-	if m.threeCPU > 0 {
-		s.PerCPUSecondOfThree = m.threeSim.Seconds() / m.threeCPU.Seconds()
-	}
+	s.PerCPUSecondOfThree = m.three.ratio()
+	s.PerCPUSecondAsBytes, s.PerCPUSecondDirect = m.asBytes.ratio(), m.direct.ratio()
 	if m.flags.asJSON {
 		enc := json.NewEncoder(m.out)
 		enc.SetIndent("", "  ")
@@ -195,6 +217,7 @@ users        allowed/refused: %v
 marks        %sevents       %d
 speed        %d simulated seconds in %.1f CPU seconds, %.1f s of wall clock
              %.0f simulated seconds per CPU second, %.0f with 3 members
+             %.0f where calls go as bytes, %.0f where they do not
 `,
 		t.Runs-t.Failed, t.Failed, s.Hung,
 		t.WithCrashes, t.WithPartitions, t.WithTornWrites, t.WithInstalled, t.WithFull,
@@ -218,7 +241,8 @@ speed        %d simulated seconds in %.1f CPU seconds, %.1f s of wall clock
 		c.Access,
 		t.Marks.Table(m.flags.marks),
 		t.Events,
-		t.SimulatedSeconds, s.CPU.Seconds(), s.Seconds, s.PerCPUSecond, s.PerCPUSecondOfThree)
+		t.SimulatedSeconds, s.CPU.Seconds(), s.Seconds, s.PerCPUSecond, s.PerCPUSecondOfThree,
+		s.PerCPUSecondAsBytes, s.PerCPUSecondDirect)
 	return err
 }
 

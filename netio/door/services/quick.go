@@ -15,10 +15,10 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Most calls by far are puts, transactions, and reads of one key. They need no goroutine: the reader of
-// their connection begins all that have come together, the member is asked for what they need in one
-// turn, and whoever writes to their client next makes the answers. What may take long goes to the
-// method's handler: see carry.go.
+// Most calls by far are puts, transactions, reads of one key, and grants and ends of leases. They
+// need no goroutine: the reader of their connection begins all that have come together, the member
+// is asked for what they need in one turn, and whoever writes to their client next makes the
+// answers. What may take long goes to the method's handler: see carry.go.
 
 // quickly is how a method is served without a goroutine.
 type quickly interface {
@@ -51,8 +51,14 @@ var quickMethods = map[string]quickly{
 		count:  func(srv *Server, _ call.RangeAnswer) { srv.traffic.operations.ranges.Add(1) },
 		encode: func(a call.RangeAnswer) any { return wire.EncodeRange(wire.HeaderOf(a.Header), a.Result) },
 	},
-	pb.KV_Put_FullMethodName: quick(&call.Put, nil, func(srv *Server, _ *pb.PutResponse) { srv.traffic.operations.puts.Add(1) }),
-	pb.KV_Txn_FullMethodName: quick(&call.Txn, txnWeight, func(srv *Server, r *pb.TxnResponse) { srv.traffic.operations.countTxn(r) }),
+	pb.KV_Put_FullMethodName:            quick(&call.Put, nil, func(srv *Server, _ *pb.PutResponse) { srv.traffic.operations.puts.Add(1) }),
+	pb.KV_Txn_FullMethodName:            quick(&call.Txn, txnWeight, func(srv *Server, r *pb.TxnResponse) { srv.traffic.operations.countTxn(r) }),
+	pb.Lease_LeaseGrant_FullMethodName:  quick(&call.LeaseGrant, nil, countGrant),
+	pb.Lease_LeaseRevoke_FullMethodName: quick(&call.LeaseRevoke, nil, func(*Server, *pb.LeaseRevokeResponse) {}),
+}
+
+func countGrant(srv *Server, r *pb.LeaseGrantResponse) {
+	srv.traffic.leaseTTL.Observe(float64(r.GetTTL()))
 }
 
 // quick is a method whose requests go through the log, which does their work. A transaction that only

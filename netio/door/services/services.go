@@ -36,7 +36,7 @@ var api = []grpc.ServiceDesc{
 	{
 		ServiceName: pb.Lease_ServiceDesc.ServiceName, Metadata: pb.Lease_ServiceDesc.Metadata, HandlerType: (*any)(nil),
 		Methods: []grpc.MethodDesc{
-			counted(&call.LeaseGrant, func(srv *Server, r *pb.LeaseGrantResponse) { srv.traffic.leaseTTL.Observe(float64(r.GetTTL())) }),
+			counted(&call.LeaseGrant, countGrant),
 			unary(&call.LeaseRevoke),
 			unary(&call.LeaseTimeToLive),
 			unary(&call.LeaseLeases),

@@ -31,7 +31,6 @@ type client struct {
 	done         func(ok bool) // what follows a request; nil: the client goes on by itself
 	audits       uint64        // requests that were made through done
 	door         door
-	part         string       // of the run that has added it; empty: the run itself
 	fresh        bool         // the request that sets out is no earlier one, tried again
 	planned      bool         // a plan can tell its requests, one by one
 	later        []*PlanEvent // those that wait for it
@@ -52,7 +51,7 @@ func (r *Run) addClient() *client {
 func (r *Run) addNobody() *client {
 	id := len(r.clients)
 	s := r.world.Stream("client " + strconv.Itoa(id))
-	c := &client{connection: connection{run: r, id: id, chance: s}, op: -1, door: r.doorOf(id), part: r.adding}
+	c := &client{connection: connection{run: r, id: id, chance: s, part: r.adding}, op: -1, door: r.doorOf(id)}
 	c.make = workload.New(r.setup.Mix, r.world.Stream("requests "+strconv.Itoa(id)))
 	c.make.NameValues(strconv.Itoa(id) + ".")
 	c.move()

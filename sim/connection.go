@@ -20,6 +20,7 @@ type connection struct {
 	chance *prng.Source
 	at     *seat // the member that it leads to
 	who    *identity
+	part   string     // of the run that has added it; empty: the run itself
 	told   *PlanEvent // the line of the plan for the call that comes next; nil: there is none
 }
 

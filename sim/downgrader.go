@@ -30,10 +30,12 @@ type downgrader struct {
 // addDowngrader adds one to some of the runs.
 func (r *Run) addDowngrader() {
 	if prng.New(r.setup.Seed, "downgrades").Permille(250) {
-		d := &downgrader{connection: &connection{run: r, id: downgraderID, chance: r.world.Stream("downgrader"), at: r.seats[0]}}
-		r.actAs(d.connection, "downgrader", rootUser)
-		d.act()
+		r.newDowngrader().act()
 	}
+}
+
+func (r *Run) newDowngrader() *downgrader {
+	return &downgrader{connection: r.newOperator("downgrader", downgraderID)}
 }
 
 func (d *downgrader) act() {
@@ -45,7 +47,7 @@ func (d *downgrader) act() {
 			return
 		}
 		d.move()
-		d.ask(d.request())
+		d.ask(d.request(), d.act)
 	})
 }
 
@@ -61,10 +63,10 @@ func (d *downgrader) request() *pb.DowngradeRequest {
 	return &pb.DowngradeRequest{Action: pb.DowngradeRequest_DowngradeAction(d.chance.Intn(3)), Version: versions[d.chance.Weighted([]int{5, 5, 1, 1})]}
 }
 
-func (d *downgrader) ask(r *pb.DowngradeRequest) {
+func (d *downgrader) ask(r *pb.DowngradeRequest, then func()) {
 	unary(d.connection, 3*time.Second, &call.Downgrade, r, func(p reply) {
 		d.hear(r, p)
-		d.act()
+		then()
 	})
 }
 

@@ -122,6 +122,27 @@ func TestPlan_LeasesLocksElectionsAndWatches(t *testing.T) {
 	}
 }
 
+// The downgrade that a plan leaves enabled is ended with the trouble, so that the run can go on.
+func TestPlan_DowngradesAndDefragmentations(t *testing.T) {
+	p, err := ReadPlan(strings.NewReader(`
+		set Trouble 8s
+		4s client who=operator at=m1 DowngradeRequest action:ENABLE version:"3.6"
+		5s client who=operator at=m2 DowngradeRequest action:ENABLE version:"3.6"
+		6s client who=operator at=m2 DefragmentRequest
+	`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var story strings.Builder
+	r := Simulate(Options{Plan: p, Story: &story})
+	if r.Failure != nil {
+		t.Fatal(r.Failure)
+	}
+	if r.Counts.Tidied != 1 || !strings.Contains(strings.ToLower(story.String()), "downgrade") {
+		t.Errorf("%d members were defragmented in this run:\n%s", r.Counts.Tidied, &story)
+	}
+}
+
 // A plan written by hand: what it does not name is plain.
 func TestPlan_WrittenByHand(t *testing.T) {
 	p, err := ReadPlan(strings.NewReader(`

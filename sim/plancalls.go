@@ -239,6 +239,9 @@ func (e *errand) planned(request proto.Message) {
 		return
 	}
 	r := e.conn.run
+	if r.notes != nil && isUpkeep(request) && e.conn.part != "" && !r.settling() {
+		r.notes.inPlaceOf(e.conn.part, e.event(operatorName, request))
+	}
 	if r.notes == nil || r.quiet || request == nil || !isCall(request) {
 		return
 	}
@@ -297,12 +300,15 @@ func (r *Run) followServices() {
 		leaders: make(map[string][]*v3electionpb.LeaderKey), leaving: make(map[int64]bool),
 		watchers: make(map[string]*planWatcher)}
 	r.services = p
+	upkeep := &planUpkeep{run: r}
 	for i := range r.follows.Events {
 		e := &r.follows.Events[i]
 		switch {
 		case e.Request == nil:
 		case isWatch(e.Request):
 			r.at(e.At, world.Client, func() { p.watch(e) })
+		case isUpkeep(e.Request):
+			r.at(e.At, world.Client, func() { upkeep.make(e) })
 		case isCall(e.Request):
 			r.at(e.At, world.Client, func() { p.make(e) })
 		}

@@ -89,7 +89,7 @@ func (r *Run) followClients() {
 	}
 	for i := range r.follows.Events {
 		e := &r.follows.Events[i]
-		if e.What == clientEvent && !isCall(e.Request) && !isWatch(e.Request) {
+		if e.What == clientEvent && !isCall(e.Request) && !isWatch(e.Request) && !isUpkeep(e.Request) {
 			c := r.clients[e.client()]
 			r.at(e.At, world.Client, func() { c.follow(e) })
 		}

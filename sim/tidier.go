@@ -19,11 +19,11 @@ type tidier struct{ *connection }
 // addTidier adds one to some of the runs.
 func (r *Run) addTidier() {
 	if prng.New(r.setup.Seed, "tidier").Permille(200) {
-		t := &tidier{&connection{run: r, id: tidierID, chance: r.world.Stream("tidier"), at: r.seats[0]}}
-		r.actAs(t.connection, "tidier", rootUser)
-		t.act()
+		r.newTidier().act()
 	}
 }
+
+func (r *Run) newTidier() *tidier { return &tidier{r.newOperator("tidier", tidierID)} }
 
 func (t *tidier) act() {
 	t.run.world.After(t.chance.Duration(500*time.Millisecond, 8*time.Second), world.Client, func() {
@@ -31,11 +31,16 @@ func (t *tidier) act() {
 			return
 		}
 		t.move()
-		unary(t.connection, 3*time.Second, &call.Defragment, &pb.DefragmentRequest{}, func(p reply) {
-			if p.got {
-				t.run.counts.Tidied++
-			}
-			t.act()
-		})
+		t.tidy(t.act)
+	})
+}
+
+// tidy defragments the member that it is at.
+func (t *tidier) tidy(then func()) {
+	unary(t.connection, 3*time.Second, &call.Defragment, &pb.DefragmentRequest{}, func(p reply) {
+		if p.got {
+			t.run.counts.Tidied++
+		}
+		then()
 	})
 }

@@ -49,7 +49,7 @@ func (l *raftLogger) Info(v ...any) { l.pass(port.Info, fmt.Sprint(v...)) }
 
 // Infof passes on what a person may want to know.
 func (l *raftLogger) Infof(f string, v ...any) {
-	// An ordinary thing where writes are asynchronous. It comes so often that its numbers are left out.
+	// An ordinary thing where writes are asynchronous, and too frequent to format its numbers.
 	const usual = "missing from unstable log; ignoring"
 	if strings.HasSuffix(f, usual) {
 		l.pass(port.Debug, "an entry is "+usual)

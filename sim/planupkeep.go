@@ -34,8 +34,8 @@ type planUpkeep struct {
 	run        *Run
 	tidier     *tidier
 	downgrader *downgrader
-	// asking: a request about downgrades is under way. Of two at a time the downgrader could not tell
-	// which comes first, so the second one is left out.
+	// asking: a request about downgrades is under way. Of two at a time the downgrader could not
+	// tell which comes first, so the second one is left out.
 	asking bool
 }
 

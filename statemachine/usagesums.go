@@ -9,9 +9,9 @@ import (
 	"github.com/detcd/detcd/statemachine/keytree"
 )
 
-// A question about sizes leaves the sums of stretches of keys behind. The next one brings them up to
-// date by the event log, and looks only at keys that may be among the largest. Writes do nothing for
-// that.
+// A question about sizes leaves the sums of stretches of keys behind. The next one brings them up
+// to date by the event log, and looks only at keys that may be among the largest. Writes do nothing
+// for that.
 
 // usageSums are the sums that were left last. They never change; any reader may replace them.
 type usageSums struct {
@@ -24,8 +24,8 @@ type stretch struct {
 	auth.Range
 	Amount
 	deleted int64 // how many of its keys are deleted, and can still be read
-	// No key that exists takes more than largest, and no deleted one more than largestDeleted. Unless
-	// loose is set, one takes as much.
+	// No key that exists takes more than largest, and no deleted one more than largestDeleted.
+	// Unless loose is set, one takes as much.
 	largest, largestDeleted int64
 	loose                   bool
 	// depth is the length from which on no key has a usualSeparator.
@@ -111,8 +111,8 @@ func (v *View) eventsBetween(a, b int64) events {
 	return events{v.log.find(min(a, b) + 1), v.log.find(max(a, b) + 1)}
 }
 
-// validSums returns the sums that were left, as they are for this view and this query. It leaves out
-// those that it can't bring up to date.
+// validSums returns the sums that were left, as they are for this view and this query. It leaves
+// out those that it can't bring up to date.
 func (s *usageSearch) validSums() []stretch {
 	v, since, old := s.view, s.query.Since, s.view.keys.store.sums.Load()
 	if old == nil || old.rev > v.rev || old.compacted > v.compacted || old.rev < v.compacted {

@@ -47,14 +47,14 @@ func searching[Req, Resp any, P interface {
 const (
 	// usageEvery is the least time between two looks at whether the sums of sizes are outdated.
 	usageEvery = time.Second
-	// usageRest is how many times as long as adding them up has taken the next look waits at least.
+	// usageRest is the least pause after adding them up, as a multiple of the time that took.
 	usageRest = 100
-	// usageBusy is from how many changes between two looks on the sums would be outdated again at once.
+	// usageBusy is how many changes between two looks make a member too busy for that.
 	usageBusy = 16 << 10
 )
 
-// prepareUsage keeps the sums of sizes up to date, so that also the first du is quick, until ctx ends.
-// It takes a hundredth of one processor at most.
+// prepareUsage keeps the sums of sizes up to date until ctx ends, so that the first du is quick,
+// too. It takes a hundredth of one processor at most.
 func (srv *Server) prepareUsage(ctx context.Context) {
 	next := time.NewTimer(usageEvery)
 	defer next.Stop()

@@ -244,6 +244,9 @@ func (c *quickCall[Req, Resp]) end() {
 	how.spare.Put(c)
 }
 
+// The server finds this by a type assertion. Without it, large lists would be unpacked whole.
+var _ rpcserver.PieceCodec = (*wire.Codec)(nil)
+
 // outgoing is an encoded answer: data, or size bytes that next makes piece by piece.
 type outgoing struct {
 	data mem.BufferSlice

@@ -24,7 +24,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"runtime/pprof"
 	"time"
 
@@ -192,26 +191,9 @@ type report struct {
 	CPU    time.Duration // that the seed took, checks and all
 }
 
-// A batch lets garbage lie, up to so many percent of what is in use. The state of a run is a few megabytes only, which would be looked through again and
-// again. So ballastBytes more count as in use: memory that is never touched, and takes none of the machine's. More garbage than that costs more than it saves:
-// the processor's caches hold less of the memory that is used again.
-const (
-	garbagePercent = 200
-	ballastBytes   = 40 << 20
-)
-
 // runBatch runs seeds one after the other, and prints a report of each.
 func runBatch(f flags, out io.Writer) error {
-	// As many batches run at a time as there are processors, so each has one. With more, the garbage collector would take time on the others.
-	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(1)
-	}
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(garbagePercent)
-		ballast := make([]byte, ballastBytes)
-		defer runtime.KeepAlive(ballast)
-		useHugePages()
-	}
+	defer runtime.KeepAlive(tuneRuntime())
 	if f.profile != "" {
 		file, err := os.Create(f.profile)
 		if err != nil {

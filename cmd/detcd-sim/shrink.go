@@ -230,6 +230,7 @@ type trial struct {
 
 // runPlans runs plans, and answers each with a line: how it has failed, if it has.
 func runPlans(f flags, in io.Reader, out io.Writer) error {
+	defer runtime.KeepAlive(tuneRuntime())
 	dec := json.NewDecoder(in)
 	for {
 		var t trial

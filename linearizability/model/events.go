@@ -12,20 +12,22 @@ func (s *State) Changes() int { return len(s.history) }
 // the key. Compaction takes nothing away here.
 func (s *State) Events() []*mvccpb.Event {
 	events := make([]*mvccpb.Event, 0, len(s.history))
-	before := map[string]*version{} // as of the revision before that of the change at hand
-	settled := 0                    // how many changes before has seen
+	before := map[string]*version{}                             // as of the revision before that of the change at hand
+	settled := 0                                                // how many changes before has seen
+	told := make(map[*version]*mvccpb.KeyValue, len(s.history)) // a prev_kv is an earlier kv
 	for _, v := range s.history {
 		for ; s.history[settled].changed < v.changed; settled++ {
 			before[s.history[settled].key] = s.history[settled]
 		}
 		e := &mvccpb.Event{Kv: v.keyValue()}
+		told[v] = e.Kv
 		created := v.created == v.changed
 		if v.number == 0 {
 			e.Type, created = mvccpb.Event_DELETE, false
 			e.Kv = &mvccpb.KeyValue{Key: []byte(v.key), ModRevision: v.changed}
 		}
 		if old := before[v.key]; old != nil && old.number > 0 && !created {
-			e.PrevKv = old.keyValue()
+			e.PrevKv = told[old]
 		}
 		events = append(events, e)
 	}

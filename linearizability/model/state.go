@@ -217,10 +217,11 @@ func inRange(k string, key, end []byte) bool {
 	}
 }
 
+// keyValue shares the value, which nobody changes.
 func (v *version) keyValue() *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
 		Key:            []byte(v.key),
-		Value:          slices.Clone(v.value),
+		Value:          slices.Clip(v.value),
 		CreateRevision: v.created,
 		ModRevision:    v.changed,
 		Version:        v.number,

@@ -158,10 +158,12 @@ func (given leaseIDs) nameInLog(r *pb.InternalRaftRequest) string {
 // nameOf is a text that equal requests share, and no others. Grants of leases are equal if their ids are: members may grant a longer TTL than was
 // asked for.
 func nameOf(r *pb.InternalRaftRequest) string {
-	r = proto.CloneOf(withoutSecrets(r))
-	r.Header, r.ID = nil, 0
-	if g := r.GetLeaseGrant(); g != nil {
-		g.TTL = 0
+	if r = withoutSecrets(r); r.Header != nil || r.ID != 0 || r.LeaseGrant != nil {
+		r = proto.CloneOf(r)
+		r.Header, r.ID = nil, 0
+		if g := r.GetLeaseGrant(); g != nil {
+			g.TTL = 0
+		}
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
 	if err != nil {

@@ -45,9 +45,20 @@ func CheckShapes(log []linearizability.Applied, h linearizability.History, l Lim
 
 // ofShape says whether an error tells of a fault of the request's shape, where the state was not asked.
 func ofShape(err error) bool {
-	return containsError([]error{rpctypes.ErrGRPCEmptyKey, rpctypes.ErrGRPCInvalidSortOption, rpctypes.ErrGRPCValueProvided, rpctypes.ErrGRPCLeaseProvided,
-		rpctypes.ErrGRPCTooManyOps, rpctypes.ErrGRPCKeyNotFound, rpctypes.ErrGRPCDuplicateKey, rpctypes.ErrGRPCRequestTooLarge, rpctypes.ErrGRPCLeaseTTLTooLarge}, err)
+	return err != nil && slices.Contains(shapeWords, rpctypes.ErrorDesc(err))
 }
+
+var shapeWords = func() (words []string) {
+	for _, err := range []error{
+		rpctypes.ErrGRPCEmptyKey, rpctypes.ErrGRPCInvalidSortOption, rpctypes.ErrGRPCValueProvided,
+		rpctypes.ErrGRPCLeaseProvided, rpctypes.ErrGRPCTooManyOps, rpctypes.ErrGRPCKeyNotFound,
+		rpctypes.ErrGRPCDuplicateKey, rpctypes.ErrGRPCRequestTooLarge,
+		rpctypes.ErrGRPCLeaseTTLTooLarge,
+	} {
+		words = append(words, rpctypes.ErrorDesc(err))
+	}
+	return words
+}()
 
 func containsError(errs []error, err error) bool {
 	return slices.ContainsFunc(errs, func(one error) bool { return err != nil && rpctypes.ErrorDesc(one) == rpctypes.ErrorDesc(err) })

@@ -37,6 +37,9 @@ func usersWrapped(m proto.Message) *pb.InternalRaftRequest {
 
 // usersIn is such a request inside one of the log's; nil if there is none.
 func usersIn(r *pb.InternalRaftRequest) (found proto.Message) {
+	if r.LeaseCheckpoint != nil {
+		return nil // it is frequent, and the search takes long
+	}
 	r.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		if f.Message() != nil && changesUsers(v.Message().Interface()) {
 			found = v.Message().Interface()

@@ -4,6 +4,7 @@ package watches
 
 import (
 	"fmt"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -119,7 +120,7 @@ func (u *unit) bookmark() bool {
 
 // unitsOf puts fragments together.
 func unitsOf(w *Record) []unit {
-	var units []unit
+	units := make([]unit, 0, len(w.Told))
 	open := false
 	for _, told := range w.Told {
 		r := told.Response
@@ -128,7 +129,11 @@ func unitsOf(w *Record) []unit {
 		}
 		u := &units[len(units)-1]
 		u.canceled, u.compacted, u.reason = r.GetCanceled(), r.GetCompactRevision(), r.GetCancelReason()
-		u.events = append(u.events, r.GetEvents()...)
+		if open {
+			u.events = append(u.events, r.GetEvents()...)
+		} else {
+			u.events = slices.Clip(r.GetEvents())
+		}
 		u.stamp, u.revision = told.Stamp, r.GetHeader().GetRevision()
 		open = r.GetFragment()
 		u.whole = !open

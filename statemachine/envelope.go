@@ -369,11 +369,10 @@ func (e *Envelope) decodeRequests(d *decoder) error {
 		if len(slab) == 0 {
 			slab = make([]putRequest, min(len(e.Requests)-i, envelopeSlab))
 		}
-		if slab[0].decode(body) {
-			e.Requests[i], slab = &slab[0].request, slab[1:]
+		room := &slab[0]
+		if e.Requests[i], slab = &room.request, slab[1:]; room.decode(body) {
 			continue
 		}
-		e.Requests[i] = &pb.InternalRaftRequest{}
 		if err := proto.Unmarshal(body, e.Requests[i]); err != nil {
 			return fmt.Errorf("statemachine: request %d of %d in a batch: %w", i, n, err)
 		}

@@ -68,7 +68,7 @@ func (d *decoder) head(version format.Version) (h head) {
 // stateHash mixes the sum of the items' hashes with the numbers that are no items. In format version 1, which has no place for it, the version itself
 // does not count.
 func (h *head) stateHash(content uint64) uint64 {
-	b := binary.LittleEndian.AppendUint64([]byte{'T'}, content)
+	b := binary.LittleEndian.AppendUint64(append(make([]byte, 0, 256), 'T'), content)
 	b = binary.AppendVarint(binary.AppendVarint(b, h.rev), h.compacted)
 	b = appendString(b, h.clusterVersion)
 	b = appendString(appendBool(b, h.downgrade.Enabled), h.downgrade.Target)

@@ -168,16 +168,16 @@ func (s *restorer) take(body []byte) error {
 	if err == nil {
 		err = s.builder.Add(item)
 	}
+	if err == nil {
+		return nil
+	}
 	if newer := (*format.NewerError)(nil); errors.As(err, &newer) {
 		return err
 	}
 	if unwritten := (*writeError)(nil); errors.As(err, &unwritten) {
 		return unwritten.error
 	}
-	if err != nil {
-		return damaged("record %d: %v", s.records, err)
-	}
-	return nil
+	return damaged("record %d: %v", s.records, err)
 }
 
 // header reads the head of a state, whose first number says how the rest is to be read.

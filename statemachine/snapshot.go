@@ -38,6 +38,8 @@ const (
 	trailerHashBytes = 8
 	// snapshotFill is the default of SnapshotReader.FillBytes.
 	snapshotFill = 16 << 10
+	// fillSlack is room for the record that ends a refill, and for the rows of a small state.
+	fillSlack = 2 << 10
 )
 
 // SnapshotReader produces a view's snapshot as it is read: its memory is bounded by FillBytes and the largest value. It
@@ -118,7 +120,7 @@ func (s *SnapshotReader) WriteTo(w io.Writer) (total int64, err error) {
 func (s *SnapshotReader) fill() {
 	s.buf = s.buf[:0]
 	if s.records == 0 {
-		s.buf = append(s.buf, snapshotMagic...)
+		s.buf = append(make([]byte, 0, min(int64(s.FillBytes), s.view.bytes)+fillSlack), snapshotMagic...)
 	}
 	for s.records == 0 || len(s.buf) < s.FillBytes { // the magic by itself is no refill
 		item, more := s.walk.Next()

@@ -34,7 +34,7 @@ func (m *Machine) ApplyUntil(revision int64, index, term uint64, e *Envelope) {
 
 // SnapshotRevision reads the beginning of a snapshot, and returns the revision of its state. Only Restore finds out whether the snapshot is intact.
 func SnapshotRevision(r io.Reader, known format.Version) (int64, error) {
-	s := &restorer{in: bufio.NewReaderSize(r, snapshotFill), digest: xxhash.New(), known: known}
+	s := &restorer{in: bufio.NewReaderSize(r, 512), digest: xxhash.New(), known: known}
 	if err := s.magic(); err != nil {
 		return 0, err
 	}

@@ -13,10 +13,16 @@ type duty interface {
 	begin(term uint64)
 	// tick tells that Config.TickInterval has passed.
 	tick(now port.Instant)
-	// applied is called near the end of each turn: the published state holds all entries up to index. The index may be that of the turn before.
-	applied(index uint64)
 	// end tells that the member stops, or can't go on: whoever waits is answered, and what is held is given back. Ticks may follow.
 	end()
+}
+
+// An applier is a duty with work in each turn. There are few: a turn goes through these alone.
+type applier interface {
+	duty
+	// applied is called near the end of each turn: the published state holds all entries up to index.
+	// The index may be that of the turn before.
+	applied(index uint64)
 }
 
 // idle does nothing. A duty that embeds it writes only the methods that it needs.
@@ -26,7 +32,6 @@ var _ duty = idle{}
 
 func (idle) begin(uint64)      {}
 func (idle) tick(port.Instant) {}
-func (idle) applied(uint64)    {}
 func (idle) end()              {}
 
 // duties are a member's, in their order.
@@ -44,10 +49,14 @@ func (l duties) tick(now port.Instant) {
 	}
 }
 
-func (l duties) applied(index uint64) {
+// appliers returns those that are such, in their order.
+func (l duties) appliers() (some []applier) {
 	for _, d := range l {
-		d.applied(index)
+		if a, is := d.(applier); is {
+			some = append(some, a)
+		}
 	}
+	return some
 }
 
 func (l duties) end() {

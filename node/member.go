@@ -61,6 +61,8 @@ type Member struct {
 	leaderless  leaderless
 	lately      lately
 	duties      duties
+	appliers    []applier // among the duties
+	nextTick    func()    // tick, bound once
 
 	peersChanged bool // and the network was not told yet
 	versionAsked bool // this leader has proposed a cluster version
@@ -113,6 +115,7 @@ func newMember(config Config, ports Ports) *Member {
 	m.lately = lately{core: c}
 	m.views.compacting = m.points.hold
 	m.duties = m.listDuties()
+	m.appliers, m.nextTick = m.duties.appliers(), m.tick
 	return m
 }
 

@@ -49,6 +49,9 @@ func (l *raftLogger) Info(v ...any) { l.pass(port.Info, fmt.Sprint(v...)) }
 
 // Infof passes on what a person may want to know.
 func (l *raftLogger) Infof(f string, v ...any) {
+	if log, may := l.log.(port.MutedLogger); may && log.Muted() {
+		return
+	}
 	// An ordinary thing where writes are asynchronous, and too frequent to format its numbers.
 	const usual = "missing from unstable log; ignoring"
 	if strings.HasSuffix(f, usual) {

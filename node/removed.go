@@ -26,15 +26,19 @@ type removed struct {
 	writer *writer
 	// retire sends clients elsewhere.
 	retire func()
-	gone   bool // the removal is applied here
-	ticks  int  // since then
+	looked uint64 // the entry after which it was last looked for
+	gone   bool   // the removal is applied here
+	ticks  int    // since then
 	by     leaving
 	// owed are the answers to those who have asked this member for its removal. They are given when it ends: then the others know.
 	owed []func()
 }
 
 func (r *removed) applied(index uint64) {
-	if r.gone || r.failed != nil || !r.machine.Removed(uint64(r.config.ID)) {
+	if r.gone || r.failed != nil || index == r.looked {
+		return
+	}
+	if r.looked = index; !r.machine.Removed(uint64(r.config.ID)) {
 		return
 	}
 	r.gone = true

@@ -167,7 +167,7 @@ func (r *retention) tendFollowers() {
 		r.followers = nil
 		return
 	}
-	var followers []follower
+	followers := make([]follower, 0, len(r.followers))
 	r.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if port.MemberID(id) == r.config.ID || pr.State == tracker.StateSnapshot {
 			return

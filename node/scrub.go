@@ -29,10 +29,12 @@ type scrubs struct {
 	// begun: next is set. next is when to read on, or to go on mending.
 	begun bool
 	next  port.Instant
-	// segments and snapshot are what the present pass reads, one after the other; nil: it has not come to that. marked is which snapshot. The lane touches them while reading.
-	segments *wal.Scrubber
-	snapshot *snapshot.Scrubber
-	marked   savedSnapshot
+	// segments and snapshot are what a pass reads, one after the other; nil: there was none yet. The
+	// lane touches them while reading. marked is which snapshot; atSnapshot: the log has been read.
+	segments   *wal.Scrubber
+	snapshot   *snapshot.Scrubber
+	marked     savedSnapshot
+	atSnapshot bool
 	// value is where this pass goes on with the large values, when the rest is read; 0: it has not come to
 	// that.
 	value   uint32
@@ -66,6 +68,7 @@ func (s *scrubs) tick(now port.Instant) {
 func (s *scrubs) readOn() {
 	if s.segments == nil {
 		s.segments = wal.NewScrubber(s.writer.log)
+		s.snapshot = snapshot.NewScrubber(s.ports.SnapshotDisk, 0, 0)
 	}
 	s.reading = true
 	if s.value > 0 {
@@ -73,10 +76,11 @@ func (s *scrubs) readOn() {
 		return
 	}
 	segments, snap, end, limit := s.segments, s.snapshot, s.writer.reach.at, int64(s.config.Limits.ScrubBytes)
+	atSnapshot := s.atSnapshot
 	var done bool
 	var err error
 	s.ports.ScrubLane.Run(func() {
-		if snap != nil {
+		if atSnapshot {
 			done, err = snap.Next(limit)
 		} else {
 			done, err = segments.Next(end, limit)
@@ -88,7 +92,7 @@ func (s *scrubs) readOn() {
 		}
 		switch {
 		case err != nil:
-			s.segments, s.snapshot = nil, nil // once that is mended, all is read again
+			s.rewind() // once that is mended, all is read again
 			s.found(err)
 		case done:
 			s.turnPage()
@@ -113,16 +117,23 @@ func (s *scrubs) readValues() {
 // turnPage goes on to the snapshot when the log is read, then to those that are kept for the past, and
 // then to the large values.
 func (s *scrubs) turnPage() {
-	if s.snapshot == nil && s.writer.marked.index > 0 {
-		s.marked = s.writer.marked
-		s.snapshot = snapshot.NewScrubber(s.ports.SnapshotDisk, s.marked.index, s.marked.term)
+	next := s.writer.marked
+	if s.atSnapshot {
+		next = s.snapshots.past.before(s.marked.index)
+	}
+	if next.index > 0 {
+		s.marked, s.atSnapshot = next, true
+		s.snapshot.Again(next.index, next.term)
 		return
 	}
-	if older := s.snapshots.past.before(s.marked.index); s.snapshot != nil && older.index > 0 {
-		s.marked, s.snapshot = older, snapshot.NewScrubber(s.ports.SnapshotDisk, older.index, older.term)
-		return
-	}
-	s.segments, s.snapshot, s.value = nil, nil, 1
+	s.rewind()
+	s.value = 1
+}
+
+// rewind has the log be read next, from its beginning.
+func (s *scrubs) rewind() {
+	s.segments.Again()
+	s.atSnapshot = false
 }
 
 // rest ends a pass.

@@ -202,6 +202,7 @@ func (s *snapshots) take(again bool) {
 	var size, room int64
 	var err, broken error
 	last := s.writer.marked.bytes
+	options.Expected = last
 	s.ports.SnapshotLane.Run(func() {
 		if err = makeRoom(); err == nil {
 			err = leastRoom(disk, last)

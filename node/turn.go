@@ -36,7 +36,9 @@ var endOfTurn = []func(*Member){
 	// After publish: duties work with the published state. Last: clients' work goes first.
 	func(m *Member) {
 		index, _ := m.machine.Applied()
-		m.duties.applied(index)
+		for _, d := range m.appliers {
+			d.applied(index)
+		}
 	},
 }
 
@@ -94,7 +96,7 @@ func (m *Member) tick() {
 	if m.failed != nil || m.writer.closed {
 		return
 	}
-	m.ports.Clock.After(m.config.TickInterval, m.tick)
+	m.ports.Clock.After(m.config.TickInterval, m.nextTick)
 	for _, step := range atTick {
 		step(m)
 	}

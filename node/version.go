@@ -61,6 +61,9 @@ func (v *versions) tick(port.Instant) {
 		markRaiseHeld.Hit()
 		return
 	}
+	if v.machine.Format() >= v.config.KnownFormat {
+		return // as nearly always
+	}
 	to := v.readByAll()
 	if to <= v.machine.Format() {
 		return

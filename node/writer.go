@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -25,6 +26,9 @@ type writer struct {
 	// queue waits for the write under way.
 	queue, underWay []appendRequest
 	busy            bool
+	// spare and batches are the memory of the last write, for the next one.
+	spare   []appendRequest
+	batches []wal.Batch
 	// writes counts those that have begun.
 	writes uint64
 	// hardState is the newest one that was put into the queue: nothing in it is ahead of the entries there.
@@ -135,9 +139,9 @@ func (w *writer) start() {
 // write begins a write of all that waits. With settle, the log is then marked as synced up to its end.
 func (w *writer) write(settle bool) {
 	requests := w.queue
-	w.queue, w.busy = nil, true
+	w.queue, w.spare, w.busy = w.spare, nil, true
 	w.writes++
-	batches := make([]wal.Batch, len(requests))
+	batches := slices.Grow(w.batches, len(requests))[:len(requests)]
 	marked := false
 	for i := range requests {
 		batches[i] = requests[i].batch
@@ -168,7 +172,11 @@ func (w *writer) write(settle bool) {
 		}
 		w.wroteAt = w.now()
 		w.noteReach(at, marked, settle)
+		clear(batches)
+		w.batches = batches[:0]
 		w.written(requests)
+		clear(requests)
+		w.spare = requests[:0]
 	})
 }
 

@@ -175,3 +175,9 @@ const (
 type Logger interface {
 	Log(level Level, msg string, kv ...any)
 }
+
+// MutedLogger is a Logger that may drop all lines. Then nobody has to make their texts.
+type MutedLogger interface {
+	Logger
+	Muted() bool
+}

@@ -13,11 +13,20 @@ type Scrubber struct {
 	disk        port.Disk
 	index, term uint64
 	reader      *Reader // nil: nothing was read yet
+	block       []byte  // the memory of the reader before
 }
 
 // NewScrubber begins with the snapshot of an index and term. It opens the file only while it reads.
 func NewScrubber(d port.Disk, index, term uint64) *Scrubber {
 	return &Scrubber{disk: d, index: index, term: term}
+}
+
+// Again begins with another snapshot, and the memory of this one.
+func (s *Scrubber) Again(index, term uint64) {
+	if s.reader != nil {
+		s.block = s.reader.block
+	}
+	s.index, s.term, s.reader = index, term, nil
 }
 
 // Next reads on for about limit bytes. done says that all has been read, or that the file is not there any more. Where something is not as it was written, or can't be read, Next
@@ -35,7 +44,7 @@ func (s *Scrubber) Next(limit int64) (done bool, err error) {
 	r := s.reader
 	if r == nil {
 		port.Uncache(f, 0, limit)
-		r = &Reader{file: f, name: name, check: newChecker(s.index, s.term)}
+		r = &Reader{file: f, name: name, check: newChecker(s.index, s.term), block: s.block}
 		if err = r.header(s.index, s.term); err != nil {
 			return true, atPlace(r, err)
 		}

@@ -18,6 +18,8 @@ type Options struct {
 	BlockBytes int
 	// SyncBytes is how much is written between two syncs (default 1 MiB). A sync of the log on the same disk waits for that much: with 16 MiB it took up to 60 ms.
 	SyncBytes int
+	// Expected is about how large the file will be. It saves copies as the first block grows.
+	Expected int64
 }
 
 const defaultSyncBytes = 1 << 20
@@ -92,12 +94,12 @@ func begin(d port.Disk, id wal.Identity, mark wal.SnapshotMark, suffix string, o
 	if err := in.flush(kindHeader); err != nil {
 		return nil, errors.Join(err, in.Abort())
 	}
-	in.block = make([]byte, frameBytes, min(blockBytesLeast, in.full))
+	in.block = make([]byte, frameBytes, min(blockBytesLeast+o.Expected+o.Expected/8, int64(in.full)))
 	return in, nil
 }
 
-// blockBytesLeast is how much the first block has room for at first. Most snapshots of a young cluster are no larger.
-const blockBytesLeast = 8 << 10
+// blockBytesLeast is how much more than is expected the first block has room for at first.
+const blockBytesLeast = 4 << 10
 
 // makeRoom gives the block being filled room for more, up to a whole block.
 func (in *Incoming) makeRoom() {

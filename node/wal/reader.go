@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -89,6 +90,11 @@ func (r *reader) record(off int64) (rec record, ok bool, err error) {
 	return f.record, true, nil
 }
 
+// blank is what tail passes over at once, but for blankSlack bytes: a record may begin with zeroes.
+var blank [1 << 10]byte
+
+const blankSlack = 16
+
 // tail looks at everything from off, where no record could be read, to the end of the segment. dirty is the offset behind the last byte that is
 // not zero; off, if all are zero. later says whether there is an intact record of a batch after the given one. It reads scan bytes at once.
 func (r *reader) tail(off int64, batch uint64, scan int64) (dirty int64, later bool, err error) {
@@ -100,9 +106,13 @@ func (r *reader) tail(off int64, batch uint64, scan int64) (dirty int64, later b
 			return 0, false, err
 		}
 		for i := 0; i < len(b) && int64(i) < scan; i += 8 {
+			if len(b)-i >= len(blank) && bytes.Equal(b[i:i+len(blank)], blank[:]) {
+				i += len(blank) - blankSlack - 8 // the usual case, a segment's unused end
+				continue
+			}
 			word := b[i:min(i+8, len(b))]
 			if len(b)-i >= frameBytes && order.Uint64(word) == 0 && b[i+12] == 0 {
-				continue // the usual case, a segment's unused end: no record begins here, and these bytes are zero
+				continue // no record begins here, and these bytes are zero
 			}
 			for j, c := range word {
 				if c != 0 {

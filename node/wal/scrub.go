@@ -28,6 +28,9 @@ type Scrubber struct {
 // NewScrubber begins a pass over the log's segments. It opens a file only while it reads.
 func NewScrubber(l *Log) *Scrubber { return &Scrubber{log: l} }
 
+// Again begins another pass, with the memory of this one.
+func (s *Scrubber) Again() { *s = Scrubber{log: s.log, chunk: s.chunk} }
+
 // Next reads on for about limit bytes. The log must be known to be durable up to end. done says that the pass is over: all that was durable has been read.
 //
 // Where something is not as it was written, or can't be read, Next returns a CorruptError that names the place. The next call goes on behind that segment.

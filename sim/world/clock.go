@@ -25,7 +25,8 @@ const million = 1_000_000
 // Now returns what the clock shows.
 func (c *Clock) Now() port.Instant {
 	passed := c.host.w.now - c.born - c.stood
-	return port.Instant(c.origin + passed + scale(passed, c.host.drift, million))
+	gained := passed/million*c.host.drift + passed%million*c.host.drift/million // without overflow
+	return port.Instant(c.origin + passed + gained)
 }
 
 // Drift is how many microseconds a second the host's clock gains.

@@ -20,9 +20,10 @@ const sectorBytes = 512
 type inode struct {
 	data []byte
 
-	// undo holds, in order, for each write since the last sync and each sector that it touched, what the sector was before.
+	// undo holds, in order, for each write since the last sync and each sector that it touched, what
+	// it has replaced there.
 	undo []preimage
-	old  []byte // the sectors of undo that were not all zeroes, one after the other
+	old  []byte // those of the replaced bytes that were not all zeroes, one piece after the other
 	// sizes are those that the file had since the last sync, the newest last; empty when the size is durable.
 	sizes     []int64
 	synced    int64 // the durable size
@@ -30,14 +31,18 @@ type inode struct {
 	defects   []defect
 }
 
+// preimage is what a write has replaced within one sector.
 type preimage struct {
-	sector int64
-	old    int    // where in inode.old the sector's bytes begin; zeroes: they are not kept
-	write  uint32 // counts writes, to tell torn ones
+	off   int64
+	old   int    // where in inode.old the bytes begin; zeroes: they are not kept
+	write uint32 // counts writes, to tell torn ones
+	size  uint16
 }
 
-// zeroes is the place in inode.old of a sector without anything in it, as most are that are written: the file grows, or has the length from
-// the beginning that it will need.
+func (p preimage) sector() int64 { return p.off / sectorBytes }
+
+// zeroes is the place in inode.old of bytes that were all zero, as most are that are replaced: the
+// file grows, or has the length from the beginning that it will need.
 const zeroes = -1
 
 var emptySector [sectorBytes]byte
@@ -184,12 +189,14 @@ func (n *inode) write(p []byte, off int64) {
 	}
 	n.lastWrite++
 	end := off + int64(len(p))
-	size := int64(len(n.data))
-	// A write that begins beyond the end also makes the zeroes in between. Nothing was there, so nothing is remembered for them.
-	for s := off / sectorBytes; s*sectorBytes < end; s++ {
-		n.undo = append(n.undo, preimage{s, n.remember(s, size), n.lastWrite})
+	// A write that begins beyond the end also makes the zeroes in between. Nothing was there, so
+	// nothing is remembered for them.
+	for from := off; from < end; {
+		to := min(end, (from/sectorBytes+1)*sectorBytes)
+		n.undo = append(n.undo, preimage{from, n.remember(from, to), n.lastWrite, uint16(to - from)})
+		from = to
 	}
-	if end > size {
+	if end > int64(len(n.data)) {
 		n.grow(end)
 		n.sizes = append(n.sizes, end)
 	}
@@ -199,26 +206,29 @@ func (n *inode) write(p []byte, off int64) {
 	}
 }
 
-// remember keeps a sector's content and says where.
-func (n *inode) remember(sector, size int64) int {
-	if sector*sectorBytes >= size {
+// remember keeps a part of a sector, and says where.
+func (n *inode) remember(from, to int64) int {
+	if from >= int64(len(n.data)) {
 		return zeroes
 	}
-	before := n.data[sector*sectorBytes : min((sector+1)*sectorBytes, size)]
+	before := n.data[from:min(to, int64(len(n.data)))]
 	if bytes.Equal(before, emptySector[:len(before)]) {
 		return zeroes
 	}
 	at := len(n.old)
-	n.old = append(append(n.old, before...), emptySector[len(before):]...)
+	n.old = append(append(n.old, before...), emptySector[len(before):to-from]...)
 	return at
 }
 
-// before is what a sector was.
-func (n *inode) before(p preimage) []byte {
-	if p.old == zeroes {
-		return emptySector[:]
+// putBack undoes a write in data, which is the file's content or a copy of it.
+func (n *inode) putBack(data []byte, p preimage) {
+	switch {
+	case p.off >= int64(len(data)):
+	case p.old == zeroes:
+		copy(data[p.off:], emptySector[:p.size])
+	default:
+		copy(data[p.off:], n.old[p.old:][:p.size])
 	}
-	return n.old[p.old : p.old+sectorBytes]
 }
 
 func (n *inode) grow(size int64) {
@@ -228,7 +238,9 @@ func (n *inode) grow(size int64) {
 		clear(n.data[was:])
 		return
 	}
-	data := make([]byte, size, size+size/2)
+	// A file that grows by small steps gets room for more. One that is written at once has a trailer
+	// to come, at most.
+	data := make([]byte, size, size+int64(len(n.data))+sectorBytes)
 	copy(data, n.data)
 	n.data = data
 }
@@ -274,12 +286,12 @@ func (n *inode) loseSectors(d *Disk) {
 	versions := make(map[int64]int)
 	var order []int64
 	for i, u := range n.undo {
-		if versions[u.sector] == 0 {
-			order = append(order, u.sector)
+		if versions[u.sector()] == 0 {
+			order = append(order, u.sector())
 		}
-		versions[u.sector]++
+		versions[u.sector()]++
 		if fare == fareKept || fare == fareWrites && i < cut {
-			keeps[u.sector] = versions[u.sector]
+			keeps[u.sector()] = versions[u.sector()]
 		}
 	}
 	if fare == fareSectors {
@@ -290,11 +302,9 @@ func (n *inode) loseSectors(d *Disk) {
 	n.countLosses(d, keeps)
 	for i := len(n.undo) - 1; i >= 0; i-- {
 		u := n.undo[i]
-		versions[u.sector]--
-		if versions[u.sector] >= keeps[u.sector] {
-			if at := u.sector * sectorBytes; at < int64(len(n.data)) {
-				copy(n.data[at:], n.before(u))
-			}
+		versions[u.sector()]--
+		if versions[u.sector()] >= keeps[u.sector()] {
+			n.putBack(n.data, u)
 		}
 	}
 }
@@ -318,12 +328,12 @@ func (n *inode) countLosses(d *Disk, keeps map[int64]int) {
 			flush()
 			write = u.write
 		}
-		if seen[u.sector] < keeps[u.sector] {
+		if seen[u.sector()] < keeps[u.sector()] {
 			kept++
 		} else {
 			lost++
 		}
-		seen[u.sector]++
+		seen[u.sector()]++
 	}
 	flush()
 }

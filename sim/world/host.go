@@ -51,6 +51,7 @@ type Host struct {
 	joined *prng.Source // draws which calls share a turn; nil: none do
 	share  int          // permille of events after which the turn stays open
 	open   bool         // a turn is under way
+	shut   func()       // ends it
 	// overdue: the turn ends with this event, whatever comes.
 	overdue bool
 }
@@ -130,6 +131,7 @@ func (h *Host) Network() *Door { return &Door{host: h, epoch: h.epoch} }
 // and for the bytes it moves.
 func (h *Host) Lane(least, most time.Duration) *Lane {
 	l := &Lane{host: h, epoch: h.epoch, index: len(h.lanes), chance: h.chance, least: least, most: most}
+	l.next = l.exec
 	h.lanes = append(h.lanes, l)
 	return l
 }
@@ -200,7 +202,7 @@ func (h *Host) Visit(d time.Duration, kind Kind, fn, refused func()) {
 }
 
 // take makes an event of the host happen, or not.
-func (h *Host) take(e event) {
+func (h *Host) take(e *event) {
 	switch {
 	case e.epoch != 0 && e.epoch != h.epoch:
 		return // of an earlier life
@@ -208,7 +210,7 @@ func (h *Host) take(e event) {
 		if h.dozed > 0 && e.kind == Timer {
 			e.sum = uint64(h.w.now)
 		}
-		h.held = append(h.held, e)
+		h.held = append(h.held, *e)
 		return
 	case e.epoch != 0 && !h.up:
 		return
@@ -216,10 +218,10 @@ func (h *Host) take(e event) {
 		e.fn()
 		return // it is no turn of the member, and does not wait for one
 	case h.w.now < h.busy:
-		h.w.schedule(h.busy, e)
+		h.w.schedule(h.busy, *e)
 		return
 	case e.kind == Message:
-		if h.member == nil || !h.w.net.delivers(&e) {
+		if h.member == nil || !h.w.net.delivers(e) {
 			h.w.Counts.Lost++
 			return
 		}
@@ -244,6 +246,7 @@ const turnMost = 2 * time.Millisecond
 // much to do.
 func (h *Host) JoinTurns(permille int) {
 	h.joined, h.share = h.w.Stream("turns "+string(rune('A'+h.index))), permille
+	h.shut = func() { h.open = false }
 }
 
 // staysOpen says whether the turn goes on after this event. It then ends with an event of its own.
@@ -261,7 +264,7 @@ func (h *Host) staysOpen() bool {
 		return false
 	}
 	h.open = true
-	h.w.schedule(h.w.now+int64(h.joined.Duration(0, turnMost)), event{kind: TurnEnd, host: h, epoch: h.epoch, fn: func() { h.open = false }})
+	h.w.schedule(h.w.now+int64(h.joined.Duration(0, turnMost)), event{kind: TurnEnd, host: h, epoch: h.epoch, fn: h.shut})
 	return true
 }
 

@@ -112,9 +112,7 @@ func (d *Disk) Durable() port.Disk {
 func (n *inode) certain() []byte {
 	data := append([]byte(nil), n.data...)
 	for i := len(n.undo) - 1; i >= 0; i-- {
-		if at := n.undo[i].sector * sectorBytes; at < int64(len(data)) {
-			copy(data[at:], n.before(n.undo[i]))
-		}
+		n.putBack(data, n.undo[i])
 	}
 	if len(n.sizes) > 0 {
 		data = data[:min(n.synced, int64(len(data)))]

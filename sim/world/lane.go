@@ -17,6 +17,7 @@ type Lane struct {
 	jobs        []job
 	ran         bool        // the first job has begun to run, and is yet to be reported
 	held        func() bool // see HoldWhile; nil: it goes on
+	next        func()      // exec, bound once
 }
 
 // heldPause is the time between two looks whether a lane is still held.
@@ -60,13 +61,13 @@ func (l *Lane) begin() {
 		wait = wait * time.Duration(h.limps[l.index]) / 100
 	}
 	wait = min(wait*time.Duration(h.slowness)/100, laneWaitMost)
-	h.w.schedule(h.w.now+int64(wait), event{kind: LaneWork, host: h, epoch: l.epoch, fn: l.exec})
+	h.w.schedule(h.w.now+int64(wait), event{kind: LaneWork, host: h, epoch: l.epoch, fn: l.next})
 }
 
 func (l *Lane) exec() {
 	h := l.host
 	if l.hangs() {
-		h.w.schedule(h.w.now+int64(heldPause), event{kind: LaneWork, host: h, epoch: l.epoch, fn: l.exec})
+		h.w.schedule(h.w.now+int64(heldPause), event{kind: LaneWork, host: h, epoch: l.epoch, fn: l.next})
 		return
 	}
 	before := h.w.Counts.BytesWritten

@@ -139,7 +139,7 @@ type heard struct {
 // meet stands for the greetings on the connection that a message came by: the receiver is told of the sender's. A message of an earlier life of the sender
 // came by a connection of that life. It says whether the receiver takes the message. Where one of the two does not read what the other may send, there is no
 // connection: then the sender is told of the receiver's greeting, as whoever dials is.
-func (n *Net) meet(e event, to *Host) bool {
+func (n *Net) meet(e *event, to *Host) bool {
 	if n.ways != nil {
 		return true // they have greeted each other when they connected
 	}

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"math/bits"
 	"slices"
 
 	"github.com/detcd/detcd/statemachine/format"
@@ -30,7 +31,14 @@ type place struct {
 	slot    int32
 }
 
-func (p place) before(o place) bool { return p.at < o.at || p.at == o.at && p.seq < o.seq }
+func (p *place) before(o *place) bool { return p.earlier(o) == 1 }
+
+// earlier is 1 if p is before o, else 0. It takes no branch, which the processor could not foresee.
+func (p *place) earlier(o *place) int {
+	_, borrow := bits.Sub64(p.seq, o.seq, 0)
+	_, borrow = bits.Sub64(p.at, o.at, borrow)
+	return int(borrow)
+}
 
 // queue is the events to come: a heap with four children to a node, of small places that point into a pool of events, so
 // that ordering moves few bytes and nothing is allocated per event once the pool has grown.
@@ -57,7 +65,7 @@ func (q *queue) push(at int64, e event) {
 	i := len(q.heap) - 1
 	for i > 0 {
 		parent := (i - 1) / 4
-		if !p.before(q.heap[parent]) {
+		if !p.before(&q.heap[parent]) {
 			break
 		}
 		q.heap[i] = q.heap[parent]
@@ -98,7 +106,7 @@ func (q *queue) delay(h *Host, by int64) {
 	}
 	// Anew from the sorted order, which is a heap, too.
 	slices.SortFunc(q.heap, func(a, b place) int {
-		if a.before(b) {
+		if a.before(&b) {
 			return -1
 		}
 		return 1
@@ -107,19 +115,24 @@ func (q *queue) delay(h *Host, by int64) {
 
 // sink finds p's place from the root down.
 func (q *queue) sink(p place) {
-	i := 0
-	for {
-		least, first := -1, 4*i+1
-		for c := first; c < first+4 && c < len(q.heap); c++ {
-			if least < 0 || q.heap[c].before(q.heap[least]) {
-				least = c
+	heap, i := q.heap, 0
+	for first := 1; first < len(heap); first = 4*i + 1 {
+		least := first
+		if first+4 <= len(heap) {
+			four := (*[4]place)(heap[first:])
+			a, b := four[1].earlier(&four[0]), 2+four[3].earlier(&four[2])
+			least += a + (b-a)*four[b&3].earlier(&four[a&3])
+		} else {
+			for c := first + 1; c < len(heap); c++ {
+				if heap[c].before(&heap[least]) {
+					least = c
+				}
 			}
 		}
-		if least < 0 || !q.heap[least].before(p) {
-			q.heap[i] = p
-			return
+		if !heap[least].before(&p) {
+			break
 		}
-		q.heap[i] = q.heap[least]
-		i = least
+		heap[i], i = heap[least], least
 	}
+	heap[i] = p
 }

@@ -178,7 +178,7 @@ func (w *World) Step(until time.Duration) bool {
 		e.fn()
 	} else {
 		w.acting = e.host
-		e.host.take(e)
+		e.host.take(&e)
 	}
 	return true
 }

@@ -39,19 +39,22 @@ type flood struct {
 	over  bool
 	// waiting are the requests without an answer, and refused those for which there was no room.
 	waiting, refused int
+	calls            call.Calls[*pb.PutRequest, *pb.PutResponse]
+	// requests is how many requests an entry has, by its index; looked up, never ranged.
+	requests map[uint64]int
 }
 
 const (
 	// floodWork is what a small request takes a member, and a large one for each 2 KiB: long enough for
 	// the flood to take seconds.
-	floodWork = time.Millisecond
+	floodWork = 4 * time.Millisecond
 	// floodProposed is Limits.ProposedBytes, and floodPending MaxPendingRequests, where there is a flood.
-	floodProposed, floodPending = 64 << 10, 1000
+	floodProposed, floodPending = 16 << 10, 250
 	// floodLarge is the size of large values. floodPendingBytes is MaxPendingBytes: as many of them
 	// wait as make the same work as floodPending small ones.
-	floodLarge, floodPendingBytes = 8 << 10, floodPending / 5 * floodLarge
+	floodLarge, floodPendingBytes = 4 << 10, floodPending / 3 * floodLarge
 	// floodWindow is how much of the work is under way at a time, by floodProposed.
-	floodWindow = 32 * floodWork
+	floodWindow = 8 * floodWork
 	floodLasts  = 2 * time.Second
 	// floodBeyond is how many requests more are made than a member has room for at all.
 	floodBeyond = 20
@@ -96,6 +99,7 @@ func (r *Run) floods() {
 	}
 	chance := r.world.Stream("flood")
 	f := &flood{run: r, to: r.asked(chance), work: floodWork, value: make([]byte, []int{10, floodLarge}[chance.Intn(2)])}
+	f.requests = make(map[uint64]int)
 	if f.to.now == nil || f.to.learns {
 		return
 	}
@@ -138,14 +142,19 @@ func (f *flood) pour() {
 	}
 	m := f.to.now.member
 	f.to.host.Do(0, world.Request, func() {
+		var puts [10]pb.PutRequest
+		for i := range puts {
+			puts[i].Key, puts[i].Value = append(bytes.Clone(floodKey), '0'+byte(i)), f.value
+		}
+		done := func(_ *pb.PutResponse, _ *call.Outcome, err error) {
+			if f.waiting--; err != nil {
+				f.refused++
+			}
+		}
+		who := call.Caller{Address: "flood"}
 		for n := range f.room() - f.waiting + floodBeyond {
 			f.waiting++
-			put := &pb.PutRequest{Key: fmt.Appendf(nil, "%s%d", floodKey, n%10), Value: f.value}
-			call.Do(f.run.gate, m, call.Caller{Address: "flood"}, &call.Put, put, func(_ *pb.PutResponse, _ *call.Outcome, err error) {
-				if f.waiting--; err != nil {
-					f.refused++
-				}
-			})
+			f.calls.Do(f.run.gate, m, who, &call.Put, &puts[n%len(puts)], done)
 		}
 	})
 	f.run.world.After(20*time.Millisecond, world.Client, f.pour)
@@ -185,7 +194,14 @@ func (f *flood) works(s *seat, e node.LogEntry) {
 	if f == nil {
 		return
 	}
-	if b, err := statemachine.Decode(e.Data, format.Newest); err == nil {
-		s.host.Spend(f.work * time.Duration(len(b.Requests)+len(e.Data)/(2<<10)))
+	requests, known := f.requests[e.Index]
+	if !known {
+		b, err := statemachine.Decode(e.Data, format.Newest)
+		if err != nil {
+			return
+		}
+		requests = len(b.Requests)
+		f.requests[e.Index] = requests
 	}
+	s.host.Spend(f.work * time.Duration(requests+len(e.Data)/(2<<10)))
 }

@@ -198,20 +198,25 @@ func (c *client) take(op int, a answer, epoch uint32) {
 // await makes the last request again as soon as the member is back; with leader set, and only one member in the cluster, as soon as it leads. A
 // member that has just started may not know yet what it had promised, so that is a good time to ask it.
 func (c *client) await(leader bool) {
-	alone := len(c.run.seats) == 1
-	pause := 20 * time.Millisecond
-	if alone && c.at.now != nil {
-		pause = 2 * time.Millisecond
+	var alone bool
+	var look func()
+	wait := func() {
+		pause := 20 * time.Millisecond
+		if alone = len(c.run.seats) == 1; alone && c.at.now != nil {
+			pause = 2 * time.Millisecond
+		}
+		c.run.world.After(c.chance.Duration(0, pause), world.Client, look)
 	}
-	c.run.world.After(c.chance.Duration(0, pause), world.Client, func() {
+	look = func() {
 		switch now := c.at.now; {
 		case c.run.quiet || c.run.full():
 		case now == nil && !c.at.absent, now != nil && alone && leader && now.role != node.Leader:
-			c.await(leader)
+			wait()
 		default:
 			c.send(proto.Clone(c.last.Message), c.last.Group)
 		}
-	})
+	}
+	wait()
 }
 
 // over ends the request under way.
@@ -265,11 +270,20 @@ func (a answer) hash() uint64 {
 	if a.err != nil {
 		return xxhash.Sum64String(a.err.Error())
 	}
-	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(a.response)
+	return hashOf(a.response)
+}
+
+// hashed is the memory in which hashOf encodes. There is one run at a time.
+var hashed []byte
+
+// hashOf is what a fingerprint gets of an answer.
+func hashOf(m proto.Message) uint64 {
+	var err error
+	hashed, err = proto.MarshalOptions{Deterministic: true}.MarshalAppend(hashed[:0], m)
 	if err != nil {
 		panic("sim: an answer can't be encoded: " + err.Error())
 	}
-	return xxhash.Sum64(b)
+	return xxhash.Sum64(hashed)
 }
 
 // unpackedRange is call.Range and what a door does after it: it unpacks a large answer.

@@ -418,6 +418,9 @@ func (r *Run) leader() *seat {
 // logger takes the members' log lines to the story.
 type logger struct{ seat *seat }
 
+// Muted implements port.MutedLogger.
+func (l logger) Muted() bool { return !l.seat.run.story.telling }
+
 // Log implements port.Logger.
 func (l logger) Log(level port.Level, msg string, kv ...any) {
 	if !l.seat.run.story.telling {

@@ -73,8 +73,11 @@ func (r *Run) twists() bool {
 
 // mishears is what a member takes a message for whose memory fails: what audits write has another letter.
 func (s *seat) mishears(payload []byte) []byte {
+	if s.twistedAt == 0 {
+		return payload
+	}
 	at := bytes.Index(payload, []byte("audit "))
-	if s.twistedAt == 0 || at < 0 || node.MessageKind(payload) != "raft" {
+	if at < 0 || node.MessageKind(payload) != "raft" {
 		return payload
 	}
 	payload = bytes.Clone(payload) // others may have the same bytes

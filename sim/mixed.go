@@ -114,6 +114,10 @@ func entriesIn(payload []byte) (entries [][]byte) {
 	case "forward":
 		return [][]byte{payload[1:]}
 	case "raft":
+		// A message begins with the tag of its type, and that. Most are of other types.
+		if len(payload) > 2 && payload[2] != byte(raftpb.MsgApp) {
+			return nil
+		}
 		msg := &raftpb.Message{}
 		if proto.Unmarshal(payload[1:], msg) != nil || msg.GetType() != raftpb.MsgApp {
 			return nil

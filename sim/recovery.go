@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -183,6 +184,7 @@ func (r *Run) positions() (text string) {
 // compare holds all members' states against each other, and each one's running hash against one made from scratch.
 func (r *Run) compare(when string) {
 	var first *statemachine.View
+	firstHistory := sync.OnceValues(func() (uint64, error) { return first.ScanHistoryHash() })
 	present := r.present()
 	for _, s := range present {
 		st := s.now.member.Status()
@@ -211,7 +213,7 @@ func (r *Run) compare(when string) {
 		}
 		// A value that is damaged on a disk can't be compared before it is mended, which is a promise of its
 		// own. HashKV compares all the same, by checksums.
-		historyA, unreadA := first.ScanHistoryHash()
+		historyA, unreadA := firstHistory()
 		historyB, unreadB := v.ScanHistoryHash()
 		if historyA != historyB && unreadA == nil && unreadB == nil {
 			r.fail(&Failure{Promise: "replica equality", Story: fmt.Sprintf("%s: the history of %s has hash %x, that of %s %x", when,

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
@@ -195,11 +194,7 @@ func (w *watcher) create(r *pb.WatchCreateRequest, resumes *watches.Record) {
 func (w *watcher) told(s *watchStream, resp *pb.WatchResponse, from, applied uint64) {
 	r := w.run
 	now := watches.Told{Stamp: r.stamp(), Response: resp, Time: r.now(), From: from, Applied: applied}
-	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(resp)
-	if err != nil {
-		panic("sim: a watch response can't be encoded: " + err.Error())
-	}
-	r.world.Note(world.Judged, uint64(s.to.peer.ID), uint64(resp.GetWatchId()), xxhash.Sum64(b))
+	r.world.Note(world.Judged, uint64(s.to.peer.ID), uint64(resp.GetWatchId()), hashOf(resp))
 	s.tellTold(resp)
 	if w.heard != nil {
 		w.heard(resp)

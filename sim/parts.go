@@ -7,16 +7,26 @@ import "slices"
 type part struct {
 	name string
 	do   func(*Run)
+	kind partKind
 	// count is how many there are, of those clients that swarm.go switches off.
 	count func(*Setup) *int
 }
 
+// partKind is what a part adds to the size of a plan.
+type partKind int
+
+const (
+	asks    partKind = iota // it makes requests, of which the plan does not tell how many
+	strikes                 // it is one fault
+	looks                   // it lets time pass, or looks at what there is
+)
+
 // beginnings are what befalls a cluster as it begins.
 func beginnings() []part {
 	return []part{
-		{name: "two builds", do: func(r *Run) { r.pickMixed(r.forced) }},
-		{name: "late starts", do: (*Run).pickLate},
-		{name: "infancy", do: (*Run).pickInfancy},
+		{name: "two builds", kind: strikes, do: func(r *Run) { r.pickMixed(r.forced) }},
+		{name: "late starts", kind: strikes, do: (*Run).pickLate},
+		{name: "infancy", kind: strikes, do: (*Run).pickInfancy},
 	}
 }
 
@@ -55,13 +65,13 @@ const executionerPart, turnoverPart = "executioner", "turnover"
 // afterTrouble is what comes when the cluster has recovered.
 func afterTrouble() []part {
 	return []part{
-		{name: "travels", do: (*Run).travels},
-		{name: "without some", do: (*Run).withoutSome},
-		{name: "calm", do: (*Run).calms},
-		{name: "remains", do: (*Run).remains},
-		{name: "scrubs", do: (*Run).scrubs},
-		{name: "lost value", do: (*Run).losesValue},
-		{name: "failover", do: (*Run).failovers},
+		{name: "travels", kind: strikes, do: (*Run).travels},
+		{name: "without some", kind: strikes, do: (*Run).withoutSome},
+		{name: "calm", kind: looks, do: (*Run).calms},
+		{name: "remains", kind: looks, do: (*Run).remains},
+		{name: "scrubs", kind: strikes, do: (*Run).scrubs},
+		{name: "lost value", kind: strikes, do: (*Run).losesValue},
+		{name: "failover", kind: strikes, do: (*Run).failovers},
 		{name: "flood", do: (*Run).floods},
 		{name: "lag", do: (*Run).lags},
 	}
@@ -70,10 +80,10 @@ func afterTrouble() []part {
 // atTheEnd is what comes last. Each of them leaves less of the cluster.
 func atTheEnd() []part {
 	return []part{
-		{name: "power loss", do: (*Run).losesPower},
-		{name: "past", do: (*Run).pastLeads},
-		{name: "salvage", do: (*Run).salvages},
-		{name: "last ones", do: (*Run).twistsOrLoses},
+		{name: "power loss", kind: strikes, do: (*Run).losesPower},
+		{name: "past", kind: looks, do: (*Run).pastLeads},
+		{name: "salvage", kind: strikes, do: (*Run).salvages},
+		{name: "last ones", kind: strikes, do: (*Run).twistsOrLoses},
 		{name: "another life", do: (*Run).lives},
 	}
 }
@@ -90,7 +100,8 @@ func allParts() (all []part) {
 
 // laterParts come when trouble is over, or belong to what does.
 func laterParts() []part {
-	return slices.Concat([]part{{name: stayDown}, {name: calmClients}}, afterTrouble(), atTheEnd())
+	own := []part{{name: stayDown, kind: strikes}, {name: calmClients}}
+	return slices.Concat(own, afterTrouble(), atTheEnd())
 }
 
 // has says whether the run has a part. Only a plan leaves some out.

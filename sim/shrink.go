@@ -71,13 +71,13 @@ func (s *shrinker) shrink() *Plan {
 		s.dropEvents()
 		s.hurry()
 		s.drop(len(s.plan.Set), func(p *Plan, from, to int) { p.Set = slices.Delete(p.Set, from, to) })
-		s.fewer()
+		s.fewer(lucksTried)
 		s.lowerBounds()
 		s.simplify()
 		s.simplifyRequests()
 		s.hurry()
 		if s.plan.String() == before && !s.plan.isSmall() {
-			s.tryLuck()
+			s.tryHarder()
 		}
 		if s.plan.String() == before || s.over() {
 			return s.plan
@@ -333,40 +333,16 @@ func (s *shrinker) troubled(p *Plan) *Plan {
 	return p
 }
 
-// luck returns a plan with other numbers for Setup.Chance, the present one first.
-func (s *shrinker) luck(p *Plan) []*Plan {
-	now := s.plan
-	defer func() { s.plan = now }()
-	plans := []*Plan{p}
-	for s.plan = p; s.value("Chance") != "0" && len(plans) < lucksTried; {
-		plans = append(plans, s.with("Chance", len(plans)+1))
-	}
-	return plans
-}
-
-// lucksTried is how many numbers are tried for a change that may need some luck.
-const lucksTried = 8
-
-// tryLuck drops what is left, one by one, where the failure comes back with a little luck.
-func (s *shrinker) tryLuck() {
-	for i := len(s.plan.Events) - 1; i >= 0 && len(s.plan.Events) <= fewEvents; i-- {
-		s.take(s.luck(s.change(func(p *Plan) { p.Events = slices.Delete(p.Events, i, i+1) }))...)
-	}
-	for i := len(s.plan.With) - 1; i >= 0; i-- {
-		s.take(s.luck(s.change(func(p *Plan) { p.With = slices.Delete(p.With, i, i+1) }))...)
-	}
-}
-
 // fewEvents are so few that each can be tried several times.
 const fewEvents = 30
 
 // fewer leaves fewer members, and fewer clients of each kind.
-func (s *shrinker) fewer() {
+func (s *shrinker) fewer(lucks int) {
 	for _, members := range []int{1, 3} {
 		if was, err := strconv.Atoi(cmp.Or(s.value("Members"), "3")); err != nil || was <= members {
 			break
 		}
-		if s.take(s.luck(s.with("Members", members))...) {
+		if s.take(s.luck(s.with("Members", members), lucks)...) {
 			break
 		}
 	}
@@ -452,35 +428,4 @@ func (s *shrinker) sooner(i int, by time.Duration) *Plan {
 		p.Events[i].At -= by
 	}
 	return p
-}
-
-// isSmall says whether a person sees at once what the plan does.
-func (p *Plan) isSmall() bool {
-	c, err := p.setup()
-	requests, faults := p.count()
-	return err == nil && c.Members <= 3 && requests <= 6 && faults <= 3 && len(p.With) == 0
-}
-
-// count counts the requests of clients and the faults.
-func (p *Plan) count() (requests, faults int) {
-	for _, e := range p.Events {
-		if e.What == clientEvent {
-			requests++
-		}
-	}
-	return requests, len(p.Events) - requests
-}
-
-// Size is how large a plan is: the members, the requests of clients and the faults that it has.
-func (p *Plan) Size() string {
-	c, err := p.setup()
-	if err != nil {
-		return err.Error()
-	}
-	requests, faults := p.count()
-	text := fmt.Sprintf("%d members, %d requests, %d faults", c.Members, requests, faults)
-	if len(p.With) > 0 {
-		text += ", with " + strings.Join(p.With, ", ")
-	}
-	return text
 }

@@ -20,6 +20,7 @@ type lab struct {
 	alone  uint64 // see options
 	// shrinks: the failures are made as small as they can be.
 	shrinks bool
+	plans   string // the folder in which these are kept
 }
 
 // judge says what came of a mutant.
@@ -48,7 +49,7 @@ func (l *lab) judge(m mutant, seeds uint64) (result, error) {
 		return r, nil
 	}
 	if l.shrinks && !m.twice {
-		if r.Size, err = l.size(program, m.from+r.Seeds-1); err != nil {
+		if r.Size, err = l.size(m, program, m.from+r.Seeds-1); err != nil {
 			return r, err
 		}
 	}

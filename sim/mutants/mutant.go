@@ -22,6 +22,7 @@ type mutant struct {
 	sum        string // of the patch's bytes
 	subject    string // the head's first paragraph line: where the bug comes from, and what is wrong
 	promise    string // the line "Promise:", or "Breaks:"
+	needs      string // the line "Needs:"
 	from       uint64
 	twice      bool     // each seed is run twice
 	plan       string   // a file: the plan that shows it; empty: seeds are run
@@ -82,6 +83,8 @@ func parseMutant(patch []byte) (m mutant, err error) {
 				return m, fmt.Errorf("the line Check knows only determinism, not %q", value)
 			}
 			m.twice = true
+		case "Needs":
+			m.needs = value
 		case "Plan":
 			m.plan = value
 		case "Test":

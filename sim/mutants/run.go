@@ -6,11 +6,13 @@
 //
 //	From: N                  the seeds begin with N, where a mutant is caught rarely
 //	Plan: FILE               the plan that shows it, in place of seeds. One that detcd-sim shrink has made stays good when seeds draw something else
+//	Needs: TEXT              why its failure does not shrink to 3 members, 6 requests and 3 faults
 //	Check: determinism       each seed is run twice, and both runs must be equal
 //	Test: ./node -run TestX  what go test is given in place of seeds. It must fail with the patch, and pass without.
 //
 // What came of each mutant is kept in a file (-results), a line of JSON each. A run that was broken off goes on where it stopped; when all have
 // been tried, the next one begins anew. At the end there is a table. -score writes the list beside the patches from that.
+// The plans that failures have shrunk to are in the folder "shrunk" beside the results.
 //
 // The command only starts other programs (go, git, the simulator) and waits for them.
 package main
@@ -122,6 +124,7 @@ func try(o options, mutants []mutant, kept map[string]result) (missed int, err e
 	}
 	defer os.RemoveAll(dir)
 	l := &lab{dir: dir, procs: o.procs, alone: o.alone, shrinks: o.shrink, commit: commit}
+	l.plans = filepath.Join(filepath.Dir(o.results), "shrunk")
 	if l.sound, err = l.build(""); err != nil {
 		return 0, fmt.Errorf("the tree as it is does not build: %w", err)
 	}

@@ -71,7 +71,7 @@ func writeTable(out io.Writer, mutants []mutant, kept map[string]result) error {
 			continue
 		}
 		shrunk++
-		if n[0] <= 3 && n[1] <= 6 && n[2] <= 3 && needs == "" {
+		if isSmall(r.Size) {
 			small++
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%s\t%s\n", m.name, seeds, n[0], n[1], n[2], needs, by)

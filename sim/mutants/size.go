@@ -17,10 +17,20 @@ const shrinkWithin = time.Minute
 // planSize finds the size of a plan in its first line: see Plan.Size.
 var planSize = regexp.MustCompile(`: (\d+) members, (\d+) requests, (\d+) faults(?:, with (.*))?\n`)
 
+// isSmall says whether a size has at most 3 members, 6 requests and 3 faults, and nothing else.
+func isSmall(size string) bool {
+	var members, requests, faults int
+	_, err := fmt.Sscanf(size, "%d/%d/%d\n", &members, &requests, &faults)
+	return err == nil && members <= 3 && requests <= 6 && faults <= 3
+}
+
 // size shrinks the failure of a seed, and says how small it has become. The tree as it is must keep
 // its promises in what is left.
-func (l *lab) size(program string, seed uint64) (string, error) {
-	path := filepath.Join(l.dir, "plan")
+func (l *lab) size(m mutant, program string, seed uint64) (string, error) {
+	if err := os.MkdirAll(l.plans, 0o755); err != nil {
+		return "", err
+	}
+	path := filepath.Join(l.plans, m.name+".plan")
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", err
 	}

@@ -13,13 +13,15 @@ import (
 func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 	for name, x := range map[string]struct {
 		change func(*Config)
-		former int    // requests of the run that the copy lacks
+		lost   int    // requests of the run that the copy lacks, which never came to the leader
+		former int    // its requests after these
 		ask    string // the key that is asked for after, with a number at its end
 	}{
-		"the others send the log":    {nil, 10, "after"},
-		"the others send a snapshot": {keepLittle, 60, "after"},
-		"it has proposed more":       {nil, 1, "after"},
-		"it asks for the same again": {nil, 10, "former"},
+		"the others send the log":     {nil, 0, 10, "after"},
+		"the others send a snapshot":  {keepLittle, 0, 60, "after"},
+		"its next requests were lost": {keepLittle, 8, 60, "after"},
+		"it has proposed more":        {nil, 0, 1, "after"},
+		"it asks for the same again":  {nil, 0, 10, "former"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 3, x.change)
@@ -29,6 +31,13 @@ func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 			s.kill()
 			old := s.disk.Clone()
 			s.open()
+			for range x.lost {
+				c.until("it knows the leader", func() bool { return s.member.leader != 0 })
+				s.cut = true
+				o := s.propose(put("lost", 0))
+				c.until("the request is given up", o.come)
+				s.cut = false
+			}
 			for i := range x.former {
 				s.apply(put(fmt.Sprint("former", i), 0))
 			}

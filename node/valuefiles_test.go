@@ -243,11 +243,13 @@ func TestApplying_RefusesWhatDependsOnALostValue(t *testing.T) {
 // A member whose entry depends on a value that the others have removed meanwhile can't catch up by
 // itself: it ends, so that it is given their state.
 func TestApplying_EndsWhereOthersHaveRemovedTheValue(t *testing.T) {
+	t.Run("all answer", func(t *testing.T) { endsForARemovedValue(t, false) })
+	t.Run("one is a member no more", func(t *testing.T) { endsForARemovedValue(t, true) })
+}
+
+func endsForARemovedValue(t *testing.T, oneLeaves bool) {
 	c := outsiders(t)
-	l, s := c.leader(), c.seat(1)
-	if l == s {
-		s = c.seat(2)
-	}
+	l, s := c.elect(1), c.seat(2)
 	l.apply(putValue("lost", strings.Repeat("value ", 100)))
 	c.until("it has left the memory", func() bool { return s.member.machine.ValuesInMemory() == 0 && s.member.machine.Revision() == 2 })
 	s.spoil(1)
@@ -256,6 +258,13 @@ func TestApplying_EndsWhereOthersHaveRemovedTheValue(t *testing.T) {
 	l.apply(putValue("lost", "again"))
 	l.apply(compact(l.member.machine.Revision(), false))
 	c.run(time.Second)
+	if oneLeaves {
+		leave := statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: 3}}
+		left := &outcome[Applied]{}
+		l.turn(func() { l.member.ChangeMembers(leave, false, left.is(c)) })
+		c.until("it is removed", left.come)
+		c.seat(3).kill()
+	}
 	s.cut = false
 	c.until("the member has ended", func() bool { return s.failed != nil })
 	if !errors.Is(s.failed, ErrDiffers) {

@@ -53,7 +53,8 @@ func (l *lab) size(m mutant, program string, seed uint64) (string, error) {
 		size += "+" + strings.ReplaceAll(strings.ReplaceAll(with, ", ", "+"), " ", "-")
 	}
 	if out, err := exec.Command(l.sound, "-plan="+path).CombinedOutput(); err != nil {
-		fmt.Printf("  without the mutant, what it was shrunk to fails, too: %v\n%s\n%s\n", err, text, out)
+		line, _, _ := strings.Cut(string(out), "\n")
+		fmt.Printf("  without the mutant %s fails, too: %s\n", path, line)
 		return "?", nil
 	}
 	return size, nil

@@ -49,8 +49,19 @@ func (r *Run) addOperator() {
 		o := &operator{client: r.addClient()}
 		r.actAs(&o.connection, "operator", rootUser)
 		o.lookWithin(5 * time.Second)
-		o.keeper = r.addKeeper()
+		o.keeper, r.operated = r.addKeeper(), true
 	}
+}
+
+// callOperator has somebody end the alarms where a plan has a quota, and nobody who looks after it.
+func (r *Run) callOperator() {
+	if r.follows == nil || r.setup.Limits.QuotaBytes == 0 || r.operated {
+		return
+	}
+	r.operated = true
+	o := &operator{client: r.addClient(), keeper: &keeper{}}
+	r.actAs(&o.connection, "operator", rootUser)
+	o.lookWithin(time.Second)
 }
 
 // lookWithin has the operator look for alarms before long.

@@ -62,6 +62,7 @@ func (r *Run) makeRoom() {
 	for _, s := range r.seats {
 		s.host.Disk("wal").Tight(false)
 	}
+	r.callOperator()
 }
 
 // audit has a client of its own write and read through one member until both work.

@@ -131,15 +131,16 @@ type Run struct {
 	adding   string     // the part that is being added; empty: none
 	notes    *planNotes // of what is decided; nil: nobody wants to know
 
-	lull    int64          // until this time clients make no requests
-	mixed   bool           // members of two builds
-	older   format.Version // what the older one reads
-	away    []away         // members that were down when a leader was elected, where builds are mixed
-	forced  bool           // Options.Mixed
-	without string         // Options.Without
-	healed  bool           // trouble is over
-	quiet   bool           // clients make no more requests
-	failure *Failure
+	lull     int64          // until this time clients make no requests
+	mixed    bool           // members of two builds
+	older    format.Version // what the older one reads
+	away     []away         // members that were down when a leader was elected, where builds are mixed
+	forced   bool           // Options.Mixed
+	without  string         // Options.Without
+	operated bool           // somebody looks after the space
+	healed   bool           // trouble is over
+	quiet    bool           // clients make no more requests
+	failure  *Failure
 }
 
 // Failure says which promise was broken, how, and what it is about.

@@ -66,6 +66,9 @@ func leaveOut(m protoreflect.Message, n *int) bool {
 		if !m.Has(f) || f.Name() == "key" || f.Name() == "name" || f.Name() == "leader" {
 			continue
 		}
+		if f.Name() == "lease" && fields.ByName("name") != nil {
+			continue // without it a member grants one for who waits in a queue, and no line asks for that
+		}
 		if *n == 0 {
 			m.Clear(f)
 			return true

@@ -167,6 +167,22 @@ func TestPlan_WrittenByHand(t *testing.T) {
 	}
 }
 
+func TestPlan_TellsChangesOfTheMembers(t *testing.T) {
+	p, err := ReadPlan(strings.NewReader(`set Publishing true
+set Trouble 30s
+10s client who=steward at=m1 MemberAddRequest peerURLs:"http://new:2380" isLearner:true
+22s client who=steward at=m1 added=0 MemberPromoteRequest
+24s client who=steward at=m0 member=m2 MemberRemoveRequest
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := Simulate(Options{Plan: p})
+	if c := r.Counts; r.Failure != nil || c.Changes != 3 || c.Added != 1 || c.Removed != 1 {
+		t.Errorf("%d changes, %d added, %d removed: %v", c.Changes, c.Added, c.Removed, r.Failure)
+	}
+}
+
 // Lines with what clients have asked for take the clients' place when a failure is made small. They
 // must break no promise by themselves, but for those of which canTell knows.
 func TestPlan_ToldClientsKeepTheRules(t *testing.T) {

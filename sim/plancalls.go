@@ -242,6 +242,9 @@ func (e *errand) planned(request proto.Message) {
 	if r.notes != nil && isUpkeep(request) && e.conn.part != "" && !r.settling() {
 		r.notes.inPlaceOf(e.conn.part, e.event(operatorName, request))
 	}
+	if r.notes != nil && isOfSteward(request) && e.conn.part != "" {
+		r.notes.inPlaceOf(e.conn.part, e.stewardsEvent(request))
+	}
 	if r.notes == nil || r.quiet || request == nil || !isCall(request) {
 		return
 	}
@@ -301,6 +304,7 @@ func (r *Run) followServices() {
 		watchers: make(map[string]*planWatcher)}
 	r.services = p
 	upkeep := &planUpkeep{run: r}
+	var changes *steward
 	for i := range r.follows.Events {
 		e := &r.follows.Events[i]
 		switch {
@@ -309,6 +313,13 @@ func (r *Run) followServices() {
 			r.at(e.At, world.Client, func() { p.watch(e) })
 		case isUpkeep(e.Request):
 			r.at(e.At, world.Client, func() { upkeep.make(e) })
+		case isOfSteward(e.Request):
+			if changes == nil {
+				r.allowTurnover()
+				changes = r.newSteward()
+				changes.follows = true
+			}
+			r.at(e.At, world.Client, func() { changes.follow(e) })
 		case isCall(e.Request):
 			r.at(e.At, world.Client, func() { p.make(e) })
 		}

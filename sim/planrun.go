@@ -89,7 +89,8 @@ func (r *Run) followClients() {
 	}
 	for i := range r.follows.Events {
 		e := &r.follows.Events[i]
-		if e.What == clientEvent && !isCall(e.Request) && !isWatch(e.Request) && !isUpkeep(e.Request) {
+		m := e.Request
+		if e.What == clientEvent && !isCall(m) && !isWatch(m) && !isUpkeep(m) && !isOfSteward(m) {
 			c := r.clients[e.client()]
 			r.at(e.At, world.Client, func() { c.follow(e) })
 		}

@@ -295,8 +295,10 @@ func (s *shrinker) unfold() {
 // break such a promise by themselves.
 func (s *shrinker) canTell(part string) bool {
 	switch part {
-	case executionerPart, turnoverPart:
+	case executionerPart:
 		return false
+	case turnoverPart:
+		return true
 	case "lockers", "candidates", "sharers", calmClients:
 		return !slices.Contains(ofHolders, s.kind)
 	}

@@ -25,6 +25,8 @@ type steward struct {
 	other connection
 	// places draws whether a new member comes to an old place.
 	places *prng.Source
+	// follows: a plan tells what it asks for (plansteward.go).
+	follows bool
 }
 
 const (
@@ -33,12 +35,13 @@ const (
 	membersMost = 6
 )
 
-func (r *Run) addSteward() {
+func (r *Run) newSteward() *steward {
 	s := &steward{connection: connection{run: r, id: stewardID, chance: r.world.Stream("steward")}, places: r.world.Stream("old places")}
 	s.other = connection{run: r, id: stewardID + 2, chance: r.world.Stream("another steward")}
+	s.part, s.other.part = r.adding, r.adding
 	r.actAs(&s.connection, "steward", rootUser, rootUser, staffUser)
 	r.actAs(&s.other, "another steward", rootUser, rootUser, staffUser)
-	s.rest()
+	return s
 }
 
 func (s *steward) rest() { s.actWithin(2 * s.run.setup.Turnover) }
@@ -47,6 +50,9 @@ func (s *steward) rest() { s.actWithin(2 * s.run.setup.Turnover) }
 func (s *steward) again() { s.actWithin(min(2*s.run.setup.Turnover, 2*time.Second)) }
 
 func (s *steward) actWithin(most time.Duration) {
+	if s.follows {
+		return
+	}
 	s.run.world.After(s.chance.Duration(0, most), world.Client, func() {
 		if !s.run.healed {
 			s.act()
@@ -82,14 +88,30 @@ func (s *steward) act() {
 	}
 	switch s.chance.Weighted([]int{grow, grow, 5, 4, 1}) {
 	case 0, 1:
-		r := &pb.MemberAddRequest{PeerURLs: s.place(), IsLearner: s.chance.Permille(600)}
-		change(s, &call.MemberAdd, r, func(a *pb.MemberAddResponse) uint64 { return a.GetMember().GetID() }, !r.IsLearner, r.IsLearner)
+		s.ask(&pb.MemberAddRequest{PeerURLs: s.place(), IsLearner: s.chance.Permille(600)})
 	case 2:
-		change(s, &call.MemberPromote, &pb.MemberPromoteRequest{ID: learner.ID}, func(*pb.MemberPromoteResponse) uint64 { return learner.ID }, true, false)
+		s.ask(&pb.MemberPromoteRequest{ID: learner.ID})
 	case 3:
-		change(s, &call.MemberRemove, &pb.MemberRemoveRequest{ID: one.ID}, func(*pb.MemberRemoveResponse) uint64 { return one.ID }, false, false)
+		s.ask(&pb.MemberRemoveRequest{ID: one.ID})
 	case 4:
-		r := &pb.MemberUpdateRequest{ID: one.ID, PeerURLs: []string{fmt.Sprintf("http://moved%d.simulated:2380", s.run.now())}}
+		moved := fmt.Sprintf("http://moved%d.simulated:2380", s.run.now())
+		s.ask(&pb.MemberUpdateRequest{ID: one.ID, PeerURLs: []string{moved}})
+	}
+}
+
+// ask asks for a change of the members.
+func (s *steward) ask(request proto.Message) {
+	switch r := request.(type) {
+	case *pb.MemberAddRequest:
+		added := func(a *pb.MemberAddResponse) uint64 { return a.GetMember().GetID() }
+		change(s, &call.MemberAdd, r, added, !r.IsLearner, r.IsLearner)
+	case *pb.MemberPromoteRequest:
+		promoted := func(*pb.MemberPromoteResponse) uint64 { return r.ID }
+		change(s, &call.MemberPromote, r, promoted, true, false)
+	case *pb.MemberRemoveRequest:
+		removed := func(*pb.MemberRemoveResponse) uint64 { return r.ID }
+		change(s, &call.MemberRemove, r, removed, false, false)
+	case *pb.MemberUpdateRequest:
 		change(s, &call.MemberUpdate, r, func(*pb.MemberUpdateResponse) uint64 { return 0 }, false, false)
 	}
 }

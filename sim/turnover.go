@@ -64,8 +64,17 @@ type membershipState struct {
 
 func (r *Run) beginTurnover() {
 	if r.setup.Turnover > 0 {
-		r.turnover = &turnover{run: r, chance: r.world.Stream("turnover"), strays: r.world.Stream("strays"), named: len(r.seats), repairing: r.world.Stream("repairs")}
-		r.addSteward()
+		r.allowTurnover()
+		r.newSteward().rest()
+	}
+}
+
+// allowTurnover has the run follow the members' coming and going from now on.
+func (r *Run) allowTurnover() {
+	if r.turnover == nil {
+		stream := r.world.Stream
+		r.turnover = &turnover{run: r, named: len(r.seats), chance: stream("turnover"),
+			strays: stream("strays"), repairing: stream("repairs")}
 	}
 }
 

@@ -23,20 +23,28 @@ const archivistID = observerIDs + 600
 // archivist takes backups while there is trouble, piece by piece, from any member. It makes a state of each that comes to its end.
 type archivist struct {
 	*connection
-	half *prng.Source // see midway
+	half    *prng.Source // see midway
+	follows bool         // a plan tells when it takes one
 }
 
 // addArchivist adds one to some of the runs.
 func (r *Run) addArchivist() {
 	if prng.New(r.setup.Seed, "backups").Permille(350) {
-		a := &archivist{half: r.world.Stream("unfinished compactions"),
-			connection: &connection{run: r, id: archivistID, chance: r.world.Stream("archivist"), at: r.seats[0]}}
-		r.actAs(a.connection, "archivist", rootUser, rootUser, staffUser)
-		a.rest()
+		r.newArchivist().rest()
 	}
 }
 
+func (r *Run) newArchivist() *archivist {
+	c := &connection{run: r, id: archivistID, chance: r.world.Stream("archivist"), at: r.seats[0],
+		part: r.adding}
+	r.actAs(c, "archivist", rootUser, rootUser, staffUser)
+	return &archivist{connection: c, half: r.world.Stream("unfinished compactions")}
+}
+
 func (a *archivist) rest() {
+	if a.follows {
+		return
+	}
 	a.run.world.After(a.chance.Duration(200*time.Millisecond, 8*time.Second), world.Client, func() {
 		if !a.run.settling() {
 			a.move()
@@ -87,7 +95,8 @@ func (a *archivist) take() {
 		}
 		a.rest()
 	})
-	t.asks.saysTo(pb.Maintenance_Snapshot_FullMethodName, r).setOut()
+	t.asks.saysTo(pb.Maintenance_Snapshot_FullMethodName, r).planned(r)
+	t.asks.setOut()
 }
 
 // read takes some pieces from the member, in a turn. Others follow when these have come to the client.

@@ -7,7 +7,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// A plan tells an operator's downgrades and defragmentations, too:
+// A plan tells an operator's downgrades, defragmentations and backups, too:
 //
 //	4s client who=operator at=m1 DefragmentRequest
 
@@ -16,7 +16,7 @@ const operatorName = "operator"
 
 func isUpkeep(m proto.Message) bool {
 	switch m.(type) {
-	case *pb.DowngradeRequest, *pb.DefragmentRequest:
+	case *pb.DowngradeRequest, *pb.DefragmentRequest, *pb.SnapshotRequest:
 		return true
 	}
 	return false
@@ -34,6 +34,7 @@ type planUpkeep struct {
 	run        *Run
 	tidier     *tidier
 	downgrader *downgrader
+	archivist  *archivist
 	// asking: a request about downgrades is under way. Of two at a time the downgrader could not
 	// tell which comes first, so the second one is left out.
 	asking bool
@@ -53,6 +54,13 @@ func (p *planUpkeep) make(e *PlanEvent) {
 		}
 		p.tidier.at, p.tidier.told = to, e
 		p.tidier.tidy(func() {})
+	case *pb.SnapshotRequest:
+		if p.archivist == nil {
+			p.archivist = r.newArchivist()
+			p.archivist.follows = true
+		}
+		p.archivist.at, p.archivist.told = to, e
+		p.archivist.take()
 	case *pb.DowngradeRequest:
 		if p.downgrader == nil {
 			p.downgrader = r.newDowngrader()

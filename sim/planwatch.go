@@ -82,6 +82,7 @@ func (p *planCalls) openWatcher(e *PlanEvent) *planWatcher {
 	w := &planWatcher{name: name, named: make(map[string]*watches.Record), watcher: &watcher{
 		connection: connection{run: r, id: watcherIDs + len(r.watchers), chance: source("watcher", openedChoice), at: to},
 		packs:      source("packs", packsChoice),
+		follows:    true,
 		make:       workload.New(r.setup.Mix, r.world.Stream("watches "+name)),
 	}}
 	r.actAs(&w.connection, "watcher "+name, staffUser, rootUser)

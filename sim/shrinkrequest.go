@@ -57,17 +57,29 @@ func numberIn(m, without protoreflect.Message) protoreflect.FieldDescriptor {
 	return nil
 }
 
+// isEssential says whether a request without a field would mean something else, or would have the
+// run fail whatever the members do.
+func isEssential(f protoreflect.FieldDescriptor) bool {
+	of := f.ContainingMessage().Name()
+	switch f.Name() {
+	case "key", "name", "leader", "password":
+		return true
+	case "lease": // a member would grant one, and no line asks for that
+		return of == "LockRequest" || of == "CampaignRequest"
+	case "version":
+		return of == "DowngradeRequest"
+	}
+	return false
+}
+
 // leaveOut takes the n-th thing that can be left out of a message from it. It returns false where
 // there are fewer.
 func leaveOut(m protoreflect.Message, n *int) bool {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
-		if !m.Has(f) || f.Name() == "key" || f.Name() == "name" || f.Name() == "leader" {
+		if !m.Has(f) || isEssential(f) {
 			continue
-		}
-		if f.Name() == "lease" && fields.ByName("name") != nil {
-			continue // without it a member grants one for who waits in a queue, and no line asks for that
 		}
 		if *n == 0 {
 			m.Clear(f)

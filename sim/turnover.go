@@ -72,6 +72,7 @@ func (r *Run) beginTurnover() {
 // allowTurnover has the run follow the members' coming and going from now on.
 func (r *Run) allowTurnover() {
 	if r.turnover == nil {
+		r.setup.Publishing = true // as in pickTurnover: a plan may not say so
 		stream := r.world.Stream
 		r.turnover = &turnover{run: r, named: len(r.seats), chance: stream("turnover"),
 			strays: stream("strays"), repairing: stream("repairs")}

@@ -27,6 +27,8 @@ type watcher struct {
 	resume []*watches.Record
 	// heard, unless nil, is given each response, and decides what follows.
 	heard func(*pb.WatchResponse)
+	// follows: a plan tells all that it says, and when it connects.
+	follows bool
 }
 
 func (r *Run) addWatchers() {
@@ -252,7 +254,7 @@ func (w *watcher) forbidden(s *watchStream, resp *pb.WatchResponse) {
 		if resp.GetCancelReason() == void.Error() && w.who != nil {
 			w.who.heard(void)
 			w.run.world.After(w.chance.Duration(0, time.Second), world.Client, func() {
-				if w.stream == s {
+				if w.stream == s && !w.follows {
 					w.hangUp()
 				}
 			})

@@ -93,3 +93,25 @@ func TestSnapshot_ComesEarlyWhereMemoryIsShort(t *testing.T) {
 		t.Error("no snapshot")
 	}
 }
+
+// Old segments go one at a time. A member that is stopped meanwhile leaves the rest for its next
+// start: its log is closed by then.
+func TestSnapshot_AStopEndsTheRemovalOfOldSegments(t *testing.T) {
+	c := newCluster(t, 1, func(c *Config) {
+		keepLittle(c)
+		c.SnapshotEntries = 300
+	})
+	s := c.leader()
+	for !s.member.retention.releasing {
+		s.fill(1)
+	}
+	if n := len(s.member.writer.log.Spans()); n < 4 {
+		t.Fatalf("there are only %d segments", n)
+	}
+	stopped := false
+	s.turn(func() { s.member.Stop(func() { stopped = true }) })
+	c.run(time.Second)
+	if !stopped || s.failed != nil {
+		t.Errorf("stopped: %v; it fails with %v", stopped, s.failed)
+	}
+}

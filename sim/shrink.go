@@ -361,8 +361,8 @@ func (s *shrinker) fewer(lucks int) {
 // lowerBounds halves the numbers of the set-up. Where something comes after so many entries, fewer
 // requests lead to it then.
 func (s *shrinker) lowerBounds() {
-	if s.kind == "liveness" {
-		return // with bounds that are low enough no cluster serves, whatever its code
+	if s.kind == "liveness" || s.kind == "catching up" {
+		return // with bounds that are low enough no cluster does that in time, whatever its code
 	}
 	for _, line := range slices.Clone(s.plan.Set) {
 		path, text, _ := strings.Cut(line, " ")

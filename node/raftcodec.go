@@ -84,7 +84,10 @@ func appendNumber(b []byte, field protowire.Number, v *uint64) []byte {
 	if v == nil {
 		return b
 	}
-	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), *v)
+	if *v < 0x80 { // as most are
+		return append(b, tag(field, protowire.VarintType), byte(*v))
+	}
+	return protowire.AppendVarint(append(b, tag(field, protowire.VarintType)), *v)
 }
 
 func sizeOfEntry(e *raftpb.Entry) int {
@@ -229,6 +232,10 @@ func readField(b []byte) (f field, n int) {
 	}
 	switch protowire.Type(f.tag & 7) {
 	case protowire.VarintType:
+		if len(b) > tagBytes && b[tagBytes] < 0x80 { // as most are
+			f.number = uint64(b[tagBytes])
+			return f, tagBytes + 1
+		}
 		f.number, n = protowire.ConsumeVarint(b[tagBytes:])
 	case protowire.BytesType:
 		f.bytes, n = protowire.ConsumeBytes(b[tagBytes:])

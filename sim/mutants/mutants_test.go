@@ -44,3 +44,38 @@ func TestWriteScore_KeepsTheLinesOfOthers(t *testing.T) {
 		t.Errorf("the score is\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestIsSmall(t *testing.T) {
+	for size, want := range map[string]bool{
+		"3/6/3": true, "1/0/0": true, "5/0/0": false, "3/7/0": false, "3/0/4": false, "3/0/0+lag": false,
+		"?": false,
+	} {
+		if isSmall(size) != want {
+			t.Errorf("%s is small: %v", size, !want)
+		}
+	}
+}
+
+// Who reads that a failure stays large wants to know whether that is the bug's nature.
+func TestMutants_SayWhatALargeFailureNeeds(t *testing.T) {
+	mutants, err := readMutants(".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	score, err := os.ReadFile("score.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sizes := make(map[string]string)
+	for line := range strings.Lines(string(score)) {
+		if words := strings.Fields(line); len(words) > 3 && words[2] != "-" {
+			sizes[words[0]] = words[2]
+		}
+	}
+	for _, m := range mutants {
+		number, _, _ := strings.Cut(m.name, "-")
+		if size, known := sizes[number]; known && !isSmall(size) && m.needs == "" {
+			t.Errorf("%s shrinks to %s only: say why in a line \"Needs:\" of its head", m.name, size)
+		}
+	}
+}

@@ -22,7 +22,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// pickUsers has users and roles in some of the runs. (None of the seeds that are kept for a bug is one: the name of the stream was chosen for that.)
+// pickUsers has users and roles in some of the runs.
 func (c *Setup) pickUsers() {
 	s := prng.New(c.Seed, "users 1307")
 	if c.Users = s.Permille(200); !c.Users {

@@ -14,7 +14,6 @@ import (
 // In some runs the members keep the past. At their end the state is wound back on each member's disks, to entries, revisions and times. It must be the state that there was.
 
 // pickPast draws how much of the past is kept. Where it is kept by its age, nothing takes from the disks what was written: then all of it must be there.
-// (None of the seeds that are kept for something else has it.)
 func (c *Setup) pickPast() {
 	s := prng.New(c.Seed, "past 988")
 	if !s.Permille(120) {

@@ -37,8 +37,7 @@ type PostSetup struct {
 	Server rpc.Config
 }
 
-// pickPosts has calls go as bytes in some of the runs. (None of the seeds that are kept for a bug is
-// one: the name of the stream was chosen for that.)
+// pickPosts has calls go as bytes in some of the runs.
 func (c *Setup) pickPosts() {
 	s := prng.New(c.Seed, "posts 7456")
 	if !s.Permille(200) {

@@ -135,26 +135,11 @@ func inDir(dir string) func(string) (string, io.WriteCloser, error) {
 
 // seeds are what every change is held against. Together they reach every kind of fault. Some are
 // here for what they have: leases that outlive their leaders (19, 21, 50), a member that lost its
-// disk and is let in again (95), votes that are lost (72). What few seeds reach has a plan in
-// testdata/plans, which does not change when seeds draw something else.
-var seeds = []uint64{1, 3, 4, 7, 9, 10, 13, 16, 19, 21, 22, 23, 25, 26, 27, 28, 29, 34, 37, 39, 50, 52, 53, 55, 57, 58,
-	72, 95, 110, 3092, 4091,
-	// These once showed a bug of detcd, or of the simulator. After a change of what seeds draw they
-	// may show something else.
-	5, 42, // nobody closed the reader of a snapshot, so compactions freed no memory any more (mutant 42)
-	32,    // a sole member answered a read before it had committed an entry in its term
-	461,   // a word about whom to vote for waited for the disk, and the votes were divided (mutant 366)
-	1479,  // a late refusal had a follower sent a second snapshot (mutant 88)
-	1780,  // the simulator: the end of a lease waited in the leader's log behind 80 other entries
-	1953,  // the reach was written over its newest note, and a crash in the midst of that lost both (mutant 89)
-	2006,  // the simulator: a write that was to miss its place came when the calm time was over
-	2671,  // a candidate led before its own vote was durable, crashed, and led in the same term again (mutant 41)
-	3162,  // LeaseTimeToLive said more than was granted, as a new leader adds an election timeout
-	4194,  // with an old copy of its data, a member's proposals counted as applied already (mutant 87)
-	10607, // a follower that got a snapshot was too far behind again when it had it
-	20391, // a member waited for a lost value, and asked members for it that the cluster had removed
-	30450, // a member did not notice its old copy, as the requests between were lost
-}
+// disk and is let in again (95), votes that are lost (72). None is here for a bug that it once
+// showed: a seed shows something else as soon as the workload changes. Such a bug, and what few
+// seeds reach, has a plan in testdata/plans, or a test.
+var seeds = []uint64{1, 3, 4, 5, 7, 9, 10, 13, 16, 19, 21, 22, 23, 25, 26, 27, 28, 29, 32, 34, 37,
+	39, 42, 50, 52, 53, 55, 57, 58, 72, 95, 110, 3092, 4091}
 
 // withUsers are seeds whose runs have users and roles.
 var withUsers = []uint64{51, 69, 86, 91, 100}

@@ -17,8 +17,8 @@ import (
 // Members come and go in some runs: a steward (steward.go) adds, promotes and removes them. This file has the places for them. A new member is started once its addition
 // is in the state of some member, a while later. A removed one goes on until it finds out by itself.
 
-// pickTurnover draws how often the members change, in most runs. (None of the seeds that are kept for a bug is one: the names of the two streams were chosen for that.) Most of
-// those in which old copies are put back are left as they are: the two do not go together.
+// pickTurnover draws how often the members change, in most runs. Most of those in which old copies
+// are put back are left as they are: the two do not go together.
 func (c *Setup) pickTurnover() {
 	s, more := prng.New(c.Seed, "tides"), prng.New(c.Seed, "members life")
 	if some, others := s.Permille(400), more.Permille(700) && c.Faults["old copy"] == 0; !some && !others {

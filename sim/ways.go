@@ -19,8 +19,7 @@ import (
 // one of two has dialled (world.Ways). There names lead nowhere, firewalls let nobody in, and
 // operators announce addresses too early, or wrong ones.
 
-// pickWays draws whether a run has ways, and how often they turn. (None of the seeds that are kept
-// for a bug has ways: the name of the stream was chosen for that.)
+// pickWays draws whether a run has ways, and how often they turn.
 func (c *Setup) pickWays() {
 	s := prng.New(c.Seed, "new connections from right ways")
 	if !s.Permille(200) {

@@ -23,6 +23,8 @@ type replay struct {
 	// told, if not nil, gets the committed entries, in order. They are not kept then.
 	told     func(*raftpb.Entry) error
 	salvages bool // as reader.salvages
+	// unread is why a salvage could not read on in the segment before; nil: it came to its end.
+	unread error
 
 	segments    []segment
 	at          int    // the segment that is being read
@@ -154,6 +156,9 @@ func (p *replay) readHeader(r *reader, i int, stopped int64) (next int64, err er
 	} else {
 		if rec.chain != p.synced || rec.batch != p.batch {
 			// The header tells of batches that are not there: the segment before it ends too early.
+			if p.unread != nil {
+				return 0, p.unread
+			}
 			return 0, &CorruptError{File: p.segments[i-1].name(), Offset: stopped,
 				Reason: noMore(r.name, rec.batch, p.batch)}
 		}
@@ -199,6 +204,9 @@ func (p *replay) records(r *reader, s *segment, off int64) (stopped int64, err e
 	chain := p.synced
 	for {
 		rec, ok, err := r.record(off)
+		if p.unread = nil; err != nil && p.salvages && p.at < len(p.segments)-1 {
+			p.unread, err = err, nil // it may be the unused end: the next header tells
+		}
 		if err != nil || !ok {
 			return off, err
 		}

@@ -67,6 +67,9 @@ func StateAt(config Config, ports Ports, at Moment) (*statemachine.Machine, erro
 		if err != nil && !slices.ContainsFunc(errs, func(e error) bool { return e.Error() == err.Error() }) {
 			errs = append(errs, err)
 		}
+		if errors.Is(err, errLogEnds) {
+			break // it ends there from any older snapshot, too
+		}
 	}
 	if gone := len(errs) - 1; gone >= 0 && errors.Is(errs[gone], wal.ErrGone) { // the log's beginning, which comes last
 		if errs = errs[:gone]; gone == 0 {
@@ -94,6 +97,9 @@ func indexAt(d port.Disk, t time.Time) (uint64, error) {
 	}
 	return m.Index, nil
 }
+
+// errLogEnds says that a point in time lies behind all that there is.
+var errLogEnds = errors.New("the log ends")
 
 // windBack begins with a snapshot, or with the beginning of the log. It returns nil where that is of a later time.
 func windBack(c *core, begin snapshot.Info, at Moment) (*statemachine.Machine, error) {
@@ -138,7 +144,7 @@ func windBack(c *core, begin snapshot.Info, at Moment) (*statemachine.Machine, e
 	}
 	if err == nil {
 		index, _ := machine.Applied()
-		err = fmt.Errorf("the log ends with revision %d, entry %d", machine.Revision(), index)
+		err = fmt.Errorf("%w with revision %d, entry %d", errLogEnds, machine.Revision(), index)
 	}
 	return nil, err
 }

@@ -55,13 +55,17 @@ func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, how node.Refoundi
 }
 
 // Restore writes the state of a backup into a new directory, as the data of a founding member.
-func Restore(m Machine, dir *datadir.Dir, who Identity, state *statemachine.Machine) error {
+// segmentBytes is as node.Config.SegmentBytes.
+func Restore(
+	m Machine, dir *datadir.Dir, who Identity, state *statemachine.Machine, segmentBytes int64,
+) error {
 	// From here on a log is expected. So a member that is started with what a crash has left
 	// refuses to, and does not begin empty.
 	if err := dir.Opened(); err != nil {
 		return err
 	}
-	if err := node.WriteBeginning(node.Config{ID: who.Self, ClusterID: who.Cluster}, state, portsOf(m, dir)); err != nil {
+	config := node.Config{ID: who.Self, ClusterID: who.Cluster, SegmentBytes: segmentBytes}
+	if err := node.WriteBeginning(config, state, portsOf(m, dir)); err != nil {
 		return err
 	}
 	return WriteIdentity(m, dir.Notes(), Identity{Self: who.Self, Cluster: who.Cluster})

@@ -455,6 +455,6 @@ func (m *machine) restore(file []byte, bump uint64) error {
 		if err != nil {
 			return err
 		}
-		return boot.Restore(m.tree, dir, who, state)
+		return boot.Restore(m.tree, dir, who, state, m.life.Node.SegmentBytes)
 	})
 }

@@ -20,8 +20,8 @@ type duty interface {
 // An applier is a duty with work in each turn. There are few: a turn goes through these alone.
 type applier interface {
 	duty
-	// applied is called near the end of each turn: the published state holds all entries up to index.
-	// The index may be that of the turn before.
+	// applied is called near the end of each turn: the published state holds all entries up to
+	// index. The index may be that of the turn before.
 	applied(index uint64)
 }
 

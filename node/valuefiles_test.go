@@ -259,7 +259,8 @@ func endsForARemovedValue(t *testing.T, oneLeaves bool) {
 	l.apply(compact(l.member.machine.Revision(), false))
 	c.run(time.Second)
 	if oneLeaves {
-		leave := statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: 3}}
+		third := statemachine.MemberInfo{ID: 3}
+		leave := statemachine.MemberChange{Kind: statemachine.Remove, Member: third}
 		left := &outcome[Applied]{}
 		l.turn(func() { l.member.ChangeMembers(leave, false, left.is(c)) })
 		c.until("it is removed", left.come)

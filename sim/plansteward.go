@@ -74,8 +74,8 @@ func (s *steward) follow(e *PlanEvent) {
 	}
 }
 
-// toldMember is the member that a line is about. Where a plan was changed, fewer may have been added
-// than it counts: then it is the last one.
+// toldMember is the member that a line is about. Where a plan was changed, fewer may have been
+// added than it counts: then it is the last one.
 func (r *Run) toldMember(e *PlanEvent) *seat {
 	if n, err := strconv.ParseUint(e.value(addedChoice), 10, 16); err == nil {
 		return r.seats[min(r.setup.Members+int(n), len(r.seats)-1)]

@@ -2,16 +2,16 @@ package sim
 
 import "slices"
 
-// Many failures need luck: a message that comes late, a certain member as the leader. A smaller plan
-// may lack nothing but that. So where nothing more can go, changes are tried with other numbers for
-// Setup.Chance.
+// Many failures need luck: a message that comes late, a certain member as the leader. A smaller
+// plan may lack nothing but that. So where nothing more can go, changes are tried with other
+// numbers for Setup.Chance.
 
 // lucksTried is how many numbers are tried for a change. A plan with handfulEvents at most runs in
 // a moment, and is tried with lucksMost.
 const lucksTried, lucksMost, handfulEvents = 8, 48, 16
 
-// tryHarder makes one step that needs many trials. It stops at the first that succeeds: what follows
-// from that is found by cheaper means.
+// tryHarder makes one step that needs many trials. It stops at the first that succeeds: what
+// follows from that is found by cheaper means.
 func (s *shrinker) tryHarder() {
 	was, lucks := s.plan, lucksTried
 	if len(was.Events) <= handfulEvents && len(was.parts(asks)) == 0 {
@@ -52,7 +52,8 @@ func (s *shrinker) dropWithLuck(lucks int) {
 		size = n / 8
 	}
 	for to := len(s.plan.Events); to > 0; to -= size {
-		without := s.change(func(p *Plan) { p.Events = slices.Delete(p.Events, max(0, to-size), to) })
+		from := max(0, to-size)
+		without := s.change(func(p *Plan) { p.Events = slices.Delete(p.Events, from, to) })
 		s.take(s.luck(without, lucks)...)
 	}
 }

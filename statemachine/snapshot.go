@@ -120,7 +120,8 @@ func (s *SnapshotReader) WriteTo(w io.Writer) (total int64, err error) {
 func (s *SnapshotReader) fill() {
 	s.buf = s.buf[:0]
 	if s.records == 0 {
-		s.buf = append(make([]byte, 0, min(int64(s.FillBytes), s.view.bytes)+fillSlack), snapshotMagic...)
+		room := min(int64(s.FillBytes), s.view.bytes) + fillSlack
+		s.buf = append(make([]byte, 0, room), snapshotMagic...)
 	}
 	for s.records == 0 || len(s.buf) < s.FillBytes { // the magic by itself is no refill
 		item, more := s.walk.Next()

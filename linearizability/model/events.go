@@ -12,9 +12,10 @@ func (s *State) Changes() int { return len(s.history) }
 // the key. Compaction takes nothing away here.
 func (s *State) Events() []*mvccpb.Event {
 	events := make([]*mvccpb.Event, 0, len(s.history))
-	before := map[string]*version{}                             // as of the revision before that of the change at hand
-	settled := 0                                                // how many changes before has seen
-	told := make(map[*version]*mvccpb.KeyValue, len(s.history)) // a prev_kv is an earlier kv
+	before := map[string]*version{} // as of the revision before that of the change at hand
+	settled := 0                    // how many changes before has seen
+	// A prev_kv is an earlier kv.
+	told := make(map[*version]*mvccpb.KeyValue, len(s.history))
 	for _, v := range s.history {
 		for ; s.history[settled].changed < v.changed; settled++ {
 			before[s.history[settled].key] = s.history[settled]

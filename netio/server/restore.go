@@ -74,7 +74,8 @@ func RestoreBackup(how Restoration) (done Restored, err error) {
 			how.leaveNothing(before)
 		}
 	}()
-	return Restored{who.Self, who.Cluster, machine.Revision()}, boot.Restore(disk.System, dir.Dir, who, machine, 0)
+	restored := Restored{who.Self, who.Cluster, machine.Revision()}
+	return restored, boot.Restore(disk.System, dir.Dir, who, machine, 0)
 }
 
 // leaveNothing removes what an attempt has made, beside what was there before.

@@ -47,8 +47,8 @@ func TestWriteScore_KeepsTheLinesOfOthers(t *testing.T) {
 
 func TestIsSmall(t *testing.T) {
 	for size, want := range map[string]bool{
-		"3/6/3": true, "1/0/0": true, "5/0/0": false, "3/7/0": false, "3/0/4": false, "3/0/0+lag": false,
-		"?": false,
+		"3/6/3": true, "1/0/0": true, "5/0/0": false, "3/7/0": false, "3/0/4": false,
+		"3/0/0+lag": false, "?": false,
 	} {
 		if isSmall(size) != want {
 			t.Errorf("%s is small: %v", size, !want)

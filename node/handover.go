@@ -16,7 +16,6 @@ var errHandOverLate = status.Error(codes.Unknown, "etcdserver: request timed out
 // handOvers are the requests that this leader make way for a chosen member.
 type handOvers struct {
 	*core
-	idle
 	list []handOver
 	// start has raft begin to hand leadership over.
 	start func(to port.MemberID)

@@ -16,7 +16,6 @@ import (
 // After a start that time counts from the first tick.
 type leaderless struct {
 	*core
-	idle
 	started port.Instant // the first tick
 	ticked  bool         // started is set
 	tooLong bool         // there has been no leader for an election timeout

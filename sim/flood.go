@@ -99,7 +99,6 @@ func (r *Run) floods() {
 	}
 	chance := r.world.Stream("flood")
 	f := &flood{run: r, to: r.asked(chance), work: floodWork, value: make([]byte, []int{10, floodLarge}[chance.Intn(2)])}
-	f.requests = make(map[uint64]int)
 	if f.to.now == nil || f.to.learns {
 		return
 	}
@@ -200,7 +199,9 @@ func (f *flood) works(s *seat, e node.LogEntry) {
 		if err != nil {
 			return
 		}
-		requests = len(b.Requests)
+		if requests = len(b.Requests); f.requests == nil {
+			f.requests = make(map[uint64]int)
+		}
 		f.requests[e.Index] = requests
 	}
 	s.host.Spend(f.work * time.Duration(requests+len(e.Data)/(2<<10)))

@@ -45,7 +45,7 @@ func stageSetup() Setup {
 	n := &c.Node
 	n.SegmentBytes, n.SnapshotEntries, n.ScrubInterval = 4<<10, 200, 2*time.Second
 	n.HealthyAfter, n.LeaseCheckpointInterval, n.RequestTimeout = time.Second, 30*time.Second, 7*time.Second
-	n.MaxPendingRequests, n.Limits.ProposedBytes = floodPending, floodProposed
+	n.MaxPendingRequests, n.Limits.ProposedBytes = stagePending, stageProposed
 	return c
 }
 

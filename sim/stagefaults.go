@@ -24,6 +24,8 @@ const (
 	// stageFloodWork is floodWork on a stage: what a flood has waiting outlasts a client's
 	// patience.
 	stageFloodWork = 8 * time.Millisecond
+	// stagePending and stageProposed are floodPending and floodProposed there.
+	stagePending, stageProposed = 1000, 64 << 10
 )
 
 var handFaults = []handFault{

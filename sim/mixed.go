@@ -114,8 +114,9 @@ func entriesIn(payload []byte) (entries [][]byte) {
 	case "forward":
 		return [][]byte{payload[1:]}
 	case "raft":
-		// A message begins with the tag of its type, and that. Most are of other types.
-		if len(payload) > 2 && payload[2] != byte(raftpb.MsgApp) {
+		// Most messages are of other types, and say so first. Any that does not is decoded.
+		const typeTag = 1 << 3
+		if len(payload) > 2 && payload[1] == typeTag && payload[2] != byte(raftpb.MsgApp) {
 			return nil
 		}
 		msg := &raftpb.Message{}

@@ -231,7 +231,7 @@ func (s *watching) tell(out []watch.Response, send func(m *wire.Encoded, left in
 	h := s.server.head()
 	for i := range out {
 		left := len(out) - 1 - i
-		if done, err := send(s.encoder.Encode(h, &out[i], left), left); err != nil || !done {
+		if done, err := send(s.encoder.Encode(h, &out[i]), left); err != nil || !done {
 			s.server.traffic.events.Add(uint64(sent))
 			return out[i:], err
 		}

@@ -47,7 +47,7 @@ func BenchmarkEncodeWatch(b *testing.B) {
 	for done := 0; done < b.N; done += watchers {
 		for i := range watchers {
 			r := watch.Response{WatchID: int64(i), Revision: int64(1_000_000 + done), Events: events, EventCount: 1}
-			e.Encode(h, &r, watchers-1-i)
+			e.Encode(h, &r)
 		}
 		e.Forget()
 	}

@@ -8,65 +8,42 @@ import (
 	"github.com/detcd/detcd/node/watch"
 )
 
-// WatchEncoder encodes the responses of a stream. The events of watchers that share them go to the wire from one piece of memory; what
-// differs is written for each, many to an allocation.
+// WatchEncoder encodes the responses of a stream. The events of watchers that share them go to the
+// wire from one piece of memory; only what comes before them is written for each.
 type WatchEncoder struct {
 	// header is the one of the responses as of a revision, encoded.
-	header   []byte
-	of       Header
-	prefixes []byte            // room for what comes before the events of the next responses
-	slices   []mem.SliceBuffer // room for their prefixes as buffers
-	parts    []mem.Buffer      // room for their lists of parts
-	message  Encoded
+	header []byte
+	of     Header
+	// message is the last response. Its parts are prefix, and then its events.
+	message Encoded
+	parts   [2]mem.Buffer
+	prefix  mem.SliceBuffer
 	// events is the last response's, as a buffer.
 	events     []byte
 	eventsData mem.Buffer
 	rooms      []mem.Buffer // that hold events of responses which are yet to be encoded
 }
 
-const (
-	// watchFieldsMax is room for all fields of a response but its header, a cancel reason and the events; watchFields is enough for the
-	// id of a watcher.
-	watchFieldsMax, watchFields = 48, 1 + 10
-	// watchTogether bounds how many responses share an allocation, which lives until the last of them is sent.
-	watchTogether = 64
-)
-
-// Encode writes a WatchResponse, after which left others follow soon. The result is valid until the next call; what it was sent as stays as
-// it is.
-func (e *WatchEncoder) Encode(h Header, r *watch.Response, left int) *Encoded {
+// Encode writes a WatchResponse. The next call overwrites the result, so whoever sends it must have
+// copied it by then. detcd's own gRPC server does; the gRPC library's would not.
+func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 	if h.Revision = r.Revision; h != e.of {
 		e.header, e.of = h.appendFields(e.header[:0]), h
 	}
-	e.makeRoom(r, left)
 	bare := *r
 	bare.Events = nil
-	start, first := len(e.prefixes), len(e.parts)
-	e.prefixes = bare.Append(e.prefixes, e.header)
-	e.slices = append(e.slices, mem.SliceBuffer(e.prefixes[start:len(e.prefixes):len(e.prefixes)]))
-	e.parts = append(e.parts, &e.slices[len(e.slices)-1]) // a pointer, because an interface would have each slice's header copied to the heap
+	e.prefix = bare.Append(e.prefix[:0], e.header)
+	parts := append(e.parts[:0], &e.prefix) // a pointer: a slice would be copied to the heap
 	if room := e.inRoom(r.Events); room != nil {
-		e.parts = append(e.parts, room)
+		parts = append(parts, room)
 	} else if len(r.Events) > 0 {
 		if len(e.events) != len(r.Events) || unsafe.SliceData(e.events) != unsafe.SliceData(r.Events) {
 			e.events, e.eventsData = r.Events, mem.SliceBuffer(r.Events)
 		}
-		e.parts = append(e.parts, e.eventsData)
+		parts = append(parts, e.eventsData)
 	}
-	e.message.data = e.parts[first:len(e.parts):len(e.parts)]
+	e.message.data = parts
 	return &e.message
-}
-
-// makeRoom sees to it that nothing which is on its way has to move.
-func (e *WatchEncoder) makeRoom(r *watch.Response, left int) {
-	n := min(left+1, watchTogether)
-	if cap(e.slices) == len(e.slices) || cap(e.parts)-len(e.parts) < 2 {
-		e.slices, e.parts = make([]mem.SliceBuffer, 0, n), make([]mem.Buffer, 0, 2*n)
-	}
-	header := 2 + len(e.header) // its tag, its length and itself
-	if most := header + watchFieldsMax + len(r.CancelReason); cap(e.prefixes)-len(e.prefixes) < most {
-		e.prefixes = make([]byte, 0, most+(n-1)*(header+watchFields))
-	}
 }
 
 // Forget lets go of what was sent.
@@ -75,5 +52,5 @@ func (e *WatchEncoder) Forget() {
 		r.Free()
 		e.rooms[i] = nil
 	}
-	*e = WatchEncoder{header: e.header, of: e.of, rooms: e.rooms[:0]}
+	*e = WatchEncoder{header: e.header, of: e.of, prefix: e.prefix, rooms: e.rooms[:0]}
 }

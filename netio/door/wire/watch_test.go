@@ -2,7 +2,6 @@ package wire
 
 import (
 	"strings"
-	"sync"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -20,7 +19,6 @@ func TestWatchEncoder_WritesWhatTheResponseSays(t *testing.T) {
 		t.Fatal(err)
 	}
 	var e WatchEncoder
-	var wg sync.WaitGroup
 	responses := []watch.Response{
 		{Revision: 9, Created: true},
 		{WatchID: -1, Revision: 9, Created: true, Canceled: true, CancelReason: strings.Repeat("long ", 100)},
@@ -30,19 +28,22 @@ func TestWatchEncoder_WritesWhatTheResponseSays(t *testing.T) {
 		{WatchID: 4, Revision: 11, Canceled: true, CompactRevision: 5},
 	}
 	responses = append(responses, responses...)
-	for i, r := range responses {
-		data := e.Encode(h, &r, min(2, len(responses)-1-i)).data
-		// The next ones must not disturb what is still on its way.
-		wg.Go(func() {
-			got := &pb.WatchResponse{}
-			if err := proto.Unmarshal(data.Materialize(), got); err != nil {
-				t.Errorf("%+v: %v", r, err)
-			}
-			want := r.Message(&pb.ResponseHeader{ClusterId: h.Cluster, MemberId: h.Member, RaftTerm: h.Term})
-			if !proto.Equal(got, want) {
-				t.Errorf("%v on the wire, want %v", got, want)
-			}
-		})
+	for _, r := range responses {
+		got := &pb.WatchResponse{}
+		if err := proto.Unmarshal(e.Encode(h, &r).data.Materialize(), got); err != nil {
+			t.Errorf("%+v: %v", r, err)
+		}
+		want := r.Message(&pb.ResponseHeader{ClusterId: h.Cluster, MemberId: h.Member, RaftTerm: h.Term})
+		if !proto.Equal(got, want) {
+			t.Errorf("%v on the wire, want %v", got, want)
+		}
 	}
-	wg.Wait()
+	encode := func() {
+		for i := range responses[2:4] {
+			e.Encode(h, &responses[2+i])
+		}
+	}
+	if n := testing.AllocsPerRun(10, encode); n > 0 {
+		t.Errorf("%.0f allocations for watchers that share their events", n)
+	}
 }

@@ -30,6 +30,8 @@ type Config struct {
 	// waits, another stream's that would have to wait is reset. Once there is so much more output
 	// than MaxOutput, the connection ends. Default: 64 MiB.
 	MaxWaiting int
+	// Grower is asked when data does not fit the buffer of the output. Default: that grows by itself.
+	Grower Grower
 
 	// PingAfter is how long a client may be silent before it is sent a ping; PingTimeout, how long
 	// it may take to send anything then. Default: 2 hours and 20 seconds.
@@ -40,6 +42,12 @@ type Config struct {
 	// PingIdle says that a client may do so without a request under way, too. Otherwise such pings
 	// must be two hours apart. It means nothing without MinPing.
 	PingIdle bool
+}
+
+// A Grower has buffers for much output, so that connections need not keep their own.
+type Grower interface {
+	// Grow returns a buffer that holds what b does. It need not have room for n bytes more.
+	Grow(b []byte, n int) []byte
 }
 
 func (c *Config) setDefaults() {

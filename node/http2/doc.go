@@ -17,7 +17,8 @@
 //
 // Headers, Data and Reset answer a request. They never block, and they send nothing: they write
 // frames into a buffer, which Output hands to the writer in exchange for an empty one. So a
-// connection that works allocates nothing, and one that is idle need not hold a buffer.
+// connection that works allocates nothing, and one that is idle need not hold a buffer. With
+// Config.Grower, many connections can share the large ones.
 //
 // Data waits within the connection where the client's window is too small for it, or the writer is
 // behind. Data says so. Its caller then writes no more until Writable names the stream.

@@ -210,6 +210,9 @@ func (c *Conn) Data(name Stream, end bool, parts ...[]byte) bool {
 // sendData writes n bytes as DATA frames.
 func (c *Conn) sendData(id uint32, end bool, n int, parts [][]byte) {
 	b := c.out.ready
+	if cap(b)-len(b) < n && c.config.Grower != nil {
+		b = c.config.Grower.Grow(b, n)
+	}
 	part := []byte(nil)
 	for {
 		size := min(n, maxFrame)

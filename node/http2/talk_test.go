@@ -56,6 +56,7 @@ func newTalk(t testing.TB, program []byte) *talk {
 	config := Config{MaxStreams: 5, MaxHeaderBytes: 2000, MaxOutput: http2test.OneOf(p, 1000, 100, 100_000),
 		StreamWindow: http2test.OneOf(p, 1, 100_000), ConnWindow: http2test.OneOf(p, 1, 200_000),
 		PingAfter: time.Minute, PingTimeout: patience}
+	config.Grower = mover{}
 	if !legal {
 		config.MaxWaiting = http2test.OneOf(p, 3000, 100_000)
 		config.MinPing = http2test.OneOf(p, 0, time.Second)
@@ -74,6 +75,15 @@ func converse(t testing.TB, program []byte) *talk {
 	}
 	k.settle()
 	return k
+}
+
+// mover is a Grower that gives too little, and destroys what it has replaced.
+type mover struct{}
+
+func (mover) Grow(b []byte, n int) []byte {
+	moved := append(make([]byte, 0, len(b)+n/2), b...)
+	clear(b)
+	return moved
 }
 
 func (k *talk) step() {

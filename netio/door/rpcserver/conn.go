@@ -67,6 +67,7 @@ func newConn(s *Server, inner net.Conn, open Scope) *conn {
 	c.ctx, c.end = context.WithCancel(peer.NewContext(context.Background(), p))
 	c.drained.L = &c.mu
 	config := rpc.Config{Config: s.config.HTTP2, MaxMessage: s.config.MaxMessage, Plain: open.Plain != nil}
+	config.Grower = c
 	if open.GRPC {
 		config.Find = s.find
 	}

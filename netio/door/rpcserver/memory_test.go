@@ -98,6 +98,31 @@ func TestSlowClients_CostLittleMemory(t *testing.T) {
 	}
 }
 
+// Connections that are busy with large answers keep no large buffers between them.
+func TestBusyConnections_ShareLargeBuffers(t *testing.T) {
+	const connections = 100
+	_, d := listens(t, ways[0], Config{}, &script{
+		ask: func(context.Context, string) (any, error) { return &text{Value: large}, nil },
+	})
+	before := heap()
+	var all []*byHand
+	for range connections {
+		p := d.byHand(t, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 30})
+		p.WriteWindowUpdate(0, 1<<30)
+		p.request(1, false)
+		p.WriteData(1, true, framed(""))
+		if got := p.ended(1); !strings.Contains(got, "grpc-status=0") {
+			t.Fatal(got)
+		}
+		all = append(all, p)
+	}
+	runtime.GC() // with the next one, pools are empty
+	if used := (int(heap()) - int(before)) / connections >> 10; used > 64 {
+		t.Errorf("%d KiB for each connection, its client included", used)
+	}
+	runtime.KeepAlive(all)
+}
+
 // Ten thousand clients that say nothing are usual where each node of a cluster watches something.
 func TestIdleConnections_CostLittleMemory(t *testing.T) {
 	for _, w := range ways[:2] {

@@ -8,12 +8,6 @@ import (
 	"github.com/detcd/detcd/node/http2"
 )
 
-const (
-	// keptOutput bounds the memory that a connection keeps for what it writes, littleOutput is what it
-	// begins with.
-	keptOutput, littleOutput = 1 << 20, 1 << 10
-)
-
 // write sends what the connection has to say, unless another goroutine does so already. It may wait for
 // the client.
 func (c *conn) write() { c.send(true, nil) }
@@ -69,9 +63,7 @@ func (c *conn) written(b []byte, err error) {
 		_ = c.socket.Close() // which ends the reader
 		return
 	}
-	if cap(b) <= keptOutput {
-		c.spare = b[:0]
-	}
+	c.reuse(b)
 }
 
 // drain waits until the system has taken the rest, and then goes on writing.

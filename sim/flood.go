@@ -2,6 +2,8 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
@@ -25,8 +27,29 @@ func (c *Setup) pickFlood() {
 		return
 	}
 	c.usualPace()
+	c.boundFlood()
+}
+
+// boundFlood gives the members the bounds that a flood's promises are made for.
+func (c *Setup) boundFlood() {
 	c.Node.MaxPendingRequests, c.Node.Limits.ProposedBytes = floodPending, floodProposed
 	c.Node.MaxPendingBytes = floodPendingBytes
+}
+
+// planFlood is boundFlood for a plan. It refuses other bounds, with which a flood proves nothing.
+func (c *Setup) planFlood() error {
+	if !c.Floods {
+		return nil
+	}
+	n := &c.Node
+	if cmp.Or(n.MaxPendingRequests, floodPending) != floodPending ||
+		cmp.Or(n.MaxPendingBytes, floodPendingBytes) != floodPendingBytes ||
+		cmp.Or(n.Limits.ProposedBytes, floodProposed) != floodProposed {
+		return errors.New("a flood brings its own bounds: remove the lines that set " +
+			"Node.MaxPendingRequests, Node.MaxPendingBytes and Node.Limits.ProposedBytes")
+	}
+	c.boundFlood()
+	return nil
 }
 
 // flood is a client that asks for as much as a member lets it, all the time. It is not in the history of
@@ -79,10 +102,7 @@ func isOfFlood(m proto.Message) bool {
 // of the flood beside that, and not for the flood. Neither is refused.
 func (r *Run) floods() {
 	within := 40*failoverHop + 8*r.setup.DiskMost + 4*floodWindow
-	n := &r.setup.Node
-	bounded := n.Limits.ProposedBytes == floodProposed && n.MaxPendingRequests == floodPending // a plan may say something else
-	bounded = bounded && (n.MaxPendingBytes == 0 || n.MaxPendingBytes == floodPendingBytes)
-	if r.failure != nil || !r.setup.Floods || !bounded || r.setup.Users || r.setup.Mix.Alarms || within > floodLasts/5 {
+	if r.failure != nil || !r.setup.Floods || r.setup.Users || r.setup.Mix.Alarms || within > floodLasts/5 {
 		return
 	}
 	fair := r.setup.Fair

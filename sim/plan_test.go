@@ -66,6 +66,8 @@ func TestReadPlan_NamesTheLineThatIsWrong(t *testing.T) {
 		"1s client who=0 at=m1 Wish key:\"a\"":      "there is no request Wish",
 		"1s client who=0 PutRequest colour:\"red\"": "unknown field",
 		"set Node.TickInterval soon":                "Node.TickInterval",
+
+		"set Floods true\nset Node.MaxPendingRequests 1000": "a flood brings its own bounds",
 	} {
 		if _, err := ReadPlan(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
@@ -89,6 +91,16 @@ func TestPlan_SetsOneFieldOnly(t *testing.T) {
 				t.Errorf("set %s: it breaks the promise of %s", line, r.Failure.Promise)
 			}
 		}
+	}
+}
+
+func TestPlan_AFloodBringsItsBounds(t *testing.T) {
+	p, err := ReadPlan(strings.NewReader("set Floods true\nwith flood"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := Simulate(Options{Plan: p}); r.Failure != nil || r.Counts.Floods != 1 {
+		t.Errorf("%d floods: %v", r.Counts.Floods, r.Failure)
 	}
 }
 

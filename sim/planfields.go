@@ -58,7 +58,8 @@ func (p *Plan) setup() (Setup, error) {
 			c.Faults[e.What] = math.MaxInt64 // the run has it, and its plan says when
 		}
 	}
-	return c, nil
+	err := c.planFlood()
+	return c, err
 }
 
 // planMembersMost bounds the members of a plan: stories have a bit for each.

@@ -25,6 +25,12 @@ type applier interface {
 	applied(index uint64)
 }
 
+// Appliers are found by their method. With this list, a misspelt one does not compile.
+var _ = [...]applier{
+	(*leaseLeader)(nil), (*catchUps)(nil), (*offers)(nil), (*transfers)(nil), (*pointHashes)(nil),
+	(*compactions)(nil), (*snapshots)(nil), (*valueFiles)(nil), (*removed)(nil),
+}
+
 // idle does nothing. A duty that embeds it writes only the methods that it needs.
 type idle struct{}
 

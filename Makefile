@@ -88,6 +88,12 @@ race: ## the concurrent parts under the race detector
 	$(GO) test -race $(VETTED) -timeout 6m -run "^($(STARTING))$$" $(PASSIVE)
 	$(AGAIN) --packages="./netio/driver/... ./netio/transport/... ./netio/door/... ./netio/server/..." -- -race $(VETTED) -timeout 6m -skip $(AT_REST)
 
+FUZZTIME ?= 30m
+
+fuzz: ## let Go's fuzzer talk to the connection code: HTTP/2, then gRPC, for FUZZTIME each
+	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) ./node/http2
+	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) ./node/rpc
+
 # Where turns meet other goroutines.
 INTERLEAVED := ./interleave/... ./statemachine ./node/values ./netio/driver ./netio/transport
 SCHEDULES   ?= 0
@@ -121,4 +127,4 @@ include deploy/deploy.mk
 clean: ## remove what was built and what tests left
 	rm -rf $(BIN) tmp dist/playground
 
-.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e race interleave ui ui-test ui-check clean
+.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e race fuzz interleave ui ui-test ui-check clean

@@ -13,9 +13,9 @@
 //     follower that missed something (catchup.go), a leader that is gone (failover.go), users
 //     (auth.go), backups and compactions of a large store (upkeep.go), its memory and start
 //     (footprint.go), very many small things (small.go), stores of all sizes (scale.go), half an
-//     hour of mixed work (steady.go), sizes by prefix (usage.go),
-//     and what a Kubernetes cluster does to its store (kube.go,
-//     kubefit.go, beats.go). They check what they are sent: a server that drops an event, loses a lease or
+//     hour of mixed work (steady.go), sizes by prefix (usage.go), memory after the same number of
+//     puts (putmemory.go), and what a Kubernetes cluster does to its store (kube.go, kubefit.go,
+//     beats.go). They check what they are sent: a server that drops an event, loses a lease or
 //     leaves out a key fails the run, however fast it is.
 //
 // With -report the figures also go to the tables of docs/benchmarks.md (page.go).

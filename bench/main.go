@@ -61,7 +61,7 @@ func parse() options {
 	flag.StringVar(&o.members, "members", "1,3", "cluster sizes")
 	flag.StringVar(&o.clients, "clients", "1/1,1000/100", "clients/connections of each load")
 	flag.StringVar(&o.ops, "ops", "put,lrange,srange,watch,replay,lease,bigrange,catchup,failover,auth,upkeep,footprint,listing,unread,small,flood",
-		"kinds of load: put, lrange (linearizable), srange (serializable); workloads with servers of their own: watch, replay, lease, bigrange, catchup, failover, auth, upkeep, footprint, listing, unread, small, flood; and scale, steady, kube, beats, kubefit and du, which run only when they are named")
+		"kinds of load: put, lrange (linearizable), srange (serializable); workloads with servers of their own: watch, replay, lease, bigrange, catchup, failover, auth, upkeep, footprint, listing, unread, small, flood; and scale, steady, kube, beats, kubefit, putmemory and du, which run only when they are named")
 	flag.IntVar(&o.rounds, "rounds", 5, "how often each load is put on each contender, taking turns; workloads half as often; medians are reported")
 	flag.DurationVar(&o.measure, "measure", 2*time.Second, "length of one measurement")
 	flag.DurationVar(&o.warm, "warm", 500*time.Millisecond, "load before each measurement that does not count")
@@ -91,7 +91,7 @@ func parse() options {
 	flag.IntVar(&o.upkeep.valueBytes, "upkeep-value-bytes", 256, "upkeep, listing: size of values")
 	flag.IntVar(&o.footprint.keys, "footprint-keys", 1_000_000, "footprint, du: number of keys")
 	flag.IntVar(&o.footprint.valueBytes, "footprint-value-bytes", 256, "footprint, du: size of values")
-	flag.IntVar(&o.small, "small", 500_000, "small: number of small things")
+	flag.IntVar(&o.small, "small", 500_000, "small: number of small things; putmemory: of puts")
 	flag.IntVar(&o.unread.watches, "unread-watches", 1000, "unread: number of watches that nobody reads")
 	flag.IntVar(&o.steady.minutes, "steady-minutes", 30, "steady: how long it lasts")
 	flag.IntVar(&o.steady.rate, "steady-rate", 2000, "steady: calls a second")

@@ -147,6 +147,8 @@ func (o options) workloads() (works []workload, others []string, err error) {
 			works = append(works, o.unread)
 		case "small":
 			works = append(works, smallLoad{smallRevisions, o.small}, smallLoad{smallKeys, o.small * 4 / 5}, smallLoad{smallConnections, min(o.small, 10_000)})
+		case "putmemory":
+			works = append(works, putMemoryLoads(o.small, o.keys)...)
 		case "steady":
 			works = append(works, o.steady)
 		case "kube":
@@ -334,4 +336,5 @@ var workloadTitles = map[string]string{
 	"failover": "A leader that is gone", "auth": "Users", "upkeep": "Upkeep of a large store", "footprint": "What a store takes", "scale": "Small and large stores",
 	"listing": "A list of all keys beside puts", "unread": "Watches that nobody reads", "flood": "Beside a flood", "small": "Very many small things",
 	"du": "Sizes by prefix", "steady": "Half an hour of mixed work", "kube": "Kubernetes", "beats": "Heartbeats of Kubernetes nodes", "kubefit": "Kubernetes nodes in a small container",
+	"putmemory": "Memory after the same number of puts",
 }

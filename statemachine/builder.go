@@ -78,7 +78,7 @@ func (b *Builder) addBase(c change) error {
 	v.setChain(chain)
 	m.store.push(p, v, m.compacted)
 	b.lastKey = v.key()
-	m.live.Insert(b.lastKey, chain)
+	m.live.Append(b.lastKey, chain)
 	m.bytes += v.bytes() + keyOverhead
 	m.content += v.hash()
 	m.attach(f.leased, f.key)

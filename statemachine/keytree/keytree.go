@@ -223,6 +223,26 @@ func (t *Tree) Insert(key []byte, number uint32) {
 	t.root = root
 }
 
+// Append is Insert for a key that is greater than all others. Mostly it needs no search, which
+// shortens the start of a member with many keys.
+func (t *Tree) Append(key []byte, number uint32) {
+	leaf := t.root
+	for leaf.epoch == t.epoch && leaf.children != nil {
+		leaf = leaf.children[len(leaf.children)-1].node
+	}
+	at := len(leaf.slots)
+	fits := leaf.epoch == t.epoch && at > 0 && at+1 < leafMax
+	if !fits || !strings.HasPrefix(text(key), leaf.prefix) {
+		t.Insert(key, number)
+		return
+	}
+	leaf.slots = insertSlot(leaf.slots, at, slot{number, nextOf(key[len(leaf.prefix):])})
+	t.size++
+	for n := t.root; n != leaf; n = n.children[len(n.children)-1].node {
+		n.children[len(n.children)-1].size++
+	}
+}
+
 // size is the number of keys below the node.
 func (n *node) size() (sum int) {
 	for _, c := range n.children {

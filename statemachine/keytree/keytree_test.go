@@ -3,6 +3,7 @@ package keytree
 import (
 	"bytes"
 	"fmt"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -53,6 +54,28 @@ func (s naive) find(key []byte) (int, bool) { return slices.BinarySearchFunc(s, 
 
 func same(a, b [][]byte) bool { return slices.EqualFunc(a, b, bytes.Equal) }
 
+func TestTree_AppendMakesWhatInsertMakes(t *testing.T) {
+	o := &owner{}
+	appended, inserted := New(o.keyOf), New(o.keyOf)
+	var frozen *Tree
+	for i := range 50_000 {
+		key := fmt.Appendf(nil, "/registry/pods/%06d", 7*i)
+		number := o.number(key)
+		appended.Append(key, number)
+		inserted.Insert(key, number)
+		if i == 30_000 {
+			frozen = appended.Freeze()
+			inserted.Freeze()
+		}
+	}
+	if !reflect.DeepEqual(appended.root, inserted.root) || appended.size != inserted.size {
+		t.Error("the trees differ")
+	}
+	if !same(o.all(t, frozen, nil), o.keys[:30_001]) {
+		t.Error("the frozen copy has changed")
+	}
+}
+
 // Whatever is inserted and deleted, the tree is what a sorted slice is, and a frozen copy stays as it was.
 func TestTree_IsASortedSlice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -72,7 +95,11 @@ func TestTree_IsASortedSlice(t *testing.T) {
 				t.Fatalf("%q is there: %v, want %v", k, ok, there)
 			}
 			if !there {
-				tree.Insert(k, o.number(k))
+				enter := tree.Insert
+				if at == len(want) {
+					enter = tree.Append
+				}
+				enter(k, o.number(k))
 				want = slices.Insert(want, at, k)
 			}
 		}

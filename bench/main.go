@@ -23,6 +23,7 @@ type options struct {
 	clients        string
 	ops            string
 	rounds         int
+	repeats        int
 	measure, warm  time.Duration
 	keys           keys
 	watch          watchLoad
@@ -62,6 +63,8 @@ func parse() options {
 	flag.StringVar(&o.clients, "clients", "1/1,1000/100", "clients/connections of each load")
 	flag.StringVar(&o.ops, "ops", "put,lrange,srange,watch,replay,lease,bigrange,catchup,failover,auth,upkeep,footprint,listing,unread,small,flood",
 		"kinds of load: put, lrange (linearizable), srange (serializable); workloads with servers of their own: watch, replay, lease, bigrange, catchup, failover, auth, upkeep, footprint, listing, unread, small, flood; and scale, steady, kube, beats, kubefit, putmemory and du, which run only when they are named")
+	flag.IntVar(&o.repeats, "repeats", 1,
+		"how often workloads are run that have each server by itself (upkeep, footprint, and such)")
 	flag.IntVar(&o.rounds, "rounds", 5, "how often each load is put on each contender, taking turns; workloads half as often; medians are reported")
 	flag.DurationVar(&o.measure, "measure", 2*time.Second, "length of one measurement")
 	flag.DurationVar(&o.warm, "warm", 500*time.Millisecond, "load before each measurement that does not count")

@@ -181,7 +181,7 @@ func startContenders(ctx context.Context, o options, dir string, members int) (c
 }
 
 // inTurn is the order in which a round goes through the contenders: whatever drifts during a round helps neither.
-func inTurn(contenders []*cluster, round int) []*cluster {
+func inTurn[C any](contenders []C, round int) []C {
 	order := slices.Clone(contenders)
 	if round%2 == 1 {
 		slices.Reverse(order)

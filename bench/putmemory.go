@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// putMemoryLoad makes a fixed number of puts, and measures the memory after them. The table of calls
-// can't compare that: there the faster server has stored more.
+// putMemoryLoad makes a fixed number of puts, and measures the memory after them. The table of
+// calls can't compare that: there the faster server has stored more.
 type putMemoryLoad struct {
 	puts int
 	keys keys

@@ -222,7 +222,8 @@ func (p plan) runWorkloads(ctx context.Context, o options, dir string) ([]outcom
 // byRound is a workload whose rounds are not repetitions of one thing, but follow each other. Each has a line of its own.
 type byRound interface{ roundName(round int) string }
 
-// alone is a workload that takes so much memory that each contender is run by itself, and once.
+// alone is a workload that takes so much memory that each contender is run by itself, on fresh
+// servers: once, or as often as -repeats says.
 type alone interface{ alone() bool }
 
 // ceilinged is a workload that the server which does nothing can serve. It needs no preparation there.
@@ -242,15 +243,34 @@ func (p plan) runWorkload(ctx context.Context, o options, dir string, members in
 		return p.runTogether(ctx, o, dir, members, w)
 	}
 	var outs []outcome
-	for _, c := range o.contenders() {
-		o.only, o.rounds = c.name, 1
-		one, err := p.runTogether(ctx, o, dir, members, w)
-		if err != nil {
-			return nil, err
+	contenders := o.contenders()
+	for repeat := range max(o.repeats, 1) {
+		for _, c := range inTurn(contenders, repeat) {
+			o.only, o.rounds = c.name, 1
+			one, err := p.runTogether(ctx, o, dir, members, w)
+			if err != nil {
+				return nil, err
+			}
+			outs = merged(outs, one)
 		}
-		outs = append(outs, one...)
 	}
 	return outs, nil
+}
+
+// merged adds outcomes to outs. One that repeats an earlier one adds its rounds to that.
+func merged(outs, more []outcome) []outcome {
+	for _, m := range more {
+		same := func(o outcome) bool { return o.contender == m.contender && o.round == m.round }
+		i := slices.IndexFunc(outs, same)
+		if i < 0 {
+			outs = append(outs, m)
+			continue
+		}
+		rounds, failed := slices.Concat(outs[i].rounds, m.rounds), cmp.Or(outs[i].failed, m.failed)
+		outs[i] = newOutcome(m.members, m.work, m.contender, rounds, failed)
+		outs[i].round = m.round
+	}
+	return outs
 }
 
 func (p plan) runTogether(ctx context.Context, o options, dir string, members int, w workload) ([]outcome, error) {

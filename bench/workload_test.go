@@ -217,6 +217,17 @@ func TestRangeLoad_FailsWhenAKeyIsMissing(t *testing.T) {
 	}
 }
 
+func TestMerged_RepeatsBecomeRounds(t *testing.T) {
+	var outs []outcome
+	for i, name := range []string{"a", "b", "b", "a", "a", "b"} {
+		rounds := [][]figure{{countFigure("n", float64(i), "")}}
+		outs = merged(outs, []outcome{newOutcome(1, upkeepLoad{}, name, rounds, "")})
+	}
+	if len(outs) != 2 || outs[0].figures[0].value != 3 || outs[1].spread != [2]float64{1, 5} {
+		t.Errorf("%+v", outs)
+	}
+}
+
 func TestWorkloads_OfFlags(t *testing.T) {
 	good := func() options {
 		return options{ops: "put,watch,bigrange,lease,replay,failover", watchAhead: "1,20", watch: testWatch, lease: testLeases(), bigRange: rangeLoad{keys: 1, valueBytes: 1},

@@ -30,7 +30,7 @@ type Config struct {
 	// waits, another stream's that would have to wait is reset. Once there is so much more output
 	// than MaxOutput, the connection ends. Default: 64 MiB.
 	MaxWaiting int
-	// Grower is asked when data does not fit the buffer of the output. Default: that grows by itself.
+	// Grower is asked when data does not fit the buffer of the output. Default: append grows it.
 	Grower Grower
 
 	// PingAfter is how long a client may be silent before it is sent a ping; PingTimeout, how long

@@ -2,9 +2,9 @@ package rpcserver
 
 import "sync"
 
-// A connection has two buffers for its output: one is filled while the other is written. Its own are
-// small. For much output it borrows a wide one until that is written. So a hundred busy watch streams
-// share a few buffers, which stay in the processor's cache.
+// A connection has two buffers for its output: one is filled while the other is written. Its own
+// are small. For much output it borrows a wide one until that is written. So a hundred busy watch
+// streams share a few buffers, which stay in the processor's cache.
 
 // Sizes of such buffers, in bytes.
 const (

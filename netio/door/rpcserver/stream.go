@@ -408,9 +408,9 @@ func (s *stream) over() error {
 	return nil
 }
 
-// writtenAtOnce is how much of a large answer is copied for one write: it is to stay in the processor's
-// cache. The kernel cuts a write into packets of just under 64 KiB. This fills two, with the frames'
-// headers; a power of two would add a packet for the last few bytes.
+// writtenAtOnce is how much of a large answer is copied for one write: it is to stay in the
+// processor's cache. The kernel cuts a write into packets of just under 64 KiB. This fills two,
+// with the frames' headers; a power of two would add a packet for the last few bytes.
 const writtenAtOnce = 126 << 10
 
 // sendPart sends as much of a message as there is room for. The connection is locked.

@@ -91,8 +91,8 @@ race: ## the concurrent parts under the race detector
 FUZZTIME ?= 30m
 
 fuzz: ## let Go's fuzzer talk to the connection code: HTTP/2, then gRPC, for FUZZTIME each
-	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) ./node/http2
-	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) ./node/rpc
+	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./node/http2
+	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./node/rpc
 
 # Where turns meet other goroutines.
 INTERLEAVED := ./interleave/... ./statemachine ./node/values ./netio/driver ./netio/transport

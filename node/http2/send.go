@@ -45,12 +45,14 @@ func (c *Conn) Full() bool { return len(c.out.ready) >= c.config.MaxOutput }
 func (c *Conn) Writable() []Stream {
 	w := c.out.writable
 	c.out.writable = w[:0]
-	for _, name := range w {
-		if s := c.streams.get(name); s != nil {
-			s.listed = false
+	return slices.DeleteFunc(w, func(name Stream) bool {
+		s := c.streams.get(name)
+		if s == nil {
+			return false
 		}
-	}
-	return w
+		s.listed = false
+		return s.waits() > 0 // more has come to wait since; it is listed again when that has left
+	})
 }
 
 // list puts a stream into the list for Writable, which stays short if nobody reads it.

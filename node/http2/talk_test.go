@@ -190,6 +190,9 @@ func (k *talk) write() {
 // look asks which streams may go on.
 func (k *talk) look() {
 	for _, name := range k.c.Writable() {
+		if s := k.c.streams.get(name); s != nil && s.waits() > 0 {
+			k.Fatalf("stream %d is called writable, and %d bytes of it wait", name.ID, s.waits())
+		}
 		if r := k.all[name.ID]; r != nil {
 			r.waits, r.full = false, false
 		}
@@ -409,7 +412,7 @@ func FuzzTalk(f *testing.F) {
 
 // The same for seeds, where no fuzzer runs.
 func TestTalk_OfManySeeds(t *testing.T) {
-	for seed := range uint64(3000) {
+	for seed := range uint64(18_000) { // a minute, with those of package rpc
 		if converse(t, http2test.Seeded(1000+seed, 400)); t.Failed() {
 			t.Fatalf("seed %d", 1000+seed)
 		}

@@ -89,7 +89,7 @@ func run(args []string, out io.Writer) error {
 	set.IntVar(&f.procs, "procs", runtime.NumCPU(), "`processes` at a time")
 	set.BoolVar(&f.asJSON, "json", false, "print the summary as JSON")
 	set.BoolVar(&f.keepGoing, "keep-going", false, "go on after a seed has failed")
-	set.DurationVar(&f.limit, "limit", 2*time.Minute, "`time` that one seed may take before it counts as hung")
+	set.DurationVar(&f.limit, "limit", hungAfter, "`time` that one seed may take before it counts as hung")
 	set.Uint64Var(&f.one, "seed", 0, "run this `seed` only, in this process")
 	set.StringVar(&f.plan, "plan", "", "run what the plan in this `file` tells, in this process")
 	set.BoolVar(&f.plans, "plans", false, "run plans from the standard input for a detcd-sim that started this one")

@@ -17,6 +17,9 @@ import (
 	"github.com/detcd/detcd/sim"
 )
 
+// hungAfter is how long a seed may take before it counts as hung.
+const hungAfter = 2 * time.Minute
+
 // shrink makes the failure of a seed, or of a plan, as small as it can, and writes the plan that is
 // left.
 func shrink(args []string, out io.Writer) error {
@@ -38,6 +41,13 @@ func shrink(args []string, out io.Writer) error {
 			return err
 		}
 	}
+	// Some runs are in this process, and nothing else can end one that hangs.
+	hung := time.AfterFunc(*within+hungAfter, func() {
+		fmt.Fprintln(os.Stderr, "detcd-sim: the run hangs, so it can't be shrunk. "+
+			"To see where, run it with -seed or -plan and press Ctrl-\\")
+		os.Exit(1)
+	})
+	defer hung.Stop()
 	plan, runs, err := makeSmall(o, *procs, *within)
 	if err != nil {
 		return err

@@ -88,6 +88,11 @@ type Limits struct {
 	// what stays in memory of a value that has left takes some 110).
 	StoreBytes int64
 	SmallFrom  int
+	// HistoryBytes is how much memory replaced versions may take with their values (default 32
+	// MiB). Of older ones, values from HistoryFrom bytes on leave the memory (default 128 bytes:
+	// some 50 stay in their place). See aging.go.
+	HistoryBytes int64
+	HistoryFrom  int
 
 	// ScrubBytes is about how much is read at once to compare checksums (default 256 KiB), and ScrubPause the least time between two such reads (default 100 ms).
 	ScrubBytes int
@@ -102,7 +107,8 @@ func (l *Limits) complete() error {
 	if least := min(l.AppendBytes, l.AppendsUnderWay, l.AppendsUnderWayBytes, l.UncommittedBytes, l.ApplyBytes, l.BatchesUnderWay, l.ProposedBytes, l.ReadRounds, l.ReadRetryTicks,
 		l.LeaseMessages, l.LeaseAsksPerMessage, l.LeaseSpan, l.ExpiriesPerTick, l.CheckpointsPerTick, l.CheckpointsPerRequest, l.CompactEvents,
 		l.RemovalTicks, l.ReadBackChunks, l.ReadAheadChunks, l.LogReadBytes, l.LogScanBytes, l.SnapshotFillBytes, l.SnapshotBlockBytes,
-		l.SnapshotSyncBytes, l.ChunksUnderWay, l.ChunkRetryTicks, l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom, l.NumberedFrom); least < 0 || l.StoreBytes < 0 ||
+		l.SnapshotSyncBytes, l.ChunksUnderWay, l.ChunkRetryTicks, l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom, l.NumberedFrom,
+		l.HistoryFrom); least < 0 || l.StoreBytes < 0 || l.HistoryBytes < 0 ||
 		min(l.CompactPause, l.CompactionInterval, l.CompactionCheck, l.ReachSyncWithin, l.SettleAfter, l.ScrubPause) < 0 {
 		return errors.New("node: a limit is negative")
 	}
@@ -133,6 +139,8 @@ func (l *Limits) complete() error {
 	defaulted(&l.ValuesFrom, 1<<10+1)
 	defaulted(&l.ValueMemory, 8<<20)
 	defaulted(&l.SmallFrom, 256)
+	defaulted(&l.HistoryBytes, 32<<20)
+	defaulted(&l.HistoryFrom, 128)
 	defaulted(&l.ScrubBytes, 256<<10)
 	defaulted(&l.ScrubPause, 100*time.Millisecond)
 	return l.check()

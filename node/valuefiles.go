@@ -83,7 +83,7 @@ func openValues(config Config, disk port.Disk) (*values.Files, error) {
 // version allows that.
 func outsideOf(l *Limits, files *values.Files) statemachine.Outside {
 	return statemachine.Outside{
-		From: l.ValuesFrom, Budget: l.StoreBytes, SmallFrom: l.SmallFrom,
+		From: l.ValuesFrom, Budget: l.StoreBytes, SmallFrom: l.SmallFrom, AgingFrom: l.HistoryFrom,
 		Files: files, Memory: int64(l.ValueMemory), Write: writeValues(files),
 	}
 }
@@ -157,6 +157,7 @@ func (v *valueFiles) applied(index uint64) {
 	if v.ready() && v.machine.ValuesInMemory() > memory {
 		v.moveOut(v.machine.Unwritten(memory*3/4, max(memory, valuesAtOnce)))
 	}
+	v.age()
 }
 
 // moveOld moves out what was there at the last look.
@@ -182,6 +183,7 @@ func (v *valueFiles) ready() bool {
 
 // tick does what there is time for: one thing at a time.
 func (v *valueFiles) tick(now port.Instant) {
+	defer v.age() // last: under load there is always some, and files must be tidied all the same
 	if !v.ready() || v.saving() || v.differ() || v.moveOld(now) || now < v.tidyAt || v.clean() {
 		return
 	}

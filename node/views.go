@@ -115,5 +115,9 @@ func (s *views) Sizes() (published, stored int64) {
 	return published, s.machine.Recount()
 }
 
+// History is how many bytes of memory history takes whose values could leave it, counted anew. It
+// walks the whole state: it is for the simulator. Call it after a turn.
+func (s *views) History() int64 { return s.machine.RecountAging() }
+
 // CompactedTo is the revision below which nothing is stored any more; -1 before the first compaction. Call it within a turn, or after one.
 func (s *views) CompactedTo() int64 { return s.machine.CompactedTo() }

@@ -68,6 +68,20 @@ func (c *Setup) pickValues() {
 	}
 }
 
+// pickAging draws how much history keeps its values in memory. In a third of all runs that is
+// little.
+func (c *Setup) pickAging() {
+	chance := prng.New(c.Seed, "aging")
+	if !chance.Permille(330) {
+		return
+	}
+	l := &c.Node.Limits
+	l.HistoryBytes, l.HistoryFrom = chance.Between(1, 6000), 1+chance.Intn(4)*chance.Intn(4)
+	l.ValueFileBytes = cmp.Or(l.ValueFileBytes, int(chance.Between(200, 4000)))
+	c.Scaled = append(c.Scaled, fmt.Sprintf("history %d, of values from %d bytes, files %d",
+		l.HistoryBytes, l.HistoryFrom, l.ValueFileBytes))
+}
+
 // scaleQueues draws how much waits, and how much of it travels together.
 func (c *Setup) scaleQueues(b *bounds) {
 	n, l := &c.Node, &c.Node.Limits

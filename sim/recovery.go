@@ -44,6 +44,7 @@ func (r *Run) recovers(when string) {
 	r.quiet = true
 	if r.advance(r.world.Now()+agreeWithin, r.agreed) {
 		r.readsValues(when) // which may take its time
+		r.historyAges(when)
 	}
 	if !r.advance(r.world.Now()+agreeWithin, r.agreed) {
 		if !r.relieved() {

@@ -107,6 +107,7 @@ func pickSetup(seed uint64) Setup {
 	c.pickBounds()
 	c.pickNumbers()
 	c.pickValues()
+	c.pickAging()
 	c.pickPosts()
 	c.Clients = 2 + s.Intn(5)
 	c.Patience = s.Duration(500*time.Millisecond, 8*time.Second)

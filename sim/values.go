@@ -87,7 +87,7 @@ func (r *Run) mendValues() {
 // readsValues has all members read their values, as a scrub does. What is damaged must come from the
 // other members.
 func (r *Run) readsValues(when string) {
-	if r.setup.Node.Limits.ValuesFrom == 0 {
+	if l := &r.setup.Node.Limits; l.ValuesFrom == 0 && l.HistoryFrom == 0 {
 		return
 	}
 	for until := r.world.Now() + mendWithin; r.failure == nil; r.advance(r.world.Now()+time.Second, nil) {
@@ -98,6 +98,32 @@ func (r *Run) readsValues(when string) {
 		if r.world.Now() >= until {
 			r.fail(&Failure{Promise: "a damaged value comes from another member", Story: fmt.Sprintf("%s: after %v, %s still lacks a value: %v", when, mendWithin, s.name, err)})
 		}
+	}
+}
+
+// ageWithin is how long after the last fault old history must have left the memory. A member that
+// has found no room on its disk waits 10 s.
+const ageWithin = 15 * time.Second
+
+// historyAges holds all members to their bound for history in memory.
+func (r *Run) historyAges(when string) {
+	most := r.setup.Node.Limits.HistoryBytes
+	for until := r.world.Now() + ageWithin; most > 0 && r.failure == nil; {
+		present := r.present()
+		i := slices.IndexFunc(present, func(s *seat) bool {
+			v := s.now.member.AcquireView()
+			defer v.Release()
+			return v.Format() >= format.ValueFiles && s.now.member.History() > most
+		})
+		if i < 0 {
+			return
+		}
+		if s := present[i]; r.world.Now() >= until {
+			r.fail(&Failure{Promise: "old history leaves the memory", Story: fmt.Sprintf(
+				"%s: after %v, history takes %d bytes of %s's memory, and may take %d",
+				when, ageWithin, s.now.member.History(), s.name, most)})
+		}
+		r.advance(r.world.Now()+time.Second, nil)
 	}
 }
 

@@ -13,6 +13,8 @@ type Event struct {
 	store     *store
 	compacted int64
 	brought   *broughtKVs // nil for most: streams hold very many events
+	// loadedPrev is prev as Load has found it. At the next look its value may have left the memory.
+	loadedPrev *version
 }
 
 // broughtKVs are an event's two key-values, as far as they lie outside of the blocks and Load has brought
@@ -116,7 +118,8 @@ func (e *Event) Load(prevKV bool) (err error) {
 	if !prevKV {
 		return nil
 	}
-	if old := e.prev(); old != nil && old.outline() != nil {
+	e.loadedPrev = e.prev()
+	if old := e.loadedPrev; old != nil && old.outline() != nil {
 		err = e.bring(old, func(b *broughtKVs, kv []byte) { b.before = kv })
 	}
 	return err
@@ -157,6 +160,9 @@ var markPrevWithin = mark.Rare("an event's previous value is asked for, and its 
 // an event that creates the key, even if the same transaction deleted it before. There is none if that revision is compacted, even if
 // the version is still in memory.
 func (e Event) prev() *version {
+	if e.loadedPrev != nil {
+		return e.loadedPrev
+	}
 	main := e.v.main()
 	if main <= e.compacted || e.Created() {
 		return nil

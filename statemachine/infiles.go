@@ -1,7 +1,7 @@
 package statemachine
 
-// HasLarge says whether there may be values that lie outside of the memory, or will.
-func (v *View) HasLarge() bool { return v.keys.store.values.pages.len() > 0 }
+// HasLarge says whether there may be keys whose values lie outside of the memory, or will.
+func (v *View) HasLarge() bool { return v.keys.store.values.large.Load() }
 
 // InFile says whether a key's newest value lies in a file, so that reading it may wait for the disk.
 func (v *View) InFile(key []byte) bool {
@@ -10,6 +10,18 @@ func (v *View) InFile(key []byte) bool {
 	}
 	newest := v.keys.get(key, v.keys.rev)
 	return newest != nil && newest.outline() != nil
+}
+
+// InFileAt is InFile for the value at a revision; 0 or less: the newest.
+func (v *View) InFileAt(key []byte, rev int64) bool {
+	if rev <= 0 {
+		return v.InFile(key)
+	}
+	if v.keys.checkRevision(rev) != nil {
+		return false
+	}
+	found := v.keys.get(key, rev)
+	return found != nil && found.outline() != nil
 }
 
 // InFile says whether Load may wait for the disk.

@@ -16,7 +16,7 @@ func (v *View) CheckValues(from uint32, bytes int64) (next uint32, err error) {
 		if bytes <= 0 {
 			return slot, err
 		}
-		h := s.values.at(slot).Load()
+		h := s.values.at(slot).loadWith(new(held))
 		if h == nil || h.piece == (Piece{}) {
 			continue
 		}

@@ -24,6 +24,7 @@ type held struct {
 // twins are two machines that are fed the same log, and the model of both. One machine makes answers, the other does not. They compact at different
 // times, and either may be replaced by what its snapshot restores.
 type twins struct {
+	aged             *aged
 	leader, follower *statemachine.Machine
 	model            *model.State
 	index, sequence  uint64
@@ -331,6 +332,7 @@ func TestMachine_AnswersAsTheModel(t *testing.T) {
 			"repeat":  w.repeat,
 			"compact": w.compactStep,
 			"values":  w.moveValues,
+			"age":     w.age,
 			"hold":    w.hold,
 			"release": w.release,
 			"read":    w.read,

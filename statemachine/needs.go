@@ -47,7 +47,7 @@ func (m *Machine) Needs(e *Envelope, want bool) []Absent {
 func (m *Machine) Bring(values []Absent) {
 	o := &m.store.values
 	for _, a := range values {
-		if a.kv == nil || o.at(a.slot).Load() != a.held {
+		if a.kv == nil || !o.holds(a.slot, a.held) {
 			continue
 		}
 		now := *a.held

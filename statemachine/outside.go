@@ -29,6 +29,9 @@ type Outside struct {
 	// lie outside, too. 0: there is no bound.
 	Budget    int64
 	SmallFrom int
+	// AgingFrom is the size in bytes from which on a value in the blocks may leave them once it is
+	// replaced (see Machine.Aging); 0: none does.
+	AgingFrom int
 	// Files has those values that are not in memory.
 	Files ValueFiles
 	// Damaged is told of each value that can't be read. Whoever reads calls it, in any goroutine. Nil:
@@ -47,6 +50,12 @@ type outline struct {
 	crc  uint32 // CRC-32C
 	slot uint32 // where store.values says where it is
 	_    uint32
+}
+
+// outlineOf is the outline of a key-value, without a slot.
+func outlineOf(kv []byte) outline {
+	crc := crc32.Checksum(kv, castagnoli)
+	return outline{hash: xxhash.Sum64(kv), size: uint32(len(kv)), crc: crc}
 }
 
 const outlineWords = int(unsafe.Sizeof(outline{}) / 8)
@@ -98,21 +107,19 @@ type held struct {
 	number uint64
 }
 
-// valuesPerPage is how many slots one page has.
-const valuesPerPage = 128
-
-type valuePage [valuesPerPage]atomic.Pointer[held]
-
 // outsiders are the key-values of a store that lie outside.
 type outsiders struct {
 	Outside
 	pages shelf[valuePage]
+	large atomic.Bool // a key's newest version has lain outside
 
 	// What follows is the machine's alone.
 	filed   bool     // the cluster's format version allows files
-	slots   uint32   // given out so far; 0 is none
 	spare   []uint32 // slots that can be given out again
 	numbers uint64   // of held, given out so far
+	// nextSlot and nextBrief are given out next, unless a page would begin with them.
+	nextSlot, nextBrief uint32
+	sparePages          []uint32 // numbers that can be given out again
 	// fresh are the key-values that are not in the files yet, oldest first, and others that were.
 	// There are freshCount of them, with freshBytes.
 	fresh      []fresh
@@ -134,22 +141,16 @@ type fresh struct {
 	number uint64
 }
 
-func (o *outsiders) at(slot uint32) *atomic.Pointer[held] {
-	return &o.pages.at(slot / valuesPerPage)[slot%valuesPerPage]
-}
-
 // add takes a new key-value and returns its slot.
-func (o *outsiders) add(h *held) uint32 {
-	slot := o.slots + 1
-	if last := len(o.spare) - 1; last >= 0 {
-		slot = o.spare[last]
-		o.spare = o.spare[:last]
-	} else {
-		if o.slots = slot; slot == 1 || slot%valuesPerPage == 0 {
-			o.pages.set(slot/valuesPerPage, new(valuePage))
-		}
+func (o *outsiders) add(h held) uint32 {
+	if slot := o.addBrief(&h); slot != 0 {
+		o.bytes += int64(h.size)
+		o.absent++
+		o.use(h.piece, 1)
+		return slot
 	}
-	o.enter(slot, h)
+	slot := o.newSlot()
+	o.enter(slot, new(h))
 	return slot
 }
 
@@ -215,10 +216,8 @@ func (o *outsiders) replace(slot uint32, was, now *held) {
 
 // release gives back a slot to which nothing leads any more.
 func (o *outsiders) release(slot uint32) {
-	at := o.at(slot)
-	o.leave(at.Load())
-	at.Store(nil)
-	o.spare = append(o.spare, slot)
+	o.leave(o.at(slot).loadWith(new(held)))
+	o.free(slot)
 }
 
 // ValueError is about a value that is not in memory, and can't be read.
@@ -252,7 +251,7 @@ func (s *store) whole(v *version) ([]byte, error) {
 
 // wholeOf returns the key-value that an outline is of.
 func (s *store) wholeOf(o *outline, key []byte, at Revision) ([]byte, error) {
-	if h := s.values.at(o.slot).Load(); h.kv != nil {
+	if h := s.values.at(o.slot).loadWith(new(held)); h.kv != nil {
 		return h.kv, nil
 	}
 	markReadBack.Hit()
@@ -277,7 +276,7 @@ func (s *store) unreadable(key []byte, at Revision, err error) error {
 
 // read returns what a slot holds.
 func (o *outsiders) read(slot uint32) ([]byte, error) {
-	if h := o.at(slot).Load(); h.kv != nil {
+	if h := o.at(slot).loadWith(new(held)); h.kv != nil {
 		return h.kv, nil
 	}
 	return o.readBy(o.Files.ReadPiece, slot)
@@ -300,7 +299,7 @@ func (o *outsiders) readBy(readPiece pieceReader, slot uint32) ([]byte, error) {
 			return o.read(h.base)
 		}
 		kv, err := readPiece(h.piece, int(h.size), base)
-		if err == nil || o.at(slot).Load() == h {
+		if err == nil || o.holds(slot, h) {
 			return kv, err
 		}
 		markReadMoved.Hit()
@@ -335,8 +334,8 @@ func (s *store) enterOutside(chain uint32, form form, f *keyValueFields, kv []by
 	if kv == nil {
 		whole = f.append(whole)
 	}
-	o := outline{hash: xxhash.Sum64(whole), size: uint32(len(whole)), crc: crc32.Checksum(whole, castagnoli)}
-	return s.enterOutline(form, f, o, &held{kv: whole, size: o.size, chain: chain, main: f.mod})
+	o := outlineOf(whole)
+	return s.enterOutline(form, f, o, held{kv: whole, size: o.size, chain: chain, main: f.mod})
 }
 
 var markCrowded = mark.New("a small value leaves the blocks, as these take more memory than they may")
@@ -358,13 +357,16 @@ func (s *store) crowded() bool {
 }
 
 // enterOutline stores the outline of a key-value, and where that lies.
-func (s *store) enterOutline(form form, f *keyValueFields, o outline, h *held) (place, *version) {
+func (s *store) enterOutline(form form, f *keyValueFields, o outline, h held) (place, *version) {
 	short := *f
 	short.value = nil
 	form.sub |= outside
 	p, v := s.room(short.size(), form)
 	short.append(v.kv()[:0])
 	o.slot = s.values.add(h)
+	if !s.values.large.Load() {
+		s.values.large.Store(true)
+	}
 	*v.outline() = o
 	return p, v
 }

@@ -60,6 +60,7 @@ func (f *valueFiles) outside(t *rapid.T) statemachine.Outside {
 	if rapid.Bool().Draw(t, "small values leave") {
 		o.Budget, o.SmallFrom = 1, rapid.IntRange(0, o.From).Draw(t, "small ones from")
 	}
+	o.AgingFrom = rapid.IntRange(0, 1).Draw(t, "replaced ones from")
 	if rapid.Bool().Draw(t, "written as the machine is built") {
 		o.Write, o.Memory = f.write, int64(rapid.IntRange(0, 30).Draw(t, "memory"))
 	}
@@ -107,6 +108,29 @@ func (w *twins) moveValues(t *rapid.T) {
 	m.Moved(moving, to)
 	if need := m.FileUse(file).Bytes; need != 0 {
 		t.Fatalf("of file %d %d bytes are needed after all have moved", file, need)
+	}
+}
+
+// aged are replaced values that are in the files, of which their machine does not know yet.
+type aged struct {
+	machine *statemachine.Machine
+	found   *statemachine.Aging
+	pieces  []statemachine.Piece
+}
+
+// age writes replaced values. The next time it tells their machine, which has gone on by then.
+func (w *twins) age(t *rapid.T) {
+	if a := w.aged; a != nil {
+		a.machine.Aged(a.found, a.pieces)
+		w.aged = nil
+		return
+	}
+	m := w.machine(t)
+	if found := m.Aging(0, int64(rapid.IntRange(1, 10_000).Draw(t, "most"))); found != nil {
+		w.aged = &aged{machine: m, found: found}
+		for _, kv := range found.KeyValues() {
+			w.aged.pieces = append(w.aged.pieces, w.files.add(piece{data: bytes.Clone(kv)}))
+		}
 	}
 }
 

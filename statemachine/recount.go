@@ -28,3 +28,21 @@ func (m *Machine) Recount() (sum int64) {
 	}
 	return sum
 }
+
+// RecountAging is how many bytes the blocks take that are mostly replaced values which may leave.
+// Like Recount it looks at all versions, and relies on no running sum.
+func (m *Machine) RecountAging() (bytes int64) {
+	s := m.store
+	for number := range s.kept {
+		b, replaced := &s.kept[number], 0
+		for v, word, next := b.at(0); v != nil; v, word, next = b.at(next) {
+			if s.mayLeave(place(number)<<32|word, v) {
+				replaced += v.words()
+			}
+		}
+		if !b.queued && 2*replaced >= b.filled {
+			bytes += int64(len(b.words)) * 8
+		}
+	}
+	return bytes
+}

@@ -103,14 +103,14 @@ func (s *store) newestOf(chains []uint32, newest *[searchedMost]*version) {
 	var near [searchedMost]uint32
 	heads := *s.heads.rows.Load()
 	for i, chain := range chains {
-		near[i] = heads[chain/chainsPerPage].near[chain%chainsPerPage].Load()
+		near[i] = heads[chain/chainsPerPage].Load().near[chain%chainsPerPage].Load()
 	}
 	blocks := *s.blocks.rows.Load() // after the places, so it has their blocks
 	for i, at := range near[:len(chains)] {
-		if at == isFar {
-			newest[i] = s.newest(chains[i])
+		if block := blocks[at/blockMax].Load(); block != nil {
+			newest[i] = versionAt(block, int(at%blockMax))
 		} else {
-			newest[i] = versionAt(blocks[at/blockMax], int(at%blockMax))
+			newest[i] = s.newest(chains[i])
 		}
 	}
 }

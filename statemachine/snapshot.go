@@ -178,7 +178,7 @@ func (s *SnapshotReader) item(item Item) {
 // change appends the record of a change, whose kind is the only byte of body.
 func (s *SnapshotReader) change(body []byte, c change) []byte {
 	if c.outline != nil && s.Naming {
-		h := s.view.keys.store.values.at(c.outline.slot).Load()
+		h := s.view.keys.store.values.at(c.outline.slot).loadWith(new(held))
 		// What it differs from may be newer than the view.
 		if h.piece != (Piece{}) && h.baseMain <= s.view.rev {
 			body[0] += named

@@ -67,8 +67,9 @@ func (h *headPage) set(i uint32, p place) {
 //
 // Views read the store while the machine changes it. Whatever a view leads to stays where it is until that view is let go: see retire.
 type store struct {
-	blocks shelf[uint64]   // the first word of each block, by its number
-	heads  shelf[headPage] // the place of the newest version of each chain
+	blocks shelf[uint64]    // the first word of each block, by its number; nil where it is slim
+	slims  shelf[slimBlock] // by the same numbers
+	heads  shelf[headPage]  // the place of the newest version of each chain
 	values outsiders
 	sums   atomic.Pointer[usageSums] // belong to the readers
 
@@ -79,9 +80,12 @@ type store struct {
 	chains uint32     // numbers given out so far; 0 is none
 	// spareBlocks and spareChains are numbers that can be given out again.
 	spareBlocks, spareChains []uint32
-	sparse                   []uint32 // blocks to be evacuated
-	reached                  int      // the word up to which the first of sparse is evacuated
+	sparse                   []uint32    // blocks to be evacuated
+	reached                  blockCursor // up to where the first of sparse is evacuated
 	retired                  []retiree
+	aging                    []uint32 // blocks whose replaced values may leave, oldest first
+	agingWords               int      // of these
+	agedUpTo                 int64    // the newest revision whose value has left so
 }
 
 // blockUse is what the machine knows of a block, in words.
@@ -92,6 +96,10 @@ type blockUse struct {
 	events int // versions that the event log has
 	queued bool
 	small  bool // there are values that leave once the store is crowded
+	// replaced is the part of the block that is replaced versions whose values may leave.
+	replaced int
+	aging    bool
+	slim     *slimBlock // nil: versions lie at the words of their places
 }
 
 // retiree is a block, a chain or a slot of a value that views in use may still lead to.
@@ -103,13 +111,16 @@ type retiree struct {
 func newStore() *store {
 	s := &store{kept: make([]blockUse, 1)}
 	s.blocks.set(0, nil)
+	s.slims.set(0, nil)
 	return s
 }
 
 // shelf is a growing array that other goroutines read while the machine fills it.
-type shelf[T any] struct{ rows atomic.Pointer[[]*T] }
+type shelf[T any] struct {
+	rows atomic.Pointer[[]atomic.Pointer[T]]
+}
 
-func (s *shelf[T]) at(i uint32) *T { return (*s.rows.Load())[i] }
+func (s *shelf[T]) at(i uint32) *T { return (*s.rows.Load())[i].Load() }
 
 func (s *shelf[T]) len() int {
 	if all := s.rows.Load(); all != nil {
@@ -118,18 +129,19 @@ func (s *shelf[T]) len() int {
 	return 0
 }
 
-// set fills a place that nobody reads yet: the next one, or one that was given back.
+// set fills the next place, or one that is there.
 func (s *shelf[T]) set(i uint32, row *T) {
-	var rows []*T
+	var rows []atomic.Pointer[T]
 	if all := s.rows.Load(); all != nil {
 		rows = *all
 	}
 	if int(i) < len(rows) {
-		rows[i] = row
+		rows[i].Store(row)
 		return
 	}
-	rows = append(rows, row)
-	s.rows.Store(&rows)
+	grown := append(rows, atomic.Pointer[T]{})
+	grown[i].Store(row)
+	s.rows.Store(&grown)
 }
 
 // version returns what is kept at a place; nil at none.
@@ -137,7 +149,10 @@ func (s *store) version(p place) *version {
 	if p <= 0 {
 		return nil
 	}
-	return versionAt(s.blocks.at(p.block()), int(uint32(p)))
+	if block := s.blocks.at(p.block()); block != nil {
+		return versionAt(block, int(uint32(p)))
+	}
+	return s.slims.at(p.block()).version(uint16(p))
 }
 
 func versionAt(block *uint64, word int) *version {
@@ -145,7 +160,13 @@ func versionAt(block *uint64, word int) *version {
 }
 
 // newest returns the newest version of a chain.
-func (s *store) newest(chain uint32) *version { return s.version(s.newestAt(chain)) }
+func (s *store) newest(chain uint32) *version {
+	near := s.heads.at(chain / chainsPerPage).near[chain%chainsPerPage].Load()
+	if block := s.blocks.at(near / blockMax); block != nil {
+		return versionAt(block, int(near%blockMax))
+	}
+	return s.version(s.newestAt(chain)) // there is none, its place is far, or its block is slim
+}
 
 func (s *store) newestAt(chain uint32) place {
 	return s.heads.at(chain / chainsPerPage).at(chain % chainsPerPage)
@@ -160,7 +181,9 @@ func (s *store) setNewest(chain uint32, p place) {
 func (s *store) push(p place, v *version, compacted int64) {
 	chain := v.chain()
 	if was := s.newestAt(chain); was != 0 {
-		since := s.version(was).sinceLinks() + oneSinceLinks
+		old := s.version(was)
+		s.replacedIn(was, old)
+		since := old.sinceLinks() + oneSinceLinks
 		if v.links() != nil {
 			since = 0
 		}
@@ -282,9 +305,7 @@ func (s *store) room(kvBytes int, f form) (place, *version) {
 		v.size = uint16(kvBytes) | uint16(f.sub&plainly/(plainly/shortPlain))
 		*(*uint8)(v.at(shortNumberAt)) = uint8(f.sub&(shortNumbers-1) | f.sub&signed/(signed/shortNumbers))
 	} else {
-		v.size = long | uint16(kvBytes%long)
-		*(*uint16)(v.at(highSizeAt)) = uint16(kvBytes >> sizeBits)
-		*(*int32)(v.at(subAt)) = f.sub
+		v.beginLong(kvBytes, f.sub)
 		v.prev().Store(oneSinceLinks)
 	}
 	if by := f.signature.bytes; by != nil {
@@ -306,6 +327,7 @@ func (s *store) newBlock(words int) uint32 {
 	} else {
 		s.kept = append(s.kept, b)
 	}
+	s.slims.set(number, nil)
 	s.blocks.set(number, &b.words[0])
 	return number
 }
@@ -336,6 +358,7 @@ func (s *store) consider(number uint32) {
 	b := &s.kept[number]
 	if number != s.open && b.events == 0 && !b.queued && (b.live*4 < len(b.words)*sparseAt || b.small && s.crowded()) {
 		b.queued = true
+		s.endAging(number)
 		s.sparse = append(s.sparse, number)
 	}
 }
@@ -354,11 +377,11 @@ func (s *store) evacuate(budget int, next uint64) int {
 			s.retired = append(s.retired, retiree{view: next, block: number})
 			continue
 		}
-		v := versionAt(&b.words[0], s.reached)
+		v, word, after := b.at(s.reached)
 		if !v.hidden() {
-			s.move(place(number)<<32|place(s.reached), v)
+			s.move(place(number)<<32|word, v)
 		}
-		s.reached += v.words()
+		s.reached = after
 	}
 	return budget
 }
@@ -377,6 +400,7 @@ func (s *store) move(from place, v *version) {
 		s.setNewest(v.chain(), to)
 	} else {
 		after.prev().Add(int64(to - from)) // the count stays
+		s.replacedIn(to, copied)
 	}
 	v.hide()
 	s.kept[from.block()].live -= v.words()
@@ -417,6 +441,7 @@ func (s *store) release(oldest uint64) {
 			s.words -= len(s.kept[r.block].words)
 			s.kept[r.block] = blockUse{}
 			s.blocks.set(r.block, nil)
+			s.slims.set(r.block, nil)
 			s.spareBlocks = append(s.spareBlocks, r.block)
 		}
 	}

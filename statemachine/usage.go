@@ -99,7 +99,7 @@ type usageSearch struct {
 	// passed and ahead are the stretches with a sum, before and after where the search stands.
 	passed, ahead []stretch
 	// replaced are versions of which a newer one was seen in the event log. Looked up, never ranged.
-	replaced map[*version]bool
+	replaced map[Revision]bool
 }
 
 // scan looks at all keys of a range.

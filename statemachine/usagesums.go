@@ -139,7 +139,7 @@ func (s *usageSearch) validSums() []stretch {
 			}
 		})
 	}
-	s.replaced = make(map[*version]bool)
+	s.replaced = make(map[Revision]bool)
 	s.eachEvent(sums, written, s.addEvent)
 	long := 4 * int64(v.stretchKeys()) // such a one is summed up again, in parts
 	return slices.DeleteFunc(sums, func(one stretch) bool { return one.Keys+one.deleted > long })
@@ -182,9 +182,9 @@ func (s *usageSearch) addEvent(st *stretch, v *version) {
 	}
 	st.loose = st.loose || deletion || was != nil && was.deleted()
 	if was != nil {
-		s.replaced[was] = true
+		s.replaced[was.revision()] = true
 	}
-	if !s.replaced[v] {
+	if !s.replaced[v.revision()] {
 		a := s.amountOf(v)
 		st.fits(v.key(), a.bytes(), deletion)
 	}

@@ -52,6 +52,13 @@ func (v *version) at(offset int) unsafe.Pointer { return unsafe.Add(unsafe.Point
 
 func (v *version) isLong() bool { return v.size >= long }
 
+// beginLong writes the size of the key-value, and sub, of a long version.
+func (v *version) beginLong(kvBytes int, sub int32) {
+	v.size = long | uint16(kvBytes%long)
+	*(*uint16)(v.at(highSizeAt)) = uint16(kvBytes >> sizeBits)
+	*(*int32)(v.at(subAt)) = sub
+}
+
 // kvSize is the size of the key-value in bytes.
 func (v *version) kvSize() int {
 	if v.isLong() {

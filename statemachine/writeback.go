@@ -66,7 +66,7 @@ var markWrittenInVain = mark.Rare("a value is not needed any more when it is in 
 func (m *Machine) Written(values []Unwritten, pieces []Piece) {
 	o := &m.store.values
 	for i, u := range values {
-		if o.at(u.slot).Load() != u.held {
+		if !o.holds(u.slot, u.held) {
 			markWrittenInVain.Hit()
 			continue
 		}
@@ -167,12 +167,9 @@ type Moving struct {
 // outside.
 func (v *View) Pieces(file uint32) (found []Moving) {
 	o := &v.keys.store.values
-	for p := range o.pages.len() {
-		page := o.pages.at(uint32(p))
-		for i := range page {
-			if h := page[i].Load(); h != nil && h.piece.File == file {
-				found = append(found, Moving{h.piece, uint32(p*valuesPerPage + i), h})
-			}
+	for slot := range uint32(o.pages.len() * valuesPerPage) {
+		if h := o.at(slot).loadWith(new(held)); h != nil && h.piece.File == file {
+			found = append(found, Moving{h.piece, slot, new(*h)})
 		}
 	}
 	return found
@@ -182,7 +179,7 @@ func (v *View) Pieces(file uint32) (found []Moving) {
 func (m *Machine) Moved(pieces []Moving, to []Piece) {
 	o := &m.store.values
 	for i, p := range pieces {
-		if o.at(p.slot).Load() != p.held {
+		if !o.holds(p.slot, p.held) {
 			continue // it is not needed any more, or differs from another one now
 		}
 		now := *p.held
@@ -195,7 +192,7 @@ func (m *Machine) Moved(pieces []Moving, to []Piece) {
 // of its value.
 func (m *Machine) Unread(p Moving, err error) {
 	o := &m.store.values
-	if o.Damaged == nil || o.at(p.slot).Load() != p.held {
+	if o.Damaged == nil || !o.holds(p.slot, p.held) {
 		return
 	}
 	if v := m.store.versionOf(p.held, p.slot); v != nil {

@@ -19,3 +19,12 @@ func memoryBudget(asked, limit, installed int64) int64 {
 	}
 	return installed / 4
 }
+
+// historyBudget is how much memory history may take with its small values; 0: the member's default.
+// Who has asked for a budget wants them in memory up to that.
+func historyBudget(asked int64) int64 {
+	if asked < 0 {
+		return math.MaxInt64
+	}
+	return asked
+}

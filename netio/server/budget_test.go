@@ -18,6 +18,11 @@ func TestMemoryBudget(t *testing.T) {
 			t.Errorf("asked for %d, limit %d, installed %d: %d, want %d", c.asked, c.limit, c.installed, got, c.want)
 		}
 	}
+	for asked, want := range map[int64]int64{0: 0, gb: gb, -1: math.MaxInt64} {
+		if got := historyBudget(asked); got != want {
+			t.Errorf("asked for %d: %d for history, want %d", asked, got, want)
+		}
+	}
 	if got := installedMemory(); got < 0 || got > 0 && got < 64<<20 {
 		t.Errorf("the machine says that it has %d bytes of memory", got)
 	}

@@ -216,6 +216,7 @@ func (s *Server) startMember(who boot.Identity, t *timings) (err error) {
 		RetainLog:       c.RetainLog,
 	}
 	about.Limits.StoreBytes = budgetOf(c)
+	about.Limits.HistoryBytes = historyBudget(c.MemoryBudget)
 	ports := node.Ports{
 		Clock: s.driver.Clock(), Network: s.peers,
 		WALDisk:      fileObserver{Disk: s.dir.WAL(), wrote: s.wroteLog(t), read: s.progress.readLog},

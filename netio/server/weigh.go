@@ -118,6 +118,7 @@ func (w *weight) weighSnapshot(d port.Disk, which snapshot.Info) (calm bool, err
 		case baseOutsideRecord, eventOutsideRecord:
 			w.snapshot.add(int64(size), head[0] == baseOutsideRecord)
 			w.snapshot.outside++
+			w.named++
 		case alarmRecord:
 			calm = false
 		}

@@ -14,6 +14,9 @@ const (
 	// outlineBytes is about what a snapshot has of it then, and outsideBytes what such a version takes
 	// in memory beyond others.
 	outsideFrom, outlineBytes, outsideBytes = 1<<10 + 1, 80, 64
+	// briefBytes is what it takes instead of outsideBytes if a snapshot names it, unless it is a
+	// difference or very large.
+	briefBytes = 20
 	// smallFrom is from which size on a value leaves where memory is short (node.Limits.SmallFrom).
 	smallFrom = 256
 	// unmeasured is how much more may be needed, in hundredths.
@@ -54,6 +57,7 @@ func (v *versions) memory() int64 {
 // log after the snapshot are there as a whole before the first of them is applied.
 type weight struct {
 	snapshot versions
+	named    int64 // of its versions, those whose values are in files
 	log      int64 // bytes of the entries after the snapshot
 	// added is what these entries add to the state as things mostly go, and certain what of it they
 	// add in any case. half is what they have added for certain after half of their bytes: by then no
@@ -74,7 +78,9 @@ func (w *weight) of(v versions) int64 {
 
 // least is what the data takes for certain.
 func (w *weight) least() int64 {
-	return max(w.of(w.snapshot)+w.log, w.of(w.snapshot.with(w.half))+w.log/2, w.of(w.snapshot.with(w.certain)))
+	saved := w.snapshot
+	saved.bytes -= (outsideBytes - briefBytes) * w.named
+	return max(w.of(saved)+w.log, w.of(saved.with(w.half))+w.log/2, w.of(saved.with(w.certain)))
 }
 
 // state is what keys and history take once the log is applied, if none of it goes on the way.

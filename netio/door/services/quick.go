@@ -45,7 +45,7 @@ var quickMethods = map[string]quickly{
 	pb.KV_Range_FullMethodName: &quickMethod[pb.RangeRequest, call.RangeAnswer]{
 		unary: func(srv *Server) *call.Unary[*pb.RangeRequest, call.RangeAnswer] { return &srv.timedRange },
 		long: func(r *pb.RangeRequest, v *statemachine.View) bool {
-			return len(r.RangeEnd) > 0 || v.InFile(r.Key)
+			return len(r.RangeEnd) > 0 || v.InFileAt(r.Key, r.Revision)
 		},
 		weight: func(r *pb.RangeRequest, v *statemachine.View) int64 { return v.RangeWeight(r) },
 		count:  func(srv *Server, _ call.RangeAnswer) { srv.traffic.operations.ranges.Add(1) },

@@ -1,0 +1,46 @@
+package node
+
+import (
+	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/statemachine"
+)
+
+const (
+	// agingAtOnce is how many bytes of history are written in one go. A turn lets go of them all.
+	agingAtOnce = 1 << 20
+	// agedPart is the part of Limits.HistoryBytes that stays of a longer history. A short one stays
+	// whole, so that a small cluster's disk rests. Who reads a long one needs the disk in any case.
+	agedPart = 4
+)
+
+// age moves small values of old history to the files, as far as history takes more memory than
+// Limits.HistoryBytes. They are written as they are: one by one, small values hardly compress.
+func (v *valueFiles) age() {
+	if !v.ready() {
+		return
+	}
+	keep := v.config.Limits.HistoryBytes
+	if v.machine.HasAged() {
+		keep /= agedPart
+	}
+	found := v.machine.Aging(keep, agingAtOnce)
+	if found == nil {
+		return
+	}
+	machine, files := v.machine, v.files
+	var pieces []statemachine.Piece
+	v.run("write old values to a file", func() (err error) {
+		kvs := found.KeyValues()
+		all := make([]values.Value, len(kvs))
+		for i, kv := range kvs {
+			all[i].KeyValue = kv
+		}
+		pieces, _, err = files.Write(all, true)
+		return err
+	}, func() {
+		machine.Aged(found, pieces)
+		if v.now() < v.tidyAt { // else the next tick has other work first
+			v.age()
+		}
+	})
+}

@@ -1,0 +1,39 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/statemachine"
+)
+
+// A short history stays in memory. Of a long one a part stays, and the rest outlives a restart.
+func TestAging_OfShortAndLongHistory(t *testing.T) {
+	const most = 64 << 10
+	c := newCluster(t, 1, func(c *Config) { c.Limits.HistoryBytes, c.SnapshotEntries = most, 50 })
+	s, puts := c.leader(), 0
+	value := func(i int) string { return fmt.Sprintf("%500d", i) }
+	putUpTo := func(n int) {
+		for ; puts < n; puts++ {
+			s.apply(putValue("k", value(puts)))
+		}
+		c.run(time.Second)
+	}
+	if putUpTo(100); len(s.names("values-")) > 0 {
+		t.Errorf("%d bytes of history are too many for the memory", s.member.History())
+	}
+	if putUpTo(400); s.member.History() > most/agedPart || s.member.History() == 0 {
+		t.Errorf("history takes %d bytes of memory", s.member.History())
+	}
+	s.reopened()
+	c.until("all is applied", func() bool { return s.member.machine.Revision() > int64(puts) })
+	for i := range puts {
+		at := statemachine.Revision{Main: int64(i) + 2}
+		kv, err := s.member.machine.Published().ValueAt([]byte("k"), at)
+		if err != nil || !strings.Contains(string(kv), value(i)) {
+			t.Fatalf("at revision %d the value is %q, error %v", at.Main, kv, err)
+		}
+	}
+}

@@ -1,0 +1,234 @@
+package statemachine
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"pgregory.net/rapid"
+
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// agingMachine is a machine whose replaced values may leave the memory.
+type agingMachine struct {
+	grown
+	files memoryFiles
+}
+
+func newAgingMachine(t rapid.TB) *agingMachine {
+	g := &agingMachine{grown: grown{t: t, m: New()}}
+	g.m.KeepOutside(g.outside())
+	g.m.raise(format.Newest)
+	return g
+}
+
+func (g *agingMachine) outside() Outside {
+	return Outside{From: 1 << 20, AgingFrom: 1, Files: &g.files}
+}
+
+// write does what a member's lane does with aging values. done tells the machine; nil: there were
+// none.
+func (g *agingMachine) write(keep int64) (done func()) {
+	found := g.m.Aging(keep, 1<<20)
+	if found == nil {
+		return nil
+	}
+	var pieces []Piece
+	for _, kv := range found.KeyValues() {
+		pieces = append(pieces, Piece{File: 1, Offset: int64(len(g.files.kvs)), Bytes: 1})
+		g.files.kvs = append(g.files.kvs, bytes.Clone(kv))
+	}
+	return func() { g.m.Aged(found, pieces) }
+}
+
+func (g *agingMachine) age(keep int64) {
+	for done := g.write(keep); done != nil; done = g.write(keep) {
+		done()
+	}
+}
+
+// overwrite makes so many puts to 100 keys.
+func (g *agingMachine) overwrite(puts int) {
+	for i := range puts {
+		g.put(fmt.Sprint("/k/", i%100), fmt.Sprintf("%256d", g.m.Revision()+1))
+	}
+}
+
+// Old history takes a third of the memory, all of it can be read, and no key's present value
+// leaves.
+func TestAging_OldValuesLeave(t *testing.T) {
+	g := newAgingMachine(t)
+	g.overwrite(20_000)
+	before, hash := g.m.store.words, historyHash(t, g.m.Publish())
+	const keep = 1 << 20
+	g.age(keep)
+	if left := g.m.RecountAging(); left > keep || left < keep/2 || !g.m.HasAged() {
+		t.Errorf("history takes %d bytes, and may take %d", left, keep)
+	}
+	g.age(0)
+	v := g.m.Publish()
+	if words := g.m.store.words; words > before/3 || historyHash(t, v) != hash {
+		t.Errorf("%d words of %d are left, or another history", words, before)
+	}
+	if v.InFile([]byte("/k/0")) || v.InFileAt([]byte("/k/0"), v.Revision()) ||
+		!v.InFileAt([]byte("/k/0"), 2) {
+		t.Error("a present value is in a file, or an old one is not")
+	}
+	for rev := int64(2); rev <= v.Revision(); rev += 7 {
+		r := &pb.RangeRequest{Key: fmt.Append(nil, "/k/", (rev-2)%100), Revision: rev}
+		got, err := v.keys.answer(r)
+		if err != nil || string(got.Kvs[0].Value) != fmt.Sprintf("%256d", rev) {
+			t.Fatalf("at revision %d: %v, %v", rev, got, err)
+		}
+	}
+}
+
+// A member that compacts again and again uses the same slots, and needs nothing old in the files.
+func TestAging_SlotsAreUsedAgain(t *testing.T) {
+	g := newAgingMachine(t)
+	const puts = 2000
+	for range 10 {
+		g.overwrite(puts)
+		g.age(0)
+		g.compact(g.m.Revision())
+		g.settle(100)
+	}
+	o := &g.m.store.values
+	if o.pages.len() > 3+puts/valuesPerPage || g.m.HasAged() {
+		t.Errorf("there are %d pages for %d values", o.pages.len(), puts)
+	}
+	if o.absent != 0 || o.bytes != 0 || o.inFiles != 0 {
+		t.Errorf("%d values of %d bytes are left, %d in files", o.absent, o.bytes, o.inFiles)
+	}
+}
+
+// A snapshot names old values, and they take no more after a start than before.
+func TestAging_StaysBriefAfterAStart(t *testing.T) {
+	g := newAgingMachine(t)
+	g.overwrite(2000)
+	g.age(0)
+	r := g.m.Publish().Snapshot()
+	r.Naming = true
+	data, err := io.ReadAll(r)
+	if err := errors.Join(err, r.Close()); err != nil || len(data) > len(g.snapshot())/3 {
+		t.Fatalf("a snapshot of %d bytes: %v", len(data), err)
+	}
+	m, err := RestoreWith(bytes.NewReader(data), format.Newest, g.outside())
+	if err != nil || historyHash(t, m.Published()) != historyHash(t, g.m.Published()) {
+		t.Fatalf("another history is restored: %v", err)
+	}
+	for i := range m.store.values.pages.len() {
+		if m.store.values.pages.at(uint32(i)).helds.Load() != nil {
+			t.Fatalf("page %d has more than briefs", i)
+		}
+	}
+}
+
+// A watcher has loaded an event, and then the value before it leaves the memory.
+func TestAging_ALoadedEventKeepsItsValues(t *testing.T) {
+	g := newAgingMachine(t)
+	g.put("k", strings.Repeat("old", 100))
+	g.put("k", "new")
+	events, _ := g.m.Publish().Events(3)
+	e, _ := events.Next()
+	if err := e.Load(true); err != nil {
+		t.Fatal(err)
+	}
+	if g.age(0); !g.m.HasAged() || string(e.PrevKV().GetValue()) != strings.Repeat("old", 100) {
+		t.Errorf("the value before is %v", e.PrevKV())
+	}
+}
+
+// What does not fit a brief is held as it is.
+func TestSlots_KeepWhatTheyAreGiven(t *testing.T) {
+	var o outsiders
+	for _, h := range []held{
+		{piece: Piece{1, 9, 0}, size: 5, chain: 3, main: 1 << 40},
+		{piece: Piece{math.MaxUint32, math.MaxUint16, math.MaxUint32}, main: 1<<40 - 1<<31},
+		{piece: Piece{1, 9, 0}, main: 1<<40 + 1<<31},
+		{piece: Piece{1, 9, math.MaxUint32 + 1}, main: 1 << 40},
+		{piece: Piece{1, math.MaxUint16 + 1, 0}, main: 1 << 40},
+		{piece: Piece{1, 9, 0}, size: math.MaxUint16 + 1, main: 1 << 40},
+		{piece: Piece{1, 9, 0}, main: 1 << 40, baseMain: 1<<40 + 1},
+	} {
+		slot := o.add(h)
+		got := o.at(slot).Load()
+		h.number = got.number
+		if slot == 0 || fmt.Sprint(*got) != fmt.Sprint(h) || !o.holds(slot, got) {
+			t.Errorf("slot %d has %v, want %v", slot, *got, h)
+		}
+	}
+}
+
+// Values of all sizes age beside deletions, compactions and views in use. The machine stays equal
+// to one that keeps all in memory.
+func TestAging_ChangesNothingThatCanBeRead(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		g, plain := newAgingMachine(t), &grown{t: t, m: New()}
+		plain.m.raise(format.Newest)
+		both := func(r *pb.InternalRaftRequest) { g.apply(r); plain.apply(r) }
+		key := rapid.Map(rapid.IntRange(0, 5), func(i int) []byte { return fmt.Append(nil, i) })
+		var done func()
+		var old *View
+		var oldHash uint64
+		t.Repeat(map[string]func(*rapid.T){
+			"puts": func(t *rapid.T) {
+				k := key.Draw(t, "key")
+				most := rapid.SampledFrom([]int{2, 300, 700}).Draw(t, "bytes")
+				for i := range rapid.IntRange(1, 80).Draw(t, "puts") {
+					value := bytes.Repeat([]byte{byte(i)}, most-i%3)
+					both(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: k, Value: value}})
+				}
+			},
+			"delete": func(t *rapid.T) {
+				k := key.Draw(t, "key")
+				both(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: k}})
+			},
+			"compact": func(t *rapid.T) {
+				to := rapid.Int64Range(1, g.m.Revision()).Draw(t, "revision")
+				both(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: to}})
+			},
+			"step": func(t *rapid.T) { g.m.CompactStep(rapid.IntRange(1, 300).Draw(t, "budget")) },
+			"age": func(*rapid.T) {
+				if done != nil {
+					done()
+				}
+				done = g.write(0)
+			},
+			"hold": func(t *rapid.T) {
+				if old != nil {
+					if historyHash(t, old) != oldHash || old.ScanStateHash() != old.StateHash() {
+						t.Fatal("a view in use has changed")
+					}
+					old.Release()
+				}
+				old = g.m.Publish()
+				old.Acquire()
+				oldHash = historyHash(t, old)
+			},
+			"": func(t *rapid.T) {
+				if !bytes.Equal(g.snapshot(), plain.snapshot()) {
+					t.Fatal("the states differ")
+				}
+				if counted := g.m.RecountAging(); counted > int64(g.m.store.agingWords)*8 {
+					t.Fatalf("%d bytes could age, and %d words do", counted, g.m.store.agingWords)
+				}
+			},
+		})
+		if old != nil {
+			old.Release()
+		}
+		g.compact(g.m.Revision())
+		g.put("last", "")
+		g.compact(g.m.Revision())
+		if g.settle(100); g.m.ValuesOutside() != 0 || g.m.store.words > 16*blockMin {
+			t.Fatalf("%d bytes outside, %d words inside", g.m.ValuesOutside(), g.m.store.words)
+		}
+	})
+}

@@ -62,6 +62,13 @@ func Open(config Config, ports Ports) (*Member, error) {
 	if m.proposals.seenBeyond() {
 		m.later(func() { m.proposals.endAsOldCopy("its snapshot has requests of this member") })
 	}
+	if m.newborn == nil && m.alone() {
+		m.ports.Clock.After(0, func() { // clients would wait for the first tick
+			if m.failed == nil && !m.writer.closed {
+				m.campaignAlone()
+			}
+		})
+	}
 	m.ports.Clock.After(config.TickInterval, m.tick)
 	return m, nil
 }

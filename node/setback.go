@@ -48,7 +48,7 @@ func (s *snapshots) putOff(before snapshots, room int64, err error) {
 	s.busy, s.asked = false, s.asked || before.asked
 	s.bytesSince += before.bytesSince
 	s.entriesSince += before.entriesSince
-	s.bytesAtTick, s.compacted = s.bytesSince, before.compacted
+	s.bytesAtTick, s.compacted, s.outside = s.bytesSince, before.compacted, before.outside
 	s.failures++
 	b, most := &s.setback, setbackMost
 	if errors.Is(err, port.ErrNoSpace) {

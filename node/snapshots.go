@@ -30,6 +30,9 @@ type snapshots struct {
 	entriesSince uint64
 	// compacted is the compacted revision of the state in the last snapshot.
 	compacted int64
+	// outside is how many bytes of values that state had outside of the blocks. The snapshot only
+	// names most of them.
+	outside int64
 	// bytesAtTick is bytesSince as of the last tick, and calmTicks for how many ticks hardly anything was applied.
 	bytesAtTick int64
 	calmTicks   int
@@ -58,7 +61,7 @@ func (s *snapshots) load(mark wal.SnapshotMark) error {
 	}
 	s.views.setMachine(machine)
 	s.writer.marked = savedSnapshot{mark.Index, mark.Term, size}
-	s.compacted = machine.CompactRevision()
+	s.compacted, s.outside = machine.CompactRevision(), machine.ValuesOutside()
 	return nil
 }
 
@@ -131,11 +134,12 @@ func (s *snapshots) due() bool {
 
 // shrunk says whether a compaction has removed much of what the last snapshot has, and the memory for that is free.
 func (s *snapshots) shrunk() bool {
-	if s.machine.CompactRevision() <= s.compacted || s.writer.marked.bytes < s.dueBytes() || s.machine.Compacting() {
+	had := s.writer.marked.bytes + s.outside
+	if s.machine.CompactRevision() <= s.compacted || had < s.dueBytes() || s.machine.Compacting() {
 		return false
 	}
 	size, _ := s.machine.Published().Sizes()
-	return size <= s.writer.marked.bytes*shrunkPercent/100
+	return size <= had*shrunkPercent/100
 }
 
 // markSnapshotCrowded is out of the simulator's reach: nobody measures memory there.
@@ -190,6 +194,7 @@ func (s *snapshots) take(again bool) {
 		return
 	}
 	s.busy, s.bytesSince, s.entriesSince, s.bytesAtTick, s.compacted = true, 0, 0, 0, view.CompactRevision()
+	s.outside = s.machine.ValuesOutside()
 	s.retention.makeRoom()
 	mark := wal.SnapshotMark{Index: index, Term: term, ConfState: view.ConfState()}
 	reader := s.config.Limits.snapshotOf(view) // pins the view itself
@@ -258,6 +263,7 @@ func (s *snapshots) mark(mark wal.SnapshotMark, size int64) {
 // replaced takes notice of another member's snapshot, to which the log points now.
 func (s *snapshots) replaced(mark wal.SnapshotMark) {
 	s.bytesSince, s.entriesSince, s.busy, s.bytesAtTick, s.compacted = 0, 0, true, 0, s.machine.CompactRevision()
+	s.outside = s.machine.ValuesOutside()
 	s.past.add(mark.Index, mark.Term, s.writer.marked.bytes)
 	s.retention.release()
 	s.removeOlder(mark)

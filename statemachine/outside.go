@@ -391,8 +391,9 @@ func (s *store) replacedBy(chain uint32, v *version, main int64) {
 // which is not there yet: the state is being built.
 func (s *store) awaitsBase(chain uint32) *held {
 	if before := s.newest(chain); before != nil && before.outline() != nil {
-		if h := s.values.at(before.outline().slot).Load(); h.baseMain > 0 && h.base == 0 {
-			return h
+		at := s.values.at(before.outline().slot)
+		if h := at.loadWith(new(held)); h.baseMain > 0 && h.base == 0 {
+			return at.Load()
 		}
 	}
 	return nil

@@ -227,6 +227,11 @@ func (k *talk) write() {
 func (k *talk) receive(piece []byte) {
 	k.ended = false
 	k.c.Receive(k.now, piece, &k.in)
+	for _, e := range k.in.Events { // the owner may answer a late request before it hears of that
+		if e.Kind == Late && k.isRight(e, nil, nil) && k.all[e.Request.ID] != nil {
+			k.all[e.Request.ID].lost = true
+		}
+	}
 	for _, e := range k.in.Events {
 		if e.Kind == Gone {
 			return

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"errors"
+
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -11,10 +14,13 @@ const (
 	// agedPart is the part of Limits.HistoryBytes that stays of a longer history. A short one stays
 	// whole, so that a small cluster's disk rests. Who reads a long one needs the disk in any case.
 	agedPart = 4
+	// builtPart is the part of Limits.StoreBytes that history may take while a snapshot is read.
+	// Where there is memory, it is quicker to write it when the member serves.
+	builtPart = 4
 )
 
 // age moves small values of old history to the files, as far as history takes more memory than
-// Limits.HistoryBytes. They are written as they are: one by one, small values hardly compress.
+// Limits.HistoryBytes.
 func (v *valueFiles) age() {
 	if !v.ready() {
 		return
@@ -30,12 +36,7 @@ func (v *valueFiles) age() {
 	machine, files := v.machine, v.files
 	var pieces []statemachine.Piece
 	v.run("write old values to a file", func() (err error) {
-		kvs := found.KeyValues()
-		all := make([]values.Value, len(kvs))
-		for i, kv := range kvs {
-			all[i].KeyValue = kv
-		}
-		pieces, _, err = files.Write(all, true)
+		pieces, err = writeAging(files, found)
 		return err
 	}, func() {
 		machine.Aged(found, pieces)
@@ -43,4 +44,26 @@ func (v *valueFiles) age() {
 			v.age()
 		}
 	})
+}
+
+// writeAging writes old values as they are: one by one, small values hardly compress. It blocks.
+func writeAging(files *values.Files, found *statemachine.Aging) ([]statemachine.Piece, error) {
+	kvs := found.KeyValues()
+	all := make([]values.Value, len(kvs))
+	for i, kv := range kvs {
+		all[i].KeyValue = kv
+	}
+	pieces, _, err := files.Write(all, true)
+	return pieces, err
+}
+
+// agingInBuild is Outside.WriteAging. A full disk keeps no member from starting.
+func agingInBuild(files *values.Files) func(*statemachine.Aging) ([]statemachine.Piece, error) {
+	return func(found *statemachine.Aging) ([]statemachine.Piece, error) {
+		pieces, err := writeAging(files, found)
+		if errors.Is(err, port.ErrNoSpace) && files.Broken() == nil {
+			return nil, nil
+		}
+		return pieces, err
+	}
 }

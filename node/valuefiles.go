@@ -85,6 +85,7 @@ func outsideOf(l *Limits, files *values.Files) statemachine.Outside {
 	return statemachine.Outside{
 		From: l.ValuesFrom, Budget: l.StoreBytes, SmallFrom: l.SmallFrom, AgingFrom: l.HistoryFrom,
 		Files: files, Memory: int64(l.ValueMemory), Write: writeValues(files),
+		History: max(l.HistoryBytes, l.StoreBytes/builtPart), WriteAging: agingInBuild(files),
 	}
 }
 

@@ -156,6 +156,35 @@ func (m *Machine) Aged(a *Aging, pieces []Piece) {
 	}
 }
 
+// agingInBuild is how many bytes of history are written in one go while a machine is built.
+const agingInBuild = 1 << 20
+
+var markAgedInBuild = mark.Rare("replaced values leave the memory while a snapshot is read")
+
+// ageOut makes room while a machine is built. Another member's snapshot has all values whole, and
+// may be much larger than the memory that its sender needs.
+func (m *Machine) ageOut() error {
+	o := &m.store.values
+	if o.WriteAging == nil || !o.filed || int64(m.store.agingWords)*8 <= o.History {
+		return nil
+	}
+	found := m.Aging(o.History/2, agingInBuild)
+	if found == nil {
+		return nil
+	}
+	pieces, err := o.WriteAging(found)
+	switch {
+	case err != nil:
+		return &writeError{err}
+	case pieces == nil:
+		o.WriteAging = nil
+	default:
+		markAgedInBuild.Hit()
+		m.Aged(found, pieces)
+	}
+	return nil
+}
+
 // HasAged says whether values have aged out of the memory that were made after the last compaction.
 func (m *Machine) HasAged() bool { return m.store.agedUpTo > max(m.compacted, 0) }
 

@@ -39,12 +39,16 @@ func (g *agingMachine) write(keep int64) (done func()) {
 	if found == nil {
 		return nil
 	}
-	var pieces []Piece
-	for _, kv := range found.KeyValues() {
-		pieces = append(pieces, Piece{File: 1, Offset: int64(len(g.files.kvs)), Bytes: 1})
-		g.files.kvs = append(g.files.kvs, bytes.Clone(kv))
-	}
+	pieces, _ := g.files.writeAging(found)
 	return func() { g.m.Aged(found, pieces) }
+}
+
+func (f *memoryFiles) writeAging(found *Aging) (pieces []Piece, _ error) {
+	for _, kv := range found.KeyValues() {
+		pieces = append(pieces, Piece{File: 1, Offset: int64(len(f.kvs)), Bytes: 1})
+		f.kvs = append(f.kvs, bytes.Clone(kv))
+	}
+	return pieces, nil
 }
 
 func (g *agingMachine) age(keep int64) {
@@ -127,6 +131,30 @@ func TestAging_StaysBriefAfterAStart(t *testing.T) {
 		if m.store.values.pages.at(uint32(i)).helds.Load() != nil {
 			t.Fatalf("page %d has more than briefs", i)
 		}
+	}
+}
+
+// A snapshot with all values is read within the bound, unless the disk takes nothing.
+func TestAging_WhileASnapshotIsRead(t *testing.T) {
+	g := newAgingMachine(t)
+	g.overwrite(5000)
+	data, o := g.snapshot(), g.outside()
+	o.History = 100 << 10
+	full := func(*Aging) ([]Piece, error) { return nil, nil }
+	for i, write := range []func(*Aging) ([]Piece, error){g.files.writeAging, full} {
+		o.WriteAging = write
+		m, err := RestoreWith(bytes.NewReader(data), format.Newest, o)
+		if err != nil || historyHash(t, m.Published()) != historyHash(t, g.m.Published()) {
+			t.Fatalf("another history is restored: %v", err)
+		}
+		if left := m.RecountAging(); left <= o.History != (i == 0) {
+			t.Errorf("case %d: history takes %d bytes", i, left)
+		}
+	}
+	failure := errors.New("the disk fails")
+	o.WriteAging = func(*Aging) ([]Piece, error) { return nil, failure }
+	if _, err := RestoreWith(bytes.NewReader(data), format.Newest, o); !errors.Is(err, failure) {
+		t.Errorf("the error is %v", err)
 	}
 }
 

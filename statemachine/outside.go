@@ -41,6 +41,11 @@ type Outside struct {
 	// bytes of them are in memory. Nil: they stay in memory.
 	Write  func(values []Unwritten) ([]Piece, error)
 	Memory int64
+	// WriteAging does so with replaced values, as soon as the aging blocks take more than History
+	// bytes. Where it returns neither pieces nor an error, they stay in memory, and so do later
+	// ones.
+	WriteAging func(*Aging) ([]Piece, error)
+	History    int64
 }
 
 // outline is what a version has of a key-value that lies outside.

@@ -207,6 +207,9 @@ func (e *writeError) Unwrap() error { return e.error }
 
 // writeOut makes room while a machine is built.
 func (m *Machine) writeOut() error {
+	if err := m.ageOut(); err != nil {
+		return err
+	}
 	o := &m.store.values
 	if o.Write == nil || o.freshBytes <= o.Memory || m.format < format.ValueFiles {
 		return nil

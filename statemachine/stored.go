@@ -25,6 +25,9 @@ type StoredCursor struct {
 	view *View
 	base baseByRevision
 	pos  int64
+	// ahead are the changes before pos that were looked up, and not visited yet. They lie in room.
+	ahead []*version
+	room  [touchedMost]*version
 	// OnlySizes has each Stored.KeyValue be of the right size, and have no meaning: values that are not
 	// in memory need not be read.
 	OnlySizes bool
@@ -42,7 +45,24 @@ func (v *View) Stored() *StoredCursor {
 // Rewind begins again. That may be cheaper than a new cursor.
 func (c *StoredCursor) Rewind() {
 	c.base.rewind()
-	c.pos = c.view.log.begin
+	c.pos, c.ahead = c.view.log.begin, nil
+}
+
+// nextChange returns nil after the last.
+func (c *StoredCursor) nextChange() *version {
+	if len(c.ahead) == 0 {
+		c.ahead = c.room[:min(touchedMost, c.view.log.end-c.pos)]
+		for i := range c.ahead {
+			c.ahead[i] = c.view.log.at(c.pos + int64(i))
+		}
+		touch(c.ahead)
+		if c.pos += int64(len(c.ahead)); len(c.ahead) == 0 {
+			return nil
+		}
+	}
+	v := c.ahead[0]
+	c.ahead = c.ahead[1:]
+	return v
 }
 
 // Next returns the next version or deletion; false after the last. Its bytes are not to be changed. It
@@ -50,14 +70,13 @@ func (c *StoredCursor) Rewind() {
 func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
 	v := c.base.next()
 	if v == nil {
-		if c.pos == c.view.log.end {
+		if v = c.nextChange(); v == nil {
 			return Stored{}, false, nil
 		}
-		v = c.view.log.at(c.pos)
-		c.pos++
 	}
-	s = Stored{Revision: v.revision(), Key: v.key()}
-	if v.deleted() {
+	main, deletion := v.made()
+	s = Stored{Revision: Revision{Main: main, Sub: int64(v.number())}, Key: v.key()}
+	if deletion {
 		return s, true, nil
 	}
 	if o := v.outline(); o != nil && c.OnlySizes {

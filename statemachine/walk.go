@@ -119,6 +119,9 @@ func newBaseIterator(v *View) baseIterator {
 
 // next returns nil at the end.
 func (it *baseIterator) next() *version {
+	if it.compacted <= 1 {
+		return nil // nothing was written before that
+	}
 	for chain, ok := it.keys.next(); ok; chain, ok = it.keys.next() {
 		if ver := it.keys.store.at(chain, it.compacted); ver != nil && ver.main() < it.compacted {
 			return ver

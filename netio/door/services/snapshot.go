@@ -1,7 +1,6 @@
 package services
 
 import (
-	"runtime"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -10,7 +9,8 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// serveSnapshot sends a backup in pieces. The next one is made when the client has taken the last.
+// serveSnapshot sends a backup in pieces, as the client takes them. It is long work. Several pieces
+// leave in one write.
 func serveSnapshot(self any, stream grpc.ServerStream) error {
 	srv := self.(*Server)
 	r := new(pb.SnapshotRequest)
@@ -22,11 +22,12 @@ func serveSnapshot(self any, stream grpc.ServerStream) error {
 		return unlessEnded(stream.Context(), err)
 	}
 	defer s.Close()
+	who := srv.callerOf(stream.Context())
+	takeTurns(stream.Context(), srv.long.Work(who.Client()))
 	for piece := s.Next(); piece != nil; piece = s.Next() {
-		if err := stream.SendMsg(piece); err != nil {
+		if err := sendMore(stream, piece); err != nil {
 			return unlessEnded(stream.Context(), err)
 		}
-		runtime.Gosched() // else this takes a processor for milliseconds, and others' requests wait
 	}
 	if err := s.Err(); err != nil {
 		return err

@@ -9,8 +9,6 @@ import (
 )
 
 const (
-	// agingAtOnce is how many bytes of history are written in one go. A turn lets go of them all.
-	agingAtOnce = 1 << 20
 	// agedPart is the part of Limits.HistoryBytes that stays of a longer history. A short one stays
 	// whole, so that a small cluster's disk rests. Who reads a long one needs the disk in any case.
 	agedPart = 4
@@ -29,7 +27,7 @@ func (v *valueFiles) age() {
 	if v.machine.HasAged() {
 		keep /= agedPart
 	}
-	found := v.machine.Aging(keep, agingAtOnce)
+	found := v.machine.Aging(keep, statemachine.AgingAtOnce)
 	if found == nil {
 		return
 	}

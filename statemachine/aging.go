@@ -50,6 +50,9 @@ func (s *store) endAging(number uint32) {
 	}
 }
 
+// AgingAtOnce is how many bytes of history are written in one go. A turn lets go of them all.
+const AgingAtOnce = 1 << 20
+
 // Aging are replaced values that are to leave the memory.
 type Aging struct {
 	blocks []agingBlock
@@ -78,7 +81,7 @@ func (m *Machine) Aging(keep, most int64) *Aging {
 	if int64(s.agingWords)*8 <= keep {
 		return nil // as in most turns
 	}
-	a, taken := &Aging{}, int64(0)
+	a, taken := &Aging{values: make([]agingValue, 0, s.agedAtOnce+s.agedAtOnce/8)}, int64(0)
 	for i := 0; i < len(s.aging) && int64(s.agingWords)*8-taken > keep && taken < most; {
 		number := s.aging[i]
 		if !s.takeAging(number, a) {
@@ -88,7 +91,7 @@ func (m *Machine) Aging(keep, most int64) *Aging {
 		taken += int64(len(s.kept[number].words)) * 8
 		i++
 	}
-	if len(a.values) == 0 {
+	if s.agedAtOnce = len(a.values); len(a.values) == 0 {
 		return nil
 	}
 	return a
@@ -156,9 +159,6 @@ func (m *Machine) Aged(a *Aging, pieces []Piece) {
 	}
 }
 
-// agingInBuild is how many bytes of history are written in one go while a machine is built.
-const agingInBuild = 1 << 20
-
 var markAgedInBuild = mark.Rare("replaced values leave the memory while a snapshot is read")
 
 // ageOut makes room while a machine is built. Another member's snapshot has all values whole, and
@@ -168,7 +168,7 @@ func (m *Machine) ageOut() error {
 	if o.WriteAging == nil || !o.filed || int64(m.store.agingWords)*8 <= o.History {
 		return nil
 	}
-	found := m.Aging(o.History/2, agingInBuild)
+	found := m.Aging(o.History/2, AgingAtOnce)
 	if found == nil {
 		return nil
 	}

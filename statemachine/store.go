@@ -85,6 +85,7 @@ type store struct {
 	retired                  []retiree
 	aging                    []uint32 // blocks whose replaced values may leave, oldest first
 	agingWords               int      // of these
+	agedAtOnce               int      // how many values were found last time: as many are expected
 	agedUpTo                 int64    // the newest revision whose value has left so
 }
 

@@ -20,8 +20,8 @@ import (
 // Encoded is an answer that is on the wire's form already: it is sent as it is.
 type Encoded struct {
 	data mem.BufferSlice
-	// packed takes the place of data where the answer is made while it is sent.
-	packed *packedRange
+	// later takes the place of data where the answer is made while it is sent.
+	later *laterRange
 }
 
 // Codec is the server's side of "proto": the messages of the hot path go by hand, all others as gRPC does it. What it reads and
@@ -46,8 +46,8 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	var err error
 	switch m := v.(type) {
 	case *Encoded:
-		if data = m.data; m.packed != nil {
-			data, err = m.packed.whole()
+		if data = m.data; m.later != nil {
+			data, err = m.later.whole()
 		}
 	case *pb.PutResponse:
 		data = encodePut(m)
@@ -57,6 +57,8 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 		}
 	case *pb.LeaseKeepAliveResponse:
 		data = encodeKeepAlive(m)
+	case *pb.SnapshotResponse:
+		data = encodeSnapshot(m)
 	default:
 		data, err = c.proto.Marshal(v)
 	}

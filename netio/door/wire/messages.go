@@ -201,8 +201,8 @@ func appendVarint(dst []byte, field byte, v uint64) []byte {
 
 // EncodeRange writes a RangeResponse around key-values that the state machine holds encoded already.
 func EncodeRange(h Header, r *statemachine.RangeResult) *Encoded {
-	if r.Packed() {
-		return &Encoded{packed: &packedRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}}
+	if r.Packed() || manySmall(r) {
+		return &Encoded{later: &laterRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}}
 	}
 	if size := r.Size(); size > wholeMax {
 		return inParts(h.append(nil), r, size, appendRangeEnd(nil, r))
@@ -277,4 +277,23 @@ func encodeKeepAlive(m *pb.LeaseKeepAliveResponse) mem.BufferSlice {
 	}
 	b = appendVarint(b, 2, uint64(m.GetID()))
 	return mem.BufferSlice{mem.SliceBuffer(appendVarint(b, 3, uint64(m.GetTTL())))}
+}
+
+// encodeSnapshot writes a SnapshotResponse. The result shares the blob.
+func encodeSnapshot(m *pb.SnapshotResponse) mem.BufferSlice {
+	b := make([]byte, 0, headerMax+2*(1+10)+2+len(m.GetVersion()))
+	if h := m.GetHeader(); h != nil {
+		b = HeaderOf(h).append(b)
+	}
+	b = appendVarint(b, 2, m.GetRemainingBytes())
+	if n := len(m.GetBlob()); n > 0 {
+		b = protowire.AppendVarint(protowire.AppendTag(b, 3, protowire.BytesType), uint64(n))
+	}
+	blobAt := len(b)
+	if m.GetVersion() != "" {
+		b = protowire.AppendString(protowire.AppendTag(b, 4, protowire.BytesType), m.GetVersion())
+	}
+	return mem.BufferSlice{
+		mem.SliceBuffer(b[:blobAt]), mem.SliceBuffer(m.GetBlob()), mem.SliceBuffer(b[blobAt:]),
+	}
 }

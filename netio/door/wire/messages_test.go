@@ -165,6 +165,23 @@ func TestCodec_WritesPutsAsTheLibraryDoes(t *testing.T) {
 	})
 }
 
+func TestCodec_WritesBackupsAsTheLibraryDoes(t *testing.T) {
+	c := NewCodec()
+	rapid.Check(t, func(t *rapid.T) {
+		m := &pb.SnapshotResponse{
+			RemainingBytes: rapid.Uint64().Draw(t, "remaining"), Blob: someBytes.Draw(t, "blob"),
+			Version: rapid.SampledFrom([]string{"", "3.7.0"}).Draw(t, "version"),
+		}
+		if rapid.Bool().Draw(t, "header") {
+			m.Header = &pb.ResponseHeader{Revision: rapid.Int64().Draw(t, "revision")}
+		}
+		want, _ := proto.Marshal(m)
+		if got, err := c.Marshal(m); err != nil || !bytes.Equal(got.Materialize(), want) {
+			t.Fatalf("got %x, error %v; want %x", got.Materialize(), err, want)
+		}
+	})
+}
+
 func TestCodec_WritesTransactionsAsTheLibraryDoes(t *testing.T) {
 	c := NewCodec()
 	header := rapid.Custom(func(t *rapid.T) *pb.ResponseHeader {

@@ -62,6 +62,29 @@ func TestEncodeRange_InParts(t *testing.T) {
 	}
 }
 
+// A long list of small key-values is never in memory as a whole.
+func TestEncodeRange_MakesALongListAsItIsSent(t *testing.T) {
+	for _, keysOnly := range []bool{false, true} {
+		result, h := rangeOf(t, 250_000, 10, keysOnly), Header{1, 2, 3, 4}
+		want := appendRange(nil, h, result)
+		size, next := NewCodec().InPieces(EncodeRange(h, result))
+		if next == nil || size != len(want) {
+			t.Fatalf("keys only %v: %d bytes come in pieces, want %d", keysOnly, size, len(want))
+		}
+		for rest := want; len(rest) > 0; {
+			piece, err := next()
+			if err != nil || len(piece) == 0 || len(piece) > 2*pieceLeast || !bytes.HasPrefix(rest, piece) {
+				t.Fatalf("%d bytes before the end: a wrong piece of %d, error %v", len(rest), len(piece), err)
+			}
+			rest = rest[len(piece):]
+		}
+		whole, err := NewCodec().Marshal(EncodeRange(h, result))
+		if err != nil || !bytes.Equal(whole.Materialize(), want) {
+			t.Errorf("keys only %v: in one piece it is another answer, error %v", keysOnly, err)
+		}
+	}
+}
+
 // rangeOf reads a store of some keys.
 func rangeOf(t *testing.T, keys, valueBytes int, keysOnly bool) *statemachine.RangeResult {
 	t.Helper()

@@ -6,9 +6,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// packedRange is a RangeResponse whose values are still compressed. It is encoded a piece at a
-// time, into one buffer that stays in the processor's cache.
-type packedRange struct {
+// laterRange is a RangeResponse that is encoded while it is sent: a piece at a time, into one
+// buffer that stays in the processor's cache. Its values may still be compressed.
+type laterRange struct {
 	before, after []byte // what stands around the key-values
 	result        *statemachine.RangeResult
 	done          int // key-values that were in pieces so far
@@ -18,35 +18,42 @@ type packedRange struct {
 // pieceLeast is from how many bytes on a piece takes no further key-value.
 const pieceLeast = 128 << 10
 
+// manySmall says whether an answer is a long list of small key-values. To copy them all at once
+// would take as much memory again, and to keep account of each would take a good part of that.
+func manySmall(r *statemachine.RangeResult) bool {
+	const longLeast, smallMost = 4 << 20, 4 << 10 // bytes
+	return r.Size() >= longLeast && r.Size()/r.Len() <= smallMost
+}
+
 // InPieces implements rpcserver.PieceCodec.
 func (c *Codec) InPieces(v any) (size int, next func() ([]byte, error)) {
 	m, is := v.(*Encoded)
-	if !is || m.packed == nil {
+	if !is || m.later == nil {
 		return 0, nil
 	}
-	size = m.packed.size()
+	size = m.later.size()
 	c.Sent.Add(uint64(size))
-	return size, m.packed.next
+	return size, m.later.next
 }
 
 // size is that of the whole message. Call it before next.
-func (p *packedRange) size() int { return len(p.before) + p.result.Size() + len(p.after) }
+func (p *laterRange) size() int { return len(p.before) + p.result.Size() + len(p.after) }
 
 // next returns the next piece, which is valid until the next call.
-func (p *packedRange) next() (_ []byte, err error) {
+func (p *laterRange) next() (_ []byte, err error) {
 	p.piece, err = p.append(p.piece[:0], pieceLeast)
 	return p.piece, err
 }
 
 // whole returns the message in one piece, for who has to compress it.
-func (p *packedRange) whole() (mem.BufferSlice, error) {
+func (p *laterRange) whole() (mem.BufferSlice, error) {
 	size := p.size()
 	b, err := p.append(make([]byte, 0, size), size)
 	return mem.BufferSlice{mem.SliceBuffer(b)}, err
 }
 
 // append appends what comes next, until b has at least so many bytes or the message has ended.
-func (p *packedRange) append(b []byte, least int) (_ []byte, err error) {
+func (p *laterRange) append(b []byte, least int) (_ []byte, err error) {
 	b, p.before = append(b, p.before...), nil
 	for ; p.done < p.result.Len() && len(b) < least; p.done++ {
 		if b, err = p.result.AppendUnpacked(b, p.done); err != nil {

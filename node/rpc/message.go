@@ -54,7 +54,7 @@ func (c *Conn) read(r *Request, b []byte, end bool) {
 			continue
 		}
 		n := min(missing, len(b))
-		m.message = append(m.message, b[:n]...)
+		m.add(b[:n])
 		if b = b[n:]; len(m.message) == m.size {
 			c.complete(r, m.message, len(b), end)
 		}
@@ -67,6 +67,23 @@ func (c *Conn) read(r *Request, b []byte, end bool) {
 	case m.owed == 0:
 		c.consume(r)
 	}
+}
+
+// growth is the factor by which the room for a message grows. A client that only announces a large
+// message gets no room for it.
+const growth = 4
+
+// add appends a piece of the message. The last room fits it exactly, and those before it take a
+// third of that in all.
+func (m *reading) add(piece []byte) {
+	if need := len(m.message) + len(piece); need > cap(m.message) {
+		room := m.size
+		for room/growth >= need {
+			room /= growth
+		}
+		m.message = append(make([]byte, 0, room), m.message...)
+	}
+	m.message = append(m.message, piece...)
 }
 
 // wrong says why a message that begins like this is not read.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -74,7 +75,8 @@ func (p *packer) append(to []byte, v Value) (_ []byte, kind byte, err error) {
 			return nil, 0, fmt.Errorf("values: %w", err)
 		}
 	}
-	to = p.encoder.EncodeAll(v.KeyValue, to)
+	// Without room for the worst case, the encoder would copy a large value again and again.
+	to = p.encoder.EncodeAll(v.KeyValue, slices.Grow(to, p.encoder.MaxEncodedSize(size)))
 	if len(to)-start <= size-size/8 {
 		if cap(p.check) < size {
 			p.check = make([]byte, 0, size)

@@ -18,11 +18,11 @@ type laterRange struct {
 // pieceLeast is from how many bytes on a piece takes no further key-value.
 const pieceLeast = 128 << 10
 
-// manySmall says whether an answer is a long list of small key-values. To copy them all at once
-// would take as much memory again, and to keep account of each would take a good part of that.
+// manySmall says whether an answer is a long list of key-values that have to be copied. To copy
+// them all at once would take as much memory again.
 func manySmall(r *statemachine.RangeResult) bool {
-	const longLeast, smallMost = 4 << 20, 4 << 10 // bytes
-	return r.Size() >= longLeast && r.Size()/r.Len() <= smallMost
+	const longLeast = 4 << 20 // bytes
+	return r.Size() >= longLeast && !canShare(r, r.Size())
 }
 
 // InPieces implements rpcserver.PieceCodec.

@@ -18,12 +18,19 @@ const (
 
 // inParts is an answer of about size bytes: what stands before the key-values, these, and what stands after them.
 func inParts(before []byte, r *statemachine.RangeResult, size int, after []byte) *Encoded {
-	if n := r.Len(); n > 0 {
-		if _, stored := r.EncodedKV(0); stored && size/n >= shareLeast {
-			return shared(before, r, after)
-		}
+	if canShare(r, size) {
+		return shared(before, r, after)
 	}
 	return inPieces(before, r, size, after)
+}
+
+// canShare says whether the key-values of an answer of that size are sent as they are stored.
+func canShare(r *statemachine.RangeResult, size int) bool {
+	if r.Len() == 0 {
+		return false
+	}
+	_, stored := r.EncodedKV(0)
+	return stored && size/r.Len() >= shareLeast
 }
 
 // headMax bounds the tag and length of a key-value.

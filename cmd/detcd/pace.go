@@ -16,7 +16,7 @@ const (
 	garbageLeast = 32 << 20
 	// garbagePart is the part of what is in use that garbage may come to.
 	garbagePart = 8
-	// paceInterval is how often the pace is set anew.
+	// paceInterval is how often the process is looked at for rest.
 	paceInterval = time.Second
 	// restTicks is for how many intervals the process must have allocated less than restBytes in each to be at rest, and worthwhile what it must have allocated since it last gave memory back.
 	restTicks  = 3
@@ -35,25 +35,42 @@ func pace(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	r := rest{}
-	for percent, tick := 0, time.NewTicker(paceInterval); ; {
-		samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
-		metrics.Read(samples)
-		if p := garbagePercent(samples[0].Value.Uint64()); p != percent {
+	r, percent, tick := rest{}, 100, time.NewTicker(paceInterval)
+	defer tick.Stop()
+	for collected := nextCollection(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-collected: // not by the clock: in one second a start can double the heap several times
+			collected = nextCollection()
+		case <-tick.C:
+			if r.giveBack(figure("/gc/heap/allocs:bytes")) {
+				runtime.GC() // buffers that were kept for use again (sync.Pool) are garbage when nobody has used them between two looks
+				debug.FreeOSMemory()
+			}
+		}
+		if p := garbagePercent(figure("/gc/heap/live:bytes")); worthSetting(percent, p) {
 			percent = p
 			debug.SetGCPercent(p)
 		}
-		if r.giveBack(samples[1].Value.Uint64()) {
-			runtime.GC() // buffers that were kept for use again (sync.Pool) are garbage when nobody has used them between two looks
-			debug.FreeOSMemory()
-		}
-		select {
-		case <-ctx.Done():
-			tick.Stop()
-			return
-		case <-tick.C:
-		}
 	}
+}
+
+// worthSetting says whether a pace is off by more than a tenth. To set it stops all goroutines.
+func worthSetting(is, wanted int) bool { return 10*max(is-wanted, wanted-is) > wanted }
+
+// nextCollection returns a channel that is closed soon after Go has next collected garbage.
+func nextCollection() <-chan struct{} {
+	c := make(chan struct{})
+	runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, c)
+	return c
+}
+
+// figure reads one of the runtime's metrics.
+func figure(name string) uint64 {
+	sample := []metrics.Sample{{Name: name}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
 }
 
 // rest notices when a busy process has come to rest.
@@ -80,9 +97,7 @@ func (r *rest) giveBack(allocated uint64) bool {
 // in use would lose its large pages (readyMemory), so that each read of it took longer.
 func giveBackStart() {
 	runtime.GC()
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/free:bytes"}}
-	metrics.Read(samples)
-	if samples[1].Value.Uint64() > samples[0].Value.Uint64() {
+	if figure("/memory/classes/heap/free:bytes") > figure("/gc/heap/live:bytes") {
 		debug.FreeOSMemory()
 	}
 }

@@ -1,6 +1,22 @@
 package main
 
-import "testing"
+import (
+	"runtime"
+	"testing"
+	"time"
+)
+
+func TestNextCollection_IsToldOfEach(t *testing.T) {
+	for range 3 {
+		collected := nextCollection()
+		runtime.GC()
+		select {
+		case <-collected:
+		case <-time.After(time.Minute):
+			t.Fatal("garbage was collected, and nobody was told")
+		}
+	}
+}
 
 func TestGarbagePercent_IsAShareOfWhatIsInUse(t *testing.T) {
 	for live, want := range map[uint64]int{0: 100, 10 << 20: 100, 64 << 20: 50, 320 << 20: 12, 8 << 30: 12} {

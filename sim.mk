@@ -12,11 +12,14 @@ sim: ## run one seed (SEED=42)
 sim-test: ## the fixed set of seeds, natively
 	$(GO) test $(VETTED) ./sim
 
+# Go's allocator with code for each size makes long runs some percent faster. Empty where Go does not know it.
+FAST_ALLOC = $(shell GOEXPERIMENT=sizespecializedmalloc $(GO) env GOEXPERIMENT 2>/dev/null)
+
 soak: ## many seeds on all cores (SEEDS=1000); those that reach rare marks are kept in tmp/rare-seeds
-	$(GO) run -pgo=auto ./cmd/detcd-sim -seeds=$(SEEDS) -rare=tmp/rare-seeds
+	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run -pgo=auto ./cmd/detcd-sim -seeds=$(SEEDS) -rare=tmp/rare-seeds
 
 sim-profile: ## profile the simulator anew, for the compiler: long runs are some percent faster with it
-	$(GO) run ./cmd/detcd-sim -batch -seeds=200 -profile=cmd/detcd-sim/default.pgo >/dev/null
+	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run ./cmd/detcd-sim -batch -seeds=400 -profile=cmd/detcd-sim/default.pgo >/dev/null
 
 # `go run` keeps what it has linked, as `go build` does not.
 $(BIN)/wasm: FORCE

@@ -15,8 +15,9 @@ import (
 	"github.com/detcd/detcd/sim"
 )
 
-// batchSeeds is how many seeds a process runs: enough to be worth its start.
-const batchSeeds = 20
+// A process runs enough seeds to be worth its start: the system has to clear its memory. Towards
+// the end batches get smaller, so that all processes end at about the same time.
+const batchLeast, batchMost = 20, 500
 
 // runMany spreads the seeds over processes of this program.
 func runMany(f flags, out io.Writer) error {
@@ -90,7 +91,9 @@ func (s speed) ratio() float64 {
 func (m *many) work() {
 	for {
 		m.mu.Lock()
-		from, n := m.next, min(batchSeeds, m.flags.from+m.flags.seeds-m.next)
+		left := m.flags.from + m.flags.seeds - m.next
+		share := left / uint64(2*max(1, m.flags.procs))
+		from, n := m.next, min(left, max(batchLeast, min(batchMost, share)))
 		m.next += n
 		stop := m.stop
 		m.mu.Unlock()
@@ -138,7 +141,12 @@ func (m *many) batch(from, n uint64) (done uint64, err error) {
 		}
 		watchdog.Reset(m.flags.limit)
 		done++
-		m.take(r)
+		if m.take(r); m.stopped() {
+			watchdog.Stop()
+			_ = cmd.Process.Kill() // it may have ended just now
+			_ = cmd.Wait()
+			return done, nil
+		}
 	}
 	if watchdog.Stop() && done == n {
 		return done, cmd.Wait()

@@ -1,9 +1,12 @@
 package rpcserver
 
 import (
+	"context"
+
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/netio/shares"
 	"github.com/detcd/detcd/node/rpc"
 )
 
@@ -33,4 +36,24 @@ func (s *stream) sendPieces(size int, next func() ([]byte, error)) error {
 		err = s.sendBytes(unsent{next: piece})
 	}
 	return err
+}
+
+// gather puts a message of a PieceCodec together.
+func gather(
+	ctx context.Context, size int, next func() ([]byte, error), work *shares.Work,
+) ([]byte, error) {
+	all := make([]byte, 0, size)
+	for len(all) < size {
+		if !work.Step(ctx.Done()) || ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		piece, err := next()
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, piece...); len(all) > size || len(piece) == 0 {
+			return nil, errPieces
+		}
+	}
+	return all, nil
 }

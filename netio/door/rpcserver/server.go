@@ -55,12 +55,15 @@ type Server struct {
 	methods  map[string]*method
 	began    time.Time
 	writers  writers
+	// open ends when Close cuts everything off.
+	open   context.Context
+	cutOff context.CancelFunc
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{}
 	closing bool // in good order: see Shutdown
 	// running counts connections and handlers. Invariant: a handler starts only while the reader
-	// of its connection still counts. So nothing starts once Close has seen zero.
+	// of its connection still counts, or before closing. So nothing starts once Close has seen zero.
 	running sync.WaitGroup
 }
 
@@ -78,6 +81,7 @@ type method struct {
 func New(c Config) *Server {
 	s := &Server{config: c, services: map[string]*grpc.ServiceInfo{}, methods: map[string]*method{},
 		conns: map[*conn]struct{}{}, began: time.Now()}
+	s.open, s.cutOff = context.WithCancel(context.Background())
 	s.writers.init()
 	return s
 }
@@ -201,6 +205,7 @@ func (s *Server) Close() {
 		_ = c.socket.Close()
 	}
 	s.mu.Unlock()
+	s.cutOff()
 	s.running.Wait()
 	s.writers.close()
 }

@@ -247,10 +247,7 @@ func (s *stream) receive(m any) error {
 			return err
 		}
 	}
-	if err := s.conn.server.config.Codec.Unmarshal(data, m); err != nil {
-		return status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
-	}
-	return nil
+	return unreadable(s.conn.server.config.Codec.Unmarshal(data, m))
 }
 
 // taken lets the client send as many bytes more.

@@ -17,6 +17,14 @@ import (
 	"github.com/detcd/detcd/netio/door/wire"
 )
 
+// Invoke makes a unary call for the gateway, without a connection: see rpcserver.Server.Invoke.
+func (srv *Server) Invoke(
+	ctx context.Context, method string, request, answer any, options ...grpc.CallOption,
+) error {
+	ctx = peer.NewContext(ctx, &peer.Peer{Addr: pipeAddress{}})
+	return srv.inside.Invoke(ctx, method, request, answer, options...)
+}
+
 // Watches is the Watch service for callers in this process, which is the gateway. It is what they would have over a connection: the same handler, behind the same interceptor. But a
 // message is handed over as it is. So a large event is not copied for each stream that is told of it, and a stream whose caller does not take the next message costs nothing.
 func (srv *Server) Watches() pb.WatchClient { return watches{srv} }

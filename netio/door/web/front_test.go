@@ -124,22 +124,30 @@ func (s *services) saw(key string) string {
 type piped struct {
 	*grpc.Server
 	pipe *listen.Queue
-	t    *testing.T
+	conn *grpc.ClientConn
+}
+
+func newPiped(t *testing.T, g *grpc.Server, pipe *listen.Queue) piped {
+	conn, err := grpc.NewClient("passthrough:///services", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return pipe.Dial(ctx) }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return piped{g, pipe, conn}
+}
+
+// Invoke implements GRPC.
+func (p piped) Invoke(ctx context.Context, method string, request, answer any, o ...grpc.CallOption) error {
+	return p.conn.Invoke(ctx, method, request, answer, o...)
 }
 
 // Dial implements GRPC.
 func (p piped) Dial(ctx context.Context) (net.Conn, error) { return p.pipe.Dial(ctx) }
 
 // Watches implements GRPC.
-func (p piped) Watches() pb.WatchClient {
-	conn, err := grpc.NewClient("passthrough:///watches", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return p.Dial(ctx) }))
-	if err != nil {
-		panic(err)
-	}
-	p.t.Cleanup(func() { conn.Close() })
-	return pb.NewWatchClient(conn)
-}
+func (p piped) Watches() pb.WatchClient { return pb.NewWatchClient(p.conn) }
 
 // fronted is a server before services of a test.
 func fronted(t *testing.T, change func(*Config)) (s *services, address string, d *Server) {
@@ -159,7 +167,7 @@ func fronted(t *testing.T, change func(*Config)) (s *services, address string, d
 	pb.RegisterKVServer(g, s)
 	v3electionpb.RegisterElectionServer(g, s)
 	pipe := listen.NewPipe()
-	d, err := New(c, doortest.NewSingle(), piped{g, pipe, t})
+	d, err := New(c, doortest.NewSingle(), newPiped(t, g, pipe))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/etcdserverpb/gw"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	electiongw "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb/gw"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	lockgw "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb/gw"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -20,23 +22,38 @@ import (
 
 	"github.com/detcd/detcd/netio/door/listen"
 	"github.com/detcd/detcd/netio/door/web/inspectgw"
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // RegisterRoutes registers the routes of all services of the API. conn leads to the services. Watches have a way of their own, so that no answer has to wait behind what they are told.
-func RegisterRoutes(ctx context.Context, mux *runtime.ServeMux, conn *grpc.ClientConn, watches pb.WatchClient) error {
-	for _, register := range []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error{
-		gw.RegisterKVHandler, gw.RegisterLeaseHandler, gw.RegisterMaintenanceHandler, gw.RegisterClusterHandler,
-		gw.RegisterAuthHandler, lockgw.RegisterLockHandler, electiongw.RegisterElectionHandler,
-		inspectgw.RegisterInspectHandler,
-	} {
-		if err := register(ctx, mux, conn); err != nil {
-			return err
-		}
-	}
-	return gw.RegisterWatchHandlerClient(ctx, mux, watches)
+func RegisterRoutes(ctx context.Context, mux *runtime.ServeMux, conn grpc.ClientConnInterface, watches pb.WatchClient) error {
+	return errors.Join(
+		gw.RegisterKVHandlerClient(ctx, mux, pb.NewKVClient(conn)),
+		gw.RegisterLeaseHandlerClient(ctx, mux, pb.NewLeaseClient(conn)),
+		gw.RegisterMaintenanceHandlerClient(ctx, mux, pb.NewMaintenanceClient(conn)),
+		gw.RegisterClusterHandlerClient(ctx, mux, pb.NewClusterClient(conn)),
+		gw.RegisterAuthHandlerClient(ctx, mux, pb.NewAuthClient(conn)),
+		lockgw.RegisterLockHandlerClient(ctx, mux, v3lockpb.NewLockClient(conn)),
+		electiongw.RegisterElectionHandlerClient(ctx, mux, v3electionpb.NewElectionClient(conn)),
+		inspectgw.RegisterInspectHandlerClient(ctx, mux, inspectpb.NewInspectClient(conn)),
+		gw.RegisterWatchHandlerClient(ctx, mux, watches),
+	)
 }
 
-// newGateway serves the API as JSON under /v3/: it turns requests into gRPC calls on a connection within the process, so that nothing is
+// direct is a connection whose unary calls go straight to the services.
+type direct struct {
+	*grpc.ClientConn
+	services GRPC
+}
+
+// Invoke implements grpc.ClientConnInterface.
+func (d direct) Invoke(
+	ctx context.Context, method string, request, answer any, options ...grpc.CallOption,
+) error {
+	return d.services.Invoke(ctx, method, request, answer, options...)
+}
+
+// newGateway serves the API as JSON under /v3/: it turns requests into gRPC calls within the process, so that nothing is
 // decided twice. Streams can also be had as a websocket.
 func (s *Server) newGateway() (http.Handler, error) {
 	conn, err := s.connect()
@@ -52,7 +69,7 @@ func (s *Server) newGateway() (http.Handler, error) {
 		runtime.WithErrorHandler(writeError),
 		runtime.WithStreamErrorHandler(streamError),
 	)
-	if err := RegisterRoutes(context.Background(), mux, conn, s.grpc.Watches()); err != nil {
+	if err := RegisterRoutes(context.Background(), mux, direct{conn, s.grpc}, s.grpc.Watches()); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return s.withWebsockets(s.bounded(mux)), nil

@@ -1,6 +1,6 @@
 // Package web is what comes in over HTTP: the API as JSON (the gateway, also over websockets), health checks, the version, metrics, and pages for debugging.
 //
-// The gateway turns requests into gRPC calls on a connection within the process, so what a call means, and whether it is answered, is decided by the services alone.
+// The gateway turns requests into gRPC calls within the process, so what a call means, and whether it is answered, is decided by the services alone.
 // Health checks are no calls of the API: they ask the member itself.
 //
 // Concurrency: every request has a goroutine of its own; all methods of a Server may be called by any goroutine.
@@ -50,7 +50,9 @@ type Config struct {
 
 // GRPC is the services behind the gateway.
 type GRPC interface {
-	// Dial opens a connection to the services.
+	// Invoke makes a unary call, as a connection would.
+	Invoke(ctx context.Context, method string, request, answer any, options ...grpc.CallOption) error
+	// Dial opens a connection to the services, for streams.
 	Dial(context.Context) (net.Conn, error)
 	// Watches is the Watch service, without a connection.
 	Watches() pb.WatchClient

@@ -42,7 +42,8 @@ func (s *Server) Invoke(
 	call := &invoked{path: path, header: metadata.Pairs("content-type", "application/grpc")}
 	defer call.end(options)
 	ctx = grpc.NewContextWithServerTransportStream(metadata.NewIncomingContext(ctx, said), call)
-	got, err := m.unary(m.service, ctx, func(to any) error { return s.takeIn(request, to) }, s.config.Unary)
+	read := func(to any) error { return s.takeIn(request, to) }
+	got, err := m.unary(m.service, ctx, read, s.config.Unary)
 	if err == nil {
 		err = s.handOut(ctx, got, answer, call.work)
 	}

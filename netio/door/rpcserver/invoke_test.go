@@ -64,7 +64,7 @@ func TestInvoke_MeansWhatACallOnAConnectionDoes(t *testing.T) {
 			outcomes = append(outcomes, fmt.Sprint(got.Value, header, trailer, err))
 		}
 		if outcomes[0] != outcomes[1] {
-			t.Errorf("%s %.9q: on a connection %s, without one %s", c.path, c.question, outcomes[0], outcomes[1])
+			t.Errorf("%s %.9q: on a connection and without one: %q", c.path, c.question, outcomes)
 		}
 	}
 }

@@ -9,6 +9,8 @@
 //     connection's reader, together, and need no goroutine. What they wait for ends elsewhere, as in
 //     a turn of the member, and there Call.Soon leaves the rest to whoever writes next.
 //
+// Callers within the process reach a unary handler without a connection, by Server.Invoke.
+//
 // Concurrency: all methods of a Server may be called by any goroutine, but for those that say what is
 // served. These come before Serve.
 package rpcserver

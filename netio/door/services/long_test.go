@@ -3,6 +3,7 @@ package services
 import (
 	"context"
 	"fmt"
+	"io"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -65,6 +66,28 @@ func TestLong_ReadsWaitForTheirTurn(t *testing.T) {
 	}
 	if _, err := c.Get(ctx, "k", clientv3.WithPrefix()); err != nil {
 		t.Errorf("the next one: %v", err) // the first has given its place back
+	}
+}
+
+func TestLong_BackupsWaitForTheirTurn(t *testing.T) {
+	d, address, leave := openedLong(t)
+	defer leave()
+	c, ctx := doortest.Dial(t, address), doortest.Bounded(t)
+	stream, err := pb.NewMaintenanceClient(c.ActiveConnection()).Snapshot(ctx, &pb.SnapshotRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	doortest.Until(t, ctx, "the backup waits", func() bool { return d.long.Queued(here) == 1 })
+	leave()
+	// Nobody reads the backup yet, so it holds no place.
+	if _, err := c.Get(ctx, "k", clientv3.WithPrefix()); err != nil {
+		t.Errorf("a long read beside it: %v", err)
+	}
+	for err == nil {
+		_, err = stream.Recv()
+	}
+	if err != io.EOF {
+		t.Error(err)
 	}
 }
 

@@ -12,7 +12,8 @@ sim: ## run one seed (SEED=42)
 sim-test: ## the fixed set of seeds, natively
 	$(GO) test $(VETTED) ./sim
 
-# Go's allocator with code for each size makes long runs some percent faster. Empty where Go does not know it.
+# Go's allocator with code for each size makes long runs some percent faster.
+# Empty where Go does not know it.
 FAST_ALLOC = $(shell GOEXPERIMENT=sizespecializedmalloc $(GO) env GOEXPERIMENT 2>/dev/null)
 
 soak: ## many seeds on all cores (SEEDS=1000); those that reach rare marks are kept in tmp/rare-seeds

@@ -26,7 +26,9 @@ import (
 )
 
 // RegisterRoutes registers the routes of all services of the API. conn leads to the services. Watches have a way of their own, so that no answer has to wait behind what they are told.
-func RegisterRoutes(ctx context.Context, mux *runtime.ServeMux, conn grpc.ClientConnInterface, watches pb.WatchClient) error {
+func RegisterRoutes(
+	ctx context.Context, mux *runtime.ServeMux, conn grpc.ClientConnInterface, watches pb.WatchClient,
+) error {
 	return errors.Join(
 		gw.RegisterKVHandlerClient(ctx, mux, pb.NewKVClient(conn)),
 		gw.RegisterLeaseHandlerClient(ctx, mux, pb.NewLeaseClient(conn)),
@@ -69,7 +71,8 @@ func (s *Server) newGateway() (http.Handler, error) {
 		runtime.WithErrorHandler(writeError),
 		runtime.WithStreamErrorHandler(streamError),
 	)
-	if err := RegisterRoutes(context.Background(), mux, direct{conn, s.grpc}, s.grpc.Watches()); err != nil {
+	err = RegisterRoutes(context.Background(), mux, direct{conn, s.grpc}, s.grpc.Watches())
+	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return s.withWebsockets(s.bounded(mux)), nil

@@ -80,9 +80,10 @@ func newMember(config Config, ports Ports) *Member {
 	m.crowd = crowd{core: c, stall: &m.stall}
 	m.proposals = newProposals(c, &m.relays, &m.compactions, &m.crowd)
 	m.changes = newChanges(c, m.proposals.proposeChange)
-	m.peers = peers{core: c, raft: &m.raft, writer: &m.writer, outdated: m.transfers.outdated, handleReady: m.handleReadyWithin}
 	m.acquaintance = acquaintance{core: c, writer: &m.writer, propose: m.proposals.proposeBound}
 	m.reads = newReads(c, m.raft.readIndex, &m.views, &m.stall, &m.crowd)
+	m.peers = peers{core: c, raft: &m.raft, writer: &m.writer, outdated: m.transfers.outdated,
+		answered: m.reads.answerAtOnce, handleReady: m.handleReadyWithin}
 	m.asks = newLeaseAsks(c, &m.leases)
 	m.leases = leaseLeader{core: c, bound: m.proposals, proof: m.reads, own: m.asks, ending: m.relays.ends}
 	m.proposals.stillEnd = m.leases.stillEnd

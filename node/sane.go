@@ -21,6 +21,8 @@ type peers struct {
 	writer *writer
 	// outdated says of a message that it is better not heard; see transfers.
 	outdated func(from port.MemberID, msg *raftpb.Message) bool
+	// answered says of a follower's read round that raft is not needed for it; see reads.
+	answered func(from port.MemberID, question *raftpb.Message) bool
 	// handleReady does at once what raft has ready.
 	handleReady func()
 }
@@ -42,6 +44,10 @@ func (p *peers) receive(from port.MemberID, encoded []byte) error {
 		// Raft reads a number there, without a look at the length.
 		if n := len(msg.GetContext()); n != 0 && n < 8 {
 			return fmt.Errorf("%v with a context of %d bytes", msg.GetType(), n)
+		}
+	case raftpb.MsgReadIndex:
+		if p.answered(from, msg) {
+			return nil
 		}
 	}
 	if p.outdated(from, msg) {

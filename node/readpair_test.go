@@ -1,0 +1,125 @@
+package node
+
+import (
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// read begins a linearizable read. Its outcome is the index of the view that it gets.
+func (s *seat) read() *outcome[uint64] {
+	o := &outcome[uint64]{}
+	s.turn(func() {
+		s.member.Linearize(Rank{}, func(v *statemachine.View, err error) {
+			var index uint64
+			if err == nil {
+				index, _ = v.Applied()
+				v.Release()
+			}
+			o.is(s.c)(index, err)
+		})
+	})
+	return o
+}
+
+func isRaft(payload []byte, kind raftpb.MessageType) bool {
+	if payload[0] != kindRaft {
+		return false
+	}
+	msg, err := decodeRaft(payload[1:])
+	return err == nil && msg.GetType() == kind
+}
+
+func TestRead_AtAFollowerOfThreeTakesOneRoundTrip(t *testing.T) {
+	for members, want := range map[int]int{2: 1, 3: 1, 4: 2, 5: 2} {
+		c := newCluster(t, members, nil)
+		c.elect(1).apply(put("a", 0))
+		c.run(10 * work)
+		began := c.now
+		o := c.seat(2).read()
+		c.until("the read is answered", o.come)
+		if trips := int(o.at.Sub(began) / (2 * hop)); o.err != nil || trips != want {
+			t.Errorf("%d members: %d round trips, want %d: %v", members, trips, want, o.err)
+		}
+	}
+}
+
+func TestRead_IsNotConfirmedByTwoOfFive(t *testing.T) {
+	c := newCluster(t, 5, nil)
+	c.elect(1)
+	c.run(10 * work)
+	c.lose = func(from, to port.MemberID, _ []byte) bool { return from > 2 || to > 2 }
+	o := c.seat(2).read()
+	c.until("the read ends", o.come)
+	if o.err == nil {
+		t.Error("a leader and one follower have served a read, without the other three")
+	}
+}
+
+// The safety of answerAtOnce rests on this habit of raft.
+func TestRead_TakesNoAnswerOfAFormerLeader(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(1)
+	c.run(10 * work)
+	var kept []byte
+	c.lose = func(from, _ port.MemberID, payload []byte) bool {
+		answers := isRaft(payload, raftpb.MsgReadIndexResp)
+		if answers && from == 1 {
+			kept = payload
+		}
+		return answers
+	}
+	follower := c.seat(2)
+	o := follower.read()
+	c.until("the leader answers", func() bool { return kept != nil })
+	c.elect(3)
+	c.run(10 * work)
+
+	// The round was asked for anew. The old leader answers that, too, in its old term.
+	answer, _ := decodeRaft(kept[1:])
+	c.lose = func(from, _ port.MemberID, payload []byte) bool {
+		if isRaft(payload, raftpb.MsgReadIndex) {
+			question, _ := decodeRaft(payload[1:])
+			answer.Entries, kept = question.Entries, nil
+			c.deliver(1, 2, encodeRaft(answer))
+			return true
+		}
+		return false
+	}
+	c.until("the read ends", o.come)
+	if kept != nil || o.err == nil {
+		t.Errorf("asked anew: %v; the read has ended with %v, want a timeout", kept == nil, o.err)
+	}
+}
+
+func TestRead_AtAFollowerWaitsUntilANewLeaderKnowsWhatIsCommitted(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	old := c.elect(1)
+	c.run(10 * work)
+	// The others have the entry, and never learn from this leader that it is committed.
+	c.lose = func(from, _ port.MemberID, payload []byte) bool {
+		return from == 1 && !isAppend(payload)
+	}
+	written := old.apply(put("a", 0)).Index
+	old.kill()
+	c.lose = func(_, _ port.MemberID, payload []byte) bool {
+		return isRaft(payload, raftpb.MsgAppResp)
+	}
+	follower := c.seat(2)
+	c.until("there is a new leader", func() bool {
+		if follower.member.role == Leader {
+			follower = c.seat(3)
+		}
+		return follower.member.leader > 1 && follower.member.role == Follower
+	})
+	o := follower.read()
+	c.run(10 * work)
+	c.lose = nil
+	c.until("the read is answered", o.come)
+	if o.err != nil || o.value < written {
+		t.Errorf("the read sees entry %d, but %d was acknowledged: %v", o.value, written, o.err)
+	}
+}

@@ -23,6 +23,7 @@ type writer struct {
 	marked savedSnapshot
 	// deliver passes on raft's answers, once what they speak of is durable.
 	deliver func([]*raftpb.Message)
+	repeats repeats
 	// queue waits for the write under way.
 	queue, underWay []appendRequest
 	busy            bool
@@ -63,7 +64,7 @@ type savedSnapshot struct {
 
 // add takes one MsgStorageAppend. install is what to do with the snapshot that it holds, nil if there is none.
 func (w *writer) add(msg *raftpb.Message, install func()) {
-	r := appendRequest{responses: msg.GetResponses(), install: install}
+	r := appendRequest{responses: w.repeats.without(msg), install: install}
 	r.batch.Entries = msg.GetEntries()
 	w.note(r.batch.Entries)
 	if msg.Term != nil {

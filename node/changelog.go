@@ -31,6 +31,8 @@ type changeLog struct {
 	waiting []*waitingChange
 	// handedOver: this leader was to be removed, and has asked another member to lead first.
 	handedOver bool
+	// early: the next change has found no entry of this leader's term applied.
+	early bool
 }
 
 type waitingChange struct {
@@ -66,7 +68,8 @@ func (r *relays) changeNext() {
 	if len(c.waiting) == 0 {
 		return
 	}
-	if c.logged != (statemachine.Origin{}) || !r.leadsFor(r.term) || !r.appliedOwnTerm() {
+	c.early = !r.appliedOwnTerm()
+	if c.logged != (statemachine.Origin{}) || !r.leadsFor(r.term) || c.early {
 		markChangeWaits.Hit()
 		return
 	}
@@ -80,6 +83,12 @@ func (r *relays) changeNext() {
 	}
 	c.logged, c.waiting = next.envelope.Origin, c.waiting[1:]
 	r.inLog[c.logged] = nil
+}
+
+// changeIsDue says whether a change has waited for an entry of this leader's term, which is now
+// applied.
+func (r *relays) changeIsDue() bool {
+	return r.changes.early && len(r.changes.waiting) > 0 && r.appliedOwnTerm()
 }
 
 // awaitsOther says whether this leader and one more member vote, and that one has yet to begin. Nothing can be committed without it. It is let in only as long as the log has no

@@ -33,6 +33,12 @@ var endOfTurn = []func(*Member){
 	func(m *Member) { m.publish() },
 	// After publish: a read gets the published view, which must have reached the read's index.
 	func(m *Member) { m.reads.serve() },
+	// After all that answers requests: they have made room for others, and no message may come that
+	// begins another turn.
+	func(m *Member) {
+		m.wanted = m.wanted || m.reads.window.mayFill() || m.proposals.window.mayFill() ||
+			m.relays.changeIsDue()
+	},
 	// After publish: duties work with the published state. Last: clients' work goes first.
 	func(m *Member) {
 		index, _ := m.machine.Applied()

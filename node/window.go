@@ -198,6 +198,12 @@ func (w *window[Q, A, L]) waits() bool {
 	return r != nil
 }
 
+// mayFill says whether fill would begin a flight.
+func (w *window[Q, A, L]) mayFill() bool {
+	r, c := w.next()
+	return r != nil && w.room(c)
+}
+
 // next returns the request that goes next, and its class; nil if none waits.
 func (w *window[Q, A, L]) next() (*waiter[Q, A], class) {
 	for c := range w.queues {

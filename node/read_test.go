@@ -123,3 +123,16 @@ func TestRead_AtAFollowerWaitsUntilANewLeaderKnowsWhatIsCommitted(t *testing.T) 
 		t.Errorf("the read sees entry %d, but %d was acknowledged: %v", o.value, written, o.err)
 	}
 }
+
+func TestRead_ThatWaitsForRoomIsAskedAsSoonAsThereIsSome(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.Limits.ReadRounds = 1 })
+	c.elect(1)
+	c.run(10 * work)
+	began := c.now
+	c.seat(2).read()
+	second := c.seat(2).read()
+	c.until("the second read is answered", second.come)
+	if took := second.at.Sub(began); second.err != nil || took != 4*hop {
+		t.Errorf("it has taken %v, want two round trips: %v", took, second.err)
+	}
+}

@@ -206,6 +206,9 @@ func (w *window[Q, A, L]) mayFill() bool {
 
 // next returns the request that goes next, and its class; nil if none waits.
 func (w *window[Q, A, L]) next() (*waiter[Q, A], class) {
+	if w.count == 0 { // as in most turns
+		return nil, 0
+	}
 	for c := range w.queues {
 		if r := w.queues[c].next(); r != nil {
 			return r, class(c)

@@ -14,6 +14,8 @@ import (
 const (
 	chunkBytes = 1 << 20  // the default of Options.ReadBytes
 	scanBytes  = 64 << 10 // the default of Options.ScanBytes
+
+	firstChunkBytes = 4 << 10
 )
 
 // reader reads the records of one segment. Its chunks are never used twice, since entries share them, unless scratch says that nobody keeps what is read.
@@ -35,7 +37,9 @@ type reader struct {
 // bytes returns the n bytes at off, which must be inside the segment.
 func (r *reader) bytes(off, n int64) ([]byte, error) {
 	if off < r.start || off+n > r.start+int64(len(r.chunk)) {
-		size := min(max(n, cmp.Or(r.most, chunkBytes)), r.size-off)
+		// Chunks begin small: a segment has its full length, however little was written to it.
+		usual := min(max(firstChunkBytes, 4*int64(len(r.chunk))), cmp.Or(r.most, chunkBytes))
+		size := min(max(n, usual), r.size-off)
 		b := r.chunk[:0]
 		if !r.scratch || int64(cap(b)) < size {
 			b = make([]byte, size)

@@ -10,9 +10,9 @@ as alice put --endpoints=$L price 12
 price=$(as bob get --endpoints=$F --consistency=s --print-value-only price)
 say "alice has set it to 12. bob asks $F for a serializable read, which is quick and may be stale: he gets $price."
 as bob get --endpoints=$F --print-value-only price > price &
-upon message confirm
+upon message index
 sleep 0.008
-say "Now bob makes a usual read. $F asks $L how far the log is committed, and $L first checks that it still leads."
+say "Now bob makes a usual read. $F asks $L how far the log is committed. These two are a majority, so $L answers at once."
 wait
 if [ "$(cat price)" = 12 ]; then
   end "$F has waited until it had applied that much, and bob gets 12. No usual read returns what was overwritten before it began."

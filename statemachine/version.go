@@ -181,8 +181,9 @@ func (v *version) main() int64 {
 }
 
 func (v *version) deleted() bool {
-	_, deletion := v.made()
-	return deletion
+	b := v.kv()
+	_, at := keyIn(b)
+	return b[at] != createTag
 }
 
 // number is the version's place among the changes of its transaction, from 0.

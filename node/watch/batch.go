@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"encoding/binary"
 	"errors"
 	"sort"
 
@@ -153,11 +154,10 @@ func (b *batch) fragment(from, bytesMax int) (to int) {
 	return from + max(n, 1)
 }
 
-// eventSize is the size of an encoded mvccpb.Event.
-func eventSize(e statemachine.Event, prevKV bool) int {
-	kv, prev := e.Sizes(prevKV)
+// eventSize is the size of an encoded mvccpb.Event, from those of its two key-values.
+func eventSize(kv, prev int, deleted bool) int {
 	size := protowire.SizeTag(fieldEventKV) + protowire.SizeBytes(kv)
-	if e.Deleted() {
+	if deleted {
 		size += protowire.SizeTag(fieldEventType) + 1
 	}
 	if prev > 0 {
@@ -167,25 +167,30 @@ func eventSize(e statemachine.Event, prevKV bool) int {
 }
 
 func sizeEventField(e statemachine.Event, prevKV bool) int {
-	size := eventSize(e, prevKV)
-	return protowire.SizeTag(fieldEvents) + protowire.SizeBytes(size)
+	kv, prev := e.Sizes(prevKV)
+	return protowire.SizeTag(fieldEvents) + protowire.SizeBytes(eventSize(kv, prev, e.Deleted()))
 }
 
 // appendEventField appends an `events` field of a WatchResponse: an mvccpb.Event{type, kv, prev_kv},
 // where PUT, being 0, is left out. The event must be loaded.
 func appendEventField(dst []byte, e statemachine.Event, prevKV bool) []byte {
-	size := eventSize(e, prevKV)
-	dst = protowire.AppendTag(dst, fieldEvents, protowire.BytesType)
-	dst = protowire.AppendVarint(dst, uint64(size))
-	if e.Deleted() {
+	kv, deleted := e.EncodedKV(), e.Deleted()
+	var prev []byte
+	if prevKV {
+		prev = e.EncodedPrevKV()
+	}
+	dst = appendBytesHead(dst, fieldEvents, eventSize(len(kv), len(prev), deleted))
+	if deleted {
 		dst = appendIntField(dst, fieldEventType, 1)
 	}
-	dst = appendBytesField(dst, fieldEventKV, e.EncodedKV())
-	if !prevKV {
-		return dst
-	}
-	if prev := e.EncodedPrevKV(); prev != nil {
-		dst = appendBytesField(dst, fieldEventPrevKV, prev)
+	dst = append(appendBytesHead(dst, fieldEventKV, len(kv)), kv...)
+	if prev != nil {
+		dst = append(appendBytesHead(dst, fieldEventPrevKV, len(prev)), prev...)
 	}
 	return dst
+}
+
+// appendBytesHead appends what stands before the bytes of a field. The field's number is below 16.
+func appendBytesHead(dst []byte, field protowire.Number, size int) []byte {
+	return binary.AppendUvarint(append(dst, byte(field)<<3|byte(protowire.BytesType)), uint64(size))
 }

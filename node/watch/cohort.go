@@ -67,10 +67,11 @@ func (c *cohort) wants(e statemachine.Event) bool {
 	if !c.topic.span.contains(e.Key()) {
 		return false
 	}
-	if e.Deleted() {
-		return !c.kind.has(withoutDeletes)
+	deletes, puts := !c.kind.has(withoutDeletes), !c.kind.has(withoutPuts)
+	if deletes != puts && e.Deleted() {
+		return deletes
 	}
-	return !c.kind.has(withoutPuts)
+	return puts
 }
 
 func (c *cohort) add(w *watcher) {

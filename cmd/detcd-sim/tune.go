@@ -13,6 +13,7 @@ func tuneRuntime() (ballast any) {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(1)
 	}
+	runtime.MemProfileRate = 0 // nobody asks for that profile
 	if os.Getenv("GOGC") != "" {
 		return nil
 	}

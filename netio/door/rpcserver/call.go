@@ -81,6 +81,14 @@ func (c *Call) Answer(message mem.BufferSlice) {
 	c.Work.Pause()
 }
 
+// AnswerSmall is Answer for a message of a few KiB at most. It copies the message.
+func (c *Call) AnswerSmall(message []byte) {
+	c.conn.mu.Lock()
+	c.conn.rpc.Reply(c.request, message)
+	c.conn.mu.Unlock()
+	c.Work.Pause()
+}
+
 // AnswerInPieces is Answer for a message that is made while it is sent: see PieceCodec.
 func (c *Call) AnswerInPieces(size int, next func() ([]byte, error)) {
 	c.answerSlowly(func() {}, func(s *stream) error { return s.sendPieces(size, next) })

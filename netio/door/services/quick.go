@@ -35,6 +35,8 @@ type quickMethod[Req, Resp any] struct {
 	// count counts the answer, and encode makes of it what the codec takes.
 	count  func(*Server, Resp)
 	encode func(Resp) any
+	// small, unless nil, appends the encoded answer where b has room for it, and else returns nil.
+	small func(b []byte, r Resp) []byte
 	// spare are calls that are over, for use again: a call is much larger than its request, which the
 	// member may keep.
 	spare sync.Pool
@@ -50,6 +52,9 @@ var quickMethods = map[string]quickly{
 		weight: func(r *pb.RangeRequest, v *statemachine.View) int64 { return v.RangeWeight(r) },
 		count:  func(srv *Server, _ call.RangeAnswer) { srv.traffic.operations.ranges.Add(1) },
 		encode: func(a call.RangeAnswer) any { return wire.EncodeRange(wire.HeaderOf(a.Header), a.Result) },
+		small: func(b []byte, a call.RangeAnswer) []byte {
+			return wire.AppendSmallRange(b, wire.HeaderOf(a.Header), a.Result)
+		},
 	},
 	pb.KV_Put_FullMethodName:            quick(&call.Put, nil, func(srv *Server, _ *pb.PutResponse) { srv.traffic.operations.puts.Add(1) }),
 	pb.KV_Txn_FullMethodName:            quick(&call.Txn, txnWeight, func(srv *Server, r *pb.TxnResponse) { srv.traffic.operations.countTxn(r) }),
@@ -75,7 +80,8 @@ func quick[Req, Resp any](u *call.Unary[*Req, *Resp], weight func(*Req, *statema
 
 // begin is rpcserver.Config.Quick: it begins all calls that one read has brought.
 func (srv *Server) begin(calls []rpcserver.Call) {
-	waits := make([]call.Wait, 0, len(calls))
+	room := waitLists.Get().(*[]call.Wait)
+	waits := *room
 	for i := range calls {
 		m := calls[i].Method.(*method)
 		if w := m.quickly.begin(srv, m, &calls[i]); w.For != nil {
@@ -83,7 +89,19 @@ func (srv *Server) begin(calls []rpcserver.Call) {
 		}
 	}
 	srv.backend.Ask(waits)
+	clear(waits)
+	*room = waits[:0]
+	waitLists.Put(room)
 }
+
+// These are needed for a moment only. Made anew each time, they were half of the garbage of a read.
+var (
+	waitLists    = sync.Pool{New: func() any { return new([]call.Wait) }}
+	smallAnswers = sync.Pool{New: func() any { return new(smallAnswer) }}
+)
+
+// smallAnswer has room for most answers with one key.
+type smallAnswer [4 << 10]byte
 
 // quickCall is a call on its way.
 type quickCall[Req, Resp any] struct {
@@ -221,7 +239,7 @@ func (c *quickCall[Req, Resp]) end() {
 	var answer outgoing
 	if err == nil {
 		c.how.count(c.srv, resp)
-		answer, err = c.srv.outgoing(c.how.encode(resp))
+		answer, err = c.encode(resp)
 	}
 	c.pending.Release()
 	took := time.Since(c.start)
@@ -233,6 +251,9 @@ func (c *quickCall[Req, Resp]) end() {
 	switch {
 	case err != nil:
 		c.Fail(st)
+	case answer.room != nil:
+		c.AnswerSmall(answer.small)
+		smallAnswers.Put(answer.room)
 	case answer.next != nil:
 		c.AnswerInPieces(answer.size, answer.next)
 	default:
@@ -244,14 +265,29 @@ func (c *quickCall[Req, Resp]) end() {
 	how.spare.Put(c)
 }
 
+func (c *quickCall[Req, Resp]) encode(resp Resp) (outgoing, error) {
+	if c.how.small != nil {
+		room := smallAnswers.Get().(*smallAnswer)
+		if b := c.how.small(room[:0], resp); b != nil {
+			c.srv.codec.Sent.Add(uint64(len(b)))
+			return outgoing{small: b, room: room}, nil
+		}
+		smallAnswers.Put(room)
+	}
+	return c.srv.outgoing(c.how.encode(resp))
+}
+
 // The server finds this by a type assertion. Without it, large lists would be unpacked whole.
 var _ rpcserver.PieceCodec = (*wire.Codec)(nil)
 
-// outgoing is an encoded answer: data, or size bytes that next makes piece by piece.
+// outgoing is an encoded answer: data; or small, which lies in room; or size bytes that next makes
+// piece by piece.
 type outgoing struct {
-	data mem.BufferSlice
-	size int
-	next func() ([]byte, error)
+	data  mem.BufferSlice
+	small []byte
+	room  *smallAnswer
+	size  int
+	next  func() ([]byte, error)
 }
 
 func (srv *Server) outgoing(m any) (o outgoing, err error) {

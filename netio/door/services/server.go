@@ -39,7 +39,8 @@ type Backend interface {
 	watch.Port
 	// Wait waits for what a call needs. Its errors are the member's, and ctx's: then the outcome is unknown.
 	Wait(context.Context, call.Need) call.Result
-	// Ask has the member asked for what many calls need, in one turn, and does not wait.
+	// Ask has the member asked for what many calls need, in one turn, and does not wait. It does not
+	// keep the list.
 	Ask([]call.Wait)
 	// TryLinearize returns a view that holds all that was acknowledged, if there is one without a wait.
 	TryLinearize() (*statemachine.View, bool)

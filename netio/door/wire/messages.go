@@ -207,8 +207,19 @@ func EncodeRange(h Header, r *statemachine.RangeResult) *Encoded {
 	if size := r.Size(); size > wholeMax {
 		return inParts(h.append(nil), r, size, appendRangeEnd(nil, r))
 	}
-	return pooled(headerMax+r.Size()+2+11, func(b []byte) []byte { return appendRange(b, h, r) })
+	return pooled(rangeSizeAtMost(r), func(b []byte) []byte { return appendRange(b, h, r) })
 }
+
+// AppendSmallRange appends what EncodeRange writes, if b has room for it. Else it returns nil.
+func AppendSmallRange(b []byte, h Header, r *statemachine.RangeResult) []byte {
+	if r.Packed() || rangeSizeAtMost(r) > cap(b)-len(b) {
+		return nil
+	}
+	return appendRange(b, h, r)
+}
+
+// rangeSizeAtMost bounds a RangeResponse: its header, the key-values, more and count.
+func rangeSizeAtMost(r *statemachine.RangeResult) int { return headerMax + r.Size() + 2 + 11 }
 
 // EncodeChunk writes a RangeStreamResponse as EncodeRange does a RangeResponse.
 func EncodeChunk(c *call.Chunk, s node.Status) *Encoded {

@@ -15,6 +15,7 @@ import (
 type applying struct {
 	queue   []applyRequest
 	reading bool
+	scratch statemachine.Scratch // for the entry that is being applied
 	// inVain is how often values for the first entry could not be read.
 	inVain int
 	// lost: the first entry needs a value that no member can tell any more.

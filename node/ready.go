@@ -176,6 +176,7 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	index, term, data := e.GetIndex(), e.GetTerm(), e.GetData()
 	var p decodedEntry
 	if e.GetType() == raftpb.EntryNormal && len(data) > 0 {
+		defer m.applying.scratch.Forget()
 		if p = m.decodeProposed(data); p.err == nil && m.awaits(p.Envelope, p.want) {
 			return false
 		}
@@ -209,7 +210,7 @@ type decodedEntry struct {
 }
 
 func (m *Member) decodeProposed(data []byte) (p decodedEntry) {
-	if p.Envelope, p.err = statemachine.Decode(data, m.config.KnownFormat); p.err == nil {
+	if p.Envelope, p.err = m.applying.scratch.Decode(data, m.config.KnownFormat); p.err == nil {
 		p.own = p.Proposer == uint64(m.config.ID) && p.Incarnation == m.incarnation
 		p.leases = concernsLeases(p.Requests)
 		p.want = p.own || p.leases

@@ -24,6 +24,8 @@ type relays struct {
 	changes changeLog
 	// knows is acquaintance.knows.
 	knows func(id port.MemberID) bool
+	// scratch is for a forwarded batch, which is only looked at here.
+	scratch statemachine.Scratch
 }
 
 func newRelays(c *core, writable *writableRaft, knows func(port.MemberID) bool) relays {
@@ -45,7 +47,8 @@ func (r *relays) forwarded(from port.MemberID, encoded []byte) {
 		markForwardedLate.Hit()
 		return // the follower sends it again, to whoever leads then
 	}
-	e, err := statemachine.Decode(encoded, r.config.KnownFormat)
+	e, err := r.scratch.Decode(encoded, r.config.KnownFormat)
+	defer r.scratch.Forget()
 	if err != nil || e.Proposer != uint64(from) {
 		r.log(port.Warn, "dropped a forwarded request that can't be read", "from", from, "error", err)
 		return

@@ -275,7 +275,9 @@ func Needs(data []byte) format.Version {
 
 // Decode reads what Encode wrote, up to a format version that is known. It fails with a format.NewerError for a later one. The requests may
 // share memory with data, which must not change after.
-func Decode(data []byte, known format.Version) (*Envelope, error) {
+func Decode(data []byte, known format.Version) (*Envelope, error) { return decode(data, known, nil) }
+
+func decode(data []byte, known format.Version, s *Scratch) (*Envelope, error) {
 	version := Needs(data)
 	switch {
 	case version > known:
@@ -309,7 +311,7 @@ func Decode(data []byte, known format.Version) (*Envelope, error) {
 	}
 	switch head & bodyMask {
 	case bodyBatch:
-		return e, e.decodeRequests(&d)
+		return e, e.decodeRequests(&d, s)
 	case bodyChange:
 		c := d.memberChange()
 		e.Change = &c
@@ -350,14 +352,14 @@ func (d *decoder) callers(addresses bool) []CallerRun {
 	return runs
 }
 
-// decodeRequests reads the batch that the rest of d is.
-func (e *Envelope) decodeRequests(d *decoder) error {
+// decodeRequests reads the batch that the rest of d is. s may be nil.
+func (e *Envelope) decodeRequests(d *decoder, s *Scratch) error {
 	n := d.uvarint()
 	if d.failed || n > uint64(len(d.b)) { // each takes a byte at least
 		return fmt.Errorf("statemachine: a batch's head: %w", errMalformed)
 	}
 	e.Requests = make([]*pb.InternalRaftRequest, n)
-	var slab []putRequest
+	slab := s.take(len(e.Requests))
 	for i := range e.Requests {
 		body := d.bytes()
 		if d.failed {

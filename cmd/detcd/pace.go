@@ -13,7 +13,7 @@ import (
 // however large the state is. So it may look much sooner, and the process stays near the size of its state.
 const (
 	// garbageLeast is how much garbage may gather at least, in bytes: a look for every few bytes costs more than it gives.
-	garbageLeast = 32 << 20
+	garbageLeast = 20 << 20
 	// garbagePart is the part of what is in use that garbage may come to.
 	garbagePart = 8
 	// paceInterval is how often the process is looked at for rest.

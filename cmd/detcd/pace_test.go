@@ -19,7 +19,7 @@ func TestNextCollection_IsToldOfEach(t *testing.T) {
 }
 
 func TestGarbagePercent_IsAShareOfWhatIsInUse(t *testing.T) {
-	for live, want := range map[uint64]int{0: 100, 10 << 20: 100, 64 << 20: 50, 320 << 20: 12, 8 << 30: 12} {
+	for live, want := range map[uint64]int{0: 100, 10 << 20: 100, 40 << 20: 50, 320 << 20: 12, 8 << 30: 12} {
 		if got := garbagePercent(live); got != want {
 			t.Errorf("%d MiB in use: %d, want %d", live>>20, got, want)
 		}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -11,7 +12,7 @@ import (
 func TestRepeats_ASlowFollowerWritesOnceForAnEntry(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	leader, slow := c.elect(1), c.seat(3)
-	c.run(10 * work)
+	c.run(time.Second)
 	slow.stall = 2 * work // it hears of the commit while it writes the entry
 	before := slow.member.writer.writes
 	leader.apply(put("a", 0))
@@ -24,7 +25,7 @@ func TestRepeats_ASlowFollowerWritesOnceForAnEntry(t *testing.T) {
 func TestRepeats_ALostAcknowledgementIsGivenAgain(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	leader := c.elect(1)
-	c.run(10 * work)
+	c.run(time.Second) // the members have put their own entries into the log
 	lost := 0
 	c.lose = func(from, _ port.MemberID, payload []byte) bool {
 		if from != 3 || !isRaft(payload, raftpb.MsgAppResp) || lost > 0 {

@@ -80,8 +80,8 @@ func (w *writer) add(msg *raftpb.Message, install func()) {
 		w.lastIndex, w.lastTerm = r.batch.Snapshot.Index, r.batch.Snapshot.Term
 	}
 	if len(r.batch.Entries) == 0 && r.batch.Snapshot == nil && w.idle() {
-		// What the answers speak of is durable already. A follower that hears no more than that the commit index moved would else sync
-		// its disk a second time for each entry.
+		// What the answers speak of is durable already. A refusal, or an acknowledgement that the
+		// leader asks for again, would else cost a sync.
 		w.deliver(r.responses)
 		r.responses = nil
 	}

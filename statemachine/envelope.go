@@ -275,7 +275,9 @@ func Needs(data []byte) format.Version {
 
 // Decode reads what Encode wrote, up to a format version that is known. It fails with a format.NewerError for a later one. The requests may
 // share memory with data, which must not change after.
-func Decode(data []byte, known format.Version) (*Envelope, error) { return decode(data, known, nil) }
+func Decode(data []byte, known format.Version) (*Envelope, error) {
+	return decode(data, known, nil)
+}
 
 func decode(data []byte, known format.Version, s *Scratch) (*Envelope, error) {
 	version := Needs(data)

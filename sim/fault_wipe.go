@@ -133,8 +133,24 @@ func (r *Run) wipe(s *seat, power bool) bool {
 	if unready > (len(voters)-1)/2 || !slices.Contains(voters, s) || s.restore != nil || s.lives == 0 || s.diskFault {
 		return false
 	}
+	if r.couldFoundAnew(s) {
+		return false
+	}
 	r.empty(s, power)
 	return true
+}
+
+// couldFoundAnew says whether a majority of the founders would have nothing, if s lost its disks.
+// In a cluster that has grown they are a minority of the voters. But cut off from the others, they
+// can't tell that from their first start (node/members.md).
+func (r *Run) couldFoundAnew(s *seat) bool {
+	empty := 0
+	for _, o := range r.seats {
+		if !o.joined && !o.gone && (o == s || o.restore != nil || !o.took) {
+			empty++
+		}
+	}
+	return !s.joined && empty > r.setup.Members/2
 }
 
 // empty takes a seat's disks away, and starts the member again with empty ones.

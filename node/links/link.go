@@ -174,8 +174,8 @@ func (l *Link) Greeted(now port.Instant, c Conn, by port.MemberID) (superfluous 
 // Failed says that an attempt has brought no connection.
 func (l *Link) Failed(now port.Instant, why Failure) {
 	l.dialling = false
-	l.presence.attempted(now, why)
-	if at := l.place(l.attempt); at != nil {
+	if at := l.place(l.attempt); at != nil { // a former address tells nothing of the peer
+		l.presence.attempted(now, why)
 		at.failed = why
 		l.pause(now)
 	}

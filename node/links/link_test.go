@@ -57,6 +57,16 @@ func TestLink_SaysThatAProcessHasEnded(t *testing.T) {
 			l.Ended(9*second, 2)
 			dialled(t, l, 12*second, 0, NobodyListens)
 		}, false},
+		{"it refuses, and a wrong address was taken back while it was dialled", func(l *Link) {
+			dialled(t, l, 1, 1, 0)
+			right := l.URLs()
+			l.SetURLs(second, []string{"wrong"})
+			l.Dial(second)
+			l.SetURLs(second, right)
+			l.Failed(second, NobodyListens)
+			l.Ended(9*second, 1)
+			dialled(t, l, 10*second, 0, NobodyListens)
+		}, true},
 		{"it refuses, and before that a wrong address was announced and taken back", func(l *Link) {
 			dialled(t, l, 1, 1, 0)
 			l.SetURLs(2, []string{"wrong"})

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/statemachine/format"
@@ -52,23 +54,40 @@ func (r *Run) twists() bool {
 		}
 		return r.failure != nil
 	}
-	written := false
 	for _, s := range wrong {
 		s.twistedAt = r.checks.next
 	}
-	r.quiet = false
-	r.audit(healthy[0], func() { written = true })
-	r.advance(r.world.Now()+serveWithin, func() bool { return written })
-	r.quiet = true
 	within := 3*r.setup.Node.CompareInterval + 10*r.electionTimeout() + 10*time.Second
-	if !r.advance(r.world.Now()+within, func() bool {
+	named := func() bool {
 		return !slices.ContainsFunc(wrong, func(s *seat) bool { return !s.named })
-	}) && r.failure == nil {
+	}
+	twist := func() bool {
+		written := false
+		r.quiet = false
+		r.audit(healthy[0], func() { written = true })
+		r.advance(r.world.Now()+serveWithin, func() bool { return written })
+		r.quiet = true
+		return r.advance(r.world.Now()+within, named)
+	}
+	// A client that makes room may delete the wrong value before states are compared. Then they
+	// are equal again, and must be twisted anew.
+	if !twist() && r.failure == nil && !healthy[0].hasAudit() {
+		twist()
+	}
+	if !named() && r.failure == nil {
 		r.fail(&Failure{Promise: "corruption of a minority is named", Story: fmt.Sprintf("%v after the states of %d members went wrong, one of them still takes part", within, n)})
 	}
 	r.counts.Twisted += uint64(n)
 	r.recovers("after the states of a minority went wrong")
 	return true
+}
+
+// hasAudit says whether the seat's member has the key that audits write.
+func (s *seat) hasAudit() bool {
+	v := s.now.member.AcquireView()
+	defer v.Release()
+	found, err := v.Range(&pb.RangeRequest{Key: []byte(auditKey), KeysOnly: true})
+	return err == nil && found.Len() > 0
 }
 
 // mishears is what a member takes a message for whose memory fails: what audits write has another letter.

@@ -118,7 +118,7 @@ func (r *Run) introduce(c *client) bool {
 		return true
 	}
 	known := false
-	ask := func() { c.send(&pb.RangeRequest{Key: []byte("a/audit")}, "a") }
+	ask := func() { c.send(&pb.RangeRequest{Key: []byte(auditKey)}, "a") }
 	c.done = func(ok bool) {
 		if known = ok; !ok {
 			r.world.After(200*time.Millisecond, clientKind, ask)

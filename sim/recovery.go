@@ -66,11 +66,14 @@ func (r *Run) makeRoom() {
 	r.callOperator()
 }
 
+// auditKey is what audits write.
+const auditKey = "a/audit"
+
 // audit has a client of its own write and read through one member until both work.
 func (r *Run) audit(s *seat, served func()) {
 	c := r.addClient()
 	c.at = s
-	key := []byte("a/audit")
+	key := []byte(auditKey)
 	var step func(ok bool)
 	wrote := false
 	step = func(ok bool) {

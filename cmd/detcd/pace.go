@@ -16,6 +16,9 @@ const (
 	garbageLeast = 20 << 20
 	// garbagePart is the part of what is in use that garbage may come to.
 	garbagePart = 8
+	// A look takes long where many bytes have pointers, as with many leases. So garbage may come to
+	// twice these bytes, up to garbageForPointers.
+	garbageForPointers = 32 << 20
 	// paceInterval is how often the process is looked at for rest.
 	paceInterval = time.Second
 	// restTicks is for how many intervals the process must have allocated less than restBytes in each to be at rest, and worthwhile what it must have allocated since it last gave memory back.
@@ -24,10 +27,15 @@ const (
 	worthwhile = 16 << 20
 )
 
-// garbagePercent is what GOGC has to be where so many bytes are in use.
-func garbagePercent(live uint64) int {
-	room := max(garbageLeast, live/garbagePart)
-	return int(max(1, min(100, 100*room/max(live, 1))))
+// garbagePercent is what GOGC has to be where so many bytes are in use, and so many of them
+// have pointers.
+func garbagePercent(live, pointers uint64) int {
+	live = max(live, 1)
+	room := max(min(live, garbageLeast), live/garbagePart)
+	if room >= garbageLeast { // a small heap stays small
+		room = max(room, min(2*pointers, garbageForPointers))
+	}
+	return int(max(1, 100*room/live))
 }
 
 // pace keeps the process small until ctx ends. Who has set GOGC has decided otherwise.
@@ -49,7 +57,8 @@ func pace(ctx context.Context) {
 				debug.FreeOSMemory()
 			}
 		}
-		if p := garbagePercent(figure("/gc/heap/live:bytes")); worthSetting(percent, p) {
+		p := garbagePercent(figure("/gc/heap/live:bytes"), figure("/gc/scan/heap:bytes"))
+		if worthSetting(percent, p) {
 			percent = p
 			debug.SetGCPercent(p)
 		}

@@ -20,8 +20,13 @@ func TestNextCollection_IsToldOfEach(t *testing.T) {
 
 func TestGarbagePercent_IsAShareOfWhatIsInUse(t *testing.T) {
 	for live, want := range map[uint64]int{0: 100, 10 << 20: 100, 40 << 20: 50, 320 << 20: 12, 8 << 30: 12} {
-		if got := garbagePercent(live); got != want {
+		if got := garbagePercent(live, 0); got != want {
 			t.Errorf("%d MiB in use: %d, want %d", live>>20, got, want)
+		}
+	}
+	for pointers, want := range map[uint64]int{5 << 20: 50, 12 << 20: 60, 30 << 20: 80} {
+		if got := garbagePercent(40<<20, pointers); got != want {
+			t.Errorf("%d of 40 MiB have pointers: %d, want %d", pointers>>20, got, want)
 		}
 	}
 }

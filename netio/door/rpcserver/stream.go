@@ -38,6 +38,7 @@ type stream struct {
 	work *shares.Work
 
 	inbox inbox
+	small []byte // see sendSmall
 
 	mu              sync.Mutex
 	header, trailer metadata.MD
@@ -203,9 +204,6 @@ func (s *stream) take(e *rpc.Event) {
 	}
 }
 
-// keptMessages and keptBytes are how much may wait for a handler before the client is made to wait.
-const keptMessages, keptBytes = 16, 64 << 10
-
 // add takes a message in. Few small ones are taken from the client at once.
 func (s *stream) add(e *rpc.Event) {
 	if s.inbox.add(message{data: bytes.Clone(e.Data), compressed: e.Compressed, held: e.Size}) {
@@ -291,6 +289,9 @@ func (s *stream) SendMsg(m any) error {
 func (s *stream) SendMore(m any) error { return s.note(s.encode(m)) }
 
 func (s *stream) encode(m any) error {
+	if taken, err := s.sendSmall(m); taken {
+		return err
+	}
 	if codec, can := s.conn.server.config.Codec.(PieceCodec); can && s.compressor == nil {
 		if size, next := codec.InPieces(m); next != nil {
 			return s.sendPieces(size, next)
@@ -513,80 +514,4 @@ func (t transportStream) Method() string { return t.method.Path }
 func (t transportStream) SetTrailer(md metadata.MD) error {
 	t.stream.SetTrailer(md)
 	return nil
-}
-
-// message is one that waits for its handler.
-type message struct {
-	data       []byte
-	compressed bool
-	held       int // bytes that the client is to be told to be taken
-}
-
-// inbox is what a client has sent on a stream, and nobody has read.
-type inbox struct {
-	mu     sync.Mutex
-	queue  []message
-	bytes  int // in queue
-	closed bool
-	err    error // why it was closed; nil: the client has nothing more to say
-	news   chan struct{}
-}
-
-func (b *inbox) init() { b.news = make(chan struct{}, 1) }
-
-// add returns whether so little waits that the client can be told at once that the message was taken.
-func (b *inbox) add(m message) (early bool) {
-	b.mu.Lock()
-	b.bytes += len(m.data)
-	if early = len(b.queue) < keptMessages && b.bytes < keptBytes; early {
-		m.held = 0
-	}
-	b.queue = append(b.queue, m)
-	b.mu.Unlock()
-	b.signal()
-	return early
-}
-
-func (b *inbox) close(err error) {
-	b.mu.Lock()
-	b.closed, b.err = true, err
-	b.mu.Unlock()
-	b.signal()
-}
-
-func (b *inbox) signal() {
-	select {
-	case b.news <- struct{}{}:
-	default:
-	}
-}
-
-// take waits for the next message. After the last one the error is io.EOF.
-func (b *inbox) take(ctx context.Context) (m message, err error) {
-	for {
-		b.mu.Lock()
-		if len(b.queue) > 0 {
-			m = b.queue[0]
-			b.queue[0] = message{}
-			if b.queue = b.queue[1:]; len(b.queue) == 0 {
-				b.queue = nil
-			}
-			b.bytes -= len(m.data)
-			b.mu.Unlock()
-			return m, nil
-		}
-		closed, err := b.closed, b.err
-		b.mu.Unlock()
-		if closed {
-			if err == nil {
-				err = io.EOF
-			}
-			return m, err
-		}
-		select {
-		case <-b.news:
-		case <-ctx.Done():
-			return m, status.FromContextError(ctx.Err()).Err()
-		}
-	}
 }

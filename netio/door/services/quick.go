@@ -277,8 +277,11 @@ func (c *quickCall[Req, Resp]) encode(resp Resp) (outgoing, error) {
 	return c.srv.outgoing(c.how.encode(resp))
 }
 
-// The server finds this by a type assertion. Without it, large lists would be unpacked whole.
-var _ rpcserver.PieceCodec = (*wire.Codec)(nil)
+// The server finds these by type assertions. Without the first, large lists would be unpacked whole.
+var (
+	_ rpcserver.PieceCodec = (*wire.Codec)(nil)
+	_ rpcserver.SmallCodec = (*wire.Codec)(nil)
+)
 
 // outgoing is an encoded answer: data; or small, which lies in room; or size bytes that next makes
 // piece by piece.

@@ -56,7 +56,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 			data, err = c.proto.Marshal(v)
 		}
 	case *pb.LeaseKeepAliveResponse:
-		data = encodeKeepAlive(m)
+		data = mem.BufferSlice{mem.SliceBuffer(appendKeepAlive(nil, m))}
 	case *pb.SnapshotResponse:
 		data = encodeSnapshot(m)
 	default:
@@ -64,6 +64,17 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	}
 	c.Sent.Add(uint64(data.Len()))
 	return data, err
+}
+
+// AppendSmall implements rpcserver.SmallCodec, for answers to keep-alives.
+func (c *Codec) AppendSmall(b []byte, v any) ([]byte, bool) {
+	m, small := v.(*pb.LeaseKeepAliveResponse)
+	if !small {
+		return b, false
+	}
+	with := appendKeepAlive(b, m)
+	c.Sent.Add(uint64(len(with) - len(b)))
+	return with, true
 }
 
 // Unmarshal implements encoding.CodecV2. The message shares nothing with data.

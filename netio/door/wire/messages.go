@@ -2,6 +2,7 @@ package wire
 
 import (
 	"errors"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/mem"
@@ -280,14 +281,17 @@ func decodeKeepAlive(data []byte, m *pb.LeaseKeepAliveRequest) error {
 	})
 }
 
-// encodeKeepAlive writes a LeaseKeepAliveResponse.
-func encodeKeepAlive(m *pb.LeaseKeepAliveResponse) mem.BufferSlice {
-	b := make([]byte, 0, headerMax+2*(1+10))
+// keepAliveMax is the most that a LeaseKeepAliveResponse takes.
+const keepAliveMax = headerMax + 2*(1+10)
+
+// appendKeepAlive writes a LeaseKeepAliveResponse.
+func appendKeepAlive(b []byte, m *pb.LeaseKeepAliveResponse) []byte {
+	b = slices.Grow(b, keepAliveMax)
 	if h := m.GetHeader(); h != nil {
 		b = HeaderOf(h).append(b)
 	}
 	b = appendVarint(b, 2, uint64(m.GetID()))
-	return mem.BufferSlice{mem.SliceBuffer(appendVarint(b, 3, uint64(m.GetTTL())))}
+	return appendVarint(b, 3, uint64(m.GetTTL()))
 }
 
 // encodeSnapshot writes a SnapshotResponse. The result shares the blob.

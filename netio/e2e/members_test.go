@@ -185,6 +185,25 @@ func TestMembers_WhoWasNotAddedIsToldWhatTheClusterHas(t *testing.T) {
 	}
 }
 
+// With empty disks, two of three founders that reach nobody else can't tell that this is not their
+// first start. docs/operations.md advises the flag that tells them.
+func TestMembers_FoundersThatAreToldOfTheClusterFoundNoSecondOne(t *testing.T) {
+	t.Parallel()
+	two := newCluster(t, 3).members[:2]
+	for _, m := range two {
+		m.flags = append(m.flags, "--initial-cluster-state=existing")
+		m.start()
+	}
+	for _, m := range two {
+		awaitLine(t, m, "waiting for the cluster that this member joins")
+	}
+	for _, m := range two {
+		if status, err := m.status(); err == nil {
+			t.Errorf("%s serves: %v", m.name, status)
+		}
+	}
+}
+
 // A member that founds another cluster than the others, because its flags differ, waits, and says what differs. One that joins with the wrong list of members ends, and says
 // what the list has to be.
 func TestMembers_WhoseFlagsDifferIsToldWhich(t *testing.T) {

@@ -154,6 +154,15 @@ func TestRevisionsOnlyGrow(t *testing.T) {
 
 // drawn is a right history: requests carried out one after the other by the model, and stretched in time so that they overlap.
 func drawn(t *rapid.T) ([]Applied, History) {
+	// Each operation without an answer can double the search. With few, it ends within its bound.
+	left := 5
+	unanswered := func(why string) bool {
+		if left == 0 || rapid.IntRange(0, 9).Draw(t, why) != 0 {
+			return false
+		}
+		left--
+		return true
+	}
 	state := model.New()
 	var log []Applied
 	var h History
@@ -184,7 +193,7 @@ func drawn(t *rapid.T) ([]Applied, History) {
 			}
 		}
 		at := uint64(i+1) * 100
-		if rapid.IntRange(0, 9).Draw(t, "never happens") == 0 {
+		if unanswered("never happens") {
 			h = append(h, Operation{Client: i, Call: at + 50, Return: Never, Request: &pb.PutRequest{Key: k, Value: []byte("never")}})
 		}
 		o := Operation{Client: i, Request: request, Outcome: Answered, Call: at - rapid.Uint64Range(1, 99+100*uint64(min(i, 2))).Draw(t, "before"),
@@ -210,7 +219,7 @@ func drawn(t *rapid.T) ([]Applied, History) {
 			t.Fatal(err)
 		}
 		o.Response = response
-		if rapid.IntRange(0, 9).Draw(t, "lost") == 0 {
+		if unanswered("lost") {
 			o.Outcome, o.Response, o.Return, o.Index = Unknown, nil, Never, 0
 		}
 		h = append(h, o)

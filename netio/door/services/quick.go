@@ -149,7 +149,7 @@ func (c *quickCall[Req, Resp]) goOn() call.Wait {
 				go c.workAlone()
 				return call.Wait{}
 			}
-			c.work()
+			c.work(nil)
 			continue
 		}
 		c.way.begin(need)
@@ -163,9 +163,10 @@ func (c *quickCall[Req, Resp]) goOn() call.Wait {
 	}
 }
 
-func (c *quickCall[Req, Resp]) work() {
+// work does the call's work, or fails the call with refused.
+func (c *quickCall[Req, Resp]) work(refused error) {
 	c.way.begin(call.Need{Kind: call.Work})
-	c.resume(call.Result{})
+	c.resume(call.Result{Err: refused})
 }
 
 func (c *quickCall[Req, Resp]) resume(r call.Result) {
@@ -182,11 +183,7 @@ func (c *quickCall[Req, Resp]) isLong() bool {
 // workAlone goes on in a goroutine of the call's own.
 func (c *quickCall[Req, Resp]) workAlone() {
 	at := c.Call // the call may be over, and in use again
-	if err := c.awaitTurn(); err != nil {
-		c.resume(call.Result{Err: err})
-	} else {
-		c.work()
-	}
+	c.work(c.awaitTurn())
 	work := c.Work // it has a place only as long as the call computes or answers
 	if w := c.goOn(); w.For != nil {
 		work.Pause()

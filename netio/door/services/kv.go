@@ -17,13 +17,15 @@ func serveRange(ctx context.Context, srv *Server, r *pb.RangeRequest) (any, wait
 	if err != nil {
 		return nil, waitLog{}, err
 	}
-	takeTurns(ctx, work)
 	ranging := &srv.timedRange
 	if work != nil {
+		takeTurns(ctx, work)
 		ranging = &call.Unary[*pb.RangeRequest, call.RangeAnswer]{}
 		*ranging = srv.timedRange
 		ranging.Finish = func(r *pb.RangeRequest, o call.Outcome) (call.RangeAnswer, error) {
-			work.Step(ctx.Done())
+			if !work.Step(ctx.Done()) {
+				return call.RangeAnswer{}, call.Impatient(patience(ctx.Err()), call.Work)
+			}
 			a, err := srv.timedRange.Finish(r, o)
 			if err != nil {
 				work.Pause() // it may wait for a value now

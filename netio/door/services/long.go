@@ -60,12 +60,11 @@ func txnWeight(r *pb.TxnRequest, v *statemachine.View) (sum int64) {
 	return sum
 }
 
-// takesTurns is a stream of rpcserver's.
+// takesTurns is whatever carries a handler's messages to a client. It gives the work's place back
+// before it waits for that client.
 type takesTurns interface{ TakeTurns(*shares.Work) }
 
 // takeTurns has what a request's handler sends be part of its work.
 func takeTurns(ctx context.Context, w *shares.Work) {
-	if s, ok := grpc.ServerTransportStreamFromContext(ctx).(takesTurns); ok {
-		s.TakeTurns(w)
-	}
+	grpc.ServerTransportStreamFromContext(ctx).(takesTurns).TakeTurns(w)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,8 +13,12 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/watch"
 )
 
 const longKeys = 100
@@ -22,17 +27,29 @@ const longKeys = 100
 // leave gives these back.
 func openedLong(t *testing.T) (d *Server, address string, leave func()) {
 	t.Helper()
-	b := doortest.NewSingle()
+	return openedLongOn(t, doortest.NewSingle())
+}
+
+func openedLongOn(t *testing.T, b *doortest.Single) (d *Server, address string, leave func()) {
+	t.Helper()
 	for i := range longKeys {
 		b.Apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: fmt.Appendf(nil, "k%03d", i), Value: make([]byte, 2*longFrom/longKeys)}})
 	}
 	d, address = openedServer(t, b, nil)
 	t.Cleanup(func() { closed(d, doortest.Bounded(t)) })
+	return d, address, takePlaces(t, d)
+}
+
+// takePlaces waits until somebody else has all places. leave gives them back.
+func takePlaces(t *testing.T, d *Server) (leave func()) {
+	t.Helper()
 	places := max(1, runtime.GOMAXPROCS(0)/2)
 	for range places {
-		d.long.Enter("somebody else", nil)
+		if !d.long.Enter("somebody else", doortest.Bounded(t).Done()) {
+			t.Fatal("a place for long work is not given back")
+		}
 	}
-	return d, address, sync.OnceFunc(func() {
+	return sync.OnceFunc(func() {
 		for range places {
 			d.long.Leave()
 		}
@@ -104,11 +121,55 @@ func TestLong_WhoHasTooManyReadsIsRefused(t *testing.T) {
 	if _, err := c.Get(ctx, "k", clientv3.WithPrefix()); err != rpctypes.ErrTooManyRequests {
 		t.Errorf("one more: %v", err)
 	}
+	_, err := c.Get(ctx, "k", clientv3.WithPrefix(), clientv3.WithSerializable())
+	if err != rpctypes.ErrTooManyRequests {
+		t.Errorf("one more that is serializable: %v", err)
+	}
 	cancel()
 	leave()
 	all.Wait()
 	if _, err := c.Get(doortest.Bounded(t), "k", clientv3.WithPrefix()); err != nil {
 		t.Errorf("once they are gone: %v", err)
+	}
+}
+
+// A serializable read has waited for nothing before its turn, and its caller is judged only then.
+func TestLong_AReadIsGivenUpBeforeItsTurn(t *testing.T) {
+	list := clientv3.OpGet("k", clientv3.WithPrefix())
+	local := clientv3.OpGet("k", clientv3.WithPrefix(), clientv3.WithSerializable())
+	for _, test := range []struct {
+		name, method string
+		op           clientv3.Op
+		auth         bool
+	}{
+		{"linearizable", pb.KV_Range_FullMethodName, list, false},
+		{"serializable", pb.KV_Range_FullMethodName, local, false},
+		{"without a token", pb.KV_Range_FullMethodName, local, true},
+		{"transaction", pb.KV_Txn_FullMethodName, clientv3.OpTxn(nil, []clientv3.Op{local}, nil), false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			b := doortest.NewSingle()
+			d, address, leave := openedLongOn(t, b)
+			defer leave()
+			if test.auth {
+				enableAuth(t, b)
+			}
+			c, ctx := doortest.Dial(t, address), doortest.Bounded(t)
+			impatient, cancel := context.WithCancel(ctx)
+			var read sync.WaitGroup
+			read.Go(func() { _, _ = c.Do(impatient, test.op) })
+			doortest.Until(t, ctx, "the read waits", func() bool { return d.long.Queued(here) == 1 })
+			cancel()
+			read.Wait()
+			// The server has seen the reset once it answers a later call of the same connection.
+			if _, err := c.AuthStatus(ctx); err != nil {
+				t.Fatal(err)
+			}
+			leave()
+			canceled := &d.methods.byName[test.method].handled[codes.Canceled]
+			doortest.Until(t, ctx, "the read ends as canceled", func() bool { return canceled.Load() == 1 })
+			takePlaces(t, d)()
+		})
 	}
 }
 
@@ -142,5 +203,77 @@ func TestLong_WatchesThatCatchUpWaitForTheirTurn(t *testing.T) {
 	<-done
 	if n := told.Load(); n != longKeys {
 		t.Errorf("%d events", n)
+	}
+}
+
+// openedWithHistory returns a server on which a watch of the key "old" from revision 1 takes
+// several steps to catch up.
+func openedWithHistory(t *testing.T) (b *doortest.Single, d *Server, address string) {
+	t.Helper()
+	b = doortest.NewSingle()
+	for range 8 {
+		b.Put("old", strings.Repeat("v", watch.ChunkBytesDefault/2))
+	}
+	d, address = openedServer(t, b, nil)
+	t.Cleanup(func() { closed(d, doortest.Bounded(t)) })
+	return b, d, address
+}
+
+// holdsNoPlace checks a stream of watches whose client reads no more, before and after its end.
+func holdsNoPlace(t *testing.T, d *Server, end func()) {
+	t.Helper()
+	ctx, now := doortest.Bounded(t), &d.traffic
+	doortest.Until(t, ctx, "events wait", func() bool { return now.pendingEvents.Load() > 0 })
+	takePlaces(t, d)()
+	end()
+	doortest.Until(t, ctx, "the stream ends", func() bool { return now.watchStreams.Load() == 0 })
+	takePlaces(t, d)()
+}
+
+func TestLong_AWatchOfTheGatewayHoldsNoPlaceWhileItWaits(t *testing.T) {
+	_, d, _ := openedWithHistory(t)
+	ctx, cancel := context.WithCancel(doortest.Bounded(t))
+	defer cancel()
+	stream, err := d.Watches().Watch(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := watcher{stream, t}
+	w.create(&pb.WatchCreateRequest{Key: []byte("old"), StartRevision: 1})
+	w.next()
+	holdsNoPlace(t, d, cancel)
+}
+
+// The stream has taken turns for the watch that caught up, and then has only a live one to serve.
+func TestLong_AStreamHoldsNoPlaceOnceNoWatchCatchesUp(t *testing.T) {
+	const window = 64 << 10
+	b, d, address := openedWithHistory(t)
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithInitialWindowSize(window))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	// It is by chance whether a stream takes the next request or the next step first.
+	for range 16 {
+		ctx, cancel := context.WithCancel(doortest.Bounded(t))
+		defer cancel()
+		stream, err := pb.NewWatchClient(conn).Watch(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := watcher{stream, t}
+		w.create(&pb.WatchCreateRequest{WatchId: 1, Key: []byte("new")})
+		w.create(&pb.WatchCreateRequest{WatchId: 2, Key: []byte("old"), StartRevision: 1})
+		doortest.Until(t, ctx, "events wait", func() bool { return d.traffic.pendingEvents.Load() > 0 })
+		b.Put("new", strings.Repeat("v", 4*window))
+		stop := &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: 2}}
+		if err := w.Send(&pb.WatchRequest{RequestUnion: stop}); err != nil {
+			t.Fatal(err)
+		}
+		for !w.next().Canceled {
+		}
+		b.Put("new", strings.Repeat("v", 4*window)) // the first one may have been sent
+		holdsNoPlace(t, d, cancel)
 	}
 }

@@ -17,6 +17,22 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
+// enableAuth adds the users root and guest, with the passwords r and g, and turns authentication on.
+func enableAuth(t *testing.T, b *doortest.Single) {
+	t.Helper()
+	for _, r := range []*pb.InternalRaftRequest{
+		{AuthUserAdd: &pb.AuthUserAddRequest{Name: "root", HashedPassword: "hash of r"}},
+		{AuthUserGrantRole: &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}},
+		{AuthUserAdd: &pb.AuthUserAddRequest{Name: "guest", HashedPassword: "hash of g"}},
+		{AuthEnable: &pb.AuthEnableRequest{}, Authenticate: &pb.InternalAuthenticateRequest{SimpleToken: "key"}},
+	} {
+		statemachine.Itself.Sign(r)
+		if result := b.Apply(r); result.Err != nil {
+			t.Fatal(result.Err)
+		}
+	}
+}
+
 // etcd did not ask who makes some calls: MemberList, Alarm, those about leases, Compact. So every method that is served is called here by nobody, and by a user without any role. Who adds a
 // method that is for one of them has to say so.
 func TestCVE_2026_33413_EveryCallIsJudged(t *testing.T) {
@@ -26,18 +42,8 @@ func TestCVE_2026_33413_EveryCallIsJudged(t *testing.T) {
 	b := doortest.NewSingle()
 	b.Grant(7)
 	b.Apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("e/7"), Lease: 7}})
-	for _, r := range []*pb.InternalRaftRequest{
-		{AuthUserAdd: &pb.AuthUserAddRequest{Name: "root", HashedPassword: "hash of r"}},
-		{AuthUserGrantRole: &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}},
-		{AuthUserAdd: &pb.AuthUserAddRequest{Name: "guest", HashedPassword: "hash of g"}},
-		{AuthEnable: &pb.AuthEnableRequest{}, Authenticate: &pb.InternalAuthenticateRequest{SimpleToken: "key"}},
-		{LeaseGrant: &pb.LeaseGrantRequest{ID: 70, TTL: 60}},
-	} {
-		statemachine.Itself.Sign(r)
-		if result := b.Apply(r); result.Err != nil {
-			t.Fatal(result.Err)
-		}
-	}
+	b.Grant(70)
+	enableAuth(t, b)
 	srv, address := openedServer(t, b, func(c *Config) { c.Tokens = token.NewSimple(7, time.Hour, time.Now) })
 	defer closed(srv, t.Context())
 	conn, ctx := bare(t, address), doortest.Bounded(t)

@@ -17,7 +17,6 @@ import (
 
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/netio/door/wire"
-	"github.com/detcd/detcd/netio/shares"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
@@ -40,7 +39,6 @@ func serveWatch(srv *Server, who call.Caller, stream grpc.ServerStream) error {
 	s := &watching{
 		server: srv, stream: stream, who: who,
 		wake: make(chan struct{}, 1), requests: make(chan *pb.WatchRequest, requestsMax), failed: make(chan error, 1),
-		work: srv.long.Work(who.Client()),
 	}
 	limits := &srv.gate.Limits
 	s.watch = watch.NewStream(srv.backend, watch.Options{
@@ -67,8 +65,6 @@ type watching struct {
 	requests chan *pb.WatchRequest
 	failed   chan error // capacity 1
 	asked    progressRequests
-	// work is that of watches that catch up. It belongs to run's goroutine.
-	work *shares.Work
 
 	// due: somebody will call Run. ran: run's goroutine has moving.
 	due, ran atomic.Bool
@@ -149,15 +145,12 @@ func (s *watching) run() error {
 		var ready <-chan struct{}
 		if more {
 			ready = always
-		} else {
-			s.work.Pause()
 		}
 		select {
 		case <-ready:
 		case <-s.wake:
 		case r := <-s.requests:
 			if r.GetCreateRequest() != nil {
-				s.work.Pause()
 				s.server.prove(ctx, s.who) // the member knows then what the token rests on
 			}
 			s.moving.Lock()
@@ -176,19 +169,23 @@ func (s *watching) run() error {
 	}
 }
 
-// stepInTurn is step. Watches that catch up take turns with other clients' long work.
+// stepInTurn is step. Watches that catch up take turns with other clients' long work. A
+// turn is one step, so no place is held between two steps, or when the stream ends.
 func (s *watching) stepInTurn(ctx context.Context) (more bool, err error) {
 	s.moving.Lock()
 	late := s.watch.Behind() > 0 && !s.left
 	s.moving.Unlock()
 	if !late {
-		takeTurns(ctx, nil)
 		return s.step()
 	}
-	if !s.work.Step(ctx.Done()) {
+	work := s.server.long.Work(s.who.Client())
+	if !work.Step(ctx.Done()) {
 		return false, ended(ctx)
 	}
-	takeTurns(ctx, s.work)
+	defer work.Pause()
+	sender := s.stream.(*stream).ServerStream.(takesTurns)
+	sender.TakeTurns(work)
+	defer sender.TakeTurns(nil)
 	return s.step()
 }
 

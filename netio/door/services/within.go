@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/door/wire"
+	"github.com/detcd/detcd/netio/shares"
 )
 
 // Invoke makes a unary call for the gateway, without a connection: see rpcserver.Server.Invoke.
@@ -83,9 +84,16 @@ type answeringEnd struct {
 	ctx   context.Context
 	codec *wire.Codec
 	most  int // bytes of a request
+	work  *shares.Work
 }
 
-var _ grpc.ServerStream = (*answeringEnd)(nil)
+var (
+	_ grpc.ServerStream = (*answeringEnd)(nil)
+	_ takesTurns        = (*answeringEnd)(nil)
+)
+
+// TakeTurns implements takesTurns.
+func (e *answeringEnd) TakeTurns(w *shares.Work) { e.work = w }
 
 // Context implements grpc.ServerStream.
 func (e *answeringEnd) Context() context.Context { return e.ctx }
@@ -109,6 +117,7 @@ func (e *answeringEnd) SendMsg(m any) error {
 		return status.Error(codes.Internal, err.Error())
 	}
 	e.begin()
+	e.work.Pause()
 	select {
 	case e.answers <- r:
 		return nil

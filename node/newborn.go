@@ -214,7 +214,7 @@ func (n *newborn) begin(term, vouched uint64) {
 		markVoteForgotten.Hit()
 		hs.Vote = new(uint64(n.config.ID))
 	}
-	batch := wal.Batch{Entries: entries, HardState: hs}
+	batch := wal.Batch{Entries: entries}
 	if vouched > n.incarnation {
 		// A number that no earlier life of this member can have reached, should it have forgotten any: what of theirs is still under way is
 		// not taken for this one's.

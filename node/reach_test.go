@@ -130,8 +130,8 @@ func TestMember_AtRestIsProtected(t *testing.T) {
 		}
 		c.run(2 * time.Second)
 		for _, s := range c.seats {
-			if len(s.member.writer.queue) > 0 {
-				t.Errorf("%d members: at rest, member %d has yet to write %d", members, s.id, len(s.member.writer.queue))
+			if w := &s.member.writer; w.durable != w.hardState {
+				t.Errorf("%d members: at rest, member %d has yet to write %v", members, s.id, w.hardState)
 			}
 			s.kill()
 			var entry wal.Record

@@ -106,6 +106,7 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 		if msg.GetType() == raftpb.MsgPreVoteResp && !msg.GetReject() {
 			m.failover.spoken = true
 		}
+		m.assertDurable(msg)
 		m.ports.Network.Send(port.MemberID(msg.GetTo()), raftClass(msg), encodeRaft(msg))
 	}
 }
@@ -181,6 +182,7 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 			return false
 		}
 	}
+	m.assertNoSnapshotWaits(index)
 	m.ports.Observer.Committed(LogEntry{Index: index, Term: term, Data: data})
 	switch {
 	case e.GetType() != raftpb.EntryNormal:

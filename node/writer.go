@@ -14,6 +14,10 @@ import (
 
 // writer is the way of raft's storage messages into the log. One write is under way at a time; all that comes meanwhile shares the
 // next one, and its sync. Answers that depend on a write leave when it is durable.
+//
+// Each write ends with the newest hard state. Raft hands one over only when it changes, and takes
+// for granted that it is on the disk with whatever follows. A commit index that moves causes no
+// write of its own: nobody waits for it.
 type writer struct {
 	*core
 	entries *entries
@@ -32,7 +36,8 @@ type writer struct {
 	batches []wal.Batch
 	// writes counts those that have begun.
 	writes uint64
-	// hardState is the newest one that was put into the queue: nothing in it is ahead of the entries there.
+	// hardState is the newest that raft has handed over. Invariant: nothing in it is ahead of the
+	// entries that were handed over.
 	hardState *raftpb.HardState
 	// durable is the newest one whose write is done.
 	durable *raftpb.HardState
@@ -48,7 +53,7 @@ type writer struct {
 }
 
 type appendRequest struct {
-	batch     wal.Batch
+	batch     wal.Batch // without a hard state
 	responses []*raftpb.Message
 	// install, if not nil, is called when the batch is durable, before the answers leave: it puts a received state in the present one's place.
 	install func()
@@ -64,26 +69,24 @@ type savedSnapshot struct {
 
 // add takes one MsgStorageAppend. install is what to do with the snapshot that it holds, nil if there is none.
 func (w *writer) add(msg *raftpb.Message, install func()) {
-	r := appendRequest{responses: w.repeats.without(msg), install: install}
-	r.batch.Entries = msg.GetEntries()
-	w.note(r.batch.Entries)
+	r := appendRequest{install: install}
 	if msg.Term != nil {
-		r.batch.HardState = &raftpb.HardState{Term: msg.Term, Vote: msg.Vote, Commit: msg.Commit}
-		w.hardState = r.batch.HardState
+		w.hardState = &raftpb.HardState{Term: msg.Term, Vote: msg.Vote, Commit: msg.Commit}
 	}
-	if msg.GetSnapshot() != nil {
-		r.batch.Snapshot = &wal.SnapshotMark{
-			Index:     msg.GetSnapshot().GetMetadata().GetIndex(),
-			Term:      msg.GetSnapshot().GetMetadata().GetTerm(),
-			ConfState: encodeConfState(msg.GetSnapshot().GetMetadata().GetConfState()),
-		}
-		w.lastIndex, w.lastTerm = r.batch.Snapshot.Index, r.batch.Snapshot.Term
+	if meta := msg.GetSnapshot().GetMetadata(); meta != nil {
+		r.batch.Snapshot = &wal.SnapshotMark{Index: meta.GetIndex(), Term: meta.GetTerm(),
+			ConfState: encodeConfState(meta.GetConfState())}
+		w.lastIndex, w.lastTerm = meta.GetIndex(), meta.GetTerm()
 	}
-	if len(r.batch.Entries) == 0 && r.batch.Snapshot == nil && w.idle() {
+	r.batch.Entries = msg.GetEntries() // they follow the snapshot
+	w.note(r.batch.Entries)
+	w.assertLastEntry(msg)
+	r.responses = w.repeats.without(msg)
+	if len(r.batch.Entries) == 0 && r.batch.Snapshot == nil && (len(r.responses) == 0 || w.idle()) {
 		// What the answers speak of is durable already. A refusal, or an acknowledgement that the
 		// leader asks for again, would else cost a sync.
 		w.deliver(r.responses)
-		r.responses = nil
+		return
 	}
 	w.queue = append(w.queue, r)
 }
@@ -98,43 +101,26 @@ func (w *writer) note(entries []*raftpb.Entry) {
 // idle says that all that matters of what was given to the writer is durable: entries, snapshots, and the term and vote in which the
 // member speaks, even where nothing else waits for these.
 func (w *writer) idle() bool {
-	if w.busy || w.hardState.GetTerm() != w.durable.GetTerm() || w.hardState.GetVote() != w.durable.GetVote() {
-		return false
-	}
-	for i := range w.queue {
-		if !w.queue[i].lazy() {
-			return false
-		}
-	}
-	return true
+	return !w.busy && len(w.queue) == 0 &&
+		w.hardState.GetTerm() == w.durable.GetTerm() && w.hardState.GetVote() == w.durable.GetVote()
 }
 
-// lazy says that nothing waits for this request to be durable: only a commit index moved. It is written with the next that matters.
-func (r *appendRequest) lazy() bool {
-	return len(r.responses) == 0 && len(r.batch.Entries) == 0 && r.batch.Snapshot == nil && r.done == nil
+// installing says whether a received snapshot waits for the log to record it.
+func (w *writer) installing() bool {
+	installs := func(r appendRequest) bool { return r.install != nil }
+	return slices.ContainsFunc(w.underWay, installs) || slices.ContainsFunc(w.queue, installs)
 }
 
-// start begins a write of all that waits, unless one is under way or there is nothing that matters.
+// start begins a write of all that waits, unless one is under way.
 func (w *writer) start() {
-	if w.busy || w.closed || w.failed != nil {
-		return
-	}
-	matters := false
-	for i := range w.queue {
-		if matters = !w.queue[i].lazy(); matters {
-			break
-		}
-	}
-	if !matters {
-		// Keep the newest commit index only.
-		if n := len(w.queue); n > 1 {
-			w.queue = append(w.queue[:0], w.queue[n-1])
-		}
+	switch {
+	case w.busy || w.closed || w.failed != nil:
+	case len(w.queue) == 0:
 		w.maybeClose()
-		return
+	default:
+		w.unsettled = true
+		w.write(false)
 	}
-	w.unsettled = true
-	w.write(false)
 }
 
 // write begins a write of all that waits. With settle, the log is then marked as synced up to its end.
@@ -142,24 +128,33 @@ func (w *writer) write(settle bool) {
 	requests := w.queue
 	w.queue, w.spare, w.busy = w.spare, nil, true
 	w.writes++
-	batches := slices.Grow(w.batches, len(requests))[:len(requests)]
+	batches := slices.Grow(w.batches, len(requests)+1)[:len(requests)]
 	marked := false
 	for i := range requests {
 		batches[i] = requests[i].batch
 		marked = marked || batches[i].Snapshot != nil
+	}
+	hardState := w.hardState
+	if hardState != w.durable {
+		batches = append(batches, wal.Batch{HardState: hardState})
+	}
+	var owed wal.HardState
+	if !settle { // a tick may come before raft has handed over what it has
+		owed = w.raftHardState()
 	}
 	w.underWay = requests
 	w.tellWriting(requests, false)
 	log, file, slot := w.log, w.reach.file, w.reach.next()
 	var err error
 	var at wal.Reach
+	var has wal.HardState
 	w.ports.WALLane.Run(func() {
 		err = log.Write(batches...)
 		if err == nil && settle {
 			err = log.Settle()
 		}
 		if err == nil {
-			at = log.Reach()
+			at, has = log.Reach(), log.HardState()
 			err = file.Put(slot, at)
 		}
 	}, func() {
@@ -171,7 +166,8 @@ func (w *writer) write(settle bool) {
 			w.fail(err)
 			return
 		}
-		w.wroteAt = w.now()
+		w.assertHardState(has, owed)
+		w.durable, w.wroteAt = hardState, w.now()
 		w.noteReach(at, marked, settle)
 		clear(batches)
 		w.batches = batches[:0]
@@ -200,7 +196,7 @@ func (w *writer) tellWriting(requests []appendRequest, durable bool) {
 // mark makes the log record a durable snapshot, and then calls done.
 func (w *writer) mark(mark wal.SnapshotMark, size int64, done func()) {
 	w.queue = append(w.queue, appendRequest{
-		batch: wal.Batch{Snapshot: &mark, HardState: w.hardState},
+		batch: wal.Batch{Snapshot: &mark},
 		done: func() {
 			if mark.Index > w.marked.index {
 				w.marked = savedSnapshot{mark.Index, mark.Term, size}
@@ -217,7 +213,7 @@ func (w *writer) whenCommitted(index uint64, done func()) {
 		done()
 		return
 	}
-	w.queue = append(w.queue, appendRequest{batch: wal.Batch{HardState: w.hardState}, done: done})
+	w.queue = append(w.queue, appendRequest{done: done})
 }
 
 var markWriteShared = mark.New("entries and a snapshot's mark share a write of the log")
@@ -235,9 +231,6 @@ func (w *writer) written(requests []appendRequest) {
 			}
 		}
 		w.entries.append(r.batch.Entries)
-		if r.batch.HardState != nil {
-			w.durable = r.batch.HardState
-		}
 		w.deliver(r.responses)
 		if r.done != nil {
 			r.done()
@@ -248,13 +241,9 @@ func (w *writer) written(requests []appendRequest) {
 // settle writes what nothing waits for when the member is at rest, and marks the log as synced up to its end, in the log and beside it, so that
 // damage to it is told from a torn tail.
 func (w *writer) settle() {
-	if w.busy || w.closed || !w.unsettled || w.failed != nil || w.now().Sub(w.wroteAt) < w.config.Limits.SettleAfter {
+	rests := !w.busy && len(w.queue) == 0 && w.now().Sub(w.wroteAt) >= w.config.Limits.SettleAfter
+	if !rests || !w.unsettled || w.closed || w.failed != nil {
 		return
-	}
-	for i := range w.queue {
-		if !w.queue[i].lazy() {
-			return
-		}
 	}
 	w.unsettled = false
 	w.write(true)

@@ -192,6 +192,12 @@ func (l *Log) encode(batches []Batch) (marked bool) {
 	return marked
 }
 
+// HardState is raft's term, vote and commit index.
+type HardState struct{ Term, Vote, Commit uint64 }
+
+// HardState returns what the records in the log add up to. It belongs to whoever calls Write.
+func (l *Log) HardState() HardState { return HardState{l.state.term, l.state.vote, l.state.commit} }
+
 func (l *Log) must(broken string) {
 	if broken != "" {
 		panic(fmt.Sprintf("wal: cluster %x member %x was asked to write a batch that breaks raft's rules: %s", l.id.Cluster, l.id.Member, broken))

@@ -36,22 +36,29 @@ func (m *Member) applyEntries(msg *raftpb.Message) {
 
 var markAppliedBySnapshot = mark.Rare("entries that waited for values are in a received snapshot")
 
+// drop forgets the entries that wait, as raft has taken a snapshot that holds them. Raft has that
+// snapshot's configuration from now on, and an older change must not be applied to it. Raft is
+// still told that the entries are done with.
+func (a *applying) drop() {
+	markAppliedBySnapshot.HitIf(len(a.queue) > 0)
+	for i := range a.queue {
+		a.queue[i].entries = nil
+	}
+}
+
 // applyOn applies what can be applied now.
 func (m *Member) applyOn() {
 	a := &m.applying
 	for len(a.queue) > 0 && !a.reading && m.failed == nil {
 		r := &a.queue[0]
 		for ; len(r.entries) > 0; r.entries = r.entries[1:] {
-			if applied, _ := m.machine.Applied(); r.entries[0].GetIndex() <= applied {
-				markAppliedBySnapshot.Hit()
-				continue
-			}
 			if !m.apply(r.entries[0]) || m.failed != nil {
 				return
 			}
 		}
 		responses := r.responses
-		last := len(a.queue) - 1 // the queue is short, and its memory serves again
+		a.inVain, a.lost = 0, false // they may be about an entry that was dropped
+		last := len(a.queue) - 1    // the queue is short, and its memory serves again
 		copy(a.queue, a.queue[1:])
 		a.queue[last] = applyRequest{}
 		a.queue = a.queue[:last]
@@ -86,10 +93,17 @@ func (m *Member) awaits(e *statemachine.Envelope, want bool) bool {
 				return
 			}
 		}
-		a.reading = false
-		m.applyOn()
+		m.resumeApplying()
 	})
 	return true
+}
+
+// resumeApplying goes on after a wait for values. That is in the midst of a turn, so it publishes:
+// see handleReadyWithin.
+func (m *Member) resumeApplying() {
+	m.applying.reading = false
+	m.applyOn()
+	m.publish()
 }
 
 var markNeedsDamaged = mark.Rare("an entry waits for a value that is damaged on this member's disk")
@@ -101,8 +115,8 @@ func (m *Member) awaitMended(unread *statemachine.ValueError) {
 	a.inVain++
 	m.mending.await(unread, func() {
 		m.ports.Clock.After(m.config.TickInterval, func() {
-			a.reading, a.lost = false, m.mending.lost(unread)
-			m.applyOn()
+			a.lost = m.mending.lost(unread)
+			m.resumeApplying()
 		})
 	})
 }

@@ -182,14 +182,22 @@ func (v *valueFiles) ready() bool {
 	return !v.busy && !v.stopping && v.failed == nil && v.now() >= v.tryAt && v.allowed()
 }
 
-// tick does what there is time for: one thing at a time.
+// tick does what there is time for: one thing at a time. Tidying goes first when it is due, as it
+// alone comes to an end under load: there are always values to move out, or to store as differences.
 func (v *valueFiles) tick(now port.Instant) {
-	defer v.age() // last: under load there is always some, and files must be tidied all the same
-	if !v.ready() || v.saving() || v.differ() || v.moveOld(now) || now < v.tidyAt || v.clean() {
+	defer v.age()
+	if !v.ready() || v.saving() {
 		return
 	}
-	v.tidyAt = now.Add(tidyEvery * v.config.TickInterval)
-	v.remove()
+	if now >= v.tidyAt {
+		if v.remove(); v.busy || v.clean() {
+			return
+		}
+		v.tidyAt = now.Add(tidyEvery * v.config.TickInterval)
+	}
+	if !v.moveOld(now) {
+		v.differ()
+	}
 }
 
 // tidyEvery is for how many ticks files are left alone that need no tidying.
@@ -269,10 +277,10 @@ type replaced struct {
 }
 
 // differ stores values that were replaced as differences from those that took their place.
-func (v *valueFiles) differ() (begun bool) {
+func (v *valueFiles) differ() {
 	found := v.machine.Replaced()
 	if len(found) == 0 {
-		return false
+		return
 	}
 	machine, files := v.machine, v.files
 	var made []replaced
@@ -296,7 +304,6 @@ func (v *valueFiles) differ() (begun bool) {
 			machine.Differ(r.Replaced, r.piece)
 		}
 	})
-	return true
 }
 
 // whole are the files to which nothing is added: all but the newest.

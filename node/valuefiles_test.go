@@ -293,3 +293,23 @@ func TestValueFiles_AStartLeavesNothingInMemory(t *testing.T) {
 		t.Error("what comes later leaves the memory as soon")
 	}
 }
+
+// A few keys are updated all the time, so that there are always differences to store. Sizes are a
+// 256th of production's.
+func TestValueFiles_GoUnderSteadyUpdates(t *testing.T) {
+	c := newCluster(t, 1, func(c *Config) {
+		c.SnapshotBytes, c.Limits.ValueFileBytes, c.Limits.ValueMemory = 256<<10, 256<<10, 64<<10
+	})
+	l, most := c.leader().raised(), 0
+	for i := range 3000 {
+		l.apply(putValue(fmt.Sprint("k", i*7%20), incompressible(i, 2000)))
+		c.run(3 * time.Millisecond)
+		if i%100 == 99 {
+			l.apply(compact(l.member.machine.Revision()-50, false))
+		}
+		most = max(most, len(l.names("values-")))
+	}
+	if most > 8 { // 23 are written
+		t.Errorf("%d files of values at a time, for %d KiB that are needed", most, l.member.machine.ValuesInFiles()>>10)
+	}
+}

@@ -1,6 +1,8 @@
 package statemachine
 
 import (
+	"math"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -22,6 +24,11 @@ var markFormat = mark.Rare("an envelope has no effect, since the cluster has not
 // was applied before, is of an older incarnation of its proposer, its proposer is no member, or its format version is not the cluster's (yet).
 // There is a result for each request, or one. Without want no results are made of requests; the effects are the same.
 func (m *Machine) Apply(index, term uint64, e *Envelope, want bool) (results []Result, fresh bool) {
+	return m.applyEnvelope(math.MaxInt64, index, term, e, want)
+}
+
+// applyEnvelope is Apply, but leaves out the requests that come after the revision until.
+func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, want bool) (results []Result, fresh bool) {
 	m.advance(index, term)
 	if !m.admitsFormat(e) {
 		markFormat.Hit()
@@ -45,6 +52,10 @@ func (m *Machine) Apply(index, term uint64, e *Envelope, want bool) (results []R
 	}
 	callers := e.callers()
 	for i, r := range e.Requests {
+		if m.rev >= until {
+			markWithinEntry.Hit()
+			break
+		}
 		if callers.begins {
 			m.sign(e, callers)
 		}

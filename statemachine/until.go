@@ -14,22 +14,7 @@ var markWithinEntry = mark.Rare("a state is wound back to a revision in the mids
 
 // ApplyUntil is Apply for a state that is to end at a revision. Requests of the envelope that come after it are left out. It needs Revision() <= revision.
 func (m *Machine) ApplyUntil(revision int64, index, term uint64, e *Envelope) {
-	if m.rev+int64(len(e.Requests)) <= revision { // a request makes one revision at most
-		m.Apply(index, term, e, false)
-		return
-	}
-	m.advance(index, term)
-	if !m.admitsFormat(e) || !m.admit(e) {
-		return
-	}
-	callers := e.callers()
-	for _, r := range e.Requests {
-		if m.rev >= revision {
-			markWithinEntry.Hit()
-			break
-		}
-		_, _ = m.apply(r, callers.next(), false) // as in Apply: who asked has been answered
-	}
+	m.applyEnvelope(revision, index, term, e, false)
 }
 
 // SnapshotRevision reads the beginning of a snapshot, and returns the revision of its state. Only Restore finds out whether the snapshot is intact.

@@ -189,15 +189,16 @@ func (im *Importer) addAuth(m *Machine) error {
 		m.users.put(one)
 	}
 	for _, r := range im.with.Auth.Roles {
-		one := role{name: string(r.GetName())}
+		name := string(r.GetName())
+		var permissions []permission
 		for _, p := range r.GetKeyPermission() {
 			if _, known := authpb.Permission_Type_name[int32(p.GetPermType())]; !known {
-				return errors.New("role " + one.name + " has a permission of a kind that there is not")
+				return errors.New("role " + name + " has a permission of a kind that there is not")
 			}
-			one.permissions = append(one.permissions, permission{kind: p.GetPermType(), key: string(p.GetKey()), end: string(p.GetRangeEnd())})
+			permissions = append(permissions, permission{kind: p.GetPermType(), key: string(p.GetKey()), end: string(p.GetRangeEnd())})
 		}
-		slices.SortFunc(one.permissions, permission.compare)
-		m.roles.put(one)
+		slices.SortFunc(permissions, permission.compare)
+		m.roles.put(newRole(name, permissions))
 	}
 	if root, _ := m.users.get(user{name: RootName}); m.auth.enabled && !slices.Contains(root.roles, RootName) {
 		return errors.New("authentication is on, and nobody may administer it: there is no user root with the role root")

@@ -1,12 +1,10 @@
 package etcddir
 
 import (
-	"encoding/base64"
 	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
-	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine"
@@ -49,17 +47,18 @@ func (t *tail) apply(e *raftpb.Entry) {
 	if !ok {
 		return
 	}
+	id := r.GetHeader().GetID()
 	who.Sign(r)
 	switch {
 	case r.AuthEnable != nil:
 		r.Authenticate = &pb.InternalAuthenticateRequest{SimpleToken: t.tokenKey(t.machine.Publish())}
 	case r.AuthUserAdd != nil:
-		r.AuthUserAdd.HashedPassword = hashed(r.AuthUserAdd.GetPassword(), r.AuthUserAdd.GetHashedPassword())
+		r.AuthUserAdd.HashedPassword = hashed(e, id, r.AuthUserAdd)
 		if r.AuthUserAdd.GetOptions().GetNoPassword() {
 			r.AuthUserAdd.HashedPassword = ""
 		}
 	case r.AuthUserChangePassword != nil:
-		r.AuthUserChangePassword.HashedPassword = hashed(r.AuthUserChangePassword.GetPassword(), r.AuthUserChangePassword.GetHashedPassword())
+		r.AuthUserChangePassword.HashedPassword = hashed(e, id, r.AuthUserChangePassword)
 	}
 	t.propose(statemachine.NewBatch(statemachine.Origin{}, []*pb.InternalRaftRequest{r}))
 }
@@ -79,20 +78,4 @@ func (t *tail) caller(r *pb.InternalRaftRequest) (statemachine.Caller, bool) {
 		aboutKeys = len(view.LeaseKeys(r.LeaseRevoke.GetID())) > 0
 	}
 	return who, !aboutKeys || r.GetHeader().GetAuthRevision() >= revision
-}
-
-// hashed is the hash of a password as a state has it. etcd writes it in base64, and 3.4 has the password itself in the log.
-func hashed(password, hash string) string {
-	if hash == "" && password != "" {
-		b, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.DefaultCost)
-		if err != nil {
-			return "" // longer than bcrypt takes: nobody can log in with it, with etcd neither
-		}
-		return string(b)
-	}
-	b, err := base64.StdEncoding.DecodeString(hash)
-	if err != nil {
-		return ""
-	}
-	return string(b)
 }

@@ -1,0 +1,67 @@
+package etcddir
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"golang.org/x/crypto/bcrypt"
+	//lint:ignore SA1019 bcrypt is defined by it
+	"golang.org/x/crypto/blowfish"
+)
+
+// withPassword is a request that gives a user a password.
+type withPassword interface {
+	GetName() string
+	GetPassword() string
+	GetHashedPassword() string
+}
+
+// passwordBytesMax is the longest password that bcrypt takes.
+const passwordBytesMax = 72
+
+// hashed is the hash of a password as a state has it. The request is in entry e, and has the given
+// id there. etcd writes the hash in base64, and 3.4 has the password itself in the log.
+func hashed(e *raftpb.Entry, id uint64, r withPassword) string {
+	password := r.GetPassword()
+	if r.GetHashedPassword() != "" || password == "" {
+		b, err := base64.StdEncoding.DecodeString(r.GetHashedPassword())
+		if err != nil {
+			return ""
+		}
+		return string(b)
+	}
+	if len(password) > passwordBytesMax {
+		return "" // nobody can log in with it, with etcd neither
+	}
+	// Each member of a cluster is imported by itself, and all must get the same state. So the salt
+	// is not random. It is unique all the same: the id has etcd's member and the time in it.
+	salt := sha256.Sum256(fmt.Appendf(nil, "%d %d %d %q", e.GetIndex(), e.GetTerm(), id, r.GetName()))
+	return bcryptWithSalt(password, [16]byte(salt[:]))
+}
+
+var bcryptBase64 = base64.NewEncoding("./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789").
+	WithPadding(base64.NoPadding)
+
+// bcryptWithSalt is bcrypt.GenerateFromPassword with a given salt, which that package does not
+// offer. The algorithm is in Provos and Mazières, "A Future-Adaptable Password Scheme".
+func bcryptWithSalt(password string, salt [16]byte) string {
+	key := append([]byte(password), 0)
+	cipher, err := blowfish.NewSaltedCipher(key, salt[:])
+	if err != nil {
+		panic("etcddir: blowfish refuses a key that is not empty: " + err.Error())
+	}
+	for range 1 << bcrypt.DefaultCost {
+		blowfish.ExpandKey(key, cipher)
+		blowfish.ExpandKey(salt[:], cipher)
+	}
+	text := []byte("OrpheanBeholderScryDoubt")
+	for block := text; len(block) > 0; block = block[blowfish.BlockSize:] {
+		for range 64 {
+			cipher.Encrypt(block, block)
+		}
+	}
+	return fmt.Sprintf("$2a$%02d$%s%s", bcrypt.DefaultCost,
+		bcryptBase64.EncodeToString(salt[:]), bcryptBase64.EncodeToString(text[:len(text)-1]))
+}

@@ -64,8 +64,14 @@ func apply(m *statemachine.Machine, requests ...*pb.InternalRaftRequest) {
 // written makes a data directory of etcd's whose log has these requests behind what the database has. None of them is known to be committed.
 func written(t *testing.T, requests ...*pb.InternalRaftRequest) string {
 	t.Helper()
+	return writtenAfter(t, begun(t), requests...)
+}
+
+// writtenAfter is written with another state in the database.
+func writtenAfter(t *testing.T, m *statemachine.Machine, requests ...*pb.InternalRaftRequest) string {
+	t.Helper()
 	dir := filepath.Join(t.TempDir(), "etcd")
-	if err := Write(dir, begun(t).Published(), 99); err != nil {
+	if err := Write(dir, m.Published(), 99); err != nil {
 		t.Fatal(err)
 	}
 	w, err := wal.Open(zap.NewNop(), filepath.Join(dir, "member", "wal"), &walpb.Snapshot{})
@@ -97,12 +103,19 @@ func written(t *testing.T, requests ...*pb.InternalRaftRequest) string {
 // read makes a state of a data directory of etcd's.
 func read(t *testing.T, dir string) (*Dir, *statemachine.View) {
 	t.Helper()
+	d, m := readMachine(t, dir)
+	return d, m.Published()
+}
+
+func readMachine(t *testing.T, dir string) (*Dir, *statemachine.Machine) {
+	t.Helper()
 	d, err := Open(dir, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	m, err := d.State(func(with *statemachine.Imported) error {
 		node.BeginWith(with, []node.Peer{{ID: 8, Name: "new", PeerURLs: []string{"http://127.0.0.1:2"}}})
+		with.Auth.TokenKey = []byte("key")
 		return nil
 	}, func(*statemachine.View) string { return "key" })
 	if err != nil {
@@ -111,7 +124,7 @@ func read(t *testing.T, dir string) (*Dir, *statemachine.View) {
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
-	return d, m.Published()
+	return d, m
 }
 
 func TestOpen_TakesWhatOnlyTheLogHas(t *testing.T) {
@@ -228,6 +241,47 @@ func TestOpen_UsersAreJudgedAsByEtcd(t *testing.T) {
 	}
 }
 
+// etcd was killed with authentication on. The roles are in its database, the last puts in its log.
+func TestOpen_RolesOfTheDatabaseJudgeTheLog(t *testing.T) {
+	may := &authpb.Permission{PermType: authpb.READWRITE, Key: []byte("bob")}
+	_, stored := readMachine(t, written(t,
+		&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: "root"}},
+		&pb.InternalRaftRequest{AuthUserGrantRole: &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}},
+		&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: "bob"}},
+		&pb.InternalRaftRequest{AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "r"}},
+		&pb.InternalRaftRequest{AuthRoleGrantPermission: &pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: may}},
+		&pb.InternalRaftRequest{AuthUserGrantRole: &pb.AuthUserGrantRoleRequest{User: "bob", Role: "r"}},
+		&pb.InternalRaftRequest{AuthEnable: &pb.AuthEnableRequest{}},
+	))
+	stored.Rebase(1, 1)
+	before := stored.Publish().Revision()
+	_, got := read(t, writtenAfter(t, stored, by("bob", 7, put("bob", "his")), by("bob", 7, put("a", "not his"))))
+	r, err := got.Range(&pb.RangeRequest{Key: []byte("bob")})
+	if err != nil || r.Len() != 1 || got.Revision() != before+1 {
+		t.Errorf("revision %d after %d; his key: %v, error %v", got.Revision(), before, r, err)
+	}
+}
+
+// Each member of a cluster is imported by itself, and all must begin with the same state. That
+// includes the hashes of passwords, of which the log of etcd 3.4 has the plain text.
+func TestOpen_GivesTheSameStateEachTime(t *testing.T) {
+	dir := written(t,
+		&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: "ann", Password: "first"}},
+		&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: "bob", Password: "second"}},
+		&pb.InternalRaftRequest{AuthUserChangePassword: &pb.AuthUserChangePasswordRequest{Name: "ann", Password: "second"}},
+	)
+	_, one := read(t, dir)
+	_, other := read(t, dir)
+	if one.StateHash() != other.StateHash() {
+		t.Errorf("the states have the hashes %x and %x", one.StateHash(), other.StateHash())
+	}
+	ann, _ := one.PasswordHash("ann")
+	bob, _ := one.PasswordHash("bob")
+	if err := bcrypt.CompareHashAndPassword(ann, []byte("second")); err != nil || string(ann) == string(bob) {
+		t.Errorf("the same password has the hashes %s and %s; error %v", ann, bob, err)
+	}
+}
+
 func TestOpen_NeedsADirectoryOfEtcds(t *testing.T) {
 	if _, err := Open(t.TempDir(), ""); !errors.Is(err, ErrNoDir) {
 		t.Errorf("error %v", err)
@@ -241,6 +295,28 @@ func TestOpen_NeedsADirectoryOfEtcds(t *testing.T) {
 	}
 	if _, err := Open(dir, ""); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without a log: error %v", err)
+	}
+}
+
+// lostFiles are files of values that can't be read.
+type lostFiles struct{}
+
+func (lostFiles) ReadPiece(statemachine.Piece, int, func() ([]byte, error)) ([]byte, error) {
+	return nil, errors.New("the checksum is wrong")
+}
+
+func TestWrite_EndsAtAValueThatCantBeRead(t *testing.T) {
+	m := begun(t)
+	m.KeepOutside(statemachine.Outside{From: 100, Files: lostFiles{}})
+	apply(m, put("large", strings.Repeat("x", 200)))
+	m.Written(m.Unwritten(0, 1<<20), []statemachine.Piece{{File: 1, Bytes: 200}})
+	dir := t.TempDir()
+	var unread *statemachine.ValueError
+	if err := Write(dir, m.Publish(), 99); !errors.As(err, &unread) || string(unread.Key) != "large" {
+		t.Errorf("error %v, want one that names the key", err)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("%v is left, error %v", left, err)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -26,6 +27,7 @@ const partBytes = 1 << 20
 
 // Write makes a data directory of etcd's. The state must be that of a cluster with one member, after the first entry of its log: see node.Holdings.Alone. To etcd it looks like a young cluster, whose log has no
 // more than that entry. After an error nothing is left.
+// When it returns, the directory is durable.
 func Write(dataDir string, state *statemachine.View, cluster uint64) (err error) {
 	entries, err := os.ReadDir(dataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -34,22 +36,28 @@ func Write(dataDir string, state *statemachine.View, cluster uint64) (err error)
 	if len(entries) > 0 {
 		return fmt.Errorf("%s: %w", dataDir, ErrNotEmpty)
 	}
-	member := filepath.Join(dataDir, "member")
+	// etcd must not find half a member, whenever this is cut off. So member/ appears in one step.
+	part, member := filepath.Join(dataDir, "member.part"), filepath.Join(dataDir, "member")
 	defer func() {
-		if err != nil {
-			_ = os.RemoveAll(member) // the first error is the one that matters
+		if err != nil { // the first error is the one that matters
+			_, _ = os.RemoveAll(part), os.RemoveAll(member)
 		}
 	}()
-	if err := os.MkdirAll(filepath.Join(member, "snap"), 0o700); err != nil {
+	if err := disk.System.MakeDir(part); err != nil {
 		return err
 	}
-	if err := writeDatabase(filepath.Join(member, "snap", "db"), state); err != nil {
+	database := filepath.Join(part, "db")
+	if err := writeDatabase(database, state); err != nil {
 		return fmt.Errorf("write the database: %w", err)
 	}
-	if err := writeLog(filepath.Join(member, "wal"), state, cluster); err != nil {
+	if err := writeLog(filepath.Join(part, "wal"), state, cluster); err != nil {
 		return fmt.Errorf("write the log: %w", err)
 	}
-	return nil
+	// Move makes the names durable, too.
+	if err := disk.System.Move(database, filepath.Join(part, "snap", "db")); err != nil {
+		return err
+	}
+	return disk.System.Move(part, member)
 }
 
 func writeDatabase(path string, state *statemachine.View) error {
@@ -62,7 +70,10 @@ func writeDatabase(path string, state *statemachine.View) error {
 		return err
 	}
 	for w.Remaining() > 0 && err == nil { // the hash after it is only for backups
-		_, err = f.Write(w.Next(partBytes))
+		part := w.Next(partBytes)
+		if err = w.Err(); err == nil {
+			_, err = f.Write(part)
+		}
 	}
 	if err == nil {
 		err = f.Sync()

@@ -334,7 +334,7 @@ func databaseOf(v *statemachine.View) (file []byte, err error) {
 	for err == nil {
 		part := w.Next(1 << 16)
 		if part == nil {
-			break
+			return file, w.Err()
 		}
 		file = append(file, part...)
 	}

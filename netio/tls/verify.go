@@ -9,6 +9,8 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -74,28 +76,46 @@ type resolver interface {
 	LookupIPAddr(ctx context.Context, host string) ([]net.IPAddr, error)
 }
 
-// belongsTo says whether an address belongs to one of the hosts. A host with a wildcard can only be found from the address.
+// belongsTo says whether an address belongs to one of the hosts. A host with a wildcard can only be
+// found from the address. All lookups run at once: one that hangs must not use up the others' time.
 func belongsTo(ctx context.Context, ask resolver, address net.IP, hosts []string) (bool, error) {
 	if len(hosts) == 0 {
 		return false, nil
 	}
-	names, err := ask.LookupAddr(ctx, address.String())
-	for _, name := range names {
-		if slices.ContainsFunc(hosts, func(h string) bool { return covers(h, strings.TrimSuffix(name, ".")) }) {
-			return true, nil
-		}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var lookups sync.WaitGroup
+	var found atomic.Bool
+	errs := make([]error, 1+len(hosts)) // in a fixed order: the same refusal is logged once
+	match := func() {
+		found.Store(true)
+		cancel()
 	}
-	for _, host := range hosts {
+	lookups.Go(func() {
+		var names []string
+		names, errs[0] = ask.LookupAddr(ctx, address.String())
+		for _, name := range names {
+			if slices.ContainsFunc(hosts, func(h string) bool { return covers(h, strings.TrimSuffix(name, ".")) }) {
+				match()
+			}
+		}
+	})
+	for i, host := range hosts {
 		if strings.HasPrefix(host, "*.") {
 			continue
 		}
-		addresses, failed := ask.LookupIPAddr(ctx, host)
-		if slices.ContainsFunc(addresses, func(a net.IPAddr) bool { return a.IP.Equal(address) }) {
-			return true, nil
-		}
-		err = errors.Join(err, failed)
+		lookups.Go(func() {
+			var addresses []net.IPAddr
+			addresses, errs[1+i] = ask.LookupIPAddr(ctx, host)
+			if slices.ContainsFunc(addresses, func(a net.IPAddr) bool { return a.IP.Equal(address) }) {
+				match()
+			}
+		})
 	}
-	return false, err
+	if lookups.Wait(); found.Load() {
+		return true, nil
+	}
+	return false, errors.Join(errs...)
 }
 
 // covers says whether a certificate for host, which may begin with a wildcard, is for name.

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 )
 
 // book is a resolver that knows some hosts by their names, and some addresses.
@@ -48,5 +49,33 @@ func TestBelongsTo_FindsAHostByItsNameOrByTheAddress(t *testing.T) {
 		if got != c.want || c.says != "" && (err == nil || !strings.Contains(err.Error(), c.says)) {
 			t.Errorf("%s of %q: %v, error %v", c.address, c.hosts, got, err)
 		}
+	}
+}
+
+// deaf is a book in which the lookup of an address, and of one host, gets no answer.
+type deaf struct{ book }
+
+func (deaf) LookupAddr(ctx context.Context, _ string) ([]string, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func (d deaf) LookupIPAddr(ctx context.Context, host string) ([]net.IPAddr, error) {
+	if host == "hangs.example" {
+		<-ctx.Done()
+	}
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	return d.book.LookupIPAddr(ctx, host)
+}
+
+func TestBelongsTo_ALookupThatHangsDelaysNoOther(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	ask := deaf{book{hosts: map[string]string{"a.example": "10.0.0.1"}}}
+	got, err := belongsTo(ctx, ask, net.ParseIP("10.0.0.1"), []string{"hangs.example", "a.example"})
+	if !got || ctx.Err() != nil {
+		t.Errorf("%v, error %v; the time for it: %v", got, err, ctx.Err())
 	}
 }

@@ -15,9 +15,6 @@ import (
 
 // What members that have no part in a cluster yet ask of others, and what these tell them.
 
-// inquireTimeout bounds one question.
-const inquireTimeout = 2 * time.Second
-
 // aboutUs is what this member tells those who ask who the members are. A member that does not know itself yet leaves that to others.
 func (s *Server) aboutUs() []byte {
 	if !s.telling.Load() {
@@ -37,7 +34,7 @@ func (s *Server) aboutUs() []byte {
 
 // inquire asks one URL which cluster is there, and who its members are.
 func (s *Server) inquire(ctx context.Context, url string) (cluster uint64, members []*pb.Member, err error) {
-	ctx, cancel := context.WithTimeout(ctx, inquireTimeout)
+	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeoutFor(s.config.ElectionTimeout))
 	defer cancel()
 	cluster, about, err := transport.Inquire(ctx, url, s.sockets.tls)
 	list := &pb.MemberListResponse{}
@@ -66,7 +63,9 @@ func (a asker) Inquire(url string) (cluster uint64, members []*pb.Member, err er
 
 // AskToBeReplaced implements boot.Others.
 func (a asker) AskToBeReplaced(url string, cluster uint64, old port.MemberID, w boot.Wish) (string, error) {
-	answer, err := transport.AskToBeReplaced(a.ctx, url, a.sockets.tls, cluster, old, w.Encode())
+	ctx, cancel := context.WithTimeout(a.ctx, transport.ReplaceTimeoutFor(a.config.ElectionTimeout))
+	defer cancel()
+	answer, err := transport.AskToBeReplaced(ctx, url, a.sockets.tls, cluster, old, w.Encode())
 	return string(answer), err
 }
 

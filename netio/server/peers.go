@@ -120,7 +120,7 @@ func openPeers(c *Config, sockets *peerSockets, self port.MemberID, cluster uint
 	t := transport.New(transport.Config{
 		Self: self, Cluster: cluster, URLs: texts(c.AdvertisePeerURLs), AboutUs: about, Pages: &peerPages{driver: d, cluster: cluster, about: about}, Replace: replace, Listeners: listeners, TLS: sockets.tls, Deliver: d.Receive, Greeted: d.Greeted, Gone: d.Gone,
 		Logger: log, Newcomers: sockets.newcomers, LocalAddr: localAddr(c, log),
-		ObserveRoundTrip: roundTrip,
+		ObserveRoundTrip: roundTrip, ElectionTimeout: c.ElectionTimeout,
 		Refused: func(by port.MemberID, why links.Verdict) {
 			if why == links.RemovedMember {
 				d.Dismissed(by)

@@ -12,17 +12,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// replaceTimeout bounds how long a member may take to replace another one. It is two changes of the members.
-const replaceTimeout = 20 * time.Second
+// ReplaceTimeoutFor bounds how long a member may take to replace another one. It is two changes of
+// the members.
+func ReplaceTimeoutFor(electionTimeout time.Duration) time.Duration {
+	return max(20*time.Second, 2*DialTimeoutFor(electionTimeout))
+}
 
 // ErrCantReplace is what AskToBeReplaced fails with where a member was reached whose build knows nothing of it.
 var ErrCantReplace = errors.New("the member there does not take this question; a newer build of detcd is needed there")
 
 // AskToBeReplaced asks the member at a peer URL to replace a member of its cluster whose data is lost. The member itself asks, before it has any part in the cluster again. card says how
-// (Config.Replace). An answer that is not empty says why not.
+// (Config.Replace). An answer that is not empty says why not. It waits until ctx ends.
 func AskToBeReplaced(ctx context.Context, url string, secure *tls.Credentials, cluster uint64, old port.MemberID, card []byte) (answer []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, replaceTimeout)
-	defer cancel()
 	conn, err := dialURL(ctx, url, secure)
 	if err != nil {
 		return nil, err
@@ -56,10 +57,11 @@ func (t *Transport) replace(conn net.Conn, g links.Greeting) error {
 	if err != nil {
 		return fmt.Errorf("how member %x is to be replaced: %w", uint64(g.From), err)
 	}
-	if err := conn.SetDeadline(time.Now().Add(replaceTimeout)); err != nil {
+	timeout := ReplaceTimeoutFor(t.config.ElectionTimeout)
+	if err := conn.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(t.closing, replaceTimeout)
+	ctx, cancel := context.WithTimeout(t.closing, timeout)
 	defer cancel()
 	return writeCard(conn, t.config.Replace(ctx, g.From, card))
 }

@@ -55,8 +55,13 @@ type Config struct {
 	// When more come, those who have been silent for the longest make way.
 	Newcomers int
 
-	// PingInterval is the time between two pings on a connection [500 ms]. A connection ends after IdleTimeout without an answer, or, if the
-	// peer has dialled it, without any frame [5 s]. WriteTimeout bounds one write [5 s], DialTimeout dialling and greeting together [2 s].
+	// ElectionTimeout is the member's. Operators raise it where members are far apart, so the
+	// defaults of all waits for a peer grow with it (see DialTimeoutFor).
+	ElectionTimeout time.Duration
+	// PingInterval is the time between two pings on a connection [500 ms]. A connection ends after
+	// IdleTimeout without an answer, or, if the peer has dialled it, without any frame. WriteTimeout
+	// bounds one write. [Both: DialTimeoutFor, at least 5 s.] DialTimeout bounds dialling and greeting
+	// together [DialTimeoutFor].
 	PingInterval, IdleTimeout, WriteTimeout, DialTimeout time.Duration
 	// FlushTimeout bounds how long Close waits for peers that do not take what is queued for them [250 ms].
 	FlushTimeout time.Duration
@@ -67,7 +72,14 @@ type Config struct {
 // defaultNewcomers is the default of Config.Newcomers.
 const defaultNewcomers = 128
 
+// DialTimeoutFor is how long a member waits for a connection and the greeting: an election timeout
+// and a second, as etcd does, and at least 2 s. With TLS that takes four round trips.
+func DialTimeoutFor(electionTimeout time.Duration) time.Duration {
+	return time.Second + max(electionTimeout, time.Second)
+}
+
 func (c Config) withDefaults() Config {
+	dial := DialTimeoutFor(c.ElectionTimeout)
 	if c.Newcomers == 0 {
 		c.Newcomers = defaultNewcomers
 	}
@@ -76,9 +88,9 @@ func (c Config) withDefaults() Config {
 		def   time.Duration
 	}{
 		{&c.PingInterval, 500 * time.Millisecond},
-		{&c.IdleTimeout, 5 * time.Second},
-		{&c.WriteTimeout, 5 * time.Second},
-		{&c.DialTimeout, 2 * time.Second},
+		{&c.IdleTimeout, max(dial, 5*time.Second)},
+		{&c.WriteTimeout, max(dial, 5*time.Second)},
+		{&c.DialTimeout, dial},
 		{&c.FlushTimeout, 250 * time.Millisecond},
 		{&c.BackoffMin, 10 * time.Millisecond},
 		{&c.BackoffMax, time.Second},

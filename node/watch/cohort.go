@@ -1,6 +1,10 @@
 package watch
 
-import "github.com/detcd/detcd/statemachine"
+import (
+	"fmt"
+
+	"github.com/detcd/detcd/statemachine"
+)
 
 // kind is what a cohort's watchers have in common besides their range.
 type kind uint8
@@ -72,6 +76,17 @@ func (c *cohort) wants(e statemachine.Event) bool {
 		return deletes
 	}
 	return puts
+}
+
+// moveTo moves the cursor of a running cohort forward.
+//
+// Invariant: it does not pass until. A mark for later revisions would count as done.
+func (c *cohort) moveTo(next int64) {
+	if next > max(c.next, c.until+1) {
+		panic(fmt.Sprintf("watch: the cursor of %q moves from revision %d to %d, and has looked up to %d",
+			c.topic.span.start, c.next, next, c.until))
+	}
+	c.next = max(c.next, next)
 }
 
 func (c *cohort) add(w *watcher) {

@@ -95,6 +95,13 @@ func TestStream_ToldAsTheHistoryIs(t *testing.T) {
 			"step":    step,
 			"step2":   step,
 			"step3":   step,
+			"race": func(t *rapid.T) { // a turn between the marks and the view of a step
+				w.beforeView = w.catchUp
+				for c := client(t); c.due; {
+					c.advance()
+				}
+				w.beforeView = nil
+			},
 			"restore": func(t *rapid.T) {
 				if rapid.IntRange(0, 3).Draw(t, "sure") == 0 {
 					w.restore()

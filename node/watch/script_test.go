@@ -44,6 +44,8 @@ import (
 //	cancel ID, progress    requests of the client's
 //	notify                 the time for periodic progress has come
 //	step [COUNT]           the stream takes one step, or so many; read: as many as there is work for
+//	race                   one step; between its marks and its view, a turn applies all that the
+//	                       member lags behind
 //	close                  the client is gone
 //	stats                  how many watchers there are, and how many of them are behind
 //
@@ -321,6 +323,9 @@ func (s *script) client(l line) {
 				s.say("(there is more to do)")
 			}
 		}
+	case "race":
+		s.w.beforeView = func() { s.turn(l, len(s.w.log)) }
+		s.step()
 	case "read":
 		for s.step(); c.more; {
 			s.step()

@@ -188,7 +188,7 @@ func (s *Stream) run(c *cohort, v *statemachine.View, budget int, brief bool, ou
 			return out, costRun
 		}
 		markOvertakenPartly.Hit()
-		events, _ = c.events(v, s.options.Seek)
+		events, _ = c.events(v, s.options.Seek) // none, if all up to until is compacted
 	}
 	most := limits{cost: budget, bytes: s.options.PackBytes, events: s.options.PackEvents, shared: s.options.Encodings, atHand: brief}
 	if most.sharedFrom = cmp.Or(s.options.SharedBytes, sharedBytes); c.live {
@@ -204,7 +204,7 @@ func (s *Stream) run(c *cohort, v *statemachine.View, budget int, brief bool, ou
 	}
 	s.noteWalk(c, &events)
 	out = s.put(c, out)
-	c.next = max(c.next, s.batch.next)
+	c.moveTo(s.batch.next)
 	cost = costRun + s.batch.cost
 	if len(s.batch.ends) > 0 {
 		cost += costResponse * len(c.watchers)
@@ -255,7 +255,8 @@ func (s *Stream) overtaken(c *cohort, v *statemachine.View, out []Response) []Re
 		out = append(out, Response{WatchID: w.id, Canceled: true, CompactRevision: compacted})
 		s.remove(w)
 	}
-	c.next = max(c.next, compacted)
+	// Revisions after until may concern the other watchers: their mark is not taken yet.
+	c.moveTo(min(compacted, c.until+1))
 	return out
 }
 

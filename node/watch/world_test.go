@@ -28,6 +28,9 @@ type world struct {
 	hub           watch.Hub
 	waiting       []func() // attachments and detachments for the next turn
 	hidden        bool     // a publication had events that a compaction hid at once
+	// beforeView, unless nil, is called once, when a view is asked for next. In a step, that is
+	// after the marks are taken.
+	beforeView func()
 
 	history []change
 	current map[string]*mvccpb.KeyValue
@@ -179,6 +182,10 @@ func (w *world) restore() {
 
 // AcquireView, Attach and Detach make the world a watch.Port.
 func (w *world) AcquireView() *statemachine.View {
+	if f := w.beforeView; f != nil {
+		w.beforeView = nil
+		f()
+	}
 	if !w.view.Acquire() {
 		w.t.Fatalf("the published view is not in use")
 	}
@@ -239,8 +246,9 @@ func (c *client) step() []*pb.WatchResponse {
 	if c.brief = !c.brief; c.brief && c.briefly {
 		step = c.stream.StepBriefly
 	}
+	c.due = false // a turn may wake the stream within the step
 	out, more := step()
-	c.due = more
+	c.due = c.due || more
 	messages := make([]*pb.WatchResponse, 0, len(out))
 	for i := range out {
 		m := out[i].Message(&pb.ResponseHeader{})

@@ -66,6 +66,7 @@ func (m *Machine) CompactStep(budget int) (more bool) {
 			return false
 		}
 		p.pos, p.running = p.held, true
+		m.store.oldest.Store(p.target)
 	}
 	for ; budget > 0; budget-- {
 		if p.pos == m.log.end || m.log.at(p.pos).main() > p.target {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/detcd/detcd/interleave/explore"
 )
 
@@ -50,5 +52,34 @@ func TestInterleave_ValuesAgeBesideAReader(t *testing.T) {
 		})
 		aged()
 		s.Wait()
+	})
+}
+
+// The scrub meets the slot of a value that a compaction has removed, while the machine gives back
+// that slot, the key's chain and its block.
+func TestInterleave_ScrubBesideARelease(t *testing.T) {
+	explore.Run(t, 200, func(s *explore.Schedule) {
+		g := newFiledMachine(t, 200)
+		g.put("k", strings.Repeat("v", 200))
+		g.files.writeOut(g.m)
+		g.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k")}})
+		for g.m.store.open == 1 {
+			g.put("other", strings.Repeat("v", 199))
+		}
+		g.compact(g.m.Revision())
+		for g.m.Publish(); g.m.CompactStep(100); {
+		}
+		v := g.m.Publish()
+		s.Explore()
+		s.Go("scrub", func() {
+			if _, err := v.CheckValues(valuesPerPage, 1); err != nil { // the first slot
+				s.Errorf("a value can't be read: %v", err)
+			}
+		})
+		g.m.CompactStep(100)
+		s.Wait()
+		if g.m.ValuesInFiles() != 0 || g.m.store.blocks.at(1) != nil {
+			s.Errorf("the value or its block was not given back")
+		}
 	})
 }

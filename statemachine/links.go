@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"fmt"
 	"unsafe"
 
 	"github.com/detcd/detcd/mark"
@@ -60,7 +61,20 @@ var markLinkFollowed = mark.Rare("an old version of a key is found by links that
 
 // towards returns a version before v, on the way to the one that a reader at revision rev sees; v
 // is newer than that. It is nil at the end of the chain.
+//
+// Invariant: no compaction has begun to remove what is visible at rev. That holds for each revision
+// from the reader's compacted one on.
 func (s *store) towards(v *version, rev int64) *version {
+	if oldest := s.oldest.Load(); rev < oldest {
+		panic(fmt.Sprintf("statemachine: key %q is looked for at revision %d, and is compacted to %d",
+			v.key(), rev, oldest))
+	}
+	return s.towardsKept(v, rev)
+}
+
+// towardsKept is towards for a version of revision rev that the store is known to keep, even if it
+// is compacted. Older versions go first, so all links on the way lead to versions that are kept.
+func (s *store) towardsKept(v *version, rev int64) *version {
 	if l := v.links(); l != nil && l.next.main > rev {
 		markLinkFollowed.Hit()
 		if l.far.main > rev {

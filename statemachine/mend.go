@@ -12,12 +12,17 @@ import "hash/crc32"
 func (v *View) CheckValues(from uint32, bytes int64) (next uint32, err error) {
 	s := v.keys.store
 	end := uint32(s.values.pages.len() * valuesPerPage)
+	// A retired slot leads to a chain and to blocks that the machine may give back at any moment.
+	retired := map[uint32]bool{}
+	for _, r := range v.retired {
+		retired[r.slot] = true
+	}
 	for slot := max(from, 1); slot < end; slot++ {
 		if bytes <= 0 {
 			return slot, err
 		}
 		h := s.values.at(slot).loadWith(new(held))
-		if h == nil || h.piece == (Piece{}) {
+		if h == nil || h.piece == (Piece{}) || retired[slot] {
 			continue
 		}
 		bytes -= int64(h.piece.Bytes)
@@ -30,11 +35,12 @@ func (v *View) CheckValues(from uint32, bytes int64) (next uint32, err error) {
 	return 0, err
 }
 
-// versionOf returns the version whose value is in a slot; nil: it is gone.
+// versionOf returns the version whose value is in a slot; nil: it is gone. The slot must not
+// be given back meanwhile.
 func (s *store) versionOf(h *held, slot uint32) *version {
 	v := s.newest(h.chain)
 	for v != nil && v.main() > h.main {
-		v = s.towards(v, h.main)
+		v = s.towardsKept(v, h.main)
 	}
 	for ; v != nil && v.main() == h.main; v = s.before(v) {
 		if o := v.outline(); o != nil && o.slot == slot {
@@ -46,16 +52,9 @@ func (s *store) versionOf(h *held, slot uint32) *version {
 
 // madeAt returns a key's version that was made at a revision; nil: it is not there.
 func (rd *reader) madeAt(key []byte, at Revision) *version {
-	chain, ok := rd.live.Get(key)
-	if !ok {
-		if chain, ok = rd.dead.Get(key); !ok {
-			return nil
-		}
-	}
-	v := rd.store.newest(chain)
-	for v != nil && v.main() > at.Main {
-		v = rd.store.towards(v, at.Main)
-	}
+	// Below the compacted revision there are no links to follow, but the chain goes on until the
+	// compaction has cut it.
+	v := rd.lastBefore(key, max(at.Main, rd.compacted)+1)
 	for v != nil && v.revision().Compare(at) > 0 {
 		v = rd.store.before(v)
 	}

@@ -72,6 +72,8 @@ type store struct {
 	heads  shelf[headPage]  // the place of the newest version of each chain
 	values outsiders
 	sums   atomic.Pointer[usageSums] // belong to the readers
+	// oldest is the target of the last compaction pass that has begun: see towards.
+	oldest atomic.Int64
 
 	// What follows is the machine's alone.
 	kept   []blockUse // by number
@@ -392,7 +394,7 @@ func (s *store) move(from place, v *version) {
 	after := s.newest(v.chain())
 	if after != v {
 		for main := v.main(); after.before() != from; {
-			after = s.towards(after, main)
+			after = s.towardsKept(after, main)
 		}
 	}
 	to, copied := s.copyOf(v)

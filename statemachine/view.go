@@ -21,6 +21,9 @@ type View struct {
 	tables
 	tally
 	dropped uint64
+	// retired is what the store had given up before this view, and not given back yet. The view does
+	// not keep it in place.
+	retired []retiree
 }
 
 // Publish returns a view of everything applied so far. The machine itself keeps it pinned until the next Publish. What it costs does not depend on
@@ -32,6 +35,7 @@ func (m *Machine) Publish() *View {
 	}
 	m.views++
 	v := &View{number: m.views, head: m.head, keys: m.reader(), log: m.log, tables: m.tables, tally: m.tally, dropped: m.dropped}
+	v.retired = m.store.retired
 	// After a copy, a tree copies each node before it changes it. So a tree that did not change is not copied: the old copy serves.
 	if m.treesChanged {
 		v.keys.live, v.keys.dead = m.live.Freeze(), m.dead.Freeze()

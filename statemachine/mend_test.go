@@ -1,0 +1,53 @@
+package statemachine
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// filedMachine is a machine whose values leave the memory when it is told so.
+type filedMachine struct {
+	grown
+	files memoryFiles
+}
+
+// newFiledMachine keeps values of so many bytes or more outside of the blocks.
+func newFiledMachine(t testing.TB, from int) *filedMachine {
+	g := &filedMachine{grown: grown{t: t, m: New()}}
+	g.m.KeepOutside(Outside{From: from, Files: &g.files})
+	g.m.raise(format.Newest)
+	return g
+}
+
+// Members ask each other for any version that they ever had. One that a compaction has hidden is
+// found until it is removed, and then it is not there: no link is followed to where it was.
+func TestMend_AsksForCompactedVersions(t *testing.T) {
+	for _, versions := range []int{3, 20 * linkEvery} {
+		g, key := newFiledMachine(t, 1), []byte("k")
+		for i := range versions {
+			g.put("k", fmt.Sprint("value ", i))
+		}
+		g.files.writeOut(g.m)
+		look := func(oldest int64) {
+			t.Helper()
+			for rev := int64(2); rev <= g.m.Revision(); rev++ {
+				at, there := Revision{Main: rev}, rev >= oldest
+				kv, err := g.m.Publish().ValueAt(key, at)
+				if err != nil || there != (kv != nil) || there && !bytes.Equal(kv, g.files.kvs[rev-2]) {
+					t.Fatalf("revision %d, the oldest is %d: %q, error %v", rev, oldest, kv, err)
+				}
+				if lacks, mended := g.m.Lacks(key, at), g.m.Mend(key, at, nil); lacks != there || mended == there {
+					t.Fatalf("revision %d, the oldest is %d: lacks %v, mended %v", rev, oldest, lacks, mended)
+				}
+			}
+		}
+		compacted := g.m.Revision() - int64(versions/10)
+		g.compact(compacted)
+		look(2)
+		g.settle(100)
+		look(compacted)
+	}
+}

@@ -72,6 +72,9 @@ func TestMending_EndsWhenTheVersionIsCompacted(t *testing.T) {
 	c, s := withDamagedVersion(t, 1)
 	s.findDamage()
 	s.compactHot()
+	for range 50 { // into the memory that was given back
+		s.apply(put("other", 0))
+	}
 	c.run(time.Second)
 	if n := len(s.member.mending.wanted); n != 0 || s.failed != nil {
 		t.Errorf("%d values are wanted, error %v", n, s.failed)

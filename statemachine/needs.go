@@ -76,18 +76,24 @@ type needs struct {
 	rd    reader
 	want  bool
 	found []Absent
+	slots map[uint32]bool // of found; looked up, never ranged over
+	// misses counts how often a value was not in memory, also one that was found before.
+	misses int
 }
 
 func (n *needs) version(v *version) bool {
 	if v == nil || n.m.store.inMemory(v) {
 		return true
 	}
+	n.misses++
 	slot := v.outline().slot
-	for i := range n.found {
-		if n.found[i].slot == slot {
-			return true
-		}
+	if n.slots[slot] {
+		return true
 	}
+	if n.slots == nil {
+		n.slots = map[uint32]bool{}
+	}
+	n.slots[slot] = true
 	n.found = append(n.found, Absent{store: n.m.store, of: v, slot: slot, held: n.m.store.values.at(slot).Load()})
 	return true
 }
@@ -111,9 +117,9 @@ func (n *needs) request(r *pb.InternalRaftRequest) {
 	case r.GetRange() != nil:
 		n.read(r.Range)
 	case r.GetTxn() != nil:
-		before := len(n.found)
+		before := n.misses
 		reads := n.effects(r.Txn)
-		if n.want && reads && len(n.found) == before { // else its branches can't be told yet
+		if n.want && reads && n.misses == before { // else its branches can't be told yet
 			t := txnRun{before: n.rd}
 			t.decide(r.Txn)
 			t.next = 0

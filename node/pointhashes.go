@@ -49,7 +49,8 @@ func (p *pointHashes) hold() {
 	p.before = v
 }
 
-// applied looks at the last compaction of the turn.
+// applied looks at the last compaction of the turn. The machine is still the one that applied it:
+// nothing is applied from when raft takes a snapshot until a later turn installs it.
 func (p *pointHashes) applied(uint64) { p.settle() }
 
 var markPointPassed = mark.Rare("a compaction is not hashed, as the next one has come")

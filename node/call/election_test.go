@@ -1,6 +1,7 @@
 package call_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // said is what came of a call, in words.
@@ -328,4 +330,36 @@ func TestElection_CodesAreThoseOfEtcd(t *testing.T) {
 		}
 	})
 	c.settle()
+}
+
+// damagedFiles are files of values that can't be read.
+type damagedFiles struct{}
+
+func (damagedFiles) ReadPiece(statemachine.Piece, int, func() ([]byte, error)) ([]byte, error) {
+	return nil, errors.New("damaged")
+}
+
+// The leader's value is damaged at the member where others campaign. They wait for their turn all the
+// same. If they were told an error, their keys would stay in the queue for nobody.
+func TestElection_NeedsNoValuesToQueueUp(t *testing.T) {
+	c := newCluster(t, 1)
+	m := c.members[0]
+	m.machine.KeepOutside(statemachine.Outside{From: 1, Files: damagedFiles{}})
+	c.grant(1, 60)
+	c.grant(2, 60)
+	answers := func(lease int64) *string {
+		answer, _ := campaign(m, lease, "value")
+		c.settle()
+		values := m.machine.Unwritten(0, 1<<20)
+		m.machine.Written(values, slices.Repeat([]statemachine.Piece{{File: 1, Bytes: 1}}, len(values)))
+		return answer
+	}
+	first, again, second := answers(1), answers(1), answers(2)
+	if *first != "at 2" || *again != "at 2" || *second != "" {
+		t.Fatalf("the leader is told %q and then %q, the next one %q", *first, *again, *second)
+	}
+	c.expire(1)
+	if c.settle(); *second != "at 4" {
+		t.Errorf("the next one is told %q", *second)
+	}
 }

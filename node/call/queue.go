@@ -174,9 +174,12 @@ func (c *contender) enter() {
 	})
 }
 
-// entry is the request that takes a place.
+// entry is the request that takes a place. Its answer has no values: with one that is damaged here
+// the answer would be an error, and the call would not know the place that it has to give back.
 func (c *contender) entry() *pb.TxnRequest {
-	get, put, first := rangeOp(&pb.RangeRequest{Key: c.key}), putOp(c.key, c.value, c.lease), rangeOp(firstUnder(c.prefix))
+	own, oldest := &pb.RangeRequest{Key: c.key}, firstUnder(c.prefix)
+	own.KeysOnly, oldest.KeysOnly = true, true
+	get, put, first := rangeOp(own), putOp(c.key, c.value, c.lease), rangeOp(oldest)
 	return &pb.TxnRequest{
 		Compare: []*pb.Compare{revisionIs(pb.Compare_CREATE, c.key, 0)},
 		Success: []*pb.RequestOp{put, first},

@@ -49,6 +49,9 @@ func (p *proposals) sendBound(f *batchFlight) bool {
 		p.window.giveUp(f, errOutrun)
 		return false
 	}
+	if leads && p.trimCheckpoints(f.load.envelope.Requests) {
+		f.load.encoded = f.load.envelope.Encode(p.machine.Format()) // it has not left yet
+	}
 	if leads && p.relays.add(f.load.envelope, f.load.encoded) {
 		f.load.left, f.load.since = true, f.load.term
 		return true

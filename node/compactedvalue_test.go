@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // withDamagedVersion makes a cluster whose last member has lost the first version of the key "hot",
@@ -15,8 +14,7 @@ import (
 func withDamagedVersion(t *testing.T, members int) (c *cluster, damaged *seat) {
 	t.Helper()
 	c = newCluster(t, members, func(c *Config) { c.Limits.ValueMemory = 1 })
-	l, s := c.elect(1), c.seats[members-1]
-	c.until("the format is raised", func() bool { return l.member.machine.Format() == format.Newest })
+	l, s := c.elect(1).raised(), c.seats[members-1]
 	l.apply(putValue("hot", fmt.Sprintf("%2000d", 0)))
 	c.until("the value has left the memory", func() bool {
 		return s.member.machine.Revision() == 2 && s.member.machine.ValuesInMemory() == 0

@@ -195,6 +195,55 @@ func TestLease_ANewLeaseIsNotEndedByAnEndThatWaited(t *testing.T) {
 	}
 }
 
+// The checkpoint of a lease falls due while the log has its end, and a grant of the same id. It must
+// not befall the new lease, which the next leader would end early, or keep for too long.
+func TestLease_ANewLeaseGetsNoCheckpointOfTheOldOne(t *testing.T) {
+	for _, one := range []struct {
+		name           string
+		oldTTL, newTTL int64
+		waits          bool // the checkpoint waits for room until the new lease is applied
+	}{
+		{"the new one is longer", 12, 40, false},
+		{"the new one is shorter", 3600, 5, false},
+		{"the checkpoint waits", 12, 40, true},
+	} {
+		t.Run(one.name, func(t *testing.T) {
+			c := newCluster(t, 3, func(c *Config) {
+				c.LeaseCheckpointInterval, c.Limits.BatchesUnderWay = 10*time.Second, 2
+			})
+			l := c.elect(1)
+			l.apply(grant(7, one.oldTTL))
+			l.apply(grant(8, 100)) // its checkpoint is in the same request
+			c.run(10*time.Second - 2*tick)
+			c.lose = func(from, _ port.MemberID, payload []byte) bool { return from == 1 && isAppend(payload) }
+			first, second := c.seat(2).propose(revoke(7)), c.seat(2).propose(grant(7, one.newTTL))
+			if c.run(10 * time.Millisecond); one.waits {
+				l.propose(put("a", 0))
+				l.propose(put("b", 0))
+			}
+			if c.run(4 * tick); l.member.proposals.boundWait() != one.waits {
+				t.Fatalf("the checkpoint waits: %v", !one.waits)
+			}
+			c.lose = nil
+			c.until("both are applied", func() bool { return first.come() && second.come() })
+			if first.err != nil || second.err != nil {
+				t.Fatal(first.err, second.err)
+			}
+			c.until("the other lease has its checkpoint", func() bool { held, _ := l.lease(8); return held.Remaining > 0 })
+			asked, renewal := c.now, l.renew(7)
+			if c.until("it is renewed", renewal.come); renewal.value != one.newTTL {
+				t.Fatalf("TTL %d, error %v", renewal.value, renewal.err)
+			}
+			l.kill()
+			next := c.leader()
+			c.until("the lease ends", func() bool { return !next.has(7) })
+			if lived := int64(c.since(asked) / time.Second); lived < one.newTTL || lived > one.newTTL+5 {
+				t.Errorf("it has ended %d s after a renewal for %d s", lived, one.newTTL)
+			}
+		})
+	}
+}
+
 // An alarm that refuses the end of leases keeps them; when it is gone, they end.
 func TestLease_ARefusedEndIsTriedAgain(t *testing.T) {
 	c := newCluster(t, 1, nil)

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/mark"
@@ -113,6 +115,44 @@ func (l *leaseLeader) stillEnd(leases []int64) bool {
 		}
 	}
 	return true
+}
+
+var markCheckpointOutrun = mark.Rare("a lease ends while its checkpoint is about to be proposed")
+
+// trimCheckpoints takes checkpoints out of requests that this leader is about to append, where their
+// lease has ended or will have ended at that place in the log. A checkpoint names its lease by the
+// id alone, and that may be another lease's by then. It reports whether it took any out.
+//
+// A checkpoint of 0 stays: it gives any lease its own TTL.
+func (l *leaseLeader) trimCheckpoints(requests []*pb.InternalRaftRequest) (trimmed bool) {
+	outrun := func(c *pb.LeaseCheckpoint) bool {
+		// A lease that was granted since has no checkpoint: tick makes none while these wait.
+		gone := l.lessor == nil || l.lessor.Noted(c.GetID()) == 0
+		return c.GetRemaining_TTL() > 0 && (gone || l.ending(c.GetID()))
+	}
+	for _, r := range requests {
+		if all := r.GetLeaseCheckpoint(); slices.ContainsFunc(all.GetCheckpoints(), outrun) {
+			markCheckpointOutrun.Hit()
+			all.Checkpoints, trimmed = slices.DeleteFunc(all.Checkpoints, outrun), true
+		}
+	}
+	return trimmed
+}
+
+// assertNoted looks at the leases of a checkpoint request of this term that was applied.
+//
+// Invariant: the lessor knows of each checkpoint in the state, so a renewal takes it back. And a
+// checkpoint is less than its lease's TTL. Only the leader that made a checkpoint can demand this:
+// logs of older builds have others.
+func (l *leaseLeader) assertNoted(request *pb.LeaseCheckpointRequest) {
+	for _, c := range request.GetCheckpoints() {
+		held, _ := l.machine.Lease(c.GetID())
+		noted := l.lessor.Noted(c.GetID())
+		if held.Remaining > 0 && (noted <= 0 || noted > held.Remaining || held.Remaining >= held.TTL) {
+			l.broken("lease %x of %d s has a checkpoint of %d s, and the leader has noted %d s",
+				held.ID, held.TTL, held.Remaining, noted)
+		}
+	}
 }
 
 // held is how many leases' deadlines are kept here.
@@ -378,6 +418,7 @@ func (l *leaseLeader) tick(now port.Instant) {
 			}
 		})
 	}
+	of := l.lessor
 	due := l.lessor.Checkpoints(now, l.config.Limits.CheckpointsPerTick)
 	for len(due) > 0 {
 		n := min(len(due), l.config.Limits.CheckpointsPerRequest)
@@ -386,6 +427,10 @@ func (l *leaseLeader) tick(now port.Instant) {
 			request.Checkpoints[i] = &pb.LeaseCheckpoint{ID: c.ID, Remaining_TTL: c.Remaining}
 		}
 		due = due[n:]
-		l.bound.proposeBound(&pb.InternalRaftRequest{LeaseCheckpoint: request}, func(Applied, error) {})
+		l.bound.proposeBound(&pb.InternalRaftRequest{LeaseCheckpoint: request}, func(_ Applied, err error) {
+			if err == nil && l.lessor == of {
+				l.assertNoted(request)
+			}
+		})
 	}
 }

@@ -86,7 +86,7 @@ func newMember(config Config, ports Ports) *Member {
 		answered: m.reads.answerAtOnce, handleReady: m.handleReadyWithin}
 	m.asks = newLeaseAsks(c, &m.leases)
 	m.leases = leaseLeader{core: c, bound: m.proposals, proof: m.reads, own: m.asks, ending: m.relays.ends}
-	m.proposals.stillEnd = m.leases.stillEnd
+	m.proposals.stillEnd, m.proposals.trimCheckpoints = m.leases.stillEnd, m.leases.trimCheckpoints
 	m.leases.forget()
 	m.heartbeats = heartbeats{core: c}
 	m.catchUps = catchUps{core: c, raft: &m.raft, entries: m.entries, writer: &m.writer}

@@ -62,6 +62,8 @@ type proposals struct {
 	compactions *compactions
 	early       early
 	crowd       *crowd
+	// trimCheckpoints is leaseLeader.trimCheckpoints.
+	trimCheckpoints func([]*pb.InternalRaftRequest) (trimmed bool)
 }
 
 type proposal struct {

@@ -20,6 +20,9 @@ type Lease struct {
 	Remaining int64
 }
 
+// Lease returns a granted lease.
+func (m *Machine) Lease(id int64) (Lease, bool) { return m.leases.get(Lease{ID: id}) }
+
 // leaseKey attaches a key to a lease. Ordered by lease, then key, so that a lease's keys come in key order.
 type leaseKey struct {
 	lease int64

@@ -74,6 +74,8 @@ func (l *Lessor) Load(now port.Instant, extend time.Duration, n int, leases func
 		}
 		e := &slab[0]
 		slab = slab[1:]
+		// An older build may have given the lease the checkpoint of a longer one with the same id.
+		s.Remaining = min(s.Remaining, s.TTL)
 		e.id, e.ttl, e.noted = s.ID, s.TTL, s.Remaining
 		left := s.TTL
 		if s.Remaining > 0 {
@@ -119,6 +121,15 @@ func (l *Lessor) Drop(id int64) {
 func (l *Lessor) Ending(id int64) bool {
 	e := l.leases[id]
 	return e != nil && e.ending
+}
+
+// Noted is the least remaining TTL, in seconds, that the log has or may come to have of a lease, as
+// far as the lessor knows. It is 0 without a checkpoint, and where there is no such lease.
+func (l *Lessor) Noted(id int64) int64 {
+	if e := l.leases[id]; e != nil {
+		return e.noted
+	}
+	return 0
 }
 
 // Len returns how many leases there are.

@@ -113,6 +113,17 @@ func TestLessor_GoesOnWithWhatTheLogHas(t *testing.T) {
 	}
 }
 
+// The state of an older build may have a checkpoint beyond the TTL.
+func TestLessor_GivesNoLeaseMoreThanItsTTL(t *testing.T) {
+	l := loaded(0, statemachine.Lease{ID: 1, TTL: 400, Remaining: 3300})
+	if _, remaining, _ := l.Time(start, 1); remaining != 400 {
+		t.Errorf("%d s remain of 400", remaining)
+	}
+	if got := l.Checkpoints(start+300*second, 10); !slices.Equal(got, []Checkpoint{{1, 100}}) {
+		t.Errorf("checkpoints %v", got)
+	}
+}
+
 func TestLessor_WritesDownWhatIsLeft(t *testing.T) {
 	l := loaded(0, statemachine.Lease{ID: 1, TTL: 1000}, statemachine.Lease{ID: 2, TTL: 1000, Remaining: 400}, statemachine.Lease{ID: 3, TTL: 300})
 	var got []Checkpoint

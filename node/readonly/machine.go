@@ -28,6 +28,8 @@ func (m Machine) Published() *statemachine.View     { return m.of.Published() }
 func (m Machine) Format() format.Version            { return m.of.Format() }
 func (m Machine) Downgrade() statemachine.Downgrade { return m.of.Downgrade() }
 
+func (m Machine) Lease(id int64) (statemachine.Lease, bool) { return m.of.Lease(id) }
+
 // Compactions, and where values are.
 
 func (m Machine) CompactRevision() int64 { return m.of.CompactRevision() }

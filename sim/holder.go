@@ -21,6 +21,7 @@ func (r *Run) addHolders() {
 	}
 	if prng.New(r.setup.Seed, "namesakes").Permille(150) {
 		r.addNamesakes()
+		r.addHeirs()
 	}
 }
 

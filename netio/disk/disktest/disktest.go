@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"embed"
+	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -19,12 +20,12 @@ import (
 var released embed.FS
 
 // Builds with a data directory here, named by commit. The first is an early one, without users and
-// without a note how far a log reaches. The last keeps large values in files of their own; its directory
-// was made by testdata/released/large.sh.
+// without a note how far a log reaches. The last two keep values in files of their own.
 const (
-	Early  = "3dffe04"
-	Users  = "216ca3b"
-	Values = "589e76e"
+	Early  = "3dffe04" // format version 1
+	Users  = "216ca3b" // 4
+	Values = "589e76e" // 6, made by testdata/released/large.sh
+	Cold   = "8f1f8e2" // 8, made by testdata/released/cold.sh; see Answers
 )
 
 // unzipped opens one of the files.
@@ -95,4 +96,23 @@ func Backup(t testing.TB) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+// Answer is a call of the JSON API, and what came of it.
+type Answer struct {
+	User, Path        string // the password is "USER's password"; the path follows /v3/
+	Request, Response json.RawMessage
+}
+
+// Answers returns what the build Cold answered before it left its data directory.
+func Answers(t testing.TB) (all []Answer) {
+	t.Helper()
+	for lines := json.NewDecoder(unzipped(t, Cold+".answers.gz")); lines.More(); {
+		var a Answer
+		if err := lines.Decode(&a); err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, a)
+	}
+	return all
 }

@@ -47,28 +47,28 @@ var errThere = errors.New("there")
 // Of ports it uses the disks, and of config the format version that is known.
 func StateAt(config Config, ports Ports, at Moment) (*statemachine.Machine, error) {
 	defaulted(&config.KnownFormat, format.Newest)
-	if !at.Time.IsZero() {
-		var err error
-		if at.Index, err = indexAt(ports.SnapshotDisk, at.Time); err != nil {
-			return nil, err
-		}
-	}
 	snapshots, err := snapshot.List(ports.SnapshotDisk)
 	if err != nil {
 		return nil, err
 	}
+	c := &core{config: config, ports: ports}
+	if !at.Time.IsZero() {
+		if at.Index, err = c.indexAt(at.Time, snapshots); err != nil {
+			return nil, err
+		}
+	}
 	// The newest snapshot that is not of a later time is the nearest. If that one is damaged, or the log after it, an older one may do.
 	var errs []error
 	for _, begin := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
-		machine, err := windBack(&core{config: config, ports: ports}, begin, at)
+		machine, err := windBack(c, begin, at)
 		if err == nil && machine != nil {
 			return machine, nil
 		}
 		if err != nil && !slices.ContainsFunc(errs, func(e error) bool { return e.Error() == err.Error() }) {
 			errs = append(errs, err)
 		}
-		if errors.Is(err, errLogEnds) {
-			break // it ends there from any older snapshot, too
+		if errors.Is(err, errLogEnds) || errors.Is(err, wal.ErrIdentity) {
+			break // so it is with any older snapshot, too
 		}
 	}
 	if gone := len(errs) - 1; gone >= 0 && errors.Is(errs[gone], wal.ErrGone) { // the log's beginning, which comes last
@@ -79,23 +79,53 @@ func StateAt(config Config, ports Ports, at Moment) (*statemachine.Machine, erro
 	return nil, fmt.Errorf("%w: %v: %w", ErrNoMoment, at, errors.Join(errs...))
 }
 
-// indexAt returns the last entry that was applied at a time.
-func indexAt(d port.Disk, t time.Time) (uint64, error) {
-	marks, err := timeline.Read(d)
+// indexAt returns the last entry of a time: the last one that this member had applied by then, or a
+// later one that was proposed before. The notes alone do not tell: the member may have lagged, or
+// been stopped, or run without notes. snapshots are those that are on the disk.
+func (c *core) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
+	marks, err := timeline.Read(c.ports.SnapshotDisk)
 	if err != nil {
 		return 0, err
 	}
 	if len(marks) == 0 {
 		return 0, fmt.Errorf("%w: it does not say when anything happened, as the member ran without --retain-log: name a revision", ErrNoMoment)
 	}
-	m, ok := timeline.At(marks, t)
+	noted, ok := timeline.At(marks, t)
 	if !ok {
 		return 0, fmt.Errorf("%w: %s is before %s, when it begins", ErrNoMoment, t.Format(time.RFC3339), marks[0].At.Format(time.RFC3339))
 	}
-	if m == marks[len(marks)-1] {
-		return math.MaxUint64, nil // all that there is
+	index, last := noted.Index, noted.Index
+	var missing, untimed bool // some entries after index are so
+	err = wal.Replay(c.ports.WALDisk, noted.Index, func(e *raftpb.Entry) error {
+		missing, last = missing || e.GetIndex() != last+1 && !untimed, e.GetIndex()
+		batch, err := DecodeEntry(e, c.config.KnownFormat)
+		switch {
+		case errors.Is(err, statemachine.ErrChangeDisagrees):
+		case err != nil:
+			return err
+		case batch == nil || len(batch.Requests) == 0:
+		case batch.UnixMs == 0:
+			untimed = true
+		case batch.UnixMs < t.UnixMilli():
+			index, missing, untimed = last, false, false
+		default:
+			return errThere
+		}
+		return nil
+	})
+	if n := len(snapshots); err == nil && n > 0 && snapshots[n-1].Index > last && !untimed {
+		missing = true
 	}
-	return m.Index, nil
+	switch {
+	case missing:
+		err = errors.New("another member's snapshot has taken their place")
+	case untimed && index >= marks[len(marks)-1].Index:
+		err = errors.New("they are of a format version without times, and the member has not noted them")
+	case untimed || err == nil || errors.Is(err, errThere):
+		return index, nil // in older format versions the notes are all that there is
+	}
+	return 0, fmt.Errorf("%w: %s: it does not say whether the entries after %d came later: %w. Take the data of another member, or name a revision",
+		ErrNoMoment, t.Format(time.RFC3339), index, err)
 }
 
 // errLogEnds says that a point in time lies behind all that there is.
@@ -111,8 +141,11 @@ func windBack(c *core, begin snapshot.Info, at Moment) (*statemachine.Machine, e
 		if later, err := isLater(c, begin, at); later || err != nil {
 			return nil, err
 		}
-		var err error
-		if machine, err = c.loadSnapshot(begin.Index, begin.Term); err != nil {
+		_, err := c.ownerOf(begin)
+		if err == nil {
+			machine, err = c.loadSnapshot(begin.Index, begin.Term)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("load the snapshot of entry %d: %w", begin.Index, c.readableSnapshot(err))
 		}
 	}
@@ -139,7 +172,7 @@ func windBack(c *core, begin snapshot.Info, at Moment) (*statemachine.Machine, e
 		}
 		return nil
 	})
-	if errors.Is(err, errThere) || err == nil && at.Index == math.MaxUint64 {
+	if errors.Is(err, errThere) {
 		return machine, nil
 	}
 	if err == nil {
@@ -147,6 +180,24 @@ func windBack(c *core, begin snapshot.Info, at Moment) (*statemachine.Machine, e
 		err = fmt.Errorf("%w with revision %d, entry %d", errLogEnds, machine.Revision(), index)
 	}
 	return nil, err
+}
+
+// ownerOf says whose a snapshot is. wal.ErrIdentity: the log is another's.
+func (c *core) ownerOf(one snapshot.Info) (wal.Identity, error) {
+	r, err := snapshot.Open(c.ports.SnapshotDisk, one.Index, one.Term)
+	if err != nil {
+		return wal.Identity{}, err
+	}
+	id := r.Identity()
+	if err := r.Close(); err != nil {
+		return id, err
+	}
+	// What else is wrong with the log is found as it is read.
+	if log, _, _, err := wal.Whose(c.ports.WALDisk); err == nil && log != id {
+		return id, fmt.Errorf("%w: the log is of cluster %x member %x, and %s of cluster %x member %x: name the directories that belong together",
+			wal.ErrIdentity, log.Cluster, log.Member, one.Name, id.Cluster, id.Member)
+	}
+	return id, nil
 }
 
 // compactAtOnce is how many events a step of a compaction looks at here, where nobody waits.

@@ -31,6 +31,21 @@ type Salvage struct {
 	incarnation uint64
 }
 
+// CheckStart returns the error with which Open would refuse a member's disks, and changes nothing.
+// Like Open, it applies no entry. Of ports it uses the disks.
+func CheckStart(config Config, ports Ports) error {
+	config, err := config.WithDefaults()
+	if err != nil {
+		return err
+	}
+	found, err := readLog(config, ports)
+	if err != nil {
+		return err
+	}
+	_, err = (&core{config: config, ports: ports}).loadRecovered(found.Recovered())
+	return errors.Join(err, found.Close())
+}
+
 // ReadIntact reads what is intact, and changes nothing. Of ports it uses the disks, of config the
 // format version that is known. ErrNothingLeft: there is nothing.
 func ReadIntact(config Config, ports Ports) (*Salvage, error) {
@@ -43,8 +58,8 @@ func ReadIntact(config Config, ports Ports) (*Salvage, error) {
 	var damage error
 	for _, begin := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
 		s, err := c.salvageFrom(begin)
-		if errors.Is(err, ErrOutdated) {
-			return nil, err // nothing is damaged: a newer build can read it
+		if errors.Is(err, ErrOutdated) || errors.Is(err, wal.ErrIdentity) {
+			return nil, err // nothing is damaged: it takes a newer build, or another log
 		}
 		if err == nil {
 			if err = s.Damage; s.Index > 0 {
@@ -61,15 +76,11 @@ func ReadIntact(config Config, ports Ports) (*Salvage, error) {
 func (c *core) salvageFrom(begin snapshot.Info) (*Salvage, error) {
 	s := &Salvage{machine: statemachine.New(), config: c.config}
 	if begin.Index > 0 {
-		r, err := snapshot.Open(c.ports.SnapshotDisk, begin.Index, begin.Term)
+		id, err := c.ownerOf(begin)
 		if err != nil {
 			return nil, err
 		}
-		id := r.Identity()
 		s.Member, s.Cluster = port.MemberID(id.Member), id.Cluster
-		if err := r.Close(); err != nil {
-			return nil, err
-		}
 		if s.machine, err = c.loadSnapshot(begin.Index, begin.Term); err != nil {
 			return nil, c.readableSnapshot(err)
 		}

@@ -116,3 +116,23 @@ func TestReadIntact_BeginsWithASnapshot(t *testing.T) {
 		t.Errorf("of empty disks: error %v", err)
 	}
 }
+
+// The log of one member is not applied to the snapshot of another one.
+func TestReadIntact_RefusesTheLogOfAnotherMember(t *testing.T) {
+	c := newCluster(t, 3, pastConfig(Retained{Bytes: 1 << 30}))
+	l := c.elect(1)
+	var revision int64
+	for i := range 30 {
+		revision = l.putK(fmt.Sprint(i))
+	}
+	c.run(1e9)
+	mixed := Ports{WALDisk: l.disk, SnapshotDisk: c.seat(2).disk}
+	if s, err := ReadIntact(Config{}, mixed); !errors.Is(err, wal.ErrIdentity) {
+		t.Errorf("what is intact: %+v, error %v", s, err)
+	}
+	to := crashdisk.New()
+	left, err := RefoundAt(Config{}, mixed, Moment{Revision: revision}, Refounding{Cluster: 7}, Ports{WALDisk: to, SnapshotDisk: to})
+	if !errors.Is(err, wal.ErrIdentity) {
+		t.Errorf("wound back: %+v, error %v", left, err)
+	}
+}

@@ -68,8 +68,8 @@ func readRemains(config Config, ports Ports) (*remains, error) {
 	return r, nil
 }
 
-// applyAll makes the state of a snapshot and of all entries after it.
-func (c *core) applyAll(r *wal.Recovered) (*statemachine.Machine, error) {
+// loadRecovered makes the state of a log's snapshot, and checks that the entries can follow it.
+func (c *core) loadRecovered(r *wal.Recovered) (*statemachine.Machine, error) {
 	machine := statemachine.New()
 	if r.Snapshot != nil {
 		var err error
@@ -77,7 +77,13 @@ func (c *core) applyAll(r *wal.Recovered) (*statemachine.Machine, error) {
 			return nil, fmt.Errorf("load the snapshot: %w", c.readableSnapshot(err))
 		}
 	}
-	if err := errors.Join(checkRecovered(r, machine), c.checkReadable(r.Entries)); err != nil {
+	return machine, errors.Join(checkRecovered(r, machine), c.checkReadable(r.Entries))
+}
+
+// applyAll makes the state of a snapshot and of all entries after it.
+func (c *core) applyAll(r *wal.Recovered) (*statemachine.Machine, error) {
+	machine, err := c.loadRecovered(r)
+	if err != nil {
 		return nil, err
 	}
 	for _, e := range r.Entries {

@@ -46,8 +46,10 @@ type checks struct {
 	newest  map[uint64]uint64            // a proposer's newest incarnation in the log; looked up, never ranged
 	reached map[*resident]uint64         // what each life has applied up to; looked up, never ranged
 	// first says when the first member applied each entry, from index 1 on, and tenures when a leader applied entries of its own term.
-	first   []linearizability.Moment
-	signed  []bool // says of each entry, from index 1 on, whether it has a place for authors
+	first  []linearizability.Moment
+	signed []bool // says of each entry, from index 1 on, whether it has a place for authors
+	// unixMs is when an entry was proposed, if it says so. Looked up, never ranged.
+	unixMs  map[uint64]int64
 	tenures []leases.Tenure
 	begun   []int64          // see leases.Bounds.Begun; fault_doze.go adds to it
 	led     map[uint64]int64 // when a leader last applied an entry; looked up, never ranged
@@ -62,6 +64,7 @@ type checks struct {
 func newChecks(r *Run) *checks {
 	return &checks{run: r, next: 1, format: format.Oldest, applied: make(map[statemachine.Origin]bool), newest: make(map[uint64]uint64), led: make(map[uint64]int64),
 		turns:   turns{written: make(map[uint64]int64)},
+		unixMs:  make(map[uint64]int64),
 		reached: make(map[*resident]uint64)}
 }
 
@@ -88,6 +91,7 @@ func (c *checks) committed(r *resident, e node.LogEntry) {
 		c.changed(e)
 		return
 	}
+	c.unixMs[e.Index] = b.UnixMs
 	c.removed.Proposed(e.Index, b.Proposer, c.members.RemovedBy(b.Proposer))
 	if needs := statemachine.Needs(e.Data); b.Raise == 0 && needs > c.format {
 		c.run.fail(&Failure{Promise: "the format version is raised before it is used",

@@ -89,13 +89,29 @@ func (r *Run) windBack(s *seat, p node.Ports, at node.Moment) {
 		wrong("it is that of revision %d", machine.Revision())
 	case at.Revision == 0 && known && hash != machine.StateHash():
 		wrong("after entry %d it was another one", index)
-	case !at.Time.IsZero() && index < r.checks.next && index > 0 && calendarBegins.Add(time.Duration(r.checks.first[index-1].Time)).After(at.Time) && !r.newest(s, index):
-		wrong("entry %d was applied later", index)
+	case !at.Time.IsZero():
+		if why := r.otherTime(index, s.now.member.Status().Applied, at.Time); why != "" {
+			wrong("it is that of entry %d, but %s", index, why)
+		}
 	}
 }
 
-// newest says whether an entry is the last on a member: a time after the last that was noted stands for all that there is.
-func (r *Run) newest(s *seat, index uint64) bool { return index >= s.now.member.Status().Applied }
+// otherTime says why an entry is not the last one of a time; empty: it is. An entry that was under
+// way then may count or not. last is the last entry that the member has.
+func (r *Run) otherTime(index, last uint64, t time.Time) string {
+	c := r.checks
+	applied := func(i uint64) time.Time { return calendarBegins.Add(time.Duration(c.first[i-1].Time)) }
+	proposedBefore := func(i uint64) bool { return c.unixMs[i] > 0 && c.unixMs[i] < t.UnixMilli() }
+	if index > 0 && index < c.next && applied(index).After(t) && !proposedBefore(index) {
+		return "that was proposed later"
+	}
+	for i := index + 1; i <= last && applied(i).Before(t); i++ {
+		if proposedBefore(i) {
+			return fmt.Sprintf("entry %d was applied before", i)
+		}
+	}
+	return ""
+}
 
 // owed says why a member's disks must lead back to an entry; empty: they need not.
 func (r *Run) owed(s *seat, d port.Disk, at node.Moment) string {

@@ -1,5 +1,6 @@
 // Package timeline notes which entries of the log were applied at what time of day, so that the state of a time can be found again. What is kept, and for how long, is for the
-// caller to know. Nothing that members share depends on these notes. The time is not in the entries, as somebody would decide by it.
+// caller to know. Nothing that members share depends on these notes. A member that lags notes late: entries say
+// when they were proposed, from format version Authors on.
 //
 // Concurrency: this is plain sequential code that blocks on its Disk. It is for one caller at a time, except for Read.
 //

@@ -14,7 +14,11 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/port"
 )
 
 // spoil changes one byte of a member's log: the first one of the last place that has the text.
@@ -241,4 +245,135 @@ func TestCopyOfARunningMember(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// A log ends early, and its last entries make no revision. They are intact like those before, so the
+// command that saves what is intact has them: the new cluster is not left without authentication.
+func TestLogEndsEarly_WhatFollowsTheLastRevisionIsSaved(t *testing.T) {
+	s, dir := running(t)
+	var lease *clientv3.LeaseGrantResponse
+	during(t, s, func(ctx context.Context, c *clientv3.Client) (leased error) {
+		_, put := c.Put(ctx, "secret", "1")
+		lease, leased = c.Grant(ctx, 3600)
+		_, added := c.UserAdd(ctx, "root", "password")
+		_, granted := c.UserGrantRole(ctx, "root", "root")
+		_, enabled := c.AuthEnable(ctx)
+		return errors.Join(put, leased, added, granted, enabled)
+	})
+	wal := filepath.Join(dir, "member", "wal")
+	short := copyOf(t, wal)
+	if err := errors.Join(restarted(t, dir).Close(t.Context()), os.RemoveAll(wal), os.Rename(short, wal)); err != nil {
+		t.Fatal(err)
+	}
+	s, err := server.Start(configFor(dir))
+	if err == nil {
+		_ = s.Close(context.Background())
+		t.Fatal("a member starts that has forgotten what it acknowledged")
+	}
+	saved, err := server.ReadDataDir(follow(t, err.Error()), "", true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	on, _ := saved.State.Auth()
+	if _, leased := saved.State.Lease(int64(lease.ID)); !on || !leased || len(saved.State.Users()) != 1 {
+		t.Errorf("authentication is on: %v, the lease is there: %v, users %v", on, leased, saved.State.Users())
+	}
+}
+
+// The others have found that a member's state is wrong. All its checksums are right, so only its
+// note tells. No command takes the data for sound, until somebody who knows better removes the note.
+func TestFoundCorrupt_NoCommandTakesItForSound(t *testing.T) {
+	s, dir := running(t)
+	var self uint64
+	during(t, s, func(ctx context.Context, c *clientv3.Client) error {
+		put, err := c.Put(ctx, "k", "v")
+		if err == nil {
+			self = put.Header.MemberId
+		}
+		return err
+	})
+	noted := func(member uint64) string {
+		dir := copyOf(t, dir)
+		d, err := disk.OpenDir(dir, disk.DirOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		start := boot.Start{Machine: disk.System, Dir: d.Dir}
+		why := fmt.Errorf("%w: at entry 5 it differs", node.ErrDiffers)
+		if err := errors.Join(start.NoteCorrupt(port.MemberID(member), why), d.Close()); err != nil {
+			t.Fatal(err)
+		}
+		return dir
+	}
+	for _, command := range []string{
+		"verify --data-dir DIR", "export --data-dir DIR --to DIR.new", "recover --data-dir DIR",
+		"restore --from DIR --data-dir DIR.new --to-revision 2",
+	} {
+		in := func(dir string) (string, error) {
+			return run(strings.Fields(strings.ReplaceAll(command, "DIR", dir))...)
+		}
+		dir := noted(self)
+		note := filepath.Join(dir, "member", "CORRUPT")
+		out, err := in(dir)
+		if said := fmt.Sprint(out, err); err == nil || !strings.Contains(said, "at entry 5 it differs") || !strings.Contains(said, note) {
+			t.Errorf("%s: error %v, printed %s", command, err, out)
+			continue
+		}
+		if err := os.Remove(note); err != nil {
+			t.Fatal(err)
+		}
+		if out, err := in(dir); err != nil {
+			t.Errorf("%s, without the note: error %v, printed %s", command, err, out)
+		}
+		if out, err := in(noted(self + 1)); err != nil {
+			t.Errorf("%s, with the note of a member that was replaced: error %v, printed %s", command, err, out)
+		}
+	}
+	// Its hash is what one wants to compare.
+	if out, err := run("hashkv", noted(self)); err != nil || !strings.Contains(out, "at entry 5 it differs") || !strings.HasSuffix(out, ", 2, -1\n") {
+		t.Errorf("hashkv: error %v, printed %s", err, out)
+	}
+}
+
+// A data directory was put aside, with its log, which lay apart. A new member with the same ids has
+// its log there now. The old directory still names that place.
+func TestRestore_TakesNoOtherLogForThatOfACopy(t *testing.T) {
+	c := configFor(t.TempDir())
+	c.WALDir = filepath.Join(t.TempDir(), "wal")
+	lives := func(value string) {
+		s, err := server.Start(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-s.Ready()
+		during(t, s, func(ctx context.Context, c *clientv3.Client) error {
+			_, err := c.Put(ctx, "k", value)
+			return err
+		})
+	}
+	restore := func(from string, more ...string) (string, error) {
+		made := filepath.Join(t.TempDir(), "made")
+		_, err := run(append([]string{"restore", "--from", from, "--data-dir", made, "--to-revision", "2"}, more...)...)
+		if err != nil {
+			return "", err
+		}
+		return run("hashkv", made)
+	}
+	lives("old")
+	old, oldLog := copyOf(t, c.DataDir), c.WALDir+".old"
+	want, err := restore(old)
+	if err != nil {
+		t.Fatalf("while the log is still its own: %v", err)
+	}
+	if err := os.Rename(c.WALDir, oldLog); err != nil {
+		t.Fatal(err)
+	}
+	c.DataDir = t.TempDir()
+	lives("new")
+	if got, err := restore(old); err == nil || !strings.Contains(err.Error(), "--from-wal-dir") {
+		t.Errorf("with the other log: the hash %q, want %q; error %v", got, want, err)
+	}
+	if got, err := restore(old, "--from-wal-dir", oldLog); err != nil || got != want {
+		t.Errorf("with its own log: the hash %q, want %q; error %v", got, want, err)
+	}
 }

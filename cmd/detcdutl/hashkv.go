@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 
@@ -11,7 +12,6 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/server"
-	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -27,12 +27,9 @@ func hashKVCommand(p *printing) *cobra.Command {
 Of a data directory, entries count of which it is certain that they are committed. Nothing is changed, neither in a directory nor in a file.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			state, early, err := stateIn(args[0], walDir)
+			state, err := stateIn(args[0], walDir, c.ErrOrStderr()) // the answer is for programs
 			if err != nil {
 				return err
-			}
-			if early != nil {
-				fmt.Fprintln(c.ErrOrStderr(), early) // the answer is for programs
 			}
 			h := show.FileHash{HashRevision: revision}
 			if h.Hash, h.CompactRevision, err = state.HashKV(revision); err != nil {
@@ -49,14 +46,20 @@ Of a data directory, entries count of which it is certain that they are committe
 	return c
 }
 
-func stateIn(path, walDir string) (state *statemachine.View, early *offline.Early, err error) {
+// stateIn reads a backup or a data directory, and writes to doubts what speaks against its state.
+func stateIn(path, walDir string, doubts io.Writer) (*statemachine.View, error) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		state, err = server.ReadBackup(path)
-		return state, nil, err
+		return server.ReadBackup(path)
 	}
 	data, err := server.ReadDataDir(path, walDir, true)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	return data.State, data.Early, nil
+	if data.Early != nil {
+		fmt.Fprintln(doubts, data.Early)
+	}
+	if data.Corrupt != nil {
+		fmt.Fprintln(doubts, data.Corrupt)
+	}
+	return data.State, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
 )
 
@@ -38,6 +39,7 @@ func WindBack(how WindingBack) (done offline.Recovered, err error) {
 		log, snapshots = disk.PeekWithoutLog(how.From)
 	}
 	data := dataOn(how.From, how.FromWALDir, log, snapshots, how.Logger)
+	data.LogGuessed = how.FromWALDir == "" && datadir.WALDirOf(disk.System, how.From) != ""
 	past, err := data.At(how.To)
 	if err != nil {
 		return done, cmp.Or(lost, err)

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"strings"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -35,32 +37,40 @@ func (s *Start) ReadNote(name string) (string, error) {
 // A member that the others have found to have a wrong state (node.ErrDiffers) ends. Its files have
 // good checksums all the same, so a start could not tell. The note CORRUPT says it: while it is there,
 // that member does not start, unless a new one takes its place (--repair-from-peers). Who knows better
-// removes the file.
-const (
-	corruptName = "CORRUPT"
-	corruptText = "member %x\n"
-)
+// removes the file. detcdutl reads the note, too.
+const corruptText = "member %x\n"
 
 // NoteCorrupt has the next start know that the state of this member is wrong, and why.
 func (s *Start) NoteCorrupt(self port.MemberID, why error) error {
-	return s.WriteNote(corruptName, fmt.Sprintf(corruptText, uint64(self))+why.Error()+"\n")
+	return s.WriteNote(offline.CorruptName, fmt.Sprintf(corruptText, uint64(self))+why.Error()+"\n")
 }
 
 // FoundCorrupt returns node.ErrDiffers where the member has ended with that before.
 func (s *Start) FoundCorrupt(self port.MemberID) error {
-	text, err := s.ReadNote(corruptName)
+	if err := corruptIn(s.Machine, s.Dir.Notes(), self); err != nil {
+		return err
+	}
+	if path := s.notePath(offline.CorruptName); s.Machine.Exists(path) {
+		return s.Machine.Remove(path) // it is about the member that this one has replaced
+	}
+	return nil
+}
+
+// corruptIn returns node.ErrDiffers if a directory of notes says so of a member. It changes nothing.
+func corruptIn(m Machine, notes string, member port.MemberID) error {
+	text, err := datadir.ReadNote(m, filepath.Join(notes, offline.CorruptName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err != nil && !errors.Is(err, datadir.ErrNote) {
+	if err != nil && !errors.Is(err, datadir.ErrNote) { // notes beside member/ have no checksum
 		return err
 	}
 	who, why, whole := strings.Cut(text, "\n")
 	if !whole {
-		return fmt.Errorf("%w, as the others have found; %w", node.ErrDiffers, err)
+		return fmt.Errorf("%w, as the others have found; its note is cut short", node.ErrDiffers)
 	}
-	if who+"\n" != fmt.Sprintf(corruptText, uint64(self)) {
-		return s.Machine.Remove(s.notePath(corruptName)) // it is about the member that this one has replaced
+	if who+"\n" != fmt.Sprintf(corruptText, uint64(member)) {
+		return nil
 	}
 	return fmt.Errorf("%w, as the others have found: %s", node.ErrDiffers, strings.TrimSpace(strings.TrimPrefix(why, node.ErrDiffers.Error()+": ")))
 }

@@ -74,7 +74,7 @@ func (s *Start) WaysOn(err error) error {
 		return fmt.Errorf("%w (%s). The disk, or who copied these files, can't be trusted. If the right files are elsewhere, put them in place; else %s", err, dirs, s.restore())
 	case errors.Is(err, node.ErrDiffers):
 		return fmt.Errorf("%w. Its data is kept (%s), but nothing that rests on it can be trusted. Look for faults of the memory or the disk. Then start with --repair-from-peers%s: a new member takes the place of "+
-			"this one, and gets the data from the others. To start with this data all the same, remove the file %s", err, dirs, s.command(), s.notePath(corruptName))
+			"this one, and gets the data from the others. To start with this data all the same, remove the file %s", err, dirs, s.command(), s.notePath(offline.CorruptName))
 	case errors.Is(err, wal.ErrIdentity):
 		text := "Start with the --data-dir and --wal-dir that belong together"
 		if !s.known && s.othersNamed() {

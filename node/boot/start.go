@@ -190,9 +190,11 @@ func (s *Start) lived() bool { return s.Dir.Lived() || s.known && s.Dir.Early() 
 
 // Data is what the directories of a member hold.
 func Data(m Machine, dataDir, walDir string, log, snapshots string, logger port.Logger) *offline.Data {
+	notes := datadir.FindNotes(m, dataDir)
 	return &offline.Data{
 		Log: m.Disk(log), Snapshots: m.Disk(snapshots), Dir: dataDir, LogDir: walDir,
-		LogAt: log, SnapshotsAt: snapshots, NotesAt: datadir.FindNotes(m, dataDir),
+		LogAt: log, SnapshotsAt: snapshots, NotesAt: notes,
+		Corrupt: func(member port.MemberID) error { return corruptIn(m, notes, member) },
 		Damaged: func(err error) bool { return damaged(m, err) }, Logger: logger,
 	}
 }

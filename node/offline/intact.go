@@ -95,14 +95,18 @@ func (i *Intact) Say() string {
 	return fmt.Sprintf("All up to revision %d is intact. %s makes the start of a new cluster of it: then start with --data-dir=%s", i.left.Revision, i.command(), quoted(i.newDir()))
 }
 
+// lost says whether an error tells that files are missing.
+func lost(err error) bool {
+	return errors.Is(err, port.ErrNotExist) || errors.Is(err, node.ErrLogMissing)
+}
+
 // withIntact adds to the error of a command that reads a member's directory what is intact there.
 func (d *Data) withIntact(err error) error {
-	lost := errors.Is(err, port.ErrNotExist) || errors.Is(err, node.ErrLogMissing)
-	if !d.Damaged(err) && !lost {
+	if !d.Damaged(err) && !lost(err) {
 		return err
 	}
 	left := d.ReadIntact()
-	if lost && !left.HasKeys() {
+	if lost(err) && !left.HasKeys() {
 		return err // there may never have been anything
 	}
 	return fmt.Errorf("%w. %s", err, left.Say())

@@ -12,10 +12,12 @@ package offline
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // Data is what one member has on its disks, and how people and commands call the places.
@@ -26,12 +28,33 @@ type Data struct {
 	Dir, LogDir string
 	// LogAt, SnapshotsAt and NotesAt are the directories in which these files really are.
 	LogAt, SnapshotsAt, NotesAt string
+	// LogGuessed says that nobody has named LogAt: it is where the member had its log. If the data
+	// directory is a copy, another member may write there by now.
+	LogGuessed bool
 	// Lived is node.Config's.
 	Lived bool
 	// Damaged says whether an error tells that data on a disk is not what was written
 	// (wal.ErrCorrupt), or can't be read any more. The latter only the disk's maker knows.
 	Damaged func(error) bool
+	// Corrupt says whether the others have found the state of a member wrong (node.ErrDiffers), which
+	// no checksum shows. Nil: nobody knows.
+	Corrupt func(port.MemberID) error
 	Logger  port.Logger
+}
+
+// CorruptName is the note that says that a member's state was found wrong.
+const CorruptName = "CORRUPT"
+
+// trusted refuses the data of a member whose state was found wrong.
+func (d *Data) trusted(id wal.Identity) error {
+	if d.Corrupt == nil {
+		return nil
+	}
+	err := d.Corrupt(port.MemberID(id.Member))
+	if errors.Is(err, node.ErrDiffers) {
+		return fmt.Errorf("%w. Take the data of another member. To use this data all the same, remove the file %s", err, filepath.Join(d.NotesAt, CorruptName))
+	}
+	return err
 }
 
 func (d *Data) ports() node.Ports {
@@ -52,6 +75,16 @@ type Held struct {
 	Identity wal.Identity
 	Compared []Versus // the other directories that it was compared with
 	Early    *Early   // nil: the log goes as far as its member had written it
+	// Corrupt says that the state was found wrong. One may look at it, but begin nothing with it.
+	Corrupt error
+}
+
+// Alone is that of node.Holdings, unless the state was found wrong.
+func (h *Held) Alone(self uint64) (*statemachine.View, error) {
+	if h.Corrupt != nil {
+		return nil, h.Corrupt
+	}
+	return h.Holdings.Alone(self)
 }
 
 // Read reads what there is. certain is that of node.Read. Errors: ErrLaterEntries, if one of the
@@ -64,7 +97,7 @@ func (d *Data) Read(certain bool, others Others) (*Held, error) {
 	if err != nil {
 		return nil, d.withIntact(fmt.Errorf("read the log in %s: %w", d.LogAt, err))
 	}
-	held := &Held{Identity: about.Identity}
+	held := &Held{Identity: about.Identity, Corrupt: d.trusted(about.Identity)}
 	if held.Compared, err = others.compare(d.Dir, about.Identity, about.End()); err != nil {
 		return nil, err
 	}

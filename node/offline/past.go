@@ -2,11 +2,10 @@ package offline
 
 import (
 	"errors"
-	"io"
+	"fmt"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
 )
 
@@ -20,22 +19,25 @@ type Past struct {
 	refound func(node.Refounding, node.Ports) (node.Remains, error)
 }
 
-// At finds out how a state of the past is made: by the log, or, where the data is damaged and that
-// state is the last one that is intact, of all that is.
+// At finds out how a state of the past is made. Mostly it ends with the first entry that has the
+// revision. But where a start refuses the data, the last revision that is intact stands for all that
+// is intact, also for what makes no revision: leases, users and roles. Refusals name that revision.
 func (d *Data) At(when node.Moment) (*Past, error) {
 	p := &Past{data: d, refound: func(how node.Refounding, to node.Ports) (node.Remains, error) {
 		return node.RefoundAt(node.Config{}, d.ports(), when, how, to)
 	}}
 	about, err := wal.Verify(d.Log)
 	if err == nil {
-		err = readSnapshot(d.Snapshots, about.Snapshot)
+		err = node.CheckStart(d.config(about.Identity), d.ports())
 	}
+	var misfit *wal.CorruptError
 	switch {
-	case d.Damaged(err), errors.Is(err, port.ErrNotExist) && about == nil:
-	case about != nil:
+	case err == nil, errors.Is(err, node.ErrOutdated): // this build may read an earlier time
 		p.id, p.end = about.Identity, about.End()
-		return p, nil
-	default:
+		return p, d.trusted(p.id)
+	case d.LogGuessed && errors.As(err, &misfit) && (misfit.Short || misfit.Other):
+		return nil, fmt.Errorf("the member of %s had its log in %s, but what is there now may be another's: %w. Name its log with --from-wal-dir", d.Dir, d.LogAt, err)
+	case !d.Damaged(err) && !lost(err):
 		return nil, err
 	}
 	left, err := node.ReadIntact(node.Config{}, d.ports())
@@ -46,7 +48,7 @@ func (d *Data) At(when node.Moment) (*Past, error) {
 	if when.Revision == left.Revision {
 		p.refound = left.Refound
 	}
-	return p, nil
+	return p, d.trusted(p.id)
 }
 
 // Compare returns ErrLaterEntries if another member has later entries.
@@ -59,18 +61,4 @@ func (p *Past) Refound(how node.Refounding, to node.Ports) (done Recovered, err 
 	done.Member, done.Before, done.Cluster = port.MemberID(p.id.Member), p.id.Cluster, how.Cluster
 	done.Remains, err = p.refound(how, to)
 	return done, err
-}
-
-// readSnapshot reads the snapshot that a log goes on from, if there is one, and compares its
-// checksums.
-func readSnapshot(d port.Disk, mark wal.SnapshotMark) error {
-	if mark.Index == 0 {
-		return nil
-	}
-	r, err := snapshot.Open(d, mark.Index, mark.Term)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(io.Discard, r)
-	return errors.Join(err, r.Close())
 }

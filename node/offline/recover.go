@@ -47,6 +47,9 @@ func (d *Data) Recover(how node.Refounding, others Others, fresh func() (node.Po
 	if err != nil {
 		return done, d.withIntact(err)
 	}
+	if err := d.trusted(about.Identity); err != nil {
+		return done, err
+	}
 	done.Member, done.Before, done.Cluster = port.MemberID(about.Identity.Member), about.Identity.Cluster, how.Cluster
 	if done.Compared, err = others.compare(d.Dir, about.Identity, about.End()); err != nil {
 		return done, err

@@ -71,6 +71,9 @@ func (d *Data) Verify(note Note) (*Verified, error) {
 	if len(v.Damages) == v.spare() {
 		v.state(d)
 	}
+	if err := d.trusted(v.Identity); err != nil {
+		v.found(d, d.NotesAt, CorruptName, err, false)
+	}
 	return v, nil
 }
 

@@ -193,7 +193,7 @@ func (p *replay) compare(r *reader, off int64) error {
 		return nil
 	}
 	if p.synced != k.CRC {
-		return &CorruptError{File: r.name, Offset: off, Reason: fmt.Sprintf("batch %d is not the one that this member wrote: the log is another's, or of another time", k.Batch)}
+		return &CorruptError{File: r.name, Offset: off, Other: true, Reason: fmt.Sprintf("batch %d is not the one that this member wrote: the log is another's, or of another time", k.Batch)}
 	}
 	p.reached = true
 	return nil

@@ -37,6 +37,8 @@ type CorruptError struct {
 	// to have been written (see Reach). It was cut off cleanly, or its files are copies of
 	// different moments.
 	Short bool
+	// Other says that the log has another batch at that place: it is not the one that was written.
+	Other bool
 }
 
 func (e *CorruptError) Error() string {

@@ -15,7 +15,7 @@ import (
 // This file is for clusters that begin with a state, such as a backup's. Each member is given the same state, on a machine of its own, and none knows of the others yet.
 
 // beganTerm is raft's term of the entry that such a state is as of. It is higher than that of the entries that found an empty cluster. So a member that is started
-// with an empty disk by mistake founds nothing, and is let in by a leader.
+// with an empty disk by mistake founds nothing, and is let in by a leader. The cluster's own terms are far higher: see era.go.
 const beganTerm = firstTerm + 1
 
 // BeginWith makes a state the beginning of a cluster with these members. Whoever belonged to the old cluster is forgotten, and so is what that one had agreed on as a cluster: its version. The

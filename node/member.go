@@ -24,6 +24,7 @@ type Member struct {
 
 	// What other members say, and what this one knows of them.
 	peers        peers
+	eras         eras
 	acquaintance acquaintance
 	newborn      *newborn // not nil: it is not decided yet how this member's log begins
 
@@ -82,7 +83,8 @@ func newMember(config Config, ports Ports) *Member {
 	m.changes = newChanges(c, m.proposals.proposeChange)
 	m.acquaintance = acquaintance{core: c, writer: &m.writer, propose: m.proposals.proposeBound}
 	m.reads = newReads(c, m.raft.readIndex, &m.views, &m.stall, &m.crowd)
-	m.peers = peers{core: c, raft: &m.raft, writer: &m.writer, outdated: m.transfers.outdated,
+	m.eras = eras{core: c, raft: &m.raft, writer: &m.writer}
+	m.peers = peers{core: c, raft: &m.raft, writer: &m.writer, eras: &m.eras, outdated: m.transfers.outdated,
 		answered: m.reads.answerAtOnce, handleReady: m.handleReadyWithin}
 	m.asks = newLeaseAsks(c, &m.leases)
 	m.leases = leaseLeader{core: c, bound: m.proposals, proof: m.reads, own: m.asks, ending: m.relays.ends}
@@ -154,6 +156,9 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 	if newborn != nil {
 		newborn.heardFrom(from)
 		return nil // lost: it will be sent again
+	}
+	if kind != kindRaft && m.eras.isApart(from) {
+		return nil
 	}
 	switch kind {
 	case kindRaft:

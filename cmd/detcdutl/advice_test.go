@@ -108,6 +108,7 @@ var allAdvice = []advice{
 	{"node/boot/surgery.go", "--force-new-cluster", "the flag was carried out, and is to be dropped", "netio/e2e TestForceNewCluster"},
 	{"node/offline/versus.go", "--compare-with", "a cluster is begun with the data of one of several members", "cmd/detcdutl TestBeginningFromAMemberThatLags"},
 	{"node/comparison.go", "detcdctl alarm disarm", "members differ, and none is in the majority", "netio/e2e TestPages_Corruption"},
+	{"node/era.go", "--repair-from-peers", "one member was restored from a backup, and the others were not", "netio/server TestRestore_OfOneMemberIsRefusedByTheOthers"},
 	{"node/newborn.go", "--repair-from-peers", "a member has lost its data", "netio/server TestRepairFromPeers_AfterRefusedStarts"},
 	{"node/newborn.go", "detcdctl member remove %x", "the same, by hand", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"node/newborn.go", "detcdctl member add NAME --learner --peer-urls=URL", "the same, by hand", "netio/server TestRefusals_WhatTheyNameByHandHelps"},

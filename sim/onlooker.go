@@ -65,10 +65,12 @@ func (o *onlooker) open() {
 		if in.call != nil && o.stream == s {
 			o.call, in.call.Stands = in.call, true
 		}
-		cancel = call.Observe(in.gate, s.res.member, in.who, q, func(resp *v3electionpb.LeaderResponse) {
-			kv := proto.CloneOf(resp.GetKv())
-			answer(resp, func() { o.told(resp, kv) })
-		}, func(err error) {
+		over := false
+		ended := func(err error) {
+			if over {
+				return
+			}
+			over = true
 			if in.over(err); o.stream != s {
 				return
 			}
@@ -78,7 +80,18 @@ func (o *onlooker) open() {
 					o.broken()
 				}
 			})
-		})
+		}
+		cancel = call.Observe(in.gate, s.res.member, in.who, q, func(l *call.Leading) {
+			resp, err := l.Response(s.res.member)
+			if err != nil {
+				ended(err) // the client hangs up then, which ends the call
+			}
+			if resp == nil || over {
+				return
+			}
+			kv := proto.CloneOf(resp.GetKv())
+			answer(resp, func() { o.told(resp, kv) })
+		}, ended)
 		o.cancel = cancel
 	})
 	o.checkSoon(s)

@@ -179,7 +179,11 @@ type observing struct {
 
 func observe(m call.Replica) *observing {
 	o := &observing{}
-	o.cancel = call.Observe(newGate(), m, call.Caller{}, &v3electionpb.LeaderRequest{Name: []byte("n")}, func(r *v3electionpb.LeaderResponse) {
+	o.cancel = call.Observe(newGate(), m, call.Caller{}, &v3electionpb.LeaderRequest{Name: []byte("n")}, func(l *call.Leading) {
+		r, err := l.Response(m)
+		if err != nil {
+			o.err = err
+		}
 		o.seen = append(o.seen, fmt.Sprintf("%d: %s=%s", r.GetHeader().GetRevision(), r.GetKv().GetKey(), r.GetKv().GetValue()))
 	}, func(err error) { o.err = err })
 	return o
@@ -361,5 +365,56 @@ func TestElection_NeedsNoValuesToQueueUp(t *testing.T) {
 	c.expire(1)
 	if c.settle(); *second != "at 4" {
 		t.Errorf("the next one is told %q", *second)
+	}
+}
+
+// countedFiles is a file of values with one piece. It counts how often that is read.
+type countedFiles struct {
+	piece []byte
+	reads int
+}
+
+func (f *countedFiles) ReadPiece(statemachine.Piece, int, func() ([]byte, error)) ([]byte, error) {
+	f.reads++
+	return slices.Clone(f.piece), nil
+}
+
+// A leader's value is on the disk only. No turn waits for it: whoever sends the answer reads it.
+func TestObserve_ReadsNoValueInATurn(t *testing.T) {
+	c := newCluster(t, 1)
+	m, files := c.members[0], &countedFiles{}
+	m.machine.KeepOutside(statemachine.Outside{From: 1, Files: files})
+	c.append(putKey("n/1", "large"))
+	c.settle()
+	values := m.machine.Unwritten(0, 1<<20)
+	files.piece = slices.Clone(values[0].KeyValue)
+	m.machine.Written(values, []statemachine.Piece{{File: 1, Bytes: 1}})
+	var seen []*call.Leading
+	r := &v3electionpb.LeaderRequest{Name: []byte("n")}
+	call.Observe(newGate(), m, call.Caller{}, r, func(l *call.Leading) { seen = append(seen, l) }, func(err error) { t.Error(err) })
+	if c.settle(); len(seen) != 1 || files.reads != 0 {
+		t.Fatalf("%d leaders were seen, with %d reads of the disk", len(seen), files.reads)
+	}
+	tells := func(i int) string {
+		c.settle()
+		resp, err := seen[i].Response(m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(resp.GetKv().GetValue())
+	}
+	compact := func(revision int64) {
+		c.append(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: revision}})
+	}
+	// The client is slow. It is told the value for as long as that is there.
+	c.append(putKey("other", ""))
+	if compact(3); tells(0) != "large" {
+		t.Errorf("after a compaction the leader has the value %q", tells(0))
+	}
+	if c.append(putKey("n/1", "next")); tells(0) != "large" {
+		t.Errorf("after a change the former value is %q", tells(0))
+	}
+	if compact(4); tells(0) != "" || tells(1) != "next" {
+		t.Errorf("after that was compacted, the values are %q and %q", tells(0), tells(1))
 	}
 }

@@ -72,7 +72,7 @@ func entrances() []entrance {
 			return err
 		}, errOfShape: status.Error(codes.Unknown, `"leader" field must be provided`)},
 		{name: "an observer", unlimited: true, library: true, right: func(g *call.Gate, m *fakeMember, who call.Caller) (err error) {
-			cancel := call.Observe(g, m, who, &v3electionpb.LeaderRequest{Name: []byte("e")}, func(*v3electionpb.LeaderResponse) {}, func(e error) { err = e })
+			cancel := call.Observe(g, m, who, &v3electionpb.LeaderRequest{Name: []byte("e")}, func(*call.Leading) {}, func(e error) { err = e })
 			m.cluster.settle()
 			if err == nil {
 				cancel()
@@ -158,7 +158,7 @@ func TestGate_CancelledWhileALeaderIsWaitedFor(t *testing.T) {
 			return call.Lock(g, m, who, &v3lockpb.LockRequest{Name: []byte("l")}, func(_ *v3lockpb.LockResponse, err error) { done(err) })
 		},
 		"an observer": func(g *call.Gate, m call.Replica, who call.Caller, done func(error)) func() {
-			return call.Observe(g, m, who, &v3electionpb.LeaderRequest{Name: []byte("e")}, func(*v3electionpb.LeaderResponse) {}, done)
+			return call.Observe(g, m, who, &v3electionpb.LeaderRequest{Name: []byte("e")}, func(*call.Leading) {}, done)
 		},
 	}
 	for name, begin := range calls {

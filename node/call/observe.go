@@ -3,6 +3,7 @@ package call
 import (
 	"errors"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
@@ -18,13 +19,32 @@ type observer struct {
 	member Replica
 	who    Caller
 	prefix []byte
-	each   func(*v3electionpb.LeaderResponse)
+	each   func(*Leading)
 	done   func(error)
 
 	interest *watch.Interest
 	next     int64            // first revision whose changes were not looked at
-	leader   *mvccpb.KeyValue // as of the revision before; nil: nobody leads
+	leader   *mvccpb.KeyValue // as of the revision before, without its value; nil: nobody leads
 	over     bool
+}
+
+// Leading is a change of an election, as an observer has seen it. The leader's value is not in it:
+// that may be on the disk only, and a turn must not wait for it.
+type Leading struct {
+	Header *pb.ResponseHeader
+	key    *mvccpb.KeyValue
+}
+
+// Response reads the leader's value, and may wait for the disk. It returns nil where the value was
+// replaced and compacted meanwhile. Its error is a ValueError.
+func (l *Leading) Response(at Local) (*v3electionpb.LeaderResponse, error) {
+	v := at.AcquireView()
+	defer v.Release()
+	kv, err := oneAt(v, &pb.RangeRequest{Key: l.key.GetKey(), Revision: max(l.Header.GetRevision(), v.CompactRevision())})
+	if err != nil || kv.GetModRevision() != l.key.GetModRevision() {
+		return nil, err
+	}
+	return &v3electionpb.LeaderResponse{Header: l.Header, Kv: kv}, nil
 }
 
 // Observe calls each with the leader of now, and then at each change: another leader, or another value of the same leader (Election.Observe). Changes come in the
@@ -33,7 +53,7 @@ type observer struct {
 //
 // It begins in a turn and goes on in turns; each must not block. done is called once: with ErrGRPCCanceled after cancel, or when the member can't go on. cancel is
 // to be called in a turn.
-func Observe(g *Gate, m Replica, who Caller, r *v3electionpb.LeaderRequest, each func(*v3electionpb.LeaderResponse), done func(error)) (cancel func()) {
+func Observe(g *Gate, m Replica, who Caller, r *v3electionpb.LeaderRequest, each func(*Leading), done func(error)) (cancel func()) {
 	o := &observer{member: m, prefix: queuePrefix(r.GetName()), each: each, done: done}
 	g.admit(who, m, v3electionpb.Election_Observe_FullMethodName, nil, func(who Caller, err error) {
 		o.who = who
@@ -168,13 +188,9 @@ func (o *observer) refused(v *statemachine.View) bool {
 // see tells who leads at a revision, unless that is what it told last.
 func (o *observer) see(v *statemachine.View, rev int64) {
 	r := firstUnder(o.prefix)
-	r.Revision = rev
+	r.Revision, r.KeysOnly = rev, true
 	kv, err := oneAt(v, r)
 	if err != nil {
-		if unread := (*statemachine.ValueError)(nil); errors.As(err, &unread) {
-			o.end(err)
-			return
-		}
 		panic("call: a revision within the view's own history can't be read: " + err.Error())
 	}
 	old := o.leader
@@ -182,5 +198,5 @@ func (o *observer) see(v *statemachine.View, rev int64) {
 	if kv == nil || old != nil && string(kv.GetKey()) == string(old.GetKey()) && kv.GetModRevision() == old.GetModRevision() {
 		return
 	}
-	o.each(&v3electionpb.LeaderResponse{Header: header(o.member.Status(), rev), Kv: kv})
+	o.each(&Leading{Header: header(o.member.Status(), rev), key: kv})
 }

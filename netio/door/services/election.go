@@ -27,7 +27,11 @@ func serveObserve(self any, stream grpc.ServerStream) error {
 	}()
 	for {
 		for n := seen.pop(); n != nil; n = seen.pop() {
-			if err := stream.SendMsg(n); err != nil {
+			resp, err := n.Response(srv.backend)
+			if resp != nil {
+				err = stream.SendMsg(resp)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -42,7 +46,7 @@ func serveObserve(self any, stream grpc.ServerStream) error {
 }
 
 // observing is call.Observe as a call whose answer is its end.
-func observing(each func(*v3electionpb.LeaderResponse)) starter[*v3electionpb.LeaderRequest, struct{}] {
+func observing(each func(*call.Leading)) starter[*v3electionpb.LeaderRequest, struct{}] {
 	return func(g *call.Gate, m call.Replica, who call.Caller, r *v3electionpb.LeaderRequest, done func(struct{}, error)) func() {
 		return call.Observe(g, m, who, r, each, func(err error) { done(struct{}{}, err) })
 	}
@@ -56,11 +60,11 @@ const leadersMax = 1000
 type leaders struct {
 	news  chan struct{} // capacity 1
 	mu    sync.Mutex
-	queue []*v3electionpb.LeaderResponse
+	queue []*call.Leading
 }
 
 // push does not block.
-func (l *leaders) push(r *v3electionpb.LeaderResponse) {
+func (l *leaders) push(r *call.Leading) {
 	l.mu.Lock()
 	if len(l.queue) == leadersMax {
 		l.queue = append(l.queue[:0], l.queue[1:]...)
@@ -71,7 +75,7 @@ func (l *leaders) push(r *v3electionpb.LeaderResponse) {
 }
 
 // pop takes the oldest; nil: there is none.
-func (l *leaders) pop() *v3electionpb.LeaderResponse {
+func (l *leaders) pop() *call.Leading {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == 0 {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/call"
 )
 
 func TestLock_GoesFromOneToTheNext(t *testing.T) {
@@ -117,11 +118,11 @@ func TestLeaders_AreBounded(t *testing.T) {
 	l := &leaders{news: make(chan struct{}, 1)}
 	const n = leadersMax + 10
 	for i := range uint64(n) {
-		l.push(&v3electionpb.LeaderResponse{Header: &pb.ResponseHeader{RaftTerm: i}})
+		l.push(&call.Leading{Header: &pb.ResponseHeader{RaftTerm: i}})
 	}
 	<-l.news
 	for i := range uint64(leadersMax) {
-		if r := l.pop(); !proto.Equal(r.GetHeader(), &pb.ResponseHeader{RaftTerm: i + n - leadersMax}) {
+		if r := l.pop(); r == nil || !proto.Equal(r.Header, &pb.ResponseHeader{RaftTerm: i + n - leadersMax}) {
 			t.Fatalf("number %d is %v", i, r)
 		}
 	}

@@ -3,7 +3,20 @@ package statemachine
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protowire"
 )
+
+// MaxTxnDepth is how many transactions may lie one within the other, the outermost included. Each
+// takes two levels of protobuf messages. The innermost operation takes one more, and so does the
+// request in the log. All of that must stay within the default limit of protobuf's decoder, which
+// members of older builds read the log with.
+const MaxTxnDepth = (protowire.DefaultRecursionLimit - 2) / 2
+
+// ErrTxnTooDeep is CheckTxn's answer to a transaction that is deeper than MaxTxnDepth.
+var ErrTxnTooDeep = status.Errorf(codes.InvalidArgument,
+	"detcd: transactions are nested too deeply: use at most %d levels", MaxTxnDepth)
 
 // CheckRange says what is wrong with a range request, whatever the state: ErrGRPCEmptyKey or ErrGRPCInvalidSortOption.
 func CheckRange(r *pb.RangeRequest) error {
@@ -42,9 +55,9 @@ func CheckDeleteRange(r *pb.DeleteRangeRequest) error {
 
 // CheckTxn says what is wrong with a transaction, whatever the state: it has too many operations (ErrGRPCTooManyOps), a part is wrong in itself, or
 // one branch would write a key twice (ErrGRPCDuplicateKey). maxOps bounds the longest list of a transaction together with the longest of the
-// transaction nested in it, and so on.
+// transaction nested in it, and so on. Whatever maxOps is, the depth is bounded (ErrTxnTooDeep).
 func CheckTxn(r *pb.TxnRequest, maxOps int) error {
-	if err := checkTxnParts(r, maxOps); err != nil {
+	if err := checkTxnParts(r, maxOps, 1); err != nil {
 		return err
 	}
 	if _, err := checkOverlap(r.GetSuccess()); err != nil {
@@ -54,7 +67,10 @@ func CheckTxn(r *pb.TxnRequest, maxOps int) error {
 	return err
 }
 
-func checkTxnParts(r *pb.TxnRequest, maxOps int) error {
+func checkTxnParts(r *pb.TxnRequest, maxOps, depth int) error {
+	if depth > MaxTxnDepth {
+		return ErrTxnTooDeep
+	}
 	ops := max(len(r.GetCompare()), len(r.GetSuccess()), len(r.GetFailure()))
 	if ops > maxOps {
 		return rpctypes.ErrGRPCTooManyOps
@@ -66,7 +82,7 @@ func checkTxnParts(r *pb.TxnRequest, maxOps int) error {
 	}
 	for _, branch := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range branch {
-			if err := checkOp(op, maxOps-ops); err != nil {
+			if err := checkOp(op, maxOps-ops, depth); err != nil {
 				return err
 			}
 		}
@@ -74,7 +90,7 @@ func checkTxnParts(r *pb.TxnRequest, maxOps int) error {
 	return nil
 }
 
-func checkOp(op *pb.RequestOp, maxOps int) error {
+func checkOp(op *pb.RequestOp, maxOps, depth int) error {
 	switch op := op.GetRequest().(type) {
 	case *pb.RequestOp_RequestRange:
 		return CheckRange(op.RequestRange)
@@ -83,7 +99,7 @@ func checkOp(op *pb.RequestOp, maxOps int) error {
 	case *pb.RequestOp_RequestDeleteRange:
 		return CheckDeleteRange(op.RequestDeleteRange)
 	case *pb.RequestOp_RequestTxn:
-		return checkTxnParts(op.RequestTxn, maxOps)
+		return checkTxnParts(op.RequestTxn, maxOps, depth+1)
 	}
 	return rpctypes.ErrGRPCKeyNotFound // an operation that is none; etcd's answer
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine/format"
@@ -354,6 +355,10 @@ func (d *decoder) callers(addresses bool) []CallerRun {
 	return runs
 }
 
+// requestDecoder reads one level more than the decoder of a client's request, as the log wraps that
+// in a message. Older builds have no MaxTxnDepth, so what they have proposed may need it.
+var requestDecoder = proto.UnmarshalOptions{RecursionLimit: protowire.DefaultRecursionLimit + 1}
+
 // decodeRequests reads the batch that the rest of d is. s may be nil.
 func (e *Envelope) decodeRequests(d *decoder, s *Scratch) error {
 	n := d.uvarint()
@@ -377,7 +382,7 @@ func (e *Envelope) decodeRequests(d *decoder, s *Scratch) error {
 		if e.Requests[i], slab = &room.request, slab[1:]; room.decode(body) {
 			continue
 		}
-		if err := proto.Unmarshal(body, e.Requests[i]); err != nil {
+		if err := requestDecoder.Unmarshal(body, e.Requests[i]); err != nil {
 			return fmt.Errorf("statemachine: request %d of %d in a batch: %w", i, n, err)
 		}
 	}

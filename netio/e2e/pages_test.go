@@ -162,7 +162,7 @@ func TestPages_ErrorsAreSaid(t *testing.T) {
 		said.WriteString(err.Error() + "\n")
 	}
 	said.WriteString("error reading server preface\ntrying to send message larger than max\n") // by gRPC
-	for _, folder := range []string{"cmd", "netio", "node"} {
+	for _, folder := range []string{"cmd", "netio", "node", "statemachine"} {
 		err := filepath.WalkDir(filepath.Join("../..", folder), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
 				return err

@@ -14,19 +14,22 @@ var (
 	KeepAliveStream = Stream{Method: pb.Lease_LeaseKeepAlive_FullMethodName, Anonymous: true}
 )
 
-// MayWatch is what a stream of watches asks whether its client may see a range of keys (watch.Options.May). The client shows its token when it opens the stream, so the token is read
-// once: a watch outlives it, but not a change of the password.
-func (g *Gate) MayWatch(who Caller) func(v *statemachine.View, key, end []byte) error {
+// MayWatch is what a stream of watches asks whether its client may see a range of keys
+// (watch.Options.May). The client shows its token once, when it opens the stream. As in etcd, the
+// token is read anew for each watch that begins, and one that has ended begins none. A watch that
+// runs outlives its token, but not a change of the password.
+func (g *Gate) MayWatch(who Caller) func(v *statemachine.View, key, end []byte, begins bool) error {
 	by := who.Caller
-	return func(v *statemachine.View, key, end []byte) error {
+	return func(v *statemachine.View, key, end []byte, begins bool) error {
 		if on, _ := v.Auth(); !on {
 			return nil
 		}
-		if by == (statemachine.Caller{}) && who.Token != "" && g.Tokens != nil {
-			var err error
-			if by, err = g.Tokens.Read(v, who.Token); err != nil {
+		if (begins || by == statemachine.Caller{}) && who.Token != "" && g.Tokens != nil {
+			proved, err := g.Tokens.Read(v, who.Token)
+			if err != nil {
 				return err
 			}
+			by = proved
 		}
 		return v.Access(by).Read(key, end)
 	}

@@ -82,7 +82,7 @@ func (s *Stream) judge(r *pb.WatchCreateRequest) (head int64, by authState, forb
 		if len(key) == 0 {
 			key = []byte{0}
 		}
-		forbidden = s.options.May(v, key, r.GetRangeEnd())
+		forbidden = s.options.May(v, key, r.GetRangeEnd(), true)
 		if len(s.watchers) == 0 {
 			s.judged = authOf(v)
 		}

@@ -39,7 +39,7 @@ func TestStream_RightsChangeBeforeAWatchIsAttached(t *testing.T) {
 	woken, forbidden := false, errors.New("forbidden")
 	s := watch.NewStream(p, watch.Options{
 		Wake: func() { woken = true },
-		May: func(v *statemachine.View, _, _ []byte) error {
+		May: func(v *statemachine.View, _, _ []byte, _ bool) error {
 			if on, _ := v.Auth(); on {
 				return forbidden
 			}

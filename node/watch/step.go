@@ -85,7 +85,7 @@ func (s *Stream) judgeAll(v *statemachine.View, out []Response) []Response {
 	}
 	s.judged = now
 	for _, t := range slices.Clone(s.topics) {
-		err := s.options.May(v, []byte(t.span.start), t.span.rangeEnd())
+		err := s.options.May(v, []byte(t.span.start), t.span.rangeEnd(), false)
 		if err == nil {
 			continue
 		}

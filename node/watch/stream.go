@@ -53,7 +53,8 @@ type Options struct {
 	SharedBytes int
 	// May refuses a range of keys, as the API has it, that the stream's client may not see by a view. It is asked for each new watch, and for all again when users or roles have
 	// changed: watches that are refused then end, before the stream tells any event of that view. Only who calls the stream's methods calls it. Nil: the client may see everything.
-	May func(v *statemachine.View, key, end []byte) error
+	// begins says that the watch is a new one.
+	May func(v *statemachine.View, key, end []byte, begins bool) error
 	// Await has the member get a value from others that is damaged on its own disk, and calls done in one of
 	// its turns: when the value is there, or nobody has it. Nil: a watch that is to tell such a value ends.
 	Await func(v *statemachine.ValueError, done func())

@@ -63,7 +63,7 @@ func benchmarkAs(b *testing.B, on bool, call func(context.Context, pb.KVClient) 
 }
 
 // enable switches authentication on, and returns a token of a user who may read and write all keys.
-func enable(t testing.TB, backend *doortest.Single, tokens *token.Simple) string {
+func enable(t testing.TB, backend *doortest.Single, tokens call.Tokens) string {
 	t.Helper()
 	all := &authpb.Permission{PermType: authpb.READWRITE, Key: []byte{0}, RangeEnd: []byte{0}}
 	for _, r := range []*pb.InternalRaftRequest{

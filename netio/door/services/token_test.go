@@ -4,13 +4,16 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/token"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -69,5 +72,52 @@ func TestTokens_AreNotReadInTurns(t *testing.T) {
 	}
 	if _, err := v3lockpb.NewLockClient(c.ActiveConnection()).Lock(ctx, &v3lockpb.LockRequest{Name: []byte("l"), Lease: lease}); err != nil {
 		t.Error(err)
+	}
+}
+
+// As in etcd, a token that has ended begins no watch, also on a stream that it has opened. The
+// watches that it has begun go on.
+func TestTokens_OneThatHasEndedBeginsNoWatch(t *testing.T) {
+	const ttl = time.Minute
+	var passed atomic.Int64
+	began := time.Now()
+	now := func() time.Time { return began.Add(time.Duration(passed.Load())) }
+	signed, err := token.NewJWT(token.JWTOptions{Method: "HS256", Private: []byte("k"), TTL: ttl}, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	kinds := map[string]call.Tokens{"simple": token.NewSimple(7, ttl, now), "jwt": signed}
+	for name, tokens := range kinds {
+		t.Run(name, func(t *testing.T) {
+			b := doortest.NewSingle()
+			address := opened(t, b, func(c *Config) { c.Tokens = tokens })
+			ctx := doortest.Bounded(t)
+			ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, enable(t, b, tokens))
+			w := watched(t, ctx, address)
+			w.create(&pb.WatchCreateRequest{WatchId: 1, Key: []byte("a")})
+
+			passed.Add(int64(2 * ttl))
+			late := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("b")}}
+			if err := w.Send(&pb.WatchRequest{RequestUnion: late}); err != nil {
+				t.Fatal(err)
+			}
+			if r := w.next(); !r.Canceled || r.CancelReason != rpctypes.ErrGRPCInvalidAuthToken.Error() {
+				t.Errorf("a new watch: %v", r)
+			}
+
+			// A change of roles has all watches judged again.
+			for _, r := range []*pb.InternalRaftRequest{
+				{AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "other"}},
+				{Put: &pb.PutRequest{Key: []byte("a")}},
+			} {
+				statemachine.Itself.Sign(r)
+				if err := b.Apply(r).Err; err != nil {
+					t.Fatal(err)
+				}
+			}
+			if r := w.next(); r.WatchId != 1 || len(r.Events) != 1 {
+				t.Errorf("the old watch: %v", r)
+			}
+		})
 	}
 }

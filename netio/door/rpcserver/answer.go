@@ -20,7 +20,7 @@ import (
 type answer struct {
 	x        *exchange
 	header   http.Header // the handler's, trailers included
-	status   int         // 0: the handler has not said it
+	status   int         // 0: the handler has not said it. It is set under the connection's lock.
 	said     http.Header // header, as it was when status was said
 	sent     bool        // status and said have left
 	over     bool        // the handler has returned
@@ -58,7 +58,10 @@ func (a *answer) WriteHeader(status int) {
 		a.headers(appendHeader(http2.AppendField(nil, ":status", strconv.Itoa(status)), h), false)
 		a.x.conn.write()
 	default:
-		a.status, a.said, a.declared = status, a.header.Clone(), -1
+		a.x.conn.mu.Lock()
+		a.status = status
+		a.x.conn.mu.Unlock()
+		a.said, a.declared = a.header.Clone(), -1
 		if length := a.said.Get("Content-Length"); length != "" {
 			n, err := strconv.ParseUint(length, 10, 63)
 			if err != nil {
@@ -70,12 +73,16 @@ func (a *answer) WriteHeader(status int) {
 	}
 }
 
-// proceed tells a client to send its body that waits for the word.
+// proceed tells a client to send its body that waits for the word. Whoever reads the body calls it,
+// and that may be a goroutine which runs beside the handler, or outlives it.
 func (a *answer) proceed() {
-	if a.status == 0 {
-		a.headers(http2.AppendField(nil, ":status", "100"), false)
-		a.x.conn.write()
+	c := a.x.conn
+	c.mu.Lock()
+	if a.status == 0 && a.x.request != nil {
+		c.rpc.Headers(a.x.request.Stream, http2.AppendField(nil, ":status", "100"), false)
 	}
+	c.mu.Unlock()
+	c.write()
 }
 
 // Write implements http.ResponseWriter.

@@ -12,6 +12,7 @@ import (
 	"net/textproto"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -254,6 +255,39 @@ func TestExchanges_AreTheSameWithTheStandardLibrarysServer(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The gateway reads the body of a stream in a goroutine that may outlive the handler. Its first
+// read says "100 Continue", unless the answer has begun or ended.
+func TestExchanges_ABodyIsReadBesideTheHandler(t *testing.T) {
+	hold := func(handler func(*account, http.ResponseWriter, *http.Request)) {
+		c := exchangeCase{request: asks("POST", "/", "abc", "Expect", "100-continue"), handler: handler}
+		c.hold(t, func(h http.Handler, l net.Listener) {
+			s := newServer(t, Config{})
+			s.plain = h
+			s.Serve(l)
+		})
+	}
+	// This part is for the race detector.
+	var reading sync.WaitGroup
+	hold(func(_ *account, w http.ResponseWriter, r *http.Request) {
+		reading.Go(func() { _, _ = io.Copy(io.Discard, r.Body) })
+		w.WriteHeader(http.StatusOK)
+	})
+	reading.Wait()
+
+	bodies := make(chan io.Reader, 1)
+	hold(func(_ *account, _ http.ResponseWriter, r *http.Request) {
+		bodies <- r.Body
+		panic(http.ErrAbortHandler)
+	})
+	// A panic in the test's own goroutine would run its cleanups, which need the connection's lock.
+	reading.Go(func() {
+		if _, err := io.ReadAll(<-bodies); err == nil {
+			t.Error("a body is read after its request has ended")
+		}
+	})
+	reading.Wait()
 }
 
 func unencrypted() *http.Protocols {

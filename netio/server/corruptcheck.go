@@ -2,31 +2,33 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/netio/door/listen"
 	"github.com/detcd/detcd/statemachine"
 )
 
-// peerHashTimeout bounds the wait for the other members' hashes. Where all members start at once, none of them answers clients yet, and each goes on without the check.
-const peerHashTimeout = 2 * time.Second
+const (
+	// peerHashTimeout bounds the wait for the other members' hashes.
+	peerHashTimeout = 2 * time.Second
+	// peerHashPause is the time until a member is asked again that can't tell yet.
+	peerHashPause = 20 * time.Millisecond
+	// peerHashBytes bounds an answer.
+	peerHashBytes = 1 << 10
+)
 
 // ErrInconsistent is what Failed delivers when the first look at the other members' keys shows that this one's differ.
 var ErrInconsistent = errors.New("found data inconsistency with peers")
-
-// hashOf is what a member says of its keys up to a revision.
-type hashOf struct {
-	member    uint64
-	hash      uint32
-	compacted int64
-}
 
 // checkHashes compares this member's keys with those of the other members, before clients are served, if the configuration asks for it. False: they differ, and the member has failed.
 //
@@ -38,24 +40,44 @@ func (s *Server) checkHashes() bool {
 	}
 	v := s.driver.View()
 	defer v.Release()
+	others := slices.DeleteFunc(slices.Clone(v.Members()), func(m statemachine.MemberInfo) bool {
+		return m.ID == uint64(s.watcher.self) || len(m.ClientURLs) == 0
+	})
+	if len(others) == 0 {
+		s.log.Info("keys are not compared before serving: no other member has started")
+		return true
+	}
 	at := v.Revision()
 	hash, compacted, err := v.HashKV(at)
 	if err != nil {
 		s.log.Warn("can't compare keys with other members", zap.Error(err))
 		return true
 	}
-	var agree, differ []string
-	for _, h := range s.askHashes(v.Members(), at) {
+	var agree, differ, leftOut []string
+	for i, h := range s.askHashes(others, at) {
+		member := fmt.Sprintf("%x", others[i].ID)
+		if h.err == nil && h.compacted != compacted {
+			h.err = fmt.Errorf("it has compacted to revision %d, and this member to %d", h.compacted, compacted)
+		}
 		switch {
-		case h.compacted != compacted:
+		case h.err != nil:
+			s.log.Warn("a member does not say what its keys are like", zap.String("member", member), zap.Error(h.err))
+			leftOut = append(leftOut, member)
 		case h.hash == hash:
-			agree = append(agree, fmt.Sprintf("%x", h.member))
+			agree = append(agree, member)
 		default:
-			differ = append(differ, fmt.Sprintf("%x", h.member))
+			differ = append(differ, member)
 		}
 	}
-	fields := []zap.Field{zap.Int64("revision", at), zap.Uint32("hash", hash), zap.Strings("agree", agree), zap.Strings("differ", differ)}
+	fields := []zap.Field{
+		zap.Int64("revision", at), zap.Uint32("hash", hash),
+		zap.Strings("agree", agree), zap.Strings("differ", differ), zap.Strings("left-out", leftOut),
+	}
 	switch {
+	case len(leftOut) == len(others):
+		s.log.Warn("keys are not compared before serving: no other member has told their hash; "+
+			"compare with `detcdctl endpoint hashkv --cluster`", fields...)
+		return true
 	case len(differ) == 0:
 		s.log.Info("compared keys with other members before serving", fields...)
 		return true
@@ -68,52 +90,83 @@ func (s *Server) checkHashes() bool {
 	return false
 }
 
-// askHashes asks all other members at once, where clients reach them, as no more than clients may know is needed.
-func (s *Server) askHashes(members []statemachine.MemberInfo, at int64) (all []hashOf) {
+// hashOf is what a member says of its keys up to a revision, or why it says nothing.
+type hashOf struct {
+	hash      uint32
+	compacted int64
+	err       error
+}
+
+// askHashes asks members at once, and returns their answers in the same order. It asks at their
+// peer URLs, as etcd does: a member has no token to show at a client URL.
+func (s *Server) askHashes(members []statemachine.MemberInfo, at int64) []hashOf {
 	ctx, cancel := context.WithTimeout(s.ctx, peerHashTimeout)
 	defer cancel()
-	answers := make(chan hashOf, len(members))
+	all := make([]hashOf, len(members))
 	var asking sync.WaitGroup
-	for _, m := range members {
-		if m.ID == uint64(s.watcher.self) || len(m.ClientURLs) == 0 {
-			continue
-		}
-		asking.Go(func() {
-			r, err := s.askHash(ctx, m.ClientURLs, at)
-			if err != nil {
-				s.log.Warn("a member does not say what its keys are like", zap.String("member", fmt.Sprintf("%x", m.ID)), zap.Error(err))
-				return
-			}
-			answers <- hashOf{m.ID, r.GetHash(), r.GetCompactRevision()}
-		})
+	for i := range members {
+		asking.Go(func() { all[i] = s.askHash(ctx, &members[i], at) })
 	}
 	asking.Wait()
-	close(answers)
-	for a := range answers {
-		all = append(all, a)
-	}
 	return all
 }
 
-// askHash shows the certificate that this member has for its own clients.
-func (s *Server) askHash(ctx context.Context, urls []string, at int64) (*pb.HashKVResponse, error) {
-	t := &s.config.ClientTLS
-	selfSigned := t.Auto && t.CertFile == ""
-	spec := &clientv3.ConfigSpec{Endpoints: urls, Secure: &clientv3.SecureConfig{InsecureTransport: true, InsecureSkipVerify: selfSigned}}
-	for i := range s.config.ListenClientURLs {
-		if listen.Secure(s.config.ListenClientURLs[i]) {
-			spec.Secure = &clientv3.SecureConfig{Cert: t.CertFile, Key: t.KeyFile, Cacert: t.TrustedCAFile, InsecureSkipVerify: selfSigned}
+// errNotYet is the answer of a member that starts, is behind, or hashes for another one.
+var errNotYet = errors.New("it can't tell yet")
+
+// askHash asks one member, at one URL after the other, and again while it can't tell yet.
+func (s *Server) askHash(ctx context.Context, m *statemachine.MemberInfo, at int64) hashOf {
+	for {
+		failed := errors.New("no peer URL gives an answer")
+		for _, url := range m.PeerURLs {
+			r, err := s.askHashAt(ctx, url, m.ID, at)
+			if err == nil {
+				return hashOf{hash: r.GetHash(), compacted: r.GetCompactRevision()}
+			}
+			failed = fmt.Errorf("%w; %s: %w", failed, url, err)
+		}
+		if !errors.Is(failed, errNotYet) {
+			return hashOf{err: failed}
+		}
+		select {
+		case <-time.After(peerHashPause):
+		case <-ctx.Done():
+			return hashOf{err: failed}
 		}
 	}
-	config, err := clientv3.NewClientConfig(spec, zap.NewNop())
+}
+
+// askHashAt asks at one URL. Somebody else than the member may listen there by now.
+func (s *Server) askHashAt(ctx context.Context, url string, member uint64, at int64) (*pb.HashKVResponse, error) {
+	question := strings.NewReader(fmt.Sprintf(`{"revision":%d}`, at))
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://member"+hashPath, question)
 	if err != nil {
 		return nil, err
 	}
-	config.Logger, config.Context = zap.NewNop(), ctx
-	c, err := clientv3.New(*config)
+	answer, err := s.peers.AskForPage(url, r)
 	if err != nil {
 		return nil, err
 	}
-	defer c.Close()
-	return pb.NewMaintenanceClient(c.ActiveConnection()).HashKV(ctx, &pb.HashKVRequest{Revision: at})
+	defer answer.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(answer.Body, peerHashBytes))
+	said := strings.TrimSpace(string(body))
+	switch {
+	case err != nil:
+		return nil, err
+	case answer.StatusCode == http.StatusServiceUnavailable:
+		return nil, fmt.Errorf("%w: %s", errNotYet, said)
+	case answer.StatusCode == http.StatusNotFound:
+		return nil, errors.New("its build is too old to tell its hash to other members")
+	case answer.StatusCode != http.StatusOK:
+		return nil, fmt.Errorf("%s: %s", answer.Status, said)
+	}
+	resp := &pb.HashKVResponse{}
+	if err := json.Unmarshal(body, resp); err != nil {
+		return nil, err
+	}
+	h := resp.GetHeader()
+	if h.GetClusterId() != s.driver.Status().ClusterID || h.GetMemberId() != member {
+		return nil, fmt.Errorf("member %x of cluster %x answers there", h.GetMemberId(), h.GetClusterId())
+	}
+	return resp, nil
 }

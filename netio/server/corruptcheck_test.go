@@ -2,51 +2,37 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
-	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/membershippb"
-	"google.golang.org/grpc"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 )
 
-// liar stands between clients and a member, and says another hash of its keys.
-type liar struct {
-	pb.UnimplementedMaintenanceServer
-	member pb.MaintenanceClient
-}
-
-func (l liar) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
-	resp, err := l.member.HashKV(ctx, r)
-	if err == nil {
-		resp.Hash++
-	}
-	return resp, err
-}
-
-func standBefore(t *testing.T, s *Server) string {
+// standBefore returns a peer URL at which a member's hash is told after change has had it. change
+// returns the status of the answer.
+func standBefore(t *testing.T, s *Server, change func(*pb.HashKVResponse) int) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	g := grpc.NewServer()
-	pb.RegisterMaintenanceServer(g, liar{member: pb.NewMaintenanceClient(dial(t, s).ActiveConnection())})
-	go func() { _ = g.Serve(l) }()
-	t.Cleanup(g.Stop)
-	return l.Addr().String()
-}
-
-// advertise says where clients are to find a member.
-func advertise(t *testing.T, s *Server, address string) {
-	t.Helper()
-	if _, err := s.driver.Propose(bounded(t), &pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
-		Member_ID: uint64(s.watcher.self), MemberAttributes: &membershippb.Attributes{Name: s.config.Name, ClientUrls: []string{"http://" + address}},
-	}}); err != nil {
-		t.Fatal(err)
-	}
+	pages := &peerPages{driver: s.driver, about: s.aboutUs}
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		truth, resp := httptest.NewRecorder(), &pb.HashKVResponse{}
+		pages.ServeHTTP(truth, r)
+		if json.Unmarshal(truth.Body.Bytes(), resp) != nil {
+			w.WriteHeader(truth.Code)
+			return
+		}
+		w.WriteHeader(change(resp))
+		_ = json.NewEncoder(w).Encode(resp)
+	}))
+	t.Cleanup(front.Close)
+	return front.URL
 }
 
 func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
@@ -54,27 +40,65 @@ func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
 	if _, err := dial(t, servers[0]).Put(bounded(t), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
-	truth := []string{servers[0].ClientAddr().String(), servers[1].ClientAddr().String()}
-	lies := []string{standBefore(t, servers[0]), standBefore(t, servers[1])}
+	enableAuth(t, dial(t, servers[0]))
+	root := withPassword(t, servers[0], "root", "secret")
 	c := servers[2].config
 	c.InitialCorruptCheck = true
-	if err := servers[2].Close(context.Background()); err != nil {
-		t.Fatal(err)
+	stop(t, servers[2])
+
+	// The two others are found at such URLs. They still reach each other, as they are connected.
+	type place func(*Server) string
+	changed := func(change func(*pb.HashKVResponse)) place {
+		return func(s *Server) string {
+			return standBefore(t, s, func(r *pb.HashKVResponse) int { change(r); return http.StatusOK })
+		}
 	}
+	itself := func(s *Server) string { return s.config.AdvertisePeerURLs[0].String() }
+	liar := changed(func(r *pb.HashKVResponse) { r.Hash++ })
+	otherCluster := changed(func(r *pb.HashKVResponse) { r.Hash++; r.Header.ClusterId++ })
+	otherMember := changed(func(r *pb.HashKVResponse) { r.Header.MemberId++ })
+	compacted := changed(func(r *pb.HashKVResponse) { r.Hash++; r.CompactRevision = 1 })
+	older := func(s *Server) string {
+		return standBefore(t, s, func(*pb.HashKVResponse) int { return http.StatusNotFound })
+	}
+	late := func(s *Server) string {
+		var asked atomic.Bool
+		return standBefore(t, s, func(*pb.HashKVResponse) int {
+			if !asked.Swap(true) {
+				return http.StatusServiceUnavailable
+			}
+			return http.StatusOK
+		})
+	}
+	nobody := func(*Server) string { return "unix://" + t.TempDir() + "/nobody:1" }
+	const (
+		compared    = "compared keys with other members before serving"
+		notCompared = "keys are not compared before serving"
+	)
 	for _, at := range []struct {
 		name   string
-		say    []string
-		starts bool
+		places [2]place
+		says   string // empty: it does not start
+		agree  int
 	}{
-		{"all agree", truth, true},
-		{"one of two differs", []string{truth[0], lies[1]}, true},
-		{"both differ", lies, false},
-		{"one differs, and nobody else answers", []string{lies[0], "127.0.0.1:1"}, false},
-		{"nobody answers", []string{"127.0.0.1:1", "127.0.0.1:1"}, true},
+		{"all agree", [2]place{itself, itself}, compared, 2},
+		{"one can't tell at first", [2]place{late, itself}, compared, 2},
+		{"one of two differs", [2]place{itself, liar}, "keys of other members differ", 1},
+		{"both differ", [2]place{liar, liar}, "", 0},
+		{"one differs, and nobody else answers", [2]place{liar, nobody}, "", 0},
+		{"one agrees, and nobody else answers", [2]place{itself, nobody}, compared, 1},
+		{"strangers answer", [2]place{otherCluster, otherMember}, notCompared, 0},
+		{"no hash can be compared", [2]place{compacted, older}, notCompared, 0},
 	} {
 		t.Run(at.name, func(t *testing.T) {
-			advertise(t, servers[0], at.say[0])
-			advertise(t, servers[1], at.say[1])
+			for i, place := range at.places {
+				id := uint64(servers[i].watcher.self)
+				if _, err := root.MemberUpdate(bounded(t), id, []string{place(servers[i])}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			core, lines := observer.New(zap.InfoLevel)
+			c.Logger = zap.New(core)
 			s, err := Start(c)
 			if err != nil {
 				t.Fatal(err)
@@ -82,15 +106,18 @@ func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
 			defer s.Close(context.Background())
 			select {
 			case <-s.Ready():
-				if !at.starts {
-					t.Error("it serves")
-				}
 			case err := <-s.Failed():
-				if at.starts || !errors.Is(err, ErrInconsistent) {
+				if at.says != "" || !errors.Is(err, ErrInconsistent) {
 					t.Error(err)
 				}
+				return
 			case <-time.After(20 * time.Second):
-				t.Error("it neither serves nor fails")
+				t.Fatal("it neither serves nor fails")
+			}
+			said := lines.FilterFieldKey("agree").All()
+			if at.says == "" || len(said) != 1 || !strings.HasPrefix(said[0].Message, at.says) ||
+				len(said[0].ContextMap()["agree"].([]any)) != at.agree {
+				t.Errorf("it serves, and says %v", lines.FilterMessageSnippet("keys").All())
 			}
 		})
 	}

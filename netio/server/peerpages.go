@@ -2,11 +2,14 @@ package server
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/driver"
@@ -14,12 +17,15 @@ import (
 )
 
 // peerPages are the pages that etcd has on its peer URLs, and that guides ask for to see whether
-// the port is open. Their answers are etcd's to the letter.
+// the port is open. Their answers are etcd's to the letter. Members ask for the hash of each
+// other's keys here.
 type peerPages struct {
 	driver  *driver.Driver
 	cluster uint64
 	// about is that of transport.Config. It returns nothing until there is a member to ask.
 	about func() []byte
+	// hashing is held while keys are hashed, which may take a processor for long.
+	hashing sync.Mutex
 }
 
 // ServeHTTP implements http.Handler.
@@ -29,6 +35,8 @@ func (p *peerPages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.get(w, r, p.version)
 	case "/members":
 		p.get(w, r, p.members)
+	case hashPath:
+		p.hash(w, r)
 	case "/raft/probing":
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		_ = json.NewEncoder(w).Encode(struct {
@@ -42,9 +50,7 @@ func (p *peerPages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // get answers with a value as JSON. nil: this member can't tell yet.
 func (p *peerPages) get(w http.ResponseWriter, r *http.Request, value func(http.Header) []byte) {
-	if r.Method != http.MethodGet {
-		w.Header().Set("Allow", http.MethodGet)
-		http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
+	if !isGet(w, r) {
 		return
 	}
 	body := value(w.Header())
@@ -54,6 +60,48 @@ func (p *peerPages) get(w http.ResponseWriter, r *http.Request, value func(http.
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(body)
+}
+
+// isGet refuses a request with another method.
+func isGet(w http.ResponseWriter, r *http.Request) bool {
+	if r.Method != http.MethodGet {
+		w.Header().Set("Allow", http.MethodGet)
+		http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
+	}
+	return r.Method == http.MethodGet
+}
+
+// hashPath is the page that answers a pb.HashKVRequest, both as JSON.
+const hashPath = "/members/hashkv"
+
+// hash serves hashPath. Unlike etcd's, the answer says whose it is, and where it is worth asking
+// again the status is 503.
+func (p *peerPages) hash(w http.ResponseWriter, r *http.Request) {
+	if !isGet(w, r) {
+		return
+	}
+	asked := &pb.HashKVRequest{}
+	if err := json.NewDecoder(r.Body).Decode(asked); err != nil {
+		http.Error(w, `the body must be JSON such as {"revision":1}`, http.StatusBadRequest)
+		return
+	}
+	if p.about() == nil || !p.hashing.TryLock() {
+		http.Error(w, "this member is starting, or hashes for another one", http.StatusServiceUnavailable)
+		return
+	}
+	defer p.hashing.Unlock()
+	v := p.driver.View()
+	defer v.Release()
+	resp, err := call.HashKV.Finish(asked, call.Outcome{View: v, Status: p.driver.Status()})
+	switch {
+	case errors.Is(err, rpctypes.ErrGRPCFutureRev):
+		http.Error(w, rpctypes.ErrorDesc(err), http.StatusServiceUnavailable)
+	case err != nil:
+		http.Error(w, rpctypes.ErrorDesc(err), http.StatusBadRequest)
+	default:
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(resp)
+	}
 }
 
 func (p *peerPages) version(http.Header) []byte {

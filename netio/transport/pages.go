@@ -3,6 +3,7 @@ package transport
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -44,6 +45,13 @@ func (t *Transport) servePage(conn net.Conn, first []byte) error {
 		_, _ = io.Copy(io.Discard, io.LimitReader(conn, requestBytes))
 	}
 	return nil
+}
+
+// AskForPage sends a request to the member at a peer URL, whatever host the request names. It dials
+// as it does for messages.
+func (t *Transport) AskForPage(url string, r *http.Request) (*http.Response, error) {
+	dial := func(context.Context, string, string) (net.Conn, error) { return t.dial(r.Context(), url) }
+	return (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
 }
 
 // page is an http.ResponseWriter that keeps the answer.

@@ -1,11 +1,16 @@
 package node
 
 import (
+	"bytes"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // This file has the invariants that cost next to nothing, and so are checked in production, each at
@@ -69,4 +74,41 @@ func (m *Member) assertNoSnapshotWaits(index uint64) {
 	if m.writer.installing() {
 		m.broken("entry %d is applied while a snapshot that raft has taken waits for the log", index)
 	}
+}
+
+// assertStateIsWhole is called before raft may ask for a snapshot in the midst of an entry. The
+// configuration that the state holds for snapshots must be that of its members by then.
+func (m *Member) assertStateIsWhole() {
+	if members := m.machine.Members(); !bytes.Equal(m.machine.ConfState(), encodeConfState(configurationOf(members))) {
+		m.broken("raft is called while the state has the members %v, and another configuration", members)
+	}
+}
+
+// assertRaftHasTheMembers holds raft's configuration to the state's members.
+func (m *Member) assertRaftHasTheMembers() {
+	if has, want := m.raftConfiguration(), configurationOf(m.machine.Members()); !proto.Equal(has, want) {
+		m.broken("raft's configuration is {%v}, and the state's members are {%v}", has, want)
+	}
+}
+
+// assertFilesAreKept is called with the state whose files are looked after from now on.
+func (v *valueFiles) assertFilesAreKept(machine *statemachine.Machine) {
+	there := v.files.List()
+	for _, number := range machine.Files() {
+		lacks := !slices.ContainsFunc(there, func(f values.File) bool { return f.Number == number })
+		if dead := slices.ContainsFunc(v.dead, func(d deadFile) bool { return d.number == number }); dead || lacks {
+			v.broken("a received state needs %s, which is gone (%v) or taken for garbage (%v)", values.Name(number), lacks, dead)
+		}
+	}
+}
+
+// CheckCalls returns an error where a call of this turn has applied entries and not published them.
+// The calls that follow take what is published for all that was applied. It is for tests and the
+// simulator, which call it before EndTurn.
+func (m *Member) CheckCalls() error {
+	applied, _ := m.machine.Applied()
+	if published, _ := m.served.Load().view.Applied(); published != applied && !m.replaced && m.failed == nil {
+		return fmt.Errorf("a call has applied entry %d, and entry %d is published", applied, published)
+	}
+	return nil
 }

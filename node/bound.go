@@ -24,7 +24,9 @@ var errOutrun = errors.New("node: a request that ends the same lease has come in
 func (p *proposals) proposeBound(request *pb.InternalRaftRequest, done func(Applied, error)) {
 	statemachine.Itself.Sign(request)
 	p.wanted = true
-	p.window.addForTerm(p.now(), proposal{request: request, term: p.term}, proto.Size(request), done)
+	bound := newProposal(Rank{}, request)
+	bound.term = p.term
+	p.window.addForTerm(p.now(), bound, proto.Size(request), done)
 }
 
 // proposeRaise is proposeBound for a raise of the cluster's format version.

@@ -79,7 +79,7 @@ func (c *catchUps) applied(uint64) {
 			c.ports.Observer.CatchingUp(r.to, false)
 			c.log(port.Info, "sending a follower what it lacks from the log on the disk", "to", r.to, "from-index", pr.Next, "last-index", c.entries.last())
 		}
-		r.move(&pr)
+		r.move(&pr, c.entries.floor)
 		readers = append(readers, r)
 	})
 	markSeveralLag.HitIf(len(readers) > 1)
@@ -102,8 +102,8 @@ func (c *catchUps) reader(to port.MemberID) *pastReader {
 var markReaderMoved = mark.New("raft goes elsewhere in the log while old entries are read back for a follower")
 
 // move drops what the follower has, and goes elsewhere when raft does.
-func (r *pastReader) move(pr *tracker.Progress) {
-	from := pr.Match + 1
+func (r *pastReader) move(pr *tracker.Progress, floor uint64) {
+	from := max(pr.Match, floor) + 1 // what is given up is not read again
 	if pr.State == tracker.StateProbe {
 		from = pr.Next
 	}

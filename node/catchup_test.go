@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/tracker"
+
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
@@ -267,5 +269,15 @@ func TestCatchUp_FromALeaderThatRestarted(t *testing.T) {
 	c.until("the follower is level", level(l, f))
 	if *sent != 0 {
 		t.Errorf("%d snapshots were sent", *sent)
+	}
+}
+
+// Entries that were sent, and are not acknowledged, turn out to be unreadable when they are wanted
+// again. They are given up once.
+func TestCatchUp_DoesNotReadAgainWhatItHasGivenUp(t *testing.T) {
+	r := &pastReader{next: 11}
+	r.move(&tracker.Progress{State: tracker.StateReplicate, Match: 10, Next: 20}, 11)
+	if r.next != 12 {
+		t.Errorf("the log is given up to entry 11, and entry %d is read next", r.next)
 	}
 }

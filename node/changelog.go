@@ -69,7 +69,10 @@ func (r *relays) changeNext() {
 		return
 	}
 	c.early = !r.appliedOwnTerm()
-	if c.logged != (statemachine.Origin{}) || !r.leadsFor(r.term) || c.early {
+	// Raft may count fewer entries as applied than the state has: it is told of a whole message's.
+	applied, _ := r.machine.Applied()
+	underWay := c.logged != (statemachine.Origin{}) || r.raft.BasicStatus().Applied < applied
+	if underWay || !r.leadsFor(r.term) || c.early {
 		markChangeWaits.Hit()
 		return
 	}

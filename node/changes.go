@@ -24,17 +24,22 @@ type changes struct {
 	*core
 	window *window[memberChange, Applied, struct{}]
 	// propose is proposals.proposeChange.
-	propose func(c *statemachine.MemberChange, done func(Applied, error))
+	propose func(c memberChange, done func(Applied, error))
+	// knows is acquaintance.knows.
+	knows func(id port.MemberID) bool
 	// chosen counts the ids that this run has made.
 	chosen uint64
 }
 
-type memberChange struct{ *statemachine.MemberChange }
+type memberChange struct {
+	*statemachine.MemberChange
+	patience Patience
+}
 
 type changeFlight = flight[memberChange, Applied, struct{}]
 
-func newChanges(c *core, propose func(*statemachine.MemberChange, func(Applied, error))) *changes {
-	ch := &changes{core: c, propose: propose}
+func newChanges(c *core, p *proposals, knows func(port.MemberID) bool) *changes {
+	ch := &changes{core: c, propose: p.proposeChange, knows: knows}
 	ch.window = newWindow(windowOptions{
 		underWay: maxPendingChanges,
 		timeout:  c.config.RequestTimeout,
@@ -47,14 +52,22 @@ func newChanges(c *core, propose func(*statemachine.MemberChange, func(Applied, 
 // maxPendingChanges is how many changes may wait in a member. Nobody makes as many by hand.
 const maxPendingChanges = 64
 
-// ChangeMembers asks for a change of the cluster's members. A new member needs no id: it is given one here. With strict, a change is refused after which the
-// members that are there might be no majority. done is called in a later turn, as Propose's. An error with Applied.Index zero means that the outcome is unknown,
+// ChangeMembers asks for a change of the cluster's members. A new member needs no id: it is given one here.
+// done is called in a later turn, as Propose's. An error with Applied.Index zero means that the outcome is unknown,
 // unless CertainlyNotApplied says otherwise.
-func (m *Member) ChangeMembers(c statemachine.MemberChange, strict bool, done func(Applied, error)) {
-	m.changes.ask(c, strict, done)
+func (m *Member) ChangeMembers(c Change, done func(Applied, error)) { m.changes.ask(c, done) }
+
+// Change is a change of the members as somebody asks for it.
+type Change struct {
+	statemachine.MemberChange
+	// Strict refuses a change after which the members that are there might be no majority.
+	Strict bool
+	// Patience is that of Rank.
+	Patience Patience
 }
 
-func (ch *changes) ask(c statemachine.MemberChange, strict bool, done func(Applied, error)) {
+func (ch *changes) ask(asked Change, done func(Applied, error)) {
+	c := asked.MemberChange
 	refuse := func(err error) { ch.later(func() { done(Applied{}, err) }) }
 	switch {
 	case ch.stopping || ch.failed != nil:
@@ -64,18 +77,20 @@ func (ch *changes) ask(c statemachine.MemberChange, strict bool, done func(Appli
 		refuse(rpctypes.ErrGRPCRequestTooManyRequests)
 		return
 	}
-	if strict {
-		if err := ch.endangers(&c); err != nil {
-			ch.log(port.Warn, "refused a change of the members", "kind", int(c.Kind), "member", port.MemberID(c.Member.ID), "error", err)
-			refuse(err)
-			return
-		}
+	err := ch.strandsNewborns(&c)
+	if asked.Strict && err == nil {
+		err = ch.endangers(&c)
+	}
+	if err != nil {
+		ch.log(port.Warn, "refused a change of the members", "kind", int(c.Kind), "member", port.MemberID(c.Member.ID), "error", err)
+		refuse(err)
+		return
 	}
 	if c.Member.ID == 0 && (c.Kind == statemachine.AddVoter || c.Kind == statemachine.AddLearner) {
 		c.Member.ID = ch.newID(c.Member.PeerURLs)
 	}
 	ch.wanted = true
-	ch.window.add(ch.now(), Rank{}, memberChange{&c}, 0, done)
+	ch.window.add(ch.now(), Rank{}, memberChange{&c, asked.Patience}, 0, done)
 }
 
 // newID makes the id of a new member, as etcd does of a hash of its peer URLs. Where etcd adds the time, this adds whose change it is: two members never get
@@ -145,7 +160,7 @@ func (ch *changes) send(f *changeFlight) bool {
 // goOn makes a proposal of a change.
 func (ch *changes) goOn(f *changeFlight) {
 	for _, w := range ch.window.take(f) {
-		ch.propose(w.ask.MemberChange, w.done)
+		ch.propose(w.ask, w.done)
 	}
 }
 

@@ -214,6 +214,9 @@ func (s *seat) schedule(d time.Duration, do func()) {
 // turn runs do as one of the member's turns, now.
 func (s *seat) turn(do func()) {
 	do()
+	if err := s.member.CheckCalls(); err != nil {
+		s.c.t.Fatalf("member %d: %v", s.id, err)
+	}
 	s.member.EndTurn()
 }
 

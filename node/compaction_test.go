@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/transfer"
 	"github.com/detcd/detcd/node/watch"
+	"github.com/detcd/detcd/statemachine"
 )
 
 func compact(revision int64, physical bool) *pb.InternalRaftRequest {
@@ -118,8 +119,7 @@ func TestMember_AWatchIsAttachedInATurnThatHasApplied(t *testing.T) {
 		f.member.Receive(l.id, told)
 		old := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), From: new(uint64(l.id)), To: new(uint64(f.id)), Term: new(uint64(1)),
 			Snapshot: &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(1)), Term: new(uint64(1)), ConfState: f.member.confState}}}
-		f.member.transfers.Arrived(&transfer.Offer{From: l.id, Message: old}, &transfer.Arrived{})
-		f.member.transfers.Settle()
+		f.member.transfers.Arrived(&transfer.Offer{From: l.id, Message: old}, &transfer.Arrived{Machine: statemachine.New()}, func(bool) {})
 		f.member.Watch().Attach(watch.NewInterest([]byte("c"), nil, func() { heard++ }), 4)
 	})
 	if applied, _ := f.member.machine.Applied(); applied <= before {

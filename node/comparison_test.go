@@ -123,9 +123,7 @@ func TestComparison_TheAlarmEndsWithTheMember(t *testing.T) {
 	if !slices.Equal(l.corrupt(), []uint64{3}) || !c.seat(3).member.Status().Corrupt || l.member.Status().Corrupt {
 		t.Fatalf("the alarm names %v", l.corrupt())
 	}
-	l.turn(func() {
-		l.member.ChangeMembers(statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: 3}}, false, func(Applied, error) {})
-	})
+	l.change(statemachine.Remove, 3)
 	c.until("no alarm is up", func() bool { return len(l.corrupt()) == 0 })
 }
 

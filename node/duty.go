@@ -89,6 +89,7 @@ func (m *Member) listDuties() duties {
 		&m.stop,
 		&m.removed,
 		&m.departures,
+		&m.hints,
 		&m.handOvers,
 		&m.versions,
 		&m.stall,

@@ -47,7 +47,7 @@ func (p *proposals) release() {
 		return
 	}
 	for _, one := range p.early.list {
-		p.window.add(one.start, one.rank, proposal{request: one.request}, one.bytes, one.done)
+		p.window.add(one.start, one.rank, newProposal(one.rank, one.request), one.bytes, one.done)
 	}
 	p.early.list = nil
 }

@@ -191,3 +191,13 @@ func (s *entries) removes(id port.MemberID, last uint64) bool {
 			cc.GetType() == raftpb.ConfChangeRemoveNode && cc.GetNodeId() == uint64(id)
 	})
 }
+
+// changes counts the changes of the members that are in memory after one entry, and up to another.
+func (s *entries) changes(after, last uint64) (n int) {
+	for i := max(after, s.base.index); i < min(last, s.last()); i++ {
+		if s.list[i-s.base.index].GetType() != raftpb.EntryNormal {
+			n++
+		}
+	}
+	return n
+}

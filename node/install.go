@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
@@ -36,13 +35,11 @@ func (m *Member) install(a *transfer.Arrived) {
 	markInstallReading.HitIf(m.reads.window.count > 0)
 	markInstallProposing.HitIf(m.proposals.window.count > 0)
 	markInstallWatched.HitIf(m.hub.Stats().Interests > 0)
+	m.values.assertFilesAreKept(a.Machine)
 	m.values.succeeded()
 	m.setMachine(a.Machine)
 	m.unpublished, m.replaced = true, true
-	m.confState = &raftpb.ConfState{}
-	if err := proto.Unmarshal(a.Mark.ConfState, m.confState); err != nil {
-		panic(fmt.Sprintf("node: the configuration of a received snapshot can't be read: %v", err))
-	}
+	m.assertRaftHasTheMembers()
 	m.entries.reset(a.Mark.Index, a.Mark.Term)
 	m.entries.confState = m.confState
 	m.writer.marked = savedSnapshot{a.Mark.Index, a.Mark.Term, a.Bytes}

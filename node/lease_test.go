@@ -80,7 +80,7 @@ func TestLease_ExpiryIsBoundToItsTerm(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	forwards := 0
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if payload[0] == kindForward {
+		if MessageKind(payload) == "forward" {
 			if b, err := statemachine.Decode(payload[1:], format.Newest); err == nil && len(endsLeases(b.Requests)) > 0 {
 				forwards++
 			}

@@ -49,6 +49,7 @@ type Member struct {
 	stop        stop
 	removed     removed
 	departures  departures
+	hints       hints
 	handOvers   handOvers
 	versions    versions
 	failover    failover
@@ -80,7 +81,7 @@ func newMember(config Config, ports Ports) *Member {
 	m.relays = newRelays(c, &m.raft, m.acquaintance.knows)
 	m.crowd = crowd{core: c, stall: &m.stall}
 	m.proposals = newProposals(c, &m.relays, &m.compactions, &m.crowd)
-	m.changes = newChanges(c, m.proposals.proposeChange)
+	m.changes = newChanges(c, m.proposals, m.acquaintance.knows)
 	m.acquaintance = acquaintance{core: c, writer: &m.writer, propose: m.proposals.proposeBound}
 	m.reads = newReads(c, m.raft.readIndex, &m.views, &m.stall, &m.crowd)
 	m.eras = eras{core: c, raft: &m.raft, writer: &m.writer}
@@ -93,16 +94,18 @@ func newMember(config Config, ports Ports) *Member {
 	m.heartbeats = heartbeats{core: c}
 	m.catchUps = catchUps{core: c, raft: &m.raft, entries: m.entries, writer: &m.writer}
 	m.offers = offers{core: c, views: &m.views}
-	m.transfers = transfers{core: c, views: &m.views, offers: &m.offers, saving: m.snapshots.saving, stepPeer: m.peers.stepPeer, handleReady: m.handleReadyWithin, report: m.raft.reportSnapshot}
+	m.transfers = transfers{core: c, views: &m.views, offers: &m.offers, writer: &m.writer, saving: m.snapshots.saving, stepPeer: m.peers.stepPeer, handleReady: m.handleReadyWithin, report: m.raft.reportSnapshot}
 	m.transfers.open()
 	m.compactions = compactions{core: c, machine: &m.machine, views: &m.views}
 	m.past = past{core: c, writer: &m.writer}
 	m.retention = retention{core: c, entries: m.entries, writer: &m.writer, past: &m.past, awaited: m.transfers.awaited, pending: m.snapshots.pending}
-	m.values = valueFiles{core: c, machine: &m.machine, writer: &m.writer, past: &m.past, saving: m.snapshots.saving, shown: func() bool { return !m.replaced }}
+	m.values = valueFiles{core: c, machine: &m.machine, writer: &m.writer, past: &m.past, saving: m.snapshots.saving,
+		replacing: func() bool { return m.transfers.receiver.Installing() || m.replaced }}
 	m.snapshots = snapshots{core: c, views: &m.views, writer: &m.writer, retention: &m.retention, past: &m.past, values: &m.values, receiving: m.transfers.receiver.Expecting}
 	m.stop = stop{core: c, writer: &m.writer, handOver: m.raft.handOver, shutDown: m.shutDown}
 	m.removed = removed{core: c, writer: &m.writer, retire: m.retire}
-	m.departures = departures{core: c, writer: &m.writer, propose: m.proposals.proposeBound, gone: m.departed}
+	m.departures = departures{core: c, propose: m.proposals.proposeBound, gone: m.departed}
+	m.hints = hints{core: c, raft: &m.raft, entries: m.entries}
 	m.handOvers = handOvers{core: c, start: m.raft.handOver}
 	m.versions = versions{core: c, raise: m.proposals.proposeRaise}
 	m.failover = failover{core: c, raft: &m.raft, handleReady: m.handleReadyWithin}
@@ -163,9 +166,8 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 	switch kind {
 	case kindRaft:
 		return m.peers.receive(from, payload[1:])
-	case kindForward:
-		m.relays.forwarded(from, payload[1:])
-		return nil
+	case kindForward, kindForwardIn:
+		return m.relays.forwarded(from, payload)
 	case kindChunk:
 		return m.transfers.receiver.HandleChunk(from, payload)
 	case kindChunkAck:
@@ -178,8 +180,8 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 		return m.changes.asked(from, payload)
 	case kindReadyAnswer:
 		return m.changes.answered(payload)
-	case kindLeaving:
-		return m.hearLeaving(from, payload)
+	case kindCommitted:
+		return m.hints.receive(from, payload)
 	case kindHash:
 		return m.comparisons.receive(from, payload)
 	case kindValue:

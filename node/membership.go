@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/port"
@@ -38,27 +39,55 @@ func (m *Member) applyConfChange(e *raftpb.Entry) {
 	if err := proto.Unmarshal(e.GetData(), cc); err != nil {
 		panic(fmt.Sprintf("node: committed configuration change %d can't be read: %v", e.GetIndex(), err))
 	}
-	before := m.machine.Members()
 	if !m.applyChange(e, cc) {
 		cc = &raftpb.ConfChange{} // raft is told of every such entry, and of node 0 where nothing changes
 	}
 	if m.failed != nil {
 		return
 	}
-	m.confState = m.raft.ApplyConfChange(cc)
-	m.machine.SetConfState(encodeConfState(m.confState))
+	m.configure()
+	m.configureRaft(cc)
 	m.peersChanged = true
 	m.tellConfiguration(e.GetIndex())
-	if cc.GetType() == raftpb.ConfChangeRemoveNode {
-		m.departures.note(cc.GetNodeId(), before, e.GetIndex())
-		if cc.GetNodeId() == uint64(m.config.ID) {
-			m.removed.by = leaving{e.GetIndex(), e.GetTerm()}
-		}
+	if e.GetIndex() > m.entries.hardState.GetCommit() { // not what a start applies again
+		m.departures.follow()
 	}
 }
 
+// configureRaft tells raft of a change that the state has.
+func (m *Member) configureRaft(cc *raftpb.ConfChange) {
+	m.assertStateIsWhole() // raft may ask for a snapshot within this call
+	m.raft.ApplyConfChange(cc)
+	m.assertRaftHasTheMembers()
+}
+
+// configurationOf is raft's configuration of these members. The state's members are its one source.
+// What a snapshot or the log says of it is written for older builds and for etcd, and not read.
+func configurationOf(members []statemachine.MemberInfo) *raftpb.ConfState {
+	cs := &raftpb.ConfState{}
+	for _, m := range members {
+		if m.Learner {
+			cs.Learners = append(cs.Learners, m.ID)
+		} else {
+			cs.Voters = append(cs.Voters, m.ID)
+		}
+	}
+	return cs
+}
+
+// raftConfiguration asks raft whom it counts.
+func (c *core) raftConfiguration() *raftpb.ConfState {
+	var members []statemachine.MemberInfo
+	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		members = append(members, statemachine.MemberInfo{ID: id, Learner: pr.IsLearner})
+	})
+	return configurationOf(members)
+}
+
 func (m *Member) tellConfiguration(index uint64) {
-	m.ports.Observer.Reconfigured(Configuration{Index: index, Members: m.machine.Members(), Voters: m.confState.GetVoters(), Learners: m.confState.GetLearners()})
+	cs := m.raftConfiguration()
+	m.ports.Observer.Reconfigured(Configuration{Index: index, Members: m.machine.Members(),
+		Voters: cs.GetVoters(), Learners: cs.GetLearners()})
 }
 
 // applyChange applies the envelope of a configuration change. It reports whether that has changed anything.
@@ -131,6 +160,7 @@ func (m *Member) tellPeers() {
 // members, too: the founders of its cluster, or those whom it joins.
 func (m *Member) setPeers() {
 	m.peersChanged = false
+	m.departures.follow()
 	var peers []port.Peer
 	add := func(p port.Peer) {
 		if p.ID != m.config.ID && !slices.ContainsFunc(peers, func(o port.Peer) bool { return o.ID == p.ID }) {

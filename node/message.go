@@ -14,13 +14,14 @@ import (
 //
 //	kindRaft      a raftpb.Message, encoded
 //	kindForward   a statemachine.Envelope, encoded: what a follower has for the leader to propose
+//	kindForwardIn term uint64 | the same, for the leader of that term only; from format version 9 on
 //	kindChunk, kindChunkAck  a piece of a snapshot, and the answer: see package transfer
 //	kindLease     term uint64 | incarnation uint64 | sequence uint64 | floor uint64 | for each question: what uint8 | lease uint64
 //	kindLeaseAnswer  incarnation uint64 | sequence uint64 | for each answer: found uint8 | granted uint64 | remaining uint64
 //	kindNewborn      life uint64: a founding member with an empty disk asks whether the cluster lives, and knows it
 //	kindReady        incarnation uint64 | number uint64 | member uint64: does this learner keep up?
 //	kindReadyAnswer  incarnation uint64 | number uint64 | ready uint8
-//	kindLeaving      index uint64 | term uint64: a removed member tells which entry has removed it, and looks for somebody who tells it to go (leaving.go)
+//	kindCommitted    index uint64 | term uint64: this entry is committed (hints.go)
 //	kindHash         what uint8 | index uint64 | hash uint64: about the state hash at an entry (comparison.go)
 //	kindValue     what uint8 | revision uint64 | sub uint64 | length uint64 | key | key-value: about a value that is damaged on a disk (mending.go)
 //	kindNewbornAnswer  life uint64 | flags uint8 (1: knows, 2: written) | term uint64 | vouched uint64
@@ -37,9 +38,10 @@ const (
 	kindNewbornAnswer byte = 8
 	kindReady         byte = 9
 	kindReadyAnswer   byte = 10
-	kindLeaving       byte = 11
+	kindCommitted     byte = 11
 	kindHash          byte = 12
 	kindValue         byte = 13
+	kindForwardIn     byte = 14
 )
 
 // MessageKind names the kind of an encoded message, for traces.
@@ -50,7 +52,7 @@ func MessageKind(payload []byte) string {
 	switch payload[0] {
 	case kindRaft:
 		return "raft"
-	case kindForward:
+	case kindForward, kindForwardIn:
 		return "forward"
 	case kindChunk:
 		return "chunk"
@@ -68,8 +70,8 @@ func MessageKind(payload []byte) string {
 		return "ready"
 	case kindReadyAnswer:
 		return "ready-answer"
-	case kindLeaving:
-		return "leaving"
+	case kindCommitted:
+		return "committed"
 	case kindHash:
 		return "hash"
 	case kindValue:
@@ -88,6 +90,36 @@ func raftClass(m *raftpb.Message) port.Class {
 }
 
 var errShortMessage = errors.New("message is too short for its kind")
+
+// forward is a batch on its way to the leader of a term; 0: of any.
+type forward struct {
+	term  uint64
+	batch []byte
+}
+
+func (f forward) encode() []byte {
+	b := make([]byte, 0, 1+8+len(f.batch))
+	if f.term == 0 {
+		return append(append(b, kindForward), f.batch...)
+	}
+	return append(binary.LittleEndian.AppendUint64(append(b, kindForwardIn), f.term), f.batch...)
+}
+
+func decodeForward(b []byte) (forward, error) {
+	switch {
+	case b[0] == kindForward:
+		return forward{batch: b[1:]}, nil
+	case len(b) < 1+8:
+		return forward{}, errShortMessage
+	}
+	return forward{binary.LittleEndian.Uint64(b[1:]), b[1+8:]}, nil
+}
+
+// ForwardedBatch returns the encoded batch in a message of the kind "forward", for who looks on.
+func ForwardedBatch(payload []byte) []byte {
+	f, _ := decodeForward(payload) // none, if the message is too short
+	return f.batch
+}
 
 // newbornQuestion is what a member with an empty disk asks the other founding members. life tells its run from any other of this member.
 type newbornQuestion struct{ life uint64 }

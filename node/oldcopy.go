@@ -22,7 +22,7 @@ func (p *proposals) foreign(b *statemachine.Envelope, term uint64, encoded []byt
 	if b.Incarnation > p.incarnation || b.Sequence > p.window.newest {
 		return true
 	}
-	f := p.window.find(b.Sequence)
+	f := p.window.unanswered(b.Sequence)
 	return f != nil && (!f.load.left || term < f.load.since || !bytes.Equal(f.load.encoded, encoded))
 }
 

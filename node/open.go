@@ -93,7 +93,6 @@ func (m *Member) beginLog(found *wal.Found, r *wal.Recovered) error {
 func (m *Member) recover(r *wal.Recovered) error {
 	m.incarnation = r.Incarnation
 	m.setMachine(statemachine.New())
-	m.confState = &raftpb.ConfState{}
 	m.entries.hardState, m.entries.past, m.entries.snapshot = r.HardState, m.catchUps.past, m.offers.offer
 	if r.Snapshot != nil {
 		if err := m.snapshots.load(*r.Snapshot); err != nil {

@@ -14,7 +14,7 @@ import (
 type promotions struct {
 	*core
 	idle
-	change func(c statemachine.MemberChange, strict bool, done func(Applied, error))
+	change func(c Change, done func(Applied, error))
 	paces  map[uint64]*pace // of the learners that are connected; looked up, never ranged over
 	asked  bool             // a promotion is under way
 }
@@ -78,7 +78,8 @@ func (p *promotions) promote(id uint64) {
 	p.log(port.Info, "promoting a learner that has kept up for a while", "learner", port.MemberID(id), "while", p.config.HealthyAfter)
 	p.asked = true
 	delete(p.paces, id) // if nothing comes of it, the learner has to keep up for as long again
-	p.change(statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: id}, By: statemachine.Itself}, true, func(_ Applied, err error) {
+	promotion := statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: id}, By: statemachine.Itself}
+	p.change(Change{MemberChange: promotion, Strict: true}, func(_ Applied, err error) {
 		p.asked = false
 		if err != nil {
 			p.log(port.Warn, "a learner that has kept up is not promoted", "learner", port.MemberID(id), "error", err)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -51,7 +52,7 @@ func CertainlyNotApplied(err error) bool {
 // proposals are this member's own requests on their way to the log. Requests of one turn become one
 // batch. So what an entry costs (raft, the log, messages, the look whether it was applied already)
 // is paid once for all of them. A leader puts the batch into its log, a follower sends it to the
-// leader, again and again until it sees it applied.
+// leader, again and again until it sees it applied, or one of its callers has gone (abandoned.go).
 type proposals struct {
 	*core
 	window   *window[proposal, Applied, parcel]
@@ -67,12 +68,27 @@ type proposals struct {
 }
 
 type proposal struct {
-	request *pb.InternalRaftRequest    // nil: there is a change or a raise
-	address string                     // of the client; see Rank
-	change  *statemachine.MemberChange // of the members; nil: none
-	raise   format.Version             // of the cluster's format version; 0: none
+	request *pb.InternalRaftRequest // nil: there is a change or a raise
+	header  *pb.RequestHeader       // the request's, as it came
+	trace   uint64                  // likewise, its ID
+	address string                  // of the client; see Rank
+	// patience is the caller's; nil: the request is the member's own.
+	patience Patience
+	change   *statemachine.MemberChange // of the members; nil: none
+	raise    format.Version             // of the cluster's format version; 0: none
 	// term is the only one in which it may be put into the log; 0: any. See proposeBound.
 	term uint64
+}
+
+func newProposal(rank Rank, r *pb.InternalRaftRequest) proposal {
+	return proposal{request: r, header: r.Header, trace: r.ID, address: rank.Address, patience: rank.Patience}
+}
+
+// signed returns the request as it came. A batch takes out what it says of its caller and its trace,
+// and it may go into a second one.
+func (p *proposal) signed() *pb.InternalRaftRequest {
+	p.request.Header, p.request.ID = p.header, p.trace
+	return p.request
 }
 
 // parcel is the envelope of a flight: encoded once, however often it is sent.
@@ -82,6 +98,7 @@ type parcel struct {
 	term     uint64 // as proposal.term, which its requests have in common
 	left     bool   // sent to any leader: it may be in the log one day
 	since    uint64 // the term in which it was first sent to one; no entry of an earlier term has it
+	until    uint64 // the last term whose leader may put it into the log
 }
 
 type (
@@ -134,13 +151,13 @@ func (p *proposals) propose(rank Rank, request *pb.InternalRaftRequest, done fun
 		p.early.add(p.now(), rank, request, size, done)
 		return
 	}
-	p.window.add(p.now(), rank, proposal{request: request, address: rank.Address}, size, done)
+	p.window.add(p.now(), rank, newProposal(rank, request), size, done)
 }
 
 // proposeChange is propose for a change of the members. The cluster's format version must have a place for it.
-func (p *proposals) proposeChange(c *statemachine.MemberChange, done func(Applied, error)) {
+func (p *proposals) proposeChange(c memberChange, done func(Applied, error)) {
 	p.wanted = true
-	p.window.add(p.now(), itself, proposal{change: c}, 0, done)
+	p.window.add(p.now(), itself, proposal{change: c.MemberChange, patience: c.patience}, 0, done)
 }
 
 // alone says whether it is the only one of its envelope.
@@ -166,6 +183,7 @@ func (p *proposals) begin() {
 func (p *proposals) tick() {
 	p.giveUpEarly()
 	p.window.tick(p.now())
+	p.repack()
 }
 
 // stop answers everything that waits.
@@ -203,22 +221,30 @@ func (p *proposals) joins(f *batchFlight, r *proposed) bool {
 
 // send implements carrier: it proposes a batch if this member leads, else passes it to the leader; without a leader it waits for one.
 func (p *proposals) send(f *batchFlight) bool {
+	if f.class != ofTerm && (p.leader == 0 || !p.weed(f)) {
+		return false
+	}
 	if f.load.envelope == nil {
 		p.pack(f)
 	}
+	until := p.term
 	switch {
 	case f.class == ofTerm:
 		return p.sendBound(f)
-	case p.leader == 0:
-		return false
-	case !p.leads():
-		p.ports.Network.Send(p.leader, wayOf(f), append([]byte{kindForward}, f.load.encoded...))
-	case !p.relays.add(f.load.envelope, f.load.encoded):
-		return false
+	case p.leads():
+		if !p.relays.add(f.load.envelope, f.load.encoded) {
+			return false
+		}
+	case p.machine.Format() >= format.Departures:
+		p.ports.Network.Send(p.leader, wayOf(f), forward{p.term, f.load.encoded}.encode())
+	default:
+		until = math.MaxUint64 // the message may come late, to a leader of any term
+		p.ports.Network.Send(p.leader, wayOf(f), forward{batch: f.load.encoded}.encode())
 	}
 	if !f.load.left {
 		f.load.left, f.load.since = true, p.term
 	}
+	f.load.until = max(f.load.until, until)
 	return true
 }
 
@@ -245,7 +271,7 @@ func (p *proposals) pack(f *batchFlight) {
 	default:
 		requests := make([]*pb.InternalRaftRequest, len(f.requests))
 		for i := range f.requests {
-			requests[i] = f.requests[i].ask.request
+			requests[i] = f.requests[i].ask.signed()
 		}
 		e = p.batch(o, f, requests)
 	}
@@ -282,7 +308,7 @@ var markAppliedLate = mark.New("a batch is applied whose requests were given up 
 
 // answer answers an own batch that was applied at index.
 func (p *proposals) answer(sequence, index uint64, results []statemachine.Result) {
-	f := p.window.find(sequence)
+	f := p.window.unanswered(sequence)
 	if f == nil {
 		markAppliedLate.Hit()
 		return
@@ -308,7 +334,7 @@ var markAnswerInSnapshot = mark.Rare("a received snapshot holds a batch whose an
 // known here. Of a removed member the snapshot doesn't say what it holds.
 func (p *proposals) reconcile() {
 	removed := p.machine.Removed(uint64(p.config.ID))
-	for f := range p.window.underWay {
+	for f := range p.window.all {
 		if removed || p.machine.Seen(uint64(p.config.ID), p.incarnation, f.number) {
 			markAnswerInSnapshot.Hit()
 			p.window.giveUp(f, rpctypes.ErrGRPCTimeout)

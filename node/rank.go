@@ -13,6 +13,14 @@ type Rank struct {
 	// queue back. It is not refused for the number of requests that wait: there is one of them at most for
 	// each call that was let in.
 	Owed bool
+	// Patience says whether the caller still waits; nil: it always does. See abandoned.go.
+	Patience Patience
+}
+
+// Patience is a caller's. A member asks for it in its turns, until it has answered.
+type Patience interface {
+	// Ended is nil until the caller has gone, or its deadline has passed. It does not wait.
+	Ended() error
 }
 
 // itself is the rank of what a member asks for by itself.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -134,5 +135,27 @@ func TestRead_ThatWaitsForRoomIsAskedAsSoonAsThereIsSome(t *testing.T) {
 	c.until("the second read is answered", second.come)
 	if took := second.at.Sub(began); second.err != nil || took != 4*hop {
 		t.Errorf("it has taken %v, want two round trips: %v", took, second.err)
+	}
+}
+
+// A sole voter forgets in a crash that a promotion is committed, and leads at once. The promoted
+// member asks it for a read before it knows again how far the log was committed.
+func TestRead_ASoleVoterAnswersNobodyFromAnOldCommitIndex(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	one := c.elect(1).raised()
+	two := one.addLearner()
+	one.stall = 300 * time.Millisecond
+	one.propose(put("before", 0))
+	one.change(statemachine.Promote, 2)
+	c.run(2 * hop)
+	promotion := one.member.writer.lastIndex
+	c.lose = func(from, _ port.MemberID, p []byte) bool { return from == 1 && appendsBeyond(p, promotion) }
+	written := one.apply(put("a", 0)).Index
+	c.until("2 votes", func() bool { return !two.member.Status().Learner })
+	one.reopened()
+	c.lose = nil
+	read := two.read()
+	if c.until("the read is answered", read.come); read.err != nil || read.value < written {
+		t.Errorf("entry %d is acknowledged, and a later read sees entry %d, error %v", written, read.value, read.err)
 	}
 }

@@ -249,9 +249,6 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 	if e.leases && fresh {
 		m.leases.note(e.Requests, results)
 	}
-	if fresh {
-		m.departures.heard(e.Requests)
-	}
 	if e.own && fresh {
 		m.proposals.answer(e.Sequence, index, results)
 	}

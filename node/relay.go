@@ -42,18 +42,23 @@ func (r *relays) begin() {
 var markForwardedLate = mark.New("a batch is sent to a member that leads no more")
 
 // forwarded takes another member's batch.
-func (r *relays) forwarded(from port.MemberID, encoded []byte) {
-	if !r.leads() || r.stopping {
-		markForwardedLate.Hit()
-		return // the follower sends it again, to whoever leads then
+func (r *relays) forwarded(from port.MemberID, payload []byte) error {
+	f, err := decodeForward(payload)
+	if err != nil {
+		return err
 	}
-	e, err := r.scratch.Decode(encoded, r.config.KnownFormat)
+	if !r.leads() || r.stopping || f.term != 0 && f.term != r.term {
+		markForwardedLate.Hit()
+		return nil // the follower sends it again, to whoever leads then
+	}
+	e, err := r.scratch.Decode(f.batch, r.config.KnownFormat)
 	defer r.scratch.Forget()
 	if err != nil || e.Proposer != uint64(from) {
 		r.log(port.Warn, "dropped a forwarded request that can't be read", "from", from, "error", err)
-		return
+		return nil
 	}
-	r.add(e, encoded)
+	r.add(e, f.batch)
+	return nil
 }
 
 var (

@@ -17,7 +17,7 @@ var ErrRemoved = errors.New("node: this member has been removed from the cluster
 //
 // Or it has applied its removal itself. Then it does not end at once, as the others may not know yet that the removal is committed. To them it is still a member, whose vote
 // they may need. Where an odd number of voters is left, a majority of these can be one vote short of a majority of the members before: of 3 that were 4, 2 are enough now,
-// and 3 were needed before. So it stays until somebody tells it to go, and tells the others that its removal is committed (leaving). Where an even number is left, any majority of these is one of the members before, too, and it goes soon.
+// and 3 were needed before. So it stays until somebody tells it to go, and tells the others that its removal is committed (hints). Where an even number is left, any majority of these is one of the members before, too, and it goes soon.
 //
 // Meanwhile it has no part in the cluster as far as clients go: it sends them elsewhere.
 type removed struct {
@@ -29,7 +29,6 @@ type removed struct {
 	looked uint64 // the entry after which it was last looked for
 	gone   bool   // the removal is applied here
 	ticks  int    // since then
-	by     leaving
 	// owed are the answers to those who have asked this member for its removal. They are given when it ends: then the others know.
 	owed []func()
 }
@@ -67,9 +66,6 @@ func (r *removed) tick(port.Instant) {
 		if every := newbornWarnTimeouts * r.config.ElectionTicks; r.ticks%every == 0 && isPowerOfTwo(r.ticks/every) {
 			r.log(port.Warn, "this member has been removed, and waits for those who are left to know it: are they running, and can they be reached?")
 		}
-	}
-	for _, m := range r.machine.Members() {
-		r.ports.Network.Send(port.MemberID(m.ID), port.Urgent, r.by.encode())
 	}
 }
 

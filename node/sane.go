@@ -28,6 +28,8 @@ type peers struct {
 	handleReady func()
 }
 
+var markAskedTooEarly = mark.Rare("a sole voter is asked to confirm a read before an entry of its term is applied")
+
 // receive steps raft with another member's message.
 func (p *peers) receive(from port.MemberID, encoded []byte) error {
 	msg, err := decodeRaft(encoded)
@@ -49,6 +51,10 @@ func (p *peers) receive(from port.MemberID, encoded []byte) error {
 	case raftpb.MsgReadIndex:
 		if p.answered(from, msg) {
 			return nil
+		}
+		if p.soleVoter() && !p.appliedOwnTerm() {
+			markAskedTooEarly.Hit()
+			return nil // raft would answer at once: see reads.mayAsk. It is asked again
 		}
 	}
 	if p.outdated(from, msg) {

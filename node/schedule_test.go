@@ -23,7 +23,7 @@ func (s *seat) change(kind statemachine.MemberChangeKind, id port.MemberID) *out
 	if kind == statemachine.AddLearner {
 		change.Member.PeerURLs = s.c.peer(id).PeerURLs
 	}
-	s.turn(func() { s.member.ChangeMembers(change, false, o.is(s.c)) })
+	s.turn(func() { s.member.ChangeMembers(Change{MemberChange: change}, o.is(s.c)) })
 	return o
 }
 

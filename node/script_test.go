@@ -402,7 +402,7 @@ func (s *seat) askMembers(t *testing.T, d *datadriven.TestData, what string, wor
 		}
 		strict := len(words) > 1 && words[1] == "strict"
 		s.turn(func() {
-			s.member.ChangeMembers(change, strict, func(a Applied, err error) { tell("%s", appliedText(a, err)) })
+			s.member.ChangeMembers(Change{MemberChange: change, Strict: strict}, func(a Applied, err error) { tell("%s", appliedText(a, err)) })
 		})
 	case what == "move":
 		s.turn(func() {

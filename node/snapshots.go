@@ -1,11 +1,6 @@
 package node
 
 import (
-	"fmt"
-
-	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
-
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
@@ -54,10 +49,6 @@ func (s *snapshots) load(mark wal.SnapshotMark) error {
 	}
 	if err := expect(s.values.files, machine); err != nil {
 		return err
-	}
-	s.confState = &raftpb.ConfState{}
-	if err := proto.Unmarshal(mark.ConfState, s.confState); err != nil {
-		return fmt.Errorf("%w: the configuration in the log's snapshot mark %d can't be read: %w", wal.ErrCorrupt, mark.Index, err)
 	}
 	s.views.setMachine(machine)
 	s.writer.marked = savedSnapshot{mark.Index, mark.Term, size}
@@ -238,8 +229,6 @@ func (s *snapshots) take(again bool) {
 	})
 }
 
-var markSnapshotOvertaken = mark.Rare("a received snapshot overtakes the own one that is being written")
-
 // mark makes the log record a durable snapshot, and then lets go of what it replaces.
 func (s *snapshots) mark(mark wal.SnapshotMark, size int64) {
 	if again := s.writer.marked; mark.Index == again.index && mark.Term == again.term {
@@ -247,10 +236,8 @@ func (s *snapshots) mark(mark wal.SnapshotMark, size int64) {
 		return
 	}
 	if mark.Index <= s.writer.marked.index {
-		// A snapshot from another member overtook this one.
-		markSnapshotOvertaken.Hit()
-		s.busy = false
-		return
+		// None is begun while one is received, and both are written in one lane.
+		s.broken("an own snapshot of entry %d comes after one of entry %d", mark.Index, s.writer.marked.index)
 	}
 	s.writer.mark(mark, size, func() {
 		s.past.add(mark.Index, mark.Term, size)

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -66,4 +68,28 @@ func (ch *changes) endangers(c *statemachine.MemberChange) error {
 // reaches says whether this member has been connected to another one, or to itself, for some time.
 func (ch *changes) reaches(id uint64, longer time.Duration) bool {
 	return port.MemberID(id) == ch.config.ID || ch.ports.Network.ConnectedFor(port.MemberID(id)) > longer
+}
+
+var markStrands = mark.Rare("a removal is refused, as those who have begun would be no majority")
+
+// strandsNewborns refuses, strict or not, the removal of a voter after which those who have a log
+// would be no majority. In etcd the others need only be started then. Here a leader has to let them
+// in, and none could ever be elected. Of two voters, one lets the other in.
+func (ch *changes) strandsNewborns(c *statemachine.MemberChange) error {
+	begun := func(id uint64) bool { return port.MemberID(id) == ch.config.ID || ch.knows(port.MemberID(id)) }
+	voters := ch.confState.GetVoters()
+	if c.Kind != statemachine.Remove || !slices.Contains(voters, c.Member.ID) || !begun(c.Member.ID) {
+		return nil
+	}
+	left, unborn := len(voters)-1, 0
+	for _, id := range voters {
+		if !begun(id) {
+			unborn++
+		}
+	}
+	if unborn < 2 || left-unborn > left/2 {
+		return nil
+	}
+	markStrands.Hit()
+	return statemachine.ErrNotEnoughStarted
 }

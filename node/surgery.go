@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
@@ -132,7 +133,7 @@ func StandAlone(config Config, ports Ports) (left Remains, changed bool, err err
 		return left, false, errors.Join(fmt.Errorf("%w: by its log, which ends with entry %d, member %x is not one of cluster %x", ErrNotAlone, left.Index,
 			uint64(config.ID), config.ClusterID), r.found.Close())
 	}
-	if r.recovered.Empty || len(changes) == 0 {
+	if r.recovered.Empty || len(changes) == 0 && !r.changeIsOpen(left.Committed) {
 		return left, false, r.found.Close()
 	}
 	log, err := r.found.Begin()
@@ -143,6 +144,14 @@ func StandAlone(config Config, ports Ports) (left Remains, changed bool, err err
 	markStandsAlone.Hit()
 	markTailCounts.HitIf(left.Index > left.Committed)
 	return left, true, finishLog(log, batch, ports.SnapshotDisk)
+}
+
+// changeIsOpen says whether the log has a change of the members that is not known to be committed.
+// A start would not apply it, and so would wait for a member that it removes.
+func (r *remains) changeIsOpen(committed uint64) bool {
+	return slices.ContainsFunc(r.recovered.Entries, func(e *raftpb.Entry) bool {
+		return e.GetIndex() > committed && e.GetType() != raftpb.EntryNormal
+	})
 }
 
 // othersLeave are the changes after which a member is the only one, and votes.
@@ -158,26 +167,39 @@ func (r *remains) othersLeave(self uint64) (changes []statemachine.MemberChange)
 	return changes
 }
 
-// changeMembers makes entries of changes, and applies them. They are proposals of the member's in the incarnation that has just begun, in a term of its own. All that is in
-// the log is committed by them.
+// changeMembers makes entries of changes, and applies them. They are proposals of the member's in
+// the incarnation that has just begun, in a term of its own. All that is in the log is committed by
+// them. Farewells come last, so the removed members are never heard: they may still be a majority
+// that goes on by itself.
 func (r *remains) changeMembers(self uint64, changes []statemachine.MemberChange) wal.Batch {
 	last, term := r.machine.Applied()
 	term = max(term, r.recovered.HardState.GetTerm()) + termsApart
+	version := r.machine.Format()
 	var batch wal.Batch
-	for i := range changes {
-		changes[i].By = statemachine.Itself
-		var origin statemachine.Origin
-		if r.machine.Format() > format.Batches { // there no change has an origin
-			origin = statemachine.Origin{Proposer: self, Incarnation: r.recovered.Incarnation, Sequence: uint64(i + 1)}
-		}
-		e := statemachine.NewChange(origin, &changes[i], r.machine.Format())
-		entry := changeEntry(e.Change, e.Encode(r.machine.Format()))
+	next := func() statemachine.Origin {
+		return statemachine.Origin{Proposer: self, Incarnation: r.recovered.Incarnation,
+			Sequence: uint64(len(batch.Entries) + 1)}
+	}
+	write := func(entry *raftpb.Entry) {
 		last++
 		entry.Index, entry.Term = new(last), new(term)
 		batch.Entries = append(batch.Entries, entry)
-		if err := (&core{config: Config{KnownFormat: r.machine.Format()}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
+		if err := (&core{config: Config{KnownFormat: version}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
 			panic(fmt.Sprintf("node: a change of the members can't be read back: %v", err))
 		}
+	}
+	for i := range changes {
+		changes[i].By = statemachine.Itself
+		var origin statemachine.Origin
+		if version > format.Batches { // there no change has an origin
+			origin = next()
+		}
+		e := statemachine.NewChange(origin, &changes[i], version)
+		write(changeEntry(e.Change, e.Encode(version)))
+	}
+	for _, m := range r.machine.Departing() {
+		farewell := statemachine.NewBatch(next(), []*pb.InternalRaftRequest{statemachine.Farewell(m.ID)})
+		write(&raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: farewell.Encode(version)})
 	}
 	if members := r.machine.Members(); len(members) != 1 || members[0].Learner {
 		panic(fmt.Sprintf("node: member %x should be the only one after %d changes, but the members are %v", self, len(changes), members))

@@ -1,5 +1,11 @@
 package node
 
+import (
+	"slices"
+
+	"github.com/detcd/detcd/node/wal"
+)
+
 // Tail is the end of a member's log, for those who show it.
 type Tail struct {
 	// Last is the index of the last entry. All up to Durable are synced.
@@ -15,18 +21,58 @@ func (m *Member) Tail() Tail {
 	t := Tail{Last: m.writer.lastIndex, Durable: min(m.writer.lastIndex, m.entries.last())}
 	shown := uint64(len(t.Terms))
 	for back := range min(shown, t.Last) {
-		t.Terms[shown-1-back], _ = m.entries.Term(t.Last - back) // 0 where it is not durable
+		t.Terms[shown-1-back] = m.TermOf(t.Last - back)
 	}
 	for _, requests := range [][]appendRequest{m.writer.underWay, m.writer.queue} {
 		for i := range requests {
 			for _, e := range requests[i].batch.Entries {
 				t.Durable = min(t.Durable, e.GetIndex()-1)
 				t.UnsyncedBytes += len(e.GetData())
-				if e.GetIndex() <= t.Last && t.Last-e.GetIndex() < shown {
-					t.Terms[shown-1-(t.Last-e.GetIndex())] = e.GetTerm()
-				}
 			}
 		}
 	}
 	return t
+}
+
+// TermOf returns the term of an entry in raft's log, durable or not; 0 where the log does not have
+// it. Call it after a turn.
+func (m *Member) TermOf(index uint64) uint64 {
+	if index > m.writer.lastIndex {
+		return 0
+	}
+	for _, requests := range [][]appendRequest{m.writer.queue, m.writer.underWay} {
+		for _, r := range slices.Backward(requests) {
+			if es := r.batch.Entries; len(es) > 0 && index >= es[0].GetIndex() {
+				return es[index-es[0].GetIndex()].GetTerm()
+			}
+			if s := r.batch.Snapshot; r.install != nil && index == s.Index {
+				return s.Term
+			} else if r.install != nil {
+				return 0
+			}
+		}
+	}
+	term, _ := m.entries.Term(index) // 0 with an error
+	return term
+}
+
+// Progress is where raft stands in a member, for who checks it.
+type Progress struct {
+	wal.HardState
+	// Last is the index of the last entry.
+	Last uint64
+	// OpenChanges counts the changes of the members that are durable, and not known to be committed.
+	OpenChanges int
+	// Departing counts the removed members that have had no farewell.
+	Departing int
+}
+
+// CommitIndex returns raft's commit index. Call it after a turn.
+func (m *Member) CommitIndex() uint64 { return m.raftHardState().Commit }
+
+// Progress asks raft. Call it after a turn, or after Open: then it says what the disk has.
+func (m *Member) Progress() Progress {
+	p := Progress{HardState: m.raftHardState(), Last: m.writer.lastIndex, Departing: len(m.machine.Departing())}
+	p.OpenChanges = m.entries.changes(m.writer.durable.GetCommit(), p.Last)
+	return p
 }

@@ -21,6 +21,7 @@ type transfers struct {
 	*core
 	views    *views
 	offers   *offers
+	writer   *writer
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
 	// arrived is a snapshot that is durable and read back, while raft decides on it.
@@ -166,21 +167,23 @@ func (t *transfers) Judge(o *transfer.Offer) (transfer.Verdict, error) {
 // Busy implements transfer.Follower.
 func (t *transfers) Busy() bool { return t.saving() }
 
+var markArrivedForNothing = mark.Rare("a snapshot is received whole, and raft has no use for it any more")
+
 // Arrived implements transfer.Follower: raft decides on the snapshot.
-func (t *transfers) Arrived(o *transfer.Offer, a *transfer.Arrived) {
+func (t *transfers) Arrived(o *transfer.Offer, a *transfer.Arrived, settled func(there bool)) {
+	// A leader of an older build may name another configuration than the state's.
+	o.Message.Snapshot.Metadata.ConfState = configurationOf(a.Machine.Members())
 	t.arrived = a
 	if err := t.stepPeer(o.From, o.Message); err != nil {
 		t.log(port.Warn, "raft refused a snapshot", "from", o.From, "error", err)
 	}
-}
-
-var markArrivedForNothing = mark.Rare("a snapshot is received whole, and raft has no use for it any more")
-
-// Settle implements transfer.Follower.
-func (t *transfers) Settle() {
 	t.handleReady()
 	markArrivedForNothing.HitIf(t.arrived != nil)
-	t.arrived = nil // else raft had no use for it
+	t.arrived = nil
+	if t.failed == nil {
+		there := t.raft.BasicStatus().GetCommit() >= o.Mark.Index
+		t.writer.whenWritten(func() { settled(there) })
+	}
 }
 
 // Failed implements transfer.Follower.

@@ -34,10 +34,12 @@ type valueFiles struct {
 	writer  *writer
 	past    *past
 	saving  func() bool // a snapshot is being written, or older ones are being removed
-	shown   func() bool // readers get the present state from now on, and not a former one
-	files   *values.Files
-	busy    bool
-	start   start
+	// replacing says that a received state is being read back, or is not the one that readers get
+	// yet. Its values are in files that the present state knows nothing of.
+	replacing func() bool
+	files     *values.Files
+	busy      bool
+	start     start
 	// moved is how many bytes of values have left the memory since it was given back last.
 	moved int64
 	// tryAt is when to go on after there was no room.
@@ -388,7 +390,7 @@ func (v *valueFiles) succeeded() { v.former = append(v.former, v.machine.Machine
 
 // remove removes the files that nothing leads to any more.
 func (v *valueFiles) remove() {
-	if !v.shown() {
+	if v.replacing() {
 		return
 	}
 	v.former = slices.DeleteFunc(v.former, (*statemachine.Machine).Retire)
@@ -401,9 +403,6 @@ func (v *valueFiles) remove() {
 	for _, f := range v.whole() {
 		i := slices.IndexFunc(v.dead, func(d deadFile) bool { return d.number == f.Number })
 		if v.machine.FileUse(f.Number).Bytes > 0 {
-			if i >= 0 {
-				v.dead = slices.Delete(v.dead, i, i+1) // a received state has come that needs it
-			}
 			continue
 		}
 		switch {

@@ -262,7 +262,7 @@ func endsForARemovedValue(t *testing.T, oneLeaves bool) {
 		third := statemachine.MemberInfo{ID: 3}
 		leave := statemachine.MemberChange{Kind: statemachine.Remove, Member: third}
 		left := &outcome[Applied]{}
-		l.turn(func() { l.member.ChangeMembers(leave, false, left.is(c)) })
+		l.turn(func() { l.member.ChangeMembers(Change{MemberChange: leave}, left.is(c)) })
 		c.until("it is removed", left.come)
 		c.seat(3).kill()
 	}
@@ -302,7 +302,8 @@ func TestValueFiles_GoUnderSteadyUpdates(t *testing.T) {
 	})
 	l, most := c.leader().raised(), 0
 	for i := range 3000 {
-		l.apply(putValue(fmt.Sprint("k", i*7%20), incompressible(i, 2000)))
+		value := incompressible(i, 2000)
+		l.apply(putValue(fmt.Sprint("k", value[0]%20), value))
 		c.run(3 * time.Millisecond)
 		if i%100 == 99 {
 			l.apply(compact(l.member.machine.Revision()-50, false))

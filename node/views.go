@@ -32,6 +32,7 @@ type served struct {
 // setMachine makes a state this member's.
 func (s *views) setMachine(machine *statemachine.Machine) {
 	s.machine.Machine, s.core.machine = machine, readonly.MachineOf(machine)
+	s.configure()
 	machine.KeepOutside(s.outside)
 	machine.BeforeCompaction(func() {
 		s.lookAhead()
@@ -39,6 +40,12 @@ func (s *views) setMachine(machine *statemachine.Machine) {
 			s.compacting()
 		}
 	})
+}
+
+// configure derives raft's configuration from the state's members.
+func (s *views) configure() {
+	s.confState = configurationOf(s.machine.Members())
+	s.machine.SetConfState(encodeConfState(s.confState))
 }
 
 // publish makes a view of all that was applied what readers get from now on.

@@ -43,7 +43,9 @@ func TestViews_WithALearnerASoleVoterAsks(t *testing.T) {
 	add := statemachine.MemberChange{Kind: statemachine.AddLearner, LearnersMax: 1,
 		Member: statemachine.MemberInfo{ID: 2, PeerURLs: []string{"http://b:2380"}}}
 	added := false
-	l.turn(func() { l.member.ChangeMembers(add, false, func(_ Applied, err error) { added = err == nil }) })
+	l.turn(func() {
+		l.member.ChangeMembers(Change{MemberChange: add}, func(_ Applied, err error) { added = err == nil })
+	})
 	c.until("there is a learner", func() bool { return added })
 	if _, ok := l.member.TryLinearize(); ok {
 		t.Error("a member that has a learner answers a read without asking")

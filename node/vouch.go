@@ -1,10 +1,10 @@
 package node
 
 import (
+	"math"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
@@ -86,10 +86,8 @@ func (a *acquaintance) paired(newborn port.MemberID) bool {
 		return false
 	}
 	applied, _ := a.machine.Applied()
-	for _, e := range a.writer.entries.list {
-		if e.GetIndex() > applied && e.GetType() != raftpb.EntryNormal {
-			return false
-		}
+	if a.writer.entries.changes(applied, math.MaxUint64) > 0 {
+		return false
 	}
 	markPaired.Hit()
 	return true

@@ -353,15 +353,20 @@ func (w *window[Q, A, L]) sendUnsent(now port.Instant) {
 func (w *window[Q, A, L]) unsend(f *flight[Q, A, L]) { f.sent = false }
 
 // underWay walks over the flights that wait for an answer from elsewhere, oldest first. Flights may end meanwhile.
-func (w *window[Q, A, L]) underWay(yield func(*flight[Q, A, L]) bool) { w.walk(false, yield) }
+func (w *window[Q, A, L]) underWay(yield func(*flight[Q, A, L]) bool) {
+	w.all(func(f *flight[Q, A, L]) bool { return f.landed || yield(f) })
+}
 
 // landed walks over the flights that have landed, oldest first. Flights may end meanwhile.
-func (w *window[Q, A, L]) landed(yield func(*flight[Q, A, L]) bool) { w.walk(true, yield) }
+func (w *window[Q, A, L]) landed(yield func(*flight[Q, A, L]) bool) {
+	w.all(func(f *flight[Q, A, L]) bool { return !f.landed || yield(f) })
+}
 
-func (w *window[Q, A, L]) walk(landed bool, yield func(*flight[Q, A, L]) bool) {
+// all walks over both.
+func (w *window[Q, A, L]) all(yield func(*flight[Q, A, L]) bool) {
 	w.looping++
 	for _, f := range w.flights {
-		if !f.over && f.landed == landed && !yield(f) {
+		if !f.over && !yield(f) {
 			break
 		}
 	}
@@ -369,27 +374,42 @@ func (w *window[Q, A, L]) walk(landed bool, yield func(*flight[Q, A, L]) bool) {
 	w.sweep()
 }
 
-// find returns the flight under way that has a number, nil if there is none. None has the number 0.
+// find returns the flight under way that has a number, nil if there is none.
 func (w *window[Q, A, L]) find(number uint64) *flight[Q, A, L] {
+	if f := w.unanswered(number); f != nil && !f.landed {
+		return f
+	}
+	return nil
+}
+
+// unanswered is find for flights that have landed, too. None has the number 0.
+func (w *window[Q, A, L]) unanswered(number uint64) *flight[Q, A, L] {
 	if number == 0 {
 		return nil
 	}
 	for _, f := range w.flights {
-		if f.number == number && !f.over && !f.landed {
+		if f.number == number && !f.over {
 			return f
 		}
 	}
 	return nil
 }
 
-// land notes that a flight has its answer from elsewhere, and waits for something here before its requests can be answered. It is not sent
-// again and makes room for another; its requests still time out.
+// land notes that a flight waits for something here before its requests can be answered. It is not
+// sent again and makes room for another; its requests still time out.
 func (w *window[Q, A, L]) land(f *flight[Q, A, L]) {
 	if f.landed || f.over {
 		panic(fmt.Sprintf("node: flight %d lands, but landed: %v, over: %v", f.number, f.landed, f.over))
 	}
 	f.landed = true
 	w.lighten(f)
+}
+
+// relaunch sends the requests of a flight as a new one.
+func (w *window[Q, A, L]) relaunch(now port.Instant, f *flight[Q, A, L]) {
+	next := &flight[Q, A, L]{requests: f.requests, class: f.class, bytes: f.bytes, cost: f.cost}
+	w.end(f)
+	w.launch(now, next)
 }
 
 // lighten notes that a flight is under way no more.
@@ -412,6 +432,23 @@ func (w *window[Q, A, L]) giveUp(f *flight[Q, A, L], err error) {
 	w.fail(f.requests, err)
 	w.end(f)
 	w.sweep()
+}
+
+// giveUpSome ends some of a flight's requests with an error, and the flight if none is left.
+func (w *window[Q, A, L]) giveUpSome(f *flight[Q, A, L], some func(waiter[Q, A]) bool, err error) {
+	var out []waiter[Q, A]
+	f.requests = slices.DeleteFunc(f.requests, func(r waiter[Q, A]) bool {
+		is := some(r)
+		if is {
+			out = append(out, r)
+		}
+		return is
+	})
+	w.fail(out, err)
+	if len(f.requests) == 0 {
+		w.end(f)
+		w.sweep()
+	}
 }
 
 // giveUpOfTerm ends all that came by addForTerm with an error.

@@ -213,8 +213,11 @@ func (w *writer) whenCommitted(index uint64, done func()) {
 		done()
 		return
 	}
-	w.queue = append(w.queue, appendRequest{done: done})
+	w.whenWritten(done)
 }
+
+// whenWritten calls done once all is durable that raft has handed over so far.
+func (w *writer) whenWritten(done func()) { w.queue = append(w.queue, appendRequest{done: done}) }
 
 var markWriteShared = mark.New("entries and a snapshot's mark share a write of the log")
 

@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 // benchBatch is how many puts a batch of the benchmarks holds; a view is published after each.

@@ -3,9 +3,10 @@ package statemachine_test
 import (
 	"testing"
 
-	"github.com/detcd/detcd/statemachine"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/statemachine"
 )
 
 type ops = []*pb.RequestOp

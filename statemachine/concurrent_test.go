@@ -7,8 +7,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/detcd/detcd/statemachine"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine"
 )
 
 // TestView_ReadWhileTheMachineGoesOn has goroutines check views while keys are created, changed, deleted and compacted away. Each

@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
+
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // batchOf frames bodies as the requests of a batch in format version 2.

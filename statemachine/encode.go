@@ -118,13 +118,18 @@ func (d *decoder) bytes() []byte {
 
 func (d *decoder) string() string { return string(d.bytes()) }
 
-func (d *decoder) strings() (list []string) {
+// count reads how many items follow.
+func (d *decoder) count() uint64 {
 	n := d.uvarint()
 	if n > uint64(len(d.b)) { // each takes a byte at least
 		d.fail()
-		return nil
+		return 0
 	}
-	for range n {
+	return n
+}
+
+func (d *decoder) strings() (list []string) {
+	for range d.count() {
 		list = append(list, d.string())
 	}
 	return list

@@ -19,6 +19,9 @@ type head struct {
 	clusterVersion string
 	downgrade      Downgrade
 	auth           authHead
+	// departing are the removed members without a farewell: see departure.go. The list is never
+	// changed in place. It is not part of the state hash, as older snapshots lack it.
+	departing []MemberInfo
 }
 
 // authHead is what there is of authentication beside users and roles.
@@ -38,7 +41,7 @@ func (h *head) append(b []byte) []byte {
 	b = binary.AppendVarint(binary.AppendVarint(b, h.rev), h.compacted)
 	b = appendString(appendString(b, h.confState), h.clusterVersion)
 	b = appendString(appendBool(b, h.downgrade.Enabled), h.downgrade.Target)
-	return h.appendAuth(b)
+	return h.appendDeparting(h.appendAuth(b))
 }
 
 // appendAuth appends what format versions before Users have no place for.
@@ -61,6 +64,9 @@ func (d *decoder) head(version format.Version) (h head) {
 	h.auth.revision = 1
 	if version.Parts().State >= format.Users {
 		h.auth = authHead{enabled: d.bool(), revision: d.uvarint(), since: d.uvarint(), tokenKey: append([]byte(nil), d.bytes()...)}
+	}
+	if version.Parts().State >= format.Departures {
+		h.departing = d.departing()
 	}
 	return h
 }

@@ -140,6 +140,7 @@ func (m *Machine) setMember(c MemberChange) {
 		m.members.remove(one)
 		m.sessions.remove(session{proposer: one.ID})
 		m.removed.put(one.ID)
+		m.beginDeparture(one)
 		return
 	}
 	m.members.put(one)
@@ -171,10 +172,11 @@ func pbMembers(members []MemberInfo) []*pb.Member {
 	return list
 }
 
-// publishMember notes what a member says of itself. If there is no such member, it notes nothing.
+// publishMember notes what a member says of itself. If there is no such member, it is a farewell.
 func (m *Machine) publishMember(r *membershippb.ClusterMemberAttrSetRequest) {
 	one, ok := m.members.get(MemberInfo{ID: r.GetMember_ID()})
 	if !ok {
+		m.endDeparture(r.GetMember_ID())
 		return
 	}
 	one.Name = r.GetMemberAttributes().GetName()
@@ -187,3 +189,6 @@ func (m *Machine) SetConfState(encoded []byte) {
 	m.confState = slices.Clone(encoded)
 	m.changed = true
 }
+
+// ConfState is what SetConfState was given last.
+func (m *Machine) ConfState() []byte { return m.confState }

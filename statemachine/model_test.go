@@ -5,14 +5,15 @@ import (
 	"io"
 	"testing"
 
-	"github.com/detcd/detcd/linearizability/model"
-	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
+
+	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // held is a view that a slow reader keeps, and the model as of its making.

@@ -5,8 +5,9 @@ import (
 	"errors"
 	"io"
 
-	"github.com/detcd/detcd/statemachine"
 	"pgregory.net/rapid"
+
+	"github.com/detcd/detcd/statemachine"
 )
 
 // valueFiles are files of values in memory. Pieces are in files of a few; a difference is what is left

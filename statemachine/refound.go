@@ -18,6 +18,7 @@ func (m *Machine) Refound(members []MemberInfo, confState []byte) {
 		o.PeerURLs, o.ClientURLs = slices.Clone(o.PeerURLs), slices.Clone(o.ClientURLs)
 		m.members.put(o)
 	}
+	m.departing = nil
 	m.SetConfState(confState)
 }
 

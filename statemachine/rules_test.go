@@ -6,11 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/statemachine"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/statemachine"
 )
 
 // member applies requests to a machine one by one, each as a batch of its own.

@@ -64,7 +64,7 @@ func (f *fake) Gone(port.MemberID)                  {}
 
 func (f *fake) Dismissed(port.MemberID) {}
 
-func (f *fake) ChangeMembers(statemachine.MemberChange, bool, func(node.Applied, error)) {}
+func (f *fake) ChangeMembers(node.Change, func(node.Applied, error)) {}
 
 func (f *fake) HandOver(port.MemberID, func(error)) {}
 

@@ -246,7 +246,7 @@ func (m *fakeMember) Status() node.Status {
 func (m *fakeMember) Renew(int64, func(int64, error)) { panic("not expected") }
 
 // ChangeMembers implements call.Replica; nothing that is tested with this member calls it.
-func (m *fakeMember) ChangeMembers(statemachine.MemberChange, bool, func(node.Applied, error)) {
+func (m *fakeMember) ChangeMembers(node.Change, func(node.Applied, error)) {
 	panic("not expected")
 }
 

@@ -28,8 +28,8 @@ type Caller struct {
 	// Its call waits for one, for as long as the member expects one (node.Status.ExpectsLeader).
 	// Then it is refused.
 	RequiresLeader bool
-	// Gone says that the client waits no longer, as the call comes: ErrClientGone or ErrClientLate. Nil: it waits.
-	Gone error
+	// Patience ends with ErrClientGone or ErrClientLate; nil: it never does.
+	Patience node.Patience
 	// known: it has been found out already whose the token is; unproved is why nobody's, or nil.
 	known    bool
 	unproved error
@@ -37,8 +37,16 @@ type Caller struct {
 
 // inside is the caller of the calls that a call makes on its way. The client's condition was checked as the first one entered, and who the caller is, too.
 func (c Caller) inside() Caller {
-	c.RequiresLeader, c.Gone, c.known, c.unproved = false, nil, true, nil
+	c.RequiresLeader, c.known, c.unproved = false, true, nil
 	return c
+}
+
+// gone says why the client waits no longer; nil: it waits.
+func (c *Caller) gone() error {
+	if c.Patience == nil {
+		return nil
+	}
+	return c.Patience.Ended()
 }
 
 // Local is what a call can have of its member at once. Any goroutine may call it, where the member is not within its turns.
@@ -57,7 +65,7 @@ type Local interface {
 //     little. A client may ask for a member that knows of a leader (Caller.RequiresLeader): that
 //     comes with the call and, as in etcd, is looked at before the request.
 //  2. Is the request well-formed (Unary.Begin)? What no member would take certainly has no effect.
-//     The call of a client that waits no longer (Caller.Gone) ends here, too.
+//     The call of a client that waits no longer (Caller.Patience) ends here, too.
 //  3. Who is the caller (Tokens)? That costs more, and what follows may depend on it.
 //  4. Can this member write (refuseWrite), and is there room (overQuota, isShort)? Two refusals come
 //     later: the member's, when too many requests wait in it, and the log's, while an alarm is up
@@ -285,7 +293,7 @@ func (g *Gate) Open(who Caller, at Local, s *Stream) (Caller, error) {
 		return who, err
 	}
 	if s.Anonymous {
-		who.RequiresLeader, who.Gone = false, nil // the condition was checked
+		who.RequiresLeader = false // the condition was checked
 		return who, nil
 	}
 	return g.pass(who, at)

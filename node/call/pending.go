@@ -77,7 +77,7 @@ type Replica interface {
 	Renew(id int64, done func(ttl int64, err error))
 	TimeToLive(id int64, done func(t node.LeaseTTL, err error))
 	LeaseEnds() []lessor.End
-	ChangeMembers(c statemachine.MemberChange, strict bool, done func(node.Applied, error))
+	ChangeMembers(c node.Change, done func(node.Applied, error))
 	HandOver(to port.MemberID, done func(error))
 	AwaitLeader(done func(error))
 	AwaitValue(v *statemachine.ValueError, done func())
@@ -118,7 +118,7 @@ func (q *Question) Ask(m Replica, need Need) {
 			q.applied = func(a node.Applied, err error) { q.done(Result{Applied: a, Err: err}) }
 		}
 		if need.Kind == ChangeMembers {
-			m.ChangeMembers(*need.Change, need.Strict, q.applied)
+			m.ChangeMembers(node.Change{MemberChange: *need.Change, Strict: need.Strict, Patience: need.Patience}, q.applied)
 			return
 		}
 		m.Propose(need.Rank, need.Request, q.applied)
@@ -216,7 +216,7 @@ func (p *Pending[Req, Resp]) look() {
 		return
 	}
 	// A client may make requests and reset them at once, as fast as it can send. What each costs is then a goroutine, and little more.
-	if p.err = Impatient(p.who.Gone, p.step.Kind); p.err != nil {
+	if p.err = Impatient(p.who.gone(), p.step.Kind); p.err != nil {
 		return
 	}
 	p.first = p.method.Mends != nil && p.method.Mends(p.request)

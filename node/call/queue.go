@@ -68,6 +68,7 @@ func (c *contender) start(method string) (cancel func()) {
 	c.patience = withdrawals
 	c.gate.admit(c.who, c.member, method, nil, func(who Caller, err error) {
 		c.who = who
+		c.who.Patience = nil // it must learn what came of its entry, and take that back: see cancel
 		switch {
 		case c.over: // cancelled while it waited for a leader
 		case err != nil:

@@ -42,5 +42,9 @@ func asksForHealth(r *pb.RangeRequest) bool {
 
 // rank says where the call stands among others.
 func (p *Pending[Req, Resp]) rank() node.Rank {
-	return node.Rank{Client: p.who.Client(), Address: p.who.Address, First: p.first}
+	rank := node.Rank{Client: p.who.Client(), Address: p.who.Address, First: p.first}
+	if !p.raising { // the alarm is not the client's to give up
+		rank.Patience = p.who.Patience
+	}
+	return rank
 }

@@ -54,7 +54,7 @@ func Replace(m Replica, r Replacement, done func(error)) {
 			done(nil)
 		case there:
 			remove := statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: uint64(r.Old)}, By: statemachine.Itself}
-			m.ChangeMembers(remove, r.Strict, func(_ node.Applied, err error) {
+			m.ChangeMembers(node.Change{MemberChange: remove, Strict: r.Strict}, func(_ node.Applied, err error) {
 				if err != nil && !errors.Is(err, rpctypes.ErrGRPCMemberNotFound) {
 					done(fmt.Errorf("remove member %x: %w", uint64(r.Old), err))
 					return
@@ -90,7 +90,7 @@ func (r *Replacement) add(m Replica, done func(error)) {
 	c := statemachine.MemberChange{
 		Kind: statemachine.AddLearner, Member: statemachine.MemberInfo{PeerURLs: slices.Sorted(slices.Values(r.PeerURLs))}, By: statemachine.Itself,
 	}
-	m.ChangeMembers(c, r.Strict, func(_ node.Applied, err error) {
+	m.ChangeMembers(node.Change{MemberChange: c, Strict: r.Strict}, func(_ node.Applied, err error) {
 		if err != nil {
 			err = fmt.Errorf("add a member in the place of %x: %w", uint64(r.Old), err)
 		}

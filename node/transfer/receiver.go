@@ -26,10 +26,10 @@ type Follower interface {
 	Judge(o *Offer) (Verdict, error)
 	// Busy says whether an own snapshot is being written. Then the offer waits: see Receiver.Resume.
 	Busy() bool
-	// Arrived is told of a snapshot that is durable on the disk and was read back. When it returns the leader is told that it is here.
-	Arrived(o *Offer, a *Arrived)
-	// Settle is called after the leader was told.
-	Settle()
+	// Arrived is told of a snapshot that is durable on the disk and was read back. The member calls
+	// settled once what it has made of the snapshot is durable, too: there says whether it has come
+	// as far. Only then is the leader told, and another snapshot taken.
+	Arrived(o *Offer, a *Arrived, settled func(there bool))
 	// Failed says whether the member has ended. Work of a lane that is done later changes nothing then.
 	Failed() bool
 	// Fail ends the member: its disk failed.
@@ -118,7 +118,7 @@ func NewReceiver(follower Follower, options ReceiverOptions) *Receiver {
 	return &Receiver{follower: follower, options: options}
 }
 
-// Installing says whether a snapshot is on its way here, or being read back.
+// Installing says whether a snapshot is on its way here, is being read back, or is not settled.
 func (r *Receiver) Installing() bool { return r.incoming != nil }
 
 // Expecting says whether a snapshot is on its way here, or waits to be.
@@ -341,18 +341,23 @@ func (in *incoming) readBack(disk port.Disk, known format.Version, outside state
 // written goes on when chunks are on the disk. a is the whole snapshot, nil if chunks are lacking yet.
 func (r *Receiver) written(in *incoming, chunks int, a *Arrived) {
 	in.writing = false
-	in.written += uint32(chunks)
 	in.lastProgress = r.follower.Now()
 	if a == nil {
+		in.written += uint32(chunks)
 		r.want(in)
 		r.write(in)
 		return
 	}
-	r.incoming = nil
-	r.done.from, r.done.stream = in.From, in.stream
-	r.follower.Arrived(in.Offer, a)
-	r.answer(in.From, ack{stream: in.stream, next: in.next, state: complete})
-	r.follower.Settle()
+	// The last chunks stay unanswered meanwhile, so the leader sends them again if the answer is lost.
+	r.follower.Arrived(in.Offer, a, func(there bool) {
+		r.incoming = nil
+		if !there {
+			r.answer(in.From, ack{stream: in.stream, state: refused})
+			return
+		}
+		r.done.from, r.done.stream = in.From, in.stream
+		r.answer(in.From, ack{stream: in.stream, next: in.next, state: complete})
+	})
 }
 
 // abort forgets the stream that is being received.
@@ -389,7 +394,7 @@ func (r *Receiver) Tick() {
 	switch {
 	case in == nil:
 	case in.whole:
-		r.want(in) // it is being read back, which takes a while
+		r.want(in) // it is being read back and installed, which takes a while
 	case r.follower.Now().Sub(in.lastProgress) >= GiveUpTicks*r.options.TickInterval:
 		markReceiptGivenUp.Hit()
 		r.abort()

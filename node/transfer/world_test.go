@@ -238,14 +238,12 @@ func (f *follower) Judge(o *Offer) (Verdict, error) {
 func (f *follower) Busy() bool { return f.busy }
 
 // Arrived implements Follower.
-func (f *follower) Arrived(_ *Offer, a *Arrived) {
+func (f *follower) Arrived(_ *Offer, a *Arrived, settled func(bool)) {
 	f.arrived = append(f.arrived, a)
 	f.machine = a.Machine
 	f.machine.Publish()
+	settled(true)
 }
-
-// Settle implements Follower.
-func (f *follower) Settle() {}
 
 // Failed implements Follower.
 func (f *follower) Failed() bool { return f.failed != nil }

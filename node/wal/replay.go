@@ -89,6 +89,9 @@ func (p *replay) run() (err error) {
 		if err != nil {
 			return err
 		}
+		if i == len(p.segments)-1 {
+			p.uncacheTail(r)
+		}
 		off, err := p.readHeader(r, i, stopped)
 		if err == nil {
 			stopped, err = p.records(r, s, off)
@@ -114,6 +117,21 @@ func (p *replay) run() (err error) {
 	}
 	return nil
 }
+
+// uncacheTail makes what is not known to be durable come from the disk itself. After a failed sync
+// Linux counts the pages as clean, and still shows them. A start that took such a batch for written
+// would write behind a hole, as no later sync writes it.
+func (p *replay) uncacheTail(r *reader) {
+	var from int64
+	if p.reach != nil && p.reach.Seq == r.seq {
+		from = p.reach.Offset &^ (pageBytesMost - 1)
+	}
+	port.Uncache(r.file, from, r.size-from)
+}
+
+// pageBytesMost is the size of the largest pages that a system caches a file in. It drops whole
+// ones only.
+const pageBytesMost = 2 << 20
 
 func (p *replay) open(s *segment) (*reader, error) {
 	f, err := p.disk.Open(s.name())

@@ -36,6 +36,10 @@ const (
 	Reserve
 	// Authors has who wrote each version of a key, from where and when, in entries and in the state.
 	Authors
+	// Departures has the state say which removed members may still be needed for a vote. Members
+	// without a leader tell each other what is committed, and a batch is sent to the leader of one
+	// term. Entries are as before.
+	Departures
 )
 
 const (
@@ -63,6 +67,7 @@ var table = [...]Parts{
 	ValueFiles: {Envelope: Users, State: Users},
 	Reserve:    {Envelope: Users, State: Reserve},
 	Authors:    {Envelope: Authors, State: Authors},
+	Departures: {Envelope: Authors, State: Departures},
 }
 
 // Parts returns the formats that belong to v, which must be a version that this package names.

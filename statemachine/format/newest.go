@@ -2,4 +2,4 @@
 
 package format
 
-const newest = Authors
+const newest = Departures

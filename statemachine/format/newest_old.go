@@ -2,4 +2,4 @@
 
 package format
 
-const newest = Authors - 1
+const newest = Departures - 1

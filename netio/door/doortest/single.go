@@ -237,11 +237,11 @@ func (t turns) TimeToLive(id int64, done func(node.LeaseTTL, error)) {
 	t.Later = append(t.Later, func() { done(node.LeaseTTL{Granted: l.TTL, Remaining: l.TTL, Found: found}, nil) })
 }
 
-func (t turns) ChangeMembers(c statemachine.MemberChange, _ bool, done func(node.Applied, error)) {
+func (t turns) ChangeMembers(c node.Change, done func(node.Applied, error)) {
 	if c.Member.ID == 0 {
 		c.Member.ID = 100 + t.sequence
 	}
-	result := t.applyEnvelope(statemachine.NewChange(statemachine.Origin{}, &c, t.Machine.Format()))
+	result := t.applyEnvelope(statemachine.NewChange(statemachine.Origin{}, &c.MemberChange, t.Machine.Format()))
 	t.Later = append(t.Later, func() { done(node.Applied{Response: result.Response, Index: t.index, Term: 2}, result.Err) })
 }
 

@@ -1,6 +1,8 @@
 package rpcserver
 
 import (
+	"context"
+
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 
@@ -48,11 +50,17 @@ func (s *Server) Hold() { s.writers.hold() }
 // itself; the rest is for others. It does not wait for clients.
 func (s *Server) Release(free func() bool) { s.writers.help(free) }
 
-// Wanted says whether the client still waits for an answer.
-func (c *Call) Wanted() bool {
+// Err says why the client waits for an answer no longer, as a context does; nil: it waits.
+func (c *Call) Err() error {
+	if at := c.request.Deadline; at != 0 && at <= c.conn.server.now() {
+		return context.DeadlineExceeded
+	}
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	return !c.conn.broken && c.conn.rpc.Answerable(c.request.Stream)
+	if c.conn.broken || !c.conn.rpc.Answerable(c.request.Stream) {
+		return context.Canceled
+	}
+	return nil
 }
 
 // largeAnswer is from how many bytes on an answer is sent piece by piece.

@@ -284,11 +284,11 @@ func TestQuickCalls_OfClientsThatHaveGone(t *testing.T) {
 	p.request(1, false)
 	p.WriteData(1, true, framed(""))
 	c := <-calls
-	if !c.Wanted() {
+	if c.Err() != nil {
 		t.Error("its client waits")
 	}
 	p.WriteRSTStream(1, http2.ErrCodeCancel)
-	for c.Wanted() {
+	for c.Err() == nil {
 		time.Sleep(time.Millisecond)
 	}
 	c.Answer(mem.BufferSlice{mem.SliceBuffer("x")})
@@ -296,7 +296,7 @@ func TestQuickCalls_OfClientsThatHaveGone(t *testing.T) {
 	p.WriteData(3, true, framed(""))
 	c = <-calls
 	p.Close()
-	for c.Wanted() {
+	for c.Err() == nil {
 		time.Sleep(time.Millisecond)
 	}
 	c.Fail(status.New(codes.Aborted, ""))

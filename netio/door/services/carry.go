@@ -3,6 +3,7 @@ package services
 import (
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
@@ -23,8 +24,20 @@ func (srv *Server) callerOf(ctx context.Context) call.Caller {
 		}
 	}
 	who := srv.caller(headerOf(ctx), secured, addressOf(ctx))
-	who.Gone = patience(ctx.Err())
+	who.Patience = contextPatience{ctx}
 	return who
+}
+
+// contextPatience is that of a call with a context.
+type contextPatience struct{ ctx context.Context }
+
+// Ended implements node.Patience. It looks at the clock: after the process has stood still, the
+// member may take a turn before the context's timer has gone off.
+func (p contextPatience) Ended() error {
+	if at, has := p.ctx.Deadline(); has && !time.Now().Before(at) {
+		return call.ErrClientLate
+	}
+	return patience(p.ctx.Err())
 }
 
 // caller is callerOf for a request whose header and connection are known.

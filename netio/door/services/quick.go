@@ -125,9 +125,14 @@ func (q *quickMethod[Req, Resp]) begin(srv *Server, m *method, at *rpcserver.Cal
 	}
 	c.Message = nil
 	srv.begun(m, c.Field)
-	c.pending.Begin(srv.gate, srv.backend, srv.caller(c.Field, c.Peer().TLS, c.Peer().Host), q.unary(srv), c.request)
+	who := srv.caller(c.Field, c.Peer().TLS, c.Peer().Host)
+	who.Patience = c
+	c.pending.Begin(srv.gate, srv.backend, who, q.unary(srv), c.request)
 	return c.goOn()
 }
+
+// Ended implements node.Patience.
+func (c *quickCall[Req, Resp]) Ended() error { return patience(c.Err()) }
 
 func (q *quickMethod[Req, Resp]) newCall() *quickCall[Req, Resp] {
 	if c, ok := q.spare.Get().(*quickCall[Req, Resp]); ok {
@@ -204,10 +209,7 @@ func (c *quickCall[Req, Resp]) awaitTurn() (err error) {
 		return err
 	}
 	c.Work.Step(nil)
-	if !c.Wanted() {
-		return call.ErrClientGone
-	}
-	return nil
+	return c.Ended()
 }
 
 func (c *quickCall[Req, Resp]) askFor(w call.Wait) {

@@ -1,0 +1,87 @@
+package node
+
+import (
+	"encoding/binary"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// hints spread what is committed where there is no leader to do that.
+//
+// Raft takes a change of the members up when it is applied, and only a leader tells what is
+// committed. So when a leader dies within a change, those who are left may count different voters,
+// and the one with the longest log may be the one that does not stand for election: it thinks that
+// it is a learner still, or it alone knows that it is removed. Then nobody is ever elected.
+//
+// So a member without a leader tells the others, each tick, which entry it has applied last. The
+// longest log has that entry, and its member then knows of every change that anybody knows of.
+type hints struct {
+	*core
+	idle
+	raft    *writableRaft // is told what is committed
+	entries *entries
+}
+
+// hint names an entry that is committed.
+type hint struct{ index, term uint64 }
+
+const hintBytes = 1 + 2*8
+
+func (h hint) encode() []byte {
+	b := append(make([]byte, 0, hintBytes), kindCommitted)
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, h.index), h.term)
+}
+
+func decodeHint(b []byte) (hint, error) {
+	if len(b) != hintBytes {
+		return hint{}, errShortMessage
+	}
+	return hint{binary.LittleEndian.Uint64(b[1:]), binary.LittleEndian.Uint64(b[9:])}, nil
+}
+
+// tick tells the others. A removed member does so in any case: it never finds out that a leader is
+// gone, and it looks for somebody who tells it to go. Older builds expect a hint of no other.
+func (h *hints) tick(port.Instant) {
+	leaderless := h.leader == 0 && h.machine.Format() >= format.Departures
+	if h.stopping || h.failed != nil || !leaderless && !h.machine.Removed(uint64(h.config.ID)) {
+		return
+	}
+	index, term := h.machine.Applied()
+	for _, m := range h.machine.Members() {
+		if id := port.MemberID(m.ID); id != h.config.ID {
+			h.ports.Network.Send(id, port.Urgent, hint{index, term}.encode())
+		}
+	}
+}
+
+var markHintTaken = mark.Rare("a member learns from one that does not lead that a change of the members is committed")
+
+// receive takes a hint that commits a change of the members. Others would only put elections off.
+func (h *hints) receive(from port.MemberID, payload []byte) error {
+	told, err := decodeHint(payload)
+	if err != nil {
+		return err
+	}
+	s := h.raft.BasicStatus()
+	term, err := h.entries.Term(told.index)
+	if s.RaftState == raft.StateLeader || err != nil || term != told.term ||
+		h.entries.changes(s.GetCommit(), told.index) == 0 {
+		return nil
+	}
+	markHintTaken.Hit()
+	// Raft takes a commit index from a leader only, and is to forget that one at once. It gets an
+	// append and no heartbeat, so that it compares the entry with its own log: a write may be under
+	// way that replaces what the disk has there.
+	if err := h.raft.Step(&raftpb.Message{
+		Type: raftpb.MsgApp.Enum(), From: new(uint64(from)), To: new(uint64(h.config.ID)),
+		Term: new(s.GetTerm()), Index: &told.index, LogTerm: &told.term, Commit: &told.index,
+	}); err != nil {
+		return err
+	}
+	return h.raft.ForgetLeader()
+}

@@ -1,0 +1,161 @@
+package node
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// In each of these tests the leader of four voters dies for good within a change of the members. A
+// majority runs, and must elect another one. That is tried with and without snapshots, as a start
+// from a snapshot must know what a start from the log does.
+func withAndWithoutSnapshots(t *testing.T, test func(*testing.T, func(*Config))) {
+	t.Run("from the log", func(t *testing.T) { test(t, nil) })
+	t.Run("from a snapshot", func(t *testing.T) { test(t, func(c *Config) { c.SnapshotEntries = 1 }) })
+}
+
+// The removed member has the longest log, and it alone knows that its removal is committed.
+func TestHints_OfARemovedMemberThatWasRestarted(t *testing.T) {
+	withAndWithoutSnapshots(t, func(t *testing.T, config func(*Config)) {
+		c := newCluster(t, 4, config)
+		one, four := c.elect(1).raised(), c.seat(4)
+		c.run(time.Second)
+		removal := one.member.writer.lastIndex + 1
+		c.lose = func(from, to port.MemberID, p []byte) bool {
+			return (to == 2 || to == 3) && (from == 4 || appendsBeyond(p, removal) || raftIn(p).GetCommit() >= removal)
+		}
+		one.change(statemachine.Remove, 4)
+		one.propose(put("a", 0))
+		c.until("4 has applied its removal", func() bool { return four.member.removed.gone })
+		one.kill()
+		c.run(time.Second)
+		four.reopened()
+		c.lose = nil
+		c.leader()
+	})
+}
+
+// Member 2 alone knows that the removal is committed, and 3 has the longer log.
+func TestHints_OfAVoterWithAShortLog(t *testing.T) {
+	withAndWithoutSnapshots(t, func(t *testing.T, config func(*Config)) {
+		c := newCluster(t, 4, config)
+		one, two := c.elect(1).raised(), c.seat(2)
+		c.run(time.Second)
+		removal := one.member.writer.lastIndex + 1
+		c.lose = func(_, to port.MemberID, p []byte) bool {
+			if to == 2 {
+				return appendsBeyond(p, removal)
+			}
+			return raftIn(p).GetCommit() >= removal
+		}
+		one.change(statemachine.Remove, 4)
+		one.propose(put("a", 0))
+		c.until("2 has applied the removal", func() bool { return two.member.machine.Removed(4) })
+		one.kill()
+		c.seat(4).kill()
+		c.run(time.Second)
+		two.reopened()
+		c.lose = nil
+		c.leader()
+	})
+}
+
+// The promoted member has the longest log, and thinks that it is a learner. The others need its vote.
+func TestHints_ToAPromotedMember(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	one := c.elect(1).raised()
+	one.addLearner()
+	promotion := one.member.writer.lastIndex + 1
+	c.lose = func(_, to port.MemberID, p []byte) bool {
+		if to == 4 {
+			return raftIn(p).GetCommit() >= promotion
+		}
+		return appendsBeyond(p, promotion)
+	}
+	one.change(statemachine.Promote, 4)
+	one.propose(put("a", 0))
+	c.run(3 * tick / 2)
+	one.kill()
+	c.lose = nil
+	c.leader()
+}
+
+// The leader alone knows that the removal is committed. It is restarted, hears the removed member
+// call, and dies. The other two need that one's vote.
+func TestDepartures_OutliveARestart(t *testing.T) {
+	withAndWithoutSnapshots(t, func(t *testing.T, config func(*Config)) {
+		c := newCluster(t, 4, config)
+		one, four := c.elect(1).raised(), c.seat(4)
+		c.run(time.Second)
+		removal := one.member.writer.lastIndex + 1
+		c.lose = func(from, _ port.MemberID, p []byte) bool {
+			return from == 1 && (raftIn(p).GetCommit() >= removal || p[0] == kindCommitted)
+		}
+		one.changed(statemachine.Remove, 4)
+		c.run(tick)
+		one.reopened()
+		c.seat(2).cut, c.seat(3).cut = true, true
+		c.run(5 * time.Second)
+		one.kill()
+		if four.failed != nil {
+			t.Fatalf("4 has ended without a farewell: %v", four.failed)
+		}
+		c.seat(2).cut, c.seat(3).cut = false, false
+		c.leader()
+		c.until("4 is told to go", func() bool { return errors.Is(four.failed, ErrRemoved) })
+	})
+}
+
+// Figure 3.7 of the thesis. A hint names an entry that is on the disk of member 5, while a write is
+// under way there that replaces it.
+func TestHints_AreHeldToRaftsLog(t *testing.T) {
+	c := newCluster(t, 5, nil)
+	one, two, five := c.elect(1).raised(), c.seat(2), c.seat(5)
+	c.run(time.Second)
+	stand := func(s *seat) { // its election timeout is over, and so is that of 3 and 4
+		for _, o := range []*seat{c.seat(3), c.seat(4), s} {
+			o.turn(func() { _ = o.member.raft.ForgetLeader() })
+		}
+		s.turn(func() { s.member.raft.campaign(s) })
+	}
+
+	// A put and the removal of 4 reach 5 only.
+	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == 1 && to != 5 }
+	one.propose(put("by-1", 0))
+	one.change(statemachine.Remove, 4)
+	c.run(20 * hop)
+	removal := hint{five.member.writer.lastIndex, five.member.writer.lastTerm}
+	one.kill()
+
+	// 3 and 4 elect 2. Its entries reach 5 only, whose disk hangs.
+	log := five.hang(&five.member.ports.WALLane)
+	c.lose = func(from, to port.MemberID, p []byte) bool { return from == 2 && to != 5 && isRaft(p, raftpb.MsgApp) }
+	stand(two)
+	c.until("2 leads", func() bool { return two.member.role == Leader })
+	two.propose(put("by-2", 0))
+	c.until("5 has these entries", func() bool {
+		return five.member.writer.lastIndex == removal.index && five.member.writer.lastTerm > removal.term
+	})
+	two.kill()
+
+	// 3 and 4 elect 1 again, which commits the removal.
+	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == 5 || to == 5 }
+	one.open()
+	stand(one) // it learns the term
+	c.run(20 * hop)
+	stand(one)
+	c.until("4 is removed", func() bool { return c.seat(4).member.removed.gone })
+	five.turn(func() { five.member.Receive(4, removal.encode()) })
+	log.release()
+	c.run(tick)
+	c.lose = nil
+	c.until("5 is level", level(one, five))
+	if five.holds("by-2") || !five.holds("by-1") || five.failed != nil {
+		t.Errorf("5 has applied entries that were never committed; it has ended: %v", five.failed)
+	}
+}

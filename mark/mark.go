@@ -96,3 +96,10 @@ func End() (names []string) {
 	}
 	return names
 }
+
+// Aside calls fn, and does not note the marks that it hits: what it runs is no part of the run.
+func Aside(fn func()) {
+	defer func(was bool) { noting = was }(noting)
+	noting = false
+	fn()
+}

@@ -110,7 +110,7 @@ func describeMessage(payload []byte) (class, text string) {
 	m := &raftpb.Message{}
 	switch kind := node.MessageKind(payload); {
 	case kind == "forward":
-		return kind, "please propose: " + entryText(node.LogEntry{Data: payload[1:]})
+		return kind, "please propose: " + entryText(node.LogEntry{Data: node.ForwardedBatch(payload)})
 	case kind == "hash":
 		return "heartbeat", "let us compare the hashes of our states"
 	case kind != "raft" || proto.Unmarshal(payload[1:], m) != nil:

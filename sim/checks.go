@@ -36,6 +36,7 @@ type checks struct {
 	kept       replicas.Kept
 	changes    replicas.Changes
 	removed    replicas.Removed
+	steps      steps
 
 	// log is all committed requests in order, each batch once, as seen by the first member to apply it.
 	log     []linearizability.Applied
@@ -62,7 +63,7 @@ type checks struct {
 }
 
 func newChecks(r *Run) *checks {
-	return &checks{run: r, next: 1, format: format.Oldest, applied: make(map[statemachine.Origin]bool), newest: make(map[uint64]uint64), led: make(map[uint64]int64),
+	return &checks{run: r, steps: newSteps(), next: 1, format: format.Oldest, applied: make(map[statemachine.Origin]bool), newest: make(map[uint64]uint64), led: make(map[uint64]int64),
 		turns:   turns{written: make(map[uint64]int64)},
 		unixMs:  make(map[uint64]int64),
 		reached: make(map[*resident]uint64)}
@@ -71,7 +72,8 @@ func newChecks(r *Run) *checks {
 // committed sees an entry that a member is about to apply.
 func (c *checks) committed(r *resident, e node.LogEntry) {
 	c.run.failFor(c.kept.Committed(e.Index, e.Term))
-	c.run.failFor(c.durability.Committed(uint64(r.seat.peer.ID), e.Index, e.Term, xxhash.Sum64(e.Data)))
+	hash := xxhash.Sum64(e.Data)
+	c.run.failFor(c.durability.Committed(uint64(r.seat.peer.ID), e.Index, e.Term, hash))
 	if r.role == node.Leader {
 		c.led[e.Index] = c.run.now()
 		if e.Term == r.term {
@@ -82,6 +84,7 @@ func (c *checks) committed(r *resident, e node.LogEntry) {
 		return
 	}
 	c.next++
+	c.entryIsNew(e, hash)
 	c.last = e.Term
 	c.signed = append(c.signed, statemachine.Needs(e.Data) >= format.Authors)
 	c.first = append(c.first, linearizability.Moment{Stamp: c.run.stamp(), Time: c.run.now()})
@@ -121,6 +124,7 @@ func (c *checks) committed(r *resident, e node.LogEntry) {
 	}
 	for i, req := range b.Requests {
 		c.log = append(c.log, linearizability.Applied{Index: e.Index, Position: uint32(i), Request: req})
+		delete(c.steps.departing, req.GetClusterMemberAttrSet().GetMember_ID())
 		if a := req.GetAlarm(); a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0 {
 			c.doubted(a)
 		}
@@ -179,6 +183,7 @@ func (c *checks) swept(r *resident) {
 func (c *checks) leads(r *resident, term uint64) {
 	c.run.figures.leader[term] = uint64(r.seat.peer.ID)
 	c.kept.Elected(term)
+	c.steps.electedAt[term] = c.run.now()
 	c.run.failFor(c.leaders.Leads(uint64(r.seat.peer.ID), uint64(r.seat.host.Epoch()), term))
 	c.run.noteAway(term)
 }

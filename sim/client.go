@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/workload"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // client is a client of the cluster. It has one request under way at a time. A member carries it out with the code that the doors use
@@ -121,8 +122,13 @@ func (c *client) ask(msg proto.Message, group string) *errand {
 	var e *errand
 	e = c.errand(r.setup.Patience, func(m *node.Member, answered func(any)) func() {
 		d := c.door.of(m, shown)
+		d.who.Patience = c.waits
+		bound := m.Status().Format >= format.Departures // before that, a copy may come to any leader
 		done := d.guard(c, op, msg, m, func(a answer) {
 			r.figures.said(s, a.response, a.index, 0)
+			if a.logged && bound {
+				r.checks.notAbandoned(op, a.index, e.goneAt)
+			}
 			answered(a)
 		})
 		d.who = r.posts.heard(d.who)
@@ -251,6 +257,7 @@ type answer struct {
 	response proto.Message
 	err      error
 	certain  bool // with err: the request certainly had no effect
+	logged   bool // index is the entry that has applied it
 	nobody   bool // there was no member to take the request
 	index    uint64
 	position uint32
@@ -343,7 +350,7 @@ func asItIs[R proto.Message](r R) proto.Message { return r }
 
 func serve[Req, Resp any](m *node.Member, d door, u *call.Unary[Req, Resp], r Req, message func(Resp) proto.Message, reads bool, done func(answer)) {
 	call.Do(d.gate, m, d.who, u, r, func(resp Resp, o *call.Outcome, err error) {
-		a := answer{err: err, index: o.Applied.Index, position: o.Applied.Position}
+		a := answer{err: err, logged: o.Applied.Index != 0, index: o.Applied.Index, position: o.Applied.Position}
 		if o.View != nil {
 			a.index, _ = o.View.Applied()
 			_, a.authRevision = o.View.Auth()

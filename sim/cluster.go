@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
@@ -51,7 +52,8 @@ type seat struct {
 	losses    *prng.Source // draws what the operator does when a member refuses to start
 	diskState
 	membershipState
-	build build
+	build  build
+	ballot ballot
 }
 
 // resident is a member in one life: it takes the host's events to the member, and what the member tells its observer to the checks.
@@ -78,6 +80,14 @@ type resident struct {
 	reads   uint64
 	// surveyed is the entry after which it was surveyed last.
 	surveyed uint64
+	// promised is what it has told others. committed is its commit index after the last turn, and
+	// led the last term in which it has led at the end of one.
+	promised       replicas.Promised
+	committed, led uint64
+	// syncs are those of its disks after the last turn, and step how far it was in a change of the
+	// members then, whose first step came with the entry changeFrom.
+	syncs, changeFrom uint64
+	step              changeStep
 }
 
 var (
@@ -136,7 +146,7 @@ func (s *seat) boot(mayDie bool) {
 	setup := &s.run.setup
 	ports := node.Ports{
 		Clock:        s.host.Clock(),
-		Network:      &courier{s.host.Network(), s},
+		Network:      &courier{s.host.Network(), s, res},
 		WALDisk:      s.host.Disk("wal"),
 		SnapshotDisk: s.host.Disk("snap"),
 		WALLane:      s.host.Lane(setup.DiskLeast, setup.DiskMost),
@@ -148,6 +158,9 @@ func (s *seat) boot(mayDie bool) {
 		Logger:       logger{s},
 		Observer:     res,
 		Calendar:     calendar{s.run},
+	}
+	if s.host.Lanes() != len(lanes) {
+		panic(fmt.Sprintf("sim: a member has the lanes %v, and is given %d", lanes, s.host.Lanes()))
 	}
 	fuse := -1
 	if n, die := s.boots.Intn(12), s.boots.Permille(150); die && mayDie {
@@ -184,6 +197,7 @@ func (s *seat) boot(mayDie bool) {
 	default:
 		s.run.story.say("%s starts, life %d", s.name, s.lives)
 		s.now = res
+		res.promised.Started(stored(res.member))
 		res.leaders.since = s.host.Clock().Now()
 		s.host.Attach(res)
 		s.host.Do(0, world.Boot, res.publish) // a first turn, whatever comes
@@ -259,7 +273,9 @@ func (r *resident) Gone(peer port.MemberID) {
 
 // EndTurn implements world.Process.
 func (r *resident) EndTurn() {
+	r.beforeTurnEnd()
 	r.member.EndTurn()
+	r.afterTurn()
 	r.survey()
 	if to := r.member.CompactedTo(); to != r.removed {
 		r.removed = to

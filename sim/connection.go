@@ -22,6 +22,8 @@ type connection struct {
 	who    *identity
 	part   string     // of the run that has added it; empty: the run itself
 	told   *PlanEvent // the line of the plan for the call that comes next; nil: there is none
+	// waits is the patience of the call that comes into a member just now; nil: it has none.
+	waits node.Patience
 }
 
 // move has the connection lead to another member, or to the same one again.
@@ -94,6 +96,16 @@ type errand struct {
 
 	cancel func() // once the call has begun
 	epoch  uint32 // the life of the member in which it began
+	// goneAt is when the client's patience ended, after the call had begun; 0: it has not.
+	goneAt int64
+}
+
+// Ended implements node.Patience. The member knows at once, as it does of a deadline.
+func (e *errand) Ended() error {
+	if e.goneAt != 0 {
+		return call.ErrClientLate
+	}
+	return nil
 }
 
 // errand makes a call ready that has yet to set out. The client's patience begins now.
@@ -130,7 +142,8 @@ func (e *errand) arrive() {
 		e.refuse()
 		return
 	}
-	e.epoch = e.to.host.Epoch()
+	e.epoch, e.conn.waits = e.to.host.Epoch(), e
+	defer func() { e.conn.waits = nil }()
 	e.cancel = e.begin(e.to.now.member, func(value any) {
 		if err, failed := value.(error); failed {
 			e.conn.run.isUnread(e.to.now.member, err)
@@ -163,6 +176,9 @@ func (e *errand) comesBack(p reply) {
 
 // giveUp ends the client's patience.
 func (e *errand) giveUp() {
+	if e.epoch != 0 && e.goneAt == 0 {
+		e.goneAt = e.conn.run.now()
+	}
 	if e.over != nil && e.post != nil {
 		e.post.giveUp()
 	} else if e.over != nil && e.cancel != nil && e.to.host.Up() && e.to.host.Epoch() == e.epoch {

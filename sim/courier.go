@@ -14,6 +14,7 @@ import (
 type courier struct {
 	*world.Door
 	seat *seat
+	life *resident
 }
 
 // letter is one of raft's messages on its way.
@@ -26,6 +27,10 @@ type letter struct {
 
 // Send implements port.Network.
 func (c *courier) Send(to port.MemberID, class port.Class, payload []byte) {
+	c.life.sends(payload)
+	if c.seat.run.midChange.loses(c.seat, to, payload) {
+		return
+	}
 	if camera := c.seat.run.camera; camera != nil {
 		camera.send(c, to, class, payload)
 		return
@@ -40,6 +45,12 @@ func (c *courier) Send(to port.MemberID, class port.Class, payload []byte) {
 	if aimed := c.seat.run.aimed; aimed != nil && class == port.Bulk && node.MessageKind(payload) == "chunk" {
 		aimed.follow(c, to, payload)
 	}
+}
+
+// SetPeers implements port.Network.
+func (c *courier) SetPeers(peers []port.Peer) {
+	c.seat.run.checks.sendsAway(c.seat.name, peers)
+	c.Door.SetPeers(peers)
 }
 
 // send sends a message that was kept. If the member that wrote it has crashed since, it is lost.

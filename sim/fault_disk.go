@@ -41,6 +41,20 @@ func (r *Run) badDisks(f *strike) bool {
 	return true
 }
 
+// failsSync has the sync of a large write fail. So the next start may find in the page cache what the
+// disk lacks, in a sector that it does not write again.
+func (r *Run) failsSync(f *strike) bool {
+	s, disk, d := f.anybody("who"), diskNames[f.kind("disk", 2, 1)], f.duration()
+	if s.diskFault {
+		return false
+	}
+	s.diskFault = true
+	r.story.say("the disk %s of %s fails its next sync of more than a sector", disk, s.name)
+	s.host.Disk(disk).FailLargeSync()
+	r.faultAfter(d, s.repairDisks)
+	return true
+}
+
 // repairDisks ends what badDisks has done to a member.
 func (s *seat) repairDisks() {
 	for _, name := range diskNames {

@@ -119,6 +119,12 @@ func allFaults() []faultRow {
 			strike: (*Run).turnsWays, mend: (*Run).halvesWays, unless: (*Run).hasNoWays},
 		{name: "second failure", always: true, members: 3, seeds: 200, every: span{8 * s, 20 * s},
 			strike: (*Run).failsTwice, begin: (*Run).joinSecondFailures, unless: (*Run).deposes},
+		{name: "hang", seeds: 300, every: span{5 * s, 30 * s}, lasts: span{s, 20 * s},
+			strike: (*Run).hangs, mend: (*Run).endHangs},
+		{name: "failed sync", seeds: 150, every: span{10 * s, 40 * s}, lasts: span{5 * s, 30 * s},
+			strike: (*Run).failsSync, mend: (*Run).repairDisks},
+		{name: "death within a change", members: 3, seeds: 300, every: span{5 * s, 20 * s}, lasts: span{5 * s, 60 * s},
+			strike: (*Run).awaitsChange, mend: (*Run).endMidChange, unless: (*Run).keepsMembers},
 	}
 }
 

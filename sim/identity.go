@@ -252,13 +252,13 @@ type entrance struct {
 func (c *connection) enter(m *node.Member, request proto.Message) entrance {
 	r := c.run
 	if c.who == nil {
-		return entrance{gate: r.gate, over: func(error) {}}
+		return entrance{gate: r.gate, who: call.Caller{Patience: c.waits}, over: func(error) {}}
 	}
 	p := r.posts.shown(c.who)
 	p.arrives(r)
 	rec := &access.Call{Client: c.id, By: p.by, Request: request, From: appliedBy(m)}
 	r.accesses = append(r.accesses, rec)
-	return entrance{gate: r.gateOf(m), who: r.posts.heard(call.Caller{Token: p.token}), call: rec, over: func(err error) { rec.At, rec.To, rec.Err = r.now(), appliedBy(m), err }}
+	return entrance{gate: r.gateOf(m), who: r.posts.heard(call.Caller{Token: p.token, Patience: c.waits}), call: rec, over: func(err error) { rec.At, rec.To, rec.Err = r.now(), appliedBy(m), err }}
 }
 
 func appliedBy(m *node.Member) uint64 {

@@ -22,7 +22,7 @@ func (s *seat) tellMessage(from port.MemberID, payload []byte) {
 	switch node.MessageKind(payload) {
 	case "raft":
 	case "forward":
-		e := newAppliedEntry(node.LogEntry{Data: payload[1:]})
+		e := newAppliedEntry(node.LogEntry{Data: node.ForwardedBatch(payload)})
 		story.sayOf(ofWork, "%s > %s: please propose: %s", sender, s.name, e)
 		return
 	default:

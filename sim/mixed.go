@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/prng"
@@ -112,17 +111,9 @@ func (s *seat) reads(payload []byte) {
 func entriesIn(payload []byte) (entries [][]byte) {
 	switch node.MessageKind(payload) {
 	case "forward":
-		return [][]byte{payload[1:]}
+		return [][]byte{node.ForwardedBatch(payload)}
 	case "raft":
-		// Most messages are of other types, and say so first. Any that does not is decoded.
-		const typeTag = 1 << 3
-		if len(payload) > 2 && payload[1] == typeTag && payload[2] != byte(raftpb.MsgApp) {
-			return nil
-		}
-		msg := &raftpb.Message{}
-		if proto.Unmarshal(payload[1:], msg) != nil || msg.GetType() != raftpb.MsgApp {
-			return nil
-		}
+		msg := raftOf(payload, raftpb.MsgApp)
 		for _, e := range msg.GetEntries() {
 			if e.GetType() == raftpb.EntryNormal {
 				entries = append(entries, e.GetData())

@@ -55,6 +55,7 @@ func allClients() []part {
 		{name: "coowners", do: (*Run).addCoowners},
 		{name: "tidier", do: (*Run).addTidier},
 		{name: "archivist", do: (*Run).addArchivist},
+		{name: "twins", do: (*Run).addTwins},
 		{name: turnoverPart, do: (*Run).beginTurnover},
 	}
 }
@@ -67,6 +68,7 @@ func afterTrouble() []part {
 	return []part{
 		{name: "travels", kind: strikes, do: (*Run).travels},
 		{name: "without some", kind: strikes, do: (*Run).withoutSome},
+		{name: "dies within a change", kind: strikes, do: (*Run).diesWithinChange},
 		{name: "calm", kind: looks, do: (*Run).calms},
 		{name: "remains", kind: looks, do: (*Run).remains},
 		{name: "scrubs", kind: strikes, do: (*Run).scrubs},

@@ -135,7 +135,7 @@ func (s *seat) askForVote() {
 		}
 		if res := s.now; res != nil && !s.host.Paused() && s.open() {
 			c := statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: uint64(s.peer.ID)}}
-			s.host.Do(0, world.Fault, func() { res.member.ChangeMembers(c, false, func(node.Applied, error) {}) })
+			s.host.Do(0, world.Fault, func() { res.member.ChangeMembers(node.Change{MemberChange: c}, func(node.Applied, error) {}) })
 		}
 		s.askForVote()
 	})

@@ -154,6 +154,9 @@ func (c *Counts) add(o Counts) {
 	c.Scrubs += o.Scrubs
 	c.Twisted += o.Twisted
 	c.LostValues += o.LostValues
+	c.WhatIfs += o.WhatIfs
+	c.WhatIfElections += o.WhatIfElections
+	c.MidChanges += o.MidChanges
 	c.Access.Add(o.Access)
 }
 

@@ -30,6 +30,7 @@ import (
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -119,8 +120,10 @@ type Run struct {
 	lostVote *lostVote // a member that is to crash as it asks for votes; nil: none
 	// keepsLetter, if not nil, sees each of raft's messages before it leaves, and says whether it is kept.
 	keepsLetter func(letter) bool
-	aimed       *aimed   // pieces of snapshots that go astray; nil: none do
-	twice       *session // has a lease when two leaders fail one after the other
+	aimed       *aimed       // pieces of snapshots that go astray; nil: none do
+	midChange   *midChange   // a leader that is to die within a change of the members; nil: none
+	whatIfs     *prng.Source // see whatif.go
+	twice       *session     // has a lease when two leaders fail one after the other
 
 	// byHand: a person starts and mends members, on a Stage. camera films that; nil: nobody does.
 	byHand bool
@@ -202,6 +205,9 @@ type Counts struct {
 	// Scrubbed counts the damage that running members have found and mended; Scrubs the runs in which a minority's disks were damaged in calm times for that.
 	Scrubbed, Scrubs uint64
 	Twisted          uint64 // members whose state went wrong, at the end of a run
+	// WhatIfs are copies of a member that were held to its promises, WhatIfElections those of a
+	// cluster that had to elect a leader. MidChanges are leaders that died within a change.
+	WhatIfs, WhatIfElections, MidChanges uint64
 	// LostValues are values that were damaged on the disk of a cluster's only member.
 	LostValues uint64
 	// Access counts the calls that were allowed and refused while authentication was on.
@@ -292,7 +298,7 @@ func newRunOf(setup Setup, tracer *world.Tracer) *Run {
 	r.world.ByPlace(setup.Chance)
 	rand.Reader = r.world.Draws(r.world.Stream("raft"))
 	r.story = story{world: r.world, tracer: tracer}
-	r.posts = newPosts(r)
+	r.posts, r.whatIfs = newPosts(r), r.world.Stream("what if")
 	r.proved, r.tokens = make(map[model.Caller]int64), make(map[string]*int64)
 	r.passwords, r.secrets = make(map[string]string), secrets{r.world.Stream("keys for tokens")}
 	r.checks, r.figures = newChecks(r), &figures{run: r, leader: make(map[uint64]uint64)}

@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // Members come and go in some runs: a steward (steward.go) adds, promotes and removes them. This file has the places for them. A new member is started once its addition
@@ -90,10 +91,17 @@ func (r *resident) Reconfigured(c node.Configuration) {
 		}
 	}
 	run := r.seat.run
+	before := run.checks.members.Now()
 	newest, v := run.checks.members.Observe(uint64(r.seat.peer.ID), c.Index, state,
 		replicas.Roster{Voters: slices.Sorted(slices.Values(c.Voters)), Learners: slices.Sorted(slices.Values(c.Learners))})
 	run.failFor(v)
 	run.failFor(run.checks.changes.Now(c.Index, state))
+	for _, id := range slices.Concat(before.Voters, before.Learners) {
+		// Only the removal of a live cluster: a new one begins without the old one's members.
+		if newest && !state.Has(id) && r.applies.Index == c.Index && run.checks.format >= format.Departures {
+			run.checks.steps.departing[id] = true
+		}
+	}
 	if newest && run.turnover != nil {
 		run.turnover.changed(c.Members)
 	}

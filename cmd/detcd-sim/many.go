@@ -211,7 +211,8 @@ defects      %d bits flipped on disks, %d sectors could not be read, %d writes m
 scrubs       %d files found damaged and mended by running members, %d times in calm, on the disks of a minority; %d members whose state went wrong found out
 network      %d messages: %d lost, %d blocked, %d repeated, %d with flipped bits, %d long after or to another member
 members      %d changes of leader, %d snapshots installed, %d batches twice in the log, %d compactions carried out
-membership   changed in %d seeds: %d changes acknowledged, %d members added, %d removed
+membership   changed in %d seeds: %d changes acknowledged, %d members added, %d removed; %d leaders died within one
+what if      %d copies of a member's disks were started, and %d of a cluster without one member
 empty disks  %d members started late; %d lost their disks: %d times one was refused, %d began anew as nobody knew them
 two builds   %d members upgraded, %d stepped back, %d of them after their cluster had gone on
 repairs      %d members with damaged data were replaced
@@ -236,7 +237,8 @@ speed        %d simulated seconds in %.1f CPU seconds, %.1f s of wall clock
 		c.Rotten, c.Unreadable, w.Misdirected, w.DefectsMet, c.DefectsRefused, c.Scrubbed, c.Scrubs, c.Twisted,
 		w.Messages, w.Lost, w.Blocked, w.Repeated, w.Garbled, w.Strays,
 		c.Leaders, c.Installed, c.Duplicates, c.Removals,
-		t.WithChanges, c.Changes, c.Added, c.Removed,
+		t.WithChanges, c.Changes, c.Added, c.Removed, c.MidChanges,
+		c.WhatIfs, c.WhatIfElections,
 		c.Late, c.Wiped, c.Barred, c.LetIn,
 		c.Upgraded, c.SteppedBack, c.TooOld,
 		c.Repaired,

@@ -46,3 +46,13 @@ func (k *Kept) Committed(index, term uint64) *linearizability.Violation {
 	}
 	return nil
 }
+
+// Confirms looks at a leader that tells another member how far a linearizable read has to see.
+func (k *Kept) Confirms(leader, term, index uint64) *linearizability.Violation {
+	if before := k.elected[term]; index < before.index {
+		return linearizability.Broken("what was acknowledged stays", nil,
+			"op %d was answered by entry %d. After that member %x was elected for term %d, and it confirms a read with entry %d",
+			before.op, before.index, leader, term, index).About(linearizability.Subject{Ops: []int{before.op}, Members: []uint64{leader}})
+	}
+	return nil
+}

@@ -212,7 +212,7 @@ func (m *machine) votes() {
 		done := false
 		promote := statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: uint64(t.self)}, By: statemachine.Itself}
 		t.host.Do(0, world.Boot, func() {
-			t.member.ChangeMembers(promote, m.life.gate.Limits.StrictReconfig, func(node.Applied, error) { done = true })
+			t.member.ChangeMembers(node.Change{MemberChange: promote, Strict: m.life.gate.Limits.StrictReconfig}, func(node.Applied, error) { done = true })
 		})
 		m.life.await(m.life.Node.RequestTimeout+time.Second, func() bool { return done || m.now != t })
 		return m.now == t && !t.member.Status().Learner

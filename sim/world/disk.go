@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
+
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/prng"
 )
@@ -27,11 +28,13 @@ type Disk struct {
 	limit     int64 // bytes that all files may have; 0: no bound
 	tight     bool  // the disk says that it has no room to spare
 	syncFails int   // that many more syncs fail
+	syncBytes int   // of which each is to write at least so much
 	writeFail int   // that many more writes fail
 	hurts     uint64
 	epoch     uint32
 	syncedAt  int64    // when a file was last synced
 	reads     uint64   // so far
+	syncs     uint64   // of files and of names, so far
 	wrecks    []string // files that were removed with their defects
 	astray    *astray  // the write that is to get lost; nil: none
 }
@@ -157,9 +160,10 @@ func (d *Disk) SyncDir() error {
 	if d.host.step(true) {
 		panic(died{})
 	}
-	if d.failSync() {
+	if d.failSync(0) {
 		return fmt.Errorf("sync directory: %w", errIO)
 	}
+	d.syncs++
 	d.durable = append(d.durable[:0], d.names...)
 	d.pending = d.pending[:0]
 	if d.host.w.told != nil {
@@ -214,6 +218,9 @@ func (d *Disk) Bounded() bool { return d.limit > 0 }
 // Reads counts the reads of files.
 func (d *Disk) Reads() uint64 { return d.reads }
 
+// Syncs counts the syncs of files and of the directory that have succeeded.
+func (d *Disk) Syncs() uint64 { return d.syncs }
+
 // Hurts counts the operations that failed on demand: by Fill, FailSyncs or FailWrites.
 func (d *Disk) Hurts() uint64 { return d.hurts }
 
@@ -222,11 +229,14 @@ func (d *Disk) Fill(spare int64) { d.limit = max(1, d.Used()+spare) }
 func (d *Disk) Drain()           { d.limit = 0 }
 
 // FailSyncs has the next n syncs fail, FailWrites the next n writes.
-func (d *Disk) FailSyncs(n int)  { d.syncFails = n }
+func (d *Disk) FailSyncs(n int)  { d.syncFails, d.syncBytes = n, 0 }
 func (d *Disk) FailWrites(n int) { d.writeFail = n }
 
-func (d *Disk) failSync() bool {
-	if d.syncFails == 0 {
+// FailLargeSync has the next sync of a file fail that is to write more than one sector.
+func (d *Disk) FailLargeSync() { d.syncFails, d.syncBytes = 1, 2*sectorBytes }
+
+func (d *Disk) failSync(bytes int) bool {
+	if d.syncFails == 0 || bytes < d.syncBytes {
 		return false
 	}
 	d.syncFails--

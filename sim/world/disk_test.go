@@ -205,6 +205,7 @@ func TestDisk_AFailedSyncLeavesWhatALossOfPowerWould(t *testing.T) {
 	for seed := range uint64(50) {
 		_, d := newDisk(seed)
 		f := mustCreate(t, d, "f", 100)
+		must(t, d.SyncDir())
 		must(t, f.Sync())
 		mustWrite(t, f, []byte("x"), 0)
 		d.FailSyncs(1)
@@ -213,11 +214,55 @@ func TestDisk_AFailedSyncLeavesWhatALossOfPowerWould(t *testing.T) {
 		}
 		must(t, f.Sync())
 		if content(t, d, "f")[0] != 'x' {
+			t.Fatal("the page cache does not show the write any more")
+		}
+		durable := d.Durable().(still).files
+		port.Uncache(f, 0, 100)
+		if content(t, d, "f")[0] != 'x' {
 			lost++
+		}
+		if durable[0].data[0] != content(t, d, "f")[0] {
+			t.Fatal("what is durable is not what is read from the disk itself")
 		}
 	}
 	if lost == 0 || lost == 50 {
 		t.Fatalf("a failed sync lost the write in %d of 50 seeds", lost)
+	}
+}
+
+func TestDisk_AWriteAfterAFailedSyncSavesItsSector(t *testing.T) {
+	for seed := range uint64(20) {
+		_, d := newDisk(seed)
+		f := mustCreate(t, d, "f", 100)
+		mustWrite(t, f, []byte("x"), 0)
+		d.FailSyncs(1)
+		_ = f.Sync() // fails
+		mustWrite(t, f, []byte("y"), 1)
+		must(t, f.Sync())
+		if port.Uncache(f, 0, 100); string(content(t, d, "f")[:2]) != "xy" {
+			t.Fatalf("seed %d: the disk has %q", seed, content(t, d, "f")[:2])
+		}
+	}
+}
+
+func TestDisk_WhatIsInheritedIsNotChanged(t *testing.T) {
+	_, d := newDisk(1)
+	f := mustCreate(t, d, "f", 100)
+	must(t, d.SyncDir())
+	must(t, f.Sync())
+	mustWrite(t, f, []byte("x"), 0)
+	before, kept := d.Digest(), 0
+	for seed := range uint64(20) {
+		_, heir := newDisk(seed)
+		if heir.Inherit(d); content(t, heir, "f")[0] == 'x' {
+			kept++
+		}
+		g, err := heir.Open("f")
+		must(t, err)
+		mustWrite(t, g, []byte("y"), 0)
+	}
+	if d.Digest() != before || kept == 0 || kept == 20 {
+		t.Errorf("the disk is as before: %v; %d of 20 copies have the write that was not synced", d.Digest() == before, kept)
 	}
 }
 

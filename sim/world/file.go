@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -29,6 +30,10 @@ type inode struct {
 	synced    int64 // the durable size
 	lastWrite uint32
 	defects   []defect
+	// unwritten are the sectors that a failed sync has left in the page cache alone: see cache.go.
+	unwritten []sector
+	// borrowed: data is another inode's, and is copied before it is changed. See Disk.Inherit.
+	borrowed bool
 }
 
 // preimage is what a write has replaced within one sector.
@@ -149,8 +154,8 @@ func (f *handle) Size() (int64, error) {
 	return int64(len(f.ino.data)), nil
 }
 
-// Sync makes content and size durable. One that fails leaves on the disk what a loss of power would: an operating system
-// that failed to write a page takes it for clean, and no later sync writes it.
+// Sync makes content and size durable. One that fails leaves on the disk what a loss of power would,
+// and all can still be read: see cache.go.
 func (f *handle) Sync() error {
 	if err := f.check("sync"); err != nil {
 		return err
@@ -159,12 +164,12 @@ func (f *handle) Sync() error {
 	if d.host.step(false) {
 		panic(died{})
 	}
-	if d.failSync() {
-		f.ino.losePower(d)
+	if d.failSync(len(f.ino.undo) * sectorBytes) {
+		f.ino.failSync(d)
 		return fmt.Errorf("sync %s: %w", f.name, errIO)
 	}
 	f.ino.settle()
-	d.syncedAt = d.host.w.now
+	d.syncedAt, d.syncs = d.host.w.now, d.syncs+1
 	d.host.w.Counts.Syncs++
 	if d.host.w.told != nil {
 		d.tell("syncs %s", d.nameOf(f.ino))
@@ -187,8 +192,10 @@ func (n *inode) write(p []byte, off int64) {
 	if len(p) == 0 {
 		return
 	}
+	n.own()
 	n.lastWrite++
 	end := off + int64(len(p))
+	n.dirty(off, end)
 	// A write that begins beyond the end also makes the zeroes in between. Nothing was there, so
 	// nothing is remembered for them.
 	for from := off; from < end; {
@@ -256,8 +263,10 @@ func (n *inode) settle() {
 // sizes that the file had.
 func (n *inode) losePower(d *Disk) {
 	if len(n.undo) > 0 {
+		n.own()
 		n.loseSectors(d)
 	}
+	n.evict(0, int64(len(n.data)))
 	if len(n.sizes) > 0 {
 		size := n.synced
 		if i := d.chance.Intn(len(n.sizes) + 1); i > 0 {

@@ -40,6 +40,7 @@ type Host struct {
 
 	drift    int64 // parts per million that the host's clock runs fast
 	limps    []int // how slow each lane is by itself, in percent of normal, by the order in which a life makes them; 0 or none: normal
+	hung     *Lane // see Hang; nil: none
 	slowness int   // disk latency in percent of normal
 
 	fuse      int    // disk operations until the host dies in one; negative: never
@@ -175,9 +176,26 @@ func (h *Host) Heal() {
 	}
 }
 
+// Lanes is how many lanes this life has made, or the last one.
+func (h *Host) Lanes() int { return len(h.lanes) }
+
+// Hang has one lane of this life do nothing, and leaves the others as they are. Lanes are counted as
+// by Limp. It ends with the life, or with Unhang.
+func (h *Host) Hang(lane int) { h.hung, h.unrest = h.lanes[lane], h.w.now }
+
+// Hangs says whether a lane of this life does.
+func (h *Host) Hangs() bool { return h.up && h.hung != nil && h.hung.epoch == h.epoch }
+
+// Unhang ends Hang.
+func (h *Host) Unhang() {
+	if h.Hangs() {
+		h.hung, h.unrest = nil, h.w.now
+	}
+}
+
 // Calm is for how long the host has lived without a pause, and its disks with their normal speed.
 func (h *Host) Calm() time.Duration {
-	if !h.up || h.paused || h.slowness != 100 || len(h.limps) > 0 {
+	if !h.up || h.paused || h.slowness != 100 || len(h.limps) > 0 || h.Hangs() {
 		return 0
 	}
 	return time.Duration(h.w.now - h.unrest)

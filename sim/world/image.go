@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -18,15 +20,30 @@ type Image struct {
 }
 
 // Image returns what is on the disk now. It shares no memory with the disk.
-func (d *Disk) Image() *Image { return (&Image{d.names, d.durable, d.pending}).copy() }
+func (d *Disk) Image() *Image { return (&Image{d.names, d.durable, d.pending}).copy(false) }
 
 // Restore puts an image in the place of all that is on the disk; the image can be used again.
 func (d *Disk) Restore(i *Image) {
-	c := i.copy()
+	c := i.copy(false)
 	d.names, d.durable, d.pending = c.names, c.durable, c.pending
 }
 
-func (i *Image) copy() *Image {
+// Inherit puts on the disk what another one, mostly of another world, may have if it loses its power
+// now. That one is not changed, and must not be while this one is in use: they share their memory.
+func (d *Disk) Inherit(from *Disk) {
+	c := (&Image{from.names, from.durable, from.pending}).copy(true)
+	d.durable, d.pending = c.durable, c.pending
+	d.losePower()
+}
+
+// own gives the inode data that it may change.
+func (n *inode) own() {
+	if n.borrowed {
+		n.data, n.borrowed = bytes.Clone(n.data), false
+	}
+}
+
+func (i *Image) copy(borrow bool) *Image {
 	copies := make(map[*inode]*inode) // looked up, never ranged
 	dup := func(n *inode) *inode {
 		if n == nil {
@@ -34,7 +51,10 @@ func (i *Image) copy() *Image {
 		}
 		if copies[n] == nil {
 			c := *n
-			c.data = append([]byte(nil), n.data...)
+			if c.borrowed = true; !borrow {
+				c.own()
+			}
+			c.unwritten = slices.Clone(n.unwritten)
 			c.undo = append([]preimage(nil), n.undo...)
 			c.old = append([]byte(nil), n.old...)
 			c.sizes = append([]int64(nil), n.sizes...)
@@ -62,12 +82,12 @@ func (i *Image) copy() *Image {
 // Empty says whether the image holds no file.
 func (i *Image) Empty() bool { return len(i.names) == 0 }
 
-// Digest is a hash of all names and contents.
+// Digest is a hash of all names and contents. What merely leaves the page cache does not change it.
 func (d *Disk) Digest() uint64 {
 	h := xxhash.New()
 	for i := range d.names {
 		fmt.Fprintf(h, "%q %d ", d.names[i].name, len(d.names[i].ino.data))
-		_, _ = h.Write(d.names[i].ino.data) // never fails
+		_, _ = h.Write(d.names[i].ino.uncached()) // never fails
 	}
 	return h.Sum64()
 }
@@ -110,7 +130,7 @@ func (d *Disk) Durable() port.Disk {
 
 // certain is the content that finished syncs cover.
 func (n *inode) certain() []byte {
-	data := append([]byte(nil), n.data...)
+	data := bytes.Clone(n.uncached())
 	for i := len(n.undo) - 1; i >= 0; i-- {
 		n.putBack(data, n.undo[i])
 	}

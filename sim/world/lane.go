@@ -26,7 +26,7 @@ const heldPause = 50 * time.Millisecond
 // HoldWhile has no work of the lane run as long as held says so, as where the disk hangs.
 func (l *Lane) HoldWhile(held func() bool) { l.held = held }
 
-func (l *Lane) hangs() bool { return l.held != nil && l.held() }
+func (l *Lane) hangs() bool { return l.host.hung == l || l.held != nil && l.held() }
 
 type job struct{ work, done func() }
 

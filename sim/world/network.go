@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/prng"
 )

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/cespare/xxhash/v2"
+
 	"github.com/detcd/detcd/node/frame"
 	"github.com/detcd/detcd/node/port"
 )

@@ -1,0 +1,81 @@
+package replicas
+
+import "github.com/detcd/detcd/linearizability"
+
+// Promised is what one member has told others, and so has to find on its disk however it ends: the
+// latest term in which it has voted or acknowledged, its vote there, and the entries.
+type Promised struct {
+	term, vote uint64
+	// last is the last entry that it has acknowledged, to the leader of the term to. terms are those
+	// of the entries up to there, by index; 0: it was in a snapshot.
+	last, to uint64
+	terms    []uint64
+}
+
+// Stored is what a start finds on a disk.
+type Stored struct {
+	Term, Vote, Last uint64
+	// TermOf returns an entry's term; 0: it is in a snapshot.
+	TermOf func(index uint64) uint64
+	// OpenChanges counts the changes of the members beyond the commit index.
+	OpenChanges int
+}
+
+// Started notes what a start has found: the member goes by it from then on.
+func (p *Promised) Started(s Stored) {
+	p.Voted(s.Term, s.Vote)
+	p.Acknowledged(s.Term, s.Last, s.TermOf)
+}
+
+// Voted notes a vote; for 0, that the member has spoken in a term.
+func (p *Promised) Voted(term, vote uint64) {
+	if term > p.term || term == p.term && vote != 0 {
+		p.term, p.vote = term, vote
+	}
+}
+
+// Acknowledged notes that the member has told the leader of a term that it has the entries up to index.
+func (p *Promised) Acknowledged(term, index uint64, termOf func(uint64) uint64) {
+	p.Voted(term, 0)
+	if term < p.to || term == p.to && index <= p.last {
+		return
+	}
+	p.last, p.to = index, term
+	p.terms = append(p.terms, make([]uint64, max(0, int(index)+1-len(p.terms)))...)[:index+1]
+	for i := index; i > 0; i-- { // logs that have one entry in common have all before it in common
+		t := termOf(i)
+		if t == p.terms[i] {
+			break
+		}
+		p.terms[i] = t
+	}
+}
+
+// Check holds a disk to the promises.
+func (p *Promised) Check(member uint64, s Stored) *linearizability.Violation {
+	broken := func(format string, args ...any) *linearizability.Violation {
+		return linearizability.Broken("what a member has promised is on its disk", nil,
+			"were member %x to lose its power now, it would start "+format, append([]any{member}, args...)...).
+			About(linearizability.Subject{Members: []uint64{member}})
+	}
+	at := min(p.last, s.Last)
+	var has, told uint64
+	if at > 0 {
+		has, told = s.TermOf(at), p.terms[at]
+	}
+	// Only a later leader may replace entries, and its own stand in their place.
+	replaced := has != 0 && told != 0 && has != told
+	switch {
+	case s.Term < p.term:
+		return broken("in term %d, though it has spoken in term %d", s.Term, p.term)
+	case s.Term == p.term && p.vote != 0 && s.Vote != p.vote:
+		return broken("with a vote for %x in term %d, though it has voted for %x", s.Vote, s.Term, p.vote)
+	case replaced && s.Term <= p.to:
+		return broken("with entry %d of term %d, though it has acknowledged one of term %d", at, has, told)
+	case !replaced && s.Last < p.last:
+		return broken("with the entries up to %d, though it has acknowledged entry %d", s.Last, p.last)
+	case s.OpenChanges > 1:
+		return broken("with a configuration that is %d changes behind its log", s.OpenChanges)
+	}
+	return nil
+}

@@ -25,7 +25,7 @@ func must[T any](v T, err error) T {
 
 // endings are what the last sentence of a scene has to say, where it depends on the run.
 var endings = map[string]string{
-	"write": `reads "green"`, "partition": "door is open", "stale": "bob gets 12", "lock": "report is by-bob",
+	"write": `reads "green"`, "partition": "door is locked", "stale": "bob gets 12", "lock": "report is by-bob",
 	"members": `says "hello"`, "backup": `only "tea"`, "switch": "were 0 elections", "overload": "agent is off",
 	"divergence": "has 6 orders, as",
 }

@@ -16,4 +16,4 @@ mend
 upon disk synced $L
 sleep 0.5
 door=$(as bob get --endpoints=$N --print-value-only door)
-end "The network is back, and all logs agree: the door is $door. alice was never answered, and such a write may still take effect."
+end "The network is back, and all logs agree: the door is $door. alice was never answered, and the new leader's log has replaced her write."

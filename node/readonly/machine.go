@@ -40,7 +40,7 @@ func (m Machine) ValuesInFiles() int64   { return m.of.ValuesInFiles() }
 // The members, and what they have proposed.
 
 func (m Machine) Members() []statemachine.MemberInfo      { return m.of.Members() }
-func (m Machine) Departing() []statemachine.MemberInfo { return m.of.Departing() }
+func (m Machine) Departing() []statemachine.MemberInfo    { return m.of.Departing() }
 func (m Machine) Voters() int                             { return m.of.Voters() }
 func (m Machine) CorruptMembers() []statemachine.MemberID { return m.of.CorruptMembers() }
 

@@ -23,7 +23,12 @@ func (srv *Server) callerOf(ctx context.Context) call.Caller {
 			secured = &info
 		}
 	}
-	who := srv.caller(headerOf(ctx), secured, addressOf(ctx))
+	return srv.caller(headerOf(ctx), secured, addressOf(ctx))
+}
+
+// patientCallerOf is callerOf for a call that may wait.
+func (srv *Server) patientCallerOf(ctx context.Context) call.Caller {
+	who := srv.callerOf(ctx)
 	who.Patience = contextPatience{ctx}
 	return who
 }
@@ -75,7 +80,7 @@ func carry[Req, Resp any](ctx context.Context, srv *Server, u *call.Unary[Req, R
 func carryTimed[Req, Resp any](ctx context.Context, srv *Server, u *call.Unary[Req, Resp], r Req) (Resp, waitLog, error) {
 	var p call.Pending[Req, Resp]
 	var way waitLog
-	p.Begin(srv.gate, srv.backend, srv.callerOf(ctx), u, r)
+	p.Begin(srv.gate, srv.backend, srv.patientCallerOf(ctx), u, r)
 	for need := p.Next(); need.Kind != call.Nothing; need = p.Next() {
 		way.begin(need)
 		if srv.config.Tracer != nil && need.Kind == call.Propose {
@@ -126,7 +131,7 @@ func await[Req, Resp any](ctx context.Context, srv *Server, start starter[Req, R
 		resp Resp
 		err  error
 	}
-	who := srv.prove(ctx, srv.callerOf(ctx))
+	who := srv.prove(ctx, srv.patientCallerOf(ctx))
 	err := srv.backend.Begin(ctx, func(m call.Replica, done func()) func() {
 		return start(srv.gate, m, who, r, func(resp Resp, err error) {
 			answer.resp, answer.err = resp, err

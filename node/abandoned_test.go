@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -143,5 +144,58 @@ func TestAbandoned_AChangeOfTheMembersIsNotProposedAgain(t *testing.T) {
 	old.cut = false
 	if c.until("it is answered", o.come); old.member.machine.Removed(3) || !CertainlyNotApplied(o.err) {
 		t.Errorf("3 is removed: %v; the answer is %v", old.member.machine.Removed(3), o.err)
+	}
+}
+
+// A change waits in the leader behind another one, for longer than its caller does.
+func TestAbandoned_AChangeThatWaitsInTheLeaderIsGivenUp(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	one, two, three := c.elect(1).raised(), c.seat(2), c.seat(3)
+	c.run(time.Second)
+	a, b := two.hang(&two.member.ports.WALLane), three.hang(&three.member.ports.WALLane)
+	one.change(statemachine.AddLearner, 4)
+	removal := one.change(statemachine.Remove, 3)
+	c.run(time.Minute)
+	a.release()
+	b.release()
+	c.run(time.Second)
+	if m := one.member.machine; removal.err == nil || m.Removed(3) || len(m.Members()) != 4 {
+		t.Errorf("the removal was answered with %v, and the members are %v", removal.err, m.Members())
+	}
+}
+
+// Busy clients take all room in each turn. A held batch goes on before them.
+func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.Limits.ProposedBytes = 8 << 10 })
+	c.elect(1).raised()
+	c.run(time.Second)
+	f, who, first := c.seat(2), &caller{}, true
+	c.lose = func(_, _ port.MemberID, p []byte) bool {
+		lost := first && MessageKind(p) == "forward"
+		first = first && !lost
+		return lost
+	}
+	_, wanted := f.proposeFor(who)
+	who.gone = true
+	for _, s := range c.seats {
+		s.deaf, s.stall = true, 40*time.Millisecond
+	}
+	var again func(i int)
+	again = func(i int) {
+		f.member.Propose(Rank{Client: "busy"}, put(fmt.Sprint(i), 1<<10), func(Applied, error) {
+			if !wanted.come() {
+				f.schedule(hop, func() { again(i) })
+			}
+		})
+	}
+	c.elect(3)
+	f.turn(func() {
+		for i := range 50 {
+			again(i)
+		}
+	})
+	c.until("the wanted put is answered", wanted.come)
+	if wanted.err != nil {
+		t.Error(wanted.err)
 	}
 }

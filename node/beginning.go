@@ -52,6 +52,6 @@ func WriteBeginning(config Config, machine *statemachine.Machine, to Ports) erro
 		return fmt.Errorf("make a log: %w", err)
 	}
 	return finishLog(log, wal.Batch{
-		Snapshot: &mark, HardState: &raftpb.HardState{Term: &term, Vote: new(uint64), Commit: &index}, Incarnation: 1,
+		Snapshot: &mark, HardState: &raftpb.HardState{Term: new(firstTermOf(view)), Vote: new(uint64), Commit: &index}, Incarnation: 1,
 	}, to.SnapshotDisk)
 }

@@ -38,6 +38,7 @@ type changeLog struct {
 type waitingChange struct {
 	envelope *statemachine.Envelope
 	encoded  []byte
+	came     port.Instant
 }
 
 // addChange takes an envelope with a change. It reports whether this leader has it: in the log, or waiting to go there.
@@ -51,7 +52,7 @@ func (r *relays) addChange(e *statemachine.Envelope, encoded []byte) bool {
 	if len(c.waiting) >= maxPendingChanges {
 		return false
 	}
-	c.waiting = append(c.waiting, &waitingChange{e, encoded})
+	c.waiting = append(c.waiting, &waitingChange{e, encoded, r.now()})
 	r.changeNext()
 	return true
 }
@@ -65,6 +66,9 @@ var (
 // changeNext puts the change that has waited longest into the log, if none is under way.
 func (r *relays) changeNext() {
 	c := &r.changes
+	for len(c.waiting) > 0 && r.now().Sub(c.waiting[0].came) > r.config.RequestTimeout {
+		c.waiting = c.waiting[1:] // its caller has given up, and may have decided otherwise
+	}
 	if len(c.waiting) == 0 {
 		return
 	}

@@ -131,6 +131,12 @@ func TestEras_TwoHistoriesAreNotMixed(t *testing.T) {
 				odd.restore("backup")
 				odd.open()
 				c.until("the third has caught up", func() bool { return odd.tellK() == l.tellK() })
+				c.run(time.Minute)
+				for _, s := range majority {
+					if s.member.eras.isApart(odd.id) {
+						t.Errorf("member %v still drops what the third says", s.id)
+					}
+				}
 			}
 		})
 	}
@@ -192,5 +198,25 @@ func TestEras_MembersOfOneBackupFormACluster(t *testing.T) {
 				t.Errorf("the third is %s: member %v has %q; it has ended with %v, and says %q", third, s.id, got, s.failed, s.lines[port.Error])
 			}
 		}
+	}
+}
+
+// The ids do not depend on names, so each member may call the others by its own.
+func TestEras_DoNotDependOnNames(t *testing.T) {
+	term := func(name string, revision int64) uint64 {
+		with := statemachine.Imported{Revision: revision, Compacted: -1}
+		BeginWith(&with, []Peer{{ID: 1, Name: name}})
+		im, err := statemachine.NewImporter(with)
+		if err != nil {
+			t.Fatal(err)
+		}
+		machine, err := im.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return firstTermOf(machine.Published())
+	}
+	if a, b, other := term("a", 1), term("b", 1), term("a", 2); a != b || a == other {
+		t.Errorf("terms %d and %d for one backup, and %d for another", a, b, other)
 	}
 }

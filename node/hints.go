@@ -25,6 +25,8 @@ type hints struct {
 	idle
 	raft    *writableRaft // is told what is committed
 	entries *entries
+	// ledAt is when the leader was last heard. Raft lets a learner keep a silent one for ever.
+	ledAt port.Instant
 }
 
 // hint names an entry that is committed.
@@ -44,10 +46,21 @@ func decodeHint(b []byte) (hint, error) {
 	return hint{binary.LittleEndian.Uint64(b[1:]), binary.LittleEndian.Uint64(b[9:])}, nil
 }
 
+// heard takes notice of a message of raft.
+func (h *hints) heard(from port.MemberID) {
+	if from == h.leader {
+		h.ledAt = h.now()
+	}
+}
+
+// begin implements duty.
+func (h *hints) begin(uint64) { h.ledAt = h.now() }
+
 // tick tells the others. A removed member does so in any case: it never finds out that a leader is
 // gone, and it looks for somebody who tells it to go. Older builds expect a hint of no other.
-func (h *hints) tick(port.Instant) {
-	leaderless := h.leader == 0 && h.machine.Format() >= format.Departures
+func (h *hints) tick(now port.Instant) {
+	silent := !h.leads() && now.Sub(h.ledAt) > 2*h.electionTimeout()
+	leaderless := (h.leader == 0 || silent) && h.machine.Format() >= format.Departures
 	if h.stopping || h.failed != nil || !leaderless && !h.machine.Removed(uint64(h.config.ID)) {
 		return
 	}

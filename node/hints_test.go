@@ -159,3 +159,64 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 		t.Errorf("5 has applied entries that were never committed; it has ended: %v", five.failed)
 	}
 }
+
+// Of those who run, only a learner knows that the removal is committed.
+func TestHints_OfALearner(t *testing.T) {
+	c := newCluster(t, 4, nil)
+	one := c.elect(1).raised()
+	five := one.addLearner()
+	c.seat(4).kill()
+	removal := one.member.writer.lastIndex + 1
+	c.lose = func(from, to port.MemberID, p []byte) bool {
+		return from == 1 && to != 5 && raftIn(p).GetCommit() >= removal
+	}
+	one.changed(statemachine.Remove, 4)
+	c.until("the learner has applied it", func() bool { return five.member.machine.Removed(4) })
+	one.kill()
+	c.lose = nil
+	c.leader()
+}
+
+// A dead member is removed, and all three others apply that. The power fails 50 ms after the answer,
+// and the leader does not come back.
+func TestMembers_AnAppliedRemovalOutlastsACrash(t *testing.T) {
+	c := newCluster(t, 4, nil)
+	one, two, three := c.elect(1).raised(), c.seat(2), c.seat(3)
+	c.run(time.Second + tick/10)
+	c.seat(4).kill()
+	one.changed(statemachine.Remove, 4)
+	c.run(50 * time.Millisecond)
+	if !two.member.machine.Removed(4) || !three.member.machine.Removed(4) {
+		t.Fatal("not the schedule")
+	}
+	one.kill()
+	two.reopened()
+	three.reopened()
+	c.leader()
+}
+
+// Voters 1, 2, and 3, which has not started yet. 1 is removed. 2 is down for 3 s right after that.
+func TestMembers_ARemovedMemberStaysWhileAVoterHasNotBegun(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	one, two := c.seat(1), c.elect(2).raised()
+	one.apply(put("a", 0))
+	two.apply(put("b", 0))
+	add := &outcome[Applied]{}
+	two.turn(func() {
+		two.member.ChangeMembers(Change{MemberChange: statemachine.MemberChange{Kind: statemachine.AddVoter,
+			Member: statemachine.MemberInfo{ID: 3, PeerURLs: c.peer(3).PeerURLs}}}, add.is(c))
+	})
+	c.until("3 is added", add.come)
+	c.run(time.Second + tick/10)
+	o := one.change(statemachine.Remove, 1)
+	c.until("1 has applied it", func() bool { return one.member.removed.gone })
+	c.run(20 * time.Millisecond)
+	two.kill()
+	c.run(3 * time.Second)
+	if add.err != nil || o.come() || one.failed != nil {
+		t.Fatalf("the addition gives %v; the removal is answered: %v; member 1 has ended with %v", add.err, o.come(), one.failed)
+	}
+	two.open()
+	c.addSeat().open()
+	c.leader()
+}

@@ -84,7 +84,7 @@ func newMember(config Config, ports Ports) *Member {
 	m.changes = newChanges(c, m.proposals, m.acquaintance.knows)
 	m.acquaintance = acquaintance{core: c, writer: &m.writer, propose: m.proposals.proposeBound}
 	m.reads = newReads(c, m.raft.readIndex, &m.views, &m.stall, &m.crowd)
-	m.eras = eras{core: c, raft: &m.raft, writer: &m.writer}
+	m.eras = eras{core: c, writer: &m.writer}
 	m.peers = peers{core: c, raft: &m.raft, writer: &m.writer, eras: &m.eras, outdated: m.transfers.outdated,
 		answered: m.reads.answerAtOnce, handleReady: m.handleReadyWithin}
 	m.asks = newLeaseAsks(c, &m.leases)
@@ -103,7 +103,7 @@ func newMember(config Config, ports Ports) *Member {
 		replacing: func() bool { return m.transfers.receiver.Installing() || m.replaced }}
 	m.snapshots = snapshots{core: c, views: &m.views, writer: &m.writer, retention: &m.retention, past: &m.past, values: &m.values, receiving: m.transfers.receiver.Expecting}
 	m.stop = stop{core: c, writer: &m.writer, handOver: m.raft.handOver, shutDown: m.shutDown}
-	m.removed = removed{core: c, writer: &m.writer, retire: m.retire}
+	m.removed = removed{core: c, knows: m.acquaintance.knows, retire: m.retire}
 	m.departures = departures{core: c, propose: m.proposals.proposeBound, gone: m.departed}
 	m.hints = hints{core: c, raft: &m.raft, entries: m.entries}
 	m.handOvers = handOvers{core: c, start: m.raft.handOver}
@@ -165,6 +165,7 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 	}
 	switch kind {
 	case kindRaft:
+		m.hints.heard(from)
 		return m.peers.receive(from, payload[1:])
 	case kindForward, kindForwardIn:
 		return m.relays.forwarded(from, payload)

@@ -51,6 +51,9 @@ func (m *Member) applyConfChange(e *raftpb.Entry) {
 	m.tellConfiguration(e.GetIndex())
 	if e.GetIndex() > m.entries.hardState.GetCommit() { // not what a start applies again
 		m.departures.follow()
+		// After a crash this member might wait for the vote of one that is removed and gone, and
+		// there might be no leader to tell it again.
+		m.writer.whenCommitted(e.GetIndex(), func() {})
 	}
 }
 

@@ -119,6 +119,8 @@ func (c *core) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 	switch {
 	case missing:
 		err = errors.New("another member's snapshot has taken their place")
+	case err == nil && !untimed && marks[len(marks)-1].Index > last:
+		err = fmt.Errorf("the log ends with entry %d, though the member has applied later ones", last)
 	case untimed && index >= marks[len(marks)-1].Index:
 		err = errors.New("they are of a format version without times, and the member has not noted them")
 	case untimed || err == nil || errors.Is(err, errThere):

@@ -92,6 +92,18 @@ func TestStateAt_RefusesATimeThatNothingTellsOf(t *testing.T) {
 		c.run(time.Second)
 		refused(t, away, then)
 	})
+	t.Run("the log is an earlier copy", func(t *testing.T) {
+		c, l := timed(t, 3, func(*Config) {})
+		away := c.seat(3)
+		away.kill()
+		ports := away.ports()
+		ports.WALDisk = away.disk.Clone()
+		then := l.aroundATime()
+		away.catchUp(l)
+		if _, err := StateAt(away.config(), ports, then); !errors.Is(err, ErrNoMoment) {
+			t.Errorf("error %v", err)
+		}
+	})
 	t.Run("the entries are of a format without times", func(t *testing.T) {
 		c := newSeats(t, 1, func(c *Config) { c.RetainLog = Retained{Bytes: 1 << 30} })
 		c.seat(1).known = format.Authors - 1

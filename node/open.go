@@ -116,7 +116,6 @@ func (m *Member) recover(r *wal.Recovered) error {
 	if err := m.startRaft(m.entries); err != nil {
 		return err
 	}
-	m.eras.enter(r)
 	if r.Empty {
 		if err := m.bootstrap(); err != nil {
 			return err

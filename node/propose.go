@@ -166,6 +166,7 @@ func (p *proposal) alone() bool { return p.request == nil }
 // gather puts what waits into batches and sends them, as far as there is room.
 func (p *proposals) gather() {
 	p.release()
+	p.repack() // first: it is older than all that waits, and would never find room
 	if p.window.fill(p.now()) {
 		p.wanted = true
 	}
@@ -183,7 +184,6 @@ func (p *proposals) begin() {
 func (p *proposals) tick() {
 	p.giveUpEarly()
 	p.window.tick(p.now())
-	p.repack()
 }
 
 // stop answers everything that waits.

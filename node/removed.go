@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
@@ -23,7 +24,8 @@ var ErrRemoved = errors.New("node: this member has been removed from the cluster
 type removed struct {
 	*core
 	idle
-	writer *writer
+	// knows is acquaintance.knows.
+	knows func(port.MemberID) bool
 	// retire sends clients elsewhere.
 	retire func()
 	looked uint64 // the entry after which it was last looked for
@@ -42,8 +44,6 @@ func (r *removed) applied(index uint64) {
 	}
 	r.gone = true
 	r.log(port.Warn, "this member has been removed from the cluster; it will stop")
-	// Nobody talks to this member any more, so that it would not learn again that its removal was committed.
-	r.writer.whenCommitted(index, func() {})
 	r.retire()
 	r.wanted = true
 }
@@ -58,7 +58,7 @@ func (r *removed) tick(port.Instant) {
 		return
 	}
 	r.ticks++
-	if late := r.ticks >= r.config.ElectionTicks; late && r.machine.Voters()%2 == 0 {
+	if late := r.ticks >= r.config.ElectionTicks; late && r.needless() {
 		r.leave()
 		return
 	} else if late {
@@ -67,6 +67,14 @@ func (r *removed) tick(port.Instant) {
 			r.log(port.Warn, "this member has been removed, and waits for those who are left to know it: are they running, and can they be reached?")
 		}
 	}
+}
+
+// needless says whether those who are left can elect a leader, also if they don't know of the removal.
+// A voter that has not begun gives no vote.
+func (r *removed) needless() bool {
+	voters := r.confState.GetVoters()
+	return len(voters)%2 == 0 &&
+		!slices.ContainsFunc(voters, func(id uint64) bool { return !r.knows(port.MemberID(id)) })
 }
 
 // leave ends the member.

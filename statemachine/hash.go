@@ -16,6 +16,18 @@ func (m *Machine) StateHash() uint64 { return m.head.stateHash(m.content) }
 // StateHash is the machine's as of this view.
 func (v *View) StateHash() uint64 { return v.head.stateHash(v.content) }
 
+// DataHash is StateHash of what a backup holds. It leaves out the members, whom each may call by
+// other names, and the versions, which depend on the build that has read the backup.
+func (v *View) DataHash() uint64 {
+	content := v.content
+	v.members.scan(func(m MemberInfo) bool {
+		content -= xxhash.Sum64(v.members.of.append(m, []byte{v.members.of.letter}))
+		return true
+	})
+	b := binary.LittleEndian.AppendUint64(nil, content)
+	return xxhash.Sum64(v.head.appendAuth(binary.AppendVarint(binary.AppendVarint(b, v.rev), v.compacted)))
+}
+
 // ScanStateHash computes StateHash anew from everything stored: they differ if memory or the
 // bookkeeping went wrong, or a value can't be read. It may wait for the disk.
 func (v *View) ScanStateHash() uint64 {

@@ -166,7 +166,7 @@ func TestAbandoned_AChangeThatWaitsInTheLeaderIsGivenUp(t *testing.T) {
 
 // Busy clients take all room in each turn. A held batch goes on before them.
 func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.Limits.ProposedBytes = 8 << 10 })
+	c := newCluster(t, 3, nil)
 	c.elect(1).raised()
 	c.run(time.Second)
 	f, who, first := c.seat(2), &caller{}, true
@@ -182,7 +182,7 @@ func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
 	}
 	var again func(i int)
 	again = func(i int) {
-		f.member.Propose(Rank{Client: "busy"}, put(fmt.Sprint(i), 1<<10), func(Applied, error) {
+		f.member.Propose(Rank{Client: "busy"}, put(fmt.Sprint(i), 64<<10), func(Applied, error) {
 			if !wanted.come() {
 				f.schedule(hop, func() { again(i) })
 			}
@@ -190,7 +190,7 @@ func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
 	}
 	c.elect(3)
 	f.turn(func() {
-		for i := range 50 {
+		for i := range 200 {
 			again(i)
 		}
 	})

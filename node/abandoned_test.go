@@ -182,7 +182,7 @@ func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
 	}
 	var again func(i int)
 	again = func(i int) {
-		f.member.Propose(Rank{Client: "busy"}, put(fmt.Sprint(i), 64<<10), func(Applied, error) {
+		f.member.Propose(Rank{Client: "busy"}, putValue(fmt.Sprint(i), string(make([]byte, 64<<10))), func(Applied, error) {
 			if !wanted.come() {
 				f.schedule(hop, func() { again(i) })
 			}

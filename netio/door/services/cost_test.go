@@ -88,7 +88,7 @@ func TestCost_Calls(t *testing.T) {
 		request proto.Message
 		most    bound
 	}{
-		{&pb.RangeRequest{Key: key}, bound{10.4, 990}}, // with the answer's size, so that no version is looked at twice
+		{&pb.RangeRequest{Key: key}, bound{10.4, 990}},             // with the answer's size, so that no version is looked at twice
 		{&pb.PutRequest{Key: key, Value: value}, bound{9.4, 1020}}, // one is for the caller's patience, here and above
 	} {
 		request, method := said(t, c.request), &api[0].Methods[i]

@@ -5,7 +5,6 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // snapshots are this member's own, on its disk: they let the log be shortened and a restart be quick.
@@ -189,7 +188,7 @@ func (s *snapshots) take(again bool) {
 	s.retention.makeRoom()
 	mark := wal.SnapshotMark{Index: index, Term: term, ConfState: view.ConfState()}
 	reader := s.config.Limits.snapshotOf(view) // pins the view itself
-	reader.Naming = view.Format() >= format.ValueFiles
+	reader.Naming = s.values.allowed()
 	view.Release()
 	id, disk, options := s.config.identity(), s.ports.SnapshotDisk, s.config.Limits.snapshotFiles()
 	makeRoom, madeRoom := s.past.room()

@@ -13,7 +13,6 @@ import (
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // valueFiles moves large values from the memory to files, beside the snapshots. The newest stay in
@@ -82,11 +81,13 @@ func openValues(config Config, disk port.Disk) (*values.Files, error) {
 }
 
 // outsideOf is where a machine has its large values: in these files, as soon as the cluster's format
-// version allows that.
+// version allows that. A member that has files already need not wait: a restored state has an old
+// format version by its label only, and no build that is too old for files opens its directory.
 func outsideOf(l *Limits, files *values.Files) statemachine.Outside {
 	return statemachine.Outside{
 		From: l.ValuesFrom, Budget: l.StoreBytes, SmallFrom: l.SmallFrom, AgingFrom: l.HistoryFrom,
-		Files: files, Memory: int64(l.ValueMemory), Write: writeValues(files),
+		Files: files, Filed: len(files.List()) > 0,
+		Memory: int64(l.ValueMemory), Write: writeValues(files),
 		History: max(l.HistoryBytes, l.StoreBytes/builtPart), WriteAging: agingInBuild(files),
 	}
 }
@@ -149,7 +150,7 @@ func (c *core) loadSnapshot(index, term uint64) (*statemachine.Machine, error) {
 }
 
 // allowed says whether values may be in files: a member of an older build could not go on from there.
-func (v *valueFiles) allowed() bool { return v.machine.Format() >= format.ValueFiles }
+func (v *valueFiles) allowed() bool { return v.machine.Filed() }
 
 // applied moves values out as soon as there are too many in memory.
 func (v *valueFiles) applied(index uint64) {

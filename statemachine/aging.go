@@ -165,7 +165,7 @@ var markAgedInBuild = mark.Rare("replaced values leave the memory while a snapsh
 // may be much larger than the memory that its sender needs.
 func (m *Machine) ageOut() error {
 	o := &m.store.values
-	if o.WriteAging == nil || !o.filed || int64(m.store.agingWords)*8 <= o.History {
+	if o.WriteAging == nil || !o.mayFile() || int64(m.store.agingWords)*8 <= o.History {
 		return nil
 	}
 	found := m.Aging(o.History/2, AgingAtOnce)

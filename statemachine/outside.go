@@ -34,6 +34,8 @@ type Outside struct {
 	AgingFrom int
 	// Files has those values that are not in memory.
 	Files ValueFiles
+	// Filed says that values may go to the files whatever the cluster's format version is.
+	Filed bool
 	// Damaged is told of each value that can't be read. Whoever reads calls it, in any goroutine. Nil:
 	// nobody is told.
 	Damaged func(*ValueError)
@@ -358,7 +360,7 @@ func (s *store) leaves(bytes int) bool {
 // crowded says whether the blocks take more memory than they may.
 func (s *store) crowded() bool {
 	o := &s.values
-	return o.filed && o.From > 0 && o.Budget > 0 && int64(s.words)*8 > o.Budget
+	return o.mayFile() && o.From > 0 && o.Budget > 0 && int64(s.words)*8 > o.Budget
 }
 
 // enterOutline stores the outline of a key-value, and where that lies.

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // What follows moves values that lie outside of the blocks from the memory to the files of values,
@@ -16,6 +15,11 @@ import (
 
 // KeepOutside says where values lie from now on. Those that are there already stay as they are.
 func (m *Machine) KeepOutside(o Outside) { m.store.values.Outside = o }
+
+// Filed says whether values may go to files.
+func (m *Machine) Filed() bool { return m.store.values.mayFile() }
+
+func (o *outsiders) mayFile() bool { return o.filed || o.Filed }
 
 // Unwritten is a key-value that is in memory only.
 type Unwritten struct {
@@ -211,7 +215,7 @@ func (m *Machine) writeOut() error {
 		return err
 	}
 	o := &m.store.values
-	if o.Write == nil || o.freshBytes <= o.Memory || m.format < format.ValueFiles {
+	if o.Write == nil || o.freshBytes <= o.Memory || !o.mayFile() {
 		return nil
 	}
 	values := m.Unwritten(o.Memory/2, o.freshBytes)

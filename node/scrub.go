@@ -54,6 +54,9 @@ func (s *scrubs) tick(now port.Instant) {
 	}
 	if !s.begun {
 		s.begun, s.next = true, now.Add(s.config.ScrubInterval) // a start has just read what it needs
+		if s.lacksFiles() {
+			s.value, s.next = 1, now
+		}
 	}
 	switch {
 	case now < s.next:
@@ -62,6 +65,20 @@ func (s *scrubs) tick(now port.Instant) {
 	default:
 		s.readOn()
 	}
+}
+
+var markFilesLack = mark.Rare("a member starts with a file of values that is cut or missing")
+
+// lacksFiles says whether a file of values is missing, or ends before a value that is needed.
+func (s *scrubs) lacksFiles() bool {
+	values := s.snapshots.values
+	for _, number := range values.machine.Files() {
+		if use := values.machine.FileUse(number); use.Bytes > 0 && !values.files.Reaches(number, use.End) {
+			markFilesLack.Hit()
+			return true
+		}
+	}
+	return false
 }
 
 // readOn reads a little in the background.

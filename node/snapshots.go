@@ -46,8 +46,10 @@ func (s *snapshots) load(mark wal.SnapshotMark) error {
 	if err != nil {
 		return err
 	}
-	if err := expect(s.values.files, machine); err != nil {
+	if again, err := s.values.files.Reserve(machine.LastNamedFile()); err != nil {
 		return err
+	} else if again {
+		return s.load(mark)
 	}
 	s.views.setMachine(machine)
 	s.writer.marked = savedSnapshot{mark.Index, mark.Term, size}

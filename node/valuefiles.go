@@ -113,18 +113,8 @@ func keyValues(found []statemachine.Unwritten) []values.Value {
 	return all
 }
 
-// expect refuses files that lack what a snapshot names.
-func expect(files *values.Files, machine *statemachine.Machine) error {
-	for _, number := range machine.Files() {
-		if err := files.Expect(statemachine.Piece{File: number, Offset: machine.FileUse(number).End}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// loadSnapshot reads a snapshot back, and finds the values that it names. It changes nothing on the
-// disk. It is for who reads a member's disks, and is not the member.
+// loadSnapshot reads a snapshot back. It changes nothing on the disk. It is for who reads a member's
+// disks, and is not the member. Values in a file that is cut or missing count as damaged.
 func (c *core) loadSnapshot(index, term uint64) (*statemachine.Machine, error) {
 	disk := c.ports.SnapshotDisk
 	r, err := snapshot.OpenMarked(disk, index, term)
@@ -140,9 +130,6 @@ func (c *core) loadSnapshot(index, term uint64) (*statemachine.Machine, error) {
 		return nil, err
 	}
 	machine, _, err := snapshot.LoadWith(disk, wal.SnapshotMark{Index: index, Term: term}, c.config.KnownFormat, readOnly(&c.config.Limits, files))
-	if err == nil {
-		err = expect(files, machine)
-	}
 	if err != nil {
 		return nil, errors.Join(err, files.Close())
 	}

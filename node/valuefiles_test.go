@@ -20,10 +20,12 @@ import (
 // outsiders is a cluster of three whose values leave the memory at once, a few to a file.
 func outsiders(t *testing.T) *cluster {
 	t.Helper()
-	return newCluster(t, 3, func(c *Config) {
-		c.Limits.ValuesFrom, c.Limits.ValueMemory, c.Limits.ValueFileBytes = 100, 1, 4000
-		c.SnapshotEntries, c.RetainBytes, c.ScrubInterval = 20, 1, time.Hour
-	})
+	return newCluster(t, 3, outsiding)
+}
+
+func outsiding(c *Config) {
+	c.Limits.ValuesFrom, c.Limits.ValueMemory, c.Limits.ValueFileBytes = 100, 1, 4000
+	c.SnapshotEntries, c.RetainBytes, c.ScrubInterval = 20, 1, time.Hour
 }
 
 // spoil damages all values that a member needs in a file, and says how many there are.

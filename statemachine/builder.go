@@ -92,6 +92,7 @@ func (m *Machine) keep(chain uint32, f *keyValueFields, c change) (p place, v *v
 		p, v = m.store.enter(chain, c.sub, c.signature, f, c.kv, waits != nil)
 	} else {
 		c.held.chain, c.held.main = chain, f.mod
+		m.store.values.lastNamed = max(m.store.values.lastNamed, c.held.piece.File)
 		p, v = m.store.enterOutline(m.store.formOf(chain, c.sub, c.signature), f, *c.outline, *c.held)
 	}
 	if waits != nil {

@@ -99,3 +99,7 @@ func (m *Machine) Mend(key []byte, at Revision, kv []byte) bool {
 	m.store.values.replace(o.slot, was, &now)
 	return true
 }
+
+// LastNamedFile is the highest number of a file of values in the snapshot that the machine was
+// built of. That file may be missing.
+func (m *Machine) LastNamedFile() uint32 { return m.store.values.lastNamed }

@@ -138,6 +138,8 @@ type outsiders struct {
 	// absent counts those that are in the files only, and brought are those that an entry needs.
 	absent  int
 	brought []fresh
+	// lastNamed is the highest number of a file that the snapshot names of which the store was built.
+	lastNamed uint32
 	// replaced are the last key-values that got a newer version: see Replaced.
 	replaced []succession
 }

@@ -46,19 +46,8 @@ func sample(t testing.TB, f *Files) (all []stored) {
 	return all
 }
 
-// scrub reads a file to its end.
-func scrub(f *Files, number uint32, limit int64) (calls int, err error) {
-	s := NewScrubber(f, number)
-	for {
-		calls++
-		if done, err := s.Next(limit); done {
-			return calls, err
-		}
-	}
-}
-
 // Whatever byte is wrong, and wherever the file ends: a value is read as it was, or a CorruptError
-// names its place. The scrubber finds every one.
+// names its place.
 func TestRead_FindsAnyDamage(t *testing.T) {
 	d := crashdisk.New()
 	all := sample(t, open(t, d, 0))
@@ -90,15 +79,10 @@ func TestRead_FindsAnyDamage(t *testing.T) {
 			case harmed && (!errors.As(err, &c) || c.File != Name(1) || c.Offset != s.piece.Offset):
 				t.Fatalf("%s at %d: the value at %d: %v", what, off, s.piece.Offset, err)
 			}
-			short = f.Expect(s.piece) != nil || short
+			short = !f.Reaches(1, s.piece.Offset+int64(s.piece.Bytes)) || short
 		}
 		if short != (len(content) < len(whole)) {
 			t.Fatalf("%s at %d: too short for what is expected: %v", what, off, short)
-		}
-		var c *wal.CorruptError
-		_, err := scrub(f, 1, 100)
-		if !short && (!errors.As(err, &c) || c.File != Name(1) || c.Offset != place) {
-			t.Fatalf("%s at %d of the frame at %d: the scrubber says %v", what, off, place, err)
 		}
 	}
 	for off := range whole {
@@ -109,38 +93,16 @@ func TestRead_FindsAnyDamage(t *testing.T) {
 	}
 }
 
-func TestScrubber_ReadsALittleAtATime(t *testing.T) {
+func TestRead_NamesAMissingFile(t *testing.T) {
 	d := crashdisk.New()
-	f := open(t, d, 1<<20)
-	p := writeOne(t, f, noise(1<<20, 1))
-	q := writeOne(t, f, []byte("another file"))
-	if calls, err := scrub(f, p.File, 256<<10); err != nil || calls < 4 || calls > 5 {
-		t.Errorf("%d calls, %v", calls, err)
-	}
-	if calls, err := scrub(f, p.File, 1); err != nil || calls < 16 {
-		t.Errorf("%d calls, %v", calls, err)
-	}
-	if _, err := scrub(f, 99, 100); err != nil {
-		t.Errorf("a file that is not there: %v", err)
-	}
-	// Of a file of another run, only what is named was synced for certain.
-	must(t, f.Close())
-	d.Content(Name(p.File))[p.Offset+1000]++
-	d.Content(Name(q.File))[q.Offset+10]++
-	f = open(t, d, 1<<20)
-	if _, err := scrub(f, q.File, 1000); err != nil {
-		t.Errorf("nobody expects anything there: %v", err)
-	}
-	must(t, f.Expect(p))
-	if _, err := scrub(f, p.File, 1000); !errors.Is(err, wal.ErrCorrupt) {
-		t.Errorf("damage in a file of another run: %v", err)
-	}
-	must(t, d.Remove(Name(q.File)))
-	if _, err := f.ReadPiece(q, 12, nil); !errors.Is(err, wal.ErrCorrupt) {
-		t.Errorf("a file that somebody else removed: %v", err)
-	}
-	if err := open(t, d, 0).Expect(q); !errors.Is(err, wal.ErrCorrupt) {
-		t.Errorf("a file that is missing at the start: %v", err)
+	f := open(t, d, 0)
+	p := writeOne(t, f, []byte("value"))
+	must(t, d.Remove(Name(p.File)))
+	for when, f := range map[string]*Files{"since the start": f, "at the start": open(t, d, 0)} {
+		var c *wal.CorruptError
+		if _, err := f.ReadPiece(p, 5, nil); !errors.As(err, &c) || c.File != Name(p.File) {
+			t.Errorf("a file that is missing %s: %v", when, err)
+		}
 	}
 }
 
@@ -222,13 +184,7 @@ func TestCrash_AtEveryOperation(t *testing.T) {
 			})
 			f := open(t, after, 3000)
 			for _, s := range durable {
-				must(t, f.Expect(s.piece))
 				expect(t, f, s.piece, s.KeyValue)
-			}
-			for _, file := range f.List() {
-				if _, err := scrub(f, file.Number, 1000); err != nil {
-					t.Fatalf("crash at %d: %v", crashAt, err)
-				}
 			}
 			if _, err := work(f); err != nil {
 				t.Fatalf("crash at %d: another run: %v", crashAt, err)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -38,7 +39,7 @@ func TestReadPiece_WhileOthersWriteMoveAndRemove(t *testing.T) {
 				p := now[key].Load()
 				got, err := f.ReadPiece(*p, len(value(key)), nil)
 				switch {
-				case errors.Is(err, ErrGone) && now[key].Load() != p:
+				case errors.Is(err, wal.ErrCorrupt) && now[key].Load() != p:
 					gone.Add(1)
 				case err != nil || !bytes.Equal(got, value(key)):
 					t.Errorf("key %d: %d bytes, %v", key, len(got), err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/interleave/explore"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/node/wal/crashdisk"
 )
 
@@ -26,7 +27,7 @@ func TestInterleave_ReadersOfFilesThatGo(t *testing.T) {
 			s.Go("reader", func() {
 				for _, p := range pieces {
 					got, err := f.ReadPiece(p, len(value), nil)
-					gone := errors.Is(err, ErrGone) || errors.Is(err, ErrClosed)
+					gone := errors.Is(err, wal.ErrCorrupt) || errors.Is(err, ErrClosed)
 					if string(got) != string(value) && !gone {
 						s.Errorf("read %q, %v", got, err)
 					}

@@ -14,12 +14,13 @@ import (
 )
 
 var (
-	markGone    = mark.Rare("a value is looked for in a file that was removed")
+	markGone    = mark.Rare("a value is looked for in a file that is not there")
 	markDamaged = mark.Rare("a value is read that is not what was written")
 )
 
-// ReadPiece implements statemachine.ValueFiles. It returns ErrGone where the file was removed, a
-// wal.CorruptError where the piece is not what was written or can't be read, or an error of the disk.
+// ReadPiece implements statemachine.ValueFiles. It returns a wal.CorruptError where the piece is
+// not there, is not what was written or can't be read, or an error of the disk. Whoever removes a
+// file has moved its values before, so after an error the caller looks whether the value has moved.
 func (f *Files) ReadPiece(
 	p statemachine.Piece, size int, base func() ([]byte, error),
 ) ([]byte, error) {
@@ -88,17 +89,14 @@ func (f *Files) ReadPacked(
 func (f *Files) frame(p statemachine.Piece, buffer []byte) ([]byte, error) {
 	known := f.find(p.File)
 	if known == nil {
-		return nil, f.gone()
+		return nil, f.missing(p)
 	}
 	if p.Offset < 0 || p.Bytes < frameBytes || p.Offset+int64(p.Bytes) > known.bytes.Load() {
 		return nil, corrupt(p.File, p.Offset, "the file ends before the piece does")
 	}
 	open, err := f.open(p.File)
 	if errors.Is(err, port.ErrNotExist) {
-		if f.find(p.File) == nil {
-			return nil, f.gone()
-		}
-		return nil, corrupt(p.File, 0, "the file is missing")
+		return nil, f.missing(p)
 	}
 	if err != nil {
 		return nil, err
@@ -123,12 +121,12 @@ func (f *Files) frame(p statemachine.Piece, buffer []byte) ([]byte, error) {
 	return frame, nil
 }
 
-func (f *Files) gone() error {
+func (f *Files) missing(p statemachine.Piece) error {
 	if f.closed.Load() {
 		return ErrClosed
 	}
 	markGone.Hit()
-	return ErrGone
+	return corrupt(p.File, p.Offset, "the file is missing")
 }
 
 // reason says why a piece is not what was written. Only now the header is looked at: pieces of a

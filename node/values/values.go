@@ -1,12 +1,13 @@
 // Package values keeps large key-values in files, so that a member need not hold them in memory.
 // The state machine knows where each of them lies (statemachine.Piece), and what its checksum is.
 // Snapshots name pieces, and do not repeat their bytes. So these files are data that must not be
-// lost: what is damaged is named and refused.
+// lost: what is damaged is named and refused. A file that is cut or missing costs the pieces that
+// were there, and no more.
 //
 // The caller decides which values go there and what is garbage. It copies what it still needs out
 // of a file that is mostly garbage, and removes the file once no snapshot names anything there.
 //
-// Concurrency: ReadPiece, ReadPacked, Unpack, List and Scrubber are for any goroutine. All else is
+// Concurrency: ReadPiece, ReadPacked, Unpack, Reaches and List are for any goroutine. All else is
 // for one caller at a time, who may work while others read.
 //
 // # Format
@@ -73,9 +74,6 @@ var (
 
 // Errors that are told apart with errors.Is.
 var (
-	// ErrGone: the file of a piece was removed. Whoever removes one has moved its values before, so
-	// the state machine knows by now where the value is.
-	ErrGone = errors.New("values: the file was removed")
 	// ErrFormat: a file is of a format version that this software does not know.
 	ErrFormat = errors.New("values: unknown format version")
 	// ErrClosed is returned by every call after Close.
@@ -99,14 +97,13 @@ type Files struct {
 	decoder *zstd.Decoder
 	writer  writer
 	packer  packer
-	found   uint32 // number of the newest file that was there before this run
+	found   uint32 // files of higher numbers are of this run
 }
 
 // file is one file of values that somebody can read.
 type file struct {
 	number uint32
 	bytes  atomic.Int64 // its size
-	whole  atomic.Int64 // up to here all must be intact; behind it, a crash may have left anything
 }
 
 // File is what List tells of a file.
@@ -205,6 +202,12 @@ func (f *Files) List() []File {
 		all[i] = File{Number: known.number, Bytes: known.bytes.Load()}
 	}
 	return all
+}
+
+// Reaches says whether a file is there, and has at least so many bytes. It reads nothing.
+func (f *Files) Reaches(number uint32, bytes int64) bool {
+	known := f.find(number)
+	return known != nil && known.bytes.Load() >= bytes
 }
 
 // find returns the file of a number, or nil.

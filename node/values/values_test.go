@@ -141,7 +141,7 @@ func TestCopyAndRemove_MoveValues(t *testing.T) {
 	must(t, err)
 	must(t, f.Remove(pa.File, pb.File, pc[0].File))
 	must(t, f.Sync())
-	if _, err := f.ReadPiece(pa, len(a), nil); !errors.Is(err, ErrGone) {
+	if _, err := f.ReadPiece(pa, len(a), nil); !errors.Is(err, wal.ErrCorrupt) {
 		t.Errorf("a piece of a file that was removed: %v", err)
 	}
 	for range 2 {

@@ -86,8 +86,8 @@ func (f *Files) Write(values []Value, plain bool) (
 }
 
 // Copy copies pieces as they are stored, each to another file than its own, so that these can be
-// removed. The old ones stay. After an error it is as after one of Write. ErrGone and a
-// wal.CorruptError are about a piece that was to be copied.
+// removed. The old ones stay. After an error it is as after one of Write. A
+// wal.CorruptError is about a piece that was to be copied.
 func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) {
 	w := &f.writer
 	for _, p := range pieces {
@@ -178,7 +178,6 @@ func (f *Files) flush() error {
 		w.buffer = nil // one huge value must not keep its memory for ever
 	}
 	w.file.bytes.Store(w.offset)
-	w.file.whole.Store(w.offset)
 	if !w.listed {
 		table := append(slices.Clone(*f.table.Load()), w.file)
 		f.table.Store(&table)
@@ -260,17 +259,38 @@ func (f *Files) Broken() error { return f.writer.broken }
 
 // Undo removes the files that this run has written, and closes the others. It is for a start that comes
 // to nothing.
-func (f *Files) Undo() error {
+func (f *Files) Undo() error { return errors.Join(f.removeOwn(), f.Close()) }
+
+func (f *Files) removeOwn() error {
 	var errs []error
 	for _, known := range f.List() {
 		if known.Number > f.found {
 			errs = append(errs, f.Remove(known.Number))
 		}
 	}
-	return errors.Join(append(errs, f.Close())...)
+	return errors.Join(errs...)
 }
 
-// Remove removes files. Who reads one at this moment ends well, and later ones get ErrGone. It is
+var markNumberTaken = mark.Rare("a start has given a new file of values the number of a missing one")
+
+// Reserve makes sure that no new file gets a number up to last, the highest that a snapshot names.
+// The disk alone does not tell these numbers, as the newest files may be missing. A start knows
+// last only when it has read the snapshot, and may have written files by then. If their numbers
+// were not free, Reserve removes them, and says that the snapshot has to be read again.
+func (f *Files) Reserve(last uint32) (again bool, err error) {
+	if last <= f.found {
+		return false, nil
+	}
+	again = f.writer.last > f.found
+	markNumberTaken.HitIf(again)
+	if err := f.removeOwn(); err != nil {
+		return false, err
+	}
+	f.found, f.writer.last = last, max(f.writer.last, last)
+	return again, nil
+}
+
+// Remove removes files. Who reads one at this moment ends well, and later ones fail. It is
 // durable after the next Sync: until then a crash may bring the files back.
 func (f *Files) Remove(numbers ...uint32) error {
 	if f.closed.Load() {

@@ -1,0 +1,130 @@
+package node
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// filled puts n large values, and waits until only the files have them: a snapshot names them all.
+func (c *cluster) filled(n int) {
+	c.t.Helper()
+	l := c.leader().raised()
+	for i := range n {
+		l.apply(putValue(fmt.Sprintf("k%04d", i), incompressible(i, 500)))
+	}
+	c.run(5 * time.Second)
+	l.apply(putValue("small", ""))
+	c.run(time.Second)
+	for _, s := range c.seats {
+		s.turn(s.member.snapshots.renew)
+	}
+	c.run(time.Second)
+}
+
+// unreadable are the keys of filled whose values the member can't read.
+func (s *seat) unreadable(n int) (keys []int) {
+	for i := range n {
+		key, at := fmt.Appendf(nil, "k%04d", i), statemachine.Revision{Main: int64(i + 2)}
+		if kv, _ := s.member.machine.Published().ValueAt(key, at); kv == nil {
+			keys = append(keys, i)
+		}
+	}
+	return keys
+}
+
+// harms are what may happen to a file of values. Each is given the number of pieces in the file,
+// and returns how many it has cost.
+var harms = map[string]func(s *seat, file string, pieces int) int{
+	"cut": func(s *seat, file string, _ int) int {
+		s.disk.Put(file, s.disk.Content(file)[:len(s.disk.Content(file))-1])
+		return 1
+	},
+	"removed": func(s *seat, file string, pieces int) int {
+		if err := s.disk.Remove(file); err != nil {
+			s.c.t.Fatal(err)
+		}
+		return pieces
+	},
+}
+
+func TestOpen_AHarmedFileCostsOnlyItsValues(t *testing.T) {
+	for name, harm := range harms {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 1, outsiding)
+			c.filled(40)
+			s := c.seat(1)
+			pieces := len(s.member.machine.Published().Pieces(2))
+			s.kill()
+			lost := harm(s, values.Name(2), pieces)
+			held, err := Read(s.config(), s.ports(), false)
+			if err != nil {
+				t.Fatalf("the tools refuse the disk: %v", err)
+			}
+			if err := held.Check(); err == nil {
+				t.Error("the tools find nothing wrong")
+			}
+			s.open()
+			if got := s.unreadable(40); len(got) != lost {
+				t.Errorf("%d values were hit, and these can't be read: %v", lost, got)
+			}
+			c.leader().apply(putValue("more", "v"))
+		})
+	}
+}
+
+// Nobody reads the values, and the next scrub is an hour away.
+func TestOpen_HasAHarmedFileMendedAtOnce(t *testing.T) {
+	for name, harm := range harms {
+		t.Run(name, func(t *testing.T) {
+			c := outsiders(t)
+			c.filled(40)
+			s := c.seat(2)
+			pieces := len(s.member.machine.Published().Pieces(2))
+			s.kill()
+			lost := harm(s, values.Name(2), pieces)
+			s.open()
+			c.until("all is mended", func() bool { return len(s.mended) == lost })
+			if got := s.unreadable(40); len(got) > 0 {
+				t.Errorf("these can't be read: %v", got)
+			}
+		})
+	}
+}
+
+// The newest files are gone, so the disk does not tell which numbers were used.
+func TestOpen_GivesOutNoNumberThatTheSnapshotNames(t *testing.T) {
+	for _, early := range []bool{false, true} {
+		t.Run(fmt.Sprint("values are written as the snapshot is read: ", early), func(t *testing.T) {
+			c := newCluster(t, 1, outsiding)
+			c.filled(40)
+			s := c.seat(1)
+			if early { // these stay in memory, so the next snapshot has them whole
+				c.config.Limits.ValueMemory = math.MaxInt32
+				s.reopened()
+				c.filled(10)
+				c.config.Limits.ValueMemory = 1
+			}
+			gone := s.names("values-")[1:]
+			s.kill()
+			for _, file := range gone {
+				harms["removed"](s, file, 0)
+			}
+			s.open()
+			if written := len(s.names("values-")) > 1; written != early {
+				t.Fatalf("the start has left %q", s.names("values-"))
+			}
+			c.filled(10)
+			for _, file := range s.names("values-") {
+				if slices.Contains(gone, file) {
+					t.Errorf("there is another %s", file)
+				}
+			}
+		})
+	}
+}

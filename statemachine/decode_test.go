@@ -226,6 +226,23 @@ func TestRestore_BringsEverythingBack(t *testing.T) {
 	}
 }
 
+// It makes no difference where a snapshot is cut into pieces.
+func TestRestorer_TakesPiecesOfAnySize(t *testing.T) {
+	data := snapshotBytes(t, fullMachine())
+	for size := 1; size <= len(data); size++ {
+		r := statemachine.NewRestorer(format.Newest, statemachine.Outside{})
+		for piece := range slices.Chunk(bytes.Clone(data), size) {
+			if _, err := r.Write(piece); err != nil {
+				t.Fatalf("pieces of %d bytes: %v", size, err)
+			}
+			clear(piece)
+		}
+		if got, err := r.Finish(); err != nil || !bytes.Equal(snapshotBytes(t, got), data) {
+			t.Fatalf("pieces of %d bytes make another state, or the error %v", size, err)
+		}
+	}
+}
+
 // TestRestore_RefusesEveryDamage changes each byte, cuts at each length and appends: no machine may come of it.
 func TestRestore_RefusesEveryDamage(t *testing.T) {
 	data := snapshotBytes(t, fullMachine())

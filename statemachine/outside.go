@@ -132,7 +132,7 @@ type outsiders struct {
 	fresh      []fresh
 	freshCount int
 	freshBytes int64
-	files      map[uint32]FileUse // looked up, never ranged
+	files      map[uint32]FileUse // those of which something is needed
 	inFiles    int64              // bytes that are needed of all files
 	bytes      int64              // of all key-values that lie outside
 	// absent counts those that are in the files only, and brought are those that an entry needs.
@@ -214,7 +214,9 @@ func (o *outsiders) use(p Piece, sign int64) {
 	u.Bytes += sign * int64(p.Bytes)
 	o.inFiles += sign * int64(p.Bytes)
 	u.End = max(u.End, p.Offset+int64(p.Bytes))
-	o.files[p.File] = u
+	if o.files[p.File] = u; u.Bytes == 0 {
+		delete(o.files, p.File)
+	}
 }
 
 // replace has a slot hold something else.

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"slices"
 
 	"pgregory.net/rapid"
 
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // valueFiles are files of values in memory. Pieces are in files of a few; a difference is what is left
@@ -158,6 +160,10 @@ func namingSnapshotOf(t *rapid.T, m *statemachine.Machine) []byte {
 	data, err := io.ReadAll(r)
 	if err := errors.Join(err, r.Close()); err != nil {
 		t.Fatalf("snapshot: %v", err)
+	}
+	files, err := statemachine.SnapshotFiles(bytes.NewReader(data), format.Newest)
+	if err != nil || !slices.Equal(files, r.Files()) {
+		t.Fatalf("the files %v were named, and %v are read back, error %v", r.Files(), files, err)
 	}
 	return data
 }

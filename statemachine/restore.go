@@ -1,15 +1,12 @@
 package statemachine
 
 import (
-	"bufio"
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
-
-	"github.com/cespare/xxhash/v2"
+	"slices"
 
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -33,122 +30,49 @@ func RestoreKnown(r io.Reader, known format.Version) (*Machine, error) {
 // RestoreWith is RestoreKnown for a machine that may have values outside. A snapshot that names such
 // values is read with Outside.Files only.
 func RestoreWith(r io.Reader, known format.Version, o Outside) (*Machine, error) {
-	s := &restorer{
-		in: bufio.NewReaderSize(r, snapshotFill), digest: xxhash.New(), builder: NewBuilderWith(o), known: known,
-		names: o.Files != nil,
-	}
-	if err := s.magic(); err != nil {
+	s := NewRestorer(known, o)
+	if _, err := io.Copy(s, r); err != nil {
 		return nil, err
 	}
-	for {
-		body, err := s.record()
-		if err != nil {
-			return nil, err
-		}
-		if body[0] == trailerRecord && s.records > 0 {
-			return s.finish(body)
-		}
-		if err := s.take(body); err != nil {
-			return nil, err
-		}
-		s.records++
-	}
+	return s.Finish()
 }
 
-// restorer reads the records of a snapshot and hands them to a Builder as items.
-type restorer struct {
-	in      *bufio.Reader
-	digest  *xxhash.Digest
+// Restorer is RestoreWith for a snapshot that comes in pieces. It hands the records to a Builder.
+type Restorer struct {
+	layout
+	records *records
 	builder *Builder
-	records uint64
-	frame   []byte
-	scratch []byte // the present record
-	known   format.Version
 	names   bool // there are files of values, which the snapshot may name
-	signed  bool // changes have signatures
 }
 
-const (
-	// snapshotRecordMax is the size in bytes above which a record can only be damage.
-	snapshotRecordMax = 1 << 30
-	// snapshotRecordTrusted is the size in bytes up to which a record gets memory for what its length says, which may be damage.
-	snapshotRecordTrusted = 2 << 20
-)
-
-func (s *restorer) magic() error {
-	var magic [len(snapshotMagic)]byte
-	if _, err := io.ReadFull(s.in, magic[:]); err != nil {
-		return short(err)
-	}
-	if string(magic[:]) != snapshotMagic {
-		return damaged("it does not begin with %q", snapshotMagic)
-	}
-	_, _ = s.digest.Write(magic[:]) // never fails
-	return nil
+// NewRestorer begins a machine.
+func NewRestorer(known format.Version, o Outside) *Restorer {
+	s := &Restorer{layout: layout{known: known}, builder: NewBuilderWith(o), names: o.Files != nil}
+	s.records = newRecords(s.take)
+	return s
 }
 
-// short makes the end of the stream where more must follow an ErrSnapshot.
-func short(err error) error {
-	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return damaged("it ends too early")
-	}
-	return err
-}
+// Write takes the next piece, and keeps no reference to it. It may wait for the disk. Its errors
+// are those of Restore and of Outside.Write. After one the restorer is of no use.
+func (s *Restorer) Write(p []byte) (int, error) { return s.records.Write(p) }
 
-// record reads the next record. The hash at the end of the trailer is not hashed.
-func (s *restorer) record() ([]byte, error) {
-	n, err := s.length()
-	if err != nil {
+// Finish returns the machine, when all pieces have come.
+func (s *Restorer) Finish() (*Machine, error) {
+	if err := s.records.end(); err != nil {
 		return nil, err
 	}
-	if n == 0 || n > snapshotRecordMax {
-		return nil, damaged("record %d claims %d bytes", s.records, n)
-	}
-	body, err := s.body(int(n))
+	m, err := s.builder.Build()
 	if err != nil {
-		return nil, short(err)
+		return nil, damaged("%v", err)
 	}
-	s.frame = binary.AppendUvarint(s.frame[:0], n)
-	_, _ = s.digest.Write(s.frame)
-	hashed := body
-	if body[0] == trailerRecord && n > trailerHashBytes {
-		hashed = body[:n-trailerHashBytes]
+	if got, want := m.StateHash(), s.records.stateHash; got != want {
+		return nil, damaged("the hash of its state is %016x, its trailer says %016x", got, want)
 	}
-	_, _ = s.digest.Write(hashed)
-	return body, nil
-}
-
-// length reads a record's length. binary.ReadUvarint would not do: its error for a number that is too long looks like an error of the reader.
-func (s *restorer) length() (n uint64, err error) {
-	for shift := 0; shift < 64; shift += 7 {
-		b, err := s.in.ReadByte()
-		if err != nil {
-			return 0, short(err)
-		}
-		if n |= uint64(b&0x7f) << shift; b < 0x80 {
-			return n, nil
-		}
-	}
-	return 0, damaged("the length of record %d is too long", s.records)
-}
-
-// body reads the n bytes of a record. They are overwritten by the next one.
-func (s *restorer) body(n int) ([]byte, error) {
-	if n > snapshotRecordTrusted {
-		// Grow with what is really there.
-		var buf bytes.Buffer
-		_, err := io.CopyN(&buf, s.in, int64(n))
-		return buf.Bytes(), err
-	}
-	if cap(s.scratch) < n {
-		s.scratch = make([]byte, n)
-	}
-	_, err := io.ReadFull(s.in, s.scratch[:n])
-	return s.scratch[:n], err
+	return m, nil
 }
 
 // take hands a record to the builder.
-func (s *restorer) take(body []byte) error {
+func (s *Restorer) take(body []byte) error {
 	item := Item{kind: body[0]}
 	var err error
 	switch item.kind {
@@ -177,11 +101,36 @@ func (s *restorer) take(body []byte) error {
 	if unwritten := (*writeError)(nil); errors.As(err, &unwritten) {
 		return unwritten.error
 	}
-	return damaged("record %d: %v", s.records, err)
+	return damaged("record %d: %v", s.records.count, err)
+}
+
+// SnapshotFiles reads a snapshot to its end, and returns the numbers of the files of values that it
+// names, in order. It makes no machine.
+func SnapshotFiles(r io.Reader, known format.Version) ([]uint32, error) {
+	s, files := layout{known: known}, map[uint32]bool{}
+	err := newRecords(func(body []byte) (err error) {
+		switch body[0] {
+		case headItem:
+			_, err = s.header(body[1:])
+		case baseItem + named, eventItem + named:
+			var c change
+			if c, err = s.named(body[1:]); err == nil {
+				files[c.held.piece.File] = true
+			}
+		}
+		return err
+	}).readAll(r)
+	return slices.Sorted(maps.Keys(files)), err
+}
+
+// layout reads the records of one snapshot.
+type layout struct {
+	known  format.Version
+	signed bool // changes have signatures
 }
 
 // header reads the head of a state, whose first number says how the rest is to be read.
-func (s *restorer) header(body []byte) (*head, error) {
+func (s *layout) header(body []byte) (*head, error) {
 	d := decoder{b: body}
 	version := d.uvarint()
 	switch {
@@ -196,7 +145,7 @@ func (s *restorer) header(body []byte) (*head, error) {
 }
 
 // change reads a change as SnapshotReader.item writes it.
-func (s *restorer) change(body []byte) (change, error) {
+func (s *layout) change(body []byte) (change, error) {
 	d := decoder{b: body}
 	c, err := s.place(&d)
 	c.kv = d.b
@@ -204,7 +153,7 @@ func (s *restorer) change(body []byte) (change, error) {
 }
 
 // named reads a change whose value lies in the files of values.
-func (s *restorer) named(body []byte) (change, error) {
+func (s *layout) named(body []byte) (change, error) {
 	d := decoder{b: body}
 	c, err := s.place(&d)
 	if err != nil {
@@ -218,7 +167,7 @@ func (s *restorer) named(body []byte) (change, error) {
 }
 
 // place reads what SnapshotReader.place has written.
-func (s *restorer) place(d *decoder) (c change, err error) {
+func (s *layout) place(d *decoder) (c change, err error) {
 	sub := d.uvarint()
 	if s.signed {
 		c.signature = d.signature()
@@ -228,33 +177,4 @@ func (s *restorer) place(d *decoder) (c change, err error) {
 	}
 	c.sub = int32(sub)
 	return c, nil
-}
-
-// finish checks the trailer against what was read.
-func (s *restorer) finish(body []byte) (*Machine, error) {
-	d := decoder{b: body[1:]}
-	records, stateHash, sum := d.uvarint(), d.uint64(), d.uint64()
-	if d.err() != nil {
-		return nil, damaged("its trailer can't be read")
-	}
-	if sum != s.digest.Sum64() {
-		return nil, damaged("the hash of its bytes is %016x, its trailer says %016x", s.digest.Sum64(), sum)
-	}
-	if records != s.records {
-		return nil, damaged("it holds %d records, its trailer says %d", s.records, records)
-	}
-	m, err := s.builder.Build()
-	if err != nil {
-		return nil, damaged("%v", err)
-	}
-	if got := m.StateHash(); got != stateHash {
-		return nil, damaged("the hash of its state is %016x, its trailer says %016x", got, stateHash)
-	}
-	if _, err := s.in.ReadByte(); err != io.EOF {
-		if err == nil {
-			err = damaged("there is more after its trailer")
-		}
-		return nil, err
-	}
-	return m, nil
 }

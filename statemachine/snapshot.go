@@ -3,6 +3,8 @@ package statemachine
 import (
 	"encoding/binary"
 	"io"
+	"maps"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -59,7 +61,8 @@ type SnapshotReader struct {
 	scratch []byte
 	digest  *xxhash.Digest
 	records uint64
-	ended   bool // the trailer is in buf
+	files   map[uint32]bool // that were named
+	ended   bool            // the trailer is in buf
 	err     error
 	closed  bool
 }
@@ -71,8 +74,12 @@ func (v *View) Snapshot() *SnapshotReader {
 	if !v.Acquire() {
 		panic("statemachine: a snapshot was asked of a view that is not pinned")
 	}
-	return &SnapshotReader{FillBytes: snapshotFill, view: v, walk: v.Walk(), digest: xxhash.New()}
+	return &SnapshotReader{FillBytes: snapshotFill, view: v, walk: v.Walk(), digest: xxhash.New(),
+		files: map[uint32]bool{}}
 }
+
+// Files are the numbers of the files of values that were named so far, in order.
+func (s *SnapshotReader) Files() []uint32 { return slices.Sorted(maps.Keys(s.files)) }
 
 // Close releases the view. It never fails; calling it again does nothing.
 func (s *SnapshotReader) Close() error {
@@ -183,6 +190,7 @@ func (s *SnapshotReader) change(body []byte, c change) []byte {
 		// What it differs from may be newer than the view.
 		if h.piece != (Piece{}) && h.baseMain <= s.view.rev {
 			body[0] += named
+			s.files[h.piece.File] = true
 			return append(c.outline.append(s.place(body, c), h), c.kv...)
 		}
 	}

@@ -1,10 +1,8 @@
 package statemachine
 
 import (
-	"bufio"
+	"errors"
 	"io"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
@@ -19,20 +17,20 @@ func (m *Machine) ApplyUntil(revision int64, index, term uint64, e *Envelope) {
 
 // SnapshotRevision reads the beginning of a snapshot, and returns the revision of its state. Only Restore finds out whether the snapshot is intact.
 func SnapshotRevision(r io.Reader, known format.Version) (int64, error) {
-	s := &restorer{in: bufio.NewReaderSize(r, 512), digest: xxhash.New(), known: known}
-	if err := s.magic(); err != nil {
-		return 0, err
-	}
-	body, err := s.record()
-	if err != nil {
-		return 0, err
-	}
-	if body[0] != headItem {
-		return 0, damaged("it does not begin with its head")
-	}
-	h, err := s.header(body[1:])
-	if err != nil {
+	var h *head
+	err := newRecords(func(body []byte) (err error) {
+		if body[0] != headItem {
+			return damaged("it does not begin with its head")
+		}
+		if h, err = (&layout{known: known}).header(body[1:]); err != nil {
+			return err
+		}
+		return errReadEnough
+	}).readAll(r)
+	if !errors.Is(err, errReadEnough) {
 		return 0, err
 	}
 	return h.rev, nil
 }
+
+var errReadEnough = errors.New("the rest of the snapshot is not wanted")

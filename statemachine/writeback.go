@@ -157,7 +157,8 @@ type FileUse struct {
 // FileUse returns how much of a file is needed.
 func (m *Machine) FileUse(number uint32) FileUse { return m.store.values.files[number] }
 
-// Files are the numbers of those that have values of this machine, in order.
+// Files are the numbers of those that have values of this machine, or of its views in use, in
+// order.
 func (m *Machine) Files() []uint32 { return slices.Sorted(maps.Keys(m.store.values.files)) }
 
 // Moving is a piece that is to move to another file.
@@ -167,12 +168,12 @@ type Moving struct {
 	held *held
 }
 
-// Pieces returns what lies in a file. Any goroutine may call it: it looks at all values that lie
-// outside.
-func (v *View) Pieces(file uint32) (found []Moving) {
+// Pieces returns what lies in some files. Any goroutine may call it: it looks at all values that
+// lie outside.
+func (v *View) Pieces(files ...uint32) (found []Moving) {
 	o := &v.keys.store.values
 	for slot := range uint32(o.pages.len() * valuesPerPage) {
-		if h := o.at(slot).loadWith(new(held)); h != nil && h.piece.File == file {
+		if h := o.at(slot).loadWith(new(held)); h != nil && slices.Contains(files, h.piece.File) {
 			found = append(found, Moving{h.piece, slot, new(*h)})
 		}
 	}

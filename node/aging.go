@@ -59,7 +59,7 @@ func writeAging(files *values.Files, found *statemachine.Aging) ([]statemachine.
 func agingInBuild(files *values.Files) func(*statemachine.Aging) ([]statemachine.Piece, error) {
 	return func(found *statemachine.Aging) ([]statemachine.Piece, error) {
 		pieces, err := writeAging(files, found)
-		if errors.Is(err, port.ErrNoSpace) && files.Broken() == nil {
+		if errors.Is(err, port.ErrNoSpace) {
 			return nil, nil
 		}
 		return pieces, err

@@ -128,3 +128,25 @@ func TestOpen_GivesOutNoNumberThatTheSnapshotNames(t *testing.T) {
 		})
 	}
 }
+
+// The member reads a deleted file as before, as it has it open. Its next start could not.
+func TestScrub_WritesADeletedFileAnew(t *testing.T) {
+	c := newCluster(t, 1, func(c *Config) {
+		outsiding(c)
+		c.ScrubInterval, c.Limits.ScrubPause = 10*time.Second, time.Millisecond
+	})
+	c.filled(40)
+	s := c.seat(1)
+	for _, when := range []string{"written", "found"} {
+		harms["removed"](s, values.Name(2), 0)
+		if got := s.unreadable(40); len(got) > 0 {
+			t.Errorf("of a file that was %s in this run, these can't be read: %v", when, got)
+		}
+		c.run(30 * time.Second)
+		s.reopened()
+		c.run(time.Second)
+	}
+	if got := s.unreadable(40); len(got) > 0 {
+		t.Errorf("after a restart these can't be read: %v", got)
+	}
+}

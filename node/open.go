@@ -48,8 +48,9 @@ func Open(config Config, ports Ports) (*Member, error) {
 	}
 	// All fits. Only now anything on the disks is changed.
 	if err := m.beginLog(found, recovered); err != nil {
-		return nil, err
+		return nil, errors.Join(err, m.CloseFiles())
 	}
+	m.values.files.KeepOpen()
 	m.publish()
 	applied, _ := m.machine.Applied()
 	m.comparisons.note(StateMark{Index: applied, Hash: m.machine.StateHash()})

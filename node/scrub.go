@@ -120,10 +120,22 @@ func (s *scrubs) readOn() {
 // readValues reads some of the large values. Whoever reads one that is damaged has it mended.
 func (s *scrubs) readValues() {
 	view, from, next := s.snapshots.views.AcquireView(), s.value, uint32(0)
+	files := s.snapshots.values.files
+	var rescued []string
+	var err error
 	s.ports.ScrubLane.Run(func() {
+		if from == 1 {
+			rescued, err = files.Rescue()
+		}
 		next, _ = view.CheckValues(from, int64(s.config.Limits.ScrubBytes)) // whoever mends is told
 	}, func() {
 		view.Release()
+		for _, file := range rescued {
+			s.core.log(port.Error, "somebody has deleted a file of values; the member had it open, and has written it anew", "file", file)
+		}
+		if err != nil {
+			s.core.log(port.Error, "the member can't make sure that all files of values are there; save a snapshot before you stop it", "error", err)
+		}
 		s.reading, s.next, s.value = false, s.now().Add(s.config.Limits.ScrubPause), next
 		if next == 0 {
 			s.rest()

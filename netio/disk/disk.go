@@ -89,15 +89,15 @@ func (d *FileDisk) Create(name string, size int64) (port.File, error) {
 	return d.opened(&file{f: f, path: path, observeSync: d.observeSync, reserved: size}), nil
 }
 
-// Open implements port.Disk.
+// Open implements port.Disk. It does not wait for a directory that has gone away, as clients'
+// reads would wait with it.
 func (d *FileDisk) Open(name string) (port.File, error) {
 	path := d.path(name)
-	if err := d.awaitHome(); err != nil {
-		return nil, err
-	}
 	open := openFile
 	if d.readOnly {
 		open = os.Open
+	} else if _, astray := d.home.look(); astray != nil {
+		open = func(string) (*os.File, error) { return d.home.openAstray(name, astray) }
 	}
 	f, err := patientlyOpen(d, path, func() (*os.File, error) { return open(path) })
 	if err != nil {

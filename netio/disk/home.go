@@ -36,6 +36,16 @@ func (h *home) look() (closed bool, err error) {
 	return closed, err
 }
 
+// openAstray opens a file of the disk's own directory, wherever that is now.
+func (h *home) openAstray(name string, astray error) (*os.File, error) {
+	var own datadir.Place
+	h.guarded(func(of *datadir.Home) { own = of.Own() })
+	if own == nil {
+		return nil, astray
+	}
+	return openIn(own.(*place).dir, name)
+}
+
 // place is a directory that is kept open. So nobody else gets its inode, and file systems that make
 // inode numbers up as they go (FUSE) keep this one.
 type place struct {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/port"
 )
 
 // A disk whose directory was moved, or has another one in its place, finishes no sync, and makes no
@@ -167,5 +168,35 @@ func TestHome_OfADataDirectory(t *testing.T) {
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("something was made at the old path, error %v", err)
+	}
+}
+
+// Who only reads does not wait for the directory: it finds the file where that has gone, and never
+// one of the directory that has taken its place.
+func TestHome_OpenDoesNotWait(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := filepath.Join(t.TempDir(), "snapshot")
+	d, err := Open(dir, Options{ObserveShortage: func(string, error) { panic("it waits") }})
+	must(err)
+	kept, err := d.Create("kept", 0)
+	must(err)
+	defer kept.Close()
+	must(os.WriteFile(filepath.Join(dir, "a"), []byte("ours"), 0o600))
+	must(os.Rename(dir, dir+".moved"))
+	must(os.Mkdir(dir, 0o700))
+	must(os.WriteFile(filepath.Join(dir, "a"), []byte("another one"), 0o600))
+	f, err := d.Open("a")
+	must(err)
+	if size, err := f.Size(); size != 4 || f.Close() != nil {
+		t.Errorf("the file has %d bytes, error %v", size, err)
+	}
+	must(os.RemoveAll(dir + ".moved"))
+	if _, err := d.Open("a"); !errors.Is(err, port.ErrNotExist) {
+		t.Errorf("a file that was deleted: %v", err)
 	}
 }

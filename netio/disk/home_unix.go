@@ -3,8 +3,12 @@
 package disk
 
 import (
+	"cmp"
 	"os"
+	"path/filepath"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // unlinked says whether a file has no name any more.
@@ -15,4 +19,18 @@ func unlinked(f *os.File) bool {
 	}
 	s, ok := info.Sys().(*syscall.Stat_t)
 	return ok && s.Nlink == 0
+}
+
+// openIn is openFile within a directory that is open.
+func openIn(dir *os.File, name string) (*os.File, error) {
+	raw, err := dir.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var opened int
+	open := func(dir uintptr) { opened, err = unix.Openat(int(dir), name, unix.O_RDWR|unix.O_CLOEXEC, 0) }
+	if closed := raw.Control(open); closed != nil || err != nil {
+		return nil, cmp.Or(closed, err)
+	}
+	return os.NewFile(uintptr(opened), filepath.Join(dir.Name(), name)), nil
 }

@@ -5,6 +5,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/node/values"
 )
 
 // page returns the status and the text of a page.
@@ -175,5 +177,56 @@ func TestFiles_OfOneMemberOfThree(t *testing.T) {
 		if _, err := client.Put(bounded(t), "k", "v"); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// Large values are on the disk only. The member reads them through the files that it has open.
+func TestFiles_LargeValuesAreServedWithoutThem(t *testing.T) {
+	t.Parallel()
+	for name, harm := range map[string]func(dir string) error{
+		"deleted": os.RemoveAll,
+		"moved":   func(dir string) error { return os.Rename(dir, dir+".moved") },
+		"the newest file of values is deleted": func(dir string) error {
+			return os.Remove(filepath.Join(dir, "member", "snapshot", values.Name(1)))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := loopback(t)
+			c.DataDir = filepath.Join(t.TempDir(), "data")
+			s := start(t, c)
+			client, value := dial(t, s), strings.Repeat("v", 1<<20)
+			const n = 30
+			for i := range n {
+				if _, err := client.Put(bounded(t), fmt.Sprint("k/", i), value); err != nil {
+					t.Fatal(err)
+				}
+			}
+			file := filepath.Join(c.DataDir, "member", "snapshot", values.Name(1))
+			for ctx := bounded(t); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+				if info, err := os.Stat(file); err == nil && info.Size() > 1000 {
+					break // some values have left the memory
+				}
+			}
+			if err := harm(c.DataDir); err != nil {
+				t.Fatal(err)
+			}
+			awaitUnwritable(t, s, true)
+			for i := range n {
+				got, err := client.Get(bounded(t), fmt.Sprint("k/", i))
+				if err != nil || string(got.Kvs[0].Value) != value {
+					t.Fatalf("k/%d: error %v", i, err)
+				}
+			}
+			snapshot, err := client.Snapshot(bounded(t))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer snapshot.Close()
+			if size, err := io.Copy(io.Discard, snapshot); err != nil || size < n<<20 {
+				t.Errorf("a snapshot of %d bytes, error %v", size, err)
+			}
+			_ = s.Close(context.Background()) // it says that files are missing
+		})
 	}
 }

@@ -10,9 +10,9 @@ import (
 // Somebody may delete them under a running member, move them, unmount their file system or mount
 // another one over it. What is written to files that are open already is then lost with them, and
 // no system call fails. So a disk that has lost its home finishes nothing any more, as one that
-// hangs: whatever is to be durable, or goes by a name, waits until the directory is back. The
-// member knows what to do about a disk that finishes no write. It acknowledges nothing, hands
-// leadership over, and serves what it has in memory.
+// hangs: whatever is to be durable, or changes or lists names, waits until the directory is back.
+// The member knows what to do about a disk that finishes no write. It acknowledges nothing, hands
+// leadership over, and serves what it can still read. Reads never wait.
 //
 // The zero value is ready for use. Its methods are for one caller at a time.
 type Home struct {
@@ -80,6 +80,9 @@ func (h *Home) Closing(f OpenFile) {
 		h.own = nil
 	}
 }
+
+// Own is the disk's directory, wherever it is now; nil while no file is open.
+func (h *Home) Own() Place { return h.own }
 
 // Keep has the disk work only while these directories are where they are now.
 func (h *Home) Keep(places []Place) { h.kept = places }

@@ -18,8 +18,13 @@ type countedFile struct {
 	closed atomic.Bool
 }
 
-func (d *counting) Open(name string) (port.File, error) {
-	f, err := d.Disk.Open(name)
+func (d *counting) Open(name string) (port.File, error) { return d.counted(d.Disk.Open(name)) }
+
+func (d *counting) Create(name string, size int64) (port.File, error) {
+	return d.counted(d.Disk.Create(name, size))
+}
+
+func (d *counting) counted(f port.File, err error) (port.File, error) {
 	if err != nil {
 		return nil, err
 	}

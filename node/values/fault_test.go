@@ -97,6 +97,8 @@ func TestRead_NamesAMissingFile(t *testing.T) {
 	d := crashdisk.New()
 	f := open(t, d, 0)
 	p := writeOne(t, f, []byte("value"))
+	must(t, f.Close())
+	f = open(t, d, 0)
 	must(t, d.Remove(Name(p.File)))
 	for when, f := range map[string]*Files{"since the start": f, "at the start": open(t, d, 0)} {
 		var c *wal.CorruptError
@@ -222,11 +224,12 @@ func TestFailure_AtEveryOperation(t *testing.T) {
 			}
 			return
 		}
-		if !errors.Is(err, port.ErrNoSpace) {
+		broken := failed[:4] == "sync" // that does not pass when there is room again
+		if errors.Is(err, port.ErrNoSpace) == broken {
 			t.Fatalf("failure of %q: %v", failed, err)
 		}
 		more, err := work(f)
-		if broken := failed[:4] == "sync"; broken != (err != nil) {
+		if broken != (err != nil) {
 			t.Fatalf("after the failure of %q: %v", failed, err)
 		}
 		for _, s := range append(durable, more...) {

@@ -7,9 +7,11 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// handles are the files that are open for reading. Each number has one place where its file may
-// stay open, shared with other numbers, so there are never more than places. Files that are read
-// have numbers near to each other, and seldom share a place.
+// handles are the files that are open for reading. Each file has one place where it may stay open,
+// so there are never more than places. Files share a place only where there are more than that.
+//
+// A file is opened as soon as it is there. So its values can still be read, and saved in a backup,
+// when somebody deletes the data directory.
 type handles struct {
 	places [64]atomic.Pointer[handle]
 }
@@ -21,14 +23,25 @@ type handle struct {
 	users  atomic.Int64 // the place that holds it is one of them; 0: it is closed
 }
 
-func (h *handles) place(number uint32) *atomic.Pointer[handle] {
-	return &h.places[number%uint32(len(h.places))]
+// leastUsed returns the place that the fewest files of a table have.
+func (h *handles) leastUsed(table []*file) *atomic.Pointer[handle] {
+	uses := map[*atomic.Pointer[handle]]int{} // looked up, never ranged
+	for _, known := range table {
+		uses[known.place]++
+	}
+	least := &h.places[0]
+	for i := range h.places {
+		if place := &h.places[i]; uses[place] < uses[least] {
+			least = place
+		}
+	}
+	return least
 }
 
-// take returns the open file of a number, or nil. The caller releases it.
-func (h *handles) take(number uint32) *handle {
-	open := h.place(number).Load()
-	if open == nil || open.number != number {
+// take returns the file's handle, or nil if it is not open. The caller releases it.
+func (f *file) take() *handle {
+	open := f.place.Load()
+	if open == nil || open.number != f.number {
 		return nil
 	}
 	for {
@@ -49,18 +62,17 @@ func (h *handle) release() {
 }
 
 // keep keeps a file open for others. Another one that had its place is closed once nobody reads it.
-func (h *handles) keep(open *handle) {
+func (f *file) keep(open *handle) {
 	open.users.Add(1)
-	if before := h.place(open.number).Swap(open); before != nil {
+	if before := f.place.Swap(open); before != nil {
 		before.release()
 	}
 }
 
-// drop closes the file of a number, once nobody reads it.
-func (h *handles) drop(number uint32) {
-	place := h.place(number)
-	open := place.Load()
-	if open != nil && open.number == number && place.CompareAndSwap(open, nil) {
+// drop closes a file, once nobody reads it.
+func (f *file) drop() {
+	open := f.place.Load()
+	if open != nil && open.number == f.number && f.place.CompareAndSwap(open, nil) {
 		open.release()
 	}
 }
@@ -74,20 +86,34 @@ func (h *handles) dropAll() {
 	}
 }
 
-// open returns the open file of a number, which the caller releases.
-func (f *Files) open(number uint32) (*handle, error) {
-	if open := f.handles.take(number); open != nil {
+// open returns a file's handle, which the caller releases.
+func (f *Files) open(known *file) (*handle, error) {
+	if open := known.take(); open != nil {
 		return open, nil
 	}
-	file, err := f.disk.Open(Name(number))
+	file, err := f.disk.Open(Name(known.number))
 	if err != nil {
-		return nil, fmt.Errorf("values: open %s: %w", Name(number), err)
+		return nil, fmt.Errorf("values: open %s: %w", Name(known.number), err)
 	}
-	open := &handle{file: file, number: number}
+	open := &handle{file: file, number: known.number}
 	open.users.Store(1)
-	f.handles.keep(open)
-	if f.find(number) == nil { // removed in the meantime, by one who did not see this file open
-		f.handles.drop(number)
+	known.keep(open)
+	if f.find(known.number) == nil { // removed in the meantime, by one who did not see this file open
+		known.drop()
 	}
 	return open, nil
+}
+
+// keepOpen opens a file before anybody reads it. Where that fails, the first reader tries again.
+func (f *Files) keepOpen(known *file) {
+	if open, err := f.open(known); err == nil {
+		open.release()
+	}
+}
+
+// KeepOpen opens the files that Open has found. It is for a running member, which closes them.
+func (f *Files) KeepOpen() {
+	for _, known := range *f.table.Load() {
+		f.keepOpen(known)
+	}
 }

@@ -70,7 +70,7 @@ func TestReadPiece_WhileOthersWriteMoveAndRemove(t *testing.T) {
 	t.Logf("%d reads, %d of them too late, %d files open", reads.Load(), gone.Load(), d.most.Load())
 }
 
-func TestReadPiece_KeepsFewFilesOpen(t *testing.T) {
+func TestFiles_FewAreOpen(t *testing.T) {
 	real, err := disk.Open(t.TempDir(), disk.Options{})
 	must(t, err)
 	d := &counting{Disk: real}
@@ -87,7 +87,7 @@ func TestReadPiece_KeepsFewFilesOpen(t *testing.T) {
 			expect(t, f, p, fmt.Append(nil, "value ", i))
 		}
 	}
-	if most := d.most.Load(); most > int64(len(f.handles.places))+1 {
+	if most := d.most.Load(); most > int64(len(f.handles.places))+2 { // one is written, one opened
 		t.Errorf("%d files were open at once", most)
 	}
 	must(t, f.Close())

@@ -22,6 +22,9 @@ func TestInterleave_ReadersOfFilesThatGo(t *testing.T) {
 		value := []byte("the value")
 		pieces, _, err := f.Write([]Value{{KeyValue: value}, {KeyValue: value}}, true)
 		must(t, err)
+		if s.Draw(2) == 0 {
+			f.handles.dropAll() // as where there are more files than places
+		}
 		s.Explore()
 		for range 2 {
 			s.Go("reader", func() {
@@ -39,8 +42,8 @@ func TestInterleave_ReadersOfFilesThatGo(t *testing.T) {
 		}
 		if s.Draw(2) == 0 {
 			s.Wait()
-			if open := d.open.Load(); open > 1 {
-				s.Errorf("%d files are open, and there is one", open)
+			if open := d.open.Load(); open > 2 {
+				s.Errorf("%d files are open, and there is one, to be read and written", open)
 			}
 		}
 		if err := f.Close(); err != nil {

@@ -30,7 +30,8 @@ type packer struct {
 // newDecoder returns a decoder for any number of goroutines. It allocates no more than it is told
 // to.
 func newDecoder() (*zstd.Decoder, error) {
-	d, err := zstd.NewReader(nil, zstd.WithDecoderLowmem(true), zstd.WithDecodeAllCapLimit(true))
+	d, err := zstd.NewReader(nil, zstd.WithDecoderLowmem(true), zstd.WithDecodeAllCapLimit(true),
+		zstd.WithDecoderConcurrency(0)) // one for each processor; the default is four at most
 	if err != nil {
 		return nil, fmt.Errorf("values: %w", err)
 	}

@@ -7,7 +7,7 @@
 // The caller decides which values go there and what is garbage. It copies what it still needs out
 // of a file that is mostly garbage, and removes the file once no snapshot names anything there.
 //
-// Concurrency: ReadPiece, ReadPacked, Unpack, Reaches and List are for any goroutine. All else is
+// Concurrency: ReadPiece, ReadPacked, Unpack, Reaches, List and Rescue are for any goroutine. All else is
 // for one caller at a time, who may work while others read.
 //
 // # Format
@@ -103,7 +103,8 @@ type Files struct {
 // file is one file of values that somebody can read.
 type file struct {
 	number uint32
-	bytes  atomic.Int64 // its size
+	bytes  atomic.Int64            // its size
+	place  *atomic.Pointer[handle] // where it stays open
 }
 
 // File is what List tells of a file.
@@ -150,6 +151,9 @@ func Open(d port.Disk, id wal.Identity, o Options) (*Files, error) {
 		return nil, err
 	}
 	f := &Files{disk: d, id: id, options: o, decoder: decoder, packer: packer{decoder: decoder}}
+	for i, known := range table {
+		known.place = &f.handles.places[i%len(f.handles.places)]
+	}
 	f.table.Store(&table)
 	f.writer.last, f.found = last, last
 	return f, nil

@@ -1,6 +1,7 @@
 package values
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -33,22 +34,23 @@ const (
 
 // writer is the file that is being written.
 type writer struct {
-	last     uint32 // number of the newest file there ever was
-	file     *file  // nil: none
-	to       port.File
-	listed   bool   // others can read the file
-	buffer   []byte // what is still to be written to it
-	offset   int64  // of the buffer in the file
-	synced   int64  // up to here the file was synced
-	unsynced []done
-	names    bool  // names have changed since the last sync of the directory
-	broken   error // a sync has failed: nothing is known of what was written before
+	last   uint32 // number of the newest file there ever was
+	file   *file  // nil: none
+	to     port.File
+	listed bool   // others can read the file
+	buffer []byte // what is still to be written to it
+	offset int64  // of the buffer in the file
+	synced int64  // up to here the file was synced
+	names  bool   // names have changed since the last sync of the directory
+	broken error  // a sync has failed: nothing is known of what was written before
 }
 
-// done is a file to which nothing is added, but which was not synced yet.
-type done struct {
-	number uint32
-	to     port.File
+// syncError is the error of a sync. It is never port.ErrNoSpace, whatever the disk has said: that
+// error passes when there is room again, and values may be lost after this one.
+type syncError struct{ error }
+
+func (e syncError) Is(target error) bool {
+	return target != port.ErrNoSpace && errors.Is(e.error, target)
 }
 
 // Write appends values, and returns where they lie and which of them can't be read without Like.
@@ -92,7 +94,9 @@ func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) 
 	w := &f.writer
 	for _, p := range pieces {
 		if w.file != nil && w.file.number == p.File {
-			w.finish()
+			if err := f.finish(); err != nil {
+				return nil, err
+			}
 		}
 	}
 	copies := make([]statemachine.Piece, len(pieces))
@@ -100,7 +104,7 @@ func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) 
 	for i, p := range pieces {
 		var err error
 		if old, err = f.frame(p, old); err != nil {
-			return nil, errors.Join(err, f.flush())
+			return nil, cmp.Or(f.flush(), err)
 		}
 		frame, err := f.begin()
 		if err != nil {
@@ -123,11 +127,16 @@ func (f *Files) begin() ([]byte, error) {
 	if f.closed.Load() {
 		return nil, ErrClosed
 	}
+	if w.broken != nil {
+		return nil, w.broken
+	}
 	if w.file != nil && w.offset+int64(len(w.buffer)) >= f.options.FileBytes {
 		if err := f.flush(); err != nil {
 			return nil, err
 		}
-		w.finish()
+		if err := f.finish(); err != nil {
+			return nil, err
+		}
 	}
 	if w.file == nil {
 		if w.last == math.MaxUint32 {
@@ -171,7 +180,10 @@ func (f *Files) flush() error {
 	}
 	if _, err := w.to.WriteAt(w.buffer, w.offset); err != nil {
 		err = fmt.Errorf("values: write %s: %w", Name(w.file.number), err)
-		return errors.Join(err, f.giveUp())
+		if other := f.giveUp(); w.broken == nil {
+			return errors.Join(err, other)
+		}
+		return w.broken
 	}
 	w.offset += int64(len(w.buffer))
 	if w.buffer = w.buffer[:0]; cap(w.buffer) > 2*writeBytes {
@@ -179,8 +191,10 @@ func (f *Files) flush() error {
 	}
 	w.file.bytes.Store(w.offset)
 	if !w.listed {
+		w.file.place = f.handles.leastUsed(*f.table.Load())
 		table := append(slices.Clone(*f.table.Load()), w.file)
 		f.table.Store(&table)
+		f.keepOpen(w.file)
 		w.listed = true
 	}
 	if w.offset-w.synced >= syncBytes {
@@ -196,29 +210,41 @@ func (f *Files) giveUp() error {
 	w := &f.writer
 	markGivenUp.Hit()
 	if w.listed {
-		w.finish()
-		return nil
+		return f.finish()
 	}
 	name := Name(w.file.number)
-	err := w.to.Close()
-	w.file, w.to, w.buffer = nil, nil, w.buffer[:0]
-	if err := errors.Join(err, f.disk.Remove(name)); err != nil {
+	if err := errors.Join(w.close(), f.disk.Remove(name)); err != nil {
 		return fmt.Errorf("values: remove %s: %w", name, err)
 	}
 	return nil
 }
 
-// finish adds no more to the file that is being written.
-func (w *writer) finish() {
-	w.unsynced = append(w.unsynced, done{w.file.number, w.to})
+// finish syncs and closes the file that is being written.
+func (f *Files) finish() error {
+	w := &f.writer
+	number := w.file.number
+	_ = f.syncFile() // its error is w.broken
+	if err := w.close(); err != nil && w.broken == nil {
+		w.broken = syncError{fmt.Errorf("values: close %s: %w", Name(number), err)}
+	}
+	return w.broken
+}
+
+// close closes the file that is being written, if there is one. It makes nothing durable.
+func (w *writer) close() error {
+	if w.file == nil {
+		return nil
+	}
+	err := w.to.Close()
 	w.file, w.to, w.buffer = nil, nil, w.buffer[:0]
+	return err
 }
 
 func (f *Files) syncFile() error {
 	w := &f.writer
 	if w.broken == nil && w.synced < w.offset {
 		if err := w.to.Sync(); err != nil {
-			w.broken = fmt.Errorf("values: sync %s: %w", Name(w.file.number), err)
+			w.broken = syncError{fmt.Errorf("values: sync %s: %w", Name(w.file.number), err)}
 		}
 		w.synced = w.offset
 	}
@@ -226,18 +252,12 @@ func (f *Files) syncFile() error {
 }
 
 // Sync makes all durable that was written so far, and all removals. After an error nothing is known
-// of what was written since the last Sync, and the member has to stop: Sync will fail for ever.
+// of what was written since the last Sync, and the member has to stop: Sync will fail for ever,
+// and so will Write and Copy.
 func (f *Files) Sync() error {
 	w := &f.writer
 	if f.closed.Load() {
 		return ErrClosed
-	}
-	for w.broken == nil && len(w.unsynced) > 0 {
-		d := w.unsynced[0]
-		if err := errors.Join(d.to.Sync(), d.to.Close()); err != nil {
-			w.broken = fmt.Errorf("values: sync %s: %w", Name(d.number), err)
-		}
-		w.unsynced = w.unsynced[1:]
 	}
 	if w.file != nil {
 		if err := f.syncFile(); err != nil {
@@ -246,7 +266,7 @@ func (f *Files) Sync() error {
 	}
 	if w.broken == nil && w.names {
 		if err := f.disk.SyncDir(); err != nil {
-			w.broken = fmt.Errorf("values: sync directory: %w", err)
+			w.broken = syncError{fmt.Errorf("values: sync directory: %w", err)}
 		}
 		w.names = false
 	}
@@ -312,17 +332,11 @@ func (f *Files) remove(number uint32) error {
 	}
 	w := &f.writer
 	if w.file != nil && w.file.number == number {
-		w.finish()
+		_ = w.close() // nobody wants its content any more
 	}
-	w.unsynced = slices.DeleteFunc(w.unsynced, func(d done) bool {
-		if d.number == number {
-			_ = d.to.Close() // nobody wants its content any more
-		}
-		return d.number == number
-	})
 	table := slices.Delete(slices.Clone(*before), i, i+1)
 	f.table.Store(&table)
-	f.handles.drop(number)
+	(*before)[i].drop()
 	w.names = true
 	if err := f.disk.Remove(Name(number)); err != nil && !errors.Is(err, port.ErrNotExist) {
 		f.table.Store(before) // it is still there, to be removed later
@@ -336,16 +350,7 @@ func (f *Files) Close() error {
 	if f.closed.Swap(true) {
 		return nil
 	}
-	w := &f.writer
-	if w.file != nil {
-		w.finish()
-	}
-	var errs []error
-	for _, d := range w.unsynced {
-		errs = append(errs, d.to.Close())
-	}
-	w.unsynced = nil
 	f.table.Store(new([]*file))
 	f.handles.dropAll()
-	return errors.Join(errs...)
+	return f.writer.close()
 }

@@ -1,0 +1,69 @@
+package values
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+)
+
+var markRescued = mark.Rare("a file of values that somebody has deleted is written anew")
+
+// Rescue writes files anew that somebody else has deleted while they were open. Readers notice
+// nothing of such a loss, but the next start would. It returns the names of these files.
+//
+// It leaves out the file that is being written, which the disk misses by itself.
+func (f *Files) Rescue() (rescued []string, err error) {
+	table := *f.table.Load() // before the names: a file is on the disk before it is in the table
+	names, err := f.disk.List()
+	if err != nil {
+		return nil, fmt.Errorf("values: list: %w", err)
+	}
+	for i, known := range table {
+		name := Name(known.number)
+		if _, named := slices.BinarySearch(names, name); named || i == len(table)-1 && known.number > f.found {
+			continue
+		}
+		open := known.take()
+		if open == nil {
+			continue // it was removed meanwhile, or else readers miss it
+		}
+		markRescued.Hit()
+		err := f.writeAnew(known, open.file)
+		open.release()
+		if err != nil {
+			return rescued, fmt.Errorf("values: write %s anew: %w", name, err)
+		}
+		rescued = append(rescued, name)
+	}
+	return rescued, nil
+}
+
+// writeAnew makes a file of what its open handle reads. After an error that handle stays open.
+func (f *Files) writeAnew(known *file, from port.File) error {
+	name := Name(known.number)
+	to, err := f.disk.Create(name, 0)
+	if err != nil {
+		return err
+	}
+	for at := int64(0); at < known.bytes.Load() && err == nil; at += syncBytes {
+		if _, err = io.Copy(io.NewOffsetWriter(to, at), io.NewSectionReader(from, at, syncBytes)); err == nil {
+			err = to.Sync()
+		}
+	}
+	if err = errors.Join(err, to.Close()); err == nil {
+		err = f.disk.SyncDir()
+	}
+	if err != nil || f.find(known.number) == nil { // or it was removed meanwhile
+		if e := f.disk.Remove(name); !errors.Is(e, port.ErrNotExist) {
+			err = errors.Join(err, e)
+		}
+		return err
+	}
+	known.drop()
+	f.keepOpen(known)
+	return nil
+}

@@ -3,11 +3,14 @@ package node
 import (
 	"errors"
 	"fmt"
+	"io"
+	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -33,18 +36,47 @@ func BeginWith(state *statemachine.Imported, members []Peer) {
 	state.ConfState = encodeConfState(voters)
 }
 
-// WriteBeginning writes a state as all that a member has, to disks that are empty. Of to, the disks are used.
-func WriteBeginning(config Config, machine *statemachine.Machine, to Ports) error {
-	config, err := config.WithDefaults()
+// WriteBeginning writes a state as all that a member has, to disks that are empty. build makes it, with
+// its large values where it is told: so they go to the member's files as they come. The machine can't
+// read them any more afterwards. Of to, the disks are used.
+func WriteBeginning(config Config, to Ports, build func(statemachine.Outside) (*statemachine.Machine, error)) (err error) {
+	if config, err = config.WithDefaults(); err != nil {
+		return err
+	}
+	files, err := openValues(config, to.SnapshotDisk)
 	if err != nil {
 		return err
 	}
-	view := machine.Published()
-	index, term := view.Applied()
-	mark := wal.SnapshotMark{Index: index, Term: term, ConfState: view.ConfState()}
+	defer func() { err = errors.Join(err, files.Close()) }()
+	outside := outsideOf(&config.Limits, files)
+	outside.Filed = true
+	machine, err := build(outside)
+	if err != nil {
+		return err
+	}
+	rest := machine.Unwritten(0, math.MaxInt64)
+	pieces, _, err := files.Write(keyValues(rest), false)
+	if err == nil && len(files.List()) == 0 {
+		// A file tells the member that it may have files. It may have less memory than this process.
+		_, _, err = files.Write([]values.Value{{}}, true)
+	}
+	if err != nil {
+		return err
+	}
+	machine.Written(rest, pieces)
+	view := machine.Publish()
 	content := config.Limits.snapshotOf(view)
-	_, err = snapshot.Write(to.SnapshotDisk, config.identity(), mark, content, config.Limits.snapshotFiles())
-	if err = errors.Join(err, content.Close()); err != nil {
+	content.Naming = true
+	defer content.Close() // it never fails
+	return writeFirst(config, to, view, named{content, files}, firstTermOf(view), 1)
+}
+
+// writeFirst writes the snapshot of a view, and a log that goes on from it in a term and an incarnation.
+func writeFirst(config Config, to Ports, view *statemachine.View, content io.Reader, term, incarnation uint64) error {
+	mark := wal.SnapshotMark{ConfState: view.ConfState()}
+	mark.Index, mark.Term = view.Applied()
+	_, err := snapshot.Write(to.SnapshotDisk, config.identity(), mark, content, config.Limits.snapshotFiles())
+	if err != nil {
 		return fmt.Errorf("write a snapshot: %w", err)
 	}
 	log, _, err := wal.Open(to.WALDisk, config.identity(), wal.Options{SegmentBytes: config.SegmentBytes})
@@ -52,6 +84,8 @@ func WriteBeginning(config Config, machine *statemachine.Machine, to Ports) erro
 		return fmt.Errorf("make a log: %w", err)
 	}
 	return finishLog(log, wal.Batch{
-		Snapshot: &mark, HardState: &raftpb.HardState{Term: new(firstTermOf(view)), Vote: new(uint64), Commit: &index}, Incarnation: 1,
+		Snapshot:    &mark,
+		HardState:   &raftpb.HardState{Term: &term, Vote: new(uint64), Commit: &mark.Index},
+		Incarnation: incarnation,
 	}, to.SnapshotDisk)
 }

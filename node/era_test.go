@@ -38,7 +38,8 @@ func (s *seat) restore(value string) {
 		t.Fatal(err)
 	}
 	s.wipe()
-	if err := WriteBeginning(s.config(), machine, s.ports()); err != nil {
+	built := func(statemachine.Outside) (*statemachine.Machine, error) { return machine, nil }
+	if err := WriteBeginning(s.config(), s.ports(), built); err != nil {
 		t.Fatal(err)
 	}
 }

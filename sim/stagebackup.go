@@ -66,17 +66,18 @@ func (s *Stage) beginWith(file []byte) error {
 		cluster.Members = append(cluster.Members, seat.peer)
 	}
 	var upTo uint64
-	machine, err := backup.State(func(state *statemachine.Imported) error {
-		upTo = state.Index
-		return cluster.Beginning().Change(state)
-	})
-	if err != nil {
-		return err
+	var machine *statemachine.Machine
+	build := func(o statemachine.Outside) (_ *statemachine.Machine, err error) {
+		machine, err = backup.State(func(state *statemachine.Imported) error {
+			upTo = state.Index
+			return cluster.Beginning(o).Change(state)
+		})
+		return machine, err
 	}
 	for _, seat := range r.seats {
 		if seat.removed {
 			seat.gone, seat.absent = true, true
-		} else if err := seat.writeBeginning(cluster.ID, machine); err != nil {
+		} else if err := seat.writeBeginning(cluster.ID, build); err != nil {
 			return err
 		}
 	}
@@ -86,13 +87,13 @@ func (s *Stage) beginWith(file []byte) error {
 	return nil
 }
 
-func (s *seat) writeBeginning(cluster uint64, machine *statemachine.Machine) error {
+func (s *seat) writeBeginning(cluster uint64, build func(statemachine.Outside) (*statemachine.Machine, error)) error {
 	config := s.run.setup.Node
 	config.ID, config.ClusterID, config.Bootstrap = s.peer.ID, cluster, nil
 	s.repairDisks()
 	s.host.Wipe() // of what a refused start has left
 	s.host.Begin()
-	err := node.WriteBeginning(config, machine, node.Ports{WALDisk: s.host.Disk("wal"), SnapshotDisk: s.host.Disk("snap")})
+	err := node.WriteBeginning(config, node.Ports{WALDisk: s.host.Disk("wal"), SnapshotDisk: s.host.Disk("snap")}, build)
 	s.host.Crash(false)
 	s.restore, s.known = s.host.Wipe(), false
 	return err

@@ -1,7 +1,6 @@
 package statemachine
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -26,6 +25,8 @@ type Imported struct {
 	Alarms              []*pb.AlarmMember
 	Leases              []Lease
 	Auth                ImportedAuth
+	// Outside says where the machine keeps its large values.
+	Outside Outside
 }
 
 // ImportedAuth is who may do what. Whoever has proved to the other software who it is must do so again.
@@ -38,27 +39,27 @@ type ImportedAuth struct {
 	Roles    []*authpb.Role
 }
 
-// Importer makes a machine of such a state.
+// Importer makes a machine of such a state. Versions up to the compacted revision are entered like
+// all others, and compacted as they come. So it takes no more memory than the machine does.
 type Importer struct {
 	builder *Builder
 	with    Imported
 	last    Revision
-	// early are the versions and deletions up to the compacted revision, until all of them are there.
-	early []early
-	based bool
+	// uncompacted counts the changes since the last compaction.
+	uncompacted int
 }
 
-// early is a change, and what it says.
-type early struct {
-	change
-	keyValueFields
-}
+// importedAtOnce is after how many changes an Importer compacts what it may.
+const importedAtOnce = 4096
 
 // NewImporter begins a machine. An error says what can't be true.
 func NewImporter(with Imported) (*Importer, error) {
-	im := &Importer{builder: NewBuilder(), with: with}
+	if with.Compacted > max(with.Revision, 1) {
+		return nil, fmt.Errorf("the revision is %d, compacted up to %d", with.Revision, with.Compacted)
+	}
+	im := &Importer{builder: NewBuilderWith(with.Outside), with: with}
 	h := head{
-		format: format.Oldest, index: with.Index, term: with.Term, rev: max(with.Revision, 1), compacted: with.Compacted,
+		format: format.Oldest, index: with.Index, term: with.Term, rev: max(with.Revision, 1), compacted: -1,
 		confState: slices.Clone(with.ConfState), clusterVersion: with.ClusterVersion, downgrade: with.Downgrade, auth: authHead{revision: 1},
 	}
 	if with.Auth.Enabled && len(with.Auth.TokenKey) == 0 {
@@ -80,21 +81,26 @@ func (im *Importer) Add(s Stored) error {
 	if s.Compare(im.last) <= 0 {
 		return fmt.Errorf("revision %d.%d is out of order", s.Main, s.Sub)
 	}
-	im.last = s.Revision
 	c, err := s.change()
-	switch {
-	case err != nil:
-		return err
-	case s.Main <= im.with.Compacted:
-		c.kv = bytes.Clone(c.kv)
-		im.early = append(im.early, early{c, readKeyValue(c.kv)})
-		return nil
-	}
-	if err := im.compact(); err != nil {
+	if err != nil {
 		return err
 	}
+	if s.Main > im.last.Main && (s.Main >= im.with.Compacted || im.uncompacted >= importedAtOnce) {
+		im.compact(min(s.Main, im.with.Compacted))
+	}
+	im.last = s.Revision
+	if s.KeyValue == nil && s.Main < im.with.Compacted {
+		if _, exists := im.builder.m.live.Get(s.Key); !exists {
+			return nil // a compaction has removed what it deleted, and not yet the deletion
+		}
+	}
+	im.uncompacted++
 	return im.builder.Add(Item{kind: eventItem, change: c})
 }
+
+// Unwritable says whether the error of an Importer is that of Outside.Write. Then nothing is wrong
+// with what was read.
+func Unwritable(err error) bool { return errors.As(err, new(*writeError)) }
 
 // change checks what is stored. It shares the bytes.
 func (s *Stored) change() (change, error) {
@@ -118,43 +124,21 @@ func (s *Stored) change() (change, error) {
 	return change{kv: s.KeyValue, sub: int32(s.Sub)}, nil
 }
 
-// compact enters what remains of the versions up to the compacted revision.
-func (im *Importer) compact() error {
-	if im.based {
-		return nil
+// compact compacts up to a revision, if that is still to be done.
+func (im *Importer) compact(revision int64) {
+	m := im.builder.m
+	if revision <= m.compacted || revision > m.rev {
+		return
 	}
-	im.based = true
-	var at []early // the compacted revision: its changes can still be watched
-	for i, v := range im.early {
-		if v.mod == im.with.Compacted {
-			at = slices.Clone(im.early[i:])
-			break
-		}
-	}
-	slices.SortStableFunc(im.early, func(a, b early) int { return bytes.Compare(a.key, b.key) })
-	for i, v := range im.early {
-		newest := i+1 == len(im.early) || !bytes.Equal(im.early[i+1].key, v.key)
-		if !newest || v.number == 0 || v.mod == im.with.Compacted {
-			continue
-		}
-		if err := im.builder.Add(Item{kind: baseItem, change: v.change}); err != nil {
-			return err
-		}
-	}
-	im.early = nil
-	for _, v := range at {
-		if err := im.builder.Add(Item{kind: eventItem, change: v.change}); err != nil {
-			return err
-		}
-	}
-	return nil
+	m.compactTo(revision)
+	m.treesChanged = true // a Builder does not note that
+	m.removeCompacted()
+	im.uncompacted = 0
 }
 
 // Build returns the machine, with a view published.
 func (im *Importer) Build() (*Machine, error) {
-	if err := im.compact(); err != nil {
-		return nil, err
-	}
+	im.compact(im.with.Compacted)
 	if im.last.Main > im.with.Revision {
 		return nil, fmt.Errorf("the last change is of revision %d, and the state of revision %d", im.last.Main, im.with.Revision)
 	}
@@ -177,6 +161,7 @@ func (im *Importer) Build() (*Machine, error) {
 	if err := im.addAuth(m); err != nil {
 		return nil, err
 	}
+	m.changed, m.treesChanged = true, true
 	return im.builder.Build()
 }
 

@@ -13,8 +13,14 @@ func (m *Machine) SkipRevisions(n int64) {
 		return
 	}
 	m.rev += n
-	if _, err := m.compact(&pb.CompactionRequest{Revision: m.rev}); err != nil {
-		panic(fmt.Sprintf("statemachine: revision %d can't be compacted, compacted is %d: %v", m.rev, m.compacted, err))
+	m.compactTo(m.rev)
+}
+
+// compactTo compacts without an entry. The revision must be one that can be compacted.
+func (m *Machine) compactTo(revision int64) {
+	if _, err := m.compact(&pb.CompactionRequest{Revision: revision}); err != nil {
+		panic(fmt.Sprintf("statemachine: revision %d can't be compacted, compacted is %d: %v",
+			revision, m.compacted, err))
 	}
 	m.changed = true
 }

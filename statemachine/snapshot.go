@@ -53,6 +53,10 @@ type SnapshotReader struct {
 	// Naming has values that lie in the member's files of values be named, and not repeated. Such a
 	// snapshot is of use only beside those files, and only once they are synced.
 	Naming bool
+	// Carry, unless nil, is given each key-value that lies outside of the blocks, and writes it to
+	// other files. The snapshot names it there. like is the one that it was stored as a difference
+	// from (nil: none), and differs says that it is so again.
+	Carry func(kv, like []byte) (to Piece, differs bool, err error)
 
 	view    *View
 	walk    *Walk
@@ -185,6 +189,12 @@ func (s *SnapshotReader) item(item Item) {
 
 // change appends the record of a change, whose kind is the only byte of body.
 func (s *SnapshotReader) change(body []byte, c change) []byte {
+	if c.outline != nil && s.Carry != nil {
+		var carried held
+		carried, s.err = s.view.keys.store.carry(c, s.view.rev, s.Carry)
+		body[0] += named
+		return append(c.outline.append(s.place(body, c), &carried), c.kv...)
+	}
 	if c.outline != nil && s.Naming {
 		h := s.view.keys.store.values.at(c.outline.slot).loadWith(new(held))
 		// What it differs from may be newer than the view.
@@ -197,6 +207,27 @@ func (s *SnapshotReader) change(body []byte, c change) []byte {
 	var kv []byte
 	kv, s.err = s.view.keys.store.changed(c)
 	return append(s.place(body, c), kv...)
+}
+
+// carry hands the key-value of a change to SnapshotReader.Carry, and returns where it lies then.
+// rev is the view's revision.
+func (s *store) carry(c change, rev int64, write func(kv, like []byte) (Piece, bool, error)) (held, error) {
+	kv, err := s.changed(c)
+	if err != nil {
+		return held{}, err
+	}
+	var like []byte
+	was := s.values.at(c.outline.slot).loadWith(new(held))
+	if was.base != 0 && was.baseMain <= rev {
+		if like, err = s.values.read(was.base); err != nil {
+			return held{}, err
+		}
+	}
+	piece, differs, err := write(kv, like)
+	if differs {
+		return held{piece: piece, baseMain: was.baseMain}, err
+	}
+	return held{piece: piece}, err
 }
 
 // place appends what a change's record has before its key-value, and before an outline.

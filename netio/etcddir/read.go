@@ -32,7 +32,7 @@ type Dir struct {
 	End      detcdwal.LogEnd
 	file     *os.File
 	database *backup.File
-	entries  []*raftpb.Entry // after Stored
+	log      *etcdLog
 	lock     io.Closer
 }
 
@@ -108,15 +108,11 @@ func (d *Dir) open(path string) (about *statemachine.Imported, err error) {
 
 // readLog reads what the log has after the database. It begins at a snapshot that is not later than that.
 func (d *Dir) readLog(dir string, begin *walpb.Snapshot, members []statemachine.MemberInfo) error {
-	w, err := wal.OpenForRead(zap.NewNop(), dir, begin)
+	log, metadata, err := openLog(dir, begin)
 	if err != nil {
 		return err
 	}
-	metadata, _, entries, err := w.ReadAll()
-	_ = w.Close() // it always fails for a log that is only read; ReadAll has closed the files
-	if err != nil {
-		return err
-	}
+	d.log, d.End = log, log.end
 	var who pb.Metadata
 	if err := proto.Unmarshal(metadata, &who); err != nil {
 		return fmt.Errorf("it does not say whose it is: %w", err)
@@ -125,22 +121,13 @@ func (d *Dir) readLog(dir string, begin *walpb.Snapshot, members []statemachine.
 	if i := slices.IndexFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == d.Self.ID }); i >= 0 {
 		d.Self = members[i]
 	}
-	d.End = detcdwal.LogEnd{Index: begin.GetIndex(), Term: begin.GetTerm()}
-	for _, e := range entries {
-		if e.GetIndex() != d.End.Index+1 {
-			return fmt.Errorf("it goes on with entry %d after entry %d", e.GetIndex(), d.End.Index)
-		}
-		d.End = detcdwal.LogEnd{Index: e.GetIndex(), Term: e.GetTerm()}
-		if e.GetIndex() <= d.Stored {
-			continue
-		}
-		d.entries = append(d.entries, e)
-		d.learn(e)
-	}
 	if d.End.Index < d.Stored {
 		return fmt.Errorf("it ends with entry %d, and the database has entry %d", d.End.Index, d.Stored)
 	}
-	return nil
+	return log.entries(d.Stored, func(e *raftpb.Entry) error {
+		d.learn(e)
+		return nil
+	})
 }
 
 // learn takes from an entry who the member itself is, where the database did not say so yet.
@@ -186,10 +173,13 @@ func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*st
 	index, term := begun.Applied()
 	members, confState := begun.Members(), begun.ConfState()
 	t := newTail(m, members[0].ID, tokenKey)
-	for _, e := range d.entries {
+	if err := d.log.entries(d.Stored, func(e *raftpb.Entry) error {
 		if e.GetType() == raftpb.EntryNormal {
 			t.apply(e)
 		}
+		return m.Shrink()
+	}); err != nil {
+		return nil, err
 	}
 	// Nothing is left of how they were applied.
 	m.Refound(members, confState)

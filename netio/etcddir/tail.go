@@ -18,10 +18,11 @@ type tail struct {
 	origin   statemachine.Origin
 }
 
-// newTail begins with the newest format version, so that every request has an effect. proposer is any member.
+// newTail raises the format version so far that every request has an effect, and no further: in later
+// ones an entry has what its proposer has read for it, and etcd's have not. proposer is any member.
 func newTail(m *statemachine.Machine, proposer uint64, tokenKey func(*statemachine.View) string) *tail {
 	t := &tail{machine: m, tokenKey: tokenKey, origin: statemachine.Origin{Proposer: proposer, Incarnation: 1}}
-	t.propose(&statemachine.Envelope{Raise: format.Newest})
+	t.propose(&statemachine.Envelope{Raise: min(format.Departures, format.Newest)})
 	return t
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/logging"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/offline"
@@ -26,6 +27,9 @@ func dataOn(dataDir, walDir string, log, snapshots *disk.FileDisk, logger *zap.L
 	data.Log, data.Snapshots = log, snapshots // perhaps they can only be read
 	return data
 }
+
+// toolLimits have a tool keep as much in memory as a member would on this machine.
+func toolLimits() node.Limits { return node.Limits{StoreBytes: budgetOf(&Config{})} }
 
 // loggerOf is for those who need not give a logger.
 func loggerOf(logger *zap.Logger) port.Logger {

@@ -60,10 +60,7 @@ func RestoreBackup(how Restoration) (done Restored, err error) {
 	if _, err := os.Lstat(how.WALDir); how.WALDir != "" && err == nil {
 		return done, fmt.Errorf("wal-dir %q exists", how.WALDir)
 	}
-	machine, err := how.read(who)
-	if err != nil {
-		return done, err
-	}
+	made := err != nil
 	dir, err := disk.OpenDir(how.DataDir, disk.DirOptions{WALDir: how.WALDir, Anew: true})
 	if err != nil {
 		return done, err
@@ -71,10 +68,19 @@ func RestoreBackup(how Restoration) (done Restored, err error) {
 	defer func() {
 		if err = errors.Join(err, dir.Close()); err != nil {
 			how.leaveNothing(before)
+			if made {
+				_ = os.Remove(how.DataDir)
+			}
 		}
 	}()
-	restored := Restored{who.Self, who.Cluster, machine.Revision()}
-	return restored, boot.Restore(disk.System, dir.Dir, who, machine, 0)
+	if how.State == nil {
+		how.State = how.read
+	}
+	done = Restored{Member: who.Self, Cluster: who.Cluster}
+	done.Revision, err = boot.Restore(disk.System, dir.Dir, boot.Restoration{
+		Who: who, State: how.State, RevisionBump: how.RevisionBump, Limits: toolLimits(),
+	})
+	return done, err
 }
 
 // leaveNothing removes what an attempt has made, beside what was there before.
@@ -91,18 +97,14 @@ func (how *Restoration) leaveNothing(before []os.DirEntry) {
 }
 
 // read makes the state of the backup that of the new cluster.
-func (how *Restoration) read(who boot.Identity) (machine *statemachine.Machine, err error) {
-	begins := offline.NewCluster{ID: who.Cluster, Members: who.Founding, RevisionBump: how.RevisionBump}
-	if how.State != nil {
-		return how.State(begins.Beginning())
-	}
+func (how *Restoration) read(begins offline.Beginning) (machine *statemachine.Machine, err error) {
 	err = readBackup(how.Path, func(b *offline.Backup) error {
 		if !how.SkipHashCheck {
 			if err := b.Verify(); err != nil {
 				return err
 			}
 		}
-		machine, err = b.State(begins.Beginning().Change)
+		machine, err = b.State(begins.Change)
 		return err
 	})
 	return machine, err

@@ -39,10 +39,10 @@ func (f *File) Import(change func(*statemachine.Imported) error) (*statemachine.
 		if len(s.Key) == 0 && len(value) == 0 {
 			return nil // as `etcdutl snapshot restore --bump-revision` leaves it, so that the revision is the last one's
 		}
-		if err := im.Add(s); err != nil {
+		if err = im.Add(s); err != nil && !statemachine.Unwritable(err) {
 			return fmt.Errorf("%w: bucket %s: %w", ErrDamaged, keyBucket, err)
 		}
-		return nil
+		return err
 	}); err != nil {
 		return nil, err
 	}

@@ -54,21 +54,38 @@ func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, how node.Refoundi
 	return done, WriteIdentity(m, dir.Notes(), Identity{Self: done.Member, Cluster: done.Cluster})
 }
 
-// Restore writes the state of a backup into a new directory, as the data of a founding member.
-// segmentBytes is as node.Config.SegmentBytes.
-func Restore(
-	m Machine, dir *datadir.Dir, who Identity, state *statemachine.Machine, segmentBytes int64,
-) error {
+// Restoration says how a backup becomes the data of a founding member.
+type Restoration struct {
+	Who Identity
+	// State makes the state.
+	State func(offline.Beginning) (*statemachine.Machine, error)
+	// RevisionBump is offline.NewCluster's, SegmentBytes and Limits are node.Config's.
+	RevisionBump uint64
+	SegmentBytes int64
+	Limits       node.Limits
+}
+
+// Restore writes the data of a founding member into a new directory, and returns its revision.
+func Restore(m Machine, dir *datadir.Dir, how Restoration) (revision int64, err error) {
 	// From here on a log is expected. So a member that is started with what a crash has left
 	// refuses to, and does not begin empty.
 	if err := dir.Opened(); err != nil {
-		return err
+		return 0, err
 	}
-	config := node.Config{ID: who.Self, ClusterID: who.Cluster, SegmentBytes: segmentBytes}
-	if err := node.WriteBeginning(config, state, portsOf(m, dir)); err != nil {
-		return err
+	who := how.Who
+	cluster := offline.NewCluster{ID: who.Cluster, Members: who.Founding, RevisionBump: how.RevisionBump}
+	config := node.Config{ID: who.Self, ClusterID: who.Cluster, SegmentBytes: how.SegmentBytes, Limits: how.Limits}
+	err = node.WriteBeginning(config, portsOf(m, dir), func(o statemachine.Outside) (*statemachine.Machine, error) {
+		state, err := how.State(cluster.Beginning(o))
+		if err == nil {
+			revision = state.Revision()
+		}
+		return state, err
+	})
+	if err != nil {
+		return 0, err
 	}
-	return WriteIdentity(m, dir.Notes(), Identity{Self: who.Self, Cluster: who.Cluster})
+	return revision, WriteIdentity(m, dir.Notes(), Identity{Self: who.Self, Cluster: who.Cluster})
 }
 
 func portsOf(m Machine, dir *datadir.Dir) node.Ports {

@@ -32,11 +32,12 @@ type Beginning struct {
 	TokenKey func(*statemachine.View) string
 }
 
-// Beginning is that of the cluster.
-func (c *NewCluster) Beginning() Beginning {
+// Beginning is that of the cluster, for a machine that keeps its large values so.
+func (c *NewCluster) Beginning(outside statemachine.Outside) Beginning {
 	return Beginning{
 		Change: func(state *statemachine.Imported) error {
 			node.BeginWith(state, c.Members)
+			state.Outside = outside
 			if c.RevisionBump > 0 {
 				state.Revision += int64(c.RevisionBump)
 				state.Compacted = state.Revision

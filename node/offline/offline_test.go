@@ -52,12 +52,11 @@ func dataOn(log, snapshots *crashdisk.Disk) *Data {
 func founded(t *testing.T, b *Backup) *Data {
 	t.Helper()
 	begins := NewCluster{ID: 7, Members: []node.Peer{{ID: 1, Name: "one", PeerURLs: []string{"http://one:2380"}}}}
-	machine, err := b.State(begins.Beginning().Change)
-	if err != nil {
-		t.Fatal(err)
+	build := func(o statemachine.Outside) (*statemachine.Machine, error) {
+		return b.State(begins.Beginning(o).Change)
 	}
 	d := dataOn(crashdisk.New(), crashdisk.New())
-	if err := node.WriteBeginning(node.Config{ID: 1, ClusterID: 7}, machine, d.ports()); err != nil {
+	if err := node.WriteBeginning(node.Config{ID: 1, ClusterID: 7}, d.ports(), build); err != nil {
 		t.Fatal(err)
 	}
 	return d

@@ -438,10 +438,10 @@ func (m *machine) restore(file []byte, bump uint64) error {
 	if err != nil {
 		return err
 	}
-	begins := offline.NewCluster{ID: who.Cluster, Members: who.Founding, RevisionBump: bump}
-	state, err := (&offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}).State(begins.Beginning().Change)
-	if err != nil {
-		return err
+	backup := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
+	how := boot.Restoration{
+		Who: who, RevisionBump: bump, SegmentBytes: m.life.Node.SegmentBytes, Limits: m.life.Node.Limits,
+		State: func(b offline.Beginning) (*statemachine.Machine, error) { return backup.State(b.Change) },
 	}
 	return m.tool(func() error {
 		err := m.tree.RemoveAll(filepath.Join(m.flags.DataDir, datadir.MemberName))
@@ -455,6 +455,7 @@ func (m *machine) restore(file []byte, bump uint64) error {
 		if err != nil {
 			return err
 		}
-		return boot.Restore(m.tree, dir, who, state, m.life.Node.SegmentBytes)
+		_, err = boot.Restore(m.tree, dir, how)
+		return err
 	})
 }

@@ -1,0 +1,135 @@
+package etcddir
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"go.etcd.io/etcd/client/pkg/v3/fileutil"
+	"go.etcd.io/etcd/server/v3/storage/wal"
+	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	detcdwal "github.com/detcd/detcd/node/wal"
+)
+
+// etcdLog is etcd's log after one of its snapshots. It is read by the rules of etcd's ReadAll, but
+// entry by entry: there may be 100,000 of them, with all their values.
+type etcdLog struct {
+	paths []string
+	begin uint64
+	end   detcdwal.LogEnd
+	// final has, for each entry after begin, the number of the record that counts. Earlier ones were
+	// written over by another leader.
+	final []int
+}
+
+// openLog reads the log once, and returns the record that says whose it is.
+func openLog(dir string, begin *walpb.Snapshot) (l *etcdLog, metadata []byte, err error) {
+	l = &etcdLog{begin: begin.GetIndex()}
+	l.end = detcdwal.LogEnd{Index: begin.GetIndex(), Term: begin.GetTerm()}
+	if l.paths, err = segmentsAfter(dir, l.begin); err != nil {
+		return nil, nil, err
+	}
+	err = l.records(func(number int, r *walpb.Record) error {
+		switch r.GetType() {
+		case wal.MetadataType:
+			if metadata != nil && !bytes.Equal(metadata, r.GetData()) {
+				return wal.ErrMetadataConflict
+			}
+			metadata = r.GetData()
+		case wal.EntryType:
+			e := &raftpb.Entry{}
+			if err := proto.Unmarshal(r.GetData(), e); err != nil || e.GetIndex() <= l.begin {
+				return err
+			}
+			if e.GetIndex() > l.end.Index+1 {
+				return fmt.Errorf("it goes on with entry %d after entry %d", e.GetIndex(), l.end.Index)
+			}
+			l.final = append(l.final[:e.GetIndex()-l.begin-1], number)
+			l.end = detcdwal.LogEnd{Index: e.GetIndex(), Term: e.GetTerm()}
+		case wal.StateType, wal.SnapshotType:
+		default:
+			return fmt.Errorf("it has a record of type %d", r.GetType())
+		}
+		return nil
+	})
+	return l, metadata, err
+}
+
+// segmentsAfter returns the files of a log that have what follows an entry.
+func segmentsAfter(dir string, index uint64) (paths []string, err error) {
+	names, err := fileutil.ReadDir(dir, fileutil.WithExt(".wal"))
+	if err != nil {
+		return nil, err
+	}
+	var next uint64
+	var missing bool
+	for _, name := range names {
+		var number, first uint64
+		if _, err := fmt.Sscanf(name, "%016x-%016x.wal", &number, &first); err != nil {
+			continue // etcd passes over it, too
+		}
+		switch {
+		case first <= index:
+			paths, missing = []string{filepath.Join(dir, name)}, false
+		case paths != nil:
+			paths, missing = append(paths, filepath.Join(dir, name)), missing || number != next
+		}
+		next = number + 1
+	}
+	if paths == nil || missing {
+		return nil, fmt.Errorf("a file is missing that has entries after entry %d", index)
+	}
+	return paths, nil
+}
+
+// entries visits the entries after an index, in order.
+func (l *etcdLog) entries(after uint64, visit func(*raftpb.Entry) error) error {
+	wanted := l.final[after-l.begin:]
+	return l.records(func(number int, r *walpb.Record) error {
+		if _, counts := slices.BinarySearch(wanted, number); !counts {
+			return nil
+		}
+		e := &raftpb.Entry{}
+		if err := proto.Unmarshal(r.GetData(), e); err != nil {
+			return err
+		}
+		return visit(e)
+	})
+}
+
+// records visits all records but the checksums between files. A torn write ends the log.
+func (l *etcdLog) records(visit func(number int, r *walpb.Record) error) error {
+	var files []fileutil.FileReader
+	for _, path := range l.paths {
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		defer f.Close() // it was opened for reading, so an error of Close loses nothing
+		files = append(files, fileutil.NewFileReader(f))
+	}
+	decoder, r := wal.NewDecoder(files...), &walpb.Record{}
+	for number := 0; ; number++ {
+		switch err := decoder.Decode(r); {
+		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+			return nil
+		case err != nil:
+			return err
+		case r.GetType() != wal.CrcType:
+			if err := visit(number, r); err != nil {
+				return err
+			}
+		case decoder.LastCRC() != 0 && r.Validate(decoder.LastCRC()) != nil:
+			return wal.ErrCRCMismatch
+		default:
+			decoder.UpdateCRC(r.GetCrc())
+		}
+	}
+}

@@ -204,6 +204,9 @@ type Ports struct {
 	// not end by itself. Crowded says that a start may not have enough memory for the state and the log
 	// after the last snapshot. Then the next one comes early. Neither blocks. Nil: there is enough.
 	Short, Crowded func() bool
+	// Scratch makes a temporary file, which goes when it is closed. Tools that read a member's disks
+	// keep there the values that they have no memory for. Nil: these stay in memory.
+	Scratch func() (port.File, error)
 	// Calendar says when versions of keys are written, and with Config.RetainLog when entries are applied. Nil: nothing is noted of
 	// when things happened, and nothing goes for its age.
 	Calendar port.Calendar

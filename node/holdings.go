@@ -17,8 +17,8 @@ import (
 type Holdings struct {
 	Remains
 	// State is the state as of the last entry of Remains.
-	State   *statemachine.View
-	machine *statemachine.Machine
+	State *statemachine.View
+	state *replay
 }
 
 // Read reads what a member's disks hold, and changes nothing there. With certain, only those entries count that are certain to be committed: the member knew them to be, or it needs nobody else for that. Of ports it
@@ -40,15 +40,37 @@ func Read(config Config, ports Ports, certain bool) (*Holdings, error) {
 	if certain {
 		r.recovered.Entries = slices.DeleteFunc(slices.Clone(all), func(e *raftpb.Entry) bool { return e.GetIndex() > r.recovered.HardState.GetCommit() })
 	}
-	r.machine, err = c.applyAll(r.recovered)
+	r.replay, err = c.replayLog(r.recovered)
 	if err == nil && len(r.recovered.Entries) < len(all) && votesAlone(r.machine.Members()) {
-		r.recovered.Entries = all
-		r.machine, err = c.applyAll(r.recovered)
+		for _, e := range all[len(r.recovered.Entries):] {
+			if err = c.checkReadable([]*raftpb.Entry{e}); err == nil {
+				err = r.apply(e, math.MaxInt64)
+			}
+			if err != nil {
+				r.close()
+				break
+			}
+		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &Holdings{Remains: r.tell(), machine: r.machine, State: r.machine.Publish()}, nil
+	return &Holdings{Remains: r.tell(), state: r.replay, State: r.machine.Publish()}, nil
+}
+
+// Close closes the files in which the state has values.
+func (h *Holdings) Close() { h.state.close() }
+
+// Loss reads all values, and returns those that are damaged. An error says that it can't tell.
+func (h *Holdings) Loss() (statemachine.Loss, error) { return h.state.loss() }
+
+// Whole refuses a state that has lost values with a LostError. With drop, State does without them
+// from now on, and Dropped names them.
+func (h *Holdings) Whole(drop bool) (err error) {
+	h.Dropped, err = h.state.whole(drop)
+	h.State = h.state.machine.Publish()
+	h.Revision = h.State.Revision()
+	return err
 }
 
 func votesAlone(members []statemachine.MemberInfo) bool {
@@ -67,21 +89,18 @@ func (h *Holdings) Alone(self uint64) (*statemachine.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.machine.Refound(members, encodeConfState(confState))
-	h.machine.Rebase(1, 1)
-	return h.machine.Publish(), nil
+	h.state.machine.Refound(members, encodeConfState(confState))
+	h.state.machine.Rebase(1, 1)
+	return h.state.machine.Publish(), nil
 }
 
-// Check adds up anew what the state keeps a running account of. An error means that the memory of this machine, or the software, is at fault.
+// Check adds up anew what the state keeps a running account of. No value may be lost. An error means that the memory of this machine, or the software, is at fault.
 func (h *Holdings) Check() error {
-	if _, err := h.State.CheckValues(0, math.MaxInt64); err != nil {
-		return err
-	}
 	if kept, scanned := h.State.StateHash(), h.State.ScanStateHash(); kept != scanned {
 		return fmt.Errorf("%w: the hash of the state is %016x, and %016x when it is computed anew", wal.ErrCorrupt, kept, scanned)
 	}
-	if kept, _ := h.State.Sizes(); kept != h.machine.Recount() {
-		return fmt.Errorf("%w: the state takes %d bytes, and %d when they are counted anew", wal.ErrCorrupt, kept, h.machine.Recount())
+	if kept, _ := h.State.Sizes(); kept != h.state.machine.Recount() {
+		return fmt.Errorf("%w: the state takes %d bytes, and %d when they are counted anew", wal.ErrCorrupt, kept, h.state.machine.Recount())
 	}
 	return nil
 }
@@ -103,11 +122,12 @@ func CheckSnapshot(config Config, ports Ports, one snapshot.Info) error {
 	if id != config.identity() {
 		return fmt.Errorf("%w: %s is of cluster %x member %x, not cluster %x member %x", wal.ErrIdentity, one.Name, id.Cluster, id.Member, config.ClusterID, uint64(config.ID))
 	}
-	machine, err := (&core{config: config, ports: ports}).loadSnapshot(mark.Index, mark.Term)
+	state, err := (&core{config: config, ports: ports}).replayFrom(one)
 	if err != nil {
-		return (&core{config: config}).readableSnapshot(err)
+		return err
 	}
-	if !bytes.Equal(machine.Published().ConfState(), mark.ConfState) {
+	defer state.close()
+	if !bytes.Equal(state.machine.Published().ConfState(), mark.ConfState) {
 		return fmt.Errorf("%w: %s has one configuration of raft in its header, and another one in its state", wal.ErrCorrupt, one.Name)
 	}
 	return nil

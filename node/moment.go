@@ -14,7 +14,6 @@ import (
 	"github.com/detcd/detcd/node/timeline"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // This file winds a state back: it makes what a cluster held at an earlier point in time, from the disks of one member. It loads a snapshot from before that point, and
@@ -44,14 +43,25 @@ var ErrNoMoment = errors.New("node: this member's data does not lead to that poi
 var errThere = errors.New("there")
 
 // StateAt makes the state of an earlier point in time. It changes nothing on the disks, and they may be in use: then it can fail, as files go, and succeed when it is tried again.
-// Of ports it uses the disks, and of config the format version that is known.
+// Of ports it uses the disks and the scratch, and of config the format version that is known and the limits.
 func StateAt(config Config, ports Ports, at Moment) (*statemachine.Machine, error) {
-	defaulted(&config.KnownFormat, format.Newest)
-	snapshots, err := snapshot.List(ports.SnapshotDisk)
+	c, err := newTool(config, ports)
 	if err != nil {
 		return nil, err
 	}
-	c := &core{config: config, ports: ports}
+	r, err := c.replayTo(at)
+	if err != nil {
+		return nil, err
+	}
+	return r.machine, nil
+}
+
+// replayTo is StateAt. The state has lost values only if no snapshot leads to one that has all.
+func (c *core) replayTo(at Moment) (*replay, error) {
+	snapshots, err := snapshot.List(c.ports.SnapshotDisk)
+	if err != nil {
+		return nil, err
+	}
 	if !at.Time.IsZero() {
 		if at.Index, err = c.indexAt(at.Time, snapshots); err != nil {
 			return nil, err
@@ -59,10 +69,17 @@ func StateAt(config Config, ports Ports, at Moment) (*statemachine.Machine, erro
 	}
 	// The newest snapshot that is not of a later time is the nearest. If that one is damaged, or the log after it, an older one may do.
 	var errs []error
+	var lossy *snapshot.Info // the newest that leads there, with lost values
 	for _, begin := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
-		machine, err := windBack(c, begin, at)
-		if err == nil && machine != nil {
-			return machine, nil
+		r, err := windBack(c, begin, at)
+		if r != nil {
+			var loss statemachine.Loss
+			if loss, err = r.loss(); err == nil && !loss.Any() {
+				return r, nil
+			}
+			if r.close(); err == nil && lossy == nil { // there may be no memory for two states
+				lossy = &begin
+			}
 		}
 		if err != nil && !slices.ContainsFunc(errs, func(e error) bool { return e.Error() == err.Error() }) {
 			errs = append(errs, err)
@@ -70,6 +87,9 @@ func StateAt(config Config, ports Ports, at Moment) (*statemachine.Machine, erro
 		if errors.Is(err, errLogEnds) || errors.Is(err, wal.ErrIdentity) {
 			break // so it is with any older snapshot, too
 		}
+	}
+	if lossy != nil {
+		return windBack(c, *lossy, at)
 	}
 	if gone := len(errs) - 1; gone >= 0 && errors.Is(errs[gone], wal.ErrGone) { // the log's beginning, which comes last
 		if errs = errs[:gone]; gone == 0 {
@@ -134,8 +154,8 @@ func (c *core) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 var errLogEnds = errors.New("the log ends")
 
 // windBack begins with a snapshot, or with the beginning of the log. It returns nil where that is of a later time.
-func windBack(c *core, begin snapshot.Info, at Moment) (*statemachine.Machine, error) {
-	machine, until := statemachine.New(), int64(math.MaxInt64)
+func windBack(c *core, begin snapshot.Info, at Moment) (r *replay, err error) {
+	until := int64(math.MaxInt64)
 	if at.Revision != 0 {
 		until = at.Revision
 	}
@@ -143,31 +163,29 @@ func windBack(c *core, begin snapshot.Info, at Moment) (*statemachine.Machine, e
 		if later, err := isLater(c, begin, at); later || err != nil {
 			return nil, err
 		}
-		_, err := c.ownerOf(begin)
-		if err == nil {
-			machine, err = c.loadSnapshot(begin.Index, begin.Term)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("load the snapshot of entry %d: %w", begin.Index, c.readableSnapshot(err))
-		}
+		_, err = c.ownerOf(begin)
 	}
+	if err == nil {
+		r, err = c.replayFrom(begin)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("load the snapshot of entry %d: %w", begin.Index, c.readableSnapshot(err))
+	}
+	machine := r.machine
 	there := func() bool {
 		index, term := machine.Applied()
 		founded := term > 1 // the entries that found a cluster, in the first term, say who its members are
 		return at.Revision != 0 && machine.Revision() == at.Revision && founded || at.Index != 0 && index == at.Index
 	}
 	if there() {
-		return machine, nil
+		return r, nil
 	}
-	err := wal.Replay(c.ports.WALDisk, begin.Index, func(e *raftpb.Entry) error {
+	err = wal.Replay(c.ports.WALDisk, begin.Index, func(e *raftpb.Entry) error {
 		if last, _ := machine.Applied(); e.GetIndex() != last+1 {
 			return fmt.Errorf("entries %d to %d are missing, as another member's snapshot has taken their place: the data of another member may have them", last+1, e.GetIndex()-1)
 		}
-		if err := c.applyTo(machine, e, until); err != nil {
-			return fmt.Errorf("entry %d of the log: %w", e.GetIndex(), err)
-		}
-		for machine.CompactStep(compactAtOnce) { // else everything that there ever was would stay in memory
-			continue
+		if err := r.apply(e, until); err != nil {
+			return err
 		}
 		if there() {
 			return errThere
@@ -175,9 +193,9 @@ func windBack(c *core, begin snapshot.Info, at Moment) (*statemachine.Machine, e
 		return nil
 	})
 	if errors.Is(err, errThere) {
-		return machine, nil
+		return r, nil
 	}
-	if err == nil {
+	if r.close(); err == nil {
 		index, _ := machine.Applied()
 		err = fmt.Errorf("%w with revision %d, entry %d", errLogEnds, machine.Revision(), index)
 	}
@@ -202,9 +220,6 @@ func (c *core) ownerOf(one snapshot.Info) (wal.Identity, error) {
 	return id, nil
 }
 
-// compactAtOnce is how many events a step of a compaction looks at here, where nobody waits.
-const compactAtOnce = 1 << 16
-
 // isLater says whether a snapshot is of a time after a point in time.
 func isLater(c *core, begin snapshot.Info, at Moment) (bool, error) {
 	if at.Revision == 0 {
@@ -228,12 +243,14 @@ func RefoundAt(config Config, ports Ports, at Moment, how Refounding, to Ports) 
 	if config, err = config.WithDefaults(); err != nil {
 		return left, err
 	}
-	machine, err := StateAt(config, ports, at)
+	r, err := (&core{config: config, ports: ports}).replayTo(at)
 	if err != nil {
 		return left, err
 	}
-	left = Remains{Revision: machine.Revision(), Members: machine.Members()}
-	left.Index, left.Term = machine.Applied()
+	defer r.close()
+	left = Remains{Revision: r.machine.Revision(), Members: r.machine.Members()}
+	left.Index, left.Term = r.machine.Applied()
 	left.Committed = left.Index
-	return left, left.refound(config, machine, max(term, left.Term), incarnation+1, how, to)
+	err = left.refound(config, r, max(term, left.Term), incarnation+1, how, to)
+	return left, err
 }

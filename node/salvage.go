@@ -8,11 +8,11 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // Salvage is what is intact on a member's disks, where a start refuses them as damaged: the newest
@@ -24,105 +24,141 @@ type Salvage struct {
 	Cluster uint64
 	// Damage is why there is no more. Nil: the log was read to its end.
 	Damage error
+	// Loss are the values of that state that can't be read.
+	Loss statemachine.Loss
 
-	config      Config
-	machine     *statemachine.Machine
+	state       *replay
 	term        uint64 // the highest that the member is known to have heard of
 	incarnation uint64
 }
 
-// CheckStart returns the error with which Open would refuse a member's disks, and changes nothing.
-// Like Open, it applies no entry. Of ports it uses the disks.
-func CheckStart(config Config, ports Ports) error {
-	config, err := config.WithDefaults()
-	if err != nil {
-		return err
-	}
-	found, err := readLog(config, ports)
-	if err != nil {
-		return err
-	}
-	_, err = (&core{config: config, ports: ports}).loadRecovered(found.Recovered())
-	return errors.Join(err, found.Close())
-}
-
-// ReadIntact reads what is intact, and changes nothing. Of ports it uses the disks, of config the
-// format version that is known. ErrNothingLeft: there is nothing.
+// ReadIntact reads what is intact, and changes nothing. Of ports it uses the disks and the scratch, of
+// config the format version that is known and the limits. ErrNothingLeft: there is nothing.
 func ReadIntact(config Config, ports Ports) (*Salvage, error) {
-	defaulted(&config.KnownFormat, format.Newest)
-	c := &core{config: config, ports: ports}
+	c, err := newTool(config, ports)
+	if err != nil {
+		return nil, err
+	}
 	snapshots, err := snapshot.List(ports.SnapshotDisk)
 	if err != nil {
 		return nil, err
 	}
 	var damage error
+	var lossy *snapshot.Info // the newest beginning that leads anywhere, if it has lost values
+	var reached uint64       // by it
 	for _, begin := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
-		s, err := c.salvageFrom(begin)
-		if errors.Is(err, ErrOutdated) || errors.Is(err, wal.ErrIdentity) {
+		s, err := c.salvageFrom(begin, nil)
+		switch {
+		case errors.Is(err, ErrOutdated) || errors.Is(err, wal.ErrIdentity):
 			return nil, err // nothing is damaged: it takes a newer build, or another log
+		case err != nil && lossy == nil:
+			damage = errors.Join(damage, err)
+			continue
+		case err != nil:
+			continue
+		case s.Index > 0 && s.Index >= reached && !s.Loss.Any():
+			s.Damage = errors.Join(damage, s.Damage)
+			return s, nil
+		case s.Index > 0 && lossy == nil:
+			lossy, reached = &begin, s.Index // the log after an older one may have these values
+		case lossy == nil:
+			damage = errors.Join(damage, s.Damage)
 		}
-		if err == nil {
-			if err = s.Damage; s.Index > 0 {
-				s.Damage = errors.Join(damage, err)
-				return s, nil
-			}
-		}
-		damage = errors.Join(damage, err)
+		s.Close() // there may be no memory for two states
 	}
-	return nil, errors.Join(ErrNothingLeft, damage)
+	if lossy == nil {
+		return nil, errors.Join(ErrNothingLeft, damage)
+	}
+	s, err := c.salvageFrom(*lossy, nil)
+	if err == nil {
+		s.Damage = errors.Join(damage, s.Damage)
+	}
+	return s, err
 }
 
-// salvageFrom begins with a snapshot, or with the beginning of the log.
-func (c *core) salvageFrom(begin snapshot.Info) (*Salvage, error) {
-	s := &Salvage{machine: statemachine.New(), config: c.config}
+// undecidedEntry is an entry whose effect depends on a lost value.
+type undecidedEntry struct {
+	index uint64
+	why   error
+}
+
+var markSalvageUndecided = mark.Rare("what is intact ends before an entry that depends on a lost value")
+
+// salvageFrom begins with a snapshot, or with the beginning of the log. It ends before end, unless
+// that is nil.
+func (c *core) salvageFrom(begin snapshot.Info, end *undecidedEntry) (_ *Salvage, err error) {
+	s := &Salvage{}
 	if begin.Index > 0 {
 		id, err := c.ownerOf(begin)
 		if err != nil {
 			return nil, err
 		}
 		s.Member, s.Cluster = port.MemberID(id.Member), id.Cluster
-		if s.machine, err = c.loadSnapshot(begin.Index, begin.Term); err != nil {
-			return nil, c.readableSnapshot(err)
-		}
 	}
+	if s.state, err = c.replayFrom(begin); err != nil {
+		return nil, err
+	}
+	machine := s.state.machine
+	var tried uint64 // the last entry that was
 	log, err := wal.Salvage(c.ports.WALDisk, begin.Index, func(e *raftpb.Entry) error {
-		if last, _ := s.machine.Applied(); e.GetIndex() != last+1 {
+		if end != nil && e.GetIndex() >= end.index {
+			return nil // the rest of the log still tells terms
+		}
+		if last, _ := machine.Applied(); e.GetIndex() != last+1 {
 			return fmt.Errorf("%w: entries %d to %d are missing", wal.ErrCorrupt, last+1, e.GetIndex()-1)
 		}
 		if err := c.checkReadable([]*raftpb.Entry{e}); err != nil {
 			return err
 		}
-		err := c.applyTo(s.machine, e, math.MaxInt64)
-		for s.machine.CompactStep(compactAtOnce) { // else everything that there ever was would stay in memory
-			continue
-		}
-		return err
+		tried = e.GetIndex()
+		return s.state.apply(e, math.MaxInt64)
 	})
-	if errors.Is(err, ErrOutdated) {
-		return nil, err
+	s.Index, s.Term = machine.Applied()
+	if errors.As(err, new(*statemachine.ValueError)) {
+		markSalvageUndecided.Hit()
+		if s.Close(); s.state.failed != nil {
+			return nil, s.state.failed
+		}
+		return c.salvageFrom(begin, &undecidedEntry{tried, err})
 	}
 	s.Damage = errors.Join(err, log.Damage) // what was applied before an error is intact
+	if end != nil {
+		s.Damage = end.why
+	}
+	if !errors.Is(err, ErrOutdated) {
+		s.Loss, err = s.state.loss()
+	}
+	if err != nil {
+		s.Close()
+		return nil, err
+	}
 	if log.Identity != (wal.Identity{}) {
 		s.Member, s.Cluster = port.MemberID(log.Identity.Member), log.Identity.Cluster
 	}
-	s.Revision, s.Members = s.machine.Revision(), s.machine.Members()
-	s.Index, s.Term = s.machine.Applied()
+	s.Revision, s.Members = machine.Revision(), machine.Members()
 	s.Committed = min(max(begin.Index, log.Commit), s.Index)
 	s.term, s.incarnation = max(log.Term, s.Term), log.Incarnation
 	return s, nil
 }
 
+// Close closes the files in which the state has values, and lets go of it.
+func (s *Salvage) Close() {
+	s.state.close()
+	s.state.machine = nil
+}
+
 // Refound writes what is intact as the beginning of a new cluster, as the function Refound does
 // with all that a member has. Salvage must not be used after that.
 func (s *Salvage) Refound(how Refounding, to Ports) (Remains, error) {
-	config := s.config
+	config := s.state.config
 	config.ID, config.ClusterID = s.Member, s.Cluster
 	config, err := config.WithDefaults()
 	if err != nil {
 		return s.Remains, err
 	}
-	return s.Remains, s.refound(config, s.machine, s.term, s.incarnation+1, how, to)
+	err = s.refound(config, s.state, s.term, s.incarnation+1, how, to)
+	return s.Remains, err
 }
 
 // StateHash is the hash of the state that is intact.
-func (s *Salvage) StateHash() uint64 { return s.machine.StateHash() }
+func (s *Salvage) StateHash() uint64 { return s.state.machine.StateHash() }

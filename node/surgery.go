@@ -12,7 +12,6 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -33,13 +32,15 @@ type Remains struct {
 	Index, Term, Committed uint64
 	Revision               int64
 	Members                []statemachine.MemberInfo
+	// Dropped is what a new cluster does without: see Refounding.DropLost.
+	Dropped statemachine.Loss
 }
 
 // remains are what was read for it.
 type remains struct {
 	found     *wal.Found // its Begin or Close must follow
 	recovered *wal.Recovered
-	machine   *statemachine.Machine
+	*replay
 }
 
 func (r *remains) tell() Remains {
@@ -63,36 +64,10 @@ func readRemains(config Config, ports Ports) (*remains, error) {
 	}
 	r := &remains{found: found, recovered: found.Recovered()}
 	c := &core{config: config, ports: ports}
-	if r.machine, err = c.applyAll(r.recovered); err != nil {
+	if r.replay, err = c.replayLog(r.recovered); err != nil {
 		return nil, errors.Join(err, found.Close())
 	}
 	return r, nil
-}
-
-// loadRecovered makes the state of a log's snapshot, and checks that the entries can follow it.
-func (c *core) loadRecovered(r *wal.Recovered) (*statemachine.Machine, error) {
-	machine := statemachine.New()
-	if r.Snapshot != nil {
-		var err error
-		if machine, err = c.loadSnapshot(r.Snapshot.Index, r.Snapshot.Term); err != nil {
-			return nil, fmt.Errorf("load the snapshot: %w", c.readableSnapshot(err))
-		}
-	}
-	return machine, errors.Join(checkRecovered(r, machine), c.checkReadable(r.Entries))
-}
-
-// applyAll makes the state of a snapshot and of all entries after it.
-func (c *core) applyAll(r *wal.Recovered) (*statemachine.Machine, error) {
-	machine, err := c.loadRecovered(r)
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range r.Entries {
-		if err := c.applyTo(machine, e, math.MaxInt64); err != nil {
-			return nil, fmt.Errorf("entry %d of the log: %w", e.GetIndex(), err)
-		}
-	}
-	return machine, nil
 }
 
 // applyTo applies an entry to a machine that is not this member's own, up to a revision. It does to the state what Member.apply does.
@@ -107,8 +82,7 @@ func (c *core) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int
 	default:
 		machine.ApplyUntil(until, index, term, envelope)
 	}
-	_, err = undecided(machine)
-	return err
+	return machine.Undecided()
 }
 
 var (
@@ -127,6 +101,7 @@ func StandAlone(config Config, ports Ports) (left Remains, changed bool, err err
 	if err != nil {
 		return left, false, err
 	}
+	defer r.close()
 	left = r.tell()
 	changes := r.othersLeave(uint64(config.ID))
 	if _, member := r.machine.Member(uint64(config.ID)); !member && !r.recovered.Empty {
@@ -233,6 +208,9 @@ type Refounding struct {
 	Keep []string
 	// RevisionBump, unless 0, is how many revisions later the new cluster begins, with all before compacted.
 	RevisionBump int64
+	// DropLost has it begin without the values that are lost, as statemachine.Machine.Drop says. Else
+	// they are a LostError.
+	DropLost bool
 }
 
 // FindMember finds a member by its name or id.
@@ -257,6 +235,7 @@ func Refound(config Config, ports Ports, how Refounding, to Ports) (left Remains
 	if err != nil {
 		return left, err
 	}
+	defer r.close()
 	left = r.tell()
 	if err := r.found.Close(); err != nil {
 		return left, err
@@ -265,7 +244,7 @@ func Refound(config Config, ports Ports, how Refounding, to Ports) (left Remains
 		return left, ErrNothingLeft
 	}
 	// Ids of members that are added follow from the incarnation, among other things: see changes.newID.
-	if err := left.refound(config, r.machine, max(left.Term, r.recovered.HardState.GetTerm()), r.recovered.Incarnation+1, how, to); err != nil {
+	if err := left.refound(config, r.replay, max(left.Term, r.recovered.HardState.GetTerm()), r.recovered.Incarnation+1, how, to); err != nil {
 		return left, err
 	}
 	if ports.Observer != nil {
@@ -277,29 +256,20 @@ func Refound(config Config, ports Ports, how Refounding, to Ports) (left Remains
 }
 
 // refound writes a state as the beginning of a new cluster. term is the highest that the member has heard of, incarnation the one in which it goes on.
-func (r *Remains) refound(config Config, machine *statemachine.Machine, term, incarnation uint64, how Refounding, to Ports) error {
+func (r *Remains) refound(config Config, state *replay, term, incarnation uint64, how Refounding, to Ports) error {
 	members, confState, err := r.chosen(uint64(config.ID), how)
 	if err != nil {
 		return err
 	}
-	mark := wal.SnapshotMark{Index: r.Index, Term: r.Term, ConfState: encodeConfState(confState)}
-	machine.Refound(members, mark.ConfState)
-	machine.SkipRevisions(how.RevisionBump)
+	machine := state.machine
+	machine.Refound(members, encodeConfState(confState))
+	machine.SkipRevisions(how.RevisionBump) // first: nobody misses the history that it compacts
+	if r.Dropped, err = state.whole(how.DropLost); err != nil {
+		return err
+	}
+	r.Revision = machine.Revision() - how.RevisionBump
 	config.ClusterID = how.Cluster
-	content := config.Limits.snapshotOf(machine.Publish())
-	_, err = snapshot.Write(to.SnapshotDisk, config.identity(), mark, content, config.Limits.snapshotFiles())
-	if err = errors.Join(err, content.Close()); err != nil {
-		return fmt.Errorf("write a snapshot: %w", err)
-	}
-	log, _, err := wal.Open(to.WALDisk, config.identity(), wal.Options{SegmentBytes: config.SegmentBytes})
-	if err != nil {
-		return fmt.Errorf("make a log: %w", err)
-	}
-	return finishLog(log, wal.Batch{
-		Snapshot:    &mark,
-		HardState:   &raftpb.HardState{Term: new(term + termsApart), Vote: new(uint64), Commit: new(r.Index)},
-		Incarnation: incarnation,
-	}, to.SnapshotDisk)
+	return state.writeTo(config, to, term+termsApart, incarnation)
 }
 
 // chosen are the members of the new cluster.

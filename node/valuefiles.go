@@ -9,7 +9,6 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -92,11 +91,6 @@ func outsideOf(l *Limits, files *values.Files) statemachine.Outside {
 	}
 }
 
-// readOnly is outsideOf for who changes nothing on the disk.
-func readOnly(l *Limits, files *values.Files) statemachine.Outside {
-	return statemachine.Outside{From: l.ValuesFrom, Files: files}
-}
-
 // writeValues writes what a machine has read while it is being built. It blocks.
 func writeValues(files *values.Files) func(found []statemachine.Unwritten) ([]statemachine.Piece, error) {
 	return func(found []statemachine.Unwritten) ([]statemachine.Piece, error) {
@@ -111,29 +105,6 @@ func keyValues(found []statemachine.Unwritten) []values.Value {
 		all[i].KeyValue = found[i].KeyValue
 	}
 	return all
-}
-
-// loadSnapshot reads a snapshot back. It changes nothing on the disk. It is for who reads a member's
-// disks, and is not the member. Values in a file that is cut or missing count as damaged.
-func (c *core) loadSnapshot(index, term uint64) (*statemachine.Machine, error) {
-	disk := c.ports.SnapshotDisk
-	r, err := snapshot.OpenMarked(disk, index, term)
-	if err != nil {
-		return nil, err
-	}
-	id := r.Identity()
-	if err := r.Close(); err != nil {
-		return nil, err
-	}
-	files, err := values.Open(disk, id, values.Options{})
-	if err != nil {
-		return nil, err
-	}
-	machine, _, err := snapshot.LoadWith(disk, wal.SnapshotMark{Index: index, Term: term}, c.config.KnownFormat, readOnly(&c.config.Limits, files))
-	if err != nil {
-		return nil, errors.Join(err, files.Close())
-	}
-	return machine, nil
 }
 
 // allowed says whether values may be in files: a member of an older build could not go on from there.

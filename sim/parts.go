@@ -85,6 +85,7 @@ func atTheEnd() []part {
 		{name: "power loss", kind: strikes, do: (*Run).losesPower},
 		{name: "past", kind: looks, do: (*Run).pastLeads},
 		{name: "salvage", kind: strikes, do: (*Run).salvages},
+		{name: "anew", kind: strikes, do: (*Run).beginsAnew},
 		{name: "last ones", kind: strikes, do: (*Run).twistsOrLoses},
 		{name: "another life", do: (*Run).lives},
 	}

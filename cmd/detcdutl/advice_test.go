@@ -23,7 +23,7 @@ import (
 
 // advised finds what a message tells its reader to run: a command of detcd's between ` marks, or a
 // flag for the next start.
-var advised = regexp.MustCompile("`(detcd|detcdctl|detcdutl) [^`]*`|--(repair-from-peers|force-new-cluster|compare-with)\\b")
+var advised = regexp.MustCompile("`(detcd|detcdctl|detcdutl) [^`]*`|--(repair-from-peers|force-new-cluster|compare-with|drop-lost-keys)\\b")
 
 // toldIn returns what the messages of a file tell their readers to run. A message is a text that
 // the program can print: so help texts count, and comments do not.
@@ -99,8 +99,9 @@ var allAdvice = []advice{
 	{"netio/server/problems.go", "detcdctl snapshot save FILE", "the files of a member were moved away", "netio/server TestFiles_AreMissedByAnIdleMember"},
 	{"netio/server/problems.go", "detcdctl endpoint status -w json", "a client floods a member", "netio/door TestStatus_NamesWhoFloods"},
 	{"netio/server/corruptcheck.go", "detcdctl endpoint hashkv --cluster", "members have other keys", "netio/e2e TestPages_Corruption"},
-	{"node/offline/intact.go", "detcdutl restore --from %s --data-dir %s --to-revision %d", "a damaged log, of a member that is alone, or whose others are lost", "cmd/detcdutl TestDamagedAlone_EachWayNamesTheOneThatSavesTheRest"},
+	{"node/offline/intact.go", "detcdutl restore --from %s --data-dir %s --to-revision %d%s", "a damaged log, of a member that is alone, or whose others are lost", "cmd/detcdutl TestDamagedAlone_EachWayNamesTheOneThatSavesTheRest"},
 	{"node/offline/intact.go", "detcdutl snapshot restore FILE --data-dir NEW", "the same, and nothing is intact", "cmd/detcdutl TestAdvice_OfDirectoriesThatAreRefused"},
+	{"node/offline/intact.go", "--drop-lost-keys", "values are damaged", "cmd/detcdutl TestLostValues_AreNamedAndDroppedWhenToldTo"},
 	{"node/boot/refusal.go", "detcdctl member add", "a member with its data was removed by somebody", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"node/boot/refusal.go", "--repair-from-peers", "a member's data is damaged, or its log is gone", "netio/server TestRepairFromPeers_AfterRefusedStarts"},
 	{"node/boot/repair.go", "--repair-from-peers", "a part of the data directory is gone", "netio/server TestRepairFromPeers_AfterRefusedStarts"},

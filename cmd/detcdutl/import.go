@@ -115,6 +115,7 @@ func tellCompared(out io.Writer, compared []offline.Versus, uncompared string) {
 // exportCommand makes a data directory of etcd's.
 func exportCommand(out io.Writer) *cobra.Command {
 	var dataDir, walDir, to string
+	var drop bool
 	var others []string
 	c := &cobra.Command{
 		Use:   "export --data-dir DIR --to ETCDDIR",
@@ -126,10 +127,11 @@ All entries of the log count. The member becomes the only one of its cluster: ad
 Of a cluster, stop all members, and take the directory with the latest entries: with --compare-with DIR, once for each other directory, the command refuses if another one has later entries.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			data, err := server.ReadDataDir(dataDir, walDir, false, others...)
+			data, err := server.ReadToExport(dataDir, walDir, to, drop, others...)
 			if err != nil {
 				return err
 			}
+			defer data.Close()
 			self := data.Identity.Member
 			state, err := data.Alone(self)
 			if err != nil {
@@ -139,6 +141,7 @@ Of a cluster, stop all members, and take the directory with the latest entries: 
 				return err
 			}
 			tellCompared(out, data.Compared, offline.Uncompared(data.Members, self, data.Compared))
+			tellDropped(out, &data.Dropped)
 			if data.Early != nil {
 				fmt.Fprintf(out, "%s.\n", data.Early)
 			}
@@ -151,6 +154,7 @@ Of a cluster, stop all members, and take the directory with the latest entries: 
 	c.Flags().StringVar(&walDir, "wal-dir", "", "its directory for the write-ahead log, if that is apart")
 	c.Flags().StringVar(&to, "to", "", "the new data directory for etcd; it must be empty")
 	compareFlag(c.Flags(), &others)
+	dropFlag(c.Flags(), &drop)
 	_ = errors.Join(c.MarkFlagRequired("to"), c.MarkFlagDirname("to")) // there is such a flag
 	return c
 }

@@ -41,6 +41,7 @@ Members named with --keep-members belong to the new cluster, too. They start wit
 	f.StringVar(&how.DataDir, "data-dir", "", "data directory of the member that the new cluster begins with")
 	f.StringVar(&how.WALDir, "wal-dir", "", "its directory for the write-ahead log, if that is apart")
 	compareFlag(f, &how.Others)
+	dropFlag(f, &how.DropLost)
 	f.StringSliceVar(&how.KeepMembers, "keep-members", nil, "names or ids of other members that the new cluster has, too")
 	f.StringSliceVar(&how.PeerURLs, "initial-advertise-peer-urls", nil, "where other members will reach this one, if that has changed")
 	_ = c.MarkFlagRequired("data-dir") // there is such a flag
@@ -55,6 +56,7 @@ func compareFlag(f *pflag.FlagSet, others *[]string) {
 // tellRecovered says what was done, and what comes next.
 func tellRecovered(out io.Writer, how *server.Recovery, done *offline.Recovered) {
 	tellCompared(out, done.Compared, done.Uncompared())
+	tellDropped(out, &done.Dropped)
 	if done.Early != nil {
 		fmt.Fprintf(out, "%s.\n", done.Early)
 	}

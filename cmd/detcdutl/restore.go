@@ -51,6 +51,7 @@ and watches from before are told to start over.`,
 				return err
 			}
 			tellCompared(out, done.Compared, done.Uncompared())
+			tellDropped(out, &done.Dropped)
 			fmt.Fprintf(out, "%s is the start of cluster %x. Member %x is its only voter.\n", how.DataDir, done.Cluster, uint64(done.Member))
 			fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d of cluster %x.\n", done.Revision, done.Index, done.Term, done.Before)
 			if how.RevisionBump > 0 {
@@ -64,6 +65,7 @@ and watches from before are told to start over.`,
 	f.StringVar(&how.FromWALDir, "from-wal-dir", "", "the directory of that member's write-ahead log, if it is apart and was moved")
 	f.StringVar(&how.DataDir, "data-dir", "", "the data directory to make")
 	compareFlag(f, &how.Others)
+	dropFlag(f, &how.DropLost)
 	f.Int64Var(&how.To.Revision, "to-revision", 0, "the `revision` to go back to")
 	f.StringVar(&at, "to-time", "", "the `time` to go back to: 2026-12-31T23:59:59Z, or 2026-12-31 23:59:59 in the time zone of this machine")
 	f.StringSliceVar(&how.PeerURLs, "initial-advertise-peer-urls", nil, "where other members will reach the new one, if that is elsewhere")

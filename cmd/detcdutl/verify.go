@@ -64,6 +64,10 @@ func verifiedText(dataDir string, v *offline.Verified) string {
 			b.WriteString("         The member does not need it to start\n")
 		}
 	}
+	tellLost(&b, "LOST", &v.Loss)
+	if v.Advice != "" {
+		fmt.Fprintf(&b, "%s.\n", v.Advice)
+	}
 	if len(v.Damages) == 0 {
 		fmt.Fprintf(&b, "%s is in order.\n", dataDir)
 	}
@@ -78,6 +82,11 @@ func verifiedJSON(v *offline.Verified) any {
 		Term  uint64 `json:"term"`
 		Bytes int64  `json:"bytes"`
 	}
+	type lost struct {
+		Key      []byte `json:"key"`
+		Revision int64  `json:"revision"`
+		Present  bool   `json:"present"`
+	}
 	out := struct {
 		OK        bool             `json:"ok"`
 		Member    uint64           `json:"member"`
@@ -89,12 +98,16 @@ func verifiedJSON(v *offline.Verified) any {
 		TornBytes int64            `json:"tornBytes"`
 		Snapshots []snapshot       `json:"snapshots"`
 		Damages   []offline.Damage `json:"damages"`
+		Lost      []lost           `json:"lost,omitempty"`
 	}{OK: len(v.Damages) == 0, Member: v.Identity.Member, Cluster: v.Identity.Cluster, Snapshots: []snapshot{}, Damages: append([]offline.Damage{}, v.Damages...)}
 	if l := v.Log; l != nil {
 		out.LastIndex, out.LastTerm, out.TornBytes = l.LastIndex, l.LastTerm, l.TornBytes
 	}
 	for _, s := range v.Snapshots {
 		out.Snapshots = append(out.Snapshots, snapshot{s.Name, s.Index, s.Term, s.Bytes})
+	}
+	for _, l := range v.Loss.Values {
+		out.Lost = append(out.Lost, lost{l.Key, l.Revision.Main, l.Present})
 	}
 	if s := v.State; s != nil {
 		out.Revision, out.Keys = s.Revision, s.State.Keys()

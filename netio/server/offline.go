@@ -24,12 +24,19 @@ import (
 // dataOn is what two directories hold. dataDir and walDir are what the user calls them.
 func dataOn(dataDir, walDir string, log, snapshots *disk.FileDisk, logger *zap.Logger) *offline.Data {
 	data := boot.Data(disk.System, dataDir, walDir, log.Dir(), snapshots.Dir(), loggerOf(logger))
+	data.Means = toolMeans(&Config{}, os.TempDir())
 	data.Log, data.Snapshots = log, snapshots // perhaps they can only be read
 	return data
 }
 
-// toolLimits have a tool keep as much in memory as a member would on this machine.
-func toolLimits() node.Limits { return node.Limits{StoreBytes: budgetOf(&Config{})} }
+// toolMeans have a tool keep as much in memory as a member would on this machine. Values that it finds
+// no file for go to a temporary one, on the disk of near.
+func toolMeans(c *Config, near string) offline.Means {
+	return offline.Means{
+		Limits:  node.Limits{StoreBytes: budgetOf(c)},
+		Scratch: func() (port.File, error) { return disk.Scratch(near) },
+	}
+}
 
 // loggerOf is for those who need not give a logger.
 func loggerOf(logger *zap.Logger) port.Logger {
@@ -57,6 +64,19 @@ func ReadDataDir(dataDir, walDir string, certain bool, others ...string) (held *
 	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
 		held, err = d.Read(certain, boot.OthersAt(disk.System, others))
 		return err
+	})
+	return held, err
+}
+
+// ReadToExport is ReadDataDir for who writes all that is there to the directory to. drop is that of
+// offline.Held.Whole.
+func ReadToExport(dataDir, walDir, to string, drop bool, others ...string) (held *offline.Held, err error) {
+	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
+		d.Means = toolMeans(&Config{}, to)
+		if held, err = d.Read(false, boot.OthersAt(disk.System, others)); err != nil {
+			return err
+		}
+		return held.Whole(drop)
 	})
 	return held, err
 }

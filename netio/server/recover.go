@@ -23,6 +23,8 @@ type Recovery struct {
 	KeepMembers []string
 	// PeerURLs, if any, are where the member will be reached by others.
 	PeerURLs []string
+	// DropLost is node.Refounding's.
+	DropLost bool
 	Logger   *zap.Logger
 }
 
@@ -37,6 +39,9 @@ func Recover(how Recovery) (done offline.Recovered, err error) {
 		return done, err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	refounding := node.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)), Keep: how.KeepMembers}
-	return boot.Recover(disk.System, dir.Dir, boot.Recovery{Refounding: refounding, Others: how.Others, WALDir: how.WALDir, Logger: loggerOf(how.Logger)})
+	refounding := node.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)), Keep: how.KeepMembers, DropLost: how.DropLost}
+	return boot.Recover(disk.System, dir.Dir, boot.Recovery{
+		Refounding: refounding, Others: how.Others, WALDir: how.WALDir, Logger: loggerOf(how.Logger),
+		Means: toolMeans(&Config{}, how.DataDir),
+	})
 }

@@ -160,6 +160,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 func (s *Server) prepareStart(ctx context.Context, t *timings) {
 	s.start = &boot.Start{
 		Flags: *flagsOf(&s.config), Machine: disk.System, Others: asker{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
+		Means: toolMeans(&s.config, s.config.DataDir),
 		OpenDir: func() (*datadir.Dir, error) {
 			dir, err := disk.OpenDir(s.config.DataDir, disk.DirOptions{
 				WALDir: s.config.WALDir, ObserveWALSync: t.wal, ObserveSnapshotSync: t.snapshot, ObserveShortage: s.noteShortage,
@@ -225,6 +226,7 @@ func (s *Server) startMember(who boot.Identity, t *timings) (err error) {
 		// The log has all that a snapshot or a file of values would hold.
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
 		Logger: logger, Observer: s.watcher, FreeMemory: s.freeMemory, Short: s.space.holdsAlarm, Crowded: s.space.crowded.Load, Calendar: driver.Calendar{},
+		Scratch: s.start.Means.Scratch,
 	}
 	m, err := s.start.Open(who, about, ports)
 	if err != nil {

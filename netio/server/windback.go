@@ -28,7 +28,9 @@ type WindingBack struct {
 	PeerURLs []string
 	// RevisionBump, unless 0, has the new cluster begin that many revisions later, with all before compacted. So clients that have seen later revisions than that point in time had start over.
 	RevisionBump uint64
-	Logger       *zap.Logger
+	// DropLost is node.Refounding's.
+	DropLost bool
+	Logger   *zap.Logger
 }
 
 // WindBack makes a data directory that holds what a cluster held at an earlier point in time. It is the start of a new cluster, of which the member whose data it comes from is the only voter. That
@@ -39,6 +41,7 @@ func WindBack(how WindingBack) (done offline.Recovered, err error) {
 		log, snapshots = disk.PeekWithoutLog(how.From)
 	}
 	data := dataOn(how.From, how.FromWALDir, log, snapshots, how.Logger)
+	data.Means = toolMeans(&Config{}, how.DataDir)
 	data.LogGuessed = how.FromWALDir == "" && datadir.WALDirOf(disk.System, how.From) != ""
 	past, err := data.At(how.To)
 	if err != nil {
@@ -48,7 +51,7 @@ func WindBack(how WindingBack) (done offline.Recovered, err error) {
 	if err != nil {
 		return done, err
 	}
-	refounding := node.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)), RevisionBump: int64(how.RevisionBump)}
+	refounding := node.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)), RevisionBump: int64(how.RevisionBump), DropLost: how.DropLost}
 	err = disk.MakeDir(how.DataDir, func(d *disk.Dir) (err error) {
 		done, err = boot.WindBack(disk.System, d.Dir, past, refounding)
 		return err

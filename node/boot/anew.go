@@ -21,6 +21,7 @@ type Recovery struct {
 	// WALDir is what the data directory was opened with.
 	WALDir string
 	Logger port.Logger
+	Means  offline.Means
 }
 
 // Recover makes the data in an open directory the start of a new cluster. The old data is kept in the
@@ -28,6 +29,7 @@ type Recovery struct {
 // was begun.
 func Recover(m Machine, dir *datadir.Dir, how Recovery) (done offline.Recovered, err error) {
 	data := Data(m, dir.Path(), how.WALDir, dir.LogPath(), dir.SnapshotPath(), how.Logger)
+	data.Means = how.Means
 	var fresh *datadir.Fresh
 	done, err = data.Recover(how.Refounding, OthersAt(m, how.Others), func() (to node.Ports, err error) {
 		if fresh, err = dir.Fresh(true); err == nil {

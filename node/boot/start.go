@@ -75,6 +75,8 @@ type Start struct {
 	Machine Machine
 	Others  Others
 	Logger  port.Logger
+	// Means are for finding out what is intact of data that is refused.
+	Means offline.Means
 	// OpenDir opens the data directory. It is called again when other data was put there.
 	OpenDir func() (*datadir.Dir, error)
 	// CloseDir closes it.
@@ -201,7 +203,9 @@ func Data(m Machine, dataDir, walDir string, log, snapshots string, logger port.
 
 // data is what the directories of this member hold.
 func (s *Start) data() *offline.Data {
-	return Data(s.Machine, s.DataDir, s.WALDir, s.Dir.LogPath(), s.Dir.SnapshotPath(), s.Logger)
+	data := Data(s.Machine, s.DataDir, s.WALDir, s.Dir.LogPath(), s.Dir.SnapshotPath(), s.Logger)
+	data.Means = s.Means
+	return data
 }
 
 // damaged says whether an error tells that data on a disk is not what was written, or can't be read

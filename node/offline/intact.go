@@ -31,10 +31,11 @@ type Intact struct {
 
 // ReadIntact reads what is left.
 func (d *Data) ReadIntact() *Intact {
-	left, err := node.ReadIntact(node.Config{}, node.Ports{WALDisk: d.Log, SnapshotDisk: d.Snapshots})
+	left, err := node.ReadIntact(node.Config{Limits: d.Limits}, d.ports())
 	if err != nil {
-		left = nil
+		return &Intact{data: d}
 	}
+	left.Close()
 	return &Intact{d, left}
 }
 
@@ -74,7 +75,11 @@ func (i *Intact) command() string {
 	if i.data.LogDir != "" {
 		from += " --from-wal-dir " + quoted(i.data.LogDir)
 	}
-	return fmt.Sprintf("`detcdutl restore --from %s --data-dir %s --to-revision %d`", from, quoted(i.newDir()), i.left.Revision)
+	drop := ""
+	if i.left.Loss.Any() {
+		drop = " --drop-lost-keys"
+	}
+	return fmt.Sprintf("`detcdutl restore --from %s --data-dir %s --to-revision %d%s`", from, quoted(i.newDir()), i.left.Revision, drop)
 }
 
 // quoted is a word as a shell takes it.
@@ -92,7 +97,20 @@ func (i *Intact) Say() string {
 	if !i.HasKeys() {
 		return "No key can be read there any more. What is left is a backup: `detcdutl snapshot restore FILE --data-dir NEW`"
 	}
-	return fmt.Sprintf("All up to revision %d is intact. %s makes the start of a new cluster of it: then start with --data-dir=%s", i.left.Revision, i.command(), quoted(i.newDir()))
+	but := ""
+	if i.left.Loss.Any() {
+		but = ", but " + i.left.Loss.String()
+	}
+	return fmt.Sprintf("All up to revision %d is intact%s. %s makes the start of a new cluster of it: then start with --data-dir=%s", i.left.Revision, but, i.command(), quoted(i.newDir()))
+}
+
+// withDrop adds the ways on to an error that says that values are lost.
+func withDrop(err error) error {
+	if !errors.As(err, new(*node.LostError)) {
+		return err
+	}
+	return fmt.Errorf("%w. Take the data of another member. Or give the command again with --drop-lost-keys: "+
+		"it deletes the keys whose present values are lost, and compacts the history that has lost values", err)
 }
 
 // lost says whether an error tells that files are missing.
@@ -106,6 +124,9 @@ func (d *Data) withIntact(err error) error {
 		return err
 	}
 	left := d.ReadIntact()
+	if errors.As(err, new(*node.LostError)) && (left.left == nil || left.left.Loss.Any()) {
+		return withDrop(err) // the log does not have them either
+	}
 	if lost(err) && !left.HasKeys() {
 		return err // there may never have been anything
 	}

@@ -40,6 +40,14 @@ type Data struct {
 	// no checksum shows. Nil: nobody knows.
 	Corrupt func(port.MemberID) error
 	Logger  port.Logger
+	Means
+}
+
+// Means are what a tool has to work with.
+type Means struct {
+	// Limits are node.Config's, and say how much stays in memory. Scratch is node.Ports'.
+	Limits  node.Limits
+	Scratch func() (port.File, error)
 }
 
 // CorruptName is the note that says that a member's state was found wrong.
@@ -58,12 +66,12 @@ func (d *Data) trusted(id wal.Identity) error {
 }
 
 func (d *Data) ports() node.Ports {
-	return node.Ports{WALDisk: d.Log, SnapshotDisk: d.Snapshots, Logger: d.Logger}
+	return node.Ports{WALDisk: d.Log, SnapshotDisk: d.Snapshots, Logger: d.Logger, Scratch: d.Scratch}
 }
 
 // config is that of the member whose data it is.
 func (d *Data) config(id wal.Identity) node.Config {
-	return node.Config{ID: port.MemberID(id.Member), ClusterID: id.Cluster, Lived: d.Lived}
+	return node.Config{ID: port.MemberID(id.Member), ClusterID: id.Cluster, Lived: d.Lived, Limits: d.Limits}
 }
 
 // ErrNoData is returned for a data directory in which no member has written anything yet.
@@ -77,6 +85,25 @@ type Held struct {
 	Early    *Early   // nil: the log goes as far as its member had written it
 	// Corrupt says that the state was found wrong. One may look at it, but begin nothing with it.
 	Corrupt error
+	data    *Data
+}
+
+// Close is that of node.Holdings.
+func (h *Held) Close() {
+	if h.Holdings != nil {
+		h.Holdings.Close()
+	}
+}
+
+// Whole is that of node.Holdings. After an error there are no Holdings any more.
+func (h *Held) Whole(drop bool) error {
+	err := h.Holdings.Whole(drop)
+	if err == nil {
+		return nil
+	}
+	h.Close()
+	h.Holdings = nil // there may be no memory for two states
+	return h.data.withIntact(err)
 }
 
 // Alone is that of node.Holdings, unless the state was found wrong.
@@ -97,7 +124,7 @@ func (d *Data) Read(certain bool, others Others) (*Held, error) {
 	if err != nil {
 		return nil, d.withIntact(fmt.Errorf("read the log in %s: %w", d.LogAt, err))
 	}
-	held := &Held{Identity: about.Identity, Corrupt: d.trusted(about.Identity)}
+	held := &Held{Identity: about.Identity, Corrupt: d.trusted(about.Identity), data: d}
 	if held.Compared, err = others.compare(d.Dir, about.Identity, about.End()); err != nil {
 		return nil, err
 	}

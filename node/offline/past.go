@@ -7,6 +7,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // Past is what a cluster held at an earlier point in time, as one of its members has kept it. That
@@ -20,15 +21,15 @@ type Past struct {
 }
 
 // At finds out how a state of the past is made. Mostly it ends with the first entry that has the
-// revision. But where a start refuses the data, the last revision that is intact stands for all that
+// revision. But where the data is damaged, the last revision that is intact stands for all that
 // is intact, also for what makes no revision: leases, users and roles. Refusals name that revision.
 func (d *Data) At(when node.Moment) (*Past, error) {
 	p := &Past{data: d, refound: func(how node.Refounding, to node.Ports) (node.Remains, error) {
-		return node.RefoundAt(node.Config{}, d.ports(), when, how, to)
+		return node.RefoundAt(node.Config{Limits: d.Limits}, d.ports(), when, how, to)
 	}}
 	about, err := wal.Verify(d.Log)
 	if err == nil {
-		err = node.CheckStart(d.config(about.Identity), d.ports())
+		err = d.checkPresent(about.Identity, when)
 	}
 	var misfit *wal.CorruptError
 	switch {
@@ -40,15 +41,31 @@ func (d *Data) At(when node.Moment) (*Past, error) {
 	case !d.Damaged(err) && !lost(err):
 		return nil, err
 	}
-	left, err := node.ReadIntact(node.Config{}, d.ports())
+	left, err := node.ReadIntact(node.Config{Limits: d.Limits}, d.ports())
 	if err != nil {
 		return nil, err
 	}
 	p.id, p.end = wal.Identity{Cluster: left.Cluster, Member: uint64(left.Member)}, wal.LogEnd{Index: left.Index, Term: left.Term}
 	if when.Revision == left.Revision {
 		p.refound = left.Refound
+	} else {
+		left.Close()
 	}
 	return p, d.trusted(p.id)
+}
+
+// checkPresent returns what keeps the newest state from being made. Lost values count where it has the
+// revision that is wanted.
+func (d *Data) checkPresent(id wal.Identity, when node.Moment) error {
+	held, err := node.Read(d.config(id), d.ports(), false)
+	if err != nil {
+		return err
+	}
+	defer held.Close()
+	if held.Revision != when.Revision {
+		return nil
+	}
+	return held.Whole(false)
 }
 
 // Compare returns ErrLaterEntries if another member has later entries.
@@ -60,5 +77,8 @@ func (p *Past) Compare(others Others) ([]Versus, error) {
 func (p *Past) Refound(how node.Refounding, to node.Ports) (done Recovered, err error) {
 	done.Member, done.Before, done.Cluster = port.MemberID(p.id.Member), p.id.Cluster, how.Cluster
 	done.Remains, err = p.refound(how, to)
-	return done, err
+	if errors.Is(err, node.ErrNoMoment) && errors.As(err, new(*statemachine.ValueError)) {
+		return done, p.data.withIntact(err) // an entry on the way depends on a lost value
+	}
+	return done, withDrop(err)
 }

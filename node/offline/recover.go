@@ -58,7 +58,7 @@ func (d *Data) Recover(how node.Refounding, others Others, fresh func() (node.Po
 	if err != nil {
 		return done, err
 	}
-	config := node.Config{ID: done.Member, ClusterID: done.Before}
+	config := node.Config{ID: done.Member, ClusterID: done.Before, Limits: d.Limits}
 	done.Early, err = whatsThere(d.ports(), func(from node.Ports) (err error) {
 		done.Remains, err = node.Refound(config, from, how, to)
 		return err

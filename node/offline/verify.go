@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/detcd/detcd/node"
@@ -11,6 +12,7 @@ import (
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // Damage is one place in a data directory where something is not what was written.
@@ -30,6 +32,10 @@ type Verified struct {
 	Snapshots []snapshot.Info // all of them
 	State     *node.Holdings  // nil: it can't be read
 	Damages   []Damage
+	// Loss are the values that can't be read: of State, or else of what is intact.
+	Loss statemachine.Loss
+	// Advice says how to go on where the log can't be applied for want of a value.
+	Advice string
 }
 
 // Note is what a note beside the data says of whose it is.
@@ -136,12 +142,30 @@ func (v *Verified) snapshots(d *Data) error {
 // state applies the log to the snapshot that it goes on from.
 func (v *Verified) state(d *Data) {
 	state, err := node.Read(d.config(v.Identity), d.ports(), false)
+	if errors.As(err, new(*statemachine.ValueError)) {
+		v.found(d, d.LogAt, "", err, false)
+		if left := d.ReadIntact(); left.left != nil {
+			v.Loss, v.Advice = left.left.Loss, fmt.Sprintf("%v. %s", err, left.Say())
+		}
+		return
+	}
 	if err == nil {
+		defer state.Close()
+		v.Loss, err = state.Loss()
+	}
+	if err == nil && !v.Loss.Any() {
 		err = state.Check()
 	}
 	if err != nil {
 		v.found(d, d.LogAt, "", err, false)
 		return
 	}
+	for _, lost := range v.Loss.Values {
+		v.found(d, d.SnapshotsAt, "", lost, false)
+	}
+	// A stretch of lost values is one damage.
+	v.Damages = slices.CompactFunc(v.Damages, func(a, b Damage) bool {
+		return a.File == b.File && a.Reason == b.Reason && values.IsFile(filepath.Base(a.File))
+	})
 	v.State = state
 }

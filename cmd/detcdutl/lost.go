@@ -1,0 +1,35 @@
+package main
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/spf13/pflag"
+
+	"github.com/detcd/detcd/statemachine"
+)
+
+// dropFlag lets a command go on where values are lost.
+func dropFlag(f *pflag.FlagSet, drop *bool) {
+	f.BoolVar(drop, "drop-lost-keys", false,
+		"go on where values are damaged: delete their keys, and compact the history that has them")
+}
+
+// tellLost names each lost value in a line that begins with a word.
+func tellLost(out io.Writer, word string, loss *statemachine.Loss) {
+	for _, v := range loss.Values {
+		what := "an older value of key"
+		if v.Present {
+			what = "key"
+		}
+		fmt.Fprintf(out, "%s: %s %q, written at revision %d\n", word, what, v.Key, v.Revision.Main)
+	}
+}
+
+// tellDropped says what --drop-lost-keys has done.
+func tellDropped(out io.Writer, loss *statemachine.Loss) {
+	if loss.Any() {
+		tellLost(out, "DROPPED", loss)
+		fmt.Fprintf(out, "The history before revision %d is compacted, as values of it are lost.\n", loss.Compact)
+	}
+}

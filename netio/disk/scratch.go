@@ -1,0 +1,39 @@
+package disk
+
+import (
+	"crypto/rand"
+	"os"
+	"path/filepath"
+
+	"github.com/detcd/detcd/node/port"
+)
+
+// Scratch makes a temporary file on the disk of a path, which need not exist yet. The file has no
+// name, so it goes when it is closed, and however the process ends.
+func Scratch(near string) (port.File, error) {
+	for !System.Exists(near) && filepath.Dir(near) != near {
+		near = filepath.Dir(near)
+	}
+	path := filepath.Join(near, "detcd-"+rand.Text()+".tmp")
+	f, err := createFile(path)
+	if err != nil {
+		return nil, &Error{Op: "create", Path: path, Err: err}
+	}
+	if err := os.Remove(path); err != nil {
+		_ = f.Close() // the first error is the one that matters
+		return nil, &Error{Op: "remove", Path: path, Err: err}
+	}
+	return scratchFile{f}, nil
+}
+
+// scratchFile is a file without the care that a member's files get.
+type scratchFile struct{ *os.File }
+
+// Size implements port.File.
+func (f scratchFile) Size() (int64, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}

@@ -1,0 +1,200 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// replay is a state that a tool makes of a member's disks: a snapshot, and entries after it. It
+// changes nothing on these disks, and takes about as much memory as the member does.
+type replay struct {
+	*core
+	machine *statemachine.Machine
+	begin   snapshot.Info // zero: the beginning of the log
+	files   *values.Files
+	scratch scratch
+	// failed is why a value could not be read of which nobody knows that it is damaged.
+	failed error
+}
+
+// LostError refuses to begin anything with a state that has lost values.
+type LostError struct{ statemachine.Loss }
+
+func (e *LostError) Error() string { return fmt.Sprintf("%v (%v)", &e.Loss, e.Values[0].Err) }
+
+// Unwrap returns why the first of them can't be read.
+func (e *LostError) Unwrap() error { return e.Values[0].ValueError }
+
+// newTool is the core of who reads a member's disks, whoever's they are.
+func newTool(config Config, ports Ports) (*core, error) {
+	defaulted(&config.KnownFormat, format.Newest)
+	err := config.Limits.complete()
+	return &core{config: config, ports: ports}, err
+}
+
+// replayFrom begins a replay. Values in a file that is cut or missing count as damaged.
+func (c *core) replayFrom(begin snapshot.Info) (*replay, error) {
+	disk := c.ports.SnapshotDisk
+	r := &replay{core: c, machine: statemachine.New(), begin: begin}
+	r.scratch.create = c.ports.Scratch
+	var id wal.Identity
+	if begin.Index > 0 {
+		file, err := snapshot.OpenMarked(disk, begin.Index, begin.Term)
+		if err != nil {
+			return nil, err
+		}
+		id = file.Identity()
+		if err := file.Close(); err != nil {
+			return nil, err
+		}
+	}
+	var err error
+	if r.files, err = values.Open(disk, id, values.Options{}); err != nil {
+		return nil, err
+	}
+	if begin.Index == 0 {
+		r.machine.KeepOutside(r.outside())
+		return r, nil
+	}
+	mark := wal.SnapshotMark{Index: begin.Index, Term: begin.Term}
+	if r.machine, _, err = snapshot.LoadWith(disk, mark, c.config.KnownFormat, r.outside()); err != nil {
+		r.close()
+		return nil, c.readableSnapshot(err)
+	}
+	return r, nil
+}
+
+// outside is where the machine has its large values: in the member's files, and in the scratch.
+func (r *replay) outside() statemachine.Outside {
+	o := outsideOf(&r.config.Limits, r.files)
+	o.Files, o.Filed = r, true
+	o.Write = func(found []statemachine.Unwritten) ([]statemachine.Piece, error) {
+		kvs := make([][]byte, len(found))
+		for i := range found {
+			kvs[i] = found[i].KeyValue
+		}
+		return r.scratch.write(kvs), nil
+	}
+	o.WriteAging = func(found *statemachine.Aging) ([]statemachine.Piece, error) {
+		return r.scratch.write(found.KeyValues()), nil
+	}
+	return o
+}
+
+// ReadPiece implements statemachine.ValueFiles.
+func (r *replay) ReadPiece(p statemachine.Piece, size int, base func() ([]byte, error)) (kv []byte, err error) {
+	if r.scratch.holds(p) {
+		kv, err = r.scratch.read(p)
+	} else {
+		kv, err = r.files.ReadPiece(p, size, base)
+	}
+	if err != nil && !errors.Is(err, wal.ErrCorrupt) {
+		r.failed = err
+	}
+	return kv, err
+}
+
+// apply applies an entry, up to a revision. After a statemachine.ValueError the entry has done what
+// it may not have done on the member, and the state is of no use.
+func (r *replay) apply(e *raftpb.Entry, until int64) error {
+	err := r.applyTo(r.machine, e, until)
+	if err == nil {
+		err = r.machine.Shrink()
+	}
+	if errors.As(err, new(*statemachine.ValueError)) {
+		return fmt.Errorf("entry %d of the log compares or keeps a value, and nobody can tell what it has done: %w", e.GetIndex(), err)
+	}
+	if err != nil {
+		return fmt.Errorf("entry %d of the log: %w", e.GetIndex(), err)
+	}
+	return nil
+}
+
+// replayLog makes the state of a log's snapshot and of all entries after it.
+func (c *core) replayLog(log *wal.Recovered) (*replay, error) {
+	var begin snapshot.Info
+	if s := log.Snapshot; s != nil {
+		begin = snapshot.Info{Index: s.Index, Term: s.Term}
+	}
+	r, err := c.replayFrom(begin)
+	if err != nil {
+		return nil, fmt.Errorf("load the snapshot: %w", err)
+	}
+	err = errors.Join(checkRecovered(log, r.machine), c.checkReadable(log.Entries))
+	for i := 0; err == nil && i < len(log.Entries); i++ {
+		err = r.apply(log.Entries[i], math.MaxInt64)
+	}
+	if err != nil {
+		r.close()
+		return nil, err
+	}
+	return r, nil
+}
+
+// loss reads all values, and returns those that are damaged. An error says that it can't tell.
+func (r *replay) loss() (statemachine.Loss, error) {
+	loss := r.machine.Publish().Loss()
+	if !loss.Any() {
+		return loss, nil
+	}
+	if r.failed == nil && r.begin.Index > 0 {
+		// A member that runs removes files, but none that a snapshot on its disk names.
+		file, err := snapshot.Open(r.ports.SnapshotDisk, r.begin.Index, r.begin.Term)
+		if err == nil {
+			return loss, file.Close()
+		}
+		r.failed = fmt.Errorf("the member has removed files while they were read; try again: %w", err)
+	}
+	if r.failed != nil {
+		return statemachine.Loss{}, r.failed
+	}
+	return loss, nil
+}
+
+// whole refuses a state that has lost values with a LostError. With drop it has the state do without
+// them, and returns them.
+func (r *replay) whole(drop bool) (dropped statemachine.Loss, err error) {
+	if dropped, err = r.loss(); err == nil && dropped.Any() && !drop {
+		return statemachine.Loss{}, &LostError{dropped}
+	}
+	r.machine.Drop(dropped)
+	return dropped, err
+}
+
+// writeTo writes the state as all that a member has, to disks that are empty, with its values in new
+// files there. Where the old member could not have files, the new one has none: an older build may
+// be started on them.
+func (r *replay) writeTo(config Config, to Ports, term, incarnation uint64) (err error) {
+	files, err := openValues(config, to.SnapshotDisk)
+	if err != nil {
+		return err
+	}
+	view := r.machine.Publish()
+	content := config.Limits.snapshotOf(view)
+	if view.Format() >= format.ValueFiles || len(r.files.List()) > 0 {
+		content.Carry = func(kv, like []byte) (statemachine.Piece, bool, error) {
+			small := len(kv) < config.Limits.SmallFrom // these hardly compress
+			pieces, differs, err := files.Write([]values.Value{{KeyValue: kv, Like: like}}, small)
+			if err != nil {
+				return statemachine.Piece{}, false, err
+			}
+			return pieces[0], differs[0], nil
+		}
+	}
+	err = writeFirst(config, to, view, named{content, files}, term, incarnation)
+	return errors.Join(err, content.Close(), files.Close())
+}
+
+func (r *replay) close() {
+	_ = r.files.Close() // they were only read
+	r.scratch.close()
+}

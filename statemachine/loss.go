@@ -1,0 +1,105 @@
+package statemachine
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Loss are the values of a state that can't be read.
+type Loss struct {
+	Values []LostValue // oldest first
+	// Compact is the first revision from which on none of them can be seen, once the keys are
+	// deleted whose present values are among them.
+	Compact int64
+}
+
+// LostValue is one of them.
+type LostValue struct {
+	*ValueError
+	// Present says that the key still has this value. Else it is history.
+	Present bool
+}
+
+// Any says whether there is a loss.
+func (l *Loss) Any() bool { return len(l.Values) > 0 }
+
+// namedMost is how many keys Loss.String names, of present values and of older ones each.
+const namedMost = 20
+
+func (l *Loss) String() string {
+	var parts []string
+	for _, present := range []bool{true, false} {
+		var keys []string
+		for _, v := range l.Values {
+			if v.Present == present {
+				keys = append(keys, strconv.Quote(string(v.Key)))
+			}
+		}
+		slices.Sort(keys)
+		if keys = slices.Compact(keys); len(keys) == 0 {
+			continue
+		}
+		if more := len(keys) - namedMost; more > 0 {
+			keys = append(keys[:namedMost], fmt.Sprintf("and %d more", more))
+		}
+		what := "older values of these keys are lost: "
+		if present {
+			what = "the values of these keys are lost: "
+		}
+		parts = append(parts, what+strings.Join(keys, ", "))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// Loss reads all values that lie in files, and returns those that can't be read.
+func (v *View) Loss() (l Loss) {
+	newest := map[string]int{} // of keys whose last version so far is lost: its place in l.Values
+	walk := v.Walk()
+	for item, ok := walk.Next(); ok; item, ok = walk.Next() {
+		c := item.change
+		if c.kv == nil {
+			continue
+		}
+		f := readKeyValue(c.kv)
+		if i, replaced := newest[string(f.key)]; replaced {
+			delete(newest, string(f.key))
+			l.Values[i].Present = false
+			// The changes of the compacted revision itself can still be watched.
+			l.Compact = max(l.Compact, f.mod, l.Values[i].Revision.Main+1)
+		}
+		var unread *ValueError
+		if _, err := v.keys.store.changed(c); errors.As(err, &unread) {
+			newest[string(f.key)] = len(l.Values)
+			l.Values = append(l.Values, LostValue{unread, true})
+		}
+	}
+	if len(newest) > 0 {
+		l.Compact = v.rev + 1
+	}
+	slices.SortFunc(l.Values, func(a, b LostValue) int { return a.Revision.Compare(b.Revision) })
+	return l
+}
+
+// Drop makes the state do without what it has lost, as the beginning of a new cluster. It does what
+// a client could: one revision deletes the keys, and a compaction removes the history up to the
+// last lost value. So nobody reads or watches a history with holes.
+func (m *Machine) Drop(l Loss) {
+	if !l.Any() {
+		return
+	}
+	m.signature = signature{}
+	for _, v := range l.Values {
+		if v.Present {
+			chain, _ := m.live.Get(v.Key)
+			m.delete(chain)
+		}
+	}
+	m.commit()
+	m.rev = max(m.rev, l.Compact)
+	if l.Compact > m.compacted {
+		m.compactTo(l.Compact)
+	}
+}

@@ -1,9 +1,6 @@
 package node
 
 import (
-	"errors"
-
-	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -36,12 +33,7 @@ func (v *valueFiles) age() {
 	v.run("write old values to a file", func() (err error) {
 		pieces, err = writeAging(files, found)
 		return err
-	}, func() {
-		machine.Aged(found, pieces)
-		if v.now() < v.tidyAt { // else the next tick has other work first
-			v.age()
-		}
-	})
+	}, func() { machine.Aged(found, pieces) })
 }
 
 // writeAging writes old values as they are: one by one, small values hardly compress. It blocks.
@@ -53,15 +45,4 @@ func writeAging(files *values.Files, found *statemachine.Aging) ([]statemachine.
 	}
 	pieces, _, err := files.Write(all, true)
 	return pieces, err
-}
-
-// agingInBuild is Outside.WriteAging. A full disk keeps no member from starting.
-func agingInBuild(files *values.Files) func(*statemachine.Aging) ([]statemachine.Piece, error) {
-	return func(found *statemachine.Aging) ([]statemachine.Piece, error) {
-		pieces, err := writeAging(files, found)
-		if errors.Is(err, port.ErrNoSpace) {
-			return nil, nil
-		}
-		return pieces, err
-	}
 }

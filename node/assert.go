@@ -3,7 +3,6 @@ package node
 import (
 	"bytes"
 	"fmt"
-	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -93,11 +92,9 @@ func (m *Member) assertRaftHasTheMembers() {
 
 // assertFilesAreKept is called with the state whose files are looked after from now on.
 func (v *valueFiles) assertFilesAreKept(machine *statemachine.Machine) {
-	there := v.files.List()
 	for _, number := range machine.Files() {
-		lacks := !slices.ContainsFunc(there, func(f values.File) bool { return f.Number == number })
-		if dead := slices.ContainsFunc(v.dead, func(d deadFile) bool { return d.number == number }); dead || lacks {
-			v.broken("a received state needs %s, which is gone (%v) or taken for garbage (%v)", values.Name(number), lacks, dead)
+		if !v.files.Reaches(number, machine.FileUse(number).End) {
+			v.broken("a received state needs %s, which is gone", values.Name(number))
 		}
 	}
 }

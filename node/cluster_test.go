@@ -53,8 +53,10 @@ type seat struct {
 	// refused, unless nil, is why the disk takes no snapshot, and unsynced why it can't sync files of
 	// values.
 	refused, unsynced error
-	life              int
-	member            *Member // nil: it is down
+	// valuesMost is how many bytes of files of values the disk has room for; 0: any.
+	valuesMost int64
+	life       int
+	member     *Member // nil: it is down
 	// paused members do nothing; what comes to them waits.
 	paused  bool
 	held    []event

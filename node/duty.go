@@ -28,7 +28,7 @@ type applier interface {
 // Appliers are found by their method. With this list, a misspelt one does not compile.
 var _ = [...]applier{
 	(*leaseLeader)(nil), (*catchUps)(nil), (*offers)(nil), (*transfers)(nil), (*pointHashes)(nil),
-	(*compactions)(nil), (*snapshots)(nil), (*valueFiles)(nil), (*removed)(nil),
+	(*compactions)(nil), (*collector)(nil), (*snapshots)(nil), (*valueFiles)(nil), (*removed)(nil),
 }
 
 // idle does nothing. A duty that embeds it writes only the methods that it needs.
@@ -83,6 +83,7 @@ func (m *Member) listDuties() duties {
 		&m.compactions, // after offers: a view that is in use holds on to what is to be removed
 		&m.past,
 		&m.retention, // after transfers, which may have given up followers that the log is kept for
+		&m.collector, // before snapshots: else it would never come between two of them
 		&m.snapshots,
 		&m.values,
 		&m.mending,

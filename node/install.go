@@ -36,14 +36,14 @@ func (m *Member) install(a *transfer.Arrived) {
 	markInstallProposing.HitIf(m.proposals.window.count > 0)
 	markInstallWatched.HitIf(m.hub.Stats().Interests > 0)
 	m.values.assertFilesAreKept(a.Machine)
-	m.values.succeeded()
+	m.collector.succeeded()
 	m.setMachine(a.Machine)
 	m.unpublished, m.replaced = true, true
 	m.assertRaftHasTheMembers()
 	m.entries.reset(a.Mark.Index, a.Mark.Term)
 	m.entries.confState = m.confState
 	m.writer.marked = savedSnapshot{a.Mark.Index, a.Mark.Term, a.Bytes}
-	m.snapshots.replaced(a.Mark)
+	m.snapshots.replaced(a.Files)
 	m.peersChanged = true
 	m.versions.tell()
 	if m.proposals.seenBeyond() {

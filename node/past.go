@@ -11,16 +11,17 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/timeline"
+	"github.com/detcd/detcd/node/values"
 )
 
 // Retained says how much of the past a member's disks keep. Where both are set, the past ends at what comes first.
 type Retained struct {
 	For   time.Duration // 0: its age does not matter
-	Bytes int64         // of the log and of snapshots; 0: their size does not matter
+	Bytes int64         // of the log, of snapshots, and of files of values that only they keep; 0: their size does not matter
 }
 
 // past keeps what it takes to wind the state back (see moment.go): old snapshots, the log after the oldest of them, and notes of when entries were applied. With
-// Config.RetainLog unset it keeps nothing, and does nothing.
+// Config.RetainLog unset it keeps the newest snapshot alone.
 //
 // A snapshot goes once the next one is old enough to begin with. So the past is a little longer than was asked for, by what the log grows between two snapshots. Where the disk
 // is short of room, the past goes first.
@@ -28,7 +29,11 @@ type past struct {
 	*core
 	idle
 	writer *writer
-	// saved are the snapshots on the disk, oldest first. The first may stand for the beginning of the log, with index 0. Invariant: the last is the log's newest.
+	// unused returns the files of values that the present state does not need.
+	unused func() []values.File
+	// stale: there may be snapshots on the disk that are not kept. The collector removes them.
+	stale bool
+	// saved are the snapshots that are kept, oldest first. The first may stand for the beginning of the log, with index 0. Invariant: the last is the log's newest.
 	saved   []savedThen
 	damaged uint64 // the newest snapshot that was found damaged; nothing older is of use either. 0: none was
 	noted   uint64 // the entry that was noted last
@@ -42,6 +47,15 @@ type past struct {
 type savedThen struct {
 	savedSnapshot
 	at time.Time
+	// files are the files of values that it names, in order.
+	files []uint32
+	// unread: it is of an earlier run. Until it is read, it may name any file that the start has found.
+	unread bool
+}
+
+func (s *savedThen) names(file uint32) bool {
+	_, is := slices.BinarySearch(s.files, file)
+	return is
 }
 
 // The last applied entry is noted each noteEvery, if there is a new one. A state can be wound back to a time with that precision. The notes are written each writeNotesEvery: a crash
@@ -60,39 +74,99 @@ func (p *past) date() (date time.Time) {
 	return date
 }
 
-// open looks what there is. It returns the snapshots to keep, among them newest, to which the log points. It blocks.
-func (p *past) open(newest snapshot.Info) ([]snapshot.Info, error) {
-	if !p.on() {
-		return []snapshot.Info{newest}, nil
+// open looks what there is before the newest snapshot, which a start has added. found are the files of
+// values. It blocks.
+func (p *past) open(found []values.File) error {
+	if !p.on() || len(p.saved) == 0 {
+		return nil
 	}
-	kept, err := snapshot.List(p.ports.SnapshotDisk)
+	all, err := snapshot.List(p.ports.SnapshotDisk)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	kept = slices.DeleteFunc(kept, func(i snapshot.Info) bool { return i.Index >= newest.Index }) // later ones are not the log's
-	kept = append(kept, newest)
-	for _, i := range append([]snapshot.Info{{}}, kept...) {
-		s := savedThen{savedSnapshot{i.Index, i.Term, i.Bytes}, p.date()}
-		began, ok, err := timeline.Began(p.ports.SnapshotDisk, i.Index)
-		if err != nil { // it counts as taken now, and stays a little longer
-			p.log(port.Warn, "can't read when an old snapshot was taken; it is kept as long as one that was taken now", "snapshot-index", i.Index, "error", err)
-		} else if ok {
-			s.at = began.At
-		}
-		if i.Index > 0 || p.writer.log.Spans()[0].Before == 0 {
-			p.saved = append(p.saved, s)
+	var files []uint32
+	for _, f := range found {
+		files = append(files, f.Number)
+	}
+	newest := *p.newest()
+	if p.saved = nil; p.writer.log.Spans()[0].Before == 0 {
+		p.saved = []savedThen{{}}
+	}
+	for _, i := range all {
+		if i.Index < newest.index { // later ones are not the log's
+			p.saved = append(p.saved, savedThen{savedSnapshot: savedSnapshot{i.Index, i.Term, i.Bytes}, files: files, unread: files != nil})
 		}
 	}
-	return kept, nil
+	p.saved = append(p.saved, newest)
+	for i := range p.saved {
+		p.saved[i].at = p.takenAt(p.saved[i].index)
+	}
+	return nil
 }
 
-// add takes notice of a new snapshot, to which the log points now.
-func (p *past) add(index, term uint64, bytes int64) {
+// takenAt reads when a snapshot of an earlier run was taken. It blocks.
+func (p *past) takenAt(index uint64) time.Time {
+	began, ok, err := timeline.Began(p.ports.SnapshotDisk, index)
+	if err != nil { // it counts as taken now, and stays a little longer
+		p.log(port.Warn, "can't read when an old snapshot was taken; it is kept as long as one that was taken now", "snapshot-index", index, "error", err)
+	} else if ok {
+		return began.At
+	}
+	return p.date()
+}
+
+// add takes notice of a new snapshot, to which the log points now, and of the files that it names.
+func (p *past) add(s savedSnapshot, files []uint32) {
 	if p.on() {
 		p.beginWithLog()
-		p.saved = append(p.saved, savedThen{savedSnapshot{index, term, bytes}, p.date()})
+	}
+	p.saved, p.stale = append(p.saved, savedThen{savedSnapshot: s, at: p.date(), files: files}), true
+}
+
+// newest is the snapshot to which the log points. There must be one.
+func (p *past) newest() *savedThen { return &p.saved[len(p.saved)-1] }
+
+// rewritten takes notice that the newest snapshot was written anew in its place.
+func (p *past) rewritten(bytes int64, files []uint32) {
+	s := p.newest()
+	if s.bytes, s.files, p.stale = bytes, files, true; p.damaged == s.index {
+		p.damaged = 0
 	}
 }
+
+// mayName is for a snapshot whose writing has failed. Where it was to take the newest one's place,
+// nobody knows which of the two is there.
+func (p *past) mayName(index uint64, files []uint32) {
+	if index == p.writer.marked.index {
+		s := p.newest()
+		s.files = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.files, files))))
+	}
+}
+
+// unread returns a snapshot of which nobody knows yet what it names; nil: there is none.
+func (p *past) unread() *savedThen {
+	if i := slices.IndexFunc(p.saved, func(s savedThen) bool { return s.unread }); i >= 0 {
+		return &p.saved[i]
+	}
+	return nil
+}
+
+// wasRead takes notice of the files that a snapshot names, if it could be read.
+func (p *past) wasRead(index uint64, files []uint32, ok bool) {
+	if s := p.unread(); s != nil && s.index == index {
+		if s.unread = false; ok {
+			s.files = files
+		}
+	}
+}
+
+// names says whether a snapshot that is kept names a file of values.
+func (p *past) names(file uint32) bool {
+	return slices.ContainsFunc(p.saved, func(s savedThen) bool { return s.names(file) })
+}
+
+// newestNames says whether the newest snapshot names a file of values.
+func (p *past) newestNames(file uint32) bool { return len(p.saved) > 0 && p.newest().names(file) }
 
 // before returns the newest snapshot that is kept and older than one; none: index 0.
 func (p *past) before(index uint64) (older savedSnapshot) {
@@ -102,16 +176,6 @@ func (p *past) before(index uint64) (older savedSnapshot) {
 		}
 	}
 	return older
-}
-
-// oldestSnapshot is the index of the oldest snapshot on the disk; 0: there is none.
-func (p *past) oldestSnapshot() uint64 {
-	for _, s := range p.saved {
-		if s.index > 0 {
-			return s.index
-		}
-	}
-	return p.writer.marked.index
 }
 
 // keeps says whether a snapshot is kept that is not the newest.
@@ -134,11 +198,14 @@ var (
 
 // oldest returns the place in saved of the oldest snapshot to keep.
 func (p *past) oldest() int {
-	want, date, spans := p.config.RetainLog, p.date(), p.writer.log.Spans()
+	if !p.on() || len(p.saved) < 2 {
+		return max(0, len(p.saved)-1)
+	}
+	want, date, spans, unused := p.config.RetainLog, p.date(), p.writer.log.Spans(), p.unused()
 	i, span, bytes := len(p.saved)-1, len(spans), int64(0)
-	// grow counts a snapshot, and the segments that have entries after it.
+	// grow counts a snapshot, its files, and the segments that have entries after it.
 	grow := func(s *savedThen) {
-		bytes += s.bytes
+		bytes += s.bytes + s.takeFiles(&unused)
 		for ; span > 0 && (span == len(spans) || spans[span].Before > s.index); span-- {
 			bytes += spans[span-1].Bytes
 		}
@@ -158,6 +225,18 @@ func (p *past) oldest() int {
 	return i
 }
 
+// takeFiles takes the files out of a list that a snapshot is known to name, and returns their bytes.
+func (s *savedThen) takeFiles(from *[]values.File) (bytes int64) {
+	*from = slices.DeleteFunc(*from, func(f values.File) bool {
+		is := !s.unread && s.names(f.Number)
+		if is {
+			bytes += f.Bytes
+		}
+		return is
+	})
+	return bytes
+}
+
 // keepAfter returns the index after which the log is kept.
 func (p *past) keepAfter() uint64 {
 	if !p.on() || len(p.saved) == 0 {
@@ -166,36 +245,55 @@ func (p *past) keepAfter() uint64 {
 	return p.saved[p.oldest()].index
 }
 
-// removal returns what removes the snapshots that are needed no more, given that the log goes on from the newest. It blocks.
-func (p *past) removal(newest uint64) func() error {
-	disk := p.ports.SnapshotDisk
-	if !p.on() {
-		return func() error { return snapshot.RemoveOlder(disk, newest) }
+// trim keeps no more than was asked for.
+func (p *past) trim() {
+	if i := p.oldest(); i > 0 {
+		p.saved, p.stale = p.saved[i:], true
 	}
-	p.saved = p.saved[p.oldest():]
-	oldest := p.saved[0].index
+}
+
+// kept are the snapshots that are to stay on the disk.
+func (p *past) kept() (kept []snapshot.Info) {
+	for _, s := range p.saved {
+		kept = append(kept, snapshot.Info{Index: s.index, Term: s.term})
+	}
+	return kept
+}
+
+// removal returns what removes all snapshots but those that are kept, and these. That blocks.
+func (p *past) removal(but ...snapshot.Info) func() error {
+	disk, kept, noted := p.ports.SnapshotDisk, p.kept(), p.on() && len(p.saved) > 0
+	p.stale = false
 	return func() error {
-		return errors.Join(snapshot.RemoveOlder(disk, oldest), timeline.RemoveBefore(disk, oldest))
+		err := snapshot.RemoveOthers(disk, append(kept, but...)...)
+		if noted {
+			err = errors.Join(err, timeline.RemoveBefore(disk, kept[0].Index))
+		}
+		return err
 	}
 }
 
 var markPastGivesWay = mark.Rare("a snapshot of the past gives way to a new one, for want of room on the disk")
 
 // room returns what makes room for a new snapshot, and what to call in a turn after that. It removes older snapshots, but for the newest, oldest first, and blocks.
+// Files of values that only these have named count as room: the collector removes them next.
 func (p *past) room() (remove func() error, removed func()) {
 	if !p.on() || len(p.saved) < 2 {
 		return func() error { return nil }, func() {}
 	}
 	disk, newest := p.ports.SnapshotDisk, p.saved[len(p.saved)-1]
 	need := newest.bytes + newest.bytes/4 + 2*p.config.SegmentBytes // as in retention.makeRoom
-	left := slices.Clone(p.saved)
+	left, frees, unused := slices.Clone(p.saved), make([]int64, len(p.saved)), p.unused()
+	for i := range slices.Backward(left) {
+		frees[i] = left[i].takeFiles(&unused)
+	}
 	remove = func() error {
 		for len(left) > 1 {
 			if room, err := disk.Room(); err != nil || room >= need {
 				return nil // a disk that can't say how much room it has counts as one with enough
 			}
 			markPastGivesWay.Hit()
-			left = left[1:]
+			need, left, frees = need-frees[0], left[1:], frees[1:]
 			if err := snapshot.RemoveOlder(disk, left[0].index); err != nil {
 				return fmt.Errorf("make room: %w", err)
 			}
@@ -203,6 +301,7 @@ func (p *past) room() (remove func() error, removed func()) {
 		return nil
 	}
 	return remove, func() {
+		p.stale = p.stale || p.saved[0].index < left[0].index
 		p.saved = slices.DeleteFunc(p.saved, func(s savedThen) bool { return s.index < left[0].index })
 	}
 }

@@ -28,10 +28,17 @@ func (p picky) Create(name string, size int64) (port.File, error) {
 	return f, err
 }
 
-// unsynced is a file whose syncs fail, where the test says so.
+// unsynced is a file whose syncs or writes fail, where the test says so.
 type unsynced struct {
 	port.File
 	seat *seat
+}
+
+func (f unsynced) WriteAt(p []byte, off int64) (int, error) {
+	if most := f.seat.valuesMost; most > 0 && f.seat.bytesOf("values-")+int64(len(p)) > most {
+		return 0, port.ErrNoSpace
+	}
+	return f.File.WriteAt(p, off)
 }
 
 func (f unsynced) Sync() error {

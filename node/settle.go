@@ -1,5 +1,13 @@
 package node
 
+import (
+	"errors"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
 // start is what valueFiles knows of the member's start, until nothing of it is left in memory.
 //
 // A start applies the log after the last snapshot, and all its values are in memory then. Most of them
@@ -10,6 +18,26 @@ type start struct {
 	// 0 as long as they are not known.
 	last, values uint64
 	over         bool
+}
+
+// atStart is Outside for the snapshot that a start reads. A full disk keeps no member from starting:
+// values stay in memory then.
+func atStart(o statemachine.Outside) statemachine.Outside {
+	o.Write, o.WriteAging = ifRoom(o.Write), ifRoom(o.WriteAging)
+	return o
+}
+
+var markStartWithoutRoom = mark.Rare("a start finds no room for values, and keeps them in memory")
+
+func ifRoom[T any](write func(T) ([]statemachine.Piece, error)) func(T) ([]statemachine.Piece, error) {
+	return func(found T) ([]statemachine.Piece, error) {
+		pieces, err := write(found)
+		if errors.Is(err, port.ErrNoSpace) {
+			markStartWithoutRoom.Hit()
+			return nil, nil
+		}
+		return pieces, err
+	}
 }
 
 // leavesMuch says whether a start under way leaves much more in memory than the member needs: most of

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
@@ -30,10 +32,13 @@ type snapshots struct {
 	// bytesAtTick is bytesSince as of the last tick, and calmTicks for how many ticks hardly anything was applied.
 	bytesAtTick int64
 	calmTicks   int
-	// busy: one is being written, or older ones are being removed.
+	// busy: one is being written, or the log is about to record it.
 	busy bool
 	// asked: one is to be taken whatever the log has grown by.
 	asked bool
+	// whole: the newest has many values whole that could lie in files, as an older build leaves
+	// it, or a full disk. Each start would write them again.
+	whole bool
 	// rewritten is the index of the snapshot that was last written anew in its old place (see renew).
 	rewritten uint64
 	setback   setback
@@ -42,7 +47,7 @@ type snapshots struct {
 
 // load makes the snapshot at mark the state.
 func (s *snapshots) load(mark wal.SnapshotMark) error {
-	machine, size, err := snapshot.LoadWith(s.ports.SnapshotDisk, mark, s.config.KnownFormat, s.views.outside)
+	machine, size, err := snapshot.LoadWith(s.ports.SnapshotDisk, mark, s.config.KnownFormat, atStart(s.views.outside))
 	if err != nil {
 		return err
 	}
@@ -53,23 +58,32 @@ func (s *snapshots) load(mark wal.SnapshotMark) error {
 	}
 	s.views.setMachine(machine)
 	s.writer.marked = savedSnapshot{mark.Index, mark.Term, size}
-	s.compacted, s.outside = machine.CompactRevision(), machine.ValuesOutside()
+	// The newest files were written just now, of values that the snapshot has whole.
+	all := machine.Files()
+	named, _ := slices.BinarySearch(all, machine.LastNamedFile()+1)
+	s.beginWith(all[:named])
+	s.whole = s.whole || named < len(all)
 	return nil
 }
 
-// sweep removes what the log does not point at: older snapshots, and ones that were not finished.
-func (s *snapshots) sweep(keep *wal.SnapshotMark) error {
-	if keep == nil {
-		return snapshot.RemoveOthers(s.ports.SnapshotDisk)
-	}
-	kept, err := s.past.open(snapshot.Info{Index: keep.Index, Term: keep.Term, Bytes: s.writer.marked.bytes})
-	if err != nil {
-		return err
-	}
-	return snapshot.RemoveOthers(s.ports.SnapshotDisk, kept...)
+// beginWith takes notice that the state is that of the newest snapshot, which names these files.
+func (s *snapshots) beginWith(files []uint32) {
+	s.bytesSince, s.entriesSince, s.bytesAtTick = 0, 0, 0
+	s.compacted, s.outside = s.machine.CompactRevision(), s.machine.ValuesOutside()
+	s.whole = !s.values.fit()
+	s.past.add(s.writer.marked, files)
 }
 
-// saving says whether a snapshot is being written, or what it replaces removed.
+// sweep removes what the log does not point at: older snapshots, and ones that were not finished.
+func (s *snapshots) sweep() error {
+	if err := s.past.open(s.values.files.List()); err != nil {
+		return err
+	}
+	s.past.stale = false
+	return snapshot.RemoveOthers(s.ports.SnapshotDisk, s.past.kept()...)
+}
+
+// saving says whether a snapshot is being written.
 func (s *snapshots) saving() bool { return s.busy }
 
 // pending says whether one is to be taken, or is being written.
@@ -101,6 +115,12 @@ func (s *snapshots) tick(port.Instant) {
 	s.bytesAtTick = s.bytesSince
 }
 
+// rests says whether hardly anything has been applied for a while.
+func (s *snapshots) rests() bool { return s.calmTicks >= restTicks }
+
+// expectedBytes is about what the next snapshot takes, unless the state has grown much.
+func (s *snapshots) expectedBytes() int64 { return min(s.writer.marked.bytes, s.storedBytes()) }
+
 var (
 	markSnapshotShrunk = mark.Rare("a snapshot is taken, as a compaction has removed much of what the last one has")
 	markSnapshotAtRest = mark.Rare("a snapshot is taken early, as the member is at rest")
@@ -118,7 +138,7 @@ func (s *snapshots) due() bool {
 	if s.asked || s.bytesSince >= grown || s.config.SnapshotEntries > 0 && s.entriesSince >= s.config.SnapshotEntries || s.crowded(grown) {
 		return true
 	}
-	atRest, shrunk := s.calmTicks >= restTicks && s.bytesSince >= grown/earlyPart, s.shrunk()
+	atRest, shrunk := s.rests() && s.bytesSince >= grown/earlyPart, s.shrunk()
 	markSnapshotAtRest.HitIf(atRest)
 	markSnapshotShrunk.HitIf(shrunk)
 	return atRest || shrunk
@@ -144,10 +164,17 @@ func (s *snapshots) crowded(grown int64) bool {
 	return is
 }
 
-var markSnapshotWaits = mark.Rare("a snapshot is due while another member's is on its way here")
+var (
+	markSnapshotWaits = mark.Rare("a snapshot is due while another member's is on its way here")
+	markSnapshotWhole = mark.New("a snapshot is due, as the last one has values whole that lie in files by now")
+)
 
 // applied takes a snapshot when the log has grown enough.
 func (s *snapshots) applied(uint64) {
+	if s.whole && s.values.allowed() && s.values.fit() {
+		markSnapshotWhole.Hit()
+		s.renew()
+	}
 	if s.busy || s.stopping || s.setback.holds(s.now(), s.storedBytes) || !s.due() {
 		return
 	}
@@ -186,7 +213,7 @@ func (s *snapshots) take(again bool) {
 		return
 	}
 	s.busy, s.bytesSince, s.entriesSince, s.bytesAtTick, s.compacted = true, 0, 0, 0, view.CompactRevision()
-	s.outside = s.machine.ValuesOutside()
+	s.outside, s.whole = s.machine.ValuesOutside(), s.whole && !(s.values.allowed() && s.values.fit())
 	s.retention.makeRoom()
 	mark := wal.SnapshotMark{Index: index, Term: term, ConfState: view.ConfState()}
 	reader := s.config.Limits.snapshotOf(view) // pins the view itself
@@ -195,11 +222,14 @@ func (s *snapshots) take(again bool) {
 	id, disk, options := s.config.identity(), s.ports.SnapshotDisk, s.config.Limits.snapshotFiles()
 	makeRoom, madeRoom := s.past.room()
 	content := &careful{content: named{reader, s.values.files}, log: s.ports.WALDisk, snapshots: disk, spare: s.writer.log.SegmentBytes() / spareParts}
+	if again {
+		content.looked = carefulBytes // a small one may be all that it takes to make room
+	}
 	files := s.values.files
 	var size, room int64
 	var err, broken error
-	last := s.writer.marked.bytes
-	options.Expected = last
+	last := s.expectedBytes()
+	options.Expected = s.writer.marked.bytes
 	s.ports.SnapshotLane.Run(func() {
 		if err = makeRoom(); err == nil {
 			err = leastRoom(disk, last)
@@ -221,19 +251,22 @@ func (s *snapshots) take(again bool) {
 			return
 		}
 		if err != nil {
+			s.past.mayName(index, reader.Files())
 			s.putOff(before, room, err)
 			return
 		}
 		s.setback = setback{}
 		s.log(port.Info, "saved snapshot", "snapshot-index", index, "bytes", size)
-		s.mark(mark, size)
+		s.mark(mark, size, reader.Files())
 	})
 }
 
-// mark makes the log record a durable snapshot, and then lets go of what it replaces.
-func (s *snapshots) mark(mark wal.SnapshotMark, size int64) {
-	if again := s.writer.marked; mark.Index == again.index && mark.Term == again.term {
-		s.busy, s.rewritten, s.past.damaged = false, mark.Index, 0
+// mark makes the log record a durable snapshot that names these files, and then lets go of what it
+// replaces.
+func (s *snapshots) mark(mark wal.SnapshotMark, size int64, files []uint32) {
+	if again := &s.writer.marked; mark.Index == again.index && mark.Term == again.term {
+		s.busy, s.rewritten, again.bytes = false, mark.Index, size
+		s.past.rewritten(size, files)
 		return
 	}
 	if mark.Index <= s.writer.marked.index {
@@ -241,38 +274,18 @@ func (s *snapshots) mark(mark wal.SnapshotMark, size int64) {
 		s.broken("an own snapshot of entry %d comes after one of entry %d", mark.Index, s.writer.marked.index)
 	}
 	s.writer.mark(mark, size, func() {
-		s.past.add(mark.Index, mark.Term, size)
+		s.busy = false
+		s.past.add(savedSnapshot{mark.Index, mark.Term, size}, files)
 		s.retention.release()
 		s.retention.makeRoom()
-		s.removeOlder(mark)
 	})
 }
 
-// replaced takes notice of another member's snapshot, to which the log points now.
-func (s *snapshots) replaced(mark wal.SnapshotMark) {
-	s.bytesSince, s.entriesSince, s.busy, s.bytesAtTick, s.compacted = 0, 0, true, 0, s.machine.CompactRevision()
-	s.outside = s.machine.ValuesOutside()
-	s.past.add(mark.Index, mark.Term, s.writer.marked.bytes)
+// replaced takes notice of another member's snapshot, to which the log points now. It names these files.
+func (s *snapshots) replaced(files []uint32) {
+	s.beginWith(files)
 	s.retention.release()
-	s.removeOlder(mark)
 }
 
-// forget removes a snapshot that is kept for the past and damaged, and all before it, unless something else is being done with snapshots.
-func (s *snapshots) forget(index uint64) {
-	if !s.busy && !s.stopping {
-		s.busy, s.past.damaged = true, max(s.past.damaged, index)
-		s.removeOlder(wal.SnapshotMark{Index: s.writer.marked.index})
-	}
-}
-
-// removeOlder removes the snapshots that the one at mark makes superfluous.
-func (s *snapshots) removeOlder(mark wal.SnapshotMark) {
-	remove := s.past.removal(mark.Index)
-	var errSweep error
-	s.ports.SnapshotLane.Run(func() { errSweep = remove() }, func() {
-		s.busy = false
-		if errSweep != nil && s.failed == nil {
-			s.log(port.Warn, "old snapshots can't be removed; the member tries again when it has taken the next one", "error", errSweep)
-		}
-	})
-}
+// forget has a snapshot go that is kept for the past and damaged, and all before it.
+func (s *snapshots) forget(index uint64) { s.past.damaged = max(s.past.damaged, index) }

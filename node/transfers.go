@@ -11,6 +11,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/transfer"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -22,9 +23,14 @@ type transfers struct {
 	views    *views
 	offers   *offers
 	writer   *writer
+	values   *valueFiles
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
-	// arrived is a snapshot that is durable and read back, while raft decides on it.
+	// taken is the snapshot that the receiver has begun with last. Its values go to the file addsTo,
+	// or to newer ones.
+	taken  snapshot.Info
+	addsTo uint32
+	// arrived is a snapshot that is durable, while raft decides on it.
 	arrived *transfer.Arrived
 	// saving says whether an own snapshot is being written.
 	saving func() bool
@@ -48,9 +54,8 @@ func (t *transfers) open() {
 	// all keys are hashed.
 	t.sender = transfer.NewSender(t, transfer.SenderOptions{ChunkBytes: c.ChunkBytes, TickInterval: c.TickInterval, Logger: t.ports.Logger,
 		Lane: t.ports.HistoryLane, Window: c.Limits.ChunksUnderWay, RetryTicks: c.Limits.ChunkRetryTicks, Begun: c.Limits.NumberedFrom})
-	t.receiver = transfer.NewReceiver(t, transfer.ReceiverOptions{Identity: c.identity(), TickInterval: c.TickInterval, Disk: t.ports.SnapshotDisk,
-		KnownFormat: c.KnownFormat, Lane: t.ports.SnapshotLane, Logger: t.ports.Logger, Write: c.Limits.snapshotFiles(),
-		Outside: func() statemachine.Outside { return t.views.outside }})
+	t.receiver = transfer.NewReceiver(t, transfer.ReceiverOptions{Member: c.ID, TickInterval: c.TickInterval,
+		Lane: t.ports.SnapshotLane, Logger: t.ports.Logger})
 }
 
 // begin ends what this member sends when it leads no more.
@@ -166,6 +171,26 @@ func (t *transfers) Judge(o *transfer.Offer) (transfer.Verdict, error) {
 
 // Busy implements transfer.Follower.
 func (t *transfers) Busy() bool { return t.saving() }
+
+// Begin implements transfer.Follower.
+func (t *transfers) Begin(o *transfer.Offer) transfer.Intake {
+	t.taken, t.addsTo = snapshot.Info{Index: o.Mark.Index, Term: o.Mark.Term}, t.values.newest()
+	return &intake{core: t.core, mark: o.Mark, files: t.values.files,
+		restorer: statemachine.NewRestorer(t.config.KnownFormat, t.views.outside)}
+}
+
+// mayAddTo says whether a file may have values of a state that is on its way in.
+func (t *transfers) mayAddTo(number uint32) bool {
+	return t.receiver.Installing() && number >= t.addsTo
+}
+
+// arriving is the snapshot of that state, which may be on the disk by now; empty: there is none.
+func (t *transfers) arriving() []snapshot.Info {
+	if !t.receiver.Installing() {
+		return nil
+	}
+	return []snapshot.Info{t.taken}
+}
 
 var markArrivedForNothing = mark.Rare("a snapshot is received whole, and raft has no use for it any more")
 

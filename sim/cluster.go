@@ -88,6 +88,8 @@ type resident struct {
 	// members then, whose first step came with the entry changeFrom.
 	syncs, changeFrom uint64
 	step              changeStep
+	roots             roots
+	garbage           garbage
 }
 
 var (
@@ -148,9 +150,9 @@ func (s *seat) boot(mayDie bool) {
 		Clock:        s.host.Clock(),
 		Network:      &courier{s.host.Network(), s, res},
 		WALDisk:      s.host.Disk("wal"),
-		SnapshotDisk: s.host.Disk("snap"),
-		WALLane:      s.host.Lane(setup.DiskLeast, setup.DiskMost),
-		SnapshotLane: s.host.Lane(setup.DiskLeast, 4*setup.DiskMost),
+		SnapshotDisk: guardedDisk{s.host.Disk("snap"), res},
+		WALLane:      timedLane{s.host.Lane(setup.DiskLeast, setup.DiskMost), res},
+		SnapshotLane: timedLane{s.host.Lane(setup.DiskLeast, 4*setup.DiskMost), res},
 		ReachLane:    s.host.Lane(setup.DiskLeast, setup.DiskMost),
 		HistoryLane:  s.host.Lane(setup.DiskLeast, setup.DiskMost),
 		ScrubLane:    s.host.LaneApart("scrub", setup.DiskLeast, setup.DiskMost),
@@ -188,7 +190,7 @@ func (s *seat) boot(mayDie bool) {
 		s.bootSoon()
 	case err != nil:
 		s.host.Crash(false)
-		if !s.tooOld(err) && !s.excused(err) {
+		if !s.tooOld(err) && !s.excused(err) || s.lacksRoomForValues(err) {
 			s.run.fail(&Failure{Promise: "recoverability", Story: fmt.Sprintf("%s can't start: %v", s.name, err)})
 			return
 		}
@@ -250,6 +252,7 @@ func (s *seat) crash(power bool) {
 func (r *resident) Receive(from port.MemberID, payload []byte) {
 	r.seat.reads(payload)
 	r.seat.tellMessage(from, payload)
+	r.mayReadSlowly(payload)
 	r.member.Receive(from, r.seat.mishears(payload))
 }
 
@@ -277,6 +280,8 @@ func (r *resident) EndTurn() {
 	r.member.EndTurn()
 	r.afterTurn()
 	r.survey()
+	r.endSlowRead()
+	r.spaceComesBack()
 	if to := r.member.CompactedTo(); to != r.removed {
 		r.removed = to
 		r.seat.run.checks.swept(r)
@@ -348,6 +353,7 @@ func (r *resident) SnapshotSent(port.MemberID, bool) {}
 // Damaged implements node.Observer.
 func (r *resident) Damaged(file string, offset int64, mended bool) {
 	r.seat.scrubbed(file, offset, mended)
+	r.disturb(stuckTicks)
 }
 
 // RoleChanged implements node.Observer.

@@ -1,5 +1,12 @@
 package sim
 
+import (
+	"errors"
+	"strings"
+
+	"github.com/detcd/detcd/node/port"
+)
+
 // slowDisks makes a member's disks slow for a while.
 func (r *Run) slowDisks(f *strike) bool {
 	s := f.anybody("who")
@@ -53,6 +60,28 @@ func (r *Run) failsSync(f *strike) bool {
 	s.host.Disk(disk).FailLargeSync()
 	r.faultAfter(d, s.repairDisks)
 	return true
+}
+
+// crams fills the disk with a member's snapshots and values, and kills the member. So it starts on
+// a full disk, and may be sent a snapshot then.
+func (r *Run) crams(f *strike) bool {
+	s, spare, d := f.anybody("who"), f.between("spare", 0, 2<<10), f.duration()
+	if s.diskFault || !s.host.Up() {
+		return false
+	}
+	s.diskFault = true
+	r.story.say("%s is killed, and the disk with its values has %d bytes left for %v", s.name, spare, d)
+	s.crash(false)
+	s.host.Disk("snap").Fill(spare)
+	s.bootSoon()
+	r.faultAfter(d, s.repairDisks)
+	return true
+}
+
+// lacksRoomForValues says whether a start has failed for want of room beside a snapshot. It needs
+// none there.
+func (s *seat) lacksRoomForValues(err error) bool {
+	return errors.Is(err, port.ErrNoSpace) && strings.Contains(err.Error(), valueFiles)
 }
 
 // repairDisks ends what badDisks has done to a member.

@@ -123,6 +123,8 @@ func allFaults() []faultRow {
 			strike: (*Run).hangs, mend: (*Run).endHangs},
 		{name: "failed sync", seeds: 150, every: span{10 * s, 40 * s}, lasts: span{5 * s, 30 * s},
 			strike: (*Run).failsSync, mend: (*Run).repairDisks},
+		{name: "crammed", seeds: 200, every: span{10 * s, 40 * s}, lasts: span{5 * s, 30 * s},
+			strike: (*Run).crams, mend: (*Run).repairDisks},
 		{name: "death within a change", members: 3, seeds: 300, every: span{5 * s, 20 * s}, lasts: span{5 * s, 60 * s},
 			strike: (*Run).awaitsChange, mend: (*Run).endMidChange, unless: (*Run).keepsMembers},
 	}

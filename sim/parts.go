@@ -56,6 +56,7 @@ func allClients() []part {
 		{name: "tidier", do: (*Run).addTidier},
 		{name: "archivist", do: (*Run).addArchivist},
 		{name: "twins", do: (*Run).addTwins},
+		{name: "slow readers", kind: looks, do: (*Run).addSlowReaders},
 		{name: turnoverPart, do: (*Run).beginTurnover},
 	}
 }
@@ -86,6 +87,7 @@ func atTheEnd() []part {
 		{name: "past", kind: looks, do: (*Run).pastLeads},
 		{name: "salvage", kind: strikes, do: (*Run).salvages},
 		{name: "anew", kind: strikes, do: (*Run).beginsAnew},
+		{name: "rest", do: (*Run).rests},
 		{name: "last ones", kind: strikes, do: (*Run).twistsOrLoses},
 		{name: "another life", do: (*Run).lives},
 	}

@@ -20,12 +20,12 @@ func (c *Setup) pickPast() {
 		return
 	}
 	if s.Permille(300) {
-		c.Node.RetainLog.Bytes = s.Between(20<<10, 500<<10)
+		c.Node.RetainLog.Bytes = s.Between(20<<10, 500<<10) >> s.Intn(6)
 		return
 	}
 	c.Node.RetainLog.For = s.Duration(5*time.Second, 100*time.Second)
 	c.Lag.Rotten, c.TightDisks, c.Infancy, c.Turnover = false, false, false, 0
-	for _, name := range []string{"wipe", "old copy", "bad disk", "damage", "rot", "unreadable", "misdirect"} {
+	for _, name := range []string{"wipe", "old copy", "bad disk", "crammed", "damage", "rot", "unreadable", "misdirect"} {
 		delete(c.Faults, name)
 	}
 }

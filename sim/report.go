@@ -154,6 +154,7 @@ func (c *Counts) add(o Counts) {
 	c.Scrubs += o.Scrubs
 	c.Twisted += o.Twisted
 	c.LostValues += o.LostValues
+	c.SpaceLooks += o.SpaceLooks
 	c.WhatIfs += o.WhatIfs
 	c.WhatIfElections += o.WhatIfElections
 	c.MidChanges += o.MidChanges

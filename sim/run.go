@@ -123,6 +123,7 @@ type Run struct {
 	aimed       *aimed       // pieces of snapshots that go astray; nil: none do
 	midChange   *midChange   // a leader that is to die within a change of the members; nil: none
 	whatIfs     *prng.Source // see whatif.go
+	slowReads   *prng.Source // see roots.go; nil: nobody reads slowly
 	twice       *session     // has a lease when two leaders fail one after the other
 
 	// byHand: a person starts and mends members, on a Stage. camera films that; nil: nobody does.
@@ -210,6 +211,8 @@ type Counts struct {
 	WhatIfs, WhatIfElections, MidChanges uint64
 	// LostValues are values that were damaged on the disk of a cluster's only member.
 	LostValues uint64
+	// SpaceLooks counts how often a member under load was held to the bound for its files of values.
+	SpaceLooks uint64
 	// Access counts the calls that were allowed and refused while authentication was on.
 	Access access.Tally
 }

@@ -205,6 +205,7 @@ func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
 		{"crashes", sum.World.Crashes}, {"losses of power", sum.World.PowerLosses}, {"pauses", sum.World.Pauses},
 		{"crashes in the middle of disk work", sum.World.CrashedInDiskWork}, {"torn writes", sum.World.TornWrites},
 		{"lost writes", sum.World.LostWrites}, {"undone names", sum.World.UndoneNames}, {"full disks", sum.World.DiskFull},
+		{"looks at files of values under load", sum.Counts.SpaceLooks},
 		{"failed syncs", sum.World.FailedSyncs}, {"lost messages", sum.World.Lost}, {"repeated messages", sum.World.Repeated},
 		{"calls that share a turn", sum.World.JoinedTurns},
 		{"partitions", sum.Counts.Partitions}, {"graceful stops", sum.Counts.Stops},

@@ -157,13 +157,8 @@ func (r *Run) isUnread(m *node.Member, err error) bool {
 
 // pieces are where the values lie that a view leads to.
 func (s *seat) pieces(v *statemachine.View) (all []statemachine.Piece) {
-	names, _ := s.host.Disk("snap").List() // never fails
-	for _, name := range names {
-		var number uint32
-		if _, err := fmt.Sscanf(name, valueFiles+"%x", &number); err != nil {
-			continue
-		}
-		for _, p := range v.Pieces(number) {
+	for _, f := range s.valueFiles() {
+		for _, p := range v.Pieces(f.Number) {
 			all = append(all, p.Piece)
 		}
 	}

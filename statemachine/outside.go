@@ -40,12 +40,12 @@ type Outside struct {
 	// nobody is told.
 	Damaged func(*ValueError)
 	// Write writes key-values to the files while a machine is built, as soon as more than Memory
-	// bytes of them are in memory. Nil: they stay in memory.
+	// bytes of them are in memory. Nil: they stay in memory. Where it returns neither pieces nor an
+	// error, they stay, too, and so do later ones.
 	Write  func(values []Unwritten) ([]Piece, error)
 	Memory int64
 	// WriteAging does so with replaced values, as soon as the aging blocks take more than History
-	// bytes. Where it returns neither pieces nor an error, they stay in memory, and so do later
-	// ones.
+	// bytes.
 	WriteAging func(*Aging) ([]Piece, error)
 	History    int64
 }

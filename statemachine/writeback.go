@@ -221,9 +221,13 @@ func (m *Machine) writeOut() error {
 	}
 	values := m.Unwritten(o.Memory/2, o.freshBytes)
 	pieces, err := o.Write(values)
-	if err != nil {
+	switch {
+	case err != nil:
 		return &writeError{err}
+	case pieces == nil:
+		o.Write = nil
+	default:
+		m.Written(values, pieces)
 	}
-	m.Written(values, pieces)
 	return nil
 }

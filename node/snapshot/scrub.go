@@ -12,8 +12,9 @@ import (
 type Scrubber struct {
 	disk        port.Disk
 	index, term uint64
-	reader      *Reader // nil: nothing was read yet
-	block       []byte  // the memory of the reader before
+	reader      *Reader            // nil: nothing was read yet
+	block       []byte             // the memory of the reader before
+	trailer     [trailerBytes]byte // of the file that the reader has begun with
 }
 
 // NewScrubber begins with the snapshot of an index and term. It opens the file only while it reads.
@@ -40,7 +41,11 @@ func (s *Scrubber) Next(limit int64) (done bool, err error) {
 	if err != nil {
 		return true, corrupt(name, 0, err.Error())
 	}
-	defer f.Close() // it was opened for reading, so an error of Close loses nothing
+	defer f.Close()                            // it was opened for reading, so an error of Close loses nothing
+	if now := trailerOf(f); now != s.trailer { // the snapshot was written anew in its place
+		s.Again(s.index, s.term)
+		s.trailer = now
+	}
 	r := s.reader
 	if r == nil {
 		port.Uncache(f, 0, limit)
@@ -60,6 +65,15 @@ func (s *Scrubber) Next(limit int64) (done bool, err error) {
 		}
 	}
 	return false, nil
+}
+
+// trailerOf returns the last bytes of a file, which tell it from others of its name. What can't be
+// read there is found when its turn comes.
+func trailerOf(f port.File) (last [trailerBytes]byte) {
+	if size, err := f.Size(); err == nil && size >= trailerBytes {
+		_, _ = f.ReadAt(last[:], size-trailerBytes)
+	}
+	return last
 }
 
 // atPlace makes any error of reading a CorruptError.

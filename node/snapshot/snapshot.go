@@ -1,5 +1,5 @@
 // Package snapshot keeps snapshot files. A snapshot file is a stream of bytes and the raft position that it stands for; each block has a checksum.
-// The caller decides when to take a snapshot, and which to keep. Only Load knows what the bytes mean: they are a state machine's.
+// The caller decides when to take a snapshot, and which to keep. Only load.go knows what the bytes mean: they are a state machine's.
 //
 // Concurrency: this is plain sequential code that blocks on its Disk. It is for one caller at a time.
 //
@@ -43,7 +43,7 @@ const (
 	filePrefix   = "snap-"
 	fileSuffix   = ".snap"
 	tempSuffix   = ".tmp"
-	partSuffix   = ".part"
+	partSuffix   = ".part" // of what earlier builds were receiving
 	magic        = "detcdSNP"
 	version      = format.Snapshot
 	frameBytes   = 24
@@ -66,9 +66,6 @@ var (
 
 // ErrFormat is returned for a snapshot file whose format version this software does not know.
 var ErrFormat = errors.New("snapshot: unknown format version")
-
-// ErrDone is returned by calls on an Incoming that was committed or aborted.
-var ErrDone = errors.New("snapshot: committed or aborted already")
 
 // Info names one complete snapshot file.
 type Info struct {
@@ -142,8 +139,8 @@ func sizeOf(d port.Disk, name string) (int64, error) {
 
 var markLeftover = mark.Rare("a start removes a snapshot that was not finished")
 
-// RemoveOthers removes all snapshots but those to keep, of which it compares Index and Term. It also removes what an interrupted Write or Receive
-// has left. No Incoming may be under way. When it returns, the removals are durable.
+// RemoveOthers removes all snapshots but those to keep, of which it compares Index and Term. It also removes what an interrupted Write
+// has left. None may be under way. When it returns, the removals are durable.
 func RemoveOthers(d port.Disk, keep ...Info) error {
 	names, err := d.List()
 	if err != nil {
@@ -174,7 +171,7 @@ func RemoveOthers(d port.Disk, keep ...Info) error {
 	return nil
 }
 
-// RemoveOlder removes the complete snapshots of entries before index, and nothing else: files that are still being written stay. When it returns,
+// RemoveOlder removes the complete snapshots of entries before index, and nothing else. When it returns,
 // the removals are durable.
 func RemoveOlder(d port.Disk, index uint64) error {
 	infos, err := List(d)

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/node/wal/crashdisk"
 )
@@ -105,74 +104,26 @@ func names(t testing.TB, d *crashdisk.Disk) string {
 	return strings.Join(ns, " ")
 }
 
-func TestReceive_InPieces(t *testing.T) {
+func TestWrite_TakesThePlaceOfALeftover(t *testing.T) {
 	d := crashdisk.New()
-	want := stream(contentBytes*2 + 1000)
-	in, err := Receive(d, testID, testMark, Options{})
-	must(t, err)
-	for rest, n := want, 1; len(rest) > 0; n = n*3 + 1 {
-		k := min(n, len(rest))
-		if w, err := in.Write(rest[:k]); w != k || err != nil {
-			t.Fatalf("wrote %d of %d: %v", w, k, err)
-		}
-		rest = rest[k:]
-	}
-	if infos, err := List(d); err != nil || len(infos) != 0 {
-		t.Fatalf("listed before it is complete: %v, %v", infos, err)
-	}
-	size, err := in.Commit()
-	must(t, err)
-	if got, err := read(d, 70, 3); err != nil || !bytes.Equal(got, want) {
-		t.Fatalf("read back %d bytes of %d: %v", len(got), len(want), err)
-	}
-	if size != int64(len(d.Content(Name(70, 3)))) {
-		t.Fatalf("size %d", size)
-	}
-	if _, err := in.Write([]byte("x")); !errors.Is(err, ErrDone) {
-		t.Errorf("write after commit: %v", err)
-	}
-	if _, err := in.Commit(); !errors.Is(err, ErrDone) {
-		t.Errorf("second commit: %v", err)
-	}
-	must(t, in.Abort())
-	if names(t, d) != Name(70, 3) {
-		t.Errorf("files: %s", names(t, d))
+	d.Put(Name(70, 3)+tempSuffix, stream(3*contentBytes))
+	write(t, d, testMark, []byte("short"))
+	if got, err := read(d, 70, 3); err != nil || string(got) != "short" || names(t, d) != Name(70, 3) {
+		t.Fatalf("read back %d bytes: %v; files: %s", len(got), err, names(t, d))
 	}
 }
 
-func TestReceive_AbortLeavesNothing(t *testing.T) {
+// A snapshot that is written anew between two reads is not taken for damaged.
+func TestScrubber_BeginsAgainWithANewFile(t *testing.T) {
 	d := crashdisk.New()
-	in, err := Receive(d, testID, testMark, Options{})
-	must(t, err)
-	_, err = in.Write(stream(contentBytes + 5))
-	must(t, err)
-	must(t, in.Abort())
-	must(t, in.Abort())
-	if _, err := in.Commit(); !errors.Is(err, ErrDone) {
-		t.Errorf("commit after abort: %v", err)
+	write(t, d, testMark, stream(3*contentBytes))
+	s := NewScrubber(d, 70, 3)
+	if done, err := s.Next(1); done || err != nil {
+		t.Fatalf("done: %v, error %v", done, err)
 	}
-	if n := names(t, d); n != "" {
-		t.Errorf("files: %s", n)
-	}
-	if _, err := Open(d, 70, 3); !errors.Is(err, port.ErrNotExist) {
-		t.Errorf("open: %v", err)
-	}
-}
-
-func TestReceive_StartsOver(t *testing.T) {
-	d := crashdisk.New()
-	first, err := Receive(d, testID, testMark, Options{})
-	must(t, err)
-	_, err = first.Write(stream(3 * contentBytes))
-	must(t, err)
-	second, err := Receive(d, testID, testMark, Options{})
-	must(t, err)
-	_, err = second.Write([]byte("short"))
-	must(t, err)
-	_, err = second.Commit()
-	must(t, err)
-	if got, err := read(d, 70, 3); err != nil || string(got) != "short" {
-		t.Fatalf("read back %d bytes: %v", len(got), err)
+	write(t, d, testMark, stream(2*contentBytes+1))
+	if done, err := s.Next(4 * contentBytes); !done || err != nil {
+		t.Errorf("done: %v, error %v", done, err)
 	}
 }
 
@@ -225,21 +176,14 @@ func TestList_SortsAndRemoveOthersKeeps(t *testing.T) {
 	}
 }
 
-func TestRemoveOlder_LeavesTheRestAndWhatIsOnItsWay(t *testing.T) {
+func TestRemoveOlder_IsDurable(t *testing.T) {
 	d := crashdisk.New()
 	for _, index := range []uint64{5, 9, 12} {
 		write(t, d, wal.SnapshotMark{Index: index, Term: 1}, []byte("x"))
 	}
-	in, err := Receive(d, testID, wal.SnapshotMark{Index: 7, Term: 1}, Options{})
-	must(t, err)
 	must(t, RemoveOlder(d, 9))
-	if n := names(t, d); n != strings.Join([]string{Name(7, 1) + partSuffix, Name(9, 1), Name(12, 1)}, " ") {
-		t.Fatalf("files: %s", n)
-	}
-	_, err = in.Commit()
-	must(t, err)
 	after := d.Crash(func(int) int { return 0 }) // nothing that is not durable
-	if n := names(t, after); n != strings.Join([]string{Name(7, 1), Name(9, 1), Name(12, 1)}, " ") {
+	if n := names(t, after); n != Name(9, 1)+" "+Name(12, 1) {
 		t.Fatalf("files after a crash: %s", n)
 	}
 }

@@ -25,25 +25,34 @@ type Options struct {
 const defaultSyncBytes = 1 << 20
 
 // Write makes a snapshot file from all that content yields, and returns the file's size in bytes. When it returns without an error the
-// snapshot is durable; it replaces one of the same index and term. After an error there may be what Commit leaves after one.
+// snapshot is durable; it replaces one of the same index and term. After an error there is no such snapshot, or still the
+// old one. If the sync of the directory has failed, it may also be the new one.
 func Write(d port.Disk, id wal.Identity, mark wal.SnapshotMark, content io.Reader, o Options) (size int64, err error) {
-	in, err := begin(d, id, mark, tempSuffix, o)
+	in, err := begin(d, id, mark, o)
 	if err != nil {
 		return 0, err
 	}
-	if err := in.from(content); err != nil {
-		return 0, errors.Join(err, in.Abort())
+	if err = in.from(content); err == nil {
+		err = in.finish()
 	}
-	return in.Commit()
+	if err != nil {
+		return 0, errors.Join(err, in.abort())
+	}
+	if err := in.disk.Rename(in.temp, Name(mark.Index, mark.Term)); err != nil {
+		return 0, fmt.Errorf("snapshot: rename %s: %w", in.temp, err)
+	}
+	if err := in.disk.SyncDir(); err != nil {
+		return 0, fmt.Errorf("snapshot: sync directory: %w", err)
+	}
+	return in.offset, nil
 }
 
-// Incoming is a snapshot that arrives in pieces. It must end in Commit or Abort.
-type Incoming struct {
+// draft is a snapshot that is being written, under its temporary name.
+type draft struct {
 	disk   port.Disk
 	file   port.File
 	full   int   // size of a full block, its frame included
 	often  int64 // bytes between two syncs
-	mark   wal.SnapshotMark
 	temp   string
 	check  checker
 	block  []byte // frame and payload of the content block being filled
@@ -52,26 +61,18 @@ type Incoming struct {
 	synced int64  // up to here the file was synced
 	bytes  uint64 // content in written blocks
 	crcs   uint32 // CRC over their CRCs
-	done   bool   // committed or aborted
-	err    error  // once set, only Abort is left
-}
-
-// Receive begins a snapshot that will be written piece by piece. Only one may be under way for an index and term; beginning
-// it again starts it over.
-func Receive(d port.Disk, id wal.Identity, mark wal.SnapshotMark, o Options) (*Incoming, error) {
-	return begin(d, id, mark, partSuffix, o)
 }
 
 var markPartLeft = mark.Rare("a snapshot begins whose file was left by one that was given up")
 
-func begin(d port.Disk, id wal.Identity, mark wal.SnapshotMark, suffix string, o Options) (*Incoming, error) {
+func begin(d port.Disk, id wal.Identity, mark wal.SnapshotMark, o Options) (*draft, error) {
 	if o.BlockBytes < 0 || o.BlockBytes > contentBytes || o.SyncBytes < 0 {
 		return nil, fmt.Errorf("snapshot: blocks of %d bytes (at most %d), synced after each %d", o.BlockBytes, contentBytes, o.SyncBytes)
 	}
 	if len(mark.ConfState) > maxHeaderBytes-headerBytes {
 		return nil, fmt.Errorf("snapshot: conf state of %d bytes", len(mark.ConfState))
 	}
-	in := &Incoming{disk: d, mark: mark, temp: Name(mark.Index, mark.Term) + suffix, check: newChecker(mark.Index, mark.Term)}
+	in := &draft{disk: d, temp: Name(mark.Index, mark.Term) + tempSuffix, check: newChecker(mark.Index, mark.Term)}
 	in.full, in.often = frameBytes+cmp.Or(o.BlockBytes, contentBytes), int64(cmp.Or(o.SyncBytes, defaultSyncBytes))
 	var err error
 	if in.file, err = d.Create(in.temp, 0); errors.Is(err, port.ErrExist) { // left by a crash, or given up
@@ -92,7 +93,7 @@ func begin(d port.Disk, id wal.Identity, mark wal.SnapshotMark, suffix string, o
 	}
 	in.block = append(in.block, mark.ConfState...)
 	if err := in.flush(kindHeader); err != nil {
-		return nil, errors.Join(err, in.Abort())
+		return nil, errors.Join(err, in.abort())
 	}
 	in.block = make([]byte, frameBytes, min(blockBytesLeast+o.Expected+o.Expected/8, int64(in.full)))
 	return in, nil
@@ -102,34 +103,24 @@ func begin(d port.Disk, id wal.Identity, mark wal.SnapshotMark, suffix string, o
 const blockBytesLeast = 4 << 10
 
 // makeRoom gives the block being filled room for more, up to a whole block.
-func (in *Incoming) makeRoom() {
+func (in *draft) makeRoom() {
 	if len(in.block) == cap(in.block) {
 		in.block = append(make([]byte, 0, min(4*cap(in.block), in.full)), in.block...)
 	}
 }
 
-// Write adds a piece of the content. It keeps no reference to p. After an error only Abort is of use.
-func (in *Incoming) Write(p []byte) (n int, err error) {
-	for n < len(p) && in.err == nil {
-		in.makeRoom()
-		k := min(len(p)-n, cap(in.block)-len(in.block))
-		in.block = append(in.block, p[n:n+k]...)
-		n += k
-		in.flushFull()
-	}
-	return n, in.err
-}
-
 // from takes all of the content, and reads it straight into the blocks.
-func (in *Incoming) from(content io.Reader) error {
-	empty := 0
-	for in.err == nil {
+func (in *draft) from(content io.Reader) error {
+	for empty := 0; ; {
 		in.makeRoom()
 		n, err := content.Read(in.block[len(in.block):cap(in.block)])
-		in.block = in.block[:len(in.block)+n]
-		in.flushFull()
+		if in.block = in.block[:len(in.block)+n]; len(in.block) == in.full {
+			if err := in.flush(kindContent); err != nil {
+				return err
+			}
+		}
 		if err == io.EOF {
-			return in.err
+			return nil
 		}
 		if empty++; n > 0 {
 			empty = 0
@@ -138,20 +129,13 @@ func (in *Incoming) from(content io.Reader) error {
 			err = io.ErrNoProgress
 		}
 		if err != nil {
-			in.err = fmt.Errorf("snapshot: content of %s: %w", in.temp, err)
+			return fmt.Errorf("snapshot: content of %s: %w", in.temp, err)
 		}
-	}
-	return in.err
-}
-
-func (in *Incoming) flushFull() {
-	if in.err == nil && len(in.block) == in.full {
-		in.err = in.flush(kindContent)
 	}
 }
 
 // flush writes the block being filled and begins the next.
-func (in *Incoming) flush(kind uint32) error {
+func (in *draft) flush(kind uint32) error {
 	b := in.block
 	payload := len(b) - frameBytes
 	order.PutUint32(b[4:], uint32(payload))
@@ -175,7 +159,7 @@ func (in *Incoming) flush(kind uint32) error {
 	return nil
 }
 
-func (in *Incoming) sync() error {
+func (in *draft) sync() error {
 	if err := in.file.Sync(); err != nil {
 		return fmt.Errorf("snapshot: sync %s: %w", in.temp, err)
 	}
@@ -183,29 +167,8 @@ func (in *Incoming) sync() error {
 	return nil
 }
 
-// Commit makes the snapshot durable under its name, replacing one of the same index and term, and returns the file's
-// size in bytes. After an error there is no such snapshot, or still the old one. If the sync of the directory has failed, it may also be the new one.
-func (in *Incoming) Commit() (size int64, err error) {
-	if in.err != nil {
-		return 0, errors.Join(in.err, in.Abort())
-	}
-	if err := in.finish(); err != nil {
-		in.err = err
-		return 0, errors.Join(err, in.Abort())
-	}
-	in.done, in.err = true, ErrDone
-	name := Name(in.mark.Index, in.mark.Term)
-	if err := in.disk.Rename(in.temp, name); err != nil {
-		return 0, fmt.Errorf("snapshot: rename %s: %w", in.temp, err)
-	}
-	if err := in.disk.SyncDir(); err != nil {
-		return 0, fmt.Errorf("snapshot: sync directory: %w", err)
-	}
-	return in.offset, nil
-}
-
 // finish writes what is left and the trailer, syncs and closes.
-func (in *Incoming) finish() error {
+func (in *draft) finish() error {
 	if len(in.block) > frameBytes {
 		if err := in.flush(kindContent); err != nil {
 			return err
@@ -228,15 +191,8 @@ func (in *Incoming) finish() error {
 	return nil
 }
 
-// Abort gives the snapshot up and removes its temporary file. After Commit or another Abort it does nothing.
-func (in *Incoming) Abort() error {
-	if in.done {
-		return nil
-	}
-	in.done = true
-	if in.err == nil {
-		in.err = ErrDone
-	}
+// abort gives the snapshot up and removes its temporary file.
+func (in *draft) abort() error {
 	var err error
 	if in.file != nil {
 		err = in.file.Close()

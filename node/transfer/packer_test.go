@@ -168,9 +168,6 @@ func TestTransfer_ADamagedStreamIsRefused(t *testing.T) {
 	if !slices.Equal(w.leader.ends, []bool{false}) || w.follower.failed != nil || damaged != 1 {
 		t.Fatalf("the leader heard %v, the follower failed: %v", w.leader.ends, w.follower.failed)
 	}
-	if names, err := w.follower.disk.List(); err != nil || len(names) > 0 {
-		t.Errorf("there are %v, error %v", names, err)
-	}
 	if len(w.warnings) != 1 || !strings.Contains(w.warnings[0], "damaged") {
 		t.Errorf("it is logged as %q", w.warnings)
 	}

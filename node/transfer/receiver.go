@@ -3,6 +3,7 @@ package transfer
 import (
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -10,10 +11,8 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // Follower is what a Receiver asks of the member that it receives for.
@@ -26,14 +25,26 @@ type Follower interface {
 	Judge(o *Offer) (Verdict, error)
 	// Busy says whether an own snapshot is being written. Then the offer waits: see Receiver.Resume.
 	Busy() bool
-	// Arrived is told of a snapshot that is durable on the disk and was read back. The member calls
-	// settled once what it has made of the snapshot is durable, too: there says whether it has come
-	// as far. Only then is the leader told, and another snapshot taken.
+	// Begin returns what stores the snapshot of an offer that is taken. It does not block.
+	Begin(o *Offer) Intake
+	// Arrived is told of a snapshot that is durable on the disk. The member calls settled once what
+	// it has made of the snapshot is durable, too: there says whether it has come as far. Only then
+	// is the leader told, and another snapshot taken.
 	Arrived(o *Offer, a *Arrived, settled func(there bool))
 	// Failed says whether the member has ended. Work of a lane that is done later changes nothing then.
 	Failed() bool
 	// Fail ends the member: its disk failed.
 	Fail(err error)
+}
+
+// Intake stores one snapshot as it comes. It is called in the lane, and blocks. It may be given up
+// at any time, and is not told: the member removes what it has left. After port.ErrNoSpace the
+// snapshot is taken again later. Any other error ends the member.
+type Intake interface {
+	// Write takes the next piece of the state, and keeps no reference to it.
+	io.Writer
+	// Finish is called after the last piece. When it returns, the snapshot is durable.
+	Finish() (*Arrived, error)
 }
 
 // Offer is a snapshot that a leader offers, as its first chunk tells.
@@ -60,7 +71,8 @@ const (
 type Arrived struct {
 	Mark    wal.SnapshotMark
 	Machine *statemachine.Machine
-	Bytes   int64 // of the file
+	Bytes   int64    // of the file
+	Files   []uint32 // of values, which it names
 }
 
 // Receiver receives a snapshot from a leader, one at a time.
@@ -82,16 +94,10 @@ type Receiver struct {
 
 // ReceiverOptions are what a Receiver is told about its member.
 type ReceiverOptions struct {
-	Identity     wal.Identity
-	TickInterval time.Duration  // of the member's ticks
-	Disk         port.Disk      // where snapshots are kept
-	Lane         port.Lane      // runs all work on that disk
-	KnownFormat  format.Version // the newest that the member reads
+	Member       port.MemberID
+	TickInterval time.Duration // of the member's ticks
+	Lane         port.Lane     // runs the intakes
 	Logger       port.Logger
-	Write        snapshot.Options // how the file is written
-	// Outside says where the state has its large values: they never are in memory all together. Nil: it
-	// has none.
-	Outside func() statemachine.Outside
 }
 
 type postponed struct {
@@ -102,15 +108,15 @@ type postponed struct {
 type incoming struct {
 	*Offer
 	stream uint64
-	// next is the chunk wanted; written counts those on the disk. waiting came while others were being written.
+	// next is the chunk wanted; written counts those that the intake has. waiting came while others were being written.
 	next, written uint32
 	waiting       [][]byte
 	writing       bool
 	whole         bool // the last chunk is here
 	lastProgress  port.Instant
-	file          *snapshot.Incoming // touched by the lane only
-	unpacker      *unpacker          // likewise; nil: the chunks hold the state as it is
-	err           error              // set by the lane
+	intake        Intake    // touched by the lane only
+	unpacker      *unpacker // likewise; nil: the chunks hold the state as it is
+	err           error     // set by the lane
 }
 
 // NewReceiver makes a receiver.
@@ -118,7 +124,7 @@ func NewReceiver(follower Follower, options ReceiverOptions) *Receiver {
 	return &Receiver{follower: follower, options: options}
 }
 
-// Installing says whether a snapshot is on its way here, is being read back, or is not settled.
+// Installing says whether a snapshot is on its way here, is being made durable, or is not settled.
 func (r *Receiver) Installing() bool { return r.incoming != nil }
 
 // Expecting says whether a snapshot is on its way here, or waits to be.
@@ -158,7 +164,7 @@ func (r *Receiver) HandleChunk(from port.MemberID, payload []byte) error {
 }
 
 var (
-	markOfferWhileWhole = mark.Rare("a snapshot is offered while an earlier one is being read back")
+	markOfferWhileWhole = mark.Rare("a snapshot is offered while an earlier one is being put in place")
 	markOfferReplaces   = mark.Rare("a snapshot that is half received is given up for a newer one")
 	markOfferPostponed  = mark.Rare("a snapshot is offered while an own one is being written")
 )
@@ -183,7 +189,7 @@ func (r *Receiver) begin(from port.MemberID, c chunk) error {
 			return nil
 		}
 		markOfferReplaces.Hit()
-		r.abort()
+		r.incoming = nil
 	}
 	r.postponed = nil
 	if r.mustWait() {
@@ -192,13 +198,11 @@ func (r *Receiver) begin(from port.MemberID, c chunk) error {
 		r.answer(from, ack{stream: c.stream, state: wanted})
 		return nil
 	}
-	in := &incoming{Offer: o, stream: c.stream, lastProgress: r.follower.Now()}
+	in := &incoming{Offer: o, stream: c.stream, lastProgress: r.follower.Now(), intake: r.follower.Begin(o)}
 	if c.compressed {
 		in.unpacker = newUnpacker()
 	}
 	r.incoming = in
-	id, disk, write := r.options.Identity, r.options.Disk, r.options.Write
-	r.options.Lane.Run(func() { in.file, in.err = snapshot.Receive(disk, id, in.Mark, write) }, func() {})
 	r.options.Logger.Log(port.Info, "receiving snapshot", "from", from, "snapshot-index", in.Mark.Index)
 	r.take(in, c)
 	return nil
@@ -211,7 +215,7 @@ func (r *Receiver) decodeOffer(from port.MemberID, message []byte) (*Offer, erro
 		return nil, err
 	}
 	meta := msg.GetSnapshot().GetMetadata()
-	if msg.GetType() != raftpb.MsgSnap || msg.GetFrom() != uint64(from) || msg.GetTo() != r.options.Identity.Member || meta.GetIndex() == 0 {
+	if msg.GetType() != raftpb.MsgSnap || msg.GetFrom() != uint64(from) || msg.GetTo() != uint64(r.options.Member) || meta.GetIndex() == 0 {
 		return nil, fmt.Errorf("a snapshot's first chunk holds a %v of %x", msg.GetType(), msg.GetFrom())
 	}
 	confState, err := proto.MarshalOptions{Deterministic: true}.Marshal(meta.GetConfState())
@@ -253,36 +257,29 @@ func (r *Receiver) write(in *incoming) {
 	chunks, whole := in.waiting, in.whole
 	in.waiting, in.writing = nil, true
 	var a *Arrived
-	disk, known, outside := r.options.Disk, r.options.KnownFormat, statemachine.Outside{}
-	if r.options.Outside != nil {
-		outside = r.options.Outside()
-	}
 	r.options.Lane.Run(func() {
-		if in.append(chunks); whole {
-			a = in.readBack(disk, known, outside)
+		if in.append(chunks); whole && in.err == nil {
+			a, in.err = in.intake.Finish()
 		}
 	}, func() {
-		if r.follower.Failed() || r.incoming != in {
-			return
-		}
+		noRoom, damaged := errors.Is(in.err, port.ErrNoSpace), errors.Is(in.err, errDamaged)
 		switch {
-		case errors.Is(in.err, port.ErrNoSpace):
+		case r.follower.Failed():
+		case in.err != nil && !noRoom && !damaged:
+			// A disk that does not work, or a stream that does not hold what the leader has.
+			r.follower.Fail(fmt.Errorf("receive a snapshot: %w", in.err))
+		case r.incoming != in: // it was given up meanwhile
+		case noRoom:
 			markReceiptNoRoom.Hit()
 			r.putOff(in, "the disk has no room for the snapshot that this member needs to catch up; "+
 				"make room on the disk")
-			return
-		case errors.Is(in.err, errDamaged):
+		case damaged:
 			markReceiptDamaged.Hit()
 			r.putOff(in, "the snapshot that this member needs to catch up came damaged; "+
 				"it is taken again later")
-			return
+		default:
+			r.written(in, len(chunks), a)
 		}
-		if in.err != nil {
-			// Half a snapshot on a disk that does not work, or one that does not hold what the leader has.
-			r.follower.Fail(fmt.Errorf("receive a snapshot: %w", in.err))
-			return
-		}
-		r.written(in, len(chunks), a)
 	})
 }
 
@@ -301,11 +298,11 @@ func (r *Receiver) putOff(in *incoming, why string) {
 	r.options.Logger.Log(port.Warn, why, "from", in.From, "snapshot-index", in.Mark.Index,
 		"next-try-in", putOffPause, "error", in.err)
 	r.takeAt = r.follower.Now().Add(putOffPause)
-	r.abort()
+	r.incoming = nil
 	r.answer(in.From, ack{stream: in.stream, state: refused})
 }
 
-// append writes chunks to the file. It runs in the lane.
+// append gives chunks to the intake. It runs in the lane.
 func (in *incoming) append(chunks [][]byte) {
 	for _, data := range chunks {
 		if in.err == nil && in.unpacker != nil {
@@ -314,31 +311,11 @@ func (in *incoming) append(chunks [][]byte) {
 		if in.err != nil {
 			return
 		}
-		_, in.err = in.file.Write(data)
+		_, in.err = in.intake.Write(data)
 	}
 }
 
-// readBack makes the file durable and reads it back. It runs in the lane.
-func (in *incoming) readBack(disk port.Disk, known format.Version, outside statemachine.Outside) *Arrived {
-	if in.err != nil {
-		return nil
-	}
-	if _, in.err = in.file.Commit(); in.err != nil {
-		return nil
-	}
-	a := &Arrived{Mark: in.Mark}
-	a.Machine, a.Bytes, in.err = snapshot.LoadWith(disk, in.Mark, known, outside)
-	if errors.Is(in.err, port.ErrNoSpace) {
-		// There was room for the snapshot, and not for its values beside it. The log does not point at
-		// it, so it would only take the room that the next one needs.
-		if err := disk.Remove(snapshot.Name(in.Mark.Index, in.Mark.Term)); err != nil {
-			in.err = fmt.Errorf("remove a snapshot that there is no room for: %w", err)
-		}
-	}
-	return a
-}
-
-// written goes on when chunks are on the disk. a is the whole snapshot, nil if chunks are lacking yet.
+// written goes on when the intake has taken chunks. a is the whole snapshot, nil if chunks are lacking yet.
 func (r *Receiver) written(in *incoming, chunks int, a *Arrived) {
 	in.writing = false
 	in.lastProgress = r.follower.Now()
@@ -360,22 +337,7 @@ func (r *Receiver) written(in *incoming, chunks int, a *Arrived) {
 	})
 }
 
-// abort forgets the stream that is being received.
-func (r *Receiver) abort() {
-	in := r.incoming
-	r.incoming = nil
-	r.options.Lane.Run(func() {
-		if in.file != nil {
-			in.err = in.file.Abort()
-		}
-	}, func() {
-		if in.err != nil && !errors.Is(in.err, port.ErrNoSpace) { // without room there is no file
-			r.follower.Fail(fmt.Errorf("remove an unfinished snapshot: %w", in.err))
-		}
-	})
-}
-
-// want says which chunk is wanted next: the one after those on the disk.
+// want says which chunk is wanted next: the one after those that the intake has.
 func (r *Receiver) want(in *incoming) {
 	r.answer(in.From, ack{stream: in.stream, next: in.written, state: wanted})
 }
@@ -394,9 +356,9 @@ func (r *Receiver) Tick() {
 	switch {
 	case in == nil:
 	case in.whole:
-		r.want(in) // it is being read back and installed, which takes a while
+		r.want(in) // it is being made durable and installed, which takes a while
 	case r.follower.Now().Sub(in.lastProgress) >= GiveUpTicks*r.options.TickInterval:
 		markReceiptGivenUp.Hit()
-		r.abort()
+		r.incoming = nil
 	}
 }

@@ -129,6 +129,9 @@ func TestSender_ReadsAheadOfTheWindow(t *testing.T) {
 		w := newWorld(t, 1)
 		w.leader.compress = compress
 		w.leader.lane.work, w.follower.work = 4*time.Millisecond, 5*time.Millisecond
+		if compress { // a window stands for twice as much then, and takes two pieces of work
+			w.leader.lane.work /= 2
+		}
 		w.leader.start(state(t, 7, 3000), 3)
 		w.run(20 * time.Millisecond)
 		o, full := w.leader.outgoing[0], 0

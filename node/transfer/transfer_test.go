@@ -1,14 +1,13 @@
 package transfer
 
 import (
+	"io"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // ended fails the test unless the transfer has ended once, as told, and what was sent is closed.
@@ -89,9 +88,6 @@ func TestTransfer_GivesUpWhereNobodyAnswers(t *testing.T) {
 	if w.follower.Installing() || w.follower.failed != nil {
 		t.Fatalf("the follower has not given up, or failed: %v", w.follower.failed)
 	}
-	if names, _ := w.follower.disk.List(); len(names) != 0 {
-		t.Errorf("what was given up stays on the disk: %v", names)
-	}
 	if indexes := w.leader.Awaited(func() map[port.MemberID]uint64 { return map[port.MemberID]uint64{followerID: 0} }); len(indexes) != 0 {
 		t.Errorf("the log is kept for %v", indexes)
 	}
@@ -128,7 +124,6 @@ func TestTransfer_WaitsForAnOwnSnapshotForAsLongAsItTakes(t *testing.T) {
 }
 
 // A disk without room ends nobody: the snapshot is given up, and the next one waits a while.
-// Nothing of it stays on the disk.
 func TestTransfer_WaitsForRoom(t *testing.T) {
 	for _, begun := range []bool{false, true} {
 		w := newWorld(t, 1)
@@ -141,9 +136,6 @@ func TestTransfer_WaitsForRoom(t *testing.T) {
 		w.run(time.Second)
 		if w.follower.failed != nil || !slices.Equal(w.leader.ends, []bool{false}) {
 			t.Fatalf("without room: error %v, the leader is told %v", w.follower.failed, w.leader.ends)
-		}
-		if names, err := w.follower.disk.List(); err != nil || len(names) > 0 {
-			t.Errorf("there are %v, error %v", names, err)
 		}
 		w.leader.start(m, 3)
 		w.run(putOffPause / 2)
@@ -158,39 +150,7 @@ func TestTransfer_WaitsForRoom(t *testing.T) {
 	}
 }
 
-// A state has its large values beside the snapshot. Where there is no room for them, the snapshot does
-// not stay either.
-func TestTransfer_WaitsForRoomForValues(t *testing.T) {
-	w := newWorld(t, 1)
-	m := state(t, 7, 300)
-	origin := statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: 2}
-	m.Apply(8, 1, &statemachine.Envelope{Origin: origin, Raise: format.ValueFiles}, false)
-	m.Publish()
-	room := false
-	write := func(v []statemachine.Unwritten) ([]statemachine.Piece, error) {
-		if !room {
-			return nil, port.ErrNoSpace
-		}
-		return make([]statemachine.Piece, len(v)), nil
-	}
-	w.follower.outside = statemachine.Outside{From: 50, Memory: 1000, Write: write}
-	w.leader.start(m, 3)
-	w.run(time.Second)
-	if w.follower.failed != nil || !slices.Equal(w.leader.ends, []bool{false}) {
-		t.Fatalf("without room: error %v, the leader is told %v", w.follower.failed, w.leader.ends)
-	}
-	if names, err := w.follower.disk.List(); err != nil || len(names) > 0 {
-		t.Errorf("there are %v, error %v", names, err)
-	}
-	room = true
-	w.leader.start(m, 3)
-	w.run(2 * putOffPause)
-	if len(w.follower.arrived) != 1 || !slices.Equal(w.leader.ends, []bool{false, true}) {
-		t.Errorf("with room: %d have arrived, the leader is told %v", len(w.follower.arrived), w.leader.ends)
-	}
-}
-
-func TestTransfer_ReadingBackMayTakeLong(t *testing.T) {
+func TestTransfer_StoringMayTakeLong(t *testing.T) {
 	w := newWorld(t, 1)
 	w.follower.work = 2 * GiveUpTicks * tick
 	s := w.leader.start(state(t, 7, 1), 3) // one chunk: it is whole at once
@@ -251,12 +211,9 @@ func TestTransfer_WhatAFormerLeaderSendsIsNotAnswered(t *testing.T) {
 	}
 }
 
-func TestTransfer_AFileThatHoldsAnotherStateEndsTheFollower(t *testing.T) {
+func TestTransfer_WhatTheIntakeRefusesEndsTheFollower(t *testing.T) {
 	w := newWorld(t, 1)
-	w.follower.work = 10 * time.Millisecond
-	w.leader.start(state(t, 7, 300), 3)
-	w.run(5 * time.Millisecond)
-	w.follower.incoming.Mark.Index++ // what is sent is not the state as of the entry that the message names
+	w.leader.start(state(t, 7, 300), 3).ReadCloser = io.NopCloser(strings.NewReader("no state at all"))
 	w.run(time.Minute)
 	if err := w.follower.failed; err == nil || !strings.Contains(err.Error(), "receive a snapshot: ") || len(w.follower.arrived) != 0 {
 		t.Fatalf("failed: %v, %d snapshots arrived", err, len(w.follower.arrived))

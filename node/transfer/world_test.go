@@ -13,8 +13,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/node/wal/crashdisk"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -81,14 +79,12 @@ func (l *lane) Run(work, done func()) {
 type follower struct {
 	*world
 	*Receiver
-	disk    *crashdisk.Disk
 	machine *statemachine.Machine
 	verdict Verdict
 	busy    bool
 	arrived []*Arrived
 	failed  error
-	outside statemachine.Outside
-	full    bool          // the disk has no room for a new file
+	full    bool          // the disk has no room
 	work    time.Duration // what a piece of work on the disk takes
 	free    port.Instant  // when the lane is free
 }
@@ -97,21 +93,18 @@ func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{t: t, rand: rand.New(rand.NewPCG(seed, 1)), now: port.Instant(time.Hour)}
 	w.leader = &leader{world: w, lane: lane{world: w}}
 	w.leader.Sender = NewSender(w.leader, SenderOptions{ChunkBytes: chunkBytes, TickInterval: tick, Logger: w, Lane: &w.leader.lane})
-	w.follower = &follower{world: w, disk: crashdisk.New(), work: time.Millisecond}
+	w.follower = &follower{world: w, work: time.Millisecond}
 	w.newFollower()
 	w.after(tick, w.tick)
 	return w
 }
 
-// newFollower gives the follower a new life, with the disk that it has.
+// newFollower gives the follower a new life.
 func (w *world) newFollower() {
 	f := w.follower
 	f.machine = statemachine.New()
 	f.machine.Publish()
-	f.Receiver = NewReceiver(f, ReceiverOptions{
-		Identity: wal.Identity{Cluster: 9, Member: uint64(followerID)}, KnownFormat: format.Newest, TickInterval: tick,
-		Disk: narrow{f.disk, f}, Lane: f, Logger: w, Outside: func() statemachine.Outside { return f.outside },
-	})
+	f.Receiver = NewReceiver(f, ReceiverOptions{Member: followerID, TickInterval: tick, Lane: f, Logger: w})
 }
 
 func (w *world) tick() {
@@ -179,30 +172,30 @@ func (w *world) deliver(from, to port.MemberID, payload []byte) {
 	}
 }
 
-// narrow is a follower's disk, which may be full.
-type narrow struct {
-	port.Disk
+// intake makes a follower's state, in memory.
+type intake struct {
 	follower *follower
+	offer    *Offer
+	restorer *statemachine.Restorer
+	bytes    int64
 }
 
-func (n narrow) Create(name string, size int64) (port.File, error) {
-	if n.follower.full {
-		return nil, port.ErrNoSpace
-	}
-	f, err := n.Disk.Create(name, size)
-	return narrowFile{f, n.follower}, err
+// Begin implements Follower.
+func (f *follower) Begin(o *Offer) Intake {
+	return &intake{follower: f, offer: o, restorer: statemachine.NewRestorer(format.Newest, statemachine.Outside{})}
 }
 
-type narrowFile struct {
-	port.File
-	follower *follower
-}
-
-func (f narrowFile) WriteAt(p []byte, off int64) (int, error) {
-	if f.follower.full {
+func (in *intake) Write(p []byte) (int, error) {
+	if in.follower.full {
 		return 0, port.ErrNoSpace
 	}
-	return f.File.WriteAt(p, off)
+	in.bytes += int64(len(p))
+	return in.restorer.Write(p)
+}
+
+func (in *intake) Finish() (*Arrived, error) {
+	m, err := in.restorer.Finish()
+	return &Arrived{Mark: in.offer.Mark, Machine: m, Bytes: in.bytes}, err
 }
 
 // Log implements port.Logger. What is no warning is of no interest.

@@ -219,6 +219,14 @@ func (f *Files) giveUp() error {
 	return nil
 }
 
+// Rotate has the next value begin a new file.
+func (f *Files) Rotate() error {
+	if f.writer.file == nil {
+		return nil
+	}
+	return f.finish()
+}
+
 // finish syncs and closes the file that is being written.
 func (f *Files) finish() error {
 	w := &f.writer

@@ -128,6 +128,18 @@ func (d *Disk) Durable() port.Disk {
 	return s
 }
 
+// Peek returns the files as they were written, and those that a loss of power may bring back. It
+// copies nothing, counts as no read, and is valid until the next write.
+func (d *Disk) Peek() (now, durable port.Disk) {
+	of := func(names []entry) (s still) {
+		for _, e := range names {
+			s.files = append(s.files, stillFile{name: e.name, data: e.ino.data})
+		}
+		return s
+	}
+	return of(d.names), of(d.durable)
+}
+
 // certain is the content that finished syncs cover.
 func (n *inode) certain() []byte {
 	data := bytes.Clone(n.uncached())

@@ -1,0 +1,168 @@
+package node
+
+import (
+	"bytes"
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// largeKeys is how many values of putLarge the states of these tests have.
+const largeKeys = 200
+
+// lagging returns a leader, and a follower that is cut off and needs its state.
+func lagging(t *testing.T, known format.Version) (l, f *seat) {
+	c := newSeats(t, 3, func(c *Config) {
+		keepLittle(c)
+		smallFiles(c)
+		c.Limits.ValueMemory, c.ChunkBytes, c.SnapshotEntries = 4000, 2000, 50
+	})
+	for _, s := range c.seats {
+		s.known = known
+		s.open()
+	}
+	l, f = c.elect(1), c.seat(3)
+	c.until("the version is raised", func() bool { return f.member.machine.Format() == known })
+	f.apply(putValue("before", incompressible(-1, 5000)))
+	c.run(time.Second)
+	f.cut = true
+	l.putLarge(0, largeKeys)
+	for range 5 { // the log keeps as much as the state takes
+		l.outpace()
+	}
+	return l, f
+}
+
+func TestIntake_StoresValuesOnce(t *testing.T) {
+	l, f := lagging(t, format.Newest)
+	c, sent, most := l.c, l.c.countSnapshots(), int64(0)
+	f.cut = false
+	c.until("the follower is level", func() bool {
+		most = max(most, f.bytesOf("snap-")+f.bytesOf("values-"))
+		return level(l, f)()
+	})
+	if own := l.bytesOf("snap-") + l.bytesOf("values-"); *sent != 1 || most > own+20_000 {
+		t.Errorf("%d snapshots were sent. They took up to %d bytes, and the leader's own takes %d", *sent, most, own)
+	}
+	c.run(5 * time.Second)
+	files := f.names("values-")
+	f.reopened()
+	if now := f.names("values-"); !slices.Equal(now, files) {
+		t.Errorf("a start makes %q of %q", now, files)
+	}
+	f.checkSnapshots()
+}
+
+// The stream takes seconds, and the collector looks meanwhile.
+func TestIntake_KeepsItsFiles(t *testing.T) {
+	l, f := lagging(t, format.Newest)
+	f.cut, f.stall = false, 200*time.Millisecond
+	l.c.until("the follower is level", level(l, f))
+	f.checkSnapshots()
+}
+
+func TestIntake_LeavesNothingWhereThereIsNoRoom(t *testing.T) {
+	l, f := lagging(t, format.Newest)
+	c, files, before := l.c, f.names("values-"), f.bytesOf("values-")
+	f.cut, f.valuesMost = false, 100_000
+	c.until("it finds no room", func() bool { return len(f.lines[port.Warn]) > 0 && f.bytesOf("values-") > 90_000 })
+	if c.run(2 * time.Second); f.bytesOf("values-") != before || f.failed != nil {
+		t.Errorf("there were %q, and are %q; the member fails with %v", files, f.names("values-"), f.failed)
+	}
+	f.valuesMost = 0
+	c.until("the follower is level", level(l, f))
+}
+
+// An older build must be able to go on from the snapshot.
+func TestIntake_StoresTheStreamWhereFilesAreNotAllowed(t *testing.T) {
+	l, f := lagging(t, format.MemberDir)
+	f.cut = false
+	l.c.until("the follower is level", level(l, f))
+	r, err := snapshot.Open(f.disk, f.member.writer.marked.index, f.member.writer.marked.term)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored, err := io.ReadAll(r)
+	stream, _ := io.ReadAll(l.member.machine.Published().Snapshot())
+	if err != nil || !bytes.Equal(stored, stream) || len(f.names("values-")) > 0 {
+		t.Errorf("%d bytes are stored for %d (error %v), beside %q", len(stored), len(stream), err, f.names("values-"))
+	}
+}
+
+// withWholeSnapshot is a member that does not run, and whose snapshot has all values whole, as one
+// that an earlier build has received.
+func withWholeSnapshot(t *testing.T, known format.Version) *seat {
+	c := newSeats(t, 1, func(c *Config) { c.Limits.ValuesFrom = 1 << 20 })
+	s := c.seat(1)
+	s.known = known
+	s.open()
+	c.leader()
+	c.until("the version is raised", func() bool { return s.member.machine.Format() == known })
+	s.putLarge(0, largeKeys)
+	s.save()
+	s.kill()
+	s.known = 0
+	smallFiles(&c.config)
+	c.config.Limits.ValueMemory = 4000
+	return s
+}
+
+func TestOpen_ReplacesASnapshotWithWholeValues(t *testing.T) {
+	for _, known := range []format.Version{format.MemberDir, format.Newest} {
+		s := withWholeSnapshot(t, known)
+		before := s.saves()
+		for range 5 {
+			s.reopened()
+			s.c.run(3 * time.Second)
+			if snap, files := s.bytesOf("snap-"), s.bytesOf("values-"); snap > 20_000 || files > largeKeys*1100 {
+				t.Fatalf("format %d: the snapshot takes %d bytes, and the files %d", known, snap, files)
+			}
+		}
+		if n := s.saves() - before; n != 1 {
+			t.Errorf("format %d: %d snapshots were taken", known, n)
+		}
+		s.checkSnapshots()
+	}
+}
+
+// Each start ends before its snapshot is there.
+func TestOpen_ACrashLoopDoesNotFillTheDisk(t *testing.T) {
+	s := withWholeSnapshot(t, format.Newest)
+	s.refused = port.ErrNoSpace
+	for range 5 {
+		s.reopened()
+		s.c.run(10 * work)
+	}
+	if files := s.bytesOf("values-"); files > largeKeys*1100 {
+		t.Errorf("the files take %d bytes", files)
+	}
+}
+
+func TestOpen_NeedsNoRoomForValues(t *testing.T) {
+	s := withWholeSnapshot(t, format.Newest)
+	s.valuesMost = 50_000
+	s.open()
+	s.c.leader().apply(putValue("small", "v"))
+	if _, err := s.member.machine.Published().ScanHistoryHash(); err != nil {
+		t.Error(err)
+	}
+	s.valuesMost = 0
+	s.c.until("there is an own snapshot", func() bool { return s.bytesOf("snap-") < 20_000 })
+	s.checkSnapshots()
+}
+
+// A sync that fails for want of room is no full disk that passes: values may be lost.
+func TestValueFiles_NoRoomInASyncEndsTheMember(t *testing.T) {
+	c := newCluster(t, 1, func(c *Config) { c.Limits.ValueMemory = 1 })
+	s := c.leader().raised()
+	s.unsynced = port.ErrNoSpace
+	s.apply(putValue("k", incompressible(1, 1<<20+1)))
+	if c.run(time.Second); s.failed == nil {
+		t.Error("the member goes on")
+	}
+}

@@ -194,7 +194,7 @@ type Ports struct {
 	// WALLane runs the log's writes, SnapshotLane the reading and writing of snapshots, ReachLane the syncs of the file that says how far the
 	// log reaches, HistoryLane the reading of old entries of the log, and of the state, for followers (nil: SnapshotLane does that too),
 	// ScrubLane the reading of everything to compare its checksums (nil: HistoryLane does that too),
-	// ValueLane the reading of values that an entry waits for (nil: HistoryLane does that too).
+	// ValueLane the reading of values that a write waits for (nil: HistoryLane does that too).
 	WALLane, SnapshotLane, ReachLane, HistoryLane, ScrubLane, ValueLane port.Lane
 	Logger                                                              port.Logger
 	Observer                                                            Observer
@@ -256,6 +256,9 @@ type Observer interface {
 	Writing(first, last uint64, durable bool)
 	// Committed is told of each entry of the log when it is about to be applied, in order.
 	Committed(e LogEntry)
+	// PutOff is told in between of the places of that entry's requests that have done nothing, and
+	// will come again: see statemachine.ErrPutOff.
+	PutOff(index uint64, places []int)
 	// Applied is told of the state once the entry is applied.
 	Applied(s StateMark)
 	// RoleChanged is told of each change of the member's standing.
@@ -270,7 +273,7 @@ type Observer interface {
 	SnapshotSent(follower port.MemberID, there bool)
 	// Damaged is told of damage that was found on the disk while the member runs. Mended: the member has written anew what was damaged in that file.
 	Damaged(file string, offset int64, mended bool)
-	// Failed is told once, when the member can't go on: a disk that failed, ErrRemoved, ErrBootstrapped, ErrDataLost or ErrDiffers. It does nothing any more from then on.
+	// Failed is told once, when the member can't go on: a disk that failed, ErrRemoved, ErrBootstrapped, ErrDataLost, ErrDiffers or ErrUndecided. It does nothing any more from then on.
 	Failed(err error)
 }
 
@@ -284,6 +287,9 @@ func (Ignore) Writing(uint64, uint64, bool) {}
 
 // Committed implements Observer.
 func (Ignore) Committed(LogEntry) {}
+
+// PutOff implements Observer.
+func (Ignore) PutOff(uint64, []int) {}
 
 // Applied implements Observer.
 func (Ignore) Applied(StateMark) {}

@@ -87,6 +87,7 @@ func (m *Member) listDuties() duties {
 		&m.snapshots,
 		&m.values,
 		&m.mending,
+		&m.standstill,
 		&m.stop,
 		&m.removed,
 		&m.departures,

@@ -23,8 +23,9 @@ import (
 type hints struct {
 	*core
 	idle
-	raft    *writableRaft // is told what is committed
-	entries *entries
+	raft     *writableRaft // is told what is committed
+	entries  *entries
+	versions *versions
 	// ledAt is when the leader was last heard. Raft lets a learner keep a silent one for ever.
 	ledAt port.Instant
 }
@@ -60,13 +61,15 @@ func (h *hints) begin(uint64) { h.ledAt = h.now() }
 // gone, and it looks for somebody who tells it to go. Older builds expect a hint of no other.
 func (h *hints) tick(now port.Instant) {
 	silent := !h.leads() && now.Sub(h.ledAt) > 2*h.electionTimeout()
-	leaderless := (h.leader == 0 || silent) && h.machine.Format() >= format.Departures
-	if h.stopping || h.failed != nil || !leaderless && !h.machine.Removed(uint64(h.config.ID)) {
+	leaderless := (h.leader == 0 || silent) && h.config.KnownFormat >= format.Departures
+	removed := h.machine.Removed(uint64(h.config.ID))
+	if h.stopping || h.failed != nil || !leaderless && !removed {
 		return
 	}
 	index, term := h.machine.Applied()
 	for _, m := range h.machine.Members() {
-		if id := port.MemberID(m.ID); id != h.config.ID {
+		id := port.MemberID(m.ID)
+		if id != h.config.ID && (removed || h.versions.greeted[id].Reads.Reads(format.Departures)) {
 			h.ports.Network.Send(id, port.Urgent, hint{index, term}.encode())
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // In each of these tests the leader of four voters dies for good within a change of the members. A
@@ -218,5 +219,30 @@ func TestMembers_ARemovedMemberStaysWhileAVoterHasNotBegun(t *testing.T) {
 	}
 	two.open()
 	c.addSeat().open()
+	c.leader()
+}
+
+// The format version is held back by a member that is gone. Those who are left know hints all the same.
+func TestHints_BeforeTheFormatVersionIsRaised(t *testing.T) {
+	c := newSeats(t, 4, nil)
+	c.seat(4).known = format.Authors
+	for _, s := range c.seats {
+		s.open()
+	}
+	one := c.elect(1)
+	c.run(time.Second)
+	five := one.addLearner()
+	c.seat(4).kill()
+	removal := one.member.writer.lastIndex + 1
+	c.lose = func(from, to port.MemberID, p []byte) bool {
+		return from == 1 && to != 5 && raftIn(p).GetCommit() >= removal
+	}
+	one.changed(statemachine.Remove, 4)
+	c.until("the learner has applied it", func() bool { return five.member.machine.Removed(4) })
+	one.kill()
+	c.lose = nil
+	if got := five.member.machine.Format(); got != format.Authors {
+		t.Fatalf("the format version is %d", got)
+	}
 	c.leader()
 }

@@ -3,7 +3,10 @@ package node
 import (
 	"fmt"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // Member is one member of the cluster. See the package comment for who may call it and when. It knows its parts and sequences them. What a part
@@ -45,7 +48,9 @@ type Member struct {
 	snapshots   snapshots
 	values      valueFiles
 	collector   collector
-	applying    applying
+	standstill  standstill
+	coldReads   *coldReads
+	scratch     statemachine.Scratch // for the entry that is being applied
 	mending     mending
 	stop        stop
 	removed     removed
@@ -81,12 +86,17 @@ func newMember(config Config, ports Ports) *Member {
 	m.writer = writer{core: c, entries: m.entries, deliver: m.deliver, whenClosed: m.stop.closed}
 	m.relays = newRelays(c, &m.raft, m.acquaintance.knows)
 	m.crowd = crowd{core: c, stall: &m.stall}
-	m.proposals = newProposals(c, &m.relays, &m.compactions, &m.crowd)
+	m.coldReads = newColdReads(c, &m.views, &m.mending)
+	m.standstill = standstill{core: c, mending: &m.mending, apply: func(e []*raftpb.Entry, r []*raftpb.Message) {
+		m.applyEntries(e, r)
+		m.publish() // in the midst of a turn: see handleReadyWithin
+	}}
+	m.proposals = newProposals(c, &m.relays, &m.compactions, &m.crowd, m.coldReads)
 	m.changes = newChanges(c, m.proposals, m.acquaintance.knows)
 	m.acquaintance = acquaintance{core: c, writer: &m.writer, propose: m.proposals.proposeBound}
 	m.reads = newReads(c, m.raft.readIndex, &m.views, &m.stall, &m.crowd)
 	m.eras = eras{core: c, writer: &m.writer}
-	m.peers = peers{core: c, raft: &m.raft, writer: &m.writer, eras: &m.eras, outdated: m.transfers.outdated,
+	m.peers = peers{core: c, raft: &m.raft, writer: &m.writer, eras: &m.eras, still: m.standstill.on, outdated: m.transfers.outdated,
 		answered: m.reads.answerAtOnce, handleReady: m.handleReadyWithin}
 	m.asks = newLeaseAsks(c, &m.leases)
 	m.leases = leaseLeader{core: c, bound: m.proposals, proof: m.reads, own: m.asks, ending: m.relays.ends}
@@ -106,7 +116,7 @@ func newMember(config Config, ports Ports) *Member {
 	m.stop = stop{core: c, writer: &m.writer, handOver: m.raft.handOver, shutDown: m.shutDown}
 	m.removed = removed{core: c, knows: m.acquaintance.knows, retire: m.retire}
 	m.departures = departures{core: c, propose: m.proposals.proposeBound, gone: m.departed}
-	m.hints = hints{core: c, raft: &m.raft, entries: m.entries}
+	m.hints = hints{core: c, raft: &m.raft, entries: m.entries, versions: &m.versions}
 	m.handOvers = handOvers{core: c, start: m.raft.handOver}
 	m.versions = versions{core: c, raise: m.proposals.proposeRaise}
 	m.failover = failover{core: c, raft: &m.raft, handleReady: m.handleReadyWithin}
@@ -161,7 +171,7 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 		newborn.heardFrom(from)
 		return nil // lost: it will be sent again
 	}
-	if kind != kindRaft && m.eras.isApart(from) {
+	if kind != kindRaft && m.eras.isApart(from) || kind != kindValue && m.standstill.on() {
 		return nil
 	}
 	switch kind {

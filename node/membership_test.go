@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -59,29 +58,6 @@ func TestMembership_AStoredConfigurationIsNotBelieved(t *testing.T) {
 			t.Errorf("raft's voters at %d are %v, want %v", s.id, got, want)
 		}
 	}
-}
-
-// While an entry waits for a value, raft counts the change before it as not applied. It would write
-// an empty entry for each try of the next one.
-func TestMembership_AChangeWaitsForRaft(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.Limits.ValuesFrom, c.Limits.ValueMemory = 100, 1 })
-	l := c.elect(1).raised()
-	l.apply(putValue("k", strings.Repeat("value ", 100)))
-	c.run(time.Second)
-	log, reading := l.hang(&l.member.ports.WALLane), l.hang(&l.member.ports.ValueLane)
-	l.propose(put("a", 0))
-	l.change(statemachine.AddLearner, 4)
-	l.propose(keepValue("k"))
-	second := l.change(statemachine.Remove, 4)
-	c.run(20 * hop)
-	before := l.member.writer.lastIndex
-	log.release()
-	c.run(30 * hop)
-	if grown := l.member.writer.lastIndex - before; grown > 1 {
-		t.Errorf("the log has grown by %d entries", grown)
-	}
-	reading.release()
-	c.until("the second change is applied", second.come)
 }
 
 // Two of five founders have not started. Without one of the others, nobody could let them in.

@@ -119,9 +119,8 @@ func (w *wanted) is(key []byte, at statemachine.Revision) bool {
 	return w.Revision == at && string(w.Key) == string(key)
 }
 
-// lost says whether no member can tell a value any more, and whether that is for good: there is no other
-// member, or one of them has gone on and removed it. Where all have it and can't read it, all wait. A member
-// that the cluster has removed since will never tell.
+// lost says whether no member can tell a value: each of the others has said so. A member that the
+// cluster has removed since will never tell.
 func (m *mending) lost(v *statemachine.ValueError) bool {
 	w, others := m.want(v), m.others()
 	if w == nil || len(others) == 0 {
@@ -130,9 +129,21 @@ func (m *mending) lost(v *statemachine.ValueError) bool {
 	if !w.holdsUp {
 		w.holdsUp, w.askAt = true, m.now()
 	}
-	return w.gone && !slices.ContainsFunc(others, func(id port.MemberID) bool {
+	return !slices.ContainsFunc(others, func(id port.MemberID) bool {
 		return !slices.Contains(w.without, id) && !m.entries.removes(id, m.raft.BasicStatus().GetCommit())
 	})
+}
+
+// asksFor says whether a value is wanted still.
+func (m *mending) asksFor(v *statemachine.ValueError) bool {
+	return slices.ContainsFunc(m.wanted, func(w *wanted) bool { return w.is(v.Key, v.Revision) })
+}
+
+// goneOn says whether another member has compacted a value away: then it has applied all that depends
+// on it.
+func (m *mending) goneOn(v *statemachine.ValueError) bool {
+	w := m.want(v)
+	return w != nil && w.gone
 }
 
 func (m *mending) others() (ids []port.MemberID) {
@@ -239,10 +250,10 @@ func (m *mending) receive(from port.MemberID, payload []byte) error {
 }
 
 // answer sends a value to a member that lacks it, or says that it is not here. Who has not come to its
-// revision yet can't tell.
+// revision yet is silent, as long as it has a leader that brings it there.
 func (m *mending) answer(to port.MemberID, v valueMessage) {
 	view := m.views.AcquireView()
-	if view.Revision() < v.at.Main {
+	if view.Revision() < v.at.Main && m.leader != 0 {
 		view.Release()
 		return
 	}

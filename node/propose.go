@@ -63,6 +63,7 @@ type proposals struct {
 	compactions *compactions
 	early       early
 	crowd       *crowd
+	coldReads   *coldReads
 	// trimCheckpoints is leaseLeader.trimCheckpoints.
 	trimCheckpoints func([]*pb.InternalRaftRequest) (trimmed bool)
 }
@@ -106,8 +107,8 @@ type (
 	proposed    = waiter[proposal, Applied]
 )
 
-func newProposals(c *core, r *relays, compactions *compactions, crowd *crowd) *proposals {
-	p := &proposals{core: c, relays: r, leaseIDs: leaseIDs{core: c}, compactions: compactions, crowd: crowd}
+func newProposals(c *core, r *relays, compactions *compactions, crowd *crowd, cold *coldReads) *proposals {
+	p := &proposals{core: c, relays: r, leaseIDs: leaseIDs{core: c}, compactions: compactions, crowd: crowd, coldReads: cold}
 	p.window = newWindow(windowOptions{
 		underWay: c.config.Limits.BatchesUnderWay,
 		span:     uint64(c.config.Limits.BatchesUnderWay),
@@ -132,6 +133,15 @@ func (m *Member) Propose(rank Rank, request *pb.InternalRaftRequest, done func(A
 var markProposalsFull = mark.Rare("a request is refused, as too many wait")
 
 func (p *proposals) propose(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error)) {
+	if needs, _ := p.machine.NeedsFindings(request); needs {
+		(&dependent{p, rank, request, p.now(), done}).try()
+		return
+	}
+	p.enqueue(rank, request, done)
+}
+
+// enqueue has a request wait for its batch.
+func (p *proposals) enqueue(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error)) {
 	if p.stopping || p.failed != nil {
 		p.later(func() { done(Applied{}, ErrElsewhere) })
 		return
@@ -188,6 +198,7 @@ func (p *proposals) tick() {
 
 // stop answers everything that waits.
 func (p *proposals) stop() {
+	p.coldReads.window.stopWith(ErrStopped)
 	p.answerEarly(len(p.early.list), ErrElsewhere)
 	p.window.stop(func(f *batchFlight) error {
 		if f == nil || !f.load.left {
@@ -225,6 +236,9 @@ func (p *proposals) send(f *batchFlight) bool {
 		return false
 	}
 	if f.load.envelope == nil {
+		if p.sendBackUnfound(f); f.over {
+			return false
+		}
 		p.pack(f)
 	}
 	until := p.term
@@ -313,18 +327,41 @@ func (p *proposals) answer(sequence, index uint64, results []statemachine.Result
 		markAppliedLate.Hit()
 		return
 	}
-	waiters, term := p.window.take(f), p.term
+	term := p.term
+	answer := func(i int) Applied {
+		return Applied{Response: results[i].Response, Index: index, Position: uint32(i), Term: term}
+	}
+	for i := range f.requests {
+		if results[i].Unread != nil {
+			p.complete(f.requests[i], results[i].Unread, answer(i))
+		}
+	}
+	waiters := p.window.take(f)
 	p.wanted = p.wanted || p.window.waits() // there is room for them now
 	p.later(func() {
 		for i := range waiters {
-			done, err := waiters[i].done, results[i].Err
-			a := Applied{Response: results[i].Response, Index: index, Position: uint32(i), Term: term}
+			done, a, err := waiters[i].done, answer(i), results[i].Err
+			if results[i].Unread != nil {
+				continue
+			}
 			if c := waiters[i].ask.request.GetCompaction(); c.GetPhysical() && err == nil {
 				p.compactions.await(c.GetRevision(), func() { done(a, err) })
 				continue
 			}
 			done(a, err)
 		}
+	})
+}
+
+// complete answers a request when the values of its answer are read. If they can't be, its caller is
+// told no more than after any other timeout.
+func (p *proposals) complete(w proposed, unread *statemachine.Unread, a Applied) {
+	rank := Rank{Client: w.line.client, Patience: w.ask.patience}
+	p.coldReads.complete(rank, unread, func(err error) {
+		if err != nil {
+			a = Applied{}
+		}
+		w.done(a, err)
 	})
 }
 

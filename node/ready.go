@@ -14,7 +14,7 @@ import (
 
 // handleReady takes from raft all that it has ready, and does it.
 func (m *Member) handleReady() {
-	for m.failed == nil && m.raft.HasReady() {
+	for m.failed == nil && !m.standstill.on() && m.raft.HasReady() {
 		rd := m.raft.Ready()
 		if rd.SoftState != nil || !raft.IsEmptyHardState(rd.HardState) {
 			m.noteRole()
@@ -95,7 +95,7 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 		m.versions.note(msg.GetEntries()) // after the snapshot: the message's entries follow it
 		m.writer.add(msg, install)
 	case raft.LocalApplyThread:
-		m.applyEntries(msg)
+		m.applyEntries(msg.GetEntries(), msg.GetResponses())
 	case uint64(m.config.ID):
 		m.raft.step(msg)
 	default:
@@ -171,14 +171,29 @@ func (m *Member) noteRole() {
 	}
 }
 
-// apply applies one committed entry. It says false, and has changed nothing, if the entry has to wait
-// for values.
+// applyEntries applies committed entries, and then gives raft's responses to them.
+func (m *Member) applyEntries(entries []*raftpb.Entry, responses []*raftpb.Message) {
+	for i, e := range entries {
+		if !m.apply(e) {
+			m.standstill.entries, m.standstill.responses = entries[i:], responses
+			return
+		}
+		if m.failed != nil {
+			return
+		}
+	}
+	applied, _ := m.machine.Applied()
+	m.entries.trim(applied, m.config.CatchUpEntries, m.catchUpBytes()) // most followers should have those that go
+	m.deliver(responses)
+}
+
+// apply applies one committed entry. It says false, and has changed nothing, if a standstill begins.
 func (m *Member) apply(e *raftpb.Entry) bool {
 	index, term, data := e.GetIndex(), e.GetTerm(), e.GetData()
 	var p decodedEntry
 	if e.GetType() == raftpb.EntryNormal && len(data) > 0 {
-		defer m.applying.scratch.Forget()
-		if p = m.decodeProposed(data); p.err == nil && m.awaits(p.Envelope, p.want) {
+		defer m.scratch.Forget()
+		if p = m.decodeProposed(data); p.err == nil && m.standstill.begins(p.Envelope) {
 			return false
 		}
 	}
@@ -212,7 +227,7 @@ type decodedEntry struct {
 }
 
 func (m *Member) decodeProposed(data []byte) (p decodedEntry) {
-	if p.Envelope, p.err = m.applying.scratch.Decode(data, m.config.KnownFormat); p.err == nil {
+	if p.Envelope, p.err = m.scratch.Decode(data, m.config.KnownFormat); p.err == nil {
 		p.own = p.Proposer == uint64(m.config.ID) && p.Incarnation == m.incarnation
 		p.leases = concernsLeases(p.Requests)
 		p.want = p.own || p.leases
@@ -234,14 +249,15 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 		m.machine.ApplyNothing(index, term)
 		return
 	}
+	before := m.machine.Revision()
 	results, fresh := m.machine.Apply(index, term, e.Envelope, e.want)
-	refused, err := undecided(m.machine.Machine)
-	if err != nil {
-		m.halt(fmt.Errorf("%w: entry %d of the log depends on a value that no member has any more: %w", ErrDiffers, index, err))
+	if err := m.machine.Undecided(); err != nil {
+		m.standstill.giveUp(err, before)
 		return
 	}
-	m.snapshots.asked = m.snapshots.asked || refused // a start should not have to decide again
-	m.machine.LetGo()
+	if places := m.machine.PutOff(); len(places) > 0 {
+		m.ports.Observer.PutOff(index, places)
+	}
 	m.relays.applied(e.Envelope)
 	if e.Raise != 0 && fresh {
 		m.versions.raised()

@@ -20,6 +20,7 @@ type peers struct {
 	raft   *writableRaft // is stepped with what they send
 	writer *writer
 	eras   *eras
+	still  func() bool // see standstill
 	// outdated says of a message that it is better not heard; see transfers.
 	outdated func(from port.MemberID, msg *raftpb.Message) bool
 	// answered says of a follower's read round that raft is not needed for it; see reads.
@@ -67,7 +68,7 @@ var markRaftPanic = mark.Rare("raft panics on a message, since data was lost")
 
 // stepPeer steps raft with a message of another member, unless that shows that data was lost: then the member ends.
 func (p *peers) stepPeer(from port.MemberID, msg *raftpb.Message) (err error) {
-	if p.failed != nil || p.eras.refuses(from, msg) || p.contradicts(from, msg) {
+	if p.failed != nil || p.still() || p.eras.refuses(from, msg) || p.contradicts(from, msg) {
 		return nil
 	}
 	defer func() {

@@ -31,6 +31,8 @@ var endOfTurn = []func(*Member){
 	// After raft: the view holds all that was applied. Answers are given only when this is done, so
 	// whoever has one finds its effect in the view.
 	func(m *Member) { m.publish() },
+	// After publish: findings are made of the newest state.
+	func(m *Member) { m.coldReads.gather() },
 	// After publish: a read gets the published view, which must have reached the read's index.
 	func(m *Member) { m.reads.serve() },
 	// After all that answers requests: they have made room for others, and no message may come that
@@ -53,6 +55,7 @@ var atTick = []func(*Member){
 	(*Member).tickRaft,
 	func(m *Member) { m.proposals.tick() },
 	func(m *Member) { m.changes.tick() },
+	func(m *Member) { m.coldReads.window.tick(m.now()) },
 	func(m *Member) { m.reads.tick() },
 	func(m *Member) { m.asks.tick() },
 	func(m *Member) {
@@ -112,7 +115,7 @@ func (m *Member) tick() {
 func (m *Member) tickRaft() {
 	if m.newborn != nil {
 		m.newborn.tick()
-	} else {
+	} else if !m.standstill.on() {
 		m.raft.Tick()
 	}
 	m.campaignAlone()

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -211,67 +209,6 @@ func TestOpen_ARefusalLeavesNoFilesOfValues(t *testing.T) {
 	}
 	if after := l.names(""); !slices.Equal(before, after) {
 		t.Errorf("before the start there were %q, and %q after it", before, after)
-	}
-}
-
-// A member that is alone and has lost a value refuses what depends on it, and goes on.
-func TestApplying_RefusesWhatDependsOnALostValue(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { c.Limits.ValuesFrom, c.Limits.ValueMemory = 100, 1 })
-	s := c.leader()
-	s.apply(putValue("lost", strings.Repeat("value ", 100)))
-	c.until("it has left the memory", func() bool { return s.member.machine.ValuesInMemory() == 0 })
-	if n := s.spoil(1); n != 1 {
-		t.Fatalf("%d values are in the file", n)
-	}
-	before := s.member.machine.Revision()
-	for _, r := range []*pb.InternalRaftRequest{
-		{Put: &pb.PutRequest{Key: []byte("lost"), IgnoreValue: true}},
-		{Txn: &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("lost"), Target: pb.Compare_VALUE, TargetUnion: &pb.Compare_Value{Value: []byte("x")}}},
-			Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("other")}}}}}},
-	} {
-		o := s.propose(r)
-		c.until("it is answered", o.come)
-		if unread := (*statemachine.ValueError)(nil); !errors.As(o.err, &unread) || string(unread.Key) != "lost" {
-			t.Errorf("%v: error %v, want one that names the value", r, o.err)
-		}
-	}
-	if now := s.member.machine.Revision(); now != before || s.failed != nil {
-		t.Errorf("revision %d, was %d; the member fails with %v", now, before, s.failed)
-	}
-	s.apply(putValue("lost", "again"))
-	s.apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("lost"), IgnoreValue: true}})
-}
-
-// A member whose entry depends on a value that the others have removed meanwhile can't catch up by
-// itself: it ends, so that it is given their state.
-func TestApplying_EndsWhereOthersHaveRemovedTheValue(t *testing.T) {
-	t.Run("all answer", func(t *testing.T) { endsForARemovedValue(t, false) })
-	t.Run("one is a member no more", func(t *testing.T) { endsForARemovedValue(t, true) })
-}
-
-func endsForARemovedValue(t *testing.T, oneLeaves bool) {
-	c := outsiders(t)
-	l, s := c.elect(1), c.seat(2)
-	l.apply(putValue("lost", strings.Repeat("value ", 100)))
-	c.until("it has left the memory", func() bool { return s.member.machine.ValuesInMemory() == 0 && s.member.machine.Revision() == 2 })
-	s.spoil(1)
-	s.cut = true
-	l.apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("lost"), IgnoreValue: true}})
-	l.apply(putValue("lost", "again"))
-	l.apply(compact(l.member.machine.Revision(), false))
-	c.run(time.Second)
-	if oneLeaves {
-		third := statemachine.MemberInfo{ID: 3}
-		leave := statemachine.MemberChange{Kind: statemachine.Remove, Member: third}
-		left := &outcome[Applied]{}
-		l.turn(func() { l.member.ChangeMembers(Change{MemberChange: leave}, left.is(c)) })
-		c.until("it is removed", left.come)
-		c.seat(3).kill()
-	}
-	s.cut = false
-	c.until("the member has ended", func() bool { return s.failed != nil })
-	if !errors.Is(s.failed, ErrDiffers) {
-		t.Errorf("it ends with %v", s.failed)
 	}
 }
 

@@ -51,7 +51,7 @@ func (s *views) configure() {
 // publish makes a view of all that was applied what readers get from now on.
 func (s *views) publish() {
 	old, local := s.served.Load(), s.answersAlone()
-	if old != nil && !s.unpublished && old.local == local {
+	if old != nil && !s.unpublished && old.local == local || s.machine.Undecided() != nil {
 		return
 	}
 	next := &served{local: local}

@@ -51,6 +51,7 @@ type checks struct {
 	signed []bool // says of each entry, from index 1 on, whether it has a place for authors
 	// unixMs is when an entry was proposed, if it says so. Looked up, never ranged.
 	unixMs  map[uint64]int64
+	putOff  map[string]int // see putOffAgain
 	tenures []leases.Tenure
 	begun   []int64          // see leases.Bounds.Begun; fault_doze.go adds to it
 	led     map[uint64]int64 // when a leader last applied an entry; looked up, never ranged
@@ -64,8 +65,8 @@ type checks struct {
 
 func newChecks(r *Run) *checks {
 	return &checks{run: r, steps: newSteps(), next: 1, format: format.Oldest, applied: make(map[statemachine.Origin]bool), newest: make(map[uint64]uint64), led: make(map[uint64]int64),
-		turns:   turns{written: make(map[uint64]int64)},
-		unixMs:  make(map[uint64]int64),
+		turns:  turns{written: make(map[uint64]int64)},
+		unixMs: make(map[uint64]int64), putOff: map[string]int{},
 		reached: make(map[*resident]uint64)}
 }
 
@@ -123,6 +124,7 @@ func (c *checks) committed(r *resident, e node.LogEntry) {
 		}
 	}
 	for i, req := range b.Requests {
+		req.ProtoReflect().SetUnknown(nil) // the model decides without the proposer's findings
 		c.log = append(c.log, linearizability.Applied{Index: e.Index, Position: uint32(i), Request: req})
 		delete(c.steps.departing, req.GetClusterMemberAttrSet().GetMember_ID())
 		if a := req.GetAlarm(); a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0 {

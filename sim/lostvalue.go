@@ -48,6 +48,7 @@ func (r *Run) losesValue() {
 	}{
 		{read(lost.Key), true},
 		{&pb.RangeRequest{Key: lost.Key, KeysOnly: true}, false},
+		{&pb.PutRequest{Key: lost.Key, IgnoreValue: true}, true},
 		{write(beside), false},
 		{read(beside), false},
 		{&pb.RangeRequest{Key: []byte(group + "/"), RangeEnd: []byte(group + "0")}, true},

@@ -20,15 +20,18 @@ type build struct {
 	stepped bool
 }
 
-// pickOlder draws what the older build reads. Most older ones do not know users: the version after that one changed nothing in how entries are written.
+// pickOlder draws what the older build reads. Most do not know users, and many are the last release.
 func (r *Run) pickOlder() {
 	r.older = format.Newest - 1
-	if prng.New(r.setup.Seed, "how old").Permille(750) {
-		r.older = min(r.older, format.Users-1)
+	switch prng.New(r.setup.Seed, "how old").Weighted([]int{5, 3, 1}) {
+	case 0:
+		r.older = format.Users - 1
+	case 1:
+		r.older = format.Authors
 	}
 }
 
-// pickMixed has some clusters begin with members of two builds, of which the older one reads one or two format versions less.
+// pickMixed has some clusters begin with members of two builds, of which the older one reads fewer format versions.
 func (r *Run) pickMixed(force bool) {
 	chance := prng.New(r.setup.Seed, "mixed")
 	if mixed := chance.Permille(250) && r.setup.OlderBuilds; !mixed && !force || len(r.seats) < 2 || format.Newest == format.Oldest {

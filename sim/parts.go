@@ -55,6 +55,7 @@ func allClients() []part {
 		{name: "coowners", do: (*Run).addCoowners},
 		{name: "tidier", do: (*Run).addTidier},
 		{name: "archivist", do: (*Run).addArchivist},
+		{name: "rivals", do: (*Run).addRivals},
 		{name: "twins", do: (*Run).addTwins},
 		{name: "slow readers", kind: looks, do: (*Run).addSlowReaders},
 		{name: turnoverPart, do: (*Run).beginTurnover},

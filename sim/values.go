@@ -8,11 +8,9 @@ import (
 	"strings"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/values"
@@ -244,26 +242,4 @@ func (s *seat) hurtValue(chance *prng.Source) {
 	} else {
 		s.host.Disk("snap").Rot(file, off, bit)
 	}
-}
-
-// appliedInMemory holds a member to the promise that its turns do not wait for the disk as they apply
-// entries: what an entry needs is read before. What its answer needs of what it has changed itself can't
-// be known before, nor is a value waited for without end that is damaged.
-func (r *resident) appliedInMemory() {
-	reads := r.seat.host.Disk("snap").Reads() - r.reads
-	if reads == 0 || r.seat.spoilt {
-		return
-	}
-	e, err := statemachine.Decode(r.applies.Data, format.Newest)
-	if err != nil || len(e.Requests) != 1 || !foreseen(e.Requests[0].GetTxn()) {
-		return
-	}
-	r.seat.run.fail(&Failure{Promise: "an entry is applied without a wait for the disk", Subject: linearizability.Subject{Entries: []uint64{r.applies.Index}},
-		Story: fmt.Sprintf("%s reads its disk %d times while it applies entry %d", r.seat.name, reads, r.applies.Index)})
-}
-
-// foreseen says whether a transaction's answer has nothing of what the transaction itself may have changed before.
-func foreseen(t *pb.TxnRequest) bool {
-	return len(t.GetSuccess()) <= 1 && len(t.GetFailure()) <= 1 &&
-		!slices.ContainsFunc(slices.Concat(t.GetSuccess(), t.GetFailure()), func(op *pb.RequestOp) bool { return op.GetRequestTxn() != nil })
 }

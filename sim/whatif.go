@@ -15,6 +15,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // What if it ended now? A crash does harm only in a few moments, and a fault seldom hits them. So a
@@ -242,13 +243,14 @@ func (w *sideWorld) elects(without *seat) {
 }
 
 // startAll opens copies of all members that are left but one. It returns false where one is damaged,
-// or a voter has not begun: then nothing is promised.
+// or a voter has not begun, or is of a build without hints: then nothing is promised.
 func (w *sideWorld) startAll(without *seat) bool {
 	for _, s := range w.run.seats {
 		if s == without || s.gone || s.learns && !s.took {
 			continue
 		}
-		if s.unready() || s.lost > 0 || s.twistedAt > 0 {
+		if older := s.build.known; s.unready() || s.lost > 0 || s.twistedAt > 0 ||
+			older != 0 && older < format.Departures {
 			return false
 		}
 		c := w.inherit(s)
@@ -256,7 +258,7 @@ func (w *sideWorld) startAll(without *seat) bool {
 			return false
 		}
 		if c.EndTurn(); c.Status().Applied < c.CommitIndex() {
-			return false // it waits for a value
+			return false // it stands still for a value
 		}
 	}
 	return len(w.copies) > 0 && !slices.ContainsFunc(w.voters(), func(id uint64) bool {

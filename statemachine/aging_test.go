@@ -86,8 +86,11 @@ func TestAging_OldValuesLeave(t *testing.T) {
 	}
 	for rev := int64(2); rev <= v.Revision(); rev += 7 {
 		r := &pb.RangeRequest{Key: fmt.Append(nil, "/k/", (rev-2)%100), Revision: rev}
-		got, err := v.keys.answer(r)
-		if err != nil || string(got.Kvs[0].Value) != fmt.Sprintf("%256d", rev) {
+		got, err := v.Range(r)
+		if err == nil {
+			err = got.Load()
+		}
+		if err != nil || string(got.KeyValue(0).Value) != fmt.Sprintf("%256d", rev) {
 			t.Fatalf("at revision %d: %v, %v", rev, got, err)
 		}
 	}

@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"cmp"
 	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -30,6 +31,7 @@ func (m *Machine) Apply(index, term uint64, e *Envelope, want bool) (results []R
 // applyEnvelope is Apply, but leaves out the requests that come after the revision until.
 func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, want bool) (results []Result, fresh bool) {
 	m.advance(index, term)
+	m.undecided, m.wasPutOff = nil, nil
 	if !m.admitsFormat(e) {
 		markFormat.Hit()
 		return nil, false
@@ -50,6 +52,7 @@ func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, wa
 	if want {
 		results = make([]Result, len(e.Requests))
 	}
+	m.endContests()
 	callers := e.callers()
 	for i, r := range e.Requests {
 		if m.rev >= until {
@@ -60,14 +63,25 @@ func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, wa
 			m.sign(e, callers)
 		}
 		resp, err := m.apply(r, callers.next(), want)
+		if err == ErrPutOff {
+			m.wasPutOff = append(m.wasPutOff, i)
+		}
 		if want && err != nil {
 			results[i].Err = err
 		} else if want {
-			results[i].Response = resp
+			results[i] = Result{Response: resp, Unread: m.takeUnread()}
 		}
 	}
 	return results, true
 }
+
+// PutOff returns the places of the last envelope's requests whose result is ErrPutOff.
+func (m *Machine) PutOff() []int { return m.wasPutOff }
+
+// Undecided returns the error of a value that can't be read, and by which a request of the last
+// envelope had to decide, as it has no findings. Nobody knows what that request does: the machine is
+// of no use any more. Damage tells beforehand.
+func (m *Machine) Undecided() error { return m.undecided }
 
 var markRefusedInLog = mark.Rare("a request is refused at its place in the log, since its caller may not make it")
 
@@ -91,32 +105,61 @@ func (m *Machine) apply(r *pb.InternalRaftRequest, who Caller, want bool) (proto
 		}
 	}
 	switch {
-	case r.Put != nil:
-		if err := m.checkPut(m.reader(), r.Put); err != nil {
-			return nil, err
-		}
-		if err := m.drawPut(r.Put); err != nil {
-			return nil, err
-		}
-		resp := m.execPut(r.Put, want)
-		m.commit()
-		return resp, m.takeUnread()
-	case r.Txn != nil:
-		return m.txn(r.Txn, want)
+	case r.Put != nil && !r.Put.IgnoreValue:
+		return m.applyPut(&decider{reader: m.reader()}, r.Put, want)
+	case r.Put != nil, r.Txn != nil:
+		return m.applyDependent(r, want)
 	case r.DeleteRange != nil:
 		resp := m.execDeleteRange(r.DeleteRange, want)
 		m.commit()
-		return resp, m.takeUnread()
+		return resp, nil
 	case r.Range != nil:
 		if !want {
 			return nil, nil
 		}
 		rd := m.reader()
-		return rd.answer(r.Range)
+		res, err := rd.gather(r.Range)
+		if err != nil {
+			return nil, err
+		}
+		resp, part := answerOf(res)
+		m.answerWith(part)
+		return resp, nil
 	case r.Compaction != nil:
 		return m.compact(r.Compaction)
 	}
 	return m.applyOther(r)
+}
+
+// applyDependent applies a request whose effect may depend on values.
+func (m *Machine) applyDependent(r *pb.InternalRaftRequest, want bool) (resp proto.Message, err error) {
+	d := decider{reader: m.reader(), contested: &m.contested}
+	if d.findings, err = findingsOf(r); err != nil {
+		return nil, err
+	}
+	if r.Put != nil {
+		resp, err = m.applyPut(&d, r.Put, want)
+	} else {
+		resp, err = m.txn(d, r.Txn, want)
+	}
+	if _, unread := err.(*ValueError); unread {
+		m.undecided = err
+	} else if err == ErrPutOff {
+		m.putOff(r, d.findings)
+	}
+	return resp, err
+}
+
+func (m *Machine) applyPut(d *decider, r *pb.PutRequest, want bool) (*pb.PutResponse, error) {
+	if err := m.checkPut(d, r); err != nil {
+		return nil, err
+	}
+	if err := m.drawPut(r); err != nil {
+		return nil, err
+	}
+	resp := m.execPut(d, r, want)
+	m.commit()
+	return resp, nil
 }
 
 // applyOther applies a request that is not about keys.
@@ -153,7 +196,7 @@ var (
 )
 
 // checkPut returns the error that refuses a put. Its lease must exist. If the put keeps the key's value or lease, the key must exist.
-func (m *Machine) checkPut(rd reader, r *pb.PutRequest) error {
+func (m *Machine) checkPut(d *decider, r *pb.PutRequest) error {
 	if err := m.checkLease(r.GetLease()); err != nil {
 		markPutLeaseGone.Hit()
 		return err
@@ -161,16 +204,14 @@ func (m *Machine) checkPut(rd reader, r *pb.PutRequest) error {
 	if !r.GetIgnoreValue() && !r.GetIgnoreLease() {
 		return nil
 	}
-	old := rd.get(r.GetKey(), rd.rev)
+	old := d.get(r.GetKey(), d.rev)
 	if old == nil {
 		markPutKeepsNothing.Hit()
 		return rpctypes.ErrGRPCKeyNotFound
 	}
 	if r.GetIgnoreValue() {
-		if _, err := rd.store.whole(old); err != nil {
-			m.undecided = err
-			return err
-		}
+		_, err := d.value(old)
+		return err
 	}
 	return nil
 }
@@ -179,13 +220,15 @@ var markPutKeepsDeleted = mark.Rare("a put keeps the value or the lease of a key
 
 // execPut makes a put that checkPut let through. The value or lease that it keeps may be gone by now: the same transaction may have deleted the
 // key, by a range that CheckTxn does not see as overlapping. etcd panics then; here the value is empty.
-func (m *Machine) execPut(r *pb.PutRequest, want bool) *pb.PutResponse {
+func (m *Machine) execPut(d *decider, r *pb.PutRequest, want bool) *pb.PutResponse {
 	value, lease := r.GetValue(), r.GetLease()
 	if r.GetIgnoreValue() || r.GetIgnoreLease() {
 		if chain, ok := m.live.Get(r.GetKey()); ok {
 			old := m.store.newest(chain)
 			if r.GetIgnoreValue() {
-				value = m.kept(old)
+				var err error // checkPut had the value; only a disk may fail the second time
+				value, err = d.value(old)
+				m.undecided = cmp.Or(m.undecided, err)
 			}
 			if r.GetIgnoreLease() {
 				lease = old.fields().leased
@@ -200,7 +243,7 @@ func (m *Machine) execPut(r *pb.PutRequest, want bool) *pb.PutResponse {
 	}
 	resp := &pb.PutResponse{Header: m.header()}
 	if r.GetPrevKv() && old != nil {
-		resp.PrevKv = m.answerWith(old)
+		m.answerWithFormer([]*version{old}, func(res *RangeResult) { resp.PrevKv = res.KeyValue(0) })
 	}
 	return resp
 }
@@ -222,14 +265,17 @@ func (m *Machine) execDeleteRange(r *pb.DeleteRangeRequest, want bool) *pb.Delet
 		})
 	}
 	resp := &pb.DeleteRangeResponse{Deleted: int64(len(doomed))}
+	var deleted []*version
 	for _, chain := range doomed {
-		old := m.delete(chain)
-		if want && r.GetPrevKv() {
-			resp.PrevKvs = append(resp.PrevKvs, m.answerWith(old))
+		if old := m.delete(chain); want && r.GetPrevKv() {
+			deleted = append(deleted, old)
 		}
 	}
 	if !want {
 		return nil
+	}
+	if len(deleted) > 0 {
+		m.answerWithFormer(deleted, func(res *RangeResult) { resp.PrevKvs = res.keyValues() })
 	}
 	resp.Header = m.header()
 	return resp

@@ -9,9 +9,16 @@ import (
 )
 
 // memoryFiles are files of values that keep all they are given.
-type memoryFiles struct{ kvs [][]byte }
+type memoryFiles struct {
+	kvs   [][]byte
+	reads int
+	lost  bool // all of them
+}
 
 func (f *memoryFiles) ReadPiece(at Piece, _ int, _ func() ([]byte, error)) ([]byte, error) {
+	if f.reads++; f.lost {
+		return nil, errOtherValue
+	}
 	return f.kvs[at.Offset], nil
 }
 

@@ -17,6 +17,8 @@ type MemberID = uint64
 type Result struct {
 	Response proto.Message
 	Err      error
+	// Unread, unless nil, is what Response still lacks.
+	Unread *Unread
 }
 
 // Machine is the replicated state and everything needed to change it. See the package comment.
@@ -41,8 +43,11 @@ type Machine struct {
 	pass compactPass
 
 	decisions []bool // scratch of transactions
-	unread    error  // see takeUnread
+	unread    Unread // of the running request's answer
 	undecided error  // see Undecided
+	wasPutOff []int  // see PutOff
+	// contestedBytes is the weight of all contests, within a batch.
+	contestedBytes int
 
 	beforeCompaction func()
 }

@@ -2,7 +2,9 @@ package statemachine_test
 
 import (
 	"bytes"
+	"errors"
 	"io"
+	"slices"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -31,6 +33,9 @@ type twins struct {
 	index, sequence  uint64
 	held             []held
 	files            *valueFiles
+	// alike: all machines keep values outside from the same sizes on, those of first.
+	alike bool
+	first *statemachine.Outside
 }
 
 func (w *twins) world() world {
@@ -46,32 +51,61 @@ func (w *twins) apply(t *rapid.T) {
 		if r.Txn != nil && statemachine.CheckTxn(r.Txn, 128) != nil || r.Put != nil && statemachine.CheckPut(r.Put) != nil {
 			continue // such a request is never proposed
 		}
-		b.Requests = append(b.Requests, r)
+		b.Requests = append(b.Requests, w.find(t, r))
 	}
 	w.index++
 	decoded, err := statemachine.Decode(b.Encode(w.leader.Format()), format.Newest)
 	if err != nil {
 		t.Fatalf("decode: %v", err)
 	}
-	w.prepare(t, w.leader, b, true)
+	if w.alike && w.leader.Format() >= format.Findings {
+		w.files.fails = errors.New("the disk is read in a turn")
+	}
 	results, fresh := w.leader.Apply(w.index, 1, b, true)
-	w.prepare(t, w.follower, decoded, false)
 	if _, ok := w.follower.Apply(w.index, 1, decoded, false); !fresh || !ok {
 		t.Fatalf("batch %d was taken for a repetition", w.index)
 	}
 	w.files.fails = nil
+	if a, b := w.leader.PutOff(), w.follower.PutOff(); !slices.Equal(a, b) {
+		t.Fatalf("one machine puts off the requests %v, and the other one %v", a, b)
+	}
 	for i, r := range b.Requests {
+		if results[i].Err == statemachine.ErrPutOff {
+			continue
+		}
+		if u := results[i].Unread; u != nil {
+			results[i].Err = u.Load()
+		}
 		want, wantErr := w.model.Apply(r)
 		if got := results[i]; got.Err != wantErr || wantErr == nil && !proto.Equal(got.Response, want) {
 			t.Fatalf("request %v\n got %v, %v\nwant %v, %v", r, got.Response, got.Err, want, wantErr)
 		}
 	}
-	w.leader.LetGo()
-	w.follower.LetGo()
 	w.leader.Publish()
 	w.follower.Publish()
 	if a, b := w.leader.StateHash(), w.follower.StateHash(); a != b {
 		t.Fatalf("state hash %x of the machine that answers, %x of the one that follows", a, b)
+	}
+}
+
+// outside draws where the next machine keeps its values.
+func (w *twins) outside(t *rapid.T) statemachine.Outside {
+	o := w.files.outside(t)
+	if w.first == nil {
+		w.first = &o
+	} else if w.alike {
+		o.From, o.SmallFrom, o.Budget = w.first.From, w.first.SmallFrom, w.first.Budget
+	}
+	return o
+}
+
+// raise brings both machines to the newest format version.
+func (w *twins) raise() {
+	w.index, w.sequence = w.index+1, w.sequence+1
+	origin := statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: w.sequence}
+	for _, m := range []*statemachine.Machine{w.leader, w.follower} {
+		m.Apply(w.index, 1, &statemachine.Envelope{Origin: origin, Raise: format.Newest}, false)
+		m.Publish()
 	}
 }
 
@@ -247,7 +281,7 @@ func (w *twins) snapshots(t *rapid.T) {
 	if rapid.Bool().Draw(t, "values are named") {
 		a = namingSnapshotOf(t, w.leader)
 	}
-	outside := w.files.outside(t)
+	outside := w.outside(t)
 	restored, err := statemachine.RestoreWith(bytes.NewReader(a), format.Newest, outside)
 	if err != nil {
 		t.Fatalf("restore: %v", err)
@@ -324,8 +358,12 @@ func (w *twins) end(t *rapid.T) {
 func TestMachine_AnswersAsTheModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &twins{leader: statemachine.New(), follower: statemachine.New(), model: model.New(), files: newValueFiles()}
-		w.leader.KeepOutside(w.files.outside(t))
-		w.follower.KeepOutside(w.files.outside(t))
+		w.alike = rapid.Bool().Draw(t, "alike")
+		w.leader.KeepOutside(w.outside(t))
+		w.follower.KeepOutside(w.outside(t))
+		if rapid.IntRange(0, 3).Draw(t, "format") > 0 {
+			w.raise()
+		}
 		t.Repeat(map[string]func(*rapid.T){
 			"apply":   w.apply,
 			"apply2":  w.apply,

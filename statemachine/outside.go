@@ -135,9 +135,8 @@ type outsiders struct {
 	files      map[uint32]FileUse // those of which something is needed
 	inFiles    int64              // bytes that are needed of all files
 	bytes      int64              // of all key-values that lie outside
-	// absent counts those that are in the files only, and brought are those that an entry needs.
-	absent  int
-	brought []fresh
+	// absent counts those that are in the files only.
+	absent int
 	// lastNamed is the highest number of a file that the snapshot names of which the store was built.
 	lastNamed uint32
 	// replaced are the last key-values that got a newer version: see Replaced.

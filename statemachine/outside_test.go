@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"pgregory.net/rapid"
 
 	"github.com/detcd/detcd/statemachine"
@@ -61,7 +62,7 @@ func (f *valueFiles) ReadPiece(at statemachine.Piece, size int, base func() ([]b
 func (f *valueFiles) outside(t *rapid.T) statemachine.Outside {
 	o := statemachine.Outside{From: rapid.IntRange(0, 3).Draw(t, "outside from"), Files: f}
 	if rapid.Bool().Draw(t, "small values leave") {
-		o.Budget, o.SmallFrom = 1, rapid.IntRange(0, o.From).Draw(t, "small ones from")
+		o.Budget, o.SmallFrom = 1, rapid.IntRange(1, max(1, o.From)).Draw(t, "small ones from")
 	}
 	o.AgingFrom = rapid.IntRange(0, 1).Draw(t, "replaced ones from")
 	if rapid.Bool().Draw(t, "written as the machine is built") {
@@ -137,21 +138,20 @@ func (w *twins) age(t *rapid.T) {
 	}
 }
 
-// prepare brings what an entry needs. Then no effect of it waits for the disk, and no answer to an only
-// request that is no transaction.
-func (w *twins) prepare(t *rapid.T, m *statemachine.Machine, e *statemachine.Envelope, want bool) {
-	w.files.fails = nil
-	for absent := m.Needs(e, want); len(absent) > 0; absent = m.Needs(e, want) {
-		for i := range absent {
-			if err := absent[i].Read(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		m.Bring(absent)
+// find has the leader make the findings of a request: of its newest view, or of one that is held.
+func (w *twins) find(t *rapid.T, r *pb.InternalRaftRequest) *pb.InternalRaftRequest {
+	if needs, _ := w.leader.NeedsFindings(r); !needs {
+		return r
 	}
-	if !want || len(e.Requests) == 1 && e.Requests[0].Txn == nil {
-		w.files.fails = errors.New("the disk is read in a turn")
+	view := w.leader.Publish()
+	if len(w.held) > 0 && rapid.Bool().Draw(t, "old findings") {
+		view = w.held[rapid.IntRange(0, len(w.held)-1).Draw(t, "of")].view
 	}
+	with, err := view.WithFindings(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return with
 }
 
 func namingSnapshotOf(t *rapid.T, m *statemachine.Machine) []byte {

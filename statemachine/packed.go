@@ -25,7 +25,7 @@ type PackedFiles interface {
 var markLeftPacked = mark.Rare("a value of a large answer stays compressed until it is sent")
 
 // LoadPacked is Load, but may leave values compressed: see Packed.
-func (r *RangeResult) LoadPacked() error {
+func (r *RangeResult) LoadPacked() (unread error) {
 	files, can := r.store.values.Files.(PackedFiles)
 	if !can || r.keysOnly || !r.outside {
 		return r.Load()
@@ -43,12 +43,12 @@ func (r *RangeResult) LoadPacked() error {
 		if err == nil && len(body) < int(o.size) {
 			markLeftPacked.Hit()
 			r.packed = true
-		} else if err = r.store.verify(v, body, err); err != nil {
-			return err
+		} else {
+			unread = cmp.Or(unread, r.store.verify(v, body, err))
 		}
 		bodies[p.index] = body
 	}
-	return nil
+	return unread
 }
 
 // placed is a key-value of an answer, and where it lay a moment ago.

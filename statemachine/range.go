@@ -2,7 +2,9 @@ package statemachine
 
 import (
 	"bytes"
+	"cmp"
 	"math"
+	"slices"
 	"sort"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -26,7 +28,6 @@ type reader struct {
 type RangeResult struct {
 	Revision int64 // for the header: that of the head, even if an older revision was read
 	Count    int64 // keys in the range, including those that the limit and the filters leave out
-	More     bool  // the limit cut something off
 
 	versions []*version
 	store    *store
@@ -35,12 +36,15 @@ type RangeResult struct {
 	size int
 	// outside says that some of it may lie outside of the blocks, and bodies are those key-values, once
 	// Load has brought them.
-	outside  bool
 	bodies   *[][]byte
+	outside  bool
+	More     bool // the limit cut something off
 	packed   bool // some bodies are still compressed: see LoadPacked
 	keysOnly bool
 	hasLease bool // of a keys-only answer: whether it carries the lease, see keysOnlyFields
-	one      [1]*version
+	// unordered is the request while the versions are still to be sorted by value, and cut.
+	unordered *pb.RangeRequest
+	one       [1]*version
 }
 
 // Len is the number of key-values in the answer.
@@ -54,6 +58,18 @@ var (
 // Range answers req; its errors are ErrGRPCCompacted, ErrGRPCFutureRev and, where the order is that
 // of values, a ValueError.
 func (rd *reader) Range(req *pb.RangeRequest) (*RangeResult, error) {
+	res, err := rd.gather(req)
+	if err == nil {
+		err = res.order()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return res, nil
+}
+
+// gather is Range, but reads no value: it leaves a sort by value to RangeResult.order.
+func (rd *reader) gather(req *pb.RangeRequest) (*RangeResult, error) {
 	rev := req.GetRevision()
 	switch {
 	case rev > rd.rev:
@@ -86,19 +102,38 @@ func (rd *reader) Range(req *pb.RangeRequest) (*RangeResult, error) {
 	if hasRevisionFilter(req) {
 		res.versions, res.size = filter(res.versions, req), 0
 	}
-	values, err := rd.toSort(res.versions, req)
-	if err != nil {
-		return nil, err
-	}
-	if req.GetLimit() != 1 || !firstToFront(res.versions, req, values) {
-		sortVersions(res.versions, req, values)
-	}
-	if n := req.GetLimit(); n > 0 && int64(len(res.versions)) > n {
-		res.versions, res.More, res.size = res.versions[:n], true, 0
-	}
 	// etcd answers a keys-only request from its index, which knows no leases. Only to sort by value it reads the key-values, with their leases.
 	res.keysOnly, res.hasLease = req.GetKeysOnly(), req.GetSortTarget() == pb.RangeRequest_VALUE
+	if req.GetSortTarget() == pb.RangeRequest_VALUE && len(res.versions) > 1 {
+		res.unordered = req
+		return res, nil
+	}
+	sortFor(req, res.versions, lessBy(req.GetSortTarget()))
+	res.cut(req.GetLimit())
 	return res, nil
+}
+
+// order sorts by value, where that is still to be done. It may wait for the disk.
+func (r *RangeResult) order() error {
+	if r.unordered == nil {
+		return nil
+	}
+	// Equal values come out in an order that depends on the order before. So a failure leaves that.
+	by, sorted := newByValue(r.store, r.versions), slices.Clone(r.versions)
+	if sortFor(r.unordered, sorted, by.less); by.err != nil {
+		return by.err
+	}
+	r.versions = sorted
+	r.cut(r.unordered.GetLimit())
+	r.unordered = nil
+	return nil
+}
+
+// cut leaves out what is beyond a limit; 0: there is none.
+func (r *RangeResult) cut(limit int64) {
+	if limit > 0 && int64(len(r.versions)) > limit {
+		r.versions, r.More, r.size = r.versions[:limit], true, 0
+	}
 }
 
 func (rd *reader) rangeOne(res *RangeResult, key []byte, rev int64) {
@@ -123,6 +158,15 @@ func (rd *reader) get(key []byte, rev int64) *version {
 		return rd.store.at(chain, rev)
 	}
 	return nil
+}
+
+// each is visit at the head, for a span that may be one key.
+func (rd *reader) each(s span, f func(v *version) bool) {
+	if !s.point {
+		rd.visit(s, rd.rev, f)
+	} else if v := rd.get(s.from, rd.rev); v != nil {
+		f(v)
+	}
 }
 
 // visit calls f with each version in s at rev, in key order, until f returns false.
@@ -225,44 +269,22 @@ func passesFilters(v *version, r *pb.RangeRequest) bool {
 		inside(f.create, r.GetMinCreateRevision(), r.GetMaxCreateRevision())
 }
 
-// sortVersions sorts vs, which come in the order of keys. It uses sort.Sort and compares by the target alone, as etcd does: so versions that are equal
+// sortFor sorts vs, which come in the order of keys, as far as r needs it. It uses sort.Sort and compares by the target alone, as etcd does: so versions that are equal
 // in the target come out in etcd's order, too.
-func sortVersions(vs []*version, r *pb.RangeRequest, values sortValues) {
-	order, target := r.GetSortOrder(), r.GetSortTarget()
-	if target == pb.RangeRequest_KEY && order != pb.RangeRequest_DESCEND {
-		return
-	}
-	by := &byTarget{vs: vs, less: lessBy(target, values)}
+func sortFor(r *pb.RangeRequest, vs []*version, less func(a, b *version) bool) {
+	descends := r.GetSortOrder() == pb.RangeRequest_DESCEND
 	switch {
-	case by.less == nil:
-	case order == pb.RangeRequest_DESCEND:
-		sort.Sort(sort.Reverse(by))
+	case less == nil, len(vs) < 2, r.GetSortTarget() == pb.RangeRequest_KEY && !descends:
+	case r.GetLimit() == 1 && firstToFront(vs, descends, less):
+	case descends:
+		sort.Sort(sort.Reverse(&byTarget{vs, less}))
 	default:
-		sort.Sort(by)
+		sort.Sort(&byTarget{vs, less})
 	}
 }
 
-// sortValues are the values of versions that are sorted by them. They are looked up, never ranged.
-type sortValues map[*version][]byte
-
-// toSort reads the values if r sorts by them.
-func (rd *reader) toSort(vs []*version, r *pb.RangeRequest) (sortValues, error) {
-	if r.GetSortTarget() != pb.RangeRequest_VALUE || len(vs) < 2 {
-		return nil, nil
-	}
-	values := make(sortValues, len(vs))
-	for _, v := range vs {
-		kv, err := rd.store.whole(v)
-		if err != nil {
-			return nil, err
-		}
-		values[v] = readKeyValue(kv).value
-	}
-	return values, nil
-}
-
-// lessBy returns the comparison for a sort target. It is nil for an unknown target, which CheckRange refuses.
-func lessBy(target pb.RangeRequest_SortTarget, values sortValues) func(a, b *version) bool {
+// lessBy returns the comparison for a sort target. It is nil for values (see byValue), and for an unknown target, which CheckRange refuses.
+func lessBy(target pb.RangeRequest_SortTarget) func(a, b *version) bool {
 	switch target {
 	case pb.RangeRequest_KEY:
 		return func(a, b *version) bool { return bytes.Compare(a.key(), b.key()) < 0 }
@@ -272,23 +294,17 @@ func lessBy(target pb.RangeRequest_SortTarget, values sortValues) func(a, b *ver
 		return func(a, b *version) bool { return a.fields().create < b.fields().create }
 	case pb.RangeRequest_MOD:
 		return func(a, b *version) bool { return a.main() < b.main() }
-	case pb.RangeRequest_VALUE:
-		return func(a, b *version) bool { return bytes.Compare(values[a], values[b]) < 0 }
 	}
 	return nil
 }
 
-// firstToFront puts the version first that sortVersions would put first, without sorting the others. Clients that wait for a lock ask for no more. It
+// firstToFront puts the version first that a sort would put first, without sorting the others. Clients that wait for a lock ask for no more. It
 // returns false if only the sort can tell which version comes first, because several are equal.
-func firstToFront(vs []*version, r *pb.RangeRequest, values sortValues) bool {
-	less := lessBy(r.GetSortTarget(), values)
-	if less == nil || len(vs) == 0 || r.GetSortTarget() == pb.RangeRequest_KEY && r.GetSortOrder() != pb.RangeRequest_DESCEND {
-		return false
-	}
+func firstToFront(vs []*version, descends bool, less func(a, b *version) bool) bool {
 	first, equals := 0, false
 	for i := 1; i < len(vs); i++ {
 		a, b := vs[i], vs[first]
-		if r.GetSortOrder() == pb.RangeRequest_DESCEND {
+		if descends {
 			a, b = b, a
 		}
 		switch {
@@ -315,8 +331,8 @@ func (s *byTarget) Swap(i, j int)      { s.vs[i], s.vs[j] = s.vs[j], s.vs[i] }
 
 // Load brings the values that are not in memory. The view that the answer was made of must still be
 // pinned, and all that returns values needs this call before. It may wait for the disk; its error is
-// a ValueError.
-func (r *RangeResult) Load() error {
+// a ValueError. It goes on after one, so that all damage is found in one go.
+func (r *RangeResult) Load() (unread error) {
 	if r.keysOnly || !r.outside {
 		return nil
 	}
@@ -328,12 +344,9 @@ func (r *RangeResult) Load() error {
 			r.bodies = new(make([][]byte, len(r.versions)))
 		}
 		kv, err := r.store.whole(v)
-		if err != nil {
-			return err
-		}
-		(*r.bodies)[i] = kv
+		(*r.bodies)[i], unread = kv, cmp.Or(unread, err)
 	}
-	return nil
+	return unread
 }
 
 // kv is the i-th key-value as stored.
@@ -349,15 +362,8 @@ func (r *RangeResult) kv(i int) []byte {
 
 // Response is the answer as a message. Its header holds only the revision. Its keys and values share the stored bytes.
 func (r *RangeResult) Response() *pb.RangeResponse {
-	resp := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: r.Revision}, Count: r.Count, More: r.More}
-	if len(r.versions) == 0 {
-		return resp
-	}
-	resp.Kvs = make([]*mvccpb.KeyValue, len(r.versions))
-	for i := range r.versions {
-		resp.Kvs[i] = r.KeyValue(i)
-	}
-	return resp
+	header := &pb.ResponseHeader{Revision: r.Revision}
+	return &pb.RangeResponse{Header: header, Count: r.Count, More: r.More, Kvs: r.keyValues()}
 }
 
 // KeyValue is the i-th key-value of the answer; it shares the stored bytes.

@@ -161,7 +161,7 @@ func (t *txnRun) updates(r *pb.TxnRequest, d *draft) bool {
 	for _, op := range t.branch(r) {
 		switch o := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestPut:
-			all = d.update(&t.before, o.RequestPut) && all
+			all = d.update(&t.before.reader, o.RequestPut) && all
 		case *pb.RequestOp_RequestTxn:
 			all = t.updates(o.RequestTxn, d) && all // the walk has to go on
 		}
@@ -292,7 +292,7 @@ func (v *View) Spares(r *pb.InternalRaftRequest) bool {
 		if comparesValues(r.Txn) {
 			return true
 		}
-		t := txnRun{before: v.keys}
+		t := txnRun{before: decider{reader: v.keys}}
 		t.decide(r.Txn)
 		t.next = 0
 		updates = t.updates(r.Txn, d)

@@ -29,6 +29,7 @@ import (
 //	A  alarm; by type and member. From format version 7 on also its reserve, if it has one (reserve.go)
 //	U  user; by name
 //	P  role, with its permissions; by name
+//	C  contested key or range, from format version 10 on (contested.go)
 //	T  number of records before this one, state hash, xxhash64 of all bytes before this record's hash field
 //
 // All but the last are the items of a Walk, in its order. What the records look like depends on the cluster's format version. (Version 2 differs from 1

@@ -15,9 +15,10 @@ type tables struct {
 	sessions  table[session]    // by proposer
 	members   table[MemberInfo] // by id
 	removed   table[MemberID]
-	alarms    table[alarm] // by type, then member
-	users     table[user]  // by name
-	roles     table[role]  // by name
+	alarms    table[alarm]   // by type, then member
+	users     table[user]    // by name
+	roles     table[role]    // by name
+	contested table[contest] // single keys, then ranges
 }
 
 func newTables(sum *tally) tables {
@@ -69,12 +70,19 @@ func newTables(sum *tally) tables {
 			append: role.append,
 			read:   (*decoder).role,
 		}),
+		contested: newTable(sum, rowType[contest]{
+			letter: 'C',
+			before: contest.before,
+			append: contest.append,
+			read:   (*decoder).contest,
+			bytes:  func(contest) int64 { return 0 }, // clients have not stored it, and can't delete it
+		}),
 	}
 }
 
 // all lists the tables in the order in which snapshots hold them. A new one comes last.
 func (t *tables) all() []replicated {
-	return []replicated{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms, &t.users, &t.roles}
+	return []replicated{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms, &t.users, &t.roles, &t.contested}
 }
 
 func (l Lease) append(b []byte) []byte {

@@ -1,10 +1,6 @@
 package statemachine
 
 import (
-	"bytes"
-	"cmp"
-	"errors"
-
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -21,22 +17,21 @@ import (
 // txnRun is one transaction under way. before is the store before it. m is nil if it only reads, on a view.
 type txnRun struct {
 	m      *Machine
-	before reader
+	before decider
 	want   bool
 	// took says of each transaction whether its compares held, in the order in which a walk meets the nested ones. next is the walk's place.
 	took []bool
 	next int
-	// unread is why a value can't be read that a compare or the answer needs; nil: all were read.
-	unread error
+	// unread is what the answer of a transaction on a view lacks.
+	unread Unread
 }
 
 // txn applies a transaction: one revision for all its changes, none if it changes nothing.
-func (m *Machine) txn(r *pb.TxnRequest, want bool) (*pb.TxnResponse, error) {
-	t := txnRun{m: m, before: m.reader(), want: want, took: m.decisions[:0]}
-	t.decide(r)
-	if m.decisions = t.took; t.unread != nil {
-		m.undecided = t.unread
-		return nil, t.unread
+func (m *Machine) txn(before decider, r *pb.TxnRequest, want bool) (*pb.TxnResponse, error) {
+	t := txnRun{m: m, before: before, want: want, took: m.decisions[:0]}
+	err := t.decide(r)
+	if m.decisions = t.took; err != nil {
+		return nil, err
 	}
 	if err := t.check(r); err != nil {
 		return nil, err
@@ -47,31 +42,32 @@ func (m *Machine) txn(r *pb.TxnRequest, want bool) (*pb.TxnResponse, error) {
 	t.next = 0
 	resp := t.exec(r)
 	m.commit()
-	if err := m.takeUnread(); err != nil || t.unread != nil {
-		return nil, cmp.Or(err, t.unread)
-	}
 	if resp != nil {
 		resp.Header.Revision = m.rev
 	}
 	return resp, nil
 }
 
-// Txn answers a transaction that only reads; see IsReadOnly. It panics on one that writes.
-func (rd *reader) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
+// Txn answers a transaction that only reads; see IsReadOnly. It panics on one that writes. room is
+// told how many bytes the answer takes at most, before any of it is read, and may refuse it.
+func (rd *reader) Txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnResponse, error) {
 	if !IsReadOnly(r) {
 		panic("statemachine: a transaction that writes was asked of a view")
 	}
-	t := txnRun{before: *rd, want: true}
-	if t.decide(r); t.unread != nil {
-		return nil, t.unread
+	t := txnRun{before: decider{reader: *rd}, want: true}
+	if err := t.decide(r); err != nil {
+		return nil, err
 	}
 	if err := t.check(r); err != nil {
 		return nil, err
 	}
 	t.next = 0
 	resp := t.exec(r)
-	if t.unread != nil {
-		return nil, t.unread
+	if err := room(t.unread.bytes()); err != nil {
+		return nil, err
+	}
+	if err := t.unread.Load(); err != nil {
+		return nil, err
 	}
 	resp.Header.Revision = rd.rev
 	return resp, nil
@@ -105,17 +101,20 @@ func (t *txnRun) branch(r *pb.TxnRequest) []*pb.RequestOp {
 	return r.GetFailure()
 }
 
-func (t *txnRun) decide(r *pb.TxnRequest) {
+func (t *txnRun) decide(r *pb.TxnRequest) error {
 	holds, err := t.before.holdAll(r.GetCompare())
 	if err != nil {
-		t.unread = err
+		return err
 	}
 	t.took = append(t.took, holds)
 	for _, op := range t.branch(r) {
 		if nested, ok := op.GetRequest().(*pb.RequestOp_RequestTxn); ok {
-			t.decide(nested.RequestTxn)
+			if err := t.decide(nested.RequestTxn); err != nil {
+				return err
+			}
 		}
 	}
+	return nil
 }
 
 // check walks from the beginning, like exec: callers reset next between the two.
@@ -132,7 +131,7 @@ func (t *txnRun) checkOps(r *pb.TxnRequest) (err error) {
 		case *pb.RequestOp_RequestRange:
 			err = t.before.checkRevision(o.RequestRange.GetRevision())
 		case *pb.RequestOp_RequestPut:
-			err = t.m.checkPut(t.before, o.RequestPut)
+			err = t.m.checkPut(&t.before, o.RequestPut)
 		case *pb.RequestOp_RequestTxn:
 			err = t.checkOps(o.RequestTxn)
 			markNestedRefused.HitIf(err != nil)
@@ -189,7 +188,7 @@ func (t *txnRun) execOp(op *pb.RequestOp) *pb.ResponseOp {
 			answer.Response = &pb.ResponseOp_ResponseRange{ResponseRange: t.execRange(o.RequestRange)}
 		}
 	case *pb.RequestOp_RequestPut:
-		if put := t.m.execPut(o.RequestPut, t.want); t.want {
+		if put := t.m.execPut(&t.before, o.RequestPut, t.want); t.want {
 			answer.Response = &pb.ResponseOp_ResponsePut{ResponsePut: put}
 		}
 	case *pb.RequestOp_RequestDeleteRange:
@@ -205,92 +204,19 @@ func (t *txnRun) execOp(op *pb.RequestOp) *pb.ResponseOp {
 }
 
 func (t *txnRun) execRange(r *pb.RangeRequest) *pb.RangeResponse {
-	rd := t.before
+	rd := t.before.reader
 	if t.m != nil {
 		rd = t.m.reader() // sees the transaction's own changes
 	}
-	resp, err := rd.answer(r)
+	res, err := rd.gather(r)
 	if err != nil {
-		t.failed(err)
-	}
-	return resp
-}
-
-// failed takes the error of a range that was checked before the transaction: a value can't be read.
-func (t *txnRun) failed(err error) {
-	if unread := (*ValueError)(nil); !errors.As(err, &unread) {
 		panic("statemachine: a range that was checked before the transaction failed in it: " + err.Error())
 	}
-	t.unread = err
-}
-
-func (rd *reader) holdAll(cs []*pb.Compare) (bool, error) {
-	for _, c := range cs {
-		if holds, err := rd.holds(c); !holds || err != nil {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
-// holds says whether every key in the compare's range passes. If there is no key, the compare looks at a version whose numbers are all zero; a compare
-// of values fails then. The error is that of a value which can't be read.
-func (rd *reader) holds(c *pb.Compare) (holds bool, err error) {
-	s := newSpan(c.GetKey(), c.GetRangeEnd())
-	found, all := false, true
-	if s.point {
-		if v := rd.get(s.from, rd.rev); v != nil {
-			return rd.passes(c, v)
-		}
+	resp, part := answerOf(res)
+	if t.m != nil {
+		t.m.answerWith(part)
 	} else {
-		rd.visit(s, rd.rev, func(v *version) bool {
-			found = true
-			all, err = rd.passes(c, v)
-			return all
-		})
+		t.unread.parts = append(t.unread.parts, part)
 	}
-	if found {
-		return all, err
-	}
-	return c.GetTarget() != pb.Compare_VALUE && passes(c, keyValueFields{}), nil
-}
-
-func (rd *reader) passes(c *pb.Compare, v *version) (bool, error) {
-	if c.GetTarget() != pb.Compare_VALUE {
-		return passes(c, v.fields()), nil
-	}
-	kv, err := rd.store.whole(v)
-	if err != nil {
-		return false, err
-	}
-	return passes(c, readKeyValue(kv)), nil
-}
-
-// passes compares one version. If target_union is of another kind than the target, it counts as zero. With an unknown target, all are equal. With an
-// unknown result, every comparison passes. So does etcd.
-func passes(c *pb.Compare, f keyValueFields) bool {
-	var result int
-	switch c.GetTarget() {
-	case pb.Compare_VALUE:
-		result = bytes.Compare(f.value, c.GetValue())
-	case pb.Compare_CREATE:
-		result = cmp.Compare(f.create, c.GetCreateRevision())
-	case pb.Compare_MOD:
-		result = cmp.Compare(f.mod, c.GetModRevision())
-	case pb.Compare_VERSION:
-		result = cmp.Compare(f.number, c.GetVersion())
-	case pb.Compare_LEASE:
-		result = cmp.Compare(f.leased, c.GetLease())
-	}
-	switch c.GetResult() {
-	case pb.Compare_EQUAL:
-		return result == 0
-	case pb.Compare_NOT_EQUAL:
-		return result != 0
-	case pb.Compare_GREATER:
-		return result > 0
-	case pb.Compare_LESS:
-		return result < 0
-	}
-	return true
+	return resp
 }

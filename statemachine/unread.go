@@ -1,10 +1,16 @@
 package statemachine
 
 import (
+	"bytes"
+	"cmp"
+	"slices"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark"
 )
 
 // GRPCStatus is what a client is told: the value may be whole on another member.
@@ -12,51 +18,97 @@ func (e *ValueError) GRPCStatus() *status.Status {
 	return status.New(codes.DataLoss, "detcd: "+e.Error()+"; ask another member")
 }
 
-// Undecided returns the error of a value that can't be read here, and by which the last entry had to
-// decide what to do: it compares the value, or keeps it. That request was refused, and has changed
-// nothing. Members that can read the value may have done otherwise. A member reads such values before it
-// applies an entry (see Needs), so that it comes to know before. Asked again, it returns nil.
-func (m *Machine) Undecided() error {
-	err := m.undecided
-	m.undecided = nil
+// Repeats says whether an earlier error, which may be nil, was about the same value.
+func (e *ValueError) Repeats(earlier *ValueError) bool {
+	return earlier != nil && e.Revision == earlier.Revision && bytes.Equal(e.Key, earlier.Key)
+}
+
+// Unread are the key-values that an answer lacks, as they are not in memory. Applying names their
+// versions. Whoever gives the answer reads them later, outside of the turn.
+type Unread struct{ parts []unreadPart }
+
+// unreadPart are versions, and how they come into the answer.
+type unreadPart struct {
+	*RangeResult
+	fill func(*RangeResult)
+}
+
+// Load completes the answer. It may wait for the disk, and any goroutine may call it. The view that
+// was the published one during Apply must be pinned. After its error, a ValueError, it may be called
+// again.
+func (u *Unread) Load() (err error) {
+	u.parts = slices.DeleteFunc(u.parts, func(p unreadPart) bool {
+		unread := p.load()
+		err = cmp.Or(err, unread)
+		return unread == nil
+	})
 	return err
 }
 
-// kept is the value that a put keeps. checkPut has read it, or the same transaction has written it.
-func (m *Machine) kept(v *version) []byte {
-	kv, err := m.store.whole(v)
-	if err != nil {
-		m.undecided = err
+func (p unreadPart) load() error {
+	if err := p.order(); err != nil {
+		return err
+	}
+	if err := p.Load(); err != nil {
+		return err
+	}
+	p.fill(p.RangeResult)
+	return nil
+}
+
+// bytes is how much memory the answer takes at most.
+func (u *Unread) bytes() (sum int64) {
+	for _, p := range u.parts {
+		sum += p.messageBytes()
+	}
+	return sum
+}
+
+var markUnread = mark.New("an answer names values that are not in memory")
+
+// answerWith has versions come into the running request's answer: now, or by Unread.Load.
+func (m *Machine) answerWith(p unreadPart) {
+	if !p.atHand() || p.load() != nil {
+		m.unread.parts = append(m.unread.parts, p)
+	}
+}
+
+// takeUnread returns what the last request's answer lacks; nil: nothing.
+func (m *Machine) takeUnread() *Unread {
+	if len(m.unread.parts) == 0 {
 		return nil
 	}
-	return readKeyValue(kv).value
+	markUnread.Hit()
+	u := new(m.unread)
+	m.unread = Unread{}
+	return u
 }
 
-// answerWith returns a version for an answer. Where it can't be read the request has its effect all
-// the same, as on all other members, and its caller gets the error: see takeUnread.
-func (m *Machine) answerWith(v *version) *mvccpb.KeyValue {
-	kv, err := m.store.keyValue(v)
-	if err != nil {
-		m.unread = err
-	}
-	return kv
+// answerWithFormer is answerWith for versions that the request has replaced or deleted.
+func (m *Machine) answerWithFormer(versions []*version, fill func(*RangeResult)) {
+	m.answerWith(unreadPart{&RangeResult{store: m.store, versions: versions, outside: true}, fill})
 }
 
-// takeUnread returns the error of a value that an answer lacks, once.
-func (m *Machine) takeUnread() error {
-	err := m.unread
-	m.unread = nil
-	return err
+// answerOf returns the answer to a range without its key-values, and the part that brings them.
+func answerOf(res *RangeResult) (*pb.RangeResponse, unreadPart) {
+	resp := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: res.Revision}, Count: res.Count}
+	return resp, unreadPart{res, func(res *RangeResult) { resp.Kvs, resp.More = res.keyValues(), res.More }}
 }
 
-// answer is Range with the answer as a message. It may wait for the disk.
-func (rd *reader) answer(r *pb.RangeRequest) (*pb.RangeResponse, error) {
-	res, err := rd.Range(r)
-	if err == nil {
-		err = res.Load()
+// keyValues are the key-values of a result that is loaded.
+func (r *RangeResult) keyValues() []*mvccpb.KeyValue {
+	if len(r.versions) == 0 {
+		return nil
 	}
-	if err != nil {
-		return nil, err
+	kvs := make([]*mvccpb.KeyValue, len(r.versions))
+	for i := range kvs {
+		kvs[i] = r.KeyValue(i)
 	}
-	return res.Response(), nil
+	return kvs
+}
+
+// atHand says whether order and Load need no disk.
+func (r *RangeResult) atHand() bool {
+	return !r.outside || r.keysOnly && r.unordered == nil ||
+		!slices.ContainsFunc(r.versions, func(v *version) bool { return !r.store.inMemory(v) })
 }

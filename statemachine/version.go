@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"unsafe"
 
@@ -212,6 +213,34 @@ func (s *store) keyValue(v *version) (*mvccpb.KeyValue, error) {
 	return f.message(), nil
 }
 
+// value returns a version's value. It shares the stored bytes. It may wait for the disk.
+func (s *store) value(v *version) ([]byte, error) {
+	kv, err := s.whole(v)
+	return readKeyValue(kv).value, err
+}
+
+// valueSize is the size of a version's value in bytes, wherever it lies.
+func (v *version) valueSize() int {
+	field := v.wholeSize() - v.kvSize() // tag, length and value, where the value lies outside
+	if field == 0 {
+		return len(v.fields().value)
+	}
+	size := field - 2
+	for sizeBytesField(size) > field {
+		size--
+	}
+	return size
+}
+
+// longFrom is the size in bytes from which on a key's newest value may be in the files only.
+func (s *store) longFrom() int {
+	o := &s.values
+	if o.From == 0 {
+		return noneLong
+	}
+	return min(o.From, cmp.Or(o.SmallFrom, o.From))
+}
+
 var markLeaseToLease = mark.New("a key goes from one lease to another")
 
 // put stores a version of key in the running transaction and returns the version that it replaces, if any.
@@ -227,6 +256,7 @@ func (m *Machine) put(key, value []byte, lease int64) (old *version) {
 	} else {
 		m.content += m.enliven(&f).hash()
 	}
+	m.copyIfContested(key, value, f.mod)
 	if oldLease != lease {
 		markLeaseToLease.HitIf(oldLease != 0 && lease != 0)
 		m.detach(oldLease, key)
@@ -243,6 +273,7 @@ func (m *Machine) delete(chain uint32) (old *version) {
 	m.content -= old.hash()
 	m.bury(was.key, chain)
 	m.detach(was.leased, was.key)
+	m.copyIfContested(was.key, nil, 0)
 	return old
 }
 

@@ -123,7 +123,15 @@ func (v *View) CompactRevision() int64 { return v.compacted }
 func (v *View) Range(r *pb.RangeRequest) (*RangeResult, error) { return v.keys.Range(r) }
 
 // Txn answers a transaction for which IsReadOnly holds; it panics on another. Errors are as those of Range.
-func (v *View) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) { return v.keys.Txn(r) }
+func (v *View) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
+	return v.keys.Txn(r, func(int64) error { return nil })
+}
+
+// TxnIfRoom is Txn, but tells room how many bytes the answer takes at most, before any of it is read.
+// An error of room is returned.
+func (v *View) TxnIfRoom(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnResponse, error) {
+	return v.keys.Txn(r, room)
+}
 
 // Sizes are bytes. total is all that is kept: versions as encoded, keys and leases, with a fixed overhead for each. inUse is the part that does not
 // wait to be used again. Nothing waits here, so the two are equal; what compaction removes is in neither.

@@ -18,3 +18,81 @@ func (v *View) RangeWeight(r *pb.RangeRequest) int64 {
 	}
 	return v.bytes / all * keys
 }
+
+// messageOverhead is what a key-value takes as a message, beside its bytes.
+const messageOverhead = 160
+
+// messageBytes is how much memory the result takes as a message, at most. It reads no value.
+func (r *RangeResult) messageBytes() int64 {
+	count, sum := int64(len(r.versions)), int64(r.Size())
+	if limit := r.unordered.GetLimit(); limit > 0 && limit < count {
+		largest := 0
+		for _, v := range r.versions {
+			largest = max(largest, r.encodedSize(v))
+		}
+		count, sum = limit, min(sum, limit*int64(largest))
+	}
+	return sum + count*messageOverhead
+}
+
+// Reach says how many stored values a write may bring into memory: for its answer, or as it keeps
+// them. It tells by the request's shape alone. ranged: they may be any number.
+func Reach(r *pb.InternalRaftRequest) (values int64, ranged bool) {
+	values = brought(r, func(one *pb.RangeRequest) int64 {
+		ranged = ranged || len(one.GetRangeEnd()) > 0 && one.GetLimit() != 1
+		return 1
+	})
+	return values, ranged
+}
+
+// Weigh is about how much memory these take, in bytes, if the write is applied to this view.
+func (v *View) Weigh(r *pb.InternalRaftRequest) int64 {
+	return brought(r, func(one *pb.RangeRequest) int64 {
+		res, err := v.keys.gather(one)
+		if err != nil {
+			return 0
+		}
+		return res.messageBytes()
+	})
+}
+
+// brought adds up what a write brings into memory. Of two branches the heavier one counts.
+func brought(r *pb.InternalRaftRequest, weigh func(*pb.RangeRequest) int64) int64 {
+	return broughtByPut(r.Put, weigh) + broughtByDelete(r.DeleteRange, weigh) + broughtByTxn(r.Txn, weigh)
+}
+
+func broughtByPut(r *pb.PutRequest, weigh func(*pb.RangeRequest) int64) int64 {
+	if !r.GetPrevKv() && !r.GetIgnoreValue() {
+		return 0
+	}
+	return weigh(&pb.RangeRequest{Key: r.Key})
+}
+
+func broughtByDelete(r *pb.DeleteRangeRequest, weigh func(*pb.RangeRequest) int64) int64 {
+	if !r.GetPrevKv() {
+		return 0
+	}
+	return weigh(&pb.RangeRequest{Key: r.Key, RangeEnd: r.RangeEnd})
+}
+
+func broughtByTxn(r *pb.TxnRequest, weigh func(*pb.RangeRequest) int64) (most int64) {
+	for _, ops := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+		var sum int64
+		for _, op := range ops {
+			switch o := op.GetRequest().(type) {
+			case *pb.RequestOp_RequestPut:
+				sum += broughtByPut(o.RequestPut, weigh)
+			case *pb.RequestOp_RequestDeleteRange:
+				sum += broughtByDelete(o.RequestDeleteRange, weigh)
+			case *pb.RequestOp_RequestTxn:
+				sum += broughtByTxn(o.RequestTxn, weigh)
+			case *pb.RequestOp_RequestRange:
+				if !o.RequestRange.GetCountOnly() {
+					sum += weigh(o.RequestRange)
+				}
+			}
+		}
+		most = max(most, sum)
+	}
+	return most
+}

@@ -52,6 +52,9 @@ type Step struct {
 	Look func(*statemachine.View) error
 	// Prepare, unless nil, is work before the way, such as to complete what is proposed. It may take its time: no view is held meanwhile.
 	Prepare func(Secrets) error
+	// heavy has a write weighed before it is proposed: see Pending.weigh. ranged: by a linearized view,
+	// as a member that lags knows nothing of how much a range holds.
+	heavy, ranged bool
 }
 
 // Outcome is what came of the way.

@@ -109,7 +109,7 @@ var Txn = Unary[*pb.TxnRequest, *pb.TxnResponse]{
 			complete(resp.GetHeader(), o.Status)
 			return resp, nil
 		}
-		resp, err := o.View.Txn(r)
+		resp, err := o.View.TxnIfRoom(r, o.roomForMessage)
 		if err != nil {
 			return nil, err
 		}
@@ -144,7 +144,8 @@ func propose(l Limits, r *pb.InternalRaftRequest) (Step, error) {
 	if statemachine.RequestSize(r) > l.MaxRequestBytes {
 		return Step{}, rpctypes.ErrGRPCRequestTooLarge
 	}
-	return Step{Need: Need{Kind: Propose, Request: r}}, nil
+	values, ranged := statemachine.Reach(r)
+	return Step{Need: Need{Kind: Propose, Request: r}, heavy: ranged || values > lightValues, ranged: ranged}, nil
 }
 
 // mayBeStale says whether a read-only transaction may be answered from an old state. A transaction that holds another one may not: etcd puts those through the log,

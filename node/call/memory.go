@@ -24,6 +24,9 @@ const (
 	// sharedValue is from what mean size on key-values leave as they were read: there is no second copy of
 	// them, for which Memory has room.
 	sharedValue = 1 << 10
+	// lightValues is how many stored values a write may bring into memory without being weighed. They
+	// take no more than two requests do.
+	lightValues = 2
 	// streamBytes is what a stream of watches may take: what its client has not read yet.
 	streamBytes = 4 << 20
 )
@@ -50,6 +53,27 @@ func (o *Outcome) roomFor(answer *statemachine.RangeResult) error {
 	}
 	markLargeRefused.Hit()
 	return ErrMemory
+}
+
+// roomForMessage is roomFor for an answer that is made as a message, and then encoded.
+func (o *Outcome) roomForMessage(bytes int64) error {
+	if o.Memory == nil || bytes < int64(o.Limits.largeAnswer()) || o.Memory.Take(bytes) {
+		return nil
+	}
+	markLargeRefused.Hit()
+	return ErrMemory
+}
+
+var markWriteRefused = mark.Rare("a write is refused for want of memory for its answer")
+
+// weigh refuses a write if there is no memory for the values that it brings. Once it is applied it
+// is too late for that.
+func (p *Pending[Req, Resp]) weigh() error {
+	v := p.at.AcquireView()
+	defer v.Release()
+	err := p.outcome.roomForMessage(v.Weigh(p.step.Request))
+	markWriteRefused.HitIf(err != nil)
+	return err
 }
 
 // largeAnswer is largeAnswer, unless the limits say otherwise.

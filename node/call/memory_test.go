@@ -48,6 +48,49 @@ func TestMemory_LargeReadsAreRefusedWhereThereIsNone(t *testing.T) {
 	}
 }
 
+// What would take more memory than there is, is refused before it has any effect.
+func TestMemory_LargeAnswersOfTransactionsAndDeletesAreRefused(t *testing.T) {
+	c := newCluster(t, 1)
+	for _, key := range []string{"a", "b", "c"} {
+		c.append(putKey(key, string(make([]byte, 1000))))
+	}
+	c.settle()
+	left := bounded(2500)
+	g := &call.Gate{Limits: call.DefaultLimits(), Memory: &left}
+	g.Limits.LargeAnswer = 1500
+	get := func(r *pb.RangeRequest) *pb.RequestOp {
+		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
+	}
+	put := func(r *pb.PutRequest) *pb.RequestOp {
+		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}
+	}
+	txn := func(ops ...*pb.RequestOp) error {
+		return unaryAt(&call.Txn, &pb.TxnRequest{Success: ops})(g, c.members[0], call.Caller{})
+	}
+	remove := func(prev bool) error {
+		r := &pb.DeleteRangeRequest{Key: []byte("a"), RangeEnd: []byte("d"), PrevKv: prev}
+		return unaryAt(&call.DeleteRange, r)(g, c.members[0], call.Caller{})
+	}
+	keep := func(key string) *pb.RequestOp { return put(&pb.PutRequest{Key: []byte(key), IgnoreValue: true}) }
+	all, write := get(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("d")}), put(&pb.PutRequest{Key: []byte("x")})
+	revision := func() int64 {
+		v := c.members[0].AcquireView()
+		defer v.Release()
+		return v.Revision()
+	}
+	for i, err := range []error{remove(true), txn(all), txn(write, all), txn(keep("a"), keep("b"), keep("c"))} {
+		if !errors.Is(err, call.ErrMemory) || revision() != 4 {
+			t.Errorf("request %d: error %v", i, err)
+		}
+	}
+	first := get(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("d"), Limit: 1,
+		SortTarget: pb.RangeRequest_VALUE, SortOrder: pb.RangeRequest_DESCEND})
+	keys := get(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("d"), KeysOnly: true})
+	if err := errors.Join(txn(first), txn(write, keys), txn(keep("a")), remove(false)); err != nil {
+		t.Errorf("small answers: error %v", err)
+	}
+}
+
 // A client whose renewals are refused loses its lease.
 func TestMemory_NewWatchesAreRefusedAndRenewalsAreNot(t *testing.T) {
 	c := newCluster(t, 1)

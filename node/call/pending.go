@@ -191,6 +191,7 @@ const (
 	catchesUp          // the member does not know yet what the caller's token rests on
 	isJudged           // a linearized view says whether the caller may make the call
 	isPrepared         // the request is completed
+	isWeighed          // there is memory for the answer of a write
 )
 
 // Begin takes a call through the gate as far as the way: see Gate.
@@ -238,7 +239,7 @@ func (p *Pending[Req, Resp]) waitFor(s stage, kind Kind) {
 // goOn takes a call on whose caller is known.
 func (p *Pending[Req, Resp]) goOn() {
 	p.first = p.first || p.who.administers(p.at)
-	if p.mustBeJudged() {
+	if p.step.ranged && p.gate.Memory != nil || p.mustBeJudged() {
 		p.waitFor(isJudged, Linearize)
 		return
 	}
@@ -284,6 +285,11 @@ func (p *Pending[Req, Resp]) complete() {
 	if p.err = p.gate.refuseWrite(p.step.Kind, p.at); p.err != nil {
 		return
 	}
+	if p.step.heavy && p.gate.Memory != nil {
+		p.step.heavy = false
+		p.waitFor(isWeighed, Work)
+		return
+	}
 	if p.step.Prepare != nil && p.stage != isPrepared {
 		p.waitFor(isPrepared, Work)
 		p.need.Slow = true
@@ -315,6 +321,10 @@ func (p *Pending[Req, Resp]) advance(r Result) {
 		}
 	case isJudged:
 		if p.err = p.judgeEarly(r.View); p.err == nil {
+			p.complete()
+		}
+	case isWeighed:
+		if p.err = p.weigh(); p.err == nil {
 			p.complete()
 		}
 	case isPrepared:
@@ -359,13 +369,14 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		p.advance(r)
 		return
 	}
-	had := p.need.Kind
+	had, awaited := p.need.Kind, p.need.Value
 	p.need = Need{}
 	o := &p.outcome
 	if had == AwaitValue {
 		o.Status = p.at.Status() // the term may be another one by now
 		if p.err = Impatient(r.Err, p.step.Kind); p.err == nil {
 			p.finish()
+			p.awaitValue(awaited)
 		}
 		return
 	}
@@ -400,7 +411,7 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		p.finish()
 	}
 	if p.err != nil && o.View != nil {
-		p.awaitValue()
+		p.awaitValue(nil)
 	}
 }
 
@@ -415,8 +426,9 @@ func (p *Pending[Req, Resp]) finish() {
 }
 
 // awaitValue has a call wait whose answer has a damaged value. It is answered from the same view then.
-func (p *Pending[Req, Resp]) awaitValue() {
-	if v := (*statemachine.ValueError)(nil); errors.As(p.err, &v) {
+// The value that it has just waited for in vain is lost.
+func (p *Pending[Req, Resp]) awaitValue(awaited *statemachine.ValueError) {
+	if v := (*statemachine.ValueError)(nil); errors.As(p.err, &v) && !v.Repeats(awaited) {
 		p.need, p.err = Need{Kind: AwaitValue, Value: v}, nil
 	}
 }

@@ -7,6 +7,8 @@
 package readonly
 
 import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -36,6 +38,18 @@ func (m Machine) CompactRevision() int64 { return m.of.CompactRevision() }
 func (m Machine) Compacting() bool       { return m.of.Compacting() }
 func (m Machine) ValuesOutside() int64   { return m.of.ValuesOutside() }
 func (m Machine) ValuesInFiles() int64   { return m.of.ValuesInFiles() }
+
+func (m Machine) Unpublished() bool { return m.of.Unpublished() }
+
+// What requests depend on.
+
+func (m Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
+	return m.of.NeedsFindings(r)
+}
+
+func (m Machine) LacksFindings(r *pb.InternalRaftRequest) bool { return m.of.LacksFindings(r) }
+
+func (m Machine) Damage(e *statemachine.Envelope) []*statemachine.ValueError { return m.of.Damage(e) }
 
 // The members, and what they have proposed.
 

@@ -36,10 +36,12 @@ const (
 	Reserve
 	// Authors has who wrote each version of a key, from where and when, in entries and in the state.
 	Authors
-	// Departures has the state say which removed members may still be needed for a vote. Members
-	// without a leader tell each other what is committed, and a batch is sent to the leader of one
-	// term. Entries are as before.
+	// Departures has the state say which removed members may still be needed for a vote. A batch is
+	// sent to the leader of one term. Builds that read it give hints (node/hints.go). Entries are as before.
 	Departures
+	// Findings has an entry carry what its proposer has read of long values, and the state hold the
+	// keys that are contested.
+	Findings
 )
 
 const (
@@ -68,6 +70,7 @@ var table = [...]Parts{
 	Reserve:    {Envelope: Users, State: Reserve},
 	Authors:    {Envelope: Authors, State: Authors},
 	Departures: {Envelope: Authors, State: Departures},
+	Findings:   {Envelope: Findings, State: Findings},
 }
 
 // Parts returns the formats that belong to v, which must be a version that this package names.

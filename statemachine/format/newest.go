@@ -2,4 +2,4 @@
 
 package format
 
-const newest = Departures
+const newest = Findings

@@ -2,4 +2,4 @@
 
 package format
 
-const newest = Departures - 1
+const newest = Findings - 1

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// dependent is a request whose effect depends on long values. This member reads them, and proposes
+// the request with its findings (statemachine/findings.go). Where one has changed before the entry is
+// applied, the request is put off, and all begins again. Its caller sees nothing of that.
+type dependent struct {
+	proposals *proposals
+	rank      Rank
+	request   *pb.InternalRaftRequest // as it came: each try proposes a copy
+	start     port.Instant
+	done      func(Applied, error)
+}
+
+// try makes the findings: at once if that is quick, else in a lane.
+func (d *dependent) try() {
+	p := d.proposals
+	if _, slow := p.machine.NeedsFindings(d.request); slow || p.machine.Unpublished() {
+		p.coldReads.find(d.rank, d.request, d.found)
+		return
+	}
+	d.found(p.machine.Published().WithFindings(d.request))
+}
+
+func (d *dependent) found(request *pb.InternalRaftRequest, err error) {
+	if err != nil {
+		d.proposals.later(func() { d.done(Applied{}, err) })
+		return
+	}
+	d.proposals.enqueue(d.rank, request, d.applied)
+}
+
+func (d *dependent) applied(a Applied, err error) {
+	p := d.proposals
+	switch {
+	case err != statemachine.ErrPutOff:
+		d.done(a, err)
+	case p.now().Sub(d.start) >= p.config.RequestTimeout:
+		d.done(Applied{}, ErrNotProposed)
+	default:
+		d.try()
+	}
+}
+
+var markUnfound = mark.Rare("the format version was raised while a request without findings waited")
+
+// sendBackUnfound has those requests of a flight try again that were made for a format version
+// without findings, if the cluster has a newer one by now.
+func (p *proposals) sendBackUnfound(f *batchFlight) {
+	lacks := func(r proposed) bool { return p.machine.LacksFindings(r.ask.request) }
+	if p.machine.Format() >= format.Findings && slices.ContainsFunc(f.requests, lacks) {
+		markUnfound.Hit()
+		p.window.giveUpSome(f, lacks, statemachine.ErrPutOff)
+	}
+}

@@ -1,0 +1,220 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// longValue is what the key "cold" has in the clusters of withColdValue.
+var longValue = incompressible(1, 600)
+
+// withColdValue returns the leader of a cluster of a format version. On each member the value of
+// "cold" lies in the first file of values, and a snapshot names it.
+func withColdValue(t *testing.T, members int, known format.Version) (*cluster, *seat) {
+	t.Helper()
+	c := newSeats(t, members, func(c *Config) {
+		c.Limits.ValuesFrom, c.Limits.ValueMemory, c.ScrubInterval = 100, 1, time.Hour
+	})
+	for _, s := range c.seats {
+		s.known = known
+		s.open()
+	}
+	l := c.elect(1)
+	c.until("the format version is raised", func() bool { return l.member.machine.Format() == known })
+	l.apply(putValue("cold", longValue))
+	c.run(time.Second)
+	for _, s := range c.seats {
+		s.turn(s.member.snapshots.renew)
+	}
+	c.run(time.Second)
+	return c, l
+}
+
+// spoilCold damages the value of "cold" on the disks of some members.
+func spoilCold(seats ...*seat) {
+	for _, s := range seats {
+		if n := s.spoil(1); n != 1 {
+			s.c.t.Fatalf("%d values are in the first file of member %v", n, s.id)
+		}
+	}
+}
+
+// putIf puts the key "won" if the value of "cold" is to longValue as result says.
+func putIf(result pb.Compare_CompareResult) *pb.InternalRaftRequest {
+	compare := &pb.Compare{Key: []byte("cold"), Target: pb.Compare_VALUE, Result: result,
+		TargetUnion: &pb.Compare_Value{Value: []byte(longValue)}}
+	won := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put("won", 0).Put}}
+	return &pb.InternalRaftRequest{Txn: &pb.TxnRequest{Compare: []*pb.Compare{compare}, Success: []*pb.RequestOp{won}}}
+}
+
+func takeCold() *pb.InternalRaftRequest {
+	return &pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("cold"), PrevKv: true}}
+}
+
+// A start applies the log again. What an entry did then, it does now, whatever the disk has lost.
+func TestFindings_AnEntryDoesTheSameWithoutItsValue(t *testing.T) {
+	c, s := withColdValue(t, 1, format.Newest)
+	s.apply(putIf(pb.Compare_EQUAL))
+	spoilCold(s)
+	s.apply(put("later", 0))
+	revision := s.member.machine.Revision()
+	s.reopened()
+	c.leader().apply(put("last", 0))
+	if !s.holds("won") || s.member.machine.Revision() != revision+1 || s.failed != nil {
+		t.Errorf("won: %v; revision %d, want %d; the member has ended with %v", s.holds("won"), s.member.machine.Revision(), revision+1, s.failed)
+	}
+}
+
+// What depends on a value that nobody has is refused, and all else goes on. So it is before the
+// format version has a place for findings.
+func TestFindings_ALostValueStopsNobody(t *testing.T) {
+	for _, known := range []format.Version{format.Authors, format.Newest} {
+		for _, members := range []int{1, 3} {
+			c, l := withColdValue(t, members, known)
+			spoilCold(c.seats...)
+			for _, r := range []*pb.InternalRaftRequest{keepValue("cold"), putIf(pb.Compare_EQUAL)} {
+				o := l.propose(r)
+				c.until("it is answered", o.come)
+				if unread := (*statemachine.ValueError)(nil); !errors.As(o.err, &unread) || string(unread.Key) != "cold" {
+					t.Errorf("format %d, %d members: error %v, want one that names the value", known, members, o.err)
+				}
+			}
+			l.apply(putValue("cold", longValue))
+			if l.apply(putIf(pb.Compare_EQUAL)); l.member.machine.Revision() != 4 {
+				t.Errorf("format %d, %d members: revision %d", known, members, l.member.machine.Revision())
+			}
+		}
+	}
+}
+
+func TestFindings_OnlyTheProposerNeedsTheValue(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Newest)
+	spoilCold(c.seats[1:]...)
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == kindValue }
+	l.apply(putIf(pb.Compare_EQUAL))
+	l.apply(keepValue("cold"))
+	c.run(time.Second)
+	for _, s := range c.seats {
+		if !s.holds("won") || s.member.machine.StateHash() != l.member.machine.StateHash() {
+			t.Errorf("member %v is at revision %d, and has ended with %v", s.id, s.member.machine.Revision(), s.failed)
+		}
+	}
+}
+
+func TestFindings_ADamagedValueComesFromAnotherMember(t *testing.T) {
+	for _, request := range []*pb.InternalRaftRequest{putIf(pb.Compare_EQUAL), takeCold()} {
+		_, l := withColdValue(t, 3, format.Newest)
+		spoilCold(l)
+		switch r := l.apply(request).Response.(type) {
+		case *pb.TxnResponse:
+			if !r.GetSucceeded() {
+				t.Error("the compare fails")
+			}
+		case *pb.DeleteRangeResponse:
+			if len(r.PrevKvs) != 1 || string(r.PrevKvs[0].Value) != longValue {
+				t.Errorf("the answer is %v", r)
+			}
+		}
+	}
+}
+
+// The leader puts a key without rest. A follower's findings are always out of date.
+func TestFindings_AHotKeyStarvesNobody(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Newest)
+	var o *outcome[Applied]
+	var write func(i int)
+	write = func(i int) {
+		l.member.Propose(Rank{}, putValue("cold", incompressible(i, 600)), func(Applied, error) {
+			if !o.come() {
+				write(i + 1)
+			}
+		})
+	}
+	for _, request := range []*pb.InternalRaftRequest{keepValue("cold"), putIf(pb.Compare_NOT_EQUAL)} {
+		l.fill(100) // the contest of before is over
+		o = &outcome[Applied]{}
+		l.turn(func() { write(2); write(30_000) })
+		c.run(10 * hop)
+		f, entries := c.seat(2), 0
+		before := len(l.entries)
+		f.turn(func() { f.member.Propose(Rank{}, request, o.is(c)) })
+		c.until("it is answered", o.come)
+		c.run(time.Second)
+		for _, e := range l.entries[before:] {
+			if e.batch != nil && e.batch.Proposer == 2 {
+				entries++
+			}
+		}
+		if o.err != nil || entries != 2 {
+			t.Errorf("error %v after %d entries, want one that is put off and one that counts", o.err, entries)
+		}
+	}
+}
+
+// A request waits for a leader without findings, and the format version is raised meanwhile.
+func TestFindings_AreMadeAnewAfterARaise(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Findings-1)
+	for _, s := range c.seats {
+		s.known = format.Newest
+		s.reopened()
+	}
+	f := c.seat(3)
+	reading := f.hang(&f.member.ports.ValueLane)
+	c.elect(1)
+	o := f.propose(keepValue("cold"))
+	c.until("the format version is raised", func() bool { return f.member.machine.Format() == format.Newest })
+	reading.release()
+	c.until("it is answered", o.come)
+	c.run(time.Second)
+	for _, e := range l.entries {
+		if e.index == o.value.Index && !l.member.machine.LacksFindings(e.batch.Requests[0]) {
+			return
+		}
+	}
+	t.Errorf("it is answered with %v, by entry %d, which has no findings", o.err, o.value.Index)
+}
+
+// An answer waits for the disk. Later entries are applied meanwhile, also one that compacts its value.
+func TestColdReads_OnlyTheAnswerWaits(t *testing.T) {
+	c, s := withColdValue(t, 1, format.Newest)
+	reading := s.hang(&s.member.ports.ValueLane)
+	o := s.propose(takeCold())
+	for i := range 3 {
+		s.apply(put(fmt.Sprint(i), 0))
+	}
+	s.apply(compact(s.member.machine.Revision(), false))
+	if c.run(3 * time.Second); o.come() {
+		t.Fatalf("it is answered with %v before its value is read", o.err)
+	}
+	reading.release()
+	c.until("it is answered", o.come)
+	if r, _ := o.value.Response.(*pb.DeleteRangeResponse); len(r.GetPrevKvs()) != 1 || string(r.PrevKvs[0].Value) != longValue {
+		t.Errorf("the answer is %v, error %v", r, o.err)
+	}
+}
+
+// A disk hangs. What was not proposed certainly has no effect, of the other nobody knows, and no view
+// stays pinned.
+func TestColdReads_TimeOut(t *testing.T) {
+	c, s := withColdValue(t, 1, format.Newest)
+	reading := s.hang(&s.member.ports.ValueLane)
+	kept, taken := s.propose(keepValue("cold")), s.propose(takeCold())
+	c.run(time.Minute)
+	reading.release()
+	s.apply(put("a", 0))
+	c.run(time.Second)
+	if kept.times != 1 || !CertainlyNotApplied(kept.err) || taken.times != 1 || taken.err == nil || CertainlyNotApplied(taken.err) {
+		t.Errorf("answered %d times with %v, and %d times with %v", kept.times, kept.err, taken.times, taken.err)
+	}
+	if n := s.member.Status().PinnedViews; n != 0 || s.member.machine.Revision() != 4 {
+		t.Errorf("%d views are pinned, at revision %d", n, s.member.machine.Revision())
+	}
+}

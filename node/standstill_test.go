@@ -1,0 +1,107 @@
+package node
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// All clusters here have a format version without findings.
+
+// Member 3 stands still while the others change the members and go on. Raft must not get ahead of
+// its state meanwhile.
+func TestStandstill_EndsWhenTheValueComes(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Authors)
+	f := c.seat(3)
+	spoilCold(f)
+	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 3 && p[0] == kindValue }
+	l.apply(putIf(pb.Compare_EQUAL))
+	c.until("3 stands still", f.member.standstill.on)
+	before := f.member.raft.BasicStatus()
+	l.changed(statemachine.AddLearner, 4)
+	l.fill(50)
+	c.run(20 * time.Second)
+	if now := f.member.raft.BasicStatus(); now.GetCommit() != before.GetCommit() || now.RaftState != before.RaftState || f.holds("won") {
+		t.Fatalf("raft was at %v, and is at %v", before, now)
+	}
+	c.lose = nil
+	c.until("3 is level", level(l, f))
+	if !f.holds("won") || !slices.Equal(f.member.raftConfiguration().GetLearners(), []uint64{4}) {
+		t.Errorf("won: %v; raft's configuration: %v", f.holds("won"), f.member.raftConfiguration())
+	}
+}
+
+// The transaction was acknowledged. No member can tell what it did when they all start again.
+func TestStandstill_NobodyGuesses(t *testing.T) {
+	for _, members := range []int{1, 3} {
+		c, l := withColdValue(t, members, format.Authors)
+		l.apply(put("before", 0))
+		l.apply(putIf(pb.Compare_EQUAL))
+		l.apply(put("later", 0))
+		c.run(time.Second)
+		spoilCold(c.seats...)
+		for _, s := range c.seats {
+			s.kill()
+		}
+		for _, s := range c.seats {
+			s.open()
+		}
+		c.run(time.Minute)
+		ended := 0
+		for _, s := range c.seats {
+			if s.member.machine.Published().Revision() > 3 {
+				t.Errorf("member %v serves revision %d", s.id, s.member.machine.Published().Revision())
+			}
+			if errors.Is(s.failed, ErrUndecided) && strings.Contains(s.failed.Error(), "--to-revision 3 ") {
+				ended++
+			} else {
+				t.Logf("member %v has ended with %v", s.id, s.failed)
+			}
+		}
+		if ended != members {
+			t.Errorf("%d of %d members say how to go on", ended, members)
+		}
+	}
+}
+
+// The value is lost, but the branch that would need it is not taken.
+func TestStandstill_AValueThatIsNotNeededMayBeLost(t *testing.T) {
+	c, s := withColdValue(t, 1, format.Authors)
+	r := putIf(pb.Compare_EQUAL)
+	r.Txn.Compare = append(r.Txn.Compare, &pb.Compare{Key: []byte("cold"), Target: pb.Compare_VERSION})
+	s.apply(r)
+	spoilCold(s)
+	s.reopened()
+	c.leader().apply(put("later", 0))
+}
+
+// A member can't catch up by itself if the others have removed the value meanwhile: it ends, so that
+// it is given their state.
+func TestStandstill_EndsWhereOthersHaveRemovedTheValue(t *testing.T) {
+	for _, oneLeaves := range []bool{false, true} {
+		c, l := withColdValue(t, 3, format.Authors)
+		s := c.seat(2)
+		spoilCold(s)
+		s.cut = true
+		l.apply(keepValue("cold"))
+		l.apply(putValue("cold", "again"))
+		l.apply(compact(l.member.machine.Revision(), false))
+		if c.run(time.Second); oneLeaves {
+			l.changed(statemachine.Remove, 3)
+			c.seat(3).kill()
+		}
+		s.cut = false
+		c.until("the member has ended", func() bool { return s.failed != nil })
+		if !errors.Is(s.failed, ErrDiffers) {
+			t.Errorf("it ends with %v", s.failed)
+		}
+	}
+}

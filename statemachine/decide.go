@@ -1,0 +1,125 @@
+package statemachine
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/mark"
+)
+
+// decider answers what a request's effect depends on: whether a compare holds, and which value a put
+// keeps. With findings it reads no long value, and its error is ErrPutOff. Without, it reads them on
+// the spot, and its error is a ValueError.
+type decider struct {
+	reader
+	findings  *findings
+	contested *table[contest] // with findings
+}
+
+// holdAll says whether all compares hold. One that fails decides, also where others can't be told.
+func (d *decider) holdAll(cs []*pb.Compare) (holds bool, unknown error) {
+	for _, c := range cs {
+		holds, err := d.holds(c)
+		if !holds && err == nil {
+			return false, nil
+		}
+		unknown = cmp.Or(unknown, err)
+	}
+	return unknown == nil, unknown
+}
+
+// holds says whether every key in the compare's range passes. If there is no key, the compare looks
+// at a version whose numbers are all zero; a compare of values fails then.
+func (d *decider) holds(c *pb.Compare) (holds bool, unknown error) {
+	found, fails := false, false
+	d.each(newSpan(c.GetKey(), c.GetRangeEnd()), func(v *version) bool {
+		passes, err := d.passes(c, v)
+		found, fails, unknown = true, !passes && err == nil, cmp.Or(unknown, err)
+		return !fails
+	})
+	switch {
+	case !found:
+		return c.GetTarget() != pb.Compare_VALUE && passes(c, keyValueFields{}), nil
+	case fails:
+		return false, nil
+	}
+	return unknown == nil, unknown
+}
+
+var markByFindings = mark.New("a compare of a long value is decided by what the proposer has found")
+
+func (d *decider) passes(c *pb.Compare, v *version) (bool, error) {
+	if c.GetTarget() != pb.Compare_VALUE {
+		return passes(c, v.fields()), nil
+	}
+	if isEquality(c) && v.valueSize() != len(c.GetValue()) {
+		return c.GetResult() == pb.Compare_NOT_EQUAL, nil
+	}
+	if f := d.findings; d.mayNotRead(v) && v.main() <= f.revision {
+		failing := f.failing[c]
+		fails := slices.ContainsFunc(failing, func(n versionName) bool { return n.is(v) })
+		if fails || len(failing) < failingMost {
+			markByFindings.Hit()
+			return !fails, nil
+		}
+	}
+	value, err := d.value(v)
+	return err == nil && passes(c, keyValueFields{value: value}), err
+}
+
+// mayNotRead says whether a version's value is long, in a request with findings. What the running
+// request has written itself is in memory.
+func (d *decider) mayNotRead(v *version) bool {
+	return d.findings != nil && v.valueSize() >= d.findings.long && v.main() <= d.rev
+}
+
+var markByCopy = mark.New("a request is decided by the copy of a contested key's value")
+
+// value returns a version's value.
+func (d *decider) value(v *version) ([]byte, error) {
+	if !d.mayNotRead(v) {
+		return d.store.value(v)
+	}
+	for _, kept := range d.findings.kept {
+		if kept.is(v) {
+			return kept.value, nil
+		}
+	}
+	if c, ok := d.contested.get(contest{key: string(v.key())}); ok && c.main == v.main() {
+		markByCopy.Hit()
+		return c.value, nil
+	}
+	return nil, ErrPutOff
+}
+
+// passes compares one version. If target_union is of another kind than the target, it counts as zero. With an unknown target, all are equal. With an
+// unknown result, every comparison passes. So does etcd.
+func passes(c *pb.Compare, f keyValueFields) bool {
+	var result int
+	switch c.GetTarget() {
+	case pb.Compare_VALUE:
+		result = bytes.Compare(f.value, c.GetValue())
+	case pb.Compare_CREATE:
+		result = cmp.Compare(f.create, c.GetCreateRevision())
+	case pb.Compare_MOD:
+		result = cmp.Compare(f.mod, c.GetModRevision())
+	case pb.Compare_VERSION:
+		result = cmp.Compare(f.number, c.GetVersion())
+	case pb.Compare_LEASE:
+		result = cmp.Compare(f.leased, c.GetLease())
+	}
+	switch c.GetResult() {
+	case pb.Compare_EQUAL:
+		return result == 0
+	case pb.Compare_NOT_EQUAL:
+		return result != 0
+	case pb.Compare_GREATER:
+		return result > 0
+	case pb.Compare_LESS:
+		return result < 0
+	}
+	return true
+}

@@ -1,0 +1,189 @@
+package statemachine
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+func compareAll(result pb.Compare_CompareResult, value string) *pb.InternalRaftRequest {
+	return &pb.InternalRaftRequest{Txn: &pb.TxnRequest{Compare: []*pb.Compare{{
+		Key: []byte("k"), RangeEnd: []byte("l"), Target: pb.Compare_VALUE, Result: result,
+		TargetUnion: &pb.Compare_Value{Value: []byte(value)},
+	}}}}
+}
+
+func keeping(keys ...string) *pb.InternalRaftRequest {
+	r := &pb.TxnRequest{}
+	for _, key := range keys {
+		put := &pb.PutRequest{Key: []byte(key), IgnoreValue: true}
+		r.Success = append(r.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+	}
+	return &pb.InternalRaftRequest{Txn: r}
+}
+
+// found is a request with its findings, as it comes out of the log.
+func (g *filedMachine) found(r *pb.InternalRaftRequest) *pb.InternalRaftRequest {
+	g.t.Helper()
+	g.files.writeOut(g.m)
+	with, err := g.m.Publish().WithFindings(r)
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	e, err := Decode(NewBatch(Origin{}, []*pb.InternalRaftRequest{with}).Encode(format.Newest), format.Newest)
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	return e.Requests[0]
+}
+
+// answer applies a request while all values are in the files.
+func (g *filedMachine) answer(r *pb.InternalRaftRequest) (result Result, reads int) {
+	g.files.writeOut(g.m)
+	g.files.reads = 0
+	index, _ := g.m.Applied()
+	results, _ := g.m.Apply(index+1, 1, NewBatch(Origin{1, 1, index + 1}, []*pb.InternalRaftRequest{r}), true)
+	return results[0], g.files.reads
+}
+
+func TestFindings_DecideACompareOfARange(t *testing.T) {
+	const keys = 3 * failingMost
+	each := func(g *filedMachine, from, to int, value string) {
+		for i := from; i < to; i++ {
+			g.put(fmt.Sprintf("k%02d", i), value)
+		}
+	}
+	for _, c := range []struct {
+		name      string
+		failing   int // keys at the beginning
+		meanwhile func(*filedMachine)
+		want      string
+	}{
+		{"all pass", 0, func(*filedMachine) {}, "true"},
+		{"one fails", 1, func(*filedMachine) {}, "false"},
+		{"a long one has changed", 0, func(g *filedMachine) { each(g, 5, 6, "long value") }, "put off"},
+		{"but another one fails", 1, func(g *filedMachine) { each(g, 5, 6, "long value") }, "false"},
+		{"a short one has come that fails", 0, func(g *filedMachine) { each(g, 5, 6, "a") }, "false"},
+		{"all that fail are mended", failingMost - 1, func(g *filedMachine) { each(g, 0, failingMost, "z") }, "true"},
+		{"all that were read are mended", keys, func(g *filedMachine) { each(g, 0, failingMost, "z") }, "put off"},
+	} {
+		g := newFiledMachine(t, 5)
+		each(g, 0, keys, "long value")
+		each(g, 0, c.failing, "a long value")
+		r := g.found(compareAll(pb.Compare_GREATER, "b"))
+		c.meanwhile(g)
+		result, reads := g.answer(r)
+		got := "put off"
+		if result.Err != ErrPutOff {
+			got = fmt.Sprint(result.Response.(*pb.TxnResponse).GetSucceeded())
+		}
+		if got != c.want || reads > 0 {
+			t.Errorf("%s: %s after %d reads, want %s", c.name, got, reads, c.want)
+		}
+	}
+}
+
+// The copies are part of the state: a machine that is restored from a snapshot decides by them.
+func TestContested_ASecondTryCounts(t *testing.T) {
+	for _, request := range []*pb.InternalRaftRequest{keeping("k"), compareAll(pb.Compare_LESS, "z")} {
+		g := newFiledMachine(t, 5)
+		g.put("k", "first value")
+		r := g.found(request)
+		g.put("k", "second value")
+		if result, _ := g.answer(r); result.Err != ErrPutOff || g.m.Revision() != 3 {
+			t.Fatalf("error %v, revision %d", result.Err, g.m.Revision())
+		}
+		r = g.found(request)
+		g.put("k", "third value")
+		g.put("k2", "a new value")
+		restored, err := RestoreWith(bytes.NewReader(g.snapshot()), format.Newest, Outside{From: 5, Files: &g.files})
+		if err != nil {
+			t.Fatal(err)
+		}
+		g.m = restored
+		if result, reads := g.answer(r); result.Err != nil || !result.Response.(*pb.TxnResponse).GetSucceeded() || reads > 0 {
+			t.Errorf("%v, error %v, after %d reads", result.Response, result.Err, reads)
+		}
+		rd := g.m.reader()
+		if value, _ := g.m.store.value(rd.get([]byte("k"), rd.rev)); string(value) != "third value" {
+			t.Errorf("k is %q", value)
+		}
+		for range 2 * contestLeast {
+			g.put("other", "")
+		}
+		if n := g.m.contested.len(); n != 0 {
+			t.Errorf("%d contests are left", n)
+		}
+	}
+}
+
+func TestContested_IsBoundedAndKeepsNothingThatIsDeleted(t *testing.T) {
+	const size = 1 << 20
+	g := newFiledMachine(t, 5)
+	g.put("other", "")
+	r := g.found(compareAll(pb.Compare_LESS, "z"))
+	g.put("k", "a long value")
+	if result, _ := g.answer(r); result.Err != ErrPutOff {
+		t.Fatal(result)
+	}
+	copied := func() (sum int) {
+		for _, c := range g.m.contested.list() {
+			sum += len(c.value)
+		}
+		return sum
+	}
+	for _, value := range []string{"small", strings.Repeat("v", size)} {
+		for i := range 20 {
+			g.put(fmt.Sprint("k", i), value)
+		}
+	}
+	if n := copied(); n < contestedBytesMost-size || n > contestedBytesMost+size {
+		t.Errorf("the copies take %d bytes", n)
+	}
+	g.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}})
+	if n := copied(); n != 0 {
+		t.Errorf("%d bytes of deleted values are kept", n)
+	}
+}
+
+// A transaction that keeps very much is not refused. It is treated as those of older formats are.
+func TestFindings_ThatAreTooLargeAreLeftOut(t *testing.T) {
+	g := newFiledMachine(t, 5)
+	var keys []string
+	for i := range findingsBytesMost>>20 + 1 {
+		keys = append(keys, fmt.Sprint("k", i))
+		g.put(keys[i], strings.Repeat("v", 1<<20))
+	}
+	request := keeping(keys...)
+	request.Txn.Compare = compareAll(pb.Compare_GREATER, "a").Txn.Compare
+	r := g.found(request)
+	g.files.lost = true
+	if n := len(g.m.Damage(&Envelope{Requests: []*pb.InternalRaftRequest{r}})); n < len(keys) {
+		t.Errorf("%d values are found damaged", n)
+	}
+	g.files.lost = false
+	if result, _ := g.answer(r); result.Err != nil || !result.Response.(*pb.TxnResponse).GetSucceeded() || RequestSize(r) > 1000 {
+		t.Errorf("a request of %d bytes: %v, error %v", RequestSize(r), result.Response, result.Err)
+	}
+}
+
+// An entry of format 10 is read the same way by each later build.
+func TestFindings_EncodingStays(t *testing.T) {
+	g := newFiledMachine(t, 5)
+	g.put("k", "a long value")
+	request := keeping("k")
+	request.Txn.Compare = compareAll(pb.Compare_GREATER, "b").Txn.Compare
+	const want = "\xc2\xb2\x04\x17" + "\x02\x05" + "\x01\x01k\x02" + "\x01\x01k\x02\x0ca long value"
+	if got := string(g.found(request).ProtoReflect().GetUnknown()); got != want {
+		t.Errorf("findings %q, want %q", got, want)
+	}
+	c := contest{key: "k", end: "l", until: 70, main: 3, value: []byte("v")}
+	if got := string(c.append(nil)); got != "\x01k\x01l\x8c\x01\x06\x01v" {
+		t.Errorf("a contest is %q", got)
+	}
+}

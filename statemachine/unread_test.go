@@ -1,0 +1,94 @@
+package statemachine
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// coldValues is how many values TestUnread_ReadsEachValueOnce has in the files.
+const coldValues = 5000
+
+func TestUnread_ReadsEachValueOnce(t *testing.T) {
+	g := newFiledMachine(t, 1)
+	for i := range coldValues {
+		g.put(fmt.Sprint("k", i), "value")
+	}
+	if result, _ := g.answer(g.found(compareAll(pb.Compare_EQUAL, "value"))); result.Err != nil {
+		t.Fatal(result.Err)
+	}
+	result, reads := g.answer(&pb.InternalRaftRequest{
+		DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), PrevKv: true}})
+	err := result.Unread.Load()
+	if n := len(result.Response.(*pb.DeleteRangeResponse).GetPrevKvs()); err != nil || reads > 0 || n != coldValues || g.files.reads != n {
+		t.Errorf("%d values after %d reads, %d of them in the turn; error %v", n, g.files.reads, reads, err)
+	}
+}
+
+// The steps of a request grow no faster than the values that it touches. The coverage counters count
+// them: no statement of this package runs more than some times for each value.
+func TestUnread_StepsGrowWithTheValues(t *testing.T) {
+	const stepsMost = 500 * coldValues // to search a list for each takes thousands
+	profile := filepath.Join(t.TempDir(), "steps")
+	test := exec.Command("go", "test", "-vet=off", "-covermode=count", "-coverprofile="+profile,
+		"-run=^TestUnread_ReadsEachValueOnce$")
+	if out, err := test.CombinedOutput(); err != nil {
+		t.Fatalf("%v:\n%s", err, out)
+	}
+	counts, err := os.ReadFile(profile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	most, where := 0, ""
+	for _, line := range strings.Split(strings.TrimSpace(string(counts)), "\n")[1:] {
+		fields := strings.Fields(line) // place, statements, count
+		n, err := strconv.Atoi(fields[2])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n > most {
+			most, where = n, fields[0]
+		}
+	}
+	if most < coldValues || most > stepsMost {
+		t.Errorf("%s runs most often: %d times for %d values", where, most, coldValues)
+	}
+}
+
+// Values that differ only behind what a sort keeps of them come out in order, too.
+func TestByValue_SortsMoreThanItKeeps(t *testing.T) {
+	const count, size = 40, 2 * beginningsBytes / 40
+	g := newFiledMachine(t, 1)
+	var values []string
+	for i := range count {
+		value := fmt.Sprint(i%3, strings.Repeat("v", size), i*7%11)
+		values = append(values, value[:len(value)-i%4])
+		g.put(fmt.Sprint("k", i), values[i])
+	}
+	g.files.writeOut(g.m)
+	res, err := g.m.Publish().Range(&pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"),
+		SortTarget: pb.RangeRequest_VALUE, SortOrder: pb.RangeRequest_ASCEND})
+	if err != nil || res.Load() != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(values)
+	for i, kv := range res.keyValues() {
+		if string(kv.Value) != values[i] {
+			t.Fatalf("%s is in place %d", kv.Key, i)
+		}
+	}
+	kept := 0
+	for _, beginning := range newByValue(g.m.store, res.versions).beginnings {
+		kept += len(beginning)
+	}
+	if kept > beginningsBytes {
+		t.Errorf("a sort keeps %d bytes", kept)
+	}
+}

@@ -160,7 +160,9 @@ func (r *Run) empty(s *seat, power bool) {
 	s.crash(power)
 	s.harm, s.older = nil, nil
 	s.wiped++
-	s.restore, s.took, s.known = s.host.Wipe(), false, r.checks.newest[uint64(s.peer.ID)] != 0
+	restore, took := s.host.Wipe(), s.took
+	s.restore = func() { restore(); s.took = took }
+	s.took, s.known = false, r.checks.newest[uint64(s.peer.ID)] != 0
 	s.lost = r.checks.next
 	r.keepValues()
 	s.bootSoon()
@@ -185,7 +187,7 @@ func (s *seat) refused(chance *prng.Source) {
 func (s *seat) putDisksBack() {
 	s.run.story.say("%s gets its disks back", s.name)
 	s.restore()
-	s.restore, s.took, s.known, s.lost = nil, true, false, 0
+	s.restore, s.known, s.lost = nil, false, 0
 	s.run.keepValues()
 }
 

@@ -105,3 +105,27 @@ func TestStandstill_EndsWhereOthersHaveRemovedTheValue(t *testing.T) {
 		}
 	}
 }
+
+// A leader stands still, and raft counts the change before that entry as not applied. It would write
+// an empty entry for each try of the next one.
+func TestStandstill_AChangeWaitsForRaft(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Authors)
+	spoilCold(l)
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == kindValue }
+	log := l.hang(&l.member.ports.WALLane)
+	l.propose(put("a", 0))
+	l.change(statemachine.AddLearner, 4)
+	c.seat(2).propose(keepValue("cold"))
+	l.change(statemachine.Remove, 4)
+	c.run(20 * hop)
+	before := l.member.writer.lastIndex
+	log.release()
+	c.until("the leader stands still", l.member.standstill.on)
+	c.run(3 * tick)
+	c.lose = nil
+	c.until("it goes on", func() bool { return !l.member.standstill.on() })
+	c.run(hop)
+	if grown := l.member.writer.lastIndex - before; grown > 2 {
+		t.Errorf("the log has grown by %d entries", grown)
+	}
+}

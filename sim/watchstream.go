@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"cmp"
+	"fmt"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -41,6 +43,7 @@ type watchStream struct {
 	// begun is where the watcher's sources stood as the stream began, for a plan.
 	begun [2]uint64
 
+	packBytes int           // see watch.Options
 	rooms     [][]byte      // the memory of this step's events
 	stepping  bool          // a step is scheduled
 	turned    time.Duration // when the last attach or detach is carried out
@@ -52,6 +55,7 @@ func newWatchStream(w *watcher) *watchStream {
 		ended: make(map[*watches.Record]bool), account: &watches.Stream{}, served: service{byID: make(map[int64]*watches.Record)},
 		begun: [2]uint64{w.chance.State(), w.packs.State()}}
 	o := w.run.setup.Watches.options(w.chance, w.packs)
+	s.packBytes = cmp.Or(o.PackBytes, watch.PackBytesDefault)
 	o.Wake, o.Encodings, o.Room = s.wake, &s.res.encodings, s.room
 	o.Await = func(v *statemachine.ValueError, done func()) {
 		s.later(func() { s.res.member.AwaitValue(v, done) })
@@ -145,9 +149,30 @@ func (s *watchStream) room(bytes int) []byte {
 	return b
 }
 
+// messages reads the events of large responses, as a door does while it sends them. All others
+// must be small.
+func (s *watchStream) messages(out []watch.Response) (all []watch.Response) {
+	defer s.watches.Unpin()
+	for i := range out {
+		if r := &out[i]; r.EventCount > 1 && len(r.Events) > s.packBytes {
+			s.w.run.fail(&Failure{Promise: "a watch takes no memory by the size of a revision", Story: fmt.Sprintf(
+				"%s has gathered %d bytes of events up to revision %d, and may gather %d", s.to.name, len(r.Events), r.Revision, s.packBytes)})
+		}
+		for part, err := range out[i].Messages() {
+			if err != nil { // no time passes here, so nothing is compacted or damaged
+				s.w.run.fail(&Failure{Promise: "a response that has begun is sent to its end", Story: fmt.Sprintf("%s: %v", s.to.name, err)})
+				break
+			}
+			all = append(all, part)
+		}
+	}
+	return all
+}
+
 // tell sends what a step has brought. After that a door uses the memory of its events for something
 // else, but for those that streams share.
 func (s *watchStream) tell(out []watch.Response) {
+	out = s.messages(out)
 	s.tellStep(out)
 	st, applied := s.res.member.Status(), uint64(0)
 	if s.w.who != nil && len(out) > 0 {

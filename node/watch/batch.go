@@ -27,12 +27,14 @@ type batch struct {
 	next    int64 // the first revision that was not looked at
 	cost    int
 	looked  int // at how many events
+	// large says that the one revision before next is too large for a pack. Then there are no events.
+	large bool
 }
 
 // limits bound a pack.
 type limits struct {
 	cost   int // checked between two revisions, so a pack may cost somewhat more
-	bytes  int // a revision that is larger by itself makes a larger pack
+	bytes  int // an event that is larger by itself makes a larger pack
 	events int // checked between two revisions, so a pack may hold somewhat more
 	// shared, if not nil, has the events from so many bytes on.
 	shared     *Encodings
@@ -40,7 +42,7 @@ type limits struct {
 	atHand     bool // no value may come from the disk
 }
 
-// errNotAtHand says that a value would have to come from the disk.
+// errNotAtHand says that a value would have to come from the disk, or that a revision is large.
 var errNotAtHand = errors.New("a value is not in memory")
 
 // apart says that a revision does not go into a pack with those before it. These have so many events and bytes; size is that of all.
@@ -53,12 +55,12 @@ func (l *limits) apart(before, beforeBytes, event, size int) bool {
 
 var markPackFull = mark.New("a revision does not fit into a response with those before it")
 
-// gather fills the batch with the cohort's events in [from, until], at least one whole revision, within the limits. It never splits a
-// revision. room makes the memory for the encoded events. It may wait for the disk; its error is that of
-// a value which can't be read.
+// gather fills the batch with the cohort's events in [from, until], within the limits: at least one
+// whole revision, unless that is large. room makes the memory for the encoded events. It may wait
+// for the disk; its error is that of a value which can't be read.
 func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until int64, most limits, room func(bytes int) []byte) (err error) {
 	b.events, b.ends, b.encoded = b.events[:0], b.ends[:0], nil
-	b.next, b.cost, b.looked = until+1, 0, 0
+	b.next, b.cost, b.looked, b.large = until+1, 0, 0, false
 	size, last := 0, from-1
 	whole, wholeSize := 0, 0 // the events of the revisions before last
 	for e, ok := events.Next(); ok; e, ok = events.Next() {
@@ -87,12 +89,19 @@ func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until
 			break
 		}
 		b.cost += n
+		if len(b.events) > 0 && size > most.bytes { // all are of this revision
+			b.forget()
+			b.next, b.large = main+1, true
+			break
+		}
 		b.events = append(b.events, e)
 		if most.atHand && e.InFile(c.kind.has(withPrevKV)) {
 			return errNotAtHand
 		}
 	}
 	switch prevKV := c.kind.has(withPrevKV); {
+	case b.large && most.atHand:
+		err = errNotAtHand
 	case len(b.events) == 1 && most.shared != nil && size >= most.sharedFrom:
 		b.encoded, err = most.shared.field(&b.events[0], prevKV, size)
 		b.ends = append(b.ends, size)

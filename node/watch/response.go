@@ -23,6 +23,9 @@ type Response struct {
 	CancelReason    string
 	Events          []byte // the encoded `events` fields of the message; shared between watchers, not to be changed
 	EventCount      int
+	// Large, unless nil, stands in for Events, and Fragment says that they go in fragments. Such a
+	// response is sent by Messages, or by Large.Pieces. A brief step returns none.
+	Large *Large
 }
 
 // The fields of etcdserverpb.WatchResponse, and those of mvccpb.Event.

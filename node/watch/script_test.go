@@ -338,7 +338,7 @@ func (s *script) client(l line) {
 // step takes one step, and tells the answers.
 func (s *script) step() {
 	out, more := s.stream.stream.Step()
-	s.stream.more = more
+	out, s.stream.more = messages(s.t, s.stream.stream, out), more
 	for i := range out {
 		m := out[i].Message(&pb.ResponseHeader{})
 		if len(m.Events) != out[i].EventCount {

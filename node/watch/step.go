@@ -9,7 +9,7 @@ import (
 )
 
 // Step does a bounded piece of work and returns what is to be sent to the client, in this order. It reads from one view, and releases that
-// before it returns, so a client that reads slowly pins nothing. more says that there is work left: call Step again. If not, there is
+// before it returns, so a client that reads slowly pins nothing; but see Unpin. more says that there is work left: call Step again. If not, there is
 // nothing to do until Wake, or until Handle or NotifyProgress has been called.
 //
 // The list belongs to the caller until the next Step, which uses the list's memory again. The bytes that responses point at are never
@@ -29,6 +29,7 @@ func (s *Stream) stepWithin(budget int, brief bool) (out []Response, more bool) 
 	if s.closed {
 		return nil, false
 	}
+	s.Unpin()
 	out, more = s.step(append(s.out[:0], s.answers...), budget, brief)
 	clear(s.answers)
 	s.answers = s.answers[:0]
@@ -194,7 +195,11 @@ func (s *Stream) run(c *cohort, v *statemachine.View, budget int, brief bool, ou
 	if most.sharedFrom = cmp.Or(s.options.SharedBytes, sharedBytes); c.live {
 		most.sharedFrom = cmp.Or(s.options.SharedBytes, smallerBytes)
 	}
-	if err := s.batch.gather(events, c, c.next, c.until, most, s.options.Room); err != nil {
+	var large *Large
+	if err = s.batch.gather(events, c, c.next, c.until, most, s.options.Room); err == nil && s.batch.large {
+		large, err = s.measure(c, v, s.batch.next-1)
+	}
+	if err != nil {
 		s.batch.forget()
 		if err == errNotAtHand {
 			s.live.push(c)
@@ -203,7 +208,11 @@ func (s *Stream) run(c *cohort, v *statemachine.View, budget int, brief bool, ou
 		return s.unreadable(c, v, err, out), costRun
 	}
 	s.noteWalk(c, &events)
-	out = s.put(c, out)
+	if large == nil {
+		out = s.put(c, out)
+	} else if out = s.putLarge(large, v, out); len(c.watchers) == 0 {
+		return out, costRun + s.batch.cost
+	}
 	c.moveTo(s.batch.next)
 	cost = costRun + s.batch.cost
 	if len(s.batch.ends) > 0 {
@@ -292,13 +301,19 @@ func (s *Stream) put(c *cohort, out []Response) []Response {
 		}
 		w.told, w.due = true, false
 		whole := Response{WatchID: w.id, Revision: revision, Events: b.bytes(from, end), EventCount: end - from}
-		if limit := s.options.FragmentBytes; w.fragment && limit > 0 && len(whole.Events)+responseOverheadBytes > limit {
-			out = b.appendFragments(out, whole, from, limit)
+		if s.fragments(w, len(whole.Events)) {
+			out = b.appendFragments(out, whole, from, s.options.FragmentBytes)
 		} else {
 			out = append(out, whole)
 		}
 	}
 	return out
+}
+
+// fragments says whether a watcher is told so many bytes of events in fragments.
+func (s *Stream) fragments(w *watcher, bytes int) bool {
+	limit := s.options.FragmentBytes
+	return w.fragment && limit > 0 && bytes+responseOverheadBytes > limit
 }
 
 var markFragments = mark.New("a response is so large that it is sent in fragments")

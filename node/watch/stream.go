@@ -34,10 +34,11 @@ type Options struct {
 	// --max-request-bytes and half a MiB.
 	FragmentBytes int
 	// ChunkBytes is about how many bytes of events a step gathers, ChunkBytesDefault if 0. A revision is never split, so a step may gather
-	// one that is larger.
+	// one that is larger, up to PackBytes.
 	ChunkBytes int
 	// PackBytes bounds the encoded events of a response that holds several revisions, PackBytesDefault if 0. PackEvents bounds their
-	// number, PackEventsDefault if 0: with so many, no further revision is added. A revision that is larger goes alone.
+	// number, PackEventsDefault if 0: with so many, no further revision is added. A revision that is larger goes alone,
+	// and is read as it is sent: see Large.
 	PackBytes, PackEvents int
 	// Seek bounds the search for events by keys. WalkPerLook is how many events watchers that catch up then walk in the log for each key of their range that
 	// it looked at in vain, WalkPerLookDefault if 0.
@@ -58,6 +59,9 @@ type Options struct {
 	// Await has the member get a value from others that is damaged on its own disk, and calls done in one of
 	// its turns: when the value is there, or nobody has it. Nil: a watch that is to tell such a value ends.
 	Await func(v *statemachine.ValueError, done func())
+	// Whole says whether a large response of so many bytes can be sent as one message. If not, its
+	// watch ends. Nil: it can.
+	Whole func(bytes int) bool
 	// Wake says that the stream has something to do: call Step. It is called within turns of the member and must not block.
 	Wake func()
 }
@@ -84,6 +88,9 @@ type Stream struct {
 	doubted atomic.Bool
 
 	among int // see Among
+
+	// pinned is the view of the last step, while large responses are read from it.
+	pinned atomic.Pointer[statemachine.View]
 
 	answers      []Response // to requests, not yet returned by Step
 	out          []Response // memory for what the next Step returns
@@ -172,6 +179,7 @@ func (s *Stream) Close() {
 		s.port.Detach(t.interest)
 	}
 	s.closed = true
+	s.Unpin()
 	s.watchers, s.topics, s.bySpan = nil, nil, nil
 	s.answers, s.out, s.live, s.behind, s.progress, s.batch = nil, nil, queue{}, queue{}, progress{}, batch{}
 }

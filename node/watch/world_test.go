@@ -249,15 +249,30 @@ func (c *client) step() []*pb.WatchResponse {
 	c.due = false // a turn may wake the stream within the step
 	out, more := step()
 	c.due = c.due || more
-	messages := make([]*pb.WatchResponse, 0, len(out))
+	out = messages(c.w.t, c.stream, out)
+	told := make([]*pb.WatchResponse, 0, len(out))
 	for i := range out {
 		m := out[i].Message(&pb.ResponseHeader{})
 		if len(m.Events) != out[i].EventCount {
 			c.w.t.Fatalf("%d events are called %d", len(m.Events), out[i].EventCount)
 		}
-		messages = append(messages, m)
+		told = append(told, m)
 	}
-	return messages
+	return told
+}
+
+// messages reads the events of large responses.
+func messages(t fataler, s *watch.Stream, out []watch.Response) (all []watch.Response) {
+	defer s.Unpin()
+	for i := range out {
+		for part, err := range out[i].Messages() {
+			if err != nil {
+				t.Fatalf("%v", err)
+			}
+			all = append(all, part)
+		}
+	}
+	return all
 }
 
 // drain steps until there is nothing to do.

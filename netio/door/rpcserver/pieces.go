@@ -21,6 +21,10 @@ type PieceCodec interface {
 
 var errPieces = status.Error(codes.Internal, "detcd: the pieces of an answer do not fit its size")
 
+// SendsPieces says whether messages of a PieceCodec leave as they are made. Those that are
+// compressed don't.
+func (s *stream) SendsPieces() bool { return s.compressor == nil }
+
 // sendPieces sends a message of a PieceCodec, as the client takes it.
 func (s *stream) sendPieces(size int, next func() ([]byte, error)) error {
 	prefix := rpc.Prefix(size, false)

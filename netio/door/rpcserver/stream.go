@@ -292,7 +292,7 @@ func (s *stream) encode(m any) error {
 	if taken, err := s.sendSmall(m); taken {
 		return err
 	}
-	if codec, can := s.conn.server.config.Codec.(PieceCodec); can && s.compressor == nil {
+	if codec, can := s.conn.server.config.Codec.(PieceCodec); can && s.SendsPieces() {
 		if size, next := codec.InPieces(m); next != nil {
 			return s.sendPieces(size, next)
 		}

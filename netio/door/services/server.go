@@ -12,6 +12,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -70,6 +71,8 @@ type Config struct {
 	Registry *prometheus.Registry
 	// ConnContext is rpcserver's.
 	ConnContext func(context.Context, net.Conn) context.Context
+	// largePinned is defaultLargePinned if 0. Only tests set it.
+	largePinned time.Duration
 }
 
 // Server is the services of one member.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,7 +35,7 @@ const (
 var watchHandler = admitted(&call.WatchStream, serveWatch)
 
 // serveWatch serves the watchers of one stream. One goroutine receives requests; this one does all else. A client that reads slowly holds up this goroutine alone, and
-// no view is pinned while it sends. A stream that nobody reads is never ended: its client may be stopped, as by a debugger, and go on later.
+// no view is pinned while it sends, but for a while for a large revision. A stream that nobody reads is never ended: its client may be stopped, as by a debugger, and go on later.
 func serveWatch(srv *Server, who call.Caller, stream grpc.ServerStream) error {
 	s := &watching{
 		server: srv, stream: stream, who: who,
@@ -43,7 +44,7 @@ func serveWatch(srv *Server, who call.Caller, stream grpc.ServerStream) error {
 	limits := &srv.gate.Limits
 	s.watch = watch.NewStream(srv.backend, watch.Options{
 		FragmentBytes: limits.MaxRequestBytes + requestOverhead, Room: s.encoder.Room, Encodings: &srv.encodings, Wake: s.awake, May: srv.gate.MayWatch(who),
-		Await: srv.awaitValue,
+		Await: srv.awaitValue, Whole: s.roomForWhole,
 	})
 	srv.traffic.watchStreams.Add(1)
 	defer s.leave()
@@ -203,20 +204,26 @@ func (s *watching) step() (more bool, err error) {
 		return false, err
 	}
 	out, more := s.watch.Step()
+	if slices.ContainsFunc(out, isLarge) {
+		defer s.unpinLater()()
+	}
 	_, err = s.tell(out, s.send)
 	return more, err
 }
 
-// send sends a message, which may leave together with those that are left.
-func (s *watching) send(m *wire.Encoded, left int) (sent bool, err error) {
-	if left > 0 {
-		return true, sendMore(s.stream, m)
+// send sends a response, which may leave together with those that are left.
+func (s *watching) send(h wire.Header, r *watch.Response, left int) (sent bool, err error) {
+	switch {
+	case r.Large != nil:
+		return true, s.sendLarge(h, r)
+	case left > 0:
+		return true, sendMore(s.stream, s.encoder.Encode(h, r))
 	}
-	return true, s.stream.SendMsg(m)
+	return true, s.stream.SendMsg(s.encoder.Encode(h, r))
 }
 
 // tell sends responses, and returns those for which send had no room.
-func (s *watching) tell(out []watch.Response, send func(m *wire.Encoded, left int) (sent bool, err error)) (unsent []watch.Response, err error) {
+func (s *watching) tell(out []watch.Response, send func(h wire.Header, r *watch.Response, left int) (sent bool, err error)) (unsent []watch.Response, err error) {
 	events, sent := 0, 0
 	for i := range out {
 		events += out[i].EventCount
@@ -228,7 +235,7 @@ func (s *watching) tell(out []watch.Response, send func(m *wire.Encoded, left in
 	h := s.server.head()
 	for i := range out {
 		left := len(out) - 1 - i
-		if done, err := send(s.encoder.Encode(h, &out[i]), left); err != nil || !done {
+		if done, err := send(h, &out[i], left); err != nil || !done {
 			s.server.traffic.events.Add(uint64(sent))
 			return out[i:], err
 		}
@@ -286,9 +293,9 @@ func (s *watching) runSoon() bool {
 }
 
 // try is send for Run.
-func (s *watching) try(m *wire.Encoded, _ int) (sent bool, err error) {
+func (s *watching) try(h wire.Header, r *watch.Response, _ int) (sent bool, err error) {
 	outer := s.stream.(*stream)
-	if !outer.ServerStream.(promptStream).TrySend(m) {
+	if !outer.ServerStream.(promptStream).TrySend(s.encoder.Encode(h, r)) {
 		return false, nil
 	}
 	outer.method.sent.Add(1)

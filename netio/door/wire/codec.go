@@ -21,7 +21,7 @@ import (
 type Encoded struct {
 	data mem.BufferSlice
 	// later takes the place of data where the answer is made while it is sent.
-	later *laterRange
+	later *later
 }
 
 // Codec is the server's side of "proto": the messages of the hot path go by hand, all others as gRPC does it. What it reads and

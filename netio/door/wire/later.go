@@ -6,6 +6,13 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
+// later is a message that is made while it is sent.
+type later struct {
+	size int
+	// next returns the next piece, which is valid until the next call.
+	next func() ([]byte, error)
+}
+
 // laterRange is a RangeResponse that is encoded while it is sent: a piece at a time, into one
 // buffer that stays in the processor's cache. Its values may still be compressed.
 type laterRange struct {
@@ -31,25 +38,30 @@ func (c *Codec) InPieces(v any) (size int, next func() ([]byte, error)) {
 	if !is || m.later == nil {
 		return 0, nil
 	}
-	size = m.later.size()
-	c.Sent.Add(uint64(size))
-	return size, m.later.next
+	c.Sent.Add(uint64(m.later.size))
+	return m.later.size, m.later.next
 }
 
-// size is that of the whole message. Call it before next.
-func (p *laterRange) size() int { return len(p.before) + p.result.Size() + len(p.after) }
+func (p *laterRange) encoded() *Encoded {
+	return &Encoded{later: &later{len(p.before) + p.result.Size() + len(p.after), p.next}}
+}
 
-// next returns the next piece, which is valid until the next call.
 func (p *laterRange) next() (_ []byte, err error) {
 	p.piece, err = p.append(p.piece[:0], pieceLeast)
 	return p.piece, err
 }
 
-// whole returns the message in one piece, for who has to compress it.
-func (p *laterRange) whole() (mem.BufferSlice, error) {
-	size := p.size()
-	b, err := p.append(make([]byte, 0, size), size)
-	return mem.BufferSlice{mem.SliceBuffer(b)}, err
+// whole returns a message in one piece, for who has to compress it.
+func (m *later) whole() (mem.BufferSlice, error) {
+	all := make([]byte, 0, m.size)
+	for len(all) < m.size {
+		piece, err := m.next()
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, piece...)
+	}
+	return mem.BufferSlice{mem.SliceBuffer(all)}, nil
 }
 
 // append appends what comes next, until b has at least so many bytes or the message has ended.

@@ -203,7 +203,7 @@ func appendVarint(dst []byte, field byte, v uint64) []byte {
 // EncodeRange writes a RangeResponse around key-values that the state machine holds encoded already.
 func EncodeRange(h Header, r *statemachine.RangeResult) *Encoded {
 	if r.Packed() || manySmall(r) {
-		return &Encoded{later: &laterRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}}
+		return (&laterRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
 	}
 	if size := r.Size(); size > wholeMax {
 		return inParts(h.append(nil), r, size, appendRangeEnd(nil, r))

@@ -33,6 +33,9 @@ func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 	bare := *r
 	bare.Events = nil
 	e.prefix = bare.Append(e.prefix[:0], e.header)
+	if r.Large != nil {
+		return laterWatch(e.prefix, r.Large)
+	}
 	parts := append(e.parts[:0], &e.prefix) // a pointer: a slice would be copied to the heap
 	if room := e.inRoom(r.Events); room != nil {
 		parts = append(parts, room)
@@ -44,6 +47,17 @@ func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 	}
 	e.message.data = parts
 	return &e.message
+}
+
+// laterWatch is a WatchResponse whose events are read while it is sent.
+func laterWatch(before []byte, events *watch.Large) *Encoded {
+	size, next := events.Pieces()
+	return &Encoded{later: &later{len(before) + size, func() (piece []byte, err error) {
+		if piece, before = before, nil; piece == nil {
+			return next()
+		}
+		return piece, nil
+	}}}
 }
 
 // Forget lets go of what was sent.

@@ -1,0 +1,114 @@
+package services
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/netio/door/doortest"
+)
+
+// tightMemory has room for streams, and none for large answers.
+type tightMemory struct{}
+
+func (tightMemory) Take(bytes int64) bool { return bytes <= 4<<20 }
+
+var deleteAll = &pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}}
+
+// watchAll watches the keys of a packedStore, with their previous values.
+func watchAll(t *testing.T, client pb.WatchClient, fragment bool, options ...grpc.CallOption) watcher {
+	t.Helper()
+	s, err := client.Watch(doortest.Bounded(t), append(options, grpc.MaxCallRecvMsgSize(math.MaxInt32))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := watcher{s, t}
+	w.create(&pb.WatchCreateRequest{Key: []byte("k"), RangeEnd: []byte("l"), PrevKv: true, Fragment: fragment})
+	return w
+}
+
+func TestWatch_ALargeRevision(t *testing.T) {
+	for _, door := range []string{"grpc", "gzip", "gateway"} {
+		for _, test := range []struct{ tight, fragment bool }{{}, {tight: true}, {tight: true, fragment: true}} {
+			t.Run(fmt.Sprintf("%s %+v", door, test), func(t *testing.T) {
+				s := newPackedStore(t)
+				srv, address := openedServer(t, s.Single, func(c *Config) {
+					if test.tight {
+						c.Gate.Memory = tightMemory{}
+					}
+				})
+				t.Cleanup(func() { closed(srv, doortest.Bounded(t)) })
+				client, options := pb.NewWatchClient(doortest.Dial(t, address).ActiveConnection()), []grpc.CallOption(nil)
+				switch door {
+				case "gzip":
+					options = append(options, grpc.UseCompressor("gzip"))
+				case "gateway":
+					client = srv.Watches()
+				}
+				w := watchAll(t, client, test.fragment, options...)
+				s.Apply(deleteAll)
+				r := w.next()
+				if test.tight && !test.fragment && door != "grpc" {
+					if !r.Canceled || !strings.Contains(r.CancelReason, "no memory") {
+						t.Errorf("%d events, reason %q", len(r.Events), r.CancelReason)
+					}
+					return
+				}
+				if r.Fragment != test.fragment {
+					t.Errorf("fragment: %v", r.Fragment)
+				}
+				events := r.Events
+				for r.Fragment {
+					r = w.next()
+					events = append(events, r.Events...)
+				}
+				if len(events) != len(s.values) || r.Header.Revision != events[0].Kv.ModRevision {
+					t.Fatalf("%d events, header %v", len(events), r.Header)
+				}
+				for i, e := range events {
+					if !bytes.Equal(e.PrevKv.Value, s.values[i]) {
+						t.Fatalf("event %d has another value", i)
+					}
+				}
+				if rev := s.Put("k", "later"); w.next().Header.Revision != rev {
+					t.Error("the next revision is not told next")
+				}
+			})
+		}
+	}
+}
+
+// A client that does not read a large revision holds back no compaction.
+func TestWatch_ALargeRevisionIsNotPinnedForEver(t *testing.T) {
+	s := newPackedStore(t)
+	srv, address := openedServer(t, s.Single, func(c *Config) { c.largePinned = time.Millisecond })
+	t.Cleanup(func() { closed(srv, doortest.Bounded(t)) })
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(1<<16))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	w := watchAll(t, pb.NewWatchClient(conn), false)
+	s.Apply(deleteAll)
+	ctx := doortest.Bounded(t)
+	doortest.Until(t, ctx, "events wait", func() bool { return srv.traffic.pendingEvents.Load() > 0 })
+	s.Apply(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: s.Put("x", "")}})
+	doortest.Until(t, ctx, "no view is pinned", func() bool {
+		others := 0
+		s.InTurn(func() { others, _ = s.Machine.PinnedViews() })
+		return others == 0
+	})
+	// Both codes make etcd's client watch again. gRPC says Internal of a message that is cut off.
+	if r, err := w.Recv(); status.Code(err) != codes.Unavailable && status.Code(err) != codes.Internal {
+		t.Errorf("%d events, error %v", len(r.GetEvents()), err)
+	}
+}

@@ -99,7 +99,8 @@ const (
 )
 
 // careful is the content of a snapshot. It ends with an error before the snapshot takes the room
-// that the log on the same disk needs.
+// that the log on the same disk needs. Where there is little, the two have half of it each: a small
+// snapshot may be all that it takes to make room.
 type careful struct {
 	content        io.Reader
 	log, snapshots port.Disk
@@ -115,9 +116,10 @@ func (c *careful) Read(p []byte) (int, error) {
 		// Two disks that have the same room are most likely one. Others may write to it between the
 		// two looks.
 		c.shared = log >= 0 && own >= 0 && max(log-own, own-log) <= carefulBytes
+		c.spare = min(c.spare, log/2)
 	}
 	if c.shared && c.read >= c.looked {
-		c.looked = c.read + carefulBytes
+		c.looked = c.read + min(carefulBytes, c.spare)
 		if room := roomOf(c.log); room >= 0 && room < c.spare {
 			return 0, fmt.Errorf("%d MB are left, and the log needs them: %w", room>>20, port.ErrNoSpace)
 		}

@@ -222,9 +222,6 @@ func (s *snapshots) take(again bool) {
 	id, disk, options := s.config.identity(), s.ports.SnapshotDisk, s.config.Limits.snapshotFiles()
 	makeRoom, madeRoom := s.past.room()
 	content := &careful{content: named{reader, s.values.files}, log: s.ports.WALDisk, snapshots: disk, spare: s.writer.log.SegmentBytes() / spareParts}
-	if again {
-		content.looked = carefulBytes // a small one may be all that it takes to make room
-	}
 	files := s.values.files
 	var size, room int64
 	var err, broken error

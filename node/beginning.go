@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -54,8 +53,7 @@ func WriteBeginning(config Config, to Ports, build func(statemachine.Outside) (*
 	if err != nil {
 		return err
 	}
-	rest := machine.Unwritten(0, math.MaxInt64)
-	pieces, _, err := files.Write(keyValues(rest), false)
+	err = writeRest(machine, files)
 	if err == nil && len(files.List()) == 0 {
 		// A file tells the member that it may have files. It may have less memory than this process.
 		_, _, err = files.Write([]values.Value{{}}, true)
@@ -63,7 +61,6 @@ func WriteBeginning(config Config, to Ports, build func(statemachine.Outside) (*
 	if err != nil {
 		return err
 	}
-	machine.Written(rest, pieces)
 	view := machine.Publish()
 	content := config.Limits.snapshotOf(view)
 	content.Naming = true

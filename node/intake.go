@@ -43,6 +43,9 @@ func (in *intake) Finish() (*transfer.Arrived, error) {
 	if err == nil {
 		err = snapshot.Holds(machine, in.mark)
 	}
+	if err == nil && machine.Filed() {
+		err = writeRest(machine, in.files)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -52,8 +52,8 @@ func TestIntake_StoresValuesOnce(t *testing.T) {
 	c.run(5 * time.Second)
 	files := f.names("values-")
 	f.reopened()
-	if now := f.names("values-"); !slices.Equal(now, files) {
-		t.Errorf("a start makes %q of %q", now, files)
+	if now, left := f.names("values-"), f.member.machine.ValuesInMemory(); !slices.Equal(now, files) || left > 0 {
+		t.Errorf("a start makes %q of %q, and has %d bytes of values to write", now, files, left)
 	}
 	f.checkSnapshots()
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"time"
 
@@ -70,6 +71,17 @@ func writeValues(files *values.Files) func(found []statemachine.Unwritten) ([]st
 		pieces, _, err := files.Write(keyValues(found), false)
 		return pieces, err
 	}
+}
+
+// writeRest writes the values that a machine which was built still has in memory. Else its snapshot
+// would have them whole, and each start would write them. It blocks.
+func writeRest(machine *statemachine.Machine, files *values.Files) error {
+	rest := machine.Unwritten(0, math.MaxInt64)
+	pieces, err := writeValues(files)(rest)
+	if err == nil {
+		machine.Written(rest, pieces)
+	}
+	return err
 }
 
 func keyValues(found []statemachine.Unwritten) []values.Value {

@@ -185,7 +185,7 @@ func (c *Config) identity() wal.Identity {
 	return wal.Identity{Cluster: c.ClusterID, Member: uint64(c.ID)}
 }
 
-// Ports are the doors of a member to the outside. All are required, except HistoryLane, ScrubLane, ValueLane, Observer, FreeMemory, Short, Crowded and Calendar.
+// Ports are the doors of a member to the outside. All are required, except HistoryLane, ScrubLane, ValueLane, Observer, and those from FreeMemory on.
 type Ports struct {
 	Clock   port.Clock
 	Network port.Network
@@ -204,6 +204,11 @@ type Ports struct {
 	// not end by itself. Crowded says that a start may not have enough memory for the state and the log
 	// after the last snapshot. Then the next one comes early. Neither blocks. Nil: there is enough.
 	Short, Crowded func() bool
+	// LogFits and StateFits are told during a start how many bytes of memory the log after the snapshot
+	// takes so far, and then the state. An error of theirs refuses the start. Nil: all fits.
+	LogFits, StateFits func(bytes int64) error
+	// Budget says what Limits.StoreBytes is now. It does not block. Nil: that does not change.
+	Budget func() int64
 	// Scratch makes a temporary file, which goes when it is closed. Tools that read a member's disks
 	// keep there the values that they have no memory for. Nil: these stay in memory.
 	Scratch func() (port.File, error)

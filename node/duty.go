@@ -98,6 +98,7 @@ func (m *Member) listDuties() duties {
 		&m.promotions,
 		&m.compactor,
 		&m.relief,
+		&m.budget,
 		&m.scrubs,
 		&m.comparisons,
 		&m.leaderless,

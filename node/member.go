@@ -63,6 +63,7 @@ type Member struct {
 	promotions  promotions
 	compactor   compactor
 	relief      relief
+	budget      budget
 	scrubs      scrubs
 	comparisons comparisons
 	points      pointHashes
@@ -123,6 +124,7 @@ func newMember(config Config, ports Ports) *Member {
 	m.stall = stall{core: c, writer: &m.writer, handOver: m.raft.handOver}
 	m.promotions = promotions{core: c, change: m.changes.ask}
 	m.compactor = compactor{core: c, propose: m.proposals.proposeBound}
+	m.budget = budget{core: c, views: &m.views}
 	m.relief = relief{core: c, propose: m.proposals.propose}
 	m.scrubs = scrubs{core: c, writer: &m.writer, snapshots: &m.snapshots, retention: &m.retention}
 	m.comparisons = comparisons{core: c, propose: m.proposals.proposeBound, points: &m.points}

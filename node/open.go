@@ -43,9 +43,11 @@ func Open(config Config, ports Ports) (*Member, error) {
 	m.views.outside = outsideOf(&config.Limits, m.values.files)
 	m.views.outside.Damaged = m.mending.damaged
 	recovered := found.Recovered()
+	m.views.outside.Fits = ports.StateFits
 	if err := m.recover(recovered); err != nil {
 		return nil, errors.Join(err, m.values.files.Undo(), found.Close())
 	}
+	m.views.outside.Fits = nil
 	// All fits. Only now anything on the disks is changed.
 	if err := m.beginLog(found, recovered); err != nil {
 		return nil, errors.Join(err, m.CloseFiles())

@@ -37,7 +37,7 @@ func readLog(config Config, ports Ports) (*wal.Found, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)
 	}
-	found, err := wal.Read(ports.WALDisk, config.identity(), wal.Options{SegmentBytes: config.SegmentBytes, Reach: known,
+	found, err := wal.Read(ports.WALDisk, config.identity(), wal.Options{SegmentBytes: config.SegmentBytes, Reach: known, Fits: ports.LogFits,
 		ReadBytes: int64(config.Limits.LogReadBytes), ScanBytes: int64(config.Limits.LogScanBytes)})
 	if err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)

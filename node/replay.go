@@ -76,7 +76,7 @@ func (c *core) replayFrom(begin snapshot.Info) (*replay, error) {
 // outside is where the machine has its large values: in the member's files, and in the scratch.
 func (r *replay) outside() statemachine.Outside {
 	o := outsideOf(&r.config.Limits, r.files)
-	o.Files, o.Filed = r, true
+	o.Files, o.Filed, o.Fits = r, true, r.ports.StateFits
 	o.Write = func(found []statemachine.Unwritten) ([]statemachine.Piece, error) {
 		kvs := make([][]byte, len(found))
 		for i := range found {

@@ -45,6 +45,8 @@ type Status struct {
 	SnapshotOverdue bool
 	// LogBytes is how many bytes of the log were applied since that snapshot.
 	LogBytes int64
+	// Memory is about how many bytes of memory the state takes.
+	Memory int64
 	// PinnedViews are the views in use besides the published one. Compaction takes nothing away from them, so one that is held for
 	// long keeps memory; OldestView is the log index of the oldest, the published one included.
 	PinnedViews int
@@ -93,6 +95,7 @@ func (m *Member) Status() Status {
 		SnapshotsFailed:  m.snapshots.failures,
 		SnapshotOverdue:  m.snapshots.setback.pause > 0,
 		LogBytes:         m.snapshots.bytesSince,
+		Memory:           m.machine.Memory(),
 		PinnedViews:      pinned,
 		OldestView:       oldest,
 		Failed:           m.failed,

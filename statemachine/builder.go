@@ -27,6 +27,9 @@ func NewBuilderWith(o Outside) *Builder {
 
 // Add enters the next item. It copies what it keeps. An error says why the item does not fit; the machine can't be built then.
 func (b *Builder) Add(item Item) error {
+	if err := b.m.fits(); err != nil {
+		return err
+	}
 	switch {
 	case item.kind == headItem:
 		return b.addHead(item.head)

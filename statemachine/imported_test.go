@@ -1,6 +1,8 @@
 package statemachine
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -28,6 +30,56 @@ func TestImporter_RolesGrantAtOnce(t *testing.T) {
 	for key, allowed := range map[string]bool{"app/k": true, "other": false} {
 		if err := ann.Read([]byte(key), nil); (err == nil) != allowed {
 			t.Errorf("to read %s: error %v", key, err)
+		}
+	}
+}
+
+// An importer compacts as it goes, and has large values written out. So what it holds at any time does
+// not grow with the history, and it comes to the state that one compaction at the end leads to.
+func TestImporter_HoldsNoMoreThanTheState(t *testing.T) {
+	g := &grown{t: t, m: New()}
+	for i := range 10 * importedAtOnce {
+		if key := fmt.Sprint("k", i*7%101); i%11 == 0 {
+			g.remove(key)
+		} else {
+			g.put(key, strings.Repeat("v", 100+i%2*1000))
+		}
+	}
+	head, all := g.m.Revision(), g.m.Publish()
+	all.Acquire()
+	for _, compacted := range []int64{head - 500, head, head + 1000} {
+		outside, most := nowhere(), int64(0)
+		outside.AgingFrom = 0
+		outside.Fits = func(bytes int64) error {
+			most = max(most, bytes)
+			return nil
+		}
+		im, err := NewImporter(Imported{Revision: max(head, compacted), Compacted: compacted, Outside: outside})
+		for c := all.Stored(); err == nil; {
+			s, more, _ := c.Next()
+			if !more {
+				break
+			}
+			err = im.Add(s)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		m, err := im.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if compacted > head {
+			g.m.SkipRevisions(compacted - head)
+		} else {
+			g.compact(compacted)
+		}
+		want, _, _ := g.m.Publish().HashKV(0)
+		if got, at, err := m.Published().HashKV(0); err != nil || got != want || at != compacted {
+			t.Errorf("compacted up to %d: hash %d, want %d; compacted up to %d, error %v", compacted, got, want, at, err)
+		}
+		if most == 0 || most > 2<<20 || m.ValuesInMemory() > 0 {
+			t.Errorf("compacted up to %d: it has held %d bytes, and has %d of large values", compacted, most, m.ValuesInMemory())
 		}
 	}
 }

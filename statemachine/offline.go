@@ -4,12 +4,16 @@ import "math"
 
 // Shrink does at once what a running member does in steps and in lanes: it removes what is compacted,
 // and has Outside.Write take the values that are too many. It is for a machine that a tool applies
-// entries to. Views of before it must not be used any more. Its error is that of the write.
+// entries to. Views of before it must not be used any more. Its error is that of the write,
+// or of Outside.Fits.
 func (m *Machine) Shrink() error {
 	if m.Compacting() {
 		m.removeCompacted()
 	}
-	return m.writeOut()
+	if err := m.writeOut(); err != nil {
+		return err
+	}
+	return m.fits()
 }
 
 // removeCompacted removes all that is compacted, where nobody waits.

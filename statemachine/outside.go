@@ -48,6 +48,9 @@ type Outside struct {
 	// bytes.
 	WriteAging func(*Aging) ([]Piece, error)
 	History    int64
+	// Fits, unless nil, is told Machine.Memory again and again while a machine is built. Its error
+	// ends that.
+	Fits func(bytes int64) error
 }
 
 // outline is what a version has of a key-value that lies outside.
@@ -127,6 +130,7 @@ type outsiders struct {
 	// nextSlot and nextBrief are given out next, unless a page would begin with them.
 	nextSlot, nextBrief uint32
 	sparePages          []uint32 // numbers that can be given out again
+	briefPages          int      // how many pages have briefs
 	// fresh are the key-values that are not in the files yet, oldest first, and others that were.
 	// There are freshCount of them, with freshBytes.
 	fresh      []fresh

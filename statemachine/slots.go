@@ -130,6 +130,7 @@ func (o *outsiders) addBrief(h *held) uint32 {
 	if o.nextBrief%valuesPerPage == 0 {
 		o.nextBrief = o.newPage(&pageBriefs{number: o.numbers + 1, main: h.main})
 		o.numbers += valuesPerPage
+		o.briefPages++
 	}
 	at := o.at(o.nextBrief)
 	all := at.page.briefs
@@ -161,6 +162,7 @@ func (o *outsiders) free(slot uint32) {
 	at.Store(freedBrief)
 	if all.freed++; all.freed == valuesPerPage {
 		o.pages.set(slot/valuesPerPage, new(valuePage))
+		o.briefPages--
 		o.sparePages = append(o.sparePages, slot/valuesPerPage)
 	}
 }

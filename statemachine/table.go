@@ -68,6 +68,7 @@ type owner[T any] struct {
 	frozen  rows[T] // what the last published view has
 	changed bool    // since then
 	scratch []byte
+	bytes   int64 // the table's part of sum
 }
 
 // tally is kept while the state changes, so that nobody has to add it up.
@@ -128,6 +129,7 @@ func (t *table[T]) account(row T, added bool) {
 	}
 	t.own.sum.content += one.content
 	t.own.sum.bytes += one.bytes
+	t.own.bytes += one.bytes
 	t.own.changed = true
 }
 

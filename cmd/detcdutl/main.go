@@ -15,6 +15,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/netio/server"
 )
 
 // Exit codes. Those that etcdutl has are its own.
@@ -34,6 +35,7 @@ type failure struct {
 func (f failure) Unwrap() error { return f.error }
 
 func main() {
+	server.BoundMemory()
 	root := rootCommand(strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"), os.Stdout)
 	err := root.Execute()
 	if err == nil {

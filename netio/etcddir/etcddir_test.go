@@ -169,6 +169,26 @@ func TestOpen_TakesWhatOnlyTheLogHas(t *testing.T) {
 	}
 }
 
+// A new leader has written over the last entries of the log. Theirs count, and not those before.
+func TestOpen_LeavesOutEntriesThatWereWrittenOver(t *testing.T) {
+	dir := written(t, put("c", "kept"), put("d", "written over"), put("e", "written over"))
+	w, err := wal.Open(zap.NewNop(), filepath.Join(dir, "member", "wal"), &walpb.Snapshot{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, hard, _, unread := w.ReadAll()
+	data, err := proto.Marshal(put("f", "in its place"))
+	over := &raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Index: new(uint64(5)), Term: new(uint64(3)), Data: data}
+	if err := errors.Join(unread, err, w.Save(hard, []*raftpb.Entry{over}), w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	d, got := read(t, dir)
+	r, err := got.Range(&pb.RangeRequest{Key: []byte("c"), RangeEnd: []byte{0}})
+	if err != nil || r.Len() != 2 || string(r.KeyValue(1).GetKey()) != "f" || d.End.Index != 5 || d.End.Term != 3 {
+		t.Errorf("the log ends with %+v, and there are %v; error %v", d.End, r.Response(), err)
+	}
+}
+
 // A process that is killed leaves half a write.
 func TestOpen_ATornWriteEndsTheLog(t *testing.T) {
 	dir := written(t, put("c", "4"), put("last", strings.Repeat("x", 1000)))

@@ -1,20 +1,30 @@
 package server
 
-import "math"
+import (
+	"math"
+	"sync"
+)
 
-func budgetOf(c *Config) int64 {
-	limit := boundOf(c.MemoryLimit, containerLimit(), systemLimit()).limit
-	return memoryBudget(c.MemoryBudget, limit, installedMemory())
+// budget is that of the member, as things are now.
+func (s *Server) budget() int64 {
+	return memoryBudget(s.config.MemoryBudget, s.memory.limit(), installedOnce())
 }
 
+// toolBudget is that of a member without flags on this machine.
+func toolBudget() int64 {
+	return memoryBudget(0, lookAround(groupRoot).bounds(0).limit, installedOnce())
+}
+
+var installedOnce = sync.OnceValue(installedMemory)
+
 // memoryBudget is how much memory keys, small values and their history may take before small values
-// leave it, too; 0: any. limit is what bounds the process (math.MaxInt64: nothing), and installed what
+// leave it, too; 0: any. limit is what bounds the process (or unbounded), and installed what
 // the machine has (0: unknown). What runs beside the member, as an API server does, wants memory, too.
 func memoryBudget(asked, limit, installed int64) int64 {
 	switch {
 	case asked != 0:
 		return max(asked, 0)
-	case limit < math.MaxInt64:
+	case limit != unbounded:
 		return limit / 2
 	}
 	return installed / 4

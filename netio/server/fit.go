@@ -3,67 +3,73 @@ package server
 import (
 	"errors"
 	"fmt"
-	"math"
 
 	"go.uber.org/zap"
 )
 
-// ErrMemory is returned by Start for a member whose data does not fit into memory. Nothing was
-// loaded, and nothing was changed.
+// ErrMemory is returned by Start for a member whose data does not fit into memory. Nothing was changed.
 var ErrMemory = errors.New("the data of this member does not fit into memory")
 
-// fitMemory compares what the start will have in memory with what there is. A member that does not
-// fit would be killed by the system while it loads, without a word, and again at the next start.
-func (s *Server) fitMemory() error {
-	b := boundOf(s.config.MemoryLimit, containerLimit(), systemLimit())
-	if b.limit == math.MaxInt64 {
-		return nil
+const (
+	// processBytes is what a member has in memory beside its data, and processLeast what it has for
+	// certain while it loads.
+	processBytes, processLeast = 20 << 20, 12 << 20
+	// unmeasured is how much more than the state says may be needed, in hundredths. Half of that is:
+	// Go takes some for itself.
+	unmeasured = 10
+)
+
+func withMargin(bytes int64) int64 { return bytes / 100 * (100 + unmeasured) }
+
+// loading is how much memory a start takes at least, with a state and a log of so many bytes. Half of
+// the limit is the data's in any case, so that none is too low for a member without keys.
+func loading(state, log, limit int64) int64 {
+	return (state+log)/100*(100+unmeasured/2) + min(processLeast, limit/2)
+}
+
+// fitting ends a start before it has loaded more than there is memory for. The system would kill it
+// without a word, and again at the next start. The log and the state say what they take as they grow.
+type fitting struct {
+	bounds
+	log      *zap.Logger
+	progress *progress
+	logBytes int64
+	warned   bool
+}
+
+// logFits is node.Ports.LogFits.
+func (f *fitting) logFits(bytes int64) error {
+	f.logBytes = bytes
+	return f.stateFits(0)
+}
+
+// stateFits is node.Ports.StateFits. What the log's entries will add to the state is not known until they
+// are applied, and then the member runs. It is seldom more than they take themselves.
+func (f *fitting) stateFits(state int64) error {
+	if loading(state, f.logBytes, f.hard.limit) > f.hard.limit {
+		return fmt.Errorf("%w: %s. Nothing was changed", ErrMemory, f.explain(state, f.hard))
 	}
-	w, err := weigh(s.dir.Snapshots(), s.dir.WAL(), b.limit, budgetOf(&s.config))
-	if err != nil {
-		return nil // whoever loads the files says what is wrong with them
-	}
-	switch b.judge(w) {
-	case cannotFit:
-		return fmt.Errorf("%w: %s. Nothing was loaded or changed", ErrMemory, b.explain(w))
-	case mayFit:
-		s.log.Warn("the data of this member may not fit into memory: if its log ends here, the system has killed it", zap.String("why", b.explain(w)))
+	if most := state + 2*f.logBytes; state > 0 && !f.warned && most > f.limit/2 && withMargin(most+processBytes) > f.limit {
+		f.warned = true
+		f.log.Warn("the data of this member may not fit into memory: if its log ends here, the system has killed it",
+			zap.String("why", f.explain(state, f.bound)))
 	}
 	return nil
 }
 
-// bound is how much memory the process may take, in bytes; math.MaxInt64: any.
-type bound struct {
-	limit    int64
-	by, more string // who says so, and what gives it more
-	soft     bool   // beyond the limit the process goes on, slowly
-}
-
-// boundOf says which limit counts: what was asked for (Config.MemoryLimit), or else the lower one of
-// the container's and GOMEMLIMIT. system is the lower one.
-func boundOf(asked, container, system int64) bound {
-	switch {
-	case asked > 0:
-		return bound{limit: asked, by: "--memory-limit", more: "a larger --memory-limit, if there is as much"}
-	case asked < 0 || system == math.MaxInt64:
-		return bound{limit: math.MaxInt64}
-	case system < container:
-		return bound{limit: system, by: "GOMEMLIMIT", more: "a larger GOMEMLIMIT, if there is as much", soft: true}
-	}
-	return bound{limit: container, by: "the limit of its container", more: "a larger limit for the container"}
-}
-
-func (b *bound) judge(w *weight) fit {
-	f := w.within(b.limit)
-	if f == cannotFit && b.soft {
-		return mayFit
-	}
-	return f
-}
-
 // explain says how much is needed, how much there is, and what to do.
-func (b *bound) explain(w *weight) string {
-	return fmt.Sprintf("its keys and their history take %s, a start needs up to %s, and the process may take %s (%s). "+
+func (f *fitting) explain(state int64, b bound) string {
+	takes := fmt.Sprintf("its log takes more than %s", mebibytes(f.logBytes))
+	if state > 0 {
+		takes = fmt.Sprintf("its log takes %s, its keys and their history %s", mebibytes(f.logBytes), mebibytes(state))
+		if read, size := f.progress.snapshotBytes.Load(), f.progress.snapshotSize.Load(); read < size {
+			takes += fmt.Sprintf(" when %d %% of them are loaded", 100*read/size)
+		}
+	}
+	return fmt.Sprintf("%s, and the process may take %s (%s). "+
 		"Give it %s, or move the data directory to a machine with more memory. Once it runs, delete what nobody needs, and compact",
-		mebibytes(w.state()), mebibytes(w.enough()), mebibytes(b.limit), b.by, b.more)
+		takes, mebibytes(b.limit), b.by, b.more)
 }
+
+// mebibytes rounds up.
+func mebibytes(bytes int64) string { return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20) }

@@ -1,25 +1,26 @@
 package server
 
 import (
-	"math"
-	"os"
-	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	gometrics "runtime/metrics"
-	"slices"
-	"strconv"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/node/call"
 )
 
 // memory is how much of it the process may take, and takes.
 type memory struct {
-	limit int64 // bytes
-	used  func() int64
+	asked  int64 // Config.MemoryLimit
+	around func() surroundings
+	bounds atomic.Pointer[bounds] // as of the last look
+	// toldGo is the limit that was set for Go's collector. It belongs to who looks.
+	toldGo int64
+	used   func() int64
 
 	mu sync.Mutex
 	// taken was granted since the moment since, and may not be in used yet.
@@ -39,65 +40,63 @@ const (
 	answerCopies = 2
 )
 
-// containerLimit is how many bytes the process may take by its control groups; math.MaxInt64: they
-// don't say. Beyond it the system kills the process.
-var containerLimit = sync.OnceValue(func() int64 { return groupLimit("/") })
+// groupRoot is where the files of the control groups are looked for. Tests have their own.
+var groupRoot = "/"
 
-// systemLimit is how many bytes the process may take by GOMEMLIMIT and by its control groups, whichever is less; math.MaxInt64: neither says.
-var systemLimit = sync.OnceValue(func() int64 { return min(debug.SetMemoryLimit(-1), containerLimit()) })
+// limitEvery is the time between two looks at the limit: a container's can change while it runs.
+const limitEvery = time.Second
 
-// newMemory returns nil if nothing bounds the process's memory. asked is Config.MemoryLimit.
+// newMemory has looked at the limits once. asked is Config.MemoryLimit.
 func newMemory(asked int64) *memory {
-	b := boundOf(asked, containerLimit(), systemLimit())
-	if b.limit == math.MaxInt64 {
-		return nil
-	}
-	return &memory{limit: b.limit, used: inUse, now: time.Now}
+	root := groupRoot
+	m := &memory{asked: asked, toldGo: unbounded, used: inUse, now: time.Now}
+	m.around = func() surroundings { return lookAround(root) }
+	m.look()
+	return m
 }
 
-// groupLimit is the least limit of the control groups that the process is in; math.MaxInt64: there is none. Within a container the groups' root is the container's own.
-func groupLimit(root string) int64 {
-	least := int64(math.MaxInt64)
-	groups, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
-	if err != nil {
-		return least
+// BoundMemory has a tool collect its garbage before it comes to the limit of its container.
+func BoundMemory() { newMemory(0) }
+
+// look reads the limits, and says whether they have changed. Unless somebody else has set Go's limit,
+// it has Go collect garbage in time: else garbage alone could reach the limit.
+func (m *memory) look() (changed bool) {
+	b := m.around().bounds(m.asked)
+	if was := m.bounds.Swap(&b); was != nil && *was == b {
+		return false
 	}
-	for line := range strings.Lines(string(groups)) {
-		// A line is NUMBER:CONTROLLERS:PATH. Version 2 has number 0 and no controllers.
-		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(fields) != 3 {
-			continue
+	if debug.SetMemoryLimit(-1) == m.toldGo {
+		if m.toldGo = b.limit; b.limit != unbounded {
+			m.toldGo = b.limit / 100 * memoryKept
 		}
-		// Beyond memory.high the system makes a group nearly stand still, which is no better than
-		// its end.
-		dir, files := "sys/fs/cgroup", []string{"memory.max", "memory.high"}
-		if fields[1] != "" {
-			if !slices.Contains(strings.Split(fields[1], ","), "memory") { // controllers may be mounted together
-				continue
-			}
-			dir, files = "sys/fs/cgroup/memory", []string{"memory.limit_in_bytes"}
-		}
-		for path := filepath.Clean("/" + fields[2]); ; path = filepath.Dir(path) {
-			for _, file := range files {
-				text, err := os.ReadFile(filepath.Join(root, dir, path, file))
-				if n, bad := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && bad == nil && n > 0 {
-					least = min(least, n)
-				}
-			}
-			if path == "/" {
-				break
-			}
-		}
+		debug.SetMemoryLimit(m.toldGo)
 	}
-	if least > 1<<60 { // version 1 says so where there is none
-		return math.MaxInt64
+	return true
+}
+
+// limit is how many bytes the process may take, or unbounded.
+func (m *memory) limit() int64 { return m.bounds.Load().limit }
+
+// lookAtLimit follows the limit while the member runs.
+func (s *Server) lookAtLimit() {
+	if s.memory.look() {
+		s.sayLimit("memory is not bounded any more")
 	}
-	return least
+}
+
+// sayLimit logs the limit, or else a text, unless that is empty.
+func (s *Server) sayLimit(none string) {
+	if limit := s.memory.limit(); limit != unbounded {
+		s.log.Info("memory is bounded: large reads and new watches are refused near the limit", zap.Int64("limit-bytes", limit))
+	} else if none != "" {
+		s.log.Info(none)
+	}
 }
 
 // Take implements call.Memory. Where nothing bounds the memory, there is always enough.
 func (m *memory) Take(bytes int64) bool {
-	if m == nil {
+	limit := m.limit()
+	if limit == unbounded {
 		return true
 	}
 	m.mu.Lock()
@@ -105,7 +104,7 @@ func (m *memory) Take(bytes int64) bool {
 	if now := m.now(); now.Sub(m.since) > settleWithin {
 		m.taken, m.since = 0, now
 	}
-	if m.used()+m.taken+answerCopies*bytes > m.limit/100*memoryKept {
+	if m.used()+m.taken+answerCopies*bytes > limit/100*memoryKept {
 		return false
 	}
 	m.taken += answerCopies * bytes
@@ -113,7 +112,7 @@ func (m *memory) Take(bytes int64) bool {
 }
 
 // inUse is what the process needs: what was still in use as Go last looked for garbage, and what Go itself takes. Garbage does not count, since it goes before the limit is reached. Go
-// looks again before the process has grown to twice the size, or to the limit (collectBefore).
+// looks again before the process has grown to twice the size, or to the limit (memory.look).
 func inUse() int64 {
 	samples := []gometrics.Sample{
 		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
@@ -125,13 +124,6 @@ func inUse() int64 {
 		bytes -= heap.Value.Uint64()
 	}
 	return int64(bytes)
-}
-
-// collectBefore has Go collect garbage in time where the control group bounds the process, but GOMEMLIMIT was not set: else garbage alone could reach the limit.
-func (m *memory) collectBefore() {
-	if debug.SetMemoryLimit(-1) == math.MaxInt64 {
-		debug.SetMemoryLimit(m.limit / 100 * memoryKept)
-	}
 }
 
 // HasLargeValues says whether there are values that are in files, or will be soon. The server must be

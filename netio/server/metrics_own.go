@@ -15,19 +15,36 @@ func (s *Server) ownMetrics() []prometheus.Collector {
 		ConstLabels: prometheus.Labels{"version": build.Version, "commit": build.Commit()}})
 	version.Set(1)
 	all := []prometheus.Collector{version, &alarmMetrics{s}, &roomMetrics{map[string]port.Disk{"data": s.dir.Snapshots(), "wal": s.dir.WAL()}}}
-	if m := newMemory(s.config.MemoryLimit); m != nil {
-		all = append(all,
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "detcd_memory_limit_bytes",
-				Help: "How much memory the member may take. Large reads and new watches are refused when 90 % are in use."}, func() float64 { return float64(m.limit) }),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "detcd_memory_in_use_bytes",
-				Help: "How much memory the member needs, garbage aside: what counts against the limit."}, func() float64 { return float64(m.used()) }),
-		)
-	}
+	all = append(all, memoryMetrics{s.memory})
 	certificates := &certificateMetrics{map[string]*tls.Credentials{"peer": s.sockets.tls}}
 	if s.clientTLS != nil {
 		certificates.ports["client"] = s.clientTLS
 	}
 	return append(all, certificates)
+}
+
+// memoryMetrics are there while something bounds the memory.
+type memoryMetrics struct{ memory *memory }
+
+var (
+	memoryLimitDesc = prometheus.NewDesc("detcd_memory_limit_bytes",
+		"How much memory the member may take. Large reads and new watches are refused when 90 % are in use.", nil, nil)
+	memoryInUseDesc = prometheus.NewDesc("detcd_memory_in_use_bytes",
+		"How much memory the member needs, garbage aside: what counts against the limit.", nil, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (memoryMetrics) Describe(c chan<- *prometheus.Desc) {
+	c <- memoryLimitDesc
+	c <- memoryInUseDesc
+}
+
+// Collect implements prometheus.Collector.
+func (m memoryMetrics) Collect(c chan<- prometheus.Metric) {
+	if limit := m.memory.limit(); limit != unbounded {
+		c <- prometheus.MustNewConstMetric(memoryLimitDesc, prometheus.GaugeValue, float64(limit))
+		c <- prometheus.MustNewConstMetric(memoryInUseDesc, prometheus.GaugeValue, float64(m.memory.used()))
+	}
 }
 
 // alarmMetrics counts the members that have raised each alarm, as far as this member knows.

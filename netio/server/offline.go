@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -24,16 +25,16 @@ import (
 // dataOn is what two directories hold. dataDir and walDir are what the user calls them.
 func dataOn(dataDir, walDir string, log, snapshots *disk.FileDisk, logger *zap.Logger) *offline.Data {
 	data := boot.Data(disk.System, dataDir, walDir, log.Dir(), snapshots.Dir(), loggerOf(logger))
-	data.Means = toolMeans(&Config{}, os.TempDir())
+	data.Means = toolMeans(toolBudget(), os.TempDir())
 	data.Log, data.Snapshots = log, snapshots // perhaps they can only be read
 	return data
 }
 
-// toolMeans have a tool keep as much in memory as a member would on this machine. Values that it finds
-// no file for go to a temporary one, on the disk of near.
-func toolMeans(c *Config, near string) offline.Means {
+// toolMeans have a tool keep no more in memory than a member with that budget. Values that it finds no
+// file for go to a temporary one, on the disk of near.
+func toolMeans(budget int64, near string) offline.Means {
 	return offline.Means{
-		Limits:  node.Limits{StoreBytes: budgetOf(c)},
+		Limits:  node.Limits{StoreBytes: budget},
 		Scratch: func() (port.File, error) { return disk.Scratch(near) },
 	}
 }
@@ -72,7 +73,7 @@ func ReadDataDir(dataDir, walDir string, certain bool, others ...string) (held *
 // offline.Held.Whole.
 func ReadToExport(dataDir, walDir, to string, drop bool, others ...string) (held *offline.Held, err error) {
 	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
-		d.Means = toolMeans(&Config{}, to)
+		d.Means = toolMeans(toolBudget(), to)
 		if held, err = d.Read(false, boot.OthersAt(disk.System, others)); err != nil {
 			return err
 		}
@@ -101,11 +102,21 @@ func Verify(dataDir, walDir string) (v *offline.Verified, err error) {
 	return v, err
 }
 
-// ReadBackup reads the state that a backup holds, or the database of an etcd that does not run. The file is only read.
+// forgottenFrom is the size in bytes from which on a value takes more memory than its hashes do.
+const forgottenFrom = 256
+
+// forget is the statemachine.Outside.Write of a state whose values nobody will read.
+func forget(values []statemachine.Unwritten) ([]statemachine.Piece, error) {
+	return slices.Repeat([]statemachine.Piece{{File: 1}}, len(values)), nil
+}
+
+// ReadBackup reads the state that a backup holds, or the database of an etcd that does not run, for
+// who wants its hashes: its values must not be read. The file is only read.
 func ReadBackup(path string) (state *statemachine.View, err error) {
 	err = readBackup(path, func(b *offline.Backup) error {
 		machine, err := b.State(func(with *statemachine.Imported) error {
 			with.Auth.TokenKey = []byte("none") // nobody logs in to this state
+			with.Outside = statemachine.Outside{From: forgottenFrom, Filed: true, Write: forget}
 			return nil
 		})
 		if err == nil {

@@ -42,6 +42,6 @@ func Recover(how Recovery) (done offline.Recovered, err error) {
 	refounding := node.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)), Keep: how.KeepMembers, DropLost: how.DropLost}
 	return boot.Recover(disk.System, dir.Dir, boot.Recovery{
 		Refounding: refounding, Others: how.Others, WALDir: how.WALDir, Logger: loggerOf(how.Logger),
-		Means: toolMeans(&Config{}, how.DataDir),
+		Means: toolMeans(toolBudget(), how.DataDir),
 	})
 }

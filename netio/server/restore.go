@@ -78,7 +78,7 @@ func RestoreBackup(how Restoration) (done Restored, err error) {
 	}
 	done = Restored{Member: who.Self, Cluster: who.Cluster}
 	done.Revision, err = boot.Restore(disk.System, dir.Dir, boot.Restoration{
-		Who: who, State: how.State, RevisionBump: how.RevisionBump, Limits: node.Limits{StoreBytes: budgetOf(&Config{})},
+		Who: who, State: how.State, RevisionBump: how.RevisionBump, Limits: node.Limits{StoreBytes: toolBudget()},
 	})
 	return done, err
 }

@@ -70,7 +70,8 @@ type Server struct {
 	telling    atomic.Bool      // it can be asked about its cluster
 	progress   progress         // of the start
 	quota      int64            // bytes
-	freeing    atomic.Int32     // see freeMemory
+	memory     *memory
+	freeing    atomic.Int32 // see freeMemory
 	// space says whether there is room to store more.
 	space space
 	// walBytes counts what was written to the log's files.
@@ -125,6 +126,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 		return nil, err
 	}
 	s.sockets.newcomers = s.descriptors.newcomers
+	s.memory = newMemory(c.MemoryLimit)
 	timings := newTimings(c.WarnApplyDuration)
 	s.prepareStart(ctx, timings)
 	who, err := s.start.Begin(damage)
@@ -149,6 +151,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 		return nil, err
 	}
 	s.joining.Go(s.watchFiles)
+	s.joining.Go(func() { s.regularly(limitEvery, s.lookAtLimit) })
 	s.joining.Go(s.join)
 	if len(who.Founding) > 1 {
 		s.joining.Go(func() { s.watchFounding(who) })
@@ -160,7 +163,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 func (s *Server) prepareStart(ctx context.Context, t *timings) {
 	s.start = &boot.Start{
 		Flags: *flagsOf(&s.config), Machine: disk.System, Others: asker{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
-		Means: toolMeans(&s.config, s.config.DataDir),
+		Means: toolMeans(s.budget(), s.config.DataDir),
 		OpenDir: func() (*datadir.Dir, error) {
 			dir, err := disk.OpenDir(s.config.DataDir, disk.DirOptions{
 				WALDir: s.config.WALDir, ObserveWALSync: t.wal, ObserveSnapshotSync: t.snapshot, ObserveShortage: s.noteShortage,
@@ -195,9 +198,6 @@ func (s *Server) startMember(who boot.Identity, t *timings) (err error) {
 	if err := s.start.FoundCorrupt(self); err != nil {
 		return s.start.WaysOn(err)
 	}
-	if err := s.fitMemory(); err != nil {
-		return err
-	}
 	if s.peers, err = openPeers(c, s.sockets, self, cluster, s.driver, s.aboutUs, s.replace, t.roundTrips.observe, logger); err != nil {
 		return err
 	}
@@ -216,8 +216,9 @@ func (s *Server) startMember(who boot.Identity, t *timings) (err error) {
 		CompareHistory:  c.CompactHashCheckTime,
 		RetainLog:       c.RetainLog,
 	}
-	about.Limits.StoreBytes = budgetOf(c)
+	about.Limits.StoreBytes = s.budget()
 	about.Limits.HistoryBytes = historyBudget(c.MemoryBudget)
+	fit := &fitting{bounds: *s.memory.bounds.Load(), log: s.log, progress: &s.progress}
 	ports := node.Ports{
 		Clock: s.driver.Clock(), Network: s.peers,
 		WALDisk:      fileObserver{Disk: s.dir.WAL(), wrote: s.wroteLog(t), read: s.progress.readLog},
@@ -226,7 +227,7 @@ func (s *Server) startMember(who boot.Identity, t *timings) (err error) {
 		// The log has all that a snapshot or a file of values would hold.
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
 		Logger: logger, Observer: s.watcher, FreeMemory: s.freeMemory, Short: s.space.holdsAlarm, Crowded: s.space.crowded.Load, Calendar: driver.Calendar{},
-		Scratch: s.start.Means.Scratch,
+		LogFits: fit.logFits, StateFits: fit.stateFits, Budget: s.budget, Scratch: s.start.Means.Scratch,
 	}
 	m, err := s.start.Open(who, about, ports)
 	if err != nil {
@@ -255,13 +256,9 @@ func (s *Server) openDoor(who boot.Identity, t *timings) (err error) {
 	if err != nil {
 		return err
 	}
-	m := newMemory(c.MemoryLimit)
-	if m != nil {
-		m.collectBefore()
-		s.log.Info("memory is bounded: large reads and new watches are refused near the limit", zap.Int64("limit-bytes", m.limit))
-	}
+	s.sayLimit("")
 	gate := call.Gate{
-		Limits: limits, Tokens: tokens, Secrets: newSecrets(c.BcryptCost), Memory: room{m, &s.space},
+		Limits: limits, Tokens: tokens, Secrets: newSecrets(c.BcryptCost), Memory: room{s.memory, &s.space},
 		Astray: s.files.unwritable, Recorder: s.recorder,
 	}
 	s.recorder.server, s.recorder.registry = s, s.newRegistry(t)

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"sync/atomic"
@@ -71,7 +72,7 @@ func (s *since) note(now *node.Status) int64 {
 type extent struct {
 	stored   int64 // as the space quota counts it
 	keys     int64 // how many there are
-	versions int64 // of all keys
+	memory   int64 // as the state counts it
 	snapshot int64 // the newest on the disk
 	log      int64 // what was applied since
 	lent     int64 // what may still be stored once the member is short: see lend
@@ -88,15 +89,10 @@ func lend(limit int64, d *disks) int64 {
 // that is stored.
 func (e *extent) next() int64 { return min(e.stored, e.snapshot+e.log) }
 
-// memory is what the state takes at most, large values aside.
-func (e *extent) memory() int64 {
-	outside := min(e.versions, e.stored/outsideFrom) // at most
-	return min(e.stored, e.snapshot+e.log+(keyBytes+versionBytes)*e.versions+outsideBytes*outside)
+// restart is about how much memory a start would take now. It is more than a start is refused for.
+func (e *extent) restart(limit int64) int64 {
+	return loading(e.memory, e.log, limit) + min(processBytes, limit/2) - min(processLeast, limit/2)
 }
-
-// restart is about how much memory a start would take now. Half of the limit is the data's in any
-// case, as for a start (weight.within).
-func (e *extent) restart(limit int64) int64 { return e.memory() + e.log + min(processBytes, limit/2) }
 
 // deletionBytes is about what the deletion of a key takes in memory until a compaction.
 const deletionBytes = 80
@@ -105,8 +101,8 @@ const deletionBytes = 80
 // compaction. So nobody who makes room fails for want of it. However little memory there is, the log
 // grows after a snapshot by a quarter of what else makes the next one due (node.Ports.Crowded).
 func (e *extent) cleared(limit int64) int64 {
-	beside := processBytes + max(64<<20, e.snapshot)/4
-	return withMargin(e.memory() + e.lent + deletionBytes*e.keys + min(beside, limit/2))
+	beside := processBytes + max(64<<20, e.memory)/4
+	return withMargin(e.memory + e.lent + deletionBytes*e.keys + min(beside, limit/2))
 }
 
 const (
@@ -127,13 +123,13 @@ func enoughFor(need, room int64, was bool) bool {
 
 // shortOfMemory says what is wrong; empty: nothing.
 func (b *bound) shortOfMemory(e *extent, was bool) string {
-	if b.limit == math.MaxInt64 {
+	if b.limit == unbounded {
 		return ""
 	}
 	there := fmt.Sprintf("and the process may take %s (%s)", mebibytes(b.limit), b.by)
 	if need := e.cleared(b.limit); !enoughFor(need, b.limit, !was) {
 		return fmt.Sprintf("memory: the keys and their history take %s, a restart and the room to delete them up to %s, %s. "+
-			"Delete what nobody needs, and compact; or give the member %s", mebibytes(e.memory()), mebibytes(need), there, b.more)
+			"Delete what nobody needs, and compact; or give the member %s", mebibytes(e.memory), mebibytes(need), there, b.more)
 	}
 	if need := e.restart(b.limit) + 2*e.lent; !enoughFor(need, b.limit, !was) { // in the state, and in the log
 		return fmt.Sprintf("memory: a restart takes %s, as the log has grown by %s since the last snapshot, %s. "+
@@ -209,6 +205,26 @@ func (s *Server) lookAtDisks() {
 	s.space.disks.Store(d)
 }
 
+// logBytes is how large the log's files are, and the last of them.
+func logBytes(log port.Disk) (all, last int64, err error) {
+	names, err := log.List()
+	for _, name := range names {
+		f, e := log.Open(name)
+		if errors.Is(e, port.ErrNotExist) {
+			continue // it was removed meanwhile
+		}
+		if e != nil {
+			return all, last, e
+		}
+		last, e = f.Size()
+		if e = errors.Join(e, f.Close()); e != nil {
+			return all, last, e
+		}
+		all += last
+	}
+	return all, last, err
+}
+
 // roomOn is what a disk has free.
 func roomOn(d port.Disk) int64 {
 	if free, err := d.Room(); err == nil {
@@ -229,10 +245,10 @@ func (s *Server) lookForSpace() {
 		d = s.space.disks.Load()
 	}
 	v := s.driver.View()
-	e := extent{keys: int64(v.Keys()), versions: int64(v.Keys()) + v.EventCount(), snapshot: d.snapshot, log: s.space.since.note(&now)}
+	e := extent{keys: int64(v.Keys()), memory: now.Memory, snapshot: d.snapshot, log: s.space.since.note(&now)}
 	e.stored, _ = v.Sizes()
 	v.Release()
-	b := boundOf(s.config.MemoryLimit, containerLimit(), systemLimit())
+	b := s.memory.bounds.Load().bound
 	e.lent = lend(b.limit, d)
 	s.space.crowded.Store(withMargin(e.restart(b.limit)) > b.limit)
 	was := s.space.Short()

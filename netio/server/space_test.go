@@ -22,20 +22,20 @@ func TestSpace_ShortOfMemoryWhileARestartStillFits(t *testing.T) {
 		was  bool
 		want string // a part of what is said; empty: nothing is
 	}{
-		{"a state with room", extent{stored: 300 * mb, snapshot: 300 * mb}, false, ""},
-		{"a large one", extent{stored: 520 * mb, snapshot: 520 * mb}, false, "memory: the keys and their history take 520 MiB"},
-		{"large values that lie in files", extent{stored: 5000 * mb, snapshot: 100 * mb, log: 50 * mb, versions: 1 << 20}, false, ""},
-		{"keys whose deletion takes as much as they do", extent{stored: 300 * mb, snapshot: 300 * mb, keys: 4 << 20}, false, "the room to delete them"},
-		{"a log that is as long as the state", extent{stored: 300 * mb, snapshot: 300 * mb, log: 290 * mb}, false, "the log has grown by 290 MiB"},
-		{"hardly enough", extent{stored: 400 * mb, snapshot: 400 * mb}, false, ""},
-		{"hardly enough again", extent{stored: 400 * mb, snapshot: 400 * mb}, true, "memory: "},
-		{"enough again", extent{stored: 380 * mb, snapshot: 380 * mb}, true, ""},
+		{"a state with room", extent{memory: 300 * mb}, false, ""},
+		{"a large one", extent{memory: 520 * mb}, false, "memory: the keys and their history take 520 MiB"},
+		{"a snapshot that has large values whole", extent{stored: 5000 * mb, snapshot: 5000 * mb, memory: 100 * mb, log: 50 * mb}, false, ""},
+		{"keys whose deletion takes as much as they do", extent{memory: 300 * mb, keys: 4 << 20}, false, "the room to delete them"},
+		{"a log that is as long as the state", extent{memory: 300 * mb, log: 290 * mb}, false, "the log has grown by 290 MiB"},
+		{"hardly enough", extent{memory: 400 * mb}, false, ""},
+		{"hardly enough again", extent{memory: 400 * mb}, true, "memory: "},
+		{"enough again", extent{memory: 380 * mb}, true, ""},
 	} {
 		if why := b.shortOfMemory(&c.e, c.was); (why == "") != (c.want == "") || !strings.Contains(why, c.want) {
 			t.Errorf("%s: %q", c.name, why)
 		}
 	}
-	if none := (bound{limit: math.MaxInt64}); none.shortOfMemory(&extent{stored: math.MaxInt64 / 4}, true) != "" {
+	if none := (bound{limit: math.MaxInt64}); none.shortOfMemory(&extent{memory: math.MaxInt64 / 4}, true) != "" {
 		t.Error("short of memory that nothing bounds")
 	}
 }

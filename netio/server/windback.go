@@ -41,7 +41,7 @@ func WindBack(how WindingBack) (done offline.Recovered, err error) {
 		log, snapshots = disk.PeekWithoutLog(how.From)
 	}
 	data := dataOn(how.From, how.FromWALDir, log, snapshots, how.Logger)
-	data.Means = toolMeans(&Config{}, how.DataDir)
+	data.Means = toolMeans(toolBudget(), how.DataDir)
 	data.LogGuessed = how.FromWALDir == "" && datadir.WALDirOf(disk.System, how.From) != ""
 	past, err := data.At(how.To)
 	if err != nil {

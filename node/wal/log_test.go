@@ -334,3 +334,38 @@ func TestWrite_AHigherIncarnation(t *testing.T) {
 		}
 	}
 }
+
+// Entries that a snapshot has come before its mark. They are no reason to say that a log does not fit.
+func TestRead_CountsTheEntriesAfterTheSnapshot(t *testing.T) {
+	d, id := crashdisk.New(), Identity{Cluster: 1, Member: 2}
+	log, _, err := Open(d, id, Options{SegmentBytes: 1 << 20})
+	for i := uint64(1); err == nil && i <= 100; i++ {
+		e := &raftpb.Entry{Index: new(i), Term: new(uint64(1)), Data: make([]byte, 1000)}
+		err = log.Write(Batch{Entries: []*raftpb.Entry{e}, HardState: &raftpb.HardState{Term: e.Term, Commit: e.Index}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(log.Write(Batch{Snapshot: &SnapshotMark{Index: 90, Term: 1}}), log.Close()); err != nil {
+		t.Fatal(err)
+	}
+	tooMuch := errors.New("too much")
+	read := func(most int64) (*Found, error) {
+		return Read(d, id, Options{SegmentBytes: 1 << 20, Fits: func(bytes int64) error {
+			if bytes > most {
+				return tooMuch
+			}
+			return nil
+		}})
+	}
+	if _, err := read(9999); !errors.Is(err, tooMuch) {
+		t.Errorf("with too little memory for ten entries: error %v", err)
+	}
+	found, err := read(10_000)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if entries := found.Recovered().Entries; len(entries) != 10 || entries[0].GetIndex() != 91 {
+		t.Errorf("there are %d entries", len(entries))
+	}
+}

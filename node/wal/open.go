@@ -3,6 +3,7 @@ package wal
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -38,8 +39,23 @@ func Read(d port.Disk, id Identity, o Options) (*Found, error) {
 		return nil, err
 	}
 	old, needed := history(d, &id, segments)
-	p := &replay{disk: d, id: &id, segments: needed, reach: o.Reach, early: min(o.SegmentBytes, earlySegmentBytes), most: o.ReadBytes, scan: o.ScanBytes}
-	if err := p.run(); err != nil {
+	read := func(covered uint64) (*replay, error) {
+		p := &replay{
+			disk: d, id: &id, segments: needed, reach: o.Reach, early: min(o.SegmentBytes, earlySegmentBytes),
+			most: o.ReadBytes, scan: o.ScanBytes, fits: o.Fits, covered: covered,
+		}
+		return p, p.run()
+	}
+	p, err := read(0)
+	if p.unfit != nil {
+		// Entries are kept until a snapshot's mark comes that has them. So find the last mark first.
+		if p, err = read(math.MaxUint64); err == nil {
+			if err = p.file.Close(); err == nil {
+				p, err = read(p.state.mark.Index)
+			}
+		}
+	}
+	if err != nil {
 		return nil, err
 	}
 	return &Found{disk: d, id: id, options: o, replay: p, history: old, temps: temps}, nil

@@ -25,6 +25,12 @@ type replay struct {
 	salvages bool // as reader.salvages
 	// unread is why a salvage could not read on in the segment before; nil: it came to its end.
 	unread error
+	// fits is Options.Fits. It is told held, the bytes of entries, and unfit is its error.
+	fits  func(int64) error
+	held  int64
+	unfit error
+	// covered is the last entry that need not be kept, as a snapshot's mark will follow that has it.
+	covered uint64
 
 	segments    []segment
 	at          int    // the segment that is being read
@@ -98,7 +104,7 @@ func (p *replay) run() (err error) {
 		}
 		if err == nil && i == len(p.segments)-1 {
 			p.file = r.file
-			if err = p.judgeEnd(r, stopped); err == nil && p.told == nil {
+			if err = p.judgeEnd(r, stopped); err == nil && p.told == nil && p.covered != math.MaxUint64 {
 				err = p.checkBeginning()
 			}
 			if err == nil {
@@ -255,6 +261,11 @@ func (p *replay) records(r *reader, s *segment, off int64) (stopped int64, err e
 		if err := p.tellEntries(p.state.commit); err != nil {
 			return 0, err
 		}
+		if p.fits != nil {
+			if p.unfit = p.fits(p.held); p.unfit != nil {
+				return 0, p.unfit
+			}
+		}
 	}
 }
 
@@ -268,9 +279,17 @@ func (p *replay) apply(s *segment, rec *record) (broken string) {
 		if broken = p.state.addEntry(index, term); broken != "" {
 			return broken
 		}
+		if index <= p.covered {
+			p.drop(0, true) // it takes the place of all later ones
+			break
+		}
+		p.held += int64(len(b) - entryFixedBytes)
 		keep := 0
 		if len(p.entries) > 0 && index > p.entries[0].GetIndex() {
 			keep = int(index - p.entries[0].GetIndex())
+		}
+		for _, e := range p.entries[keep:] {
+			p.held -= int64(len(e.GetData()))
 		}
 		p.entries = append(p.entries[:keep], p.entry(index, term, raftpb.EntryType(rec.sub), b[entryFixedBytes:]))
 	case kindSnapshot:
@@ -300,6 +319,9 @@ func (p *replay) drop(index uint64, all bool) {
 	n := 0
 	for n < len(p.entries) && (all || p.entries[n].GetIndex() <= index) {
 		n++
+	}
+	for _, e := range p.entries[:n] {
+		p.held -= int64(len(e.GetData()))
 	}
 	kept := copy(p.entries, p.entries[n:])
 	clear(p.entries[kept:]) // else these entries would keep their read buffers in memory

@@ -98,6 +98,9 @@ type Options struct {
 	ScanBytes int64
 	// Reach is what is known of the log apart from itself. A log that does not lead up to it is refused as corrupt. Nil: nothing.
 	Reach *Reach
+	// Fits, unless nil, is told again and again how many bytes the entries take that are kept. Its
+	// error ends the reading, unless these are entries that a snapshot has.
+	Fits func(bytes int64) error
 }
 
 // A segment has at least 1/leastShare of SegmentBytes, however full the disk is.

@@ -1,0 +1,148 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/node/snapshot"
+)
+
+func TestFitting_OnlyWhatDoesNotFitIsRefused(t *testing.T) {
+	for name, c := range map[string]struct {
+		log, state, soft, hard int64
+		want                   string
+	}{
+		"nothing":                       {0, 0, 1000, 1000, "fits"},
+		"a state with room":             {0, 100 * mb, 140 * mb, 140 * mb, "fits"},
+		"a state that hardly fits":      {0, 100 * mb, 125 * mb, 125 * mb, "warned"},
+		"a state that does not":         {0, 100 * mb, 107 * mb, 107 * mb, "refused"},
+		"little, in very little":        {0, 4 * mb, 10 * mb, 10 * mb, "fits"},
+		"a log that is there beside it": {50 * mb, 100 * mb, 157 * mb, 157 * mb, "refused"},
+		"a log that may add nothing":    {50 * mb, 100 * mb, 171 * mb, 171 * mb, "warned"},
+		"a limit that only slows":       {0, 100 * mb, 50 * mb, unbounded, "warned"},
+		"no limit":                      {1 << 40, 1 << 40, unbounded, unbounded, "fits"},
+	} {
+		f := &fitting{bounds: bounds{bound{limit: c.soft}, bound{limit: c.hard}}, log: zap.NewNop(), progress: &progress{}}
+		got := "fits"
+		if err := errors.Join(f.logFits(c.log), f.stateFits(c.state)); errors.Is(err, ErrMemory) {
+			got = "refused"
+		} else if f.warned {
+			got = "warned"
+		}
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// leaveGoAlone keeps servers with a small limit from bounding this whole process, until the function
+// that it returns is called.
+func leaveGoAlone() func() {
+	goLimit() // what other tests go by
+	before := debug.SetMemoryLimit(1 << 40)
+	return func() { debug.SetMemoryLimit(before) }
+}
+
+// putKeys puts a hundred new keys of some hundred bytes each.
+func putKeys(t *testing.T, client *clientv3.Client, prefix string, batch int) error {
+	var puts []clientv3.Op
+	for i := range 100 {
+		puts = append(puts, clientv3.OpPut(fmt.Sprintf("%s/%04d/%02d", prefix, batch, i), strings.Repeat("v", 300)))
+	}
+	_, err := client.Txn(bounded(t)).Then(puts...).Commit()
+	return err
+}
+
+func fillKeys(t *testing.T, client *clientv3.Client, prefix string, batches int) {
+	t.Helper()
+	for b := range batches {
+		if err := putKeys(t, client, prefix, b); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// await waits until something is so.
+func await(t *testing.T, what string, is func() bool) {
+	t.Helper()
+	for begin := time.Now(); !is(); time.Sleep(5 * time.Millisecond) {
+		if time.Since(begin) > 20*time.Second {
+			t.Fatalf("there is no %s", what)
+		}
+	}
+}
+
+// takeSnapshot has a member take a snapshot, and waits for it.
+func takeSnapshot(t *testing.T, s *Server, client *clientv3.Client) {
+	t.Helper()
+	if _, err := client.Defragment(bounded(t), s.ClientAddr().String()); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "snapshot", func() bool {
+		all, err := snapshot.List(s.dir.Snapshots())
+		return err == nil && len(all) > 0 && s.driver.Status().SnapshotIndex == all[0].Index
+	})
+}
+
+// A start is refused for what the log or the state take, and leaves all as it was.
+func TestStart_IsRefusedForWhatItTakes(t *testing.T) {
+	defer leaveGoAlone()()
+	c := loopback(t)
+	for _, what := range []string{"its log takes more than", "its keys and their history"} {
+		s := start(t, c)
+		if client := dial(t, s); strings.Contains(what, "log") {
+			fillKeys(t, client, "a", 80)
+		} else {
+			takeSnapshot(t, s, client)
+		}
+		if err := s.Close(bounded(t)); err != nil {
+			t.Fatal(err)
+		}
+		small := c
+		small.MemoryLimit = 2 * mb
+		_, err := Start(small)
+		if !errors.Is(err, ErrMemory) || !strings.Contains(err.Error(), what) || !strings.Contains(err.Error(), "may take 2 MiB (--memory-limit)") {
+			t.Errorf("a start with 2 MiB: error %v", err)
+		}
+	}
+	c.MemoryLimit = 200 * mb
+	if got, err := dial(t, start(t, c)).Get(bounded(t), "", clientv3.WithPrefix(), clientv3.WithCountOnly()); err != nil || got.Count != 8000 {
+		t.Errorf("with 200 MiB there are %v, error %v", got, err)
+	}
+}
+
+// A snapshot has much history with small values, all of them whole. These leave the memory as it is
+// loaded, so it is no reason to refuse the start, nor for an alarm.
+func TestStart_IsNotRefusedForHistoryThatLeavesTheMemory(t *testing.T) {
+	defer leaveGoAlone()()
+	c := loopback(t)
+	c.MemoryBudget = -1
+	s := start(t, c)
+	client := dial(t, s)
+	var puts []clientv3.Op
+	for i := range 100 {
+		puts = append(puts, clientv3.OpPut(fmt.Sprint(i), strings.Repeat("v", 225)))
+	}
+	for range 1500 {
+		if _, err := client.Txn(bounded(t)).Then(puts...).Commit(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	takeSnapshot(t, s, client)
+	if err := s.Close(bounded(t)); err != nil {
+		t.Fatal(err)
+	}
+	c.MemoryBudget, c.MemoryLimit = 2*mb, 44*mb // the snapshot has 38 MiB
+	s = start(t, c)
+	await(t, "look for space", s.space.looked.Load)
+	if _, err := dial(t, s).Put(bounded(t), "new", "v"); err != nil {
+		t.Errorf("a put: %v; the state takes %d bytes", err, s.driver.Status().Memory)
+	}
+}

@@ -1,0 +1,81 @@
+package statemachine
+
+import (
+	"bytes"
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// nowhere has a machine give up its values as a member's does, and keeps none of them.
+func nowhere() Outside {
+	pieces := func(n int) []Piece {
+		all := make([]Piece, n)
+		for i := range all {
+			all[i] = Piece{File: 1, Bytes: 1}
+		}
+		return all
+	}
+	return Outside{
+		From: 1025, AgingFrom: 128, Filed: true, Files: &memoryFiles{}, History: 1 << 20,
+		Write:      func(v []Unwritten) ([]Piece, error) { return pieces(len(v)), nil },
+		WriteAging: func(a *Aging) ([]Piece, error) { return pieces(len(a.KeyValues())), nil },
+	}
+}
+
+// What a machine says of its memory is what Go says, for states of each kind: as they have grown, and
+// as a start loads them.
+func TestMemory_IsWhatTheHeapHas(t *testing.T) {
+	for name, c := range map[string]struct {
+		puts, keys, bytes int
+		lease             int64
+		old               bool
+	}{
+		"tiny values":                    {puts: 100_000, keys: 100_000, bytes: 1},
+		"small values":                   {puts: 40_000, keys: 40_000, bytes: 256},
+		"large values":                   {puts: 40_000, keys: 40_000, bytes: 2000},
+		"large values that have no file": {puts: 5000, keys: 5000, bytes: 2000, old: true},
+		"old history":                    {puts: 100_000, keys: 100, bytes: 225},
+		"keys of a lease":                {puts: 50_000, keys: 50_000, bytes: 1, lease: 7},
+	} {
+		compare := func(how string, m *Machine, before int64) {
+			if heap := heapBytes() - before; m.Memory() < heap*90/100 || m.Memory() > heap*110/100 {
+				t.Errorf("%s, %s: it says %d bytes, and takes %d", name, how, m.Memory(), heap)
+			}
+			runtime.KeepAlive(m)
+		}
+		outside, value := nowhere(), []byte(strings.Repeat("v", c.bytes))
+		outside.Filed = !c.old
+		before := heapBytes()
+		g := &grown{t: t, m: New()}
+		g.m.KeepOutside(outside)
+		g.apply(&pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 7, TTL: 100}})
+		for i := range c.puts {
+			key := fmt.Appendf(nil, "/registry/pods/default/%013d", i*7919%c.keys)
+			g.apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: key, Value: value, Lease: c.lease}})
+			if err := g.m.Shrink(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		content := g.m.Publish().Snapshot()
+		compare("grown", g.m, before)
+		var file bytes.Buffer
+		content.Naming = true
+		if _, err := content.WriteTo(&file); err != nil {
+			t.Fatal(err)
+		}
+		before = heapBytes()
+		loaded, err := RestoreWith(bytes.NewReader(file.Bytes()), format.Newest, outside)
+		if err != nil {
+			t.Fatal(err)
+		}
+		compare("loaded", loaded, before)
+		runtime.KeepAlive(g)
+		runtime.KeepAlive(&file)
+	}
+}

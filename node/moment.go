@@ -69,11 +69,14 @@ func (c *core) replayTo(at Moment) (*replay, error) {
 	}
 	// The newest snapshot that is not of a later time is the nearest. If that one is damaged, or the log after it, an older one may do.
 	var errs []error
-	var lossy *snapshot.Info // the newest that leads there, with lost values
+	var lossy *snapshot.Info   // the newest that leads there, with lost values
+	var loss statemachine.Loss // of the last one that did
 	for _, begin := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
+		if c.names(begin, loss) {
+			continue
+		}
 		r, err := windBack(c, begin, at)
 		if r != nil {
-			var loss statemachine.Loss
 			if loss, err = r.loss(); err == nil && !loss.Any() {
 				return r, nil
 			}
@@ -218,6 +221,16 @@ func (c *core) ownerOf(one snapshot.Info) (wal.Identity, error) {
 			wal.ErrIdentity, log.Cluster, log.Member, one.Name, id.Cluster, id.Member)
 	}
 	return id, nil
+}
+
+// names says whether a snapshot is likely to name a value that is lost: it is of a later time than the
+// oldest of them. Then it is not worth a try. Of hundreds of snapshots each would take long.
+func (c *core) names(one snapshot.Info, loss statemachine.Loss) bool {
+	if !loss.Any() || one.Index == 0 {
+		return false
+	}
+	later, _ := isLater(c, one, Moment{Revision: loss.Values[0].Revision.Main - 1})
+	return later
 }
 
 // isLater says whether a snapshot is of a time after a point in time.

@@ -44,9 +44,13 @@ func ReadIntact(config Config, ports Ports) (*Salvage, error) {
 		return nil, err
 	}
 	var damage error
-	var lossy *snapshot.Info // the newest beginning that leads anywhere, if it has lost values
-	var reached uint64       // by it
+	var lossy *snapshot.Info   // the newest beginning that leads anywhere, if it has lost values
+	var reached uint64         // by it
+	var loss statemachine.Loss // of the last one that was tried
 	for _, begin := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
+		if c.names(begin, loss) {
+			continue
+		}
 		s, err := c.salvageFrom(begin, nil)
 		switch {
 		case errors.Is(err, ErrOutdated) || errors.Is(err, wal.ErrIdentity):
@@ -64,6 +68,7 @@ func ReadIntact(config Config, ports Ports) (*Salvage, error) {
 		case lossy == nil:
 			damage = errors.Join(damage, s.Damage)
 		}
+		loss = s.Loss
 		s.Close() // there may be no memory for two states
 	}
 	if lossy == nil {

@@ -177,7 +177,7 @@ func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*st
 		if e.GetType() == raftpb.EntryNormal {
 			t.apply(e)
 		}
-		return m.Shrink()
+		return errors.Join(m.Undecided(), m.Shrink())
 	}); err != nil {
 		return nil, err
 	}

@@ -18,11 +18,12 @@ type tail struct {
 	origin   statemachine.Origin
 }
 
-// newTail raises the format version so far that every request has an effect, and no further: in later
-// ones an entry has what its proposer has read for it, and etcd's have not. proposer is any member.
+// newTail raises the format version so far that every request has an effect, and no further. So earlier
+// builds import the same state. And from format.Findings on an entry has what its proposer has read
+// for it, which etcd's have not. proposer is any member.
 func newTail(m *statemachine.Machine, proposer uint64, tokenKey func(*statemachine.View) string) *tail {
 	t := &tail{machine: m, tokenKey: tokenKey, origin: statemachine.Origin{Proposer: proposer, Incarnation: 1}}
-	t.propose(&statemachine.Envelope{Raise: min(format.Departures, format.Newest)})
+	t.propose(&statemachine.Envelope{Raise: format.Authors})
 	return t
 }
 

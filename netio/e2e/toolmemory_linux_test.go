@@ -92,7 +92,7 @@ func TestTools_WorkOnAStoreLargerThanMemory(t *testing.T) {
 	ownFiles(t)
 	long(t)
 	utl, work := ownUtl(t), t.TempDir()
-	m := startCluster(t, 1, fmt.Sprint("--memory-limit=", littleMemory), "--retain-log=1GiB").members[0]
+	m := startCluster(t, 1, "--retain-log=1GiB").members[0]
 	value := make([]byte, valueBytes)
 	for i, client := 0, newClient(t, m); i < manyValues; i++ {
 		_, _ = rand.Read(value) // never fails
@@ -106,7 +106,7 @@ func TestTools_WorkOnAStoreLargerThanMemory(t *testing.T) {
 	flags := m.flags
 	starts := func(dir string, more ...string) {
 		t.Helper()
-		m.flags = slices.Concat(flags, []string{"--data-dir", dir}, more)
+		m.flags = slices.Concat(flags, []string{"--data-dir", dir, fmt.Sprint("--memory-limit=", littleMemory)}, more)
 		for range 2 {
 			m.start()
 			m.awaitServing()

@@ -60,7 +60,7 @@ func upgrade(t *testing.T, old string, mixed func(c *cluster, last *member, old 
 		m.start()
 	}
 	c.awaitServing()
-	s := startStorm(t, c, 3)
+	s, counters := startStorm(t, c, 3), startCounters(t, c)
 	a, b, last := c.members[0], c.members[1], c.members[2]
 	for _, step := range []struct {
 		m     *member
@@ -93,6 +93,7 @@ func upgrade(t *testing.T, old string, mixed func(c *cluster, last *member, old 
 	b.start()
 	b.awaitServing()
 	b.awaitRaised()
+	counters.check()
 	s.check(c)
 }
 

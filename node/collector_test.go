@@ -116,8 +116,8 @@ func TestCollector_GivesRoomBackAtRest(t *testing.T) {
 	}
 }
 
-// There is no tick at which the lane is idle, whether with snapshots or with values. A few values of
-// each file stay, so that all files have to be cleaned.
+// There is no tick at which the lane is idle, whether with snapshots or with values. A few values
+// of each file stay, so that all files have to be cleaned.
 func TestCollector_GetsItsTurnUnderAnyLoad(t *testing.T) {
 	for _, entries := range []uint64{1, 0} {
 		c := newCluster(t, 1, func(c *Config) { smallFiles(c); c.SnapshotEntries = entries })

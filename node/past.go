@@ -33,7 +33,8 @@ type past struct {
 	unused func() []values.File
 	// stale: there may be snapshots on the disk that are not kept. The collector removes them.
 	stale bool
-	// saved are the snapshots that are kept, oldest first. The first may stand for the beginning of the log, with index 0. Invariant: the last is the log's newest.
+	// saved are the snapshots that are kept, oldest first. The first may stand for the beginning of
+	// the log, with index 0. Invariant: the last is the log's newest.
 	saved   []savedThen
 	damaged uint64 // the newest snapshot that was found damaged; nothing older is of use either. 0: none was
 	noted   uint64 // the entry that was noted last
@@ -49,7 +50,8 @@ type savedThen struct {
 	at time.Time
 	// files are the files of values that it names, in order.
 	files []uint32
-	// unread: it is of an earlier run. Until it is read, it may name any file that the start has found.
+	// unread: it is of an earlier run. Until it is read, it may name any file that the start has
+	// found.
 	unread bool
 }
 
@@ -74,8 +76,8 @@ func (p *past) date() (date time.Time) {
 	return date
 }
 
-// open looks what there is before the newest snapshot, which a start has added. found are the files of
-// values. It blocks.
+// open looks what there is before the newest snapshot, which a start has added. found are the files
+// of values. It blocks.
 func (p *past) open(found []values.File) error {
 	if !p.on() || len(p.saved) == 0 {
 		return nil
@@ -225,7 +227,8 @@ func (p *past) oldest() int {
 	return i
 }
 
-// takeFiles takes the files out of a list that a snapshot is known to name, and returns their bytes.
+// takeFiles takes the files out of a list that a snapshot is known to name, and returns their
+// bytes.
 func (s *savedThen) takeFiles(from *[]values.File) (bytes int64) {
 	*from = slices.DeleteFunc(*from, func(f values.File) bool {
 		is := !s.unread && s.names(f.Number)

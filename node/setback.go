@@ -73,7 +73,8 @@ func (s *snapshots) putOff(before snapshots, room int64, err error) {
 // megabytes rounds up.
 func megabytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
-// leastRoom refuses to begin where a disk has not even room for half of what a snapshot is expected to take.
+// leastRoom refuses to begin where a disk has not even room for half of what a snapshot is expected
+// to take.
 func leastRoom(d port.Disk, last int64) error {
 	if room := roomOf(d); room >= 0 && room < last/2 {
 		return fmt.Errorf("%d MB are left: %w", room>>20, port.ErrNoSpace)

@@ -20,8 +20,8 @@ type start struct {
 	over         bool
 }
 
-// atStart is Outside for the snapshot that a start reads. A full disk keeps no member from starting:
-// values stay in memory then.
+// atStart is Outside for the snapshot that a start reads. A full disk keeps no member from
+// starting: values stay in memory then.
 func atStart(o statemachine.Outside) statemachine.Outside {
 	o.Write, o.WriteAging = ifRoom(o.Write), ifRoom(o.WriteAging)
 	return o

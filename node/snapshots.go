@@ -278,7 +278,8 @@ func (s *snapshots) mark(mark wal.SnapshotMark, size int64, files []uint32) {
 	})
 }
 
-// replaced takes notice of another member's snapshot, to which the log points now. It names these files.
+// replaced takes notice of another member's snapshot, to which the log points now. It names these
+// files.
 func (s *snapshots) replaced(files []uint32) {
 	s.beginWith(files)
 	s.retention.release()

@@ -26,8 +26,8 @@ type transfers struct {
 	values   *valueFiles
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
-	// taken is the snapshot that the receiver has begun with last. Its values go to the file addsTo,
-	// or to newer ones.
+	// taken is the snapshot that the receiver has begun with last. Its values go to the file
+	// addsTo, or to newer ones.
 	taken  snapshot.Info
 	addsTo uint32
 	// arrived is a snapshot that is durable, while raft decides on it.

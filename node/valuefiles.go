@@ -92,7 +92,8 @@ func keyValues(found []statemachine.Unwritten) []values.Value {
 	return all
 }
 
-// allowed says whether values may be in files: a member of an older build could not go on from there.
+// allowed says whether values may be in files: a member of an older build could not go on from
+// there.
 func (v *valueFiles) allowed() bool { return v.machine.Filed() }
 
 // fit says whether no more values are in memory than may be.

@@ -48,7 +48,8 @@ func LoadWith(d port.Disk, mark wal.SnapshotMark, known format.Version, o statem
 	return machine, r.Size(), nil
 }
 
-// Holds returns an error unless a machine has the state of the entry that a snapshot is said to be of.
+// Holds returns an error unless a machine has the state of the entry that a snapshot is said to be
+// of.
 func Holds(machine *statemachine.Machine, mark wal.SnapshotMark) error {
 	if index, term := machine.Applied(); index != mark.Index || term != mark.Term {
 		return fmt.Errorf("%w: the snapshot of entry %d (term %d) holds the state at entry %d (term %d)", wal.ErrCorrupt, mark.Index, mark.Term, index, term)
@@ -56,7 +57,8 @@ func Holds(machine *statemachine.Machine, mark wal.SnapshotMark) error {
 	return nil
 }
 
-// Files reads a snapshot file, and returns the numbers of the files of values that it names. It blocks.
+// Files reads a snapshot file, and returns the numbers of the files of values that it names. It
+// blocks.
 func Files(d port.Disk, index, term uint64, known format.Version) ([]uint32, error) {
 	r, err := Open(d, index, term)
 	if err != nil {

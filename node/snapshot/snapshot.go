@@ -1,5 +1,6 @@
-// Package snapshot keeps snapshot files. A snapshot file is a stream of bytes and the raft position that it stands for; each block has a checksum.
-// The caller decides when to take a snapshot, and which to keep. Only load.go knows what the bytes mean: they are a state machine's.
+// Package snapshot keeps snapshot files. A snapshot file is a stream of bytes and the raft position
+// that it stands for; each block has a checksum. The caller decides when to take a snapshot, and
+// which to keep. Only load.go knows what the bytes mean: they are a state machine's.
 //
 // Concurrency: this is plain sequential code that blocks on its Disk. It is for one caller at a time.
 //
@@ -139,8 +140,9 @@ func sizeOf(d port.Disk, name string) (int64, error) {
 
 var markLeftover = mark.Rare("a start removes a snapshot that was not finished")
 
-// RemoveOthers removes all snapshots but those to keep, of which it compares Index and Term. It also removes what an interrupted Write
-// has left. None may be under way. When it returns, the removals are durable.
+// RemoveOthers removes all snapshots but those to keep, of which it compares Index and Term. It
+// also removes what an interrupted Write has left. None may be under way. When it returns, the
+// removals are durable.
 func RemoveOthers(d port.Disk, keep ...Info) error {
 	names, err := d.List()
 	if err != nil {
@@ -171,8 +173,8 @@ func RemoveOthers(d port.Disk, keep ...Info) error {
 	return nil
 }
 
-// RemoveOlder removes the complete snapshots of entries before index, and nothing else. When it returns,
-// the removals are durable.
+// RemoveOlder removes the complete snapshots of entries before index, and nothing else. When it
+// returns, the removals are durable.
 func RemoveOlder(d port.Disk, index uint64) error {
 	infos, err := List(d)
 	if err != nil {

@@ -24,9 +24,10 @@ type Options struct {
 
 const defaultSyncBytes = 1 << 20
 
-// Write makes a snapshot file from all that content yields, and returns the file's size in bytes. When it returns without an error the
-// snapshot is durable; it replaces one of the same index and term. After an error there is no such snapshot, or still the
-// old one. If the sync of the directory has failed, it may also be the new one.
+// Write makes a snapshot file from all that content yields, and returns the file's size in bytes.
+// When it returns without an error the snapshot is durable; it replaces one of the same index and
+// term. After an error there is no such snapshot, or still the old one. If the sync of the
+// directory has failed, it may also be the new one.
 func Write(d port.Disk, id wal.Identity, mark wal.SnapshotMark, content io.Reader, o Options) (size int64, err error) {
 	in, err := begin(d, id, mark, o)
 	if err != nil {

@@ -1,8 +1,10 @@
 // Package transfer brings a snapshot from a leader to a follower, in chunks.
 //
-// A Sender keeps a few chunks under way to each follower. A Receiver takes the chunks in order only, and answers each with the number of the next one that it wants; a lost chunk, or a lost answer, makes the sender go back to that number when
-// nothing moves (go-back-N). The answers are the flow control, too: a chunk is answered when the follower's Intake has it.
-// When all chunks are there, that makes the snapshot durable, and the member hears of it (Follower.Arrived).
+// A Sender keeps a few chunks under way to each follower. A Receiver takes the chunks in order
+// only, and answers each with the number of the next one that it wants; a lost chunk, or a lost
+// answer, makes the sender go back to that number when nothing moves (go-back-N). The answers are
+// the flow control, too: a chunk is answered when the follower's Intake has it. When all chunks are
+// there, that makes the snapshot durable, and the member hears of it (Follower.Arrived).
 //
 // The state may lie on the leader's disk, so it is read in a lane, and ahead of the chunks under
 // way: the follower does not wait for it. Where it can't be read the transfer ends, and raft begins

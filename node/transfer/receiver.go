@@ -108,7 +108,8 @@ type postponed struct {
 type incoming struct {
 	*Offer
 	stream uint64
-	// next is the chunk wanted; written counts those that the intake has. waiting came while others were being written.
+	// next is the chunk wanted; written counts those that the intake has. waiting came while others
+	// were being written.
 	next, written uint32
 	waiting       [][]byte
 	writing       bool
@@ -315,7 +316,8 @@ func (in *incoming) append(chunks [][]byte) {
 	}
 }
 
-// written goes on when the intake has taken chunks. a is the whole snapshot, nil if chunks are lacking yet.
+// written goes on when the intake has taken chunks. a is the whole snapshot, nil if chunks are
+// lacking yet.
 func (r *Receiver) written(in *incoming, chunks int, a *Arrived) {
 	in.writing = false
 	in.lastProgress = r.follower.Now()

@@ -11,9 +11,11 @@ import (
 )
 
 const (
-	// GiveUpTicks is after how many ticks without progress either side gives up. To store a large snapshot takes the receiver a while, and it
-	// is silent meanwhile but for repeated answers. For as long, the entries after a snapshot that is there are kept for a follower that is silent.
-	// It is no option, so that nobody gives up for whom the other side, or package node, still waits.
+	// GiveUpTicks is after how many ticks without progress either side gives up. To store a large
+	// snapshot takes the receiver a while, and it is silent meanwhile but for repeated answers. For
+	// as long, the entries after a snapshot that is there are kept for a follower that is silent.
+	// It is no option, so that nobody gives up for whom the other side, or package node, still
+	// waits.
 	GiveUpTicks = 100
 )
 

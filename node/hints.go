@@ -63,13 +63,15 @@ func (h *hints) tick(now port.Instant) {
 	silent := !h.leads() && now.Sub(h.ledAt) > 2*h.electionTimeout()
 	leaderless := (h.leader == 0 || silent) && h.config.KnownFormat >= format.Departures
 	removed := h.machine.Removed(uint64(h.config.ID))
-	if h.stopping || h.failed != nil || !leaderless && !removed {
+	index, term := h.machine.Applied()
+	if h.stopping || h.failed != nil || !leaderless && !removed || term <= firstTerm {
 		return
 	}
-	index, term := h.machine.Applied()
 	for _, m := range h.machine.Members() {
 		id := port.MemberID(m.ID)
-		if id != h.config.ID && (removed || h.versions.greeted[id].Reads.Reads(format.Departures)) {
+		said, greeted := h.versions.greeted[id]
+		older := greeted && !said.Reads.Reads(format.Departures)
+		if id != h.config.ID && (removed || !older) {
 			h.ports.Network.Send(id, port.Urgent, hint{index, term}.encode())
 		}
 	}

@@ -68,6 +68,6 @@ func (s *standstill) giveUp(lost error, revision int64) {
 		s.halt(fmt.Errorf("%w: %w, and the others have gone on: %w", ErrDiffers, ErrUndecided, lost))
 		return
 	}
-	s.halt(fmt.Errorf("%w: %w. All up to revision %d is known: detcdutl restore --to-revision %[3]d "+
-		"makes a new cluster of that", ErrUndecided, lost, revision))
+	s.halt(fmt.Errorf("%w: %w. All up to revision %d is known. To make a new cluster of that: "+
+		"detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[3]d --drop-lost-keys", ErrUndecided, lost, revision))
 }

@@ -100,6 +100,7 @@ func (m *Member) listDuties() duties {
 		&m.relief,
 		&m.budget,
 		&m.scrubs,
+		&m.valueScrubs,
 		&m.comparisons,
 		&m.leaderless,
 		&m.lately,

@@ -97,6 +97,9 @@ type Limits struct {
 	// ScrubBytes is about how much is read at once to compare checksums (default 256 KiB), and ScrubPause the least time between two such reads (default 100 ms).
 	ScrubBytes int
 	ScrubPause time.Duration
+	// MendBytes bounds the values that other members send for damaged ones, until these are in a file
+	// again (default 4 MiB). One value is always asked for.
+	MendBytes int
 
 	// AttachEvents is how many events the hub looks at, at most, for a watch that begins in the past (default 4,096). See watch.Hub.
 	AttachEvents int
@@ -108,7 +111,7 @@ func (l *Limits) complete() error {
 		l.LeaseMessages, l.LeaseAsksPerMessage, l.LeaseSpan, l.ExpiriesPerTick, l.CheckpointsPerTick, l.CheckpointsPerRequest, l.CompactEvents,
 		l.RemovalTicks, l.ReadBackChunks, l.ReadAheadChunks, l.LogReadBytes, l.LogScanBytes, l.SnapshotFillBytes, l.SnapshotBlockBytes,
 		l.SnapshotSyncBytes, l.ChunksUnderWay, l.ChunkRetryTicks, l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom, l.NumberedFrom,
-		l.HistoryFrom); least < 0 || l.StoreBytes < 0 || l.HistoryBytes < 0 ||
+		l.HistoryFrom, l.MendBytes); least < 0 || l.StoreBytes < 0 || l.HistoryBytes < 0 ||
 		min(l.CompactPause, l.CompactionInterval, l.CompactionCheck, l.ReachSyncWithin, l.SettleAfter, l.ScrubPause) < 0 {
 		return errors.New("node: a limit is negative")
 	}
@@ -141,6 +144,7 @@ func (l *Limits) complete() error {
 	defaulted(&l.SmallFrom, 256)
 	defaulted(&l.HistoryBytes, 32<<20)
 	defaulted(&l.HistoryFrom, 128)
+	defaulted(&l.MendBytes, 4<<20)
 	defaulted(&l.ScrubBytes, 256<<10)
 	defaulted(&l.ScrubPause, 100*time.Millisecond)
 	return l.check()

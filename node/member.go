@@ -65,6 +65,7 @@ type Member struct {
 	relief      relief
 	budget      budget
 	scrubs      scrubs
+	valueScrubs valueScrubs
 	comparisons comparisons
 	points      pointHashes
 	leaderless  leaderless
@@ -129,7 +130,8 @@ func newMember(config Config, ports Ports) *Member {
 	m.scrubs = scrubs{core: c, writer: &m.writer, snapshots: &m.snapshots, retention: &m.retention}
 	m.comparisons = comparisons{core: c, propose: m.proposals.proposeBound, points: &m.points}
 	m.points = pointHashes{core: c, views: &m.views}
-	m.mending = mending{core: c, machine: &m.machine, entries: m.entries, views: &m.views, snapshots: &m.snapshots, mended: m.transfers.sender.Mended}
+	m.mending = mending{core: c, machine: &m.machine, entries: m.entries, views: &m.views, snapshots: &m.snapshots, scrubs: &m.valueScrubs, mended: m.transfers.sender.Mended}
+	m.valueScrubs = valueScrubs{core: c, views: &m.views, values: &m.values, mending: &m.mending}
 	m.leaderless = leaderless{core: c}
 	m.lately = lately{core: c}
 	m.views.compacting = m.points.hold

@@ -1,9 +1,9 @@
 package node
 
 import (
-	"encoding/binary"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/mark"
@@ -16,6 +16,10 @@ import (
 // mending gets values from other members that are damaged on this member's disk. Who reads a value
 // finds out; a scrub reads those that nobody reads. Members that have a version of a key have the same
 // value with it, and this one knows its checksum.
+//
+// Disks lose whole stretches, so any number of values may be wanted. They wait in a queue, and a few
+// are asked for at a time. A value that no member sends is given up for a while, and then joins the
+// queue again.
 type mending struct {
 	*core
 	idle
@@ -23,13 +27,33 @@ type mending struct {
 	entries   *entries
 	views     *views
 	snapshots *snapshots
+	scrubs    *valueScrubs
 	mended    func() // all that was wanted is there again
-	// found are values that could not be read since the last tick, as a stack. Any goroutine adds to it.
+	// found are values that could not be read, and that no turn has seen yet, as a stack. Any
+	// goroutine adds to it.
 	found atomic.Pointer[unread]
-	// wanted are those that others are asked for.
-	wanted []*wanted
-	// renew: the last snapshot names places that are damaged, and what was there is in memory only. So
-	// another snapshot is due when all has come that is wanted.
+	// wanted are all values that are known to be damaged; looked up, never ranged. known has them,
+	// too, and some that are wanted no more: each tick looks after the first few.
+	wanted map[statemachine.Revision]*wanted
+	known  []*wanted
+	// queue has those that are yet to be asked for, and asked those that a member is to send, in the
+	// order of the questions. tickets counts those that have joined the queue.
+	queue, asked []*wanted
+	tickets      uint64
+	waits        []valueWait // oldest first
+	// helper has sent a value last, and is asked first. away are members that don't answer; they are
+	// not waited for again until the queue is empty. heard is when each has answered last.
+	helper port.MemberID
+	away   []port.MemberID
+	heard  map[port.MemberID]port.Instant // looked up, never ranged
+	// unwritten is how many bytes of mended values may still be in memory. The newest of them is
+	// lastValue (Machine.LastValue), and came at mendedAt.
+	unwritten int
+	lastValue uint64
+	mendedAt  port.Instant
+	// counts are of the present case of damage.
+	counts struct{ damaged, mended, lost int }
+	// renew: the last snapshot names places that are damaged. So another one is due when all has come.
 	renew bool
 }
 
@@ -41,24 +65,48 @@ type unread struct {
 // wanted is a value that is damaged here.
 type wanted struct {
 	*statemachine.ValueError
-	asked   int             // how often
-	without []port.MemberID // those who have said that they can't help
-	gone    bool            // one of them has removed that version
-	askAt   port.Instant    // when to ask again
-	askedAt port.Instant    // when somebody was asked last
-	waits   []func()        // called when it is there, or nobody has it
-	nobody  bool            // all were asked in vain, and the log says so
-	holdsUp bool            // an entry waits for it, and all later ones
+	bytes  int
+	stage  wantedStage
+	since  port.Instant // when it came to its stage
+	ticket uint64       // its place in the queue
+	// Of this round of questions: who is asked now, and until when; how many questions had no answer;
+	// who has said no.
+	of       port.MemberID
+	until    port.Instant
+	timeouts int
+	refused  []port.MemberID
+	// Of all rounds: who has said no; whether one of them has removed that version; whether it was
+	// given up before.
+	without      []port.MemberID
+	gone, nobody bool
+}
+
+type wantedStage uint8
+
+const (
+	queued wantedStage = iota
+	asked
+	givenUp
+	unwanted
+)
+
+// valueWait ends when all values up to a ticket are there or given up.
+type valueWait struct {
+	ticket uint64
+	done   func()
 }
 
 const (
-	// wantedMost is how many values are asked for at a time. Others wait until somebody reads them again.
-	wantedMost = 64
-	// askTicks is after how many ticks another member is asked. Where nobody had it and no entry waits for
-	// it, that is askAgain if it is read again, as by a follower that needs the state, and else askRarely.
+	// askedMost is how many values are asked for at a time, if they are small: see Limits.MendBytes.
+	askedMost = 64
+	// askTicks is after how many ticks another member is asked. A value that was given up is asked for
+	// again after that if an entry waits for it, after askAgain if it is read, and else after askRarely.
 	askTicks, askAgain, askRarely = 5, 50, 600
-	// roundsAsked is how often each member is asked before it is said that nobody has a value.
+	// roundsAsked is how often a member is asked that does not answer.
 	roundsAsked = 3
+	// valueLines is how many values the log names in one case of damage: so many that are damaged, so
+	// many that are mended, and so many that are lost.
+	valueLines = 100
 )
 
 // damaged takes notice of a value that can't be read. Any goroutine may call it.
@@ -74,75 +122,125 @@ func (m *mending) damaged(v *statemachine.ValueError) {
 	}
 }
 
-// await calls done in a turn: when a value is there, or as soon as nobody has it.
+// notice wants what readers have found, in their order.
+func (m *mending) notice() {
+	var found []*statemachine.ValueError
+	for v := m.found.Swap(nil); v != nil; v = v.below {
+		found = append(found, v.ValueError)
+	}
+	for _, v := range slices.Backward(found) {
+		m.want(v, askAgain)
+	}
+}
+
+// AwaitValue calls done when a value that can't be read from this member's disk is there again, or when
+// no member has it. It also waits for all other damage that is known by now. So who has met many
+// damaged values, and has gone on reading after the first, reads only once more.
+func (m *Member) AwaitValue(v *statemachine.ValueError, done func()) { m.mending.await(v, done) }
+
 func (m *mending) await(v *statemachine.ValueError, done func()) {
-	if w := m.want(v); w != nil && !w.nobody && m.failed == nil && !m.stopping {
-		w.waits = append(w.waits, done)
+	if m.failed != nil || m.stopping {
+		done()
 		return
 	}
-	done()
+	m.notice()
+	if w := m.want(v, askAgain); w != nil && w.stage == givenUp {
+		done()
+		return
+	}
+	m.waits = append(m.waits, valueWait{m.tickets, done})
+	m.goOn()
 }
 
 var markValueDamaged = mark.Rare("a value is damaged on a disk, and others are asked for it")
 
-// want asks for a value, unless it is there by now. It returns nil if it is, or if there are too many.
-func (m *mending) want(v *statemachine.ValueError) *wanted {
-	for _, w := range m.wanted {
-		if w.is(v.Key, v.Revision) {
-			if w.nobody { // somebody needs it: whoever was away may be back
-				w.askAt = min(w.askAt, w.askedAt.Add(askAgain*m.config.TickInterval))
-			}
-			return w
-		}
+// want has a value asked for, unless it was given up within so many ticks. It returns nil if the
+// value is there by now.
+func (m *mending) want(v *statemachine.ValueError, ticks int) *wanted {
+	if w := m.wanted[v.Revision]; w != nil {
+		m.retry(w, ticks)
+		return w
 	}
-	if !m.machine.Lacks(v.Key, v.Revision) {
+	w := &wanted{ValueError: v, bytes: m.machine.Lacks(v.Key, v.Revision)}
+	if w.bytes == 0 {
 		return nil
 	}
-	if len(m.wanted) == wantedMost {
-		i := slices.IndexFunc(m.wanted, func(w *wanted) bool { return w.nobody })
-		if i < 0 {
-			return nil
-		}
-		m.wanted = slices.Delete(m.wanted, i, i+1) // whoever reads it next asks again
-	}
 	markValueDamaged.Hit()
-	w := &wanted{ValueError: v}
-	m.wanted = append(m.wanted, w)
-	m.log(port.Error, "a value on this member's disk is damaged; asking the other members for it", "key", string(v.Key), "revision", v.Revision.Main, "error", v.Err)
-	if damage := (*wal.CorruptError)(nil); errors.As(v, &damage) {
-		m.ports.Observer.Damaged(damage.File, damage.Offset, false)
+	if m.wanted == nil {
+		m.wanted = map[statemachine.Revision]*wanted{}
 	}
+	m.wanted[v.Revision], m.known = w, append(m.known, w)
+	m.enqueue(w)
+	m.scrubs.suspects = true
+	m.tell(&m.counts.damaged, port.Error, "a value on this member's disk is damaged; asking the other members for it", w, "error", v.Err)
+	m.observe(w, false)
 	return w
 }
 
-func (w *wanted) is(key []byte, at statemachine.Revision) bool {
-	return w.Revision == at && string(w.Key) == string(key)
+// retry asks again for a value that was given up so many ticks ago: whoever was away may be back.
+func (m *mending) retry(w *wanted, ticks int) {
+	if w.stage == givenUp && m.now() >= m.after(w.since, ticks) {
+		m.enqueue(w)
+	}
+}
+
+func (m *mending) after(since port.Instant, ticks int) port.Instant {
+	return since.Add(time.Duration(ticks) * m.config.TickInterval)
+}
+
+func (m *mending) enqueue(w *wanted) {
+	m.tickets++
+	w.ticket, w.timeouts, w.refused = m.tickets, 0, nil
+	m.move(w, queued)
+	m.queue = append(m.queue, w)
+}
+
+// move takes a value to another stage.
+func (m *mending) move(w *wanted, to wantedStage) {
+	if w.stage == asked {
+		m.asked = slices.DeleteFunc(m.asked, func(o *wanted) bool { return o == w })
+	}
+	if w.stage != to {
+		w.stage, w.since = to, m.now()
+	}
+	switch to {
+	case asked:
+		m.asked = append(m.asked, w)
+	case unwanted:
+		delete(m.wanted, w.Revision)
+	}
+}
+
+// tell counts a value, and names the first few in the log.
+func (m *mending) tell(count *int, level port.Level, msg string, w *wanted, more ...any) {
+	if *count++; *count <= valueLines {
+		m.log(level, msg, append([]any{"key", string(w.Key), "revision", w.Revision.Main}, more...)...)
+	}
+}
+
+func (m *mending) observe(w *wanted, mended bool) {
+	if damage := (*wal.CorruptError)(nil); errors.As(w, &damage) {
+		m.ports.Observer.Damaged(damage.File, damage.Offset, mended)
+	}
 }
 
 // lost says whether no member can tell a value: each of the others has said so. A member that the
-// cluster has removed since will never tell.
+// cluster has removed since will never tell. Who waits for that calls it at each tick, and so has
+// them asked again and again.
 func (m *mending) lost(v *statemachine.ValueError) bool {
-	w, others := m.want(v), m.others()
-	if w == nil || len(others) == 0 {
-		return w != nil
-	}
-	if !w.holdsUp {
-		w.holdsUp, w.askAt = true, m.now()
-	}
-	return !slices.ContainsFunc(others, func(id port.MemberID) bool {
+	w := m.want(v, askTicks)
+	return w != nil && !slices.ContainsFunc(m.others(), func(id port.MemberID) bool {
 		return !slices.Contains(w.without, id) && !m.entries.removes(id, m.raft.BasicStatus().GetCommit())
 	})
 }
 
 // asksFor says whether a value is wanted still.
-func (m *mending) asksFor(v *statemachine.ValueError) bool {
-	return slices.ContainsFunc(m.wanted, func(w *wanted) bool { return w.is(v.Key, v.Revision) })
-}
+func (m *mending) asksFor(v *statemachine.ValueError) bool { return m.wanted[v.Revision] != nil }
 
 // goneOn says whether another member has compacted a value away: then it has applied all that depends
 // on it.
 func (m *mending) goneOn(v *statemachine.ValueError) bool {
-	w := m.want(v)
+	w := m.wanted[v.Revision]
 	return w != nil && w.gone
 }
 
@@ -155,62 +253,131 @@ func (m *mending) others() (ids []port.MemberID) {
 	return ids
 }
 
+// busy says whether so much is wanted that nobody should look for more. Readers would wait behind it.
+func (m *mending) busy() bool { return len(m.queue) >= 4*askedMost }
+
 // tick asks for what is wanted.
 func (m *mending) tick(now port.Instant) {
 	if m.failed != nil || m.stopping {
 		return
 	}
-	for v := m.found.Swap(nil); v != nil; v = v.below {
-		m.want(v.ValueError)
-	}
-	m.wanted = slices.DeleteFunc(m.wanted, func(w *wanted) bool {
-		if m.machine.Lacks(w.Key, w.Revision) {
-			return false
-		}
-		w.end()
-		return true
-	})
-	waits := false
-	for _, w := range m.wanted {
-		if now >= w.askAt {
+	m.notice()
+	m.lookAfter()
+	for _, w := range slices.Clone(m.asked) {
+		if now >= w.until {
+			w.timeouts++
 			m.ask(w)
 		}
-		waits = waits || !w.nobody
 	}
-	if m.renew && !waits && !m.snapshots.saving() {
-		m.snapshots.renew()
-		m.renew = !m.snapshots.saving()
+	m.goOn()
+	if len(m.queue)+len(m.asked) == 0 && !m.scrubs.suspects {
+		m.conclude()
 	}
 }
 
-func (w *wanted) end() {
-	for _, done := range w.waits {
+// lookAfter looks at a few of the known values. It forgets those that were compacted, and tries
+// again for those that were given up long ago.
+func (m *mending) lookAfter() {
+	for range min(len(m.known), askedMost) {
+		w := m.known[0]
+		m.known[0], m.known = nil, m.known[1:]
+		if w.stage == unwanted || !m.stillLacks(w) {
+			continue
+		}
+		if m.known = append(m.known, w); !m.busy() {
+			m.retry(w, askRarely)
+		}
+	}
+}
+
+// stillLacks forgets a value that is not needed any more.
+func (m *mending) stillLacks(w *wanted) bool {
+	if m.machine.Lacks(w.Key, w.Revision) == 0 {
+		m.move(w, unwanted)
+	}
+	return w.stage != unwanted
+}
+
+var markMendingWaits = mark.Rare("no more damaged values are asked for until those that have come are in a file")
+
+// goOn asks for the next values, and ends the waits that are over.
+func (m *mending) goOn() {
+	fit := m.machine.ValuesInMemory() <= int64(m.config.Limits.ValueMemory)
+	if m.unwritten > 0 && (fit || len(m.machine.UnwrittenUpTo(m.lastValue, 1)) == 0) {
+		m.unwritten = 0
+	}
+	for len(m.queue) > 0 && (m.queue[0].stage != queued || m.hasRoom(m.queue[0])) {
+		w := m.queue[0]
+		if m.queue[0], m.queue = nil, m.queue[1:]; w.stage == queued {
+			m.ask(w)
+		}
+	}
+	if len(m.queue)+len(m.asked) == 0 {
+		m.away = nil
+	}
+	markMendingWaits.HitIf(len(m.queue) > 0 && len(m.asked) == 0)
+	for len(m.waits) > 0 && m.waits[0].ticket < m.firstOpen() {
+		done := m.waits[0].done
+		m.waits[0], m.waits = valueWait{}, m.waits[1:]
 		done()
 	}
-	w.waits = nil
+}
+
+// hasRoom says whether there is memory for one more value, beside those that are on their way and
+// those that have come.
+func (m *mending) hasRoom(next *wanted) bool {
+	most, taken := m.config.Limits.MendBytes, m.unwritten
+	for _, w := range m.asked {
+		taken += w.bytes
+	}
+	return taken == 0 || len(m.asked) < askedMost && taken+next.bytes <= most
+}
+
+// firstOpen is the lowest ticket that is worth waiting for. The queue is not, while the disk takes
+// none of the values that have come.
+func (m *mending) firstOpen() uint64 {
+	first := m.tickets + 1
+	if len(m.queue) > 0 && (len(m.asked) > 0 || m.now() < m.mendedAt.Add(valuesPause)) {
+		first = m.queue[0].ticket
+	}
+	for _, w := range m.asked {
+		first = min(first, w.ticket)
+	}
+	return first
+}
+
+// ask asks the next member that may have a value.
+func (m *mending) ask(w *wanted) {
+	if !m.stillLacks(w) {
+		return
+	}
+	left := slices.DeleteFunc(m.others(), func(id port.MemberID) bool {
+		return slices.Contains(w.refused, id) || slices.Contains(m.away, id)
+	})
+	if w.timeouts >= roundsAsked*len(left) {
+		m.giveUp(w, left)
+		return
+	}
+	w.of = left[(max(0, slices.Index(left, m.helper))+w.timeouts)%len(left)]
+	w.until = m.after(m.now(), askTicks)
+	m.move(w, asked)
+	m.ports.Network.Send(w.of, port.Normal, valueMessage{what: valueAsked, at: w.Revision, key: w.Key}.encode())
 }
 
 var markValueLost = mark.Rare("a value is damaged on a disk, and no other member has it")
 
-// ask asks the next member.
-func (m *mending) ask(w *wanted) {
-	others := m.others()
-	w.askedAt, w.askAt = m.now(), m.now().Add(askTicks*m.config.TickInterval)
-	if w.asked >= roundsAsked*len(others) {
-		if !w.holdsUp {
-			w.askAt = m.now().Add(askRarely * m.config.TickInterval)
+// giveUp ends a round of questions in which some members have not answered, and the others said no.
+func (m *mending) giveUp(w *wanted, silent []port.MemberID) {
+	for _, id := range silent {
+		if m.heard[id] < w.since { // else it is only behind, and may have other values
+			m.away = append(m.away, id)
 		}
-		if !w.nobody {
-			markValueLost.Hit()
-			w.nobody = true
-			m.log(port.Error, "no other member has a value that is damaged on this member's disk; put the key again", "key", string(w.Key), "revision", w.Revision.Main)
-		}
-		w.end()
 	}
-	if len(others) > 0 {
-		m.ports.Network.Send(others[w.asked%len(others)], port.Normal, valueMessage{what: valueAsked, at: w.Revision, key: w.Key}.encode())
+	if m.move(w, givenUp); !w.nobody {
+		markValueLost.Hit()
+		w.nobody = true
+		m.tell(&m.counts.lost, port.Error, "no other member has a value that is damaged on this member's disk; put the key again", w)
 	}
-	w.asked++
 }
 
 // receive takes a message about a value.
@@ -223,95 +390,83 @@ func (m *mending) receive(from port.MemberID, payload []byte) error {
 		m.answer(from, v)
 		return nil
 	}
-	for i, w := range m.wanted {
-		if !w.is(v.key, v.at) {
-			continue
-		}
-		if len(v.kv) == 0 || !m.machine.Mend(v.key, v.at, v.kv) {
-			if !slices.Contains(w.without, from) {
-				w.without = append(w.without, from)
-			}
-			w.gone = w.gone || v.what == valueGone
-			w.askAt = m.now() // the next one may have it
-			return nil
-		}
-		m.log(port.Info, "a value that was damaged on this member's disk is there again", "key", string(w.Key), "revision", w.Revision.Main, "from", from)
-		if damage := (*wal.CorruptError)(nil); errors.As(w, &damage) {
-			m.ports.Observer.Damaged(damage.File, damage.Offset, true)
-		}
-		m.wanted, m.renew = slices.Delete(m.wanted, i, i+1), true
-		w.end()
-		if !slices.ContainsFunc(m.wanted, func(w *wanted) bool { return !w.nobody }) {
-			m.mended()
-		}
+	if m.heard == nil {
+		m.heard = map[port.MemberID]port.Instant{}
+	}
+	m.heard[from] = m.now()
+	m.away = slices.DeleteFunc(m.away, func(id port.MemberID) bool { return id == from })
+	w := m.wanted[v.at]
+	if w == nil {
 		return nil
 	}
+	m.bearWith(from, w)
+	if len(v.kv) > 0 && m.machine.Mend(w.Key, w.Revision, v.kv) {
+		m.took(w, from)
+	} else {
+		m.refusal(w, from, v.what == valueGone)
+	}
+	m.goOn()
 	return nil
 }
 
-// answer sends a value to a member that lacks it, or says that it is not here. Who has not come to its
-// revision yet is silent, as long as it has a leader that brings it there.
-func (m *mending) answer(to port.MemberID, v valueMessage) {
-	view := m.views.AcquireView()
-	if view.Revision() < v.at.Main && m.leader != 0 {
-		view.Release()
+// bearWith gives a member more time for the questions after one that it has answered. It answers
+// them in their order, and the network or its disk may be slow.
+func (m *mending) bearWith(id port.MemberID, answered *wanted) {
+	if i := slices.Index(m.asked, answered); i >= 0 {
+		for _, w := range m.asked[i+1:] {
+			if w.of == id {
+				w.until = m.after(m.now(), askTicks)
+			}
+		}
+	}
+}
+
+// took notes a value that is in memory again.
+func (m *mending) took(w *wanted, from port.MemberID) {
+	m.move(w, unwanted)
+	m.helper, m.renew = from, true
+	m.unwritten, m.lastValue, m.mendedAt = m.unwritten+w.bytes, m.machine.LastValue(), m.now()
+	m.tell(&m.counts.mended, port.Info, "a value that was damaged on this member's disk is there again", w, "from", from)
+	m.observe(w, true)
+}
+
+// refusal notes that a member can't help.
+func (m *mending) refusal(w *wanted, from port.MemberID, gone bool) {
+	if !slices.Contains(w.without, from) {
+		w.without = append(w.without, from)
+	}
+	if w.gone = w.gone || gone; w.stage != asked || slices.Contains(w.refused, from) {
 		return
 	}
-	v.what = valueIs
-	var err error
-	m.ports.HistoryLane.Run(func() { v.kv, err = view.ValueAt(v.key, v.at) }, func() {
-		view.Release()
-		if v.kv == nil && err == nil {
-			v.what = valueGone
-		}
-		if m.failed == nil && !m.stopping {
-			m.ports.Network.Send(to, port.Normal, v.encode())
-		}
-	})
+	if w.refused, w.timeouts = append(w.refused, from), 0; from == w.of {
+		m.ask(w)
+	}
+}
+
+// conclude ends a case of damage: all of it is found, and mended or given up.
+func (m *mending) conclude() {
+	if c := m.counts; max(c.damaged, c.mended, c.lost) > valueLines {
+		m.log(port.Error, "more values were damaged on this member's disk than the log has named; detcdutl verify names those that are lost",
+			"damaged", c.damaged, "mended", c.mended, "lost", c.lost)
+	}
+	if m.counts.mended > 0 {
+		m.mended()
+	}
+	m.counts.damaged, m.counts.mended, m.counts.lost = 0, 0, 0
+	if len(m.wanted) == 0 {
+		m.wanted, m.known = nil, nil // they may have been large
+	}
+	if m.renew && !m.snapshots.saving() {
+		m.snapshots.renew()
+		m.renew = !m.snapshots.saving()
+	}
 }
 
 // end answers who waits.
 func (m *mending) end() {
-	for _, w := range m.wanted {
-		w.end()
+	waits := m.waits
+	m.wanted, m.known, m.queue, m.asked, m.waits = nil, nil, nil, nil, nil
+	for _, w := range waits {
+		w.done()
 	}
-	m.wanted = nil
 }
-
-// What a message about a value says.
-const (
-	valueAsked byte = iota // I lack this one
-	valueIs                // it is this one; empty: I can't read it either
-	valueGone              // a compaction has removed it here
-)
-
-// valueMessage is about the value that a key was given at a revision.
-type valueMessage struct {
-	what    byte
-	at      statemachine.Revision
-	key, kv []byte
-}
-
-func (v valueMessage) encode() []byte {
-	b := append(make([]byte, 0, 2+3*8+len(v.key)+len(v.kv)), kindValue, v.what)
-	for _, n := range [...]uint64{uint64(v.at.Main), uint64(v.at.Sub), uint64(len(v.key))} {
-		b = binary.LittleEndian.AppendUint64(b, n)
-	}
-	return append(append(b, v.key...), v.kv...)
-}
-
-func decodeValueMessage(b []byte) (v valueMessage, err error) {
-	if len(b) < 2+3*8 {
-		return v, errShortMessage
-	}
-	u := func(i int) uint64 { return binary.LittleEndian.Uint64(b[2+8*i:]) }
-	rest, size := b[2+3*8:], u(2)
-	if size > uint64(len(rest)) || b[1] > valueGone {
-		return v, errShortMessage
-	}
-	return valueMessage{b[1], statemachine.Revision{Main: int64(u(0)), Sub: int64(u(1))}, rest[:size:size], rest[size:]}, nil
-}
-
-// AwaitValue calls done when a value that can't be read from this member's disk is there again, or when
-// no member has it.
-func (m *Member) AwaitValue(v *statemachine.ValueError, done func()) { m.mending.await(v, done) }

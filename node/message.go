@@ -23,7 +23,7 @@ import (
 //	kindReadyAnswer  incarnation uint64 | number uint64 | ready uint8
 //	kindCommitted    index uint64 | term uint64: this entry is committed (hints.go)
 //	kindHash         what uint8 | index uint64 | hash uint64: about the state hash at an entry (comparison.go)
-//	kindValue     what uint8 | revision uint64 | sub uint64 | length uint64 | key | key-value: about a value that is damaged on a disk (mending.go)
+//	kindValue     what uint8 | revision uint64 | sub uint64 | length uint64 | key | key-value: about a value that is damaged on a disk (valuemessage.go)
 //	kindNewbornAnswer  life uint64 | flags uint8 (1: knows, 2: written) | term uint64 | vouched uint64
 //
 // Numbers are little-endian.

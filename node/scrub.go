@@ -15,10 +15,10 @@ import (
 //
 //   - a snapshot: by a new one;
 //   - a segment that only followers may want: it goes, and who wants it is sent the state;
-//   - a large value, which is on the disk only: another member sends it (mending.go);
 //   - a segment that the next start needs: the log goes on in a new segment, and as soon as a snapshot holds all that came before that, the damaged segment goes, too.
 //
 // Should the member end before that is done, its next start finds the damage, refuses, and says what to do.
+// Large values are on the disk only, and have a scrub of their own (valuescrub.go).
 type scrubs struct {
 	*core
 	idle
@@ -35,10 +35,7 @@ type scrubs struct {
 	snapshot   *snapshot.Scrubber
 	marked     savedSnapshot
 	atSnapshot bool
-	// value is where this pass goes on with the large values, when the rest is read; 0: it has not come to
-	// that.
-	value   uint32
-	reading bool
+	reading    bool
 	// damage is what was found and is not mended; nil: nothing.
 	damage *wal.CorruptError
 	// rotating: the log is about to go on in a new segment.
@@ -54,9 +51,6 @@ func (s *scrubs) tick(now port.Instant) {
 	}
 	if !s.begun {
 		s.begun, s.next = true, now.Add(s.config.ScrubInterval) // a start has just read what it needs
-		if s.lacksFiles() {
-			s.value, s.next = 1, now
-		}
 	}
 	switch {
 	case now < s.next:
@@ -67,20 +61,6 @@ func (s *scrubs) tick(now port.Instant) {
 	}
 }
 
-var markFilesLack = mark.Rare("a member starts with a file of values that is cut or missing")
-
-// lacksFiles says whether a file of values is missing, or ends before a value that is needed.
-func (s *scrubs) lacksFiles() bool {
-	values := s.snapshots.values
-	for _, number := range values.machine.Files() {
-		if use := values.machine.FileUse(number); use.Bytes > 0 && !values.files.Reaches(number, use.End) {
-			markFilesLack.Hit()
-			return true
-		}
-	}
-	return false
-}
-
 // readOn reads a little in the background.
 func (s *scrubs) readOn() {
 	if s.segments == nil {
@@ -88,10 +68,6 @@ func (s *scrubs) readOn() {
 		s.snapshot = snapshot.NewScrubber(s.ports.SnapshotDisk, 0, 0)
 	}
 	s.reading = true
-	if s.value > 0 {
-		s.readValues()
-		return
-	}
 	segments, snap, end, limit := s.segments, s.snapshot, s.writer.reach.at, int64(s.config.Limits.ScrubBytes)
 	atSnapshot := s.atSnapshot
 	var done bool
@@ -117,34 +93,7 @@ func (s *scrubs) readOn() {
 	})
 }
 
-// readValues reads some of the large values. Whoever reads one that is damaged has it mended.
-func (s *scrubs) readValues() {
-	view, from, next := s.snapshots.views.AcquireView(), s.value, uint32(0)
-	files := s.snapshots.values.files
-	var rescued []string
-	var err error
-	s.ports.ScrubLane.Run(func() {
-		if from == 1 {
-			rescued, err = files.Rescue()
-		}
-		next, _ = view.CheckValues(from, int64(s.config.Limits.ScrubBytes)) // whoever mends is told
-	}, func() {
-		view.Release()
-		for _, file := range rescued {
-			s.core.log(port.Error, "somebody has deleted a file of values; the member had it open, and has written it anew", "file", file)
-		}
-		if err != nil {
-			s.core.log(port.Error, "the member can't make sure that all files of values are there; save a snapshot before you stop it", "error", err)
-		}
-		s.reading, s.next, s.value = false, s.now().Add(s.config.Limits.ScrubPause), next
-		if next == 0 {
-			s.rest()
-		}
-	})
-}
-
-// turnPage goes on to the snapshot when the log is read, then to those that are kept for the past, and
-// then to the large values.
+// turnPage goes on to the snapshot when the log is read, and then to those that are kept for the past.
 func (s *scrubs) turnPage() {
 	next := s.writer.marked
 	if s.atSnapshot {
@@ -156,19 +105,14 @@ func (s *scrubs) turnPage() {
 		return
 	}
 	s.rewind()
-	s.value = 1
+	s.passes++
+	s.next = s.now().Add(s.config.ScrubInterval)
 }
 
 // rewind has the log be read next, from its beginning.
 func (s *scrubs) rewind() {
 	s.segments.Again()
 	s.atSnapshot = false
-}
-
-// rest ends a pass.
-func (s *scrubs) rest() {
-	s.passes++
-	s.next = s.now().Add(s.config.ScrubInterval)
 }
 
 var (

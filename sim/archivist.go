@@ -56,12 +56,13 @@ func (a *archivist) rest() {
 // taking is a backup on its way.
 type taking struct {
 	*archivist
-	to   *seat
-	asks *errand
-	from *call.Snapshot
-	file []byte
-	last []byte // the last piece
-	done func()
+	to     *seat
+	asks   *errand
+	member *node.Member
+	from   *call.Snapshot
+	file   []byte
+	last   []byte // the last piece
+	done   func()
 }
 
 // take has a member send a backup.
@@ -75,7 +76,8 @@ func (a *archivist) take() {
 				done(err, uint64(len(err.Error())))
 				return
 			}
-			t.from, t.done = s, func() {
+			t.member, t.from = m, s
+			t.done = func() {
 				if err := s.Err(); err != nil { // a value is damaged on this member's disk
 					done(err, uint64(len(err.Error())))
 					return
@@ -104,7 +106,11 @@ func (t *taking) read() {
 	for range 1 + t.chance.Intn(3) {
 		piece := t.from.Next()
 		if piece == nil {
-			t.done()
+			if need, waits := t.from.Await(); waits {
+				t.member.AwaitValue(need.Value, func() { t.asks.goOn(0, t.read) })
+			} else {
+				t.done()
+			}
 			return
 		}
 		t.asks.part(piece)

@@ -75,6 +75,7 @@ func afterTrouble() []part {
 		{name: "remains", kind: looks, do: (*Run).remains},
 		{name: "scrubs", kind: strikes, do: (*Run).scrubs},
 		{name: "lost value", kind: strikes, do: (*Run).losesValue},
+		{name: "stretches", kind: strikes, do: (*Run).losesStretches},
 		{name: "failover", kind: strikes, do: (*Run).failovers},
 		{name: "flood", do: (*Run).floods},
 		{name: "lag", do: (*Run).lags},

@@ -51,6 +51,10 @@ func (s *chunked) read(m *node.Member) {
 	v.Release()
 	chunk, err := s.stream.Read(m)
 	if err != nil {
+		if need, waits := s.stream.Await(err); waits {
+			m.AwaitValue(need.Value, func() { s.errand.goOn(0, func() { s.read(m) }) })
+			return
+		}
 		if run.isUnread(m, err) {
 			index = 0 // as in serve: the answer says nothing of the state
 		}

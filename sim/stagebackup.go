@@ -18,17 +18,25 @@ import (
 // wholeBackup is the body of a call whose answer is a backup in one piece.
 func (d door) wholeBackup(m *node.Member, done func(any, uint64)) (cancel func()) {
 	call.Do(d.gate, m, d.who, &call.OpenSnapshot, &pb.SnapshotRequest{}, func(s *call.Snapshot, _ *call.Outcome, err error) {
-		whole := &pb.SnapshotResponse{}
-		if err == nil {
-			defer s.Close()
-			for piece := s.Next(); piece != nil; piece = s.Next() {
-				whole.Blob, whole.Version = append(whole.Blob, piece.GetBlob()...), piece.GetVersion()
-			}
-			err = s.Err()
+		if whole := new(pb.SnapshotResponse); err == nil {
+			readBackup(m, s, whole, func(err error) { answered(done, whole, err) })
+		} else {
+			answered(done, whole, err)
 		}
-		answered(done, whole, err)
 	})
 	return nil
+}
+
+// readBackup adds what is left of a backup to whole.
+func readBackup(m *node.Member, s *call.Snapshot, whole *pb.SnapshotResponse, done func(error)) {
+	for piece := s.Next(); piece != nil; piece = s.Next() {
+		whole.Blob, whole.Version = append(whole.Blob, piece.GetBlob()...), piece.GetVersion()
+	}
+	if need, waits := s.Await(); waits {
+		m.AwaitValue(need.Value, func() { readBackup(m, s, whole, done) })
+		return
+	}
+	done(s.Err())
 }
 
 // Restore gives a wiped member the data of a backup. The first one begins a new cluster, so all

@@ -74,11 +74,13 @@ func (v *View) ValueAt(key []byte, at Revision) ([]byte, error) {
 	return v.keys.store.whole(ver)
 }
 
-// Lacks says whether a version is there whose value is in the files only.
-func (m *Machine) Lacks(key []byte, at Revision) bool {
+// Lacks returns the size of a version's key-value in bytes, if that is in the files only; else 0.
+func (m *Machine) Lacks(key []byte, at Revision) int {
 	rd := m.reader()
-	v := rd.madeAt(key, at)
-	return v != nil && !m.store.inMemory(v)
+	if v := rd.madeAt(key, at); v != nil && !m.store.inMemory(v) {
+		return v.wholeSize()
+	}
+	return 0
 }
 
 // Mend takes a value from elsewhere for one that is damaged here. It returns false where it is another

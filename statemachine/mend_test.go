@@ -39,7 +39,7 @@ func TestMend_AsksForCompactedVersions(t *testing.T) {
 				if err != nil || there != (kv != nil) || there && !bytes.Equal(kv, g.files.kvs[rev-2]) {
 					t.Fatalf("revision %d, the oldest is %d: %q, error %v", rev, oldest, kv, err)
 				}
-				if lacks, mended := g.m.Lacks(key, at), g.m.Mend(key, at, nil); lacks != there || mended == there {
+				if lacks, mended := g.m.Lacks(key, at) > 0, g.m.Mend(key, at, nil); lacks != there || mended == there {
 					t.Fatalf("revision %d, the oldest is %d: lacks %v, mended %v", rev, oldest, lacks, mended)
 				}
 			}

@@ -144,7 +144,6 @@ func (s *SnapshotReader) fill() {
 			break
 		}
 		if s.item(item); s.err != nil {
-			s.lookOn()
 			return
 		}
 	}
@@ -152,24 +151,6 @@ func (s *SnapshotReader) fill() {
 		_, _ = s.digest.Write(s.buf) // never fails
 	}
 	s.unread = s.buf
-}
-
-// lookOnBytes is how much is read after a value that can't be read.
-const lookOnBytes = 4 << 20
-
-// lookOn reads some of the values after one that can't be read. Damage seldom comes alone, and
-// Outside.Damaged is to hear of it: else each attempt to read the state would find one value more.
-func (s *SnapshotReader) lookOn() {
-	for left := lookOnBytes; left > 0; {
-		item, more := s.walk.Next()
-		if !more {
-			return
-		}
-		if c := item.change; c.outline != nil {
-			left -= int(c.outline.size)
-			_, _ = s.view.keys.store.changed(c) // whoever mends is told
-		}
-	}
 }
 
 // item writes the record of one item.

@@ -32,6 +32,9 @@ type StoredCursor struct {
 	// in memory need not be read.
 	OnlySizes bool
 	blank     []byte
+	// last is what Next has visited last; again says that it is to do so once more.
+	last  *version
+	again bool
 }
 
 // storedRoom is how many versions of the base a StoredCursor knows at a time: 32 MiB of pointers. Where there are more, all keys are looked at again for each half as many.
@@ -68,11 +71,14 @@ func (c *StoredCursor) nextChange() *version {
 // Next returns the next version or deletion; false after the last. Its bytes are not to be changed. It
 // may wait for the disk; its error is a ValueError.
 func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
-	v := c.base.next()
-	if v == nil {
-		if v = c.nextChange(); v == nil {
-			return Stored{}, false, nil
+	if !c.again {
+		if c.last = c.base.next(); c.last == nil {
+			c.last = c.nextChange()
 		}
+	}
+	v := c.last
+	if c.again = false; v == nil {
+		return Stored{}, false, nil
 	}
 	main, deletion := v.made()
 	s = Stored{Revision: Revision{Main: main, Sub: int64(v.number())}, Key: v.key()}
@@ -87,6 +93,9 @@ func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
 	s.KeyValue, err = c.view.keys.store.whole(v)
 	return s, err == nil, err
 }
+
+// Again has Next read the same version once more, as after an error.
+func (c *StoredCursor) Again() { c.again = true }
 
 // baseByRevision visits the base of a view in the order of revisions. The trees have the order of keys. So it goes over all of them, keeps the next few, and goes over them again.
 type baseByRevision struct {

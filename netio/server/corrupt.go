@@ -7,6 +7,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/values"
 )
 
 // Quarantine is for a member that has ended with node.ErrDiffers, in place of Close. It has left its cluster as by a crash. Clients that are connected are sent away, and who comes is sent to the other members. What is
@@ -35,13 +36,13 @@ func (s *Server) ended(self port.MemberID, err error) error {
 }
 
 // Damaged implements node.Observer.
-func (w *watcher) Damaged(_ string, _ int64, mended bool) {
+func (w *watcher) Damaged(file string, _ int64, mended bool) {
 	if mended {
 		w.mended.Add(1)
 		return
 	}
 	w.damaged.Add(1)
-	if w.repair != "" {
+	if w.repair != "" && !values.IsFile(file) { // no value keeps a member from starting
 		w.log.Log(port.Warn, "should this member end before the damaged data is written anew, it will refuse to start; then this command heals it", "command", w.repair)
 	}
 }

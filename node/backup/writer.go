@@ -70,6 +70,12 @@ func (w *Writer) Remaining() int64 { return w.Size() - w.sent }
 // Err says why the file ends too early: a value can't be read.
 func (w *Writer) Err() error { return w.err }
 
+// Resume has Next try again where Err has ended the file.
+func (w *Writer) Resume() {
+	w.buckets[w.at].rows.(*keyRows).cursor.Again()
+	w.ended, w.err = false, nil
+}
+
 // Next returns the next part of the file, at most n bytes, which are valid until the following call;
 // nil after the last, and where Err is set. The last part is the SHA-256 of all others.
 func (w *Writer) Next(n int) []byte {

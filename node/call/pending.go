@@ -369,14 +369,14 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		p.advance(r)
 		return
 	}
-	had, awaited := p.need.Kind, p.need.Value
+	had, last := p.need.Kind, awaited{p.need.Value}
 	p.need = Need{}
 	o := &p.outcome
 	if had == AwaitValue {
 		o.Status = p.at.Status() // the term may be another one by now
 		if p.err = Impatient(r.Err, p.step.Kind); p.err == nil {
 			p.finish()
-			p.awaitValue(awaited)
+			p.awaitValue(last)
 		}
 		return
 	}
@@ -411,7 +411,7 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		p.finish()
 	}
 	if p.err != nil && o.View != nil {
-		p.awaitValue(nil)
+		p.awaitValue(awaited{})
 	}
 }
 
@@ -426,10 +426,9 @@ func (p *Pending[Req, Resp]) finish() {
 }
 
 // awaitValue has a call wait whose answer has a damaged value. It is answered from the same view then.
-// The value that it has just waited for in vain is lost.
-func (p *Pending[Req, Resp]) awaitValue(awaited *statemachine.ValueError) {
-	if v := (*statemachine.ValueError)(nil); errors.As(p.err, &v) && !v.Repeats(awaited) {
-		p.need, p.err = Need{Kind: AwaitValue, Value: v}, nil
+func (p *Pending[Req, Resp]) awaitValue(last awaited) {
+	if need, waits := last.after(p.err); waits {
+		p.need, p.err = need, nil
 	}
 }
 

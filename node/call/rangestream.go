@@ -37,6 +37,9 @@ type RangeStream struct {
 	done        bool
 	first       Chunk // read with the view that the call waited for
 	ahead       bool  // first was not taken yet
+	awaited     awaited
+	// room refuses what is sorted, if there is no memory for it; nil: there is.
+	room func(*statemachine.RangeResult) error
 }
 
 // OpenRangeStream begins a stream (KV.RangeStream): its answer has read the first chunk, and Read reads on. A learner refuses it, as etcd's does, also where it
@@ -54,8 +57,9 @@ var OpenRangeStream = Unary[*pb.RangeRequest, *RangeStream]{
 		if s, _, err = NewRangeStream(o.Limits, r); err != nil {
 			return nil, err
 		}
+		s.room = o.roomFor
 		s.first, err = s.Next(o.View)
-		s.ahead = true
+		s.ahead, s.room = true, nil
 		return s, err
 	},
 }
@@ -70,6 +74,14 @@ func (s *RangeStream) Read(at Local) (Chunk, error) {
 	v := at.AcquireView()
 	defer v.Release()
 	return s.Next(v)
+}
+
+// Await says whether an error of Read is about a damaged value that is to be waited for. After that
+// wait Read goes on. If not, the stream has ended.
+func (s *RangeStream) Await(err error) (Need, bool) {
+	need, waits := s.awaited.after(err)
+	s.done = !waits
+	return need, waits
 }
 
 // NewRangeStream checks the request and says what the view of the first chunk needs: Linearize, or Work
@@ -174,6 +186,9 @@ func (s *RangeStream) readOn(v *statemachine.View) (Chunk, error) {
 func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 	if s.sorted == nil {
 		all, err := v.Range(s.request)
+		if err == nil && s.room != nil {
+			err = s.room(all)
+		}
 		if err == nil {
 			err = all.Load() // the next chunks come when the view is gone
 		}

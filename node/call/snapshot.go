@@ -40,20 +40,35 @@ type Snapshot struct {
 	version string
 	file    *backup.Writer
 	most    int // bytes of a piece
+	awaited awaited
 }
 
 // Err says why a backup has ended too early: a value can't be read.
 func (s *Snapshot) Err() error { return s.file.Err() }
 
-// Next returns the next piece, which is valid until the following call; nil after the last, and where
-// Err is set. The last one is the SHA-256 of all others. It may wait for the disk.
+// Await is called when Next has returned nil. It says whether a damaged value is to be waited for.
+// After that wait Next goes on. If not, the backup has ended, and Err says how.
+func (s *Snapshot) Await() (Need, bool) {
+	need, waits := s.awaited.after(s.Err())
+	if waits {
+		s.file.Resume()
+	} else {
+		s.Close()
+	}
+	return need, waits
+}
+
+// Next returns the next piece, which is valid until the following call; nil after the last, and at
+// a damaged value: see Await. The last one is the SHA-256 of all others. It may wait for the disk.
 func (s *Snapshot) Next() *pb.SnapshotResponse {
 	if s.view == nil {
 		return nil
 	}
 	blob := s.file.Next(s.most)
 	if blob == nil {
-		s.Close()
+		if s.Err() == nil {
+			s.Close()
+		}
 		return nil
 	}
 	return &pb.SnapshotResponse{RemainingBytes: uint64(s.file.Remaining()), Blob: blob, Version: s.version}

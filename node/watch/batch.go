@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"sort"
@@ -112,18 +113,18 @@ func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until
 }
 
 // encode appends the events to memory that is large enough.
-func (b *batch) encode(to []byte, prevKV bool) error {
+// It goes on after a value that can't be read, so that the member hears of all.
+func (b *batch) encode(to []byte, prevKV bool) (err error) {
 	b.encoded = to[:0]
 	for i := range b.events {
 		e := &b.events[i]
-		if err := e.Load(prevKV); err != nil {
-			return err
+		if err = cmp.Or(err, e.Load(prevKV)); err == nil {
+			b.encoded = appendEventField(b.encoded, *e, prevKV)
+			b.ends = append(b.ends, len(b.encoded))
 		}
-		b.encoded = appendEventField(b.encoded, *e, prevKV)
-		b.ends = append(b.ends, len(b.encoded))
 		e.Unload()
 	}
-	return nil
+	return err
 }
 
 // forget lets go of the events, so that scratch keeps no versions alive.

@@ -1,7 +1,6 @@
 package watch
 
 import (
-	"bytes"
 	"errors"
 	"slices"
 
@@ -36,7 +35,7 @@ func (s *Stream) setAside(c *cohort, err error) bool {
 	if s.options.Await == nil || !errors.As(err, &damaged) {
 		return false
 	}
-	if last := c.awaited; last != nil && last.Revision == damaged.Revision && bytes.Equal(last.Key, damaged.Key) {
+	if damaged.Repeats(c.awaited) {
 		return false
 	}
 	markWatchAside.Hit()

@@ -43,6 +43,16 @@ func (d *Disk) Spoil(name string, off int64) bool {
 	return true
 }
 
+// Garble has each byte of a stretch, which must lie within its file, be read as another one.
+func (d *Disk) Garble(stretch Defect) {
+	ino := d.holding(stretch.File, stretch.Off)
+	other := slices.Clone(ino.data[stretch.Off:][:stretch.Size])
+	for i := range other {
+		other[i] = ^other[i]
+	}
+	ino.shows(stretch.Off, other)
+}
+
 // Misdirect has the next write to a file whose name begins with prefix be reported as done, though it never gets to its place. Where elsewhere is not
 // negative, the write ends up in that sector of the same file (counted round and round).
 func (d *Disk) Misdirect(prefix string, elsewhere int64) {

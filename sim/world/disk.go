@@ -17,6 +17,9 @@ import (
 // sector. Of the changes of names since the last SyncDir it keeps some and undoes some, each by itself. A killed process loses nothing, but what it
 // had not synced is still not durable.
 type Disk struct {
+	// OnRead, unless nil, is told of each read of n bytes.
+	OnRead func(file string, off, n int64)
+
 	host   *Host
 	name   string
 	chance *prng.Source

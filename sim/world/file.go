@@ -84,7 +84,9 @@ func (f *handle) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.check("read"); err != nil {
 		return 0, err
 	}
-	f.disk.reads++
+	if f.disk.reads++; f.disk.OnRead != nil {
+		f.disk.OnRead(f.name, off, int64(len(p)))
+	}
 	if off < 0 {
 		return 0, fmt.Errorf("read %s: offset %d is negative", f.name, off)
 	}

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"slices"
 	"time"
 
 	"github.com/detcd/detcd/sim/prng"
@@ -38,6 +39,11 @@ const laneWaitMost = 10 * time.Second
 
 // SteadyDisks says whether disks have nothing else to do for now: then no piece of work takes much longer than usual.
 func (w *World) SteadyDisks(steady bool) { w.steadyDisks = steady }
+
+// LanesBusy says whether one of the host's lanes has work.
+func (h *Host) LanesBusy() bool {
+	return slices.ContainsFunc(h.lanes, func(l *Lane) bool { return len(l.jobs) > 0 })
+}
 
 // Run has work run after all given before, then done called in a turn.
 func (l *Lane) Run(work, done func()) {

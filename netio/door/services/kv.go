@@ -82,7 +82,14 @@ func serveRangeStream(self any, stream grpc.ServerStream) error {
 		}
 		chunk, err := chunks.Read(srv.backend)
 		if err != nil {
-			return err
+			if need, waits := chunks.Await(err); waits {
+				work.Pause()
+				err = srv.backend.Wait(stream.Context(), need).Err
+			}
+			if err == nil {
+				continue
+			}
+			return unlessEnded(stream.Context(), err)
 		}
 		if err := stream.SendMsg(wire.EncodeChunk(&chunk, srv.backend.Status())); err != nil {
 			return err

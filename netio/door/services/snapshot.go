@@ -23,9 +23,18 @@ func serveSnapshot(self any, stream grpc.ServerStream) error {
 	}
 	defer s.Close()
 	who := srv.callerOf(stream.Context())
-	takeTurns(stream.Context(), srv.long.Work(who.Client()))
-	for piece := s.Next(); piece != nil; piece = s.Next() {
-		if err := sendMore(stream, piece); err != nil {
+	work := srv.long.Work(who.Client())
+	takeTurns(stream.Context(), work)
+	for {
+		if piece := s.Next(); piece != nil {
+			err = sendMore(stream, piece)
+		} else if need, waits := s.Await(); waits {
+			work.Pause()
+			err = srv.backend.Wait(stream.Context(), need).Err
+		} else {
+			break
+		}
+		if err != nil {
 			return unlessEnded(stream.Context(), err)
 		}
 	}

@@ -1,0 +1,144 @@
+package services
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"math"
+	"sync"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// mendingStore is a packedStore of which all pieces but the first few are damaged. A wait mends
+// those that readers have met, except for a lost one.
+type mendingStore struct {
+	*packedStore
+	mu           sync.Mutex
+	damaged, met map[statemachine.Piece]bool
+	lost         statemachine.Piece
+}
+
+func newMendingStore(t *testing.T) *mendingStore {
+	s := &mendingStore{packedStore: newPackedStore(t), damaged: map[statemachine.Piece]bool{}, met: map[statemachine.Piece]bool{}}
+	for _, p := range s.pieces[20:] {
+		s.damaged[p] = true
+	}
+	s.Machine.KeepOutside(statemachine.Outside{From: 1024, Files: s})
+	return s
+}
+
+func (s *mendingStore) ReadPiece(p statemachine.Piece, size int, base func() ([]byte, error)) ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.damaged[p] {
+		s.met[p] = true
+		return nil, errors.New("damaged")
+	}
+	return s.files.ReadPiece(p, size, base)
+}
+
+func (s *mendingStore) Wait(ctx context.Context, need call.Need) call.Result {
+	if need.Kind == call.AwaitValue {
+		s.mu.Lock()
+		for p := range s.met {
+			s.damaged[p] = p == s.lost
+		}
+		s.mu.Unlock()
+	}
+	return s.Single.Wait(ctx, need)
+}
+
+// drain reads a stream to its end.
+func drain[M any](stream grpc.ServerStreamingClient[M], err error) (all []*M, _ error) {
+	for err == nil {
+		var m *M
+		if m, err = stream.Recv(); err == nil {
+			all = append(all, m)
+		}
+	}
+	if err == io.EOF {
+		err = nil
+	}
+	return all, err
+}
+
+func TestStreams_WaitForDamagedValues(t *testing.T) {
+	for name, read := range map[string]func(*testing.T, *mendingStore, *grpc.ClientConn) error{
+		"backup": func(t *testing.T, s *mendingStore, conn *grpc.ClientConn) error {
+			pieces, err := drain(pb.NewMaintenanceClient(conn).Snapshot(doortest.Bounded(t), &pb.SnapshotRequest{}))
+			if err != nil {
+				return err
+			}
+			var file []byte
+			for _, p := range pieces[:len(pieces)-1] {
+				file = append(file, p.Blob...)
+			}
+			if sum := sha256.Sum256(file); !bytes.Equal(sum[:], pieces[len(pieces)-1].Blob) {
+				t.Error("the backup does not end with its hash")
+			}
+			for i, value := range s.values { // they lie in the order of revisions
+				at := bytes.Index(file, value)
+				if at < 0 {
+					t.Fatalf("the backup lacks value %d", i)
+				}
+				file = file[at:]
+			}
+			return nil
+		},
+		"range": func(t *testing.T, s *mendingStore, conn *grpc.ClientConn) error {
+			all := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
+			chunks, err := drain(pb.NewKVClient(conn).RangeStream(doortest.Bounded(t), all, grpc.MaxCallRecvMsgSize(math.MaxInt32)))
+			n := 0
+			for _, c := range chunks {
+				for _, kv := range c.RangeResponse.Kvs {
+					if !bytes.Equal(kv.Value, s.values[n]) {
+						t.Fatalf("value %d is another one", n)
+					}
+					n++
+				}
+			}
+			if err == nil && n != len(s.values) {
+				t.Errorf("%d values", n)
+			}
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, want := range []codes.Code{codes.OK, codes.DataLoss} {
+				s := newMendingStore(t)
+				if want == codes.DataLoss {
+					s.lost = s.pieces[100]
+				}
+				if err := read(t, s, doortest.Dial(t, opened(t, s, nil)).ActiveConnection()); status.Code(err) != want {
+					t.Errorf("error %v, want %v", err, want)
+				}
+			}
+		})
+	}
+}
+
+// In another order than that of keys, all values are read before the first is sent.
+func TestRangeStream_SortedNeedsMemory(t *testing.T) {
+	s := newPackedStore(t)
+	address := opened(t, s.Single, func(c *Config) { c.Gate.Memory = noMemory{} })
+	kv := pb.NewKVClient(doortest.Dial(t, address).ActiveConnection())
+	all := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), SortOrder: pb.RangeRequest_DESCEND}
+	if _, err := drain(kv.RangeStream(doortest.Bounded(t), all)); !errors.Is(err, call.ErrMemory) {
+		t.Errorf("error %v", err)
+	}
+}
+
+type noMemory struct{}
+
+func (noMemory) Take(int64) bool { return false }

@@ -1,0 +1,120 @@
+package node
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// stretch is how many values these tests damage: more than are asked for at a time.
+const stretch = 300
+
+// stretched is a cluster whose values are all damaged on some members. Nobody knows it yet.
+func stretched(t *testing.T, damaged ...port.MemberID) *cluster {
+	c := newCluster(t, 3, func(c *Config) {
+		outsiding(c)
+		c.Limits.ValueFileBytes = 1 << 20
+	})
+	c.elect(1)
+	c.filled(stretch)
+	for _, id := range damaged {
+		if n := c.seat(id).spoil(1); n != stretch {
+			t.Fatalf("%d values are in the first file", n)
+		}
+	}
+	return c
+}
+
+// awaitAll reads all values as a range does, and waits once. It returns how long that took.
+func (s *seat) awaitAll() time.Duration {
+	s.c.t.Helper()
+	_, err := s.member.machine.Published().CheckValues(0, math.MaxInt64)
+	began, over := s.c.now, false
+	s.turn(func() { s.member.AwaitValue(err.(*statemachine.ValueError), func() { over = true }) })
+	s.c.until("the wait is over", func() bool { return over })
+	return s.c.since(began)
+}
+
+func TestMending_AReaderWaitsOnceForAllThatItHasMet(t *testing.T) {
+	for _, away := range []port.MemberID{1, 3} {
+		c := stretched(t, 2)
+		s := c.seat(2)
+		c.seat(away).cut = true
+		if took := s.awaitAll(); took > 2*time.Second {
+			t.Errorf("without member %d it has waited for %v", away, took)
+		}
+		if got := s.unreadable(stretch); len(got) > 0 {
+			t.Errorf("without member %d, %d values can't be read", away, len(got))
+		}
+		if n := len(s.lines[port.Error]); n > valueLines+1 {
+			t.Errorf("%d errors are logged", n)
+		}
+	}
+}
+
+// One member lacks the values, too, and the other one is down. It is not waited for again and again.
+func TestMending_GivesUpManyValuesAsSoonAsFew(t *testing.T) {
+	c := stretched(t, 1, 2)
+	s := c.seat(2)
+	c.seat(3).cut = true
+	if took := s.awaitAll(); took > 4*time.Second {
+		t.Errorf("it has waited for %v", took)
+	}
+	c.seat(3).cut = false
+	c.run(askAgain * s.member.config.TickInterval)
+	if s.awaitAll(); len(s.unreadable(stretch)) > 0 {
+		t.Error("the member that has the values is back, and they can't be read")
+	}
+}
+
+func TestMending_OneDamagedValueHasAllFound(t *testing.T) {
+	c := stretched(t, 2)
+	s := c.seat(2)
+	if _, err := s.member.machine.Published().ValueAt([]byte("k0100"), statemachine.Revision{Main: 102}); err == nil {
+		t.Fatal("the value is intact")
+	}
+	c.run(5 * time.Second)
+	c.seat(1).cut, c.seat(3).cut = true, true
+	s.reopened()
+	if got := s.unreadable(stretch); len(got) > 0 {
+		t.Errorf("after a restart, %d values can't be read", len(got))
+	}
+}
+
+// What others send waits in memory for a disk that takes nothing. Readers are not kept waiting
+// for that without end.
+func TestMending_TakesBoundedMemory(t *testing.T) {
+	c := stretched(t, 2)
+	s := c.seat(2)
+	const most = 10_000
+	s.member.config.Limits.MendBytes = most
+	lane := s.hang(&s.member.ports.SnapshotLane)
+	s.awaitAll()
+	if bytes := s.member.machine.ValuesInMemory(); bytes < most/2 || bytes > most {
+		t.Errorf("%d bytes of values are in memory", bytes)
+	}
+	lane.release()
+	c.until("all is mended", func() bool { return len(s.mended) == stretch })
+}
+
+// Members have lost different stretches. Only what all have lost is lost.
+func TestMending_LosesOnlyWhatAllHaveLost(t *testing.T) {
+	c := stretched(t)
+	for i, s := range c.seats {
+		pieces := s.member.machine.Published().Pieces(1)
+		slices.SortFunc(pieces, func(a, b statemachine.Moving) int { return int(a.Offset - b.Offset) })
+		from, to := pieces[50*i], pieces[102+50*i]
+		clear(s.disk.Content("values-0000000000000001.val")[from.Offset:to.Offset])
+	}
+	for _, s := range c.seats {
+		s.awaitAll()
+		if got := fmt.Sprint(s.unreadable(stretch)); got != "[100 101]" {
+			t.Errorf("member %d can't read %s", s.id, got)
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package node
+
+import (
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+)
+
+// valueScrubs read all values that lie in files again, as scrubs do with the log and the snapshots.
+// Whoever reads a damaged value has it mended (mending.go), so reading is all that there is to do.
+//
+// Damage seldom comes alone. So when some is found, a quick pass begins at once, and such passes
+// follow each other until one finds nothing new.
+type valueScrubs struct {
+	*core
+	idle
+	views   *views
+	values  *valueFiles
+	mending *mending
+	// suspects: damage was found since the last quick pass began.
+	suspects bool
+	// begun: next is set. next is when to read on.
+	begun bool
+	next  port.Instant
+	// slot is where the pass goes on; 0: there is none.
+	slot           uint32
+	quick, reading bool
+}
+
+// quickScrub is how many times as much a quick pass reads at once: 40 MiB a second by default.
+const quickScrub = 16
+
+var markQuickScrub = mark.Rare("all values are read at once, as one is damaged")
+
+// tick reads on.
+func (s *valueScrubs) tick(now port.Instant) {
+	if index, _ := s.machine.Applied(); index == 0 || s.failed != nil || s.stopping || s.reading {
+		return
+	}
+	if !s.begun {
+		s.begun, s.next = true, now.Add(s.config.ScrubInterval)
+		s.suspects = s.lacksFiles() || s.suspects
+	}
+	if s.suspects && !s.quick {
+		markQuickScrub.Hit()
+		s.suspects, s.quick, s.slot, s.next = false, true, 0, now
+	}
+	if now >= s.next && !s.mending.busy() {
+		s.readOn()
+	}
+}
+
+var markFilesLack = mark.Rare("a member starts with a file of values that is cut or missing")
+
+// lacksFiles says whether a file of values is missing, or ends before a value that is needed.
+func (s *valueScrubs) lacksFiles() bool {
+	machine := s.values.machine
+	for _, number := range machine.Files() {
+		if use := machine.FileUse(number); use.Bytes > 0 && !s.values.files.Reaches(number, use.End) {
+			markFilesLack.Hit()
+			return true
+		}
+	}
+	return false
+}
+
+// readOn reads some values in the background.
+func (s *valueScrubs) readOn() {
+	view, files, slot, bytes := s.views.AcquireView(), s.values.files, s.slot, int64(s.config.Limits.ScrubBytes)
+	if s.quick {
+		bytes *= quickScrub
+	}
+	var rescued []string
+	var err error
+	s.reading = true
+	s.ports.ScrubLane.Run(func() {
+		if slot == 0 {
+			rescued, err = files.Rescue()
+		}
+		slot, _ = view.CheckValues(slot, bytes) // whoever mends is told
+	}, func() {
+		view.Release()
+		for _, file := range rescued {
+			s.log(port.Error, "somebody has deleted a file of values; the member had it open, and has written it anew", "file", file)
+		}
+		if err != nil {
+			s.log(port.Error, "the member can't make sure that all files of values are there; save a snapshot before you stop it", "error", err)
+		}
+		switch s.reading, s.slot = false, slot; {
+		case slot == 0:
+			s.quick, s.next = false, s.now().Add(s.config.ScrubInterval)
+		case !s.quick:
+			s.next = s.now().Add(s.config.Limits.ScrubPause)
+		}
+	})
+}

@@ -1,0 +1,207 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// Disks lose whole stretches, and files of values are cut or deleted. That may happen to all members
+// at once, while nothing else is wrong. Only a value that is hit on every member may be lost then.
+// Readers get all others at their first try, and members mend all of them after they have met one.
+
+const stretchPromise = "only a value that is hit on every member is lost"
+
+// stretches is one such case.
+type stretches struct {
+	run    *Run
+	chance *prng.Source
+	// hit are the versions that a member can't read, oldest first; looked up, never ranged.
+	hit map[*seat][]statemachine.Stored
+	// bereft is the member whose files are cut or deleted; nil: none. It starts again, and then has its
+	// values in other places. So the run takes all of them for hit.
+	bereft  *seat
+	readers int // that have no answer yet
+}
+
+// losesStretches damages stretches in half of the runs that have values in files.
+func (r *Run) losesStretches() {
+	c := &stretches{run: r, chance: r.world.Stream("stretches"), hit: map[*seat][]statemachine.Stored{}}
+	filed := func(s *seat) bool { return s.now != nil && len(s.valueFiles()) > 0 }
+	if r.failure != nil || !slices.ContainsFunc(r.present(), filed) || !c.chance.Permille(500) || !r.settles() {
+		return
+	}
+	r.mendValues()
+	// A value that is on its way to another place could be hit there, and the run would not know.
+	busy := func(s *seat) bool { return s.now == nil || s.host.LanesBusy() }
+	if !r.advance(r.world.Now()+5*time.Second, func() bool { return r.agreed() && !slices.ContainsFunc(r.present(), busy) }) {
+		return
+	}
+	present := r.present()
+	c.strike(present)
+	r.advance(r.world.Now()+c.within(present), nil)
+	c.judge(present)
+	r.mendValues()
+	r.recovers("after stretches of values were damaged")
+}
+
+// strike damages the members' disks, and has each member meet some of the damage.
+func (c *stretches) strike(present []*seat) {
+	c.chance.Shuffle(len(present), func(i, j int) { present[i], present[j] = present[j], present[i] })
+	// The run can't give such files back. So another member stays whole, and no past needs them.
+	if len(present) > 1 && c.run.setup.Node.RetainLog == (node.Retained{}) && c.chance.Permille(500) {
+		c.bereave(present[0])
+		present = present[2:]
+	}
+	for _, s := range present {
+		if c.chance.Permille(800) {
+			c.spoil(s)
+		}
+	}
+	for _, s := range present {
+		if len(c.hit[s]) > 0 {
+			s.host.Do(0, world.Request, func() { c.meet(s) })
+		}
+	}
+}
+
+// spoil damages a stretch in some of a member's files, and notes the versions that need it.
+func (c *stretches) spoil(s *seat) {
+	disk := s.host.Disk("snap")
+	var harmed []world.Defect
+	for _, f := range s.valueFiles() {
+		if from := c.chance.Between(0, f.Bytes/2); f.Bytes > 0 && c.chance.Permille(700) {
+			harmed = append(harmed, world.Defect{File: values.Name(f.Number), Off: from, Size: c.chance.Between(1, f.Bytes-from)})
+		}
+	}
+	v := s.now.member.AcquireView()
+	defer v.Release()
+	needs := false
+	disk.OnRead = func(file string, off, n int64) {
+		needs = needs || slices.ContainsFunc(harmed, func(d world.Defect) bool {
+			return d.File == file && d.Off < off+n && off < d.Off+d.Size
+		})
+	}
+	all := v.Stored()
+	for one, ok, err := all.Next(); ok || err != nil; one, ok, err = all.Next() {
+		if needs {
+			c.hit[s], needs = append(c.hit[s], one), false
+		}
+	}
+	disk.OnRead, s.spoilt = nil, true
+	for _, d := range harmed {
+		c.run.story.say("%d bytes at %d of %s are damaged on the disk of %s", d.Size, d.Off, d.File, s.name)
+		disk.Garble(d)
+	}
+}
+
+// bereave cuts and deletes files of a member: while it is down, or a while before it starts again.
+func (c *stretches) bereave(s *seat) {
+	r, disk, runs := c.run, s.host.Disk("snap"), c.chance.Permille(400)
+	if c.bereft, s.spoilt = s, true; !runs {
+		s.crash(true)
+	}
+	files := s.valueFiles()
+	if runs { // it takes no more writes without the file that it writes to
+		files = files[:max(0, len(files)-1)]
+	}
+	for _, f := range files {
+		switch name := values.Name(f.Number); c.chance.Intn(3) {
+		case 0:
+			r.story.say("%s is deleted on the disk of %s", name, s.name)
+			_ = disk.Remove(name) // it is there
+		case 1:
+			size := c.chance.Between(0, max(0, f.Bytes-1))
+			r.story.say("%s is cut to %d bytes on the disk of %s", name, size, s.name)
+			disk.Truncate(name, size)
+		}
+	}
+	r.world.After(c.chance.Duration(0, 3*time.Second), world.Fault, func() {
+		s.crash(false)
+		s.boot(false)
+	})
+}
+
+// meet has a member read one damaged value, or all keys, or take a backup. It is called in a turn.
+func (c *stretches) meet(s *seat) {
+	m := s.now.member
+	v := m.AcquireView()
+	defer v.Release()
+	one := c.hit[s][c.chance.Intn(len(c.hit[s]))]
+	_, _ = v.ValueAt(one.Key, one.Revision) // the member is told
+	done := func(err error) {
+		c.readers--
+		c.mayLack(s, "a reader is refused", err)
+	}
+	switch c.chance.Intn(3) {
+	case 0:
+		c.readers++
+		all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: true}
+		call.Do(c.run.gate, m, call.Caller{}, &call.Range, all, func(_ call.RangeAnswer, _ *call.Outcome, err error) { done(err) })
+	case 1:
+		if backup, err := call.OpenSnapshot.Finish(&pb.SnapshotRequest{}, call.Outcome{View: v}); err == nil {
+			c.readers++
+			readBackup(m, backup, &pb.SnapshotResponse{}, done)
+		}
+	}
+}
+
+// mayLack judges an error of a member. Only one about a value counts.
+func (c *stretches) mayLack(s *seat, what string, err error) {
+	var unread *statemachine.ValueError
+	if !errors.As(err, &unread) {
+		return
+	}
+	for _, o := range c.run.present() {
+		_, hit := slices.BinarySearchFunc(c.hit[o], unread.Revision, func(one statemachine.Stored, at statemachine.Revision) int {
+			return one.Compare(at)
+		})
+		if !hit && o != c.bereft {
+			c.run.fail(&Failure{Promise: stretchPromise, Story: fmt.Sprintf("at %s, %s: %v. %s has that value", s.name, what, err, o.name)})
+			return
+		}
+	}
+}
+
+// within is the time for two quick passes over all values, and for what these find to be mended.
+func (c *stretches) within(present []*seat) (most time.Duration) {
+	n := &c.run.setup.Node
+	bytes, step := 16*cmp.Or(int64(n.Limits.ScrubBytes), 256<<10), 2*n.TickInterval+20*c.run.setup.DiskMost
+	for _, s := range present {
+		most = max(most, 2*time.Duration(2+s.host.Disk("snap").Used()/bytes)*step)
+	}
+	return most + mendWithin
+}
+
+// judge reads all values on all members.
+func (c *stretches) judge(present []*seat) {
+	r := c.run
+	if r.failure == nil && c.readers > 0 {
+		r.fail(&Failure{Promise: "liveness", Story: "a reader of damaged values has no answer"})
+	}
+	for _, s := range present {
+		if r.failure != nil || s.now == nil {
+			return
+		}
+		v := s.now.member.AcquireView()
+		all := v.Stored()
+		for _, ok, err := all.Next(); ok || err != nil; _, ok, err = all.Next() {
+			c.mayLack(s, "a value is not mended", err)
+		}
+		v.Release()
+	}
+	if s := c.bereft; s != nil && r.failure == nil && s.needs(nil) {
+		r.fail(&Failure{Promise: stretchPromise, Story: fmt.Sprintf("the snapshot of %s still names values in files that are cut or deleted", s.name)})
+	}
+}

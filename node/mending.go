@@ -100,7 +100,7 @@ const (
 	// askedMost is how many values are asked for at a time, if they are small: see Limits.MendBytes.
 	askedMost = 64
 	// askTicks is after how many ticks another member is asked. A value that was given up is asked for
-	// again after that if an entry waits for it, after askAgain if it is read, and else after askRarely.
+	// again after that if an entry waits for it, after askAgain if it is read, else after askRarely.
 	askTicks, askAgain, askRarely = 5, 50, 600
 	// roundsAsked is how often a member is asked that does not answer.
 	roundsAsked = 3

@@ -69,5 +69,6 @@ func (s *standstill) giveUp(lost error, revision int64) {
 		return
 	}
 	s.halt(fmt.Errorf("%w: %w. All up to revision %d is known. To make a new cluster of that: "+
-		"detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[3]d --drop-lost-keys", ErrUndecided, lost, revision))
+		"`detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[3]d --drop-lost-keys`",
+		ErrUndecided, lost, revision))
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -234,8 +235,23 @@ func putOf(name string) *pb.InternalRaftRequest {
 	return &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte(name), Value: []byte(large(name))}}
 }
 
-// An old entry compares or keeps a value that is lost. Nobody can tell what it has done, so no command
-// goes beyond it, and each names the one that saves all before it.
+// failureOf starts a member that can't go on, and returns what it says, with its paths put in.
+func failureOf(t *testing.T, dir string) string {
+	t.Helper()
+	s, err := server.Start(configFor(dir))
+	if err == nil {
+		select {
+		case err = <-s.Failed():
+		case <-time.After(time.Minute):
+			t.Error("the member goes on")
+		}
+		_ = s.Close(context.Background()) // says the same
+	}
+	return strings.NewReplacer("DATA-DIR", dir, "NEW-DIR", dir+".new").Replace(fmt.Sprint(err))
+}
+
+// An old entry compares or keeps a value that is lost. Nobody can tell what it has done, so no
+// member and no command goes beyond it, and each names the command that saves all before it.
 func TestLostValues_NoCommandGuessesWhatAnEntryHasDone(t *testing.T) {
 	sound := inFiles(t)
 	for name, depends := range map[string]*pb.InternalRaftRequest{
@@ -258,6 +274,7 @@ func TestLostValues_NoCommandGuessesWhatAnEntryHasDone(t *testing.T) {
 				t.Fatalf("%s: %s: %s", name, command, said)
 			}
 		}
+		holds(t, follow(t, failureOf(t, copyOf(t, dir))), 8, 8, "b2", "c", "d", "e")
 		made := follow(t, said)
 		saved, err := server.ReadDataDir(made, "", true)
 		if err != nil {
@@ -285,15 +302,19 @@ func TestLostValues_ThatTheLogStillHasAreSaved(t *testing.T) {
 		return nil
 	})
 	during(t, restarted(t, dir), func(ctx context.Context, c *clientv3.Client) error { // a start moves them out
+		small := map[string]bool{} // snapshots without the values
 		for ctx.Err() == nil {
 			if _, err := c.Defragment(ctx, c.Endpoints()[0]); err != nil {
 				return err
 			}
 			snapshots, _ := filepath.Glob(filepath.Join(dir, "member", "snapshot", "*.snap"))
-			if len(snapshots) == 1 {
-				if info, err := os.Stat(snapshots[0]); err == nil && info.Size() < 100_000 {
-					return nil
+			for _, path := range snapshots {
+				if info, err := os.Stat(path); err == nil && info.Size() < 100_000 {
+					small[path] = true
 				}
+			}
+			if len(small) > 1 { // a snapshot is in the log before the next one is taken
+				return nil
 			}
 			if _, err := c.Grant(ctx, 3600); err != nil { // the next snapshot needs an entry
 				return err

@@ -85,7 +85,7 @@ var composed = map[string]string{
 	`newborn.go: "the disk is empty, and it is not clear yet whether this member is new: it waits " + n.awaitedAnswer()`: "fixed texts",
 
 	// These pass a message on.
-	"transport.go: msg": "fixed texts", "gate.go: msg": "fixed texts", "core.go: msg": "fixed texts",
+	"transport.go: msg": "fixed texts", "gate.go: msg": "fixed texts", "core.go: msg": "fixed texts", "mending.go: msg": "fixed texts",
 }
 
 // A report shows messages as they are. So whatever is asked of a server, or stored there, has to be in a field.

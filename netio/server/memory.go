@@ -79,17 +79,18 @@ func (m *memory) limit() int64 { return m.bounds.Load().limit }
 
 // lookAtLimit follows the limit while the member runs.
 func (s *Server) lookAtLimit() {
-	if s.memory.look() {
-		s.sayLimit("memory is not bounded any more")
+	if !s.memory.look() {
+		return
+	}
+	if s.sayLimit(); s.memory.limit() == unbounded {
+		s.log.Info("memory is not bounded any more")
 	}
 }
 
-// sayLimit logs the limit, or else a text, unless that is empty.
-func (s *Server) sayLimit(none string) {
+// sayLimit logs the limit, if there is one.
+func (s *Server) sayLimit() {
 	if limit := s.memory.limit(); limit != unbounded {
 		s.log.Info("memory is bounded: large reads and new watches are refused near the limit", zap.Int64("limit-bytes", limit))
-	} else if none != "" {
-		s.log.Info(none)
 	}
 }
 

@@ -256,7 +256,7 @@ func (s *Server) openDoor(who boot.Identity, t *timings) (err error) {
 	if err != nil {
 		return err
 	}
-	s.sayLimit("")
+	s.sayLimit()
 	gate := call.Gate{
 		Limits: limits, Tokens: tokens, Secrets: newSecrets(c.BcryptCost), Memory: room{s.memory, &s.space},
 		Astray: s.files.unwritable, Recorder: s.recorder,

@@ -223,7 +223,6 @@ func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int
 		runtime.MemProfileRate = 0 // nobody can ask for the samples, which take a megabyte
 	}
 	starting, cancel := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	loaded := readyMemory(dataSize(cfg.DataDir, cfg.WALDir))
 	protector := theirs.Protector(&cfg)
 	var s *server.Server
 	err := theirs.Begin(starting, &cfg)
@@ -242,7 +241,6 @@ func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int
 	}
 	go func() {
 		<-s.Ready()
-		loaded()
 		if s.HasLargeValues() {
 			giveBackStart()
 		}

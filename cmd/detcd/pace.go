@@ -102,8 +102,7 @@ func (r *rest) giveBack(allocated uint64) bool {
 }
 
 // giveBackStart gives back what a start has taken, where that is more than what is in use. It is for
-// members with large values, which leave the memory. Others keep it: reads will want it again, and what is
-// in use would lose its large pages (readyMemory), so that each read of it took longer.
+// members with large values, which leave the memory. Others keep it: reads will want it again.
 func giveBackStart() {
 	runtime.GC()
 	if figure("/memory/classes/heap/free:bytes") > figure("/gc/heap/live:bytes") {

@@ -49,6 +49,7 @@ var instead = map[string]string{
 	"log/slog":      "log through port.Logger",
 	"runtime":       "keep to the ports",
 	"runtime/debug": "keep to the ports",
+	"weak":          "keep a bounded cache: what the garbage collector has done differs from run to run",
 
 	module + "interleave/sync": "a member is called by one caller at a time; publish to readers with interleave/atomic",
 }

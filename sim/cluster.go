@@ -71,10 +71,8 @@ type resident struct {
 	// published is the life whose addresses the member has published; 0: none yet.
 	published int
 	gate      *call.Gate
-	// encodings are what the streams of watches share. encoded keeps them: when the memory of one that
-	// nobody sends any more is free depends on the machine that the run is on.
+	// encodings are what the streams of watches share.
 	encodings watch.Encodings
-	encoded   [][]byte
 	// applies is the entry that is being applied, and reads how often its disk had been read before.
 	applies node.LogEntry
 	reads   uint64
@@ -142,7 +140,6 @@ func (s *seat) boot(mayDie bool) {
 	s.lives++
 	s.hurts = s.hurtsNow()
 	res := &resident{seat: s, gate: s.run.newGate()}
-	res.encodings.Keep = func(b []byte) { res.encoded = append(res.encoded, b) }
 	cfg := s.config(s.run.setup.Node)
 	cfg.ID, cfg.Life, cfg.KnownFormat = s.peer.ID, s.runs.Uint64(), s.build.known
 	setup := &s.run.setup

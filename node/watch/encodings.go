@@ -1,23 +1,26 @@
 package watch
 
 import (
-	"unsafe"
-	"weak"
-
 	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Encodings holds the large events that streams have yet to send, in their encoded form. However many streams send an event, its bytes are in memory once: clients that do not read
-// then cost little. The bytes go with the last response that has them. The zero value is ready for use. It is for the streams of one member, and any goroutine may use it.
+// Encodings is a small cache of the large events that were encoded last. Streams that send such an
+// event at about the same time send it from the same memory, so clients that do not read cost
+// little. The zero value is ready for use. It is for the streams of one member, and any goroutine
+// may use it.
 type Encodings struct {
-	// Keep, unless nil, is given all that is encoded. Whoever keeps it has later streams find it,
-	// whatever the garbage collector has done by then. Any stream may call it.
-	Keep func(encoded []byte)
-
-	recent [64]atomic.Pointer[encoding] // by revision
+	// recent has the newest first. A list is replaced, never changed. If two streams replace it at
+	// once, an entry is lost, and is encoded again when it is needed.
+	recent atomic.Pointer[[]*encoding]
 }
+
+// Bounds of the cache. The newest event is kept whatever its size.
+const (
+	encodingsMax      = 64
+	encodingsBytesMax = 8 << 20
+)
 
 // sharedBytes is the size from which on an event has a response for itself, whose bytes streams
 // share. Streams tell of what happens now at the same time, so it pays earlier there: smallerBytes.
@@ -27,10 +30,11 @@ const sharedBytes, smallerBytes = 64 << 10, 8 << 10
 // encoding is an event as streams send it.
 type encoding struct {
 	of    eventForm
-	bytes weak.Pointer[byte]
+	bytes []byte
 }
 
-// eventForm tells events apart, and the ways in which one is told: with the previous value or without it, which a compaction may also have taken.
+// eventForm tells events apart, and the ways in which one is told: with the previous value or
+// without it, which a compaction may also have taken.
 type eventForm struct {
 	revision        statemachine.Revision
 	kvBytes, prevKV int
@@ -42,20 +46,35 @@ var markEncodingShared = mark.Rare("a stream sends a large event that another on
 func (s *Encodings) field(e *statemachine.Event, prevKV bool, size int) ([]byte, error) {
 	kv, prev := e.Sizes(prevKV)
 	of := eventForm{e.Revision(), kv, prev}
-	recent := &s.recent[uint64(of.revision.Main)%uint64(len(s.recent))]
-	if known := recent.Load(); known != nil && known.of == of {
-		if first := known.bytes.Value(); first != nil {
+	for _, known := range s.list() {
+		if known.of == of {
 			markEncodingShared.Hit()
-			return unsafe.Slice(first, size), nil
+			return known.bytes, nil
 		}
 	}
 	if err := e.Load(prevKV); err != nil {
 		return nil, err
 	}
 	b := appendEventField(make([]byte, 0, size), *e, prevKV)
-	recent.Store(&encoding{of, weak.Make(unsafe.SliceData(b))})
-	if s.Keep != nil {
-		s.Keep(b)
-	}
+	s.add(&encoding{of, b})
 	return b, nil
+}
+
+func (s *Encodings) list() []*encoding {
+	if list := s.recent.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// add puts an encoding first, and drops the oldest ones that are beyond the bounds then.
+func (s *Encodings) add(e *encoding) {
+	list, bytes := append(make([]*encoding, 0, encodingsMax), e), len(e.bytes)
+	for _, older := range s.list() {
+		if bytes += len(older.bytes); bytes > encodingsBytesMax || len(list) == encodingsMax {
+			break
+		}
+		list = append(list, older)
+	}
+	s.recent.Store(&list)
 }

@@ -1,7 +1,6 @@
 package watch_test
 
 import (
-	"runtime"
 	"slices"
 	"testing"
 	"unsafe"
@@ -26,21 +25,7 @@ func TestEncodings_ALargeEventIsHeldOnce(t *testing.T) {
 	}
 	p.publish(false)
 	encodings := new(watch.Encodings)
-	told := func(prevKV bool) (all []watch.Response) {
-		s := watch.NewStream(p, watch.Options{Wake: func() {}, Encodings: encodings})
-		defer s.Close()
-		s.Handle(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: 2, PrevKv: prevKV}}})
-		for more := true; more; {
-			var out []watch.Response
-			out, more = s.Step()
-			for _, r := range out {
-				if r.EventCount > 0 {
-					all = append(all, r)
-				}
-			}
-		}
-		return all
-	}
+	told := func(prevKV bool) []watch.Response { return toldFrom(p, encodings, 2, prevKV) }
 	one, other, previous := told(false), told(false), told(true)
 	counts := func(all []watch.Response) (n []int) {
 		for _, r := range all {
@@ -62,5 +47,45 @@ func TestEncodings_ALargeEventIsHeldOnce(t *testing.T) {
 	if kv := previous[2].Message(nil).GetEvents()[0].GetPrevKv(); len(kv.GetValue()) != large {
 		t.Errorf("who asked for the former value was told of one with %d bytes", len(kv.GetValue()))
 	}
-	runtime.KeepAlive(one)
+}
+
+// A member does not keep all large events that it has ever sent.
+func TestEncodings_OnlyTheLastAreKept(t *testing.T) {
+	for _, c := range []struct{ events, bytes, kept int }{{10, 1 << 20, 7}, {70, 64 << 10, 64}, {2, 9 << 20, 1}} {
+		w := newWorld(t)
+		p := &latePort{world: w}
+		for range c.events {
+			applyTo(t, w.local, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k"), Value: make([]byte, c.bytes)}})
+		}
+		p.publish(false)
+		encodings := new(watch.Encodings)
+		first := func(from int) *byte {
+			return unsafe.SliceData(toldFrom(p, encodings, int64(from), false)[0].Events)
+		}
+		all, oldest := toldFrom(p, encodings, 2, false), c.events-c.kept
+		if first(2+oldest) != unsafe.SliceData(all[oldest].Events) {
+			t.Errorf("%+v: event %d is not kept", c, oldest)
+		}
+		if first(1+oldest) == unsafe.SliceData(all[oldest-1].Events) {
+			t.Errorf("%+v: event %d is kept", c, oldest-1)
+		}
+	}
+}
+
+// toldFrom is the responses with events that a new stream has for a watch of the key k.
+func toldFrom(p watch.Port, encodings *watch.Encodings, start int64, prevKV bool) (all []watch.Response) {
+	s := watch.NewStream(p, watch.Options{Wake: func() {}, Encodings: encodings})
+	defer s.Close()
+	s.Handle(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+		CreateRequest: &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: start, PrevKv: prevKV}}})
+	for more := true; more; {
+		var out []watch.Response
+		out, more = s.Step()
+		for _, r := range out {
+			if r.EventCount > 0 {
+				all = append(all, r)
+			}
+		}
+	}
+	return all
 }

@@ -23,8 +23,8 @@ type Config struct {
 	// ConnWindow is the same for all requests together, at least 65,535. A request whose body is
 	// not consumed must leave room for others. Default: 4 MiB.
 	ConnWindow int
-	// MaxOutput is from how many bytes on Output counts as full: data waits, and so should the
-	// reader (Conn.Full). Default: 256 KiB.
+	// MaxOutput is from how many bytes in Output on data waits. Headers and other frames don't; at
+	// 16 times as much, the reader should (Conn.Full). Default: 256 KiB.
 	MaxOutput int
 	// MaxWaiting bounds what waits for a client that does not take it, in bytes. Once so much data
 	// waits, another stream's that would have to wait is reset. Once there is so much more output

@@ -95,7 +95,7 @@ func checkInvariants(t fataler, c *Conn) {
 	if queued != 0 {
 		t.Fatalf("the queue lacks %d streams", queued)
 	}
-	if c.out.queue != nil && c.out.window > 0 && !c.Full() {
+	if c.out.queue != nil && c.out.window > 0 && !c.behind() {
 		t.Fatalf("data waits for nothing")
 	}
 }

@@ -217,7 +217,7 @@ func TestLimits_AClientThatNeverReads(t *testing.T) {
 				p.c.Headers(s, grpcTail, true)
 			}
 		})
-		if !p.c.Full() || grown > 3<<20 {
+		if p.c.Full() || grown > 3<<20 {
 			t.Errorf("%d bytes are held; full: %v", grown, p.c.Full())
 		}
 		if n := len(p.c.out.writable); n > 100 {

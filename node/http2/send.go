@@ -36,9 +36,16 @@ func (c *Conn) Output(empty []byte) []byte {
 // Pending says how many bytes are ready for Output.
 func (c *Conn) Pending() int { return len(c.out.ready) }
 
-// Full says that the writer is behind. The reader should wait for it before it reads on: then a
-// client that does not read its answers can't ask for more.
-func (c *Conn) Full() bool { return len(c.out.ready) >= c.config.MaxOutput }
+// Full says that the reader should wait for the writer before it reads on: then a client that does
+// not read its answers can't ask for more. Data alone does not fill the output so far. So a client
+// that takes large answers slowly is still heard.
+func (c *Conn) Full() bool { return len(c.out.ready) >= fullOutputs*c.config.MaxOutput }
+
+// fullOutputs is how many times MaxOutput makes the output Full.
+const fullOutputs = 16
+
+// behind says that data waits for the writer.
+func (c *Conn) behind() bool { return len(c.out.ready) >= c.config.MaxOutput }
 
 // Writable returns the streams whose data waited (see Data) and has left. The list is valid until
 // the next call of any method. It may grow by Receive, Output and Data.
@@ -176,7 +183,7 @@ func (c *Conn) Data(name Stream, end bool, parts ...[]byte) bool {
 	if n == 0 && !end {
 		return s.waits() == 0
 	}
-	if s.waits() == 0 && (n == 0 || n <= min(s.window, c.out.window) && !c.Full()) {
+	if s.waits() == 0 && (n == 0 || n <= min(s.window, c.out.window) && !c.behind()) {
 		s.window -= n
 		c.out.window -= n
 		c.sendData(s.ID, end, n, parts)
@@ -245,7 +252,7 @@ func (c *Conn) sendData(id uint32, end bool, n int, parts [][]byte) {
 // output have room.
 func (c *Conn) flow() {
 	o := &c.out
-	for o.queue != nil && o.window > 0 && !c.Full() && c.err == nil {
+	for o.queue != nil && o.window > 0 && !c.behind() && c.err == nil {
 		s := o.queue
 		if s.waits() == 0 { // its owner waits
 			o.dequeue(s)

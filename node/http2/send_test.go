@@ -76,11 +76,11 @@ func TestData_WritableNamesTheStreamsThatMayGoOn(t *testing.T) {
 func TestData_WaitsForTheWriter(t *testing.T) {
 	p, s := begun(t, Config{MaxOutput: 30_000}, 1)
 	p.c.Data(s[0], false, make([]byte, 30_000))
-	if !p.c.Full() || p.c.Data(s[0], false, make([]byte, 5)) {
-		t.Error("the output is full")
+	if p.c.Data(s[0], false, make([]byte, 5)) || p.c.Full() {
+		t.Error("data must wait, and the reader must not")
 	}
 	p.c.Output(nil)
-	if w := p.c.Writable(); !slices.Equal(w, s) || p.c.Full() {
+	if w := p.c.Writable(); !slices.Equal(w, s) {
 		t.Error(w)
 	}
 }

@@ -68,6 +68,9 @@ func newConn(s *Server, inner net.Conn, open Scope) *conn {
 	c.drained.L = &c.mu
 	config := rpc.Config{Config: s.config.HTTP2, MaxMessage: s.config.MaxMessage, Plain: open.Plain != nil}
 	config.Grower = c
+	if c.peer.TLS != nil {
+		config.MinPing = 0 // with TLS, etcd serves gRPC by net/http, which has no rule for pings
+	}
 	if open.GRPC {
 		config.Find = s.find
 	}
@@ -124,7 +127,7 @@ func (c *conn) receive(i *intake, b []byte) (ended bool) {
 		c.tasks.expect()
 		c.server.config.Quick(i.calls)
 	}
-	c.attend(true)
+	c.attend(false) // the reader waits for no write: a renewal of a lease may be what comes next
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.rpc.Full() && !c.broken {

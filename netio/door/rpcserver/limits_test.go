@@ -255,3 +255,17 @@ func TestPings_TooManyEndTheConnectionAsWithTheLibrary(t *testing.T) {
 		t.Errorf("the library: %s\nours: %s", told[0], told[1])
 	}
 }
+
+// With TLS, etcd has no rule for pings.
+func TestPings_WithTLSMayComeAtAnyTime(t *testing.T) {
+	_, d := listens(t, ways[1], Config{HTTP2: ours.Config{MinPing: 5 * time.Minute}}, &script{ask: repeat})
+	p := d.byHand(t)
+	for range 10 {
+		p.WritePing(false, [8]byte{})
+	}
+	p.request(1, false)
+	p.WriteData(1, true, framed(""))
+	if got := p.ended(1); !strings.Contains(got, "grpc-status=0") {
+		t.Error(got)
+	}
+}

@@ -43,6 +43,7 @@ type watchStream struct {
 	// begun is where the watcher's sources stood as the stream began, for a plan.
 	begun [2]uint64
 
+	singly    singly
 	packBytes int           // see watch.Options
 	rooms     [][]byte      // the memory of this step's events
 	stepping  bool          // a step is scheduled
@@ -56,6 +57,7 @@ func newWatchStream(w *watcher) *watchStream {
 		begun: [2]uint64{w.chance.State(), w.packs.State()}}
 	o := w.run.setup.Watches.options(w.chance, w.packs)
 	s.packBytes = cmp.Or(o.PackBytes, watch.PackBytesDefault)
+	s.singly.farBehind = cmp.Or(o.PackEvents, watch.PackEventsDefault)
 	o.Wake, o.Encodings, o.Room = s.wake, &s.res.encodings, s.room
 	o.Await = func(v *statemachine.ValueError, done func()) {
 		s.later(func() { s.res.member.AwaitValue(v, done) })
@@ -131,15 +133,20 @@ func (s *watchStream) step() {
 	if s.closed {
 		return
 	}
-	out, more := s.watches.StepBriefly()
-	s.tell(out)
-	if more {
-		out, more = s.watches.Step()
-		s.tell(out)
-	}
-	if more {
+	if s.stepBy(s.watches.StepBriefly) && s.stepBy(s.watches.Step) {
 		s.wake()
 	}
+}
+
+// stepBy takes a step of one kind, and sends what it brings.
+func (s *watchStream) stepBy(step func() ([]watch.Response, bool)) (more bool) {
+	before := s.watches.Cursors()
+	out, more := step()
+	if story := s.singly.check(before, out, more); story != "" {
+		s.w.run.fail(&Failure{Promise: "a live watch gets one response for each revision", Story: s.to.name + " " + story})
+	}
+	s.tell(out)
+	return more
 }
 
 // room makes the memory for a step's events.

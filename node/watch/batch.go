@@ -22,12 +22,13 @@ const (
 // batch is a pack of events for one cohort: many revisions, each of them whole, encoded once for all its watchers. The next pack uses the
 // memory of events and ends again, but never that of encoded.
 type batch struct {
-	events  []statemachine.Event
-	encoded []byte
-	ends    []int // ends[i] is where the i-th event ends in encoded
-	next    int64 // the first revision that was not looked at
-	cost    int
-	looked  int // at how many events
+	events    []statemachine.Event
+	encoded   []byte
+	ends      []int // ends[i] is where the i-th event ends in encoded
+	next      int64 // the first revision that was not looked at
+	cost      int
+	looked    int // at how many events
+	revisions int // about how many the events are of
 	// large says that the one revision before next is too large for a pack. Then there are no events.
 	large bool
 }
@@ -37,6 +38,8 @@ type limits struct {
 	cost   int // checked between two revisions, so a pack may cost somewhat more
 	bytes  int // an event that is larger by itself makes a larger pack
 	events int // checked between two revisions, so a pack may hold somewhat more
+	// costRevision is what a revision with events costs besides these: its responses.
+	costRevision int
 	// shared, if not nil, has the events from so many bytes on.
 	shared     *Encodings
 	sharedFrom int
@@ -61,7 +64,7 @@ var markPackFull = mark.New("a revision does not fit into a response with those 
 // for the disk; its error is that of a value which can't be read.
 func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until int64, most limits, room func(bytes int) []byte) (err error) {
 	b.events, b.ends, b.encoded = b.events[:0], b.ends[:0], nil
-	b.next, b.cost, b.looked, b.large = until+1, 0, 0, false
+	b.next, b.cost, b.looked, b.revisions, b.large = until+1, 0, 0, 0, false
 	size, last := 0, from-1
 	whole, wholeSize := 0, 0 // the events of the revisions before last
 	for e, ok := events.Next(); ok; e, ok = events.Next() {
@@ -89,7 +92,10 @@ func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until
 			b.events, size, b.next = b.events[:whole], wholeSize, main
 			break
 		}
-		b.cost += n
+		if b.cost += n; len(b.events) == whole {
+			b.cost += most.costRevision
+			b.revisions++
+		}
 		if len(b.events) > 0 && size > most.bytes { // all are of this revision
 			b.forget()
 			b.next, b.large = main+1, true

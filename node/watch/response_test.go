@@ -19,7 +19,7 @@ func TestResponse_AppendIsTheMessageEncoded(t *testing.T) {
 	w.del("a")
 	w.catchUp()
 	responses, _ := c.stream.Step()
-	if len(responses) != 2 || responses[1].EventCount != 4 {
+	if len(responses) != 4 || responses[2].EventCount != 2 {
 		t.Fatalf("%d answers", len(responses))
 	}
 	responses = append(responses,

@@ -40,11 +40,11 @@ func (s *Stream) stepWithin(budget int, brief bool) (out []Response, more bool) 
 	return out, more
 }
 
-// The list of responses is used again by the next step unless it is longer than so many, and so many for each watcher: steps that catch up
-// make lists that no later step needs.
+// The list of responses is used again by the next step unless it is longer than so many, and so
+// many for each watcher: a burst of changes makes a list that no later step needs.
 const (
 	outKeptMin        = 16
-	outKeptPerWatcher = 4
+	outKeptPerWatcher = 16
 )
 
 // step appends to out.
@@ -71,6 +71,9 @@ func (s *Stream) step(out []Response, budget int, brief bool) (_ []Response, mor
 		var cost int
 		out, cost = s.run(c, v, budget, brief, out)
 		budget -= cost
+	}
+	if s.live.len() == 0 {
+		s.backlog = backlog{}
 	}
 	out = s.tellProgress(out, v.Revision())
 	return out, s.live.len()+s.behind.len() > 0 || s.progress.awaitsHub && s.progress.pending()
@@ -122,6 +125,9 @@ func (s *Stream) takeMarks() {
 		below := t.nextReady
 		t.nextReady, marked = marked, t
 		t = below
+	}
+	if marked != nil {
+		s.backlog.grow(s.options.PackEvents)
 	}
 	for t := marked; t != nil; {
 		next := t.nextReady
@@ -195,6 +201,9 @@ func (s *Stream) run(c *cohort, v *statemachine.View, budget int, brief bool, ou
 	if most.sharedFrom = cmp.Or(s.options.SharedBytes, sharedBytes); c.live {
 		most.sharedFrom = cmp.Or(s.options.SharedBytes, smallerBytes)
 	}
+	if s.backlog.singly(c) {
+		most.costRevision = costResponse * len(c.watchers)
+	}
 	var large *Large
 	if err = s.batch.gather(events, c, c.next, c.until, most, s.options.Room); err == nil && s.batch.large {
 		large, err = s.measure(c, v, s.batch.next-1)
@@ -215,7 +224,7 @@ func (s *Stream) run(c *cohort, v *statemachine.View, budget int, brief bool, ou
 	}
 	c.moveTo(s.batch.next)
 	cost = costRun + s.batch.cost
-	if len(s.batch.ends) > 0 {
+	if len(s.batch.ends) > 0 && !s.backlog.singly(c) {
 		cost += costResponse * len(c.watchers)
 	}
 	s.batch.forget()
@@ -283,20 +292,39 @@ func (s *Stream) arrive(c *cohort) {
 	c.topic.dropBehind(c)
 }
 
-// put makes the responses of a batch.
+// put makes the responses of a batch: one for each revision, or else one for all (see backlog).
 func (s *Stream) put(c *cohort, out []Response) []Response {
 	b := &s.batch
-	if len(b.ends) == 0 {
+	if len(b.events) == 0 {
 		return out
 	}
-	revision, end := b.next-1, len(b.ends)
+	if !s.backlog.singly(c) {
+		return s.putEvents(c, 0, len(b.events), b.next-1, out)
+	}
+	before := len(out)
+	out = slices.Grow(out, b.revisions*len(c.watchers))
+	for from, to := 0, 0; from < len(b.events); from = to {
+		revision := b.events[from].Revision().Main
+		for to < len(b.events) && b.events[to].Revision().Main == revision {
+			to++
+		}
+		out = s.putEvents(c, from, to, revision, out)
+	}
+	s.backlog.responses += len(out) - before
+	return out
+}
+
+// putEvents makes a response of the batch's events [first, end) for each watcher. With these, all
+// up to a revision is told.
+func (s *Stream) putEvents(c *cohort, first, end int, revision int64, out []Response) []Response {
+	b := &s.batch
 	s.progress.told = max(s.progress.told, revision)
 	for _, w := range c.watchers {
-		from := 0
+		from := first
 		if c.next < c.latest {
-			from = b.start(w.next)
+			from = max(first, b.start(w.next))
 		}
-		if from == end {
+		if from >= end {
 			continue
 		}
 		w.told, w.due = true, false
@@ -321,8 +349,8 @@ var markFragments = mark.New("a response is so large that it is sent in fragment
 // appendFragments cuts a response, event by event, into parts below the limit as far as single events allow that.
 func (b *batch) appendFragments(out []Response, whole Response, from, limit int) []Response {
 	markFragments.Hit()
-	for end := len(b.ends); from < end; {
-		to := b.fragment(from, limit-responseOverheadBytes)
+	for end := from + whole.EventCount; from < end; {
+		to := min(end, b.fragment(from, limit-responseOverheadBytes))
 		part := whole
 		part.Events, part.EventCount, part.Fragment = b.bytes(from, to), to-from, to < end
 		out = append(out, part)

@@ -38,7 +38,8 @@ type Options struct {
 	ChunkBytes int
 	// PackBytes bounds the encoded events of a response that holds several revisions, PackBytesDefault if 0. PackEvents bounds their
 	// number, PackEventsDefault if 0: with so many, no further revision is added. A revision that is larger goes alone,
-	// and is read as it is sent: see Large.
+	// and is read as it is sent: see Large. Live watchers get such responses only while their stream
+	// is far behind: changes still come, and it has sent PackEvents responses without catching up.
 	PackBytes, PackEvents int
 	// Seek bounds the search for events by keys. WalkPerLook is how many events watchers that catch up then walk in the log for each key of their range that
 	// it looked at in vain, WalkPerLookDefault if 0.
@@ -96,6 +97,7 @@ type Stream struct {
 	out          []Response // memory for what the next Step returns
 	live, behind queue
 	behindFirst  bool // whose turn it is
+	backlog      backlog
 	progress     progress
 	batch        batch
 	// searchesInVain counts searches by keys that were given up.

@@ -1,0 +1,25 @@
+package watch
+
+import "github.com/detcd/detcd/mark"
+
+// backlog decides whether live watchers get one response for each revision. They do as a rule, like
+// etcd's synced watchers: some clients look only at the first event of a response. But a client pays
+// for each message, and one that can't keep up would fall behind until a compaction ends its
+// watches. So it gets many revisions in a response until it has caught up, like etcd's victims.
+type backlog struct {
+	// responses counts those of single revisions since a step last left no live cohort waiting.
+	responses int
+	far       bool
+}
+
+var markFarBehind = mark.New("live watches are so far behind that a response has several revisions")
+
+// grow notes that new changes have come. Only then does a stream become far behind: one burst,
+// however large, says nothing about the client.
+func (b *backlog) grow(responsesMax int) {
+	b.far = b.responses >= responsesMax
+	markFarBehind.HitIf(b.far)
+}
+
+// singly says whether a cohort gets one response for each revision now.
+func (b *backlog) singly(c *cohort) bool { return c.live && !b.far }

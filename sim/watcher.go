@@ -150,7 +150,9 @@ func (w *watcher) act() {
 	case 3:
 		s.send(cancelRequest(unheardID)) // of no watch: no answer comes
 	case 4:
-		s.askProgress()
+		for range 1 + len(s.account.ProgressAsked)%3 { // also several in a row
+			s.askProgress()
+		}
 	case 5:
 		w.hangUp()
 	case 6:

@@ -1,6 +1,9 @@
 package watches
 
 import (
+	"cmp"
+	"slices"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/linearizability"
@@ -11,8 +14,8 @@ import (
 //   - A watch is created, and ends, soon after it is asked to.
 //   - It tells of an event soon after that happened, or soon after it was created.
 //   - One that wants notifications of its progress is told something between any two times at which these come due, or soon after the second.
-//   - A request for progress is answered with a revision that is not older than the request. (That is so where no watch of the stream
-//     begins in the future. etcd does not answer then.)
+//   - Each request for progress has an answer of its own, with a revision that is not older than the
+//     request. (That is so where no watch of the stream begins in the future. etcd does not answer then.)
 //
 // Watches must be right otherwise: see Check.
 func CheckPrompt(t *linearizability.Truth, watches []*Record, calm linearizability.Calm) *linearizability.Violation {
@@ -46,11 +49,20 @@ func (s streamed) prompt(t *linearizability.Truth, calm linearizability.Calm) *l
 			}
 		}
 	}
+	answers := s.progressAnswers()
 	for _, asked := range s[0].Stream.ProgressAsked {
-		if by, known := calm.Due(asked); known && asked >= calm.From && s.owesProgress(t, calm, asked, by) && !s.toldProgress(asked, by, t.RevisionBy(asked)) {
+		by, known := calm.Due(asked)
+		if !known || asked < calm.From || !s.owesProgress(t, calm, asked, by) {
+			continue
+		}
+		i := slices.IndexFunc(answers, func(a Told) bool {
+			return a.Time > asked && a.Time <= by && a.Response.GetHeader().GetRevision() >= t.RevisionBy(asked)
+		})
+		if i < 0 {
 			return s[0].broken("prompt", "its stream was asked for progress at %s, and did not answer by %s with revision %d or a later one",
 				linearizability.Clock(asked), linearizability.Clock(by), t.RevisionBy(asked))
 		}
+		answers = answers[i+1:]
 	}
 	return nil
 }
@@ -150,13 +162,16 @@ func (s streamed) owesProgress(t *linearizability.Truth, calm linearizability.Ca
 	return owes
 }
 
-func (s streamed) toldProgress(from, to, least int64) bool {
+// progressAnswers are the stream's answers to requests for progress, in order. Each is in the
+// records of all watches.
+func (s streamed) progressAnswers() (all []Told) {
 	for _, w := range s {
-		if w.toldBetween(from, to, func(r *pb.WatchResponse) bool {
-			return r.GetWatchId() == -1 && !r.GetCreated() && r.GetHeader().GetRevision() >= least
-		}) {
-			return true
+		for _, one := range w.Told {
+			if one.Response.GetWatchId() == -1 && !one.Response.GetCreated() {
+				all = append(all, one)
+			}
 		}
 	}
-	return false
+	slices.SortFunc(all, func(a, b Told) int { return cmp.Compare(a.Stamp, b.Stamp) })
+	return slices.CompactFunc(all, func(a, b Told) bool { return a.Stamp == b.Stamp })
 }

@@ -55,6 +55,10 @@ func TestWatchesTellSoonInCalmTimes(t *testing.T) {
 			w.Stream.ProgressAsked = at(1050)
 			w.Told = append(w.Told, withID(tell(1060, 7), -1))
 		}, ""},
+		{"two requests for progress have one answer", func(w *Record) {
+			w.Stream.ProgressAsked = at(1050, 1051)
+			w.Told = append(w.Told, withID(tell(1060, 7), -1))
+		}, late},
 		{"progress is not told", func(w *Record) { w.Stream.ProgressAsked = at(1050) }, late},
 		{"progress of the past is told", func(w *Record) {
 			w.Stream.ProgressAsked = at(850)

@@ -57,7 +57,9 @@ type checker struct {
 	options  watch.Options
 	watches  map[int64]*observed
 	pending  []*pb.WatchCreateRequest // creations that have not been answered
-	asked    int64                    // head at the last progress request; 0 if none awaits an answer
+	asked    int64                    // head at the last progress request
+	waiting  int                      // how many such requests may still be answered
+	owed     int                      // how many of them must be, if sure
 	sure     bool                     // that request is answered in the end: there were watchers all the time, none of the future
 	restored bool
 	idle     int64 // the head when the stream last had nothing to do: then every watch has seen everything
@@ -175,10 +177,10 @@ func (c *checker) checkPassed(o *observed, rev int64) {
 
 func (c *checker) checkProgressOfAll(m *pb.WatchResponse) {
 	rev := m.Header.Revision
-	if len(m.Events) > 0 || m.Canceled || c.asked == 0 || rev < c.asked {
+	if len(m.Events) > 0 || m.Canceled || c.waiting == 0 || rev < c.asked {
 		c.fail("progress asked at %d: %v", c.asked, m)
 	}
-	c.asked = 0
+	c.waiting, c.owed = c.waiting-1, max(0, c.owed-1)
 	for _, o := range c.watches {
 		if !o.ended {
 			c.checkPassed(o, rev)
@@ -213,13 +215,17 @@ func (c *checker) settled() {
 			c.fail("watch %d missed %v", o.id, missed)
 		}
 	}
-	if c.asked != 0 && c.sure {
+	if c.owed > 0 && c.sure {
 		c.fail("progress asked at %d was not answered", c.asked)
 	}
-	c.asked, c.restored = 0, false
+	c.waiting, c.owed, c.restored = 0, 0, false
 }
 
 func (c *checker) ask() {
+	if !c.sure {
+		c.owed = 0
+	}
+	c.waiting, c.owed = c.waiting+1, c.owed+1
 	c.asked, c.sure = c.w.view.Revision(), c.stream.Watchers() > 0
 	for _, o := range c.watches {
 		c.sure = c.sure && (o.ended || o.start <= c.asked+1)

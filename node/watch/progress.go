@@ -10,7 +10,7 @@ import (
 // progress is what a stream has yet to say about how far its watchers are. While there is something to say, every step has the cohorts look
 // as far as the head of its view. The stream reports only what the cohorts have passed, so a report never overtakes an event.
 type progress struct {
-	requested bool  // a client's request awaits its answer
+	requested int   // how many of the client's requests await their answers
 	due       int   // watchers whose periodic notification is due
 	target    int64 // the head when it was asked for: no lower revision is reported
 	told      int64 // the highest revision that any answer has had
@@ -18,13 +18,14 @@ type progress struct {
 	awaitsHub bool
 }
 
-func (p *progress) pending() bool { return p.requested || p.due > 0 }
+func (p *progress) pending() bool { return p.requested > 0 || p.due > 0 }
 
 func (p *progress) ask(head int64) { p.target = max(p.target, head) }
 
-// requestProgress notes a client's request. Several requests that wait have one answer. Without watchers there is no answer, as with etcd.
+// requestProgress notes a client's request. Each has an answer of its own, as with etcd: clients
+// count them. Without watchers there is no answer, as with etcd, too.
 func (s *Stream) requestProgress() {
-	s.progress.requested = true
+	s.progress.requested++
 	s.progress.ask(s.head())
 }
 
@@ -91,30 +92,38 @@ func (s *Stream) advance(c *cohort, v *statemachine.View) {
 	s.extend(c, first, head)
 }
 
+// progressAnswersMax is how many requests a step answers. Any number may wait while watchers lag.
+const progressAnswersMax = 256
+
 var markProgressWaits = mark.New("progress is asked for, and can't be told yet: the client knows of a higher revision")
 
-// tellProgress reports what has become true by the end of a step. When no cohort has anything left to do, no report is left either.
-func (s *Stream) tellProgress(out []Response, head int64) []Response {
+// tellProgress reports what has become true by the end of a step. When no cohort has anything left
+// to do, no report is left either, unless more says that they are too many for one step.
+func (s *Stream) tellProgress(out []Response, head int64) (_ []Response, more bool) {
 	p := &s.progress
 	if p.due > 0 {
 		p.due = 0
 		s.cohorts(func(c *cohort) { out = p.notify(c, head, out) })
 	}
-	if !p.requested {
-		return out
+	if p.requested == 0 {
+		return out, false
 	}
 	passed, some := int64(math.MaxInt64), false // what every watcher has passed
 	s.cohorts(func(c *cohort) { passed, some = min(passed, c.next-1), true })
 	switch {
 	case some && passed < max(p.target, p.told), some && passed < head && s.startsAfter(passed+1):
 		markProgressWaits.Hit()
-		return out // a client was told a higher revision, or watches from one: reporting a lower revision looks like going backwards
+		return out, false // a client was told a higher revision, or watches from one: reporting a lower revision looks like going backwards
 	case some && !s.startsAfter(passed+1):
 		p.told = passed
-		out = append(out, Response{WatchID: EveryWatch, Revision: passed})
+		for range min(p.requested, progressAnswersMax) {
+			out = append(out, Response{WatchID: EveryWatch, Revision: passed})
+			p.requested--
+		}
+	default:
+		p.requested = 0
 	}
-	p.requested = false
-	return out
+	return out, p.requested > 0
 }
 
 // startsAfter says that some watcher starts after a revision. Then that revision is not reported, as by etcd: a client that comes back goes

@@ -75,8 +75,8 @@ func (s *Stream) step(out []Response, budget int, brief bool) (_ []Response, mor
 	if s.live.len() == 0 {
 		s.backlog = backlog{}
 	}
-	out = s.tellProgress(out, v.Revision())
-	return out, s.live.len()+s.behind.len() > 0 || s.progress.awaitsHub && s.progress.pending()
+	out, more = s.tellProgress(out, v.Revision())
+	return out, more || s.live.len()+s.behind.len() > 0 || s.progress.awaitsHub && s.progress.pending()
 }
 
 var markWatchForbidden = mark.Rare("a watch ends, as its client may not see those keys any more")

@@ -177,15 +177,20 @@ func (s *Server) remove(c *conn) {
 	delete(s.conns, c)
 }
 
-// Shutdown ends all connections once the requests on them are answered, and waits for that, or for
-// the end of ctx. New connections are closed at once.
-func (s *Server) Shutdown(ctx context.Context) error {
+// Goodbye tells all clients to go elsewhere, and has their connections end once the requests on them
+// are answered. New connections are closed at once.
+func (s *Server) Goodbye() {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.closing = true
 	for c := range s.conns {
 		go c.shutdown()
 	}
-	s.mu.Unlock()
+}
+
+// Shutdown is Goodbye, and waits for the end of all connections, or of ctx.
+func (s *Server) Shutdown(ctx context.Context) error {
+	s.Goodbye()
 	done := make(chan struct{})
 	go func() {
 		s.running.Wait()

@@ -166,6 +166,7 @@ func (srv *Server) UnderWay() int64 { return srv.underWay.Load() }
 
 // EndStreams ends the streams that would go on for ever, and those that come later. It is the first part of Close.
 func (srv *Server) EndStreams() {
+	srv.clients.Goodbye()
 	srv.health.Shutdown()
 	srv.end()
 	srv.streams.stop()

@@ -12,7 +12,8 @@ import (
 
 // Config has the limits of a connection. Zero means the default.
 type Config struct {
-	// MaxStreams bounds the requests that are under way at a time. Default: 1,000.
+	// MaxStreams bounds the requests that a client waits for at a time. Above 2^31-1 the client is
+	// told of no bound, and there is one of 250,000. Default: 1,000.
 	MaxStreams uint32
 	// MaxHeaderBytes bounds the header list of a request, counted as RFC 9113 says (section 6.5.2).
 	// A larger one is answered with status 431. Default: 1 MiB.
@@ -20,18 +21,22 @@ type Config struct {
 	// StreamWindow is how many bytes of a request's body may be under way or not consumed, at least
 	// 65,535. Default: 256 KiB.
 	StreamWindow int
-	// ConnWindow is the same for all requests together, at least 65,535. A request whose body is
-	// not consumed must leave room for others. Default: 4 MiB.
+	// ConnWindow is how many bytes of all bodies together may be under way, at least 65,535. It
+	// opens as they come, so that a body which is not consumed holds up no other. That ends where
+	// 8 times as much is not consumed. Default: 4 MiB.
 	ConnWindow int
 	// MaxOutput is from how many bytes in Output on data waits. Headers and other frames don't; at
 	// 16 times as much, the reader should (Conn.Full). Default: 256 KiB.
 	MaxOutput int
-	// MaxWaiting bounds what waits for a client that does not take it, in bytes. Once so much data
-	// waits, another stream's that would have to wait is reset. Once there is so much more output
-	// than MaxOutput, the connection ends. Default: 64 MiB.
+	// MaxWaiting bounds what waits for a client that does not take it, in bytes. While so much data
+	// waits, new requests are refused; an owner that keeps to Room has none wait. Once there is so
+	// much more output than MaxOutput, the connection ends. Default: 64 MiB.
 	MaxWaiting int
 	// Grower is asked when data does not fit the buffer of the output. Default: append grows it.
 	Grower Grower
+	// Lenient says by its fields whether a request is served that has no :scheme, or fields which
+	// belong to a connection of HTTP/1. Default: none is, as the RFC says.
+	Lenient func([]hpack.HeaderField) bool
 
 	// PingAfter is how long a client may be silent before it is sent a ping; PingTimeout, how long
 	// it may take to send anything then. Default: 2 hours and 20 seconds.
@@ -87,10 +92,12 @@ type Conn struct {
 	in      *Batch // what Receive was given, while it runs
 
 	streams streams
-	quota   inbound // how much body the client may send
+	quota   int // how much body the client may send, on all streams together
+	held    int // how much has come and is not consumed
 
 	out output
 
+	credit    int64        // how many frames the client's requests and their answers still excuse
 	cost      int          // what frames that asked for nothing have cost since costFrom
 	costFrom  port.Instant // see charge
 	keepalive keepalive
@@ -104,7 +111,7 @@ func New(now port.Instant, config Config) *Conn {
 	c := &Conn{config: config, now: now, costFrom: now}
 	c.decoder = hpack.NewDecoder(tableBytes, c.addField)
 	c.decoder.SetMaxStringLength(config.MaxHeaderBytes)
-	c.quota.left = config.ConnWindow
+	c.quota = config.ConnWindow
 	c.out.window = firstWindow
 	c.out.firstWindow = firstWindow
 	c.keepalive.heard = now
@@ -344,9 +351,13 @@ func (c *Conn) Err() error { return c.err }
 const maxCost = 10_000
 
 // charge counts what the client has made the connection do for nothing. Whoever asks and is
-// answered never gets near the limit, as each answer makes up for some (Conn.earn): a client sends
-// a few pings and window updates for what it gets.
+// answered never gets near the limit, as each request and each frame of an answer makes up for some
+// (Conn.earn): a client sends a few resets, pings and window updates for them.
 func (c *Conn) charge(n int) {
+	if c.credit >= int64(n) {
+		c.credit -= int64(n)
+		return
+	}
 	if c.now.Sub(c.costFrom) >= time.Second {
 		c.cost, c.costFrom = 0, c.now
 	}
@@ -355,8 +366,12 @@ func (c *Conn) charge(n int) {
 	}
 }
 
-// earn makes up for the frames that a client sends in return for one of ours.
-func (c *Conn) earn() {
-	c.cost = max(c.cost-4, 0)
+// earn makes up for a few such frames. The credit does not lapse: a client may open its streams one
+// by one, and cancel all of them at once.
+func (c *Conn) earn() { c.credit += 4 }
+
+// answered notes that a frame of an answer was written.
+func (c *Conn) answered() {
+	c.earn()
 	c.keepalive.paid = true
 }

@@ -78,7 +78,7 @@ func checkInvariants(t fataler, c *Conn) {
 		if st.next != nil {
 			queued++
 		}
-		if (st.next != nil) != (st.pends() && st.window > 0) {
+		if (st.next != nil) != ((st.awaited || st.waits() > 0) && st.window > 0) {
 			t.Fatalf("stream %d: %d bytes wait for a window of %d; its owner waits: %v; queued: %v",
 				st.ID, st.waits(), st.window, st.awaited, st.next != nil)
 		}
@@ -87,16 +87,24 @@ func checkInvariants(t fataler, c *Conn) {
 		t.Fatalf("%d open, %d free, %d slots; %d of %d bytes wait; %d of %d aborted",
 			len(s.open), len(s.free), len(s.slots), waiting, c.out.waiting, aborted, s.aborted)
 	}
-	if at := c.out.queue; at != nil {
-		for queued--; at.next != c.out.queue; at = at.next {
-			queued--
+	for _, q := range []*queue{&c.out.data, &c.out.missed, &c.out.awaiting} {
+		for at := q.first; at != nil; {
+			if queued--; at.in != q || (at.waits() > 0) != (q == &c.out.data) {
+				t.Fatalf("stream %d is in a wrong queue", at.ID)
+			}
+			if at = at.next; at == q.first {
+				break
+			}
 		}
 	}
 	if queued != 0 {
 		t.Fatalf("the queue lacks %d streams", queued)
 	}
-	if c.out.queue != nil && c.out.window > 0 && !c.behind() {
+	if c.out.data.first != nil && c.room() > 0 {
 		t.Fatalf("data waits for nothing")
+	}
+	if c.err == nil && (c.held < 0 || c.quota < 0 || c.held+c.quota > heldWindows*c.config.ConnWindow) {
+		t.Fatalf("%d bytes are not consumed, and the client may send %d more", c.held, c.quota)
 	}
 }
 

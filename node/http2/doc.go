@@ -21,21 +21,24 @@
 // Config.Grower, many connections can share the large ones.
 //
 // Data waits within the connection where the client's window is too small for it, or the writer is
-// behind. Data says so. Its caller then writes no more until Writable names the stream.
+// behind. Data says so. Its caller then writes no more until Writable names the stream. An owner
+// that sends no more than Room allows, and then calls Await, has nothing copied. Such owners take
+// turns. No answer is ever reset for waiting.
 //
 // # Every request is ended once
 //
-// A request takes its place among Config.MaxStreams until the owner has ended it: by an answer that
-// ends, or by Reset. This also holds for a request that the client has reset: the owner stops the
-// work, and then says Reset. So a client that resets at once what it asks for never has more work
-// under way than others. Answers to such a request are dropped.
+// A request keeps its slot until the owner has ended it: by an answer that ends, or by Reset. This
+// also holds for a request that the client has reset: the owner stops the work, and then says
+// Reset. Answers to such a request are dropped. It does not count for Config.MaxStreams, so it
+// keeps no new one out, unless there are more than 50,000 of its kind.
 //
 // # What a hostile client can't do
 //
 //   - make the connection keep much: header lists, unread output, data without a window and the
 //     number of streams have bounds in Config. Data that is not consumed is bounded by the windows
 //   - make it work for nothing: frames that ask for nothing (pings, settings, priorities, empty
-//     frames, streams that are refused) are counted, and answers make up for them. See Conn.charge
+//     frames, streams that are refused) are counted, and requests and answers make up for them.
+//     See Conn.charge
 //   - make it walk over all streams for a frame of a few bytes: only streams that can send now are
 //     in the queue of those that wait
 //

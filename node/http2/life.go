@@ -24,6 +24,7 @@ const (
 const (
 	pingKeepalive = 0x6465746364206b61
 	pingGoodbye   = 0x6465746364206279
+	pingTurns     = 0x6465746364207475
 )
 
 // keepalive finds clients that are gone, and those that ask too often whether we are.
@@ -113,6 +114,8 @@ func (c *Conn) handlePing(h header, p []byte) {
 	case h.flags&flagAck == 0:
 		c.out.ready = append(appendHeader(c.out.ready, 8, framePing, flagAck, 0), p...)
 		c.countPing()
+	case binary.BigEndian.Uint64(p) == pingTurns:
+		c.out.nudged = false
 	case binary.BigEndian.Uint64(p) == pingGoodbye && c.goodbye.begun && !c.goodbye.final:
 		c.lastGoodbye()
 	}

@@ -3,6 +3,7 @@ package http2
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"runtime"
 	"strings"
 	"testing"
@@ -132,44 +133,79 @@ func TestLimits_HeaderBomb(t *testing.T) {
 	}
 }
 
-// The work of requests that are reset at once counts until it is over.
-func TestLimits_RequestsThatAreResetAtOnce(t *testing.T) {
-	p := newPeer(t, Config{MaxStreams: 10})
-	begun, refused := 0, 0
-	reset := func(i int) {
-		p.request(uint32(2*i+1), true)
-		p.WriteRSTStream(uint32(2*i+1), xhttp2.ErrCodeCancel)
-		got := p.exchange()
-		begun += strings.Count(got, "begin")
-		refused += strings.Count(got, "REFUSED_STREAM")
-	}
-	for i := range 100 {
-		reset(i)
-	}
-	if begun != 10 || refused != 90 {
-		t.Errorf("%d began, %d were refused", begun, refused)
-	}
-	for slot := range uint32(10) {
-		p.c.Reset(Stream{ID: 2*slot + 1, Slot: slot}, Cancel)
-	}
-	reset(100)
-	if begun != 11 {
-		t.Error("no request began after the work was over")
-	}
-	if n := flood(p, 2*maxCost, func(i int) { reset(101 + i) }); n == 2*maxCost {
-		t.Error("the flood had no end")
+// For the client they are closed, however long their owner takes to end them.
+func TestLimits_RequestsThatWereResetKeepNoOthersOut(t *testing.T) {
+	const many = 15_000
+	for _, limit := range []uint32{many, math.MaxUint32} {
+		p, all := begun(t, Config{MaxStreams: limit}, many)
+		for _, s := range all {
+			p.WriteRSTStream(s.ID, xhttp2.ErrCodeCancel)
+			p.request(s.ID+2*many, true)
+		}
+		if got := p.exchange(); strings.Count(got, "begin") != many || strings.Contains(got, ">") {
+			t.Errorf("%d requests began: ...%s", strings.Count(got, "begin"), got[len(got)-100:])
+		}
 	}
 }
 
-// Nor is there more of it where the number of streams has no limit.
-func TestLimits_ResetsWithoutALimitOfStreams(t *testing.T) {
-	p := newPeer(t, Config{MaxStreams: 1<<32 - 1})
-	flood(p, 3*maxAborted, func(i int) {
+func TestLimits_RequestsHaveABoundAllTheSame(t *testing.T) {
+	p := newPeer(t, Config{MaxStreams: 10})
+	n := flood(p, 2*maxAborted, func(i int) {
 		p.request(uint32(2*i+1), true)
 		p.WriteRSTStream(uint32(2*i+1), xhttp2.ErrCodeCancel)
 	})
-	if n := len(p.c.streams.open); n > maxAborted {
-		t.Errorf("the work of %d requests is under way that were reset", n)
+	if p.c.Open() != maxAborted+10 {
+		t.Errorf("the work of %d requests is under way, of %d that were reset", p.c.Open(), n)
+	}
+
+	p, _ = begun(t, Config{MaxStreams: math.MaxUint32}, maxStreams)
+	p.request(2*maxStreams+1, true)
+	p.expect(fmt.Sprintf("> reset %d REFUSED_STREAM", 2*maxStreams+1))
+}
+
+// What a client sends for each of its requests is no flood, also where all of it comes at once.
+func TestLimits_FramesThatBelongToRequests(t *testing.T) {
+	const many = 3 * maxCost / 2
+	for name, do := range map[string]func(*peer, Stream){
+		"both sides meet the deadline": func(p *peer, s Stream) {
+			p.c.GiveUp(s, Cancel)
+			p.WriteRSTStream(s.ID, xhttp2.ErrCodeCancel)
+		},
+		"the answer crosses the reset": func(p *peer, s Stream) {
+			p.c.Headers(s, nil, true)
+			p.WriteRSTStream(s.ID, xhttp2.ErrCodeCancel)
+		},
+		"each gets a window of its own": func(p *peer, s Stream) { p.WriteWindowUpdate(s.ID, 5) },
+	} {
+		p, all := begun(t, Config{MaxStreams: many}, many)
+		p.now = p.now.Add(time.Minute)
+		for _, s := range all {
+			do(p, s)
+		}
+		if p.exchange(); p.c.Err() != nil {
+			t.Errorf("%s: %v", name, p.c.Err())
+		}
+	}
+
+	p := newPeer(t, Config{})
+	p.request(1, false)
+	p.exchange()
+	p.c.Headers(Stream{ID: 1}, nil, true)
+	if flood(p, many, func(int) { p.WriteData(1, false, []byte("message")) }) != many {
+		t.Errorf("messages were under way when their stream ended: %v", p.c.Err())
+	}
+}
+
+// Java reads a larger number as a negative one.
+func TestLimits_NoBoundOfStreamsIsNoSetting(t *testing.T) {
+	for limit, told := range map[uint32]bool{math.MaxInt32: true, math.MaxInt32 + 1: false, math.MaxUint32: false} {
+		f, err := xhttp2.NewFramer(nil, bytes.NewReader(New(1, Config{MaxStreams: limit}).Output(nil))).ReadFrame()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n, found := f.(*xhttp2.SettingsFrame).Value(xhttp2.SettingMaxConcurrentStreams); found != told || told && n != limit {
+			t.Errorf("for %d the client is told %d", limit, n)
+		}
 	}
 }
 
@@ -193,6 +229,9 @@ func TestLimits_AClientThatNeverReads(t *testing.T) {
 			p.WritePing(false, [8]byte{})
 			p.c.Receive(p.now, p.wire.Bytes(), &p.in)
 			p.wire.Reset()
+			if p.c.Full() != (p.c.Pending() >= 160_000) {
+				t.Fatalf("%d bytes wait; full: %v", p.c.Pending(), p.c.Full())
+			}
 			if p.c.Pending() > config.MaxOutput+config.MaxWaiting+100 {
 				t.Fatalf("%d bytes wait", p.c.Pending())
 			}
@@ -211,6 +250,9 @@ func TestLimits_AClientThatNeverReads(t *testing.T) {
 				p.request(uint32(2*i+1), true)
 				p.c.Receive(p.now, p.wire.Bytes(), &p.in)
 				p.wire.Reset()
+				if len(p.in.Events) == 0 {
+					continue
+				}
 				s := p.in.Events[0].Stream
 				p.c.Headers(s, grpcHead, false)
 				p.c.Data(s, false, answer)
@@ -223,32 +265,24 @@ func TestLimits_AClientThatNeverReads(t *testing.T) {
 		if n := len(p.c.out.writable); n > 100 {
 			t.Errorf("%d streams are listed as writable that have ended", n)
 		}
-		if got := p.answered(); !strings.Contains(got, "ENHANCE_YOUR_CALM") {
-			t.Error("no answer was refused")
+		if got := p.answered(); !strings.Contains(got, "REFUSED_STREAM") {
+			t.Error("no request was refused")
 		}
 	})
 }
 
-// Whoever streams an answer learns that it was reset for want of room.
+// Answers wait, however much that is. It is new requests that are refused, as they have had no effect.
 func TestLimits_DataThatWaitsHasABound(t *testing.T) {
-	p, s := begun(t, Config{MaxWaiting: 1000}, 3)
-	p.c.Data(s[0], false, make([]byte, firstWindow+1000))
+	p, s := begun(t, Config{MaxWaiting: 1000}, 2)
+	p.c.Data(s[0], true, make([]byte, firstWindow+1000))
 	p.answered()
-	for _, s := range s[1:] {
-		if p.c.Data(s, false, []byte("x")) {
-			t.Error("there is no room")
-		}
-	}
-	if w := p.c.Writable(); len(w) != 2 || p.c.Answerable(w[0]) || !p.c.Answerable(s[0]) {
-		t.Errorf("%v", w)
-	}
-	p.c.Data(s[0], true, []byte("more of what waits already"))
-	p.expect("> reset 3 ENHANCE_YOUR_CALM; reset 5 ENHANCE_YOUR_CALM")
-	p.c.Reset(s[1], Cancel)
-	p.c.Headers(s[2], nil, true)
+	p.c.Data(s[1], true, []byte("x"))
+	p.request(5, true)
+	p.expect("> reset 5 REFUSED_STREAM")
 	p.WriteWindowUpdate(0, 5000)
 	p.WriteWindowUpdate(1, 5000)
-	p.expect("> data 1 1026 end")
+	p.request(7, true)
+	p.expect("begin 7 POST /a end; > data 3 1 end; data 1 1000 end")
 }
 
 // One byte more at a time: the data comes, a byte a frame, and costs nothing that grows.
@@ -279,7 +313,7 @@ func TestLimits_WindowsOfOneByte(t *testing.T) {
 			t.Fatalf("got %s, want %s", got, want)
 		}
 	}
-	if len(p.c.streams.open) != 0 || p.c.out.waiting != 0 || p.c.out.queue != nil {
+	if len(p.c.streams.open) != 0 || p.c.out.waiting != 0 || p.c.out.data.first != nil {
 		t.Error("something is left")
 	}
 }

@@ -2,7 +2,7 @@ package http2
 
 import "encoding/binary"
 
-// inbound is how much body a client may send, on one stream or on all.
+// inbound is how much body a client may send on one stream.
 type inbound struct {
 	left     int // what it may send now
 	consumed int // what it will be told of that it may send again
@@ -25,13 +25,25 @@ func (c *Conn) Consumed(name Stream, n int) {
 	if c.err != nil || n == 0 {
 		return
 	}
-	if grant := c.quota.consume(n, c.config.ConnWindow); grant > 0 {
-		c.out.ready = appendNumber(c.out.ready, frameWindow, 0, uint32(grant))
-	}
+	c.held -= n
+	c.openWindow()
 	if s := c.streams.get(name); s != nil && !s.heardAll && !s.deaf() {
 		if grant := s.quota.consume(n, c.config.StreamWindow); grant > 0 {
 			c.out.ready = appendNumber(c.out.ready, frameWindow, s.ID, uint32(grant))
 		}
+	}
+}
+
+// heldWindows is how many times Config.ConnWindow may have come without being consumed.
+const heldWindows = 8
+
+// openWindow fills the connection's window up once half of it is used.
+func (c *Conn) openWindow() {
+	window := int64(c.config.ConnWindow)
+	full := int(min(window, heldWindows*window-int64(c.held)))
+	if full > c.quota && c.quota <= full/2 {
+		c.out.ready = appendNumber(c.out.ready, frameWindow, 0, uint32(full-c.quota))
+		c.quota = full
 	}
 }
 
@@ -47,7 +59,7 @@ func (c *Conn) beginBody(h header) {
 	switch {
 	case c.streams.idle(h.stream):
 		c.fail(ProtocolError, "DATA on a stream that is not open")
-	case h.length > c.quota.left:
+	case h.length > c.quota:
 		c.fail(FlowControlError, "more DATA than the connection's window has room for")
 	case h.flags&flagPadded != 0 && h.length == 0:
 		c.fail(FrameSizeError, "DATA without its padding")
@@ -55,11 +67,15 @@ func (c *Conn) beginBody(h header) {
 	if c.err != nil {
 		return
 	}
-	c.quota.left -= h.length
+	c.quota -= h.length
+	c.held += h.length
+	c.openWindow()
 	c.body = body{left: h.length, end: h.flags&flagEndStream != 0}
 	switch s := c.streams.find(h.stream); {
 	case s != nil && s.ended, (s == nil || s.aborted) && c.excused(h.stream):
-		c.charge(1)
+		if h.length == 0 { // a window's worth of small messages may have been under way
+			c.charge(1)
+		}
 	case s == nil:
 		c.charge(1)
 		c.sendReset(h.stream, StreamClosed)
@@ -241,7 +257,7 @@ func (c *Conn) handleWindow(h header, p []byte) {
 		c.abort(s, FlowControlError)
 	default:
 		s.window += n
-		c.out.enqueue(s)
+		c.out.place(s)
 	}
 	c.flow()
 }
@@ -298,11 +314,7 @@ func (c *Conn) changeWindows(first int) {
 			c.fail(FlowControlError, "the window of a stream is too large")
 			return
 		}
-		if s.window > 0 {
-			c.out.enqueue(s)
-		} else {
-			c.out.dequeue(s)
-		}
+		c.out.place(s)
 	}
 	c.flow()
 }

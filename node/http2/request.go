@@ -10,6 +10,8 @@ import (
 // event is.
 type Request struct {
 	Method, Scheme, Authority, Path string
+	// HasAuthority says that :authority was there, if only an empty one.
+	HasAuthority bool
 	// Length is the body's length as the client has declared it, or -1. A body of another length
 	// aborts the request.
 	Length int64
@@ -28,6 +30,7 @@ type block struct {
 	request Request // without its fields
 	regular bool    // a field that is no pseudo-header has come
 	bad     bool    // malformed (RFC 9113, section 8.1.1)
+	odd     bool    // malformed, but see Config.Lenient
 	large   bool    // larger than Config.MaxHeaderBytes
 	listed  int     // its size as a header list
 	coded   int     // and as bytes that have come
@@ -150,10 +153,11 @@ func (c *Conn) addField(f hpack.HeaderField) {
 		return
 	}
 	b.regular = true
-	if !validName(f.Name) || !validValue(f.Value) || !allowed(f) {
+	if !validName(f.Name) || !validValue(f.Value) || f.Name == "connection" {
 		b.bad = true
 		return
 	}
+	b.odd = b.odd || !allowed(f)
 	if f.Name == "content-length" && b.fate == begins {
 		n, err := strconv.ParseUint(f.Value, 10, 63)
 		if err != nil || b.request.Length >= 0 && b.request.Length != int64(n) {
@@ -195,7 +199,7 @@ func (c *Conn) endBlock() {
 		}
 	case trails:
 		s := c.streams.find(id)
-		if b.bad || b.large || !b.end || !s.fits(0, true) {
+		if b.bad || b.odd || b.large || !b.end || !s.fits(0, true) {
 			c.abort(s, ProtocolError)
 			return
 		}
@@ -212,9 +216,9 @@ func (c *Conn) begin(fields []hpack.HeaderField) {
 	b := &c.block
 	id := b.stream
 	switch r := &b.request; {
-	case !b.large && (b.bad || !r.complete() || b.end && r.Length > 0):
+	case !b.large && c.malformed(fields):
 		c.refuse(id, ProtocolError)
-	case !c.streams.room(c.config.MaxStreams):
+	case !c.streams.room(c.config.MaxStreams), c.out.waiting >= c.config.MaxWaiting:
 		c.refuse(id, RefusedStream)
 	case b.large:
 		c.charge(1)
@@ -223,6 +227,7 @@ func (c *Conn) begin(fields []hpack.HeaderField) {
 			c.refuse(id, NoError)
 		}
 	default:
+		c.earn()
 		s := c.streams.add(id)
 		s.heardAll = b.end
 		s.missing = r.Length
@@ -233,6 +238,16 @@ func (c *Conn) begin(fields []hpack.HeaderField) {
 		c.in.Events = append(c.in.Events, Event{Kind: Begin, End: b.end, Stream: s.Stream,
 			Request: &c.in.requests[len(c.in.requests)-1]})
 	}
+}
+
+// malformed says whether the header block, which has these fields, is no request.
+func (c *Conn) malformed(fields []hpack.HeaderField) bool {
+	b, r := &c.block, &c.block.request
+	if b.bad || !r.complete() || b.end && r.Length > 0 {
+		return true
+	}
+	odd := b.odd || r.Scheme == "" && r.Method != "CONNECT"
+	return odd && (c.config.Lenient == nil || !c.config.Lenient(fields))
 }
 
 var tooLargeBlock = AppendField(nil, ":status", "431")
@@ -256,7 +271,7 @@ func (r *Request) set(f hpack.HeaderField) bool {
 	case ":scheme":
 		to = &r.Scheme
 	case ":authority":
-		to = &r.Authority
+		to, r.HasAuthority = &r.Authority, true
 	case ":path":
 		to = &r.Path
 	default:
@@ -269,18 +284,18 @@ func (r *Request) set(f hpack.HeaderField) bool {
 	return true
 }
 
-// complete says whether the pseudo-headers are there that the method needs.
+// complete says whether the pseudo-headers are there that the method needs, :scheme aside.
 func (r *Request) complete() bool {
 	if r.Method == "CONNECT" {
 		return r.Authority != "" && r.Scheme == "" && r.Path == ""
 	}
-	return r.Method != "" && r.Scheme != "" && r.Path != ""
+	return r.Method != "" && r.Path != ""
 }
 
 // allowed is false for fields that belong to a connection of HTTP/1 (RFC 9113, section 8.2.2).
 func allowed(f hpack.HeaderField) bool {
 	switch f.Name {
-	case "connection", "proxy-connection", "keep-alive", "transfer-encoding", "upgrade":
+	case "proxy-connection", "keep-alive", "transfer-encoding", "upgrade":
 		return false
 	case "te":
 		return f.Value == "trailers"

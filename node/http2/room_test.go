@@ -1,6 +1,7 @@
 package http2
 
 import (
+	"encoding/binary"
 	"slices"
 	"testing"
 
@@ -10,11 +11,11 @@ import (
 // expectRoom wants so much room on a stream, and to be told of it only if there is any.
 func (p *peer) expectRoom(s Stream, want int, told bool) {
 	p.Helper()
-	if got := p.c.Room(s); got != want {
-		p.Errorf("there is room for %d bytes, not %d", got, want)
-	}
 	if w := p.c.Writable(); slices.Contains(w, s) != told {
 		p.Errorf("writable are %v", w)
+	}
+	if got := p.c.Room(s); got != want {
+		p.Errorf("there is room for %d bytes, not %d", got, want)
 	}
 }
 
@@ -75,4 +76,67 @@ func TestAwait_EndsWithTheRequest(t *testing.T) {
 	p.c.Reset(s[2], Cancel)
 	p.c.Await(s[2])
 	p.expectRoom(s[2], 0, false)
+}
+
+// waiting returns a client whose connection's window is used up, and so many owners that wait for it.
+func waiting(t *testing.T, n int) (*peer, []Stream) {
+	p, all := begun(t, Config{MaxStreams: uint32(n + 1)}, n+1)
+	p.c.Data(all[n], true, make([]byte, firstWindow))
+	p.WriteSettings(xhttp2.Setting{ID: xhttp2.SettingInitialWindowSize, Val: 1 << 30})
+	p.exchange()
+	for _, s := range all[:n] {
+		p.c.Await(s)
+	}
+	return p, all[:n]
+}
+
+// Each owner has more to send than there ever is room for, and takes what it can get.
+func TestAwait_OwnersTakeTurnsAndFewAreWoken(t *testing.T) {
+	const owners, rounds = 3000, 2
+	p, _ := waiting(t, owners)
+	sent, woken, data := map[Stream]int{}, 0, make([]byte, 64<<10)
+	for range owners * rounds * turnBytes / len(data) {
+		p.WriteWindowUpdate(0, uint32(len(data)))
+		p.exchange()
+		for _, s := range slices.Clone(p.c.Writable()) {
+			woken++
+			n := p.c.Room(s)
+			p.c.Data(s, false, data[:n])
+			sent[s] += n
+			p.c.Await(s)
+		}
+		p.c.Output(nil)
+	}
+	for s, n := range sent {
+		if n != rounds*turnBytes || len(sent) != owners {
+			t.Fatalf("%d owners have had a turn; that of stream %d has sent %d bytes", len(sent), s.ID, n)
+		}
+	}
+	if woken > 4*owners*rounds {
+		t.Errorf("owners were woken %d times for %d turns", woken, owners*rounds)
+	}
+}
+
+func TestAwait_WhoComesLaterWaitsBehindTheOthers(t *testing.T) {
+	p, _ := waiting(t, 100)
+	p.request(1001, true)
+	p.WriteWindowUpdate(0, 1000)
+	p.exchange()
+	p.expectRoom(p.in.Events[0].Stream, 0, false)
+}
+
+// Nothing follows from their turns but the answer to our ping.
+func TestAwait_OwnersThatSendNothingHoldUpNobody(t *testing.T) {
+	p, all := waiting(t, 100)
+	p.WriteWindowUpdate(0, 64<<10)
+	p.exchange()
+	named := slices.Clone(p.c.Writable())
+	for p.answered() == "ping" {
+		p.WritePing(true, [8]byte(binary.BigEndian.AppendUint64(nil, pingTurns)))
+		p.exchange()
+		named = append(named, p.c.Writable()...)
+	}
+	if !slices.Equal(named, all) {
+		t.Errorf("%d of %d owners were named", len(named), len(all))
+	}
 }

@@ -2,6 +2,7 @@ package http2
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 )
 
@@ -11,10 +12,12 @@ type output struct {
 	window      int    // how much data the client takes now, on all streams together
 	firstWindow int    // and on each new one
 	waiting     int    // bytes of data that wait, on all streams
-	// queue is a stream whose data waits for room in the connection's window or in the output.
-	// The others follow it in a ring. Those that wait for a window of their own are not in it.
-	queue    *stream
-	writable []Stream
+	// Streams that wait for room in the connection's window or in the output: those whose data
+	// waits, those whose owners have had their turn and found no room, and other owners. They are
+	// served in this order. Streams that wait for a window of their own are in no queue.
+	data, missed, awaiting queue
+	writable               []Stream
+	nudged                 bool // the answer to pingTurns has not come yet
 	// shrinkTable: the next header block must say that no dynamic table is used (RFC 7541,
 	// section 4.2).
 	shrinkTable bool
@@ -43,64 +46,6 @@ func (c *Conn) Full() bool { return len(c.out.ready) >= fullOutputs*c.config.Max
 
 // fullOutputs is how many times MaxOutput makes the output Full.
 const fullOutputs = 16
-
-// behind says that data waits for the writer.
-func (c *Conn) behind() bool { return len(c.out.ready) >= c.config.MaxOutput }
-
-// Writable returns the streams whose data waited (see Data) and has left. The list is valid until
-// the next call of any method. It may grow by Receive, Output and Data.
-func (c *Conn) Writable() []Stream {
-	w := c.out.writable
-	c.out.writable = w[:0]
-	return slices.DeleteFunc(w, func(name Stream) bool {
-		s := c.streams.get(name)
-		if s == nil {
-			return false
-		}
-		s.listed = false
-		return s.waits() > 0 // more has come to wait since; it is listed again when that has left
-	})
-}
-
-// list puts a stream into the list for Writable, which stays short if nobody reads it.
-func (c *Conn) list(s *stream) {
-	s.awaited = false
-	if s.listed {
-		return
-	}
-	s.listed = true
-	if len(c.out.writable) > 2*len(c.streams.slots) {
-		c.out.writable = slices.DeleteFunc(c.out.writable, func(name Stream) bool {
-			return c.streams.get(name) == nil
-		})
-	}
-	c.out.writable = append(c.out.writable, s.Stream)
-}
-
-// Room is how many bytes of data would leave at once, at most MaxOutput. An owner that has much to
-// send holds back what is beyond that: what Data can't send is copied. 0: see Await.
-func (c *Conn) Room(name Stream) int {
-	s := c.streams.get(name)
-	if s == nil || s.deaf() || s.waits() > 0 {
-		return 0
-	}
-	return max(0, min(s.window, c.out.window, c.config.MaxOutput-len(c.out.ready)))
-}
-
-// Await has Writable name the stream once it has Room, or is not Answerable any more.
-func (c *Conn) Await(name Stream) {
-	s := c.streams.get(name)
-	if s == nil || s.awaited {
-		return
-	}
-	if s.deaf() {
-		c.list(s)
-		return
-	}
-	s.awaited = true
-	c.out.enqueue(s)
-	c.flow()
-}
 
 // Open is how many requests the owner has not ended.
 func (c *Conn) Open() int { return len(c.streams.open) }
@@ -134,7 +79,7 @@ func (c *Conn) Headers(name Stream, block []byte, end bool) {
 	if s == nil {
 		return
 	}
-	c.earn()
+	c.answered()
 	if s.waits() > 0 {
 		if !end {
 			panic("http2: headers in the middle of an answer")
@@ -183,23 +128,16 @@ func (c *Conn) Data(name Stream, end bool, parts ...[]byte) bool {
 	if n == 0 && !end {
 		return s.waits() == 0
 	}
-	if s.waits() == 0 && (n == 0 || n <= min(s.window, c.out.window) && !c.behind()) {
+	s.turn = max(s.turn-n, 0)
+	if s.waits() == 0 && (n == 0 || n <= min(s.window, c.out.window) && c.room() > 0) {
 		s.window -= n
 		c.out.window -= n
+		c.out.place(s)
 		c.sendData(s.ID, end, n, parts)
 		if end {
 			c.finish(s)
 		}
 		return true
-	}
-	if s.waits() == 0 && c.out.waiting >= c.config.MaxWaiting {
-		c.GiveUp(name, EnhanceYourCalm)
-		if end {
-			c.remove(s)
-		} else {
-			c.list(s)
-		}
-		return false
 	}
 	if s.sent > 0 {
 		s.waiting = s.waiting[:copy(s.waiting, s.waiting[s.sent:])]
@@ -211,7 +149,7 @@ func (c *Conn) Data(name Stream, end bool, parts ...[]byte) bool {
 	}
 	c.out.waiting += n
 	s.ended = end
-	c.out.enqueue(s)
+	c.out.place(s)
 	c.flow()
 	return false
 }
@@ -240,7 +178,7 @@ func (c *Conn) sendData(id uint32, end bool, n int, parts [][]byte) {
 			part = part[m:]
 			size -= m
 		}
-		c.earn()
+		c.answered()
 		if n == 0 {
 			break
 		}
@@ -252,13 +190,8 @@ func (c *Conn) sendData(id uint32, end bool, n int, parts [][]byte) {
 // output have room.
 func (c *Conn) flow() {
 	o := &c.out
-	for o.queue != nil && o.window > 0 && !c.behind() && c.err == nil {
-		s := o.queue
-		if s.waits() == 0 { // its owner waits
-			o.dequeue(s)
-			c.list(s)
-			continue
-		}
+	for o.data.first != nil && c.room() > 0 && c.err == nil {
+		s := o.data.first
 		n := min(s.waits(), s.window, o.window, maxFrame)
 		data := s.waiting[s.sent : s.sent+n]
 		s.sent += n
@@ -267,10 +200,10 @@ func (c *Conn) flow() {
 		o.waiting -= n
 		left := s.waits()
 		c.sendData(s.ID, s.ended && left == 0 && s.trailers == nil, n, [][]byte{data})
-		if o.queue = s.next; left > 0 && s.window > 0 {
+		if o.data.first = s.next; left > 0 && s.window > 0 {
 			continue
 		}
-		o.dequeue(s)
+		s.dequeue()
 		if left > 0 {
 			continue
 		}
@@ -287,36 +220,8 @@ func (c *Conn) flow() {
 	}
 }
 
-// enqueue puts a stream at the end of the queue, if it waits for the connection alone.
-func (o *output) enqueue(s *stream) {
-	if s.next != nil || !s.pends() || s.window <= 0 {
-		return
-	}
-	if o.queue == nil {
-		s.next, s.prev = s, s
-		o.queue = s
-		return
-	}
-	s.next, s.prev = o.queue, o.queue.prev
-	s.prev.next, s.next.prev = s, s
-}
-
-func (o *output) dequeue(s *stream) {
-	if s.next == nil {
-		return
-	}
-	if o.queue == s {
-		o.queue = s.next
-	}
-	if o.queue == s {
-		o.queue = nil
-	}
-	s.prev.next, s.next.prev = s.next, s.prev
-	s.next, s.prev = nil, nil
-}
-
 func (o *output) dropWaiting(s *stream) {
-	o.dequeue(s)
+	s.dequeue()
 	o.waiting -= s.waits()
 	s.waiting, s.sent, s.trailers = nil, 0, nil
 }
@@ -354,13 +259,6 @@ func (c *Conn) GiveUp(name Stream, code Code) {
 	c.wake(s)
 }
 
-// wake lists a stream whose owner waits for room, as there is nothing to wait for any more.
-func (c *Conn) wake(s *stream) {
-	if s.awaited {
-		c.list(s)
-	}
-}
-
 // finish ends a request whose whole answer is in the output. A client that still sends its body is
 // told to stop (RFC 9113, section 8.1).
 func (c *Conn) finish(s *stream) {
@@ -392,7 +290,9 @@ func (c *Conn) sendSettings() {
 	b := c.out.ready
 	start := len(b)
 	b = appendHeader(b, 0, frameSettings, 0, 0)
-	b = appendSetting(b, settingMaxStreams, c.config.MaxStreams)
+	if c.config.MaxStreams <= math.MaxInt32 { // clients in Java read a larger number as negative
+		b = appendSetting(b, settingMaxStreams, c.config.MaxStreams)
+	}
 	b = appendSetting(b, settingInitialWindow, uint32(c.config.StreamWindow))
 	b = appendSetting(b, settingMaxHeaderList, uint32(c.config.MaxHeaderBytes))
 	b[start+2] = byte(len(b) - start - headerBytes)

@@ -140,33 +140,45 @@ func TestHeaders_ASmallerTableIsAcknowledged(t *testing.T) {
 	}
 }
 
-func TestConsumed_OpensTheWindowsAgain(t *testing.T) {
+// send has the client send so many pieces of a body, which nobody consumes.
+func (p *peer) send(id uint32, pieces int) {
+	for range pieces {
+		p.WriteData(id, false, make([]byte, 16_000))
+	}
+	p.c.Receive(p.now, p.wire.Bytes(), &p.in)
+	p.wire.Reset()
+}
+
+func TestConsumed_OpensTheWindowOfTheStream(t *testing.T) {
 	p := newPeer(t, Config{StreamWindow: firstWindow, ConnWindow: 100_000})
 	p.request(1, false)
 	p.request(3, false)
 	p.exchange()
-	piece := make([]byte, 16_000)
-	for range 4 {
-		p.WriteData(1, false, piece)
-	}
-	// Nothing is consumed by the events alone.
-	p.c.Receive(p.now, p.wire.Bytes(), &p.in)
-	p.wire.Reset()
-	p.expectAnswer("")
+	p.send(1, 4)
+	p.expectAnswer("window 0 +64000")
 	for _, e := range p.in.Events {
 		p.c.Consumed(e.Stream, len(e.Data))
 	}
-	p.expectAnswer("window 1 +48000; window 0 +64000")
+	p.expectAnswer("window 1 +48000")
+	p.send(3, 5)
+	p.expectAnswer("window 0 +64000; reset 3 FLOW_CONTROL_ERROR")
+}
 
-	for range 4 {
-		p.WriteData(3, false, piece)
+// Bodies that nobody consumes hold up no others, up to a bound.
+func TestConsumed_OpensTheConnectionsWindowAtItsBound(t *testing.T) {
+	p := newPeer(t, Config{StreamWindow: firstWindow, ConnWindow: 128_000})
+	for id := uint32(1); id < 40; id += 2 {
+		p.request(id, false)
 	}
-	p.WriteData(3, false, piece)
-	p.c.Receive(p.now, p.wire.Bytes(), &p.in)
-	p.wire.Reset()
-	p.expectAnswer("reset 3 FLOW_CONTROL_ERROR")
-	for range 3 {
-		p.WriteData(1, false, piece)
+	p.exchange()
+	for id := uint32(1); id < 32; id += 2 {
+		if p.send(id, 4); id < 28 {
+			p.expectAnswer("window 0 +64000")
+		}
 	}
-	p.expect("body 1 16000; gone; > goaway 3 FLOW_CONTROL_ERROR")
+	p.expectAnswer("")
+	p.c.Consumed(Stream{ID: 1}, 100)
+	p.expectAnswer("window 0 +100")
+	p.send(33, 1)
+	p.expectAnswer("goaway 39 FLOW_CONTROL_ERROR")
 }

@@ -1,6 +1,9 @@
 package http2
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // Stream names a request of a connection. ID is never used again. Slot is a small number that no
 // other open request has: an index for what the owner keeps of a request. A request that is over
@@ -25,14 +28,13 @@ type stream struct {
 	trailers   []byte  // the header block behind it
 	awaited    bool    // the owner waits for room, without data that waits
 	listed     bool    // in output.writable
-	next, prev *stream // in output.queue
+	turn       int     // how much it may send while others wait for room
+	in         *queue  // where it waits; nil: nowhere
+	next, prev *stream // there
 }
 
 // waits returns how many bytes of data wait.
 func (s *stream) waits() int { return len(s.waiting) - s.sent }
-
-// pends says that the stream has use for room.
-func (s *stream) pends() bool { return s.awaited || s.waits() > 0 }
 
 // deaf says that nobody wants to hear more of the request.
 func (s *stream) deaf() bool { return s.aborted || s.ended }
@@ -47,8 +49,11 @@ func (s *stream) fits(n int, end bool) bool {
 }
 
 const (
-	// maxAborted bounds the requests that the client has given up and the owner still works on.
-	maxAborted = 1000
+	// maxStreams is the bound of a connection whose client is told of none.
+	maxStreams = 250_000
+	// maxAborted is how many requests count for no bound, which the client has given up and the
+	// owner has not ended yet. For the client they are closed (RFC 9113, section 5.1.2).
+	maxAborted = 50_000
 	// maxForgiven is how many of the last streams are known exactly on which something may still come.
 	maxForgiven = 256
 )
@@ -84,7 +89,10 @@ func (s *streams) opened(id uint32) {
 func (s *streams) skipped(id uint32) bool { return s.skippedFrom <= id && id <= s.skippedTo }
 
 func (s *streams) room(limit uint32) bool {
-	return uint64(len(s.open)) < uint64(limit) && s.aborted < maxAborted
+	if limit > math.MaxInt32 {
+		limit = maxStreams
+	}
+	return len(s.open)-min(s.aborted, maxAborted) < int(limit)
 }
 
 func (s *streams) add(id uint32) *stream {

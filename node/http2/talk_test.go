@@ -226,10 +226,10 @@ func (k *talk) receive(piece []byte) {
 		k.Fatalf("the connection wants to be told the time at once, again and again")
 	}
 	c := &k.c.config
-	if n := len(k.c.out.ready); n > c.MaxOutput+c.MaxWaiting+2*talkData || k.c.out.waiting > c.MaxWaiting+talkData {
+	if n := len(k.c.out.ready); n > c.MaxOutput+c.MaxWaiting+2*talkData || k.c.out.waiting > int(c.MaxStreams)*talkData {
 		k.Fatalf("%d bytes of output and %d of data wait for a client that does not read", n, k.c.out.waiting)
 	}
-	if k.c.Open() > int(c.MaxStreams) || len(k.c.partial) > headerBytes+maxFrame || len(k.c.block.kept) > c.MaxHeaderBytes/32 {
+	if k.c.Open()-k.c.streams.aborted > int(c.MaxStreams) || len(k.c.partial) > headerBytes+maxFrame || len(k.c.block.kept) > c.MaxHeaderBytes/32 {
 		k.Fatalf("%d requests are open, %d bytes and %d fields are kept", k.c.Open(), len(k.c.partial), len(k.c.block.kept))
 	}
 	k.look()
@@ -378,7 +378,7 @@ func (k *talk) settle() {
 	case (err != nil) != k.c.goodbye.begun:
 		k.Fatalf("after a shutdown: %v; the connection has ended: %v", k.c.goodbye.begun, err)
 	}
-	if k.c.Open() > 0 || k.c.out.waiting > 0 || k.c.Err() == nil && k.client.Room() < k.c.config.ConnWindow/2 {
+	if k.c.Open() > 0 || k.c.out.waiting > 0 || k.c.Err() == nil && (k.c.held != 0 || k.client.Room() < k.c.config.ConnWindow/2) {
 		k.Errorf("%d requests are open, %d bytes wait, and the client may send %d", k.c.Open(), k.c.out.waiting, k.client.Room())
 	}
 	for _, s := range k.client.Streams {

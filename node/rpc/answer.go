@@ -64,7 +64,14 @@ func (c *Conn) Header(r *Request, fields []hpack.HeaderField) {
 }
 
 // Finish ends an answer by its status and trailers. Where no header was sent, these are all.
+//
+// An answer that has begun and meets its deadline is reset instead, as with Late. It may end within
+// a message, and then Go's client would say "unexpected EOF" whatever the status is.
 func (c *Conn) Finish(r *Request, s *status.Status, trailers []hpack.HeaderField) {
+	if r.headed && r.Deadline != 0 && s.Code() == codes.DeadlineExceeded {
+		c.Drop(r, http2.Cancel)
+		return
+	}
 	c.finish(r, "200", s, trailers)
 	c.Forget(r)
 }

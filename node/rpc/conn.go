@@ -50,6 +50,9 @@ type Conn struct {
 
 // New returns a connection on which nothing has come yet.
 func New(now port.Instant, config Config) *Conn {
+	if config.Find != nil {
+		config.Lenient = lenient
+	}
 	return &Conn{Conn: http2.New(now, config.Config), config: config, now: now, due: never}
 }
 

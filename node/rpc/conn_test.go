@@ -209,6 +209,28 @@ func TestDeadline_EndsWhatIsUnderWay(t *testing.T) {
 	}
 }
 
+// The owner may notice the deadline before the connection is told the time.
+func TestDeadline_WithinAMessageIsAReset(t *testing.T) {
+	c, s := newClient(t), newServer(t, Config{})
+	s.answer = func(r *Request, begun []byte) {
+		if len(begun) > 0 {
+			p := Prefix(100, false)
+			s.Header(r, nil)
+			s.Data(r.Stream, false, p[:], begun)
+		}
+		s.end(r, func() { s.Finish(r, status.New(codes.DeadlineExceeded, ""), nil) })
+	}
+	c.call(1, one, "a part", "grpc-timeout", "10m")
+	c.call(3, one, "", "grpc-timeout", "10m")
+	s.exchange(c)
+	if a := c.answers[1]; a.reset != "CANCEL" || len(a.blocks) != 1 {
+		t.Errorf("an answer that has begun: %v", a)
+	}
+	if a := c.answers[3]; !strings.HasSuffix(a.String(), "grpc-status=4") {
+		t.Errorf("one that has not: %v", a)
+	}
+}
+
 func TestField_BinaryValuesAreAsTheyCame(t *testing.T) {
 	c, s := newClient(t), newServer(t, Config{})
 	s.answer = func(r *Request, _ []byte) {

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -51,6 +52,19 @@ func (r *Request) Field(name string) (value string, found bool) {
 	return "", false
 }
 
+func (r *Request) has(name string) bool {
+	_, found := r.Field(name)
+	return found
+}
+
+// lenient is http2.Config.Lenient: the gRPC library asks less of a request than the RFC does, and
+// clients were tried against the library.
+func lenient(fields []hpack.HeaderField) bool {
+	return slices.ContainsFunc(fields, func(f hpack.HeaderField) bool {
+		return f.Name == "content-type" && IsGRPC(f.Value)
+	})
+}
+
 // IsGRPC tells by its content type whether a request is gRPC's.
 func IsGRPC(contentType string) bool {
 	rest, ok := strings.CutPrefix(contentType, "application/grpc")
@@ -77,7 +91,7 @@ func (c *Conn) begin(e *http2.Event) {
 	case wrong != "":
 		c.refuse(r, strconv.Itoa(code), codes.Internal, wrong)
 		return
-	case authority == "":
+	case authority == "" && !r.Head.HasAuthority && !r.has("host"):
 		c.refuse(r, "400", codes.Internal, "no host or :authority header present")
 		return
 	case r.Head.Method != "POST":

@@ -148,7 +148,7 @@ func TestUnreadRequests_GiveTheirWindowBack(t *testing.T) {
 	}
 }
 
-func TestMaxStreams_APlaceIsFreeOnceItsHandlerHasReturned(t *testing.T) {
+func TestMaxStreams_APlaceIsFreeOnceItsCallIsCancelled(t *testing.T) {
 	working, release := make(chan context.Context, 10), make(chan struct{})
 	_, d := listens(t, ways[0], Config{HTTP2: ours.Config{MaxStreams: 2}}, &script{ask: func(ctx context.Context, question string) (any, error) {
 		if question == "wait" {
@@ -170,22 +170,11 @@ func TestMaxStreams_APlaceIsFreeOnceItsHandlerHasReturned(t *testing.T) {
 			t.Fatal("the handler of a call that was cancelled goes on")
 		}
 	}
+	defer close(release)
 	p.request(5, false)
 	p.WriteData(5, true, framed(""))
-	if got := p.ended(5); got != "reset REFUSED_STREAM" {
+	if got := p.ended(5); !strings.Contains(got, "grpc-status=0") {
 		t.Error(got)
-	}
-	close(release)
-	for id := uint32(7); ; id += 2 {
-		p.request(id, false)
-		p.WriteData(id, true, framed(""))
-		if got := p.ended(id); got == "reset REFUSED_STREAM" && id < 2000 {
-			time.Sleep(time.Millisecond)
-		} else if !strings.Contains(got, "grpc-status=0") {
-			t.Error(got)
-		} else {
-			break
-		}
 	}
 }
 

@@ -370,7 +370,7 @@ func (r recorded) replay(t *testing.T, d dialer, a *account) {
 			continue
 		}
 		said := strings.Join(answers[id].said, "; ")
-		if strings.Contains(said, "grpc-status=4") {
+		if strings.Contains(said, "grpc-status=4") || strings.HasSuffix(said, "CANCEL") {
 			said = "CANCEL" // whichever comes first, the handler's end or the deadline's
 		}
 		a.says("%d: %s", id, said)

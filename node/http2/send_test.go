@@ -85,6 +85,16 @@ func TestData_WaitsForTheWriter(t *testing.T) {
 	}
 }
 
+func TestData_AStreamIsNotWritableWhileMoreOfItWaits(t *testing.T) {
+	p, s := begun(t, Config{}, 1)
+	p.c.Data(s[0], false, make([]byte, firstWindow+10))
+	p.WriteWindowUpdate(0, 10)
+	p.WriteWindowUpdate(1, 10)
+	p.exchange()
+	p.c.Data(s[0], false, []byte("more"))
+	p.expectRoom(s[0], 0, false)
+}
+
 func TestData_ShrinkingWindows(t *testing.T) {
 	p, s := begun(t, Config{}, 1)
 	p.c.Data(s[0], true, make([]byte, firstWindow+10))

@@ -198,8 +198,9 @@ func (k *talk) look() {
 		}
 	}
 	for _, r := range k.open {
-		if r.waits && k.c.Room(r.Stream) > 0 {
-			k.Fatalf("the owner of stream %d waits, and has room for %d bytes", r.ID, k.c.Room(r.Stream))
+		s := k.c.streams.get(r.Stream)
+		if r.waits && s != nil && !s.deaf() && s.waits() == 0 && min(s.window, k.c.room()) > 0 && !k.c.out.nudged {
+			k.Fatalf("the owner of stream %d waits though there is room, and no ping brings its turn", r.ID)
 		}
 	}
 }

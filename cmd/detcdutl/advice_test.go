@@ -97,7 +97,6 @@ var allAdvice = []advice{
 	{"netio/server/problems.go", "detcdctl alarm disarm", "members differ, and none is in the majority; or space is short", "netio/e2e TestPages_Corruption"},
 	{"netio/server/problems.go", "--repair-from-peers", "a member differs from the majority", "netio/e2e TestCorruption_AMemberWithAWrongStateIsReplaced"},
 	{"netio/server/problems.go", "detcdctl snapshot save FILE", "the files of a member were moved away", "netio/server TestFiles_AreMissedByAnIdleMember"},
-	{"netio/server/problems.go", "detcdctl endpoint status -w json", "a client floods a member", "netio/door TestStatus_NamesWhoFloods"},
 	{"netio/server/corruptcheck.go", "detcdctl endpoint hashkv --cluster", "members have other keys", "netio/e2e TestPages_Corruption"},
 	{"node/offline/intact.go", "detcdutl restore --from %s --data-dir %s --to-revision %d%s", "a damaged log, of a member that is alone, or whose others are lost", "cmd/detcdutl TestDamagedAlone_EachWayNamesTheOneThatSavesTheRest"},
 	{"node/offline/intact.go", "detcdutl snapshot restore FILE --data-dir NEW", "the same, and nothing is intact", "cmd/detcdutl TestAdvice_OfDirectoriesThatAreRefused"},

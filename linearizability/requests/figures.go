@@ -2,18 +2,13 @@ package requests
 
 import (
 	"fmt"
-	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 )
 
-// What a member says of itself while it knows of no leader, and what it begins with where a client
-// asks for more than the member can do.
-const (
-	noLeader = "etcdserver: no leader"
-	overload = "overload: "
-)
+// noLeader is what a member says of itself while it knows of no leader.
+const noLeader = "etcdserver: no leader"
 
 // figures is what a member's answer about itself has to be, where the log decides that: the revision, the alarms, and that it stores no less than there is. The rest is
 // taken as it was answered: whoever knows the members holds it to them.
@@ -31,9 +26,6 @@ func (w *witness) figures(told proto.Message) proto.Message {
 		}
 		for _, a := range w.state.Alarms() {
 			r.Errors = append(r.Errors, fmt.Sprintf("memberID:%d  alarm:%v", a.GetMemberID(), a.GetAlarm()))
-		}
-		if last := len(errors) - 1; last >= 0 && strings.HasPrefix(errors[last], overload) {
-			r.Errors = append(r.Errors, errors[last])
 		}
 		r.DbSizeInUse = max(r.DbSizeInUse, w.state.Bytes())
 		r.DbSize = max(r.DbSize, r.DbSizeInUse)

@@ -22,7 +22,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/door/doortest"
-	"github.com/detcd/detcd/node"
 )
 
 func TestKV_WithEtcdsClient(t *testing.T) {
@@ -136,17 +135,6 @@ func TestRequireLeader(t *testing.T) {
 		t.Errorf("without: %v", err)
 	}
 	if s, err := c.Status(context.Background(), c.Endpoints()[0]); err != nil || len(s.Errors) != 1 || s.Errors[0] != "etcdserver: no leader" {
-		t.Errorf("status: %v, error %v", s, err)
-	}
-}
-
-// Messages about an overload send their reader to the errors of the status.
-func TestStatus_NamesWhoFloods(t *testing.T) {
-	b := doortest.NewSingle()
-	b.State.Waiting = []node.Waiting{{Client: "ann", Refused: 7}}
-	c := doortest.Dial(t, opened(t, b, nil))
-	if s, err := c.Status(context.Background(), c.Endpoints()[0]); err != nil || len(s.Errors) != 1 ||
-		!strings.HasPrefix(s.Errors[0], "overload: ") || !strings.Contains(s.Errors[0], "ann") {
 		t.Errorf("status: %v, error %v", s, err)
 	}
 }

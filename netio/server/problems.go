@@ -29,6 +29,8 @@ type condition struct {
 	// connections is how many clients may have at most. byHand: nobody but an operator ends alarms.
 	connections int
 	byHand      bool
+	// namesClients is not for reports, which are handed on to others.
+	namesClients bool
 
 	found []*inspectpb.Problem
 }
@@ -208,8 +210,13 @@ func (c *condition) lookAtCertificates() {
 }
 
 func (c *condition) lookAtClients() {
-	if slices.ContainsFunc(c.status.Waiting, func(w node.Waiting) bool { return w.Overloaded() }) {
-		c.say("Others go on. `detcdctl endpoint status -w json` names the client under errors.", "A client asks for more than this member can do, and waits.")
+	if i := slices.IndexFunc(c.status.Waiting, func(w node.Waiting) bool { return w.Overloaded() }); i >= 0 {
+		who := ""
+		if c.namesClients {
+			who = ": " + c.status.Waiting[i].String()
+		}
+		c.say("Others go on. The metric detcd_waiting_seconds says who waits, and for what.",
+			"A client asks for more than this member can do, and waits%s.", who)
 	}
 	if open := c.last(clientCount); open > 0.8*float64(c.connections) {
 		c.say("Raise the limit of open files (ulimit -n, or LimitNOFILE of systemd), or see who opens so many.",

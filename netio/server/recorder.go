@@ -110,7 +110,9 @@ func (r *recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recen
 	hour := r.lately(time.Hour)
 	now := hour[len(hour)-1]
 	a = &inspectpb.ActivityResponse{Members: r.members()}
-	a.Problems = r.condition(hour, a.GetMembers()).problems()
+	c := r.condition(hour, a.GetMembers())
+	c.namesClients = true
+	a.Problems = c.problems()
 	recent = hour[0].revision
 	for _, p := range hour {
 		if p.at <= now.at-recentWrites.Milliseconds() {

@@ -217,7 +217,10 @@ func TestProblems(t *testing.T) {
 		}},
 		{"to clients ends in 20 days", false, func(c *condition) { c.certificates["clients"] = now.Add(20*24*time.Hour + time.Minute) }},
 		{"to members has ended", true, func(c *condition) { c.certificates["members"] = now.Add(-time.Minute) }},
-		{"asks for more than this member can do", false, func(c *condition) { c.status.Waiting = []node.Waiting{{Client: "app", Refused: 1}} }},
+		{"and waits: 40 requests of app wait", false, func(c *condition) {
+			c.status.Waiting, c.namesClients = []node.Waiting{{Client: "app", Requests: 40, Oldest: time.Second}}, true
+		}},
+		{"asks for more than this member can do, and waits.", false, func(c *condition) { c.status.Waiting = []node.Waiting{{Client: "app", Refused: 1}} }},
 		{"have 900 connections open", false, set(clientCount, 900)},
 	} {
 		c := well(now)

@@ -6,8 +6,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-
-	"github.com/detcd/detcd/node"
 )
 
 // Version is the version of the etcd API that is served: what /version and Maintenance.Status report. Clients parse it.
@@ -46,6 +44,7 @@ var Status = Unary[*pb.StatusRequest, *pb.StatusResponse]{
 			DbSizeQuota:      o.Limits.QuotaBytes,
 			DowngradeInfo:    &pb.DowngradeInfo{Enabled: o.View.Downgrade().Enabled, TargetVersion: o.View.Downgrade().Target},
 		}
+		// Programs take a member with errors for unhealthy. So these are only what etcd has there.
 		if s.Leader == 0 && !s.ExpectsLeader {
 			resp.Errors = append(resp.Errors, rpctypes.ErrNoLeader.Error())
 		}
@@ -59,9 +58,6 @@ var Status = Unary[*pb.StatusRequest, *pb.StatusResponse]{
 		for _, a := range alarms {
 			// etcd prints the message as its library does in text, with two spaces.
 			resp.Errors = append(resp.Errors, fmt.Sprintf("memberID:%d  alarm:%s", a.GetMemberID(), a.GetAlarm()))
-		}
-		if i := slices.IndexFunc(s.Waiting, func(w node.Waiting) bool { return w.Overloaded() }); i >= 0 {
-			resp.Errors = append(resp.Errors, "overload: "+s.Waiting[i].String())
 		}
 		return resp, nil
 	},

@@ -1,7 +1,6 @@
 package call_test
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -53,24 +52,13 @@ func TestGate_SaysWhoWaitsAndWhatGoesFirst(t *testing.T) {
 	}
 }
 
-func TestStatus_TellsWhoAsksForTooMuch(t *testing.T) {
-	c := newCluster(t, 1)
-	m := c.members[0]
-	errors := func(w node.Waiting) []string {
-		m.crowd = []node.Waiting{w}
-		var resp *pb.StatusResponse
-		call.Do(newGate(), m, call.Caller{}, &call.Status, &pb.StatusRequest{}, func(r *pb.StatusResponse, _ *call.Outcome, _ error) { resp = r })
-		return resp.GetErrors()
-	}
-	if got := errors(node.Waiting{Client: "10.0.0.5", Requests: 950, Oldest: 900 * time.Millisecond, For: node.ForLog}); got != nil {
-		t.Errorf("while nobody waits for long, it tells %q", got)
-	}
-	want := []string{"overload: 950 requests of 10.0.0.5 wait, the oldest for 1.2 s"}
-	if got := errors(node.Waiting{Client: "10.0.0.5", Requests: 950, Oldest: 1200 * time.Millisecond, For: node.ForLog}); !slices.Equal(got, want) {
-		t.Errorf("it tells %q, want %q", got, want)
-	}
-	want = []string{"overload: of the requests of 10.0.0.5 7 were refused, as too many waited"}
-	if got := errors(node.Waiting{Client: "10.0.0.5", Refused: 7, For: node.ForRoom}); !slices.Equal(got, want) {
-		t.Errorf("it tells %q, want %q", got, want)
+// Programs take a member with errors for unhealthy, and one that has a client wait is not.
+func TestStatus_AClientThatWaitsIsNoError(t *testing.T) {
+	m := newCluster(t, 1).members[0]
+	m.crowd = []node.Waiting{{Client: "10.0.0.5", Requests: 950, Oldest: 2 * time.Second, Refused: 7, For: node.ForRoom}}
+	var resp *pb.StatusResponse
+	call.Do(newGate(), m, call.Caller{}, &call.Status, &pb.StatusRequest{}, func(r *pb.StatusResponse, _ *call.Outcome, _ error) { resp = r })
+	if resp == nil || len(resp.GetErrors()) > 0 {
+		t.Errorf("the status is %v", resp)
 	}
 }

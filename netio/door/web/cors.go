@@ -33,6 +33,12 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			w.WriteHeader(http.StatusOK)
 			return
 		}
+		// The headers above only hide the answer. A browser posts plain text for any page, unasked.
+		if r.Method != http.MethodGet && r.Method != http.MethodHead && !s.trustsOrigin(r) {
+			http.Error(w, fmt.Sprintf("This request comes from a web page at %q, which is not one of --cors, so it was refused. "+
+				"Add that origin if its pages may use this store.", r.Header.Get("Origin")), http.StatusForbidden)
+			return
+		}
 		next.ServeHTTP(w, r)
 	})
 }
@@ -59,9 +65,9 @@ func allowOrigin(w http.ResponseWriter, origin string) {
 	h.Add("Access-Control-Allow-Headers", "accept, content-type, authorization")
 }
 
-// allowsSocket says whether a websocket may be opened by whoever asks: browsers ask on behalf of any page, and leave it to the server to
-// look at the origin. Only they send one.
-func (s *Server) allowsSocket(r *http.Request) bool {
+// trustsOrigin says whether whoever asks may post, or open a websocket. Browsers do both on behalf of
+// any page, and leave it to the server to look at the origin. Only they send one.
+func (s *Server) trustsOrigin(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
 	if origin == "" || allowsAll(s.config.CORS) || slices.Contains(s.config.CORS, origin) {
 		return true

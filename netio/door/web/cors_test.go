@@ -3,6 +3,7 @@ package web
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
@@ -52,6 +53,34 @@ func TestCORS_MarksAllAnswersToOriginsThatAreAllowed(t *testing.T) {
 			if method == "OPTIONS" && (resp.StatusCode != http.StatusOK || resp.ContentLength != 0) {
 				t.Errorf("%s: %s, %d bytes", request, resp.Status, resp.ContentLength)
 			}
+		}
+	}
+}
+
+// A browser sends a page's POST without asking first, so the server has to refuse it.
+func TestCORS_APageOfAnotherOriginCallsNothing(t *testing.T) {
+	for _, c := range []struct {
+		allowed []string
+		origin  string
+		called  bool
+	}{
+		{nil, "http://b", true},
+		{[]string{"http://a"}, "http://a", true},
+		{[]string{"http://a"}, "http://member:2379", true}, // the member's own page
+		{[]string{"http://a"}, "", true},                   // no browser
+		{[]string{"http://a"}, "http://b", false},
+		{[]string{"http://a"}, "http://member:8080", false},
+		{[]string{"http://a"}, "null", false},
+	} {
+		s := new(Server)
+		s.config.CORS = c.allowed
+		called, answer := false, httptest.NewRecorder()
+		r := httptest.NewRequest("POST", "http://member:2379/v3/kv/deleterange", strings.NewReader("{}"))
+		r.Header.Set("Content-Type", "text/plain")
+		r.Header.Set("Origin", c.origin)
+		s.guarded(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { called = true })).ServeHTTP(answer, r)
+		if refused := answer.Code == http.StatusForbidden; called != c.called || refused == called {
+			t.Errorf("%q allowed, from %q: called: %v, status %d", c.allowed, c.origin, called, answer.Code)
 		}
 	}
 }

@@ -23,7 +23,7 @@ const (
 // as the subprotocols "Bearer, TOKEN" or in a cookie named token, since browsers can't set headers here. That proxy reads frames of any
 // size into memory, forwards no token of a client that can set headers, and leaves by dropping the connection; so it was not taken.
 func (s *Server) withWebsockets(next http.Handler) http.Handler {
-	upgrader := websocket.Upgrader{HandshakeTimeout: socketHandshake, CheckOrigin: s.allowsSocket}
+	upgrader := websocket.Upgrader{HandshakeTimeout: socketHandshake, CheckOrigin: s.trustsOrigin}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !websocket.IsWebSocketUpgrade(r) {
 			next.ServeHTTP(w, r)

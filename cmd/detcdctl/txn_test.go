@@ -45,3 +45,19 @@ func TestSection_EndsAtAnEmptyLineOnly(t *testing.T) {
 		t.Fatalf("half a section is taken for a whole one: %v", err)
 	}
 }
+
+// Editors leave a file without an empty line at its end.
+func TestReadTxn_SaysWhichEmptyLineIsMissing(t *testing.T) {
+	for text, part := range map[string]string{
+		"":                     "compares",
+		"\nput a 1\n":          "success requests",
+		"\nput a 1\n\n":        "failure requests",
+		"\nput a 1\n\nget a":   "failure requests",
+		"\nput a 1\n\nget a\n": "failure requests",
+	} {
+		_, err := readTxn(text)
+		if want := "EOF\nThe empty line after the " + part + " is missing"; err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: %v, want %q", text, err, want)
+		}
+	}
+}

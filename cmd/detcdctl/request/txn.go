@@ -17,13 +17,13 @@ import (
 func ReadTxn(from io.Reader, ask func(what string)) (r *pb.TxnRequest, err error) {
 	in, r := bufio.NewReader(from), &pb.TxnRequest{}
 	ask("compares")
-	if r.Compare, err = section(in, ParseCompare); err == nil {
+	if r.Compare, err = section(in, "compares", ParseCompare); err == nil {
 		ask("success requests (get, put, del)")
-		r.Success, err = section(in, ParseOp)
+		r.Success, err = section(in, "success requests", ParseOp)
 	}
 	if err == nil {
 		ask("failure requests (get, put, del)")
-		r.Failure, err = section(in, ParseOp)
+		r.Failure, err = section(in, "failure requests", ParseOp)
 	}
 	if err == nil {
 		return r, nil
@@ -34,11 +34,16 @@ func ReadTxn(from io.Reader, ask func(what string)) (r *pb.TxnRequest, err error
 	return nil, err
 }
 
+const txnForm = "Compares, success requests and failure requests each end with an empty line, also where there are none."
+
 // section reads lines up to an empty one. An input that ends before is an error: half a transaction
 // must not be carried out.
-func section[T any](in *bufio.Reader, parse func(string) (T, error)) (all []T, err error) {
+func section[T any](in *bufio.Reader, name string, parse func(string) (T, error)) (all []T, err error) {
 	for {
 		line, err := in.ReadString('\n')
+		if errors.Is(err, io.EOF) { // the first line is etcdctl's, for scripts
+			return nil, fmt.Errorf("%w\nThe empty line after the %s is missing, so nothing was done.\n%s", err, name, txnForm)
+		}
 		if line = strings.TrimSpace(line); err != nil || line == "" {
 			return all, err
 		}

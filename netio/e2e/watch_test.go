@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,6 +23,7 @@ func TestWatch(t *testing.T) {
 	follower := c.others(leader)[0]
 	for who, m := range map[string]*member{"leader": leader, "follower": follower} {
 		t.Run("PastNowFuture/"+who, func(t *testing.T) { watchFromAnyRevision(t, m) })
+		t.Run("AResponseForEachRevision/"+who, func(t *testing.T) { watchEachRevision(t, leader, m) })
 		t.Run("Progress/"+who, func(t *testing.T) { watchProgress(t, c, m) })
 	}
 	t.Run("PrevKVAndFilters", func(t *testing.T) { watchPrevKVAndFilters(t, follower) })
@@ -52,6 +54,35 @@ func put(t testing.TB, client *clientv3.Client, key, value string, options ...cl
 func del(t testing.TB, client *clientv3.Client, key string, options ...clientv3.OpOption) (revision int64) {
 	t.Helper()
 	return must[*clientv3.DeleteResponse](t)(client.Delete(t.Context(), key, options...)).Header.Revision
+}
+
+// Some clients look only at the first event of a response. Puts that come at once share a log entry.
+func watchEachRevision(t *testing.T, writeTo, m *member) {
+	const writers, puts = 5, 20
+	client, key := newClient(t, writeTo), "each/"+m.name
+	changes := newClient(t, m).Watch(t.Context(), key, clientv3.WithCreatedNotify())
+	<-changes
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	for range writers {
+		writing.Go(func() {
+			for range puts {
+				if _, err := client.Put(t.Context(), key, "v"); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	for told := range writers * puts {
+		select {
+		case r := <-changes:
+			if len(r.Events) != 1 || r.Header.Revision != r.Events[0].Kv.ModRevision {
+				t.Fatalf("a response of revision %d has %d events; error %v", r.Header.Revision, len(r.Events), r.Err())
+			}
+		case <-time.After(time.Minute):
+			t.Fatalf("no response after the first %d", told)
+		}
+	}
 }
 
 func watchFromAnyRevision(t *testing.T, m *member) {

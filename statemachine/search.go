@@ -100,18 +100,12 @@ func (s *searchedKeys) fetch() {
 // newestOf is newest for several chains. Each step has a short loop of its own, so that the
 // processor waits for the memory of many at a time.
 func (s *store) newestOf(chains []uint32, newest *[searchedMost]*version) {
-	var near [searchedMost]uint32
-	heads := *s.heads.rows.Load()
+	var places [searchedMost]place
 	for i, chain := range chains {
-		near[i] = heads[chain/chainsPerPage].Load().near[chain%chainsPerPage].Load()
+		places[i] = s.newestAt(chain)
 	}
-	blocks := *s.blocks.rows.Load() // after the places, so it has their blocks
-	for i, at := range near[:len(chains)] {
-		if block := blocks[at/blockMax].Load(); block != nil {
-			newest[i] = versionAt(block, int(at%blockMax))
-		} else {
-			newest[i] = s.newest(chains[i])
-		}
+	for i, p := range places[:len(chains)] {
+		newest[i] = s.version(p)
 	}
 }
 

@@ -24,41 +24,11 @@ const (
 // sparseAt is how many quarters of a block must be in use. If it is less, what is left moves to another block.
 const sparseAt = 3
 
-// chainsPerPage is how many chains' newest versions one page holds: with the word that Go adds, a page
-// takes 1 KiB.
-const chainsPerPage = 252
+// chainsPerPage is how many chains one headPage has.
+const chainsPerPage = 256
 
-// headPage has, for each chain, the place of its newest version. A place takes 4 bytes as long as its
-// block has one of the first numbers, which are enough for 32 GiB. Else near is isFar, and far has it.
-type headPage struct {
-	near [chainsPerPage]atomic.Uint32
-	far  atomic.Pointer[[chainsPerPage]atomic.Int64]
-}
-
-const (
-	nearBlocks = 1 << 32 / blockMax
-	isFar      = 1 // which is no place, as no block has the number 0
-)
-
-func (h *headPage) at(i uint32) place {
-	near := h.near[i].Load()
-	if near == isFar {
-		return place(h.far.Load()[i].Load())
-	}
-	return place(near/blockMax)<<32 | place(near%blockMax)
-}
-
-func (h *headPage) set(i uint32, p place) {
-	if p.block() < nearBlocks {
-		h.near[i].Store(p.block()*blockMax + uint32(p))
-		return
-	}
-	if h.far.Load() == nil {
-		h.far.Store(new([chainsPerPage]atomic.Int64))
-	}
-	h.far.Load()[i].Store(int64(p))
-	h.near[i].Store(isFar)
-}
+// headPage has, for each chain, the place of its newest version.
+type headPage [chainsPerPage]atomic.Int64
 
 // store holds all versions. They lie in blocks of memory without pointers: the garbage collector
 // frees a block as a whole, and never looks into one. A version never moves while the event log has
@@ -163,20 +133,14 @@ func versionAt(block *uint64, word int) *version {
 }
 
 // newest returns the newest version of a chain.
-func (s *store) newest(chain uint32) *version {
-	near := s.heads.at(chain / chainsPerPage).near[chain%chainsPerPage].Load()
-	if block := s.blocks.at(near / blockMax); block != nil {
-		return versionAt(block, int(near%blockMax))
-	}
-	return s.version(s.newestAt(chain)) // there is none, its place is far, or its block is slim
-}
+func (s *store) newest(chain uint32) *version { return s.version(s.newestAt(chain)) }
 
 func (s *store) newestAt(chain uint32) place {
-	return s.heads.at(chain / chainsPerPage).at(chain % chainsPerPage)
+	return place(s.heads.at(chain / chainsPerPage)[chain%chainsPerPage].Load())
 }
 
 func (s *store) setNewest(chain uint32, p place) {
-	s.heads.at(chain/chainsPerPage).set(chain%chainsPerPage, p)
+	s.heads.at(chain / chainsPerPage)[chain%chainsPerPage].Store(int64(p))
 }
 
 // push makes the version at p, which is not read by anybody yet, the newest of its chain. Nothing

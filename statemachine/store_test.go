@@ -175,34 +175,3 @@ func valueAt(r *RangeResult, i int) []byte {
 	}
 	return r.KeyValue(i).Value
 }
-
-// Places are kept in 4 bytes as long as there are few blocks. What lies in others is found as well.
-func TestStore_FindsWhatLiesInFarBlocks(t *testing.T) {
-	g := &grown{t: t, m: New()}
-	write := func(value string) {
-		for i := range 1000 {
-			g.put(fmt.Sprint("/k/", i), strings.Repeat(value, 300))
-		}
-	}
-	write("a")
-	for range nearBlocks {
-		g.m.store.newBlock(1)
-	}
-	write("b")
-	if g.m.store.heads.at(0).far.Load() == nil {
-		t.Fatal("no version is in a far block")
-	}
-	old := g.m.Revision()
-	write("c")
-	for _, rev := range []int64{old - 1000, old, 0} {
-		r, err := g.m.Publish().Range(&pb.RangeRequest{Key: []byte("/k/500"), Revision: rev})
-		if want := map[int64]byte{old - 1000: 'a', old: 'b', 0: 'c'}[rev]; err != nil || r.Len() != 1 || valueAt(r, 0)[0] != want {
-			t.Errorf("at revision %d: %v, error %v; want %c", rev, r, err, want)
-		}
-	}
-	g.compact(g.m.Revision())
-	g.settle(1000)
-	if v := g.m.Published(); v.ScanStateHash() != v.StateHash() || v.Keys() != 1000 {
-		t.Errorf("after a compaction %d keys are left, or others", v.Keys())
-	}
-}

@@ -70,9 +70,6 @@ type agingValue struct {
 	outlined []uint64 // the version as the slim block will have it
 }
 
-// outlineGrowth is how many words a version may grow by as an outline. A tiny value takes less.
-const outlineGrowth = outlineWords + (longKVAt-shortKVAt+7)/8
-
 // Aging returns the oldest replaced values, until the aging blocks take no more than keep bytes, or
 // the blocks of the values take most bytes. Nil: there are none. Call Aged when they are in the
 // files; else they will be returned again.
@@ -219,7 +216,7 @@ func (s *store) makeSlim(number uint32, values []agingValue, pieces []Piece) {
 			o.slot = s.values.add(lies)
 			s.agedUpTo = max(s.agedUpTo, main)
 		} else {
-			copy(slim.words[filled:], unsafe.Slice((*uint64)(v.at(0)), v.words()))
+			copy(slim.words[filled:], v.memory())
 		}
 		if written {
 			i++

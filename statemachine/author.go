@@ -5,7 +5,6 @@ import (
 	"math"
 	"net/netip"
 	"strings"
-	"unsafe"
 
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -158,41 +157,6 @@ func unixMs(b []byte) int64 { return int64(binary.LittleEndian.Uint32(b)) * 1000
 
 // text is what answers can have: names come from certificates, too, and long ones were cut.
 func text(b []byte) string { return strings.ToValidUTF8(string(b), "\uFFFD") }
-
-// Bits of version.sub. signed says that there is a signature, and plainly that it is a plain one.
-const (
-	signed  = 1 << 29
-	plainly = 1 << 28
-)
-
-func (v *version) signature() signature {
-	switch sub := v.sub(); {
-	case sub&signed == 0:
-		return signature{}
-	case sub&plainly != 0:
-		return signature{v.behind(plainBytes), true}
-	}
-	return signature{bytes: v.behind(1 + int(v.behind(1)[0]))}
-}
-
-// bits are those of version.sub.
-func (s signature) bits() int32 {
-	switch {
-	case s.bytes == nil:
-		return 0
-	case s.plain:
-		return signed | plainly
-	}
-	return signed
-}
-
-// behind are the first bytes behind the key-value.
-func (v *version) behind(bytes int) []byte {
-	if v.isLong() {
-		return unsafe.Slice((*byte)(v.at(longKVAt+v.kvSize())), bytes)
-	}
-	return unsafe.Slice((*byte)(v.at(shortKVAt+v.kvSize())), bytes)
-}
 
 // sign notes who makes what the machine is about to store: the next request of an envelope.
 func (m *Machine) sign(e *Envelope, callers *callerCursor) {

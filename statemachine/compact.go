@@ -104,7 +104,7 @@ var markDeletionAtCompaction = mark.New("a compaction keeps a deletion, made at 
 func (m *Machine) compactEvent(p place) {
 	target, v := m.pass.target, m.store.version(p)
 	if before := v.before(); before > 0 {
-		v.cut()
+		v.setBefore(0, v.sinceLinks())
 		if old := m.store.version(before); old.main() < target {
 			m.drop(before, old) // its event was dropped before, so this was the last way to it
 		} else {

@@ -104,7 +104,7 @@ func Unwritable(err error) bool { return errors.As(err, new(*writeError)) }
 
 // change checks what is stored. It shares the bytes.
 func (s *Stored) change() (change, error) {
-	if s.Sub < 0 || s.Sub >= plainly || s.Main < 1 {
+	if s.Sub < 0 || s.Sub >= numbersMost || s.Main < 1 {
 		return change{}, fmt.Errorf("%d.%d is no revision", s.Main, s.Sub)
 	}
 	if s.KeyValue == nil {

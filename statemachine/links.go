@@ -2,7 +2,6 @@ package statemachine
 
 import (
 	"fmt"
-	"unsafe"
 
 	"github.com/detcd/detcd/mark"
 )
@@ -35,27 +34,6 @@ type link struct {
 
 // noLink is followed by nobody: no revision is looked for that is older than -1.
 var noLink = link{main: -1}
-
-const linkWords = int(unsafe.Sizeof(links{}) / 8)
-
-// linked is the bit of version.sub that says that there are links.
-const linked = -1 << 31
-
-// sinceLinks are the bits of version.prev that count, in steps of oneSinceLinks, the versions
-// since the last one with links. A place has no use for them: its word, the lower half, is below
-// blockMax, as what has a block of its own begins at its word 0.
-const (
-	oneSinceLinks = blockMax
-	sinceLinks    = (linkEvery - 1) * oneSinceLinks
-)
-
-// links returns nil where v has none.
-func (v *version) links() *links {
-	if v.sub() >= 0 {
-		return nil
-	}
-	return (*links)(unsafe.Add(unsafe.Pointer(v), 8*(v.words()-linkWords)))
-}
 
 var markLinkFollowed = mark.Rare("an old version of a key is found by links that pass over newer ones")
 

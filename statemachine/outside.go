@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
-	"unsafe"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -66,19 +65,6 @@ type outline struct {
 func outlineOf(kv []byte) outline {
 	crc := crc32.Checksum(kv, castagnoli)
 	return outline{hash: xxhash.Sum64(kv), size: uint32(len(kv)), crc: crc}
-}
-
-const outlineWords = int(unsafe.Sizeof(outline{}) / 8)
-
-// outside is the bit of version.sub that says that the value lies outside.
-const outside = 1 << 30
-
-// outline returns nil where the whole key-value is in the block.
-func (v *version) outline() *outline {
-	if v.sub()&outside == 0 {
-		return nil
-	}
-	return (*outline)(unsafe.Add(unsafe.Pointer(v), 8*v.plainWords()))
 }
 
 // append appends the outline, and where the key-value lies, for a snapshot.
@@ -374,7 +360,7 @@ func (s *store) crowded() bool {
 func (s *store) enterOutline(form form, f *keyValueFields, o outline, h held) (place, *version) {
 	short := *f
 	short.value = nil
-	form.sub |= outside
+	form.outlined = true
 	p, v := s.room(short.size(), form)
 	short.append(v.kv()[:0])
 	o.slot = s.values.add(h)

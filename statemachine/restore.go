@@ -172,7 +172,7 @@ func (s *layout) place(d *decoder) (c change, err error) {
 	if s.signed {
 		c.signature = d.signature()
 	}
-	if d.failed || sub >= plainly {
+	if d.failed || sub >= numbersMost {
 		return change{}, errMalformed
 	}
 	c.sub = int32(sub)

@@ -51,14 +51,14 @@ func (b *blockUse) at(c blockCursor) (v *version, word place, next blockCursor) 
 // appendOutlined appends v with an outline in place of its value. Any goroutine may call it, as it
 // leaves out what the machine may change: see follow.
 func (v *version) appendOutlined(words []uint64) []uint64 {
-	f, sub, by := v.fields(), v.sub()|outside, v.signature().bytes
+	f := v.fields()
 	f.value = nil
+	form := form{number: v.number(), linked: v.isLinked(), outlined: true, signature: v.signature()}
 	at, size := len(words), f.size()
-	words = append(words, make([]uint64, wordsOf(longKVAt+size+len(by))+extraWords(sub))...)
+	words = append(words, make([]uint64, form.words(size))...)
 	to := versionAt(&words[0], at)
-	to.beginLong(size, sub)
+	to.begin(size, &form)
 	f.append(to.kv()[:0])
-	copy(to.behind(len(by)), by)
 	*to.outline() = outlineOf(v.kv())
 	if l := v.links(); l != nil {
 		*to.links() = *l
@@ -68,7 +68,7 @@ func (v *version) appendOutlined(words []uint64) []uint64 {
 
 // follow gives a long copy of a version its chain, and the way to the version before it.
 func (v *version) follow(original *version) {
-	v.prev().Store(int64(original.before()) | original.sinceLinks())
+	v.setBefore(original.before(), original.sinceLinks())
 	v.setChain(original.chain())
 }
 

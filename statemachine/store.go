@@ -1,8 +1,6 @@
 package statemachine
 
 import (
-	"unsafe"
-
 	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/mark"
 )
@@ -128,10 +126,6 @@ func (s *store) version(p place) *version {
 	return s.slims.at(p.block()).version(uint16(p))
 }
 
-func versionAt(block *uint64, word int) *version {
-	return (*version)(unsafe.Add(unsafe.Pointer(block), word*8))
-}
-
 // newest returns the newest version of a chain.
 func (s *store) newest(chain uint32) *version { return s.version(s.newestAt(chain)) }
 
@@ -150,13 +144,11 @@ func (s *store) push(p place, v *version, compacted int64) {
 	if was := s.newestAt(chain); was != 0 {
 		old := s.version(was)
 		s.replacedIn(was, old)
-		since := old.sinceLinks() + oneSinceLinks
-		if v.links() != nil {
-			since = 0
-		}
-		v.prev().Store(int64(was) | since)
-		if v.links() != nil {
+		if v.isLinked() {
+			v.setBefore(was, 0)
 			s.connect(v, compacted)
+		} else {
+			v.setBefore(was, old.sinceLinks()+1)
 		}
 	}
 	s.setNewest(chain, p)
@@ -203,56 +195,18 @@ func (s *store) newChain() uint32 {
 	return s.chains
 }
 
-// words is the room that the version takes.
-func (v *version) words() int {
-	if v.isLong() {
-		return v.plainWords() + extraWords(v.sub())
-	}
-	return wordsOf(shortKVAt + v.kvSize() + len(v.signature().bytes))
-}
-
-// plainWords is the room that a long version takes without outline and links.
-func (v *version) plainWords() int { return wordsOf(longKVAt + v.kvSize() + len(v.signature().bytes)) }
-
-func wordsOf(bytes int) int { return (bytes + 7) / 8 }
-
-// extraWords is the room that outline and links take.
-func extraWords(sub int32) (words int) {
-	if sub < 0 {
-		words = linkWords
-	}
-	if sub&outside != 0 {
-		words += outlineWords
-	}
-	return words
-}
-
-// form says what a version has beside its key-value.
-type form struct {
-	sub       int32
-	later     bool // there are older versions of the key
-	signature signature
-}
-
 // formOf is the form of the next version of a chain.
 func (s *store) formOf(chain uint32, number int32, by signature) form {
-	f := form{sub: number, signature: by}
+	f := form{number: number, signature: by}
 	if newest := s.newest(chain); newest != nil {
-		if f.later = true; newest.sinceLinks() == sinceLinks {
-			f.sub |= linked
-		}
+		f.later, f.linked = true, newest.sinceLinks() == linkEvery-1
 	}
 	return f
 }
 
 // room finds a place for a version with an encoded key-value of so many bytes. Nothing leads there yet.
 func (s *store) room(kvBytes int, f form) (place, *version) {
-	short := !f.later && kvBytes < shortSizes && uint32(f.sub) < shortNumbers
-	need := wordsOf(shortKVAt + kvBytes + len(f.signature.bytes))
-	if !short {
-		need = wordsOf(longKVAt+kvBytes+len(f.signature.bytes)) + extraWords(f.sub)
-	}
-	f.sub |= f.signature.bits()
+	need := f.words(kvBytes)
 	number := s.open
 	if b := &s.kept[number]; b.filled+need > len(b.words) {
 		size := min(max(s.words/blockPart, blockMin), blockMax)
@@ -268,16 +222,7 @@ func (s *store) room(kvBytes int, f form) (place, *version) {
 	b := &s.kept[number]
 	p := place(number)<<32 | place(b.filled)
 	v := versionAt(&b.words[0], b.filled)
-	if short {
-		v.size = uint16(kvBytes) | uint16(f.sub&plainly/(plainly/shortPlain))
-		*(*uint8)(v.at(shortNumberAt)) = uint8(f.sub&(shortNumbers-1) | f.sub&signed/(signed/shortNumbers))
-	} else {
-		v.beginLong(kvBytes, f.sub)
-		v.prev().Store(oneSinceLinks)
-	}
-	if by := f.signature.bytes; by != nil {
-		copy(v.behind(len(by)), by)
-	}
+	v.begin(kvBytes, &f)
 	b.filled += need
 	b.live += need
 	return p, v
@@ -366,7 +311,7 @@ func (s *store) move(from place, v *version) {
 	if after == v {
 		s.setNewest(v.chain(), to)
 	} else {
-		after.prev().Add(int64(to - from)) // the count stays
+		after.setBefore(to, after.sinceLinks())
 		s.replacedIn(to, copied)
 	}
 	v.hide()
@@ -375,9 +320,9 @@ func (s *store) move(from place, v *version) {
 
 // copyOf stores a version once more, as the first of its chain: there is none before it any more.
 func (s *store) copyOf(v *version) (place, *version) {
-	first := form{sub: v.number(), signature: v.signature()}
+	first := form{number: v.number(), signature: v.signature()}
 	if o := v.outline(); o != nil {
-		first.sub |= outside
+		first.outlined = true
 		p, copied := s.room(v.kvSize(), first)
 		copy(copied.kv(), v.kv())
 		*copied.outline() = *o

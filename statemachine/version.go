@@ -2,120 +2,17 @@ package statemachine
 
 import (
 	"cmp"
-	"encoding/binary"
-	"unsafe"
 
 	"github.com/cespare/xxhash/v2"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/mark"
 )
 
 // Revision orders every change of the store: Main counts transactions that changed something, Sub the changes within
 // one, from 0. The empty store is at Main 1, as etcd's is.
 type Revision struct{ Main, Sub int64 }
-
-// version is one stored version of a key, or the mark of its deletion. All versions of a key are a
-// chain, newest first. What is here is only where a version begins: store.room makes it, and the rest
-// follows in memory, in one of two forms.
-//
-//	short: size 2 | number 1 | chain 4 | key-value | [signature]
-//	long:  size 2 | size 2 | chain 4 | prev 8 | sub 4 | key-value | [signature] | [outline] | [links]
-//
-// The first version of a key is short, unless it is large. Most keys have no other one. Once a version
-// is published, only chain and prev change.
-type version struct {
-	// size has the lower 15 bits of the size of the key-value, in bytes, and the bit long. Of a short
-	// version it is the whole size, and the bit shortPlain.
-	size uint16
-}
-
-const (
-	sizeBits = 15
-	long     = 1 << sizeBits
-	// shortSizes bounds the key-value of a short version, and shortPlain says that it is signed plainly.
-	shortSizes = 1 << 14
-	shortPlain = shortSizes
-	// shortNumbers is how many numbers (see version.number) a short version has room for: as many as a
-	// transaction has by default. The bit above says that the version is signed.
-	shortNumbers = 1 << 7
-)
-
-// Where the fields of the two forms are, in bytes from the beginning of the version.
-const (
-	shortNumberAt, shortChainAt, shortKVAt       = 2, 3, 7
-	highSizeAt, chainAt, prevAt, subAt, longKVAt = 2, 4, 8, 16, 20
-)
-
-func (v *version) at(offset int) unsafe.Pointer { return unsafe.Add(unsafe.Pointer(v), offset) }
-
-func (v *version) isLong() bool { return v.size >= long }
-
-// beginLong writes the size of the key-value, and sub, of a long version.
-func (v *version) beginLong(kvBytes int, sub int32) {
-	v.size = long | uint16(kvBytes%long)
-	*(*uint16)(v.at(highSizeAt)) = uint16(kvBytes >> sizeBits)
-	*(*int32)(v.at(subAt)) = sub
-}
-
-// kvSize is the size of the key-value in bytes.
-func (v *version) kvSize() int {
-	if v.isLong() {
-		return int(v.size&^long) | int(*(*uint16)(v.at(highSizeAt)))<<sizeBits
-	}
-	return int(v.size &^ shortPlain)
-}
-
-// sub is the version's number, and in its four highest bits linked, outside, signed and plainly.
-func (v *version) sub() int32 {
-	if v.isLong() {
-		return *(*int32)(v.at(subAt))
-	}
-	number := int32(*(*uint8)(v.at(shortNumberAt)))
-	return number&^shortNumbers | number&shortNumbers*(signed/shortNumbers) | int32(v.size&shortPlain)*(plainly/shortPlain)
-}
-
-// prev has the place of the version before this one, and in bits that no place uses how many versions
-// there are since the last one with links: see sinceLinks. A short version has none.
-func (v *version) prev() *atomic.Int64 { return (*atomic.Int64)(v.at(prevAt)) }
-
-// before is the place of the version before this one; 0: there is none.
-func (v *version) before() place {
-	if v.isLong() {
-		return place(v.prev().Load() &^ sinceLinks)
-	}
-	return 0
-}
-
-// cut forgets the versions before this one. Compaction does so once no live view can look past it.
-func (v *version) cut() { v.prev().Store(v.prev().Load() & sinceLinks) }
-
-// sinceLinks counts the versions since the last one with links, this one included.
-func (v *version) sinceLinks() int64 {
-	if v.isLong() {
-		return v.prev().Load() & sinceLinks
-	}
-	return oneSinceLinks
-}
-
-// chain is the number of the version's chain; 0: none leads here any more. It is the machine's alone:
-// readers never look at it.
-func (v *version) chain() uint32 {
-	if v.isLong() {
-		return *(*uint32)(v.at(chainAt))
-	}
-	return binary.NativeEndian.Uint32(unsafe.Slice((*byte)(v.at(shortChainAt)), 4))
-}
-
-func (v *version) setChain(chain uint32) {
-	if v.isLong() {
-		*(*uint32)(v.at(chainAt)) = chain
-		return
-	}
-	binary.NativeEndian.PutUint32(unsafe.Slice((*byte)(v.at(shortChainAt)), 4), chain)
-}
 
 // hide notes that no chain leads to the version any more.
 func (v *version) hide() { v.setChain(0) }
@@ -130,15 +27,6 @@ const (
 	rowOverhead     = 40 // of a row of any other table
 	leaseKeyBytes   = 40
 )
-
-// kv is the encoded mvccpb.KeyValue; of a deletion: the key and the revision of the deletion, as in
-// etcd's events. Where the value lies outside, it is missing here: see store.whole.
-func (v *version) kv() []byte {
-	if v.isLong() {
-		return unsafe.Slice((*byte)(v.at(longKVAt)), v.kvSize())
-	}
-	return unsafe.Slice((*byte)(v.at(shortKVAt)), v.kvSize())
-}
 
 // fields are those of kv: all of the key-value, but a value that lies outside.
 func (v *version) fields() keyValueFields { return readKeyValue(v.kv()) }
@@ -186,9 +74,6 @@ func (v *version) deleted() bool {
 	_, at := keyIn(b)
 	return b[at] != createTag
 }
-
-// number is the version's place among the changes of its transaction, from 0.
-func (v *version) number() int32 { return v.sub() &^ (linked | outside | signed | plainly) }
 
 func (v *version) revision() Revision { return Revision{Main: v.main(), Sub: int64(v.number())} }
 

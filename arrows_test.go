@@ -166,6 +166,22 @@ func TestArrows_TheMemberKnowsNothingAboveIt(t *testing.T) {
 	}
 }
 
+// Where a value lies is known to statemachine/store. Only the state machine asks it, and nobody
+// reaches past its methods.
+func TestArrows_OnePackageKnowsWhereValuesLie(t *testing.T) {
+	forEachFile(t, func(_, path string, file *ast.File, fset *token.FileSet) {
+		from := filepath.ToSlash(filepath.Dir(path))
+		for _, spec := range file.Imports {
+			switch name, _ := strconv.Unquote(spec.Path.Value); {
+			case name == module+"statemachine/store" && from != "statemachine":
+				t.Errorf("%s: %s must not import the store: call a Machine or a View", fset.Position(spec.Pos()), from)
+			case name == "unsafe" && from == "statemachine":
+				t.Errorf("%s: no unsafe here: add a method to statemachine/store", fset.Position(spec.Pos()))
+			}
+		}
+	})
+}
+
 // Who is let in must not depend on the door.
 func TestArrows_OneRoomSaysWhoseCertificatesAreAccepted(t *testing.T) {
 	forEachFile(t, func(_, path string, file *ast.File, fset *token.FileSet) {

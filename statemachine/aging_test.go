@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"strings"
 	"testing"
 
@@ -69,7 +68,7 @@ func (g *agingMachine) overwrite(puts int) {
 func TestAging_OldValuesLeave(t *testing.T) {
 	g := newAgingMachine(t)
 	g.overwrite(20_000)
-	before, hash := g.m.store.words, historyHash(t, g.m.Publish())
+	before, hash := g.m.store.Stats().BlockBytes, historyHash(t, g.m.Publish())
 	const keep = 1 << 20
 	g.age(keep)
 	if left := g.m.RecountAging(); left > keep || left < keep/2 || !g.m.HasAged() {
@@ -77,8 +76,8 @@ func TestAging_OldValuesLeave(t *testing.T) {
 	}
 	g.age(0)
 	v := g.m.Publish()
-	if words := g.m.store.words; words > before/3 || historyHash(t, v) != hash {
-		t.Errorf("%d words of %d are left, or another history", words, before)
+	if kept := g.m.store.Stats().BlockBytes; kept > before/3 || historyHash(t, v) != hash {
+		t.Errorf("%d bytes of %d are left, or another history", kept, before)
 	}
 	if v.InFile([]byte("/k/0")) || v.InFileAt([]byte("/k/0"), v.Revision()) ||
 		!v.InFileAt([]byte("/k/0"), 2) {
@@ -106,12 +105,11 @@ func TestAging_SlotsAreUsedAgain(t *testing.T) {
 		g.compact(g.m.Revision())
 		g.settle(100)
 	}
-	o := &g.m.store.values
-	if o.pages.len() > 3+puts/valuesPerPage || g.m.HasAged() {
-		t.Errorf("there are %d pages for %d values", o.pages.len(), puts)
+	if slots := g.m.store.Stats().Slots; slots > puts+384 || g.m.HasAged() {
+		t.Errorf("there are %d slots for %d values", slots, puts)
 	}
-	if o.absent != 0 || o.bytes != 0 || o.inFiles != 0 {
-		t.Errorf("%d values of %d bytes are left, %d in files", o.absent, o.bytes, o.inFiles)
+	if !g.m.store.AllInMemory() || g.m.ValuesOutside() != 0 || g.m.ValuesInFiles() != 0 {
+		t.Errorf("values of %d bytes are left, %d in files", g.m.ValuesOutside(), g.m.ValuesInFiles())
 	}
 }
 
@@ -130,10 +128,8 @@ func TestAging_StaysBriefAfterAStart(t *testing.T) {
 	if err != nil || historyHash(t, m.Published()) != historyHash(t, g.m.Published()) {
 		t.Fatalf("another history is restored: %v", err)
 	}
-	for i := range m.store.values.pages.len() {
-		if m.store.values.pages.at(uint32(i)).helds.Load() != nil {
-			t.Fatalf("page %d has more than briefs", i)
-		}
+	if full := m.store.Stats().FullSlots; full > 0 {
+		t.Fatalf("%d slots have more than briefs", full)
 	}
 }
 
@@ -173,27 +169,6 @@ func TestAging_ALoadedEventKeepsItsValues(t *testing.T) {
 	}
 	if g.age(0); !g.m.HasAged() || string(e.PrevKV().GetValue()) != strings.Repeat("old", 100) {
 		t.Errorf("the value before is %v", e.PrevKV())
-	}
-}
-
-// What does not fit a brief is held as it is.
-func TestSlots_KeepWhatTheyAreGiven(t *testing.T) {
-	var o outsiders
-	for _, h := range []held{
-		{piece: Piece{1, 9, 0}, size: 5, chain: 3, main: 1 << 40},
-		{piece: Piece{math.MaxUint32, math.MaxUint16, math.MaxUint32}, main: 1<<40 - 1<<31},
-		{piece: Piece{1, 9, 0}, main: 1<<40 + 1<<31},
-		{piece: Piece{1, 9, math.MaxUint32 + 1}, main: 1 << 40},
-		{piece: Piece{1, math.MaxUint16 + 1, 0}, main: 1 << 40},
-		{piece: Piece{1, 9, 0}, size: math.MaxUint16 + 1, main: 1 << 40},
-		{piece: Piece{1, 9, 0}, main: 1 << 40, baseMain: 1<<40 + 1},
-	} {
-		slot := o.add(h)
-		got := o.at(slot).Load()
-		h.number = got.number
-		if slot == 0 || fmt.Sprint(*got) != fmt.Sprint(h) || !o.holds(slot, got) {
-			t.Errorf("slot %d has %v, want %v", slot, *got, h)
-		}
 	}
 }
 
@@ -247,8 +222,8 @@ func TestAging_ChangesNothingThatCanBeRead(t *testing.T) {
 				if !bytes.Equal(g.snapshot(), plain.snapshot()) {
 					t.Fatal("the states differ")
 				}
-				if counted := g.m.RecountAging(); counted > int64(g.m.store.agingWords)*8 {
-					t.Fatalf("%d bytes could age, and %d words do", counted, g.m.store.agingWords)
+				if counted := g.m.RecountAging(); counted > g.m.store.Stats().AgingBytes {
+					t.Fatalf("%d bytes could age, and %d do", counted, g.m.store.Stats().AgingBytes)
 				}
 			},
 		})
@@ -258,8 +233,8 @@ func TestAging_ChangesNothingThatCanBeRead(t *testing.T) {
 		g.compact(g.m.Revision())
 		g.put("last", "")
 		g.compact(g.m.Revision())
-		if g.settle(100); g.m.ValuesOutside() != 0 || g.m.store.words > 16*blockMin {
-			t.Fatalf("%d bytes outside, %d words inside", g.m.ValuesOutside(), g.m.store.words)
+		if g.settle(100); g.m.ValuesOutside() != 0 || g.m.store.Stats().BlockBytes > 64<<10 {
+			t.Fatalf("%d bytes outside, %d inside", g.m.ValuesOutside(), g.m.store.Stats().BlockBytes)
 		}
 	})
 }

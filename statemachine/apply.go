@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // errUnknownRequest answers a request in which this version finds nothing that it knows.
@@ -224,14 +225,14 @@ func (m *Machine) execPut(d *decider, r *pb.PutRequest, want bool) *pb.PutRespon
 	value, lease := r.GetValue(), r.GetLease()
 	if r.GetIgnoreValue() || r.GetIgnoreLease() {
 		if chain, ok := m.live.Get(r.GetKey()); ok {
-			old := m.store.newest(chain)
+			old := m.store.Newest(chain)
 			if r.GetIgnoreValue() {
 				var err error // checkPut had the value; only a disk may fail the second time
 				value, err = d.value(old)
 				m.undecided = cmp.Or(m.undecided, err)
 			}
 			if r.GetIgnoreLease() {
-				lease = old.fields().leased
+				lease = old.Fields().Lease
 			}
 		} else {
 			markPutKeepsDeleted.Hit()
@@ -243,7 +244,7 @@ func (m *Machine) execPut(d *decider, r *pb.PutRequest, want bool) *pb.PutRespon
 	}
 	resp := &pb.PutResponse{Header: m.header()}
 	if r.GetPrevKv() && old != nil {
-		m.answerWithFormer([]*version{old}, func(res *RangeResult) { resp.PrevKv = res.KeyValue(0) })
+		m.answerWithFormer([]*store.Version{old}, func(res *RangeResult) { resp.PrevKv = res.KeyValue(0) })
 	}
 	return resp
 }
@@ -257,7 +258,7 @@ func (m *Machine) execDeleteRange(r *pb.DeleteRangeRequest, want bool) *pb.Delet
 		}
 	} else {
 		ascend(m.live, s.from, func(chain uint32) bool {
-			if s.past(m.store.keyOf(chain)) {
+			if s.past(m.store.KeyOf(chain)) {
 				return false
 			}
 			doomed = append(doomed, chain)
@@ -265,7 +266,7 @@ func (m *Machine) execDeleteRange(r *pb.DeleteRangeRequest, want bool) *pb.Delet
 		})
 	}
 	resp := &pb.DeleteRangeResponse{Deleted: int64(len(doomed))}
-	var deleted []*version
+	var deleted []*store.Version
 	for _, chain := range doomed {
 		if old := m.delete(chain); want && r.GetPrevKv() {
 			deleted = append(deleted, old)

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -13,36 +12,6 @@ import (
 
 	"github.com/detcd/detcd/statemachine/format"
 )
-
-func TestAuthor_SignatureIsReadAsWritten(t *testing.T) {
-	long := strings.Repeat("u", 300)
-	for _, c := range []struct {
-		a, want Author
-		bytes   int
-	}{
-		{Author{UnixMs: 1_766_000_000_120, Address: "10.1.2.3"}, Author{UnixMs: 1_766_000_000_000, Address: "10.1.2.3"}, 8},
-		{Author{UnixMs: 1000, User: "ann", Address: "::ffff:10.1.2.3"}, Author{UnixMs: 1000, User: "ann", Address: "10.1.2.3"}, 13},
-		{Author{UnixMs: 1999, Address: "2001:db8:1:2::/64"}, Author{UnixMs: 1000, Address: "2001:db8:1:2::/64"}, 14},
-		{Author{UnixMs: 1000, Address: "@", User: "é"}, Author{UnixMs: 1000, Address: "@", User: "é"}, 9},
-		{Author{UnixMs: -5}, Author{}, 6},
-		{Author{UnixMs: 1 << 62}, Author{UnixMs: (1<<32 - 1) * 1000}, 6},
-		{Author{User: long, Address: long}, Author{User: long[:64], Address: long[:64]}, 134},
-		{Author{User: "a\xff"}, Author{User: "a\uFFFD"}, 8},
-	} {
-		s := c.a.sign(nil)
-		data := s.append(nil)
-		d := decoder{b: append(data[:len(data):len(data)], "after"...)}
-		got := d.signature()
-		if by := got.author(); by == nil || *by != c.want || len(s.bytes) != c.bytes || got.plain != s.plain || string(d.b) != "after" {
-			t.Errorf("%+v is read as %+v, of %d bytes; want %+v of %d", c.a, by, len(s.bytes), c.want, c.bytes)
-		}
-		for cut := range data {
-			if d := (decoder{b: data[:cut]}); d.signature().bytes != nil || !d.failed {
-				t.Errorf("%+v: the first %d of %d bytes are taken for a signature", c.a, cut, len(data))
-			}
-		}
-	}
-}
 
 // signed applies a request as somebody's.
 func (g *grown) signed(r *pb.InternalRaftRequest, a Author) {
@@ -164,10 +133,7 @@ func TestCost_BytesOfAnAuthor(t *testing.T) {
 		for i := range keys {
 			g.signed(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: fmt.Appendf(nil, "/k/%06d", i), Value: make([]byte, 200+i%8)}}, a)
 		}
-		for _, b := range g.m.store.kept {
-			words += b.live
-		}
-		return words
+		return int(g.m.store.Stats().LiveBytes / 8)
 	}
 	without, with := measure(Author{}), measure(Author{UnixMs: 1_766_000_000_120, Address: "10.1.2.3"})
 	if with-without != keys {

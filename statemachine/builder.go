@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Builder makes a machine of the items of a walk: of a view's, or of what was read from a snapshot. It checks that each item fits to those before
@@ -67,90 +69,72 @@ func (b *Builder) addHead(h *head) error {
 }
 
 // addBase enters a version from before the compacted revision: the only one of its key so far.
-func (b *Builder) addBase(c change) error {
-	f, err := checkKeyValue(c.kv)
+func (b *Builder) addBase(c store.Change) error {
+	f, err := store.CheckKeyValue(c.KV)
 	if err != nil {
 		return err
 	}
 	m := b.m
-	if f.number == 0 || f.mod >= m.compacted || b.last != (Revision{}) || bytes.Compare(f.key, b.lastKey) <= 0 {
-		return fmt.Errorf("version %d.%d of the base is out of order", f.mod, c.sub)
+	if f.Number == 0 || f.Mod >= m.compacted || b.last != (Revision{}) || bytes.Compare(f.Key, b.lastKey) <= 0 {
+		return fmt.Errorf("version %d.%d of the base is out of order", f.Mod, c.Sub)
 	}
-	chain := m.store.newChain()
-	p, v := m.keep(chain, &f, c)
-	v.setChain(chain)
-	m.store.push(p, v, m.compacted)
-	b.lastKey = v.key()
+	chain := m.store.NewChain()
+	v := m.store.AddBase(chain, &f, c, m.compacted)
+	b.lastKey = v.Key()
 	m.live.Append(b.lastKey, chain)
-	m.bytes += v.bytes() + keyOverhead
-	m.content += v.hash()
-	m.attach(f.leased, f.key)
-	return m.writeOut()
-}
-
-// keep stores a change that will be the newest of a chain.
-func (m *Machine) keep(chain uint32, f *keyValueFields, c change) (p place, v *version) {
-	waits := m.store.awaitsBase(chain)
-	if c.outline == nil {
-		p, v = m.store.enter(chain, c.sub, c.signature, f, c.kv, waits != nil)
-	} else {
-		c.held.chain, c.held.main = chain, f.mod
-		m.store.values.lastNamed = max(m.store.values.lastNamed, c.held.piece.File)
-		p, v = m.store.enterOutline(m.store.formOf(chain, c.sub, c.signature), f, *c.outline, *c.held)
-	}
-	if waits != nil {
-		waits.base = v.outline().slot // nobody reads it yet
-	}
-	return p, v
+	m.bytes += versionBytes(v) + keyOverhead
+	m.content += v.Hash()
+	m.attach(f.Lease, f.Key)
+	return m.store.WriteOut()
 }
 
 // addEvent enters a change from the compacted revision on.
-func (b *Builder) addEvent(c change) error {
-	f, err := checkKeyValue(c.kv)
+func (b *Builder) addEvent(c store.Change) error {
+	f, err := store.CheckKeyValue(c.KV)
 	if err != nil {
 		return err
 	}
-	m, deletion := b.m, f.number == 0
-	at := Revision{Main: f.mod, Sub: int64(c.sub)}
-	if f.mod < m.compacted || f.mod > m.rev || at.Compare(b.last) <= 0 {
-		return fmt.Errorf("change %d.%d is out of order", f.mod, c.sub)
+	m, deletion := b.m, f.Number == 0
+	at := Revision{Main: f.Mod, Sub: int64(c.Sub)}
+	if f.Mod < m.compacted || f.Mod > m.rev || at.Compare(b.last) <= 0 {
+		return fmt.Errorf("change %d.%d is out of order", f.Mod, c.Sub)
 	}
 	b.last = at
-	chain, exists := m.live.Get(f.key)
+	chain, exists := m.live.Get(f.Key)
 	was := exists
 	switch {
 	case exists:
-		old := m.store.newest(chain)
-		m.content -= old.hash()
-		m.detach(old.fields().leased, f.key)
+		old := m.store.Newest(chain)
+		m.content -= old.Hash()
+		m.detach(old.Fields().Lease, old)
 	case !deletion:
-		if chain, was = m.dead.Delete(f.key); !was {
-			chain = m.store.newChain()
+		if chain, was = m.dead.Delete(f.Key); !was {
+			chain = m.store.NewChain()
 		}
-	case f.mod == m.compacted:
+	case f.Mod == m.compacted:
 		// What it deleted can't be read any more; the deletion itself can still be watched.
-		chain = m.store.newChain()
+		chain = m.store.NewChain()
 	default:
-		return fmt.Errorf("change %d.%d deletes a key that is not there", f.mod, c.sub)
+		return fmt.Errorf("change %d.%d deletes a key that is not there", f.Mod, c.Sub)
 	}
 	if !was {
 		m.bytes += keyOverhead
 	}
-	p, v := m.keep(chain, &f, c)
-	m.link(chain, p, v)
+	v := m.store.AddEvent(chain, &f, c, m.compacted)
+	m.bytes += versionBytes(v)
 	switch {
 	case deletion && exists:
-		m.bury(f.key, chain)
+		m.bury(f.Key, chain)
 	case deletion:
-		m.dead.Insert(f.key, chain)
+		m.dead.Insert(f.Key, chain)
 	default:
 		if !exists {
-			m.live.Insert(f.key, chain)
+			m.live.Insert(f.Key, chain)
 		}
-		m.content += v.hash()
-		m.attach(f.leased, f.key)
+		m.content += v.Hash()
+		m.attach(f.Lease, f.Key)
 	}
-	return m.writeOut()
+	return m.store.WriteOut()
 }
 
 func (b *Builder) addRow(item Item) error {

@@ -5,6 +5,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // compactPass is the removal of what one compaction made unreachable, in steps.
@@ -12,7 +13,6 @@ type compactPass struct {
 	running bool
 	target  int64 // revisions below are being removed
 	pos     int64 // the next event to look at
-	held    int64 // the first event still in the log
 	done    int64 // the target of the last finished pass; -1 at first
 }
 
@@ -38,7 +38,7 @@ func (m *Machine) compact(r *pb.CompactionRequest) (*pb.CompactionResponse, erro
 	}
 	markCompactionWithin.HitIf(m.pass.running)
 	m.compacted = r.GetRevision()
-	m.log.begin = m.log.find(m.compacted)
+	m.store.Log().BeginAt(m.compacted)
 	m.refillReserves()
 	return &pb.CompactionResponse{Header: m.header()}, nil
 }
@@ -52,28 +52,28 @@ var markViewHolds = mark.New("a view in use holds back what a compaction removes
 // What stays of a key: its versions from the compacted revision on, and the one that is visible at that revision. A deletion before the compacted
 // revision goes. A deletion exactly at it stays, because a watch may start there.
 func (m *Machine) CompactStep(budget int) (more bool) {
-	p := &m.pass
+	p, log := &m.pass, m.store.Log()
 	if !m.Compacting() {
 		return false // as in most turns
 	}
 	m.sweepViews()
-	m.store.release(m.pinned[0].number)
-	before, retired := m.bytes, len(m.store.retired)
-	defer func() { m.changed = m.changed || m.bytes != before || len(m.store.retired) != retired }()
-	if budget = m.store.evacuate(budget, m.views+1); !p.running && budget > 0 {
+	m.store.Release(m.pinned[0].number)
+	before, retired := m.bytes, len(m.store.Retired())
+	defer func() { m.changed = m.changed || m.bytes != before || len(m.store.Retired()) != retired }()
+	if budget = m.store.Evacuate(budget, m.views+1); !p.running && budget > 0 {
 		if p.target = m.removable(); p.target <= p.done {
 			markViewHolds.HitIf(p.done < m.compacted)
 			return false
 		}
-		p.pos, p.running = p.held, true
-		m.store.oldest.Store(p.target)
+		p.pos, p.running = log.Held(), true
+		m.store.BeginPass(p.target)
 	}
 	for ; budget > 0; budget-- {
-		if p.pos == m.log.end || m.log.at(p.pos).main() > p.target {
+		if p.pos == log.End() || log.At(p.pos).Main() > p.target {
 			p.running, p.done = false, p.target
-			return m.removable() > p.done || len(m.store.sparse) > 0
+			return m.removable() > p.done || m.store.Evacuating()
 		}
-		m.compactEvent(m.log.placeOf(p.pos))
+		m.compactEvent()
 		p.pos++
 	}
 	return true
@@ -81,7 +81,8 @@ func (m *Machine) CompactStep(budget int) (more bool) {
 
 // Compacting says whether something is left for CompactStep, be it now or once views in use are let go.
 func (m *Machine) Compacting() bool {
-	return m.pass.running || m.pass.done < m.compacted || len(m.store.sparse)+len(m.store.retired) > 0
+	return m.pass.running || m.pass.done < m.compacted || m.store.Evacuating() ||
+		len(m.store.Retired()) > 0
 }
 
 // CompactedTo is the revision below which everything has been removed; -1 at first.
@@ -97,54 +98,17 @@ func (m *Machine) removable() int64 {
 	return low
 }
 
-var markDeletionAtCompaction = mark.New("a compaction keeps a deletion, made at the very revision that it compacts to")
-
-// compactEvent deals with the event at the pass's place: the version at p. From the target on, it hides the version before it, which therefore goes. If it lies below
-// the target, nobody can ask for the event any more, and its place in the log goes too.
-func (m *Machine) compactEvent(p place) {
-	target, v := m.pass.target, m.store.version(p)
-	if before := v.before(); before > 0 {
-		v.setBefore(0, v.sinceLinks())
-		if old := m.store.version(before); old.main() < target {
-			m.drop(before, old) // its event was dropped before, so this was the last way to it
-		} else {
-			old.hide()
-		}
-	}
-	if v.main() == target {
-		markDeletionAtCompaction.HitIf(v.deleted())
-		return
-	}
-	m.log.drop(m.pass.pos)
-	m.store.unlogged(p)
-	m.pass.held++
-	switch {
-	case v.hidden():
-		m.drop(p, v)
-	case v.deleted():
-		m.removeDead(p, v)
+// compactEvent removes what the event at the pass's position has made unreachable.
+func (m *Machine) compactEvent() {
+	if gone := m.store.CompactEvent(m.pass.pos, m.pass.target, m.views+1, m.drop); gone != nil {
+		m.dead.Delete(gone)
+		m.treesChanged = true
+		m.bytes -= keyOverhead
 	}
 }
 
 // drop forgets a version to which nothing leads any more.
-func (m *Machine) drop(p place, v *version) {
-	m.bytes -= v.bytes()
+func (m *Machine) drop(v *store.Version) {
+	m.bytes -= versionBytes(v)
 	m.dropped++
-	m.store.drop(p, m.views+1)
-}
-
-var markDeadAgain = mark.New("a deleted key was created again before a compaction could remove it")
-
-// removeDead removes the key whose newest version is the deletion v, at p. If the key was created again since, v stays beneath its newer versions, until
-// a later pass.
-func (m *Machine) removeDead(p place, v *version) {
-	if m.store.newestAt(v.chain()) != p {
-		markDeadAgain.Hit()
-		return
-	}
-	m.dead.Delete(v.key())
-	m.treesChanged = true
-	m.bytes -= keyOverhead
-	m.store.retireChain(v.chain(), m.views+1)
-	m.drop(p, v)
 }

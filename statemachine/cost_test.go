@@ -41,7 +41,7 @@ func TestCost_BytesOfAKey(t *testing.T) {
 	g.compact(g.m.Revision())
 	g.settle(10_000)
 	left := (heapBytes() - before) / keys
-	encoded := int64(g.m.store.newest(1).kvSize())
+	encoded := int64(g.m.store.Newest(1).Size())
 	t.Logf("%d bytes encoded; %d a key, %d with two revisions, %d compacted", encoded, one, two, left)
 	if one > encoded+50 || two-one > encoded+35 || left > encoded*5/4+50 {
 		t.Errorf("a key takes %d bytes, one with two revisions %d, and compacted again %d; encoded it has %d", one, two, left, encoded)

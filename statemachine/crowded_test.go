@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -17,7 +18,7 @@ type memoryFiles struct {
 
 func (f *memoryFiles) ReadPiece(at Piece, _ int, _ func() ([]byte, error)) ([]byte, error) {
 	if f.reads++; f.lost {
-		return nil, errOtherValue
+		return nil, errors.New("the file is lost")
 	}
 	return f.kvs[at.Offset], nil
 }
@@ -45,8 +46,8 @@ func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 	for i := range keys {
 		g.put(fmt.Sprint("/k/", i), value)
 	}
-	if words := g.m.store.words * 8; words < 512<<10 || words > 1100<<10 {
-		t.Errorf("the blocks take %d KiB, and may take 512 before small values leave", words>>10)
+	if kept := g.m.store.Stats().BlockBytes; kept < 512<<10 || kept > 1100<<10 {
+		t.Errorf("the blocks take %d KiB, and may take 512 before small values leave", kept>>10)
 	}
 	files.writeOut(g.m)
 	for i := range 10 { // tiny ones stay
@@ -55,12 +56,12 @@ func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 	if out := g.m.ValuesInMemory(); out != 0 {
 		t.Errorf("%d bytes of tiny values lie outside", out)
 	}
-	before := g.m.store.words
+	before := g.m.store.Stats().BlockBytes
 	g.compact(g.m.Revision())
 	g.settle(100)
 	files.writeOut(g.m)
-	if words := g.m.store.words; words*8 > 560<<10 || words >= before {
-		t.Errorf("after a compaction the blocks take %d KiB, before it %d", words*8>>10, before*8>>10)
+	if kept := g.m.store.Stats().BlockBytes; kept > 560<<10 || kept >= before {
+		t.Errorf("after a compaction the blocks take %d KiB, before it %d", kept>>10, before>>10)
 	}
 	v := g.m.Published()
 	if v.ScanStateHash() != v.StateHash() || v.Keys() != keys+10 {
@@ -68,7 +69,7 @@ func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 	}
 	for i := range keys {
 		chain, _ := g.m.live.Get([]byte(fmt.Sprint("/k/", i)))
-		kv, err := g.m.store.keyValue(g.m.store.newest(chain))
+		kv, err := g.m.store.KeyValue(g.m.store.Newest(chain))
 		if err != nil || string(kv.GetValue()) != value {
 			t.Fatalf("key %d has %q: %v", i, kv.GetValue(), err)
 		}

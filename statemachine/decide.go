@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // decider answers what a request's effect depends on: whether a compare holds, and which value a put
@@ -35,14 +36,14 @@ func (d *decider) holdAll(cs []*pb.Compare) (holds bool, unknown error) {
 // at a version whose numbers are all zero; a compare of values fails then.
 func (d *decider) holds(c *pb.Compare) (holds bool, unknown error) {
 	found, fails := false, false
-	d.each(newSpan(c.GetKey(), c.GetRangeEnd()), func(v *version) bool {
+	d.each(newSpan(c.GetKey(), c.GetRangeEnd()), func(v *store.Version) bool {
 		passes, err := d.passes(c, v)
 		found, fails, unknown = true, !passes && err == nil, cmp.Or(unknown, err)
 		return !fails
 	})
 	switch {
 	case !found:
-		return c.GetTarget() != pb.Compare_VALUE && passes(c, keyValueFields{}), nil
+		return c.GetTarget() != pb.Compare_VALUE && passes(c, store.KeyValue{}), nil
 	case fails:
 		return false, nil
 	}
@@ -51,14 +52,14 @@ func (d *decider) holds(c *pb.Compare) (holds bool, unknown error) {
 
 var markByFindings = mark.New("a compare of a long value is decided by what the proposer has found")
 
-func (d *decider) passes(c *pb.Compare, v *version) (bool, error) {
+func (d *decider) passes(c *pb.Compare, v *store.Version) (bool, error) {
 	if c.GetTarget() != pb.Compare_VALUE {
-		return passes(c, v.fields()), nil
+		return passes(c, v.Fields()), nil
 	}
-	if isEquality(c) && v.valueSize() != len(c.GetValue()) {
+	if isEquality(c) && v.ValueSize() != len(c.GetValue()) {
 		return c.GetResult() == pb.Compare_NOT_EQUAL, nil
 	}
-	if f := d.findings; d.mayNotRead(v) && v.main() <= f.revision {
+	if f := d.findings; d.mayNotRead(v) && v.Main() <= f.revision {
 		failing := f.failing[c]
 		fails := slices.ContainsFunc(failing, func(n versionName) bool { return n.is(v) })
 		if fails || len(failing) < failingMost {
@@ -67,28 +68,28 @@ func (d *decider) passes(c *pb.Compare, v *version) (bool, error) {
 		}
 	}
 	value, err := d.value(v)
-	return err == nil && passes(c, keyValueFields{value: value}), err
+	return err == nil && passes(c, store.KeyValue{Value: value}), err
 }
 
 // mayNotRead says whether a version's value is long, in a request with findings. What the running
 // request has written itself is in memory.
-func (d *decider) mayNotRead(v *version) bool {
-	return d.findings != nil && v.valueSize() >= d.findings.long && v.main() <= d.rev
+func (d *decider) mayNotRead(v *store.Version) bool {
+	return d.findings != nil && v.ValueSize() >= d.findings.long && v.Main() <= d.rev
 }
 
 var markByCopy = mark.New("a request is decided by the copy of a contested key's value")
 
 // value returns a version's value.
-func (d *decider) value(v *version) ([]byte, error) {
+func (d *decider) value(v *store.Version) ([]byte, error) {
 	if !d.mayNotRead(v) {
-		return d.store.value(v)
+		return d.store.Value(v)
 	}
 	for _, kept := range d.findings.kept {
 		if kept.is(v) {
 			return kept.value, nil
 		}
 	}
-	if c, ok := d.contested.get(contest{key: string(v.key())}); ok && c.main == v.main() {
+	if c, ok := d.contested.get(contest{key: string(v.Key())}); ok && c.main == v.Main() {
 		markByCopy.Hit()
 		return c.value, nil
 	}
@@ -97,19 +98,19 @@ func (d *decider) value(v *version) ([]byte, error) {
 
 // passes compares one version. If target_union is of another kind than the target, it counts as zero. With an unknown target, all are equal. With an
 // unknown result, every comparison passes. So does etcd.
-func passes(c *pb.Compare, f keyValueFields) bool {
+func passes(c *pb.Compare, f store.KeyValue) bool {
 	var result int
 	switch c.GetTarget() {
 	case pb.Compare_VALUE:
-		result = bytes.Compare(f.value, c.GetValue())
+		result = bytes.Compare(f.Value, c.GetValue())
 	case pb.Compare_CREATE:
-		result = cmp.Compare(f.create, c.GetCreateRevision())
+		result = cmp.Compare(f.Create, c.GetCreateRevision())
 	case pb.Compare_MOD:
-		result = cmp.Compare(f.mod, c.GetModRevision())
+		result = cmp.Compare(f.Mod, c.GetModRevision())
 	case pb.Compare_VERSION:
-		result = cmp.Compare(f.number, c.GetVersion())
+		result = cmp.Compare(f.Number, c.GetVersion())
 	case pb.Compare_LEASE:
-		result = cmp.Compare(f.leased, c.GetLease())
+		result = cmp.Compare(f.Lease, c.GetLease())
 	}
 	switch c.GetResult() {
 	case pb.Compare_EQUAL:

@@ -6,6 +6,7 @@
 // randomness, no order of a map. Two machines that applied the same entries have the same StateHash and write the same snapshot.
 //
 // Others do the rest:
+//   - statemachine/store keeps the versions of keys, and knows where their values lie;
 //   - node sees to agreement and durability, and proposes the alarm of a full store;
 //   - node/call calls the Check functions here before it proposes: they need no state;
 //   - node/lessor knows when a lease ends, and node proposes a LeaseRevoke then;

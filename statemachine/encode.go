@@ -76,16 +76,6 @@ func (d *decoder) uint64() uint64 {
 	return v
 }
 
-func (d *decoder) uint32() uint32 {
-	if len(d.b) < 4 {
-		d.fail()
-		return 0
-	}
-	v := binary.LittleEndian.Uint32(d.b)
-	d.b = d.b[4:]
-	return v
-}
-
 func (d *decoder) byte() byte {
 	if len(d.b) == 0 {
 		d.fail()

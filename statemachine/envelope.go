@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // Envelope is all that is ever proposed: the payload of a log entry, or of a change of raft's configuration. It says whose proposal it is, so
@@ -226,7 +227,7 @@ func (e *Envelope) sizeAtMost() int {
 // RequestSize is proto.Size, which takes long for a message of so many fields.
 func RequestSize(r *pb.InternalRaftRequest) int {
 	if isPlainPut(r) {
-		return sizeIntField(int64(r.ID)) + sizeMessageField(sizeOfPut(r.Put))
+		return pbfield.IntSize(int64(r.ID)) + sizeMessageField(sizeOfPut(r.Put))
 	}
 	if u, is := fieldsOfUpdate(r); is {
 		txn, _, _, _ := u.sizes()

@@ -5,16 +5,17 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Event is one change of one key, as the event log holds it. The zero Event is none.
 type Event struct {
-	v         *version
-	store     *store
+	v         *store.Version
+	store     *store.Store
 	compacted int64
 	brought   *broughtKVs // nil for most: streams hold very many events
 	// loadedPrev is prev as Load has found it. At the next look its value may have left the memory.
-	loadedPrev *version
+	loadedPrev *store.Version
 }
 
 // broughtKVs are an event's two key-values, as far as they lie outside of the blocks and Load has brought
@@ -22,8 +23,8 @@ type Event struct {
 type broughtKVs struct{ kv, before []byte }
 
 // bring keeps a key-value that lies outside.
-func (e *Event) bring(v *version, keep func(*broughtKVs, []byte)) error {
-	kv, err := e.store.whole(v)
+func (e *Event) bring(v *store.Version, keep func(*broughtKVs, []byte)) error {
+	kv, err := e.store.Whole(v)
 	if err == nil {
 		if e.brought == nil {
 			e.brought = &broughtKVs{}
@@ -36,16 +37,16 @@ func (e *Event) bring(v *version, keep func(*broughtKVs, []byte)) error {
 // EventIterator walks a view's events in revision order.
 type EventIterator struct {
 	view     *View
-	found    []*version // those to walk; nil: the log, from pos to end
+	found    []*store.Version // those to walk; nil: the log, from pos to end
 	pos, end int64
 	vain     int // see Vain
 }
 
-func (it *EventIterator) at(pos int64) *version {
+func (it *EventIterator) at(pos int64) *store.Version {
 	if it.found != nil {
 		return it.found[pos]
 	}
-	return it.view.log.at(pos)
+	return it.view.log.At(pos)
 }
 
 // Events starts at the first change at or after main revision from, which may lie in the future: then there are none.
@@ -54,13 +55,13 @@ func (v *View) Events(from int64) (EventIterator, error) {
 	if from < v.keys.compacted {
 		return EventIterator{}, rpctypes.ErrGRPCCompacted
 	}
-	return EventIterator{view: v, pos: v.log.find(from), end: v.log.end}, nil
+	return EventIterator{view: v, pos: v.log.Find(from), end: v.log.End()}, nil
 }
 
 // Changes is Events of all that was applied so far, published or not. The iterator is good until the machine is changed again, and only for the
 // goroutine that calls the machine.
 func (m *Machine) Changes(from int64) (EventIterator, error) {
-	v := &View{keys: m.reader(), log: m.log}
+	v := &View{keys: m.reader(), log: *m.store.Log()}
 	return v.Events(from)
 }
 
@@ -81,26 +82,26 @@ func (it *EventIterator) Remaining() int64 { return it.end - it.pos }
 func (it *EventIterator) Vain() int { return it.vain }
 
 // Revision is the change's place in the order of all.
-func (e Event) Revision() Revision { return e.v.revision() }
+func (e Event) Revision() Revision { return e.v.Revision() }
 
 // Key is the key that changed.
-func (e Event) Key() []byte { return e.v.key() }
+func (e Event) Key() []byte { return e.v.Key() }
 
 // Author is who has made the change; nil: nobody has noted it.
-func (e Event) Author() *Author { return e.v.signature().author() }
+func (e Event) Author() *Author { return e.v.Signature().Author() }
 
 // Deleted says that the change removed the key.
-func (e Event) Deleted() bool { return e.v.deleted() }
+func (e Event) Deleted() bool { return e.v.Deleted() }
 
 // Created says that the change made the key.
-func (e Event) Created() bool { return e.v.fields().number == 1 }
+func (e Event) Created() bool { return e.v.Fields().Number == 1 }
 
 // Sizes are those of EncodedKV and, with prevKV, of EncodedPrevKV, in bytes. They need no Load.
 func (e Event) Sizes(prevKV bool) (kv, prev int) {
-	kv = e.v.wholeSize()
+	kv = e.v.Size()
 	if prevKV { // to look for it takes longer than all else
 		if old := e.prev(); old != nil {
-			prev = old.wholeSize()
+			prev = old.Size()
 		}
 	}
 	return kv, prev
@@ -110,7 +111,7 @@ func (e Event) Sizes(prevKV bool) (kv, prev int) {
 // that the event is of must still be pinned, and the methods that return values need this call
 // before. It may wait for the disk; its error is a ValueError.
 func (e *Event) Load(prevKV bool) (err error) {
-	if e.v.outline() != nil {
+	if e.v.Outside() {
 		if err = e.bring(e.v, func(b *broughtKVs, kv []byte) { b.kv = kv }); err != nil {
 			return err
 		}
@@ -119,7 +120,7 @@ func (e *Event) Load(prevKV bool) (err error) {
 		return nil
 	}
 	e.loadedPrev = e.prev()
-	if old := e.loadedPrev; old != nil && old.outline() != nil {
+	if old := e.loadedPrev; old != nil && old.Outside() {
 		err = e.bring(old, func(b *broughtKVs, kv []byte) { b.before = kv })
 	}
 	return err
@@ -134,8 +135,8 @@ func (e *Event) Unload() {
 
 // EncodedKV is the event's kv, an encoded mvccpb.KeyValue; of a deletion the key and mod_revision only.
 func (e Event) EncodedKV() []byte {
-	if e.v.outline() == nil {
-		return e.v.kv()
+	if !e.v.Outside() {
+		return e.v.KV()
 	}
 	return e.brought.have().kv
 }
@@ -150,8 +151,8 @@ func (b *broughtKVs) have() *broughtKVs {
 
 // KeyValue is the event's kv.
 func (e Event) KeyValue() *mvccpb.KeyValue {
-	f := readKeyValue(e.EncodedKV())
-	return f.message()
+	f := store.ReadKeyValue(e.EncodedKV())
+	return f.Message()
 }
 
 var markPrevWithin = mark.Rare("an event's previous value is asked for, and its transaction has changed the key twice")
@@ -159,20 +160,20 @@ var markPrevWithin = mark.Rare("an event's previous value is asked for, and its 
 // prev is the key's version at the revision before the event's. What another change of the same transaction made does not count. There is none for
 // an event that creates the key, even if the same transaction deleted it before. There is none if that revision is compacted, even if
 // the version is still in memory.
-func (e Event) prev() *version {
+func (e Event) prev() *store.Version {
 	if e.loadedPrev != nil {
 		return e.loadedPrev
 	}
-	main := e.v.main()
+	main := e.v.Main()
 	if main <= e.compacted || e.Created() {
 		return nil
 	}
-	old := e.store.before(e.v)
-	for old != nil && old.main() == main {
+	old := e.store.Before(e.v)
+	for old != nil && old.Main() == main {
 		markPrevWithin.Hit()
-		old = e.store.before(old)
+		old = e.store.Before(old)
 	}
-	if old == nil || old.deleted() {
+	if old == nil || old.Deleted() {
 		return nil
 	}
 	return old
@@ -183,8 +184,8 @@ func (e Event) EncodedPrevKV() []byte {
 	switch old := e.prev(); {
 	case old == nil:
 		return nil
-	case old.outline() == nil:
-		return old.kv()
+	case !old.Outside():
+		return old.KV()
 	}
 	return e.brought.have().before
 }
@@ -195,6 +196,6 @@ func (e Event) PrevKV() *mvccpb.KeyValue {
 	if old == nil {
 		return nil
 	}
-	f := readKeyValue(old)
-	return f.message()
+	f := store.ReadKeyValue(old)
+	return f.Message()
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/keytree"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // seekCost is how many events of the log can be looked at for the price of one look at a key or a version. Keys lie far apart in memory, and what is
@@ -44,18 +45,18 @@ func (v *View) EventsIn(key, rangeEnd []byte, from, until int64, l SeekLimits) (
 
 // changesIn gathers the changes of the keys in s at revisions in [from, until], in their order. looks is how many keys and versions it has looked
 // at. If that would be more than budget, it gives up and returns false.
-func (rd *reader) changesIn(s span, from, until int64, budget int) (found []*version, looks int, ok bool) {
+func (rd *reader) changesIn(s span, from, until int64, budget int) (found []*store.Version, looks int, ok bool) {
 	most := budget
 	if !s.point && count(rd.live, s)+count(rd.dead, s) > budget {
 		return nil, 1, false
 	}
 	changes := func(chain uint32) bool {
 		budget--
-		for ver := rd.store.newest(chain); ver != nil && ver.main() >= from; ver = rd.store.before(ver) {
+		for ver := rd.store.Newest(chain); ver != nil && ver.Main() >= from; ver = rd.store.Before(ver) {
 			if budget--; budget < 0 {
 				return false
 			}
-			if ver.main() <= until {
+			if ver.Main() <= until {
 				found = append(found, ver)
 			}
 		}
@@ -68,11 +69,11 @@ func (rd *reader) changesIn(s span, from, until int64, budget int) (found []*ver
 			}
 			continue
 		}
-		ascend(t, s.from, func(chain uint32) bool { return !s.past(rd.store.keyOf(chain)) && changes(chain) })
+		ascend(t, s.from, func(chain uint32) bool { return !s.past(rd.store.KeyOf(chain)) && changes(chain) })
 		if budget < 0 {
 			return nil, most, false
 		}
 	}
-	slices.SortFunc(found, func(a, b *version) int { return a.revision().Compare(b.revision()) })
+	slices.SortFunc(found, func(a, b *store.Version) int { return a.Revision().Compare(b.Revision()) })
 	return found, most - budget, true
 }

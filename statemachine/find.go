@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Pattern is what keys are searched for.
@@ -140,11 +142,11 @@ func (v *View) Find(a Access, q *FindQuery, goOn GoOn) (f Findings) {
 }
 
 // found is false for a deleted key of which nothing can be read any more.
-func (v *View) found(newest *version) (Found, bool) {
-	ver, main, deletion := v.keys.store.asOf(newest, v.rev)
-	f := ver.fields()
+func (v *View) found(newest *store.Version) (Found, bool) {
+	ver, main, deletion := v.keys.store.AsOf(newest, v.rev)
+	f := ver.Fields()
 	if deletion {
-		return Found{Key: f.key, Mod: main, Deleted: true}, main > v.compacted
+		return Found{Key: f.Key, Mod: main, Deleted: true}, main > v.compacted
 	}
-	return Found{Key: f.key, Create: f.create, Mod: main, Number: f.number, Bytes: ver.bytes() + keyOverhead}, true
+	return Found{Key: f.Key, Create: f.Create, Mod: main, Number: f.Number, Bytes: versionBytes(ver) + keyOverhead}, true
 }

@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // What a request does may depend on stored values: it compares them, or a put keeps one. A long
@@ -56,7 +58,9 @@ type versionName struct {
 	main       int64
 }
 
-func (n versionName) is(v *version) bool { return n.main == v.main() && bytes.Equal(n.key, v.key()) }
+func (n versionName) is(v *store.Version) bool {
+	return n.main == v.Main() && bytes.Equal(n.key, v.Key())
+}
 
 // dependency is where a request depends on values: a compare of them, or a put that keeps one.
 type dependency struct {
@@ -104,12 +108,12 @@ func isEquality(c *pb.Compare) bool {
 // whether that may wait for the disk or take long.
 func (m *Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
 	dependencies(r, func(d dependency) {
-		if !d.onLong(m.store.longFrom()) {
+		if !d.onLong(longFrom(m.store)) {
 			return
 		}
 		rd := m.reader()
 		v := rd.get(d.key, rd.rev)
-		needs, slow = true, slow || len(d.end) > 0 || v != nil && !m.store.inMemory(v)
+		needs, slow = true, slow || len(d.end) > 0 || v != nil && !m.store.InMemory(v)
 	})
 	return needs, slow
 }
@@ -141,7 +145,7 @@ func (v *View) WithFindings(r *pb.InternalRaftRequest) (*pb.InternalRaftRequest,
 // Damage returns the values that can't be read, and that requests without findings may depend on.
 // Apply would read them on the spot, when it is too late to wait for another member's copy.
 func (m *Machine) Damage(e *Envelope) (all []*ValueError) {
-	if m.store.values.absent == 0 {
+	if m.store.AllInMemory() {
 		return nil
 	}
 	for _, r := range e.Requests {
@@ -168,7 +172,7 @@ type finder struct {
 
 // find returns the encoded findings of a request.
 func (rd *reader) find(r *pb.InternalRaftRequest) (encoded []byte, damage []*ValueError) {
-	f := finder{decider: decider{reader: *rd}, long: rd.store.longFrom(), keptKeys: map[string]bool{}}
+	f := finder{decider: decider{reader: *rd}, long: longFrom(rd.store), keptKeys: map[string]bool{}}
 	dependencies(r, func(d dependency) {
 		if d.compare != nil {
 			f.compare(d)
@@ -189,7 +193,7 @@ func (f *finder) compare(d dependency) {
 	var failing []byte
 	count := 0
 	if d.onLong(f.long) {
-		f.each(newSpan(d.key, d.end), func(v *version) bool {
+		f.each(newSpan(d.key, d.end), func(v *store.Version) bool {
 			passes, err := f.passes(d.compare, v)
 			if f.read(err) && !passes {
 				failing, count = appendVersionName(failing, v), count+1
@@ -202,11 +206,11 @@ func (f *finder) compare(d dependency) {
 
 func (f *finder) keep(key []byte) {
 	v := f.get(key, f.rev)
-	if v == nil || v.valueSize() < f.long || f.keptKeys[string(key)] {
+	if v == nil || v.ValueSize() < f.long || f.keptKeys[string(key)] {
 		return
 	}
 	f.keptKeys[string(key)] = true
-	value, err := f.store.value(v)
+	value, err := f.store.Value(v)
 	if f.read(err) && len(f.kept) <= findingsBytesMost {
 		f.kept = appendString(appendVersionName(f.kept, v), value)
 	}
@@ -220,8 +224,8 @@ func (f *finder) read(err error) bool {
 	return err == nil
 }
 
-func appendVersionName(b []byte, v *version) []byte {
-	return binary.AppendUvarint(appendString(b, v.key()), uint64(v.main()))
+func appendVersionName(b []byte, v *store.Version) []byte {
+	return binary.AppendUvarint(appendString(b, v.Key()), uint64(v.Main()))
 }
 
 func (d *decoder) versionName() versionName {
@@ -258,3 +262,6 @@ func findingsOf(r *pb.InternalRaftRequest) (*findings, error) {
 	}
 	return f, nil
 }
+
+// longFrom is the size in bytes from which on this member calls a value long.
+func longFrom(s *store.Store) int { return cmp.Or(s.LongFrom(), noneLong) }

@@ -110,7 +110,7 @@ func TestContested_ASecondTryCounts(t *testing.T) {
 			t.Errorf("%v, error %v, after %d reads", result.Response, result.Err, reads)
 		}
 		rd := g.m.reader()
-		if value, _ := g.m.store.value(rd.get([]byte("k"), rd.rev)); string(value) != "third value" {
+		if value, _ := g.m.store.Value(rd.get([]byte("k"), rd.rev)); string(value) != "third value" {
 			t.Errorf("k is %q", value)
 		}
 		for range 2 * contestLeast {

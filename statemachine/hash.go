@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // The state hash is a sum over all items of the state, so that a change costs only the items it touches. A key counts by its version at the head, a
@@ -36,8 +38,8 @@ func (v *View) ScanStateHash() uint64 {
 	for item, ok := walk.Next(); ok; item, ok = walk.Next() {
 		if item.row != nil {
 			content += xxhash.Sum64(item.row)
-		} else if kv := item.change.kv; kv != nil && v.isNewest(item.change) {
-			whole, _ := v.keys.store.changed(item.change) // without it the hash is another one
+		} else if kv := item.change.KV; kv != nil && v.isNewest(item.change) {
+			whole, _ := v.keys.store.WholeOf(item.change) // without it the hash is another one
 			content += xxhash.Sum64(whole)
 		}
 	}
@@ -45,10 +47,10 @@ func (v *View) ScanStateHash() uint64 {
 }
 
 // isNewest says whether a change has made what its key is at the head.
-func (v *View) isNewest(c change) bool {
-	f := readKeyValue(c.kv)
-	newest := v.keys.get(f.key, v.rev)
-	return newest != nil && newest.revision() == Revision{f.mod, int64(c.sub)}
+func (v *View) isNewest(c store.Change) bool {
+	f := store.ReadKeyValue(c.KV)
+	newest := v.keys.get(f.Key, v.rev)
+	return newest != nil && newest.Revision() == Revision{Main: f.Mod, Sub: int64(c.Sub)}
 }
 
 // ScanHistoryHash hashes every version that can be read at any revision from the compacted one on, more than HashKV looks at: what a test compares
@@ -58,14 +60,14 @@ func (v *View) ScanHistoryHash() (uint64, error) {
 	var buf []byte
 	walk := v.Walk()
 	for item, ok := walk.Next(); ok; item, ok = walk.Next() {
-		if c := item.change; c.kv != nil {
-			kv, err := v.keys.store.changed(c)
+		if c := item.change; c.KV != nil {
+			kv, err := v.keys.store.WholeOf(c)
 			if err != nil {
 				return 0, err
 			}
 			buf = binary.AppendUvarint(buf[:0], uint64(len(kv)))
-			buf = append(binary.AppendUvarint(buf, uint64(c.sub)), kv...)
-			buf = append(buf, c.signature.bytes...)
+			buf = append(binary.AppendUvarint(buf, uint64(c.Sub)), kv...)
+			buf = append(buf, c.Signature.Bytes()...)
 			_, _ = digest.Write(buf) // never fails
 		}
 	}

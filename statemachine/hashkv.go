@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"slices"
+
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // HashKV is etcd's hash of the keys at revision rev (0: the head), with their changes since the compacted revision. It is equal on members that have
@@ -25,33 +27,33 @@ func (v *View) HashKV(rev int64) (hash uint32, compactRevision int64, err error)
 	for _, ver := range v.keptAt(rev) {
 		h.add(ver)
 	}
-	for pos := v.log.find(v.keys.compacted + 1); pos < v.log.end && v.log.at(pos).main() <= rev; pos++ {
-		h.add(v.log.at(pos))
+	for pos := v.log.Find(v.keys.compacted + 1); pos < v.log.End() && v.log.At(pos).Main() <= rev; pos++ {
+		h.add(v.log.At(pos))
 	}
 	return h.crc, v.keys.compacted, nil
 }
 
 // keptAt returns the versions up to the compacted revision that a read at rev sees, in the order of revisions. If such a read sees no key at
 // all, they are those that a read at the compacted revision sees, as in etcd.
-func (v *View) keptAt(rev int64) (kept []*version) {
+func (v *View) keptAt(rev int64) (kept []*store.Version) {
 	if v.keys.compacted < 0 {
 		return nil
 	}
 	compacted, seen := v.keys.compacted, false
-	v.keys.visit(span{open: true}, rev, func(ver *version) bool {
+	v.keys.visit(span{open: true}, rev, func(ver *store.Version) bool {
 		seen = true
-		if ver.main() <= compacted {
+		if ver.Main() <= compacted {
 			kept = append(kept, ver)
 		}
 		return true
 	})
 	if !seen {
-		v.keys.visit(span{open: true}, compacted, func(ver *version) bool {
+		v.keys.visit(span{open: true}, compacted, func(ver *store.Version) bool {
 			kept = append(kept, ver)
 			return true
 		})
 	}
-	slices.SortFunc(kept, func(a, b *version) int { return a.revision().Compare(b.revision()) })
+	slices.SortFunc(kept, func(a, b *store.Version) int { return a.Revision().Compare(b.Revision()) })
 	return kept
 }
 
@@ -65,19 +67,15 @@ type rowHash struct {
 
 // add hashes one row. The row's key is the revision: two numbers, and a mark if the row is a deletion. Of a deletion etcd stores only the key that was
 // deleted.
-func (h *rowHash) add(ver *version) {
-	b := binary.BigEndian.AppendUint64(h.buf[:0], uint64(ver.main()))
-	b = binary.BigEndian.AppendUint64(append(b, '_'), uint64(ver.number()))
-	if o := ver.outline(); o != nil {
-		h.crc = crcOfBoth(crc32.Update(h.crc, castagnoli, b), o.crc, int(o.size))
-		h.buf = b
-		return
+func (h *rowHash) add(ver *store.Version) {
+	b := binary.BigEndian.AppendUint64(h.buf[:0], uint64(ver.Main()))
+	b = binary.BigEndian.AppendUint64(append(b, '_'), uint64(ver.Sub()))
+	if ver.Deleted() {
+		row := store.KeyValue{Key: ver.Key()}
+		b = row.Append(append(b, 't'))
+		h.crc = crc32.Update(h.crc, castagnoli, b)
+	} else {
+		h.crc = ver.UpdateCRC(crc32.Update(h.crc, castagnoli, b))
 	}
-	value := ver.kv()
-	if ver.deleted() {
-		b = appendBytesField(append(b, 't'), keyTag, ver.key())
-		value = nil
-	}
-	h.crc = crc32.Update(crc32.Update(h.crc, castagnoli, b), castagnoli, value)
 	h.buf = b
 }

@@ -4,6 +4,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Past is one version of a key, or its deletion.
@@ -33,26 +34,26 @@ var markPastCut = mark.New("the history of a key is told in parts")
 // disk; its error is a ValueError.
 func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
 	size := 0
-	for ver := v.keys.lastBefore(q.Key, q.Before); ver != nil; ver = v.keys.store.before(ver) {
-		f := ver.fields()
-		atCompacted := f.mod <= v.compacted
-		if atCompacted && f.number == 0 { // members forget it at different times
+	for ver := v.keys.lastBefore(q.Key, q.Before); ver != nil; ver = v.keys.store.Before(ver) {
+		f := ver.Fields()
+		atCompacted := f.Mod <= v.compacted
+		if atCompacted && f.Number == 0 { // members forget it at different times
 			break
 		}
 		if q.KeysOnly {
-			f.value = nil
-			size += f.size()
+			f.Value = nil
+			size += f.Size()
 		} else {
-			size += ver.wholeSize()
+			size += ver.Size()
 		}
 		size += versionOverhead
-		if n := len(found); n > 0 && (n >= q.Most || size > q.Bytes) && f.mod != found[n-1].ModRevision {
+		if n := len(found); n > 0 && (n >= q.Most || size > q.Bytes) && f.Mod != found[n-1].ModRevision {
 			markPastCut.Hit()
 			return found, true, nil
 		}
-		one := Past{KeyValue: f.message(), Deleted: f.number == 0, Author: ver.signature().author()}
-		if !q.KeysOnly && ver.outline() != nil {
-			if one.KeyValue, err = v.keys.store.keyValue(ver); err != nil {
+		one := Past{KeyValue: f.Message(), Deleted: f.Number == 0, Author: ver.Signature().Author()}
+		if !q.KeysOnly && ver.Outside() {
+			if one.KeyValue, err = v.keys.store.KeyValue(ver); err != nil {
 				return nil, false, err
 			}
 		}
@@ -65,7 +66,7 @@ func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
 
 // lastBefore returns the newest version of a key that was made before a revision (0: any) and can still
 // be read, be it a deletion; nil if there is none.
-func (rd *reader) lastBefore(key []byte, before int64) *version {
+func (rd *reader) lastBefore(key []byte, before int64) *store.Version {
 	chain, ok := rd.live.Get(key)
 	if !ok {
 		if chain, ok = rd.dead.Get(key); !ok {
@@ -77,11 +78,11 @@ func (rd *reader) lastBefore(key []byte, before int64) *version {
 	}
 	// No way leads to what was made before the one that is visible at the compacted revision.
 	from := max(before-1, rd.compacted)
-	ver := rd.store.newest(chain)
-	for ver != nil && ver.main() > from {
-		ver = rd.store.towards(ver, from)
+	ver := rd.store.Newest(chain)
+	for ver != nil && ver.Main() > from {
+		ver = rd.store.Towards(ver, from)
 	}
-	if ver == nil || ver.main() >= before {
+	if ver == nil || ver.Main() >= before {
 		return nil
 	}
 	return ver

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Imported is what a state has beside its keys, as another software has kept it. Keys and their history follow with Importer.Add.
@@ -100,28 +101,28 @@ func (im *Importer) Add(s Stored) error {
 
 // Unwritable says whether the error of an Importer is that of Outside.Write. Then nothing is wrong
 // with what was read.
-func Unwritable(err error) bool { return errors.As(err, new(*writeError)) }
+func Unwritable(err error) bool { return errors.As(err, new(*store.WriteError)) }
 
 // change checks what is stored. It shares the bytes.
-func (s *Stored) change() (change, error) {
-	if s.Sub < 0 || s.Sub >= numbersMost || s.Main < 1 {
-		return change{}, fmt.Errorf("%d.%d is no revision", s.Main, s.Sub)
+func (s *Stored) change() (store.Change, error) {
+	if s.Sub < 0 || s.Sub >= store.SubsMost || s.Main < 1 {
+		return store.Change{}, fmt.Errorf("%d.%d is no revision", s.Main, s.Sub)
 	}
 	if s.KeyValue == nil {
 		if len(s.Key) == 0 {
-			return change{}, fmt.Errorf("revision %d.%d deletes nothing", s.Main, s.Sub)
+			return store.Change{}, fmt.Errorf("revision %d.%d deletes nothing", s.Main, s.Sub)
 		}
-		f := keyValueFields{key: s.Key, mod: s.Main}
-		return change{kv: f.append(nil), sub: int32(s.Sub)}, nil
+		f := store.KeyValue{Key: s.Key, Mod: s.Main}
+		return store.Change{KV: f.Append(nil), Sub: int32(s.Sub)}, nil
 	}
-	f, err := checkKeyValue(s.KeyValue)
+	f, err := store.CheckKeyValue(s.KeyValue)
 	if err != nil {
-		return change{}, fmt.Errorf("revision %d.%d: %w", s.Main, s.Sub, err)
+		return store.Change{}, fmt.Errorf("revision %d.%d: %w", s.Main, s.Sub, err)
 	}
-	if f.mod != s.Main || f.number == 0 {
-		return change{}, fmt.Errorf("revision %d.%d has a key-value that says revision %d, version %d", s.Main, s.Sub, f.mod, f.number)
+	if f.Mod != s.Main || f.Number == 0 {
+		return store.Change{}, fmt.Errorf("revision %d.%d has a key-value that says revision %d, version %d", s.Main, s.Sub, f.Mod, f.Number)
 	}
-	return change{kv: s.KeyValue, sub: int32(s.Sub)}, nil
+	return store.Change{KV: s.KeyValue, Sub: int32(s.Sub)}, nil
 }
 
 // compact compacts up to a revision, if that is still to be done.

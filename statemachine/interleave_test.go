@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/interleave/explore"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Who has acquired a view keeps its versions, also where the last holder before has gone at the same moment.
@@ -63,22 +64,22 @@ func TestInterleave_ScrubBesideARelease(t *testing.T) {
 		g.put("k", strings.Repeat("v", 200))
 		g.files.writeOut(g.m)
 		g.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k")}})
-		for g.m.store.open == 1 {
+		for g.m.store.Stats().Blocks == 1 {
 			g.put("other", strings.Repeat("v", 199))
 		}
 		g.compact(g.m.Revision())
 		for g.m.Publish(); g.m.CompactStep(100); {
 		}
-		v := g.m.Publish()
+		v, blocks := g.m.Publish(), g.m.store.Stats().Blocks
 		s.Explore()
 		s.Go("scrub", func() {
-			if _, err := v.CheckValues(valuesPerPage, 1); err != nil { // the first slot
+			if _, err := v.CheckValues(store.FirstSlot, 1); err != nil {
 				s.Errorf("a value can't be read: %v", err)
 			}
 		})
 		g.m.CompactStep(100)
 		s.Wait()
-		if g.m.ValuesInFiles() != 0 || g.m.store.blocks.at(1) != nil {
+		if g.m.ValuesInFiles() != 0 || g.m.store.Stats().Blocks >= blocks {
 			s.Errorf("the value or its block was not given back")
 		}
 	})

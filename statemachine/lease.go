@@ -1,12 +1,11 @@
 package statemachine
 
 import (
-	"unsafe"
-
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // LeaseTTLMax is the longest TTL that may be granted, in seconds; etcd's limit.
@@ -47,10 +46,10 @@ func (m *Machine) attach(id int64, key []byte) {
 	}
 }
 
-// detach takes back what attach noted.
-func (m *Machine) detach(id int64, key []byte) {
+// detach takes back what attach noted of the key of v.
+func (m *Machine) detach(id int64, v *store.Version) {
 	if id != 0 {
-		m.leaseKeys.remove(leaseKey{id, unsafe.String(unsafe.SliceData(key), len(key))}) // the row is only compared with
+		m.leaseKeys.remove(leaseKey{id, v.KeyString()})
 	}
 }
 

@@ -8,10 +8,12 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"pgregory.net/rapid"
+
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // stepsMost is how many versions may be passed on the way to one that has so many newer ones.
-func stepsMost(newer int) int { return 2*linkEvery + 3*bits.Len(uint(newer/linkEvery)) }
+func stepsMost(newer int) int { return 2*store.LinkEvery + 3*bits.Len(uint(newer/store.LinkEvery)) }
 
 // An old revision of a key is found in a few steps, however many newer ones there are; also after a
 // compaction, and in a machine that was made of a snapshot.
@@ -26,8 +28,8 @@ func TestStore_FindsAnOldRevisionInFewSteps(t *testing.T) {
 		chain, _ := m.live.Get([]byte("/k"))
 		most := 0
 		for rev := max(m.compacted, 2); rev <= m.rev; rev += 7 {
-			v, passed := m.store.seen(m.store.newest(chain), rev)
-			if v == nil || v.main() != rev {
+			v, passed := m.store.Seen(m.store.Newest(chain), rev)
+			if v == nil || v.Main() != rev {
 				t.Fatalf("%s: revision %d is not found", what, rev)
 			}
 			if newer := int(m.rev - rev); passed > stepsMost(newer) {
@@ -83,7 +85,7 @@ func TestStore_OldRevisionsAreAsTheModelSays(t *testing.T) {
 		}
 		for range rapid.IntRange(1, 12).Draw(t, "rounds") {
 			key := rapid.SampledFrom(keys).Draw(t, "key")
-			for range rapid.IntRange(0, 5*linkEvery).Draw(t, "writes") {
+			for range rapid.IntRange(0, 5*store.LinkEvery).Draw(t, "writes") {
 				if rapid.IntRange(0, 30).Draw(t, "else") == 0 {
 					key = rapid.SampledFrom(keys).Draw(t, "key")
 				}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Loss are the values of a state that can't be read.
@@ -60,19 +62,19 @@ func (v *View) Loss() (l Loss) {
 	walk := v.Walk()
 	for item, ok := walk.Next(); ok; item, ok = walk.Next() {
 		c := item.change
-		if c.kv == nil {
+		if c.KV == nil {
 			continue
 		}
-		f := readKeyValue(c.kv)
-		if i, replaced := newest[string(f.key)]; replaced {
-			delete(newest, string(f.key))
+		f := store.ReadKeyValue(c.KV)
+		if i, replaced := newest[string(f.Key)]; replaced {
+			delete(newest, string(f.Key))
 			l.Values[i].Present = false
 			// The changes of the compacted revision itself can still be watched.
-			l.Compact = max(l.Compact, f.mod, l.Values[i].Revision.Main+1)
+			l.Compact = max(l.Compact, f.Mod, l.Values[i].Revision.Main+1)
 		}
 		var unread *ValueError
-		if _, err := v.keys.store.changed(c); errors.As(err, &unread) {
-			newest[string(f.key)] = len(l.Values)
+		if _, err := v.keys.store.WholeOf(c); errors.As(err, &unread) {
+			newest[string(f.Key)] = len(l.Values)
 			l.Values = append(l.Values, LostValue{unread, true})
 		}
 	}
@@ -90,7 +92,7 @@ func (m *Machine) Drop(l Loss) {
 	if !l.Any() {
 		return
 	}
-	m.signature = signature{}
+	m.signature = store.Signature{}
 	for _, v := range l.Values {
 		if v.Present {
 			chain, _ := m.live.Get(v.Key)

@@ -5,8 +5,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/keytree"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // MemberID is a cluster member's id, as raft knows it. The same as uint64: this package knows nothing of node's types.
@@ -24,11 +26,10 @@ type Result struct {
 // Machine is the replicated state and everything needed to change it. See the package comment.
 type Machine struct {
 	head
-	store      *store
-	live, dead *keytree.Tree // chains by their keys: of those that exist, and of those that are deleted and can still be read
-	log        eventLog
-	sub        int64     // changes made so far by the transaction that is running, at revision rev+1
-	signature  signature // of who has asked for it
+	store      *store.Store
+	live, dead *keytree.Tree   // chains by their keys: of those that exist, and of those that are deleted and can still be read
+	sub        int64           // changes made so far by the transaction that is running, at revision rev+1
+	signature  store.Signature // of who has asked for it
 	tables
 	tally          // of the keys and of the tables
 	dropped uint64 // see View.Dropped
@@ -41,6 +42,7 @@ type Machine struct {
 	treesChanged bool // live or dead, since the last Publish
 
 	pass compactPass
+	sums *atomic.Pointer[usageSums] // belong to the readers, of all views
 
 	decisions []bool // scratch of transactions
 	unread    Unread // of the running request's answer
@@ -65,10 +67,10 @@ func New() *Machine {
 
 // newMachine is New without a view.
 func newMachine() *Machine {
-	s := newStore()
+	s := store.New()
 	m := &Machine{
 		head:  head{format: format.Oldest, rev: 1, compacted: -1, auth: authHead{revision: 1}},
-		store: s, live: keytree.New(s.keyOf), dead: keytree.New(s.keyOf), log: eventLog{store: s},
+		store: s, live: keytree.New(s.KeyOf), dead: keytree.New(s.KeyOf), sums: new(atomic.Pointer[usageSums]),
 		pass: compactPass{done: -1}, changed: true, treesChanged: true,
 	}
 	m.tables = newTables(&m.tally)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // filedMachine is a machine whose values leave the memory when it is told so.
@@ -25,7 +26,7 @@ func newFiledMachine(t testing.TB, from int) *filedMachine {
 // Members ask each other for any version that they ever had. One that a compaction has hidden is
 // found until it is removed, and then it is not there: no link is followed to where it was.
 func TestMend_AsksForCompactedVersions(t *testing.T) {
-	for _, versions := range []int{3, 20 * linkEvery} {
+	for _, versions := range []int{3, 20 * store.LinkEvery} {
 		g, key := newFiledMachine(t, 1), []byte("k")
 		for i := range versions {
 			g.put("k", fmt.Sprint("value ", i))

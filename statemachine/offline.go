@@ -10,7 +10,7 @@ func (m *Machine) Shrink() error {
 	if m.Compacting() {
 		m.removeCompacted()
 	}
-	if err := m.writeOut(); err != nil {
+	if err := m.store.WriteOut(); err != nil {
 		return err
 	}
 	return m.fits()

@@ -1,6 +1,10 @@
 package statemachine
 
-import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine/store"
+)
 
 // RangePart answers the beginning of a range, for a caller that reads a large range in parts. It answers as Range does, in the order of keys, with these
 // differences. It stops at r's limit (0: none), or before the answer takes more than maxBytes as AppendKVs writes it; one key-value always
@@ -25,9 +29,9 @@ func (v *View) RangePart(r *pb.RangeRequest, maxBytes int) (*RangeResult, error)
 	}
 	limit := r.GetLimit()
 	if limit > 0 {
-		res.versions = make([]*version, 0, min(limit, int64(rd.live.Len()), 4096))
+		res.versions = make([]*store.Version, 0, min(limit, int64(rd.live.Len()), 4096))
 	}
-	rd.visit(s, rev, func(ver *version) bool {
+	rd.visit(s, rev, func(ver *store.Version) bool {
 		if !passesFilters(ver, r) {
 			return true
 		}
@@ -58,7 +62,7 @@ func (r *RangeResult) Take(limit int64, maxBytes int) *RangeResult {
 	}
 	r.size = 0
 	part := &RangeResult{Revision: r.Revision, store: r.store, size: size, outside: r.outside, keysOnly: r.keysOnly, hasLease: r.hasLease}
-	part.versions = append(make([]*version, 0, n), r.versions[:n]...)
+	part.versions = append(make([]*store.Version, 0, n), r.versions[:n]...)
 	clear(r.versions[:n])
 	r.versions = r.versions[n:]
 	if r.bodies != nil {

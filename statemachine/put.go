@@ -5,6 +5,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // Plain puts, of which there are most, are coded by hand: as protobuf has them, without its costs.
@@ -36,8 +38,8 @@ func isPlainPut(r *pb.InternalRaftRequest) bool {
 // appendPut encodes a plain put as proto.Marshal would, with its length before it.
 func appendPut(out []byte, r *pb.InternalRaftRequest) []byte {
 	size := sizeOfPut(r.Put)
-	out = binary.AppendUvarint(out, uint64(sizeIntField(int64(r.ID))+sizeMessageField(size)))
-	out = appendIntField(out, requestID<<3|byte(protowire.VarintType), int64(r.ID))
+	out = binary.AppendUvarint(out, uint64(pbfield.IntSize(int64(r.ID))+sizeMessageField(size)))
+	out = pbfield.AppendInt(out, requestID<<3|byte(protowire.VarintType), int64(r.ID))
 	return appendPutFields(beginMessageField(out, requestPut, size), r.Put)
 }
 
@@ -50,7 +52,7 @@ func beginMessageField(out []byte, number byte, size int) []byte {
 }
 
 func sizeOfPut(p *pb.PutRequest) int {
-	size := sizeBytesField(len(p.Key)) + sizeBytesField(len(p.Value)) + sizeIntField(p.Lease)
+	size := pbfield.BytesSize(len(p.Key)) + pbfield.BytesSize(len(p.Value)) + pbfield.IntSize(p.Lease)
 	for _, flag := range [...]bool{p.PrevKv, p.IgnoreValue, p.IgnoreLease} {
 		if flag {
 			size += 2
@@ -60,9 +62,9 @@ func sizeOfPut(p *pb.PutRequest) int {
 }
 
 func appendPutFields(out []byte, p *pb.PutRequest) []byte {
-	out = appendBytesField(out, putKey<<3|byte(protowire.BytesType), p.Key)
-	out = appendBytesField(out, putValue<<3|byte(protowire.BytesType), p.Value)
-	out = appendIntField(out, putLease<<3|byte(protowire.VarintType), p.Lease)
+	out = pbfield.AppendBytes(out, putKey<<3|byte(protowire.BytesType), p.Key)
+	out = pbfield.AppendBytes(out, putValue<<3|byte(protowire.BytesType), p.Value)
+	out = pbfield.AppendInt(out, putLease<<3|byte(protowire.VarintType), p.Lease)
 	for i, flag := range [...]bool{p.PrevKv, p.IgnoreValue, p.IgnoreLease} {
 		if flag {
 			out = append(out, byte(putPrevKv+i)<<3|byte(protowire.VarintType), 1)

@@ -14,11 +14,12 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/keytree"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // reader answers queries on the keys as of revision rev. The machine makes one over its own trees, which change; a view has one over trees that do not.
 type reader struct {
-	store      *store
+	store      *store.Store
 	live, dead *keytree.Tree
 	rev        int64 // the head: what revision 0 means
 	compacted  int64 // revisions below are gone; -1 before the first compaction
@@ -29,8 +30,8 @@ type RangeResult struct {
 	Revision int64 // for the header: that of the head, even if an older revision was read
 	Count    int64 // keys in the range, including those that the limit and the filters leave out
 
-	versions []*version
-	store    *store
+	versions []*store.Version
+	store    *store.Store
 	// size is what Size returns; 0: nobody has added it up. To look at each version again takes as long
 	// as to find it: they lie far apart in memory.
 	size int
@@ -44,7 +45,7 @@ type RangeResult struct {
 	hasLease bool // of a keys-only answer: whether it carries the lease, see keysOnlyFields
 	// unordered is the request while the versions are still to be sorted by value, and cut.
 	unordered *pb.RangeRequest
-	one       [1]*version
+	one       [1]*store.Version
 }
 
 // Len is the number of key-values in the answer.
@@ -138,7 +139,7 @@ func (r *RangeResult) cut(limit int64) {
 
 func (rd *reader) rangeOne(res *RangeResult, key []byte, rev int64) {
 	if v := rd.get(key, rev); v != nil {
-		res.one[0], res.outside = v, v.outline() != nil
+		res.one[0], res.outside = v, v.Outside()
 		res.versions, res.Count = res.one[:], 1
 	}
 }
@@ -146,22 +147,22 @@ func (rd *reader) rangeOne(res *RangeResult, key []byte, rev int64) {
 var markReadDeleted = mark.Rare("a key is read at a revision before its deletion")
 
 // get returns key's version at rev, or nil where it does not exist.
-func (rd *reader) get(key []byte, rev int64) *version {
+func (rd *reader) get(key []byte, rev int64) *store.Version {
 	if chain, ok := rd.live.Get(key); ok {
-		return rd.store.at(chain, rev)
+		return rd.store.At(chain, rev)
 	}
 	if rev == rd.rev {
 		return nil
 	}
 	if chain, ok := rd.dead.Get(key); ok {
 		markReadDeleted.Hit()
-		return rd.store.at(chain, rev)
+		return rd.store.At(chain, rev)
 	}
 	return nil
 }
 
 // each is visit at the head, for a span that may be one key.
-func (rd *reader) each(s span, f func(v *version) bool) {
+func (rd *reader) each(s span, f func(v *store.Version) bool) {
 	if !s.point {
 		rd.visit(s, rd.rev, f)
 	} else if v := rd.get(s.from, rd.rev); v != nil {
@@ -170,17 +171,17 @@ func (rd *reader) each(s span, f func(v *version) bool) {
 }
 
 // visit calls f with each version in s at rev, in key order, until f returns false.
-func (rd *reader) visit(s span, rev int64, f func(v *version) bool) {
+func (rd *reader) visit(s span, rev int64, f func(v *store.Version) bool) {
 	if rev == rd.rev {
-		rd.store.newestFrom(rd.live, s.from, func(newest *version) bool {
-			v, _ := rd.store.seen(newest, rev)
-			return !s.past(v.key()) && f(v)
+		rd.store.NewestFrom(rd.live, s.from, func(newest *store.Version) bool {
+			v, _ := rd.store.Seen(newest, rev)
+			return !s.past(v.Key()) && f(v)
 		})
 		return
 	}
 	it := newMerged(rd, s.from)
-	for chain, ok := it.next(); ok && !s.past(rd.store.keyOf(chain)); chain, ok = it.next() {
-		if v := rd.store.at(chain, rev); v != nil && !f(v) {
+	for chain, ok := it.next(); ok && !s.past(rd.store.KeyOf(chain)); chain, ok = it.next() {
+		if v := rd.store.At(chain, rev); v != nil && !f(v) {
 			return
 		}
 	}
@@ -190,7 +191,7 @@ func (rd *reader) countAt(s span, rev int64) (n int64) {
 	if rev == rd.rev {
 		return int64(count(rd.live, s))
 	}
-	rd.visit(s, rev, func(*version) bool { n++; return true })
+	rd.visit(s, rev, func(*store.Version) bool { n++; return true })
 	return n
 }
 
@@ -201,10 +202,10 @@ const collectedSmall = 4096
 // collect gathers up to limit versions (0: all) and counts all of them.
 func (rd *reader) collect(res *RangeResult, s span, rev, limit int64) {
 	if limit > 0 && limit <= collectedSmall {
-		res.versions = make([]*version, 0, limit)
+		res.versions = make([]*store.Version, 0, limit)
 	}
 	cut := false
-	rd.visit(s, rev, func(v *version) bool {
+	rd.visit(s, rev, func(v *store.Version) bool {
 		if limit > 0 && int64(len(res.versions)) >= limit {
 			res.Count++
 			cut = true
@@ -216,7 +217,7 @@ func (rd *reader) collect(res *RangeResult, s span, rev, limit int64) {
 				all = min(all, limit)
 			}
 			first := res.versions
-			res.versions = make([]*version, len(first), max(all, collectedSmall+1))
+			res.versions = make([]*store.Version, len(first), max(all, collectedSmall+1))
 			copy(res.versions, first)
 		}
 		res.versions = append(res.versions, v)
@@ -248,7 +249,7 @@ func hasRevisionFilter(r *pb.RangeRequest) bool {
 		r.GetMinCreateRevision() != 0 || r.GetMaxCreateRevision() != 0
 }
 
-func filter(vs []*version, r *pb.RangeRequest) []*version {
+func filter(vs []*store.Version, r *pb.RangeRequest) []*store.Version {
 	kept := vs[:0]
 	for _, v := range vs {
 		if passesFilters(v, r) {
@@ -259,19 +260,19 @@ func filter(vs []*version, r *pb.RangeRequest) []*version {
 }
 
 // passesFilters says whether r's revision filters let v through.
-func passesFilters(v *version, r *pb.RangeRequest) bool {
+func passesFilters(v *store.Version, r *pb.RangeRequest) bool {
 	if !hasRevisionFilter(r) {
 		return true
 	}
 	inside := func(n, low, high int64) bool { return (low == 0 || n >= low) && (high == 0 || n <= high) }
-	f := v.fields()
-	return inside(f.mod, r.GetMinModRevision(), r.GetMaxModRevision()) &&
-		inside(f.create, r.GetMinCreateRevision(), r.GetMaxCreateRevision())
+	f := v.Fields()
+	return inside(f.Mod, r.GetMinModRevision(), r.GetMaxModRevision()) &&
+		inside(f.Create, r.GetMinCreateRevision(), r.GetMaxCreateRevision())
 }
 
 // sortFor sorts vs, which come in the order of keys, as far as r needs it. It uses sort.Sort and compares by the target alone, as etcd does: so versions that are equal
 // in the target come out in etcd's order, too.
-func sortFor(r *pb.RangeRequest, vs []*version, less func(a, b *version) bool) {
+func sortFor(r *pb.RangeRequest, vs []*store.Version, less func(a, b *store.Version) bool) {
 	descends := r.GetSortOrder() == pb.RangeRequest_DESCEND
 	switch {
 	case less == nil, len(vs) < 2, r.GetSortTarget() == pb.RangeRequest_KEY && !descends:
@@ -284,23 +285,23 @@ func sortFor(r *pb.RangeRequest, vs []*version, less func(a, b *version) bool) {
 }
 
 // lessBy returns the comparison for a sort target. It is nil for values (see byValue), and for an unknown target, which CheckRange refuses.
-func lessBy(target pb.RangeRequest_SortTarget) func(a, b *version) bool {
+func lessBy(target pb.RangeRequest_SortTarget) func(a, b *store.Version) bool {
 	switch target {
 	case pb.RangeRequest_KEY:
-		return func(a, b *version) bool { return bytes.Compare(a.key(), b.key()) < 0 }
+		return func(a, b *store.Version) bool { return bytes.Compare(a.Key(), b.Key()) < 0 }
 	case pb.RangeRequest_VERSION:
-		return func(a, b *version) bool { return a.fields().number < b.fields().number }
+		return func(a, b *store.Version) bool { return a.Fields().Number < b.Fields().Number }
 	case pb.RangeRequest_CREATE:
-		return func(a, b *version) bool { return a.fields().create < b.fields().create }
+		return func(a, b *store.Version) bool { return a.Fields().Create < b.Fields().Create }
 	case pb.RangeRequest_MOD:
-		return func(a, b *version) bool { return a.main() < b.main() }
+		return func(a, b *store.Version) bool { return a.Main() < b.Main() }
 	}
 	return nil
 }
 
 // firstToFront puts the version first that a sort would put first, without sorting the others. Clients that wait for a lock ask for no more. It
 // returns false if only the sort can tell which version comes first, because several are equal.
-func firstToFront(vs []*version, descends bool, less func(a, b *version) bool) bool {
+func firstToFront(vs []*store.Version, descends bool, less func(a, b *store.Version) bool) bool {
 	first, equals := 0, false
 	for i := 1; i < len(vs); i++ {
 		a, b := vs[i], vs[first]
@@ -321,8 +322,8 @@ func firstToFront(vs []*version, descends bool, less func(a, b *version) bool) b
 }
 
 type byTarget struct {
-	vs   []*version
-	less func(a, b *version) bool
+	vs   []*store.Version
+	less func(a, b *store.Version) bool
 }
 
 func (s *byTarget) Len() int           { return len(s.vs) }
@@ -337,13 +338,13 @@ func (r *RangeResult) Load() (unread error) {
 		return nil
 	}
 	for i, v := range r.versions {
-		if v.outline() == nil {
+		if !v.Outside() {
 			continue
 		}
 		if r.bodies == nil {
 			r.bodies = new(make([][]byte, len(r.versions)))
 		}
-		kv, err := r.store.whole(v)
+		kv, err := r.store.Whole(v)
 		(*r.bodies)[i], unread = kv, cmp.Or(unread, err)
 	}
 	return unread
@@ -351,8 +352,8 @@ func (r *RangeResult) Load() (unread error) {
 
 // kv is the i-th key-value as stored.
 func (r *RangeResult) kv(i int) []byte {
-	if v := r.versions[i]; v.outline() == nil {
-		return v.kv()
+	if v := r.versions[i]; !v.Outside() {
+		return v.KV()
 	}
 	if r.bodies == nil || r.isPacked(i) {
 		panic("statemachine: a value is asked for that was not loaded")
@@ -370,28 +371,35 @@ func (r *RangeResult) Response() *pb.RangeResponse {
 func (r *RangeResult) KeyValue(i int) *mvccpb.KeyValue {
 	f := r.keysOnlyFields(r.versions[i])
 	if !r.keysOnly {
-		f = readKeyValue(r.kv(i))
+		f = store.ReadKeyValue(r.kv(i))
 	}
-	return f.message()
+	return f.Message()
 }
 
 // keysOnlyFields are the fields of v that a keys-only answer shows.
-func (r *RangeResult) keysOnlyFields(v *version) keyValueFields {
-	f := v.fields()
-	f.value = nil
+func (r *RangeResult) keysOnlyFields(v *store.Version) store.KeyValue {
+	f := v.Fields()
+	f.Value = nil
 	if !r.hasLease {
-		f.leased = 0
+		f.Lease = 0
 	}
 	return f
+}
+
+// touch is for who goes over an answer and is at its i-th version.
+func (r *RangeResult) touch(i int) {
+	if i%store.TouchedMost == 0 && i+1 < len(r.versions) {
+		store.Touch(r.versions[i:min(i+store.TouchedMost, len(r.versions))])
+	}
 }
 
 // kvsTag is the tag of RangeResponse's field kvs.
 const kvsTag = 2<<3 | byte(protowire.BytesType)
 
 // note takes notice of a version that belongs to the answer, with its encodedSize, while it is at hand.
-func (r *RangeResult) note(v *version, size int) {
+func (r *RangeResult) note(v *store.Version, size int) {
 	r.size += size
-	r.outside = r.outside || v.outline() != nil
+	r.outside = r.outside || v.Outside()
 }
 
 // Size is the number of bytes that AppendKVs appends.
@@ -405,11 +413,11 @@ func (r *RangeResult) Size() int {
 }
 
 // encodedSize is the number of bytes that one version takes in AppendKVs.
-func (r *RangeResult) encodedSize(v *version) int {
-	size := v.wholeSize()
+func (r *RangeResult) encodedSize(v *store.Version) int {
+	size := v.Size()
 	if r.keysOnly {
 		f := r.keysOnlyFields(v)
-		size = f.size()
+		size = f.Size()
 	}
 	return 1 + protowire.SizeBytes(size)
 }
@@ -429,15 +437,15 @@ func (r *RangeResult) AppendKV(dst []byte, i int) []byte {
 	dst = append(dst, kvsTag)
 	if r.keysOnly {
 		f := r.keysOnlyFields(v)
-		return f.append(protowire.AppendVarint(dst, uint64(f.size())))
+		return f.Append(protowire.AppendVarint(dst, uint64(f.Size())))
 	}
-	return append(protowire.AppendVarint(dst, uint64(v.wholeSize())), r.kv(i)...)
+	return append(protowire.AppendVarint(dst, uint64(v.Size())), r.kv(i)...)
 }
 
 // AppendKVHead appends what stands before EncodedKV in what AppendKV appends: tag and length.
 func (r *RangeResult) AppendKVHead(dst []byte, i int) []byte {
 	r.touch(i)
-	return protowire.AppendVarint(append(dst, kvsTag), uint64(r.versions[i].wholeSize()))
+	return protowire.AppendVarint(append(dst, kvsTag), uint64(r.versions[i].Size()))
 }
 
 // EncodedKV is the i-th key-value as stored, an encoded mvccpb.KeyValue. It returns false for a keys-only answer, whose key-values are not stored so.

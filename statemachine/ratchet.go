@@ -20,5 +20,5 @@ func (m *Machine) admitsFormat(e *Envelope) bool {
 // raise makes a version the cluster's.
 func (m *Machine) raise(to format.Version) {
 	m.format = to
-	m.store.values.filed = to >= format.ValueFiles
+	m.store.AllowFiles(to >= format.ValueFiles)
 }

@@ -1,18 +1,20 @@
 package statemachine
 
+import "github.com/detcd/detcd/statemachine/store"
+
 // Recount is what View.Sizes says of the machine's present state, added up anew from what is in memory. It walks all of that: it is for
 // tests and the simulator, which hold the running sum to it.
 func (m *Machine) Recount() (sum int64) {
-	seen := map[*version]bool{} // looked up, never ranged
-	count := func(v *version) {
+	seen := map[*store.Version]bool{} // looked up, never ranged
+	count := func(v *store.Version) {
 		if v != nil && !seen[v] {
 			seen[v] = true
-			sum += v.bytes()
+			sum += versionBytes(v)
 		}
 	}
 	keys := func(chain uint32) bool {
 		sum += keyOverhead
-		for v := m.store.newest(chain); v != nil; v = m.store.before(v) {
+		for v := m.store.Newest(chain); v != nil; v = m.store.Before(v) {
 			count(v)
 		}
 		return true
@@ -20,29 +22,12 @@ func (m *Machine) Recount() (sum int64) {
 	ascend(m.live, nil, keys)
 	ascend(m.dead, nil, keys)
 	// An event outlives its place in its key's chain when a later version of the key is the first to be readable.
-	for i := m.pass.held; i < m.log.end; i++ {
-		count(m.log.at(i))
+	log := m.store.Log()
+	for i := log.Held(); i < log.End(); i++ {
+		count(log.At(i))
 	}
 	for _, t := range m.tables.all() {
 		sum += t.recount()
 	}
 	return sum
-}
-
-// RecountAging is how many bytes the blocks take that are mostly replaced values which may leave.
-// Like Recount it looks at all versions, and relies on no running sum.
-func (m *Machine) RecountAging() (bytes int64) {
-	s := m.store
-	for number := range s.kept {
-		b, replaced := &s.kept[number], 0
-		for v, word, next := b.at(0); v != nil; v, word, next = b.at(next) {
-			if s.mayLeave(place(number)<<32|word, v) {
-				replaced += v.words()
-			}
-		}
-		if !b.queued && 2*replaced >= b.filled {
-			bytes += int64(len(b.words)) * 8
-		}
-	}
-	return bytes
 }

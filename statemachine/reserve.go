@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // While an alarm for space is up nothing new is stored. But who could not even change what is there
@@ -132,27 +133,27 @@ func (d *draft) update(rd *reader, r *pb.PutRequest) bool {
 	if old == nil {
 		return false
 	}
-	was := old.fields() // without a value that lies outside
-	f := keyValueFields{key: was.key, value: r.GetValue(), create: was.create, mod: rd.rev + 1, number: was.number + 1, leased: r.GetLease()}
-	size, oldSize := 0, old.wholeSize()
+	was := old.Fields() // without a value that lies outside
+	f := store.KeyValue{Key: was.Key, Value: r.GetValue(), Create: was.Create, Mod: rd.rev + 1, Number: was.Number + 1, Lease: r.GetLease()}
+	size, oldSize := 0, old.Size()
 	if r.GetIgnoreLease() {
-		f.leased = was.leased
+		f.Lease = was.Lease
 	}
 	if r.GetIgnoreValue() {
-		f.value = was.value
-		size = oldSize - was.size()
+		f.Value = was.Value
+		size = oldSize - was.Size()
 	}
-	grown := int64(size+f.size()-oldSize) + leaseKeySize(&f) - leaseKeySize(&was)
-	d.replaced, d.grown = d.replaced+old.bytes(), d.grown+grown
+	grown := int64(size+f.Size()-oldSize) + leaseKeySize(&f) - leaseKeySize(&was)
+	d.replaced, d.grown = d.replaced+versionBytes(old), d.grown+grown
 	return grown <= updateGrowth
 }
 
 // leaseKeySize is what it takes that a key is on a lease.
-func leaseKeySize(f *keyValueFields) int64 {
-	if f.leased == 0 {
+func leaseKeySize(f *store.KeyValue) int64 {
+	if f.Lease == 0 {
 		return 0
 	}
-	return leaseKeyBytes + int64(len(f.key))
+	return leaseKeyBytes + int64(len(f.Key))
 }
 
 // updates counts the puts of the branches that a transaction has chosen. The walk has to be at r.

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // ErrSnapshot is what errors.Is finds where a snapshot can't be what a SnapshotReader wrote.
@@ -98,8 +99,8 @@ func (s *Restorer) take(body []byte) error {
 	if newer := (*format.NewerError)(nil); errors.As(err, &newer) {
 		return err
 	}
-	if unwritten := (*writeError)(nil); errors.As(err, &unwritten) {
-		return unwritten.error
+	if unwritten := (*store.WriteError)(nil); errors.As(err, &unwritten) {
+		return unwritten.Unwrap()
 	}
 	return damaged("record %d: %v", s.records.count, err)
 }
@@ -113,9 +114,9 @@ func SnapshotFiles(r io.Reader, known format.Version) ([]uint32, error) {
 		case headItem:
 			_, err = s.header(body[1:])
 		case baseItem + named, eventItem + named:
-			var c change
+			var c store.Change
 			if c, err = s.named(body[1:]); err == nil {
-				files[c.held.piece.File] = true
+				files[c.NamedFile()] = true
 			}
 		}
 		return err
@@ -145,36 +146,36 @@ func (s *layout) header(body []byte) (*head, error) {
 }
 
 // change reads a change as SnapshotReader.item writes it.
-func (s *layout) change(body []byte) (change, error) {
+func (s *layout) change(body []byte) (store.Change, error) {
 	d := decoder{b: body}
 	c, err := s.place(&d)
-	c.kv = d.b
+	c.KV = d.b
 	return c, err
 }
 
 // named reads a change whose value lies in the files of values.
-func (s *layout) named(body []byte) (change, error) {
+func (s *layout) named(body []byte) (store.Change, error) {
 	d := decoder{b: body}
 	c, err := s.place(&d)
 	if err != nil {
 		return c, err
 	}
-	if c.outline, c.held = d.outline(); d.failed {
+	if !c.ReadNamed(d.b) {
 		return c, errMalformed
 	}
-	c.kv = d.b
 	return c, nil
 }
 
 // place reads what SnapshotReader.place has written.
-func (s *layout) place(d *decoder) (c change, err error) {
+func (s *layout) place(d *decoder) (c store.Change, err error) {
 	sub := d.uvarint()
-	if s.signed {
-		c.signature = d.signature()
+	ok := !d.failed
+	if ok && s.signed {
+		c.Signature, d.b, ok = store.ReadSignature(d.b)
 	}
-	if d.failed || sub >= numbersMost {
-		return change{}, errMalformed
+	if !ok || sub >= store.SubsMost {
+		return store.Change{}, errMalformed
 	}
-	c.sub = int32(sub)
+	c.Sub = int32(sub)
 	return c, nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/detcd/detcd/statemachine/auth"
 	"github.com/detcd/detcd/statemachine/keytree"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // A search looks at all keys of a range, and answers with little. It may take long, so it asks whoever
@@ -37,24 +38,20 @@ func (s *searching) ask() {
 	}
 }
 
-// searchedMost is how many keys' memory is fetched together. More than touchedMost are worth it here, as
-// all keys are looked at.
-const searchedMost = 64
-
 // searchedKeys goes over the keys of a range in one of a view's trees. The memory of the next ones is
-// fetched together: see touch.go.
+// fetched together: see store/touch.go.
 type searchedKeys struct {
-	store  *store
+	store  *store.Store
 	it     keytree.Iterator
 	left   int  // keys that are not in newest yet
 	older  bool // older versions will be looked at, too
-	newest [searchedMost]*version
+	newest [store.SearchedMost]*store.Version
 	at, n  int
 	// key is that of the next one; nil: there is none.
 	key []byte
 }
 
-func (s *searchedKeys) begin(st *store, t *keytree.Tree, r auth.Range, older bool) {
+func (s *searchedKeys) begin(st *store.Store, t *keytree.Tree, r auth.Range, older bool) {
 	from, to := t.Rank([]byte(r.Start)), t.Len()
 	if r.End != "" {
 		to = t.Rank([]byte(r.End))
@@ -62,7 +59,7 @@ func (s *searchedKeys) begin(st *store, t *keytree.Tree, r auth.Range, older boo
 	*s = searchedKeys{store: st, left: max(0, to-from), older: older}
 	if s.left > 0 {
 		s.it = t.From([]byte(r.Start))
-		if s.left > searchedMost {
+		if s.left > store.SearchedMost {
 			s.it.Ahead()
 		}
 		s.fetch()
@@ -75,48 +72,24 @@ func (s *searchedKeys) fetch() {
 		s.key = nil
 		return
 	}
-	var chains [searchedMost]uint32
-	s.at, s.n = 0, s.it.Some(chains[:min(s.left, searchedMost)])
+	var chains [store.SearchedMost]uint32
+	s.at, s.n = 0, s.it.Some(chains[:min(s.left, store.SearchedMost)])
 	s.left -= s.n
-	s.store.newestOf(chains[:s.n], &s.newest)
-	touch(s.newest[:s.n])
-	s.key = s.newest[0].key()
-	if !s.older {
-		return
-	}
-	var before [searchedMost]*version
-	n := 0
-	for _, v := range s.newest[:s.n] {
-		if p := v.before(); p != 0 {
-			before[n] = s.store.version(p)
-			n++
-		}
-	}
-	if n > 1 {
-		touch(before[:n])
-	}
-}
-
-// newestOf is newest for several chains. Each step has a short loop of its own, so that the
-// processor waits for the memory of many at a time.
-func (s *store) newestOf(chains []uint32, newest *[searchedMost]*version) {
-	var places [searchedMost]place
-	for i, chain := range chains {
-		places[i] = s.newestAt(chain)
-	}
-	for i, p := range places[:len(chains)] {
-		newest[i] = s.version(p)
+	s.store.NewestOf(chains[:s.n], &s.newest)
+	s.key = s.newest[0].Key()
+	if s.older {
+		s.store.TouchBefore(s.newest[:s.n])
 	}
 }
 
 // fetched are the newest versions of the next keys, one at least. Who takes them all calls fetch.
-func (s *searchedKeys) fetched() []*version { return s.newest[s.at:s.n] }
+func (s *searchedKeys) fetched() []*store.Version { return s.newest[s.at:s.n] }
 
 // next returns the newest version of the next key, which there must be. It may be newer than the view.
-func (s *searchedKeys) next() *version {
+func (s *searchedKeys) next() *store.Version {
 	v := s.newest[s.at]
 	if s.at++; s.at < s.n {
-		s.key = s.newest[s.at].key()
+		s.key = s.newest[s.at].Key()
 	} else {
 		s.fetch()
 	}
@@ -132,15 +105,6 @@ func firstOf(a, b *searchedKeys) *searchedKeys {
 		return a
 	}
 	return b
-}
-
-// asOf returns what a chain has at a revision, also a deletion, and the revision that made it.
-func (s *store) asOf(newest *version, rev int64) (v *version, main int64, deletion bool) {
-	for v = newest; ; v = s.towards(v, rev) {
-		if main, deletion = v.made(); main <= rev {
-			return v, main, deletion
-		}
-	}
 }
 
 // SearchWeight is about how many bytes of memory a search below a prefix looks at: some of each key,

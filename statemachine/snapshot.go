@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // A snapshot is the whole replicated state as a stream of records, each a varint length and that many bytes, of which the
@@ -19,9 +20,9 @@ import (
 //	   from format version 9 on: the number of departing members, and each of them
 //	B  a version from before the compacted revision, visible at it: sub, encoded key-value; in key order
 //	E  a change from the compacted revision on: sub, encoded key-value (of a deletion: key and revision); in order
-//	      From format version 8 on the author's signature (author.go) stands before each encoded key-value
-//	b, e  B and E of a key-value whose value lies in the member's files of values: sub, size, hash and CRC of the whole, its piece, the revision
-//	      from which the piece is a difference (0: none), and the key-value without its value. Only snapshots that stay on a member's disk have them
+//	      From format version 8 on the author's signature (store/author.go) stands before each encoded key-value
+//	b, e  B and E of a key-value whose value lies in the member's files of values: sub, and then as in store/named.go.
+//	      Only snapshots that stay on a member's disk have them
 //	L  lease; by id           (which keys a lease has is in their versions)
 //	S  session; by proposer
 //	M  member; by id
@@ -170,55 +171,33 @@ func (s *SnapshotReader) item(item Item) {
 }
 
 // change appends the record of a change, whose kind is the only byte of body.
-func (s *SnapshotReader) change(body []byte, c change) []byte {
-	if c.outline != nil && s.Carry != nil {
-		var carried held
-		carried, s.err = s.view.keys.store.carry(c, s.view.rev, s.Carry)
+func (s *SnapshotReader) change(body []byte, c store.Change) []byte {
+	from, rev := s.view.keys.store, s.view.rev
+	body = s.place(body, c)
+	if c.Outside() && s.Carry != nil {
 		body[0] += named
-		return append(c.outline.append(s.place(body, c), &carried), c.kv...)
+		body, s.err = from.AppendCarried(body, c, rev, s.Carry)
+		return body
 	}
-	if c.outline != nil && s.Naming {
-		h := s.view.keys.store.values.at(c.outline.slot).loadWith(new(held))
-		// What it differs from may be newer than the view.
-		if h.piece != (Piece{}) && h.baseMain <= s.view.rev {
+	if s.Naming {
+		if body, file := from.AppendNamed(body, c, rev); file != 0 {
 			body[0] += named
-			s.files[h.piece.File] = true
-			return append(c.outline.append(s.place(body, c), h), c.kv...)
+			s.files[file] = true
+			return body
 		}
 	}
 	var kv []byte
-	kv, s.err = s.view.keys.store.changed(c)
-	return append(s.place(body, c), kv...)
-}
-
-// carry hands the key-value of a change to SnapshotReader.Carry, and returns where it lies then.
-// rev is the view's revision.
-func (s *store) carry(c change, rev int64, write func(kv, like []byte) (Piece, bool, error)) (held, error) {
-	kv, err := s.changed(c)
-	if err != nil {
-		return held{}, err
-	}
-	var like []byte
-	was := s.values.at(c.outline.slot).loadWith(new(held))
-	if was.base != 0 && was.baseMain <= rev {
-		if like, err = s.values.read(was.base); err != nil {
-			return held{}, err
-		}
-	}
-	piece, differs, err := write(kv, like)
-	if differs {
-		return held{piece: piece, baseMain: was.baseMain}, err
-	}
-	return held{piece: piece}, err
+	kv, s.err = from.WholeOf(c)
+	return append(body, kv...)
 }
 
 // place appends what a change's record has before its key-value, and before an outline.
-func (s *SnapshotReader) place(body []byte, c change) []byte {
-	body = binary.AppendUvarint(body, uint64(c.sub))
+func (s *SnapshotReader) place(body []byte, c store.Change) []byte {
+	body = binary.AppendUvarint(body, uint64(c.Sub))
 	if s.view.format.Parts().State < format.Authors {
 		return body
 	}
-	return c.signature.append(body)
+	return c.Signature.Append(body)
 }
 
 func (s *SnapshotReader) trailer() {

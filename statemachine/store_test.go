@@ -8,6 +8,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"pgregory.net/rapid"
+
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // grown is a machine to which entries are appended.
@@ -67,12 +69,12 @@ func TestStore_GivesBackWhatIsCompacted(t *testing.T) {
 				g.put(fmt.Sprint("/k/", i*7919%keys), value)
 			}
 		}
-		before := g.m.store.words
+		before := g.m.store.Stats().BlockBytes
 		g.compact(g.m.Revision())
 		g.settle(1000)
 		total, _ := g.m.Published().Sizes()
-		if words := g.m.store.words; int64(words)*8 > total*4/3+blockMax*8 || words > before/2 {
-			t.Errorf("values of %d bytes: %d KiB are kept of %d KiB, and %d KiB are there", size, words*8>>10, before*8>>10, total>>10)
+		if kept := g.m.store.Stats().BlockBytes; kept > total*4/3+256<<10 || kept > before/2 {
+			t.Errorf("values of %d bytes: %d KiB are kept of %d KiB, and %d KiB are there", size, kept>>10, before>>10, total>>10)
 		}
 		if v := g.m.Published(); v.ScanStateHash() != v.StateHash() || v.Keys() != keys {
 			t.Errorf("values of %d bytes: %d keys of %d are left, or others", size, v.Keys(), keys)
@@ -94,23 +96,15 @@ func TestStore_MovesWhatLiesBeneathManyVersions(t *testing.T) {
 	}
 	old := g.m.Revision()
 	for _, key := range []string{"/k/5", "/k/6"} { // two in one block
-		for range 5 * linkEvery {
+		for range 5 * store.LinkEvery {
 			g.put(key, "again")
 		}
 	}
-	evacuated := func() (n int) {
-		for _, r := range g.m.store.retired {
-			if r.block != 0 {
-				n++
-			}
-		}
-		return n
-	}
-	words := g.m.store.words
+	before := g.m.store.Stats().BlockBytes
 	g.compact(old)
 	for g.m.Publish(); g.m.CompactStep(10); {
 	}
-	if evacuated() == 0 {
+	if g.m.store.Stats().RetiredBlocks == 0 {
 		t.Error("no block was given up")
 	}
 	g.settle(10)
@@ -120,8 +114,9 @@ func TestStore_MovesWhatLiesBeneathManyVersions(t *testing.T) {
 			t.Errorf("%s at revision %d: %v, %v", key, old, r, err)
 		}
 	}
-	if v := g.m.Published(); v.ScanStateHash() != v.StateHash() || v.Keys() != 1000 || g.m.store.words > words/2 {
-		t.Errorf("%d keys are left, or others, in %d words of %d", v.Keys(), g.m.store.words, words)
+	kept := g.m.store.Stats().BlockBytes
+	if v := g.m.Published(); v.ScanStateHash() != v.StateHash() || v.Keys() != 1000 || kept > before/2 {
+		t.Errorf("%d keys are left, or others, in %d bytes of %d", v.Keys(), kept, before)
 	}
 }
 
@@ -151,7 +146,7 @@ func TestStore_KeepsWhatAViewLeadsTo(t *testing.T) {
 	for g.m.CompactStep(1 << 20) {
 	}
 	g.m.Publish()
-	if g.m.CompactStep(1 << 20); len(g.m.store.retired) == 0 {
+	if g.m.CompactStep(1 << 20); len(g.m.store.Retired()) == 0 {
 		t.Fatal("nothing was given up, or it was given back")
 	}
 	want := historyHash(t, held)
@@ -163,8 +158,8 @@ func TestStore_KeepsWhatAViewLeadsTo(t *testing.T) {
 	}
 	held.Release()
 	g.settle(1000)
-	if len(g.m.store.retired) > 0 {
-		t.Errorf("%d blocks and chains are still waiting though no view is held", len(g.m.store.retired))
+	if len(g.m.store.Retired()) > 0 {
+		t.Errorf("%d blocks and chains are still waiting though no view is held", len(g.m.store.Retired()))
 	}
 }
 

@@ -1,9 +1,10 @@
 package statemachine
 
 import (
-	"cmp"
 	"math"
 	"slices"
+
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Stored is one version of a key, or the deletion of a key, as a backup has it.
@@ -14,11 +15,6 @@ type Stored struct {
 	KeyValue []byte
 }
 
-// Compare orders revisions.
-func (r Revision) Compare(o Revision) int {
-	return cmp.Or(cmp.Compare(r.Main, o.Main), cmp.Compare(r.Sub, o.Sub))
-}
-
 // StoredCursor visits everything of the keys that can be read in a view, in the order of revisions: first the base (see Walk), then all changes since. It keeps no more
 // than a bounded number of words, however many keys there are. The view stays pinned while the cursor is in use.
 type StoredCursor struct {
@@ -26,14 +22,14 @@ type StoredCursor struct {
 	base baseByRevision
 	pos  int64
 	// ahead are the changes before pos that were looked up, and not visited yet. They lie in room.
-	ahead []*version
-	room  [touchedMost]*version
+	ahead []*store.Version
+	room  [store.TouchedMost]*store.Version
 	// OnlySizes has each Stored.KeyValue be of the right size, and have no meaning: values that are not
 	// in memory need not be read.
 	OnlySizes bool
 	blank     []byte
 	// last is what Next has visited last; again says that it is to do so once more.
-	last  *version
+	last  *store.Version
 	again bool
 }
 
@@ -42,23 +38,23 @@ const storedRoom = 4 << 20
 
 // Stored begins a visit.
 func (v *View) Stored() *StoredCursor {
-	return &StoredCursor{view: v, base: baseByRevision{view: v, room: storedRoom, more: true}, pos: v.log.begin}
+	return &StoredCursor{view: v, base: baseByRevision{view: v, room: storedRoom, more: true}, pos: v.log.Begin()}
 }
 
 // Rewind begins again. That may be cheaper than a new cursor.
 func (c *StoredCursor) Rewind() {
 	c.base.rewind()
-	c.pos, c.ahead = c.view.log.begin, nil
+	c.pos, c.ahead = c.view.log.Begin(), nil
 }
 
 // nextChange returns nil after the last.
-func (c *StoredCursor) nextChange() *version {
+func (c *StoredCursor) nextChange() *store.Version {
 	if len(c.ahead) == 0 {
-		c.ahead = c.room[:min(touchedMost, c.view.log.end-c.pos)]
+		c.ahead = c.room[:min(store.TouchedMost, c.view.log.End()-c.pos)]
 		for i := range c.ahead {
-			c.ahead[i] = c.view.log.at(c.pos + int64(i))
+			c.ahead[i] = c.view.log.At(c.pos + int64(i))
 		}
-		touch(c.ahead)
+		store.Touch(c.ahead)
 		if c.pos += int64(len(c.ahead)); len(c.ahead) == 0 {
 			return nil
 		}
@@ -80,17 +76,17 @@ func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
 	if c.again = false; v == nil {
 		return Stored{}, false, nil
 	}
-	main, deletion := v.made()
-	s = Stored{Revision: Revision{Main: main, Sub: int64(v.number())}, Key: v.key()}
+	main, deletion := v.Made()
+	s = Stored{Revision: Revision{Main: main, Sub: int64(v.Sub())}, Key: v.Key()}
 	if deletion {
 		return s, true, nil
 	}
-	if o := v.outline(); o != nil && c.OnlySizes {
-		c.blank = slices.Grow(c.blank[:0], int(o.size))[:o.size]
+	if c.OnlySizes && v.Outside() {
+		c.blank = slices.Grow(c.blank[:0], v.Size())[:v.Size()]
 		s.KeyValue = c.blank
 		return s, true, nil
 	}
-	s.KeyValue, err = c.view.keys.store.whole(v)
+	s.KeyValue, err = c.view.keys.store.Whole(v)
 	return s, err == nil, err
 }
 
@@ -100,11 +96,11 @@ func (c *StoredCursor) Again() { c.again = true }
 // baseByRevision visits the base of a view in the order of revisions. The trees have the order of keys. So it goes over all of them, keeps the next few, and goes over them again.
 type baseByRevision struct {
 	view  *View
-	room  int        // of known
-	known []*version // in order
-	at    int        // the next one of known
-	more  bool       // there may be others after known
-	seen  Revision   // all up to here were known before
+	room  int              // of known
+	known []*store.Version // in order
+	at    int              // the next one of known
+	more  bool             // there may be others after known
+	seen  Revision         // all up to here were known before
 }
 
 func (b *baseByRevision) rewind() {
@@ -115,10 +111,10 @@ func (b *baseByRevision) rewind() {
 }
 
 // next returns nil at the end.
-func (b *baseByRevision) next() *version {
+func (b *baseByRevision) next() *store.Version {
 	if b.at == len(b.known) && b.more {
 		if b.at > 0 {
-			b.seen = b.known[b.at-1].revision()
+			b.seen = b.known[b.at-1].Revision()
 		}
 		b.look()
 	}
@@ -138,7 +134,7 @@ func (b *baseByRevision) look() {
 	end := Revision{Main: math.MaxInt64} // what comes from here on is for another time
 	keys := newBaseIterator(b.view)
 	for v := keys.next(); v != nil; v = keys.next() {
-		switch at := v.revision(); {
+		switch at := v.Revision(); {
 		case at.Compare(b.seen) <= 0:
 			continue
 		case at.Compare(end) >= 0:
@@ -148,7 +144,7 @@ func (b *baseByRevision) look() {
 		b.known = append(b.known, v)
 		if len(b.known) == b.room {
 			b.sort()
-			end = b.known[b.room/2].revision()
+			end = b.known[b.room/2].Revision()
 			b.known, b.more = b.known[:b.room/2], true
 		}
 	}
@@ -156,5 +152,5 @@ func (b *baseByRevision) look() {
 }
 
 func (b *baseByRevision) sort() {
-	slices.SortFunc(b.known, func(a, o *version) int { return a.revision().Compare(o.revision()) })
+	slices.SortFunc(b.known, func(a, o *store.Version) int { return a.Revision().Compare(o.Revision()) })
 }

@@ -25,11 +25,11 @@ func TestStoredCursor_KnowsFewAtATime(t *testing.T) {
 			return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key)}}}
 		}
 		do(&pb.InternalRaftRequest{Txn: &pb.TxnRequest{Success: []*pb.RequestOp{put(fmt.Sprint("k", i*17%40)), put(fmt.Sprint("l", i*11%40))}}})
-		want = append(want, Revision{m.Revision(), 0}, Revision{m.Revision(), 1})
+		want = append(want, Revision{Main: m.Revision(), Sub: 0}, Revision{Main: m.Revision(), Sub: 1})
 	}
 	do(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k0")}}) // was written first
 	do(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: m.Revision()}})
-	want = append(want[1:], Revision{m.Revision(), 0})
+	want = append(want[1:], Revision{Main: m.Revision(), Sub: 0})
 	v := m.Publish()
 	for _, room := range []int{2, 3, 7, 78, 79, 80, 1000} {
 		c := v.Stored()

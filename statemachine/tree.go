@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/detcd/detcd/statemachine/keytree"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // treeDegree is small because every published view makes the next change of a node copy it.
@@ -55,7 +56,7 @@ func count(t *keytree.Tree, s span) int {
 
 // merged walks the keys of a reader's two trees, which have none in common, in one order.
 type merged struct {
-	store *store
+	store *store.Store
 	a, b  ahead
 }
 
@@ -66,10 +67,10 @@ type ahead struct {
 	key   []byte
 }
 
-func (a *ahead) advance(s *store) {
+func (a *ahead) advance(s *store.Store) {
 	a.key = nil
 	if a.chain, _ = a.it.Next(); a.chain != 0 {
-		a.key = s.keyOf(a.chain)
+		a.key = s.KeyOf(a.chain)
 	}
 }
 

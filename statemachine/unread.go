@@ -1,27 +1,15 @@
 package statemachine
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/store"
 )
-
-// GRPCStatus is what a client is told: the value may be whole on another member.
-func (e *ValueError) GRPCStatus() *status.Status {
-	return status.New(codes.DataLoss, "detcd: "+e.Error()+"; ask another member")
-}
-
-// Repeats says whether an earlier error, which may be nil, was about the same value.
-func (e *ValueError) Repeats(earlier *ValueError) bool {
-	return earlier != nil && e.Revision == earlier.Revision && bytes.Equal(e.Key, earlier.Key)
-}
 
 // Unread are the key-values that an answer lacks, as they are not in memory. Applying names their
 // versions. Whoever gives the answer reads them later, outside of the turn.
@@ -85,7 +73,7 @@ func (m *Machine) takeUnread() *Unread {
 }
 
 // answerWithFormer is answerWith for versions that the request has replaced or deleted.
-func (m *Machine) answerWithFormer(versions []*version, fill func(*RangeResult)) {
+func (m *Machine) answerWithFormer(versions []*store.Version, fill func(*RangeResult)) {
 	m.answerWith(unreadPart{&RangeResult{store: m.store, versions: versions, outside: true}, fill})
 }
 
@@ -110,5 +98,5 @@ func (r *RangeResult) keyValues() []*mvccpb.KeyValue {
 // atHand says whether order and Load need no disk.
 func (r *RangeResult) atHand() bool {
 	return !r.outside || r.keysOnly && r.unordered == nil ||
-		!slices.ContainsFunc(r.versions, func(v *version) bool { return !r.store.inMemory(v) })
+		!slices.ContainsFunc(r.versions, func(v *store.Version) bool { return !r.store.InMemory(v) })
 }

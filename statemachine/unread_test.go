@@ -33,12 +33,12 @@ func TestUnread_ReadsEachValueOnce(t *testing.T) {
 }
 
 // The steps of a request grow no faster than the values that it touches. The coverage counters count
-// them: no statement of this package runs more than some times for each value.
+// them: no statement of this package or of the store runs more than some times for each value.
 func TestUnread_StepsGrowWithTheValues(t *testing.T) {
 	const stepsMost = 500 * coldValues // to search a list for each takes thousands
 	profile := filepath.Join(t.TempDir(), "steps")
-	test := exec.Command("go", "test", "-vet=off", "-covermode=count", "-coverprofile="+profile,
-		"-run=^TestUnread_ReadsEachValueOnce$")
+	test := exec.Command("go", "test", "-vet=off", "-covermode=count", "-coverpkg=.,./store",
+		"-coverprofile="+profile, "-run=^TestUnread_ReadsEachValueOnce$")
 	if out, err := test.CombinedOutput(); err != nil {
 		t.Fatalf("%v:\n%s", err, out)
 	}

@@ -6,6 +6,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // Nearly all that Kubernetes writes is one kind of transaction: if a key was last changed at this
@@ -112,8 +114,8 @@ func namesOnlyKey(r *pb.RangeRequest) bool {
 
 // sizes are those of the encoded messages within the request. read is 0 where there is none.
 func (u *updateFields) sizes() (txn, compare, put, read int) {
-	compare = 2 + sizeBytesField(len(u.key)) + 1 + protowire.SizeVarint(uint64(u.revision))
-	put, read = sizeOfPut(u.put), sizeBytesField(len(u.read))
+	compare = 2 + pbfield.BytesSize(len(u.key)) + 1 + protowire.SizeVarint(uint64(u.revision))
+	put, read = sizeOfPut(u.put), pbfield.BytesSize(len(u.read))
 	txn = sizeMessageField(compare) + sizeMessageField(sizeMessageField(put))
 	if read > 0 {
 		txn += sizeMessageField(sizeMessageField(read))
@@ -127,14 +129,14 @@ func (u *updateFields) append(out []byte) []byte {
 	out = protowire.AppendVarint(out, uint64(sizeMessageField(txn)))
 	out = beginMessageField(beginMessageField(out, requestTxn, txn), txnCompare, compare)
 	out = append(out, compareTarget<<3, byte(pb.Compare_MOD))
-	out = appendBytesField(out, compareKey<<3|byte(protowire.BytesType), u.key)
+	out = pbfield.AppendBytes(out, compareKey<<3|byte(protowire.BytesType), u.key)
 	out = protowire.AppendVarint(append(out, compareMod<<3), uint64(u.revision))
 	out = beginMessageField(beginMessageField(out, txnSuccess, sizeMessageField(put)), opPut, put)
 	if out = appendPutFields(out, u.put); read == 0 {
 		return out
 	}
 	out = beginMessageField(beginMessageField(out, txnFailure, sizeMessageField(read)), opRange, read)
-	return appendBytesField(out, rangeKey<<3|byte(protowire.BytesType), u.read)
+	return pbfield.AppendBytes(out, rangeKey<<3|byte(protowire.BytesType), u.read)
 }
 
 // firstField returns the bytes of the field that a message begins with, and what follows it. Both

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/detcd/detcd/statemachine/auth"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // UsageQuery asks what takes space below a prefix.
@@ -73,7 +74,7 @@ func (v *View) Usage(a Access, q *UsageQuery, goOn GoOn) (Usage, bool) {
 		s.addRange(r)
 	}
 	if !s.ended {
-		v.keys.store.sums.Store(&usageSums{v.rev, v.compacted, q.Since, append(s.passed, s.ahead...)})
+		v.sums.Store(&usageSums{v.rev, v.compacted, q.Since, append(s.passed, s.ahead...)})
 	}
 	s.endPart()
 	s.answer.Parts, s.answer.Largest = s.parts.list(), s.largest.list()
@@ -151,14 +152,14 @@ func (s *usageSearch) endPart() {
 }
 
 // amountOf is what a key takes. It is zero for a deleted one that nobody can read any more.
-func (s *usageSearch) amountOf(newest *version) (a Amount) {
+func (s *usageSearch) amountOf(newest *store.Version) (a Amount) {
 	s.look()
-	v, main, deletion := s.view.keys.store.asOf(newest, s.view.rev)
+	v, main, deletion := s.view.keys.store.AsOf(newest, s.view.rev)
 	switch {
 	case !deletion:
-		a.Keys, a.Live = 1, v.bytes()+keyOverhead
+		a.Keys, a.Live = 1, versionBytes(v)+keyOverhead
 	case main > s.view.compacted:
-		a.History = v.bytes() + keyOverhead
+		a.History = versionBytes(v) + keyOverhead
 	default:
 		return a
 	}
@@ -170,19 +171,19 @@ func (s *usageSearch) amountOf(newest *version) (a Amount) {
 			break
 		}
 		s.look()
-		main = v.main()
-		a.History += v.bytes()
+		main = v.Main()
+		a.History += versionBytes(v)
 	}
 	return a
 }
 
 // older returns the version before v, which is of revision main; nil: none can be read.
-func (s *usageSearch) older(v *version, main int64) *version {
+func (s *usageSearch) older(v *store.Version, main int64) *store.Version {
 	if main <= s.view.compacted {
 		return nil
 	}
-	if v = s.view.keys.store.before(v); v != nil {
-		if main, deletion := v.made(); main <= s.view.compacted && deletion {
+	if v = s.view.keys.store.Before(v); v != nil {
+		if main, deletion := v.Made(); main <= s.view.compacted && deletion {
 			return nil
 		}
 	}

@@ -438,7 +438,7 @@ func BenchmarkSearch(b *testing.B) {
 		b.Run("usage/"+c.name, func(b *testing.B) {
 			q := &UsageQuery{Prefix: []byte("/registry/pods/"), Separator: []byte("/"), Parts: 100, Largest: 10, Since: math.MaxInt64}
 			for b.Loop() {
-				v.keys.store.sums.Store(nil) // as for the first question
+				v.sums.Store(nil) // as for the first question
 				if u, _ := v.Usage(Access{free: true}, q, nil); u.Total.Keys != keys {
 					b.Fatal(u.Total)
 				}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/detcd/detcd/statemachine/auth"
 	"github.com/detcd/detcd/statemachine/keytree"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // A question about sizes leaves the sums of stretches of keys behind. The next one brings them up
@@ -57,12 +58,12 @@ func (s *usageSearch) sumOf(r auth.Range) stretch {
 		var keys searchedKeys
 		for keys.begin(rd.store, t, r, true); keys.key != nil && !s.ended; {
 			for _, v := range keys.fetched() {
-				if t == rd.live && !v.isLong() {
-					s.addShort(&sum, v)
+				if t == rd.live && v.Alone() {
+					s.addAlone(&sum, v)
 				} else if a := s.amountOf(v); a != (Amount{}) {
 					sum.add(&a)
 					sum.deleted += 1 - a.Keys
-					sum.fits(v.key(), a.bytes(), a.Keys == 0)
+					sum.fits(v.Key(), a.bytes(), a.Keys == 0)
 				}
 			}
 			keys.fetch()
@@ -71,16 +72,16 @@ func (s *usageSearch) sumOf(r auth.Range) stretch {
 	return sum
 }
 
-// addShort adds a key that exists and has one version, as most keys do.
-func (s *usageSearch) addShort(sum *stretch, v *version) {
+// addAlone adds a key that exists and has one version, as most keys do.
+func (s *usageSearch) addAlone(sum *stretch, v *store.Version) {
 	s.look()
-	size := int64(v.kvSize()) + versionOverhead + keyOverhead
+	size := int64(len(v.KV())) + versionOverhead + keyOverhead
 	sum.Keys++
 	sum.Live += size
-	if since := s.query.Since; since < s.view.rev && v.main() > since {
+	if since := s.query.Since; since < s.view.rev && v.Main() > since {
 		sum.Recent++
 	}
-	sum.fits(v.key(), size, false)
+	sum.fits(v.Key(), size, false)
 }
 
 // usageLag is how many keys and versions a question may have to look at before its sums count as
@@ -93,7 +94,7 @@ func (v *View) UsageOutdated(since int64) bool {
 	if int64(v.keys.live.Len()+v.keys.dead.Len())+v.EventCount() <= usageLag {
 		return false
 	}
-	old := v.keys.store.sums.Load()
+	old := v.sums.Load()
 	if old == nil || old.compacted != v.compacted || old.since != since && old.since < v.compacted {
 		return true
 	}
@@ -108,13 +109,13 @@ func (e events) len() int64 { return e.to - e.from }
 // eventsBetween are those after the lesser of two revisions, up to the greater one.
 func (v *View) eventsBetween(a, b int64) events {
 	a, b = min(a, v.rev), min(b, v.rev)
-	return events{v.log.find(min(a, b) + 1), v.log.find(max(a, b) + 1)}
+	return events{v.log.Find(min(a, b) + 1), v.log.Find(max(a, b) + 1)}
 }
 
 // validSums returns the sums that were left, as they are for this view and this query. It leaves
 // out those that it can't bring up to date.
 func (s *usageSearch) validSums() []stretch {
-	v, since, old := s.view, s.query.Since, s.view.keys.store.sums.Load()
+	v, since, old := s.view, s.query.Since, s.view.sums.Load()
 	if old == nil || old.rev > v.rev || old.compacted > v.compacted || old.rev < v.compacted {
 		return nil
 	}
@@ -131,7 +132,7 @@ func (s *usageSearch) validSums() []stretch {
 		return compacted || !told && (since < old.since || one.Recent != 0)
 	})
 	if told {
-		s.eachEvent(sums, aged, func(st *stretch, _ *version) {
+		s.eachEvent(sums, aged, func(st *stretch, _ *store.Version) {
 			if since > old.since {
 				st.Recent--
 			} else {
@@ -146,11 +147,11 @@ func (s *usageSearch) validSums() []stretch {
 }
 
 // eachEvent calls f with those of the events whose key lies in one of the stretches, newest first.
-func (s *usageSearch) eachEvent(sums []stretch, e events, f func(*stretch, *version)) {
+func (s *usageSearch) eachEvent(sums []stretch, e events, f func(*stretch, *store.Version)) {
 	for pos := e.to - 1; pos >= e.from && !s.ended; pos-- {
 		s.look()
-		v := s.view.log.at(pos)
-		key := v.key()
+		v := s.view.log.At(pos)
+		key := v.Key()
 		at := sort.Search(len(sums), func(i int) bool { return sums[i].End > string(key) })
 		if at < len(sums) && sums[at].Start <= string(key) {
 			f(&sums[at], v)
@@ -159,34 +160,34 @@ func (s *usageSearch) eachEvent(sums []stretch, e events, f func(*stretch, *vers
 }
 
 // addEvent changes a sum by a new version: what was the key's newest one is history now.
-func (s *usageSearch) addEvent(st *stretch, v *version) {
-	main, deletion := v.made()
+func (s *usageSearch) addEvent(st *stretch, v *store.Version) {
+	main, deletion := v.Made()
 	was := s.older(v, main)
-	if was != nil && was.deleted() {
+	if was != nil && was.Deleted() {
 		st.deleted--
 		st.History -= keyOverhead
 	} else if was != nil {
 		st.Keys--
-		st.Live -= was.bytes() + keyOverhead
-		st.History += was.bytes()
+		st.Live -= versionBytes(was) + keyOverhead
+		st.History += versionBytes(was)
 	}
 	if deletion {
 		st.deleted++
-		st.History += v.bytes() + keyOverhead
+		st.History += versionBytes(v) + keyOverhead
 	} else {
 		st.Keys++
-		st.Live += v.bytes() + keyOverhead
+		st.Live += versionBytes(v) + keyOverhead
 	}
 	if main > s.query.Since {
 		st.Recent++
 	}
-	st.loose = st.loose || deletion || was != nil && was.deleted()
+	st.loose = st.loose || deletion || was != nil && was.Deleted()
 	if was != nil {
-		s.replaced[was.revision()] = true
+		s.replaced[was.Revision()] = true
 	}
-	if !s.replaced[v.revision()] {
+	if !s.replaced[v.Revision()] {
 		a := s.amountOf(v)
-		st.fits(v.key(), a.bytes(), deletion)
+		st.fits(v.Key(), a.bytes(), deletion)
 	}
 }
 
@@ -230,7 +231,7 @@ func (s *usageSearch) addUnknown(r auth.Range) string {
 	keys, size := &s.view.keys, s.view.stretchKeys()
 	for _, t := range []*keytree.Tree{keys.live, keys.dead} {
 		if chain, there := t.At(t.Rank([]byte(r.Start)) + size); there {
-			r.End = earlier(r.End, string(keys.store.keyOf(chain)))
+			r.End = earlier(r.End, string(keys.store.KeyOf(chain)))
 		}
 	}
 	if r.End == "" {

@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // View is the whole state as of one applied entry. It never changes. Any goroutine may read it while it is pinned: compaction takes nothing away from
@@ -17,13 +18,14 @@ type View struct {
 
 	head
 	keys reader
-	log  eventLog
+	log  store.Log
 	tables
 	tally
 	dropped uint64
 	// retired is what the store had given up before this view, and not given back yet. The view does
 	// not keep it in place.
-	retired []retiree
+	retired store.Retired
+	sums    *atomic.Pointer[usageSums] // the machine's
 }
 
 // Publish returns a view of everything applied so far. The machine itself keeps it pinned until the next Publish. What it costs does not depend on
@@ -34,8 +36,8 @@ func (m *Machine) Publish() *View {
 		return old
 	}
 	m.views++
-	v := &View{number: m.views, head: m.head, keys: m.reader(), log: m.log, tables: m.tables, tally: m.tally, dropped: m.dropped}
-	v.retired = m.store.retired
+	v := &View{number: m.views, head: m.head, keys: m.reader(), log: *m.store.Log(), tables: m.tables, tally: m.tally, dropped: m.dropped}
+	v.retired, v.sums = m.store.Retired(), m.sums
 	// After a copy, a tree copies each node before it changes it. So a tree that did not change is not copied: the old copy serves.
 	if m.treesChanged {
 		v.keys.live, v.keys.dead = m.live.Freeze(), m.dead.Freeze()
@@ -145,7 +147,7 @@ func (v *View) Dropped() uint64 { return v.dropped }
 func (v *View) Keys() int { return v.keys.live.Len() }
 
 // EventCount is the number of changes in the event log that can be read.
-func (v *View) EventCount() int64 { return v.log.end - v.log.begin }
+func (v *View) EventCount() int64 { return v.log.End() - v.log.Begin() }
 
 // Members are the cluster's members by id.
 func (v *View) Members() []MemberInfo { return v.members.list() }

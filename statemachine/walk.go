@@ -1,5 +1,7 @@
 package statemachine
 
+import "github.com/detcd/detcd/statemachine/store"
+
 // Kinds of items of a walk, which are also those of a snapshot's records. The rows of a table have its letter; see tables.go.
 const (
 	headItem  = 'H'
@@ -13,33 +15,9 @@ const (
 // Item is one thing that is replicated, as a Walk finds it and a Builder takes it.
 type Item struct {
 	kind   byte
-	head   *head  // of a headItem
-	change change // of a baseItem or an eventItem
-	row    []byte // of a row: its letter and its encoding
-}
-
-// change is a version or a deletion, wherever it is kept.
-type change struct {
-	kv        []byte // as version.kv
-	sub       int32
-	signature signature
-	// outline is what is known of a key-value whose value lies outside, and held says where it lies;
-	// nil: kv is the whole.
-	outline *outline
-	held    *held
-}
-
-func (v *version) change() change {
-	return change{kv: v.kv(), sub: v.number(), signature: v.signature(), outline: v.outline()}
-}
-
-// changed returns the whole key-value of a change of this store. It may wait for the disk.
-func (s *store) changed(c change) ([]byte, error) {
-	if c.outline == nil {
-		return c.kv, nil
-	}
-	f := readKeyValue(c.kv)
-	return s.wholeOf(c.outline, f.key, Revision{f.mod, int64(c.sub)})
+	head   *head        // of a headItem
+	change store.Change // of a baseItem or an eventItem
+	row    []byte       // of a row: its letter and its encoding
 }
 
 // Walk goes over everything that is replicated, each thing once, in one order:
@@ -63,7 +41,7 @@ type Walk struct {
 
 // Walk begins a walk, in O(1).
 func (v *View) Walk() *Walk {
-	return &Walk{view: v, stage: headItem, base: newBaseIterator(v), pos: v.log.begin, tables: v.tables.all()}
+	return &Walk{view: v, stage: headItem, base: newBaseIterator(v), pos: v.log.Begin(), tables: v.tables.all()}
 }
 
 // Next returns the next item; false after the last. A row is valid until the following call.
@@ -74,14 +52,14 @@ func (w *Walk) Next() (Item, bool) {
 		return Item{kind: headItem, head: &w.view.head}, true
 	case baseItem:
 		if v := w.base.next(); v != nil {
-			return Item{kind: baseItem, change: v.change()}, true
+			return Item{kind: baseItem, change: v.Change()}, true
 		}
 		w.stage = eventItem
 		fallthrough
 	case eventItem:
-		if w.pos < w.view.log.end {
+		if w.pos < w.view.log.End() {
 			w.pos++
-			return Item{kind: eventItem, change: w.view.log.at(w.pos - 1).change()}, true
+			return Item{kind: eventItem, change: w.view.log.At(w.pos - 1).Change()}, true
 		}
 		w.stage = 0
 	}
@@ -118,12 +96,12 @@ func newBaseIterator(v *View) baseIterator {
 }
 
 // next returns nil at the end.
-func (it *baseIterator) next() *version {
+func (it *baseIterator) next() *store.Version {
 	if it.compacted <= 1 {
 		return nil // nothing was written before that
 	}
 	for chain, ok := it.keys.next(); ok; chain, ok = it.keys.next() {
-		if ver := it.keys.store.at(chain, it.compacted); ver != nil && ver.main() < it.compacted {
+		if ver := it.keys.store.At(chain, it.compacted); ver != nil && ver.Main() < it.compacted {
 			return ver
 		}
 	}

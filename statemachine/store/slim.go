@@ -1,4 +1,4 @@
-package statemachine
+package store
 
 import "slices"
 
@@ -19,7 +19,7 @@ type slimBlock struct {
 type shifted struct{ word, now uint16 }
 
 // version returns what has a place with this word.
-func (b *slimBlock) version(word uint16) *version {
+func (b *slimBlock) version(word uint16) *Version {
 	last := len(b.index) - 1
 	i := int(word) * last / max(1, int(b.index[last].word)) // right where versions are of one size
 	if b.index[i].word != word {
@@ -36,7 +36,7 @@ type blockCursor int
 
 // at returns the version at a cursor, the word of its place, and the cursor of the next one. At the
 // end the version is nil.
-func (b *blockUse) at(c blockCursor) (v *version, word place, next blockCursor) {
+func (b *blockUse) at(c blockCursor) (v *Version, word place, next blockCursor) {
 	switch {
 	case b.slim == nil && int(c) < b.filled:
 		v = versionAt(&b.words[0], int(c))
@@ -50,16 +50,16 @@ func (b *blockUse) at(c blockCursor) (v *version, word place, next blockCursor) 
 
 // appendOutlined appends v with an outline in place of its value. Any goroutine may call it, as it
 // leaves out what the machine may change: see follow.
-func (v *version) appendOutlined(words []uint64) []uint64 {
-	f := v.fields()
-	f.value = nil
-	form := form{number: v.number(), linked: v.isLinked(), outlined: true, signature: v.signature()}
-	at, size := len(words), f.size()
+func (v *Version) appendOutlined(words []uint64) []uint64 {
+	f := v.Fields()
+	f.Value = nil
+	form := form{number: v.Sub(), linked: v.isLinked(), outlined: true, signature: v.Signature()}
+	at, size := len(words), f.Size()
 	words = append(words, make([]uint64, form.words(size))...)
 	to := versionAt(&words[0], at)
 	to.begin(size, &form)
-	f.append(to.kv()[:0])
-	*to.outline() = outlineOf(v.kv())
+	f.Append(to.KV()[:0])
+	*to.outline() = outlineOf(v.KV())
 	if l := v.links(); l != nil {
 		*to.links() = *l
 	}
@@ -67,13 +67,13 @@ func (v *version) appendOutlined(words []uint64) []uint64 {
 }
 
 // follow gives a long copy of a version its chain, and the way to the version before it.
-func (v *version) follow(original *version) {
+func (v *Version) follow(original *Version) {
 	v.setBefore(original.before(), original.sinceLinks())
 	v.setChain(original.chain())
 }
 
 // swap has a slim block take the place of a block.
-func (s *store) swap(number uint32, slim *slimBlock, live int) {
+func (s *Store) swap(number uint32, slim *slimBlock, live int) {
 	b := &s.kept[number]
 	s.words += len(slim.words) - len(b.words)
 	b.words, b.slim, b.filled, b.live = slim.words, slim, len(slim.words), live

@@ -1,4 +1,4 @@
-package statemachine
+package store
 
 // Piece says where a key-value lies in the files of values. The zero Piece is nowhere.
 type Piece struct {

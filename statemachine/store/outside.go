@@ -1,10 +1,6 @@
-package statemachine
+package store
 
 import (
-	"bytes"
-	"encoding/binary"
-	"errors"
-	"fmt"
 	"hash/crc32"
 	"slices"
 
@@ -29,7 +25,7 @@ type Outside struct {
 	Budget    int64
 	SmallFrom int
 	// AgingFrom is the size in bytes from which on a value in the blocks may leave them once it is
-	// replaced (see Machine.Aging); 0: none does.
+	// replaced (see Store.Aging); 0: none does.
 	AgingFrom int
 	// Files has those values that are not in memory.
 	Files ValueFiles
@@ -57,7 +53,7 @@ type outline struct {
 	hash uint64 // its share of the state hash
 	size uint32 // in bytes
 	crc  uint32 // CRC-32C
-	slot uint32 // where store.values says where it is
+	slot uint32 // where Store.values says where it is
 	_    uint32
 }
 
@@ -67,32 +63,12 @@ func outlineOf(kv []byte) outline {
 	return outline{hash: xxhash.Sum64(kv), size: uint32(len(kv)), crc: crc}
 }
 
-// append appends the outline, and where the key-value lies, for a snapshot.
-func (o *outline) append(b []byte, h *held) []byte {
-	b = binary.AppendUvarint(b, uint64(o.size))
-	b = binary.LittleEndian.AppendUint64(b, o.hash)
-	b = binary.LittleEndian.AppendUint32(b, o.crc)
-	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(h.piece.File)), uint64(h.piece.Bytes))
-	return binary.AppendVarint(binary.AppendUvarint(b, uint64(h.piece.Offset)), h.baseMain)
-}
-
-// outline reads what outline.append has written.
-func (d *decoder) outline() (*outline, *held) {
-	o := &outline{size: uint32(d.uvarint()), hash: d.uint64(), crc: d.uint32()}
-	h := &held{size: o.size, piece: Piece{File: uint32(d.uvarint()), Bytes: uint32(d.uvarint())}}
-	h.piece.Offset, h.baseMain = int64(d.uvarint()), d.varint()
-	if h.piece.File == 0 || h.piece.Offset < 0 {
-		d.failed = true
-	}
-	return o, h
-}
-
 // held is where a key-value lies. It never changes: where that changes, another one takes its place.
 type held struct {
 	kv    []byte // nil: it is only in the files
 	piece Piece  // zero: it is only in memory
 	size  uint32 // of the key-value, in bytes
-	// chain and main lead to the version that has it: see store.versionOf.
+	// chain and main lead to the version that has it: see Store.versionOf.
 	chain uint32
 	main  int64
 	// base is the slot of the next newer version of the key, where the piece is the difference from
@@ -220,37 +196,21 @@ func (o *outsiders) release(slot uint32) {
 	o.free(slot)
 }
 
-// ValueError is about a value that is not in memory, and can't be read.
-type ValueError struct {
-	Key      []byte
-	Revision Revision
-	Err      error
-}
-
-func (e *ValueError) Error() string {
-	return fmt.Sprintf("the value of key %q at revision %d can't be read: %v", e.Key, e.Revision.Main, e.Err)
-}
-
-// Unwrap returns the reason.
-func (e *ValueError) Unwrap() error { return e.Err }
-
-var errOtherValue = errors.New("the files of values hold something else in its place")
-
 var (
 	markReadBack  = mark.New("a value is read back from the files of values")
 	markReadMoved = mark.Rare("a value has moved while it was being read back")
 )
 
-// whole returns a version's key-value, from wherever it lies. It may wait for the disk.
-func (s *store) whole(v *version) ([]byte, error) {
+// Whole returns a version's key-value, from wherever it lies. It may wait for the disk.
+func (s *Store) Whole(v *Version) ([]byte, error) {
 	if o := v.outline(); o != nil {
-		return s.wholeOf(o, v.key(), v.revision())
+		return s.wholeOf(o, v.Key(), v.Revision())
 	}
-	return v.kv(), nil
+	return v.KV(), nil
 }
 
 // wholeOf returns the key-value that an outline is of.
-func (s *store) wholeOf(o *outline, key []byte, at Revision) ([]byte, error) {
+func (s *Store) wholeOf(o *outline, key []byte, at Revision) ([]byte, error) {
 	if h := s.values.at(o.slot).loadWith(new(held)); h.kv != nil {
 		return h.kv, nil
 	}
@@ -263,15 +223,6 @@ func (s *store) wholeOf(o *outline, key []byte, at Revision) ([]byte, error) {
 		return nil, s.unreadable(key, at, err)
 	}
 	return kv, nil
-}
-
-// unreadable reports a value that can't be read, and returns its ValueError.
-func (s *store) unreadable(key []byte, at Revision, err error) error {
-	unread := &ValueError{Key: bytes.Clone(key), Revision: at, Err: err}
-	if s.values.Damaged != nil {
-		s.values.Damaged(unread)
-	}
-	return unread
 }
 
 // read returns what a slot holds.
@@ -308,40 +259,40 @@ func (o *outsiders) readBy(readPiece pieceReader, slot uint32) ([]byte, error) {
 
 // enter stores a key-value. Nothing leads there yet. kv is its encoded form where that is at hand.
 // A base lies outside, however small it is.
-func (s *store) enter(chain uint32, number int32, by signature, f *keyValueFields, kv []byte, base bool) (place, *version) {
+func (s *Store) enter(chain uint32, number int32, by Signature, f *KeyValue, kv []byte, base bool) (place, *Version) {
 	form := s.formOf(chain, number, by)
-	if base || s.leaves(len(f.value)) {
+	if base || s.leaves(len(f.Value)) {
 		return s.enterOutside(chain, form, f, kv)
 	}
 	return s.enterInside(form, f, kv)
 }
 
-func (s *store) enterInside(form form, f *keyValueFields, kv []byte) (place, *version) {
-	p, v := s.room(f.size(), form)
+func (s *Store) enterInside(form form, f *KeyValue, kv []byte) (place, *Version) {
+	p, v := s.room(f.Size(), form)
 	if kv != nil {
-		copy(v.kv(), kv)
+		copy(v.KV(), kv)
 	} else {
-		f.append(v.kv()[:0])
+		f.Append(v.KV()[:0])
 	}
-	if o := &s.values; o.Budget > 0 && len(f.value) >= o.SmallFrom {
+	if o := &s.values; o.Budget > 0 && len(f.Value) >= o.SmallFrom {
 		s.kept[p.block()].small = true
 	}
 	return p, v
 }
 
-func (s *store) enterOutside(chain uint32, form form, f *keyValueFields, kv []byte) (place, *version) {
-	whole := append(make([]byte, 0, f.size()), kv...)
+func (s *Store) enterOutside(chain uint32, form form, f *KeyValue, kv []byte) (place, *Version) {
+	whole := append(make([]byte, 0, f.Size()), kv...)
 	if kv == nil {
-		whole = f.append(whole)
+		whole = f.Append(whole)
 	}
 	o := outlineOf(whole)
-	return s.enterOutline(form, f, o, held{kv: whole, size: o.size, chain: chain, main: f.mod})
+	return s.enterOutline(form, f, o, held{kv: whole, size: o.size, chain: chain, main: f.Mod})
 }
 
 var markCrowded = mark.New("a small value leaves the blocks, as these take more memory than they may")
 
 // leaves says whether a value of so many bytes is to lie outside.
-func (s *store) leaves(bytes int) bool {
+func (s *Store) leaves(bytes int) bool {
 	o := &s.values
 	if o.From == 0 || bytes < o.From && (bytes < o.SmallFrom || !s.crowded()) {
 		return false
@@ -351,18 +302,18 @@ func (s *store) leaves(bytes int) bool {
 }
 
 // crowded says whether the blocks take more memory than they may.
-func (s *store) crowded() bool {
+func (s *Store) crowded() bool {
 	o := &s.values
 	return o.mayFile() && o.From > 0 && o.Budget > 0 && int64(s.words)*8 > o.Budget
 }
 
 // enterOutline stores the outline of a key-value, and where that lies.
-func (s *store) enterOutline(form form, f *keyValueFields, o outline, h held) (place, *version) {
+func (s *Store) enterOutline(form form, f *KeyValue, o outline, h held) (place, *Version) {
 	short := *f
-	short.value = nil
+	short.Value = nil
 	form.outlined = true
-	p, v := s.room(short.size(), form)
-	short.append(v.kv()[:0])
+	p, v := s.room(short.Size(), form)
+	short.Append(v.KV()[:0])
 	o.slot = s.values.add(h)
 	if !s.values.large.Load() {
 		s.values.large.Store(true)
@@ -372,13 +323,13 @@ func (s *store) enterOutline(form form, f *keyValueFields, o outline, h held) (p
 }
 
 // replacedBy notes that v, made at revision main, takes the place of the newest version of a chain.
-func (s *store) replacedBy(chain uint32, v *version, main int64) {
+func (s *Store) replacedBy(chain uint32, v *Version, main int64) {
 	now := v.outline()
 	if now == nil || len(s.values.replaced) == replacedMost {
 		return // as of most puts
 	}
-	before := s.newest(chain)
-	if before == nil || before.outline() == nil || before.fields().number%wholeEvery == 0 {
+	before := s.Newest(chain)
+	if before == nil || before.outline() == nil || before.Fields().Number%wholeEvery == 0 {
 		return
 	}
 	was := before.outline().slot
@@ -387,28 +338,23 @@ func (s *store) replacedBy(chain uint32, v *version, main int64) {
 	})
 }
 
-// awaitsBase returns where the newest version of a chain lies, if that is the difference from a version
-// which is not there yet: the state is being built.
-func (s *store) awaitsBase(chain uint32) *held {
-	if before := s.newest(chain); before != nil && before.outline() != nil {
-		at := s.values.at(before.outline().slot)
-		if h := at.loadWith(new(held)); h.baseMain > 0 && h.base == 0 {
-			return at.Load()
-		}
-	}
-	return nil
-}
-
-// wholeSize is the size of a version's key-value in bytes, wherever it lies.
-func (v *version) wholeSize() int {
+// Size is the size of a version's key-value in bytes, wherever it lies.
+func (v *Version) Size() int {
 	if o := v.outline(); o != nil {
 		return int(o.size)
 	}
 	return v.kvSize()
 }
 
-// inMemory says whether a version can be read without waiting.
-func (s *store) inMemory(v *version) bool {
+// InMemory says whether a version can be read without waiting.
+func (s *Store) InMemory(v *Version) bool {
 	o := v.outline()
 	return o == nil || s.values.at(o.slot).Load().kv != nil
 }
+
+// AllInMemory says whether every version is InMemory.
+func (s *Store) AllInMemory() bool { return s.values.absent == 0 }
+
+// HasLarge says whether the newest version of some key has ever been Outside. Any goroutine may
+// call it.
+func (s *Store) HasLarge() bool { return s.values.large.Load() }

@@ -1,4 +1,4 @@
-package statemachine
+package store
 
 import (
 	"math"
@@ -13,6 +13,9 @@ import (
 
 // valuesPerPage is how many slots one page has.
 const valuesPerPage = 128
+
+// FirstSlot is the lowest number that a slot has. The first page stays empty, so that 0 is no slot.
+const FirstSlot = valuesPerPage
 
 // valuePage has the slots of consecutive numbers.
 type valuePage struct {

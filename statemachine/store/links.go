@@ -1,4 +1,4 @@
-package statemachine
+package store
 
 import (
 	"fmt"
@@ -6,7 +6,7 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// One version in linkEvery of its key has links beside the key-value: ways to much older versions.
+// One version in LinkEvery of its key has links beside the key-value: ways to much older versions.
 // With them a version is found in a number of steps that is logarithmic in the number of the newer
 // ones, as in a skip list. A key with few versions has none, so links cost it nothing.
 //
@@ -14,7 +14,7 @@ import (
 // than that follows it, and nobody else: so a link is never cut. All that may be read by a view in
 // use, or was made later than that, is still in its place. What a link leads to otherwise may be
 // gone, or its memory used for something else.
-const linkEvery = 32
+const LinkEvery = 32
 
 // links are what a version has after its key-value.
 type links struct {
@@ -37,22 +37,22 @@ var noLink = link{main: -1}
 
 var markLinkFollowed = mark.Rare("an old version of a key is found by links that pass over newer ones")
 
-// towards returns a version before v, on the way to the one that a reader at revision rev sees; v
+// Towards returns a version before v, on the way to the one that a reader at revision rev sees; v
 // is newer than that. It is nil at the end of the chain.
 //
 // Invariant: no compaction has begun to remove what is visible at rev. That holds for each revision
 // from the reader's compacted one on.
-func (s *store) towards(v *version, rev int64) *version {
+func (s *Store) Towards(v *Version, rev int64) *Version {
 	if oldest := s.oldest.Load(); rev < oldest {
 		panic(fmt.Sprintf("statemachine: key %q is looked for at revision %d, and is compacted to %d",
-			v.key(), rev, oldest))
+			v.Key(), rev, oldest))
 	}
 	return s.towardsKept(v, rev)
 }
 
-// towardsKept is towards for a version of revision rev that the store is known to keep, even if it
+// towardsKept is Towards for a version of revision rev that the store is known to keep, even if it
 // is compacted. Older versions go first, so all links on the way lead to versions that are kept.
-func (s *store) towardsKept(v *version, rev int64) *version {
+func (s *Store) towardsKept(v *Version, rev int64) *Version {
 	if l := v.links(); l != nil && l.next.main > rev {
 		markLinkFollowed.Hit()
 		if l.far.main > rev {
@@ -60,12 +60,12 @@ func (s *store) towardsKept(v *version, rev int64) *version {
 		}
 		return s.version(l.next.at)
 	}
-	return s.before(v)
+	return s.Before(v)
 }
 
 // connect fills the links of v, which will be the newest version of its chain. Nothing that was
 // made at revision compacted or before is looked at through a link.
-func (s *store) connect(v *version, compacted int64) {
+func (s *Store) connect(v *Version, compacted int64) {
 	l := v.links()
 	*l = links{next: noLink, far: noLink, size: 1}
 	for at := v.before(); at > 0; {
@@ -75,7 +75,7 @@ func (s *store) connect(v *version, compacted int64) {
 			at = old.before()
 			continue
 		}
-		l.next = link{at, old.main()}
+		l.next = link{at, old.Main()}
 		l.far = l.next
 		if next.far.main > compacted {
 			if after := s.version(next.far.at).links(); after.size == next.size {

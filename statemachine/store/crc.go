@@ -1,6 +1,16 @@
-package statemachine
+package store
 
 import "hash/crc32"
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// UpdateCRC is crc32.Update with the CRC-32C and the version's whole key-value. It reads no file.
+func (v *Version) UpdateCRC(crc uint32) uint32 {
+	if o := v.outline(); o != nil {
+		return crcOfBoth(crc, o.crc, int(o.size))
+	}
+	return crc32.Update(crc, castagnoli, v.KV())
+}
 
 // crcOfBoth is the CRC-32C of two pieces of bytes, one after the other, by the CRC of each and the
 // length of the second. So nobody has to read a value to hash the history.

@@ -1,4 +1,4 @@
-package statemachine
+package store
 
 import (
 	"encoding/binary"
@@ -15,9 +15,9 @@ import (
 // The first version of a key is short, unless it is large. Most keys have no other one. Once a
 // version is published, only its chain and prev change.
 
-// version is one stored version of a key, or the mark of its deletion. All versions of a key are a
+// Version is one stored version of a key, or the mark of its deletion. All versions of a key are a
 // chain, newest first. The struct is only what both forms begin with: the rest follows in memory.
-type version struct{ size uint16 }
+type Version struct{ size uint16 }
 
 type shortHead struct {
 	size   uint16 // of the key-value, and the bit shortPlain
@@ -51,8 +51,8 @@ const (
 	longLinked   = 1 << 31
 )
 
-// numbersMost bounds version.number.
-const numbersMost = longPlain
+// SubsMost bounds Version.Sub.
+const SubsMost = longPlain
 
 // form says what a version has beside its key-value.
 type form struct {
@@ -60,7 +60,7 @@ type form struct {
 	later     bool // there are older versions of the key
 	linked    bool
 	outlined  bool
-	signature signature
+	signature Signature
 }
 
 func (f *form) isShort(kvBytes int) bool {
@@ -91,12 +91,12 @@ func extraWords(outlined, linked bool) (words int) {
 const outlineGrowth = int(unsafe.Sizeof(outline{})/8) + (longKVAt-shortKVAt+7)/8
 
 // versionAt is the version that begins at a word of a block.
-func versionAt(block *uint64, word int) *version {
-	return (*version)(unsafe.Add(unsafe.Pointer(block), word*8))
+func versionAt(block *uint64, word int) *Version {
+	return (*Version)(unsafe.Add(unsafe.Pointer(block), word*8))
 }
 
 // begin writes the head and the signature of a new version.
-func (v *version) begin(kvBytes int, f *form) {
+func (v *Version) begin(kvBytes int, f *form) {
 	signed, plain := f.signature.bytes != nil, f.signature.plain
 	if f.isShort(kvBytes) {
 		h := v.short()
@@ -122,41 +122,47 @@ func bitIf[T uint8 | uint16 | uint32](set bool, bit T) T {
 	return 0
 }
 
-func (v *version) isLong() bool      { return v.size >= long }
-func (v *version) short() *shortHead { return (*shortHead)(unsafe.Pointer(v)) }
-func (v *version) long() *longHead   { return (*longHead)(unsafe.Pointer(v)) }
+func (v *Version) isLong() bool      { return v.size >= long }
+func (v *Version) short() *shortHead { return (*shortHead)(unsafe.Pointer(v)) }
+func (v *Version) long() *longHead   { return (*longHead)(unsafe.Pointer(v)) }
 
-func (v *version) at(offset int) unsafe.Pointer { return unsafe.Add(unsafe.Pointer(v), offset) }
+func (v *Version) at(offset int) unsafe.Pointer { return unsafe.Add(unsafe.Pointer(v), offset) }
 
-func (v *version) isOutlined() bool { return v.isLong() && v.long().number&longOutlined != 0 }
-func (v *version) isLinked() bool   { return v.isLong() && v.long().number&longLinked != 0 }
+// Outside says that KV lacks the value. Store.Whole has it, and may wait for the disk.
+func (v *Version) Outside() bool { return v.isLong() && v.long().number&longOutlined != 0 }
 
-// number is the version's place among the changes of its transaction, from 0.
-func (v *version) number() int32 {
+// Alone says at little cost that there is no older version of the key, and that v is not Outside.
+// That holds for most first versions. False says nothing.
+func (v *Version) Alone() bool { return !v.isLong() }
+
+func (v *Version) isLinked() bool { return v.isLong() && v.long().number&longLinked != 0 }
+
+// Sub is the version's place among the changes of its transaction, from 0.
+func (v *Version) Sub() int32 {
 	if v.isLong() {
-		return int32(v.long().number % numbersMost)
+		return int32(v.long().number % SubsMost)
 	}
 	return int32(v.short().number &^ shortSigned)
 }
 
 // kvAt is where the key-value begins, and kvSize its size, in bytes.
-func (v *version) kvAt() int {
+func (v *Version) kvAt() int {
 	if v.isLong() {
 		return longKVAt
 	}
 	return shortKVAt
 }
 
-func (v *version) kvSize() int {
+func (v *Version) kvSize() int {
 	if v.isLong() {
 		return int(v.size&^long) | int(v.long().highSize)<<sizeBits
 	}
 	return int(v.size &^ shortPlain)
 }
 
-// kv is the encoded mvccpb.KeyValue; of a deletion: the key and the revision of the deletion, as in
+// KV is the encoded mvccpb.KeyValue; of a deletion: the key and the revision of the deletion, as in
 // etcd's events. Where the value lies outside, it is missing here.
-func (v *version) kv() []byte {
+func (v *Version) KV() []byte {
 	if v.isLong() {
 		return unsafe.Slice((*byte)(v.at(longKVAt)), v.kvSize())
 	}
@@ -164,11 +170,12 @@ func (v *version) kv() []byte {
 }
 
 // behind are the first bytes behind the key-value.
-func (v *version) behind(bytes int) []byte {
+func (v *Version) behind(bytes int) []byte {
 	return unsafe.Slice((*byte)(v.at(v.kvAt()+v.kvSize())), bytes)
 }
 
-func (v *version) signature() signature {
+// Signature says who has made the version.
+func (v *Version) Signature() Signature {
 	var signed, plain bool
 	if v.isLong() {
 		signed, plain = v.long().number&longSigned != 0, v.long().number&longPlain != 0
@@ -177,50 +184,50 @@ func (v *version) signature() signature {
 	}
 	switch {
 	case !signed:
-		return signature{}
+		return Signature{}
 	case plain:
-		return signature{v.behind(plainBytes), true}
+		return Signature{v.behind(plainBytes), true}
 	}
-	return signature{bytes: v.behind(1 + int(v.behind(1)[0]))}
+	return Signature{bytes: v.behind(1 + int(v.behind(1)[0]))}
 }
 
 // plainWords is the room that the version takes without outline and links.
-func (v *version) plainWords() int {
-	return wordsOf(v.kvAt() + v.kvSize() + len(v.signature().bytes))
+func (v *Version) plainWords() int {
+	return wordsOf(v.kvAt() + v.kvSize() + len(v.Signature().bytes))
 }
 
 // words is the room that the version takes.
-func (v *version) words() int { return v.plainWords() + extraWords(v.isOutlined(), v.isLinked()) }
+func (v *Version) words() int { return v.plainWords() + extraWords(v.Outside(), v.isLinked()) }
 
 // memory is all of the version.
-func (v *version) memory() []uint64 { return unsafe.Slice((*uint64)(v.at(0)), v.words()) }
+func (v *Version) memory() []uint64 { return unsafe.Slice((*uint64)(v.at(0)), v.words()) }
 
 // outline returns nil where the whole key-value is in the block.
-func (v *version) outline() *outline {
-	if !v.isOutlined() {
+func (v *Version) outline() *outline {
+	if !v.Outside() {
 		return nil
 	}
 	return (*outline)(v.at(8 * v.plainWords()))
 }
 
 // links returns nil where v has none.
-func (v *version) links() *links {
+func (v *Version) links() *links {
 	if !v.isLinked() {
 		return nil
 	}
-	return (*links)(v.at(8 * (v.plainWords() + extraWords(v.isOutlined(), false))))
+	return (*links)(v.at(8 * (v.plainWords() + extraWords(v.Outside(), false))))
 }
 
 // chain is the number of the version's chain; 0: none leads here any more. It is the machine's
 // alone: readers never look at it.
-func (v *version) chain() uint32 {
+func (v *Version) chain() uint32 {
 	if v.isLong() {
 		return v.long().chain
 	}
 	return binary.NativeEndian.Uint32(v.short().chain[:])
 }
 
-func (v *version) setChain(chain uint32) {
+func (v *Version) setChain(chain uint32) {
 	if v.isLong() {
 		v.long().chain = chain
 	} else {
@@ -233,11 +240,11 @@ func (v *version) setChain(chain uint32) {
 // blockMax, as what has a block of its own begins at its word 0.
 const (
 	oneSinceLinks = blockMax
-	sinceLinks    = (linkEvery - 1) * oneSinceLinks
+	sinceLinks    = (LinkEvery - 1) * oneSinceLinks
 )
 
 // before is the place of the version before this one; 0: there is none.
-func (v *version) before() place {
+func (v *Version) before() place {
 	if v.isLong() {
 		return place(v.long().prev.Load() &^ sinceLinks)
 	}
@@ -245,7 +252,7 @@ func (v *version) before() place {
 }
 
 // sinceLinks counts the versions since the last one with links, this one included.
-func (v *version) sinceLinks() int {
+func (v *Version) sinceLinks() int {
 	if v.isLong() {
 		return int(v.long().prev.Load() & sinceLinks / oneSinceLinks)
 	}
@@ -253,6 +260,6 @@ func (v *version) sinceLinks() int {
 }
 
 // setBefore is for a version that is not the first of its key, or is an outline.
-func (v *version) setBefore(p place, since int) {
+func (v *Version) setBefore(p place, since int) {
 	v.long().prev.Store(int64(p) | int64(since)*oneSinceLinks)
 }

@@ -1,4 +1,4 @@
-package statemachine
+package store
 
 import (
 	"math"
@@ -13,10 +13,10 @@ import (
 // blocks take too much, the oldest is written to the files of values, and a slim block (slim.go)
 // takes its place. A key's newest version never leaves in this way.
 //
-//	turn  Machine.Aging ──> lane  Aging.KeyValues, and the write ──> turn  Machine.Aged
+//	turn  Store.Aging ──> lane  Aging.KeyValues, and the write ──> turn  Store.Aged
 
 // replacedIn notes that the version at p is not the newest of its key any more.
-func (s *store) replacedIn(p place, v *version) {
+func (s *Store) replacedIn(p place, v *Version) {
 	if s.ages(v) {
 		s.kept[p.block()].replaced += v.words()
 		s.considerAging(p.block())
@@ -24,7 +24,7 @@ func (s *store) replacedIn(p place, v *version) {
 }
 
 // considerAging has a block age if half of it is replaced.
-func (s *store) considerAging(number uint32) {
+func (s *Store) considerAging(number uint32) {
 	if b := &s.kept[number]; !b.aging && !b.queued && b.mostlyReplaced() {
 		b.aging = true
 		s.aging = append(s.aging, number)
@@ -33,15 +33,15 @@ func (s *store) considerAging(number uint32) {
 }
 
 // ages says whether a version has a value that leaves the memory some time after it is replaced.
-func (s *store) ages(v *version) bool {
+func (s *Store) ages(v *Version) bool {
 	from := s.values.AgingFrom
-	return from > 0 && v.kvSize() > from && len(v.fields().value) >= from
+	return from > 0 && v.kvSize() > from && len(v.Fields().Value) >= from
 }
 
 func (b *blockUse) mostlyReplaced() bool { return 2*b.replaced >= b.filled }
 
 // endAging takes a block out of those that age, if it is among them.
-func (s *store) endAging(number uint32) {
+func (s *Store) endAging(number uint32) {
 	if b := &s.kept[number]; b.aging {
 		b.aging = false
 		i := slices.Index(s.aging, number)
@@ -66,15 +66,14 @@ type agingBlock struct {
 }
 
 type agingValue struct {
-	version  *version
+	version  *Version
 	outlined []uint64 // the version as the slim block will have it
 }
 
 // Aging returns the oldest replaced values, until the aging blocks take no more than keep bytes, or
 // the blocks of the values take most bytes. Nil: there are none. Call Aged when they are in the
 // files; else they will be returned again.
-func (m *Machine) Aging(keep, most int64) *Aging {
-	s := m.store
+func (s *Store) Aging(keep, most int64) *Aging {
 	if int64(s.agingWords)*8 <= keep {
 		return nil // as in most turns
 	}
@@ -95,7 +94,7 @@ func (m *Machine) Aging(keep, most int64) *Aging {
 }
 
 // takeAging adds the replaced values of a block to a. It says false where that is not worth it.
-func (s *store) takeAging(number uint32, a *Aging) bool {
+func (s *Store) takeAging(number uint32, a *Aging) bool {
 	b, before := &s.kept[number], len(a.values)
 	if !b.mostlyReplaced() {
 		return false // it was still being filled as it began to age
@@ -115,7 +114,7 @@ func (s *store) takeAging(number uint32, a *Aging) bool {
 }
 
 // mayLeave says whether the version at p is replaced, and has a value that ages.
-func (s *store) mayLeave(p place, v *version) bool {
+func (s *Store) mayLeave(p place, v *Version) bool {
 	return !v.hidden() && s.newestAt(v.chain()) != p && s.ages(v)
 }
 
@@ -129,7 +128,7 @@ func (a *Aging) KeyValues() [][]byte {
 	for i := range a.values {
 		v, at := &a.values[i], len(words)
 		words = v.version.appendOutlined(words)
-		all[i], v.outlined = v.version.kv(), words[at:]
+		all[i], v.outlined = v.version.KV(), words[at:]
 	}
 	return all
 }
@@ -141,8 +140,8 @@ var (
 )
 
 // Aged takes notice of where the key-values lie now. They leave the memory.
-func (m *Machine) Aged(a *Aging, pieces []Piece) {
-	s, values := m.store, a.values
+func (s *Store) Aged(a *Aging, pieces []Piece) {
+	values := a.values
 	for _, was := range a.blocks {
 		n := was.values
 		if b := &s.kept[was.number]; b.queued || unsafe.SliceData(b.words) != was.first {
@@ -160,34 +159,34 @@ var markAgedInBuild = mark.Rare("replaced values leave the memory while a snapsh
 
 // ageOut makes room while a machine is built. Another member's snapshot has all values whole, and
 // may be much larger than the memory that its sender needs.
-func (m *Machine) ageOut() error {
-	o := &m.store.values
-	if o.WriteAging == nil || !o.mayFile() || int64(m.store.agingWords)*8 <= o.History {
+func (s *Store) ageOut() error {
+	o := &s.values
+	if o.WriteAging == nil || !o.mayFile() || int64(s.agingWords)*8 <= o.History {
 		return nil
 	}
-	found := m.Aging(o.History/2, AgingAtOnce)
+	found := s.Aging(o.History/2, AgingAtOnce)
 	if found == nil {
 		return nil
 	}
 	pieces, err := o.WriteAging(found)
 	switch {
 	case err != nil:
-		return &writeError{err}
+		return &WriteError{err}
 	case pieces == nil:
 		o.WriteAging = nil
 	default:
 		markAgedInBuild.Hit()
-		m.Aged(found, pieces)
+		s.Aged(found, pieces)
 	}
 	return nil
 }
 
-// HasAged says whether values have aged out of the memory that were made after the last compaction.
-func (m *Machine) HasAged() bool { return m.store.agedUpTo > max(m.compacted, 0) }
+// AgedUpTo is the newest revision that has made a value which has aged out of the memory; 0: none.
+func (s *Store) AgedUpTo() int64 { return s.agedUpTo }
 
 // makeSlim replaces a block by a slim one without these values. A version that a compaction has
 // hidden meanwhile keeps its value: views in use may read it, and nobody would give back its slot.
-func (s *store) makeSlim(number uint32, values []agingValue, pieces []Piece) {
+func (s *Store) makeSlim(number uint32, values []agingValue, pieces []Piece) {
 	s.endAging(number)
 	if s.open == number {
 		s.open = 0
@@ -211,7 +210,7 @@ func (s *store) makeSlim(number uint32, values []agingValue, pieces []Piece) {
 		if written && !v.hidden() {
 			copy(slim.words[filled:], values[i].outlined)
 			to.follow(v)
-			o, main := to.outline(), to.main()
+			o, main := to.outline(), to.Main()
 			lies := held{piece: pieces[i], size: o.size, chain: v.chain(), main: main}
 			o.slot = s.values.add(lies)
 			s.agedUpTo = max(s.agedUpTo, main)
@@ -225,4 +224,21 @@ func (s *store) makeSlim(number uint32, values []agingValue, pieces []Piece) {
 		filled += to.words()
 	}
 	s.swap(number, slim, b.live+grown)
+}
+
+// RecountAging is how many bytes the blocks take that are mostly replaced values which may leave.
+// It looks at all versions, and relies on no running sum.
+func (s *Store) RecountAging() (bytes int64) {
+	for number := range s.kept {
+		b, replaced := &s.kept[number], 0
+		for v, word, next := b.at(0); v != nil; v, word, next = b.at(next) {
+			if s.mayLeave(place(number)<<32|word, v) {
+				replaced += v.words()
+			}
+		}
+		if !b.queued && 2*replaced >= b.filled {
+			bytes += int64(len(b.words)) * 8
+		}
+	}
+	return bytes
 }

@@ -1,4 +1,4 @@
-package statemachine
+package store
 
 import (
 	"bytes"
@@ -14,10 +14,13 @@ import (
 // takes notice of what was done. Meanwhile it goes on, and readers read.
 
 // KeepOutside says where values lie from now on. Those that are there already stay as they are.
-func (m *Machine) KeepOutside(o Outside) { m.store.values.Outside = o }
+func (s *Store) KeepOutside(o Outside) { s.values.Outside = o }
 
 // Filed says whether values may go to files.
-func (m *Machine) Filed() bool { return m.store.values.mayFile() }
+func (s *Store) Filed() bool { return s.values.mayFile() }
+
+// AllowFiles says whether the cluster's format version allows files of values.
+func (s *Store) AllowFiles(allowed bool) { s.values.filed = allowed }
 
 func (o *outsiders) mayFile() bool { return o.filed || o.Filed }
 
@@ -29,28 +32,28 @@ type Unwritten struct {
 }
 
 // ValuesOutside is how many bytes of key-values lie outside of the blocks, in memory or in files.
-func (m *Machine) ValuesOutside() int64 { return m.store.values.bytes }
+func (s *Store) ValuesOutside() int64 { return s.values.bytes }
 
 // ValuesInMemory is how many bytes of values lie outside of the blocks and are in memory only.
-func (m *Machine) ValuesInMemory() int64 { return m.store.values.freshBytes }
+func (s *Store) ValuesInMemory() int64 { return s.values.freshBytes }
 
 // Unwritten returns the oldest key-values that are in memory only, until no more than keep bytes of
 // them are left, or most bytes are found. Call Written when they are in the files; else they will be
 // returned again.
-func (m *Machine) Unwritten(keep, most int64) (found []Unwritten) {
-	return m.unwritten(keep, most, math.MaxUint64)
+func (s *Store) Unwritten(keep, most int64) (found []Unwritten) {
+	return s.unwritten(keep, most, math.MaxUint64)
 }
 
 // LastValue tells the newest value outside of the blocks from those that will come later.
-func (m *Machine) LastValue() uint64 { return m.store.values.numbers }
+func (s *Store) LastValue() uint64 { return s.values.numbers }
 
 // UnwrittenUpTo is Unwritten for all key-values that were there when LastValue returned last.
-func (m *Machine) UnwrittenUpTo(last uint64, most int64) []Unwritten {
-	return m.unwritten(0, most, last)
+func (s *Store) UnwrittenUpTo(last uint64, most int64) []Unwritten {
+	return s.unwritten(0, most, last)
 }
 
-func (m *Machine) unwritten(keep, most int64, last uint64) (found []Unwritten) {
-	o := &m.store.values
+func (s *Store) unwritten(keep, most int64, last uint64) (found []Unwritten) {
+	o := &s.values
 	left := o.freshBytes
 	for i := 0; i < len(o.fresh) && left > keep && most > 0 && o.fresh[i].number <= last; i++ {
 		h := o.still(o.fresh[i])
@@ -67,8 +70,8 @@ func (m *Machine) unwritten(keep, most int64, last uint64) (found []Unwritten) {
 var markWrittenInVain = mark.Rare("a value is not needed any more when it is in the files")
 
 // Written takes notice of where key-values lie now. They leave the memory.
-func (m *Machine) Written(values []Unwritten, pieces []Piece) {
-	o := &m.store.values
+func (s *Store) Written(values []Unwritten, pieces []Piece) {
+	o := &s.values
 	for i, u := range values {
 		if !o.holds(u.slot, u.held) {
 			markWrittenInVain.Hit()
@@ -104,12 +107,12 @@ type Replaced struct {
 }
 
 // Replaced returns those that were replaced since the last call.
-func (m *Machine) Replaced() (found []Replaced) {
-	o := &m.store.values
-	for _, s := range o.replaced {
-		was, by := o.still(s.old), o.still(s.now)
+func (s *Store) Replaced() (found []Replaced) {
+	o := &s.values
+	for _, r := range o.replaced {
+		was, by := o.still(r.old), o.still(r.now)
 		if was != nil && by != nil && was.base == 0 && by.base == 0 {
-			found = append(found, Replaced{s, o.Files, was, by})
+			found = append(found, Replaced{r, o.Files, was, by})
 		}
 	}
 	o.replaced = o.replaced[:0]
@@ -117,7 +120,7 @@ func (m *Machine) Replaced() (found []Replaced) {
 }
 
 // Read returns the key-value and the one that has taken its place. It may wait for the disk. No file of
-// values may be removed between Machine.Replaced and this call.
+// values may be removed between Store.Replaced and this call.
 func (r *Replaced) Read() (kv, newer []byte, err error) {
 	if kv, err = r.was.read(r.files); err == nil {
 		newer, err = r.by.read(r.files)
@@ -134,8 +137,8 @@ func (h *held) read(files ValueFiles) ([]byte, error) {
 }
 
 // Differ takes notice of a key-value that is stored as a difference now.
-func (m *Machine) Differ(r Replaced, piece Piece) {
-	o := &m.store.values
+func (s *Store) Differ(r Replaced, piece Piece) {
+	o := &s.values
 	if o.still(r.old) == nil {
 		return
 	}
@@ -146,7 +149,7 @@ func (m *Machine) Differ(r Replaced, piece Piece) {
 }
 
 // ValuesInFiles is how many bytes of the files of values are needed.
-func (m *Machine) ValuesInFiles() int64 { return m.store.values.inFiles }
+func (s *Store) ValuesInFiles() int64 { return s.values.inFiles }
 
 // FileUse is how much of a file of values a machine needs.
 type FileUse struct {
@@ -155,11 +158,11 @@ type FileUse struct {
 }
 
 // FileUse returns how much of a file is needed.
-func (m *Machine) FileUse(number uint32) FileUse { return m.store.values.files[number] }
+func (s *Store) FileUse(number uint32) FileUse { return s.values.files[number] }
 
 // Files are the numbers of those that have values of this machine, or of its views in use, in
 // order.
-func (m *Machine) Files() []uint32 { return slices.Sorted(maps.Keys(m.store.values.files)) }
+func (s *Store) Files() []uint32 { return slices.Sorted(maps.Keys(s.values.files)) }
 
 // Moving is a piece that is to move to another file.
 type Moving struct {
@@ -170,8 +173,8 @@ type Moving struct {
 
 // Pieces returns what lies in some files. Any goroutine may call it: it looks at all values that
 // lie outside.
-func (v *View) Pieces(files ...uint32) (found []Moving) {
-	o := &v.keys.store.values
+func (s *Store) Pieces(files ...uint32) (found []Moving) {
+	o := &s.values
 	for slot := range uint32(o.pages.len() * valuesPerPage) {
 		if h := o.at(slot).loadWith(new(held)); h != nil && slices.Contains(files, h.piece.File) {
 			found = append(found, Moving{h.piece, slot, new(*h)})
@@ -181,8 +184,8 @@ func (v *View) Pieces(files ...uint32) (found []Moving) {
 }
 
 // Moved takes notice of where pieces lie now.
-func (m *Machine) Moved(pieces []Moving, to []Piece) {
-	o := &m.store.values
+func (s *Store) Moved(pieces []Moving, to []Piece) {
+	o := &s.values
 	for i, p := range pieces {
 		if !o.holds(p.slot, p.held) {
 			continue // it is not needed any more, or differs from another one now
@@ -195,39 +198,41 @@ func (m *Machine) Moved(pieces []Moving, to []Piece) {
 
 // Unread takes notice of a piece that could not be moved, as it can't be read. Outside.Damaged is told
 // of its value.
-func (m *Machine) Unread(p Moving, err error) {
-	o := &m.store.values
+func (s *Store) Unread(p Moving, err error) {
+	o := &s.values
 	if o.Damaged == nil || !o.holds(p.slot, p.held) {
 		return
 	}
-	if v := m.store.versionOf(p.held, p.slot); v != nil {
-		o.Damaged(&ValueError{Key: bytes.Clone(v.key()), Revision: v.revision(), Err: err})
+	if v := s.versionOf(p.held, p.slot); v != nil {
+		o.Damaged(&ValueError{Key: bytes.Clone(v.Key()), Revision: v.Revision(), Err: err})
 	}
 }
 
-// writeError is that of Outside.Write: what was read is intact, but there is no room for it.
-type writeError struct{ error }
+// WriteError is that of Outside.Write or Outside.Fits: what was read is intact, but there is no
+// room for it.
+type WriteError struct{ error }
 
-func (e *writeError) Unwrap() error { return e.error }
+// Unwrap returns the reason.
+func (e *WriteError) Unwrap() error { return e.error }
 
-// writeOut makes room while a machine is built.
-func (m *Machine) writeOut() error {
-	if err := m.ageOut(); err != nil {
+// WriteOut makes room while a machine is built: see Outside.Write. Its error is a WriteError.
+func (s *Store) WriteOut() error {
+	if err := s.ageOut(); err != nil {
 		return err
 	}
-	o := &m.store.values
+	o := &s.values
 	if o.Write == nil || o.freshBytes <= o.Memory || !o.mayFile() {
 		return nil
 	}
-	values := m.Unwritten(o.Memory/2, o.freshBytes)
+	values := s.Unwritten(o.Memory/2, o.freshBytes)
 	pieces, err := o.Write(values)
 	switch {
 	case err != nil:
-		return &writeError{err}
+		return &WriteError{err}
 	case pieces == nil:
 		o.Write = nil
 	default:
-		m.Written(values, pieces)
+		s.Written(values, pieces)
 	}
 	return nil
 }

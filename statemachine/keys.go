@@ -1,0 +1,85 @@
+package statemachine
+
+import (
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/store"
+)
+
+// What each item counts in View.Sizes beside its encoded form, in bytes: about what it takes.
+const (
+	versionOverhead = 32 // the fixed part, and the place in the event log
+	keyOverhead     = 16 // the chain, and the number in a tree
+	leaseOverhead   = 64
+	rowOverhead     = 40 // of a row of any other table
+	leaseKeyBytes   = 40
+)
+
+// versionBytes is what a version counts in View.Sizes.
+func versionBytes(v *store.Version) int64 { return int64(v.Size()) + versionOverhead }
+
+var markLeaseToLease = mark.New("a key goes from one lease to another")
+
+// put stores a version of key in the running transaction and returns the version that it replaces, if any.
+func (m *Machine) put(key, value []byte, lease int64) (old *store.Version) {
+	f := store.KeyValue{Key: key, Value: value, Mod: m.rev + 1, Create: m.rev + 1, Number: 1, Lease: lease}
+	oldLease := int64(0)
+	if chain, ok := m.live.Get(key); ok {
+		old = m.store.Newest(chain)
+		was := old.Fields()
+		f.Create, f.Number, oldLease = was.Create, was.Number+1, was.Lease
+		m.content -= old.Hash()
+		m.content += m.push(chain, &f).Hash()
+	} else {
+		m.content += m.enliven(&f).Hash()
+	}
+	m.copyIfContested(key, value, f.Mod)
+	if oldLease != lease {
+		markLeaseToLease.HitIf(oldLease != 0 && lease != 0)
+		m.detach(oldLease, old)
+		m.attach(lease, key)
+	}
+	return old
+}
+
+// delete marks the key of a chain, which must exist, as deleted.
+func (m *Machine) delete(chain uint32) (old *store.Version) {
+	old = m.store.Newest(chain)
+	was := old.Fields()
+	m.push(chain, &store.KeyValue{Key: was.Key, Mod: m.rev + 1})
+	m.content -= old.Hash()
+	m.bury(was.Key, chain)
+	m.detach(was.Lease, old)
+	m.copyIfContested(was.Key, nil, 0)
+	return old
+}
+
+// bury moves a key from the tree of those that exist to that of those that are deleted.
+func (m *Machine) bury(key []byte, chain uint32) {
+	m.live.Delete(key)
+	m.dead.Insert(key, chain)
+	m.treesChanged = true
+}
+
+var markAlive = mark.New("a deleted key is created again, and its history is still there")
+
+// enliven stores the first version of a key that does not exist. If versions of it are still kept, it joins their chain, else it begins a new one.
+func (m *Machine) enliven(f *store.KeyValue) *store.Version {
+	m.treesChanged = true
+	chain, ok := m.dead.Delete(f.Key)
+	markAlive.HitIf(ok)
+	if !ok {
+		chain = m.store.NewChain()
+		m.bytes += keyOverhead
+	}
+	v := m.push(chain, f)
+	m.live.Insert(f.Key, chain)
+	return v
+}
+
+// push makes a change of the running transaction the newest version of a chain.
+func (m *Machine) push(chain uint32, f *store.KeyValue) *store.Version {
+	v := m.store.Put(chain, int32(m.sub), m.signature, f, m.compacted)
+	m.sub++
+	m.bytes += versionBytes(v)
+	return v
+}

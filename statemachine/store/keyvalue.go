@@ -1,0 +1,105 @@
+package store
+
+import (
+	"errors"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/detcd/detcd/statemachine/pbfield"
+)
+
+// Tags of mvccpb.KeyValue's fields.
+const (
+	keyTag     = 1<<3 | byte(protowire.BytesType)
+	createTag  = 2<<3 | byte(protowire.VarintType)
+	modTag     = 3<<3 | byte(protowire.VarintType)
+	versionTag = 4<<3 | byte(protowire.VarintType)
+	valueTag   = 5<<3 | byte(protowire.BytesType)
+	leaseTag   = 6<<3 | byte(protowire.VarintType)
+)
+
+// KeyValue is what an mvccpb.KeyValue holds. Of a deletion, as in etcd's events, it has the key and the revision of the deletion alone.
+type KeyValue struct {
+	Key, Value                 []byte
+	Create, Mod, Number, Lease int64 // number is etcd's "version": 1 at creation; 0 means deleted
+}
+
+// Size is how many bytes Append appends.
+func (f *KeyValue) Size() int {
+	return pbfield.BytesSize(len(f.Key)) + pbfield.IntSize(f.Create) + pbfield.IntSize(f.Mod) + pbfield.IntSize(f.Number) +
+		pbfield.BytesSize(len(f.Value)) + pbfield.IntSize(f.Lease)
+}
+
+// Append encodes the fields exactly as proto.Marshal does: ascending, zero values left out.
+func (f *KeyValue) Append(b []byte) []byte {
+	b = pbfield.AppendBytes(b, keyTag, f.Key)
+	b = pbfield.AppendInt(b, createTag, f.Create)
+	b = pbfield.AppendInt(b, modTag, f.Mod)
+	b = pbfield.AppendInt(b, versionTag, f.Number)
+	b = pbfield.AppendBytes(b, valueTag, f.Value)
+	return pbfield.AppendInt(b, leaseTag, f.Lease)
+}
+
+// Message is the key-value as a message. It shares the bytes.
+func (f *KeyValue) Message() *mvccpb.KeyValue {
+	return &mvccpb.KeyValue{
+		Key: f.Key, CreateRevision: f.Create, ModRevision: f.Mod, Version: f.Number, Value: f.Value, Lease: f.Lease,
+	}
+}
+
+// fieldReader reads fields in the order in which Append writes them. What is not there is zero.
+type fieldReader struct {
+	b   []byte
+	bad bool
+}
+
+func (r *fieldReader) bytes(tag byte) []byte {
+	if len(r.b) == 0 || r.b[0] != tag {
+		return nil
+	}
+	v, n := protowire.ConsumeBytes(r.b[1:])
+	if n < 0 {
+		r.bad, r.b = true, nil
+		return nil
+	}
+	r.b = r.b[1+n:]
+	return v[:len(v):len(v)]
+}
+
+func (r *fieldReader) int(tag byte) int64 {
+	if len(r.b) == 0 || r.b[0] != tag {
+		return 0
+	}
+	v, n := protowire.ConsumeVarint(r.b[1:])
+	if n < 0 {
+		r.bad, r.b = true, nil
+		return 0
+	}
+	r.b = r.b[1+n:]
+	return int64(v)
+}
+
+// ReadKeyValue reads what Append has written. It shares kv's memory.
+func ReadKeyValue(kv []byte) KeyValue {
+	r := fieldReader{b: kv}
+	return r.keyValue()
+}
+
+func (r *fieldReader) keyValue() KeyValue {
+	return KeyValue{
+		Key: r.bytes(keyTag), Create: r.int(createTag), Mod: r.int(modTag), Number: r.int(versionTag), Value: r.bytes(valueTag), Lease: r.int(leaseTag),
+	}
+}
+
+var errKeyValue = errors.New("the key-value can't be read")
+
+// CheckKeyValue is ReadKeyValue for bytes from elsewhere. It refuses what Append would not have written.
+func CheckKeyValue(kv []byte) (KeyValue, error) {
+	r := fieldReader{b: kv}
+	f := r.keyValue()
+	if r.bad || len(r.b) > 0 || len(f.Key) == 0 || f.Mod < 1 || f.Size() != len(kv) {
+		return KeyValue{}, errKeyValue
+	}
+	return f, nil
+}

@@ -1,0 +1,68 @@
+package store
+
+import "unsafe"
+
+// Memory is about how many bytes of memory the store takes, in O(1). Values on their way to a file
+// are left out.
+func (s *Store) Memory() int64 {
+	o := &s.values
+	heldPages := max(0, o.pages.len()-1) - len(o.sparePages) - o.briefPages
+	helds := heldPages*valuesPerPage - len(o.spare)
+	bytes := int64(s.words)*8 +
+		int64(len(s.log.chunks))*int64(unsafe.Sizeof(eventChunk{})) +
+		int64(s.heads.len())*int64(unsafe.Sizeof(headPage{})) +
+		int64(o.briefPages)*int64(unsafe.Sizeof(pageBriefs{})) +
+		int64(heldPages)*int64(unsafe.Sizeof(pageHelds{})) +
+		int64(helds)*int64(unsafe.Sizeof(held{}))
+	if !o.mayFile() {
+		bytes += o.freshBytes + o.freshBytes/8 // Go rounds each of them up
+	}
+	return bytes
+}
+
+// SetBudget changes Outside.Budget. Values that are there already follow at the next compaction.
+func (s *Store) SetBudget(bytes int64) { s.values.Budget = bytes }
+
+// Fits asks Outside.Fits, if there is one, whether the whole state may take the memory that it
+// does. Its error is a WriteError.
+func (s *Store) Fits(memory func() int64) error {
+	if ask := s.values.Fits; ask != nil {
+		if err := ask(memory()); err != nil {
+			return &WriteError{err}
+		}
+	}
+	return nil
+}
+
+// Stats says how a store uses its memory. Tests hold it to bounds.
+type Stats struct {
+	Blocks, RetiredBlocks int // the first includes the second
+	// BlockBytes is what all blocks take, LiveBytes the versions in them that are still needed, and
+	// AgingBytes the blocks that age.
+	BlockBytes, LiveBytes, AgingBytes int64
+	// Slots is how many values outside of the blocks there is room for. FullSlots of these have more
+	// than the brief form.
+	Slots, FullSlots int
+}
+
+// Stats looks at all blocks and pages of slots.
+func (s *Store) Stats() Stats {
+	st := Stats{
+		Blocks: len(s.kept) - 1 - len(s.spareBlocks), BlockBytes: int64(s.words) * 8,
+		AgingBytes: int64(s.agingWords) * 8, Slots: s.values.pages.len() * valuesPerPage,
+	}
+	for i := range s.kept {
+		st.LiveBytes += int64(s.kept[i].live) * 8
+	}
+	for _, r := range s.retired {
+		if r.block != 0 {
+			st.RetiredBlocks++
+		}
+	}
+	for i := range uint32(s.values.pages.len()) {
+		if s.values.pages.at(i).helds.Load() != nil {
+			st.FullSlots += valuesPerPage
+		}
+	}
+	return st
+}

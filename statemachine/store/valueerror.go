@@ -1,0 +1,45 @@
+package store
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// ValueError is about a value that is not in memory, and can't be read.
+type ValueError struct {
+	Key      []byte
+	Revision Revision
+	Err      error
+}
+
+func (e *ValueError) Error() string {
+	return fmt.Sprintf("the value of key %q at revision %d can't be read: %v", e.Key, e.Revision.Main, e.Err)
+}
+
+// Unwrap returns the reason.
+func (e *ValueError) Unwrap() error { return e.Err }
+
+// GRPCStatus is what a client is told: the value may be whole on another member.
+func (e *ValueError) GRPCStatus() *status.Status {
+	return status.New(codes.DataLoss, "detcd: "+e.Error()+"; ask another member")
+}
+
+// Repeats says whether an earlier error, which may be nil, was about the same value.
+func (e *ValueError) Repeats(earlier *ValueError) bool {
+	return earlier != nil && e.Revision == earlier.Revision && bytes.Equal(e.Key, earlier.Key)
+}
+
+var errOtherValue = errors.New("the files of values hold something else in its place")
+
+// unreadable reports a value that can't be read, and returns its ValueError.
+func (s *Store) unreadable(key []byte, at Revision, err error) error {
+	unread := &ValueError{Key: bytes.Clone(key), Revision: at, Err: err}
+	if s.values.Damaged != nil {
+		s.values.Damaged(unread)
+	}
+	return unread
+}

@@ -1,0 +1,98 @@
+package statemachine
+
+import "github.com/detcd/detcd/statemachine/store"
+
+// Where a value lies is known to package store alone. What a member needs of it to move values
+// between its memory and its files is here. Package store says more of each name.
+
+type (
+	// Revision orders every change of the keys.
+	Revision = store.Revision
+	// Author is who has made a version of a key, and when.
+	Author = store.Author
+	// Outside says which values a machine keeps outside of its blocks of memory, and where.
+	Outside = store.Outside
+	// ValueFiles are where the values lie that are not in memory.
+	ValueFiles = store.ValueFiles
+	// PackedFiles are ValueFiles that can give out pieces as they are stored.
+	PackedFiles = store.PackedFiles
+	// Piece says where a key-value lies in the files of values.
+	Piece = store.Piece
+	// ValueError is about a value that is not in memory, and can't be read.
+	ValueError = store.ValueError
+	// Unwritten is a key-value that is in memory only.
+	Unwritten = store.Unwritten
+	// Replaced is a key-value that may be stored as the difference from the next newer one.
+	Replaced = store.Replaced
+	// Aging are replaced values that are to leave the memory.
+	Aging = store.Aging
+	// Moving is a piece that is to move to another file.
+	Moving = store.Moving
+	// FileUse is how much of a file of values a machine needs.
+	FileUse = store.FileUse
+)
+
+// AgingAtOnce is how many bytes of history are written in one go.
+const AgingAtOnce = store.AgingAtOnce
+
+// KeepOutside says where values lie from now on. Those that are there already stay as they are.
+func (m *Machine) KeepOutside(o Outside) { m.store.KeepOutside(o) }
+
+// Filed says whether values may go to files.
+func (m *Machine) Filed() bool { return m.store.Filed() }
+
+// ValuesOutside is how many bytes of key-values lie outside of the blocks, in memory or in files.
+func (m *Machine) ValuesOutside() int64 { return m.store.ValuesOutside() }
+
+// ValuesInMemory is how many bytes of values lie outside of the blocks and are in memory only.
+func (m *Machine) ValuesInMemory() int64 { return m.store.ValuesInMemory() }
+
+// ValuesInFiles is how many bytes of the files of values are needed.
+func (m *Machine) ValuesInFiles() int64 { return m.store.ValuesInFiles() }
+
+// Unwritten returns the oldest key-values that are in memory only, for Written.
+func (m *Machine) Unwritten(keep, most int64) []Unwritten { return m.store.Unwritten(keep, most) }
+
+// LastValue tells the newest value outside of the blocks from those that will come later.
+func (m *Machine) LastValue() uint64 { return m.store.LastValue() }
+
+// UnwrittenUpTo is Unwritten for all key-values that were there when LastValue returned last.
+func (m *Machine) UnwrittenUpTo(last uint64, most int64) []Unwritten {
+	return m.store.UnwrittenUpTo(last, most)
+}
+
+// Written takes notice of where key-values lie now. They leave the memory.
+func (m *Machine) Written(values []Unwritten, pieces []Piece) { m.store.Written(values, pieces) }
+
+// Replaced returns the key-values that were replaced since the last call, for Differ.
+func (m *Machine) Replaced() []Replaced { return m.store.Replaced() }
+
+// Differ takes notice of a key-value that is stored as a difference now.
+func (m *Machine) Differ(r Replaced, piece Piece) { m.store.Differ(r, piece) }
+
+// Aging returns the oldest replaced values, for Aged. Nil: there are none.
+func (m *Machine) Aging(keep, most int64) *Aging { return m.store.Aging(keep, most) }
+
+// Aged takes notice of where replaced values lie now. They leave the memory.
+func (m *Machine) Aged(a *Aging, pieces []Piece) { m.store.Aged(a, pieces) }
+
+// HasAged says whether values have aged out of the memory that were made after the last compaction.
+func (m *Machine) HasAged() bool { return m.store.AgedUpTo() > max(m.compacted, 0) }
+
+// RecountAging adds up anew how many bytes of memory may age. It looks at all versions.
+func (m *Machine) RecountAging() int64 { return m.store.RecountAging() }
+
+// Files are the numbers of those that have values of this machine or its views in use, in order.
+func (m *Machine) Files() []uint32 { return m.store.Files() }
+
+// FileUse returns how much of a file is needed.
+func (m *Machine) FileUse(number uint32) FileUse { return m.store.FileUse(number) }
+
+// Pieces returns what lies in some files, for Moved. Any goroutine may call it.
+func (v *View) Pieces(files ...uint32) []Moving { return v.keys.store.Pieces(files...) }
+
+// Moved takes notice of where pieces lie now.
+func (m *Machine) Moved(pieces []Moving, to []Piece) { m.store.Moved(pieces, to) }
+
+// Unread takes notice of a piece that could not be moved, as it can't be read.
+func (m *Machine) Unread(p Moving, err error) { m.store.Unread(p, err) }

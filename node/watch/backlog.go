@@ -12,7 +12,7 @@ type backlog struct {
 	far       bool
 }
 
-var markFarBehind = mark.New("live watches are so far behind that a response has several revisions")
+var markFarBehind = mark.Rare("live watches are so far behind that a response has several revisions")
 
 // grow notes that new changes have come. Only then does a stream become far behind: one burst,
 // however large, says nothing about the client.

@@ -136,6 +136,7 @@ func TestArrows_WhatABrowserRunsHasNoNetwork(t *testing.T) {
 // knows nothing of callers, tokens, the gate, and tools that read its disk.
 var aboveMember = map[string][]string{
 	"node/call":    {},
+	"node/serve":   {"node/call"},
 	"node/token":   {"node/call"},
 	"node/offline": {},
 	"node/datadir": {},

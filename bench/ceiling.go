@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/node/port"
 )
 
 // ceiling answers Put and Range with fixed messages of the size a real server would send. It shows what calls cost without a database. It is served by detcd's own gRPC
@@ -64,8 +66,8 @@ func serveCeiling(name, addr string, valueBytes int) error {
 		return err
 	}
 	register(server)
-	server.Quicken(pb.KV_Put_FullMethodName, pb.KV_Put_FullMethodName)
-	server.Quicken(pb.KV_Range_FullMethodName, pb.KV_Range_FullMethodName)
+	server.Divert(pb.KV_Put_FullMethodName, pb.KV_Put_FullMethodName)
+	server.Divert(pb.KV_Range_FullMethodName, pb.KV_Range_FullMethodName)
 	return server.Serve(listener, rpcserver.Scope{GRPC: true})
 }
 
@@ -84,12 +86,37 @@ func (s *ceiling) ownServer() (*rpcserver.Server, error) {
 		HTTP2:      http2.Config{MaxStreams: math.MaxUint32, StreamWindow: streamWindow, ConnWindow: connWindow},
 		MaxMessage: maxMessage,
 		Codec:      ceilingCodec{encoding.GetCodecV2("proto")},
-		Quick: func(calls []rpcserver.Call) {
-			for i := range calls {
-				calls[i].Answer(answers[calls[i].Method])
+		Begin: func(calls []*rpcserver.Call) {
+			for _, c := range calls {
+				a := &ceilingAnswer{call: c}
+				_ = c.Send(rpcserver.Whole(answers[c.Method()])) // fails for compressed calls only
+				c.Own(a)
+				a.Run()
 			}
 		},
 	}), nil
+}
+
+// ceilingAnswer sends a fixed answer as the client takes it.
+type ceilingAnswer struct {
+	mu   sync.Mutex
+	call *rpcserver.Call
+	over bool
+}
+
+// Wake implements rpcserver.Waker.
+func (a *ceilingAnswer) Wake() { a.call.Soon(a) }
+
+// Run implements rpcserver.Task.
+func (a *ceilingAnswer) Run() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for progress := port.Moving; !a.over && progress == port.Moving; {
+		progress, _ = a.call.Push() // a whole message can't fail
+		if a.over = progress == port.Sent || a.call.Err() != nil; a.over {
+			a.call.Finish(nil)
+		}
+	}
 }
 
 const (

@@ -202,6 +202,9 @@ func (secrets) Matches(hash []byte, password string) bool {
 // Refuse implements call.Secrets.
 func (secrets) Refuse([]byte, string) {}
 
+// Knows implements call.Secrets.
+func (secrets) Knows([]byte, string) bool { return false }
+
 // Key implements call.Secrets.
 func (s secrets) Key() string {
 	b := make([]byte, 16)

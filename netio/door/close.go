@@ -22,7 +22,6 @@ func (d *Door) Close(ctx context.Context) error {
 	if !d.services.Close(ctx) {
 		err = ctx.Err()
 	}
-	_ = d.pipe.Close()
 	d.serving.Wait()
 	return err
 }

@@ -5,7 +5,6 @@
 package door
 
 import (
-	"context"
 	"net"
 	"sync"
 	"time"
@@ -22,7 +21,10 @@ import (
 )
 
 // Backend is the member behind the doors.
-type Backend = services.Backend
+type Backend interface {
+	services.Backend
+	web.Checked
+}
 
 // Config is what the doors are told: what the services are, and what the pages need beside that.
 // Without a Registry the doors make one, and without a Logger nobody takes their log lines.
@@ -54,8 +56,6 @@ type Door struct {
 	log      *zap.Logger
 	services *services.Server
 	web      *web.Server
-	// pipe leads the gateway to the services.
-	pipe *listen.Queue
 	// rejections logs TLS handshakes that fail.
 	rejections *tls.Rejections
 
@@ -75,7 +75,7 @@ func New(c Config, b Backend) (*Door, error) {
 	if c.HealthTimeout == 0 {
 		c.HealthTimeout = 7 * time.Second
 	}
-	d := &Door{log: c.Logger, pipe: listen.NewPipe(), rejections: tls.NewRejections(logging.NewPort(c.Logger), "client")}
+	d := &Door{log: c.Logger, rejections: tls.NewRejections(logging.NewPort(c.Logger), "client")}
 	c.ConnContext = web.WithConn
 	d.services = services.New(c.Config, b)
 	var err error
@@ -83,22 +83,12 @@ func New(c Config, b Backend) (*Door, error) {
 		Member: c.Member, Astray: c.Astray, Registry: c.Registry,
 		MessageBytes: services.MessageBytes(c.Limits), Exemplars: c.Tracer != nil,
 		HealthTimeout: c.HealthTimeout, Starting: c.Starting,
-	}, b, inside{d.services, d.pipe})
+	}, b, d.services.Inside())
 	if err != nil {
 		return nil, err
 	}
-	d.serving.Go(func() { _ = d.services.ServeInside(d.pipe) })
 	return d, nil
 }
-
-// inside is the services as the gateway reaches them, within the process.
-type inside struct {
-	*services.Server
-	pipe *listen.Queue
-}
-
-// Dial implements web.GRPC.
-func (i inside) Dial(ctx context.Context) (net.Conn, error) { return i.pipe.Dial(ctx) }
 
 // Serve answers what comes in on l, until Close. With credentials connections are secured; with plain and those, both kinds are welcome. It does not
 // block.

@@ -96,7 +96,7 @@ func TestGate_EveryRouteOfTheGatewayPassesIt(t *testing.T) {
 func gatewayRoutes(t *testing.T) (n int) {
 	t.Helper()
 	mux := runtime.NewServeMux()
-	if err := web.RegisterRoutes(t.Context(), mux, nil, nil); err != nil {
+	if err := web.RegisterRoutes(t.Context(), mux, nil); err != nil {
 		t.Fatal(err)
 	}
 	handlers := reflect.ValueOf(mux).Elem().FieldByName("handlers")

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -99,6 +100,10 @@ func newCluster(t testing.TB, n int, flags ...string) *cluster {
 			m.kill()
 			if m.connection != nil {
 				m.connection.Close()
+			}
+			// The line comes with detcd_call_panics_total, and outlasts a restart.
+			if log, _ := os.ReadFile(m.log); bytes.Contains(log, []byte("a bug has ended a call")) {
+				t.Errorf("a bug has ended a call at %s", m.name)
 			}
 			if t.Failed() {
 				t.Logf("%s, the end of its log:\n%s", m.name, m.logTail())

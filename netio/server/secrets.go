@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"runtime"
 	"strings"
 	"sync"
 
@@ -14,26 +13,15 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/netio/door/services"
-	"github.com/detcd/detcd/netio/shares"
 	"github.com/detcd/detcd/node/call"
 )
 
-// secrets hashes passwords by bcrypt. That takes some 50 ms of a processor at the usual cost, so only a few are under way at a time: a storm of logins must not take
-// the time of all others. Clients take turns, so that who tries many passwords delays the logins of others little. A password that was right is remembered as long as the process lives, as a digest by a key that never leaves it: who logs in again, or with many clients at
-// once, does not wait for another 50 ms.
+// secrets hashes passwords by bcrypt. That takes some 50 ms of a processor at the usual cost, so
+// clients take turns at it (call.Hashing). A password that was right is remembered as long as the
+// process lives, as a digest by a key that never leaves it: who logs in again, or with many clients
+// at once, does not wait for another 50 ms.
 type secrets struct {
-	*hashing
-	client string // whose requests these are
-	// gone is closed once nobody waits for what is asked of these secrets; nil: somebody always does.
-	gone <-chan struct{}
-}
-
-// hashing is what all secrets of a process share.
-type hashing struct {
 	cost int
-	// room is for those that are under way.
-	room *shares.Places
 	key  []byte
 
 	mu sync.Mutex
@@ -41,10 +29,7 @@ type hashing struct {
 	right map[string][sha256.Size]byte
 }
 
-var (
-	_ call.Secrets     = (*secrets)(nil)
-	_ services.Patient = (*secrets)(nil)
-)
+var _ call.Secrets = (*secrets)(nil)
 
 // rightMax bounds what is remembered; beyond that all is forgotten.
 const rightMax = 10_000
@@ -53,20 +38,8 @@ func newSecrets(cost int) *secrets {
 	if cost < bcrypt.MinCost || cost > bcrypt.MaxCost {
 		cost = bcrypt.DefaultCost
 	}
-	return &secrets{hashing: &hashing{
-		cost: cost, room: shares.New(max(1, runtime.GOMAXPROCS(0)/2)), key: random(), right: map[string][sha256.Size]byte{},
-	}}
+	return &secrets{cost: cost, key: random(), right: map[string][sha256.Size]byte{}}
 }
-
-// For implements services.Patient.
-func (s *secrets) For(client string, gone <-chan struct{}) call.Secrets {
-	return &secrets{s.hashing, client, gone}
-}
-
-// enter waits for room to hash; leave gives it back. False: nobody waits for the hash any more.
-func (s *secrets) enter() bool { return s.room.Enter(s.client, s.gone) }
-
-func (s *secrets) leave() { s.room.Leave() }
 
 // random are 32 bytes that nobody can guess.
 func random() []byte {
@@ -83,10 +56,6 @@ func newTokenKey() string { return rand.Text() + rand.Text() }
 
 // Hash implements call.Secrets.
 func (s *secrets) Hash(password string) ([]byte, error) {
-	if !s.enter() {
-		return nil, status.Error(codes.Canceled, "context canceled")
-	}
-	defer s.leave()
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), s.cost)
 	if errors.Is(err, bcrypt.ErrPasswordTooLong) {
 		return nil, status.Error(codes.InvalidArgument, "etcdserver: a password has at most 72 bytes")
@@ -96,10 +65,7 @@ func (s *secrets) Hash(password string) ([]byte, error) {
 
 // Refuse implements call.Secrets. It takes as long as Matches does for a wrong password, which depends on the cost that hash was made with.
 func (s *secrets) Refuse(hash []byte, password string) {
-	if s.enter() {
-		defer s.leave()
-		_ = bcrypt.CompareHashAndPassword(s.unmatched(hash), []byte(password))
-	}
+	_ = bcrypt.CompareHashAndPassword(s.unmatched(hash), []byte(password))
 }
 
 // unmatched looks like a hash, and is as slow to compare as a given one. No password is known for it.
@@ -113,15 +79,7 @@ func (s *secrets) unmatched(hash []byte) []byte {
 
 // Matches implements call.Secrets.
 func (s *secrets) Matches(hash []byte, password string) bool {
-	digest := s.digest(password)
-	if s.wasRight(hash, digest) {
-		return true
-	}
-	if !s.enter() {
-		return false
-	}
-	defer s.leave()
-	if s.wasRight(hash, digest) { // others have waited with the same one
+	if s.Knows(hash, password) {
 		return true
 	}
 	if bcrypt.CompareHashAndPassword(hash, []byte(password)) != nil {
@@ -132,7 +90,7 @@ func (s *secrets) Matches(hash []byte, password string) bool {
 	if len(s.right) >= rightMax {
 		clear(s.right)
 	}
-	s.right[string(hash)] = digest
+	s.right[string(hash)] = s.digest(password)
 	return true
 }
 
@@ -143,7 +101,9 @@ func (s *secrets) digest(password string) (digest [sha256.Size]byte) {
 	return digest
 }
 
-func (s *secrets) wasRight(hash []byte, digest [sha256.Size]byte) bool {
+// Knows implements call.Secrets.
+func (s *secrets) Knows(hash []byte, password string) bool {
+	digest := s.digest(password)
 	s.mu.Lock()
 	known, ok := s.right[string(hash)]
 	s.mu.Unlock()

@@ -2,9 +2,7 @@ package server
 
 import (
 	"errors"
-	"runtime"
 	"strings"
-	"sync"
 	"testing"
 
 	"golang.org/x/crypto/bcrypt"
@@ -62,36 +60,17 @@ func TestSecrets_RefusesAsSlowlyAsAHashIs(t *testing.T) {
 	}
 }
 
-// Many who log in at once with one password wait for one hash.
-func TestSecrets_TheSamePasswordIsHashedOnce(t *testing.T) {
-	s := newSecrets(bcrypt.DefaultCost)
+// Who logs in again does not wait for another hash.
+func TestSecrets_KnowWhatWasRight(t *testing.T) {
+	s := newSecrets(bcrypt.MinCost)
 	hash, err := s.Hash("right")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var all sync.WaitGroup
-	for range 2000 { // one after the other they would take minutes
-		all.Go(func() {
-			if !s.Matches(hash, "right") {
-				t.Error("the right password does not match")
-			}
-		})
+	if s.Knows(hash, "right") || !s.Matches(hash, "right") || !s.Knows(hash, "right") {
+		t.Error("a password is known exactly when it has matched")
 	}
-	all.Wait()
-}
-
-// A client may log in and go at once, again and again. Others must not wait behind its logins then.
-func TestSecrets_WhoIsGoneWaitsNoLonger(t *testing.T) {
-	s := newSecrets(bcrypt.MinCost)
-	for range max(1, runtime.GOMAXPROCS(0)/2) { // so many are under way, and never end
-		s.room.Enter("", nil)
-	}
-	gone := make(chan struct{})
-	close(gone)
-	if s.For("", gone).Matches([]byte("a hash"), "password") {
-		t.Error("a password matches that nobody has looked at")
-	}
-	if _, err := s.For("", gone).Hash("password"); err == nil {
-		t.Error("a hash that nobody has made")
+	if s.Matches(hash, "wrong") || s.Knows(hash, "wrong") {
+		t.Error("a wrong password")
 	}
 }

@@ -1,3 +1,4 @@
+// Package shares says which clients count as one where clients take turns.
 package shares
 
 import (

@@ -111,27 +111,18 @@ type Request struct {
 	span   trace.Span
 }
 
-type requestKey struct{}
-
-// Begin begins the span of a request that a client has made, or returns nil where it is not to be traced. Of then finds the request in the context.
-func (t *Tracer) Begin(ctx context.Context, method string, start time.Time) (context.Context, *Request) {
+// Begin begins the span of a request that a client has made, or returns nil where it is not to be traced.
+func (t *Tracer) Begin(ctx context.Context, method string, start time.Time) *Request {
 	if t == nil {
-		return ctx, nil
+		return nil
 	}
 	from := propagation.TraceContext{}.Extract(ctx, incoming{ctx})
 	below, span := t.spans.Start(from, method, trace.WithTimestamp(start), trace.WithSpanKind(trace.SpanKindServer),
 		trace.WithAttributes(attribute.String("rpc.system.name", "grpc"), attribute.String("rpc.method", method), attribute.String("rpc.system", "grpc")))
 	if !span.SpanContext().IsSampled() {
-		return ctx, nil
+		return nil
 	}
-	r := &Request{tracer: t, ctx: below, span: span}
-	return context.WithValue(ctx, requestKey{}, r), r
-}
-
-// Of returns the request that a context belongs to, nil if it is not traced.
-func Of(ctx context.Context) *Request {
-	r, _ := ctx.Value(requestKey{}).(*Request)
-	return r
+	return &Request{tracer: t, ctx: below, span: span}
 }
 
 // ID is that of the trace, which the log is told. Zero: there is none.

@@ -30,7 +30,7 @@ func TestRequest_FollowsTheConventionsForServers(t *testing.T) {
 		sent := tracetest.NewInMemoryExporter()
 		provider := sdk.NewTracerProvider(sdk.WithSyncer(sent))
 		tracer := &Tracer{provider: provider, spans: provider.Tracer("")}
-		_, r := tracer.Begin(t.Context(), "etcdserverpb.Lease/LeaseRevoke", time.Now())
+		r := tracer.Begin(t.Context(), "etcdserverpb.Lease/LeaseRevoke", time.Now())
 		r.End(time.Now(), c.err)
 		spans := sent.GetSpans()
 		if len(spans) != 1 {

@@ -71,7 +71,8 @@ var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 			}
 			return nil
 		}
-		return Step{Need: Need{Kind: Work}, Look: look, Prepare: check}, nil
+		known := func(secrets Secrets) bool { return secrets.Knows(hash, r.GetPassword()) }
+		return Step{Need: Need{Kind: Work}, Look: look, Prepare: check, Known: known}, nil
 	},
 	Finish: func(r *pb.AuthenticateRequest, o Outcome) (*pb.AuthenticateResponse, error) {
 		// The password may be another one by now. The same one takes no time: it is known to be right.

@@ -20,6 +20,7 @@ type slowSecrets struct {
 }
 
 func (slowSecrets) Hash(password string) ([]byte, error) { return []byte(password), nil }
+func (slowSecrets) Knows([]byte, string) bool            { return false }
 func (slowSecrets) Key() string                          { return "key" }
 func (s slowSecrets) Matches(hash []byte, password string) bool {
 	s.check()

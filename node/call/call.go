@@ -1,6 +1,6 @@
 // Package call is what each call of the API means, and the gate that all of them pass (Gate): how a request is validated, whether it goes through the
-// log, reads a linearizable view, asks the leader or is answered at once, and what is made of the outcome. It is written once. The doors and the simulator's
-// clients both go through it, and differ only in how they wait (Pending).
+// log, reads a linearizable view, asks the leader or is answered at once, and what is made of the outcome. It is written once, and
+// never waits: package serve carries each call through it (Pending).
 //
 // Concurrency: a Gate and the kinds of calls may be used by any goroutine. A call that is under way belongs to one caller at a time; those that begin in a turn of
 // the member belong to its turns.
@@ -31,6 +31,8 @@ type Limits struct {
 	StrictReconfig bool
 	// LargeAnswer is from how many bytes on an answer may be refused for want of memory, 1 MiB if 0.
 	LargeAnswer int
+	// LongWork is from how many bytes on work takes turns with that of others, 256 KiB if 0.
+	LongWork int64
 }
 
 // DefaultLimits are etcd's.
@@ -52,9 +54,12 @@ type Step struct {
 	Look func(*statemachine.View) error
 	// Prepare, unless nil, is work before the way, such as to complete what is proposed. It may take its time: no view is held meanwhile.
 	Prepare func(Secrets) error
-	// heavy has a write weighed before it is proposed: see Pending.weigh. ranged: by a linearized view,
-	// as a member that lags knows nothing of how much a range holds.
-	heavy, ranged bool
+	// Known, unless nil, says that Prepare takes no time, as the password is known to be right.
+	Known func(Secrets) bool
+	// brings has a write weighed before it is proposed, as it brings stored values into memory: see
+	// Pending.weigh. heavy: more than a few. ranged: it is weighed by a linearized view, as a member
+	// that lags knows nothing of how much a range holds.
+	brings, heavy, ranged bool
 }
 
 // Outcome is what came of the way.
@@ -73,6 +78,7 @@ type Outcome struct {
 	Secrets  Secrets
 	Memory   Memory
 	Recorder Recorder
+	pace     Pace
 }
 
 // Unary is one call of the API: a request, and an answer.
@@ -88,6 +94,9 @@ type Unary[Req, Resp any] struct {
 	Mends func(r Req) bool
 	// Begin validates the request. Its errors are the API's (rpctypes), and certain: nothing has happened.
 	Begin func(l Limits, r Req) (Step, error)
+	// Weigh is about how many bytes the call looks at by a view, and so its Effort. It takes no time.
+	// 0: none but a few that are in memory. Nil: it may take a while, and takes no turns.
+	Weigh func(r Req, v *statemachine.View) int64
 	// May refuses who may not make the call, by the view that it is answered from. Nil: the log judges, or everybody may.
 	May func(a statemachine.Access, r Req) error
 	// Finish makes the answer, with its header. It may take as long as the answer is large.

@@ -30,6 +30,11 @@ type Caller struct {
 	RequiresLeader bool
 	// Patience ends with ErrClientGone or ErrClientLate; nil: it never does.
 	Patience node.Patience
+	// Pace lets others go on during a search; nil: it goes on without a break.
+	Pace Pace
+	// Copies is how many times its size an answer takes of the memory where it has to be made in
+	// one piece, as for JSON. 0: it leaves as it is made.
+	Copies int64
 	// known: it has been found out already whose the token is; unproved is why nobody's, or nil.
 	known    bool
 	unproved error
@@ -106,12 +111,14 @@ type Tokens interface {
 	Read(v *statemachine.View, token string) (statemachine.Caller, error)
 }
 
-// Secrets is what needs chance, and more time than a turn has. Any goroutine may call it, and waits.
+// Secrets is what needs chance, and more time than a turn has. Any goroutine may call it.
 type Secrets interface {
 	// Hash makes a hash of a password, which is slow to find the password from.
 	Hash(password string) ([]byte, error)
 	// Matches says whether a password has that hash. No password has an empty one.
 	Matches(hash []byte, password string) bool
+	// Knows says at once that Matches has found a password to have that hash.
+	Knows(hash []byte, password string) bool
 	// Refuse takes as long as Matches does for a hash and a wrong password.
 	Refuse(hash []byte, password string)
 	// Key makes a key that nobody can guess.

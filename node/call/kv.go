@@ -30,7 +30,7 @@ var Range = Unary[*pb.RangeRequest, RangeAnswer]{
 		}
 		return Step{Need: Need{Kind: reading(r.GetSerializable())}}, nil
 	},
-	May: mayRange,
+	May: mayRange, Weigh: weighRange,
 	Finish: func(r *pb.RangeRequest, o Outcome) (RangeAnswer, error) {
 		result, err := o.View.Range(r)
 		if err == nil {
@@ -60,7 +60,7 @@ func mayRange(a statemachine.Access, r *pb.RangeRequest) error {
 
 // Put stores one key (KV.Put).
 var Put = Unary[*pb.PutRequest, *pb.PutResponse]{
-	Method: pb.KV_Put_FullMethodName,
+	Method: pb.KV_Put_FullMethodName, Weigh: weighPut,
 	Begin: func(l Limits, r *pb.PutRequest) (Step, error) {
 		if err := statemachine.CheckPut(r); err != nil {
 			return Step{}, err
@@ -76,7 +76,7 @@ var Put = Unary[*pb.PutRequest, *pb.PutResponse]{
 
 // DeleteRange removes keys (KV.DeleteRange).
 var DeleteRange = Unary[*pb.DeleteRangeRequest, *pb.DeleteRangeResponse]{
-	Method: pb.KV_DeleteRange_FullMethodName,
+	Method: pb.KV_DeleteRange_FullMethodName, Weigh: weighDelete,
 	Begin: func(l Limits, r *pb.DeleteRangeRequest) (Step, error) {
 		if err := statemachine.CheckDeleteRange(r); err != nil {
 			return Step{}, err
@@ -92,7 +92,7 @@ var DeleteRange = Unary[*pb.DeleteRangeRequest, *pb.DeleteRangeResponse]{
 
 // Txn compares and then reads or writes in one step (KV.Txn). One that can't write reads a view.
 var Txn = Unary[*pb.TxnRequest, *pb.TxnResponse]{
-	Method: pb.KV_Txn_FullMethodName,
+	Method: pb.KV_Txn_FullMethodName, Weigh: weighTxn,
 	Begin: func(l Limits, r *pb.TxnRequest) (Step, error) {
 		if err := statemachine.CheckTxn(r, l.MaxTxnOps); err != nil {
 			return Step{}, err
@@ -145,7 +145,7 @@ func propose(l Limits, r *pb.InternalRaftRequest) (Step, error) {
 		return Step{}, rpctypes.ErrGRPCRequestTooLarge
 	}
 	values, ranged := statemachine.Reach(r)
-	return Step{Need: Need{Kind: Propose, Request: r}, heavy: ranged || values > lightValues, ranged: ranged}, nil
+	return Step{Need: Need{Kind: Propose, Request: r}, brings: values > 0, heavy: ranged || values > lightValues, ranged: ranged}, nil
 }
 
 // mayBeStale says whether a read-only transaction may be answered from an old state. A transaction that holds another one may not: etcd puts those through the log,

@@ -18,17 +18,43 @@ type Memory interface {
 // ErrMemory refuses what would take more memory than there is. Nothing has happened.
 var ErrMemory = status.Error(codes.ResourceExhausted, "detcd: this member is short of memory: read fewer keys at a time (limit, or RangeStream), or ask another member")
 
+// ErrStreamMemory refuses a stream. Clients open it again after this code, and give it up after
+// that of ErrMemory.
+var ErrStreamMemory = status.Error(codes.Unavailable, "detcd: this member has no memory for another stream: try again, or ask another member")
+
+// copied is the memory for answers that are made in one piece: see Caller.Copies.
+type copied struct {
+	Memory
+	copies int64
+}
+
+// Take implements Memory.
+func (c copied) Take(bytes int64) bool { return c.Memory.Take(c.copies * bytes) }
+
+// memoryFor is the memory for a caller's answers; nil: it is not looked at.
+func (g *Gate) memoryFor(who *Caller) Memory {
+	if g.Memory == nil || who.Copies == 0 {
+		return g.Memory
+	}
+	return copied{g.Memory, who.Copies}
+}
+
+// RoomForRevision says whether a watcher can be told a large revision in one message
+// (watch.Options.Whole).
+func (g *Gate) RoomForRevision(who *Caller, bytes int) bool {
+	return who.Copies == 0 || g.Memory == nil || g.memoryFor(who).Take(int64(bytes))
+}
+
 const (
 	// largeAnswer is from how many bytes on an answer may be refused for want of memory. Smaller ones are what a member is there for.
 	largeAnswer = 1 << 20
 	// sharedValue is from what mean size on key-values leave as they were read: there is no second copy of
 	// them, for which Memory has room.
 	sharedValue = 1 << 10
-	// lightValues is how many stored values a write may bring into memory without being weighed. They
-	// take no more than two requests do.
+	// lightValues is how many stored values a write may bring for that to be brief work.
 	lightValues = 2
-	// streamBytes is what a stream of watches may take: what its client has not read yet.
-	streamBytes = 4 << 20
+	// streamBytes is what a stream of watches takes whose client reads.
+	streamBytes = 16 << 10
 )
 
 var (
@@ -90,5 +116,5 @@ func (g *Gate) roomForStream(s *Stream) error {
 		return nil
 	}
 	markStreamRefused.Hit()
-	return ErrMemory
+	return ErrStreamMemory
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 )
 
@@ -86,6 +87,11 @@ func TestMemory_LargeAnswersOfTransactionsAndDeletesAreRefused(t *testing.T) {
 	first := get(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("d"), Limit: 1,
 		SortTarget: pb.RangeRequest_VALUE, SortOrder: pb.RangeRequest_DESCEND})
 	keys := get(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("d"), KeysOnly: true})
+	left = 1200
+	one := func(key string) *pb.RequestOp { return get(&pb.RangeRequest{Key: []byte(key)}) }
+	if err := txn(write, one("a"), one("b")); !errors.Is(err, call.ErrMemory) || revision() != 4 {
+		t.Errorf("a write with two single keys: error %v", err)
+	}
 	if err := errors.Join(txn(first), txn(write, keys), txn(keep("a")), remove(false)); err != nil {
 		t.Errorf("small answers: error %v", err)
 	}
@@ -96,7 +102,7 @@ func TestMemory_NewWatchesAreRefusedAndRenewalsAreNot(t *testing.T) {
 	c := newCluster(t, 1)
 	left := bounded(1000)
 	g := &call.Gate{Memory: &left}
-	if _, err := g.Open(call.Caller{}, c.members[0], &call.WatchStream); !errors.Is(err, call.ErrMemory) {
+	if _, err := g.Open(call.Caller{}, c.members[0], &call.WatchStream); status.Code(err) != codes.Unavailable {
 		t.Errorf("a watch: error %v", err)
 	}
 	if _, err := g.Open(call.Caller{}, c.members[0], &call.KeepAliveStream); err != nil {
@@ -145,5 +151,23 @@ func TestRoom_WhereThereIsNoneOnlyPutsAreRefused(t *testing.T) {
 	room.short = false
 	if err := put(g, m, call.Caller{}); err != nil {
 		t.Errorf("a put where there is room again: error %v", err)
+	}
+}
+
+// A write waits for a read before it is weighed. Whatever ends that wait, the write has had no
+// effect, and its client is to know that.
+func TestMemory_AWriteThatWasNotWeighedCanBeMadeAgain(t *testing.T) {
+	c, left := newCluster(t, 1), bounded(1000)
+	g := &call.Gate{Limits: call.DefaultLimits(), Memory: &left}
+	for read, want := range map[error]error{node.ErrStopped: node.ErrElsewhere, rpctypes.ErrGRPCTimeout: node.ErrNotProposed} {
+		var p call.Pending[*pb.DeleteRangeRequest, *pb.DeleteRangeResponse]
+		r := &pb.DeleteRangeRequest{Key: []byte("a"), RangeEnd: []byte("z"), PrevKv: true}
+		if p.Begin(g, c.members[0], call.Caller{}, &call.DeleteRange, r); p.Next().Kind != call.Linearize {
+			t.Fatalf("it needs %v", p.Next().Kind)
+		}
+		p.Resume(call.Result{Err: read})
+		if _, _, err := p.Answer(); err != want {
+			t.Errorf("after %v: %v, want %v", read, err, want)
+		}
 	}
 }

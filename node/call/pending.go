@@ -43,18 +43,21 @@ const (
 	// AwaitValue: a value that is damaged on the member's disk is to be there again. Where no member
 	// has it, the wait ends as well.
 	AwaitValue
+	// InTurns: Need.Begin is to be called in a turn, and to call done in that one or a later one.
+	InTurns
 )
 
 // Need is what a call waits for.
 type Need struct {
 	Kind    Kind
 	Strict  bool                    // with ChangeMembers: see Limits.StrictReconfig
-	Slow    bool                    // with Work: it waits for others of its kind, so that Result.Secrets is of use
+	Effort  Effort                  // with Work
 	Request *pb.InternalRaftRequest // with Propose; it belongs to the member
 	Lease   int64                   // with TimeToLive and Renew
 	Change  *statemachine.MemberChange
-	Member  port.MemberID            // with HandOver
-	Value   *statemachine.ValueError // with AwaitValue
+	Member  port.MemberID                // with HandOver
+	Value   *statemachine.ValueError     // with AwaitValue
+	Begin   func(m Replica, done func()) // with InTurns
 	// Rank says whose turn it is where many wait. It is set by Pending.Next.
 	node.Rank
 }
@@ -65,7 +68,6 @@ type Result struct {
 	View    *statemachine.View // pinned; it belongs to the call
 	Lease   node.LeaseTTL      // with Renew only Granted is set, to 0 where there is no such lease
 	Ends    []lessor.End
-	Secrets Secrets // with Slow: those of the gate, which give up once the client waits no longer; nil: the gate's themselves
 	Err     error
 }
 
@@ -151,6 +153,8 @@ func (q *Question) Ask(m Replica, need Need) {
 		m.AwaitLeader(q.led)
 	case AwaitValue:
 		m.AwaitValue(need.Value, func() { q.done(Result{}) })
+	case InTurns:
+		need.Begin(m, func() { q.done(Result{}) })
 	case Tidy:
 		m.Tidy()
 		q.done(Result{})
@@ -160,9 +164,8 @@ func (q *Question) Ask(m Replica, need Need) {
 }
 
 // Pending is a Unary call on its way through the gate. It never waits: Next says what for, and
-// whoever carries the call waits and then calls Resume, again and again until Next says Nothing.
-// The doors do that in the client's goroutine, Do in the member's turns. With callbacks in its
-// place, a lone read would need a turn. And a call can't block, as node has no goroutines.
+// package serve waits and then calls Resume, again and again until Next says Nothing. With
+// callbacks in its place, a lone read would need a turn.
 //
 // It belongs to one caller at a time.
 type Pending[Req, Resp any] struct {
@@ -176,7 +179,9 @@ type Pending[Req, Resp any] struct {
 	stage   stage
 	first   bool // see node.Rank
 	raising bool // the space is used up: what is applied is the alarm
+	weighed bool // there is memory for the answer of a write
 	need    Need
+	awaited awaited
 	outcome Outcome
 	answer  Resp
 	err     error
@@ -197,8 +202,8 @@ const (
 // Begin takes a call through the gate as far as the way: see Gate.
 func (p *Pending[Req, Resp]) Begin(g *Gate, at Local, who Caller, u *Unary[Req, Resp], r Req) {
 	p.gate, p.at, p.method, p.request = g, at, u, r
-	p.outcome.Limits, p.outcome.Tokens, p.outcome.Secrets, p.outcome.Memory = g.Limits, g.Tokens, g.Secrets, g.Memory
-	p.outcome.Recorder = g.Recorder
+	p.outcome.Limits, p.outcome.Tokens, p.outcome.Secrets = g.Limits, g.Tokens, g.Secrets
+	p.outcome.Memory, p.outcome.Recorder, p.outcome.pace = g.memoryFor(&who), g.Recorder, who.Pace
 	p.who = who
 	awaits, err := g.enter(who, at, u.Method, u.Learners != nil && u.Learners(r))
 	switch {
@@ -285,14 +290,17 @@ func (p *Pending[Req, Resp]) complete() {
 	if p.err = p.gate.refuseWrite(p.step.Kind, p.at); p.err != nil {
 		return
 	}
-	if p.step.heavy && p.gate.Memory != nil {
-		p.step.heavy = false
-		p.waitFor(isWeighed, Work)
+	if p.step.brings && p.gate.Memory != nil && !p.weighed {
+		p.weighed = true
+		p.stage, p.need = isWeighed, p.work()
 		return
 	}
 	if p.step.Prepare != nil && p.stage != isPrepared {
 		p.waitFor(isPrepared, Work)
-		p.need.Slow = true
+		p.need.Effort = Hashing
+		if p.step.Known != nil && p.step.Known(p.gate.Secrets) {
+			p.need.Effort = Brief
+		}
 		return
 	}
 	p.stage = onItsWay
@@ -307,7 +315,7 @@ func (p *Pending[Req, Resp]) advance(r Result) {
 	if r.View != nil {
 		defer r.View.Release()
 	}
-	if p.err = Impatient(r.Err, Linearize); p.err != nil {
+	if p.err = Impatient(p.unproposed(r.Err), Linearize); p.err != nil {
 		return
 	}
 	switch p.stage {
@@ -328,20 +336,32 @@ func (p *Pending[Req, Resp]) advance(r Result) {
 			p.complete()
 		}
 	case isPrepared:
-		secrets := p.gate.Secrets
-		if r.Secrets != nil {
-			secrets = r.Secrets
-		}
-		if p.err = p.step.Prepare(secrets); p.err == nil {
+		if p.err = p.step.Prepare(p.gate.Secrets); p.err == nil {
 			p.complete()
 		}
 	}
+}
+
+// unproposed turns the error of a read that a write has waited for into that of a write which has not
+// left its member. Clients make a write again after those alone.
+func (p *Pending[Req, Resp]) unproposed(err error) error {
+	switch {
+	case err == nil, p.step.Kind != Propose:
+		return err
+	case errors.Is(err, node.ErrStopped):
+		return node.ErrElsewhere
+	case timedOut(err):
+		return node.ErrNotProposed
+	}
+	return err
 }
 
 // setOut is the first part of the way.
 func (p *Pending[Req, Resp]) setOut(raise *pb.InternalRaftRequest) {
 	p.need = p.step.Need
 	switch p.need.Kind {
+	case Work:
+		p.need = p.work()
 	case Propose:
 		p.who.Sign(p.need.Request)
 		if p.raising = raise != nil; p.raising {
@@ -369,17 +389,9 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		p.advance(r)
 		return
 	}
-	had, last := p.need.Kind, awaited{p.need.Value}
+	had := p.need.Kind
 	p.need = Need{}
 	o := &p.outcome
-	if had == AwaitValue {
-		o.Status = p.at.Status() // the term may be another one by now
-		if p.err = Impatient(r.Err, p.step.Kind); p.err == nil {
-			p.finish()
-			p.awaitValue(last)
-		}
-		return
-	}
 	switch had {
 	case ChangeMembers:
 		o.Applied = r.Applied
@@ -399,7 +411,7 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		if p.need = p.after(had); p.need.Kind != Nothing {
 			return
 		}
-		if had == Work && p.step.Kind == Work {
+		if p.step.Kind == Work && o.View == nil {
 			o.View = p.at.AcquireView()
 		}
 	}
@@ -411,7 +423,7 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		p.finish()
 	}
 	if p.err != nil && o.View != nil {
-		p.awaitValue(awaited{})
+		p.awaitValue()
 	}
 }
 
@@ -426,8 +438,8 @@ func (p *Pending[Req, Resp]) finish() {
 }
 
 // awaitValue has a call wait whose answer has a damaged value. It is answered from the same view then.
-func (p *Pending[Req, Resp]) awaitValue(last awaited) {
-	if need, waits := last.after(p.err); waits {
+func (p *Pending[Req, Resp]) awaitValue() {
+	if need, waits := p.awaited.after(p.err); waits {
 		p.need, p.err = need, nil
 	}
 }
@@ -455,9 +467,9 @@ func (p *Pending[Req, Resp]) after(had Kind) (n Need) {
 		n.Kind = Linearize
 	case had == Linearize && p.step.Ends:
 		n.Kind = LeaseEnds
-	case had == Linearize, had == LeaseEnds:
+	case had == Linearize, had == LeaseEnds, had == AwaitValue, had == Propose && p.step.brings:
 		// Reading a view is most of the work of a range. Where nobody waits for the answer any more, others' requests do.
-		n.Kind = Work
+		n = p.work()
 	}
 	return n
 }
@@ -465,9 +477,10 @@ func (p *Pending[Req, Resp]) after(had Kind) (n Need) {
 // Answer is the answer of a call that is over. The outcome's view stays pinned until Release.
 func (p *Pending[Req, Resp]) Answer() (Resp, *Outcome, error) { return p.answer, &p.outcome, p.err }
 
-// Release gives back what the call holds of its member.
+// Release gives back what the call holds of its member, if anything.
 func (p *Pending[Req, Resp]) Release() {
-	if p.outcome.View != nil {
-		p.outcome.View.Release()
+	if v := p.outcome.View; v != nil {
+		p.outcome.View = nil
+		v.Release()
 	}
 }

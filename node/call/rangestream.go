@@ -52,7 +52,7 @@ var OpenRangeStream = Unary[*pb.RangeRequest, *RangeStream]{
 		}
 		return Step{Need: Need{Kind: reading(r.GetSerializable())}}, nil
 	},
-	May: mayRange,
+	May: mayRange, Weigh: weighRange,
 	Finish: func(r *pb.RangeRequest, o Outcome) (s *RangeStream, err error) {
 		if s, _, err = NewRangeStream(o.Limits, r); err != nil {
 			return nil, err

@@ -2,6 +2,7 @@ package call
 
 import (
 	"cmp"
+	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
@@ -21,6 +22,7 @@ var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 	Learners: func(*pb.SnapshotRequest) bool { return true },
 	Begin:    func(Limits, *pb.SnapshotRequest) (Step, error) { return Step{Need: Need{Kind: Work}}, nil },
 	May:      admin[*pb.SnapshotRequest],
+	Weigh:    func(*pb.SnapshotRequest, *statemachine.View) int64 { return math.MaxInt64 },
 	Finish: func(_ *pb.SnapshotRequest, o Outcome) (*Snapshot, error) {
 		file, err := backup.NewWriter(o.View)
 		if err != nil {

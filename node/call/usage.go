@@ -21,23 +21,15 @@ const (
 
 // Usage tells what takes space below a prefix (Inspect.Usage), by what the member that is asked knows:
 // it answers where no leader is known, too.
-var Usage = UsageWhile(nil)
-
-// UsageWhile is Usage for who lets others go on meanwhile.
-func UsageWhile(goOn statemachine.GoOn) Unary[*inspectpb.UsageRequest, *inspectpb.UsageResponse] {
-	return Unary[*inspectpb.UsageRequest, *inspectpb.UsageResponse]{
-		Method: inspectpb.Inspect_Usage_FullMethodName, Learners: everywhere[*inspectpb.UsageRequest],
-		Begin: func(_ Limits, r *inspectpb.UsageRequest) (Step, error) {
-			return Step{Need: Need{Kind: Work}}, notNegative(r.GetParts(), r.GetLargest())
-		},
-		May: known[*inspectpb.UsageRequest],
-		Tell: func(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome) (*inspectpb.UsageResponse, error) {
-			return tellUsage(a, r, o, goOn)
-		},
-	}
+var Usage = Unary[*inspectpb.UsageRequest, *inspectpb.UsageResponse]{
+	Method: inspectpb.Inspect_Usage_FullMethodName, Learners: everywhere[*inspectpb.UsageRequest],
+	Begin: func(_ Limits, r *inspectpb.UsageRequest) (Step, error) {
+		return Step{Need: Need{Kind: Work}}, notNegative(r.GetParts(), r.GetLargest())
+	},
+	May: known[*inspectpb.UsageRequest], Weigh: weighSearch[*inspectpb.UsageRequest], Tell: tellUsage,
 }
 
-func tellUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome, goOn statemachine.GoOn) (*inspectpb.UsageResponse, error) {
+func tellUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome) (*inspectpb.UsageResponse, error) {
 	amount := func(a *statemachine.Amount) *inspectpb.Amount {
 		told := &inspectpb.Amount{Keys: a.Keys, LiveBytes: a.Live, HistoryBytes: a.History}
 		if o.Status.Lately.For > 0 { // else nothing is known to be recent
@@ -45,7 +37,7 @@ func tellUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome, goOn
 		}
 		return told
 	}
-	u, ended := o.View.Usage(a, usageQuery(r, o.Status), goOn)
+	u, ended := o.View.Usage(a, usageQuery(r, o.Status), o.goOnFor(0))
 	if !ended {
 		return nil, Impatient(ErrClientGone, Work)
 	}

@@ -114,24 +114,31 @@ func (l *Large) Pieces() (size int, next func() ([]byte, error)) {
 	}
 }
 
-// Messages returns a response as the messages that are sent for it, each with its Events: the
-// response itself, or all fragments of a large one, or all of a large one in one. It may wait for
-// the disk. Its errors are those of Large.Pieces.
+// Parts returns what makes the messages of a large response, each with its Events: all fragments,
+// or all of it in one. The last one is no Fragment. It may wait for the disk. Its errors are those
+// of Large.Pieces.
+func (r *Response) Parts() (next func() (*Response, error)) {
+	most, from := r.Large.bytes, largeReader{Large: r.Large}
+	if r.Fragment {
+		most = max(0, r.Large.stream.options.FragmentBytes-responseOverheadBytes)
+	}
+	return func() (_ *Response, err error) {
+		part := &Response{WatchID: r.WatchID, Revision: r.Revision}
+		part.Events, part.EventCount, err = from.append(make([]byte, 0, most), most)
+		part.Fragment = from.read < from.events
+		return part, err
+	}
+}
+
+// Messages returns a response as the messages that are sent for it: itself, or its Parts.
 func (r *Response) Messages() iter.Seq2[Response, error] {
 	return func(yield func(Response, error) bool) {
 		if r.Large == nil {
 			yield(*r, nil)
 			return
 		}
-		most := r.Large.bytes
-		if r.Fragment {
-			most = max(0, r.Large.stream.options.FragmentBytes-responseOverheadBytes)
-		}
-		for from := (largeReader{Large: r.Large}); from.read < from.events; {
-			part, err := Response{WatchID: r.WatchID, Revision: r.Revision}, error(nil)
-			part.Events, part.EventCount, err = from.append(make([]byte, 0, most), most)
-			part.Fragment = from.read < from.events
-			if !yield(part, err) || err != nil {
+		for next := r.Parts(); ; {
+			if part, err := next(); !yield(*part, err) || err != nil || !part.Fragment {
 				return
 			}
 		}

@@ -25,5 +25,8 @@ func (Secrets) Matches(hash []byte, password string) bool {
 // Refuse implements call.Secrets.
 func (Secrets) Refuse([]byte, string) {}
 
+// Knows implements call.Secrets.
+func (Secrets) Knows([]byte, string) bool { return false }
+
 // Key implements call.Secrets.
 func (Secrets) Key() string { return "a key" }

@@ -143,6 +143,10 @@ func (s *Single) Errands(func(), func(func() bool)) {}
 // Ask is the driver's. A wait that lasts does not hold up the others.
 func (s *Single) Ask(waits []call.Wait) {
 	for _, w := range waits {
+		if k := w.Need.Kind; !s.Stopped && (k == call.InTurns || k == call.Renew) { // these may be answered in a later turn
+			s.InTurn(func() { call.NewQuestion(w.For.Resumed).Ask(turns{s}, w.Need) })
+			continue
+		}
 		if s.Stuck != nil {
 			go func() { w.For.Resumed(s.Wait(context.Background(), w.Need)) }()
 			continue
@@ -177,28 +181,6 @@ func (s *Single) Turn(fn func(call.Replica)) bool {
 	}
 	s.InTurn(func() { fn(turns{s}) })
 	return true
-}
-
-// Begin is the driver's.
-func (s *Single) Begin(ctx context.Context, begin func(call.Replica, func()) func()) error {
-	if s.Stopped {
-		return node.ErrStopped
-	}
-	done := make(chan struct{})
-	over := false
-	var cancel func()
-	s.InTurn(func() { cancel = begin(turns{s}, func() { over = true; close(done) }) })
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		s.InTurn(func() {
-			if !over && cancel != nil {
-				cancel()
-			}
-		})
-		return ctx.Err()
-	}
 }
 
 // Attach implements watch.Port.

@@ -2,7 +2,6 @@ package listen
 
 import (
 	"bufio"
-	"context"
 	cryptotls "crypto/tls"
 	"io"
 	"net"
@@ -244,29 +243,6 @@ func TestSocketPath(t *testing.T) {
 		if got := SocketPath(*u); got != want {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
-	}
-}
-
-func TestPipe(t *testing.T) {
-	q := NewPipe()
-	go func() {
-		c, err := q.Accept()
-		if err != nil {
-			return
-		}
-		io.WriteString(c, "hello")
-		c.Close()
-	}()
-	c, err := q.Dial(context.Background())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if b, err := io.ReadAll(c); string(b) != "hello" || err != nil {
-		t.Errorf("%q, %v", b, err)
-	}
-	q.Close()
-	if _, err := q.Dial(context.Background()); err != net.ErrClosed {
-		t.Errorf("Dial after Close: %v", err)
 	}
 }
 

@@ -1,12 +1,11 @@
 package listen
 
 import (
-	"context"
 	"net"
 	"sync"
 )
 
-// Queue is a net.Listener whose connections are handed in: those of a Splitter, or those dialled within the process.
+// Queue is a net.Listener whose connections are handed in by a Splitter.
 type Queue struct {
 	conns  chan net.Conn
 	closed chan struct{}
@@ -18,9 +17,6 @@ func newQueue(addr net.Addr) *Queue {
 	return &Queue{conns: make(chan net.Conn), closed: make(chan struct{}), addr: addr}
 }
 
-// NewPipe returns a listener for connections within the process, made with Dial.
-func NewPipe() *Queue { return newQueue(pipeAddr{}) }
-
 // Accept implements net.Listener.
 func (q *Queue) Accept() (net.Conn, error) {
 	select {
@@ -28,19 +24,6 @@ func (q *Queue) Accept() (net.Conn, error) {
 		return c, nil
 	case <-q.closed:
 		return nil, net.ErrClosed
-	}
-}
-
-// Dial connects to whoever accepts, through memory.
-func (q *Queue) Dial(ctx context.Context) (net.Conn, error) {
-	here, there := net.Pipe()
-	select {
-	case q.conns <- there:
-		return here, nil
-	case <-q.closed:
-		return nil, net.ErrClosed
-	case <-ctx.Done():
-		return nil, ctx.Err()
 	}
 }
 
@@ -61,8 +44,3 @@ func (q *Queue) Close() error {
 
 // Addr implements net.Listener.
 func (q *Queue) Addr() net.Addr { return q.addr }
-
-type pipeAddr struct{}
-
-func (pipeAddr) Network() string { return "pipe" }
-func (pipeAddr) String() string  { return "pipe" }

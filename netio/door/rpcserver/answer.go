@@ -284,7 +284,7 @@ func (a *answer) data(b []byte, end bool) error {
 		b = b[n:]
 		full := !all && c.rpc.Room(name) == 0
 		if full {
-			c.await(name, a.room)
+			c.await(name, signal(a.room))
 		}
 		c.mu.Unlock()
 		if all && a.over {

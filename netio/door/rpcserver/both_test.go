@@ -3,7 +3,6 @@ package rpcserver
 import (
 	"context"
 	"crypto/tls"
-	"io"
 	"net"
 	"net/http"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"google.golang.org/grpc/encoding"
 	_ "google.golang.org/grpc/encoding/gzip"
 	_ "google.golang.org/grpc/encoding/proto"
+	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/detcd/detcd/netio/door/listen"
@@ -166,47 +166,8 @@ func dialerTo(l net.Listener) dialer {
 }
 
 func openPipe(testing.TB) (net.Listener, dialer) {
-	l := listen.NewPipe()
-	return l, dialer{dial: func(ctx context.Context) (net.Conn, error) {
-		c, err := l.Dial(ctx)
-		if err != nil {
-			return nil, err
-		}
-		b := &buffered{Conn: c, came: make(chan []byte, 32)}
-		go b.fill()
-		return b, nil
-	}}
-}
-
-// buffered takes some of what comes before it is read, as a system does for a socket.
-type buffered struct {
-	net.Conn
-	came chan []byte
-	rest []byte
-}
-
-func (b *buffered) fill() {
-	defer close(b.came)
-	for {
-		p := make([]byte, 4<<10)
-		n, err := b.Conn.Read(p)
-		if err != nil {
-			return
-		}
-		b.came <- p[:n]
-	}
-}
-
-func (b *buffered) Read(p []byte) (int, error) {
-	if len(b.rest) == 0 {
-		var ok bool
-		if b.rest, ok = <-b.came; !ok {
-			return 0, io.EOF
-		}
-	}
-	n := copy(p, b.rest)
-	b.rest = b.rest[n:]
-	return n, nil
+	l := bufconn.Listen(128 << 10)
+	return l, dialer{dial: l.DialContext}
 }
 
 func openTLS(t testing.TB) (net.Listener, dialer) {
@@ -248,8 +209,8 @@ func (d dialer) secured(ctx context.Context) (net.Conn, error) {
 	return tls.Client(c, d.secure), nil
 }
 
-// serve has s serve until the test ends, and returns how to reach it.
-func serve(t testing.TB, s server, w way) dialer {
+// serving has s serve until the test ends, and returns how to reach it.
+func serving(t testing.TB, s server, w way) dialer {
 	t.Helper()
 	l, d := w.open(t)
 	ended := make(chan struct{})

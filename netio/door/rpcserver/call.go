@@ -1,30 +1,80 @@
 package rpcserver
 
 import (
+	"bytes"
+	"container/list"
 	"context"
+	"io"
+	"sync/atomic"
 
-	"google.golang.org/grpc/mem"
+	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/netio/shares"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/rpc"
 )
 
-// Call is a call that Config.Quick has begun. Whoever has it answers it once, by Answer or Fail.
+// Call is the bytes of one gRPC call. None of its methods waits. Where one can't go on, the call's
+// owner is woken later. The owner ends it once, by Finish, also after the client has gone.
+//
+// One goroutine at a time receives, and one sends. Any may call Err and Soon.
 type Call struct {
-	// Method is what Server.Quicken was given.
-	Method any
-	// Message is valid until Config.Quick returns.
-	Message []byte
-	// Work is what the answer is part of, if it takes turns with that of other clients. It has no place
-	// any more once the call is answered. Nil: it takes none.
-	Work *shares.Work
+	conn     *conn
+	method   *method
+	deadline port.Instant
+	// compressor is for both directions; nil: the client does not compress.
+	compressor encoding.Compressor
+	owner      Waker
+	owned      atomic.Bool // owner is set
+	gone       atomic.Bool
 
-	conn    *conn
-	request *rpc.Request
+	// only is the message of a method that takes one, until it is taken.
+	only    received
+	hasOnly bool
+	out     sending
+
+	// The connection's lock guards the rest.
+	request *rpc.Request // nil: the call is over
+	inbox   []received
+	closed  error // why no more messages come; nil: some may
+	// header and trailer are what a handler has to say there.
+	header, trailer []hpack.HeaderField
+	// A header that was set is sent by itself, even if nothing of it may be said.
+	headerSet, headed bool
+	// slot is its place in conn.calls. asked and unread are its part in conn.load.
+	slot, asked, unread int
+	deferred            *list.Element // in load.deferred
 }
 
-// Field returns the first value of a field of the request's header.
+// Waker is told that something has changed. It must not block.
+type Waker interface{ Wake() }
+
+// received is a message of the client's.
+type received struct {
+	data       []byte
+	compressed bool
+	held       int // bytes of the client's window
+}
+
+// Method is what Server.Divert was given.
+func (c *Call) Method() any { return c.method.diverted }
+
+// Own names who is woken.
+func (c *Call) Own(w Waker) {
+	c.owner = w
+	c.owned.Store(true)
+}
+
+// Wake implements Waker: it wakes the owner. One that has not begun yet will look by itself.
+func (c *Call) Wake() {
+	if c.owned.Load() {
+		c.owner.Wake()
+	}
+}
+
+// Field returns the first value of a field of the request's header, until Finish.
 func (c *Call) Field(name string) string {
 	v, _ := c.request.Field(name)
 	return v
@@ -33,13 +83,18 @@ func (c *Call) Field(name string) string {
 // Peer is who is on the other side.
 func (c *Call) Peer() *Peer { return &c.conn.peer }
 
-// Soon has t run by whoever writes to the client next. It is for the member's turns: it does not
-// block. What t answers leaves when it returns.
-func (c *Call) Soon(t Task) { c.conn.addTask(t, withCalls) }
+// Compresses says that messages are compressed. That takes time, and an answer is in memory whole.
+func (c *Call) Compresses() bool { return c.compressor != nil }
 
-func (c *conn) addTask(t Task, when haste) {
-	if c.tasks.add(t, when) {
-		c.server.writers.add(c, when)
+// Soon has t run by whoever writes to the client next. What t sends leaves when it returns. Tasks
+// of streams come after those of other calls: thousands may watch what one client has written.
+func (c *Call) Soon(t Task) {
+	when := withCalls
+	if !c.method.Single {
+		when = afterCalls
+	}
+	if c.conn.tasks.add(t, when) {
+		c.conn.server.writers.add(c.conn, when)
 	}
 }
 
@@ -50,83 +105,100 @@ func (s *Server) Hold() { s.writers.hold() }
 // itself; the rest is for others. It does not wait for clients.
 func (s *Server) Release(free func() bool) { s.writers.help(free) }
 
-// Err says why the client waits for an answer no longer, as a context does; nil: it waits.
+// Err says why the client waits for an answer no longer, as a context does; nil: it waits. It looks
+// at the clock: after the process has stood still, no timer may have gone off yet.
 func (c *Call) Err() error {
-	if at := c.request.Deadline; at != 0 && at <= c.conn.server.now() {
+	switch {
+	case c.deadline != 0 && c.deadline <= c.conn.server.now():
 		return context.DeadlineExceeded
-	}
-	c.conn.mu.Lock()
-	defer c.conn.mu.Unlock()
-	if c.conn.broken || !c.conn.rpc.Answerable(c.request.Stream) {
+	case c.gone.Load():
 		return context.Canceled
 	}
 	return nil
 }
 
-// largeAnswer is from how many bytes on an answer is sent piece by piece.
-const largeAnswer = 64 << 10
-
-// Answer answers the call, and frees the message once it is sent. It leaves when Config.Quick or the
-// Task returns that has called it; any other goroutine calls Flush.
-func (c *Call) Answer(message mem.BufferSlice) {
-	if message.Len() > largeAnswer {
-		c.answerSlowly(message.Free, func(s *stream) error { return s.send(message, false) })
-		return
+// take implements owner.
+func (c *Call) take(e *rpc.Event) {
+	switch e.Kind {
+	case rpc.Message:
+		c.inbox = append(c.inbox, received{bytes.Clone(e.Data), e.Compressed, e.Size})
+	case rpc.Closed:
+		c.closed = io.EOF
+	case rpc.Broken:
+		c.closed = e.Err.Err()
+	case rpc.Aborted, rpc.Late:
+		c.gone.Store(true)
 	}
-	c.conn.mu.Lock()
-	switch len(message) {
-	case 1:
-		c.conn.rpc.Reply(c.request, message[0].ReadOnlyData())
-	default:
-		parts := make([][]byte, len(message))
-		for i := range message {
-			parts[i] = message[i].ReadOnlyData()
-		}
-		c.conn.rpc.Reply(c.request, parts...)
+	c.Wake()
+}
+
+// Receive returns the client's next message. False: none has come yet. After the last one the error
+// is io.EOF. The client can send no more than its window beyond what was taken here.
+func (c *Call) Receive() (message []byte, came bool, err error) {
+	got := c.only
+	if c.hasOnly {
+		c.only, c.hasOnly = received{}, false
+	} else if got, came, err = c.next(); !came {
+		return nil, false, err
 	}
-	c.conn.mu.Unlock()
-	message.Free()
-	c.Work.Pause()
+	if got.compressed {
+		got.data, err = c.decompress(got.data)
+	}
+	return got.data, err == nil, err
 }
 
-// AnswerSmall is Answer for a message of a few KiB at most. It copies the message.
-func (c *Call) AnswerSmall(message []byte) {
-	c.conn.mu.Lock()
-	c.conn.rpc.Reply(c.request, message)
-	c.conn.mu.Unlock()
-	c.Work.Pause()
-}
-
-// AnswerInPieces is Answer for a message that is made while it is sent: see PieceCodec.
-func (c *Call) AnswerInPieces(size int, next func() ([]byte, error)) {
-	c.answerSlowly(func() {}, func(s *stream) error { return s.sendPieces(size, next) })
-}
-
-// answerSlowly has a goroutine send the answer as the client takes it, and then call free.
-func (c *Call) answerSlowly(free func(), send func(*stream) error) {
-	work := c.Work // the caller may use its Call again
+func (c *Call) next() (got received, came bool, _ error) {
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	if c.conn.broken { // the server may be closed by now: see Server.running
-		free()
-		work.Pause()
-		return
+	if len(c.inbox) == 0 {
+		c.inbox = nil
+		return got, false, c.closed
 	}
-	s := c.conn.newStream(c.request, c.request.Method.Owner.(*method))
-	c.conn.server.running.Go(func() {
-		s.TakeTurns(work)
-		s.finish(send(s))
-		free()
-	})
+	got, c.inbox[0], c.inbox = c.inbox[0], got, c.inbox[1:]
+	c.conn.rpc.Consumed(c.request.Stream, got.held)
+	return got, true, nil
 }
 
-// Fail answers the call with a status that is no success.
-func (c *Call) Fail(s *status.Status) {
-	c.conn.mu.Lock()
-	c.conn.rpc.Finish(c.request, s, nil)
-	c.conn.mu.Unlock()
-	c.Work.Pause()
+func (c *Call) decompress(b []byte) ([]byte, error) {
+	most := c.conn.server.config.MaxMessage
+	r, err := c.compressor.Decompress(bytes.NewReader(b))
+	if err != nil {
+		return nil, status.Errorf(codes.Internal, "grpc: failed to decompress the message: %v", err)
+	}
+	all, err := io.ReadAll(io.LimitReader(r, int64(most)+1))
+	if err != nil {
+		return nil, status.Errorf(codes.Internal, "grpc: failed to read decompressed data: %v", err)
+	}
+	if len(all) > most {
+		return nil, status.Errorf(codes.ResourceExhausted, "grpc: received message after decompression larger than max %d", most)
+	}
+	return all, nil
 }
 
-// Flush sends what was answered.
-func (c *Call) Flush() { c.conn.write() }
+// Unreadable is the status for a message that can't be decoded; nil where err is.
+func Unreadable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
+}
+
+// Finish ends the call with a status; nil is success. It gives back all that the call has here.
+func (c *Call) Finish(s *status.Status) {
+	c.out.message.Free()
+	c.out = sending{}
+	n := c.conn
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if c.headerSet {
+		c.beginAnswer()
+	}
+	delete(n.waiting, c.request.Stream)
+	c.request.Owner = nil
+	n.rpc.Finish(c.request, s, c.trailer)
+	c.request, c.inbox, c.closed = nil, nil, io.EOF
+	n.forget(c)
+}
+
+// Flush sends what was answered outside of Config.Begin and of a Task.
+func (c *Call) Flush() { c.conn.send(false) }

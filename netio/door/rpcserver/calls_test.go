@@ -412,7 +412,7 @@ func (c *conversation) hold(t *testing.T, w way, s server) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	sizes := &sizes{account: a}
-	conn := serve(t, s, w).connect(t, grpc.WithStatsHandler(sizes))
+	conn := serving(t, s, w).connect(t, grpc.WithStatsHandler(sizes))
 	c.call(a, ctx, conn)
 	a.rest()
 	return a.String()
@@ -476,7 +476,7 @@ func TestTLS_ResumedSessionsAreKnown(t *testing.T) {
 			p, _ := peer.FromContext(ctx)
 			return &text{Value: fmt.Sprint(p.AuthInfo.(credentials.TLSInfo).State.DidResume)}, nil
 		}})
-		d := serve(t, s, ways[1])
+		d := serving(t, s, ways[1])
 		var got []string
 		for range 3 {
 			c := d.connect(t)

@@ -3,6 +3,7 @@ package rpcserver
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -48,10 +49,13 @@ type conn struct {
 	spare   []byte    // an empty buffer for what is to be written
 	drained sync.Cond // the output has room, or the connection is broken
 	// waiting are those who have more to send than there is room for.
-	waiting map[http2.Stream]chan<- struct{}
-	timer   *time.Timer
-	wakeAt  port.Instant // when timer goes off
-	used    port.Instant // when something last came
+	waiting map[http2.Stream]Waker
+	// calls are the gRPC calls under way, in no order.
+	calls  []*Call
+	load   load
+	timer  *time.Timer
+	wakeAt port.Instant // when timer goes off
+	used   port.Instant // when something last came
 }
 
 func newConn(s *Server, inner net.Conn, open Scope) *conn {
@@ -93,27 +97,43 @@ func (c *conn) read() {
 			return
 		}
 		if ended {
-			c.end()
+			c.mu.Lock()
+			c.endAll()
+			c.mu.Unlock()
 		}
 	}
 }
 
 // leave gives back all that the connection had.
 func (c *conn) leave() {
-	c.end()
+	_ = c.socket.Close()
 	c.mu.Lock()
 	c.broken = true
+	c.endAll()
 	c.drained.Broadcast()
 	if c.timer != nil {
 		c.timer.Stop()
 	}
+	for len(c.calls) > 0 {
+		c.drained.Wait()
+	}
 	c.mu.Unlock()
-	_ = c.socket.Close()
 	c.server.remove(c)
+}
+
+// endAll tells all requests that nobody waits for their answers. The connection is locked.
+func (c *conn) endAll() {
+	c.end()
+	for _, call := range c.calls {
+		if !call.gone.Swap(true) {
+			call.Wake()
+		}
+	}
 }
 
 // receive deals with what has come. It returns whether the connection has ended.
 func (c *conn) receive(i *intake, b []byte) (ended bool) {
+	c.tasks.expect()
 	c.mu.Lock()
 	c.used = c.server.now()
 	c.rpc.Receive(c.used, b, &i.in)
@@ -124,8 +144,7 @@ func (c *conn) receive(i *intake, b []byte) (ended bool) {
 	c.arm()
 	c.mu.Unlock()
 	if len(i.calls) > 0 {
-		c.tasks.expect()
-		c.server.config.Quick(i.calls)
+		c.server.config.Begin(i.calls)
 	}
 	c.attend(false) // the reader waits for no write: a renewal of a lease may be what comes next
 	c.mu.Lock()
@@ -140,25 +159,18 @@ func (c *conn) receive(i *intake, b []byte) (ended bool) {
 func (c *conn) handle(e *rpc.Event, i *intake) {
 	r := e.Request
 	switch e.Kind {
-	case rpc.Call:
-		m := r.Method.Owner.(*method)
-		switch {
-		case !c.rpc.Answerable(r.Stream): // it was reset at once
-			c.rpc.Drop(r, http2.NoError)
-		case m.quick != nil && !e.Compressed:
-			i.calls = append(i.calls, Call{conn: c, request: r, Method: m.quick, Message: e.Data})
+	case rpc.Call, rpc.Opened:
+		switch call := c.admit(e); {
+		case call == nil:
+		case call.method.diverted != nil:
+			i.calls = append(i.calls, call)
 		default:
-			s := c.newStream(r, m)
-			s.add(e)
-			s.close(nil)
-			s.start()
+			c.startHandler(call)
 		}
-	case rpc.Opened:
-		c.newStream(r, r.Method.Owner.(*method)).start()
 	case rpc.Plain:
 		c.newExchange(r, e.End).start()
 	case rpc.Gone:
-		c.end()
+		c.endAll()
 	default:
 		if r.Owner != nil {
 			r.Owner.(owner).take(e)
@@ -166,8 +178,7 @@ func (c *conn) handle(e *rpc.Event, i *intake) {
 	}
 }
 
-// owner is who serves a request in a goroutine of its own. take is called under the connection's
-// lock.
+// owner is who serves a request. take is called under the connection's lock.
 type owner interface{ take(*rpc.Event) }
 
 // arm sets the timer to when the connection must be looked at.
@@ -201,7 +212,7 @@ func (c *conn) tick() {
 	}
 	if rests && c.rpc.Pending() == 0 && !c.writing {
 		c.rpc.Output(nil)
-		c.spare = nil
+		c.spare, c.calls = nil, slices.Clone(c.calls)
 	}
 	if c.rpc.Err() == nil && !c.broken {
 		at := c.rpc.Wake()

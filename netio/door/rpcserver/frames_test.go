@@ -233,7 +233,7 @@ func TestStrangeRequests_AreAnsweredAsByTheLibrarysServer(t *testing.T) {
 				s.RegisterService(&scriptService, &script{
 					ask: func(_ context.Context, question string) (any, error) { return &text{Value: question}, nil },
 				})
-				p := serve(t, s, ways[0]).byHand(t)
+				p := serving(t, s, ways[0]).byHand(t)
 				p.request(1, false, c.fields...)
 				p.WriteData(1, true, []byte(c.body))
 				told[i] = p.ended(1)

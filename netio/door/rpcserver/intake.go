@@ -13,7 +13,7 @@ const readBytes = 64 << 10
 type intake struct {
 	buf   [readBytes]byte
 	in    rpc.Batch
-	calls []Call
+	calls []*Call
 }
 
 // intakePool keeps some intakes for use again. A sync.Pool would lose them whenever garbage is collected,

@@ -7,20 +7,12 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/mem"
-	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
-
-	ours "github.com/detcd/detcd/node/http2"
 )
 
 // Clients are always connected to one of several servers, each of which is shut down in turn.
@@ -171,134 +163,4 @@ func TestClose_EndsHandlersThatWait(t *testing.T) {
 			}
 		})
 	}
-}
-
-// soon answers quick calls, some at once, others by a task.
-type soon struct {
-	Call
-	answer func(*Call)
-}
-
-func (s *soon) Run() { s.answer(&s.Call) }
-
-func TestQuickCalls_AreAnsweredBesideOthers(t *testing.T) {
-	for _, w := range ways {
-		t.Run(w.name, func(t *testing.T) {
-			t.Parallel()
-			var quick, slow atomic.Int64
-			server := newServer(t, Config{Quick: func(calls []Call) {
-				for _, c := range calls {
-					quick.Add(1)
-					if c.Method != "quick" || c.Field("te") != "trailers" || c.Peer().Addr == nil {
-						t.Errorf("%v %q", c.Method, c.Field("te"))
-					}
-					var question text
-					if err := proto.Unmarshal(c.Message, &question); err != nil {
-						t.Error(err)
-					}
-					reply := func(c *Call) {
-						if question.Value == "fail" {
-							c.Fail(status.New(codes.Aborted, "as you like"))
-							return
-						}
-						b, _ := proto.Marshal(&question)
-						half := len(b) / 2
-						c.Answer(mem.BufferSlice{mem.SliceBuffer(b[:half]), mem.SliceBuffer(b[half:])})
-					}
-					switch len(question.Value) % 3 {
-					case 0:
-						reply(&c)
-					case 1:
-						go c.Soon(&soon{c, reply})
-					default:
-						go func() {
-							reply(&c)
-							c.Flush()
-						}()
-					}
-				}
-			}})
-			server.RegisterService(&scriptService, &script{
-				ask: func(ctx context.Context, question string) (any, error) {
-					slow.Add(1)
-					return repeat(ctx, question)
-				},
-				talk: func(s grpc.ServerStream) error { return echo(&account{}, s) },
-			})
-			server.Quicken("/test.Script/Ask", "quick")
-			d := serve(t, server, w)
-			var all sync.WaitGroup
-			for range 2 {
-				c := d.connect(t)
-				for k := range 4 {
-					all.Go(func() {
-						for i := range 20 {
-							want := strings.Repeat("x", i*i*(k+1)*50)
-							var options []grpc.CallOption
-							if i%10 == 7 {
-								options = append(options, grpc.UseCompressor("gzip"))
-							}
-							got, err := ask(t.Context(), c, want, options...)
-							if err != nil || got != want {
-								t.Errorf("%d bytes for %d: %v", len(got), len(want), err)
-							}
-						}
-						if _, err := ask(t.Context(), c, "fail"); status.Code(err) != codes.Aborted {
-							t.Error(err)
-						}
-						ctx, cancel := context.WithCancel(t.Context())
-						go cancel()
-						ask(ctx, c, large)
-						s, err := c.NewStream(t.Context(), talk, "/test.Script/Talk")
-						if err == nil {
-							s.SendMsg(&text{Value: "x"})
-							err = s.RecvMsg(&text{})
-							s.CloseSend()
-						}
-						if err != nil {
-							t.Error(err)
-						}
-					})
-				}
-			}
-			all.Wait()
-			if quick.Load() < 2*4*19 || slow.Load() != 2*4*2 {
-				t.Errorf("%d calls were quick, %d were not", quick.Load(), slow.Load())
-			}
-		})
-	}
-}
-
-// A quick call whose client has gone is answered by nobody's harm, and its place is free again.
-func TestQuickCalls_OfClientsThatHaveGone(t *testing.T) {
-	calls := make(chan Call, 10)
-	server := newServer(t, Config{HTTP2: ours.Config{MaxStreams: 1}, Quick: func(c []Call) {
-		for _, c := range c {
-			calls <- c
-		}
-	}})
-	server.RegisterService(&scriptService, &script{})
-	server.Quicken("/test.Script/Ask", "quick")
-	d := serve(t, server, ways[0])
-	p := d.byHand(t)
-	p.request(1, false)
-	p.WriteData(1, true, framed(""))
-	c := <-calls
-	if c.Err() != nil {
-		t.Error("its client waits")
-	}
-	p.WriteRSTStream(1, http2.ErrCodeCancel)
-	for c.Err() == nil {
-		time.Sleep(time.Millisecond)
-	}
-	c.Answer(mem.BufferSlice{mem.SliceBuffer("x")})
-	p.request(3, false)
-	p.WriteData(3, true, framed(""))
-	c = <-calls
-	p.Close()
-	for c.Err() == nil {
-		time.Sleep(time.Millisecond)
-	}
-	c.Fail(status.New(codes.Aborted, ""))
-	c.Flush()
 }

@@ -25,7 +25,7 @@ func listens(t testing.TB, w way, c Config, s *script) (*ourServer, dialer) {
 	if s.plain != nil {
 		server.plain = s.plain
 	}
-	return server, serve(t, server, w)
+	return server, serving(t, server, w)
 }
 
 // repeat is an ask that repeats the question.
@@ -76,10 +76,10 @@ func TestWindow_AnAnswerComesAsTheClientTakesIt(t *testing.T) {
 // A client that sends more than a handler reads is made to wait, however large its messages are.
 func TestSlowHandlers_CostLittleMemory(t *testing.T) {
 	const window = 1 << 16
-	release, begun := make(chan struct{}), make(chan *inbox, 1)
+	release, begun := make(chan struct{}), make(chan *Call, 1)
 	heard := make(chan int, 1)
 	_, d := listens(t, ways[0], Config{HTTP2: ours.Config{StreamWindow: window}}, &script{talk: func(s grpc.ServerStream) error {
-		begun <- &s.(*stream).inbox
+		begun <- s.(*stream).call
 		<-release
 		n := 0
 		for s.RecvMsg(&text{}) == nil {
@@ -101,13 +101,13 @@ func TestSlowHandlers_CostLittleMemory(t *testing.T) {
 		s.CloseSend()
 		sent <- n
 	}()
-	inbox := <-begun
+	call := <-begun
 	time.Sleep(300 * time.Millisecond)
-	inbox.mu.Lock()
-	if inbox.bytes == 0 || inbox.bytes > keptBytes+window+len(m.Value) {
-		t.Errorf("%d bytes wait for a handler", inbox.bytes)
+	call.conn.mu.Lock()
+	if bytes := len(call.inbox) * len(m.Value); bytes == 0 || bytes > window+len(m.Value) {
+		t.Errorf("%d bytes wait for a handler", bytes)
 	}
-	inbox.mu.Unlock()
+	call.conn.mu.Unlock()
 	close(release)
 	if got, want := <-heard, <-sent; got != want || got != 2000 {
 		t.Errorf("%d messages of %d came", got, want)
@@ -234,7 +234,7 @@ func TestPings_TooManyEndTheConnectionAsWithTheLibrary(t *testing.T) {
 		if i == 1 {
 			s = newServer(t, Config{HTTP2: ours.Config{MinPing: 5 * time.Minute}}) // the library's default
 		}
-		p := serve(t, s, ways[0]).byHand(t)
+		p := serving(t, s, ways[0]).byHand(t)
 		for range 5 {
 			p.WritePing(false, [8]byte{})
 		}

@@ -2,14 +2,11 @@
 // package node/rpc, which have no socket, to real ones: a goroutine reads each connection, and
 // whoever has something to say writes. TLS lies below it, and HTTP/1 is for net/http.
 //
-// There are two ways to serve a method:
-//
-//   - By a handler as the gRPC library has them (Register). Each call has a goroutine.
-//   - By Config.Quick (see Server.Quicken). All such calls that one read has brought are begun by the
-//     connection's reader, together, and need no goroutine. What they wait for ends elsewhere, as in
-//     a turn of the member, and there Call.Soon leaves the rest to whoever writes next.
-//
-// Callers within the process reach a unary handler without a connection, by Server.Invoke.
+// Each gRPC call is a Call, whose methods never wait. All calls that one read has brought go to
+// Config.Begin together, and need no goroutine (Server.Divert). What they wait for ends elsewhere,
+// as in a turn of the member, and there Call.Soon leaves the rest to whoever writes next. Services
+// that are not detcd's own, such as health checks, have handlers as in the gRPC library, each with
+// a goroutine that owns its Call.
 //
 // Concurrency: all methods of a Server may be called by any goroutine, but for those that say what is
 // served. These come before Serve.
@@ -38,14 +35,14 @@ type Config struct {
 	HTTP2 http2.Config
 	// MaxMessage bounds a message of a client, in bytes, also once it is decompressed.
 	MaxMessage int
-	// Codec reads and writes messages.
+	// Codec reads and writes the messages of handlers.
 	Codec encoding.CodecV2
 	// Unary and Stream are called around each handler. Nil: nothing is.
 	Unary  grpc.UnaryServerInterceptor
 	Stream grpc.StreamServerInterceptor
-	// Quick begins calls of the methods that Quicken has named. Their messages are valid until it
-	// returns. It must not block.
-	Quick func([]Call)
+	// Begin begins calls of the methods that Divert has named. It must not block. Where a method takes
+	// one message, that is valid until Begin returns, unless the call Compresses.
+	Begin func([]*Call)
 	// ConnContext changes the context of requests for Scope.Plain, as http.Server's does. It may be nil.
 	ConnContext func(context.Context, net.Conn) context.Context
 }
@@ -57,33 +54,29 @@ type Server struct {
 	methods  map[string]*method
 	began    time.Time
 	writers  writers
-	// open ends when Close cuts everything off.
-	open   context.Context
-	cutOff context.CancelFunc
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{}
 	closing bool // in good order: see Shutdown
-	// running counts connections and handlers. Invariant: a handler starts only while the reader
-	// of its connection still counts, or before closing. So nothing starts once Close has seen zero.
+	// running counts handlers, and connections until their calls are over. Invariant: a handler starts
+	// only while its connection still counts. So nothing starts once Close has seen zero.
 	running sync.WaitGroup
 }
 
 // method is how a method is served.
 type method struct {
 	rpc.Method
-	service any
-	unary   grpc.MethodHandler // nil: it is a stream
-	stream  *grpc.StreamDesc   // nil: it is none
-	quick   any                // what Quicken was given; nil: it is served by a handler
-	info    *grpc.StreamServerInfo
+	service  any
+	unary    grpc.MethodHandler // nil: it is a stream
+	stream   *grpc.StreamDesc   // nil: it is none
+	diverted any                // what Divert was given; nil: it is served by a handler
+	info     *grpc.StreamServerInfo
 }
 
 // New returns a server that serves nothing yet.
 func New(c Config) *Server {
 	s := &Server{config: c, services: map[string]*grpc.ServiceInfo{}, methods: map[string]*method{},
 		conns: map[*conn]struct{}{}, began: time.Now()}
-	s.open, s.cutOff = context.WithCancel(context.Background())
 	s.writers.init()
 	return s
 }
@@ -107,9 +100,9 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 	}
 }
 
-// Quicken has Config.Quick begin the calls of a unary method that is registered. as is Call.Method
-// then. A call that is compressed still goes to the handler.
-func (s *Server) Quicken(path string, as any) { s.methods[path].quick = as }
+// Divert has Config.Begin begin the calls of a method that is registered, which then needs no handler.
+// as is Call.Method.
+func (s *Server) Divert(path string, as any) { s.methods[path].diverted = as }
 
 // GetServiceInfo tells what is served, as the gRPC library's server does.
 func (s *Server) GetServiceInfo() map[string]grpc.ServiceInfo {
@@ -204,7 +197,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 }
 
-// Close cuts off all connections, and waits until their handlers have returned.
+// Close cuts off all connections, and waits until their calls are over.
 func (s *Server) Close() {
 	s.mu.Lock()
 	s.closing = true
@@ -212,7 +205,6 @@ func (s *Server) Close() {
 		_ = c.socket.Close()
 	}
 	s.mu.Unlock()
-	s.cutOff()
 	s.running.Wait()
 	s.writers.close()
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/mem"
 )
 
 // step is a Task.
@@ -16,17 +15,17 @@ type step func()
 func (s step) Run() { s() }
 
 // opened returns a stream and a call that wait for their answers, each on a connection of its own.
-func openedBoth(t *testing.T) (server *Server, one, two *byHand, s *stream, c Call) {
+func openedBoth(t *testing.T) (server *Server, one, two *byHand, s, c *Call) {
 	t.Helper()
-	streams, calls := make(chan *stream, 1), make(chan Call, 1)
-	ours := newServer(t, Config{Quick: func(c []Call) { calls <- c[0] }})
+	streams, calls := make(chan *Call, 1), make(chan *Call, 1)
+	ours := newServer(t, Config{Begin: func(c []*Call) { calls <- c[0] }})
 	server = ours.Server
 	server.RegisterService(&scriptService, &script{talk: func(s grpc.ServerStream) error {
-		streams <- s.(*stream)
+		streams <- s.(*stream).call
 		return s.RecvMsg(&text{})
 	}})
-	server.Quicken("/test.Script/Ask", "quick")
-	d := serve(t, ours, ways[0])
+	server.Divert("/test.Script/Ask", "quick")
+	d := serving(t, ours, ways[0])
 	one, two = d.byHand(t), d.byHand(t)
 	one.request(1, false, ":path", "/test.Script/Talk")
 	two.request(1, false)
@@ -74,9 +73,7 @@ func TestTasks_AreRunByWhoeverReleasesThem(t *testing.T) {
 			})
 		}
 		server.Hold()
-		if !s.Soon(run("stream")) {
-			t.Fatal("nobody can write to the stream without waiting")
-		}
+		s.Soon(run("stream"))
 		c.Soon(run("call"))
 		time.Sleep(5 * time.Millisecond) // nobody else may run them
 		left := free
@@ -98,53 +95,10 @@ func TestTasks_AreRunByWhoeverReleasesThem(t *testing.T) {
 			return server.writers.awake == 0
 		})
 	}
-	c.Soon(step(func() { c.Answer(mem.BufferSlice{mem.SliceBuffer("x")}) }))
+	c.Soon(step(func() { answerWith(c, []byte("x")) }))
 	if got := two.ended(1); !strings.Contains(got, "6 bytes") {
 		t.Error(got)
 	}
 	one.WriteData(1, true, framed(""))
 	one.ended(1)
-}
-
-// A task says on a stream what the client takes at once, and nothing else.
-func TestStream_TriesToSend(t *testing.T) {
-	_, one, _, s, c := openedBoth(t)
-	defer c.Flush()
-	defer c.Answer(nil)
-	try := func(size int) bool {
-		sent := make(chan bool)
-		s.Soon(step(func() { sent <- s.TrySend(&text{Value: strings.Repeat("x", size)}) }))
-		return <-sent
-	}
-	if !try(40_000) || try(40_000) || !try(20_000) {
-		t.Error("the client's window is 65,535 bytes")
-	}
-	one.WriteData(1, true, framed(""))
-	one.WriteWindowUpdate(0, 100_000)
-	one.WriteWindowUpdate(1, 100_000)
-	if got := one.ended(1); !strings.Contains(got, "60018 bytes") {
-		t.Errorf("the client got %s", got)
-	}
-	if try(1) {
-		t.Error("the stream is over")
-	}
-}
-
-// countingPool counts the buffers that are given back.
-type countingPool struct {
-	mem.NopBufferPool
-	freed int
-}
-
-func (p *countingPool) Put(*[]byte) { p.freed++ }
-
-// A call may outlive its server. Its answer then starts no goroutine, which nobody would wait for.
-func TestCall_LargeAnswerAfterClose(t *testing.T) {
-	server, _, _, _, c := openedBoth(t)
-	server.Close()
-	pool, large := &countingPool{}, make([]byte, 2*largeAnswer)
-	c.Answer(mem.BufferSlice{mem.NewBuffer(&large, pool)})
-	if pool.freed != 1 {
-		t.Errorf("the answer was freed %d times when Answer returned", pool.freed)
-	}
 }

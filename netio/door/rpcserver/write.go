@@ -4,29 +4,27 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/detcd/detcd/netio/shares"
 	"github.com/detcd/detcd/node/http2"
 )
 
 // write sends what the connection has to say, unless another goroutine does so already. It may wait for
 // the client.
-func (c *conn) write() { c.send(true, nil) }
+func (c *conn) write() { c.send(true) }
 
-// send is write. Before a patient caller waits, it gives back the place of its work. Where another one
-// would have to wait, a goroutine goes on.
-func (c *conn) send(patient bool, work *shares.Work) {
+// send is write. Where a caller that is not patient would have to wait, a goroutine goes on.
+func (c *conn) send(patient bool) {
 	c.mu.Lock()
 	if c.writing || c.broken {
 		c.mu.Unlock()
 		return
 	}
 	c.writing = true
-	c.writeOn(patient, work)
+	c.writeOn(patient)
 }
 
 // writeOn goes on with it until there is nothing left. The connection is locked before, and not after
 // it.
-func (c *conn) writeOn(patient bool, work *shares.Work) {
+func (c *conn) writeOn(patient bool) {
 	for !c.broken && c.rpc.Pending() > 0 {
 		if c.spare == nil {
 			c.spare = make([]byte, 0, littleOutput)
@@ -42,7 +40,6 @@ func (c *conn) writeOn(patient bool, work *shares.Work) {
 				go c.drain(b)
 				return
 			}
-			work.Pause()
 			err = c.socket.drain()
 		}
 		c.mu.Lock()
@@ -71,13 +68,13 @@ func (c *conn) drain(b []byte) {
 	err := c.socket.drain()
 	c.mu.Lock()
 	c.written(b, err)
-	c.writeOn(true, nil)
+	c.writeOn(true)
 }
 
-// await has c told once the stream has room, or is over. The connection is locked.
-func (c *conn) await(name http2.Stream, room chan<- struct{}) {
+// await has room woken once the stream has room, or is over. The connection is locked.
+func (c *conn) await(name http2.Stream, room Waker) {
 	if c.waiting == nil {
-		c.waiting = map[http2.Stream]chan<- struct{}{}
+		c.waiting = map[http2.Stream]Waker{}
 	}
 	c.waiting[name] = room
 	c.rpc.Await(name)
@@ -91,10 +88,7 @@ func (c *conn) wakeWaiting() {
 	for _, name := range c.rpc.Writable() {
 		if room := c.waiting[name]; room != nil {
 			delete(c.waiting, name)
-			select {
-			case room <- struct{}{}:
-			default:
-			}
+			room.Wake()
 		}
 	}
 }
@@ -166,7 +160,7 @@ func (c *conn) attend(patient bool) {
 			t.Run()
 		}
 	}
-	c.send(patient, nil)
+	c.send(patient)
 }
 
 // writers are goroutines that attend to connections for those who have no time, such as the member's

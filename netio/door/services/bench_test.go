@@ -117,55 +117,18 @@ func BenchmarkCarry(b *testing.B) {
 	}
 }
 
-// BenchmarkHandle is BenchmarkCarry with all that is done for a call around it: counting, timing.
-func BenchmarkHandle(b *testing.B) {
-	srv, _ := openedServer(b, doortest.NewSingle(), nil)
-	b.Cleanup(func() { _ = closed(srv, context.Background()) })
-	ctx := metadata.NewIncomingContext(context.Background(), fromGo())
-	key := []byte("a key that is longer than what Go keeps on a stack")
-	for i, decode := range []func(any) error{
-		func(m any) error { m.(*pb.RangeRequest).Key = key; return nil },
-		func(m any) error {
-			m.(*pb.PutRequest).Key, m.(*pb.PutRequest).Value = key, make([]byte, 256)
-			return nil
-		},
-	} {
-		b.Run(api[0].Methods[i].MethodName, func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
-				if _, err := api[0].Methods[i].Handler(srv, ctx, decode, nil); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
-	}
-}
-
-// fromGo is what etcd's own client says beside each request.
-func fromGo() metadata.MD {
-	return metadata.MD{":authority": {"localhost"}, "content-type": {"application/grpc"}, "user-agent": {"grpc-go"}}
-}
-
 // carried are a put and a range on their way through the gate: a user's, with authentication on, or nobody's.
 func carried(t testing.TB, user bool) (put, get func() error) {
 	backend := doortest.NewSingle()
 	tokens := token.NewSimple(7, time.Hour, time.Now)
-	srv, _ := openedServer(t, backend, func(c *Config) { c.Tokens = tokens })
-	t.Cleanup(func() { _ = closed(srv, context.Background()) })
-	said := fromGo()
+	all, l := linesTo(t, backend, func(c *Config) { c.Tokens = tokens }), new(line)
 	if user {
-		said[rpctypes.TokenFieldNameGRPC] = []string{enable(t, backend, tokens)}
+		all.header.Set(rpctypes.TokenFieldNameGRPC, enable(t, backend, tokens))
 	}
-	ctx := metadata.NewIncomingContext(context.Background(), said)
 	key := []byte("a key that is longer than what Go keeps on a stack")
-	put = func() error {
-		_, err := carry(ctx, srv, &call.Put, &pb.PutRequest{Key: key, Value: make([]byte, 256)})
-		return err
-	}
-	get = func() error {
-		_, err := carry(ctx, srv, &srv.timedRange, &pb.RangeRequest{Key: key})
-		return err
-	}
+	write, read := said(t, &pb.PutRequest{Key: key, Value: make([]byte, 256)}), said(t, &pb.RangeRequest{Key: key})
+	put = func() error { return all.call(l, pb.KV_Put_FullMethodName, write) }
+	get = func() error { return all.call(l, pb.KV_Range_FullMethodName, read) }
 	return put, get
 }
 

@@ -2,7 +2,6 @@ package services
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"errors"
 	"io"
@@ -48,15 +47,15 @@ func (s *mendingStore) ReadPiece(p statemachine.Piece, size int, base func() ([]
 	return s.files.ReadPiece(p, size, base)
 }
 
-func (s *mendingStore) Wait(ctx context.Context, need call.Need) call.Result {
-	if need.Kind == call.AwaitValue {
+func (s *mendingStore) Ask(waits []call.Wait) {
+	if waits[0].Need.Kind == call.AwaitValue {
 		s.mu.Lock()
 		for p := range s.met {
 			s.damaged[p] = p == s.lost
 		}
 		s.mu.Unlock()
 	}
-	return s.Single.Wait(ctx, need)
+	s.Single.Ask(waits)
 }
 
 // drain reads a stream to its end.

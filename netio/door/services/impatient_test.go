@@ -3,7 +3,6 @@ package services
 import (
 	"context"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -17,25 +16,16 @@ func TestErrors_OfImpatientClients(t *testing.T) {
 	b := doortest.NewSingle()
 	b.Stuck = make(chan struct{})
 	defer close(b.Stuck)
-	kv := pb.NewKVClient(doortest.Dial(t, opened(t, b, nil)).ActiveConnection())
-	// The server's own answer is not seen by a client whose deadline has passed; so the handlers are asked.
-	d, _ := openedServer(t, b, nil)
-	defer closed(d, context.Background())
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	late, cancel := context.WithDeadline(context.Background(), time.Unix(0, 0))
-	defer cancel()
-	put := func(ctx context.Context) error {
-		_, err := d.observed(ctx, d.methods.byName["/etcdserverpb.KV/Put"], func(ctx context.Context) (any, waitLog, error) {
-			resp, err := api[0].Methods[1].Handler(d, ctx, func(m any) error { m.(*pb.PutRequest).Key = []byte("k"); return nil }, nil)
-			return resp, waitLog{}, err
-		})
-		return err
+	// The server's own answer is not seen by a client whose deadline has passed.
+	all := linesTo(t, b, nil)
+	impatient := func(path string, why error) error {
+		l := new(line)
+		all.begin(l, path, said(t, &pb.PutRequest{Key: []byte("k")}))
+		return l.end(why)
 	}
-	read := func(ctx context.Context) error {
-		_, err := api[0].Methods[0].Handler(d, ctx, func(m any) error { m.(*pb.RangeRequest).Key = []byte("k"); return nil }, nil)
-		return err
-	}
+	put := func(why error) error { return impatient(pb.KV_Put_FullMethodName, why) }
+	read := func(why error) error { return impatient(pb.KV_Range_FullMethodName, why) }
+	ended, late := context.Canceled, context.DeadlineExceeded
 	for _, c := range []struct {
 		name      string
 		got, want error
@@ -48,8 +38,5 @@ func TestErrors_OfImpatientClients(t *testing.T) {
 		if c.got == nil || c.got.Error() != c.want.Error() {
 			t.Errorf("%s: %v, want %v", c.name, c.got, c.want)
 		}
-	}
-	if _, err := kv.Put(ended, &pb.PutRequest{Key: []byte("k")}); status.Code(err) != codes.Canceled {
-		t.Errorf("a cancelled put at the client: %v", err)
 	}
 }

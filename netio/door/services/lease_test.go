@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/serve"
 )
 
 func TestLease_WithEtcdsClient(t *testing.T) {
@@ -127,16 +128,16 @@ func TestLeaseKeepAlive_IsBoundedAndEndsWithTheMember(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 4 * renewalsMax {
+	for range 4 * serve.RenewalsMax {
 		if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	doortest.Until(t, doortest.Bounded(t), "as many renewals as may be are under way", func() bool { return begun.Load() == renewalsMax })
+	doortest.Until(t, doortest.Bounded(t), "as many renewals as may be are under way", func() bool { return begun.Load() == serve.RenewalsMax })
 	if err := closed(d, doortest.Bounded(t)); err != nil {
 		t.Error(err)
 	}
-	if n := begun.Load(); n > renewalsMax {
+	if n := begun.Load(); n > serve.RenewalsMax {
 		t.Errorf("%d renewals were under way", n)
 	}
 	if _, err := stream.Recv(); status.Convert(err).Message() != rpctypes.ErrorDesc(rpctypes.ErrGRPCStopped) {

@@ -4,13 +4,10 @@ import (
 	"context"
 	"testing"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/door/doortest"
-	"github.com/detcd/detcd/node/call"
 )
 
 func TestLock_GoesFromOneToTheNext(t *testing.T) {
@@ -111,22 +108,4 @@ func TestElection_LeadersAreObserved(t *testing.T) {
 		b.InTurn(func() { n = b.Hub.Stats().Interests })
 		return n == 0
 	})
-}
-
-// A client that reads slowly misses the oldest, and what it gets keeps its order.
-func TestLeaders_AreBounded(t *testing.T) {
-	l := &leaders{news: make(chan struct{}, 1)}
-	const n = leadersMax + 10
-	for i := range uint64(n) {
-		l.push(&call.Leading{Header: &pb.ResponseHeader{RaftTerm: i}})
-	}
-	<-l.news
-	for i := range uint64(leadersMax) {
-		if r := l.pop(); r == nil || !proto.Equal(r.Header, &pb.ResponseHeader{RaftTerm: i + n - leadersMax}) {
-			t.Fatalf("number %d is %v", i, r)
-		}
-	}
-	if r := l.pop(); r != nil {
-		t.Errorf("one too many: %v", r)
-	}
 }

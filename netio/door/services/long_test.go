@@ -4,24 +4,25 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
+	"github.com/detcd/detcd/statemachine"
 )
 
-const longKeys = 100
+const longKeys, longFrom = 100, 256 << 10
 
 // openedLong returns a server with keys that take long to read, while somebody else has all places.
 // leave gives these back.
@@ -43,17 +44,36 @@ func openedLongOn(t *testing.T, b *doortest.Single) (d *Server, address string, 
 // takePlaces waits until somebody else has all places. leave gives them back.
 func takePlaces(t *testing.T, d *Server) (leave func()) {
 	t.Helper()
-	places := max(1, runtime.GOMAXPROCS(0)/2)
-	for range places {
-		if !d.long.Enter("somebody else", doortest.Bounded(t).Done()) {
+	held, left := make(chan struct{}), make(chan struct{})
+	endless := call.Range
+	endless.May = nil
+	endless.Weigh = func(*pb.RangeRequest, *statemachine.View) int64 { return longFrom }
+	endless.Finish = func(*pb.RangeRequest, call.Outcome) (call.RangeAnswer, error) {
+		held <- struct{}{}
+		<-left
+		return call.RangeAnswer{}, io.EOF
+	}
+	m := &method{kind: unaryKind, carried: serve.Unary(&endless)}
+	for range d.carrier.Places {
+		l := &line{lines: newLines(d), request: said(t, &pb.RangeRequest{Key: []byte("k"), Serializable: true})}
+		d.carrier.Begin([]*serve.Call{d.open(l, m, 1)}, nil)
+		select {
+		case <-held:
+		case <-doortest.Bounded(t).Done():
 			t.Fatal("a place for long work is not given back")
 		}
 	}
-	return sync.OnceFunc(func() {
-		for range places {
-			d.long.Leave()
+	return sync.OnceFunc(func() { close(left) })
+}
+
+// queued is how many calls of the test's clients wait for their turn.
+func queued(d *Server) int {
+	for _, q := range d.carrier.Waiting() {
+		if q.Client == here {
+			return q.Requests
 		}
-	})
+	}
+	return 0
 }
 
 const here = "127.0.0.1" // whom a client's work is charged to
@@ -67,7 +87,7 @@ func TestLong_ReadsWaitForTheirTurn(t *testing.T) {
 		all, _ := c.Get(ctx, "k", clientv3.WithPrefix())
 		got <- all
 	}()
-	doortest.Until(t, ctx, "the long read waits", func() bool { return d.long.Queued(here) == 1 })
+	doortest.Until(t, ctx, "the long read waits", func() bool { return queued(d) == 1 })
 	if _, err := c.Put(ctx, "x", "y"); err != nil {
 		t.Error(err)
 	}
@@ -94,7 +114,7 @@ func TestLong_BackupsWaitForTheirTurn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doortest.Until(t, ctx, "the backup waits", func() bool { return d.long.Queued(here) == 1 })
+	doortest.Until(t, ctx, "the backup waits", func() bool { return queued(d) == 1 })
 	leave()
 	// Nobody reads the backup yet, so it holds no place.
 	if _, err := c.Get(ctx, "k", clientv3.WithPrefix()); err != nil {
@@ -108,29 +128,23 @@ func TestLong_BackupsWaitForTheirTurn(t *testing.T) {
 	}
 }
 
-func TestLong_WhoHasTooManyReadsIsRefused(t *testing.T) {
+// A client may be a whole proxy. However many of its lists wait, each is answered.
+func TestLong_ManyReadsOfAClientAllWait(t *testing.T) {
+	const lists = 600
 	d, address, leave := openedLong(t)
 	defer leave()
-	c := doortest.Dial(t, address)
-	ctx, cancel := context.WithCancel(doortest.Bounded(t))
+	c, ctx := doortest.Dial(t, address), doortest.Bounded(t)
 	var all sync.WaitGroup
-	for range longMost {
-		all.Go(func() { _, _ = c.Get(ctx, "k", clientv3.WithPrefix()) })
+	for range lists {
+		all.Go(func() {
+			if got, err := c.Get(ctx, "k", clientv3.WithPrefix(), clientv3.WithKeysOnly()); err != nil || got.Count != longKeys {
+				t.Errorf("error %v", err)
+			}
+		})
 	}
-	doortest.Until(t, ctx, "as many wait as may", func() bool { return d.long.Queued(here) == longMost })
-	if _, err := c.Get(ctx, "k", clientv3.WithPrefix()); err != rpctypes.ErrTooManyRequests {
-		t.Errorf("one more: %v", err)
-	}
-	_, err := c.Get(ctx, "k", clientv3.WithPrefix(), clientv3.WithSerializable())
-	if err != rpctypes.ErrTooManyRequests {
-		t.Errorf("one more that is serializable: %v", err)
-	}
-	cancel()
+	doortest.Until(t, ctx, "all wait", func() bool { return queued(d) == lists })
 	leave()
 	all.Wait()
-	if _, err := c.Get(doortest.Bounded(t), "k", clientv3.WithPrefix()); err != nil {
-		t.Errorf("once they are gone: %v", err)
-	}
 }
 
 // A serializable read has waited for nothing before its turn, and its caller is judged only then.
@@ -158,7 +172,7 @@ func TestLong_AReadIsGivenUpBeforeItsTurn(t *testing.T) {
 			impatient, cancel := context.WithCancel(ctx)
 			var read sync.WaitGroup
 			read.Go(func() { _, _ = c.Do(impatient, test.op) })
-			doortest.Until(t, ctx, "the read waits", func() bool { return d.long.Queued(here) == 1 })
+			doortest.Until(t, ctx, "the read waits", func() bool { return queued(d) == 1 })
 			cancel()
 			read.Wait()
 			// The server has seen the reset once it answers a later call of the same connection.
@@ -189,7 +203,7 @@ func TestLong_WatchesThatCatchUpWaitForTheirTurn(t *testing.T) {
 			}
 		}
 	}()
-	doortest.Until(t, ctx, "the watch from the past waits", func() bool { return d.long.Queued(here) == 1 })
+	doortest.Until(t, ctx, "the watch from the past waits", func() bool { return queued(d) == 1 })
 	if _, err := c.Put(ctx, "x", "y"); err != nil {
 		t.Error(err)
 	}
@@ -222,11 +236,11 @@ func openedWithHistory(t *testing.T) (b *doortest.Single, d *Server, address str
 // holdsNoPlace checks a stream of watches whose client reads no more, before and after its end.
 func holdsNoPlace(t *testing.T, d *Server, end func()) {
 	t.Helper()
-	ctx, now := doortest.Bounded(t), &d.traffic
-	doortest.Until(t, ctx, "events wait", func() bool { return now.pendingEvents.Load() > 0 })
+	ctx, now := doortest.Bounded(t), &d.carrier.Watches
+	doortest.Until(t, ctx, "events wait", func() bool { return now.Pending.Load() > 0 })
 	takePlaces(t, d)()
 	end()
-	doortest.Until(t, ctx, "the stream ends", func() bool { return now.watchStreams.Load() == 0 })
+	doortest.Until(t, ctx, "the stream ends", func() bool { return now.Streams.Load() == 0 })
 	takePlaces(t, d)()
 }
 
@@ -234,7 +248,7 @@ func TestLong_AWatchOfTheGatewayHoldsNoPlaceWhileItWaits(t *testing.T) {
 	_, d, _ := openedWithHistory(t)
 	ctx, cancel := context.WithCancel(doortest.Bounded(t))
 	defer cancel()
-	stream, err := d.Watches().Watch(ctx)
+	stream, err := pb.NewWatchClient(d.Inside()).Watch(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -265,7 +279,7 @@ func TestLong_AStreamHoldsNoPlaceOnceNoWatchCatchesUp(t *testing.T) {
 		w := watcher{stream, t}
 		w.create(&pb.WatchCreateRequest{WatchId: 1, Key: []byte("new")})
 		w.create(&pb.WatchCreateRequest{WatchId: 2, Key: []byte("old"), StartRevision: 1})
-		doortest.Until(t, ctx, "events wait", func() bool { return d.traffic.pendingEvents.Load() > 0 })
+		doortest.Until(t, ctx, "events wait", func() bool { return d.carrier.Watches.Pending.Load() > 0 })
 		b.Put("new", strings.Repeat("v", 4*window))
 		stop := &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: 2}}
 		if err := w.Send(&pb.WatchRequest{RequestUnion: stop}); err != nil {

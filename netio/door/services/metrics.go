@@ -10,17 +10,21 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/detcd/detcd/netio/tracing"
+	"github.com/detcd/detcd/node/serve"
 )
+
+// Kinds of methods, as the metrics name them.
+const unaryKind, serverStreamKind, bidiKind = "unary", "server_stream", "bidi_stream"
 
 // codeCount is how many gRPC status codes there are.
 const codeCount = int(codes.Unauthenticated) + 1
 
 // method counts the calls of one gRPC method. On the hot path counters are plain atomics; they become metrics when somebody asks.
 type method struct {
-	service, name, kind string  // kind as in the metrics: unary, server_stream, bidi_stream
-	finite              bool    // a stream that is the answer to one request
-	waits               bool    // for other clients: it may take as long as they like
-	quickly             quickly // nil: it has a handler alone
+	service, name, kind string
+	finite              bool          // it does not go on for ever
+	waits               bool          // for other clients: it may take as long as they like
+	carried             *serve.Method // nil: it is none of the API, and has a handler
 	started             atomic.Uint64
 	received, sent      atomic.Uint64
 	handled             [codeCount]atomic.Uint64
@@ -69,17 +73,17 @@ func newMethods(extensive bool) *methods {
 func (m *methods) add(services map[string]grpc.ServiceInfo) {
 	for service, info := range services {
 		for _, i := range info.Methods {
-			kind := "unary"
+			kind := unaryKind
 			switch {
 			case i.IsClientStream && i.IsServerStream:
-				kind = "bidi_stream"
+				kind = bidiKind
 			case i.IsServerStream:
-				kind = "server_stream"
+				kind = serverStreamKind
 			case i.IsClientStream:
 				kind = "client_stream"
 			}
 			n := &method{service: service, name: i.Name, kind: kind,
-				finite: kind == "server_stream" && strings.HasPrefix(service, "etcdserverpb."), waits: i.Name == "Lock" || i.Name == "Campaign"}
+				finite: kind == unaryKind || kind == serverStreamKind && strings.HasPrefix(service, "etcdserverpb."), waits: i.Name == "Lock" || i.Name == "Campaign"}
 			if m.histogram != nil {
 				n.duration = m.histogram.WithLabelValues(n.name, n.service, n.kind).(prometheus.Histogram)
 			}
@@ -125,11 +129,22 @@ func (m *methods) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-// finish counts the end of a call. Where it was traced, histograms name it as an example.
-func (m *method) finish(code codes.Code, took time.Duration, traced *tracing.Request) {
-	m.handled[min(int(code), codeCount-1)].Add(1)
-	if code == codes.OK {
-		m.sent.Add(1)
+// begun counts a call that begins.
+func (srv *Server) begun(m *method, f fields) {
+	if m.started.Add(1); m.finite {
+		srv.underWay.Add(1)
+	}
+	if clients := srv.traffic.clients.of(f.version()); m.kind == unaryKind {
+		clients.unary.Add(1)
+	} else {
+		clients.stream.Add(1)
+	}
+}
+
+// ended counts its end. Where it was traced, histograms name it as an example.
+func (srv *Server) ended(m *method, code codes.Code, took time.Duration, traced *tracing.Request) {
+	if m.handled[min(int(code), codeCount-1)].Add(1); m.finite {
+		srv.underWay.Add(-1)
 	}
 	if m.duration != nil {
 		observe(m.duration, took, traced)
@@ -153,9 +168,6 @@ func observe(by prometheus.Observer, took time.Duration, traced *tracing.Request
 
 // traffic counts what goes through the services, apart from calls.
 type traffic struct {
-	watchStreams, watchers, slowWatchers, pendingEvents atomic.Int64
-	// events counts once for each watcher that was sent one.
-	events     atomic.Uint64
 	promotions atomic.Uint64 // of learners, asked for by clients
 	backup     atomic.Int64  // when a client was last sent a whole snapshot, in seconds since 1970; 0: none was
 	operations operations
@@ -183,20 +195,21 @@ func (t *traffic) init() {
 // register adds what the services measure to r.
 func (srv *Server) register(r *prometheus.Registry) {
 	r.MustRegister(srv.methods)
-	t := &srv.traffic
+	t, w := &srv.traffic, &srv.carrier.Watches
 	r.MustRegister(
 		t.leaseTTL, t.hash, t.hashKV, t.rangeTimes, &t.clients, waitMetrics{srv},
-		counter("etcd_debugging_mvcc_events_total", "Total number of events sent by this member.", &t.events),
+		counter("etcd_debugging_mvcc_events_total", "Total number of events sent by this member.", &w.Sent),
 		counter("etcd_server_learner_promote_successes", "The total number of successful learner promotions that clients of this member asked for.", &t.promotions),
 		counter("etcd_mvcc_range_total", "Total number of ranges seen by this member.", &t.operations.ranges),
 		counter("etcd_mvcc_put_total", "Total number of puts seen by this member.", &t.operations.puts),
 		counter("etcd_mvcc_delete_total", "Total number of deletes seen by this member.", &t.operations.deletes),
 		counter("etcd_mvcc_txn_total", "Total number of txns seen by this member.", &t.operations.txns),
+		counter("detcd_call_panics_total", "Calls that a bug has ended. The log says where.", &srv.host.panics),
 		gauge("detcd_snapshot_sent_timestamp_seconds", "When a client was last sent a whole snapshot, which is a backup. 0: none since the start.", &t.backup),
-		gauge("etcd_debugging_mvcc_watch_stream_total", "Total number of watch streams.", &t.watchStreams),
-		gauge("etcd_debugging_mvcc_watcher_total", "Total number of watchers.", &t.watchers),
-		gauge("etcd_debugging_mvcc_slow_watcher_total", "Total number of unsynced slow watchers.", &t.slowWatchers),
-		gauge("etcd_debugging_mvcc_pending_events_total", "Total number of pending events to be sent.", &t.pendingEvents),
+		gauge("etcd_debugging_mvcc_watch_stream_total", "Total number of watch streams.", &w.Streams),
+		gauge("etcd_debugging_mvcc_watcher_total", "Total number of watchers.", &w.Watchers),
+		gauge("etcd_debugging_mvcc_slow_watcher_total", "Total number of unsynced slow watchers.", &w.Behind),
+		gauge("etcd_debugging_mvcc_pending_events_total", "Total number of pending events to be sent.", &w.Pending),
 	)
 	r.MustRegister(
 		counter("etcd_network_client_grpc_received_bytes_total", "The total number of bytes received from grpc clients.", &srv.codec.Received),
@@ -204,10 +217,10 @@ func (srv *Server) register(r *prometheus.Registry) {
 	)
 }
 
-func counter(name, help string, n *atomic.Uint64) prometheus.Collector {
+func counter[N int64 | uint64](name, help string, n interface{ Load() N }) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(n.Load()) })
 }
 
-func gauge(name, help string, n *atomic.Int64) prometheus.Collector {
+func gauge(name, help string, n interface{ Load() int64 }) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(n.Load()) })
 }

@@ -2,6 +2,7 @@ package services
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"testing"
 	"time"
@@ -55,6 +56,9 @@ func closed(srv *Server, ctx context.Context) error {
 	defer cancel()
 	if !srv.Close(patient) {
 		return patient.Err()
+	}
+	if n := srv.host.panics.Load(); n > 0 {
+		return fmt.Errorf("a bug has ended %d calls", n)
 	}
 	return nil
 }

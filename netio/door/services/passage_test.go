@@ -66,12 +66,12 @@ func TestGate_EveryMethodPassesIt(t *testing.T) {
 
 // A test that can't fail is none: a service that goes round the gate is found.
 func TestGate_WhatGoesRoundItIsFound(t *testing.T) {
-	defer func(was []grpc.ServiceDesc) { api = was }(api)
-	api = append(slices.Clip(api), grpc.ServiceDesc{
+	defer func(was []*grpc.ServiceDesc) { described = was }(described)
+	described = append(slices.Clip(described), &grpc.ServiceDesc{
 		ServiceName: "test.Rogue", HandlerType: (*any)(nil),
-		Methods: []grpc.MethodDesc{handled("/test.Rogue/Unary", func(context.Context, *Server, *pb.AuthStatusRequest) (any, waitLog, error) {
-			return &pb.AuthStatusResponse{}, waitLog{}, nil
-		})},
+		Methods: []grpc.MethodDesc{{MethodName: "Unary", Handler: func(any, context.Context, func(any) error, grpc.UnaryServerInterceptor) (any, error) {
+			return &pb.AuthStatusResponse{}, nil
+		}}},
 		Streams: []grpc.StreamDesc{{StreamName: "Stream", ServerStreams: true, Handler: func(_ any, s grpc.ServerStream) error {
 			return s.SendMsg(&pb.AuthStatusResponse{})
 		}}},

@@ -49,8 +49,8 @@ func (protocol) FindDescriptorByName(name protoreflect.FullName) (protoreflect.D
 // empty, and what is registered has to do.
 var renamed = sync.OnceValue(func() *protoregistry.Files {
 	r := renaming{names: map[string]string{}, files: map[string]*descriptorpb.FileDescriptorProto{}}
-	for i := range api {
-		if d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(api[i].ServiceName)); err == nil {
+	for i := range described {
+		if d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(described[i].ServiceName)); err == nil {
 			r.learn(d.ParentFile())
 		}
 	}

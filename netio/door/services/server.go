@@ -1,10 +1,12 @@
-// Package services is the gRPC services of the etcd API: a table of methods (services.go), how their calls get through the gate of node/call (carry.go), and the
-// streams, which move messages between a client and its member. Messages are encoded by package wire.
+// Package services is the gRPC services of the etcd API: a table of methods (services.go), and the
+// link between the bytes of a call and node/serve, which carries it (link.go). The bytes come over a
+// connection (package rpcserver), or from the gateway within the process (inside.go). Messages are
+// encoded by package wire.
 //
-// It decides nothing about a call: what is validated, who may do what, and which way a call goes is node/call's. Beside the calls it counts them, warns of
-// slow ones, and ends streams when the doors close or there is no leader for too long.
+// It decides nothing about a call. It counts calls, warns of slow ones, and ends streams when the
+// doors close or there is no leader for too long.
 //
-// Concurrency: every request has a goroutine of its own; all methods of a Server may be called by any goroutine. Metrics on the hot path are plain atomics.
+// Concurrency: all methods of a Server may be called by any goroutine.
 package services
 
 import (
@@ -15,7 +17,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
@@ -25,31 +26,15 @@ import (
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/netio/door/wire"
 	"github.com/detcd/detcd/netio/logging"
-	"github.com/detcd/detcd/netio/shares"
 	"github.com/detcd/detcd/netio/tracing"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/http2"
-	"github.com/detcd/detcd/node/watch"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/serve"
 )
 
 // Backend is the member behind the services. Any goroutine may call it; views come pinned, and the caller releases them.
 type Backend interface {
-	// Local and Port do not block. Port is how watchers hear of events.
-	call.Local
-	watch.Port
-	// Wait waits for what a call needs. Its errors are the member's, and ctx's: then the outcome is unknown.
-	Wait(context.Context, call.Need) call.Result
-	// Ask has the member asked for what many calls need, in one turn, and does not wait. It does not
-	// keep the list.
-	Ask([]call.Wait)
-	// TryLinearize returns a view that holds all that was acknowledged, if there is one without a wait.
-	TryLinearize() (*statemachine.View, bool)
-	// Turn has fn run in one of the member's next turns, without waiting for it. False: the member has ended.
-	Turn(fn func(m call.Replica)) bool
-	// Begin has begin run in one of the member's turns and waits until it calls done, in that turn or a later one. When ctx ends first, what
-	// begin returned is called in a turn, and Begin returns at once.
-	Begin(ctx context.Context, begin func(m call.Replica, done func()) (cancel func())) error
+	serve.Member
 	// Errands has hold called before each turn, and do after it, by whoever has taken it. do may do
 	// work that the turn has left, as long as free says that its caller has nothing else to do. It
 	// must not block.
@@ -85,20 +70,14 @@ type Server struct {
 	codec   *wire.Codec
 	methods *methods
 	traffic traffic
-	// timedRange is how a range is carried out.
-	timedRange call.Unary[*pb.RangeRequest, call.RangeAnswer]
+	host    host
+	carrier *serve.Carrier
 
 	// clients serves those who come by the doors, inside the gateway.
-	clients, inside *rpcserver.Server
-	health          *health.Server
-
-	// renewing are the renewals of leases, in the member's turns.
-	renewing call.Calls[*pb.LeaseKeepAliveRequest, *pb.LeaseKeepAliveResponse]
-
-	streams   streams
-	encodings watch.Encodings
-	wakes     wakes
-	long      *shares.Places
+	clients *rpcserver.Server
+	inside  Inside
+	health  *health.Server
+	streams streams
 	// underWay counts the requests that are being answered; streams that would go on for ever do not count.
 	underWay atomic.Int64
 	// end ends what watches the leader.
@@ -111,21 +90,18 @@ func New(c Config, b Backend) *Server {
 	if c.ElectionTimeout == 0 {
 		c.ElectionTimeout = defaultElectionTimeout
 	}
-	if c.WatchProgressInterval == 0 {
-		c.WatchProgressInterval = defaultProgressInterval
-	}
-	srv := &Server{config: c, backend: b, log: c.Logger, codec: wire.NewCodec(), methods: newMethods(c.ExtensiveMetrics), long: newLong()}
+	srv := &Server{config: c, backend: b, log: c.Logger, codec: wire.NewCodec(), methods: newMethods(c.ExtensiveMetrics)}
 	srv.gate = &srv.config.Gate
 	srv.gate.Log = logging.NewPort(c.Logger)
-	srv.slow.log = c.Logger
+	srv.slow.log, srv.host.log = c.Logger, c.Logger
+	srv.carrier = srv.newCarrier()
 	srv.health = health.NewServer()
 	srv.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
-	srv.clients, srv.inside = srv.newServer(), srv.newServer()
-	srv.methods.add(srv.clients.GetServiceInfo())
-	srv.quicken(srv.clients)
+	srv.newServer()
+	srv.inside.srv = srv
+	srv.inside.open, srv.inside.cutOff = context.WithCancel(context.Background())
 	b.Errands(srv.clients.Hold, srv.clients.Release)
 	srv.traffic.init()
-	srv.timedRange = newTimedRange(&srv.traffic)
 	srv.register(c.Registry)
 	ctx, end := context.WithCancel(context.Background())
 	srv.end = end
@@ -148,10 +124,8 @@ func (srv *Server) Serve(l net.Listener, open rpcserver.Scope) error {
 	return srv.clients.Serve(l, open)
 }
 
-// ServeInside is Serve for connections within the process.
-func (srv *Server) ServeInside(l net.Listener) error {
-	return srv.inside.Serve(l, rpcserver.Scope{GRPC: true})
-}
+// Inside is the services for callers within the process.
+func (srv *Server) Inside() *Inside { return &srv.inside }
 
 // Unready takes Ready back.
 func (srv *Server) Unready() {
@@ -174,9 +148,9 @@ func (srv *Server) EndStreams() {
 
 // Close ends the services, after EndStreams. Requests under way may finish until ctx is done; what is left then is cut off, and the answer is false.
 func (srv *Server) Close(ctx context.Context) (finished bool) {
-	finished = srv.clients.Shutdown(ctx) == nil && srv.inside.Shutdown(ctx) == nil || srv.underWay.Load() == 0
+	finished = srv.clients.Shutdown(ctx) == nil || srv.underWay.Load() == 0
 	srv.clients.Close()
-	srv.inside.Close()
+	_ = srv.inside.Close() // never fails
 	srv.running.Wait()
 	srv.slow.sum()
 	return finished
@@ -201,16 +175,22 @@ func limits(c *config.Member) http2.Config {
 	return l
 }
 
-// newServer makes a server of all services.
-func (srv *Server) newServer() *rpcserver.Server {
+// newServer makes the server of all services.
+func (srv *Server) newServer() {
 	s := rpcserver.New(rpcserver.Config{
 		HTTP2: limits(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.codec,
-		Unary: srv.interceptUnary, Stream: srv.interceptStream, Quick: srv.begin, ConnContext: srv.config.ConnContext,
+		Unary: srv.interceptUnary, Stream: srv.interceptStream, Begin: srv.begin, ConnContext: srv.config.ConnContext,
 	})
-	for i := range api {
-		s.RegisterService(&api[i], srv)
+	for _, d := range described {
+		s.RegisterService(d, nil)
 	}
 	healthpb.RegisterHealthServer(s, srv.health)
 	registerReflection(s)
-	return s
+	srv.methods.add(s.GetServiceInfo())
+	for _, carried := range api {
+		m := srv.methods.byName[carried.Path]
+		m.carried = carried
+		s.Divert(carried.Path, m)
+	}
+	srv.clients = s
 }

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"net"
 	"sync"
 	"time"
 
@@ -54,4 +55,21 @@ func (l *slowLog) sum() {
 			zap.Duration("within", slowSpan))
 	}
 	l.end, l.said, l.left, l.slowest = nil, 0, 0, 0
+}
+
+// isSlow says whether a call that took so long gets a line in the log.
+func (srv *Server) isSlow(m *method, took time.Duration) bool {
+	return srv.config.WarnUnaryDuration > 0 && took > srv.config.WarnUnaryDuration && m.kind == unaryKind && !m.waits && srv.slow.take(took)
+}
+
+func (srv *Server) warnSlow(from net.Addr, m *method, start time.Time, took time.Duration, way *waitLog, err error) {
+	remote := "unknown"
+	if from != nil {
+		remote = from.String()
+	}
+	fields := []zap.Field{zap.Time("start time", start), zap.Duration("time spent", took), zap.String("remote", remote), zap.String("response type", "/"+m.service+"/"+m.name)}
+	for _, s := range together(srv.steps(start, start.Add(took), way)) {
+		fields = append(fields, zap.Duration(s.name, s.to.Sub(s.from)))
+	}
+	srv.log.Warn("request stats", append(fields, zap.Error(err))...)
 }

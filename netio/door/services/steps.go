@@ -44,6 +44,14 @@ func (l *waitLog) end(entry uint64) {
 	w.to, w.entry = time.Since(epoch), entry
 }
 
+// lastWork is how long the call's last piece of work took, if it did any.
+func (l *waitLog) lastWork() (_ time.Duration, did bool) {
+	if l.n == 0 || l.waits[l.n-1].kind != call.Work {
+		return 0, false
+	}
+	return l.waits[l.n-1].to - l.waits[l.n-1].from, true
+}
+
 // step is a part of the time that a request took.
 type step struct {
 	name     string

@@ -1,7 +1,6 @@
 package services
 
 import (
-	"context"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -31,12 +30,10 @@ func (w *turning) Turn(fn func(call.Replica)) bool {
 	})
 }
 
-func (w *turning) Begin(ctx context.Context, begin func(call.Replica, func()) func()) error {
-	return w.Single.Begin(ctx, func(m call.Replica, done func()) func() {
-		w.busy.Store(true)
-		defer w.busy.Store(false)
-		return begin(m, done)
-	})
+func (w *turning) Ask(waits []call.Wait) {
+	w.busy.Store(true)
+	defer w.busy.Store(false)
+	w.Single.Ask(waits)
 }
 
 // slowTokens take long to read, so that they must not be read within a turn.

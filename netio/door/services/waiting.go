@@ -8,7 +8,7 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// forTurn is what long reads and watches that catch up wait for: see long.go.
+// forTurn is what long reads and watches that catch up wait for: see package serve.
 const forTurn node.Cause = "turn"
 
 const (
@@ -45,7 +45,7 @@ func (m waitMetrics) Collect(c chan<- prometheus.Metric) {
 // waiting are the clients that wait in the member, and those that wait for their turn here.
 func (srv *Server) waiting() (all []node.Waiting) {
 	all = append(all, srv.backend.Status().Waiting...)
-	for i, q := range srv.long.Waiting() {
+	for i, q := range srv.carrier.Waiting() {
 		if i == waitTold || q.Oldest < waitFrom {
 			break
 		}

@@ -52,7 +52,7 @@ func TestWatch_ALargeRevision(t *testing.T) {
 				case "gzip":
 					options = append(options, grpc.UseCompressor("gzip"))
 				case "gateway":
-					client = srv.Watches()
+					client = pb.NewWatchClient(srv.Inside())
 				}
 				w := watchAll(t, client, test.fragment, options...)
 				s.Apply(deleteAll)
@@ -100,7 +100,7 @@ func TestWatch_ALargeRevisionIsNotPinnedForEver(t *testing.T) {
 	w := watchAll(t, pb.NewWatchClient(conn), false)
 	s.Apply(deleteAll)
 	ctx := doortest.Bounded(t)
-	doortest.Until(t, ctx, "events wait", func() bool { return srv.traffic.pendingEvents.Load() > 0 })
+	doortest.Until(t, ctx, "events wait", func() bool { return srv.carrier.Watches.Pending.Load() > 0 })
 	s.Apply(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: s.Put("x", "")}})
 	doortest.Until(t, ctx, "no view is pinned", func() bool {
 		others := 0

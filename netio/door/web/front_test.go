@@ -20,10 +20,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/door/doortest"
-	"github.com/detcd/detcd/netio/door/listen"
 )
 
 // services are gRPC services that do as they are told, behind the HTTP half of a door alone.
@@ -120,34 +120,16 @@ func (s *services) saw(key string) string {
 	return strings.Join(s.metadata.Get(key), "|")
 }
 
-// piped is the stand-ins behind a gateway.
-type piped struct {
-	*grpc.Server
-	pipe *listen.Queue
-	conn *grpc.ClientConn
-}
-
-func newPiped(t *testing.T, g *grpc.Server, pipe *listen.Queue) piped {
+// piped is a connection to the stand-ins behind a gateway.
+func piped(t *testing.T, pipe *bufconn.Listener) *grpc.ClientConn {
 	conn, err := grpc.NewClient("passthrough:///services", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return pipe.Dial(ctx) }))
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return pipe.DialContext(ctx) }))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { conn.Close() })
-	return piped{g, pipe, conn}
+	return conn
 }
-
-// Invoke implements GRPC.
-func (p piped) Invoke(ctx context.Context, method string, request, answer any, o ...grpc.CallOption) error {
-	return p.conn.Invoke(ctx, method, request, answer, o...)
-}
-
-// Dial implements GRPC.
-func (p piped) Dial(ctx context.Context) (net.Conn, error) { return p.pipe.Dial(ctx) }
-
-// Watches implements GRPC.
-func (p piped) Watches() pb.WatchClient { return pb.NewWatchClient(p.conn) }
 
 // fronted is a server before services of a test.
 func fronted(t *testing.T, change func(*Config)) (s *services, address string, d *Server) {
@@ -166,8 +148,8 @@ func fronted(t *testing.T, change func(*Config)) (s *services, address string, d
 	pb.RegisterLeaseServer(g, s)
 	pb.RegisterKVServer(g, s)
 	v3electionpb.RegisterElectionServer(g, s)
-	pipe := listen.NewPipe()
-	d, err := New(c, doortest.NewSingle(), newPiped(t, g, pipe))
+	pipe := bufconn.Listen(1 << 10)
+	d, err := New(c, doortest.NewSingle(), piped(t, pipe))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,7 +3,6 @@ package web
 import (
 	"context"
 	"errors"
-	"math"
 	"net"
 	"net/http"
 	"strings"
@@ -17,7 +16,6 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	lockgw "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb/gw"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/detcd/detcd/netio/door/listen"
@@ -25,10 +23,8 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// RegisterRoutes registers the routes of all services of the API. conn leads to the services. Watches have a way of their own, so that no answer has to wait behind what they are told.
-func RegisterRoutes(
-	ctx context.Context, mux *runtime.ServeMux, conn grpc.ClientConnInterface, watches pb.WatchClient,
-) error {
+// RegisterRoutes registers the routes of all services of the API. conn leads to the services.
+func RegisterRoutes(ctx context.Context, mux *runtime.ServeMux, conn grpc.ClientConnInterface) error {
 	return errors.Join(
 		gw.RegisterKVHandlerClient(ctx, mux, pb.NewKVClient(conn)),
 		gw.RegisterLeaseHandlerClient(ctx, mux, pb.NewLeaseClient(conn)),
@@ -38,31 +34,13 @@ func RegisterRoutes(
 		lockgw.RegisterLockHandlerClient(ctx, mux, v3lockpb.NewLockClient(conn)),
 		electiongw.RegisterElectionHandlerClient(ctx, mux, v3electionpb.NewElectionClient(conn)),
 		inspectgw.RegisterInspectHandlerClient(ctx, mux, inspectpb.NewInspectClient(conn)),
-		gw.RegisterWatchHandlerClient(ctx, mux, watches),
+		gw.RegisterWatchHandlerClient(ctx, mux, pb.NewWatchClient(conn)),
 	)
-}
-
-// direct is a connection whose unary calls go straight to the services.
-type direct struct {
-	*grpc.ClientConn
-	services GRPC
-}
-
-// Invoke implements grpc.ClientConnInterface.
-func (d direct) Invoke(
-	ctx context.Context, method string, request, answer any, options ...grpc.CallOption,
-) error {
-	return d.services.Invoke(ctx, method, request, answer, options...)
 }
 
 // newGateway serves the API as JSON under /v3/: it turns requests into gRPC calls within the process, so that nothing is
 // decided twice. Streams can also be had as a websocket.
 func (s *Server) newGateway() (http.Handler, error) {
-	conn, err := s.connect()
-	if err != nil {
-		return nil, err
-	}
-	s.gateway = conn
 	mux := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, newJSONForm()),
 		// Any metadata can be set by a header Grpc-Metadata-NAME, as ever; services trust nothing in it that a client could not say itself.
@@ -71,21 +49,10 @@ func (s *Server) newGateway() (http.Handler, error) {
 		runtime.WithErrorHandler(writeError),
 		runtime.WithStreamErrorHandler(streamError),
 	)
-	err = RegisterRoutes(context.Background(), mux, direct{conn, s.grpc}, s.grpc.Watches())
-	if err != nil {
-		return nil, errors.Join(err, conn.Close())
+	if err := RegisterRoutes(context.Background(), mux, s.grpc); err != nil {
+		return nil, err
 	}
 	return s.withWebsockets(s.bounded(mux)), nil
-}
-
-// connect makes a connection to the services, within the process.
-func (s *Server) connect() (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///gateway",
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return s.grpc.Dial(ctx) }),
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.MaxCallSendMsgSize(math.MaxInt32)),
-		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithNoProxy(),
-	)
 }
 
 // token is what a client says to be: `Authorization: TOKEN`, and `Authorization: Bearer TOKEN` as libraries write it. The library

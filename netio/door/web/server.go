@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
@@ -50,12 +49,9 @@ type Config struct {
 
 // GRPC is the services behind the gateway.
 type GRPC interface {
-	// Invoke makes a unary call, as a connection would.
-	Invoke(ctx context.Context, method string, request, answer any, options ...grpc.CallOption) error
-	// Dial opens a connection to the services, for streams.
-	Dial(context.Context) (net.Conn, error)
-	// Watches is the Watch service, without a connection.
-	Watches() pb.WatchClient
+	grpc.ClientConnInterface
+	// Close cuts off all calls.
+	Close() error
 }
 
 // Server serves HTTP for one member.
@@ -64,9 +60,8 @@ type Server struct {
 	member  Checked
 	log     *zap.Logger
 	grpc    GRPC
-	gateway *grpc.ClientConn // its connection to the services
-	main    *http.Server     // of the client port
-	metrics *http.Server     // of --listen-metrics-urls
+	main    *http.Server // of the client port
+	metrics *http.Server // of --listen-metrics-urls
 
 	// ready: the member serves clients, and not only its health checks.
 	ready              atomic.Bool
@@ -136,8 +131,4 @@ func (s *Server) Close(ctx context.Context) {
 	s.disconnect()
 }
 
-func (s *Server) disconnect() {
-	if s.gateway != nil {
-		_ = s.gateway.Close()
-	}
-}
+func (s *Server) disconnect() { _ = s.grpc.Close() }

@@ -7,6 +7,7 @@
 package wire
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -47,7 +48,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
 	case *Encoded:
 		if data = m.data; m.later != nil {
-			data, err = m.later.whole()
+			err = errors.New("wire: a message that is made in pieces was asked for whole")
 		}
 	case *pb.PutResponse:
 		data = encodePut(m)
@@ -64,17 +65,6 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	}
 	c.Sent.Add(uint64(data.Len()))
 	return data, err
-}
-
-// AppendSmall implements rpcserver.SmallCodec, for answers to keep-alives.
-func (c *Codec) AppendSmall(b []byte, v any) ([]byte, bool) {
-	m, small := v.(*pb.LeaseKeepAliveResponse)
-	if !small {
-		return b, false
-	}
-	with := appendKeepAlive(b, m)
-	c.Sent.Add(uint64(len(with) - len(b)))
-	return with, true
 }
 
 // Unmarshal implements encoding.CodecV2. The message shares nothing with data.

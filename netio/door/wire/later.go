@@ -1,8 +1,6 @@
 package wire
 
 import (
-	"google.golang.org/grpc/mem"
-
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -32,7 +30,8 @@ func manySmall(r *statemachine.RangeResult) bool {
 	return r.Size() >= longLeast && !canShare(r, r.Size())
 }
 
-// InPieces implements rpcserver.PieceCodec.
+// InPieces returns the size of a message that is made while it is sent, and what makes its next
+// piece. Where next is nil, Marshal encodes the message.
 func (c *Codec) InPieces(v any) (size int, next func() ([]byte, error)) {
 	m, is := v.(*Encoded)
 	if !is || m.later == nil {
@@ -49,19 +48,6 @@ func (p *laterRange) encoded() *Encoded {
 func (p *laterRange) next() (_ []byte, err error) {
 	p.piece, err = p.append(p.piece[:0], pieceLeast)
 	return p.piece, err
-}
-
-// whole returns a message in one piece, for who has to compress it.
-func (m *later) whole() (mem.BufferSlice, error) {
-	all := make([]byte, 0, m.size)
-	for len(all) < m.size {
-		piece, err := m.next()
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, piece...)
-	}
-	return mem.BufferSlice{mem.SliceBuffer(all)}, nil
 }
 
 // append appends what comes next, until b has at least so many bytes or the message has ended.

@@ -211,14 +211,6 @@ func EncodeRange(h Header, r *statemachine.RangeResult) *Encoded {
 	return pooled(rangeSizeAtMost(r), func(b []byte) []byte { return appendRange(b, h, r) })
 }
 
-// AppendSmallRange appends what EncodeRange writes, if b has room for it. Else it returns nil.
-func AppendSmallRange(b []byte, h Header, r *statemachine.RangeResult) []byte {
-	if r.Packed() || rangeSizeAtMost(r) > cap(b)-len(b) {
-		return nil
-	}
-	return appendRange(b, h, r)
-}
-
 // rangeSizeAtMost bounds a RangeResponse: its header, the key-values, more and count.
 func rangeSizeAtMost(r *statemachine.RangeResult) int { return headerMax + r.Size() + 2 + 11 }
 

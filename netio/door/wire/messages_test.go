@@ -138,14 +138,6 @@ func TestCodec_RenewsAsTheLibraryDoes(t *testing.T) {
 		if err := proto.Unmarshal(data.Materialize(), sent); err != nil || !proto.Equal(sent, answer) {
 			t.Fatalf("sent %v, error %v; want %v", sent, err, answer)
 		}
-		counted := c.Sent.Load()
-		b, small := c.AppendSmall([]byte("before"), answer)
-		if !small || string(b) != "before"+string(data.Materialize()) {
-			t.Fatalf("appended %q (%v); want %q", b, small, data.Materialize())
-		}
-		if n := c.Sent.Load() - counted; n != uint64(data.Len()) {
-			t.Fatalf("%d of %d bytes were counted", n, data.Len())
-		}
 	})
 }
 

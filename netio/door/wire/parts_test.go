@@ -78,10 +78,6 @@ func TestEncodeRange_MakesALongListAsItIsSent(t *testing.T) {
 			}
 			rest = rest[len(piece):]
 		}
-		whole, err := NewCodec().Marshal(EncodeRange(h, result))
-		if err != nil || !bytes.Equal(whole.Materialize(), want) {
-			t.Errorf("keys only %v: in one piece it is another answer, error %v", keysOnly, err)
-		}
 	}
 }
 

@@ -12,26 +12,17 @@ import (
 
 var errWatchResponse = errors.New("wire: an encoded watch response can't be read")
 
-// WatchResponse is what a WatchEncoder has encoded, as a message for who is in the same process. The values of a large event are not copied: they must not be changed.
-func (c *Codec) WatchResponse(e *Encoded) (*pb.WatchResponse, error) {
-	c.Sent.Add(uint64(e.data.Len()))
-	r := &pb.WatchResponse{}
-	if events, shared := sharedEvents(e.data); shared {
-		if err := proto.Unmarshal(e.data[0].ReadOnlyData(), r); err != nil {
-			return nil, err
-		}
-		return r, appendEvents(r, events)
+// DecodeAnswer reads an answer for who is in the same process. The values of a watch's events are
+// not copied: they must not be changed.
+func DecodeAnswer(data mem.BufferSlice, m proto.Message) error {
+	r, watches := m.(*pb.WatchResponse)
+	if !watches || len(data) != 2 {
+		return proto.Unmarshal(flat(data), m)
 	}
-	return r, proto.Unmarshal(flat(e.data), r)
-}
-
-// sharedEvents are the events of a response where their memory is not used again for others.
-func sharedEvents(data mem.BufferSlice) (events []byte, shared bool) {
-	if len(data) != 2 {
-		return nil, false
+	if err := proto.Unmarshal(data[0].ReadOnlyData(), r); err != nil {
+		return err
 	}
-	events, shared = data[1].(mem.SliceBuffer)
-	return events, shared
+	return appendEvents(r, data[1].ReadOnlyData())
 }
 
 // Numbers of fields in etcd's protocol files.

@@ -27,7 +27,8 @@ func TestCodec_WatchResponseIsWhatAClientReads(t *testing.T) {
 	if err := proto.Unmarshal(encoded.data.Materialize(), read); err != nil {
 		t.Fatal(err)
 	}
-	got, err := NewCodec().WatchResponse(encoded)
+	got := &pb.WatchResponse{}
+	err = DecodeAnswer(encoded.data, got)
 	if err != nil || !proto.Equal(got, read) || len(got.GetEvents()) != 2 {
 		t.Fatalf("another message, error %v", err)
 	}

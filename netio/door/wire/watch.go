@@ -1,8 +1,6 @@
 package wire
 
 import (
-	"unsafe"
-
 	"google.golang.org/grpc/mem"
 
 	"github.com/detcd/detcd/node/watch"
@@ -14,14 +12,10 @@ type WatchEncoder struct {
 	// header is the one of the responses as of a revision, encoded.
 	header []byte
 	of     Header
-	// message is the last response. Its parts are prefix, and then its events.
-	message Encoded
-	parts   [2]mem.Buffer
-	prefix  mem.SliceBuffer
-	// events is the last response's, as a buffer.
-	events     []byte
-	eventsData mem.Buffer
-	rooms      []mem.Buffer // that hold events of responses which are yet to be encoded
+	// message is the last response. Its parts are prefix and events.
+	message        Encoded
+	parts          [2]mem.Buffer
+	prefix, events mem.SliceBuffer
 }
 
 // Encode writes a WatchResponse. The next call overwrites the result, so whoever sends it must have
@@ -36,16 +30,8 @@ func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 	if r.Large != nil {
 		return laterWatch(e.prefix, r.Large)
 	}
-	parts := append(e.parts[:0], &e.prefix) // a pointer: a slice would be copied to the heap
-	if room := e.inRoom(r.Events); room != nil {
-		parts = append(parts, room)
-	} else if len(r.Events) > 0 {
-		if len(e.events) != len(r.Events) || unsafe.SliceData(e.events) != unsafe.SliceData(r.Events) {
-			e.events, e.eventsData = r.Events, mem.SliceBuffer(r.Events)
-		}
-		parts = append(parts, e.eventsData)
-	}
-	e.message.data = parts
+	e.events, e.parts = r.Events, [2]mem.Buffer{&e.prefix, &e.events} // slices would be copied to the heap
+	e.message.data = e.parts[:]
 	return &e.message
 }
 
@@ -61,10 +47,4 @@ func laterWatch(before []byte, events *watch.Large) *Encoded {
 }
 
 // Forget lets go of what was sent.
-func (e *WatchEncoder) Forget() {
-	for i, r := range e.rooms {
-		r.Free()
-		e.rooms[i] = nil
-	}
-	*e = WatchEncoder{header: e.header, of: e.of, prefix: e.prefix, rooms: e.rooms[:0]}
-}
+func (e *WatchEncoder) Forget() { e.events = nil }

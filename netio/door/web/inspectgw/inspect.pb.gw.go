@@ -14,7 +14,6 @@ import (
 	"io"
 	"net/http"
 
-	extInspectpb "github.com/detcd/detcd/node/inspectpb"
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"github.com/grpc-ecosystem/grpc-gateway/v2/utilities"
 	"google.golang.org/grpc"
@@ -23,6 +22,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	extInspectpb "github.com/detcd/detcd/node/inspectpb"
 )
 
 // Suppress "imported and not used" errors

@@ -1,0 +1,126 @@
+package rpcserver
+
+import (
+	"bytes"
+	"container/list"
+	"io"
+	"sync/atomic"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/node/rpc"
+)
+
+// What one connection may have under way. docs/operations.md states these.
+const (
+	// With unreadMost bytes of answers that wait for their client, calls wait before they make
+	// more. An answer counts for unreadEach at most: a larger one has asked for its memory, and a
+	// few clients behind a proxy that have stopped must not stop the others.
+	unreadMost, unreadEach = 64 << 20, 1 << 20
+	// Beyond askedMost bytes of requests under way, a new call is refused.
+	askedMost = 512 << 20
+)
+
+var tooMany = status.New(codes.Unavailable,
+	"detcd: too many calls are under way on this connection: read their answers, and try again")
+
+// load is what the calls of a connection take. The connection's lock guards it.
+type load struct {
+	asked, unread int
+	// deferred are the calls that wait until unread is less, the oldest first.
+	deferred list.List
+	// tight says that it has to be looked at. It is read without the lock.
+	tight atomic.Bool
+}
+
+// admit makes a call of a request; nil: it is refused. The connection is locked.
+func (c *conn) admit(e *rpc.Event) *Call {
+	r := e.Request
+	call := &Call{conn: c, request: r, method: r.Method.Owner.(*method), deadline: r.Deadline}
+	if r.Encoding != "" {
+		call.compressor = encoding.GetCompressor(r.Encoding)
+	}
+	switch {
+	case !c.rpc.Answerable(r.Stream): // it was reset at once
+		c.rpc.Drop(r, http2.NoError)
+		return nil
+	case c.load.asked >= askedMost:
+		c.rpc.Finish(r, tooMany, nil)
+		return nil
+	case r.Encoding != "" && call.compressor == nil:
+		const unknown = "grpc: Decompressor is not installed for grpc-encoding %q"
+		c.rpc.Finish(r, status.Newf(codes.Unimplemented, unknown, r.Encoding), nil)
+		return nil
+	}
+	if e.Kind == rpc.Call {
+		call.only, call.hasOnly, call.closed = received{data: e.Data, compressed: e.Compressed}, true, io.EOF
+		if call.compressor != nil || call.method.diverted == nil { // it is read by another goroutine
+			call.only.data = bytes.Clone(e.Data)
+		}
+	}
+	r.Owner, call.slot, call.asked = call, len(c.calls), len(e.Data)
+	c.calls = append(c.calls, call)
+	c.load.asked += call.asked
+	return call
+}
+
+// forget takes a call out that is over. The connection is locked.
+func (c *conn) forget(call *Call) {
+	last := len(c.calls) - 1
+	c.calls[call.slot], c.calls[last].slot = c.calls[last], call.slot
+	c.calls[last], c.calls = nil, c.calls[:last]
+	c.load.asked -= call.asked
+	c.load.goesOn(call)
+	c.load.leaves(call, 0)
+	if last == 0 && c.broken {
+		c.drained.Broadcast()
+	}
+}
+
+// Ready says whether the call may make an answer now. If not, it is woken when it may.
+func (c *Call) Ready() bool {
+	l := &c.conn.load
+	if !l.tight.Load() {
+		return true
+	}
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
+	if l.unread < unreadMost {
+		l.goesOn(c)
+		return true
+	}
+	if c.deferred == nil {
+		c.deferred = l.deferred.PushBack(c)
+	}
+	return false
+}
+
+// leaves notes how many bytes of a call's answer wait. Those of streams do not count: each has one
+// at a time, and may not be read for long.
+func (l *load) leaves(c *Call, bytes int) {
+	if bytes = min(bytes, unreadEach); !c.method.info.IsServerStream && bytes != c.unread {
+		l.unread, c.unread = l.unread+bytes-c.unread, bytes
+		l.wakeFirst()
+	}
+}
+
+// goesOn takes a call out of those that wait, if it is one.
+func (l *load) goesOn(c *Call) {
+	if c.deferred != nil {
+		l.deferred.Remove(c.deferred)
+		c.deferred = nil
+		l.wakeFirst()
+	}
+}
+
+// wakeFirst wakes one call if there is room. That one wakes the next, when it goes on or ends.
+func (l *load) wakeFirst() {
+	first := l.deferred.Front()
+	l.tight.Store(l.unread >= unreadMost || first != nil)
+	if first != nil && l.unread < unreadMost {
+		first.Value.(*Call).Wake()
+	}
+}

@@ -1,0 +1,79 @@
+package rpcserver
+
+import (
+	"io"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+)
+
+// Message is an encoded answer, of which a part may have left. Large ones have hundreds of
+// thousands of parts.
+type Message struct {
+	all, rest mem.BufferSlice
+	part      []byte // the rest of the part that is under way
+	left      int    // bytes
+	next      func() ([]byte, error)
+}
+
+// Whole is a message that is in memory. It is freed once it is sent.
+func Whole(data mem.BufferSlice) Message { return Message{all: data, rest: data, left: data.Len()} }
+
+// InPieces is a message that is made while it is sent. A piece is valid until next is called again.
+// An error ends the call within the message, so no client takes it for whole.
+func InPieces(size int, next func() ([]byte, error)) Message { return Message{left: size, next: next} }
+
+// Data is all of a message that is in memory; nil: it is made in pieces.
+func (m *Message) Data() mem.BufferSlice { return m.all }
+
+// Left is how many bytes of it have not been taken.
+func (m *Message) Left() int { return m.left }
+
+// Free gives back its memory.
+func (m *Message) Free() {
+	m.all.Free()
+	*m = Message{}
+}
+
+var errPieces = status.Error(codes.Internal, "detcd: the pieces of an answer do not fit its size")
+
+// fill makes the next piece, if one is due. It may wait for the disk.
+func (m *Message) fill() (err error) {
+	if m.next == nil || len(m.part) > 0 || m.left == 0 {
+		return nil
+	}
+	if m.part, err = m.next(); err == nil && (len(m.part) == 0 || len(m.part) > m.left) {
+		err = errPieces
+	}
+	return err
+}
+
+// take returns the next bytes that are at hand, at most so many.
+func (m *Message) take(most int) []byte {
+	for len(m.part) == 0 && len(m.rest) > 0 {
+		m.part, m.rest = m.rest[0].ReadOnlyData(), m.rest[1:]
+	}
+	b := m.part[:min(len(m.part), most)]
+	m.part, m.left = m.part[len(b):], m.left-len(b)
+	return b
+}
+
+// writtenAtOnce is how much of a large answer is copied for one write: it is to stay in the
+// processor's cache. The kernel cuts a write into packets of just under 64 KiB. This fills two,
+// with the frames' headers; a power of two would add a packet for the last few bytes.
+const writtenAtOnce = 126 << 10
+
+// WriteSome writes a bounded part of what is left.
+func (m *Message) WriteSome(w io.Writer) error {
+	err := m.fill()
+	for room := writtenAtOnce; err == nil; {
+		b := m.take(room)
+		if len(b) == 0 {
+			break
+		}
+		room -= len(b)
+		_, err = w.Write(b)
+	}
+	return err
+}

@@ -1,0 +1,85 @@
+package rpcserver
+
+import (
+	"slices"
+	"strings"
+
+	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/node/rpc"
+)
+
+// Metadata is what handlers see of the request's header, until Finish.
+func (c *Call) Metadata() metadata.MD {
+	r := c.request
+	md := make(metadata.MD, len(r.Head.Fields)+1)
+	md[":authority"] = []string{r.Head.Authority}
+	for _, f := range r.Head.Fields {
+		switch f.Name {
+		case "grpc-message-type", "grpc-encoding", "grpc-message", "grpc-status", "grpc-timeout", "te", "host":
+			continue
+		}
+		if strings.HasSuffix(f.Name, "-bin") {
+			f.Value, _ = rpc.Binary(f.Value) // it was tried before
+		}
+		md[f.Name] = append(md[f.Name], f.Value)
+	}
+	return md
+}
+
+// fieldsOf returns what a handler may send of md: the rest is for the server to say.
+func fieldsOf(md metadata.MD) (all []hpack.HeaderField) {
+	for name, values := range md {
+		switch name = strings.ToLower(name); name {
+		case "content-type", "user-agent", "grpc-message-type", "grpc-encoding", "grpc-message", "grpc-status", "grpc-timeout", "te":
+			continue
+		}
+		if !validName(name) {
+			continue
+		}
+		for _, v := range values {
+			if strings.HasSuffix(name, "-bin") || !unprintable(v) {
+				all = append(all, hpack.HeaderField{Name: name, Value: v})
+			}
+		}
+	}
+	return all
+}
+
+// Validate says in the words of the gRPC library what can't be sent.
+func Validate(md metadata.MD) error {
+	for name, values := range md {
+		switch {
+		case name == "":
+			return status.Error(codes.Internal, "there is an empty key in the header")
+		case name[0] == ':':
+			continue
+		case !validName(name):
+			return status.Errorf(codes.Internal, "header key %q contains illegal characters not in [0-9a-z-_.]", name)
+		case !strings.HasSuffix(name, "-bin") && slices.ContainsFunc(values, unprintable):
+			return status.Errorf(codes.Internal, "header key %q contains value with non-printable ASCII characters", name)
+		}
+	}
+	return nil
+}
+
+func validName(name string) bool {
+	for _, c := range []byte(name) {
+		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '.' && c != '-' && c != '_' {
+			return false
+		}
+	}
+	return name != ""
+}
+
+func unprintable(value string) bool {
+	for _, c := range []byte(value) {
+		if c < ' ' || c > '~' {
+			return true
+		}
+	}
+	return false
+}

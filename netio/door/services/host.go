@@ -1,0 +1,66 @@
+package services
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/serve"
+	"github.com/detcd/detcd/node/watch"
+)
+
+const (
+	defaultProgressInterval = 10 * time.Minute
+	progressIntervalMin     = 100 * time.Millisecond
+	// defaultLargePinned is serve.Config.LargePinned.
+	defaultLargePinned = time.Minute
+)
+
+// newCarrier returns what carries the calls. Half of the processors at most do long work.
+func (srv *Server) newCarrier() *serve.Carrier {
+	c := &srv.config
+	progress := max(cmp.Or(c.WatchProgressInterval, defaultProgressInterval), progressIntervalMin)
+	return serve.New(serve.Config{
+		Gate: srv.gate, Member: srv.backend, Host: &srv.host, Places: max(1, runtime.GOMAXPROCS(0)/2),
+		ElectionTimeout: c.ElectionTimeout, LargePinned: cmp.Or(c.largePinned, defaultLargePinned),
+		Watch: watch.Options{FragmentBytes: MessageBytes(c.Limits), Encodings: new(watch.Encodings)},
+		// Streams that began together are to be told at different times.
+		ProgressInterval: func() time.Duration { return progress + rand.N(progress/10) },
+	})
+}
+
+// host implements serve.Host by goroutines and the system's clock.
+type host struct {
+	sync.Mutex
+	log    *zap.Logger
+	panics atomic.Uint64
+}
+
+// Now implements serve.Host.
+func (*host) Now() port.Instant { return port.Instant(time.Since(epoch)) }
+
+// After implements serve.Host.
+func (*host) After(d time.Duration, fn func()) (stop func()) {
+	t := time.AfterFunc(d, fn)
+	return func() { t.Stop() }
+}
+
+// Aside implements serve.Host.
+func (*host) Aside(c *serve.Call) { go c.Run() }
+
+// Yield implements serve.Host.
+func (*host) Yield() { runtime.Gosched() }
+
+// Panicked implements serve.Host.
+func (h *host) Panicked(value any) {
+	h.panics.Add(1)
+	h.log.Error("a bug has ended a call; the member goes on: please report this line",
+		zap.String("panic", fmt.Sprint(value)), zap.StackSkip("stack", 1))
+}

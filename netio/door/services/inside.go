@@ -1,0 +1,118 @@
+package services
+
+import (
+	"context"
+	"strings"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/netio/door/rpcserver"
+	"github.com/detcd/detcd/netio/shares"
+	"github.com/detcd/detcd/node/serve"
+)
+
+// Inside is the services for callers within the process, which is the gateway. It is what they
+// would have over a connection, but a large event is not copied for each stream that is told of it.
+type Inside struct {
+	srv *Server
+	// open ends with Close. mu is held where a call is added to those that run.
+	open    context.Context
+	cutOff  context.CancelFunc
+	mu      sync.Mutex
+	running sync.WaitGroup
+}
+
+var _ grpc.ClientConnInterface = (*Inside)(nil)
+
+// Invoke implements grpc.ClientConnInterface. Of the options, that which asks for the header counts.
+func (in *Inside) Invoke(ctx context.Context, path string, request, answer any, options ...grpc.CallOption) error {
+	p, err := in.newPipe(ctx, path)
+	if err != nil {
+		return err
+	}
+	if err := p.ask(request); err != nil {
+		return err
+	}
+	if err := in.begin(p); err != nil {
+		return err
+	}
+	<-p.over
+	for _, o := range options {
+		if o, asks := o.(grpc.HeaderCallOption); asks {
+			*o.HeaderAddr = answerHeader()
+		}
+	}
+	return asking{p}.RecvMsg(answer)
+}
+
+// NewStream implements grpc.ClientConnInterface. The stream ends with ctx.
+func (in *Inside) NewStream(ctx context.Context, _ *grpc.StreamDesc, path string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+	p, err := in.newPipe(ctx, path)
+	if err == nil {
+		err = in.begin(p)
+	}
+	return asking{p}, err
+}
+
+// Close cuts off all calls, and waits until they are over.
+func (in *Inside) Close() error {
+	in.mu.Lock()
+	in.cutOff()
+	in.mu.Unlock()
+	in.running.Wait()
+	return nil
+}
+
+func (in *Inside) newPipe(ctx context.Context, path string) (*pipe, error) {
+	m := in.srv.methods.byName[path]
+	if m == nil || m.carried == nil {
+		return nil, status.Errorf(codes.Unimplemented, "unknown method %s", path)
+	}
+	header, _ := metadata.FromOutgoingContext(ctx)
+	return &pipe{
+		srv: in.srv, method: m, ctx: ctx, header: header,
+		peer:     rpcserver.Peer{Addr: pipeAddress{}, Host: forwardedFor(header)},
+		requests: make(chan request, 1), answers: make(chan answer, 1),
+		begun: make(chan struct{}), over: make(chan struct{}),
+	}, rpcserver.Validate(header)
+}
+
+func (in *Inside) begin(p *pipe) error {
+	in.mu.Lock()
+	err := in.open.Err()
+	if err == nil {
+		in.running.Add(1)
+	}
+	in.mu.Unlock()
+	if err != nil {
+		return status.Error(codes.Unavailable, "grpc: the server has been stopped")
+	}
+	c := in.srv.open(p, p.method, jsonCopies)
+	gone := context.AfterFunc(p.ctx, c.Wake)
+	closed := context.AfterFunc(in.open, func() { c.End(status.FromContextError(context.Canceled).Err()) })
+	p.leave = func() {
+		gone()
+		closed()
+		in.running.Done()
+	}
+	in.srv.carrier.Begin([]*serve.Call{c}, nil)
+	return nil
+}
+
+// forwardedFor is for whom the gateway asks. Its word comes last.
+func forwardedFor(header metadata.MD) string {
+	said := strings.Split(strings.Join(header.Get("x-forwarded-for"), ","), ",")
+	return shares.Network(strings.TrimSpace(said[len(said)-1]))
+}
+
+// pipeAddress is where the gateway's calls come from.
+type pipeAddress struct{}
+
+// Network implements net.Addr.
+func (pipeAddress) Network() string { return "pipe" }
+
+func (pipeAddress) String() string { return "pipe" }

@@ -1,0 +1,187 @@
+package services
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/netio/door/rpcserver"
+	"github.com/detcd/detcd/netio/door/wire"
+	"github.com/detcd/detcd/node/port"
+)
+
+// pipe is the way of a call within the process. It holds one message in each direction.
+type pipe struct {
+	srv    *Server
+	method *method
+	ctx    context.Context
+	header metadata.MD
+	peer   rpcserver.Peer
+	owner  rpcserver.Waker
+	leave  func()
+
+	requests chan request
+	answers  chan answer
+	// begun is closed with the first answer, and over once status is set.
+	begun, over chan struct{}
+	status      *status.Status
+	// unread says that the caller has not decoded the last answer yet.
+	unread atomic.Bool
+
+	// These belong to the call. gathered is what was made of an answer that comes in pieces.
+	out          rpcserver.Message
+	gathered     bytes.Buffer
+	handed, said bool
+}
+
+// request is a message of the caller's, or why no more come.
+type request struct {
+	data []byte
+	err  error
+}
+
+type answer = mem.BufferSlice
+
+func (p *pipe) Own(w rpcserver.Waker) { p.owner = w }
+func (p *pipe) Peer() *rpcserver.Peer { return &p.peer }
+func (p *pipe) Metadata() metadata.MD { return p.header }
+func (p *pipe) Ready() bool           { return true }
+func (p *pipe) Flush()                {}
+func (p *pipe) Soon(t rpcserver.Task) { go t.Run() }
+
+func (p *pipe) Field(name string) string { return first(p.header, name) }
+
+func (p *pipe) Err() error {
+	if at, has := p.ctx.Deadline(); has && !time.Now().Before(at) {
+		return context.DeadlineExceeded // its timer may be late
+	}
+	return p.ctx.Err()
+}
+
+func (p *pipe) Receive() ([]byte, bool, error) {
+	select {
+	case r := <-p.requests:
+		return r.data, r.err == nil, r.err
+	default:
+		return nil, false, nil
+	}
+}
+
+func (p *pipe) Send(m rpcserver.Message) error {
+	p.out, p.handed = m, false
+	return nil
+}
+
+// Push hands the answer over once it is whole. That of a stream is sent when the caller has decoded
+// it: its memory may be used for the next one.
+func (p *pipe) Push() (port.Progress, error) {
+	if !p.handed {
+		data := p.out.Data()
+		if data == nil {
+			p.gathered.Grow(p.out.Left())
+			if err := p.out.WriteSome(&p.gathered); err != nil || p.out.Left() > 0 {
+				return port.Moving, err
+			}
+			data = answer{mem.SliceBuffer(p.gathered.Bytes())}
+		}
+		p.out, p.gathered, p.handed = rpcserver.Message{}, bytes.Buffer{}, true
+		p.unread.Store(p.method.kind != unaryKind)
+		if p.answers <- data; !p.said {
+			p.said = true
+			close(p.begun)
+		}
+	}
+	if p.unread.Load() {
+		return port.Stalled, nil
+	}
+	return port.Sent, nil
+}
+
+func (p *pipe) Finish(s *status.Status) {
+	p.status = s
+	close(p.over)
+	p.leave()
+}
+
+// ask puts a message of the caller's in. One that is too large ends the call, as on a connection.
+func (p *pipe) ask(m any) error {
+	b, err := proto.Marshal(m.(proto.Message))
+	if err != nil {
+		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
+	}
+	if most := MessageBytes(p.srv.config.Limits); len(b) > most {
+		const tooLarge = "grpc: received message larger than max (%d vs. %d)"
+		return p.put(request{err: status.Errorf(codes.ResourceExhausted, tooLarge, len(b), most)})
+	}
+	return p.put(request{data: b})
+}
+
+// put fails with io.EOF after the call's end, as gRPC does: RecvMsg says why.
+func (p *pipe) put(r request) error {
+	select {
+	case p.requests <- r:
+		return nil
+	case <-p.over:
+		return io.EOF
+	}
+}
+
+// asking is the caller's end of a pipe. It implements grpc.ClientStream.
+type asking struct{ *pipe }
+
+func answerHeader() metadata.MD { return metadata.Pairs("content-type", "application/grpc") }
+
+func (a asking) Context() context.Context { return a.ctx }
+func (a asking) Trailer() metadata.MD     { return nil }
+
+// Header waits until the answers begin. Where there are none, RecvMsg says why.
+func (a asking) Header() (metadata.MD, error) {
+	select {
+	case <-a.begun:
+	case <-a.over:
+		if !a.said {
+			return nil, nil
+		}
+	}
+	return answerHeader(), nil
+}
+
+func (a asking) CloseSend() error {
+	if a.method.kind == bidiKind { // of others, one request is read
+		_ = a.put(request{err: io.EOF})
+		a.owner.Wake()
+	}
+	return nil
+}
+
+func (a asking) SendMsg(m any) error {
+	defer a.owner.Wake()
+	return a.ask(m)
+}
+
+// RecvMsg may share large values with other streams: they must not be changed.
+func (a asking) RecvMsg(m any) error {
+	var data answer
+	select {
+	case data = <-a.answers:
+	case <-a.over:
+		if len(a.answers) == 0 {
+			return cmp.Or(a.status.Err(), io.EOF)
+		}
+		data = <-a.answers
+	}
+	err := wire.DecodeAnswer(data, m.(proto.Message))
+	if data.Free(); a.unread.Swap(false) {
+		a.owner.Wake()
+	}
+	return rpcserver.Unreadable(err)
+}

@@ -1,0 +1,109 @@
+package call
+
+import (
+	"cmp"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine"
+)
+
+// Effort is how much a piece of work takes. It is decided here, for every call and every way in.
+type Effort uint8
+
+const (
+	// Brief work takes microseconds, and never waits for the disk. Whoever is at hand does it.
+	Brief Effort = iota
+	// Aside is work that must hold up no other call.
+	Aside
+	// Long work takes a processor for long. Clients take turns at it.
+	Long
+	// Hashing is work on a password. It has turns of its own, so that lists delay no login.
+	Hashing
+)
+
+// longWork is the default of Limits.LongWork.
+const longWork = 256 << 10
+
+// work is the need to weigh a write, or to make an answer.
+func (p *Pending[Req, Resp]) work() Need {
+	n := Need{Kind: Work}
+	if p.step.Kind != Propose || p.step.heavy {
+		n.Effort = p.effort()
+	}
+	return n
+}
+
+// effort weighs the request, by the view that it will read or else by the newest.
+func (p *Pending[Req, Resp]) effort() Effort {
+	if p.method.Weigh == nil {
+		return Aside
+	}
+	v := p.outcome.View
+	if v == nil {
+		v = p.at.AcquireView()
+		defer v.Release()
+	}
+	switch bytes := p.method.Weigh(p.request, v); {
+	case bytes >= cmp.Or(p.gate.Limits.LongWork, longWork):
+		return Long
+	case bytes > 0:
+		return Aside
+	}
+	return Brief
+}
+
+func weighRange(r *pb.RangeRequest, v *statemachine.View) int64 {
+	if len(r.GetRangeEnd()) == 0 && !v.InFileAt(r.GetKey(), r.GetRevision()) {
+		return 0
+	}
+	return 1 + v.RangeWeight(r)
+}
+
+func weighPut(*pb.PutRequest, *statemachine.View) int64 { return 0 }
+
+func weighDelete(r *pb.DeleteRangeRequest, v *statemachine.View) int64 {
+	if !r.GetPrevKv() {
+		return 0
+	}
+	return 1 + v.RangeWeight(&pb.RangeRequest{Key: r.GetKey(), RangeEnd: r.GetRangeEnd()})
+}
+
+// weighTxn counts the comparisons, and both branches.
+func weighTxn(r *pb.TxnRequest, v *statemachine.View) int64 {
+	sum := int64(1)
+	for _, c := range r.GetCompare() {
+		sum += v.RangeWeight(&pb.RangeRequest{Key: c.GetKey(), RangeEnd: c.GetRangeEnd()})
+	}
+	for _, ops := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+		for _, op := range ops {
+			switch op := op.GetRequest().(type) {
+			case *pb.RequestOp_RequestRange:
+				sum += v.RangeWeight(op.RequestRange)
+			case *pb.RequestOp_RequestDeleteRange:
+				sum += weighDelete(op.RequestDeleteRange, v)
+			case *pb.RequestOp_RequestTxn:
+				sum += weighTxn(op.RequestTxn, v)
+			}
+		}
+	}
+	return sum
+}
+
+func weighSearch[Req interface{ GetPrefix() []byte }](r Req, v *statemachine.View) int64 {
+	return 1 + v.SearchWeight(r.GetPrefix())
+}
+
+// Pace is how a search lets others go on, and hears that its client has gone.
+type Pace interface {
+	// GoOnFor returns what a search asks whether it is to go on. 0: it may take any time.
+	GoOnFor(most time.Duration) statemachine.GoOn
+}
+
+func (o *Outcome) goOnFor(most time.Duration) statemachine.GoOn {
+	if o.pace == nil {
+		return nil
+	}
+	return o.pace.GoOnFor(most)
+}

@@ -1,0 +1,90 @@
+package serve
+
+import (
+	"time"
+
+	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/watch"
+)
+
+// Config is what a Carrier is told.
+type Config struct {
+	Gate   *call.Gate
+	Member Member
+	Host   Host
+	// Places is how many calls may do long work at a time, and how many may hash a password.
+	Places int
+	// ElectionTimeout bounds a wait for a linearized view that a call can do without.
+	ElectionTimeout time.Duration
+	// Watch has the sizes and the shared encodings of watch streams. Its functions are set here.
+	Watch watch.Options
+	// ProgressInterval returns the time to a watch stream's next notifications of progress.
+	ProgressInterval func() time.Duration
+	// LargePinned is for how long a compaction leaves a large revision alone while it is sent.
+	LargePinned time.Duration
+}
+
+// Carrier carries the calls of one member.
+type Carrier struct {
+	Config
+	// Watches counts what all watch streams do.
+	Watches       WatchCounts
+	long, hashing places
+}
+
+// WatchCounts are the numbers of watch streams that metrics show.
+type WatchCounts struct {
+	// Behind are the watchers that catch up, and Pending the events that have yet to be sent.
+	Streams, Watchers, Behind, Pending atomic.Int64
+	// Sent counts an event once for each watcher.
+	Sent atomic.Int64
+}
+
+// New returns a carrier without calls.
+func New(c Config) *Carrier {
+	k := &Carrier{Config: c}
+	k.long.init(c.Host, c.Places)
+	k.hashing.init(c.Host, c.Places)
+	return k
+}
+
+// Method is a method of the API, as it is carried.
+type Method struct {
+	// Path is its full name in gRPC.
+	Path string
+	job  func() job
+}
+
+// Open makes c a call of a method. From now on it may be woken. It does nothing before Begin.
+func (k *Carrier) Open(c *Call, m *Method, who call.Caller, link Link) {
+	c.carrier, c.link, c.job, c.who = k, link, m.job(), who
+	c.who.Patience, c.who.Pace, c.client = c, c, who.Client()
+	c.asks = c.oneAsk[:0]
+	c.wakes.Store(1)
+}
+
+// Begin runs calls that came together until each has to wait, and asks the member for all of them
+// at once. Each has taken its request by then, if that had come, unless its answers are made in
+// one piece (call.Caller.Copies): such a call only ever runs aside. asks is room, and returned.
+func (k *Carrier) Begin(calls []*Call, asks []call.Wait) []call.Wait {
+	asks = asks[:0]
+	for _, c := range calls {
+		if c.aside = c.who.Copies > 0; c.aside {
+			k.Host.Aside(c)
+			continue
+		}
+		asks = c.run(asks)
+	}
+	if len(asks) > 0 {
+		k.Member.Ask(asks)
+	}
+	clear(asks)
+	return asks
+}
+
+// Waiting tells which clients wait for their turn at long work. Who has waited longest is first.
+func (k *Carrier) Waiting() []Queue { return k.long.waiting() }
+
+// PlacesTaken is how many calls have a place, or wait for one.
+func (k *Carrier) PlacesTaken() int { return k.long.taken() + k.hashing.taken() }

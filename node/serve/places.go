@@ -1,0 +1,151 @@
+package serve
+
+import (
+	"cmp"
+	"container/list"
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/node/port"
+)
+
+// places are for work that takes a processor for long. There are few, so that a processor is left
+// for all else. Clients take turns, however many calls each has: who asks for much delays itself.
+// Within a client whoever came first is first.
+type places struct {
+	host Host // its lock guards all that follows, and the tickets' entry and since
+	all  int
+	free int
+	// turns are the lines of the clients that wait, in the order in which they get a place.
+	turns list.List
+	lines map[string]*line
+	// waits is how many calls wait. It is read without the lock.
+	waits atomic.Int64
+}
+
+// line is the calls of one client that wait.
+type line struct {
+	client  string
+	tickets list.List
+	turn    *list.Element
+}
+
+// ticket is a call's place, or its wait for one.
+type ticket struct {
+	// These belong to who runs the call.
+	at     *places // nil: it has no place, and waits for none
+	works  bool    // it has seen that it has the place
+	queued bool    // its last step has stopped to wait for one
+
+	call  *Call
+	line  *line
+	entry *list.Element // in the line; nil: it has a place
+	since port.Instant  // when it began to wait, or to work
+}
+
+func (p *places) init(h Host, n int) { p.host, p.all, p.free, p.lines = h, n, n, map[string]*line{} }
+
+// enter says whether a call has a place. If not, it waits for one, and is woken then. A call that
+// has had its place for long gives way to those that wait.
+func (p *places) enter(t *ticket, c *Call) (has bool) {
+	if t.at == p && t.works && (p.waits.Load() == 0 || p.host.Now().Sub(t.since) < slice) {
+		return true
+	}
+	if t.at != p || t.works {
+		t.leave()
+	}
+	p.host.Lock()
+	defer p.host.Unlock()
+	switch {
+	case t.at != nil:
+	case p.free > 0:
+		p.free--
+	default:
+		p.queue(t, c)
+	}
+	t.at, t.works, t.queued = p, t.entry == nil, t.entry != nil
+	if t.works {
+		t.since = p.host.Now()
+	}
+	return t.works
+}
+
+func (p *places) queue(t *ticket, c *Call) {
+	client := c.client
+	l := p.lines[client]
+	if l == nil {
+		l = &line{client: client}
+		l.turn, p.lines[client] = p.turns.PushBack(l), l
+	}
+	t.call, t.line, t.entry, t.since = c, l, l.tickets.PushBack(t), p.host.Now()
+	p.waits.Add(1)
+}
+
+func (p *places) unqueue(t *ticket) {
+	l := t.line
+	if l.tickets.Remove(t.entry); l.tickets.Len() == 0 {
+		p.turns.Remove(l.turn)
+		delete(p.lines, l.client)
+	}
+	t.line, t.entry = nil, nil
+	p.waits.Add(-1)
+}
+
+// leave gives the place to the next one, or ends the wait for it.
+func (t *ticket) leave() {
+	p := t.at
+	if p == nil {
+		return
+	}
+	t.at, t.works, t.queued = nil, false, false
+	if next := p.handOn(t); next != nil {
+		next.Wake()
+	}
+}
+
+// handOn returns the call that has the ticket's place now, if any.
+func (p *places) handOn(t *ticket) *Call {
+	p.host.Lock()
+	defer p.host.Unlock()
+	first := p.turns.Front()
+	switch {
+	case t.entry != nil:
+		p.unqueue(t)
+	case first == nil:
+		p.free++
+	default:
+		p.turns.MoveToBack(first)
+		next := first.Value.(*line).tickets.Front().Value.(*ticket)
+		p.unqueue(next)
+		return next.call
+	}
+	return nil
+}
+
+func (p *places) taken() int {
+	p.host.Lock()
+	defer p.host.Unlock()
+	return p.all - p.free + int(p.waits.Load())
+}
+
+// Queue is what one client waits for.
+type Queue struct {
+	Client   string
+	Requests int
+	// Oldest is for how long the first of them has waited.
+	Oldest time.Duration
+}
+
+func (p *places) waiting() (all []Queue) {
+	p.host.Lock()
+	defer p.host.Unlock()
+	now := p.host.Now()
+	for e := p.turns.Front(); e != nil; e = e.Next() {
+		l := e.Value.(*line)
+		oldest := now.Sub(l.tickets.Front().Value.(*ticket).since)
+		all = append(all, Queue{l.client, l.tickets.Len(), oldest})
+	}
+	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Oldest, a.Oldest) })
+	return all
+}

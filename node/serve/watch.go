@@ -1,0 +1,279 @@
+package serve
+
+import (
+	"errors"
+	"io"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/watch"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// Watch serves the watchers of one stream. A stream that nobody reads takes no requests and pins no
+// view, but for a while for a large revision. It is never ended: its client may be stopped, as by
+// a debugger, and go on later.
+var Watch = &Method{call.WatchStream.Method, func() job { return new(watching) }}
+
+type watching struct {
+	endless
+	stream *watch.Stream
+	// news says that the stream has something to do.
+	news atomic.Bool
+	// effort is that of the stream's next step, and more says that there is one to take.
+	effort call.Effort
+	more   bool
+
+	// out is what the last step has brought, of which sent responses are with the link. rest makes
+	// the messages of a large one that is being sent.
+	out        []watch.Response
+	sent       int
+	sentEffort call.Effort
+	rest       func() (*watch.Response, error)
+	stopUnpin  func()
+
+	// request has come, and waits until its token can be judged.
+	request *pb.WatchRequest
+	proof   catchUp
+	silent  bool // the client sends no more requests
+	progress
+	counted struct{ watchers, behind, pending, sent int }
+}
+
+// progress is how a stream's watchers hear how far they are. A request for that waits for a
+// linearized view: so its answer is not behind any write that was acknowledged before it.
+type progress struct {
+	// Requests wait for the next view, wait for the one that was asked for, or can be answered.
+	unasked, asked, due int
+	level               catchUp
+	// periodic says that it is time for the notifications that come by themselves.
+	periodic  atomic.Bool
+	stopTimer func()
+}
+
+func (w *watching) step(c *Call) (next, error) {
+	if w.stream == nil {
+		if err := w.open(c, &call.WatchStream); err != nil {
+			return done, err
+		}
+		w.begin(c)
+	}
+	if w.sent < len(w.out) {
+		return w.tell(c)
+	}
+	w.forget(c)
+	handled, err := w.takeRequest(c)
+	if err != nil {
+		return done, err
+	}
+	if w.takeProgress(c) || handled || w.news.Swap(false) {
+		w.more = true
+	}
+	if w.effort == call.Brief && w.stream.Behind() > 0 { // a watch begins in the past, or goes on
+		w.effort = call.Long
+	}
+	if !w.more || !c.may(w.effort) {
+		return pause, nil
+	}
+	w.gather(c)
+	return goOn, nil
+}
+
+func (w *watching) begin(c *Call) {
+	k := c.carrier
+	o := k.Watch
+	o.May = k.Gate.MayWatch(c.who)
+	o.Whole = func(bytes int) bool { return k.Gate.RoomForRevision(&c.who, bytes) }
+	o.Await = func(v *statemachine.ValueError, done func()) {
+		k.Member.Turn(func(m call.Replica) { m.AwaitValue(v, done) })
+	}
+	o.Wake = func() {
+		if !w.news.Swap(true) {
+			c.Wake()
+		}
+	}
+	w.stream = watch.NewStream(k.Member, o)
+	k.Watches.Streams.Add(1)
+	w.setTimer(c)
+}
+
+// gather takes a step of the stream. The first one after a rest is brief. Watchers that still have
+// more to tell after two steps catch up, which is long work.
+func (w *watching) gather(c *Call) {
+	if w.effort == call.Brief {
+		w.out, w.more = w.stream.StepBriefly()
+	} else {
+		w.out, w.more = w.stream.Step()
+	}
+	w.sentEffort = w.effort
+	if w.effort = min(w.effort+1, call.Long); !w.more {
+		w.effort = call.Brief
+	}
+	events := 0
+	for i := range w.out {
+		events += w.out[i].EventCount
+		if w.out[i].Large != nil && w.stopUnpin == nil {
+			w.sentEffort = call.Long
+			w.stopUnpin = c.carrier.Host.After(c.carrier.LargePinned, w.stream.Unpin)
+		}
+	}
+	w.count(c, w.stream.Watchers(), w.stream.Behind(), events)
+}
+
+// countEvery is how many responses are sent between two looks at the counts, which streams share.
+const countEvery = 16
+
+// tell sends the next message of the last step.
+func (w *watching) tell(c *Call) (next, error) {
+	if !c.may(w.sentEffort) {
+		return pause, nil
+	}
+	r := &w.out[w.sent]
+	if r.Large != nil && (r.Fragment || c.who.Copies > 0) {
+		if w.rest == nil {
+			w.rest = r.Parts()
+		}
+		part, err := w.rest()
+		if err != nil {
+			return done, err
+		}
+		if r = part; part.Fragment {
+			return c.send(part, goOn)
+		}
+		w.rest = nil
+	}
+	n := &w.counted
+	if w.sent%countEvery == countEvery-1 {
+		w.count(c, n.watchers, n.behind, n.pending-n.sent)
+	}
+	n.sent += w.out[w.sent].EventCount
+	w.sent++
+	return c.send(r, goOn)
+}
+
+// forget lets go of a step whose responses are sent.
+func (w *watching) forget(c *Call) {
+	if w.sent == 0 {
+		return
+	}
+	if w.count(c, w.counted.watchers, w.counted.behind, 0); c.aside {
+		c.link.Flush()
+	}
+	clear(w.out)
+	w.out, w.sent = nil, 0
+	w.unpin()
+}
+
+func (w *watching) unpin() {
+	if w.stopUnpin != nil {
+		w.stopUnpin()
+		w.stopUnpin = nil
+		w.stream.Unpin()
+	}
+}
+
+// count brings the carrier's counts up to date.
+func (w *watching) count(c *Call, watchers, behind, pending int) {
+	change := func(total *atomic.Int64, old *int, now int) {
+		if now != *old {
+			total.Add(int64(now - *old))
+			*old = now
+		}
+	}
+	all, n := &c.carrier.Watches, &w.counted
+	change(&all.Watchers, &n.watchers, watchers)
+	change(&all.Behind, &n.behind, behind)
+	change(&all.Pending, &n.pending, pending)
+	if n.sent > 0 {
+		all.Sent.Add(int64(n.sent))
+		n.sent = 0
+	}
+}
+
+// takeRequest hands the client's next request to the stream. False: there is none.
+func (w *watching) takeRequest(c *Call) (taken bool, _ error) {
+	if w.silent {
+		return false, nil
+	}
+	if w.request == nil {
+		r := new(pb.WatchRequest)
+		came, err := c.link.Receive(r)
+		if w.silent = err == io.EOF; w.silent {
+			return false, nil
+		}
+		if !came {
+			return false, err
+		}
+		w.request = r
+	}
+	if w.request.GetCreateRequest() != nil {
+		if _, known := w.proof.prove(c, c.who); !known { // what the token rests on
+			return false, nil
+		}
+	}
+	if w.request.GetProgressRequest() != nil {
+		w.unasked++
+	} else {
+		w.stream.Handle(w.request)
+	}
+	w.request = nil
+	return true, nil
+}
+
+var progressRequest = &pb.WatchRequest{
+	RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}},
+}
+
+// takeProgress has the stream tell its progress. False: nobody is to hear of it now.
+func (w *watching) takeProgress(c *Call) bool {
+	for w.asked+w.unasked > 0 {
+		if w.asked == 0 {
+			w.asked, w.unasked = w.unasked, 0
+		}
+		if over, _ := w.level.step(c); !over {
+			break
+		}
+		w.due, w.asked = w.due+w.asked, 0
+	}
+	switch {
+	case w.due > 0:
+		w.due--
+		w.stream.Handle(progressRequest)
+	case w.periodic.Swap(false):
+		w.stream.NotifyProgress()
+		w.setTimer(c)
+	default:
+		return false
+	}
+	return true
+}
+
+func (w *watching) setTimer(c *Call) {
+	w.stopTimer = c.carrier.Host.After(c.carrier.ProgressInterval(), func() {
+		w.periodic.Store(true)
+		c.Wake()
+	})
+}
+
+func (w *watching) interrupted(c *Call, why error) error {
+	if errors.Is(why, call.ErrClientGone) {
+		return rpctypes.ErrGRPCWatchCanceled
+	}
+	return w.endless.interrupted(c, why)
+}
+
+func (w *watching) release(c *Call) {
+	if w.stream == nil {
+		return
+	}
+	w.proof.release()
+	w.level.release()
+	w.stopTimer()
+	w.unpin()
+	w.stream.Close()
+	w.count(c, 0, 0, 0)
+	c.carrier.Watches.Streams.Add(-1)
+}

@@ -22,7 +22,7 @@ func TestRangeStream_EndedWhileItWaitsSaysWhy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doortest.Until(t, doortest.Bounded(t), "the stream is open", func() bool { return d.UnderWay() == 1 })
+	doortest.Until(t, doortest.Bounded(t), "the stream is open", func() bool { return d.underWay.Load() == 1 })
 	if err := closed(d, doortest.Bounded(t)); err != nil {
 		t.Error(err)
 	}

@@ -135,9 +135,6 @@ func (srv *Server) Unready() {
 // Ready has gRPC's health checks say that the member serves clients.
 func (srv *Server) Ready() { srv.health.SetServingStatus("", healthpb.HealthCheckResponse_SERVING) }
 
-// UnderWay is the number of requests that are being answered.
-func (srv *Server) UnderWay() int64 { return srv.underWay.Load() }
-
 // EndStreams ends the streams that would go on for ever, and those that come later. It is the first part of Close.
 func (srv *Server) EndStreams() {
 	srv.clients.Goodbye()

@@ -6,10 +6,38 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
 // These tests are of what the API does not promise, but etcd does, and clients rely on.
+
+// APISIX uses them as barriers, and counts the answers.
+func TestHabit_EachProgressRequestIsAnswered(t *testing.T) {
+	t.Parallel()
+	s := openWatch(t, startCluster(t, 1).members[0])
+	s.created(&pb.WatchCreateRequest{Key: []byte("k")})
+	for range 50 {
+		s.requestProgress()
+	}
+	for range 50 {
+		if r := s.next(); r.WatchId != -1 || len(r.Events) > 0 {
+			t.Fatalf("the answer to a progress request is %v", r)
+		}
+	}
+}
+
+// Clients of gRPC's C core name gzip, and send small requests as they are.
+func TestHabit_WhoNamesGzipIsAnsweredWithIt(t *testing.T) {
+	t.Parallel()
+	m := startCluster(t, 1).members[0]
+	putValues(t, newClient(t, m), "large", 1, 850_000)
+	c := dialFrames(t, m, 1<<20)
+	a := c.succeeds("a get", c.call("KV/Range", &pb.RangeRequest{Key: []byte("large0")}, "grpc-encoding", "gzip"))
+	if len(a.body) == 0 || len(a.body) > 10_000 || a.body[0] != 1 {
+		t.Errorf("the answer has %d bytes, and is not compressed", len(a.body))
+	}
+}
 
 // Cluster API takes a member for ill whose status has any error.
 func TestHabit_RequestsThatWaitAreNoErrorOfStatus(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node/call"
@@ -21,10 +23,19 @@ var (
 // opened is a door of b that listens on the loopback interface until the test ends.
 func opened(t testing.TB, b Backend, change func(*Config)) (address string) {
 	t.Helper()
-	d, address := openedDoor(t, b, change)
+	registry := prometheus.NewRegistry()
+	d, address := openedDoor(t, b, func(c *Config) {
+		if c.Registry = registry; change != nil {
+			change(c)
+		}
+		registry = c.Registry
+	})
 	t.Cleanup(func() {
 		if err := d.Close(context.Background()); err != nil {
 			t.Error(err)
+		}
+		if n := measured(t, registry, "detcd_call_panics_total"); n > 0 {
+			t.Errorf("a bug has ended %v calls", n)
 		}
 	})
 	return address

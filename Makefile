@@ -95,7 +95,7 @@ fuzz: ## let Go's fuzzer talk to the connection code: HTTP/2, then gRPC, for FUZ
 	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./node/rpc
 
 # Where turns meet other goroutines.
-INTERLEAVED := ./interleave/... ./statemachine ./node/values ./netio/driver ./netio/transport
+INTERLEAVED := ./interleave/... ./statemachine ./node/values ./node/serve ./netio/driver ./netio/transport
 SCHEDULES   ?= 0
 
 interleave: ## orders in which goroutines may go on, by seed (SCHEDULES=100000 of each scenario; 0: some seconds of each)

@@ -3,6 +3,8 @@ package serve
 import (
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/watch"
@@ -23,6 +25,10 @@ type Config struct {
 	ProgressInterval func() time.Duration
 	// LargePinned is for how long a compaction leaves a large revision alone while it is sent.
 	LargePinned time.Duration
+	// WatchHandled and WatchStepped see a watch stream after it has taken a request, and after a
+	// step. The simulator checks streams by them. Nil: nobody looks.
+	WatchHandled func(*watch.Stream, *pb.WatchRequest)
+	WatchStepped func(_ *watch.Stream, out []watch.Response, more bool)
 }
 
 // Carrier carries the calls of one member.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -46,6 +47,11 @@ type ticket struct {
 
 func (p *places) init(h Host, n int) { p.host, p.all, p.free, p.lines = h, n, n, map[string]*line{} }
 
+var (
+	markGivesWay    = mark.New("a call that has had its place for long gives way")
+	markLeavesQueue = mark.New("a call leaves the queue for a place")
+)
+
 // enter says whether a call has a place. If not, it waits for one, and is woken then. A call that
 // has had its place for long gives way to those that wait.
 func (p *places) enter(t *ticket, c *Call) (has bool) {
@@ -53,6 +59,7 @@ func (p *places) enter(t *ticket, c *Call) (has bool) {
 		return true
 	}
 	if t.at != p || t.works {
+		markGivesWay.HitIf(t.at == p)
 		t.leave()
 	}
 	p.host.Lock()
@@ -111,6 +118,7 @@ func (p *places) handOn(t *ticket) *Call {
 	first := p.turns.Front()
 	switch {
 	case t.entry != nil:
+		markLeavesQueue.Hit()
 		p.unqueue(t)
 	case first == nil:
 		p.free++
@@ -127,6 +135,17 @@ func (p *places) taken() int {
 	p.host.Lock()
 	defer p.host.Unlock()
 	return p.all - p.free + int(p.waits.Load())
+}
+
+// Place says whether the call has a place for long work, or waits for one. It is for who runs it.
+func (c *Call) Place() (has, waits bool) {
+	t := &c.ticket
+	if t.at == nil {
+		return false, false
+	}
+	t.at.host.Lock()
+	defer t.at.host.Unlock()
+	return t.entry == nil, t.entry != nil
 }
 
 // Queue is what one client waits for.

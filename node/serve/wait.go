@@ -2,6 +2,7 @@ package serve
 
 import (
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/call"
 )
 
@@ -44,12 +45,18 @@ func (w *wait) await(c *Call, need call.Need) (got call.Result, there bool) {
 // begun says that the member has been asked, and its answer not taken yet.
 func (w *wait) begun() bool { return w.state.Load() != unasked }
 
+var (
+	markViewLate   = mark.New("a view comes for a call that has ended")
+	markViewUnseen = mark.New("a call ends before it has taken the view that has come for it")
+)
+
 // Resumed implements call.Waiter.
 func (w *wait) Resumed(r call.Result) {
 	c := w.call
 	if w.got = r; w.state.CompareAndSwap(asked, answered) {
 		c.Wake()
 	} else if r.View != nil {
+		markViewLate.Hit()
 		r.View.Release()
 	}
 }
@@ -57,6 +64,7 @@ func (w *wait) Resumed(r call.Result) {
 // drop ends the wait for good. A view that has come, or will, is released.
 func (w *wait) drop() {
 	if w.state.Swap(dropped) == answered && w.got.View != nil {
+		markViewUnseen.Hit()
 		w.got.View.Release()
 	}
 }

@@ -108,6 +108,9 @@ func (w *watching) gather(c *Call) {
 	} else {
 		w.out, w.more = w.stream.Step()
 	}
+	if see := c.carrier.WatchStepped; see != nil {
+		see(w.stream, w.out, w.more)
+	}
 	w.sentEffort = w.effort
 	if w.effort = min(w.effort+1, call.Long); !w.more {
 		w.effort = call.Brief
@@ -217,10 +220,17 @@ func (w *watching) takeRequest(c *Call) (taken bool, _ error) {
 	if w.request.GetProgressRequest() != nil {
 		w.unasked++
 	} else {
-		w.stream.Handle(w.request)
+		w.handle(c, w.request)
 	}
 	w.request = nil
 	return true, nil
+}
+
+func (w *watching) handle(c *Call, r *pb.WatchRequest) {
+	w.stream.Handle(r)
+	if see := c.carrier.WatchHandled; see != nil {
+		see(w.stream, r)
+	}
 }
 
 var progressRequest = &pb.WatchRequest{
@@ -241,7 +251,7 @@ func (w *watching) takeProgress(c *Call) bool {
 	switch {
 	case w.due > 0:
 		w.due--
-		w.stream.Handle(progressRequest)
+		w.handle(c, progressRequest)
 	case w.periodic.Swap(false):
 		w.stream.NotifyProgress()
 		w.setTimer(c)

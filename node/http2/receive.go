@@ -34,6 +34,10 @@ func (c *Conn) Consumed(name Stream, n int) {
 	}
 }
 
+// Windows returns the state of the connection's flow control, in bytes: what the client may send,
+// what it has sent that is not consumed, and what may be sent to it.
+func (c *Conn) Windows() (in, held, out int) { return c.quota, c.held, c.out.window }
+
 // heldWindows is how many times Config.ConnWindow may have come without being consumed.
 const heldWindows = 8
 

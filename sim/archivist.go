@@ -8,10 +8,9 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
@@ -56,67 +55,29 @@ func (a *archivist) rest() {
 // taking is a backup on its way.
 type taking struct {
 	*archivist
-	to     *seat
-	asks   *errand
-	member *node.Member
-	from   *call.Snapshot
-	file   []byte
-	last   []byte // the last piece
-	done   func()
+	to   *seat
+	file []byte
+	last []byte // the last piece
 }
 
-// take has a member send a backup.
+// take has a member send a backup. Some pieces follow when those before have come to the client.
 func (a *archivist) take() {
 	t := &taking{archivist: a, to: a.at}
 	r := &pb.SnapshotRequest{}
-	t.asks = a.visitor(a.chance.Duration(time.Second, 20*time.Second), func(m *node.Member, done func(any, uint64)) func() {
-		in := a.enter(m, r)
-		call.Do(in.gate, m, in.who, &call.OpenSnapshot, r, func(s *call.Snapshot, _ *call.Outcome, err error) {
-			if in.over(err); err != nil {
-				done(err, uint64(len(err.Error())))
-				return
-			}
-			t.member, t.from = m, s
-			t.done = func() {
-				if err := s.Err(); err != nil { // a value is damaged on this member's disk
-					done(err, uint64(len(err.Error())))
-					return
-				}
-				done(t.file, uint64(len(t.file)))
-			}
-			t.read()
-		})
-		return func() {
-			if t.from != nil {
-				t.from.Close()
-			}
-		}
-	}, func(p reply) {
-		if _, whole := p.value.([]byte); whole {
+	e := a.visitor(a.chance.Duration(time.Second, 20*time.Second), r, func(p reply) {
+		if is[*pb.SnapshotResponse](p.value) {
 			t.restore()
 		}
 		a.rest()
 	})
-	t.asks.saysTo(pb.Maintenance_Snapshot_FullMethodName, r).planned(r)
-	t.asks.setOut()
-}
-
-// read takes some pieces from the member, in a turn. Others follow when these have come to the client.
-func (t *taking) read() {
-	for range 1 + t.chance.Intn(3) {
-		piece := t.from.Next()
-		if piece == nil {
-			if need, waits := t.from.Await(); waits {
-				t.member.AwaitValue(need.Value, func() { t.asks.goOn(0, t.read) })
-			} else {
-				t.done()
-			}
-			return
+	e.hears = func(m proto.Message) {
+		t.file, t.last = append(t.file, t.last...), bytes.Clone(m.(*pb.SnapshotResponse).GetBlob())
+		if a.chance.Permille(500) {
+			e.link.stallFor(a.chance.Duration(0, 400*time.Millisecond))
 		}
-		t.asks.part(piece)
-		t.file, t.last = append(t.file, t.last...), bytes.Clone(piece.GetBlob())
 	}
-	t.asks.goOn(t.chance.Duration(0, 400*time.Millisecond), t.read)
+	e.planned(r)
+	e.setOut()
 }
 
 // restore makes a state of a whole backup, and notes what it is like.

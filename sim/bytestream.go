@@ -37,10 +37,7 @@ type byteStream struct {
 	up      []parcel     // what the client has said and has not come
 	unsent  []parcel     // what waits until the client's windows have room
 	full    bool         // so it is
-	whole   bool         // the client has no more to say
-	room    func()       // called in a turn when nothing waits any more; may be nil
-	closed  func()       // called in a turn when the client has no more to say; may be nil
-	left    func()       // called in a turn when nobody is there any more; may be nil
+	link    *link        // the call; nil: it has not begun
 }
 
 // parcel is a message on its way, and what is done where it comes.
@@ -165,10 +162,13 @@ func (b *byteStream) hears(e *rpc.Event) {
 	b.wire.of.beginning = began{}
 }
 
+// serve has a call answer the stream.
+func (b *byteStream) serve(l *link) { b.link, l.bytes = l, b }
+
 // closes notes that the client has no more to say, in a turn.
 func (b *byteStream) closes() {
-	if b.whole = true; b.closed != nil {
-		b.closed()
+	if b.link != nil {
+		b.link.ask()
 	}
 }
 
@@ -220,8 +220,8 @@ func (b *byteStream) send() {
 // goOn is called in a turn when the client's windows have room again.
 func (b *byteStream) goOn() {
 	b.full = false
-	if b.send(); !b.full && b.room != nil {
-		b.room()
+	if b.send(); !b.full {
+		b.link.wake()
 	}
 }
 
@@ -229,6 +229,7 @@ func (b *byteStream) goOn() {
 func (b *byteStream) leave() {
 	b.wire.stopServing(b)
 	b.request, b.unsent = nil, nil
+	b.link.leave()
 }
 
 // abandoned is called in a turn when the member knows that nobody is there any more.
@@ -236,8 +237,5 @@ func (b *byteStream) abandoned() {
 	if request := b.request; request != nil {
 		b.leave()
 		b.wire.server.Drop(request, http2.NoError)
-	}
-	if b.left != nil {
-		b.left()
 	}
 }

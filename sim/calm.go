@@ -157,7 +157,7 @@ func (c *calm) patience(now int64, d time.Duration) time.Duration {
 
 // came notes what came of a call.
 func (c *calm) came(e *errand, p reply, now int64) {
-	if !c.on || e.asked < c.From || e.forOthers {
+	if !c.on || e.asked < c.From || e.forOthers || e.hasty {
 		return
 	}
 	w := requests.Wait{What: fmt.Sprintf("a call of client %d at %s", e.conn.id, e.to.name), Asked: e.asked, Ended: now, Came: p.got || p.refused}

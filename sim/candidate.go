@@ -6,12 +6,9 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/locks"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -87,15 +84,6 @@ func (c *candidate) campaign() {
 	})
 }
 
-// answered hands an answer, or an error, on to the client.
-func answered(done func(any, uint64), resp proto.Message, err error) {
-	if err != nil {
-		done(err, answer{err: err}.hash())
-		return
-	}
-	done(resp, answer{response: resp}.hash())
-}
-
 // lead proclaims values, and then ends the leadership.
 func (c *candidate) lead(key *v3electionpb.LeaderKey, place *locks.Record, more int) {
 	r := c.run
@@ -162,14 +150,7 @@ func (r *Run) askLeader(c *connection) {
 		rec := &locks.ElectionRecord{Kind: locks.Leader, Client: c.id, Name: electionName, Call: r.stamp(), Return: linearizability.Never}
 		r.elections = append(r.elections, rec)
 		q := &v3electionpb.LeaderRequest{Name: rec.Name}
-		c.visit(4*time.Second, q, func(m *node.Member, done func(any, uint64)) func() {
-			in := c.enter(m, q)
-			call.Leader(in.gate, m, in.who, q, func(resp *v3electionpb.LeaderResponse, err error) {
-				in.over(err)
-				answered(done, resp, err)
-			})
-			return nil
-		}, func(p reply) {
+		c.visit(4*time.Second, q, func(p reply) {
 			r.story.sayOf(ofClients, "client %d is told who leads, as it asked %s: %v", c.id, linearizability.Clock(rec.Call), outcomeText(p))
 			switch v := p.value.(type) {
 			case *v3electionpb.LeaderResponse:

@@ -20,8 +20,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// client is a client of the cluster. It has one request under way at a time. A member carries it out with the code that the doors use
-// (package call). All its requests are in the history.
+// client is a client of the cluster. It has one request under way at a time. All its requests are in
+// the history.
 type client struct {
 	connection
 	authRevision uint64 // of users and roles, in the last answer that came from a view
@@ -31,10 +31,11 @@ type client struct {
 	last         workload.Request
 	done         func(ok bool) // what follows a request; nil: the client goes on by itself
 	audits       uint64        // requests that were made through done
-	door         door
-	fresh        bool         // the request that sets out is no earlier one, tried again
-	planned      bool         // a plan can tell its requests, one by one
-	later        []*PlanEvent // those that wait for it
+	// requiresLeader: it wants no answer from a member that knows of no leader.
+	requiresLeader bool
+	fresh          bool         // the request that sets out is no earlier one, tried again
+	planned        bool         // a plan can tell its requests, one by one
+	later          []*PlanEvent // those that wait for it
 }
 
 // addClient makes a client that may do everything, where there are users, unless somebody takes that away.
@@ -52,7 +53,8 @@ func (r *Run) addClient() *client {
 func (r *Run) addNobody() *client {
 	id := len(r.clients)
 	s := r.world.Stream("client " + strconv.Itoa(id))
-	c := &client{connection: connection{run: r, id: id, chance: s, part: r.adding}, op: -1, door: r.doorOf(id)}
+	c := &client{connection: connection{run: r, id: id, chance: s, part: r.adding}, op: -1}
+	c.requiresLeader = r.world.Stream("asks for a leader " + strconv.Itoa(id)).Permille(250)
 	c.make = workload.New(r.setup.Mix, r.world.Stream("requests "+strconv.Itoa(id)))
 	c.make.NameValues(strconv.Itoa(id) + ".")
 	c.move()
@@ -119,26 +121,7 @@ func (c *client) ask(msg proto.Message, group string) *errand {
 		Request: requestOf(msg), Outcome: linearizability.Unknown, Member: uint64(s.peer.ID)})
 	r.groups = append(r.groups, group)
 	r.story.sayOf(ofClients, "op %d: client %d asks %s: %v", op, c.id, s.name, told{requestOf(msg)})
-	var e *errand
-	e = c.errand(r.setup.Patience, func(m *node.Member, answered func(any)) func() {
-		d := c.door.of(m, shown)
-		d.who.Patience = c.waits
-		bound := m.Status().Format >= format.Departures // before that, a copy may come to any leader
-		done := d.guard(c, op, msg, m, func(a answer) {
-			r.figures.said(s, a.response, a.index, 0)
-			if a.logged && bound {
-				r.checks.notAbandoned(op, a.index, e.goneAt)
-			}
-			answered(a)
-		})
-		d.who = r.posts.heard(d.who)
-		if stream, ok := msg.(workload.Streamed); ok {
-			c.readStream(e, m, d, stream, done)
-		} else {
-			do(m, d, msg, done)
-		}
-		return nil
-	}, func(p reply) {
+	e := c.errand(r.setup.Patience, func(e *errand) { c.begin(e, op, msg, shown) }, func(p reply) {
 		switch {
 		case p.got:
 			c.take(op, p.value.(answer), p.epoch)
@@ -153,14 +136,48 @@ func (c *client) ask(msg proto.Message, group string) *errand {
 		}
 	})
 	e.evenLate = true
-	e.said = &said{message: requestOf(msg), shown: shown, requiresLeader: c.door.who.RequiresLeader}
-	if _, streamed := msg.(workload.Streamed); streamed {
-		e.said.path = pb.KV_RangeStream_FullMethodName
-	}
+	e.said = &said{message: requestOf(msg), path: pathOf(msg), shown: shown, requiresLeader: c.requiresLeader}
 	if compaction, ok := msg.(*pb.CompactionRequest); ok {
 		e.forOthers = compaction.GetPhysical() // its answer waits for all that is to be removed, and for those who still read it
 	}
 	return e
+}
+
+// begin has the member serve the request op, in a turn.
+func (c *client) begin(e *errand, op int, msg proto.Message, shown proof) {
+	r, res := c.run, e.to.now
+	shown.arrives(r)
+	l := e.open(pathOf(msg), r.posts.heard(call.Caller{Token: shown.token, Address: c.address, RequiresLeader: c.requiresLeader}))
+	g, since := &guard{client: c, op: op, res: res}, r.figures.now(res)
+	since.term = 0
+	bound := res.member.Status().Format >= format.Departures // before that, a copy may come to any leader
+	var a answer
+	l.taken = func() { g.comes(msg) }
+	l.heard = func(need call.Need, got call.Result) {
+		// An alarm that is raised in place of the request is not the client's to give up.
+		own := need.Request.GetAlarm() == nil || is[*pb.AlarmRequest](msg)
+		if g.hears(got.Err); got.Applied.Index != 0 && bound && own {
+			r.checks.notAbandoned(op, got.Applied.Index, e.goneAt)
+		}
+	}
+	l.decided = func(o *call.Outcome, err error) {
+		a = r.answerOf(e.to, o, err, onlyReads(msg))
+		g.check(a)
+	}
+	l.made = func(m proto.Message) {
+		a.response = m
+		r.figures.said(e.to, m, a.index, since)
+	}
+	l.finished = func(err error) {
+		if a.err = err; err != nil {
+			a.response = nil
+		}
+		e.answer(a)
+	}
+	if stream, ok := msg.(workload.Streamed); ok {
+		c.readInChunks(e, stream, &a)
+	}
+	l.ask(requestOf(msg))
 }
 
 // take takes an answer from a life of a member.
@@ -257,7 +274,6 @@ type answer struct {
 	response proto.Message
 	err      error
 	certain  bool // with err: the request certainly had no effect
-	logged   bool // index is the entry that has applied it
 	nobody   bool // there was no member to take the request
 	index    uint64
 	position uint32
@@ -293,51 +309,6 @@ func hashOf(m proto.Message) uint64 {
 	return xxhash.Sum64(hashed)
 }
 
-// unpackedRange is call.Range and what a door does after it: it unpacks a large answer.
-var unpackedRange = func() call.Unary[*pb.RangeRequest, call.RangeAnswer] {
-	u := call.Range
-	u.Finish = func(r *pb.RangeRequest, o call.Outcome) (call.RangeAnswer, error) {
-		a, err := call.Range.Finish(r, o)
-		if err == nil {
-			err = a.Result.Unpack()
-		}
-		return a, err
-	}
-	return u
-}()
-
-// do has the member serve one request.
-func do(m *node.Member, d door, msg proto.Message, done func(answer)) {
-	switch r := msg.(type) {
-	case *pb.RangeRequest:
-		serve(m, d, &unpackedRange, r, func(a call.RangeAnswer) proto.Message { return a.Response() }, true, done)
-	case *pb.PutRequest:
-		serve(m, d, &call.Put, r, asItIs[*pb.PutResponse], false, done)
-	case *pb.DeleteRangeRequest:
-		serve(m, d, &call.DeleteRange, r, asItIs[*pb.DeleteRangeResponse], false, done)
-	case *pb.TxnRequest:
-		serve(m, d, &call.Txn, r, asItIs[*pb.TxnResponse], false, done)
-	case *pb.CompactionRequest:
-		serve(m, d, &call.Compact, r, asItIs[*pb.CompactionResponse], false, done)
-	case *pb.LeaseGrantRequest:
-		serve(m, d, &call.LeaseGrant, r, asItIs[*pb.LeaseGrantResponse], false, done)
-	case *pb.LeaseRevokeRequest:
-		serve(m, d, &call.LeaseRevoke, r, asItIs[*pb.LeaseRevokeResponse], false, done)
-	case *pb.AlarmRequest:
-		serve(m, d, &call.Alarm, r, asItIs[*pb.AlarmResponse], false, done)
-	case *pb.StatusRequest:
-		serve(m, d, &call.Status, r, asItIs[*pb.StatusResponse], true, done)
-	case *pb.HashRequest:
-		serve(m, d, &call.Hash, r, asItIs[*pb.HashResponse], true, done)
-	case *pb.HashKVRequest:
-		serve(m, d, &call.HashKV, r, asItIs[*pb.HashKVResponse], true, done)
-	case *pb.MemberListRequest:
-		serve(m, d, &call.MemberList, r, asItIs[*pb.MemberListResponse], true, done)
-	default:
-		doForUsers(m, d, msg, done)
-	}
-}
-
 // requestOf is a request as the history has it.
 func requestOf(m proto.Message) proto.Message {
 	if s, ok := m.(workload.Streamed); ok {
@@ -346,34 +317,30 @@ func requestOf(m proto.Message) proto.Message {
 	return m
 }
 
-func asItIs[R proto.Message](r R) proto.Message { return r }
-
-func serve[Req, Resp any](m *node.Member, d door, u *call.Unary[Req, Resp], r Req, message func(Resp) proto.Message, reads bool, done func(answer)) {
-	call.Do(d.gate, m, d.who, u, r, func(resp Resp, o *call.Outcome, err error) {
-		a := answer{err: err, logged: o.Applied.Index != 0, index: o.Applied.Index, position: o.Applied.Position}
-		if o.View != nil {
-			a.index, _ = o.View.Applied()
-			_, a.authRevision = o.View.Auth()
-			reads = true
-		}
-		if err == nil {
-			a.response = message(resp)
-		} else {
-			refused := o.Status.ID == 0 // by validation: there is no outcome at all
-			full := errors.Is(err, rpctypes.ErrGRPCNoSpace)
-			if full && o.Applied.Response != nil {
-				a.index, a.position = 0, 0 // what stands there is the alarm, in place of the request
-			}
-			if errors.Is(err, call.ErrMemory) {
-				a.index = 0 // it says nothing of the state
-			}
-			a.certain = reads || refused || full || o.Applied.Index != 0 || node.CertainlyNotApplied(err)
-			if d.run.isUnread(m, err) {
-				a.index, a.certain = 0, reads // what was to be written is written, and only the answer lacks a value
-			}
-		}
-		done(a)
-	})
+// answerOf is how a call has come through the gate. It lacks the response.
+func (r *Run) answerOf(s *seat, o *call.Outcome, err error, reads bool) answer {
+	a := answer{err: err, index: o.Applied.Index, position: o.Applied.Position}
+	if o.View != nil {
+		a.index, _ = o.View.Applied()
+		_, a.authRevision = o.View.Auth()
+		reads = true
+	}
+	if err == nil {
+		return a
+	}
+	refused := o.Status.ID == 0 // by validation: there is no outcome at all
+	full := errors.Is(err, rpctypes.ErrGRPCNoSpace)
+	if full && o.Applied.Response != nil {
+		a.index, a.position = 0, 0 // what stands there is the alarm, in place of the request
+	}
+	if errors.Is(err, call.ErrMemory) {
+		a.index = 0 // it says nothing of the state
+	}
+	a.certain = reads || refused || full || o.Applied.Index != 0 || node.CertainlyNotApplied(err)
+	if r.isUnread(s, err) {
+		a.index, a.certain = 0, reads // what was to be written is written, and only the answer lacks a value
+	}
+	return a
 }
 
 // headerOf returns a response's header.

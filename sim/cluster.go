@@ -8,7 +8,6 @@ import (
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/node/watch"
@@ -70,7 +69,7 @@ type resident struct {
 	leaders knownLeaders
 	// published is the life whose addresses the member has published; 0: none yet.
 	published int
-	gate      *call.Gate
+	carrier   *carrier
 	// encodings are what the streams of watches share.
 	encodings watch.Encodings
 	// applies is the entry that is being applied, and reads how often its disk had been read before.
@@ -139,7 +138,7 @@ func (s *seat) boot(mayDie bool) {
 	s.host.Begin()
 	s.lives++
 	s.hurts = s.hurtsNow()
-	res := &resident{seat: s, gate: s.run.newGate()}
+	res := &resident{seat: s}
 	cfg := s.config(s.run.setup.Node)
 	cfg.ID, cfg.Life, cfg.KnownFormat = s.peer.ID, s.runs.Uint64(), s.build.known
 	setup := &s.run.setup
@@ -195,7 +194,7 @@ func (s *seat) boot(mayDie bool) {
 		s.bootSoon()
 	default:
 		s.run.story.say("%s starts, life %d", s.name, s.lives)
-		s.now = res
+		s.now, res.carrier = res, newCarrier(res)
 		res.promised.Started(stored(res.member))
 		res.leaders.since = s.host.Clock().Now()
 		s.host.Attach(res)
@@ -271,8 +270,14 @@ func (r *resident) Gone(peer port.MemberID) {
 	r.member.Gone(peer)
 }
 
-// EndTurn implements world.Process.
+// EndTurn implements world.Process. Calls that the turn has woken may begin another one.
 func (r *resident) EndTurn() {
+	for r.endTurn(); r.carrier.runPrompt(); {
+		r.endTurn()
+	}
+}
+
+func (r *resident) endTurn() {
 	r.beforeTurnEnd()
 	r.member.EndTurn()
 	r.afterTurn()

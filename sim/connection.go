@@ -6,7 +6,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
@@ -22,8 +21,10 @@ type connection struct {
 	who    *identity
 	part   string     // of the run that has added it; empty: the run itself
 	told   *PlanEvent // the line of the plan for the call that comes next; nil: there is none
-	// waits is the patience of the call that comes into a member just now; nil: it has none.
-	waits node.Patience
+	// address is where members see it come from. quits is how many of a thousand of its calls it
+	// gives up at some step, in a rough run.
+	address string
+	quits   int
 }
 
 // move has the connection lead to another member, or to the same one again.
@@ -63,6 +64,7 @@ type reply struct {
 	refused bool   // there was no member to take the call, so it certainly had no effect
 	lost    bool   // the connection was lost, or the member has given the call up
 	epoch   uint32 // the life of the member that answered
+	entry   uint64 // of the log, that a visit was applied with; 0: none
 	stalled bool   // in a calm time: its disk had not finished a write of the log for an election timeout
 }
 
@@ -70,9 +72,8 @@ type reply struct {
 type errand struct {
 	conn *connection
 	to   *seat
-	// begin begins the call in a turn of the member. It calls answered once, in a turn, unless the member ends. The cancel that it
-	// returns, which may be nil, ends the call in a turn.
-	begin func(m *node.Member, answered func(value any)) (cancel func())
+	// begin begins the call in a turn of the member. answer follows, unless the member ends.
+	begin func(*errand)
 	// over is told what came of the call, once. After that it is nil.
 	over func(reply)
 	// leaves, unless nil, sees the answer as it sets out.
@@ -82,6 +83,12 @@ type errand struct {
 	evenLate bool
 	// forOthers: the call waits for other clients, so it may take any time.
 	forOthers bool
+	// hasty: its client does not wait for long enough to be owed an answer.
+	hasty bool
+	// hears, unless nil, is given each message of the answer as it leaves the member.
+	hears func(proto.Message)
+	// cancelled, unless nil, is called as the member learns that the client has gone.
+	cancelled func()
 	asked     int64         // when the client's patience began
 	life      uint32        // of the member, at that time
 	since     replicas.Told // the least that the answer's header may say
@@ -94,8 +101,9 @@ type errand struct {
 	post     *post
 	patience time.Duration
 
-	cancel func() // once the call has begun
-	epoch  uint32 // the life of the member in which it began
+	link  *link  // once the call has begun
+	epoch uint32 // the life of the member in which it began
+	entry uint64 // of the log, that the call was applied with; 0: none
 	// goneAt is when the client's patience ended, after the call had begun; 0: it has not.
 	goneAt int64
 }
@@ -109,7 +117,7 @@ func (e *errand) Ended() error {
 }
 
 // errand makes a call ready that has yet to set out. The client's patience begins now.
-func (c *connection) errand(patience time.Duration, begin func(*node.Member, func(any)) func(), over func(reply)) *errand {
+func (c *connection) errand(patience time.Duration, begin func(*errand), over func(reply)) *errand {
 	e := &errand{conn: c, to: c.at, begin: begin, over: over, asked: c.run.now(), life: c.at.host.Epoch()}
 	e.since = c.run.checks.headers.Ask(uint64(c.at.peer.ID), uint64(e.life))
 	e.there, e.back = c.delay(), c.delay()
@@ -142,20 +150,52 @@ func (e *errand) arrive() {
 		e.refuse()
 		return
 	}
-	e.epoch, e.conn.waits = e.to.host.Epoch(), e
-	defer func() { e.conn.waits = nil }()
-	e.cancel = e.begin(e.to.now.member, func(value any) {
-		if err, failed := value.(error); failed {
-			e.conn.run.isUnread(e.to.now.member, err)
-		}
-		p := reply{value: value, got: true, epoch: e.epoch, stalled: e.conn.run.calm.on && e.to.now.member.Status().Stalled}
-		switch {
-		case e.post != nil:
-			e.post.answer(p)
-		case !e.lostBack:
-			e.comesBack(p)
-		}
-	})
+	e.epoch = e.to.host.Epoch()
+	e.begin(e)
+}
+
+// open makes the call at its member, in a turn.
+func (e *errand) open(path string, who call.Caller) *link {
+	l := e.conn.link(e.to.now, path, who)
+	e.link, l.patience, l.quit = l, e, e.giveUp
+	l.wanted = func() bool { return e.over != nil }
+	if e.post != nil && e.post.parts != nil {
+		e.post.parts.serve(l)
+	}
+	return l
+}
+
+// part takes one message of the answer to the client, in a turn.
+func (e *errand) part(m proto.Message) {
+	if e.post != nil && e.post.parts != nil {
+		e.post.parts.answer(m, func() {})
+	}
+	if e.hears != nil {
+		e.hears(m)
+	}
+}
+
+// answer takes what came of the call to the client, in a turn.
+func (e *errand) answer(value any) {
+	r, m := e.conn.run, e.to.now.member
+	if err, failed := value.(error); failed {
+		r.isUnread(e.to, err)
+	}
+	p := reply{value: value, got: true, epoch: e.epoch, entry: e.entry, stalled: r.calm.on && m.Status().Stalled}
+	switch {
+	case e.post != nil:
+		e.post.answer(p)
+	case !e.lostBack:
+		e.comesBack(p)
+	}
+}
+
+// cancel tells the call that its client has gone, in a turn.
+func (e *errand) cancel() {
+	if e.link != nil && !e.link.over && e.cancelled != nil {
+		e.cancelled()
+	}
+	e.link.leave()
 }
 
 // refuse tells the client that there is no member.
@@ -181,7 +221,7 @@ func (e *errand) giveUp() {
 	}
 	if e.over != nil && e.post != nil {
 		e.post.giveUp()
-	} else if e.over != nil && e.cancel != nil && e.to.host.Up() && e.to.host.Epoch() == e.epoch {
+	} else if e.over != nil && e.link != nil && !e.link.over && e.link.of.lives() {
 		e.to.host.Do(0, world.Request, e.cancel)
 	}
 	e.end(reply{})
@@ -195,55 +235,6 @@ func (e *errand) end(p reply) {
 	}
 }
 
-// visit makes a call that is not in the history of requests: a renewal of a lease, or one of the
-// lock or election service. begin hands on what the member answers, and its hash. r is the request,
-// for runs in which calls go as bytes; nil: this one does not.
-func (c *connection) visit(patience time.Duration, r proto.Message, begin func(m *node.Member, done func(value any, hash uint64)) (cancel func()), over func(reply)) {
-	e := c.visitor(patience, begin, over).says(r)
-	e.planned(r)
-	e.setOut()
-}
-
-// says has the call go as bytes, in runs where calls do.
-func (e *errand) says(r proto.Message) *errand {
-	if e.conn.run.posts != nil && r != nil {
-		e.said = &said{message: r, shown: e.conn.who.show()}
-	}
-	return e
-}
-
-// unary is visit for a call of one request and one answer.
-func unary[Req, Resp proto.Message](c *connection, patience time.Duration, u *call.Unary[Req, Resp], r Req, over func(reply)) {
-	c.visit(patience, r, func(m *node.Member, done func(any, uint64)) func() {
-		in := c.enter(m, r)
-		call.Do(in.gate, m, in.who, u, r, func(resp Resp, _ *call.Outcome, err error) {
-			in.over(err)
-			answered(done, resp, err)
-		})
-		return nil
-	}, over)
-}
-
-// await is visit for a call that waits for other clients.
-func (c *connection) await(patience time.Duration, r proto.Message, begin func(m *node.Member, done func(value any, hash uint64)) (cancel func()), over func(reply)) {
-	e := c.visitor(patience, begin, over).says(r)
-	e.forOthers = true
-	e.planned(r)
-	e.setOut()
-}
-
-func (c *connection) visitor(patience time.Duration, begin func(m *node.Member, done func(value any, hash uint64)) (cancel func()), over func(reply)) *errand {
-	to := c.at
-	return c.errand(patience, func(m *node.Member, answered func(any)) func() {
-		since := max(m.Status().Term, 1) // a member that has just joined knows of no term, and said takes 0 for now
-		return begin(m, func(value any, hash uint64) {
-			c.run.world.Note(world.Judged, uint64(to.peer.ID), uint64(c.id), hash)
-			c.run.figures.said(to, value, 0, since)
-			answered(value)
-		})
-	}, over)
-}
-
 // stream is a connection that stays open, to a member in one life of it. What goes one way keeps its order.
 type stream struct {
 	conn     *connection
@@ -253,18 +244,21 @@ type stream struct {
 	answered time.Duration // when the last answer arrives at the client
 	inFlight int           // requests and answers on their way
 	bytes    *byteStream   // the stream as bytes; nil: it goes as it is
+	// open makes the call at the member, as the first request comes there. link is nil until then.
+	open func() *link
+	link *link
+	// left: the client has hung up. cut: it knows that the member has ended the stream.
+	left, cut bool
 }
 
 // openStream opens a stream to the connection's member, which must be there.
 func (c *connection) openStream() *stream { return &stream{conn: c, to: c.at, res: c.at.now} }
 
-// asBytes has the stream go as bytes, in runs where calls do, to a method of the API. room is
-// called in a turn when answers need wait no longer, and left when the member knows that nobody is
-// there any more.
-func (s *stream) asBytes(path string, shown proof, room, left func()) {
+// asBytes has the stream go as bytes, in runs where calls do, to a method of the API.
+func (s *stream) asBytes(path string, shown proof) {
 	if posts := s.conn.run.posts; posts != nil {
 		s.bytes = posts.open(s.conn, s.to, &said{path: path, shown: shown})
-		s.bytes.res, s.bytes.room, s.bytes.left = s.res, room, left
+		s.bytes.res = s.res
 	}
 }
 
@@ -272,33 +266,35 @@ func (s *stream) asBytes(path string, shown proof, room, left func()) {
 func (s *stream) lives() bool { return s.to.now == s.res }
 
 // stands says whether it does, and the client has not lost the stream.
-func (s *stream) stands() bool { return s.lives() && (s.bytes == nil || !s.bytes.gone) }
+func (s *stream) stands() bool { return s.lives() && !s.cut && (s.bytes == nil || !s.bytes.gone) }
 
-// full says whether answers wait for the client's windows.
-func (s *stream) full() bool { return s.bytes != nil && s.bytes.full }
-
-// ask takes a request to the member: arrive is called in a turn, if the member still lives then.
-func (s *stream) ask(r proto.Message, arrive func()) {
+// ask takes a request to the member, if that still lives then.
+func (s *stream) ask(r proto.Message) {
 	if s.bytes != nil {
 		s.inFlight++
 		s.bytes.say(r, func() {
 			s.inFlight--
-			arrive()
+			s.arrive(r)
 		})
 		return
 	}
 	s.asked = s.after(s.asked, s.conn.delay())
-	s.turn(s.asked, arrive)
+	s.turn(s.asked, func() { s.arrive(r) })
 }
 
-// begin is ask for a stream whose client sends one request. Where it goes as it is, the member has
-// that at once.
-func (s *stream) begin(r proto.Message, arrive func()) {
-	if s.bytes != nil {
-		s.ask(r, arrive)
+// arrive hands a request to the stream's call, in a turn.
+func (s *stream) arrive(r proto.Message) {
+	if s.left {
 		return
 	}
-	s.turn(s.conn.run.world.Now(), arrive)
+	if s.link == nil {
+		s.link = s.open()
+		s.link.wanted = func() bool { return !s.left && s.stands() }
+		if s.bytes != nil {
+			s.bytes.serve(s.link)
+		}
+	}
+	s.link.take(r)
 }
 
 // finish has the member end the stream, and tells the client.
@@ -307,18 +303,25 @@ func (s *stream) finish(err error, arrive func()) {
 		s.bytes.finish(err, arrive)
 		return
 	}
-	s.answer(nil, arrive)
+	s.answer(nil, func() {
+		s.cut = true
+		arrive()
+	})
 }
 
-// hangUp ends the stream from the client's side. end is called in a turn of the member, if it is
-// not nil. A stream that goes as bytes knows by itself what follows.
-func (s *stream) hangUp(end func()) {
-	switch {
+// hangUp ends the stream from the client's side. The member learns of it in a turn.
+func (s *stream) hangUp() {
+	switch s.left = true; {
 	case s.bytes != nil:
 		s.bytes.hangUp()
-	case s.lives() && end != nil:
-		s.to.host.Do(0, world.Request, end)
+	case s.lives():
+		s.to.host.Do(0, world.Request, s.link.leave)
 	}
+}
+
+// settled says whether the stream stands, and nothing is on its way.
+func (s *stream) settled() bool {
+	return s.stands() && s.inFlight == 0 && (s.link == nil || s.link.idle())
 }
 
 // turn has fn called in a turn of the member at a time, if it still lives then.

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
@@ -74,7 +74,7 @@ func (c *crowd) rest() {
 	})
 }
 
-// renewAll renews all leases, in one turn of a member.
+// renewAll renews all leases, all at once on one stream.
 func (c *crowd) renewAll() {
 	held, asked := c.held, c.run.now()
 	answers, at := make([]*pb.LeaseKeepAliveResponse, len(held)), make([]int, len(held))
@@ -82,21 +82,19 @@ func (c *crowd) renewAll() {
 		at[i] = len(rec.Renewals)
 		rec.Renewals = append(rec.Renewals, leases.Answer{Act: leases.Act{Asked: asked, Until: asked + int64(unknownFor), Outcome: linearizability.Unknown}})
 	}
-	c.calls.visit(c.calls.chance.Duration(500*time.Millisecond, 4*time.Second), nil, func(m *node.Member, done func(any, uint64)) func() {
-		left := len(held)
+	c.calls.errand(c.calls.chance.Duration(500*time.Millisecond, 4*time.Second), func(e *errand) {
+		shown := c.run.posts.shown(c.calls.who) // once for the stream
+		k := newKeepAlive(e.open(keepAlivePath, call.Caller{Token: shown.token}), func(error) { e.answer(answers) })
+		requests := make([]proto.Message, len(held))
 		for i, rec := range held {
-			r := &pb.LeaseKeepAliveRequest{ID: rec.ID}
-			in := c.calls.enter(m, r)
-			c.run.renewing.Do(in.gate, m, in.who, &call.LeaseKeepAlive, r, func(resp *pb.LeaseKeepAliveResponse, _ *call.Outcome, err error) {
-				if in.over(err); err == nil {
-					answers[i] = resp
-				}
-				if left--; left == 0 {
-					done(answers, uint64(len(held)))
-				}
+			requests[i] = &pb.LeaseKeepAliveRequest{ID: rec.ID}
+			in := c.calls.enterWith(shown, e.to.now, requests[i])
+			k.owed = append(k.owed, func(m proto.Message, err error) {
+				in.over(err)
+				answers[i], _ = m.(*pb.LeaseKeepAliveResponse)
 			})
 		}
-		return nil
+		k.ask(requests...)
 	}, func(p reply) {
 		c.held = nil
 		for i, rec := range held {
@@ -112,5 +110,5 @@ func (c *crowd) renewAll() {
 			c.calls.move()
 		}
 		c.gather()
-	})
+	}).setOut()
 }

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -64,7 +63,7 @@ func (d *downgrader) request() *pb.DowngradeRequest {
 }
 
 func (d *downgrader) ask(r *pb.DowngradeRequest, then func()) {
-	unary(d.connection, 3*time.Second, &call.Downgrade, r, func(p reply) {
+	d.connection.visit(3*time.Second, r, func(p reply) {
 		d.hear(r, p)
 		then()
 	})

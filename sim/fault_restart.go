@@ -17,6 +17,7 @@ func (r *Run) restarts(f *strike) bool {
 					return
 				}
 				r.story.say("%s has stopped", s.name)
+				res.carrier.close()
 				s.now, s.stopping = nil, false
 				s.host.Leave()
 				r.posts.leave(res, s.bootSoon)

@@ -36,9 +36,3 @@ func (r *Run) shortages(f *strike) bool {
 func (r *Run) watchMemory(*fault) { r.gate.Memory = &r.memory }
 
 func (r *Run) endShortage() { r.memory.short = false }
-
-// refusesWatches says whether a member refuses a new stream of watches for want of memory.
-func (s *seat) refusesWatches() bool {
-	_, err := s.now.gate.Open(call.Caller{}, s.now.member, &call.WatchStream)
-	return err == call.ErrMemory
-}

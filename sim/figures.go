@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -16,9 +17,21 @@ type figures struct {
 
 const promiseFigures = "a member tells the truth about itself"
 
-// said sees an answer as a member gives it, in a turn. index is the last entry applied in the state that the answer was made from; 0: nobody says. since is the
-// member's term when the call began, for a call that takes several steps: its header may be of any of them. 0: the header is of now.
-func (f *figures) said(s *seat, value any, index, since uint64) {
+// outset is how a member was as a call began.
+type outset struct {
+	// term is for a call that takes several steps: its header may be of any of them. 0: the header
+	// is of the moment of the answer.
+	term      uint64
+	published int // see resident
+}
+
+func (f *figures) now(res *resident) outset {
+	return outset{max(res.member.Status().Term, 1), res.published} // who has just joined knows of no term
+}
+
+// said sees an answer as a member gives it, in a turn. index is the last entry applied in the state
+// that the answer was made from; 0: nobody says.
+func (f *figures) said(s *seat, value any, index uint64, since outset) {
 	m, ok := value.(proto.Message)
 	if !ok || s.now == nil {
 		return
@@ -27,9 +40,6 @@ func (f *figures) said(s *seat, value any, index, since uint64) {
 		f.run.fail(&Failure{Promise: promiseFigures, Story: fmt.Sprintf("%s answers %v: %s", s.name, told{m}, fmt.Sprintf(format, args...))})
 	}
 	h, term := headerOf(m), s.now.member.Status().Term
-	if since == 0 {
-		since = term
-	}
 	switch {
 	case h == nil:
 		return
@@ -37,14 +47,14 @@ func (f *figures) said(s *seat, value any, index, since uint64) {
 		wrong("its header names cluster %x, not %x", h.GetClusterId(), f.run.setup.Node.ClusterID)
 	case h.GetMemberId() != uint64(s.peer.ID):
 		wrong("its header names member %x, not %x", h.GetMemberId(), s.peer.ID)
-	case h.GetRaftTerm() < since || h.GetRaftTerm() > term:
+	case h.GetRaftTerm() < min(cmp.Or(since.term, term), term) || h.GetRaftTerm() > term:
 		wrong("its header has term %d, and it is in %d", h.GetRaftTerm(), term)
 	}
 	switch r := m.(type) {
 	case *pb.StatusResponse:
 		f.status(s, r, wrong)
 	case *pb.MemberListResponse:
-		f.members(s, r, index, wrong)
+		f.members(s, r, index, since.published, wrong)
 	case *pb.HashResponse:
 		if hash, known := f.run.checks.replicas.At(index); known && r.GetHash() != uint32(hash)^uint32(hash>>32) {
 			wrong("the hash of the state after entry %d is %x", index, hash)
@@ -75,7 +85,7 @@ func (f *figures) status(s *seat, r *pb.StatusResponse, wrong func(string, ...an
 }
 
 // members holds a list of all members to what is known of them. Its answer is at least as new as what the member has applied, also what it has published itself.
-func (f *figures) members(from *seat, r *pb.MemberListResponse, index uint64, wrong func(string, ...any)) {
+func (f *figures) members(from *seat, r *pb.MemberListResponse, index uint64, life int, wrong func(string, ...any)) {
 	now := f.run.checks.members.At(index)
 	if len(r.GetMembers()) != len(now.Voters)+len(now.Learners) {
 		wrong("after entry %d there are voters %x and learners %x", index, now.Voters, now.Learners)
@@ -98,7 +108,7 @@ func (f *figures) members(from *seat, r *pb.MemberListResponse, index uint64, wr
 		}) {
 			wrong("there is no member %v", m)
 		}
-		if life := from.now.published; life > 0 && m.GetID() == uint64(from.peer.ID) && !slices.Equal(m.GetClientURLs(), from.addresses(life)) {
+		if life > 0 && m.GetID() == uint64(from.peer.ID) && !slices.Equal(m.GetClientURLs(), from.addresses(life)) {
 			wrong("it has published %v, and was answered", from.addresses(life))
 		}
 	}

@@ -62,7 +62,6 @@ type flood struct {
 	over  bool
 	// waiting are the requests without an answer, and refused those for which there was no room.
 	waiting, refused int
-	calls            call.Calls[*pb.PutRequest, *pb.PutResponse]
 	// requests is how many requests an entry has, by its index; looked up, never ranged.
 	requests map[uint64]int
 }
@@ -131,15 +130,11 @@ func (r *Run) floods() {
 	for n := 0; r.failure == nil && n < 20; n++ {
 		// Where there is no such alarm, to end it changes nothing. But it goes through the log.
 		for _, action := range []pb.AlarmRequest_AlarmAction{pb.AlarmRequest_GET, pb.AlarmRequest_DEACTIVATE} {
-			f.asksBeside("an operator's request about alarms", within, func(m *node.Member, done func(error)) {
-				ask := &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_NOSPACE}
-				call.Do(r.gate, m, call.Caller{Address: "operator"}, &call.Alarm, ask, func(_ *pb.AlarmResponse, _ *call.Outcome, err error) { done(err) })
-			})
+			ask := &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_NOSPACE}
+			f.asksBeside("an operator's request about alarms", within, "operator", ask)
 		}
-		f.asksBeside("another client's put", within+2*floodWindow, func(m *node.Member, done func(error)) {
-			put := &pb.PutRequest{Key: append(floodKey[:len(floodKey):len(floodKey)], "beside"...)}
-			call.Do(r.gate, m, call.Caller{Address: "another"}, &call.Put, put, func(_ *pb.PutResponse, _ *call.Outcome, err error) { done(err) })
-		})
+		put := &pb.PutRequest{Key: append(bytes.Clone(floodKey), "beside"...)}
+		f.asksBeside("another client's put", within+2*floodWindow, "another", put)
 		r.advance(r.world.Now()+chance.Duration(0, floodLasts/10), nil)
 	}
 	if r.counts.Leaders != leaders {
@@ -159,13 +154,12 @@ func (f *flood) pour() {
 	if f.over || f.to.now == nil || f.run.failure != nil {
 		return
 	}
-	m := f.to.now.member
 	f.to.host.Do(0, world.Request, func() {
 		var puts [10]pb.PutRequest
 		for i := range puts {
 			puts[i].Key, puts[i].Value = append(bytes.Clone(floodKey), '0'+byte(i)), f.value
 		}
-		done := func(_ *pb.PutResponse, _ *call.Outcome, err error) {
+		done := func(err error) {
 			if f.waiting--; err != nil {
 				f.refused++
 			}
@@ -173,7 +167,7 @@ func (f *flood) pour() {
 		who := call.Caller{Address: "flood"}
 		for n := range f.room() - f.waiting + floodBeyond {
 			f.waiting++
-			f.calls.Do(f.run.gate, m, who, &call.Put, &puts[n%len(puts)], done)
+			f.to.now.serveHere(who, &puts[n%len(puts)], done)
 		}
 	})
 	f.run.world.After(20*time.Millisecond, world.Client, f.pour)
@@ -189,11 +183,11 @@ func (f *flood) room() int {
 }
 
 // asksBeside makes a request at the member that is flooded, which has to be answered within a time.
-func (f *flood) asksBeside(what string, within time.Duration, ask func(m *node.Member, done func(error))) {
+func (f *flood) asksBeside(what string, within time.Duration, address string, request proto.Message) {
 	r := f.run
 	asked, answered := r.world.Now(), false
 	f.to.host.Do(0, world.Request, func() {
-		ask(f.to.now.member, func(err error) {
+		f.to.now.serveHere(call.Caller{Address: address}, request, func(err error) {
 			if answered = true; err != nil {
 				f.breaks(what, fmt.Sprintf("was refused: %v", err))
 			}

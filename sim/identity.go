@@ -3,7 +3,6 @@ package sim
 import (
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -230,38 +229,32 @@ func (r *Run) newGate() *call.Gate {
 	return &g
 }
 
-// gateOf is the gate of a member that lives.
-func (r *Run) gateOf(m *node.Member) *call.Gate {
-	if r.setup.Users {
-		for _, s := range r.seats {
-			if s.now != nil && s.now.member == m {
-				return s.now.gate
-			}
-		}
-	}
-	return r.gate
-}
-
 // entrance is how a call that is not in the history comes into a member, in a turn.
 type entrance struct {
-	gate *call.Gate
-	who  call.Caller
-	// over notes what came of the call.
+	who call.Caller
+	// over notes what came of the call. The first word counts.
 	over func(err error)
 	call *access.Call // nil in a run without users
 }
 
 // enter takes a request to a member.
-func (c *connection) enter(m *node.Member, request proto.Message) entrance {
+func (c *connection) enter(at *resident, request proto.Message) entrance {
+	return c.enterWith(c.run.posts.shown(c.who), at, request)
+}
+
+func (c *connection) enterWith(p proof, at *resident, request proto.Message) entrance {
 	r := c.run
 	if c.who == nil {
-		return entrance{gate: r.gate, who: call.Caller{Patience: c.waits}, over: func(error) {}}
+		return entrance{who: call.Caller{Address: c.address}, over: func(error) {}}
 	}
-	p := r.posts.shown(c.who)
 	p.arrives(r)
-	rec := &access.Call{Client: c.id, By: p.by, Request: request, From: appliedBy(m)}
+	rec := &access.Call{Client: c.id, By: p.by, Request: request, From: appliedBy(at.member)}
 	r.accesses = append(r.accesses, rec)
-	return entrance{gate: r.gateOf(m), who: r.posts.heard(call.Caller{Token: p.token, Patience: c.waits}), call: rec, over: func(err error) { rec.At, rec.To, rec.Err = r.now(), appliedBy(m), err }}
+	return entrance{who: r.posts.heard(call.Caller{Token: p.token, Address: c.address}), call: rec, over: func(err error) {
+		if rec.At == 0 {
+			rec.At, rec.To, rec.Err = r.now(), appliedBy(at.member), err
+		}
+	}}
 }
 
 func appliedBy(m *node.Member) uint64 {
@@ -279,46 +272,4 @@ func ofIdentity(err error) bool {
 // isOne says whether an error is one of etcd's, with whatever code: the services for locks and elections have their own.
 func isOne(err error, of ...error) bool {
 	return err != nil && slices.ContainsFunc(of, func(one error) bool { return rpctypes.ErrorDesc(one) == rpctypes.ErrorDesc(err) })
-}
-
-// doForUsers is do for the requests of the Auth service.
-func doForUsers(m *node.Member, d door, msg proto.Message, done func(answer)) {
-	switch r := msg.(type) {
-	case *pb.AuthStatusRequest:
-		serve(m, d, &call.AuthStatus, r, asItIs[*pb.AuthStatusResponse], true, done)
-	case *pb.AuthenticateRequest:
-		serve(m, d, &call.Authenticate, r, asItIs[*pb.AuthenticateResponse], true, done)
-	case *pb.AuthUserGetRequest:
-		serve(m, d, &call.UserGet, r, asItIs[*pb.AuthUserGetResponse], true, done)
-	case *pb.AuthUserListRequest:
-		serve(m, d, &call.UserList, r, asItIs[*pb.AuthUserListResponse], true, done)
-	case *pb.AuthRoleGetRequest:
-		serve(m, d, &call.RoleGet, r, asItIs[*pb.AuthRoleGetResponse], true, done)
-	case *pb.AuthRoleListRequest:
-		serve(m, d, &call.RoleList, r, asItIs[*pb.AuthRoleListResponse], true, done)
-	case *pb.AuthEnableRequest:
-		serve(m, d, &call.AuthEnable, r, asItIs[*pb.AuthEnableResponse], false, done)
-	case *pb.AuthDisableRequest:
-		serve(m, d, &call.AuthDisable, r, asItIs[*pb.AuthDisableResponse], false, done)
-	case *pb.AuthUserAddRequest:
-		serve(m, d, &call.UserAdd, r, asItIs[*pb.AuthUserAddResponse], false, done)
-	case *pb.AuthUserDeleteRequest:
-		serve(m, d, &call.UserDelete, r, asItIs[*pb.AuthUserDeleteResponse], false, done)
-	case *pb.AuthUserChangePasswordRequest:
-		serve(m, d, &call.UserChangePassword, r, asItIs[*pb.AuthUserChangePasswordResponse], false, done)
-	case *pb.AuthUserGrantRoleRequest:
-		serve(m, d, &call.UserGrantRole, r, asItIs[*pb.AuthUserGrantRoleResponse], false, done)
-	case *pb.AuthUserRevokeRoleRequest:
-		serve(m, d, &call.UserRevokeRole, r, asItIs[*pb.AuthUserRevokeRoleResponse], false, done)
-	case *pb.AuthRoleAddRequest:
-		serve(m, d, &call.RoleAdd, r, asItIs[*pb.AuthRoleAddResponse], false, done)
-	case *pb.AuthRoleDeleteRequest:
-		serve(m, d, &call.RoleDelete, r, asItIs[*pb.AuthRoleDeleteResponse], false, done)
-	case *pb.AuthRoleGrantPermissionRequest:
-		serve(m, d, &call.RoleGrantPermission, r, asItIs[*pb.AuthRoleGrantPermissionResponse], false, done)
-	case *pb.AuthRoleRevokePermissionRequest:
-		serve(m, d, &call.RoleRevokePermission, r, asItIs[*pb.AuthRoleRevokePermissionResponse], false, done)
-	default:
-		panic(fmt.Sprintf("sim: a client can't ask for %T", msg))
-	}
 }

@@ -3,13 +3,12 @@ package sim
 import (
 	"time"
 
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability/access"
 	"github.com/detcd/detcd/linearizability/locks"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -18,7 +17,6 @@ type onlooker struct {
 	connection
 	stream *stream // nil in between
 	record *locks.ObserveRecord
-	cancel func() // once the member has the call; it is called in a turn
 	call   *access.Call
 	opened time.Duration
 }
@@ -43,62 +41,47 @@ func (o *onlooker) open() {
 	r, s := o.run, o.openStream()
 	rec := &locks.ObserveRecord{Client: o.id, Name: electionName, Call: r.stamp(), Live: true}
 	r.observed = append(r.observed, rec)
-	o.stream, o.record, o.cancel, o.opened = s, rec, nil, r.world.Now()
+	o.stream, o.record, o.opened = s, rec, r.world.Now()
 	r.story.sayOf(ofClients, "observer %d asks %s", o.id, s.to.name)
-	answer := func(resp proto.Message, arrive func()) {
-		if o.stream != s {
-			return
-		}
-		s.answer(resp, func() {
-			if o.stream == s {
-				arrive()
-			}
-		})
-	}
 	q := &v3electionpb.LeaderRequest{Name: rec.Name}
-	var cancel func()
 	if r.posts != nil {
-		s.asBytes(v3electionpb.Election_Observe_FullMethodName, o.who.show(), nil, func() { cancel() })
+		s.asBytes(serve.Observe.Path, o.who.show())
 	}
-	s.begin(q, func() {
-		in := o.enter(s.res.member, q)
-		if in.call != nil && o.stream == s {
+	s.open = func() *link {
+		in := o.enter(s.res, q)
+		if in.call != nil {
 			o.call, in.call.Stands = in.call, true
 		}
-		over := false
-		ended := func(err error) {
-			if over {
-				return
-			}
-			over = true
-			if in.over(err); o.stream != s {
-				return
-			}
-			s.finish(err, func() {
+		l := o.link(s.res, serve.Observe.Path, in.who)
+		l.quit = func() { o.ends(s, nil) }
+		l.sent = func(m proto.Message) {
+			resp := proto.CloneOf(m.(*v3electionpb.LeaderResponse))
+			s.answer(resp, func() {
 				if o.stream == s {
-					o.who.heard(err)
-					o.broken()
+					o.told(resp)
 				}
 			})
 		}
-		cancel = call.Observe(in.gate, s.res.member, in.who, q, func(l *call.Leading) {
-			resp, err := l.Response(s.res.member)
-			if err != nil {
-				ended(err) // the client hangs up then, which ends the call
-			}
-			if resp == nil || over {
-				return
-			}
-			kv := proto.CloneOf(resp.GetKv())
-			answer(resp, func() { o.told(resp, kv) })
-		}, ended)
-		o.cancel = cancel
-	})
+		l.finished = func(err error) {
+			in.over(err)
+			s.finish(err, func() { o.ends(s, err) })
+		}
+		return l
+	}
+	s.ask(q)
 	o.checkSoon(s)
 }
 
-func (o *onlooker) told(resp *v3electionpb.LeaderResponse, kv *mvccpb.KeyValue) {
-	r := o.run
+// ends gives a stream up, unless that was done.
+func (o *onlooker) ends(s *stream, err error) {
+	if o.stream == s {
+		o.who.heard(err)
+		o.broken()
+	}
+}
+
+func (o *onlooker) told(resp *v3electionpb.LeaderResponse) {
+	r, kv := o.run, resp.GetKv()
 	r.world.Note(world.Judged, uint64(o.stream.to.peer.ID), uint64(o.id), answer{response: resp}.hash())
 	o.record.Told = append(o.record.Told, locks.LeaderTold{Stamp: r.stamp(), KV: kv})
 	r.counts.Told++
@@ -120,7 +103,7 @@ func (o *onlooker) checkSoon(s *stream) {
 
 // broken ends the stream, and begins another.
 func (o *onlooker) broken() {
-	o.stream.hangUp(o.cancel)
+	o.stream.hangUp()
 	o.record.Live, o.stream = false, nil
 	if o.call != nil {
 		o.call.Stands, o.call = false, nil
@@ -132,5 +115,5 @@ func (o *onlooker) broken() {
 const onlookerSettles = 3 * time.Second
 
 func (o *onlooker) settled() bool {
-	return o.stream != nil && o.stream.stands() && o.stream.inFlight == 0 && o.run.world.Now() >= o.opened+onlookerSettles
+	return o.stream != nil && o.stream.settled() && o.run.world.Now() >= o.opened+onlookerSettles
 }

@@ -57,6 +57,7 @@ func allClients() []part {
 		{name: "archivist", do: (*Run).addArchivist},
 		{name: "rivals", do: (*Run).addRivals},
 		{name: "twins", do: (*Run).addTwins},
+		{name: "rowdies", do: (*Run).addRowdies},
 		{name: "slow readers", kind: looks, do: (*Run).addSlowReaders},
 		{name: turnoverPart, do: (*Run).beginTurnover},
 	}

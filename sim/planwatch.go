@@ -69,7 +69,7 @@ func (p *planCalls) watch(e *PlanEvent) {
 func (p *planCalls) openWatcher(e *PlanEvent) *planWatcher {
 	r := p.run
 	to, err := r.toldSeat(e)
-	if err != nil || to.now == nil || to.host.Paused() || !to.serves() || to.refusesWatches() {
+	if err != nil || to.now == nil || to.host.Paused() || !to.serves() {
 		return nil
 	}
 	name := e.value("who")

@@ -60,7 +60,7 @@ func (c *Setup) pickPosts() {
 // said is what a client says with a call.
 type said struct {
 	message        proto.Message
-	path           string // of a method that answers by several messages; empty: there is one
+	path           string // of its method
 	shown          proof
 	requiresLeader bool
 }
@@ -155,20 +155,14 @@ func (s *posts) take(e *errand) bool {
 	if s == nil || e.said == nil {
 		return false
 	}
-	method := methodsByRequest[e.said.message.ProtoReflect().Descriptor().FullName()]
-	if e.said.path != "" {
-		method = methodsByPath[e.said.path]
-	}
-	if method == nil {
-		return false
-	}
+	method := methodsByPath[e.said.path]
 	p := &post{errand: e, number: strconv.Itoa(len(s.sent)), method: method}
 	p.sent = encode(e.said.message)
 	e.post = p
 	s.sent = append(s.sent, p)
 	s.run.counts.Posts++
 	switch {
-	case e.said.path != "":
+	case inParts(method.Path):
 		p.askForParts()
 	case method.Single:
 		s.wireOf(e.conn, e.to).send(p)
@@ -176,6 +170,17 @@ func (s *posts) take(e *errand) bool {
 		s.renew(p)
 	}
 	return true
+}
+
+// askForParts sends a call that is answered by several messages.
+func (p *post) askForParts() {
+	b := p.conn.run.posts.open(p.conn, p.to, p.said)
+	p.parts, p.wire = b, b.wire
+	b.ended = func() { p.end(reply{lost: true}) }
+	b.say(p.said.message, p.arrive)
+	if p.lostThere {
+		p.wire.breakSoon()
+	}
 }
 
 func encode(m proto.Message) []byte {
@@ -261,7 +266,7 @@ func (p *post) answer(r reply) {
 	p.given, p.givenAt = &r, p.conn.run.world.Now()
 	switch {
 	case p.renewals != nil:
-		p.renewals.answerAll()
+		p.renewals.tell(p)
 	case p.parts != nil:
 		p.parts.finish(r.failure(), func() { p.end(r) })
 	case p.request != nil:
@@ -288,10 +293,9 @@ func (p *post) sendAnswer() {
 	p.wire.flush()
 }
 
-// abandoned is called in a turn when the member knows that nobody waits for the answer any more. What
-// waits for others ends then. All else goes on, and its answer is dropped.
+// abandoned is called in a turn when the member knows that nobody waits for the answer any more.
 func (p *post) abandoned() {
-	if p.cancel == nil || p.request == nil {
+	if p.request == nil {
 		return
 	}
 	request := p.request

@@ -6,12 +6,11 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/locks"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -31,13 +30,7 @@ func (s *session) awaitLock(rec *locks.Record, patience time.Duration, then func
 	r := s.run
 	s.tellAsk(rec)
 	q := &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID}
-	s.calls.await(patience, q, func(m *node.Member, done func(any, uint64)) func() {
-		in := s.calls.enter(m, q)
-		return s.toldCancel(rec, call.Lock(in.gate, m, in.who, q, func(resp *v3lockpb.LockResponse, err error) {
-			in.over(err)
-			answered(done, resp, err)
-		}))
-	}, func(p reply) {
+	s.waitInQueue(rec, patience, q, func(p reply) {
 		if resp, ok := p.value.(*v3lockpb.LockResponse); ok {
 			r.counts.Locked++
 			s.holds(rec, resp.GetKey())
@@ -54,13 +47,7 @@ func (s *session) awaitElection(rec *locks.Record, value []byte, patience time.D
 	own.Value = value
 	s.tellAsk(rec)
 	q := &v3electionpb.CampaignRequest{Name: rec.Name, Lease: rec.Lease.ID, Value: value}
-	s.calls.await(patience, q, func(m *node.Member, done func(any, uint64)) func() {
-		in := s.calls.enter(m, q)
-		return s.toldCancel(rec, call.Campaign(in.gate, m, in.who, q, func(resp *v3electionpb.CampaignResponse, err error) {
-			in.over(err)
-			answered(done, resp, err)
-		}))
-	}, func(p reply) {
+	s.waitInQueue(rec, patience, q, func(p reply) {
 		resp, ok := p.value.(*v3electionpb.CampaignResponse)
 		if !ok {
 			s.failed(rec, p, "election: not leader")
@@ -80,13 +67,16 @@ func (s *session) tellAsk(rec *locks.Record) {
 	s.say(rec.Lease, "asks %s for %s with lease %x", s.calls.at.name, rec.Name, rec.Lease.ID)
 }
 
-// toldCancel is the end of a call before its time, as a story tells it. The member has to give the place in the queue back then.
-func (s *session) toldCancel(rec *locks.Record, cancel func()) func() {
-	at := s.calls.at.name
-	return func() {
-		s.say(rec.Lease, "waits no more for %s, for which it asked at %s, and %s learns of that", rec.Name, linearizability.Clock(rec.Call), at)
-		cancel()
+// waitInQueue makes a call that waits for other clients. Where it ends before its time, the member has to
+// give the place in the queue back.
+func (s *session) waitInQueue(rec *locks.Record, patience time.Duration, q proto.Message, over func(reply)) {
+	e := s.calls.visitor(patience, q, over)
+	e.forOthers = true
+	e.cancelled = func() {
+		s.say(rec.Lease, "waits no more for %s, for which it asked at %s, and %s learns of that", rec.Name, linearizability.Clock(rec.Call), e.to.name)
 	}
+	e.planned(q)
+	e.setOut()
 }
 
 func (s *session) holds(rec *locks.Record, key []byte) {
@@ -108,14 +98,7 @@ func (s *session) failed(rec *locks.Record, p reply, gone string) {
 func (s *session) unlock(key []byte, then func(answered bool)) {
 	s.say(s.lease, "unlocks %s", key)
 	q := &v3lockpb.UnlockRequest{Key: key}
-	s.calls.visit(2*time.Second, q, func(m *node.Member, done func(any, uint64)) func() {
-		in := s.calls.enter(m, q)
-		call.Unlock(in.gate, m, in.who, q, func(resp *v3lockpb.UnlockResponse, err error) {
-			in.over(err)
-			answered(done, resp, err)
-		})
-		return nil
-	}, func(p reply) {
+	s.calls.visit(2*time.Second, q, func(p reply) {
 		if !s.refusedAsFull(p, func() { s.unlock(key, then) }) {
 			then(is[*v3lockpb.UnlockResponse](p.value))
 		}
@@ -143,14 +126,7 @@ func (s *session) proclaim(key *v3electionpb.LeaderKey, value []byte, then func(
 	rec.Key, rec.Revision, rec.Value = key.GetKey(), key.GetRev(), value
 	s.say(s.lease, "proclaims %s with %s of revision %d", rec.Value, rec.Key, rec.Revision)
 	q := &v3electionpb.ProclaimRequest{Leader: key, Value: value}
-	s.calls.visit(4*time.Second, q, func(m *node.Member, done func(any, uint64)) func() {
-		in := s.calls.enter(m, q)
-		call.Proclaim(in.gate, m, in.who, q, func(resp *v3electionpb.ProclaimResponse, err error) {
-			in.over(err)
-			answered(done, resp, err)
-		})
-		return nil
-	}, func(p reply) {
+	s.calls.visit(4*time.Second, q, func(p reply) {
 		refused := says(p.value, "election: not leader")
 		s.say(s.lease, "is answered to its proclamation of %s: %v", rec.Value, outcomeText(p))
 		switch {
@@ -169,14 +145,7 @@ func (s *session) resign(key *v3electionpb.LeaderKey, then func(answered bool)) 
 	rec.Key, rec.Revision = key.GetKey(), key.GetRev()
 	s.say(s.lease, "resigns %s of revision %d", rec.Key, rec.Revision)
 	q := &v3electionpb.ResignRequest{Leader: key}
-	s.calls.visit(4*time.Second, q, func(m *node.Member, done func(any, uint64)) func() {
-		in := s.calls.enter(m, q)
-		call.Resign(in.gate, m, in.who, q, func(resp *v3electionpb.ResignResponse, err error) {
-			in.over(err)
-			answered(done, resp, err)
-		})
-		return nil
-	}, func(p reply) {
+	s.calls.visit(4*time.Second, q, func(p reply) {
 		if is[*v3electionpb.ResignResponse](p.value) {
 			rec.Outcome, rec.Return = linearizability.Answered, s.run.stamp()
 		}

@@ -24,11 +24,15 @@ func (r *Run) remains() {
 			if s.now == nil || forgot[s] {
 				continue
 			}
-			now := s.now.member.Status()
-			if forgot[s] = now.PinnedViews == 0 && now.LeaseAnswers <= len(members); forgot[s] {
+			now, held := s.now.member.Status(), s.now.carrier.holds()
+			if forgot[s] = held == "" && now.PinnedViews == 0 && now.LeaseAnswers <= len(members); forgot[s] {
 				continue
 			}
-			if left++; r.world.Now() > end {
+			if left++; r.world.Now() > end && held != "" {
+				r.fail(&Failure{Promise: "when all is calm, nothing is held for a client that has gone", Story: s.name + " has " + held})
+				return
+			}
+			if r.world.Now() > end {
 				r.fail(&Failure{Promise: "nobody remembers what is over", Story: fmt.Sprintf("%s holds %d views, the oldest of entry %d (it has applied entry %d), and %d answers to questions about leases",
 					s.name, now.PinnedViews, now.OldestView, now.Applied, now.LeaseAnswers)})
 				return

@@ -1,15 +1,20 @@
 package sim
 
-import "slices"
+import (
+	"slices"
 
-// renewals are those of one client that go as bytes: over one stream, and answered in the order of the
-// requests, whichever is ready first.
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/call"
+)
+
+// renewals are those of one client that go as bytes: over one stream.
 type renewals struct {
 	*byteStream
 	conn  *connection
-	asked []*post // for which the client waits
-	queue []*post // that the member has begun, and not answered yet
-	ends  bool    // the client asks for no more
+	asked []*post    // for which the client waits
+	kept  *keepAlive // at the member; nil: no request has come
+	ends  bool       // the client asks for no more
 }
 
 // renew sends a renewal, over the stream that the client has for that, or a new one.
@@ -23,35 +28,35 @@ func (s *posts) renew(p *post) {
 	} else {
 		r = &renewals{byteStream: s.open(p.conn, p.to, &said{path: p.method.Path, shown: p.said.shown}), conn: p.conn}
 		r.ended = r.over
-		r.closed = r.answerAll
 		s.renewals = append(s.renewals, r)
 	}
 	p.wire, p.renewals = r.wire, r
 	p.evenLate = true // a member renews whatever has come
 	r.asked = append(r.asked, p)
-	r.say(p.said.message, func() {
-		r.queue = append(r.queue, p)
-		p.arrive()
-	})
+	r.say(p.said.message, p.arrive)
 	if p.lostThere {
 		r.wire.breakSoon()
 	}
 }
 
-// answerAll has the member answer all that is ready, in a turn. An error ends the stream.
-func (r *renewals) answerAll() {
-	for len(r.queue) > 0 && r.queue[0].given != nil {
-		p := r.queue[0]
-		r.queue = r.queue[1:]
-		m, err := p.given.said()
-		if err != nil {
-			r.finish(err, func() { r.came(p) })
-			return
-		}
-		r.answer(m, func() { r.came(p) })
+// renew hands a request to the stream's call, in a turn. The first one begins that.
+func (r *renewals) renew(at *resident, who call.Caller, request proto.Message, done func(proto.Message, error)) {
+	if r.kept == nil {
+		r.kept = newKeepAlive(r.conn.link(at, keepAlivePath, who), func(err error) { r.finish(err, func() {}) })
+		r.serve(r.kept.link)
+		r.link.wanted = func() bool { return !r.gone }
+		r.link.quit = r.quit
 	}
-	if r.whole && len(r.queue) == 0 {
-		r.finish(nil, func() {})
+	r.kept.owed = append(r.kept.owed, done)
+	r.kept.take(request)
+}
+
+// tell sends what the member says to a renewal, in a turn. An error ends the stream.
+func (r *renewals) tell(p *post) {
+	if m, err := p.given.said(); err != nil {
+		r.finish(err, func() { r.came(p) })
+	} else {
+		r.answer(m, func() { r.came(p) })
 	}
 }
 
@@ -79,7 +84,11 @@ func (r *renewals) over() {
 func (r *renewals) giveUp(p *post) {
 	r.asked = slices.DeleteFunc(r.asked, func(o *post) bool { return o == p })
 	if r.wire.chance.Permille(300) {
-		r.hangUp()
-		r.over()
+		r.quit()
 	}
+}
+
+func (r *renewals) quit() {
+	r.hangUp()
+	r.over()
 }

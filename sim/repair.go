@@ -64,16 +64,8 @@ func (p *repairer) ask() {
 	}
 	p.again = true
 	votes := !old.learns
-	p.visit(repairPatient, nil, func(m *node.Member, done func(any, uint64)) func() {
-		call.Replace(m, wish, func(err error) {
-			if err != nil {
-				done(err, uint64(len(err.Error())))
-				return
-			}
-			done(nil, 0)
-		})
-		return nil
-	}, func(a reply) {
+	replace := func(e *errand) { call.Replace(e.to.now.member, wish, func(err error) { e.answer(err) }) }
+	p.errand(repairPatient, replace, func(a reply) {
 		err, _ := a.value.(error)
 		r.story.say("%s asked %s to be replaced: answered %v, error %v", old.name, p.at.name, a.got, err)
 		switch {
@@ -92,7 +84,7 @@ func (p *repairer) ask() {
 		default:
 			r.world.After(repairPause, world.Fault, p.ask)
 		}
-	})
+	}).setOut()
 }
 
 // replaced holds the answer to its word: the old member belongs to the cluster no more, and there is a new one at its place, or was.

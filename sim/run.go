@@ -69,8 +69,6 @@ type Run struct {
 	gate      *call.Gate
 	succeeded bool   // another cluster lives by now: see lives
 	posts     *posts // the calls that go as bytes; nil: none do
-	// renewing are the renewals of leases, at all members: nothing here happens at once.
-	renewing call.Calls[*pb.LeaseKeepAliveRequest, *pb.LeaseKeepAliveResponse]
 
 	history linearizability.History
 	groups  []string          // of each operation in the history

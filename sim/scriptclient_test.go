@@ -13,8 +13,6 @@ import (
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/locks"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -269,10 +267,7 @@ func (c command) lock(name string) {
 		Return: linearizability.Never, Until: leases.Forever}
 	r.locks = append(r.locks, rec)
 	a.lock = &held{rec}
-	a.session.calls.visit(r.setup.Patience*6, nil, func(m *node.Member, done func(any, uint64)) func() {
-		return call.Lock(r.gate, m, call.Caller{}, &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID},
-			func(resp *v3lockpb.LockResponse, err error) { answered(done, resp, err) })
-	}, func(p reply) {
+	a.session.calls.visit(r.setup.Patience*6, &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID}, func(p reply) {
 		resp, ok := p.value.(*v3lockpb.LockResponse)
 		if !ok {
 			c.say("%s did not get the lock: %v", name, p.value)
@@ -286,10 +281,7 @@ func (c command) lock(name string) {
 func (c command) unlock(name string) {
 	a, r, over := c.actor(name), c.r, false
 	a.lock.rec.Until = r.now()
-	a.session.calls.visit(r.setup.Patience, nil, func(m *node.Member, done func(any, uint64)) func() {
-		call.Unlock(r.gate, m, call.Caller{}, &v3lockpb.UnlockRequest{Key: a.lock.rec.Key}, func(resp *v3lockpb.UnlockResponse, err error) { answered(done, resp, err) })
-		return nil
-	}, func(reply) { over = true })
+	a.session.calls.visit(r.setup.Patience, &v3lockpb.UnlockRequest{Key: a.lock.rec.Key}, func(reply) { over = true })
 	c.until("the lock is given up", func() bool { return over })
 	c.say("%s gives the lock up", name)
 }

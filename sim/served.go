@@ -20,6 +20,12 @@ type service struct {
 	cursors []watch.Cursor
 }
 
+// look notes how far the watches are now, and returns how far they were.
+func (s *service) look(w *watch.Stream) (before []watch.Cursor) {
+	before, s.cursors = s.cursors, w.Cursors()
+	return before
+}
+
 // search is what a member did for a watch at a time: it went through some revisions, and told the client of some events there.
 type search struct {
 	of          *watches.Record
@@ -107,12 +113,10 @@ func (s *watchStream) tellTold(resp *pb.WatchResponse) {
 }
 
 // tellHandled tells what the member made of a request of the stream's client.
-func (s *watchStream) tellHandled(r *pb.WatchRequest) {
+func (s *watchStream) tellHandled(before []watch.Cursor, r *pb.WatchRequest) {
 	if !s.w.run.story.telling {
 		return
 	}
-	before := s.served.cursors
-	s.served.cursors = s.watches.Cursors()
 	switch {
 	case r.GetCreateRequest() != nil:
 		rec := s.records[s.served.asked]
@@ -140,12 +144,10 @@ func (s *watchStream) tellHandled(r *pb.WatchRequest) {
 }
 
 // tellStep tells how far a step took each watch.
-func (s *watchStream) tellStep(out []watch.Response) {
+func (s *watchStream) tellStep(before []watch.Cursor, out []watch.Response) {
 	if !s.w.run.story.telling {
 		return
 	}
-	before := s.served.cursors
-	s.served.cursors = s.watches.Cursors()
 	for i := range before {
 		was, now := &before[i], cursorOf(s.served.cursors, before[i].Watch)
 		if now == nil || now.Next == was.Next {
@@ -153,8 +155,11 @@ func (s *watchStream) tellStep(out []watch.Response) {
 		}
 		g := &search{of: s.served.byID[was.Watch], first: was.Next, last: now.Next - 1}
 		for n := range out {
-			if out[n].WatchID == was.Watch {
-				g.told = append(g.told, out[n].Message(nil).GetEvents()...)
+			if out[n].WatchID != was.Watch {
+				continue
+			}
+			for part := range out[n].Messages() {
+				g.told = append(g.told, part.Message(nil).GetEvents()...)
 			}
 		}
 		if g.of == nil {

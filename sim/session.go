@@ -11,8 +11,6 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -125,14 +123,7 @@ func (s *session) renewOnce(rec *leases.Record, then func(act *leases.Answer)) {
 		Asked: asked, Until: asked + int64(unknownFor), Outcome: linearizability.Unknown}})
 	patience := s.calls.chance.Duration(300*time.Millisecond, 3*time.Second)
 	r := &pb.LeaseKeepAliveRequest{ID: rec.ID}
-	s.calls.visit(patience, r, func(m *node.Member, done func(any, uint64)) func() {
-		in := s.calls.enter(m, r)
-		s.run.renewing.Do(in.gate, m, in.who, &call.LeaseKeepAlive, r, func(resp *pb.LeaseKeepAliveResponse, _ *call.Outcome, err error) {
-			in.over(err)
-			answered(done, resp, err)
-		})
-		return nil
-	}, func(p reply) {
+	s.calls.visit(patience, r, func(p reply) {
 		v, _ := p.value.(*pb.LeaseKeepAliveResponse)
 		act := &rec.Renewals[at]
 		s.renewed(rec, act, p, v)
@@ -178,7 +169,7 @@ func (s *session) look() {
 // lookAt asks how much is left of a lease, and with keys also which keys it has.
 func (s *session) lookAt(rec *leases.Record, keys bool) {
 	asked, called := s.run.now(), s.run.stamp()
-	unary(s.calls, 4*time.Second, &call.LeaseTimeToLive, &pb.LeaseTimeToLiveRequest{ID: rec.ID, Keys: keys}, func(p reply) {
+	s.calls.visit(4*time.Second, &pb.LeaseTimeToLiveRequest{ID: rec.ID, Keys: keys}, func(p reply) {
 		v, ok := p.value.(*pb.LeaseTimeToLiveResponse)
 		if !ok {
 			return

@@ -75,6 +75,8 @@ type Setup struct {
 	Floods bool
 	// Posts is how clients' calls go as bytes.
 	Posts PostSetup
+	// Rough is how calls are carried, and how rough their clients are.
+	Rough RoughSetup
 	// Watches bounds the streams of watches.
 	Watches watchBounds
 	// Scaled tells the bounds that pickBounds has drawn, for the story.
@@ -117,6 +119,7 @@ func pickSetup(seed uint64) Setup {
 	c.pickLimits()
 	c.pickHistory()
 	c.pickMemory()
+	c.pickRough()
 	c.Watchers = s.Weighted([]int{2, 3, 2, 1})
 	c.Holders = s.Weighted([]int{3, 3, 2})
 	c.Lockers = []int{0, 2, 3, 4}[s.Weighted([]int{5, 2, 2, 1})]

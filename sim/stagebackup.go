@@ -7,36 +7,24 @@ import (
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/statemachine"
 )
 
-// wholeBackup is the body of a call whose answer is a backup in one piece.
-func (d door) wholeBackup(m *node.Member, done func(any, uint64)) (cancel func()) {
-	call.Do(d.gate, m, d.who, &call.OpenSnapshot, &pb.SnapshotRequest{}, func(s *call.Snapshot, _ *call.Outcome, err error) {
-		if whole := new(pb.SnapshotResponse); err == nil {
-			readBackup(m, s, whole, func(err error) { answered(done, whole, err) })
-		} else {
-			answered(done, whole, err)
-		}
-	})
-	return nil
-}
-
-// readBackup adds what is left of a backup to whole.
-func readBackup(m *node.Member, s *call.Snapshot, whole *pb.SnapshotResponse, done func(error)) {
-	for piece := s.Next(); piece != nil; piece = s.Next() {
-		whole.Blob, whole.Version = append(whole.Blob, piece.GetBlob()...), piece.GetVersion()
+// wholeBackup is a call whose answer is a backup in one piece.
+func wholeBackup(c *connection) *errand {
+	e := c.visitor(stageLasts, &pb.SnapshotRequest{}, func(reply) {})
+	var whole []byte
+	e.hears = func(m proto.Message) { // the last message is the answer
+		piece := m.(*pb.SnapshotResponse)
+		whole = append(whole, piece.Blob...)
+		piece.Blob = whole
 	}
-	if need, waits := s.Await(); waits {
-		m.AwaitValue(need.Value, func() { readBackup(m, s, whole, done) })
-		return
-	}
-	done(s.Err())
+	return e
 }
 
 // Restore gives a wiped member the data of a backup. The first one begins a new cluster, so all

@@ -11,8 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/film"
 )
 
@@ -103,63 +101,23 @@ func (s *Stage) lookAfter(e *errand) {
 
 // errand makes a call ready. Its class is "checked" if it is in the history.
 func (s *Stage) errand(conn connection, request proto.Message) (e *errand, class string) {
-	in := door{run: s.run, gate: s.run.gate, who: call.Caller{Address: fmt.Sprintf("10.0.0.%d", conn.id+1)}}
+	conn.address = fmt.Sprintf("10.0.0.%d", conn.id+1)
 	if q, queues := request.(interface {
 		GetName() []byte
 		GetLease() int64
 	}); queues {
 		s.jury.queued[fmt.Sprintf("%s/%x", q.GetName(), q.GetLease())] = true
 	}
-	if begin := in.beside(request); begin != nil {
-		return conn.visitor(stageLasts, begin, func(reply) {}), ""
-	}
-	c := &client{connection: conn, door: in, done: func(bool) {}}
-	return c.ask(request, ""), "checked"
-}
-
-// visitBody is what a call does at its member: see connection.visit.
-type visitBody = func(m *node.Member, done func(any, uint64)) (cancel func())
-
-// beside returns the body of a call that is not in the history; nil: it is.
-func (d door) beside(request proto.Message) visitBody {
-	switch r := request.(type) {
-	case *pb.LeaseKeepAliveRequest:
-		return unaryBody(d, &call.LeaseKeepAlive, r)
-	case *pb.LeaseTimeToLiveRequest:
-		return unaryBody(d, &call.LeaseTimeToLive, r)
-	case *pb.LeaseLeasesRequest:
-		return unaryBody(d, &call.LeaseLeases, r)
-	case *pb.MemberAddRequest:
-		return unaryBody(d, &call.MemberAdd, r)
-	case *pb.MemberPromoteRequest:
-		return unaryBody(d, &call.MemberPromote, r)
-	case *pb.MemberRemoveRequest:
-		return unaryBody(d, &call.MemberRemove, r)
-	case *pb.MoveLeaderRequest:
-		return unaryBody(d, &call.MoveLeader, r)
+	switch request.(type) {
 	case *pb.SnapshotRequest:
-		return d.wholeBackup
-	case *v3lockpb.LockRequest:
-		return waitingBody(d, call.Lock, r)
-	case *v3electionpb.CampaignRequest:
-		return waitingBody(d, call.Campaign, r)
+		return wholeBackup(&conn), ""
+	case *pb.LeaseKeepAliveRequest, *pb.LeaseTimeToLiveRequest, *pb.LeaseLeasesRequest,
+		*pb.MemberAddRequest, *pb.MemberPromoteRequest, *pb.MemberRemoveRequest, *pb.MoveLeaderRequest,
+		*v3lockpb.LockRequest, *v3electionpb.CampaignRequest:
+		return conn.visitor(stageLasts, request, func(reply) {}), ""
 	}
-	return nil
-}
-
-func unaryBody[Req, Resp proto.Message](d door, u *call.Unary[Req, Resp], r Req) visitBody {
-	return func(m *node.Member, done func(any, uint64)) func() {
-		call.Do(d.gate, m, d.who, u, r, func(resp Resp, _ *call.Outcome, err error) { answered(done, resp, err) })
-		return nil
-	}
-}
-
-func waitingBody[Req, Resp proto.Message](
-	d door, wait func(*call.Gate, call.Replica, call.Caller, Req, func(Resp, error)) func(), r Req,
-) visitBody {
-	return func(m *node.Member, done func(any, uint64)) func() {
-		return wait(d.gate, m, d.who, r, func(resp Resp, err error) { answered(done, resp, err) })
-	}
+	c := &client{connection: conn, done: func(bool) {}}
+	return c.ask(request, ""), "checked"
 }
 
 // outcomeOf is a reply of any kind as an answer.

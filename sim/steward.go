@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
@@ -104,15 +103,15 @@ func (s *steward) ask(request proto.Message) {
 	switch r := request.(type) {
 	case *pb.MemberAddRequest:
 		added := func(a *pb.MemberAddResponse) uint64 { return a.GetMember().GetID() }
-		change(s, &call.MemberAdd, r, added, !r.IsLearner, r.IsLearner)
+		change(s, r, added, !r.IsLearner, r.IsLearner)
 	case *pb.MemberPromoteRequest:
 		promoted := func(*pb.MemberPromoteResponse) uint64 { return r.ID }
-		change(s, &call.MemberPromote, r, promoted, true, false)
+		change(s, r, promoted, true, false)
 	case *pb.MemberRemoveRequest:
 		removed := func(*pb.MemberRemoveResponse) uint64 { return r.ID }
-		change(s, &call.MemberRemove, r, removed, false, false)
+		change(s, r, removed, false, false)
 	case *pb.MemberUpdateRequest:
-		change(s, &call.MemberUpdate, r, func(*pb.MemberUpdateResponse) uint64 { return 0 }, false, false)
+		change(s, r, func(*pb.MemberUpdateResponse) uint64 { return 0 }, false, false)
 	}
 }
 
@@ -133,22 +132,11 @@ func (s *steward) place() []string {
 
 // change asks for a change. Where it is acknowledged, who says which member it was about, and that one votes, learns, or belongs to the cluster no more. 0: it says nothing
 // of that.
-func change[Req, Resp any](s *steward, u *call.Unary[Req, Resp], r Req, who func(Resp) uint64, votes, learns bool) {
+func change[Resp any](s *steward, r proto.Message, who func(Resp) uint64, votes, learns bool) {
 	run := s.run
 	run.story.say("the steward asks %s: %T %v", s.at.name, r, r)
-	var index uint64
-	s.visit(run.setup.Node.RequestTimeout+time.Second, any(r).(proto.Message), func(m *node.Member, done func(any, uint64)) func() {
-		in := s.enter(m, any(r).(proto.Message))
-		call.Do(in.gate, m, in.who, u, r, func(resp Resp, o *call.Outcome, err error) {
-			in.over(err)
-			if index = o.Applied.Index; err != nil {
-				done(err, uint64(len(err.Error())))
-				return
-			}
-			done(resp, index)
-		})
-		return nil
-	}, func(p reply) {
+	s.visit(run.setup.Node.RequestTimeout+time.Second, r, func(p reply) {
+		index := p.entry
 		if resp, ok := p.value.(Resp); ok {
 			run.story.say("the steward is answered: %v, by entry %d", resp, index)
 			run.counts.Changes++
@@ -183,7 +171,7 @@ func (s *steward) moveLeader() {
 // wantsToLead asks the leader to make way for one member, and holds the answer to the truth.
 func (s *steward) wantsToLead(c *connection, to *seat, then func()) {
 	asked, life := s.run.now(), to.lives
-	unary(c, 5*time.Second, &call.MoveLeader, &pb.MoveLeaderRequest{TargetID: uint64(to.peer.ID)}, func(p reply) {
+	c.visit(5*time.Second, &pb.MoveLeaderRequest{TargetID: uint64(to.peer.ID)}, func(p reply) {
 		if _, done := p.value.(*pb.MoveLeaderResponse); done && to.lives == life && !to.led(asked) {
 			s.run.fail(&Failure{Promise: "what an administrator is told is so", Story: fmt.Sprintf("%s was to lead, it was said to be done, and it has not led since", to.name)})
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/workload"
 	"github.com/detcd/detcd/sim/world"
@@ -108,7 +107,7 @@ func (r *Run) leaseIDs() (ids []int64) {
 // list asks for all leases.
 func (s *stranger) list() {
 	r, called := s.run, s.run.stamp()
-	unary(s.calls, 4*time.Second, &call.LeaseLeases, &pb.LeaseLeasesRequest{}, func(p reply) {
+	s.calls.visit(4*time.Second, &pb.LeaseLeasesRequest{}, func(p reply) {
 		resp, ok := p.value.(*pb.LeaseLeasesResponse)
 		if !ok {
 			return

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
@@ -144,16 +145,12 @@ func (c *stretches) meet(s *seat) {
 		c.readers--
 		c.mayLack(s, "a reader is refused", err)
 	}
-	switch c.chance.Intn(3) {
-	case 0:
+	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: true}
+	if request := []proto.Message{all, &pb.SnapshotRequest{}, nil}[c.chance.Intn(3)]; request != nil {
 		c.readers++
-		all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: true}
-		call.Do(c.run.gate, m, call.Caller{}, &call.Range, all, func(_ call.RangeAnswer, _ *call.Outcome, err error) { done(err) })
-	case 1:
-		if backup, err := call.OpenSnapshot.Finish(&pb.SnapshotRequest{}, call.Outcome{View: v}); err == nil {
-			c.readers++
-			readBackup(m, backup, &pb.SnapshotResponse{}, done)
-		}
+		root := statemachine.Caller{User: rootUser}
+		_, root.AuthRevision = v.Auth()
+		s.now.serveHere(call.Caller{Caller: root}, request, done)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -37,7 +36,7 @@ func (t *tidier) act() {
 
 // tidy defragments the member that it is at.
 func (t *tidier) tidy(then func()) {
-	unary(t.connection, 3*time.Second, &call.Defragment, &pb.DefragmentRequest{}, func(p reply) {
+	t.connection.visit(3*time.Second, &pb.DefragmentRequest{}, func(p reply) {
 		if p.got {
 			t.run.counts.Tidied++
 		}

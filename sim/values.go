@@ -11,7 +11,6 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
@@ -142,12 +141,12 @@ func (r *Run) unreadValue() (lacks *seat, unread error) {
 }
 
 // isUnread says whether a member has answered that it can't read a value, and holds it to that.
-func (r *Run) isUnread(m *node.Member, err error) bool {
+func (r *Run) isUnread(s *seat, err error) bool {
 	var unread *statemachine.ValueError
 	if !errors.As(err, &unread) {
 		return false
 	}
-	if s := r.residentOf(m).seat; !s.spoilt {
+	if !s.spoilt {
 		r.fail(&Failure{Promise: "damage is real", Story: fmt.Sprintf("%s says that it can't read a value, and its disk gives back all that was written: %v", s.name, err)})
 	}
 	return true

@@ -62,7 +62,7 @@ func (w *watcher) openSoon() {
 		if w.chance.Permille(500) || w.at.absent || w.at.deserted() {
 			w.at = w.run.seats[w.chance.Intn(len(w.run.seats))]
 		}
-		if w.at.now == nil || w.at.host.Paused() || !w.at.serves() || w.at.deserted() || w.at.refusesWatches() {
+		if w.at.now == nil || w.at.host.Paused() || !w.at.serves() || w.at.deserted() {
 			w.openSoon()
 			return
 		}

@@ -3,26 +3,24 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability/watches"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
 )
 
-// watchStream is a client's stream of watches to one life of a member. It is the watch.Stream that the gRPC door serves; what the door's goroutines
-// do are events here.
+// watchStream is a client's stream of watches to one life of a member.
 type watchStream struct {
 	*stream
-	w       *watcher
-	watches *watch.Stream
-	closed  bool
+	w *watcher
 
 	records []*watches.Record
 	pending []*watches.Record // asked for and not yet created, in order
@@ -31,22 +29,18 @@ type watchStream struct {
 	account *watches.Stream
 	served  service
 
-	gate *call.Gate
-	who  call.Caller
-	show proof // what that is from
-	// held are requests that wait, in order, until the member knows what the client's token rests on.
-	catchesUp bool
-	held      []*pb.WatchRequest
+	show proof // what the client has shown
 	// judged is the last entry that the member had applied as it took each request for a watch that it has yet to answer.
 	judged []uint64
 
 	// begun is where the watcher's sources stood as the stream began, for a plan.
 	begun [2]uint64
 
-	singly    singly
-	packBytes int           // see watch.Options
-	rooms     [][]byte      // the memory of this step's events
-	stepping  bool          // a step is scheduled
+	options watch.Options
+	singly  singly
+	// applied is the last entry that the member had applied at the last step, which was at steppedAt.
+	applied   uint64
+	steppedAt time.Duration
 	turned    time.Duration // when the last attach or detach is carried out
 	slowUntil time.Duration
 }
@@ -55,40 +49,36 @@ func newWatchStream(w *watcher) *watchStream {
 	s := &watchStream{stream: w.openStream(), w: w, byID: make(map[int64]*watches.Record),
 		ended: make(map[*watches.Record]bool), account: &watches.Stream{}, served: service{byID: make(map[int64]*watches.Record)},
 		begun: [2]uint64{w.chance.State(), w.packs.State()}}
-	o := w.run.setup.Watches.options(w.chance, w.packs)
-	s.packBytes = cmp.Or(o.PackBytes, watch.PackBytesDefault)
-	s.singly.farBehind = cmp.Or(o.PackEvents, watch.PackEventsDefault)
-	o.Wake, o.Encodings, o.Room = s.wake, &s.res.encodings, s.room
-	o.Await = func(v *statemachine.ValueError, done func()) {
-		s.later(func() { s.res.member.AwaitValue(v, done) })
-	}
-	shown := w.who.show()
-	s.gate, s.who, s.show = s.res.gate, call.Caller{Token: shown.token}, shown
-	if w.who != nil {
-		o.May = s.gate.MayWatch(s.who)
-	}
-	if _, err := s.gate.Open(s.who, s.res.member, &call.WatchStream); err != nil {
-		panic("sim: the gate refuses a stream of watches, and nothing is wrong with it: " + err.Error())
-	}
-	s.watches = watch.NewStream(s, o)
-	s.asBytes(pb.Watch_Watch_FullMethodName, shown, s.wake, s.end)
-	s.notifySoon()
+	s.options = w.run.setup.Watches.options(w.chance, w.packs)
+	s.options.Encodings = &s.res.encodings
+	s.singly.farBehind = cmp.Or(s.options.PackEvents, watch.PackEventsDefault)
+	s.show, s.open = w.who.show(), s.begin
+	s.asBytes(serve.Watch.Path, s.show)
 	return s
 }
 
-// AcquireView implements watch.Port.
-func (s *watchStream) AcquireView() *statemachine.View { return s.res.member.AcquireView() }
-
-// Attach implements watch.Port: in a turn of its own, a little later.
-func (s *watchStream) Attach(i *watch.Interest, from int64) {
-	s.later(func() {
-		s.res.member.Watch().Attach(i, from)
-		v := s.res.member.AcquireView()
-		defer v.Release()
-		if v.CompactRevision() > from {
-			s.unsure()
+// begin makes the stream's call at the member, in a turn.
+func (s *watchStream) begin() *link {
+	l := s.w.link(s.res, serve.Watch.Path, call.Caller{Token: s.show.token})
+	l.watches, l.stalled, l.sent, l.finished = s, s.slowUntil, s.tell, s.end
+	if !s.w.follows {
+		l.quitsIn *= 4 // a stream takes many more steps than other calls
+		l.quit = func() {
+			if s.w.stream == s {
+				s.w.hangUp()
+			}
 		}
-	})
+	}
+	return l
+}
+
+// attached is called when the member has begun to look out for a range of keys.
+func (s *watchStream) attached(from int64) {
+	v := s.res.member.AcquireView()
+	defer v.Release()
+	if v.CompactRevision() > from {
+		s.unsure()
+	}
 }
 
 // unsure notes that the member can't know what the watches that it has now have missed.
@@ -98,14 +88,8 @@ func (s *watchStream) unsure() {
 	}
 }
 
-// Detach implements watch.Port.
-func (s *watchStream) Detach(i *watch.Interest) { s.later(func() { s.res.member.Watch().Detach(i) }) }
-
 // later has fn called in a turn that comes soon.
 func (s *watchStream) later(fn func()) {
-	if !s.lives() {
-		return
-	}
 	wait := s.w.chance.Duration(0, 2*time.Millisecond)
 	if s.w.chance.Permille(150) {
 		wait = s.w.chance.Duration(0, 100*time.Millisecond) // a member with much to do
@@ -114,162 +98,83 @@ func (s *watchStream) later(fn func()) {
 	s.turn(s.turned, fn)
 }
 
-// wake is called in turns of the member.
-func (s *watchStream) wake() {
-	if s.stepping || s.closed || !s.lives() || s.full() {
-		return
+// delay is how long the stream's call takes to run when it is woken.
+func (s *watchStream) delay() time.Duration { return s.w.chance.Duration(0, 3*time.Millisecond) }
+
+// handled sees the stream after it has taken a request.
+func (s *watchStream) handled(w *watch.Stream, r *pb.WatchRequest) {
+	if s.w.who != nil && r.GetCreateRequest() != nil {
+		s.show.arrives(s.w.run)
+		s.judged = append(s.judged, appliedBy(s.res.member))
 	}
-	s.stepping = true
-	wait := s.w.chance.Duration(0, 3*time.Millisecond)
-	if slow := s.slowUntil - s.w.run.world.Now(); slow > 0 && !s.w.run.healed {
-		wait += slow
-	}
-	s.to.host.Do(wait, world.Request, s.step)
+	s.tellHandled(s.served.look(w), r)
 }
 
-// step is what the door's sending goroutine does between two waits.
-func (s *watchStream) step() {
-	s.stepping = false
-	if s.closed {
-		return
-	}
-	if s.stepBy(s.watches.StepBriefly) && s.stepBy(s.watches.Step) {
-		s.wake()
-	}
-}
-
-// stepBy takes a step of one kind, and sends what it brings.
-func (s *watchStream) stepBy(step func() ([]watch.Response, bool)) (more bool) {
-	before := s.watches.Cursors()
-	out, more := step()
+// stepped sees what a step has brought.
+func (s *watchStream) stepped(w *watch.Stream, out []watch.Response, more bool) {
+	run, before := s.w.run, s.served.look(w)
 	if story := s.singly.check(before, out, more); story != "" {
-		s.w.run.fail(&Failure{Promise: "a live watch gets one response for each revision", Story: s.to.name + " " + story})
-	}
-	s.tell(out)
-	return more
-}
-
-// room makes the memory for a step's events.
-func (s *watchStream) room(bytes int) []byte {
-	b := make([]byte, 0, bytes)
-	s.rooms = append(s.rooms, b)
-	return b
-}
-
-// messages reads the events of large responses, as a door does while it sends them. All others
-// must be small.
-func (s *watchStream) messages(out []watch.Response) (all []watch.Response) {
-	defer s.watches.Unpin()
-	for i := range out {
-		if r := &out[i]; r.EventCount > 1 && len(r.Events) > s.packBytes {
-			s.w.run.fail(&Failure{Promise: "a watch takes no memory by the size of a revision", Story: fmt.Sprintf(
-				"%s has gathered %d bytes of events up to revision %d, and may gather %d", s.to.name, len(r.Events), r.Revision, s.packBytes)})
-		}
-		for part, err := range out[i].Messages() {
-			if err != nil { // no time passes here, so nothing is compacted or damaged
-				s.w.run.fail(&Failure{Promise: "a response that has begun is sent to its end", Story: fmt.Sprintf("%s: %v", s.to.name, err)})
-				break
-			}
-			all = append(all, part)
-		}
-	}
-	return all
-}
-
-// tell sends what a step has brought. After that a door uses the memory of its events for something
-// else, but for those that streams share.
-func (s *watchStream) tell(out []watch.Response) {
-	out = s.messages(out)
-	s.tellStep(out)
-	st, applied := s.res.member.Status(), uint64(0)
-	if s.w.who != nil && len(out) > 0 {
-		applied = appliedBy(s.res.member)
+		run.fail(&Failure{Promise: "a live watch gets one response for each revision", Story: s.to.name + " " + story})
 	}
 	for i := range out {
-		resp := out[i].Message(&pb.ResponseHeader{ClusterId: st.ClusterID, MemberId: uint64(st.ID), RaftTerm: st.Term})
-		from := applied
-		if resp.GetCreated() && len(s.judged) > 0 {
-			from, s.judged = s.judged[0], s.judged[1:]
-		}
-		s.answer(resp, func() {
-			if s.w.stream == s {
-				s.w.told(s, resp, from, applied)
-			}
-		})
-	}
-	for _, b := range s.rooms {
-		b = b[:cap(b)]
-		for i := range b {
-			b[i] = 0xff
+		if r, most := &out[i], cmp.Or(s.options.PackBytes, watch.PackBytesDefault); r.EventCount > 1 && len(r.Events) > most {
+			run.fail(&Failure{Promise: "a watch takes no memory by the size of a revision", Story: fmt.Sprintf(
+				"%s has gathered %d bytes of events up to revision %d, and may gather %d", s.to.name, len(r.Events), r.Revision, most)})
 		}
 	}
-	s.rooms = s.rooms[:0]
+	if s.steppedAt = run.world.Now(); s.w.who != nil && len(out) > 0 {
+		s.applied = appliedBy(s.res.member)
+	}
+	s.tellStep(before, out)
 }
 
-// send takes a request of the client's to the member. A request for progress waits for a linearizable read first, as in the door: its
-// answer then holds for all that was acknowledged before.
-func (s *watchStream) send(r *pb.WatchRequest) {
-	s.note(r)
-	s.ask(r, func() {
-		if s.closed {
-			return
+// message makes a response's message. The events of a large one are read as it is sent, by rest.
+func (s *watchStream) message(r *watch.Response) (_ proto.Message, rest func() (whole bool, err error)) {
+	st := s.res.member.Status()
+	m := r.Message(&pb.ResponseHeader{ClusterId: st.ClusterID, MemberId: uint64(st.ID), RaftTerm: st.Term})
+	if r.Large == nil {
+		return m, nil
+	}
+	left, next := r.Large.Pieces()
+	return m, func() (bool, error) {
+		piece, err := next()
+		if left -= len(piece); err == nil {
+			err = proto.UnmarshalOptions{Merge: true}.Unmarshal(piece, m)
 		}
-		if r.GetProgressRequest() == nil {
-			s.handle(r)
-			return
+		return left == 0 && err == nil, err
+	}
+}
+
+// tell takes a response to the client.
+func (s *watchStream) tell(m proto.Message) {
+	resp, from, applied := m.(*pb.WatchResponse), s.applied, s.applied
+	if resp.GetCreated() && len(s.judged) > 0 {
+		from, s.judged = s.judged[0], s.judged[1:]
+	}
+	s.answer(resp, func() {
+		if s.w.stream == s {
+			s.w.told(s, resp, from, applied)
 		}
-		s.res.member.Linearize(node.Rank{}, func(v *statemachine.View, err error) {
-			if err == nil {
-				v.Release()
-			}
-			s.handle(r)
-		})
 	})
 }
 
-// handle has the member see a request, in a turn. Like the door, it first has the member catch up with the client's token, if need be.
-func (s *watchStream) handle(r *pb.WatchRequest) {
-	switch {
-	case s.closed:
-	case s.catchesUp:
-		s.held = append(s.held, r)
-	case r.GetCreateRequest() != nil && s.behind():
-		s.catchesUp = true
-		s.res.member.Linearize(node.Rank{}, func(v *statemachine.View, err error) {
-			if err == nil {
-				v.Release()
-			}
-			held := s.held
-			s.catchesUp, s.held = false, nil
-			s.take(r)
-			for _, next := range held {
-				s.handle(next)
-			}
-		})
-	default:
-		s.take(r)
+// end is called as the member ends the stream. It needs a reason while the client is there.
+func (s *watchStream) end(err error) {
+	run, st := s.w.run, s.res.member.Status()
+	refused := s.steppedAt == 0 && (run.memory.short || st.Learner || st.Corrupt)
+	cut := s.steppedAt != 0 && (run.world.Now()-s.steppedAt >= largePinned || s.to.spoilt) &&
+		strings.Contains(status.Convert(err).Message(), "can't be sent to its end")
+	if !s.link.left && !refused && !cut {
+		run.fail(&Failure{Promise: "a stream of watches goes on, and a response that has begun is sent to its end",
+			Story: fmt.Sprintf("%s ends the stream of watcher %d: %v", s.to.name, s.w.id, err)})
 	}
+	s.finish(err, func() {})
 }
 
-// behind says whether the client's token is newer than what the member has applied.
-func (s *watchStream) behind() bool {
-	if s.who.Token == "" {
-		return false
-	}
-	_, behind := s.gate.Prove(s.who, s.res.member, false)
-	return behind
-}
-
-func (s *watchStream) take(r *pb.WatchRequest) {
-	if !s.closed {
-		if s.w.who != nil && r.GetCreateRequest() != nil {
-			s.show.arrives(s.w.run)
-			s.judged = append(s.judged, appliedBy(s.res.member))
-		}
-		s.watches.Handle(r)
-		s.tellHandled(r)
-		s.wake()
-	}
+// send takes a request of the client's to the member.
+func (s *watchStream) send(r *pb.WatchRequest) {
+	s.note(r)
+	s.ask(r)
 }
 
 // create asks for a watch.
@@ -303,35 +208,38 @@ func (s *watchStream) askProgress() {
 	s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
 }
 
-// notifySoon has the periodic progress notification come.
-func (s *watchStream) notifySoon() {
-	s.to.host.Do(s.w.chance.Duration(300*time.Millisecond, 6*time.Second), world.Request, func() {
-		if s.closed {
-			return
+// progressInterval draws the time to the next periodic notification of progress.
+func (s *watchStream) progressInterval() time.Duration {
+	d := s.w.chance.Duration(300*time.Millisecond, 6*time.Second)
+	s.to.host.Do(d, world.Request, func() {
+		if !s.link.over {
+			s.account.Due = append(s.account.Due, s.w.run.now())
 		}
-		s.account.Due = append(s.account.Due, s.w.run.now())
-		s.watches.NotifyProgress()
-		s.wake()
-		s.notifySoon()
 	})
+	return d
 }
 
 func (s *watchStream) slowFor(d time.Duration) {
-	s.slowUntil = s.w.run.world.Now() + d
+	if s.slowUntil = s.w.run.world.Now() + d; s.link != nil {
+		s.link.stallFor(d)
+	}
 	s.w.run.story.sayOf(ofClients, "watcher %d reads nothing for %v", s.w.id, d)
 }
 
 // close ends the stream. The member learns of it in a turn.
 func (s *watchStream) close() {
 	s.account.Left = s.w.run.now()
-	s.closed = s.closed || !s.lives() || s.bytes != nil && !s.bytes.came // what has not come yet comes in vain
-	s.hangUp(s.end)
+	s.hangUp()
 }
 
-// end ends the member's part, in a turn.
-func (s *watchStream) end() {
-	s.closed = true
-	s.watches.Close()
+// standing is the number of watches that the client was told to have begun, and not to have ended.
+func (s *watchStream) standing() (n int) {
+	for _, rec := range s.records {
+		if len(rec.Told) > 0 && !s.ended[rec] {
+			n++
+		}
+	}
+	return n
 }
 
 // live is the number of watches that stand.
@@ -368,5 +276,5 @@ func (s *watchStream) watchOf(resp *pb.WatchResponse) *watches.Record {
 
 // settled says whether the stream stands, and nothing is on its way.
 func (s *watchStream) settled() bool {
-	return s.stands() && !s.stepping && s.inFlight == 0 && len(s.pending) == 0
+	return s.stream.settled() && len(s.pending) == 0
 }

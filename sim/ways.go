@@ -8,7 +8,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
@@ -185,7 +184,7 @@ func (w *ways) announce(s *seat, urls []string, then func(ok bool)) {
 	w.run.story.say("%s is asked to announce that %s is at %v", w.operator.at.name, s.name, urls)
 	patience := w.run.setup.Node.RequestTimeout + time.Second
 	request := &pb.MemberUpdateRequest{ID: uint64(s.peer.ID), PeerURLs: urls}
-	unary(&w.operator, patience, &call.MemberUpdate, request, func(p reply) {
+	w.operator.visit(patience, request, func(p reply) {
 		_, ok := p.value.(*pb.MemberUpdateResponse)
 		if !ok {
 			w.run.story.say("the addresses of %s are not announced: %v", s.name, p.value)

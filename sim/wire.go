@@ -432,7 +432,8 @@ const (
 	firstRoom  = 1<<16 - 1 // of each connection, by the protocol
 )
 
-// rest waits until nobody waits for an answer. Then no connection has anything left of a call.
+// rest waits until nobody waits for an answer. Then no connection has anything left of a call,
+// and both sides agree on the windows to the byte.
 func (s *posts) rest() {
 	if s == nil {
 		return
@@ -459,6 +460,10 @@ func (s *posts) restless() string {
 		if len(w.calls) > waits || open > 0 || w.writing || w.server.Pending() > 0 || room < max(w.of.server.ConnWindow, firstRoom)/2 {
 			return fmt.Sprintf("a connection to %s: clients wait for %d answers, %d requests are open, %d bytes wait for the writer, and clients may send %d bytes",
 				w.to.name, len(w.calls)-waits, open, w.server.Pending(), room)
+		}
+		if in, held, out := w.server.Windows(); in != room || held != 0 || out != w.client.Left() {
+			return fmt.Sprintf("a connection to %s: it takes %d bytes, has not consumed %d, and may send %d. Its clients count %d, 0 and %d",
+				w.to.name, in, held, out, room, w.client.Left())
 		}
 	}
 	return ""

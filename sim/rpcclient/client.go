@@ -121,6 +121,9 @@ func (c *Client) Open() int { return len(c.open) }
 // Room is how much the server takes now, on all streams together.
 func (c *Client) Room() int { return c.room }
 
+// Left is how much the server may send now, on all streams together.
+func (c *Client) Left() int { return c.left }
+
 // Closes says that the server takes no more calls.
 func (c *Client) Closes() bool { return c.closes }
 

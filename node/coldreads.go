@@ -75,12 +75,13 @@ func (r *coldReads) find(rank Rank, request *pb.InternalRaftRequest, done func(*
 }
 
 // complete reads what an answer lacks. It is called before the entry's effect is published: the
-// view of before keeps the values, whatever is compacted meanwhile.
+// machine's view of before keeps the values, whatever is compacted meanwhile. Readers may still get
+// a view of another machine, in the turn that installs a snapshot.
 func (r *coldReads) complete(rank Rank, unread *statemachine.Unread, done func(error)) {
-	view := r.views.AcquireView()
-	read := func(*statemachine.View) error { return unread.Load() }
+	view := r.machine.Published()
+	view.Acquire() // the machine has it pinned, so this can't fail
 	r.wanted = true
-	r.window.add(r.now(), rank, &coldRead{read: read, view: view, patience: rank.Patience}, 0, func(_ struct{}, err error) {
+	r.window.add(r.now(), rank, &coldRead{read: unread.Load, view: view, patience: rank.Patience}, 0, func(_ struct{}, err error) {
 		if view.Release(); err == errNotRead {
 			err = rpctypes.ErrGRPCTimeout
 		}

@@ -3,10 +3,13 @@ package node
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
@@ -216,5 +219,60 @@ func TestColdReads_TimeOut(t *testing.T) {
 	}
 	if n := s.member.Status().PinnedViews; n != 0 || s.member.machine.Revision() != 4 {
 		t.Errorf("%d views are pinned, at revision %d", n, s.member.machine.Revision())
+	}
+}
+
+// A follower installs a snapshot, and applies a write of its own in the same turn. The answer has to
+// pin the new state, though readers still get the former one.
+func TestColdReads_AnAnswerInTheTurnOfAnInstall(t *testing.T) {
+	c := newCluster(t, 3, inFiles)
+	l, f := c.elect(1).raised(), c.seat(3)
+	c.run(time.Second)
+	f.cut = true
+	l.apply(putValue("cold", longValue))
+	for i := range 10 {
+		l.apply(putValue(fmt.Sprint("large", i), incompressible(i, 1000)))
+	}
+	l.outpace()
+	f.cut = false
+	c.until("a snapshot comes", f.member.transfers.receiver.Installing)
+	log := f.hang(&f.member.ports.WALLane)
+	f.turn(func() { f.member.writer.write(true) }) // a slow write: what follows shares the next
+	c.until("raft has taken it", f.member.writer.installing)
+	for _, s := range c.seats {
+		s.member.config.SnapshotEntries, s.member.config.CatchUpEntries, s.member.config.CatchUpBytes = 0, 1000, 1<<20
+	}
+	l = c.elect(2) // it does not wait for the install, and sends entries
+	reading := f.hang(&f.member.ports.ValueLane)
+	o := f.propose(takeCold())
+	c.run(300 * time.Millisecond)
+	l.apply(put("x", 0))
+	l.apply(compact(l.member.machine.Revision(), false))
+	c.run(300 * time.Millisecond)
+	log.release()
+	c.until("3 is level", level(l, f))
+	c.run(200 * time.Millisecond)
+	f.member.config.Limits.ValueMemory = 1 << 20 // the next value would take the slot
+	l.apply(putValue("secret", fmt.Sprintf("%0200s", "of another key")))
+	c.until("3 is level", level(l, f))
+	reading.release()
+	c.until("it is answered", o.come)
+	if r, _ := o.value.Response.(*pb.DeleteRangeResponse); len(r.GetPrevKvs()) != 1 || string(r.PrevKvs[0].Value) != longValue {
+		t.Errorf("the answer is %v, error %v", r, o.err)
+	}
+}
+
+// The write has taken effect. Its caller must not take it for refused, and make it again.
+func TestColdReads_ALostAnswerSaysThatTheWriteWasApplied(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Newest)
+	spoilCold(l)
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == kindValue }
+	o := l.propose(takeCold())
+	c.until("it is answered", o.come)
+	told := status.Convert(o.err)
+	if l.holds("cold") || told.Code() != codes.DataLoss || CertainlyNotApplied(o.err) ||
+		!strings.HasPrefix(told.Message(), "detcd: the write was applied at revision 3,") ||
+		!strings.Contains(told.Message(), `"cold"`) || strings.Contains(told.Message(), "another member") {
+		t.Errorf("the key is there: %v; the caller is told %v", l.holds("cold"), told)
 	}
 }

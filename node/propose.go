@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -353,16 +354,38 @@ func (p *proposals) answer(sequence, index uint64, results []statemachine.Result
 	})
 }
 
-// complete answers a request when the values of its answer are read. If they can't be, its caller is
-// told no more than after any other timeout.
+// complete answers a request when the values of its answer are read. If that takes too long, its
+// caller is told no more than after any other timeout.
 func (p *proposals) complete(w proposed, unread *statemachine.Unread, a Applied) {
 	rank := Rank{Client: w.line.client, Patience: w.ask.patience}
 	p.coldReads.complete(rank, unread, func(err error) {
+		if lost, is := err.(*statemachine.ValueError); is {
+			header := a.Response.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader()
+			err = &lostAnswer{header.GetRevision(), lost}
+		}
 		if err != nil {
 			a = Applied{}
 		}
 		w.done(a, err)
 	})
+}
+
+// lostAnswer is the error of a write that was applied, and whose answer has a value that is lost.
+type lostAnswer struct {
+	revision int64
+	value    *statemachine.ValueError
+}
+
+func (e *lostAnswer) Error() string {
+	return fmt.Sprintf("the write was applied at revision %d, do not repeat it; only its answer is lost: %v",
+		e.revision, e.value)
+}
+
+func (e *lostAnswer) Unwrap() error { return e.value }
+
+// GRPCStatus has a code after which no client makes a request again by itself.
+func (e *lostAnswer) GRPCStatus() *status.Status {
+	return status.New(codes.DataLoss, "detcd: "+e.Error())
 }
 
 var markAnswerInSnapshot = mark.Rare("a received snapshot holds a batch whose answer is waited for")

@@ -66,7 +66,7 @@ func (rd *reader) Txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnRe
 	if err := room(t.unread.bytes()); err != nil {
 		return nil, err
 	}
-	if err := t.unread.Load(); err != nil {
+	if err := t.unread.load(); err != nil {
 		return nil, err
 	}
 	resp.Header.Revision = rd.rev

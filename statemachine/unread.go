@@ -21,10 +21,17 @@ type unreadPart struct {
 	fill func(*RangeResult)
 }
 
-// Load completes the answer. It may wait for the disk, and any goroutine may call it. The view that
-// was the published one during Apply must be pinned. After its error, a ValueError, it may be called
-// again.
-func (u *Unread) Load() (err error) {
+// Load completes the answer. It may wait for the disk, and any goroutine may call it. pinned is the
+// view that was the machine's published one during Apply. After its error, a ValueError, it may be
+// called again.
+func (u *Unread) Load(pinned *View) error {
+	if slices.ContainsFunc(u.parts, func(p unreadPart) bool { return p.store != pinned.keys.store }) {
+		panic("statemachine: an answer is read while a view of another machine is pinned")
+	}
+	return u.load()
+}
+
+func (u *Unread) load() (err error) {
 	u.parts = slices.DeleteFunc(u.parts, func(p unreadPart) bool {
 		unread := p.load()
 		err = cmp.Or(err, unread)

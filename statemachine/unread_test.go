@@ -26,7 +26,7 @@ func TestUnread_ReadsEachValueOnce(t *testing.T) {
 	}
 	result, reads := g.answer(&pb.InternalRaftRequest{
 		DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), PrevKv: true}})
-	err := result.Unread.Load()
+	err := result.Unread.Load(g.m.Published())
 	if n := len(result.Response.(*pb.DeleteRangeResponse).GetPrevKvs()); err != nil || reads > 0 || n != coldValues || g.files.reads != n {
 		t.Errorf("%d values after %d reads, %d of them in the turn; error %v", n, g.files.reads, reads, err)
 	}

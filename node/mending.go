@@ -224,13 +224,18 @@ func (m *mending) observe(w *wanted, mended bool) {
 	}
 }
 
-// lost says whether no member can tell a value: each of the others has said so. A member that the
-// cluster has removed since will never tell. Who waits for that calls it at each tick, and so has
-// them asked again and again.
+// lost says whether no member can tell a value: each of the others has said so. Who waits for that
+// calls it at each tick, and so has them asked again and again.
 func (m *mending) lost(v *statemachine.ValueError) bool {
-	w := m.want(v, askTicks)
-	return w != nil && !slices.ContainsFunc(m.others(), func(id port.MemberID) bool {
-		return !slices.Contains(w.without, id) && !m.entries.removes(id, m.raft.BasicStatus().GetCommit())
+	return m.want(v, askTicks) != nil && len(m.silent(v)) == 0
+}
+
+// silent are the members that have not said yet whether they have a wanted value. One that the
+// cluster has removed since will never tell.
+func (m *mending) silent(v *statemachine.ValueError) []port.MemberID {
+	w := m.wanted[v.Revision]
+	return slices.DeleteFunc(m.others(), func(id port.MemberID) bool {
+		return w == nil || slices.Contains(w.without, id) || m.entries.removes(id, m.raft.BasicStatus().GetCommit())
 	})
 }
 

@@ -252,7 +252,7 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 	before := m.machine.Revision()
 	results, fresh := m.machine.Apply(index, term, e.Envelope, e.want)
 	if err := m.machine.Undecided(); err != nil {
-		m.standstill.giveUp(err, before)
+		m.standstill.giveUp(err.(*statemachine.ValueError), before)
 		return
 	}
 	if places := m.machine.PutOff(); len(places) > 0 {

@@ -31,6 +31,7 @@ type standstill struct {
 	damage    []*statemachine.ValueError // that is waited for
 	entries   []*raftpb.Entry            // to be applied, from the one that has the damage on
 	responses []*raftpb.Message          // once all are applied
+	ticks     int                        // since it began, or since a value came last
 }
 
 // on says whether the member stands still.
@@ -38,37 +39,54 @@ func (s *standstill) on() bool { return s.entries != nil }
 
 var markStandstill = mark.Rare("a member stands still, as an entry without findings depends on a damaged value")
 
-// begins says whether an envelope has to wait. Where nobody has a value it goes on: the branches that
-// are taken may not need it.
+// standstillTicks is how long a member stands still while no value comes. Those that have not
+// answered by then may be gone for good, and nobody can remove them meanwhile.
+const standstillTicks = 600
+
+// begins says whether an envelope has to wait. Where nobody has a value, or nobody has sent it in
+// time, it goes on: the branches that are taken may not need it.
 func (s *standstill) begins(e *statemachine.Envelope) bool {
+	overdue := s.ticks >= standstillTicks
+	if s.ticks = 0; overdue {
+		return false
+	}
 	s.damage = slices.DeleteFunc(s.machine.Damage(e), s.mending.lost)
 	markStandstill.HitIf(len(s.damage) > 0)
 	return len(s.damage) > 0
 }
 
-// tick goes on when each value has come, or is lost.
+// tick goes on when each value has come or is lost, or when it is of no use to wait any longer.
 func (s *standstill) tick(port.Instant) {
 	if !s.on() || s.failed != nil || s.stopping {
 		return
 	}
+	before := len(s.damage)
 	s.damage = slices.DeleteFunc(s.damage, func(v *statemachine.ValueError) bool {
 		return !s.mending.asksFor(v) || s.mending.lost(v)
 	})
-	if len(s.damage) == 0 {
+	if s.ticks++; len(s.damage) < before {
+		s.ticks = 0
+	}
+	if len(s.damage) == 0 || s.ticks >= standstillTicks {
 		entries, responses := s.entries, s.responses
-		s.entries, s.responses = nil, nil
+		s.damage, s.entries, s.responses = nil, nil, nil
 		s.apply(entries, responses)
 	}
 }
 
 // giveUp ends the member after an entry that has needed a lost value. Up to a revision all is known.
-func (s *standstill) giveUp(lost error, revision int64) {
-	if v := (*statemachine.ValueError)(nil); errors.As(lost, &v) && s.mending.goneOn(v) {
+func (s *standstill) giveUp(lost *statemachine.ValueError, revision int64) {
+	if s.mending.goneOn(lost) {
 		// Another member has the state that follows, so only this one is to be repaired.
 		s.halt(fmt.Errorf("%w: %w, and the others have gone on: %w", ErrDiffers, ErrUndecided, lost))
 		return
 	}
-	s.halt(fmt.Errorf("%w: %w. All up to revision %d is known. To make a new cluster of that: "+
-		"`detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[3]d --drop-lost-keys`",
-		ErrUndecided, lost, revision))
+	first := ""
+	if silent := s.mending.silent(lost); len(silent) > 0 {
+		first = fmt.Sprintf("The members %v have not answered, and may have it: "+
+			"if you can, bring one of them back, and start this one again. ", silent)
+	}
+	s.halt(fmt.Errorf("%w: %w. %sAll up to revision %d is known. To make a new cluster of that: "+
+		"`detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[4]d --drop-lost-keys`",
+		ErrUndecided, lost, first, revision))
 }

@@ -129,3 +129,58 @@ func TestStandstill_AChangeWaitsForRaft(t *testing.T) {
 		t.Errorf("the log has grown by %d entries", grown)
 	}
 }
+
+// Member 3 lacks the value as it has not come to its revision, and no leader brings it there.
+func TestStandstill_AMemberThatIsBehindHasNotGoneOn(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Authors)
+	behind := c.seat(3)
+	behind.kill()
+	l.apply(putValue("cold", incompressible(7, 600)))
+	c.run(time.Second)
+	for _, s := range c.seats[:2] {
+		s.turn(s.member.snapshots.renew)
+	}
+	c.run(time.Second)
+	l.apply(keepValue("cold"))
+	l.apply(put("later", 0))
+	c.run(time.Second)
+	for _, s := range c.seats[:2] {
+		for _, n := range s.member.machine.Files() {
+			s.spoil(n)
+		}
+		s.kill()
+	}
+	for _, s := range c.seats {
+		s.open()
+	}
+	c.run(time.Minute)
+	for _, s := range c.seats[:2] {
+		if !errors.Is(s.failed, ErrUndecided) || errors.Is(s.failed, ErrDiffers) {
+			t.Errorf("member %v has ended with %v", s.id, s.failed)
+		}
+	}
+}
+
+// The only member that may have the value is down. The others can't remove it while they stand still.
+func TestStandstill_EndsWhereAMemberStaysSilent(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Authors)
+	l.apply(putIf(pb.Compare_EQUAL))
+	c.run(time.Second)
+	c.seat(3).kill()
+	spoilCold(c.seats[:2]...)
+	for _, s := range c.seats[:2] {
+		s.reopened()
+	}
+	c.run(2 * standstillTicks * tick)
+	for _, s := range c.seats[:2] {
+		if !errors.Is(s.failed, ErrUndecided) || !strings.Contains(s.failed.Error(), "[3] have not answered") {
+			t.Fatalf("member %v has ended with %v", s.id, s.failed)
+		}
+	}
+	c.seat(3).open()
+	for _, s := range c.seats[:2] {
+		s.reopened()
+	}
+	c.leader().apply(put("later", 0))
+	c.until("all have applied it", func() bool { return c.seat(1).holds("won") && c.seat(2).holds("won") })
+}

@@ -10,7 +10,7 @@ import (
 // What a message about a value says.
 const (
 	valueAsked byte = iota // I lack this one
-	valueIs                // it is this one; empty: I can't read it either
+	valueIs                // it is this one; empty: I can't read it either, or have not come to it
 	valueGone              // a compaction has removed it here
 )
 
@@ -45,7 +45,8 @@ func decodeValueMessage(b []byte) (v valueMessage, err error) {
 // revision yet is silent, as long as it has a leader that brings it there.
 func (m *mending) answer(to port.MemberID, v valueMessage) {
 	view := m.views.AcquireView()
-	if view.Revision() < v.at.Main && m.leader != 0 {
+	behind := view.Revision() < v.at.Main
+	if behind && m.leader != 0 {
 		view.Release()
 		return
 	}
@@ -53,7 +54,7 @@ func (m *mending) answer(to port.MemberID, v valueMessage) {
 	var err error
 	m.ports.HistoryLane.Run(func() { v.kv, err = view.ValueAt(v.key, v.at) }, func() {
 		view.Release()
-		if v.kv == nil && err == nil {
+		if v.kv == nil && err == nil && !behind {
 			v.what = valueGone
 		}
 		if m.failed == nil && !m.stopping {

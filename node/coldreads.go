@@ -13,7 +13,7 @@ import (
 
 // coldReads read values from the files for this member's own writes: before one is proposed, what
 // its effect depends on; after it is applied, what its answer names. Only that write waits for them.
-// One read runs at a time, in a lane, and clients take turns.
+// One step of a read runs at a time, in a lane, and clients take turns.
 type coldReads struct {
 	*core
 	window  *window[*coldRead, struct{}, struct{}]
@@ -23,13 +23,21 @@ type coldReads struct {
 
 // coldRead is one piece of such work.
 type coldRead struct {
-	// read may wait for the disk. Its error is a ValueError.
-	read func(*statemachine.View) error
-	// view is pinned until the read is over; nil: the newest one serves.
+	// step may wait for the disk. Its error is a ValueError; the next step begins anew then.
+	step func(*statemachine.View) (more bool, err error)
+	// view is pinned until the read is over. Findings take the newest one each time they begin.
 	view     *statemachine.View
-	patience Patience
+	findings bool
+	rank     Rank
 	// awaited is the damaged value that other members were asked for last.
 	awaited *statemachine.ValueError
+}
+
+func (one *coldRead) unpin() {
+	if one.view != nil {
+		one.view.Release()
+		one.view = nil
+	}
 }
 
 type coldFlight = flight[*coldRead, struct{}, struct{}]
@@ -46,21 +54,28 @@ func newColdReads(c *core, v *views, m *mending) *coldReads {
 	return r
 }
 
-// find reads what a request depends on. done gets the request to propose, or an error after which it
-// certainly has no effect.
-func (r *coldReads) find(rank Rank, request *pb.InternalRaftRequest, done func(*pb.InternalRaftRequest, error)) {
+// find reads what a request depends on that was put off so many times. done gets the request to
+// propose, or an error after which it certainly has no effect.
+func (r *coldReads) find(rank Rank, request *pb.InternalRaftRequest, putOff int, done func(*pb.InternalRaftRequest, error)) {
 	size := statemachine.RequestSize(request)
 	if !rank.Owed && !r.window.admits(rank, size) {
 		r.later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
+	var finder *statemachine.Finder
 	var found *pb.InternalRaftRequest
-	read := func(v *statemachine.View) (err error) {
-		found, err = v.WithFindings(request)
-		return err
+	bytes := r.config.Limits.FindBytes
+	step := func(v *statemachine.View) (more bool, err error) {
+		if finder == nil {
+			finder = v.NewFinder(request, putOff)
+		}
+		if more = finder.Step(bytes); !more {
+			found, err = finder.Request()
+			finder = nil
+		}
+		return more, err
 	}
-	r.wanted = true
-	r.window.add(r.now(), rank, &coldRead{read: read, patience: rank.Patience}, size, func(_ struct{}, err error) {
+	r.add(&coldRead{step: step, findings: true, rank: rank}, size, func(err error) {
 		switch err {
 		case nil:
 			done(found, nil)
@@ -80,11 +95,20 @@ func (r *coldReads) find(rank Rank, request *pb.InternalRaftRequest, done func(*
 func (r *coldReads) complete(rank Rank, unread *statemachine.Unread, done func(error)) {
 	view := r.machine.Published()
 	view.Acquire() // the machine has it pinned, so this can't fail
-	r.wanted = true
-	r.window.add(r.now(), rank, &coldRead{read: unread.Load, view: view, patience: rank.Patience}, 0, func(_ struct{}, err error) {
-		if view.Release(); err == errNotRead {
+	step := func(v *statemachine.View) (bool, error) { return false, unread.Load(v) }
+	rank.Client += " (answers)" // a line of their own: they don't wait behind the client's findings
+	r.add(&coldRead{step: step, view: view, rank: rank}, 0, func(err error) {
+		if err == errNotRead {
 			err = rpctypes.ErrGRPCTimeout
 		}
+		done(err)
+	})
+}
+
+func (r *coldReads) add(one *coldRead, bytes int, done func(error)) {
+	r.wanted = true
+	r.window.add(r.now(), one.rank, one, bytes, func(_ struct{}, err error) {
+		one.unpin()
 		done(err)
 	})
 }
@@ -101,21 +125,21 @@ var markColdRead = mark.New("a write waits for values that are not in memory")
 // given up before it ends.
 func (r *coldReads) send(f *coldFlight) bool {
 	one := f.requests[0].ask
-	if one.patience != nil && one.patience.Ended() != nil {
+	if p := one.rank.Patience; p != nil && p.Ended() != nil || r.window.late(r.now(), f.requests[0]) {
 		r.window.giveUp(f, errNotRead)
 		return false
 	}
 	markColdRead.Hit()
-	view := one.view
-	if view == nil {
-		view = r.views.AcquireView()
-	} else {
-		view.Acquire() // it is pinned already, so this can't fail
+	if one.view == nil {
+		one.view = r.views.AcquireView()
 	}
+	view := one.view
+	view.Acquire() // it is pinned already, so this can't fail
+	var more bool
 	var err error
-	r.ports.ValueLane.Run(func() { err = one.read(view) }, func() {
+	r.ports.ValueLane.Run(func() { more, err = one.step(view) }, func() {
 		if view.Release(); !f.over {
-			r.ended(f, err)
+			r.stepped(f, more, err)
 		}
 	})
 	return true
@@ -123,23 +147,29 @@ func (r *coldReads) send(f *coldFlight) bool {
 
 var markColdDamaged = mark.Rare("a write waits for a value that is damaged on this member's disk")
 
-// ended answers a read, or has it made again when other members have been asked for a value.
-func (r *coldReads) ended(f *coldFlight, err error) {
-	one := f.requests[0].ask
-	damaged, _ := err.(*statemachine.ValueError)
-	if damaged == nil || damaged.Repeats(one.awaited) {
-		done := r.window.take(f)[0].done
-		r.later(func() { done(struct{}{}, err) })
-		return
-	}
-	markColdDamaged.Hit()
-	one.awaited = damaged
-	r.window.land(f)
-	r.mending.await(damaged, func() {
-		if !f.over {
-			r.window.relaunch(r.now(), f)
+// stepped answers a read, or has it go on: after the others that wait, or when other members have
+// been asked for a value.
+func (r *coldReads) stepped(f *coldFlight, more bool, err error) {
+	w, one := f.requests[0], f.requests[0].ask
+	switch damaged, _ := err.(*statemachine.ValueError); {
+	case more:
+		r.window.take(f)
+		r.window.add(w.start, one.rank, one, w.bytes, w.done)
+	case damaged == nil || damaged.Repeats(one.awaited):
+		r.window.take(f)
+		r.later(func() { w.done(struct{}{}, err) })
+	default:
+		markColdDamaged.Hit()
+		if one.awaited = damaged; one.findings {
+			one.unpin()
 		}
-	})
+		r.window.land(f)
+		r.mending.await(damaged, func() {
+			if !f.over {
+				r.window.relaunch(r.now(), f)
+			}
+		})
+	}
 }
 
 // mayBeLost implements carrier.

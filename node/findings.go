@@ -20,13 +20,14 @@ type dependent struct {
 	request   *pb.InternalRaftRequest // as it came: each try proposes a copy
 	start     port.Instant
 	done      func(Applied, error)
+	putOff    int // times
 }
 
 // try makes the findings: at once if that is quick, else in a lane.
 func (d *dependent) try() {
 	p := d.proposals
 	if _, slow := p.machine.NeedsFindings(d.request); slow || p.machine.Unpublished() {
-		p.coldReads.find(d.rank, d.request, d.found)
+		p.coldReads.find(d.rank, d.request, d.putOff, d.found)
 		return
 	}
 	d.found(p.machine.Published().WithFindings(d.request))
@@ -48,6 +49,7 @@ func (d *dependent) applied(a Applied, err error) {
 	case p.now().Sub(d.start) >= p.config.RequestTimeout:
 		d.done(Applied{}, ErrNotProposed)
 	default:
+		d.putOff++
 		d.try()
 	}
 }

@@ -276,3 +276,59 @@ func TestColdReads_ALostAnswerSaysThatTheWriteWasApplied(t *testing.T) {
 		t.Errorf("the key is there: %v; the caller is told %v", l.holds("cold"), told)
 	}
 }
+
+// A lost value refuses only a transaction that comes to need it. Before format 10 that is not left
+// to chance: all members would end if it came to need it in the log.
+func TestFindings_ALostValueThatIsNotNeeded(t *testing.T) {
+	absent := &pb.Compare{Key: []byte("cold"), Target: pb.Compare_VERSION}
+	keep := []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: keepValue("cold").Put}}}
+	compare := putIf(pb.Compare_EQUAL).Txn
+	nested := []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: compare}}}
+	for _, known := range []format.Version{format.Authors, format.Newest} {
+		c, s := withColdValue(t, 1, known)
+		spoilCold(s)
+		for i, test := range []struct {
+			txn    *pb.TxnRequest
+			needed bool
+		}{
+			{&pb.TxnRequest{Compare: []*pb.Compare{absent}, Success: keep}, false},
+			{&pb.TxnRequest{Compare: []*pb.Compare{absent}, Success: nested}, false},
+			{&pb.TxnRequest{Compare: []*pb.Compare{compare.Compare[0], absent}, Success: keep}, false},
+			{&pb.TxnRequest{Compare: []*pb.Compare{absent}, Failure: keep}, true},
+			{&pb.TxnRequest{Compare: []*pb.Compare{absent}, Failure: nested}, true},
+		} {
+			o := s.propose(&pb.InternalRaftRequest{Txn: test.txn})
+			c.until("it is answered", o.come)
+			refused := errors.As(o.err, new(*statemachine.ValueError))
+			if refused != (test.needed || known < format.Findings) || !refused && o.err != nil {
+				t.Errorf("format %d, transaction %d: error %v", known, i, o.err)
+			}
+		}
+	}
+}
+
+// Long findings are made in steps. Other reads come in between, and none follows once the caller has
+// gone.
+func TestColdReads_LongFindingsHoldUpNobody(t *testing.T) {
+	c, s := withColdValue(t, 1, format.Newest)
+	const values = 20
+	for i := range values {
+		s.apply(putValue(fmt.Sprint("r/", i), incompressible(i, 1<<20)))
+	}
+	c.run(time.Second)
+	who, slow := &caller{}, &outcome[Applied]{}
+	s.turn(func() {
+		for range 30 {
+			s.member.Propose(Rank{Patience: who}, rangeIf("r/", "r0", pb.Compare_GREATER, ""), slow.is(c))
+		}
+	})
+	s.apply(takeCold())
+	if slow.come() {
+		t.Fatalf("an answer has waited for %d findings", slow.times)
+	}
+	who.gone = true
+	c.run(2 * tick)
+	if pinned := s.member.Status().PinnedViews; slow.times != 30 || slow.err != ErrNotProposed || pinned > 0 {
+		t.Errorf("%d have ended, with %v; %d views are pinned", slow.times, slow.err, pinned)
+	}
+}

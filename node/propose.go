@@ -135,7 +135,7 @@ var markProposalsFull = mark.Rare("a request is refused, as too many wait")
 
 func (p *proposals) propose(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error)) {
 	if needs, _ := p.machine.NeedsFindings(request); needs {
-		(&dependent{p, rank, request, p.now(), done}).try()
+		(&dependent{proposals: p, rank: rank, request: request, start: p.now(), done: done}).try()
 		return
 	}
 	p.enqueue(rank, request, done)

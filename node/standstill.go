@@ -50,7 +50,7 @@ func (s *standstill) begins(e *statemachine.Envelope) bool {
 	if s.ticks = 0; overdue {
 		return false
 	}
-	s.damage = slices.DeleteFunc(s.machine.Damage(e), s.mending.lost)
+	s.damage = slices.DeleteFunc(s.machine.ReadAhead(e), s.mending.lost)
 	markStandstill.HitIf(len(s.damage) > 0)
 	return len(s.damage) > 0
 }

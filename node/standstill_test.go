@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -183,4 +184,30 @@ func TestStandstill_EndsWhereAMemberStaysSilent(t *testing.T) {
 	}
 	c.leader().apply(put("later", 0))
 	c.until("all have applied it", func() bool { return c.seat(1).holds("won") && c.seat(2).holds("won") })
+}
+
+// The first keys of a range fail a compare, and the request before it in the batch deletes them.
+func TestStandstill_DamageIsFoundBehindWhatTheBatchDeletes(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Authors)
+	for i := range 8 {
+		l.apply(put(fmt.Sprint("a", i), 0))
+	}
+	c.run(time.Second)
+	f := c.seat(3)
+	spoilCold(f)
+	reading := l.hang(&l.member.ports.ValueLane)
+	o := l.propose(rangeIf("a", "d", pb.Compare_EQUAL, longValue))
+	job := reading.jobs[0]
+	l.turn(func() {
+		failing := &pb.DeleteRangeRequest{Key: []byte("a"), RangeEnd: []byte("b")}
+		l.member.Propose(Rank{}, &pb.InternalRaftRequest{DeleteRange: failing}, func(Applied, error) {})
+		job[0]()
+		job[1]()
+		l.member.giveOutcomes() // as when both wait for room, or for a leader
+	})
+	c.until("answered", o.come)
+	c.run(10 * time.Second)
+	if o.err != nil || f.failed != nil || !f.holds("won") {
+		t.Errorf("error %v; member 3 has ended with %v", o.err, f.failed)
+	}
 }

@@ -53,7 +53,6 @@ func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, wa
 	if want {
 		results = make([]Result, len(e.Requests))
 	}
-	m.endContests()
 	callers := e.callers()
 	for i, r := range e.Requests {
 		if m.rev >= until {
@@ -63,7 +62,7 @@ func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, wa
 		if callers.begins {
 			m.sign(e, callers)
 		}
-		resp, err := m.apply(r, callers.next(), want)
+		resp, err := m.apply(r, e.readAhead[r], callers.next(), want)
 		if err == ErrPutOff {
 			m.wasPutOff = append(m.wasPutOff, i)
 		}
@@ -81,7 +80,7 @@ func (m *Machine) PutOff() []int { return m.wasPutOff }
 
 // Undecided returns the error of a value that can't be read, and by which a request of the last
 // envelope had to decide, as it has no findings. Nobody knows what that request does: the machine is
-// of no use any more. Damage tells beforehand.
+// of no use any more. ReadAhead tells beforehand.
 func (m *Machine) Undecided() error { return m.undecided }
 
 var markRefusedInLog = mark.Rare("a request is refused at its place in the log, since its caller may not make it")
@@ -90,7 +89,7 @@ var markRefusedInLog = mark.Rare("a request is refused at its place in the log, 
 func (m *Machine) access(who Caller) Access { return accessBy(&m.head, &m.tables, who) }
 
 // apply does what one request asks for. If no response is wanted, it may return nil.
-func (m *Machine) apply(r *pb.InternalRaftRequest, who Caller, want bool) (proto.Message, error) {
+func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *findings, who Caller, want bool) (proto.Message, error) {
 	if r == nil {
 		return nil, errUnknownRequest
 	}
@@ -109,7 +108,7 @@ func (m *Machine) apply(r *pb.InternalRaftRequest, who Caller, want bool) (proto
 	case r.Put != nil && !r.Put.IgnoreValue:
 		return m.applyPut(&decider{reader: m.reader()}, r.Put, want)
 	case r.Put != nil, r.Txn != nil:
-		return m.applyDependent(r, want)
+		return m.applyDependent(r, ahead, want)
 	case r.DeleteRange != nil:
 		resp := m.execDeleteRange(r.DeleteRange, want)
 		m.commit()
@@ -132,12 +131,14 @@ func (m *Machine) apply(r *pb.InternalRaftRequest, who Caller, want bool) (proto
 	return m.applyOther(r)
 }
 
-// applyDependent applies a request whose effect may depend on values.
-func (m *Machine) applyDependent(r *pb.InternalRaftRequest, want bool) (resp proto.Message, err error) {
-	d := decider{reader: m.reader(), contested: &m.contested}
+// applyDependent applies a request whose effect may depend on values. ahead is what ReadAhead has
+// found for it, or nil.
+func (m *Machine) applyDependent(r *pb.InternalRaftRequest, ahead *findings, want bool) (resp proto.Message, err error) {
+	d := decider{reader: m.reader(), copies: &m.copies}
 	if d.findings, err = findingsOf(r); err != nil {
 		return nil, err
 	}
+	d.findings = cmp.Or(ahead, d.findings)
 	if r.Put != nil {
 		resp, err = m.applyPut(&d, r.Put, want)
 	} else {

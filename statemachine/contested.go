@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -12,87 +13,79 @@ import (
 
 // A key that is written often would have changed again each time that a request comes with new
 // findings. So the keys of a request that is put off are contested for a while: the state keeps a
-// copy of each value that is put there. The next findings cover all that is older, and the copies all
-// that is newer. Nobody who writes has to wait.
+// copy of each long value that is put there. The next findings cover all that is older, and the
+// copies all that is newer. Nobody who writes has to wait.
+//
+// A copy is of use only to tries that have begun before it was made, and a contest only to the try
+// that follows it. So where there are too many, the oldest go.
 
 // contest is a contested range, or one contested key.
 type contest struct {
 	key, end string // as in a request
-	until    int64  // the revision after which it is over
-	// main and value are of the key's newest version; 0: there is no copy.
-	main  int64
-	value []byte
+	long     int    // as in findings
+	period
 }
+
+// valueCopy is the value of a contested key's newest version.
+type valueCopy struct {
+	key   string
+	value []byte
+	period
+}
+
+// period is the revision at which a row was made, and the one after which it is over.
+type period struct{ main, until int64 }
+
+func (t period) lasts() period { return t }
 
 // Single keys come first, so that the few ranges are found together.
 func (c contest) before(o contest) bool {
 	return cmp.Or(cmp.Compare(c.end, o.end), cmp.Compare(c.key, o.key)) < 0
 }
 
+func (c valueCopy) before(o valueCopy) bool { return c.key < o.key }
+
 func (c contest) append(b []byte) []byte {
-	b = binary.AppendVarint(appendString(appendString(b, c.key), c.end), c.until)
-	return appendString(binary.AppendVarint(b, c.main), c.value)
+	return c.period.append(binary.AppendUvarint(appendString(appendString(b, c.key), c.end), uint64(c.long)))
+}
+
+func (c valueCopy) append(b []byte) []byte {
+	return c.period.append(appendString(appendString(b, c.key), c.value))
+}
+
+func (t period) append(b []byte) []byte {
+	return binary.AppendVarint(binary.AppendVarint(b, t.main), t.until)
 }
 
 func (d *decoder) contest() contest {
-	return contest{d.string(), d.string(), d.varint(), d.varint(), bytes.Clone(d.bytes())}
+	return contest{d.string(), d.string(), int(d.uvarint()), period{d.varint(), d.varint()}}
+}
+
+func (d *decoder) valueCopy() valueCopy {
+	return valueCopy{d.string(), bytes.Clone(d.bytes()), period{d.varint(), d.varint()}}
 }
 
 // These decide what an entry does, so they are the same on all members: no options.
 const (
-	// contestedBytesMost bounds the weight of all contests, but for the last one that was let in.
-	contestedBytesMost = 8 << 20
+	// Where the contests, or the copies, weigh more than weightMost, the newest weightKept stay.
+	weightMost, weightKept = 12 << 20, 8 << 20
 	// keyWeight and rangeWeight bound how many there are. Each put looks at all ranges.
-	keyWeight, rangeWeight = 256, 16 << 10
+	keyWeight, rangeWeight = 1 << 10, 16 << 10
 	// A contest lasts contestLags times as many revisions as the request's way has taken, within
 	// these bounds. So a next try that is slower gets more time.
 	contestLags, contestLeast, contestMost = 4, 64, 1 << 20
+	// endEvery is how many revisions share the cost of one look at all rows.
+	endEvery = 32
 )
 
 func (c contest) weight() int {
 	if c.end != "" {
 		return rangeWeight + len(c.key) + len(c.end)
 	}
-	return keyWeight + len(c.key) + len(c.value)
+	return keyWeight + len(c.key)
 }
 
-var markContestOver = mark.New("a key is contested no more")
-
-// endContests ends those that are over, and weighs the others. Each batch begins with it.
-func (m *Machine) endContests() {
-	m.contestedBytes = 0
-	if m.contested.len() == 0 {
-		return
-	}
-	for _, c := range m.contested.list() {
-		if c.until < m.rev {
-			markContestOver.Hit()
-			m.contested.remove(c)
-		} else {
-			m.contestedBytes += c.weight()
-		}
-	}
-}
-
-var markContestsFull = mark.Rare("there is no room for one more contested key, or its value")
-
-// setContest puts a contest in the place of the former one. Where there is no room, those that are
-// there go first: if they drove each other out, none might last for a whole try.
-func (m *Machine) setContest(c contest) {
-	old, was := m.contested.get(c)
-	if was {
-		m.contestedBytes -= old.weight()
-	}
-	if m.contestedBytes >= contestedBytesMost {
-		markContestsFull.Hit()
-		if c.main, c.value = 0, nil; !was {
-			return
-		}
-	}
-	c.until = max(c.until, old.until)
-	m.contested.put(c)
-	m.contestedBytes += c.weight()
-}
+func (c valueCopy) weight() int { return keyWeight + len(c.key) + len(c.value) }
 
 var markPutOff = mark.New("a request is put off, as a long value has changed since it was read")
 
@@ -102,29 +95,77 @@ func (m *Machine) putOff(r *pb.InternalRaftRequest, f *findings) {
 	until := m.rev + min(contestLeast+contestLags*max(0, m.rev-f.revision), contestMost)
 	dependencies(r, func(d dependency) {
 		if d.onLong(f.long) {
-			c := contest{key: string(d.key), end: string(d.end)}
+			c := contest{string(d.key), string(d.end), f.long, period{m.rev, until}}
 			if old, ok := m.contested.get(c); ok {
-				c = old
+				c.long, c.until = min(c.long, old.long), max(c.until, old.until)
 			}
-			c.until = until
-			m.setContest(c)
+			putNewest(&m.contested, c)
 		}
 	})
 }
 
 // copyIfContested is told of each put, and with main 0 of each deletion.
 func (m *Machine) copyIfContested(key, value []byte, main int64) {
-	if m.contested.len() == 0 {
+	if m.contested.len()+m.copies.len() == 0 {
 		return
 	}
-	c, is := m.contested.get(contest{key: string(key)})
-	m.contested.from(contest{end: "\x00"}, func(r contest) bool {
-		if main != 0 && r.key <= string(key) && (r.end == "\x00" || string(key) < r.end) {
-			c.until, is = max(c.until, r.until), true
+	row := valueCopy{key: string(key), period: period{main: main}}
+	if m.copies.remove(row); main == 0 {
+		return
+	}
+	if c, is := m.contested.get(contest{key: row.key}); is && len(value) >= c.long {
+		row.until = c.until
+	}
+	m.contested.from(contest{end: "\x00"}, func(c contest) bool {
+		if len(value) >= c.long && c.key <= row.key && (c.end == "\x00" || row.key < c.end) {
+			row.until = max(row.until, c.until)
 		}
 		return true
 	})
-	if is {
-		m.setContest(contest{key: string(key), until: c.until, main: main, value: bytes.Clone(value)})
+	if row.until >= main {
+		row.value = bytes.Clone(value)
+		putNewest(&m.copies, row)
+	}
+}
+
+// lasting is a contest or a copy.
+type lasting interface{ lasts() period }
+
+var markContestsFull = mark.Rare("the oldest contests, or copies of values, make room for newer ones")
+
+// putNewest enters a row, and has the oldest ones make room. One stays, whatever it weighs.
+func putNewest[T lasting](t *table[T], row T) {
+	if t.put(row); t.own.weight <= weightMost {
+		return
+	}
+	markContestsFull.Hit()
+	rows := t.list()
+	slices.SortStableFunc(rows, func(a, b T) int { return cmp.Compare(a.lasts().main, b.lasts().main) })
+	for ; t.own.weight > weightKept && len(rows) > 1; rows = rows[1:] {
+		t.remove(rows[0])
+	}
+}
+
+// endContests is told of each new revision.
+func (m *Machine) endContests() {
+	if m.rev%endEvery == 0 && m.contested.len()+m.copies.len() > 0 {
+		removeOver(&m.contested, m.rev)
+		removeOver(&m.copies, m.rev)
+	}
+}
+
+var markContestOver = mark.New("a key is contested no more")
+
+func removeOver[T lasting](t *table[T], rev int64) {
+	var over []T
+	t.scan(func(row T) bool {
+		if row.lasts().until < rev {
+			over = append(over, row)
+		}
+		return true
+	})
+	for _, row := range over {
+		markContestOver.Hit()
+		t.remove(row)
 	}
 }

@@ -16,8 +16,8 @@ import (
 // the spot, and its error is a ValueError.
 type decider struct {
 	reader
-	findings  *findings
-	contested *table[contest] // with findings
+	findings *findings
+	copies   *table[valueCopy] // with findings
 }
 
 // holdAll says whether all compares hold. One that fails decides, also where others can't be told.
@@ -50,6 +50,24 @@ func (d *decider) holds(c *pb.Compare) (holds bool, unknown error) {
 	return unknown == nil, unknown
 }
 
+// knows says whether all can be told that a transaction depends on in the branches that it takes.
+func (d *decider) knows(r *pb.TxnRequest) bool {
+	holds, unknown := d.holdAll(r.GetCompare())
+	ops := r.GetFailure()
+	if holds {
+		ops = r.GetSuccess()
+	}
+	return unknown == nil && !slices.ContainsFunc(ops, func(op *pb.RequestOp) bool {
+		if put := op.GetRequestPut(); put.GetIgnoreValue() {
+			if v := d.get(put.Key, d.rev); v != nil {
+				_, err := d.value(v)
+				return err != nil
+			}
+		}
+		return op.GetRequestTxn() != nil && !d.knows(op.GetRequestTxn())
+	})
+}
+
 var markByFindings = mark.New("a compare of a long value is decided by what the proposer has found")
 
 func (d *decider) passes(c *pb.Compare, v *store.Version) (bool, error) {
@@ -59,13 +77,9 @@ func (d *decider) passes(c *pb.Compare, v *store.Version) (bool, error) {
 	if isEquality(c) && v.ValueSize() != len(c.GetValue()) {
 		return c.GetResult() == pb.Compare_NOT_EQUAL, nil
 	}
-	if f := d.findings; d.mayNotRead(v) && v.Main() <= f.revision {
-		failing := f.failing[c]
-		fails := slices.ContainsFunc(failing, func(n versionName) bool { return n.is(v) })
-		if fails || len(failing) < failingMost {
-			markByFindings.Hit()
-			return !fails, nil
-		}
+	if found := d.findings.on(c, v); found != notRead {
+		markByFindings.Hit()
+		return found == passing, nil
 	}
 	value, err := d.value(v)
 	return err == nil && passes(c, store.KeyValue{Value: value}), err
@@ -74,7 +88,8 @@ func (d *decider) passes(c *pb.Compare, v *store.Version) (bool, error) {
 // mayNotRead says whether a version's value is long, in a request with findings. What the running
 // request has written itself is in memory.
 func (d *decider) mayNotRead(v *store.Version) bool {
-	return d.findings != nil && v.ValueSize() >= d.findings.long && v.Main() <= d.rev
+	f := d.findings
+	return f != nil && !f.local && v.ValueSize() >= f.long && v.Main() <= d.rev
 }
 
 var markByCopy = mark.New("a request is decided by the copy of a contested key's value")
@@ -89,7 +104,7 @@ func (d *decider) value(v *store.Version) ([]byte, error) {
 			return kept.value, nil
 		}
 	}
-	if c, ok := d.contested.get(contest{key: string(v.Key())}); ok && c.main == v.Main() {
+	if c, ok := d.copies.get(valueCopy{key: string(v.Key())}); ok && c.main == v.Main() {
 		markByCopy.Hit()
 		return c.value, nil
 	}

@@ -50,6 +50,8 @@ type Envelope struct {
 
 	// version is the format version that the envelope was read from.
 	version format.Version
+	// readAhead is what Machine.ReadAhead has found; looked up, never ranged over.
+	readAhead map[*pb.InternalRaftRequest]*findings
 }
 
 // Origin identifies a proposal: the member that proposed it, that member's incarnation (it grows with each start) and a

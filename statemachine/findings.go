@@ -6,11 +6,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"sort"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -22,22 +22,15 @@ import (
 //
 //	varint  revision that was read
 //	varint  size in bytes from which on a value is long
-//	        for each compare of values, in the order of dependencies: varint number of versions
-//	        that fail it, and for each: key, varint revision
+//	        for each compare of values, in the order of dependencies: varint number of runs,
+//	        and for each: first key, one byte of verdict
 //	varint  number of kept values, and for each: key, varint revision, value
 
 // findingsField is the number of that field, far from etcd's own.
 const findingsField = 9000
 
-const (
-	// failingMost is after how many versions that fail a compare the proposer stops reading. One is
-	// enough, as long as it is not changed before the entry is applied.
-	failingMost = 8
-	// findingsBytesMost bounds what findings add to an entry. A request that needs more has
-	// findings by which no value is long, and all members read on the spot.
-	findingsBytesMost = 16 << 20
-	noneLong          = math.MaxInt32
-)
+// noneLong is the size in findings by which no value is long: all members read on the spot.
+const noneLong = math.MaxInt32
 
 // ErrPutOff is the result of a request that depends on a long value which has changed since its
 // findings were made. It has had no effect, and is to be proposed again with new ones.
@@ -47,19 +40,47 @@ var ErrPutOff = errors.New("statemachine: a value has changed since the proposer
 type findings struct {
 	revision int64
 	long     int
-	// failing are the versions that fail each compare. With fewer than failingMost, all others pass.
-	failing map[*pb.Compare][]versionName
-	kept    []versionName
+	// runs are those of each compare, by their keys. Keys before the first one pass.
+	runs map[*pb.Compare][]run // looked up, never ranged over
+	kept []keptValue
+	// local findings are not of the entry, but this member's own: see Machine.ReadAhead.
+	local bool
 }
 
-// versionName is a version of a key, with its value where that is kept.
-type versionName struct {
+// run is a verdict on the versions from a key on, up to the next run.
+type run struct {
+	from []byte
+	verdict
+}
+
+type verdict byte
+
+const (
+	passing verdict = iota
+	failing
+	notRead
+)
+
+// on returns the verdict of a compare on a version that exists still.
+func (f *findings) on(c *pb.Compare, v *store.Version) verdict {
+	if f == nil || v.ValueSize() < f.long || v.Main() > f.revision {
+		return notRead
+	}
+	all, key := f.runs[c], v.Key()
+	if i := sort.Search(len(all), func(i int) bool { return bytes.Compare(all[i].from, key) > 0 }); i > 0 {
+		return all[i-1].verdict
+	}
+	return passing
+}
+
+// keptValue is the value of a key's version that a put keeps.
+type keptValue struct {
 	key, value []byte
 	main       int64
 }
 
-func (n versionName) is(v *store.Version) bool {
-	return n.main == v.Main() && bytes.Equal(n.key, v.Key())
+func (k keptValue) is(v *store.Version) bool {
+	return k.main == v.Main() && bytes.Equal(k.key, v.Key())
 }
 
 // dependency is where a request depends on values: a compare of them, or a put that keeps one.
@@ -104,7 +125,7 @@ func isEquality(c *pb.Compare) bool {
 	return c.GetResult() == pb.Compare_EQUAL || c.GetResult() == pb.Compare_NOT_EQUAL
 }
 
-// NeedsFindings says whether a request must go through View.WithFindings before it is proposed, and
+// NeedsFindings says whether a request must go through a Finder before it is proposed, and
 // whether that may wait for the disk or take long.
 func (m *Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
 	dependencies(r, func(d dependency) {
@@ -124,112 +145,22 @@ func (m *Machine) LacksFindings(r *pb.InternalRaftRequest) bool {
 	return needs && len(r.ProtoReflect().GetUnknown()) == 0
 }
 
-// WithFindings reads the long values that a put or a transaction depends on, one at a time, and
-// returns the request to propose. Its error is a ValueError.
-//
-// Older format versions have no place for findings. The values are read all the same, so that no
-// entry is made that this member can't apply.
-func (v *View) WithFindings(r *pb.InternalRaftRequest) (*pb.InternalRaftRequest, error) {
-	encoded, damage := v.keys.find(r)
-	if len(damage) > 0 {
-		return nil, damage[0]
-	}
-	with := &pb.InternalRaftRequest{Header: r.Header, ID: r.ID, Put: r.Put, Txn: r.Txn}
-	if v.format >= format.Findings {
-		field := protowire.AppendTag(nil, findingsField, protowire.BytesType)
-		with.ProtoReflect().SetUnknown(protowire.AppendBytes(field, encoded))
-	}
-	return with, nil
-}
-
-// Damage returns the values that can't be read, and that requests without findings may depend on.
-// Apply would read them on the spot, when it is too late to wait for another member's copy.
-func (m *Machine) Damage(e *Envelope) (all []*ValueError) {
-	if m.store.AllInMemory() {
-		return nil
-	}
-	for _, r := range e.Requests {
-		if _, slow := m.NeedsFindings(r); !slow {
-			continue
-		}
-		if f, _ := findingsOf(r); f == nil || f.long == noneLong {
-			rd := m.reader()
-			_, damage := rd.find(r)
-			all = append(all, damage...)
-		}
-	}
-	return all
-}
-
-// finder makes the findings of one request.
-type finder struct {
-	decider        // without findings
-	long, compared int
-	compares, kept []byte // encoded
-	keptKeys       map[string]bool
-	damage         []*ValueError
-}
-
-// find returns the encoded findings of a request.
-func (rd *reader) find(r *pb.InternalRaftRequest) (encoded []byte, damage []*ValueError) {
-	f := finder{decider: decider{reader: *rd}, long: longFrom(rd.store), keptKeys: map[string]bool{}}
-	dependencies(r, func(d dependency) {
-		if d.compare != nil {
-			f.compare(d)
-		} else {
-			f.keep(d.key)
+// encode returns the findings of a request as its field.
+func (f *findings) encode(r *pb.InternalRaftRequest) []byte {
+	b := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(f.revision)), uint64(f.long))
+	dependencies(r, func(on dependency) {
+		if on.compare != nil {
+			b = binary.AppendUvarint(b, uint64(len(f.runs[on.compare])))
+			for _, s := range f.runs[on.compare] {
+				b = append(appendString(b, s.from), byte(s.verdict))
+			}
 		}
 	})
-	if len(f.compares)+len(f.kept) > findingsBytesMost {
-		f.long, f.compares, f.kept, f.keptKeys = noneLong, make([]byte, f.compared), nil, nil
+	b = binary.AppendUvarint(b, uint64(len(f.kept)))
+	for _, k := range f.kept {
+		b = appendString(binary.AppendUvarint(appendString(b, k.key), uint64(k.main)), k.value)
 	}
-	encoded = binary.AppendUvarint(binary.AppendUvarint(nil, uint64(rd.rev)), uint64(f.long))
-	encoded = binary.AppendUvarint(append(encoded, f.compares...), uint64(len(f.keptKeys)))
-	return append(encoded, f.kept...), f.damage
-}
-
-func (f *finder) compare(d dependency) {
-	f.compared++
-	var failing []byte
-	count := 0
-	if d.onLong(f.long) {
-		f.each(newSpan(d.key, d.end), func(v *store.Version) bool {
-			passes, err := f.passes(d.compare, v)
-			if f.read(err) && !passes {
-				failing, count = appendVersionName(failing, v), count+1
-			}
-			return count < failingMost
-		})
-	}
-	f.compares = append(binary.AppendUvarint(f.compares, uint64(count)), failing...)
-}
-
-func (f *finder) keep(key []byte) {
-	v := f.get(key, f.rev)
-	if v == nil || v.ValueSize() < f.long || f.keptKeys[string(key)] {
-		return
-	}
-	f.keptKeys[string(key)] = true
-	value, err := f.store.Value(v)
-	if f.read(err) && len(f.kept) <= findingsBytesMost {
-		f.kept = appendString(appendVersionName(f.kept, v), value)
-	}
-}
-
-// read says whether a value was read, and notes it if not. All damage is to be found in one go.
-func (f *finder) read(err error) bool {
-	if unread := (*ValueError)(nil); errors.As(err, &unread) {
-		f.damage = append(f.damage, unread)
-	}
-	return err == nil
-}
-
-func appendVersionName(b []byte, v *store.Version) []byte {
-	return binary.AppendUvarint(appendString(b, v.Key()), uint64(v.Main()))
-}
-
-func (d *decoder) versionName() versionName {
-	return versionName{key: d.bytes(), main: int64(d.uvarint())}
+	return protowire.AppendBytes(protowire.AppendTag(nil, findingsField, protowire.BytesType), b)
 }
 
 // findingsOf returns nil for a request without any. They share the request's memory.
@@ -243,19 +174,18 @@ func findingsOf(r *pb.InternalRaftRequest) (*findings, error) {
 	d := decoder{b: field.bytes()}
 	f := &findings{
 		revision: int64(d.uvarint()), long: int(min(d.uvarint(), noneLong)),
-		failing: map[*pb.Compare][]versionName{},
+		runs: map[*pb.Compare][]run{},
 	}
 	dependencies(r, func(on dependency) {
 		if on.compare != nil {
 			for range d.count() {
-				f.failing[on.compare] = append(f.failing[on.compare], d.versionName())
+				s := run{d.bytes(), verdict(d.byte())}
+				f.runs[on.compare] = append(f.runs[on.compare], s)
 			}
 		}
 	})
 	for range d.count() {
-		kept := d.versionName()
-		kept.value = d.bytes()
-		f.kept = append(f.kept, kept)
+		f.kept = append(f.kept, keptValue{key: d.bytes(), main: int64(d.uvarint()), value: d.bytes()})
 	}
 	if field.err() != nil || d.err() != nil {
 		return nil, errUnknownRequest

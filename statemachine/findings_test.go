@@ -52,7 +52,7 @@ func (g *filedMachine) answer(r *pb.InternalRaftRequest) (result Result, reads i
 }
 
 func TestFindings_DecideACompareOfARange(t *testing.T) {
-	const keys = 3 * failingMost
+	const keys = 3 * failingLeast
 	each := func(g *filedMachine, from, to int, value string) {
 		for i := from; i < to; i++ {
 			g.put(fmt.Sprintf("k%02d", i), value)
@@ -69,8 +69,8 @@ func TestFindings_DecideACompareOfARange(t *testing.T) {
 		{"a long one has changed", 0, func(g *filedMachine) { each(g, 5, 6, "long value") }, "put off"},
 		{"but another one fails", 1, func(g *filedMachine) { each(g, 5, 6, "long value") }, "false"},
 		{"a short one has come that fails", 0, func(g *filedMachine) { each(g, 5, 6, "a") }, "false"},
-		{"all that fail are mended", failingMost - 1, func(g *filedMachine) { each(g, 0, failingMost, "z") }, "true"},
-		{"all that were read are mended", keys, func(g *filedMachine) { each(g, 0, failingMost, "z") }, "put off"},
+		{"all that fail are mended", failingLeast - 1, func(g *filedMachine) { each(g, 0, failingLeast, "z") }, "true"},
+		{"all that were read are mended", keys, func(g *filedMachine) { each(g, 0, failingLeast, "z") }, "put off"},
 	} {
 		g := newFiledMachine(t, 5)
 		each(g, 0, keys, "long value")
@@ -113,10 +113,10 @@ func TestContested_ASecondTryCounts(t *testing.T) {
 		if value, _ := g.m.store.Value(rd.get([]byte("k"), rd.rev)); string(value) != "third value" {
 			t.Errorf("k is %q", value)
 		}
-		for range 2 * contestLeast {
+		for range 2*contestLeast + endEvery {
 			g.put("other", "")
 		}
-		if n := g.m.contested.len(); n != 0 {
+		if n := g.m.contested.len() + g.m.copies.len(); n != 0 {
 			t.Errorf("%d contests are left", n)
 		}
 	}
@@ -132,18 +132,22 @@ func TestContested_IsBoundedAndKeepsNothingThatIsDeleted(t *testing.T) {
 		t.Fatal(result)
 	}
 	copied := func() (sum int) {
-		for _, c := range g.m.contested.list() {
+		for _, c := range g.m.copies.list() {
 			sum += len(c.value)
 		}
 		return sum
 	}
-	for _, value := range []string{"small", strings.Repeat("v", size)} {
-		for i := range 20 {
-			g.put(fmt.Sprint("k", i), value)
-		}
+	for i := range 20 {
+		g.put(fmt.Sprint("k", i), "tiny")
 	}
-	if n := copied(); n < contestedBytesMost-size || n > contestedBytesMost+size {
-		t.Errorf("the copies take %d bytes", n)
+	if n := g.m.contested.len() + g.m.copies.len(); n != 1 {
+		t.Errorf("%d rows after puts of short values, want the contest alone", n)
+	}
+	for i := range 20 {
+		g.put(fmt.Sprint("k", i), strings.Repeat("v", size))
+		if n := copied(); n < min(i*size, weightKept-size) || n > weightMost || !g.m.copies.has(valueCopy{key: fmt.Sprint("k", i)}) {
+			t.Fatalf("after put %d the copies take %d bytes, or lack the newest", i, n)
+		}
 	}
 	g.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}})
 	if n := copied(); n != 0 {
@@ -163,7 +167,7 @@ func TestFindings_ThatAreTooLargeAreLeftOut(t *testing.T) {
 	request.Txn.Compare = compareAll(pb.Compare_GREATER, "a").Txn.Compare
 	r := g.found(request)
 	g.files.lost = true
-	if n := len(g.m.Damage(&Envelope{Requests: []*pb.InternalRaftRequest{r}})); n < len(keys) {
+	if n := len(g.m.ReadAhead(&Envelope{Requests: []*pb.InternalRaftRequest{r}})); n < len(keys) {
 		t.Errorf("%d values are found damaged", n)
 	}
 	g.files.lost = false
@@ -178,12 +182,78 @@ func TestFindings_EncodingStays(t *testing.T) {
 	g.put("k", "a long value")
 	request := keeping("k")
 	request.Txn.Compare = compareAll(pb.Compare_GREATER, "b").Txn.Compare
-	const want = "\xc2\xb2\x04\x17" + "\x02\x05" + "\x01\x01k\x02" + "\x01\x01k\x02\x0ca long value"
+	const want = "\xc2\xb2\x04\x17" + "\x02\x05" + "\x01\x01k\x01" + "\x01\x01k\x02\x0ca long value"
 	if got := string(g.found(request).ProtoReflect().GetUnknown()); got != want {
 		t.Errorf("findings %q, want %q", got, want)
 	}
-	c := contest{key: "k", end: "l", until: 70, main: 3, value: []byte("v")}
-	if got := string(c.append(nil)); got != "\x01k\x01l\x8c\x01\x06\x01v" {
+	if got := string(contest{"k", "l", 5, period{3, 70}}.append(nil)); got != "\x01k\x01l\x05\x06\x8c\x01" {
 		t.Errorf("a contest is %q", got)
+	}
+	if got := string(valueCopy{"k", []byte("v"), period{3, 70}}.append(nil)); got != "\x01k\x01v\x06\x8c\x01" {
+		t.Errorf("a copy is %q", got)
+	}
+}
+
+// Contests that nobody needs any more keep no new one out.
+func TestContested_TheOldestMakeRoom(t *testing.T) {
+	g := newFiledMachine(t, 5)
+	many := &pb.InternalRaftRequest{Txn: &pb.TxnRequest{}}
+	for i := range weightMost / rangeWeight {
+		c := compareAll(pb.Compare_LESS, "z").Txn.Compare[0]
+		c.Key = fmt.Append(nil, "k", i)
+		many.Txn.Compare = append(many.Txn.Compare, c)
+	}
+	g.put("a", "a long value")
+	for _, request := range []*pb.InternalRaftRequest{many, many, keeping("a")} {
+		r := g.found(request)
+		g.put("a", "a long value")
+		g.put("kz", "a long value")
+		g.answer(r)
+	}
+	if weight := g.m.contested.own.weight; weight > weightMost || !g.m.contested.has(contest{key: "a"}) {
+		t.Errorf("the contests weigh %d, or lack the newest", weight)
+	}
+}
+
+// However the steps fall, each value is read once, and the findings are the same.
+func TestFinder_InSteps(t *testing.T) {
+	g := newFiledMachine(t, 5)
+	const keys = 12
+	for i := range keys {
+		g.put(fmt.Sprintf("k%02d", i), []string{"long value", "long value", "a long value"}[i%3])
+	}
+	request := keeping("k00", "k00")
+	request.Txn.Compare = append(compareAll(pb.Compare_GREATER, "b").Txn.Compare, compareAll(pb.Compare_LESS, "b").Txn.Compare...)
+	want := g.found(request).ProtoReflect().GetUnknown()
+	all := g.files.reads
+	f, steps := g.m.Publish().NewFinder(request, 0), 1
+	for g.files.reads = 0; f.Step(1); steps++ {
+		if g.files.reads > steps {
+			t.Fatalf("%d reads in %d steps", g.files.reads, steps)
+		}
+	}
+	if r, err := f.Request(); err != nil || !bytes.Equal(r.ProtoReflect().GetUnknown(), want) || g.files.reads != all {
+		t.Errorf("%v after %d reads, error %v; want %q after %d", r, g.files.reads, err, want, all)
+	}
+}
+
+// A compare without findings has its range read once: ahead, and not again as it is applied.
+func TestReadAhead_ReadsACompareOnce(t *testing.T) {
+	g := newFiledMachine(t, 5)
+	const keys = 20
+	for i := range keys {
+		g.put(fmt.Sprint("k", i), "long value")
+	}
+	g.files.writeOut(g.m)
+	index, _ := g.m.Applied()
+	changed := &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k5"), Value: []byte("a long value")}}
+	e := NewBatch(Origin{1, 1, index + 1}, []*pb.InternalRaftRequest{
+		compareAll(pb.Compare_GREATER, "b"), changed, compareAll(pb.Compare_GREATER, "b")})
+	g.files.reads = 0
+	g.m.ReadAhead(e)
+	results, _ := g.m.Apply(index+1, 1, e, true)
+	holds := func(i int) bool { return results[i].Response.(*pb.TxnResponse).GetSucceeded() }
+	if !holds(0) || holds(2) || g.files.reads != 2*keys {
+		t.Errorf("the compares hold: %v, %v; %d reads", holds(0), holds(2), g.files.reads)
 	}
 }

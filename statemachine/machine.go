@@ -48,8 +48,6 @@ type Machine struct {
 	unread    Unread // of the running request's answer
 	undecided error  // see Undecided
 	wasPutOff []int  // see PutOff
-	// contestedBytes is the weight of all contests, within a batch.
-	contestedBytes int
 
 	beforeCompaction func()
 }
@@ -111,6 +109,8 @@ func (m *Machine) visibleRev() int64 {
 
 // commit ends a transaction: what it changed becomes the next revision, all at once.
 func (m *Machine) commit() {
-	m.rev = m.visibleRev()
-	m.sub = 0
+	if m.sub > 0 {
+		m.rev, m.sub = m.rev+1, 0
+		m.endContests()
+	}
 }

@@ -31,6 +31,7 @@ import (
 //	U  user; by name
 //	P  role, with its permissions; by name
 //	C  contested key or range, from format version 10 on (contested.go)
+//	V  copy of a contested key's value; by key
 //	T  number of records before this one, state hash, xxhash64 of all bytes before this record's hash field
 //
 // All but the last are the items of a Walk, in its order. What the records look like depends on the cluster's format version. (Version 2 differs from 1

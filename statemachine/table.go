@@ -60,6 +60,8 @@ type rowType[T any] struct {
 	read   func(d *decoder) T
 	// bytes is what a row counts in View.Sizes. nil: as much as its record, and rowOverhead.
 	bytes func(row T) int64
+	// weight is what a row counts in owner.weight, for a table with a bound of its own. nil: nothing.
+	weight func(row T) int
 }
 
 // owner is what only a machine's table has.
@@ -69,6 +71,7 @@ type owner[T any] struct {
 	changed bool    // since then
 	scratch []byte
 	bytes   int64 // the table's part of sum
+	weight  int   // of all rows
 }
 
 // tally is kept while the state changes, so that nobody has to add it up.
@@ -124,9 +127,14 @@ func (t *table[T]) account(row T, added bool) {
 		one.content = xxhash.Sum64(t.own.scratch)
 	}
 	one.bytes = t.size(row, len(t.own.scratch))
-	if !added {
-		one = tally{-one.content, -one.bytes}
+	weight := 0
+	if t.of.weight != nil {
+		weight = t.of.weight(row)
 	}
+	if !added {
+		one, weight = tally{-one.content, -one.bytes}, -weight
+	}
+	t.own.weight += weight
 	t.own.sum.content += one.content
 	t.own.sum.bytes += one.bytes
 	t.own.bytes += one.bytes

@@ -15,10 +15,11 @@ type tables struct {
 	sessions  table[session]    // by proposer
 	members   table[MemberInfo] // by id
 	removed   table[MemberID]
-	alarms    table[alarm]   // by type, then member
-	users     table[user]    // by name
-	roles     table[role]    // by name
-	contested table[contest] // single keys, then ranges
+	alarms    table[alarm]     // by type, then member
+	users     table[user]      // by name
+	roles     table[role]      // by name
+	contested table[contest]   // single keys, then ranges
+	copies    table[valueCopy] // by key
 }
 
 func newTables(sum *tally) tables {
@@ -76,13 +77,22 @@ func newTables(sum *tally) tables {
 			append: contest.append,
 			read:   (*decoder).contest,
 			bytes:  func(contest) int64 { return 0 }, // clients have not stored it, and can't delete it
+			weight: contest.weight,
+		}),
+		copies: newTable(sum, rowType[valueCopy]{
+			letter: 'V',
+			before: valueCopy.before,
+			append: valueCopy.append,
+			read:   (*decoder).valueCopy,
+			bytes:  func(valueCopy) int64 { return 0 },
+			weight: valueCopy.weight,
 		}),
 	}
 }
 
 // all lists the tables in the order in which snapshots hold them. A new one comes last.
 func (t *tables) all() []replicated {
-	return []replicated{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms, &t.users, &t.roles, &t.contested}
+	return []replicated{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms, &t.users, &t.roles, &t.contested, &t.copies}
 }
 
 func (l Lease) append(b []byte) []byte {

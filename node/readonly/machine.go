@@ -49,7 +49,9 @@ func (m Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
 
 func (m Machine) LacksFindings(r *pb.InternalRaftRequest) bool { return m.of.LacksFindings(r) }
 
-func (m Machine) Damage(e *statemachine.Envelope) []*statemachine.ValueError { return m.of.Damage(e) }
+func (m Machine) ReadAhead(e *statemachine.Envelope) []*statemachine.ValueError {
+	return m.of.ReadAhead(e)
+}
 
 // The members, and what they have proposed.
 

@@ -1,0 +1,213 @@
+package statemachine
+
+import (
+	"math"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
+)
+
+const (
+	// failingLeast is after how many versions that fail a compare a first try stops reading. One is
+	// enough, as long as it is not changed before the entry is applied. Each further try names
+	// failingGrowth times as many, so that writers who remove them are outrun.
+	failingLeast, failingGrowth = 8, 64
+	// findingsBytesMost bounds what findings add to an entry. A request that needs more has
+	// findings by which no value is long.
+	findingsBytesMost = 16 << 20
+	// versionCost is what the look at a version counts in a step, beside the bytes that are read.
+	versionCost = 64
+)
+
+// Finder makes the findings of one request. It reads the long values that a put or a transaction
+// depends on, one at a time, and in steps: there may be any number of them.
+type Finder struct {
+	reader   decider // without findings
+	view     *View   // nil in ReadAhead
+	request  *pb.InternalRaftRequest
+	findings findings
+	bytes    int // about what the findings add to the entry
+	damage   []*ValueError
+
+	// compares and keeps are left to do. Of the first compare, the keys from its key on are left, and
+	// failed versions have failed it so far. It is done when they are enough.
+	compares, keeps []dependency
+	failed, enough  int
+}
+
+// NewFinder begins the findings of a request that was put off so many times. The view must stay pinned
+// until the last call of the Finder.
+func (v *View) NewFinder(r *pb.InternalRaftRequest, putOff int) *Finder {
+	enough := failingLeast
+	for range min(putOff, 4) {
+		enough *= failingGrowth
+	}
+	f := v.keys.find(r, enough)
+	f.view = v
+	return f
+}
+
+// WithFindings is a first try of a Finder, in one step.
+func (v *View) WithFindings(r *pb.InternalRaftRequest) (*pb.InternalRaftRequest, error) {
+	f := v.NewFinder(r, 0)
+	f.Step(math.MaxInt)
+	return f.Request()
+}
+
+// ReadAhead reads what the requests of an envelope may depend on that have no findings, and returns
+// the values that can't be read. When Apply meets one, it is too late to wait for another member's
+// copy. The envelope keeps the verdicts, so that Apply does not read for them again.
+func (m *Machine) ReadAhead(e *Envelope) (damage []*ValueError) {
+	if m.store.AllInMemory() {
+		return nil
+	}
+	for i, r := range e.Requests {
+		if _, slow := m.NeedsFindings(r); !slow {
+			continue
+		}
+		if f, _ := findingsOf(r); f != nil && f.long != noneLong {
+			continue
+		}
+		enough := 1
+		if i > 0 {
+			enough = math.MaxInt // the requests before it may remove any that fail
+		}
+		rd := m.reader()
+		f := rd.find(r, enough)
+		f.Step(math.MaxInt)
+		if e.readAhead == nil {
+			e.readAhead = map[*pb.InternalRaftRequest]*findings{}
+		}
+		e.readAhead[r] = &findings{revision: rd.rev, long: f.findings.long, runs: f.findings.runs, local: true}
+		damage = append(damage, f.damage...)
+	}
+	return damage
+}
+
+func (rd *reader) find(r *pb.InternalRaftRequest, enough int) *Finder {
+	f := &Finder{reader: decider{reader: *rd}, request: r, enough: enough}
+	f.findings = findings{revision: rd.rev, long: longFrom(rd.store), runs: map[*pb.Compare][]run{}}
+	kept := map[string]bool{}
+	dependencies(r, func(d dependency) {
+		switch {
+		case d.compare == nil && !kept[string(d.key)]:
+			f.keeps, kept[string(d.key)] = append(f.keeps, d), true
+		case d.compare != nil && d.onLong(f.findings.long):
+			f.compares = append(f.compares, d)
+		}
+	})
+	return f
+}
+
+var markFindingsInSteps = mark.New("the findings of a request take more than one step")
+
+// Step reads about so many bytes, and says whether there is more to read. It may wait for the disk.
+func (f *Finder) Step(bytes int) (more bool) {
+	for bytes > 0 && len(f.compares) > 0 {
+		bytes = f.compare(bytes)
+	}
+	// Kept values are read in one step as far as they fit: finders that wait don't hold them.
+	for ; bytes > 0 && len(f.keeps) > 0; f.keeps = f.keeps[1:] {
+		if read := f.keep(f.keeps[0].key); f.tooLarge() {
+			bytes, f.findings.kept = bytes-read, nil
+		}
+	}
+	more = len(f.compares)+len(f.keeps) > 0
+	markFindingsInSteps.HitIf(more)
+	return more
+}
+
+func (f *Finder) tooLarge() bool { return f.bytes > findingsBytesMost }
+
+// compare goes on with the first compare, and returns what is left of a step's bytes.
+func (f *Finder) compare(bytes int) int {
+	d, done := &f.compares[0], true
+	f.reader.each(newSpan(d.key, d.end), func(v *store.Version) bool {
+		switch {
+		case f.failed >= f.enough:
+			f.note(d.compare, v, notRead)
+			return false
+		case bytes <= 0:
+			d.key, done = v.Key(), false
+			return false
+		}
+		bytes -= versionCost + v.ValueSize()
+		switch passes, err := f.reader.passes(d.compare, v); {
+		case !f.read(err):
+			f.note(d.compare, v, notRead)
+		case passes:
+			f.note(d.compare, v, passing)
+		default:
+			f.note(d.compare, v, failing)
+			f.failed++
+		}
+		return true
+	})
+	if done {
+		f.compares, f.failed = f.compares[1:], 0
+	}
+	return bytes
+}
+
+// note begins a run, unless the last one has the same verdict.
+func (f *Finder) note(c *pb.Compare, v *store.Version, is verdict) {
+	all, last := f.findings.runs[c], passing
+	if len(all) > 0 {
+		last = all[len(all)-1].verdict
+	}
+	if is != last {
+		f.findings.runs[c] = append(all, run{v.Key(), is})
+		f.bytes += len(v.Key()) + 2
+	}
+}
+
+// keep returns how many bytes it has read.
+func (f *Finder) keep(key []byte) int {
+	v := f.reader.get(key, f.reader.rev)
+	if v == nil || v.ValueSize() < f.findings.long {
+		return 0
+	}
+	if value, err := f.reader.store.Value(v); f.read(err) {
+		f.findings.kept = append(f.findings.kept, keptValue{key, value, v.Main()})
+		f.bytes += len(key) + len(value)
+	}
+	return v.ValueSize()
+}
+
+// read says whether a value was read, and notes it if not. All damage is to be found in one go.
+func (f *Finder) read(err error) bool {
+	if err != nil {
+		f.damage = append(f.damage, err.(*ValueError))
+	}
+	return err == nil
+}
+
+// Request returns the request to propose, after the last step. Its error is a ValueError, where the
+// request needs a value that can't be read.
+//
+// Older format versions have no place for findings, and no entry has for those that are too large.
+// Then all members read on the spot, and would end at a lost value. So such a request is refused
+// for any value that it may come to need.
+func (f *Finder) Request() (*pb.InternalRaftRequest, error) {
+	r, carried := f.request, f.view.format >= format.Findings
+	if len(f.damage) > 0 && (!carried || f.tooLarge() || !f.decide()) {
+		return nil, f.damage[0]
+	}
+	if f.tooLarge() {
+		f.findings = findings{revision: f.findings.revision, long: noneLong}
+	}
+	with := &pb.InternalRaftRequest{Header: r.Header, ID: r.ID, Put: r.Put, Txn: r.Txn}
+	if carried {
+		with.ProtoReflect().SetUnknown(f.findings.encode(r))
+	}
+	return with, nil
+}
+
+// decide says whether the findings are all that the request needs, if nothing changes meanwhile.
+func (f *Finder) decide() bool {
+	d := decider{reader: f.reader.reader, findings: &f.findings, copies: &f.view.copies}
+	return f.request.Put == nil && d.knows(f.request.Txn)
+}

@@ -64,7 +64,7 @@ func (r *coldReads) find(rank Rank, request *pb.InternalRaftRequest, putOff int,
 	}
 	var finder *statemachine.Finder
 	var found *pb.InternalRaftRequest
-	bytes := r.config.Limits.FindBytes
+	bytes := r.config.Limits.ColdReadBytes
 	step := func(v *statemachine.View) (more bool, err error) {
 		if finder == nil {
 			finder = v.NewFinder(request, putOff)
@@ -95,7 +95,8 @@ func (r *coldReads) find(rank Rank, request *pb.InternalRaftRequest, putOff int,
 func (r *coldReads) complete(rank Rank, unread *statemachine.Unread, done func(error)) {
 	view := r.machine.Published()
 	view.Acquire() // the machine has it pinned, so this can't fail
-	step := func(v *statemachine.View) (bool, error) { return false, unread.Load(v) }
+	bytes := r.config.Limits.ColdReadBytes
+	step := func(v *statemachine.View) (bool, error) { return unread.Load(v, bytes) }
 	rank.Client += " (answers)" // a line of their own: they don't wait behind the client's findings
 	r.add(&coldRead{step: step, view: view, rank: rank}, 0, func(err error) {
 		if err == errNotRead {

@@ -100,9 +100,9 @@ type Limits struct {
 	// MendBytes bounds the values that other members send for damaged ones, until these are in a file
 	// again (default 4 MiB). One value is always asked for.
 	MendBytes int
-	// FindBytes is about how much is read for the findings of one request before others have their
-	// turn (default 1 MiB).
-	FindBytes int
+	// ColdReadBytes is about how much is read for the findings or the answer of one write before others
+	// have their turn (default 1 MiB).
+	ColdReadBytes int
 
 	// AttachEvents is how many events the hub looks at, at most, for a watch that begins in the past (default 4,096). See watch.Hub.
 	AttachEvents int
@@ -114,7 +114,7 @@ func (l *Limits) complete() error {
 		l.LeaseMessages, l.LeaseAsksPerMessage, l.LeaseSpan, l.ExpiriesPerTick, l.CheckpointsPerTick, l.CheckpointsPerRequest, l.CompactEvents,
 		l.RemovalTicks, l.ReadBackChunks, l.ReadAheadChunks, l.LogReadBytes, l.LogScanBytes, l.SnapshotFillBytes, l.SnapshotBlockBytes,
 		l.SnapshotSyncBytes, l.ChunksUnderWay, l.ChunkRetryTicks, l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom, l.NumberedFrom,
-		l.HistoryFrom, l.MendBytes, l.FindBytes); least < 0 || l.StoreBytes < 0 || l.HistoryBytes < 0 ||
+		l.HistoryFrom, l.MendBytes, l.ColdReadBytes); least < 0 || l.StoreBytes < 0 || l.HistoryBytes < 0 ||
 		min(l.CompactPause, l.CompactionInterval, l.CompactionCheck, l.ReachSyncWithin, l.SettleAfter, l.ScrubPause) < 0 {
 		return errors.New("node: a limit is negative")
 	}
@@ -148,7 +148,7 @@ func (l *Limits) complete() error {
 	defaulted(&l.HistoryBytes, 32<<20)
 	defaulted(&l.HistoryFrom, 128)
 	defaulted(&l.MendBytes, 4<<20)
-	defaulted(&l.FindBytes, 1<<20)
+	defaulted(&l.ColdReadBytes, 1<<20)
 	defaulted(&l.ScrubBytes, 256<<10)
 	defaulted(&l.ScrubPause, 100*time.Millisecond)
 	return l.check()

@@ -121,7 +121,7 @@ func (c *Setup) scaleFiles(b *bounds) {
 	scale(b, "reach sync", &l.ReachSyncWithin, 10*time.Millisecond, time.Second)
 	scale(b, "settle", &l.SettleAfter, 20*time.Millisecond, 500*time.Millisecond)
 	scale(b, "mend", &l.MendBytes, 2<<10, 256<<10)
-	scale(b, "find", &l.FindBytes, 1, 1<<10)
+	scale(b, "cold read", &l.ColdReadBytes, 1, 1<<10)
 	scale(b, "scrub", &l.ScrubBytes, 512, 256<<10)
 	scale(b, "scrub pause", &l.ScrubPause, time.Millisecond, 100*time.Millisecond)
 	scale(b, "snapshot fill", &l.SnapshotFillBytes, 1, 16<<10)

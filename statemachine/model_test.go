@@ -74,7 +74,9 @@ func (w *twins) apply(t *rapid.T) {
 			continue
 		}
 		if u := results[i].Unread; u != nil {
-			results[i].Err = u.Load(w.leader.Published())
+			for more := true; more; {
+				more, results[i].Err = u.Load(w.leader.Published(), 1)
+			}
 		}
 		want, wantErr := w.model.Apply(r)
 		if got := results[i]; got.Err != wantErr || wantErr == nil && !proto.Equal(got.Response, want) {

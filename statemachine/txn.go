@@ -1,6 +1,8 @@
 package statemachine
 
 import (
+	"math"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -22,9 +24,15 @@ type txnRun struct {
 	// took says of each transaction whether its compares held, in the order in which a walk meets the nested ones. next is the walk's place.
 	took []bool
 	next int
-	// unread is what the answer of a transaction on a view lacks.
-	unread Unread
+	// unread is what the answer of a transaction on a view lacks, and weight how much memory that
+	// takes. unread keeps nothing more once that is above room.
+	unread       Unread
+	weight, room int64
 }
+
+// unaskedBytes is up to what weight a transaction keeps its lists of versions before it has asked
+// for room. One that is heavier gathers them twice.
+const unaskedBytes = 4 << 20
 
 // txn applies a transaction: one revision for all its changes, none if it changes nothing.
 func (m *Machine) txn(before decider, r *pb.TxnRequest, want bool) (*pb.TxnResponse, error) {
@@ -54,7 +62,7 @@ func (rd *reader) Txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnRe
 	if !IsReadOnly(r) {
 		panic("statemachine: a transaction that writes was asked of a view")
 	}
-	t := txnRun{before: decider{reader: *rd}, want: true}
+	t := txnRun{before: decider{reader: *rd}, want: true, room: unaskedBytes}
 	if err := t.decide(r); err != nil {
 		return nil, err
 	}
@@ -63,10 +71,14 @@ func (rd *reader) Txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnRe
 	}
 	t.next = 0
 	resp := t.exec(r)
-	if err := room(t.unread.bytes()); err != nil {
+	if err := room(t.weight); err != nil {
 		return nil, err
 	}
-	if err := t.unread.load(); err != nil {
+	if t.weight > t.room {
+		t.next, t.unread, t.weight, t.room = 0, Unread{}, 0, t.weight
+		resp = t.exec(r)
+	}
+	if _, err := t.unread.load(math.MaxInt); err != nil {
 		return nil, err
 	}
 	resp.Header.Revision = rd.rev
@@ -215,7 +227,7 @@ func (t *txnRun) execRange(r *pb.RangeRequest) *pb.RangeResponse {
 	resp, part := answerOf(res)
 	if t.m != nil {
 		t.m.answerWith(part)
-	} else {
+	} else if t.weight += res.messageBytes(); t.weight <= t.room {
 		t.unread.parts = append(t.unread.parts, part)
 	}
 	return resp

@@ -13,7 +13,12 @@ import (
 
 // Unread are the key-values that an answer lacks, as they are not in memory. Applying names their
 // versions. Whoever gives the answer reads them later, outside of the turn.
-type Unread struct{ parts []unreadPart }
+type Unread struct {
+	parts []unreadPart
+	// failed are the parts that could not be read so far, and err is why the first one could not.
+	failed []unreadPart
+	err    error
+}
 
 // unreadPart are versions, and how they come into the answer.
 type unreadPart struct {
@@ -21,23 +26,33 @@ type unreadPart struct {
 	fill func(*RangeResult)
 }
 
-// Load completes the answer. It may wait for the disk, and any goroutine may call it. pinned is the
-// view that was the machine's published one during Apply. After its error, a ValueError, it may be
-// called again.
-func (u *Unread) Load(pinned *View) error {
-	if slices.ContainsFunc(u.parts, func(p unreadPart) bool { return p.store != pinned.keys.store }) {
+// Load completes the answer in steps: each reads whole ranges until it has about so many bytes, and
+// says whether there is more. It may wait for the disk, and any goroutine may call it. pinned is the
+// view that was the machine's published one during Apply. The error, a ValueError, comes with the
+// last step. Load may be called again after it.
+func (u *Unread) Load(pinned *View, bytes int) (more bool, err error) {
+	if len(u.parts) > 0 && u.parts[0].store != pinned.keys.store {
 		panic("statemachine: an answer is read while a view of another machine is pinned")
 	}
-	return u.load()
+	return u.load(bytes)
 }
 
-func (u *Unread) load() (err error) {
-	u.parts = slices.DeleteFunc(u.parts, func(p unreadPart) bool {
-		unread := p.load()
-		err = cmp.Or(err, unread)
-		return unread == nil
-	})
-	return err
+func (u *Unread) load(bytes int) (more bool, err error) {
+	for bytes > 0 && len(u.parts) > 0 {
+		p := u.parts[0]
+		u.parts[0], u.parts = unreadPart{}, u.parts[1:]
+		for _, v := range p.versions {
+			bytes -= v.Size()
+		}
+		if err := p.load(); err != nil {
+			u.failed, u.err = append(u.failed, p), cmp.Or(u.err, err)
+		}
+	}
+	if len(u.parts) > 0 {
+		return true, nil
+	}
+	err, *u = u.err, Unread{parts: u.failed}
+	return false, err
 }
 
 func (p unreadPart) load() error {
@@ -49,14 +64,6 @@ func (p unreadPart) load() error {
 	}
 	p.fill(p.RangeResult)
 	return nil
-}
-
-// bytes is how much memory the answer takes at most.
-func (u *Unread) bytes() (sum int64) {
-	for _, p := range u.parts {
-		sum += p.messageBytes()
-	}
-	return sum
 }
 
 var markUnread = mark.New("an answer names values that are not in memory")
@@ -86,6 +93,9 @@ func (m *Machine) answerWithFormer(versions []*store.Version, fill func(*RangeRe
 
 // answerOf returns the answer to a range without its key-values, and the part that brings them.
 func answerOf(res *RangeResult) (*pb.RangeResponse, unreadPart) {
+	if cap(res.versions) > 2*len(res.versions)+1 { // a limit or a filter has left little of a long list
+		res.versions = append([]*store.Version(nil), res.versions...)
+	}
 	resp := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: res.Revision}, Count: res.Count}
 	return resp, unreadPart{res, func(res *RangeResult) { resp.Kvs, resp.More = res.keyValues(), res.More }}
 }

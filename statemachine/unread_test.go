@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,7 +27,7 @@ func TestUnread_ReadsEachValueOnce(t *testing.T) {
 	}
 	result, reads := g.answer(&pb.InternalRaftRequest{
 		DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), PrevKv: true}})
-	err := result.Unread.Load(g.m.Published())
+	_, err := result.Unread.Load(g.m.Published(), math.MaxInt)
 	if n := len(result.Response.(*pb.DeleteRangeResponse).GetPrevKvs()); err != nil || reads > 0 || n != coldValues || g.files.reads != n {
 		t.Errorf("%d values after %d reads, %d of them in the turn; error %v", n, g.files.reads, reads, err)
 	}

@@ -1,6 +1,12 @@
 package statemachine
 
-import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+import (
+	"bytes"
+	"slices"
+	"sort"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
 
 // RangeWeight is about how many bytes Range looks at to answer r. It is known at once, by the number
 // of keys that there are now and their mean size: so who asks for much can be made to wait first.
@@ -19,10 +25,15 @@ func (v *View) RangeWeight(r *pb.RangeRequest) int64 {
 	return v.bytes / all * keys
 }
 
-// messageOverhead is what a key-value takes as a message, beside its bytes.
-const messageOverhead = 160
+const (
+	// messageOverhead is what a key-value takes as a message, beside its bytes.
+	messageOverhead = 160
+	// listedBytes is what a version takes in a result's list.
+	listedBytes = 8
+)
 
-// messageBytes is how much memory the result takes as a message, at most. It reads no value.
+// messageBytes is how much memory the result takes as a message, at most, and as the list that
+// this is made of. It reads no value.
 func (r *RangeResult) messageBytes() int64 {
 	count, sum := int64(len(r.versions)), int64(r.Size())
 	if limit := r.unordered.GetLimit(); limit > 0 && limit < count {
@@ -32,7 +43,7 @@ func (r *RangeResult) messageBytes() int64 {
 		}
 		count, sum = limit, min(sum, limit*int64(largest))
 	}
-	return sum + count*messageOverhead
+	return sum + count*messageOverhead + int64(len(r.versions))*listedBytes
 }
 
 // Reach says how many stored values a write may bring into memory: for its answer, or as it keeps
@@ -47,13 +58,69 @@ func Reach(r *pb.InternalRaftRequest) (values int64, ranged bool) {
 
 // Weigh is about how much memory these take, in bytes, if the write is applied to this view.
 func (v *View) Weigh(r *pb.InternalRaftRequest) int64 {
+	own := ownPutsOf(r.Txn)
 	return brought(r, func(one *pb.RangeRequest) int64 {
 		res, err := v.keys.gather(one)
 		if err != nil {
 			return 0
 		}
-		return res.messageBytes()
+		return res.messageBytes() + own.weigh(one)
 	})
+}
+
+// ownPuts are those of all branches of a transaction, by key. Its ranges may read them.
+type ownPuts struct {
+	puts []*pb.PutRequest
+	// keys and values are the bytes of the puts before each one, and of all.
+	keys, values []int64
+	largest      int64 // of the values
+}
+
+func ownPutsOf(r *pb.TxnRequest) (o ownPuts) {
+	if o.add(r); len(o.puts) == 0 {
+		return o
+	}
+	slices.SortFunc(o.puts, func(a, b *pb.PutRequest) int { return bytes.Compare(a.GetKey(), b.GetKey()) })
+	o.keys, o.values = make([]int64, len(o.puts)+1), make([]int64, len(o.puts)+1)
+	for i, put := range o.puts {
+		value := int64(len(put.GetValue()))
+		o.keys[i+1] = o.keys[i] + int64(len(put.GetKey())) + messageOverhead
+		o.values[i+1], o.largest = o.values[i]+value, max(o.largest, value)
+	}
+	return o
+}
+
+func (o *ownPuts) add(r *pb.TxnRequest) {
+	for _, ops := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+		for _, op := range ops {
+			if put := op.GetRequestPut(); put != nil {
+				o.puts = append(o.puts, put)
+			} else if nested := op.GetRequestTxn(); nested != nil {
+				o.add(nested)
+			}
+		}
+	}
+}
+
+// weigh is how much they add to the answer of a range, at most.
+func (o *ownPuts) weigh(r *pb.RangeRequest) int64 {
+	s := newSpan(r.GetKey(), r.GetRangeEnd())
+	from := sort.Search(len(o.puts), func(i int) bool { return bytes.Compare(o.puts[i].GetKey(), s.from) >= 0 })
+	n := sort.Search(len(o.puts)-from, func(i int) bool {
+		key := o.puts[from+i].GetKey()
+		return s.point && !bytes.Equal(key, s.from) || !s.point && s.past(key)
+	})
+	if n == 0 || r.GetRevision() > 0 {
+		return 0
+	}
+	keys, values := o.keys[from+n]-o.keys[from], o.values[from+n]-o.values[from]
+	if r.GetKeysOnly() {
+		return keys
+	}
+	if limit := r.GetLimit(); limit > 0 && limit < int64(n) {
+		values = min(values, limit*o.largest)
+	}
+	return keys + values
 }
 
 // brought adds up what a write brings into memory. Of two branches the heavier one counts.

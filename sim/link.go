@@ -211,6 +211,9 @@ func (l *link) Send(answer any) (err error) {
 	return err
 }
 
+// Tell implements serve.Link.
+func (l *link) Tell(out []watch.Response) (int, error) { return 1, l.Send(&out[0]) }
+
 // Push implements serve.Link.
 func (l *link) Push() (port.Progress, error) {
 	if l.over || !l.sending {

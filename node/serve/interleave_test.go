@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -95,14 +96,15 @@ func (c *client) Push() (port.Progress, error) {
 	return port.Sent, nil
 }
 
-func (c *client) Ready() bool                  { return true }
-func (c *client) Send(any) error               { return nil }
-func (c *client) Flush()                       {}
-func (c *client) Finish(err error)             { c.finished, c.err = c.finished+1, err }
-func (c *client) Soon(call *Call)              { c.h.s.Go("writer", call.Run) }
-func (c *client) Awaits(call.Need)             {}
-func (c *client) Resumed(uint64)               {}
-func (c *client) Decided(*call.Outcome, error) {}
+func (c *client) Ready() bool                        { return true }
+func (c *client) Send(any) error                     { return nil }
+func (c *client) Tell([]watch.Response) (int, error) { panic("no watch") }
+func (c *client) Flush()                             {}
+func (c *client) Finish(err error)                   { c.finished, c.err = c.finished+1, err }
+func (c *client) Soon(call *Call)                    { c.h.s.Go("writer", call.Run) }
+func (c *client) Awaits(call.Need)                   {}
+func (c *client) Resumed(uint64)                     {}
+func (c *client) Decided(*call.Outcome, error)       {}
 
 // Long reads wait for their member, their turn and their client, and one client leaves at any time.
 // No wake-up is lost, each call ends once, and nothing stays held.

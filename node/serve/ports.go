@@ -53,9 +53,12 @@ type Link interface {
 	Receive(m proto.Message) (came bool, err error)
 	// Ready says whether an answer may be made now. False: the client has too many to read.
 	Ready() bool
-	// Send takes the next answer, once the last one is sent: a proto.Message, a call.RangeAnswer,
-	// a *call.Chunk or a *watch.Response. The call keeps it as it is until it is sent.
+	// Send takes the next answer, once the last one is sent: a proto.Message, a call.RangeAnswer or
+	// a *call.Chunk. The call keeps it as it is until it is sent.
 	Send(answer any) error
+	// Tell is Send for the first of some responses to watchers, and for as many small ones after it
+	// as the link likes.
+	Tell([]watch.Response) (taken int, err error)
 	// Push moves a bounded piece of that answer towards the client.
 	Push() (port.Progress, error)
 	// Flush has what was pushed leave, where the call runs aside. After Soon the link sees to that.

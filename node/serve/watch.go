@@ -31,6 +31,7 @@ type watching struct {
 	// the messages of a large one that is being sent.
 	out        []watch.Response
 	sent       int
+	told       int // events that are with the link, and not counted yet
 	sentEffort call.Effort
 	rest       func() (*watch.Response, error)
 	stopUnpin  func()
@@ -40,7 +41,7 @@ type watching struct {
 	proof   catchUp
 	silent  bool // the client sends no more requests
 	progress
-	counted struct{ watchers, behind, pending, sent int }
+	counted struct{ watchers, behind, pending int }
 }
 
 // progress is how a stream's watchers hear how far they are. A request for that waits for a
@@ -126,35 +127,41 @@ func (w *watching) gather(c *Call) {
 	w.count(c, w.stream.Watchers(), w.stream.Behind(), events)
 }
 
-// countEvery is how many responses are sent between two looks at the counts, which streams share.
-const countEvery = 16
-
-// tell sends the next message of the last step.
-func (w *watching) tell(c *Call) (next, error) {
+// tell sends the next messages of the last step.
+func (w *watching) tell(c *Call) (_ next, err error) {
 	if !c.may(w.sentEffort) {
 		return pause, nil
 	}
-	r := &w.out[w.sent]
-	if r.Large != nil && (r.Fragment || c.who.Copies > 0) {
-		if w.rest == nil {
-			w.rest = r.Parts()
-		}
-		part, err := w.rest()
-		if err != nil {
-			return done, err
-		}
-		if r = part; part.Fragment {
-			return c.send(part, goOn)
-		}
-		w.rest = nil
+	left, taken := w.out[w.sent:], 0
+	if r := &left[0]; r.Large != nil && (r.Fragment || c.who.Copies > 0) {
+		taken, err = w.tellPart(c, r)
+	} else {
+		taken, err = c.link.Tell(left)
 	}
-	n := &w.counted
-	if w.sent%countEvery == countEvery-1 {
-		w.count(c, n.watchers, n.behind, n.pending-n.sent)
+	c.sending, w.sent = true, w.sent+taken
+	events, n := 0, &w.counted
+	for i := range taken {
+		events += left[i].EventCount
 	}
-	n.sent += w.out[w.sent].EventCount
-	w.sent++
-	return c.send(r, goOn)
+	w.count(c, n.watchers, n.behind, n.pending-w.told)
+	w.told = events
+	return goOn, err
+}
+
+// tellPart sends the next message of a large response. With its last one, that is taken.
+func (w *watching) tellPart(c *Call, r *watch.Response) (taken int, err error) {
+	if w.rest == nil {
+		w.rest = r.Parts()
+	}
+	part, err := w.rest()
+	if err != nil {
+		return 0, err
+	}
+	if !part.Fragment {
+		w.rest, taken = nil, 1
+	}
+	_, err = c.link.Tell([]watch.Response{*part})
+	return taken, err
 }
 
 // forget lets go of a step whose responses are sent.
@@ -190,9 +197,9 @@ func (w *watching) count(c *Call, watchers, behind, pending int) {
 	change(&all.Watchers, &n.watchers, watchers)
 	change(&all.Behind, &n.behind, behind)
 	change(&all.Pending, &n.pending, pending)
-	if n.sent > 0 {
-		all.Sent.Add(int64(n.sent))
-		n.sent = 0
+	if w.told > 0 {
+		all.Sent.Add(int64(w.told))
+		w.told = 0
 	}
 }
 

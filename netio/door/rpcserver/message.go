@@ -15,10 +15,18 @@ type Message struct {
 	part      []byte // the rest of the part that is under way
 	left      int    // bytes
 	next      func() ([]byte, error)
+	framed    bool
 }
 
 // Whole is a message that is in memory. It is freed once it is sent.
 func Whole(data mem.BufferSlice) Message { return Message{all: data, rest: data, left: data.Len()} }
+
+// Framed is Whole for several messages, each behind its rpc.Prefix. They can't be compressed.
+func Framed(data mem.BufferSlice) Message {
+	m := Whole(data)
+	m.framed = true
+	return m
+}
 
 // InPieces is a message that is made while it is sent. A piece is valid until next is called again.
 // An error ends the call within the message, so no client takes it for whole.

@@ -26,7 +26,9 @@ type sending struct {
 
 func (s *sending) begin(m Message, compressed bool) {
 	*s = sending{message: m, prefix: rpc.Prefix(m.left, compressed)}
-	s.before = s.prefix[:]
+	if !m.framed {
+		s.before = s.prefix[:]
+	}
 }
 
 // Send takes the next answer, once the last one is sent. Push moves it.

@@ -50,7 +50,9 @@ type link struct {
 	traced *tracing.Request
 	// counted: the call's end is in the metrics. That of a unary call is when its answer is made.
 	counted bool
-	watch   *wire.WatchEncoder
+	// plain: messages leave as the bytes that they are encoded to.
+	plain bool
+	watch *wire.WatchEncoder
 }
 
 // gzipCopies and jsonCopies are call.Caller.Copies. As JSON an answer takes about nine times its
@@ -59,7 +61,7 @@ const gzipCopies, jsonCopies = 1, 6
 
 // open makes a call of what has come by a way.
 func (srv *Server) open(w way, m *method, copies int64) *serve.Call {
-	l := &link{way: w, srv: srv, method: m, start: time.Now()}
+	l := &link{way: w, srv: srv, method: m, start: time.Now(), plain: copies == 0}
 	who := srv.caller(w.Field, w.Peer())
 	who.Copies = copies
 	srv.carrier.Open(&l.call, m.carried, who, l)
@@ -130,18 +132,35 @@ func (l *link) Send(answer any) error {
 		answer = wire.EncodeRange(wire.HeaderOf(a.Header), a.Result)
 	case *call.Chunk:
 		answer = wire.EncodeChunk(a, srv.backend.Status())
-	case *watch.Response:
-		if l.watch == nil {
-			l.watch = new(wire.WatchEncoder)
-		}
-		s := srv.backend.Status()
-		answer = l.watch.Encode(wire.Header{Cluster: s.ClusterID, Member: uint64(s.ID), Term: s.Term}, a)
 	default:
 		srv.traffic.countAnswer(answer)
 	}
 	if l.method.sent.Add(1); l.method.kind == unaryKind {
 		l.count(nil)
 	}
+	return l.send(answer)
+}
+
+// Tell implements serve.Link. On a connection small responses are encoded together: thousands of
+// watchers may be told one event.
+func (l *link) Tell(out []watch.Response) (taken int, _ error) {
+	if l.watch == nil {
+		l.watch = new(wire.WatchEncoder)
+	}
+	s := l.srv.backend.Status()
+	h := wire.Header{Cluster: s.ClusterID, Member: uint64(s.ID), Term: s.Term}
+	if l.plain && len(out) > 1 {
+		if data, n := l.watch.EncodeSmall(l.srv.codec, h, out); n > 0 {
+			l.method.sent.Add(uint64(n))
+			return n, l.way.Send(rpcserver.Framed(data))
+		}
+	}
+	l.method.sent.Add(1)
+	return 1, l.send(l.watch.Encode(h, &out[0]))
+}
+
+func (l *link) send(answer any) error {
+	srv := l.srv
 	if size, next := srv.codec.InPieces(answer); next != nil {
 		return l.way.Send(rpcserver.InPieces(size, next))
 	}

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/rpc"
 	"github.com/detcd/detcd/node/watch"
 )
 
@@ -45,5 +47,34 @@ func TestWatchEncoder_WritesWhatTheResponseSays(t *testing.T) {
 	}
 	if n := testing.AllocsPerRun(10, encode); n > 0 {
 		t.Errorf("%.0f allocations for watchers that share their events", n)
+	}
+}
+
+// Small responses that are encoded together are the messages that each would be by itself.
+func TestWatchEncoder_SmallResponsesGoTogether(t *testing.T) {
+	const most = 1<<64 - 1
+	h := Header{Cluster: most, Member: most, Term: most}
+	var out []watch.Response
+	for i := range int64(1000) {
+		out = append(out, watch.Response{WatchID: -1, Revision: 1<<62 + i/3, Created: true, Canceled: true, Fragment: true,
+			CompactRevision: 1 << 62, CancelReason: strings.Repeat("r", int(i%200)), Events: make([]byte, i%7)})
+	}
+	out[500].Events = make([]byte, pieceSize)
+	var together, alone WatchEncoder
+	for len(out) > 0 {
+		data, n := together.EncodeSmall(NewCodec(), h, out)
+		if (n == 0) != (len(out[0].Events) == pieceSize) || data.Len() > pieceSize {
+			t.Fatalf("%d responses in %d bytes", n, data.Len())
+		}
+		var want []byte
+		for i := range n {
+			one := alone.Encode(h, &out[i]).data.Materialize()
+			prefix := rpc.Prefix(len(one), false)
+			want = append(append(want, prefix[:]...), one...)
+		}
+		if !bytes.Equal(data.Materialize(), want) {
+			t.Fatalf("%d responses are others", n)
+		}
+		out = out[max(n, 1):]
 	}
 }

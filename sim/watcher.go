@@ -264,9 +264,11 @@ func (w *watcher) forbidden(s *watchStream, resp *pb.WatchResponse) {
 	}
 }
 
-// unread has the client go on elsewhere, where it was told that the next value can't be read.
+// unread has the client go on elsewhere, where it was told that the next value can't be read, or
+// that there is no memory for the next revision.
 func (w *watcher) unread(s *watchStream, rec *watches.Record, reason string) {
-	if !s.to.spoilt || !strings.Contains(reason, "can't be read") {
+	damaged := s.to.spoilt && strings.Contains(reason, "can't be read")
+	if !damaged && !strings.Contains(reason, noMemory) { // see watchStream.stepped
 		return
 	}
 	rec.Unread = true

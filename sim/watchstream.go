@@ -110,6 +110,9 @@ func (s *watchStream) handled(w *watch.Stream, r *pb.WatchRequest) {
 	s.tellHandled(s.served.look(w), r)
 }
 
+// noMemory is part of the reason why a watch ends whose next revision is too large.
+const noMemory = "has no memory for such a message"
+
 // stepped sees what a step has brought.
 func (s *watchStream) stepped(w *watch.Stream, out []watch.Response, more bool) {
 	run, before := s.w.run, s.served.look(w)
@@ -120,6 +123,10 @@ func (s *watchStream) stepped(w *watch.Stream, out []watch.Response, more bool) 
 		if r, most := &out[i], cmp.Or(s.options.PackBytes, watch.PackBytesDefault); r.EventCount > 1 && len(r.Events) > most {
 			run.fail(&Failure{Promise: "a watch takes no memory by the size of a revision", Story: fmt.Sprintf(
 				"%s has gathered %d bytes of events up to revision %d, and may gather %d", s.to.name, len(r.Events), r.Revision, most)})
+		}
+		if strings.Contains(out[i].CancelReason, noMemory) && (!run.memory.short || s.link.who.Copies == 0) {
+			run.fail(&Failure{Promise: "a watch ends for want of memory only if that is short, and its answers are made in one piece",
+				Story: fmt.Sprintf("%s tells watcher %d: %s", s.to.name, s.w.id, out[i].CancelReason)})
 		}
 	}
 	if s.steppedAt = run.world.Now(); s.w.who != nil && len(out) > 0 {

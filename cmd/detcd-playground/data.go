@@ -53,7 +53,7 @@ type function struct {
 }
 
 // filmed are the packages whose functions run when a member does something that is filmed.
-var filmed = []string{"node", "node/call", "node/transfer"}
+var filmed = []string{"node", "node/call", "node/serve", "node/transfer"}
 
 // readCode returns their functions, by the names that film.Event.Code has.
 func readCode(root string) (map[string]function, error) {

@@ -36,7 +36,7 @@ type Record struct {
 	// attached.
 	Unsure bool
 	// Unread: it was canceled, as the member could not read a value to tell, and that value was damaged on
-	// the member's disk indeed.
+	// the member's disk indeed. Or the member had no memory for a revision indeed.
 	Unread bool
 	// Live: the stream still stood when the run ended, and the client had not asked to cancel.
 	Live bool

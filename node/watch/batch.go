@@ -60,9 +60,9 @@ func (l *limits) apart(before, beforeBytes, event, size int) bool {
 var markPackFull = mark.New("a revision does not fit into a response with those before it")
 
 // gather fills the batch with the cohort's events in [from, until], within the limits: at least one
-// whole revision, unless that is large. room makes the memory for the encoded events. It may wait
+// whole revision, unless that is large. It may wait
 // for the disk; its error is that of a value which can't be read.
-func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until int64, most limits, room func(bytes int) []byte) (err error) {
+func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until int64, most limits) (err error) {
 	b.events, b.ends, b.encoded = b.events[:0], b.ends[:0], nil
 	b.next, b.cost, b.looked, b.revisions, b.large = until+1, 0, 0, 0, false
 	size, last := 0, from-1
@@ -113,7 +113,7 @@ func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until
 		b.encoded, err = most.shared.field(&b.events[0], prevKV, size)
 		b.ends = append(b.ends, size)
 	case len(b.events) > 0:
-		err = b.encode(room(size), prevKV)
+		err = b.encode(make([]byte, 0, size), prevKV)
 	}
 	return err
 }

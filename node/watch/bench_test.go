@@ -147,13 +147,7 @@ func BenchmarkStreamReplay(b *testing.B) {
 				applyTo(b, p.m, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: benchKey(i % keys), Value: make([]byte, 256)}})
 			}
 			p.publish()
-			var room []byte
-			o := watch.Options{Wake: func() {}, Room: func(bytes int) []byte {
-				if cap(room) < bytes {
-					room = make([]byte, 0, bytes)
-				}
-				return room[:0]
-			}}
+			o := watch.Options{Wake: func() {}}
 			b.ReportAllocs()
 			b.ResetTimer()
 			for events := 0; events < b.N; {

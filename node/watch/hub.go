@@ -29,7 +29,6 @@ type Hub struct {
 	// Scratch of Publish.
 	found, touched []*audience
 	woken          []*Interest
-	concerned      int // how many interests match, marked before or not
 }
 
 // audience is everyone interested in the same range.
@@ -110,7 +109,6 @@ func (h *Hub) doubt() {
 }
 
 func (h *Hub) markAll(first, last int64) {
-	h.concerned = h.all.len()
 	for _, i := range h.all.list {
 		if i != nil && i.mark(first, last) {
 			h.woken = append(h.woken, i)
@@ -158,9 +156,7 @@ func (h *Hub) note(events statemachine.EventIterator) {
 
 // markNoted visits each audience that was noted once, however many events concern it.
 func (h *Hub) markNoted() {
-	h.concerned = 0
 	for _, a := range h.touched {
-		h.concerned += a.interests.len()
 		for _, i := range a.interests.list {
 			if i != nil && i.mark(a.first, a.last) {
 				h.woken = append(h.woken, i)
@@ -185,7 +181,6 @@ func (h *Hub) forgetNoted() {
 func (h *Hub) wake() {
 	for _, i := range h.woken {
 		if i.audience != nil {
-			i.among = h.concerned
 			i.wake()
 		}
 	}

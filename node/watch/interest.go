@@ -26,7 +26,6 @@ type Interest struct {
 	// What follows belongs to the hub.
 	audience *audience
 	floor    int64  // events below are of no interest
-	among    int    // see Stream.Among
 	slot     [2]int // places in the rosters
 }
 

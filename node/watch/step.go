@@ -205,7 +205,7 @@ func (s *Stream) run(c *cohort, v *statemachine.View, budget int, brief bool, ou
 		most.costRevision = costResponse * len(c.watchers)
 	}
 	var large *Large
-	if err = s.batch.gather(events, c, c.next, c.until, most, s.options.Room); err == nil && s.batch.large {
+	if err = s.batch.gather(events, c, c.next, c.until, most); err == nil && s.batch.large {
 		large, err = s.measure(c, v, s.batch.next-1)
 	}
 	if err != nil {

@@ -45,9 +45,6 @@ type Options struct {
 	// it looked at in vain, WalkPerLookDefault if 0.
 	Seek        statemachine.SeekLimits
 	WalkPerLook int
-	// Room makes memory for so many bytes of encoded events, of length 0; nil: from the heap. What a step returns points into it, and
-	// nothing else of the stream's does when the next step begins.
-	Room func(bytes int) []byte
 	// Encodings has large events in memory once for all streams that are given it; nil: each stream has its own.
 	Encodings *Encodings
 	// SharedBytes is the size from which on they have an event, 64 KiB if 0, and 8 KiB for what
@@ -88,7 +85,6 @@ type Stream struct {
 	judged  authState
 	doubted atomic.Bool
 
-	among int // see Among
 
 	// pinned is the view of the last step, while large responses are read from it.
 	pinned atomic.Pointer[statemachine.View]
@@ -118,9 +114,6 @@ func NewStream(p Port, o Options) *Stream {
 	}
 	if o.WalkPerLook <= 0 {
 		o.WalkPerLook = WalkPerLookDefault
-	}
-	if o.Room == nil {
-		o.Room = func(bytes int) []byte { return make([]byte, 0, bytes) }
 	}
 	return &Stream{port: p, options: o, watchers: make(map[int64]*watcher), bySpan: make(map[span]*topic)}
 }
@@ -227,14 +220,9 @@ func (s *Stream) wakeTopic(t *topic) {
 		}
 	}
 	if s.options.Wake != nil {
-		s.among = t.interest.among
 		s.options.Wake()
 	}
 }
-
-// Among is how many ranges, of all streams, what the member has just published is in. It is for
-// Options.Wake alone.
-func (s *Stream) Among() int { return s.among }
 
 // wakeDoubted is called in a turn of the member.
 func (s *Stream) wakeDoubted() {

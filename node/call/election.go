@@ -5,6 +5,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/statemachine"
 )
 
 // What etcd's election service answers beside the errors of KV and leases.
@@ -108,22 +110,26 @@ func ifLeader(g *Gate, m Replica, who Caller, leader *v3electionpb.LeaderKey, op
 	Do(g, m, who, &Txn, r, func(resp *pb.TxnResponse, _ *Outcome, err error) { done(resp, err) })
 }
 
-// Leader says who leads, linearized; "election: no leader" where nobody does (Election.Leader). It begins in a turn, as Do.
-func Leader(g *Gate, m Replica, who Caller, r *v3electionpb.LeaderRequest, done func(*v3electionpb.LeaderResponse, error)) {
-	g.admit(who, m, v3electionpb.Election_Leader_FullMethodName, nil, func(who Caller, err error) {
-		if err != nil {
-			done(nil, throughLibrary(err))
-			return
+// Leader says who leads, linearized; "election: no leader" where nobody does (Election.Leader).
+var Leader = Unary[*v3electionpb.LeaderRequest, *v3electionpb.LeaderResponse]{
+	Method: v3electionpb.Election_Leader_FullMethodName, library: true,
+	Begin: func(Limits, *v3electionpb.LeaderRequest) (Step, error) {
+		return Step{Need: Need{Kind: Linearize}}, nil
+	},
+	Weigh: func(r *v3electionpb.LeaderRequest, v *statemachine.View) int64 { return weighRange(leading(r), v) },
+	May:   func(a statemachine.Access, r *v3electionpb.LeaderRequest) error { return mayRange(a, leading(r)) },
+	Finish: func(r *v3electionpb.LeaderRequest, o Outcome) (*v3electionpb.LeaderResponse, error) {
+		a, err := Range.Finish(leading(r), o)
+		switch {
+		case err != nil:
+			return nil, err
+		case a.Result.Len() == 0:
+			return nil, errNoLeader
 		}
-		Do(g, m, who, &Range, firstUnder(queuePrefix(r.GetName())), func(a RangeAnswer, _ *Outcome, err error) {
-			switch {
-			case err != nil:
-				done(nil, throughLibrary(err))
-			case a.Result.Len() == 0:
-				done(nil, errNoLeader)
-			default:
-				done(&v3electionpb.LeaderResponse{Header: a.Header, Kv: a.Result.KeyValue(0)}, nil)
-			}
-		})
-	})
+		return &v3electionpb.LeaderResponse{Header: a.Header, Kv: a.Result.KeyValue(0)}, nil
+	},
+}
+
+func leading(r *v3electionpb.LeaderRequest) *pb.RangeRequest {
+	return firstUnder(queuePrefix(r.GetName()))
 }

@@ -54,7 +54,7 @@ func resign(c *fakeCluster, leader *v3electionpb.LeaderKey) (answer string) {
 // whoLeads is the leader's key and value.
 func whoLeads(c *fakeCluster) (answer string) {
 	r := &v3electionpb.LeaderRequest{Name: []byte("n")}
-	call.Leader(newGate(), c.members[0], call.Caller{}, r, func(resp *v3electionpb.LeaderResponse, err error) {
+	call.Do(newGate(), c.members[0], call.Caller{}, &call.Leader, r, func(resp *v3electionpb.LeaderResponse, _ *call.Outcome, err error) {
 		if answer = said(resp, err); err == nil {
 			answer = fmt.Sprintf("%s=%s", resp.GetKv().GetKey(), resp.GetKv().GetValue())
 		}
@@ -328,7 +328,7 @@ func leadersSince(t *rapid.T, c *fakeCluster, place int) (seen []string) {
 
 func TestElection_CodesAreThoseOfEtcd(t *testing.T) {
 	c := newCluster(t, 1)
-	call.Leader(newGate(), c.members[0], call.Caller{}, &v3electionpb.LeaderRequest{Name: []byte("n")}, func(_ *v3electionpb.LeaderResponse, err error) {
+	call.Do(newGate(), c.members[0], call.Caller{}, &call.Leader, &v3electionpb.LeaderRequest{Name: []byte("n")}, func(_ *v3electionpb.LeaderResponse, _ *call.Outcome, err error) {
 		if status.Code(err) != codes.Unknown {
 			t.Errorf("no leader: %v", err)
 		}

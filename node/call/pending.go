@@ -475,7 +475,12 @@ func (p *Pending[Req, Resp]) after(had Kind) (n Need) {
 }
 
 // Answer is the answer of a call that is over. The outcome's view stays pinned until Release.
-func (p *Pending[Req, Resp]) Answer() (Resp, *Outcome, error) { return p.answer, &p.outcome, p.err }
+func (p *Pending[Req, Resp]) Answer() (Resp, *Outcome, error) {
+	if p.method.library {
+		return p.answer, &p.outcome, throughLibrary(p.err)
+	}
+	return p.answer, &p.outcome, p.err
+}
 
 // Release gives back what the call holds of its member, if anything.
 func (p *Pending[Req, Resp]) Release() {

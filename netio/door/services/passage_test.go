@@ -57,7 +57,7 @@ func roundTheGate(t *testing.T) (round []string, asked int) {
 func TestGate_EveryMethodPassesIt(t *testing.T) {
 	round, asked := roundTheGate(t)
 	for _, m := range round {
-		t.Errorf("%s does not pass the gate: make it a line in services.go, of a call in node/call", m)
+		t.Errorf("%s does not pass the gate: make it an entry in node/serve/methods.go, of a call in node/call", m)
 	}
 	if asked < 45 {
 		t.Errorf("only %d methods were called", asked)

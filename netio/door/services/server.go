@@ -1,4 +1,4 @@
-// Package services is the gRPC services of the etcd API: a table of methods (services.go), and the
+// Package services is the gRPC services of the etcd API: their names and counts (services.go), and the
 // link between the bytes of a call and node/serve, which carries it (link.go). The bytes come over a
 // connection (package rpcserver), or from the gateway within the process (inside.go). Messages are
 // encoded by package wire.
@@ -184,7 +184,7 @@ func (srv *Server) newServer() {
 	healthpb.RegisterHealthServer(s, srv.health)
 	registerReflection(s)
 	srv.methods.add(s.GetServiceInfo())
-	for _, carried := range api {
+	for _, carried := range serve.Methods {
 		m := srv.methods.byName[carried.Path]
 		m.carried = carried
 		s.Divert(carried.Path, m)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -354,4 +355,34 @@ func contents(t *testing.T, dir string) string {
 		t.Fatal(err)
 	}
 	return b.String()
+}
+
+// etcd syncs a file before it begins the next one. So only the last one can have a torn end.
+func TestOpen_AFileThatIsNotTheLastEndsWell(t *testing.T) {
+	defer func(was int64) { wal.SegmentSizeBytes = was }(wal.SegmentSizeBytes)
+	wal.SegmentSizeBytes = 4096
+	dir := written(t, put("c", "4"), put("long", strings.Repeat("x", 300_000)))
+	logs, err := filepath.Glob(filepath.Join(dir, "member", "wal", "*.wal"))
+	if err != nil || len(logs) != 2 {
+		t.Fatal(logs, err)
+	}
+	if d, _ := read(t, dir); d.End.Index != 5 {
+		t.Errorf("the log ends with entry %d", d.End.Index)
+	}
+	whole, err := os.ReadFile(logs[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	at := strings.Index(string(whole), "xxx")
+	for name, damaged := range map[string][]byte{
+		"cut":    whole[:at],
+		"zeroed": slices.Concat(whole[:at], make([]byte, len(whole)-at)),
+	} {
+		if err := os.WriteFile(logs[0], damaged, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Open(dir, ""); err == nil || !strings.Contains(err.Error(), filepath.Base(logs[0])) {
+			t.Errorf("%s: error %v", name, err)
+		}
+	}
 }

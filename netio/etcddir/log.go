@@ -105,29 +105,54 @@ func (l *etcdLog) entries(after uint64, visit func(*raftpb.Entry) error) error {
 }
 
 // records visits all records but the checksums between files. A torn write ends the log.
-func (l *etcdLog) records(visit func(number int, r *walpb.Record) error) error {
-	var files []fileutil.FileReader
-	for _, path := range l.paths {
-		f, err := os.Open(path)
+func (l *etcdLog) records(visit func(number int, r *walpb.Record) error) (err error) {
+	number, crc := 0, uint32(0)
+	for i, path := range l.paths {
+		crc, err = fileRecords(path, crc, func(r *walpb.Record) error {
+			number++
+			return visit(number, r)
+		})
+		switch {
+		case !errors.Is(err, errTorn):
+		case i == len(l.paths)-1:
+			return nil
+		default: // etcd syncs a file before it begins the next one
+			return fmt.Errorf("%s is damaged: %w, and the log goes on in another file. "+
+				"Take the directory of another member, or a backup", filepath.Base(path), err)
+		}
 		if err != nil {
 			return err
 		}
-		defer f.Close() // it was opened for reading, so an error of Close loses nothing
-		files = append(files, fileutil.NewFileReader(f))
 	}
-	decoder, r := wal.NewDecoder(files...), &walpb.Record{}
-	for number := 0; ; number++ {
+	return nil
+}
+
+var errTorn = errors.New("a record is not whole")
+
+// fileRecords is records for one file. It takes the checksum of the log before that file (0: there
+// is none), and returns the one after it.
+func fileRecords(path string, crc uint32, visit func(*walpb.Record) error) (uint32, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close() // it was opened for reading, so an error of Close loses nothing
+	decoder, r := wal.NewDecoder(fileutil.NewFileReader(f)), &walpb.Record{}
+	decoder.UpdateCRC(crc)
+	for {
 		switch err := decoder.Decode(r); {
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-			return nil
+		case errors.Is(err, io.EOF):
+			return decoder.LastCRC(), nil
+		case errors.Is(err, io.ErrUnexpectedEOF):
+			return 0, fmt.Errorf("%w at offset %d", errTorn, decoder.LastOffset())
 		case err != nil:
-			return err
+			return 0, err
 		case r.GetType() != wal.CrcType:
-			if err := visit(number, r); err != nil {
-				return err
+			if err := visit(r); err != nil {
+				return 0, err
 			}
 		case decoder.LastCRC() != 0 && r.Validate(decoder.LastCRC()) != nil:
-			return wal.ErrCRCMismatch
+			return 0, wal.ErrCRCMismatch
 		default:
 			decoder.UpdateCRC(r.GetCrc())
 		}

@@ -20,6 +20,8 @@ type replay struct {
 	*core
 	machine *statemachine.Machine
 	begin   snapshot.Info // zero: the beginning of the log
+	// sum tells that snapshot from one that is written in its place.
+	sum     snapshot.Sum
 	files   *values.Files
 	scratch scratch
 	// failed is why a value could not be read of which nobody knows that it is damaged.
@@ -53,7 +55,8 @@ func (c *core) replayFrom(begin snapshot.Info) (*replay, error) {
 			return nil, err
 		}
 		id = file.Identity()
-		if err := file.Close(); err != nil {
+		r.sum, err = file.Sum()
+		if err = errors.Join(err, file.Close()); err != nil {
 			return nil, err
 		}
 	}
@@ -111,6 +114,9 @@ func (r *replay) apply(e *raftpb.Entry, until int64) error {
 		err = r.machine.Shrink()
 	}
 	if errors.As(err, new(*statemachine.ValueError)) {
+		if doubt := r.doubt(); doubt != nil {
+			return fmt.Errorf("entry %d of the log: %w", e.GetIndex(), doubt)
+		}
 		return fmt.Errorf("entry %d of the log compares or keeps a value, and nobody can tell what it has done: %w", e.GetIndex(), err)
 	}
 	if err != nil {
@@ -146,18 +152,31 @@ func (r *replay) loss() (statemachine.Loss, error) {
 	if !loss.Any() {
 		return loss, nil
 	}
-	if r.failed == nil && r.begin.Index > 0 {
-		// A member that runs removes files, but none that a snapshot on its disk names.
-		file, err := snapshot.Open(r.ports.SnapshotDisk, r.begin.Index, r.begin.Term)
-		if err == nil {
-			return loss, file.Close()
-		}
-		r.failed = fmt.Errorf("the member has removed files while they were read; try again: %w", err)
-	}
-	if r.failed != nil {
-		return statemachine.Loss{}, r.failed
+	if err := r.doubt(); err != nil {
+		return statemachine.Loss{}, err
 	}
 	return loss, nil
+}
+
+// doubt says why values that could not be read may be intact all the same; nil: they are damaged.
+// A member that runs removes files, but none that a snapshot on its disk names. It may have written
+// another snapshot under the same name.
+func (r *replay) doubt() error {
+	if r.failed != nil || r.begin.Index == 0 {
+		return r.failed
+	}
+	file, err := snapshot.Open(r.ports.SnapshotDisk, r.begin.Index, r.begin.Term)
+	if err == nil {
+		var sum snapshot.Sum
+		sum, err = file.Sum()
+		if err = errors.Join(err, file.Close()); err == nil && sum != r.sum {
+			err = errors.New("its snapshot is another one now")
+		}
+	}
+	if err != nil {
+		r.failed = fmt.Errorf("the member has removed files while they were read; try again: %w", err)
+	}
+	return r.failed
 }
 
 // whole refuses a state that has lost values with a LostError. With drop it has the state do without

@@ -119,11 +119,13 @@ func (c *core) salvageFrom(begin snapshot.Info, end *undecidedEntry) (_ *Salvage
 		return s.state.apply(e, math.MaxInt64)
 	})
 	s.Index, s.Term = machine.Applied()
+	if failed := s.state.failed; failed != nil {
+		s.Close()
+		return nil, failed
+	}
 	if errors.As(err, new(*statemachine.ValueError)) {
 		markSalvageUndecided.Hit()
-		if s.Close(); s.state.failed != nil {
-			return nil, s.state.failed
-		}
+		s.Close()
 		return c.salvageFrom(begin, &undecidedEntry{tried, err})
 	}
 	s.Damage = errors.Join(err, log.Damage) // what was applied before an error is intact

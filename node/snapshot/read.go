@@ -75,6 +75,16 @@ func (r *Reader) Mark() wal.SnapshotMark { return r.mark }
 // Size is the size of the file in bytes, a little more than that of the content.
 func (r *Reader) Size() int64 { return r.size }
 
+// Sum tells snapshots of the same name apart. It is the trailer's payload, which has the content's
+// size and checksum.
+type Sum [trailerBytes]byte
+
+// Sum reads the end of the file. It checks nothing.
+func (r *Reader) Sum() (sum Sum, err error) {
+	err = r.readFull(sum[:], r.size-trailerBytes) // the header alone is longer
+	return sum, err
+}
+
 // Read is io.Reader's. It fails with a wal.CorruptError at the first block that is not what was written.
 func (r *Reader) Read(p []byte) (int, error) {
 	for len(r.rest) == 0 && r.err == nil {

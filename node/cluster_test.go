@@ -55,8 +55,10 @@ type seat struct {
 	refused, unsynced error
 	// valuesMost is how many bytes of files of values the disk has room for; 0: any.
 	valuesMost int64
-	life       int
-	member     *Member // nil: it is down
+	// size is how many bytes the disk has room for in all; 0: any. Only the log may go beyond it.
+	size   int64
+	life   int
+	member *Member // nil: it is down
 	// paused members do nothing; what comes to them waits.
 	paused  bool
 	held    []event
@@ -148,7 +150,7 @@ func (s *seat) config() Config {
 }
 
 func (s *seat) ports() Ports {
-	return Ports{Clock: s, Network: s, WALDisk: s.disk, SnapshotDisk: picky{s.disk, s}, WALLane: s, SnapshotLane: s, ReachLane: s, Logger: s, Observer: s, Calendar: s}
+	return Ports{Clock: s, Network: s, WALDisk: picky{s.disk, s}, SnapshotDisk: picky{s.disk, s}, WALLane: s, SnapshotLane: s, ReachLane: s, Logger: s, Observer: s, Calendar: s}
 }
 
 // tryOpen opens the member, or says why it does not start.

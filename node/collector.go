@@ -22,7 +22,8 @@ import (
 //   - the snapshots that are kept (past.go), each with the files that it names.
 //
 // It also makes files lose their roots. It moves what is still needed out of files that are mostly
-// garbage. Where only the newest snapshot leads to much, it has another one taken.
+// garbage. Where only the newest snapshot leads to much, it has another one taken. The copies take
+// room until then, and never the room of that snapshot.
 //
 // Each look does a bounded part of each kind of work, in the snapshots' lane. So no load keeps any
 // of it waiting, and it needs no write of a client.
@@ -32,6 +33,7 @@ type collector struct {
 	machine   *writableMachine // is told where its values have moved
 	values    *valueFiles
 	past      *past
+	retention *retention
 	snapshots *snapshots
 	transfers *transfers
 	// former are this member's states of before it took over a received one.
@@ -40,6 +42,8 @@ type collector struct {
 	ticks int
 	// working counts the pieces of work that the lane has of the last look.
 	working int
+	// unremoved: the last removal has failed.
+	unremoved bool
 	// stuck are files with a value that can't be moved, as it is damaged.
 	stuck []stuckFile
 }
@@ -89,17 +93,17 @@ func (c *collector) applied(uint64) {
 	}
 	c.past.trim()
 	gone = slices.DeleteFunc(gone, c.past.names)
-	if len(gone) > 0 || c.past.stale {
+	if len(gone) > 0 || c.past.stale || c.unremoved {
 		c.remove(gone)
 	}
 	from := c.toClean(sparse)
 	if len(from) > 0 {
-		c.clean(from)
+		c.clean(from, held > 0)
 	}
 	if old := c.past.unread(); old != nil {
 		c.read(old.savedSnapshot)
-	} else if len(c.past.saved) > 1 && c.ports.Short != nil && c.ports.Short() {
-		c.giveWay()
+	} else if room := c.roomLacked(); room > 0 {
+		c.giveWay(room)
 	}
 	if held >= c.worthASnapshot(len(from) > 0) {
 		markSnapshotFrees.Hit()
@@ -166,7 +170,7 @@ func (c *collector) remove(gone []uint32) {
 			err = files.Remove(gone...)
 		}
 	}, func() {
-		if err != nil {
+		if c.unremoved = err != nil; c.unremoved {
 			c.ticks = collectAgain
 			c.log(port.Warn, "old snapshots or files of values can't be removed; the member tries again: "+
 				"look at the disk", "error", err)
@@ -174,18 +178,42 @@ func (c *collector) remove(gone []uint32) {
 	})
 }
 
-// toClean returns the first of some files that are mostly garbage, as many as are cleaned at once.
-// One that is still filling waits for rest: what is new often goes soon.
-func (c *collector) toClean(sparse []values.File) (from []uint32) {
+// sparseFile is a file that is mostly garbage.
+type sparseFile struct {
+	number uint32
+	use    int64 // bytes that are needed
+	named  bool  // by the newest snapshot, so it stays until the next one
+}
+
+// toClean returns those of some files that may be cleaned now. One that is still filling waits for
+// rest: what is new often goes soon.
+func (c *collector) toClean(sparse []values.File) (from []sparseFile) {
 	c.stuck = slices.DeleteFunc(c.stuck, func(s stuckFile) bool { return c.now() >= s.until })
-	newest, bytes := c.values.newest(), int64(0)
+	newest := c.values.newest()
 	for _, f := range sparse {
 		use := c.machine.FileUse(f.Number).Bytes
 		filling := f.Number == newest && f.Bytes < c.fileBytes()
 		waits := filling && (!c.snapshots.rests() || f.Bytes-use < c.littleBytes())
 		stuck := slices.ContainsFunc(c.stuck, func(s stuckFile) bool { return s.number == f.Number })
-		if !waits && !stuck && bytes < valuesAtOnce && c.values.mayWrite() {
-			from, bytes = append(from, f.Number), bytes+use
+		if !waits && !stuck && c.values.mayWrite() {
+			from = append(from, sparseFile{f.Number, use, c.past.newestNames(f.Number)})
+		}
+	}
+	return from
+}
+
+// fitting returns the first files whose copies fit into the room on a disk, as many as are cleaned
+// at once. If one of them stays until the next snapshot, all together leave the reserve for that.
+// A room of -1 is not known, and counts as enough.
+func fitting(files []sparseFile, room, reserve int64) (from []uint32) {
+	var bytes, left int64
+	for _, f := range files {
+		leaves := left
+		if f.named {
+			leaves = reserve
+		}
+		if bytes < valuesAtOnce && (room < 0 || bytes+f.use+garbageLeast+leaves <= room) {
+			from, bytes, left = append(from, f.number), bytes+f.use+garbageLeast, leaves
 		}
 	}
 	return from
@@ -194,17 +222,39 @@ func (c *collector) toClean(sparse []values.File) (from []uint32) {
 var (
 	markValuesCleaned = mark.Rare("what is needed of a file of values moves to another one")
 	markValuesStuck   = mark.Rare("what is needed of a file of values can't move to another one, as it is damaged")
+	markValuesCramped = mark.Rare("what is needed of a file of values can't move to another one, for want of room")
 )
 
-// clean moves what is still needed out of files.
-func (c *collector) clean(from []uint32) {
-	markValuesCleaned.Hit()
+// clean moves what is still needed out of some of these files. held says that a snapshot would free
+// files. Then that comes first as soon as room is scarce. Else cleaning is the only way to more
+// room, and leaves just what the snapshot needs. The log since the last one may add much to that,
+// or nothing: where this doubt is all that stands in the way, a snapshot settles it.
+func (c *collector) clean(sparse []sparseFile, held bool) {
 	machine, files, view := c.machine.Machine, c.values.files, c.machine.Published()
+	disk := c.ports.SnapshotDisk
+	least, reserve := c.snapshots.roomNeeded()
+	if held {
+		reserve = max(reserve, c.past.roomWanted())
+	}
+	var room int64
+	var from []uint32
 	var moved moved
 	c.run(c.values.job("move values to another file", func() (err error) {
-		moved, err = move(files, view.Pieces(from...))
+		room = roomOf(disk)
+		if from = fitting(sparse, room, reserve); len(from) > 0 {
+			moved, err = move(files, view.Pieces(from...))
+		}
 		return err
 	}, func() {
+		if len(from) == 0 {
+			markValuesCramped.Hit()
+			if held || len(fitting(sparse, room, least)) > 0 {
+				c.snapshots.renew()
+			}
+			return
+		}
+		markValuesCleaned.Hit()
+		c.ports.Observer.Cleaned(from)
 		machine.Moved(moved.from, moved.to)
 		for _, u := range moved.unread {
 			markValuesStuck.Hit()
@@ -270,9 +320,25 @@ func (c *collector) read(old savedSnapshot) {
 	})
 }
 
-// giveWay has the past go where the disk is short of room. The next snapshot would see to that, but
-// under the alarm for space there may be none.
-func (c *collector) giveWay() {
-	makeRoom, madeRoom := c.past.room()
-	c.run(func() { _ = makeRoom() }, madeRoom) // what stays of a failed removal, remove tells of
+// roomLacked is how much room the disk is to have, where somebody has found too little; 0: nobody
+// has. A snapshot makes room for itself, but under the alarm for space there may be none.
+func (c *collector) roomLacked() int64 {
+	if room := c.transfers.takeLack(); room > 0 {
+		return room + c.past.roomWanted()
+	}
+	if c.ports.Short != nil && c.ports.Short() {
+		return c.past.roomWanted()
+	}
+	return 0
+}
+
+// giveWay has the past go until the disk has so much room, and then the log that only followers may
+// want.
+func (c *collector) giveWay(room int64) {
+	makeRoom, madeRoom := c.past.room(room)
+	c.run(func() { _ = makeRoom() }, func() { // what stays of a failed removal, remove tells of
+		if madeRoom(); len(c.past.saved) < 2 && !c.stopping {
+			c.retention.makeRoom(room)
+		}
+	})
 }

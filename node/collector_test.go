@@ -243,3 +243,57 @@ func TestCollector_HasThePastGiveWay(t *testing.T) {
 	}
 	s.checkSnapshots()
 }
+
+// thinOut deletes three of each five keys of putLarge, and compacts. So all files are to be cleaned.
+func (s *seat) thinOut(n int) {
+	s.c.t.Helper()
+	for i := 0; i < n; i += 5 {
+		s.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{
+			Key: fmt.Appendf(nil, "k%04d", i), RangeEnd: fmt.Appendf(nil, "k%04d", i+3)}})
+	}
+	s.apply(compact(s.member.machine.Revision(), false))
+}
+
+// The copies take room, and only the next snapshot gives any back.
+func TestCollector_LeavesRoomForTheSnapshot(t *testing.T) {
+	const keys = 600
+	for _, beside := range []int64{smallFile, 5 * smallFile} {
+		c := newCluster(t, 1, func(c *Config) { smallFiles(c); c.SegmentBytes = smallFile })
+		s := c.leader().raised()
+		s.putLarge(0, keys)
+		for i := range 1000 {
+			s.apply(putValue(fmt.Sprint("small", i), incompressible(i, 90)))
+		}
+		s.turn(s.member.Tidy)
+		c.run(10 * time.Second)
+		s.size = s.bytesOf("") + s.bytesOf("snap-") + smallFile + beside
+		s.thinOut(keys)
+		c.run(time.Minute)
+		if bytes := s.bytesOf("values-"); bytes > keys*2/5*1100+3*smallFile || len(s.lines[port.Warn]) > 0 {
+			t.Errorf("the files take %d bytes, and %d are free; warnings: %q", bytes, s.room(), s.lines[port.Warn])
+		}
+		s.checkSnapshots()
+	}
+}
+
+// undeletable is a disk from which nothing can be removed.
+type undeletable struct{ port.Disk }
+
+func (undeletable) Remove(string) error { return errors.New("input/output error") }
+
+func TestCollector_TriesAFailedRemovalAgain(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	s := c.leader().raised()
+	s.save()
+	disk := s.member.ports.SnapshotDisk
+	s.member.ports.SnapshotDisk = undeletable{disk}
+	s.putK("v")
+	s.save()
+	if c.run(15 * time.Second); len(s.names("snap-")) != 2 || len(s.lines[port.Warn]) > 2 {
+		t.Fatalf("there are %q, after %d warnings", s.names("snap-"), len(s.lines[port.Warn]))
+	}
+	s.member.ports.SnapshotDisk = disk
+	if c.run(15 * time.Second); len(s.names("snap-")) != 1 {
+		t.Errorf("there are %q", s.names("snap-"))
+	}
+}

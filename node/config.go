@@ -207,6 +207,9 @@ type Ports struct {
 	// LogFits and StateFits are told during a start how many bytes of memory the log after the snapshot
 	// takes so far, and then the state. An error of theirs refuses the start. Nil: all fits.
 	LogFits, StateFits func(bytes int64) error
+	// BothFit is told in the snapshots' lane how many bytes of memory the member's state and one that
+	// it is being sent take together. After an error that one is given up for now. Nil: all fits.
+	BothFit func(bytes int64) error
 	// Budget says what Limits.StoreBytes is now. It does not block. Nil: that does not change.
 	Budget func() int64
 	// Scratch makes a temporary file, which goes when it is closed. Tools that read a member's disks
@@ -276,6 +279,8 @@ type Observer interface {
 	CatchingUp(follower port.MemberID, snapshot bool)
 	// SnapshotSent is told of the end of a snapshot's transfer: the follower has it, or the transfer was given up.
 	SnapshotSent(follower port.MemberID, there bool)
+	// Cleaned is told of files of values when what is needed of them has been copied to another one.
+	Cleaned(files []uint32)
 	// Damaged is told of damage that was found on the disk while the member runs. Mended: the member has written anew what was damaged in that file.
 	Damaged(file string, offset int64, mended bool)
 	// Failed is told once, when the member can't go on: a disk that failed, ErrRemoved, ErrBootstrapped, ErrDataLost, ErrDiffers or ErrUndecided. It does nothing any more from then on.
@@ -313,6 +318,9 @@ func (Ignore) CatchingUp(port.MemberID, bool) {}
 
 // SnapshotSent implements Observer.
 func (Ignore) SnapshotSent(port.MemberID, bool) {}
+
+// Cleaned implements Observer.
+func (Ignore) Cleaned([]uint32) {}
 
 // Damaged implements Observer.
 func (Ignore) Damaged(string, int64, bool) {}

@@ -2,6 +2,8 @@ package node
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -43,5 +45,29 @@ func TestRead_AMemberAloneIsCertain(t *testing.T) {
 		if h, err := Read(l.config(), l.ports(), certain); err != nil || h.State.Revision() != 2 {
 			t.Errorf("certain %v: %+v, error %v", certain, h, err)
 		}
+	}
+}
+
+// A member that runs writes its snapshot anew under the same name, and removes the files that the
+// old one has named. Nothing is lost by that.
+func TestRead_TakesNoRemovedFileForALoss(t *testing.T) {
+	const keys = 100
+	c := newCluster(t, 1, smallFiles)
+	s := c.leader().raised()
+	s.putLarge(0, keys)
+	s.thinOut(keys)
+	s.turn(s.member.snapshots.renew)
+	c.until("it has saved", func() bool { return !s.member.snapshots.saving() })
+	before := s.names("snap-")
+	h, err := Read(s.config(), s.ports(), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer h.Close()
+	if c.run(10 * time.Second); !slices.Equal(s.names("snap-"), before[len(before)-1:]) {
+		t.Fatalf("%q has become %q", before, s.names("snap-"))
+	}
+	if err := h.Whole(true); err == nil || !strings.Contains(err.Error(), "try again") || h.Dropped.Any() {
+		t.Errorf("%d values are dropped, error %v", len(h.Dropped.Values), err)
 	}
 }

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"fmt"
+
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/transfer"
 	"github.com/detcd/detcd/node/values"
@@ -21,15 +23,34 @@ type intake struct {
 	files    *values.Files
 	restorer *statemachine.Restorer
 	begun    bool
+	room     int64 // on the disk when it began; -1: not known
 }
 
 var _ transfer.Intake = (*intake)(nil)
+
+// beside is where a state has its values while it is built beside another one, which takes so many
+// bytes of memory. fit is Ports.BothFit.
+func beside(other int64, o statemachine.Outside, fit func(int64) error) statemachine.Outside {
+	if o.Budget > 0 {
+		o.Budget = max(1, o.Budget-other)
+		o.History = min(o.History, o.Budget)
+	}
+	if fit != nil {
+		o.Fits = func(bytes int64) error {
+			if err := fit(other + bytes); err != nil {
+				return fmt.Errorf("%w: %w", transfer.ErrNoMemory, err)
+			}
+			return nil
+		}
+	}
+	return o
+}
 
 // Write implements transfer.Intake.
 func (in *intake) Write(p []byte) (int, error) {
 	if !in.begun {
 		// The values of two states do not share a file: one of the states will go as a whole.
-		in.begun = true
+		in.begun, in.room = true, roomOf(in.ports.SnapshotDisk)
 		if err := in.files.Rotate(); err != nil {
 			return 0, err
 		}

@@ -2,13 +2,19 @@ package node
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -17,6 +23,11 @@ const largeKeys = 200
 
 // lagging returns a leader, and a follower that is cut off and needs its state.
 func lagging(t *testing.T, known format.Version) (l, f *seat) {
+	return laggingAfter(t, known, func(*seat) {})
+}
+
+// laggingAfter is lagging with something that happens to the follower before it is cut off.
+func laggingAfter(t *testing.T, known format.Version, before func(f *seat)) (l, f *seat) {
 	c := newSeats(t, 3, func(c *Config) {
 		keepLittle(c)
 		smallFiles(c)
@@ -29,6 +40,7 @@ func lagging(t *testing.T, known format.Version) (l, f *seat) {
 	l, f = c.elect(1), c.seat(3)
 	c.until("the version is raised", func() bool { return f.member.machine.Format() == known })
 	f.apply(putValue("before", incompressible(-1, 5000)))
+	before(f)
 	c.run(time.Second)
 	f.cut = true
 	l.putLarge(0, largeKeys)
@@ -76,6 +88,75 @@ func TestIntake_LeavesNothingWhereThereIsNoRoom(t *testing.T) {
 	}
 	f.valuesMost = 0
 	c.until("the follower is level", level(l, f))
+}
+
+func TestIntake_HasThePastGiveWay(t *testing.T) {
+	for name, before := range map[string]func(*seat){
+		"files of values": func(f *seat) { f.churn(8) },
+		"the log": func(f *seat) {
+			for range 5 {
+				f.c.leader().outpace()
+			}
+		},
+	} {
+		l, f := laggingAfter(t, format.Newest, func(f *seat) {
+			f.member.config.RetainLog = Retained{For: time.Hour}
+			before(f)
+		})
+		f.cut, f.size = false, f.bytesOf("")+50_000
+		l.c.until("the follower is level, whose room is taken by "+name, level(l, f))
+		f.checkSnapshots()
+	}
+}
+
+// A restored state has the oldest format version, and that is not raised while a member is away.
+// The member that comes empty is sent no entries here, so it does not learn of the raise.
+func TestIntake_OfARestoredStateHasFiles(t *testing.T) {
+	c := newSeats(t, 3, func(c *Config) { smallFiles(c); c.Limits.ValueMemory, c.ChunkBytes = 4000, 2000 })
+	for _, s := range c.seats[:2] {
+		s.restoreLarge()
+		s.open()
+	}
+	l, f := c.leader(), c.seat(3)
+	c.lose = func(_, to port.MemberID, payload []byte) bool {
+		return to == f.id && isAppend(payload) && f.member.machine.Revision() > 1
+	}
+	f.open()
+	c.until("it has the state", func() bool { return f.member.machine.Revision() > 1 })
+	if snap, left := f.bytesOf("snap-"), f.member.machine.ValuesInMemory(); snap > 20_000 || left > 0 {
+		t.Errorf("the snapshot takes %d bytes, and %d bytes of values are in memory", snap, left)
+	}
+	f.save()
+	if snap, in := f.bytesOf("snap-"), f.member.machine.Format(); snap > 20_000 || in != format.Oldest {
+		t.Errorf("its own snapshot takes %d bytes, in format %d", snap, in)
+	}
+	c.lose = nil
+	f.reopened()
+	c.until("the follower is level", level(l, f))
+	f.checkSnapshots()
+}
+
+// restoreLarge gives the seat a state with largeKeys values, as the restore of a backup does.
+func (s *seat) restoreLarge() {
+	s.c.t.Helper()
+	err := WriteBeginning(s.config(), s.ports(), func(o statemachine.Outside) (*statemachine.Machine, error) {
+		state := statemachine.Imported{Revision: largeKeys + 1, Compacted: -1, Outside: o}
+		BeginWith(&state, s.c.config.Bootstrap)
+		im, err := statemachine.NewImporter(state)
+		for i := int64(2); i <= state.Revision && err == nil; i++ {
+			key := fmt.Append(nil, "k", i)
+			kv, _ := proto.Marshal(&mvccpb.KeyValue{Key: key, Value: []byte(incompressible(int(i), 1000)),
+				CreateRevision: i, ModRevision: i, Version: 1})
+			err = im.Add(statemachine.Stored{Revision: statemachine.Revision{Main: i}, Key: key, KeyValue: kv})
+		}
+		if err != nil {
+			return nil, err
+		}
+		return im.Build()
+	})
+	if err != nil {
+		s.c.t.Fatal(err)
+	}
 }
 
 // An older build must be able to go on from the snapshot.
@@ -165,4 +246,42 @@ func TestValueFiles_NoRoomInASyncEndsTheMember(t *testing.T) {
 	if c.run(time.Second); s.failed == nil {
 		t.Error("the member goes on")
 	}
+}
+
+// The old state is in memory until the new one takes its place. So small values of the new one go
+// to files, though it would have room for them by itself.
+func TestIntake_HasWhatIsLeftOfTheBudget(t *testing.T) {
+	const keys, size = 3000, 90
+	l, f := laggingAfter(t, format.Newest, func(f *seat) {
+		for i := range keys {
+			f.propose(putValue(fmt.Sprint("small", i), incompressible(i, size)))
+			f.c.run(hop)
+		}
+	})
+	memory := f.member.machine.Memory()
+	f.member.views.outside.SmallFrom = size
+	f.member.ports.Budget = func() int64 { return memory * 5 / 4 }
+	f.c.run(time.Second)
+	f.cut = false
+	l.c.until("the follower is level", level(l, f))
+	if more := f.member.machine.ValuesOutside() - l.member.machine.ValuesOutside(); more < keys*size/2 {
+		t.Errorf("%d bytes of small values have left the memory", more)
+	}
+}
+
+func TestIntake_WaitsForMemory(t *testing.T) {
+	l, f := lagging(t, format.Newest)
+	old := f.member.machine.Memory()
+	f.member.ports.BothFit = func(bytes int64) error {
+		if bytes > old+old/2 {
+			return errors.New("give it more")
+		}
+		return nil
+	}
+	f.cut = false
+	if l.c.run(5 * time.Second); level(l, f)() || f.failed != nil || len(f.lines[port.Warn]) != 1 {
+		t.Fatalf("level: %v; it fails with %v, and warns %q", level(l, f)(), f.failed, f.lines[port.Warn])
+	}
+	f.member.ports.BothFit = nil
+	l.c.until("the follower is level", level(l, f))
 }

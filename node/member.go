@@ -107,13 +107,13 @@ func newMember(config Config, ports Ports) *Member {
 	m.heartbeats = heartbeats{core: c}
 	m.catchUps = catchUps{core: c, raft: &m.raft, entries: m.entries, writer: &m.writer}
 	m.offers = offers{core: c, views: &m.views}
-	m.transfers = transfers{core: c, views: &m.views, offers: &m.offers, writer: &m.writer, values: &m.values, saving: m.snapshots.saving, stepPeer: m.peers.stepPeer, handleReady: m.handleReadyWithin, report: m.raft.reportSnapshot}
+	m.transfers = transfers{core: c, views: &m.views, offers: &m.offers, writer: &m.writer, values: &m.values, versions: &m.versions, saving: m.snapshots.saving, stepPeer: m.peers.stepPeer, handleReady: m.handleReadyWithin, report: m.raft.reportSnapshot}
 	m.transfers.open()
 	m.compactions = compactions{core: c, machine: &m.machine, views: &m.views}
 	m.past = past{core: c, writer: &m.writer, unused: m.values.unused}
 	m.retention = retention{core: c, entries: m.entries, writer: &m.writer, past: &m.past, awaited: m.transfers.awaited, pending: m.snapshots.pending}
 	m.values = valueFiles{core: c, machine: &m.machine, writer: &m.writer}
-	m.collector = collector{core: c, machine: &m.machine, values: &m.values, past: &m.past, snapshots: &m.snapshots, transfers: &m.transfers}
+	m.collector = collector{core: c, machine: &m.machine, values: &m.values, past: &m.past, retention: &m.retention, snapshots: &m.snapshots, transfers: &m.transfers}
 	m.snapshots = snapshots{core: c, views: &m.views, writer: &m.writer, retention: &m.retention, past: &m.past, values: &m.values, receiving: m.transfers.receiver.Expecting}
 	m.stop = stop{core: c, writer: &m.writer, handOver: m.raft.handOver, shutDown: m.shutDown}
 	m.removed = removed{core: c, knows: m.acquaintance.knows, retire: m.retire}

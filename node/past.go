@@ -278,14 +278,20 @@ func (p *past) removal(but ...snapshot.Info) func() error {
 
 var markPastGivesWay = mark.Rare("a snapshot of the past gives way to a new one, for want of room on the disk")
 
-// room returns what makes room for a new snapshot, and what to call in a turn after that. It removes older snapshots, but for the newest, oldest first, and blocks.
-// Files of values that only these have named count as room: the collector removes them next.
-func (p *past) room() (remove func() error, removed func()) {
+// roomWanted is the room in bytes to which the past and the old log give way: ample for the next
+// snapshot and the segments to come.
+func (p *past) roomWanted() int64 {
+	return p.writer.marked.bytes + p.writer.marked.bytes/4 + 2*p.config.SegmentBytes
+}
+
+// room returns what makes room for so many bytes, and what to call in a turn after that. It removes
+// older snapshots, but for the newest, oldest first, and blocks. Files of values that only these
+// have named count as room: the collector removes them next.
+func (p *past) room(need int64) (remove func() error, removed func()) {
 	if !p.on() || len(p.saved) < 2 {
 		return func() error { return nil }, func() {}
 	}
-	disk, newest := p.ports.SnapshotDisk, p.saved[len(p.saved)-1]
-	need := newest.bytes + newest.bytes/4 + 2*p.config.SegmentBytes // as in retention.makeRoom
+	disk := p.ports.SnapshotDisk
 	left, frees, unused := slices.Clone(p.saved), make([]int64, len(p.saved)), p.unused()
 	for i := range slices.Backward(left) {
 		frees[i] = left[i].takeFiles(&unused)

@@ -186,9 +186,8 @@ func (r *retention) tendFollowers() {
 // noteReleased learns which segments the log has given up of itself, for want of room.
 func (r *retention) noteReleased() { r.entries.forget(r.writer.log.Spans()[0].Before) }
 
-// makeRoom has the log give up what only followers may want, where the disk is short of room for a snapshot and the segments to come.
-func (r *retention) makeRoom() {
+// makeRoom has the log give up what only followers may want, until its disk has so much room.
+func (r *retention) makeRoom(bytes int64) {
 	log := r.writer.log
-	bytes := r.writer.marked.bytes + r.writer.marked.bytes/4 + 2*r.config.SegmentBytes
 	r.writer.onLog("make room for a snapshot", func() error { return log.MakeRoom(bytes) }, r.noteReleased)
 }

@@ -23,9 +23,35 @@ func (p picky) Create(name string, size int64) (port.File, error) {
 	}
 	f, err := p.Disk.Create(name, size)
 	if err == nil && strings.HasPrefix(name, "values-") {
-		return unsynced{f, p.seat}, nil
+		return unsynced{bounded{f, p.seat}, p.seat}, nil
+	}
+	if err == nil && strings.HasPrefix(name, "snap-") {
+		return bounded{f, p.seat}, nil
 	}
 	return f, err
+}
+
+func (p picky) Room() (int64, error) {
+	if p.seat.size == 0 {
+		return p.Disk.Room()
+	}
+	return p.seat.room(), nil
+}
+
+// room is what is free on a disk that has a size.
+func (s *seat) room() int64 { return max(0, s.size-s.bytesOf("")) }
+
+// bounded is a file that grows only while its disk has room.
+type bounded struct {
+	port.File
+	seat *seat
+}
+
+func (f bounded) WriteAt(p []byte, off int64) (int, error) {
+	if f.seat.size > 0 && int64(len(p)) > f.seat.room() {
+		return 0, port.ErrNoSpace
+	}
+	return f.File.WriteAt(p, off)
 }
 
 // unsynced is a file whose syncs or writes fail, where the test says so.

@@ -121,6 +121,14 @@ func (s *snapshots) rests() bool { return s.calmTicks >= restTicks }
 // expectedBytes is about what the next snapshot takes, unless the state has grown much.
 func (s *snapshots) expectedBytes() int64 { return min(s.writer.marked.bytes, s.storedBytes()) }
 
+// roomNeeded is the room on the disk that the next snapshot needs, if nothing or all of the log
+// since the last one adds to it. That includes what it leaves to the log (see careful).
+func (s *snapshots) roomNeeded() (least, most int64) {
+	spare := s.writer.log.SegmentBytes() / spareParts
+	least, most = s.expectedBytes(), min(s.writer.marked.bytes+s.bytesSince, s.storedBytes())
+	return least + min(least, spare), most + min(most, spare)
+}
+
 var (
 	markSnapshotShrunk = mark.Rare("a snapshot is taken, as a compaction has removed much of what the last one has")
 	markSnapshotAtRest = mark.Rare("a snapshot is taken early, as the member is at rest")
@@ -214,13 +222,13 @@ func (s *snapshots) take(again bool) {
 	}
 	s.busy, s.bytesSince, s.entriesSince, s.bytesAtTick, s.compacted = true, 0, 0, 0, view.CompactRevision()
 	s.outside, s.whole = s.machine.ValuesOutside(), s.whole && !(s.values.allowed() && s.values.fit())
-	s.retention.makeRoom()
+	s.retention.makeRoom(s.past.roomWanted())
 	mark := wal.SnapshotMark{Index: index, Term: term, ConfState: view.ConfState()}
 	reader := s.config.Limits.snapshotOf(view) // pins the view itself
 	reader.Naming = s.values.allowed()
 	view.Release()
 	id, disk, options := s.config.identity(), s.ports.SnapshotDisk, s.config.Limits.snapshotFiles()
-	makeRoom, madeRoom := s.past.room()
+	makeRoom, madeRoom := s.past.room(s.past.roomWanted())
 	content := &careful{content: named{reader, s.values.files}, log: s.ports.WALDisk, snapshots: disk, spare: s.writer.log.SegmentBytes() / spareParts}
 	files := s.values.files
 	var size, room int64
@@ -274,7 +282,7 @@ func (s *snapshots) mark(mark wal.SnapshotMark, size int64, files []uint32) {
 		s.busy = false
 		s.past.add(savedSnapshot{mark.Index, mark.Term, size}, files)
 		s.retention.release()
-		s.retention.makeRoom()
+		s.retention.makeRoom(s.past.roomWanted())
 	})
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -24,12 +25,16 @@ type transfers struct {
 	offers   *offers
 	writer   *writer
 	values   *valueFiles
+	versions *versions
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
 	// taken is the snapshot that the receiver has begun with last. Its values go to the file
 	// addsTo, or to newer ones.
 	taken  snapshot.Info
 	addsTo uint32
+	// lack is how much room on the disk the next try should find, after one had too little; 0: the
+	// collector has seen to that.
+	lack int64
 	// arrived is a snapshot that is durable, while raft decides on it.
 	arrived *transfer.Arrived
 	// saving says whether an own snapshot is being written.
@@ -89,7 +94,14 @@ func (t *transfers) start(msg *raftpb.Message) {
 	}
 	t.ports.Observer.CatchingUp(to, true)
 	t.sender.Start(to, t.incarnation, transfer.Snapshot{Index: index, Message: encoded,
-		State: t.config.Limits.snapshotOf(view), Compress: t.machine.Format() >= format.ValueFiles})
+		State: t.config.Limits.snapshotOf(view), Compress: t.mayFile(to)})
+}
+
+// mayFile says whether a follower may keep the values of this member's state in files. A restored
+// cluster has files before its format version says so, and can't raise that while a member is away.
+func (t *transfers) mayFile(follower port.MemberID) bool {
+	return t.machine.Format() >= format.ValueFiles ||
+		t.values.allowed() && t.versions.greeted[follower].Reads.Known().Newest >= format.ValueFiles
 }
 
 // awaited are the indexes of the snapshots after which followers will want the log.
@@ -175,8 +187,22 @@ func (t *transfers) Busy() bool { return t.saving() }
 // Begin implements transfer.Follower.
 func (t *transfers) Begin(o *transfer.Offer) transfer.Intake {
 	t.taken, t.addsTo = snapshot.Info{Index: o.Mark.Index, Term: o.Mark.Term}, t.values.newest()
+	t.views.outside.Filed = t.views.outside.Filed || o.Filed
+	outside := beside(t.views.machine.Memory(), t.views.outside, t.ports.BothFit)
 	return &intake{core: t.core, mark: o.Mark, files: t.values.files,
-		restorer: statemachine.NewRestorer(t.config.KnownFormat, t.views.outside)}
+		restorer: statemachine.NewRestorer(t.config.KnownFormat, outside)}
+}
+
+// NoRoom implements transfer.Follower. Nobody knows how much the state takes before it is all here.
+// So each try is to find twice the room of the last one, and the past loses little more than it must.
+func (t *transfers) NoRoom(of transfer.Intake) {
+	t.lack = 2 * min(max(1, of.(*intake).room), math.MaxInt64/4)
+}
+
+// takeLack returns lack, once.
+func (t *transfers) takeLack() (bytes int64) {
+	bytes, t.lack = t.lack, 0
+	return bytes
 }
 
 // mayAddTo says whether a file may have values of a state that is on its way in.

@@ -52,6 +52,15 @@ type garbage struct {
 	dueAt          time.Duration
 	newest         uint32
 	needed, stored int64
+	// margin is of the last piece of work in a lane: see Cleaned.
+	margin margin
+}
+
+// margin is what there was around a piece of work on a disk that is short of room.
+type margin struct {
+	named []uint32 // by the newest snapshot
+	// A snapshot takes about as much as the last one, or as is stored. room was left after the work.
+	snapshot, room int64
 }
 
 // timedLane is a lane whose delays are noted.
@@ -64,11 +73,43 @@ type timedLane struct {
 func (l timedLane) Run(work, done func()) {
 	s, now := &l.of.garbage, l.of.seat.run.world.Now()
 	s.since = append(s.since, now)
-	l.Lane.Run(work, func() {
+	disk, stored := l.of.seat.host.Disk("snap"), int64(0)
+	if disk.Bounded() && l.of.member != nil {
+		stored = l.of.stored()
+	}
+	var m margin
+	l.Lane.Run(func() {
+		if work(); stored > 0 {
+			m = l.of.marginNow(stored)
+		}
+	}, func() {
 		i := slices.Index(s.since, now)
-		s.since = slices.Delete(s.since, i, i+1)
+		s.since, s.margin = slices.Delete(s.since, i, i+1), m
 		done()
 	})
+}
+
+func (r *resident) marginNow(stored int64) (m margin) {
+	m.room, _ = r.seat.host.Disk("snap").Room() // never fails
+	disk, _ := r.seat.host.Disk("snap").Peek()
+	for _, one := range listSnapshots(disk) {
+		if one.Index == r.member.Status().SnapshotIndex {
+			m.named, m.snapshot = r.namedBy(disk, one), min(one.Bytes, stored)
+		}
+	}
+	return m
+}
+
+// Cleaned implements node.Observer. A file that the newest snapshot names goes only after the next
+// one. So its copy must leave room for that.
+func (r *resident) Cleaned(files []uint32) {
+	m := r.garbage.margin
+	i := slices.IndexFunc(files, func(f uint32) bool { return slices.Contains(m.named, f) })
+	if i >= 0 && m.room < m.snapshot {
+		r.seat.run.fail(&Failure{Promise: "cleaning leaves room for the snapshot that frees the files", Story: fmt.Sprintf(
+			"%s has copied values of %s. Now %d bytes are free, and a snapshot takes %d",
+			r.seat.name, values.Name(files[i]), m.room, m.snapshot)})
+	}
 }
 
 func (r *Run) ticks(n int) time.Duration { return time.Duration(n) * r.setup.Node.TickInterval }
@@ -198,6 +239,7 @@ func (r *Run) rests() {
 			s.crash(chance.Permille(500))
 			s.bootSoon()
 		}
+		r.restsCramped()
 	}
 	for until := r.world.Now() + collectWithin; r.failure == nil; r.advance(r.world.Now()+time.Second, nil) {
 		wrong := ""
@@ -211,6 +253,25 @@ func (r *Run) rests() {
 			r.fail(&Failure{Promise: spacePromise, Story: fmt.Sprintf("after %v of rest, %s", collectWithin, wrong)})
 		}
 	}
+}
+
+// restsCramped leaves the members little room beside their snapshots for a while, in half of the
+// runs. They have garbage to collect just now.
+func (r *Run) restsCramped() {
+	chance := r.world.Stream("cramped rest")
+	if r.failure != nil || !chance.Permille(500) {
+		return
+	}
+	for _, s := range r.present() {
+		if s.now != nil {
+			spare := chance.Between(0, 2*s.now.stored()+1)
+			r.story.say("the disk with the values of %s has %d bytes left", s.name, spare)
+			s.diskFault = true
+			s.host.Disk("snap").Fill(spare)
+		}
+	}
+	r.advance(r.world.Now()+r.ticks(2*collectTicks), nil)
+	r.repairDisks()
 }
 
 // compactsAll has a client compact all history, after it has deleted all keys if it is to.

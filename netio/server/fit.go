@@ -57,6 +57,18 @@ func (f *fitting) stateFits(state int64) error {
 	return nil
 }
 
+// bothFit is node.Ports.BothFit.
+func (s *Server) bothFit(states int64) error { return s.memory.bounds.Load().hard.holdsBoth(states) }
+
+// holdsBoth refuses a member's state and a received one that take more than the process may.
+func (b bound) holdsBoth(states int64) error {
+	if loading(states, 0, b.limit) <= b.limit {
+		return nil
+	}
+	return fmt.Errorf("the two states take more than %s, and the process may take %s (%s). Give it %s",
+		mebibytes(states), mebibytes(b.limit), b.by, b.more)
+}
+
 // explain says how much is needed, how much there is, and what to do.
 func (f *fitting) explain(state int64, b bound) string {
 	takes := fmt.Sprintf("its log takes more than %s", mebibytes(f.logBytes))

@@ -42,6 +42,16 @@ func TestFitting_OnlyWhatDoesNotFitIsRefused(t *testing.T) {
 	}
 }
 
+func TestBound_HoldsBothStatesOrSaysWhatToDo(t *testing.T) {
+	b := bound{limit: 140 * mb, by: "its container", more: "a higher limit"}
+	if err := errors.Join(b.holdsBoth(100*mb), bound{limit: unbounded}.holdsBoth(1<<40)); err != nil {
+		t.Error(err)
+	}
+	if err := b.holdsBoth(130 * mb); err == nil || !strings.Contains(err.Error(), "Give it a higher limit") {
+		t.Errorf("error %v", err)
+	}
+}
+
 // leaveGoAlone keeps servers with a small limit from bounding this whole process, until the function
 // that it returns is called.
 func leaveGoAlone() func() {

@@ -227,7 +227,7 @@ func (s *Server) startMember(who boot.Identity, t *timings) (err error) {
 		// The log has all that a snapshot or a file of values would hold.
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
 		Logger: logger, Observer: s.watcher, FreeMemory: s.freeMemory, Short: s.space.holdsAlarm, Crowded: s.space.crowded.Load, Calendar: driver.Calendar{},
-		LogFits: fit.logFits, StateFits: fit.stateFits, Budget: s.budget, Scratch: s.start.Means.Scratch,
+		LogFits: fit.logFits, StateFits: fit.stateFits, BothFit: s.bothFit, Budget: s.budget, Scratch: s.start.Means.Scratch,
 	}
 	m, err := s.start.Open(who, about, ports)
 	if err != nil {

@@ -14,7 +14,8 @@
 // So a receiver that gets a later chunk of a stream that it does not know has lost the beginning, and refuses the stream.
 //
 // The first chunk also says whether the stream is compressed. Every build that knows
-// format.ValueFiles reads that, and no stream is compressed before the cluster has that version.
+// format.ValueFiles reads that. A stream is compressed only where its sender may have files of
+// values. So the flag tells the receiver that it may have them, too.
 //
 // What raft makes of a snapshot, and when one is sent, is left to the member (node/transfers.go).
 //

@@ -27,6 +27,8 @@ type Follower interface {
 	Busy() bool
 	// Begin returns what stores the snapshot of an offer that is taken. It does not block.
 	Begin(o *Offer) Intake
+	// NoRoom is told of an intake that was given up, as the disk had no room for it.
+	NoRoom(of Intake)
 	// Arrived is told of a snapshot that is durable on the disk. The member calls settled once what
 	// it has made of the snapshot is durable, too: there says whether it has come as far. Only then
 	// is the leader told, and another snapshot taken.
@@ -38,8 +40,8 @@ type Follower interface {
 }
 
 // Intake stores one snapshot as it comes. It is called in the lane, and blocks. It may be given up
-// at any time, and is not told: the member removes what it has left. After port.ErrNoSpace the
-// snapshot is taken again later. Any other error ends the member.
+// at any time, and is not told: the member removes what it has left. After port.ErrNoSpace or
+// ErrNoMemory the snapshot is taken again later. Any other error ends the member.
 type Intake interface {
 	// Write takes the next piece of the state, and keeps no reference to it.
 	io.Writer
@@ -47,11 +49,16 @@ type Intake interface {
 	Finish() (*Arrived, error)
 }
 
+// ErrNoMemory is returned by an Intake whose state does not fit into memory beside the member's.
+var ErrNoMemory = errors.New("too little memory")
+
 // Offer is a snapshot that a leader offers, as its first chunk tells.
 type Offer struct {
 	From    port.MemberID
 	Message *raftpb.Message // a MsgSnap, whose snapshot holds no data
 	Mark    wal.SnapshotMark
+	// Filed says that its values may go to files, whatever format version the state has.
+	Filed bool
 }
 
 // Verdict is what a member says of an offer.
@@ -176,6 +183,7 @@ func (r *Receiver) begin(from port.MemberID, c chunk) error {
 	if err != nil {
 		return err
 	}
+	o.Filed = c.compressed
 	verdict, err := r.follower.Judge(o)
 	switch verdict {
 	case Needless:
@@ -264,9 +272,10 @@ func (r *Receiver) write(in *incoming) {
 		}
 	}, func() {
 		noRoom, damaged := errors.Is(in.err, port.ErrNoSpace), errors.Is(in.err, errDamaged)
+		noMemory := errors.Is(in.err, ErrNoMemory)
 		switch {
 		case r.follower.Failed():
-		case in.err != nil && !noRoom && !damaged:
+		case in.err != nil && !noRoom && !noMemory && !damaged:
 			// A disk that does not work, or a stream that does not hold what the leader has.
 			r.follower.Fail(fmt.Errorf("receive a snapshot: %w", in.err))
 		case r.incoming != in: // it was given up meanwhile
@@ -274,6 +283,11 @@ func (r *Receiver) write(in *incoming) {
 			markReceiptNoRoom.Hit()
 			r.putOff(in, "the disk has no room for the snapshot that this member needs to catch up; "+
 				"make room on the disk")
+			r.follower.NoRoom(in.intake)
+		case noMemory:
+			markReceiptNoMemory.Hit()
+			r.putOff(in, "the snapshot that this member needs to catch up does not fit into memory "+
+				"beside its old state; give it more memory")
 		case damaged:
 			markReceiptDamaged.Hit()
 			r.putOff(in, "the snapshot that this member needs to catch up came damaged; "+
@@ -289,6 +303,8 @@ const putOffPause = 10 * time.Second
 
 var (
 	markReceiptNoRoom = mark.Rare("there is no room for another member's snapshot: it is given up, and taken again later")
+	// Nobody measures memory in the simulator.
+	markReceiptNoMemory = mark.Rare("there is no memory for another member's snapshot: it is given up, and taken again later")
 	// The simulator's network loses what is damaged, as port.Network asks for.
 	markReceiptDamaged = mark.Rare("a chunk of a snapshot can't be read: the snapshot is given up, and taken again later")
 )

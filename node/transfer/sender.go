@@ -99,7 +99,7 @@ type Snapshot struct {
 	// State is read in the lane, and closed in a turn whatever becomes of the transfer: once, and
 	// never while it is being read.
 	State io.ReadCloser
-	// Compress: the follower reads compressed streams. Those of a build before they came do not.
+	// Compress: the follower reads compressed streams, and may have files of values (Offer.Filed).
 	Compress bool
 }
 

@@ -227,6 +227,9 @@ func (f *follower) Judge(o *Offer) (Verdict, error) {
 	return f.verdict, nil
 }
 
+// NoRoom implements Follower.
+func (f *follower) NoRoom(Intake) {}
+
 // Busy implements Follower.
 func (f *follower) Busy() bool { return f.busy }
 

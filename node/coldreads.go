@@ -19,6 +19,8 @@ type coldReads struct {
 	window  *window[*coldRead, struct{}, struct{}]
 	views   *views
 	mending *mending
+	// steps counts those that the lane has finished.
+	steps uint64
 }
 
 // coldRead is one piece of such work.
@@ -38,6 +40,10 @@ func (one *coldRead) unpin() {
 		one.view.Release()
 		one.view = nil
 	}
+}
+
+func (one *coldRead) wanted() bool {
+	return one.rank.Patience == nil || one.rank.Patience.Ended() == nil
 }
 
 type coldFlight = flight[*coldRead, struct{}, struct{}]
@@ -106,9 +112,18 @@ func (r *coldReads) complete(rank Rank, unread *statemachine.Unread, done func(e
 	})
 }
 
+var markAnswerLate = mark.Rare("the answer of a write takes longer to read than a request may wait")
+
 func (r *coldReads) add(one *coldRead, bytes int, done func(error)) {
+	before := r.steps
 	r.wanted = true
 	r.window.add(r.now(), one.rank, one, bytes, func(_ struct{}, err error) {
+		// A write that has taken effect is answered however long that takes, unless the disk hangs.
+		if err == errNotRead && !one.findings && one.awaited == nil && one.wanted() && r.steps > before {
+			markAnswerLate.Hit()
+			r.add(one, bytes, done)
+			return
+		}
 		one.unpin()
 		done(err)
 	})
@@ -126,7 +141,7 @@ var markColdRead = mark.New("a write waits for values that are not in memory")
 // given up before it ends.
 func (r *coldReads) send(f *coldFlight) bool {
 	one := f.requests[0].ask
-	if p := one.rank.Patience; p != nil && p.Ended() != nil || r.window.late(r.now(), f.requests[0]) {
+	if !one.wanted() || r.window.late(r.now(), f.requests[0]) {
 		r.window.giveUp(f, errNotRead)
 		return false
 	}
@@ -139,6 +154,7 @@ func (r *coldReads) send(f *coldFlight) bool {
 	var more bool
 	var err error
 	r.ports.ValueLane.Run(func() { more, err = one.step(view) }, func() {
+		r.steps++
 		if view.Release(); !f.over {
 			r.stepped(f, more, err)
 		}

@@ -332,3 +332,31 @@ func TestColdReads_LongFindingsHoldUpNobody(t *testing.T) {
 		t.Errorf("%d have ended, with %v; %d views are pinned", slow.times, slow.err, pinned)
 	}
 }
+
+// A write that has taken effect is answered, however long its values take, while the disk works.
+func TestColdReads_ASlowAnswerIsNotThrownAway(t *testing.T) {
+	c, s := withColdValue(t, 1, format.Newest)
+	const values = 8
+	all := new(pb.TxnRequest)
+	for i := range values {
+		s.apply(putValue(fmt.Sprint("r/", i), incompressible(i, 600)))
+		one := &pb.DeleteRangeRequest{Key: fmt.Append(nil, "r/", i), PrevKv: true}
+		all.Success = append(all.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: one}})
+	}
+	c.run(time.Second)
+	s.member.config.Limits.ColdReadBytes = 1
+	reading, began := s.hang(&s.member.ports.ValueLane), s.member.now()
+	o := s.propose(&pb.InternalRaftRequest{Txn: all})
+	for range 4 * values {
+		if c.run(s.member.config.RequestTimeout / 3); o.come() {
+			break
+		}
+		reading.release()
+		reading = s.hang(&s.member.ports.ValueLane)
+	}
+	r, _ := o.value.Response.(*pb.TxnResponse)
+	if took := s.member.now().Sub(began); len(r.GetResponses()) != values || took < 2*s.member.config.RequestTimeout {
+		t.Errorf("%d values after %v, error %v", len(r.GetResponses()), took, o.err)
+	}
+	reading.release()
+}

@@ -184,7 +184,7 @@ func (l *link) Receive(m proto.Message) (came bool, _ error) {
 }
 
 // Ready implements serve.Link.
-func (l *link) Ready() bool { return !l.stalls() }
+func (l *link) Ready(int64) bool { return !l.stalls() }
 
 // Send implements serve.Link.
 func (l *link) Send(answer any) (err error) {

@@ -28,8 +28,8 @@ const longWork = 256 << 10
 
 // work is the need to weigh a write, or to make an answer.
 func (p *Pending[Req, Resp]) work() Need {
-	n := Need{Kind: Work}
-	if p.step.Kind != Propose || p.step.heavy {
+	n := Need{Kind: Work, Effort: p.step.Effort}
+	if p.step.Kind != Propose || p.step.heavy && n.Effort == Brief {
 		n.Effort = p.effort()
 	}
 	return n

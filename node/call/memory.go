@@ -94,12 +94,13 @@ var markWriteRefused = mark.Rare("a write is refused for want of memory for its 
 
 // weigh refuses a write if there is no memory for the values that it brings. Once it is applied it
 // is too late for that.
-func (p *Pending[Req, Resp]) weigh() error {
+func (p *Pending[Req, Resp]) weigh() (bytes int64, _ error) {
 	v := p.at.AcquireView()
 	defer v.Release()
-	err := p.outcome.roomForMessage(v.Weigh(p.step.Request))
+	bytes = v.Weigh(p.step.Request)
+	err := p.outcome.roomForMessage(bytes)
 	markWriteRefused.HitIf(err != nil)
-	return err
+	return bytes, err
 }
 
 // largeAnswer is largeAnswer, unless the limits say otherwise.

@@ -52,6 +52,7 @@ type Need struct {
 	Kind    Kind
 	Strict  bool                    // with ChangeMembers: see Limits.StrictReconfig
 	Effort  Effort                  // with Work
+	Bytes   int64                   // with Propose: about how much its answer will take
 	Request *pb.InternalRaftRequest // with Propose; it belongs to the member
 	Lease   int64                   // with TimeToLive and Renew
 	Change  *statemachine.MemberChange
@@ -174,17 +175,18 @@ type Pending[Req, Resp any] struct {
 	method  *Unary[Req, Resp]
 	request Req
 
-	who     Caller
-	step    Step
-	stage   stage
-	first   bool // see node.Rank
-	raising bool // the space is used up: what is applied is the alarm
-	weighed bool // there is memory for the answer of a write
-	need    Need
-	awaited awaited
-	outcome Outcome
-	answer  Resp
-	err     error
+	who      Caller
+	step     Step
+	stage    stage
+	first    bool // see node.Rank
+	raising  bool // the space is used up: what is applied is the alarm
+	weighed  bool // there is memory for the answer of a write
+	viewless bool // see Unpin
+	need     Need
+	awaited  awaited
+	outcome  Outcome
+	answer   Resp
+	err      error
 }
 
 // stage is what a call waits for before its way begins.
@@ -293,6 +295,7 @@ func (p *Pending[Req, Resp]) complete() {
 	if p.step.brings && p.gate.Memory != nil && !p.weighed {
 		p.weighed = true
 		p.stage, p.need = isWeighed, p.work()
+		p.step.Effort = p.need.Effort // for the answer, too: by then a delete has left nothing to weigh
 		return
 	}
 	if p.step.Prepare != nil && p.stage != isPrepared {
@@ -332,7 +335,7 @@ func (p *Pending[Req, Resp]) advance(r Result) {
 			p.complete()
 		}
 	case isWeighed:
-		if p.err = p.weigh(); p.err == nil {
+		if p.step.Bytes, p.err = p.weigh(); p.err == nil {
 			p.complete()
 		}
 	case isPrepared:
@@ -363,6 +366,7 @@ func (p *Pending[Req, Resp]) setOut(raise *pb.InternalRaftRequest) {
 	case Work:
 		p.need = p.work()
 	case Propose:
+		p.need.Effort = Brief
 		p.who.Sign(p.need.Request)
 		if p.raising = raise != nil; p.raising {
 			p.first = true
@@ -411,7 +415,7 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		if p.need = p.after(had); p.need.Kind != Nothing {
 			return
 		}
-		if p.step.Kind == Work && o.View == nil {
+		if (p.step.Kind == Work || p.viewless) && o.View == nil {
 			o.View = p.at.AcquireView()
 		}
 	}
@@ -480,6 +484,15 @@ func (p *Pending[Req, Resp]) Answer() (Resp, *Outcome, error) {
 		return p.answer, &p.outcome, throughLibrary(p.err)
 	}
 	return p.answer, &p.outcome, p.err
+}
+
+// Unpin is for a read that has to wait before its Work, perhaps for as long as its client likes. It
+// gives its view back, and will read the newest one: that holds all that was acknowledged, too.
+func (p *Pending[Req, Resp]) Unpin() {
+	if p.outcome.View != nil && (p.step.Kind == Linearize && !p.step.Ends || p.step.Kind == Work) {
+		p.viewless = true
+		p.Release()
+	}
 }
 
 // Release gives back what the call holds of its member, if anything.

@@ -77,7 +77,7 @@ func (c *Call) Wake() {
 	}
 }
 
-// End ends the call with an error, soon.
+// End ends the call with an error, once the message is sent that it has begun.
 func (c *Call) End(reason error) {
 	c.reason.CompareAndSwap(nil, &reason)
 	c.Wake()
@@ -154,7 +154,7 @@ func (c *Call) move() (over bool, err error) {
 		if c.last && !c.sending {
 			return true, nil
 		}
-		if why := c.Ended(); why != nil {
+		if why := c.Ended(); why != nil && (!c.sending || c.link.Ended() != nil) {
 			markInterrupted.HitIf(c.effort > call.Brief || c.sending)
 			return true, c.interrupted(why)
 		}

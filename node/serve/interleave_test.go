@@ -96,7 +96,7 @@ func (c *client) Push() (port.Progress, error) {
 	return port.Sent, nil
 }
 
-func (c *client) Ready() bool                        { return true }
+func (c *client) Ready(int64) bool                   { return true }
 func (c *client) Send(any) error                     { return nil }
 func (c *client) Tell([]watch.Response) (int, error) { panic("no watch") }
 func (c *client) Flush()                             {}

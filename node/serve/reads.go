@@ -44,7 +44,7 @@ func (r *reading[M, Req, From]) ready(c *Call) (ready bool, err error) {
 		}
 		r.damaged = call.Need{}
 	}
-	return c.may(r.effort), nil
+	return c.link.Ready(0) && c.may(r.effort), nil
 }
 
 type rangeStream struct {

@@ -58,12 +58,9 @@ type opening[M any, Req message[M], Resp any] struct {
 // open is a step. With done the request is through, and the call may do work of the answer's effort.
 func (o *opening[M, Req, Resp]) open(c *Call) (resp Resp, _ next, _ error) {
 	if !o.begun {
-		r, err := receiveOne[M, Req](c)
-		if r == nil {
+		if err := o.begin(c); !o.begun {
 			return resp, pause, err
 		}
-		o.begun = true
-		o.pending.Begin(c.carrier.Gate, c.carrier.Member, c.who, o.method, r)
 	}
 	for need := o.pending.Next(); need.Kind != call.Nothing; need = o.pending.Next() {
 		got, there := o.meet(c, need)
@@ -79,12 +76,22 @@ func (o *opening[M, Req, Resp]) open(c *Call) (resp Resp, _ next, _ error) {
 	return resp, done, err
 }
 
+func (o *opening[M, Req, Resp]) begin(c *Call) error {
+	r, err := receiveOne[M, Req](c)
+	if o.begun = r != nil; o.begun {
+		o.pending.Begin(c.carrier.Gate, c.carrier.Member, c.who, o.method, r)
+	}
+	return err
+}
+
 // meet brings about what a call needs. False: it has to wait.
 func (o *opening[M, Req, Resp]) meet(c *Call, need call.Need) (got call.Result, there bool) {
 	if !o.wait.begun() {
 		c.client = need.Client
 		// What makes an answer waits while the client has too many to read.
-		if need.Kind == call.Work && !c.link.Ready() || !c.may(need.Effort) {
+		answers := need.Kind == call.Work || need.Bytes > 0
+		if answers && !c.link.Ready(need.Bytes) || !c.may(need.Effort) {
+			o.pending.Unpin()
 			return got, false
 		}
 		c.link.Awaits(need)
@@ -108,13 +115,18 @@ func (o *opening[M, Req, Resp]) decide(c *Call) (Resp, error) {
 }
 
 func (o *opening[M, Req, Resp]) interrupted(c *Call, why error) error {
+	if !o.begun {
+		_ = o.begin(c) // the gate knows what such a call is told, and takes it no further
+	}
 	if !o.begun || o.decided {
 		return call.Impatient(why, call.Work)
 	}
 	if o.wait.begun() {
 		c.link.Resumed(0)
 	}
-	o.pending.Resume(call.Result{Err: why})
+	if o.pending.Next().Kind != call.Nothing {
+		o.pending.Resume(call.Result{Err: why})
+	}
 	_, err := o.decide(c)
 	return err
 }

@@ -148,7 +148,7 @@ func (s *Single) Ask(waits []call.Wait) {
 			continue
 		}
 		if s.Stuck != nil {
-			go func() { w.For.Resumed(s.Wait(context.Background(), w.Need)) }()
+			go func(w call.Wait) { w.For.Resumed(s.Wait(context.Background(), w.Need)) }(w)
 			continue
 		}
 		w.For.Resumed(s.Wait(context.Background(), w.Need))

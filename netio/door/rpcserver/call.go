@@ -142,7 +142,9 @@ func (c *Call) Receive() (message []byte, came bool, err error) {
 		return nil, false, err
 	}
 	if got.compressed {
-		got.data, err = c.decompress(got.data)
+		if got.data, err = c.decompress(got.data); c.method.Single && !c.grows(len(got.data)) {
+			err = tooMany.Err()
+		}
 	}
 	return got.data, err == nil, err
 }

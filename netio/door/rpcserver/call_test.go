@@ -47,7 +47,7 @@ func (a *answering) Run() {
 		case err != nil:
 		case a.made:
 			progress, err = a.call.Push()
-		case a.call.Ready():
+		case a.call.Ready(0):
 			a.made, err = true, a.call.Send(a.message())
 		default:
 			return
@@ -216,5 +216,57 @@ func TestCalls_WaitWhileTooMuchIsUnread(t *testing.T) {
 	}
 	if made.Load() != asked {
 		t.Errorf("%d of %d answers were made", made.Load(), asked)
+	}
+}
+
+// What an answer will take counts before it is pushed, and that of a write before it is made.
+func TestCalls_CountAnswersThatHaveNotBegunToLeave(t *testing.T) {
+	const fit = unreadMost / unreadEach
+	b := make([]byte, unreadEach)
+	for name, ready := range map[string]func(*Call) bool{
+		"made":     func(c *Call) bool { return c.Ready(0) && c.Send(Whole(mem.BufferSlice{mem.SliceBuffer(b)})) == nil },
+		"promised": func(c *Call) bool { return c.Ready(unreadEach) && c.Ready(0) },
+	} {
+		calls := make(chan *Call, fit+1)
+		p := diverted(t, ways[0], ours.Config{}, func(c *Call) { calls <- c }).byHand(t)
+		var all []*Call
+		for i := range uint32(fit + 1) {
+			p.request(2*i+1, false)
+			p.WriteData(2*i+1, true, framed(""))
+			if all = append(all, <-calls); ready(all[i]) != (i < fit) {
+				t.Errorf("%s: call %d is ready: %v", name, i, i >= fit)
+			}
+		}
+		woken := make(signal, 1)
+		all[fit].Own(woken)
+		for _, c := range all[:fit] {
+			c.Finish(nil)
+		}
+		if <-woken; !ready(all[fit]) {
+			t.Errorf("%s: the last one is not ready", name)
+		}
+		all[fit].Finish(nil)
+	}
+}
+
+// A compressed request counts by what it takes once it is read.
+func TestCalls_TooManyBytesOfRequestsAreRefused(t *testing.T) {
+	refused := make(chan error, 2)
+	d := diverted(t, ways[0], ours.Config{}, func(c *Call) {
+		c.conn.mu.Lock()
+		c.conn.load.asked += askedMost // as if others had come meanwhile
+		c.conn.mu.Unlock()
+		_, _, err := c.Receive()
+		refused <- err
+		c.Finish(StatusOf(err))
+	})
+	c := d.connect(t)
+	for _, options := range [][]grpc.CallOption{{grpc.UseCompressor("gzip")}, nil} {
+		if _, err := ask(t.Context(), c, "x", options...); status.Code(err) != codes.Unavailable {
+			t.Errorf("error %v", err)
+		}
+	}
+	if len(refused) != 1 {
+		t.Error("the second call was begun")
 	}
 }

@@ -80,31 +80,45 @@ func (c *conn) forget(call *Call) {
 	}
 }
 
-// Ready says whether the call may make an answer now. If not, it is woken when it may.
-func (c *Call) Ready() bool {
+// Ready says whether the call may make an answer now. If not, it is woken when it may. bytes is
+// what the answer will take, where it is made later. That counts from now on, so such a call never
+// has to wait again.
+func (c *Call) Ready(bytes int64) bool {
 	l := &c.conn.load
-	if !l.tight.Load() {
+	if bytes == 0 && !l.tight.Load() {
 		return true
 	}
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	if l.unread < unreadMost {
-		l.goesOn(c)
-		return true
+	if c.unread == 0 && l.unread >= unreadMost {
+		if c.deferred == nil {
+			c.deferred = l.deferred.PushBack(c)
+		}
+		return false
 	}
-	if c.deferred == nil {
-		c.deferred = l.deferred.PushBack(c)
+	if bytes > 0 {
+		l.leaves(c, int(min(bytes, unreadEach)))
 	}
-	return false
+	l.goesOn(c)
+	return true
 }
 
-// leaves notes how many bytes of a call's answer wait. Those of streams do not count: each has one
-// at a time, and may not be read for long.
+// leaves notes how many bytes of a call's answer wait. Watches and renewals do not count: a client
+// may have thousands of such streams, and not read them for long.
 func (l *load) leaves(c *Call, bytes int) {
-	if bytes = min(bytes, unreadEach); !c.method.info.IsServerStream && bytes != c.unread {
+	if bytes = min(bytes, unreadEach); c.method.Single && bytes != c.unread {
 		l.unread, c.unread = l.unread+bytes-c.unread, bytes
 		l.wakeFirst()
 	}
+}
+
+// grows notes that a request is larger than it came. False: the call is refused.
+func (c *Call) grows(bytes int) bool {
+	l := &c.conn.load
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
+	l.asked, c.asked = l.asked+bytes-c.asked, bytes
+	return l.asked-bytes < askedMost
 }
 
 // goesOn takes a call out of those that wait, if it is one.

@@ -31,8 +31,17 @@ func (s *sending) begin(m Message, compressed bool) {
 	}
 }
 
+// countedFrom is from how many bytes on an answer counts as unread before its first Push. That of a
+// large one may come much later.
+const countedFrom = 16 << 10
+
 // Send takes the next answer, once the last one is sent. Push moves it.
 func (c *Call) Send(m Message) (err error) {
+	if m.left >= countedFrom {
+		c.conn.mu.Lock()
+		c.conn.load.leaves(c, m.left)
+		c.conn.mu.Unlock()
+	}
 	if c.out.begin(m, false); c.compressor != nil && m.left > 0 {
 		c.out.packed = new(bytes.Buffer)
 		c.out.packer, err = c.compressor.Compress(c.out.packed)

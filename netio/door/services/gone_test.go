@@ -48,3 +48,21 @@ func TestDoor_AViewIsNotReadForAStreamThatIsGone(t *testing.T) {
 		}
 	})
 }
+
+// A client that has stopped reading must not keep history from being compacted.
+func TestDoor_AReadThatWaitsForItsClientPinsNoView(t *testing.T) {
+	b := doortest.NewSingle()
+	all, l := linesTo(t, b, nil), &line{full: true}
+	all.begin(l, pb.KV_Range_FullMethodName, said(t, &pb.RangeRequest{Key: []byte("a")}))
+	all.until(func() bool { return len(all.due) == 0 })
+	b.Put("a", "b")
+	b.InTurn(func() {
+		if n, _ := b.Machine.PinnedViews(); n != 0 || l.over {
+			t.Errorf("%d views are held; the call is over: %v", n, l.over)
+		}
+	})
+	l.full = false
+	if err := l.end(nil); err != nil || all.answers != 1 {
+		t.Errorf("error %v, %d answers", err, all.answers)
+	}
+}

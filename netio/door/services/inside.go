@@ -93,7 +93,7 @@ func (in *Inside) begin(p *pipe) error {
 	}
 	c := in.srv.open(p, p.method, jsonCopies)
 	gone := context.AfterFunc(p.ctx, c.Wake)
-	closed := context.AfterFunc(in.open, func() { c.End(status.FromContextError(context.Canceled).Err()) })
+	closed := context.AfterFunc(in.open, c.Wake)
 	p.leave = func() {
 		gone()
 		closed()

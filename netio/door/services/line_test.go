@@ -55,6 +55,7 @@ type line struct {
 	owner   rpcserver.Waker
 	request []byte
 	ended   error
+	full    bool // it is not Ready
 	over    bool
 	status  *status.Status
 }
@@ -66,7 +67,7 @@ func (l *line) Peer() *rpcserver.Peer        { return &linePeer }
 func (l *line) Field(name string) string     { return first(l.header, name) }
 func (l *line) Metadata() metadata.MD        { return l.header }
 func (l *line) Err() error                   { return l.ended }
-func (l *line) Ready() bool                  { return true }
+func (l *line) Ready(int64) bool             { return !l.full }
 func (l *line) Push() (port.Progress, error) { return port.Sent, nil }
 func (l *line) Flush()                       {}
 func (l *line) Soon(t rpcserver.Task)        { l.due <- t }

@@ -31,7 +31,7 @@ type way interface {
 	Metadata() metadata.MD
 	Err() error
 	Receive() (message []byte, came bool, err error)
-	Ready() bool
+	Ready(bytes int64) bool
 	Send(rpcserver.Message) error
 	Push() (port.Progress, error)
 	Flush()
@@ -67,6 +67,7 @@ func (srv *Server) open(w way, m *method, copies int64) *serve.Call {
 	srv.carrier.Open(&l.call, m.carried, who, l)
 	srv.begun(m, w.Field)
 	switch {
+	case m.carried.Path == serve.Snapshot.Path: // a backup may use the time that a stop has
 	case m.kind != unaryKind:
 		if !srv.streams.enter(&l.call, who.RequiresLeader) {
 			l.call.End(rpctypes.ErrGRPCStopped)

@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/netio/door/wire"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/serve"
 )
 
 // pipe is the way of a call within the process. It holds one message in each direction.
@@ -54,7 +55,7 @@ type answer = mem.BufferSlice
 func (p *pipe) Own(w rpcserver.Waker) { p.owner = w }
 func (p *pipe) Peer() *rpcserver.Peer { return &p.peer }
 func (p *pipe) Metadata() metadata.MD { return p.header }
-func (p *pipe) Ready() bool           { return true }
+func (p *pipe) Ready(int64) bool      { return true }
 func (p *pipe) Flush()                {}
 func (p *pipe) Soon(t rpcserver.Task) { go t.Run() }
 
@@ -64,7 +65,7 @@ func (p *pipe) Err() error {
 	if at, has := p.ctx.Deadline(); has && !time.Now().Before(at) {
 		return context.DeadlineExceeded // its timer may be late
 	}
-	return p.ctx.Err()
+	return cmp.Or(p.ctx.Err(), p.srv.inside.open.Err())
 }
 
 func (p *pipe) Receive() ([]byte, bool, error) {
@@ -143,11 +144,15 @@ func answerHeader() metadata.MD { return metadata.Pairs("content-type", "applica
 func (a asking) Context() context.Context { return a.ctx }
 func (a asking) Trailer() metadata.MD     { return nil }
 
-// Header waits until the answers begin. Where there are none, RecvMsg says why.
+// Header waits until the answers begin. Where there are none, RecvMsg says why. For a watch it says
+// so itself, and the gateway tells that as it does the error of a unary call.
 func (a asking) Header() (metadata.MD, error) {
 	select {
 	case <-a.begun:
 	case <-a.over:
+		if !a.said && a.method.carried.Path == serve.Watch.Path {
+			return nil, a.status.Err()
+		}
 		if !a.said {
 			return nil, nil
 		}

@@ -75,10 +75,11 @@ type wanted struct {
 	until    port.Instant
 	timeouts int
 	refused  []port.MemberID
-	// Of all rounds: who has said no; whether one of them has removed that version; whether it was
-	// given up before.
-	without      []port.MemberID
-	gone, nobody bool
+	// Of all rounds: who has said no; whether one of them has removed that version; how often it was
+	// given up.
+	without []port.MemberID
+	gone    bool
+	vain    int
 }
 
 type wantedStage uint8
@@ -100,7 +101,8 @@ const (
 	// askedMost is how many values are asked for at a time, if they are small: see Limits.MendBytes.
 	askedMost = 64
 	// askTicks is after how many ticks another member is asked. A value that was given up is asked for
-	// again after that if an entry waits for it, after askAgain if it is read, else after askRarely.
+	// again after that if an entry waits for it, after askAgain if it is read. Else it waits
+	// askAgain longer each time, up to askRarely.
 	askTicks, askAgain, askRarely = 5, 50, 600
 	// roundsAsked is how often a member is asked that does not answer.
 	roundsAsked = 3
@@ -290,7 +292,7 @@ func (m *mending) lookAfter() {
 			continue
 		}
 		if m.known = append(m.known, w); !m.busy() {
-			m.retry(w, askRarely)
+			m.retry(w, min(w.vain*askAgain, askRarely))
 		}
 	}
 }
@@ -378,9 +380,9 @@ func (m *mending) giveUp(w *wanted, silent []port.MemberID) {
 			m.away = append(m.away, id)
 		}
 	}
-	if m.move(w, givenUp); !w.nobody {
+	m.move(w, givenUp)
+	if w.vain++; w.vain == 1 {
 		markValueLost.Hit()
-		w.nobody = true
 		m.tell(&m.counts.lost, port.Error, "no other member has a value that is damaged on this member's disk; put the key again", w)
 	}
 }

@@ -7,8 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // filled puts n large values, and waits until only the files have them: a snapshot names them all.
@@ -148,5 +150,18 @@ func TestScrub_WritesADeletedFileAnew(t *testing.T) {
 	}
 	if got := s.unreadable(40); len(got) > 0 {
 		t.Errorf("after a restart these can't be read: %v", got)
+	}
+}
+
+// The others don't answer at first, as after a start. Nobody reads the values.
+func TestMending_AsksAgainSoonAfterSilence(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Newest)
+	spoilCold(l)
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == kindValue }
+	o := l.propose(keepValue("cold"))
+	c.until("the value is given up", o.come)
+	c.lose = nil
+	if c.run(2 * askAgain * tick); o.err == nil || len(l.mended) != 1 {
+		t.Errorf("error %v; %d values are mended", o.err, len(l.mended))
 	}
 }

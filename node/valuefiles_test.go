@@ -134,7 +134,7 @@ func TestMending_AsksThoseWhoAreBack(t *testing.T) {
 	}
 	read := func() { s.member.machine.Published().CheckValues(0, 1<<30) }
 	read()
-	c.until("nobody has it", func() bool { return len(s.member.mending.known) == 1 && s.member.mending.known[0].nobody })
+	c.until("nobody has it", func() bool { return len(s.member.mending.known) == 1 && s.member.mending.known[0].vain > 0 })
 	c.run(time.Second)
 	for _, o := range c.seats {
 		o.cut = false

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -142,7 +143,7 @@ func (w *watcher) act() {
 			s.askProgress()
 		}
 	case 1:
-		if rec := s.pick(); rec != nil {
+		if rec := s.pick(); rec != nil && !s.askedAgain(s.idOf(rec)) {
 			s.cancel(rec, s.idOf(rec))
 		}
 	case 2:
@@ -159,6 +160,14 @@ func (w *watcher) act() {
 		// The client reads nothing for a while.
 		s.slowFor(c.Duration(100*time.Millisecond, 15*time.Second))
 	}
+}
+
+// askedAgain says whether a request without an answer names the id of a watch. If a compaction has
+// ended that watch meanwhile, the new one gets the id, and a cancel would hit it.
+func (s *watchStream) askedAgain(id int64) bool {
+	return id != 0 && slices.ContainsFunc(s.records, func(rec *watches.Record) bool {
+		return len(rec.Told) == 0 && rec.Request.GetWatchId() == id
+	})
 }
 
 // createNew begins a watch of any kind.

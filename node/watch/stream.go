@@ -85,7 +85,6 @@ type Stream struct {
 	judged  authState
 	doubted atomic.Bool
 
-
 	// pinned is the view of the last step, while large responses are read from it.
 	pinned atomic.Pointer[statemachine.View]
 

@@ -122,9 +122,6 @@ func (s *socket) write(b []byte) (done bool, err error) {
 	return len(s.rest) == 0, err
 }
 
-// prompt says whether write does without waiting.
-func (s *socket) prompt() bool { return s.raw != nil || s.eager != nil }
-
 // drain sends what write has left.
 func (s *socket) drain() error {
 	if s.eager != nil {

@@ -224,6 +224,11 @@ func (w *watcher) told(s *watchStream, resp *pb.WatchResponse, from, applied uin
 			w.forbidden(s, resp)
 			return
 		}
+		// The member may have ended a watch, and given its id to this one, before the client has read
+		// of either. A request for the end of that one is then a request for the end of this one.
+		if old := s.byID[resp.GetWatchId()]; s.ended[old] && old.CancelCall > rec.Call && rec.CancelCall == 0 {
+			rec.CancelCall, rec.CancelAsked, rec.Live = old.CancelCall, old.CancelAsked, false
+		}
 		s.byID[resp.GetWatchId()] = rec
 		return
 	}

@@ -101,7 +101,7 @@ var allAdvice = []advice{
 	{"node/offline/intact.go", "detcdutl restore --from %s --data-dir %s --to-revision %d%s", "a damaged log, of a member that is alone, or whose others are lost", "cmd/detcdutl TestDamagedAlone_EachWayNamesTheOneThatSavesTheRest"},
 	{"node/offline/intact.go", "detcdutl snapshot restore FILE --data-dir NEW", "the same, and nothing is intact", "cmd/detcdutl TestAdvice_OfDirectoriesThatAreRefused"},
 	{"node/offline/intact.go", "--drop-lost-keys", "values are damaged", "cmd/detcdutl TestLostValues_AreNamedAndDroppedWhenToldTo"},
-	{"node/standstill.go", "detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[3]d --drop-lost-keys", "an old entry depends on a value that is lost", "cmd/detcdutl TestLostValues_NoCommandGuessesWhatAnEntryHasDone"},
+	{"node/standstill.go", "detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[4]d --drop-lost-keys", "an old entry depends on a value that is lost", "cmd/detcdutl TestLostValues_NoCommandGuessesWhatAnEntryHasDone"},
 	{"node/boot/refusal.go", "detcdctl member add", "a member with its data was removed by somebody", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"node/boot/refusal.go", "--repair-from-peers", "a member's data is damaged, or its log is gone", "netio/server TestRepairFromPeers_AfterRefusedStarts"},
 	{"node/boot/repair.go", "--repair-from-peers", "a part of the data directory is gone", "netio/server TestRepairFromPeers_AfterRefusedStarts"},

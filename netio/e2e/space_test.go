@@ -69,7 +69,7 @@ func TestMemory_NearItsLimitAMemberRefusesLargeReads(t *testing.T) {
 	if err == nil {
 		_, err = watch.Recv()
 	}
-	if status.Code(err) != codes.ResourceExhausted {
+	if status.Code(err) != codes.Unavailable { // clients open it again after that
 		t.Errorf("a watch: error %v", err)
 	}
 	lease, err := client.Grant(ctx, 60)

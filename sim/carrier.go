@@ -19,6 +19,8 @@ import (
 // carrier is the process around a member in one life, as production's serve.Carrier sees it. What
 // goroutines do there are events here.
 type carrier struct {
+	// methods have the jobs that this member uses again; looked up, never ranged.
+	methods map[string]*serve.Method
 	*node.Member
 	calls  *serve.Carrier
 	res    *resident
@@ -50,7 +52,7 @@ const largePinned = 2 * time.Second
 
 func newCarrier(res *resident) *carrier {
 	s := res.seat
-	k := &carrier{Member: res.member, res: res, links: make(map[*serve.Call]*link),
+	k := &carrier{Member: res.member, res: res, links: make(map[*serve.Call]*link), methods: map[string]*serve.Method{},
 		chance: s.run.world.Stream(fmt.Sprintf("carrier %s %d", s.name, s.lives))}
 	k.calls = serve.New(serve.Config{
 		Gate: s.run.newGate(), Member: k, Host: k, Places: 1 + s.run.setup.Rough.MorePlaces,

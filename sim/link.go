@@ -68,7 +68,7 @@ func (c *connection) link(at *resident, path string, who call.Caller) *link {
 	if n := c.run.setup.Rough.Copying; n > 0 && c.id%n == 0 {
 		who.Copies = 3
 	}
-	l := &link{of: k, conn: c, method: carried[path], who: who, number: k.made}
+	l := &link{of: k, conn: c, method: k.method(path), who: who, number: k.made}
 	l.wanted = func() bool { return !l.left }
 	if k.rough() && k.chance.Permille(max(c.run.setup.Rough.Quits, c.quits)) {
 		l.quitsIn = 1 + k.chance.Intn(2<<k.chance.Intn(5))

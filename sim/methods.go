@@ -46,3 +46,24 @@ func onlyReads(request proto.Message) bool {
 	}
 	return false
 }
+
+// method is a method whose jobs are used again, as in production.
+func (k *carrier) method(path string) *serve.Method {
+	if k.methods[path] == nil {
+		own := *carried[path]
+		own.Spare, k.methods[path] = new(spare), &own
+	}
+	return k.methods[path]
+}
+
+// spare implements serve.Pool. The last one that was put is the next.
+type spare []any
+
+func (s *spare) Put(x any) { *s = append(*s, x) }
+
+func (s *spare) Get() (x any) {
+	if last := len(*s) - 1; last >= 0 {
+		x, *s = (*s)[last], (*s)[:last]
+	}
+	return x
+}

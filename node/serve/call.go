@@ -27,7 +27,8 @@ type Call struct {
 	// reason is why this side has ended the call.
 	reason atomic.Pointer[error]
 
-	job job // nil: the call is over
+	job   job // nil: the call is over
+	spare Pool
 	// aside says that the call runs aside, or will when it is woken.
 	aside bool
 	// effort is that of what the call does now. It is Brief while the call waits for its member.

@@ -59,13 +59,32 @@ func New(c Config) *Carrier {
 type Method struct {
 	// Path is its full name in gRPC.
 	Path string
-	job  func() job
+	// Spare keeps what calls that are over have taken, for later ones. Nil: nothing is kept.
+	Spare Pool
+	job   func() job
+}
+
+// Pool keeps things for use again, as a sync.Pool does. Any goroutine may call it.
+type Pool interface {
+	// Get returns nil where there is none.
+	Get() any
+	Put(any)
+}
+
+func (m *Method) newJob() job {
+	if m.Spare != nil {
+		if j, kept := m.Spare.Get().(job); kept {
+			return j
+		}
+	}
+	return m.job()
 }
 
 // Open makes c a call of a method. From now on it may be woken. It does nothing before Begin.
 func (k *Carrier) Open(c *Call, m *Method, who call.Caller, link Link) {
-	c.carrier, c.link, c.job, c.who = k, link, m.job(), who
+	c.carrier, c.link, c.job, c.who = k, link, m.newJob(), who
 	c.who.Patience, c.who.Pace, c.client = c, c, who.Client()
+	c.spare = m.Spare
 	c.asks = c.oneAsk[:0]
 	c.wakes.Store(1)
 }

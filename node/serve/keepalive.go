@@ -10,16 +10,19 @@ import (
 
 // KeepAlive renews leases. It takes the next request without waiting for the answer to the one
 // before, so those that come together go to the leader together. Answers keep their order.
-var KeepAlive = &Method{call.KeepAliveStream.Method, func() job { return new(keepAlive) }}
+var KeepAlive = &Method{Path: call.KeepAliveStream.Method, job: func() job { return new(keepAlive) }}
 
 // RenewalsMax is how many renewals of one stream may wait for their answers. Beyond that the
 // client's sending waits.
 const RenewalsMax = 1024
 
+// renewalsSpare is how many that are over a stream keeps for later ones.
+const renewalsSpare = 16
+
 type keepAlive struct {
 	endless
 	queue []*renewal // in the order of the requests
-	next  *renewal   // for the request that comes next
+	spare []*renewal // for those that come next
 	// ended: no more requests come. failed is why, unless the client just has no more.
 	ended  bool
 	failed error
@@ -40,7 +43,12 @@ func (k *keepAlive) step(c *Call) (next, error) {
 		r := k.queue[0]
 		k.queue[0], k.queue = nil, k.queue[1:]
 		resp, _, err := r.pending.Answer()
-		if r.pending.Release(); err != nil {
+		r.pending.Release()
+		if len(k.spare) < renewalsSpare {
+			*r = renewal{}
+			k.spare = append(k.spare, r)
+		}
+		if err != nil {
 			return done, err
 		}
 		return c.send(resp, goOn)
@@ -55,10 +63,10 @@ func (k *keepAlive) step(c *Call) (next, error) {
 }
 
 func (k *keepAlive) receive(c *Call) next {
-	if k.next == nil {
-		k.next = new(renewal)
+	if len(k.spare) == 0 {
+		k.spare = append(k.spare, new(renewal))
 	}
-	r := k.next
+	r := k.spare[len(k.spare)-1]
 	came, err := c.link.Receive(&r.request)
 	switch {
 	case err == io.EOF:
@@ -68,7 +76,7 @@ func (k *keepAlive) receive(c *Call) next {
 	case !came:
 		return pause
 	default:
-		k.queue, k.next = append(k.queue, r), nil
+		k.queue, k.spare = append(k.queue, r), k.spare[:len(k.spare)-1]
 		r.pending.Begin(c.carrier.Gate, c.carrier.Member, c.who, &call.LeaseKeepAlive, &r.request)
 		r.advance(c)
 	}

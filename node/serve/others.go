@@ -19,7 +19,7 @@ type Starter[Req, Resp any] func(
 // Waiting is a method that may wait for other clients. However it ends before its answer, what it
 // has put down is taken away again.
 func Waiting[M any, Req message[M], Resp any](path string, start Starter[Req, Resp]) *Method {
-	return &Method{path, func() job { return &waiting[M, Req, Resp]{start: start} }}
+	return &Method{Path: path, job: func() job { return &waiting[M, Req, Resp]{start: start} }}
 }
 
 // AtOnce is a method of the same services that waits for nobody, and so has nothing to cancel.
@@ -109,7 +109,7 @@ func (w *waiting[M, Req, Resp]) release(c *Call) {
 }
 
 // Observe tells who leads an election, and again each time that changes.
-var Observe = &Method{v3electionpb.Election_Observe_FullMethodName, func() job { return new(observing) }}
+var Observe = &Method{Path: v3electionpb.Election_Observe_FullMethodName, job: func() job { return new(observing) }}
 
 // leadersMax is how many changes of an election wait for a client that reads slowly. Beyond that
 // it misses the oldest: what it wants to know is who leads now.

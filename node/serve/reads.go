@@ -7,14 +7,14 @@ import (
 )
 
 // RangeStream answers a range in chunks. The next one is made when the client has taken the last.
-var RangeStream = &Method{call.OpenRangeStream.Method, func() job {
+var RangeStream = &Method{Path: call.OpenRangeStream.Method, job: func() job {
 	j := new(rangeStream)
 	j.method = &call.OpenRangeStream
 	return j
 }}
 
 // Snapshot sends a backup in pieces, as the client takes them.
-var Snapshot = &Method{call.OpenSnapshot.Method, func() job {
+var Snapshot = &Method{Path: call.OpenSnapshot.Method, job: func() job {
 	j := new(snapshot)
 	j.method = &call.OpenSnapshot
 	return j

@@ -33,7 +33,7 @@ func receiveOne[M any, Req message[M]](c *Call) (Req, error) {
 
 // Unary is a method with one request and one answer.
 func Unary[M any, Req message[M], Resp any](u *call.Unary[Req, Resp]) *Method {
-	return &Method{u.Method, func() job { return &unary[M, Req, Resp]{opening[M, Req, Resp]{method: u}} }}
+	return &Method{Path: u.Method, job: func() job { return &unary[M, Req, Resp]{opening[M, Req, Resp]{method: u}} }}
 }
 
 type unary[M any, Req message[M], Resp any] struct{ opening[M, Req, Resp] }
@@ -44,6 +44,15 @@ func (u *unary[M, Req, Resp]) step(c *Call) (next, error) {
 		return n, err
 	}
 	return c.send(resp, done)
+}
+
+// release keeps the job for another call, unless the member may still answer it.
+func (u *unary[M, Req, Resp]) release(c *Call) {
+	asked := u.wait.begun()
+	if u.opening.release(c); !asked && c.spare != nil {
+		*u = unary[M, Req, Resp]{opening[M, Req, Resp]{method: u.method}}
+		c.spare.Put(u)
+	}
 }
 
 // opening takes the one request of a call through the gate.

@@ -16,7 +16,7 @@ import (
 // Watch serves the watchers of one stream. A stream that nobody reads takes no requests and pins no
 // view, but for a while for a large revision. It is never ended: its client may be stopped, as by
 // a debugger, and go on later.
-var Watch = &Method{call.WatchStream.Method, func() job { return new(watching) }}
+var Watch = &Method{Path: call.WatchStream.Method, job: func() job { return new(watching) }}
 
 type watching struct {
 	endless

@@ -66,8 +66,8 @@ func TestCost_Calls(t *testing.T) {
 		request proto.Message
 		most    bound
 	}{
-		pb.KV_Range_FullMethodName: {&pb.RangeRequest{Key: key}, bound{14.4, 3100}},
-		pb.KV_Put_FullMethodName:   {&pb.PutRequest{Key: key, Value: value}, bound{12.4, 3100}},
+		pb.KV_Range_FullMethodName: {&pb.RangeRequest{Key: key}, bound{13.4, 1780}},
+		pb.KV_Put_FullMethodName:   {&pb.PutRequest{Key: key, Value: value}, bound{11.4, 1780}},
 	} {
 		request := said(t, c.request)
 		allocations, bytes := spent(5000, func() {
@@ -95,7 +95,7 @@ func TestCost_Event(t *testing.T) {
 		b.Put("/k/1", value)
 		all.until(func() bool { return all.answers == streams })
 	})
-	bound{5.4, 470}.hold(t, "an event", allocations/streams, bytes/streams)
+	bound{3.4, 470}.hold(t, "an event", allocations/streams, bytes/streams)
 }
 
 func TestCost_KeepAlive(t *testing.T) {
@@ -108,5 +108,5 @@ func TestCost_KeepAlive(t *testing.T) {
 		l.owner.Wake()
 		all.until(func() bool { return all.answers == 1 })
 	})
-	bound{15.4, 1950}.hold(t, "a keep-alive", allocations, bytes)
+	bound{14.4, 660}.hold(t, "a keep-alive", allocations, bytes)
 }

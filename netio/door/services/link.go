@@ -205,7 +205,7 @@ func (l *link) Finish(err error) {
 	if l.count(st); l.method.kind != unaryKind {
 		l.srv.streams.leave(&l.call)
 	}
-	if err == nil && l.method.carried == serve.Snapshot {
+	if err == nil && l.method.carried.Path == serve.Snapshot.Path {
 		l.srv.traffic.backup.Store(time.Now().Unix())
 	}
 	l.way.Finish(st)

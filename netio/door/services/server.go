@@ -186,7 +186,8 @@ func (srv *Server) newServer() {
 	srv.methods.add(s.GetServiceInfo())
 	for _, carried := range serve.Methods {
 		m := srv.methods.byName[carried.Path]
-		m.carried = carried
+		own := *carried
+		own.Spare, m.carried = new(sync.Pool), &own
 		s.Divert(carried.Path, m)
 	}
 	srv.clients = s

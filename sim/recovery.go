@@ -203,7 +203,9 @@ func (r *Run) compare(when string) {
 		v := s.now.member.AcquireView()
 		defer v.Release()
 		if v.StateHash() != v.ScanStateHash() {
-			r.fail(&Failure{Promise: "replica equality", Story: fmt.Sprintf("%s: the running hash of %s is not that of its state", when, s.name)})
+			_, unread := v.ScanHistoryHash()
+			r.fail(&Failure{Promise: "replica equality", Story: fmt.Sprintf(
+				"%s: the running hash of %s is not that of its state. What can't be read of it: %v", when, s.name, unread)})
 			return
 		}
 		if first == nil {

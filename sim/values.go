@@ -84,7 +84,7 @@ func (r *Run) mendValues() {
 // readsValues has all members read their values, as a scrub does. What is damaged must come from the
 // other members.
 func (r *Run) readsValues(when string) {
-	if l := &r.setup.Node.Limits; l.ValuesFrom == 0 && l.HistoryFrom == 0 {
+	if !slices.ContainsFunc(r.present(), func(s *seat) bool { return len(s.valueFiles()) > 0 }) {
 		return
 	}
 	for until := r.world.Now() + mendWithin; r.failure == nil; r.advance(r.world.Now()+time.Second, nil) {

@@ -149,7 +149,7 @@ func (c *client) begin(e *errand, op int, msg proto.Message, shown proof) {
 	shown.arrives(r)
 	l := e.open(pathOf(msg), r.posts.heard(call.Caller{Token: shown.token, Address: c.address, RequiresLeader: c.requiresLeader}))
 	g, since := &guard{client: c, op: op, res: res}, r.figures.now(res)
-	since.term = 0
+	since.term = termOfAnswer
 	bound := res.member.Status().Format >= format.Departures // before that, a copy may come to any leader
 	var a answer
 	l.taken = func() { g.comes(msg) }

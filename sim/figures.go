@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -19,14 +19,17 @@ const promiseFigures = "a member tells the truth about itself"
 
 // outset is how a member was as a call began.
 type outset struct {
-	// term is for a call that takes several steps: its header may be of any of them. 0: the header
-	// is of the moment of the answer.
+	// term is the oldest that a header may have: a call takes several steps, and its header may be
+	// of any of them. It is 0 at a member that has yet to join or found its cluster.
 	term      uint64
 	published int // see resident
 }
 
+// termOfAnswer is an outset's term where the header has to be of the moment of the answer.
+const termOfAnswer = math.MaxUint64
+
 func (f *figures) now(res *resident) outset {
-	return outset{max(res.member.Status().Term, 1), res.published} // who has just joined knows of no term
+	return outset{res.member.Status().Term, res.published}
 }
 
 // said sees an answer as a member gives it, in a turn. index is the last entry applied in the state
@@ -47,7 +50,7 @@ func (f *figures) said(s *seat, value any, index uint64, since outset) {
 		wrong("its header names cluster %x, not %x", h.GetClusterId(), f.run.setup.Node.ClusterID)
 	case h.GetMemberId() != uint64(s.peer.ID):
 		wrong("its header names member %x, not %x", h.GetMemberId(), s.peer.ID)
-	case h.GetRaftTerm() < min(cmp.Or(since.term, term), term) || h.GetRaftTerm() > term:
+	case h.GetRaftTerm() < min(since.term, term) || h.GetRaftTerm() > term:
 		wrong("its header has term %d, and it is in %d", h.GetRaftTerm(), term)
 	}
 	switch r := m.(type) {

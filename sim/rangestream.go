@@ -29,7 +29,7 @@ func (c *client) readInChunks(e *errand, r workload.Streamed, a *answer) {
 		}
 	}
 	l.made = func(m proto.Message) {
-		run.figures.said(e.to, m.(*pb.RangeStreamResponse).GetRangeResponse(), 0, outset{})
+		run.figures.said(e.to, m.(*pb.RangeStreamResponse).GetRangeResponse(), 0, outset{term: termOfAnswer})
 	}
 	l.sent = func(m proto.Message) {
 		part := m.(*pb.RangeStreamResponse).GetRangeResponse()

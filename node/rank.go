@@ -10,8 +10,8 @@ type Rank struct {
 	// First says that it goes before all that do not: it mends a cluster, or asks how that is.
 	First bool
 	// Owed says that it ends what an earlier request has begun, such as one that gives a place in a lock's
-	// queue back. It is not refused for the number of requests that wait: there is one of them at most for
-	// each call that was let in.
+	// queue back, or the read for a watch's progress. It is not refused for the number of requests
+	// that wait: there is one of them at most for each call that was let in.
 	Owed bool
 	// Patience says whether the caller still waits; nil: it always does. See abandoned.go.
 	Patience Patience

@@ -3,6 +3,7 @@ package serve
 import (
 	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 )
 
@@ -79,7 +80,7 @@ type catchUp struct {
 }
 
 // step says whether the wait is over, and then whether the view holds all that.
-func (u *catchUp) step(c *Call) (over, level bool) {
+func (u *catchUp) step(c *Call, rank node.Rank) (over, level bool) {
 	k := c.carrier
 	if u.wait == nil {
 		if s := k.Member.Status(); s.Leader == 0 && !s.ExpectsLeader {
@@ -92,7 +93,7 @@ func (u *catchUp) step(c *Call) (over, level bool) {
 			c.Wake()
 		})
 	}
-	got, there := u.wait.await(c, call.Need{Kind: call.Linearize})
+	got, there := u.wait.await(c, call.Need{Kind: call.Linearize, Rank: rank})
 	if got.View != nil {
 		got.View.Release()
 	}
@@ -119,7 +120,7 @@ func (u *catchUp) prove(c *Call, who call.Caller) (call.Caller, bool) {
 			return proved, true
 		}
 	}
-	over, level := u.step(c)
+	over, level := u.step(c, node.Rank{})
 	if over {
 		who, _ = k.Gate.Prove(who, k.Member, level)
 	}

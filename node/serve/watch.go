@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
@@ -250,7 +251,9 @@ func (w *watching) takeProgress(c *Call) bool {
 		if w.asked == 0 {
 			w.asked, w.unasked = w.unasked, 0
 		}
-		if over, _ := w.level.step(c); !over {
+		// The read is owed: a request for progress can't be refused, only answered with an old
+		// revision. A stream waits for one such read at a time.
+		if over, _ := w.level.step(c, node.Rank{Owed: true}); !over {
 			break
 		}
 		w.due, w.asked = w.due+w.asked, 0

@@ -40,6 +40,8 @@ type Single struct {
 	OnLinearize func()
 	// Stopped has every call that waits for the member answered with node.ErrStopped.
 	Stopped bool
+	// Full says that as many reads wait as may: one more is refused, unless it is owed.
+	Full bool
 
 	mu       sync.Mutex
 	index    uint64
@@ -119,6 +121,9 @@ func (s *Single) wait(ctx context.Context) error {
 func (s *Single) Wait(ctx context.Context, need call.Need) (got call.Result) {
 	if err := s.wait(ctx); err != nil {
 		return call.Result{Err: err}
+	}
+	if need.Kind == call.Linearize && s.Full && !need.Owed {
+		return call.Result{Err: rpctypes.ErrGRPCRequestTooManyRequests}
 	}
 	if need.Kind == call.Linearize && s.OnLinearize != nil {
 		s.OnLinearize()

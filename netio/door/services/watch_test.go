@@ -163,6 +163,19 @@ func TestWatch_ProgressIsLinearized(t *testing.T) {
 	}
 }
 
+// A member that refuses reads, as too many wait, does not answer with an old revision instead.
+func TestWatch_ProgressIsLinearizedWhenReadsAreRefused(t *testing.T) {
+	b := doortest.NewSingle()
+	b.Full = true
+	b.OnLinearize = func() { b.Put("other", "acknowledged by another member") }
+	w := watched(t, doortest.Bounded(t), opened(t, b, nil))
+	w.create(&pb.WatchCreateRequest{Key: []byte("k")})
+	w.askProgress()
+	if r := w.next(); r.WatchId != watch.EveryWatch || r.Header.Revision != 2 {
+		t.Errorf("progress %v, but revision 2 was acknowledged", r)
+	}
+}
+
 func TestWatch_ProgressWithoutALeader(t *testing.T) {
 	for name, lose := range map[string]func(*doortest.Single){
 		"none":      func(b *doortest.Single) { b.Lead(0) },

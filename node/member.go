@@ -99,7 +99,7 @@ func newMember(config Config, ports Ports) *Member {
 	m.reads = newReads(c, m.raft.readIndex, &m.views, &m.stall, &m.crowd)
 	m.eras = eras{core: c, writer: &m.writer}
 	m.peers = peers{core: c, raft: &m.raft, writer: &m.writer, eras: &m.eras, still: m.standstill.on, outdated: m.transfers.outdated,
-		answered: m.reads.answerAtOnce, handleReady: m.handleReadyWithin}
+		swamped: m.values.swamped, answered: m.reads.answerAtOnce, handleReady: m.handleReadyWithin}
 	m.asks = newLeaseAsks(c, &m.leases)
 	m.leases = leaseLeader{core: c, bound: m.proposals, proof: m.reads, own: m.asks, ending: m.relays.ends}
 	m.proposals.stillEnd, m.proposals.trimCheckpoints = m.leases.stillEnd, m.leases.trimCheckpoints

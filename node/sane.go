@@ -21,6 +21,8 @@ type peers struct {
 	writer *writer
 	eras   *eras
 	still  func() bool // see standstill
+	// swamped says that the member can take no more entries now; see valueFiles.
+	swamped func() bool
 	// outdated says of a message that it is better not heard; see transfers.
 	outdated func(from port.MemberID, msg *raftpb.Message) bool
 	// answered says of a follower's read round that raft is not needed for it; see reads.
@@ -30,6 +32,8 @@ type peers struct {
 }
 
 var markAskedTooEarly = mark.Rare("a sole voter is asked to confirm a read before an entry of its term is applied")
+
+var markSwamped = mark.Rare("a follower takes no entries, as their values come faster than they leave its memory")
 
 // receive steps raft with another member's message.
 func (p *peers) receive(from port.MemberID, encoded []byte) error {
@@ -48,6 +52,11 @@ func (p *peers) receive(from port.MemberID, encoded []byte) error {
 		// Raft reads a number there, without a look at the length.
 		if n := len(msg.GetContext()); n != 0 && n < 8 {
 			return fmt.Errorf("%v with a context of %d bytes", msg.GetType(), n)
+		}
+	case raftpb.MsgApp:
+		if len(msg.GetEntries()) > 0 && p.swamped() {
+			markSwamped.Hit()
+			return nil // lost: the leader sends them again
 		}
 	case raftpb.MsgReadIndex:
 		if p.answered(from, msg) {

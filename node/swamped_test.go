@@ -1,0 +1,27 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// A follower whose disk is slower than its log must not run out of memory. It lags, and catches up.
+func TestValues_AFollowerTakesEntriesNoFasterThanItWritesThem(t *testing.T) {
+	const each, values = 1 << 20, swampedBytes>>20 + 12
+	c, l := withColdValue(t, 3, format.Newest)
+	slow := c.seat(2)
+	writing := slow.hang(&slow.member.ports.SnapshotLane)
+	value := incompressible(0, each)
+	for i := range values {
+		l.apply(putValue(fmt.Sprint("v/", i), value))
+	}
+	c.run(time.Second)
+	if held := slow.member.machine.ValuesInMemory(); held < swampedBytes || held > swampedBytes+4*each {
+		t.Errorf("%d MiB of values are in its memory", held>>20)
+	}
+	writing.release()
+	c.until("it has caught up", func() bool { return slow.member.machine.Revision() == l.member.machine.Revision() })
+}

@@ -279,10 +279,12 @@ func (w *watcher) forbidden(s *watchStream, resp *pb.WatchResponse) {
 }
 
 // unread has the client go on elsewhere, where it was told that the next value can't be read, or
-// that there is no memory for the next revision.
+// that there is no memory for the next revision. So it does where a member that lags has switched
+// authentication on, and the stream's token is newer than all that this member knows.
 func (w *watcher) unread(s *watchStream, rec *watches.Record, reason string) {
 	damaged := s.to.spoilt && strings.Contains(reason, "can't be read")
-	if !damaged && !strings.Contains(reason, noMemory) { // see watchStream.stepped
+	unjudged := reason == watches.Behind && s.show.token != ""
+	if !damaged && !unjudged && !strings.Contains(reason, noMemory) { // see watchStream.stepped
 		return
 	}
 	rec.Unread = true

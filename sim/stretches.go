@@ -164,11 +164,23 @@ func (c *stretches) mayLack(s *seat, what string, err error) {
 		_, hit := slices.BinarySearchFunc(c.hit[o], unread.Revision, func(one statemachine.Stored, at statemachine.Revision) int {
 			return one.Compare(at)
 		})
-		if !hit && o != c.bereft {
+		if !hit && o != c.bereft && !o.hasCompacted(unread) {
 			c.run.fail(&Failure{Promise: stretchPromise, Story: fmt.Sprintf("at %s, %s: %v. %s has that value", s.name, what, err, o.name)})
 			return
 		}
 	}
+}
+
+// hasCompacted says whether a compaction has taken a version from a member. The clock may bring one
+// at any time, and a backup that began before it still needs that version.
+func (s *seat) hasCompacted(version *statemachine.ValueError) bool {
+	if s.now == nil {
+		return false
+	}
+	v := s.now.member.AcquireView()
+	defer v.Release()
+	kv, err := v.ValueAt(version.Key, version.Revision)
+	return kv == nil && err == nil && v.CompactRevision() > version.Revision.Main
 }
 
 // within is the time for two quick passes over all values, and for what these find to be mended.

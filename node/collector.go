@@ -231,16 +231,15 @@ var (
 // or nothing: where this doubt is all that stands in the way, a snapshot settles it.
 func (c *collector) clean(sparse []sparseFile, held bool) {
 	machine, files, view := c.machine.Machine, c.values.files, c.machine.Published()
-	disk := c.ports.SnapshotDisk
-	least, reserve := c.snapshots.roomNeeded()
-	if held {
-		reserve = max(reserve, c.past.roomWanted())
-	}
-	var room int64
+	disk, needed, ample := c.ports.SnapshotDisk, c.snapshots.roomNeeded(), c.past.roomWanted()
+	var room, least, reserve int64
 	var from []uint32
 	var moved moved
 	c.run(c.values.job("move values to another file", func() (err error) {
 		room = roomOf(disk)
+		if least, reserve = needed(room); held {
+			reserve = max(reserve, ample)
+		}
 		if from = fitting(sparse, room, reserve); len(from) > 0 {
 			moved, err = move(files, view.Pieces(from...))
 		}

@@ -276,6 +276,29 @@ func TestCollector_LeavesRoomForTheSnapshot(t *testing.T) {
 	}
 }
 
+// roomy is a disk that says it has much room.
+type roomy struct{ port.Disk }
+
+func (roomy) Room() (int64, error) { return 1 << 40, nil }
+
+// There is room for the copies and for one snapshot and a half.
+func TestCollector_LeavesNoRoomForALogOnAnotherDisk(t *testing.T) {
+	c := newCluster(t, 1, func(c *Config) { smallFiles(c); c.SegmentBytes = 1 << 20 })
+	s := c.leader().raised()
+	s.member.ports.WALDisk = roomy{s.member.ports.WALDisk}
+	s.putLarge(0, 60)
+	for i := range 1000 {
+		s.apply(putValue(fmt.Sprint("small", i), incompressible(i, 90)))
+	}
+	s.save()
+	s.thinOut(60)
+	s.size = s.bytesOf("") + s.bytesOf("snap-")*3/2
+	if c.run(time.Minute); s.bytesOf("values-") > 24*1100+smallFile {
+		t.Errorf("the files take %d bytes, and %d are free", s.bytesOf("values-"), s.room())
+	}
+	s.checkSnapshots()
+}
+
 // undeletable is a disk from which nothing can be removed.
 type undeletable struct{ port.Disk }
 

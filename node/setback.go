@@ -99,6 +99,10 @@ const (
 	carefulBytes = 4 << 20
 )
 
+// oneDisk says whether two disks that have so much room are most likely one. Others may write to it
+// between the two looks.
+func oneDisk(a, b int64) bool { return a >= 0 && b >= 0 && max(a-b, b-a) <= carefulBytes }
+
 // careful is the content of a snapshot. It ends with an error before the snapshot takes the room
 // that the log on the same disk needs. Where there is little, the two have half of it each: a small
 // snapshot may be all that it takes to make room.
@@ -113,10 +117,8 @@ type careful struct {
 func (c *careful) Read(p []byte) (int, error) {
 	if !c.begun {
 		c.begun = true
-		log, own := roomOf(c.log), roomOf(c.snapshots)
-		// Two disks that have the same room are most likely one. Others may write to it between the
-		// two looks.
-		c.shared = log >= 0 && own >= 0 && max(log-own, own-log) <= carefulBytes
+		log := roomOf(c.log)
+		c.shared = oneDisk(log, roomOf(c.snapshots))
 		c.spare = min(c.spare, log/2)
 	}
 	if c.shared && c.read >= c.looked {

@@ -122,11 +122,17 @@ func (s *snapshots) rests() bool { return s.calmTicks >= restTicks }
 func (s *snapshots) expectedBytes() int64 { return min(s.writer.marked.bytes, s.storedBytes()) }
 
 // roomNeeded is the room on the disk that the next snapshot needs, if nothing or all of the log
-// since the last one adds to it. That includes what it leaves to the log (see careful).
-func (s *snapshots) roomNeeded() (least, most int64) {
-	spare := s.writer.log.SegmentBytes() / spareParts
-	least, most = s.expectedBytes(), min(s.writer.marked.bytes+s.bytesSince, s.storedBytes())
-	return least + min(least, spare), most + min(most, spare)
+// since the last one adds to it. That includes what it leaves to a log on the same disk (see
+// careful). What it returns is given the room that there is, and blocks.
+func (s *snapshots) roomNeeded() func(room int64) (least, most int64) {
+	log, spare := s.ports.WALDisk, s.writer.log.SegmentBytes()/spareParts
+	least, most := s.expectedBytes(), min(s.writer.marked.bytes+s.bytesSince, s.storedBytes())
+	return func(room int64) (int64, int64) {
+		if !oneDisk(roomOf(log), room) {
+			return least, most
+		}
+		return least + min(least, spare), most + min(most, spare)
+	}
 }
 
 var (

@@ -228,7 +228,8 @@ var (
 // clean moves what is still needed out of some of these files. held says that a snapshot would free
 // files. Then that comes first as soon as room is scarce. Else cleaning is the only way to more
 // room, and leaves just what the snapshot needs. The log since the last one may add much to that,
-// or nothing: where this doubt is all that stands in the way, a snapshot settles it.
+// or nothing, and a compaction may have taken any part of it away: where such a doubt stands in the
+// way, a snapshot settles it.
 func (c *collector) clean(sparse []sparseFile, held bool) {
 	machine, files, view := c.machine.Machine, c.values.files, c.machine.Published()
 	disk, needed, ample := c.ports.SnapshotDisk, c.snapshots.roomNeeded(), c.past.roomWanted()
@@ -247,7 +248,7 @@ func (c *collector) clean(sparse []sparseFile, held bool) {
 	}, func() {
 		if len(from) == 0 {
 			markValuesCramped.Hit()
-			if held || len(fitting(sparse, room, least)) > 0 {
+			if held || c.snapshots.compactedSince() || len(fitting(sparse, room, least)) > 0 {
 				c.snapshots.renew()
 			}
 			return

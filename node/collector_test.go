@@ -299,6 +299,25 @@ func TestCollector_LeavesNoRoomForALogOnAnotherDisk(t *testing.T) {
 	s.checkSnapshots()
 }
 
+// The last snapshot would not fit again. The next one is smaller, but none is due.
+func TestCollector_FindsOutWhatACompactionHasLeftOfTheSnapshot(t *testing.T) {
+	c := newCluster(t, 1, smallFiles)
+	s := c.leader().raised()
+	s.member.ports.WALDisk = roomy{s.member.ports.WALDisk}
+	s.putLarge(0, 300)
+	for i := range 1000 {
+		s.apply(putValue(fmt.Sprint("small", i), incompressible(i, 90)))
+	}
+	s.save()
+	s.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("small"), RangeEnd: []byte("small7")}})
+	s.thinOut(300)
+	s.size = s.bytesOf("") + s.bytesOf("snap-")*3/4
+	if c.run(time.Minute); s.bytesOf("values-") > 120*1100+smallFile {
+		t.Errorf("the files take %d bytes, and %d are free", s.bytesOf("values-"), s.room())
+	}
+	s.checkSnapshots()
+}
+
 // undeletable is a disk from which nothing can be removed.
 type undeletable struct{ port.Disk }
 

@@ -158,10 +158,15 @@ func (s *snapshots) due() bool {
 	return atRest || shrunk
 }
 
+// compactedSince says whether a compaction has ended since the last snapshot.
+func (s *snapshots) compactedSince() bool {
+	return s.machine.CompactRevision() > s.compacted && !s.machine.Compacting()
+}
+
 // shrunk says whether a compaction has removed much of what the last snapshot has, and the memory for that is free.
 func (s *snapshots) shrunk() bool {
 	had := s.writer.marked.bytes + s.outside
-	if s.machine.CompactRevision() <= s.compacted || had < s.dueBytes() || s.machine.Compacting() {
+	if !s.compactedSince() || had < s.dueBytes() {
 		return false
 	}
 	size, _ := s.machine.Published().Sizes()

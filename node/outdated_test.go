@@ -52,3 +52,48 @@ func TestTransfer_ALateRefusalAsksForNoSecondSnapshot(t *testing.T) {
 	l.apply(put("b", 0))
 	c.until("the follower goes on", level(l, f))
 }
+
+// The same for an acknowledgement of old entries that the network has held back. That of the
+// snapshot gets lost.
+func TestTransfer_ALateAcknowledgementAsksForNoSecondSnapshot(t *testing.T) {
+	c := newCluster(t, 3, keepLittle)
+	l, f := c.elect(1), c.seat(3)
+	var late []byte
+	c.lose = func(from, _ port.MemberID, payload []byte) bool {
+		msg := &raftpb.Message{}
+		ack := from == f.id && payload[0] == kindRaft && proto.Unmarshal(payload[1:], msg) == nil &&
+			msg.GetType() == raftpb.MsgAppResp && !msg.GetReject()
+		if ack && !f.cut {
+			late = slices.Clone(payload)
+		}
+		return ack
+	}
+	l.apply(put("a", 0))
+	c.run(time.Second)
+	old := late
+	f.cut = true
+	for range 100 {
+		l.apply(put("a", 0))
+	}
+	c.run(AwaitedTicks * tick)
+	l.apply(put("a", 0))
+	c.run(time.Second)
+	snapshots, there := 0, false
+	c.tell = func(m *seat, line string) {
+		switch {
+		case m == l && strings.HasSuffix(line, "a snapshot") && strings.HasPrefix(line, "sends"):
+			snapshots++
+		case m == l && strings.HasPrefix(line, "hears that"):
+			c.deliver(f.id, l.id, old)
+			there = true
+		}
+	}
+	f.cut = false
+	c.until("the follower has the snapshot", func() bool { return there })
+	c.run(3 * tick)
+	c.lose = nil
+	l.apply(put("b", 0))
+	if c.until("the follower goes on", level(l, f)); snapshots != 1 {
+		t.Errorf("%d snapshots were sent", snapshots)
+	}
+}

@@ -16,6 +16,7 @@ import (
 	_ "google.golang.org/grpc/encoding/gzip"  // clients may compress; the limit of a request holds for what comes out
 	_ "google.golang.org/grpc/encoding/proto" // registers the codec for all other messages
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
 )
 
 // Encoded is an answer that is on the wire's form already: it is sent as it is.
@@ -54,17 +55,32 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 		data = encodePut(m)
 	case *pb.TxnResponse:
 		if data = encodePuts(m); data == nil {
-			data, err = c.proto.Marshal(v)
+			data, err = marshalAny(m)
 		}
 	case *pb.LeaseKeepAliveResponse:
 		data = mem.BufferSlice{mem.SliceBuffer(appendKeepAlive(nil, m))}
 	case *pb.SnapshotResponse:
 		data = encodeSnapshot(m)
+	case proto.Message:
+		data, err = marshalAny(m)
 	default:
-		data, err = c.proto.Marshal(v)
+		err = fmt.Errorf("wire: %T is no message", v)
 	}
 	c.Sent.Add(uint64(data.Len()))
 	return data, err
+}
+
+// marshalAny is gRPC's own codec, but for the size of its memory: see pieceSize.
+func marshalAny(m proto.Message) (_ mem.BufferSlice, err error) {
+	data := pooled(proto.Size(m), func(b []byte) []byte {
+		b, err = proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, m)
+		return b
+	}).data
+	if err != nil {
+		data.Free()
+		return nil, err
+	}
+	return data, nil
 }
 
 // Unmarshal implements encoding.CodecV2. The message shares nothing with data.

@@ -205,7 +205,7 @@ func EncodeRange(h Header, r *statemachine.RangeResult) *Encoded {
 	if r.Packed() || manySmall(r) {
 		return (&laterRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
 	}
-	if size := r.Size(); size > wholeMax {
+	if size := r.Size(); rangeSizeAtMost(r) > pieceSize {
 		return inParts(h.append(nil), r, size, appendRangeEnd(nil, r))
 	}
 	return pooled(rangeSizeAtMost(r), func(b []byte) []byte { return appendRange(b, h, r) })
@@ -216,16 +216,17 @@ func rangeSizeAtMost(r *statemachine.RangeResult) int { return headerMax + r.Siz
 
 // EncodeChunk writes a RangeStreamResponse as EncodeRange does a RangeResponse.
 func EncodeChunk(c *call.Chunk, s node.Status) *Encoded {
-	if size := c.Size(); size > wholeMax {
+	if size := c.Size(); size > pieceSize {
 		before, after := c.Around(s)
 		return inParts(before, c.Result, size, after)
 	}
 	return pooled(c.Size(), func(b []byte) []byte { return c.Append(b, s) })
 }
 
-// pooled is an answer of at most size bytes, in memory that is used again once it is sent.
+// pooled is an answer of at most size bytes, in memory that is used again once it is sent, if the
+// pool has that size.
 func pooled(size int, write func([]byte) []byte) *Encoded {
-	if mem.IsBelowBufferPoolingThreshold(size) {
+	if mem.IsBelowBufferPoolingThreshold(size) || size > pieceSize {
 		return &Encoded{data: mem.BufferSlice{mem.SliceBuffer(write(make([]byte, 0, size)))}}
 	}
 	pool := mem.DefaultBufferPool()

@@ -6,11 +6,11 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Answers of up to wholeMax bytes are put together in one piece of memory. Larger ones go out in parts: a buffer of many megabytes would be
-// allocated anew for each, and stay until the last byte is sent.
 const (
-	wholeMax  = 128 << 10
-	pieceSize = 32 << 10 // a size that gRPC's pool keeps
+	// Answers of up to pieceSize bytes are put together in one piece of memory from gRPC's pool.
+	// Larger ones go out in parts. The pool must not be asked for more: its next size is 1 MiB, so
+	// a waiting answer would take up to 32 times what it counts for.
+	pieceSize = 32 << 10
 	// shareLeast is the mean size of a key-value from which on the stored bytes are sent as they are. Smaller ones are copied, which is cheaper than to keep account of
 	// many parts.
 	shareLeast = 512

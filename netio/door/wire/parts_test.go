@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
@@ -98,4 +100,26 @@ func rangeOf(t *testing.T, keys, valueBytes int, keysOnly bool) *statemachine.Ra
 		t.Fatal(err)
 	}
 	return result
+}
+
+// A connection bounds the bytes of the answers that wait. That is no bound if they take far more.
+func TestAnswers_TakeNoMoreMemoryThanTheyCountFor(t *testing.T) {
+	for _, size := range []int{20_000, 33_000, 60_000, 200_000} {
+		kv := &mvccpb.KeyValue{Value: make([]byte, size)}
+		for name, answer := range map[string]any{
+			"a range":  EncodeRange(Header{}, rangeOf(t, size/1000, 1000, false)),
+			"a put":    &pb.PutResponse{PrevKv: kv},
+			"a delete": &pb.DeleteRangeResponse{PrevKvs: []*mvccpb.KeyValue{kv}},
+		} {
+			data, err := NewCodec().Marshal(answer)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, part := range data {
+				if _, shared := part.(*mem.SliceBuffer); !shared && cap(part.ReadOnlyData()) > 2*size {
+					t.Errorf("%s of %d bytes takes %d", name, size, cap(part.ReadOnlyData()))
+				}
+			}
+		}
+	}
 }

@@ -265,6 +265,7 @@ func (s *Server) openDoor(who boot.Identity, t *timings) (err error) {
 	s.door, err = door.New(door.Config{
 		Config: services.Config{
 			Member: *c, Gate: gate, EntryTimes: t.timeline.times, Tracer: s.tracer, Registry: s.recorder.registry,
+			MemoryLimit: s.memory.limit,
 		},
 		HealthTimeout: requestTimeout(c), Starting: s.progress.starting,
 	}, s.driver)

@@ -32,6 +32,10 @@ func (p *Pending[Req, Resp]) work() Need {
 	if p.step.Kind != Propose || p.step.heavy && n.Effort == Brief {
 		n.Effort = p.effort()
 	}
+	// Nothing else bounds how many reads are at work aside, each with values from the disk.
+	if p.step.Kind != Propose && n.Effort == Aside && p.method.Weigh != nil {
+		n.Bytes = largeAnswer
+	}
 	return n
 }
 

@@ -52,7 +52,7 @@ type Need struct {
 	Kind    Kind
 	Strict  bool                    // with ChangeMembers: see Limits.StrictReconfig
 	Effort  Effort                  // with Work
-	Bytes   int64                   // with Propose: about how much its answer will take
+	Bytes   int64                   // with Propose or Work: what the answer counts for until it is made
 	Request *pb.InternalRaftRequest // with Propose; it belongs to the member
 	Lease   int64                   // with TimeToLive and Renew
 	Change  *statemachine.MemberChange

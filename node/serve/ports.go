@@ -51,8 +51,8 @@ type Link interface {
 	// Receive reads the client's next message into m. False: none has come yet. After the last one
 	// the error is io.EOF.
 	Receive(m proto.Message) (came bool, err error)
-	// Ready says whether an answer may be made now. False: the client has too many to read. A write
-	// names the bytes that its answer will take. They count from then on, and it is always ready.
+	// Ready says whether an answer may be made now. False: the client has too many to read. A call
+	// may name bytes for an answer that comes later. They count from then on, and it is always ready.
 	Ready(bytes int64) bool
 	// Send takes the next answer, once the last one is sent: a proto.Message, a call.RangeAnswer or
 	// a *call.Chunk. The call keeps it as it is until it is sent.

@@ -2,6 +2,7 @@ package rpcserver
 
 import (
 	"context"
+	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -62,11 +63,16 @@ func (a *answering) Run() {
 
 // diverted is a server that has begin called with each call of the method Ask.
 func diverted(t *testing.T, w way, limits ours.Config, begin func(*Call)) dialer {
-	server := newServer(t, Config{HTTP2: limits, Begin: func(calls []*Call) {
+	return divertedWithin(t, w, Config{HTTP2: limits}, begin)
+}
+
+func divertedWithin(t *testing.T, w way, config Config, begin func(*Call)) dialer {
+	config.Begin = func(calls []*Call) {
 		for _, c := range calls {
 			begin(c)
 		}
-	}})
+	}
+	server := newServer(t, config)
 	server.RegisterService(&scriptService, &script{talk: func(s grpc.ServerStream) error { return echo(&account{}, s) }})
 	server.Divert("/test.Script/Ask", "diverted")
 	return serving(t, server, w)
@@ -221,20 +227,26 @@ func TestCalls_WaitWhileTooMuchIsUnread(t *testing.T) {
 
 // What an answer will take counts before it is pushed, and that of a write before it is made.
 func TestCalls_CountAnswersThatHaveNotBegunToLeave(t *testing.T) {
-	const fit = unreadMost / unreadEach
+	for limit, fit := range map[int64]int{math.MaxInt64: 64, 256 << 20: 16, 1: 8} {
+		countAnswers(t, limit, fit)
+	}
+}
+
+func countAnswers(t *testing.T, limit int64, fit int) {
 	b := make([]byte, unreadEach)
 	for name, ready := range map[string]func(*Call) bool{
 		"made":     func(c *Call) bool { return c.Ready(0) && c.Send(Whole(mem.BufferSlice{mem.SliceBuffer(b)})) == nil },
 		"promised": func(c *Call) bool { return c.Ready(unreadEach) && c.Ready(0) },
 	} {
 		calls := make(chan *Call, fit+1)
-		p := diverted(t, ways[0], ours.Config{}, func(c *Call) { calls <- c }).byHand(t)
+		p := divertedWithin(t, ways[0], Config{MemoryLimit: func() int64 { return limit }},
+			func(c *Call) { calls <- c }).byHand(t)
 		var all []*Call
 		for i := range uint32(fit + 1) {
 			p.request(2*i+1, false)
 			p.WriteData(2*i+1, true, framed(""))
-			if all = append(all, <-calls); ready(all[i]) != (i < fit) {
-				t.Errorf("%s: call %d is ready: %v", name, i, i >= fit)
+			if all = append(all, <-calls); ready(all[i]) != (int(i) < fit) {
+				t.Errorf("%s: call %d is ready: %v", name, i, int(i) >= fit)
 			}
 		}
 		woken := make(signal, 1)

@@ -20,6 +20,8 @@ const (
 	// more. An answer counts for unreadEach at most: a larger one has asked for its memory, and a
 	// few clients behind a proxy that have stopped must not stop the others.
 	unreadMost, unreadEach = 64 << 20, 1 << 20
+	// Under a memory limit they take no more than this part of it, but some always fit.
+	unreadPart, unreadLeast = 16, 8 << 20
 	// Beyond askedMost bytes of requests under way, a new call is refused.
 	askedMost = 512 << 20
 )
@@ -30,10 +32,20 @@ var tooMany = status.New(codes.Unavailable,
 // load is what the calls of a connection take. The connection's lock guards it.
 type load struct {
 	asked, unread int
+	// most is the bound of unread.
+	most int
 	// deferred are the calls that wait until unread is less, the oldest first.
 	deferred list.List
 	// tight says that it has to be looked at. It is read without the lock.
 	tight atomic.Bool
+}
+
+// unreadBound is load.most for a connection that begins now.
+func (c *Config) unreadBound() int {
+	if c.MemoryLimit == nil {
+		return unreadMost
+	}
+	return int(min(max(c.MemoryLimit()/unreadPart, unreadLeast), unreadMost))
 }
 
 // admit makes a call of a request; nil: it is refused. The connection is locked.
@@ -90,7 +102,7 @@ func (c *Call) Ready(bytes int64) bool {
 	}
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	if c.unread == 0 && l.unread >= unreadMost {
+	if c.unread == 0 && l.unread >= l.most {
 		if c.deferred == nil {
 			c.deferred = l.deferred.PushBack(c)
 		}
@@ -133,8 +145,8 @@ func (l *load) goesOn(c *Call) {
 // wakeFirst wakes one call if there is room. That one wakes the next, when it goes on or ends.
 func (l *load) wakeFirst() {
 	first := l.deferred.Front()
-	l.tight.Store(l.unread >= unreadMost || first != nil)
-	if first != nil && l.unread < unreadMost {
+	l.tight.Store(l.unread >= l.most || first != nil)
+	if first != nil && l.unread < l.most {
 		first.Value.(*Call).Wake()
 	}
 }

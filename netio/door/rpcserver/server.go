@@ -35,6 +35,8 @@ type Config struct {
 	HTTP2 http2.Config
 	// MaxMessage bounds a message of a client, in bytes, also once it is decompressed.
 	MaxMessage int
+	// MemoryLimit is how many bytes the process may take now. Nil: any number.
+	MemoryLimit func() int64
 	// Codec reads and writes the messages of handlers.
 	Codec encoding.CodecV2
 	// Unary and Stream are called around each handler. Nil: nothing is.

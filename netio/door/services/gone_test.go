@@ -66,3 +66,17 @@ func TestDoor_AReadThatWaitsForItsClientPinsNoView(t *testing.T) {
 		t.Errorf("error %v, %d answers", err, all.answers)
 	}
 }
+
+// Thousands of such reads may be at work at once. Each would have read its values before the first
+// one counted.
+func TestDoor_AReadThatIsDoneAsideCountsBeforeItBegins(t *testing.T) {
+	all := linesTo(t, doortest.NewSingle(), nil)
+	for end, counts := range map[string]bool{"": false, "z": true} {
+		l, get := &line{full: true}, &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte(end)}
+		all.begin(l, pb.KV_Range_FullMethodName, said(t, get))
+		all.until(func() bool { return len(all.due) == 0 })
+		if err := l.end(context.Canceled); err == nil || (l.counted > 0) != counts {
+			t.Errorf("%v: %d bytes were counted, error %v", get, l.counted, err)
+		}
+	}
+}

@@ -54,7 +54,8 @@ type Config struct {
 	Tracer *tracing.Tracer
 	// Registry takes what the services measure.
 	Registry *prometheus.Registry
-	// ConnContext is rpcserver's.
+	// MemoryLimit and ConnContext are rpcserver's.
+	MemoryLimit func() int64
 	ConnContext func(context.Context, net.Conn) context.Context
 	// largePinned is defaultLargePinned if 0. Only tests set it.
 	largePinned time.Duration
@@ -177,6 +178,7 @@ func (srv *Server) newServer() {
 	s := rpcserver.New(rpcserver.Config{
 		HTTP2: limits(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.codec,
 		Unary: srv.interceptUnary, Stream: srv.interceptStream, Begin: srv.begin, ConnContext: srv.config.ConnContext,
+		MemoryLimit: srv.config.MemoryLimit,
 	})
 	for _, d := range described {
 		s.RegisterService(d, nil)

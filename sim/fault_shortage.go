@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/detcd/detcd/node/call"
@@ -8,12 +9,30 @@ import (
 )
 
 // scarceMemory decides in place of the real world whether there is memory for a large read or a new watch. There is, but for some seconds now and then.
-type scarceMemory struct{ short bool }
+type scarceMemory struct {
+	short bool
+	run   *Run
+	// granted says how often each size was taken, and not returned.
+	granted map[int64]int
+}
 
 var _ call.Memory = (*scarceMemory)(nil)
 
 // Take implements call.Memory.
-func (m *scarceMemory) Take(int64) bool { return !m.short }
+func (m *scarceMemory) Take(bytes int64) bool {
+	if !m.short {
+		m.granted[bytes]++
+	}
+	return !m.short
+}
+
+// Return implements call.Memory.
+func (m *scarceMemory) Return(bytes int64) {
+	if m.granted[bytes]--; m.granted[bytes] < 0 {
+		m.run.fail(&Failure{Promise: "a call returns only the memory that it has taken",
+			Story: fmt.Sprintf("%d bytes are returned, which no call has", bytes)})
+	}
+}
 
 // pickMemory makes memory scarce in some runs. What is large there is far smaller than in production.
 func (c *Setup) pickMemory() {
@@ -33,6 +52,9 @@ func (r *Run) shortages(f *strike) bool {
 }
 
 // watchMemory has members look whether there is memory.
-func (r *Run) watchMemory(*fault) { r.gate.Memory = &r.memory }
+func (r *Run) watchMemory(*fault) {
+	r.memory.run, r.memory.granted = r, map[int64]int{}
+	r.gate.Memory = &r.memory
+}
 
 func (r *Run) endShortage() { r.memory.short = false }

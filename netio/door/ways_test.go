@@ -125,8 +125,11 @@ func byWebsocket(t *testing.T, _ context.Context, address string, k kind, reques
 
 // scarce is call.Memory as a test wants it.
 type scarce struct {
-	take atomic.Pointer[func() bool]
+	take     atomic.Pointer[func() bool]
+	returned atomic.Int64
 }
+
+func (s *scarce) Return(bytes int64) { s.returned.Add(bytes) }
 
 func (s *scarce) Take(bytes int64) bool {
 	take := s.take.Load()
@@ -261,6 +264,18 @@ func switchAuthOn(t *testing.T, b *doortest.Single) {
 		if err := b.Apply(r).Err; err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// Else a client that reads page after page is refused for the pages that it has read.
+func TestCalls_ReturnTheMemoryOfAnAnswerThatIsSent(t *testing.T) {
+	memory := new(scarce)
+	d, address := openedDoor(t, filled(), func(c *Config) { c.Memory = memory })
+	defer d.Close(context.Background())
+	kv := pb.NewKVClient(doortest.Dial(t, address).ActiveConnection())
+	_, err := kv.Range(doortest.Bounded(t), allFrom([]byte("k")))
+	if returned := memory.returned.Load(); err != nil || returned < 1<<20 {
+		t.Errorf("%d bytes were returned, error %v", returned, err)
 	}
 }
 

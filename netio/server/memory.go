@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	gometrics "runtime/metrics"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,10 +24,15 @@ type memory struct {
 	used   func() int64
 
 	mu sync.Mutex
-	// taken was granted since the moment since, and may not be in used yet.
-	taken int64
-	since time.Time
-	now   func() time.Time
+	// grants may not be in used yet. The oldest is first; taken is their sum.
+	grants []grant
+	taken  int64
+	now    func() time.Time
+}
+
+type grant struct {
+	bytes int64
+	at    time.Time
 }
 
 var _ call.Memory = (*memory)(nil)
@@ -102,14 +108,25 @@ func (m *memory) Take(bytes int64) bool {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now := m.now(); now.Sub(m.since) > settleWithin {
-		m.taken, m.since = 0, now
+	now := m.now()
+	for len(m.grants) > 0 && now.Sub(m.grants[0].at) > settleWithin {
+		m.taken, m.grants = m.taken-m.grants[0].bytes, m.grants[1:]
 	}
-	if m.used()+m.taken+answerCopies*bytes > limit/100*memoryKept {
+	if m.used()+answerCopies*(m.taken+bytes) > limit/100*memoryKept {
 		return false
 	}
-	m.taken += answerCopies * bytes
+	m.taken, m.grants = m.taken+bytes, append(m.grants, grant{bytes, now})
 	return true
+}
+
+// Return implements call.Memory. Grants of one size are as good as each other. One that has settled
+// is not there any more.
+func (m *memory) Return(bytes int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if i := slices.IndexFunc(m.grants, func(g grant) bool { return g.bytes == bytes }); i >= 0 {
+		m.taken, m.grants = m.taken-bytes, slices.Delete(m.grants, i, i+1)
+	}
 }
 
 // inUse is what the process needs: what was still in use as Go last looked for garbage, and what Go itself takes. Garbage does not count, since it goes before the limit is reached. Go

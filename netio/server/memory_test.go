@@ -18,6 +18,12 @@ func TestMemory_CountsWhatItHasJustGranted(t *testing.T) {
 	if !m.Take(150) {
 		t.Error("the first answer was sent long ago")
 	}
+	if m.Return(100); m.Take(100) {
+		t.Error("what has settled was returned in the place of what has not")
+	}
+	if m.Return(150); !m.Take(200) {
+		t.Error("what was returned still counts")
+	}
 	used, now = 901, now.Add(2*time.Second)
 	if m.Take(0) {
 		t.Error("more than the limit is in use")

@@ -13,6 +13,33 @@ import (
 type Memory interface {
 	// Take says whether so many bytes more may be used for an answer, or a stream, that is about to be made.
 	Take(bytes int64) bool
+	// Return says that the answer is sent for which so many bytes were taken. What is not returned
+	// counts until it shows in what the process uses.
+	Return(bytes int64)
+}
+
+// grant is the memory that one call has taken last.
+type grant struct {
+	Memory
+	bytes int64
+}
+
+// Take implements Memory.
+func (g *grant) Take(bytes int64) bool {
+	granted := g.Memory.Take(bytes)
+	if granted {
+		g.bytes = bytes
+	}
+	return granted
+}
+
+// End is Release for when the answer is sent, or never will be. It returns the answer's memory:
+// else a client that reads page after page is refused for the pages that it has read.
+func (p *Pending[Req, Resp]) End() {
+	if p.Release(); p.grant.bytes > 0 {
+		p.grant.Return(p.grant.bytes)
+		p.grant.bytes = 0
+	}
 }
 
 // ErrMemory refuses what would take more memory than there is. Nothing has happened.
@@ -32,17 +59,21 @@ type copied struct {
 func (c copied) Take(bytes int64) bool { return c.Memory.Take(c.copies * bytes) }
 
 // memoryFor is the memory for a caller's answers; nil: it is not looked at.
-func (g *Gate) memoryFor(who *Caller) Memory {
-	if g.Memory == nil || who.Copies == 0 {
-		return g.Memory
+func (g *Gate) memoryFor(who *Caller, last *grant) Memory {
+	switch {
+	case g.Memory == nil:
+		return nil
+	case who.Copies > 0: // nothing is returned: the copies may outlive the call
+		return copied{g.Memory, who.Copies}
 	}
-	return copied{g.Memory, who.Copies}
+	last.Memory = g.Memory
+	return last
 }
 
 // RoomForRevision says whether a watcher can be told a large revision in one message
 // (watch.Options.Whole).
 func (g *Gate) RoomForRevision(who *Caller, bytes int) bool {
-	return who.Copies == 0 || g.Memory == nil || g.memoryFor(who).Take(int64(bytes))
+	return who.Copies == 0 || g.Memory == nil || g.Memory.Take(who.Copies*int64(bytes))
 }
 
 const (

@@ -16,6 +16,8 @@ import (
 // bounded is memory of which so many bytes are left.
 type bounded int64
 
+func (*bounded) Return(int64) {}
+
 func (b *bounded) Take(bytes int64) bool {
 	if int64(*b) < bytes {
 		return false

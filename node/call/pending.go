@@ -185,6 +185,7 @@ type Pending[Req, Resp any] struct {
 	need     Need
 	awaited  awaited
 	outcome  Outcome
+	grant    grant
 	answer   Resp
 	err      error
 }
@@ -205,7 +206,7 @@ const (
 func (p *Pending[Req, Resp]) Begin(g *Gate, at Local, who Caller, u *Unary[Req, Resp], r Req) {
 	p.gate, p.at, p.method, p.request = g, at, u, r
 	p.outcome.Limits, p.outcome.Tokens, p.outcome.Secrets = g.Limits, g.Tokens, g.Secrets
-	p.outcome.Memory, p.outcome.Recorder, p.outcome.pace = g.memoryFor(&who), g.Recorder, who.Pace
+	p.outcome.Memory, p.outcome.Recorder, p.outcome.pace = g.memoryFor(&who, &p.grant), g.Recorder, who.Pace
 	p.who = who
 	awaits, err := g.enter(who, at, u.Method, u.Learners != nil && u.Learners(r))
 	switch {

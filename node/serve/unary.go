@@ -142,5 +142,5 @@ func (o *opening[M, Req, Resp]) interrupted(c *Call, why error) error {
 
 func (o *opening[M, Req, Resp]) release(*Call) {
 	o.wait.drop()
-	o.pending.Release()
+	o.pending.End()
 }

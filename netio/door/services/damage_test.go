@@ -140,4 +140,6 @@ func TestRangeStream_SortedNeedsMemory(t *testing.T) {
 
 type noMemory struct{}
 
+func (noMemory) Return(int64) {}
+
 func (noMemory) Take(int64) bool { return false }

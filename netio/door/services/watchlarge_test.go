@@ -20,6 +20,8 @@ import (
 // tightMemory has room for streams, and none for large answers.
 type tightMemory struct{}
 
+func (tightMemory) Return(int64) {}
+
 func (tightMemory) Take(bytes int64) bool { return bytes <= 4<<20 }
 
 var deleteAll = &pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}}

@@ -70,6 +70,9 @@ type Applied struct {
 	Index    uint64
 	Position uint32
 	Request  *pb.InternalRaftRequest
+	// After is the revision before the request, in a log that has only the writes to some keys.
+	// It is 0 in one that has all. Only Truth looks at it.
+	After int64
 }
 
 // InSpan says whether a key is in a range, as the API has it: [from, end); without an end it is from alone, and the end "\x00" is none.

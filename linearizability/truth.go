@@ -65,6 +65,7 @@ func NewTruth(log []Applied, first func(index uint64) Moment) *Truth {
 	t := &Truth{log: log}
 	state := model.New()
 	for place, a := range log {
+		state.SkipTo(a.After)
 		answer, err := state.Apply(a.Request)
 		if err != nil {
 			answer = nil

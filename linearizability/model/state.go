@@ -90,6 +90,10 @@ func (s *State) Clone() *State {
 // Revision is the revision of the last write.
 func (s *State) Revision() int64 { return s.revision }
 
+// SkipTo moves on to a revision, if that is newer, as writes would that the model is not told of.
+// It stays right about the keys that these leave alone.
+func (s *State) SkipTo(revision int64) { s.revision = max(s.revision, revision) }
+
 // CompactRevision is the revision of the last compaction, or -1 before the
 // first: reads below it are refused.
 func (s *State) CompactRevision() int64 { return s.compacted }

@@ -33,7 +33,7 @@ test: ## all that CI runs; fails if a process is left that it started
 
 # Two parts at a time, as some mostly wait and others compute. Those that take longest begin.
 tests: check ui-check
-	@$(MAKE) --no-print-directory -j2 unit-real unit-rest race sim-wasm-test interleave sim-test canary playground-test
+	@$(MAKE) --no-print-directory -j2 unit-real unit-rest race sim-wasm-test interleave sim-test torture-test canary playground-test
 
 # How many seconds a process may take that was told to end.
 PATIENCE ?= 10
@@ -120,6 +120,7 @@ ui-check: ## is the page that is committed what is built of its sources?
 	else echo "The page for browsers is neither built nor tried: npm is missing, or could not install its packages."; fi
 
 include sim.mk
+include cmd/detcd-torture/torture.mk
 include cmd/detcd-playground/playground.mk
 include bench/bench.mk
 include deploy/deploy.mk

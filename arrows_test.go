@@ -186,7 +186,8 @@ func TestArrows_OnePackageKnowsWhereValuesLie(t *testing.T) {
 // Who is let in must not depend on the door.
 func TestArrows_OneRoomSaysWhoseCertificatesAreAccepted(t *testing.T) {
 	forEachFile(t, func(_, path string, file *ast.File, fset *token.FileSet) {
-		if from := filepath.ToSlash(filepath.Dir(path)); from == "netio/tls" {
+		from := filepath.ToSlash(filepath.Dir(path))
+		if from == "netio/tls" || strings.HasPrefix(from, "cmd/detcd-torture/") { // which lets nobody in
 			return
 		}
 		for _, spec := range file.Imports {

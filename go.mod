@@ -20,6 +20,7 @@ require (
 	github.com/prometheus/client_golang v1.25.0 // /metrics
 	github.com/prometheus/client_model v0.6.3 // the types of metrics
 	github.com/prometheus/common v0.72.0 // writes metrics into a report, and reads them in tests
+	github.com/prometheus/procfs v0.22.0 // detcd-torture looks at the memory and the sockets of members
 	github.com/spf13/cobra v1.10.2 // detcdctl's commands
 	github.com/spf13/pflag v1.0.10 // detcdctl's flags, cobra's
 	github.com/tetratelabs/wazero v1.12.0 // runs the simulator as wasip1, in tests only
@@ -70,7 +71,6 @@ require (
 	github.com/olekukonko/cat v0.0.0-20250911104152-50322a0618f6 // indirect
 	github.com/olekukonko/errors v1.2.0 // indirect
 	github.com/olekukonko/ll v0.1.6 // indirect
-	github.com/prometheus/procfs v0.22.0 // indirect
 	go.etcd.io/etcd/etcdctl/v3 v3.7.3 // indirect
 	go.etcd.io/etcd/pkg/v3 v3.7.3 // indirect
 	go.uber.org/multierr v1.11.0 // indirect

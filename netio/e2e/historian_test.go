@@ -64,7 +64,7 @@ func (h *historian) client(c *clientv3.Client, number, register int) func(ctx co
 		case 1:
 			txn := &pb.TxnRequest{
 				Compare: []*pb.Compare{{Key: key, Target: pb.Compare_VERSION, TargetUnion: &pb.Compare_Version{Version: version}}},
-				Success: []*pb.RequestOp{putOp(string(key), value)},
+				Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: value}}}},
 				Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}},
 			}
 			return h.note(ctx, number, txn, func() (proto.Message, error) { return kv.Txn(ctx, txn) })
@@ -128,3 +128,6 @@ func (h *historian) judge() {
 		}
 	}
 }
+
+// told is a violation with so much of its story as one can read: values are long.
+func told(v *linearizability.Violation) error { return fmt.Errorf("%.3000s", v.Error()) }

@@ -13,26 +13,6 @@ import (
 // writesGoOn is the bound on how long writes may stand still when a leader is lost, with etcd's default election timeout.
 const writesGoOn = 3 * time.Second
 
-func TestLeaderKilled_NothingAcknowledgedIsLost(t *testing.T) {
-	long(t)
-	kills, clients := 3, 300
-	if full {
-		kills, clients = 10, 1000
-	}
-	c := startCluster(t, 3)
-	s := startStorm(t, c, clients)
-	for i := range kills {
-		s.awaitAcks(clients)
-		leader := c.leader()
-		leader.kill()
-		promise(t, fmt.Sprintf("kill %d, of %s: until writes go on", i+1, leader.name), s.awaitAckSince(time.Now()), writesGoOn)
-		leader.start()
-		leader.awaitServing()
-		awaitRevision(t, newClient(t, leader), leader, headRevision(t, c)) // or the next kill might leave no majority
-	}
-	s.check(c)
-}
-
 func TestLeaderPaused_OthersGoOnAndNoStaleRead(t *testing.T) {
 	long(t)
 	c := startCluster(t, 3)
@@ -86,31 +66,6 @@ func TestLeaderPaused_OthersGoOnAndNoStaleRead(t *testing.T) {
 		}
 	}
 	s.check(c)
-}
-
-func TestAllKilled_NothingAcknowledgedIsLost(t *testing.T) {
-	long(t)
-	for _, members := range []int{1, 3} {
-		t.Run(fmt.Sprintf("%d members", members), func(t *testing.T) {
-			c := startCluster(t, members)
-			s := startStorm(t, c, 200)
-			for range 2 {
-				s.awaitAcks(1000)
-				for _, m := range c.members {
-					m.signal(syscall.SIGKILL)
-				}
-				for _, m := range c.members {
-					m.kill()
-				}
-				for _, m := range c.members {
-					m.start()
-				}
-				c.awaitServing()
-			}
-			s.awaitAcks(200)
-			s.check(c)
-		})
-	}
 }
 
 func TestTerminated_HandsLeadershipOver(t *testing.T) {

@@ -11,9 +11,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/detcd/detcd/netio/processtest"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // needsProxy has the program lie beside the server that runs it.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"regexp"
 	"runtime"
@@ -93,65 +92,6 @@ func (r *recording) equals(t testing.TB, want []*clientv3.Event) {
 	} else if more := r.events[len(expected):]; len(more) > 0 && more[0].Kv.ModRevision <= want[len(want)-1].Kv.ModRevision {
 		t.Errorf("%s: after the end of the history comes: %s", r.name, tell(more[:1]))
 	}
-}
-
-// changesWork puts and deletes under a prefix, one revision after the other, some of them of many keys.
-func changesWork(t testing.TB, prefix string, clients ...*clientv3.Client) *workload {
-	w := newWorkload(t, "changes under "+prefix)
-	n := 0
-	w.loop(func(ctx context.Context) error {
-		n++
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // an outcome that stays unknown does no harm here
-		defer cancel()
-		client := clients[n%len(clients)]
-		key := func() string { return fmt.Sprintf("%s%02d", prefix, rand.IntN(20)) }
-		var err error
-		switch n % 5 {
-		case 0:
-			_, err = client.Delete(ctx, key())
-		case 1:
-			var ops []clientv3.Op
-			for i := range 10 {
-				ops = append(ops, clientv3.OpPut(fmt.Sprintf("%sbatch/%d", prefix, i), fmt.Sprint(n)))
-			}
-			_, err = client.Txn(ctx).Then(ops...).Commit()
-		default:
-			_, err = client.Put(ctx, key(), fmt.Sprint(n))
-		}
-		return err
-	})
-	return w
-}
-
-// A watch goes on where it broke when the member that it is on is killed, whether it comes back or another takes the client in.
-func TestWatch_MemberKilled(t *testing.T) {
-	long(t)
-	t.Parallel()
-	c := startCluster(t, 3)
-	from := headRevision(t, c) + 1
-	watched := c.others(c.leader())[0]
-	anywhere := record(t, newClient(t, c.members...), "kill/", from, "the client of all members")
-	only := record(t, newClient(t, watched), "kill/", from, "the client of "+watched.name)
-	writes := changesWork(t, "kill/", newClient(t, c.members...))
-	victims := []*member{watched, c.leader()}
-	if full {
-		for range 4 {
-			victims = append(victims, watched, c.members[rand.IntN(3)])
-		}
-	}
-	for _, m := range victims {
-		writes.awaitSteps(50)
-		m.kill()
-		writes.awaitSteps(50)
-		m.start()
-		m.awaitServing()
-		awaitRevision(t, newClient(t, m), m, headRevision(t, c))
-	}
-	writes.awaitSteps(50)
-	writes.stop()
-	events := history(t, newClient(t, c.others(watched)...), "kill/", from)
-	anywhere.equals(t, events)
-	only.equals(t, events)
 }
 
 // Watches on a member live through its catching up from a snapshot: while it stood still with the stream open, and while it was down.

@@ -1,0 +1,47 @@
+name: nightly
+on:
+  schedule: [{cron: "17 2 * * *"}]
+  workflow_dispatch:
+permissions: {contents: read}
+jobs:
+  # Each night has seeds of its own.
+  torture:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {from: "00", with: FOR=2h SEEDS=12 ETCD=bin/etcd}
+          - {from: "20", with: FOR=2h}
+          - {from: "40", with: FOR=1h SEEDS=6 RACE=1}
+          - {from: "60", with: FOR=30m SEEDS=10 OLD=bin/old}
+    steps:
+      - uses: actions/checkout@v5
+        with: {fetch-depth: 0}
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - name: build stock etcd, and the last release
+        run: |
+          mkdir "$RUNNER_TEMP/etcd"
+          go -C "$RUNNER_TEMP/etcd" mod init stock
+          go -C "$RUNNER_TEMP/etcd" get go.etcd.io/etcd/server/v3@v3.7.3
+          go -C "$RUNNER_TEMP/etcd" build -o "$PWD/bin/etcd" go.etcd.io/etcd/server/v3
+          git worktree add "$RUNNER_TEMP/old" 8f1f8e2
+          go -C "$RUNNER_TEMP/old" build -o "$PWD/bin/old" ./cmd/detcd
+      - run: make torture ${{ matrix.with }} SEED=${{ github.run_number }}${{ matrix.from }}
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: torture-${{ matrix.from }}
+          path: |
+            tmp/torture/*.html
+            tmp/torture/*/*/m?.*
+  simulator:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - run: go run ./cmd/detcd-sim -keep-going -seeds=50000 -from=${{ github.run_number }}00000

@@ -1,0 +1,149 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/detcd/detcd/cmd/detcd-torture/load"
+	"github.com/detcd/detcd/cmd/detcd-torture/report"
+)
+
+// chronicle is what a run has to tell: at once as progress, and at its end as a report.
+type chronicle struct {
+	progress io.Writer
+	began    time.Time
+	spans    []report.Span
+	faults   int
+	judged   load.Judged
+	errors   map[string]report.Error
+
+	// These belong to sample until it has ended.
+	rates, memory, disk []report.Series
+}
+
+func newChronicle(progress io.Writer) *chronicle {
+	return &chronicle{progress: progress, began: time.Now(), errors: map[string]report.Error{}}
+}
+
+func (c *chronicle) now() time.Duration { return time.Since(c.began) }
+
+func (c *chronicle) say(format string, args ...any) {
+	fmt.Fprintf(c.progress, "%9v  %s\n", c.now().Round(time.Second), fmt.Sprintf(format, args...))
+}
+
+// span notes that something begins. What it returns is for its end.
+func (c *chronicle) span(what string) (end func()) {
+	c.say("%s", what)
+	i := len(c.spans)
+	c.spans = append(c.spans, report.Span{What: what, From: c.now()})
+	return func() { c.spans[i].Until = c.now() }
+}
+
+func (c *chronicle) fault(format string, args ...any) (end func()) {
+	end = c.span(fmt.Sprintf(format, args...))
+	c.spans[len(c.spans)-1].Fault = true
+	c.faults++
+	return end
+}
+
+func (c *chronicle) note(judged load.Judged, calm bool, kinds map[string]int) {
+	c.judged.Add(judged)
+	for kind, n := range kinds {
+		e := c.errors[kind]
+		if e.Kind = kind; calm {
+			e.Calm += n
+		} else {
+			e.Storm += n
+		}
+		c.errors[kind] = e
+	}
+}
+
+func (c *chronicle) summary() string {
+	j := c.judged
+	return fmt.Sprintf("%v, %d faults; porcupine has ordered %d requests (%d undecided); "+
+		"%d answers and %d events are the model's",
+		c.now().Round(time.Second), c.faults, j.Ordered, j.Undecided, j.Answers, j.Events)
+}
+
+// sample looks at the members' memory all the time, and notes the figures each second. What it
+// returns ends that.
+func (r *run) sample(s *site) (end func()) {
+	r.rates = []report.Series{
+		{Name: "answered"},
+		{Name: "failed"},
+		{Name: "given up by the client"},
+	}
+	for _, m := range s.cluster.Members {
+		r.memory = append(r.memory, report.Series{Name: m.Name})
+		r.disk = append(r.disk, report.Series{Name: m.Name})
+	}
+	ctx, cancel := context.WithCancel(r.ctx)
+	var sampling sync.WaitGroup
+	sampling.Go(func() {
+		ticks := time.NewTicker(100 * time.Millisecond)
+		defer ticks.Stop()
+		for last := r.now(); ctx.Err() == nil; <-ticks.C {
+			for _, m := range s.cluster.Members {
+				r.check(r.checkMemory(m))
+			}
+			if now := r.now(); now-last >= time.Second {
+				r.noteFigures(s, now, now-last)
+				last = now
+			}
+		}
+	})
+	return func() { cancel(); sampling.Wait() }
+}
+
+func (c *chronicle) noteFigures(s *site, now, since time.Duration) {
+	t := s.world.Tally
+	for i, n := range []int64{t.Answered.Swap(0), t.Failed.Swap(0), t.GivenUp.Swap(0)} {
+		c.rates[i].Add(now, float64(n)/since.Seconds())
+	}
+	for i, m := range s.cluster.Members {
+		memory, _ := m.Memory()
+		c.memory[i].Add(now, float64(memory)/mib)
+		c.disk[i].Add(now, float64(m.DiskBytes())/mib)
+	}
+}
+
+func (r *run) writeReport(path string, seed uint64, failure error) error {
+	page := report.Page{Title: fmt.Sprintf("Seed %d of %s", seed, r.server.Path),
+		Setup: r.setup.String(), Summary: r.summary(), Command: r.command(seed),
+		Length: r.now(), Spans: r.spans, Charts: []report.Chart{
+			{Title: "Steps of clients in a second", Series: r.rates},
+			{Title: "Memory, MiB", Series: r.memory}, {Title: "Disk, MiB", Series: r.disk}}}
+	for kind, n := range r.etcdErrors {
+		e := r.errors[kind]
+		e.Kind, e.Etcd = kind, n
+		r.errors[kind] = e
+	}
+	page.Errors = slices.SortedFunc(maps.Values(r.errors), func(a, b report.Error) int {
+		return cmp.Or(b.Calm-a.Calm, b.Storm-a.Storm, strings.Compare(a.Kind, b.Kind))
+	})
+	if failure != nil {
+		page.Failure = fmt.Sprintf("%.20000s", failure)
+	}
+	if broken, ok := errors.AsType[*load.NotLinearizable](failure); ok {
+		var picture strings.Builder
+		if err := broken.Draw(&picture); err != nil {
+			return err
+		}
+		page.Picture = picture.String()
+	}
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(page.Write(f), f.Close())
+}

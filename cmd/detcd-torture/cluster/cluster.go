@@ -1,0 +1,168 @@
+// Package cluster runs members as real processes on the loopback interface, and does to them what
+// machines and networks do. It reports each process that ends, or complains of a bug, by itself.
+//
+// Concurrency: one goroutine starts, stops and damages members. Any may look at them.
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/client/pkg/v3/transport"
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/processtest"
+)
+
+// Config describes a cluster.
+type Config struct {
+	Program Program
+	Dir     string // for data, logs and certificates
+	Members int
+	TLS     bool
+	// Flags are for each member; OwnFlags only for those that run detcd.
+	Flags, OwnFlags []string
+	// Fail is told of what a member must never do.
+	Fail func(error)
+}
+
+// Cluster is members and the network between them.
+type Cluster struct {
+	Members []*Member
+	Network *Network
+	// TLS is what clients need; nil without TLS.
+	TLS *tls.Config
+
+	config      Config
+	certificate transport.TLSInfo
+	web         *http.Client
+}
+
+// New makes a cluster whose members are not started yet.
+func New(config Config) (*Cluster, error) {
+	c := &Cluster{config: config}
+	if err := os.MkdirAll(config.Dir, 0o700); err != nil {
+		return nil, err
+	}
+	if config.TLS {
+		if err := c.certify(); err != nil {
+			return nil, fmt.Errorf("make a certificate: %w", err)
+		}
+	}
+	c.web = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
+		TLSClientConfig: c.TLS.Clone(), DisableKeepAlives: true}}
+	addresses, err := freeAddresses(3 * config.Members)
+	if err != nil {
+		return nil, err
+	}
+	for i := range config.Members {
+		name := fmt.Sprint("m", i)
+		c.Members = append(c.Members, &Member{
+			Name: name, Dir: filepath.Join(config.Dir, name), cluster: c, Program: config.Program,
+			Client: addresses[3*i], peer: addresses[3*i+1], proxy: addresses[3*i+2],
+		})
+	}
+	if c.Network, err = newNetwork(c.Members); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// certify makes one certificate for all members, which is also the authority.
+func (c *Cluster) certify() (err error) {
+	c.certificate, err = transport.SelfCert(zap.NewNop(), filepath.Join(c.config.Dir, "tls"),
+		[]string{"127.0.0.1:0"}, 1, x509.ExtKeyUsageClientAuth)
+	if err != nil {
+		return err
+	}
+	pem, err := os.ReadFile(c.certificate.CertFile)
+	c.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+	c.TLS.RootCAs.AppendCertsFromPEM(pem)
+	return err
+}
+
+// Start starts all members that do not run.
+func (c *Cluster) Start() error {
+	for _, m := range c.Members {
+		if err := m.Start(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Close ends all processes. Their files stay.
+func (c *Cluster) Close() {
+	for _, m := range c.Members {
+		m.Kill()
+	}
+	c.Network.close()
+}
+
+// Addresses are those for clients.
+func (c *Cluster) Addresses() (all []string) {
+	for _, m := range c.Members {
+		all = append(all, m.Client)
+	}
+	return all
+}
+
+// Restore makes the data directories of a new cluster from a backup.
+func (c *Cluster) Restore(ctx context.Context, backup string) error {
+	utl, err := c.config.Program.Utl()
+	if err != nil {
+		return err
+	}
+	for _, m := range c.Members {
+		args := append([]string{"snapshot", "restore", backup}, m.identity()...)
+		cmd := exec.CommandContext(ctx, utl, args...)
+		processtest.EndWithUs(cmd)
+		if said, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w\n%s", cmd, err, said)
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) url(address string) string {
+	if c.config.TLS {
+		return "https://" + address
+	}
+	return "http://" + address
+}
+
+func (c *Cluster) initial() string {
+	var all []string
+	for _, m := range c.Members {
+		all = append(all, m.Name+"="+m.PeerURL())
+	}
+	return strings.Join(all, ",")
+}
+
+// freeAddresses returns ports below those that systems take for outgoing connections, so that a
+// port stays free while its member is down.
+func freeAddresses(n int) (all []string, _ error) {
+	const first, ports = 10000, 10000
+	for range 1000 {
+		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", first+rand.IntN(ports)))
+		if err != nil {
+			continue
+		}
+		defer l.Close() // only then, so that none is drawn twice
+		if all = append(all, l.Addr().String()); len(all) == n {
+			return all, nil
+		}
+	}
+	return nil, errors.New("127.0.0.1 has no free ports from 10000 to 19999")
+}

@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+)
+
+// Damaged says whether bits were flipped in the member's files since it was last wiped. Such a
+// member may end with exit code 1, however much later it finds the damage.
+func (m *Member) Damaged() bool { return m.damaged.Load() }
+
+// FlipBit flips one bit in one of the member's files, and says where. It returns "" if it found
+// no place, as files come and go while the member runs.
+func (m *Member) FlipBit(r *rand.Rand) string {
+	files := filesIn(filepath.Join(m.Dir, "member"))
+	for try := 0; try < 100 && len(files) > 0; try++ {
+		one := files[r.IntN(len(files))]
+		if one.bytes == 0 {
+			continue
+		}
+		if at := r.Int64N(one.bytes); m.flip(one.path, at, 1<<r.IntN(8)) {
+			return fmt.Sprintf("%s at %d", filepath.Base(one.path), at)
+		}
+	}
+	return ""
+}
+
+// flip leaves zeros alone: most of them are room that is reserved for the log.
+func (m *Member) flip(path string, at int64, bit byte) bool {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var b [1]byte
+	if _, err := f.ReadAt(b[:], at); err != nil || b[0] == 0 {
+		return false
+	}
+	m.damaged.Store(true)
+	_, err = f.WriteAt([]byte{b[0] ^ bit}, at)
+	return err == nil
+}
+
+type file struct {
+	path  string
+	bytes int64
+}
+
+// filesIn leaves out what goes away while it looks.
+func filesIn(dir string) (all []file) {
+	_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type().IsRegular() {
+			if info, err := d.Info(); err == nil {
+				all = append(all, file{path, info.Size()})
+			}
+		}
+		return nil
+	})
+	return all
+}

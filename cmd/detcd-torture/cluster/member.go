@@ -1,0 +1,218 @@
+package cluster
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/detcd/detcd/netio/processtest"
+)
+
+// stopPatience is how long a member may take to end when it is asked to.
+const stopPatience = time.Minute
+
+// Member is a place in the cluster. One that is replaced keeps its name and addresses.
+type Member struct {
+	Name, Dir string
+	Client    string // host:port
+	// Program runs from the next start on.
+	Program Program
+
+	cluster     *Cluster
+	peer, proxy string // the others know only the proxy's address
+	joins       bool   // it is no founder
+	damaged     atomic.Bool
+	process     atomic.Pointer[process]
+}
+
+// process is one life of a member.
+type process struct {
+	*os.Process
+	program Program
+	meant   atomic.Bool   // the test has ended it
+	ended   chan struct{} // closed when it has ended, and that is judged
+}
+
+// PeerURL is where the other members reach this one.
+func (m *Member) PeerURL() string { return m.cluster.url(m.proxy) }
+
+// Log is the file with all that the member's processes have printed.
+func (m *Member) Log() string { return m.Dir + ".log" }
+
+// identity are the flags that a restore needs, too.
+func (m *Member) identity() []string {
+	return []string{"--name", m.Name, "--data-dir", m.Dir, "--initial-cluster-token", "torture",
+		"--initial-advertise-peer-urls", m.PeerURL(), "--initial-cluster", m.cluster.initial()}
+}
+
+func (m *Member) flags() []string {
+	c := m.cluster
+	flags := slices.Concat(m.identity(), c.config.Flags, []string{"--enable-pprof",
+		"--listen-peer-urls", c.url(m.peer),
+		"--listen-client-urls", c.url(m.Client), "--advertise-client-urls", c.url(m.Client)})
+	if m.joins {
+		flags = append(flags, "--initial-cluster-state", "existing")
+	}
+	if m.Program.Detcd {
+		flags = append(flags, c.config.OwnFlags...)
+	}
+	if cert, key := c.certificate.CertFile, c.certificate.KeyFile; c.config.TLS {
+		flags = append(flags, "--cert-file", cert, "--key-file", key, "--peer-cert-file", cert,
+			"--peer-key-file", key, "--peer-trusted-ca-file", cert, "--peer-client-cert-auth")
+	}
+	return flags
+}
+
+// running returns the process; nil if there is none.
+func (m *Member) running() *process {
+	p := m.process.Load()
+	if p == nil {
+		return nil
+	}
+	select {
+	case <-p.ended:
+		return nil
+	default:
+		return p
+	}
+}
+
+// Runs says whether the member has a process.
+func (m *Member) Runs() bool { return m.running() != nil }
+
+// Start starts the member, unless it runs.
+func (m *Member) Start() error {
+	if m.Runs() {
+		return nil
+	}
+	log, err := os.OpenFile(m.Log(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	cmd := exec.Command(m.Program.Path, m.flags()...)
+	fmt.Fprintf(log, "=== %s: %s\n", time.Now().UTC().Format(time.RFC3339Nano), cmd)
+	begin, err := log.Seek(0, 2)
+	if err != nil {
+		return err
+	}
+	cmd.Stdout, cmd.Stderr = log, log
+	// The user's variables must not point a member at anything outside the test.
+	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool {
+		return strings.HasPrefix(v, "ETCD_") || strings.HasPrefix(v, "DETCD_")
+	}), "GORACE=halt_on_error=1")
+	processtest.EndWithUs(cmd)
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	p := &process{Process: cmd.Process, program: m.Program, ended: make(chan struct{})}
+	m.process.Store(p)
+	go func() {
+		defer close(p.ended)
+		_ = cmd.Wait() // how it ended is in ProcessState
+		m.judgeEnd(p, cmd.ProcessState, begin)
+	}()
+	return nil
+}
+
+// judgeEnd allows one end that the test has not made: a damaged member may refuse to go on.
+func (m *Member) judgeEnd(p *process, state *os.ProcessState, begin int64) {
+	bug, last := readLog(m.Log(), begin)
+	switch refused := m.damaged.Load() && state.ExitCode() == 1; {
+	case bug != "":
+		m.cluster.config.Fail(fmt.Errorf("%s has met a bug (%v):\n%s", m.Name, state, bug))
+	case !p.meant.Load() && !refused:
+		m.cluster.config.Fail(fmt.Errorf("%s has ended by itself (%v):\n%s", m.Name, state, last))
+	}
+}
+
+// signsOfBugs are what a process prints when it panics or has a race, also if it goes on.
+var signsOfBugs = []string{"panic: ", "fatal error: ", "WARNING: DATA RACE",
+	"a bug has ended a call", "a bug in detcd"}
+
+// readLog returns the first lines that tell of a bug, and the last ones, from an offset on.
+func readLog(path string, begin int64) (bug, last string) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err.Error()
+	}
+	defer f.Close()
+	if _, err := f.Seek(begin, 0); err != nil {
+		return "", err.Error()
+	}
+	const bugLines, lastLines, lineMost = 20, 3, 2000
+	var bugs, lasts []string
+	for r := bufio.NewReader(f); ; {
+		line, err := r.ReadString('\n')
+		if line == "" && err != nil {
+			return strings.Join(bugs, ""), strings.Join(lasts, "")
+		}
+		sign := slices.ContainsFunc(signsOfBugs, func(s string) bool {
+			return strings.Contains(line, s)
+		})
+		if len(line) > lineMost {
+			line = line[:lineMost] + " …\n"
+		}
+		if (sign || len(bugs) > 0) && len(bugs) < bugLines {
+			bugs = append(bugs, line)
+		}
+		lasts = append(lasts[max(0, len(lasts)-lastLines+1):], line)
+	}
+}
+
+// Kill ends members at the same moment, as kill -9 does.
+func Kill(members ...*Member) {
+	var killed []*process
+	for _, m := range members {
+		if p := m.running(); p != nil {
+			p.meant.Store(true)
+			_ = p.Kill() // it may have ended just now
+			killed = append(killed, p)
+		}
+	}
+	for _, p := range killed {
+		<-p.ended
+	}
+}
+
+// Kill ends the member as kill -9 does.
+func (m *Member) Kill() { Kill(m) }
+
+// Stop asks the member to end, and waits for that.
+func (m *Member) Stop() error {
+	p := m.running()
+	if p == nil {
+		return nil
+	}
+	p.meant.Store(true)
+	if err := p.Signal(syscall.SIGTERM); err != nil { // it has ended, or the system has no signals
+		m.Kill()
+	}
+	select {
+	case <-p.ended:
+		return nil
+	case <-time.After(stopPatience):
+		return fmt.Errorf("%s still runs %v after SIGTERM", m.Name, stopPatience)
+	}
+}
+
+// Pause has the process stand still, or go on. Windows can't.
+func (m *Member) Pause(still bool) {
+	if p := m.running(); p != nil {
+		pause(p.Process, still)
+	}
+}
+
+// Wipe kills the member and removes its data. At its next start it joins as a new member.
+func (m *Member) Wipe() error {
+	m.Kill()
+	m.joins = true
+	m.damaged.Store(false)
+	return os.RemoveAll(m.Dir)
+}

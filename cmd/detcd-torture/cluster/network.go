@@ -1,0 +1,147 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Network is a proxy before each member's peer port.
+type Network struct {
+	members   []*Member
+	listeners []net.Listener
+	trouble   atomic.Pointer[Trouble]
+	work      sync.WaitGroup
+
+	mu sync.Mutex
+	// The connections of now end with this context.
+	connections context.Context
+	reset       context.CancelFunc
+}
+
+// Trouble is what the network does to bytes. The zero Trouble passes them on at once.
+type Trouble struct {
+	// Cut says whether bytes from one member to another are held back. A member that is not known
+	// is nil.
+	Cut   func(from, to *Member) bool
+	Delay time.Duration
+}
+
+func newNetwork(members []*Member) (*Network, error) {
+	n := &Network{members: members}
+	n.Set(Trouble{})
+	n.connections, n.reset = context.WithCancel(context.Background())
+	for _, m := range members {
+		l, err := net.Listen("tcp", m.proxy)
+		if err != nil {
+			n.close()
+			return nil, err
+		}
+		n.listeners = append(n.listeners, l)
+		n.work.Go(func() { n.accept(l, m) })
+	}
+	return n, nil
+}
+
+// Set replaces the trouble. What was held back is passed on, as TCP does when a cut ends.
+func (n *Network) Set(t Trouble) { n.trouble.Store(&t) }
+
+// Reset closes all connections between members. What was held back is lost.
+func (n *Network) Reset() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.reset()
+	n.connections, n.reset = context.WithCancel(context.Background())
+}
+
+func (n *Network) close() {
+	for _, l := range n.listeners {
+		l.Close()
+	}
+	n.mu.Lock()
+	n.reset()
+	n.mu.Unlock()
+	n.work.Wait()
+}
+
+func (n *Network) accept(l net.Listener, to *Member) {
+	for {
+		in, err := l.Accept()
+		if err != nil {
+			return
+		}
+		n.work.Go(func() { n.connect(in, to) })
+	}
+}
+
+func (n *Network) connect(in net.Conn, to *Member) {
+	defer in.Close()
+	out, err := net.Dial("tcp", to.peer)
+	if err != nil {
+		return
+	}
+	defer out.Close()
+	n.mu.Lock()
+	ctx, end := context.WithCancel(n.connections)
+	n.mu.Unlock()
+	defer end()
+	// That takes a while to find out, and only a cut needs it.
+	from := sync.OnceValue(func() *Member { return dialerOf(in, n.members) })
+	pass := func(src, dst net.Conn, cut func(*Trouble) bool) {
+		chunks := make(chan chunk, chunksUnderWay)
+		n.work.Go(func() { read(ctx, src, chunks) })
+		n.work.Go(func() { n.write(ctx, dst, chunks, cut); end() })
+	}
+	pass(in, out, func(t *Trouble) bool { return t.Cut(from(), to) })
+	pass(out, in, func(t *Trouble) bool { return t.Cut(to, from()) })
+	<-ctx.Done()
+}
+
+// A connection has at most 4 MiB under way in each direction, as a long line has.
+const chunkBytes, chunksUnderWay = 64 << 10, 64
+
+type chunk struct {
+	data []byte
+	read time.Time
+}
+
+func read(ctx context.Context, src net.Conn, chunks chan<- chunk) {
+	defer close(chunks)
+	for buffer := make([]byte, chunkBytes); ; {
+		n, err := src.Read(buffer)
+		if err != nil {
+			return
+		}
+		select {
+		case chunks <- chunk{bytes.Clone(buffer[:n]), time.Now()}:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// write holds back the end of a connection, too: behind a cut nobody hears of it.
+func (n *Network) write(
+	ctx context.Context,
+	dst net.Conn,
+	in <-chan chunk,
+	cut func(*Trouble) bool,
+) {
+	for {
+		c, more := <-in
+		for t := n.trouble.Load(); t.Cut != nil && cut(t) || time.Since(c.read) < t.Delay; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(5 * time.Millisecond):
+				t = n.trouble.Load()
+			}
+		}
+		if _, err := dst.Write(c.data); err != nil || !more {
+			return
+		}
+	}
+}

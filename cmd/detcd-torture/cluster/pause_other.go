@@ -1,0 +1,7 @@
+//go:build !unix
+
+package cluster
+
+import "os"
+
+func pause(*os.Process, bool) {}

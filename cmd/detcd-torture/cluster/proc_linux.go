@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/procfs"
+)
+
+func memoryOf(pid int) (now, peak int64) {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return 0, 0 // it has ended
+	}
+	s, err := p.NewStatus()
+	if err != nil {
+		return 0, 0
+	}
+	return int64(s.RssAnon), int64(s.VmHWM) - int64(s.RssFile)
+}
+
+// dialerOf finds the member at the other end of a connection; nil if it has gone.
+func dialerOf(conn net.Conn, members []*Member) *Member {
+	from := fmt.Sprintf(":%04X", conn.RemoteAddr().(*net.TCPAddr).Port)
+	to := fmt.Sprintf(":%04X", conn.LocalAddr().(*net.TCPAddr).Port)
+	sockets, _ := os.ReadFile("/proc/net/tcp") // without it nobody is found
+	for line := range strings.Lines(string(sockets)) {
+		const local, remote, inode = 1, 2, 9
+		f := strings.Fields(line)
+		if len(f) <= inode || !strings.HasSuffix(f[local], from) ||
+			!strings.HasSuffix(f[remote], to) {
+			continue
+		}
+		for _, m := range members {
+			if p := m.running(); p != nil && holds(p.Pid, f[inode]) {
+				return m
+			}
+		}
+	}
+	return nil
+}
+
+func holds(pid int, socket string) bool {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return false
+	}
+	open, _ := p.FileDescriptorTargets()
+	return slices.Contains(open, "socket:["+socket+"]")
+}

@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"context"
+	"debug/buildinfo"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Program is a server binary that takes etcd's flags.
+type Program struct {
+	Path string
+	// Detcd says that it has detcd's own flags and calls, and makes detcd's own promises.
+	Detcd bool
+	// Race says that it was built with the race detector, which multiplies its memory.
+	Race bool
+}
+
+// Identify asks a binary what it is.
+func Identify(path string) (Program, error) {
+	found, err := exec.LookPath(path)
+	if err != nil {
+		return Program{}, fmt.Errorf("name the binary of a server: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	said, err := exec.CommandContext(ctx, found, "--version").Output()
+	if err != nil || !strings.Contains(string(said), "etcd Version") {
+		return Program{}, fmt.Errorf("%s is no server like etcd: --version says %q (%v)",
+			path, said, err)
+	}
+	p := Program{Path: found, Detcd: strings.Contains(string(said), "detcd")}
+	if info, err := buildinfo.ReadFile(found); err == nil { // a script has none
+		p.Race = slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+	}
+	return p, nil
+}
+
+// Utl finds the tool that restores this server's backups. It lies beside the server.
+func (p Program) Utl() (string, error) {
+	name := "etcdutl"
+	if p.Detcd {
+		name = "detcdutl"
+	}
+	path, err := exec.LookPath(filepath.Join(filepath.Dir(p.Path), name))
+	if err != nil {
+		return "", fmt.Errorf("put %s beside %s, to restore backups: %w", name, p.Path, err)
+	}
+	return path, nil
+}

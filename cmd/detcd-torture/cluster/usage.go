@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+)
+
+// DiskBytes is what the member's data takes. What a repair has put aside does not count.
+func (m *Member) DiskBytes() (sum int64) {
+	for _, f := range filesIn(filepath.Join(m.Dir, "member")) {
+		sum += f.bytes
+	}
+	return sum
+}
+
+// Memory is what the process takes now, and the most that it has taken. The pages of its binary do
+// not count, as the system takes them back before it kills. Both are 0 where that is not known:
+// on other systems than Linux, and with the race detector.
+func (m *Member) Memory() (now, peak int64) {
+	if p := m.running(); p != nil && !p.program.Race {
+		return memoryOf(p.Pid)
+	}
+	return 0, 0
+}
+
+// Holdings are what a process holds on to.
+type Holdings struct {
+	Goroutines, Descriptors, HeapBytes int64
+}
+
+// Holdings asks the member, after it has collected its garbage.
+func (m *Member) Holdings() (Holdings, error) {
+	for range 2 { // pools are emptied by the second collection
+		if _, err := m.page("/debug/pprof/heap?gc=1"); err != nil {
+			return Holdings{}, err
+		}
+	}
+	text, err := m.page("/metrics")
+	if err != nil {
+		return Holdings{}, err
+	}
+	parser := expfmt.NewTextParser(model.UTF8Validation)
+	families, err := parser.TextToMetricFamilies(bytes.NewReader(text))
+	if err != nil {
+		return Holdings{}, fmt.Errorf("the metrics of %s: %w", m.Name, err)
+	}
+	gauge := func(name string) (sum int64) {
+		for _, one := range families[name].GetMetric() {
+			sum += int64(one.GetGauge().GetValue())
+		}
+		return sum
+	}
+	h := Holdings{gauge("go_goroutines"), gauge("process_open_fds"),
+		gauge("go_memstats_heap_alloc_bytes")}
+	if h.Goroutines == 0 || h.HeapBytes == 0 {
+		return h, fmt.Errorf("the metrics of %s tell of no goroutines, or no heap", m.Name)
+	}
+	return h, nil
+}
+
+// SaveProfiles writes what the member is doing, and what it holds, beside its log. One that does
+// not answer has none.
+func (m *Member) SaveProfiles() {
+	for suffix, path := range map[string]string{".goroutines": "/debug/pprof/goroutine?debug=1",
+		".heap": "/debug/pprof/heap", ".metrics": "/metrics"} {
+		text, err := m.page(path)
+		if err != nil || os.WriteFile(m.Dir+suffix, text, 0o600) != nil {
+			return
+		}
+	}
+}
+
+func (m *Member) page(path string) ([]byte, error) {
+	answer, err := m.cluster.web.Get(m.cluster.url(m.Client) + path)
+	if err != nil {
+		return nil, err
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s of %s: %s", path, m.Name, answer.Status)
+	}
+	return io.ReadAll(answer.Body)
+}

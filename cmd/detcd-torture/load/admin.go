@@ -1,0 +1,146 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// call is a request with its method, and an empty answer.
+type call struct {
+	method          string
+	request, answer proto.Message
+}
+
+// startAdmin makes the calls that no other client makes, and takes backups that it throws away.
+func startAdmin(p *Phase) {
+	var calls []call
+	p.spawn(p.Root, 50*time.Millisecond, func(ctx context.Context, c *client) error {
+		if len(calls) == 0 {
+			calls = slices.Concat(c.looks(), c.userChanges())
+		}
+		one := calls[0]
+		calls = calls[1:]
+		return c.conn.Invoke(ctx, one.method, one.request, one.answer)
+	})
+	p.spawn(p.Root, 5*time.Second, func(ctx context.Context, c *client) error {
+		return Backup(ctx, c.conn, io.Discard)
+	})
+	// Each mistake is made at the beginning of a phase, so that a short one has all their errors.
+	made := 0
+	p.spawn(p.App, 10*time.Millisecond, func(ctx context.Context, c *client) error {
+		all := mistakes()
+		if made >= len(all) {
+			sleep(p.stopping, time.Second)
+		}
+		wrong := all[made%len(all)]
+		made++
+		_, err := ask(ctx, c.conn, wrong)
+		if err == nil {
+			c.Fail(fmt.Errorf("a wrong request is not refused: %.200s", fmt.Sprint(wrong)))
+		}
+		return err
+	})
+}
+
+func (c *client) looks() []call {
+	all := []call{
+		{pb.Maintenance_Status_FullMethodName, &pb.StatusRequest{}, &pb.StatusResponse{}},
+		{pb.Maintenance_Alarm_FullMethodName, &pb.AlarmRequest{}, &pb.AlarmResponse{}},
+		{pb.Maintenance_Hash_FullMethodName, &pb.HashRequest{}, &pb.HashResponse{}},
+		{pb.Maintenance_HashKV_FullMethodName, &pb.HashKVRequest{}, &pb.HashKVResponse{}},
+		{pb.Maintenance_Downgrade_FullMethodName, &pb.DowngradeRequest{Version: "3.0"},
+			&pb.DowngradeResponse{}}, // is refused
+		{pb.Cluster_MemberList_FullMethodName, &pb.MemberListRequest{Linearizable: c.oneIn(2)},
+			&pb.MemberListResponse{}},
+		{pb.Lease_LeaseLeases_FullMethodName, &pb.LeaseLeasesRequest{}, &pb.LeaseLeasesResponse{}},
+		{pb.Auth_AuthStatus_FullMethodName, &pb.AuthStatusRequest{}, &pb.AuthStatusResponse{}},
+		{pb.Auth_UserList_FullMethodName, &pb.AuthUserListRequest{}, &pb.AuthUserListResponse{}},
+		{pb.Auth_RoleList_FullMethodName, &pb.AuthRoleListRequest{}, &pb.AuthRoleListResponse{}},
+	}
+	if !c.Detcd {
+		return all
+	}
+	return append(all, []call{
+		{inspectpb.Inspect_Usage_FullMethodName, &inspectpb.UsageRequest{Largest: 10},
+			&inspectpb.UsageResponse{}},
+		{inspectpb.Inspect_Find_FullMethodName, &inspectpb.FindRequest{Pattern: "7", Deleted: true},
+			&inspectpb.FindResponse{}},
+		{inspectpb.Inspect_History_FullMethodName, &inspectpb.HistoryRequest{Key: bulkKey(0)},
+			&inspectpb.HistoryResponse{}},
+		{inspectpb.Inspect_Activity_FullMethodName, &inspectpb.ActivityRequest{},
+			&inspectpb.ActivityResponse{}},
+		{inspectpb.Inspect_Report_FullMethodName, &inspectpb.ReportRequest{},
+			&inspectpb.ReportResponse{}},
+	}...)
+}
+
+// userChanges are the life of a user and a role. They are made also while authentication is off.
+func (c *client) userChanges() []call {
+	name := fmt.Sprint("guest", c.rand.Uint32())
+	key := []byte("guest/")
+	return []call{
+		{pb.Auth_UserAdd_FullMethodName, &pb.AuthUserAddRequest{Name: name, Password: "first"},
+			&pb.AuthUserAddResponse{}},
+		{
+			pb.Auth_RoleAdd_FullMethodName,
+			&pb.AuthRoleAddRequest{Name: name},
+			&pb.AuthRoleAddResponse{},
+		},
+		{pb.Auth_RoleGrantPermission_FullMethodName,
+			&pb.AuthRoleGrantPermissionRequest{Name: name, Perm: &authpb.Permission{Key: key}},
+			&pb.AuthRoleGrantPermissionResponse{}},
+		{pb.Auth_UserGrantRole_FullMethodName, &pb.AuthUserGrantRoleRequest{User: name, Role: name},
+			&pb.AuthUserGrantRoleResponse{}},
+		{pb.Auth_UserChangePassword_FullMethodName,
+			&pb.AuthUserChangePasswordRequest{Name: name, Password: "second"},
+			&pb.AuthUserChangePasswordResponse{}},
+		{
+			pb.Auth_UserGet_FullMethodName,
+			&pb.AuthUserGetRequest{Name: name},
+			&pb.AuthUserGetResponse{},
+		},
+		{
+			pb.Auth_RoleGet_FullMethodName,
+			&pb.AuthRoleGetRequest{Role: name},
+			&pb.AuthRoleGetResponse{},
+		},
+		{pb.Auth_RoleRevokePermission_FullMethodName,
+			&pb.AuthRoleRevokePermissionRequest{Role: name, Key: key},
+			&pb.AuthRoleRevokePermissionResponse{}},
+		{
+			pb.Auth_UserRevokeRole_FullMethodName,
+			&pb.AuthUserRevokeRoleRequest{Name: name, Role: name},
+			&pb.AuthUserRevokeRoleResponse{},
+		},
+		{pb.Auth_RoleDelete_FullMethodName, &pb.AuthRoleDeleteRequest{Role: name},
+			&pb.AuthRoleDeleteResponse{}},
+		{pb.Auth_UserDelete_FullMethodName, &pb.AuthUserDeleteRequest{Name: name},
+			&pb.AuthUserDeleteResponse{}},
+	}
+}
+
+// mistakes are requests that must be refused.
+func mistakes() []proto.Message {
+	key := []byte("mistake")
+	put, get := &pb.PutRequest{Key: key}, &pb.RangeRequest{Key: key}
+	return []proto.Message{
+		&pb.PutRequest{},
+		&pb.PutRequest{Key: key, Lease: 1},
+		&pb.PutRequest{Key: key, IgnoreValue: true},
+		&pb.PutRequest{Key: key, Value: filling[:1_600_000]},
+		&pb.RangeRequest{Key: key, Revision: math.MaxInt64},
+		&pb.RangeRequest{Key: key, Revision: 1}, // Fill has compacted it
+		&pb.TxnRequest{Success: ops(put, put)},
+		&pb.TxnRequest{Success: slices.Repeat(ops(get), 129)},
+	}
+}

@@ -1,0 +1,137 @@
+package load
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+)
+
+// startBulk has clients ask for much: all kinds of requests, over any number of large values.
+func startBulk(p *Phase) {
+	for range 3 {
+		p.spawn(p.App, 60*time.Millisecond, func(ctx context.Context, c *client) error {
+			switch c.rand.IntN(12) {
+			case 0:
+				return c.streamBulk(ctx)
+			case 1:
+				return c.watchBulk(ctx)
+			}
+			return c.whole(ask(ctx, c.conn, c.onBulk()))
+		})
+	}
+}
+
+func bulkKey(n int) []byte { return numbered("bulk/", n) }
+
+// bulkSpan is mostly narrow. Only among faults it may have all keys.
+func (c *client) bulkSpan() (key, end []byte) {
+	width := int(c.spread(1, 40))
+	switch {
+	case c.Calm:
+	case c.oneIn(20):
+		return bulkKey(0), bulkKey(c.BulkKeys)
+	case c.oneIn(10):
+		width = int(c.spread(1, int64(c.BulkKeys)))
+	}
+	first := c.rand.IntN(c.BulkKeys)
+	return bulkKey(first), bulkKey(first + width)
+}
+
+func (c *client) bulkPut() *pb.PutRequest {
+	key := bulkKey(c.rand.IntN(c.BulkKeys))
+	if c.oneIn(4) {
+		key = bulkKey(c.rand.IntN(2)) // hot
+	}
+	return &pb.PutRequest{Key: key, PrevKv: c.oneIn(4),
+		Value: newValue(c.rand, key, int(c.spread(leastValue, mostValue)))}
+}
+
+func (c *client) onBulk() proto.Message {
+	key, end := c.bulkSpan()
+	list := c.anyOptions(&pb.RangeRequest{Key: key, RangeEnd: end})
+	switch n := c.rand.IntN(40); {
+	case n < 14:
+		return c.bulkPut()
+	case n < 28:
+		return list
+	case n < 30:
+		return &pb.TxnRequest{Success: ops(list)}
+	case n < 32:
+		return &pb.TxnRequest{Success: ops(c.bulkPut(), list)}
+	case n < 37:
+		return &pb.TxnRequest{Compare: c.anyCompare(key, end), Success: ops(c.bulkPut())}
+	case n < 38:
+		return &pb.PutRequest{Key: key, IgnoreValue: true, PrevKv: true}
+	}
+	if !c.oneIn(20) { // or the store would soon be empty
+		end = nil
+	}
+	return &pb.DeleteRangeRequest{Key: key, RangeEnd: end, PrevKv: c.oneIn(2)}
+}
+
+func (c *client) streamBulk(ctx context.Context) error {
+	r := &pb.RangeRequest{Serializable: c.serializable(), KeysOnly: c.oneIn(5)}
+	r.Key, r.RangeEnd = c.bulkSpan()
+	stream, err := c.kv().RangeStream(ctx, r)
+	if err != nil {
+		return err
+	}
+	return drain(stream, func(m *pb.RangeStreamResponse) error { return c.whole(m, nil) })
+}
+
+// watchBulk watches from the past for a moment, and leaves in the middle of what comes.
+func (c *client) watchBulk(ctx context.Context) error {
+	r := &pb.WatchCreateRequest{PrevKv: c.oneIn(2), Fragment: c.oneIn(2),
+		StartRevision: max(0, c.journal.head.Load()-c.spread(10, 3000))}
+	prefix := pick(c, "bulk/", "steady/")
+	r.Key, r.RangeEnd = []byte(prefix), endOf(prefix)
+	watching, leave := context.WithCancel(ctx)
+	defer leave()
+	stream, err := watch(watching, c.conn, r)
+	if err != nil {
+		return err
+	}
+	defer time.AfterFunc(time.Duration(c.spread(1e7, 1e9)), leave).Stop()
+	err = drain(stream, func(m *pb.WatchResponse) error {
+		if m.Canceled {
+			return whyCanceled(m)
+		}
+		return c.whole(m, nil)
+	})
+	if watching.Err() != nil && ctx.Err() == nil || errors.Is(err, errOvertaken) {
+		return nil
+	}
+	return err
+}
+
+// startSteady updates a few keys without a rest, as a busy Kubernetes does.
+func startSteady(p *Phase) {
+	const clients, keys, size = 4, 20, 100_000
+	for range clients {
+		pace := clients * size * time.Second / time.Duration(p.SteadyBytes)
+		p.spawn(p.App, pace, func(ctx context.Context, c *client) error {
+			key := numbered("steady/", c.rand.IntN(keys))
+			_, err := c.kv().Put(ctx, &pb.PutRequest{Key: key, Value: newValue(c.rand, key, size)})
+			return err
+		})
+	}
+}
+
+// startCompactor compacts to what was the newest revision at its last step, or to the newest.
+func startCompactor(p *Phase) {
+	var before int64
+	p.spawn(p.Root, 2*time.Second, func(ctx context.Context, c *client) error {
+		answer, err := c.kv().Range(ctx, &pb.RangeRequest{Key: []byte("compactor")})
+		if err != nil {
+			return err
+		}
+		r := &pb.CompactionRequest{Revision: before, Physical: c.oneIn(2)}
+		if before = answer.Header.Revision; r.Revision == 0 || c.oneIn(4) {
+			r.Revision = before
+		}
+		return c.Compact(ctx, c.conn, r)
+	})
+}

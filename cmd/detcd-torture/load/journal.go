@@ -1,0 +1,229 @@
+package load
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/requests"
+)
+
+const journalWriters, journalReaders, journalKeys = 3, 2, 24
+
+// journal is keys of which every change is known, with its revision. That stands in for the
+// members' log, which the simulator can read and a client can't.
+type journal struct {
+	*Phase
+	writers []*writer
+	history history // answered requests only
+	// head is the newest revision that a writer has been told of.
+	head atomic.Int64
+
+	mu  sync.Mutex
+	log []linearizability.Applied // Index is the revision
+}
+
+// writer counts its writes in a key of its own. Each write is made only if that count is right.
+// So it can be sent again and again, happens once, and the key tells at which revision.
+type writer struct {
+	number  int
+	counter []byte
+	written int64
+	next    *pb.TxnRequest // nil: the last one is known to have happened
+	call    uint64         // when next was first sent
+}
+
+func startJournal(p *Phase) *journal {
+	j := &journal{Phase: p}
+	for i := range journalWriters {
+		w := &writer{number: i, counter: numbered(p.prefix("journal")+"writer", i)}
+		j.writers = append(j.writers, w)
+		p.spawn(p.App, 20*time.Millisecond, func(ctx context.Context, c *client) error {
+			return j.write(ctx, c, w)
+		})
+	}
+	for i := range journalReaders {
+		p.spawn(p.App, 30*time.Millisecond, func(ctx context.Context, c *client) error {
+			r := c.anyOptions(new(pb.RangeRequest))
+			if r.Key, r.RangeEnd = j.anySpan(c); c.oneIn(3) {
+				r.Revision = max(0, j.head.Load()-c.spread(1, 1000))
+			}
+			return j.read(ctx, c, journalWriters+i, r)
+		})
+	}
+	return j
+}
+
+func (j *journal) key(n int) []byte { return numbered(j.prefix("journal"), n) }
+
+// anySpan is one key, some, or all with the writers' counters.
+func (j *journal) anySpan(c *client) (key, end []byte) {
+	switch first := c.rand.IntN(journalKeys); c.rand.IntN(3) {
+	case 0:
+		return j.key(first), nil
+	case 1:
+		return j.key(first), j.key(first + 1 + c.rand.IntN(journalKeys))
+	}
+	return []byte(j.prefix("journal")), endOf(j.prefix("journal"))
+}
+
+// anyChange is about keys from one number up to another.
+func (j *journal) anyChange(c *client, from, to int) proto.Message {
+	key := j.key(from + c.rand.IntN(to-from))
+	size := c.spread(leastValue, 4000)
+	if c.oneIn(60) {
+		size = c.spread(4000, 300_000)
+	}
+	put := &pb.PutRequest{Key: key, Value: newValue(c.rand, key, int(size)), PrevKv: c.oneIn(3)}
+	switch c.rand.IntN(12) {
+	case 0:
+		return &pb.DeleteRangeRequest{Key: key, PrevKv: c.oneIn(2)}
+	case 1:
+		return &pb.DeleteRangeRequest{Key: key, RangeEnd: j.key(to), PrevKv: c.oneIn(2)}
+	case 2:
+		return &pb.RangeRequest{Key: j.key(0), RangeEnd: j.key(to)}
+	case 3, 4:
+		return &pb.TxnRequest{Compare: c.anyCompare(key, pick(c, nil, j.key(journalKeys))),
+			Success: ops(put), Failure: ops(&pb.RangeRequest{Key: key})}
+	case 5:
+		return &pb.TxnRequest{Compare: versionIs(key, 0), Success: ops(put),
+			Failure: ops(&pb.PutRequest{Key: key, IgnoreValue: true, PrevKv: true})}
+	}
+	return put
+}
+
+func (j *journal) write(ctx context.Context, c *client, w *writer) error {
+	if w.next == nil {
+		var changes []proto.Message
+		for parts, i := 1+c.rand.IntN(3), 0; i < parts; i++ { // no key may be written twice
+			changes = append(changes, j.anyChange(c, i*journalKeys/parts, (i+1)*journalKeys/parts))
+		}
+		// With the value before it, this is a revision that a watch is told in fragments.
+		switch key := j.key(journalKeys); {
+		case w.number > 0:
+		case w.written%200 == 10, w.written%200 == 11:
+			changes = []proto.Message{
+				&pb.PutRequest{Key: key, Value: newValue(c.rand, key, mostValue)},
+			}
+		case w.written%200 == 12:
+			changes = []proto.Message{&pb.DeleteRangeRequest{Key: key}}
+		}
+		count := &pb.PutRequest{Key: w.counter}
+		w.call, w.next = j.stamp(), &pb.TxnRequest{Compare: versionIs(w.counter, w.written),
+			Success: ops(append(changes, count)...), Failure: ops(&pb.RangeRequest{Key: w.counter})}
+	}
+	answer, err := c.kv().Txn(ctx, w.next)
+	if err != nil {
+		return err
+	}
+	revision := answer.Header.Revision
+	if answer.Succeeded {
+		j.history.add(j.World, w.number, w.call, w.next, answer)
+	} else if kvs := answer.Responses[0].GetResponseRange().GetKvs(); len(kvs) == 1 &&
+		kvs[0].Version == w.written+1 {
+		revision = kvs[0].ModRevision // an earlier try has done it
+	} else {
+		j.Fail(fmt.Errorf("a write is lost, or was made twice: %d to %s were acknowledged, "+
+			"and now there is %v", w.written, w.counter, kvs))
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.log = append(j.log, linearizability.Applied{Index: uint64(revision), After: revision - 1,
+		Request: &pb.InternalRaftRequest{Txn: shorten(proto.CloneOf(w.next))}})
+	j.head.Store(max(j.head.Load(), revision))
+	w.next, w.written = nil, w.written+1
+	return nil
+}
+
+func (j *journal) read(ctx context.Context, c *client, number int, r *pb.RangeRequest) error {
+	call := j.stamp()
+	answer, err := c.kv().Range(ctx, r)
+	if err == nil {
+		j.history.add(j.World, number, call, r, answer)
+	}
+	return err
+}
+
+// settle finishes the writes that are open, and reads what has come of all.
+func (j *journal) settle() error {
+	c := j.newClient(j.App)
+	defer c.hangUp()
+	for _, w := range j.writers {
+		write := func(ctx context.Context) error { return j.write(ctx, c, w) }
+		if err := c.insist("a write is answered", write); err != nil {
+			return err
+		}
+	}
+	return c.insist("a list is answered", func(ctx context.Context) error {
+		return j.read(ctx, c, journalWriters, listAll(j.prefix("journal")))
+	})
+}
+
+// judge has the model replay the writes. It must give each answer, at the revision that this
+// names. And these revisions must follow real time, together with those of other requests.
+func (j *journal) judge(others linearizability.History) ([]linearizability.Applied, error) {
+	if v := requests.CheckRevisions(slices.Concat(j.history.ops, others)); v != nil {
+		return nil, v
+	}
+	slices.SortFunc(
+		j.log,
+		func(a, b linearizability.Applied) int { return cmp.Compare(a.Index, b.Index) },
+	)
+	answered := slices.SortedFunc(
+		slices.Values(j.history.ops),
+		func(a, b linearizability.Operation) int {
+			return cmp.Compare(revisionOf(a.Response), revisionOf(b.Response))
+		},
+	)
+	state, log := model.New(), j.log
+	var written proto.Message // the answer to the last write
+	for _, o := range answered {
+		revision := revisionOf(o.Response)
+		for ; len(log) > 0 && int64(log[0].Index) <= revision; log = log[1:] {
+			state.SkipTo(log[0].After)
+			var err error
+			if written, err = state.Apply(log[0].Request); err != nil ||
+				!written.(*pb.TxnResponse).Succeeded || state.Revision() != int64(log[0].Index) {
+				return nil, fmt.Errorf("this write can't have made revision %d (%v): %s",
+					log[0].Index, err, linearizability.Text(log[0].Request))
+			}
+		}
+		want := written
+		if r, reads := o.Request.(*pb.RangeRequest); reads {
+			state.SkipTo(revision)
+			var err error
+			if want, err = state.Range(r); err != nil {
+				return nil, fmt.Errorf("%s was answered at revision %d, and not with: %w",
+					linearizability.Text(r), revision, err)
+			}
+		}
+		if got, want := headless(o.Response), headless(want); !proto.Equal(got, want) {
+			v := linearizability.Broken("linearizability", nil, "the answer at revision %d to %s "+
+				"is wrong", revision, linearizability.Text(o.Request))
+			v.Differences = linearizability.Differences(got, want)
+			return nil, v
+		}
+	}
+	return j.log, nil
+}
+
+// headless is an answer without what says who has given it.
+func headless(answer proto.Message) proto.Message {
+	answer = proto.Clone(answer)
+	walk(answer.ProtoReflect(), func(m protoreflect.Message) {
+		if f := m.Descriptor().Fields().ByName("header"); f != nil {
+			m.Clear(f)
+		}
+	})
+	return answer
+}

@@ -1,0 +1,114 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/cmd/detcd-torture/way"
+)
+
+const kubePrefix, kubeObjects, kubePage = "kube/", 200, 50
+
+// startKube does what kube-apiserver does, through all layers of etcd's client. That client finds
+// its members by itself, and is not made to stall or hang up.
+func startKube(p *Phase) {
+	withClient := func(pace time.Duration, do func(context.Context, *client, *clientv3.Client) error) {
+		var etcd *clientv3.Client
+		p.spawn(p.App, pace, func(ctx context.Context, c *client) (err error) {
+			if etcd == nil {
+				if etcd, err = way.NewClient(p.Addresses, p.TLS, p.App); err != nil {
+					return err
+				}
+				context.AfterFunc(p.watchers.ending, func() { etcd.Close() })
+			}
+			return do(ctx, c, etcd)
+		})
+	}
+	withClient(15*time.Millisecond, updateObject)
+	withClient(15*time.Millisecond, updateObject)
+	withClient(100*time.Millisecond, inform)
+}
+
+// updateObject creates, changes or deletes an object, if nobody else has done so meanwhile.
+func updateObject(ctx context.Context, c *client, etcd *clientv3.Client) error {
+	key := numbered(kubePrefix, int(c.spread(1, kubeObjects)))
+	got, err := etcd.Get(ctx, string(key))
+	if err != nil {
+		return err
+	}
+	var revision int64
+	change := clientv3.OpPut(string(key), string(newValue(c.rand, key, int(c.spread(500, 20_000)))))
+	if len(got.Kvs) > 0 {
+		if revision = got.Kvs[0].ModRevision; c.oneIn(8) {
+			change = clientv3.OpDelete(string(key))
+		}
+	}
+	_, err = etcd.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(string(key)), "=", revision)).
+		Then(change).Else(clientv3.OpGet(string(key))).Commit()
+	return err
+}
+
+// inform lists, and keeps that list up to date by a watch. Then it must equal a new one.
+func inform(ctx context.Context, c *client, etcd *clientv3.Client) error {
+	cache, revision, err := listObjects(ctx, etcd, 0)
+	if err != nil {
+		return err
+	}
+	listed := revision
+	watching, leave := context.WithCancel(clientv3.WithRequireLeader(ctx))
+	defer leave()
+	defer time.AfterFunc(time.Duration(c.spread(1e8, 2e9)), leave).Stop()
+	for m := range etcd.Watch(watching, kubePrefix, clientv3.WithPrefix(), clientv3.WithPrevKV(),
+		clientv3.WithRev(revision+1), clientv3.WithProgressNotify()) {
+		if err := m.Err(); err != nil && watching.Err() == nil {
+			return err
+		}
+		for _, e := range m.Events {
+			if revision = e.Kv.ModRevision; e.Type == clientv3.EventTypeDelete {
+				delete(cache, string(e.Kv.Key))
+			} else {
+				cache[string(e.Kv.Key)] = revision
+			}
+		}
+		if m.IsProgressNotify() {
+			revision = max(revision, m.Header.Revision)
+		} else if c.oneIn(10) {
+			_ = etcd.RequestProgress(watching) // the watch tells of what goes wrong
+		}
+	}
+	want, _, err := listObjects(ctx, etcd, revision)
+	if err == nil && !maps.Equal(cache, want) {
+		c.Fail(fmt.Errorf("a list at revision %d and its watch up to %d give these keys and "+
+			"revisions:\n%v\nbut a list there has:\n%v", listed, revision, cache, want))
+	}
+	return err
+}
+
+// listObjects reads page by page, and returns the revision of each object.
+func listObjects(
+	ctx context.Context,
+	etcd *clientv3.Client,
+	at int64,
+) (map[string]int64, int64, error) {
+	all := map[string]int64{}
+	for from := kubePrefix; ; {
+		page, err := etcd.Get(ctx, from, clientv3.WithRange(string(endOf(kubePrefix))),
+			clientv3.WithRev(at), clientv3.WithLimit(kubePage))
+		if err != nil {
+			return nil, 0, err
+		}
+		if at == 0 {
+			at = page.Header.Revision
+		}
+		for _, kv := range page.Kvs {
+			all[string(kv.Key)], from = kv.ModRevision, string(kv.Key)+"\x00"
+		}
+		if !page.More {
+			return all, at, nil
+		}
+	}
+}

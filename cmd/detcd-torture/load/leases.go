@@ -1,0 +1,68 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// leaseTTL, in seconds, is short, so that all leases run out in a calm phase.
+const leaseTTL = 3
+
+func startLeases(p *Phase) {
+	for range 2 {
+		p.spawn(p.App, 100*time.Millisecond, holdLease)
+	}
+}
+
+// holdLease keeps a key alive for a while. It must be there for the TTL after each renewal.
+func holdLease(ctx context.Context, c *client) error {
+	leases, renewed := pb.NewLeaseClient(c.conn), time.Now()
+	lease, err := leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: leaseTTL})
+	if err != nil {
+		return err
+	}
+	key := fmt.Appendf(nil, "lease/%x", lease.ID)
+	put := &pb.PutRequest{Key: key, Lease: lease.ID,
+		Value: newValue(c.rand, key, int(c.spread(leastValue, 5000)))}
+	if _, err := c.kv().Put(ctx, put); err != nil {
+		return err
+	}
+	for range c.rand.IntN(4) {
+		sleep(ctx, time.Duration(c.spread(1e7, 2e9)))
+		got, err := c.kv().Range(ctx, &pb.RangeRequest{Key: key})
+		if err != nil {
+			return err
+		}
+		if since := time.Since(renewed); got.Count == 0 && since < leaseTTL*time.Second {
+			c.Fail(fmt.Errorf("lease %x has a TTL of %d s. Its key is gone %v after a renewal",
+				lease.ID, leaseTTL, since))
+		}
+		asked := time.Now()
+		if alive, err := renew(ctx, leases, lease.ID); !alive {
+			return err
+		}
+		renewed = asked
+	}
+	switch c.rand.IntN(3) {
+	case 0:
+		_, err = leases.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: lease.ID})
+	case 1:
+		_, err = leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: lease.ID, Keys: true})
+	}
+	return err
+}
+
+func renew(ctx context.Context, leases pb.LeaseClient, id int64) (alive bool, _ error) {
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	stream, err := leases.LeaseKeepAlive(ctx)
+	if err != nil {
+		return false, err
+	}
+	_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: id}) // Recv says what went wrong
+	answer, err := stream.Recv()
+	return answer.GetTTL() > 0, err
+}

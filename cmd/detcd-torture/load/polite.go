@@ -1,0 +1,139 @@
+package load
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/cmd/detcd-torture/way"
+)
+
+// Fill puts the keys that clients expect to find, unless they are there. It compacts.
+func (w *World) Fill(ctx context.Context, conn *way.Conn) error {
+	kv, c := pb.NewKVClient(conn), &client{rand: rand.New(rand.NewPCG(uint64(w.phases), 0))}
+	there, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("bulk/"), RangeEnd: endOf("burst/"),
+		KeysOnly: true})
+	if err != nil {
+		return err
+	}
+	sizes := map[string]int{burstKey: burstKeyBytes}
+	for i := range burstListKeys {
+		sizes[string(numbered(burstList, i))] = burstListBytes
+	}
+	for i := range w.BulkKeys {
+		sizes[string(bulkKey(i))] = int(c.spread(leastValue, mostValue))
+	}
+	for _, one := range there.Kvs {
+		delete(sizes, string(one.Key))
+	}
+	for key, size := range sizes {
+		put := &pb.PutRequest{Key: []byte(key), Value: newValue(c.rand, []byte(key), size)}
+		if _, err := kv.Put(ctx, put); err != nil {
+			return err
+		}
+	}
+	return w.CompactAll(ctx, conn)
+}
+
+// CompactAll forgets all history.
+func (w *World) CompactAll(ctx context.Context, conn *way.Conn) error {
+	now, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("compactor")})
+	if err != nil {
+		return err
+	}
+	err = w.Compact(ctx, conn, &pb.CompactionRequest{Revision: now.Header.Revision, Physical: true})
+	if errors.Is(rpctypes.Error(err), rpctypes.ErrCompacted) {
+		return nil
+	}
+	return err
+}
+
+// Polite is a client that asks for nothing unusual, and tries nothing twice: puts, a large list,
+// a watch from the past, and a backup. Nobody may compact meanwhile.
+func Polite(ctx context.Context, conn *way.Conn) error {
+	const prefix, keys, size = "polite/", 40, 100_000
+	ctx, cancel := context.WithTimeout(ctx, Patience)
+	defer cancel()
+	kv, r := pb.NewKVClient(conn), rand.New(rand.NewPCG(0, 0))
+	gone, err := kv.DeleteRange(ctx, deleteAll(prefix))
+	if err != nil {
+		return fmt.Errorf("a delete: %w", err)
+	}
+	for i := range keys {
+		key := numbered(prefix, i)
+		if _, err := kv.Put(ctx, &pb.PutRequest{Key: key, Value: newValue(r, key, size)}); err != nil {
+			return fmt.Errorf("a put of a new key: %w", err)
+		}
+	}
+	list, err := kv.Range(ctx, listAll(prefix))
+	if err == nil && len(list.Kvs) != keys {
+		err = fmt.Errorf("it has %d of %d keys", len(list.Kvs), keys)
+	}
+	if err == nil {
+		err = checkValues(list)
+	}
+	if err != nil {
+		return fmt.Errorf("a large list: %w", err)
+	}
+	stream, err := watch(ctx, conn, &pb.WatchCreateRequest{Key: []byte(prefix),
+		RangeEnd: endOf(prefix), StartRevision: gone.Header.Revision + 1})
+	if err == nil {
+		err = awaitEvents(stream, keys)
+	}
+	if err != nil {
+		return fmt.Errorf("a watch from the past: %w", err)
+	}
+	if err := Backup(ctx, conn, io.Discard); err != nil {
+		return fmt.Errorf("a backup: %w", err)
+	}
+	return nil
+}
+
+// Backup writes a backup, and checks the hash at its end.
+func Backup(ctx context.Context, conn *way.Conn, to io.Writer) error {
+	stream, err := pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{})
+	if err != nil {
+		return err
+	}
+	sum := sha256.New()
+	var last []byte // the hash has a message of its own
+	err = drain(stream, func(m *pb.SnapshotResponse) error {
+		sum.Write(last)
+		last = m.Blob
+		_, err := to.Write(m.Blob)
+		return err
+	})
+	if err == nil && !bytes.Equal(sum.Sum(nil), last) {
+		return errors.New("the backup does not end with its hash")
+	}
+	return err
+}
+
+// Contents is a hash of all keys and values that a member has at a revision. Unlike HashKV, it is
+// made of what clients get.
+func Contents(ctx context.Context, conn *way.Conn, revision int64) (string, error) {
+	sum, keys := sha256.New(), 0
+	r := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision, Limit: 20}
+	for {
+		page, err := pb.NewKVClient(conn).Range(ctx, r)
+		if err != nil {
+			return "", err
+		}
+		for _, kv := range page.Kvs {
+			fmt.Fprintln(sum, kv.Key, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease,
+				len(kv.Value))
+			sum.Write(kv.Value)
+			r.Key, keys = append(kv.Key, 0), keys+1
+		}
+		if !page.More {
+			return fmt.Sprintf("%d keys with the hash %.8x", keys, sum.Sum(nil)), nil
+		}
+	}
+}

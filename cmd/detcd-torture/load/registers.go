@@ -1,0 +1,95 @@
+package load
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/requests"
+)
+
+// All clients fight over one register, and go on to the next after some requests: each write
+// whose outcome is unknown doubles porcupine's search.
+const registerClients, registerRequests = 5, 30
+
+// registers are single keys whose clients never repeat a request.
+type registers struct {
+	history history
+	asked   atomic.Int64
+}
+
+func startRegisters(p *Phase) *registers {
+	r := new(registers)
+	for number := range registerClients {
+		var version int64 // that the client has seen last
+		p.spawn(p.App, 10*time.Millisecond, func(ctx context.Context, c *client) error {
+			request := c.onRegister(
+				numbered(p.prefix("reg"), int(r.asked.Add(1)/registerRequests)),
+				version,
+			)
+			call := p.stamp()
+			answer, err := ask(ctx, c.conn, request)
+			if err != nil {
+				answer = nil
+			}
+			if got, ok := answer.(*pb.RangeResponse); ok && len(got.Kvs) > 0 {
+				version = got.Kvs[0].Version
+			}
+			r.history.add(p.World, number, call, request, answer)
+			return err
+		})
+	}
+	return r
+}
+
+func (c *client) onRegister(key []byte, version int64) proto.Message {
+	get := &pb.RangeRequest{Key: key}
+	put := &pb.PutRequest{Key: key, Value: newValue(c.rand, key, int(c.spread(leastValue, 5000))),
+		PrevKv: c.oneIn(2)}
+	switch n := c.rand.IntN(10); {
+	case n < 2:
+		return put
+	case n < 4:
+		return &pb.TxnRequest{
+			Compare: versionIs(key, version),
+			Success: ops(put),
+			Failure: ops(get),
+		}
+	case n < 5:
+		return &pb.DeleteRangeRequest{Key: key, PrevKv: true}
+	}
+	return get
+}
+
+// NotLinearizable is a history for which porcupine has found no order.
+type NotLinearizable struct {
+	*linearizability.Violation
+	// Draw writes porcupine's picture of it, as a page of HTML.
+	Draw func(io.Writer) error
+}
+
+func (r *registers) judge() (ordered, undecided int, _ error) {
+	h := r.history.ops
+	slices.SortFunc(
+		h,
+		func(a, b linearizability.Operation) int { return cmp.Compare(a.Call, b.Call) },
+	)
+	register := func(i int) string {
+		if txn, ok := h[i].Request.(*pb.TxnRequest); ok {
+			return string(txn.Compare[0].Key)
+		}
+		return string(h[i].Request.(interface{ GetKey() []byte }).GetKey())
+	}
+	report, v := requests.CheckPorcupine(h, register, Patience)
+	if v != nil {
+		return 0, 0, &NotLinearizable{v, report.Picture}
+	}
+	return report.Judged, report.Undecided + report.LeftOut, nil
+}

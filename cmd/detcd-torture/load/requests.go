@@ -1,0 +1,130 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+)
+
+func endOf(prefix string) []byte { return []byte(clientv3.GetPrefixRangeEnd(prefix)) }
+
+func listAll(prefix string) *pb.RangeRequest {
+	return &pb.RangeRequest{Key: []byte(prefix), RangeEnd: endOf(prefix)}
+}
+
+func deleteAll(prefix string) *pb.DeleteRangeRequest {
+	return &pb.DeleteRangeRequest{Key: []byte(prefix), RangeEnd: endOf(prefix)}
+}
+
+// op makes a request a part of a transaction.
+func op(request proto.Message) *pb.RequestOp {
+	switch r := request.(type) {
+	case *pb.RangeRequest:
+		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
+	case *pb.PutRequest:
+		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}
+	case *pb.DeleteRangeRequest:
+		return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}}
+	}
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: request.(*pb.TxnRequest)}}
+}
+
+func ops(requests ...proto.Message) (all []*pb.RequestOp) {
+	for _, r := range requests {
+		all = append(all, op(r))
+	}
+	return all
+}
+
+func versionIs(key []byte, version int64) []*pb.Compare {
+	return []*pb.Compare{{Key: key, Target: pb.Compare_VERSION,
+		TargetUnion: &pb.Compare_Version{Version: version}}}
+}
+
+// ask sends a request about keys.
+func ask(
+	ctx context.Context,
+	conn grpc.ClientConnInterface,
+	m proto.Message,
+) (proto.Message, error) {
+	kv := pb.NewKVClient(conn)
+	switch r := m.(type) {
+	case *pb.RangeRequest:
+		return kv.Range(ctx, r)
+	case *pb.PutRequest:
+		return kv.Put(ctx, r)
+	case *pb.DeleteRangeRequest:
+		return kv.DeleteRange(ctx, r)
+	}
+	return kv.Txn(ctx, m.(*pb.TxnRequest))
+}
+
+func revisionOf(answer proto.Message) int64 {
+	return answer.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader().GetRevision()
+}
+
+// drain reads a stream to its end.
+func drain[M any](stream interface{ Recv() (M, error) }, each func(M) error) error {
+	for {
+		m, err := stream.Recv()
+		if err == io.EOF {
+			return nil
+		}
+		if err == nil {
+			err = each(m)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// anyOptions draws what a range can ask for, but for revisions.
+func (c *client) anyOptions(r *pb.RangeRequest) *pb.RangeRequest {
+	r.Serializable, r.KeysOnly, r.CountOnly = c.serializable(), c.oneIn(5), c.oneIn(10)
+	if c.oneIn(4) {
+		r.Limit = c.spread(1, 500)
+	}
+	if c.oneIn(5) {
+		r.SortTarget = pb.RangeRequest_SortTarget(c.rand.IntN(len(pb.RangeRequest_SortTarget_name)))
+		r.SortOrder = pick(c, pb.RangeRequest_ASCEND, pb.RangeRequest_DESCEND)
+	}
+	return r
+}
+
+// anyCompare compares values with one that is too short to be there.
+func (c *client) anyCompare(key, end []byte) []*pb.Compare {
+	return []*pb.Compare{{Key: key, RangeEnd: end, Target: pb.Compare_VALUE,
+		Result:      pb.Compare_CompareResult(c.rand.IntN(len(pb.Compare_CompareResult_name))),
+		TargetUnion: &pb.Compare_Value{Value: []byte{pick[byte](c, 0, 128, 255)}}}}
+}
+
+// history is what clients have asked, and were told, with short values.
+type history struct {
+	mu  sync.Mutex
+	ops linearizability.History
+}
+
+// add notes a request that was first sent at a stamp. answer is nil if there was none.
+func (h *history) add(w *World, client int, call uint64, request, answer proto.Message) {
+	// Nobody knows which life of a member has answered. So each answer has one of its own.
+	o := linearizability.Operation{Client: client, Call: call, Incarnation: call,
+		Return: linearizability.Never}
+	if answer != nil {
+		o.Return, o.Outcome, o.Response = w.stamp(), linearizability.Answered, shorten(answer)
+	}
+	o.Request = shorten(proto.Clone(request))
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.ops = append(h.ops, o)
+}
+
+func numbered(prefix string, n int) []byte { return fmt.Appendf(nil, "%s%05d", prefix, n) }

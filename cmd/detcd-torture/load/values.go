@@ -1,0 +1,105 @@
+package load
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/cespare/xxhash/v2"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+const (
+	leastValue, mostValue = 10, 1_400_000
+	// BulkValueBytes is the mean of sizes that are spread between these.
+	BulkValueBytes = 118_000
+	// A value begins with bytes that no other has, and ends with a checksum of itself and its key.
+	ownBytes, sumBytes = 6, 4
+)
+
+// filling is what values are cut from. The first part can't be compressed; the second one well.
+var filling = func() []byte {
+	b := make([]byte, 4*mostValue)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // never fails
+	for i := 3 * mostValue; i < len(b); i++ {
+		b[i] = 'a' + b[i]%4
+	}
+	return b
+}()
+
+func newValue(r *rand.Rand, key []byte, size int) []byte {
+	v := make([]byte, size-sumBytes, size)
+	copy(v, filling[r.IntN(len(filling)-size):])
+	copy(v[:ownBytes], binary.BigEndian.AppendUint64(nil, r.Uint64()))
+	return binary.BigEndian.AppendUint32(v, checksum(key, v))
+}
+
+func checksum(key, body []byte) uint32 { return uint32(xxhash.Sum64(key) ^ xxhash.Sum64(body)) }
+
+// checkValues finds a value in an answer that was never written to its key.
+func checkValues(answer proto.Message) (err error) {
+	walk(answer.ProtoReflect(), func(m protoreflect.Message) {
+		kv, ok := m.Interface().(*mvccpb.KeyValue)
+		if !ok || len(kv.Value) == 0 { // a deletion, or keys_only
+			return
+		}
+		end := len(kv.Value) - sumBytes
+		if end < 0 || binary.BigEndian.Uint32(kv.Value[end:]) != checksum(kv.Key, kv.Value[:end]) {
+			err = fmt.Errorf("a client was told a value that nobody has put to %s: %d bytes "+
+				"at revision %d, beginning with %.16x", kv.Key, len(kv.Value), kv.ModRevision, kv.Value)
+		}
+	})
+	return err
+}
+
+// whole passes on what came of a call, and fails the run if an answer has a wrong value.
+func (c *client) whole(answer proto.Message, err error) error {
+	if err == nil {
+		if wrong := checkValues(answer); wrong != nil {
+			c.Fail(fmt.Errorf("at %s, by %v: %w", c.conn.Address, c.conn.Kind, wrong))
+		}
+	}
+	return err
+}
+
+// shorten replaces long values in a message by their beginning and a hash, so that a history fits
+// into memory. They are equal, and ordered, as they were before.
+func shorten[M proto.Message](message M) M {
+	const kept = 16
+	walk(message.ProtoReflect(), func(m protoreflect.Message) {
+		f := m.Descriptor().Fields().ByName("value")
+		if f == nil || f.Kind() != protoreflect.BytesKind {
+			return
+		}
+		if v := m.Get(f).Bytes(); len(v) > 2*kept {
+			short := fmt.Appendf(
+				bytes.Clone(v[:kept]),
+				"(%d,%08x)",
+				len(v),
+				uint32(xxhash.Sum64(v)),
+			)
+			m.Set(f, protoreflect.ValueOfBytes(short))
+		}
+	})
+	return message
+}
+
+// walk visits a message and all that it holds.
+func walk(m protoreflect.Message, visit func(protoreflect.Message)) {
+	visit(m)
+	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		switch {
+		case f.Message() == nil, f.IsMap():
+		case f.IsList():
+			for i := range v.List().Len() {
+				walk(v.List().Get(i).Message(), visit)
+			}
+		default:
+			walk(v.Message(), visit)
+		}
+		return true
+	})
+}

@@ -1,0 +1,51 @@
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+)
+
+var errOvertaken = errors.New("a compaction has ended a watch")
+
+// watch opens a stream with one watch.
+func watch(ctx context.Context, conn grpc.ClientConnInterface,
+	r *pb.WatchCreateRequest) (pb.Watch_WatchClient, error) {
+	stream, err := pb.NewWatchClient(conn).Watch(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = stream.Send(
+		&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}},
+	)
+	if err == io.EOF { // Recv says why
+		err = nil
+	}
+	return stream, err
+}
+
+func whyCanceled(m *pb.WatchResponse) error {
+	if m.CompactRevision > 0 {
+		return errOvertaken
+	}
+	return fmt.Errorf("a watch is canceled: %s", m.CancelReason)
+}
+
+// awaitEvents reads until so many events have come.
+func awaitEvents(stream pb.Watch_WatchClient, n int) error {
+	for n > 0 {
+		m, err := stream.Recv()
+		switch {
+		case err != nil:
+			return err
+		case m.Canceled:
+			return whyCanceled(m)
+		}
+		n -= len(m.Events)
+	}
+	return nil
+}

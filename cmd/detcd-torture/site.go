@@ -1,0 +1,330 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
+	"github.com/detcd/detcd/cmd/detcd-torture/load"
+	"github.com/detcd/detcd/cmd/detcd-torture/way"
+)
+
+// steadyBytes is what the steady updates of a second bring to the disks of all members together.
+const steadyBytes = 20 * mib
+
+// site is a cluster with its operator. A run has one for its storms, and others for a while: stock
+// etcd's, and those that are restored from backups.
+type site struct {
+	runs    context.Context
+	cluster *cluster.Cluster
+	world   *load.World
+	story   *chronicle
+}
+
+func (r *run) newSite(name string, program cluster.Program, members int) (*site, error) {
+	config := cluster.Config{
+		Program: program,
+		Dir:     r.path(name),
+		Members: members,
+		TLS:     r.setup.tls,
+		Fail:    func(err error) { r.fail(fmt.Errorf("%s: %w", name, err)) },
+	}
+	config.Flags, config.OwnFlags = r.setup.flags(r.collector, r.server.Race)
+	c, err := cluster.New(config)
+	if err != nil {
+		return nil, err
+	}
+	w := &load.World{Addresses: c.Addresses(), TLS: c.TLS, Detcd: program.Detcd, Fail: config.Fail,
+		BulkKeys: int(r.setup.bulk / load.BulkValueBytes), SteadyBytes: steadyBytes / members,
+		Ways: r.setup.ways, Stale: r.setup.stale, Tally: new(load.Tally)}
+	s := &site{r.ctx, c, w, r.chronicle}
+	r.sites.Store(new(append(slices.Clip(*r.sites.Load()), s)))
+	return s, nil
+}
+
+// at does something as root at one member, on a connection of its own.
+func (s *site) at(m *cluster.Member, do func(*way.Conn) error) error {
+	conn, err := s.world.Dial(m.Client)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return do(conn)
+}
+
+// insist does it again and again, until it succeeds.
+func (s *site) insist(
+	what string,
+	m *cluster.Member,
+	do func(context.Context, *way.Conn) error,
+) error {
+	return load.Eventually(s.runs, what, func(ctx context.Context) error {
+		return s.at(m, func(conn *way.Conn) error { return do(ctx, conn) })
+	})
+}
+
+// found starts a new cluster, and fills it.
+func (s *site) found(users bool) error {
+	if err := s.mend(); err != nil {
+		return err
+	}
+	if users {
+		if err := s.addUsers(); err != nil {
+			return fmt.Errorf("switch authentication on: %w", err)
+		}
+	}
+	return s.fill()
+}
+
+func (s *site) fill() error {
+	return s.at(s.cluster.Members[0], func(conn *way.Conn) error {
+		ctx, cancel := context.WithTimeout(s.runs, 10*load.Patience)
+		defer cancel()
+		if err := s.world.Fill(ctx, conn); err != nil {
+			return fmt.Errorf("a polite client fills the store: %w", err)
+		}
+		return nil
+	})
+}
+
+// haveUsers makes clients log in.
+func (s *site) haveUsers() {
+	s.world.Root = way.NewLogin("root", "root")
+	s.world.App = way.NewLogin("app", "app")
+}
+
+func (s *site) addUsers() error {
+	ctx, cancel := context.WithTimeout(s.runs, load.Patience)
+	defer cancel()
+	defer s.haveUsers()
+	return s.at(s.cluster.Members[0], func(conn *way.Conn) (errs error) {
+		auth := pb.NewAuthClient(conn)
+		did := func(_ any, err error) { errs = errors.Join(errs, err) }
+		for _, name := range []string{"root", "app"} {
+			did(auth.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: name}))
+			did(auth.UserAdd(ctx, &pb.AuthUserAddRequest{Name: name, Password: name}))
+			did(auth.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name}))
+		}
+		all := &authpb.Permission{
+			PermType: authpb.Permission_READWRITE,
+			Key:      []byte{0},
+			RangeEnd: []byte{0},
+		}
+		did(
+			auth.RoleGrantPermission(
+				ctx,
+				&pb.AuthRoleGrantPermissionRequest{Name: "app", Perm: all},
+			),
+		)
+		did(auth.AuthEnable(ctx, &pb.AuthEnableRequest{}))
+		return errs
+	})
+}
+
+// serves says whether a member votes, and answers a linearizable read.
+func (s *site) serves(ctx context.Context, m *cluster.Member) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	return s.at(m, func(conn *way.Conn) error {
+		if _, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("?")}); err != nil {
+			return err
+		}
+		status, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
+		if status.GetIsLearner() {
+			return errors.New("it is a learner")
+		}
+		return err
+	})
+}
+
+// mend starts the members that are down, and waits until all serve. It replaces a damaged one that
+// refuses to run.
+func (s *site) mend() error {
+	if err := s.cluster.Start(); err != nil {
+		return err
+	}
+	var refuses *cluster.Member
+	err := load.Eventually(s.runs, "all members serve", func(ctx context.Context) error {
+		for _, m := range s.cluster.Members {
+			if m.Damaged() && !m.Runs() {
+				refuses = m
+			} else if err := s.serves(ctx, m); err != nil {
+				return fmt.Errorf("%s: %w", m.Name, err)
+			}
+		}
+		return nil
+	})
+	if err != nil || refuses == nil {
+		return err
+	}
+	defer s.story.fault("%s refuses to run, and is replaced", refuses.Name)()
+	return s.replace(refuses)
+}
+
+// restart stops a member in good order, and starts it with a program.
+func (s *site) restart(m *cluster.Member, program cluster.Program) error {
+	if err := m.Stop(); err != nil {
+		return err
+	}
+	m.Program = program
+	return s.mend()
+}
+
+// replace does what docs/surgery.md says of a member that has lost its data.
+func (s *site) replace(m *cluster.Member) error {
+	m.Kill()
+	other := s.cluster.Members[0]
+	if other == m {
+		other = s.cluster.Members[1]
+	}
+	// change goes on until the list of members says that it is done, as any answer may get lost.
+	change := func(what string, done func(*pb.Member) bool,
+		do func(context.Context, pb.ClusterClient, *pb.Member) error) error {
+		return s.insist(m.Name+" is "+what, other, func(ctx context.Context, conn *way.Conn) error {
+			members := pb.NewClusterClient(conn)
+			list, err := members.MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
+			if err != nil {
+				return err
+			}
+			var listed *pb.Member
+			for _, one := range list.Members {
+				if slices.Contains(one.PeerURLs, m.PeerURL()) {
+					listed = one
+				}
+			}
+			if done(listed) {
+				return nil
+			}
+			return do(ctx, members, listed)
+		})
+	}
+	err := change("removed", func(listed *pb.Member) bool { return listed == nil },
+		func(ctx context.Context, c pb.ClusterClient, listed *pb.Member) error {
+			_, err := c.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: listed.ID})
+			return err
+		})
+	if err = errors.Join(err, context.Cause(s.runs)); err != nil {
+		return err // with the old data, for whoever looks into it
+	}
+	if err := m.Wipe(); err != nil {
+		return err
+	}
+	err = change("added", func(listed *pb.Member) bool { return listed != nil },
+		func(ctx context.Context, c pb.ClusterClient, _ *pb.Member) error {
+			_, err := c.MemberAdd(
+				ctx,
+				&pb.MemberAddRequest{PeerURLs: []string{m.PeerURL()}, IsLearner: true},
+			)
+			return err
+		})
+	if err != nil {
+		return err
+	}
+	// etcd's new member ends if the one that it asks has not heard of it yet.
+	for _, o := range s.cluster.Members {
+		if o != m {
+			err = errors.Join(err, load.Eventually(s.runs, o.Name+" serves",
+				func(ctx context.Context) error { return s.serves(ctx, o) }))
+		}
+	}
+	if err = errors.Join(err, m.Start()); err != nil {
+		return err
+	}
+	err = change(
+		"promoted",
+		func(listed *pb.Member) bool { return listed != nil && !listed.IsLearner },
+		func(ctx context.Context, c pb.ClusterClient, listed *pb.Member) error {
+			_, err := c.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: listed.GetID()})
+			return err
+		},
+	)
+	if err != nil {
+		return err
+	}
+	return s.mend()
+}
+
+// alarms returns an error if one is up.
+func alarms(ctx context.Context, conn *way.Conn) ([]*pb.AlarmMember, error) {
+	up, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{})
+	if len(up.GetAlarms()) > 0 {
+		return up.Alarms, fmt.Errorf("an alarm is up: %v", up.Alarms)
+	}
+	return nil, err
+}
+
+// makeRoom does what docs/space.md says, if a storm has filled the store. detcd's alarm then ends
+// by itself; etcd needs more.
+func (s *site) makeRoom() error {
+	return s.insist("the alarm ends", s.sound(), func(ctx context.Context, conn *way.Conn) error {
+		up, isUp := alarms(ctx, conn)
+		if len(up) == 0 {
+			return isUp
+		}
+		if err := s.world.CompactAll(ctx, conn); err != nil || s.world.Detcd {
+			return errors.Join(err, isUp)
+		}
+		for _, m := range s.cluster.Members {
+			isUp = errors.Join(isUp, s.defragment(ctx, m))
+		}
+		for _, a := range up {
+			_, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{
+				Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID, Alarm: a.Alarm})
+			isUp = errors.Join(isUp, rpctypes.Error(err))
+		}
+		return isUp
+	})
+}
+
+func (s *site) defragment(ctx context.Context, m *cluster.Member) error {
+	return s.at(m, func(conn *way.Conn) error {
+		_, err := pb.NewMaintenanceClient(conn).Defragment(ctx, &pb.DefragmentRequest{})
+		return err
+	})
+}
+
+// damaged is the member whose files were damaged; nil: none. There is one at most.
+func (s *site) damaged() *cluster.Member {
+	for _, m := range s.cluster.Members {
+		if m.Damaged() {
+			return m
+		}
+	}
+	return nil
+}
+
+// sound is a member that will not end by itself.
+func (s *site) sound() *cluster.Member {
+	if first := s.cluster.Members[0]; !first.Damaged() {
+		return first
+	}
+	return s.cluster.Members[1]
+}
+
+// status asks one member; nil if it does not answer soon.
+func (s *site) status(m *cluster.Member) (status *pb.StatusResponse) {
+	ctx, cancel := context.WithTimeout(s.runs, 5*time.Second)
+	defer cancel()
+	_ = s.at(m, func(conn *way.Conn) (err error) {
+		status, err = pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
+		return err
+	})
+	return status
+}
+
+// leader is the member that says it leads; nil: none does.
+func (s *site) leader() *cluster.Member {
+	for _, m := range s.cluster.Members {
+		if status := s.status(m); status != nil && status.Leader == status.Header.MemberId {
+			return m
+		}
+	}
+	return nil
+}

@@ -1,0 +1,22 @@
+# The targets of detcd-torture; included by the root Makefile. docs/testing.md tells how to use them.
+
+TORTURE := $(BIN)/torture
+
+# `go run` keeps what it has linked, as `go build` does not. The race detector needs cgo.
+$(TORTURE): FORCE
+	@mkdir -p $@
+	$(GO) run -exec cp ./cmd/detcd-torture $@/detcd-torture
+	$(GO) run -exec cp ./cmd/detcdutl $@/detcdutl
+	$(GO) run $(if $(RACE),-race) -exec cp ./cmd/detcd $@/detcd
+
+# FOR and SEED have their defaults in sim.mk. Its SEEDS is for thousands of simulated runs.
+torture: $(TORTURE) ## real processes, rough clients and faults (FOR=1h SEED=N; also SEEDS, RACE=1, SERVER, OLD, ETCD, DIR)
+	$(TORTURE)/detcd-torture -server="$(or $(SERVER),$(TORTURE)/detcd)" -for=$(FOR) -seed=$(SEED) \
+	  $(if $(filter-out file,$(origin SEEDS)),-seeds=$(SEEDS)) \
+	  $(if $(OLD),-old="$(OLD)") $(if $(ETCD),-etcd="$(ETCD)") $(if $(DIR),-dir="$(DIR)")
+
+# This seed has three members, TLS, users, all ways in, and all that is rude.
+torture-test: $(TORTURE) ## a minute of it
+	$(TORTURE)/detcd-torture -server=$(TORTURE)/detcd -for=1m -seed=36
+
+.PHONY: torture torture-test

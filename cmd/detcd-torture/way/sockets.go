@@ -1,0 +1,52 @@
+package way
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"time"
+)
+
+// sockets are those of one client. They lie beneath its library, which would never be rude.
+type sockets struct {
+	open         context.Context
+	close        context.CancelFunc
+	stalledUntil atomic.Pointer[time.Time]
+}
+
+func newSockets() *sockets {
+	s := new(sockets)
+	s.open, s.close = context.WithCancel(context.Background())
+	return s
+}
+
+func (s *sockets) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return &socket{conn, s, context.AfterFunc(s.open, func() { conn.Close() })}, nil
+}
+
+func (s *sockets) stall(d time.Duration) { s.stalledUntil.Store(new(time.Now().Add(d))) }
+
+type socket struct {
+	net.Conn
+	of     *sockets
+	forget func() bool
+}
+
+func (s *socket) Read(p []byte) (int, error) {
+	if until := s.of.stalledUntil.Load(); until != nil && time.Now().Before(*until) {
+		select {
+		case <-time.After(time.Until(*until)):
+		case <-s.of.open.Done():
+		}
+	}
+	return s.Conn.Read(p)
+}
+
+func (s *socket) Close() error {
+	s.forget()
+	return s.Conn.Close()
+}

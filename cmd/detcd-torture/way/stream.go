@@ -1,0 +1,106 @@
+package way
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"sync"
+
+	"github.com/gorilla/websocket"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+)
+
+// ErrHalfDuplex says that a stream of JSON takes requests only until its first answer is read.
+var ErrHalfDuplex = errors.New("the body of this stream has been sent")
+
+// stream is a grpc.ClientStream of JSON messages. It ends with its context.
+type stream struct {
+	ctx      context.Context
+	messages interface {
+		send([]byte) error
+		receive() ([]byte, error)
+	}
+}
+
+func (s *stream) Context() context.Context     { return s.ctx }
+func (s *stream) Header() (metadata.MD, error) { return nil, nil }
+func (s *stream) Trailer() metadata.MD         { return nil }
+func (s *stream) CloseSend() error             { return nil }
+
+func (s *stream) SendMsg(m any) error {
+	text, err := protojson.Marshal(m.(proto.Message))
+	if err != nil {
+		return err
+	}
+	return s.messages.send(text)
+}
+
+func (s *stream) RecvMsg(m any) error {
+	text, err := s.messages.receive()
+	if err != nil {
+		return err
+	}
+	var line struct{ Result json.RawMessage }
+	if err := json.Unmarshal(text, &line); err != nil || line.Result == nil {
+		return errorIn(text)
+	}
+	return protojson.Unmarshal(line.Result, m.(proto.Message))
+}
+
+// posted sends all requests as one body, as curl does, and reads a line for each answer.
+type posted struct {
+	ctx     context.Context
+	gateway *gateway
+	path    string
+	answers *bufio.Reader
+
+	mu   sync.Mutex
+	body []byte
+	sent bool
+}
+
+func (p *posted) send(text []byte) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.sent {
+		return ErrHalfDuplex
+	}
+	p.body = append(append(p.body, text...), '\n')
+	return nil
+}
+
+func (p *posted) receive() ([]byte, error) {
+	if p.answers == nil {
+		p.mu.Lock()
+		p.sent = true
+		p.mu.Unlock()
+		body, err := p.gateway.post(p.ctx, p.path, p.body)
+		if err != nil {
+			return nil, err
+		}
+		context.AfterFunc(p.ctx, func() { body.Close() })
+		p.answers = bufio.NewReader(body)
+	}
+	line, err := p.answers.ReadBytes('\n')
+	if err == io.EOF && len(line) > 0 {
+		if json.Valid(line) {
+			return line, nil
+		}
+		err = io.ErrUnexpectedEOF
+	}
+	return line, err
+}
+
+// framed has a frame of a websocket for each message.
+type framed struct{ conn *websocket.Conn }
+
+func (f framed) send(text []byte) error { return f.conn.WriteMessage(websocket.TextMessage, text) }
+
+func (f framed) receive() ([]byte, error) {
+	_, text, err := f.conn.ReadMessage()
+	return text, err
+}

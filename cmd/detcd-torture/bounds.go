@@ -54,8 +54,10 @@ func (r *run) eachSoon(what string, within func(*cluster.Member) error) error {
 }
 
 func (r *run) checkHoldings() error {
-	most := cluster.Holdings{Goroutines: r.first.Goroutines + moreGoroutines,
-		Descriptors: r.first.Descriptors + moreDescriptors, HeapBytes: r.first.HeapBytes + moreHeapBytes}
+	most := r.first
+	most.Goroutines += moreGoroutines
+	most.Descriptors += moreDescriptors
+	most.HeapBytes += moreHeapBytes
 	return r.eachSoon("gives back what its clients needed", func(m *cluster.Member) error {
 		h, err := m.Holdings()
 		if h.Goroutines > most.Goroutines || h.Descriptors > most.Descriptors ||

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,7 +53,8 @@ func (r *run) calm(round int) error {
 // serveAll has a polite client come to each member.
 func (s *site) serveAll() error {
 	for _, m := range s.cluster.Members {
-		if err := s.at(m, func(conn *way.Conn) error { return load.Polite(s.runs, conn) }); err != nil {
+		err := s.at(m, func(conn *way.Conn) error { return load.Polite(s.runs, conn) })
+		if err != nil {
 			return fmt.Errorf("%s does not serve a polite client: %w", m.Name, err)
 		}
 	}
@@ -75,35 +77,20 @@ func (s *site) checkHashes() error {
 	var first *pb.HashKVResponse
 	for _, m := range s.cluster.Members {
 		var hash *pb.HashKVResponse
-		err := s.insist(
-			m.Name+" tells its hash",
-			m,
-			func(ctx context.Context, conn *way.Conn) error {
-				now, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("?")})
-				if err != nil {
-					return err
-				}
-				at := now.Header.Revision
-				if first != nil {
-					at = first.HashRevision
-				}
-				hash, err = pb.NewMaintenanceClient(
-					conn,
-				).HashKV(
-					ctx,
-					&pb.HashKVRequest{Revision: at},
-				)
-				if err == nil && first != nil && hash.CompactRevision != first.CompactRevision {
-					return fmt.Errorf(
-						"it has compacted to %d, not %d",
-						hash.CompactRevision,
-						first.CompactRevision,
-					)
-				}
+		ask := func(ctx context.Context, conn *way.Conn) error {
+			at, err := load.Revision(ctx, conn)
+			if err != nil {
 				return err
-			},
-		)
-		switch {
+			}
+			r := &pb.HashKVRequest{Revision: cmp.Or(first.GetHashRevision(), at)}
+			hash, err = pb.NewMaintenanceClient(conn).HashKV(ctx, r)
+			if err == nil && first != nil && hash.CompactRevision != first.CompactRevision {
+				return fmt.Errorf("it has compacted to %d, and m0 to %d",
+					hash.CompactRevision, first.CompactRevision)
+			}
+			return err
+		}
+		switch err := s.insist(m.Name+" tells its hash", m, ask); {
 		case err != nil:
 			return err
 		case first == nil:
@@ -116,21 +103,15 @@ func (s *site) checkHashes() error {
 	return nil
 }
 
-// checkRestore makes a new cluster of a backup. It must have the same keys, and serve.
+// checkRestore makes a new cluster of a backup. It must serve, and have the same keys.
 func (r *run) checkRestore() error {
 	defer r.span("a backup is restored")()
 	ctx, cancel := context.WithTimeout(r.ctx, 5*load.Patience)
 	defer cancel()
 	file := r.path("backup.db")
-	var want string
 	var revision int64
-	err := r.at(r.sound(), func(conn *way.Conn) error {
-		now, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("?")})
-		if err != nil {
-			return err
-		}
-		revision = now.Header.Revision
-		if want, err = load.Contents(ctx, conn, revision); err != nil {
+	err := r.at(r.sound(), func(conn *way.Conn) (err error) {
+		if revision, err = load.Revision(ctx, conn); err != nil {
 			return err
 		}
 		f, err := os.Create(file)
@@ -142,40 +123,52 @@ func (r *run) checkRestore() error {
 	if err != nil {
 		return fmt.Errorf("a polite client takes a backup: %w", err)
 	}
-	if err := r.restore(ctx, file, revision, want); err != nil {
+	got, err := r.restore(ctx, file, revision)
+	if err != nil {
 		return fmt.Errorf("the cluster that is restored from a backup: %w", err)
+	}
+	switch want, err := r.contents(ctx, revision); {
+	case err != nil:
+		return err
+	case got != want:
+		return fmt.Errorf("at revision %d a restored backup has %s, and not %s", revision, got, want)
 	}
 	return errors.Join(os.Remove(file), os.RemoveAll(r.path("restored")))
 }
 
-func (r *run) restore(ctx context.Context, file string, revision int64, want string) error {
+// restore returns the contents of a backup at a revision.
+func (r *run) restore(ctx context.Context, file string, revision int64) (string, error) {
 	s, err := r.newSite("restored", r.server, 1)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer s.cluster.Close()
 	if r.setup.users {
 		s.haveUsers()
 	}
 	if err := s.cluster.Restore(ctx, file); err != nil {
-		return err
+		return "", err
 	}
 	if err := s.mend(); err != nil {
-		return err
+		return "", err
 	}
-	m := s.cluster.Members[0]
-	err = s.at(m, func(conn *way.Conn) error {
-		got, err := load.Contents(ctx, conn, revision)
-		if err == nil && got != want {
-			return fmt.Errorf("at revision %d it has %s, and not %s", revision, got, want)
-		}
+	r.rest(2 * time.Second) // members look at their space once a second
+	if err := s.serveAll(); err != nil {
+		return "", err
+	}
+	got, err := s.contents(ctx, revision)
+	return got, errors.Join(err, r.checkMemory(s.cluster.Members[0]))
+}
+
+func (s *site) contents(ctx context.Context, revision int64) (all string, err error) {
+	err = s.at(s.sound(), func(conn *way.Conn) error {
+		all, err = load.Contents(ctx, conn, revision)
 		return err
 	})
 	if err != nil {
-		return err
+		return "", fmt.Errorf("a polite client reads all keys, page by page: %w", err)
 	}
-	r.rest(2 * time.Second) // members look at their space once a second
-	return errors.Join(s.serveAll(), r.checkMemory(m))
+	return all, nil
 }
 
 // askEtcd runs the calm load on stock etcd, to learn which errors are normal.

@@ -16,8 +16,9 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/load"
 )
 
-// A round is a storm and a calm phase. These are the times in which their clients are at work.
-const stormLength, calmLength = 25 * time.Second, 10 * time.Second
+// A round is a storm and a calm phase; some begin with steady updates. These are the times in which
+// their clients are at work.
+const stormLength, calmLength, grindLength = 25 * time.Second, 10 * time.Second, 45 * time.Second
 
 // run is one seed.
 type run struct {
@@ -132,6 +133,9 @@ func (r *run) live() {
 		return
 	}
 	for round := 1; ; round++ {
+		if r.rand.IntN(5) == 0 && !r.check(r.grind()) {
+			return
+		}
 		began := time.Now()
 		if !r.check(r.storm()) || !r.check(r.calm(round)) {
 			return
@@ -182,6 +186,18 @@ func (r *run) storm() error {
 		}
 		r.rest(4 * time.Second) // what the clients do to members now, no restart makes good
 		return nil
+	})
+	return context.Cause(r.ctx)
+}
+
+// grind has so much written, with no fault and no rest, that garbage which is only collected at a
+// start or at rest shows on the disk.
+func (r *run) grind() error {
+	plan := load.Plan{Steady: true, Haste: 3, Kube: true, Compactor: true}
+	r.during(r.site, plan, r.rand.Uint64(), func() error {
+		defer r.span("steady updates")()
+		r.rest(grindLength)
+		return r.checkDisks()
 	})
 	return context.Cause(r.ctx)
 }

@@ -92,7 +92,8 @@ func (s setup) String() string {
 		there bool
 		text  string
 	}{
-		{s.tls, "TLS"}, {s.users, "users"}, {s.tracing, "tracing"}, {s.repairs, "--repair-from-peers"},
+		{s.tls, "TLS"}, {s.users, "users"}, {s.tracing, "tracing"},
+		{s.repairs, "--repair-from-peers"},
 		{s.memory > 0, fmt.Sprint("memory limit ", s.memory/mib, " MiB")},
 		{s.quota > 0, fmt.Sprint("quota ", s.quota/mib, " MiB")},
 		{s.keeps > 0, fmt.Sprint("--retain-log ", s.keeps/mib, " MiB")},

@@ -44,6 +44,9 @@ func (r *run) newSite(name string, program cluster.Program, members int) (*site,
 	w := &load.World{Addresses: c.Addresses(), TLS: c.TLS, Detcd: program.Detcd, Fail: config.Fail,
 		BulkKeys: int(r.setup.bulk / load.BulkValueBytes), SteadyBytes: steadyBytes / members,
 		Ways: r.setup.ways, Stale: r.setup.stale, Tally: new(load.Tally)}
+	if r.setup.quota > 0 { // the history between two compactions of the calm load must fit
+		w.SteadyBytes = min(w.SteadyBytes, int(r.setup.quota/24))
+	}
 	s := &site{r.ctx, c, w, r.chronicle}
 	r.sites.Store(new(append(slices.Clip(*r.sites.Load()), s)))
 	return s, nil
@@ -133,7 +136,7 @@ func (s *site) serves(ctx context.Context, m *cluster.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	return s.at(m, func(conn *way.Conn) error {
-		if _, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("?")}); err != nil {
+		if _, err := load.Revision(ctx, conn); err != nil {
 			return err
 		}
 		status, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})

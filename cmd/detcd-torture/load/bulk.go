@@ -111,7 +111,7 @@ func (c *client) watchBulk(ctx context.Context) error {
 func startSteady(p *Phase) {
 	const clients, keys, size = 4, 20, 100_000
 	for range clients {
-		pace := clients * size * time.Second / time.Duration(p.SteadyBytes)
+		pace := clients * size * time.Second / time.Duration(p.SteadyBytes*max(1, p.Haste))
 		p.spawn(p.App, pace, func(ctx context.Context, c *client) error {
 			key := numbered("steady/", c.rand.IntN(keys))
 			_, err := c.kv().Put(ctx, &pb.PutRequest{Key: key, Value: newValue(c.rand, key, size)})
@@ -124,12 +124,12 @@ func startSteady(p *Phase) {
 func startCompactor(p *Phase) {
 	var before int64
 	p.spawn(p.Root, 2*time.Second, func(ctx context.Context, c *client) error {
-		answer, err := c.kv().Range(ctx, &pb.RangeRequest{Key: []byte("compactor")})
+		now, err := Revision(ctx, c.conn)
 		if err != nil {
 			return err
 		}
 		r := &pb.CompactionRequest{Revision: before, Physical: c.oneIn(2)}
-		if before = answer.Header.Revision; r.Revision == 0 || c.oneIn(4) {
+		if before = now; r.Revision == 0 || c.oneIn(4) {
 			r.Revision = before
 		}
 		return c.Compact(ctx, c.conn, r)

@@ -50,7 +50,9 @@ func (c *client) burst(turn int) (calls int, call func(ctx context.Context, i in
 	case 2:
 		list := listAll(burstList)
 		list.Serializable = c.serializable()
-		return 600, func(ctx context.Context, _ int) error { return c.whole(c.kv().Range(ctx, list)) }
+		return 600, func(ctx context.Context, _ int) error {
+			return c.whole(c.kv().Range(ctx, list))
+		}
 	}
 	return 1000, func(ctx context.Context, i int) error {
 		ctx, leave := context.WithCancel(ctx)

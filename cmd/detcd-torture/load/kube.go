@@ -16,7 +16,8 @@ const kubePrefix, kubeObjects, kubePage = "kube/", 200, 50
 // startKube does what kube-apiserver does, through all layers of etcd's client. That client finds
 // its members by itself, and is not made to stall or hang up.
 func startKube(p *Phase) {
-	withClient := func(pace time.Duration, do func(context.Context, *client, *clientv3.Client) error) {
+	type kubeStep func(context.Context, *client, *clientv3.Client) error
+	withClient := func(pace time.Duration, do kubeStep) {
 		var etcd *clientv3.Client
 		p.spawn(p.App, pace, func(ctx context.Context, c *client) (err error) {
 			if etcd == nil {

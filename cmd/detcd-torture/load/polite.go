@@ -42,13 +42,19 @@ func (w *World) Fill(ctx context.Context, conn *way.Conn) error {
 	return w.CompactAll(ctx, conn)
 }
 
+// Revision is the newest one, by a linearizable read.
+func Revision(ctx context.Context, conn *way.Conn) (int64, error) {
+	answer, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("?")})
+	return answer.GetHeader().GetRevision(), err
+}
+
 // CompactAll forgets all history.
 func (w *World) CompactAll(ctx context.Context, conn *way.Conn) error {
-	now, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("compactor")})
+	now, err := Revision(ctx, conn)
 	if err != nil {
 		return err
 	}
-	err = w.Compact(ctx, conn, &pb.CompactionRequest{Revision: now.Header.Revision, Physical: true})
+	err = w.Compact(ctx, conn, &pb.CompactionRequest{Revision: now, Physical: true})
 	if errors.Is(rpctypes.Error(err), rpctypes.ErrCompacted) {
 		return nil
 	}
@@ -68,7 +74,8 @@ func Polite(ctx context.Context, conn *way.Conn) error {
 	}
 	for i := range keys {
 		key := numbered(prefix, i)
-		if _, err := kv.Put(ctx, &pb.PutRequest{Key: key, Value: newValue(r, key, size)}); err != nil {
+		put := &pb.PutRequest{Key: key, Value: newValue(r, key, size)}
+		if _, err := kv.Put(ctx, put); err != nil {
 			return fmt.Errorf("a put of a new key: %w", err)
 		}
 	}

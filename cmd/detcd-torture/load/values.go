@@ -49,7 +49,8 @@ func checkValues(answer proto.Message) (err error) {
 		end := len(kv.Value) - sumBytes
 		if end < 0 || binary.BigEndian.Uint32(kv.Value[end:]) != checksum(kv.Key, kv.Value[:end]) {
 			err = fmt.Errorf("a client was told a value that nobody has put to %s: %d bytes "+
-				"at revision %d, beginning with %.16x", kv.Key, len(kv.Value), kv.ModRevision, kv.Value)
+				"at revision %d, beginning with %.16x",
+				kv.Key, len(kv.Value), kv.ModRevision, kv.Value)
 		}
 	})
 	return err

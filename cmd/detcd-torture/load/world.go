@@ -86,6 +86,8 @@ type Plan struct {
 	// would want it to be.
 	Calm    bool
 	Manners Manners
+	// Haste multiplies the steady updates; 0: it does not.
+	Haste int
 	// The kinds of clients.
 	Bulk, Steady, Bursts, Kube, Leases, Locks, Admin, Compactor bool
 }

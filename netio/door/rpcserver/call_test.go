@@ -282,3 +282,44 @@ func TestCalls_TooManyBytesOfRequestsAreRefused(t *testing.T) {
 		t.Error("the second call was begun")
 	}
 }
+
+// Under a memory limit, all connections together have a bound. Each can still get on.
+func TestCalls_OfManyConnectionsShareABound(t *testing.T) {
+	calls := make(chan *Call)
+	d := divertedWithin(t, ways[0], Config{MemoryLimit: func() int64 { return 1 }},
+		func(c *Call) { calls <- c })
+	// fill makes calls on a new connection until one has to wait.
+	fill := func() (ready []*Call, waits *Call) {
+		p := d.byHand(t)
+		for stream := uint32(1); ; stream += 2 {
+			p.request(stream, false)
+			p.WriteData(stream, true, framed(""))
+			c := <-calls
+			if !c.Ready(unreadEach) {
+				return ready, c
+			}
+			ready = append(ready, c)
+		}
+	}
+	var others []*Call
+	for range crowdedAt {
+		ready, waits := fill()
+		waits.Finish(nil)
+		others = append(others, ready...)
+	}
+	ready, waits := fill()
+	if len(others) != crowdedAt*unreadLeast/unreadEach || len(ready) != 2 {
+		t.Errorf("%d answers fit on the first connections, %d on the last", len(others), len(ready))
+	}
+	woken := make(signal, 1)
+	waits.Own(woken)
+	for _, c := range others {
+		c.Finish(nil)
+	}
+	if <-woken; !waits.Ready(unreadEach) {
+		t.Error("a call still waits for connections that have read everything")
+	}
+	for _, c := range append(ready, waits) {
+		c.Finish(nil)
+	}
+}

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"container/list"
 	"io"
+	"math"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/encoding"
@@ -22,6 +24,9 @@ const (
 	unreadMost, unreadEach = 64 << 20, 1 << 20
 	// Under a memory limit they take no more than this part of it, but some always fit.
 	unreadPart, unreadLeast = 16, 8 << 20
+	// When all connections together have so many times that, each may have only unreadEach. No
+	// connection is woken by another one, so they look again after crowdedLook.
+	crowdedAt, crowdedLook = 4, 20 * time.Millisecond
 	// Beyond askedMost bytes of requests under way, a new call is refused.
 	askedMost = 512 << 20
 )
@@ -34,18 +39,46 @@ type load struct {
 	asked, unread int
 	// most is the bound of unread.
 	most int
+	// all is the sum of unread over all connections; nil where memory has no limit.
+	all *atomic.Int64
+	// looks says that a timer is set, since the server is crowded.
+	looks bool
 	// deferred are the calls that wait until unread is less, the oldest first.
 	deferred list.List
 	// tight says that it has to be looked at. It is read without the lock.
 	tight atomic.Bool
 }
 
-// unreadBound is load.most for a connection that begins now.
-func (c *Config) unreadBound() int {
-	if c.MemoryLimit == nil {
-		return unreadMost
+// bound goes by the memory limit as the connection begins.
+func (l *load) bound(s *Server) {
+	l.most = unreadMost
+	if s.config.MemoryLimit == nil {
+		return
 	}
-	return int(min(max(c.MemoryLimit()/unreadPart, unreadLeast), unreadMost))
+	if limit := s.config.MemoryLimit(); limit < math.MaxInt64 {
+		l.most, l.all = int(min(max(limit/unreadPart, unreadLeast), unreadMost)), &s.unread
+	}
+}
+
+// full says that calls have to wait before they make an answer.
+func (l *load) full() bool { return l.unread >= l.most || l.crowded() }
+
+func (l *load) crowded() bool {
+	return l.all != nil && l.unread > unreadEach && l.all.Load() >= crowdedAt*int64(l.most)
+}
+
+// lookLater wakes a call that waits for other connections. The connection is locked.
+func (c *conn) lookLater() {
+	if l := &c.load; !l.looks && l.all != nil && l.deferred.Len() > 0 {
+		l.looks = true
+		time.AfterFunc(crowdedLook, func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			l.looks = false
+			l.wakeFirst()
+			c.lookLater()
+		})
+	}
 }
 
 // admit makes a call of a request; nil: it is refused. The connection is locked.
@@ -102,10 +135,11 @@ func (c *Call) Ready(bytes int64) bool {
 	}
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	if c.unread == 0 && l.unread >= l.most {
+	if c.unread == 0 && l.full() {
 		if c.deferred == nil {
 			c.deferred = l.deferred.PushBack(c)
 		}
+		c.conn.lookLater()
 		return false
 	}
 	if bytes > 0 {
@@ -115,10 +149,20 @@ func (c *Call) Ready(bytes int64) bool {
 	return true
 }
 
+// Forgo takes back what Ready was told: the answer will not come soon.
+func (c *Call) Forgo() {
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
+	c.conn.load.leaves(c, 0)
+}
+
 // leaves notes how many bytes of a call's answer wait. Watches and renewals do not count: a client
 // may have thousands of such streams, and not read them for long.
 func (l *load) leaves(c *Call, bytes int) {
 	if bytes = min(bytes, unreadEach); c.method.Single && bytes != c.unread {
+		if l.all != nil {
+			l.all.Add(int64(bytes - c.unread))
+		}
 		l.unread, c.unread = l.unread+bytes-c.unread, bytes
 		l.wakeFirst()
 	}
@@ -145,8 +189,8 @@ func (l *load) goesOn(c *Call) {
 // wakeFirst wakes one call if there is room. That one wakes the next, when it goes on or ends.
 func (l *load) wakeFirst() {
 	first := l.deferred.Front()
-	l.tight.Store(l.unread >= l.most || first != nil)
-	if first != nil && l.unread < l.most {
+	l.tight.Store(l.unread >= l.most || l.all != nil && l.unread > unreadEach || first != nil)
+	if first != nil && !l.full() {
 		first.Value.(*Call).Wake()
 	}
 }

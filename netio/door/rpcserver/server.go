@@ -19,6 +19,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -35,7 +36,7 @@ type Config struct {
 	HTTP2 http2.Config
 	// MaxMessage bounds a message of a client, in bytes, also once it is decompressed.
 	MaxMessage int
-	// MemoryLimit is how many bytes the process may take now. Nil: any number.
+	// MemoryLimit is how many bytes the process may take now. Nil, or math.MaxInt64: any number.
 	MemoryLimit func() int64
 	// Codec reads and writes the messages of handlers.
 	Codec encoding.CodecV2
@@ -56,6 +57,7 @@ type Server struct {
 	methods  map[string]*method
 	began    time.Time
 	writers  writers
+	unread   atomic.Int64 // see load.all
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{}

@@ -143,3 +143,37 @@ type noMemory struct{}
 func (noMemory) Return(int64) {}
 
 func (noMemory) Take(int64) bool { return false }
+
+// unmended is a member whose peers do not answer. It says when a read begins to wait for them.
+type unmended struct {
+	*mendingStore
+	waits chan struct{}
+}
+
+func (s unmended) Ask(waits []call.Wait) {
+	for i := range waits {
+		if waits[i].Need.Kind == call.AwaitValue {
+			s.waits <- struct{}{}
+		} else {
+			s.Single.Ask(waits[i : i+1])
+		}
+	}
+}
+
+func TestReads_ThatWaitForADamagedValueHoldUpNoOthers(t *testing.T) {
+	const reads = 100 // more than may be at work at once
+	s, ctx := unmended{newMendingStore(t), make(chan struct{}, reads)}, doortest.Bounded(t)
+	kv := pb.NewKVClient(doortest.Dial(t, opened(t, s, nil)).ActiveConnection())
+	all, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), KeysOnly: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range reads {
+		go kv.Range(ctx, &pb.RangeRequest{Key: all.Kvs[100].Key})
+		select {
+		case <-s.waits:
+		case <-ctx.Done():
+			t.Fatalf("read %d has not come to the value", i)
+		}
+	}
+}

@@ -56,7 +56,7 @@ type line struct {
 	request []byte
 	ended   error
 	full    bool  // it is not Ready
-	counted int64 // the most that Ready was told
+	counted int64 // what Ready was told
 	over    bool
 	status  *status.Status
 }
@@ -69,6 +69,7 @@ func (l *line) Field(name string) string     { return first(l.header, name) }
 func (l *line) Metadata() metadata.MD        { return l.header }
 func (l *line) Err() error                   { return l.ended }
 func (l *line) Push() (port.Progress, error) { return port.Sent, nil }
+func (l *line) Forgo()                       { l.counted = 0 }
 func (l *line) Flush()                       {}
 func (l *line) Soon(t rpcserver.Task)        { l.due <- t }
 func (l *line) Finish(s *status.Status)      { l.over, l.status = true, s }

@@ -32,6 +32,7 @@ type way interface {
 	Err() error
 	Receive() (message []byte, came bool, err error)
 	Ready(bytes int64) bool
+	Forgo()
 	Send(rpcserver.Message) error
 	Push() (port.Progress, error)
 	Flush()
@@ -52,7 +53,9 @@ type link struct {
 	counted bool
 	// plain: messages leave as the bytes that they are encoded to.
 	plain bool
-	watch *wire.WatchEncoder
+	// reserved: a read has named bytes for its answer.
+	reserved bool
+	watch    *wire.WatchEncoder
 }
 
 // gzipCopies and jsonCopies are call.Caller.Copies. As JSON an answer takes about nine times its
@@ -186,6 +189,10 @@ func (l *link) Soon(c *serve.Call) { l.way.Soon(c) }
 
 // Awaits implements serve.Link.
 func (l *link) Awaits(need call.Need) {
+	if l.reserved { // it has met a damaged value, and must not hold up others meanwhile
+		l.Forgo()
+	}
+	l.reserved = need.Kind == call.Work && need.Bytes > 0
 	if l.waits.begin(need); l.traced != nil && need.Kind == call.Propose {
 		l.traced.ID().Note(need.Request)
 	}

@@ -24,18 +24,26 @@ func (r *run) calm(round int) error {
 	if err := r.mend(); err != nil {
 		return err
 	}
+	if r.setup.quota > 0 { // the storm may have ended just below it
+		if err := r.insist("a compaction", r.sound(), r.world.CompactAll); err != nil {
+			return err
+		}
+		if err := r.makeRoom(); err != nil {
+			return err
+		}
+	}
 	if err := r.serveAll(); err != nil {
 		return err
 	}
 	// These findings harm no other check, so all of them are told.
 	var found error
-	p := r.during(r.site, calmPlan, r.rand.Uint64(), func() error {
+	p := r.during(r.site, calmPlan, r.rand.Uint64(), func(p *load.Phase) error {
 		r.rest(calmLength)
 		found = r.checkDisks() // under load: a busy cluster never rests
-		return nil
+		return p.AwaitServed()
 	})
 	found = errors.Join(found, onlyKnown(p.Errors.Kinds(), r.etcdErrors))
-	checks := []func() error{r.checkLeasesEnd, r.fill, r.checkHashes, r.checkHoldings}
+	checks := []func() error{r.checkLeasesEnd, r.checkHashes, r.fill, r.checkHoldings}
 	if round%restoreEach == 1 {
 		checks = append(checks, r.checkRestore)
 	}
@@ -183,7 +191,10 @@ func (r *run) askEtcd() error {
 	if err := s.found(r.setup.users); err != nil {
 		return fmt.Errorf("etcd: %w", err)
 	}
-	p := r.during(s, calmPlan, 0, func() error { r.rest(2 * calmLength); return nil })
+	p := r.during(s, calmPlan, 0, func(p *load.Phase) error {
+		r.rest(2 * calmLength)
+		return p.AwaitServed()
+	})
 	if r.etcdErrors = p.Errors.Kinds(); r.ctx.Err() != nil {
 		return nil
 	}

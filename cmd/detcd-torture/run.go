@@ -156,9 +156,10 @@ func (r *run) rest(d time.Duration) {
 }
 
 // during has clients work at a site while something happens, and judges what they have seen.
-func (r *run) during(s *site, plan load.Plan, seed uint64, happen func() error) *load.Phase {
+func (r *run) during(s *site, plan load.Plan, seed uint64,
+	happen func(*load.Phase) error) *load.Phase {
 	p := s.world.Begin(r.ctx, plan, seed)
-	r.check(happen())
+	r.check(happen(p))
 	p.Stop()
 	r.check(s.makeRoom())
 	judged, err := p.Judge()
@@ -173,7 +174,7 @@ func (r *run) during(s *site, plan load.Plan, seed uint64, happen func() error) 
 func (r *run) storm() error {
 	// However many faults fit into a storm, the next one draws the same.
 	draws := rand.New(rand.NewPCG(r.rand.Uint64(), 0))
-	r.during(r.site, r.setup.stormPlan(draws), draws.Uint64(), func() error {
+	r.during(r.site, r.setup.stormPlan(draws), draws.Uint64(), func(*load.Phase) error {
 		defer r.span("storm")()
 		for until := time.Now().Add(stormLength); time.Now().Before(until) && r.ctx.Err() == nil; {
 			r.rest(between(draws, 500*time.Millisecond, 3*time.Second))
@@ -194,7 +195,7 @@ func (r *run) storm() error {
 // start or at rest shows on the disk.
 func (r *run) grind() error {
 	plan := load.Plan{Steady: true, Haste: 3, Kube: true, Compactor: true}
-	r.during(r.site, plan, r.rand.Uint64(), func() error {
+	r.during(r.site, plan, r.rand.Uint64(), func(*load.Phase) error {
 		defer r.span("steady updates")()
 		r.rest(grindLength)
 		return r.checkDisks()
@@ -210,7 +211,7 @@ func between(r *rand.Rand, least, most time.Duration) time.Duration {
 // faults of the old one are not what is looked for.
 func (r *run) upgrade() error {
 	plan := load.Plan{Steady: true, Kube: true, Leases: true, Locks: true, Compactor: true}
-	r.during(r.site, plan, r.rand.Uint64(), func() error {
+	r.during(r.site, plan, r.rand.Uint64(), func(*load.Phase) error {
 		defer r.span("upgrade")()
 		for _, m := range r.cluster.Members {
 			r.rest(3 * time.Second)

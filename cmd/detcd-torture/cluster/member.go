@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -35,8 +36,9 @@ type Member struct {
 type process struct {
 	*os.Process
 	program Program
-	meant   atomic.Bool   // the test has ended it
-	ended   chan struct{} // closed when it has ended, and that is judged
+	// killed and stopped say how the test has ended it.
+	killed, stopped atomic.Bool
+	ended           chan struct{} // closed when it has ended, and that is judged
 }
 
 // PeerURL is where the other members reach this one.
@@ -121,16 +123,23 @@ func (m *Member) Start() error {
 	return nil
 }
 
-// judgeEnd allows one end that the test has not made: a damaged member may refuse to go on.
+// judgeEnd allows one end that the test has not made: a damaged member may refuse to go on, if
+// it says why.
 func (m *Member) judgeEnd(p *process, state *os.ProcessState, begin int64) {
 	bug, last := readLog(m.Log(), begin)
-	switch refused := m.damaged.Load() && state.ExitCode() == 1; {
+	refused := m.damaged.Load() && state.ExitCode() == 1 && signsOfDamage.MatchString(last)
+	switch {
 	case bug != "":
 		m.cluster.config.Fail(fmt.Errorf("%s has met a bug (%v):\n%s", m.Name, state, bug))
-	case !p.meant.Load() && !refused:
+	case p.killed.Load(), refused:
+	case p.stopped.Load() && state.ExitCode() > 0:
+		m.cluster.config.Fail(fmt.Errorf("%s fails at SIGTERM (%v):\n%s", m.Name, state, last))
+	case !p.stopped.Load():
 		m.cluster.config.Fail(fmt.Errorf("%s has ended by itself (%v):\n%s", m.Name, state, last))
 	}
 }
+
+var signsOfDamage = regexp.MustCompile("corrupt|damaged|is missing")
 
 // signsOfBugs are what a process prints when it panics or has a race, also if it goes on.
 var signsOfBugs = []string{"panic: ", "fatal error: ", "WARNING: DATA RACE",
@@ -171,7 +180,7 @@ func Kill(members ...*Member) {
 	var killed []*process
 	for _, m := range members {
 		if p := m.running(); p != nil {
-			p.meant.Store(true)
+			p.killed.Store(true)
 			_ = p.Kill() // it may have ended just now
 			killed = append(killed, p)
 		}
@@ -190,7 +199,7 @@ func (m *Member) Stop() error {
 	if p == nil {
 		return nil
 	}
-	p.meant.Store(true)
+	p.stopped.Store(true)
 	if err := p.Signal(syscall.SIGTERM); err != nil { // it has ended, or the system has no signals
 		m.Kill()
 	}

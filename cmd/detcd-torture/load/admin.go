@@ -2,6 +2,7 @@ package load
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -33,7 +34,13 @@ func startAdmin(p *Phase) {
 		return c.conn.Invoke(ctx, one.method, one.request, one.answer)
 	})
 	p.spawn(p.Root, 5*time.Second, func(ctx context.Context, c *client) error {
-		return Backup(ctx, c.conn, io.Discard)
+		err := Backup(ctx, c.conn, io.Discard)
+		if errors.Is(err, errBackupHash) {
+			c.Fail(fmt.Errorf("at %s, by %v: %w", c.conn.Address, c.conn.Kind, err))
+		} else if err == nil {
+			c.reached(servedBackup)
+		}
+		return err
 	})
 	// Each mistake is made at the beginning of a phase, so that a short one has all their errors.
 	made := 0

@@ -19,7 +19,12 @@ func startBulk(p *Phase) {
 			case 1:
 				return c.watchBulk(ctx)
 			}
-			return c.whole(ask(ctx, c.conn, c.onBulk()))
+			request, keysOnly := c.onBulk()
+			answer, err := ask(ctx, c.conn, request)
+			if keysOnly {
+				return err
+			}
+			return c.whole(answer, err)
 		})
 	}
 }
@@ -49,27 +54,27 @@ func (c *client) bulkPut() *pb.PutRequest {
 		Value: newValue(c.rand, key, int(c.spread(leastValue, mostValue)))}
 }
 
-func (c *client) onBulk() proto.Message {
+func (c *client) onBulk() (_ proto.Message, keysOnly bool) {
 	key, end := c.bulkSpan()
 	list := c.anyOptions(&pb.RangeRequest{Key: key, RangeEnd: end})
 	switch n := c.rand.IntN(40); {
 	case n < 14:
-		return c.bulkPut()
+		return c.bulkPut(), false
 	case n < 28:
-		return list
+		return list, list.KeysOnly
 	case n < 30:
-		return &pb.TxnRequest{Success: ops(list)}
+		return &pb.TxnRequest{Success: ops(list)}, list.KeysOnly
 	case n < 32:
-		return &pb.TxnRequest{Success: ops(c.bulkPut(), list)}
+		return &pb.TxnRequest{Success: ops(c.bulkPut(), list)}, list.KeysOnly
 	case n < 37:
-		return &pb.TxnRequest{Compare: c.anyCompare(key, end), Success: ops(c.bulkPut())}
+		return &pb.TxnRequest{Compare: c.anyCompare(key, end), Success: ops(c.bulkPut())}, false
 	case n < 38:
-		return &pb.PutRequest{Key: key, IgnoreValue: true, PrevKv: true}
+		return &pb.PutRequest{Key: key, IgnoreValue: true, PrevKv: true}, false
 	}
 	if !c.oneIn(20) { // or the store would soon be empty
 		end = nil
 	}
-	return &pb.DeleteRangeRequest{Key: key, RangeEnd: end, PrevKv: c.oneIn(2)}
+	return &pb.DeleteRangeRequest{Key: key, RangeEnd: end, PrevKv: c.oneIn(2)}, false
 }
 
 func (c *client) streamBulk(ctx context.Context) error {
@@ -79,7 +84,12 @@ func (c *client) streamBulk(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return drain(stream, func(m *pb.RangeStreamResponse) error { return c.whole(m, nil) })
+	return drain(stream, func(m *pb.RangeStreamResponse) error {
+		if r.KeysOnly {
+			return nil
+		}
+		return c.whole(m, nil)
+	})
 }
 
 // watchBulk watches from the past for a moment, and leaves in the middle of what comes.

@@ -3,9 +3,11 @@ package load
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
@@ -16,48 +18,67 @@ const (
 	burstKey, burstKeyBytes                  = "burst/value", 60_000
 )
 
-// startBursts has a client make thousands of calls at once, as a program does that starts.
+// startBursts makes thousands of calls at once: on one connection, as a program does that starts,
+// or on many, as all nodes of a cluster do.
 func startBursts(p *Phase) {
 	turn := int(p.seeds.Uint32())
 	p.spawn(p.App, 1500*time.Millisecond, func(ctx context.Context, c *client) error {
 		turn++
 		calls, call := c.burst(turn)
+		conns := []*way.Conn{c.conn}
 		if c.conn.Kind >= way.Gzip { // the client itself would need all processors
 			calls /= 20
+		} else if c.oneIn(3) {
+			to := way.Target{Address: c.conn.Address, TLS: c.TLS, Login: c.login}
+			for len(conns) < 40 {
+				conn, err := way.Dial(c.conn.Kind, to)
+				if err != nil {
+					return err
+				}
+				defer conn.Close()
+				conns = append(conns, conn)
+			}
 		}
 		var all sync.WaitGroup
+		var failed atomic.Bool
 		for i := range calls {
-			all.Go(func() { c.count(call(ctx, i)) })
+			all.Go(func() {
+				err := call(ctx, conns[i%len(conns)], i)
+				c.count(err)
+				failed.CompareAndSwap(false, err != nil)
+			})
 		}
-		all.Wait()
+		if all.Wait(); !failed.Load() {
+			c.reached(servedBurst)
+		}
 		return nil
 	})
 }
 
-func (c *client) burst(turn int) (calls int, call func(ctx context.Context, i int) error) {
+// burstCall is the call of a burst that has a number.
+type burstCall func(ctx context.Context, conn *way.Conn, number int) error
+
+func (c *client) burst(turn int) (calls int, _ burstCall) {
+	repeat := func(request proto.Message) burstCall {
+		return func(ctx context.Context, conn *way.Conn, _ int) error {
+			return c.whole(ask(ctx, conn, request))
+		}
+	}
 	switch turn % 4 {
 	case 0:
-		return 3000, func(ctx context.Context, _ int) error {
-			return c.whole(c.kv().Range(ctx, &pb.RangeRequest{Key: []byte(burstKey)}))
-		}
+		return 3000, repeat(&pb.RangeRequest{Key: []byte(burstKey)})
 	case 1:
-		key := []byte("burst/hot")
-		put := &pb.PutRequest{
-			Key:   key,
-			Value: newValue(c.rand, key, int(c.spread(leastValue, 4000))),
-		}
-		return 3000, func(ctx context.Context, _ int) error { return c.whole(c.kv().Put(ctx, put)) }
+		key, size := []byte("burst/hot"), int(c.spread(leastValue, 4000))
+		return 3000, repeat(&pb.PutRequest{Key: key, Value: newValue(c.rand, key, size)})
 	case 2:
 		list := listAll(burstList)
 		list.Serializable = c.serializable()
-		return 600, func(ctx context.Context, _ int) error {
-			return c.whole(c.kv().Range(ctx, list))
-		}
+		return 600, repeat(list)
 	}
-	return 1000, func(ctx context.Context, i int) error {
+	return 1000, func(ctx context.Context, conn *way.Conn, i int) error {
 		ctx, leave := context.WithCancel(ctx)
 		defer leave()
-		stream, err := watch(ctx, c.conn, &pb.WatchCreateRequest{Key: numbered(burstList, i)})
+		stream, err := watch(ctx, conn, &pb.WatchCreateRequest{Key: numbered(burstList, i)})
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
@@ -38,7 +39,7 @@ func startKube(p *Phase) {
 func updateObject(ctx context.Context, c *client, etcd *clientv3.Client) error {
 	key := numbered(kubePrefix, int(c.spread(1, kubeObjects)))
 	got, err := etcd.Get(ctx, string(key))
-	if err != nil {
+	if err := c.whole((*pb.RangeResponse)(got), err); err != nil {
 		return err
 	}
 	var revision int64
@@ -85,6 +86,9 @@ func inform(ctx context.Context, c *client, etcd *clientv3.Client) error {
 	if err == nil && !maps.Equal(cache, want) {
 		c.Fail(fmt.Errorf("a list at revision %d and its watch up to %d give these keys and "+
 			"revisions:\n%v\nbut a list there has:\n%v", listed, revision, cache, want))
+	}
+	if err == nil {
+		c.reached(servedInformer)
 	}
 	return err
 }

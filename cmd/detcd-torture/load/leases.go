@@ -33,7 +33,7 @@ func holdLease(ctx context.Context, c *client) error {
 	for range c.rand.IntN(4) {
 		sleep(ctx, time.Duration(c.spread(1e7, 2e9)))
 		got, err := c.kv().Range(ctx, &pb.RangeRequest{Key: key})
-		if err != nil {
+		if err := c.whole(got, err); err != nil {
 			return err
 		}
 		if since := time.Since(renewed); got.Count == 0 && since < leaseTTL*time.Second {
@@ -45,6 +45,7 @@ func holdLease(ctx context.Context, c *client) error {
 			return err
 		}
 		renewed = asked
+		c.reached(servedLease)
 	}
 	switch c.rand.IntN(3) {
 	case 0:

@@ -44,7 +44,7 @@ func holdLock(ctx context.Context, c *client, lease int64) error {
 	if err != nil {
 		return err
 	}
-	if err := c.alone(ctx, held.Key, "lock/counter of the mutex"); err != nil {
+	if err := c.alone(ctx, held.Key, servedLock); err != nil {
 		return err
 	}
 	_, err = locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: held.Key})
@@ -57,7 +57,7 @@ func lead(ctx context.Context, c *client, lease int64) error {
 	if err != nil {
 		return err
 	}
-	if err := c.alone(ctx, won.Leader.Key, "lock/counter of the election"); err != nil {
+	if err := c.alone(ctx, won.Leader.Key, servedElection); err != nil {
 		return err
 	}
 	_, err = elections.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: won.Leader, Value: name})
@@ -79,7 +79,8 @@ func lead(ctx context.Context, c *client, lease int64) error {
 
 // alone writes a counter twice, each time only if the client's place is still there. So it was
 // there all the time, and nobody else may have written in between.
-func (c *client) alone(ctx context.Context, place []byte, counter string) error {
+func (c *client) alone(ctx context.Context, place []byte, what string) error {
+	counter := "lock/counted while " + what
 	var mine []byte
 	for range 2 {
 		put := &pb.PutRequest{Key: []byte(counter), Value: newValue(c.rand, nil, 16), PrevKv: true}
@@ -97,5 +98,6 @@ func (c *client) alone(ctx context.Context, place []byte, counter string) error 
 		mine = put.Value
 		sleep(ctx, time.Duration(c.spread(1e6, 5e7)))
 	}
+	c.reached(what)
 	return nil
 }

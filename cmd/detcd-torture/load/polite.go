@@ -103,6 +103,8 @@ func Polite(ctx context.Context, conn *way.Conn) error {
 	return nil
 }
 
+var errBackupHash = errors.New("the backup does not end with its hash")
+
 // Backup writes a backup, and checks the hash at its end.
 func Backup(ctx context.Context, conn *way.Conn, to io.Writer) error {
 	stream, err := pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{})
@@ -118,7 +120,7 @@ func Backup(ctx context.Context, conn *way.Conn, to io.Writer) error {
 		return err
 	})
 	if err == nil && !bytes.Equal(sum.Sum(nil), last) {
-		return errors.New("the backup does not end with its hash")
+		return errBackupHash
 	}
 	return err
 }

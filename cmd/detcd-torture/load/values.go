@@ -39,11 +39,12 @@ func newValue(r *rand.Rand, key []byte, size int) []byte {
 
 func checksum(key, body []byte) uint32 { return uint32(xxhash.Sum64(key) ^ xxhash.Sum64(body)) }
 
-// checkValues finds a value in an answer that was never written to its key.
+// checkValues finds a value in an answer that was never written to its key. A client that has
+// asked for keys only does not call it.
 func checkValues(answer proto.Message) (err error) {
 	walk(answer.ProtoReflect(), func(m protoreflect.Message) {
 		kv, ok := m.Interface().(*mvccpb.KeyValue)
-		if !ok || len(kv.Value) == 0 { // a deletion, or keys_only
+		if !ok || kv.Version == 0 { // a deletion
 			return
 		}
 		end := len(kv.Value) - sumBytes

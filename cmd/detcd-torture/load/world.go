@@ -105,6 +105,7 @@ type Phase struct {
 	stopping  context.Context // ends when no further step is to begin
 	stop      context.CancelFunc
 	clients   sync.WaitGroup
+	served    sync.Map // see AwaitServed
 	registers *registers
 	journal   *journal
 	watchers  *watchers
@@ -170,6 +171,10 @@ func (p *Phase) Judge() (judged Judged, err error) {
 	defer p.watchers.end()
 	if judged.Ordered, judged.Undecided, err = p.registers.judge(); err != nil {
 		return judged, err
+	}
+	if judged.Undecided > judged.Ordered {
+		return judged, fmt.Errorf("porcupine has given up on %d requests, and ordered only %d: "+
+			"too many were never answered", judged.Undecided, judged.Ordered)
 	}
 	if err := p.journal.settle(); err != nil {
 		return judged, err

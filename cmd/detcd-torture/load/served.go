@@ -1,0 +1,33 @@
+package load
+
+import (
+	"context"
+	"fmt"
+)
+
+// What clients come to when they are served. Their checks say nothing of a server that refuses
+// them all the time, or never answers.
+const (
+	servedBurst    = "a burst is answered in full"
+	servedInformer = "an informer is compared with a list"
+	servedLease    = "a lease is renewed"
+	servedLock     = "a lock is held"
+	servedElection = "an election is won"
+	servedBackup   = "a backup is taken"
+)
+
+func (p *Phase) reached(what string) { p.served.Store(what, true) }
+
+// AwaitServed waits until each kind of client in the plan has come to its check once.
+func (p *Phase) AwaitServed() error {
+	wanted := map[string]bool{servedBurst: p.Bursts, servedInformer: p.Kube, servedLease: p.Leases,
+		servedLock: p.Locks, servedElection: p.Locks, servedBackup: p.Admin}
+	return Eventually(p.ctx, "each kind of client is served", func(context.Context) error {
+		for what, planned := range wanted {
+			if _, done := p.served.Load(what); planned && !done {
+				return fmt.Errorf("not once %s; clients were told: %v", what, p.Errors.Kinds())
+			}
+		}
+		return nil
+	})
+}

@@ -8,9 +8,12 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"os/signal"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,6 +34,13 @@ func play(what, with string) {
 	case "exit":
 		fmt.Println("last words")
 		os.Exit(int(with[0] - '0'))
+	case "refuse":
+		fmt.Println("a file is damaged")
+		os.Exit(int(with[0] - '0'))
+	case "stop badly":
+		signals := make(chan os.Signal, 1)
+		signal.Notify(signals, syscall.SIGTERM)
+		go func() { <-signals; os.Exit(1) }()
 	case "say":
 		fmt.Println(with)
 	case "dial":
@@ -87,7 +97,12 @@ func TestMember_ReportsWhatNoServerMayDo(t *testing.T) {
 	}
 	replace := func(t *testing.T, m *Member) { damage(t, m); check(t, m.Wipe()) }
 	kill := func(_ *testing.T, m *Member) { m.Kill() }
-	stop := func(t *testing.T, m *Member) { check(t, m.Stop()) }
+	stop := func(t *testing.T, m *Member) {
+		if runtime.GOOS == "windows" {
+			t.Skip("there is no SIGTERM")
+		}
+		check(t, m.Stop())
+	}
 	for _, c := range []struct {
 		name, what, with string
 		before, end      func(*testing.T, *Member)
@@ -97,11 +112,13 @@ func TestMember_ReportsWhatNoServerMayDo(t *testing.T) {
 		{"it ends with 1", "exit", "1", nil, nil, "by itself (exit status 1):\nlast words"},
 		{"it is killed", "say", "all is well", nil, kill, ""},
 		{"it is stopped", "say", "all is well", nil, stop, ""},
+		{"it fails when stopped", "stop badly", "", nil, stop, "fails at SIGTERM"},
 		{"it panics and goes on", "say", "panic: oh", nil, kill, "has met a bug"},
 		{"it has a race", "say", "WARNING: DATA RACE", nil, stop, "DATA RACE"},
-		{"damaged, it ends with 1", "exit", "1", damage, nil, ""},
-		{"damaged, it ends with 2", "exit", "2", damage, nil, "by itself (exit status 2)"},
-		{"replaced, it ends with 1", "exit", "1", replace, nil, "by itself (exit status 1)"},
+		{"damaged, it ends with 1", "refuse", "1", damage, nil, ""},
+		{"damaged, it does not say so", "exit", "1", damage, nil, "by itself (exit status 1)"},
+		{"damaged, it ends with 2", "refuse", "2", damage, nil, "by itself (exit status 2)"},
+		{"replaced, it ends with 1", "refuse", "1", replace, nil, "by itself (exit status 1)"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cluster, failures := newFakes(t, c.what, c.with)

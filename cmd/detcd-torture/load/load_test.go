@@ -131,6 +131,8 @@ func TestPhase_FailsByEachLie(t *testing.T) {
 			aboutLists("journal/", flipValue)},
 		{"a large value is changed", "a value that nobody has put", Plan{Bulk: true}, untilFound,
 			aboutLists("bulk/", flipValue)},
+		{"a large value is emptied", "a value that nobody has put", Plan{Bulk: true}, untilFound,
+			aboutLists("bulk/", func(r *pb.RangeResponse) { r.Kvs[0].Value = nil })},
 		{"a lease's key goes early", "Its key is gone", Plan{Leases: true}, untilFound,
 			aboutLists("lease/", func(r *pb.RangeResponse) { r.Kvs, r.Count = nil, 0 })},
 		{"everybody gets the lock", "two hold a lock", Plan{Locks: true}, untilFound,
@@ -146,6 +148,8 @@ func TestPhase_FailsByEachLie(t *testing.T) {
 				})
 				return len(r.Events) < before
 			})},
+		{"a backup is changed", "does not end with its hash", Plan{Admin: true}, untilFound,
+			about(func(r *pb.SnapshotResponse) bool { r.Blob[0] ^= 1; return true })},
 		{"a put without a key is taken", "is not refused", Plan{Admin: true}, untilFound,
 			about(func(r *pb.PutRequest) bool {
 				none := len(r.Key) == 0
@@ -158,8 +162,14 @@ func TestPhase_FailsByEachLie(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			l := startLiar(t, c.lie)
-			_, err := runPhase(t, newWorld(l.address, way.Plain), c.plan,
-				func() bool { return l.lies() >= c.lies })
+			w := newWorld(l.address, way.Plain)
+			if c.plan.Admin { // one of its mistakes is a read of what is compacted
+				must(ask(t.Context(), l.member, &pb.PutRequest{Key: []byte("k")}))
+				if err := w.CompactAll(t.Context(), l.member); err != nil {
+					t.Fatal(err)
+				}
+			}
+			_, err := runPhase(t, w, c.plan, func() bool { return l.lies() >= c.lies })
 			wantError(t, err, c.want)
 		})
 	}
@@ -232,6 +242,19 @@ func TestWatchers_FailByEachLie(t *testing.T) {
 		wantError(t, judge(lives, second), "nothing missed")
 		wantError(t, judge(ended, second), "nothing missed")
 		wantError(t, judge(ended, first, event(9, 2, "changed")), "got changed, had to be v")
+	})
+}
+
+// A client that is never served never comes to its check. The time is made up here, too.
+func TestAwaitServed_FailsIfAKindOfClientNeverIs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &Phase{Plan: Plan{Locks: true}, ctx: t.Context()}
+		p.reached(servedLock)
+		wantError(t, p.AwaitServed(), "not once "+servedElection)
+		p.reached(servedElection)
+		if err := p.AwaitServed(); err != nil {
+			t.Error(err)
+		}
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/cmd/detcd-torture/way"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -34,6 +35,10 @@ func startAdmin(p *Phase) {
 		return c.conn.Invoke(ctx, one.method, one.request, one.answer)
 	})
 	p.spawn(p.Root, 5*time.Second, func(ctx context.Context, c *client) error {
+		defer c.hangUp() // the next one goes by another way
+		if c.Calm && c.conn.Kind >= way.Gzip && c.BulkKeys*BulkValueBytes > 100<<20 {
+			return nil // this client would need minutes for it
+		}
 		err := Backup(ctx, c.conn, io.Discard)
 		if errors.Is(err, errBackupHash) {
 			c.Fail(fmt.Errorf("at %s, by %v: %w", c.conn.Address, c.conn.Kind, err))

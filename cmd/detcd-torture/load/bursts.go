@@ -23,6 +23,7 @@ const (
 func startBursts(p *Phase) {
 	turn := int(p.seeds.Uint32())
 	p.spawn(p.App, 1500*time.Millisecond, func(ctx context.Context, c *client) error {
+		defer c.hangUp() // the next one goes by another way
 		turn++
 		calls, call := c.burst(turn)
 		conns := []*way.Conn{c.conn}

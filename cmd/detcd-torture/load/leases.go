@@ -41,7 +41,12 @@ func holdLease(ctx context.Context, c *client) error {
 				lease.ID, leaseTTL, since))
 		}
 		asked := time.Now()
-		if alive, err := renew(ctx, leases, lease.ID); !alive {
+		alive, err := renew(ctx, leases, lease.ID)
+		if since := time.Since(renewed); err == nil && !alive && since < leaseTTL*time.Second {
+			c.Fail(fmt.Errorf("lease %x has a TTL of %d s. It can't be renewed %v after a renewal",
+				lease.ID, leaseTTL, since))
+		}
+		if !alive {
 			return err
 		}
 		renewed = asked

@@ -133,6 +133,8 @@ func TestPhase_FailsByEachLie(t *testing.T) {
 			aboutLists("bulk/", flipValue)},
 		{"a large value is emptied", "a value that nobody has put", Plan{Bulk: true}, untilFound,
 			aboutLists("bulk/", func(r *pb.RangeResponse) { r.Kvs[0].Value = nil })},
+		{"a lease can't be renewed", "can't be renewed", Plan{Leases: true}, untilFound,
+			about(func(r *pb.LeaseKeepAliveResponse) bool { r.TTL = 0; return true })},
 		{"a lease's key goes early", "Its key is gone", Plan{Leases: true}, untilFound,
 			aboutLists("lease/", func(r *pb.RangeResponse) { r.Kvs, r.Count = nil, 0 })},
 		{"everybody gets the lock", "two hold a lock", Plan{Locks: true}, untilFound,

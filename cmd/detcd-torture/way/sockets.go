@@ -36,14 +36,16 @@ type socket struct {
 	forget func() bool
 }
 
+// Read waits afterwards: a library is mostly in a read already when its client stalls.
 func (s *socket) Read(p []byte) (int, error) {
-	if until := s.of.stalledUntil.Load(); until != nil && time.Now().Before(*until) {
+	n, err := s.Conn.Read(p)
+	if until := s.of.stalledUntil.Load(); until != nil && err == nil && time.Now().Before(*until) {
 		select {
 		case <-time.After(time.Until(*until)):
 		case <-s.of.open.Done():
 		}
 	}
-	return s.Conn.Read(p)
+	return n, err
 }
 
 func (s *socket) Close() error {

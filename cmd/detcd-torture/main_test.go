@@ -67,12 +67,12 @@ func TestDifferences_AreInTheDocs(t *testing.T) {
 
 // A new draw shifts the others, and `make test` would try less without a word. The run gets a file
 // for its directory, so it ends once it has told its set-up.
-func TestSeed36_DrawsWhatTheMakefileSays(t *testing.T) {
-	if mk, err := os.ReadFile("torture.mk"); !strings.Contains(string(mk), "-seed=36\n") {
+func TestSeedOfMakeTest_DrawsWhatTheMakefileSays(t *testing.T) {
+	if mk, err := os.ReadFile("torture.mk"); !strings.Contains(string(mk), "-seed=1183\n") {
 		t.Fatal("torture.mk has another seed:", err)
 	}
 	var out strings.Builder
-	if runSeed(t.Context(), options{dir: "torture.mk", out: &out}, 36) {
+	if runSeed(t.Context(), options{dir: "torture.mk", out: &out}, 1183) {
 		t.Error("a run without a directory has passed")
 	}
 	for _, want := range []string{"3 members", "TLS", "users", "gzip", "JSON", "clients cancel",

@@ -15,8 +15,8 @@ torture: $(TORTURE) ## real processes, rough clients and faults (FOR=1h SEED=N; 
 	  $(if $(filter-out file,$(origin SEEDS)),-seeds=$(SEEDS)) \
 	  $(if $(OLD),-old="$(OLD)") $(if $(ETCD),-etcd="$(ETCD)") $(if $(DIR),-dir="$(DIR)")
 
-# This seed has three members, TLS, users, all ways in, and all that is rude.
+# This seed has three members, TLS, users, all ways in and all that is rude, and begins with a storm.
 torture-test: $(TORTURE) ## a minute of it
-	$(TORTURE)/detcd-torture -server=$(TORTURE)/detcd -for=1m -seed=36
+	$(TORTURE)/detcd-torture -server=$(TORTURE)/detcd -for=1m -seed=1183
 
 .PHONY: torture torture-test

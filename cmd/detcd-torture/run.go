@@ -16,9 +16,11 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/load"
 )
 
-// A round is a storm and a calm phase; some begin with steady updates. These are the times in which
-// their clients are at work.
-const stormLength, calmLength, grindLength = 25 * time.Second, 10 * time.Second, 45 * time.Second
+// A round is a storm and a calm phase. These are the times in which their clients are at work.
+const stormLength, calmLength = 25 * time.Second, 10 * time.Second
+
+// Some rounds begin with so many bytes of steady updates, or with as many as fit into that time.
+const grindBytes, grindMost = 1024 * mib, 2 * time.Minute
 
 // run is one seed.
 type run struct {
@@ -195,9 +197,12 @@ func (r *run) storm() error {
 // start or at rest shows on the disk.
 func (r *run) grind() error {
 	plan := load.Plan{Steady: true, Haste: 3, Kube: true, Compactor: true}
-	r.during(r.site, plan, r.rand.Uint64(), func(*load.Phase) error {
+	r.during(r.site, plan, r.rand.Uint64(), func(p *load.Phase) error {
 		defer r.span("steady updates")()
-		r.rest(grindLength)
+		for until := time.Now().Add(grindMost); time.Now().Before(until) && r.ctx.Err() == nil &&
+			p.Updated.Load() < grindBytes; {
+			r.rest(time.Second)
+		}
 		return r.checkDisks()
 	})
 	return context.Cause(r.ctx)

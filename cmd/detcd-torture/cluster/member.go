@@ -139,7 +139,7 @@ func (m *Member) judgeEnd(p *process, state *os.ProcessState, begin int64) {
 	}
 }
 
-var signsOfDamage = regexp.MustCompile("corrupt|damaged|is missing")
+var signsOfDamage = regexp.MustCompile("corrupt|damaged|is missing|is not what was written")
 
 // signsOfBugs are what a process prints when it panics or has a race, also if it goes on.
 var signsOfBugs = []string{"panic: ", "fatal error: ", "WARNING: DATA RACE",

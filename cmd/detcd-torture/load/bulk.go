@@ -125,6 +125,9 @@ func startSteady(p *Phase) {
 		p.spawn(p.App, pace, func(ctx context.Context, c *client) error {
 			key := numbered("steady/", c.rand.IntN(keys))
 			_, err := c.kv().Put(ctx, &pb.PutRequest{Key: key, Value: newValue(c.rand, key, size)})
+			if err == nil {
+				p.Updated.Add(size)
+			}
 			return err
 		})
 	}

@@ -98,6 +98,8 @@ type Phase struct {
 	Plan
 	// Errors are the kinds of errors that clients were told. It is complete after Stop.
 	Errors Errors
+	// Updated is how many bytes the steady updates have written.
+	Updated atomic.Int64
 
 	number    int
 	seeds     *rand.Rand

@@ -41,11 +41,8 @@ func (r *run) eachSoon(what string, within func(*cluster.Member) error) error {
 		if !r.server.Detcd {
 			break
 		}
-		err := load.Eventually(
-			r.ctx,
-			m.Name+" "+what,
-			func(context.Context) error { return within(m) },
-		)
+		try := func(context.Context) error { return within(m) }
+		err := load.Eventually(r.ctx, m.Name+" "+what, try)
 		if err != nil {
 			return err
 		}

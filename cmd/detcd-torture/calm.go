@@ -139,7 +139,8 @@ func (r *run) checkRestore() error {
 	case err != nil:
 		return err
 	case got != want:
-		return fmt.Errorf("at revision %d a restored backup has %s, and not %s", revision, got, want)
+		return fmt.Errorf("at revision %d a restored backup has %s, and not %s",
+			revision, got, want)
 	}
 	return errors.Join(os.Remove(file), os.RemoveAll(r.path("restored")))
 }

@@ -64,17 +64,11 @@ func torture(ctx context.Context, args []string, out, errs io.Writer) (code int)
 func parse(args []string, errs io.Writer) (o options, err error) {
 	flags := flag.NewFlagSet("detcd-torture", flag.ContinueOnError)
 	flags.SetOutput(errs)
-	server := flags.String(
-		"server",
-		"detcd",
-		"the server's `binary`, with detcdutl or etcdutl beside it",
-	)
+	server := flags.String("server", "detcd",
+		"the server's `binary`, with detcdutl or etcdutl beside it")
 	old := flags.String("old", "", "an earlier `binary`, from which the cluster is upgraded")
-	etcd := flags.String(
-		"etcd",
-		"",
-		"stock etcd's `binary`: errors that it does not give are failures",
-	)
+	etcd := flags.String("etcd", "",
+		"stock etcd's `binary`: errors that it does not give are failures")
 	flags.Uint64Var(&o.seed, "seed", 1, "draws the set-up, the faults and the clients")
 	flags.IntVar(&o.seeds, "seeds", 1, "how many seeds from that one on share the time")
 	flags.DurationVar(&o.length, "for", 10*time.Minute, "how long to go on, in all")

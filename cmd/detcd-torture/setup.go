@@ -62,14 +62,9 @@ func (s setup) flags(collector string, race bool) (all, own []string) {
 		all = append(all, "--quota-backend-bytes", fmt.Sprint(s.quota))
 	}
 	if s.tracing {
-		all = append(
-			all,
-			"--enable-distributed-tracing",
-			"--distributed-tracing-address",
-			collector,
-			"--distributed-tracing-sampling-rate",
-			"10000",
-		)
+		all = append(all, "--enable-distributed-tracing",
+			"--distributed-tracing-address", collector,
+			"--distributed-tracing-sampling-rate", "10000")
 	}
 	if s.memory > 0 && !race {
 		own = append(own, "--memory-limit", fmt.Sprint(s.memory))

@@ -9,7 +9,6 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
 	"github.com/detcd/detcd/cmd/detcd-torture/load"
@@ -120,12 +119,8 @@ func (s *site) addUsers() error {
 			Key:      []byte{0},
 			RangeEnd: []byte{0},
 		}
-		did(
-			auth.RoleGrantPermission(
-				ctx,
-				&pb.AuthRoleGrantPermissionRequest{Name: "app", Perm: all},
-			),
-		)
+		grant := &pb.AuthRoleGrantPermissionRequest{Name: "app", Perm: all}
+		did(auth.RoleGrantPermission(ctx, grant))
 		did(auth.AuthEnable(ctx, &pb.AuthEnableRequest{}))
 		return errs
 	})
@@ -178,119 +173,6 @@ func (s *site) restart(m *cluster.Member, program cluster.Program) error {
 	}
 	m.Program = program
 	return s.mend()
-}
-
-// replace does what docs/surgery.md says of a member that has lost its data.
-func (s *site) replace(m *cluster.Member) error {
-	m.Kill()
-	other := s.cluster.Members[0]
-	if other == m {
-		other = s.cluster.Members[1]
-	}
-	// change goes on until the list of members says that it is done, as any answer may get lost.
-	change := func(what string, done func(*pb.Member) bool,
-		do func(context.Context, pb.ClusterClient, *pb.Member) error) error {
-		return s.insist(m.Name+" is "+what, other, func(ctx context.Context, conn *way.Conn) error {
-			members := pb.NewClusterClient(conn)
-			list, err := members.MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
-			if err != nil {
-				return err
-			}
-			var listed *pb.Member
-			for _, one := range list.Members {
-				if slices.Contains(one.PeerURLs, m.PeerURL()) {
-					listed = one
-				}
-			}
-			if done(listed) {
-				return nil
-			}
-			return do(ctx, members, listed)
-		})
-	}
-	err := change("removed", func(listed *pb.Member) bool { return listed == nil },
-		func(ctx context.Context, c pb.ClusterClient, listed *pb.Member) error {
-			_, err := c.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: listed.ID})
-			return err
-		})
-	if err = errors.Join(err, context.Cause(s.runs)); err != nil {
-		return err // with the old data, for whoever looks into it
-	}
-	if err := m.Wipe(); err != nil {
-		return err
-	}
-	err = change("added", func(listed *pb.Member) bool { return listed != nil },
-		func(ctx context.Context, c pb.ClusterClient, _ *pb.Member) error {
-			_, err := c.MemberAdd(
-				ctx,
-				&pb.MemberAddRequest{PeerURLs: []string{m.PeerURL()}, IsLearner: true},
-			)
-			return err
-		})
-	if err != nil {
-		return err
-	}
-	// etcd's new member ends if the one that it asks has not heard of it yet.
-	for _, o := range s.cluster.Members {
-		if o != m {
-			err = errors.Join(err, load.Eventually(s.runs, o.Name+" serves",
-				func(ctx context.Context) error { return s.serves(ctx, o) }))
-		}
-	}
-	if err = errors.Join(err, m.Start()); err != nil {
-		return err
-	}
-	err = change(
-		"promoted",
-		func(listed *pb.Member) bool { return listed != nil && !listed.IsLearner },
-		func(ctx context.Context, c pb.ClusterClient, listed *pb.Member) error {
-			_, err := c.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: listed.GetID()})
-			return err
-		},
-	)
-	if err != nil {
-		return err
-	}
-	return s.mend()
-}
-
-// alarms returns an error if one is up.
-func alarms(ctx context.Context, conn *way.Conn) ([]*pb.AlarmMember, error) {
-	up, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{})
-	if len(up.GetAlarms()) > 0 {
-		return up.Alarms, fmt.Errorf("an alarm is up: %v", up.Alarms)
-	}
-	return nil, err
-}
-
-// makeRoom does what docs/space.md says, if a storm has filled the store. detcd's alarm then ends
-// by itself; etcd needs more.
-func (s *site) makeRoom() error {
-	return s.insist("the alarm ends", s.sound(), func(ctx context.Context, conn *way.Conn) error {
-		up, isUp := alarms(ctx, conn)
-		if len(up) == 0 {
-			return isUp
-		}
-		if err := s.world.CompactAll(ctx, conn); err != nil || s.world.Detcd {
-			return errors.Join(err, isUp)
-		}
-		for _, m := range s.cluster.Members {
-			isUp = errors.Join(isUp, s.defragment(ctx, m))
-		}
-		for _, a := range up {
-			_, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{
-				Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID, Alarm: a.Alarm})
-			isUp = errors.Join(isUp, rpctypes.Error(err))
-		}
-		return isUp
-	})
-}
-
-func (s *site) defragment(ctx context.Context, m *cluster.Member) error {
-	return s.at(m, func(conn *way.Conn) error {
-		_, err := pb.NewMaintenanceClient(conn).Defragment(ctx, &pb.DefragmentRequest{})
-		return err
-	})
 }
 
 // damaged is the member whose files were damaged; nil: none. There is one at most.

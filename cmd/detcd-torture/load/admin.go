@@ -58,7 +58,8 @@ func startAdmin(p *Phase) {
 		made++
 		_, err := ask(ctx, c.conn, wrong)
 		if err == nil {
-			c.Fail(fmt.Errorf("a wrong request is not refused: %T %.200s", wrong, fmt.Sprint(wrong)))
+			c.Fail(fmt.Errorf("a wrong request is not refused: %T %.200s",
+				wrong, fmt.Sprint(wrong)))
 		}
 		return err
 	})

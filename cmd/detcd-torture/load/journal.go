@@ -175,16 +175,13 @@ func (j *journal) judge(others linearizability.History) ([]linearizability.Appli
 	if v := requests.CheckRevisions(slices.Concat(j.history.ops, others)); v != nil {
 		return nil, v
 	}
-	slices.SortFunc(
-		j.log,
-		func(a, b linearizability.Applied) int { return cmp.Compare(a.Index, b.Index) },
-	)
-	answered := slices.SortedFunc(
-		slices.Values(j.history.ops),
-		func(a, b linearizability.Operation) int {
-			return cmp.Compare(revisionOf(a.Response), revisionOf(b.Response))
-		},
-	)
+	slices.SortFunc(j.log, func(a, b linearizability.Applied) int {
+		return cmp.Compare(a.Index, b.Index)
+	})
+	answered := slices.Clone(j.history.ops)
+	slices.SortFunc(answered, func(a, b linearizability.Operation) int {
+		return cmp.Compare(revisionOf(a.Response), revisionOf(b.Response))
+	})
 	state, log := model.New(), j.log
 	var written proto.Message // the answer to the last write
 	for _, o := range answered {

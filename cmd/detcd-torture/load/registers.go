@@ -30,10 +30,8 @@ func startRegisters(p *Phase) *registers {
 	for number := range registerClients {
 		var version int64 // that the client has seen last
 		p.spawn(p.App, 10*time.Millisecond, func(ctx context.Context, c *client) error {
-			request := c.onRegister(
-				numbered(p.prefix("reg"), int(r.asked.Add(1)/registerRequests)),
-				version,
-			)
+			key := numbered(p.prefix("reg"), int(r.asked.Add(1)/registerRequests))
+			request := c.onRegister(key, version)
 			call := p.stamp()
 			answer, err := ask(ctx, c.conn, request)
 			if err != nil {
@@ -77,10 +75,9 @@ type NotLinearizable struct {
 
 func (r *registers) judge() (ordered, undecided int, _ error) {
 	h := r.history.ops
-	slices.SortFunc(
-		h,
-		func(a, b linearizability.Operation) int { return cmp.Compare(a.Call, b.Call) },
-	)
+	slices.SortFunc(h, func(a, b linearizability.Operation) int {
+		return cmp.Compare(a.Call, b.Call)
+	})
 	register := func(i int) string {
 		if txn, ok := h[i].Request.(*pb.TxnRequest); ok {
 			return string(txn.Compare[0].Key)

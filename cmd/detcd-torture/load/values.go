@@ -77,12 +77,8 @@ func shorten[M proto.Message](message M) M {
 			return
 		}
 		if v := m.Get(f).Bytes(); len(v) > 2*kept {
-			short := fmt.Appendf(
-				bytes.Clone(v[:kept]),
-				"(%d,%08x)",
-				len(v),
-				uint32(xxhash.Sum64(v)),
-			)
+			sum := uint32(xxhash.Sum64(v))
+			short := fmt.Appendf(bytes.Clone(v[:kept]), "(%d,%08x)", len(v), sum)
 			m.Set(f, protoreflect.ValueOfBytes(short))
 		}
 	})

@@ -19,13 +19,15 @@ func watch(ctx context.Context, conn grpc.ClientConnInterface,
 	if err != nil {
 		return nil, err
 	}
-	err = stream.Send(
-		&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}},
-	)
+	err = stream.Send(creating(r))
 	if err == io.EOF { // Recv says why
 		err = nil
 	}
 	return stream, err
+}
+
+func creating(r *pb.WatchCreateRequest) *pb.WatchRequest {
+	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}
 }
 
 func whyCanceled(m *pb.WatchResponse) error {

@@ -134,11 +134,7 @@ func (s *watchStream) create(c *client) {
 		}
 		s.records[i], s.watchers.records = r, append(s.watchers.records, r)
 		s.mu.Unlock()
-		s.send(
-			&pb.WatchRequest{
-				RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r.Request},
-			},
-		)
+		s.send(creating(r.Request))
 	}
 }
 
@@ -160,10 +156,8 @@ func (s *watchStream) anyWatch(c *client) *pb.WatchCreateRequest {
 		r.StartRevision = head + c.rand.Int64N(20)
 	}
 	if c.oneIn(4) {
-		r.Filters = append(
-			r.Filters,
-			pick(c, pb.WatchCreateRequest_NOPUT, pb.WatchCreateRequest_NODELETE),
-		)
+		filter := pick(c, pb.WatchCreateRequest_NOPUT, pb.WatchCreateRequest_NODELETE)
+		r.Filters = append(r.Filters, filter)
 	}
 	return r
 }
@@ -244,10 +238,8 @@ func (w *watchers) judge(log []linearizability.Applied) (events int, _ error) {
 		if w.standing < watchClients {
 			return fmt.Errorf("%d of %d streams stand", w.standing, watchClients)
 		}
-		live := slices.DeleteFunc(
-			slices.Clone(w.records),
-			func(r *watches.Record) bool { return !r.Live },
-		)
+		over := func(r *watches.Record) bool { return !r.Live }
+		live := slices.DeleteFunc(slices.Clone(w.records), over)
 		if v := watches.CheckCaughtUp(truth, live, head); v != nil {
 			return v
 		}
@@ -271,13 +263,11 @@ func (w *watchers) judge(log []linearizability.Applied) (events int, _ error) {
 // forgoPrevKV makes a watch one that has not asked for prev_kv, if a response came without any.
 // etcd begins to read events for a watch before it notes that prev_kv was asked for.
 func forgoPrevKV(r *watches.Record) {
+	needs := func(e *mvccpb.Event) bool { return e.Kv.Version != 1 }
+	has := func(e *mvccpb.Event) bool { return e.PrevKv != nil }
 	bare := func(told watches.Told) bool {
 		events := told.Response.Events
-		return slices.ContainsFunc(
-			events,
-			func(e *mvccpb.Event) bool { return e.Kv.Version != 1 },
-		) &&
-			!slices.ContainsFunc(events, func(e *mvccpb.Event) bool { return e.PrevKv != nil })
+		return slices.ContainsFunc(events, needs) && !slices.ContainsFunc(events, has)
 	}
 	if !r.Request.PrevKv || !slices.ContainsFunc(r.Told, bare) {
 		return

@@ -55,10 +55,7 @@ type point struct {
 }
 
 // Add notes a figure. Times must ascend.
-func (s *Series) Add(
-	at time.Duration,
-	value float64,
-) {
+func (s *Series) Add(at time.Duration, value float64) {
 	s.points = append(s.points, point{at, value})
 }
 

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
+	"github.com/detcd/detcd/cmd/detcd-torture/load"
+	"github.com/detcd/detcd/cmd/detcd-torture/way"
+)
+
+// replace does what docs/surgery.md says of a member that has lost its data.
+func (s *site) replace(m *cluster.Member) error {
+	m.Kill()
+	other := s.cluster.Members[0]
+	if other == m {
+		other = s.cluster.Members[1]
+	}
+	// change goes on until the list of members says that it is done, as any answer may get lost.
+	change := func(what string, done func(*pb.Member) bool,
+		do func(context.Context, pb.ClusterClient, *pb.Member) error) error {
+		return s.insist(m.Name+" is "+what, other, func(ctx context.Context, conn *way.Conn) error {
+			members := pb.NewClusterClient(conn)
+			list, err := members.MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
+			if err != nil {
+				return err
+			}
+			var listed *pb.Member
+			for _, one := range list.Members {
+				if slices.Contains(one.PeerURLs, m.PeerURL()) {
+					listed = one
+				}
+			}
+			if done(listed) {
+				return nil
+			}
+			return do(ctx, members, listed)
+		})
+	}
+	err := change("removed", func(listed *pb.Member) bool { return listed == nil },
+		func(ctx context.Context, c pb.ClusterClient, listed *pb.Member) error {
+			_, err := c.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: listed.ID})
+			return err
+		})
+	if err = errors.Join(err, context.Cause(s.runs)); err != nil {
+		return err // with the old data, for whoever looks into it
+	}
+	if err := m.Wipe(); err != nil {
+		return err
+	}
+	err = change("added", func(listed *pb.Member) bool { return listed != nil },
+		func(ctx context.Context, c pb.ClusterClient, _ *pb.Member) error {
+			add := &pb.MemberAddRequest{PeerURLs: []string{m.PeerURL()}, IsLearner: true}
+			_, err := c.MemberAdd(ctx, add)
+			return err
+		})
+	if err != nil {
+		return err
+	}
+	// etcd's new member ends if the one that it asks has not heard of it yet.
+	for _, o := range s.cluster.Members {
+		if o != m {
+			err = errors.Join(err, load.Eventually(s.runs, o.Name+" serves",
+				func(ctx context.Context) error { return s.serves(ctx, o) }))
+		}
+	}
+	if err = errors.Join(err, m.Start()); err != nil {
+		return err
+	}
+	err = change(
+		"promoted",
+		func(listed *pb.Member) bool { return listed != nil && !listed.IsLearner },
+		func(ctx context.Context, c pb.ClusterClient, listed *pb.Member) error {
+			_, err := c.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: listed.GetID()})
+			return err
+		},
+	)
+	if err != nil {
+		return err
+	}
+	return s.mend()
+}

@@ -86,7 +86,7 @@ func (r *run) checkDisks() error {
 
 // checkMemory stands in for a container, which only root could make.
 func (r *run) checkMemory(m *cluster.Member) error {
-	limited := r.server.Detcd && !r.server.Race && r.setup.memory > 0
+	limited := r.server.Detcd && r.setup.memory > 0
 	if _, peak := m.Memory(); limited && peak > r.setup.memory {
 		return fmt.Errorf("%s has taken %d MiB of memory. With its limit of %d MiB, a container "+
 			"would have killed it", m.Name, peak/mib, r.setup.memory/mib)

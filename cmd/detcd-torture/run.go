@@ -45,7 +45,10 @@ type run struct {
 // runSeed says whether the seed has passed.
 func runSeed(ctx context.Context, o options, seed uint64) bool {
 	r := &run{options: o, rand: rand.New(rand.NewPCG(seed, 0)), chronicle: newChronicle(o.out)}
-	r.setup = drawSetup(r.rand)
+	if r.setup = drawSetup(r.rand); o.server.Race {
+		// It has many times the memory, and a new member would need many minutes for a large store.
+		r.setup.memory, r.setup.bulk = 0, smallStore
+	}
 	r.ctx, r.end = context.WithCancelCause(ctx)
 	defer r.end(nil)
 	r.sites.Store(new([]*site))

@@ -10,7 +10,10 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-const mib = 1 << 20
+const (
+	mib                    = 1 << 20
+	smallStore, largeStore = 20 * mib, 350 * mib
+)
 
 // setup is what a seed draws once. Each seed leaves some things out, so that one fault does not
 // hide all others.
@@ -28,7 +31,7 @@ type setup struct {
 func drawSetup(r *rand.Rand) setup {
 	oneIn := func(n int) bool { return r.IntN(n) == 0 }
 	s := setup{
-		members: []int{1, 3, 3, 5}[r.IntN(4)], bulk: 20 * mib,
+		members: []int{1, 3, 3, 5}[r.IntN(4)], bulk: smallStore,
 		tls: oneIn(3), users: oneIn(3), tracing: oneIn(4), repairs: oneIn(2),
 		manners: load.Manners{Cancel: !oneIn(3), Stall: !oneIn(4), HangUp: !oneIn(4)},
 	}
@@ -36,7 +39,7 @@ func drawSetup(r *rand.Rand) setup {
 	case 0, 1:
 		// The least that docs/operations.md advises, and mostly a store that does not fit into it.
 		if s.memory = 256 * mib; !oneIn(4) {
-			s.bulk = 350 * mib
+			s.bulk = largeStore
 		}
 	case 2:
 		s.quota = 160 * mib // reached in a storm without compactions
@@ -56,7 +59,7 @@ func drawSetup(r *rand.Rand) setup {
 
 // flags are those that etcd has, too, and detcd's own. No limit of a member is made smaller than
 // it is in production.
-func (s setup) flags(collector string, race bool) (all, own []string) {
+func (s setup) flags(collector string) (all, own []string) {
 	all = []string{"--watch-progress-notify-interval", "2s"}
 	if s.quota > 0 {
 		all = append(all, "--quota-backend-bytes", fmt.Sprint(s.quota))
@@ -66,7 +69,7 @@ func (s setup) flags(collector string, race bool) (all, own []string) {
 			"--distributed-tracing-address", collector,
 			"--distributed-tracing-sampling-rate", "10000")
 	}
-	if s.memory > 0 && !race {
+	if s.memory > 0 {
 		own = append(own, "--memory-limit", fmt.Sprint(s.memory))
 	}
 	if s.keeps > 0 {

@@ -35,7 +35,7 @@ func (r *run) newSite(name string, program cluster.Program, members int) (*site,
 		TLS:     r.setup.tls,
 		Fail:    func(err error) { r.fail(fmt.Errorf("%s: %w", name, err)) },
 	}
-	config.Flags, config.OwnFlags = r.setup.flags(r.collector, r.server.Race)
+	config.Flags, config.OwnFlags = r.setup.flags(r.collector)
 	c, err := cluster.New(config)
 	if err != nil {
 		return nil, err

@@ -139,7 +139,8 @@ func (m *Member) judgeEnd(p *process, state *os.ProcessState, begin int64) {
 	}
 }
 
-var signsOfDamage = regexp.MustCompile("corrupt|damaged|is missing|is not what was written")
+// signsOfDamage are words for it, or the names of the small files that have errors of their own.
+var signsOfDamage = regexp.MustCompile("corrupt|damaged|is missing|IDENTITY|FORMAT")
 
 // signsOfBugs are what a process prints when it panics or has a race, also if it goes on.
 var signsOfBugs = []string{"panic: ", "fatal error: ", "WARNING: DATA RACE",

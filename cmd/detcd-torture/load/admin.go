@@ -36,10 +36,15 @@ func startAdmin(p *Phase) {
 	})
 	p.spawn(p.Root, 5*time.Second, func(ctx context.Context, c *client) error {
 		defer c.hangUp() // the next one goes by another way
-		if c.Calm && c.conn.Kind >= way.Gzip && c.BulkKeys*BulkValueBytes > 100<<20 {
-			return nil // this client would need minutes for it
+		var err error
+		if c.Calm && c.conn.Kind >= way.Gzip { // on a busy machine that takes minutes
+			address := c.conn.Address
+			c.hangUp()
+			if c.conn, err = c.Dial(address); err != nil {
+				return err
+			}
 		}
-		err := Backup(ctx, c.conn, io.Discard)
+		err = Backup(ctx, c.conn, io.Discard)
 		if errors.Is(err, errBackupHash) {
 			c.Fail(fmt.Errorf("at %s, by %v: %w", c.conn.Address, c.conn.Kind, err))
 		} else if err == nil {

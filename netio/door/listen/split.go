@@ -38,6 +38,8 @@ type Splitter struct {
 	handshakes   sync.WaitGroup
 	ctx          context.Context
 	cancel       context.CancelFunc
+	// closing keeps a handshake from beginning once Close may be waiting for them.
+	closing sync.Mutex
 }
 
 // Rejection is a connection that did not get as far as a protocol.
@@ -77,7 +79,13 @@ func (s *Splitter) Serve() error {
 			return err
 		}
 		delay = 0
-		s.handshakes.Go(func() { s.sort(c) })
+		s.closing.Lock()
+		if s.ctx.Err() == nil {
+			s.handshakes.Go(func() { s.sort(c) })
+		} else {
+			c.Close()
+		}
+		s.closing.Unlock()
 	}
 }
 
@@ -93,7 +101,9 @@ func outOfResources(err error) bool {
 
 // Close stops accepting, drops connections that were not sorted yet and closes both queues.
 func (s *Splitter) Close() error {
+	s.closing.Lock()
 	s.cancel()
+	s.closing.Unlock()
 	err := s.listener.Close()
 	s.handshakes.Wait()
 	s.HTTP1.Close()

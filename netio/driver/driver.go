@@ -244,6 +244,23 @@ func (d *Driver) stopOnce(ctx context.Context) error {
 	return nil
 }
 
+// AfterLanes is for what must not meet a lane's work. It comes after Stop, and returns what fn does.
+// But Stop may have given up on a piece of work: then fn runs later, once that is over.
+func (d *Driver) AfterLanes(fn func() error) error {
+	for _, l := range d.lanes {
+		select {
+		case <-l.ended:
+		default:
+			go func() {
+				<-l.ended
+				_ = d.AfterLanes(fn) // Stop has reported that the end was not in good order
+			}()
+			return nil
+		}
+	}
+	return fn()
+}
+
 // stopMember has the member stop, and reports whether it did so by itself.
 func (d *Driver) stopMember(ctx context.Context) bool {
 	d.inbox.push(item{kind: itemStop})

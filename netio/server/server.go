@@ -446,7 +446,7 @@ func (s *Server) close(ctx context.Context) error {
 	s.cancel()
 	if s.started {
 		// The member comes first. It answers all that waits in it; then the doors have only to send the answers.
-		errs = append(errs, s.driver.Stop(ctx), s.closeFiles())
+		errs = append(errs, s.driver.Stop(ctx), s.driver.AfterLanes(s.closeFiles))
 	} else if s.driver != nil {
 		_ = s.driver.Stop(ctx) // its lanes have nothing to do
 	}

@@ -123,6 +123,9 @@ func TestAdvice_EachCommandOfAMessageIsTried(t *testing.T) {
 	told := map[advice]bool{} // file and what
 	for _, folder := range []string{"cmd", "netio", "node"} {
 		if err := filepath.WalkDir(filepath.Join(root, folder), func(path string, e fs.DirEntry, err error) error {
+			if err == nil && e.Name() == "detcd-torture" { // it passes flags to members, and advises nobody
+				return fs.SkipDir
+			}
 			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
 				file, _ := filepath.Rel(root, path)
 				for _, what := range toldIn(t, path) {

@@ -21,6 +21,9 @@ const (
 	Long
 	// Hashing is work on a password. It has turns of its own, so that lists delay no login.
 	Hashing
+	// Backup is the making of one. It has turns of its own: it takes thousands, and would wait
+	// for each behind all the lists from its address.
+	Backup
 )
 
 // longWork is the default of Limits.LongWork.
@@ -29,7 +32,7 @@ const longWork = 256 << 10
 // work is the need to weigh a write, or to make an answer.
 func (p *Pending[Req, Resp]) work() Need {
 	n := Need{Kind: Work, Effort: p.step.Effort}
-	if p.step.Kind != Propose || p.step.heavy && n.Effort == Brief {
+	if n.Effort == Brief && (p.step.Kind != Propose || p.step.heavy) {
 		n.Effort = p.effort()
 	}
 	// Nothing else bounds how many reads are at work aside, each with values from the disk.

@@ -2,7 +2,6 @@ package call
 
 import (
 	"cmp"
-	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
@@ -20,9 +19,10 @@ const snapshotBytes = 32<<10 - 256
 var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 	Method:   pb.Maintenance_Snapshot_FullMethodName,
 	Learners: func(*pb.SnapshotRequest) bool { return true },
-	Begin:    func(Limits, *pb.SnapshotRequest) (Step, error) { return Step{Need: Need{Kind: Work}}, nil },
-	May:      admin[*pb.SnapshotRequest],
-	Weigh:    func(*pb.SnapshotRequest, *statemachine.View) int64 { return math.MaxInt64 },
+	Begin: func(Limits, *pb.SnapshotRequest) (Step, error) {
+		return Step{Need: Need{Kind: Work, Effort: Backup}}, nil
+	},
+	May: admin[*pb.SnapshotRequest],
 	Finish: func(_ *pb.SnapshotRequest, o Outcome) (*Snapshot, error) {
 		file, err := backup.NewWriter(o.View)
 		if err != nil {

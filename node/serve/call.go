@@ -192,9 +192,6 @@ func (c *Call) finish(err error) {
 	c.link.Finish(err)
 }
 
-// slice is how long work goes on while others wait for its place.
-const slice = time.Millisecond
-
 var markQueued = mark.New("a call waits for its turn at long work")
 
 // may says whether work of some effort can be done here and now. If not, the step is to pause: it
@@ -212,6 +209,8 @@ func (c *Call) may(e call.Effort) bool {
 		return true
 	case call.Hashing:
 		at = &k.hashing
+	case call.Backup:
+		at = &k.backups
 	}
 	has := at.enter(&c.ticket, c)
 	markQueued.HitIf(!has)

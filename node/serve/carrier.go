@@ -15,7 +15,7 @@ type Config struct {
 	Gate   *call.Gate
 	Member Member
 	Host   Host
-	// Places is how many calls may do long work at a time, and how many may hash a password.
+	// Places is how many calls may do each kind of long work at a time: see call.Effort.
 	Places int
 	// ElectionTimeout bounds a wait for a linearized view that a call can do without.
 	ElectionTimeout time.Duration
@@ -35,8 +35,8 @@ type Config struct {
 type Carrier struct {
 	Config
 	// Watches counts what all watch streams do.
-	Watches       WatchCounts
-	long, hashing places
+	Watches                WatchCounts
+	long, hashing, backups places
 }
 
 // WatchCounts are the numbers of watch streams that metrics show.
@@ -52,6 +52,7 @@ func New(c Config) *Carrier {
 	k := &Carrier{Config: c}
 	k.long.init(c.Host, c.Places)
 	k.hashing.init(c.Host, c.Places)
+	k.backups.init(c.Host, c.Places)
 	return k
 }
 
@@ -112,4 +113,6 @@ func (k *Carrier) Begin(calls []*Call, asks []call.Wait) []call.Wait {
 func (k *Carrier) Waiting() []Queue { return k.long.waiting() }
 
 // PlacesTaken is how many calls have a place, or wait for one.
-func (k *Carrier) PlacesTaken() int { return k.long.taken() + k.hashing.taken() }
+func (k *Carrier) PlacesTaken() int {
+	return k.long.taken() + k.hashing.taken() + k.backups.taken()
+}

@@ -15,7 +15,7 @@ import (
 // for all else. Clients take turns, however many calls each has: who asks for much delays itself.
 // Within a client whoever came first is first.
 type places struct {
-	host Host // its lock guards all that follows, and the tickets' entry and since
+	host Host // its lock guards all that follows, and the tickets' entry, since and slice
 	all  int
 	free int
 	// turns are the lines of the clients that wait, in the order in which they get a place.
@@ -24,6 +24,14 @@ type places struct {
 	// waits is how many calls wait. It is read without the lock.
 	waits atomic.Int64
 }
+
+// slice is how long work goes on while others wait for its place. A step is never cut short, so a
+// call may overrun it. The next one then gets as much, up to sliceMost: or else work in small steps
+// would get next to nothing beside work in large ones.
+const (
+	slice     = time.Millisecond
+	sliceMost = 100 * time.Millisecond
+)
 
 // line is the calls of one client that wait.
 type line struct {
@@ -43,6 +51,7 @@ type ticket struct {
 	line  *line
 	entry *list.Element // in the line; nil: it has a place
 	since port.Instant  // when it began to wait, or to work
+	slice time.Duration // of its present turn
 }
 
 func (p *places) init(h Host, n int) { p.host, p.all, p.free, p.lines = h, n, n, map[string]*line{} }
@@ -55,7 +64,7 @@ var (
 // enter says whether a call has a place. If not, it waits for one, and is woken then. A call that
 // has had its place for long gives way to those that wait.
 func (p *places) enter(t *ticket, c *Call) (has bool) {
-	if t.at == p && t.works && (p.waits.Load() == 0 || p.host.Now().Sub(t.since) < slice) {
+	if t.at == p && t.works && (p.waits.Load() == 0 || p.host.Now().Sub(t.since) < t.slice) {
 		return true
 	}
 	if t.at != p || t.works {
@@ -68,6 +77,7 @@ func (p *places) enter(t *ticket, c *Call) (has bool) {
 	case t.at != nil:
 	case p.free > 0:
 		p.free--
+		t.slice = slice
 	default:
 		p.queue(t, c)
 	}
@@ -105,8 +115,8 @@ func (t *ticket) leave() {
 	if p == nil {
 		return
 	}
-	t.at, t.works, t.queued = nil, false, false
-	if next := p.handOn(t); next != nil {
+	next := p.handOn(t)
+	if t.at, t.works, t.queued = nil, false, false; next != nil {
 		next.Wake()
 	}
 }
@@ -126,6 +136,9 @@ func (p *places) handOn(t *ticket) *Call {
 		p.turns.MoveToBack(first)
 		next := first.Value.(*line).tickets.Front().Value.(*ticket)
 		p.unqueue(next)
+		if next.slice = slice; t.works {
+			next.slice = min(max(slice, p.host.Now().Sub(t.since)-t.slice), sliceMost)
+		}
 		return next.call
 	}
 	return nil

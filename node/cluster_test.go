@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -49,7 +49,7 @@ type seat struct {
 	Ignore
 	c    *cluster
 	id   port.MemberID
-	disk *crashdisk.Disk
+	disk *world.Disk
 	// refused, unless nil, is why the disk takes no snapshot, and unsynced why it can't sync files of
 	// values.
 	refused, unsynced error
@@ -123,7 +123,7 @@ func newSeats(t *testing.T, n int, change func(*Config)) *cluster {
 		change(&c.config)
 	}
 	for _, p := range c.config.Bootstrap {
-		s := &seat{c: c, id: p.ID, disk: crashdisk.New()}
+		s := &seat{c: c, id: p.ID, disk: world.NewDisk()}
 		c.seats = append(c.seats, s)
 	}
 	return c
@@ -173,14 +173,14 @@ func (s *seat) tryOpen() error {
 func (s *seat) kill() {
 	s.member, s.held, s.paused = nil, nil, false
 	s.life++
-	s.disk = s.disk.Kill()
+	s.disk = s.disk.Clone()
 }
 
 // wipe ends the member's life and empties its disk. It returns the disk that it had.
-func (s *seat) wipe() *crashdisk.Disk {
+func (s *seat) wipe() *world.Disk {
 	s.kill()
 	old := s.disk
-	s.disk, s.opened = crashdisk.New(), false
+	s.disk, s.opened = world.NewDisk(), false
 	return old
 }
 
@@ -188,7 +188,7 @@ func (c *cluster) seat(id port.MemberID) *seat { return c.seats[id-1] }
 
 // addSeat makes a place for a member that joins the cluster. It is told of those who were there before it.
 func (c *cluster) addSeat() *seat {
-	s := &seat{c: c, id: port.MemberID(len(c.seats) + 1), disk: crashdisk.New()}
+	s := &seat{c: c, id: port.MemberID(len(c.seats) + 1), disk: world.NewDisk()}
 	for _, o := range c.seats {
 		s.joins = append(s.joins, c.peer(o.id))
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // Date implements port.Calendar.
@@ -107,7 +107,7 @@ func TestStateAt_EveryRevisionAndTime(t *testing.T) {
 	}
 }
 
-func flipByte(t *testing.T, d *crashdisk.Disk, name string, at int64) {
+func flipByte(t *testing.T, d *world.Disk, name string, at int64) {
 	t.Helper()
 	f, err := d.Open(name)
 	if err != nil {
@@ -188,7 +188,7 @@ func TestRefoundAt(t *testing.T) {
 	old := l.ports()
 	l.kill()
 	for bump, cluster := range map[int64]uint64{0: 7, 1000: 8} {
-		fresh := crashdisk.New()
+		fresh := world.NewDisk()
 		left, err := RefoundAt(Config{}, old, Moment{Revision: revisions[30]}, Refounding{Cluster: cluster, RevisionBump: bump}, Ports{WALDisk: fresh, SnapshotDisk: fresh})
 		if err != nil || left.Revision != revisions[30] {
 			t.Fatalf("%+v, error %v", left, err)

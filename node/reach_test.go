@@ -9,7 +9,6 @@ import (
 
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/node/wal/crashdisk"
 )
 
 // refuse tries to open the member with its disk as it is, and returns the error. The disk must be left alone.
@@ -96,23 +95,17 @@ func TestOpen_RefusesToBeginAnewWhereAMemberHasLived(t *testing.T) {
 // A member that died before anything was written still founds its cluster, wherever in its first start that was.
 func TestOpen_FoundsAClusterAfterACrashInTheFirstStart(t *testing.T) {
 	for crashAt := 1; ; crashAt++ {
-		for sample := range 6 {
-			c := newCluster(t, 1, nil)
+		for sample := range uint64(12) {
+			c := newSeats(t, 1, nil)
 			s := c.seat(1)
-			s.member, s.disk = nil, crashdisk.New()
-			s.life++
-			s.disk.CrashAt = crashAt
-			config := c.config
-			config.ID = s.id
-			_, err := Open(config, Ports{Clock: s, Network: s, WALDisk: s.disk, SnapshotDisk: s.disk, WALLane: s, SnapshotLane: s, ReachLane: s, Logger: s, Observer: s})
-			if err == nil {
+			if !s.disk.CrashAt(crashAt, sample, func() { _, _ = Open(s.config(), s.ports()) }) {
 				if crashAt < 10 {
 					t.Fatalf("only %d operations", crashAt)
 				}
 				return
 			}
-			n := sample
-			s.disk = s.disk.Crash(func(of int) int { n++; return n % of })
+			s.kill()
+			s.disk = s.disk.AfterPowerLoss(sample<<10 + uint64(crashAt))
 			s.open()
 			c.elect(1)
 			s.apply(put("a", 0))
@@ -148,10 +141,9 @@ func TestMember_AtRestIsProtected(t *testing.T) {
 			if last := kinds[len(kinds)-1]; last != "settled" {
 				t.Errorf("%d members: the log of member %d ends with %s", members, s.id, last)
 			}
-			for sample := range 8 {
+			for sample := range uint64(16) {
 				whole := s.disk
-				n := sample
-				s.disk = s.disk.Crash(func(of int) int { n++; return n * sample % of })
+				s.disk = s.disk.AfterPowerLoss(sample)
 				s.disk.Content(entry.File)[entry.Offset+30] ^= 1
 				var corrupt *wal.CorruptError
 				if err := s.refuse(); !errors.As(err, &corrupt) || corrupt.File != entry.File {
@@ -174,7 +166,7 @@ func TestMember_SyncsTheReachUnderLoad(t *testing.T) {
 		}
 		writes = append(writes, l.member.writer.log.Reach().Batch)
 	}
-	synced, err := wal.ReadReach(l.disk.Crash(func(int) int { return 0 }))
+	synced, err := wal.ReadReach(l.disk.Durable())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -67,7 +67,7 @@ func TestReadIntact_HasAllBeforeTheDamage(t *testing.T) {
 			continue
 		}
 		saved++
-		to := crashdisk.New()
+		to := world.NewDisk()
 		if left, err := s.Refound(Refounding{Cluster: 77}, Ports{WALDisk: to, SnapshotDisk: to}); err != nil || left.Revision != p.revision {
 			t.Fatalf("%+v: %+v, error %v", p, left, err)
 		}
@@ -107,7 +107,7 @@ func TestReadIntact_BeginsWithASnapshot(t *testing.T) {
 	}
 	l.disk = whole
 	ports := l.ports()
-	ports.WALDisk = crashdisk.New()
+	ports.WALDisk = world.NewDisk()
 	if s, err := ReadIntact(Config{}, ports); err != nil || s.Index != newest.Index || s.Member != 1 {
 		t.Errorf("without a log: %+v, error %v", s, err)
 	}
@@ -130,7 +130,7 @@ func TestReadIntact_RefusesTheLogOfAnotherMember(t *testing.T) {
 	if s, err := ReadIntact(Config{}, mixed); !errors.Is(err, wal.ErrIdentity) {
 		t.Errorf("what is intact: %+v, error %v", s, err)
 	}
-	to := crashdisk.New()
+	to := world.NewDisk()
 	left, err := RefoundAt(Config{}, mixed, Moment{Revision: revision}, Refounding{Cluster: 7}, Ports{WALDisk: to, SnapshotDisk: to})
 	if !errors.Is(err, wal.ErrIdentity) {
 		t.Errorf("wound back: %+v, error %v", left, err)

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -86,7 +86,7 @@ type script struct {
 	tellOf map[string]bool
 	losses []loss
 	// kept are the disks that members had before they were wiped.
-	kept map[port.MemberID]*crashdisk.Disk
+	kept map[port.MemberID]*world.Disk
 }
 
 type loss struct {
@@ -175,7 +175,7 @@ func (s *script) cluster(t *testing.T, d *datadriven.TestData) {
 			c.LeaseCheckpointInterval = duration(t, checkpoint)
 		}
 	})
-	s.c.t, s.begun, s.kept = t, s.c.now, make(map[port.MemberID]*crashdisk.Disk)
+	s.c.t, s.begun, s.kept = t, s.c.now, make(map[port.MemberID]*world.Disk)
 	s.c.tell = func(m *seat, line string) { s.say("%d %s", m.id, line) }
 	s.c.lose = s.passes
 	for _, m := range s.c.seats {
@@ -234,7 +234,7 @@ func (s *script) command(t *testing.T, d *datadriven.TestData, words []string) {
 	case "power":
 		m := member(0)
 		m.kill()
-		m.disk = m.disk.Crash(func(int) int { return 0 })
+		m.disk = m.disk.AfterPowerLoss(1)
 	case "wipe":
 		m := member(0)
 		s.kept[m.id] = m.wipe()

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // picky is a seat's disk that takes all but snapshots, where the test says so.
 type picky struct {
-	*crashdisk.Disk
+	*world.Disk
 	seat *seat
 }
 

@@ -17,8 +17,8 @@ import (
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/node/wal/crashdisk"
 	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -46,7 +46,7 @@ func (r *Run) beginsAnew() {
 	a.config.ID = s.peer.ID
 	a.from = node.Ports{
 		WALDisk: s.host.Disk("wal").Durable(), SnapshotDisk: s.host.Disk("snap").Durable(),
-		Scratch: func() (port.File, error) { return crashdisk.New().Create("scratch", 0) },
+		Scratch: func() (port.File, error) { return world.NewDisk().Create("scratch", 0) },
 	}
 	held, err := node.Read(a.config, a.from, false)
 	if err != nil {
@@ -82,7 +82,7 @@ func (a *anew) restore() error {
 	cluster := offline.NewCluster{
 		ID: a.config.ClusterID, Members: []node.Peer{{ID: a.config.ID}}, RevisionBump: uint64(a.bump),
 	}
-	to := node.Ports{WALDisk: crashdisk.New(), SnapshotDisk: crashdisk.New()}
+	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
 	err = node.WriteBeginning(a.config, to, func(o statemachine.Outside) (*statemachine.Machine, error) {
 		return saved.State(cluster.Beginning(o).Change)
 	})
@@ -107,7 +107,7 @@ func (a *anew) recover(chance *prng.Source) error {
 		bad = values.Name(f.Number)
 		from.SnapshotDisk = rotten{Disk: from.SnapshotDisk, name: bad, at: chance.Between(0, f.Bytes)}
 	}
-	to := node.Ports{WALDisk: crashdisk.New(), SnapshotDisk: crashdisk.New()}
+	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
 	how := node.Refounding{Cluster: a.config.ClusterID, RevisionBump: a.bump, DropLost: true}
 	left, err := node.Refound(a.config, from, how, to)
 	switch {

@@ -24,8 +24,8 @@ import (
 	"github.com/detcd/detcd/node"
 	calls "github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal/crashdisk"
 	"github.com/detcd/detcd/node/watch"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -49,7 +49,7 @@ type whole struct {
 // open starts a member that is a cluster by itself, and waits until it leads.
 func open(s *explore.Schedule) *whole {
 	w := &whole{Schedule: s, driver: New(Options{StopLimit: time.Hour}), gate: &calls.Gate{Limits: calls.DefaultLimits()}}
-	d, log, snapshots := w.driver, crashdisk.New(), crashdisk.New()
+	d, log, snapshots := w.driver, world.NewDisk(), world.NewDisk()
 	m, err := node.Open(node.Config{ID: 1, ClusterID: 1, Life: 1, SegmentBytes: 64 << 10, Bootstrap: []node.Peer{{ID: 1, Name: "a", PeerURLs: []string{"http://a"}}}}, node.Ports{
 		Clock: d.Clock(), Network: w, WALDisk: log, SnapshotDisk: snapshots, WALLane: d.Lane(), SnapshotLane: d.Lane(), ReachLane: d.Lane(), ScrubLane: d.SpareLane(),
 		Logger: w, Observer: w,

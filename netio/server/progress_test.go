@@ -3,7 +3,7 @@ package server
 import (
 	"testing"
 
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // Whoever waits for a start is told how much of the data is read.
@@ -15,7 +15,7 @@ func TestProgress_FollowsWhatIsRead(t *testing.T) {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
-	files := crashdisk.New()
+	files := world.NewDisk()
 	files.Put("reach", make([]byte, 100))
 	files.Put("a.log", make([]byte, 3<<20))
 	files.Put("a.snap", make([]byte, 4<<20))

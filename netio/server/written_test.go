@@ -4,14 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // Each write is told of, and each file that was written to when it is closed.
 func TestWriteObserver_TellsOfWritesAndFiles(t *testing.T) {
 	var writes []int
 	files := 0
-	disk := fileObserver{Disk: crashdisk.New(), wrote: func(n int, _ time.Duration) { writes = append(writes, n) }, closed: func(time.Duration) { files++ }}
+	disk := fileObserver{Disk: world.NewDisk(), wrote: func(n int, _ time.Duration) { writes = append(writes, n) }, closed: func(time.Duration) { files++ }}
 	f, err := disk.Create("a", 0)
 	if err != nil {
 		t.Fatal(err)

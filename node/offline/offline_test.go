@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -41,7 +41,7 @@ type silent struct{}
 
 func (silent) Log(port.Level, string, ...any) {}
 
-func dataOn(log, snapshots *crashdisk.Disk) *Data {
+func dataOn(log, snapshots *world.Disk) *Data {
 	return &Data{
 		Log: log, Snapshots: snapshots, Dir: "DIR", LogAt: "DIR/wal", SnapshotsAt: "DIR/snap", NotesAt: "DIR",
 		Damaged: func(err error) bool { return errors.Is(err, wal.ErrCorrupt) }, Logger: silent{},
@@ -55,7 +55,7 @@ func founded(t *testing.T, b *Backup) *Data {
 	build := func(o statemachine.Outside) (*statemachine.Machine, error) {
 		return b.State(begins.Beginning(o).Change)
 	}
-	d := dataOn(crashdisk.New(), crashdisk.New())
+	d := dataOn(world.NewDisk(), world.NewDisk())
 	if err := node.WriteBeginning(node.Config{ID: 1, ClusterID: 7}, d.ports(), build); err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestData_OnDisksInMemory(t *testing.T) {
 		t.Errorf("verified %+v, error %v", v, err)
 	}
 
-	to := dataOn(crashdisk.New(), crashdisk.New())
+	to := dataOn(world.NewDisk(), world.NewDisk())
 	done, err := d.Recover(node.Refounding{Cluster: 9}, others, func() (node.Ports, error) { return to.ports(), nil })
 	if err != nil || done.Before != 7 || done.Revision != 3 {
 		t.Fatalf("recovered %+v, error %v", done, err)
@@ -92,7 +92,7 @@ func TestData_OnDisksInMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again := dataOn(crashdisk.New(), crashdisk.New())
+	again := dataOn(world.NewDisk(), world.NewDisk())
 	if done, err = past.Refound(node.Refounding{Cluster: 11}, again.ports()); err != nil || done.Before != 9 || done.Revision != 3 {
 		t.Errorf("wound back to %+v, error %v", done, err)
 	}
@@ -127,7 +127,7 @@ func TestData_FindsDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := dataOn(crashdisk.New(), crashdisk.New()).Read(false, Others{}); !errors.Is(err, ErrNoData) {
+	if _, err := dataOn(world.NewDisk(), world.NewDisk()).Read(false, Others{}); !errors.Is(err, ErrNoData) {
 		t.Errorf("empty disks: error %v", err)
 	}
 }

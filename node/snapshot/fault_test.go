@@ -8,12 +8,12 @@ import (
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // Whatever byte is wrong, and wherever the file ends, reading it ends in a CorruptError that names the block.
 func TestRead_RefusesAnyDamage(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	write(t, d, testMark, stream(contentBytes+100))
 	name := Name(70, 3)
 	header := frameBytes + headerBytes + len(testMark.ConfState)
@@ -24,7 +24,7 @@ func TestRead_RefusesAnyDamage(t *testing.T) {
 	}
 	check := func(what string, off int, content []byte) {
 		t.Helper()
-		bad := crashdisk.New()
+		bad := world.NewDisk()
 		bad.Put(name, content)
 		block := 0
 		for _, s := range starts {
@@ -46,7 +46,7 @@ func TestRead_RefusesAnyDamage(t *testing.T) {
 		check("flip", off, bad)
 		check("end", off, whole[:off])
 	}
-	bad := crashdisk.New()
+	bad := world.NewDisk()
 	bad.Put(name, append(append([]byte(nil), whole...), 0))
 	if _, err := read(bad, 70, 3); !errors.Is(err, wal.ErrCorrupt) {
 		t.Errorf("a byte after the trailer: %v", err)
@@ -59,7 +59,7 @@ func TestRead_RefusesAnyDamage(t *testing.T) {
 
 // Blocks that are intact but of another snapshot of the same name, or missing, are noticed by the trailer or the numbers.
 func TestRead_RefusesBlocksThatDoNotBelong(t *testing.T) {
-	d, e := crashdisk.New(), crashdisk.New()
+	d, e := world.NewDisk(), world.NewDisk()
 	a, b := stream(3*contentBytes), stream(3*contentBytes)
 	b[contentBytes+7]++
 	write(t, d, testMark, a)
@@ -73,7 +73,7 @@ func TestRead_RefusesBlocksThatDoNotBelong(t *testing.T) {
 	copy(swapped[first:][:block], d.Content(name)[first+block:])
 	short := append(append([]byte(nil), d.Content(name)[:first+2*block]...), d.Content(name)[first+3*block:]...)
 	for what, content := range map[string][]byte{"mixed": mixed, "swapped": swapped, "short": short} {
-		bad := crashdisk.New()
+		bad := world.NewDisk()
 		bad.Put(name, content)
 		if _, err := read(bad, 70, 3); !errors.Is(err, wal.ErrCorrupt) {
 			t.Errorf("%s: %v", what, err)
@@ -87,20 +87,15 @@ func TestCrash_AtEveryOperation(t *testing.T) {
 	content := stream(2*contentBytes + 300)
 	next := wal.SnapshotMark{Index: 90, Term: 4}
 	for crashAt := 1; ; crashAt++ {
-		for seed := range uint64(25) {
-			pick := randomly(seed<<10 + uint64(crashAt))
-			d := crashdisk.New()
+		for seed := range uint64(50) {
+			d := world.NewDisk()
 			write(t, d, testMark, []byte("old"))
-			d.CrashAt = d.Ops + crashAt
-			_, err := Write(d, testID, next, bytes.NewReader(content), Options{})
-			if err == nil {
-				err = RemoveOthers(d, Info{Index: 90, Term: 4})
-			}
-			done := err == nil
-			if err != nil && !errors.Is(err, crashdisk.ErrCrashed) {
-				t.Fatalf("crash at %d: %v", crashAt, err)
-			}
-			after := d.Crash(pick)
+			done := !d.CrashAt(crashAt, seed, func() {
+				_, err := Write(d, testID, next, bytes.NewReader(content), Options{})
+				must(t, err)
+				must(t, RemoveOthers(d, Info{Index: 90, Term: 4}))
+			})
+			after := d.AfterPowerLoss(seed<<10 + uint64(crashAt))
 			infos, err := List(after)
 			must(t, err)
 			for _, i := range infos {
@@ -123,7 +118,7 @@ func TestCrash_AtEveryOperation(t *testing.T) {
 				if crashAt < 8 {
 					t.Fatalf("only %d operations", crashAt)
 				}
-				if seed == 24 {
+				if seed == 49 {
 					return
 				}
 			}
@@ -135,7 +130,7 @@ func TestCrash_AtEveryOperation(t *testing.T) {
 func TestFailure_AtEveryOperation(t *testing.T) {
 	content := stream(contentBytes + 300)
 	for failAt := 1; ; failAt++ {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		write(t, d, testMark, []byte("old"))
 		d.FailAt = d.Ops + failAt
 		_, err := Write(d, testID, wal.SnapshotMark{Index: 90, Term: 4}, bytes.NewReader(content), Options{})
@@ -159,10 +154,10 @@ func TestFailure_AtEveryOperation(t *testing.T) {
 }
 
 func TestWrite_SyncsOnTheWay(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	syncs := 0
-	d.OnOp = func(_ int, what string) {
-		if strings.HasPrefix(what, "sync ") {
+	d.OnOp = func(op string) {
+		if op == "sync" {
 			syncs++
 		}
 	}
@@ -172,23 +167,13 @@ func TestWrite_SyncsOnTheWay(t *testing.T) {
 	}
 }
 
-func randomly(seed uint64) func(n int) int {
-	x := seed*0x9e3779b97f4a7c15 + 1
-	return func(n int) int {
-		x ^= x << 13
-		x ^= x >> 7
-		x ^= x << 17
-		return int((x >> 20) % uint64(n))
-	}
-}
-
 func FuzzRead_AnyBytes(f *testing.F) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	write(f, d, testMark, []byte("content"))
 	f.Add(d.Content(Name(70, 3)))
 	f.Add([]byte(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		d.Put(Name(70, 3), b)
 		if _, err := read(d, 70, 3); err != nil && !errors.Is(err, wal.ErrCorrupt) && !errors.Is(err, ErrFormat) {
 			t.Fatalf("refused without a reason: %v", err)

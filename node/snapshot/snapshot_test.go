@@ -9,8 +9,9 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 var (
@@ -38,7 +39,7 @@ func stream(n int) []byte {
 
 func TestWrite_ReadsBack(t *testing.T) {
 	for _, n := range []int{0, 1, contentBytes - 1, contentBytes, contentBytes + 1, 3*contentBytes + 77} {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		want := stream(n)
 		size, err := Write(d, testID, testMark, iotest.HalfReader(bytes.NewReader(want)), Options{})
 		must(t, err)
@@ -68,7 +69,7 @@ func TestWrite_ReadsBack(t *testing.T) {
 func TestWrite_BlocksOfAnySize(t *testing.T) {
 	want := stream(3000)
 	for _, o := range []Options{{BlockBytes: 1, SyncBytes: 1}, {BlockBytes: 64}, {BlockBytes: 1000, SyncBytes: 999}, {BlockBytes: contentBytes}} {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		if _, err := Write(d, testID, testMark, bytes.NewReader(want), o); err != nil {
 			t.Fatal(err)
 		}
@@ -76,19 +77,19 @@ func TestWrite_BlocksOfAnySize(t *testing.T) {
 			t.Errorf("%+v: read %d bytes back (%v), want %d", o, len(got), err, len(want))
 		}
 	}
-	if _, err := Write(crashdisk.New(), testID, testMark, bytes.NewReader(want), Options{BlockBytes: contentBytes + 1}); err == nil {
+	if _, err := Write(world.NewDisk(), testID, testMark, bytes.NewReader(want), Options{BlockBytes: contentBytes + 1}); err == nil {
 		t.Error("a block was written that no reader takes")
 	}
 }
 
-func write(t testing.TB, d *crashdisk.Disk, mark wal.SnapshotMark, content []byte) int64 {
+func write(t testing.TB, d *world.Disk, mark wal.SnapshotMark, content []byte) int64 {
 	t.Helper()
 	size, err := Write(d, testID, mark, bytes.NewReader(content), Options{})
 	must(t, err)
 	return size
 }
 
-func read(d *crashdisk.Disk, index, term uint64) ([]byte, error) {
+func read(d *world.Disk, index, term uint64) ([]byte, error) {
 	r, err := Open(d, index, term)
 	if err != nil {
 		return nil, err
@@ -97,7 +98,7 @@ func read(d *crashdisk.Disk, index, term uint64) ([]byte, error) {
 	return b, errors.Join(err, r.Close())
 }
 
-func names(t testing.TB, d *crashdisk.Disk) string {
+func names(t testing.TB, d port.Disk) string {
 	t.Helper()
 	ns, err := d.List()
 	must(t, err)
@@ -105,7 +106,7 @@ func names(t testing.TB, d *crashdisk.Disk) string {
 }
 
 func TestWrite_TakesThePlaceOfALeftover(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	d.Put(Name(70, 3)+tempSuffix, stream(3*contentBytes))
 	write(t, d, testMark, []byte("short"))
 	if got, err := read(d, 70, 3); err != nil || string(got) != "short" || names(t, d) != Name(70, 3) {
@@ -115,7 +116,7 @@ func TestWrite_TakesThePlaceOfALeftover(t *testing.T) {
 
 // A snapshot that is written anew between two reads is not taken for damaged.
 func TestScrubber_BeginsAgainWithANewFile(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	write(t, d, testMark, stream(3*contentBytes))
 	s := NewScrubber(d, 70, 3)
 	if done, err := s.Next(1); done || err != nil {
@@ -130,7 +131,7 @@ func TestScrubber_BeginsAgainWithANewFile(t *testing.T) {
 func TestWrite_FailingContentLeavesNothing(t *testing.T) {
 	broken := errors.New("broken")
 	for _, n := range []int{0, 10, contentBytes, contentBytes + 10} {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		old := stream(44)
 		write(t, d, testMark, old)
 		_, err := Write(d, testID, testMark, io.MultiReader(bytes.NewReader(stream(n)), iotest.ErrReader(broken)), Options{})
@@ -141,7 +142,7 @@ func TestWrite_FailingContentLeavesNothing(t *testing.T) {
 			t.Fatalf("%d bytes: the old one reads %d bytes, %v; files %s", n, len(got), err, names(t, d))
 		}
 	}
-	if _, err := Write(crashdisk.New(), testID, testMark, idle{}, Options{}); !errors.Is(err, io.ErrNoProgress) {
+	if _, err := Write(world.NewDisk(), testID, testMark, idle{}, Options{}); !errors.Is(err, io.ErrNoProgress) {
 		t.Fatalf("content that yields nothing: %v", err)
 	}
 }
@@ -151,7 +152,7 @@ type idle struct{}
 func (idle) Read([]byte) (int, error) { return 0, nil }
 
 func TestList_SortsAndRemoveOthersKeeps(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	for _, m := range []wal.SnapshotMark{{Index: 0x100, Term: 2}, {Index: 9, Term: 1}, {Index: 0x20, Term: 3}, {Index: 0x20, Term: 2}} {
 		write(t, d, m, []byte("x"))
 	}
@@ -177,12 +178,12 @@ func TestList_SortsAndRemoveOthersKeeps(t *testing.T) {
 }
 
 func TestRemoveOlder_IsDurable(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	for _, index := range []uint64{5, 9, 12} {
 		write(t, d, wal.SnapshotMark{Index: index, Term: 1}, []byte("x"))
 	}
 	must(t, RemoveOlder(d, 9))
-	after := d.Crash(func(int) int { return 0 }) // nothing that is not durable
+	after := d.Durable()
 	if n := names(t, after); n != Name(9, 1)+" "+Name(12, 1) {
 		t.Fatalf("files after a crash: %s", n)
 	}

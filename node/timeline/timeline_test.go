@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 func at(seconds int64) time.Time { return time.Unix(seconds, 5) }
 
-func note(t *testing.T, d *crashdisk.Disk, chapter uint64, marks ...Mark) {
+func note(t *testing.T, d *world.Disk, chapter uint64, marks ...Mark) {
 	t.Helper()
 	if err := Note(d, chapter, marks); err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func equal(a, b []Mark) bool {
 }
 
 func TestNotes_AreReadBack(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	want := []Mark{{1, at(100)}, {5, at(101)}, {6, at(102)}, {20, at(103)}, {300, at(104)}}
 	note(t, d, 0, want[:2]...)
 	note(t, d, 0, want[2])
@@ -55,7 +55,7 @@ func TestNotes_AreReadBack(t *testing.T) {
 
 // Marks from just before a snapshot may stand in its file, as they are written later. The snapshot is no older for that.
 func TestBegan_PassesOverMarksOfEarlierEntries(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	note(t, d, 38, Mark{22, at(1)}, Mark{34, at(2)}, Mark{40, at(3)})
 	if m, ok, err := Began(d, 38); err != nil || !ok || m.Index != 40 {
 		t.Errorf("it began with %v, %t, error %v", m, ok, err)
@@ -68,7 +68,7 @@ func TestBegan_PassesOverMarksOfEarlierEntries(t *testing.T) {
 
 // A torn mark is written over, and a damaged one passed over.
 func TestNotes_Damaged(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	note(t, d, 0, Mark{1, at(1)}, Mark{2, at(2)}, Mark{3, at(3)})
 	f, err := d.Open(name(0))
 	if err != nil {

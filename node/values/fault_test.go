@@ -3,11 +3,12 @@ package values
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -49,7 +50,7 @@ func sample(t testing.TB, f *Files) (all []stored) {
 // Whatever byte is wrong, and wherever the file ends: a value is read as it was, or a CorruptError
 // names its place.
 func TestRead_FindsAnyDamage(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	all := sample(t, open(t, d, 0))
 	whole := d.Content(Name(1))
 	starts := []int64{0}
@@ -58,7 +59,7 @@ func TestRead_FindsAnyDamage(t *testing.T) {
 	}
 	check := func(what string, off int, content []byte) {
 		t.Helper()
-		bad := crashdisk.New()
+		bad := world.NewDisk()
 		bad.Put(Name(1), content)
 		f := open(t, bad, 0)
 		place := int64(0)
@@ -94,7 +95,7 @@ func TestRead_FindsAnyDamage(t *testing.T) {
 }
 
 func TestRead_NamesAMissingFile(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	f := open(t, d, 0)
 	p := writeOne(t, f, []byte("value"))
 	must(t, f.Close())
@@ -109,7 +110,7 @@ func TestRead_NamesAMissingFile(t *testing.T) {
 }
 
 func TestRead_RefusesOthersFiles(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	all := sample(t, open(t, d, 0))
 	other, err := Open(d, wal.Identity{Cluster: 7, Member: 9}, Options{})
 	must(t, err)
@@ -131,64 +132,57 @@ func TestRead_RefusesOthersFiles(t *testing.T) {
 	}
 }
 
-// work writes, moves, removes and syncs, until something fails. durable are the values that must be
-// there whatever happens.
-func work(f *Files) (durable []stored, err error) {
+// work writes, moves, removes and syncs, until something fails. It keeps in durable the values that
+// must be there whatever happens.
+func work(f *Files, durable *[]stored) error {
 	var now []stored
 	for i := range uint32(4) {
 		values := []Value{{KeyValue: text(2000, i)}, {KeyValue: noise(700, uint64(i)+1)}}
 		pieces, _, err := f.Write(values, i%2 == 1)
 		if err != nil {
-			return durable, err
+			return err
 		}
 		for k := range pieces {
 			now = append(now, stored{values[k], pieces[k]})
 		}
 		if err := f.Sync(); err != nil {
-			return durable, err
+			return err
 		}
-		durable = append([]stored(nil), now...)
+		*durable = slices.Clone(now)
 	}
 	old := now[0].piece.File
 	for i := range now {
 		if now[i].piece.File == old {
 			copies, err := f.Copy([]statemachine.Piece{now[i].piece})
 			if err != nil {
-				return durable, err
+				return err
 			}
 			now[i].piece = copies[0]
 		}
 	}
 	if err := f.Sync(); err != nil {
-		return durable, err
+		return err
 	}
+	*durable = now
 	if err := f.Remove(old); err != nil {
-		return now, err
+		return err
 	}
-	return now, f.Sync()
+	return f.Sync()
 }
 
 func TestCrash_AtEveryOperation(t *testing.T) {
 	for crashAt := 1; ; crashAt++ {
 		var done bool
-		for seed := range uint64(25) {
-			d := crashdisk.New()
-			d.CrashAt = crashAt
-			durable, err := work(open(t, d, 3000))
-			if err != nil && !errors.Is(err, crashdisk.ErrCrashed) {
-				t.Fatalf("crash at %d: %v", crashAt, err)
-			}
-			done = err == nil
-			bytes := noise(10000, seed<<10+uint64(crashAt)+1)
-			after := d.Crash(func(n int) int {
-				bytes = bytes[1:]
-				return int(bytes[0]) % n
-			})
+		for seed := range uint64(50) {
+			d := world.NewDisk()
+			var durable []stored
+			done = !d.CrashAt(crashAt, seed, func() { must(t, work(open(t, d, 3000), &durable)) })
+			after := d.AfterPowerLoss(seed<<10 + uint64(crashAt))
 			f := open(t, after, 3000)
 			for _, s := range durable {
 				expect(t, f, s.piece, s.KeyValue)
 			}
-			if _, err := work(f); err != nil {
+			if err := work(f, new([]stored)); err != nil {
 				t.Fatalf("crash at %d: another run: %v", crashAt, err)
 			}
 			for _, s := range durable {
@@ -208,16 +202,17 @@ func TestCrash_AtEveryOperation(t *testing.T) {
 // was a sync that has failed.
 func TestFailure_AtEveryOperation(t *testing.T) {
 	for failAt := 1; ; failAt++ {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		d.FailAt = failAt
 		var failed string
-		d.OnOp = func(n int, what string) {
-			if n == failAt {
-				failed = what
+		d.OnOp = func(op string) {
+			if d.Ops == failAt {
+				failed = op
 			}
 		}
 		f := open(t, d, 3000)
-		durable, err := work(f)
+		var durable, more []stored
+		err := work(f, &durable)
 		if err == nil {
 			if failAt < 15 {
 				t.Fatalf("only %d operations", failAt)
@@ -228,7 +223,7 @@ func TestFailure_AtEveryOperation(t *testing.T) {
 		if errors.Is(err, port.ErrNoSpace) == broken {
 			t.Fatalf("failure of %q: %v", failed, err)
 		}
-		more, err := work(f)
+		err = work(f, &more)
 		if broken != (err != nil) {
 			t.Fatalf("after the failure of %q: %v", failed, err)
 		}
@@ -237,7 +232,7 @@ func TestFailure_AtEveryOperation(t *testing.T) {
 		}
 		for _, file := range f.List() {
 			size := int64(len(d.Content(Name(file.Number))))
-			if file.Bytes != size && failed[:5] != "write" {
+			if file.Bytes != size && failed != "write" {
 				t.Fatalf("failure of %q: %v has %d bytes", failed, file, size)
 			}
 		}
@@ -251,7 +246,7 @@ func TestFailure_AtEveryOperation(t *testing.T) {
 // Whatever a frame holds whose checksum is right: it is a value of the size that was asked for, or
 // refused.
 func FuzzRead_AnyPayload(f *testing.F) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	files := open(f, d, 0)
 	for _, s := range sample(f, files) {
 		frame, err := files.frame(s.piece, nil)
@@ -262,7 +257,7 @@ func FuzzRead_AnyPayload(f *testing.F) {
 		size = min(max(size, 0), 1<<20)
 		frame := append(make([]byte, frameBytes), payload...)
 		place{testID, 1, 0}.seal(frame, kind)
-		d := crashdisk.New()
+		d := world.NewDisk()
 		d.Put(Name(1), frame)
 		p := statemachine.Piece{File: 1, Bytes: uint32(len(frame))}
 		got, err := open(t, d, 0).ReadPiece(p, size, func() ([]byte, error) { return base, nil })

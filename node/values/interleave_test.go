@@ -8,7 +8,7 @@ import (
 
 	"github.com/detcd/detcd/interleave/explore"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // Readers meet a lane that moves a value, removes its file, and closes all in the end. Each reads
@@ -16,7 +16,7 @@ import (
 // open.
 func TestInterleave_ReadersOfFilesThatGo(t *testing.T) {
 	explore.Run(t, 4000, func(s *explore.Schedule) {
-		d := &counting{Disk: crashdisk.New()}
+		d := &counting{Disk: world.NewDisk()}
 		f, err := Open(d, testID, Options{FileBytes: 1})
 		must(t, err)
 		value := []byte("the value")

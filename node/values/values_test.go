@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -21,7 +22,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func open(t testing.TB, d *crashdisk.Disk, fileBytes int64) *Files {
+func open(t testing.TB, d port.Disk, fileBytes int64) *Files {
 	t.Helper()
 	f, err := Open(d, testID, Options{FileBytes: fileBytes})
 	must(t, err)
@@ -54,7 +55,7 @@ func expect(t testing.TB, f *Files, p statemachine.Piece, want []byte) {
 }
 
 func TestWrite_ReadsBackAtOnceAndAfterARestart(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	f := open(t, d, 4<<10)
 	var pieces []statemachine.Piece
 	var all [][]byte
@@ -75,7 +76,7 @@ func TestWrite_ReadsBackAtOnceAndAfterARestart(t *testing.T) {
 }
 
 func TestWrite_MakesSmaller(t *testing.T) {
-	f := open(t, crashdisk.New(), 1<<20)
+	f := open(t, world.NewDisk(), 1<<20)
 	newer := text(20<<10, 1)
 	older := bytes.Clone(newer)
 	copy(older[5000:], "another status")
@@ -111,7 +112,7 @@ func TestWrite_MakesSmaller(t *testing.T) {
 }
 
 func TestReadPiece_RefusesAnotherBase(t *testing.T) {
-	f := open(t, crashdisk.New(), 1<<20)
+	f := open(t, world.NewDisk(), 1<<20)
 	newer, older := text(9000, 1), text(9000, 1)
 	older[77]++
 	pieces, _, err := f.Write([]Value{{KeyValue: older, Like: newer}}, false)
@@ -126,7 +127,7 @@ func TestReadPiece_RefusesAnotherBase(t *testing.T) {
 }
 
 func TestCopyAndRemove_MoveValues(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	f := open(t, d, 1<<10)
 	a, b, c := noise(1<<10, 1), text(9<<10, 2), text(9<<10, 2)
 	c[99]++
@@ -152,12 +153,12 @@ func TestCopyAndRemove_MoveValues(t *testing.T) {
 			t.Fatalf("the copy of a difference: %d bytes, %v", len(got), err)
 		}
 		must(t, f.Close())
-		f = open(t, d.Crash(func(int) int { return 0 }), 1<<10) // only what is durable
+		f = open(t, d.Durable(), 1<<10)
 	}
 }
 
 func TestOpen_LeavesOtherFilesAlone(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	for _, name := range []string{
 		"lock", "values-1.val", Name(7) + ".tmp", "values-0000000000000000.val",
 		"values-0000000100000000.val", "values-000000000000000G.val", Name(0xabc),
@@ -193,7 +194,7 @@ func TestOpen_LeavesOtherFilesAlone(t *testing.T) {
 // library: then the new sum goes here, if it is the same with the build tag noasm, and in
 // WebAssembly.
 func TestWrite_SameBytesEverywhere(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	f := open(t, d, 64<<20)
 	var values []Value
 	for i := range uint32(60) {

@@ -9,13 +9,13 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // written makes a WAL of several segments and a Settle mark at its end, and returns its records.
-func written(t testing.TB) (*crashdisk.Disk, []Record) {
+func written(t testing.TB) (*world.Disk, []Record) {
 	t.Helper()
-	d := crashdisk.New()
+	d := world.NewDisk()
 	pick := randomly(5)
 	m := newModel()
 	for range 2 {
@@ -82,7 +82,7 @@ func TestOpen_RefusesAnyFlippedByteBeforeTheLastMark(t *testing.T) {
 }
 
 // unneeded returns the segments that a start does not read.
-func unneeded(t testing.TB, d *crashdisk.Disk) (files []string) {
+func unneeded(t testing.TB, d *world.Disk) (files []string) {
 	t.Helper()
 	segments, _, err := list(d)
 	must(t, err)
@@ -94,7 +94,7 @@ func unneeded(t testing.TB, d *crashdisk.Disk) (files []string) {
 }
 
 func TestOpen_CutsADamagedLastBatch(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Write(Batch{Entries: entries(1, 2, 1, "kept"), HardState: hard(1, 1, 1)}))
 	start := l.offset
@@ -121,7 +121,7 @@ func TestOpen_CutsADamagedLastBatch(t *testing.T) {
 
 // A client may store anything, also the bytes of a WAL: they prove nothing about what stands before them.
 func TestOpen_WALBytesInsideATornEntryAreNoProof(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 64 << 10})
 	must(t, l.Write(Batch{Entries: entries(1, 1, 1, "kept")}))
 	var e encoder
@@ -181,8 +181,8 @@ func TestOpen_RefusesAHole(t *testing.T) {
 // A segment of another time of the same log, such as one that was put back from a copy, has the right name, size, owner and numbers. Only what the next
 // segment's header says of the last record before it tells the two apart.
 func TestOpen_RefusesASegmentOfAnotherTime(t *testing.T) {
-	write := func(word string) *crashdisk.Disk {
-		d := crashdisk.New()
+	write := func(word string) *world.Disk {
+		d := world.NewDisk()
 		l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 		for i := range uint64(8) { // four to a segment
 			must(t, l.Write(Batch{Entries: entries(i+1, 1, 1, strings.Repeat(word, 900)), HardState: hard(1, 1, i+1)}))
@@ -204,7 +204,7 @@ func TestOpen_RefusesASegmentOfAnotherTime(t *testing.T) {
 
 // A WAL whose beginning is gone, though no snapshot covers it, must not pass for a shorter one.
 func TestOpen_RefusesALostBeginning(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	for i := range uint64(20) {
 		must(t, l.Write(Batch{Entries: entries(i+1, 1, 1, string(make([]byte, 900)))}))
@@ -235,7 +235,7 @@ func TestOpen_RefusesBrokenRules(t *testing.T) {
 		"batch skipped":       func(e *encoder) { e.batch += 2; e.start(8) },
 		"chain broken":        func(e *encoder) { e.chain++; e.start(8) },
 	} {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 		must(t, l.Write(Batch{Entries: entries(1, 3, 1, "a")}, Batch{Entries: entries(4, 2, 2, "a"), HardState: hard(2, 1, 3)}))
 		l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
@@ -267,7 +267,7 @@ func TestOpen_RefusesAnImpossibleHeader(t *testing.T) {
 		e.begin(kindHeader, 0)
 		e.buf = h.append(e.buf)
 		data, _ := e.finish()
-		d := crashdisk.New()
+		d := world.NewDisk()
 		d.Put(segmentName(1), append(data, make([]byte, 4096-len(data))...))
 		if _, _, err := Open(d, testID, Options{SegmentBytes: 4096}); errors.Is(err, ErrCorrupt) != (name != "") {
 			t.Errorf("%q: %v", name, err)
@@ -278,7 +278,7 @@ func TestOpen_RefusesAnImpossibleHeader(t *testing.T) {
 // What is too short for its kind is no record, though its CRC is right: nothing that Write has made.
 func TestOpen_ShortRecordsAreNone(t *testing.T) {
 	for _, k := range []kind{kindEntry, kindSnapshot, kindHardState, kindStart} {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		l, want := mustOpen(t, d, Options{SegmentBytes: 4096})
 		l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
 		l.enc.begin(k, 0)
@@ -293,7 +293,7 @@ func TestOpen_ShortRecordsAreNone(t *testing.T) {
 
 // The header of a later segment repeats what the segments before it say; intact or not, it must agree with them.
 func TestOpen_RefusesAHeaderThatContradicts(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Write(Batch{Entries: entries(1, 3, 1, "a"), HardState: hard(1, 1, 2)}, Batch{Snapshot: &SnapshotMark{Index: 1, Term: 1, ConfState: []byte("c")}}))
 	agreed := header{id: l.id, seq: 2, incarnation: 1, state: l.state, size: 4096}

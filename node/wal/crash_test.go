@@ -3,12 +3,13 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"math"
 	"testing"
 
 	"pgregory.net/rapid"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 const scriptSteps = 30
@@ -25,39 +26,37 @@ func survive(t failer, seed uint64, crashAt, sample int) bool {
 	t.Helper()
 	pick := randomly(seed)
 	f := &life{acked: newModel()}
-	d := crashdisk.New()
-	d.CrashAt = crashAt
-	err := f.run(d, pick, scriptSteps)
-	if err == nil {
+	d := world.NewDisk()
+	chance := randomly(seed<<20 + uint64(crashAt)<<8 + uint64(sample))
+	live := func(life, ops int, pick chooser, steps int) (crashed bool) {
+		return d.CrashAt(ops, uint64(chance(1<<30)), func() {
+			if err := f.run(d, pick, steps); err != nil {
+				t.Fatalf("seed %d, crash at %d, sample %d, life %d: %v", seed, crashAt, sample, life, err)
+			}
+		})
+	}
+	if !live(0, crashAt, pick, scriptSteps) {
 		return false
 	}
-	chance := randomly(seed<<20 + uint64(crashAt)<<8 + uint64(sample))
-	for lives := 0; ; lives++ {
-		if !errors.Is(err, crashdisk.ErrCrashed) {
-			t.Fatalf("seed %d, crash at operation %d, sample %d, life %d: %v", seed, crashAt, sample, lives, err)
-		}
+	for life := 1; life <= 4; life++ {
 		if chance(4) == 0 {
-			d = d.Kill()
+			d = d.Clone()
 		} else {
-			d = d.Crash(chance)
+			d = d.AfterPowerLoss(uint64(chance(1 << 30)))
 		}
-		if lives == 3 {
-			if err := f.run(d, chance, 3); err != nil {
-				t.Fatalf("seed %d, crash at operation %d, sample %d, last life: %v", seed, crashAt, sample, err)
-			}
-			return true
+		next := 1 + chance(12) // most of these are in the repair
+		if life == 4 {
+			next = math.MaxInt
 		}
-		d.CrashAt = 1 + chance(12) // most of these are in the repair
-		if err = f.run(d, chance, 3); err == nil {
-			err = crashdisk.ErrCrashed // it ended before that; the machine goes down all the same
-		}
+		live(life, next, chance, 3)
 	}
+	return true
 }
 
 func TestCrash_AtEveryOperation(t *testing.T) {
-	scripts, samples := uint64(4), 4
+	scripts, samples := uint64(4), 8
 	if testing.Short() {
-		scripts, samples = 1, 2
+		scripts, samples = 1, 4
 	}
 	for seed := range scripts {
 		crashAt := 1
@@ -89,7 +88,7 @@ func TestFailure_IsFinal(t *testing.T) {
 			for ; ; failAt++ {
 				pick := randomly(seed)
 				f := &life{acked: newModel()}
-				d := crashdisk.New()
+				d := world.NewDisk()
 				d.FailAt, d.FailErr = failAt, failure
 				err := f.run(d, pick, scriptSteps)
 				if err == nil {
@@ -98,7 +97,7 @@ func TestFailure_IsFinal(t *testing.T) {
 				if !errors.Is(err, failure) {
 					t.Fatalf("seed %d, failure of operation %d: %v", seed, failAt, err)
 				}
-				d = d.Kill()
+				d = d.Clone()
 				if err := f.run(d, randomly(seed+uint64(failAt)), 5); err != nil {
 					t.Fatalf("seed %d, after failure of operation %d: %v", seed, failAt, err)
 				}
@@ -111,7 +110,7 @@ func TestFailure_IsFinal(t *testing.T) {
 }
 
 // failsAtEach fails each operation of a piece of work on a disk, one at a time, and wants to be told of it.
-func failsAtEach(t *testing.T, from *crashdisk.Disk, work func(d *crashdisk.Disk) error) {
+func failsAtEach(t *testing.T, from *world.Disk, work func(d *world.Disk) error) {
 	t.Helper()
 	broken := errors.New("input/output error")
 	for at := 1; ; at++ {
@@ -131,22 +130,22 @@ func failsAtEach(t *testing.T, from *crashdisk.Disk, work func(d *crashdisk.Disk
 }
 
 func TestOpen_SaysWhatFailed(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Write(Batch{Entries: entries(1, 2, 1, "kept")}))
 	copy(d.Content(segmentName(1))[l.offset:], "torn")
-	failsAtEach(t, d, func(d *crashdisk.Disk) error {
+	failsAtEach(t, d, func(d *world.Disk) error {
 		_, _, err := Open(d, testID, Options{SegmentBytes: 4096})
 		return err
 	})
 }
 
 func TestOpenReach_SaysWhatFailed(t *testing.T) {
-	work := func(d *crashdisk.Disk) error {
+	work := func(d *world.Disk) error {
 		_, _, err := OpenReach(d, Reach{Identity: testID, Seq: 1})
 		return err
 	}
-	d := crashdisk.New()
+	d := world.NewDisk()
 	d.Put(reachTemp, []byte("left over"))
 	failsAtEach(t, d, work)
 	must(t, work(d))
@@ -154,7 +153,7 @@ func TestOpenReach_SaysWhatFailed(t *testing.T) {
 }
 
 func TestFailure_LaterCallsReturnIt(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Write(Batch{Entries: entries(1, 1, 1, "a")}))
 	d.FailAt = d.Ops + 2 // the sync
@@ -177,20 +176,20 @@ func TestFailure_LaterCallsReturnIt(t *testing.T) {
 
 // What Open returns has been seen, so it must be durable even if it was in memory only when the process died.
 func TestOpen_MakesDurableWhatItReturns(t *testing.T) {
-	for seed := range uint64(300) {
-		d := crashdisk.New()
+	for seed := range uint64(600) {
+		d := world.NewDisk()
 		l, _ := mustOpen(t, d, Options{SegmentBytes: 64 << 10})
 		must(t, l.Write(Batch{Entries: entries(1, 2, 1, "a")}))
-		d.CrashAt = d.Ops + 2 // the sync: all written, nothing durable
-		if err := l.Write(Batch{Entries: entries(3, 4, 1, fmt.Sprint(make([]byte, 300)))}); !errors.Is(err, crashdisk.ErrCrashed) {
-			t.Fatalf("write: %v", err)
+		b := Batch{Entries: entries(3, 4, 1, fmt.Sprint(make([]byte, 300)))}
+		if !d.CrashAt(2, seed, func() { must(t, l.Write(b)) }) { // the sync: all written, nothing durable
+			t.Fatal("the write has no second operation")
 		}
-		d = d.Kill()
+		d = d.Clone()
 		_, first := mustOpen(t, d, Options{})
 		if len(first.Entries) != 6 {
 			t.Fatalf("recovered %s", show(first))
 		}
-		_, second := mustOpen(t, d.Crash(randomly(seed)), Options{})
+		_, second := mustOpen(t, d.AfterPowerLoss(seed), Options{})
 		if show(second) != show(first) || second.Incarnation <= first.Incarnation {
 			t.Fatalf("seed %d: first %s (%d)\nthen %s (%d)", seed, show(first), first.Incarnation, show(second), second.Incarnation)
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // damages examines a log.
@@ -60,7 +60,7 @@ func TestExamine_FindsEveryFlippedByteAlsoWhereNoStartLooks(t *testing.T) {
 
 func TestExamine_AHeaderThatContradictsTheSegmentBefore(t *testing.T) {
 	d, rs := written(t)
-	other := crashdisk.New()
+	other := world.NewDisk()
 	l, _, err := Open(other, Identity{Cluster: 1, Member: 2}, Options{SegmentBytes: 4096})
 	must(t, err)
 	must(t, l.Close())
@@ -72,7 +72,7 @@ func TestExamine_AHeaderThatContradictsTheSegmentBefore(t *testing.T) {
 }
 
 func TestExamine_WithoutALog(t *testing.T) {
-	if _, err := Examine(crashdisk.New(), Examination{}); !errors.Is(err, port.ErrNotExist) {
+	if _, err := Examine(world.NewDisk(), Examination{}); !errors.Is(err, port.ErrNotExist) {
 		t.Errorf("error %v", err)
 	}
 }

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // openTwice checks that Open either refuses or accepts for good: what it returned, a second Open returns.
-func openTwice(t *testing.T, d *crashdisk.Disk) {
+func openTwice(t *testing.T, d *world.Disk) {
 	l, first, err := Open(d, testID, Options{SegmentBytes: 4096})
 	if err != nil {
 		if d.Ops != 0 {
@@ -35,7 +35,7 @@ func FuzzOpen_AnyBytes(f *testing.F) {
 	f.Add(d.Content(segmentName(1)), d.Content(segmentName(2)))
 	f.Add([]byte(nil), make([]byte, 100))
 	f.Fuzz(func(t *testing.T, a, b []byte) {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		d.Put(segmentName(1), a)
 		if len(b) > 0 {
 			d.Put(segmentName(2), b)
@@ -76,7 +76,7 @@ func FuzzOpen_AnyRecords(f *testing.F) {
 			}
 			b = b[5+n:]
 		}
-		d := crashdisk.New()
+		d := world.NewDisk()
 		d.Put(segmentName(1), append(file, make([]byte, 64)...))
 		openTwice(t, d)
 	})

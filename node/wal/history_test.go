@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // longLog writes entries 1 to n, four to a segment, in terms that change now and then, some of them replaced before they are committed.
@@ -36,7 +36,7 @@ func longLog(t testing.TB, l *Log, n uint64) func(uint64) uint64 {
 }
 
 func TestEntryReader_ReadsWhatIsValid(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	term := longLog(t, l, 60)
 	r := NewEntryReader(l)
@@ -62,7 +62,7 @@ func TestEntryReader_ReadsWhatIsValid(t *testing.T) {
 
 // The log grows while it is read, and goes on in new segments.
 func TestEntryReader_FollowsTheWriter(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	r := NewEntryReader(l)
 	for i := range uint64(40) {
@@ -76,8 +76,8 @@ func TestEntryReader_FollowsTheWriter(t *testing.T) {
 
 // A start does not look at history, so a segment there may be another log's, with entries of the same indexes and terms. It is not believed.
 func TestEntryReader_RefusesAnotherLogsSegment(t *testing.T) {
-	write := func(id Identity, text string) *crashdisk.Disk {
-		d := crashdisk.New()
+	write := func(id Identity, text string) *world.Disk {
+		d := world.NewDisk()
 		l, _, err := Open(d, id, Options{SegmentBytes: 4096})
 		must(t, err)
 		for i := range uint64(40) {
@@ -107,7 +107,7 @@ func TestEntryReader_RefusesAnotherLogsSegment(t *testing.T) {
 }
 
 func TestEntryReader_SaysWhatIsGone(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	term := longLog(t, l, 60)
 	must(t, l.Write(Batch{Snapshot: &SnapshotMark{Index: 40, Term: term(40)}}))
@@ -127,7 +127,7 @@ func TestEntryReader_SaysWhatIsGone(t *testing.T) {
 
 // Damage is never handed out for an entry.
 func TestEntryReader_FindsDamage(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	term := longLog(t, l, 30)
 	name := segmentName(2)
@@ -155,7 +155,7 @@ func TestEntryReader_FindsDamage(t *testing.T) {
 
 // A start reads nothing of what only others may want, so that keeping more of the log makes no start slower.
 func TestOpen_DoesNotReadHistory(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	term := longLog(t, l, 60)
 	must(t, l.Write(Batch{Snapshot: &SnapshotMark{Index: 50, Term: term(50)}}))
@@ -183,7 +183,7 @@ func TestOpen_DoesNotReadHistory(t *testing.T) {
 
 // Some records between the entries hold numbers that could be an entry's index and term.
 func TestEntryReader_PassesOverWhatIsNoEntry(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Write(Batch{Entries: entries(1, 1, 1, "a"), HardState: hard(2, 1, 1)})) // term 2, vote for 1: or entry 2 of term 1
 	must(t, l.Settle())
@@ -207,7 +207,7 @@ func TestRecovered_HistoryBeginsWithTheOldestSegment(t *testing.T) {
 }
 
 func TestOpen_TwoSegmentsOfWhichOneIsHistory(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Write(Batch{Entries: entries(1, 3, 2, "a"), HardState: hard(2, 1, 3)}, Batch{Snapshot: &SnapshotMark{Index: 3, Term: 2}}))
 	must(t, l.Write(Batch{Entries: entries(4, 1, 2, strings.Repeat("x", 3900))}))
@@ -228,7 +228,7 @@ func TestOpen_TwoSegmentsOfWhichOneIsHistory(t *testing.T) {
 
 // What only others may want gives way when the disk has no room for what this member needs.
 func TestMakeRoom_TakesHistoryOnly(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	term := longLog(t, l, 60)
 	all := l.Segments()
@@ -256,7 +256,7 @@ func TestMakeRoom_TakesHistoryOnly(t *testing.T) {
 
 // What the headers tell of the entries before a snapshot is what the entries say themselves.
 func TestRecovered_HistoryIsOfOneTerm(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	term := longLog(t, l, 60)
 	must(t, l.Write(Batch{Entries: entries(61, 30, term(60), strings.Repeat("x", 900))}))

@@ -8,11 +8,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 func TestOpen_OthersAreRefused(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Close())
 	ops := d.Ops
@@ -27,7 +27,7 @@ func TestOpen_OthersAreRefused(t *testing.T) {
 }
 
 func TestOpen_OtherFormatIsRefused(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	h := header{id: testID, seq: 1, incarnation: 1}
 	var e encoder
 	e.reset(1, 0, 0, 0)
@@ -42,7 +42,7 @@ func TestOpen_OtherFormatIsRefused(t *testing.T) {
 }
 
 func TestOpen_LeavesOtherFilesAlone(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	strangers := []string{"wal-1.log", "wal-00000000000000AB.log", "snap-0.tmp", "lock", "wal-000000000000000g.tmp"}
 	for _, n := range strangers {
 		d.Put(n, []byte("x"))
@@ -64,7 +64,7 @@ func TestOpen_LeavesOtherFilesAlone(t *testing.T) {
 }
 
 func TestOpen_EmptyUntilTheFirstWrite(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	for i := uint64(1); i < 4; i++ {
 		l, r := mustOpen(t, d, Options{SegmentBytes: 4096})
 		if !r.Empty || r.None != (i == 1) || r.Incarnation != i || r.CutBytes != 0 {
@@ -75,7 +75,7 @@ func TestOpen_EmptyUntilTheFirstWrite(t *testing.T) {
 }
 
 func TestWrite_ReplacesFromAnOldIndexOn(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Write(Batch{Entries: entries(1, 6, 1, "old"), HardState: hard(1, 0, 2)}))
 	must(t, l.Write(Batch{Entries: entries(4, 1, 2, "new")}, Batch{Entries: entries(3, 2, 3, "newer")}))
@@ -89,7 +89,7 @@ func TestWrite_ReplacesFromAnOldIndexOn(t *testing.T) {
 
 // Terms fall where an entry is replaced that reached no majority: its leader was elected later than the one whose entry takes the place.
 func TestWrite_ReplacesAnEntryOfALaterTerm(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Write(Batch{Entries: entries(1, 2, 1, "old"), HardState: hard(5, 0, 1)}))
 	must(t, l.Write(Batch{Entries: entries(3, 1, 5, "lost")}))
@@ -116,7 +116,7 @@ func TestWrite_SnapshotMarks(t *testing.T) {
 		{"older one late", []SnapshotMark{{3, 1, []byte("c")}, {2, 1, []byte("b")}}, `hard 1/0/3 snapshot 3/1/"c"` + rest},
 		{"last entry", []SnapshotMark{{5, 1, nil}}, `hard 1/0/5 snapshot 5/1/""`},
 	} {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 		must(t, l.Write(log))
 		for i := range c.marks {
@@ -131,7 +131,7 @@ func TestWrite_SnapshotMarks(t *testing.T) {
 
 // raft hands over a received snapshot together with the entries after it and the hard state that commits it.
 func TestWrite_SnapshotEntriesAndHardStateAtOnce(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Write(Batch{Entries: entries(1, 2, 1, "gone")}))
 	must(t, l.Write(Batch{Snapshot: &SnapshotMark{Index: 50, Term: 3}, Entries: entries(51, 1, 3, "e"), HardState: hard(4, 2, 51)}))
@@ -149,7 +149,7 @@ func TestWrite_PanicsWhenRaftsRulesAreBroken(t *testing.T) {
 		"second vote":   {HardState: hard(2, 5, 1)},
 		"committed":     {Entries: entries(1, 1, 3, "")},
 	} {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 		must(t, l.Write(Batch{Entries: entries(1, 3, 2, ""), HardState: hard(2, 4, 1)}))
 		ops := d.Ops
@@ -168,10 +168,10 @@ func TestWrite_PanicsWhenRaftsRulesAreBroken(t *testing.T) {
 }
 
 func TestWrite_OneWriteOneSync(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 1 << 20})
 	var ops []string
-	d.OnOp = func(_ int, what string) { ops = append(ops, strings.Fields(what)[0]) }
+	d.OnOp = func(op string) { ops = append(ops, op) }
 	must(t, l.Write(Batch{Entries: entries(1, 50, 1, "x"), HardState: hard(1, 1, 0)}, Batch{Entries: entries(51, 50, 1, "y"), HardState: hard(1, 1, 50)}))
 	must(t, l.Write())
 	must(t, l.Write(Batch{}))
@@ -187,7 +187,7 @@ func TestWrite_OneWriteOneSync(t *testing.T) {
 
 // A Settle mark has no place in a segment that is full to the last byte, and needs none: the next segment's header says as much.
 func TestSettle_LeavesAFullSegmentAlone(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	for index := uint64(1); l.offset < l.size; index++ {
 		bytes := l.size - l.offset
@@ -204,7 +204,7 @@ func TestSettle_LeavesAFullSegmentAlone(t *testing.T) {
 }
 
 func TestLog_Figures(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Write(Batch{Entries: entries(1, 1, 1, "a"), HardState: hard(1, 1, 1)}, Batch{Snapshot: &SnapshotMark{Index: 1, Term: 1}}))
 	for i := range uint64(8) {
@@ -221,7 +221,7 @@ func TestLog_Figures(t *testing.T) {
 }
 
 func TestWrite_BatchLargerThanASegment(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	big := strings.Repeat("big", 3<<20) // several chunks of the reader, too
 	must(t, l.Write(Batch{Entries: []*raftpb.Entry{entry(1, 1, "small")}}))
@@ -235,7 +235,7 @@ func TestWrite_BatchLargerThanASegment(t *testing.T) {
 }
 
 func TestRelease_KeepsWhatARestartNeeds(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	for i := range uint64(40) { // four to a segment
 		must(t, l.Write(Batch{Entries: entries(i+1, 1, 1, strings.Repeat("x", 900)), HardState: hard(1, 1, i+1)}))
@@ -274,7 +274,7 @@ func TestRelease_KeepsWhatARestartNeeds(t *testing.T) {
 
 // When a received snapshot replaces the log, everything before is of no more use.
 func TestRelease_AfterAReceivedSnapshotLeavesOneSegment(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	must(t, l.Write(Batch{Entries: entries(1, 40, 1, strings.Repeat("x", 900))}))
 	must(t, l.Write(Batch{Snapshot: &SnapshotMark{Index: 500, Term: 2}}))
@@ -290,7 +290,7 @@ func TestRelease_AfterAReceivedSnapshotLeavesOneSegment(t *testing.T) {
 }
 
 func TestVerify_SaysWhatOpenWouldFind(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	if _, err := Verify(d); !errors.Is(err, port.ErrNotExist) {
 		t.Fatalf("no WAL: %v", err)
 	}
@@ -317,7 +317,7 @@ func TestVerify_SaysWhatOpenWouldFind(t *testing.T) {
 // A run may go on in a higher incarnation than it was opened in; later ones count on from there, whatever segment they begin in.
 func TestWrite_AHigherIncarnation(t *testing.T) {
 	for _, rotate := range []bool{false, true} {
-		d := crashdisk.New()
+		d := world.NewDisk()
 		l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 		must(t, l.Write(Batch{Entries: entries(1, 3, 1, "a"), HardState: hard(5, 1, 3), Incarnation: 700}))
 		must(t, l.Write(Batch{HardState: hard(6, 0, 3), Incarnation: 12})) // it does not go back
@@ -337,7 +337,7 @@ func TestWrite_AHigherIncarnation(t *testing.T) {
 
 // Entries that a snapshot has come before its mark. They are no reason to say that a log does not fit.
 func TestRead_CountsTheEntriesAfterTheSnapshot(t *testing.T) {
-	d, id := crashdisk.New(), Identity{Cluster: 1, Member: 2}
+	d, id := world.NewDisk(), Identity{Cluster: 1, Member: 2}
 	log, _, err := Open(d, id, Options{SegmentBytes: 1 << 20})
 	for i := uint64(1); err == nil && i <= 100; i++ {
 		e := &raftpb.Entry{Index: new(i), Term: new(uint64(1)), Data: make([]byte, 1000)}

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // model is what a WAL should hold, written for clarity alone.
@@ -163,7 +163,7 @@ type life struct {
 }
 
 // run opens the WAL, checks it, and goes on with a random script. It returns the error that ended it.
-func (f *life) run(d *crashdisk.Disk, pick chooser, steps int) error {
+func (f *life) run(d *world.Disk, pick chooser, steps int) error {
 	l, r, err := Open(d, testID, Options{SegmentBytes: 4096})
 	if err != nil {
 		return err

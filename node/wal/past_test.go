@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // replayed returns the indexes of the entries that Replay tells, each of which must be one that counts.
@@ -34,7 +34,7 @@ func indexes(first, last uint64) (all []uint64) {
 
 // From any entry on, all that was committed is told, once and in order, while the log is open, across segments and snapshots. Entries of which that is not known come last.
 func TestReplay(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	term := longLog(t, l, 60)
 	must(t, l.Write(Batch{Snapshot: &SnapshotMark{Index: 40, Term: term(40)}}))
@@ -68,7 +68,7 @@ func TestReplay(t *testing.T) {
 		t.Errorf("from the snapshot on: %v, error %v", told, err)
 	}
 	must(t, l.Close())
-	if _, _, _, err := Whose(crashdisk.New()); !errors.Is(err, port.ErrNotExist) {
+	if _, _, _, err := Whose(world.NewDisk()); !errors.Is(err, port.ErrNotExist) {
 		t.Errorf("without a log: error %v", err)
 	}
 }

@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // keeper keeps a reach file beside a log as a member does: a Put after each write, a sync now and then, in a slot that is none of those that
@@ -44,11 +45,12 @@ func TestReach_NoCrashHasASoundLogRefused(t *testing.T) {
 	}
 	for seed := range seeds {
 		pick := randomly(seed + 77)
-		logs, side := crashdisk.New(), crashdisk.New()
+		logs, side := world.NewDisk(), world.NewDisk()
 		m := newModel()
 		var synced Reach // what the reach file must say at least
+		crashing, crashAt := logs, math.MaxInt
 		for life := range 6 {
-			err := func() error {
+			live := func() error {
 				reach, err := ReadReach(side)
 				if err != nil {
 					return err
@@ -91,27 +93,25 @@ func TestReach_NoCrashHasASoundLogRefused(t *testing.T) {
 					}
 				}
 				return nil
-			}()
-			if err != nil && !errors.Is(err, crashdisk.ErrCrashed) {
-				t.Fatalf("seed %d, life %d: %v", seed, life, err)
 			}
+			crashing.CrashAt(crashAt, seed, func() {
+				if err := live(); err != nil {
+					t.Fatalf("seed %d, life %d: %v", seed, life, err)
+				}
+			})
 			// Both disks are of one machine: it is killed, or loses power.
 			if pick(3) == 0 {
-				logs, side = logs.Kill(), side.Kill()
+				logs, side = logs.Clone(), side.Clone()
 			} else {
-				logs, side = logs.Crash(pick), side.Crash(pick)
+				logs, side = logs.AfterPowerLoss(uint64(pick(1<<30))), side.AfterPowerLoss(uint64(pick(1<<30)))
 			}
-			if pick(2) == 0 {
-				logs.CrashAt = 1 + pick(40)
-			} else {
-				side.CrashAt = 1 + pick(40)
-			}
+			crashing, crashAt = []*world.Disk{logs, side}[pick(2)], 1+pick(40)
 		}
 	}
 }
 
 // modelOf reads back what a log holds, to go on from there.
-func modelOf(t *testing.T, d *crashdisk.Disk) *model {
+func modelOf(t *testing.T, d *world.Disk) *model {
 	t.Helper()
 	_, r, err := Open(d.Clone(), testID, Options{})
 	must(t, err)
@@ -121,9 +121,9 @@ func modelOf(t *testing.T, d *crashdisk.Disk) *model {
 }
 
 // filled is a log with a few batches in two segments, its reach, and where the last batch stands.
-func filled(t *testing.T) (d *crashdisk.Disk, reach Reach, file string, last int64) {
+func filled(t *testing.T) (d *world.Disk, reach Reach, file string, last int64) {
 	t.Helper()
-	d = crashdisk.New()
+	d = world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 8192})
 	for i := range uint64(20) {
 		last = l.offset
@@ -139,7 +139,7 @@ func filled(t *testing.T) (d *crashdisk.Disk, reach Reach, file string, last int
 }
 
 // refused opens a log that must be refused as corrupt, with a word in the reason, and untouched.
-func refused(t *testing.T, what string, d *crashdisk.Disk, reach *Reach, file, word string) {
+func refused(t *testing.T, what string, d *world.Disk, reach *Reach, file, word string) {
 	t.Helper()
 	ops := d.Ops
 	_, _, err := Open(d, testID, Options{SegmentBytes: 8192, Reach: reach})
@@ -179,7 +179,7 @@ func TestOpen_RefusesALogThatEndsBeforeTheReach(t *testing.T) {
 	missing.Ops = 0
 	refused(t, "last segment missing", missing, &reach, file, "missing")
 
-	other := crashdisk.New()
+	other := world.NewDisk()
 	l, _ := mustOpen(t, other, Options{SegmentBytes: 8192})
 	for i := range uint64(20) {
 		must(t, l.Write(Batch{Entries: entries(i+1, 1, 1, strings.Repeat("y", 600)), HardState: hard(1, 1, i)}))
@@ -208,12 +208,12 @@ func TestOpen_RefusesWhatNoTornWriteLeaves(t *testing.T) {
 		t.Errorf("as much garbage as a write can leave: cut %d, %s", r.CutBytes, show(r))
 	}
 	for _, end := range []int64{size - 1, last + 700, 800} {
-		cut := crashdisk.New()
+		cut := world.NewDisk()
 		cut.Put(segmentName(1), d.Content(segmentName(1)))
 		cut.Put(file, d.Content(file)[:end])
 		refused(t, fmt.Sprint("cut to ", end), cut, nil, file, "the file ends here")
 	}
-	first := crashdisk.New()
+	first := world.NewDisk()
 	first.Put(segmentName(1), d.Content(segmentName(1))[:8000])
 	first.Put(file, d.Content(file))
 	refused(t, "the first segment cut", first, nil, segmentName(1), "the file ends here")
@@ -221,7 +221,7 @@ func TestOpen_RefusesWhatNoTornWriteLeaves(t *testing.T) {
 
 // A batch that takes much of a segment gets one of its own, which says how much of it may be torn.
 func TestOpen_CutsALargeTornBatch(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 16 << 10})
 	must(t, l.Write(Batch{Entries: []*raftpb.Entry{entry(1, 1, "small")}}))
 	for i, bytes := range []int{5 << 10, 100 << 10} {
@@ -237,7 +237,7 @@ func TestOpen_CutsALargeTornBatch(t *testing.T) {
 
 // Segments of detcd 0.1.0 say nothing of their size.
 func TestOpen_TakesSegmentsThatDoNotSayTheirSize(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 8192})
 	must(t, l.Write(Batch{Entries: entries(1, 2, 1, "a"), HardState: hard(1, 1, 1)}))
 	h := header{id: testID, seq: 2, incarnation: 1, state: l.state}
@@ -262,12 +262,12 @@ func TestOpen_TakesSegmentsThatDoNotSayTheirSize(t *testing.T) {
 }
 
 // renamed renames the file x, whatever name is asked for.
-type renamed struct{ *crashdisk.Disk }
+type renamed struct{ *world.Disk }
 
 func (d renamed) Rename(_, to string) error { return d.Disk.Rename("x", to) }
 
 func TestReadReach_TakesTheNewestIntactSlot(t *testing.T) {
-	logs, d := crashdisk.New(), crashdisk.New()
+	logs, d := world.NewDisk(), world.NewDisk()
 	if r, err := ReadReach(d); r != nil || err != nil {
 		t.Fatalf("no file: %+v, %v", r, err)
 	}
@@ -299,7 +299,7 @@ func TestReadReach_TakesTheNewestIntactSlot(t *testing.T) {
 }
 
 func TestReadReach_RefusesAnotherFormat(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	f, slot, err := OpenReach(d, Reach{Identity: testID, Seq: 1})
 	must(t, err)
 	must(t, f.Close())
@@ -312,7 +312,7 @@ func TestReadReach_RefusesAnotherFormat(t *testing.T) {
 }
 
 func TestRotate_FitsLittleRoom(t *testing.T) {
-	l, _ := mustOpen(t, &tight{Disk: crashdisk.New(), free: 100 << 10}, Options{SegmentBytes: 1 << 20})
+	l, _ := mustOpen(t, &tight{Disk: world.NewDisk(), free: 100 << 10}, Options{SegmentBytes: 1 << 20})
 	if l.size != 16<<10 { // a fourth of 64 KiB, of which there is room for one
 		t.Errorf("the first segment has %d bytes", l.size)
 	}
@@ -320,7 +320,7 @@ func TestRotate_FitsLittleRoom(t *testing.T) {
 
 // On a disk with little room, segments are smaller; on one with none, the log says so.
 func TestRotate_FitsTheRoom(t *testing.T) {
-	d := &tight{Disk: crashdisk.New(), free: 600 << 10}
+	d := &tight{Disk: world.NewDisk(), free: 600 << 10}
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 1 << 20})
 	if l.size != 128<<10 || l.SegmentBytes() != l.size { // a fourth of half a MiB
 		t.Fatalf("the first segment has %d bytes", l.size)
@@ -342,7 +342,7 @@ func TestRotate_FitsTheRoom(t *testing.T) {
 
 // tight is a disk with a bound on its files' sizes at creation.
 type tight struct {
-	*crashdisk.Disk
+	*world.Disk
 	free int64
 }
 
@@ -361,7 +361,7 @@ func (d *tight) Create(name string, size int64) (port.File, error) {
 // A reach file that was cut short may have lost its newest slot, so it is not believed. It names
 // itself, not the log.
 func TestReadReach_NoticesThatItWasCutShort(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	f, _, err := OpenReach(d, Reach{Identity: testID, Seq: 1, Last: 5})
 	if err != nil {
 		t.Fatal(err)
@@ -378,7 +378,7 @@ func TestReadReach_NoticesThatItWasCutShort(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range []int{0, 50, reachBytes, reachPage, 2*reachPage + 1, len(whole) - 1, len(whole)} {
-		cut := crashdisk.New()
+		cut := world.NewDisk()
 		f, err := cut.Create(ReachName, int64(n))
 		if err != nil {
 			t.Fatal(err)

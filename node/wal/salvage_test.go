@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 var errSector = errors.New("this sector can't be read")
@@ -42,7 +42,7 @@ func (f badFile) ReadAt(p []byte, off int64) (int, error) {
 // The next segment's header tells whether a place that can't be read held anything.
 func TestSalvage_GoesOnBehindAnUnreadableEndOfASegment(t *testing.T) {
 	const entries = 20
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _, err := Open(d, Identity{Cluster: 1, Member: 2}, Options{SegmentBytes: 8 << 10})
 	for i := uint64(1); i <= entries && err == nil; i++ {
 		e := &raftpb.Entry{Index: new(i), Term: new(uint64(1)), Data: make([]byte, 900)}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // scrub makes one pass, and returns what it has found.
@@ -31,7 +31,7 @@ func scrub(t testing.TB, l *Log, limit int64) (found []*CorruptError) {
 
 // Each byte of each record that is durable counts, in whatever steps they are read.
 func TestScrubber_FindsEachFlippedByte(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	longLog(t, l, 30)
 	must(t, l.Settle())
@@ -65,7 +65,7 @@ func TestScrubber_FindsEachFlippedByte(t *testing.T) {
 
 // A write that the disk has lost, though it said that it was done, leaves no wrong checksum behind.
 func TestScrubber_FindsALostWrite(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	longLog(t, l, 10)
 	var batches []Record
@@ -88,7 +88,7 @@ func TestScrubber_FindsALostWrite(t *testing.T) {
 
 // The log grows, and loses its oldest segments, while it is read.
 func TestScrubber_FollowsTheWriter(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	s, passes := NewScrubber(l), 0
 	for i := range uint64(300) {
@@ -109,7 +109,7 @@ func TestScrubber_FollowsTheWriter(t *testing.T) {
 }
 
 func TestRotate_LeavesNothingToTheSegmentsBefore(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	longLog(t, l, 5)
 	damaged := segmentName(l.seq())

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal/crashdisk"
+	"github.com/detcd/detcd/sim/world"
 )
 
 var testID = Identity{Cluster: 0xc1, Member: 0xa1}
@@ -69,7 +69,7 @@ func show(r *Recovered) string {
 }
 
 func TestOpen_ReturnsWhatWasWritten(t *testing.T) {
-	d := crashdisk.New()
+	d := world.NewDisk()
 	l, r := mustOpen(t, d, Options{SegmentBytes: 4096})
 	if !r.Empty || r.HardState != nil || r.Snapshot != nil || len(r.Entries) != 0 || r.Incarnation != 1 {
 		t.Fatalf("new WAL holds %+v", r)

@@ -1,6 +1,8 @@
 package world
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -19,6 +21,16 @@ import (
 type Disk struct {
 	// OnRead, unless nil, is told of each read of n bytes.
 	OnRead func(file string, off, n int64)
+	// Ops counts the operations that change or sync something. OnOp, unless nil, is told of each
+	// before it is done: "create", "rename", "remove", "syncdir", "write" or "sync".
+	Ops  int
+	OnOp func(op string)
+	// FailAt is the operation, by Ops, that fails with FailErr, which is port.ErrNoSpace if nil.
+	// It may be done in part all the same.
+	FailAt  int
+	FailErr error
+	// Spare, unless 0, is what Room says, true or not. Negative: the disk can't tell.
+	Spare int64
 
 	host   *Host
 	name   string
@@ -84,8 +96,9 @@ func (d *Disk) Create(name string, size int64) (port.File, error) {
 	if _, taken := find(d.names, name); taken {
 		return nil, fmt.Errorf("create %s: %w", name, port.ErrExist)
 	}
-	if d.host.step(true) {
-		panic(died{})
+	failure := d.step("create")
+	if failure != nil {
+		size = 0 // it has got its name, and nothing else
 	}
 	if !d.room(size) {
 		d.hurts++
@@ -98,6 +111,9 @@ func (d *Disk) Create(name string, size int64) (port.File, error) {
 	}
 	d.names = put(d.names, name, ino)
 	d.changed(change{to: name, ino: ino})
+	if failure != nil {
+		return nil, failure
+	}
 	return &handle{disk: d, epoch: d.host.epoch, name: name, ino: ino}, nil
 }
 
@@ -119,16 +135,14 @@ func (d *Disk) Rename(from, to string) error {
 	if !ok {
 		return fmt.Errorf("rename %s: %w", from, port.ErrNotExist)
 	}
-	if d.host.step(true) {
-		panic(died{})
-	}
-	if from == to {
-		return nil
+	failure := d.step("rename")
+	if from == to || failure == port.ErrNoSpace {
+		return failure
 	}
 	ino := d.names[i].ino
 	d.names = put(drop(d.names, from, ino), to, ino)
 	d.changed(change{from: from, to: to, ino: ino})
-	return nil
+	return failure
 }
 
 // Remove removes a file.
@@ -137,8 +151,9 @@ func (d *Disk) Remove(name string) error {
 	if !ok {
 		return fmt.Errorf("remove %s: %w", name, port.ErrNotExist)
 	}
-	if d.host.step(true) {
-		panic(died{})
+	failure := d.step("remove")
+	if failure == port.ErrNoSpace {
+		return failure
 	}
 	ino := d.names[i].ino
 	if len(ino.defects) > 0 {
@@ -146,7 +161,7 @@ func (d *Disk) Remove(name string) error {
 	}
 	d.names = drop(d.names, name, ino)
 	d.changed(change{from: name, ino: ino})
-	return nil
+	return failure
 }
 
 // List returns the names of all files, sorted.
@@ -160,8 +175,8 @@ func (d *Disk) List() ([]string, error) {
 
 // SyncDir makes all changes of names so far durable.
 func (d *Disk) SyncDir() error {
-	if d.host.step(true) {
-		panic(died{})
+	if err := d.step("syncdir"); err != nil {
+		return err
 	}
 	if d.failSync(0) {
 		return fmt.Errorf("sync directory: %w", errIO)
@@ -174,6 +189,25 @@ func (d *Disk) SyncDir() error {
 	}
 	d.host.w.Note(DiskNames, d.host.id, 0, uint64(len(d.names)))
 	return nil
+}
+
+// count counts an operation, and returns the error with which it is to fail.
+func (d *Disk) count(op string) error {
+	if d.Ops++; d.OnOp != nil {
+		d.OnOp(op)
+	}
+	if d.Ops != d.FailAt {
+		return nil
+	}
+	return cmp.Or(d.FailErr, port.ErrNoSpace)
+}
+
+// step is count for an operation that is not done at all if the host dies in it.
+func (d *Disk) step(op string) error {
+	if d.host.step(op != "sync") {
+		panic(died{})
+	}
+	return d.count(op)
 }
 
 func (d *Disk) changed(c change) {
@@ -198,6 +232,10 @@ func (d *Disk) Tight(tight bool) { d.tight = tight }
 // Room returns how many more bytes there is room for.
 func (d *Disk) Room() (int64, error) {
 	switch {
+	case d.Spare < 0:
+		return 0, errors.New("the disk can't tell how much room it has")
+	case d.Spare > 0:
+		return d.Spare, nil
 	case d.tight:
 		return 0, nil
 	case d.limit == 0:

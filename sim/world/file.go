@@ -125,6 +125,10 @@ func (f *handle) WriteAt(p []byte, off int64) (int, error) {
 		}
 		panic(died{})
 	}
+	if err := d.count("write"); err != nil {
+		f.ino.write(p[:len(p)/2], off)
+		return len(p) / 2, err
+	}
 	if d.writeFail > 0 {
 		d.writeFail--
 		d.hurts++
@@ -163,8 +167,9 @@ func (f *handle) Sync() error {
 		return err
 	}
 	d := f.disk
-	if d.host.step(false) {
-		panic(died{})
+	if err := d.step("sync"); err != nil {
+		f.ino.failSync(d)
+		return err
 	}
 	if d.failSync(len(f.ino.undo) * sectorBytes) {
 		f.ino.failSync(d)

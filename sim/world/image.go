@@ -23,10 +23,9 @@ type Image struct {
 func (d *Disk) Image() *Image { return (&Image{d.names, d.durable, d.pending}).copy(false) }
 
 // Restore puts an image in the place of all that is on the disk; the image can be used again.
-func (d *Disk) Restore(i *Image) {
-	c := i.copy(false)
-	d.names, d.durable, d.pending = c.names, c.durable, c.pending
-}
+func (d *Disk) Restore(i *Image) { d.adopt(i.copy(false)) }
+
+func (d *Disk) adopt(i *Image) { d.names, d.durable, d.pending = i.names, i.durable, i.pending }
 
 // Inherit puts on the disk what another one, mostly of another world, may have if it loses its power
 // now. That one is not changed, and must not be while this one is in use: they share their memory.

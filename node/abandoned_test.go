@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -178,13 +179,14 @@ func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
 	_, wanted := f.proposeFor(who)
 	who.gone = true
 	for _, s := range c.seats {
-		s.deaf, s.stall = true, 40*time.Millisecond
+		s.deaf = true
+		s.stall(40 * time.Millisecond)
 	}
 	var again func(i int)
 	again = func(i int) {
 		f.member.Propose(Rank{Client: "busy"}, putValue(fmt.Sprint(i), string(make([]byte, 64<<10))), func(Applied, error) {
 			if !wanted.come() {
-				f.schedule(hop, func() { again(i) })
+				f.host.Do(hop, world.Client, func() { again(i) })
 			}
 		})
 	}

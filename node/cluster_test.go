@@ -19,59 +19,45 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// cluster is a small world for a few members, in which a test decides who hears whom, and when time passes. Everything happens in the order
-// of its time, one event a turn.
+// cluster is a few members in a simulated world, in which a test decides who hears whom, and when
+// time passes. Nothing there is left to chance.
 type cluster struct {
 	t      *testing.T
 	config Config
-	now    port.Instant
-	events []event
-	// sequence orders events of the same instant.
-	sequence uint64
-	seats    []*seat
-	lives    uint64 // of all seats
+	world  *world.World
+	seats  []*seat
+	lives  uint64 // of all seats
 	// lose says whether a message is lost; nil: none is. It may keep a copy of it.
 	lose func(from, to port.MemberID, payload []byte) bool
 	// tell hears what members do, in words; nil: nobody does.
 	tell func(s *seat, line string)
 }
 
-type event struct {
-	at       port.Instant
-	sequence uint64
-	seat     *seat
-	life     int
-	do       func()
-}
-
-// seat is a member's place, over its lives. It is the member's ports and observer, too.
+// seat is a member's place, over its lives. It is the member's observer, too, and stands
+// between it and its host.
 type seat struct {
 	Ignore
 	c    *cluster
 	id   port.MemberID
-	disk *world.Disk
+	host *world.Host
+	*world.Door
+	lanes [6]*world.Lane
+	disk  *world.Disk
 	// refused, unless nil, is why the disk takes no snapshot, and unsynced why it can't sync files of
 	// values.
 	refused, unsynced error
 	// valuesMost is how many bytes of files of values the disk has room for; 0: any.
 	valuesMost int64
 	// size is how many bytes the disk has room for in all; 0: any. Only the log may go beyond it.
-	size   int64
-	life   int
-	member *Member // nil: it is down
-	// paused members do nothing; what comes to them waits.
-	paused  bool
-	held    []event
+	size    int64
+	member  *Member        // nil: it is down
 	cut     bool           // from all others
 	known   format.Version // the newest that its next member reads; 0: all
 	formats port.Formats   // as its member says
 	peers   []port.Peer    // as its member says
 	// joins are the members that it is told of, if it was added to a running cluster.
-	joins  []Peer
-	opened bool          // the disk has a beginning of its own
-	stall  time.Duration // how much longer its lanes take
-	// greeted are the lives of others, with what they say, that its member was told of.
-	greeted map[port.MemberID]greeting
+	joins   []Peer
+	opened  bool // the disk has a beginning of its own
 	entries []entry
 	deaf    bool // takes no note of entries
 	failed  error
@@ -84,12 +70,6 @@ type seat struct {
 type entry struct {
 	index, term uint64
 	batch       *statemachine.Envelope // nil: none
-}
-
-// greeting is what a life of a member says.
-type greeting struct {
-	life    int
-	formats port.Formats
 }
 
 const (
@@ -114,7 +94,8 @@ func newSeats(t *testing.T, n int, change func(*Config)) *cluster {
 	reader := rand.Reader
 	t.Cleanup(func() { rand.Reader = reader })
 	rand.Reader = io.Reader(mathrand.NewChaCha8([32]byte{1}))
-	c := &cluster{t: t, config: Config{ClusterID: 1, SegmentBytes: 1 << 20}, now: port.Instant(time.Hour)}
+	c := &cluster{t: t, config: Config{ClusterID: 1, SegmentBytes: 1 << 20}, world: world.New(1, nil)}
+	c.world.Punctual()
 	for i := range n {
 		id := port.MemberID(i + 1)
 		c.config.Bootstrap = append(c.config.Bootstrap, c.peer(id))
@@ -123,10 +104,16 @@ func newSeats(t *testing.T, n int, change func(*Config)) *cluster {
 		change(&c.config)
 	}
 	for _, p := range c.config.Bootstrap {
-		s := &seat{c: c, id: p.ID, disk: world.NewDisk()}
-		c.seats = append(c.seats, s)
+		c.newSeat(p.ID)
 	}
 	return c
+}
+
+func (c *cluster) newSeat(id port.MemberID) *seat {
+	s := &seat{c: c, id: id, host: c.world.AddHost(id, 0), disk: world.NewDisk()}
+	c.world.Net().SetWeather(world.Weather{DelayLeast: hop, DelayMost: hop})
+	c.seats = append(c.seats, s)
+	return s
 }
 
 func (s *seat) open() {
@@ -150,29 +137,39 @@ func (s *seat) config() Config {
 }
 
 func (s *seat) ports() Ports {
-	return Ports{Clock: s, Network: s, WALDisk: picky{s.disk, s}, SnapshotDisk: picky{s.disk, s}, WALLane: s, SnapshotLane: s, ReachLane: s, Logger: s, Observer: s, Calendar: s}
+	return Ports{
+		Clock: s.host.Clock(), Calendar: s, Network: s, Logger: s, Observer: s,
+		WALDisk: picky{s.disk, s}, SnapshotDisk: picky{s.disk, s},
+		WALLane: s.lanes[0], SnapshotLane: s.lanes[1], ReachLane: s.lanes[2],
+		HistoryLane: s.lanes[3], ScrubLane: s.lanes[4], ValueLane: s.lanes[5],
+	}
 }
 
 // tryOpen opens the member, or says why it does not start.
 func (s *seat) tryOpen() error {
-	s.life++
+	s.host.Begin()
+	s.Door = s.host.Network()
+	for i := range s.lanes {
+		s.lanes[i] = s.host.Lane(work, work)
+	}
 	config := s.config()
-	s.greeted = make(map[port.MemberID]greeting)
 	s.c.lives++
 	config.Life = s.c.lives
 	m, err := Open(config, s.ports())
 	if err != nil {
+		s.host.Leave()
 		return err
 	}
 	s.member, s.failed, s.opened = m, nil, true
+	s.host.Attach(process{m, s})
 	m.EndTurn()
 	return nil
 }
 
 // kill ends the member's life; what it has written stays.
 func (s *seat) kill() {
-	s.member, s.held, s.paused = nil, nil, false
-	s.life++
+	s.member = nil
+	s.host.Leave()
 	s.disk = s.disk.Clone()
 }
 
@@ -188,11 +185,10 @@ func (c *cluster) seat(id port.MemberID) *seat { return c.seats[id-1] }
 
 // addSeat makes a place for a member that joins the cluster. It is told of those who were there before it.
 func (c *cluster) addSeat() *seat {
-	s := &seat{c: c, id: port.MemberID(len(c.seats) + 1), disk: world.NewDisk()}
-	for _, o := range c.seats {
-		s.joins = append(s.joins, c.peer(o.id))
+	s := c.newSeat(port.MemberID(len(c.seats) + 1))
+	for id := range s.id - 1 {
+		s.joins = append(s.joins, c.peer(id+1))
 	}
-	c.seats = append(c.seats, s)
 	return s
 }
 
@@ -201,72 +197,56 @@ func (c *cluster) peer(id port.MemberID) Peer {
 	return Peer{ID: id, Name: fmt.Sprint(id), PeerURLs: []string{fmt.Sprintf("http://%d", id)}}
 }
 
-// schedule has do called as a turn of a seat's present member.
-func (s *seat) schedule(d time.Duration, do func()) {
-	c := s.c
-	c.sequence++
-	e := event{at: c.now.Add(d), sequence: c.sequence, seat: s, life: s.life, do: do}
-	at, _ := slices.BinarySearchFunc(c.events, e, func(a, b event) int {
-		if a.at != b.at {
-			return int(a.at - b.at)
-		}
-		return int(a.sequence) - int(b.sequence)
-	})
-	c.events = slices.Insert(c.events, at, e)
+// process is a member as its host runs it.
+type process struct {
+	*Member
+	seat *seat
+}
+
+// Receive implements world.Process.
+func (p process) Receive(from port.MemberID, payload []byte) {
+	if !p.seat.cut && p.failed == nil {
+		p.Member.Receive(from, payload)
+	}
+}
+
+// EndTurn implements world.Process.
+func (p process) EndTurn() {
+	if err := p.CheckCalls(); err != nil {
+		p.seat.c.t.Fatalf("member %d: %v", p.seat.id, err)
+	}
+	p.Member.EndTurn()
 }
 
 // turn runs do as one of the member's turns, now.
 func (s *seat) turn(do func()) {
 	do()
-	if err := s.member.CheckCalls(); err != nil {
-		s.c.t.Fatalf("member %d: %v", s.id, err)
-	}
-	s.member.EndTurn()
+	process{s.member, s}.EndTurn()
 }
 
-// step makes the next event happen, if there is one before the time is up.
-func (c *cluster) step(until port.Instant) bool {
-	if len(c.events) == 0 || c.events[0].at > until {
-		return false
+// stall has the work that the member's lanes begin from now on take so much longer.
+func (s *seat) stall(d time.Duration) {
+	for _, l := range s.lanes {
+		l.SetWait(work + d)
 	}
-	e := c.events[0]
-	c.events = c.events[1:]
-	c.now = e.at
-	switch {
-	case e.seat.life != e.life || e.seat.member == nil:
-	case e.seat.paused:
-		e.seat.held = append(e.seat.held, e)
-	default:
-		e.seat.turn(e.do)
-	}
-	return true
 }
+
+func (c *cluster) now() time.Duration { return c.world.Now() }
 
 // run lets time pass.
 func (c *cluster) run(d time.Duration) {
-	until := c.now.Add(d)
-	for c.step(until) {
+	for until := c.now() + d; c.world.Step(until); {
 	}
-	c.now = until
 }
 
 // until lets time pass until something is so, for a minute at most.
 func (c *cluster) until(what string, so func() bool) {
 	c.t.Helper()
-	for end := c.now.Add(time.Minute); !so(); {
-		if !c.step(end) {
+	for end := c.now() + time.Minute; !so(); {
+		if !c.world.Step(end) {
 			c.t.Fatalf("in a minute, this did not come true: %s", what)
 		}
 	}
-}
-
-// resume lets a paused member go on with all that came meanwhile.
-func (s *seat) resume() {
-	s.paused = false
-	for _, e := range s.held {
-		s.schedule(0, e.do)
-	}
-	s.held = nil
 }
 
 // elect makes a member the leader, and waits until it has applied an entry of its term.
@@ -290,7 +270,7 @@ func (c *cluster) leader() (l *seat) {
 	c.t.Helper()
 	c.until("there is a leader", func() bool {
 		for _, s := range c.seats {
-			if s.leads() && !s.cut && !s.paused {
+			if s.leads() && !s.cut && !s.host.Paused() {
 				l = s
 			}
 		}
@@ -304,11 +284,11 @@ type outcome[T any] struct {
 	times int
 	value T
 	err   error
-	at    port.Instant
+	at    time.Duration
 }
 
 func (o *outcome[T]) is(c *cluster) func(T, error) {
-	return func(v T, err error) { o.times, o.value, o.err, o.at = o.times+1, v, err, c.now }
+	return func(v T, err error) { o.times, o.value, o.err, o.at = o.times+1, v, err, c.now() }
 }
 
 func (o *outcome[T]) come() bool { return o.times > 0 }
@@ -370,19 +350,13 @@ func put(key string, lease int64) *pb.InternalRaftRequest {
 	return &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte(key), Value: []byte("v"), Lease: lease}}
 }
 
-// Now implements port.Clock.
-func (s *seat) Now() port.Instant { return s.c.now }
-
-// After implements port.Clock.
-func (s *seat) After(d time.Duration, fn func()) { s.schedule(d, fn) }
-
 // Send implements port.Network.
 func (s *seat) Send(to port.MemberID, _ port.Class, payload []byte) {
 	c := s.c
 	if int(to) > len(c.seats) {
 		return // it was added, and is not there yet
 	}
-	if c.lose != nil && c.lose(s.id, to, payload) || s.cut || c.seat(to).cut {
+	if c.lose != nil && c.lose(s.id, to, payload) || s.cut || c.seat(to).cut || c.seat(to).member == nil {
 		return
 	}
 	c.deliver(s.id, to, payload)
@@ -390,59 +364,27 @@ func (s *seat) Send(to port.MemberID, _ port.Class, payload []byte) {
 
 // deliver has a message arrive.
 func (c *cluster) deliver(from, to port.MemberID, payload []byte) {
-	d := c.seat(to)
-	d.schedule(hop, func() {
-		if slices.ContainsFunc(d.peers, func(p port.Peer) bool { return p.ID == from && p.Removed }) {
-			s := c.seat(from)
-			s.schedule(hop, func() { s.member.Dismissed(to) })
-			return
-		}
-		if !d.cut && d.meets(c.seat(from)) && d.member.failed == nil {
-			d.member.Receive(from, payload)
-		}
-	})
-}
-
-// meets has both members hear each other's greeting, and says whether they may have dealings with each other.
-func (s *seat) meets(o *seat) bool {
-	s.hear(o)
-	if o.member != nil && !o.paused {
-		o.hear(s)
-	}
-	return s.formats.Needs <= o.formats.Reads.Newest && o.formats.Needs <= s.formats.Reads.Newest
-}
-
-// hear has the member told what another one says, unless it was told already.
-func (s *seat) hear(o *seat) {
-	if g := (greeting{o.life, o.formats}); s.greeted[o.id] != g {
-		s.greeted[o.id] = g
-		s.member.Greeted(o.id, g.formats)
-	}
+	c.seat(from).Door.Send(to, port.Normal, payload)
 }
 
 // SetFormats implements port.Network.
-func (s *seat) SetFormats(f port.Formats) { s.formats = f }
+func (s *seat) SetFormats(f port.Formats) {
+	s.formats = f
+	s.Door.SetFormats(f)
+}
 
 // SetPeers implements port.Network.
-func (s *seat) SetPeers(peers []port.Peer) { s.peers = peers }
+func (s *seat) SetPeers(peers []port.Peer) {
+	s.peers = peers
+	s.Door.SetPeers(peers)
+}
 
 // ConnectedFor implements port.Network.
 func (s *seat) ConnectedFor(id port.MemberID) time.Duration {
-	if int(id) > len(s.c.seats) {
-		return 0
-	}
-	if o := s.c.seat(id); s.cut || o.cut || o.member == nil || o.paused {
+	if s.Door.ConnectedFor(id) == 0 || s.cut || s.c.seat(id).cut {
 		return 0
 	}
 	return time.Hour
-}
-
-// Run implements port.Lane.
-func (s *seat) Run(job func(), done func()) {
-	s.schedule(work+s.stall, func() {
-		job()
-		done()
-	})
 }
 
 // Log implements port.Logger.

@@ -12,7 +12,7 @@ func (s *seat) compacted() int64 { return max(0, s.member.machine.CompactRevisio
 func (s *seat) write(seconds int) (revisions []int64) {
 	for range seconds {
 		s.apply(put("a", 0))
-		s.c.run(time.Second - time.Duration(s.c.now)%time.Second)
+		s.c.run(time.Second - s.c.now()%time.Second)
 		revisions = append(revisions, s.member.machine.Revision())
 	}
 	return revisions

@@ -105,12 +105,12 @@ func TestComparison_FindsAMemberThatLags(t *testing.T) {
 	c := compared(t, 3)
 	l, s := c.elect(1), c.seat(3)
 	c.mishear(3)
-	s.paused = true
+	s.host.Pause()
 	l.apply(put("misheard", 0))
 	for i := range 2 * pastHashes {
 		l.apply(put(fmt.Sprint("k", i%10), 0))
 	}
-	s.resume()
+	s.host.Resume()
 	c.until("the member that was away has ended", func() bool { return c.ended(3) })
 }
 

@@ -30,12 +30,12 @@ func TestFailover_ABusyDiskHoldsUpNoWord(t *testing.T) {
 	c.run(time.Second)
 	first, second := c.seat(2), c.seat(3)
 	term := second.member.raft.BasicStatus().GetTerm()
-	second.stall = 2 * tick
+	second.stall(2 * tick)
 	c.seat(1).propose(put("a", 0))
 	c.until("the entry is on its way to the second one's disk", func() bool {
 		return second.member.writer.busy
 	})
-	second.stall = 0
+	second.stall(0)
 	c.seat(1).kill()
 	for _, s := range []*seat{first, second} {
 		s.turn(func() { s.member.Gone(1) })

@@ -73,7 +73,8 @@ func TestIntake_StoresValuesOnce(t *testing.T) {
 // The stream takes seconds, and the collector looks meanwhile.
 func TestIntake_KeepsItsFiles(t *testing.T) {
 	l, f := lagging(t, format.Newest)
-	f.cut, f.stall = false, 200*time.Millisecond
+	f.cut = false
+	f.stall(200 * time.Millisecond)
 	l.c.until("the follower is level", level(l, f))
 	f.checkSnapshots()
 }

@@ -99,10 +99,10 @@ func TestLeaderless_AwaitLeader(t *testing.T) {
 		s.cut = true
 	}
 	c.until("member 2 knows no leader", func() bool { return s.member.leader == 0 })
-	lost, refused := c.now, await()
+	lost, refused := c.now(), await()
 	c.until("the wait ends", refused.come)
 	timeout, tick := s.member.electionTimeout(), s.member.config.TickInterval
-	if took := c.now.Sub(lost); !errors.Is(refused.err, rpctypes.ErrGRPCNoLeader) || took < timeout-tick || took > timeout+tick {
+	if took := (c.now() - lost); !errors.Is(refused.err, rpctypes.ErrGRPCNoLeader) || took < timeout-tick || took > timeout+tick {
 		t.Errorf("without a leader: %v after %v, want it after %v", refused.err, took, timeout)
 	}
 	if o := await(); !o.come() || !errors.Is(o.err, rpctypes.ErrGRPCNoLeader) || s.member.Status().ExpectsLeader {
@@ -127,9 +127,9 @@ func TestHeartbeats_LateOnesAreCounted(t *testing.T) {
 	if n := s.member.Status().LateHeartbeats; n != 0 {
 		t.Errorf("%d late heartbeats of a leader that nothing held up", n)
 	}
-	s.paused = true
+	s.host.Pause()
 	c.run(5 * s.member.config.TickInterval)
-	s.resume()
+	s.host.Resume()
 	c.run(time.Second)
 	if n := s.member.Status().LateHeartbeats; n != 1 {
 		t.Errorf("%d late heartbeats, want 1", n)

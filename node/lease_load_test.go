@@ -21,9 +21,9 @@ func TestLease_ARenewalWaitsWhileLeadershipIsHandedOver(t *testing.T) {
 	c.seat(3).cut = true
 	l.turn(func() { l.member.raft.TransferLeader(3) })
 	own, asked := l.renew(7), c.seat(1).renew(7)
-	begun, turns := c.now, 0
+	begun, turns := c.now(), 0
 	for ; !own.come() || !asked.come(); turns++ {
-		if turns == 10_000 || !c.step(c.now.Add(time.Minute)) {
+		if turns == 10_000 || !c.world.Step(c.now()+time.Minute) {
 			t.Fatalf("no answer after %v and %d turns", c.since(begun), turns)
 		}
 	}

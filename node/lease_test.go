@@ -18,7 +18,7 @@ import (
 const tick = defaultTickInterval
 
 // since returns the time that has passed.
-func (c *cluster) since(i port.Instant) time.Duration { return c.now.Sub(i) }
+func (c *cluster) since(i time.Duration) time.Duration { return c.now() - i }
 
 // What was asked of a leader in vain is asked of the next one.
 func TestLease_QuestionsGoOnToTheNextLeader(t *testing.T) {
@@ -66,7 +66,7 @@ func TestLease_ABoundRequestOfAnotherTermIsDropped(t *testing.T) {
 	l.apply(grant(7, 60))
 	o := &outcome[Applied]{}
 	l.turn(func() {
-		l.member.proposals.window.addForTerm(c.now, proposal{request: revoke(7), term: l.member.term - 1}, 0, o.is(c))
+		l.member.proposals.window.addForTerm(l.member.now(), proposal{request: revoke(7), term: l.member.term - 1}, 0, o.is(c))
 	})
 	c.run(time.Second)
 	if !errors.Is(o.err, errTermOver) || !l.has(7) {
@@ -89,7 +89,7 @@ func TestLease_ExpiryIsBoundToItsTerm(t *testing.T) {
 	}
 	old := c.elect(1)
 	old.apply(grant(7, 5))
-	old.paused = true
+	old.host.Pause()
 	l := c.leader()
 	for range 8 {
 		o := l.renew(7)
@@ -99,7 +99,7 @@ func TestLease_ExpiryIsBoundToItsTerm(t *testing.T) {
 		}
 		c.run(time.Second)
 	}
-	old.resume()
+	old.host.Resume()
 	c.run(500 * time.Millisecond)
 	if old.leads() {
 		t.Fatal("the paused leader still leads: nothing was tried")
@@ -133,7 +133,7 @@ func TestLease_AnEndThatIsLostIsMadeAnewByTheNextLeader(t *testing.T) {
 	old.cut = true
 	c.leader()
 	c.lose, old.cut = nil, false
-	promoted := c.now
+	promoted := c.now()
 	c.until("the lease ends", func() bool { return !c.seat(2).has(7) })
 	// Its TTL, as nothing of it was checkpointed, and the time that an election takes.
 	if d := c.since(promoted); d < 3*time.Second {
@@ -230,7 +230,7 @@ func TestLease_ANewLeaseGetsNoCheckpointOfTheOldOne(t *testing.T) {
 				t.Fatal(first.err, second.err)
 			}
 			c.until("the other lease has its checkpoint", func() bool { held, _ := l.lease(8); return held.Remaining > 0 })
-			asked, renewal := c.now, l.renew(7)
+			asked, renewal := c.now(), l.renew(7)
 			if c.until("it is renewed", renewal.come); renewal.value != one.newTTL {
 				t.Fatalf("TTL %d, error %v", renewal.value, renewal.err)
 			}
@@ -268,7 +268,7 @@ func TestLease_RemainingTTLOutlivesLeaders(t *testing.T) {
 	c := newCluster(t, 3, func(c *Config) { c.LeaseCheckpointInterval = 2 * time.Second })
 	old := c.elect(1)
 	old.apply(grant(7, 30))
-	granted := c.now
+	granted := c.now()
 	// Each leader checkpoints: what is left grows by no more than the time an election gives, and what is not yet written down.
 	for leader := range port.MemberID(3) {
 		l := c.elect(leader + 1)
@@ -291,7 +291,7 @@ func TestLease_RenewalTakesBackTheCheckpoint(t *testing.T) {
 		l := c.elect(1)
 		l.apply(grant(7, 10))
 		c.until("a checkpoint is applied", func() bool { held, _ := c.seat(3).lease(7); return held.Remaining > 0 && held.Remaining < 7 })
-		asked := c.now
+		asked := c.now()
 		o := c.seat(through).renew(7)
 		again := c.seat(3).renew(7)
 		c.until("the renewals are answered", func() bool { return o.come() && again.come() })
@@ -336,7 +336,7 @@ func TestLease_ANewLeaderCatchesUpBeforeItKeepsDeadlines(t *testing.T) {
 			t.Fatalf("member %d has applied it: nothing is tried", id)
 		}
 	}
-	asked := c.now
+	asked := c.now()
 	l.kill()
 	next := c.leader()
 	c.run(10*time.Second - c.since(asked))

@@ -115,7 +115,7 @@ func TestMember_RequestsMadeInAnswersNeedNoTick(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	l := c.elect(1)
 	c.run(time.Second)
-	start, steps := c.now, 0
+	start, steps := c.now(), 0
 	var next func(Applied, error)
 	next = func(_ Applied, err error) {
 		if err != nil {

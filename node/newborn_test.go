@@ -100,8 +100,8 @@ func TestNewborn_FoundersStartInAnyOrder(t *testing.T) {
 				for _, s := range c.seats {
 					s.apply(put(fmt.Sprint("by ", s.id), 0))
 				}
-				if gap == 0 && c.since(port.Instant(time.Hour)) > 3*time.Second {
-					t.Errorf("%d members that start together serve after %v", n, c.since(port.Instant(time.Hour)))
+				if gap == 0 && c.now() > 3*time.Second {
+					t.Errorf("%d members that start together serve after %v", n, c.now())
 				}
 				for _, s := range c.seats {
 					if s.failed != nil {
@@ -185,6 +185,7 @@ func TestNewborn_AWipedMemberThatIsForgottenIsLetIn(t *testing.T) {
 	for _, s := range c.seats[:4] {
 		s.kill()
 	}
+	c.run(hop) // what it has sent is lost
 	for _, s := range c.seats[:4] {
 		s.open()
 	}

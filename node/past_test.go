@@ -15,7 +15,7 @@ import (
 )
 
 // Date implements port.Calendar.
-func (s *seat) Date() time.Time { return time.Unix(0, int64(s.c.now)) }
+func (s *seat) Date() time.Time { return time.Unix(3600, int64(s.c.now())) }
 
 // pastConfig has a snapshot every few entries, and small segments.
 func pastConfig(keep Retained) func(*Config) {

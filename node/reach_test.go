@@ -14,10 +14,8 @@ import (
 // refuse tries to open the member with its disk as it is, and returns the error. The disk must be left alone.
 func (s *seat) refuse() error {
 	s.c.t.Helper()
-	config := s.c.config
-	config.ID = s.id
 	s.disk.Ops = 0
-	_, err := Open(config, Ports{Clock: s, Network: s, WALDisk: s.disk, SnapshotDisk: s.disk, WALLane: s, SnapshotLane: s, ReachLane: s, Logger: s, Observer: s})
+	err := s.tryOpen()
 	if err == nil {
 		s.c.t.Fatal("it starts")
 	}
@@ -98,7 +96,7 @@ func TestOpen_FoundsAClusterAfterACrashInTheFirstStart(t *testing.T) {
 		for sample := range uint64(12) {
 			c := newSeats(t, 1, nil)
 			s := c.seat(1)
-			if !s.disk.CrashAt(crashAt, sample, func() { _, _ = Open(s.config(), s.ports()) }) {
+			if !s.disk.CrashAt(crashAt, sample, func() { s.open() }) {
 				if crashAt < 10 {
 					t.Fatalf("only %d operations", crashAt)
 				}
@@ -161,7 +159,7 @@ func TestMember_SyncsTheReachUnderLoad(t *testing.T) {
 	l := c.elect(1)
 	var writes []uint64 // the log's batches, at each tenth of a second
 	for range 40 {
-		for end := c.now.Add(100 * time.Millisecond); c.now < end; {
+		for end := c.now() + 100*time.Millisecond; c.now() < end; {
 			l.apply(put("k", 0))
 		}
 		writes = append(writes, l.member.writer.log.Reach().Batch)

@@ -39,10 +39,10 @@ func TestRead_AtAFollowerOfThreeTakesOneRoundTrip(t *testing.T) {
 		c := newCluster(t, members, nil)
 		c.elect(1).apply(put("a", 0))
 		c.run(10 * work)
-		began := c.now
+		began := c.now()
 		o := c.seat(2).read()
 		c.until("the read is answered", o.come)
-		if trips := int(o.at.Sub(began) / (2 * hop)); o.err != nil || trips != want {
+		if trips := int((o.at - began) / (2 * hop)); o.err != nil || trips != want {
 			t.Errorf("%d members: %d round trips, want %d: %v", members, trips, want, o.err)
 		}
 	}
@@ -129,11 +129,11 @@ func TestRead_ThatWaitsForRoomIsAskedAsSoonAsThereIsSome(t *testing.T) {
 	c := newCluster(t, 3, func(c *Config) { c.Limits.ReadRounds = 1 })
 	c.elect(1)
 	c.run(10 * work)
-	began := c.now
+	began := c.now()
 	c.seat(2).read()
 	second := c.seat(2).read()
 	c.until("the second read is answered", second.come)
-	if took := second.at.Sub(began); second.err != nil || took != 4*hop {
+	if took := second.at - began; second.err != nil || took != 4*hop {
 		t.Errorf("it has taken %v, want two round trips: %v", took, second.err)
 	}
 }
@@ -144,7 +144,7 @@ func TestRead_ASoleVoterAnswersNobodyFromAnOldCommitIndex(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	one := c.elect(1).raised()
 	two := one.addLearner()
-	one.stall = 300 * time.Millisecond
+	one.stall(300 * time.Millisecond)
 	one.propose(put("before", 0))
 	one.change(statemachine.Promote, 2)
 	c.run(2 * hop)

@@ -13,7 +13,7 @@ func TestRepeats_ASlowFollowerWritesOnceForAnEntry(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	leader, slow := c.elect(1), c.seat(3)
 	c.run(time.Second)
-	slow.stall = 2 * work // it hears of the commit while it writes the entry
+	slow.stall(2 * work) // it hears of the commit while it writes the entry
 	before := slow.member.writer.writes
 	leader.apply(put("a", 0))
 	c.run(10 * work)

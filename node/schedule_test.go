@@ -76,14 +76,14 @@ func (s *seat) voters() []uint64 {
 
 // hungLane is a lane that does nothing until it is released.
 type hungLane struct {
-	seat     *seat
+	port.Lane
 	released bool
 	jobs     [][2]func()
 }
 
 // hang makes one of the lanes of the seat's present member hang.
 func (s *seat) hang(lane *port.Lane) *hungLane {
-	l := &hungLane{seat: s}
+	l := &hungLane{Lane: *lane}
 	*lane = l
 	return l
 }
@@ -91,7 +91,7 @@ func (s *seat) hang(lane *port.Lane) *hungLane {
 // Run implements port.Lane.
 func (l *hungLane) Run(work, done func()) {
 	if l.released {
-		l.seat.Run(work, done)
+		l.Lane.Run(work, done)
 	} else {
 		l.jobs = append(l.jobs, [2]func(){work, done})
 	}
@@ -100,7 +100,7 @@ func (l *hungLane) Run(work, done func()) {
 // release lets all work be done, also what is to come.
 func (l *hungLane) release() {
 	for _, j := range l.jobs {
-		l.seat.Run(j[0], j[1])
+		l.Lane.Run(j[0], j[1])
 	}
 	l.jobs, l.released = nil, true
 }

@@ -80,7 +80,7 @@ type script struct {
 	t *testing.T // of the whole script
 	c *cluster
 	// begun is when the script's time began.
-	begun port.Instant
+	begun time.Duration
 	told  []string
 	// tellOf are the kinds of messages to be told of; losses are what is lost.
 	tellOf map[string]bool
@@ -98,7 +98,7 @@ type loss struct {
 func (s *script) say(format string, args ...any) {
 	at := ""
 	if s.c != nil {
-		at = fmt.Sprintf("%6dms  ", s.c.now.Sub(s.begun).Milliseconds())
+		at = fmt.Sprintf("%6dms  ", (s.c.now() - s.begun).Milliseconds())
 	}
 	s.told = append(s.told, at+fmt.Sprintf(format, args...))
 }
@@ -175,7 +175,7 @@ func (s *script) cluster(t *testing.T, d *datadriven.TestData) {
 			c.LeaseCheckpointInterval = duration(t, checkpoint)
 		}
 	})
-	s.c.t, s.begun, s.kept = t, s.c.now, make(map[port.MemberID]*world.Disk)
+	s.c.t, s.begun, s.kept = t, s.c.now(), make(map[port.MemberID]*world.Disk)
 	s.c.tell = func(m *seat, line string) { s.say("%d %s", m.id, line) }
 	s.c.lose = s.passes
 	for _, m := range s.c.seats {
@@ -221,16 +221,16 @@ func (s *script) command(t *testing.T, d *datadriven.TestData, words []string) {
 			s.losses = append(s.losses, loss{memberID(t, words[0]), memberID(t, words[1]), words[2]})
 		}
 	case "pause":
-		member(0).paused = true
+		member(0).host.Pause()
 	case "resume":
-		member(0).resume()
+		member(0).host.Resume()
 	case "kill":
 		member(0).kill()
 	case "gone":
 		m := member(0)
 		m.turn(func() { m.member.Gone(member(1).id) })
 	case "stall":
-		member(0).stall = duration(t, words[1])
+		member(0).stall(duration(t, words[1]))
 	case "power":
 		m := member(0)
 		m.kill()
@@ -498,7 +498,7 @@ func (s *script) status() {
 		if m.cut {
 			line += ", cut off"
 		}
-		if m.paused {
+		if m.host.Paused() {
 			line += ", paused"
 		}
 		s.told = append(s.told, line)

@@ -34,7 +34,7 @@ func stretched(t *testing.T, damaged ...port.MemberID) *cluster {
 func (s *seat) awaitAll() time.Duration {
 	s.c.t.Helper()
 	_, err := s.member.machine.Published().CheckValues(0, math.MaxInt64)
-	began, over := s.c.now, false
+	began, over := s.c.now(), false
 	s.turn(func() { s.member.AwaitValue(err.(*statemachine.ValueError), func() { over = true }) })
 	s.c.until("the wait is over", func() bool { return over })
 	return s.c.since(began)
@@ -112,7 +112,8 @@ func TestMending_LosesOnlyWhatAllHaveLost(t *testing.T) {
 		clear(s.disk.Content("values-0000000000000001.val")[from.Offset:to.Offset])
 	}
 	for _, s := range c.seats {
-		s.awaitAll()
+		s.awaitAll() // which ends at once if the first value is known to be lost
+		c.run(time.Second)
 		if got := fmt.Sprint(s.unreadable(stretch)); got != "[100 101]" {
 			t.Errorf("member %d can't read %s", s.id, got)
 		}

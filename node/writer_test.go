@@ -85,7 +85,7 @@ func TestWriter_TheCommitIndexReachesASlowDisk(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader, two := c.elect(3), c.seat(2)
 		c.run(time.Second)
-		two.stall = stall
+		two.stall(stall)
 		index := leader.apply(put("a", 0)).Index
 		c.run(2 * time.Second)
 		two.kill()

@@ -1,16 +1,17 @@
-package links
+package links_test
 
 import (
-	"container/heap"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
 )
 
 var (
@@ -28,7 +29,7 @@ func TestWorld(t *testing.T) {
 	}
 	reached := map[string]int{}
 	for seed := first; seed <= last; seed++ {
-		w := newWorld(seed)
+		w := newScene(seed)
 		w.run()
 		if *oneSeed != 0 {
 			t.Log(w.story.String())
@@ -52,7 +53,7 @@ func TestWorld(t *testing.T) {
 // TestWorld_TellsTheSameTwice runs a seed again: what happens depends on nothing else.
 func TestWorld_TellsTheSameTwice(t *testing.T) {
 	for seed := uint64(1); seed < 20; seed++ {
-		a, b := newWorld(seed), newWorld(seed)
+		a, b := newScene(seed), newScene(seed)
 		a.run()
 		b.run()
 		if a.story.String() != b.story.String() {
@@ -83,7 +84,7 @@ const (
 
 // wire is a connection between two members.
 type wire struct {
-	number   Conn
+	number   links.Conn
 	from, to int
 	met      bool // the one who has dialled has found whom it was looking for
 	over     bool
@@ -93,36 +94,15 @@ type wire struct {
 // person is a member of the world: its links by the other's index, and where it thinks that the
 // others are.
 type person struct {
-	links []*Link
+	links []*links.Link
 	// old: its build takes no messages on a connection that it has dialled.
 	old bool
 }
 
-type happening struct {
-	at   port.Instant
-	turn int
-	do   func()
-}
-
-type agenda []happening
-
-func (a agenda) Len() int { return len(a) }
-func (a agenda) Less(i, j int) bool {
-	return a[i].at < a[j].at || a[i].at == a[j].at && a[i].turn < a[j].turn
-}
-func (a agenda) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
-func (a *agenda) Push(x any)   { *a = append(*a, x.(happening)) }
-func (a *agenda) Pop() any {
-	last := (*a)[len(*a)-1]
-	*a = (*a)[:len(*a)-1]
-	return last
-}
-
-type world struct {
-	now     port.Instant
-	chance  *rand.Rand
-	agenda  agenda
-	turns   int
+// scene is the members of a simulated world, and the wires between them.
+type scene struct {
+	world   *world.World
+	chance  *prng.Source
 	people  []*person
 	listens map[string]int // who listens at an address; looked up, never ranged
 	ways    [][]way
@@ -134,25 +114,27 @@ type world struct {
 	// messages by pair.
 	settled bool
 	arrived map[[2]int]int
-	used    map[[2]int]Conn
+	used    map[[2]int]links.Conn
 	sent    int
 }
 
-func newWorld(seed uint64) *world {
-	w := &world{chance: rand.New(rand.NewPCG(seed, 0)), listens: map[string]int{}, reached: map[string]int{}, arrived: map[[2]int]int{}, used: map[[2]int]Conn{}, now: 1}
-	n := 2 + w.chance.IntN(3)
+func newScene(seed uint64) *scene {
+	w := &scene{world: world.New(seed, nil), chance: prng.New(seed, "scene"), listens: map[string]int{},
+		reached: map[string]int{}, arrived: map[[2]int]int{}, used: map[[2]int]links.Conn{}}
+	n := 2 + w.chance.Intn(3)
 	for i := range n {
-		w.people = append(w.people, &person{old: w.chance.IntN(8) == 0, links: make([]*Link, n)})
+		w.people = append(w.people, &person{old: w.chance.Intn(8) == 0, links: make([]*links.Link, n)})
 		w.ways = append(w.ways, make([]way, n))
 		w.listens[address(i, 0)], w.listens[address(i, 1)] = i, i
 	}
-	c := Config{BackoffMin: 10 * time.Millisecond, BackoffMax: worldBackoff, Silence: worldSilence, Draw: w.chance.Int64N}
+	c := links.Config{BackoffMin: 10 * time.Millisecond, BackoffMax: worldBackoff, Silence: worldSilence,
+		Draw: func(n int64) int64 { return w.chance.Between(0, n-1) }}
 	for i, p := range w.people {
 		for j := range n {
 			if i != j {
 				w.turnWay(i, j)
-				p.links[j] = New(c, w.now, port.MemberID(j+1), w.someAddresses(j))
-				w.after(time.Duration(w.chance.IntN(int(time.Second))), func() { w.look(i, j) })
+				p.links[j] = links.New(c, w.now(), port.MemberID(j+1), w.someAddresses(j))
+				w.after(w.chance.Duration(0, time.Second), func() { w.look(i, j) })
 			}
 		}
 	}
@@ -162,23 +144,23 @@ func newWorld(seed uint64) *world {
 func address(member, which int) string { return fmt.Sprintf("m%d/%d", member, which) }
 
 // someAddresses is where a member is said to be. Some are wrong.
-func (w *world) someAddresses(of int) (urls []string) {
-	for range 1 + w.chance.IntN(2) {
-		switch w.chance.IntN(5) {
+func (w *scene) someAddresses(of int) (urls []string) {
+	for range 1 + w.chance.Intn(2) {
+		switch w.chance.Intn(5) {
 		case 0:
 			urls = append(urls, "nowhere")
 		case 1:
-			urls = append(urls, address(w.chance.IntN(len(w.people)), 0))
+			urls = append(urls, address(w.chance.Intn(len(w.people)), 0))
 		default:
-			urls = append(urls, address(of, w.chance.IntN(2)))
+			urls = append(urls, address(of, w.chance.Intn(2)))
 		}
 	}
 	return slices.Compact(urls)
 }
 
-func (w *world) turnWay(i, j int) {
-	w.ways[i][j] = way(w.chance.IntN(int(swallows) + 1))
-	if w.chance.IntN(3) == 0 {
+func (w *scene) turnWay(i, j int) {
+	w.ways[i][j] = way(w.chance.Intn(int(swallows) + 1))
+	if w.chance.Intn(3) == 0 {
 		w.ways[i][j] = open
 	}
 	for _, c := range w.wires {
@@ -189,7 +171,7 @@ func (w *world) turnWay(i, j int) {
 }
 
 // hush has a wire fall silent, or speak again, as its way wants.
-func (w *world) hush(c *wire) {
+func (w *scene) hush(c *wire) {
 	if w.ways[c.from][c.to] != swallows {
 		c.silent = 0
 		return
@@ -197,7 +179,7 @@ func (w *world) hush(c *wire) {
 	if c.silent != 0 {
 		return
 	}
-	since := w.now
+	since := w.now()
 	c.silent = since
 	w.after(worldSilence, func() {
 		if c.silent == since {
@@ -206,47 +188,43 @@ func (w *world) hush(c *wire) {
 	})
 }
 
-func (w *world) after(d time.Duration, do func()) {
-	w.turns++
-	heap.Push(&w.agenda, happening{w.now.Add(d), w.turns, do})
+func (w *scene) now() port.Instant { return port.Instant(w.world.Now() + 1) } // never 0
+
+func (w *scene) after(d time.Duration, do func()) { w.world.After(d, world.Connecting, do) }
+
+func (w *scene) tell(format string, args ...any) {
+	fmt.Fprintf(&w.story, "%9.3f  %s\n", w.world.Now().Seconds(), fmt.Sprintf(format, args...))
 }
 
-func (w *world) tell(format string, args ...any) {
-	fmt.Fprintf(&w.story, "%9.3f  %s\n", time.Duration(w.now).Seconds(), fmt.Sprintf(format, args...))
-}
-
-func (w *world) fault(format string, args ...any) {
+func (w *scene) fault(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	w.tell("FAULT: %s", text)
 	w.faults = append(w.faults, text)
 }
 
 // run lets the world change for a while, then stand still, and then looks at who reaches whom.
-func (w *world) run() {
-	for range 3 + w.chance.IntN(12) {
-		w.after(time.Duration(w.chance.IntN(int(30*time.Second))), w.change)
+func (w *scene) run() {
+	for range 3 + w.chance.Intn(12) {
+		w.after(w.chance.Duration(0, 30*time.Second), w.change)
 	}
 	w.after(30*time.Second, func() { w.tell("the last change was made") })
 	w.after(30*time.Second+settling, func() { w.settled = true; w.tell("all is settled") })
 	w.after(0, w.send)
-	for end := w.now.Add(30*time.Second + settling + watching); w.now < end && len(w.faults) == 0; {
-		h := heap.Pop(&w.agenda).(happening)
-		w.now = h.at
-		h.do()
+	for len(w.faults) == 0 && w.world.Step(30*time.Second+settling+watching) {
 	}
 	if len(w.faults) == 0 {
 		w.judge()
 	}
 }
 
-func (w *world) change() {
-	i := w.chance.IntN(len(w.people))
-	j := (i + 1 + w.chance.IntN(len(w.people)-1)) % len(w.people)
-	switch w.chance.IntN(4) {
+func (w *scene) change() {
+	i := w.chance.Intn(len(w.people))
+	j := (i + 1 + w.chance.Intn(len(w.people)-1)) % len(w.people)
+	switch w.chance.Intn(4) {
 	case 0:
 		urls := w.someAddresses(j)
 		w.tell("%d is told that %d is at %v", i, j, urls)
-		w.people[i].links[j].SetURLs(w.now, urls)
+		w.people[i].links[j].SetURLs(w.now(), urls)
 		w.look(i, j)
 	case 1: // a process ends, and starts again
 		w.tell("%d starts anew", i)
@@ -262,9 +240,9 @@ func (w *world) change() {
 }
 
 // look does what a link wants to have done now.
-func (w *world) look(i, j int) {
+func (w *scene) look(i, j int) {
 	l := w.people[i].links[j]
-	url, wait, ok := l.Dial(w.now)
+	url, wait, ok := l.Dial(w.now())
 	if !ok {
 		if wait > 0 {
 			w.after(wait, func() { w.look(i, j) })
@@ -272,27 +250,27 @@ func (w *world) look(i, j int) {
 		return
 	}
 	at, somebody := w.listens[url]
-	trip := time.Duration(1 + w.chance.IntN(int(20*time.Millisecond)))
-	fail := func(after time.Duration, why Failure) {
-		w.after(after, func() { l.Failed(w.now, why); w.look(i, j) })
+	trip := w.chance.Duration(1, 20*time.Millisecond)
+	fail := func(after time.Duration, why links.Failure) {
+		w.after(after, func() { l.Failed(w.now(), why); w.look(i, j) })
 	}
 	switch {
 	case !somebody || at != i && w.ways[i][at] == refusing:
-		fail(trip, NobodyListens)
+		fail(trip, links.NobodyListens)
 	case at != i && w.ways[i][at] == closed:
-		fail(dialTimeout, NoWay)
+		fail(dialTimeout, links.NoWay)
 	case at != i && w.ways[i][at] == swallows:
-		fail(dialTimeout, Cut)
+		fail(dialTimeout, links.Cut)
 	case at == j:
 		w.after(trip, func() { w.greet(i, j) })
 	default: // another member answers there
 		c := w.connect(i, at)
-		w.after(trip, func() { w.drop(l.Greeted(w.now, c.number, port.MemberID(at+1))); w.look(i, j) })
+		w.after(trip, func() { w.drop(l.Greeted(w.now(), c.number, port.MemberID(at+1))); w.look(i, j) })
 	}
 }
 
-func (w *world) connect(i, j int) *wire {
-	c := &wire{number: Conn(len(w.wires) + 1), from: i, to: j}
+func (w *scene) connect(i, j int) *wire {
+	c := &wire{number: links.Conn(len(w.wires) + 1), from: i, to: j}
 	w.wires = append(w.wires, c)
 	if i != j {
 		w.hush(c)
@@ -301,46 +279,46 @@ func (w *world) connect(i, j int) *wire {
 }
 
 // greet is what happens when i has dialled j and is heard there, and then hears the answer.
-func (w *world) greet(i, j int) {
+func (w *scene) greet(i, j int) {
 	c := w.connect(i, j)
 	back := w.people[j].links[i]
-	w.drop(back.Accepted(w.now, c.number, !w.people[i].old && !w.people[j].old))
+	w.drop(back.Accepted(w.now(), c.number, !w.people[i].old && !w.people[j].old))
 	w.look(j, i)
-	w.after(time.Duration(1+w.chance.IntN(int(20*time.Millisecond))), func() {
+	w.after(w.chance.Duration(1, 20*time.Millisecond), func() {
 		l := w.people[i].links[j]
 		if c.over {
-			l.Failed(w.now, Cut)
+			l.Failed(w.now(), links.Cut)
 		} else {
 			w.tell("%d has dialled %d: wire %d", i, j, c.number)
 			c.met = true
-			w.drop(l.Greeted(w.now, c.number, port.MemberID(j+1)))
+			w.drop(l.Greeted(w.now(), c.number, port.MemberID(j+1)))
 		}
 		w.look(i, j)
 	})
 }
 
-func (w *world) drop(c Conn) {
+func (w *scene) drop(c links.Conn) {
 	if c != 0 {
 		w.end(w.wires[c-1])
 	}
 }
 
 // end ends a wire, and tells both sides.
-func (w *world) end(c *wire) {
+func (w *scene) end(c *wire) {
 	if c.over {
 		return
 	}
 	c.over = true
 	for _, side := range [][2]int{{c.from, c.to}, {c.to, c.from}} {
 		if l := w.people[side[0]].links[side[1]]; l != nil {
-			l.Ended(w.now, c.number)
+			l.Ended(w.now(), c.number)
 			w.look(side[0], side[1])
 		}
 	}
 }
 
 // send has everybody send to everybody else.
-func (w *world) send() {
+func (w *scene) send() {
 	for i, p := range w.people {
 		for j, l := range p.links {
 			if l == nil {
@@ -365,13 +343,13 @@ func (w *world) send() {
 				w.fault("%d sends to %d over wire %d, which has ended", i, j, c.number)
 			case to != j:
 				w.fault("a message of %d for %d comes to %d", i, j, to)
-			case c.silent != 0 && w.now.Sub(c.silent) > worldSilence:
+			case c.silent != 0 && w.now().Sub(c.silent) > worldSilence:
 				w.fault("%d sends to %d over wire %d, which has been silent for long", i, j, c.number)
 			case c.from != i && w.people[j].old:
 				w.fault("%d sends to %d over that one's own wire %d, on which its build takes nothing", i, j, c.number)
 			case c.silent == 0:
 				if c.from != i {
-					w.people[j].links[i].Borrowed(w.now)
+					w.people[j].links[i].Borrowed(w.now())
 				}
 				if w.settled {
 					w.arrived[[2]int{i, j}]++
@@ -387,7 +365,7 @@ func (w *world) send() {
 
 // dials says whether a member has, or can make, a connection to another one, and whether a line
 // that swallows all lies before an address.
-func (w *world) dials(i, j int) (can, kept, cut bool) {
+func (w *scene) dials(i, j int) (can, kept, cut bool) {
 	l := w.people[i].links[j]
 	for _, url := range l.URLs() {
 		at, somebody := w.listens[url]
@@ -404,7 +382,7 @@ func (w *world) dials(i, j int) (can, kept, cut bool) {
 }
 
 // judge compares who has reached whom with who can.
-func (w *world) judge() {
+func (w *scene) judge() {
 	for i, p := range w.people {
 		for j, l := range p.links {
 			if l == nil {
@@ -434,7 +412,7 @@ func (w *world) judge() {
 			if _, ok := l.SendsSince(); ok != reaches {
 				w.fault("%d says that it can send to %d: %v; it is %s", i, j, ok, what)
 			}
-			if _, ok := w.people[j].links[i].HeardSince(w.now); ok != reaches {
+			if _, ok := w.people[j].links[i].HeardSince(w.now()); ok != reaches {
 				w.fault("%d says that it can hear %d: %v; it is %s", j, i, ok, what)
 			}
 		}

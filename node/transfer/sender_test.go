@@ -27,8 +27,8 @@ func TestSender_TheLaneIsLate(t *testing.T) {
 		},
 	} {
 		for _, begun := range []time.Duration{0, 120 * time.Millisecond} { // at the first read, and at a later one
-			w := newWorld(t, 1)
-			w.leader.lane.work = 50 * time.Millisecond
+			w := newPair(t, 1)
+			w.leader.lane.SetWait(50 * time.Millisecond)
 			s := w.leader.start(m, 3)
 			w.run(begun)
 			if old := w.leader.outgoing[0]; !old.reading || (old.base > 0) != (begun > 0) {
@@ -58,7 +58,7 @@ func TestSender_TheLaneIsLate(t *testing.T) {
 
 // Where no read is under way, the state is given back at once.
 func TestSender_StopGivesAllBack(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newPair(t, 1)
 	s := w.leader.start(state(t, 7, 300), 3)
 	w.run(500 * time.Microsecond) // the first chunk is under way, and as much is read as may be
 	w.leader.Stop()
@@ -76,8 +76,10 @@ func TestSender_AStateThatCannotBeRead(t *testing.T) {
 	for _, cause := range []error{errors.New("a disk of glass"), io.ErrUnexpectedEOF} {
 		for _, compress := range []bool{false, true} {
 			for _, begun := range []time.Duration{0, 15 * time.Millisecond} {
-				w := newWorld(t, 1)
-				w.leader.compress, w.leader.lane.work, w.follower.work = compress, time.Millisecond, 5*time.Millisecond
+				w := newPair(t, 1)
+				w.leader.compress = compress
+				w.leader.lane.SetWait(time.Millisecond)
+				w.follower.lane.SetWait(5 * time.Millisecond)
 				m := state(t, 7, 300)
 				s := w.leader.start(m, 3)
 				w.run(begun)
@@ -126,11 +128,12 @@ func (barren) Read([]byte) (int, error) { return 0, nil }
 // the follower takes for one: whatever an answer makes room for leaves with the answer.
 func TestSender_ReadsAheadOfTheWindow(t *testing.T) {
 	for _, compress := range []bool{false, true} {
-		w := newWorld(t, 1)
+		w := newPair(t, 1)
 		w.leader.compress = compress
-		w.leader.lane.work, w.follower.work = 4*time.Millisecond, 5*time.Millisecond
+		w.leader.lane.SetWait(4 * time.Millisecond)
+		w.follower.lane.SetWait(5 * time.Millisecond)
 		if compress { // a window stands for twice as much then, and takes two pieces of work
-			w.leader.lane.work /= 2
+			w.leader.lane.SetWait(2 * time.Millisecond)
 		}
 		w.leader.start(state(t, 7, 3000), 3)
 		w.run(20 * time.Millisecond)
@@ -151,17 +154,17 @@ func TestSender_ReadsAheadOfTheWindow(t *testing.T) {
 // While the state is being read nobody waits for the follower: it is not given up, and nothing is
 // sent again.
 func TestSender_ASlowDiskIsNoSilentFollower(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newPair(t, 1)
 	chunks := 0
 	w.seen = func(from port.MemberID, payload []byte) {
 		if from == leaderID {
 			chunks++
 		}
 	}
-	w.leader.lane.work = (GiveUpTicks + 20) * tick
+	w.leader.lane.SetWait((GiveUpTicks + 20) * tick)
 	s := w.leader.start(state(t, 7, 40), 3)
 	// Of the next reads. For longer the follower would not wait.
-	w.leader.lane.work = (GiveUpTicks - 5) * tick
+	w.leader.lane.SetWait((GiveUpTicks - 5) * tick)
 	w.run(10 * GiveUpTicks * tick)
 	w.leader.ended(s, true)
 	if most := 12; chunks > most {
@@ -178,7 +181,7 @@ func TestSender_CompressesForWhomReadsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, compress := range []bool{false, true} {
-		w := newWorld(t, 1)
+		w := newPair(t, 1)
 		var stream, content []byte
 		unpacker := newUnpacker()
 		w.seen = func(from port.MemberID, payload []byte) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // ended fails the test unless the transfer has ended once, as told, and what was sent is closed.
@@ -21,10 +22,15 @@ func (l *leader) ended(s *sent, there bool) {
 func TestTransfer_ArrivesOnceOverABadNetwork(t *testing.T) {
 	m := state(t, 7, 300)
 	for seed := range uint64(60) {
-		w := newWorld(t, seed)
-		w.loss, w.repeat, w.jitter = w.rand.Float64()/3, w.rand.Float64()/3, time.Duration(1+w.rand.IntN(300))*time.Millisecond
-		w.follower.work = time.Duration(1+w.rand.IntN(20)) * time.Millisecond
-		w.leader.compress, w.leader.lane.work = seed%2 == 1, time.Duration(w.rand.IntN(20))*time.Millisecond
+		w := newPair(t, seed)
+		const ms = time.Millisecond
+		chance := w.world.Stream("test")
+		most := chance.Duration(2*ms, 300*ms)
+		w.world.Net().SetWeather(world.Weather{Loss: chance.Intn(333), Repeat: chance.Intn(333),
+			Reorder: 1000, DelayLeast: ms, DelayMost: most, DelayTail: most})
+		w.follower.lane.SetWait(chance.Duration(ms, 20*ms))
+		w.leader.lane.SetWait(chance.Duration(0, 20*ms))
+		w.leader.compress = seed%2 == 1
 		s := w.leader.start(m, 3)
 		w.run(10 * time.Minute)
 		w.leader.ended(s, true)
@@ -45,8 +51,8 @@ func TestTransfer_ArrivesOnceOverABadNetwork(t *testing.T) {
 }
 
 func TestTransfer_TheFirstChunkIsAloneAndTheWindowIsKept(t *testing.T) {
-	w := newWorld(t, 1)
-	w.follower.work = 10 * time.Millisecond
+	w := newPair(t, 1)
+	w.follower.lane.SetWait(10 * time.Millisecond)
 	most, under := uint32(0), uint32(0)
 	answered := uint32(0)
 	w.seen = func(from port.MemberID, payload []byte) {
@@ -74,11 +80,12 @@ func TestTransfer_TheFirstChunkIsAloneAndTheWindowIsKept(t *testing.T) {
 }
 
 func TestTransfer_GivesUpWhereNobodyAnswers(t *testing.T) {
-	w := newWorld(t, 1)
-	w.follower.work = 50 * time.Millisecond
+	w := newPair(t, 1)
+	w.follower.lane.SetWait(50 * time.Millisecond)
 	s := w.leader.start(state(t, 7, 300), 3)
 	w.run(120 * time.Millisecond) // it is in its midst
-	w.cut = true
+	w.world.Net().Block(w.leader.host, w.follower.host)
+	w.world.Net().Block(w.follower.host, w.leader.host)
 	w.run((GiveUpTicks - 2) * tick)
 	if len(w.leader.ends) != 0 || !w.follower.Installing() {
 		t.Fatal("it was given up early")
@@ -94,8 +101,8 @@ func TestTransfer_GivesUpWhereNobodyAnswers(t *testing.T) {
 }
 
 func TestTransfer_AReceiverThatHasLostTheBeginningRefuses(t *testing.T) {
-	w := newWorld(t, 1)
-	w.follower.work = 50 * time.Millisecond
+	w := newPair(t, 1)
+	w.follower.lane.SetWait(50 * time.Millisecond)
 	s := w.leader.start(state(t, 7, 300), 3)
 	w.run(120 * time.Millisecond)
 	if w.leader.outgoing[0].base == 0 || !w.follower.Installing() {
@@ -111,7 +118,7 @@ func TestTransfer_AReceiverThatHasLostTheBeginningRefuses(t *testing.T) {
 }
 
 func TestTransfer_WaitsForAnOwnSnapshotForAsLongAsItTakes(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newPair(t, 1)
 	w.follower.busy = true
 	s := w.leader.start(state(t, 7, 300), 3)
 	w.run(3 * GiveUpTicks * tick)
@@ -126,8 +133,8 @@ func TestTransfer_WaitsForAnOwnSnapshotForAsLongAsItTakes(t *testing.T) {
 // A disk without room ends nobody: the snapshot is given up, and the next one waits a while.
 func TestTransfer_WaitsForRoom(t *testing.T) {
 	for _, begun := range []bool{false, true} {
-		w := newWorld(t, 1)
-		w.follower.work = 10 * time.Millisecond
+		w := newPair(t, 1)
+		w.follower.lane.SetWait(10 * time.Millisecond)
 		m := state(t, 7, 3000)
 		w.follower.full = !begun
 		w.leader.start(m, 3)
@@ -151,22 +158,22 @@ func TestTransfer_WaitsForRoom(t *testing.T) {
 }
 
 func TestTransfer_StoringMayTakeLong(t *testing.T) {
-	w := newWorld(t, 1)
-	w.follower.work = 2 * GiveUpTicks * tick
+	w := newPair(t, 1)
+	w.follower.lane.SetWait(2 * GiveUpTicks * tick)
 	s := w.leader.start(state(t, 7, 1), 3) // one chunk: it is whole at once
 	w.run(5 * GiveUpTicks * tick)
 	w.leader.ended(s, true)
 }
 
 func TestTransfer_ANewerStreamReplacesAnOlderAndNeverTheOtherWay(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newPair(t, 1)
 	var first [][]byte
 	w.seen = func(from port.MemberID, payload []byte) {
 		if c, err := decodeChunk(payload); from == leaderID && err == nil && c.sequence == 0 {
 			first = append(first, payload)
 		}
 	}
-	w.follower.work = 50 * time.Millisecond
+	w.follower.lane.SetWait(50 * time.Millisecond)
 	old := w.leader.start(state(t, 7, 300), 3)
 	w.run(120 * time.Millisecond)
 	s := w.leader.start(state(t, 9, 300), 3)
@@ -177,7 +184,7 @@ func TestTransfer_ANewerStreamReplacesAnOlderAndNeverTheOtherWay(t *testing.T) {
 	if in := w.follower.incoming; in == nil || in.Mark.Index != 9 {
 		t.Fatalf("the newer one is not received")
 	}
-	w.deliver(leaderID, followerID, first[0])
+	w.follower.Receive(leaderID, first[0])
 	if in := w.follower.incoming; in == nil || in.Mark.Index != 9 {
 		t.Fatalf("the older one took the newer one's place")
 	}
@@ -187,7 +194,7 @@ func TestTransfer_ANewerStreamReplacesAnOlderAndNeverTheOtherWay(t *testing.T) {
 		t.Errorf("%d snapshots arrived", len(w.follower.arrived))
 	}
 	// What comes late, when all is over, is needless.
-	w.deliver(leaderID, followerID, first[0])
+	w.follower.Receive(leaderID, first[0])
 	w.run(time.Second)
 	if w.follower.Expecting() || len(w.follower.arrived) != 1 {
 		t.Error("a late first chunk begins it anew")
@@ -195,7 +202,7 @@ func TestTransfer_ANewerStreamReplacesAnOlderAndNeverTheOtherWay(t *testing.T) {
 }
 
 func TestTransfer_WhatAFormerLeaderSendsIsNotAnswered(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newPair(t, 1)
 	w.follower.verdict = Stale
 	answers := 0
 	w.seen = func(from port.MemberID, _ []byte) {
@@ -212,7 +219,7 @@ func TestTransfer_WhatAFormerLeaderSendsIsNotAnswered(t *testing.T) {
 }
 
 func TestTransfer_WhatTheIntakeRefusesEndsTheFollower(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newPair(t, 1)
 	w.leader.start(state(t, 7, 300), 3).ReadCloser = io.NopCloser(strings.NewReader("no state at all"))
 	w.run(time.Minute)
 	if err := w.follower.failed; err == nil || !strings.Contains(err.Error(), "receive a snapshot: ") || len(w.follower.arrived) != 0 {
@@ -221,7 +228,7 @@ func TestTransfer_WhatTheIntakeRefusesEndsTheFollower(t *testing.T) {
 }
 
 func TestSender_AwaitsASnapshotUntilTheFollowerHasIt(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newPair(t, 1)
 	match := map[port.MemberID]uint64{followerID: 2}
 	awaited := func() []uint64 { return w.leader.Awaited(func() map[port.MemberID]uint64 { return match }) }
 	s := w.leader.start(state(t, 7, 300), 3)
@@ -274,7 +281,7 @@ func FuzzHandleChunk(f *testing.F) {
 	c := chunk{stream: 1, message: []byte("x"), data: []byte("data")}
 	f.Add(c.encode())
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		w := newWorld(t, 1)
+		w := newPair(t, 1)
 		_ = w.follower.HandleChunk(leaderID, payload)
 		_ = w.leader.HandleAck(followerID, payload)
 		w.run(time.Second)

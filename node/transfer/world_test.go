@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"slices"
 	"testing"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -24,19 +24,10 @@ const (
 	followerID = port.MemberID(2)
 )
 
-// world is a sender and a receiver with a bad network between them. One event happens after the other, by its time.
-type world struct {
-	t      *testing.T
-	rand   *rand.Rand
-	now    port.Instant
-	events []event
-	serial int
-
-	// loss and repeat are the shares of messages that are lost and repeated; jitter is how much longer than others a message may be under way, so
-	// that they overtake each other.
-	loss, repeat float64
-	jitter       time.Duration
-	cut          bool // nothing arrives
+// pair is a sender and a receiver in a simulated world.
+type pair struct {
+	t     *testing.T
+	world *world.World
 	// seen is told of each message that is sent.
 	seen func(from port.MemberID, payload []byte)
 	// warnings are what was logged as such.
@@ -46,131 +37,101 @@ type world struct {
 	follower *follower
 }
 
-type event struct {
-	at     port.Instant
-	serial int
-	do     func()
+// end is what the two have in common: a host with a lane, which knows the other one.
+type end struct {
+	*pair
+	host *world.Host
+	lane *world.Lane
 }
 
 type leader struct {
-	*world
+	end
 	*Sender
-	lane lane
 	ends []bool // what Sent was told
 	// compress is what the leader says of the follower.
 	compress bool
 }
 
-// lane is a port.Lane: one piece of work after the other. Each is done at the end of its time, so
-// that it meets with what the turns have done to it meanwhile.
-type lane struct {
-	*world
-	work time.Duration // what a piece takes
-	free port.Instant  // when the lane is free
-	runs int
-}
-
-func (l *lane) Run(work, done func()) {
-	l.runs++
-	l.free = max(l.free, l.now).Add(l.work)
-	l.after(l.free.Sub(l.now), func() { work(); done() })
-}
-
 type follower struct {
-	*world
+	end
 	*Receiver
 	machine *statemachine.Machine
 	verdict Verdict
 	busy    bool
 	arrived []*Arrived
 	failed  error
-	full    bool          // the disk has no room
-	work    time.Duration // what a piece of work on the disk takes
-	free    port.Instant  // when the lane is free
+	full    bool // the disk has no room
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, rand: rand.New(rand.NewPCG(seed, 1)), now: port.Instant(time.Hour)}
-	w.leader = &leader{world: w, lane: lane{world: w}}
-	w.leader.Sender = NewSender(w.leader, SenderOptions{ChunkBytes: chunkBytes, TickInterval: tick, Logger: w, Lane: &w.leader.lane})
-	w.follower = &follower{world: w, work: time.Millisecond}
+func newPair(t *testing.T, seed uint64) *pair {
+	w := &pair{t: t, world: world.New(seed, nil)}
+	w.world.Punctual()
+	w.leader = &leader{end: w.newEnd(leaderID, 0)}
+	w.leader.Sender = NewSender(w.leader,
+		SenderOptions{ChunkBytes: chunkBytes, TickInterval: tick, Logger: w, Lane: w.leader.lane})
+	w.follower = &follower{end: w.newEnd(followerID, time.Millisecond)}
 	w.newFollower()
-	w.after(tick, w.tick)
+	w.world.Net().SetWeather(world.Weather{DelayLeast: time.Millisecond, DelayMost: time.Millisecond})
+	w.world.After(tick, world.Timer, w.tick)
 	return w
 }
 
+func (w *pair) newEnd(id port.MemberID, work time.Duration) end {
+	h := w.world.AddHost(id, 0)
+	h.Begin()
+	h.Network().SetPeers([]port.Peer{{ID: leaderID}, {ID: followerID}})
+	e := end{pair: w, host: h, lane: h.Lane(work, work)}
+	h.Attach(e)
+	return e
+}
+
 // newFollower gives the follower a new life.
-func (w *world) newFollower() {
+func (w *pair) newFollower() {
 	f := w.follower
 	f.machine = statemachine.New()
 	f.machine.Publish()
-	f.Receiver = NewReceiver(f, ReceiverOptions{Member: followerID, TickInterval: tick, Lane: f, Logger: w})
+	f.Receiver = NewReceiver(f,
+		ReceiverOptions{Member: followerID, TickInterval: tick, Lane: f.lane, Logger: w})
 }
 
-func (w *world) tick() {
-	w.after(tick, w.tick)
+func (w *pair) tick() {
+	w.world.After(tick, world.Timer, w.tick)
 	w.leader.Sender.Tick()
 	w.follower.Receiver.Tick()
-}
-
-func (w *world) after(d time.Duration, do func()) {
-	w.serial++
-	w.events = append(w.events, event{w.now.Add(d), w.serial, do})
+	w.follower.EndTurn()
 }
 
 // run lets time pass.
-func (w *world) run(d time.Duration) {
-	w.t.Helper()
-	end := w.now.Add(d)
-	for {
-		slices.SortFunc(w.events, func(a, b event) int {
-			if a.at != b.at {
-				return int(a.at - b.at)
-			}
-			return a.serial - b.serial
-		})
-		if w.events[0].at > end {
-			w.now = end
-			return
-		}
-		e := w.events[0]
-		w.events = w.events[1:]
-		w.now = e.at
-		e.do()
-		w.follower.Receiver.Resume()
+func (w *pair) run(d time.Duration) {
+	for until := w.world.Now() + d; w.world.Step(until); {
 	}
 }
 
-func (w *world) post(from, to port.MemberID, payload []byte) {
-	if w.seen != nil {
-		w.seen(from, payload)
+// Send implements Leader and Follower.
+func (e end) Send(to port.MemberID, class port.Class, payload []byte) {
+	if e.seen != nil {
+		e.seen(e.host.ID(), payload)
 	}
-	for copies := 1; copies > 0; copies-- {
-		if w.cut || w.rand.Float64() < w.loss {
-			continue
-		}
-		if w.rand.Float64() < w.repeat {
-			copies++
-		}
-		w.after(time.Millisecond+time.Duration(w.rand.Int64N(int64(w.jitter)+1)), func() { w.deliver(from, to, payload) })
+	e.host.Network().Send(to, class, payload)
+}
+
+// Receive implements world.Process.
+func (e end) Receive(from port.MemberID, payload []byte) {
+	handle := e.follower.HandleChunk
+	if from == followerID {
+		handle = e.leader.HandleAck
+	}
+	if err := handle(from, payload); err != nil {
+		e.t.Errorf("message from %d: %v", from, err)
 	}
 }
 
-func (w *world) deliver(from, to port.MemberID, payload []byte) {
-	if w.cut {
-		return
-	}
-	var err error
-	switch payload[0] {
-	case KindChunk:
-		err = w.follower.HandleChunk(from, payload)
-	case KindAck:
-		err = w.leader.HandleAck(from, payload)
-	}
-	if err != nil {
-		w.t.Errorf("message for %d: %v", to, err)
-	}
-}
+func (end) Greeted(port.MemberID, port.Formats) {}
+func (end) Dismissed(port.MemberID)             {}
+func (end) Gone(port.MemberID)                  {}
+
+// EndTurn implements world.Process.
+func (e end) EndTurn() { e.follower.Resume() }
 
 // intake makes a follower's state, in memory.
 type intake struct {
@@ -199,25 +160,17 @@ func (in *intake) Finish() (*Arrived, error) {
 }
 
 // Log implements port.Logger. What is no warning is of no interest.
-func (w *world) Log(level port.Level, msg string, kv ...any) {
+func (w *pair) Log(level port.Level, msg string, kv ...any) {
 	if level >= port.Warn {
 		w.warnings = append(w.warnings, fmt.Sprint(append([]any{msg}, kv...)...))
 	}
 }
 
 // Now implements Leader and Follower.
-func (w *world) Now() port.Instant { return w.now }
-
-// Send implements Leader.
-func (l *leader) Send(to port.MemberID, _ port.Class, payload []byte) { l.post(leaderID, to, payload) }
+func (w *pair) Now() port.Instant { return port.Instant(time.Hour + w.world.Now()) }
 
 // Sent implements Leader.
 func (l *leader) Sent(_ port.MemberID, there bool) { l.ends = append(l.ends, there) }
-
-// Send implements Follower.
-func (f *follower) Send(to port.MemberID, _ port.Class, payload []byte) {
-	f.post(followerID, to, payload)
-}
 
 // Judge implements Follower.
 func (f *follower) Judge(o *Offer) (Verdict, error) {
@@ -246,13 +199,6 @@ func (f *follower) Failed() bool { return f.failed != nil }
 
 // Fail implements Follower.
 func (f *follower) Fail(err error) { f.failed = err }
-
-// Run implements port.Lane: one piece of work after the other.
-func (f *follower) Run(work, done func()) {
-	work()
-	f.free = max(f.free, f.now).Add(f.work)
-	f.after(f.free.Sub(f.now), done)
-}
 
 // state is a machine with so many keys, and an index. Half of each value can be compressed.
 func state(t *testing.T, index uint64, keys int) *statemachine.Machine {

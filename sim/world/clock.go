@@ -41,6 +41,10 @@ func (h *Host) SetDrift(drift int64) {
 	h.drift = drift
 }
 
+// Punctual is for tests that count on exact times. Timers come to the nanosecond, as on a clock
+// without drift, and disks are steady.
+func (w *World) Punctual() { w.punctual, w.steadyDisks = true, true }
+
 // After has fn called when the clock has gone on by d, or a little later, as real timers are.
 func (c *Clock) After(d time.Duration, fn func()) {
 	h := c.host
@@ -48,6 +52,10 @@ func (c *Clock) After(d time.Duration, fn func()) {
 		return
 	}
 	d = max(d, 0)
+	if h.w.punctual {
+		h.Do(d, Timer, fn)
+		return
+	}
 	// The least true time in which the clock gains d. Rounded up: a timer never comes early.
 	wait := scale(int64(d), million, million+h.drift) + 1
 	late := h.w.PlaceOf(h.chance, 1<<16|uint64(h.index)).Between(0, int64(200*time.Microsecond))

@@ -27,6 +27,9 @@ const heldPause = 50 * time.Millisecond
 // HoldWhile has no work of the lane run as long as held says so, as where the disk hangs.
 func (l *Lane) HoldWhile(held func() bool) { l.held = held }
 
+// SetWait has each piece of work that begins from now on wait for d.
+func (l *Lane) SetWait(d time.Duration) { l.least, l.most = d, d }
+
 func (l *Lane) hangs() bool { return l.host.hung == l || l.held != nil && l.held() }
 
 type job struct{ work, done func() }
@@ -66,7 +69,7 @@ func (l *Lane) begin() {
 	if l.index < len(h.limps) && h.limps[l.index] > 0 {
 		wait = wait * time.Duration(h.limps[l.index]) / 100
 	}
-	wait = min(wait*time.Duration(h.slowness)/100, laneWaitMost)
+	wait = min(wait*time.Duration(h.slowness)/100, max(laneWaitMost, l.most))
 	h.w.schedule(h.w.now+int64(wait), event{kind: LaneWork, host: h, epoch: l.epoch, fn: l.next})
 }
 

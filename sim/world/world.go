@@ -66,6 +66,7 @@ type World struct {
 	// acting is the host that was called into last; a start counts.
 	acting      *Host
 	steadyDisks bool
+	punctual    bool
 	luck        uint64 // see ByPlace
 	cause       uint32 // see Cause
 	stopAt      uint64 // the event at which a debugger stops; 0: none

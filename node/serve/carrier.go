@@ -1,6 +1,8 @@
 package serve
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -109,8 +111,13 @@ func (k *Carrier) Begin(calls []*Call, asks []call.Wait) []call.Wait {
 	return asks
 }
 
-// Waiting tells which clients wait for their turn at long work. Who has waited longest is first.
-func (k *Carrier) Waiting() []Queue { return k.long.waiting() }
+// Waiting tells which clients wait for their turn at long work or with a backup. Who has waited
+// longest is first.
+func (k *Carrier) Waiting() []Queue {
+	all := k.backups.waiting(k.long.waiting(nil))
+	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Oldest, a.Oldest) })
+	return all
+}
 
 // PlacesTaken is how many calls have a place, or wait for one.
 func (k *Carrier) PlacesTaken() int {

@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"cmp"
 	"container/list"
 	"slices"
 	"time"
@@ -169,15 +168,20 @@ type Queue struct {
 	Oldest time.Duration
 }
 
-func (p *places) waiting() (all []Queue) {
+// waiting adds those who wait here to all, which names each client once.
+func (p *places) waiting(all []Queue) []Queue {
 	p.host.Lock()
 	defer p.host.Unlock()
-	now := p.host.Now()
+	now, others := p.host.Now(), len(all)
 	for e := p.turns.Front(); e != nil; e = e.Next() {
 		l := e.Value.(*line)
 		oldest := now.Sub(l.tickets.Front().Value.(*ticket).since)
-		all = append(all, Queue{l.client, l.tickets.Len(), oldest})
+		q := Queue{l.client, l.tickets.Len(), oldest}
+		if i := slices.IndexFunc(all[:others], func(o Queue) bool { return o.Client == q.Client }); i >= 0 {
+			all[i] = Queue{q.Client, q.Requests + all[i].Requests, max(q.Oldest, all[i].Oldest)}
+		} else {
+			all = append(all, q)
+		}
 	}
-	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Oldest, a.Oldest) })
 	return all
 }

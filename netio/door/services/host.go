@@ -23,7 +23,7 @@ const (
 	defaultLargePinned = time.Minute
 )
 
-// newCarrier returns what carries the calls. Half of the processors at most do long work.
+// newCarrier returns what carries the calls. Each kind of long work gets half of the processors.
 func (srv *Server) newCarrier() *serve.Carrier {
 	c := &srv.config
 	progress := max(cmp.Or(c.WatchProgressInterval, defaultProgressInterval), progressIntervalMin)

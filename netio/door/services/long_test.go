@@ -19,7 +19,6 @@ import (
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
-	"github.com/detcd/detcd/statemachine"
 )
 
 const longKeys, longFrom = 100, 256 << 10
@@ -42,12 +41,16 @@ func openedLongOn(t *testing.T, b *doortest.Single) (d *Server, address string, 
 }
 
 // takePlaces waits until somebody else has all places. leave gives them back.
-func takePlaces(t *testing.T, d *Server) (leave func()) {
+func takePlaces(t *testing.T, d *Server) (leave func()) { return takePlacesFor(t, d, call.Long) }
+
+func takePlacesFor(t *testing.T, d *Server, effort call.Effort) (leave func()) {
 	t.Helper()
 	held, left := make(chan struct{}), make(chan struct{})
 	endless := call.Range
 	endless.May = nil
-	endless.Weigh = func(*pb.RangeRequest, *statemachine.View) int64 { return longFrom }
+	endless.Begin = func(call.Limits, *pb.RangeRequest) (call.Step, error) {
+		return call.Step{Need: call.Need{Kind: call.Work, Effort: effort}}, nil
+	}
 	endless.Finish = func(*pb.RangeRequest, call.Outcome) (call.RangeAnswer, error) {
 		held <- struct{}{}
 		<-left
@@ -108,6 +111,8 @@ func TestLong_ReadsWaitForTheirTurn(t *testing.T) {
 
 func TestLong_BackupsWaitForTheirTurn(t *testing.T) {
 	d, address, leave := openedLong(t)
+	leave()
+	leave = takePlacesFor(t, d, call.Backup)
 	defer leave()
 	c, ctx := doortest.Dial(t, address), doortest.Bounded(t)
 	stream, err := pb.NewMaintenanceClient(c.ActiveConnection()).Snapshot(ctx, &pb.SnapshotRequest{})
@@ -116,10 +121,7 @@ func TestLong_BackupsWaitForTheirTurn(t *testing.T) {
 	}
 	doortest.Until(t, ctx, "the backup waits", func() bool { return queued(d) == 1 })
 	leave()
-	// Nobody reads the backup yet, so it holds no place.
-	if _, err := c.Get(ctx, "k", clientv3.WithPrefix()); err != nil {
-		t.Errorf("a long read beside it: %v", err)
-	}
+	takePlacesFor(t, d, call.Backup)() // nobody reads the backup yet, so it holds no place
 	for err == nil {
 		_, err = stream.Recv()
 	}

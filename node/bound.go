@@ -29,6 +29,16 @@ func (p *proposals) proposeBound(request *pb.InternalRaftRequest, done func(Appl
 	p.window.addForTerm(p.now(), bound, proto.Size(request), done)
 }
 
+// proposeBoundPair is proposeBound for two requests that must be in one entry. They are signed
+// already. done is told what came of the first.
+func (p *proposals) proposeBoundPair(first, second *pb.InternalRaftRequest, done func(Applied, error)) {
+	p.wanted = true
+	a, b := newProposal(Rank{}, first), newProposal(Rank{}, second)
+	a.term, b.term, b.tied = p.term, p.term, true
+	p.window.addForTerm(p.now(), a, proto.Size(first), done)
+	p.window.addForTerm(p.now(), b, proto.Size(second), func(Applied, error) {})
+}
+
 // proposeRaise is proposeBound for a raise of the cluster's format version.
 func (p *proposals) proposeRaise(to format.Version, done func(Applied, error)) {
 	p.wanted = true

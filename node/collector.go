@@ -326,7 +326,7 @@ func (c *collector) roomLacked() int64 {
 	if room := c.transfers.takeLack(); room > 0 {
 		return room + c.past.roomWanted()
 	}
-	if c.ports.Short != nil && c.ports.Short() {
+	if c.short {
 		return c.past.roomWanted()
 	}
 	return 0

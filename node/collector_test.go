@@ -237,7 +237,7 @@ func TestCollector_HasThePastGiveWay(t *testing.T) {
 	s.churn(4)
 	c.run(10 * time.Second)
 	first := s.names("values-")[0]
-	s.disk.Spare, s.member.ports.Short = 1, func() bool { return true }
+	s.disk.Spare, s.member.short = 1, true
 	if c.run(5 * time.Second); len(s.names("snap-")) != 1 || slices.Contains(s.names("values-"), first) {
 		t.Errorf("there are %q", s.names(""))
 	}

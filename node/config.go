@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -48,6 +49,12 @@ type Config struct {
 	Life uint64
 	// Lived says that the member is known to have run before, apart from what its disks say: then it does not begin with an empty one.
 	Lived bool
+	// Name and ClientURLs are what the member publishes of itself: see Ports.Joined.
+	Name       string
+	ClientURLs []string
+	// ClaimVote has a learner that has joined ask for its promotion, as it has replaced a voter.
+	// StrictReconfig is Change.Strict for that.
+	ClaimVote, StrictReconfig bool
 
 	// TickInterval is raft's unit of time and the interval of heartbeats (default 100 ms).
 	TickInterval time.Duration
@@ -200,10 +207,14 @@ type Ports struct {
 	Observer                                                            Observer
 	// FreeMemory gives memory that the process does not use back to the system, in its own time. It does not block. Nil: there is nothing to give back.
 	FreeMemory func()
-	// Short says that there is too little memory or disk to store more. Then the alarm for space does
-	// not end by itself. Crowded says that a start may not have enough memory for the state and the log
-	// after the last snapshot. Then the next one comes early. Neither blocks. Nil: there is enough.
-	Short, Crowded func() bool
+	// Joined is called once, in a turn, when the member may serve clients (joining.go). Nil: the
+	// member does not publish itself, and claims no vote.
+	Joined func()
+	// TokenKey makes a key for tokens that nobody can guess (tokenkeys.go). Nil: as leader, this
+	// member leaves the key of a restored cluster as it is, and nobody joins.
+	TokenKey func() string
+	// Space is what the member finds out with whether it has room (shortage.go). Nil: it always has.
+	Space *SpacePorts
 	// LogFits and StateFits are told during a start how many bytes of memory the log after the snapshot
 	// takes so far, and then the state. An error of theirs refuses the start. Nil: all fits.
 	LogFits, StateFits func(bytes int64) error
@@ -218,6 +229,13 @@ type Ports struct {
 	// Calendar says when versions of keys are written, and with Config.RetainLog when entries are applied. Nil: nothing is noted of
 	// when things happened, and nothing goes for its age.
 	Calendar port.Calendar
+}
+
+// SpacePorts measure the room that a member has. Both are required.
+type SpacePorts struct {
+	Lane port.Lane // measures the disks
+	// MemoryLimit says how much memory the process may take now. It does not block.
+	MemoryLimit func() space.Limit
 }
 
 // Role is what a member is in its cluster.

@@ -30,6 +30,11 @@ type core struct {
 	// leaving is a member whose removal was asked for here, and waits for the cluster's format version; 0: none.
 	leaving port.MemberID
 
+	// short says that the member is not known to have room to store more: an alarm for space stays.
+	// crowded says that a start may not have enough memory for the state and the present log: the
+	// next snapshot comes early. The duty shortage sets both.
+	short, crowded bool
+
 	stopping bool
 	failed   error // why the member can't go on; nil while it can
 	// halted has all that waits answered when the member can't go on.

@@ -29,6 +29,7 @@ type applier interface {
 var _ = [...]applier{
 	(*leaseLeader)(nil), (*catchUps)(nil), (*offers)(nil), (*transfers)(nil), (*pointHashes)(nil),
 	(*compactions)(nil), (*collector)(nil), (*snapshots)(nil), (*valueFiles)(nil), (*removed)(nil),
+	(*shortage)(nil), (*joining)(nil), (*tokenKeys)(nil),
 }
 
 // idle does nothing. A duty that embeds it writes only the methods that it needs.
@@ -98,6 +99,9 @@ func (m *Member) listDuties() duties {
 		&m.promotions,
 		&m.compactor,
 		&m.relief,
+		&m.shortage,
+		&m.joining,
+		&m.tokenKeys,
 		&m.budget,
 		&m.scrubs,
 		&m.valueScrubs,

@@ -63,6 +63,9 @@ type Member struct {
 	promotions  promotions
 	compactor   compactor
 	relief      relief
+	shortage    shortage
+	joining     joining
+	tokenKeys   tokenKeys
 	budget      budget
 	scrubs      scrubs
 	valueScrubs valueScrubs
@@ -127,6 +130,11 @@ func newMember(config Config, ports Ports) *Member {
 	m.compactor = compactor{core: c, propose: m.proposals.proposeBound}
 	m.budget = budget{core: c, views: &m.views}
 	m.relief = relief{core: c, propose: m.proposals.propose}
+	m.short = ports.Space != nil // until it is known
+	m.shortage = shortage{core: c, views: &m.views, writer: &m.writer, snapshots: &m.snapshots,
+		joining: &m.joining, propose: m.proposals.propose}
+	m.joining = joining{core: c, propose: m.proposals.propose, change: m.changes.ask}
+	m.tokenKeys = tokenKeys{core: c, propose: m.proposals.proposeBoundPair}
 	m.scrubs = scrubs{core: c, writer: &m.writer, snapshots: &m.snapshots, retention: &m.retention}
 	m.comparisons = comparisons{core: c, propose: m.proposals.proposeBound, points: &m.points}
 	m.points = pointHashes{core: c, views: &m.views}

@@ -80,6 +80,7 @@ type proposal struct {
 	raise    format.Version             // of the cluster's format version; 0: none
 	// term is the only one in which it may be put into the log; 0: any. See proposeBound.
 	term uint64
+	tied bool // it goes into the batch of the one before it, however full that is
 }
 
 func newProposal(rank Rank, r *pb.InternalRaftRequest) proposal {
@@ -228,7 +229,7 @@ func (p *proposals) retire() {
 func (p *proposals) joins(f *batchFlight, r *proposed) bool {
 	first := &f.requests[0].ask
 	full := len(f.requests) >= p.config.MaxBatchRequests || f.bytes+r.bytes > p.config.MaxBatchBytes
-	return !full && !first.alone() && !r.ask.alone() && first.term == r.ask.term
+	return r.ask.tied || !full && !first.alone() && !r.ask.alone() && first.term == r.ask.term
 }
 
 // send implements carrier: it proposes a batch if this member leads, else passes it to the leader; without a leader it waits for one.

@@ -41,7 +41,7 @@ var (
 
 func (r *relief) tick(port.Instant) {
 	quota := r.config.AlarmQuota
-	if quota <= 0 || r.asked || r.stopping || r.failed != nil || r.ports.Short != nil && r.ports.Short() {
+	if quota <= 0 || r.asked || r.stopping || r.failed != nil || r.short {
 		clear(r.silent)
 		return
 	}

@@ -24,6 +24,8 @@ type snapshots struct {
 	// ends before a snapshot is due, time and again, takes one all the same, and its log does not grow without end.
 	bytesSince   int64
 	entriesSince uint64
+	// bytesBefore is what bytesSince was when the last snapshot began.
+	bytesBefore int64
 	// compacted is the compacted revision of the state in the last snapshot.
 	compacted int64
 	// outside is how many bytes of values that state had outside of the blocks. The snapshot only
@@ -88,6 +90,15 @@ func (s *snapshots) saving() bool { return s.busy }
 
 // pending says whether one is to be taken, or is being written.
 func (s *snapshots) pending() bool { return s.asked || s.busy }
+
+// toReplay is how many bytes of the log a start would apply. It needs those before a snapshot, too,
+// until that one is there.
+func (s *snapshots) toReplay() int64 {
+	if s.busy {
+		return s.bytesBefore + s.bytesSince
+	}
+	return s.bytesSince
+}
 
 // noteApplied counts an applied entry.
 func (s *snapshots) noteApplied(bytes int64) {
@@ -178,7 +189,7 @@ var markSnapshotCrowded = mark.Rare("a snapshot is taken early, as a start may n
 
 // crowded says whether a start may not have enough memory for the log after the last snapshot.
 func (s *snapshots) crowded(grown int64) bool {
-	is := s.bytesSince >= grown/earlyPart && s.ports.Crowded != nil && s.ports.Crowded()
+	is := s.bytesSince >= grown/earlyPart && s.core.crowded
 	markSnapshotCrowded.HitIf(is)
 	return is
 }
@@ -224,7 +235,7 @@ func (s *snapshots) dueBytes() int64 {
 // take streams the published state to the disk, in the background. again says that the last snapshot may be written anew.
 func (s *snapshots) take(again bool) {
 	before := *s // what counts again if this one fails
-	s.asked = false
+	s.asked, s.bytesBefore = false, s.bytesSince
 	view := s.views.AcquireView()
 	index, term := view.Applied()
 	if index < s.writer.marked.index || index == s.writer.marked.index && !again || term == 0 {

@@ -78,8 +78,6 @@ func TestSnapshot_ComesEarlyWhereMemoryIsShort(t *testing.T) {
 	const due = 64 << 10
 	c := newCluster(t, 1, func(c *Config) { c.SnapshotBytes = due })
 	l := c.leader()
-	crowded := false
-	l.member.ports.Crowded = func() bool { return crowded }
 	fill := func() {
 		for range due / 3 / 1000 {
 			l.apply(put("k"+strings.Repeat("x", 1000), 0))
@@ -88,7 +86,7 @@ func TestSnapshot_ComesEarlyWhereMemoryIsShort(t *testing.T) {
 	if fill(); l.member.snapshots.pending() || l.member.Status().SnapshotIndex != 0 {
 		t.Fatal("a snapshot, though none is due")
 	}
-	crowded = true
+	l.member.crowded = true
 	if fill(); !l.member.snapshots.pending() && l.member.Status().SnapshotIndex == 0 {
 		t.Error("no snapshot")
 	}

@@ -30,6 +30,8 @@ type Status struct {
 	ProposalsFailed, SlowReads, ReadsFailed, LateHeartbeats uint64
 	// Stalled says that the disk of the log has not finished a write within an election timeout.
 	Stalled bool
+	// Short says that there is too little memory or disk to store more.
+	Short bool
 	// Installing says that another member's snapshot is on its way here, or being put in place.
 	Installing bool
 	// Leases counts what happened to leases; LeasesHeld are those whose deadlines this member keeps, as leader.
@@ -43,8 +45,6 @@ type Status struct {
 	// was opened. SnapshotOverdue says that the last one could not: the log grows until one can.
 	SnapshotsFailed uint64
 	SnapshotOverdue bool
-	// LogBytes is how many bytes of the log were applied since that snapshot.
-	LogBytes int64
 	// Memory is about how many bytes of memory the state takes.
 	Memory int64
 	// PinnedViews are the views in use besides the published one. Compaction takes nothing away from them, so one that is held for
@@ -87,6 +87,7 @@ func (m *Member) Status() Status {
 		ReadsFailed:      m.reads.window.failed,
 		LateHeartbeats:   m.heartbeats.late,
 		Stalled:          m.stall.stalled(),
+		Short:            m.shortage.why != "",
 		Installing:       m.transfers.receiver.Installing(),
 		Leases:           m.leases.counts,
 		LeasesHeld:       m.leases.held(),
@@ -94,7 +95,6 @@ func (m *Member) Status() Status {
 		SnapshotIndex:    m.writer.marked.index,
 		SnapshotsFailed:  m.snapshots.failures,
 		SnapshotOverdue:  m.snapshots.setback.pause > 0,
-		LogBytes:         m.snapshots.bytesSince,
 		Memory:           m.machine.Memory(),
 		PinnedViews:      pinned,
 		OldestView:       oldest,

@@ -12,7 +12,7 @@ func (s *Server) budget() int64 {
 
 // toolBudget is that of a member without flags on this machine.
 func toolBudget() int64 {
-	return memoryBudget(0, lookAround(groupRoot).bounds(0).limit, installedOnce())
+	return memoryBudget(0, lookAround(groupRoot).bounds(0).Bytes, installedOnce())
 }
 
 var installedOnce = sync.OnceValue(installedMemory)

@@ -8,10 +8,12 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/space"
 )
 
 func TestFitting_OnlyWhatDoesNotFitIsRefused(t *testing.T) {
@@ -29,7 +31,7 @@ func TestFitting_OnlyWhatDoesNotFitIsRefused(t *testing.T) {
 		"a limit that only slows":       {0, 100 * mb, 50 * mb, unbounded, "warned"},
 		"no limit":                      {1 << 40, 1 << 40, unbounded, unbounded, "fits"},
 	} {
-		f := &fitting{bounds: bounds{bound{limit: c.soft}, bound{limit: c.hard}}, log: zap.NewNop(), progress: &progress{}}
+		f := &fitting{bounds: bounds{space.Limit{Bytes: c.soft}, space.Limit{Bytes: c.hard}}, log: zap.NewNop(), progress: &progress{}}
 		got := "fits"
 		if err := errors.Join(f.logFits(c.log), f.stateFits(c.state)); errors.Is(err, ErrMemory) {
 			got = "refused"
@@ -43,11 +45,11 @@ func TestFitting_OnlyWhatDoesNotFitIsRefused(t *testing.T) {
 }
 
 func TestBound_HoldsBothStatesOrSaysWhatToDo(t *testing.T) {
-	b := bound{limit: 140 * mb, by: "its container", more: "a higher limit"}
-	if err := errors.Join(b.holdsBoth(100*mb), bound{limit: unbounded}.holdsBoth(1<<40)); err != nil {
+	b := space.Limit{Bytes: 140 * mb, By: "its container", More: "a higher limit"}
+	if err := errors.Join(holdsBoth(b, 100*mb), holdsBoth(space.Limit{Bytes: unbounded}, 1<<40)); err != nil {
 		t.Error(err)
 	}
-	if err := b.holdsBoth(130 * mb); err == nil || !strings.Contains(err.Error(), "Give it a higher limit") {
+	if err := holdsBoth(b, 130*mb); err == nil || !strings.Contains(err.Error(), "Give it a higher limit") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -151,8 +153,14 @@ func TestStart_IsNotRefusedForHistoryThatLeavesTheMemory(t *testing.T) {
 	}
 	c.MemoryBudget, c.MemoryLimit = 2*mb, 44*mb // the snapshot has 38 MiB
 	s = start(t, c)
-	await(t, "look for space", s.space.looked.Load)
-	if _, err := dial(t, s).Put(bounded(t), "new", "v"); err != nil {
-		t.Errorf("a put: %v; the state takes %d bytes", err, s.driver.Status().Memory)
+	client = dial(t, s)
+	// A member ends its own alarm once it knows that it has room.
+	alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE, MemberID: uint64(s.watcher.self)}
+	if _, err := s.driver.Propose(bounded(t), &pb.InternalRaftRequest{Alarm: alarm}); err != nil {
+		t.Fatal(err)
 	}
+	await(t, "room", func() bool {
+		_, err := client.Put(bounded(t), "new", "v")
+		return err == nil
+	})
 }

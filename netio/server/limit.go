@@ -1,7 +1,6 @@
 package server
 
 import (
-	"math"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -9,23 +8,18 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/detcd/detcd/node/space"
 )
 
-// unbounded is the limit of what has none.
-const unbounded = math.MaxInt64
-
-// bound is a limit to the memory of the process, in bytes.
-type bound struct {
-	limit    int64
-	by, more string // who says so, and what gives it more
-}
+const unbounded = space.Unbounded
 
 // bounds are how much memory the process may take.
 type bounds struct {
-	// bound is the lowest of all. The member stays below it.
-	bound
+	// Limit is the lowest of all. The member stays below it.
+	space.Limit
 	// hard is the one beyond which the process ends. Beyond others it goes on, slowly.
-	hard bound
+	hard space.Limit
 }
 
 // surroundings are the limits that a process is given, in bytes, or unbounded.
@@ -49,25 +43,25 @@ func lookAround(root string) surroundings {
 // bounds says which limits count. What was asked for (Config.MemoryLimit) counts alone.
 func (s surroundings) bounds(asked int64) bounds {
 	const container, larger = "the limit of its container", "a larger limit for the container"
-	b := bounds{hard: bound{s.groupMax, container, larger}}
-	soft := []bound{
-		{s.groupHigh, container + ", memory.high", larger},
-		{s.ofGo, "GOMEMLIMIT", "a larger GOMEMLIMIT, if there is as much"},
+	b := bounds{hard: space.Limit{Bytes: s.groupMax, By: container, More: larger}}
+	soft := []space.Limit{
+		{Bytes: s.groupHigh, By: container + ", memory.high", More: larger},
+		{Bytes: s.ofGo, By: "GOMEMLIMIT", More: "a larger GOMEMLIMIT, if there is as much"},
 	}
 	switch {
 	case asked > 0:
-		b.hard, soft = bound{asked, "--memory-limit", "a larger --memory-limit, if there is as much"}, nil
+		b.hard, soft = space.Limit{Bytes: asked, By: "--memory-limit", More: "a larger --memory-limit, if there is as much"}, nil
 	case asked < 0:
-		b.hard, soft = bound{limit: unbounded}, nil
+		b.hard, soft = space.Limit{Bytes: unbounded}, nil
 	}
-	b.bound = b.hard
+	b.Limit = b.hard
 	for _, o := range soft {
-		if o.limit < b.limit {
-			b.bound = o
+		if o.Bytes < b.Bytes {
+			b.Limit = o
 		}
 	}
-	if b.limit != unbounded && s.installed > 0 && s.installed < b.limit {
-		b.bound = bound{s.installed, "all that the machine has", "a larger machine"}
+	if b.Bytes != unbounded && s.installed > 0 && s.installed < b.Bytes {
+		b.Limit = space.Limit{Bytes: s.installed, By: "all that the machine has", More: "a larger machine"}
 	}
 	return b
 }

@@ -79,7 +79,7 @@ func TestBounds_WhoseLimitCounts(t *testing.T) {
 		{0, surroundings{none, 2, 3, 9}, 2, none, "the limit of its container, memory.high"},
 		{0, surroundings{20, none, none, 9}, 9, 20, "all that the machine has"},
 	} {
-		if b := c.around.bounds(c.asked); b.limit != c.limit || b.hard.limit != c.hard || b.by != c.by {
+		if b := c.around.bounds(c.asked); b.Bytes != c.limit || b.hard.Bytes != c.hard || b.By != c.by {
 			t.Errorf("asked for %d in %+v: %+v", c.asked, c.around, b)
 		}
 	}

@@ -72,8 +72,8 @@ func (m *memory) look() (changed bool) {
 		return false
 	}
 	if debug.SetMemoryLimit(-1) == m.toldGo {
-		if m.toldGo = b.limit; b.limit != unbounded {
-			m.toldGo = b.limit / 100 * memoryKept
+		if m.toldGo = b.Bytes; b.Bytes != unbounded {
+			m.toldGo = b.Bytes / 100 * memoryKept
 		}
 		debug.SetMemoryLimit(m.toldGo)
 	}
@@ -81,7 +81,7 @@ func (m *memory) look() (changed bool) {
 }
 
 // limit is how many bytes the process may take, or unbounded.
-func (m *memory) limit() int64 { return m.bounds.Load().limit }
+func (m *memory) limit() int64 { return m.bounds.Load().Bytes }
 
 // lookAtLimit follows the limit while the member runs.
 func (s *Server) lookAtLimit() {

@@ -4,13 +4,15 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/node/space"
 )
 
 // What was granted a moment ago is not in use yet, and counts all the same: many clients may ask at once.
 func TestMemory_CountsWhatItHasJustGranted(t *testing.T) {
 	used, now := int64(500), time.Unix(1, 0)
 	m := &memory{used: func() int64 { return used }, now: func() time.Time { return now }}
-	m.bounds.Store(&bounds{bound: bound{limit: 1000}})
+	m.bounds.Store(&bounds{Limit: space.Limit{Bytes: 1000}})
 	if !m.Take(100) || m.Take(150) {
 		t.Error("of 900 bytes 500 are in use; an answer takes twice its size")
 	}

@@ -1,30 +1,18 @@
 package server
 
 import (
-	"time"
-
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
-
-// gatherPause is the time between two looks at the format version, where notes wait for it.
-const gatherPause = 250 * time.Millisecond
 
 // gatherNotes moves the notes into member/ once the cluster is at a format version that no build
 // reads which looks for them elsewhere. Until then the way back to such a build is open.
 func (s *Server) gatherNotes() {
-	if !s.dir.Beside() {
+	allowed := func(v *statemachine.View) bool { return v.Format() >= format.MemberDir }
+	if !s.dir.Beside() || !s.await(allowed) {
 		return
-	}
-	look := time.NewTicker(gatherPause)
-	defer look.Stop()
-	for s.driver.Status().Format < format.MemberDir {
-		select {
-		case <-look.C:
-		case <-s.ctx.Done():
-			return
-		}
 	}
 	s.noting.Lock()
 	defer s.noting.Unlock()

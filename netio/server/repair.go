@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/node/boot"
@@ -51,34 +49,14 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, card []by
 	return result
 }
 
-// promote has this member vote, if it was repaired and the old one did. It tries until that is so: the leader refuses while this member lags.
-func (s *Server) promote() {
+// finishRepair waits until this member votes, if it was repaired and the old one did.
+func (s *Server) finishRepair() {
 	self := s.watcher.self
-	if err := s.start.Finish(self, func() bool { return s.vote(self) }); err != nil {
-		s.log.Warn("can't finish the repair of this member", zap.Error(err))
+	votes := func(v *statemachine.View) bool {
+		m, there := v.Member(uint64(self))
+		return there && !m.Learner
 	}
-}
-
-// vote asks for this member's promotion until it has it. False: the server closes, or the member can't go on.
-func (s *Server) vote(self port.MemberID) bool {
-	for round := 1; ; round++ {
-		ctx, cancel := context.WithTimeout(s.ctx, requestTimeout(&s.config))
-		result := s.driver.Wait(ctx, call.Need{Kind: call.ChangeMembers, Strict: s.config.StrictReconfig,
-			Change: &statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: uint64(self)}, By: statemachine.Itself}})
-		cancel()
-		if result.Err == nil || errors.Is(result.Err, rpctypes.ErrGRPCMemberNotLearner) {
-			return true
-		}
-		if round&(round-1) == 0 {
-			s.log.Info("this member was repaired, and does not vote yet", zap.Error(result.Err))
-		}
-		select {
-		case <-time.After(boot.Pause):
-		case <-s.ctx.Done():
-			return false
-		}
-		if s.watcher.failed.Load() {
-			return false
-		}
+	if err := s.start.Finish(self, func() bool { return s.await(votes) }); err != nil {
+		s.log.Warn("can't finish the repair of this member", zap.Error(err))
 	}
 }

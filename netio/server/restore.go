@@ -1,8 +1,6 @@
 package server
 
 import (
-	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,13 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.uber.org/zap"
-
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
@@ -108,104 +102,4 @@ func (how *Restoration) read(begins offline.Beginning) (machine *statemachine.Ma
 		return err
 	})
 	return machine, err
-}
-
-// renewTokenKey replaces a key for tokens that was made of a backup, and that whoever has the
-// backup could make, too, by one that nobody can make. False: the server closes, or has failed.
-func (s *Server) renewTokenKey() bool {
-	v := s.driver.View()
-	on, revision := v.Auth()
-	restored := on && bytes.HasPrefix(v.TokenKey(), []byte(offline.RestoredKeyPrefix))
-	v.Release()
-	return !restored || s.replaceTokenKey(revision)
-}
-
-// replaceTokenKey replaces the key that there was at a revision of users and roles. It returns true
-// only once it has seen that the key was replaced.
-func (s *Server) replaceTokenKey(revision uint64) bool {
-	for {
-		refused, err := s.proposeTokenKey(revision)
-		// A member that is cut off must not go on proposing: others may have replaced the key long ago.
-		v := s.awaitNewestView()
-		if v == nil {
-			return false
-		}
-		replaced := keyReplaced(v, revision)
-		v.Release()
-		switch {
-		case replaced:
-			return true
-		case refused:
-			s.watcher.Failed(fmt.Errorf("the restored cluster can't switch authentication on with a "+
-				"new key for tokens: %w. Nothing was served. Restore the backup again", err))
-			return false
-		}
-		s.log.Warn("failed to make a new key for tokens", zap.Error(err))
-	}
-}
-
-// keyReplaced says whether authentication was switched off and on again since a revision of users
-// and roles. Switching it off counts one revision, and switching it on none. So where it is off
-// at a later revision than that, it was on again in between, and root has switched it off.
-func keyReplaced(v *statemachine.View, since uint64) bool {
-	on, revision := v.Auth()
-	if on {
-		return revision > since && !bytes.HasPrefix(v.TokenKey(), []byte(offline.RestoredKeyPrefix))
-	}
-	return revision > since+1
-}
-
-// awaitNewestView returns a linearized view, which the caller releases. Nil: the server closes, or
-// has failed.
-func (s *Server) awaitNewestView() *statemachine.View {
-	for s.ctx.Err() == nil && !s.watcher.failed.Load() {
-		got := s.driver.Wait(s.ctx, call.Need{Kind: call.Linearize})
-		if got.Err == nil || errors.Is(got.Err, node.ErrStopped) {
-			return got.View
-		}
-	}
-	return nil
-}
-
-// proposeTokenKey switches authentication off and on again, as the key changes only so. Both
-// requests are proposed in one turn. So they are one entry, and nobody sees authentication off.
-// refused says that err is the state machine's answer to one of them.
-//
-// The first request is made as root, with a proof of the given revision. So it passes only where
-// the second one can, which needs that user. And it is void once the key has been replaced: the
-// pair of a member that comes late leaves the tokens valid that were made since.
-func (s *Server) proposeTokenKey(revision uint64) (refused bool, _ error) {
-	off := &pb.InternalRaftRequest{AuthDisable: &pb.AuthDisableRequest{}}
-	on := &pb.InternalRaftRequest{
-		AuthEnable:   &pb.AuthEnableRequest{},
-		Authenticate: &pb.InternalAuthenticateRequest{SimpleToken: newTokenKey()},
-	}
-	statemachine.Caller{User: statemachine.RootName, AuthRevision: revision}.Sign(off)
-	statemachine.Itself.Sign(on)
-	// After an early end Begin does not wait for the answers, and nobody reads them.
-	var failure struct {
-		err     error
-		refused bool
-	}
-	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout(&s.config))
-	defer cancel()
-	err := s.driver.Begin(ctx, func(m call.Replica, done func()) func() {
-		left := 2
-		note := func(a node.Applied, err error) {
-			if failure.err == nil && err != nil {
-				failure.err, failure.refused = err, a.Index != 0
-			}
-			if left--; left == 0 {
-				done()
-			}
-		}
-		rank := node.Rank{First: true, Owed: true}
-		m.Propose(rank, off, note)
-		m.Propose(rank, on, note)
-		return nil
-	})
-	if err != nil {
-		return false, err
-	}
-	return failure.refused, failure.err
 }

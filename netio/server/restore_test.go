@@ -10,10 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/metadata"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/node/offline"
 )
@@ -119,77 +118,8 @@ func TestRestoreBackup_BringsEverythingBack(t *testing.T) {
 	}
 	v := s.driver.View()
 	defer v.Release()
-	if on, _ := v.Auth(); !on || bytes.HasPrefix(v.TokenKey(), []byte(offline.RestoredKeyPrefix)) || len(v.TokenKey()) == 0 {
+	if on, _ := v.Auth(); !on || bytes.HasPrefix(v.TokenKey(), []byte(node.RestoredKeyPrefix)) || len(v.TokenKey()) == 0 {
 		t.Errorf("tokens are signed with a key that whoever has the backup can make: %q", v.TokenKey())
-	}
-}
-
-// tokenKey is what a member signs tokens with, and the revision of users and roles.
-func tokenKey(s *Server) (key string, revision uint64) {
-	v := s.driver.View()
-	defer v.Release()
-	_, revision = v.Auth()
-	return string(v.TokenKey()), revision
-}
-
-// Each member of a restored cluster may propose a new key, by what it saw before any was applied.
-func TestReplaceTokenKey_ALateOneLeavesTokensValid(t *testing.T) {
-	s := start(t, loopback(t))
-	enableAuth(t, dial(t, s))
-	before, seen := tokenKey(s)
-	if !s.replaceTokenKey(seen) {
-		t.Fatal("the member does not go on")
-	}
-	if after, _ := tokenKey(s); after == before {
-		t.Fatal("the first one does not replace the key")
-	}
-	login, err := dial(t, s).Authenticate(bounded(t), "root", "secret")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !s.replaceTokenKey(seen) {
-		t.Error("the member does not go on after the late one")
-	}
-	ctx := metadata.AppendToOutgoingContext(bounded(t), rpctypes.TokenFieldNameGRPC, login.Token)
-	if _, err := dial(t, s).Get(ctx, "k"); err != nil {
-		t.Errorf("with a token from before the late one: %v", err)
-	}
-}
-
-func TestReplaceTokenKey_TellsHalfAReplacementFromRootsWish(t *testing.T) {
-	s := start(t, loopback(t))
-	enableAuth(t, dial(t, s))
-	_, seen := tokenKey(s)
-	replacedOnceOff := func() bool {
-		if _, err := withPassword(t, s, "root", "secret").AuthDisable(bounded(t)); err != nil {
-			t.Fatal(err)
-		}
-		v := s.driver.View()
-		defer v.Release()
-		return keyReplaced(v, seen)
-	}
-	if replacedOnceOff() {
-		t.Error("authentication is off, and was not on again: the member would serve")
-	}
-	if !s.replaceTokenKey(seen) {
-		t.Fatal("the member does not go on")
-	}
-	if key, _ := tokenKey(s); key == "" {
-		t.Fatal("the member goes on while authentication is off")
-	}
-	if !replacedOnceOff() {
-		t.Error("root has switched authentication off: the member would switch it on again")
-	}
-}
-
-func TestReplaceTokenKey_NeverGoesOnWithoutAuthentication(t *testing.T) {
-	s := start(t, loopback(t)) // it has no root, so authentication can't be switched on
-	_, seen := tokenKey(s)
-	if s.replaceTokenKey(seen) {
-		t.Fatal("the member goes on")
-	}
-	if err := <-s.Failed(); !errors.Is(err, rpctypes.ErrGRPCRootUserNotExist) {
-		t.Errorf("it ends with %v", err)
 	}
 }
 

@@ -18,8 +18,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/netio/config"
@@ -35,6 +33,7 @@ import (
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -72,11 +71,10 @@ type Server struct {
 	quota      int64            // bytes
 	memory     *memory
 	freeing    atomic.Int32 // see freeMemory
-	// space says whether there is room to store more.
-	space space
 	// walBytes counts what was written to the log's files.
 	walBytes atomic.Uint64
 	recorder *recorder
+	joined   chan struct{} // closed by the member
 	ready    chan struct{}
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -105,7 +103,8 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	}
 	lines := &logging.Lines{}
 	c.Logger = lines.Keep(c.Logger)
-	s := &Server{config: c, recorder: &recorder{lines: lines}, log: c.Logger, ready: make(chan struct{})}
+	s := &Server{config: c, recorder: &recorder{lines: lines}, log: c.Logger}
+	s.joined, s.ready = make(chan struct{}), make(chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
@@ -203,6 +202,9 @@ func (s *Server) startMember(who boot.Identity, t *timings) (err error) {
 	}
 	about := node.Config{
 		Life:            rand.Uint64(),
+		Name:            c.Name,
+		ClientURLs:      texts(c.AdvertiseClientURLs),
+		StrictReconfig:  c.StrictReconfig,
 		TickInterval:    c.HeartbeatInterval,
 		ElectionTicks:   electionTicks(c),
 		DisablePreVote:  !c.PreVote,
@@ -226,7 +228,9 @@ func (s *Server) startMember(who boot.Identity, t *timings) (err error) {
 		WALLane:      s.driver.Lane(), ReachLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
 		// The log has all that a snapshot or a file of values would hold.
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
-		Logger: logger, Observer: s.watcher, FreeMemory: s.freeMemory, Short: s.space.holdsAlarm, Crowded: s.space.crowded.Load, Calendar: driver.Calendar{},
+		Logger: logger, Observer: s.watcher, FreeMemory: s.freeMemory, Calendar: driver.Calendar{},
+		Joined: func() { close(s.joined) }, TokenKey: newTokenKey,
+		Space:   &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: func() space.Limit { return s.memory.bounds.Load().Limit }},
 		LogFits: fit.logFits, StateFits: fit.stateFits, BothFit: s.bothFit, Budget: s.budget, Scratch: s.start.Means.Scratch,
 	}
 	m, err := s.start.Open(who, about, ports)
@@ -258,7 +262,7 @@ func (s *Server) openDoor(who boot.Identity, t *timings) (err error) {
 	}
 	s.sayLimit()
 	gate := call.Gate{
-		Limits: limits, Tokens: tokens, Secrets: newSecrets(c.BcryptCost), Memory: room{s.memory, &s.space},
+		Limits: limits, Tokens: tokens, Secrets: newSecrets(c.BcryptCost), Memory: s.memory,
 		Astray: s.files.unwritable, Recorder: s.recorder,
 	}
 	s.recorder.server, s.recorder.registry = s, s.newRegistry(t)
@@ -296,69 +300,66 @@ func electionTicks(c *Config) int { return int(c.ElectionTimeout / c.HeartbeatIn
 // requestTimeout is how long a request may take, as with etcd.
 func requestTimeout(c *Config) time.Duration { return 5*time.Second + 2*c.ElectionTimeout }
 
-// join publishes this member's name and client URLs in its cluster, which takes a quorum. It waits until the cluster has a version: clients ask
-// for that first of all, and decide by it what they can do. Then it lets clients in.
+// join lets clients in once the member has joined its cluster, which takes a quorum.
 func (s *Server) join() {
-	if !s.publish() || !s.awaitVersion() || !s.renewTokenKey() || !s.checkHashes() {
+	select {
+	case <-s.joined:
+	case <-s.ctx.Done():
+		return
+	}
+	if !s.checkHashes() {
 		return
 	}
 	s.door.Ready()
 	s.serve(door.All)
 	s.sayReady()
 	close(s.ready)
-	s.watchSpace()
 	s.joining.Go(func() { s.regularly(pointEvery, s.recorder.note) })
-	s.promote()
+	s.finishRepair()
 	s.gatherNotes()
 }
 
-// versionPause is the time between two looks at the cluster version. The leader sets the version when it begins to lead.
-const versionPause = 5 * time.Millisecond
+// awaitPause is the time between two looks of await.
+const awaitPause = 100 * time.Millisecond
 
-// awaitVersion waits until this member knows the cluster version. False: the server closes.
-func (s *Server) awaitVersion() bool {
-	look := time.NewTicker(versionPause)
-	defer look.Stop()
+// await waits until something is true of the member's state. False: the server closes.
+func (s *Server) await(is func(*statemachine.View) bool) bool {
 	for {
 		v := s.driver.View()
-		known := v.ClusterVersion() != ""
-		v.Release()
-		if known {
+		so := is(v)
+		if v.Release(); so {
 			return true
 		}
 		select {
-		case <-look.C:
+		case <-time.After(awaitPause):
 		case <-s.ctx.Done():
 			return false
 		}
 	}
 }
 
-// publish publishes this member's name and client URLs. False: the server closes, or the member can't go on.
-func (s *Server) publish() bool {
-	urls := texts(s.config.AdvertiseClientURLs)
-	attributes := func() *pb.InternalRaftRequest {
-		r := &pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
-			Member_ID:        uint64(s.watcher.self),
-			MemberAttributes: &membershippb.Attributes{Name: s.config.Name, ClientUrls: urls},
-		}}
-		statemachine.Itself.Sign(r)
-		return r
-	}
+// regularly does something again and again until the server closes. It may hang, as a network's file
+// system does.
+func (s *Server) regularly(every time.Duration, do func()) {
+	tick := time.NewTicker(every)
+	defer tick.Stop()
 	for {
-		ctx, cancel := context.WithTimeout(s.ctx, requestTimeout(&s.config))
-		_, err := s.driver.Propose(ctx, attributes())
-		cancel()
-		if err == nil {
-			break
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			do()
+		}()
+		select {
+		case <-done:
+		case <-s.ctx.Done():
+			return
 		}
-		if s.ctx.Err() != nil || s.watcher.failed.Load() || errors.Is(err, node.ErrStopped) || errors.Is(err, node.ErrElsewhere) {
-			return false
+		select {
+		case <-tick.C:
+		case <-s.ctx.Done():
+			return
 		}
-		s.log.Warn("failed to publish local member to cluster", zap.String("local-member-id", id(s.watcher.self)), zap.Error(err))
 	}
-	s.log.Info("published local member to cluster", zap.String("local-member-id", id(s.watcher.self)), zap.Strings("client-urls", urls))
-	return true
 }
 
 // serve hands the listeners to the doors: those for metrics, or all others.

@@ -24,7 +24,6 @@ type watcher struct {
 	leader port.MemberID // as of the last turn
 	// changes counts the leaders seen.
 	changes atomic.Uint64
-	failed  atomic.Bool
 	// damaged counts the damage that was found on the disk while the member ran, and mended what of it was written anew.
 	damaged, mended atomic.Uint64
 	timeline        *timeline
@@ -91,6 +90,5 @@ func (w *watcher) SnapshotSent(follower port.MemberID, there bool) {
 
 // Failed implements node.Observer.
 func (w *watcher) Failed(err error) {
-	w.failed.Store(true)
 	w.driver.Fail(w.ended(err))
 }

@@ -353,14 +353,15 @@ func DecodeWish(card []byte) (w Wish, err error) {
 	return Wish{Again: words[0] == "again", URLs: words[1:]}, nil
 }
 
-// Finish is called when the member has caught up. Where it has taken the place of another one, vote has
-// it vote, if that one did: it says whether that is done. Then the note of the repair goes.
-func (s *Start) Finish(self port.MemberID, vote func() bool) error {
+// Finish is called when the member has joined, and removes the note of its repair. A member that
+// has taken the place of a voter asks for its vote by itself, and the note stays until it has it.
+// votes says whether it has, and may wait for that.
+func (s *Start) Finish(self port.MemberID, votes func() bool) error {
 	r, err := s.readRepair()
 	if r == nil || err != nil {
 		return err
 	}
-	if r.votes && r.old != self && !vote() {
+	if r.votes && r.old != self && !votes() {
 		return nil
 	}
 	if err := s.Machine.Remove(s.notePath(repairName)); err != nil {

@@ -166,6 +166,9 @@ func (s *Start) identify(damage error) (who Identity, err error) {
 // the directory says whose it is.
 func (s *Start) Open(who Identity, c node.Config, ports node.Ports) (*node.Member, error) {
 	c.ID, c.ClusterID, c.Bootstrap, c.Joins, c.Lived = who.Self, who.Cluster, who.Founding, who.Joins, s.lived()
+	if r, _ := s.readRepair(); r != nil { // Finish tells of a note that can't be read
+		c.ClaimVote = r.votes && r.old != who.Self
+	}
 	if err := s.forceNewCluster(c, ports); err != nil {
 		return nil, s.WaysOn(err)
 	}

@@ -164,6 +164,7 @@ type fakeMember struct {
 	ends    []lessor.End
 	applied int
 	learner bool
+	short   bool // of room to store more
 	// leaderless says that the member knows of no leader.
 	leaderless bool
 	// expects says that it expects one. awaited counts the calls that wait for it, and comes is
@@ -236,6 +237,7 @@ func (m *fakeMember) Watch() *watch.Hub { return &m.hub }
 // Status implements call.Replica.
 func (m *fakeMember) Status() node.Status {
 	s := node.Status{ID: m.id, ClusterID: 7, Standing: node.Standing{Term: 2, Leader: 1}, Applied: uint64(m.applied), Learner: m.learner, Corrupt: m.corrupt, Points: m.points, Waiting: m.crowd}
+	s.Short = m.short
 	if m.leaderless {
 		s.Leader, s.ExpectsLeader = 0, m.expects
 	}

@@ -72,7 +72,7 @@ type Local interface {
 //  2. Is the request well-formed (Unary.Begin)? What no member would take certainly has no effect.
 //     The call of a client that waits no longer (Caller.Patience) ends here, too.
 //  3. Who is the caller (Tokens)? That costs more, and what follows may depend on it.
-//  4. Can this member write (refuseWrite), and is there room (overQuota, isShort)? Two refusals come
+//  4. Can this member write (refuseWrite), and is there room (findRoom)? Two refusals come
 //     later: the member's, when too many requests wait in it, and the log's, while an alarm is up
 //     (statemachine/alarm.go).
 //  5. Which way does it go (Need): through the log, by a linearized read, by asking the leader, or

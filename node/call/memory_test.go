@@ -112,20 +112,12 @@ func TestMemory_NewWatchesAreRefusedAndRenewalsAreNot(t *testing.T) {
 	}
 }
 
-// full is memory of a member that may be short of room to store more.
-type full struct {
-	bounded
-	short bool
-}
-
-func (f *full) Short() bool { return f.short }
-
 func TestRoom_WhereThereIsNoneOnlyPutsAreRefused(t *testing.T) {
 	c := newCluster(t, 1)
 	c.append(putKey("a", "1"))
 	c.settle()
-	m, room := c.members[0], &full{short: true}
-	g := &call.Gate{Limits: call.DefaultLimits(), Memory: room}
+	m, g := c.members[0], &call.Gate{Limits: call.DefaultLimits()}
+	m.short = true
 	before := len(c.log)
 	put := unaryAt(&call.Put, &pb.PutRequest{Key: []byte("b")})
 	for what, err := range map[string]error{
@@ -150,7 +142,7 @@ func TestRoom_WhereThereIsNoneOnlyPutsAreRefused(t *testing.T) {
 			t.Errorf("%s: error %v", what, err)
 		}
 	}
-	room.short = false
+	m.short = false
 	if err := put(g, m, call.Caller{}); err != nil {
 		t.Errorf("a put where there is room again: error %v", err)
 	}

@@ -10,19 +10,6 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Room is a Memory that also knows whether there is room to store more: enough memory to load the
-// state again, and enough disk for the next snapshot. Whoever makes it raises the alarm for space, too.
-type Room interface {
-	// Short says that there is not. Each request that stores something asks.
-	Short() bool
-}
-
-// isShort says whether there is no room for what a request stores.
-func (g *Gate) isShort() bool {
-	room, knows := g.Memory.(Room)
-	return knows && room.Short()
-}
-
 // overQuota says whether there is no room for so many bytes under the quota. A quota of 0 or less is none.
 func (g *Gate) overQuota(cost int64, v *statemachine.View) bool {
 	total, _ := v.Sizes()
@@ -37,8 +24,7 @@ func (l *Limits) reserve() int64 {
 }
 
 var (
-	markQuota = mark.Rare("the space quota is used up, and the alarm is raised")
-	// markShort is out of the simulator's reach: nobody measures memory and disks there.
+	markQuota  = mark.Rare("the space quota is used up, and the alarm is raised")
 	markShort  = mark.Rare("a member that is short of memory or disk refuses to store more")
 	markSpared = mark.Rare("a request goes on although its member has raised the alarm for space in its place")
 )
@@ -64,7 +50,7 @@ func (p *Pending[Req, Resp]) findRoom() (raise *pb.InternalRaftRequest, ok bool)
 	}
 	v := p.at.AcquireView()
 	defer v.Release()
-	short, over := p.gate.isShort(), p.gate.overQuota(cost, v)
+	short, over := p.at.Status().Short, p.gate.overQuota(cost, v)
 	if !short && !over {
 		return nil, true
 	}

@@ -106,9 +106,6 @@ func (b *Backup) State(change func(*statemachine.Imported) error) (machine *stat
 	return machine, err
 }
 
-// RestoredKeyPrefix begins a key for tokens that was made of a backup.
-const RestoredKeyPrefix = "restored "
-
 // restoredTokenKey is the key with which the members of a restored cluster sign tokens at first.
 // All of them must have the same one, and they have nothing in common but the backup. So who has
 // the backup could make the key, too. That is why a member replaces it before it serves clients.
@@ -117,5 +114,5 @@ func restoredTokenKey(cluster uint64, users iter.Seq2[[]byte, []byte]) []byte {
 	for name, hash := range users {
 		fmt.Fprintf(h, "%q %q\n", name, hash)
 	}
-	return hex.AppendEncode([]byte(RestoredKeyPrefix), h.Sum(nil))
+	return hex.AppendEncode([]byte(node.RestoredKeyPrefix), h.Sum(nil))
 }

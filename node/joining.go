@@ -1,0 +1,103 @@
+package node
+
+import (
+	"errors"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/membershippb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// joining is the duty to make a member ready for clients, once in each run. Ports.Joined switches
+// it on, and is told of its end.
+//
+// The member publishes its name and client URLs, which takes a quorum. It waits for the cluster
+// version, by which clients decide what they can do, and for a key for tokens that nobody else can
+// make (tokenKeys). Once it has joined, a learner asks for its vote if Config.ClaimVote says so.
+type joining struct {
+	*core
+	idle
+	propose func(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error))
+	change  func(c Change, done func(Applied, error))
+	asked   bool // a request is under way
+	// published, joined and votes are the steps that are done.
+	published, joined, votes bool
+	claims, pause            int // how often the vote was asked for; ticks until the next time
+}
+
+// claimTicks is the pause between two claims of a vote. The leader refuses while a learner lags.
+const claimTicks = 5
+
+// pending says that the member has yet to join. Until then its state may be far behind.
+func (j *joining) pending() bool { return j.ports.Joined != nil && !j.joined }
+
+// begin spares a start the wait for its first tick.
+func (j *joining) begin(uint64) { j.publish() }
+
+func (j *joining) tick(port.Instant) {
+	j.publish()
+	j.claimVote()
+}
+
+func (j *joining) applied(uint64) {
+	if !j.published || j.joined {
+		return
+	}
+	if v := j.machine.Published(); v.ClusterVersion() != "" && !hasRestoredKey(v) {
+		j.joined = true
+		j.later(j.ports.Joined)
+	}
+}
+
+var markPublishesAgain = mark.Rare("a member's name and URLs are not published, or nobody knows")
+
+func (j *joining) publish() {
+	if !j.pending() || j.published || j.asked {
+		return
+	}
+	request := &pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
+		Member_ID:        uint64(j.config.ID),
+		MemberAttributes: &membershippb.Attributes{Name: j.config.Name, ClientUrls: j.config.ClientURLs},
+	}}
+	statemachine.Itself.Sign(request)
+	j.asked = true
+	j.propose(itself, request, func(_ Applied, err error) {
+		switch {
+		case errors.Is(err, ErrStopped), errors.Is(err, ErrElsewhere): // it is not asked for again
+		case err != nil:
+			markPublishesAgain.Hit()
+			j.asked = false
+			j.log(port.Warn, "failed to publish local member to cluster",
+				"local-member-id", j.config.ID, "error", err)
+		default:
+			j.asked, j.published, j.wanted = false, true, true
+			j.log(port.Info, "published local member to cluster",
+				"local-member-id", j.config.ID, "client-urls", j.config.ClientURLs)
+		}
+	})
+}
+
+var markClaimsAgain = mark.Rare("a repaired member asks for its vote, and does not get it yet")
+
+func (j *joining) claimVote() {
+	if !j.config.ClaimVote || !j.joined || j.votes || j.asked || j.stopping || j.failed != nil {
+		return
+	}
+	if j.pause--; j.pause > 0 {
+		return
+	}
+	self := statemachine.MemberInfo{ID: uint64(j.config.ID)}
+	claim := statemachine.MemberChange{Kind: statemachine.Promote, Member: self, By: statemachine.Itself}
+	j.asked, j.claims, j.pause = true, j.claims+1, claimTicks
+	j.change(Change{MemberChange: claim, Strict: j.config.StrictReconfig}, func(_ Applied, err error) {
+		j.asked, j.votes = false, err == nil || errors.Is(err, rpctypes.ErrGRPCMemberNotLearner)
+		markClaimsAgain.HitIf(!j.votes)
+		if !j.votes && j.claims&(j.claims-1) == 0 { // ever more seldom
+			j.log(port.Info, "this member was repaired, and does not vote yet", "error", err)
+		}
+	})
+}

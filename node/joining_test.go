@@ -1,0 +1,55 @@
+package node
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/statemachine"
+)
+
+// join has the member join, and returns how often it says that it has.
+func (s *seat) join() *int {
+	times := new(int)
+	s.member.config.Name, s.member.config.ClientURLs = "moved", []string{"http://elsewhere"}
+	s.member.ports.Joined = func() { *times++ }
+	return times
+}
+
+func TestJoining_IsTriedUntilThereIsAQuorum(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	s := c.seat(1)
+	s.cut = true
+	joined := s.join()
+	if c.run(20 * time.Second); *joined != 0 {
+		t.Fatal("a member that is cut off has joined")
+	}
+	s.cut = false
+	c.until("it has joined", func() bool { return *joined > 0 })
+	v := s.member.machine.Published()
+	if m, _ := v.Member(1); m.Name != "moved" || len(m.ClientURLs) != 1 || v.ClusterVersion() == "" {
+		t.Errorf("it has joined as %+v, with the cluster version %q", m, v.ClusterVersion())
+	}
+	if c.run(time.Second); *joined != 1 {
+		t.Errorf("it has joined %d times", *joined)
+	}
+}
+
+func TestJoining_ALearnerClaimsItsVoteUntilItHasIt(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.leader().raised()
+	learner := l.addLearner()
+	joined := learner.join()
+	if c.run(5 * time.Second); *joined == 0 || len(l.voters()) != 3 {
+		t.Fatalf("joined %d times, and the voters are %v", *joined, l.voters())
+	}
+	learner.cut, learner.member.config.ClaimVote = true, true
+	c.run(10 * time.Second)
+	learner.cut = false
+	c.until("it votes", func() bool { return slices.Contains(l.voters(), uint64(learner.id)) })
+	c.run(time.Second)
+	last := l.changed(statemachine.AddLearner, 9).Index
+	if c.run(5 * time.Second); l.member.Status().Applied != last {
+		t.Error("it goes on asking")
+	}
+}

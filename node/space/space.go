@@ -1,0 +1,146 @@
+// Package space says whether a member has room to store more: memory to load its state again at
+// the next start, and disk for the next snapshot and the log. It only calculates; others measure.
+// All sizes are in bytes.
+package space
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+)
+
+// Unbounded is the limit of a process that has none.
+const Unbounded = math.MaxInt64
+
+// Limit is how much memory a process may take.
+type Limit struct {
+	Bytes    int64
+	By, More string // for messages: who says so, and what gives the process more
+}
+
+// Use is what a running member's state takes.
+type Use struct {
+	Stored   int64 // as the space quota counts it
+	Keys     int64 // how many there are
+	Memory   int64 // as the state counts it
+	Snapshot int64 // the newest on the disk
+	Log      int64 // what was applied since
+	Reserve  int64 // see Disks.Reserve
+}
+
+const (
+	// processBytes is what a member has in memory beside its data, and processLeast what it has for
+	// certain while it loads.
+	processBytes, processLeast = 20 << 20, 12 << 20
+	// unmeasured is how much more than the state says may be needed, in hundredths. Half of that is
+	// needed for certain: Go takes some for itself.
+	unmeasured = 10
+	// deletionBytes is about what the deletion of a key takes in memory until a compaction.
+	deletionBytes = 80
+	// againPart is the part of what is needed that there must be beside it, before a member that was
+	// short of it has enough again. Else the alarm would come and go.
+	againPart = 16
+)
+
+func withMargin(bytes int64) int64 { return bytes / 100 * (100 + unmeasured) }
+
+// loading is how much memory a start takes at least, with so much of state and log. Half of the
+// limit is the data's in any case, so that none is too low for a member without keys.
+func (l Limit) loading(data int64) int64 {
+	return data/100*(100+unmeasured/2) + min(processLeast, l.Bytes/2)
+}
+
+// Refuses says that so much data certainly does not fit into memory.
+func (l Limit) Refuses(data int64) bool { return l.loading(data) > l.Bytes }
+
+// Doubts says that so much data may not fit.
+func (l Limit) Doubts(data int64) bool {
+	return data > l.Bytes/2 && withMargin(data+processBytes) > l.Bytes
+}
+
+// restart is about how much memory a start would take now. It is more than a start is refused for.
+func (l Limit) restart(u *Use) int64 {
+	return l.loading(u.Memory+u.Log) + min(processBytes, l.Bytes/2) - min(processLeast, l.Bytes/2)
+}
+
+// Crowded says that a start may not have enough memory for the state and the present log.
+func (l Limit) Crowded(u *Use) bool { return withMargin(l.restart(u)) > l.Bytes }
+
+// cleared is how much a start is sure to succeed with after all keys were deleted, and before the
+// compaction. So nobody who makes room fails for want of it. Even where memory is crowded, the log
+// grows after a snapshot by a quarter of what else makes the next one due.
+func (l Limit) cleared(u *Use) int64 {
+	beside := processBytes + max(64<<20, u.Memory)/4
+	return withMargin(u.Memory + u.Reserve + deletionBytes*u.Keys + min(beside, l.Bytes/2))
+}
+
+// lacks says whether there is too little room. was says that the member was short before.
+func lacks(need, room int64, was bool) bool {
+	if was {
+		need += need / againPart
+	}
+	return need > room
+}
+
+// Shortage says how memory is short, and what to do; empty: it is not. was says that the member
+// was short of something before.
+func (l Limit) Shortage(u *Use, was bool) string {
+	if l.Bytes == Unbounded {
+		return ""
+	}
+	if need := l.cleared(u); lacks(need, l.Bytes, was) {
+		return fmt.Sprintf("memory: the keys and their history take %s, a restart and the room to "+
+			"delete them up to %s, and %s. Delete what nobody needs, and compact; or give the member %s",
+			MiB(u.Memory), MiB(need), l, l.More)
+	}
+	if need := l.restart(u) + 2*u.Reserve; lacks(need, l.Bytes, was) { // in the state, and in the log
+		return fmt.Sprintf("memory: a restart takes %s, as the log has grown by %s since the last "+
+			"snapshot, and %s. The next snapshot ends that; so much is written that it helps to give "+
+			"the member %s", MiB(need), MiB(u.Log), l, l.More)
+	}
+	return ""
+}
+
+// String is a part of a sentence.
+func (l Limit) String() string {
+	return fmt.Sprintf("the process may take %s (%s)", MiB(l.Bytes), l.By)
+}
+
+// MiB writes a size for a message. It rounds up.
+func MiB(bytes int64) string { return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20) }
+
+// Disks is what a member's files take, and how much is free beside them.
+type Disks struct {
+	DataFree, LogFree int64 // for the snapshots, and for the log
+	Apart             bool  // the log has a disk of its own
+	Snapshot, Older   int64 // the newest snapshot, and those before it
+	Log, Segment      int64 // the files of the log, and the last of them
+}
+
+// Reserve is how much may still be stored under the alarm for space that the member raises
+// (statemachine/reserve.go). So much is kept back, in memory and on the disk: a restart has to fit,
+// too, when the reserve is used up.
+func (d *Disks) Reserve(l Limit) int64 {
+	return min(l.Bytes/32, (d.DataFree+d.Snapshot+d.Older+d.Log)/32, 64<<20)
+}
+
+// Shortage is Limit.Shortage for the disks. There must be room for the next snapshot, after which
+// the log before it goes, and for another file of the log until then. What goes as soon as room is
+// short counts as room: older snapshots, and the log that only other members may want.
+func (d *Disks) Shortage(u *Use, was bool) string {
+	next := min(u.Stored, u.Snapshot+u.Log) // it does not repeat the values that lie in files
+	history := max(0, d.Log-u.Log-2*d.Segment)
+	say := func(what string, need, room int64) string {
+		if !lacks(need, room, was) {
+			return ""
+		}
+		return fmt.Sprintf("disk: %s %s, and there are %s. Make room on the disk; "+
+			"or delete what nobody needs, and compact", what, MiB(need), MiB(room))
+	}
+	if !d.Apart {
+		return say("the next snapshot and the log until then need",
+			next+d.Segment+2*u.Reserve, d.DataFree+d.Older+history)
+	}
+	return cmp.Or(say("the next snapshot needs", next+u.Reserve, d.DataFree+d.Older),
+		say("the log needs", d.Segment+u.Reserve, d.LogFree+history))
+}

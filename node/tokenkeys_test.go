@@ -1,0 +1,90 @@
+package node
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/statemachine"
+)
+
+// newRestored is a cluster with a restored key for tokens, at which its leader is about to look.
+// Each request has an entry of its own there. keys counts the keys that were made.
+func newRestored(t *testing.T) (c *cluster, l *seat, keys *int) {
+	c = newCluster(t, 3, func(c *Config) { c.MaxBatchRequests = 1 })
+	l, keys = c.leader().raised(), new(int)
+	const root = statemachine.RootName
+	l.apply(&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: root}})
+	l.apply(&pb.InternalRaftRequest{AuthUserGrantRole: &pb.AuthUserGrantRoleRequest{User: root, Role: root}})
+	l.apply(&pb.InternalRaftRequest{AuthEnable: &pb.AuthEnableRequest{},
+		Authenticate: &pb.InternalAuthenticateRequest{SimpleToken: RestoredKeyPrefix}})
+	c.run(time.Second)
+	for _, s := range c.seats {
+		s.member.ports.TokenKey = func() string { *keys++; return "new" }
+	}
+	return c, l, keys
+}
+
+func (s *seat) tokenKey() string { return string(s.member.machine.Published().TokenKey()) }
+
+// Raft drops the first try, as the leader hands over to a member that does not answer.
+func TestTokenKeys_NobodyJoinsBeforeOneEntryHasReplacedTheKey(t *testing.T) {
+	c, l, keys := newRestored(t)
+	f, away := c.seat(l.id%3+1), c.seat((l.id+1)%3+1)
+	l.member.tokenKeys.looked = l.member.term
+	joined := f.join()
+	if c.run(time.Second); *joined != 0 {
+		t.Fatal("a member has joined with the restored key")
+	}
+	before := l.member.Status().Applied
+	away.cut, l.member.tokenKeys.looked = true, 0
+	l.turn(func() { l.member.raft.TransferLeader(uint64(away.id)) })
+	c.until("it has joined", func() bool { return *joined > 0 })
+	if entries := l.member.Status().Applied - before; f.tokenKey() != "new" || entries != 1 || *keys < 2 {
+		t.Errorf("the key is %q, after %d entries and %d tries", f.tokenKey(), entries, *keys)
+	}
+}
+
+func TestTokenKeys_ALateOneDoesNotSwitchAuthenticationOn(t *testing.T) {
+	c, old, keys := newRestored(t)
+	old.cut = true
+	l := c.leader()
+	c.until("the key is replaced", func() bool { return l.tokenKey() == "new" })
+	off := &pb.InternalRaftRequest{AuthDisable: &pb.AuthDisableRequest{}}
+	statemachine.Itself.Sign(off)
+	l.apply(off)
+	old.cut = false
+	c.run(10 * time.Second)
+	if on, _ := old.member.machine.Published().Auth(); on || *keys != 2 {
+		t.Errorf("authentication is on: %v, and %d keys were made", on, *keys)
+	}
+}
+
+// Others may have applied the entry, and serve.
+func TestTokenKeys_AnEntryInTheLogIsNotProposedAgain(t *testing.T) {
+	c, l, keys := newRestored(t)
+	l.member.proposals.window.options.timeout = hop
+	l.hang(&l.member.ports.WALLane)
+	if c.run(500 * time.Millisecond); *keys != 1 || l.member.Status().ProposalsFailed == 0 {
+		t.Errorf("%d keys were made, and %d requests given up", *keys, l.member.Status().ProposalsFailed)
+	}
+}
+
+func TestTokenKeys_ARefusalEndsTheMemberUnlessTheKeyWasReplaced(t *testing.T) {
+	for _, replaced := range []bool{false, true} {
+		c, l, _ := newRestored(t)
+		if !replaced {
+			l.member.tokenKeys.looked = l.member.term
+		}
+		c.run(time.Second)
+		l.member.ports.TokenKey = func() string { return "late" }
+		l.turn(func() { l.member.tokenKeys.replace(0) })
+		c.run(time.Second)
+		if errors.Is(l.failed, rpctypes.ErrGRPCInvalidAuthToken) == replaced || l.tokenKey() == "late" {
+			t.Errorf("replaced %v: the member ends with %v, and has the key %q", replaced, l.failed, l.tokenKey())
+		}
+	}
+}

@@ -82,6 +82,9 @@ func (g *gateway) post(ctx context.Context, path string, body []byte) (io.ReadCl
 		r.Header.Set("Authorization", token)
 	}
 	answer, err := g.web.RoundTrip(r)
+	if err == io.EOF { // a stream would take it for its good end
+		err = io.ErrUnexpectedEOF
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,9 @@
 package way
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -96,6 +99,20 @@ func TestConn_CloseEndsStreams(t *testing.T) {
 			t.Errorf("after Close the watch gives %v", m)
 		}
 	})
+}
+
+func TestStream_DoesNotEndWellWithoutAnAnswer(t *testing.T) {
+	dies := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		panic(http.ErrAbortHandler)
+	}))
+	defer dies.Close()
+	conn := must(Dial(JSON, Target{Address: dies.Listener.Addr().String()}))
+	defer conn.Close()
+	stream := must(pb.NewMaintenanceClient(conn).Snapshot(t.Context(), &pb.SnapshotRequest{}))
+	if _, err := stream.Recv(); err == nil || err == io.EOF {
+		t.Errorf("the stream gives %v", err)
+	}
 }
 
 // The member asks for a login here, so a call that passes has carried its token.

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/detcd/detcd/node/datadir"
@@ -83,9 +84,30 @@ func (d *Dir) Warnings() []string { return d.warnings }
 
 // Close gives the lock back. Files of the directory must be closed by then. Where they are astray,
 // what waits for them fails.
-func (d *Dir) Close() error {
+func (d *Dir) Close() error { return d.BeginClose()() }
+
+// closing has a channel for each lock file between BeginClose and its finish, which closes it.
+var closing sync.Map
+
+// closingWait is how long OpenDir waits for such a lock.
+const closingWait = 10 * time.Second
+
+// BeginClose is Close for a directory in which something may still be written. The lock stays until
+// finish is called. Meanwhile an OpenDir of this process waits.
+func (d *Dir) BeginClose() (finish func() error) {
 	d.release()
-	return d.unlock()
+	locks, done := d.locks, make(chan struct{})
+	for _, l := range locks {
+		closing.Store(l.Name(), done)
+	}
+	return func() error {
+		err := d.unlock()
+		for _, l := range locks {
+			closing.CompareAndDelete(l.Name(), done)
+		}
+		close(done)
+		return err
+	}
 }
 
 func (d *Dir) unlock() error {
@@ -101,6 +123,13 @@ func (d *Dir) unlock() error {
 // permissions.
 func (d *Dir) lock(dir string, look bool) error {
 	path := filepath.Join(dir, datadir.LockName)
+	if done, is := closing.Load(path); is {
+		select {
+		case <-done.(chan struct{}):
+		case <-time.After(closingWait):
+			return fmt.Errorf("%s: a member that was closed still waits for this disk: try again later", dir)
+		}
+	}
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return &Error{Op: "lock", Path: path, Err: err}

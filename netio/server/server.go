@@ -447,7 +447,7 @@ func (s *Server) close(ctx context.Context) error {
 	s.cancel()
 	if s.started {
 		// The member comes first. It answers all that waits in it; then the doors have only to send the answers.
-		errs = append(errs, s.driver.Stop(ctx), s.driver.AfterLanes(s.closeFiles))
+		errs = append(errs, s.driver.Stop(ctx))
 	} else if s.driver != nil {
 		_ = s.driver.Stop(ctx) // its lanes have nothing to do
 	}
@@ -466,7 +466,11 @@ func (s *Server) close(ctx context.Context) error {
 	if s.peers != nil {
 		errs = append(errs, s.peers.Close(ctx))
 	}
-	if s.dir != nil {
+	if s.started {
+		// Answers have read values until now, and a lane that Stop has given up on may still write.
+		unlock := s.dir.BeginClose()
+		errs = append(errs, s.driver.AfterLanes(func() error { return errors.Join(s.closeFiles(), unlock()) }))
+	} else if s.dir != nil {
 		errs = append(errs, s.dir.Close())
 	}
 	_ = s.tracer.Close(ctx) // a collector that is gone is no reason for a stop that fails

@@ -4,6 +4,7 @@
 #     static_configs: [{targets: ["m1:2379", "m2:2379", "m3:2379"]}]
 #
 # With several clusters, give each its own job and write its name here. monitoring/alerts_test.yaml says when each alert fires, and when it does not.
+# Bounds that `detcdctl top` has, too, are written here from netio/server/recorder/problems.go.
 groups:
   - name: detcd
     rules:

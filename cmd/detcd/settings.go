@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/server/secrets"
 	"github.com/detcd/detcd/netio/tracing"
 	"github.com/detcd/detcd/node"
 )
@@ -153,7 +154,7 @@ func (o options) validate() error {
 	if rate := o.integer("distributed-tracing-sampling-rate"); o.is("enable-distributed-tracing") && (rate < 0 || rate > 1000000) {
 		return fmt.Errorf("--distributed-tracing-sampling-rate=%d must be between 0 and 1000000", rate)
 	}
-	if err := server.CheckAuthToken(o.text("auth-token")); err != nil {
+	if _, err := secrets.NewTokens(o.text("auth-token"), 0, 0); err != nil {
 		return err
 	}
 	if n := o.integer("max-learners"); n < 0 {

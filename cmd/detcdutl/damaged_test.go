@@ -14,6 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node"
@@ -270,7 +271,7 @@ func TestLogEndsEarly_WhatFollowsTheLastRevisionIsSaved(t *testing.T) {
 		_ = s.Close(context.Background())
 		t.Fatal("a member starts that has forgotten what it acknowledged")
 	}
-	saved, err := server.ReadDataDir(follow(t, err.Error()), "", true)
+	saved, err := atrest.ReadDataDir(follow(t, err.Error()), "", true)
 	if err != nil {
 		t.Fatal(err)
 	}

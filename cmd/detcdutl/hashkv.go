@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -53,9 +53,9 @@ Values that are damaged are named. The hash is that of what was stored, so it st
 // stateIn reads a backup or a data directory, and writes to doubts what speaks against its state.
 func stateIn(path, walDir string, drop bool, doubts io.Writer) (*statemachine.View, error) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		return server.ReadBackup(path)
+		return atrest.ReadBackup(path)
 	}
-	data, err := server.ReadDataDir(path, walDir, true)
+	data, err := atrest.ReadDataDir(path, walDir, true)
 	if err != nil {
 		return nil, err
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/etcddir"
-	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -20,7 +20,7 @@ import (
 func importCommand(out io.Writer) *cobra.Command {
 	var from, fromWAL, peerURLs string
 	var others []string
-	var how server.Restoration
+	var how atrest.Restoration
 	c := &cobra.Command{
 		Use:   "import --from ETCDDIR --data-dir DIR",
 		Short: "Make a data directory of one of stock etcd's",
@@ -57,7 +57,7 @@ The new cluster has one member, which has the name and the peer URLs that it had
 					return b.Change(all)
 				}, b.TokenKey)
 			}
-			done, err := server.RestoreBackup(how)
+			done, err := atrest.RestoreBackup(how)
 			if err != nil {
 				return err
 			}
@@ -127,7 +127,7 @@ All entries of the log count. The member becomes the only one of its cluster: ad
 Of a cluster, stop all members, and take the directory with the latest entries: with --compare-with DIR, once for each other directory, the command refuses if another one has later entries.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			data, err := server.ReadToExport(dataDir, walDir, to, drop, others...)
+			data, err := atrest.ReadToExport(dataDir, walDir, to, drop, others...)
 			if err != nil {
 				return err
 			}

@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node/wal"
@@ -276,7 +277,7 @@ func TestLostValues_NoCommandGuessesWhatAnEntryHasDone(t *testing.T) {
 		}
 		holds(t, follow(t, failureOf(t, copyOf(t, dir))), 8, 8, "b2", "c", "d", "e")
 		made := follow(t, said)
-		saved, err := server.ReadDataDir(made, "", true)
+		saved, err := atrest.ReadDataDir(made, "", true)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,12 +10,14 @@ import (
 	"path/filepath"
 	"strings"
 
+	"go.uber.org/zap"
+
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/api/v3/version"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/build"
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/server/capacity"
 )
 
 // Exit codes. Those that etcdutl has are its own.
@@ -35,7 +37,7 @@ type failure struct {
 func (f failure) Unwrap() error { return f.error }
 
 func main() {
-	server.BoundMemory()
+	capacity.NewMemory(0, 0, zap.NewNop()) // has Go collect garbage before the limit of its container
 	root := rootCommand(strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"), os.Stdout)
 	err := root.Execute()
 	if err == nil {

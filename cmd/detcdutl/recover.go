@@ -9,13 +9,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/node/offline"
 )
 
 // recoverCommand makes a cluster of what one member of a lost one has.
 func recoverCommand(out io.Writer) *cobra.Command {
-	var how server.Recovery
+	var how atrest.Recovery
 	c := &cobra.Command{
 		Use:   "recover --data-dir DIR",
 		Short: "Make one member's data directory the start of a new cluster",
@@ -29,7 +29,7 @@ Members named with --keep-members belong to the new cluster, too. They start wit
 --initial-cluster-state=existing, and are then promoted. The old data is kept, so there must be room for a second copy.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			done, err := server.Recover(how)
+			done, err := atrest.Recover(how)
 			if err != nil {
 				return err
 			}
@@ -54,7 +54,7 @@ func compareFlag(f *pflag.FlagSet, others *[]string) {
 }
 
 // tellRecovered says what was done, and what comes next.
-func tellRecovered(out io.Writer, how *server.Recovery, done *offline.Recovered) {
+func tellRecovered(out io.Writer, how *atrest.Recovery, done *offline.Recovered) {
 	tellCompared(out, done.Compared, done.Uncompared())
 	tellDropped(out, &done.Dropped)
 	if done.Early != nil {

@@ -8,12 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/atrest"
 )
 
 // restoreCommand makes a data directory as of an earlier point in time.
 func restoreCommand(out io.Writer) *cobra.Command {
-	var how server.WindingBack
+	var how atrest.WindingBack
 	var at string
 	var markCompacted bool
 	c := &cobra.Command{
@@ -46,7 +46,7 @@ and watches from before are told to start over.`,
 					return err
 				}
 			}
-			done, err := server.WindBack(how)
+			done, err := atrest.WindBack(how)
 			if err != nil {
 				return err
 			}

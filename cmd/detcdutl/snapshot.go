@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/atrest"
 )
 
 func snapshotCommand(p *printing) *cobra.Command {
@@ -30,7 +30,7 @@ The file is one that detcd or etcd has sent ("snapshot save"), or the database o
 			if len(args) != 1 {
 				return failure{exitBadArgs, errors.New("snapshot status requires exactly one argument")}
 			}
-			status, err := server.BackupStatus(args[0])
+			status, err := atrest.BackupStatus(args[0])
 			if err != nil {
 				return err
 			}
@@ -40,7 +40,7 @@ The file is one that detcd or etcd has sent ("snapshot save"), or the database o
 }
 
 func snapshotRestoreCommand(p *printing) *cobra.Command {
-	var how server.Restoration
+	var how atrest.Restoration
 	var peerURLs string
 	var markCompacted bool
 	c := &cobra.Command{
@@ -67,7 +67,7 @@ the new cluster begins N revisions later, and watches from before are told to st
 			if how.AdvertisePeerURLs, err = parseURLs(peerURLs); err != nil {
 				return err
 			}
-			done, err := server.RestoreBackup(how)
+			done, err := atrest.RestoreBackup(how)
 			if err != nil {
 				return err
 			}

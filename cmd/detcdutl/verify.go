@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/node/offline"
 )
 
@@ -23,7 +23,7 @@ the member does. Nothing in the directory is changed.
 The exit code is 0 if all is in order, 2 if something is damaged, and 1 if the directory could not be looked at. The output formats are simple and json.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			v, err := server.Verify(dataDir, walDir)
+			v, err := atrest.Verify(dataDir, walDir)
 			if err != nil {
 				return err
 			}

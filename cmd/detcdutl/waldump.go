@@ -16,7 +16,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/linearizability"
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -46,7 +46,7 @@ and "header", "snapshot", "hardstate", "start" and "settled" for records that ar
 			if err := d.check(); err != nil {
 				return failure{exitBadArgs, err}
 			}
-			about, err := server.ExamineLog(dataDir, walDir, wal.Examination{Visit: d.record, Damaged: d.damage})
+			about, err := atrest.ExamineLog(dataDir, walDir, wal.Examination{Visit: d.record, Damaged: d.damage})
 			if err != nil {
 				return err
 			}

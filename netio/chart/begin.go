@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/server"
 )
 
@@ -85,7 +86,7 @@ func (e *Environment) newest(existed bool) (string, error) {
 
 // restore makes the data of a member of a new cluster. Every member does the same.
 func restore(snapshot string, c *server.Config) error {
-	done, err := server.RestoreBackup(server.Restoration{
+	done, err := atrest.RestoreBackup(atrest.Restoration{
 		Path: snapshot, Name: c.Name, DataDir: c.DataDir, WALDir: c.WALDir,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, AdvertisePeerURLs: c.AdvertisePeerURLs,
 	})

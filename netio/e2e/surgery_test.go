@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/node/offline"
 )
 
@@ -78,7 +78,7 @@ func TestRecover_BeginsANewCluster(t *testing.T) {
 	err := offline.ErrLaterEntries
 	for i := 0; i < 3 && errors.Is(err, offline.ErrLaterEntries); i++ {
 		left, kept, back = c.members[i], c.members[(i+1)%3], c.members[(i+2)%3]
-		done, err = server.Recover(server.Recovery{DataDir: left.dir, Others: []string{kept.dir, back.dir}, KeepMembers: []string{kept.name}})
+		done, err = atrest.Recover(atrest.Recovery{DataDir: left.dir, Others: []string{kept.dir, back.dir}, KeepMembers: []string{kept.name}})
 	}
 	if err != nil {
 		t.Fatal(err)

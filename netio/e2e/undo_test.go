@@ -8,8 +8,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/timeline"
 )
@@ -50,7 +50,7 @@ func TestWindBack_ToATimeAndARevision(t *testing.T) {
 		if err := os.RemoveAll(back.members[0].dir); err != nil {
 			t.Fatal(err)
 		}
-		done, err := server.WindBack(server.WindingBack{From: m.dir, To: to, DataDir: back.members[0].dir})
+		done, err := atrest.WindBack(atrest.WindingBack{From: m.dir, To: to, DataDir: back.members[0].dir})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/transport"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/port"
@@ -17,12 +18,12 @@ import (
 
 // aboutUs is what this member tells those who ask who the members are. A member that does not know itself yet leaves that to others.
 func (s *Server) aboutUs() []byte {
-	if !s.telling.Load() {
+	if !s.progress.open.Load() {
 		return nil
 	}
 	v := s.driver.View()
 	defer v.Release()
-	if _, ok := v.Member(uint64(s.watcher.self)); !ok {
+	if _, ok := v.Member(uint64(s.self)); !ok {
 		return nil
 	}
 	b, err := proto.Marshal(&pb.MemberListResponse{Members: v.PBMembers()})
@@ -98,7 +99,7 @@ func (s *Server) watchFounding(who boot.Identity) {
 		case <-s.ctx.Done():
 			return
 		}
-		if why := flagsOf(&s.config).Misled(asker{s, s.ctx, time.Now()}, who, s.driver.Status().Applied == 0); why != "" {
+		if why := config.Flags(&s.config).Misled(asker{s, s.ctx, time.Now()}, who, s.driver.Status().Applied == 0); why != "" {
 			s.log.Warn("this member waits for a cluster that others do not belong to", zap.String("reason", why))
 		}
 	}

@@ -33,7 +33,7 @@ func TestRefusals_WhatTheyNameByHandHelps(t *testing.T) {
 	voter := func() {
 		t.Helper()
 		for ctx := bounded(t); ; time.Sleep(10 * time.Millisecond) {
-			if _, err := client.MemberPromote(ctx, uint64(s.watcher.self)); err == nil {
+			if _, err := client.MemberPromote(ctx, uint64(s.self)); err == nil {
 				return
 			} else if rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(rpctypes.ErrGRPCLearnerNotReady) {
 				t.Fatal(err)
@@ -67,7 +67,7 @@ func TestRefusals_WhatTheyNameByHandHelps(t *testing.T) {
 
 	// The cluster has removed a member whose data is damaged: member add, and an empty directory.
 	stop(t, s)
-	if _, err := client.MemberRemove(bounded(t), uint64(s.watcher.self)); err != nil {
+	if _, err := client.MemberRemove(bounded(t), uint64(s.self)); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.RemoveAll(s.dir.WAL().Dir()); err != nil {
@@ -161,8 +161,8 @@ func TestRefusals_AFounderIsToldWhomToAsk(t *testing.T) {
 		t.Fatalf("it does not name %s: %v", all, err)
 	}
 	c.RepairFromPeers = true
-	before := s.watcher.self
-	if s = start(t, c); s.watcher.self == before {
+	before := s.self
+	if s = start(t, c); s.self == before {
 		t.Error("no new member has taken its place")
 	}
 	if got, err := dial(t, others[0]).Get(bounded(t), "k"); err != nil || len(got.Kvs) != 1 {

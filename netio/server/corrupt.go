@@ -6,7 +6,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/values"
 )
 
@@ -15,11 +14,14 @@ import (
 func (s *Server) Quarantine() {
 	_ = s.peers.Close(expired()) // what is on its way is of no use
 	s.door.Unready()
-	s.clients.CloseAll()
+	s.descriptors.Clients.CloseAll()
 }
 
+// fail ends the member.
+func (s *Server) fail(err error) { s.driver.Fail(s.ended(err)) }
+
 // ended is told why the member can't go on, and returns what to tell the operator.
-func (s *Server) ended(self port.MemberID, err error) error {
+func (s *Server) ended(err error) error {
 	if !errors.Is(err, node.ErrDiffers) {
 		return s.start.Ended(err)
 	}
@@ -27,7 +29,7 @@ func (s *Server) ended(self port.MemberID, err error) error {
 	defer s.noting.Unlock()
 	e := s.dir.Astray() // another's directory may lie there
 	if e == nil {
-		e = s.start.NoteCorrupt(self, err)
+		e = s.start.NoteCorrupt(s.self, err)
 	}
 	if e != nil {
 		s.log.Warn("the next start will not know that the state of this member is corrupt", zap.Error(e))
@@ -35,14 +37,20 @@ func (s *Server) ended(self port.MemberID, err error) error {
 	return s.start.WaysOn(err)
 }
 
+// trouble listens for what goes wrong in the member.
+type trouble struct {
+	node.Ignore
+	s      *Server
+	repair string // the command that heals the member; empty: there is none
+}
+
+// Failed implements node.Observer.
+func (t trouble) Failed(err error) { t.s.fail(err) }
+
 // Damaged implements node.Observer.
-func (w *watcher) Damaged(file string, _ int64, mended bool) {
-	if mended {
-		w.mended.Add(1)
-		return
-	}
-	w.damaged.Add(1)
-	if w.repair != "" && !values.IsFile(file) { // no value keeps a member from starting
-		w.log.Log(port.Warn, "should this member end before the damaged data is written anew, it will refuse to start; then this command heals it", "command", w.repair)
+func (t trouble) Damaged(file string, _ int64, mended bool) {
+	if !mended && t.repair != "" && !values.IsFile(file) { // no value keeps a member from starting
+		t.s.log.Warn("should this member end before the damaged data is written anew, it will refuse to start; "+
+			"then this command heals it", zap.String("command", t.repair))
 	}
 }

@@ -29,15 +29,15 @@ func TestCorrupt_TheNextStartKnows(t *testing.T) {
 	}
 	defer dir.Close()
 	begins := &boot.Start{Flags: boot.Flags{RepairCommand: "detcd --repair-from-peers"}, Machine: disk.System, Dir: dir.Dir}
-	s := &Server{dir: dir, log: zap.NewNop(), start: begins}
+	s := &Server{self: 7, dir: dir, log: zap.NewNop(), start: begins}
 	if err := begins.FoundCorrupt(7); err != nil {
 		t.Fatalf("before anything has happened: %v", err)
 	}
 	other := errors.New("the disk failed")
-	if got := s.ended(7, other); got != other || begins.FoundCorrupt(7) != nil {
+	if got := s.ended(other); got != other || begins.FoundCorrupt(7) != nil {
 		t.Errorf("another failure becomes %v", got)
 	}
-	said := s.ended(7, fmt.Errorf("%w: at entry 5 it differs", node.ErrDiffers))
+	said := s.ended(fmt.Errorf("%w: at entry 5 it differs", node.ErrDiffers))
 	if !errors.Is(said, node.ErrDiffers) || !strings.Contains(said.Error(), "`detcd --repair-from-peers`") {
 		t.Errorf("the operator is told: %v", said)
 	}
@@ -78,7 +78,7 @@ func TestQuarantine_TellsAndServesNobody(t *testing.T) {
 	moving.SetEndpoints(endpoints...)
 
 	// Another member says that a majority has another state. No fault of this one's memory can be made from outside.
-	s.driver.Receive(servers[1].watcher.self, wrongHash(s.driver.Status().Applied))
+	s.driver.Receive(servers[1].self, wrongHash(s.driver.Status().Applied))
 	select {
 	case err := <-s.Failed():
 		if !errors.Is(err, node.ErrDiffers) {
@@ -91,7 +91,7 @@ func TestQuarantine_TellsAndServesNobody(t *testing.T) {
 
 	ctx := bounded(t)
 	told, err := alone.Status(ctx, endpoints[0])
-	if want := fmt.Sprintf("memberID:%d  alarm:CORRUPT", s.watcher.self); err != nil || !slices.Contains(told.Errors, want) {
+	if want := fmt.Sprintf("memberID:%d  alarm:CORRUPT", s.self); err != nil || !slices.Contains(told.Errors, want) {
 		t.Errorf("its status is %v, error %v; want %s", told, err, want)
 	}
 	if _, err := pb.NewKVClient(alone.ActiveConnection()).Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true}); status.Code(err) != codes.Unavailable {

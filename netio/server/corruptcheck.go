@@ -41,7 +41,7 @@ func (s *Server) checkHashes() bool {
 	v := s.driver.View()
 	defer v.Release()
 	others := slices.DeleteFunc(slices.Clone(v.Members()), func(m statemachine.MemberInfo) bool {
-		return m.ID == uint64(s.watcher.self) || len(m.ClientURLs) == 0
+		return m.ID == uint64(s.self) || len(m.ClientURLs) == 0
 	})
 	if len(others) == 0 {
 		s.log.Info("keys are not compared before serving: no other member has started")
@@ -85,7 +85,7 @@ func (s *Server) checkHashes() bool {
 		s.log.Error("keys of other members differ from this one's, and from those of as many others; compare with `detcdctl endpoint hashkv --cluster`", fields...)
 		return true
 	}
-	s.watcher.Failed(fmt.Errorf("%w: at revision %d the keys here have the hash %d; members %v have another one, and members %v the same. "+
+	s.fail(fmt.Errorf("%w: at revision %d the keys here have the hash %d; members %v have another one, and members %v the same. "+
 		"Nothing was served or changed. Compare with `detcdctl endpoint hashkv --cluster`", ErrInconsistent, at, hash, differ, agree))
 	return false
 }

@@ -92,7 +92,7 @@ func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
 	} {
 		t.Run(at.name, func(t *testing.T) {
 			for i, place := range at.places {
-				id := uint64(servers[i].watcher.self)
+				id := uint64(servers[i].self)
 				if _, err := root.MemberUpdate(bounded(t), id, []string{place(servers[i])}); err != nil {
 					t.Fatal(err)
 				}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/datadir"
 )
@@ -55,6 +56,6 @@ func (s *Server) find(ctx context.Context) (string, error) {
 	if !c.Discovery.Registers() {
 		return c.Discovery.BySRV(c.Name, c.AdvertisePeerURLs, s.log)
 	}
-	advertised := texts(c.AdvertisePeerURLs)
+	advertised := config.Texts(c.AdvertisePeerURLs)
 	return c.Discovery.Register(ctx, uint64(node.MemberIDFor(advertised, c.InitialClusterToken)), c.Name, advertised, s.log)
 }

@@ -1,12 +1,15 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/disk"
 )
 
 // files knows whether the member's files are where they were. Somebody may delete or move their
@@ -22,38 +25,24 @@ type files struct {
 // filesEvery is the time between two looks at a member where nobody writes. Who writes looks, too.
 const filesEvery = 2 * time.Second
 
-// watchFiles looks whether the files are where they were, until the server closes.
-func (s *Server) watchFiles() {
-	look := time.NewTicker(filesEvery)
-	defer look.Stop()
-	for {
-		select {
-		case <-look.C:
-		case <-s.ctx.Done():
-			return
-		}
-		looked := make(chan struct{})
-		go func() {
-			defer close(looked)
-			s.files.mu.Lock()
-			defer s.files.mu.Unlock()
-			if err := s.dir.Astray(); s.ctx.Err() == nil {
-				s.files.note(s.log, err)
-			}
-		}()
-		select {
-		case <-looked:
-		case <-s.ctx.Done(): // the look may hang, as a network's file system does
-			return
-		}
+// lookAtFiles looks whether the files are where they were.
+func (s *Server) lookAtFiles() {
+	s.files.mu.Lock()
+	defer s.files.mu.Unlock()
+	if err := s.dir.Astray(); s.ctx.Err() == nil {
+		s.files.note(s.log, err)
 	}
 }
 
-// found is note for one who has looked by itself.
-func (f *files) found(log *zap.Logger, path string, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.note(log.With(zap.String("path", path)), err)
+// fileWaits is told that a file waits for its directory, or for a descriptor.
+func (s *Server) fileWaits(path string, err error) {
+	if !errors.Is(err, disk.ErrAstray) {
+		s.descriptors.FileWaits(path, err)
+		return
+	}
+	s.files.mu.Lock()
+	defer s.files.mu.Unlock()
+	s.files.note(s.log.With(zap.String("path", path)), err)
 }
 
 // note takes in what is wrong with the place of the files; nil: nothing.

@@ -10,54 +10,15 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/space"
 )
-
-func TestFitting_OnlyWhatDoesNotFitIsRefused(t *testing.T) {
-	for name, c := range map[string]struct {
-		log, state, soft, hard int64
-		want                   string
-	}{
-		"nothing":                       {0, 0, 1000, 1000, "fits"},
-		"a state with room":             {0, 100 * mb, 140 * mb, 140 * mb, "fits"},
-		"a state that hardly fits":      {0, 100 * mb, 125 * mb, 125 * mb, "warned"},
-		"a state that does not":         {0, 100 * mb, 107 * mb, 107 * mb, "refused"},
-		"little, in very little":        {0, 4 * mb, 10 * mb, 10 * mb, "fits"},
-		"a log that is there beside it": {50 * mb, 100 * mb, 157 * mb, 157 * mb, "refused"},
-		"a log that may add nothing":    {50 * mb, 100 * mb, 171 * mb, 171 * mb, "warned"},
-		"a limit that only slows":       {0, 100 * mb, 50 * mb, unbounded, "warned"},
-		"no limit":                      {1 << 40, 1 << 40, unbounded, unbounded, "fits"},
-	} {
-		f := &fitting{bounds: bounds{space.Limit{Bytes: c.soft}, space.Limit{Bytes: c.hard}}, log: zap.NewNop(), progress: &progress{}}
-		got := "fits"
-		if err := errors.Join(f.logFits(c.log), f.stateFits(c.state)); errors.Is(err, ErrMemory) {
-			got = "refused"
-		} else if f.warned {
-			got = "warned"
-		}
-		if got != c.want {
-			t.Errorf("%s: %s, want %s", name, got, c.want)
-		}
-	}
-}
-
-func TestBound_HoldsBothStatesOrSaysWhatToDo(t *testing.T) {
-	b := space.Limit{Bytes: 140 * mb, By: "its container", More: "a higher limit"}
-	if err := errors.Join(holdsBoth(b, 100*mb), holdsBoth(space.Limit{Bytes: unbounded}, 1<<40)); err != nil {
-		t.Error(err)
-	}
-	if err := holdsBoth(b, 130*mb); err == nil || !strings.Contains(err.Error(), "Give it a higher limit") {
-		t.Errorf("error %v", err)
-	}
-}
 
 // leaveGoAlone keeps servers with a small limit from bounding this whole process, until the function
 // that it returns is called.
 func leaveGoAlone() func() {
-	goLimit() // what other tests go by
+	capacity.ToolBudget() // it reads the limit that other tests go by
 	before := debug.SetMemoryLimit(1 << 40)
 	return func() { debug.SetMemoryLimit(before) }
 }
@@ -155,7 +116,7 @@ func TestStart_IsNotRefusedForHistoryThatLeavesTheMemory(t *testing.T) {
 	s = start(t, c)
 	client = dial(t, s)
 	// A member ends its own alarm once it knows that it has room.
-	alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE, MemberID: uint64(s.watcher.self)}
+	alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE, MemberID: uint64(s.self)}
 	if _, err := s.driver.Propose(bounded(t), &pb.InternalRaftRequest{Alarm: alarm}); err != nil {
 		t.Fatal(err)
 	}

@@ -92,10 +92,3 @@ func openListeners(c *Config) (_ []listener, err error) {
 	}
 	return all, nil
 }
-
-func texts(urls []url.URL) (all []string) {
-	for i := range urls {
-		all = append(all, urls[i].String())
-	}
-	return all
-}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/node/boot"
 )
 
@@ -8,4 +9,4 @@ import (
 
 const identityName = boot.IdentityName
 
-func founders(c *Config) (boot.Identity, error) { return flagsOf(c).Founders() }
+func founders(c *Config) (boot.Identity, error) { return config.Flags(c).Founders() }

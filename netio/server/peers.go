@@ -1,16 +1,14 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"sync"
-	"time"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/door/listen"
-	"github.com/detcd/detcd/netio/driver"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/transport"
 	"github.com/detcd/detcd/node/links"
@@ -64,20 +62,18 @@ type peerSockets struct {
 	listeners []net.Listener
 	// tls is also for dialling other members.
 	tls *tls.Credentials
-	// newcomers is that of transport.Config.
-	newcomers int
 }
 
 // listenPeers opens the sockets for other members. Nobody is answered on them yet.
 func listenPeers(c *Config, log port.Logger) (s *peerSockets, err error) {
 	s = &peerSockets{}
 	if slices.ContainsFunc(c.ListenPeerURLs, listen.Secure) && !c.PeerTLS.CanListen() {
-		return nil, fmt.Errorf("TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer urls %v with HTTPS scheme", texts(c.ListenPeerURLs))
+		return nil, fmt.Errorf("TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer urls %v with HTTPS scheme", config.Texts(c.ListenPeerURLs))
 	}
 	if s.tls, err = tls.Open(c.PeerTLS, log); err != nil {
 		return nil, err
 	}
-	s.listeners, err = transport.Listen(texts(c.ListenPeerURLs), s.tls, listen.Options{ReusePort: c.ReusePort, ReuseAddress: c.ReuseAddress})
+	s.listeners, err = transport.Listen(config.Texts(c.ListenPeerURLs), s.tls, listen.Options{ReusePort: c.ReusePort, ReuseAddress: c.ReuseAddress})
 	return s, err
 }
 
@@ -102,15 +98,13 @@ func localAddr(c *Config, log port.Logger) net.IP {
 			return ip
 		}
 	}
-	log.Log(port.Warn, "unable to set a member local address due to lack of suitable local addresses", "advertise-peer-urls", texts(c.AdvertisePeerURLs))
+	log.Log(port.Warn, "unable to set a member local address due to lack of suitable local addresses", "advertise-peer-urls", config.Texts(c.AdvertisePeerURLs))
 	return nil
 }
 
-// openPeers makes the transport behind the sockets, and the transport owns them from then on. d is the member, and about what strangers are told who ask about the
-// cluster. replace is that of transport.Config.
-func openPeers(c *Config, sockets *peerSockets, self port.MemberID, cluster uint64, d *driver.Driver, about func() []byte,
-	replace func(context.Context, port.MemberID, []byte) []byte,
-	roundTrip func(port.MemberID, time.Duration), log port.Logger) (*peers, error) {
+// openPeers makes the transport behind the sockets, which it owns from then on.
+func (s *Server) openPeers(cluster uint64, log port.Logger) {
+	c, sockets, d := &s.config, s.sockets, s.driver
 	g := &gate{opened: make(chan struct{})}
 	listeners := sockets.listeners
 	sockets.listeners = nil
@@ -118,14 +112,16 @@ func openPeers(c *Config, sockets *peerSockets, self port.MemberID, cluster uint
 		listeners[i] = gated{listeners[i], g}
 	}
 	t := transport.New(transport.Config{
-		Self: self, Cluster: cluster, URLs: texts(c.AdvertisePeerURLs), AboutUs: about, Pages: &peerPages{driver: d, cluster: cluster, about: about}, Replace: replace, Listeners: listeners, TLS: sockets.tls, Deliver: d.Receive, Greeted: d.Greeted, Gone: d.Gone,
-		Logger: log, Newcomers: sockets.newcomers, LocalAddr: localAddr(c, log),
-		ObserveRoundTrip: roundTrip, ElectionTimeout: c.ElectionTimeout,
+		Self: s.self, Cluster: cluster, URLs: config.Texts(c.AdvertisePeerURLs), AboutUs: s.aboutUs,
+		Pages: &peerPages{driver: d, cluster: cluster, about: s.aboutUs}, Replace: s.replace,
+		Listeners: listeners, TLS: sockets.tls, Deliver: d.Receive, Greeted: d.Greeted, Gone: d.Gone,
+		Logger: log, Newcomers: s.descriptors.Newcomers, LocalAddr: localAddr(c, log),
+		ObserveRoundTrip: s.metrics.ObserveRoundTrip, ElectionTimeout: c.ElectionTimeout,
 		Refused: func(by port.MemberID, why links.Verdict) {
 			if why == links.RemovedMember {
 				d.Dismissed(by)
 			}
 		},
 	})
-	return &peers{t, g}, nil
+	s.peers = &peers{t, g}
 }

@@ -23,20 +23,28 @@ type progress struct {
 	open atomic.Bool
 }
 
-// readLog is told of each read of the log.
-func (p *progress) readLog(_ port.File, _ string, n int) { p.logBytes.Add(int64(n)) }
-
-// readSnapshot is told of each read of a snapshot.
-func (p *progress) readSnapshot(f port.File, name string, n int) {
-	if p.open.Load() || !strings.HasSuffix(name, ".snap") {
-		return // what a running member reads is for others, and beside the snapshots lies the note of the log's reach
-	}
-	if p.snapshotSize.Load() == 0 {
-		if size, err := f.Size(); err == nil {
-			p.snapshotSize.Store(size)
+// read is told of each read of a file.
+func (p *progress) read(f port.File, name string, n int) {
+	switch {
+	case p.open.Load(): // what a running member reads is for others
+	case strings.HasSuffix(name, ".log"):
+		p.logBytes.Add(int64(n))
+	case strings.HasSuffix(name, ".snap"):
+		if p.snapshotSize.Load() == 0 {
+			if size, err := f.Size(); err == nil {
+				p.snapshotSize.Store(size)
+			}
 		}
+		p.snapshotBytes.Add(int64(n))
 	}
-	p.snapshotBytes.Add(int64(n))
+}
+
+// loaded is how many percent of the snapshot were read, if there is one.
+func (p *progress) loaded() int64 {
+	if read, size := p.snapshotBytes.Load(), p.snapshotSize.Load(); read < size {
+		return 100 * read / size
+	}
+	return 100
 }
 
 // starting says what a member does that does not take turns yet; empty: it does.
@@ -46,8 +54,7 @@ func (p *progress) starting() string {
 	case p.open.Load():
 		return ""
 	case size > 0:
-		read := min(p.snapshotBytes.Load(), size)
-		return fmt.Sprintf("the member is starting: it has loaded %d %% of a snapshot of %d MiB", 100*read/size, size>>20)
+		return fmt.Sprintf("the member is starting: it has loaded %d %% of a snapshot of %d MiB", p.loaded(), size>>20)
 	case p.logBytes.Load() > 0:
 		return fmt.Sprintf("the member is starting: it has read %d MiB of its log", p.logBytes.Load()>>20)
 	}

@@ -3,6 +3,8 @@ package server
 import (
 	"testing"
 
+	"github.com/detcd/detcd/netio/server/metrics"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -19,7 +21,7 @@ func TestProgress_FollowsWhatIsRead(t *testing.T) {
 	files.Put("reach", make([]byte, 100))
 	files.Put("a.log", make([]byte, 3<<20))
 	files.Put("a.snap", make([]byte, 4<<20))
-	read := func(d fileObserver, name string, n int) {
+	read := func(d port.Disk, name string, n int) {
 		t.Helper()
 		f, err := d.Open(name)
 		if err != nil {
@@ -30,7 +32,7 @@ func TestProgress_FollowsWhatIsRead(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	log, snapshots := fileObserver{Disk: files, read: p.readLog}, fileObserver{Disk: files, read: p.readSnapshot}
+	log, snapshots := metrics.New(0).Disks(files, files, p.read)
 	expect("the member is starting")
 	read(log, "a.log", 2<<20)
 	read(snapshots, "reach", 100)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/node/offline"
 )
 
@@ -41,14 +42,14 @@ func TestRecover_TakesTheLatestDirectoryOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Recover(Recovery{DataDir: older, Others: []string{c.DataDir}}); !errors.Is(err, offline.ErrLaterEntries) || !strings.Contains(err.Error(), "Take "+c.DataDir+" instead") {
+	if _, err := atrest.Recover(atrest.Recovery{DataDir: older, Others: []string{c.DataDir}}); !errors.Is(err, offline.ErrLaterEntries) || !strings.Contains(err.Error(), "Take "+c.DataDir+" instead") {
 		t.Errorf("an older copy was recovered from: error %v", err)
 	}
 	if after, _ := os.ReadFile(filepath.Join(older, "member", identityName)); string(after) != string(before) {
 		t.Errorf("the refused directory was changed: %s", after)
 	}
 
-	done, err := Recover(Recovery{DataDir: c.DataDir, Others: []string{older}})
+	done, err := atrest.Recover(atrest.Recovery{DataDir: c.DataDir, Others: []string{older}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func TestRecover_TakesTheLatestDirectoryOnly(t *testing.T) {
 		t.Errorf("after it: %v, error %v", got, err)
 	}
 	stop(t, s)
-	if _, err := Recover(Recovery{DataDir: c.DataDir, Others: []string{older}}); err == nil || !strings.Contains(err.Error(), "can't be compared") {
+	if _, err := atrest.Recover(atrest.Recovery{DataDir: c.DataDir, Others: []string{older}}); err == nil || !strings.Contains(err.Error(), "can't be compared") {
 		t.Errorf("directories of two clusters were compared: error %v", err)
 	}
 	// What was kept is a whole member's.
@@ -76,7 +77,7 @@ func TestRecover_TakesTheLatestDirectoryOnly(t *testing.T) {
 
 func TestRecover_NeedsAMembersData(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "nothing")
-	if _, err := Recover(Recovery{DataDir: dir}); err == nil || !strings.Contains(err.Error(), dir) {
+	if _, err := atrest.Recover(atrest.Recovery{DataDir: dir}); err == nil || !strings.Contains(err.Error(), dir) {
 		t.Errorf("error %v", err)
 	}
 	if _, err := os.Stat(dir); err == nil {

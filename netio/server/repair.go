@@ -31,7 +31,7 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, card []by
 	switch {
 	case err != nil:
 		return err
-	case !s.telling.Load():
+	case !s.progress.open.Load():
 		return errors.New("this member has just been started, and knows nothing yet")
 	case s.peers.ConnectedFor(old) > 0:
 		return fmt.Errorf("member %x runs, and is connected: it is not replaced. Does another process use a copy of its data directory?", uint64(old))
@@ -51,12 +51,11 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, card []by
 
 // finishRepair waits until this member votes, if it was repaired and the old one did.
 func (s *Server) finishRepair() {
-	self := s.watcher.self
 	votes := func(v *statemachine.View) bool {
-		m, there := v.Member(uint64(self))
+		m, there := v.Member(uint64(s.self))
 		return there && !m.Learner
 	}
-	if err := s.start.Finish(self, func() bool { return s.await(votes) }); err != nil {
+	if err := s.start.Finish(s.self, func() bool { return s.await(votes) }); err != nil {
 		s.log.Warn("can't finish the repair of this member", zap.Error(err))
 	}
 }

@@ -78,7 +78,7 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 			}
 		}, "--repair-from-peers"},
 	} {
-		before := s.watcher.self
+		before := s.self
 		stop(t, s)
 		lost.wipe()
 		for range lost.starts {
@@ -88,7 +88,7 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 		}
 		c.RepairFromPeers = true
 		s = start(t, c)
-		if s.watcher.self == before {
+		if s.self == before {
 			t.Fatalf("%s is lost, and the member has its old id", lost.name)
 		}
 		ctx, asked := bounded(t), dial(t, s)
@@ -108,10 +108,10 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 		}
 		// With the flag, a member whose data is in order stays who it is, also without the file
 		// that says so.
-		self := s.watcher.self
+		self := s.self
 		stop(t, s)
 		remove(filepath.Join(s.dir.Notes(), identityName))
-		if s = start(t, c); s.watcher.self != self {
+		if s = start(t, c); s.self != self {
 			t.Errorf("a member in order was replaced")
 		}
 		c.RepairFromPeers = false
@@ -129,8 +129,8 @@ func TestRepairFromPeers_LeavesNewMembersAlone(t *testing.T) {
 	})
 	for i, s := range servers {
 		who, err := founders(&s.config)
-		if err != nil || who.Self != s.watcher.self {
-			t.Errorf("member %d is %x, and was to be %x (error %v)", i, s.watcher.self, who.Self, err)
+		if err != nil || who.Self != s.self {
+			t.Errorf("member %d is %x, and was to be %x (error %v)", i, s.self, who.Self, err)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/node/offline"
@@ -87,15 +88,15 @@ func TestRestoreBackup_BringsEverythingBack(t *testing.T) {
 	path := saved(t, client)
 	stop(t, s)
 
-	how := Restoration{
+	how := atrest.Restoration{
 		Path: path, Name: "new", DataDir: filepath.Join(t.TempDir(), "data"), WALDir: filepath.Join(t.TempDir(), "wal"), InitialCluster: "new=http://127.0.0.1:7",
 		AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}},
 	}
-	done, err := RestoreBackup(how)
+	done, err := atrest.RestoreBackup(how)
 	if err != nil || done.Revision != hash.HashRevision {
 		t.Fatalf("%+v, error %v", done, err)
 	}
-	if _, err := RestoreBackup(how); err == nil || !strings.Contains(err.Error(), "not empty") {
+	if _, err := atrest.RestoreBackup(how); err == nil || !strings.Contains(err.Error(), "not empty") {
 		t.Errorf("restored over a data directory: error %v", err)
 	}
 	c.DataDir, c.WALDir, c.Name = how.DataDir, how.WALDir, "new"
@@ -132,7 +133,7 @@ func TestRestoreBackup_LaterRevisions(t *testing.T) {
 	path := saved(t, dial(t, s))
 	stop(t, s)
 	c.DataDir = filepath.Join(t.TempDir(), "data")
-	done, err := RestoreBackup(Restoration{
+	done, err := atrest.RestoreBackup(atrest.Restoration{
 		Path: path, Name: "default", DataDir: c.DataDir, InitialCluster: "default=http://127.0.0.1:7", RevisionBump: 1000,
 		AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}},
 	})
@@ -155,7 +156,7 @@ func TestRestoreBackup_RefusesWhatIsDamaged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	how := Restoration{Name: "default", InitialCluster: "default=http://127.0.0.1:7", AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}}}
+	how := atrest.Restoration{Name: "default", InitialCluster: "default=http://127.0.0.1:7", AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}}}
 	for name, x := range map[string]struct {
 		file []byte
 		skip bool
@@ -171,7 +172,7 @@ func TestRestoreBackup_RefusesWhatIsDamaged(t *testing.T) {
 		if err := os.WriteFile(how.Path, x.file, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := RestoreBackup(how)
+		_, err := atrest.RestoreBackup(how)
 		if x.want == "" && err != nil || x.want != "" && (err == nil || !strings.Contains(err.Error(), x.want)) {
 			t.Errorf("%s: error %v, want %q", name, err, x.want)
 		}
@@ -182,7 +183,7 @@ func TestRestoreBackup_RefusesWhatIsDamaged(t *testing.T) {
 			t.Errorf("%s: the file was changed, or %v", name, err)
 		}
 	}
-	if _, err := BackupStatus(filepath.Join(t.TempDir(), "nothing")); !errors.Is(err, os.ErrNotExist) {
+	if _, err := atrest.BackupStatus(filepath.Join(t.TempDir(), "nothing")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("error %v", err)
 	}
 }

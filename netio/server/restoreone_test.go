@@ -8,6 +8,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/detcd/detcd/netio/atrest"
 )
 
 // One member of three is restored with the flags that it always had. It has its old ids, but takes
@@ -23,7 +25,7 @@ func TestRestore_OfOneMemberIsRefusedByTheOthers(t *testing.T) {
 	if _, err := client.Put(bounded(t), "k", "newer"); err != nil {
 		t.Fatal(err)
 	}
-	c, id := servers[2].config, servers[2].watcher.self
+	c, id := servers[2].config, servers[2].self
 	empty := func(s *Server) {
 		t.Helper()
 		if stop(t, s); os.RemoveAll(c.DataDir) != nil {
@@ -31,7 +33,7 @@ func TestRestore_OfOneMemberIsRefusedByTheOthers(t *testing.T) {
 		}
 	}
 	empty(servers[2])
-	done, err := RestoreBackup(Restoration{Path: backup, Name: c.Name, DataDir: c.DataDir,
+	done, err := atrest.RestoreBackup(atrest.Restoration{Path: backup, Name: c.Name, DataDir: c.DataDir,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, AdvertisePeerURLs: c.AdvertisePeerURLs})
 	if err != nil || done.Member != id || done.Cluster != put.Header.ClusterId {
 		t.Fatalf("restored as %+v, want member %v of cluster %x; error %v", done, id, put.Header.ClusterId, err)

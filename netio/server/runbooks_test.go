@@ -10,6 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/node/boot"
@@ -38,7 +39,7 @@ func TestRunbooks_KnowOnlyMember(t *testing.T) {
 	if _, err := client.Put(bounded(t), "k", "saved"); err != nil {
 		t.Fatal(err)
 	}
-	how := Restoration{Path: saved(t, client), Name: "default", InitialCluster: "default=http://127.0.0.1:7", AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}}}
+	how := atrest.Restoration{Path: saved(t, client), Name: "default", InitialCluster: "default=http://127.0.0.1:7", AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}}}
 	if _, err := client.Put(bounded(t), "k", "later"); err != nil {
 		t.Fatal(err)
 	}
@@ -60,17 +61,17 @@ func TestRunbooks_KnowOnlyMember(t *testing.T) {
 
 	remove()
 	how.DataDir = c.DataDir
-	if _, err := RestoreBackup(how); err != nil {
+	if _, err := atrest.RestoreBackup(how); err != nil {
 		t.Fatal(err)
 	}
 	holds("restored in its place", "saved")
-	if _, err := RestoreBackup(how); err == nil {
+	if _, err := atrest.RestoreBackup(how); err == nil {
 		t.Error("restored over a member")
 	}
 
 	remove()
 	how.DataDir = filepath.Join(t.TempDir(), "restored")
-	if _, err := RestoreBackup(how); err != nil {
+	if _, err := atrest.RestoreBackup(how); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(filepath.Join(how.DataDir, "member"), member); err != nil {
@@ -81,7 +82,7 @@ func TestRunbooks_KnowOnlyMember(t *testing.T) {
 	// An attempt that fails leaves what was there.
 	remove()
 	how.DataDir, how.Path = c.DataDir, stranger
-	if _, err := RestoreBackup(how); err == nil {
+	if _, err := atrest.RestoreBackup(how); err == nil {
 		t.Error("restored from a directory")
 	}
 	if _, err := os.Stat(member); !errors.Is(err, os.ErrNotExist) {

@@ -2,6 +2,8 @@
 // driver and doors. It decides in which order these parts start and stop. Who the member is, and
 // whether it can go on with its data, package boot decides.
 //
+// The packages below it do one job each for a member: capacity, metrics, recorder, secrets.
+//
 // Concurrency: a Server's methods may be called by any goroutine.
 package server
 
@@ -15,7 +17,6 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -23,17 +24,22 @@ import (
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/door"
-	"github.com/detcd/detcd/netio/door/listen"
 	"github.com/detcd/detcd/netio/door/services"
 	"github.com/detcd/detcd/netio/driver"
 	"github.com/detcd/detcd/netio/logging"
+	"github.com/detcd/detcd/netio/server/capacity"
+	"github.com/detcd/detcd/netio/server/metrics"
+	"github.com/detcd/detcd/netio/server/recorder"
+	"github.com/detcd/detcd/netio/server/secrets"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tracing"
+	"github.com/detcd/detcd/netio/transport"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/datadir"
-	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -43,44 +49,44 @@ type Config = config.Member
 // DefaultConfig is etcd's configuration of a single member on the loopback interface, with its data in ./default.etcd.
 func DefaultConfig() Config { return config.Default() }
 
+// Errors of Start.
+var (
+	// ErrMemory says that the member's data does not fit into memory. Nothing was changed.
+	ErrMemory = capacity.ErrMemory
+	// ErrAuthOptions says that nothing can be made of Config.AuthToken.
+	ErrAuthOptions = secrets.ErrAuthOptions
+)
+
 // Server is a running member.
 type Server struct {
-	config Config
-	log    *zap.Logger
-	dir    *disk.Dir
-	start  *boot.Start // decides who the member is, and whether its data will do
-	// descriptors says who may have how many. clients and metrics bound the doors' connections accordingly. shortage makes log lines about it rare.
-	descriptors      descriptors
-	clients, metrics *listen.Limit
-	shortage         *logging.Rarely
-	files            files // whether they are where they were
-	driver           *driver.Driver
-	watcher          *watcher
-	tracer           *tracing.Tracer // nil: nothing is traced
-	sockets          *peerSockets    // for other members, until the transport has them
-	peers            *peers
-	door             *door.Door
+	config      Config
+	log         *zap.Logger
+	self        port.MemberID
+	dir         *disk.Dir
+	start       *boot.Start // decides who the member is, and whether its data will do
+	descriptors *capacity.Descriptors
+	memory      *capacity.Memory
+	metrics     *metrics.Metrics
+	recorder    *recorder.Recorder
+	files       files // whether they are where they were
+	driver      *driver.Driver
+	tracer      *tracing.Tracer // nil: nothing is traced
+	sockets     *peerSockets    // for other members, until the transport has them
+	peers       *peers
+	door        *door.Door
 	// listeners are not served before the member is ready. Until then their connections queue up in the kernel.
 	listeners  []listener
 	clientTLS  *tls.Credentials // nil: no listener needs them
 	noting     sync.Mutex       // held while notes are written, or moved, as the member runs
-	started    bool             // the member takes turns
-	closeFiles func() error     // set with started
-	telling    atomic.Bool      // it can be asked about its cluster
+	closeFiles func() error     // nil: the member takes no turns
 	progress   progress         // of the start
-	quota      int64            // bytes
-	memory     *memory
-	freeing    atomic.Int32 // see freeMemory
-	// walBytes counts what was written to the log's files.
-	walBytes atomic.Uint64
-	recorder *recorder
-	joined   chan struct{} // closed by the member
-	ready    chan struct{}
-	ctx      context.Context
-	cancel   context.CancelFunc
-	joining  sync.WaitGroup
-	closing  sync.Once
-	closed   error
+	joined     chan struct{}    // closed by the member
+	ready      chan struct{}
+	ctx        context.Context
+	cancel     context.CancelFunc
+	background sync.WaitGroup
+	closing    sync.Once
+	closed     error
 }
 
 // Start brings a member up. When it returns, the sockets are open and the member runs, but serves clients only once it is Ready, which takes a
@@ -103,7 +109,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	}
 	lines := &logging.Lines{}
 	c.Logger = lines.Keep(c.Logger)
-	s := &Server{config: c, recorder: &recorder{lines: lines}, log: c.Logger}
+	s := &Server{config: c, log: c.Logger, metrics: metrics.New(c.WarnApplyDuration)}
 	s.joined, s.ready = make(chan struct{}), make(chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	defer func() {
@@ -111,7 +117,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 			_ = s.close(expired())
 		}
 	}()
-	if err := s.reserve(); err != nil {
+	if s.descriptors, err = capacity.ShareDescriptors(s.log); err != nil {
 		return nil, err
 	}
 	// The sockets come first: if a port is in use, no data directory is left behind.
@@ -124,10 +130,8 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	if s.sockets, err = listenPeers(&s.config, logging.NewPort(s.log)); err != nil {
 		return nil, err
 	}
-	s.sockets.newcomers = s.descriptors.newcomers
-	s.memory = newMemory(c.MemoryLimit)
-	timings := newTimings(c.WarnApplyDuration)
-	s.prepareStart(ctx, timings)
+	s.memory = capacity.NewMemory(c.MemoryLimit, c.MemoryBudget, s.log)
+	s.prepareStart(ctx)
 	who, err := s.start.Begin(damage)
 	if err != nil {
 		return nil, err
@@ -141,31 +145,35 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 			return nil, err
 		}
 	}
-	s.prepareMember(who, timings)
-	if err := s.openDoor(who, timings); err != nil {
+	s.self, s.driver = who.Self, driver.New(driver.Options{ObserveTurn: s.metrics.ObserveTurn})
+	if err := s.openDoor(who, lines); err != nil {
 		return nil, err
 	}
-	s.joining.Go(s.sayProgress)
-	if err := s.startMember(who, timings); err != nil {
+	s.background.Go(s.sayProgress)
+	if err := s.startMember(who); err != nil {
 		return nil, err
 	}
-	s.joining.Go(s.watchFiles)
-	s.joining.Go(func() { s.regularly(limitEvery, s.lookAtLimit) })
-	s.joining.Go(s.join)
+	s.regularly(filesEvery, s.lookAtFiles)
+	s.regularly(time.Second, s.memory.Follow)
+	s.background.Go(s.join)
 	if len(who.Founding) > 1 {
-		s.joining.Go(func() { s.watchFounding(who) })
+		s.background.Go(func() { s.watchFounding(who) })
 	}
 	return s, nil
 }
 
 // prepareStart makes what decides how the member begins.
-func (s *Server) prepareStart(ctx context.Context, t *timings) {
+func (s *Server) prepareStart(ctx context.Context) {
 	s.start = &boot.Start{
-		Flags: *flagsOf(&s.config), Machine: disk.System, Others: asker{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
-		Means: toolMeans(s.budget(), s.config.DataDir),
+		Flags: *config.Flags(&s.config), Machine: disk.System, Others: asker{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
+		Means: offline.Means{
+			Limits:  node.Limits{StoreBytes: s.memory.Budget()},
+			Scratch: func() (port.File, error) { return disk.Scratch(s.config.DataDir) },
+		},
 		OpenDir: func() (*datadir.Dir, error) {
 			dir, err := disk.OpenDir(s.config.DataDir, disk.DirOptions{
-				WALDir: s.config.WALDir, ObserveWALSync: t.wal, ObserveSnapshotSync: t.snapshot, ObserveShortage: s.noteShortage,
+				WALDir: s.config.WALDir, ObserveShortage: s.fileWaits,
+				ObserveWALSync: s.metrics.ObserveWALSync, ObserveSnapshotSync: s.metrics.ObserveSnapshotSync,
 			})
 			if err != nil {
 				return nil, err
@@ -181,29 +189,19 @@ func (s *Server) prepareStart(ctx context.Context, t *timings) {
 	}
 }
 
-// prepareMember makes what the member will be driven and watched by. The doors know the member by that.
-func (s *Server) prepareMember(who boot.Identity, t *timings) {
-	s.driver = driver.New(driver.Options{ObserveTurn: t.applying.turnEnded})
-	s.watcher = &watcher{driver: s.driver, log: logging.NewPort(s.log), self: who.Self, applying: t.applying, timeline: &t.timeline, tracer: s.tracer, slowApplies: logging.NewRarely(slowApplyLines),
-		snapshots: t.snapshots,
-		ended:     func(err error) error { return s.ended(who.Self, err) }, repair: s.start.Healing()}
-}
-
 // startMember opens the member and begins its turns. With much data that takes long: see progress.
-func (s *Server) startMember(who boot.Identity, t *timings) (err error) {
+func (s *Server) startMember(who boot.Identity) (err error) {
 	self, cluster := who.Self, who.Cluster
 	c := &s.config
 	logger := logging.NewPort(s.log)
 	if err := s.start.FoundCorrupt(self); err != nil {
 		return s.start.WaysOn(err)
 	}
-	if s.peers, err = openPeers(c, s.sockets, self, cluster, s.driver, s.aboutUs, s.replace, t.roundTrips.observe, logger); err != nil {
-		return err
-	}
+	s.openPeers(cluster, logger)
 	about := node.Config{
 		Life:            rand.Uint64(),
 		Name:            c.Name,
-		ClientURLs:      texts(c.AdvertiseClientURLs),
+		ClientURLs:      config.Texts(c.AdvertiseClientURLs),
 		StrictReconfig:  c.StrictReconfig,
 		TickInterval:    c.HeartbeatInterval,
 		ElectionTicks:   electionTicks(c),
@@ -218,21 +216,17 @@ func (s *Server) startMember(who boot.Identity, t *timings) (err error) {
 		CompareHistory:  c.CompactHashCheckTime,
 		RetainLog:       c.RetainLog,
 	}
-	about.Limits.StoreBytes = s.budget()
-	about.Limits.HistoryBytes = historyBudget(c.MemoryBudget)
-	fit := &fitting{bounds: *s.memory.bounds.Load(), log: s.log, progress: &s.progress}
 	ports := node.Ports{
-		Clock: s.driver.Clock(), Network: s.peers,
-		WALDisk:      fileObserver{Disk: s.dir.WAL(), wrote: s.wroteLog(t), read: s.progress.readLog},
-		SnapshotDisk: fileObserver{Disk: s.dir.Snapshots(), closed: t.wroteSnapshot, read: s.progress.readSnapshot},
-		WALLane:      s.driver.Lane(), ReachLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
+		Clock: s.driver.Clock(), Calendar: driver.Calendar{}, Network: s.peers, Logger: logger,
+		WALLane: s.driver.Lane(), ReachLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
 		// The log has all that a snapshot or a file of values would hold.
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
-		Logger: logger, Observer: s.watcher, FreeMemory: s.freeMemory, Calendar: driver.Calendar{},
-		Joined: func() { close(s.joined) }, TokenKey: newTokenKey,
-		Space:   &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: func() space.Limit { return s.memory.bounds.Load().Limit }},
-		LogFits: fit.logFits, StateFits: fit.stateFits, BothFit: s.bothFit, Budget: s.budget, Scratch: s.start.Means.Scratch,
+		Observer: s.metrics.Observer(self, logger, s.tracer, trouble{s: s, repair: s.start.Healing()}),
+		Joined:   func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.start.Means.Scratch,
+		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit},
 	}
+	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.read)
+	s.memory.Provide(&about.Limits, &ports, s.progress.loaded)
 	m, err := s.start.Open(who, about, ports)
 	if err != nil {
 		return err
@@ -241,37 +235,40 @@ func (s *Server) startMember(who boot.Identity, t *timings) (err error) {
 	s.log.Info("starting member", zap.String("local-member-id", id(self)), zap.String("cluster-id", fmt.Sprintf("%x", cluster)), zap.String("name", c.Name),
 		zap.Uint64("snapshot-catchup-entries", c.CatchUpEntries))
 	s.driver.Start(m)
-	s.started, s.closeFiles = true, m.CloseFiles
-	s.telling.Store(true)
+	s.closeFiles = m.CloseFiles
 	s.progress.open.Store(true)
 	return nil
 }
 
 // openDoor makes the doors, before there is a member. Metrics and health checks are served at once, clients later.
-func (s *Server) openDoor(who boot.Identity, t *timings) (err error) {
+func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
 	c := &s.config
 	limits := call.DefaultLimits()
 	limits.MaxTxnOps, limits.MaxRequestBytes = int(c.MaxTxnOps), int(c.MaxRequestBytes)
 	limits.MinLeaseTTL = call.MinLeaseTTL(c.HeartbeatInterval, electionTicks(c))
 	limits.MaxLearners, limits.StrictReconfig = c.MaxLearners, c.StrictReconfig
 	limits.QuotaBytes = quota(c)
-	s.quota = limits.QuotaBytes
-	tokens, err := newTokens(c.AuthToken, c.AuthTokenTTL, who.Cluster)
+	tokens, err := secrets.NewTokens(c.AuthToken, c.AuthTokenTTL, who.Cluster)
 	if err != nil {
 		return err
 	}
-	s.sayLimit()
+	member := &metrics.Member{
+		ID: s.self, Driver: s.driver, Memory: s.memory, Quota: limits.QuotaBytes,
+		Log: s.dir.WAL(), Snapshots: s.dir.Snapshots(), Astray: s.files.unwritable, Certificates: s.certificates,
+		Peers: func() []transport.PeerStatus { return s.peers.Peers() }, // there are none yet
+	}
+	s.metrics.Show(member)
+	s.recorder = recorder.New(recorder.Source{Member: member, Metrics: s.metrics, Config: c, Descriptors: s.descriptors, Lines: lines})
 	gate := call.Gate{
-		Limits: limits, Tokens: tokens, Secrets: newSecrets(c.BcryptCost), Memory: s.memory,
+		Limits: limits, Tokens: tokens, Secrets: secrets.NewPasswords(c.BcryptCost), Memory: s.memory,
 		Astray: s.files.unwritable, Recorder: s.recorder,
 	}
-	s.recorder.server, s.recorder.registry = s, s.newRegistry(t)
 	s.door, err = door.New(door.Config{
 		Config: services.Config{
-			Member: *c, Gate: gate, EntryTimes: t.timeline.times, Tracer: s.tracer, Registry: s.recorder.registry,
-			MemoryLimit: s.memory.limit,
+			Member: *c, Gate: gate, EntryTimes: s.metrics.EntryTimes, Tracer: s.tracer, Registry: s.metrics.Registry,
+			MemoryLimit: func() int64 { return s.memory.Limit().Bytes },
 		},
-		HealthTimeout: requestTimeout(c), Starting: s.progress.starting,
+		HealthTimeout: config.RequestTimeout(c), Starting: s.progress.starting,
 	}, s.driver)
 	if err != nil {
 		return err
@@ -297,9 +294,6 @@ func alarmQuota(c *Config) int64 {
 
 func electionTicks(c *Config) int { return int(c.ElectionTimeout / c.HeartbeatInterval) }
 
-// requestTimeout is how long a request may take, as with etcd.
-func requestTimeout(c *Config) time.Duration { return 5*time.Second + 2*c.ElectionTimeout }
-
 // join lets clients in once the member has joined its cluster, which takes a quorum.
 func (s *Server) join() {
 	select {
@@ -314,7 +308,7 @@ func (s *Server) join() {
 	s.serve(door.All)
 	s.sayReady()
 	close(s.ready)
-	s.joining.Go(func() { s.regularly(pointEvery, s.recorder.note) })
+	s.regularly(recorder.Interval, s.recorder.Note)
 	s.finishRepair()
 	s.gatherNotes()
 }
@@ -338,28 +332,20 @@ func (s *Server) await(is func(*statemachine.View) bool) bool {
 	}
 }
 
-// regularly does something again and again until the server closes. It may hang, as a network's file
-// system does.
+// regularly does something in the background, again and again until the server closes. It may
+// hang, as a network's file system does.
 func (s *Server) regularly(every time.Duration, do func()) {
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	for {
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
+	go func() {
+		tick := time.NewTicker(every)
+		defer tick.Stop()
+		for s.ctx.Err() == nil {
 			do()
-		}()
-		select {
-		case <-done:
-		case <-s.ctx.Done():
-			return
+			select {
+			case <-tick.C:
+			case <-s.ctx.Done():
+			}
 		}
-		select {
-		case <-tick.C:
-		case <-s.ctx.Done():
-			return
-		}
-	}
+	}()
 }
 
 // serve hands the listeners to the doors: those for metrics, or all others.
@@ -369,9 +355,9 @@ func (s *Server) serve(t door.Traffic) {
 		if (l.traffic == door.Metrics) != (t == door.Metrics) {
 			continue
 		}
-		within := s.clients
+		within := s.descriptors.Clients
 		if t == door.Metrics {
-			within = s.metrics
+			within = s.descriptors.Metrics
 		}
 		var credentials *tls.Credentials
 		how := "serving client traffic insecurely; this is strongly discouraged!"
@@ -434,6 +420,14 @@ func (s *Server) ClientAddrs() (all []net.Addr) {
 	return all
 }
 
+// HasLargeValues says whether there are values that are in files, or will be soon. The server must be
+// ready.
+func (s *Server) HasLargeValues() bool {
+	v := s.driver.View()
+	defer v.Release()
+	return v.HasLarge()
+}
+
 // Close stops the member. It takes no new requests, hands the leadership over, and answers the requests under way. What is left when ctx is done is
 // cut off as by a crash, and the error says so. Nothing that was acknowledged is lost.
 func (s *Server) Close(ctx context.Context) error {
@@ -445,13 +439,13 @@ func (s *Server) Close(ctx context.Context) error {
 func (s *Server) close(ctx context.Context) error {
 	var errs []error
 	s.cancel()
-	if s.started {
+	if s.closeFiles != nil {
 		// The member comes first. It answers all that waits in it; then the doors have only to send the answers.
 		errs = append(errs, s.driver.Stop(ctx))
 	} else if s.driver != nil {
 		_ = s.driver.Stop(ctx) // its lanes have nothing to do
 	}
-	s.joining.Wait()
+	s.background.Wait()
 	if s.door != nil {
 		errs = append(errs, s.door.Close(ctx))
 	}
@@ -466,7 +460,7 @@ func (s *Server) close(ctx context.Context) error {
 	if s.peers != nil {
 		errs = append(errs, s.peers.Close(ctx))
 	}
-	if s.started {
+	if s.closeFiles != nil {
 		// Answers have read values until now, and a lane that Stop has given up on may still write.
 		unlock := s.dir.BeginClose()
 		errs = append(errs, s.driver.AfterLanes(func() error { return errors.Join(s.closeFiles(), unlock()) }))
@@ -483,3 +477,6 @@ func expired() context.Context {
 	cancel()
 	return ctx
 }
+
+// id writes a member's id as etcd does.
+func id(m port.MemberID) string { return fmt.Sprintf("%x", uint64(m)) }

@@ -169,7 +169,7 @@ func TestServer_ThreeMembers(t *testing.T) {
 	}
 	for i, s := range servers {
 		got, err := dial(t, s).Get(bounded(t), "k", clientv3.WithPrefix())
-		if err != nil || got.Count != 3 || got.Header.MemberId != uint64(s.watcher.self) {
+		if err != nil || got.Count != 3 || got.Header.MemberId != uint64(s.self) {
 			t.Errorf("get at member %d: %v, error %v", i, got, err)
 		}
 	}

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/api/v3/version"
@@ -200,7 +203,7 @@ func TestServer_AloneWithoutALeader(t *testing.T) {
 
 func TestServer_SaysThatItWasRemoved(t *testing.T) {
 	s := start(t, loopback(t))
-	s.watcher.Failed(node.ErrRemoved)
+	s.fail(node.ErrRemoved)
 	select {
 	case err := <-s.Failed():
 		if !errors.Is(err, node.ErrRemoved) {
@@ -237,7 +240,7 @@ func TestServer_Metrics(t *testing.T) {
 	if _, err := c.Compact(ctx, 1000); err == nil {
 		t.Error("the future was compacted")
 	}
-	peer := id(servers[1].watcher.self)
+	peer := id(servers[1].self)
 	lines := []string{
 		"etcd_debugging_mvcc_watcher_total 1", "etcd_debugging_mvcc_watch_stream_total 1", "etcd_debugging_mvcc_events_total 3",
 		"etcd_debugging_mvcc_slow_watcher_total 0", "etcd_debugging_mvcc_pending_events_total 0",
@@ -251,19 +254,19 @@ func TestServer_Metrics(t *testing.T) {
 		`etcd_server_request_duration_seconds_count{success="false",type="Compaction"} 1`,
 		`etcd_server_client_requests_total{client_api_version="` + version.APIVersion + `",type="stream"} 1`,
 		`etcd_server_feature_enabled{name="InitialCorruptCheck",stage="ALPHA"} 0`,
-		`etcd_network_known_peers{Local="` + id(servers[0].watcher.self) + `",Remote="` + id(servers[0].watcher.self) + `"} 1`,
+		`etcd_network_known_peers{Local="` + id(servers[0].self) + `",Remote="` + id(servers[0].self) + `"} 1`,
 		"# TYPE etcd_disk_wal_write_bytes_total gauge",
-		`etcd_network_active_peers{Local="` + id(servers[0].watcher.self) + `",Remote="` + peer + `"} 1`,
+		`etcd_network_active_peers{Local="` + id(servers[0].self) + `",Remote="` + peer + `"} 1`,
 	}
 	positive := []string{
 		"etcd_disk_wal_write_duration_seconds_count ", "etcd_disk_backend_commit_duration_seconds_count ",
 		`etcd_server_apply_duration_seconds_count{op="Batch",success="true",version="v3"} `,
 		"etcd_disk_wal_write_bytes_total ", `etcd_network_peer_sent_bytes_total{To="` + peer + `"} `, `etcd_network_peer_received_bytes_total{From="` + peer + `"} `,
 	}
-	text := metrics(t, servers[0])
+	text := metricsOf(t, servers[0])
 	// The last event is counted once it is handed over, which its reader may be ahead of.
 	for !strings.Contains(text, "etcd_debugging_mvcc_events_total 3\n") && ctx.Err() == nil {
-		text = metrics(t, servers[0])
+		text = metricsOf(t, servers[0])
 	}
 	for _, line := range lines {
 		if !strings.Contains(text, "\n"+line+"\n") {
@@ -277,7 +280,7 @@ func TestServer_Metrics(t *testing.T) {
 	}
 	expired := 0
 	for _, s := range servers {
-		if strings.Contains(metrics(t, s), "\netcd_server_lease_expired_total 1\n") {
+		if strings.Contains(metricsOf(t, s), "\netcd_server_lease_expired_total 1\n") {
 			expired++
 		}
 	}
@@ -286,7 +289,7 @@ func TestServer_Metrics(t *testing.T) {
 	}
 }
 
-func metrics(t *testing.T, s *Server) string {
+func metricsOf(t *testing.T, s *Server) string {
 	t.Helper()
 	resp, err := http.Get("http://" + s.ClientAddr().String() + "/metrics")
 	if err != nil {
@@ -298,4 +301,31 @@ func metrics(t *testing.T, s *Server) string {
 		t.Fatal(err)
 	}
 	return string(text)
+}
+
+// A slow write says how long the queue, the disk, the other members and the apply took, wherever it was asked for.
+func TestServer_SlowWritesSayWhereTheTimeWent(t *testing.T) {
+	core, lines := observer.New(zap.WarnLevel)
+	for _, s := range startThree(t, func(c *Config) { c.Logger, c.WarnUnaryDuration = zap.New(core), time.Nanosecond }) {
+		lines.TakeAll()
+		if _, err := dial(t, s).Put(bounded(t), "a", "b"); err != nil {
+			t.Fatal(err)
+		}
+		said := lines.FilterField(zap.String("response type", "/etcdserverpb.KV/Put")).All()
+		if len(said) != 1 {
+			t.Fatalf("%d lines: %v", len(said), said)
+		}
+		line := said[0].ContextMap()
+		var sum time.Duration
+		for _, name := range []string{"door", "queue", "sync", "raft", "apply", "answer"} {
+			took, ok := line[name].(time.Duration)
+			if !ok || took < 0 {
+				t.Errorf("step %q took %v: %v", name, line[name], line)
+			}
+			sum += took
+		}
+		if whole := line["time spent"]; sum != whole || line["sync"] == time.Duration(0) {
+			t.Errorf("the steps take %v, and the request %v: %v", sum, whole, line)
+		}
+	}
 }

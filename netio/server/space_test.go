@@ -2,10 +2,18 @@ package server
 
 import (
 	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"runtime/debug"
 	"testing"
+	"testing/fstest"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/server/capacity"
 )
 
 const mb = 1 << 20
@@ -45,6 +53,58 @@ func TestSpace_AMemberThatIsFilledCanStartAgain(t *testing.T) {
 	}
 	await(t, "room again", func() bool {
 		_, err := client.Put(bounded(t), "k", "")
+		return err == nil
+	})
+}
+
+// A container gets a limit, and then a larger one, while its member runs.
+func TestLimit_IsFollowedWhileTheMemberRuns(t *testing.T) {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		t.Skip("GOMEMLIMIT is set")
+	}
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
+	root := t.TempDir()
+	files := fstest.MapFS{"proc/self/cgroup": {Data: []byte("0::/\n")}, "sys/fs/cgroup/memory.max": {}}
+	if err := os.CopyFS(root, files); err != nil {
+		t.Fatal(err)
+	}
+	limit := func(bytes any) { // in one step
+		path := filepath.Join(root, "sys/fs/cgroup/memory.max")
+		err := os.WriteFile(path+".new", fmt.Append(nil, bytes), 0o600)
+		if err = errors.Join(err, os.Rename(path+".new", path)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	capacity.GroupRoot = root
+	defer func() { capacity.GroupRoot = "/" }()
+	s := start(t, loopback(t))
+	client := dial(t, s)
+	fillKeys(t, client, "a", 100)
+
+	limit(500 * mb)
+	await(t, "limit for Go", func() bool { return debug.SetMemoryLimit(-1) == 450*mb })
+	if s.memory.Take(400 * mb) {
+		t.Error("an answer of 400 MiB is granted")
+	}
+	debug.SetMemoryLimit(1 << 40) // from here on Go is left alone: this process has more than the member
+
+	limit(4 * mb)
+	await(t, "alarm", func() bool {
+		_, err := client.Put(bounded(t), fmt.Sprint("k", s.driver.Status().Applied), "")
+		return errors.Is(err, rpctypes.ErrNoSpace)
+	})
+	// Half of the limit is the budget, so a compaction has small values leave the memory.
+	before := s.driver.Status().Memory
+	if got, err := client.Get(bounded(t), "none"); err != nil {
+		t.Fatal(err)
+	} else if _, err := client.Compact(bounded(t), got.Header.Revision); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "smaller state", func() bool { return s.driver.Status().Memory < before*9/10 })
+
+	limit(1024 * mb)
+	await(t, "room again", func() bool {
+		_, err := client.Put(bounded(t), "new", "")
 		return err == nil
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -59,4 +60,18 @@ func hosts(urls ...[]url.URL) (all []string) {
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+// certificates says when those end that this member shows, by port.
+func (s *Server) certificates() map[string]time.Time {
+	ends := map[string]time.Time{}
+	for at, credentials := range map[string]*tls.Credentials{"peer": s.sockets.tls, "client": s.clientTLS} {
+		if credentials == nil {
+			continue
+		}
+		if end, shown := credentials.Expires(); shown {
+			ends[at] = end
+		}
+	}
+	return ends
 }

@@ -19,8 +19,8 @@ func TestServer_AMemberThatOthersCantDialTakesPart(t *testing.T) {
 			c.ListenPeerURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
 		}
 	})
-	active := fmt.Sprintf(`etcd_network_active_peers{Local="%s",Remote="%s"} 1`, id(servers[1].watcher.self), id(servers[2].watcher.self))
-	if all := metrics(t, servers[1]); !strings.Contains(all, active) {
+	active := fmt.Sprintf(`etcd_network_active_peers{Local="%s",Remote="%s"} 1`, id(servers[1].self), id(servers[2].self))
+	if all := metricsOf(t, servers[1]); !strings.Contains(all, active) {
 		t.Errorf("the metrics have no %s", active)
 	}
 	stop(t, servers[0])
@@ -38,7 +38,7 @@ func TestServer_MemberUpdatesCutNobodyOff(t *testing.T) {
 	client := dial(t, servers[0])
 	for round := range 2 {
 		for i, s := range servers {
-			if _, err := client.MemberUpdate(bounded(t), uint64(s.watcher.self), []string{fmt.Sprintf("https://127.0.0.1:%d", 1+3*round+i)}); err != nil {
+			if _, err := client.MemberUpdate(bounded(t), uint64(s.self), []string{fmt.Sprintf("https://127.0.0.1:%d", 1+3*round+i)}); err != nil {
 				t.Fatalf("round %d, member %d: %v", round, i, err)
 			}
 		}

@@ -1,0 +1,158 @@
+// Package atrest finds, locks, makes and exchanges the real directories of members that do not run,
+// for detcdutl. What is done with their content is node/offline's and node/boot's.
+//
+// Concurrency: each function blocks, and locks the directories that it works in.
+package atrest
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/logging"
+	"github.com/detcd/detcd/netio/server/capacity"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// dataOn is what two directories hold. dataDir and walDir are what the user calls them.
+func dataOn(dataDir, walDir string, log, snapshots *disk.FileDisk, logger *zap.Logger) *offline.Data {
+	data := boot.Data(disk.System, dataDir, walDir, log.Dir(), snapshots.Dir(), loggerOf(logger))
+	data.Means = toolMeans(os.TempDir())
+	data.Log, data.Snapshots = log, snapshots // perhaps they can only be read
+	return data
+}
+
+// toolMeans have a tool keep no more in memory than a member without flags. Values that it finds no
+// file for go to a temporary one, on the disk of near.
+func toolMeans(near string) offline.Means {
+	return offline.Means{
+		Limits:  node.Limits{StoreBytes: capacity.ToolBudget()},
+		Scratch: func() (port.File, error) { return disk.Scratch(near) },
+	}
+}
+
+// loggerOf is for those who need not give a logger.
+func loggerOf(logger *zap.Logger) port.Logger {
+	if logger == nil {
+		logger = zap.NewNop()
+	}
+	return logging.NewPort(logger)
+}
+
+// lookAt has look see the data in a directory where no process works. Nothing in it is changed.
+func lookAt(dataDir, walDir string, look func(*offline.Data) error) error {
+	dir, err := disk.OpenReadOnly(dataDir, walDir)
+	if err != nil {
+		return err
+	}
+	data := dataOn(dataDir, walDir, dir.WAL, dir.Snapshots, nil)
+	data.Lived = dir.Lived
+	return errors.Join(look(data), dir.Close())
+}
+
+// ReadDataDir reads what a data directory holds. certain is that of node.Read. others are data
+// directories of other members: offline.ErrLaterEntries, if one of them has later entries. No process
+// may work there, and nothing in it is changed.
+func ReadDataDir(dataDir, walDir string, certain bool, others ...string) (held *offline.Held, err error) {
+	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
+		held, err = d.Read(certain, boot.OthersAt(disk.System, others))
+		return err
+	})
+	return held, err
+}
+
+// ReadToExport is ReadDataDir for who writes all that is there to the directory to. drop is that of
+// offline.Held.Whole.
+func ReadToExport(dataDir, walDir, to string, drop bool, others ...string) (held *offline.Held, err error) {
+	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
+		d.Means = toolMeans(to)
+		if held, err = d.Read(false, boot.OthersAt(disk.System, others)); err != nil {
+			return err
+		}
+		return held.Whole(drop)
+	})
+	return held, err
+}
+
+// ExamineLog examines the log of a data directory, as wal.Examine does. No process may work there, and nothing is changed.
+func ExamineLog(dataDir, walDir string, how wal.Examination) (about *wal.Summary, err error) {
+	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
+		about, err = d.ExamineLog(how)
+		return err
+	})
+	return about, err
+}
+
+// Verify reads all of a data directory, as offline.Data.Verify does. No process may work there, and
+// nothing is changed.
+func Verify(dataDir, walDir string) (v *offline.Verified, err error) {
+	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
+		who, known, damage := boot.IdentityIn(disk.System, dataDir)
+		v, err = d.Verify(offline.Note{Name: boot.IdentityName, Identity: who.OfLog(), Known: known, Err: damage})
+		return err
+	})
+	return v, err
+}
+
+// forgottenFrom is the size in bytes from which on a value takes more memory than its hashes do.
+const forgottenFrom = 256
+
+// forget is the statemachine.Outside.Write of a state whose values nobody will read.
+func forget(values []statemachine.Unwritten) ([]statemachine.Piece, error) {
+	return slices.Repeat([]statemachine.Piece{{File: 1}}, len(values)), nil
+}
+
+// ReadBackup reads the state that a backup holds, or the database of an etcd that does not run, for
+// who wants its hashes: its values must not be read. The file is only read.
+func ReadBackup(path string) (state *statemachine.View, err error) {
+	err = readBackup(path, func(b *offline.Backup) error {
+		machine, err := b.State(func(with *statemachine.Imported) error {
+			with.Auth.TokenKey = []byte("none") // nobody logs in to this state
+			with.Outside = statemachine.Outside{From: forgottenFrom, Filed: true, Write: forget}
+			return nil
+		})
+		if err == nil {
+			state = machine.Published()
+		}
+		return err
+	})
+	return state, err
+}
+
+// BackupStatus checks a backup, and tells what it holds.
+func BackupStatus(path string) (status backup.Status, err error) {
+	err = readBackup(path, func(b *offline.Backup) error {
+		return b.Read(func(f *backup.File) error {
+			status, err = f.Status()
+			return err
+		})
+	})
+	return status, err
+}
+
+// readBackup opens a backup and has read look at it.
+func readBackup(path string, read func(*offline.Backup) error) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is no file", path)
+	}
+	return read(&offline.Backup{In: f, Size: info.Size(), Path: path})
+}

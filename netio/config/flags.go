@@ -1,0 +1,38 @@
+package config
+
+import (
+	"net"
+	"net/url"
+	"time"
+
+	"github.com/detcd/detcd/node/boot"
+)
+
+// Flags is what the configuration says of who this member is.
+func Flags(c *Member) *boot.Flags {
+	return &boot.Flags{
+		Name: c.Name, DataDir: c.DataDir, WALDir: c.WALDir,
+		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken,
+		AdvertisePeerURLs: Texts(c.AdvertisePeerURLs), Nameless: c.Discovery.Domain != "",
+		JoinExisting: c.JoinExisting, ForceNewCluster: c.ForceNewCluster, RepairFromPeers: c.RepairFromPeers, RepairCommand: c.RepairCommand,
+		Patience: RequestTimeout(c),
+		Resolve: func(hostPort string) (string, error) {
+			a, err := net.ResolveTCPAddr("tcp", hostPort)
+			if err != nil {
+				return "", err
+			}
+			return a.String(), nil
+		},
+	}
+}
+
+// RequestTimeout is how long a request may take, as with etcd.
+func RequestTimeout(c *Member) time.Duration { return 5*time.Second + 2*c.ElectionTimeout }
+
+// Texts writes URLs out.
+func Texts(urls []url.URL) (all []string) {
+	for i := range urls {
+		all = append(all, urls[i].String())
+	}
+	return all
+}

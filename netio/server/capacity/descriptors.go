@@ -1,0 +1,95 @@
+package capacity
+
+import (
+	"fmt"
+	"net"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/logging"
+)
+
+// A process has a limited number of descriptors, for files and connections together. The member needs some of them to go on: for its files and its
+// peers. Clients get what is left. Beyond that, a client's connection is refused.
+
+const (
+	// reservedDescriptors are kept for the member's own files and the connections with members that it knows; etcd keeps as many.
+	reservedDescriptors = 150
+	// metricsLeast of the reserved ones are for connections that ask for the member's health or metrics: that is asked most when there are too many clients.
+	// If there are many descriptors, these connections get more, up to metricsMost. So a monitor that leaves its connections open does not keep
+	// another one out.
+	metricsLeast, metricsMost = 32, 1024
+	// newcomersMost bounds the connections on the peer ports that have not said who they are. There are as many twice: in TLS handshakes, and in
+	// greetings.
+	newcomersMost = 128
+	// If there are fewer than fewClients descriptors for clients, the operator is warned.
+	fewClients = 1024
+	// recommendedDescriptors is what distributions set for etcd.
+	recommendedDescriptors = 65536
+	// manyDescriptors is the number that stands for "no limit".
+	manyDescriptors = 1 << 30
+	// descriptorLines is the least time between two log lines about the shortage.
+	descriptorLines = 10 * time.Second
+)
+
+// Descriptors says who may have how many.
+type Descriptors struct {
+	limit int
+	// MaxClients bounds Clients, and maxMetrics Metrics. Newcomers is transport.Config's.
+	MaxClients, maxMetrics, Newcomers int
+	// Clients and Metrics bound the connections of some listeners together.
+	Clients, Metrics *listen.Limit
+
+	log   *zap.Logger
+	lines *logging.Rarely
+}
+
+// share shares limit descriptors out.
+func share(limit uint64) (Descriptors, error) {
+	d := Descriptors{limit: int(min(limit, manyDescriptors))}
+	room := d.limit - reservedDescriptors
+	if room <= 0 {
+		return d, fmt.Errorf("file descriptor limit of etcd process is too low; please set higher: it is %d, of which %d are kept for the member's own files "+
+			"(ulimit -n, or LimitNOFILE of systemd; %d is recommended)", limit, reservedDescriptors, recommendedDescriptors)
+	}
+	d.Newcomers = max(1, min(newcomersMost, room/16))
+	d.maxMetrics = max(metricsLeast, min(metricsMost, room/32))
+	d.MaxClients = max(1, room-2*d.Newcomers-(d.maxMetrics-metricsLeast))
+	return d, nil
+}
+
+// ShareDescriptors shares out those of this process.
+func ShareDescriptors(log *zap.Logger) (*Descriptors, error) {
+	d, err := share(DescriptorLimit())
+	if err != nil {
+		return nil, err
+	}
+	if d.MaxClients < fewClients {
+		log.Warn("the limit of file descriptors is low; raise it (ulimit -n, or LimitNOFILE of systemd)", zap.Int("limit", d.limit),
+			zap.Int("recommended-limit", recommendedDescriptors), zap.Int("client-connections", d.MaxClients))
+	}
+	d.log, d.lines = log, logging.NewRarely(descriptorLines)
+	d.Clients, d.Metrics = d.limited("clients", d.MaxClients), d.limited("metrics", d.maxMetrics)
+	return &d, nil
+}
+
+// limited bounds the connections of some listeners together, and logs it when it refuses some.
+func (d *Descriptors) limited(whose string, most int) *listen.Limit {
+	return listen.NewLimit(most, func(c net.Conn) {
+		if leftOut, ok := d.lines.Allow(whose); ok {
+			d.log.Warn("refused a client's connection: as many are open as the limit of file descriptors allows; raise it (ulimit -n, or LimitNOFILE of systemd), "+
+				"or find out who opens so many", zap.String("port", whose), zap.String("remote-addr", c.RemoteAddr().String()), zap.Int("limit", d.limit),
+				zap.Int("connections", most), zap.Int("left-out", leftOut))
+		}
+	})
+}
+
+// FileWaits logs that a file waits for a descriptor.
+func (d *Descriptors) FileWaits(path string, err error) {
+	if leftOut, ok := d.lines.Allow("files"); ok {
+		d.log.Warn("a file can't be opened for want of file descriptors; the member tries again for a while", zap.String("path", path), zap.Int("limit", d.limit),
+			zap.Int("left-out", leftOut), zap.Error(err))
+	}
+}

@@ -1,0 +1,18 @@
+package capacity
+
+import (
+	"unsafe"
+
+	"golang.org/x/sys/windows"
+)
+
+var physicalMemory = windows.NewLazySystemDLL("kernel32.dll").NewProc("GetPhysicallyInstalledSystemMemory")
+
+// installedMemory is how many bytes of memory the machine has; 0: it does not say.
+func installedMemory() int64 {
+	var kibibytes uint64
+	if ok, _, _ := physicalMemory.Call(uintptr(unsafe.Pointer(&kibibytes))); ok == 0 {
+		return 0
+	}
+	return int64(kibibytes) << 10
+}

@@ -1,0 +1,193 @@
+package metrics
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/netio/driver"
+	"github.com/detcd/detcd/netio/server/capacity"
+	"github.com/detcd/detcd/netio/transport"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/space"
+)
+
+// Member is where the metrics of a running member are read.
+type Member struct {
+	ID             port.MemberID
+	Driver         *driver.Driver
+	Memory         *capacity.Memory
+	Quota          int64 // bytes
+	Log, Snapshots port.Disk
+	Peers          func() []transport.PeerStatus
+	// Astray says why the member takes no more writes; nil: it does.
+	Astray func() error
+	// Certificates says when those end that are shown at the ports "peer" and "client", if any are.
+	Certificates func() map[string]time.Time
+}
+
+// Show adds a member's metrics to the registry. Nobody may gather them before its driver runs.
+func (m *Metrics) Show(of *Member) {
+	m.Registry.MustRegister(reader(of.readState), reader(of.readStatus), reader(of.readPeers),
+		reader(of.readMachine), reader(m.readCounts), reader(readBuild))
+}
+
+// reader is a collector that says what metrics there are as it reads them.
+type reader func(samples)
+
+// Describe implements prometheus.Collector.
+func (reader) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (r reader) Collect(c chan<- prometheus.Metric) { r(c) }
+
+// samples takes what is read. Labels are names and values in turn.
+type samples chan<- prometheus.Metric
+
+func (s samples) add(kind prometheus.ValueType, name string, value float64, help string, labels []string) {
+	var names, values []string
+	for i := 0; i < len(labels); i += 2 {
+		names, values = append(names, labels[i]), append(values, labels[i+1])
+	}
+	s <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, names, nil), kind, value, values...)
+}
+
+func (s samples) gauge(name string, value int64, help string, labels ...string) {
+	s.add(prometheus.GaugeValue, name, float64(value), help, labels)
+}
+
+func (s samples) counter(name string, value uint64, help string, labels ...string) {
+	s.add(prometheus.CounterValue, name, float64(value), help, labels)
+}
+
+func (s samples) flag(name string, is bool, help string, labels ...string) {
+	if is {
+		s.gauge(name, 1, help, labels...)
+	} else {
+		s.gauge(name, 0, help, labels...)
+	}
+}
+
+func (m *Metrics) readCounts(s samples) {
+	s.counter("etcd_server_leader_changes_seen_total", m.leaders.Load(), "The number of leader changes seen.")
+	s.counter("detcd_damaged_files_total", m.damaged.Load(), "Files of this member that were found damaged while it ran.")
+	s.counter("detcd_mended_files_total", m.mended.Load(), "Damaged files that this member has written anew, or could do without.")
+	// This is a gauge in etcd, too.
+	s.gauge("etcd_disk_wal_write_bytes_total", int64(m.walBytes.Load()), "Total number of bytes written in WAL.")
+	// This is of etcd's API 2. Zabbix' template needs it to be there.
+	s.counter("etcd_debugging_store_expires_total", 0, "Total number of expired keys.")
+}
+
+func (m *Member) readStatus(s samples) {
+	now := m.Driver.Status()
+	s.flag("etcd_server_id", true, "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.", "server_id", id(m.ID))
+	s.flag("etcd_server_has_leader", now.Leader != 0, "Whether or not a leader exists. 1 is existence, 0 is not.")
+	s.flag("etcd_server_is_leader", now.Role == node.Leader, "Whether or not this member is a leader. 1 if is, 0 otherwise.")
+	s.flag("etcd_server_snapshot_apply_in_progress_total", now.Installing, "1 if the server is applying the incoming snapshot. 0 if none.")
+	s.flag("detcd_files_astray", m.Astray() != nil, "1 if this member takes no more writes, as its files are not where they were. 0 if all is well.")
+	s.flag("detcd_snapshot_overdue", now.SnapshotOverdue, "1 if this member could not write its last snapshot, so that its log grows. 0 if all is well.")
+	s.counter("detcd_snapshots_failed_total", now.SnapshotsFailed, "Snapshots of its own that this member could not write. It goes on, and tries again.")
+	s.counter("etcd_server_proposals_failed_total", now.ProposalsFailed, "The total number of failed proposals seen.")
+	s.counter("etcd_server_slow_read_indexes_total", now.SlowReads,
+		"The total number of pending read indexes not in sync with leader's or timed out read index requests.")
+	s.counter("etcd_server_read_indexes_failed_total", now.ReadsFailed, "The total number of failed read indexes seen.")
+	s.counter("etcd_server_heartbeat_send_failures_total", now.LateHeartbeats,
+		"The total number of leader heartbeat send failures (likely overloaded from slow disk).")
+	s.counter("etcd_debugging_lease_granted_total", now.Leases.Granted, "The total number of granted leases.")
+	s.counter("etcd_debugging_lease_revoked_total", now.Leases.Revoked, "The total number of revoked leases.")
+	s.counter("etcd_debugging_lease_renewed_total", now.Leases.Renewed, "The number of renewed leases seen by the leader.")
+	// etcd has had this one under both names.
+	s.counter("etcd_server_lease_expired_total", now.Leases.Expired, "The total number of expired leases.")
+	s.counter("etcd_debugging_server_lease_expired_total", now.Leases.Expired, "The total number of expired leases.")
+	s.gauge("etcd_server_proposals_committed_total", int64(now.Committed), "The total number of consensus proposals committed.")
+	s.gauge("etcd_server_proposals_applied_total", int64(now.Applied), "The total number of consensus proposals applied.")
+	s.gauge("etcd_server_proposals_pending", int64(now.PendingProposals), "The current number of pending proposals to commit.")
+	s.gauge("detcd_pinned_views", int64(now.PinnedViews),
+		"States in use besides the newest one; one that is held for long keeps compaction from freeing memory.")
+	s.gauge("detcd_format_version", int64(now.Format), "The cluster's format version; a member whose build does not read it can't take part.")
+}
+
+func (m *Member) readState(s samples) {
+	v := m.Driver.View()
+	defer v.Release()
+	self, _ := v.Member(uint64(m.ID))
+	total, used := v.Sizes()
+	_, authRevision := v.Auth()
+	s.flag("etcd_server_is_learner", self.Learner, "Whether or not this member is a learner. 1 if is, 0 otherwise.")
+	s.gauge("etcd_server_quota_backend_bytes", m.Quota, "Current backend storage quota size in bytes.")
+	s.gauge("etcd_mvcc_db_total_size_in_bytes", total, "Total size of the underlying database physically allocated in bytes.")
+	s.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", used, "Total size of the underlying database logically in use in bytes.")
+	s.gauge("etcd_debugging_mvcc_keys_total", int64(v.Keys()), "Total number of keys.")
+	s.gauge("etcd_debugging_mvcc_current_revision", v.Revision(), "The current revision of store.")
+	s.gauge("etcd_debugging_mvcc_compact_revision", v.CompactRevision(), "The revision of the last compaction in store.")
+	s.gauge("etcd_debugging_auth_revision", int64(authRevision), "The current revision of auth store.")
+	raised := map[pb.AlarmType]int64{}
+	for _, a := range v.Alarms() {
+		raised[a.GetAlarm()]++
+	}
+	for _, kind := range []pb.AlarmType{pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT} {
+		s.gauge("detcd_alarms", raised[kind], "How many members have raised the alarm.", "alarm", kind.String())
+	}
+	var major, minor int // etcd shows no more of it
+	if n, _ := fmt.Sscanf(v.ClusterVersion(), "%d.%d", &major, &minor); n == 2 {
+		s.flag("etcd_cluster_version", true, "Which version is running. 1 for 'cluster_version' label with current cluster version",
+			"cluster_version", fmt.Sprintf("%d.%d", major, minor))
+	}
+}
+
+// readPeers reads what the transport knows. Bytes include the framing.
+func (m *Member) readPeers(s samples) {
+	self := id(m.ID)
+	known := func(peer string) {
+		s.flag("etcd_network_known_peers", true, "The current number of known peers.", "Local", self, "Remote", peer)
+	}
+	known(self) // etcd counts itself
+	for _, p := range m.Peers() {
+		peer := id(p.ID)
+		known(peer)
+		s.flag("etcd_network_active_peers", p.Active(), "The current number of active peer connections.", "Local", self, "Remote", peer)
+		s.counter("etcd_network_peer_sent_bytes_total", p.SentBytes, "The total number of bytes sent to peers.", "To", peer)
+		s.counter("etcd_network_peer_received_bytes_total", p.ReceivedBytes, "The total number of bytes received from peers.", "From", peer)
+		s.counter("etcd_network_peer_sent_failures_total", p.DroppedMessages, "The total number of send failures from peers.", "To", peer)
+	}
+}
+
+// readMachine reads what surrounds the member. What nobody can tell is left out.
+func (m *Member) readMachine(s samples) {
+	if limit := m.Memory.Limit().Bytes; limit != space.Unbounded {
+		s.gauge("detcd_memory_limit_bytes", limit, "How much memory the member may take. Large reads and new watches are refused when 90 % are in use.")
+		s.gauge("detcd_memory_in_use_bytes", capacity.InUse(), "How much memory the member needs, garbage aside: what counts against the limit.")
+	}
+	for dir, disk := range map[string]port.Disk{"data": m.Snapshots, "wal": m.Log} {
+		if free, err := disk.Room(); err == nil {
+			s.gauge("detcd_disk_free_bytes", free,
+				"How many more bytes fit on the disk of the snapshots (data), and on that of the log (wal). Both may be the same.", "dir", dir)
+		}
+	}
+	for at, end := range m.Certificates() {
+		s.gauge("detcd_certificate_expiry_timestamp_seconds", end.Unix(),
+			"When the first certificate ends that this member shows at a port, or when it dials from there, or the authority that has issued it.", "port", at)
+	}
+	if runtime.GOOS == "linux" { // alerts watch these; process_open_fds and process_max_fds say the same
+		open, _ := os.ReadDir("/proc/self/fd") // after an error, those that could be read count
+		s.gauge("os_fd_used", int64(len(open)), "The number of used file descriptors.")
+		s.gauge("os_fd_limit", int64(capacity.DescriptorLimit()), "The file descriptor limit.")
+	}
+}
+
+func readBuild(s samples) {
+	s.flag("detcd_build_info", true, "Which build of detcd runs: always 1.", "version", build.Version, "commit", build.Commit())
+	s.flag("etcd_server_version", true, "Which version is running. 1 for 'server_version' label with current version.", "server_version", call.Version)
+	s.flag("etcd_server_go_version", true, "Which Go version server is running with. 1 for 'server_go_version' label with current version.",
+		"server_go_version", runtime.Version())
+	for _, f := range features {
+		s.flag("etcd_server_feature_enabled", f.on, "Whether or not a feature is enabled. 1 is enabled, 0 is not.", "name", f.name, "stage", f.stage)
+	}
+}

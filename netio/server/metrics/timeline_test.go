@@ -1,0 +1,28 @@
+package metrics
+
+import (
+	"testing"
+	"time"
+)
+
+func TestTimeline_RemembersTheNewestEntries(t *testing.T) {
+	var l timeline
+	start := time.Now()
+	l.write(1, 3*timelineEntries, false) // more than there is room for
+	l.write(1, 3*timelineEntries, true)
+	for i := uint64(1); i <= 3*timelineEntries; i++ {
+		l.commit(i, time.Now())
+	}
+	if got := l.times(1); !got.Committed.IsZero() {
+		t.Errorf("the first entry: %v", got)
+	}
+	got := l.times(3 * timelineEntries)
+	if got.Written.Before(start) || got.Durable.Before(got.Written) || got.Committed.Before(got.Durable) {
+		t.Errorf("the last entry: %v", got)
+	}
+	// Another leader's entry takes a place anew.
+	l.write(3*timelineEntries, 3*timelineEntries, false)
+	if again := l.times(3 * timelineEntries); !again.Committed.IsZero() {
+		t.Errorf("an entry that is not committed yet: %v", again)
+	}
+}

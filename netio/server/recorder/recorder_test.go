@@ -1,0 +1,203 @@
+package recorder
+
+import (
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"math"
+	"net/url"
+	"os"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/tls"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// An hour is kept, and no more; a question gets the part that it asks for.
+func TestRecorder_KeepsAnHour(t *testing.T) {
+	r, begin := &Recorder{}, time.Now().Add(-2*time.Hour)
+	for i := range 2 * hourPoints {
+		r.points[r.next] = point{at: begin.Add(time.Duration(i+1) * Interval).UnixMilli(), revision: int64(i)}
+		r.next = (r.next + 1) % hourPoints
+	}
+	r.live = point{at: time.Now().UnixMilli(), revision: 1000}
+	for span, want := range map[time.Duration]int{time.Hour: hourPoints, time.Minute: 6} {
+		all := r.lately(span)
+		if n := len(all); n < want || n > want+1 || all[n-1].revision != 1000 || all[0].revision > all[1].revision {
+			t.Errorf("of %v there are %d points, want %d", span, n, want)
+		}
+	}
+	if size := reflect.TypeFor[Recorder]().Size(); size > 64<<10 {
+		t.Errorf("it takes %d bytes", size)
+	}
+}
+
+func TestBuckets_Quantile(t *testing.T) {
+	before := &buckets{5, 5, 5, 5, 5, 5, 5, 5, 5, 5, 5, 5, 5, 5, 5}
+	now := &buckets{5, 55, 95, 104, 104, 104, 104, 104, 104, 104, 104, 104, 104, 104, 105} // up to 2 ms, 4 ms, 8 ms, and beyond all
+	for part, want := range map[float64]float64{0.5: 2, 0.25: 1.5, 0.9: 4, 1: 8192} {
+		if got := now.quantile(part, before); math.Abs(got-want) > 1e-6 {
+			t.Errorf("quantile %v is %v ms, want %v", part, got, want)
+		}
+	}
+	if got := now.quantile(0.5, now); !math.IsNaN(got) {
+		t.Errorf("of nothing it is %v", got)
+	}
+}
+
+// well is the condition of a member that has no problem.
+func well(now time.Time) *condition {
+	p := point{at: now.UnixMilli()}
+	p.values[quotaBytes], p.values[dataBytes], p.values[diskFree] = 2<<30, 1<<20, 100<<30
+	p.values[memoryBytes], p.values[memoryLimit], p.values[syncP99] = 1<<20, float32(none), float32(none)
+	return &condition{
+		now: now, hour: []point{p}, connections: 1000, certificates: map[string]time.Time{"client": now.Add(365 * 24 * time.Hour)},
+		status:  node.Status{ID: 1, Standing: node.Standing{Leader: 1}, Committed: 50_000},
+		members: []*inspectpb.Peer{{Id: 1, Name: "m1", Reached: true, Match: 50_000}, {Id: 2, Name: "m2", Reached: true, Match: 49_999}},
+	}
+}
+
+func TestProblems(t *testing.T) {
+	now := time.Now()
+	if found := well(now).problems(); len(found) > 0 {
+		t.Errorf("a member that is well has problems: %v", found)
+	}
+	once := well(now)
+	if once.hour[0].values[syncP99] = 250; len(once.problems()) > 0 {
+		t.Errorf("one slow sync is a problem: %v", once.found)
+	}
+	set := func(series int, value float32) func(*condition) {
+		return func(c *condition) { c.hour[0].values[series] = value }
+	}
+	for _, one := range []struct {
+		want   string
+		urgent bool
+		change func(*condition)
+	}{
+		{"No leader is known", true, func(c *condition) { c.status.Leader = 0 }},
+		{"stopped serving", true, func(c *condition) { c.status.Failed = node.ErrDiffers }},
+		{"Member m2 is not reached", false, func(c *condition) { c.members[1].Reached = false }},
+		{"Member m2 is 20000 entries behind", false, func(c *condition) { c.members[1].Match = 30_000 }},
+		{"still to apply 20000 entries", false, set(behindEntries, 20_000)},
+		{"changed 4 times", false, func(c *condition) {
+			c.hour = append([]point{{at: now.Add(-10 * time.Minute).UnixMilli()}}, c.hour...)
+			c.hour[1].values[leaderChanges] = 4
+		}},
+		{"Member m2 has other data", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_CORRUPT}} }},
+		{"no majority says which is right", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{Alarm: pb.AlarmType_CORRUPT}} }},
+		{"Nothing new is stored", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_NOSPACE}} }},
+		{"takes 88 % of the quota", true, set(dataBytes, 0.88*(2<<30))},
+		{"needs 90 % of the memory", false, func(c *condition) { c.hour[0].values[memoryBytes], c.hour[0].values[memoryLimit] = 90, 100 }},
+		{"100 MiB left on its disk", true, set(diskFree, 100<<20)},
+		{"files were deleted or moved", true, func(c *condition) { c.astray = true }},
+		{"Damage was found", true, func(c *condition) { c.damaged = 1 }},
+		{"can't write a snapshot", false, func(c *condition) { c.status.SnapshotOverdue = true }},
+		{"does not finish a write", true, func(c *condition) { c.status.Stalled = true }},
+		{"take up to 250 ms", false, func(c *condition) {
+			c.hour[0].values[syncP99] = 250
+			c.hour = slices.Repeat(c.hour, typicalPoints)
+		}},
+		{"to clients ends in 20 days", false, func(c *condition) { c.certificates["client"] = now.Add(20*24*time.Hour + time.Minute) }},
+		{"to members has ended", true, func(c *condition) { c.certificates["peer"] = now.Add(-time.Minute) }},
+		{"and waits: 40 requests of app wait", false, func(c *condition) {
+			c.status.Waiting, c.namesClients = []node.Waiting{{Client: "app", Requests: 40, Oldest: time.Second}}, true
+		}},
+		{"asks for more than this member can do, and waits.", false, func(c *condition) { c.status.Waiting = []node.Waiting{{Client: "app", Refused: 1}} }},
+		{"have 900 connections open", false, set(clientCount, 900)},
+	} {
+		c := well(now)
+		one.change(c)
+		found := c.problems()
+		if len(found) != 1 || !strings.Contains(found[0].GetText(), one.want) || found[0].GetUrgent() != one.urgent || found[0].GetAdvice() == "" {
+			t.Errorf("want %q, found %v", one.want, found)
+		}
+	}
+	c := well(now)
+	c.members[1].Reached, c.status.Leader = false, 0
+	if found := c.problems(); len(found) != 2 || !found[0].GetUrgent() {
+		t.Errorf("the urgent one is not the first: %v", found)
+	}
+}
+
+// Whatever somebody chose is left out of a report.
+func TestSettings_HaveNoTexts(t *testing.T) {
+	const secret = "SECRET"
+	var fill func(v reflect.Value)
+	fill = func(v reflect.Value) {
+		switch v.Kind() {
+		case reflect.String:
+			v.SetString(secret)
+		case reflect.Struct:
+			for i := range v.NumField() {
+				if v.Type().Field(i).IsExported() {
+					fill(v.Field(i))
+				}
+			}
+		case reflect.Slice:
+			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+			fill(v.Index(0))
+		case reflect.Int, reflect.Int64, reflect.Uint, reflect.Uint32, reflect.Uint64:
+			v.Set(reflect.ValueOf(77).Convert(v.Type()))
+		}
+	}
+	var c config.Member
+	fill(reflect.ValueOf(&c).Elem())
+	c.ListenClientURLs = []url.URL{{Scheme: "https", Host: secret}}
+	c.ClientTLS = tls.Config{CertFile: secret, ClientCertAuth: true}
+	var text strings.Builder
+	for _, s := range settings("", reflect.ValueOf(c)) {
+		fmt.Fprintln(&text, s.GetName(), s.GetValue())
+	}
+	if strings.Contains(text.String(), secret) {
+		t.Errorf("a secret is shown:\n%s", text.String())
+	}
+	for _, want := range []string{"\nListenClientURLs https\n", "\nMaxLearners 77\n", "\nClientTLS.ClientCertAuth true\n", "\nClientTLS.CertFile given\n", "\nRetainLog.For 77ns\n"} {
+		if !strings.Contains(text.String(), want) {
+			t.Errorf("%q is missing in\n%s", want, text.String())
+		}
+	}
+}
+
+var rewrite = flag.Bool("rewrite", false, "write the bounds into the alerts")
+
+func TestAlerts_HaveTheBoundsOfProblems(t *testing.T) {
+	const path = "../../../deploy/alerts.yaml"
+	have, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := have
+	for alert, numbers := range map[string][]any{ // the last ones of its expression
+		"LeaderChanges": {leadersSpan.Minutes(), manyLeaders}, "MemberBehind": {manyEntries},
+		"SpaceLow": {fullQuota}, "MemoryLow": {fullMemory}, "FewDescriptors": {fullConnections},
+		"DiskLow": {diskCopies, diskSpare}, "CertificateEnds": {certificateNow.Hours() / 24, 24, 3600},
+	} {
+		pattern, with := `(alert: Detcd`+alert+`\n +expr: .*[^\d.\n])`, "${1}"
+		for i, n := range numbers {
+			pattern, with = pattern+`[\d.]+([^\d.\n]*)`, fmt.Sprintf("%s%v${%d}", with, n, i+2)
+		}
+		expression := regexp.MustCompile(strings.ReplaceAll(pattern, `*)[`, `+)[`) + `\n`)
+		if !expression.Match(want) {
+			t.Errorf("there is no alert Detcd%s with %d numbers", alert, len(numbers))
+		}
+		want = expression.ReplaceAll(want, []byte(with+"\n"))
+	}
+	if *rewrite {
+		err = os.WriteFile(path, want, 0o666)
+	} else if !bytes.Equal(have, want) {
+		err = errors.New("the alerts have other bounds: change them in problems.go, and run this test with -rewrite")
+	}
+	if err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,73 @@
+package secrets
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/token"
+)
+
+// ErrAuthOptions is etcd's word for an --auth-token that it can't make anything of.
+var ErrAuthOptions = errors.New("auth: invalid auth options")
+
+// Defaults, as etcd's.
+const (
+	simpleTTL = 5 * time.Minute
+	jwtTTL    = 5 * time.Minute
+)
+
+// tokensAdvice follows each error about --auth-token.
+const tokensAdvice = "write --auth-token=simple, or --auth-token=jwt,priv-key=FILE,sign-method=RS256,ttl=10m (other methods: RS, PS, ES and HS with 256, 384 or 512, and EdDSA; " +
+	"with pub-key=FILE in place of priv-key the member reads tokens and makes none)"
+
+// NewTokens makes what --auth-token says: "simple", or "jwt," and key=value pairs: pub-key and
+// priv-key (paths), sign-method, ttl. It reads the files. An error says what to write.
+func NewTokens(text string, ttl time.Duration, cluster uint64) (_ call.Tokens, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("%w; %s", err, tokensAdvice)
+		}
+	}()
+	kind, rest, _ := strings.Cut(text, ",")
+	switch kind {
+	case "", "simple":
+		return token.NewSimple(cluster, cmp.Or(ttl, simpleTTL), time.Now), nil
+	case "jwt":
+	default:
+		return nil, ErrAuthOptions
+	}
+	o := token.JWTOptions{TTL: jwtTTL}
+	for pair := range strings.SplitSeq(rest, ",") {
+		key, value, ok := strings.Cut(pair, "=")
+		var err error
+		switch {
+		case pair == "" && rest == "":
+		case !ok:
+			err = errors.New("not a key=value pair")
+		case key == "sign-method":
+			o.Method = value
+		case key == "ttl":
+			if o.TTL, err = time.ParseDuration(value); err == nil && o.TTL <= 0 {
+				err = errors.New("a token must last for some time")
+			}
+		case key == "pub-key":
+			o.Public, err = os.ReadFile(value)
+		case key == "priv-key":
+			o.Private, err = os.ReadFile(value)
+		default:
+			err = errors.New("unknown key")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%w: %s: %w", ErrAuthOptions, pair, err)
+		}
+	}
+	if o.Method == "" {
+		return nil, fmt.Errorf("%w: sign-method is missing", ErrAuthOptions)
+	}
+	return token.NewJWT(o, time.Now)
+}

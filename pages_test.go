@@ -16,7 +16,7 @@ var (
 	link    = regexp.MustCompile(`\]\(([^):# ]*)(#[^) ]*)?\)`)
 	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	// mention is how code, settings and pages name a page without a link.
-	mention = regexp.MustCompile(`\b(?:docs|deploy|findings)/[\w-]+\.md\b`)
+	mention = regexp.MustCompile(`\b(?:docs|deploy)/[\w-]+\.md\b`)
 	// day is a date, as in a diary. With a time of the day it is an example.
 	day = regexp.MustCompile(`\b(20\d\d-\d\d-\d\d)(?:[^T\d]|$)|\b((?:January|February|March|April|May|June|July|August|September|October|November|December) (?:\d\d?, )?20\d\d)\b`)
 	// ruler is the second line of a table, which makes the first one its head.

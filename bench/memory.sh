@@ -64,7 +64,8 @@ start() {
   took=$(((now - began) / 1000000))
 }
 
-# put makes as many puts as there are keys, with the tool's further flags. Its keys are numbers in the first bytes. (Where it draws them at random, some are new ones: findings/etcd-benchmark-writes-more-keys-than-its-key-space.sh.)
+# put makes as many puts as there are keys, with the tool's further flags. Its keys are numbers in the first bytes.
+# Where it draws them at random, some are new ones: a short number leaves bytes of a longer one.
 put() {
   "$work/benchmark" --endpoints="127.0.0.1:$port" --conns=100 --clients=1000 \
     put --total="$keys" --key-space-size="$keys" --key-size=36 --val-size=256 "$@" >"$work/puts.log" 2>&1 || fail "$(tail -n 3 "$work/puts.log")"

@@ -30,6 +30,7 @@ type rows[T any] interface {
 	Ascend(from T, f func(T) bool)
 	// copied returns a copy in O(1).
 	copied() rows[T]
+	// iter is for rows that no longer change: after a deletion, an iterator silently skips a row.
 	iter() rowIterator[T]
 }
 

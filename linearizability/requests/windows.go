@@ -70,6 +70,7 @@ func (w *window) fill(h linearizability.History, part []int, cut uint64) {
 	}
 	for _, i := range part {
 		o := &h[i]
+		// To porcupine, a call without a return is a violation. So it returns at the end of time.
 		p := porcupine.Operation{ClientId: o.Client, Input: o, Call: int64(o.Call), Return: math.MaxInt64}
 		switch {
 		case o.Return >= cut || o.Return == linearizability.Never:

@@ -23,13 +23,9 @@ import (
 
 // A mutant that does not apply any more, or does not compile, shows nothing. Whoever changes the code that it changes makes it anew.
 func TestMutants_ApplyAndCompile(t *testing.T) {
-	var all []mutant
-	for _, dir := range []string{".", "aside"} {
-		mutants, err := readMutants(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, mutants...)
+	all, err := readMutants(".")
+	if err != nil {
+		t.Fatal(err)
 	}
 	c := newCompiler(t, all)
 	for _, m := range all {

@@ -21,7 +21,7 @@ type mutant struct {
 	name, path string
 	sum        string // of the patch's bytes
 	subject    string // the head's first paragraph line: where the bug comes from, and what is wrong
-	promise    string // the line "Promise:", or "Breaks:"
+	promise    string // the line "Promise:"
 	needs      string // the line "Needs:"
 	from       uint64
 	twice      bool     // each seed is run twice
@@ -70,10 +70,8 @@ func parseMutant(patch []byte) (m mutant, err error) {
 		line = strings.TrimSpace(line)
 		key, value, _ := strings.Cut(line, ": ")
 		switch key {
-		case "Promise", "Breaks":
+		case "Promise":
 			m.promise = value
-		case "Subject":
-			m.subject = value
 		case "From":
 			if m.from, err = strconv.ParseUint(value, 10, 64); err != nil {
 				return m, fmt.Errorf("the line From: %w", err)

@@ -33,7 +33,6 @@ import (
 type options struct {
 	seeds   uint64
 	only    string
-	dir     string
 	procs   int
 	results string
 	score   string
@@ -46,7 +45,6 @@ func main() {
 	var o options
 	flag.Uint64Var(&o.seeds, "seeds", 400, "`number` of seeds to try for each mutant")
 	flag.StringVar(&o.only, "only", "", "regular `expression`: which mutants, by the names of their files")
-	flag.StringVar(&o.dir, "dir", "sim/mutants", "`folder` with the patches")
 	flag.IntVar(&o.procs, "procs", runtime.NumCPU(), "`processes` at a time")
 	flag.StringVar(&o.results, "results", "tmp/mutants.jsonl", "`file` to which results are added")
 	flag.StringVar(&o.score, "score", "", "bring this list up to date, from all results that there are; with -only='^$' nothing is run")
@@ -61,7 +59,7 @@ func main() {
 }
 
 func run(o options) error {
-	mutants, err := readMutants(o.dir)
+	mutants, err := readMutants("sim/mutants")
 	if err != nil {
 		return err
 	}

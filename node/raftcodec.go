@@ -4,6 +4,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // Raft's messages are a good part of all that a member does. So they are written and read by hand, as the protobuf library would do it, to the byte. What is rare is left to the library:
@@ -33,10 +35,10 @@ func encodeRaft(m *raftpb.Message) []byte {
 		size += tagBytes + 1
 	}
 	if m.Context != nil {
-		size += tagBytes + protowire.SizeBytes(len(m.Context))
+		size += pbfield.MessageSize(len(m.Context))
 	}
 	for _, e := range m.Entries {
-		size += tagBytes + protowire.SizeBytes(sizeOfEntry(e))
+		size += pbfield.MessageSize(sizeOfEntry(e))
 	}
 
 	b := append(make([]byte, 0, size), kindRaft)
@@ -49,8 +51,7 @@ func encodeRaft(m *raftpb.Message) []byte {
 	b = appendNumber(b, msgLogTerm, m.LogTerm)
 	b = appendNumber(b, msgIndex, m.Index)
 	for _, e := range m.Entries {
-		b = protowire.AppendTag(b, msgEntries, protowire.BytesType)
-		b = appendEntry(protowire.AppendVarint(b, uint64(sizeOfEntry(e))), e)
+		b = appendEntry(pbfield.BeginMessage(b, msgEntries, sizeOfEntry(e)), e)
 	}
 	b = appendNumber(b, msgCommit, m.Commit)
 	if m.Reject != nil {
@@ -58,7 +59,7 @@ func encodeRaft(m *raftpb.Message) []byte {
 	}
 	b = appendNumber(b, msgRejectHint, m.RejectHint)
 	if m.Context != nil {
-		b = protowire.AppendBytes(protowire.AppendTag(b, msgContext, protowire.BytesType), m.Context)
+		b = pbfield.AppendMessage(b, msgContext, m.Context)
 	}
 	return appendNumber(b, msgVote, m.Vote)
 }
@@ -80,14 +81,15 @@ func sizeOfNumber(v *uint64) int {
 	return tagBytes + protowire.SizeVarint(*v)
 }
 
-func appendNumber(b []byte, field protowire.Number, v *uint64) []byte {
+// appendNumber writes a zero, too: the fields of raft's messages are optional ones.
+func appendNumber(b []byte, field byte, v *uint64) []byte {
 	if v == nil {
 		return b
 	}
 	if *v < 0x80 { // as most are
-		return append(b, tag(field, protowire.VarintType), byte(*v))
+		return append(b, field<<3, byte(*v))
 	}
-	return protowire.AppendVarint(append(b, tag(field, protowire.VarintType)), *v)
+	return protowire.AppendVarint(append(b, field<<3), *v)
 }
 
 func sizeOfEntry(e *raftpb.Entry) int {
@@ -96,7 +98,7 @@ func sizeOfEntry(e *raftpb.Entry) int {
 		size += tagBytes + protowire.SizeVarint(uint64(*e.Type))
 	}
 	if e.Data != nil {
-		size += tagBytes + protowire.SizeBytes(len(e.Data))
+		size += pbfield.MessageSize(len(e.Data))
 	}
 	return size
 }
@@ -107,7 +109,7 @@ func appendEntry(b []byte, e *raftpb.Entry) []byte {
 	}
 	b = appendNumber(appendNumber(b, entryTerm, e.Term), entryIndex, e.Index)
 	if e.Data != nil {
-		b = protowire.AppendBytes(protowire.AppendTag(b, entryData, protowire.BytesType), e.Data)
+		b = pbfield.AppendMessage(b, entryData, e.Data)
 	}
 	return b
 }
@@ -133,48 +135,47 @@ func decodeRaft(b []byte) (*raftpb.Message, error) {
 func decodeUsual(b []byte) *raftpb.Message {
 	h := &heard{}
 	m := &h.message
-	for len(b) > 0 {
-		f, n := readField(b)
-		if n < 0 {
-			return nil
-		}
-		b = b[n:]
-		switch f.tag {
-		case tag(msgType, protowire.VarintType):
-			if f.number > uint64(raftpb.MsgForgetLeader) {
+	r := pbfield.Read(b)
+	for r.Next() {
+		switch n := uint64(r.Int); r.Field {
+		case pbfield.Int | msgType:
+			if n > uint64(raftpb.MsgForgetLeader) {
 				return nil
 			}
-			h.kind = raftpb.MessageType(f.number)
+			h.kind = raftpb.MessageType(n)
 			m.Type = &h.kind
-		case tag(msgTo, protowire.VarintType):
-			h.to, m.To = f.number, &h.to
-		case tag(msgFrom, protowire.VarintType):
-			h.from, m.From = f.number, &h.from
-		case tag(msgTerm, protowire.VarintType):
-			h.term, m.Term = f.number, &h.term
-		case tag(msgLogTerm, protowire.VarintType):
-			h.logTerm, m.LogTerm = f.number, &h.logTerm
-		case tag(msgIndex, protowire.VarintType):
-			h.index, m.Index = f.number, &h.index
-		case tag(msgEntries, protowire.BytesType):
-			e := decodeEntry(f.bytes)
+		case pbfield.Int | msgTo:
+			h.to, m.To = n, &h.to
+		case pbfield.Int | msgFrom:
+			h.from, m.From = n, &h.from
+		case pbfield.Int | msgTerm:
+			h.term, m.Term = n, &h.term
+		case pbfield.Int | msgLogTerm:
+			h.logTerm, m.LogTerm = n, &h.logTerm
+		case pbfield.Int | msgIndex:
+			h.index, m.Index = n, &h.index
+		case pbfield.Bytes | msgEntries:
+			e := decodeEntry(r.Bytes)
 			if e == nil {
 				return nil
 			}
 			m.Entries = append(m.Entries, e)
-		case tag(msgCommit, protowire.VarintType):
-			h.commit, m.Commit = f.number, &h.commit
-		case tag(msgReject, protowire.VarintType):
-			h.reject, m.Reject = protowire.DecodeBool(f.number), &h.reject
-		case tag(msgRejectHint, protowire.VarintType):
-			h.rejectHint, m.RejectHint = f.number, &h.rejectHint
-		case tag(msgContext, protowire.BytesType):
-			m.Context = append([]byte{}, f.bytes...)
-		case tag(msgVote, protowire.VarintType):
-			h.ballot, m.Vote = f.number, &h.ballot
+		case pbfield.Int | msgCommit:
+			h.commit, m.Commit = n, &h.commit
+		case pbfield.Int | msgReject:
+			h.reject, m.Reject = protowire.DecodeBool(n), &h.reject
+		case pbfield.Int | msgRejectHint:
+			h.rejectHint, m.RejectHint = n, &h.rejectHint
+		case pbfield.Bytes | msgContext:
+			m.Context = append([]byte{}, r.Bytes...)
+		case pbfield.Int | msgVote:
+			h.ballot, m.Vote = n, &h.ballot
 		default:
 			return nil
 		}
+	}
+	if r.Bad {
+		return nil
 	}
 	return m
 }
@@ -189,61 +190,27 @@ type heardEntry struct {
 func decodeEntry(b []byte) *raftpb.Entry {
 	h := &heardEntry{}
 	e := &h.entry
-	for len(b) > 0 {
-		f, n := readField(b)
-		if n < 0 {
-			return nil
-		}
-		b = b[n:]
-		switch f.tag {
-		case tag(entryType, protowire.VarintType):
-			if f.number > uint64(raftpb.EntryConfChangeV2) {
+	r := pbfield.Read(b)
+	for r.Next() {
+		switch n := uint64(r.Int); r.Field {
+		case pbfield.Int | entryType:
+			if n > uint64(raftpb.EntryConfChangeV2) {
 				return nil
 			}
-			h.kind = raftpb.EntryType(f.number)
+			h.kind = raftpb.EntryType(n)
 			e.Type = &h.kind
-		case tag(entryTerm, protowire.VarintType):
-			h.term, e.Term = f.number, &h.term
-		case tag(entryIndex, protowire.VarintType):
-			h.index, e.Index = f.number, &h.index
-		case tag(entryData, protowire.BytesType):
-			e.Data = append([]byte{}, f.bytes...)
+		case pbfield.Int | entryTerm:
+			h.term, e.Term = n, &h.term
+		case pbfield.Int | entryIndex:
+			h.index, e.Index = n, &h.index
+		case pbfield.Bytes | entryData:
+			e.Data = append([]byte{}, r.Bytes...)
 		default:
 			return nil
 		}
 	}
+	if r.Bad {
+		return nil
+	}
 	return e
-}
-
-// field is one that was read: a number, or bytes.
-type field struct {
-	tag    byte
-	number uint64
-	bytes  []byte
-}
-
-func tag(field protowire.Number, t protowire.Type) byte { return byte(protowire.EncodeTag(field, t)) }
-
-// readField reads a field whose tag takes one byte. n is how many bytes it takes; below 0: it is none of the kinds that are read here, or damaged.
-func readField(b []byte) (f field, n int) {
-	f.tag = b[0]
-	if f.tag >= 0x80 {
-		return f, -1
-	}
-	switch protowire.Type(f.tag & 7) {
-	case protowire.VarintType:
-		if len(b) > tagBytes && b[tagBytes] < 0x80 { // as most are
-			f.number = uint64(b[tagBytes])
-			return f, tagBytes + 1
-		}
-		f.number, n = protowire.ConsumeVarint(b[tagBytes:])
-	case protowire.BytesType:
-		f.bytes, n = protowire.ConsumeBytes(b[tagBytes:])
-	default:
-		return f, -1
-	}
-	if n < 0 {
-		return f, n
-	}
-	return f, tagBytes + n
 }

@@ -229,11 +229,11 @@ func (e *Envelope) sizeAtMost() int {
 // RequestSize is proto.Size, which takes long for a message of so many fields.
 func RequestSize(r *pb.InternalRaftRequest) int {
 	if isPlainPut(r) {
-		return pbfield.IntSize(int64(r.ID)) + sizeMessageField(sizeOfPut(r.Put))
+		return pbfield.IntSize(int64(r.ID)) + pbfield.MessageSize(sizeOfPut(r.Put))
 	}
 	if u, is := fieldsOfUpdate(r); is {
 		txn, _, _, _ := u.sizes()
-		return sizeMessageField(txn)
+		return pbfield.MessageSize(txn)
 	}
 	return proto.Size(r)
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
@@ -38,17 +37,9 @@ func isPlainPut(r *pb.InternalRaftRequest) bool {
 // appendPut encodes a plain put as proto.Marshal would, with its length before it.
 func appendPut(out []byte, r *pb.InternalRaftRequest) []byte {
 	size := sizeOfPut(r.Put)
-	out = binary.AppendUvarint(out, uint64(pbfield.IntSize(int64(r.ID))+sizeMessageField(size)))
-	out = pbfield.AppendInt(out, requestID<<3|byte(protowire.VarintType), int64(r.ID))
-	return appendPutFields(beginMessageField(out, requestPut, size), r.Put)
-}
-
-// sizeMessageField is the size of a field that holds a message of so many bytes.
-func sizeMessageField(size int) int { return 1 + protowire.SizeBytes(size) }
-
-// beginMessageField appends what stands before a message of so many bytes.
-func beginMessageField(out []byte, number byte, size int) []byte {
-	return protowire.AppendVarint(append(out, number<<3|byte(protowire.BytesType)), uint64(size))
+	out = binary.AppendUvarint(out, uint64(pbfield.IntSize(int64(r.ID))+pbfield.MessageSize(size)))
+	out = pbfield.AppendInt(out, requestID, int64(r.ID))
+	return appendPutFields(pbfield.BeginMessage(out, requestPut, size), r.Put)
 }
 
 func sizeOfPut(p *pb.PutRequest) int {
@@ -62,15 +53,12 @@ func sizeOfPut(p *pb.PutRequest) int {
 }
 
 func appendPutFields(out []byte, p *pb.PutRequest) []byte {
-	out = pbfield.AppendBytes(out, putKey<<3|byte(protowire.BytesType), p.Key)
-	out = pbfield.AppendBytes(out, putValue<<3|byte(protowire.BytesType), p.Value)
-	out = pbfield.AppendInt(out, putLease<<3|byte(protowire.VarintType), p.Lease)
-	for i, flag := range [...]bool{p.PrevKv, p.IgnoreValue, p.IgnoreLease} {
-		if flag {
-			out = append(out, byte(putPrevKv+i)<<3|byte(protowire.VarintType), 1)
-		}
-	}
-	return out
+	out = pbfield.AppendBytes(out, putKey, p.Key)
+	out = pbfield.AppendBytes(out, putValue, p.Value)
+	out = pbfield.AppendInt(out, putLease, p.Lease)
+	out = pbfield.AppendBool(out, putPrevKv, p.PrevKv)
+	out = pbfield.AppendBool(out, putIgnoreValue, p.IgnoreValue)
+	return pbfield.AppendBool(out, putIgnoreLease, p.IgnoreLease)
 }
 
 // decode reads a plain put, sharing data's memory. It says false, having changed nothing, for anything else, proto.Unmarshal's
@@ -78,26 +66,18 @@ func appendPutFields(out []byte, p *pb.PutRequest) []byte {
 func (p *putRequest) decode(data []byte) bool {
 	var id uint64
 	var put []byte
-	for len(data) > 0 {
-		num, typ, n := protowire.ConsumeTag(data)
-		if n < 0 {
-			return false
-		}
-		data = data[n:]
+	r := pbfield.Read(data)
+	for r.Next() {
 		switch {
-		case num == requestID && typ == protowire.VarintType:
-			id, n = protowire.ConsumeVarint(data)
-		case num == requestPut && typ == protowire.BytesType && put == nil:
-			put, n = protowire.ConsumeBytes(data)
+		case r.Field == pbfield.Int|requestID:
+			id = uint64(r.Int)
+		case r.Field == pbfield.Bytes|requestPut && put == nil:
+			put = r.Bytes
 		default:
 			return false
 		}
-		if n < 0 {
-			return false
-		}
-		data = data[n:]
 	}
-	if put == nil || !p.decodePut(put) {
+	if r.Bad || put == nil || !p.decodePut(put) {
 		return false
 	}
 	p.request.ID, p.request.Put = id, &p.put
@@ -106,35 +86,30 @@ func (p *putRequest) decode(data []byte) bool {
 
 func (p *putRequest) decodePut(data []byte) bool {
 	var key, value []byte
-	var ints [putIgnoreLease + 1]uint64
-	for len(data) > 0 {
-		num, typ, n := protowire.ConsumeTag(data)
-		if n < 0 {
-			return false
-		}
-		data = data[n:]
+	var ints [putIgnoreLease + 1]int64
+	r := pbfield.Read(data)
+	for r.Next() {
 		switch {
-		case num == putKey && typ == protowire.BytesType:
-			key, n = protowire.ConsumeBytes(data)
-		case num == putValue && typ == protowire.BytesType:
-			value, n = protowire.ConsumeBytes(data)
-		case num >= putLease && num <= putIgnoreLease && typ == protowire.VarintType:
-			ints[num], n = protowire.ConsumeVarint(data)
+		case r.Field == pbfield.Bytes|putKey:
+			key = r.Bytes
+		case r.Field == pbfield.Bytes|putValue:
+			value = r.Bytes
+		case r.Field >= pbfield.Int|putLease && r.Field <= pbfield.Int|putIgnoreLease:
+			ints[r.Field-pbfield.Int] = r.Int
 		default:
 			return false
 		}
-		if n < 0 {
-			return false
-		}
-		data = data[n:]
+	}
+	if r.Bad {
+		return false
 	}
 	if len(key) > 0 {
-		p.put.Key = key[:len(key):len(key)]
+		p.put.Key = key
 	}
 	if len(value) > 0 {
-		p.put.Value = value[:len(value):len(value)]
+		p.put.Value = value
 	}
-	p.put.Lease = int64(ints[putLease])
+	p.put.Lease = ints[putLease]
 	p.put.PrevKv, p.put.IgnoreValue, p.put.IgnoreLease = ints[putPrevKv] != 0, ints[putIgnoreValue] != 0, ints[putIgnoreLease] != 0
 	return true
 }

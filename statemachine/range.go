@@ -10,10 +10,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/keytree"
+	"github.com/detcd/detcd/statemachine/pbfield"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -393,8 +393,8 @@ func (r *RangeResult) touch(i int) {
 	}
 }
 
-// kvsTag is the tag of RangeResponse's field kvs.
-const kvsTag = 2<<3 | byte(protowire.BytesType)
+// responseKVs is the number of RangeResponse's field kvs.
+const responseKVs = 2
 
 // note takes notice of a version that belongs to the answer, with its encodedSize, while it is at hand.
 func (r *RangeResult) note(v *store.Version, size int) {
@@ -419,7 +419,7 @@ func (r *RangeResult) encodedSize(v *store.Version) int {
 		f := r.keysOnlyFields(v)
 		size = f.Size()
 	}
-	return 1 + protowire.SizeBytes(size)
+	return pbfield.MessageSize(size)
 }
 
 // AppendKVs appends the answer's kvs fields as a RangeResponse encodes them.
@@ -434,18 +434,17 @@ func (r *RangeResult) AppendKVs(dst []byte) []byte {
 func (r *RangeResult) AppendKV(dst []byte, i int) []byte {
 	r.touch(i)
 	v := r.versions[i]
-	dst = append(dst, kvsTag)
 	if r.keysOnly {
 		f := r.keysOnlyFields(v)
-		return f.Append(protowire.AppendVarint(dst, uint64(f.Size())))
+		return f.Append(pbfield.BeginMessage(dst, responseKVs, f.Size()))
 	}
-	return append(protowire.AppendVarint(dst, uint64(v.Size())), r.kv(i)...)
+	return append(pbfield.BeginMessage(dst, responseKVs, v.Size()), r.kv(i)...)
 }
 
 // AppendKVHead appends what stands before EncodedKV in what AppendKV appends: tag and length.
 func (r *RangeResult) AppendKVHead(dst []byte, i int) []byte {
 	r.touch(i)
-	return protowire.AppendVarint(append(dst, kvsTag), uint64(r.versions[i].Size()))
+	return pbfield.BeginMessage(dst, responseKVs, r.versions[i].Size())
 }
 
 // EncodedKV is the i-th key-value as stored, an encoded mvccpb.KeyValue. It returns false for a keys-only answer, whose key-values are not stored so.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/pbfield"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -101,20 +102,14 @@ func RaiseNoSpace(member MemberID, in format.Version, reserve int64) *pb.Interna
 
 // reserveIn is the reserve that a request names; 0: none.
 func reserveIn(a *pb.AlarmRequest) (bytes int64) {
-	for b := []byte(a.ProtoReflect().GetUnknown()); len(b) > 0; {
-		number, kind, n := protowire.ConsumeTag(b)
-		if n < 0 {
-			return 0
+	r := pbfield.Read(a.ProtoReflect().GetUnknown())
+	for r.Next() {
+		if r.Field == pbfield.Int|reserveField {
+			bytes = max(0, r.Int)
 		}
-		b = b[n:]
-		if number == reserveField && kind == protowire.VarintType {
-			v, _ := protowire.ConsumeVarint(b)
-			bytes = max(0, int64(v))
-		}
-		if n = protowire.ConsumeFieldValue(number, kind, b); n < 0 {
-			return 0
-		}
-		b = b[n:]
+	}
+	if r.Bad {
+		return 0
 	}
 	return bytes
 }

@@ -116,9 +116,9 @@ func namesOnlyKey(r *pb.RangeRequest) bool {
 func (u *updateFields) sizes() (txn, compare, put, read int) {
 	compare = 2 + pbfield.BytesSize(len(u.key)) + 1 + protowire.SizeVarint(uint64(u.revision))
 	put, read = sizeOfPut(u.put), pbfield.BytesSize(len(u.read))
-	txn = sizeMessageField(compare) + sizeMessageField(sizeMessageField(put))
+	txn = pbfield.MessageSize(compare) + pbfield.MessageSize(pbfield.MessageSize(put))
 	if read > 0 {
-		txn += sizeMessageField(sizeMessageField(read))
+		txn += pbfield.MessageSize(pbfield.MessageSize(read))
 	}
 	return txn, compare, put, read
 }
@@ -126,17 +126,19 @@ func (u *updateFields) sizes() (txn, compare, put, read int) {
 // append encodes the request as proto.Marshal would, with its length before it.
 func (u *updateFields) append(out []byte) []byte {
 	txn, compare, put, read := u.sizes()
-	out = protowire.AppendVarint(out, uint64(sizeMessageField(txn)))
-	out = beginMessageField(beginMessageField(out, requestTxn, txn), txnCompare, compare)
+	out = protowire.AppendVarint(out, uint64(pbfield.MessageSize(txn)))
+	out = pbfield.BeginMessage(pbfield.BeginMessage(out, requestTxn, txn), txnCompare, compare)
 	out = append(out, compareTarget<<3, byte(pb.Compare_MOD))
-	out = pbfield.AppendBytes(out, compareKey<<3|byte(protowire.BytesType), u.key)
+	out = pbfield.AppendBytes(out, compareKey, u.key)
 	out = protowire.AppendVarint(append(out, compareMod<<3), uint64(u.revision))
-	out = beginMessageField(beginMessageField(out, txnSuccess, sizeMessageField(put)), opPut, put)
+	out = pbfield.BeginMessage(out, txnSuccess, pbfield.MessageSize(put))
+	out = pbfield.BeginMessage(out, opPut, put)
 	if out = appendPutFields(out, u.put); read == 0 {
 		return out
 	}
-	out = beginMessageField(beginMessageField(out, txnFailure, sizeMessageField(read)), opRange, read)
-	return pbfield.AppendBytes(out, rangeKey<<3|byte(protowire.BytesType), u.read)
+	out = pbfield.BeginMessage(out, txnFailure, pbfield.MessageSize(read))
+	out = pbfield.BeginMessage(out, opRange, read)
+	return pbfield.AppendBytes(out, rangeKey, u.read)
 }
 
 // firstField returns the bytes of the field that a message begins with, and what follows it. Both

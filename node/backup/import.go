@@ -9,10 +9,10 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // Import makes a state of what a file holds, of any version of etcd from 3.4 on. change, unless nil, is shown all but the keys before the state is made, and may change it: its members,
@@ -71,20 +71,14 @@ func stored(key, value []byte) (s statemachine.Stored, err error) {
 	if !deletion {
 		s.KeyValue = value
 	}
-	for rest := value; len(rest) > 0; {
-		number, kind, n := protowire.ConsumeTag(rest)
-		if n < 0 {
-			return s, fmt.Errorf("%w: bucket %s: the key-value of revision %d.%d can't be read", ErrDamaged, keyBucket, s.Main, s.Sub)
+	r := pbfield.Read(value)
+	for s.Key == nil && r.Next() {
+		if r.Field == pbfield.Bytes|1 {
+			s.Key = r.Bytes
 		}
-		if number == 1 && kind == protowire.BytesType {
-			s.Key, _ = protowire.ConsumeBytes(rest[n:])
-			break
-		}
-		size := protowire.ConsumeFieldValue(number, kind, rest[n:])
-		if size < 0 {
-			return s, fmt.Errorf("%w: bucket %s: the key-value of revision %d.%d can't be read", ErrDamaged, keyBucket, s.Main, s.Sub)
-		}
-		rest = rest[n+size:]
+	}
+	if r.Bad {
+		return s, fmt.Errorf("%w: bucket %s: the key-value of revision %d.%d can't be read", ErrDamaged, keyBucket, s.Main, s.Sub)
 	}
 	return s, nil
 }
@@ -196,19 +190,17 @@ func (a *aside) lease(key, value []byte) error {
 		return err
 	}
 	fields := [4]uint64{}
-	for rest := value; len(rest) > 0; {
-		field, kind, n := protowire.ConsumeTag(rest)
-		if n < 0 || kind != protowire.VarintType {
-			return fmt.Errorf("%x is no lease", value)
+	r := pbfield.Read(value)
+	for r.Next() {
+		if r.Bad = r.Field&pbfield.Int == 0; r.Bad {
+			break
 		}
-		x, size := protowire.ConsumeVarint(rest[n:])
-		if size < 0 {
-			return fmt.Errorf("%x is no lease", value)
+		if field := r.Field - pbfield.Int; field < uint64(len(fields)) {
+			fields[field] = uint64(r.Int)
 		}
-		if int(field) < len(fields) {
-			fields[field] = x
-		}
-		rest = rest[n+size:]
+	}
+	if r.Bad {
+		return fmt.Errorf("%x is no lease", value)
 	}
 	if fields[1] != id {
 		return fmt.Errorf("it has lease %x", fields[1])

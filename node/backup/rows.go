@@ -11,10 +11,10 @@ import (
 	"github.com/coreos/go-semver/semver"
 	"go.etcd.io/etcd/api/v3/authpb"
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // The buckets, and the names of single rows in them, are etcd's: those of 3.7. Earlier versions have fewer. They pass over what they don't know.
@@ -269,8 +269,7 @@ func (k *keyRows) next() (row, bool) {
 		return row{k.key, s.KeyValue}, true
 	}
 	k.key = append(k.key, deletionMark)
-	k.value = protowire.AppendTag(k.value[:0], 1, protowire.BytesType)
-	k.value = protowire.AppendBytes(k.value, s.Key)
+	k.value = pbfield.AppendBytes(k.value[:0], 1, s.Key)
 	return row{k.key, k.value}, true
 }
 
@@ -299,10 +298,7 @@ func (l *leaseRows) next() (row, bool) {
 	l.key = binary.BigEndian.AppendUint64(l.key[:0], uint64(one.ID))
 	l.value = l.value[:0]
 	for i, n := range []int64{one.ID, one.TTL, one.Remaining} {
-		if n != 0 {
-			l.value = protowire.AppendTag(l.value, protowire.Number(i+1), protowire.VarintType)
-			l.value = protowire.AppendVarint(l.value, uint64(n))
-		}
+		l.value = pbfield.AppendInt(l.value, byte(i+1), n)
 	}
 	return row{l.key, l.value}, true
 }

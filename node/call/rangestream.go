@@ -4,12 +4,12 @@ import (
 	"cmp"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // RangeStream reads one range in chunks of bounded size (KV.RangeStream), so that neither side needs memory for all of it. Put together, the
@@ -269,16 +269,10 @@ func (c *Chunk) Around(st node.Status) (before, after []byte) {
 		if err != nil {
 			panic("call: a header of four numbers can't be encoded: " + err.Error())
 		}
-		head = protowire.AppendBytes(protowire.AppendTag(nil, responseHeader, protowire.BytesType), encoded)
-		if c.More {
-			after = protowire.AppendVarint(protowire.AppendTag(after, responseMore, protowire.VarintType), 1)
-		}
-		if c.Count != 0 {
-			after = protowire.AppendVarint(protowire.AppendTag(after, responseCount, protowire.VarintType), uint64(c.Count))
-		}
+		head = pbfield.AppendMessage(nil, responseHeader, encoded)
+		after = pbfield.AppendInt(pbfield.AppendBool(nil, responseMore, c.More), responseCount, c.Count)
 	}
-	before = protowire.AppendTag(nil, chunkResponse, protowire.BytesType)
-	before = append(protowire.AppendVarint(before, uint64(len(head)+kvs+len(after))), head...)
+	before = append(pbfield.BeginMessage(nil, chunkResponse, len(head)+kvs+len(after)), head...)
 	return before, after
 }
 

@@ -2,14 +2,12 @@ package watch
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"sort"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // A step has a budget of bytes. What it spends its time on besides copying events costs as much as so many bytes.
@@ -172,19 +170,19 @@ func (b *batch) fragment(from, bytesMax int) (to int) {
 
 // eventSize is the size of an encoded mvccpb.Event, from those of its two key-values.
 func eventSize(kv, prev int, deleted bool) int {
-	size := protowire.SizeTag(fieldEventKV) + protowire.SizeBytes(kv)
+	size := pbfield.MessageSize(kv)
 	if deleted {
-		size += protowire.SizeTag(fieldEventType) + 1
+		size += pbfield.IntSize(1)
 	}
 	if prev > 0 {
-		size += protowire.SizeTag(fieldEventPrevKV) + protowire.SizeBytes(prev)
+		size += pbfield.MessageSize(prev)
 	}
 	return size
 }
 
 func sizeEventField(e statemachine.Event, prevKV bool) int {
 	kv, prev := e.Sizes(prevKV)
-	return protowire.SizeTag(fieldEvents) + protowire.SizeBytes(eventSize(kv, prev, e.Deleted()))
+	return pbfield.MessageSize(eventSize(kv, prev, e.Deleted()))
 }
 
 // appendEventField appends an `events` field of a WatchResponse: an mvccpb.Event{type, kv, prev_kv},
@@ -195,18 +193,11 @@ func appendEventField(dst []byte, e statemachine.Event, prevKV bool) []byte {
 	if prevKV {
 		prev = e.EncodedPrevKV()
 	}
-	dst = appendBytesHead(dst, fieldEvents, eventSize(len(kv), len(prev), deleted))
-	if deleted {
-		dst = appendIntField(dst, fieldEventType, 1)
-	}
-	dst = append(appendBytesHead(dst, fieldEventKV, len(kv)), kv...)
+	dst = pbfield.BeginMessage(dst, fieldEvents, eventSize(len(kv), len(prev), deleted))
+	dst = pbfield.AppendBool(dst, fieldEventType, deleted)
+	dst = pbfield.AppendMessage(dst, fieldEventKV, kv)
 	if prev != nil {
-		dst = append(appendBytesHead(dst, fieldEventPrevKV, len(prev)), prev...)
+		dst = pbfield.AppendMessage(dst, fieldEventPrevKV, prev)
 	}
 	return dst
-}
-
-// appendBytesHead appends what stands before the bytes of a field. The field's number is below 16.
-func appendBytesHead(dst []byte, field protowire.Number, size int) []byte {
-	return binary.AppendUvarint(append(dst, byte(field)<<3|byte(protowire.BytesType)), uint64(size))
 }

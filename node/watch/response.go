@@ -2,8 +2,9 @@ package watch
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // EveryWatch is the watch id of a progress answer that speaks for all watchers of a stream, and of an answer to a refused creation.
@@ -49,15 +50,13 @@ const responseOverheadBytes = 64
 
 // Append appends the encoded etcdserverpb.WatchResponse. header is an encoded ResponseHeader; its revision should be r.Revision.
 func (r *Response) Append(dst []byte, header []byte) []byte {
-	dst = appendBytesField(dst, fieldHeader, header)
-	dst = appendIntField(dst, fieldWatchID, r.WatchID)
-	dst = appendBoolField(dst, fieldCreated, r.Created)
-	dst = appendBoolField(dst, fieldCanceled, r.Canceled)
-	dst = appendIntField(dst, fieldCompactRevision, r.CompactRevision)
-	if r.CancelReason != "" {
-		dst = appendBytesField(dst, fieldCancelReason, []byte(r.CancelReason))
-	}
-	dst = appendBoolField(dst, fieldFragment, r.Fragment)
+	dst = pbfield.AppendMessage(dst, fieldHeader, header)
+	dst = pbfield.AppendInt(dst, fieldWatchID, r.WatchID)
+	dst = pbfield.AppendBool(dst, fieldCreated, r.Created)
+	dst = pbfield.AppendBool(dst, fieldCanceled, r.Canceled)
+	dst = pbfield.AppendInt(dst, fieldCompactRevision, r.CompactRevision)
+	dst = pbfield.AppendBytes(dst, fieldCancelReason, []byte(r.CancelReason))
+	dst = pbfield.AppendBool(dst, fieldFragment, r.Fragment)
 	return append(dst, r.Events...)
 }
 
@@ -73,23 +72,4 @@ func (r *Response) Message(h *pb.ResponseHeader) *pb.WatchResponse {
 	m.Header, m.WatchId, m.Created, m.Canceled = h, r.WatchID, r.Created, r.Canceled
 	m.CompactRevision, m.CancelReason, m.Fragment = r.CompactRevision, r.CancelReason, r.Fragment
 	return m
-}
-
-func appendBytesField(dst []byte, field protowire.Number, b []byte) []byte {
-	return protowire.AppendBytes(protowire.AppendTag(dst, field, protowire.BytesType), b)
-}
-
-// appendIntField leaves out a zero, as proto3 does.
-func appendIntField(dst []byte, field protowire.Number, n int64) []byte {
-	if n == 0 {
-		return dst
-	}
-	return protowire.AppendVarint(protowire.AppendTag(dst, field, protowire.VarintType), uint64(n))
-}
-
-func appendBoolField(dst []byte, field protowire.Number, b bool) []byte {
-	if !b {
-		return dst
-	}
-	return appendIntField(dst, field, 1)
 }

@@ -9,15 +9,11 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// Tags of mvccpb.KeyValue's fields.
-const (
-	keyTag     = 1<<3 | byte(protowire.BytesType)
-	createTag  = 2<<3 | byte(protowire.VarintType)
-	modTag     = 3<<3 | byte(protowire.VarintType)
-	versionTag = 4<<3 | byte(protowire.VarintType)
-	valueTag   = 5<<3 | byte(protowire.BytesType)
-	leaseTag   = 6<<3 | byte(protowire.VarintType)
-)
+// Numbers of mvccpb.KeyValue's fields.
+const keyField, createField, modField, versionField, valueField, leaseField = 1, 2, 3, 4, 5, 6
+
+// createTag is the byte that follows the key, except in a deletion.
+const createTag = createField<<3 | byte(protowire.VarintType)
 
 // KeyValue is what an mvccpb.KeyValue holds. Of a deletion, as in etcd's events, it has the key and the revision of the deletion alone.
 type KeyValue struct {
@@ -33,12 +29,12 @@ func (f *KeyValue) Size() int {
 
 // Append encodes the fields exactly as proto.Marshal does: ascending, zero values left out.
 func (f *KeyValue) Append(b []byte) []byte {
-	b = pbfield.AppendBytes(b, keyTag, f.Key)
-	b = pbfield.AppendInt(b, createTag, f.Create)
-	b = pbfield.AppendInt(b, modTag, f.Mod)
-	b = pbfield.AppendInt(b, versionTag, f.Number)
-	b = pbfield.AppendBytes(b, valueTag, f.Value)
-	return pbfield.AppendInt(b, leaseTag, f.Lease)
+	b = pbfield.AppendBytes(b, keyField, f.Key)
+	b = pbfield.AppendInt(b, createField, f.Create)
+	b = pbfield.AppendInt(b, modField, f.Mod)
+	b = pbfield.AppendInt(b, versionField, f.Number)
+	b = pbfield.AppendBytes(b, valueField, f.Value)
+	return pbfield.AppendInt(b, leaseField, f.Lease)
 }
 
 // Message is the key-value as a message. It shares the bytes.
@@ -54,8 +50,8 @@ type fieldReader struct {
 	bad bool
 }
 
-func (r *fieldReader) bytes(tag byte) []byte {
-	if len(r.b) == 0 || r.b[0] != tag {
+func (r *fieldReader) bytes(field byte) []byte {
+	if len(r.b) == 0 || r.b[0] != field<<3|byte(protowire.BytesType) {
 		return nil
 	}
 	v, n := protowire.ConsumeBytes(r.b[1:])
@@ -67,8 +63,8 @@ func (r *fieldReader) bytes(tag byte) []byte {
 	return v[:len(v):len(v)]
 }
 
-func (r *fieldReader) int(tag byte) int64 {
-	if len(r.b) == 0 || r.b[0] != tag {
+func (r *fieldReader) int(field byte) int64 {
+	if len(r.b) == 0 || r.b[0] != field<<3|byte(protowire.VarintType) {
 		return 0
 	}
 	v, n := protowire.ConsumeVarint(r.b[1:])
@@ -88,7 +84,7 @@ func ReadKeyValue(kv []byte) KeyValue {
 
 func (r *fieldReader) keyValue() KeyValue {
 	return KeyValue{
-		Key: r.bytes(keyTag), Create: r.int(createTag), Mod: r.int(modTag), Number: r.int(versionTag), Value: r.bytes(valueTag), Lease: r.int(leaseTag),
+		Key: r.bytes(keyField), Create: r.int(createField), Mod: r.int(modField), Number: r.int(versionField), Value: r.bytes(valueField), Lease: r.int(leaseField),
 	}
 }
 

@@ -6,33 +6,21 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // errWire is a message that does not follow protobuf's encoding.
 var errWire = errors.New("proto: cannot parse invalid wire-format data")
 
-// fields calls f for each field of an encoded message. f reads the field from b, and returns how many bytes it read. 0 skips the field: it is unknown, or not of the type
-// that the message has for it.
-func fields(data []byte, f func(n protowire.Number, t protowire.Type, b []byte) int) error {
-	for len(data) > 0 {
-		n, t, size := protowire.ConsumeTag(data)
-		if size < 0 || n > protowire.MaxValidNumber {
-			return errWire
-		}
-		data = data[size:]
-		if size = f(n, t, data); size == 0 {
-			size = protowire.ConsumeFieldValue(n, t, data)
-		}
-		if size < 0 {
-			return errWire
-		}
-		data = data[size:]
+// ended is the error of a reader that has stopped.
+func ended(r *pbfield.Reader) error {
+	if r.Bad {
+		return errWire
 	}
 	return nil
 }
@@ -48,31 +36,24 @@ func decodePut(data []byte, m *pb.PutRequest) error {
 
 // readPut is decodePut without the copies.
 func readPut(data []byte, m *pb.PutRequest) error {
-	var key, value []byte
-	var lease uint64
-	err := fields(data, func(n protowire.Number, t protowire.Type, b []byte) (size int) {
-		switch {
-		case n == 1 && t == protowire.BytesType:
-			key, size = protowire.ConsumeBytes(b)
-		case n == 2 && t == protowire.BytesType:
-			value, size = protowire.ConsumeBytes(b)
-		case n == 3 && t == protowire.VarintType:
-			lease, size = protowire.ConsumeVarint(b)
-		case n == 4 && t == protowire.VarintType:
-			m.PrevKv, size = consumeBool(b)
-		case n == 5 && t == protowire.VarintType:
-			m.IgnoreValue, size = consumeBool(b)
-		case n == 6 && t == protowire.VarintType:
-			m.IgnoreLease, size = consumeBool(b)
+	r := pbfield.Read(data)
+	for m.Key, m.Value, m.Lease = nil, nil, 0; r.Next(); {
+		switch r.Field {
+		case pbfield.Bytes | 1:
+			m.Key = r.Bytes
+		case pbfield.Bytes | 2:
+			m.Value = r.Bytes
+		case pbfield.Int | 3:
+			m.Lease = r.Int
+		case pbfield.Int | 4:
+			m.PrevKv = r.Int != 0
+		case pbfield.Int | 5:
+			m.IgnoreValue = r.Int != 0
+		case pbfield.Int | 6:
+			m.IgnoreLease = r.Int != 0
 		}
-		return size
-	})
-	if err != nil {
-		return err
 	}
-	m.Lease = int64(lease)
-	m.Key, m.Value = key, value
-	return nil
+	return ended(&r)
 }
 
 // decodeRange reads a RangeRequest as decodePut reads a PutRequest.
@@ -85,62 +66,38 @@ func decodeRange(data []byte, m *pb.RangeRequest) error {
 }
 
 func readRange(data []byte, m *pb.RangeRequest) error {
-	var key, end []byte
-	err := fields(data, func(n protowire.Number, t protowire.Type, b []byte) (size int) {
-		if n <= 2 {
-			if t != protowire.BytesType {
-				return 0
-			}
-			if n == 1 {
-				key, size = protowire.ConsumeBytes(b)
-			} else {
-				end, size = protowire.ConsumeBytes(b)
-			}
-			return size
+	r := pbfield.Read(data)
+	for m.Key, m.RangeEnd = nil, nil; r.Next(); {
+		switch r.Field {
+		case pbfield.Bytes | 1:
+			m.Key = r.Bytes
+		case pbfield.Bytes | 2:
+			m.RangeEnd = r.Bytes
+		case pbfield.Int | 3:
+			m.Limit = r.Int
+		case pbfield.Int | 4:
+			m.Revision = r.Int
+		case pbfield.Int | 5:
+			m.SortOrder = pb.RangeRequest_SortOrder(r.Int)
+		case pbfield.Int | 6:
+			m.SortTarget = pb.RangeRequest_SortTarget(r.Int)
+		case pbfield.Int | 7:
+			m.Serializable = r.Int != 0
+		case pbfield.Int | 8:
+			m.KeysOnly = r.Int != 0
+		case pbfield.Int | 9:
+			m.CountOnly = r.Int != 0
+		case pbfield.Int | 10:
+			m.MinModRevision = r.Int
+		case pbfield.Int | 11:
+			m.MaxModRevision = r.Int
+		case pbfield.Int | 12:
+			m.MinCreateRevision = r.Int
+		case pbfield.Int | 13:
+			m.MaxCreateRevision = r.Int
 		}
-		if t != protowire.VarintType {
-			return 0
-		}
-		var v uint64
-		if v, size = protowire.ConsumeVarint(b); size < 0 {
-			return size
-		}
-		switch n {
-		case 3:
-			m.Limit = int64(v)
-		case 4:
-			m.Revision = int64(v)
-		case 5:
-			m.SortOrder = pb.RangeRequest_SortOrder(v)
-		case 6:
-			m.SortTarget = pb.RangeRequest_SortTarget(v)
-		case 7:
-			m.Serializable = v != 0
-		case 8:
-			m.KeysOnly = v != 0
-		case 9:
-			m.CountOnly = v != 0
-		case 10:
-			m.MinModRevision = int64(v)
-		case 11:
-			m.MaxModRevision = int64(v)
-		case 12:
-			m.MinCreateRevision = int64(v)
-		case 13:
-			m.MaxCreateRevision = int64(v)
-		}
-		return size
-	})
-	if err != nil {
-		return err
 	}
-	m.Key, m.RangeEnd = key, end
-	return nil
-}
-
-func consumeBool(b []byte) (bool, int) {
-	v, size := protowire.ConsumeVarint(b)
-	return v != 0, size
+	return ended(&r)
 }
 
 // copyTwo copies two slices with one allocation. An empty slice comes out nil, as from proto.Unmarshal.
@@ -176,7 +133,7 @@ const headerMax = 2 + 4*(1+10)
 
 // append appends the header as field 1 of an answer.
 func (h Header) append(dst []byte) []byte {
-	dst = append(dst, 1<<3|byte(protowire.BytesType), 0)
+	dst = pbfield.BeginMessage(dst, 1, 0)
 	start := len(dst)
 	dst = h.appendFields(dst)
 	// Four varints with their tags take less than 128 bytes: their length is one byte.
@@ -186,18 +143,10 @@ func (h Header) append(dst []byte) []byte {
 
 // appendFields appends the header as a message of its own.
 func (h Header) appendFields(dst []byte) []byte {
-	dst = appendVarint(dst, 1, h.Cluster)
-	dst = appendVarint(dst, 2, h.Member)
-	dst = appendVarint(dst, 3, uint64(h.Revision))
-	return appendVarint(dst, 4, h.Term)
-}
-
-// appendVarint appends a field of a small number, unless it is zero.
-func appendVarint(dst []byte, field byte, v uint64) []byte {
-	if v == 0 {
-		return dst
-	}
-	return protowire.AppendVarint(append(dst, field<<3|byte(protowire.VarintType)), v)
+	dst = pbfield.AppendInt(dst, 1, int64(h.Cluster))
+	dst = pbfield.AppendInt(dst, 2, int64(h.Member))
+	dst = pbfield.AppendInt(dst, 3, h.Revision)
+	return pbfield.AppendInt(dst, 4, int64(h.Term))
 }
 
 // EncodeRange writes a RangeResponse around key-values that the state machine holds encoded already.
@@ -241,10 +190,8 @@ func appendRange(b []byte, h Header, r *statemachine.RangeResult) []byte {
 
 // appendRangeEnd appends what comes after the key-values.
 func appendRangeEnd(b []byte, r *statemachine.RangeResult) []byte {
-	if r.More {
-		b = appendVarint(b, 3, 1)
-	}
-	return appendVarint(b, 4, uint64(r.Count))
+	b = pbfield.AppendBool(b, 3, r.More)
+	return pbfield.AppendInt(b, 4, r.Count)
 }
 
 // encodePut writes a PutResponse.
@@ -254,8 +201,7 @@ func encodePut(m *pb.PutResponse) mem.BufferSlice {
 		b = HeaderOf(h).append(b)
 	}
 	if kv := m.GetPrevKv(); kv != nil {
-		b = protowire.AppendTag(b, 2, protowire.BytesType)
-		b = protowire.AppendVarint(b, uint64(proto.Size(kv)))
+		b = pbfield.BeginMessage(b, 2, proto.Size(kv))
 		// Its own fields are all valid, so that marshalling can't fail.
 		b, _ = proto.MarshalOptions{}.MarshalAppend(b, kv)
 	}
@@ -264,14 +210,13 @@ func encodePut(m *pb.PutResponse) mem.BufferSlice {
 
 // decodeKeepAlive reads a LeaseKeepAliveRequest as decodePut reads a PutRequest.
 func decodeKeepAlive(data []byte, m *pb.LeaseKeepAliveRequest) error {
-	return fields(data, func(n protowire.Number, t protowire.Type, b []byte) int {
-		if n != 1 || t != protowire.VarintType {
-			return 0
+	r := pbfield.Read(data)
+	for r.Next() {
+		if r.Field == pbfield.Int|1 {
+			m.ID = r.Int
 		}
-		id, size := protowire.ConsumeVarint(b)
-		m.ID = int64(id)
-		return size
-	})
+	}
+	return ended(&r)
 }
 
 // keepAliveMax is the most that a LeaseKeepAliveResponse takes.
@@ -283,8 +228,8 @@ func appendKeepAlive(b []byte, m *pb.LeaseKeepAliveResponse) []byte {
 	if h := m.GetHeader(); h != nil {
 		b = HeaderOf(h).append(b)
 	}
-	b = appendVarint(b, 2, uint64(m.GetID()))
-	return appendVarint(b, 3, uint64(m.GetTTL()))
+	b = pbfield.AppendInt(b, 2, m.GetID())
+	return pbfield.AppendInt(b, 3, m.GetTTL())
 }
 
 // encodeSnapshot writes a SnapshotResponse. The result shares the blob.
@@ -293,14 +238,12 @@ func encodeSnapshot(m *pb.SnapshotResponse) mem.BufferSlice {
 	if h := m.GetHeader(); h != nil {
 		b = HeaderOf(h).append(b)
 	}
-	b = appendVarint(b, 2, m.GetRemainingBytes())
+	b = pbfield.AppendInt(b, 2, int64(m.GetRemainingBytes()))
 	if n := len(m.GetBlob()); n > 0 {
-		b = protowire.AppendVarint(protowire.AppendTag(b, 3, protowire.BytesType), uint64(n))
+		b = pbfield.BeginMessage(b, 3, n)
 	}
 	blobAt := len(b)
-	if m.GetVersion() != "" {
-		b = protowire.AppendString(protowire.AppendTag(b, 4, protowire.BytesType), m.GetVersion())
-	}
+	b = pbfield.AppendBytes(b, 4, []byte(m.GetVersion()))
 	return mem.BufferSlice{
 		mem.SliceBuffer(b[:blobAt]), mem.SliceBuffer(m.GetBlob()), mem.SliceBuffer(b[blobAt:]),
 	}

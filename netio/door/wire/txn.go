@@ -5,36 +5,31 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // decodeTxn reads a transaction of puts, deletions and reads, which is how Kubernetes writes. It returns
 // false for all that is rare, such as one in another: the library is to read that. The slices of the
 // message share one copy of the data.
 func decodeTxn(data []byte, m *pb.TxnRequest) bool {
-	usual := true
-	err := fields(bytes.Clone(data), func(n protowire.Number, t protowire.Type, b []byte) int {
-		one, size := protowire.ConsumeBytes(b)
-		if n > 3 || t != protowire.BytesType || size < 0 {
-			usual = false
-			return 0
-		}
-		if n == 1 {
+	r, usual := pbfield.Read(bytes.Clone(data)), true
+	for usual && r.Next() {
+		switch r.Field {
+		case pbfield.Bytes | 1:
 			c := &pb.Compare{}
-			usual = usual && readCompare(one, c)
-			m.Compare = append(m.Compare, c)
-			return size
+			m.Compare, usual = append(m.Compare, c), readCompare(r.Bytes, c)
+		case pbfield.Bytes | 2:
+			op := &pb.RequestOp{}
+			m.Success, usual = append(m.Success, op), readOp(r.Bytes, op)
+		case pbfield.Bytes | 3:
+			op := &pb.RequestOp{}
+			m.Failure, usual = append(m.Failure, op), readOp(r.Bytes, op)
+		default:
+			return false
 		}
-		op := &pb.RequestOp{}
-		usual = usual && readOp(one, op)
-		if n == 2 {
-			m.Success = append(m.Success, op)
-		} else {
-			m.Failure = append(m.Failure, op)
-		}
-		return size
-	})
-	return usual && err == nil
+	}
+	return usual && !r.Bad
 }
 
 // encodePuts writes the answer to a transaction that has only put, without prev_kv. It returns nil
@@ -50,11 +45,9 @@ func encodePuts(m *pb.TxnResponse) mem.BufferSlice {
 	if h := m.GetHeader(); h != nil {
 		b = HeaderOf(h).append(b)
 	}
-	if m.GetSucceeded() {
-		b = appendVarint(b, succeeded, 1)
-	}
+	b = pbfield.AppendBool(b, succeeded, m.GetSucceeded())
 	for _, op := range m.GetResponses() {
-		b = append(b, responses<<3|byte(protowire.BytesType), 0, responsePut<<3|byte(protowire.BytesType), 0)
+		b = pbfield.BeginMessage(pbfield.BeginMessage(b, responses, 0), responsePut, 0)
 		start := len(b)
 		b = HeaderOf(op.GetResponsePut().Header).append(b)
 		b[start-3], b[start-1] = byte(len(b)-start+2), byte(len(b)-start) // both are below 128
@@ -63,73 +56,50 @@ func encodePuts(m *pb.TxnResponse) mem.BufferSlice {
 }
 
 func readCompare(data []byte, c *pb.Compare) bool {
-	usual := true
-	err := fields(data, func(n protowire.Number, t protowire.Type, b []byte) (size int) {
-		if t == protowire.BytesType {
-			var v []byte
-			v, size = protowire.ConsumeBytes(b)
-			v = v[:len(v):len(v)]
-			switch {
-			case n == 3:
-				c.Key = v
-			case n == 7 && c.TargetUnion == nil:
-				c.TargetUnion = &pb.Compare_Value{Value: v}
-			case n == 64:
-				c.RangeEnd = v
-			default:
-				usual = false
-			}
-			return size
-		}
-		if t != protowire.VarintType || n > 3 && c.TargetUnion != nil {
-			usual = false
-			return 0
-		}
-		var v uint64
-		v, size = protowire.ConsumeVarint(b)
-		switch n {
-		case 1:
-			c.Result = pb.Compare_CompareResult(v)
-		case 2:
-			c.Target = pb.Compare_CompareTarget(v)
-		case 4:
-			c.TargetUnion = &pb.Compare_Version{Version: int64(v)}
-		case 5:
-			c.TargetUnion = &pb.Compare_CreateRevision{CreateRevision: int64(v)}
-		case 6:
-			c.TargetUnion = &pb.Compare_ModRevision{ModRevision: int64(v)}
-		case 8:
-			c.TargetUnion = &pb.Compare_Lease{Lease: int64(v)}
+	r := pbfield.Read(data)
+	for r.Next() {
+		switch r.Field {
+		case pbfield.Int | 1:
+			c.Result = pb.Compare_CompareResult(r.Int)
+		case pbfield.Int | 2:
+			c.Target = pb.Compare_CompareTarget(r.Int)
+		case pbfield.Bytes | 3:
+			c.Key = r.Bytes
+		case pbfield.Int | 4:
+			c.TargetUnion = &pb.Compare_Version{Version: r.Int}
+		case pbfield.Int | 5:
+			c.TargetUnion = &pb.Compare_CreateRevision{CreateRevision: r.Int}
+		case pbfield.Int | 6:
+			c.TargetUnion = &pb.Compare_ModRevision{ModRevision: r.Int}
+		case pbfield.Bytes | 7:
+			c.TargetUnion = &pb.Compare_Value{Value: r.Bytes}
+		case pbfield.Int | 8:
+			c.TargetUnion = &pb.Compare_Lease{Lease: r.Int}
+		case pbfield.Bytes | 64:
+			c.RangeEnd = r.Bytes
 		default:
-			usual = false
+			return false
 		}
-		return size
-	})
-	return usual && err == nil
+	}
+	return !r.Bad
 }
 
 // readOp reads an operation of a transaction that has one request.
 func readOp(data []byte, op *pb.RequestOp) bool {
-	n, t, size := protowire.ConsumeTag(data)
-	if size < 0 || t != protowire.BytesType {
-		return false
-	}
-	one, rest := protowire.ConsumeBytes(data[size:])
-	if rest < 0 || size+rest != len(data) {
+	r := pbfield.Read(data)
+	if !r.Next() {
 		return false
 	}
 	var err error
-	switch n {
-	case 1:
-		r := &pb.RangeRequest{}
-		err = readRange(one, r)
-		op.Request = &pb.RequestOp_RequestRange{RequestRange: r}
-	case 2:
-		r := &pb.PutRequest{}
-		err = readPut(one, r)
-		op.Request = &pb.RequestOp_RequestPut{RequestPut: r}
+	switch r.Field {
+	case pbfield.Bytes | 1:
+		m := &pb.RangeRequest{}
+		op.Request, err = &pb.RequestOp_RequestRange{RequestRange: m}, readRange(r.Bytes, m)
+	case pbfield.Bytes | 2:
+		m := &pb.PutRequest{}
+		op.Request, err = &pb.RequestOp_RequestPut{RequestPut: m}, readPut(r.Bytes, m)
 	default:
 		return false
 	}
-	return err == nil
+	return err == nil && !r.Next() && !r.Bad
 }

@@ -58,11 +58,8 @@ func TestConnection_PingsWithTLS(t *testing.T) {
 	t.Parallel()
 	a := tlstest.NewAuthority(t, "authority")
 	m := startSecure(t, a)
-	conn, err := tls.Dial("tcp", m.client, &tls.Config{RootCAs: a.Pool(), NextProtos: []string{"h2"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := newFrameClient(t, conn, 1<<16)
+	m.tls = &tls.Config{RootCAs: a.Pool()}
+	c := dialFrames(t, m, 1<<16)
 	for range 10 {
 		c.WritePing(false, [8]byte{})
 	}
@@ -73,7 +70,7 @@ func TestConnection_ClientsOfOtherLanguages(t *testing.T) {
 	t.Parallel()
 	c := dialFrames(t, startCluster(t, 1).members[0], 1<<16)
 	// With a number that Java reads as negative, grpc-java's OkHttp transport never sends a call.
-	if n := c.settings[http2.SettingMaxConcurrentStreams]; n > math.MaxInt32 {
+	if n := c.Settings[http2.SettingMaxConcurrentStreams]; n > math.MaxInt32 {
 		t.Errorf("the member allows %d streams", n)
 	}
 	for _, field := range [][]string{
@@ -160,13 +157,13 @@ func TestConnection_RenewalsAreHeardWhileAnswersWait(t *testing.T) {
 	for range 200 {
 		c.call("KV/Range", &pb.RangeRequest{Key: []byte("large0")})
 	}
-	c.flush()
+	c.Flush()
 	eventually(t, "the answers have had their time", func() error { return left(0, ttl-2) })
 	c.call("KV/Range", smallGet) // by which the reader finds the output full
-	c.flush()
+	c.Flush()
 	eventually(t, "the lease gets older", func() error { return left(0, ttl-3) })
 	c.send(renewals, &pb.LeaseKeepAliveRequest{ID: int64(lease.ID)}, false)
-	c.flush()
+	c.Flush()
 	eventually(t, "the lease is renewed", func() error { return left(ttl-2, ttl) })
 }
 
@@ -215,14 +212,14 @@ func TestConnection_ListsThatMeetTheirDeadlineWhileTheyAreSent(t *testing.T) {
 		lists = append(lists, c.call("KV/Range", &pb.RangeRequest{Key: []byte("large"), RangeEnd: []byte("largf")},
 			"grpc-timeout", fmt.Sprint(500_000+100*i, "u")))
 	}
-	c.flush()
+	c.Flush()
 	time.Sleep(time.Second)
 	c.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 20})
 	for _, id := range lists {
 		a := c.answer(id)
-		whole := len(a.body) >= 5 && len(a.body) == 5+int(binary.BigEndian.Uint32(a.body[1:]))
-		if !(a.end == "reset CANCEL" || a.end == "status 0" && whole || a.end == "status 4" && len(a.body) == 0) {
-			t.Fatalf("a list ends with %s after %d bytes", a.end, len(a.body))
+		whole := len(a.Body) >= 5 && len(a.Body) == 5+int(binary.BigEndian.Uint32(a.Body[1:]))
+		if !(a.End() == "reset CANCEL" || a.End() == "status 0" && whole || a.End() == "status 4" && len(a.Body) == 0) {
+			t.Fatalf("a list ends with %s after %d bytes", a.End(), len(a.Body))
 		}
 	}
 }

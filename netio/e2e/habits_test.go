@@ -34,8 +34,8 @@ func TestHabit_WhoNamesGzipIsAnsweredWithIt(t *testing.T) {
 	putValues(t, newClient(t, m), "large", 1, 850_000)
 	c := dialFrames(t, m, 1<<20)
 	a := c.succeeds("a get", c.call("KV/Range", &pb.RangeRequest{Key: []byte("large0")}, "grpc-encoding", "gzip"))
-	if len(a.body) == 0 || len(a.body) > 10_000 || a.body[0] != 1 {
-		t.Errorf("the answer has %d bytes, and is not compressed", len(a.body))
+	if len(a.Body) == 0 || len(a.Body) > 10_000 || a.Body[0] != 1 {
+		t.Errorf("the answer has %d bytes, and is not compressed", len(a.Body))
 	}
 }
 

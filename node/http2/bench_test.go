@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"testing"
-
-	"golang.org/x/net/http2/hpack"
 )
 
 // callBytes is the size of a call's message in benchmarks, in both directions.
@@ -17,21 +15,10 @@ const callBytes = 300
 func callWire(t testing.TB) (first, later []byte) {
 	p := strangePeer(t, Config{})
 	for _, wire := range []*[]byte{&first, &later} {
-		p.block.Reset()
-		for _, f := range []hpack.HeaderField{
-			{Name: ":method", Value: "POST"}, {Name: ":scheme", Value: "http"},
-			{Name: ":path", Value: "/etcdserverpb.KV/Range"},
-			{Name: ":authority", Value: "127.0.0.1:2379"},
-			{Name: "content-type", Value: "application/grpc"},
-			{Name: "user-agent", Value: "grpc-go/1.85.0"}, {Name: "te", Value: "trailers"},
-			{Name: "hasleader", Value: "true"}, {Name: "grpc-timeout", Value: "4999m"},
-		} {
-			p.encoder.WriteField(f)
-		}
-		p.wire.Reset()
-		p.WriteRawFrame(frameHeaders, flagEndHeaders, 1, p.block.Bytes())
+		p.Begin(1, false, "/etcdserverpb.KV/Range", ":authority", "127.0.0.1:2379",
+			"user-agent", "grpc-go/1.85.0", "hasleader", "true", "grpc-timeout", "4999m")
 		p.WriteData(1, true, make([]byte, callBytes))
-		*wire = bytes.Clone(p.wire.Bytes())
+		*wire = p.Sent()
 	}
 	return first, later
 }

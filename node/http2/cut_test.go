@@ -123,7 +123,7 @@ func anyFrame(t *rapid.T, p *peer, last *uint32) {
 	case 0, 1, 2:
 		p.request(id, end, "x", strings.Repeat("y", len(data)%4000))
 	case 3:
-		b := p.fields(":method", "GET", ":scheme", "http", ":path", "/", "a", string(data[:len(data)%99]))
+		b := p.Block(":method", "GET", ":scheme", "http", ":path", "/", "a", string(data[:len(data)%99]))
 		at := rapid.IntRange(0, len(b)).Draw(t, "cut")
 		p.WriteHeaders(xhttp2.HeadersFrameParam{StreamID: id, EndStream: end, BlockFragment: b[:at]})
 		p.WriteContinuation(id, true, b[at:])
@@ -132,7 +132,7 @@ func anyFrame(t *rapid.T, p *peer, last *uint32) {
 	case 6:
 		p.WriteDataPadded(id, end, data, make([]byte, rapid.IntRange(0, 255).Draw(t, "padding")))
 	case 7:
-		p.headers(id, end, "sum", "1")
+		p.Headers(id, end, "sum", "1")
 	case 8:
 		p.WriteRSTStream(id, xhttp2.ErrCodeCancel)
 	case 9:
@@ -147,13 +147,13 @@ func anyFrame(t *rapid.T, p *peer, last *uint32) {
 func TestReceive_BytesCutAnywhereMeanTheSame(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		p := strangePeer(t, Config{})
-		p.wire.WriteString(preface)
+		p.Wire.WriteString(preface)
 		p.WriteSettings()
 		last := uint32(1)
 		for range rapid.IntRange(1, 30).Draw(rt, "frames") {
 			anyFrame(rt, p, &last)
 		}
-		wire := p.wire.Bytes()
+		wire := p.Wire.Bytes()
 		whole := receive(rt, wire, func() int { return len(wire) })
 		most := rapid.SampledFrom([]int{1, 2, 20, 3000}).Draw(rt, "most")
 		cut := receive(rt, wire, func() int { return rapid.IntRange(1, most).Draw(rt, "piece") })

@@ -34,7 +34,7 @@ func TestShutdown_ServesWhatWasUnderWay(t *testing.T) {
 	p.request(5, true)
 	p.request(7, false)
 	p.WriteData(7, false, []byte("x"))
-	p.headers(7, true, "sum", "1")
+	p.Headers(7, true, "sum", "1")
 	p.expect("") // the client knows that it must ask again elsewhere
 	p.c.Headers(Stream{ID: 1}, nil, true)
 	if err := p.c.Err(); err != nil {
@@ -73,7 +73,7 @@ func TestShutdown_WaitsForDataThatWaits(t *testing.T) {
 func TestShutdown_WaitsForHeadersThatHaveBegun(t *testing.T) {
 	p := newPeer(t, Config{})
 	p.c.Shutdown(p.now)
-	b := p.fields(":method", "GET", ":scheme", "http", ":path", "/")
+	b := p.Block(":method", "GET", ":scheme", "http", ":path", "/")
 	p.WriteHeaders(xhttp2.HeadersFrameParam{StreamID: 1, EndStream: true, BlockFragment: b[:2]})
 	p.pass(goodbyeTimeout)
 	p.expect("> goaway 2147483647 NO_ERROR; ping; goaway 1 NO_ERROR")

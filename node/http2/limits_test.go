@@ -20,7 +20,7 @@ const tooMuch = "goaway %d ENHANCE_YOUR_CALM"
 func flood(p *peer, limit int, do func(i int)) int {
 	for i := range limit {
 		do(i)
-		if p.wire.Len() > 32<<10 || i == limit-1 {
+		if p.Wire.Len() > 32<<10 || i == limit-1 {
 			p.exchange()
 		}
 		if p.c.Err() != nil {
@@ -39,7 +39,7 @@ func TestLimits_FramesThatAskForNothing(t *testing.T) {
 		"unknown":       func(p *peer, i int) { p.WriteRawFrame(99, 0, 0, nil) },
 		"empty DATA":    func(p *peer, i int) { p.WriteData(1, false, nil) },
 		"padding":       func(p *peer, i int) { p.WriteDataPadded(1, false, nil, []byte{0}) },
-		"malformed":     func(p *peer, i int) { p.headers(uint32(2*i+3), true, "a", "b") },
+		"malformed":     func(p *peer, i int) { p.Headers(uint32(2*i+3), true, "a", "b") },
 	}
 	for name, do := range floods {
 		t.Run(name, func(t *testing.T) {
@@ -116,7 +116,7 @@ func TestLimits_ContinuationWithoutEnd(t *testing.T) {
 func TestLimits_HeaderBomb(t *testing.T) {
 	p := newPeer(t, Config{MaxHeaderBytes: 100_000})
 	p.request(1, true, "bomb", strings.Repeat("x", 4000))
-	b := append(p.fields(":method", "GET", ":scheme", "http", ":path", "/"),
+	b := append(p.Block(":method", "GET", ":scheme", "http", ":path", "/"),
 		bytes.Repeat([]byte{0x80 | 62}, 10_000)...)
 	p.exchange()
 	for id := uint32(3); id < 200; id += 2 {
@@ -227,8 +227,7 @@ func TestLimits_AClientThatNeverReads(t *testing.T) {
 		for p.c.Err() == nil {
 			p.now += port.Instant(time.Millisecond)
 			p.WritePing(false, [8]byte{})
-			p.c.Receive(p.now, p.wire.Bytes(), &p.in)
-			p.wire.Reset()
+			p.c.Receive(p.now, p.Sent(), &p.in)
 			if p.c.Full() != (p.c.Pending() >= 160_000) {
 				t.Fatalf("%d bytes wait; full: %v", p.c.Pending(), p.c.Full())
 			}
@@ -248,8 +247,7 @@ func TestLimits_AClientThatNeverReads(t *testing.T) {
 		grown := memory(func() {
 			for i := range 500 {
 				p.request(uint32(2*i+1), true)
-				p.c.Receive(p.now, p.wire.Bytes(), &p.in)
-				p.wire.Reset()
+				p.c.Receive(p.now, p.Sent(), &p.in)
 				if len(p.in.Events) == 0 {
 					continue
 				}
@@ -359,10 +357,10 @@ func TestRefused_WhatIsUnderWayIsNoError(t *testing.T) {
 	for id := uint32(5); id < 4*maxForgiven; id += 8 {
 		p.WriteData(id, false, []byte("a"))
 		p.WriteData(id, true, nil)
-		p.headers(id+2, true, "sum", "1")
+		p.Headers(id+2, true, "sum", "1")
 	}
 	p.expect("")
 	p.WriteData(1, true, []byte("a"))
-	p.headers(3, true, "sum", "1")
+	p.Headers(3, true, "sum", "1")
 	p.expect("body 1 1 end; trailers 3 sum=1 end") // older ones that are served go on
 }

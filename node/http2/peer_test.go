@@ -1,15 +1,13 @@
 package http2
 
 import (
-	"bytes"
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 
 	xhttp2 "golang.org/x/net/http2"
-	"golang.org/x/net/http2/hpack"
 
+	"github.com/detcd/detcd/node/http2/frametest"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -17,58 +15,34 @@ import (
 // them.
 type peer struct {
 	testing.TB
-	*xhttp2.Framer // writes to wire
-	c              *Conn
-	now            port.Instant
-	wire           bytes.Buffer
-	block          bytes.Buffer
-	encoder        *hpack.Encoder
-	decoder        *hpack.Decoder
-	in             Batch
+	*frametest.Client
+	c   *Conn
+	now port.Instant
+	in  Batch
 }
 
 // newPeer returns a client that has exchanged settings.
 func newPeer(t testing.TB, config Config) *peer {
 	p := strangePeer(t, config)
-	p.wire.WriteString(preface)
-	p.WriteSettings()
+	p.Greet()
 	p.exchange()
 	return p
 }
 
 // strangePeer returns one that has not said anything yet.
 func strangePeer(t testing.TB, config Config) *peer {
-	p := &peer{TB: t, now: 1, c: New(1, config)}
-	p.Framer = xhttp2.NewFramer(&p.wire, nil)
-	p.AllowIllegalWrites = true
-	p.encoder = hpack.NewEncoder(&p.block)
-	p.decoder = hpack.NewDecoder(tableBytes, nil)
-	return p
-}
-
-// fields returns a header block of names and values.
-func (p *peer) fields(f ...string) []byte {
-	p.block.Reset()
-	for i := 0; i < len(f); i += 2 {
-		p.encoder.WriteField(hpack.HeaderField{Name: f[i], Value: f[i+1]})
-	}
-	return bytes.Clone(p.block.Bytes())
+	return &peer{TB: t, Client: frametest.New(t), now: 1, c: New(1, config)}
 }
 
 // request writes HEADERS with what every request has, and more fields.
 func (p *peer) request(id uint32, end bool, more ...string) {
 	f := append([]string{":method", "POST", ":scheme", "http", ":path", "/a"}, more...)
-	p.headers(id, end, f...)
-}
-
-func (p *peer) headers(id uint32, end bool, f ...string) {
-	p.WriteHeaders(xhttp2.HeadersFrameParam{StreamID: id, EndStream: end, EndHeaders: true,
-		BlockFragment: p.fields(f...)})
+	p.Headers(id, end, f...)
 }
 
 // exchange sends what was written, and returns the events, and after a > what was answered.
 func (p *peer) exchange() string {
-	p.c.Receive(p.now, p.wire.Bytes(), &p.in)
+	p.c.Receive(p.now, p.Sent(), &p.in)
 	var said []string
 	for _, e := range p.in.Events {
 		said = append(said, describe(e))
@@ -79,7 +53,6 @@ func (p *peer) exchange() string {
 	if answered := p.answered(); answered != "" {
 		said = append(said, "> "+answered)
 	}
-	p.wire.Reset()
 	return strings.Join(said, "; ")
 }
 
@@ -113,23 +86,10 @@ func describe(e Event) string {
 // answered reads all that the connection has to send.
 func (p *peer) answered() string {
 	var said []string
-	for {
-		out := p.c.Output(nil)
-		if len(out) == 0 {
-			return strings.Join(said, "; ")
-		}
-		frames := xhttp2.NewFramer(nil, bytes.NewReader(out))
-		for {
-			f, err := frames.ReadFrame()
-			if err == io.EOF {
-				break
-			}
-			if err != nil {
-				p.Fatalf("the server's frames are invalid: %v", err)
-			}
-			said = append(said, p.describe(f))
-		}
+	for out := p.c.Output(nil); len(out) > 0; out = p.c.Output(nil) {
+		frametest.Each(p, out, func(f xhttp2.Frame) { said = append(said, p.describe(f)) })
 	}
+	return strings.Join(said, "; ")
 }
 
 func (p *peer) describe(f xhttp2.Frame) string {
@@ -142,12 +102,8 @@ func (p *peer) describe(f xhttp2.Frame) string {
 		if !f.HeadersEnded() {
 			return fmt.Sprintf("headers %d of %d%s", id, len(f.HeaderBlockFragment()), end)
 		}
-		fields, err := p.decoder.DecodeFull(f.HeaderBlockFragment())
-		if err != nil {
-			p.Fatal(err)
-		}
 		s := fmt.Sprintf("headers %d", id)
-		for _, f := range fields {
+		for _, f := range p.Fields(f) {
 			s += " " + f.Name + "=" + f.Value
 		}
 		return s + end

@@ -27,7 +27,7 @@ func TestRFC9113(t *testing.T) {
 			p.WriteRawFrame(frameHeaders, flagEndHeaders, 1, []byte{0x40})
 		}, goneBy + "1 COMPRESSION_ERROR"},
 		{"4.3", "no frame comes between those of a header block", func(p *peer) {
-			p.WriteHeaders(xhttp2.HeadersFrameParam{StreamID: 1, BlockFragment: p.fields("a", "b")})
+			p.WriteHeaders(xhttp2.HeadersFrameParam{StreamID: 1, BlockFragment: p.Block("a", "b")})
 			p.WritePing(false, [8]byte{})
 		}, goneBy + "1 PROTOCOL_ERROR"},
 		{"5.1", "DATA on an idle stream", func(p *peer) {
@@ -72,7 +72,7 @@ func TestRFC9113(t *testing.T) {
 			p.exchange()
 			p.c.Reset(Stream{ID: 1}, Cancel)
 			p.WriteData(1, false, []byte("x"))
-			p.headers(1, true, "checksum", "7")
+			p.Headers(1, true, "checksum", "7")
 			p.request(3, true, "checksum", "7")
 		}, "begin 3 POST /a checksum=7 end; > reset 1 CANCEL"},
 		{"5.1.1", "a client's streams have odd numbers", func(p *peer) {
@@ -90,7 +90,7 @@ func TestRFC9113(t *testing.T) {
 		{"5.3", "priorities are ignored", func(p *peer) {
 			p.WritePriority(9, xhttp2.PriorityParam{StreamDep: 7, Exclusive: true, Weight: 3})
 			p.WriteHeaders(xhttp2.HeadersFrameParam{StreamID: 1, EndStream: true, EndHeaders: true,
-				BlockFragment: p.fields(":method", "GET", ":scheme", "http", ":path", "/"),
+				BlockFragment: p.Block(":method", "GET", ":scheme", "http", ":path", "/"),
 				Priority:      xhttp2.PriorityParam{StreamDep: 9, Weight: 1}, PadLength: 20})
 		}, "begin 1 GET / end"},
 		{"6.1", "padding is no data, but counts for windows", func(p *peer) {
@@ -193,7 +193,7 @@ func TestRFC9113(t *testing.T) {
 			p.WriteContinuation(1, true, nil)
 		}, "begin 1 POST /a end; " + goneBy + "1 PROTOCOL_ERROR"},
 		{"6.10", "a header block in pieces", func(p *peer) {
-			b := p.fields(":method", "GET", ":scheme", "http", ":path", "/long", "x", "y")
+			b := p.Block(":method", "GET", ":scheme", "http", ":path", "/long", "x", "y")
 			p.WriteHeaders(xhttp2.HeadersFrameParam{StreamID: 1, EndStream: true, BlockFragment: b[:3]})
 			p.WriteContinuation(1, false, b[3:8])
 			p.WriteContinuation(1, false, nil)
@@ -202,11 +202,11 @@ func TestRFC9113(t *testing.T) {
 		{"8.1", "trailers", func(p *peer) {
 			p.request(1, false)
 			p.WriteData(1, false, []byte("abc"))
-			p.headers(1, true, "sum", "3")
+			p.Headers(1, true, "sum", "3")
 		}, "begin 1 POST /a; body 1 3; trailers 1 sum=3 end"},
 		{"8.1", "trailers that do not end the request", func(p *peer) {
 			p.request(1, false)
-			p.headers(1, false, "sum", "3")
+			p.Headers(1, false, "sum", "3")
 		}, "begin 1 POST /a; aborted 1 PROTOCOL_ERROR; > reset 1 PROTOCOL_ERROR"},
 		{"8.1", "an answer before the request's end stops the request", func(p *peer) {
 			p.request(1, false)
@@ -228,11 +228,11 @@ func TestRFC9113(t *testing.T) {
 		}, "> reset 1 PROTOCOL_ERROR"},
 		{"8.1.1", "trailers in place of the rest of the body", func(p *peer) {
 			p.request(1, false, "content-length", "4")
-			p.headers(1, true, "sum", "3")
+			p.Headers(1, true, "sum", "3")
 		}, "begin 1 POST /a content-length=4; aborted 1 PROTOCOL_ERROR; > reset 1 PROTOCOL_ERROR"},
 		{"8.5", "CONNECT", func(p *peer) {
-			p.headers(1, false, ":method", "CONNECT", ":authority", "a:1")
-			p.headers(3, false, ":method", "CONNECT", ":authority", "a:1", ":path", "/")
+			p.Headers(1, false, ":method", "CONNECT", ":authority", "a:1")
+			p.Headers(3, false, ":method", "CONNECT", ":authority", "a:1", ":path", "/")
 		}, "begin 1 CONNECT ; > reset 3 PROTOCOL_ERROR"},
 	}
 	for _, test := range tests {
@@ -257,7 +257,7 @@ func TestHeaders_InPiecesForARequestThatEndsMeanwhile(t *testing.T) {
 	} {
 		p := newPeer(t, Config{})
 		p.request(1, test.ended)
-		b := p.fields("sum", "1")
+		b := p.Block("sum", "1")
 		p.WriteHeaders(xhttp2.HeadersFrameParam{StreamID: 1, EndStream: true, BlockFragment: b[:2]})
 		p.exchange()
 		p.c.Headers(Stream{ID: 1}, nil, true)
@@ -294,7 +294,7 @@ func TestRFC9113_MalformedRequests(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			p := newPeer(t, Config{})
-			p.headers(1, false, strings.Split(test.fields, " ")...)
+			p.Headers(1, false, strings.Split(test.fields, " ")...)
 			p.request(3, true, "te", "trailers")
 			want := "begin 3 POST /a te=trailers end; > reset 1 PROTOCOL_ERROR"
 			if got := p.exchange(); got != want {
@@ -309,13 +309,13 @@ func TestPreface(t *testing.T) {
 	if got := p.answered(); got != "settings; window 0 +4128769" {
 		t.Errorf("before the client has said anything: %s", got)
 	}
-	p.wire.WriteString(preface)
+	p.Wire.WriteString(preface)
 	p.WritePing(false, [8]byte{})
 	if got := p.exchange(); got != "gone; > goaway 0 PROTOCOL_ERROR" {
 		t.Errorf("PING in place of SETTINGS: %s", got)
 	}
 	p = strangePeer(t, Config{})
-	p.wire.WriteString("GET / HTTP/1.1\r\n")
+	p.Wire.WriteString("GET / HTTP/1.1\r\n")
 	if got := p.exchange(); got != "gone" || p.c.Err() == nil {
 		t.Errorf("HTTP/1: %s, %v", got, p.c.Err())
 	}

@@ -155,8 +155,7 @@ func (p *peer) send(id uint32, pieces int) {
 	for range pieces {
 		p.WriteData(id, false, make([]byte, 16_000))
 	}
-	p.c.Receive(p.now, p.wire.Bytes(), &p.in)
-	p.wire.Reset()
+	p.c.Receive(p.now, p.Sent(), &p.in)
 }
 
 func TestConsumed_OpensTheWindowOfTheStream(t *testing.T) {

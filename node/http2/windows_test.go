@@ -7,6 +7,8 @@ import (
 
 	xhttp2 "golang.org/x/net/http2"
 	"pgregory.net/rapid"
+
+	"github.com/detcd/detcd/node/http2/frametest"
 )
 
 // windowClient gives little room, takes it away again, and holds the server to what it has given.
@@ -21,12 +23,7 @@ type windowClient struct {
 }
 
 func (w *windowClient) read(t *rapid.T, out []byte) {
-	frames := xhttp2.NewFramer(nil, bytes.NewReader(out))
-	for {
-		f, err := frames.ReadFrame()
-		if err != nil {
-			return
-		}
+	frametest.Each(t, out, func(f xhttp2.Frame) {
 		id := f.Header().StreamID
 		switch f := f.(type) {
 		case *xhttp2.SettingsFrame:
@@ -49,7 +46,7 @@ func (w *windowClient) read(t *rapid.T, out []byte) {
 		default:
 			t.Fatalf("%v", f)
 		}
-	}
+	})
 }
 
 func TestData_ArrivesWholeAndWithinTheWindows(t *testing.T) {
@@ -103,8 +100,7 @@ func TestData_ArrivesWholeAndWithinTheWindows(t *testing.T) {
 					rt.Errorf("stream %d has room, and nobody is told", s.ID)
 				}
 			}
-			p.c.Receive(p.now, p.wire.Bytes(), &p.in)
-			p.wire.Reset()
+			p.c.Receive(p.now, p.Sent(), &p.in)
 			checkInvariants(rt, p.c)
 		}
 		for range rapid.IntRange(1, 60).Draw(rt, "steps") {
@@ -119,7 +115,7 @@ func TestData_ArrivesWholeAndWithinTheWindows(t *testing.T) {
 		}
 		p.WriteWindowUpdate(0, 1<<25)
 		w.all += 1 << 25
-		p.c.Receive(p.now, p.wire.Bytes(), &p.in)
+		p.c.Receive(p.now, p.Wire.Bytes(), &p.in)
 		for p.c.Pending() > 0 {
 			w.read(rt, p.c.Output(nil))
 		}

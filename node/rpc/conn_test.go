@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/node/http2/frametest"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -21,7 +22,7 @@ func TestReceive_RequestsCutAnywhereAreToldOnce(t *testing.T) {
 		var want []string
 		for id := uint32(1); id < 12; id += 2 {
 			text := strings.Repeat("x", rapid.SampledFrom([]int{0, 1, 90, maxMessage}).Draw(rt, "size"))
-			c.begin(id, one)
+			c.Begin(id, false, one)
 			for b := message(text); ; {
 				n := min(len(b), rapid.IntRange(0, 400).Draw(rt, "frame"))
 				end := n == len(b) && rapid.Bool().Draw(rt, "end")
@@ -36,17 +37,17 @@ func TestReceive_RequestsCutAnywhereAreToldOnce(t *testing.T) {
 			want = append(want, text)
 		}
 		most := rapid.SampledFrom([]int{1, 20, 3000}).Draw(rt, "most")
-		for wire := c.sent(); len(wire) > 0; {
+		for wire := c.Sent(); len(wire) > 0; {
 			n := min(len(wire), rapid.IntRange(1, most).Draw(rt, "piece"))
 			piece := bytes.Clone(wire[:n])
 			s.receive(piece)
 			clear(piece) // nothing may be kept of it
 			wire = wire[n:]
 		}
-		c.read(s.Output(nil))
+		c.Read(s.Output(nil))
 		for i, text := range want {
-			a := c.answers[uint32(2*i+1)]
-			if a == nil || !a.ended || !bytes.Equal(a.body, message(text)) {
+			a := c.Answers[uint32(2*i+1)]
+			if a == nil || !a.Ended || !bytes.Equal(a.Body, message(text)) {
 				rt.Fatalf("request %d of %d bytes is answered %v", i, len(text), a)
 			}
 		}
@@ -58,7 +59,7 @@ func TestReceive_RequestsCutAnywhereAreToldOnce(t *testing.T) {
 
 func TestReceive_MessagesOfAStreamComeOneByOne(t *testing.T) {
 	c, s := newClient(t), newServer(t, Config{})
-	c.begin(1, many)
+	c.Begin(1, false, many)
 	two := append(message("a"), message("")...)
 	c.WriteData(1, false, append(two, message("bcd")[:6]...))
 	if got, want := s.exchange(c), `opened 1; message 1 "a"; message 1 ""`; got != want {
@@ -74,7 +75,7 @@ func TestReceive_MessagesOfAStreamComeOneByOne(t *testing.T) {
 		t.Errorf("%s", got)
 	}
 	want := string(append(two, message("bcd")...))
-	if a := c.answers[1]; string(a.body) != want || !a.ended {
+	if a := c.Answers[1]; string(a.Body) != want || !a.Ended {
 		t.Errorf("%v", a)
 	}
 }
@@ -83,9 +84,9 @@ func TestReceive_ResetsBeforeAndAfterTheCallWasTold(t *testing.T) {
 	c, s := newClient(t), newServer(t, Config{})
 	var waits []*Request
 	s.answer = func(r *Request, _ []byte) { waits = append(waits, r) }
-	c.begin(1, one)
+	c.Begin(1, false, one)
 	c.WriteData(1, false, message("whole, but not at its end"))
-	c.call(3, one, "b")
+	c.Call(3, one, "b")
 	if got, want := s.exchange(c), `call 3 "b"`; got != want {
 		t.Errorf("%s", got)
 	}
@@ -99,17 +100,17 @@ func TestReceive_ResetsBeforeAndAfterTheCallWasTold(t *testing.T) {
 	}
 	// One that is told of and reset by the same bytes, and was answered when the reset is told of.
 	s.answer = nil
-	c.call(5, one, "c")
+	c.Call(5, one, "c")
 	c.WriteRSTStream(5, xhttp2.ErrCodeCancel)
 	if got, want := s.exchange(c), `call 5 "c"; 7 after its end`; got != want {
 		t.Errorf("%s", got)
 	}
 	// What was reset leaves nothing behind for later ones.
-	c.call(7, one, "d")
-	c.call(9, one, "e")
+	c.Call(7, one, "d")
+	c.Call(9, one, "e")
 	s.exchange(c)
-	if c.answers[7].String() == c.answers[9].String() || !c.answers[7].ended || !c.answers[9].ended {
-		t.Errorf("%v; %v", c.answers[7], c.answers[9])
+	if c.Answers[7].String() == c.Answers[9].String() || !c.Answers[7].Ended || !c.Answers[9].Ended {
+		t.Errorf("%v; %v", c.Answers[7], c.Answers[9])
 	}
 }
 
@@ -118,7 +119,7 @@ func TestDrop_OfARequestThatIsOverDoesNothing(t *testing.T) {
 	c, s := newClient(t), newServer(t, Config{})
 	var waits []*Request
 	s.answer = func(r *Request, _ []byte) { waits = append(waits, r) }
-	c.call(1, one, "a")
+	c.Call(1, one, "a")
 	s.exchange(c)
 	r := waits[0]
 	s.Reply(r, []byte("a"))
@@ -126,19 +127,19 @@ func TestDrop_OfARequestThatIsOverDoesNothing(t *testing.T) {
 	s.Finish(r, status.New(codes.Internal, ""), nil)
 	s.Header(r, nil)
 	clear(s.open)
-	c.call(3, one, "b")
-	c.call(5, one, "c")
+	c.Call(3, one, "b")
+	c.Call(5, one, "c")
 	s.exchange(c)
 	if waits[1] == waits[2] {
 		t.Fatal("two requests have the same memory")
 	}
 	s.Reply(waits[1], []byte("b"))
 	s.Reply(waits[2], []byte("c"))
-	c.read(s.Output(nil))
+	c.Read(s.Output(nil))
 	for id, text := range map[uint32]string{1: "a", 3: "b", 5: "c"} {
 		want := "the usual header, " + text
-		a := c.answers[id]
-		if len(a.blocks) != 2 || string(a.body) != string(message(text)) {
+		a := c.Answers[id]
+		if len(a.Heads) != 2 || string(a.Body) != string(message(text)) {
 			t.Errorf("%d is answered %v, not %s", id, a, want)
 		}
 	}
@@ -148,8 +149,8 @@ func TestGone_AnswersToWhatWasUnderWayAreDropped(t *testing.T) {
 	c, s := newClient(t), newServer(t, Config{})
 	var waits []*Request
 	s.answer = func(r *Request, _ []byte) { waits = append(waits, r) }
-	c.call(1, one, "a")
-	c.call(3, one, "b")
+	c.Call(1, one, "a")
+	c.Call(3, one, "b")
 	c.WriteRawFrame(xhttp2.FrameWindowUpdate, 0, 0, nil) // malformed
 	if got, want := s.exchange(c), `call 1 "a"; call 3 "b"; gone`; got != want {
 		t.Errorf("%s", got)
@@ -172,9 +173,9 @@ func TestDeadline_IsReadInAllUnits(t *testing.T) {
 				t.Errorf("%s is %v", value, got)
 			}
 		}
-		c.call(1, one, "", "grpc-timeout", value)
+		c.Call(1, one, "", "grpc-timeout", value)
 		if s.exchange(c); len(s.open) != 1 {
-			t.Errorf("%s: %s", value, c.answers[1])
+			t.Errorf("%s: %s", value, c.Answers[1])
 		}
 		if wake := s.Wake(); want < time.Hour && wake != port.Instant(1).Add(want) {
 			t.Errorf("%s: wakes at %v", value, wake)
@@ -186,23 +187,23 @@ func TestDeadline_EndsWhatIsUnderWay(t *testing.T) {
 	c, s := newClient(t), newServer(t, Config{})
 	var waits []*Request
 	s.answer = func(r *Request, _ []byte) { waits = append(waits, r) }
-	c.call(1, one, "a", "grpc-timeout", "10m")
-	c.begin(3, one, "grpc-timeout", "20m") // its message does not come in time
-	c.call(5, one, "c", "grpc-timeout", "30m")
-	c.call(7, one, "d")
+	c.Call(1, one, "a", "grpc-timeout", "10m")
+	c.Begin(3, false, one, "grpc-timeout", "20m") // its message does not come in time
+	c.Call(5, one, "c", "grpc-timeout", "30m")
+	c.Call(7, one, "d")
 	s.exchange(c)
 	s.now = s.Wake()
 	if got, want := s.exchange(c), `late 1`; got != want || s.now != port.Instant(1).Add(10*time.Millisecond) {
 		t.Errorf("%s at %v", got, s.now)
 	}
 	s.now = s.Wake()
-	if got := s.exchange(c); got != "" || c.answers[3].String() != " reset CANCEL" {
-		t.Errorf("%s; %v", got, c.answers[3])
+	if got := s.exchange(c); got != "" || c.Answers[3].String() != "reset CANCEL" {
+		t.Errorf("%s; %v", got, c.Answers[3])
 	}
 	s.end(waits[1], func() { s.Reply(waits[1], []byte("c")) })
 	s.now = s.now.Add(time.Second)
-	if got := s.exchange(c); got != "" || !strings.Contains(c.answers[5].String(), "grpc-status=0") {
-		t.Errorf("%s; %v", got, c.answers[5])
+	if got := s.exchange(c); got != "" || !strings.Contains(c.Answers[5].String(), "grpc-status=0") {
+		t.Errorf("%s; %v", got, c.Answers[5])
 	}
 	if s.Open() != 1 || s.Wake() < s.now.Add(time.Hour) {
 		t.Errorf("%d are open, wakes at %v", s.Open(), s.Wake())
@@ -220,13 +221,13 @@ func TestDeadline_WithinAMessageIsAReset(t *testing.T) {
 		}
 		s.end(r, func() { s.Finish(r, status.New(codes.DeadlineExceeded, ""), nil) })
 	}
-	c.call(1, one, "a part", "grpc-timeout", "10m")
-	c.call(3, one, "", "grpc-timeout", "10m")
+	c.Call(1, one, "a part", "grpc-timeout", "10m")
+	c.Call(3, one, "", "grpc-timeout", "10m")
 	s.exchange(c)
-	if a := c.answers[1]; a.reset != "CANCEL" || len(a.blocks) != 1 {
+	if a := c.Answers[1]; a.Reset != "CANCEL" || len(a.Heads) != 1 {
 		t.Errorf("an answer that has begun: %v", a)
 	}
-	if a := c.answers[3]; !strings.HasSuffix(a.String(), "grpc-status=4") {
+	if a := c.Answers[3]; !strings.HasSuffix(a.String(), "grpc-status=4") {
 		t.Errorf("one that has not: %v", a)
 	}
 }
@@ -244,21 +245,21 @@ func TestField_BinaryValuesAreAsTheyCame(t *testing.T) {
 			t.Error("there is a field that nobody has sent")
 		}
 	}
-	c.call(1, one, "", "a-bin", "AAE", "b-bin", "AAE=")
+	c.Call(1, one, "", "a-bin", "AAE", "b-bin", "AAE=")
 	if s.exchange(c); len(s.open) != 1 {
-		t.Error(c.answers[1])
+		t.Error(c.Answers[1])
 	}
 }
 
 func TestPlain_RequestsArePassedOnAsTheyCome(t *testing.T) {
 	c, s := newClient(t), newServer(t, Config{Plain: true})
-	c.headers(1, true, ":method", "GET", ":scheme", "http", ":path", "/health", ":authority", "a")
-	c.headers(3, false, ":method", "POST", ":scheme", "http", ":path", "/v3", ":authority", "a", "content-type", "application/json")
+	c.Headers(1, true, ":method", "GET", ":scheme", "http", ":path", "/health", ":authority", "a")
+	c.Headers(3, false, ":method", "POST", ":scheme", "http", ":path", "/v3", ":authority", "a", "content-type", "application/json")
 	c.WriteData(3, false, []byte("{"))
 	c.WriteData(3, true, []byte("}"))
-	c.headers(5, false, ":method", "POST", ":scheme", "http", ":path", "/v3", ":authority", "a")
-	c.headers(5, true, "sum", "0")
-	c.call(7, one, "a")
+	c.Headers(5, false, ":method", "POST", ":scheme", "http", ":path", "/v3", ":authority", "a")
+	c.Headers(5, true, "sum", "0")
+	c.Call(7, one, "a")
 	want := `plain 1 GET /health end; plain 3 POST /v3; body 3 "{"; body 3 "}" end; plain 5 POST /v3; body 5 "" end; trailer sum=0; call 7 "a"`
 	if got := s.exchange(c); got != want {
 		t.Errorf("%s", got)
@@ -267,9 +268,9 @@ func TestPlain_RequestsArePassedOnAsTheyCome(t *testing.T) {
 		block := http2.AppendField(nil, ":status", "204")
 		s.Headers(r.Stream, block, true)
 	}
-	c.read(s.Output(nil))
-	if s.Open() != 0 || c.answers[5].String() != ":status=204" {
-		t.Errorf("%d are open; %v", s.Open(), c.answers[5])
+	c.Read(s.Output(nil))
+	if s.Open() != 0 || c.Answers[5].String() != ":status=204" {
+		t.Errorf("%d are open; %v", s.Open(), c.Answers[5])
 	}
 }
 
@@ -277,22 +278,22 @@ func TestPlain_RequestsArePassedOnAsTheyCome(t *testing.T) {
 func TestReply_WaitsForTinyWindows(t *testing.T) {
 	c, s := newClient(t), newServer(t, Config{})
 	c.WriteSettings(xhttp2.Setting{ID: xhttp2.SettingInitialWindowSize, Val: 3})
-	c.call(1, one, "hello")
-	c.call(3, one, "")
+	c.Call(1, one, "hello")
+	c.Call(3, one, "")
 	s.exchange(c)
 	for i := 3; i < 10; i++ {
-		if a := c.answers[1]; len(a.body) != i || a.ended {
+		if a := c.Answers[1]; len(a.Body) != i || a.Ended {
 			t.Fatalf("%d bytes were allowed: %v", i, a)
 		}
 		c.WriteWindowUpdate(1, 1)
 		s.exchange(c)
 	}
-	if a := c.answers[1]; !a.ended || string(a.body) != string(message("hello")) || len(a.blocks) != 2 {
+	if a := c.Answers[1]; !a.Ended || string(a.Body) != string(message("hello")) || len(a.Heads) != 2 {
 		t.Errorf("%v", a)
 	}
 	c.WriteSettings(xhttp2.Setting{ID: xhttp2.SettingInitialWindowSize, Val: 5})
 	s.exchange(c)
-	if a := c.answers[3]; !a.ended || len(a.body) != 5 {
+	if a := c.Answers[3]; !a.Ended || len(a.Body) != 5 {
 		t.Errorf("%v", a)
 	}
 	if s.Open() != 0 {
@@ -304,21 +305,21 @@ func TestReply_WaitsForTinyWindows(t *testing.T) {
 func TestWindows_AreOpenedForAllThatIsTaken(t *testing.T) {
 	const window = 1<<16 - 1
 	long := strings.Repeat("x", 30_000) // less than half a window
-	for name, write := range map[string]func(c *client, id uint32) bool{
-		"whole requests": func(c *client, id uint32) bool { c.call(id, one, long); return true },
-		"without an end": func(c *client, id uint32) bool {
-			c.begin(id, one)
-			c.data(id, false, message(long)[:len(long)-1])
+	for name, write := range map[string]func(c *frametest.Client, id uint32) bool{
+		"whole requests": func(c *frametest.Client, id uint32) bool { c.Call(id, one, long); return true },
+		"without an end": func(c *frametest.Client, id uint32) bool {
+			c.Begin(id, false, one)
+			c.Data(id, false, message(long)[:len(long)-1])
 			return false
 		},
-		"given up in a message": func(c *client, id uint32) bool {
-			c.begin(id, many)
-			c.data(id, false, message(long)[:len(long)-1])
+		"given up in a message": func(c *frametest.Client, id uint32) bool {
+			c.Begin(id, false, many)
+			c.Data(id, false, message(long)[:len(long)-1])
 			c.WriteRSTStream(id, xhttp2.ErrCodeCancel)
 			return true
 		},
-		"too large": func(c *client, id uint32) bool { c.call(id, one, long+"yz"); return true },
-		"unknown":   func(c *client, id uint32) bool { c.call(id, "/test.Test/Two", long); return true },
+		"too large": func(c *frametest.Client, id uint32) bool { c.Call(id, one, long+"yz"); return true },
+		"unknown":   func(c *frametest.Client, id uint32) bool { c.Call(id, "/test.Test/Two", long); return true },
 	} {
 		c, s := newClient(t), newServer(t, Config{MaxMessage: len(long) + 1, Config: http2.Config{StreamWindow: window, ConnWindow: window}})
 		s.answer = func(r *Request, _ []byte) {
@@ -347,7 +348,7 @@ func TestWindows_StayClosedWhileTheOwnerIsBusy(t *testing.T) {
 	var in Batch
 	var size, messages int
 	var r *Request
-	c.begin(1, many)
+	c.Begin(1, false, many)
 	for range 100 {
 		for n := min(room, 16<<10, len(next)); n > 0; n = min(room, 16<<10, len(next)) {
 			c.WriteData(1, false, next[:n])
@@ -357,20 +358,20 @@ func TestWindows_StayClosedWhileTheOwnerIsBusy(t *testing.T) {
 				next = message(strings.Repeat("x", 150_000))
 			}
 		}
-		s.Receive(1, c.sent(), &in)
+		s.Receive(1, c.Sent(), &in)
 		for _, e := range in.Events {
 			if r = e.Request; e.Kind == Message {
 				messages++
 				size += e.Size
 			}
 		}
-		room += windows(s.Output(nil), 1)
+		room += windows(t, s.Output(nil), 1)
 	}
 	if messages != 1 || sent > 150_000+2*window {
 		t.Errorf("%d bytes have come with %d messages that nobody has dealt with", sent, messages)
 	}
 	s.Consumed(r.Stream, size)
-	if room += windows(s.Output(nil), 1); room < window/2 {
+	if room += windows(t, s.Output(nil), 1); room < window/2 {
 		t.Errorf("the client may send %d bytes after that", room)
 	}
 }
@@ -380,13 +381,13 @@ func TestWindows_AreOpenedForWhatNobodyHasRead(t *testing.T) {
 	c, s := newClient(t), newServer(t, Config{Plain: true, Config: http2.Config{StreamWindow: 1, ConnWindow: 1}})
 	for i := range uint32(20) {
 		id := 4*i + 1
-		c.begin(id, many)
-		c.data(id, false, bytes.Repeat(message(strings.Repeat("x", 995)), 16)) // with the beginning of the next one
-		c.data(id, false, message("x")[:3])
-		c.headers(id+2, false, ":method", "PUT", ":scheme", "http", ":path", "/", ":authority", "a")
-		c.data(id+2, false, make([]byte, 16_000))
+		c.Begin(id, false, many)
+		c.Data(id, false, bytes.Repeat(message(strings.Repeat("x", 995)), 16)) // with the beginning of the next one
+		c.Data(id, false, message("x")[:3])
+		c.Headers(id+2, false, ":method", "PUT", ":scheme", "http", ":path", "/", ":authority", "a")
+		c.Data(id+2, false, make([]byte, 16_000))
 		var in Batch
-		s.Receive(1, c.sent(), &in)
+		s.Receive(1, c.Sent(), &in)
 		for _, e := range in.Events {
 			if e.Kind == Opened || e.Kind == Plain {
 				s.Drop(e.Request, http2.Cancel)
@@ -401,12 +402,11 @@ func TestWindows_AreOpenedForWhatNobodyHasRead(t *testing.T) {
 }
 
 // windows adds up by how much a stream's window was opened.
-func windows(out []byte, id uint32) (n int) {
-	frames := xhttp2.NewFramer(nil, bytes.NewReader(out))
-	for f, err := frames.ReadFrame(); err == nil; f, err = frames.ReadFrame() {
+func windows(t *testing.T, out []byte, id uint32) (n int) {
+	frametest.Each(t, out, func(f xhttp2.Frame) {
 		if w, ok := f.(*xhttp2.WindowUpdateFrame); ok && w.StreamID == id {
 			n += int(w.Increment)
 		}
-	}
+	})
 	return n
 }

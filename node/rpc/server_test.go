@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/node/http2/frametest"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -20,16 +21,11 @@ const (
 
 var methods = map[string]*Method{one: {Path: one, Single: true}, many: {Path: many}}
 
-// find says what is missing as the gRPC library does.
-func find(path string) (*Method, string) {
-	if m := methods[path]; m != nil {
-		return m, ""
-	}
-	if name, ok := strings.CutPrefix(path, "/test.Test/"); ok {
-		return nil, "unknown method " + name + " for service test.Test"
-	}
-	return nil, "unknown service " + strings.Trim(path[:strings.LastIndex(path, "/")], "/")
-}
+func find(path string) (*Method, string) { return methods[path], "unknown method" }
+
+var message = frametest.Message
+
+func newClient(t testing.TB) *frametest.Client { return frametest.New(t).Greet() }
 
 // server owns a connection, and notes what it is told.
 type server struct {
@@ -63,11 +59,11 @@ func (s *server) receive(b []byte) {
 }
 
 // exchange does so and returns what the server has heard since the last time.
-func (s *server) exchange(c *client) string {
+func (s *server) exchange(c *frametest.Client) string {
 	s.told = nil
-	s.receive(c.sent())
+	s.receive(c.Sent())
 	for out := s.Output(nil); len(out) > 0; out = s.Output(nil) {
-		c.read(out)
+		c.Read(out)
 	}
 	return strings.Join(s.told, "; ")
 }

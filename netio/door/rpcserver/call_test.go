@@ -174,7 +174,7 @@ func TestCalls_OfClientsThatHaveGone(t *testing.T) {
 		c.Own(woken)
 		calls <- c
 	}).byHand(t)
-	for i, leave := range []func(){func() { p.WriteRSTStream(1, http2.ErrCodeCancel) }, func() { p.Close() }} {
+	for i, leave := range []func(){func() { p.WriteRSTStream(1, http2.ErrCodeCancel) }, func() { p.Conn.Close() }} {
 		p.request(uint32(2*i+1), false)
 		p.WriteData(uint32(2*i+1), true, framed(""))
 		c := <-calls

@@ -1,35 +1,24 @@
 package rpcserver
 
 import (
-	"bytes"
 	"context"
-	"encoding/base64"
 	"fmt"
-	"io"
-	"net"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/net/http2"
-	"golang.org/x/net/http2/hpack"
-	"google.golang.org/grpc/status"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/rpc"
 
-	spb "google.golang.org/genproto/googleapis/rpc/status"
+	"github.com/detcd/detcd/node/http2/frametest"
 )
 
 // byHand is a client that writes any frames, and reads when the test says so.
-type byHand struct {
-	testing.TB
-	net.Conn
-	*http2.Framer
-	block   bytes.Buffer
-	encoder *hpack.Encoder
-	decoder *hpack.Decoder
-}
+type byHand struct{ *frametest.Client }
 
 // byHand connects, and says the preface with these settings.
 func (d dialer) byHand(t testing.TB, settings ...http2.Setting) *byHand {
@@ -38,52 +27,12 @@ func (d dialer) byHand(t testing.TB, settings ...http2.Setting) *byHand {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { c.Close() })
-	p := &byHand{TB: t, Conn: c, Framer: http2.NewFramer(c, c), decoder: hpack.NewDecoder(4096, nil)}
-	p.encoder = hpack.NewEncoder(&p.block)
-	p.AllowIllegalWrites, p.AllowIllegalReads = true, true
-	p.SetReadDeadline(time.Now().Add(20 * time.Second))
-	io.WriteString(c, http2.ClientPreface)
-	if err := p.WriteSettings(settings...); err != nil {
-		t.Fatal(err)
-	}
-	return p
+	return &byHand{frametest.Open(t, c, settings...)}
 }
 
-// request writes HEADERS. Fields are names and values; those of a gRPC call are there unless they
-// are among them, and left out where their value is "-".
+// request writes the HEADERS of a call of Ask, unless the fields say something else.
 func (p *byHand) request(id uint32, end bool, fields ...string) {
-	p.Helper()
-	p.block.Reset()
-	usual := []string{":method", "POST", ":scheme", "http", ":path", "/test.Script/Ask", ":authority", "x",
-		"content-type", "application/grpc", "te", "trailers"}
-	write := func(name, value string) {
-		if value != "-" {
-			p.encoder.WriteField(hpack.HeaderField{Name: name, Value: value})
-		}
-	}
-	for i := 0; i < len(usual); i += 2 {
-		value := usual[i+1]
-		for k := 0; k < len(fields); k += 2 {
-			if fields[k] == usual[i] {
-				value = fields[k+1]
-			}
-		}
-		write(usual[i], value)
-	}
-next:
-	for k := 0; k < len(fields); k += 2 {
-		for i := 0; i < len(usual); i += 2 {
-			if fields[k] == usual[i] {
-				continue next
-			}
-		}
-		write(fields[k], fields[k+1])
-	}
-	if err := p.WriteHeaders(http2.HeadersFrameParam{StreamID: id, EndStream: end, EndHeaders: true,
-		BlockFragment: p.block.Bytes()}); err != nil {
-		p.Fatal(err)
-	}
+	p.Begin(id, end, "/test.Script/Ask", fields...)
 }
 
 // framed is a text as gRPC sends it.
@@ -92,87 +41,14 @@ func framed(s string) []byte {
 	if err != nil {
 		panic(err)
 	}
-	prefix := rpc.Prefix(len(b), false)
-	return append(prefix[:], b...)
+	return frametest.Message(string(b))
 }
 
-// ended reads until an answer has ended, and tells it. What it reads opens no window.
+// ended reads until an answer has ended, and tells it. It keeps nothing of it: tests measure memory.
 func (p *byHand) ended(id uint32) string {
-	p.Helper()
-	var said []string
-	data := 0
-	tell := func(format string, args ...any) {
-		if data > 0 {
-			said = append(said, fmt.Sprint(data, " bytes"))
-			data = 0
-		}
-		said = append(said, fmt.Sprintf(format, args...))
-	}
-	for {
-		f, err := p.ReadFrame()
-		if err != nil {
-			tell("%v", err)
-			return strings.Join(said, "; ")
-		}
-		switch f := f.(type) {
-		case *http2.SettingsFrame:
-			if !f.IsAck() {
-				p.WriteSettingsAck()
-			}
-		case *http2.GoAwayFrame:
-			tell("goaway %v %s", f.ErrCode, f.DebugData())
-		}
-		h := f.Header()
-		if h.StreamID != id {
-			if h, ok := f.(*http2.HeadersFrame); ok {
-				p.decoder.DecodeFull(h.HeaderBlockFragment())
-			}
-			continue
-		}
-		over := false
-		switch f := f.(type) {
-		case *http2.HeadersFrame:
-			fields, err := p.decoder.DecodeFull(f.HeaderBlockFragment())
-			if err != nil {
-				p.Fatal(err)
-			}
-			tell("%s", told(fields))
-			over = f.StreamEnded()
-		case *http2.DataFrame:
-			data += len(f.Data())
-			over = f.StreamEnded()
-		case *http2.RSTStreamFrame:
-			tell("reset %v", f.ErrCode)
-			over = true
-		}
-		if over {
-			if data > 0 {
-				tell("end")
-			}
-			return strings.Join(said, "; ")
-		}
-	}
-}
-
-// told writes the fields of an answer by their meaning: those that only say what is the default are
-// left out.
-func told(fields []hpack.HeaderField) string {
-	var b []string
-	for _, f := range fields {
-		switch {
-		case f.Name == "grpc-message" && f.Value == "", f.Name == "date":
-			continue
-		case f.Name == "grpc-status-details-bin":
-			raw, err := base64.RawStdEncoding.DecodeString(f.Value)
-			var s spb.Status
-			if err == nil {
-				err = proto.Unmarshal(raw, &s)
-			}
-			f.Value = fmt.Sprint(status.FromProto(&s).Details(), err)
-		}
-		b = append(b, f.Name+"="+f.Value)
-	}
-	return strings.Join(b, " ")
+	a, err := p.Await(id)
+	delete(p.Answers, id)
+	return fmt.Sprintf("%v; goaway %q; %v", a, p.GoAway, err)
 }
 
 // What clients of the gRPC library never send.
@@ -183,10 +59,11 @@ func TestStrangeRequests_AreAnsweredAsByTheLibrarysServer(t *testing.T) {
 		return string(p[:])
 	}
 	good := string(framed("a"))
+	stream := []string{":path", "/test.Script/Talk"}
 	for _, c := range []struct {
 		name   string
 		fields []string
-		body   string
+		body   string // "|" ends a frame; "-": there is none, the headers end the request
 	}{
 		{"good", nil, good},
 		{"no such content type", []string{"content-type", "text/plain"}, good},
@@ -196,6 +73,14 @@ func TestStrangeRequests_AreAnsweredAsByTheLibrarysServer(t *testing.T) {
 		{"no authority", []string{":authority", "-"}, good},
 		{"a host", []string{":authority", "-", "host", "y"}, good},
 		{"two hosts", []string{"host", "y", "host", "z"}, good},
+		{"an empty authority", []string{":authority", ""}, good},
+		{"an empty host", []string{":authority", "-", "host", ""}, good},
+		{"no scheme", []string{":scheme", "-"}, good},
+		{"a subtype", []string{"content-type", "application/grpc+proto"}, good},
+		{"a content type of the web", []string{"content-type", "application/grpc-web"}, good},
+		{"a connection field", []string{"connection", "close"}, good},
+		{"fields of HTTP/1", []string{"keep-alive", "timeout=5", "transfer-encoding", "chunked", "upgrade", "h2c"}, good},
+		{"more than trailers in te", []string{"te", "trailers, deflate"}, good},
 		{"no te", []string{"te", "-"}, good},
 		{"malformed path", []string{":path", "/x"}, good},
 		{"unknown service", []string{":path", "/x/y"}, good},
@@ -203,10 +88,15 @@ func TestStrangeRequests_AreAnsweredAsByTheLibrarysServer(t *testing.T) {
 		{"time out of no unit", []string{"grpc-timeout", "5"}, good},
 		{"time out of a strange unit", []string{"grpc-timeout", "5x"}, good},
 		{"time out of no number", []string{"grpc-timeout", "xxS"}, good},
+		{"time out of a unit alone", []string{"grpc-timeout", "S"}, good},
+		{"time out with a sign", []string{"grpc-timeout", "-1S"}, good},
+		{"an empty time out", []string{"grpc-timeout", ""}, good},
 		{"a long time out", []string{"grpc-timeout", "123456789S"}, good},
 		{"the longest time out", []string{"grpc-timeout", "99999999H"}, good},
 		{"no time", []string{"grpc-timeout", "0n"}, good},
 		{"no base64", []string{"a-bin", "?"}, good},
+		{"base64 with too little padding", []string{"a-bin", "AAE=A"}, good},
+		{"several of base64", []string{"a-bin", "AAEC", "b-bin", "AAE", "c-bin", "AAE="}, good},
 		{"padded base64", []string{"a-bin", "AA=="}, good},
 		{"unpadded base64", []string{"a-bin", "AA"}, good},
 		{"unknown compression", []string{"grpc-encoding", "strange"}, good},
@@ -217,6 +107,15 @@ func TestStrangeRequests_AreAnsweredAsByTheLibrarysServer(t *testing.T) {
 		{"gzip of no gzip", []string{"grpc-encoding", "gzip"}, prefix(1, 3) + "abc"},
 		{"unknown kind of message", nil, prefix(2, 3) + "abc"},
 		{"no message", nil, ""},
+		{"no body", nil, "-"},
+		{"an empty message", nil, prefix(0, 0)},
+		{"an end of its own", nil, good + "|"},
+		{"two messages in two frames", nil, good + "|" + good},
+		{"too large in two frames", nil, prefix(0, maxMessage+1) + "abc|def"},
+		{"a stream", stream, good + "|" + good + "|" + prefix(0, 0)},
+		{"a stream without messages", stream, ""},
+		{"a stream ends in a message", stream, good + "|" + good[:7]},
+		{"a stream's message is too large", stream, good + "|" + prefix(0, maxMessage+1)},
 		{"half a prefix", nil, good[:3]},
 		{"half a message", nil, good[:7]},
 		{"two messages", nil, good + good},
@@ -231,16 +130,34 @@ func TestStrangeRequests_AreAnsweredAsByTheLibrarysServer(t *testing.T) {
 			for i, m := range makers {
 				s := m.make(t)
 				s.RegisterService(&scriptService, &script{
-					ask: func(_ context.Context, question string) (any, error) { return &text{Value: question}, nil },
+					ask:  func(_ context.Context, question string) (any, error) { return &text{Value: question}, nil },
+					talk: func(s grpc.ServerStream) error { return echo(&account{}, s) },
 				})
 				p := serving(t, s, ways[0]).byHand(t)
-				p.request(1, false, c.fields...)
-				p.WriteData(1, true, []byte(c.body))
+				p.request(1, c.body == "-", c.fields...)
+				for frames := strings.Split(c.body, "|"); c.body != "-" && len(frames) > 0; frames = frames[1:] {
+					p.WriteData(1, len(frames) == 1, []byte(frames[0]))
+				}
 				told[i] = p.ended(1)
+				if ours, is := s.(*ourServer); is {
+					eventually(t, func() bool { return ours.openRequests() == 0 })
+				}
 			}
 			if told[0] != told[1] {
 				t.Errorf("the library's server:\n%s\nours:\n%s", told[0], told[1])
 			}
 		})
 	}
+}
+
+func (s *ourServer) openRequests() (n int) {
+	s.mu.Lock()
+	conns := slices.Collect(maps.Keys(s.conns))
+	s.mu.Unlock()
+	for _, c := range conns {
+		c.mu.Lock()
+		n += c.rpc.Open()
+		c.mu.Unlock()
+	}
+	return n
 }

@@ -159,7 +159,7 @@ func TestIdleConnections_CostLittleMemory(t *testing.T) {
 			}
 			server.mu.Unlock()
 			for _, p := range clients {
-				p.Close()
+				p.Conn.Close()
 			}
 			server.Close()
 			var rest runtime.MemStats

@@ -25,6 +25,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/http2/frametest"
 )
 
 // To record anew, with grpcio, curl, nghttp and Node there, and @grpc/grpc-js in a folder of NODE_PATH:
@@ -349,7 +351,7 @@ func (r recorded) replay(t *testing.T, d dialer, a *account) {
 		case *http2.HeadersFrame:
 			answer.read()
 			slices.SortStableFunc(fields, func(a, b hpack.HeaderField) int { return cmp.Compare(a.Name, b.Name) })
-			answer.said = append(answer.said, told(fields))
+			answer.said = append(answer.said, frametest.Text(fields))
 		case *http2.DataFrame:
 			answer.data = append(answer.data, f.Data()...)
 		case *http2.RSTStreamFrame:

@@ -96,7 +96,7 @@ func TestTasks_AreRunByWhoeverReleasesThem(t *testing.T) {
 		})
 	}
 	c.Soon(step(func() { answerWith(c, []byte("x")) }))
-	if got := two.ended(1); !strings.Contains(got, "6 bytes") {
+	if got := two.ended(1); !strings.Contains(got, `"\x00\x00\x00\x00\x01x"`) {
 		t.Error(got)
 	}
 	one.WriteData(1, true, framed(""))

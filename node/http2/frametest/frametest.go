@@ -1,0 +1,296 @@
+// Package frametest is an HTTP/2 client for tests that say frame by frame what is sent, legal or
+// not. It talks to a socket, or to a server that is handed bytes. It keeps no windows: package
+// http2test does, for conversations that a seed makes up.
+//
+// Concurrency: a client is for one goroutine.
+package frametest
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+)
+
+// Client writes frames, and collects the answers by stream.
+type Client struct {
+	*http2.Framer
+	// Wire is what was written and is not sent yet.
+	Wire bytes.Buffer
+	// Conn is nil without a socket. With one, each frame is sent at once, unless Hold is set.
+	Conn net.Conn
+	Hold bool
+
+	Answers  map[uint32]*Answer
+	Settings map[http2.SettingID]uint32 // the server's
+	GoAway   string                     // its code and reason; empty: none has come
+
+	t       testing.TB
+	block   bytes.Buffer
+	encoder *hpack.Encoder
+	decoder *hpack.Decoder
+}
+
+// Answer is what has come on one stream.
+type Answer struct {
+	Heads [][]hpack.HeaderField
+	Body  []byte
+	Ended bool // by the server, or by a reset
+	// Reset is the code of a reset. NO_ERROR after a whole answer does not count: it only tells the
+	// client to stop sending.
+	Reset string
+}
+
+// New returns a client without a socket that has not said anything yet.
+func New(t testing.TB) *Client { return newClient(t, nil) }
+
+// Open returns a client that has greeted the server on conn. The socket is closed with the test.
+func Open(t testing.TB, conn net.Conn, settings ...http2.Setting) *Client {
+	t.Cleanup(func() { conn.Close() })
+	_ = conn.SetDeadline(time.Now().Add(2 * time.Minute)) // if it is closed, the next write says so
+	return newClient(t, conn).Greet(settings...)
+}
+
+// Dial is Open on a new TCP connection.
+func Dial(t testing.TB, address string, settings ...http2.Setting) *Client {
+	t.Helper()
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Open(t, conn, settings...)
+}
+
+func newClient(t testing.TB, conn net.Conn) *Client {
+	c := &Client{t: t, Conn: conn, decoder: hpack.NewDecoder(4096, nil),
+		Answers: map[uint32]*Answer{}, Settings: map[http2.SettingID]uint32{}}
+	c.Framer, c.encoder = http2.NewFramer(c, conn), hpack.NewEncoder(&c.block)
+	c.AllowIllegalWrites = true
+	return c
+}
+
+// Greet writes the preface, with these settings.
+func (c *Client) Greet(settings ...http2.Setting) *Client {
+	c.Wire.WriteString(http2.ClientPreface)
+	c.check(c.WriteSettings(settings...))
+	return c
+}
+
+// Write takes the bytes of frames.
+func (c *Client) Write(b []byte) (n int, err error) {
+	if c.Wire.Write(b); c.Conn != nil && !c.Hold {
+		_, err = c.Conn.Write(c.Sent())
+	}
+	return len(b), err
+}
+
+// Sent returns what was written since the last time.
+func (c *Client) Sent() []byte {
+	defer func() { c.Wire = bytes.Buffer{} }()
+	return c.Wire.Bytes()
+}
+
+// Flush sends all frames that were held, in one write.
+func (c *Client) Flush() {
+	c.t.Helper()
+	_, err := c.Wire.WriteTo(c.Conn)
+	c.check(err)
+}
+
+// Block encodes names and values as a header block.
+func (c *Client) Block(fields ...string) []byte {
+	c.block.Reset()
+	for f := range slices.Chunk(fields, 2) {
+		c.check(c.encoder.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}))
+	}
+	return bytes.Clone(c.block.Bytes())
+}
+
+// Headers writes names and values, and nothing else.
+func (c *Client) Headers(id uint32, end bool, fields ...string) {
+	c.t.Helper()
+	c.check(c.WriteHeaders(http2.HeadersFrameParam{
+		StreamID: id, EndStream: end, EndHeaders: true, BlockFragment: c.Block(fields...)}))
+}
+
+// Begin writes the headers of a gRPC request. A field replaces the usual one of its name, and the
+// value "-" leaves that out.
+func (c *Client) Begin(id uint32, end bool, path string, fields ...string) {
+	c.t.Helper()
+	all := [][]string{{":method", "POST"}, {":scheme", "http"}, {":path", path}, {":authority", "a"},
+		{"content-type", "application/grpc"}, {"te", "trailers"}}
+	usual := len(all)
+	for f := range slices.Chunk(fields, 2) {
+		if at := slices.IndexFunc(all[:usual], func(u []string) bool { return u[0] == f[0] }); at >= 0 {
+			all[at] = f
+		} else {
+			all = append(all, f)
+		}
+	}
+	all = slices.DeleteFunc(all, func(f []string) bool { return f[1] == "-" })
+	c.Headers(id, end, slices.Concat(all...)...)
+}
+
+// Data writes a part of a body, in as many frames as it needs.
+func (c *Client) Data(id uint32, end bool, b []byte) {
+	c.t.Helper()
+	const frameMost = 16 << 10
+	for ; len(b) > frameMost; b = b[frameMost:] {
+		c.check(c.WriteData(id, false, b[:frameMost]))
+	}
+	c.check(c.WriteData(id, end, b))
+}
+
+// Call writes a whole gRPC request of one message.
+func (c *Client) Call(id uint32, path, message string, fields ...string) {
+	c.t.Helper()
+	c.Begin(id, false, path, fields...)
+	c.Data(id, true, Message(message))
+}
+
+// Message puts gRPC's prefix before an encoded message.
+func Message(m string) []byte {
+	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(m))), m...)
+}
+
+// Each calls f with each frame that a server has put out. The frame is valid during the call only.
+func Each(t interface{ Fatalf(string, ...any) }, out []byte, f func(http2.Frame)) {
+	for frames := http2.NewFramer(nil, bytes.NewReader(out)); ; {
+		frame, err := frames.ReadFrame()
+		if err == io.EOF {
+			return
+		} else if err != nil {
+			t.Fatalf("the server's frames are invalid: %v", err)
+		}
+		f(frame)
+	}
+}
+
+// Read takes in whole frames, and answers none of them.
+func (c *Client) Read(out []byte) { Each(c.t, out, c.take) }
+
+// Next reads a frame from the socket. It acknowledges settings and pings, and opens no window.
+func (c *Client) Next() (http2.Frame, error) {
+	c.Flush()
+	f, err := c.ReadFrame()
+	if err != nil {
+		return nil, err
+	}
+	c.take(f)
+	// A server that has gone takes no acknowledgement, but what it has sent is still to be read.
+	if ping, is := f.(*http2.PingFrame); is && !ping.IsAck() {
+		_ = c.WritePing(true, ping.Data)
+	} else if settings, is := f.(*http2.SettingsFrame); is && !settings.IsAck() {
+		_ = c.WriteSettingsAck()
+	}
+	return f, nil
+}
+
+// Await reads from the socket until an answer has ended, or the connection has.
+func (c *Client) Await(id uint32) (a *Answer, err error) {
+	for a = c.answer(id); !a.Ended && err == nil; {
+		_, err = c.Next()
+	}
+	return a, err
+}
+
+// Fields decodes a whole header block. The server's blocks must be decoded once each, in order.
+func (c *Client) Fields(f *http2.HeadersFrame) []hpack.HeaderField {
+	fields, err := c.decoder.DecodeFull(f.HeaderBlockFragment())
+	c.check(err)
+	return fields
+}
+
+func (c *Client) answer(id uint32) *Answer {
+	if c.Answers[id] == nil {
+		c.Answers[id] = &Answer{}
+	}
+	return c.Answers[id]
+}
+
+func (c *Client) take(f http2.Frame) {
+	switch f := f.(type) {
+	case *http2.SettingsFrame:
+		for i := range f.NumSettings() {
+			c.Settings[f.Setting(i).ID] = f.Setting(i).Val
+		}
+	case *http2.GoAwayFrame:
+		c.GoAway = fmt.Sprintf("%v %s", f.ErrCode, f.DebugData())
+	case *http2.HeadersFrame:
+		a := c.goOn(f, f.StreamEnded())
+		a.Heads = append(a.Heads, c.Fields(f))
+	case *http2.DataFrame:
+		a := c.goOn(f, f.StreamEnded())
+		if a.Body = append(a.Body, f.Data()...); len(a.Heads) != 1 {
+			c.t.Errorf("stream %d has data after %d header blocks", f.StreamID, len(a.Heads))
+		}
+	case *http2.RSTStreamFrame:
+		if a := c.answer(f.StreamID); !a.Ended || f.ErrCode != http2.ErrCodeNo {
+			a.Ended, a.Reset = true, f.ErrCode.String()
+		}
+	}
+}
+
+// goOn returns the answer that a frame belongs to.
+func (c *Client) goOn(f http2.Frame, ends bool) *Answer {
+	a := c.answer(f.Header().StreamID)
+	if a.Ended {
+		c.t.Errorf("a stream goes on after its end: %v", f)
+	}
+	a.Ended = ends
+	return a
+}
+
+func (c *Client) check(err error) {
+	if err != nil {
+		c.t.Helper()
+		c.t.Fatal(err)
+	}
+}
+
+// End is "status 0" or "reset CANCEL", for example.
+func (a *Answer) End() string {
+	for _, f := range slices.Concat(a.Heads...) {
+		if f.Name == "grpc-status" {
+			return "status " + f.Value
+		}
+	}
+	return "reset " + a.Reset
+}
+
+// String tells the header blocks, the body and a reset.
+func (a *Answer) String() string {
+	if a == nil {
+		return "nothing"
+	}
+	var said []string
+	for _, head := range a.Heads {
+		said = append(said, Text(head))
+	}
+	if len(a.Body) > 0 {
+		said = append(said, fmt.Sprintf("%q", a.Body))
+	}
+	if a.Reset != "" {
+		said = append(said, "reset "+a.Reset)
+	}
+	return strings.Join(said, " | ")
+}
+
+// Text writes fields as name=value. It leaves out those that say nothing: dates and empty messages.
+func Text(fields []hpack.HeaderField) string {
+	var said []string
+	for _, f := range fields {
+		if f.Name != "date" && (f.Name != "grpc-message" || f.Value != "") {
+			said = append(said, f.Name+"="+f.Value)
+		}
+	}
+	return strings.Join(said, " ")
+}

@@ -6,13 +6,13 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
@@ -53,20 +53,6 @@ func serves(t *testing.T, s *server.Server, log string) {
 	t.Fatalf("the member does not serve clients:\n%s", text)
 }
 
-// freePorts are addresses that nobody listens at.
-func freePorts(t *testing.T, n int) (all []string) {
-	t.Helper()
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close() // at the end: so no port is given twice
-		all = append(all, l.Addr().String())
-	}
-	return all
-}
-
 // A flag's default reaches the library that it is meant for only here: tests of packages begin with
 // a Config of their own. So each port is dialled with each version of TLS, by clients that ask for
 // nothing else, and no flag says more than where the certificate is.
@@ -78,7 +64,7 @@ func TestCommandLine_EachPortTakesEachVersionOfTLS(t *testing.T) {
 		"of its own making": {"--auto-tls", "--peer-auto-tls"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ports := freePorts(t, 4)
+			ports := processtest.Addresses(t, 4)
 			client, web, metrics, peer := ports[0], ports[1], ports[2], ports[3]
 			s, log := startLine(t, nil, append(certificates, "--listen-client-urls=https://"+client, "--advertise-client-urls=https://"+client,
 				"--listen-client-http-urls=https://"+web, "--listen-metrics-urls=https://"+metrics,
@@ -124,7 +110,7 @@ func TestCommandLine_EachPortTakesEachVersionOfTLS(t *testing.T) {
 func TestCommandLine_MembersMeetWithTheOldestTLS(t *testing.T) {
 	a := tlstest.NewAuthority(t, "a")
 	own := a.Issue("member", nil)
-	peers := freePorts(t, 2)
+	peers := processtest.Addresses(t, 2)
 	var members []*server.Server
 	var logs []string
 	for i, peer := range peers {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -15,7 +16,7 @@ import (
 func TestLog_LinesThatToolsWaitFor(t *testing.T) {
 	a := tlstest.NewAuthority(t, "a")
 	own := a.Issue("member", nil)
-	ports := freePorts(t, 2)
+	ports := processtest.Addresses(t, 2)
 	s, log := startLine(t, nil, "--cert-file="+own.CertFile, "--key-file="+own.KeyFile, "--trusted-ca-file="+a.File, "--peer-cert-file="+own.CertFile, "--peer-key-file="+own.KeyFile,
 		"--peer-trusted-ca-file="+a.File, "--listen-client-urls=https://"+ports[0], "--advertise-client-urls=https://"+ports[0], "--listen-peer-urls=https://"+ports[1],
 		"--initial-advertise-peer-urls=https://"+ports[1], "--initial-cluster=default=https://"+ports[1],

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server"
 )
 
@@ -50,7 +51,7 @@ func startMembers(t *testing.T) (endpoints []string, log *logText) {
 	var peers []url.URL
 	var cluster []string
 	for i := range 3 {
-		peers = append(peers, url.URL{Scheme: "http", Host: freePort(t)})
+		peers = append(peers, url.URL{Scheme: "http", Host: processtest.Addresses(t, 1)[0]})
 		cluster = append(cluster, fmt.Sprintf("%s-%d=%s", private, i, peers[i].String()))
 	}
 	var started []*server.Server

@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // story is a script of commands, testdata/NAME.txt, and a tape of what came of them, testdata/NAME.json.
@@ -159,7 +161,7 @@ func ourTool(t *testing.T) tool {
 func stockTool(t *testing.T) tool {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "etcdctl")
-	if err := buildProgram(path, "go.etcd.io/etcd/etcdctl/v3"); err != nil {
+	if err := processtest.Build(path, "go.etcd.io/etcd/etcdctl/v3"); err != nil {
 		t.Skipf("no stock etcdctl to compare with (the tape still is): %v", err)
 	}
 	return tool{path: path, name: "etcdctl"}

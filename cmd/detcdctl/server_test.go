@@ -2,13 +2,11 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -37,16 +35,8 @@ var buildServer = sync.OnceValues(func() (path string, err error) {
 		return "", err
 	}
 	path = filepath.Join(built, "detcd")
-	return path, buildProgram(path, "github.com/detcd/detcd/cmd/detcd")
+	return path, processtest.Build(path, "github.com/detcd/detcd/cmd/detcd")
 })
-
-// buildProgram copies a program to out. `go run` keeps what it has linked, as `go build` does not.
-func buildProgram(out, pkg string) error {
-	if text, err := exec.Command("go", "run", "-exec", "cp", pkg, out).CombinedOutput(); err != nil {
-		return fmt.Errorf("go run -exec cp %s: %w\n%s", pkg, err, text)
-	}
-	return nil
-}
 
 // peerURL is where no member listens, nor any other is: ids are derived from it, and so are the same in all servers.
 const peerURL = "http://127.0.0.1:9"
@@ -55,30 +45,23 @@ const peerURL = "http://127.0.0.1:9"
 // listens. It ends with the test.
 func startServer(t *testing.T, binary, advertised string) string {
 	t.Helper()
-	clients, peers := freePort(t), freePort(t)
+	free := processtest.Addresses(t, 2)
+	clients, peers := free[0], free[1]
 	if advertised == "" {
 		advertised = clients
 	}
 	dir := t.TempDir()
-	log, err := os.Create(filepath.Join(dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
+	log := filepath.Join(dir, "log")
 	c := exec.Command(binary, "--name", "one", "--data-dir", filepath.Join(dir, "data"),
 		"--listen-client-urls", "http://"+clients, "--advertise-client-urls", "http://"+advertised,
 		"--listen-peer-urls", "http://"+peers, "--initial-advertise-peer-urls", peerURL, "--initial-cluster", "one="+peerURL,
 		"--strict-reconfig-check=false", "--bcrypt-cost=4") // each command of a user checks a password
-	c.Stdout, c.Stderr = log, log
-	processtest.EndWithUs(c)
-	if err := c.Start(); err != nil {
+	p, err := processtest.Start(c, log)
+	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = c.Process.Signal(syscall.SIGTERM)
-		_ = c.Wait()
-	})
-	waitUntilServing(t, clients, log.Name())
+	t.Cleanup(p.End)
+	waitUntilServing(t, clients, log)
 	return clients
 }
 
@@ -125,12 +108,4 @@ func refusing(t *testing.T) string {
 	}
 	t.Cleanup(func() { c.Close() })
 	return c.LocalAddr().String()
-}
-
-// freePort is an address that nobody listens at, with a port of five digits.
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, _ := endpoint(t)
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).String()
 }

@@ -14,6 +14,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // tools are programs that few tests need, by package. Each is built when the first one asks for it.
@@ -27,7 +29,7 @@ func tool(t testing.TB, pkg string) string {
 	toolsLock.Lock()
 	if tools[pkg] == nil {
 		path := filepath.Join(binaries, "tools", filepath.Base(strings.TrimSuffix(pkg, "/v3")))
-		tools[pkg] = sync.OnceValues(func() (string, error) { return path, build(path, pkg) })
+		tools[pkg] = sync.OnceValues(func() (string, error) { return path, processtest.Build(path, pkg) })
 	}
 	built := tools[pkg]
 	toolsLock.Unlock()
@@ -261,7 +263,7 @@ func TestBackup_ThroughStockEtcdAndBack(t *testing.T) {
 	file = filepath.Join(stock.dir, "member", "snap", "db")
 	if server := stockServer(t); server != "" {
 		stock.login = root
-		stock.command = func(_ string, args ...string) *exec.Cmd { return exec.Command(server, args...) }
+		stock.runBuild(server)
 		stock.start()
 		stock.awaitServing()
 		if got := inventoryOf(t, stock); got != want {

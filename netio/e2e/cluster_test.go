@@ -6,14 +6,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -46,9 +43,7 @@ type member struct {
 	tls        *tls.Config                                 // what clients need; nil: no TLS
 	login      login                                       // as whom the test's clients come; empty: as nobody
 	command    func(name string, args ...string) *exec.Cmd // nil: exec.Command
-	process    *os.Process
-	exited     chan struct{} // closed when the process has ended
-	state      *os.ProcessState
+	process    *processtest.Process                        // nil: the test has ended it, or seen it end
 	paused     bool
 	connection *clientv3.Client
 }
@@ -76,13 +71,9 @@ func newCluster(t testing.TB, n int, flags ...string) *cluster {
 			t.Fatal(err)
 		}
 	}
-	ports := freePorts(t, 2*n)
 	var initial []string
 	for i := range n {
-		m := &member{
-			t: t, name: fmt.Sprintf("m%d", i),
-			client: fmt.Sprintf("127.0.0.1:%d", ports[2*i]), peer: fmt.Sprintf("127.0.0.1:%d", ports[2*i+1]),
-		}
+		m := &member{t: t, name: fmt.Sprintf("m%d", i), client: freeAddress(t), peer: freeAddress(t)}
 		m.dir, m.log = filepath.Join(dir, m.name), filepath.Join(logs, m.name+".log")
 		initial = append(initial, m.name+"=http://"+m.peer)
 		c.members = append(c.members, m)
@@ -185,50 +176,34 @@ func newClient(t testing.TB, members ...*member) *clientv3.Client {
 // start starts the member's process.
 func (m *member) start() {
 	m.t.Helper()
-	log, err := os.OpenFile(m.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	defer log.Close()
 	command := m.command
 	if command == nil {
 		command = exec.Command
 	}
-	cmd := command(serverBinary, m.flags...)
-	cmd.Stdout, cmd.Stderr = log, log
-	processtest.EndWithUs(cmd)
-	if err := cmd.Start(); err != nil {
+	p, err := processtest.Start(command(serverBinary, m.flags...), m.log)
+	if err != nil {
 		m.t.Fatal(err)
 	}
-	exited := make(chan struct{})
-	m.process, m.exited, m.paused = cmd.Process, exited, false
-	go func() {
-		_ = cmd.Wait() // how it ended is in ProcessState
-		m.state = cmd.ProcessState
-		close(exited)
-	}()
+	m.process, m.paused = p, false
 }
 
 // kill ends the process at once, as kill -9 does, and waits until it is gone.
 func (m *member) kill() {
-	if m.process == nil {
-		return
+	if m.process != nil {
+		m.process.End()
+		m.process = nil
 	}
-	_ = m.process.Kill() // it may have ended by itself
-	<-m.exited
-	m.process = nil
 }
 
 // awaitExit waits until the process has ended by itself and returns how; patience is when to give up.
 func (m *member) awaitExit(patience time.Duration) *os.ProcessState {
 	m.t.Helper()
-	select {
-	case <-m.exited:
-	case <-time.After(patience):
+	p := m.process
+	if !p.EndsWithin(patience) {
 		m.t.Fatalf("%s still runs after %v", m.name, patience)
 	}
 	m.process = nil
-	return m.state
+	return p.State
 }
 
 func (m *member) signal(s os.Signal) {
@@ -264,10 +239,8 @@ func (m *member) status() (*clientv3.StatusResponse, error) {
 func (m *member) awaitServing() {
 	m.t.Helper()
 	eventually(m.t, m.name+" serves", func() error {
-		select {
-		case <-m.exited:
-			m.t.Fatalf("%s ended: %v\n%s", m.name, m.state, m.logTail())
-		default:
+		if !m.process.Runs() {
+			m.t.Fatalf("%s ended: %v\n%s", m.name, m.process.State, m.logTail())
 		}
 		s, err := m.status()
 		if err == nil && s.Leader == 0 {
@@ -297,33 +270,5 @@ func (m *member) logTail() string {
 	return text.String()[max(0, text.Len()-4000):]
 }
 
-// takenPorts are those that some cluster of this process has, whether its member runs or not.
-var (
-	takenPorts     = map[int]bool{}
-	takenPortsLock sync.Mutex
-)
-
-// freePorts returns ports of the loopback interface that nobody listens on, each only once. They lie below the range that systems take ports
-// of outgoing connections from, so that a port stays free while its member is down.
-func freePorts(t testing.TB, n int) (ports []int) {
-	t.Helper()
-	takenPortsLock.Lock()
-	defer takenPortsLock.Unlock()
-	for range 1000 {
-		port := 20000 + rand.IntN(12000)
-		if takenPorts[port] {
-			continue
-		}
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			continue
-		}
-		l.Close()
-		takenPorts[port] = true
-		if ports = append(ports, port); len(ports) == n {
-			return ports
-		}
-	}
-	t.Fatal("no free ports")
-	return nil
-}
+// freeAddress is a host and port that nobody listens at.
+func freeAddress(t testing.TB) string { return processtest.Addresses(t, 1)[0] }

@@ -100,14 +100,7 @@ func noticed(m *member) func() bool {
 }
 
 func ended(m *member) func() bool {
-	return func() bool {
-		select {
-		case <-m.exited:
-			return true
-		default:
-			return false
-		}
-	}
+	return func() bool { return !m.process.Runs() }
 }
 
 func TestDiskFull_SaysSoAndLosesNothing(t *testing.T) {

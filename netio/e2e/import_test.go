@@ -24,7 +24,7 @@ func TestImport_OfAKilledClusterUnderLoad(t *testing.T) {
 	utl := ownUtl(t)
 	c := newCluster(t, 3, "--snapshot-count=200", "--logger=zap")
 	for _, m := range c.members {
-		m.command = func(_ string, args ...string) *exec.Cmd { return exec.Command(stock, args...) }
+		m.runBuild(stock)
 		m.start()
 	}
 	c.awaitServing()
@@ -61,7 +61,7 @@ func TestImport_OfAKilledClusterUnderLoad(t *testing.T) {
 	from.kill()
 	back := filepath.Join(t.TempDir(), "etcd")
 	runs(t, utl, "export", "--data-dir", data, "--to", back)
-	from.command = func(_ string, args ...string) *exec.Cmd { return exec.Command(stock, args...) }
+	from.runBuild(stock)
 	from.flags = append(flags, "--data-dir", back)
 	from.start()
 	from.awaitServing()

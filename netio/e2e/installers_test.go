@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -143,14 +144,14 @@ type installation struct {
 	dir           string
 	args, environ []string
 	probe         string
-	ports         []int  // for clients, members, metrics and HTTP
-	member        string // as --initial-cluster names it
+	addresses     []string // for clients, members, metrics and HTTP
+	member        string   // as --initial-cluster names it
 }
 
 // install prepares a member beside others, which --initial-cluster names.
 func (i *installer) install(t testing.TB, a *tlstest.Authority, own tlstest.Pair, name string, others ...string) (n installation) {
 	t.Helper()
-	n.dir, n.ports = t.TempDir(), freePorts(t, 4)
+	n.dir, n.addresses = t.TempDir(), processtest.Addresses(t, 4)
 	scheme, phase, args := "http", "new", i.args
 	if strings.Contains(args+i.file, "https://127.0.0.1:PEER") {
 		scheme = "https"
@@ -158,10 +159,10 @@ func (i *installer) install(t testing.TB, a *tlstest.Authority, own tlstest.Pair
 	if len(others) > 0 {
 		phase, args = "existing", args+" "+i.joinArgs
 	}
-	n.member = fmt.Sprintf("%s=%s://127.0.0.1:%d", name, scheme, n.ports[1])
+	n.member = fmt.Sprintf("%s=%s://%s", name, scheme, n.addresses[1])
 	pairs := []string{"CERT", own.CertFile, "KEY", own.KeyFile, "CA", a.File, "DIR", n.dir, "SELF", name, "PHASE", phase, "MEMBERS", strings.Join(append(others, n.member), ",")}
-	for k, port := range n.ports {
-		pairs = append(pairs, []string{"CLIENT", "PEER", "METRICS", "HTTP"}[k], fmt.Sprint(port))
+	for k, address := range n.addresses {
+		pairs = append(pairs, []string{"CLIENT", "PEER", "METRICS", "HTTP"}[k], strings.TrimPrefix(address, "127.0.0.1:"))
 	}
 	// The names of variables are not to be filled in: they stand in front of their "=".
 	fill := strings.NewReplacer(append([]string{"ETCD_DATA_DIR", "ETCD_DATA_DIR", "_CLIENT_", "_CLIENT_", "_PEER_", "_PEER_"}, pairs...)...).Replace
@@ -247,7 +248,7 @@ func TestInstallers_ALearnerJoinsAndIsPromoted(t *testing.T) {
 // prepare returns the member, which runs as etcd once it is started, until the test ends.
 func (n *installation) prepare(t testing.TB, a *tlstest.Authority, own tlstest.Pair) *member {
 	t.Helper()
-	m := &member{t: t, name: n.member, log: filepath.Join(n.dir, "log"), client: fmt.Sprintf("127.0.0.1:%d", n.ports[0]), flags: n.args}
+	m := &member{t: t, name: n.member, log: filepath.Join(n.dir, "log"), client: n.addresses[0], flags: n.args}
 	if strings.Contains(n.member, "https://") {
 		m.tls = &tls.Config{RootCAs: a.Pool(), Certificates: []tls.Certificate{own.TLS()}}
 	}

@@ -64,7 +64,7 @@ func prepare(dir string) error {
 	serverBinary = os.Getenv("DETCD_E2E_SERVER")
 	if serverBinary == "" {
 		serverBinary = filepath.Join(dir, "detcd")
-		if err := build(serverBinary, "github.com/detcd/detcd/cmd/detcd"); err != nil {
+		if err := processtest.Build(serverBinary, "github.com/detcd/detcd/cmd/detcd"); err != nil {
 			return err
 		}
 	}
@@ -77,7 +77,7 @@ func prepare(dir string) error {
 		return fmt.Errorf("-rewrite takes the answers from stock etcd: set DETCD_E2E_SERVER to it")
 	}
 	etcdctlBinary = filepath.Join(dir, "etcdctl")
-	return build(etcdctlBinary, "go.etcd.io/etcd/etcdctl/v3")
+	return processtest.Build(etcdctlBinary, "go.etcd.io/etcd/etcdctl/v3")
 }
 
 // ourEtcdctl returns detcdctl under the name that scripts call, in a directory that has it under its own name, too.
@@ -92,25 +92,12 @@ func ourEtcdctl(t testing.TB) string {
 
 var buildOurEtcdctl = sync.OnceValues(func() (string, error) {
 	own := filepath.Join(binaries, "ours", "detcdctl")
-	if err := build(own, "github.com/detcd/detcd/cmd/detcdctl"); err != nil {
+	if err := processtest.Build(own, "github.com/detcd/detcd/cmd/detcdctl"); err != nil {
 		return "", err
 	}
 	path := filepath.Join(filepath.Dir(own), "etcdctl")
 	return path, os.Symlink("detcdctl", path)
 })
-
-// build copies a program to out. `go run` keeps what it has linked, as `go build` does not. So the
-// next run of the tests, and other tests, need not link it again.
-func build(out, pkg string, flags ...string) error {
-	if err := os.MkdirAll(filepath.Dir(out), 0o700); err != nil {
-		return err
-	}
-	args := append([]string{"run", "-exec", "cp"}, flags...)
-	if text, err := exec.Command("go", append(args, pkg, out)...).CombinedOutput(); err != nil {
-		return fmt.Errorf("go run -exec cp %s: %w\n%s", pkg, err, text)
-	}
-	return nil
-}
 
 // ownFiles skips a test that is about detcd's own files and refusals when stock etcd is under test.
 func ownFiles(t *testing.T) {

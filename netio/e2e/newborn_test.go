@@ -103,7 +103,7 @@ func TestOldCopy_EndsTheMemberWithWords(t *testing.T) {
 	old.start()
 	for ended := false; !ended; {
 		select {
-		case <-old.exited:
+		case <-old.process.Ended:
 			ended = true
 		case <-time.After(10 * time.Millisecond):
 			if term() != before {

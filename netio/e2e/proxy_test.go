@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,7 +27,7 @@ var buildProxy = sync.OnceValue(func() error {
 	if filepath.Dir(serverBinary) != binaries { // somebody else's, who has put there what it needs
 		return nil
 	}
-	return build(filepath.Join(binaries, "detcd-proxy"), "github.com/detcd/detcd/cmd/detcd-proxy")
+	return processtest.Build(filepath.Join(binaries, "detcd-proxy"), "github.com/detcd/detcd/cmd/detcd-proxy")
 })
 
 // The server's binary also runs etcd's two proxies. OpenShift starts the first one in a container
@@ -38,35 +36,24 @@ func TestProxy_BothAreCommandsOfTheServer(t *testing.T) {
 	t.Parallel()
 	needsProxy(t)
 	m := startCluster(t, 1).members[0]
-	ports := freePorts(t, 3)
-	at := func(i int) string { return fmt.Sprintf("127.0.0.1:%d", ports[i]) }
+	at := processtest.Addresses(t, 3)
 	for key, command := range map[string][]string{
-		at(0): {"grpc-proxy", "start", "--endpoints", "http://" + m.client, "--listen-addr", at(0), "--metrics-addr", "http://" + at(1), "--advertise-client-url", ""},
-		at(2): {"gateway", "start", "--endpoints", m.client, "--listen-addr", at(2)},
+		at[0]: {"grpc-proxy", "start", "--endpoints", "http://" + m.client, "--listen-addr", at[0], "--metrics-addr", "http://" + at[1], "--advertise-client-url", ""},
+		at[2]: {"gateway", "start", "--endpoints", m.client, "--listen-addr", at[2]},
 	} {
-		said, err := os.Create(filepath.Join(t.TempDir(), "log"))
+		log := filepath.Join(t.TempDir(), "log")
+		p, err := processtest.Start(exec.Command(serverBinary, command...), log)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer said.Close()
-		p := exec.Command(serverBinary, command...)
-		p.Stdout, p.Stderr = said, said
-		processtest.EndWithUs(p)
-		if err := p.Start(); err != nil {
-			t.Fatal(err)
-		}
-		ended := make(chan error, 1)
-		go func() { ended <- p.Wait() }()
 		c, err := clientv3.New(clientv3.Config{Endpoints: []string{key}, Logger: zap.NewNop()})
 		if err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "a put through "+command[0], func() error {
-			select {
-			case err := <-ended:
-				text, _ := os.ReadFile(said.Name())
-				t.Fatalf("%s ended: %v\n%s", command[0], err, text)
-			default:
+			if !p.Runs() {
+				text, _ := os.ReadFile(log)
+				t.Fatalf("%s ended: %v\n%s", command[0], p.State, text)
 			}
 			_, err := c.Put(t.Context(), key, command[0])
 			return err
@@ -78,17 +65,16 @@ func TestProxy_BothAreCommandsOfTheServer(t *testing.T) {
 		if command[0] == "grpc-proxy" {
 			// Those of a member come by way of the proxy, and its own, under these paths.
 			for path, want := range map[string]string{"/metrics": "etcd_server_has_leader 1", "/proxy/metrics": "etcd_grpc_proxy_cache_keys_total"} {
-				if text, err := fetch("http://" + at(1) + path); err != nil || !strings.Contains(text, want) {
+				if text, err := fetch("http://" + at[1] + path); err != nil || !strings.Contains(text, want) {
 					t.Errorf("%s lacks %s: %v", path, want, err)
 				}
 			}
 		}
-		if err := p.Process.Signal(syscall.SIGTERM); err != nil {
+		if err := p.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
-		var exit *exec.ExitError
-		if err := <-ended; !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGTERM {
-			t.Errorf("%s ends with %v at SIGTERM", command[0], err)
+		if <-p.Ended; p.State.Sys().(syscall.WaitStatus).Signal() != syscall.SIGTERM {
+			t.Errorf("%s ends with %v at SIGTERM", command[0], p.State)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestStart_AHealthyMemberKnowsTheClusterVersion(t *testing.T) {
 	for _, members := range []int{1, 1, 1, 3} {
 		c := newCluster(t, members)
 		for _, m := range c.members {
-			m.flags = append(m.flags, "--listen-metrics-urls", fmt.Sprintf("http://127.0.0.1:%d", freePorts(t, 1)[0]))
+			m.flags = append(m.flags, "--listen-metrics-urls", "http://"+freeAddress(t))
 			m.start()
 		}
 		for i, m := range c.members {

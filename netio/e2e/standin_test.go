@@ -3,7 +3,6 @@ package e2e
 import (
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -38,19 +37,14 @@ func TestStandIn_DoesWhatStockEtcdDoes(t *testing.T) {
 			}
 		}
 		real := newCluster(t, 1).members[0]
-		real.command = func(_ string, args ...string) *exec.Cmd { return exec.Command(etcd, args...) }
+		real.runBuild(etcd)
 		real.flags = append(real.flags, "--data-dir", theirs)
 		real.start()
 		serves := false
-		for end := time.Now().Add(30 * time.Second); !serves && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-			if _, err := real.status(); err == nil {
-				serves = true
-			}
-			select {
-			case <-real.exited:
-				end = time.Now()
-			default:
-			}
+		for end := time.Now().Add(30 * time.Second); !serves && real.process.Runs() && time.Now().Before(end); {
+			_, err := real.status()
+			serves = err == nil
+			time.Sleep(20 * time.Millisecond)
 		}
 		real.kill()
 		got, err := stock.Start(disk.System, ours, "")

@@ -84,8 +84,7 @@ func TestTerminal_LogsAreForAPerson(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)
 	dir := t.TempDir()
-	port := freePorts(t, 1)[0]
-	url := fmt.Sprintf("http://127.0.0.1:%d", port)
+	url := "http://" + freeAddress(t)
 	args := []string{"--name=n1", "--data-dir=" + filepath.Join(dir, "data"), "--listen-client-urls=" + url, "--advertise-client-urls=" + url,
 		"--listen-peer-urls=http://127.0.0.1:0"}
 	shown := onTerminal(t, args...)
@@ -117,7 +116,7 @@ func TestTerminal_MemberAddShowsHowFarTheMemberIs(t *testing.T) {
 	c := startCluster(t, 1)
 	screen, user := pseudoTerminal(t)
 	add := exec.CommandContext(t.Context(), ourEtcdctl(t), "--endpoints", c.members[0].client, "member", "add", "joins", "--learner", "--wait",
-		fmt.Sprintf("--peer-urls=http://127.0.0.1:%d", freePorts(t, 1)[0]))
+		"--peer-urls=http://"+freeAddress(t))
 	add.Stdout, add.Stderr = user, user
 	processtest.EndWithUs(add)
 	if err := add.Start(); err != nil {

@@ -212,7 +212,7 @@ func TestTLS_HandshakesThatFailAreLoggedAsEtcdDoes(t *testing.T) {
 func TestTLS_MetricsURLWithoutCertificateIsRefusedInEtcdsWords(t *testing.T) {
 	t.Parallel()
 	m := newCluster(t, 1).members[0]
-	m.flags = append(m.flags, "--listen-metrics-urls", fmt.Sprintf("https://127.0.0.1:%d", freePorts(t, 1)[0]))
+	m.flags = append(m.flags, "--listen-metrics-urls", "https://"+freeAddress(t))
 	refuses(t, m, `client TLS key/cert \(--cert-file, --key-file\) must be provided for metrics secure url`)
 }
 

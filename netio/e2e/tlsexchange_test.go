@@ -310,7 +310,7 @@ func TestTLS_BothPortsFollowTheRulesAboutCertificates(t *testing.T) {
 	crl := filepath.Join(t.TempDir(), "crl")
 	good, revoked := a.Issue("client", nil), a.Issue("client", nil)
 	a.Revoke(crl, revoked)
-	web := fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1)[0])
+	web := freeAddress(t)
 	m := startSecure(t, a, "--listen-client-http-urls", "https://"+web, "--trusted-ca-file", a.File, "--client-cert-auth", "--client-crl-file", crl)
 	onWeb := *m
 	onWeb.client = web

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -22,7 +23,7 @@ func TestUpgrade_FromOneFormatVersionLess(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)
 	old := filepath.Join(t.TempDir(), "detcd-oldformat")
-	if err := build(old, "github.com/detcd/detcd/cmd/detcd", "-tags=detcd_oldformat"); err != nil {
+	if err := processtest.Build(old, "github.com/detcd/detcd/cmd/detcd", "-tags=detcd_oldformat"); err != nil {
 		t.Fatal(err)
 	}
 	upgrade(t, old, holdBack, func(late *member) {

@@ -1,5 +1,5 @@
-// Package processtest has the processes that tests start end with these tests, also when a test
-// fails or is killed.
+// Package processtest builds and starts the real processes of tests, and finds ports for them. They
+// end with these tests, also when a test fails or is killed.
 //
 // Concurrency: all functions may be called by any goroutine.
 package processtest

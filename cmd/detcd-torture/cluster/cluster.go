@@ -8,10 +8,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -47,6 +44,7 @@ type Cluster struct {
 	config      Config
 	certificate transport.TLSInfo
 	web         *http.Client
+	release     func() // gives the ports back
 }
 
 // New makes a cluster whose members are not started yet.
@@ -62,10 +60,11 @@ func New(config Config) (*Cluster, error) {
 	}
 	c.web = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		TLSClientConfig: c.TLS.Clone(), DisableKeepAlives: true}}
-	addresses, err := freeAddresses(3 * config.Members)
+	addresses, release, err := processtest.Reserve(3 * config.Members)
 	if err != nil {
 		return nil, err
 	}
+	c.release = release
 	for i := range config.Members {
 		name := fmt.Sprint("m", i)
 		c.Members = append(c.Members, &Member{
@@ -108,6 +107,7 @@ func (c *Cluster) Close() {
 		m.Kill()
 	}
 	c.Network.close()
+	c.release()
 }
 
 // Addresses are those for clients.
@@ -148,21 +148,4 @@ func (c *Cluster) initial() string {
 		all = append(all, m.Name+"="+m.PeerURL())
 	}
 	return strings.Join(all, ",")
-}
-
-// freeAddresses returns ports below those that systems take for outgoing connections, so that a
-// port stays free while its member is down.
-func freeAddresses(n int) (all []string, _ error) {
-	const first, ports = 10000, 10000
-	for range 1000 {
-		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", first+rand.IntN(ports)))
-		if err != nil {
-			continue
-		}
-		defer l.Close() // only then, so that none is drawn twice
-		if all = append(all, l.Addr().String()); len(all) == n {
-			return all, nil
-		}
-	}
-	return nil, errors.New("127.0.0.1 has no free ports from 10000 to 19999")
 }

@@ -34,11 +34,11 @@ type Member struct {
 
 // process is one life of a member.
 type process struct {
-	*os.Process
+	*processtest.Process
 	program Program
 	// killed and stopped say how the test has ended it.
 	killed, stopped atomic.Bool
-	ended           chan struct{} // closed when it has ended, and that is judged
+	judged          chan struct{} // closed when it has ended, and that is judged
 }
 
 // PeerURL is where the other members reach this one.
@@ -78,7 +78,7 @@ func (m *Member) running() *process {
 		return nil
 	}
 	select {
-	case <-p.ended:
+	case <-p.judged:
 		return nil
 	default:
 		return p
@@ -104,21 +104,17 @@ func (m *Member) Start() error {
 	if err != nil {
 		return err
 	}
-	cmd.Stdout, cmd.Stderr = log, log
-	// The user's variables must not point a member at anything outside the test.
-	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "ETCD_") || strings.HasPrefix(v, "DETCD_")
-	}), "GORACE=halt_on_error=1")
-	processtest.EndWithUs(cmd)
-	if err := cmd.Start(); err != nil {
+	cmd.Env = append(processtest.Environ(), "GORACE=halt_on_error=1")
+	started, err := processtest.Start(cmd, m.Log())
+	if err != nil {
 		return err
 	}
-	p := &process{Process: cmd.Process, program: m.Program, ended: make(chan struct{})}
+	p := &process{Process: started, program: m.Program, judged: make(chan struct{})}
 	m.process.Store(p)
 	go func() {
-		defer close(p.ended)
-		_ = cmd.Wait() // how it ended is in ProcessState
-		m.judgeEnd(p, cmd.ProcessState, begin)
+		defer close(p.judged)
+		<-p.Ended
+		m.judgeEnd(p, p.State, begin)
 	}()
 	return nil
 }
@@ -187,7 +183,7 @@ func Kill(members ...*Member) {
 		}
 	}
 	for _, p := range killed {
-		<-p.ended
+		<-p.judged
 	}
 }
 
@@ -204,18 +200,17 @@ func (m *Member) Stop() error {
 	if err := p.Signal(syscall.SIGTERM); err != nil { // it has ended, or the system has no signals
 		m.Kill()
 	}
-	select {
-	case <-p.ended:
-		return nil
-	case <-time.After(stopPatience):
+	if !p.EndsWithin(stopPatience) {
 		return fmt.Errorf("%s still runs %v after SIGTERM", m.Name, stopPatience)
 	}
+	<-p.judged
+	return nil
 }
 
 // Pause has the process stand still, or go on. Windows can't.
 func (m *Member) Pause(still bool) {
 	if p := m.running(); p != nil {
-		pause(p.Process, still)
+		pause(p.Process.Process, still)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"os/exec"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -13,34 +12,12 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // haveTerminals says that tests can make terminals.
 const haveTerminals = true
-
-// newTerminal returns the side of a person and that of a command.
-func newTerminal(t *testing.T) (person, command *os.File) {
-	t.Helper()
-	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { person.Close() })
-	fd := int(person.Fd())
-	if err := unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	n, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	command, err = os.OpenFile("/dev/pts/"+strconv.Itoa(n), os.O_RDWR|syscall.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { command.Close() })
-	return person, command
-}
 
 // echoes says whether a terminal shows what is typed.
 func echoes(t *testing.T, terminal *os.File) bool {
@@ -74,7 +51,7 @@ func (s *screenText) String() string {
 // command asks for one and the terminal does not show it. It returns what the terminal showed.
 func runOnTerminal(t *testing.T, c *exec.Cmd, input string) string {
 	t.Helper()
-	person, command := newTerminal(t)
+	person, command := processtest.Terminal(t)
 	c.Stdin = command
 	if c.Stdout == nil {
 		c.Stdout = command
@@ -142,7 +119,7 @@ func typeWhenAsked(t *testing.T, person *os.File, shown *screenText, lines []str
 // live runs a command on a terminal within the test, presses the keys as the texts show that they wait for, and returns all that the terminal has shown.
 func (a *app) live(t *testing.T, args []string, keys []keyPress) string {
 	t.Helper()
-	person, command := newTerminal(t)
+	person, command := processtest.Terminal(t)
 	a.stdin, a.stdout, a.terminal = command, command, true
 	var shown screenText
 	read := make(chan struct{})

@@ -179,7 +179,7 @@ func TestAuth_TheGuideFromBeginningToEnd(t *testing.T) {
 	}
 
 	for _, m := range c.members {
-		metrics := pageOf(t, m, "/metrics")
+		metrics := must[string](t)(fetch("http://" + m.client + "/metrics"))
 		for _, secret := range []string{"top-secret-1", "hidden-word-2", "other-word-3", first, second, "$2a$"} {
 			if strings.Contains(m.logText(), secret) || strings.Contains(metrics, secret) {
 				t.Errorf("%s tells %q in its log or its metrics", m.name, secret)
@@ -188,21 +188,6 @@ func TestAuth_TheGuideFromBeginningToEnd(t *testing.T) {
 	}
 	asUser(t, etcdctlBinary, root, c.members, "Authentication Disabled", "auth", "disable")
 	asUser(t, etcdctlBinary, "", c.members, "1", "get", "other")
-}
-
-// pageOf is a page of the member's client port.
-func pageOf(t *testing.T, m *member, path string) string {
-	t.Helper()
-	resp, err := http.Get("http://" + m.client + path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
 }
 
 // enableAuth switches authentication on at a member without TLS, or with a client that has it. The user alice may read and write what begins with app/.

@@ -169,9 +169,9 @@ func outgrowLog(t *testing.T, client *clientv3.Client, members ...*member) {
 // segments returns the paths of the segments of the log that a member of detcd's has, the oldest first.
 func (m *member) segments(t *testing.T) []string {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(m.dir, "member", "wal", "wal-*.log"))
-	if err != nil {
-		t.Fatal(err)
+	names, err := filepath.Glob(filepath.Join(m.walDir(), "wal-*.log"))
+	if len(names) == 0 {
+		t.Fatalf("no log in %s: %v", m.dir, err)
 	}
 	return names
 }

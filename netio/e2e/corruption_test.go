@@ -43,7 +43,7 @@ func writing(t *testing.T, client *clientv3.Client) (end func() map[string]strin
 	}
 }
 
-// says waits until one line of the member's log has all of these words.
+// says fails unless one line of the member's log has all of these words.
 func (m *member) says(words ...string) error {
 	for line := range strings.Lines(m.logText()) {
 		if !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(line, w) }) {
@@ -69,7 +69,7 @@ func TestCorruption_IsNoticedNamedAndHealed(t *testing.T) {
 			return errors.Join(err, errors.New("there is no snapshot"))
 		}
 		if newest := slices.Max(files); !slices.Contains(flipped, newest) { // a newer one may have taken the place of the last before anybody looked
-			if info, err := os.Stat(newest); err != nil || info.Size() < 300 || !tryFlip(newest, info.Size()/2) {
+			if info, err := os.Stat(newest); err != nil || info.Size() < 300 || tryFlip(newest, info.Size()/2) != nil {
 				return errors.Join(err, errors.New("it is gone"))
 			}
 			flipped = append(flipped, newest)
@@ -82,7 +82,7 @@ func TestCorruption_IsNoticedNamedAndHealed(t *testing.T) {
 		return err
 	})
 
-	segment := firstSegment(t, m)
+	segment := m.segments(t)[0]
 	flip(t, segment, 500)
 	eventually(t, "a damaged segment of the log is named", func() error { return m.says(`"error"`, "is damaged", filepath.Base(segment)) })
 	eventually(t, "it is mended", func() error {
@@ -92,7 +92,7 @@ func TestCorruption_IsNoticedNamedAndHealed(t *testing.T) {
 		return m.says("is written anew", filepath.Base(segment))
 	})
 
-	segment = firstSegment(t, m)
+	segment = m.segments(t)[0]
 	eventually(t, "the damage to come is far from the end of the log", func() error {
 		data, err := os.ReadFile(segment)
 		if err == nil && len(bytes.Trim(data[min(len(data), 8<<10):], "\x00")) == 0 {
@@ -116,21 +116,6 @@ func TestCorruption_IsNoticedNamedAndHealed(t *testing.T) {
 	if len(acked) == 0 {
 		t.Error("nothing was written")
 	}
-}
-
-// tryFlip inverts one bit of a file that may be gone.
-func tryFlip(path string, offset int64) bool {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	b := make([]byte, 1)
-	if _, err := f.ReadAt(b, offset); err != nil {
-		return false
-	}
-	_, err = f.WriteAt([]byte{b[0] ^ 0x10}, offset)
-	return err == nil
 }
 
 // healing runs the command that the member has printed as it refused to start.

@@ -25,9 +25,7 @@ func TestDescriptors_IdleConnectionsLeaveTheMemberItsFiles(t *testing.T) {
 	m.start()
 	m.awaitServing()
 	client := newClient(t, m)
-	if _, err := client.Put(t.Context(), "first", "v"); err != nil {
-		t.Fatal(err)
-	}
+	put(t, client, "first", "v")
 	for range idle {
 		conn, err := net.DialTimeout("tcp", m.client, 10*time.Second)
 		if err != nil {

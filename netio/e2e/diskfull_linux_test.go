@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -119,9 +120,7 @@ func TestDiskFull_SaysSoAndLosesNothing(t *testing.T) {
 			c.awaitServing()
 			acked := putSome(t, c, "before", 20)
 			empty := fill(t, small)
-			for key, value := range putUntil(t, c, "full", noticed(m)) {
-				acked[key] = value
-			}
+			maps.Copy(acked, putUntil(t, c, "full", noticed(m)))
 			if ended(m)() {
 				if code := m.awaitExit(time.Minute).ExitCode(); code == 0 {
 					t.Error("it ended with exit code 0")
@@ -130,9 +129,7 @@ func TestDiskFull_SaysSoAndLosesNothing(t *testing.T) {
 					t.Errorf("its log does not say why it ended:\n%s", m.logTail())
 				}
 				if members > 1 { // the others go on
-					for key, value := range putSome(t, c, "without", 20) {
-						acked[key] = value
-					}
+					maps.Copy(acked, putSome(t, c, "without", 20))
 				}
 				empty()
 				m.start()
@@ -141,9 +138,7 @@ func TestDiskFull_SaysSoAndLosesNothing(t *testing.T) {
 				empty()
 			}
 			awaitRoom(t, c)
-			for key, value := range putSome(t, c, "after", 20) {
-				acked[key] = value
-			}
+			maps.Copy(acked, putSome(t, c, "after", 20))
 			equalMembers(t, c, acked)
 		})
 	}

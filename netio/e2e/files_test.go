@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -20,9 +21,7 @@ func putSome(t *testing.T, c *cluster, prefix string, n int) map[string]string {
 	acked := map[string]string{}
 	for i := range n {
 		key, value := fmt.Sprintf("%s/%04d", prefix, i), fmt.Sprintf("value of %d", i)
-		if _, err := client.Put(t.Context(), key, value); err != nil {
-			t.Fatal(err)
-		}
+		put(t, client, key, value)
 		acked[key] = value
 	}
 	return acked
@@ -88,19 +87,24 @@ func refuses(t *testing.T, m *member, words ...string) {
 // flip inverts one bit of a file.
 func flip(t *testing.T, path string, offset int64) {
 	t.Helper()
+	if err := tryFlip(path, offset); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// tryFlip is flip for a file that may be gone.
+func tryFlip(path string, offset int64) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
 	defer f.Close()
 	b := make([]byte, 1)
 	if _, err := f.ReadAt(b, offset); err != nil {
-		t.Fatal(err)
+		return err
 	}
-	b[0] ^= 0x10
-	if _, err := f.WriteAt(b, offset); err != nil {
-		t.Fatal(err)
-	}
+	_, err = f.WriteAt([]byte{b[0] ^ 0x10}, offset)
+	return err
 }
 
 // find returns the file below dir and the offset in it that hold a text.
@@ -224,9 +228,7 @@ func TestWALTornTail_StartsWithAllThatWasAcknowledged(t *testing.T) {
 		}
 		m.start()
 		m.awaitServing()
-		for key, value := range putSome(t, c, fmt.Sprintf("after%d", i), 20) {
-			acked[key] = value
-		}
+		maps.Copy(acked, putSome(t, c, fmt.Sprintf("after%d", i), 20))
 		equalMembers(t, c, acked)
 	}
 }

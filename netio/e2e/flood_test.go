@@ -55,9 +55,7 @@ func TestPeerPort_SilentConnectionsKeepNoMemberOut(t *testing.T) {
 		flood(t, ctx, o.peer, 300)
 	}
 	m.kill()
-	if _, err := newClient(t, leader).Put(t.Context(), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
+	put(t, newClient(t, leader), "k", "v")
 	m.start()
 	eventually(t, m.name+" is healthy while the flood stands", func() error {
 		resp, err := http.Get("http://" + m.client + "/health")

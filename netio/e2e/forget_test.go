@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -51,16 +53,6 @@ func (m *member) stop() {
 }
 
 func (m *member) walDir() string { return filepath.Join(m.dir, "member", "wal") }
-
-// lastSegment returns the log's newest file.
-func (m *member) lastSegment() string {
-	m.t.Helper()
-	segments, err := filepath.Glob(filepath.Join(m.walDir(), "*.log"))
-	if err != nil || len(segments) == 0 {
-		m.t.Fatalf("segments: %v, %v", segments, err)
-	}
-	return segments[len(segments)-1]
-}
 
 // refusesUntouched checks that the member refuses to start, with the words given, and changes no file of its data directory.
 func refusesUntouched(t *testing.T, m *member, words ...string) {
@@ -209,7 +201,7 @@ func TestForget_ALogCutShortIsRefused(t *testing.T) {
 	m := c.members[0]
 	acked := putMany(t, c, "cut", 2000)
 	m.kill()
-	path := m.lastSegment()
+	path := slices.Max(m.segments(t))
 	whole, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -276,9 +268,7 @@ func TestWALDir_TheLogMayBeMoved(t *testing.T) {
 		m.flags = flags
 		m.start()
 		m.awaitServing()
-		for key, value := range putSome(t, c, prefix, 5) {
-			acked[key] = value
-		}
+		maps.Copy(acked, putSome(t, c, prefix, 5))
 		equalMembers(t, c, acked)
 		m.stop()
 	}

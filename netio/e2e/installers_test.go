@@ -3,7 +3,6 @@ package e2e
 import (
 	"crypto/tls"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -271,13 +270,6 @@ func (n *installation) prepare(t testing.TB, a *tlstest.Authority, own tlstest.P
 
 // answersOK says whether a probe is answered with 200.
 func answersOK(probe string) error {
-	r, err := http.Get(probe)
-	if err != nil {
-		return err
-	}
-	r.Body.Close()
-	if r.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", probe, r.Status)
-	}
-	return nil
+	_, err := fetch(probe)
+	return err
 }

@@ -3,9 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/http"
-	"strings"
 	"sync"
 	"testing"
 
@@ -92,18 +89,8 @@ func TestNoLeader_Answers(t *testing.T) {
 
 // httpLine is the status of a page, and its first line.
 func httpLine(ctx context.Context, m *member, path string) (string, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.client+path, nil)
-	if err != nil {
-		return "", err
-	}
-	answer, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return "", err
-	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	line, _, _ := strings.Cut(string(text), "\n")
-	return fmt.Sprint(answer.StatusCode, " ", line), err
+	status, body, err := httpGet(ctx, "http://"+m.client+path)
+	return fmt.Sprint(status, " ", firstLine(body)), err
 }
 
 // together makes the calls of probes at once.

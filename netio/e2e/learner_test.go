@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os/exec"
 	"slices"
 	"strings"
@@ -113,17 +112,8 @@ func asking(conn *grpc.ClientConn, m protoreflect.MethodDescriptor, request prot
 // getting is a request over HTTP; the answer is its status and the lines of the body, sorted: stock etcd looks at its checks in any order.
 func getting(m *member, path string) func(context.Context) (any, error) {
 	return func(ctx context.Context) (any, error) {
-		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.client+path, nil)
-		if err != nil {
-			return nil, err
-		}
-		resp, err := http.DefaultClient.Do(r)
-		if err != nil {
-			return nil, err
-		}
-		defer resp.Body.Close()
-		body, err := io.ReadAll(resp.Body)
-		return fmt.Sprint(resp.StatusCode, " ", strings.Join(slices.Sorted(strings.Lines(strings.TrimSpace(string(body))+"\n")), "")), err
+		status, body, err := httpGet(ctx, "http://"+m.client+path)
+		return fmt.Sprint(status, " ", strings.Join(slices.Sorted(strings.Lines(strings.TrimSpace(body)+"\n")), "")), err
 	}
 }
 

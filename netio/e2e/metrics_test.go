@@ -55,9 +55,7 @@ func TestMetrics_AreThoseThatAreListed(t *testing.T) {
 		t.Errorf("the log does not begin with the build that runs: %s", first)
 	}
 	client := newClient(t, c.members[0])
-	if _, err := client.Put(t.Context(), "a", "1"); err != nil {
-		t.Fatal(err)
-	}
+	put(t, client, "a", "1")
 	if _, err := client.Compact(t.Context(), 1000); err == nil {
 		t.Fatal("the future was compacted")
 	}

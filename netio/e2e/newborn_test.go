@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,9 +41,7 @@ func TestWipedMember_IsRefusedAndComesBackWithItsData(t *testing.T) {
 		t.Errorf("a stack is in the log:\n%s", text)
 	}
 	// The others go on.
-	for k, v := range putThrough(t, newClient(t, leader, other), "meanwhile", 20) {
-		acked[k] = v
-	}
+	maps.Copy(acked, putThrough(t, newClient(t, leader, other), "meanwhile", 20))
 	if err := os.RemoveAll(wiped.dir); err != nil {
 		t.Fatal(err)
 	}
@@ -54,9 +53,7 @@ func TestWipedMember_IsRefusedAndComesBackWithItsData(t *testing.T) {
 	// A majority rests on it.
 	leader.kill()
 	c.leader()
-	for k, v := range putThrough(t, newClient(t, wiped, other), "after", 20) {
-		acked[k] = v
-	}
+	maps.Copy(acked, putThrough(t, newClient(t, wiped, other), "after", 20))
 	leader.start()
 	c.awaitServing()
 	equalMembers(t, c, acked)
@@ -77,9 +74,7 @@ func TestOldCopy_EndsTheMemberWithWords(t *testing.T) {
 	}
 	old.start()
 	old.awaitServing()
-	for k, v := range putSome(t, c, "since", 20) {
-		acked[k] = v
-	}
+	maps.Copy(acked, putSome(t, c, "since", 20))
 	equalMembers(t, c, acked)
 	swap := func(in, out string) {
 		t.Helper()
@@ -139,9 +134,7 @@ func TestLateMember_JoinsAndIsWorthAsMuchAsTheOthers(t *testing.T) {
 	late.start()
 	late.awaitServing()
 	c.members[0].kill()
-	for k, v := range putThrough(t, newClient(t, c.members[1:]...), "later", 20) {
-		acked[k] = v
-	}
+	maps.Copy(acked, putThrough(t, newClient(t, c.members[1:]...), "later", 20))
 	late.kill()
 	late.start()
 	c.members[0].start()

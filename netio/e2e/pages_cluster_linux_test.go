@@ -36,11 +36,8 @@ const (
 
 // The commands of the page about lost members bring them back: one that has lost its disk, with a flag and by hand, and then a cluster whose majority is gone, in both ways.
 func TestPages_Surgery(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash")
 	story{
-		page: "../../docs/surgery.md", ctl: ourEtcdctl(t), spoken: true, before: threeMembers,
+		page: "../../docs/surgery.md", spoken: true, before: threeMembers,
 		fill: []string{"…", "$(flags $n)", "NEWID", "$(id $n)", "ID", "$(id $n)", "[--compare-with OTHERDIR] [--keep-members NAME,NAME]", "--compare-with $other --keep-members m3", "NAME", "m$n", "URL", "http://127.0.0.$n:2380", "DIR", "$dir"},
 		around: [][2]string{
 			{"--repair-from-peers", "die 3; rm -r m3\nCOMMAND 2>> m3.log &\nserver[3]=$!\nuntil grep 'this member is repaired' m3.log; do sleep 0.2; done"},
@@ -57,16 +54,13 @@ n=${other#m}
 			{"member promote", "cluster=$cluster,$other=http://127.0.0.$n:2380\nrm -r $other; start $n --initial-cluster-state=existing\nuntil COMMAND; do sleep 0.5; done"},
 			{"--force-new-cluster", "die 1 2 3; n=1\nCOMMAND 2>> m1.log &\nexport ETCDCTL_ENDPOINTS=127.0.0.1:2379\nuntil detcdctl get k | grep v; do sleep 0.2; done\ntest $(detcdctl member list | wc -l) = 1"},
 		},
-	}.run(t)
+	}.try(t)
 }
 
 // Those of the page about data directories do what it says. A directory of etcd's is there already.
 func TestPages_Offline(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash")
 	story{
-		page: "../../docs/offline.md", ctl: ourEtcdctl(t), spoken: true,
+		page: "../../docs/offline.md", spoken: true,
 		before: serving + "serve 127.0.0.1 --data-dir one\ndetcdctl put config/color blue",
 		fill:   []string{"ETCDDIR", "etcd", "DIR", "$dir", "NAME", "second", "URL", "http://127.0.0.2:2380", " ID", " $id"},
 		around: [][2]string{
@@ -76,21 +70,18 @@ func TestPages_Offline(t *testing.T) {
 			{"member promote", joining},
 			{"detcdutl export", "kill $server; wait $server\nrm -r etcd\nCOMMAND\ntest -f etcd/member/snap/db"},
 		},
-	}.run(t)
+	}.try(t)
 }
 
 // Those of the page about members that find each other do: three by the DNS records of the page, and three more in the registry that the first three serve.
 func TestPages_Discovery(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash", "mount")
 	const each = `for i in 0 1 2; do
   at=127.0.0.$((first + i))
   eval "$(echo 'COMMAND' | sed "s/infra0/infra$i/g")" 2>> $at.log &
 done
 until detcdctl --endpoints 127.0.0.$first:2379,127.0.0.$((first + 1)):2379,127.0.0.$((first + 2)):2379 endpoint health; do sleep 0.2; done`
 	story{
-		page: "../../docs/discovery.md", ctl: ourEtcdctl(t), spoken: true,
+		page: "../../docs/discovery.md", spoken: true,
 		names: []string{
 			"infra0.example.com. IN A 127.0.0.1", "infra1.example.com. IN A 127.0.0.2", "infra2.example.com. IN A 127.0.0.3",
 			"_etcd-client._tcp.example.com. IN SRV 0 0 2379 infra0.example.com.",
@@ -101,7 +92,7 @@ until detcdctl --endpoints 127.0.0.$first:2379,127.0.0.$((first + 1)):2379,127.0
 			"REGISTRY", "127.0.0.1:2379", "TOKEN", "blue", "10.0.0.1", "$at",
 		},
 		around: [][2]string{{"--discovery-srv", "first=1\n" + each}, {"/size 3", "until COMMAND; do sleep 0.2; done"}, {"--discovery-endpoints", "first=11\n" + each}},
-	}.run(t)
+	}.try(t, "mount")
 }
 
 // Those of the page about leaders do: the cluster goes on while the disk of the member that leads finishes no write, and that member comes back with it.
@@ -132,16 +123,13 @@ func TestPages_Failover(t *testing.T) {
 
 // Those of the page about bad data do. That a member differs is tried elsewhere.
 func TestPages_Corruption(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash")
 	story{
-		page: "../../docs/corruption.md", ctl: ourEtcdctl(t), spoken: true, before: threeMembers,
+		page: "../../docs/corruption.md", spoken: true, before: threeMembers,
 		fill: []string{"ID", "$(id $n)", " N", " 2"},
 		around: [][2]string{
 			{"member remove", "n=3\n" + removing},
 			{"snapshot save", "ETCDCTL_ENDPOINTS=127.0.0.1:2379 COMMAND"}, // of the member whose files are gone
 			{"endpoint hashkv", "export ETCDCTL_ENDPOINTS=127.0.0.1:2379\nuntil COMMAND; do sleep 0.2; done"},
 		},
-	}.run(t)
+	}.try(t)
 }

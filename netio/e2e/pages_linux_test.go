@@ -16,7 +16,7 @@ import (
 // story is how the commands of a page are run: those in lines of their own (commandsOf). One with an exclamation mark before it must fail.
 type story struct {
 	page string // its path
-	ctl  string // the binary that the page calls detcdctl
+	ctl  string // the binary that the page calls detcdctl; try fills it in
 	// spoken says that those in the text are run, too, if they call one of detcd's programs.
 	spoken bool
 	// before makes what the page takes for granted.
@@ -35,6 +35,16 @@ type story struct {
 func runPage(t *testing.T, path, ctl string) {
 	t.Helper()
 	story{page: path, ctl: ctl}.run(t)
+}
+
+// try is a whole test: it runs the page with detcd's own tools. It needs bash, and these others.
+func (s story) try(t *testing.T, tools ...string) {
+	t.Helper()
+	ownFiles(t)
+	t.Parallel()
+	needsNetworkOfItsOwn(t, append(tools, "bash")...)
+	s.ctl = ourEtcdctl(t)
+	s.run(t)
 }
 
 func (s story) run(t *testing.T) {
@@ -127,11 +137,8 @@ until COMMAND; do sleep 0.5; done`
 
 // The commands of the guide to operations do what they are said to, also those within the text. A cluster of one takes in a second member, and lets it go.
 func TestPages_Operations(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash")
 	story{
-		page: "../../docs/operations.md", ctl: ourEtcdctl(t), spoken: true,
+		page: "../../docs/operations.md", spoken: true,
 		before: serving + "serve 127.0.0.1",
 		fill:   []string{"HOST:2379", "127.0.0.1:2379", "HOST:2380", "127.0.0.2:2380", "FILE", "backup.db", "NAME", "second", " ID", " $id"},
 		around: [][2]string{
@@ -139,16 +146,13 @@ func TestPages_Operations(t *testing.T) {
 			{"member remove", "until COMMAND; do sleep 0.5; done"},
 			{"member update", "id=$(detcdctl member list | cut -d , -f 1)\nCOMMAND"},
 		},
-	}.run(t)
+	}.try(t)
 }
 
 // Those of the way from etcd do. detcd plays etcd: its data is what detcd exports.
 func TestPages_FromEtcd(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash")
 	story{
-		page: "../../docs/from-etcd.md", ctl: ourEtcdctl(t),
+		page: "../../docs/from-etcd.md",
 		before: serving + `mkdir lib links default
 printf 'ETCD_DATA_DIR=elsewhere\nETCD_LISTEN_CLIENT_URLS=http://127.0.0.3:2379\nETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.3:2379\n' > default/etcd
 systemctl() { :; }
@@ -176,16 +180,13 @@ until detcdctl --endpoints=127.0.0.3:2379 get k | grep v; do sleep 0.2; done`},
 			{"ln -s", "COMMAND\nls -l links"},
 			{"detcdutl export", "mv lib/etcd lib/detcd\nCOMMAND\ntest -f lib/etcd/member/snap/db"},
 		},
-	}.run(t)
+	}.try(t)
 }
 
 // Those of the page about backups do.
 func TestPages_Backups(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash")
 	story{
-		page: "../../docs/backups.md", ctl: ourEtcdctl(t),
+		page:   "../../docs/backups.md",
 		before: serving + "serve 127.0.0.1\ndetcdctl put k v",
 		fill:   []string{"HOST:2379", "127.0.0.1:2379", "FILE", "backup.db", "DIR", "$data", "…", ""},
 		around: [][2]string{
@@ -193,28 +194,22 @@ func TestPages_Backups(t *testing.T) {
 			{"restore FILE --name m1", "data=two\nCOMMAND"},
 			{"detcd --name m1", "kill $server; wait $server\nCOMMAND 2> restored.log &\nuntil grep 'starting member' restored.log; do sleep 0.2; done"},
 		},
-	}.run(t)
+	}.try(t)
 }
 
 // Those of the page about upgrades do: they restart a member, hold its data format off, and let it go on.
 func TestPages_Upgrade(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash", "curl")
 	story{
-		page: "../../docs/upgrade.md", ctl: ourEtcdctl(t), spoken: true,
+		page: "../../docs/upgrade.md", spoken: true,
 		before: serving + `serve 127.0.0.1
 systemctl() { kill $server; wait $server; serve 127.0.0.1; }`,
-	}.run(t)
+	}.try(t, "curl")
 }
 
 // Those of the page about a quota that is used up make room.
 func TestPages_Space(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash")
 	story{
-		page: "../../docs/space.md", ctl: ourEtcdctl(t),
+		page: "../../docs/space.md",
 		before: serving + `serve 127.0.0.1 --quota-backend-bytes=1000000
 detcdctl put logs/1 old
 head -c 50000 /dev/zero | tr '\0' x > value
@@ -229,16 +224,13 @@ test -z "$(detcdctl alarm list)"`},
 			{"du logs/", "COMMAND | grep ' logs/1$'"},
 			{"del logs/", "test \"$(COMMAND)\" = 1"},
 		},
-	}.run(t)
+	}.try(t)
 }
 
 // Those of the README do. What make and go do there is tried elsewhere: here the programs are built already.
 func TestPages_Readme(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash", "curl")
 	story{
-		page: "../../README.md", ctl: ourEtcdctl(t),
+		page: "../../README.md",
 		before: serving + `make() {
   if [ "$1" = build ]; then mkdir bin; ln -s "$(command -v detcdctl)" bin/; else serve 127.0.0.1; fi
 }`,
@@ -246,5 +238,5 @@ func TestPages_Readme(t *testing.T) {
 			{"detcdctl get", "COMMAND | grep hello"},
 			{"kv/range", "{ COMMAND\n} | grep aGVsbG8="}, // hello
 		},
-	}.run(t)
+	}.try(t, "curl")
 }

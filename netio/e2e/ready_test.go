@@ -2,10 +2,7 @@ package e2e
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -100,18 +97,4 @@ func heard(manager *net.UnixConn) (string, error) {
 	word := make([]byte, 64)
 	n, err := manager.Read(word)
 	return string(word[:n]), err
-}
-
-// fetch returns what a URL says with status 200.
-func fetch(url string) (string, error) {
-	resp, err := http.Get(url)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", resp.Status, text)
-	}
-	return string(text), err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -43,9 +44,7 @@ func TestForceNewCluster(t *testing.T) {
 	joining, _ := c.addMember(left, false)
 	joining.start()
 	c.awaitServing()
-	for k, v := range putSome(t, c, "after", 20) {
-		acked[k] = v
-	}
+	maps.Copy(acked, putSome(t, c, "after", 20))
 	left.kill()
 	left.start() // with the flag
 	c.awaitServing()
@@ -102,9 +101,7 @@ func TestRecover_BeginsANewCluster(t *testing.T) {
 	})
 	c.members = []*member{left, kept}
 	c.awaitServing()
-	for k, v := range putSome(t, c, "after", 20) {
-		acked[k] = v
-	}
+	maps.Copy(acked, putSome(t, c, "after", 20))
 	equalMembers(t, c, acked)
 	s, err := left.status()
 	if err != nil {
@@ -130,13 +127,11 @@ func TestRepairFromPeers(t *testing.T) {
 		m.kill()
 		kept := filepath.Join(m.dir, fmt.Sprintf("damaged-%x", before.Header.MemberId))
 		if m == damaged {
-			flip(t, firstSegment(t, m), 500)
+			flip(t, m.segments(t)[0], 500)
 		} else if err := os.RemoveAll(m.dir); err != nil {
 			t.Fatal(err)
 		}
-		for k, v := range putThrough(t, newClient(t, c.others(m)...), fmt.Sprint("meanwhile", round), 20) {
-			acked[k] = v
-		}
+		maps.Copy(acked, putThrough(t, newClient(t, c.others(m)...), fmt.Sprint("meanwhile", round), 20))
 		m.start()
 		eventually(t, m.name+" votes again, as a new member", func() error {
 			after, err := m.status()
@@ -150,9 +145,7 @@ func TestRepairFromPeers(t *testing.T) {
 		}
 	}
 	c.awaitServing()
-	for k, v := range putSome(t, c, "after", 20) {
-		acked[k] = v
-	}
+	maps.Copy(acked, putSome(t, c, "after", 20))
 	equalMembers(t, c, acked)
 	list, err := newClient(t, damaged).MemberList(t.Context())
 	if err != nil {
@@ -161,14 +154,4 @@ func TestRepairFromPeers(t *testing.T) {
 	if len(list.Members) != 3 {
 		t.Errorf("the members are %v, want three", list.Members)
 	}
-}
-
-// firstSegment is the file with the beginning of a member's log.
-func firstSegment(t *testing.T, m *member) string {
-	t.Helper()
-	logs, err := filepath.Glob(filepath.Join(m.dir, "member", "wal", "wal-*.log"))
-	if err != nil || len(logs) == 0 {
-		t.Fatalf("no log in %s: %v", m.dir, err)
-	}
-	return logs[0]
 }

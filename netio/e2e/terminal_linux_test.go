@@ -3,7 +3,6 @@ package e2e
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,39 +12,13 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/detcd/detcd/netio/processtest"
 )
-
-// pseudoTerminal opens a terminal without a screen: what is written to user comes out of screen.
-func pseudoTerminal(t *testing.T) (screen, user *os.File) {
-	t.Helper()
-	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
-	if err != nil {
-		t.Skipf("no pseudo terminals: %v", err)
-	}
-	t.Cleanup(func() { screen.Close() })
-	fd := int(screen.Fd())
-	if err := unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	n, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	user, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { user.Close() })
-	return screen, user
-}
 
 // onTerminal runs the server with a terminal as its standard error, and returns what that shows. A server that starts is stopped.
 func onTerminal(t *testing.T, args ...string) string {
 	t.Helper()
-	screen, user := pseudoTerminal(t)
+	screen, user := processtest.Terminal(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	c := exec.CommandContext(ctx, serverBinary, args...)
@@ -114,7 +87,7 @@ func TestTerminal_LogsAreForAPerson(t *testing.T) {
 func TestTerminal_MemberAddShowsHowFarTheMemberIs(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
-	screen, user := pseudoTerminal(t)
+	screen, user := processtest.Terminal(t)
 	add := exec.CommandContext(t.Context(), ourEtcdctl(t), "--endpoints", c.members[0].client, "member", "add", "joins", "--learner", "--wait",
 		"--peer-urls=http://"+freeAddress(t))
 	add.Stdout, add.Stderr = user, user

@@ -37,20 +37,7 @@ func startSecure(t testing.TB, a *tlstest.Authority, flags ...string) *member {
 // awaitLine waits until the member has logged a line that holds all those words.
 func awaitLine(t testing.TB, m *member, words ...string) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%s logs %q", m.name, words), func() error {
-		for line := range strings.Lines(m.logText()) {
-			found := 0
-			for _, word := range words {
-				if strings.Contains(line, word) {
-					found++
-				}
-			}
-			if found == len(words) {
-				return nil
-			}
-		}
-		return fmt.Errorf("no line")
-	})
+	eventually(t, m.name+" logs a line", func() error { return m.says(words...) })
 }
 
 // A configuration that net/http has had offers HTTP/1.1, too, and gRPC can't go on with that.

@@ -41,30 +41,33 @@ func newRelay(t testing.TB, to string) *relay {
 		l.Close()
 		r.cut()
 	})
-	go func() {
-		for {
-			from, err := l.Accept()
-			if err != nil {
-				return
-			}
-			to, err := net.Dial("tcp", r.to)
-			if err != nil {
-				from.Close()
-				continue
-			}
-			r.mu.Lock()
-			r.conns = append(r.conns, from, to)
-			r.mu.Unlock()
-			pass := func(a, b net.Conn) {
-				_, _ = io.Copy(a, b) // either end may close it at any time
-				a.Close()
-				b.Close()
-			}
-			go pass(from, to)
-			go pass(to, from)
-		}
-	}()
+	go r.serve()
 	return r
+}
+
+// serve passes connections on until the listener is closed.
+func (r *relay) serve() {
+	for {
+		from, err := r.Accept()
+		if err != nil {
+			return
+		}
+		to, err := net.Dial("tcp", r.to)
+		if err != nil {
+			from.Close()
+			continue
+		}
+		r.mu.Lock()
+		r.conns = append(r.conns, from, to)
+		r.mu.Unlock()
+		pass := func(a, b net.Conn) {
+			_, _ = io.Copy(a, b) // either end may close it at any time
+			a.Close()
+			b.Close()
+		}
+		go pass(from, to)
+		go pass(to, from)
+	}
 }
 
 func (r *relay) cut() {
@@ -360,9 +363,7 @@ func TestTLS_MembersMakeTheirOwnCertificates(t *testing.T) {
 		m.start()
 	}
 	c.awaitServing()
-	if _, err := newClient(t, c.members...).Put(t.Context(), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
+	put(t, newClient(t, c.members...), "k", "v")
 	// Who has a member's certificate can check it.
 	m := c.members[0]
 	text, err := exec.CommandContext(t.Context(), etcdctlBinary, "--endpoints=https://"+m.client, "--cacert="+filepath.Join(m.dir, "fixtures", "client", "cert.pem"), "get", "k").CombinedOutput()

@@ -96,9 +96,7 @@ func TestTools_WorkOnAStoreLargerThanMemory(t *testing.T) {
 	value := make([]byte, valueBytes)
 	for i, client := 0, newClient(t, m); i < manyValues; i++ {
 		_, _ = rand.Read(value) // never fails
-		if _, err := client.Put(t.Context(), fmt.Sprint("k/", i), string(value)); err != nil {
-			t.Fatal(err)
-		}
+		put(t, client, fmt.Sprint("k/", i), string(value))
 	}
 	backup, made, theirs := filepath.Join(work, "backup"), filepath.Join(work, "made"), filepath.Join(work, "etcd")
 	runs(t, etcdctlBinary, "--endpoints", m.client, "snapshot", "save", backup)
@@ -118,9 +116,7 @@ func TestTools_WorkOnAStoreLargerThanMemory(t *testing.T) {
 			// The member looks for space ten times a second.
 			for i := range 5 {
 				time.Sleep(50 * time.Millisecond)
-				if _, err := client.Put(t.Context(), fmt.Sprint("new", i), ""); err != nil {
-					t.Fatal(err)
-				}
+				put(t, client, fmt.Sprint("new", i), "")
 			}
 			if _, err := client.Delete(t.Context(), "new", clientv3.WithPrefix()); err != nil {
 				t.Fatal(err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -97,7 +96,7 @@ func runInNetworkOfItsOwn(t *testing.T, script, target string, environment []str
 			door, err := net.Listen("tcp", address)
 			if err == nil {
 				t.Cleanup(func() { door.Close() })
-				go lead(door, target)
+				go (&relay{Listener: door, to: target}).serve()
 			} else if i == 0 { // without IPv6 the first is enough
 				return err
 			}
@@ -186,32 +185,6 @@ func raiseLoopback() error {
 		return fmt.Errorf("raise the loopback interface: %w", err)
 	}
 	return nil
-}
-
-// lead passes what comes in at a door on to an address, until the door is closed.
-func lead(door net.Listener, to string) {
-	for {
-		from, err := door.Accept()
-		if err != nil {
-			return
-		}
-		go func() {
-			defer from.Close()
-			target, err := net.Dial("tcp", to)
-			if err != nil {
-				return
-			}
-			defer target.Close()
-			ended := make(chan struct{}, 2)
-			pass := func(a, b net.Conn) {
-				_, _ = io.Copy(a, b) // either end may close it at any time
-				ended <- struct{}{}
-			}
-			go pass(target, from)
-			go pass(from, target)
-			<-ended
-		}()
-	}
 }
 
 // The commands of docs/tls.md work as printed.

@@ -35,24 +35,6 @@ func (s *State) Events() []*mvccpb.Event {
 	return events
 }
 
-// Created returns the create revision of a key that exists now, 0 for one that does not.
-func (s *State) Created(key []byte) int64 {
-	if v := s.find(key); v != nil {
-		return v.created
-	}
-	return 0
-}
-
-// Attached returns how many keys a lease holds now.
-func (s *State) Attached(lease int64) (n int) {
-	for _, v := range s.current {
-		if v.lease == lease {
-			n++
-		}
-	}
-	return n
-}
-
 // Bytes is how large the keys that exist are, with their values.
 func (s *State) Bytes() (n int64) {
 	for _, v := range s.current {

@@ -50,9 +50,6 @@ func TestEvents(t *testing.T) {
 			t.Errorf("event %d is %v, want %v", i, got[i], want[i])
 		}
 	}
-	if s.Created([]byte("b")) != 6 || s.Created([]byte("a")) != 0 || s.Attached(7) != 0 {
-		t.Errorf("b was created in %d, a in %d, %d keys are attached", s.Created([]byte("b")), s.Created([]byte("a")), s.Attached(7))
-	}
 }
 
 // Replaying the events must give what ranges show, at each revision.

@@ -23,12 +23,8 @@ func OpenMarked(d port.Disk, index, term uint64) (*Reader, error) {
 	return r, err
 }
 
-// Load reads a snapshot file back into a state machine. It returns the size of the file, too. known is the newest format version that is read. It blocks.
-func Load(d port.Disk, mark wal.SnapshotMark, known format.Version) (*statemachine.Machine, int64, error) {
-	return LoadWith(d, mark, known, statemachine.Outside{})
-}
-
-// LoadWith is Load for a state that may have values outside.
+// LoadWith reads a snapshot file back into a state machine, which may have values outside. It
+// returns the size of the file, too. known is the newest format version that is read. It blocks.
 func LoadWith(d port.Disk, mark wal.SnapshotMark, known format.Version, o statemachine.Outside) (*statemachine.Machine, int64, error) {
 	r, err := OpenMarked(d, mark.Index, mark.Term)
 	if err != nil {

@@ -210,9 +210,6 @@ func TestLog_Figures(t *testing.T) {
 	for i := range uint64(8) {
 		must(t, l.Write(Batch{Entries: entries(i+2, 1, 1, strings.Repeat("x", 900))}))
 	}
-	if since := l.BytesSinceSnapshot(); since < 8*900 || since > 8*1200 {
-		t.Errorf("%d bytes since the snapshot", since)
-	}
 	must(t, l.Close())
 	l, _ = mustOpen(t, d, Options{SegmentBytes: 4096})
 	if l.Segments() < 2 || l.DiskBytes() != int64(l.Segments())*4096 {
@@ -246,9 +243,6 @@ func TestRelease_KeepsWhatARestartNeeds(t *testing.T) {
 		t.Fatal("segments removed without a snapshot mark")
 	}
 	must(t, l.Write(Batch{Snapshot: &SnapshotMark{Index: 30, Term: 1}}))
-	if l.BytesSinceSnapshot() > 100 { // the mark's own
-		t.Fatalf("%d bytes since the mark", l.BytesSinceSnapshot())
-	}
 	must(t, l.Release(20))
 	if n := l.Segments(); n >= all || n < all/2 {
 		t.Fatalf("%d of %d segments after the release of half", n, all)
@@ -261,14 +255,10 @@ func TestRelease_KeepsWhatARestartNeeds(t *testing.T) {
 		t.Fatalf("%d bytes in %d segments", l.DiskBytes(), l.Segments())
 	}
 	must(t, l.Write(Batch{Entries: entries(41, 1, 1, "after")}))
-	since := l.BytesSinceSnapshot()
 	must(t, l.Close())
-	l, r := mustOpen(t, d, Options{SegmentBytes: 4096})
+	_, r := mustOpen(t, d, Options{SegmentBytes: 4096})
 	if len(r.Entries) != 11 || r.Entries[0].GetIndex() != 31 || r.HardState.GetCommit() != 40 || r.Snapshot.Index != 30 {
 		t.Fatal(show(r))
-	}
-	if l.BytesSinceSnapshot() < since {
-		t.Fatalf("%d bytes since the mark, %d before the restart", l.BytesSinceSnapshot(), since)
 	}
 }
 

@@ -97,7 +97,6 @@ func (f *Found) Begin() (*Log, error) {
 	}
 	l.files.Store(int64(len(l.segments)))
 	l.publishSpans()
-	l.sinceMark.Store(p.sinceMark)
 
 	err := l.repair(p, f.temps)
 	if err == nil {

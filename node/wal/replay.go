@@ -38,10 +38,9 @@ type replay struct {
 	state       state
 	entries     []*raftpb.Entry // Invariant: consecutive, the last one is state.last
 	incarnation uint64
-	firstBatch  uint64 // number of the last batch before the first segment
-	batch       uint64 // number of the last complete batch
-	synced      uint32 // CRC of its last record
-	sinceMark   int64
+	firstBatch  uint64   // number of the last batch before the first segment
+	batch       uint64   // number of the last complete batch
+	synced      uint32   // CRC of its last record
 	pending     []record // records of the batch after it
 	reached     bool     // the place that reach names was passed
 	body        int64    // where the segment's header ends
@@ -201,7 +200,6 @@ func (p *replay) readHeader(r *reader, i int, stopped int64) (next int64, err er
 	p.segments[i].before, p.segments[i].beforeTerm = h.state.last, h.state.lastTerm
 	p.header, p.synced, p.pending = h, rec.crc, p.pending[:0]
 	next = recordBytes(len(rec.payload))
-	p.sinceMark += next
 	p.body = next
 	if err := p.compare(r, 0); err != nil {
 		return 0, err
@@ -272,7 +270,6 @@ func (p *replay) records(r *reader, s *segment, off int64) (stopped int64, err e
 // apply takes in one record of a complete batch, or says what is wrong with it.
 func (p *replay) apply(s *segment, rec *record) (broken string) {
 	b := rec.payload
-	p.sinceMark += recordBytes(len(b))
 	switch rec.kind {
 	case kindEntry:
 		index, term := order.Uint64(b), order.Uint64(b[8:])
@@ -301,7 +298,6 @@ func (p *replay) apply(s *segment, rec *record) (broken string) {
 			break // they are told once the batch is read
 		}
 		p.drop(m.Index, rec.sub&subReset != 0)
-		p.sinceMark = recordBytes(len(b))
 	case kindHardState:
 		return p.state.setHard(order.Uint64(b), order.Uint64(b[8:]), order.Uint64(b[16:]))
 	case kindStart:

@@ -130,9 +130,9 @@ type Log struct {
 	settled bool   // a Settle mark stands behind the last batch
 	err     error  // once set, every call returns it
 
-	written, sinceMark, syncs, total atomic.Int64
-	files                            atomic.Int64
-	spans                            atomic.Pointer[[]Span]
+	written, syncs, total atomic.Int64
+	files                 atomic.Int64
+	spans                 atomic.Pointer[[]Span]
 }
 
 // Write makes the batches durable. If the machine dies before Write returns, all of them are there afterwards, or none is. Write costs one write
@@ -153,9 +153,7 @@ func (l *Log) Write(batches ...Batch) error {
 		}
 	}
 	l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
-	if marked := l.encode(batches); marked {
-		l.sinceMark.Store(0)
-	}
+	l.encode(batches)
 	return l.append()
 }
 
@@ -164,8 +162,8 @@ var (
 	markOldMark     = mark.Rare("a snapshot's mark is passed over, as a later one is in the log")
 )
 
-// encode applies the batches to the state and encodes what changes. It reports whether a snapshot mark is among it.
-func (l *Log) encode(batches []Batch) (marked bool) {
+// encode applies the batches to the state and encodes what changes.
+func (l *Log) encode(batches []Batch) {
 	var hard *raftpb.HardState
 	for i := range batches {
 		b := &batches[i]
@@ -178,7 +176,6 @@ func (l *Log) encode(batches []Batch) (marked bool) {
 			l.must(l.state.setMark(m, reset))
 			markLogReplaced.HitIf(reset)
 			l.enc.snapshot(m, reset)
-			marked = true
 		} else if m != nil {
 			markOldMark.Hit()
 		}
@@ -194,7 +191,6 @@ func (l *Log) encode(batches []Batch) (marked bool) {
 	if hard != nil {
 		l.enc.hardState(l.state.term, l.state.vote, l.state.commit)
 	}
-	return marked
 }
 
 // HardState is raft's term, vote and commit index.
@@ -230,7 +226,6 @@ func (l *Log) append() error {
 
 func (l *Log) count(bytes int64) {
 	l.written.Add(bytes)
-	l.sinceMark.Add(bytes)
 	l.syncs.Add(1)
 }
 
@@ -352,10 +347,6 @@ func (l *Log) SegmentBytes() int64 { return l.segmentBytes.Load() }
 
 // BytesWritten counts the bytes made durable since Open. Any goroutine may call it.
 func (l *Log) BytesWritten() int64 { return l.written.Load() }
-
-// BytesSinceSnapshot is the size in bytes of all records from the newest snapshot mark on, or of all records if there is no mark: about what a
-// restart would have to apply. It counts records of earlier runs, too. Any goroutine may call it.
-func (l *Log) BytesSinceSnapshot() int64 { return l.sinceMark.Load() }
 
 // Syncs counts the batches synced since Open. Any goroutine may call it.
 func (l *Log) Syncs() int64 { return l.syncs.Load() }

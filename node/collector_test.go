@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -123,6 +124,7 @@ func TestCollector_GetsItsTurnUnderAnyLoad(t *testing.T) {
 		c := newCluster(t, 1, func(c *Config) { smallFiles(c); c.SnapshotEntries = entries })
 		s, most := c.leader().raised(), int64(0)
 		before := s.saves()
+		s.member.ports.SnapshotLane.(*world.Lane).SetWait(2 * work) // slower than the log
 		for i := range 4000 {
 			key := "hot"
 			if i%100 == 0 {

@@ -26,11 +26,14 @@ func TestTransfer_ALateRefusalAsksForNoSecondSnapshot(t *testing.T) {
 	c.run(time.Second)
 	var refusal []byte
 	c.lose = func(from, _ port.MemberID, payload []byte) bool {
-		msg := &raftpb.Message{}
-		if from == f.id && payload[0] == kindRaft && proto.Unmarshal(payload[1:], msg) == nil && msg.GetType() == raftpb.MsgAppResp && msg.GetReject() {
+		msg := raftIn(payload)
+		if from != f.id || msg.GetType() != raftpb.MsgAppResp {
+			return false
+		}
+		if msg.GetReject() {
 			refusal = slices.Clone(payload)
 		}
-		return false
+		return !msg.GetReject() // raft is not to know yet that the follower has the snapshot
 	}
 	snapshots := 0
 	c.tell = func(m *seat, line string) {
@@ -45,6 +48,8 @@ func TestTransfer_ALateRefusalAsksForNoSecondSnapshot(t *testing.T) {
 	}
 	f.cut = false
 	c.until("the follower is level", level(l, f))
+	c.run(3 * tick)
+	c.lose = nil
 	c.run(5 * time.Second)
 	if snapshots != 1 || refusal == nil {
 		t.Errorf("%d snapshots were sent, refused: %v", snapshots, refusal != nil)

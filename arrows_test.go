@@ -108,6 +108,36 @@ func TestArrows_DoorsAreApart(t *testing.T) {
 	}
 }
 
+// simulator has the packages of the simulator, lowest first. Each may import those before it.
+var simulator = strings.Fields(`sim/prng sim/world sim/workload sim/rpcclient sim/film sim/stock sim/life
+	sim/setup sim/plan sim/counts sim/story sim/cluster sim/check sim/client sim/actor sim/fault
+	sim/scenario sim/explain sim/stage sim sim/shrink`)
+
+func TestArrows_TheSimulatorHasAnOrder(t *testing.T) {
+	const filesMost = 45
+	files := map[string]int{}
+	forEachFile(t, func(room, path string, file *ast.File, fset *token.FileSet) {
+		if room != "sim" {
+			return
+		}
+		from := filepath.ToSlash(filepath.Dir(path))
+		if files[from]++; files[from] == filesMost+1 {
+			t.Errorf("%s has more than %d files: split it", from, filesMost)
+		}
+		for _, spec := range file.Imports {
+			name, _ := strconv.Unquote(spec.Path.Value)
+			target := strings.TrimPrefix(name, module)
+			if slices.Index(simulator, target) > slices.Index(simulator, from) {
+				t.Errorf("%s: %s must not import %s: add a hook, or give a new package its place in the list",
+					fset.Position(spec.Pos()), from, target)
+			}
+		}
+	})
+	if len(files) != len(simulator) {
+		t.Errorf("the simulator has the packages %v: bring the list up to date", files)
+	}
+}
+
 // offNet are the packages that also run where there is no network, as in a browser. systems_test.go builds them for js.
 var offNet = []string{"cmd/detcdctl/request", "cmd/detcdctl/show", "cmd/detcd-playground/play", "cmd/detcd-playground/console", "cmd/detcd-playground/shell"}
 

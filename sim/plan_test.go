@@ -6,17 +6,21 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/plan"
+	"github.com/detcd/detcd/sim/setup"
 )
 
 // What a seed draws before a run must come back from the plan's text.
 func TestPlan_SaysTheWholeSetup(t *testing.T) {
 	for seed := uint64(1); seed <= 500; seed++ {
-		c := pickSetup(seed)
-		p, err := ReadPlan(strings.NewReader((&Plan{Set: c.fields()}).String()))
+		c := setup.Draw(seed, fault.Rates())
+		p, err := ReadPlan(strings.NewReader((&plan.Plan{Set: c.Fields()}).String()))
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		got, err := p.setup()
+		got, err := p.Setup()
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -80,14 +84,14 @@ func TestReadPlan_NamesTheLineThatIsWrong(t *testing.T) {
 func TestPlan_SetsOneFieldOnly(t *testing.T) {
 	tried := map[string]bool{}
 	for seed := range uint64(300) {
-		c := pickSetup(seed + 1)
-		for _, line := range c.fields() {
+		c := setup.Draw(seed+1, fault.Rates())
+		for _, line := range c.Fields() {
 			path, _, _ := strings.Cut(line, " ")
 			if tried[path] {
 				continue
 			}
 			tried[path] = true
-			if r := Simulate(Options{Plan: &Plan{Set: []string{line}}}); r.Failure != nil {
+			if r := Simulate(Options{Plan: &plan.Plan{Set: []string{line}}}); r.Failure != nil {
 				t.Errorf("set %s: it breaks the promise of %s", line, r.Failure.Promise)
 			}
 		}
@@ -194,26 +198,3 @@ set Trouble 30s
 		t.Errorf("%d changes, %d added, %d removed: %v", c.Changes, c.Added, c.Removed, r.Failure)
 	}
 }
-
-// Lines with what clients have asked for take the clients' place when a failure is made small. They
-// must break no promise by themselves, but for those of which canTell knows.
-func TestPlan_ToldClientsKeepTheRules(t *testing.T) {
-	for seed := uint64(1); seed <= toldSeeds; seed++ {
-		r := Simulate(Options{Seed: seed, Noted: true})
-		s := &shrinker{plan: r.Noted, over: func() bool { return false },
-			note: func(p *Plan) map[string][]PlanEvent { return p.spare }}
-		s.try = func(plans []*Plan) int {
-			for _, p := range plans {
-				r := Simulate(Options{Plan: p})
-				if r.Failure != nil && !slices.Contains(ofHolders, r.Failure.Kind()) {
-					t.Errorf("seed %d, with its clients told: %s: %v", seed, r.Failure.Promise, r.Failure)
-				}
-			}
-			return 0
-		}
-		s.unfold()
-	}
-}
-
-// toldSeeds are so many that all kinds of clients are among them.
-const toldSeeds = 8

@@ -10,6 +10,13 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/explain"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/scenario"
+	"github.com/detcd/detcd/sim/setup"
+	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -68,21 +75,22 @@ func TestScripts(t *testing.T) {
 
 // script is one story under way.
 type script struct {
-	t       *testing.T
-	r       *Run
-	told    []string
-	heard   int // lines of the run's story that were told
-	clients []*client
-	actors  map[string]*actor
-	leads   map[string]bool // members that lead, as far as was told
-	counted world.Counts    // at the last cost
-	cut     [][2]*seat
+	t        *testing.T
+	r        *scenario.Run
+	narrator *explain.Narrator
+	told     []string
+	heard    int // lines of the run's story that were told
+	clients  []*client.Client
+	actors   map[string]*named
+	leads    map[string]bool // members that lead, as far as was told
+	counted  world.Counts    // at the last cost
+	cut      [][2]*cluster.Seat
 }
 
-// actor is a client with a name: one that watches, or one that has a lease.
-type actor struct {
-	watcher *watcher
-	session *session
+// named is a client with a name: one that watches, or one that has a lease.
+type named struct {
+	watcher *client.Watcher
+	session *client.Session
 	lock    *held
 }
 
@@ -130,8 +138,8 @@ func (s *script) block(t *testing.T, d *datadriven.TestData) string {
 // mustHold ends the script when a promise is broken.
 func (s *script) mustHold() {
 	s.t.Helper()
-	if f := s.r.failure; f != nil {
-		s.t.Fatalf("the promise of %s is broken: %s\n%s", f.Promise, f, s.r.account())
+	if f := s.r.Failure; f != nil {
+		s.t.Fatalf("the promise of %s is broken: %s\n%s", f.Promise, f, s.narrator.Account())
 	}
 }
 
@@ -141,21 +149,21 @@ func (s *script) end() {
 	if r == nil || s.t.Failed() {
 		return
 	}
-	r.guarded(func() {
+	r.Guarded(func() {
 		s.mend()
-		r.bootAll()
-		for _, x := range r.sessions {
-			x.abandon()
+		r.StartAll()
+		for _, x := range r.Clients.Sessions {
+			x.Abandon()
 		}
 		s.reconnect()
-		r.recovers("at the end")
-		for _, x := range r.seats {
-			x.crash(true)
-			x.bootSoon()
+		scenario.Recover(r, "at the end")
+		for _, x := range r.Seats {
+			x.Crash(true)
+			x.StartSoon()
 		}
 		s.reconnect()
-		r.recovers("after a loss of power of all members")
-		r.checks.judge()
+		scenario.Recover(r, "after a loss of power of all members")
+		r.Clients.Judge()
 	})
 	s.mustHold()
 }
@@ -163,32 +171,32 @@ func (s *script) end() {
 // mend takes back what the script has broken.
 func (s *script) mend() {
 	for _, c := range s.cut {
-		s.r.world.Net().Unblock(c[0].host, c[1].host)
+		s.r.World.Net().Unblock(c[0].Host, c[1].Host)
 	}
 	s.cut = nil
-	for _, x := range s.r.seats {
-		x.host.Disarm()
-		x.well()
-		x.resume(x.host.Epoch())
+	for _, x := range s.r.Seats {
+		x.Host.Disarm()
+		well(x)
+		x.Resume(x.Host.Epoch())
 	}
 }
 
 // well makes a seat's disks as they were.
-func (s *seat) well() {
-	s.host.SetSlowness(100)
-	for _, name := range diskNames {
-		d := s.host.Disk(name)
+func well(s *cluster.Seat) {
+	s.Host.SetSlowness(100)
+	for _, name := range cluster.DiskNames {
+		d := s.Host.Disk(name)
 		d.Drain()
 		d.FailSyncs(0)
 		d.FailWrites(0)
 	}
-	s.diskFault = false
+	fault.DisksOf(s).DiskFault = false
 }
 
 // say adds a line to what is told.
 func (s *script) say(format string, args ...any) {
 	s.listen()
-	s.told = append(s.told, at(s.r.world.Now())+fmt.Sprintf(format, args...))
+	s.told = append(s.told, at(s.r.World.Now())+fmt.Sprintf(format, args...))
 }
 
 // at writes a time. It tells tenths of seconds: what is below depends on more than a story is about.
@@ -196,13 +204,13 @@ func at(t time.Duration) string { return fmt.Sprintf("%5.1fs  ", t.Seconds()) }
 
 // listen tells what the run's story has gained, but for logs and what the commands tell themselves.
 func (s *script) listen() {
-	for ; s.heard < len(s.r.story.lines); s.heard++ {
-		l := s.r.story.lines[s.heard]
-		if l.kind != ofMembers && l.kind != ofClients {
+	for ; s.heard < len(s.r.Story.Lines); s.heard++ {
+		l := s.r.Story.Lines[s.heard]
+		if l.Kind != story.OfMembers && l.Kind != story.OfClients {
 			continue
 		}
-		if text := s.worthTelling(l.text); text != "" {
-			s.told = append(s.told, at(l.at)+text)
+		if text := s.worthTelling(l.Text); text != "" {
+			s.told = append(s.told, at(l.At)+text)
 		}
 	}
 }
@@ -211,7 +219,7 @@ func (s *script) listen() {
 func (s *script) worthTelling(text string) string {
 	for name, a := range s.actors {
 		if w := a.watcher; w != nil {
-			if told, is := strings.CutPrefix(text, fmt.Sprintf("watcher %d is told by ", w.id)); is {
+			if told, is := strings.CutPrefix(text, fmt.Sprintf("watcher %d is told by ", w.ID)); is {
 				return name + " is told by " + told
 			}
 		}
@@ -241,15 +249,15 @@ func (s *script) worthTelling(text string) string {
 // until lets time go on until something holds.
 func (s *script) until(what string, holds func() bool) {
 	s.t.Helper()
-	if !s.r.advance(s.r.world.Now()+time.Minute, holds) {
+	if !s.r.Advance(s.r.World.Now()+time.Minute, holds) {
 		s.mustHold()
-		s.t.Fatalf("within a minute, not: %s\n%s", what, s.r.story.tail(40))
+		s.t.Fatalf("within a minute, not: %s\n%s", what, s.r.Story.Tail(40))
 	}
 }
 
 func (s *script) cluster(c command) {
 	s.end() // of the story before
-	setup := plainSetup()
+	setup := setup.Plain()
 	setup.Chance = 0
 	late := make(map[string]bool)
 	var entries int
@@ -279,28 +287,27 @@ func (s *script) cluster(c command) {
 	}
 	setup.TightDisks = len(c.words) > 0 && c.word(0) == "tight"
 	setup.Drift = make([]int64, setup.Members)
-	s.r, s.actors, s.leads = newRunOf(setup, nil), make(map[string]*actor), make(map[string]bool)
+	s.r, s.actors, s.leads = scenario.New(setup, nil, true), make(map[string]*named), make(map[string]bool)
 	s.counted = world.Counts{}
 	rand.Reader = ranks{s.r}
-	s.r.story.begin(s.r)
-	s.r.healed = true // nothing breaks by chance
-	s.r.addSeats()
-	for _, x := range s.r.seats {
-		if !late[x.name] {
-			x.boot(false)
+	s.narrator = explain.New(s.r.Clients)
+	s.r.Healed = true // nothing breaks by chance
+	for _, x := range s.r.Seats {
+		if !late[x.Name] {
+			x.Start(false)
 		}
 	}
-	s.heard, s.clients, s.cut = len(s.r.story.lines), nil, nil
+	s.heard, s.clients, s.cut = len(s.r.Story.Lines), nil, nil
 }
 
 // ranks is what raft draws election timeouts from: the later a member comes in the order, the longer it waits before it asks for votes.
-type ranks struct{ r *Run }
+type ranks struct{ r *scenario.Run }
 
 // Read implements io.Reader.
 func (k ranks) Read(p []byte) (int, error) {
 	rank := 0
-	if h := k.r.world.Acting(); h != nil {
-		rank = h.Index() * (9 / max(1, len(k.r.seats)-1))
+	if h := k.r.World.Acting(); h != nil {
+		rank = h.Index() * (9 / max(1, len(k.r.Seats)-1))
 	}
 	for i := range p {
 		p[i] = byte(rank)
@@ -310,23 +317,23 @@ func (k ranks) Read(p []byte) (int, error) {
 
 // show tells a line for each member.
 func (s *script) show() {
-	for _, x := range s.r.seats {
+	for _, x := range s.r.Seats {
 		switch {
-		case x.now == nil && x.lives == 0:
-			s.told = append(s.told, x.name+" has not started yet")
+		case x.Process == nil && x.Starts == 0:
+			s.told = append(s.told, x.Name+" has not started yet")
 			continue
-		case x.now == nil:
-			s.told = append(s.told, x.name+" is down")
+		case x.Process == nil:
+			s.told = append(s.told, x.Name+" is down")
 			continue
 		}
-		st := x.now.member.Status()
-		v := x.now.member.AcquireView()
-		line := fmt.Sprintf("%s %v, term %d, leader %s, applied %d, revision %d", x.name, st.Role, st.Term, s.r.nameOf(st.Leader), st.Applied, v.Revision())
+		st := x.Process.Member.Status()
+		v := x.Process.Member.AcquireView()
+		line := fmt.Sprintf("%s %v, term %d, leader %s, applied %d, revision %d", x.Name, st.Role, st.Term, s.r.NameOf(st.Leader), st.Applied, v.Revision())
 		v.Release()
 		if st.SnapshotIndex > 0 {
 			line += fmt.Sprintf(", snapshot of entry %d", st.SnapshotIndex)
 		}
-		if x.host.Paused() {
+		if x.Host.Paused() {
 			line += ", paused"
 		}
 		s.told = append(s.told, line)
@@ -335,24 +342,24 @@ func (s *script) show() {
 
 // follows says whether all who live and can be reached follow one leader; one of that name, if it is not empty.
 func (s *script) follows(name string) bool {
-	l := s.r.leader()
-	if l == nil || name != "" && l.name != name {
+	l := s.r.Leader()
+	if l == nil || name != "" && l.Name != name {
 		return false
 	}
-	for _, x := range s.r.seats {
-		if x.now == nil || x.host.Paused() || s.isCut(l, x) {
+	for _, x := range s.r.Seats {
+		if x.Process == nil || x.Host.Paused() || s.isCut(l, x) {
 			continue
 		}
-		if st := x.now.member.Status(); st.Leader != l.peer.ID || st.Applied < l.now.member.Status().Committed {
+		if st := x.Process.Member.Status(); st.Leader != l.Peer.ID || st.Applied < l.Process.Member.Status().Committed {
 			return false
 		}
 	}
-	return l.now.member.Status().Applied > 0
+	return l.Process.Member.Status().Applied > 0
 }
 
-func (s *script) isCut(a, b *seat) bool {
+func (s *script) isCut(a, b *cluster.Seat) bool {
 	for _, c := range s.cut {
-		if c == [2]*seat{a, b} || c == [2]*seat{b, a} {
+		if c == [2]*cluster.Seat{a, b} || c == [2]*cluster.Seat{b, a} {
 			return true
 		}
 	}

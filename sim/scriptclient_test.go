@@ -13,6 +13,8 @@ import (
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/locks"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -42,7 +44,7 @@ func (c command) fill() {
 			c.t.Fatalf("%q is no number", n)
 		}
 	}
-	value, before := bytes.Repeat([]byte{'v'}, int(c.number(2))), c.r.world.Counts
+	value, before := bytes.Repeat([]byte{'v'}, int(c.number(2))), c.r.World.Counts
 	begun, answered := 0, 0
 	var next func()
 	next = func() {
@@ -65,7 +67,7 @@ func (c command) fill() {
 
 // bound has the story fail where one of so many puts has cost more than the command allows. The bounds are no part of what -rewrite writes anew.
 func (c command) bound(before world.Counts, puts int) {
-	now := c.r.world.Counts
+	now := c.r.World.Counts
 	for _, kind := range []struct {
 		name, unit string
 		sum        uint64
@@ -91,7 +93,7 @@ func (c command) request() proto.Message {
 	case "put":
 		r := &pb.PutRequest{Key: key, Value: []byte(c.word(2))}
 		if name, is := c.option("lease"); is {
-			r.Lease = c.actor(name).session.lease.ID
+			r.Lease = c.actor(name).session.Lease.ID
 		}
 		return r
 	case "get":
@@ -110,7 +112,7 @@ func (c command) send(r proto.Message) (answered func() bool) {
 	come, text := false, c.name+" "+strings.Join(c.words, " ")
 	c.sendQuietly(r, func(op int) {
 		come = true
-		c.say("%s: %s", text, outcome(&c.r.history[op]))
+		c.say("%s: %s", text, outcome(&c.r.Clients.History[op]))
 	})
 	return func() bool { return come }
 }
@@ -118,19 +120,19 @@ func (c command) send(r proto.Message) (answered func() bool) {
 // sendQuietly sends a request by a client of the member's that has nothing else under way.
 func (c command) sendQuietly(r proto.Message, done func(op int)) (op int) {
 	x := c.seat(0)
-	var with *client
+	var with *client.Client
 	for _, cl := range c.clients {
-		if cl.at == x && cl.op < 0 {
+		if cl.At == x && cl.Op < 0 {
 			with = cl
 		}
 	}
 	if with == nil {
-		with = c.r.addClient()
-		with.at = x
+		with = c.r.Clients.Add()
+		with.At = x
 		c.script.clients = append(c.script.clients, with)
 	}
-	with.done = func(bool) { done(op) }
-	op = with.send(r, scriptGroup)
+	with.Done = func(bool) { done(op) }
+	op = with.Send(r, scriptGroup)
 	return op
 }
 
@@ -138,7 +140,7 @@ func (c command) sendQuietly(r proto.Message, done func(op int)) (op int) {
 func outcome(o *linearizability.Operation) string {
 	switch {
 	case o.Outcome == linearizability.Answered:
-		return told{o.Response}.String()
+		return story.Text{Message: o.Response}.String()
 	case o.Outcome == linearizability.Refused:
 		return fmt.Sprintf("refused: %v", o.Err)
 	case o.Err == nil:
@@ -147,7 +149,7 @@ func outcome(o *linearizability.Operation) string {
 	return fmt.Sprintf("%v: nobody knows what came of it", o.Err)
 }
 
-func (s *script) actor(name string) *actor {
+func (s *script) actor(name string) *named {
 	s.t.Helper()
 	if s.actors[name] == nil {
 		s.t.Fatalf("there is nobody called %s", name)
@@ -163,16 +165,16 @@ func (c command) act() {
 		c.watch(name)
 	case "resume":
 		a := c.actor(name)
-		a.watcher.at = c.seat(1)
-		a.watcher.goOn()
-		c.until("the watch stands", func() bool { return a.watcher.stream.settled() })
+		a.watcher.At = c.seat(1)
+		goOn(a.watcher)
+		c.until("the watch stands", func() bool { return a.watcher.Stream.Settled() })
 	case "lease":
 		c.lease(name)
 	case "abandon":
-		c.actor(name).session.abandon()
+		c.actor(name).session.Abandon()
 	case "revoke":
 		over := false
-		c.actor(name).session.revoke(func() { over = true })
+		c.actor(name).session.Revoke(func() { over = true })
 		c.until("the lease is revoked", func() bool { return over })
 		c.say("%s's lease is revoked", name)
 	case "look":
@@ -187,54 +189,54 @@ func (c command) act() {
 // watch begins a watch of one key.
 func (c command) watch(name string) {
 	s := c.seat(1)
-	w := &watcher{connection: connection{run: c.r, id: watcherIDs + len(c.r.watchers), chance: c.r.world.Stream("watcher " + name), at: s},
-		packs: c.r.world.Stream("packs " + name)}
-	c.r.watchers = append(c.r.watchers, w)
-	c.actors[name] = &actor{watcher: w}
+	w := &client.Watcher{Connection: client.Connection{Run: c.r.Clients, ID: client.WatcherIDs + len(c.r.Clients.Watchers), Chance: c.r.World.Stream("watcher " + name), At: s},
+		Packs: c.r.World.Stream("packs " + name)}
+	c.r.Clients.Watchers = append(c.r.Clients.Watchers, w)
+	c.actors[name] = &named{watcher: w}
 	r := &pb.WatchCreateRequest{Key: []byte(c.word(2))}
 	if start, is := c.option("start"); is {
 		if _, err := fmt.Sscan(start, &r.StartRevision); err != nil {
 			c.t.Fatal(err)
 		}
 	}
-	w.stream = newWatchStream(w)
-	w.create(r, nil)
-	c.until("the watch stands", w.stream.settled)
+	w.Stream = client.NewWatchStream(w)
+	w.Create(r, nil)
+	c.until("the watch stands", w.Stream.Settled)
 }
 
 // goOn has a watcher begin where it was, on a stream of its own.
-func (w *watcher) goOn() {
-	old := w.stream
-	old.close()
-	w.stream = newWatchStream(w)
-	for _, rec := range old.records {
+func goOn(w *client.Watcher) {
+	old := w.Stream
+	old.Close()
+	w.Stream = client.NewWatchStream(w)
+	for _, rec := range old.Records {
 		rec.Live = false
-		if !old.ended[rec] {
+		if !old.Ended[rec] {
 			r := proto.CloneOf(rec.Request)
 			r.StartRevision = rec.Next()
-			w.create(r, rec)
+			w.Create(r, rec)
 		}
 	}
 }
 
 // reconnect has the watchers go on whose member has ended.
 func (s *script) reconnect() {
-	for _, w := range s.r.watchers {
-		if w.stream.stands() {
+	for _, w := range s.r.Clients.Watchers {
+		if w.Stream.Stands() {
 			continue
 		}
-		s.until("somebody lives", func() bool { return w.at.now != nil })
-		w.goOn()
+		s.until("somebody lives", func() bool { return w.At.Process != nil })
+		goOn(w)
 	}
 }
 
 func (c command) lease(name string) {
 	x := c.seat(1)
-	s := c.r.addSession(name, sessionIDs+len(c.r.sessions))
-	s.client.at, s.calls.at = x, x
-	c.actors[name] = &actor{session: s}
+	s := c.r.Clients.AddSession(name, client.SessionIDs+len(c.r.Clients.Sessions))
+	s.Client.At, s.Calls.At = x, x
+	c.actors[name] = &named{session: s}
 	over := false
-	s.grant(&pb.LeaseGrantRequest{ID: int64(100 + len(c.r.sessions)), TTL: c.number(2)}, func(ok bool) {
+	s.Grant(&pb.LeaseGrantRequest{ID: int64(100 + len(c.r.Clients.Sessions)), TTL: c.number(2)}, func(ok bool) {
 		over = true
 		c.say("%s's lease is granted: %v", name, ok)
 	})
@@ -244,12 +246,12 @@ func (c command) lease(name string) {
 func (c command) look(name string) {
 	s := c.actor(name).session
 	if len(c.words) > 1 {
-		s.calls.at = c.seat(1)
+		s.Calls.At = c.seat(1)
 	}
-	before := len(s.lease.Looks)
-	s.look()
-	c.until("there is an answer", func() bool { return len(s.lease.Looks) > before })
-	l := s.lease.Looks[before]
+	before := len(s.Lease.Looks)
+	s.Look()
+	c.until("there is an answer", func() bool { return len(s.Lease.Looks) > before })
+	l := s.Lease.Looks[before]
 	if l.Outcome == linearizability.Refused {
 		c.say("%s's lease is gone", name)
 		return
@@ -257,31 +259,31 @@ func (c command) look(name string) {
 	c.say("%s's lease has %d of %d s left", name, l.Remaining, l.TTL)
 }
 
-// held is a lock that an actor has asked for.
+// held is a lock that an named has asked for.
 type held struct{ rec *locks.Record }
 
 // lock asks for the lock, and tells when it is there.
 func (c command) lock(name string) {
 	a, r := c.actor(name), c.r
-	rec := &locks.Record{Client: a.session.client.id, Name: lockName, Lease: a.session.lease, Call: r.stamp(),
+	rec := &locks.Record{Client: a.session.Client.ID, Name: client.LockName, Lease: a.session.Lease, Call: r.Stamp(),
 		Return: linearizability.Never, Until: leases.Forever}
-	r.locks = append(r.locks, rec)
+	r.Clients.Locks = append(r.Clients.Locks, rec)
 	a.lock = &held{rec}
-	a.session.calls.visit(r.setup.Patience*6, &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID}, func(p reply) {
-		resp, ok := p.value.(*v3lockpb.LockResponse)
+	a.session.Calls.Invoke(r.Setup.Patience*6, &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID}, func(p client.Reply) {
+		resp, ok := p.Value.(*v3lockpb.LockResponse)
 		if !ok {
-			c.say("%s did not get the lock: %v", name, p.value)
+			c.say("%s did not get the lock: %v", name, p.Value)
 			return
 		}
-		rec.Outcome, rec.Key, rec.From, rec.Return = linearizability.Answered, resp.GetKey(), r.now(), r.stamp()
+		rec.Outcome, rec.Key, rec.From, rec.Return = linearizability.Answered, resp.GetKey(), r.Now(), r.Stamp()
 		c.say("%s has the lock", name)
 	})
 }
 
 func (c command) unlock(name string) {
 	a, r, over := c.actor(name), c.r, false
-	a.lock.rec.Until = r.now()
-	a.session.calls.visit(r.setup.Patience, &v3lockpb.UnlockRequest{Key: a.lock.rec.Key}, func(reply) { over = true })
+	a.lock.rec.Until = r.Now()
+	a.session.Calls.Invoke(r.Setup.Patience, &v3lockpb.UnlockRequest{Key: a.lock.rec.Key}, func(client.Reply) { over = true })
 	c.until("the lock is given up", func() bool { return over })
 	c.say("%s gives the lock up", name)
 }

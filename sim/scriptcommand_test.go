@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/prng"
 )
 
@@ -14,7 +16,7 @@ func (c command) do() {
 	case "cluster":
 		c.cluster(c)
 	case "run":
-		c.r.advance(c.r.world.Now()+c.duration(c.word(0)), nil)
+		c.r.Advance(c.r.World.Now()+c.duration(c.word(0)), nil)
 	case "await":
 		name := ""
 		if len(c.words) > 1 {
@@ -24,11 +26,11 @@ func (c command) do() {
 	case "show":
 		c.show()
 	case "counts":
-		n := &c.r.counts
+		n := &c.r.Counts
 		c.say("sent to members that lagged: snapshots %d times, old entries of the log %d times; torn writes: %d", n.SnapshotsSent, n.LogsSent,
-			c.r.world.Counts.TornWrites)
+			c.r.World.Counts.TornWrites)
 	case "cost":
-		now := c.r.world.Counts
+		now := c.r.World.Counts
 		c.say("messages %d, syncs %d, written %d KiB", now.Messages-c.counted.Messages, now.Syncs-c.counted.Syncs, (now.BytesWritten-c.counted.BytesWritten)>>10)
 		c.script.counted = now
 	case "watch", "resume", "lease", "abandon", "revoke", "look", "lock", "unlock":
@@ -47,27 +49,27 @@ func (c command) fault() {
 		c.partition()
 	case "heal":
 		for _, cut := range c.cut {
-			c.r.world.Net().Unblock(cut[0].host, cut[1].host)
+			c.r.World.Net().Unblock(cut[0].Host, cut[1].Host)
 		}
 		c.script.cut = nil
 	case "pause":
-		c.seat(0).host.Pause()
+		c.seat(0).Host.Pause()
 	case "wake":
 		x := c.seat(0)
-		x.resume(x.host.Epoch())
+		x.Resume(x.Host.Epoch())
 	case "crash":
-		c.seat(0).crash(false)
+		c.seat(0).Crash(false)
 	case "power":
 		c.power()
 	case "start":
 		x := c.seat(0)
-		x.boot(false)
+		x.Start(false)
 	case "disk":
 		c.disk()
 	case "damage":
 		c.damage()
 	case "wipe":
-		if !c.r.wipe(c.seat(0), false) {
+		if !c.r.Faults.Wipe(c.seat(0), false) {
 			c.t.Fatal("it can't be wiped: a majority must still have what was promised")
 		}
 	default:
@@ -77,7 +79,7 @@ func (c command) fault() {
 
 // partition cuts the links between groups of members.
 func (c command) partition() {
-	group, groups := 0, make(map[*seat]int)
+	group, groups := 0, make(map[*cluster.Seat]int)
 	for i, w := range c.words {
 		if w == "|" {
 			group++
@@ -85,12 +87,12 @@ func (c command) partition() {
 			groups[c.seat(i)] = group
 		}
 	}
-	for _, a := range c.r.seats {
-		for _, b := range c.r.seats {
+	for _, a := range c.r.Seats {
+		for _, b := range c.r.Seats {
 			_, inA := groups[a]
 			if _, inB := groups[b]; inA && inB && groups[a] != groups[b] {
-				c.r.world.Net().Block(a.host, b.host)
-				c.script.cut = append(c.script.cut, [2]*seat{a, b})
+				c.r.World.Net().Block(a.Host, b.Host)
+				c.script.cut = append(c.script.cut, [2]*cluster.Seat{a, b})
 			}
 		}
 	}
@@ -100,27 +102,27 @@ func (c command) partition() {
 func (c command) power() {
 	x := c.seat(0)
 	if len(c.words) == 1 {
-		x.crash(true)
+		x.Crash(true)
 		return
 	}
-	x.host.ArmFuse(0, false, func() {
-		x.run.story.say("%s loses power in the midst of a write", x.name)
-		x.crash(true)
+	x.Host.ArmFuse(0, false, func() {
+		x.Cluster.Story.Say("%s loses power in the midst of a write", x.Name)
+		x.Crash(true)
 	})
 }
 
 func (c command) disk() {
 	x := c.seat(0)
-	x.diskFault = c.words[len(c.words)-1] != "well"
+	fault.DisksOf(x).DiskFault = c.words[len(c.words)-1] != "well"
 	if times, is := c.option("slow"); is {
 		n, err := strconv.Atoi(times)
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		x.host.SetSlowness(100 * n)
+		x.Host.SetSlowness(100 * n)
 		return
 	}
-	log := x.host.Disk("wal")
+	log := x.Host.Disk("wal")
 	switch c.word(1) {
 	case "full":
 		log.Fill(0)
@@ -129,14 +131,14 @@ func (c command) disk() {
 	case "failing-write":
 		log.FailWrites(1)
 	case "well":
-		x.well()
+		well(x)
 	default:
 		c.t.Fatalf("a disk can't be %s", c.word(1))
 	}
 }
 
-var harmNames = map[string]harmKind{"flip-last": flipLast, "flip-any": flipAny, "cut-short": cutShort, "zeroed": zeroed, "garbled": garbled,
-	"log-gone": logGone, "log-older": logOlder, "flip-beside": flipBeside, "beside-gone": besideGone}
+var harmNames = map[string]fault.HarmKind{"flip-last": fault.FlipLast, "flip-any": fault.FlipAny, "cut-short": fault.CutShort, "zeroed": fault.Zeroed, "garbled": fault.Garbled,
+	"log-gone": fault.LogGone, "log-older": fault.LogOlder, "flip-beside": fault.FlipBeside, "beside-gone": fault.BesideGone}
 
 // damage has a member end, and find something when it starts.
 func (c command) damage() {
@@ -145,8 +147,8 @@ func (c command) damage() {
 	if !known {
 		c.t.Fatalf("unknown damage %s", c.word(1))
 	}
-	x.harm = &harm{kind: kind, owed: x.summary(x.host.Disk("wal").Durable()), chance: prng.New(1, "harm")}
-	x.crash(false)
+	fault.DisksOf(x).Harm = &fault.Harm{Kind: kind, Owed: fault.LogSummary(x, x.Host.Disk("wal").Durable()), Chance: prng.New(1, "harm")}
+	x.Crash(false)
 }
 
 func (c command) word(i int) string {
@@ -174,10 +176,10 @@ func (c command) duration(text string) time.Duration {
 }
 
 // seat is the member that the i-th word names.
-func (c command) seat(i int) *seat {
+func (c command) seat(i int) *cluster.Seat {
 	c.t.Helper()
-	for _, x := range c.r.seats {
-		if x.name == c.word(i) {
+	for _, x := range c.r.Seats {
+		if x.Name == c.word(i) {
 			return x
 		}
 	}

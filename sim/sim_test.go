@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/plan"
+	"github.com/detcd/detcd/sim/shrink"
 )
 
 var (
@@ -100,7 +102,7 @@ func runOne(seed uint64, trace string) error {
 	}
 	fmt.Println(r.Line())
 	if o.Plan == nil && o.Trace == nil && o.Story == nil {
-		r = small(r)
+		r = shrunk(r)
 	}
 	return fmt.Errorf("%s", sim.Explain(r, inDir(os.TempDir())))
 }
@@ -109,20 +111,20 @@ func runOne(seed uint64, trace string) error {
 // shrink takes longer, and all processors.)
 const shrinkWithin = 10 * time.Second
 
-// small returns a small run that fails as another one; that one itself if there is none.
-func small(r sim.Result) sim.Result {
+// shrunk returns a small run that fails as another one; that one itself if there is none.
+func shrunk(r sim.Result) sim.Result {
 	end := time.Now().Add(shrinkWithin)
-	plan, err := sim.Small(sim.Options{Seed: r.Seed}, nil, func() bool { return time.Now().After(end) })
+	small, err := shrink.Small(sim.Options{Seed: r.Seed}, nil, func() bool { return time.Now().After(end) })
 	if err == nil {
-		plan.Path = filepath.Join(os.TempDir(), fmt.Sprintf("detcd-seed-%d.plan", r.Seed))
-		err = os.WriteFile(plan.Path, []byte(plan.String()), 0o644)
+		small.Path = filepath.Join(os.TempDir(), fmt.Sprintf("detcd-seed-%d.plan", r.Seed))
+		err = os.WriteFile(small.Path, []byte(small.String()), 0o644)
 	}
 	if err != nil {
 		fmt.Println("it is told as it came:", err)
 		return r
 	}
-	fmt.Printf("made small, it is in %s: %s\n", plan.Path, plan.Size())
-	return sim.Simulate(sim.Options{Plan: plan})
+	fmt.Printf("made small, it is in %s: %s\n", small.Path, shrink.Size(small))
+	return sim.Simulate(sim.Options{Plan: small})
 }
 
 func inDir(dir string) func(string) (string, io.WriteCloser, error) {
@@ -154,7 +156,7 @@ var withPast = []uint64{41, 102}
 var withWays = []uint64{6, 12, 63, 73}
 
 // plans are those in testdata/plans. They once showed a bug, or reach something that seeds seldom do.
-func plans(t *testing.T) (all []*sim.Plan) {
+func plans(t *testing.T) (all []*plan.Plan) {
 	t.Helper()
 	files, err := filepath.Glob("testdata/plans/*.plan")
 	if err != nil || len(files) == 0 {
@@ -166,7 +168,7 @@ func plans(t *testing.T) (all []*sim.Plan) {
 	return all
 }
 
-func readPlan(t *testing.T, file string) *sim.Plan {
+func readPlan(t *testing.T, file string) *plan.Plan {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -235,7 +237,7 @@ func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
 			t.Errorf("no seed had any %s: a part of the simulator has stopped doing its work", want.what)
 		}
 	}
-	for _, name := range sum.Counts.NeverStruck() {
+	for _, name := range sum.NeverStruck() {
 		t.Errorf("no seed had any fault of the kind %q", name)
 	}
 	const fewest = 8

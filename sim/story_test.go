@@ -10,6 +10,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/sim/scenario"
+	"github.com/detcd/detcd/sim/setup"
+	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // TestStories holds what a failure looks like to whoever reads it. The failures are made by hand, in a cluster of scripts (see TestScripts), so that
@@ -36,16 +40,16 @@ func TestStories(t *testing.T) {
 				s.mistell(d)
 				return "ok"
 			case "panic":
-				s.r.guarded(func() {
-					s.r.seats[0].host.Do(0, faultKind, func() { panic("something that can't be") })
-					s.r.advance(s.r.world.Now()+1e9, nil)
+				s.r.Guarded(func() {
+					s.r.Seats[0].Host.Do(0, world.Fault, func() { panic("something that can't be") })
+					s.r.Advance(s.r.World.Now()+1e9, nil)
 				})
 				return "ok"
 			case "stuck":
-				s.r.recovers("at the end")
+				scenario.Recover(s.r, "at the end")
 				return "ok"
 			case "tells":
-				return s.tells(map[string]lineKind{"leases": ofLease, "watches": ofServing}[d.CmdArgs[0].Key])
+				return s.tells(map[string]story.Kind{"leases": story.OfLease, "watches": story.OfServing}[d.CmdArgs[0].Key])
 			case "story":
 				return s.story()
 			}
@@ -57,24 +61,24 @@ func TestStories(t *testing.T) {
 // mistell changes what clients were told.
 func (s *script) mistell(d *datadriven.TestData) {
 	if len(d.CmdArgs) == 1 {
-		rec := s.r.watches[len(s.r.watches)-1]
+		rec := s.r.Clients.Watches[len(s.r.Clients.Watches)-1]
 		rec.Told = append(rec.Told[:len(rec.Told)-2:len(rec.Told)-2], rec.Told[len(rec.Told)-1])
 		return
 	}
 	var op, like int
 	d.ScanArgs(s.t, "op", &op)
 	d.ScanArgs(s.t, "like", &like)
-	was, is := &s.r.history[like], &s.r.history[op]
+	was, is := &s.r.Clients.History[like], &s.r.Clients.History[op]
 	is.Response, is.Index = proto.Clone(was.Response), was.Index
 }
 
 // tells returns the lines of a kind that the story has.
-func (s *script) tells(kind lineKind) string {
+func (s *script) tells(kind story.Kind) string {
 	var b strings.Builder
-	s.r.compareSearches()
-	for _, l := range s.r.story.lines {
-		if l.kind == kind {
-			b.WriteString(at(l.at) + l.text + "\n")
+	s.r.Story.Finish(s.r.Checks.Truth)
+	for _, l := range s.r.Story.Lines {
+		if l.Kind == kind {
+			b.WriteString(at(l.At) + l.Text + "\n")
 		}
 	}
 	return b.String()
@@ -95,13 +99,13 @@ var vague = []struct {
 // story judges the run and tells its failure.
 func (s *script) story() string {
 	r := s.r
-	if r.failure == nil {
-		r.guarded(r.checks.judge)
+	if r.Failure == nil {
+		r.Guarded(func() { r.Clients.Judge() })
 	}
-	if r.failure == nil {
+	if r.Failure == nil {
 		s.t.Fatal("nothing is wrong")
 	}
-	told := "the promise of " + r.failure.Promise + "\n" + r.failure.String() + "\n" + r.account()
+	told := "the promise of " + r.Failure.Promise + "\n" + r.Failure.String() + "\n" + s.narrator.Account()
 	s.r = nil
 	for _, v := range vague {
 		told = v.fine.ReplaceAllString(told, v.text)
@@ -117,17 +121,10 @@ func TestReplay_HasWhatTheRunWasMadeWith(t *testing.T) {
 }
 
 func TestNamed_PutsNamesInThePlaceOfIDs(t *testing.T) {
-	r := newRunOf(Setup{Members: 3, Drift: make([]int64, 3)}, nil)
-	r.addSeats()
-	id := uint64(r.seats[1].peer.ID)
+	r := scenario.New(setup.Setup{Members: 3, Drift: make([]int64, 3)}, nil, false)
+	id := uint64(r.Seats[1].Peer.ID)
 	v := linearizability.Broken("x", nil, "member %x says that %x leads, %d", id, id, id)
-	if got := r.named(v.Story); got != "m1 says that m1 leads, m1" {
-		t.Errorf("got %q", got)
-	}
-}
-
-func TestPlainNames_TellTheEntryOfASnapshot(t *testing.T) {
-	if got := plainNames("creates snap-000000000000001d-0000000000000002.snap.tmp"); got != "creates snapshot-of-entry-29-term-2.snap.tmp" {
+	if got := r.Named(v.Story); got != "m1 says that m1 leads, m1" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -7,7 +7,7 @@
 //	detcd-sim -seed=42 -story=f    the same, with all that happened in the file f, for a person
 //	detcd-sim -seed=42 -trace=f    the same, with a line for each event in the file f
 //	detcd-sim diff A B            the first event in which two traces part
-//	detcd-sim plan -seed=42 -o f   what the seed decides, written down: a plan (see sim.Plan)
+//	detcd-sim plan -seed=42 -o f   what the seed decides, written down: a plan (see plan.Plan)
 //	detcd-sim -plan=f             the run that a plan tells
 //	detcd-sim debug -at=N -seed=42  stops in Delve where the run's N-th event begins; likewise with -plan
 //	detcd-sim shrink -seed=42 -o f the smallest plan that fails as the seed does; likewise with -plan
@@ -28,6 +28,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/shrink"
 )
 
 var errFailed = errors.New("a seed has failed")
@@ -79,7 +80,7 @@ func run(args []string, out io.Writer) error {
 		case "debug":
 			return inDebugger(args[1:])
 		case "shrink":
-			return shrink(args[1:], out)
+			return shrinkCommand(args[1:], out)
 		}
 	}
 	var f flags
@@ -171,7 +172,7 @@ func tellSmall(o sim.Options, f flags, out io.Writer) error {
 		fmt.Fprintln(out, err)
 		return err
 	}
-	fmt.Fprintf(out, "made small, it is in %s: %s\n", plan.Path, plan.Size())
+	fmt.Fprintf(out, "made small, it is in %s: %s\n", plan.Path, shrink.Size(plan))
 	return tell(plan, sim.Options{Mixed: o.Mixed, Without: o.Without}, out)
 }
 

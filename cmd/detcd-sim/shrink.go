@@ -15,14 +15,16 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/plan"
+	"github.com/detcd/detcd/sim/shrink"
 )
 
 // hungAfter is how long a seed may take before it counts as hung.
 const hungAfter = 2 * time.Minute
 
-// shrink makes the failure of a seed, or of a plan, as small as it can, and writes the plan that is
+// shrinkCommand makes the failure of a seed, or of a plan, as small as it can, and writes the plan that is
 // left.
-func shrink(args []string, out io.Writer) error {
+func shrinkCommand(args []string, out io.Writer) error {
 	set := flag.NewFlagSet("detcd-sim shrink", flag.ContinueOnError)
 	var o sim.Options
 	set.Uint64Var(&o.Seed, "seed", 0, "shrink the failure of this `seed`")
@@ -60,13 +62,13 @@ func shrink(args []string, out io.Writer) error {
 		if err := savePlan(plan, *to); err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "%s: %s; %d runs\n", *to, plan.Size(), runs)
+		fmt.Fprintf(out, "%s: %s; %d runs\n", *to, shrink.Size(plan), runs)
 	}
 	return tell(plan, o, out)
 }
 
 // makeSmall finds the smallest plan that fails as a run does. It says how many runs that took.
-func makeSmall(o sim.Options, procs int, within time.Duration) (*sim.Plan, int, error) {
+func makeSmall(o sim.Options, procs int, within time.Duration) (*plan.Plan, int, error) {
 	end := time.Now().Add(within)
 	s := &shrinking{}
 	for range max(1, procs) {
@@ -74,20 +76,20 @@ func makeSmall(o sim.Options, procs int, within time.Duration) (*sim.Plan, int, 
 		s.workers = append(s.workers, &worker{flags: flags})
 	}
 	defer s.stop()
-	plan, err := sim.Small(o, func(kind string) sim.Trial {
+	plan, err := shrink.Small(o, func(kind string) shrink.Trial {
 		s.promise = kind
 		return s.try
 	}, func() bool { return s.err != nil || time.Now().After(end) })
 	return plan, s.runs, errors.Join(s.err, err)
 }
 
-func savePlan(plan *sim.Plan, path string) error {
+func savePlan(plan *plan.Plan, path string) error {
 	plan.Path = path
 	return os.WriteFile(path, []byte(plan.String()), 0o644)
 }
 
 // tell tells the story of a plan that fails.
-func tell(plan *sim.Plan, o sim.Options, out io.Writer) error {
+func tell(plan *plan.Plan, o sim.Options, out io.Writer) error {
 	o.Plan = plan
 	r := sim.Simulate(o)
 	if r.Failure == nil {
@@ -97,7 +99,7 @@ func tell(plan *sim.Plan, o sim.Options, out io.Writer) error {
 	return err
 }
 
-func readPlan(path string) (*sim.Plan, error) {
+func readPlan(path string) (*plan.Plan, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -144,8 +146,8 @@ func (s *shrinking) stop() {
 	}
 }
 
-// try implements sim.Trial.
-func (s *shrinking) try(plans []*sim.Plan) int {
+// try implements shrink.Trial.
+func (s *shrinking) try(plans []*plan.Plan) int {
 	for from := 0; from < len(plans); from += len(s.workers) {
 		now := plans[from:min(len(plans), from+len(s.workers))]
 		broken := make([]string, len(now))
@@ -181,7 +183,7 @@ type worker struct {
 const planWithin = 20 * time.Second
 
 // run runs a plan. It returns the kind of its failure; empty: it has none, or takes too long.
-func (w *worker) run(p *sim.Plan) (kind string, err error) {
+func (w *worker) run(p *plan.Plan) (kind string, err error) {
 	if w.cmd == nil {
 		if err := w.start(); err != nil {
 			return "", err
@@ -235,7 +237,7 @@ func (w *worker) stop() {
 // trial is a plan as a worker gets it, on a line of JSON.
 type trial struct {
 	Plan  string
-	Until time.Duration // as sim.Plan.Until
+	Until time.Duration // as plan.Plan.Until
 }
 
 // runPlans runs plans, and answers each with a line: how it has failed, if it has.

@@ -127,6 +127,9 @@ func (w *World) After(d time.Duration, kind Kind, fn func()) {
 	w.schedule(w.now+int64(d), event{kind: kind, fn: fn})
 }
 
+// At is After for a time. One that has passed is now.
+func (w *World) At(t time.Duration, kind Kind, fn func()) { w.After(max(0, t-w.Now()), kind, fn) }
+
 func (w *World) schedule(at int64, e event) {
 	if e.cause == 0 && e.kind != Timer {
 		e.cause = w.cause

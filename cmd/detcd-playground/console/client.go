@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-playground/shell"
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/stage"
 )
 
 // client is one run of detcdctl.
@@ -148,12 +148,12 @@ func (c *client) dial(try func(member string, left time.Duration) error) error {
 		all, left := c.all(), time.Duration(0)
 		if c.timeout != 0 {
 			if left = begun + c.timeout - c.stage.Now(); left <= 0 {
-				return fmt.Errorf("%w: no member serves at %s", sim.ErrTimeout, strings.Join(all, ", "))
+				return fmt.Errorf("%w: no member serves at %s", stage.ErrTimeout, strings.Join(all, ", "))
 			}
 		}
 		err := rpctypes.Error(try(c.member(all[c.favourites[c.name()]%len(all)]), left))
-		refused := err == sim.ErrRefused || len(all) > 1 && err == errLearner
-		if refused || err == sim.ErrTimeout || err == sim.ErrLost {
+		refused := err == stage.ErrRefused || len(all) > 1 && err == errLearner
+		if refused || err == stage.ErrTimeout || err == stage.ErrLost {
 			c.favourites[c.name()]++
 		}
 		if !refused {
@@ -177,7 +177,7 @@ func ask[Resp proto.Message](c *client, r proto.Message) (response Resp, err err
 			}
 		}()
 		c.Wait(func(done func()) {
-			call := sim.StageCall{Client: c.name(), Member: member, Request: proto.Clone(r), Patience: left}
+			call := stage.Call{Client: c.name(), Member: member, Request: proto.Clone(r), Patience: left}
 			giveUp, err = c.stage.Call(call, func(m proto.Message, failed error) {
 				response, _ = m.(Resp)
 				err = failed

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/cmd/detcd-playground/shell"
-	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/stage"
 )
 
 // ClientVariable says whose calls a command makes, and EndpointsVariable which members it asks.
@@ -22,7 +22,7 @@ const ClientVariable, EndpointsVariable = "CLIENT", "ETCDCTL_ENDPOINTS"
 
 // console is what the programs share. Its maps are looked up, never ranged.
 type console struct {
-	stage *sim.Stage
+	stage *stage.Stage
 	// aliases are members by the addresses and directories that detcd was started with.
 	aliases map[string]string
 	// favourites say which of its endpoints each client asks first.
@@ -30,7 +30,7 @@ type console struct {
 }
 
 // Install adds the programs to a system. detcdctl's commands also work without its name.
-func Install(system *shell.System, stage *sim.Stage) {
+func Install(system *shell.System, stage *stage.Stage) {
 	c := &console{stage: stage, aliases: map[string]string{}, favourites: map[string]int{}}
 	maps.Copy(system.Commands, map[string]shell.Command{
 		"detcdctl": c.detcdctl, "etcdctl": c.detcdctl, "detcdutl": c.detcdutl, "etcdutl": c.detcdutl,
@@ -52,7 +52,7 @@ fault %s MEMBER
 fault cut FROM TO, boot MEMBER, mend [MEMBER]
 A shell: pipes, files, loops, functions, jobs (&, kill, wait), echo, printf, cat, grep, cut, seq, sleep.
 Ctrl-C interrupts a command, Ctrl-D ends its input.
-`, strings.Join(slices.Sorted(maps.Keys(commands)), ", "), strings.Join(sim.HandFaults(), "|"))
+`, strings.Join(slices.Sorted(maps.Keys(commands)), ", "), strings.Join(stage.HandFaults(), "|"))
 	return err
 }
 
@@ -63,7 +63,7 @@ func (c *console) fault(_ *shell.Process, args []string) error {
 	case len(args) == 2 && args[0] != "cut":
 		return c.stage.Break(args[0], args[1])
 	}
-	return fmt.Errorf("usage: fault %s MEMBER, or fault cut FROM TO", strings.Join(sim.HandFaults(), "|"))
+	return fmt.Errorf("usage: fault %s MEMBER, or fault cut FROM TO", strings.Join(stage.HandFaults(), "|"))
 }
 
 func (c *console) mend(_ *shell.Process, args []string) error {

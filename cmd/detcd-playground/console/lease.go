@@ -13,7 +13,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/stage"
 )
 
 func allLeases([]string) (*pb.LeaseLeasesRequest, error) { return &pb.LeaseLeasesRequest{}, nil }
@@ -98,7 +98,7 @@ func (c *client) hold(name string, ttl int64, command []string, queueUp func(lea
 			expired = c.renewLater(id, lease.GetTTL()).GetTTL() <= 0
 		}
 	})()
-	for err = sim.ErrLost; err == sim.ErrLost; {
+	for err = stage.ErrLost; err == stage.ErrLost; {
 		_, err = ask[proto.Message](c.patient(), queueUp(id))
 	}
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/stage"
 )
 
 func watch(c *client) func([]string) error {
@@ -66,7 +66,7 @@ type watching struct {
 	asked *request.Watch
 	// rest is the request for what was not told yet.
 	rest   *pb.WatchCreateRequest
-	stream *sim.StageWatch
+	stream *stage.Watch
 }
 
 // follow shows what comes. It returns why it could not go on.

@@ -9,17 +9,18 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/plan"
 )
 
 // Address is what stands behind the # in an address of the page, as a query:
 //
 //	scene=election&plan=set+Seed+7%0A5s+type+hand+fault+crash+m1&t=6.5
 //
-// The plan is a sim.Plan. It sets the seed and the number of members, and has what was done by
+// The plan is a plan.Plan. It sets the seed and the number of members, and has what was done by
 // hand.
 type Address struct {
 	Scene  *Scene
-	Plan   *sim.Plan
+	Plan   *plan.Plan
 	Moment time.Duration
 }
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcd-playground/console"
 	"github.com/detcd/detcd/cmd/detcd-playground/shell"
-	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/film"
+	"github.com/detcd/detcd/sim/stage"
 )
 
 // narrator runs a scene at the terminal "story". A scene waits for what it tells of, so its
@@ -25,7 +25,7 @@ import (
 //	leader, follower [N]              wait for a leader, and print it, or another member
 //	now                               prints the time in milliseconds
 type narrator struct {
-	stage    *sim.Stage
+	stage    *stage.Stage
 	terminal *shell.Terminal
 	echo     io.Writer
 	ended    bool

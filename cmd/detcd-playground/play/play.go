@@ -12,8 +12,9 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcd-playground/console"
 	"github.com/detcd/detcd/cmd/detcd-playground/shell"
-	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/film"
+	"github.com/detcd/detcd/sim/plan"
+	"github.com/detcd/detcd/sim/stage"
 )
 
 // typists are the terminals that a plan can type at. The page's buttons type at "hand".
@@ -21,15 +22,15 @@ var typists = []string{"you", "friend", "hand"}
 
 // Run is a cluster with its terminals.
 type Run struct {
-	stage     *sim.Stage
+	stage     *stage.Stage
 	system    *shell.System
 	terminals map[string]*shell.Terminal // looked up, never ranged
-	toType    []sim.PlanEvent
+	toType    []plan.Event
 }
 
 // Begin makes the run of an address, at time zero. stopAt is sim.Options.StopAt.
 func Begin(a Address, stopAt uint64) (*Run, error) {
-	stage, err := sim.NewStage(&sim.Plan{Set: slices.Concat(a.Scene.set, a.Plan.Set)}, stopAt)
+	stage, err := stage.New(&plan.Plan{Set: slices.Concat(a.Scene.set, a.Plan.Set)}, stopAt)
 	if err != nil {
 		return nil, err
 	}
@@ -46,10 +47,10 @@ func Begin(a Address, stopAt uint64) (*Run, error) {
 }
 
 // Add adds the lines of a plan. They must not be earlier than the run, or than those before.
-func (r *Run) Add(p *sim.Plan) error {
+func (r *Run) Add(p *plan.Plan) error {
 	for _, e := range p.Events {
 		switch n := len(r.toType); {
-		case e.What != sim.TypeEvent || !slices.Contains(typists, e.Terminal):
+		case e.What != plan.TypeEvent || !slices.Contains(typists, e.Terminal):
 			return fmt.Errorf("%v: the playground follows only lines that are typed at one of %v", &e, typists)
 		case e.At < r.stage.Now() || n > 0 && e.At < r.toType[n-1].At:
 			return fmt.Errorf("%v: that time has passed", &e)
@@ -70,7 +71,7 @@ func (r *Run) Advance(until time.Duration) {
 	r.stage.Advance(until)
 }
 
-// Reel is sim.Stage.Reel.
+// Reel is stage.Stage.Reel.
 func (r *Run) Reel(without int) film.Reel { return r.stage.Reel(without) }
 
 // Close gives up what the terminals hold.
@@ -112,7 +113,7 @@ func (r *Run) screen(terminal string) shell.Screen {
 
 // output films what is printed on a terminal.
 type output struct {
-	stage           *sim.Stage
+	stage           *stage.Stage
 	terminal, class string
 }
 

@@ -13,7 +13,9 @@ import (
 
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/film"
+	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/stage"
 )
 
 func must[T any](v T, err error) T {
@@ -61,8 +63,8 @@ func newSession(t *testing.T, address string) *session {
 // enter types lines, and returns what is printed within a time.
 func (s *session) enter(terminal, text string, within time.Duration) string {
 	for line := range strings.Lines(text) {
-		must(0, s.Add(&sim.Plan{Events: []sim.PlanEvent{
-			{At: s.stage.Now(), What: sim.TypeEvent, Terminal: terminal, Typed: strings.TrimSuffix(line, "\n")},
+		must(0, s.Add(&plan.Plan{Events: []plan.Event{
+			{At: s.stage.Now(), What: plan.TypeEvent, Terminal: terminal, Typed: strings.TrimSuffix(line, "\n")},
 		}}))
 	}
 	s.Advance(s.stage.Now() + within)
@@ -107,11 +109,11 @@ func TestTour_WorksAsPrinted(t *testing.T) {
 }
 
 // monkey draws what somebody might do by hand. It wipes one member at most, as more may lose data.
-func monkey(seed uint64, members int) (p sim.Plan) {
+func monkey(seed uint64, members int) (p plan.Plan) {
 	chance, at := prng.New(seed, "monkey"), time.Duration(0)
 	member := func() string { return fmt.Sprint("m", chance.Intn(members)) }
 	for range 25 {
-		fault := sim.HandFaults()[chance.Intn(len(sim.HandFaults()))]
+		fault := stage.HandFaults()[chance.Intn(len(stage.HandFaults()))]
 		lines := []string{
 			"fault " + fault + " " + member(), "fault " + fault + " " + member(), "fault cut " + member() + " " + member(),
 			"mend " + member(), "boot " + member(), "mend", "put --endpoints=" + member() + " a b &", "lock a sleep 1 &",
@@ -122,10 +124,10 @@ func monkey(seed uint64, members int) (p sim.Plan) {
 			continue
 		}
 		at += time.Duration(chance.Intn(5)) * chance.Duration(0, 500*time.Millisecond).Truncate(time.Microsecond)
-		p.Events = append(p.Events, sim.PlanEvent{At: at, What: sim.TypeEvent, Terminal: "hand", Typed: line})
+		p.Events = append(p.Events, plan.Event{At: at, What: plan.TypeEvent, Terminal: "hand", Typed: line})
 	}
 	last := "mend; sleep 12; endpoint health && echo all is $((1 + 1))"
-	p.Events = append(p.Events, sim.PlanEvent{At: at + time.Second, What: sim.TypeEvent, Terminal: "you", Typed: last})
+	p.Events = append(p.Events, plan.Event{At: at + time.Second, What: plan.TypeEvent, Terminal: "you", Typed: last})
 	return p
 }
 

@@ -1,0 +1,261 @@
+package actor
+
+import (
+	"fmt"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// administrator is a person who makes users and roles, switches authentication on, and then changes all that again and again while there is trouble. In the end staff may do
+// what clients do.
+type administrator struct {
+	*client.Client
+	// pretender is somebody who asks for the same, and may not have it.
+	pretender *client.Client
+	granted   []*pb.AuthRoleGrantPermissionRequest
+	coowned   *prng.Source // draws permissions for keys on the leases of several users
+	// settles: all faults have ended, and these are the last changes. settled: they are made.
+	settles, settled bool
+}
+
+// addAdministrator adds one to the runs that have users.
+func addAdministrator(r *Actors) {
+	if !r.Setup.Users {
+		return
+	}
+	a := &administrator{Client: r.Add(), pretender: r.Add(), coowned: r.World.Stream("permissions of coowners")}
+	r.ActAs(&a.Connection, "administrator", client.RootUser)
+	r.ActAs(&a.pretender.Connection, "pretender", append([]string{client.StaffUser}, client.Guests...)...)
+	a.pretender.Done = func(bool) {}
+	r.Unsettled = append(r.Unsettled, func() string {
+		if a.settled {
+			return ""
+		}
+		return "the administrator still changes users"
+	})
+	r.World.After(a.Chance.Duration(0, 5*time.Second), world.Client, func() { a.carryOut(a.foundation(true), a.rest) })
+}
+
+// olderBuilds is what a member says while some members can't store users.
+const olderBuilds = "detcd: users and roles need all members to run this version or a newer one; upgrade the others first"
+
+// roleOf is the role that a user has at first.
+func roleOf(user string) string { return user + "'s" }
+
+func (a *administrator) password() string {
+	return client.Passwords[a.Chance.Intn(len(client.Passwords))]
+}
+
+// foundation makes all users and roles as they are at first, whatever there is.
+func (a *administrator) foundation(on bool) []proto.Message {
+	steps := []proto.Message{
+		&pb.AuthUserAddRequest{Name: client.RootUser, Password: a.password()},
+		&pb.AuthUserGrantRoleRequest{User: client.RootUser, Role: client.RootUser},
+		&pb.AuthUserAddRequest{Name: client.StaffUser, Password: a.password()},
+		&pb.AuthRoleAddRequest{Name: client.StaffUser},
+		&pb.AuthRoleGrantPermissionRequest{Name: client.StaffUser, Perm: &authpb.Permission{PermType: authpb.Permission_READWRITE, Key: []byte{0}, RangeEnd: []byte{0}}},
+		&pb.AuthUserGrantRoleRequest{User: client.StaffUser, Role: client.StaffUser},
+	}
+	for _, g := range client.Guests {
+		steps = append(steps, &pb.AuthUserAddRequest{Name: g, Password: a.password()}, &pb.AuthRoleAddRequest{Name: roleOf(g)}, a.grant(roleOf(g)),
+			&pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
+	}
+	if on {
+		return append(steps, &pb.AuthEnableRequest{})
+	}
+	return append(steps, &pb.AuthDisableRequest{})
+}
+
+// carryOut makes requests one after the other. Each is made until it is certain what came of it.
+func (a *administrator) carryOut(steps []proto.Message, then func()) {
+	if a.Run.Healed && !a.settles {
+		a.settle()
+		return
+	}
+	if len(steps) == 0 {
+		then()
+		return
+	}
+	if a.Run.Healed && a.At.Process != nil && a.At.Process.Member.Status().Format < format.Users {
+		a.settled = true // some member can't store users, so there are none
+		return
+	}
+	a.ask(steps[0], func(certain bool) {
+		pause := 200 * time.Millisecond // it may have to log in
+		if certain {
+			steps, pause = steps[1:], 50*time.Millisecond
+		}
+		a.Run.World.After(a.Chance.Duration(pause/10, pause), world.Client, func() { a.carryOut(steps, then) })
+	})
+}
+
+// ask makes one request.
+func (a *administrator) ask(m proto.Message, then func(certain bool)) {
+	if a.Chance.Permille(200) {
+		a.Move()
+	}
+	var op int
+	r := a.Run
+	a.Done = func(ok bool) {
+		o := &r.History[op]
+		if ok {
+			a.noted(m)
+		} else if client.Says(o.Err, olderBuilds) {
+			// There are no users then.
+			if a.settled = r.Healed; !a.settled {
+				a.rest()
+			}
+			return
+		} else if o.Index == 0 {
+			a.Move()
+		}
+		// What is refused at its place in the log was so for a reason: the user is there already, or is not.
+		then(ok || o.Outcome == linearizability.Refused && o.Index > 0 && !client.OfIdentity(o.Err))
+	}
+	op = a.Send(m, "")
+}
+
+// noted keeps what everybody is told of passwords.
+func (a *administrator) noted(m proto.Message) {
+	switch r := m.(type) {
+	case *pb.AuthUserAddRequest:
+		a.Run.Passwords[r.GetName()] = r.GetPassword()
+	case *pb.AuthUserChangePasswordRequest:
+		a.Run.Passwords[r.GetName()] = r.GetPassword()
+	}
+}
+
+func (a *administrator) rest() {
+	r := a.Run
+	most := 2 * time.Second
+	if a.Chance.Permille(200) {
+		most = 6 * time.Second
+	}
+	r.World.After(a.Chance.Duration(0, most), world.Client, func() {
+		switch {
+		case r.Healed:
+			a.settle()
+		case r.HistoryFull():
+			a.rest()
+		default:
+			a.act()
+		}
+	})
+}
+
+// settle ends all changes, so that everybody may do again what the end of a run asks for.
+func (a *administrator) settle() {
+	a.settles = true
+	a.carryOut(a.foundation(a.Chance.Permille(700)), func() { a.settled = true })
+}
+
+// act makes one change, or a few that belong together.
+func (a *administrator) act() {
+	steps := a.changes()
+	if p := a.pretender; len(steps) > 0 && p.Op < 0 && a.Chance.Permille(400) {
+		p.Move()
+		p.Send(proto.Clone(steps[a.Chance.Intn(len(steps))]), "")
+	}
+	a.carryOut(steps, a.rest)
+}
+
+// changes draws what is to be changed, or asked.
+func (a *administrator) changes() (steps []proto.Message) {
+	c := a.Chance
+	g := client.Guests[c.Intn(len(client.Guests))]
+	other := client.Guests[c.Intn(len(client.Guests))]
+	switch c.Weighted([]int{8, 8, 4, 4, 4, 2, 2, 2, 3, 4}) {
+	case 0:
+		steps = append(steps, a.grant(roleOf(g)))
+	case 1:
+		if n := len(a.granted); n > 0 {
+			old := a.granted[c.Intn(n)]
+			steps = append(steps, &pb.AuthRoleRevokePermissionRequest{Role: old.GetName(), Key: old.GetPerm().GetKey(), RangeEnd: old.GetPerm().GetRangeEnd()})
+		}
+	case 2:
+		steps = append(steps, &pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(other)})
+	case 3:
+		steps = append(steps, &pb.AuthUserRevokeRoleRequest{Name: g, Role: roleOf(other)})
+	case 4:
+		name := append([]string{client.RootUser, client.StaffUser}, client.Guests...)[c.Intn(2+len(client.Guests))]
+		steps = append(steps, &pb.AuthUserChangePasswordRequest{Name: name, Password: a.password(), HashedPassword: a.claimed()})
+	case 5:
+		steps = append(steps, &pb.AuthUserDeleteRequest{Name: g}, a.newcomer(g), &pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
+	case 6:
+		steps = append(steps, &pb.AuthRoleDeleteRequest{Role: roleOf(g)}, &pb.AuthRoleAddRequest{Name: roleOf(g)}, a.grant(roleOf(g)), &pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
+	case 7:
+		steps = append(steps, &pb.AuthDisableRequest{}, a.question(), &pb.AuthEnableRequest{})
+	case 8:
+		steps = append(steps, &pb.AuthUserRevokeRoleRequest{Name: client.StaffUser, Role: client.StaffUser}, a.question(), &pb.AuthUserGrantRoleRequest{User: client.StaffUser, Role: client.StaffUser})
+	case 9:
+		steps = append(steps, a.question())
+	}
+	return steps
+}
+
+// newcomer adds a user, who has no password at times.
+func (a *administrator) newcomer(name string) *pb.AuthUserAddRequest {
+	if a.Chance.Permille(150) {
+		return &pb.AuthUserAddRequest{Name: name, Options: &authpb.UserAddOptions{NoPassword: true}}
+	}
+	return &pb.AuthUserAddRequest{Name: name, Password: a.password(), HashedPassword: a.claimed()}
+}
+
+// claimed is a hash that a client sends along. Members must make their own.
+func (a *administrator) claimed() string {
+	if a.Chance.Permille(200) {
+		return model.HashOf("")
+	}
+	return ""
+}
+
+// question asks for what there is.
+func (a *administrator) question() proto.Message {
+	g := client.Guests[a.Chance.Intn(len(client.Guests))]
+	switch a.Chance.Intn(5) {
+	case 0:
+		return &pb.AuthStatusRequest{}
+	case 1:
+		return &pb.AuthUserListRequest{}
+	case 2:
+		return &pb.AuthRoleListRequest{}
+	case 3:
+		return &pb.AuthUserGetRequest{Name: g}
+	}
+	return &pb.AuthRoleGetRequest{Role: roleOf(g)}
+}
+
+// grant lets a role read or write some range of keys, or both.
+func (a *administrator) grant(role string) *pb.AuthRoleGrantPermissionRequest {
+	c := a.Chance
+	group := []string{"a", "b", "z", leaseGroup, client.LockGroup}[c.Weighted([]int{3, 2, 7, 1, 1})]
+	key := func(n int) []byte { return fmt.Appendf(nil, "%s/%02d", group, n) }
+	p := &authpb.Permission{PermType: authpb.Permission_Type(c.Weighted([]int{3, 5, 4})), Key: []byte(group + "/"), RangeEnd: []byte(group + "0")}
+	switch c.Weighted([]int{4, 2, 2, 1, 1}) {
+	case 1:
+		p.Key, p.RangeEnd = key(c.Intn(6)), nil
+	case 2:
+		p.Key = key(c.Intn(4))
+		p.RangeEnd = key(c.Intn(8)) // perhaps none is in it
+	case 3:
+		p.Key, p.RangeEnd = key(c.Intn(3)), []byte{0}
+	case 4:
+		p.Key, p.RangeEnd = []byte{0}, []byte{0}
+	}
+	if a.coowned.Permille(400) {
+		p.Key, p.RangeEnd = []byte(coownedKeys[a.coowned.Intn(len(coownedKeys))]), nil
+	}
+	r := &pb.AuthRoleGrantPermissionRequest{Name: role, Perm: p}
+	a.granted = append(a.granted, r)
+	return r
+}

@@ -1,0 +1,150 @@
+package actor
+
+import (
+	"fmt"
+	"time"
+
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/locks"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// addCandidates adds clients that campaign against each other, proclaim values while they lead, and resign or vanish; and, if there are
+// any, one that asks who leads.
+func addCandidates(r *Actors) {
+	for i := range r.Setup.Candidates {
+		addCandidate(r, i)
+	}
+	if r.Setup.Candidates == 0 {
+		return
+	}
+	asker := &client.Connection{Run: r.Clients, ID: client.CandidateIDs + 100, Chance: r.World.Stream("asker"), At: r.Seats[0]}
+	r.ActAs(asker, "asker", append([]string{client.StaffUser, client.RootUser}, client.Guests...)...)
+	askLeader(r, asker)
+	o := &onlooker{Connection: client.Connection{Run: r.Clients, ID: client.ObserverIDs, Chance: r.World.Stream("onlooker"), At: r.Seats[len(r.Seats)-1]}}
+	r.ActAs(&o.Connection, "onlooker", client.StaffUser, client.RootUser)
+	r.Unsettled = append(r.Unsettled, o.waits)
+	o.openSoon()
+}
+
+func addCandidate(r *Actors, i int) {
+	c := &candidate{Session: r.AddSession(fmt.Sprintf("candidate %d", i), client.CandidateIDs+i)}
+	c.begin()
+}
+
+type candidate struct {
+	*client.Session
+	values int
+}
+
+func (c *candidate) over() bool { return c.Run.Ended() || c.Run.HistoryFull() }
+
+func (c *candidate) begin() {
+	c.Run.World.After(c.Chance.Duration(0, 3*time.Second), world.Client, func() {
+		if c.over() {
+			return
+		}
+		c.Open(func(ok bool) {
+			if !ok {
+				c.Client.Move()
+				c.begin()
+				return
+			}
+			c.campaign()
+		})
+	})
+}
+
+func (c *candidate) value() []byte {
+	c.values++
+	return fmt.Appendf(nil, "candidate %d.%d", c.Client.ID, c.values)
+}
+
+func (c *candidate) campaign() {
+	place := c.QueueUp(client.ElectionName)
+	value := c.value()
+	if c.Chance.Permille(300) {
+		c.Calls.Move()
+	}
+	c.AwaitElection(place, value, c.Chance.Duration(time.Second, 25*time.Second), func(leader *v3electionpb.LeaderKey) {
+		if leader == nil {
+			c.leave(nil, place)
+			return
+		}
+		c.lead(leader, place, c.Chance.Intn(4))
+	})
+}
+
+// lead proclaims values, and then ends the leadership.
+func (c *candidate) lead(key *v3electionpb.LeaderKey, place *locks.Record, more int) {
+	r := c.Run
+	wait := c.Chance.Duration(0, time.Second)
+	if c.Chance.Permille(200) {
+		wait = c.Chance.Duration(0, 15*time.Second)
+		if c.Chance.Permille(300) {
+			c.Abandon()
+		}
+	}
+	r.World.After(wait, world.Client, func() {
+		if more == 0 {
+			c.leave(key, place)
+			return
+		}
+		c.Proclaim(key, c.value(), func(refused bool) {
+			if refused {
+				place.Until = r.Now()
+				c.leave(nil, place)
+				return
+			}
+			c.lead(key, place, more-1)
+		})
+	})
+}
+
+// leave resigns, with a key, or vanishes, and begins anew.
+func (c *candidate) leave(key *v3electionpb.LeaderKey, place *locks.Record) {
+	r := c.Run
+	if key == nil || c.Chance.Permille(300) {
+		if c.Chance.Permille(500) || c.Gone || c.over() {
+			c.Abandon()
+			c.begin()
+			return
+		}
+		c.Revoke(c.begin)
+		return
+	}
+	place.Until = r.Now()
+	c.Resign(key, func(bool) {
+		c.Abandon()
+		c.begin()
+	})
+}
+
+// askLeader has a client ask now and then who leads.
+func askLeader(r *Actors, c *client.Connection) {
+	r.World.After(c.Chance.Duration(0, 4*time.Second), world.Client, func() {
+		if r.Ended() {
+			return
+		}
+		c.Move()
+		rec := &locks.ElectionRecord{Kind: locks.Leader, Client: c.ID, Name: client.ElectionName, Call: r.Stamp(), Return: linearizability.Never}
+		r.Elections = append(r.Elections, rec)
+		q := &v3electionpb.LeaderRequest{Name: rec.Name}
+		c.Invoke(4*time.Second, q, func(p client.Reply) {
+			r.Story.SayOf(story.OfClients, "client %d is told who leads, as it asked %s: %v", c.ID, linearizability.Clock(rec.Call), client.OutcomeText(p))
+			switch v := p.Value.(type) {
+			case *v3electionpb.LeaderResponse:
+				rec.Outcome, rec.KV, rec.Return = linearizability.Answered, v.GetKv(), r.Stamp()
+			case error:
+				if client.Says(v, "election: no leader") {
+					rec.Outcome, rec.Return = linearizability.Refused, r.Stamp()
+				}
+			}
+			askLeader(r, c)
+		})
+	})
+}

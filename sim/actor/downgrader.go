@@ -1,0 +1,118 @@
+package actor
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// downgraderID is its number as a client.
+const downgraderID = client.ObserverIDs + 500
+
+// downgrader is an operator who enables downgrades, and ends them. Nobody else does, so it knows what it must be told, as long as it has an answer to all that it has asked for.
+type downgrader struct {
+	*client.Connection
+	enabled bool
+	// doubts: there was no answer to something, which may still come into effect.
+	doubts bool
+}
+
+// addDowngrader adds one to some of the runs.
+func addDowngrader(r *Actors) {
+	if prng.New(r.Setup.Seed, "downgrades").Permille(250) {
+		newDowngrader(r).act()
+	}
+}
+
+func newDowngrader(r *Actors) *downgrader {
+	return &downgrader{Connection: newOperator(r, "downgrader", downgraderID)}
+}
+
+func (d *downgrader) act() {
+	d.Run.World.After(d.Chance.Duration(200*time.Millisecond, 4*time.Second), world.Client, func() {
+		if d.Run.Settling() && !d.enabled && !d.doubts {
+			if !d.Run.Healed {
+				d.act()
+			}
+			return
+		}
+		d.Move()
+		d.ask(d.request(), d.act)
+	})
+}
+
+// request draws what is asked for.
+func (d *downgrader) request() *pb.DowngradeRequest {
+	if d.Run.Settling() {
+		return &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL}
+	}
+	versions := []string{"3.6", "3.6.0", "3.7", "older"}
+	return &pb.DowngradeRequest{Action: pb.DowngradeRequest_DowngradeAction(d.Chance.Intn(3)), Version: versions[d.Chance.Weighted([]int{5, 5, 1, 1})]}
+}
+
+func (d *downgrader) ask(r *pb.DowngradeRequest, then func()) {
+	d.Connection.Invoke(3*time.Second, r, func(p client.Reply) {
+		d.hear(r, p)
+		then()
+	})
+}
+
+// hear judges an answer.
+func (d *downgrader) hear(r *pb.DowngradeRequest, p client.Reply) {
+	err, failed := p.Value.(error)
+	if p.Refused || failed && errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner) { // one that does not know yet that it was promoted
+		return
+	}
+	if failed && client.OfIdentity(err) {
+		return
+	}
+	if !p.Got || failed && status.Code(err) != codes.InvalidArgument && status.Code(err) != codes.FailedPrecondition {
+		d.doubts = d.doubts || r.GetAction() != pb.DowngradeRequest_VALIDATE
+		return
+	}
+	want := d.wants(r)
+	if !d.doubts && fmt.Sprint(err) != fmt.Sprint(want) {
+		d.Run.Failf("there is one downgrade at a time, and who asks is told of it", "%s answers %v to %v; it should be %v, as the last downgrade that was asked for is enabled: %t", d.At.Name, client.OutcomeText(p), r, want, d.enabled)
+	}
+	if failed {
+		return
+	}
+	switch r.GetAction() {
+	case pb.DowngradeRequest_ENABLE:
+		d.enabled = true
+	case pb.DowngradeRequest_CANCEL:
+		d.enabled = false
+		d.doubts = d.doubts && (!d.Run.Settling() || proposing(d.Run.Cluster))
+	}
+}
+
+// proposing says whether a member still has a request on its way to the log.
+func proposing(r *cluster.Cluster) bool {
+	return slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Member.Status().PendingProposals > 0 })
+}
+
+// wants is the error that belongs to a request; nil: none.
+func (d *downgrader) wants(r *pb.DowngradeRequest) error {
+	switch {
+	case r.GetAction() == pb.DowngradeRequest_CANCEL:
+		return nil
+	case r.GetVersion() == "older":
+		return rpctypes.ErrGRPCWrongDowngradeVersionFormat
+	case r.GetVersion() == "3.7":
+		return rpctypes.ErrGRPCInvalidDowngradeTargetVersion
+	case d.enabled:
+		return rpctypes.ErrGRPCDowngradeInProcess
+	}
+	return nil
+}

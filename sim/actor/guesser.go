@@ -1,0 +1,90 @@
+package actor
+
+import (
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// guesser is a group of clients whose requests reach one member in one turn. All but the last put. The last one compacts to a revision that it
+// guesses one of these puts will have. So one entry of the log holds changes and the compaction that hides them.
+type guesser struct {
+	run     *Actors
+	chance  *prng.Source
+	clients []*client.Client
+	waiting int // requests that are not over yet
+}
+
+// guessersMost is how many clients of a guesser put, at most.
+const guessersMost = 4
+
+// addGuessers adds one to some of the runs that have watchers, whom this is about.
+func addGuessers(r *Actors) {
+	s := r.World.Stream("guesser")
+	if r.Setup.Watchers == 0 || !s.Permille(600) {
+		return
+	}
+	g := &guesser{run: r, chance: s}
+	for range guessersMost + 1 {
+		c := r.Add()
+		c.Done = func(bool) { g.over() }
+		g.clients = append(g.clients, c)
+	}
+	g.think()
+}
+
+func (g *guesser) think() {
+	g.run.World.After(g.chance.Duration(100*time.Millisecond, 8*time.Second), world.Client, func() {
+		if r := g.run; r.Healed || r.Quiet || len(r.History)+len(g.clients) > r.Setup.OpsMost {
+			return
+		}
+		g.speak()
+	})
+}
+
+// speak sends the requests. The compaction's revision is chosen as they arrive, when the member's revision is known.
+func (g *guesser) speak() {
+	puts := 2 + g.chance.Intn(guessersMost-1)
+	at := g.run.Seats[g.chance.Intn(len(g.run.Seats))]
+	var all []*client.Call
+	for _, c := range g.clients[:puts] {
+		c.At = at
+		put := c.Workload.Put()
+		e := c.Ask(put.Message, put.Group)
+		c.Travels(e, put.Message, put.Group)
+		all = append(all, e)
+	}
+	last := g.clients[puts]
+	last.At = at
+	guess, ahead := &pb.CompactionRequest{Revision: 1}, g.chance.Between(1, int64(puts))
+	all = append(all, last.Ask(guess, ""))
+	g.waiting = len(all)
+	first := all[0]
+	first.LostThere = false // all go the first one's way; answers may still be lost
+	first.Travel(func() {
+		if first.To.Process == nil {
+			return
+		}
+		v := first.To.Process.Member.AcquireView()
+		guess.Revision = v.Revision() + ahead
+		v.Release()
+		for _, e := range all {
+			e.Arrive()
+		}
+	}, func() {
+		for _, e := range all {
+			e.Refuse()
+		}
+	})
+}
+
+// over goes on when all requests have an end.
+func (g *guesser) over() {
+	if g.waiting--; g.waiting == 0 {
+		g.think()
+	}
+}

@@ -1,0 +1,126 @@
+package actor
+
+import (
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/locks"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// addLockers adds clients that take one lock from each other, write what it guards, and give it up in good order or not.
+func addLockers(r *Actors) {
+	for i := range r.Setup.Lockers {
+		addLocker(r, i)
+	}
+}
+
+func addLocker(r *Actors, i int) {
+	l := &locker{all: r, Session: r.AddSession(fmt.Sprintf("locker %d", i), client.SessionIDs+100+i)}
+	r.lockers = append(r.lockers, l)
+	l.begin()
+}
+
+type locker struct {
+	*client.Session
+	all    *Actors
+	values int
+	waits  bool // for the lock
+}
+
+func (l *locker) begin() {
+	l.Run.World.After(l.Chance.Duration(0, 3*time.Second), world.Client, func() {
+		if l.over() {
+			return
+		}
+		l.Open(func(ok bool) {
+			if !ok {
+				l.Client.Move()
+				l.begin()
+				return
+			}
+			l.lock()
+		})
+	})
+}
+
+func (l *locker) over() bool { return l.Run.Ended() || l.Run.HistoryFull() }
+
+// lock takes the lock. Where no answer comes the locker begins anew with another lease. (See sharer for one that comes back with the same.)
+func (l *locker) lock() {
+	rec := l.QueueUp(client.LockName)
+	if l.Chance.Permille(300) {
+		l.Calls.Move()
+	}
+	l.waits = true
+	l.AwaitLock(rec, l.Chance.Duration(time.Second, 25*time.Second), func() {
+		l.waits = false
+		if rec.Outcome != linearizability.Answered {
+			l.leave()
+			return
+		}
+		l.hold(rec, l.Chance.Intn(3))
+	})
+}
+
+// hold writes under the lock, and then gives it up.
+func (l *locker) hold(rec *locks.Record, writes int) {
+	r := l.Run
+	wait := l.Chance.Duration(0, 500*time.Millisecond)
+	if l.Chance.Permille(200) {
+		wait = l.Chance.Duration(0, 15*time.Second) // perhaps longer than it keeps the lease alive
+		if l.Chance.Permille(300) {
+			l.Abandon()
+		}
+	}
+	r.World.After(wait, world.Client, func() {
+		if writes > 0 {
+			l.values++
+			l.Ask(client.LockGroup, l.fencedWrite(rec.Key), func(_ int, ok bool) {
+				if !ok {
+					// It may still be under way. With another lease the key that it compares is another one.
+					l.leave()
+					return
+				}
+				l.hold(rec, writes-1)
+			})
+			return
+		}
+		if l.Chance.Permille(250) {
+			l.leave() // without a word: the lease is to end it
+			return
+		}
+		rec.Until = r.Now()
+		l.all.executioner.unlocks(l)
+		l.Unlock(rec.Key, func(answered bool) {
+			if answered && !l.Gone && !l.over() && l.Chance.Permille(600) {
+				l.lock()
+				return
+			}
+			l.leave()
+		})
+	})
+}
+
+// fencedWrite writes what the lock guards only while the lock's key is there.
+func (l *locker) fencedWrite(key []byte) *pb.TxnRequest {
+	return &pb.TxnRequest{
+		Compare: []*pb.Compare{{Key: key, Target: pb.Compare_CREATE, Result: pb.Compare_GREATER, TargetUnion: &pb.Compare_CreateRevision{}}},
+		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{
+			Key: client.GuardedKey, Value: fmt.Appendf(nil, "locker %d.%d", l.Client.ID, l.values)}}}},
+	}
+}
+
+// leave gives the session up, and begins another.
+func (l *locker) leave() {
+	if l.Chance.Permille(500) || l.Gone || l.over() {
+		l.Abandon()
+		l.begin()
+		return
+	}
+	l.Revoke(l.begin)
+}

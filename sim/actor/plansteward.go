@@ -1,0 +1,46 @@
+package actor
+
+import (
+	"cmp"
+	"strconv"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/plan"
+)
+
+// follow makes a request that a plan tells, as long as there is trouble.
+func (s *steward) follow(e *plan.Event) {
+	r := s.Run
+	to, err := r.ToldSeat(e)
+	if err != nil || r.Healed {
+		return
+	}
+	request, about := proto.Clone(e.Request), toldMember(r.Cluster, e)
+	if id := client.MemberIn(request); id != nil {
+		*id = uint64(about.Peer.ID)
+	}
+	s.At, s.Told = to, e
+	if _, moves := request.(*pb.MoveLeaderRequest); moves {
+		s.wantsToLead(&s.Connection, about, func() {})
+	} else {
+		s.ask(request)
+	}
+}
+
+// toldMember is the member that a line is about. Where a plan was changed, fewer may have been
+// added than it counts: then it is the last one.
+func toldMember(r *cluster.Cluster, e *plan.Event) *cluster.Seat {
+	if n, err := strconv.ParseUint(e.Value(client.AddedChoice), 10, 16); err == nil {
+		return r.Seats[min(r.Setup.Members+int(n), len(r.Seats)-1)]
+	}
+	s, err := r.SeatOf(cmp.Or(e.Value(client.MemberChoice), "m0"))
+	if err != nil {
+		r.Failf(plan.Promise, "%v: %s: %v", e, client.MemberChoice, err)
+		return r.Seats[0]
+	}
+	return s
+}

@@ -1,0 +1,68 @@
+package actor
+
+import (
+	"strconv"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/workload"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// rowdyIDs are the numbers of rowdies as clients.
+const rowdyIDs = client.ObserverIDs + 900
+
+// rowdy is a client that comes with bursts of lists, and has gone before many of them are answered.
+// They are not in the history: other clients' calls beside them are.
+type rowdy struct{ client.Connection }
+
+// addRowdies adds two to rough runs.
+func addRowdies(r *Actors) {
+	if !r.Setup.Rough.On {
+		return
+	}
+	for i := range 2 {
+		name := "rowdy " + strconv.Itoa(i)
+		w := &rowdy{client.Connection{Run: r.Clients, ID: rowdyIDs + i, Chance: r.World.Stream(name), Address: name, Quits: 500}}
+		r.ActAs(&w.Connection, name, client.RootUser, client.StaffUser)
+		w.rest()
+	}
+}
+
+func (w *rowdy) rest() {
+	w.Run.World.After(w.Chance.Duration(0, 20*time.Second), world.Client, func() {
+		if !w.Run.Healed {
+			w.burst()
+			w.rest()
+		}
+	})
+}
+
+// burst sends lists that come to one member in the same moment.
+func (w *rowdy) burst() {
+	w.Move()
+	there, n := w.Delay(), 2+w.Chance.Intn(6)
+	w.Run.Story.SayOf(story.OfClients, "client %d asks %s for %d lists at once", w.ID, w.At.Name, n)
+	for range n {
+		e := w.Prepare(w.Chance.Duration(0, 2*time.Second), w.list(), func(client.Reply) {})
+		e.There, e.Hasty = there, true
+		e.SetOut()
+	}
+}
+
+func (w *rowdy) list() proto.Message {
+	all := &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("c"), Serializable: w.Chance.Permille(500)}
+	switch w.Chance.Weighted([]int{12, 4, 3, 1}) {
+	case 1:
+		return &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: all}}}}
+	case 2:
+		return workload.Streamed{RangeRequest: all}
+	case 3:
+		return &pb.SnapshotRequest{}
+	}
+	return all
+}

@@ -1,0 +1,104 @@
+package actor
+
+import (
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/workload"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// snoop is a client that asks for what it may perhaps not have in a roundabout way: inside transactions, by the former value of what it writes, by the leases of others.
+type snoop struct {
+	*client.Client
+	values int
+	within *prng.Source // draws when it asks for one operation of any kind
+}
+
+// snoopGroup is the group of the keys that it asks for: the last one, which every run has.
+const snoopGroup = "z"
+
+// addSnoop adds one to the runs that have users.
+func addSnoop(r *Actors) {
+	if r.Setup.Users {
+		s := &snoop{Client: r.Add(), within: r.World.Stream("snoop within")}
+		r.ActAs(&s.Connection, "snoop", client.Guests...)
+		s.Done = func(bool) { s.rest() }
+		s.rest()
+	}
+}
+
+func (s *snoop) rest() {
+	s.Run.World.After(s.Chance.Duration(0, 1500*time.Millisecond), world.Client, func() {
+		switch r := s.Run; {
+		case r.Ended() || r.Quiet:
+		case r.HistoryFull():
+			s.rest()
+		default:
+			if s.Chance.Permille(100) {
+				s.Move()
+			}
+			if s.within.Permille(600) {
+				inner := s.Workload.Inner(workload.Known{Revision: s.Seen, Compacted: r.Compacted})
+				s.Send(inner.Message, inner.Group)
+				return
+			}
+			m := s.request()
+			group := snoopGroup
+			if _, noKeys := m.(*pb.CompactionRequest); noKeys {
+				group = ""
+			}
+			s.Send(m, group)
+		}
+	})
+}
+
+func (s *snoop) request() proto.Message {
+	c := s.Chance
+	key := fmt.Appendf(nil, "%s/%02d", snoopGroup, c.Intn(4))
+	s.values++
+	put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "snoop %d", s.values)}
+	ranged := &pb.RangeRequest{Key: key}
+	if c.Permille(500) {
+		ranged.RangeEnd = []byte{0}
+	}
+	wrap := func(ops ...*pb.RequestOp) *pb.TxnRequest {
+		if c.Permille(200) {
+			return &pb.TxnRequest{Failure: ops}
+		}
+		return &pb.TxnRequest{Success: ops}
+	}
+	ofPut := func() *pb.RequestOp { return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}} }
+	ofRange := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: ranged}}
+	inside := func(t *pb.TxnRequest) *pb.RequestOp {
+		return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: t}}
+	}
+	lease := int64(0)
+	if known := s.Run.LeaseIDs(); len(known) > 0 {
+		lease = known[len(known)-1-c.Intn(min(len(known), 4))]
+	}
+	switch c.Weighted([]int{4, 2, 3, 2, 3, 2, 1, 1}) {
+	case 0:
+		put.PrevKv = true
+		return wrap(ofPut())
+	case 1:
+		put.Lease = lease
+		return wrap(ofPut())
+	case 2:
+		return wrap(inside(wrap(ofPut())))
+	case 3:
+		return wrap(inside(wrap(ofRange)))
+	case 4:
+		return ranged
+	case 5:
+		return workload.Streamed{RangeRequest: ranged}
+	case 6:
+		return &pb.DeleteRangeRequest{Key: key, PrevKv: true}
+	}
+	return &pb.CompactionRequest{Revision: max(1, s.Run.Compacted)}
+}

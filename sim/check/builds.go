@@ -1,0 +1,70 @@
+package check
+
+import (
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// mayRead holds a message to the promise that nobody is sent what it can't read.
+func mayRead(s *cluster.Seat, payload []byte) {
+	if s.Reads == 0 {
+		return
+	}
+	for _, data := range entriesIn(payload) {
+		if n := statemachine.Needs(data); n > s.Reads {
+			s.Cluster.Failf("nobody is sent what it can't read", "%s reads up to format version %d, and is sent a %s message with an entry of version %d", s.Name, s.Reads, node.MessageKind(payload), n)
+		}
+	}
+}
+
+// entriesIn returns what a message has of the log's entries, or is to become one.
+func entriesIn(payload []byte) (entries [][]byte) {
+	switch node.MessageKind(payload) {
+	case "forward":
+		return [][]byte{node.ForwardedBatch(payload)}
+	case "raft":
+		msg := RaftOf(payload, raftpb.MsgApp)
+		for _, e := range msg.GetEntries() {
+			if e.GetType() == raftpb.EntryNormal {
+				entries = append(entries, e.GetData())
+			}
+		}
+	}
+	return entries
+}
+
+// away is a member that is down when a leader is elected.
+type away struct {
+	term  uint64
+	seat  *cluster.Seat
+	epoch uint32 // of its last life
+}
+
+// noteAway notes who is down when a leader is elected.
+func (r *Checks) noteAway(term uint64) {
+	if r.Older == 0 {
+		return
+	}
+	for _, s := range r.Seats {
+		if !s.Host.Up() && !s.Gone {
+			r.away = append(r.away, away{term: term, seat: s, epoch: s.Host.Epoch()})
+		}
+	}
+}
+
+// raises sees that the leader of a term has raised the format version. It had to hear of every member first: one that is away may come back with an older build.
+// What that reads as well it may raise without: so a member can be removed that was never there.
+func (r *Checks) raises(term uint64, to format.Version) {
+	if to <= r.Older {
+		return
+	}
+	for _, a := range r.away {
+		if a.term == term && !a.seat.Removed && !a.seat.Host.Up() && a.seat.Host.Epoch() == a.epoch {
+			r.Failf("the format version is raised when all members are there", "the leader of term %d has raised it, and %s is down since before that term", term, a.seat.Name)
+		}
+	}
+}

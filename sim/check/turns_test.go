@@ -1,0 +1,41 @@
+package check
+
+import (
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/node"
+)
+
+// A leader writes entries 1 to 9 at once. It applies one of them each second.
+func TestWaited_IsTheTimeUntilTheLimitsLetAnEntryBeSent(t *testing.T) {
+	const entries, size = 9, 100
+	log := turns{written: make(map[uint64]int64)}
+	log.writes(1, entries, 0)
+	last, data := uint64(entries), make([]byte, size)
+	led := make(map[uint64]int64)
+	for i := uint64(1); i <= entries; i++ {
+		log.sizes = append(log.sizes, size)
+		led[i] = int64(i) * int64(time.Second)
+	}
+	for _, c := range []struct {
+		name   string
+		limits node.Limits
+		want   time.Duration // of the last entry
+	}{
+		{"as in production", node.Limits{}, 0},
+		{"one entry at a time", node.Limits{AppendBytes: 1, AppendsUnderWayBytes: 1}, 8 * time.Second},
+		{"three messages of one entry", node.Limits{AppendBytes: 1, AppendsUnderWay: 3}, 6 * time.Second},
+		{"two messages of two entries", node.Limits{AppendBytes: 2 * size, AppendsUnderWay: 2}, 5 * time.Second},
+		{"one message with room for all", node.Limits{AppendsUnderWay: 1}, 0},
+		{"bytes for four entries", node.Limits{AppendBytes: 1, AppendsUnderWayBytes: 4 * size}, 5 * time.Second},
+		{"bytes for all entries", node.Limits{AppendBytes: 1, AppendsUnderWayBytes: entries * size}, 0},
+	} {
+		if got := time.Duration(log.waited(&c.limits, node.LogEntry{Index: last, Data: data}, led)); got != c.want {
+			t.Errorf("%s: the last entry waited %v, want %v", c.name, got, c.want)
+		}
+	}
+	if got := log.waited(&node.Limits{AppendBytes: 1, AppendsUnderWay: 1}, node.LogEntry{Index: last + 1, Data: data}, led); got != 0 {
+		t.Errorf("an entry that this leader did not write waited %v", time.Duration(got))
+	}
+}

@@ -1,0 +1,37 @@
+package client
+
+import (
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/linearizability/requests"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// NoteAuthors keeps what a state says of who has written its keys. When the run is over, that is held to
+// the log: see requests.CheckAuthors.
+func (r *Clients) NoteAuthors(v *statemachine.View) {
+	all, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: true})
+	if err != nil {
+		r.Fail(&cluster.Failure{Promise: "a state can be read", Story: err.Error()})
+		return
+	}
+	r.authored = r.authored[:0]
+	for i := range all.Len() {
+		q := statemachine.PastQuery{Key: all.KeyValue(i).GetKey(), Most: 10, Bytes: 1 << 20, KeysOnly: true}
+		for more := true; more; {
+			var past []statemachine.Past
+			past, more, _ = v.Past(q) // without values it reads no disk
+			for _, p := range past {
+				a := requests.Authored{Key: q.Key, Revision: p.GetModRevision(), Known: p.Author != nil}
+				if a.Known {
+					a.User, a.Time = p.Author.User, int64(time.UnixMilli(p.Author.UnixMs).Sub(cluster.CalendarBegins))
+				}
+				r.authored = append(r.authored, a)
+				q.Before = a.Revision
+			}
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package client
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/requests"
+)
+
+// Calm is a time, after all trouble, in which clients go on and nothing goes wrong: no fault, no lost message, a leader that stands. So whatever is asked
+// then, or owed, has to come within a bound. Nothing else in a run can tell an answer that never comes from one that a fault has cost.
+type Calm struct {
+	linearizability.Calm
+	On      bool
+	OpsMost int // of the whole history
+	waits   []requests.Wait
+	// Stalls is until when a member is to stand still for a moment; 0: none is.
+	Stalls int64
+}
+
+const (
+	// CalmWithin is the bound. A lost message is not sent again before an election timeout, but none is lost. What takes longest is a log's write on a slow
+	// disk, several of them in a row, on two members.
+	CalmWithin = 3 * time.Second
+	// CalmOps is how many requests clients make in that time, at most.
+	CalmOps = 80
+)
+
+// patience is how long a client waits, from now on, that wanted to wait for d. In calm times it waits at
+// least until the answer has to be there, which may be later where a member stands still.
+func (c *Calm) patience(now int64, d time.Duration) time.Duration {
+	if !c.On {
+		return d
+	}
+	return max(d, time.Duration(max(c.Stalls-now, 0))+CalmWithin+time.Second)
+}
+
+// came notes what came of a call.
+func (c *Calm) came(e *Call, p Reply, now int64) {
+	if !c.On || e.asked < c.From || e.forOthers || e.Hasty {
+		return
+	}
+	w := requests.Wait{What: fmt.Sprintf("a call of client %d at %s", e.conn.ID, e.To.Name), Asked: e.asked, Ended: now, Came: p.Got || p.Refused}
+	switch v := p.Value.(type) {
+	case error:
+		w.Refuse = v
+	case Answer:
+		w.Refuse = v.Err
+	}
+	if p.stalled {
+		w.Refuse = nil // a disk can be that slow without a fault. Then the member refuses reads soon, so that clients ask another one
+	}
+	c.waits = append(c.waits, w)
+}

@@ -1,0 +1,384 @@
+package client
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability/replicas"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/plan"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// Connection is a client's way to the members. What it carries comes late, or not at all. A call and its answer are an errand; a stream is
+// what stays open.
+type Connection struct {
+	Run    *Clients
+	ID     int // the client's number
+	Chance *prng.Source
+	At     *cluster.Seat // the member that it leads to
+	Who    *identity
+	Part   string      // of the run that has added it; empty: the run itself
+	Told   *plan.Event // the line of the plan for the call that comes next; nil: there is none
+	// Address is where members see it come from. quits is how many of a thousand of its calls it
+	// gives up at some step, in a rough run.
+	Address string
+	Quits   int
+}
+
+// Move has the connection lead to another member, or to the same one again.
+func (c *Connection) Move() { c.At = c.Run.PickMember(c.Chance) }
+
+// PickMember draws the member that a client goes to: any of them, or one of the few that clients know of (Setup.Asked).
+func (r *Clients) PickMember(chance *prng.Source) *cluster.Seat {
+	n := chance.Intn(len(r.Seats))
+	if r.Setup.Asked > 0 {
+		n %= r.Setup.Asked
+		for r.Seats[n].Absent { // all that they know of may stay down
+			n = (n + 1) % len(r.Seats)
+		}
+	}
+	for r.Seats[n].Gone || r.MembersChange() && (r.Seats[n].Removed || r.Seats[n].Learner) {
+		n = (n + 1) % len(r.Seats) // somebody votes
+	}
+	return r.Seats[n]
+}
+
+// Delay is how long a message is under way.
+func (c *Connection) Delay() time.Duration {
+	fair := &c.Run.Setup.Fair
+	return c.Chance.Duration(fair.DelayLeast, fair.DelayMost)
+}
+
+// lost says whether a message is lost: now and then, while there is trouble.
+func (c *Connection) lost() bool {
+	lost := c.Chance.Permille(c.Run.Setup.ClientLoss)
+	return lost && !c.Run.Healed
+}
+
+// Reply is what came of a call. Where it is neither got nor refused nor lost, the client's patience ended before anything came.
+type Reply struct {
+	Value   any    // what the member answered
+	Got     bool   // it did
+	Refused bool   // there was no member to take the call, so it certainly had no effect
+	Lost    bool   // the connection was lost, or the member has given the call up
+	epoch   uint32 // the life of the member that answered
+	Entry   uint64 // of the log, that a visit was applied with; 0: none
+	stalled bool   // in a calm time: its disk had not finished a write of the log for an election timeout
+}
+
+// Call is one call on its way to a member, and the answer on its way back.
+type Call struct {
+	conn *Connection
+	To   *cluster.Seat
+	// begin begins the call in a turn of the member. answer follows, unless the member ends.
+	begin func(*Call)
+	// Over is told what came of the call, once. After that it is nil.
+	Over func(Reply)
+	// Leaves, unless nil, sees the answer as it sets out.
+	Leaves func(Reply)
+	// evenLate: the member carries the call out also where it comes when the client has given up. Others are dropped then, as by a door that finds
+	// the stream gone.
+	evenLate bool
+	// forOthers: the call waits for other clients, so it may take any time.
+	forOthers bool
+	// Hasty: its client does not wait for long enough to be owed an answer.
+	Hasty bool
+	// Hears, unless nil, is given each message of the answer as it leaves the member.
+	Hears func(proto.Message)
+	// cancelled, unless nil, is called as the member learns that the client has gone.
+	cancelled func()
+	asked     int64         // when the client's patience began
+	life      uint32        // of the member, at that time
+	since     replicas.Told // the least that the answer's header may say
+
+	There, Back         time.Duration
+	LostThere, lostBack bool
+
+	// said is what the client says, for a call that can go as bytes. post is the call as bytes; nil: it goes as it is.
+	said     *said
+	bytes    *byteCall
+	patience time.Duration
+
+	Link  *Link  // once the call has begun
+	Epoch uint32 // the life of the member in which it began
+	entry uint64 // of the log, that the call was applied with; 0: none
+	// goneAt is when the client's patience ended, after the call had begun; 0: it has not.
+	goneAt int64
+}
+
+// Ended implements node.Patience. The member knows at once, as it does of a deadline.
+func (e *Call) Ended() error {
+	if e.goneAt != 0 {
+		return call.ErrClientLate
+	}
+	return nil
+}
+
+// NewCall makes a call ready that has yet to set out. The client's patience begins now.
+func (c *Connection) NewCall(patience time.Duration, begin func(*Call), over func(Reply)) *Call {
+	e := &Call{conn: c, To: c.At, begin: begin, Over: over, asked: c.Run.Now(), life: c.At.Host.Epoch()}
+	e.since = c.Run.Checks.Headers.Ask(uint64(c.At.Peer.ID), uint64(e.life))
+	e.There, e.Back = c.Delay(), c.Delay()
+	e.LostThere, e.lostBack = c.lost(), c.lost()
+	e.patience = c.Run.Calm.patience(c.Run.Now(), patience)
+	c.Run.World.After(e.patience, world.Client, e.GiveUp)
+	return e
+}
+
+// SetOut takes the call to its member.
+func (e *Call) SetOut() {
+	if !e.conn.Run.bytes.take(e) {
+		e.Travel(e.Arrive, e.Refuse)
+	}
+}
+
+// Travel has arrive called in a turn of the member, or refuse if there is no member then.
+func (e *Call) Travel(arrive, refuse func()) {
+	if !e.LostThere {
+		e.To.Host.Visit(e.There, world.Request, arrive, refuse)
+	}
+}
+
+// Arrive has the member carry the call out. It is called in a turn.
+func (e *Call) Arrive() {
+	if e.To.Process == nil || e.Over == nil && !e.evenLate {
+		return
+	}
+	if !IsOpen(e.To) {
+		e.Refuse()
+		return
+	}
+	e.Epoch = e.To.Host.Epoch()
+	e.begin(e)
+}
+
+// Open makes the call at its member, in a turn.
+func (e *Call) Open(path string, who call.Caller) *Link {
+	l := e.conn.Link(e.To.Process, path, who)
+	e.Link, l.patience, l.Quit = l, e, e.GiveUp
+	l.wanted = func() bool { return e.Over != nil }
+	if e.bytes != nil && e.bytes.parts != nil {
+		e.bytes.parts.serve(l)
+	}
+	return l
+}
+
+// part takes one message of the answer to the client, in a turn.
+func (e *Call) part(m proto.Message) {
+	if e.bytes != nil && e.bytes.parts != nil {
+		e.bytes.parts.answer(m, func() {})
+	}
+	if e.Hears != nil {
+		e.Hears(m)
+	}
+}
+
+// Answer takes what came of the call to the client, in a turn.
+func (e *Call) Answer(value any) {
+	r, m := e.conn.Run, e.To.Process.Member
+	if err, failed := value.(error); failed {
+		r.isUnread(e.To, err)
+	}
+	p := Reply{Value: value, Got: true, epoch: e.Epoch, Entry: e.entry, stalled: r.Calm.On && m.Status().Stalled}
+	switch {
+	case e.bytes != nil:
+		e.bytes.answer(p)
+	case !e.lostBack:
+		e.comesBack(p)
+	}
+}
+
+// cancel tells the call that its client has gone, in a turn.
+func (e *Call) cancel() {
+	if e.Link != nil && !e.Link.over && e.cancelled != nil {
+		e.cancelled()
+	}
+	e.Link.leave()
+}
+
+// Refuse tells the client that there is no member.
+func (e *Call) Refuse() {
+	if e.bytes != nil {
+		e.bytes.answer(Reply{Refused: true})
+		return
+	}
+	e.comesBack(Reply{Refused: true})
+}
+
+func (e *Call) comesBack(p Reply) {
+	if e.Leaves != nil {
+		e.Leaves(p)
+	}
+	e.conn.Run.World.After(e.Back, world.Answer, func() { e.End(p) })
+}
+
+// GiveUp ends the client's patience.
+func (e *Call) GiveUp() {
+	if e.Epoch != 0 && e.goneAt == 0 {
+		e.goneAt = e.conn.Run.Now()
+	}
+	if e.Over != nil && e.bytes != nil {
+		e.bytes.giveUp()
+	} else if e.Over != nil && e.Link != nil && !e.Link.over && e.Link.of.lives() {
+		e.To.Host.Do(0, world.Request, e.cancel)
+	}
+	e.End(Reply{})
+}
+
+func (e *Call) End(p Reply) {
+	if over := e.Over; over != nil {
+		e.Over = nil
+		e.conn.Run.came(e, p)
+		over(p)
+	}
+}
+
+// Stream is a connection that stays open, to a member in one life of it. What goes one way keeps its order.
+type Stream struct {
+	conn     *Connection
+	To       *cluster.Seat
+	Res      *cluster.Process
+	asked    time.Duration // when the last request arrives at the member
+	answered time.Duration // when the last answer arrives at the client
+	inFlight int           // requests and answers on their way
+	bytes    *byteStream   // the stream as bytes; nil: it goes as it is
+	// Open makes the call at the member, as the first request comes there. link is nil until then.
+	Open func() *Link
+	link *Link
+	// left: the client has hung up. cut: it knows that the member has ended the stream.
+	left, cut bool
+}
+
+// OpenStream opens a stream to the connection's member, which must be there.
+func (c *Connection) OpenStream() *Stream { return &Stream{conn: c, To: c.At, Res: c.At.Process} }
+
+// AsBytes has the stream go as bytes, in runs where calls do, to a method of the API.
+func (s *Stream) AsBytes(path string, shown proof) {
+	if posts := s.conn.Run.bytes; posts != nil {
+		s.bytes = posts.open(s.conn, s.To, &said{path: path, shown: shown})
+		s.bytes.res = s.Res
+	}
+}
+
+// lives says whether the member does.
+func (s *Stream) lives() bool { return s.To.Process == s.Res }
+
+// Stands says whether it does, and the client has not lost the stream.
+func (s *Stream) Stands() bool { return s.lives() && !s.cut && (s.bytes == nil || !s.bytes.gone) }
+
+// Ask takes a request to the member, if that still lives then.
+func (s *Stream) Ask(r proto.Message) {
+	if s.bytes != nil {
+		s.inFlight++
+		s.bytes.say(r, func() {
+			s.inFlight--
+			s.arrive(r)
+		})
+		return
+	}
+	s.asked = s.after(s.asked, s.conn.Delay())
+	s.turn(s.asked, func() { s.arrive(r) })
+}
+
+// arrive hands a request to the stream's call, in a turn.
+func (s *Stream) arrive(r proto.Message) {
+	if s.left {
+		return
+	}
+	if s.link == nil {
+		s.link = s.Open()
+		s.link.wanted = func() bool { return !s.left && s.Stands() }
+		if s.bytes != nil {
+			s.bytes.serve(s.link)
+		}
+	}
+	s.link.take(r)
+}
+
+// Finish has the member end the stream, and tells the client.
+func (s *Stream) Finish(err error, arrive func()) {
+	if s.bytes != nil {
+		s.bytes.finish(err, arrive)
+		return
+	}
+	s.Answer(nil, func() {
+		s.cut = true
+		arrive()
+	})
+}
+
+// HangUp ends the stream from the client's side. The member learns of it in a turn.
+func (s *Stream) HangUp() {
+	switch s.left = true; {
+	case s.bytes != nil:
+		s.bytes.hangUp()
+	case s.lives():
+		s.To.Host.Do(0, world.Request, s.link.leave)
+	}
+}
+
+// Settled says whether the stream stands, and nothing is on its way.
+func (s *Stream) Settled() bool {
+	return s.Stands() && s.inFlight == 0 && (s.link == nil || s.link.idle())
+}
+
+// turn has fn called in a turn of the member at a time, if it still lives then.
+func (s *Stream) turn(at time.Duration, fn func()) {
+	s.inFlight++
+	s.To.Host.Do(at-s.conn.Run.World.Now(), world.Request, func() {
+		s.inFlight--
+		fn()
+	})
+}
+
+// Answer takes an answer to the client.
+func (s *Stream) Answer(r proto.Message, arrive func()) {
+	if s.bytes != nil {
+		s.inFlight++
+		s.bytes.answer(r, func() {
+			s.inFlight--
+			arrive()
+		})
+		return
+	}
+	s.answered = s.after(s.answered, s.conn.Delay())
+	s.inFlight++
+	s.conn.Run.World.After(s.answered-s.conn.Run.World.Now(), world.Answer, func() {
+		s.inFlight--
+		arrive()
+	})
+}
+
+// after returns the time d from now, but not before an earlier one: what goes one way keeps its order.
+func (s *Stream) after(last, d time.Duration) time.Duration {
+	return max(last, s.conn.Run.World.Now()+d)
+}
+
+// Look looks after the stream some time later.
+func (s *Stream) Look(then func()) {
+	s.conn.Run.World.After(s.conn.Chance.Duration(10*time.Millisecond, 500*time.Millisecond), world.Client, then)
+}
+
+// IsOpen says whether clients are let in: to a new member they are once its own state says that it is one. Else its door is closed.
+func IsOpen(s *cluster.Seat) bool {
+	if s.Closed {
+		return false
+	}
+	if s.Joins == nil {
+		return true
+	}
+	v := s.Process.Member.AcquireView()
+	defer v.Release()
+	_, member := v.Member(uint64(s.Peer.ID))
+	return member
+}
+
+// Serves says whether the member takes streams: learners do not.
+func Serves(s *cluster.Seat) bool { return IsOpen(s) && !s.Process.Member.Status().Learner }
+
+// Deserted says whether clients stay away from the member, since it was removed. One that can't find out goes on, and never hears anything new. While there is trouble, clients go there, too.
+func Deserted(s *cluster.Seat) bool { return s.Cluster.Healed && s.Removed }

@@ -1,0 +1,200 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/access"
+	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/locks"
+	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/replicas"
+	"github.com/detcd/detcd/linearizability/requests"
+	"github.com/detcd/detcd/linearizability/space"
+	"github.com/detcd/detcd/linearizability/watches"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/setup"
+)
+
+// porcupineWithin bounds porcupine's search in a run. What it has not decided by then is counted; the witness has judged it in any case.
+const porcupineWithin = 2 * time.Second
+
+// Judge holds the whole history to what was promised. picture draws one that porcupine has found
+// wrong.
+func (r *Clients) Judge() (picture func(io.Writer) error) {
+	c := r.Checks
+	r.Judging = true
+	r.Violated(requests.CheckWitnessServing(c.Log, r.History, func(in *pb.InternalRaftRequest) bool {
+		return served(in) || r.Counts.Floods > 0 && IsFlood(in) || unasked(&r.Setup, in)
+	}))
+	if r.Failure == nil {
+		r.Violated(requests.CheckRevisions(r.History))
+	}
+	truth := c.Truth()
+	for _, promise := range []func() *linearizability.Violation{
+		func() *linearizability.Violation {
+			limits := r.Gate.Limits
+			return requests.CheckShapes(c.Log, r.History, requests.Limits{TxnOps: limits.MaxTxnOps, RequestBytes: limits.MaxRequestBytes})
+		},
+		func() *linearizability.Violation { return watches.Check(truth, r.Watches) },
+		func() *linearizability.Violation {
+			return watches.CheckCaughtUp(truth, r.Watches, truth.Revision())
+		},
+		func() *linearizability.Violation { return requests.CheckPrompt(r.Calm.waits, r.Calm.Calm) },
+		func() *linearizability.Violation { return watches.CheckPrompt(truth, r.Watches, r.Calm.Calm) },
+		func() *linearizability.Violation {
+			return leases.Check(truth, r.Leases, r.leaseLists, r.leaseBounds())
+		},
+		func() *linearizability.Violation { return locks.Check(truth, r.Locks, r.leaseBounds()) },
+		func() *linearizability.Violation { return locks.CheckPrompt(truth, r.Locks, r.Calm.Calm) },
+		func() *linearizability.Violation { return r.judgeAccess(truth) },
+		func() *linearizability.Violation {
+			return requests.CheckAuthors(truth, r.History, r.authored, func(index uint64) bool { return c.Signed[index-1] })
+		},
+		func() *linearizability.Violation { return space.CheckHistory(truth, r.history()) },
+		func() *linearizability.Violation { return space.CheckReserve(truth, r.History) },
+		func() *linearizability.Violation {
+			return locks.CheckElections(truth, r.Elections, r.Observed)
+		},
+		func() *linearizability.Violation { return locks.CheckObserversCaughtUp(truth, r.Observed) },
+		func() *linearizability.Violation { return replicas.CheckBackups(c.Log, r.Backups) },
+	} {
+		if r.Failure == nil {
+			r.Violated(promise())
+		}
+	}
+	// Also where the witness has found something: a picture helps.
+	history := requests.Settle(truth.Effective(), requests.WithServed(truth, r.History))
+	history = slices.DeleteFunc(history, func(o linearizability.Operation) bool { return isOfFlood(o.Request) })
+	report, v := requests.CheckPorcupine(history, func(i int) string {
+		if i < len(r.Groups) {
+			return r.Groups[i]
+		}
+		return groupServed(history[i].Request)
+	}, porcupineWithin)
+	r.Violated(v)
+	r.Counts.Judged, r.Counts.Undecided = uint64(report.Judged), uint64(report.Undecided)
+	return report.Picture
+}
+
+func (r *Clients) judgeAccess(truth *linearizability.Truth) (v *linearizability.Violation) {
+	if r.Setup.Users {
+		r.Counts.Access, v = access.Check(access.Run{Truth: truth, History: r.History, Calls: r.accesses, Watches: r.Watches, RanOut: r.ranOut})
+	}
+	return v
+}
+
+// leaseSlack is how long a leader that can commit may take to learn of a lease and to have its end, or a checkpoint, applied: some ticks and a commit.
+// With slow disks a commit takes several times as long as the pause between two entries: it waits for the write under way and for its own, on
+// the leader and on a follower.
+const leaseSlack = 6 * check.TenureGap
+
+func (r *Clients) leaseBounds() leases.Bounds {
+	c, n := r.Checks, &r.Setup.Node
+	return leases.Bounds{Drift: setup.DriftMost, Led: func(index uint64) int64 { return c.Led[index] }, Tenures: c.Tenures, Begun: c.Begun, LeastTTL: r.Gate.Limits.MinLeaseTTL, Checkpoint: int64(n.LeaseCheckpointInterval),
+		Promotion: int64(n.TickInterval) * int64(n.ElectionTicks), Slack: leaseSlack, Now: r.Now()}
+}
+
+// served says whether a request in the log may be one that a member makes on behalf of a call of the lock or election service.
+func served(r *pb.InternalRaftRequest) bool {
+	switch {
+	case r.GetLeaseRevoke() != nil: // leases end by themselves
+		return true
+	case r.GetTxn() != nil:
+		return inQueue(r.GetTxn().GetCompare())
+	case r.GetDeleteRange() != nil:
+		return IsQueueKey(r.GetDeleteRange().GetKey())
+	}
+	return false
+}
+
+func inQueue(compares []*pb.Compare) bool {
+	return len(compares) == 1 && IsQueueKey(compares[0].GetKey())
+}
+
+// IsQueueKey says whether a key is one of the lock's or the election's queue.
+func IsQueueKey(key []byte) bool {
+	return bytes.HasPrefix(key, LockName) || bytes.HasPrefix(key, ElectionName)
+}
+
+// groupServed is the group of the keys of a request that a member has made.
+func groupServed(m proto.Message) string {
+	key := []byte(nil)
+	switch r := m.(type) {
+	case *pb.TxnRequest:
+		if len(r.GetCompare()) == 0 {
+			return "" // none of theirs: the run has failed already
+		}
+		key = r.GetCompare()[0].GetKey()
+	case *pb.DeleteRangeRequest:
+		key = r.GetKey()
+	default:
+		return "" // the end of a lease
+	}
+	if bytes.HasPrefix(key, LockName) {
+		return LockGroup
+	}
+	return electionGroup
+}
+
+// FloodKey is where the keys begin that only a flood writes, and those who ask beside it.
+var FloodKey = []byte("flood/")
+
+// IsFlood says whether a request in the log is of a flood, or of those who ask beside it.
+func IsFlood(r *pb.InternalRaftRequest) bool {
+	return bytes.HasPrefix(r.GetPut().GetKey(), FloodKey) || r.Alarm != nil
+}
+
+// isOfFlood is isFlood for a request as the history has it.
+func isOfFlood(m proto.Message) bool {
+	put, ok := m.(*pb.PutRequest)
+	return ok && bytes.HasPrefix(put.GetKey(), FloodKey)
+}
+
+// unasked says whether a request of the log may be one that a member has made by itself, to keep the store small or to end the alarm for space. The oldest format versions don't tell
+// whose a request is.
+func unasked(c *setup.Setup, r *pb.InternalRaftRequest) bool {
+	compacts := c.Node.History != (node.History{}) && r.GetCompaction() != nil && !r.GetCompaction().GetPhysical()
+	relieves := c.Node.AlarmQuota > 0 && r.GetAlarm().GetAction() == pb.AlarmRequest_DEACTIVATE && r.GetAlarm().GetAlarm() == pb.AlarmType_NOSPACE
+	return (compacts || relieves) && model.CallerOf(r).User == ""
+}
+
+// compactionSlack is how long a leader that can commit may take for a compaction that is due. Where it can't be proposed for a moment, it is tried again after a tenth of the interval.
+const compactionSlack = 2 * leaseSlack
+
+func (r *Clients) history() space.History {
+	c, n := r.Checks, &r.Setup.Node
+	return space.History{Time: int64(n.History.Time), Interval: int64(cmp.Or(n.Limits.CompactionInterval, time.Hour)), Revisions: n.History.Revisions,
+		Check: int64(n.Limits.CompactionCheck), Drift: setup.DriftMost, Tenures: c.Tenures, Slack: compactionSlack}
+}
+
+// putOffMost is how often a request may be put off. Each time its keys are contested for four times
+// as long as its way has taken, and a run has not that many revisions.
+const putOffMost = 4
+
+// putOffAgain counts how often a request of the rivals was put off. Each is known by what it puts.
+func (r *Clients) putOffAgain(a linearizability.Applied) {
+	ops := a.Request.GetTxn().GetSuccess()
+	if len(ops) == 0 || !bytes.Equal(ops[0].GetRequestPut().GetKey(), RivalKey) {
+		return
+	}
+	name := string(ops[0].GetRequestPut().GetValue())
+	if r.putOff[name]++; r.putOff[name] > putOffMost {
+		r.Fail(&cluster.Failure{Promise: "a hot key starves no request",
+			Subject: linearizability.Subject{Entries: []uint64{a.Index}},
+			Story:   fmt.Sprintf("entry %d puts off a request that was put off %d times before", a.Index, putOffMost)})
+	}
+}
+
+// RivalKey is what each request of the rivals puts.
+var RivalKey = []byte("z/rival")

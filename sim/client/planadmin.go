@@ -1,0 +1,74 @@
+package client
+
+import (
+	"slices"
+	"strconv"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/plan"
+)
+
+// A plan tells changes of the members, and moves of the leader:
+//
+//	4s client who=steward at=m1 MemberAddRequest peerURLs:"http://new:2380" isLearner:true
+//	6s client who=steward at=m1 added=0 MemberPromoteRequest
+//	8s client who=steward at=m0 member=m2 MemberRemoveRequest
+//
+// Ids change with what was before. So a line names a founder by its name, and another member by how
+// many were added before it.
+
+const stewardName, MemberChoice, AddedChoice = "steward", "member", "added"
+
+func isOfSteward(m proto.Message) bool {
+	_, adds := m.(*pb.MemberAddRequest)
+	return adds || MemberIn(m) != nil
+}
+
+// MemberIn returns the field by which a request names a member; nil: it has none.
+func MemberIn(m proto.Message) *uint64 {
+	switch r := m.(type) {
+	case *pb.MemberPromoteRequest:
+		return &r.ID
+	case *pb.MemberRemoveRequest:
+		return &r.ID
+	case *pb.MemberUpdateRequest:
+		return &r.ID
+	case *pb.MoveLeaderRequest:
+		return &r.TargetID
+	}
+	return nil
+}
+
+// stewardsEvent is the line of a plan for a steward's errand.
+func (e *Call) stewardsEvent(request proto.Message) *plan.Event {
+	r, n := e.conn.Run, e.event(stewardName, proto.Clone(request))
+	id := MemberIn(n.Request)
+	if id == nil {
+		return n
+	}
+	at := slices.IndexFunc(r.Seats, func(s *cluster.Seat) bool { return uint64(s.Peer.ID) == *id })
+	if *id = 0; at >= r.Setup.Members {
+		n.Choose(AddedChoice, strconv.Itoa(at-r.Setup.Members))
+	} else if at >= 0 {
+		n.Choose(MemberChoice, r.Seats[at].Name)
+	}
+	return n
+}
+
+// A plan tells an operator's downgrades, defragmentations and backups, too:
+//
+//	4s client who=operator at=m1 DefragmentRequest
+
+// operatorName is what a plan calls who asks for these.
+const operatorName = "operator"
+
+func IsUpkeep(m proto.Message) bool {
+	switch m.(type) {
+	case *pb.DowngradeRequest, *pb.DefragmentRequest, *pb.SnapshotRequest:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,296 @@
+package client
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/locks"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/plan"
+)
+
+// Beside the requests that are in the history, a plan tells calls of the services for leases, locks
+// and elections. Each is about a lease, and so belongs to the session that has it. (watches: see
+// planwatch.go.)
+
+// planCalls are the sessions that make the calls of a plan.
+type planCalls struct {
+	run *Clients
+	// sessions are looked up by their leases, leaders by their keys; never ranged.
+	sessions map[int64]*Session
+	leaders  map[string][]*v3electionpb.LeaderKey // those that were elected with a key, in order
+	// leaving are the leases whose place in a queue is being given up. That may take away the next
+	// one, too, so they ask for none until it is answered. Looked up only.
+	leaving  map[int64]bool
+	watchers map[string]*planWatcher // looked up by the names that the plan gives them, never ranged
+}
+
+// isCall says whether a request belongs to one of these services.
+func isCall(m proto.Message) bool {
+	switch m.(type) {
+	case *pb.LeaseKeepAliveRequest, *pb.LeaseTimeToLiveRequest, *pb.LeaseLeasesRequest,
+		*v3lockpb.LockRequest, *v3lockpb.UnlockRequest, *v3electionpb.CampaignRequest,
+		*v3electionpb.ProclaimRequest, *v3electionpb.ResignRequest:
+		return true
+	}
+	return false
+}
+
+// heldChoice marks the request for a lease by a session, which is held to what it sees of it.
+const heldChoice = "held"
+
+// grant has a session of its own ask for a lease, for a planned client.
+func (p *planCalls) grant(c *Client, r *pb.LeaseGrantRequest) {
+	s := p.newSession(c, r.GetID())
+	p.sessions[r.GetID()] = s
+	s.Grant(r, func(bool) {
+		s.Abandon() // the plan tells the renewals
+		c.Done = nil
+		c.goOn()
+	})
+}
+
+// revoke has the session of a lease end it. It returns false where there is none.
+func (p *planCalls) revoke(c *Client, r *pb.LeaseRevokeRequest) bool {
+	s := p.sessions[r.GetID()]
+	if s != nil {
+		s.Client = c
+		s.Revoke(func() {
+			c.Done = nil
+			c.goOn()
+		})
+	}
+	return s != nil
+}
+
+func (p *planCalls) newSession(c *Client, lease int64) *Session {
+	name := fmt.Sprintf("session %x %d", lease, p.run.Setup.Chance)
+	calls := &Connection{Run: p.run, ID: SessionIDs + c.ID, Chance: p.run.World.Stream(name), Who: c.Who}
+	return &Session{Client: c, Calls: calls}
+}
+
+// of returns the session of a lease. Where nobody was granted that, somebody only asks about it.
+func (p *planCalls) of(c *Client, lease int64) *Session {
+	s := p.sessions[lease]
+	if s == nil {
+		s = p.newSession(c, lease)
+		p.sessions[lease] = s
+		s.Lease = &leases.Record{Client: c.ID, ID: lease, Grant: leases.Act{Outcome: linearizability.Refused}}
+		p.run.Leases = append(p.run.Leases, s.Lease)
+	}
+	return s
+}
+
+// make makes a call.
+func (p *planCalls) make(e *plan.Event) {
+	r := p.run
+	to, err := r.ToldSeat(e)
+	if err != nil || r.Quiet {
+		return
+	}
+	c := r.clients[e.Client()]
+	calls := func(lease int64) *Session {
+		s := p.of(c, lease)
+		s.Calls.At, s.Calls.Told = to, e
+		return s
+	}
+	patience := e.Time(patienceChoice, r.Setup.Patience)
+	switch q := e.Request.(type) {
+	case *pb.LeaseKeepAliveRequest:
+		s := calls(q.GetID())
+		s.RenewOnce(s.Lease, func(*leases.Answer) {})
+	case *pb.LeaseTimeToLiveRequest:
+		s := calls(q.GetID())
+		s.LookAt(s.Lease, q.GetKeys())
+	case *pb.LeaseLeasesRequest:
+		s := p.newSession(c, 0)
+		s.Calls.At, s.Calls.Told = to, e
+		s.List()
+	case *v3lockpb.LockRequest:
+		if !p.leaving[q.GetLease()] {
+			s := calls(q.GetLease())
+			s.AwaitLock(s.QueueUp(q.GetName()), patience, func() {})
+		}
+	case *v3lockpb.UnlockRequest:
+		if lease, held := p.leaves(q.GetKey(), 0); held {
+			calls(lease).Unlock(q.GetKey(), p.left(lease))
+		}
+	case *v3electionpb.CampaignRequest:
+		if p.leaving[q.GetLease()] {
+			return
+		}
+		s := calls(q.GetLease())
+		s.AwaitElection(s.QueueUp(q.GetName()), q.GetValue(), patience, func(l *v3electionpb.LeaderKey) {
+			if l == nil {
+				return
+			}
+			all := p.leaders[string(l.GetKey())]
+			if n := len(all); n == 0 || all[n-1].GetRev() != l.GetRev() {
+				p.leaders[string(l.GetKey())] = append(all, l)
+			}
+		})
+	case *v3electionpb.ProclaimRequest:
+		s := calls(q.GetLeader().GetLease())
+		l := p.leader(e, q.GetLeader())
+		s.Proclaim(l, q.GetValue(), func(refused bool) {
+			if refused {
+				p.leaves(l.GetKey(), l.GetRev())
+			}
+		})
+	case *v3electionpb.ResignRequest:
+		l := p.leader(e, q.GetLeader())
+		if lease, held := p.leaves(l.GetKey(), l.GetRev()); held {
+			calls(lease).Resign(l, p.left(lease))
+		} else if lease != 0 { // that is over, and must have no effect
+			calls(lease).Resign(l, func(bool) {})
+		}
+	}
+}
+
+// patienceChoice is how long a client waits for a lock, or to be elected.
+const patienceChoice = "for"
+
+// formerChoice is how many elections ago somebody was elected who still says so. (A plan does not go
+// by the revision, which changes with what was before.)
+const formerChoice = "former"
+
+// leader is the leader key that an event means.
+func (p *planCalls) leader(e *plan.Event, key *v3electionpb.LeaderKey) *v3electionpb.LeaderKey {
+	all := p.leaders[string(key.GetKey())]
+	former, _ := strconv.Atoi(e.Value(formerChoice)) // none: the last one
+	if n := len(all) - 1 - former; n >= 0 && n < len(all) {
+		return all[n]
+	}
+	return key
+}
+
+// former is how many times a lease was elected after the election that a leader key names.
+func (r *Clients) former(key *v3electionpb.LeaderKey) int {
+	later := make(map[int64]bool)
+	for _, rec := range r.Locks {
+		if bytes.Equal(rec.Key, key.GetKey()) && rec.Revision > key.GetRev() {
+			later[rec.Revision] = true
+		}
+	}
+	return len(later)
+}
+
+// leaves notes that whoever has a place in a queue gives it up now. It returns the lease in question;
+// held says whether it had the place, and waits for no other. The revision is that of an election; a
+// lock has none.
+func (p *planCalls) leaves(key []byte, revision int64) (lease int64, held bool) {
+	answered := func(rec *locks.Record) bool {
+		return rec.Outcome == linearizability.Answered && bytes.Equal(rec.Key, key)
+	}
+	at := slices.IndexFunc(p.run.Locks, answered)
+	if at < 0 {
+		return 0, false
+	}
+	lease = p.run.Locks[at].Lease.ID
+	if slices.ContainsFunc(p.run.Locks, func(rec *locks.Record) bool {
+		return rec.Lease.ID == lease && rec.Over == leases.Forever
+	}) {
+		return 0, false
+	}
+	for _, rec := range p.run.Locks {
+		if answered(rec) && rec.Revision == revision && rec.Until == leases.Forever {
+			rec.Until, held = p.run.Now(), true
+		}
+	}
+	p.leaving[lease] = p.leaving[lease] || held
+	return lease, held
+}
+
+// left is what follows when a place was given up.
+func (p *planCalls) left(lease int64) func(answered bool) {
+	return func(answered bool) {
+		if answered {
+			delete(p.leaving, lease)
+		}
+	}
+}
+
+// ToldSeat is the member that a plan's event names.
+func (r *Clients) ToldSeat(e *plan.Event) (*cluster.Seat, error) {
+	name := e.Value("at")
+	if name == "" {
+		return r.Seats[0], nil
+	}
+	s, err := r.SeatOf(name)
+	if err != nil {
+		r.Failf(plan.Promise, "%v: %v", e, err)
+	}
+	return s, err
+}
+
+// Planned has an errand that is not in the history be as its plan says, or notes it.
+func (e *Call) Planned(request proto.Message) {
+	if told := e.conn.Told; told != nil {
+		e.conn.Told = nil
+		e.follow(told)
+		return
+	}
+	r := e.conn.Run
+	if r.Notes != nil && IsUpkeep(request) && e.conn.Part != "" && !r.Settling() {
+		r.Notes.InPlaceOf(e.conn.Part, e.event(operatorName, request))
+	}
+	if r.Notes != nil && isOfSteward(request) && e.conn.Part != "" {
+		r.Notes.InPlaceOf(e.conn.Part, e.stewardsEvent(request))
+	}
+	if r.Notes == nil || r.Quiet || request == nil || !isCall(request) {
+		return
+	}
+	at := slices.IndexFunc(r.Sessions, func(s *Session) bool { return s.Calls == e.conn })
+	if at < 0 || r.Sessions[at].Part == "" {
+		return
+	}
+	n := e.event(strconv.Itoa(r.Sessions[at].Client.ID), request)
+	if e.forOthers {
+		n.Choose(patienceChoice, e.patience.String())
+	}
+	if q, is := request.(interface {
+		GetLeader() *v3electionpb.LeaderKey
+	}); is {
+		if former := r.former(q.GetLeader()); former > 0 {
+			n.Choose(formerChoice, strconv.Itoa(former))
+		}
+	}
+	r.Notes.InPlaceOf(r.Sessions[at].Part, n)
+}
+
+// follow has an errand travel as its plan says.
+func (e *Call) follow(told *plan.Event) {
+	least := e.conn.Run.Setup.Fair.DelayLeast
+	e.There, e.Back = told.Time("there", least), told.Time("back", least)
+	e.LostThere, e.lostBack = told.Value("lost-there") == plan.Yes, told.Value("lost-back") == plan.Yes
+}
+
+// event is the line of a plan for an errand.
+func (e *Call) event(who string, request proto.Message) *plan.Event {
+	r := e.conn.Run
+	n := &plan.Event{At: r.World.Now(), What: plan.ClientEvent, Request: request}
+	n.Choose("who", who)
+	n.Choose("at", e.To.Name)
+	for _, way := range []struct {
+		name string
+		d    fmt.Stringer
+		lost bool
+	}{{"there", e.There, e.LostThere}, {"back", e.Back, e.lostBack}} {
+		if way.lost {
+			n.Choose("lost-"+way.name, plan.Yes)
+		}
+		if way.d != r.Setup.Fair.DelayLeast {
+			n.Choose(way.name, way.d.String())
+		}
+	}
+	return n
+}

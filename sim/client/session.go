@@ -1,0 +1,257 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/sim/setup"
+	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// Session is a client with a lease: it keeps that alive for as long as it cares to.
+type Session struct {
+	*Client
+	Calls *Connection
+	Lease *leases.Record
+	// Keeping: renewals go on.
+	Keeping bool
+	Gone    bool // a member has said that the lease is gone
+	// Name, if not 0, is the id that its leases are to have.
+	Name   int64
+	rounds int
+}
+
+// AddSession makes a session's client; nothing happens until open.
+func (r *Clients) AddSession(name string, id int) *Session {
+	c := r.Add()
+	s := &Session{Client: c, Calls: &Connection{Run: r, ID: id, Chance: r.World.Stream(name), At: c.At, Who: c.Who}}
+	r.Sessions = append(r.Sessions, s)
+	return s
+}
+
+// Ask makes a request that belongs in the history, and goes on with then: op is its place there.
+func (s *Session) Ask(group string, r proto.Message, then func(op int, ok bool)) {
+	op := -1
+	s.Client.Done = func(ok bool) { then(op, ok) }
+	op = s.Client.Send(r, group)
+}
+
+// Open grants a lease of any kind, and begins to keep it alive.
+func (s *Session) Open(then func(ok bool)) {
+	c := s.Chance
+	request := &pb.LeaseGrantRequest{TTL: leaseTTL(&s.Run.Setup, c)}
+	if c.Permille(200) {
+		request.ID = c.Between(1, 1<<40)
+	}
+	if s.Name != 0 {
+		request.ID, request.TTL = s.Name, 1
+	}
+	s.Grant(request, then)
+}
+
+// Grant asks for a lease and begins to keep it alive.
+func (s *Session) Grant(request *pb.LeaseGrantRequest, then func(ok bool)) {
+	s.Lease = &leases.Record{Client: s.Client.ID, ID: request.ID, TTL: request.TTL, Asked: request,
+		Grant: leases.Act{Asked: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown}}
+	rec := s.Lease
+	s.Run.Leases = append(s.Run.Leases, rec)
+	s.Gone, s.Keeping = false, false
+	s.Ask("", request, func(op int, ok bool) {
+		o := &s.Run.History[op]
+		if ok {
+			resp := o.Response.(*pb.LeaseGrantResponse)
+			rec.ID, rec.TTL, rec.Index, rec.Position = resp.GetID(), resp.GetTTL(), o.Index, o.Position
+			rec.Grant.Until, rec.Grant.Outcome = s.Run.Now(), linearizability.Answered
+			s.keep()
+		} else if o.Outcome == linearizability.Refused {
+			rec.Grant.Until, rec.Grant.Outcome = s.Run.Now(), linearizability.Refused
+		}
+		then(ok)
+	})
+}
+
+// keep begins to renew the lease, three times or so in each TTL.
+func (s *Session) keep() {
+	s.Keeping = true
+	s.rounds++
+	s.renewSoon(s.rounds, s.Lease, false)
+}
+
+func (s *Session) renewSoon(round int, rec *leases.Record, hurry bool) {
+	ttl := time.Duration(rec.TTL) * time.Second
+	wait := s.Calls.Chance.Duration(ttl/6, ttl/2)
+	if hurry {
+		wait = s.Calls.Chance.Duration(0, 300*time.Millisecond)
+	}
+	s.Run.World.After(wait, world.Client, func() {
+		if s.Keeping && s.rounds == round && !s.Run.Quiet {
+			s.renew(round, rec)
+		}
+	})
+}
+
+// UnknownFor bounds how long after the question a renewal of unknown outcome can still take effect. The member may be held still before it takes
+// the question, then it waits for the leader, and the leader may be held still, too.
+const UnknownFor = 90 * time.Second
+
+func (s *Session) renew(round int, rec *leases.Record) {
+	s.RenewOnce(rec, func(act *leases.Answer) {
+		hurry := false
+		switch {
+		case act.Outcome == linearizability.Unknown:
+			s.Calls.Move()
+			hurry = true
+		case act.Outcome == linearizability.Refused:
+			s.Gone, s.Keeping = true, false
+			return
+		}
+		s.renewSoon(round, rec, hurry)
+	})
+}
+
+// RenewOnce asks for one renewal of a lease. then is told what came of it.
+func (s *Session) RenewOnce(rec *leases.Record, then func(act *leases.Answer)) {
+	at := len(rec.Renewals)
+	asked := s.Run.Now()
+	rec.Renewals = append(rec.Renewals, leases.Answer{Act: leases.Act{
+		Asked: asked, Until: asked + int64(UnknownFor), Outcome: linearizability.Unknown}})
+	patience := s.Calls.Chance.Duration(300*time.Millisecond, 3*time.Second)
+	r := &pb.LeaseKeepAliveRequest{ID: rec.ID}
+	s.Calls.Invoke(patience, r, func(p Reply) {
+		v, _ := p.Value.(*pb.LeaseKeepAliveResponse)
+		act := &rec.Renewals[at]
+		s.Renewed(rec, act, p, v)
+		then(act)
+	})
+}
+
+// Renewed notes what came of a renewal. v is nil where no answer came.
+func (s *Session) Renewed(rec *leases.Record, act *leases.Answer, p Reply, v *pb.LeaseKeepAliveResponse) {
+	asked := act.Asked
+	switch {
+	case v == nil:
+		s.say(rec, "has no answer to its renewal of lease %x, asked for at %s: %v", rec.ID, linearizability.Clock(asked), p.Value)
+	default:
+		act.Until, act.Outcome, act.TTL, act.Revision = s.Run.Now(), linearizability.Answered, v.GetTTL(), v.GetHeader().GetRevision()
+		if v.GetTTL() == 0 {
+			act.Outcome = linearizability.Refused
+			s.say(rec, "is told that lease %x is gone", rec.ID)
+			break
+		}
+		s.Run.Counts.Renewed++
+		s.say(rec, "has renewed lease %x, as it asked at %s: %d s", rec.ID, linearizability.Clock(asked), v.GetTTL())
+	}
+	if p.Refused { // no member has seen it
+		act.Asked, act.Until = leases.Forever, leases.Forever
+	}
+}
+
+// say tells of a call that is about the session's lease.
+func (s *Session) say(rec *leases.Record, format string, args ...any) {
+	if s.Run.Story.Telling {
+		s.Run.Story.SayOf(story.OfClients, "client %d %s", s.Client.ID, fmt.Sprintf(format, args...))
+	}
+}
+
+// Look asks how much is left of the session's lease.
+func (s *Session) Look() {
+	if s.Lease.ID != 0 {
+		s.LookAt(s.Lease, true)
+	}
+}
+
+// LookAt asks how much is left of a lease, and with keys also which keys it has.
+func (s *Session) LookAt(rec *leases.Record, keys bool) {
+	asked, called := s.Run.Now(), s.Run.Stamp()
+	s.Calls.Invoke(4*time.Second, &pb.LeaseTimeToLiveRequest{ID: rec.ID, Keys: keys}, func(p Reply) {
+		v, ok := p.Value.(*pb.LeaseTimeToLiveResponse)
+		if !ok {
+			return
+		}
+		a := leases.Answer{Act: leases.Act{Asked: asked, Until: s.Run.Now(), Outcome: linearizability.Answered}, TTL: v.GetGrantedTTL(), Remaining: v.GetTTL(),
+			WithKeys: keys, Call: called, Return: s.Run.Stamp(), Revision: v.GetHeader().GetRevision()}
+		for _, k := range v.GetKeys() {
+			a.Keys = append(a.Keys, string(k))
+		}
+		if v.GetTTL() < 0 {
+			a.Outcome = linearizability.Refused
+		}
+		s.say(rec, "is told that lease %x has %d of %d s left, as it asked at %s", rec.ID, v.GetTTL(), v.GetGrantedTTL(), linearizability.Clock(asked))
+		rec.Looks = append(rec.Looks, a)
+	})
+}
+
+// Abandon stops to keep the lease alive: it is to end by itself.
+func (s *Session) Abandon() {
+	s.Keeping = false
+	s.rounds++
+}
+
+// Revoke ends the lease.
+func (s *Session) Revoke(then func()) {
+	s.Abandon()
+	rec := s.Lease
+	at := len(rec.Revokes)
+	rec.Revokes = append(rec.Revokes, leases.Act{Asked: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown})
+	s.Ask("", &pb.LeaseRevokeRequest{ID: rec.ID}, func(op int, ok bool) {
+		act, o := &rec.Revokes[at], &s.Run.History[op]
+		switch {
+		case ok:
+			act.Until, act.Outcome, act.Index, act.Position = s.Run.Now(), linearizability.Answered, o.Index, o.Position
+		case o.Index > 0 && errors.Is(o.Err, rpctypes.ErrGRPCLeaseNotFound), o.Outcome == linearizability.Refused:
+			act.Until, act.Outcome = s.Run.Now(), linearizability.Refused
+		}
+		then()
+	})
+}
+
+// leaseTTL draws a TTL in seconds.
+func leaseTTL(c *setup.Setup, s source) int64 {
+	if c.LongLeases {
+		return s.Between(25, 40)
+	}
+	if s.Permille(250) {
+		return s.Between(15, 40)
+	}
+	return s.Between(1, 12)
+}
+
+// source is what draws.
+type source interface {
+	Permille(int) bool
+	Between(lo, hi int64) int64
+}
+
+// LeaseIDs are the ids of all leases that somebody was granted, in order.
+func (r *Clients) LeaseIDs() (ids []int64) {
+	for _, rec := range r.Leases {
+		if rec.Grant.Outcome == linearizability.Answered {
+			ids = append(ids, rec.ID)
+		}
+	}
+	return ids
+}
+
+// List asks for all leases.
+func (s *Session) List() {
+	r, called := s.Run, s.Run.Stamp()
+	s.Calls.Invoke(4*time.Second, &pb.LeaseLeasesRequest{}, func(p Reply) {
+		resp, ok := p.Value.(*pb.LeaseLeasesResponse)
+		if !ok {
+			return
+		}
+		told := leases.List{Client: s.Client.ID, Call: called, Return: r.Stamp(), Revision: resp.GetHeader().GetRevision()}
+		for _, l := range resp.GetLeases() {
+			told.IDs = append(told.IDs, l.GetID())
+		}
+		r.leaseLists = append(r.leaseLists, told)
+	})
+}

@@ -1,0 +1,34 @@
+package client
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/sim/story"
+)
+
+func (a Answer) String() string {
+	if a.Err != nil {
+		if a.Certain {
+			return "refused: " + a.Err.Error()
+		}
+		return "outcome unknown: " + a.Err.Error()
+	}
+	return fmt.Sprintf("%v (entry %d.%d)", story.Text{Message: a.Response}, a.index, a.position)
+}
+
+// OutcomeText says what came of a call that is not in the history.
+func OutcomeText(p Reply) string {
+	switch v := p.Value.(type) {
+	case proto.Message:
+		return linearizability.Text(v)
+	case error:
+		return v.Error()
+	}
+	if p.Refused {
+		return ErrConnection.Error()
+	}
+	return "no answer as long as it waited"
+}

@@ -1,0 +1,311 @@
+package client
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/watches"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/workload"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// Watcher is a client that watches: it has one stream at a time, with some watches on it, and when the stream breaks it goes on from where
+// each of them was, at this member or another.
+type Watcher struct {
+	Connection
+	Packs    *prng.Source // draws the bounds of packs
+	workload *workload.Generator
+	Stream   *watchStream // nil in between
+	seen     int64        // the newest revision it was told of
+	// resume are the watches of the last stream that are to go on.
+	resume []*watches.Record
+	// Heard, unless nil, is given each response, and decides what follows.
+	Heard func(*pb.WatchResponse)
+	// follows: a plan tells all that it says, and when it connects.
+	follows bool
+}
+
+func (r *Clients) AddWatchers() {
+	for id := range r.Setup.Watchers {
+		name := string(rune('A' + id))
+		w := &Watcher{Connection: Connection{Run: r, ID: WatcherIDs + id, Chance: r.World.Stream("watcher " + name)},
+			Packs: r.World.Stream("packs " + name), workload: workload.New(r.Setup.Mix, r.World.Stream("watches "+name))}
+		r.ActAs(&w.Connection, "watcher "+name, append([]string{StaffUser, RootUser}, Guests...)...)
+		r.Watchers = append(r.Watchers, w)
+		w.At = r.Seats[w.Chance.Intn(len(r.Seats))]
+		w.openSoon()
+		w.ActSoon()
+	}
+}
+
+// Clients that are not in the history of requests have numbers of their own.
+const (
+	WatcherIDs   = 1000
+	SessionIDs   = 2000
+	CandidateIDs = 3000
+	ObserverIDs  = 4000
+)
+
+// openSoon has the client connect, to the same member or another one.
+func (w *Watcher) openSoon() {
+	wait := w.Chance.Duration(0, time.Second)
+	if w.Run.Healed {
+		wait = w.Chance.Duration(0, 200*time.Millisecond)
+	}
+	w.Run.World.After(wait, world.Client, func() {
+		if w.Chance.Permille(500) || w.At.Absent || Deserted(w.At) {
+			w.At = w.Run.Seats[w.Chance.Intn(len(w.Run.Seats))]
+		}
+		if w.At.Process == nil || w.At.Host.Paused() || !Serves(w.At) || Deserted(w.At) {
+			w.openSoon()
+			return
+		}
+		w.open()
+	})
+}
+
+// open opens a stream, with the watches that the last one had, or new ones.
+func (w *Watcher) open() {
+	w.Stream = NewWatchStream(w)
+	w.Run.Story.SayOf(story.OfClients, "watcher %d connects to %s", w.ID, w.At.Name)
+	w.checkSoon(w.Stream)
+	resume := w.resume
+	w.resume = nil
+	for _, old := range resume {
+		r := proto.CloneOf(old.Request)
+		r.StartRevision, r.WatchId = old.Next(), 0
+		w.Create(r, old)
+	}
+	if len(resume) == 0 {
+		w.createNew()
+	}
+}
+
+// checkSoon notices, some time after, that the member is gone.
+func (w *Watcher) checkSoon(s *watchStream) {
+	s.Look(func() {
+		switch {
+		case w.Stream != s:
+		case !s.Stands() || Deserted(s.To):
+			w.hangUp()
+		default:
+			w.checkSoon(s)
+		}
+	})
+}
+
+// hangUp ends the stream, from the client's side or because there is no other side any more.
+func (w *Watcher) hangUp() {
+	s := w.Stream
+	w.Stream = nil
+	s.Close()
+	for _, rec := range s.Records {
+		rec.Live = false
+		if rec.CancelCall == 0 && !rec.Wrong() && !s.Ended[rec] && w.Chance.Permille(800) {
+			w.resume = append(w.resume, rec)
+		}
+	}
+	w.Run.Story.SayOf(story.OfClients, "watcher %d hangs up", w.ID)
+	w.openSoon()
+}
+
+// ActSoon has the client do something about its watches, again and again while there is trouble.
+func (w *Watcher) ActSoon() {
+	w.Run.World.After(w.Chance.Duration(0, 3*time.Second), world.Client, func() {
+		if w.Run.Ended() {
+			return
+		}
+		if w.Stream != nil {
+			w.act()
+		}
+		w.ActSoon()
+	})
+}
+
+// WatchesMost is how many watches a stream has at most.
+const WatchesMost = 10
+
+func (w *Watcher) act() {
+	s, c := w.Stream, w.Chance
+	switch c.Weighted([]int{5, 3, 1, 1, 4, 2, 2}) {
+	case 0:
+		for range 1 + c.Weighted([]int{4, 2, 1, 1}) {
+			w.createNew()
+		}
+		if c.Permille(300) { // as soon as that: its answer must not pass over what the watches have yet to see
+			s.AskProgress()
+		}
+	case 1:
+		if rec := s.pick(); rec != nil && !s.askedAgain(s.idOf(rec)) {
+			s.cancel(rec, s.idOf(rec))
+		}
+	case 2:
+		s.cancelUnheard()
+	case 3:
+		s.send(cancelRequest(unheardID)) // of no watch: no answer comes
+	case 4:
+		for range 1 + len(s.account.ProgressAsked)%3 { // also several in a row
+			s.AskProgress()
+		}
+	case 5:
+		w.hangUp()
+	case 6:
+		// The client reads nothing for a while.
+		s.slowFor(c.Duration(100*time.Millisecond, 15*time.Second))
+	}
+}
+
+// askedAgain says whether a request without an answer names the id of a watch. If a compaction has
+// ended that watch meanwhile, the new one gets the id, and a cancel would hit it.
+func (s *watchStream) askedAgain(id int64) bool {
+	return id != 0 && slices.ContainsFunc(s.Records, func(rec *watches.Record) bool {
+		return len(rec.Told) == 0 && rec.Request.GetWatchId() == id
+	})
+}
+
+// createNew begins a watch of any kind.
+func (w *Watcher) createNew() {
+	s := w.Stream
+	if s.Live() >= WatchesMost {
+		return
+	}
+	var taken []int64
+	for _, rec := range s.Records {
+		if rec.Live && len(rec.Told) > 0 {
+			taken = append(taken, s.idOf(rec))
+		}
+	}
+	w.Create(w.workload.Watch(w.known(), taken), nil)
+}
+
+func (w *Watcher) known() workload.Known {
+	return workload.Known{Revision: w.seen, Compacted: w.Run.Compacted}
+}
+
+// unheardID is below the ids of watches that are asked for and ended at once. No other watch has such an id.
+const unheardID = 1 << 40
+
+// cancelUnheard asks for a watch from the past on, and for its end right after that. So the end comes while the watch has much to tell.
+func (s *watchStream) cancelUnheard() {
+	r := s.w.workload.Watch(s.w.known(), nil)
+	r.StartRevision, r.WatchId = max(1, s.w.Run.Compacted), unheardID+1+int64(len(s.Records))
+	s.cancel(s.create(r, nil), r.GetWatchId())
+}
+
+func (w *Watcher) Create(r *pb.WatchCreateRequest, resumes *watches.Record) {
+	w.Stream.create(r, resumes)
+}
+
+// told takes one response, on a stream that still stands.
+func (w *Watcher) told(s *watchStream, resp *pb.WatchResponse, from, applied uint64) {
+	r := w.Run
+	now := watches.Told{Stamp: r.Stamp(), Response: resp, Time: r.Now(), From: from, Applied: applied}
+	r.World.Note(world.Judged, uint64(s.To.Peer.ID), uint64(resp.GetWatchId()), hashOf(resp))
+	s.tellTold(resp)
+	if w.Heard != nil {
+		w.Heard(resp)
+	}
+	w.seen = max(w.seen, resp.GetHeader().GetRevision())
+	r.Counts.Told += uint64(len(resp.GetEvents()))
+	s.countPacks(resp)
+	if resp.GetCreated() {
+		rec := s.pending[0]
+		s.pending = s.pending[1:]
+		rec.Told = append(rec.Told, now)
+		if resp.GetCanceled() {
+			rec.Live, s.Ended[rec] = false, true
+			w.forbidden(s, resp)
+			return
+		}
+		// The member may have ended a watch, and given its id to this one, before the client has read
+		// of either. A request for the end of that one is then a request for the end of this one.
+		if old := s.byID[resp.GetWatchId()]; s.Ended[old] && old.CancelCall > rec.Call && rec.CancelCall == 0 {
+			rec.CancelCall, rec.CancelAsked, rec.Live = old.CancelCall, old.CancelAsked, false
+		}
+		s.byID[resp.GetWatchId()] = rec
+		return
+	}
+	if resp.GetWatchId() == -1 {
+		for _, rec := range s.Records {
+			if len(rec.Told) > 0 && !s.Ended[rec] {
+				rec.Told = append(rec.Told, now)
+			}
+		}
+		return
+	}
+	rec := s.byID[resp.GetWatchId()]
+	if rec == nil || s.Ended[rec] {
+		r.Fail(&cluster.Failure{Promise: "watch: a response has its watch", Story: "there is no watch " + linearizability.Text(resp)})
+		return
+	}
+	rec.Told = append(rec.Told, now)
+	if resp.GetCanceled() {
+		rec.Live, s.Ended[rec] = false, true
+		w.forbidden(s, resp)
+		w.unread(s, rec, resp.GetCancelReason())
+		if resp.GetCompactRevision() > 0 {
+			r.Counts.Overtaken++
+			if len(rec.Told) > 2 && len(rec.Told[len(rec.Told)-2].Response.GetEvents()) > 0 {
+				r.Counts.OvertakenWithin++
+			}
+		}
+		if resp.GetCompactRevision() > 0 && w.Heard == nil && w.Chance.Permille(700) && !r.Quiet {
+			again := proto.CloneOf(rec.Request)
+			again.StartRevision, again.WatchId = resp.GetCompactRevision(), 0
+			w.Create(again, nil)
+		}
+	}
+}
+
+// forbidden has the client come again, with a new token, where it was told that its token is void.
+func (w *Watcher) forbidden(s *watchStream, resp *pb.WatchResponse) {
+	for _, void := range []error{rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty} {
+		if resp.GetCancelReason() == void.Error() && w.Who != nil {
+			w.Who.Heard(void)
+			w.Run.World.After(w.Chance.Duration(0, time.Second), world.Client, func() {
+				if w.Stream == s && !w.follows {
+					w.hangUp()
+				}
+			})
+		}
+	}
+}
+
+// unread has the client go on elsewhere, where it was told that the next value can't be read, or
+// that there is no memory for the next revision. So it does where a member that lags has switched
+// authentication on, and the stream's token is newer than all that this member knows.
+func (w *Watcher) unread(s *watchStream, rec *watches.Record, reason string) {
+	damaged := s.To.ValuesDamaged && strings.Contains(reason, "can't be read")
+	unjudged := reason == watches.Behind && s.show.Token != ""
+	if !damaged && !unjudged && !strings.Contains(reason, noMemory) { // see watchStream.stepped
+		return
+	}
+	rec.Unread = true
+	w.resume = append(w.resume, rec)
+	w.Run.World.After(w.Chance.Duration(0, time.Second), world.Client, func() {
+		if w.Stream == s {
+			w.hangUp()
+		}
+	})
+}
+
+// countPacks notes what kinds of packs a run reaches.
+func (s *watchStream) countPacks(resp *pb.WatchResponse) {
+	e, counts := resp.GetEvents(), &s.w.Run.Counts
+	if len(e) == 0 || e[0].GetKv().GetModRevision() == e[len(e)-1].GetKv().GetModRevision() {
+		return
+	}
+	counts.Packs++
+	if resp.GetFragment() {
+		counts.PackFragments++
+	}
+}

@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"errors"
+
+	"github.com/detcd/detcd/node"
+)
+
+// Excuse is a reason for which a member may end, or refuse to start. Whoever brings that about adds
+// it to Cluster.Excuses. A wrong one hides bugs, so sim/DESIGN.md lists them all.
+type Excuse struct {
+	// Why is its line in that list.
+	Why string
+	// Applies is asked once for each failure, and may take note of it.
+	Applies func(s *Seat, err error, starting bool) bool
+	// Exited, unless nil, takes the place of the next start, once the process has exited.
+	Exited func(*Seat)
+}
+
+// excuse finds the excuse for a failure; nil: there is none.
+func (s *Seat) excuse(err error, starting bool) *Excuse {
+	for _, e := range s.Cluster.Excuses {
+		if e.Applies(s, err, starting) {
+			return &e
+		}
+	}
+	return nil
+}
+
+// removal ends a member for good.
+var removal = Excuse{
+	Why: "it was removed",
+	Applies: func(s *Seat, err error, starting bool) bool {
+		if starting || !errors.Is(err, node.ErrRemoved) || !s.Removed {
+			return false
+		}
+		s.Gone, s.Absent = true, true
+		return true
+	},
+}

@@ -1,0 +1,146 @@
+package cluster
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/detcd/detcd/linearizability/replicas"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/setup"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// A new member is started once its addition is in the state of some member, a while later. A
+// removed one goes on until it finds out by itself.
+
+// AddSeats makes the seats of the founders. None of them is started.
+func (c *Cluster) AddSeats() {
+	for i, p := range c.Setup.Node.Bootstrap {
+		c.newSeat(p, c.Setup.Drift[i])
+	}
+	c.World.Net().SetWeather(c.Setup.Fair)
+	if c.Setup.NoticedEnds {
+		c.World.Net().TellOfEnds()
+	}
+}
+
+func (c *Cluster) newSeat(p node.Peer, drift int64) *Seat {
+	w := c.World
+	s := &Seat{Cluster: c, Peer: p, Host: w.AddHost(p.ID, drift), Name: p.Name,
+		chance: w.Stream("boots " + p.Name), runs: w.Stream("runs " + p.Name)}
+	c.Story.Tracer.Name(uint64(p.ID), p.Name)
+	s.Host.Disk("wal").Tight(c.Setup.TightDisks)
+	if c.Setup.Joined > 0 {
+		s.Host.JoinTurns(c.Setup.Joined)
+	}
+	c.Seats, c.names = append(c.Seats, s), nil
+	tell(c.On.Seated, s)
+	for _, o := range c.Seats {
+		w.Net().SetLinkWeather(s.Host, o.Host, c.Setup.Fair)
+		w.Net().SetLinkWeather(o.Host, s.Host, c.Setup.Fair)
+	}
+	return s
+}
+
+// AllowChanges has the run follow the members' coming and going from now on.
+func (c *Cluster) AllowChanges() {
+	if c.changes == nil {
+		c.Setup.Publishing = true // else no voter could be added after the first
+		c.changes = c.World.Stream("turnover")
+	}
+}
+
+// MembersChange says whether members may come and go.
+func (c *Cluster) MembersChange() bool { return c.changes != nil }
+
+// Change is a change of the members, as one of them applies it.
+type Change struct {
+	node.Configuration
+	// Before is the newest roster that was known, and Now the one that this change makes.
+	Before, Now replicas.Roster
+	// Newest says that no member has applied it, or a later one, before.
+	Newest bool
+}
+
+// Reconfigured implements node.Observer.
+func (p observer) Reconfigured(to node.Configuration) {
+	c := p.Seat.Cluster
+	change := Change{Configuration: to, Before: c.Rosters.Now()}
+	for _, m := range to.Members {
+		if m.Learner {
+			change.Now.Learners = append(change.Now.Learners, m.ID)
+		} else {
+			change.Now.Voters = append(change.Now.Voters, m.ID)
+		}
+	}
+	ofRaft := replicas.Roster{
+		Voters: slices.Sorted(slices.Values(to.Voters)), Learners: slices.Sorted(slices.Values(to.Learners)),
+	}
+	newest, v := c.Rosters.Observe(uint64(p.Seat.Peer.ID), to.Index, change.Now, ofRaft)
+	c.Violated(v)
+	if change.Newest = newest; newest && c.MembersChange() {
+		c.follow(to.Members)
+	}
+	tell2(c.On.Reconfigured, p.Process, change)
+}
+
+// follow gives new members a seat, and takes notice of those who are members no more.
+func (c *Cluster) follow(members []statemachine.MemberInfo) {
+	c.Members = members
+	for _, s := range c.Seats {
+		id := uint64(s.Peer.ID)
+		at := slices.IndexFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == id })
+		// The first entries add one founder after the other.
+		wasIn := s.Joins != nil || len(members) >= c.Setup.Members || c.Rosters.RemovedBy(id) != 0
+		if at < 0 && !s.Removed && wasIn {
+			s.Removed = true
+			c.Counts.Removed++
+			c.Story.Say("%s is removed", s.Name)
+			s.callSoon()
+			tell(c.On.Removed, s)
+		}
+		s.Learner = at >= 0 && members[at].Learner
+	}
+	for _, m := range members {
+		if !slices.ContainsFunc(c.Seats, func(s *Seat) bool { return uint64(s.Peer.ID) == m.ID }) {
+			c.admit(m)
+		}
+	}
+}
+
+// callSoon has a removed member call the others, until it has found out.
+func (s *Seat) callSoon() {
+	s.Cluster.After(time.Second, func() {
+		if !s.Gone {
+			if s.Process != nil && !s.Host.Paused() {
+				s.Cluster.World.Net().Call(s.Host)
+			}
+			s.callSoon()
+		}
+	})
+}
+
+// admit makes a seat for a new member, and starts it some time later.
+func (c *Cluster) admit(m statemachine.MemberInfo) {
+	peer := node.Peer{ID: port.MemberID(m.ID), Name: "m" + strconv.Itoa(len(c.Seats)), PeerURLs: m.PeerURLs}
+	s := c.newSeat(peer, c.changes.Between(-setup.DriftMost, setup.DriftMost))
+	s.Learner = m.Learner
+	for _, o := range c.Members {
+		if o.ID != m.ID {
+			s.Joins = append(s.Joins, node.Peer{ID: port.MemberID(o.ID), Name: o.Name, PeerURLs: o.PeerURLs})
+		}
+	}
+	c.Counts.Added++
+	if c.ByHand {
+		s.Host.SetDrift(0)
+		return
+	}
+	wait := c.changes.Duration(0, 300*time.Millisecond)
+	if c.changes.Permille(400) && !c.Healed {
+		wait = c.changes.Duration(0, 10*time.Second)
+	}
+	c.Story.Say("%s is added, and starts in %v", s.Name, wait)
+	c.After(wait, func() { s.Start(false) })
+}

@@ -1,0 +1,174 @@
+package cluster
+
+import (
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// Process is a member in one life.
+type Process struct {
+	locals
+	Seat   *Seat
+	Member *node.Member
+	Role   node.Role
+	Term   uint64
+	// Failed says that the member has stopped for an error. Its process is about to exit.
+	Failed bool
+	// Published is the life whose addresses the member has published; 0: none yet.
+	Published int
+}
+
+// Gone tells the member, in a turn, that the process of another one has ended.
+func (p *Process) Gone(peer port.MemberID) {
+	c := p.Seat.Cluster
+	c.Story.Say("%s finds that the process of %s has ended", p.Seat.Name, c.NameOf(peer))
+	p.Member.Gone(peer)
+}
+
+// inbox takes the host's events to the member.
+type inbox struct{ *Process }
+
+// Receive implements world.Process.
+func (p inbox) Receive(from port.MemberID, payload []byte) {
+	for _, f := range p.Seat.Cluster.On.Receiving {
+		payload = f(p.Process, from, payload)
+	}
+	p.Member.Receive(from, payload)
+}
+
+// Greeted implements world.Process.
+func (p inbox) Greeted(from port.MemberID, f port.Formats) {
+	c := p.Seat.Cluster
+	c.Story.SayOf(story.OfTrifles, "%s greets %s: it reads format versions up to %d",
+		c.NameOf(from), p.Seat.Name, f.Reads.Known().Newest)
+	p.Member.Greeted(from, f)
+}
+
+// Dismissed implements world.Process.
+func (p inbox) Dismissed(by port.MemberID) {
+	c := p.Seat.Cluster
+	c.Story.Say("%s tells %s that it was removed", c.NameOf(by), p.Seat.Name)
+	p.Member.Dismissed(by)
+}
+
+// EndTurn implements world.Process.
+func (p inbox) EndTurn() {
+	on := &p.Seat.Cluster.On
+	for again := true; again; {
+		tell(on.TurnEnding, p.Process)
+		p.Member.EndTurn()
+		again = false
+		for _, f := range on.TurnEnded {
+			again = f(p.Process) || again
+		}
+	}
+}
+
+// observer takes what the member tells to the listeners.
+type observer struct{ *Process }
+
+// Writing implements node.Observer.
+func (p observer) Writing(first, last uint64, durable bool) {
+	for _, f := range p.Seat.Cluster.On.Writing {
+		f(p.Process, first, last, durable)
+	}
+}
+
+// Committed implements node.Observer.
+func (p observer) Committed(e node.LogEntry) {
+	if p.Seat.WrongFrom == 0 {
+		tell2(p.Seat.Cluster.On.Committed, p.Process, e)
+	}
+}
+
+// Applied implements node.Observer.
+func (p observer) Applied(s node.StateMark) { p.reaches(s, p.Seat.Cluster.On.Applied) }
+
+// Installed implements node.Observer.
+func (p observer) Installed(s node.StateMark) {
+	c := p.Seat.Cluster
+	c.Counts.Installed++
+	p.Seat.Installed = s.Index
+	c.Story.Say("%s takes over a snapshot of entry %d", p.Seat.Name, s.Index)
+	p.reaches(s, c.On.Installed)
+}
+
+func (p observer) reaches(s node.StateMark, listeners hook[func(*Process, node.StateMark)]) {
+	p.Seat.Cluster.World.Note(world.Applied, uint64(p.Seat.Peer.ID), s.Index, s.Hash)
+	if p.Seat.WrongFrom == 0 {
+		tell2(listeners, p.Process, s)
+	}
+}
+
+// PutOff implements node.Observer.
+func (p observer) PutOff(index uint64, places []int) {
+	for _, f := range p.Seat.Cluster.On.PutOff {
+		f(p.Process, index, places)
+	}
+}
+
+// CatchingUp implements node.Observer.
+func (p observer) CatchingUp(follower port.MemberID, snapshot bool) {
+	c := p.Seat.Cluster
+	if snapshot {
+		c.Counts.SnapshotsSent++
+	} else {
+		c.Counts.LogsSent++
+	}
+	tell2(c.On.CatchingUp, follower, snapshot)
+}
+
+// SnapshotSent implements node.Observer.
+func (observer) SnapshotSent(port.MemberID, bool) {}
+
+// Damaged implements node.Observer.
+func (p observer) Damaged(file string, offset int64, mended bool) {
+	s, c := p.Seat, p.Seat.Cluster
+	if mended {
+		c.Story.Say("%s has mended %s", s.Name, file)
+		c.Counts.Scrubbed++
+	} else {
+		c.Story.Say("%s finds %s damaged, at %d", s.Name, file, offset)
+		s.FoundDamage = true
+	}
+	for _, f := range p.Seat.Cluster.On.Damaged {
+		f(p.Process, file, offset, mended)
+	}
+}
+
+// Cleaned implements node.Observer.
+func (p observer) Cleaned(files []uint32) { tell2(p.Seat.Cluster.On.Cleaned, p.Process, files) }
+
+// RoleChanged implements node.Observer.
+func (p observer) RoleChanged(s node.Standing) {
+	c := p.Seat.Cluster
+	c.Story.Say("%s is %v in term %d, leader %s", p.Seat.Name, s.Role, s.Term, c.NameOf(s.Leader))
+	if s.Role == node.Leader && p.Role != node.Leader {
+		c.Counts.Leaders++
+		tell(c.On.Elected, p.Process)
+	}
+	tell2(c.On.RoleChanged, p.Process, s)
+	p.Role, p.Term = s.Role, s.Term
+}
+
+// Failed implements node.Observer.
+func (p observer) Failed(err error) {
+	s, c := p.Seat, p.Seat.Cluster
+	c.Story.Say("%s fails: %v", s.Name, err)
+	p.Process.Failed = true
+	tell2(c.On.Failed, p.Process, err)
+	excuse, exited := s.excuse(err, false), (*Seat).StartSoon
+	if excuse == nil {
+		c.Failf("availability", "%s failed without a fault of its disk: %v", s.Name, err)
+	} else if excuse.Exited != nil {
+		exited = excuse.Exited
+	}
+	c.After(0, func() {
+		if s.Process == p.Process {
+			s.Crash(false)
+			exited(s)
+		}
+	})
+}

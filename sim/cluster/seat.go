@@ -1,0 +1,283 @@
+package cluster
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// Seat is one member's place in the cluster, over all its lives.
+type Seat struct {
+	locals
+	Cluster *Cluster
+	Peer    node.Peer
+	Name    string
+	Host    *world.Host
+	// Process is the member while it lives; nil in between.
+	Process *Process
+	// Starts counts its lives.
+	Starts int
+	// StartPlanned says that somebody will start it, so StartSoon does not.
+	StartPlanned bool
+	// Stopping: it was asked to stop. Absent: it is to stay down.
+	Stopping, Absent bool
+	// Reads is the newest format version that its build reads; 0: all.
+	Reads format.Version
+
+	// Joins are the members that it is told of at each start; nil: it has founded the cluster.
+	Joins []node.Peer
+	// Learner and Removed go by the member that has come furthest. Gone: it has found out.
+	Learner, Removed, Gone bool
+
+	Losses
+	// RefusalsAtStart are the Refusals before this life.
+	RefusalsAtStart uint64
+
+	cutFrom [][]*Seat    // whom it is cut off from, for each reason there is
+	chance  *prng.Source // draws when and how it starts
+	runs    *prng.Source // draws node.Config.Life
+}
+
+// Losses is what a member may lack, or have wrong. Whoever brings that about says so here, and
+// checks go by it.
+type Losses struct {
+	// Began says that a member has applied an entry beyond those that found the cluster, from the
+	// present disks.
+	Began bool
+	// PutBack puts back the disks that were taken away. It is nil where none were, or where a member
+	// has begun anew since, so that the old disks are worthless.
+	PutBack func()
+	// Until it has applied the entry LacksUpTo it lacks something that was committed, and until
+	// Behind something that it has acknowledged. 0: it does not.
+	LacksUpTo, Behind uint64
+	// MayBeDamaged: it has started in spite of damage, some of which may still be on its disks.
+	MayBeDamaged bool
+	// ValuesDamaged: values on its disk were damaged at some time.
+	ValuesDamaged bool
+	// FoundDamage: a member has found damage on these disks.
+	FoundDamage bool
+	// Installed is the last entry of the snapshot that it has taken over last. It has no log before.
+	Installed uint64
+	// Closed keeps clients out. WrongFrom is the first entry that may be wrong here; 0: none.
+	Closed    bool
+	WrongFrom uint64
+}
+
+// Unready says that the disks may hold less than their members have promised, or nothing yet.
+func (l *Losses) Unready() bool { return l.PutBack != nil || !l.Began || l.Behind > 0 }
+
+// DiskNames are those of a member's two disks.
+var DiskNames = []string{"wal", "snap"}
+
+// Lanes names the lanes of a member: the fields of its ports that are such. A life makes them in
+// this order.
+var Lanes = func() (names []string) {
+	for field := range reflect.TypeFor[node.Ports]().Fields() {
+		if field.Type == reflect.TypeFor[port.Lane]() {
+			names = append(names, field.Name)
+		}
+	}
+	return names
+}()
+
+// String is the seat's name.
+func (s *Seat) String() string { return s.Name }
+
+// Config is what a life of the member is told, but for its number.
+func (s *Seat) Config() node.Config {
+	c := s.Cluster.Setup.Node
+	if c.ID, c.KnownFormat = s.Peer.ID, s.Reads; s.Joins != nil {
+		c.Bootstrap, c.Joins = nil, s.Joins
+	}
+	return c
+}
+
+// Offline are the ports of a tool that works on the member's disks while it is down.
+func (s *Seat) Offline() node.Ports {
+	return node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap"),
+		Logger: logger{s}, Observer: observer{&Process{Seat: s}}}
+}
+
+func (p *Process) ports() node.Ports {
+	s, c := p.Seat, p.Seat.Cluster
+	least, most := c.Setup.DiskLeast, c.Setup.DiskMost
+	ports := node.Ports{
+		Clock:        s.Host.Clock(),
+		Network:      &network{s.Host.Network(), p},
+		WALDisk:      s.Host.Disk("wal"),
+		SnapshotDisk: s.Host.Disk("snap"),
+		WALLane:      s.Host.Lane(least, most),
+		SnapshotLane: s.Host.Lane(least, 4*most),
+		ReachLane:    s.Host.Lane(least, most),
+		HistoryLane:  s.Host.Lane(least, most),
+		ScrubLane:    s.Host.LaneApart("scrub", least, most),
+		ValueLane:    s.Host.LaneApart("values", least, most),
+		Logger:       logger{s},
+		Observer:     observer{p},
+		Calendar:     calendar{c.World},
+	}
+	if s.Host.Lanes() != len(Lanes) {
+		panic(fmt.Sprintf("sim: a member has the lanes %v, and is given %d", Lanes, s.Host.Lanes()))
+	}
+	tell2(c.On.Wiring, p, &ports)
+	return ports
+}
+
+// Start starts the member. With mayDie its host may die in the middle of the start. Where that
+// happens, or the start is refused, another one follows later.
+func (s *Seat) Start(mayDie bool) {
+	c := s.Cluster
+	if s.Host.Up() || s.Absent || c.Succeeded {
+		return
+	}
+	tell(c.On.Starting, s) // which may call StartSoon
+	s.StartPlanned = false
+	s.Host.Begin()
+	s.Starts++
+	s.RefusalsAtStart = s.Refusals()
+	p, config := &Process{Seat: s}, s.Config()
+	config.Life = s.runs.Uint64()
+	ports, fuse := p.ports(), -1
+	if n, die := s.chance.Intn(12), s.chance.Permille(150); die && mayDie {
+		fuse = n
+	}
+	var err error
+	open := func() error {
+		if p.Member, err = node.Open(config, ports); err != nil {
+			tell2(c.On.Refused, s, err)
+		}
+		return err
+	}
+	for _, f := range c.On.Opening {
+		if p.Member == nil && f(s, open) {
+			return
+		}
+	}
+	alive := p.Member != nil || s.Host.BurnFuse(fuse, func() { _ = open() })
+	switch {
+	case !alive:
+		c.Story.Say("%s dies while it starts", s.Name)
+		s.Crash(s.chance.Permille(500))
+		s.StartSoon()
+	case err != nil:
+		if s.Host.Crash(false); s.excuse(err, true) == nil {
+			c.Failf("recoverability", "%s can't start: %v", s.Name, err)
+			return
+		}
+		c.Story.Say("%s can't start: %v", s.Name, err)
+		s.StartSoon()
+	default:
+		c.Story.Say("%s starts, life %d", s.Name, s.Starts)
+		s.Process = p
+		tell(c.On.Started, p)
+		s.Host.Attach(inbox{p})
+		s.Host.Do(0, world.Boot, p.publish) // a first turn, whatever comes
+	}
+}
+
+// StartSoon schedules a start.
+func (s *Seat) StartSoon() {
+	c := s.Cluster
+	if s.StartPlanned || c.ByHand {
+		return
+	}
+	s.StartPlanned = true
+	wait := s.chance.Duration(50*time.Millisecond, 2*time.Second)
+	if s.chance.Permille(300) {
+		wait = s.chance.Duration(time.Second, 20*time.Second)
+	}
+	if c.Healed {
+		wait = s.chance.Duration(0, 500*time.Millisecond)
+	}
+	c.After(wait, func() { s.Start(!c.Healed) })
+}
+
+// StartAfter has the member stay down for a time, and start then.
+func (s *Seat) StartAfter(d time.Duration) {
+	s.StartPlanned = true
+	s.Cluster.After(d, func() { s.Start(false) })
+}
+
+// Stagger draws a time that is shorter than most, so that members don't start in the same moment.
+func (s *Seat) Stagger(most time.Duration) time.Duration { return s.chance.Duration(0, most) }
+
+// Crash ends the member's life at once. Without power, its disks lose what they please of what is
+// not synced.
+func (s *Seat) Crash(power bool) {
+	if !s.Host.Up() {
+		return
+	}
+	c := s.Cluster
+	s.Process, s.Stopping = nil, false
+	tell(c.On.Crashing, s)
+	was, now := c.World.Counts, &c.World.Counts
+	s.Host.Crash(power)
+	lost, torn := now.LostWrites-was.LostWrites, now.TornWrites-was.TornWrites
+	if undone := now.UndoneNames - was.UndoneNames; lost+torn+undone > 0 {
+		c.Story.SayOf(story.OfDisk,
+			"%s loses what was not synced: %d writes, a part of %d more, %d changes of names",
+			s.Name, lost, torn, undone)
+	}
+	tell(c.On.Crashed, s)
+}
+
+// Resume lets a member go on that is held still, unless another life of it has begun since.
+func (s *Seat) Resume(epoch uint32) {
+	if s.Host.Paused() && s.Host.Epoch() == epoch {
+		s.Cluster.Story.Say("%s goes on", s.Name)
+		s.Host.Resume()
+	}
+}
+
+// Isolate cuts a member off from all others, or ends that. Members that are added meanwhile reach it.
+func (s *Seat) Isolate(cut bool) {
+	net := s.Cluster.World.Net()
+	change, from := net.Block, slices.Clone(s.Cluster.Seats)
+	if cut {
+		s.cutFrom = append(s.cutFrom, from)
+	} else {
+		last := len(s.cutFrom) - 1
+		change, from, s.cutFrom = net.Unblock, s.cutFrom[last], s.cutFrom[:last]
+	}
+	for _, o := range from {
+		if o != s {
+			change(s.Host, o.Host)
+			change(o.Host, s.Host)
+		}
+	}
+}
+
+// Refusals counts the operations that the member's disks have refused on demand.
+func (s *Seat) Refusals() (n uint64) {
+	for _, name := range DiskNames {
+		n += s.Host.Disk(name).Hurts()
+	}
+	return n
+}
+
+// CalendarBegins is the time of day at which a run begins: an odd one.
+var CalendarBegins = time.Date(2001, 2, 3, 4, 5, 6, 7, time.UTC)
+
+type calendar struct{ world *world.World }
+
+// Date implements port.Calendar.
+func (c calendar) Date() time.Time { return CalendarBegins.Add(c.world.Now()) }
+
+// logger takes the members' log lines to the story.
+type logger struct{ *Seat }
+
+// Muted implements port.MutedLogger.
+func (l logger) Muted() bool { return !l.Cluster.Story.Telling }
+
+// Log implements port.Logger.
+func (l logger) Log(level port.Level, msg string, kv ...any) {
+	l.Cluster.Story.Log(l.Name, level, msg, kv)
+}

@@ -1,0 +1,86 @@
+// Package explain tells a person why a simulated run has failed: what the log says, what each member
+// was, and the lines of the story that the failure is about.
+package explain
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/setup"
+	"github.com/detcd/detcd/sim/story"
+)
+
+// Narrator listens to a run that has a story, and adds to it.
+type Narrator struct {
+	*client.Clients
+	entries map[uint64][]*appliedEntry // by index: one for each content that members had there
+	members [][]standing               // by seat: what each was, from time to time
+	heard   [][]heard                  // by seat: what came from whom
+}
+
+// New begins to listen.
+func New(c *client.Clients) *Narrator {
+	r := &Narrator{Clients: c, entries: map[uint64][]*appliedEntry{}}
+	c.On.Stepped.Add(r.observe)
+	c.On.Committed.Add(r.applied)
+	c.On.Receiving.Add(func(p *cluster.Process, from port.MemberID, payload []byte) []byte {
+		r.hears(p.Seat, from)
+		tellMessage(p.Seat, from, payload)
+		return payload
+	})
+	return r
+}
+
+// Account is the story of the run's failure: what the log says, what members were, and what happened around it.
+func (r *Narrator) Account() string {
+	if r.Failure == nil {
+		return ""
+	}
+	r.Story.Finish(r.Checks.Truth)
+	var b strings.Builder
+	w := r.windowOf(r.Failure)
+	fmt.Fprintf(&b, "\n%s\n", summary(&r.Setup, r.Checks.Older != 0))
+	w.tellEntries(&b)
+	fmt.Fprintf(&b, "the members at %s:\n", linearizability.Clock(int64(w.end)))
+	r.tellStandings(&b, w.end)
+	r.tellStates(&b)
+	r.tellWaiting(&b)
+	b.WriteString("what happened:\n")
+	w.tellLines(&b)
+	return b.String()
+}
+
+// tellWaiting says who waits for what, where a run could not go on.
+func (r *Narrator) tellWaiting(b *strings.Builder) {
+	if r.Failure.Judged {
+		return
+	}
+	var lines []string
+	for _, op := range r.Waiting().Ops {
+		o := &r.History[op]
+		lines = append(lines, fmt.Sprintf("  op %d: client %d waits for %s since %s: %v", op, o.Client,
+			r.NameOf(port.MemberID(o.Member)), linearizability.Clock(o.Call), story.Text{Message: o.Request}))
+	}
+	if len(lines) > 0 {
+		fmt.Fprintf(b, "under way:\n%s\n", strings.Join(lines, "\n"))
+	}
+}
+
+// summary says in a line what kind of run it was.
+func summary(c *setup.Setup, mixed bool) string {
+	text := fmt.Sprintf("%d members, %d clients; trouble for %s, then all is mended", c.Members, c.Clients, story.Brief(c.Trouble))
+	if mixed {
+		text += "; members of two builds"
+	}
+	if c.Node.DisablePreVote {
+		text += "; no pre-votes"
+	}
+	if len(c.Scaled) > 0 {
+		text += "\nbounds drawn anew: " + strings.Join(c.Scaled, ", ")
+	}
+	return text
+}

@@ -1,0 +1,34 @@
+package explain
+
+import (
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/story"
+)
+
+// tellMessage tells of a message that a member takes: of elections, of entries, of reads. Heartbeats are too many, and say nothing by themselves.
+func tellMessage(s *cluster.Seat, from port.MemberID, payload []byte) {
+	told := s.Cluster.Story
+	sender := s.Cluster.NameOf(from)
+	switch node.MessageKind(payload) {
+	case "raft":
+	case "forward":
+		e := story.NewEntry(node.LogEntry{Data: node.ForwardedBatch(payload)})
+		told.SayOf(story.OfWork, "%s > %s: please propose: %s", sender, s.Name, e)
+		return
+	default:
+		told.SayOf(story.OfWork, "%s > %s: %s", sender, s.Name, node.MessageText(payload))
+		return
+	}
+	m := &raftpb.Message{}
+	if proto.Unmarshal(payload[1:], m) != nil {
+		return
+	}
+	if text := story.MessageText(m); text != "" {
+		told.SayOf(story.OfWork, "%s > %s: %s (term %d)", sender, s.Name, text, m.GetTerm())
+	}
+}

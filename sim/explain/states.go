@@ -1,0 +1,77 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// tellStates holds what each member's state holds now, at the end of a run that failed, to what the log says. It tells only what differs: it is
+// there to explain, and no promise.
+func (r *Narrator) tellStates(b *strings.Builder) {
+	for _, s := range r.Seats {
+		if s.Process == nil || s.Process.Failed {
+			continue
+		}
+		v := s.Process.Member.AcquireView()
+		index, _ := v.Applied()
+		differs := r.stateDiffers(v, index)
+		v.Release()
+		if len(differs) == 0 {
+			continue
+		}
+		fmt.Fprintf(b, "the state of %s after entry %d is not what the log says:\n", s.Name, index)
+		for _, d := range differs[:min(len(differs), statesShown)] {
+			fmt.Fprintf(b, "  %s\n", d)
+		}
+	}
+}
+
+// stateDiffers compares the keys and the leases of a view with the model's, once that has replayed as much of the log.
+func (r *Narrator) stateDiffers(v *statemachine.View, index uint64) (texts []string) {
+	state := model.New()
+	var leases []int64
+	for _, a := range r.Checks.Log {
+		if a.Index > index {
+			break
+		}
+		_, err := state.Apply(a.Request)
+		switch grant, revoke := a.Request.GetLeaseGrant(), a.Request.GetLeaseRevoke(); {
+		case err != nil: // refused: it changes nothing
+		case grant != nil:
+			leases = append(leases, grant.GetID())
+		case revoke != nil:
+			leases = slices.DeleteFunc(leases, func(id int64) bool { return id == revoke.GetID() })
+		}
+	}
+	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
+	got, errGot := v.Range(all)
+	if errGot == nil {
+		errGot = got.Load()
+	}
+	want, errWant := state.Range(all)
+	if errGot != nil || errWant != nil {
+		return []string{fmt.Sprintf("it can't be read: %v, %v", errGot, errWant)}
+	}
+	for _, d := range linearizability.Differences(got.Response(), want) {
+		texts = append(texts, d.String())
+	}
+	for _, id := range leases {
+		if _, there := v.Lease(id); !there {
+			texts = append(texts, fmt.Sprintf("lease %x is not there", id))
+		}
+	}
+	if n := v.LeaseCount(); n > len(leases) {
+		texts = append(texts, fmt.Sprintf("it has %d leases, and the log %d", n, len(leases)))
+	}
+	return texts
+}
+
+// statesShown is how many differences are told of a state.
+const statesShown = 12

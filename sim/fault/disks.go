@@ -1,0 +1,39 @@
+package fault
+
+import (
+	"time"
+
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// Disks is what faults know of a seat's disks, beside its cluster.Losses.
+type Disks struct {
+	// DiskFault says that they are full, or about to fail.
+	DiskFault bool
+	// Harm is damage that the next start is to find; nil: none.
+	Harm *Harm
+	// Known: when they were emptied, a request of this seat was in the log, so that every later
+	// leader knows it.
+	Known bool
+
+	owed     *logState       // as Harm.Owed, when the last life ended with defects on its disks
+	older    *world.Image    // of the log, some time ago; nil: none yet
+	repaired map[string]bool // files whose defects the run has mended; looked up, never ranged
+	late     time.Duration   // by which its first start is later than the others'
+	wiped    uint64          // how often they were lost
+	losses   *prng.Source    // draws what the operator does when a member refuses empty ones
+	// forgot is the newest incarnation of which an old copy knows nothing. A run with this number or
+	// a lower one is one that was lived before.
+	forgot uint64
+}
+
+// DisksOf returns those of a seat.
+func DisksOf(s *cluster.Seat) *Disks {
+	d := cluster.Local[Disks](s)
+	if d.losses == nil {
+		d.losses, d.repaired = s.Cluster.World.Stream("losses "+s.Name), map[string]bool{}
+	}
+	return d
+}

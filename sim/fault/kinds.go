@@ -1,0 +1,102 @@
+package fault
+
+import (
+	"time"
+
+	"github.com/detcd/detcd/sim/setup"
+)
+
+// kind is a row of kinds. It is all that a run needs to know of a fault: which seeds have it, what
+// the swarm switches off, what begins and is mended, and what is counted.
+type kind struct {
+	// These are as in setup.Rate. A kind without seeds gets its rate from a draw in package setup.
+	name, stream  string
+	seeds         int
+	every         span
+	always, early bool
+
+	// lasts bounds how long it lasts, for a strike that asks for that (strike.duration).
+	lasts span
+	// members is how many there must be.
+	members int
+	// steady: it comes at about even intervals.
+	steady bool
+	new    func(*Injector) actions
+}
+
+type span setup.Span
+
+const ms, sec = time.Millisecond, time.Second
+
+// kinds is the table of all faults. A new one goes to the end.
+var kinds = []kind{
+	{name: "crash", early: true, seeds: 850, every: span{4 * sec, 30 * sec},
+		new: stateless(crashes, disarm)},
+	{name: "blackout", early: true, seeds: 350, every: span{20 * sec, 60 * sec},
+		new: stateless(blackouts, nil)},
+	{name: "restart", early: true, seeds: 400, every: span{10 * sec, 60 * sec},
+		new: stateless(restarts, nil)},
+	{name: "pause", early: true, seeds: 500, every: span{5 * sec, 40 * sec},
+		lasts: span{50 * ms, 3 * sec}, new: stateless(pauses, resumeAll)},
+	{name: "partition", early: true, seeds: 750, every: span{5 * sec, 30 * sec},
+		lasts: span{200 * ms, 15 * sec}, new: newPartitions},
+	{name: "storm", early: true, seeds: 500, every: span{10 * sec, 40 * sec},
+		lasts: span{sec, 20 * sec}, new: stateless(storms, nil)},
+	{name: "slow disk", early: true, seeds: 400, every: span{10 * sec, 60 * sec},
+		lasts: span{sec, 15 * sec}, new: stateless(slowDisks, speedDisksUp)},
+	{name: "bad disk", early: true, seeds: 350, every: span{15 * sec, 60 * sec},
+		lasts: span{10 * sec, 60 * sec}, new: stateless(badDisks, RepairAllDisks)},
+	{name: "usurper", early: true, seeds: 350, every: span{5 * sec, 40 * sec}, new: newUsurpers},
+	{name: "damage", seeds: 400, every: span{5 * sec, 30 * sec}, new: stateless(damages, endLull)},
+	{name: "depose", lasts: span{2 * sec, 5 * sec}, steady: true, new: stateless(deposals, resumeAll)},
+	{name: "upgrade", always: true, new: stateless(upgrades, upgradeAll)},
+	{name: "rot", seeds: 200, every: span{3 * sec, 15 * sec}, lasts: span{sec, 10 * sec},
+		new: stateless(rots, mendAllDisks)},
+	{name: "unreadable", stream: "unreadable sectors", seeds: 150, every: span{5 * sec, 30 * sec},
+		new: stateless(unreadables, mendAllDisks)},
+	{name: "misdirect", stream: "misdirected writes", seeds: 150, every: span{8 * sec, 40 * sec},
+		new: stateless(misdirections, mendAllDisks)},
+	{name: "noise", seeds: 200, every: span{5 * sec, 30 * sec}, lasts: span{sec, 15 * sec},
+		new: stateless(noises, silence)},
+	{name: "stray", stream: "stray messages", seeds: 200, every: span{10 * sec, 40 * sec},
+		lasts: span{sec, 120 * sec}, new: newStrays},
+	{name: "limp", seeds: 200, every: span{5 * sec, 30 * sec}, lasts: span{sec, 20 * sec},
+		new: stateless(limps, endLimps)},
+	// A shorter one would not show in when a leader was at work (see check.Checks.Tenures), and
+	// several of them would add up.
+	{name: "doze", seeds: 150, every: span{10 * sec, 40 * sec}, lasts: span{1500 * ms, 15 * sec},
+		new: stateless(dozes, wakeAll)},
+	{name: "wipe", members: 3, new: newWipes},
+	{name: "old copy", stream: "old copies", members: 3, seeds: 250, every: span{5 * sec, 25 * sec},
+		new: stateless(oldCopies, endLull)},
+	{name: "lost vote", stream: "forgotten votes", members: 3, seeds: 150,
+		every: span{8 * sec, 25 * sec}, new: newLostVotes},
+	{name: "second vote", stream: "second votes", members: 3, seeds: 200,
+		every: span{4 * sec, 15 * sec}, new: stateless(secondVotes, keepNoLetters)},
+	{name: "lost acknowledgement", stream: "lost acknowledgements", members: 3, seeds: 200,
+		every: span{4 * sec, 15 * sec}, new: stateless(lostAcks, keepNoLetters)},
+	{name: "upheaval", stream: "upheavals", always: true, members: 2, seeds: 300,
+		every: span{8 * sec, 30 * sec}, new: newUpheavals},
+	{name: "false alarm", always: true, new: stateless(falseAlarms, nil)},
+	{name: "shortage of memory", always: true, lasts: span{100 * ms, 4 * sec}, new: newShortages},
+	{name: "way", always: true, lasts: span{500 * ms, 20 * sec}, new: newTurningWays},
+	{name: "second failure", always: true, members: 3, seeds: 200, every: span{8 * sec, 20 * sec},
+		new: newSecondFailures},
+	{name: "hang", seeds: 300, every: span{5 * sec, 30 * sec}, lasts: span{sec, 20 * sec},
+		new: stateless(hangs, endHangs)},
+	{name: "failed sync", seeds: 150, every: span{10 * sec, 40 * sec}, lasts: span{5 * sec, 30 * sec},
+		new: stateless(failsSync, RepairAllDisks)},
+	{name: "crammed", seeds: 200, every: span{10 * sec, 40 * sec}, lasts: span{5 * sec, 30 * sec},
+		new: stateless(crams, RepairAllDisks)},
+	{name: "death within a change", members: 3, seeds: 300, every: span{5 * sec, 20 * sec},
+		lasts: span{5 * sec, 60 * sec}, new: newMidChanges},
+}
+
+// Rates says of each kind which seeds have it, for setup.Draw.
+func Rates() (all []setup.Rate) {
+	for _, k := range kinds {
+		all = append(all, setup.Rate{Name: k.name, Stream: k.stream, Seeds: k.seeds,
+			Every: setup.Span(k.every), Always: k.always, Early: k.early})
+	}
+	return all
+}

@@ -1,0 +1,27 @@
+package fault
+
+import "github.com/detcd/detcd/sim/world"
+
+// restarts stops a member in good order and starts it again, as an upgrade does.
+func restarts(r *Injector, f *strike) bool {
+	s := f.victim("who")
+	if s == nil || s.Stopping || s.Host.Paused() {
+		return false
+	}
+	r.Story.Say("%s is asked to stop", s.Name)
+	s.Stopping = true
+	r.Counts.Stops++
+	res := s.Process
+	s.Host.Do(0, world.Fault, func() {
+		res.Member.Stop(func() {
+			r.After(0, func() {
+				if s.Process != res {
+					return
+				}
+				r.Story.Say("%s has stopped", s.Name)
+				r.clients.CloseDoor(res, s.StartSoon)
+			})
+		})
+	})
+	return true
+}

@@ -1,0 +1,175 @@
+package fault
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/prng"
+)
+
+func listenToWipes(r *Injector) {
+	r.On.Committed.Add(func(p *cluster.Process, e node.LogEntry) { applies(p.Seat, e.Index) })
+	r.On.Installed.Add(func(p *cluster.Process, s node.StateMark) { applies(p.Seat, s.Index) })
+	r.On.Removed.Add(func(*cluster.Seat) { keepValues(r.Cluster) })
+}
+
+var emptyDisks = cluster.Excuse{
+	Why: "its disks were emptied, and others know it",
+	Applies: func(s *cluster.Seat, err error, starting bool) bool {
+		return !starting && s.PutBack != nil && errors.Is(err, node.ErrBootstrapped)
+	},
+	Exited: func(s *cluster.Seat) {
+		if !s.Cluster.ByHand {
+			refused(s, DisksOf(s).losses)
+		}
+		s.StartSoon()
+	},
+}
+
+// newWipes has a member lose its disks in the first seconds of some runs, too.
+func newWipes(r *Injector) actions {
+	return actions{strike: func(f *strike) bool { return wipes(r, f) }, begin: func(f *active) {
+		if r.clients.Plan == nil && f.strikes.Permille(600) {
+			r.After(f.strikes.Duration(time.Second, 8*time.Second), func() { r.strike(f, nil) })
+		}
+	}}
+}
+
+// wipes empty the disks of members, of a minority at a time. Such a member must not come back as if
+// it were new. Often another member lags at that time and the leader goes down for a while, so that
+// the members that are there lack what was acknowledged. Some wipes come very early, when no
+// request of the member is in the log by which the others could know it.
+func wipes(r *Injector, f *strike) bool {
+	power, alone, stranger := f.yes("power", 700), f.yes("alone", 400), f.yes("stranger", 500)
+	lag, away := f.time("lag", 200*time.Millisecond, 4*time.Second), f.time("away", time.Second, 15*time.Second)
+	seats := r.Voters()
+	if len(seats) < 3 {
+		return false
+	}
+	n, next := f.below("who", len(seats)), f.below("next", len(seats)-1)
+	if stranger || r.Setup.Asked > 0 {
+		n = firstUnknown(r, seats, n)
+	}
+	s, laggard := seats[n], seats[(n+1+next)%len(seats)]
+	if alone {
+		return r.Wipe(s, power)
+	}
+	r.Story.Say("%s is cut off, and then %s is to lose its disks", laggard.Name, s.Name)
+	laggard.Isolate(true)
+	r.After(lag, func() {
+		if l := r.Leader(); l != nil && l != s && l != laggard && !r.Healed && r.Wipe(s, power) {
+			r.Story.Say("%s, who leads, is down for %v", l.Name, away)
+			l.Crash(power)
+			l.StartAfter(away)
+		}
+		laggard.Isolate(false)
+	})
+	return true
+}
+
+// firstUnknown returns the first of some members, from n on, of whom no request is in the log, n if there is none.
+func firstUnknown(r *Injector, seats []*cluster.Seat, n int) int {
+	for i := range seats {
+		if at := (n + i) % len(seats); r.checks.Newest[uint64(seats[at].Peer.ID)] == 0 {
+			return at
+		}
+	}
+	return n
+}
+
+// Wipe empties a seat's disks, if all that was promised is on the disks of a majority without them. It says whether it did.
+func (r *Injector) Wipe(s *cluster.Seat, power bool) bool {
+	unready, voters := 1, r.Voters()
+	for _, o := range voters {
+		if o != s && o.Unready() {
+			unready++
+		}
+	}
+	for _, o := range r.Seats {
+		if o.Removed && o.Joins == nil && !o.Gone && o.PutBack != nil {
+			unready++ // it would found the cluster anew, together with another one that has nothing
+		}
+	}
+	if unready > (len(voters)-1)/2 || !slices.Contains(voters, s) || s.PutBack != nil || s.Starts == 0 || DisksOf(s).DiskFault {
+		return false
+	}
+	if couldFoundAnew(r, s) {
+		return false
+	}
+	r.Empty(s, power)
+	return true
+}
+
+// couldFoundAnew says whether a majority of the founders would have nothing, if s lost its disks.
+// In a cluster that has grown they are a minority of the voters. But cut off from the others, they
+// can't tell that from their first start (node/members.md).
+func couldFoundAnew(r *Injector, s *cluster.Seat) bool {
+	empty := 0
+	for _, o := range r.Seats {
+		if o.Joins == nil && !o.Gone && (o == s || o.PutBack != nil || !o.Began) {
+			empty++
+		}
+	}
+	return s.Joins == nil && empty > r.Setup.Members/2
+}
+
+// Empty takes a seat's disks away, and starts the member again with empty ones.
+func (r *Injector) Empty(s *cluster.Seat, power bool) {
+	r.Story.Say("%s loses its disks", s.Name)
+	r.Counts.Wiped++
+	s.Crash(power)
+	DisksOf(s).Harm, DisksOf(s).older = nil, nil
+	DisksOf(s).wiped++
+	restore, took := s.Host.Wipe(), s.Began
+	s.PutBack = func() { restore(); s.Began = took }
+	s.Began, DisksOf(s).Known = false, r.checks.Newest[uint64(s.Peer.ID)] != 0
+	s.LacksUpTo = r.checks.Next
+	keepValues(r.Cluster)
+	s.StartSoon()
+}
+
+// refused is what follows when a member does not start because others know it: its operator tries again with the empty disks, or puts back
+// the old ones.
+func refused(s *cluster.Seat, chance *prng.Source) {
+	s.Cluster.Counts.Barred++
+	often := 300
+	if s.Cluster.Setup.Asked > 0 {
+		often = 850 // until nobody remembers
+	}
+	again := chance.Permille(often)
+	if again && !s.Cluster.Healed {
+		return
+	}
+	PutDisksBack(s)
+}
+
+// PutDisksBack undoes a wipe. The member must be down.
+func PutDisksBack(s *cluster.Seat) {
+	s.Cluster.Story.Say("%s gets its disks back", s.Name)
+	s.PutBack()
+	s.PutBack, DisksOf(s).Known, s.LacksUpTo = nil, false, 0
+	keepValues(s.Cluster)
+}
+
+// applies notes that a member of this seat applies an entry.
+func applies(s *cluster.Seat, index uint64) {
+	if s.PutBack != nil {
+		s.Cluster.Story.Say("%s has begun anew", s.Name)
+		s.Cluster.Counts.LetIn++
+		if DisksOf(s).Known {
+			s.Cluster.Fail(&cluster.Failure{Promise: "no member comes back without its data", Story: s.Name +
+				" has lost its disks, and serves again as if it were new, though the others know it"})
+		}
+		s.PutBack = nil
+	}
+	s.Began = s.Began || index > uint64(len(s.Cluster.Seats))
+	if index >= s.Behind {
+		s.Behind = 0
+	}
+	if index >= s.LacksUpTo {
+		s.LacksUpTo = 0
+	}
+}

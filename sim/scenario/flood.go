@@ -1,0 +1,180 @@
+package scenario
+
+import (
+	"bytes"
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/setup"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// Flooder is a client that asks for as much as a member lets it, all the time. It is not in the history of
+// requests. Meanwhile requests take time: a member that has applied some is busy for a while.
+type Flooder struct {
+	run   *Run
+	To    *cluster.Seat
+	value []byte
+	work  time.Duration // see floodWork
+	// over: it asks for no more. ended: requests take no time any more.
+	over, ended bool
+	// waiting are the requests without an answer, and refused those for which there was no room.
+	waiting, refused int
+	// requests is how many requests an entry has, by its index; looked up, never ranged.
+	requests map[uint64]int
+}
+
+// Flood holds the members to two promises, in a calm time and while a client floods one of them. Who asks
+// about alarms has the answer as soon as what was under way is done. Another client's put waits for a turn
+// of the flood beside that, and not for the flood. Neither is refused.
+func Flood(r *Run) {
+	within := 40*failoverHop + 8*r.Setup.DiskMost + 4*floodWindow
+	if r.Failure != nil || !r.Setup.Floods || r.Setup.Users || r.Setup.Mix.Alarms || within > floodLasts/5 {
+		return
+	}
+	fair := r.Setup.Fair
+	defer func() {
+		r.Setup.Fair = fair
+		r.World.Net().SetWeather(fair)
+		r.World.SteadyDisks(false)
+	}()
+	r.World.SteadyDisks(true)
+	r.Setup.Fair = world.Weather{DelayLeast: failoverHop / 10, DelayMost: failoverHop, BulkBytesPerSecond: fair.BulkBytesPerSecond}
+	r.World.Net().SetWeather(r.Setup.Fair)
+	if !settles(r) {
+		return
+	}
+	chance := r.World.Stream("flood")
+	to, size := r.Clients.PickMember(chance), []int{10, setup.FloodLarge}[chance.Intn(2)]
+	if to.Process == nil || to.Learner {
+		return
+	}
+	r.Story.Say("a client floods %s with puts of %d bytes", to.Name, size)
+	r.Counts.Floods++
+	f := Pour(r, to, floodWork, size)
+	r.Advance(r.World.Now()+floodLasts/4, nil) // until there is as much as may be
+	leaders := r.Counts.Leaders
+	for n := 0; r.Failure == nil && n < 20; n++ {
+		// Where there is no such alarm, to end it changes nothing. But it goes through the log.
+		for _, action := range []pb.AlarmRequest_AlarmAction{pb.AlarmRequest_GET, pb.AlarmRequest_DEACTIVATE} {
+			ask := &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_NOSPACE}
+			f.asksBeside("an operator's request about alarms", within, "operator", ask)
+		}
+		put := &pb.PutRequest{Key: append(bytes.Clone(client.FloodKey), "beside"...)}
+		f.asksBeside("another client's put", within+2*floodWindow, "another", put)
+		r.Advance(r.World.Now()+chance.Duration(0, floodLasts/10), nil)
+	}
+	if r.Counts.Leaders != leaders {
+		r.Failf("a flood deposes no leader", "%s was flooded in a calm time, and then another member came to lead", f.To.Name)
+	}
+	f.over = true
+	r.Advance(r.World.Now()+client.ServeWithin, func() bool { return f.waiting == 0 })
+	f.End()
+	if f.refused == 0 {
+		r.Fail(&cluster.Failure{Promise: "a flood is refused", Story: "a client asked for more than the members let wait, and nothing was refused"})
+	}
+	Recover(r, "after a flood")
+}
+
+// pour has the client ask for as much as it is let, now and again.
+func (f *Flooder) pour() {
+	if f.over || f.To.Process == nil || f.run.Failure != nil {
+		return
+	}
+	f.To.Host.Do(0, world.Request, func() {
+		var puts [10]pb.PutRequest
+		for i := range puts {
+			puts[i].Key, puts[i].Value = append(bytes.Clone(client.FloodKey), '0'+byte(i)), f.value
+		}
+		done := func(err error) {
+			if f.waiting--; err != nil {
+				f.refused++
+			}
+		}
+		who := call.Caller{Address: "flood"}
+		for n := range f.room() - f.waiting + floodBeyond {
+			f.waiting++
+			f.run.Clients.ServeHere(f.To.Process, who, &puts[n%len(puts)], done)
+		}
+	})
+	f.run.World.After(20*time.Millisecond, world.Client, f.pour)
+}
+
+// room is how many of the flood's requests a member has room for, at most.
+func (f *Flooder) room() int {
+	n := &f.run.Setup.Node
+	if n.MaxPendingBytes == 0 {
+		return n.MaxPendingRequests
+	}
+	return min(n.MaxPendingRequests, n.MaxPendingBytes/len(f.value))
+}
+
+// asksBeside makes a request at the member that is flooded, which has to be answered within a time.
+func (f *Flooder) asksBeside(what string, within time.Duration, address string, request proto.Message) {
+	r := f.run
+	asked, answered := r.World.Now(), false
+	f.To.Host.Do(0, world.Request, func() {
+		f.run.Clients.ServeHere(f.To.Process, call.Caller{Address: address}, request, func(err error) {
+			if answered = true; err != nil {
+				f.breaks(what, fmt.Sprintf("was refused: %v", err))
+			}
+		})
+	})
+	if !r.Advance(asked+within, func() bool { return answered }) {
+		f.breaks(what, fmt.Sprintf("had no answer %v later", within))
+	}
+}
+
+func (f *Flooder) breaks(what, how string) {
+	f.run.Failf("a flood waits for itself", "while a client flooded %s in a calm time, %s %s", f.To.Name, what, how)
+}
+
+// works has a member be busy for as long as an entry takes that it applies.
+func (f *Flooder) works(p *cluster.Process, e node.LogEntry) {
+	if f.ended {
+		return
+	}
+	requests, known := f.requests[e.Index]
+	if !known {
+		b, err := statemachine.Decode(e.Data, format.Newest)
+		if err != nil {
+			return
+		}
+		if requests = len(b.Requests); f.requests == nil {
+			f.requests = make(map[uint64]int)
+		}
+		f.requests[e.Index] = requests
+	}
+	p.Seat.Host.Spend(f.work * time.Duration(requests+len(e.Data)/(2<<10)))
+}
+
+const (
+	// floodWork is what a small request takes a member, and a large one for each 2 KiB: long enough for
+	// the flood to take seconds.
+	floodWork = 4 * time.Millisecond
+	// floodWindow is how much of the work is under way at a time, by the flood's bounds.
+	floodWindow = 8 * floodWork
+	floodLasts  = 2 * time.Second
+	// floodBeyond is how many requests more are made than a member has room for at all.
+	floodBeyond = 20
+)
+
+// Pour begins a flood of values of a size. Each of them takes members as long as work.
+func Pour(r *Run, to *cluster.Seat, work time.Duration, size int) *Flooder {
+	f := &Flooder{run: r, To: to, work: work, value: make([]byte, size)}
+	r.On.Committed.Add(f.works)
+	f.pour()
+	return f
+}
+
+// End ends the flood.
+func (f *Flooder) End() { f.over, f.ended = true, true }

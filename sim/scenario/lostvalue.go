@@ -1,0 +1,117 @@
+package scenario
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// Where a cluster has one member only, nobody can send it a value that is damaged on its disk. Then that
+// one value is lost, and nothing else: who reads the key is told so, all others are served, writes go
+// on, and a put of the key ends it.
+
+// LosesValue damages one value of a member that is alone, in most runs that have such a member, and
+// holds it to that.
+func LosesValue(r *Run) {
+	chance := r.World.Stream("lost value")
+	if r.Failure != nil || len(r.Present()) != 1 || !chance.Permille(800) {
+		return
+	}
+	s := r.Present()[0]
+	lost := loseValue(s, chance)
+	if lost == nil {
+		return
+	}
+	r.Counts.LostValues++
+	c := r.Clients.Add()
+	c.At = s
+	group, _, _ := strings.Cut(string(lost.Key), "/")
+	beside := append(lost.Key[:len(lost.Key):len(lost.Key)], " beside"...)
+	read := func(key []byte) proto.Message { return &pb.RangeRequest{Key: key} }
+	write := func(key []byte) proto.Message {
+		c.Audits++
+		return &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "after the loss %d.%d", c.ID, c.Audits)}
+	}
+	for _, step := range []struct {
+		request proto.Message
+		fails   bool
+	}{
+		{read(lost.Key), true},
+		{&pb.RangeRequest{Key: lost.Key, KeysOnly: true}, false},
+		{&pb.PutRequest{Key: lost.Key, IgnoreValue: true}, true},
+		{write(beside), false},
+		{read(beside), false},
+		{&pb.RangeRequest{Key: []byte(group + "/"), RangeEnd: []byte(group + "0")}, true},
+		{write(lost.Key), false},
+		{read(lost.Key), false},
+		{&pb.RangeRequest{Key: []byte(group + "/"), RangeEnd: []byte(group + "0")}, false},
+	} {
+		err := insist(c, step.request, group)
+		if r.Failure != nil {
+			return
+		}
+		var unread *statemachine.ValueError
+		if named := errors.As(err, &unread) && string(unread.Key) == string(lost.Key) && strings.Contains(err.Error(), fmt.Sprintf("%q", lost.Key)); named != step.fails {
+			r.Fail(&cluster.Failure{Promise: "a lost value costs nothing but itself",
+				Subject: linearizability.Subject{Ops: []int{len(r.Clients.History) - 1}, Clients: []int{c.ID}},
+				Story:   fmt.Sprintf("the value of %q at revision %d is damaged on the only member's disk. A request is to fail for that: %v. It was answered: %v", lost.Key, lost.ModRevision, step.fails, err)})
+			return
+		}
+	}
+	fault.MendValues(r.Cluster) // older revisions still lack it
+}
+
+// loseValue damages the newest value of some key, which it returns; nil: no such value is in the files.
+func loseValue(s *cluster.Seat, chance *prng.Source) *mvccpb.KeyValue {
+	v := s.Process.Member.AcquireView()
+	defer v.Release()
+	disk := s.Host.Disk("snap")
+	pieces := check.Pieces(s, v)
+	chance.Shuffle(len(pieces), func(i, j int) { pieces[i], pieces[j] = pieces[j], pieces[i] })
+	for _, p := range pieces {
+		kv := check.Plain(s, p)
+		if kv == nil || kv.Lease != 0 || strings.IndexByte(string(kv.Key), '/') != 1 || client.IsQueueKey(kv.Key) {
+			continue
+		}
+		now, err := v.Range(&pb.RangeRequest{Key: kv.Key, KeysOnly: true})
+		if err != nil || now.Count != 1 || now.KeyValue(0).GetModRevision() != kv.ModRevision {
+			continue
+		}
+		s.Cluster.Story.Say("the value of %q is damaged on the disk of %s, and nobody else has it", kv.Key, s.Name)
+		s.ValuesDamaged = true
+		disk.Rot(values.Name(p.File), p.Offset+chance.Between(0, int64(p.Bytes)-1), 1<<chance.Intn(8))
+		return kv
+	}
+	return nil
+}
+
+// insist makes a request until it is answered, or refused for a value.
+func insist(c *client.Client, m proto.Message, group string) error {
+	r := c.Run
+	for until := r.World.Now() + client.ServeWithin; r.World.Now() < until; r.Advance(r.World.Now()+100*time.Millisecond, nil) {
+		over := false
+		c.Done = func(bool) { over = true }
+		op := c.Send(m, group)
+		r.Advance(until, func() bool { return over })
+		var unread *statemachine.ValueError
+		if o := &r.History[op]; r.Failure != nil || o.Response != nil || errors.As(o.Err, &unread) {
+			return o.Err
+		}
+	}
+	r.Fail(&cluster.Failure{Promise: "liveness", Story: fmt.Sprintf("a client of the only member waits for more than %v", client.ServeWithin), Subject: r.Waiting()})
+	return nil
+}

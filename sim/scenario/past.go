@@ -1,0 +1,101 @@
+package scenario
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/sim/cluster"
+)
+
+// pastLooks is how many points in time are looked at on each member.
+const pastLooks = 12
+
+// PastLeads holds what each member's disks hold of the past to the promise that the state can be wound back to any point of it.
+func PastLeads(r *Run) {
+	if r.Failure != nil || r.Setup.Node.RetainLog == (node.Retained{}) {
+		return
+	}
+	chance := r.World.Stream("winding back")
+	for _, s := range r.Seats {
+		if s.Absent || s.Starts == 0 || s.Process == nil {
+			continue
+		}
+		p := node.Ports{WALDisk: s.Host.Disk("wal").Durable(), SnapshotDisk: s.Host.Disk("snap").Durable()}
+		last := s.Process.Member.Status().Applied
+		for range pastLooks {
+			if last == 0 || r.Failure != nil {
+				break
+			}
+			windBack(r, s, p, node.Moment{Index: 1 + chance.Below(last)})
+			windBack(r, s, p, node.Moment{Time: cluster.CalendarBegins.Add(chance.Duration(0, r.World.Now()))})
+			windBack(r, s, p, node.Moment{Revision: 1 + int64(chance.Below(last))})
+		}
+	}
+}
+
+// windBack winds one member's state back.
+func windBack(r *Run, s *cluster.Seat, p node.Ports, at node.Moment) {
+	wrong := func(format string, args ...any) {
+		r.Failf("a state is wound back to what it was", "%s, to %v: %s", s.Name, at, fmt.Sprintf(format, args...))
+	}
+	machine, err := node.StateAt(node.Config{}, p, at)
+	if err != nil {
+		if why := owed(r, s, p.SnapshotDisk, at); why != "" {
+			wrong("%v; but %s", err, why)
+		} else if !errors.Is(err, node.ErrNoMoment) {
+			wrong("%v", err)
+		}
+		return
+	}
+	r.Counts.WoundBack++
+	index, _ := machine.Applied()
+	switch hash, known := r.Checks.States.At(index); {
+	case at.Index != 0 && index != at.Index:
+		wrong("it is that of entry %d", index)
+	case at.Revision != 0 && machine.Revision() != at.Revision:
+		wrong("it is that of revision %d", machine.Revision())
+	case at.Revision == 0 && known && hash != machine.StateHash():
+		wrong("after entry %d it was another one", index)
+	case !at.Time.IsZero():
+		if why := otherTime(r, index, s.Process.Member.Status().Applied, at.Time); why != "" {
+			wrong("it is that of entry %d, but %s", index, why)
+		}
+	}
+}
+
+// otherTime says why an entry is not the last one of a time; empty: it is. An entry that was under
+// way then may count or not. last is the last entry that the member has.
+func otherTime(r *Run, index, last uint64, t time.Time) string {
+	c := r.Checks
+	applied := func(i uint64) time.Time { return cluster.CalendarBegins.Add(time.Duration(c.First[i-1].Time)) }
+	proposedBefore := func(i uint64) bool { return c.UnixMs[i] > 0 && c.UnixMs[i] < t.UnixMilli() }
+	if index > 0 && index < c.Next && applied(index).After(t) && !proposedBefore(index) {
+		return "that was proposed later"
+	}
+	for i := index + 1; i <= last && applied(i).Before(t); i++ {
+		if proposedBefore(i) {
+			return fmt.Sprintf("entry %d was applied before", i)
+		}
+	}
+	return ""
+}
+
+// owed says why a member's disks must lead back to an entry; empty: they need not.
+func owed(r *Run, s *cluster.Seat, d port.Disk, at node.Moment) string {
+	keep := r.Setup.Node.RetainLog.For
+	if keep == 0 || at.Index <= s.Installed || at.Index == 0 || s.FoundDamage {
+		return "" // the past ends where the disk has lost it
+	}
+	snapshots, err := snapshot.List(d)
+	if err != nil || len(snapshots) == 0 {
+		return "it has no snapshot yet, and so all of the log"
+	}
+	if applied := time.Duration(r.Checks.First[at.Index-1].Time); r.World.Now()-applied < keep {
+		return fmt.Sprintf("that was applied %v ago, and %v are kept", r.World.Now()-applied, keep)
+	}
+	return ""
+}

@@ -1,0 +1,304 @@
+package scenario
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/actor"
+	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// raised says whether the cluster's format version is the newest that all members read. Nobody knows that of members that are away.
+func raised(r *Run) bool {
+	if slices.ContainsFunc(r.Seats, func(s *cluster.Seat) bool { return s.Absent && !s.Removed }) {
+		return true
+	}
+	present, to := r.Present(), format.Newest
+	for _, s := range present {
+		if s.Reads != 0 {
+			to = min(to, s.Reads)
+		}
+	}
+	for _, s := range present {
+		if s.Process == nil || s.Process.Member.Status().Format < to {
+			return false
+		}
+	}
+	return true
+}
+
+// Recover holds the cluster to its promise of liveness: a write and a linearizable read through every member, and then, with
+// nobody asking any more, the same state on all.
+func Recover(r *Run, when string) {
+	if r.Failure != nil {
+		return
+	}
+	r.Clients.Quiet = false
+	present := r.Present()
+	left := 0
+	for _, s := range present {
+		if !s.Learner { // a learner serves nobody
+			left++
+			audit(r, s, func() { left-- })
+		}
+	}
+	waited := r.World.Now()
+	if !r.Advance(waited+client.ServeWithin/3, func() bool { return left == 0 }) {
+		makeRoom(r)
+	}
+	if !r.Advance(waited+client.ServeWithin, func() bool { return left == 0 }) {
+		r.Fail(&cluster.Failure{Promise: "liveness", Story: fmt.Sprintf("%s: not every member serves within %v", when, client.ServeWithin), Subject: r.Clients.Waiting()})
+		return
+	}
+	r.Clients.Quiet = true
+	if r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) {
+		readsValues(r, when) // which may take its time
+		historyAges(r, when)
+	}
+	if !r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) {
+		if !actor.Relieved(r.Cluster) {
+			r.Failf("an alarm never outlives its cause", "%s: there is room, and the alarm for space is still up after %v", when, client.AgreeWithin)
+			return
+		}
+		r.Fail(&cluster.Failure{Promise: "liveness", Story: fmt.Sprintf("%s: the members do not come to the same state within %v: %s",
+			when, client.AgreeWithin, r.Clients.Positions()), Subject: r.Clients.Waiting()})
+		return
+	}
+	compare(r, when)
+}
+
+// makeRoom ends the want of room on the disks. A leader without room for old entries sends a slow follower one snapshot after the other, for as long as clients write.
+func makeRoom(r *Run) {
+	for _, s := range r.Seats {
+		s.Host.Disk("wal").Tight(false)
+	}
+	actor.CallOperator(r.Actors)
+}
+
+// audit has a client of its own write and read through one member until both work.
+func audit(r *Run, s *cluster.Seat, served func()) {
+	c := r.Clients.Add()
+	c.At = s
+	key := []byte(client.AuditKey)
+	var step func(ok bool)
+	wrote := false
+	step = func(ok bool) {
+		switch {
+		case ok && wrote, s.Removed: // its removal was under way when trouble ended
+			served()
+			return
+		case ok:
+			wrote = true
+		}
+		r.World.After(c.Chance.Duration(0, 300*time.Millisecond), world.Client, func() {
+			if wrote {
+				c.Send(&pb.RangeRequest{Key: key}, "a")
+				return
+			}
+			c.Audits++
+			c.Send(&pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "audit %d.%d", c.ID, c.Audits)}, "a")
+		})
+	}
+	c.Done = step
+	step(false)
+}
+
+// agreed says whether nothing is under way and all members have applied the same entries.
+func agreed(r *Run) bool {
+	if !raised(r) || !parted(r) || !promoted(r) || !actor.Relieved(r.Cluster) {
+		return false
+	}
+	var first uint64
+	for i, s := range r.Present() {
+		if s.Process == nil {
+			return false
+		}
+		st := s.Process.Member.Status()
+		if i == 0 {
+			first = st.Applied
+		}
+		if st.Applied != first || st.Committed != first || st.PendingProposals+st.PendingReads > 0 {
+			return false
+		}
+	}
+	if !r.Clients.Idle() {
+		return false
+	}
+	for _, s := range r.Present() {
+		// A snapshot that is taken over as a turn gives its answers is published by the next turn, which follows at once.
+		v := s.Process.Member.AcquireView()
+		published, _ := v.Applied()
+		v.Release()
+		if published != first {
+			return false
+		}
+	}
+	return true
+}
+
+// compare holds all members' states against each other, and each one's running hash against one made from scratch.
+func compare(r *Run, when string) {
+	var first *statemachine.View
+	firstHistory := sync.OnceValues(func() (uint64, error) { return first.ScanHistoryHash() })
+	present := r.Present()
+	for _, s := range present {
+		st := s.Process.Member.Status()
+		r.Violated(r.Checks.Durability.Recovered(uint64(s.Peer.ID), st.Committed))
+		// A snapshot for its own disk and one to each other member may be under way, and two hashes of compactions: one that is made, and one that waits. Nobody else holds a view now.
+		if most := len(r.Seats) + 2; st.PinnedViews > most {
+			r.Failf("views are released", "%s: %s holds %d views, the oldest of entry %d; at most %d are in use",
+				when, s.Name, st.PinnedViews, st.OldestView, most)
+			return
+		}
+		v := s.Process.Member.AcquireView()
+		defer v.Release()
+		if v.StateHash() != v.ScanStateHash() {
+			_, unread := v.ScanHistoryHash()
+			r.Failf("replica equality",
+				"%s: the running hash of %s is not that of its state. What can't be read of it: %v", when, s.Name, unread)
+			return
+		}
+		if first == nil {
+			first = v
+			r.Clients.NoteAuthors(v)
+			continue
+		}
+		if v.StateHash() != first.StateHash() || v.Revision() != first.Revision() {
+			r.Failf("replica equality", "%s: %s has revision %d and hash %x, %s has %d and %x", when,
+				present[0].Name, first.Revision(), first.StateHash(), s.Name, v.Revision(), v.StateHash())
+			return
+		}
+		// A value that is damaged on a disk can't be compared before it is mended, which is a promise of its
+		// own. HashKV compares all the same, by checksums.
+		historyA, unreadA := firstHistory()
+		historyB, unreadB := v.ScanHistoryHash()
+		if historyA != historyB && unreadA == nil && unreadB == nil {
+			r.Failf("replica equality", "%s: the history of %s has hash %x, that of %s %x", when,
+				present[0].Name, historyA, s.Name, historyB)
+			return
+		}
+		a, _, errA := first.HashKV(0)
+		b, _, errB := v.HashKV(0)
+		if a != b || errA != nil || errB != nil {
+			r.Failf("replica equality", "%s: HashKV of %s is %x (%v), of %s %x (%v)", when,
+				present[0].Name, a, errA, s.Name, b, errB)
+			return
+		}
+	}
+}
+
+// LosesPower has all members lose their power at once, and recover from nothing but what their disks hold.
+func LosesPower(r *Run) {
+	r.Story.Say("power is lost everywhere at once")
+	for _, s := range r.Seats {
+		s.Crash(true)
+		s.StartSoon()
+	}
+	Recover(r, "after a loss of power of all members")
+}
+
+// forsaken says whether a removed member can't find out any more: all whom it knows are gone, too.
+func forsaken(s *cluster.Seat) bool {
+	if s.Process == nil {
+		return false
+	}
+	v := s.Process.Member.AcquireView()
+	defer v.Release()
+	for _, o := range s.Cluster.Seats {
+		if _, known := v.Member(uint64(o.Peer.ID)); known && !o.Removed {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(s.Joins, func(p node.Peer) bool {
+		return slices.ContainsFunc(s.Cluster.Seats, func(o *cluster.Seat) bool { return o.Peer.ID == p.ID && !o.Removed })
+	})
+}
+
+// parted says whether every removed member has found out.
+func parted(r *Run) bool {
+	for _, s := range r.Seats {
+		if s.Removed && !s.Gone && !forsaken(s) {
+			return false
+		}
+	}
+	return true
+}
+
+// promoted says whether no learner is left that the leader is to promote by itself.
+func promoted(r *Run) bool {
+	return !r.Setup.Node.PromoteLearners || !slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return s.Learner })
+}
+
+// mendWithin is how long after the last fault a value that is damaged on one member's disk must be
+// there again. Others are asked in turns, and some of them start at that time.
+const mendWithin = 30 * time.Second
+
+// readsValues has all members read their values, as a scrub does. What is damaged must come from the
+// other members.
+func readsValues(r *Run, when string) {
+	if !slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return len(check.ValueFiles(s)) > 0 }) {
+		return
+	}
+	for until := r.World.Now() + mendWithin; r.Failure == nil; r.Advance(r.World.Now()+time.Second, nil) {
+		s, err := unreadValue(r)
+		if err == nil {
+			return
+		}
+		if r.World.Now() >= until {
+			r.Failf("a damaged value comes from another member", "%s: after %v, %s still lacks a value: %v", when, mendWithin, s.Name, err)
+		}
+	}
+}
+
+// ageWithin is how long after the last fault old history must have left the memory. A member that
+// has found no room on its disk waits 10 s.
+const ageWithin = 15 * time.Second
+
+// historyAges holds all members to their bound for history in memory.
+func historyAges(r *Run, when string) {
+	most := r.Setup.Node.Limits.HistoryBytes
+	for until := r.World.Now() + ageWithin; most > 0 && r.Failure == nil; {
+		present := r.Present()
+		i := slices.IndexFunc(present, func(s *cluster.Seat) bool {
+			v := s.Process.Member.AcquireView()
+			defer v.Release()
+			return v.Format() >= format.ValueFiles && s.Process.Member.History() > most
+		})
+		if i < 0 {
+			return
+		}
+		if s := present[i]; r.World.Now() >= until {
+			r.Failf("old history leaves the memory",
+				"%s: after %v, history takes %d bytes of %s's memory, and may take %d",
+				when, ageWithin, s.Process.Member.History(), s.Name, most)
+		}
+		r.Advance(r.World.Now()+time.Second, nil)
+	}
+}
+
+// unreadValue returns a member that can't read one of its values, and why.
+func unreadValue(r *Run) (lacks *cluster.Seat, unread error) {
+	for _, s := range r.Present() {
+		v := s.Process.Member.AcquireView()
+		v.CheckValues(0, math.MaxInt64) // it tells the member of all that is damaged
+		all := v.Stored()
+		for _, ok, err := all.Next(); ok || err != nil; _, ok, err = all.Next() {
+			if err != nil {
+				lacks, unread = s, err
+			}
+		}
+		v.Release()
+	}
+	return lacks, unread
+}

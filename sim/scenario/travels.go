@@ -1,0 +1,144 @@
+package scenario
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// connectionsRest is how long a connection must have stood for its end to be followed by an attempt
+// to dial at once.
+const connectionsRest = 4 * time.Second
+
+const (
+	// leadWithin is how soon members have a leader who have started anew. An attempt to dial takes
+	// two seconds where nobody answers, and only then messages take the peer's connection. Some
+	// elections follow, as votes may be divided.
+	leadWithin = 20 * time.Second
+	// announceWithin is how soon a change of addresses must be acknowledged. A request may be lost,
+	// and time out.
+	announceWithin = 30 * time.Second
+)
+
+// Travels holds the cluster to what it promises of connections, when trouble is over: members that
+// reach each other from one side only have a leader, and new addresses stop nobody, whether anybody
+// listens there yet or not.
+func Travels(r *Run) {
+	w := r.Faults.Ways
+	if w == nil || r.Failure != nil {
+		return
+	}
+	if !r.MembersChange() && len(r.Seats) > 1 {
+		startOneWay(r)
+		w.OpenAll()
+		relocate(r)
+	}
+	w.OpenAll()
+}
+
+// startOneWay has all members start anew where each two of them reach each other from one side. At
+// first a minority may be out of reach.
+func startOneWay(r *Run) {
+	w := r.Faults.Ways
+	all := slices.Clone(r.Seats)
+	w.Chance.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	far := all[:w.Chance.Intn((len(all)+1)/2)]
+	w.OpenAll()
+	type way struct{ from, to *cluster.Seat }
+	var later []way
+	for i, a := range all {
+		for j, b := range all[:i] {
+			from, to := a, b
+			if w.Chance.Permille(500) {
+				from, to = b, a
+			}
+			w.Turn(from, to, fault.Shut[w.Chance.Intn(len(fault.Shut))])
+			if j < len(far) {
+				w.Turn(to, from, fault.Shut[w.Chance.Intn(len(fault.Shut))])
+				later = append(later, way{to, from})
+			}
+		}
+	}
+	crowds := w.Chance.Permille(300)
+	pause := w.Chance.Duration(time.Millisecond, 15*time.Millisecond)
+	for _, s := range r.Seats {
+		s.Crash(false)
+		s.StartSoon()
+		r.After(time.Second, func() {
+			if crowds {
+				w.Crowd(s, 2000, pause)
+			}
+		})
+	}
+	if !r.Advance(r.World.Now()+leadWithin, func() bool { return r.Leader() != nil }) {
+		r.Failf("members that reach each other from one side have a leader", "all have started anew, %d of them out of reach, and %v later nobody leads: %s",
+			len(far), leadWithin, r.Clients.Positions())
+		return
+	}
+	for _, l := range later {
+		w.Turn(l.from, l.to, world.Open)
+	}
+	Recover(r, "where each two members reach each other from one side only")
+}
+
+// relocate has an operator announce new addresses of all members, and only then move them there.
+// Or the addresses are wrong, and the operator takes them back.
+func relocate(r *Run) {
+	w := r.Faults.Ways
+	r.Advance(r.World.Now()+leadWithin/4, nil) // whoever could not dial does so now
+	wrong := w.Chance.Permille(500)
+	urls := make([]string, len(r.Seats))
+	for i, s := range r.Seats {
+		if urls[i] = w.Address(s); wrong {
+			urls[i] = fmt.Sprintf("%s%d.simulated:2380", fault.WrongAddress, i)
+		}
+		w.Whose[urls[i]] = nil // nobody is there yet
+		w.Mislead(urls[i])
+		mustAnnounce(r, s, []string{urls[i]})
+	}
+	Recover(r, "with nobody at the addresses that were announced")
+	for i, s := range r.Seats {
+		if r.Failure != nil {
+			return
+		}
+		if wrong {
+			mustAnnounce(r, s, s.Peer.PeerURLs)
+			continue
+		}
+		r.Story.Say("%s moves to %s", s.Name, urls[i])
+		for _, url := range s.Peer.PeerURLs {
+			w.Net.Lead(url, nil)
+		}
+		s.Peer.PeerURLs = []string{urls[i]}
+		w.Place(s)
+		s.Crash(false)
+		s.StartSoon()
+		Recover(r, "after a member has moved to its new address")
+	}
+}
+
+// mustAnnounce announces new addresses of a member, which has to succeed.
+func mustAnnounce(r *Run, s *cluster.Seat, urls []string) {
+	w := r.Faults.Ways
+	if r.Failure != nil {
+		return
+	}
+	done := false
+	var ask func()
+	ask = func() {
+		w.Announce(s, urls, func(ok bool) {
+			if done = ok; !ok {
+				r.World.After(200*time.Millisecond, world.Client, ask)
+			}
+		})
+	}
+	ask()
+	if !r.Advance(r.World.Now()+announceWithin, func() bool { return done }) {
+		r.Failf("new addresses stop no cluster", "%v after it was asked for, no change of the addresses of %s to %v is acknowledged: %s",
+			announceWithin, s.Name, urls, r.Clients.Positions())
+	}
+}

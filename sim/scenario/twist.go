@@ -1,0 +1,114 @@
+package scenario
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// twists does all that. It says whether it has come to it: then members are missing, and the run is over.
+func twists(r *Run) bool {
+	chance := r.World.Stream("twists")
+	if r.Failure != nil || r.Setup.Node.CompareInterval == time.Hour || !chance.Permille(700) || !settles(r) {
+		return false
+	}
+	healthy := slices.DeleteFunc(r.Present(), func(s *cluster.Seat) bool { return s.Learner })
+	if len(healthy) < 3 || slices.ContainsFunc(healthy, func(s *cluster.Seat) bool {
+		return s.Process == nil || s.Process.Member.Status().Format < format.Comparison
+	}) {
+		return false
+	}
+	chance.Shuffle(len(healthy), func(i, j int) { healthy[i], healthy[j] = healthy[j], healthy[i] })
+	n := 1 + chance.Intn((len(healthy)-1)/2)
+	wrong, healthy := healthy[:n], healthy[n:]
+	fault.MendValues(r.Cluster) // those who are wrong may be needed for what is damaged
+	for _, s := range wrong {
+		r.Story.Say("the memory of %s is about to fail; no client goes there any more", s.Name)
+		s.Closed = true
+		s.Crash(false) // ends the streams of clients
+		s.StartSoon()
+	}
+	if !r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) || !settles(r) || slices.Contains(wrong, r.Leader()) { // a leader is told nothing that it could mishear
+		for _, s := range wrong {
+			s.Closed = false
+		}
+		return r.Failure != nil
+	}
+	for _, s := range wrong {
+		s.WrongFrom = r.Checks.Next
+	}
+	within := 3*r.Setup.Node.CompareInterval + 10*r.Setup.ElectionTimeout() + 10*time.Second
+	named := func() bool {
+		return !slices.ContainsFunc(wrong, func(s *cluster.Seat) bool { return !s.Absent })
+	}
+	twist := func() bool {
+		written := false
+		r.Clients.Quiet = false
+		audit(r, healthy[0], func() { written = true })
+		r.Advance(r.World.Now()+client.ServeWithin, func() bool { return written })
+		r.Clients.Quiet = true
+		return r.Advance(r.World.Now()+within, named)
+	}
+	// A client that makes room may delete the wrong value before states are compared. Then they
+	// are equal again, and must be twisted anew.
+	if !twist() && r.Failure == nil && !hasAudit(healthy[0]) {
+		twist()
+	}
+	if !named() && r.Failure == nil {
+		r.Failf("corruption of a minority is named", "%v after the states of %d members went wrong, one of them still takes part", within, n)
+	}
+	r.Counts.Twisted += uint64(n)
+	Recover(r, "after the states of a minority went wrong")
+	return true
+}
+
+// hasAudit says whether the seat's member has the key that audits write.
+func hasAudit(s *cluster.Seat) bool {
+	v := s.Process.Member.AcquireView()
+	defer v.Release()
+	found, err := v.Range(&pb.RangeRequest{Key: []byte(client.AuditKey), KeysOnly: true})
+	return err == nil && found.Len() > 0
+}
+
+// mishears is what a member takes a message for whose memory fails: what audits write has another letter.
+func mishears(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
+	if p.Seat.WrongFrom == 0 {
+		return payload
+	}
+	at := bytes.Index(payload, []byte("audit "))
+	if at < 0 || node.MessageKind(payload) != "raft" {
+		return payload
+	}
+	payload = bytes.Clone(payload) // others may have the same bytes
+	payload[at] ^= 1
+	return payload
+}
+
+// TwistsOrLoses ends the run with members whose memory fails, or with one member that is left.
+func TwistsOrLoses(r *Run) {
+	if !twists(r) {
+		r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) // time may have passed, in which clients went on with what they had begun
+		lastOnes(r)
+	}
+}
+
+// wrongState has a member stay away that has found out.
+var wrongState = cluster.Excuse{
+	Why: "its memory fails, and it has found out that its state is wrong",
+	Applies: func(s *cluster.Seat, err error, starting bool) bool {
+		named := !starting && errors.Is(err, node.ErrDiffers) && s.WrongFrom > 0
+		s.Absent = s.Absent || named
+		return named
+	},
+	Exited: func(*cluster.Seat) {},
+}

@@ -1,0 +1,162 @@
+package setup
+
+import (
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// Plain is a run in which nothing happens by chance that could be told: messages and disks
+// take a millisecond. Scripts and plans begin with it.
+func Plain() Setup {
+	const ms = time.Millisecond
+	return Setup{
+		Seed: 1, Chance: 1, Members: 3, Patience: 10 * time.Second, OpsMost: 1 << 20,
+		Faults:    make(Rates),
+		Limits:    call.DefaultLimits(),
+		Fair:      world.Weather{DelayLeast: ms, DelayMost: ms, DelayTail: ms, BulkBytesPerSecond: 10 << 20},
+		DiskLeast: ms, DiskMost: ms,
+		Node: node.Config{
+			TickInterval: 100 * ms, ElectionTicks: 10, RequestTimeout: 5 * time.Second,
+			SegmentBytes: 64 << 10, SnapshotBytes: 1 << 20, ChunkBytes: 4 << 10, CatchUpEntries: 5000,
+			LeaseCheckpointInterval: 2 * time.Second,
+		},
+	}
+}
+
+// notInPlans are fields of Setup that follow from the rest of a plan.
+var notInPlans = map[string]bool{"Faults": true, "Scaled": true}
+
+// Fields are what a plan sets to have this set-up: all that differs from the plain one.
+func (c *Setup) Fields() (set []string) {
+	plain := Plain()
+	walkFields("", reflect.ValueOf(c).Elem(), func(path string, v reflect.Value) {
+		if text := fieldText(v); text != fieldText(fieldAt(&plain, path)) {
+			set = append(set, path+" "+text)
+		}
+	})
+	return set
+}
+
+// membersMost bounds the members of a plan: stories have a bit for each.
+const membersMost = 64
+
+// Set gives fields the values that lines of a plan say.
+func (c *Setup) Set(lines []string) error {
+	for _, s := range lines {
+		path, text, _ := strings.Cut(s, " ")
+		v := fieldAt(c, path)
+		if !v.IsValid() {
+			return fmt.Errorf("a run has no field %q", path)
+		}
+		if err := setField(v, strings.TrimSpace(text)); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	if c.Members < 1 || c.Members > membersMost {
+		return fmt.Errorf("a run needs a member, and has %d at most", membersMost)
+	}
+	c.Drift = append(c.Drift, make([]int64, c.Members)...)[:c.Members]
+	if l := &c.Node.Limits; l.AppendBytes == 0 { // its default may not fit what is under way
+		l.AppendBytes = min(l.AppendsUnderWayBytes, 1<<20)
+	}
+	return nil
+}
+
+// walkFields calls f with each number, text or list within a struct, and with the path that leads
+// to it.
+func walkFields(path string, v reflect.Value, f func(path string, v reflect.Value)) {
+	if v.Kind() != reflect.Struct {
+		f(path, v)
+		return
+	}
+	for i := range v.NumField() {
+		field := v.Type().Field(i)
+		if !field.IsExported() || path == "" && notInPlans[field.Name] || isWiring(field.Type) {
+			continue
+		}
+		name := field.Name
+		if path != "" {
+			name = path + "." + name
+		}
+		walkFields(name, v.Field(i), f)
+	}
+}
+
+// isWiring says whether a field connects parts of a program, so that no set-up draws it.
+func isWiring(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Func, reflect.Pointer, reflect.Interface, reflect.Map, reflect.Chan:
+		return true
+	case reflect.Slice:
+		return t.Elem().Kind() != reflect.Int64
+	}
+	return false
+}
+
+// fieldAt returns the field at a path; the zero Value where there is none.
+func fieldAt(c *Setup, path string) reflect.Value {
+	v := reflect.ValueOf(c).Elem()
+	for name := range strings.SplitSeq(path, ".") {
+		if v.Kind() != reflect.Struct {
+			return reflect.Value{}
+		}
+		if v = v.FieldByName(name); !v.IsValid() {
+			return v
+		}
+	}
+	return v
+}
+
+func fieldText(v reflect.Value) string {
+	if v.Kind() == reflect.Slice {
+		var all []string
+		for i := range v.Len() {
+			all = append(all, fmt.Sprint(v.Index(i)))
+		}
+		return strings.Join(all, ",")
+	}
+	return fmt.Sprint(v.Interface())
+}
+
+func setField(v reflect.Value, text string) error {
+	if v.Type() == reflect.TypeFor[time.Duration]() {
+		d, err := time.ParseDuration(text)
+		v.SetInt(int64(d))
+		return err
+	}
+	switch v.Kind() {
+	case reflect.Bool:
+		b, err := strconv.ParseBool(text)
+		v.SetBool(b)
+		return err
+	case reflect.Int, reflect.Int64, reflect.Int32, reflect.Int16, reflect.Int8:
+		n, err := strconv.ParseInt(text, 10, v.Type().Bits())
+		v.SetInt(n)
+		return err
+	case reflect.Uint, reflect.Uint64, reflect.Uint32, reflect.Uint16, reflect.Uint8:
+		n, err := strconv.ParseUint(text, 10, v.Type().Bits())
+		v.SetUint(n)
+		return err
+	case reflect.String:
+		v.SetString(text)
+		return nil
+	case reflect.Slice:
+		v.SetZero()
+		for part := range strings.SplitSeq(text, ",") {
+			n, err := strconv.ParseInt(part, 10, 64)
+			if err != nil {
+				return err
+			}
+			v.Set(reflect.Append(v, reflect.ValueOf(n)))
+		}
+		return nil
+	}
+	return fmt.Errorf("it can't be set")
+}

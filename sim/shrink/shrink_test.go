@@ -1,0 +1,69 @@
+package shrink
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/plan"
+)
+
+// The failure needs a pause of m1 and, later, a certain put. All else goes.
+func TestShrink_LeavesWhatTheFailureNeeds(t *testing.T) {
+	var text strings.Builder
+	text.WriteString("set Chance 0\nset Members 5\nset Trouble 1m40s\nset Lockers 3\nset Node.ElectionTicks 7\nwith calm\nwith lockers\n")
+	for i := range 90 {
+		fmt.Fprintf(&text, "%ds client who=%d at=m1 there=2ms PutRequest key:\"k%02d\" value:\"1\"\n", i, i%4, i)
+		fmt.Fprintf(&text, "%d.5s pause who=m%d for=2s\n", i, i%5)
+	}
+	p, err := sim.ReadPlan(strings.NewReader(text.String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	runs := 0
+	fails := func(p *plan.Plan) bool {
+		runs++
+		pause := slices.IndexFunc(p.Events, func(e plan.Event) bool { return e.What == "pause" && e.Value("who") == "m1" })
+		put := slices.IndexFunc(p.Events, func(e plan.Event) bool { return e.Request != nil && strings.Contains(e.String(), "k77") })
+		return pause >= 0 && put > pause && slices.Contains(p.Set, "Node.ElectionTicks 7")
+	}
+	small := (&shrinker{plan: p, try: func(plans []*plan.Plan) int { return slices.IndexFunc(plans, fails) },
+		over: func() bool { return false }, note: func(*plan.Plan) map[string][]plan.Event { return nil }}).shrink()
+	if _, err := small.Setup(); err != nil {
+		t.Fatal(err)
+	}
+	if got := Size(small); got != "1 members, 1 requests, 1 faults" || !fails(small) {
+		t.Errorf("what is left has %s:\n%s", got, small)
+	}
+	if len(small.Set) > 3 || small.Events[1].At-small.Events[0].At > pauseLeast {
+		t.Errorf("it is not as small as it can be:\n%s", small)
+	}
+	if runs > 500 {
+		t.Errorf("it took %d runs", runs)
+	}
+}
+
+// Lines with what clients have asked for take the clients' place when a failure is made small. They
+// must break no promise by themselves, but for those of which canTell knows.
+func TestPlan_ToldClientsKeepTheRules(t *testing.T) {
+	for seed := uint64(1); seed <= toldSeeds; seed++ {
+		r := sim.Simulate(sim.Options{Seed: seed, Noted: true})
+		s := &shrinker{plan: r.Noted, over: func() bool { return false },
+			note: func(p *plan.Plan) map[string][]plan.Event { return p.Spare }}
+		s.try = func(plans []*plan.Plan) int {
+			for _, p := range plans {
+				r := sim.Simulate(sim.Options{Plan: p})
+				if r.Failure != nil && !slices.Contains(ofHolders, r.Failure.Kind()) {
+					t.Errorf("seed %d, with its clients told: %s: %v", seed, r.Failure.Promise, r.Failure)
+				}
+			}
+			return 0
+		}
+		s.unfold()
+	}
+}
+
+// toldSeeds are so many that all kinds of clients are among them.
+const toldSeeds = 8

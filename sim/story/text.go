@@ -1,0 +1,89 @@
+package story
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+)
+
+// MessageText tells one of raft's messages; empty: it says nothing by itself.
+func MessageText(m *raftpb.Message) string {
+	verdict := func(yes, no string) string {
+		if m.GetReject() {
+			return no
+		}
+		return yes
+	}
+	switch m.GetType() {
+	case raftpb.MsgApp:
+		e := m.GetEntries()
+		if len(e) == 0 {
+			return ""
+		}
+		return fmt.Sprintf("append %s; committed is %d", EntriesText(e[0].GetIndex(), e[len(e)-1].GetIndex()), m.GetCommit())
+	case raftpb.MsgAppResp:
+		return verdict(fmt.Sprintf("I have all up to entry %d", m.GetIndex()),
+			fmt.Sprintf("I lack what comes before entry %d, and have up to %d", m.GetIndex()+1, m.GetRejectHint()))
+	case raftpb.MsgPreVote:
+		return fmt.Sprintf("would you vote for me? I have up to entry %d of term %d", m.GetIndex(), m.GetLogTerm())
+	case raftpb.MsgPreVoteResp:
+		return verdict("I would vote for you", "I would not vote for you")
+	case raftpb.MsgVote:
+		return fmt.Sprintf("vote for me; I have up to entry %d of term %d", m.GetIndex(), m.GetLogTerm())
+	case raftpb.MsgVoteResp:
+		return verdict("you have my vote", "you don't have my vote")
+	case raftpb.MsgReadIndex:
+		return fmt.Sprintf("which entry must read round %s wait for?", roundText(m))
+	case raftpb.MsgReadIndexResp:
+		return fmt.Sprintf("read round %s must wait for entry %d", roundText(m), m.GetIndex())
+	case raftpb.MsgTimeoutNow:
+		return "stand for election now"
+	case raftpb.MsgSnap:
+		return fmt.Sprintf("snapshot of entry %d", m.GetSnapshot().GetMetadata().GetIndex())
+	}
+	return ""
+}
+
+// roundText names a round of reads, by the context that raft carries for it: the asking member's incarnation, and the round's number in it.
+func roundText(m *raftpb.Message) string {
+	context := m.GetContext()
+	if e := m.GetEntries(); len(context) == 0 && len(e) > 0 {
+		context = e[0].GetData()
+	}
+	if len(context) < 16 {
+		return fmt.Sprintf("%x", context)
+	}
+	end := context[len(context)-16:]
+	return fmt.Sprintf("%d.%d", binary.LittleEndian.Uint64(end), binary.LittleEndian.Uint64(end[8:]))
+}
+
+// EntriesText names a stretch of the log.
+func EntriesText(first, last uint64) string {
+	if first == last {
+		return fmt.Sprintf("entry %d", first)
+	}
+	return fmt.Sprintf("entries %d to %d", first, last)
+}
+
+// Brief writes a duration with two or three digits.
+func Brief(d time.Duration) string {
+	switch {
+	case d < 10*time.Millisecond:
+		return fmt.Sprintf("%d.%d ms", d.Milliseconds(), d.Microseconds()/100%10)
+	case d < time.Second:
+		return fmt.Sprintf("%d ms", d.Milliseconds())
+	case d < 10*time.Second:
+		return fmt.Sprintf("%d.%d s", d.Milliseconds()/1000, d.Milliseconds()/100%10)
+	}
+	return fmt.Sprintf("%d s", d.Milliseconds()/1000)
+}
+
+// Text writes a request or an answer as one short line, once somebody reads it.
+type Text struct{ Message proto.Message }
+
+func (t Text) String() string { return linearizability.Text(t.Message) }

@@ -29,8 +29,6 @@ type cluster struct {
 	lives  uint64 // of all seats
 	// lose says whether a message is lost; nil: none is. It may keep a copy of it.
 	lose func(from, to port.MemberID, payload []byte) bool
-	// tell hears what members do, in words; nil: nobody does.
-	tell func(s *seat, line string)
 }
 
 // seat is a member's place, over its lives. It is the member's observer, too, and stands
@@ -64,6 +62,10 @@ type seat struct {
 	lines   map[port.Level][]string // logged
 	damaged []string                // the files that were found damaged while the member ran
 	mended  []string                // those of them that were mended
+	// snapshotsSent counts those for followers. snapshotArrived, unless nil, is called as the member
+	// hears that one is there.
+	snapshotsSent   int
+	snapshotArrived func()
 }
 
 // entry is a committed entry as a member told its observer.
@@ -416,52 +418,22 @@ func (s *seat) Committed(committed LogEntry) {
 	s.entries = append(s.entries, e)
 }
 
-// RoleChanged implements Observer.
-func (s *seat) RoleChanged(now Standing) {
-	switch {
-	case now.Role == Leader:
-		s.say("leads in term %d", now.Term)
-	case now.Role == Candidate:
-		s.say("asks for votes")
-	case now.Leader != 0:
-		s.say("follows %d in term %d", now.Leader, now.Term)
-	default:
-		s.say("knows of no leader, term %d", now.Term)
-	}
-}
-
 // CatchingUp implements Observer.
-func (s *seat) CatchingUp(follower port.MemberID, snapshot bool) {
-	what := "old entries of its log"
+func (s *seat) CatchingUp(_ port.MemberID, snapshot bool) {
 	if snapshot {
-		what = "a snapshot"
+		s.snapshotsSent++
 	}
-	s.say("sends %d %s", follower, what)
 }
 
 // SnapshotSent implements Observer.
-func (s *seat) SnapshotSent(follower port.MemberID, there bool) {
-	if there {
-		s.say("hears that %d has the snapshot", follower)
-	} else {
-		s.say("gives up sending %d a snapshot", follower)
+func (s *seat) SnapshotSent(_ port.MemberID, there bool) {
+	if there && s.snapshotArrived != nil {
+		s.snapshotArrived()
 	}
 }
-
-// Installed implements Observer.
-func (s *seat) Installed(state StateMark) { s.say("takes over a snapshot of entry %d", state.Index) }
 
 // Failed implements Observer.
-func (s *seat) Failed(err error) {
-	s.failed = err
-	s.say("can't go on: %v", err)
-}
-
-func (s *seat) say(format string, args ...any) {
-	if s.c.tell != nil {
-		s.c.tell(s, fmt.Sprintf(format, args...))
-	}
-}
+func (s *seat) Failed(err error) { s.failed = err }
 
 // revokes returns the committed entries, as this member saw them, that end a lease.
 func (s *seat) revokes(id int64) (found []entry) {

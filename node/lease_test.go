@@ -528,3 +528,25 @@ func TestLease_ManyEndInOrderAndWithoutHaste(t *testing.T) {
 		t.Errorf("%d ended, up to %d in one batch", next-1, largest)
 	}
 }
+
+func TestLease_IsCounted(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1)
+	for id, ttl := range []int64{2, 60, 60, 60} {
+		l.apply(grant(int64(id+1), ttl))
+	}
+	l.apply(revoke(2))
+	for _, s := range c.seats {
+		c.until("a lease is renewed", s.renew(1).come)
+	}
+	c.run(3 * time.Second)
+	s := l.member.Status()
+	if n := s.Leases; n.Granted != 4 || n.Renewed != 3 || n.Revoked != 2 || n.Expired != 1 {
+		t.Errorf("counted: %+v", n)
+	}
+	l.cut = true
+	c.until("it leads no more", func() bool { return !l.leads() })
+	if now := l.member.Status().LeasesHeld; s.LeasesHeld != 2 || now != 0 {
+		t.Errorf("it keeps %d deadlines as leader, and %d after that", s.LeasesHeld, now)
+	}
+}

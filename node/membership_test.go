@@ -111,3 +111,38 @@ func TestStandAlone_TheOthersAreNeverHeard(t *testing.T) {
 		one.kill()
 	}
 }
+
+// The one that is left has the last put in its log, but has not heard that it is committed.
+func TestStandAlone_KeepsWhatWasAcknowledged(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	lost, two := c.elect(1).raised(), c.seat(2)
+	last := lost.apply(put("a", 0)).Index
+	for _, s := range c.seats {
+		s.kill()
+	}
+	left, changed, err := StandAlone(two.config(), two.ports())
+	if !changed || err != nil || left.Index != last || left.Committed != last-1 || left.Revision != 2 {
+		t.Fatalf("left: %+v, changed: %v, error %v; the put is entry %d", left, changed, err, last)
+	}
+	two.open()
+	if c.leader(); !two.holds("a") {
+		t.Error("the put is lost")
+	}
+	two.kill()
+	if _, changed, err := StandAlone(two.config(), two.ports()); changed || err != nil {
+		t.Fatalf("a second time: changed: %v, error %v", changed, err)
+	}
+	two.open()
+	lost.open()
+	c.until("who comes back is sent away", func() bool { return errors.Is(lost.failed, ErrRemoved) })
+
+	// The cluster grows again. Who has its own removal in its log can't stand alone.
+	four := two.addLearner()
+	two.changed(statemachine.Promote, four.id)
+	four.changed(statemachine.Remove, two.id)
+	c.until("the removed one ends", func() bool { return two.failed != nil })
+	two.kill()
+	if _, _, err := StandAlone(two.config(), two.ports()); !errors.Is(err, ErrNotAlone) {
+		t.Errorf("after its removal: %v", err)
+	}
+}

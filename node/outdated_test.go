@@ -2,7 +2,6 @@ package node
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -35,15 +34,9 @@ func TestTransfer_ALateRefusalAsksForNoSecondSnapshot(t *testing.T) {
 		}
 		return !msg.GetReject() // raft is not to know yet that the follower has the snapshot
 	}
-	snapshots := 0
-	c.tell = func(m *seat, line string) {
-		switch {
-		case m == l && strings.HasSuffix(line, "a snapshot") && strings.HasPrefix(line, "sends"):
-			snapshots++
-		case m == l && strings.HasPrefix(line, "hears that"):
-			for range 3 {
-				c.deliver(f.id, l.id, refusal)
-			}
+	l.snapshotArrived = func() {
+		for range 3 {
+			c.deliver(f.id, l.id, refusal)
 		}
 	}
 	f.cut = false
@@ -51,8 +44,8 @@ func TestTransfer_ALateRefusalAsksForNoSecondSnapshot(t *testing.T) {
 	c.run(3 * tick)
 	c.lose = nil
 	c.run(5 * time.Second)
-	if snapshots != 1 || refusal == nil {
-		t.Errorf("%d snapshots were sent, refused: %v", snapshots, refusal != nil)
+	if l.snapshotsSent != 1 || refusal == nil {
+		t.Errorf("%d snapshots were sent, refused: %v", l.snapshotsSent, refusal != nil)
 	}
 	l.apply(put("b", 0))
 	c.until("the follower goes on", level(l, f))
@@ -83,22 +76,17 @@ func TestTransfer_ALateAcknowledgementAsksForNoSecondSnapshot(t *testing.T) {
 	c.run(AwaitedTicks * tick)
 	l.apply(put("a", 0))
 	c.run(time.Second)
-	snapshots, there := 0, false
-	c.tell = func(m *seat, line string) {
-		switch {
-		case m == l && strings.HasSuffix(line, "a snapshot") && strings.HasPrefix(line, "sends"):
-			snapshots++
-		case m == l && strings.HasPrefix(line, "hears that"):
-			c.deliver(f.id, l.id, old)
-			there = true
-		}
+	there := false
+	l.snapshotArrived = func() {
+		c.deliver(f.id, l.id, old)
+		there = true
 	}
 	f.cut = false
 	c.until("the follower has the snapshot", func() bool { return there })
 	c.run(3 * tick)
 	c.lose = nil
 	l.apply(put("b", 0))
-	if c.until("the follower goes on", level(l, f)); snapshots != 1 {
-		t.Errorf("%d snapshots were sent", snapshots)
+	if c.until("the follower goes on", level(l, f)); l.snapshotsSent != 1 {
+		t.Errorf("%d snapshots were sent", l.snapshotsSent)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // TestScripts runs the stories in testdata: commands to a simulated cluster, and below them what came of each. Nothing happens by chance: no fault
@@ -31,6 +33,10 @@ import (
 //	cluster [members=3] [late=(m2,...)] [snapshot=ENTRIES] [catch-up=ENTRIES] [segment=BYTES] [checkpoint=DURATION] [tight]
 //	                        the members start, but for those that are late. Tight disks have no room for more of the log than a member
 //	                        needs itself. With joined=700 a member's turn stays open for a moment after so many of a thousand events, as with a busy one.
+//	                        older=(m1,m2): these read one format version less, or up to reads=VERSION.
+//	                        batches=1 bounds the batches that a member has under way. promote: leaders
+//	                        promote learners. by-hand: members may come and go, and only the script
+//	                        starts them.
 //	run 500ms               time goes on
 //	await leader [m1]       until there is a leader (m1) that the others who live and are not cut off follow
 //
@@ -39,20 +45,33 @@ import (
 //	fill m0 COUNT BYTES     so many puts, one after the other. With clients=N: so many clients at once, each with its part of them. With messages=, sent=
 //	                        (bytes between members), syncs= or written= (bytes): the story fails where a put has cost more than that on average
 //	begin put m0 KEY VALUE  the same without waiting; the answer is told when it comes, also to the commands above
+//	peek m0 KEY             a serializable read. Like the following it is answered as a put is.
+//	user m0 NAME            adds a user
+//	add m0 voter            or learner; it gets the next name. promote m0 m3, remove m0 m3
+//	move m0 m1              asks m0 to have m1 lead
+//	downgrade m0 3.6.0      enables a downgrade; downgrade m0 cancel
 //	watch NAME m0 KEY [start=REVISION]
 //	resume NAME m1          the watcher goes on at another member
 //	lease NAME m0 SECONDS   a client takes a lease and keeps it alive, until: abandon NAME, which it does without a word, or revoke NAME
 //	look NAME [m1]          how much is left of the lease; from now on the client asks that member
+//	renew NAME m1           one renewal, at that member
 //	lock NAME               who has the lease of that name asks for the lock, and is told when it has it; unlock NAME
 //
 //	partition m0 | m1 m2    cut links between the groups; heal mends all
+//	lose m0 m1 append       messages of that kind (or a node.MessageKind) are lost, until: lose nothing
+//	gone m1 m0              m1 is told that the process of m0 has ended, true or not
 //	pause m0, wake m0       it is held still; it goes on
 //	crash m1                its process ends; start m1: it starts again
+//	start m3 untold         a member that was added starts, and is not told who the others are
+//	stop m1                 it ends in good order
+//	upgrade m1              it starts again with the newer build; step-back m1: with the older one
 //	power m1                it loses power, and what was not synced perhaps. With during-write: in the midst of its next write
 //	disk m1 slow=20         its disks take twenty times as long. Or: full, failing-sync, failing-write; well: they are as before
 //	damage m1 KIND          it ends, and what it finds when it starts is damaged: flip-last, flip-any, cut-short, zeroed, garbled, log-gone, log-older
 //	wipe m1                 it loses its disks, and starts again soon
 //
+//	tell REGEXP             lines of the run's story that match are told, too, until: tell nothing.
+//	                        Messages are "m0 > m1: ...", entries "m0 is the first to apply ...".
 //	show                    a line for each member
 //	counts                  how often snapshots, and old entries of the log, were sent to members that lagged; how many writes were torn
 //	cost                    how many messages, syncs and bytes written there were since the last one, heartbeats included
@@ -85,6 +104,8 @@ type script struct {
 	leads    map[string]bool // members that lead, as far as was told
 	counted  world.Counts    // at the last cost
 	cut      [][2]*cluster.Seat
+	lost     loss
+	also     *regexp.Regexp // lines of the story that are told besides; nil: none
 }
 
 // named is a client with a name: one that watches, or one that has a lease.
@@ -108,6 +129,12 @@ func (s *script) block(t *testing.T, d *datadriven.TestData) string {
 	lines := append([]string{d.FullCmd()}, strings.Split(strings.TrimSpace(d.Input), "\n")...)
 	for _, text := range lines {
 		if text == "" {
+			continue
+		}
+		if pattern, is := strings.CutPrefix(text, "tell "); is {
+			if s.also = nil; pattern != "nothing" {
+				s.also = regexp.MustCompile(pattern)
+			}
 			continue
 		}
 		name, args, err := datadriven.ParseLine(text)
@@ -173,7 +200,7 @@ func (s *script) mend() {
 	for _, c := range s.cut {
 		s.r.World.Net().Unblock(c[0].Host, c[1].Host)
 	}
-	s.cut = nil
+	s.cut, s.lost, s.r.ByHand = nil, loss{}, false
 	for _, x := range s.r.Seats {
 		x.Host.Disarm()
 		well(x)
@@ -206,10 +233,14 @@ func at(t time.Duration) string { return fmt.Sprintf("%5.1fs  ", t.Seconds()) }
 func (s *script) listen() {
 	for ; s.heard < len(s.r.Story.Lines); s.heard++ {
 		l := s.r.Story.Lines[s.heard]
-		if l.Kind != story.OfMembers && l.Kind != story.OfClients {
-			continue
+		text := ""
+		if l.Kind == story.OfMembers || l.Kind == story.OfClients {
+			text = s.worthTelling(l.Text)
 		}
-		if text := s.worthTelling(l.Text); text != "" {
+		if text == "" && s.also != nil && s.also.MatchString(l.Text) {
+			text = l.Text
+		}
+		if text != "" {
 			s.told = append(s.told, at(l.At)+text)
 		}
 	}
@@ -255,49 +286,53 @@ func (s *script) until(what string, holds func() bool) {
 	}
 }
 
+// setupFields are the fields of the set-up that options of a cluster set.
+var setupFields = map[string]string{
+	"members": "Members", "joined": "Joined", "segment": "Node.SegmentBytes",
+	"snapshot": "Node.SnapshotEntries", "catch-up": "Node.CatchUpEntries",
+	"checkpoint": "Node.LeaseCheckpointInterval", "batches": "Node.Limits.BatchesUnderWay",
+}
+
 func (s *script) cluster(c command) {
 	s.end() // of the story before
 	setup := setup.Plain()
-	setup.Chance = 0
-	late := make(map[string]bool)
-	var entries int
+	setup.Chance, setup.Limits.StrictReconfig = 0, false
+	setup.TightDisks, setup.Node.PromoteLearners = c.has("tight"), c.has("promote")
+	var set []string
+	older := format.Newest - 1
 	for _, a := range c.options {
-		switch a.Key {
-		case "members":
-			a.Scan(s.t, 0, &setup.Members)
-		case "late":
-			for _, name := range a.Vals {
-				late[name] = true
-			}
-		case "snapshot":
-			a.Scan(s.t, 0, &entries)
-			setup.Node.SnapshotEntries = uint64(entries)
-		case "catch-up":
-			a.Scan(s.t, 0, &entries)
-			setup.Node.CatchUpEntries = uint64(entries)
-		case "segment":
-			a.Scan(s.t, 0, &setup.Node.SegmentBytes)
-		case "joined":
-			a.Scan(s.t, 0, &setup.Joined)
-		case "checkpoint":
-			setup.Node.LeaseCheckpointInterval = c.duration(a.Vals[0])
-		default:
+		switch path, is := setupFields[a.Key]; {
+		case is:
+			set = append(set, path+" "+a.Vals[0])
+		case a.Key == "reads":
+			reads := 0
+			a.Scan(s.t, 0, &reads)
+			older = format.Version(reads)
+		case a.Key != "late" && a.Key != "older":
 			s.t.Fatalf("unknown option %s", a.Key)
 		}
 	}
-	setup.TightDisks = len(c.words) > 0 && c.word(0) == "tight"
-	setup.Drift = make([]int64, setup.Members)
+	if err := setup.Set(set); err != nil {
+		s.t.Fatal(err)
+	}
 	s.r, s.actors, s.leads = scenario.New(setup, nil, true), make(map[string]*named), make(map[string]bool)
 	s.counted = world.Counts{}
 	rand.Reader = ranks{s.r}
 	s.narrator = explain.New(s.r.Clients)
 	s.r.Healed = true // nothing breaks by chance
+	s.r.On.Sending.Add(s.loses)
+	if s.r.ByHand = c.has("by-hand"); s.r.ByHand {
+		s.r.AllowChanges()
+	}
 	for _, x := range s.r.Seats {
-		if !late[x.Name] {
+		if c.lists("older", x.Name) {
+			x.Reads, s.r.Checks.Older = older, older
+		}
+		if !c.lists("late", x.Name) {
 			x.Start(false)
 		}
 	}
-	s.heard, s.clients, s.cut = len(s.r.Story.Lines), nil, nil
+	s.heard, s.clients, s.also = len(s.r.Story.Lines), nil, nil
 }
 
 // ranks is what raft draws election timeouts from: the later a member comes in the order, the longer it waits before it asks for votes.
@@ -333,6 +368,9 @@ func (s *script) show() {
 		if st.SnapshotIndex > 0 {
 			line += fmt.Sprintf(", snapshot of entry %d", st.SnapshotIndex)
 		}
+		if st.Learner {
+			line += ", learner"
+		}
 		if x.Host.Paused() {
 			line += ", paused"
 		}
@@ -347,7 +385,7 @@ func (s *script) follows(name string) bool {
 		return false
 	}
 	for _, x := range s.r.Seats {
-		if x.Process == nil || x.Host.Paused() || s.isCut(l, x) {
+		if x.Process == nil || x.Removed || x.Host.Paused() || s.isCut(l, x) {
 			continue
 		}
 		if st := x.Process.Member.Status(); st.Leader != l.Peer.ID || st.Applied < l.Process.Member.Status().Committed {

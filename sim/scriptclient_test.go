@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/proto"
@@ -90,14 +91,30 @@ func (c command) bound(before world.Counts, puts int) {
 // request is what a command asks for.
 func (c command) request() proto.Message {
 	switch key := []byte(c.word(1)); c.name {
+	case "add":
+		url := fmt.Sprintf("http://new%d.simulated:2380", len(c.r.Seats))
+		return &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: c.word(1) == "learner"}
+	case "promote":
+		return &pb.MemberPromoteRequest{ID: uint64(c.seat(1).Peer.ID)}
+	case "remove":
+		return &pb.MemberRemoveRequest{ID: uint64(c.seat(1).Peer.ID)}
+	case "move":
+		return &pb.MoveLeaderRequest{TargetID: uint64(c.seat(1).Peer.ID)}
+	case "downgrade":
+		if c.word(1) == "cancel" {
+			return &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL}
+		}
+		return &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: c.word(1)}
+	case "user":
+		return &pb.AuthUserAddRequest{Name: c.word(1), Options: &authpb.UserAddOptions{NoPassword: true}}
 	case "put":
 		r := &pb.PutRequest{Key: key, Value: []byte(c.word(2))}
 		if name, is := c.option("lease"); is {
 			r.Lease = c.actor(name).session.Lease.ID
 		}
 		return r
-	case "get":
-		return &pb.RangeRequest{Key: key}
+	case "get", "peek":
+		return &pb.RangeRequest{Key: key, Serializable: c.name == "peek"}
 	case "delete":
 		return &pb.DeleteRangeRequest{Key: key}
 	case "compact":
@@ -110,10 +127,23 @@ func (c command) request() proto.Message {
 // send sends a request to the member that the first word names, and tells of the answer when it comes. answered says whether it has.
 func (c command) send(r proto.Message) (answered func() bool) {
 	come, text := false, c.name+" "+strings.Join(c.words, " ")
-	c.sendQuietly(r, func(op int) {
+	tell := func(outcome string) {
 		come = true
-		c.say("%s: %s", text, outcome(&c.r.Clients.History[op]))
-	})
+		c.say("%s: %s", text, c.r.Named(outcome))
+	}
+	switch c.name {
+	case "add", "promote", "remove", "move", "downgrade": // which the history has no place for
+		conn := &client.Connection{Run: c.r.Clients, Chance: c.r.World.Stream("script"), At: c.seat(0)}
+		conn.Invoke(c.r.Setup.Patience, r, func(p client.Reply) {
+			if _, ok := p.Value.(proto.Message); ok {
+				tell("ok")
+			} else {
+				tell(client.OutcomeText(p))
+			}
+		})
+	default:
+		c.sendQuietly(r, func(op int) { tell(outcome(&c.r.Clients.History[op])) })
+	}
 	return func() bool { return come }
 }
 
@@ -132,7 +162,11 @@ func (c command) sendQuietly(r proto.Message, done func(op int)) (op int) {
 		c.script.clients = append(c.script.clients, with)
 	}
 	with.Done = func(bool) { done(op) }
-	op = with.Send(r, scriptGroup)
+	group := scriptGroup
+	if c.name == "user" {
+		group = "" // of no key
+	}
+	op = with.Send(r, group)
 	return op
 }
 
@@ -177,6 +211,14 @@ func (c command) act() {
 		c.actor(name).session.Revoke(func() { over = true })
 		c.until("the lease is revoked", func() bool { return over })
 		c.say("%s's lease is revoked", name)
+	case "renew":
+		s, over := c.actor(name).session, false
+		s.Calls.At = c.seat(1)
+		s.RenewOnce(s.Lease, func(a *leases.Answer) {
+			over = true
+			c.say("%s's renewal is %v, with %d s", name, a.Outcome, a.TTL)
+		})
+		c.until("there is an answer", func() bool { return over })
 	case "look":
 		c.look(name)
 	case "lock":
@@ -259,7 +301,7 @@ func (c command) look(name string) {
 	c.say("%s's lease has %d of %d s left", name, l.Remaining, l.TTL)
 }
 
-// held is a lock that an named has asked for.
+// held is a lock that a named client has asked for.
 type held struct{ rec *locks.Record }
 
 // lock asks for the lock, and tells when it is there.

@@ -2,12 +2,19 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
+	"github.com/cockroachdb/datadriven"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // do carries out one command.
@@ -33,9 +40,10 @@ func (c command) do() {
 		now := c.r.World.Counts
 		c.say("messages %d, syncs %d, written %d KiB", now.Messages-c.counted.Messages, now.Syncs-c.counted.Syncs, (now.BytesWritten-c.counted.BytesWritten)>>10)
 		c.script.counted = now
-	case "watch", "resume", "lease", "abandon", "revoke", "look", "lock", "unlock":
+	case "watch", "resume", "lease", "abandon", "revoke", "look", "renew", "lock", "unlock":
 		c.act()
-	case "put", "get", "delete", "compact", "fill", "begin":
+	case "put", "get", "peek", "delete", "compact", "fill", "begin",
+		"user", "add", "promote", "remove", "move", "downgrade":
 		c.ask()
 	default:
 		c.fault()
@@ -63,6 +71,24 @@ func (c command) fault() {
 		c.power()
 	case "start":
 		x := c.seat(0)
+		if c.has("untold") {
+			x.Joins = []node.Peer{}
+		}
+		x.Start(false)
+	case "lose":
+		if c.script.lost = (loss{}); c.word(0) != "nothing" {
+			c.script.lost = loss{c.seat(0), c.seat(1), c.word(2)}
+		}
+	case "gone":
+		x, id := c.seat(0), c.seat(1).Peer.ID
+		x.Host.Do(0, world.Fault, func() { x.Process.Gone(id) })
+	case "stop":
+		stopped := false
+		c.r.Faults.Stop(c.seat(0), func() { stopped = true })
+		c.until("the member has stopped", func() bool { return stopped })
+	case "upgrade", "step-back":
+		x := c.seat(0)
+		c.r.Faults.ChangeBuild(x, c.name == "step-back")
 		x.Start(false)
 	case "disk":
 		c.disk()
@@ -75,6 +101,22 @@ func (c command) fault() {
 	default:
 		c.t.Fatalf("unknown command %s", c.name)
 	}
+}
+
+// loss is a kind of messages that get lost on their way from one member to another.
+type loss struct {
+	from, to *cluster.Seat
+	kind     string
+}
+
+func (s *script) loses(m cluster.Message) bool {
+	if m.From.Seat != s.lost.from || m.To != s.lost.to.Peer.ID {
+		return false
+	}
+	if s.lost.kind == "append" {
+		return check.RaftOf(m.Payload, raftpb.MsgApp) != nil
+	}
+	return node.MessageKind(m.Payload) == s.lost.kind
 }
 
 // partition cuts the links between groups of members.
@@ -185,6 +227,15 @@ func (c command) seat(i int) *cluster.Seat {
 	}
 	c.t.Fatalf("there is no member %s", c.words[i])
 	return nil
+}
+
+func (c command) has(word string) bool { return slices.Contains(c.words, word) }
+
+// lists says whether an option has a member's name among its values.
+func (c command) lists(key, name string) bool {
+	return slices.ContainsFunc(c.options, func(a datadriven.CmdArg) bool {
+		return a.Key == key && slices.Contains(a.Vals, name)
+	})
 }
 
 func (c command) option(key string) (string, bool) {

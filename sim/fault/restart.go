@@ -1,6 +1,9 @@
 package fault
 
-import "github.com/detcd/detcd/sim/world"
+import (
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/world"
+)
 
 // restarts stops a member in good order and starts it again, as an upgrade does.
 func restarts(r *Injector, f *strike) bool {
@@ -8,6 +11,12 @@ func restarts(r *Injector, f *strike) bool {
 	if s == nil || s.Stopping || s.Host.Paused() {
 		return false
 	}
+	r.Stop(s, s.StartSoon)
+	return true
+}
+
+// Stop has a member end in good order, and calls then when it has.
+func (r *Injector) Stop(s *cluster.Seat, then func()) {
 	r.Story.Say("%s is asked to stop", s.Name)
 	s.Stopping = true
 	r.Counts.Stops++
@@ -19,9 +28,8 @@ func restarts(r *Injector, f *strike) bool {
 					return
 				}
 				r.Story.Say("%s has stopped", s.Name)
-				r.clients.CloseDoor(res, s.StartSoon)
+				r.clients.CloseDoor(res, then)
 			})
 		})
 	})
-	return true
 }

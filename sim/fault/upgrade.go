@@ -43,14 +43,19 @@ func upgrades(r *Injector, f *strike) bool {
 	if older := s.Reads != 0; !sound(s) || older == back {
 		return false
 	}
+	r.ChangeBuild(s, back)
+	s.StartSoon()
+	return true
+}
+
+// ChangeBuild ends a member, and gives its seat the newer build, or with back the older one.
+func (r *Injector) ChangeBuild(s *cluster.Seat, back bool) {
 	if back {
 		stepBack(r, s)
 	} else {
 		upgrade(s)
 	}
 	s.Crash(false)
-	s.StartSoon()
-	return true
 }
 
 // upgradeAll ends the trouble with builds: in most runs all members are of the newer one then.

@@ -36,6 +36,7 @@ type Call struct {
 	ticket ticket
 	// sending: the link has an answer that is not sent yet. last: the job has no more to do.
 	sending, last bool
+	writes        bool // see Writes
 	// asks is what the member is to be asked, once the call has stopped.
 	asks   []call.Wait
 	oneAsk [1]call.Wait
@@ -91,6 +92,9 @@ func (c *Call) Ended() error {
 	}
 	return c.link.Ended()
 }
+
+// Writes says that the call has come as far as its proposal. It is for who runs the call.
+func (c *Call) Writes() bool { return c.writes }
 
 // Run moves the call on until it has to wait. It is for Link.Soon and Host.Aside.
 func (c *Call) Run() {

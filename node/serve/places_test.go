@@ -1,8 +1,10 @@
 package serve
 
 import (
+	"strconv"
 	"testing"
 	"time"
+	"unicode"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -21,21 +23,54 @@ func (h *stopwatch) Aside(*Call)       {}
 func (h *stopwatch) Lock()             {}
 func (h *stopwatch) Unlock()           {}
 
+// Calls in large steps end after each, as sorted lists do, and their client makes the next one.
 func TestPlaces_ShareTimeWhateverTheSteps(t *testing.T) {
-	h := new(stopwatch)
-	k := New(Config{Host: h, Places: 1})
-	calls := []*Call{{carrier: k, aside: true, client: "a"}, {carrier: k, aside: true, client: "b"}}
-	steps := []time.Duration{50 * time.Millisecond, 100 * time.Microsecond}
-	var had [2]time.Duration
-	for had[0]+had[1] < 10*time.Second {
-		for i, c := range calls {
-			if c.may(call.Long) {
-				h.now, had[i] = h.now.Add(steps[i]), had[i]+steps[i]
+	const small, large, whole = 100 * time.Microsecond, 50 * time.Millisecond, 20 * time.Second
+	// A letter is a call of that client, in large steps if it is a capital. The last call is to get
+	// so many percent of the time.
+	for letters, share := range map[string]time.Duration{
+		"Ab": 45, "AAAAAb": 45, "Abc": 30, "aaaaab": 45, "bbbbbA": 45, "Aa": 30, "AAAAAa": 10,
+	} {
+		h := new(stopwatch)
+		k, calls, had := New(Config{Host: h, Places: 1}), make([]Call, len(letters)), time.Duration(0)
+		for time.Duration(h.now) < whole {
+			for i, letter := range letters {
+				c, step := &calls[i], small
+				c.carrier, c.aside, c.client = k, true, string(unicode.ToLower(letter))
+				if !c.may(call.Long) {
+					continue
+				}
+				if unicode.IsUpper(letter) {
+					step = large
+				}
+				if h.now = h.now.Add(step); step == large {
+					c.ticket.leave()
+				}
+				if i == len(calls)-1 {
+					had += step
+				}
 			}
 		}
+		if had < whole*share/100 {
+			t.Errorf("%s: the last call has had %v of %v", letters, had, whole)
+		}
 	}
-	if min(had[0], had[1]) < 4*time.Second {
-		t.Errorf("in steps of %v the calls have had %v", steps, had)
+}
+
+// The one place is never free, and each client comes once: it works, or leaves the queue.
+func TestPlaces_ForgetPastClients(t *testing.T) {
+	h := new(stopwatch)
+	k := New(Config{Host: h, Places: 1})
+	stays := &Call{carrier: k, aside: true}
+	for i := range 1000 {
+		c := &Call{carrier: k, aside: true, client: strconv.Itoa(i)}
+		for stays.may(call.Long); !c.may(call.Long) && i < 500; stays.may(call.Long) {
+			h.now = h.now.Add(slice)
+		}
+		h.now = h.now.Add(5 * slice)
+		if c.ticket.leave(); len(k.long.lines) > 10 {
+			t.Fatalf("%d clients are remembered", len(k.long.lines))
+		}
 	}
 }
 

@@ -96,9 +96,10 @@ func (o *opening[M, Req, Resp]) begin(c *Call) error {
 // meet brings about what a call needs. False: it has to wait.
 func (o *opening[M, Req, Resp]) meet(c *Call, need call.Need) (got call.Result, there bool) {
 	if !o.wait.begun() {
-		c.client = need.Client
-		// What makes an answer waits while the client has too many to read.
-		answers := need.Kind == call.Work || need.Bytes > 0
+		c.client, c.writes = need.Client, c.writes || need.Kind == call.Propose
+		// What makes an answer waits while the client has too many to read. For a write that is
+		// applied it is too late: it has its values.
+		answers := need.Kind == call.Work && !c.writes || need.Bytes > 0
 		if answers && !c.link.Ready(need.Bytes) || !c.may(need.Effort) {
 			o.pending.Unpin()
 			return got, false

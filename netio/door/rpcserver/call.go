@@ -34,6 +34,9 @@ type Call struct {
 	only    received
 	hasOnly bool
 	out     sending
+	// backlog is where its answers count. admitted is what Ready has said last.
+	backlog  *backlog
+	admitted bool
 
 	// The connection's lock guards the rest.
 	request *rpc.Request // nil: the call is over
@@ -45,7 +48,7 @@ type Call struct {
 	headerSet, headed bool
 	// slot is its place in conn.calls. asked and unread are its part in conn.load.
 	slot, asked, unread int
-	deferred            *list.Element // in load.deferred
+	deferred            *list.Element // in backlog.deferred
 }
 
 // Waker is told that something has changed. It must not block.

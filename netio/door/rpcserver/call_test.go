@@ -261,6 +261,26 @@ func countAnswers(t *testing.T, limit int64, fit int) {
 	}
 }
 
+// A list asks again when it has its place, and a backup for each piece. By then others have come.
+func TestCalls_OnceAdmittedHaveRoomForAnAnswer(t *testing.T) {
+	c := &conn{server: &Server{}}
+	single := new(method)
+	single.Single = true
+	call := func() *Call { return &Call{conn: c, method: single, backlog: &c.load.reads} }
+	first, second := call(), call()
+	if !first.Ready(0) || !second.Ready(0) {
+		t.Fatal("an idle connection is not ready")
+	}
+	for call().Ready(unreadEach) {
+	}
+	if call().Ready(0) || !first.Ready(0) || !first.Ready(0) {
+		t.Error("only an admitted call is to go on")
+	}
+	if first.leaves(unreadEach); second.Ready(0) {
+		t.Error("admitted calls have no bound")
+	}
+}
+
 // A compressed request counts by what it takes once it is read.
 func TestCalls_TooManyBytesOfRequestsAreRefused(t *testing.T) {
 	refused := make(chan error, 2)
@@ -285,17 +305,17 @@ func TestCalls_TooManyBytesOfRequestsAreRefused(t *testing.T) {
 
 // Under a memory limit, all connections together have a bound. Each can still get on.
 func TestCalls_OfManyConnectionsShareABound(t *testing.T) {
-	calls := make(chan *Call)
-	d := divertedWithin(t, ways[0], Config{MemoryLimit: func() int64 { return 1 }},
-		func(c *Call) { calls <- c })
+	calls, limit := make(chan *Call), new(atomic.Int64)
+	d := divertedWithin(t, ways[0], Config{MemoryLimit: limit.Load}, func(c *Call) { calls <- c })
 	// fill makes calls on a new connection until one has to wait.
 	fill := func() (ready []*Call, waits *Call) {
+		limit.Store(math.MaxInt64) // the limit comes when the connection is open
 		p := d.byHand(t)
 		for stream := uint32(1); ; stream += 2 {
 			p.request(stream, false)
 			p.WriteData(stream, true, framed(""))
 			c := <-calls
-			if !c.Ready(unreadEach) {
+			if limit.Store(1); !c.Ready(unreadEach) {
 				return ready, c
 			}
 			ready = append(ready, c)

@@ -60,7 +60,6 @@ type conn struct {
 
 func newConn(s *Server, inner net.Conn, open Scope) *conn {
 	c := &conn{server: s, open: open, socket: newSocket(inner), peer: Peer{Addr: inner.RemoteAddr(), Host: shares.Host(inner.RemoteAddr())}}
-	c.load.bound(s)
 	if secured := listen.TLS(inner); secured != nil {
 		c.peer.TLS = &credentials.TLSInfo{State: secured.ConnectionState(),
 			CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}}

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"container/list"
 	"io"
+	"maps"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -24,8 +26,8 @@ const (
 	unreadMost, unreadEach = 64 << 20, 1 << 20
 	// Under a memory limit they take no more than this part of it, but some always fit.
 	unreadPart, unreadLeast = 16, 8 << 20
-	// When all connections together have so many times that, each may have only unreadEach. No
-	// connection is woken by another one, so they look again after crowdedLook.
+	// When all connections together have so many times that, the server is crowded: each may have
+	// only unreadEach. No connection wakes another one, so the server looks again after crowdedLook.
 	crowdedAt, crowdedLook = 4, 20 * time.Millisecond
 	// Beyond askedMost bytes of requests under way, a new call is refused.
 	askedMost = 512 << 20
@@ -36,49 +38,62 @@ var tooMany = status.New(codes.Unavailable,
 
 // load is what the calls of a connection take. The connection's lock guards it.
 type load struct {
-	asked, unread int
-	// most is the bound of unread.
-	most int
-	// all is the sum of unread over all connections; nil where memory has no limit.
-	all *atomic.Int64
-	// looks says that a timer is set, since the server is crowded.
-	looks bool
+	asked int
+	// The answers of writes count apart, from their proposal on. That may wait for a quorum, and
+	// reads must not.
+	reads, writes backlog
+}
+
+// backlog is the answers that a client has yet to read, and the calls that wait for that.
+type backlog struct {
+	unread int
 	// deferred are the calls that wait until unread is less, the oldest first.
 	deferred list.List
 	// tight says that it has to be looked at. It is read without the lock.
 	tight atomic.Bool
 }
 
-// bound goes by the memory limit as the connection begins.
-func (l *load) bound(s *Server) {
-	l.most = unreadMost
-	if s.config.MemoryLimit == nil {
+// bounds says how many bytes of answers may wait in a backlog now, and whether the server is
+// crowded.
+func (s *Server) bounds() (most int, crowded bool) {
+	limit := int64(math.MaxInt64)
+	if s.config.MemoryLimit != nil {
+		limit = s.config.MemoryLimit()
+	}
+	each := min(max(limit/unreadPart, unreadLeast), unreadMost)
+	return int(each), limit < math.MaxInt64 && s.unread.Load() >= crowdedAt*each
+}
+
+// full says that calls have to wait behind so many unread bytes.
+func (s *Server) full(unread int) bool {
+	most, crowded := s.bounds()
+	if crowded = crowded && unread > unreadEach; crowded {
+		s.lookLater()
+	}
+	return unread >= most || crowded
+}
+
+// lookLater has the calls woken that wait for other connections, once the server is not crowded.
+func (s *Server) lookLater() {
+	if s.looks.Swap(true) {
 		return
 	}
-	if limit := s.config.MemoryLimit(); limit < math.MaxInt64 {
-		l.most, l.all = int(min(max(limit/unreadPart, unreadLeast), unreadMost)), &s.unread
-	}
-}
-
-// full says that calls have to wait before they make an answer.
-func (l *load) full() bool { return l.unread >= l.most || l.crowded() }
-
-func (l *load) crowded() bool {
-	return l.all != nil && l.unread > unreadEach && l.all.Load() >= crowdedAt*int64(l.most)
-}
-
-// lookLater wakes a call that waits for other connections. The connection is locked.
-func (c *conn) lookLater() {
-	if l := &c.load; !l.looks && l.all != nil && l.deferred.Len() > 0 {
-		l.looks = true
-		time.AfterFunc(crowdedLook, func() {
+	time.AfterFunc(crowdedLook, func() {
+		s.looks.Store(false)
+		if _, crowded := s.bounds(); crowded {
+			s.lookLater()
+			return
+		}
+		s.mu.Lock()
+		conns := slices.Collect(maps.Keys(s.conns))
+		s.mu.Unlock()
+		for _, c := range conns {
 			c.mu.Lock()
-			defer c.mu.Unlock()
-			l.looks = false
-			l.wakeFirst()
-			c.lookLater()
-		})
-	}
+			c.load.reads.wakeFirst(s)
+			c.load.writes.wakeFirst(s)
+			c.mu.Unlock()
+		}
+	})
 }
 
 // admit makes a call of a request; nil: it is refused. The connection is locked.
@@ -106,6 +121,7 @@ func (c *conn) admit(e *rpc.Event) *Call {
 			call.only.data = bytes.Clone(e.Data)
 		}
 	}
+	call.backlog = &c.load.reads
 	r.Owner, call.slot, call.asked = call, len(c.calls), len(e.Data)
 	c.calls = append(c.calls, call)
 	c.load.asked += call.asked
@@ -118,8 +134,8 @@ func (c *conn) forget(call *Call) {
 	c.calls[call.slot], c.calls[last].slot = c.calls[last], call.slot
 	c.calls[last], c.calls = nil, c.calls[:last]
 	c.load.asked -= call.asked
-	c.load.goesOn(call)
-	c.load.leaves(call, 0)
+	call.goesOn()
+	call.leaves(0)
 	if last == 0 && c.broken {
 		c.drained.Broadcast()
 	}
@@ -128,43 +144,56 @@ func (c *conn) forget(call *Call) {
 // Ready says whether the call may make an answer now. If not, it is woken when it may. bytes is
 // what the answer will take, where it is made later. That counts from now on, so such a call never
 // has to wait again.
+//
+// A call that names no bytes asks again whenever it has waited for something else, or has another
+// piece to send. Once it is admitted, it has room for one more answer than the others. Or else those
+// that it has woken would take the room each time.
 func (c *Call) Ready(bytes int64) bool {
-	l := &c.conn.load
-	if bytes == 0 && !l.tight.Load() {
+	b := c.backlog
+	if bytes == 0 && !b.tight.Load() {
+		c.admitted = true
 		return true
 	}
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	if c.unread == 0 && l.full() {
+	unread := b.unread
+	if c.admitted && bytes == 0 {
+		unread -= unreadEach
+	}
+	if c.admitted = c.unread > 0 || !c.conn.server.full(unread); !c.admitted {
 		if c.deferred == nil {
-			c.deferred = l.deferred.PushBack(c)
+			c.deferred = b.deferred.PushBack(c)
 		}
-		c.conn.lookLater()
 		return false
 	}
 	if bytes > 0 {
-		l.leaves(c, int(min(bytes, unreadEach)))
+		c.leaves(int(min(bytes, unreadEach)))
 	}
-	l.goesOn(c)
+	c.goesOn()
 	return true
+}
+
+// ReadyToWrite is Ready for a call that is about to be proposed, and has named no bytes so far.
+func (c *Call) ReadyToWrite(bytes int64) bool {
+	c.backlog = &c.conn.load.writes
+	return c.Ready(bytes)
 }
 
 // Forgo takes back what Ready was told: the answer will not come soon.
 func (c *Call) Forgo() {
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	c.conn.load.leaves(c, 0)
+	c.leaves(0)
 }
 
 // leaves notes how many bytes of a call's answer wait. Watches and renewals do not count: a client
 // may have thousands of such streams, and not read them for long.
-func (l *load) leaves(c *Call, bytes int) {
+func (c *Call) leaves(bytes int) {
 	if bytes = min(bytes, unreadEach); c.method.Single && bytes != c.unread {
-		if l.all != nil {
-			l.all.Add(int64(bytes - c.unread))
-		}
-		l.unread, c.unread = l.unread+bytes-c.unread, bytes
-		l.wakeFirst()
+		b, s := c.backlog, c.conn.server
+		s.unread.Add(int64(bytes - c.unread))
+		b.unread, c.unread = b.unread+bytes-c.unread, bytes
+		b.wakeFirst(s)
 	}
 }
 
@@ -178,19 +207,19 @@ func (c *Call) grows(bytes int) bool {
 }
 
 // goesOn takes a call out of those that wait, if it is one.
-func (l *load) goesOn(c *Call) {
+func (c *Call) goesOn() {
 	if c.deferred != nil {
-		l.deferred.Remove(c.deferred)
+		c.backlog.deferred.Remove(c.deferred)
 		c.deferred = nil
-		l.wakeFirst()
+		c.backlog.wakeFirst(c.conn.server)
 	}
 }
 
 // wakeFirst wakes one call if there is room. That one wakes the next, when it goes on or ends.
-func (l *load) wakeFirst() {
-	first := l.deferred.Front()
-	l.tight.Store(l.unread >= l.most || l.all != nil && l.unread > unreadEach || first != nil)
-	if first != nil && !l.full() {
+func (b *backlog) wakeFirst(s *Server) {
+	first := b.deferred.Front()
+	b.tight.Store(b.unread > unreadEach || first != nil)
+	if first != nil && !s.full(b.unread) {
 		first.Value.(*Call).Wake()
 	}
 }

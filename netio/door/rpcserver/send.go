@@ -39,7 +39,7 @@ const countedFrom = 16 << 10
 func (c *Call) Send(m Message) (err error) {
 	if m.left >= countedFrom {
 		c.conn.mu.Lock()
-		c.conn.load.leaves(c, m.left)
+		c.leaves(m.left)
 		c.conn.mu.Unlock()
 	}
 	if c.out.begin(m, false); c.compressor != nil && m.left > 0 {
@@ -79,7 +79,7 @@ func (c *Call) Push() (port.Progress, error) {
 	n := c.conn
 	n.mu.Lock()
 	progress := c.sendPart()
-	n.load.leaves(c, out.message.left)
+	c.leaves(out.message.left)
 	due := n.rpc.Pending() >= writtenAtOnce
 	n.mu.Unlock()
 	if progress == port.Sent {

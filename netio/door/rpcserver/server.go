@@ -57,7 +57,8 @@ type Server struct {
 	methods  map[string]*method
 	began    time.Time
 	writers  writers
-	unread   atomic.Int64 // see load.all
+	unread   atomic.Int64 // the sum of all backlogs
+	looks    atomic.Bool  // see lookLater
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{}

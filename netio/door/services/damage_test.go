@@ -144,15 +144,20 @@ func (noMemory) Return(int64) {}
 
 func (noMemory) Take(int64) bool { return false }
 
-// unmended is a member whose peers do not answer. It says when a read begins to wait for them.
-type unmended struct {
-	*mendingStore
+type anyMemory struct{ noMemory }
+
+func (anyMemory) Take(int64) bool { return true }
+
+// alone is a member whose peers do not answer. It says when a call begins to wait for them.
+type alone struct {
+	*doortest.Single
+	lacks call.Kind
 	waits chan struct{}
 }
 
-func (s unmended) Ask(waits []call.Wait) {
+func (s alone) Ask(waits []call.Wait) {
 	for i := range waits {
-		if waits[i].Need.Kind == call.AwaitValue {
+		if waits[i].Need.Kind == s.lacks {
 			s.waits <- struct{}{}
 		} else {
 			s.Single.Ask(waits[i : i+1])
@@ -160,9 +165,25 @@ func (s unmended) Ask(waits []call.Wait) {
 	}
 }
 
+func TestWrites_ThatWaitForAQuorumHoldUpNoReads(t *testing.T) {
+	const writes = 8 // so many fill the least bound
+	s, ctx := alone{doortest.NewSingle(), call.Propose, make(chan struct{}, writes)}, doortest.Bounded(t)
+	s.Put("k", string(make([]byte, 1<<20)))
+	kv := pb.NewKVClient(bare(t, opened(t, s, func(c *Config) {
+		c.Gate.Memory, c.MemoryLimit = anyMemory{}, func() int64 { return 1 }
+	})))
+	for range writes + 1 {
+		go kv.Put(ctx, &pb.PutRequest{Key: []byte("k"), PrevKv: true})
+	}
+	doortest.Until(t, ctx, "the writes wait", func() bool { return len(s.waits) == writes })
+	if _, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true}); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestReads_ThatWaitForADamagedValueHoldUpNoOthers(t *testing.T) {
 	const reads = 100 // more than may be at work at once
-	s, ctx := unmended{newMendingStore(t), make(chan struct{}, reads)}, doortest.Bounded(t)
+	s, ctx := alone{newMendingStore(t).Single, call.AwaitValue, make(chan struct{}, reads)}, doortest.Bounded(t)
 	kv := pb.NewKVClient(doortest.Dial(t, opened(t, s, nil)).ActiveConnection())
 	all, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), KeysOnly: true})
 	if err != nil {

@@ -67,6 +67,15 @@ func TestDoor_AReadThatWaitsForItsClientPinsNoView(t *testing.T) {
 	}
 }
 
+// It has its values by then: to wait would save nothing, and its client might give up.
+func TestDoor_AWriteThatIsAppliedIsAnswered(t *testing.T) {
+	all, l := linesTo(t, doortest.NewSingle(), nil), &line{full: true}
+	all.begin(l, pb.KV_Put_FullMethodName, said(t, &pb.PutRequest{Key: []byte("a"), PrevKv: true}))
+	if all.until(func() bool { return len(all.due) == 0 }); !l.over {
+		t.Error("it waits, and ends with", l.end(context.Canceled))
+	}
+}
+
 // Thousands of such reads may be at work at once. Each would have read its values before the first
 // one counted.
 func TestDoor_AReadThatIsDoneAsideCountsBeforeItBegins(t *testing.T) {

@@ -69,6 +69,7 @@ func (l *line) Field(name string) string     { return first(l.header, name) }
 func (l *line) Metadata() metadata.MD        { return l.header }
 func (l *line) Err() error                   { return l.ended }
 func (l *line) Push() (port.Progress, error) { return port.Sent, nil }
+func (l *line) ReadyToWrite(n int64) bool    { return l.Ready(n) }
 func (l *line) Forgo()                       { l.counted = 0 }
 func (l *line) Flush()                       {}
 func (l *line) Soon(t rpcserver.Task)        { l.due <- t }

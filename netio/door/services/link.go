@@ -32,6 +32,7 @@ type way interface {
 	Err() error
 	Receive() (message []byte, came bool, err error)
 	Ready(bytes int64) bool
+	ReadyToWrite(bytes int64) bool
 	Forgo()
 	Send(rpcserver.Message) error
 	Push() (port.Progress, error)
@@ -126,6 +127,14 @@ func (l *link) Receive(m proto.Message) (bool, error) {
 		err = rpcserver.Unreadable(l.srv.codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, m))
 	}
 	return came && err == nil, err
+}
+
+// Ready implements serve.Link.
+func (l *link) Ready(bytes int64) bool {
+	if l.call.Writes() {
+		return l.ReadyToWrite(bytes)
+	}
+	return l.way.Ready(bytes)
 }
 
 // Send implements serve.Link. What the state machine stores is written out as it is.

@@ -52,13 +52,14 @@ type request struct {
 
 type answer = mem.BufferSlice
 
-func (p *pipe) Own(w rpcserver.Waker) { p.owner = w }
-func (p *pipe) Peer() *rpcserver.Peer { return &p.peer }
-func (p *pipe) Metadata() metadata.MD { return p.header }
-func (p *pipe) Forgo()                {}
-func (p *pipe) Ready(int64) bool      { return true }
-func (p *pipe) Flush()                {}
-func (p *pipe) Soon(t rpcserver.Task) { go t.Run() }
+func (p *pipe) Own(w rpcserver.Waker)   { p.owner = w }
+func (p *pipe) Peer() *rpcserver.Peer   { return &p.peer }
+func (p *pipe) Metadata() metadata.MD   { return p.header }
+func (p *pipe) ReadyToWrite(int64) bool { return true }
+func (p *pipe) Forgo()                  {}
+func (p *pipe) Ready(int64) bool        { return true }
+func (p *pipe) Flush()                  {}
+func (p *pipe) Soon(t rpcserver.Task)   { go t.Run() }
 
 func (p *pipe) Field(name string) string { return first(p.header, name) }
 

@@ -81,7 +81,10 @@ func Simulate(o Options) Result {
 	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
 	drawn, err := o.setup()
 	if err != nil {
-		return Result{Plan: o.Plan, Failure: &cluster.Failure{Promise: plan.Promise, Story: err.Error()}}
+		return Result{
+			Plan:    o.Plan,
+			Failure: &cluster.Failure{Promise: plan.Promise, Story: err.Error()},
+		}
 	}
 	var tracer *world.Tracer
 	if o.Trace != nil {
@@ -123,7 +126,9 @@ func (o *Options) setup() (setup.Setup, error) {
 	}
 	s, err := o.Plan.Setup()
 	if s.Faults[plan.TypeEvent] != 0 {
-		err = errors.New("it is a plan of the playground: give its address to detcd-playground replay")
+		err = errors.New(
+			"it is a plan of the playground: give its address to detcd-playground replay",
+		)
 	}
 	return s, err
 }

@@ -20,6 +20,7 @@ import (
 // Garbage takes a while to go. So under load the bound is about the files that were there some
 // seconds ago, and what was needed then. At rest it is about all.
 
+// SpacePromise is held under load here, and at rest by a scenario.
 const SpacePromise = "files of values go when they are garbage"
 
 // Times in ticks.

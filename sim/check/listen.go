@@ -13,7 +13,11 @@ import (
 
 // New has a cluster checked. It must have no seats yet.
 func New(of *cluster.Cluster) *Checks {
-	c := &Checks{Cluster: of, ledger: newLedger(of.Setup.Node.ClusterID), whatIfs: of.World.Stream("what if")}
+	c := &Checks{
+		Cluster: of,
+		ledger:  newLedger(of.Setup.Node.ClusterID),
+		whatIfs: of.World.Stream("what if"),
+	}
 	c.listenToLives()
 	c.listenToTurns()
 	c.listenToLog()
@@ -49,19 +53,28 @@ func (c *Checks) lifeOf(p *cluster.Process) *life {
 	return l
 }
 
-// Reached is the last entry that a member has applied, and Committed its commit index after its
-// last turn.
-func (c *Checks) Reached(p *cluster.Process) uint64   { return c.lifeOf(p).reached }
+// Reached is the last entry that a member has applied.
+func (c *Checks) Reached(p *cluster.Process) uint64 { return c.lifeOf(p).reached }
+
+// Committed is a member's commit index after its last turn.
 func (c *Checks) Committed(p *cluster.Process) uint64 { return c.lifeOf(p).committed }
 
 func (c *Checks) listenToLives() {
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
 		l := c.lifeOf(p)
 		ports.SnapshotDisk = guardedDisk{ports.SnapshotDisk, l}
-		ports.WALLane, ports.SnapshotLane = timedLane{ports.WALLane, l}, timedLane{ports.SnapshotLane, l}
+		ports.WALLane, ports.SnapshotLane = timedLane{
+			ports.WALLane,
+			l,
+		}, timedLane{
+			ports.SnapshotLane,
+			l,
+		}
 	})
 	c.On.Started.Add(func(p *cluster.Process) { c.lifeOf(p).promised.Started(stored(p.Member)) })
-	c.On.Damaged.Add(func(p *cluster.Process, _ string, _ int64, _ bool) { c.lifeOf(p).disturb(stuckTicks) })
+	c.On.Damaged.Add(
+		func(p *cluster.Process, _ string, _ int64, _ bool) { c.lifeOf(p).disturb(stuckTicks) },
+	)
 	c.On.Cleaned.Add(func(p *cluster.Process, files []uint32) { c.lifeOf(p).cleaned(files) })
 	c.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
 		if c.Headers.Reached(s.Term, s.Role == node.Leader); s.Role == node.Leader {
@@ -109,7 +122,9 @@ func (c *Checks) listenToLog() {
 		}
 	})
 	c.On.Committed.Add(func(p *cluster.Process, e node.LogEntry) { c.committed(c.lifeOf(p), e) })
-	c.On.PutOff.Add(func(p *cluster.Process, index uint64, places []int) { c.lifeOf(p).putOff(index, places) })
+	c.On.PutOff.Add(
+		func(p *cluster.Process, index uint64, places []int) { c.lifeOf(p).putOff(index, places) },
+	)
 	c.On.Applied.Add(func(p *cluster.Process, s node.StateMark) {
 		c.lifeOf(p).appliedInMemory()
 		c.state(c.lifeOf(p), s, false)
@@ -118,7 +133,8 @@ func (c *Checks) listenToLog() {
 	c.On.Reconfigured.Add(func(p *cluster.Process, change cluster.Change) {
 		c.Violated(c.Changes.Now(change.Index, change.Now))
 		// Only a removal from a live cluster: a new one begins without the old one's members.
-		if !change.Newest || c.lifeOf(p).applies.Index != change.Index || c.format < format.Departures {
+		if !change.Newest || c.lifeOf(p).applies.Index != change.Index ||
+			c.format < format.Departures {
 			return
 		}
 		for _, id := range slices.Concat(change.Before.Voters, change.Before.Learners) {

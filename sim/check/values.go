@@ -38,6 +38,7 @@ func Defective(s *cluster.Seat) bool {
 // ValuePrefix is how the names of these files begin.
 const ValuePrefix = "values-"
 
+// IsValueFile says whether a file beside the log has values.
 func IsValueFile(name string) bool { return strings.HasPrefix(name, ValuePrefix) }
 
 // LacksValues says whether values on the seat's disk are damaged, or the next one will be.

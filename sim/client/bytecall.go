@@ -23,6 +23,10 @@ import (
 	"github.com/detcd/detcd/sim/setup"
 )
 
+// In some runs calls go as bytes, over connections as real clients have them. What a member does with
+// a call stays the same. What it answers is kept beside the bytes, so that a run knows whether they
+// say the same.
+
 // said is what a client says with a call.
 type said struct {
 	message        proto.Message
@@ -42,10 +46,10 @@ func (s *said) fields() (f []hpack.HeaderField) {
 	return f
 }
 
-// numberField is the header field with a call's number, by which the run finds the errand.
+// numberField is the header field with a call's number, by which the run finds the call.
 const numberField = "simulated-call"
 
-// byteCall is an errand as bytes: a gRPC request and its answer.
+// byteCall is a call as bytes: a gRPC request and its answer.
 type byteCall struct {
 	*Call
 	number string
@@ -71,7 +75,7 @@ type byteCall struct {
 type byteCalls struct {
 	run    *Clients
 	wires  []*byteConn // those that clients use
-	made   int         // wires, all in all
+	made   int         // connections, all in all
 	sent   []*byteCall // by number
 	server rpc.Config
 	// streams are those that were opened, by number, and renewals those of them that go on and are for that.
@@ -116,7 +120,7 @@ var methodsByRequest, methodsByPath = func() (map[protoreflect.FullName]*rpc.Met
 	return byRequest, byPath
 }()
 
-// take sends an errand as bytes. It returns false if that can't be.
+// take sends a call as bytes. It returns false if that can't be.
 func (s *byteCalls) take(e *Call) bool {
 	if s == nil || e.said == nil {
 		return false

@@ -24,6 +24,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
+// Is says whether the value of a reply has a type.
 func Is[T any](v any) bool {
 	_, ok := v.(T)
 	return ok
@@ -304,8 +305,10 @@ type connectionError struct{}
 
 func (connectionError) Error() string { return "connection refused" }
 
+// ErrConnection says that there was no member to take a call.
 var ErrConnection = connectionError{}
 
+// Hash is what the fingerprint gets of the answer.
 func (a Answer) Hash() uint64 {
 	if a.Err != nil {
 		return xxhash.Sum64String(a.Err.Error())

@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Connection is a client's way to the members. What it carries comes late, or not at all. A call and its answer are an errand; a stream is
+// Connection is a client's way to the members. What it carries comes late, or not at all. A Call ends with its answer; a stream is
 // what stays open.
 type Connection struct {
 	Run    *Clients
@@ -98,7 +98,7 @@ type Call struct {
 	There, Back         time.Duration
 	LostThere, lostBack bool
 
-	// said is what the client says, for a call that can go as bytes. post is the call as bytes; nil: it goes as it is.
+	// said is what the client says, for a call that can go as bytes. bytes is the call as bytes; nil: it goes as it is.
 	said     *said
 	bytes    *byteCall
 	patience time.Duration
@@ -111,6 +111,7 @@ type Call struct {
 }
 
 // Ended implements node.Patience. The member knows at once, as it does of a deadline.
+// End tells the client what came of the call, unless it was told before.
 func (e *Call) Ended() error {
 	if e.goneAt != 0 {
 		return call.ErrClientLate
@@ -229,6 +230,7 @@ func (e *Call) GiveUp() {
 	e.End(Reply{})
 }
 
+// End tells the client what came of the call, unless it was told before.
 func (e *Call) End(p Reply) {
 	if over := e.Over; over != nil {
 		e.Over = nil

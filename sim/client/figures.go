@@ -25,7 +25,7 @@ type outset struct {
 	// term is the oldest that a header may have: a call takes several steps, and its header may be
 	// of any of them. It is 0 at a member that has yet to join or found its cluster.
 	term      uint64
-	published int // see resident
+	published int // see cluster.Process
 }
 
 // termOfAnswer is an outset's term where the header has to be of the moment of the answer.

@@ -31,6 +31,7 @@ const (
 	StaffUser = "staff"
 )
 
+// Guests are the users with few rights.
 var Guests = []string{"ann", "bob", "eve"}
 
 // identity is a user that a client acts as: it shows the token that it was given last, and logs in again where that is void. Nil: the run has no users.
@@ -233,6 +234,7 @@ func (c *Connection) Enter(at *cluster.Process, request proto.Message) entrance 
 	return c.EnterWith(c.Shown(), at, request)
 }
 
+// EnterWith is Enter for a request whose stream has shown its token already.
 func (c *Connection) EnterWith(p proof, at *cluster.Process, request proto.Message) entrance {
 	r := c.Run
 	if c.Who == nil {

@@ -94,4 +94,5 @@ func NewKeepAlive(l *Link, ended func(error)) *keepAlive {
 	return k
 }
 
+// KeepAlivePath is the method of a stream of renewals.
 const KeepAlivePath = pb.Lease_LeaseKeepAlive_FullMethodName

@@ -19,7 +19,7 @@ func byPath(methods ...*serve.Method) map[string]*serve.Method {
 	return all
 }
 
-// pathOf is the method that an errand with this request calls.
+// pathOf is the method that a call with this request calls.
 func pathOf(request proto.Message) string {
 	switch request.(type) {
 	case workload.Streamed:

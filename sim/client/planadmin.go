@@ -42,7 +42,7 @@ func MemberIn(m proto.Message) *uint64 {
 	return nil
 }
 
-// stewardsEvent is the line of a plan for a steward's errand.
+// stewardsEvent is the line of a plan for a steward's call.
 func (e *Call) stewardsEvent(request proto.Message) *plan.Event {
 	r, n := e.conn.Run, e.event(stewardName, proto.Clone(request))
 	id := MemberIn(n.Request)
@@ -65,6 +65,7 @@ func (e *Call) stewardsEvent(request proto.Message) *plan.Event {
 // operatorName is what a plan calls who asks for these.
 const operatorName = "operator"
 
+// IsUpkeep says whether a request of a plan is an operator's.
 func IsUpkeep(m proto.Message) bool {
 	switch m.(type) {
 	case *pb.DowngradeRequest, *pb.DefragmentRequest, *pb.SnapshotRequest:

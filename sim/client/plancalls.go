@@ -232,7 +232,7 @@ func (r *Clients) ToldSeat(e *plan.Event) (*cluster.Seat, error) {
 	return s, err
 }
 
-// Planned has an errand that is not in the history be as its plan says, or notes it.
+// Planned has a call that is not in the history be as its plan says, or notes it.
 func (e *Call) Planned(request proto.Message) {
 	if told := e.conn.Told; told != nil {
 		e.conn.Told = nil
@@ -267,14 +267,14 @@ func (e *Call) Planned(request proto.Message) {
 	r.Notes.InPlaceOf(r.Sessions[at].Part, n)
 }
 
-// follow has an errand travel as its plan says.
+// follow has a call travel as its plan says.
 func (e *Call) follow(told *plan.Event) {
 	least := e.conn.Run.Setup.Fair.DelayLeast
 	e.There, e.Back = told.Time("there", least), told.Time("back", least)
 	e.LostThere, e.lostBack = told.Value("lost-there") == plan.Yes, told.Value("lost-back") == plan.Yes
 }
 
-// event is the line of a plan for an errand.
+// event is the line of a plan for a call.
 func (e *Call) event(who string, request proto.Message) *plan.Event {
 	r := e.conn.Run
 	n := &plan.Event{At: r.World.Now(), What: plan.ClientEvent, Request: request}

@@ -60,7 +60,7 @@ func (c *Client) goOn() {
 	}
 }
 
-// Travels has an errand of a client be as its plan says, or notes how it is.
+// Travels has a call of a client be as its plan says, or notes how it is.
 func (c *Client) Travels(e *Call, msg proto.Message, group string) {
 	r := c.Run
 	if c.follows() {

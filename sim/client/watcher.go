@@ -34,6 +34,7 @@ type Watcher struct {
 	follows bool
 }
 
+// AddWatchers adds as many as the set-up says.
 func (r *Clients) AddWatchers() {
 	for id := range r.Setup.Watchers {
 		name := string(rune('A' + id))
@@ -201,6 +202,7 @@ func (s *watchStream) cancelUnheard() {
 	s.cancel(s.create(r, nil), r.GetWatchId())
 }
 
+// Create asks for a watch, which may go on where another one has ended.
 func (w *Watcher) Create(r *pb.WatchCreateRequest, resumes *watches.Record) {
 	w.Stream.create(r, resumes)
 }

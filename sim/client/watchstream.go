@@ -46,6 +46,7 @@ type watchStream struct {
 	slowUntil time.Duration
 }
 
+// NewWatchStream opens a stream to the watcher's member, which must be there.
 func NewWatchStream(w *Watcher) *watchStream {
 	s := &watchStream{Stream: w.OpenStream(), w: w, byID: make(map[int64]*watches.Record),
 		Ended: make(map[*watches.Record]bool), account: &watches.Stream{}, served: service{byID: make(map[int64]*watches.Record)},

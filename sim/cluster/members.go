@@ -76,7 +76,9 @@ func (p observer) Reconfigured(to node.Configuration) {
 		}
 	}
 	ofRaft := replicas.Roster{
-		Voters: slices.Sorted(slices.Values(to.Voters)), Learners: slices.Sorted(slices.Values(to.Learners)),
+		Voters: slices.Sorted(
+			slices.Values(to.Voters),
+		), Learners: slices.Sorted(slices.Values(to.Learners)),
 	}
 	newest, v := c.Rosters.Observe(uint64(p.Seat.Peer.ID), to.Index, change.Now, ofRaft)
 	c.Violated(v)
@@ -124,12 +126,19 @@ func (s *Seat) callSoon() {
 
 // admit makes a seat for a new member, and starts it some time later.
 func (c *Cluster) admit(m statemachine.MemberInfo) {
-	peer := node.Peer{ID: port.MemberID(m.ID), Name: "m" + strconv.Itoa(len(c.Seats)), PeerURLs: m.PeerURLs}
+	peer := node.Peer{
+		ID:       port.MemberID(m.ID),
+		Name:     "m" + strconv.Itoa(len(c.Seats)),
+		PeerURLs: m.PeerURLs,
+	}
 	s := c.newSeat(peer, c.changes.Between(-setup.DriftMost, setup.DriftMost))
 	s.Learner = m.Learner
 	for _, o := range c.Members {
 		if o.ID != m.ID {
-			s.Joins = append(s.Joins, node.Peer{ID: port.MemberID(o.ID), Name: o.Name, PeerURLs: o.PeerURLs})
+			s.Joins = append(
+				s.Joins,
+				node.Peer{ID: port.MemberID(o.ID), Name: o.Name, PeerURLs: o.PeerURLs},
+			)
 		}
 	}
 	c.Counts.Added++

@@ -21,9 +21,13 @@ func (p *Process) publish() {
 		return
 	}
 	life := p.Seat.Starts
-	request := &pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
-		Member_ID: uint64(p.Seat.Peer.ID), MemberAttributes: &membershippb.Attributes{Name: p.Seat.Peer.Name, ClientUrls: p.Seat.ClientURLs(life)},
-	}}
+	request := &pb.InternalRaftRequest{
+		ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
+			Member_ID: uint64(
+				p.Seat.Peer.ID,
+			), MemberAttributes: &membershippb.Attributes{Name: p.Seat.Peer.Name, ClientUrls: p.Seat.ClientURLs(life)},
+		},
+	}
 	statemachine.Itself.Sign(request)
 	p.Member.Propose(node.Rank{}, request, func(_ node.Applied, err error) {
 		if err != nil {

@@ -27,6 +27,7 @@ func MendDisks(s *cluster.Seat, fn func(world.Defect) bool) {
 	}
 }
 
+// AnyDefect has MendDisks mend all.
 func AnyDefect(world.Defect) bool { return true }
 
 // wasDefective says whether a file had defects that the run has mended, once, or that have gone with it: a member may have read it just before, and say so later.

@@ -53,9 +53,11 @@ func (r *Injector) KillWithinChange(chance *prng.Source, dead func(*cluster.Seat
 	r.midChange = &midChange{run: r, chance: chance, dead: dead}
 }
 
-// AwaitsChange says whether that has yet to happen, and EndMidChange calls it off.
+// AwaitsChange says whether that has yet to happen.
 func (r *Injector) AwaitsChange() bool { return r.midChange != nil }
-func (r *Injector) EndMidChange()      { r.midChange = nil }
+
+// EndMidChange calls it off.
+func (r *Injector) EndMidChange() { r.midChange = nil }
 
 // loses looks at a message that is about to leave, and says whether it is lost.
 func (m *midChange) loses(sent cluster.Message) bool {

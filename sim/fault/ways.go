@@ -165,6 +165,7 @@ func (w *Ways) renames(s *cluster.Seat, more bool) {
 	w.Announce(s, urls, func(bool) {})
 }
 
+// Address makes up one that no member has had.
 func (w *Ways) Address(s *cluster.Seat) string {
 	w.spots++
 	return fmt.Sprintf("http://%s-%d.simulated:2380", s.Name, w.spots)
@@ -219,6 +220,7 @@ func halvesWays(r *Injector) {
 	}
 }
 
+// Turn opens or shuts the way from one member to another.
 func (w *Ways) Turn(from, to *cluster.Seat, way world.Way) {
 	w.run.Story.Say("the way from %s to %s is %v", from.Name, to.Name, way)
 	w.Net.Turn(from.Host, to.Host, way)

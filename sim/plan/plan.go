@@ -86,6 +86,7 @@ const ClientEvent = "client"
 // TypeEvent is a line that somebody types in the playground.
 const TypeEvent = "type"
 
+// Yes is the value of a choice that is written without one.
 const Yes = "yes"
 
 // Value returns the value of a choice; empty: the event does not name it.

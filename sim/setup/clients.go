@@ -27,10 +27,6 @@ func (c *Setup) pickUsers() {
 	c.SignedTokens = s.Permille(300)
 }
 
-// In some runs calls go as bytes, over connections as real clients have them. An errand becomes a post,
-// and a stream has a byteStream. What a member does with the call stays the same. What it answers is
-// kept beside the bytes, so that a run knows whether they say the same.
-
 // PostSetup is how calls go as bytes.
 type PostSetup struct {
 	// Lines is how many connections all clients have to a member. 0: calls go as they are.

@@ -68,9 +68,6 @@ func (c *Setup) pickPublishing() {
 	c.Publishing = prng.New(c.Seed, "publishing").Permille(500) && c.Asked == 0
 }
 
-// Members come and go in some runs: a steward (steward.go) adds, promotes and removes them. This file has the places for them. A new member is started once its addition
-// is in the state of some member, a while later. A removed one goes on until it finds out by itself.
-
 // pickTurnover draws how often the members change, in most runs. Most of those in which old copies
 // are put back are left as they are: the two do not go together.
 func (c *Setup) pickTurnover() {

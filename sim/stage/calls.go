@@ -43,7 +43,7 @@ func (s *Stage) Call(c Call, done func(proto.Message, error)) (giveUp func(), er
 	if err != nil {
 		return nil, err
 	}
-	e, class := s.errand(conn, c.Request)
+	e, class := s.prepare(conn, c.Request)
 	s.run.World.Because(0)
 	id := s.camera.cause(film.Event{Kind: film.Call, Class: class, Who: c.Client, To: c.Member,
 		Text: callText(c.Request), Until: film.TimeOf(s.Now() + e.There)})
@@ -100,8 +100,8 @@ func (s *Stage) lookAfter(e *client.Call) {
 	})
 }
 
-// errand makes a call ready. Its class is "checked" if it is in the history.
-func (s *Stage) errand(conn client.Connection, request proto.Message) (e *client.Call, class string) {
+// prepare makes a call ready. Its class is "checked" if it is in the history.
+func (s *Stage) prepare(conn client.Connection, request proto.Message) (e *client.Call, class string) {
 	conn.Address = fmt.Sprintf("10.0.0.%d", conn.ID+1)
 	if q, queues := request.(interface {
 		GetName() []byte

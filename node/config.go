@@ -210,6 +210,9 @@ type Ports struct {
 	// Joined is called once, in a turn, when the member may serve clients (joining.go). Nil: the
 	// member does not publish itself, and claims no vote.
 	Joined func()
+	// Serves says whether clients have been let in since, which may take further checks. Until then
+	// the member claims no vote. Nil: they are let in at once.
+	Serves func() bool
 	// TokenKey makes a key for tokens that nobody can guess (tokenkeys.go). Nil: as leader, this
 	// member leaves the key of a restored cluster as it is, and nobody joins.
 	TokenKey func() string
@@ -231,9 +234,11 @@ type Ports struct {
 	Calendar port.Calendar
 }
 
-// SpacePorts measure the room that a member has. Both are required.
+// SpacePorts measure the room that a member has. The lane and the limit are required.
 type SpacePorts struct {
 	Lane port.Lane // measures the disks
+	// Apart says that the log has a disk of its own.
+	Apart bool
 	// MemoryLimit says how much memory the process may take now. It does not block.
 	MemoryLimit func() space.Limit
 }

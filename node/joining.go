@@ -87,7 +87,7 @@ func (j *joining) claimVote() {
 	if !j.config.ClaimVote || !j.joined || j.votes || j.asked || j.stopping || j.failed != nil {
 		return
 	}
-	if j.pause--; j.pause > 0 {
+	if j.pause--; j.pause > 0 || j.ports.Serves != nil && !j.ports.Serves() {
 		return
 	}
 	self := statemachine.MemberInfo{ID: uint64(j.config.ID)}

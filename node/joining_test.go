@@ -43,7 +43,12 @@ func TestJoining_ALearnerClaimsItsVoteUntilItHasIt(t *testing.T) {
 	if c.run(5 * time.Second); *joined == 0 || len(l.voters()) != 3 {
 		t.Fatalf("joined %d times, and the voters are %v", *joined, l.voters())
 	}
-	learner.cut, learner.member.config.ClaimVote = true, true
+	serves := false
+	learner.member.config.ClaimVote, learner.member.ports.Serves = true, func() bool { return serves }
+	if c.run(5 * time.Second); len(l.voters()) != 3 {
+		t.Fatal("it votes, and may yet fail the check of its keys")
+	}
+	learner.cut, serves = true, true
 	c.run(10 * time.Second)
 	learner.cut = false
 	c.until("it votes", func() bool { return slices.Contains(l.voters(), uint64(learner.id)) })

@@ -58,9 +58,10 @@ func (s *shortage) measure() {
 	var disks space.Disks
 	s.measuring = true
 	s.ports.Space.Lane.Run(func() { disks = measureDisks(log, snapshots) }, func() {
+		disks.Apart = s.ports.Space.Apart
 		s.disks, s.index, s.measureAt = disks, index, s.now().Add(measureEvery)
 		s.measured, s.measuring = true, false
-		if !s.stopping && s.failed == nil {
+		if !s.stopping && s.failed == nil && index == s.writer.marked.index {
 			s.judge()
 		}
 	})
@@ -69,7 +70,6 @@ func (s *shortage) measure() {
 // measureDisks blocks. What can't be read takes no room, and a disk that can't tell has enough.
 func measureDisks(log, snapshots port.Disk) space.Disks {
 	d := space.Disks{DataFree: roomOf(snapshots), LogFree: roomOf(log)}
-	d.Apart = !oneDisk(d.DataFree, d.LogFree)
 	for _, free := range []*int64{&d.DataFree, &d.LogFree} {
 		if *free < 0 {
 			*free = math.MaxInt64 / 2
@@ -79,6 +79,7 @@ func measureDisks(log, snapshots port.Disk) space.Disks {
 	for _, one := range all {
 		d.Older, d.Snapshot = d.Older+d.Snapshot, one.Bytes
 	}
+	d.DataFree += snapshot.Unfinished(snapshots) // the next snapshot is asked for in full
 	names, _ := log.List()
 	for _, name := range names {
 		if f, err := log.Open(name); err == nil { // else it was removed meanwhile

@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/sim/world"
 )
 
 func TestShortage_RaisesTheAlarmUntilThereIsRoom(t *testing.T) {
@@ -42,5 +44,17 @@ func TestShortage_CountsTheLogFromTheSnapshotThatIsThere(t *testing.T) {
 	c.run(time.Second)
 	if after := l.member.snapshots.toReplay(); during/10_000 != 2 || after/10_000 != 1 {
 		t.Errorf("%d bytes while a snapshot is written, and %d after it", during, after)
+	}
+}
+
+// Files that are being given back make the two differ, and a snapshot takes room as it is written.
+func TestShortage_IsNotMisledByWorkOnTheDisk(t *testing.T) {
+	log, snapshots := world.NewDisk(), world.NewDisk()
+	snapshots.Spare = 0
+	snapshots.Fill(1 << 20)
+	before := measureDisks(log, snapshots)
+	snapshots.Put(snapshot.Name(9, 2)+".tmp", make([]byte, 900<<10))
+	if during := measureDisks(log, snapshots); during != before || during.Apart {
+		t.Errorf("at rest %+v, and now %+v", before, during)
 	}
 }

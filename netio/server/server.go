@@ -223,7 +223,9 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
 		Observer: s.metrics.Observer(self, logger, s.tracer, trouble{s: s, repair: s.start.Healing()}),
 		Joined:   func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.start.Means.Scratch,
-		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit},
+		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit,
+			Apart: s.config.WALDir != ""},
+		Serves: s.isReady,
 	}
 	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.read)
 	s.memory.Provide(&about.Limits, &ports, s.progress.loaded)
@@ -293,6 +295,15 @@ func alarmQuota(c *Config) int64 {
 }
 
 func electionTicks(c *Config) int { return int(c.ElectionTimeout / c.HeartbeatInterval) }
+
+func (s *Server) isReady() bool {
+	select {
+	case <-s.ready:
+		return true
+	default:
+		return false
+	}
+}
 
 // join lets clients in once the member has joined its cluster, which takes a quorum.
 func (s *Server) join() {

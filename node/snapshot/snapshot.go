@@ -123,6 +123,24 @@ func List(d port.Disk) ([]Info, error) {
 	return infos, nil
 }
 
+func isUnfinished(name string) bool {
+	return strings.HasPrefix(name, filePrefix) &&
+		(strings.HasSuffix(name, tempSuffix) || strings.HasSuffix(name, partSuffix))
+}
+
+// Unfinished is what the snapshots take that are being written or received. What can't be read, or
+// goes meanwhile, takes nothing.
+func Unfinished(d port.Disk) (bytes int64) {
+	names, _ := d.List()
+	for _, name := range names {
+		if isUnfinished(name) {
+			size, _ := sizeOf(d, name)
+			bytes += size
+		}
+	}
+	return bytes
+}
+
 func sizeOf(d port.Disk, name string) (int64, error) {
 	f, err := d.Open(name)
 	if err != nil {
@@ -158,7 +176,7 @@ func RemoveOthers(d port.Disk, keep ...Info) error {
 	}
 	for _, name := range names {
 		_, _, complete := parseName(name)
-		leftover := strings.HasPrefix(name, filePrefix) && (strings.HasSuffix(name, tempSuffix) || strings.HasSuffix(name, partSuffix))
+		leftover := isUnfinished(name)
 		if !leftover && (!complete || kept(name)) {
 			continue
 		}

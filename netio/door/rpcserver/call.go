@@ -37,6 +37,7 @@ type Call struct {
 	// backlog is where its answers count. admitted is what Ready has said last.
 	backlog  *backlog
 	admitted bool
+	sent     int // bytes, since it last had to be admitted anew
 
 	// The connection's lock guards the rest.
 	request *rpc.Request // nil: the call is over

@@ -276,8 +276,11 @@ func TestCalls_OnceAdmittedHaveRoomForAnAnswer(t *testing.T) {
 	if call().Ready(0) || !first.Ready(0) || !first.Ready(0) {
 		t.Error("only an admitted call is to go on")
 	}
-	if first.leaves(unreadEach); second.Ready(0) {
+	if _ = first.Send(Message{left: unreadEach}); second.Ready(0) {
 		t.Error("admitted calls have no bound")
+	}
+	if first.leaves(0); first.Ready(0) {
+		t.Error("a stream goes on for ever ahead of those that wait")
 	}
 }
 

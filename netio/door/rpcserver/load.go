@@ -146,8 +146,8 @@ func (c *conn) forget(call *Call) {
 // has to wait again.
 //
 // A call that names no bytes asks again whenever it has waited for something else, or has another
-// piece to send. Once it is admitted, it has room for one more answer than the others. Or else those
-// that it has woken would take the room each time.
+// piece to send. Once it is admitted, it has room for one more answer than the others, until it has
+// sent as much. Or else those that it has woken would take the room each time.
 func (c *Call) Ready(bytes int64) bool {
 	b := c.backlog
 	if bytes == 0 && !b.tight.Load() {

@@ -37,6 +37,9 @@ const countedFrom = 16 << 10
 
 // Send takes the next answer, once the last one is sent. Push moves it.
 func (c *Call) Send(m Message) (err error) {
+	if c.sent += m.left; c.sent >= unreadEach { // its next piece waits behind the others
+		c.admitted, c.sent = false, 0
+	}
 	if m.left >= countedFrom {
 		c.conn.mu.Lock()
 		c.leaves(m.left)

@@ -137,6 +137,10 @@ func startSteady(p *Phase) {
 func startCompactor(p *Phase) {
 	var before int64
 	p.spawn(p.Root, 2*time.Second, func(ctx context.Context, c *client) error {
+		// A slow server may need longer for an informer's lists than there is between two steps.
+		if _, informed := p.served.Load(servedInformer); p.Calm && p.Kube && !informed {
+			return nil
+		}
 		now, err := Revision(ctx, c.conn)
 		if err != nil {
 			return err

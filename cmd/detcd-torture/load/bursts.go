@@ -40,6 +40,7 @@ func startBursts(p *Phase) {
 				conns = append(conns, conn)
 			}
 		}
+		began := time.Now()
 		var all sync.WaitGroup
 		var failed atomic.Bool
 		for i := range calls {
@@ -52,6 +53,9 @@ func startBursts(p *Phase) {
 		if all.Wait(); !failed.Load() {
 			c.reached(servedBurst)
 		}
+		// Other clients are the same user, and wait behind its bursts. Without a pause that grows
+		// with them, a slow server would have no time for those between two compactions.
+		sleep(p.stopping, time.Since(began))
 		return nil
 	})
 }

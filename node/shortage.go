@@ -71,7 +71,7 @@ func (s *shortage) measure() {
 func measureDisks(log, snapshots port.Disk) space.Disks {
 	d := space.Disks{DataFree: roomOf(snapshots), LogFree: roomOf(log)}
 	for _, free := range []*int64{&d.DataFree, &d.LogFree} {
-		if *free < 0 {
+		if *free < 0 || *free > math.MaxInt64/2 { // sums must not overflow
 			*free = math.MaxInt64 / 2
 		}
 	}

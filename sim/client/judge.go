@@ -161,12 +161,14 @@ func isOfFlood(m proto.Message) bool {
 	return ok && bytes.HasPrefix(put.GetKey(), FloodKey)
 }
 
-// unasked says whether a request of the log may be one that a member has made by itself, to keep the store small or to end the alarm for space. The oldest format versions don't tell
+// unasked says whether a request of the log may be one that a member has made by itself, to keep the store small or to raise or end the alarm for space. The oldest format versions don't tell
 // whose a request is.
 func unasked(c *setup.Setup, r *pb.InternalRaftRequest) bool {
 	compacts := c.Node.History != (node.History{}) && r.GetCompaction() != nil && !r.GetCompaction().GetPhysical()
 	relieves := c.Node.AlarmQuota > 0 && r.GetAlarm().GetAction() == pb.AlarmRequest_DEACTIVATE && r.GetAlarm().GetAlarm() == pb.AlarmType_NOSPACE
-	return (compacts || relieves) && model.CallerOf(r).User == ""
+	raises := c.Faults["memory limit"] > 0 && c.Node.AlarmQuota > 0 && r.GetAlarm().GetMemberID() != 0 &&
+		r.GetAlarm().GetAction() == pb.AlarmRequest_ACTIVATE && r.GetAlarm().GetAlarm() == pb.AlarmType_NOSPACE
+	return (compacts || relieves || raises) && model.CallerOf(r).User == ""
 }
 
 // compactionSlack is how long a leader that can commit may take for a compaction that is due. Where it can't be proposed for a moment, it is tried again after a tenth of the interval.

@@ -36,6 +36,8 @@ type Seat struct {
 	Joins []node.Peer
 	// Learner and Removed go by the member that has come furthest. Gone: it has found out.
 	Learner, Removed, Gone bool
+	// ClaimsVote: it has taken the place of a voter, and asks for its promotion.
+	ClaimsVote bool
 
 	Losses
 	// RefusalsAtStart are the Refusals before this life.
@@ -100,6 +102,12 @@ func (s *Seat) Config() node.Config {
 	return c
 }
 
+// ClientURLs are where clients find a member in one of its lives. Each has its own, as if the
+// member had been moved.
+func (s *Seat) ClientURLs(life int) []string {
+	return []string{fmt.Sprintf("http://%s.%d:2379", s.Name, life)}
+}
+
 // Offline are the ports of a tool that works on the member's disks while it is down.
 func (s *Seat) Offline() node.Ports {
 	return node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap"),
@@ -127,6 +135,10 @@ func (p *Process) ports() node.Ports {
 	if s.Host.Lanes() != len(Lanes) {
 		panic(fmt.Sprintf("sim: a member has the lanes %v, and is given %d", Lanes, s.Host.Lanes()))
 	}
+	if life := s.Starts; c.Setup.Publishing {
+		ports.Joined = func() { p.Published = life }
+		ports.Serves = func() bool { return s.ClaimsVote }
+	}
 	tell2(c.On.Wiring, p, &ports)
 	return ports
 }
@@ -144,7 +156,8 @@ func (s *Seat) Start(mayDie bool) {
 	s.Starts++
 	s.RefusalsAtStart = s.Refusals()
 	p, config := &Process{Seat: s}, s.Config()
-	config.Life = s.runs.Uint64()
+	config.Life, config.Name, config.ClientURLs = s.runs.Uint64(), s.Name, s.ClientURLs(s.Starts)
+	config.ClaimVote, config.StrictReconfig = s.Joins != nil, c.Setup.Limits.StrictReconfig
 	ports, fuse := p.ports(), -1
 	if n, die := s.chance.Intn(12), s.chance.Permille(150); die && mayDie {
 		fuse = n
@@ -179,7 +192,7 @@ func (s *Seat) Start(mayDie bool) {
 		s.Process = p
 		tell(c.On.Started, p)
 		s.Host.Attach(inbox{p})
-		s.Host.Do(0, world.Boot, p.publish) // a first turn, whatever comes
+		s.Host.Do(0, world.Boot, func() {}) // a first turn, whatever comes
 	}
 }
 

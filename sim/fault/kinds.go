@@ -100,6 +100,8 @@ var kinds = []kind{
 		new: stateless(crams, RepairAllDisks)},
 	{name: "death within a change", members: 3, seeds: 300, every: span{5 * sec, 20 * sec},
 		lasts: span{5 * sec, 60 * sec}, new: newMidChanges},
+	{name: "memory limit", always: true, seeds: 700, every: span{10 * sec, 40 * sec},
+		lasts: span{200 * ms, 6 * sec}, new: newMemoryLimits},
 }
 
 // Rates says of each kind which seeds have it, for setup.Draw.

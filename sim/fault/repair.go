@@ -5,13 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -23,14 +21,12 @@ type repairs struct {
 	run    *Injector
 	chance *prng.Source // draws who is repaired
 	begun  int
-	// heirs are the peer URLs of voters that were replaced. asking are the members there that ask for
-	// a vote; looked up, never ranged.
-	heirs  []string
-	asking map[*cluster.Seat]bool
+	// heirs are the peer URLs of voters that were replaced.
+	heirs []string
 }
 
 func newRepairs(r *Injector) *repairs {
-	t := &repairs{run: r, chance: r.World.Stream("repairs"), asking: map[*cluster.Seat]bool{}}
+	t := &repairs{run: r, chance: r.World.Stream("repairs")}
 	r.On.Reconfigured.Add(func(_ *cluster.Process, c cluster.Change) {
 		if c.Newest {
 			t.promoteHeirs()
@@ -128,30 +124,11 @@ func person(t *cluster.Cluster, id port.MemberID) (one statemachine.MemberInfo, 
 	return t.Members[at], true
 }
 
-// promoteHeirs has those who took the place of a voter ask for their promotion, until they have it.
+// promoteHeirs has those who took the place of a voter claim their vote.
 func (t *repairs) promoteHeirs() {
 	for _, s := range t.run.Seats {
 		m, there := person(t.run.Cluster, s.Peer.ID)
-		if !there || !m.Learner || t.asking[s] || !slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(t.heirs, u) }) {
-			continue
-		}
-		t.asking[s] = true
-		askForVote(s)
+		heir := slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(t.heirs, u) })
+		s.ClaimsVote = s.ClaimsVote || there && m.Learner && heir
 	}
-}
-
-func askForVote(s *cluster.Seat) {
-	s.Cluster.After(repairPause, func() {
-		if s.Removed || s.Absent {
-			return
-		}
-		if m, there := person(s.Cluster, s.Peer.ID); there && !m.Learner {
-			return
-		}
-		if res := s.Process; res != nil && !s.Host.Paused() && client.IsOpen(s) {
-			c := statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: uint64(s.Peer.ID)}}
-			s.Host.Do(0, world.Fault, func() { res.Member.ChangeMembers(node.Change{MemberChange: c}, func(node.Applied, error) {}) })
-		}
-		askForVote(s)
-	})
 }

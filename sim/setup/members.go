@@ -63,7 +63,7 @@ func (c *Setup) pickPast() {
 	}
 }
 
-// pickPublishing has the members of half of the runs publish where clients find them, as servers do (netio/server). Not where members must not be remembered.
+// pickPublishing has the members of half of the runs publish where clients find them, as servers do. Not where members must not be remembered.
 func (c *Setup) pickPublishing() {
 	c.Publishing = prng.New(c.Seed, "publishing").Permille(500) && c.Asked == 0
 }

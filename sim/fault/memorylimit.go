@@ -1,0 +1,68 @@
+package fault
+
+import (
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/sim/cluster"
+)
+
+const promiseShort = "a member knows whether it is short of space"
+
+// memoryLimits have members measure their room, as in production, and give one of them far too little
+// memory for a while. It raises the alarm for space then, and ends it when there is room again.
+type memoryLimits struct {
+	*Injector
+	low *cluster.Seat // nil: all have enough
+}
+
+// wasScarce says that a member has had a reason to be short in this life.
+type wasScarce bool
+
+func newMemoryLimits(r *Injector) actions {
+	if r.Setup.Node.AlarmQuota == 0 {
+		return actions{} // no alarm ends by itself
+	}
+	m := &memoryLimits{Injector: r}
+	r.On.Wiring.Add(m.wire)
+	r.On.TurnEnded.Add(func(p *cluster.Process) bool {
+		scarce := cluster.Local[wasScarce](p)
+		if m.low == p.Seat || p.Seat.Host.Disk("snap").Bounded() {
+			*scarce = true
+		}
+		if !bool(*scarce) && p.Member.Status().Short {
+			r.Failf(promiseShort, "%s says that it is, and has had room all its life", p.Seat.Name)
+		}
+		return false
+	})
+	return actions{strike: m.strike, mend: func() { m.low = nil }}
+}
+
+func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {
+	lane := p.Seat.Host.LaneApart("space", m.Setup.DiskLeast, m.Setup.DiskMost)
+	ports.Space = &node.SpacePorts{Lane: lane, MemoryLimit: func() space.Limit {
+		if m.low == p.Seat {
+			return space.Limit{Bytes: 16 << 10}
+		}
+		return space.Limit{Bytes: space.Unbounded}
+	}}
+}
+
+func (m *memoryLimits) strike(f *strike) bool {
+	s, d := f.victim("who"), f.duration()
+	if s == nil || m.low != nil {
+		return false
+	}
+	m.Story.Say("%s has too little memory for %v", s.Name, d)
+	p := s.Process
+	joined := !s.Unready() && (p.Published > 0 || !m.Setup.Publishing) // before that it does not look
+	m.low = s
+	m.After(d, func() {
+		undisturbed := m.low == s && s.Process == p && !p.Failed && !s.Stopping && s.Host.Calm() > d
+		if m.low = nil; undisturbed && joined && d > 2*time.Second && !p.Member.Status().Short {
+			m.Failf(promiseShort, "%s has had too little memory for %v, and does not say so", s.Name, d)
+		}
+	})
+	return true
+}

@@ -218,14 +218,17 @@ func TestWays_HaveTheSameRules(t *testing.T) {
 				defer leave()
 				answer := make(chan string, 1)
 				go func() { answer <- told([]byte("k")) }()
-				doortest.Until(t, doortest.Bounded(t), "it waits for its turn", func() bool {
-					return measured(t, registry, "detcd_waiting_requests") == 1
-				})
-				leave()
+				if k.name != "a backup" { // which is answered while lists have all their places
+					doortest.Until(t, doortest.Bounded(t), "it waits for its turn", func() bool {
+						return measured(t, registry, "detcd_waiting_requests") == 1
+					})
+					leave()
+				}
 				if got := <-answer; strings.Contains(got, "error") || strings.Contains(got, "detcd:") || got == "" {
 					t.Errorf("in its turn: told %.200q", got)
 				}
 
+				leave()
 				switchAuthOn(t, b)
 				refused("rights", []byte("k"), "user name is empty")
 			})

@@ -43,7 +43,7 @@ func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {
 	lane := p.Seat.Host.LaneApart("space", m.Setup.DiskLeast, m.Setup.DiskMost)
 	ports.Space = &node.SpacePorts{Lane: lane, MemoryLimit: func() space.Limit {
 		if m.low == p.Seat {
-			return space.Limit{Bytes: 16 << 10}
+			return space.Limit{Bytes: 128} // less than one key takes
 		}
 		return space.Limit{Bytes: space.Unbounded}
 	}}
@@ -57,12 +57,18 @@ func (m *memoryLimits) strike(f *strike) bool {
 	m.Story.Say("%s has too little memory for %v", s.Name, d)
 	p := s.Process
 	joined := !s.Unready() && (p.Published > 0 || !m.Setup.Publishing) // before that it does not look
-	m.low = s
+	m.low, joined = s, joined && hasKeys(p)                            // an empty store fits into any limit
 	m.After(d, func() {
 		undisturbed := m.low == s && s.Process == p && !p.Failed && !s.Stopping && s.Host.Calm() > d
-		if m.low = nil; undisturbed && joined && d > 2*time.Second && !p.Member.Status().Short {
+		if m.low = nil; undisturbed && joined && d > 2*time.Second && hasKeys(p) && !p.Member.Status().Short {
 			m.Failf(promiseShort, "%s has had too little memory for %v, and does not say so", s.Name, d)
 		}
 	})
 	return true
+}
+
+func hasKeys(p *cluster.Process) bool {
+	v := p.Member.AcquireView()
+	defer v.Release()
+	return v.Keys() > 0
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -64,7 +65,7 @@ func (c *core) replayTo(at Moment) (*replay, error) {
 	}
 	if !at.Time.IsZero() {
 		if at.Index, err = c.indexAt(at.Time, snapshots); err != nil {
-			return nil, err
+			return nil, c.withNoted(err, at.Index)
 		}
 	}
 	// The newest snapshot that is not of a later time is the nearest. If that one is damaged, or the log after it, an older one may do.
@@ -102,9 +103,30 @@ func (c *core) replayTo(at Moment) (*replay, error) {
 	return nil, fmt.Errorf("%w: %v: %w", ErrNoMoment, at, errors.Join(errs...))
 }
 
+// Why a log does not tell whether entries are of a time.
+var (
+	errReplaced = errors.New("another member's snapshot has taken their place")
+	errUntimed  = errors.New("some are of a format version without times")
+)
+
+// withNoted adds to errUntimed which revision the member itself had. Other members' data may say no
+// more than that, and an operator may know that this one was up to date.
+func (c *core) withNoted(err error, index uint64) error {
+	if !errors.Is(err, errUntimed) {
+		return err
+	}
+	r, failed := c.replayTo(Moment{Index: index})
+	if failed != nil {
+		return err
+	}
+	defer r.close()
+	return fmt.Errorf("%w. If this member was up to date, it had revision %d then", err, r.machine.Revision())
+}
+
 // indexAt returns the last entry of a time: the last one that this member had applied by then, or a
 // later one that was proposed before. The notes alone do not tell: the member may have lagged, or
-// been stopped, or run without notes. snapshots are those that are on the disk.
+// been stopped, or run without notes. So the next write must say that it is of a later time.
+// snapshots are those that are on the disk. With errUntimed it returns the last entry that is certain.
 func (c *core) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 	marks, err := timeline.Read(c.ports.SnapshotDisk)
 	if err != nil {
@@ -118,39 +140,41 @@ func (c *core) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 		return 0, fmt.Errorf("%w: %s is before %s, when it begins", ErrNoMoment, t.Format(time.RFC3339), marks[0].At.Format(time.RFC3339))
 	}
 	index, last := noted.Index, noted.Index
-	var missing, untimed bool // some entries after index are so
+	var doubt error // why entries after index may be of that time, too
 	err = wal.Replay(c.ports.WALDisk, noted.Index, func(e *raftpb.Entry) error {
-		missing, last = missing || e.GetIndex() != last+1 && !untimed, e.GetIndex()
+		if e.GetIndex() != last+1 {
+			doubt = cmp.Or(doubt, errReplaced)
+		}
+		last = e.GetIndex()
 		batch, err := DecodeEntry(e, c.config.KnownFormat)
 		switch {
 		case errors.Is(err, statemachine.ErrChangeDisagrees):
 		case err != nil:
 			return err
 		case batch == nil || len(batch.Requests) == 0:
-		case batch.UnixMs == 0:
-			untimed = true
+		case batch.UnixMs == 0: // also in a newer cluster, from a member that lags
+			doubt = cmp.Or(doubt, errUntimed)
 		case batch.UnixMs < t.UnixMilli():
-			index, missing, untimed = last, false, false
+			index, doubt = last, nil
 		default:
 			return errThere
 		}
 		return nil
 	})
-	if n := len(snapshots); err == nil && n > 0 && snapshots[n-1].Index > last && !untimed {
-		missing = true
-	}
-	switch {
-	case missing:
-		err = errors.New("another member's snapshot has taken their place")
-	case err == nil && !untimed && marks[len(marks)-1].Index > last:
+	switch n := len(snapshots); {
+	case errors.Is(err, errThere):
+		err = nil
+	case err != nil:
+	case n > 0 && snapshots[n-1].Index > last:
+		err = errReplaced
+	case marks[len(marks)-1].Index > last:
 		err = fmt.Errorf("the log ends with entry %d, though the member has applied later ones", last)
-	case untimed && index >= marks[len(marks)-1].Index:
-		err = errors.New("they are of a format version without times, and the member has not noted them")
-	case untimed || err == nil || errors.Is(err, errThere):
-		return index, nil // in older format versions the notes are all that there is
 	}
-	return 0, fmt.Errorf("%w: %s: it does not say whether the entries after %d came later: %w. Take the data of another member, or name a revision",
-		ErrNoMoment, t.Format(time.RFC3339), index, err)
+	if err = cmp.Or(doubt, err); err != nil {
+		err = fmt.Errorf("%w: %s: it does not say whether the entries after %d came later: %w. "+
+			"Take the data of another member, or name a revision", ErrNoMoment, t.Format(time.RFC3339), index, err)
+	}
+	return index, err
 }
 
 // errLogEnds says that a point in time lies behind all that there is.

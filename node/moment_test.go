@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -104,20 +105,23 @@ func TestStateAt_RefusesATimeThatNothingTellsOf(t *testing.T) {
 			t.Errorf("error %v", err)
 		}
 	})
-	t.Run("the entries are of a format without times", func(t *testing.T) {
-		c := newSeats(t, 1, func(c *Config) { c.RetainLog = Retained{Bytes: 1 << 30} })
-		c.seat(1).known = format.Authors - 1
-		c.seat(1).open()
-		l := c.elect(1)
-		c.run(time.Second)
-		noted := l.aroundATime()
-		c.run(2 * writeNotesEvery)
-		l.kill()
-		c.config.RetainLog = Retained{}
-		l.open()
-		refused(t, l, c.elect(1).aroundATime())
-		if _, revision := l.wound(noted); revision != 2 {
-			t.Errorf("a time between two notes gives revision %d", revision)
-		}
-	})
+}
+
+// Entries without a time may have been acknowledged while this member was away, whatever follows them.
+func TestStateAt_RefusesATimeBeforeEntriesWithoutOne(t *testing.T) {
+	c := newSeats(t, 3, func(c *Config) { c.RetainLog = Retained{Bytes: 1 << 30} })
+	for _, s := range c.seats {
+		s.known = format.Authors - 1
+		s.open()
+	}
+	l, away := c.elect(1), c.seat(3)
+	l.putK("old")
+	c.run(2 * writeNotesEvery)
+	away.kill()
+	then := l.aroundATime()
+	away.catchUp(l)
+	_, err := StateAt(away.config(), away.ports(), then)
+	if !errors.Is(err, ErrNoMoment) || !strings.Contains(err.Error(), "it had revision 2 then") {
+		t.Errorf("error %v", err)
+	}
 }

@@ -58,7 +58,7 @@ type ledger struct {
 	// has a place for authors.
 	First  []linearizability.Moment
 	Signed []bool
-	// UnixMs is when an entry was proposed, if it says so. Led is when a leader last applied it.
+	// UnixMs is when an entry of requests was proposed, or 0. Led is when a leader last applied it.
 	UnixMs, Led map[uint64]int64
 	// Tenures say when a leader applied entries of its own term. For Begun see leases.Bounds.
 	Tenures []leases.Tenure
@@ -115,7 +115,9 @@ func (c *Checks) committed(r *life, e node.LogEntry) {
 		c.changed(e)
 		return
 	}
-	c.UnixMs[e.Index] = b.UnixMs
+	if len(b.Requests) > 0 {
+		c.UnixMs[e.Index] = b.UnixMs
+	}
 	c.removed.Proposed(e.Index, b.Proposer, c.Rosters.RemovedBy(b.Proposer))
 	if needs := statemachine.Needs(e.Data); b.Raise == 0 && needs > c.format {
 		c.Failf("the format version is raised before it is used", "entry %d is written in format version %d, and the cluster's is %d", e.Index, needs, c.format)

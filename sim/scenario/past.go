@@ -77,7 +77,7 @@ func otherTime(r *Run, index, last uint64, t time.Time) string {
 		return "that was proposed later"
 	}
 	for i := index + 1; i <= last && applied(i).Before(t); i++ {
-		if proposedBefore(i) {
+		if ms, requests := c.UnixMs[i]; requests && ms < t.UnixMilli() { // also without a time
 			return fmt.Sprintf("entry %d was applied before", i)
 		}
 	}

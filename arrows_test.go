@@ -66,7 +66,7 @@ func TestArrows_ImportsPointDown(t *testing.T) {
 		for _, spec := range file.Imports {
 			name, _ := strconv.Unquote(spec.Path.Value)
 			target, ours := strings.CutPrefix(name, module)
-			if !ours {
+			if !ours || room == "linearizability" && target == "node/inspectpb" { // messages of the API, as etcd's are
 				continue
 			}
 			target, _, _ = strings.Cut(target, "/")

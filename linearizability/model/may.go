@@ -9,6 +9,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // Caller is who makes a request: a user who has proved, when users and roles had a revision, that it is that one. Revision 0 says that its proof has run out. The zero Caller
@@ -100,6 +102,8 @@ func (s *State) needs(c Caller, m proto.Message) (all []need) {
 	switch r := m.(type) {
 	case *pb.RangeRequest:
 		one(toRead, r.GetKey(), r.GetRangeEnd())
+	case *inspectpb.HistoryRequest:
+		one(toRead, r.GetKey(), nil)
 	case *pb.WatchCreateRequest:
 		key := r.GetKey()
 		if len(key) == 0 {
@@ -153,7 +157,8 @@ func (s *State) needs(c Caller, m proto.Message) (all []need) {
 				one(toRead, []byte(v.key), nil)
 			}
 		}
-	case *pb.LeaseGrantRequest, *pb.StatusRequest, *pb.MemberListRequest:
+	case *pb.LeaseGrantRequest, *pb.StatusRequest, *pb.MemberListRequest,
+		*inspectpb.UsageRequest, *inspectpb.FindRequest, *inspectpb.ActivityRequest:
 		one(toBeAnybody, nil, nil)
 	case *pb.AlarmRequest:
 		if one(toBeAnybody, nil, nil); r.GetAction() != pb.AlarmRequest_GET {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // wrapped is a write as it stands in the log, nil for a request that only reads.
@@ -72,7 +73,8 @@ func mayBeStale(m proto.Message) bool {
 	switch r := m.(type) {
 	case *pb.RangeRequest:
 		return r.GetSerializable()
-	case *pb.StatusRequest, *pb.HashRequest, *pb.HashKVRequest:
+	case *pb.StatusRequest, *pb.HashRequest, *pb.HashKVRequest,
+		*inspectpb.UsageRequest, *inspectpb.FindRequest, *inspectpb.ActivityRequest, *inspectpb.ReportRequest:
 		return true // one member's own
 	case *pb.MemberListRequest:
 		return !r.GetLinearizable()

@@ -7,9 +7,12 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // Limits are those that members have for requests.
@@ -48,12 +51,14 @@ func ofShape(err error) bool {
 	return err != nil && slices.Contains(shapeWords, rpctypes.ErrorDesc(err))
 }
 
+var errNegativeLimit = status.Error(codes.InvalidArgument, "detcd: a limit is negative")
+
 var shapeWords = func() (words []string) {
 	for _, err := range []error{
 		rpctypes.ErrGRPCEmptyKey, rpctypes.ErrGRPCInvalidSortOption, rpctypes.ErrGRPCValueProvided,
 		rpctypes.ErrGRPCLeaseProvided, rpctypes.ErrGRPCTooManyOps, rpctypes.ErrGRPCKeyNotFound,
 		rpctypes.ErrGRPCDuplicateKey, rpctypes.ErrGRPCRequestTooLarge,
-		rpctypes.ErrGRPCLeaseTTLTooLarge,
+		rpctypes.ErrGRPCLeaseTTLTooLarge, errNegativeLimit,
 	} {
 		words = append(words, rpctypes.ErrorDesc(err))
 	}
@@ -81,6 +86,12 @@ func (l Limits) faults(m proto.Message) (all []error) {
 		fault(r.GetIgnoreLease() && r.GetLease() != 0, rpctypes.ErrGRPCLeaseProvided)
 	case *pb.DeleteRangeRequest:
 		fault(len(r.GetKey()) == 0, rpctypes.ErrGRPCEmptyKey)
+	case *inspectpb.HistoryRequest:
+		fault(len(r.GetKey()) == 0, rpctypes.ErrGRPCEmptyKey)
+	case *inspectpb.UsageRequest:
+		fault(r.GetParts() < 0 || r.GetLargest() < 0, errNegativeLimit)
+	case *inspectpb.FindRequest:
+		fault(r.GetLimit() < 0, errNegativeLimit)
 	case *pb.LeaseGrantRequest:
 		const longest = 9_000_000_000 // seconds
 		fault(r.GetTTL() > longest, rpctypes.ErrGRPCLeaseTTLTooLarge)

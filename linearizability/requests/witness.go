@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 
 	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // CheckWitness holds the promise of linearizability, with the committed log as its witness. It takes linear time, but for sorting.
@@ -215,10 +216,24 @@ func (w *witness) read(o *linearizability.Operation) (proto.Message, error) {
 			return nil, err
 		}
 		return resp, nil
-	case *pb.StatusRequest, *pb.HashRequest, *pb.MemberListRequest:
+	case *pb.StatusRequest, *pb.HashRequest, *pb.MemberListRequest, *inspectpb.ReportRequest:
 		return w.figures(o.Response), nil
+	case *inspectpb.UsageRequest:
+		return w.state.Usage(o.By, r, told[*inspectpb.UsageResponse](o)), nil
+	case *inspectpb.FindRequest:
+		return w.state.Find(o.By, r, told[*inspectpb.FindResponse](o)), nil
+	case *inspectpb.HistoryRequest:
+		return w.state.History(o.By, r, told[*inspectpb.HistoryResponse](o)), nil
+	case *inspectpb.ActivityRequest:
+		return w.state.Activity(o.By, told[*inspectpb.ActivityResponse](o)), nil
 	}
 	return w.state.AskUsers(o.Request)
+}
+
+// told is an operation's answer; nil if it has none, or one of another type.
+func told[M proto.Message](o *linearizability.Operation) M {
+	m, _ := o.Response.(M)
+	return m
 }
 
 // compare holds an operation's answer to the model's.

@@ -17,7 +17,7 @@ type Recorder interface {
 	Report() *inspectpb.ReportResponse
 }
 
-// errNoRecords is the answer of a member that notes nothing of itself, as in the simulator.
+// errNoRecords is the answer of a member that notes nothing of itself.
 var errNoRecords = status.Error(codes.Unimplemented, "detcd: this member keeps no records")
 
 // Activity tells how a member does, from what it knows itself (Inspect.Activity). So it answers when

@@ -59,6 +59,7 @@ var Kinds = []Kind{
 	{Name: "rowdies", Add: addRowdies},
 	{Name: "slow readers", Add: func(r *Actors) { r.Checks.AddSlowReaders() }, Silent: true},
 	{Name: TurnoverPart, Add: beginTurnover},
+	{Name: "inquirers", Add: addInquirers},
 }
 
 // FollowPlan has all requests made that the plan tells, if there is one.

@@ -1,11 +1,13 @@
 package client
 
 import (
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/linearizability/requests"
+	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -27,7 +29,7 @@ func (r *Clients) NoteAuthors(v *statemachine.View) {
 			for _, p := range past {
 				a := requests.Authored{Key: q.Key, Revision: p.GetModRevision(), Known: p.Author != nil}
 				if a.Known {
-					a.User, a.Time = p.Author.User, int64(time.UnixMilli(p.Author.UnixMs).Sub(cluster.CalendarBegins))
+					a.User, a.Time = p.Author.User, trueTime(p.Author.UnixMs)
 				}
 				r.authored = append(r.authored, a)
 				q.Before = a.Revision
@@ -35,3 +37,20 @@ func (r *Clients) NoteAuthors(v *statemachine.View) {
 		}
 	}
 }
+
+// toldOfAuthors is what was noted, and what clients were told who asked for the history of a key.
+func (r *Clients) toldOfAuthors() []requests.Authored {
+	all := slices.Clone(r.authored)
+	for _, o := range r.History {
+		answer, _ := o.Response.(*inspectpb.HistoryResponse)
+		for _, v := range answer.GetVersions() {
+			all = append(all, requests.Authored{
+				Key: o.Request.(*inspectpb.HistoryRequest).GetKey(), Revision: v.GetModRevision(),
+				Known: v.Author != nil, User: v.GetAuthor().GetUser(), Time: trueTime(v.GetAuthor().GetUnixMs()),
+			})
+		}
+	}
+	return all
+}
+
+func trueTime(unixMs int64) int64 { return int64(time.UnixMilli(unixMs).Sub(cluster.CalendarBegins)) }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/rpc"
 	"github.com/detcd/detcd/sim/rpcclient"
 	"github.com/detcd/detcd/sim/setup"
@@ -105,7 +106,9 @@ func newByteCalls(r *Clients) *byteCalls {
 // up, never ranged.
 var methodsByRequest, methodsByPath = func() (map[protoreflect.FullName]*rpc.Method, map[string]*rpc.Method) {
 	byRequest, byPath := map[protoreflect.FullName]*rpc.Method{}, map[string]*rpc.Method{}
-	for _, file := range []protoreflect.FileDescriptor{pb.File_rpc_proto, v3lockpb.File_v3lock_proto, v3electionpb.File_v3election_proto} {
+	for _, file := range []protoreflect.FileDescriptor{
+		pb.File_rpc_proto, v3lockpb.File_v3lock_proto, v3electionpb.File_v3election_proto, inspectpb.File_inspect_proto,
+	} {
 		for i := range file.Services().Len() {
 			service := file.Services().Get(i)
 			for j := range service.Methods().Len() {

@@ -135,7 +135,9 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 	shown := c.Who.Show()
 	r.History = append(r.History, linearizability.Operation{Client: c.ID, By: shown.by, Call: r.Stamp(), Return: linearizability.Never,
 		Request: requestOf(msg), Outcome: linearizability.Unknown, Member: uint64(s.Peer.ID)})
-	r.Groups = append(r.Groups, group)
+	if r.Groups = append(r.Groups, group); inquires(msg) {
+		r.inquiries++
+	}
 	r.Story.SayOf(story.OfClients, "op %d: client %d asks %s: %v", op, c.ID, s.Name, story.Text{Message: requestOf(msg)})
 	e := c.NewCall(r.Setup.Patience, func(e *Call) { c.begin(e, op, msg, shown) }, func(p Reply) {
 		switch {

@@ -82,6 +82,8 @@ type Clients struct {
 // records are what clients saw.
 type records struct {
 	History linearizability.History
+	// inquiries are how many of its operations are detcd's own calls. They take no room from others.
+	inquiries int
 	// Groups are those of the keys of each operation in the history.
 	Groups     []string
 	Watches    []*watches.Record
@@ -99,7 +101,7 @@ type records struct {
 // New lets clients reach a cluster that has no seats yet.
 func New(checks *check.Checks) *Clients {
 	c := checks.Cluster
-	r := &Clients{Cluster: c, Checks: checks, Gate: &call.Gate{Limits: c.Setup.Limits},
+	r := &Clients{Cluster: c, Checks: checks, Gate: &call.Gate{Limits: c.Setup.Limits, Recorder: recorder{}},
 		strays: c.World.Stream("strays"), secrets: secrets{c.World.Stream("keys for tokens")},
 		putOff: map[string]int{}, Passwords: map[string]string{}, proved: map[model.Caller]int64{},
 		tokens: map[string]*int64{}}
@@ -183,7 +185,7 @@ func (r *Clients) HistoryFull() bool {
 	if r.Calm.On {
 		return len(r.History) >= r.Calm.OpsMost
 	}
-	return len(r.History) >= r.Setup.OpsMost
+	return len(r.History)-r.inquiries >= r.Setup.OpsMost
 }
 
 // Settling says whether the members are to come to the same state, and to the newest format version: no downgrade may hold that up.

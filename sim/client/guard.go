@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/cluster"
 )
@@ -100,7 +101,8 @@ func servedByLearners(msg proto.Message) bool {
 	switch r := msg.(type) {
 	case *pb.RangeRequest:
 		return r.GetSerializable()
-	case *pb.StatusRequest:
+	case *pb.StatusRequest, *inspectpb.UsageRequest, *inspectpb.FindRequest,
+		*inspectpb.ActivityRequest, *inspectpb.ReportRequest:
 		return true
 	}
 	return false

@@ -4,6 +4,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/sim/workload"
 )
@@ -44,11 +45,26 @@ func onlyReads(request proto.Message) bool {
 		*pb.AuthUserListRequest, *pb.AuthRoleGetRequest, *pb.AuthRoleListRequest:
 		return true
 	}
-	return false
+	return inquires(request)
 }
 
-// method is a method whose jobs are used again, as in production.
+// inquires says whether a request is one of detcd's own calls.
+func inquires(request proto.Message) bool {
+	return request.ProtoReflect().Descriptor().ParentFile() == inspectpb.File_inspect_proto
+}
+
+// recorder implements call.Recorder for a member without metrics, to which all writes are recent.
+type recorder struct{}
+
+func (recorder) Activity(int64) (*inspectpb.ActivityResponse, int64) {
+	return &inspectpb.ActivityResponse{}, 0
+}
+
+func (recorder) Report() *inspectpb.ReportResponse { return &inspectpb.ReportResponse{} }
+
+// method counts a call, and returns its method. Jobs are used again, as in production.
 func (k *carrier) method(path string) *serve.Method {
+	k.clients.Counts.Called.Add(path, 1)
 	if k.methods[path] == nil {
 		own := *carried[path]
 		own.Spare, k.methods[path] = new(spare), &own

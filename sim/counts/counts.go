@@ -66,6 +66,8 @@ type Counts struct {
 	LostValues uint64
 	// SpaceLooks counts how often a member under load was held to the bound for its files of values.
 	SpaceLooks uint64
+	// Called is how often each method of the API was called, by its path.
+	Called Tally
 	// Access counts the calls that were allowed and refused while authentication was on.
 	Access access.Tally
 }
@@ -80,6 +82,9 @@ func (c *Counts) Add(o Counts) {
 	}
 	for name, n := range o.Struck {
 		c.Struck.Add(name, n)
+	}
+	for path, n := range o.Called {
+		c.Called.Add(path, n)
 	}
 	c.Access.Add(o.Access)
 }

@@ -158,7 +158,7 @@ func singleSpaces(text string) string {
 func parseRequest(name, text string) (proto.Message, error) {
 	name, inPieces := strings.CutPrefix(name, streamed)
 	var kind protoreflect.MessageType
-	for _, service := range []string{"etcdserverpb.", "v3lockpb.", "v3electionpb."} {
+	for _, service := range []string{"etcdserverpb.", "v3lockpb.", "v3electionpb.", "detcd.v1."} {
 		full := protoreflect.FullName(service + name)
 		if found, err := protoregistry.GlobalTypes.FindMessageByName(full); err == nil {
 			kind = found

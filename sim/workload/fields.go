@@ -112,6 +112,23 @@ var fields = map[protoreflect.FullName]how{
 	"v3electionpb.LeaderKey.rev":          {by: "sim/actor/sharer.go"},
 	"v3electionpb.LeaderKey.lease":        {by: "sim/actor/sharer.go"},
 
+	// detcd's own
+	"detcd.v1.UsageRequest.prefix":           {by: "sim/actor/inquirer.go"},
+	"detcd.v1.UsageRequest.separator":        {by: "sim/actor/inquirer.go"},
+	"detcd.v1.UsageRequest.parts":            {by: "sim/actor/inquirer.go"},
+	"detcd.v1.UsageRequest.largest":          {by: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.pattern":           {by: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.prefix":            {by: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.from":              {by: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.limit":             {by: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.deleted":           {by: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.ignore_case":       {by: "sim/actor/inquirer.go"},
+	"detcd.v1.HistoryRequest.key":            {by: "sim/actor/inquirer.go"},
+	"detcd.v1.HistoryRequest.before":         {by: "sim/actor/inquirer.go"},
+	"detcd.v1.HistoryRequest.limit":          {by: "sim/actor/inquirer.go"},
+	"detcd.v1.HistoryRequest.without_values": {by: "sim/actor/inquirer.go"},
+	"detcd.v1.ActivityRequest.seconds":       {by: "sim/actor/inquirer.go"},
+
 	// Users and roles
 	"etcdserverpb.AuthUserAddRequest.name":                      {by: "sim/actor/administrator.go"},
 	"etcdserverpb.AuthUserAddRequest.password":                  {by: "sim/actor/administrator.go"},

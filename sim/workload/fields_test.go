@@ -8,12 +8,15 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// apiServices are etcd's, as the protocol's files describe them.
+// apiServices are etcd's and detcd's own, as the protocol's files describe them.
 func apiServices() (all []protoreflect.ServiceDescriptor) {
-	for _, file := range []protoreflect.FileDescriptor{pb.File_rpc_proto, v3lockpb.File_v3lock_proto, v3electionpb.File_v3election_proto} {
+	for _, file := range []protoreflect.FileDescriptor{
+		pb.File_rpc_proto, v3lockpb.File_v3lock_proto, v3electionpb.File_v3election_proto, inspectpb.File_inspect_proto,
+	} {
 		for i := range file.Services().Len() {
 			all = append(all, file.Services().Get(i))
 		}

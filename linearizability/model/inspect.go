@@ -1,0 +1,217 @@
+package model
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// This file answers detcd's own calls: du, find, blame and top. Parts of their answers are not in
+// the log, such as what a member takes for recent. So each is given what was told, and keeps such a
+// part as far as it can be true.
+
+const (
+	keyBytes = 16 // what a key takes beside its versions
+	// How many items an answer has if the request does not say it.
+	itemsUsual, largestUsual = 100, 10
+)
+
+// Usage is what the keys take that a caller may read.
+func (s *State) Usage(c Caller, r *inspectpb.UsageRequest, told *inspectpb.UsageResponse) *inspectpb.UsageResponse {
+	resp := &inspectpb.UsageResponse{
+		Revision: s.revision, Total: &inspectpb.Amount{}, RecentSeconds: told.GetRecentSeconds(),
+	}
+	keys, kept := s.readable(c, r.GetPrefix())
+	since := recentAfter(kept, told.GetTotal().GetRecentWrites())
+	separator := cmp.Or(string(r.GetSeparator()), "/")
+	for _, key := range keys {
+		if len(kept[key]) == 0 {
+			continue
+		}
+		name, one := key, amountOf(kept[key], since)
+		if _, rest, deeper := strings.Cut(key[len(r.GetPrefix()):], separator); deeper {
+			name = strings.TrimSuffix(key, rest)
+		}
+		if n := len(resp.Parts); n == 0 || string(resp.Parts[n-1].Prefix) != name {
+			resp.Parts = append(resp.Parts, &inspectpb.Part{Prefix: []byte(name), Amount: &inspectpb.Amount{}})
+		}
+		for _, sum := range []*inspectpb.Amount{resp.Total, resp.Parts[len(resp.Parts)-1].Amount} {
+			sum.Keys += one.Keys
+			sum.LiveBytes += one.LiveBytes
+			sum.HistoryBytes += one.HistoryBytes
+			sum.RecentWrites += one.RecentWrites
+		}
+		if one.Keys > 0 {
+			resp.Largest = append(resp.Largest, &inspectpb.KeySize{Key: []byte(key), Bytes: bytesOf(one)})
+		}
+	}
+	resp.PartsInAll = int64(len(resp.Parts))
+	resp.Parts = largest(resp.Parts, cmp.Or(r.GetParts(), itemsUsual),
+		func(p *inspectpb.Part) int64 { return bytesOf(p.Amount) })
+	resp.Largest = largest(resp.Largest, cmp.Or(r.GetLargest(), largestUsual), (*inspectpb.KeySize).GetBytes)
+	return resp
+}
+
+// Find searches the keys that a caller may read. Each member forgets at its own pace the deleted
+// keys that a compaction has made unreadable. Until then it may count them, and go on with one.
+func (s *State) Find(c Caller, r *inspectpb.FindRequest, told *inspectpb.FindResponse) *inspectpb.FindResponse {
+	resp, forgotten := &inspectpb.FindResponse{Revision: s.revision}, int64(0)
+	keys, kept := s.readable(c, r.GetPrefix())
+	pattern := patternOf(r)
+	for _, key := range keys {
+		if key < string(r.GetFrom()) || !r.GetDeleted() && s.find([]byte(key)) == nil {
+			continue
+		}
+		full := len(resp.Keys) == int(cmp.Or(r.GetLimit(), itemsUsual))
+		if full && (len(kept[key]) > 0 || key == string(told.GetNext())) {
+			resp.Next = []byte(key)
+			break
+		}
+		if len(kept[key]) == 0 {
+			forgotten++
+			continue
+		}
+		if resp.Searched++; pattern.MatchString(key) {
+			v := kept[key][0]
+			resp.Keys = append(resp.Keys, &inspectpb.FoundKey{
+				Key: []byte(key), CreateRevision: v.created, ModRevision: v.changed, Version: v.number,
+				Bytes: amountOf(kept[key], 0).LiveBytes, Deleted: v.number == 0,
+			})
+		}
+	}
+	resp.Searched = min(max(told.GetSearched(), resp.Searched), resp.Searched+forgotten)
+	return resp
+}
+
+// History lists the versions of a key. Of authors it knows only that their addresses are for root:
+// see requests.CheckAuthors.
+func (s *State) History(c Caller, r *inspectpb.HistoryRequest, told *inspectpb.HistoryResponse) *inspectpb.HistoryResponse {
+	resp := &inspectpb.HistoryResponse{Revision: s.revision, CompactRevision: max(s.compacted, 0)}
+	_, kept := s.readable(c, r.GetKey())
+	limit := int(cmp.Or(max(r.GetLimit(), 0), itemsUsual))
+	for _, v := range kept[string(r.GetKey())] {
+		if r.GetBefore() > 0 && v.changed >= r.GetBefore() {
+			continue
+		}
+		n := len(resp.Versions)
+		if resp.More = n >= limit && resp.Versions[n-1].ModRevision != v.changed; resp.More {
+			break
+		}
+		one := &inspectpb.KeyVersion{
+			ModRevision: v.changed, CreateRevision: v.created, Version: v.number, Deleted: v.number == 0, Lease: v.lease,
+		}
+		if !r.GetWithoutValues() {
+			one.Value = v.value
+		}
+		if n < len(told.GetVersions()) {
+			one.Author = proto.CloneOf(told.Versions[n].GetAuthor())
+		}
+		if one.Author != nil && s.users.on && !s.has(c.User, need{kind: toBeRoot}) {
+			one.Author.Address = ""
+		}
+		resp.Versions = append(resp.Versions, one)
+	}
+	return resp
+}
+
+// Activity is what was told of the busiest keys and users, but none has more writes than the caller
+// may read. Which ones are named is the member's choice.
+func (s *State) Activity(c Caller, told *inspectpb.ActivityResponse) *inspectpb.ActivityResponse {
+	writes := func(prefix []byte) (n int64) {
+		for _, v := range s.history {
+			if v.changed >= s.compacted && s.shows(c, v.key, prefix) {
+				n++
+			}
+		}
+		return n
+	}
+	resp, left := &inspectpb.ActivityResponse{Revision: s.revision}, writes(nil)
+	for _, p := range told.GetPrefixes() {
+		resp.Prefixes = append(resp.Prefixes, &inspectpb.Busy{Name: p.Name, Writes: min(p.Writes, writes(p.Name))})
+	}
+	for _, u := range told.GetUsers() {
+		resp.Users = append(resp.Users, &inspectpb.Busy{Name: u.Name, Writes: min(u.Writes, left)})
+		left -= min(u.Writes, left)
+	}
+	return resp
+}
+
+// shows says whether a key has a prefix, and a known caller may read it.
+func (s *State) shows(c Caller, key string, prefix []byte) bool {
+	return strings.HasPrefix(key, string(prefix)) &&
+		(!s.users.on || s.has(c.User, need{kind: toRead, key: []byte(key)}))
+}
+
+// readable returns, in order, all keys ever written that have a prefix and that a caller may read.
+// kept are the versions of each that no compaction has taken, newest first.
+func (s *State) readable(c Caller, prefix []byte) (keys []string, kept map[string][]*version) {
+	kept = map[string][]*version{}
+	for _, v := range s.history {
+		switch {
+		case !s.shows(c, v.key, prefix):
+		case v.changed > s.compacted:
+			kept[v.key] = slices.Insert(kept[v.key], 0, v)
+		case v.number > 0:
+			kept[v.key] = []*version{v}
+		default:
+			kept[v.key] = nil
+		}
+	}
+	return slices.Sorted(maps.Keys(kept)), kept
+}
+
+// recentAfter is the revision after which the n newest of some versions were made.
+func recentAfter(kept map[string][]*version, n int64) int64 {
+	all := slices.Concat(slices.Collect(maps.Values(kept))...)
+	if n < 0 || n >= int64(len(all)) {
+		return 0
+	}
+	slices.SortFunc(all, func(a, b *version) int { return cmp.Compare(b.changed, a.changed) })
+	return all[n].changed
+}
+
+// amountOf is what a key takes with its versions, which come newest first.
+func amountOf(versions []*version, since int64) *inspectpb.Amount {
+	a := &inspectpb.Amount{}
+	for i, v := range versions {
+		bytes := int64(proto.Size(v.keyValue())) + versionBytes
+		if i == 0 {
+			bytes += keyBytes
+		}
+		if i == 0 && v.number > 0 {
+			a.Keys, a.LiveBytes = 1, bytes
+		} else {
+			a.HistoryBytes += bytes
+		}
+		if v.changed > since {
+			a.RecentWrites++
+		}
+	}
+	return a
+}
+
+func bytesOf(a *inspectpb.Amount) int64 { return a.LiveBytes + a.HistoryBytes }
+
+// largest keeps the n largest items, largest first. Equal ones stay in their order.
+func largest[T any](items []T, n int32, size func(T) int64) []T {
+	slices.SortStableFunc(items, func(a, b T) int { return cmp.Compare(size(b), size(a)) })
+	return items[:min(len(items), int(n))]
+}
+
+// patternOf translates a pattern. With * or ? it stands for a whole key, else for a part of one.
+func patternOf(r *inspectpb.FindRequest) *regexp.Regexp {
+	text := regexp.QuoteMeta(r.GetPattern())
+	if strings.ContainsAny(r.GetPattern(), "*?") {
+		text = "(?s)^" + strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(text) + "$"
+	}
+	if r.GetIgnoreCase() {
+		text = "(?i)" + text
+	}
+	return regexp.MustCompile(text)
+}

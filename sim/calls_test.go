@@ -6,13 +6,18 @@ import (
 
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/setup"
 )
 
-// A call that no client makes is held to no promise. Seeds are run until each call was made.
+// A call that no client makes is held to no promise. Seeds are run until each call was made:
+// those with users, as these have all other clients, too.
 func TestSimulate_ClientsMakeEveryCall(t *testing.T) {
-	const seedsMost = 200
+	const seedsMost = 500
 	missing := slices.Clone(serve.Methods)
 	for seed := uint64(1); seed <= seedsMost && len(missing) > 0; seed++ {
+		if !setup.Draw(seed, nil).Users {
+			continue
+		}
 		called := sim.Simulate(sim.Options{Seed: seed}).Counts.Called
 		missing = slices.DeleteFunc(missing, func(m *serve.Method) bool { return called[m.Path] > 0 })
 	}

@@ -12,6 +12,8 @@
 // choosing a lease id, raising a lease's TTL to the minimum, expiry, quota. It
 // knows alarms, but not when members raise them.
 //
+// Of detcd it imports only the messages of its own calls (inspectpb).
+//
 // A State is not safe for concurrent use.
 package model
 

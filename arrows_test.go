@@ -78,32 +78,46 @@ func TestArrows_ImportsPointDown(t *testing.T) {
 	})
 }
 
-// doors says which of the doors' packages a package of them may import. Each has one subject; netio/door joins them.
-var doors = map[string][]string{
-	"netio/door/wire":      {},
-	"netio/door/listen":    {},
-	"netio/door/rpcserver": {"netio/door/listen"},
-	"netio/door/services":  {"netio/door/wire", "netio/door/listen", "netio/door/rpcserver"},
-	"netio/door/web":       {"netio/door/listen", "netio/door/web/inspectgw"},
+// parts says which packages of their family the parts of the door and of the server may import. Each
+// has one subject. The package at the top joins them, and none of them imports it.
+var parts = map[string]map[string][]string{
+	"netio/door": {
+		"netio/door/wire":      {},
+		"netio/door/listen":    {},
+		"netio/door/rpcserver": {"netio/door/listen"},
+		"netio/door/services":  {"netio/door/wire", "netio/door/listen", "netio/door/rpcserver"},
+		"netio/door/web":       {"netio/door/listen", "netio/door/web/inspectgw"},
+	},
+	"netio/server": {
+		"netio/server/secrets":  {},
+		"netio/server/capacity": {},
+		"netio/server/metrics":  {"netio/server/capacity"},
+		"netio/server/recorder": {"netio/server/capacity", "netio/server/metrics"},
+		"netio/atrest":          {"netio/server/capacity"}, // it starts no member
+	},
 }
 
-func TestArrows_DoorsAreApart(t *testing.T) {
-	seen := map[string]bool{}
-	forEachFile(t, func(_, path string, file *ast.File, fset *token.FileSet) {
-		from := filepath.ToSlash(filepath.Dir(path))
-		allowed, known := doors[from]
-		seen[from] = seen[from] || known
-		for _, spec := range file.Imports {
-			name, _ := strconv.Unquote(spec.Path.Value)
-			target, ours := strings.CutPrefix(name, module+"netio/door")
-			if target = "netio/door" + target; ours && known && !slices.Contains(allowed, target) {
-				t.Errorf("%s: %s must not import %s: say in an interface or a field of its Config what it needs, and let netio/door join the two", fset.Position(spec.Pos()), from, target)
+func TestArrows_PartsAreApart(t *testing.T) {
+	for top, family := range parts {
+		seen := map[string]bool{}
+		forEachFile(t, func(_, path string, file *ast.File, fset *token.FileSet) {
+			from := filepath.ToSlash(filepath.Dir(path))
+			allowed, known := family[from]
+			seen[from] = true
+			for _, spec := range file.Imports {
+				name, _ := strconv.Unquote(spec.Path.Value)
+				target := strings.TrimPrefix(name, module)
+				_, part := family[target]
+				if known && (part || strings.HasPrefix(target, top)) && !slices.Contains(allowed, target) {
+					t.Errorf("%s: %s must not import %s: say in an interface or a field of its Config what it needs, "+
+						"and let %s join the two", fset.Position(spec.Pos()), from, target, top)
+				}
 			}
-		}
-	})
-	for from := range doors {
-		if !seen[from] {
-			t.Errorf("%s was not looked at: has it moved?", from)
+		})
+		for from := range family {
+			if !seen[from] {
+				t.Errorf("%s was not looked at: has it moved?", from)
+			}
 		}
 	}
 }

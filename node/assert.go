@@ -78,7 +78,7 @@ func (m *Member) assertNoSnapshotWaits(index uint64) {
 // assertStateIsWhole is called before raft may ask for a snapshot in the midst of an entry. The
 // configuration that the state holds for snapshots must be that of its members by then.
 func (m *Member) assertStateIsWhole() {
-	if members := m.machine.Members(); !bytes.Equal(m.machine.ConfState(), encodeConfState(configurationOf(members))) {
+	if members := m.machine.Members(); !bytes.Equal(m.machine.ConfState(), EncodeConfState(configurationOf(members))) {
 		m.broken("raft is called while the state has the members %v, and another configuration", members)
 	}
 }

@@ -126,7 +126,7 @@ var markChangeRefused = mark.Rare("raft does not take a change of the members")
 
 // proposeChange puts a change into the log. It reports whether it is there.
 func (r *relays) proposeChange(w *waitingChange) bool {
-	entries := []*raftpb.Entry{changeEntry(w.envelope.Change, w.encoded)}
+	entries := []*raftpb.Entry{ChangeEntry(w.envelope.Change, w.encoded)}
 	err := r.raft.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(uint64(r.config.ID)), Entries: entries})
 	if err != nil && !errors.Is(err, raft.ErrProposalDropped) {
 		r.log(port.Warn, "raft refused a change of the members", "error", err)
@@ -137,8 +137,8 @@ func (r *relays) proposeChange(w *waitingChange) bool {
 	return taken
 }
 
-// changeEntry is the entry that a change of the members travels in; encoded is its envelope.
-func changeEntry(c *statemachine.MemberChange, encoded []byte) *raftpb.Entry {
+// ChangeEntry is the entry that a change of the members travels in; encoded is its envelope.
+func ChangeEntry(c *statemachine.MemberChange, encoded []byte) *raftpb.Entry {
 	data, err := proto.Marshal(&raftpb.ConfChange{Type: raftChange(c.RaftKind()).Enum(), NodeId: new(c.Member.ID), Context: encoded})
 	if err != nil {
 		panic("node: a configuration change can't be encoded: " + err.Error())

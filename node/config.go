@@ -188,7 +188,8 @@ func (c Config) WithDefaults() (Config, error) {
 	return c, nil
 }
 
-func (c *Config) identity() wal.Identity {
+// Identity is whose files the member takes for its own.
+func (c *Config) Identity() wal.Identity {
 	return wal.Identity{Cluster: c.ClusterID, Member: uint64(c.ID)}
 }
 

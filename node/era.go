@@ -24,8 +24,13 @@ const (
 
 func eraOf(term uint64) uint64 { return term / eraTerms }
 
-// firstTermOf is the term in which a cluster begins with a state.
-func firstTermOf(state *statemachine.View) uint64 { return (1 + state.DataHash()%eraMax) * eraTerms }
+// RestoredEntryTerm is the term of the entry that a restored state is as of. It is higher than that
+// of the entries that found an empty cluster. So a member that is started with an empty disk by
+// mistake founds nothing, and is let in by a leader.
+const RestoredEntryTerm = firstTerm + 1
+
+// FirstTermOf is the term in which a cluster begins with a state.
+func FirstTermOf(state *statemachine.View) uint64 { return (1 + state.DataHash()%eraMax) * eraTerms }
 
 // eras keeps a member from taking part in another history than its own.
 type eras struct {

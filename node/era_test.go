@@ -215,7 +215,7 @@ func TestEras_DoNotDependOnNames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return firstTermOf(machine.Published())
+		return FirstTermOf(machine.Published())
 	}
 	if a, b, other := term("a", 1), term("b", 1), term("a", 2); a != b || a == other {
 		t.Errorf("terms %d and %d for one backup, and %d for another", a, b, other)

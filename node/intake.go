@@ -65,17 +65,15 @@ func (in *intake) Finish() (*transfer.Arrived, error) {
 		err = snapshot.Holds(machine, in.mark)
 	}
 	if err == nil && machine.Filed() {
-		err = writeRest(machine, in.files)
+		err = WriteRest(machine, in.files)
 	}
 	if err != nil {
 		return nil, err
 	}
-	limits := &in.config.Limits
-	content := limits.snapshotOf(machine.Published())
+	content := in.config.Limits.SnapshotOf(machine.Published())
 	defer content.Close() // it never fails
 	content.Naming = machine.Filed()
-	size, err := snapshot.Write(in.ports.SnapshotDisk, in.config.identity(), in.mark,
-		named{content, in.files}, limits.snapshotFiles())
+	size, err := WriteSnapshot(&in.config, in.ports.SnapshotDisk, in.mark, content, in.files)
 	if err != nil {
 		return nil, err
 	}

@@ -168,8 +168,8 @@ func (l *Limits) check() error {
 	return nil
 }
 
-// snapshotOf begins a snapshot of a view.
-func (l *Limits) snapshotOf(view *statemachine.View) *statemachine.SnapshotReader {
+// SnapshotOf begins a snapshot of a view.
+func (l *Limits) SnapshotOf(view *statemachine.View) *statemachine.SnapshotReader {
 	r := view.Snapshot()
 	if l.SnapshotFillBytes > 0 {
 		r.FillBytes = l.SnapshotFillBytes

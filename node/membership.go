@@ -144,7 +144,8 @@ func changeKind(t raftpb.ConfChangeType) statemachine.MemberChangeKind {
 	return 0
 }
 
-func encodeConfState(cs *raftpb.ConfState) []byte {
+// EncodeConfState is raft's configuration as a state keeps it.
+func EncodeConfState(cs *raftpb.ConfState) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(cs)
 	if err != nil {
 		panic("node: configuration can't be encoded: " + err.Error())

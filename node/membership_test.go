@@ -48,7 +48,7 @@ func TestMembership_AStoredConfigurationIsNotBelieved(t *testing.T) {
 	c := newCluster(t, 3, keepLittle)
 	l, f := c.elect(1).raised(), c.seat(3)
 	f.cut = true
-	l.member.machine.SetConfState(encodeConfState(&raftpb.ConfState{Voters: []uint64{1, 2, 3, 4}}))
+	l.member.machine.SetConfState(EncodeConfState(&raftpb.ConfState{Voters: []uint64{1, 2, 3, 4}}))
 	l.outpace()
 	f.cut = false
 	c.until("3 is level", level(l, f))
@@ -76,73 +76,4 @@ func TestMembership_ARemovalLeavesAMajorityThatHasBegun(t *testing.T) {
 	c.seat(5).open()
 	l.changed(statemachine.Remove, 3)
 	l.apply(put("a", 0))
-}
-
-// Of two members one is lost as its removal is asked for. So the log has a removal that leaves one
-// member, and is never committed.
-func TestStandAlone_CommitsAnOpenChange(t *testing.T) {
-	c := newCluster(t, 2, nil)
-	one := c.elect(1).raised()
-	c.seat(2).kill()
-	removal := one.change(statemachine.Remove, 2)
-	c.until("the removal is given up", removal.come)
-	one.kill()
-	if _, changed, err := StandAlone(one.config(), one.ports()); !changed || err != nil {
-		t.Fatalf("changed: %v, error %v", changed, err)
-	}
-	one.open()
-	c.leader()
-}
-
-// The members that were thrown out may be a majority that goes on. No start listens to them.
-func TestStandAlone_TheOthersAreNeverHeard(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	one := c.elect(1).raised()
-	one.kill()
-	if _, _, err := StandAlone(one.config(), one.ports()); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		one.open()
-		if len(one.peers) != 2 || !one.peers[0].Removed || !one.peers[1].Removed {
-			t.Errorf("after the first turn of a start, the network is told %+v", one.peers)
-		}
-		c.run(3 * time.Second)
-		one.kill()
-	}
-}
-
-// The one that is left has the last put in its log, but has not heard that it is committed.
-func TestStandAlone_KeepsWhatWasAcknowledged(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	lost, two := c.elect(1).raised(), c.seat(2)
-	last := lost.apply(put("a", 0)).Index
-	for _, s := range c.seats {
-		s.kill()
-	}
-	left, changed, err := StandAlone(two.config(), two.ports())
-	if !changed || err != nil || left.Index != last || left.Committed != last-1 || left.Revision != 2 {
-		t.Fatalf("left: %+v, changed: %v, error %v; the put is entry %d", left, changed, err, last)
-	}
-	two.open()
-	if c.leader(); !two.holds("a") {
-		t.Error("the put is lost")
-	}
-	two.kill()
-	if _, changed, err := StandAlone(two.config(), two.ports()); changed || err != nil {
-		t.Fatalf("a second time: changed: %v, error %v", changed, err)
-	}
-	two.open()
-	lost.open()
-	c.until("who comes back is sent away", func() bool { return errors.Is(lost.failed, ErrRemoved) })
-
-	// The cluster grows again. Who has its own removal in its log can't stand alone.
-	four := two.addLearner()
-	two.changed(statemachine.Promote, four.id)
-	four.changed(statemachine.Remove, two.id)
-	c.until("the removed one ends", func() bool { return two.failed != nil })
-	two.kill()
-	if _, _, err := StandAlone(two.config(), two.ports()); !errors.Is(err, ErrNotAlone) {
-		t.Errorf("after its removal: %v", err)
-	}
 }

@@ -55,31 +55,6 @@ var harms = map[string]func(s *seat, file string, pieces int) int{
 	},
 }
 
-func TestOpen_AHarmedFileCostsOnlyItsValues(t *testing.T) {
-	for name, harm := range harms {
-		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 1, outsiding)
-			c.filled(40)
-			s := c.seat(1)
-			pieces := len(s.member.machine.Published().Pieces(2))
-			s.kill()
-			lost := harm(s, values.Name(2), pieces)
-			held, err := Read(s.config(), s.ports(), false)
-			if err != nil {
-				t.Fatalf("the tools refuse the disk: %v", err)
-			}
-			if err := held.Check(); err == nil {
-				t.Error("the tools find nothing wrong")
-			}
-			s.open()
-			if got := s.unreadable(40); len(got) != lost {
-				t.Errorf("%d values were hit, and these can't be read: %v", lost, got)
-			}
-			c.leader().apply(putValue("more", "v"))
-		})
-	}
-}
-
 // Nobody reads the values, and the next scrub is an hour away.
 func TestOpen_HasAHarmedFileMendedAtOnce(t *testing.T) {
 	for name, harm := range harms {

@@ -33,14 +33,14 @@ func Open(config Config, ports Ports) (*Member, error) {
 		ports.ValueLane = ports.HistoryLane
 	}
 	m := newMember(config, ports)
-	found, err := readLog(config, ports)
+	found, err := ReadLog(config, ports)
 	if err != nil {
 		return nil, err
 	}
 	if err := m.values.open(); err != nil {
 		return nil, errors.Join(err, found.Close())
 	}
-	m.views.outside = outsideOf(&config.Limits, m.values.files)
+	m.views.outside = OutsideOf(&config.Limits, m.values.files)
 	m.views.outside.Damaged = m.mending.damaged
 	recovered := found.Recovered()
 	m.views.outside.Fits = ports.StateFits
@@ -99,12 +99,12 @@ func (m *Member) recover(r *wal.Recovered) error {
 	m.entries.hardState, m.entries.past, m.entries.snapshot = r.HardState, m.catchUps.past, m.offers.offer
 	if r.Snapshot != nil {
 		if err := m.snapshots.load(*r.Snapshot); err != nil {
-			return fmt.Errorf("load the snapshot: %w", m.readableSnapshot(err))
+			return fmt.Errorf("load the snapshot: %w", m.config.ExplainOutdated(err))
 		}
 		m.entries.reset(r.Snapshot.Index, r.Snapshot.Term)
 		m.entries.reachBack(r.History)
 	}
-	if err := errors.Join(checkRecovered(r, m.machine.Machine), m.checkReadable(r.Entries)); err != nil {
+	if err := errors.Join(CheckRecovered(r, m.machine.Machine), m.config.CheckReadable(r.Entries)); err != nil {
 		return err
 	}
 	m.entries.append(r.Entries)
@@ -159,8 +159,8 @@ func (m *Member) startRaft(storage raft.Storage) error {
 	return nil
 }
 
-// checkRecovered refuses a log that does not fit the snapshot or itself: raft would panic on it.
-func checkRecovered(r *wal.Recovered, machine *statemachine.Machine) error {
+// CheckRecovered refuses a log that does not fit the snapshot or itself: raft would panic on it.
+func CheckRecovered(r *wal.Recovered, machine *statemachine.Machine) error {
 	applied, _ := machine.Applied()
 	if len(r.Entries) > 0 && r.Entries[0].GetIndex() != applied+1 {
 		return fmt.Errorf("%w: the log goes on with entry %d after a snapshot of entry %d", wal.ErrCorrupt, r.Entries[0].GetIndex(), applied)

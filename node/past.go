@@ -20,7 +20,7 @@ type Retained struct {
 	Bytes int64         // of the log, of snapshots, and of files of values that only they keep; 0: their size does not matter
 }
 
-// past keeps what it takes to wind the state back (see moment.go): old snapshots, the log after the oldest of them, and notes of when entries were applied. With
+// past keeps what it takes to wind the state back (see offline/moment.go): old snapshots, the log after the oldest of them, and notes of when entries were applied. With
 // Config.RetainLog unset it keeps the newest snapshot alone.
 //
 // A snapshot goes once the next one is old enough to begin with. So the past is a little longer than was asked for, by what the log grows between two snapshots. Where the disk

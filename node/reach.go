@@ -31,13 +31,13 @@ type reach struct {
 	at   wal.Reach
 }
 
-// readLog reads the log, and holds it to what is known of it otherwise. Nothing on either disk is changed.
-func readLog(config Config, ports Ports) (*wal.Found, error) {
+// ReadLog reads the log, and holds it to what is known of it otherwise. Nothing on either disk is changed.
+func ReadLog(config Config, ports Ports) (*wal.Found, error) {
 	known, err := wal.ReadReach(ports.SnapshotDisk)
 	if err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)
 	}
-	found, err := wal.Read(ports.WALDisk, config.identity(), wal.Options{SegmentBytes: config.SegmentBytes, Reach: known, Fits: ports.LogFits,
+	found, err := wal.Read(ports.WALDisk, config.Identity(), wal.Options{SegmentBytes: config.SegmentBytes, Reach: known, Fits: ports.LogFits,
 		ReadBytes: int64(config.Limits.LogReadBytes), ScanBytes: int64(config.Limits.LogScanBytes)})
 	if err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)

@@ -246,10 +246,10 @@ func (s *snapshots) take(again bool) {
 	s.outside, s.whole = s.machine.ValuesOutside(), s.whole && !(s.values.allowed() && s.values.fit())
 	s.retention.makeRoom(s.past.roomWanted())
 	mark := wal.SnapshotMark{Index: index, Term: term, ConfState: view.ConfState()}
-	reader := s.config.Limits.snapshotOf(view) // pins the view itself
+	reader := s.config.Limits.SnapshotOf(view) // pins the view itself
 	reader.Naming = s.values.allowed()
 	view.Release()
-	id, disk, options := s.config.identity(), s.ports.SnapshotDisk, s.config.Limits.snapshotFiles()
+	id, disk, options := s.config.Identity(), s.ports.SnapshotDisk, s.config.Limits.snapshotFiles()
 	makeRoom, madeRoom := s.past.room(s.past.roomWanted())
 	content := &careful{content: named{reader, s.values.files}, log: s.ports.WALDisk, snapshots: disk, spare: s.writer.log.SegmentBytes() / spareParts}
 	files := s.values.files

@@ -94,7 +94,7 @@ func (t *transfers) start(msg *raftpb.Message) {
 	}
 	t.ports.Observer.CatchingUp(to, true)
 	t.sender.Start(to, t.incarnation, transfer.Snapshot{Index: index, Message: encoded,
-		State: t.config.Limits.snapshotOf(view), Compress: t.mayFile(to)})
+		State: t.config.Limits.SnapshotOf(view), Compress: t.mayFile(to)})
 }
 
 // mayFile says whether a follower may keep the values of this member's state in files. A restored
@@ -242,7 +242,7 @@ func (t *transfers) Failed() bool { return t.failed != nil }
 
 // Fail implements transfer.Follower.
 func (t *transfers) Fail(err error) {
-	if outdated := t.readableSnapshot(err); errors.Is(outdated, ErrOutdated) {
+	if outdated := t.config.ExplainOutdated(err); errors.Is(outdated, ErrOutdated) {
 		t.halt(outdated)
 		return
 	}

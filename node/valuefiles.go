@@ -10,7 +10,9 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -44,18 +46,19 @@ type valueFiles struct {
 
 // open finds the files. It blocks.
 func (v *valueFiles) open() (err error) {
-	v.files, err = openValues(v.config, v.ports.SnapshotDisk)
+	v.files, err = OpenValues(v.config, v.ports.SnapshotDisk)
 	return err
 }
 
-func openValues(config Config, disk port.Disk) (*values.Files, error) {
-	return values.Open(disk, config.identity(), values.Options{FileBytes: int64(config.Limits.ValueFileBytes)})
+// OpenValues opens the files of values on a disk, to read and to write.
+func OpenValues(config Config, disk port.Disk) (*values.Files, error) {
+	return values.Open(disk, config.Identity(), values.Options{FileBytes: int64(config.Limits.ValueFileBytes)})
 }
 
-// outsideOf is where a machine has its large values: in these files, as soon as the cluster's format
+// OutsideOf is where a machine has its large values: in these files, as soon as the cluster's format
 // version allows that. A member that has files already need not wait: a restored state has an old
 // format version by its label only, and no build that is too old for files opens its directory.
-func outsideOf(l *Limits, files *values.Files) statemachine.Outside {
+func OutsideOf(l *Limits, files *values.Files) statemachine.Outside {
 	return statemachine.Outside{
 		From: l.ValuesFrom, Budget: l.StoreBytes, SmallFrom: l.SmallFrom, AgingFrom: l.HistoryFrom,
 		Files: files, Filed: len(files.List()) > 0,
@@ -73,9 +76,9 @@ func writeValues(files *values.Files) func(found []statemachine.Unwritten) ([]st
 	}
 }
 
-// writeRest writes the values that a machine which was built still has in memory. Else its snapshot
+// WriteRest writes the values that a machine which was built still has in memory. Else its snapshot
 // would have them whole, and each start would write them. It blocks.
-func writeRest(machine *statemachine.Machine, files *values.Files) error {
+func WriteRest(machine *statemachine.Machine, files *values.Files) error {
 	rest := machine.Unwritten(0, math.MaxInt64)
 	pieces, err := writeValues(files)(rest)
 	if err == nil {
@@ -279,6 +282,11 @@ func (v *valueFiles) differ() {
 			machine.Differ(r.Replaced, r.piece)
 		}
 	})
+}
+
+// WriteSnapshot writes a snapshot that may name values in files, and returns its size. It blocks.
+func WriteSnapshot(c *Config, disk port.Disk, mark wal.SnapshotMark, content io.Reader, files *values.Files) (int64, error) {
+	return snapshot.Write(disk, c.Identity(), mark, named{content, files}, c.Limits.snapshotFiles())
 }
 
 // named is the content of a snapshot that names values. Before it ends, these are made durable.

@@ -163,7 +163,7 @@ func (m *Member) Greeted(from port.MemberID, f port.Formats) {
 	}
 	v.greeted[from] = f
 	if f.Needs > m.config.KnownFormat {
-		m.halt(m.outdatedError(fmt.Sprintf("what member %x sends", uint64(from)), f.Needs))
+		m.halt(m.config.outdatedError(fmt.Sprintf("what member %x sends", uint64(from)), f.Needs))
 	}
 }
 
@@ -172,9 +172,9 @@ func (m *Member) Greeted(from port.MemberID, f port.Formats) {
 var ErrOutdated = errors.New("this build is too old for the cluster")
 
 // outdatedError says which format version was found, and what to do.
-func (c *core) outdatedError(what string, version format.Version) error {
+func (c *Config) outdatedError(what string, version format.Version) error {
 	return fmt.Errorf("%w: %s is of format version %d, and this build reads up to version %d. The cluster has gone on to that version, or is about to, since all of its members could read it, "+
-		"and it does not go back. Start a newer build of detcd on this data directory; there is nothing wrong with it", ErrOutdated, what, version, c.config.KnownFormat)
+		"and it does not go back. Start a newer build of detcd on this data directory; there is nothing wrong with it", ErrOutdated, what, version, c.KnownFormat)
 }
 
 // unreadable ends the member at a committed entry that it can't read: it is of a later format version. Any other reason is a bug.
@@ -183,21 +183,21 @@ func (m *Member) unreadable(index, term uint64, err error) {
 	if !errors.As(err, &newer) {
 		panic(fmt.Sprintf("node: committed entry %d of term %d can't be read: %v", index, term, err))
 	}
-	m.halt(m.outdatedError(fmt.Sprintf("entry %d", index), newer.Version))
+	m.halt(m.config.outdatedError(fmt.Sprintf("entry %d", index), newer.Version))
 }
 
-// checkReadable refuses a log with entries of a version that this build does not read. Nothing was changed on the disk yet.
-func (c *core) checkReadable(entries []*raftpb.Entry) error {
+// CheckReadable refuses a log with entries of a version that this build does not read. Nothing was changed on the disk yet.
+func (c *Config) CheckReadable(entries []*raftpb.Entry) error {
 	for _, e := range entries {
-		if n := statemachine.Needs(e.GetData()); e.GetType() == raftpb.EntryNormal && n > c.config.KnownFormat {
+		if n := statemachine.Needs(e.GetData()); e.GetType() == raftpb.EntryNormal && n > c.KnownFormat {
 			return c.outdatedError(fmt.Sprintf("entry %d of the log", e.GetIndex()), n)
 		}
 	}
 	return nil
 }
 
-// readableSnapshot makes the error of reading a snapshot that of this package, if all that is wrong is its version.
-func (c *core) readableSnapshot(err error) error {
+// ExplainOutdated makes the error of reading a snapshot that of this package, if all that is wrong is its version.
+func (c *Config) ExplainOutdated(err error) error {
 	var newer *format.NewerError
 	if errors.As(err, &newer) {
 		return c.outdatedError("the snapshot", newer.Version)

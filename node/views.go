@@ -45,7 +45,7 @@ func (s *views) setMachine(machine *statemachine.Machine) {
 // configure derives raft's configuration from the state's members.
 func (s *views) configure() {
 	s.confState = configurationOf(s.machine.Members())
-	s.machine.SetConfState(encodeConfState(s.confState))
+	s.machine.SetConfState(EncodeConfState(s.confState))
 }
 
 // publish makes a view of all that was applied what readers get from now on.

@@ -75,7 +75,7 @@ func (w *writer) add(msg *raftpb.Message, install func()) {
 	}
 	if meta := msg.GetSnapshot().GetMetadata(); meta != nil {
 		r.batch.Snapshot = &wal.SnapshotMark{Index: meta.GetIndex(), Term: meta.GetTerm(),
-			ConfState: encodeConfState(meta.GetConfState())}
+			ConfState: EncodeConfState(meta.GetConfState())}
 		w.lastIndex, w.lastTerm = meta.GetIndex(), meta.GetTerm()
 	}
 	r.batch.Entries = msg.GetEntries() // they follow the snapshot

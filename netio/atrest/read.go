@@ -60,7 +60,7 @@ func lookAt(dataDir, walDir string, look func(*offline.Data) error) error {
 	return errors.Join(look(data), dir.Close())
 }
 
-// ReadDataDir reads what a data directory holds. certain is that of node.Read. others are data
+// ReadDataDir reads what a data directory holds. certain is that of offline.Read. others are data
 // directories of other members: offline.ErrLaterEntries, if one of them has later entries. No process
 // may work there, and nothing in it is changed.
 func ReadDataDir(dataDir, walDir string, certain bool, others ...string) (held *offline.Held, err error) {

@@ -8,7 +8,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
@@ -23,7 +22,7 @@ type Recovery struct {
 	KeepMembers []string
 	// PeerURLs, if any, are where the member will be reached by others.
 	PeerURLs []string
-	// DropLost is node.Refounding's.
+	// DropLost is offline.Refounding's.
 	DropLost bool
 	Logger   *zap.Logger
 }
@@ -39,7 +38,8 @@ func Recover(how Recovery) (done offline.Recovered, err error) {
 		return done, err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	refounding := node.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)), Keep: how.KeepMembers, DropLost: how.DropLost}
+	refounding := offline.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)),
+		Keep: how.KeepMembers, DropLost: how.DropLost}
 	return boot.Recover(disk.System, dir.Dir, boot.Recovery{
 		Refounding: refounding, Others: how.Others, WALDir: how.WALDir, Logger: loggerOf(how.Logger),
 		Means: toolMeans(how.DataDir),

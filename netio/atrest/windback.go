@@ -8,7 +8,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
@@ -18,7 +17,7 @@ import (
 type WindingBack struct {
 	// From is a member's data directory, or a copy of it, and FromWALDir the directory of its log, if that is apart. The member may run meanwhile.
 	From, FromWALDir string
-	To               node.Moment
+	To               offline.Moment
 	// Others are data directories of other members of the same cluster, or copies of them. Where
 	// one of them has later entries, it is to be taken instead.
 	Others []string
@@ -28,7 +27,7 @@ type WindingBack struct {
 	PeerURLs []string
 	// RevisionBump, unless 0, has the new cluster begin that many revisions later, with all before compacted. So clients that have seen later revisions than that point in time had start over.
 	RevisionBump uint64
-	// DropLost is node.Refounding's.
+	// DropLost is offline.Refounding's.
 	DropLost bool
 	Logger   *zap.Logger
 }
@@ -51,7 +50,8 @@ func WindBack(how WindingBack) (done offline.Recovered, err error) {
 	if err != nil {
 		return done, err
 	}
-	refounding := node.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)), RevisionBump: int64(how.RevisionBump), DropLost: how.DropLost}
+	refounding := offline.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)),
+		RevisionBump: int64(how.RevisionBump), DropLost: how.DropLost}
 	err = disk.MakeDir(how.DataDir, func(d *disk.Dir) (err error) {
 		done, err = boot.WindBack(disk.System, d.Dir, past, refounding)
 		return err

@@ -10,7 +10,7 @@ import (
 
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/timeline"
 )
 
@@ -44,7 +44,7 @@ func TestWindBack_ToATimeAndARevision(t *testing.T) {
 	}
 	m.noted(t)
 
-	for _, to := range []node.Moment{{Time: atTime}, {Revision: atRevision}} {
+	for _, to := range []offline.Moment{{Time: atTime}, {Revision: atRevision}} {
 		back := startCluster(t, 1) // for its ports and flags
 		back.members[0].kill()
 		if err := os.RemoveAll(back.members[0].dir); err != nil {

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -37,7 +38,7 @@ func begun(t *testing.T) *statemachine.Machine {
 	t.Helper()
 	members := []node.Peer{{ID: 7, Name: "one", PeerURLs: []string{"http://127.0.0.1:1"}}}
 	with := statemachine.Imported{Revision: 1, Compacted: -1}
-	node.BeginWith(&with, members)
+	offline.BeginWith(&with, members)
 	im, err := statemachine.NewImporter(with)
 	if err != nil {
 		t.Fatal(err)
@@ -115,7 +116,7 @@ func readMachine(t *testing.T, dir string) (*Dir, *statemachine.Machine) {
 		t.Fatal(err)
 	}
 	m, err := d.State(func(with *statemachine.Imported) error {
-		node.BeginWith(with, []node.Peer{{ID: 8, Name: "new", PeerURLs: []string{"http://127.0.0.1:2"}}})
+		offline.BeginWith(with, []node.Peer{{ID: 8, Name: "new", PeerURLs: []string{"http://127.0.0.1:2"}}})
 		with.Auth.TokenKey = []byte("key")
 		return nil
 	}, func(*statemachine.View) string { return "key" })

@@ -25,7 +25,7 @@ var ErrNotEmpty = errors.New("there is something in this directory already")
 // partBytes is how much of the database is written at once.
 const partBytes = 1 << 20
 
-// Write makes a data directory of etcd's. The state must be that of a cluster with one member, after the first entry of its log: see node.Holdings.Alone. To etcd it looks like a young cluster, whose log has no
+// Write makes a data directory of etcd's. The state must be that of a cluster with one member, after the first entry of its log: see offline.Holdings.Alone. To etcd it looks like a young cluster, whose log has no
 // more than that entry. After an error nothing is left.
 // When it returns, the directory is durable.
 func Write(dataDir string, state *statemachine.View, cluster uint64) (err error) {

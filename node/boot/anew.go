@@ -14,7 +14,7 @@ import (
 
 // Recovery says how a member's data becomes the start of a new cluster.
 type Recovery struct {
-	node.Refounding
+	offline.Refounding
 	// Others are data directories of other members, or copies of them. Where one of them has later
 	// entries, it is to be taken instead.
 	Others []string
@@ -49,7 +49,7 @@ func Recover(m Machine, dir *datadir.Dir, how Recovery) (done offline.Recovered,
 
 // WindBack writes a point in time of an old cluster into a new directory: the start of a new cluster,
 // of which the member that has kept that past is the only voter.
-func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, how node.Refounding) (done offline.Recovered, err error) {
+func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, how offline.Refounding) (done offline.Recovered, err error) {
 	if done, err = past.Refound(how, portsOf(m, dir)); err != nil {
 		return done, err
 	}
@@ -77,7 +77,7 @@ func Restore(m Machine, dir *datadir.Dir, how Restoration) (revision int64, err 
 	who := how.Who
 	cluster := offline.NewCluster{ID: who.Cluster, Members: who.Founding, RevisionBump: how.RevisionBump}
 	config := node.Config{ID: who.Self, ClusterID: who.Cluster, SegmentBytes: how.SegmentBytes, Limits: how.Limits}
-	err = node.WriteBeginning(config, portsOf(m, dir), func(o statemachine.Outside) (*statemachine.Machine, error) {
+	err = offline.WriteBeginning(config, portsOf(m, dir), func(o statemachine.Outside) (*statemachine.Machine, error) {
 		state, err := how.State(cluster.Beginning(o))
 		if err == nil {
 			revision = state.Revision()

@@ -29,7 +29,7 @@ func (s *Start) forceNewCluster(c node.Config, ports node.Ports) error {
 	case !s.ForceNewCluster:
 		return nil
 	}
-	left, changed, err := node.StandAlone(c, ports)
+	left, changed, err := offline.StandAlone(c, ports)
 	if err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}

@@ -36,7 +36,7 @@ type Beginning struct {
 func (c *NewCluster) Beginning(outside statemachine.Outside) Beginning {
 	return Beginning{
 		Change: func(state *statemachine.Imported) error {
-			node.BeginWith(state, c.Members)
+			BeginWith(state, c.Members)
 			state.Outside = outside
 			if c.RevisionBump > 0 {
 				state.Revision += int64(c.RevisionBump)

@@ -26,12 +26,12 @@ func EndsEarly(err error) bool {
 // Intact is what is left of damaged data.
 type Intact struct {
 	data *Data
-	left *node.Salvage // nil: nothing
+	left *Salvage // nil: nothing
 }
 
 // ReadIntact reads what is left.
 func (d *Data) ReadIntact() *Intact {
-	left, err := node.ReadIntact(node.Config{Limits: d.Limits}, d.ports())
+	left, err := ReadIntact(node.Config{Limits: d.Limits}, d.ports())
 	if err != nil {
 		return &Intact{data: d}
 	}
@@ -106,7 +106,7 @@ func (i *Intact) Say() string {
 
 // withDrop adds the ways on to an error that says that values are lost.
 func withDrop(err error) error {
-	if !errors.As(err, new(*node.LostError)) {
+	if !errors.As(err, new(*LostError)) {
 		return err
 	}
 	return fmt.Errorf("%w. Take the data of another member. Or give the command again with --drop-lost-keys: "+
@@ -124,7 +124,7 @@ func (d *Data) withIntact(err error) error {
 		return err
 	}
 	left := d.ReadIntact()
-	if errors.As(err, new(*node.LostError)) && (left.left == nil || left.left.Loss.Any()) {
+	if errors.As(err, new(*LostError)) && (left.left == nil || left.left.Loss.Any()) {
 		return withDrop(err) // the log does not have them either
 	}
 	if lost(err) && !left.HasKeys() {

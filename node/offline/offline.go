@@ -1,6 +1,7 @@
 // Package offline works on the data of members that do not run. It reads, verifies and compares it,
 // finds what is intact in damaged data, and begins new clusters with it: after a loss of the
-// majority, from an earlier point in time, or from a backup.
+// majority, from an earlier point in time, or from a backup. Its functions take a member's disks.
+// The methods of Data call them, and add what an operator is to be told.
 //
 // It judges data with the code of a start (package node), and touches disks through port.Disk
 // alone. Which directories there are, and that no member runs there meanwhile, is its callers'
@@ -79,7 +80,7 @@ var ErrNoData = errors.New("no member has written anything there yet")
 
 // Held is what a member's data holds.
 type Held struct {
-	*node.Holdings
+	*Holdings
 	Identity wal.Identity
 	Compared []Versus // the other directories that it was compared with
 	Early    *Early   // nil: the log goes as far as its member had written it
@@ -88,14 +89,14 @@ type Held struct {
 	data    *Data
 }
 
-// Close is that of node.Holdings.
+// Close is that of Holdings.
 func (h *Held) Close() {
 	if h.Holdings != nil {
 		h.Holdings.Close()
 	}
 }
 
-// Whole is that of node.Holdings. After an error there are no Holdings any more.
+// Whole is that of Holdings. After an error there are no Holdings any more.
 func (h *Held) Whole(drop bool) error {
 	err := h.Holdings.Whole(drop)
 	if err == nil {
@@ -106,7 +107,7 @@ func (h *Held) Whole(drop bool) error {
 	return h.data.withIntact(err)
 }
 
-// Alone is that of node.Holdings, unless the state was found wrong.
+// Alone is that of Holdings, unless the state was found wrong.
 func (h *Held) Alone(self uint64) (*statemachine.View, error) {
 	if h.Corrupt != nil {
 		return nil, h.Corrupt
@@ -114,7 +115,7 @@ func (h *Held) Alone(self uint64) (*statemachine.View, error) {
 	return h.Holdings.Alone(self)
 }
 
-// Read reads what there is. certain is that of node.Read. Errors: ErrLaterEntries, if one of the
+// Read reads what there is. certain is the function Read's. Errors: ErrLaterEntries, if one of the
 // others has later entries, and ErrNoData.
 func (d *Data) Read(certain bool, others Others) (*Held, error) {
 	about, err := wal.Verify(d.Log)
@@ -129,7 +130,7 @@ func (d *Data) Read(certain bool, others Others) (*Held, error) {
 		return nil, err
 	}
 	held.Early, err = whatsThere(d.ports(), func(ports node.Ports) (err error) {
-		held.Holdings, err = node.Read(d.config(about.Identity), ports, certain)
+		held.Holdings, err = Read(d.config(about.Identity), ports, certain)
 		return err
 	})
 	if err != nil {

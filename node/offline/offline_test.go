@@ -56,7 +56,7 @@ func founded(t *testing.T, b *Backup) *Data {
 		return b.State(begins.Beginning(o).Change)
 	}
 	d := dataOn(world.NewDisk(), world.NewDisk())
-	if err := node.WriteBeginning(node.Config{ID: 1, ClusterID: 7}, d.ports(), build); err != nil {
+	if err := WriteBeginning(node.Config{ID: 1, ClusterID: 7}, d.ports(), build); err != nil {
 		t.Fatal(err)
 	}
 	return d
@@ -77,7 +77,7 @@ func TestData_OnDisksInMemory(t *testing.T) {
 	}
 
 	to := dataOn(world.NewDisk(), world.NewDisk())
-	done, err := d.Recover(node.Refounding{Cluster: 9}, others, func() (node.Ports, error) { return to.ports(), nil })
+	done, err := d.Recover(Refounding{Cluster: 9}, others, func() (node.Ports, error) { return to.ports(), nil })
 	if err != nil || done.Before != 7 || done.Revision != 3 {
 		t.Fatalf("recovered %+v, error %v", done, err)
 	}
@@ -88,12 +88,12 @@ func TestData_OnDisksInMemory(t *testing.T) {
 		t.Errorf("data of two clusters was compared: error %v", err)
 	}
 
-	past, err := to.At(node.Moment{Revision: 3})
+	past, err := to.At(Moment{Revision: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
 	again := dataOn(world.NewDisk(), world.NewDisk())
-	if done, err = past.Refound(node.Refounding{Cluster: 11}, again.ports()); err != nil || done.Before != 9 || done.Revision != 3 {
+	if done, err = past.Refound(Refounding{Cluster: 11}, again.ports()); err != nil || done.Before != 9 || done.Revision != 3 {
 		t.Errorf("wound back to %+v, error %v", done, err)
 	}
 }

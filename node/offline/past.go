@@ -16,16 +16,16 @@ type Past struct {
 	data *Data
 	id   wal.Identity
 	end  wal.LogEnd // of the log, as far as it can be read
-	// refound is node.RefoundAt, for this point in time.
-	refound func(node.Refounding, node.Ports) (node.Remains, error)
+	// refound is RefoundAt, for this point in time.
+	refound func(Refounding, node.Ports) (Remains, error)
 }
 
 // At finds out how a state of the past is made. Mostly it ends with the first entry that has the
 // revision. But where the data is damaged, the last revision that is intact stands for all that
 // is intact, also for what makes no revision: leases, users and roles. Refusals name that revision.
-func (d *Data) At(when node.Moment) (*Past, error) {
-	p := &Past{data: d, refound: func(how node.Refounding, to node.Ports) (node.Remains, error) {
-		return node.RefoundAt(node.Config{Limits: d.Limits}, d.ports(), when, how, to)
+func (d *Data) At(when Moment) (*Past, error) {
+	p := &Past{data: d, refound: func(how Refounding, to node.Ports) (Remains, error) {
+		return RefoundAt(node.Config{Limits: d.Limits}, d.ports(), when, how, to)
 	}}
 	about, err := wal.Verify(d.Log)
 	if err == nil {
@@ -41,7 +41,7 @@ func (d *Data) At(when node.Moment) (*Past, error) {
 	case !d.Damaged(err) && !lost(err):
 		return nil, err
 	}
-	left, err := node.ReadIntact(node.Config{Limits: d.Limits}, d.ports())
+	left, err := ReadIntact(node.Config{Limits: d.Limits}, d.ports())
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +56,8 @@ func (d *Data) At(when node.Moment) (*Past, error) {
 
 // checkPresent returns what keeps the newest state from being made. Lost values count where it has the
 // revision that is wanted.
-func (d *Data) checkPresent(id wal.Identity, when node.Moment) error {
-	held, err := node.Read(d.config(id), d.ports(), false)
+func (d *Data) checkPresent(id wal.Identity, when Moment) error {
+	held, err := Read(d.config(id), d.ports(), false)
 	if err != nil {
 		return err
 	}
@@ -74,10 +74,10 @@ func (p *Past) Compare(others Others) ([]Versus, error) {
 }
 
 // Refound writes the start of a new cluster. The member whose data it comes from is its only voter.
-func (p *Past) Refound(how node.Refounding, to node.Ports) (done Recovered, err error) {
+func (p *Past) Refound(how Refounding, to node.Ports) (done Recovered, err error) {
 	done.Member, done.Before, done.Cluster = port.MemberID(p.id.Member), p.id.Cluster, how.Cluster
 	done.Remains, err = p.refound(how, to)
-	if errors.Is(err, node.ErrNoMoment) && errors.As(err, new(*statemachine.ValueError)) {
+	if errors.Is(err, ErrNoMoment) && errors.As(err, new(*statemachine.ValueError)) {
 		return done, p.data.withIntact(err) // an entry on the way depends on a lost value
 	}
 	return done, withDrop(err)

@@ -11,7 +11,7 @@ import (
 
 // Recovered is the start of a new cluster that was made of a member's data.
 type Recovered struct {
-	node.Remains
+	Remains
 	Member          port.MemberID
 	Cluster, Before uint64      // the new cluster's id, and the old one's
 	Kept            []node.Peer // the other members of the new cluster
@@ -42,7 +42,7 @@ func (r *Recovered) InitialCluster() string {
 // Recover makes the start of a new cluster of all that the log has. how.Cluster is the new
 // cluster's id. The old data stays as it is. fresh makes the disks for the new data, once nothing
 // speaks against it.
-func (d *Data) Recover(how node.Refounding, others Others, fresh func() (node.Ports, error)) (done Recovered, err error) {
+func (d *Data) Recover(how Refounding, others Others, fresh func() (node.Ports, error)) (done Recovered, err error) {
 	about, err := verifyLog(d.Log, d.LogAt)
 	if err != nil {
 		return done, d.withIntact(err)
@@ -60,7 +60,7 @@ func (d *Data) Recover(how node.Refounding, others Others, fresh func() (node.Po
 	}
 	config := node.Config{ID: done.Member, ClusterID: done.Before, Limits: d.Limits}
 	done.Early, err = whatsThere(d.ports(), func(from node.Ports) (err error) {
-		done.Remains, err = node.Refound(config, from, how, to)
+		done.Remains, err = Refound(config, from, how, to)
 		return err
 	})
 	if err != nil {

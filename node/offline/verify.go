@@ -30,7 +30,7 @@ type Verified struct {
 	Identity  wal.Identity
 	Log       *wal.Summary    // nil: there is none, or it is damaged where a start reads it
 	Snapshots []snapshot.Info // all of them
-	State     *node.Holdings  // nil: it can't be read
+	State     *Holdings       // nil: it can't be read
 	Damages   []Damage
 	// Loss are the values that can't be read: of State, or else of what is intact.
 	Loss statemachine.Loss
@@ -113,7 +113,7 @@ func (v *Verified) log(d *Data, reach *wal.Reach) {
 		Damaged: func(c *wal.CorruptError, history bool) { v.found(d, d.LogAt, "", c, history) },
 	})
 	switch {
-	case errors.Is(err, port.ErrNotExist): // node.Read says whether there should be one
+	case errors.Is(err, port.ErrNotExist): // Read says whether there should be one
 	case err != nil:
 		v.found(d, d.LogAt, "", err, false)
 	case about != nil:
@@ -130,7 +130,7 @@ func (v *Verified) snapshots(d *Data) error {
 	}
 	for _, one := range v.Snapshots {
 		spare := v.Log != nil && v.Log.Snapshot.Index != one.Index
-		if err := node.CheckSnapshot(d.config(v.Identity), d.ports(), one); errors.Is(err, node.ErrOutdated) {
+		if err := checkSnapshot(d.config(v.Identity), d.ports(), one); errors.Is(err, node.ErrOutdated) {
 			return err
 		} else if err != nil {
 			v.found(d, d.SnapshotsAt, one.Name, err, spare)
@@ -141,7 +141,7 @@ func (v *Verified) snapshots(d *Data) error {
 
 // state applies the log to the snapshot that it goes on from.
 func (v *Verified) state(d *Data) {
-	state, err := node.Read(d.config(v.Identity), d.ports(), false)
+	state, err := Read(d.config(v.Identity), d.ports(), false)
 	if errors.As(err, new(*statemachine.ValueError)) {
 		v.found(d, d.LogAt, "", err, false)
 		if left := d.ReadIntact(); left.left != nil {

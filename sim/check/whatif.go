@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/cluster"
@@ -172,7 +173,7 @@ func (w *sideWorld) standsAlone(s *cluster.Seat) {
 	if c == nil {
 		return
 	}
-	if _, _, err := node.StandAlone(c.config(), c.ports()); err != nil || !c.open() {
+	if _, _, err := offline.StandAlone(c.config(), c.ports()); err != nil || !c.open() {
 		return // it may not be a member by its log, or lack a value
 	}
 	if c.EndTurn(); c.Status().Applied == c.Progress().Commit && len(c.voters()) > 1 {

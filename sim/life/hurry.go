@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/datadir"
@@ -264,7 +263,7 @@ func (m *machine) goOnAlone() {
 // refound makes a new cluster of the member's data, as `detcdutl recover` does. others are what it is
 // compared with.
 func (m *machine) refound(others []string) error {
-	how := boot.Recovery{Refounding: node.Refounding{Cluster: m.life.Chance.Uint64() | 1}, Others: others, WALDir: m.flags.WALDir, Logger: &neighbours{machine: m}}
+	how := boot.Recovery{Refounding: offline.Refounding{Cluster: m.life.Chance.Uint64() | 1}, Others: others, WALDir: m.flags.WALDir, Logger: &neighbours{machine: m}}
 	return m.tool(func() error {
 		dir, err := m.openDir(m.flags.DataDir, m.flags.WALDir, false)
 		if err == nil {

@@ -9,10 +9,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
 )
 
 // way is something that messages tell an operator to do.
@@ -157,9 +157,9 @@ func (m *machine) windBack(from, walDir, to, revision string) bool {
 	if !ok {
 		log = filepath.Join(snapshots, "no log")
 	}
-	how := node.Refounding{Cluster: l.Chance.Uint64() | 1}
+	how := offline.Refounding{Cluster: l.Chance.Uint64() | 1}
 	if err := m.tool(func() error {
-		past, err := boot.Data(m.tree, from, walDir, log, snapshots, &neighbours{machine: m}).At(node.Moment{Revision: at})
+		past, err := boot.Data(m.tree, from, walDir, log, snapshots, &neighbours{machine: m}).At(offline.Moment{Revision: at})
 		if err != nil {
 			return err
 		}

@@ -49,7 +49,7 @@ func BeginsAnew(r *Run) {
 		WALDisk: s.Host.Disk("wal").Durable(), SnapshotDisk: s.Host.Disk("snap").Durable(),
 		Scratch: func() (port.File, error) { return world.NewDisk().Create("scratch", 0) },
 	}
-	held, err := node.Read(a.config, a.from, false)
+	held, err := offline.Read(a.config, a.from, false)
 	if err != nil {
 		return // a member that is new, or whose disks others have to judge
 	}
@@ -84,7 +84,7 @@ func (a *anew) restore() error {
 		ID: a.config.ClusterID, Members: []node.Peer{{ID: a.config.ID}}, RevisionBump: uint64(a.bump),
 	}
 	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
-	err = node.WriteBeginning(a.config, to, func(o statemachine.Outside) (*statemachine.Machine, error) {
+	err = offline.WriteBeginning(a.config, to, func(o statemachine.Outside) (*statemachine.Machine, error) {
 		return saved.State(cluster.Beginning(o).Change)
 	})
 	if err == nil {
@@ -109,8 +109,8 @@ func (a *anew) recover(chance *prng.Source) error {
 		from.SnapshotDisk = rotten{Disk: from.SnapshotDisk, name: bad, at: chance.Between(0, f.Bytes)}
 	}
 	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
-	how := node.Refounding{Cluster: a.config.ClusterID, RevisionBump: a.bump, DropLost: true}
-	left, err := node.Refound(a.config, from, how, to)
+	how := offline.Refounding{Cluster: a.config.ClusterID, RevisionBump: a.bump, DropLost: true}
+	left, err := offline.Refound(a.config, from, how, to)
 	switch {
 	case bad != "" && errors.As(err, new(*statemachine.ValueError)) && left.Index == 0:
 		err = nil // an entry depends on the value
@@ -127,7 +127,7 @@ func (a *anew) recover(chance *prng.Source) error {
 
 // check compares a new cluster's data with the old state.
 func (a *anew) check(to node.Ports, dropped statemachine.Loss, filed bool) error {
-	held, err := node.Read(a.config, to, false)
+	held, err := offline.Read(a.config, to, false)
 	if err != nil {
 		return err
 	}

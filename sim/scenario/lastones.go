@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
@@ -165,7 +166,7 @@ func whileDown(s *cluster.Seat, chance *prng.Source, what string, do func(node.C
 // standAlone makes the member the only one of its cluster.
 func standAlone(s *cluster.Seat, chance *prng.Source) {
 	whileDown(s, chance, "to force a new cluster", func(c node.Config, p node.Ports) error {
-		left, changed, err := node.StandAlone(c, p)
+		left, changed, err := offline.StandAlone(c, p)
 		s.Cluster.Story.Say("%s is to be the only member (changed: %v). Its log ended with entry %d, and it knew of %d that it was committed", s.Name, changed, left.Index, left.Committed)
 		return err
 	})
@@ -188,7 +189,7 @@ func refound(r *Run, s *cluster.Seat, chance *prng.Source) {
 		for _, name := range newDisks {
 			s.Host.Disk(name).Clear()
 		}
-		left, err := node.Refound(c, p, node.Refounding{Cluster: id}, node.Ports{WALDisk: s.Host.Disk(newDisks[0]), SnapshotDisk: s.Host.Disk(newDisks[1])})
+		left, err := offline.Refound(c, p, offline.Refounding{Cluster: id}, node.Ports{WALDisk: s.Host.Disk(newDisks[0]), SnapshotDisk: s.Host.Disk(newDisks[1])})
 		r.Story.Say("%s begins cluster %x, with all up to entry %d", s.Name, id, left.Index)
 		r.Rosters.Refounded(left.Index)
 		return err

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/sim/cluster"
@@ -30,23 +31,23 @@ func PastLeads(r *Run) {
 			if last == 0 || r.Failure != nil {
 				break
 			}
-			windBack(r, s, p, node.Moment{Index: 1 + chance.Below(last)})
-			windBack(r, s, p, node.Moment{Time: cluster.CalendarBegins.Add(chance.Duration(0, r.World.Now()))})
-			windBack(r, s, p, node.Moment{Revision: 1 + int64(chance.Below(last))})
+			windBack(r, s, p, offline.Moment{Index: 1 + chance.Below(last)})
+			windBack(r, s, p, offline.Moment{Time: cluster.CalendarBegins.Add(chance.Duration(0, r.World.Now()))})
+			windBack(r, s, p, offline.Moment{Revision: 1 + int64(chance.Below(last))})
 		}
 	}
 }
 
 // windBack winds one member's state back.
-func windBack(r *Run, s *cluster.Seat, p node.Ports, at node.Moment) {
+func windBack(r *Run, s *cluster.Seat, p node.Ports, at offline.Moment) {
 	wrong := func(format string, args ...any) {
 		r.Failf("a state is wound back to what it was", "%s, to %v: %s", s.Name, at, fmt.Sprintf(format, args...))
 	}
-	machine, err := node.StateAt(node.Config{}, p, at)
+	machine, err := offline.StateAt(node.Config{}, p, at)
 	if err != nil {
 		if why := owed(r, s, p.SnapshotDisk, at); why != "" {
 			wrong("%v; but %s", err, why)
-		} else if !errors.Is(err, node.ErrNoMoment) {
+		} else if !errors.Is(err, offline.ErrNoMoment) {
 			wrong("%v", err)
 		}
 		return
@@ -85,7 +86,7 @@ func otherTime(r *Run, index, last uint64, t time.Time) string {
 }
 
 // owed says why a member's disks must lead back to an entry; empty: they need not.
-func owed(r *Run, s *cluster.Seat, d port.Disk, at node.Moment) string {
+func owed(r *Run, s *cluster.Seat, d port.Disk, at offline.Moment) string {
 	keep := r.Setup.Node.RetainLog.For
 	if keep == 0 || at.Index <= s.Installed || at.Index == 0 || s.FoundDamage {
 		return "" // the past ends where the disk has lost it

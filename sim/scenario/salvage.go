@@ -6,12 +6,13 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 )
 
 // At the end of a run a byte of one member's log goes bad, and its cluster is gone. What
-// node.ReadIntact saves then must be a state that there was.
+// offline.ReadIntact saves then must be a state that there was.
 
 // rotten is a disk on which one byte is read as another one, or can't be read.
 type rotten struct {
@@ -92,9 +93,9 @@ func Salvage(r *Run) {
 	wrong := func(format string, args ...any) {
 		r.Failf("what is intact of a damaged log is a state that there was", "%s, whose %s is bad at offset %d: %s", s.Name, bad.name, bad.at, fmt.Sprintf(format, args...))
 	}
-	left, err := node.ReadIntact(node.Config{}, node.Ports{WALDisk: bad, SnapshotDisk: s.Host.Disk("snap").Durable()})
+	left, err := offline.ReadIntact(node.Config{}, node.Ports{WALDisk: bad, SnapshotDisk: s.Host.Disk("snap").Durable()})
 	switch {
-	case errors.Is(err, node.ErrNothingLeft) && about.Snapshot.Index == 0:
+	case errors.Is(err, offline.ErrNothingLeft) && about.Snapshot.Index == 0:
 		return // the damage is where the log begins
 	case err != nil:
 		wrong("%v", err)

@@ -92,7 +92,7 @@ func writeBeginning(s *cluster.Seat, id uint64, build func(statemachine.Outside)
 	fault.RepairDisks(s)
 	s.Host.Wipe() // of what a refused start has left
 	s.Host.Begin()
-	err := node.WriteBeginning(config, node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}, build)
+	err := offline.WriteBeginning(config, node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}, build)
 	s.Host.Crash(false)
 	s.PutBack, fault.DisksOf(s).Known = s.Host.Wipe(), false
 	return err

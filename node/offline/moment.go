@@ -1,4 +1,4 @@
-package node
+package offline
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/timeline"
@@ -18,7 +19,7 @@ import (
 )
 
 // This file winds a state back: it makes what a cluster held at an earlier point in time, from the disks of one member. It loads a snapshot from before that point, and
-// applies the log after it. Config.RetainLog says how far back that goes.
+// applies the log after it. node.Config.RetainLog says how far back that goes.
 
 // Moment is a point in time: of the three, the one that is not zero.
 type Moment struct {
@@ -45,7 +46,7 @@ var errThere = errors.New("there")
 
 // StateAt makes the state of an earlier point in time. It changes nothing on the disks, and they may be in use: then it can fail, as files go, and succeed when it is tried again.
 // Of ports it uses the disks and the scratch, and of config the format version that is known and the limits.
-func StateAt(config Config, ports Ports, at Moment) (*statemachine.Machine, error) {
+func StateAt(config node.Config, ports node.Ports, at Moment) (*statemachine.Machine, error) {
 	c, err := newTool(config, ports)
 	if err != nil {
 		return nil, err
@@ -58,7 +59,7 @@ func StateAt(config Config, ports Ports, at Moment) (*statemachine.Machine, erro
 }
 
 // replayTo is StateAt. The state has lost values only if no snapshot leads to one that has all.
-func (c *core) replayTo(at Moment) (*replay, error) {
+func (c *tool) replayTo(at Moment) (*replay, error) {
 	snapshots, err := snapshot.List(c.ports.SnapshotDisk)
 	if err != nil {
 		return nil, err
@@ -111,7 +112,7 @@ var (
 
 // withNoted adds to errUntimed which revision the member itself had. Other members' data may say no
 // more than that, and an operator may know that this one was up to date.
-func (c *core) withNoted(err error, index uint64) error {
+func (c *tool) withNoted(err error, index uint64) error {
 	if !errors.Is(err, errUntimed) {
 		return err
 	}
@@ -127,7 +128,7 @@ func (c *core) withNoted(err error, index uint64) error {
 // later one that was proposed before. The notes alone do not tell: the member may have lagged, or
 // been stopped, or run without notes. So the next write must say that it is of a later time.
 // snapshots are those that are on the disk. With errUntimed it returns the last entry that is certain.
-func (c *core) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
+func (c *tool) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 	marks, err := timeline.Read(c.ports.SnapshotDisk)
 	if err != nil {
 		return 0, err
@@ -146,7 +147,7 @@ func (c *core) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 			doubt = cmp.Or(doubt, errReplaced)
 		}
 		last = e.GetIndex()
-		batch, err := DecodeEntry(e, c.config.KnownFormat)
+		batch, err := node.DecodeEntry(e, c.config.KnownFormat)
 		switch {
 		case errors.Is(err, statemachine.ErrChangeDisagrees):
 		case err != nil:
@@ -181,7 +182,7 @@ func (c *core) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 var errLogEnds = errors.New("the log ends")
 
 // windBack begins with a snapshot, or with the beginning of the log. It returns nil where that is of a later time.
-func windBack(c *core, begin snapshot.Info, at Moment) (r *replay, err error) {
+func windBack(c *tool, begin snapshot.Info, at Moment) (r *replay, err error) {
 	until := int64(math.MaxInt64)
 	if at.Revision != 0 {
 		until = at.Revision
@@ -196,7 +197,7 @@ func windBack(c *core, begin snapshot.Info, at Moment) (r *replay, err error) {
 		r, err = c.replayFrom(begin)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("load the snapshot of entry %d: %w", begin.Index, c.readableSnapshot(err))
+		return nil, fmt.Errorf("load the snapshot of entry %d: %w", begin.Index, c.config.ExplainOutdated(err))
 	}
 	machine := r.machine
 	there := func() bool {
@@ -230,7 +231,7 @@ func windBack(c *core, begin snapshot.Info, at Moment) (r *replay, err error) {
 }
 
 // ownerOf says whose a snapshot is. wal.ErrIdentity: the log is another's.
-func (c *core) ownerOf(one snapshot.Info) (wal.Identity, error) {
+func (c *tool) ownerOf(one snapshot.Info) (wal.Identity, error) {
 	r, err := snapshot.Open(c.ports.SnapshotDisk, one.Index, one.Term)
 	if err != nil {
 		return wal.Identity{}, err
@@ -249,7 +250,7 @@ func (c *core) ownerOf(one snapshot.Info) (wal.Identity, error) {
 
 // names says whether a snapshot is likely to name a value that is lost: it is of a later time than the
 // oldest of them. Then it is not worth a try. Of hundreds of snapshots each would take long.
-func (c *core) names(one snapshot.Info, loss statemachine.Loss) bool {
+func (c *tool) names(one snapshot.Info, loss statemachine.Loss) bool {
 	if !loss.Any() || one.Index == 0 {
 		return false
 	}
@@ -258,7 +259,7 @@ func (c *core) names(one snapshot.Info, loss statemachine.Loss) bool {
 }
 
 // isLater says whether a snapshot is of a time after a point in time.
-func isLater(c *core, begin snapshot.Info, at Moment) (bool, error) {
+func isLater(c *tool, begin snapshot.Info, at Moment) (bool, error) {
 	if at.Revision == 0 {
 		return begin.Index > at.Index, nil
 	}
@@ -271,7 +272,7 @@ func isLater(c *core, begin snapshot.Info, at Moment) (bool, error) {
 }
 
 // RefoundAt is Refound with the state of an earlier point in time: see StateAt. Here, too, the disks may be in use. config needs no ids: they are those of the disks.
-func RefoundAt(config Config, ports Ports, at Moment, how Refounding, to Ports) (left Remains, err error) {
+func RefoundAt(config node.Config, ports node.Ports, at Moment, how Refounding, to node.Ports) (left Remains, err error) {
 	id, incarnation, term, err := wal.Whose(ports.WALDisk)
 	if err != nil {
 		return left, err
@@ -280,7 +281,7 @@ func RefoundAt(config Config, ports Ports, at Moment, how Refounding, to Ports) 
 	if config, err = config.WithDefaults(); err != nil {
 		return left, err
 	}
-	r, err := (&core{config: config, ports: ports}).replayTo(at)
+	r, err := (&tool{config: config, ports: ports}).replayTo(at)
 	if err != nil {
 		return left, err
 	}

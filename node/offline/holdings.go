@@ -1,4 +1,4 @@
-package node
+package offline
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -23,12 +24,12 @@ type Holdings struct {
 
 // Read reads what a member's disks hold, and changes nothing there. With certain, only those entries count that are certain to be committed: the member knew them to be, or it needs nobody else for that. Of ports it
 // uses the disks. Its errors are those of Open.
-func Read(config Config, ports Ports, certain bool) (*Holdings, error) {
+func Read(config node.Config, ports node.Ports, certain bool) (*Holdings, error) {
 	config, err := config.WithDefaults()
 	if err != nil {
 		return nil, err
 	}
-	found, err := readLog(config, ports)
+	found, err := node.ReadLog(config, ports)
 	if err != nil {
 		return nil, err
 	}
@@ -36,14 +37,14 @@ func Read(config Config, ports Ports, certain bool) (*Holdings, error) {
 	if err := found.Close(); err != nil {
 		return nil, err
 	}
-	c, all := &core{config: config, ports: ports}, r.recovered.Entries
+	c, all := &tool{config: config, ports: ports}, r.recovered.Entries
 	if certain {
 		r.recovered.Entries = slices.DeleteFunc(slices.Clone(all), func(e *raftpb.Entry) bool { return e.GetIndex() > r.recovered.HardState.GetCommit() })
 	}
 	r.replay, err = c.replayLog(r.recovered)
 	if err == nil && len(r.recovered.Entries) < len(all) && votesAlone(r.machine.Members()) {
 		for _, e := range all[len(r.recovered.Entries):] {
-			if err = c.checkReadable([]*raftpb.Entry{e}); err == nil {
+			if err = c.config.CheckReadable([]*raftpb.Entry{e}); err == nil {
 				err = r.apply(e, math.MaxInt64)
 			}
 			if err != nil {
@@ -89,7 +90,7 @@ func (h *Holdings) Alone(self uint64) (*statemachine.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.state.machine.Refound(members, encodeConfState(confState))
+	h.state.machine.Refound(members, node.EncodeConfState(confState))
 	h.state.machine.Rebase(1, 1)
 	return h.state.machine.Publish(), nil
 }
@@ -105,8 +106,8 @@ func (h *Holdings) Check() error {
 	return nil
 }
 
-// CheckSnapshot reads a snapshot to its end, and makes a state of it: all checksums, the order of what is in it, and its hashes must be right. It must be of this member. It changes nothing.
-func CheckSnapshot(config Config, ports Ports, one snapshot.Info) error {
+// checkSnapshot reads a snapshot to its end, and makes a state of it: all checksums, the order of what is in it, and its hashes must be right. It must be of this member. It changes nothing.
+func checkSnapshot(config node.Config, ports node.Ports, one snapshot.Info) error {
 	config, err := config.WithDefaults()
 	if err != nil {
 		return err
@@ -119,10 +120,10 @@ func CheckSnapshot(config Config, ports Ports, one snapshot.Info) error {
 	if err := r.Close(); err != nil {
 		return err
 	}
-	if id != config.identity() {
+	if id != config.Identity() {
 		return fmt.Errorf("%w: %s is of cluster %x member %x, not cluster %x member %x", wal.ErrIdentity, one.Name, id.Cluster, id.Member, config.ClusterID, uint64(config.ID))
 	}
-	state, err := (&core{config: config, ports: ports}).replayFrom(one)
+	state, err := (&tool{config: config, ports: ports}).replayFrom(one)
 	if err != nil {
 		return err
 	}

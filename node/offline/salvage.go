@@ -1,4 +1,4 @@
-package node
+package offline
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
@@ -34,7 +35,7 @@ type Salvage struct {
 
 // ReadIntact reads what is intact, and changes nothing. Of ports it uses the disks and the scratch, of
 // config the format version that is known and the limits. ErrNothingLeft: there is nothing.
-func ReadIntact(config Config, ports Ports) (*Salvage, error) {
+func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 	c, err := newTool(config, ports)
 	if err != nil {
 		return nil, err
@@ -53,7 +54,7 @@ func ReadIntact(config Config, ports Ports) (*Salvage, error) {
 		}
 		s, err := c.salvageFrom(begin, nil)
 		switch {
-		case errors.Is(err, ErrOutdated) || errors.Is(err, wal.ErrIdentity):
+		case errors.Is(err, node.ErrOutdated) || errors.Is(err, wal.ErrIdentity):
 			return nil, err // nothing is damaged: it takes a newer build, or another log
 		case err != nil && lossy == nil:
 			damage = errors.Join(damage, err)
@@ -91,7 +92,7 @@ var markSalvageUndecided = mark.Rare("what is intact ends before an entry that d
 
 // salvageFrom begins with a snapshot, or with the beginning of the log. It ends before end, unless
 // that is nil.
-func (c *core) salvageFrom(begin snapshot.Info, end *undecidedEntry) (_ *Salvage, err error) {
+func (c *tool) salvageFrom(begin snapshot.Info, end *undecidedEntry) (_ *Salvage, err error) {
 	s := &Salvage{}
 	if begin.Index > 0 {
 		id, err := c.ownerOf(begin)
@@ -112,7 +113,7 @@ func (c *core) salvageFrom(begin snapshot.Info, end *undecidedEntry) (_ *Salvage
 		if last, _ := machine.Applied(); e.GetIndex() != last+1 {
 			return fmt.Errorf("%w: entries %d to %d are missing", wal.ErrCorrupt, last+1, e.GetIndex()-1)
 		}
-		if err := c.checkReadable([]*raftpb.Entry{e}); err != nil {
+		if err := c.config.CheckReadable([]*raftpb.Entry{e}); err != nil {
 			return err
 		}
 		tried = e.GetIndex()
@@ -132,7 +133,7 @@ func (c *core) salvageFrom(begin snapshot.Info, end *undecidedEntry) (_ *Salvage
 	if end != nil {
 		s.Damage = end.why
 	}
-	if !errors.Is(err, ErrOutdated) {
+	if !errors.Is(err, node.ErrOutdated) {
 		s.Loss, err = s.state.loss()
 	}
 	if err != nil {
@@ -156,7 +157,7 @@ func (s *Salvage) Close() {
 
 // Refound writes what is intact as the beginning of a new cluster, as the function Refound does
 // with all that a member has. Salvage must not be used after that.
-func (s *Salvage) Refound(how Refounding, to Ports) (Remains, error) {
+func (s *Salvage) Refound(how Refounding, to node.Ports) (Remains, error) {
 	config := s.state.config
 	config.ID, config.ClusterID = s.Member, s.Cluster
 	config, err := config.WithDefaults()

@@ -1,4 +1,4 @@
-package node
+package offline
 
 import (
 	"errors"
@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -16,14 +16,10 @@ import (
 
 // This file is for clusters that begin with a state, such as a backup's. Each member is given the same state, on a machine of its own, and none knows of the others yet.
 
-// beganTerm is raft's term of the entry that such a state is as of. It is higher than that of the entries that found an empty cluster. So a member that is started
-// with an empty disk by mistake founds nothing, and is let in by a leader. The cluster's own terms are far higher: see era.go.
-const beganTerm = firstTerm + 1
-
 // BeginWith makes a state the beginning of a cluster with these members. Whoever belonged to the old cluster is forgotten, and so is what that one had agreed on as a cluster: its version. The
 // leader finds a new one.
-func BeginWith(state *statemachine.Imported, members []Peer) {
-	state.Index, state.Term = uint64(len(members))+1, beganTerm
+func BeginWith(state *statemachine.Imported, members []node.Peer) {
+	state.Index, state.Term = uint64(len(members))+1, node.RestoredEntryTerm
 	state.ClusterVersion, state.Downgrade = "", statemachine.Downgrade{}
 	state.Members, state.Removed = nil, nil
 	voters := &raftpb.ConfState{}
@@ -32,28 +28,28 @@ func BeginWith(state *statemachine.Imported, members []Peer) {
 		voters.Voters = append(voters.Voters, uint64(p.ID))
 	}
 	slices.Sort(voters.Voters)
-	state.ConfState = encodeConfState(voters)
+	state.ConfState = node.EncodeConfState(voters)
 }
 
 // WriteBeginning writes a state as all that a member has, to disks that are empty. build makes it, with
 // its large values where it is told: so they go to the member's files as they come. The machine can't
 // read them any more afterwards. Of to, the disks are used.
-func WriteBeginning(config Config, to Ports, build func(statemachine.Outside) (*statemachine.Machine, error)) (err error) {
+func WriteBeginning(config node.Config, to node.Ports, build func(statemachine.Outside) (*statemachine.Machine, error)) (err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return err
 	}
-	files, err := openValues(config, to.SnapshotDisk)
+	files, err := node.OpenValues(config, to.SnapshotDisk)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, files.Close()) }()
-	outside := outsideOf(&config.Limits, files)
+	outside := node.OutsideOf(&config.Limits, files)
 	outside.Filed = true
 	machine, err := build(outside)
 	if err != nil {
 		return err
 	}
-	err = writeRest(machine, files)
+	err = node.WriteRest(machine, files)
 	if err == nil && len(files.List()) == 0 {
 		// A file tells the member that it may have files. It may have less memory than this process.
 		_, _, err = files.Write([]values.Value{{}}, true)
@@ -62,21 +58,21 @@ func WriteBeginning(config Config, to Ports, build func(statemachine.Outside) (*
 		return err
 	}
 	view := machine.Publish()
-	content := config.Limits.snapshotOf(view)
+	content := config.Limits.SnapshotOf(view)
 	content.Naming = true
 	defer content.Close() // it never fails
-	return writeFirst(config, to, view, named{content, files}, firstTermOf(view), 1)
+	return writeFirst(config, to, view, content, files, node.FirstTermOf(view), 1)
 }
 
 // writeFirst writes the snapshot of a view, and a log that goes on from it in a term and an incarnation.
-func writeFirst(config Config, to Ports, view *statemachine.View, content io.Reader, term, incarnation uint64) error {
+func writeFirst(config node.Config, to node.Ports, view *statemachine.View, content io.Reader, files *values.Files,
+	term, incarnation uint64) error {
 	mark := wal.SnapshotMark{ConfState: view.ConfState()}
 	mark.Index, mark.Term = view.Applied()
-	_, err := snapshot.Write(to.SnapshotDisk, config.identity(), mark, content, config.Limits.snapshotFiles())
-	if err != nil {
+	if _, err := node.WriteSnapshot(&config, to.SnapshotDisk, mark, content, files); err != nil {
 		return fmt.Errorf("write a snapshot: %w", err)
 	}
-	log, _, err := wal.Open(to.WALDisk, config.identity(), wal.Options{SegmentBytes: config.SegmentBytes})
+	log, _, err := wal.Open(to.WALDisk, config.Identity(), wal.Options{SegmentBytes: config.SegmentBytes})
 	if err != nil {
 		return fmt.Errorf("make a log: %w", err)
 	}

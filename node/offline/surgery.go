@@ -1,4 +1,4 @@
-package node
+package offline
 
 import (
 	"errors"
@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -57,13 +58,13 @@ func (r *remains) tell() Remains {
 const termsApart = 1000
 
 // readRemains reads a member's disks and applies all that its log holds. It changes nothing on them.
-func readRemains(config Config, ports Ports) (*remains, error) {
-	found, err := readLog(config, ports)
+func readRemains(config node.Config, ports node.Ports) (*remains, error) {
+	found, err := node.ReadLog(config, ports)
 	if err != nil {
 		return nil, err
 	}
 	r := &remains{found: found, recovered: found.Recovered()}
-	c := &core{config: config, ports: ports}
+	c := &tool{config: config, ports: ports}
 	if r.replay, err = c.replayLog(r.recovered); err != nil {
 		return nil, errors.Join(err, found.Close())
 	}
@@ -71,9 +72,9 @@ func readRemains(config Config, ports Ports) (*remains, error) {
 }
 
 // applyTo applies an entry to a machine that is not this member's own, up to a revision. It does to the state what Member.apply does.
-func (c *core) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int64) error {
+func (c *tool) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int64) error {
 	index, term := e.GetIndex(), e.GetTerm()
-	envelope, err := DecodeEntry(e, c.config.KnownFormat)
+	envelope, err := node.DecodeEntry(e, c.config.KnownFormat)
 	switch {
 	case errors.Is(err, statemachine.ErrChangeDisagrees) || err == nil && envelope == nil:
 		machine.ApplyNothing(index, term)
@@ -93,7 +94,7 @@ var (
 // StandAlone makes a member that does not run the only one of its cluster. The ids of the member and of the cluster stay, and so does everything in the log. The other members are
 // removed by entries at its end, as if the cluster had done so: a member that comes back is told that it was removed. Of ports it uses the disks and the logger. Where the
 // member is the only one already, or its disks are empty, nothing is changed, and changed is false.
-func StandAlone(config Config, ports Ports) (left Remains, changed bool, err error) {
+func StandAlone(config node.Config, ports node.Ports) (left Remains, changed bool, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return left, false, err
 	}
@@ -159,7 +160,7 @@ func (r *remains) changeMembers(self uint64, changes []statemachine.MemberChange
 		last++
 		entry.Index, entry.Term = new(last), new(term)
 		batch.Entries = append(batch.Entries, entry)
-		if err := (&core{config: Config{KnownFormat: version}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
+		if err := (&tool{config: node.Config{KnownFormat: version}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
 			panic(fmt.Sprintf("node: a change of the members can't be read back: %v", err))
 		}
 	}
@@ -170,7 +171,7 @@ func (r *remains) changeMembers(self uint64, changes []statemachine.MemberChange
 			origin = next()
 		}
 		e := statemachine.NewChange(origin, &changes[i], version)
-		write(changeEntry(e.Change, e.Encode(version)))
+		write(node.ChangeEntry(e.Change, e.Encode(version)))
 	}
 	for _, m := range r.machine.Departing() {
 		farewell := statemachine.NewBatch(next(), []*pb.InternalRaftRequest{statemachine.Farewell(m.ID)})
@@ -227,7 +228,7 @@ func (r *Remains) FindMember(name string) (one statemachine.MemberInfo, err erro
 
 // Refound writes what a member's disks hold as the beginning of a new cluster, of which that member is the only voter, to the disks of to. The member keeps its id. Of ports and to, the
 // disks and the logger are used. The member's own disks stay as they are. The observer, if any, is told of the entries that count as committed from now on.
-func Refound(config Config, ports Ports, how Refounding, to Ports) (left Remains, err error) {
+func Refound(config node.Config, ports node.Ports, how Refounding, to node.Ports) (left Remains, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return left, err
 	}
@@ -249,20 +250,20 @@ func Refound(config Config, ports Ports, how Refounding, to Ports) (left Remains
 	}
 	if ports.Observer != nil {
 		for _, e := range r.recovered.Entries {
-			ports.Observer.Committed(LogEntry{Index: e.GetIndex(), Term: e.GetTerm(), Data: e.GetData()})
+			ports.Observer.Committed(node.LogEntry{Index: e.GetIndex(), Term: e.GetTerm(), Data: e.GetData()})
 		}
 	}
 	return left, nil
 }
 
 // refound writes a state as the beginning of a new cluster. term is the highest that the member has heard of, incarnation the one in which it goes on.
-func (r *Remains) refound(config Config, state *replay, term, incarnation uint64, how Refounding, to Ports) error {
+func (r *Remains) refound(config node.Config, state *replay, term, incarnation uint64, how Refounding, to node.Ports) error {
 	members, confState, err := r.chosen(uint64(config.ID), how)
 	if err != nil {
 		return err
 	}
 	machine := state.machine
-	machine.Refound(members, encodeConfState(confState))
+	machine.Refound(members, node.EncodeConfState(confState))
 	machine.SkipRevisions(how.RevisionBump) // first: nobody misses the history that it compacts
 	if r.Dropped, err = state.whole(how.DropLost); err != nil {
 		return err

@@ -1,4 +1,4 @@
-package node
+package offline
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
@@ -17,7 +18,7 @@ import (
 // replay is a state that a tool makes of a member's disks: a snapshot, and entries after it. It
 // changes nothing on these disks, and takes about as much memory as the member does.
 type replay struct {
-	*core
+	*tool
 	machine *statemachine.Machine
 	begin   snapshot.Info // zero: the beginning of the log
 	// sum tells that snapshot from one that is written in its place.
@@ -36,17 +37,23 @@ func (e *LostError) Error() string { return fmt.Sprintf("%v (%v)", &e.Loss, e.Va
 // Unwrap returns why the first of them can't be read.
 func (e *LostError) Unwrap() error { return e.Values[0].ValueError }
 
-// newTool is the core of who reads a member's disks, whoever's they are.
-func newTool(config Config, ports Ports) (*core, error) {
-	defaulted(&config.KnownFormat, format.Newest)
-	err := config.Limits.complete()
-	return &core{config: config, ports: ports}, err
+// tool reads a member's disks.
+type tool struct {
+	config node.Config
+	ports  node.Ports
+}
+
+// newTool is for disks that say themselves whose they are.
+func newTool(config node.Config, ports node.Ports) (*tool, error) {
+	config.ID, config.ClusterID = 1, 1 // any: it takes some to have the defaults set
+	config, err := config.WithDefaults()
+	return &tool{config: config, ports: ports}, err
 }
 
 // replayFrom begins a replay. Values in a file that is cut or missing count as damaged.
-func (c *core) replayFrom(begin snapshot.Info) (*replay, error) {
+func (c *tool) replayFrom(begin snapshot.Info) (*replay, error) {
 	disk := c.ports.SnapshotDisk
-	r := &replay{core: c, machine: statemachine.New(), begin: begin}
+	r := &replay{tool: c, machine: statemachine.New(), begin: begin}
 	r.scratch.create = c.ports.Scratch
 	var id wal.Identity
 	if begin.Index > 0 {
@@ -71,14 +78,14 @@ func (c *core) replayFrom(begin snapshot.Info) (*replay, error) {
 	mark := wal.SnapshotMark{Index: begin.Index, Term: begin.Term}
 	if r.machine, _, err = snapshot.LoadWith(disk, mark, c.config.KnownFormat, r.outside()); err != nil {
 		r.close()
-		return nil, c.readableSnapshot(err)
+		return nil, c.config.ExplainOutdated(err)
 	}
 	return r, nil
 }
 
 // outside is where the machine has its large values: in the member's files, and in the scratch.
 func (r *replay) outside() statemachine.Outside {
-	o := outsideOf(&r.config.Limits, r.files)
+	o := node.OutsideOf(&r.config.Limits, r.files)
 	o.Files, o.Filed, o.Fits = r, true, r.ports.StateFits
 	o.Write = func(found []statemachine.Unwritten) ([]statemachine.Piece, error) {
 		kvs := make([][]byte, len(found))
@@ -126,7 +133,7 @@ func (r *replay) apply(e *raftpb.Entry, until int64) error {
 }
 
 // replayLog makes the state of a log's snapshot and of all entries after it.
-func (c *core) replayLog(log *wal.Recovered) (*replay, error) {
+func (c *tool) replayLog(log *wal.Recovered) (*replay, error) {
 	var begin snapshot.Info
 	if s := log.Snapshot; s != nil {
 		begin = snapshot.Info{Index: s.Index, Term: s.Term}
@@ -135,7 +142,7 @@ func (c *core) replayLog(log *wal.Recovered) (*replay, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load the snapshot: %w", err)
 	}
-	err = errors.Join(checkRecovered(log, r.machine), c.checkReadable(log.Entries))
+	err = errors.Join(node.CheckRecovered(log, r.machine), c.config.CheckReadable(log.Entries))
 	for i := 0; err == nil && i < len(log.Entries); i++ {
 		err = r.apply(log.Entries[i], math.MaxInt64)
 	}
@@ -192,13 +199,13 @@ func (r *replay) whole(drop bool) (dropped statemachine.Loss, err error) {
 // writeTo writes the state as all that a member has, to disks that are empty, with its values in new
 // files there. Where the old member could not have files, the new one has none: an older build may
 // be started on them.
-func (r *replay) writeTo(config Config, to Ports, term, incarnation uint64) (err error) {
-	files, err := openValues(config, to.SnapshotDisk)
+func (r *replay) writeTo(config node.Config, to node.Ports, term, incarnation uint64) (err error) {
+	files, err := node.OpenValues(config, to.SnapshotDisk)
 	if err != nil {
 		return err
 	}
 	view := r.machine.Publish()
-	content := config.Limits.snapshotOf(view)
+	content := config.Limits.SnapshotOf(view)
 	if view.Format() >= format.ValueFiles || len(r.files.List()) > 0 {
 		content.Carry = func(kv, like []byte) (statemachine.Piece, bool, error) {
 			small := len(kv) < config.Limits.SmallFrom // these hardly compress
@@ -209,7 +216,7 @@ func (r *replay) writeTo(config Config, to Ports, term, incarnation uint64) (err
 			return pieces[0], differs[0], nil
 		}
 	}
-	err = writeFirst(config, to, view, named{content, files}, term, incarnation)
+	err = writeFirst(config, to, view, content, files, term, incarnation)
 	return errors.Join(err, content.Close(), files.Close())
 }
 

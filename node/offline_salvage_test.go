@@ -1,10 +1,12 @@
-package node
+package node_test
 
 import (
 	"errors"
 	"fmt"
 	"testing"
 
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/world"
@@ -12,15 +14,15 @@ import (
 )
 
 // A member that is alone has one damaged byte in its log, anywhere. All that it was told before
-// that byte is saved, also the last put, of which the log does not say yet that it is committed;
+// that byte is saved, also the last node.Put, of which the log does not say yet that it is committed;
 // and a member goes on from it.
 func TestReadIntact_HasAllBeforeTheDamage(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { c.SegmentBytes = 16 << 10 })
-	l := c.elect(1)
+	c := node.NewCluster(t, 1, func(c *node.Config) { c.SegmentBytes = 16 << 10 })
+	l := c.Elect(1)
 	for i := range 9 {
-		l.apply(put(fmt.Sprint("k", i), 0))
+		l.Apply(node.Put(fmt.Sprint("k", i), 0))
 	}
-	l.kill()
+	l.Kill()
 	type place struct {
 		file     string
 		at       int64
@@ -28,10 +30,10 @@ func TestReadIntact_HasAllBeforeTheDamage(t *testing.T) {
 	}
 	var places []place
 	revision, within := int64(1), int64(0) // within the batch, which counts as a whole or not at all
-	if err := wal.Dump(l.disk, func(r wal.Record) error {
+	if err := wal.Dump(l.Disk(), func(r wal.Record) error {
 		places = append(places, place{r.File, r.Offset + r.Bytes/2, revision})
 		if r.Entry != nil {
-			e, err := DecodeEntry(r.Entry, format.Newest)
+			e, err := node.DecodeEntry(r.Entry, format.Newest)
 			if err != nil {
 				return err
 			}
@@ -48,12 +50,12 @@ func TestReadIntact_HasAllBeforeTheDamage(t *testing.T) {
 	}); err != nil || revision != 10 {
 		t.Fatalf("the log has puts up to revision %d, error %v", revision, err)
 	}
-	whole := l.disk
+	whole := l.Disk()
 	saved := 0
 	for _, p := range places[1:] { // the first one is the header of the log: without it nothing can be read
-		l.disk = whole.Clone()
-		flipByte(t, l.disk, p.file, p.at)
-		s, err := ReadIntact(Config{SegmentBytes: 16 << 10}, l.ports())
+		l.SetDisk(whole.Clone())
+		node.FlipByte(t, l.Disk(), p.file, p.at)
+		s, err := offline.ReadIntact(node.Config{SegmentBytes: 16 << 10}, l.Ports())
 		if err != nil {
 			if p.revision > 1 {
 				t.Fatalf("%+v: %v", p, err)
@@ -68,14 +70,14 @@ func TestReadIntact_HasAllBeforeTheDamage(t *testing.T) {
 		}
 		saved++
 		to := world.NewDisk()
-		if left, err := s.Refound(Refounding{Cluster: 77}, Ports{WALDisk: to, SnapshotDisk: to}); err != nil || left.Revision != p.revision {
+		if left, err := s.Refound(offline.Refounding{Cluster: 77}, node.Ports{WALDisk: to, SnapshotDisk: to}); err != nil || left.Revision != p.revision {
 			t.Fatalf("%+v: %+v, error %v", p, left, err)
 		}
-		ports := l.ports()
+		ports := l.Ports()
 		ports.WALDisk, ports.SnapshotDisk = to, to
-		config := l.config()
+		config := l.Config()
 		config.ClusterID = 77
-		if h, err := Read(config, ports, true); err != nil || h.Revision != p.revision || h.State.Keys() != int(p.revision)-1 {
+		if h, err := offline.Read(config, ports, true); err != nil || h.Revision != p.revision || h.State.Keys() != int(p.revision)-1 {
 			t.Errorf("%+v: the new cluster begins with %+v, error %v", p, h, err)
 		}
 	}
@@ -87,51 +89,53 @@ func TestReadIntact_HasAllBeforeTheDamage(t *testing.T) {
 // Where the newest snapshot is damaged, an older one and the log after it lead as far. Where the
 // log is lost, the snapshot is what is left.
 func TestReadIntact_BeginsWithASnapshot(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { c.SnapshotEntries, c.CatchUpEntries, c.RetainLog = 10, 5, Retained{Bytes: 1 << 30} })
-	l := c.elect(1)
+	c := node.NewCluster(t, 1, func(c *node.Config) {
+		c.SnapshotEntries, c.CatchUpEntries, c.RetainLog = 10, 5, node.Retained{Bytes: 1 << 30}
+	})
+	l := c.Elect(1)
 	for i := range 45 {
-		l.apply(put(fmt.Sprint("k", i), 0))
+		l.Apply(node.Put(fmt.Sprint("k", i), 0))
 	}
-	c.run(1e9)
-	l.kill()
-	snapshots, err := snapshot.List(l.disk)
+	c.Run(1e9)
+	l.Kill()
+	snapshots, err := snapshot.List(l.Disk())
 	if err != nil || len(snapshots) < 2 {
 		t.Fatalf("the snapshots are %v, error %v", snapshots, err)
 	}
 	newest := snapshots[len(snapshots)-1]
-	whole := l.disk
-	l.disk = whole.Clone()
-	flipByte(t, l.disk, newest.Name, newest.Bytes/2)
-	if s, err := ReadIntact(Config{}, l.ports()); err != nil || s.Revision != 46 || s.Damage == nil {
+	whole := l.Disk()
+	l.SetDisk(whole.Clone())
+	node.FlipByte(t, l.Disk(), newest.Name, newest.Bytes/2)
+	if s, err := offline.ReadIntact(node.Config{}, l.Ports()); err != nil || s.Revision != 46 || s.Damage == nil {
 		t.Errorf("without the newest snapshot: %+v, error %v", s, err)
 	}
-	l.disk = whole
-	ports := l.ports()
+	l.SetDisk(whole)
+	ports := l.Ports()
 	ports.WALDisk = world.NewDisk()
-	if s, err := ReadIntact(Config{}, ports); err != nil || s.Index != newest.Index || s.Member != 1 {
+	if s, err := offline.ReadIntact(node.Config{}, ports); err != nil || s.Index != newest.Index || s.Member != 1 {
 		t.Errorf("without a log: %+v, error %v", s, err)
 	}
 	ports.SnapshotDisk = ports.WALDisk
-	if _, err := ReadIntact(Config{}, ports); !errors.Is(err, ErrNothingLeft) {
+	if _, err := offline.ReadIntact(node.Config{}, ports); !errors.Is(err, offline.ErrNothingLeft) {
 		t.Errorf("of empty disks: error %v", err)
 	}
 }
 
 // The log of one member is not applied to the snapshot of another one.
 func TestReadIntact_RefusesTheLogOfAnotherMember(t *testing.T) {
-	c := newCluster(t, 3, pastConfig(Retained{Bytes: 1 << 30}))
-	l := c.elect(1)
+	c := node.NewCluster(t, 3, node.PastConfig(node.Retained{Bytes: 1 << 30}))
+	l := c.Elect(1)
 	var revision int64
 	for i := range 30 {
-		revision = l.putK(fmt.Sprint(i))
+		revision = l.PutK(fmt.Sprint(i))
 	}
-	c.run(1e9)
-	mixed := Ports{WALDisk: l.disk, SnapshotDisk: c.seat(2).disk}
-	if s, err := ReadIntact(Config{}, mixed); !errors.Is(err, wal.ErrIdentity) {
+	c.Run(1e9)
+	mixed := node.Ports{WALDisk: l.Disk(), SnapshotDisk: c.Seat(2).Disk()}
+	if s, err := offline.ReadIntact(node.Config{}, mixed); !errors.Is(err, wal.ErrIdentity) {
 		t.Errorf("what is intact: %+v, error %v", s, err)
 	}
 	to := world.NewDisk()
-	left, err := RefoundAt(Config{}, mixed, Moment{Revision: revision}, Refounding{Cluster: 7}, Ports{WALDisk: to, SnapshotDisk: to})
+	left, err := offline.RefoundAt(node.Config{}, mixed, offline.Moment{Revision: revision}, offline.Refounding{Cluster: 7}, node.Ports{WALDisk: to, SnapshotDisk: to})
 	if !errors.Is(err, wal.ErrIdentity) {
 		t.Errorf("wound back: %+v, error %v", left, err)
 	}

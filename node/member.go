@@ -134,7 +134,7 @@ func newMember(config Config, ports Ports) *Member {
 	m.shortage = shortage{core: c, views: &m.views, writer: &m.writer, snapshots: &m.snapshots,
 		joining: &m.joining, propose: m.proposals.propose}
 	m.joining = joining{core: c, propose: m.proposals.propose, change: m.changes.ask}
-	m.tokenKeys = tokenKeys{core: c, propose: m.proposals.proposeBoundPair}
+	m.tokenKeys = tokenKeys{core: c, writer: &m.writer, propose: m.proposals.proposeBoundPair}
 	m.scrubs = scrubs{core: c, writer: &m.writer, snapshots: &m.snapshots, retention: &m.retention}
 	m.comparisons = comparisons{core: c, propose: m.proposals.proposeBound, points: &m.points}
 	m.points = pointHashes{core: c, views: &m.views}

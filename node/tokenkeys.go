@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -27,20 +26,22 @@ func hasRestoredKey(v *statemachine.View) bool {
 // The key changes only when authentication is switched on. So the duty switches it off and on in
 // one entry, and nobody sees it off. Such an entry must never come after the key was replaced: an
 // operator may have switched authentication off by then. So only a leader proposes it, which has
-// applied all entries of former terms, for its own term alone, and into its log once at most.
+// applied all entries of former terms, for its own term alone, and again only when it has
+// applied all that was in its log.
 type tokenKeys struct {
 	*core
 	idle
 	propose func(first, second *pb.InternalRaftRequest, done func(Applied, error))
+	writer  *writer
 	looked  uint64 // the last term in which this member, as leader, has looked at the key
-	dropped bool   // that term's entry is not in the log
+	again   uint64 // it looks again when this entry is applied; 0: it does not
 }
 
-func (k *tokenKeys) begin(uint64) { k.dropped = false }
+func (k *tokenKeys) begin(uint64) { k.again = 0 }
 
 func (k *tokenKeys) tick(port.Instant) {
-	if k.dropped {
-		k.looked, k.dropped = 0, false
+	if applied, _ := k.machine.Applied(); k.again != 0 && applied >= k.again {
+		k.looked, k.again = 0, 0
 	}
 }
 
@@ -57,7 +58,7 @@ func (k *tokenKeys) applied(uint64) {
 
 var (
 	markKeyReplaced = mark.Rare("a leader replaces the key for tokens of a restored cluster")
-	markKeyDropped  = mark.Rare("a new key for tokens does not get into the leader's log")
+	markKeyGivenUp  = mark.Rare("a leader gives up its proposal of a new key for tokens")
 )
 
 // replace replaces the key that there was at a revision of users and roles. Root switches
@@ -77,10 +78,11 @@ func (k *tokenKeys) replace(revision uint64) {
 		case err == nil:
 			markKeyReplaced.Hit()
 		case a.Index == 0:
-			// While this member leads, only these errors say that the entry is not in its log.
-			never := CertainlyNotApplied(err) || errors.Is(err, errTermOver) || errors.Is(err, errOutrun)
-			k.dropped = k.dropped || never && k.leadsFor(term)
-			markKeyDropped.HitIf(k.dropped)
+			// The entry may be in the log, and then nobody tells what comes of it.
+			if k.leadsFor(term) {
+				markKeyGivenUp.Hit()
+				k.again = k.writer.lastIndex
+			}
 		case hasRestoredKey(k.machine.Published()) && k.failed == nil:
 			k.halt(fmt.Errorf("the restored cluster can't switch authentication on with a new key "+
 				"for tokens: %w. Nothing was served. Restore the backup again", err))

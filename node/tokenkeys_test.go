@@ -73,6 +73,19 @@ func TestTokenKeys_AnEntryInTheLogIsNotProposedAgain(t *testing.T) {
 	}
 }
 
+// Nobody hears of the refusal, as the proposal was given up before.
+func TestTokenKeys_AnEntryThatIsRefusedLateIsProposedAgain(t *testing.T) {
+	c, l, keys := newRestored(t)
+	l.member.proposals.window.options.timeout = hop
+	l.member.tokenKeys.looked = l.member.term
+	l.stall(300 * time.Millisecond)
+	l.turn(func() { l.member.tokenKeys.replace(0) })
+	c.until("the key is replaced", func() bool { return l.tokenKey() == "new" })
+	if c.run(5 * time.Second); *keys != 2 || l.failed != nil {
+		t.Errorf("%d keys were made, and the member has ended with %v", *keys, l.failed)
+	}
+}
+
 func TestTokenKeys_ARefusalEndsTheMemberUnlessTheKeyWasReplaced(t *testing.T) {
 	for _, replaced := range []bool{false, true} {
 		c, l, _ := newRestored(t)

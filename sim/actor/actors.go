@@ -5,6 +5,7 @@ package actor
 import (
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/plan"
+	"github.com/detcd/detcd/sim/prng"
 )
 
 // Actors are those of one run.
@@ -14,7 +15,10 @@ type Actors struct {
 	crowds      int
 	lockers     []*locker
 	executioner *executioner
-	operated    bool // somebody looks after the space
+	operated    bool  // somebody looks after the space
+	alarmSeen   int64 // when that one has last seen an alarm; 0: never
+	// repeats draws when operators ask for what is done already; nil: they never do.
+	repeats *prng.Source
 }
 
 // New returns a run's actors. None is there yet.
@@ -60,7 +64,19 @@ var Kinds = []Kind{
 	{Name: "slow readers", Add: func(r *Actors) { r.Checks.AddSlowReaders() }, Silent: true},
 	{Name: TurnoverPart, Add: beginTurnover},
 	{Name: "inquirers", Add: addInquirers},
+	{Name: "laggard", Add: addLaggard},
+	{Name: "repeats", Add: allowRepeats, Silent: true},
 }
+
+// allowRepeats has the operators of half of the runs ask twice, and where there is nothing to do.
+func allowRepeats(r *Actors) {
+	if prng.New(r.Setup.Seed, "operators repeat").Permille(500) {
+		r.repeats = r.World.Stream("repeats")
+	}
+}
+
+// needless draws whether an operator's next request is such a one.
+func (r *Actors) needless() bool { return r.repeats != nil && !r.Healed && r.repeats.Permille(400) }
 
 // FollowPlan has all requests made that the plan tells, if there is one.
 func FollowPlan(r *Actors) {

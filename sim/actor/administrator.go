@@ -20,6 +20,7 @@ import (
 // what clients do.
 type administrator struct {
 	*client.Client
+	actors *Actors
 	// pretender is somebody who asks for the same, and may not have it.
 	pretender *client.Client
 	granted   []*pb.AuthRoleGrantPermissionRequest
@@ -33,7 +34,7 @@ func addAdministrator(r *Actors) {
 	if !r.Setup.Users {
 		return
 	}
-	a := &administrator{Client: r.Add(), pretender: r.Add(), coowned: r.World.Stream("permissions of coowners")}
+	a := &administrator{Client: r.Add(), actors: r, pretender: r.Add(), coowned: r.World.Stream("permissions of coowners")}
 	r.ActAs(&a.Connection, "administrator", client.RootUser)
 	r.ActAs(&a.pretender.Connection, "pretender", append([]string{client.StaffUser}, client.Guests...)...)
 	a.pretender.Done = func(bool) {}
@@ -161,7 +162,12 @@ func (a *administrator) settle() {
 
 // act makes one change, or a few that belong together.
 func (a *administrator) act() {
-	steps := a.changes()
+	var steps []proto.Message
+	for _, step := range a.changes() {
+		if steps = append(steps, step); a.actors.needless() {
+			steps = append(steps, proto.Clone(step))
+		}
+	}
 	if p := a.pretender; len(steps) > 0 && p.Op < 0 && a.Chance.Permille(400) {
 		p.Move()
 		p.Send(proto.Clone(steps[a.Chance.Intn(len(steps))]), "")

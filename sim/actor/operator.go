@@ -22,11 +22,12 @@ import (
 type operator struct {
 	*client.Client
 	keeper *keeper
+	actors *Actors
 }
 
 func addOperator(r *Actors) {
 	if r.Setup.Mix.Alarms {
-		o := &operator{Client: r.Add()}
+		o := &operator{Client: r.Add(), actors: r}
 		r.ActAs(&o.Connection, "operator", client.RootUser)
 		o.lookWithin(5 * time.Second)
 		o.keeper, r.operated = addKeeper(r), true
@@ -39,7 +40,7 @@ func CallOperator(r *Actors) {
 		return
 	}
 	r.operated = true
-	o := &operator{Client: r.Add(), keeper: &keeper{}}
+	o := &operator{Client: r.Add(), keeper: &keeper{}, actors: r}
 	r.ActAs(&o.Connection, "operator", client.RootUser)
 	o.lookWithin(time.Second)
 }
@@ -59,7 +60,7 @@ func (o *operator) lookWithin(most time.Duration) {
 				return
 			}
 			o.Run.Counts.Alarms++
-			if o.doubts(alarms) {
+			if o.actors.alarmSeen = o.Run.Now(); o.doubts(alarms) {
 				return
 			}
 			wait := o.Chance.Duration(0, 4*time.Second)
@@ -67,6 +68,10 @@ func (o *operator) lookWithin(most time.Duration) {
 				wait = 0
 			}
 			o.keeper.hurry = keeperHurry
+			if o.actors.needless() {
+				o.carryOut(fumble(alarms))
+				return
+			}
 			o.Run.World.After(wait, world.Client, func() { o.carryOut(o.remedy(alarms)) })
 		})
 	})
@@ -99,6 +104,21 @@ func (o *operator) doubts(alarms []*pb.AlarmMember) bool {
 	return true
 }
 
+// fumble is what must leave the alarms for space as they are, with what is left of their reserves:
+// to raise each again, and to end one of another member, and one of no kind.
+func fumble(alarms []*pb.AlarmMember) (steps []workload.Request) {
+	for _, a := range slices.DeleteFunc(slices.Clone(alarms), isCorrupt) {
+		for _, r := range []*pb.AlarmRequest{
+			{Action: pb.AlarmRequest_ACTIVATE, MemberID: a.GetMemberID(), Alarm: a.GetAlarm()},
+			{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.GetMemberID() + 1, Alarm: a.GetAlarm()},
+			{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.GetMemberID()},
+		} {
+			steps = append(steps, workload.Request{Message: r})
+		}
+	}
+	return steps
+}
+
 func isCorrupt(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_CORRUPT }
 
 // remedy is what makes room and ends the alarms, in this order. A corrupt store can't be written, so that alarm ends first. The compaction has yet to be told its revision.
@@ -121,10 +141,15 @@ func (o *operator) carryOut(steps []workload.Request) {
 		o.lookWithin(time.Second)
 		return
 	}
-	if c, ok := steps[0].Message.(*pb.CompactionRequest); ok {
+	if c, ok := steps[0].Message.(*pb.CompactionRequest); ok && c.Revision == 0 {
 		c.Revision = o.Seen
 	}
-	o.try(steps[0].Message, steps[0].Group, func(proto.Message) { o.carryOut(steps[1:]) })
+	o.try(steps[0].Message, steps[0].Group, func(proto.Message) {
+		if !o.actors.needless() {
+			steps = steps[1:]
+		}
+		o.carryOut(steps)
+	})
 }
 
 // endsItself says whether an alarm ends without an operator.

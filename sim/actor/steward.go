@@ -4,15 +4,18 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -21,7 +24,8 @@ import (
 // cluster stands that: with the strict check the members do, and without it nothing is lost, as everybody who belongs to the cluster is there in the end.
 type steward struct {
 	client.Connection
-	spots int // where new members were put
+	actors *Actors
+	spots  int // where new members were put
 	// other is another person, who knows nothing of the first one.
 	other client.Connection
 	// places draws whether a new member comes to an old place.
@@ -34,10 +38,13 @@ const (
 	StewardID = 9000
 	// membersMost is how many members a cluster grows to.
 	membersMost = 6
+	// movedURL is how the URLs begin that members are moved to. Each is for one member only.
+	movedURL = "http://moved"
 )
 
 func newSteward(r *Actors) *steward {
-	s := &steward{Connection: client.Connection{Run: r.Clients, ID: StewardID, Chance: r.World.Stream("steward")}, places: r.World.Stream("old places")}
+	s := &steward{Connection: client.Connection{Run: r.Clients, ID: StewardID, Chance: r.World.Stream("steward")}, actors: r,
+		places: r.World.Stream("old places")}
 	s.other = client.Connection{Run: r.Clients, ID: StewardID + 2, Chance: r.World.Stream("another steward")}
 	s.Part, s.other.Part = r.Part, r.Part
 	r.ActAs(&s.Connection, "steward", client.RootUser, client.RootUser, client.StaffUser)
@@ -95,7 +102,7 @@ func (s *steward) act() {
 	case 3:
 		s.ask(&pb.MemberRemoveRequest{ID: one.ID})
 	case 4:
-		moved := fmt.Sprintf("http://moved%d.simulated:2380", s.Run.Now())
+		moved := fmt.Sprintf("%s%d.simulated:2380", movedURL, s.Run.Now())
 		s.ask(&pb.MemberUpdateRequest{ID: one.ID, PeerURLs: []string{moved}})
 	}
 }
@@ -138,8 +145,8 @@ func change[Resp any](s *steward, r proto.Message, who func(Resp) uint64, votes,
 	run := s.Run
 	run.Story.Say("the steward asks %s: %T %v", s.At.Name, r, r)
 	s.Invoke(run.Setup.Node.RequestTimeout+time.Second, r, func(p client.Reply) {
-		index := p.Entry
-		if resp, ok := p.Value.(Resp); ok {
+		resp, done := p.Value.(Resp)
+		if index := p.Entry; done {
 			run.Story.Say("the steward is answered: %v, by entry %d", resp, index)
 			run.Counts.Changes++
 			if id := who(resp); id != 0 {
@@ -147,11 +154,48 @@ func change[Resp any](s *steward, r proto.Message, who func(Resp) uint64, votes,
 			}
 		} else {
 			run.Story.Say("the steward has no success: %v", p.Value)
-			s.again()
-			return
 		}
-		s.rest()
+		if wrong := s.wrongAgain(r, p); wrong != "" {
+			run.Failf("a change of the members that is asked for again does nothing more", "%v is answered %v: %s",
+				story.Text{Message: r}, client.OutcomeText(p), wrong)
+		}
+		switch {
+		case !s.follows && s.actors.needless():
+			s.Move()
+			s.ask(r)
+		case done:
+			s.rest()
+		default:
+			s.again()
+		}
 	})
+}
+
+// wrongAgain says what is wrong with an answer, if the change had been made before.
+func (s *steward) wrongAgain(request proto.Message, p client.Reply) string {
+	before := s.Run.Rosters.At(max(p.Entry, 1) - 1)
+	switch r := request.(type) {
+	case *pb.MemberPromoteRequest:
+		if client.Is[*pb.MemberPromoteResponse](p.Value) && !slices.Contains(before.Learners, r.ID) {
+			return "it was no learner"
+		}
+	case *pb.MemberRemoveRequest:
+		if client.Is[*pb.MemberRemoveResponse](p.Value) && !before.Has(r.ID) {
+			return "it was no member"
+		}
+	case *pb.MemberAddRequest:
+		added, _ := p.Value.(*pb.MemberAddResponse)
+		if slices.ContainsFunc(added.GetMembers(), func(m *pb.Member) bool {
+			return m.ID != added.GetMember().GetID() && slices.Equal(m.PeerURLs, r.PeerURLs)
+		}) {
+			return "another member has these URLs"
+		}
+	case *pb.MemberUpdateRequest:
+		if client.Says(p.Value, rpctypes.ErrPeerURLExist.Error()) && strings.HasPrefix(r.PeerURLs[0], movedURL) {
+			return "no other member has these URLs"
+		}
+	}
+	return ""
 }
 
 // moveLeader asks the leader to make way for somebody. Mostly another person asks it to make way for

@@ -14,7 +14,10 @@ import (
 const tidierID = client.ObserverIDs + 600
 
 // tidier is an operator who defragments one member after the other, as people do with etcd. Here that takes a new snapshot, and the log before it goes, while everybody goes on.
-type tidier struct{ *client.Connection }
+type tidier struct {
+	*client.Connection
+	actors *Actors
+}
 
 // addTidier adds one to some of the runs.
 func addTidier(r *Actors) {
@@ -23,7 +26,7 @@ func addTidier(r *Actors) {
 	}
 }
 
-func newTidier(r *Actors) *tidier { return &tidier{newOperator(r, "tidier", tidierID)} }
+func newTidier(r *Actors) *tidier { return &tidier{newOperator(r, "tidier", tidierID), r} }
 
 func (t *tidier) act() {
 	t.Run.World.After(t.Chance.Duration(500*time.Millisecond, 8*time.Second), world.Client, func() {
@@ -31,7 +34,11 @@ func (t *tidier) act() {
 			return
 		}
 		t.Move()
-		t.tidy(t.act)
+		if t.actors.needless() {
+			t.tidy(func() { t.tidy(t.act) })
+		} else {
+			t.tidy(t.act)
+		}
 	})
 }
 

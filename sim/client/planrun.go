@@ -116,7 +116,7 @@ func (r *Clients) relate(n *plan.Event) {
 	if field == nil || m.ProtoReflect().Get(field).Int() <= 0 {
 		return
 	}
-	n.Choose(behindChoice, strconv.FormatInt(r.newestTold()-m.ProtoReflect().Get(field).Int(), 10))
+	n.Choose(behindChoice, strconv.FormatInt(r.NewestTold()-m.ProtoReflect().Get(field).Int(), 10))
 	m.ProtoReflect().Clear(field)
 	n.Request = As(n.Request, m)
 }
@@ -126,7 +126,7 @@ func (r *Clients) related(e *plan.Event) proto.Message {
 	m := proto.Clone(e.Request)
 	behind, err := strconv.ParseInt(e.Value(behindChoice), 10, 64)
 	if field := revisionOf(m); field != nil && err == nil {
-		m.ProtoReflect().Set(field, protoreflect.ValueOfInt64(max(1, r.newestTold()-behind)))
+		m.ProtoReflect().Set(field, protoreflect.ValueOfInt64(max(1, r.NewestTold()-behind)))
 	}
 	return As(e.Request, m)
 }
@@ -148,8 +148,8 @@ func revisionOf(m proto.Message) protoreflect.FieldDescriptor {
 	return fields.ByName("revision")
 }
 
-// newestTold is the newest revision that a client was told of.
-func (r *Clients) newestTold() (revision int64) {
+// NewestTold is the newest revision that a client was told of.
+func (r *Clients) NewestTold() (revision int64) {
 	for _, c := range r.clients {
 		revision = max(revision, c.Seen)
 	}

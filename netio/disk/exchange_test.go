@@ -93,6 +93,23 @@ func TestExchange_IsFinishedWhereverItIsCutOff(t *testing.T) {
 	}
 }
 
+// A repair that is cut off after its exchange makes another one, under the same name.
+func TestExchange_KeepsEachOldData(t *testing.T) {
+	path := t.TempDir()
+	for _, kept := range []string{"old", "old-2"} {
+		d := mustOpenDir(t, path, DirOptions{})
+		write(t, filepath.Join(path, "member/snapshot/a"), kept)
+		if _, err := d.Fresh(false); err != nil {
+			t.Fatal(err)
+		}
+		_, err := d.Exchange("old")
+		got, unread := os.ReadFile(filepath.Join(path, kept, "member/snapshot/a"))
+		if err = errors.Join(err, unread, d.Close()); err != nil || string(got) != kept {
+			t.Fatalf("%s holds %q: %v", kept, got, err)
+		}
+	}
+}
+
 // New data that is not whole is no exchange: the old data stays.
 func TestFresh_IsRemovedByTheNextOne(t *testing.T) {
 	path := t.TempDir()

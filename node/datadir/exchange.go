@@ -74,17 +74,27 @@ func (d *Dir) Fresh(lived bool) (*Fresh, error) {
 }
 
 // Exchange puts what was written to the places of Fresh in the place of what the directory has. All of it must be durable. What was there is kept in directories called aside: one in the data
-// directory, and one beside a log that has a directory of its own. It returns them. After it the directory is to be closed.
+// directory, and one beside a log that has a directory of its own. A number is added to a name
+// that is taken. It returns them. After it the directory is to be closed.
 func (d *Dir) Exchange(aside string) ([]string, error) {
 	e := exchange{on: d.files, dir: d.path, walDir: d.now.WALDir, aside: aside, beside: d.Beside()}
+	for n := 2; e.taken(); n++ { // a repair that was cut off keeps data under one name again
+		e.aside = fmt.Sprintf("%s-%d", aside, n)
+	}
 	if err := d.files.Write(e.path(readyName), fmt.Sprintf(readyText, e.aside, e.walDir)); err != nil {
 		return nil, err
 	}
-	kept := []string{filepath.Join(e.dir, aside)}
+	kept := []string{filepath.Join(e.dir, e.aside)}
 	if e.walDir != "" {
-		kept = append(kept, filepath.Join(e.walDir, aside))
+		kept = append(kept, filepath.Join(e.walDir, e.aside))
 	}
 	return kept, e.finish()
+}
+
+// taken says whether something lies where the old data is to be kept.
+func (e *exchange) taken() bool {
+	return e.on.Exists(filepath.Join(e.dir, e.aside)) ||
+		e.walDir != "" && e.on.Exists(filepath.Join(e.walDir, e.aside))
 }
 
 // finishExchange finishes an exchange that was cut off. It says whether there was one.

@@ -57,6 +57,7 @@ var afterTrouble = []Part{
 	later("travels", Strikes, scenario.Travels),
 	later("without some", Strikes, scenario.WithoutSome),
 	later("dies within a change", Strikes, scenario.DiesWithinChange),
+	later("replaced", Strikes, scenario.Replaced),
 	later("calm", Looks, scenario.Calm),
 	later("remains", Looks, scenario.Remains),
 	later("scrubs", Strikes, scenario.Scrub),
@@ -75,7 +76,7 @@ var atTheEnd = []Part{
 	later("anew", Strikes, scenario.BeginsAnew),
 	later("rest", Asks, scenario.Rest),
 	later("last ones", Strikes, scenario.TwistsOrLoses),
-	later("another life", Asks, scenario.AnotherLife),
+	later("sequel", Strikes, scenario.Sequel),
 }
 
 // Parts are all that there are. Two of them belong to others, which look whether the plan has them.

@@ -91,6 +91,7 @@ func Simulate(o Options) Result {
 		tracer = world.NewTracer(o.Trace)
 	}
 	r := &run{scenario.New(drawn, tracer, o.Story != nil || o.Trace != nil), o.Mixed}
+	defer r.Close()
 	if r.Without, r.Clients.Plan = o.Without, o.Plan; o.Plan != nil {
 		r.Until = o.Plan.Until
 	}

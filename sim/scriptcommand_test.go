@@ -10,6 +10,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
@@ -72,7 +74,10 @@ func (c command) fault() {
 	case "start":
 		x := c.seat(0)
 		if c.has("untold") {
-			x.Joins = []node.Peer{}
+			who := boot.Identity{Self: x.Peer.ID, Cluster: c.r.Setup.Node.ClusterID}
+			if err := boot.WriteIdentity(x.Host.Tree(), datadir.FindNotes(x.Host.Tree(), x.Flags.DataDir), who); err != nil {
+				c.t.Fatal(err)
+			}
 		}
 		x.Start(false)
 	case "lose":

@@ -93,7 +93,7 @@ var allAdvice = []advice{
 	{"node/datadir/etcdaway.go", "detcdctl make-mirror --endpoints=ETCD DETCD", "the same, while etcd runs", "netio/e2e TestPages_FromEtcd"},
 	{"node/boot/acquaint.go", "detcdctl member add NAME --peer-urls=%s", "a member joins that was not added", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"node/boot/compare.go", "detcdctl member add", "the flags found another cluster than the one that runs", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
-	{"node/boot/compare.go", "--repair-from-peers", "the same, and that one knows the member, which has lost its data", "sim/life TestLive_KeepsItsPromises"},
+	{"node/boot/compare.go", "--repair-from-peers", "the same, and that one knows the member, which has lost its data", "netio/server TestRepairFromPeers_AfterRefusedStarts"},
 	{"netio/server/recorder/problems.go", "detcdctl alarm disarm", "members differ, and none is in the majority; or space is short", "netio/e2e TestPages_Corruption"},
 	{"netio/server/recorder/problems.go", "--repair-from-peers", "a member differs from the majority", "netio/e2e TestCorruption_AMemberWithAWrongStateIsReplaced"},
 	{"netio/server/recorder/problems.go", "detcdctl snapshot save FILE", "the files of a member were moved away", "netio/server TestFiles_AreMissedByAnIdleMember"},

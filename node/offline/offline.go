@@ -49,6 +49,8 @@ type Means struct {
 	// Limits are node.Config's, and say how much stays in memory. Scratch is node.Ports'.
 	Limits  node.Limits
 	Scratch func() (port.File, error)
+	// Observer, unless nil, is told of the entries that a new cluster counts as committed.
+	Observer node.Observer
 }
 
 // CorruptName is the note that says that a member's state was found wrong.
@@ -67,7 +69,8 @@ func (d *Data) trusted(id wal.Identity) error {
 }
 
 func (d *Data) ports() node.Ports {
-	return node.Ports{WALDisk: d.Log, SnapshotDisk: d.Snapshots, Logger: d.Logger, Scratch: d.Scratch}
+	return node.Ports{WALDisk: d.Log, SnapshotDisk: d.Snapshots, Logger: d.Logger, Scratch: d.Scratch,
+		Observer: d.Observer}
 }
 
 // config is that of the member whose data it is.

@@ -76,7 +76,7 @@ func newLedger(cluster uint64) ledger {
 }
 
 // BeginAnew begins the checks of a new cluster, whose first state holds these requests.
-func (c *Checks) BeginAnew(first *statemachine.Machine, held []linearizability.Applied) {
+func (c *Checks) BeginAnew(first *statemachine.View, held []linearizability.Applied) {
 	index, _ := first.Applied()
 	c.ledger, c.Rosters = newLedger(c.Setup.Node.ClusterID), replicas.Members{}
 	c.Log, c.Next, c.format = held, index+1, first.Format()

@@ -46,8 +46,6 @@ type Cluster struct {
 	Healed, Judging bool
 	// ByHand has a person start members: none starts by itself.
 	ByHand bool
-	// Succeeded says that another cluster lives by now. No member of this one starts again.
-	Succeeded bool
 	// Until is when the run is broken off; 0: it takes its course.
 	Until time.Duration
 	// Without names a promise that is not held.
@@ -67,7 +65,7 @@ func New(s setup.Setup, tracer *world.Tracer) *Cluster {
 	c.World.ByPlace(s.Chance)
 	rand.Reader = c.World.Draws(c.World.Stream("raft"))
 	c.Story = story.New(c.World, tracer, c.Named, c.hostName)
-	c.Excuses = []Excuse{removal}
+	c.Excuses = []Excuse{removal, notLetIn}
 	return c
 }
 
@@ -163,12 +161,19 @@ func (c *Cluster) SeatOf(name string) (*Seat, error) {
 
 // NameOf is the name of a member.
 func (c *Cluster) NameOf(id port.MemberID) string {
-	for _, s := range c.Seats {
-		if s.Peer.ID == id {
-			return s.Name
-		}
+	if s := c.seatOf(id); s != nil {
+		return s.Name
 	}
 	return "none"
+}
+
+func (c *Cluster) seatOf(id port.MemberID) *Seat {
+	for _, s := range c.Seats {
+		if s.Peer.ID == id {
+			return s
+		}
+	}
+	return nil
 }
 
 // Named puts the names that a run has for its members in the place of their ids.
@@ -184,10 +189,6 @@ func (c *Cluster) Named(text string) string {
 	return c.names.Replace(text)
 }
 
-// hostName names a host: there are others than those of the run's members.
 func (c *Cluster) hostName(h *world.Host) string {
-	if at := h.Index(); at < len(c.Seats) {
-		return c.Seats[at].Name
-	}
-	return "another machine"
+	return c.Seats[h.Index()].Name
 }

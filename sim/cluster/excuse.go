@@ -2,6 +2,9 @@ package cluster
 
 import (
 	"errors"
+	"regexp"
+
+	"github.com/detcd/detcd/node/call"
 
 	"github.com/detcd/detcd/node"
 )
@@ -36,5 +39,22 @@ var removal = Excuse{
 		}
 		s.Gone, s.Absent = true, true
 		return true
+	},
+}
+
+// otherMembers is what a start says where the members are not those that it was told of.
+var otherMembers = regexp.MustCompile(`error validating peerURLs|names no other member`)
+
+// notLetIn has a member try again that has to ask others who it is. That it comes in once all is
+// well is a promise of its own.
+var notLetIn = Excuse{
+	Why: "it has to ask others who it is, and they are away, lag, or know of its removal",
+	Applies: func(s *Seat, err error, starting bool) bool {
+		is := starting && (errors.Is(err, errImpatient) || errors.Is(err, call.ErrRemovedBefore) ||
+			otherMembers.MatchString(err.Error()))
+		if is && s.Removed {
+			s.Gone, s.Absent = true, true
+		}
+		return is
 	},
 }

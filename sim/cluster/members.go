@@ -29,7 +29,9 @@ func (c *Cluster) AddSeats() {
 func (c *Cluster) newSeat(p node.Peer, drift int64) *Seat {
 	w := c.World
 	s := &Seat{Cluster: c, Peer: p, Host: w.AddHost(p.ID, drift), Name: p.Name,
-		chance: w.Stream("boots " + p.Name), runs: w.Stream("runs " + p.Name)}
+		chance: w.Stream("boots " + p.Name), runs: w.Stream("runs " + p.Name),
+		fuses: w.Stream("fuses " + p.Name)}
+	s.Flags = s.firstFlags()
 	c.Story.Tracer.Name(uint64(p.ID), p.Name)
 	s.Host.Disk("wal").Tight(c.Setup.TightDisks)
 	if c.Setup.Joined > 0 {
@@ -132,7 +134,7 @@ func (c *Cluster) admit(m statemachine.MemberInfo) {
 		PeerURLs: m.PeerURLs,
 	}
 	s := c.newSeat(peer, c.changes.Between(-setup.DriftMost, setup.DriftMost))
-	s.Learner = m.Learner
+	s.Learner, s.Flags.JoinExisting = m.Learner, true
 	for _, o := range c.Members {
 		if o.ID != m.ID {
 			s.Joins = append(
@@ -149,6 +151,11 @@ func (c *Cluster) admit(m statemachine.MemberInfo) {
 	wait := c.changes.Duration(0, 300*time.Millisecond)
 	if c.changes.Permille(400) && !c.Healed {
 		wait = c.changes.Duration(0, 10*time.Second)
+	}
+	for _, o := range c.Seats {
+		if b := o.starting; b != nil && b.RepairFromPeers && overlap(b.AdvertisePeerURLs, m.PeerURLs) {
+			wait += startPatience // it will be on that machine, unless the repair is given up
+		}
 	}
 	c.Story.Say("%s is added, and starts in %v", s.Name, wait)
 	c.After(wait, func() { s.Start(false) })

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/world"
@@ -18,6 +19,8 @@ type Process struct {
 	Failed bool
 	// Published is the life whose addresses the member has published; 0: none yet.
 	Published int
+
+	start *boot.Start // nil once a repair is finished, or there is none
 }
 
 // Gone tells the member, in a turn, that the process of another one has ended.
@@ -64,6 +67,7 @@ func (p inbox) EndTurn() {
 			again = f(p.Process) || again
 		}
 	}
+	p.finishRepair()
 }
 
 // observer takes what the member tells to the listeners.

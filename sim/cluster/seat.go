@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/story"
@@ -21,6 +22,8 @@ type Seat struct {
 	Peer    node.Peer
 	Name    string
 	Host    *world.Host
+	// Flags are those of its next start.
+	Flags boot.Flags
 	// Process is the member while it lives; nil in between.
 	Process *Process
 	// Starts counts its lives.
@@ -36,16 +39,16 @@ type Seat struct {
 	Joins []node.Peer
 	// Learner and Removed go by the member that has come furthest. Gone: it has found out.
 	Learner, Removed, Gone bool
-	// ClaimsVote: it has taken the place of a voter, and asks for its promotion.
-	ClaimsVote bool
 
 	Losses
 	// RefusalsAtStart are the Refusals before this life.
 	RefusalsAtStart uint64
 
-	cutFrom [][]*Seat    // whom it is cut off from, for each reason there is
-	chance  *prng.Source // draws when and how it starts
-	runs    *prng.Source // draws node.Config.Life
+	starting *start       // the one that waits for other members; nil: none does
+	fuses    *prng.Source // draws where its host dies before the member is opened
+	cutFrom  [][]*Seat    // whom it is cut off from, for each reason there is
+	chance   *prng.Source // draws when and how it starts
+	runs     *prng.Source // draws node.Config.Life
 }
 
 // Losses is what a member may lack, or have wrong. Whoever brings that about says so here, and
@@ -76,7 +79,7 @@ type Losses struct {
 // Unready says that the disks may hold less than their members have promised, or nothing yet.
 func (l *Losses) Unready() bool { return l.PutBack != nil || !l.Began || l.Behind > 0 }
 
-// DiskNames are those of a member's two disks.
+// DiskNames are those of the two disks on which a member's log and snapshots were when it last ran.
 var DiskNames = []string{"wal", "snap"}
 
 // Lanes names the lanes of a member: the fields of its ports that are such. A life makes them in
@@ -108,12 +111,6 @@ func (s *Seat) ClientURLs(life int) []string {
 	return []string{fmt.Sprintf("http://%s.%d:2379", s.Name, life)}
 }
 
-// Offline are the ports of a tool that works on the member's disks while it is down.
-func (s *Seat) Offline() node.Ports {
-	return node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap"),
-		Logger: logger{s}, Observer: observer{&Process{Seat: s}}}
-}
-
 func (p *Process) ports() node.Ports {
 	s, c := p.Seat, p.Seat.Cluster
 	least, most := c.Setup.DiskLeast, c.Setup.DiskMost
@@ -128,7 +125,7 @@ func (p *Process) ports() node.Ports {
 		HistoryLane:  s.Host.Lane(least, most),
 		ScrubLane:    s.Host.LaneApart("scrub", least, most),
 		ValueLane:    s.Host.LaneApart("values", least, most),
-		Logger:       logger{s},
+		Logger:       s.Logger(),
 		Observer:     observer{p},
 		Calendar:     calendar{c.World},
 	}
@@ -137,63 +134,10 @@ func (p *Process) ports() node.Ports {
 	}
 	if life := s.Starts; c.Setup.Publishing {
 		ports.Joined = func() { p.Published = life }
-		ports.Serves = func() bool { return s.ClaimsVote }
+		ports.TokenKey = func() string { return fmt.Sprint(s.fuses.Uint64()) }
 	}
 	tell2(c.On.Wiring, p, &ports)
 	return ports
-}
-
-// Start starts the member. With mayDie its host may die in the middle of the start. Where that
-// happens, or the start is refused, another one follows later.
-func (s *Seat) Start(mayDie bool) {
-	c := s.Cluster
-	if s.Host.Up() || s.Absent || c.Succeeded {
-		return
-	}
-	tell(c.On.Starting, s) // which may call StartSoon
-	s.StartPlanned = false
-	s.Host.Begin()
-	s.Starts++
-	s.RefusalsAtStart = s.Refusals()
-	p, config := &Process{Seat: s}, s.Config()
-	config.Life, config.Name, config.ClientURLs = s.runs.Uint64(), s.Name, s.ClientURLs(s.Starts)
-	config.ClaimVote, config.StrictReconfig = s.Joins != nil, c.Setup.Limits.StrictReconfig
-	ports, fuse := p.ports(), -1
-	if n, die := s.chance.Intn(12), s.chance.Permille(150); die && mayDie {
-		fuse = n
-	}
-	var err error
-	open := func() error {
-		if p.Member, err = node.Open(config, ports); err != nil {
-			tell2(c.On.Refused, s, err)
-		}
-		return err
-	}
-	for _, f := range c.On.Opening {
-		if p.Member == nil && f(s, open) {
-			return
-		}
-	}
-	alive := p.Member != nil || s.Host.BurnFuse(fuse, func() { _ = open() })
-	switch {
-	case !alive:
-		c.Story.Say("%s dies while it starts", s.Name)
-		s.Crash(s.chance.Permille(500))
-		s.StartSoon()
-	case err != nil:
-		if s.Host.Crash(false); s.excuse(err, true) == nil {
-			c.Failf("recoverability", "%s can't start: %v", s.Name, err)
-			return
-		}
-		c.Story.Say("%s can't start: %v", s.Name, err)
-		s.StartSoon()
-	default:
-		c.Story.Say("%s starts, life %d", s.Name, s.Starts)
-		s.Process = p
-		tell(c.On.Started, p)
-		s.Host.Attach(inbox{p})
-		s.Host.Do(0, world.Boot, func() {}) // a first turn, whatever comes
-	}
 }
 
 // StartSoon schedules a start.
@@ -225,6 +169,9 @@ func (s *Seat) Stagger(most time.Duration) time.Duration { return s.chance.Durat
 // Crash ends the member's life at once. Without power, its disks lose what they please of what is
 // not synced.
 func (s *Seat) Crash(power bool) {
+	if s.giveUp() {
+		s.StartSoon()
+	}
 	if !s.Host.Up() {
 		return
 	}
@@ -284,7 +231,12 @@ type calendar struct{ world *world.World }
 // Date implements port.Calendar.
 func (c calendar) Date() time.Time { return CalendarBegins.Add(c.world.Now()) }
 
-// logger takes the members' log lines to the story.
+// Observer is for a tool that applies the member's log while it is down.
+func (s *Seat) Observer() node.Observer { return observer{&Process{Seat: s}} }
+
+// Logger takes the member's log lines to the story.
+func (s *Seat) Logger() port.Logger { return logger{s} }
+
 type logger struct{ *Seat }
 
 // Muted implements port.MutedLogger.

@@ -24,6 +24,8 @@ type Disks struct {
 	late     time.Duration   // by which its first start is later than the others'
 	wiped    uint64          // how often they were lost
 	losses   *prng.Source    // draws what the operator does when a member refuses empty ones
+	operator *prng.Source    // draws all else that he does
+	mess     *mess           // nil: he has made none
 	// forgot is the newest incarnation of which an old copy knows nothing. A run with this number or
 	// a lower one is one that was lived before.
 	forgot uint64
@@ -34,6 +36,7 @@ func DisksOf(s *cluster.Seat) *Disks {
 	d := cluster.Local[Disks](s)
 	if d.losses == nil {
 		d.losses, d.repaired = s.Cluster.World.Stream("losses "+s.Name), map[string]bool{}
+		d.operator = s.Cluster.World.Stream("operator of " + s.Name)
 	}
 	return d
 }

@@ -37,7 +37,8 @@ type Injector struct {
 // what some kinds do, so their checks and excuses are there in each run.
 func New(c *client.Clients) *Injector {
 	r := &Injector{Cluster: c.Cluster, checks: c.Checks, clients: c}
-	r.Excuses = append(r.Excuses, emptyDisks, anOldCopy, olderBuild, unreadSnapshot, refusingDisk)
+	r.Excuses = append(r.Excuses, emptyDisks, anOldCopy, olderBuild, unreadSnapshot, refusingDisk, hurriedOperator)
+	r.On.Started.Add(tidy)
 	r.On.Sending.Add(func(m cluster.Message) bool { return r.midChange.loses(m) || r.keeps(m) })
 	listenToWipes(r)
 	listenToDamage(r)

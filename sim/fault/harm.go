@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/check"
@@ -67,11 +68,11 @@ func inflict(s *cluster.Seat, h *Harm) bool {
 			return flipBit(beside, name, at, chance)
 		}
 	}
-	return h.damageLog(log)
+	return h.DamageLog(log)
 }
 
-// damageLog damages a place in the log that holds a record.
-func (h *Harm) damageLog(log *world.Disk) bool {
+// DamageLog damages a place in the log that holds a record.
+func (h *Harm) DamageLog(log *world.Disk) bool {
 	var records, last []wal.Record
 	_ = wal.Dump(log, func(r wal.Record) error { // after an error, the records before it will do
 		records = append(records, r)
@@ -183,17 +184,19 @@ func digest(s *cluster.Seat) (sum uint64) {
 
 // listenToDamage judges each start from damaged disks.
 func listenToDamage(r *Injector) {
-	repairs := newRepairs(r)
 	r.On.Crashing.Add(noteOwed)
 	r.On.Crashed.Add(forgive)
 	r.On.Damaged.Add(damageIsReal)
 	r.On.Opening.Add(func(s *cluster.Seat, open func() error) bool {
-		opened := false
-		refused := bootHarmed(s, func() error { opened = true; return open() })
-		if !refused && (opened || !bootDefective(s, open)) {
+		opened, why := false, error(nil)
+		try := func() error {
+			opened, why = true, open()
+			return why
+		}
+		if !bootHarmed(s, try) && (opened || !bootDefective(s, try)) {
 			return false
 		}
-		if s.Host.Crash(false); !repairs.begin(s) {
+		if s.Host.Crash(false); !boot.Repairable(s.Host.Tree(), why) || !repairs(s, why) {
 			s.StartSoon()
 		}
 		return true

@@ -102,6 +102,7 @@ var kinds = []kind{
 		lasts: span{5 * sec, 60 * sec}, new: newMidChanges},
 	{name: "memory limit", always: true, seeds: 700, every: span{10 * sec, 40 * sec},
 		lasts: span{200 * ms, 6 * sec}, new: newMemoryLimits},
+	{name: "hurry", seeds: 400, every: span{4 * sec, 20 * sec}, new: newHurries},
 }
 
 // Rates says of each kind which seeds have it, for setup.Draw.

@@ -82,6 +82,14 @@ func firstUnknown(r *Injector, seats []*cluster.Seat, n int) int {
 
 // Wipe empties a seat's disks, if all that was promised is on the disks of a majority without them. It says whether it did.
 func (r *Injector) Wipe(s *cluster.Seat, power bool) bool {
+	may := r.mayWipe(s)
+	if may {
+		r.Empty(s, power)
+	}
+	return may
+}
+
+func (r *Injector) mayWipe(s *cluster.Seat) bool {
 	unready, voters := 1, r.Voters()
 	for _, o := range voters {
 		if o != s && o.Unready() {
@@ -96,11 +104,7 @@ func (r *Injector) Wipe(s *cluster.Seat, power bool) bool {
 	if unready > (len(voters)-1)/2 || !slices.Contains(voters, s) || s.PutBack != nil || s.Starts == 0 || DisksOf(s).DiskFault {
 		return false
 	}
-	if couldFoundAnew(r, s) {
-		return false
-	}
-	r.Empty(s, power)
-	return true
+	return !couldFoundAnew(r, s) && DisksOf(s).mess == nil
 }
 
 // couldFoundAnew says whether a majority of the founders would have nothing, if s lost its disks.
@@ -119,20 +123,25 @@ func couldFoundAnew(r *Injector, s *cluster.Seat) bool {
 // Empty takes a seat's disks away, and starts the member again with empty ones.
 func (r *Injector) Empty(s *cluster.Seat, power bool) {
 	r.Story.Say("%s loses its disks", s.Name)
-	r.Counts.Wiped++
 	s.Crash(power)
+	r.loses(s, s.Host.Wipe())
+	s.StartSoon()
+}
+
+// loses notes that a seat's data is taken away, and what puts it back.
+func (r *Injector) loses(s *cluster.Seat, restore func()) {
+	r.Counts.Wiped++
 	DisksOf(s).Harm, DisksOf(s).older = nil, nil
 	DisksOf(s).wiped++
-	restore, took := s.Host.Wipe(), s.Began
+	took := s.Began
 	s.PutBack = func() { restore(); s.Began = took }
 	s.Began, DisksOf(s).Known = false, r.checks.Newest[uint64(s.Peer.ID)] != 0
 	s.LacksUpTo = r.checks.Next
 	keepValues(r.Cluster)
-	s.StartSoon()
 }
 
-// refused is what follows when a member does not start because others know it: its operator tries again with the empty disks, or puts back
-// the old ones.
+// refused is what follows when a member does not start because others know it: its operator has it
+// repaired, tries again with the empty disks, or puts back the old ones.
 func refused(s *cluster.Seat, chance *prng.Source) {
 	s.Cluster.Counts.Barred++
 	often := 300
@@ -140,7 +149,7 @@ func refused(s *cluster.Seat, chance *prng.Source) {
 		often = 850 // until nobody remembers
 	}
 	again := chance.Permille(often)
-	if again && !s.Cluster.Healed {
+	if again && !s.Cluster.Healed || repairs(s, nil) {
 		return
 	}
 	PutDisksBack(s)

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
@@ -71,13 +70,9 @@ func BeginsAnew(r *Run) {
 
 // restore restores a backup.
 func (a *anew) restore() error {
-	w, err := backup.NewWriter(a.was)
-	if err != nil {
-		return nil // it has names for which a backup has no place
-	}
-	var file []byte
-	for part := w.Next(1 << 16); part != nil; part = w.Next(1 << 16) {
-		file = append(file, part...)
+	file, err := backupOf(a.was)
+	if errors.Is(err, errNoBackup) {
+		return nil
 	}
 	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
 	cluster := offline.NewCluster{

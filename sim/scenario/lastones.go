@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -8,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/client"
@@ -43,30 +44,46 @@ func lastOnes(r *Run) {
 		s.Crash(chance.Permille(700))
 		s.StartPlanned = true
 	}
-	left := lastOne(r, chance, long)
+	left, forces := lastOne(r, chance, long), chance.Permille(500)
 	if left == nil {
 		r.Failf("durability", "entry %d was committed, and no member has it any more", r.Checks.Next-1)
 		return
+	}
+	if !forces {
+		first := cmp.Or(long, r.Present()[chance.Intn(len(r.Present()))])
+		if left = refound(r, first, chance); left == nil {
+			return
+		}
 	}
 	for _, s := range r.Seats {
 		if s != left {
 			s.Gone, s.Absent = true, true
 		}
 	}
-	left.Removed, left.Learner = false, false
+	left.Removed, left.Learner, left.Flags.ForceNewCluster = false, false, forces
 	r.Checks.Changes = replicas.Changes{} // the operator gives the others up
 	r.Counts.LastOnes++
-	if again := chance.Permille(400); chance.Permille(500) {
-		refound(r, left, chance)
-	} else if standAlone(left, chance); again && r.Failure == nil {
-		standAlone(left, chance) // the flag was not dropped
-	}
-	noteTerm(r, left)
 	w.over = true
-	left.StartPlanned = false
-	left.StartSoon()
+	r.On.Started.Add(func(*cluster.Process) { noteTerm(r, left) })
+	left.Start(true)
 	r.Advance(r.World.Now()+client.ServeWithin, func() bool { return w.writing == 0 })
 	Recover(r, "after all other members were lost for good")
+	if forces && r.MembersChange() && r.Failure == nil {
+		flagStays(r, left)
+	}
+}
+
+// flagStays adds a member, and starts the first one again with --force-new-cluster still given.
+func flagStays(r *Run, left *cluster.Seat) {
+	if !addLearner(r) {
+		return
+	}
+	left.Crash(false)
+	left.StartSoon()
+	if Recover(r, "with a flag that was not dropped"); r.Failure == nil && len(r.Present()) < 2 {
+		r.Failf("a flag that has done its work does nothing more",
+			"%s has thrown out the member that was added since --force-new-cluster was given", left.Name)
+	}
 }
 
 // lastWrites are clients that write until it is over.
@@ -138,40 +155,6 @@ func lastOne(r *Run, chance *prng.Source, first *cluster.Seat) *cluster.Seat {
 	return nil
 }
 
-// whileDown does something with the disks of a member that is down. The machine may lose its power in the midst of it; then it is done again.
-func whileDown(s *cluster.Seat, chance *prng.Source, what string, do func(node.Config, node.Ports) error) {
-	fuse := -1
-	if n, die := chance.Intn(12), chance.Permille(300); die {
-		fuse = n
-	}
-	for {
-		s.Host.Begin()
-		var err error
-		alive := s.Host.BurnFuse(fuse, func() {
-			err = do(s.Config(), s.Offline())
-		})
-		s.Host.Crash(!alive)
-		if !alive {
-			s.Cluster.Story.Say("%s loses its power meanwhile: it is done again", s.Name)
-			fuse = -1
-			continue
-		}
-		if err != nil {
-			s.Cluster.Failf("a cluster goes on from what is left", "%s: %s: %v", s.Name, what, err)
-		}
-		return
-	}
-}
-
-// standAlone makes the member the only one of its cluster.
-func standAlone(s *cluster.Seat, chance *prng.Source) {
-	whileDown(s, chance, "to force a new cluster", func(c node.Config, p node.Ports) error {
-		left, changed, err := offline.StandAlone(c, p)
-		s.Cluster.Story.Say("%s is to be the only member (changed: %v). Its log ended with entry %d, and it knew of %d that it was committed", s.Name, changed, left.Index, left.Committed)
-		return err
-	})
-}
-
 // noteTerm notes the term that was written to the member's log: nobody else tells of it.
 func noteTerm(r *Run, s *cluster.Seat) {
 	if about, err := wal.Verify(s.Host.Disk("wal").Durable()); err == nil {
@@ -179,25 +162,26 @@ func noteTerm(r *Run, s *cluster.Seat) {
 	}
 }
 
-// newDisks are where a new cluster's data is written, before it takes the place of the old one's.
-var newDisks = [...]string{"new wal", "new snap"}
-
-// refound makes a new cluster of what the member has.
-func refound(r *Run, s *cluster.Seat, chance *prng.Source) {
+// refound makes a new cluster of the latest data, as `detcdutl recover` does, and returns whose it is.
+func refound(r *Run, first *cluster.Seat, chance *prng.Source) *cluster.Seat {
 	id := chance.Uint64() | 1
-	whileDown(s, chance, "to make a new cluster", func(c node.Config, p node.Ports) error {
-		for _, name := range newDisks {
-			s.Host.Disk(name).Clear()
+	left := onLatest(r, first, func(s *cluster.Seat, others []string) error {
+		dir, err := s.OpenDir(false)
+		if err != nil {
+			return err
 		}
-		left, err := offline.Refound(c, p, offline.Refounding{Cluster: id}, node.Ports{WALDisk: s.Host.Disk(newDisks[0]), SnapshotDisk: s.Host.Disk(newDisks[1])})
-		r.Story.Say("%s begins cluster %x, with all up to entry %d", s.Name, id, left.Index)
-		r.Rosters.Refounded(left.Index)
+		if who, _, _ := boot.IdentityIn(s.Host.Tree(), s.Flags.DataDir); who.Cluster == id {
+			others = nil // it was done before the power was lost
+		}
+		how := boot.Recovery{Refounding: offline.Refounding{Cluster: id}, Others: others,
+			WALDir: s.Flags.WALDir, Logger: s.Logger(), Means: offline.Means{Observer: s.Observer()}}
+		done, err := boot.Recover(s.Host.Tree(), dir, how)
+		if err == nil {
+			r.Story.Say("%s begins cluster %x, with all up to entry %d", s.Name, id, done.Index)
+			r.Rosters.Refounded(done.Index)
+		}
 		return err
 	})
-	for i, name := range cluster.DiskNames {
-		s.Host.Disk(name).Restore(s.Host.Disk(newDisks[i]).Image())
-	}
-	r.Setup.Node.ClusterID, r.Checks.Headers.Cluster = id, id
-	r.Clients.Refounded = r.Now()
-	r.World.Note(world.Fault, uint64(s.Peer.ID), id, 0)
+	r.Setup.Node.ClusterID, r.Checks.Headers.Cluster, r.Clients.Refounded = id, id, r.Now()
+	return left
 }

@@ -40,13 +40,8 @@ func DiesWithinChange(r *Run) {
 // nextChange returns the removal of one of an even number of voters, or else the promotion of a
 // learner, which it adds if there is none. ready says that all members run, and have begun.
 func nextChange(r *Run, chance *prng.Source) (change statemachine.MemberChange, ready bool) {
-	learner := func() int {
-		return slices.IndexFunc(r.Seats, func(s *cluster.Seat) bool { return s.Learner && !s.Removed })
-	}
-	if len(r.Voters())%2 == 1 && learner() < 0 {
-		askForChange(r, statemachine.MemberChange{Kind: statemachine.AddLearner,
-			Member: statemachine.MemberInfo{PeerURLs: []string{"http://last.simulated:2380"}}})
-		r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return learner() >= 0 })
+	if len(r.Voters())%2 == 1 && learner(r) < 0 {
+		addLearner(r)
 	}
 	begun := r.Advance(r.World.Now()+client.AgreeWithin, func() bool {
 		return r.Leader() != nil && !slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool {
@@ -56,10 +51,21 @@ func nextChange(r *Run, chance *prng.Source) (change statemachine.MemberChange, 
 	if voters := r.Voters(); begun && len(voters)%2 == 0 {
 		voters = slices.DeleteFunc(voters, func(s *cluster.Seat) bool { return s == r.Leader() })
 		change.Kind, change.Member.ID = statemachine.Remove, uint64(voters[chance.Intn(len(voters))].Peer.ID)
-	} else if begun && learner() >= 0 {
-		change.Kind, change.Member.ID = statemachine.Promote, uint64(r.Seats[learner()].Peer.ID)
+	} else if begun && learner(r) >= 0 {
+		change.Kind, change.Member.ID = statemachine.Promote, uint64(r.Seats[learner(r)].Peer.ID)
 	}
 	return change, change.Kind != 0
+}
+
+func learner(r *Run) int {
+	return slices.IndexFunc(r.Seats, func(s *cluster.Seat) bool { return s.Learner && !s.Removed })
+}
+
+// addLearner asks for one, and says whether it has come.
+func addLearner(r *Run) bool {
+	askForChange(r, statemachine.MemberChange{Kind: statemachine.AddLearner,
+		Member: statemachine.MemberInfo{PeerURLs: []string{"http://last.simulated:2380"}}})
+	return r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return learner(r) >= 0 })
 }
 
 // askForChange asks the leader for a change of the members, if there is one.

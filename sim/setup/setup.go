@@ -212,7 +212,8 @@ func pickNode(s *prng.Source) node.Config {
 	}
 }
 
-const clusterToken = "detcd-simulation"
+// ClusterToken is --initial-cluster-token.
+const ClusterToken = "detcd-simulation"
 
 // Bootstrap lists the members that a run begins with.
 func (c *Setup) Bootstrap() (peers []node.Peer, cluster uint64) {
@@ -220,7 +221,7 @@ func (c *Setup) Bootstrap() (peers []node.Peer, cluster uint64) {
 	for i := range c.Members {
 		name := "m" + strconv.Itoa(i)
 		urls := []string{"http://" + name + ".simulated:2380"}
-		id := node.MemberIDFor(urls, clusterToken)
+		id := node.MemberIDFor(urls, ClusterToken)
 		ids = append(ids, id)
 		peers = append(peers, node.Peer{ID: id, Name: name, PeerURLs: urls})
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -60,42 +61,36 @@ func (s *Stage) beginWith(file []byte) error {
 	if err := backup.Verify(); err != nil {
 		return err
 	}
-	anew := offline.NewCluster{ID: r.Setup.Node.ClusterID + 1}
-	for _, seat := range r.Present() {
-		anew.Members = append(anew.Members, seat.Peer)
-	}
 	var upTo uint64
-	var machine *statemachine.Machine
-	build := func(o statemachine.Outside) (_ *statemachine.Machine, err error) {
-		machine, err = backup.State(func(state *statemachine.Imported) error {
-			upTo = state.Index
-			return anew.Beginning(o).Change(state)
-		})
-		return machine, err
+	if _, err := backup.State(func(state *statemachine.Imported) error {
+		upTo = state.Index
+		return nil
+	}); err != nil {
+		return err
 	}
+	s.judge()
+	r.Setup.Node.ClusterID++
+	var founders []node.Peer
+	for _, seat := range r.Present() {
+		founders = append(founders, seat.Peer)
+	}
+	var machine *statemachine.Machine
 	for _, seat := range r.Seats {
 		if seat.Removed {
 			seat.Gone, seat.Absent = true, true
-		} else if err := writeBeginning(seat, anew.ID, build); err != nil {
+			continue
+		}
+		fault.RepairDisks(seat)
+		seat.Host.Wipe() // of what a refused start has left
+		var err error
+		if machine, err = scenario.Restore(seat, file, founders, 0); err != nil {
 			return err
 		}
+		seat.PutBack, fault.DisksOf(seat).Known = seat.Host.Wipe(), false
 	}
-	s.judge()
-	s.restored, r.Setup.Node.ClusterID = file, anew.ID
+	s.restored = file
 	s.checkAnew(machine, slices.DeleteFunc(slices.Clone(log), func(a linearizability.Applied) bool { return a.Index > upTo }))
 	return nil
-}
-
-func writeBeginning(s *cluster.Seat, id uint64, build func(statemachine.Outside) (*statemachine.Machine, error)) error {
-	config := s.Cluster.Setup.Node
-	config.ID, config.ClusterID, config.Bootstrap = s.Peer.ID, id, nil
-	fault.RepairDisks(s)
-	s.Host.Wipe() // of what a refused start has left
-	s.Host.Begin()
-	err := offline.WriteBeginning(config, node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}, build)
-	s.Host.Crash(false)
-	s.PutBack, fault.DisksOf(s).Known = s.Host.Wipe(), false
-	return err
 }
 
 // checkAnew begins the checks of a new cluster. All requests that the backup should hold count as
@@ -108,5 +103,5 @@ func (s *Stage) checkAnew(begins *statemachine.Machine, held []linearizability.A
 		held[i].Index, held[i].Position = index, uint32(i)
 		j.inherited[held[i].Request] = true
 	}
-	r.Checks.BeginAnew(begins, held)
+	r.Checks.BeginAnew(begins.Published(), held)
 }

@@ -1,6 +1,10 @@
 package world
 
-import "github.com/detcd/detcd/node/port"
+import (
+	"maps"
+
+	"github.com/detcd/detcd/node/port"
+)
 
 // died is the panic of a disk operation in which the host dies. Only this package recovers it.
 type died struct{}
@@ -80,31 +84,37 @@ func (h *Host) end() {
 	}
 }
 
-// Wipe empties the disks of a host that is down, as if they were new ones. restore puts the old content back, in place of what is there by then. The
-// host must be down again for that.
+// Save notes what the disks and the tree of a host hold that is down. restore puts that back, in
+// place of what is there by then. The host must be down again for that.
+func (h *Host) Save() (restore func()) {
+	items, images := maps.Clone(h.tree.items), []*Image(nil)
+	for _, d := range h.disks {
+		images = append(images, d.Image())
+	}
+	return func() {
+		h.wipe()
+		maps.Copy(h.tree.items, items)
+		for i, image := range images {
+			h.disks[i].Restore(image)
+		}
+	}
+}
+
+// Wipe is Save, and then empties all.
 func (h *Host) Wipe() (restore func()) {
+	defer h.wipe()
+	return h.Save()
+}
+
+func (h *Host) wipe() {
 	if h.up {
-		panic("world: the disks of a host that is up can't be taken away")
+		panic("world: the disks of a host that is up can't be exchanged")
 	}
-	type content struct {
-		names, durable []entry
-		pending        []change
-	}
-	kept := make([]content, len(h.disks))
-	for i, d := range h.disks {
-		kept[i] = content{d.names, d.durable, d.pending}
-		d.names, d.durable, d.pending = nil, nil, nil
+	clear(h.tree.items)
+	for _, d := range h.disks {
+		d.Clear()
 	}
 	h.w.Note(Crash, h.id, uint64(h.epoch), 3)
-	return func() {
-		if h.up {
-			panic("world: the disks of a host that is up can't be put back")
-		}
-		for i, d := range h.disks[:len(kept)] {
-			d.names, d.durable, d.pending = kept[i].names, kept[i].durable, kept[i].pending
-		}
-		h.w.Note(Crash, h.id, uint64(h.epoch), 4)
-	}
 }
 
 // step is called before each disk operation that changes something. It returns whether the host dies in this one: the

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -59,17 +58,6 @@ type handle struct {
 	name   string
 	ino    *inode
 	closed bool
-}
-
-// HasName says whether a file that was opened on one of the host's disks has a name there still.
-func (h *Host) HasName(f port.File) bool {
-	ino := f.(*handle).ino
-	for _, d := range h.disks {
-		if slices.ContainsFunc(d.names, func(e entry) bool { return e.ino == ino }) {
-			return true
-		}
-	}
-	return false
 }
 
 func (f *handle) check(op string) error {

@@ -25,6 +25,7 @@ type Host struct {
 	clock  *Clock
 	lanes  []*Lane
 	disks  []*Disk
+	tree   Tree
 	peers  []port.Peer
 	named  bool         // SetPeers was called in this life
 	guests []uint64     // others that were heard of in this life
@@ -75,6 +76,7 @@ type Process interface {
 func (w *World) AddHost(id port.MemberID, drift int64) *Host {
 	h := &Host{w: w, id: uint64(id), index: len(w.hosts), drift: drift, slowness: 100, fuse: -1,
 		chance: w.Stream("host " + string(rune('A'+len(w.hosts))))}
+	h.tree = Tree{h, map[string]item{}}
 	w.hosts = append(w.hosts, h)
 	w.net.grow(h)
 	return h

@@ -16,21 +16,17 @@ type Lane struct {
 	chance      *prng.Source
 	least, most time.Duration
 	jobs        []job
-	ran         bool        // the first job has begun to run, and is yet to be reported
-	held        func() bool // see HoldWhile; nil: it goes on
-	next        func()      // exec, bound once
+	ran         bool   // the first job has begun to run, and is yet to be reported
+	next        func() // exec, bound once
 }
 
 // heldPause is the time between two looks whether a lane is still held.
 const heldPause = 50 * time.Millisecond
 
-// HoldWhile has no work of the lane run as long as held says so, as where the disk hangs.
-func (l *Lane) HoldWhile(held func() bool) { l.held = held }
-
 // SetWait has each piece of work that begins from now on wait for d.
 func (l *Lane) SetWait(d time.Duration) { l.least, l.most = d, d }
 
-func (l *Lane) hangs() bool { return l.host.hung == l || l.held != nil && l.held() }
+func (l *Lane) hangs() bool { return l.host.hung == l }
 
 type job struct{ work, done func() }
 

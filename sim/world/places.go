@@ -1,8 +1,6 @@
 package world
 
-import (
-	"github.com/detcd/detcd/sim/prng"
-)
+import "github.com/detcd/detcd/sim/prng"
 
 // By default each part of the world draws from a stream, so one message less shifts all that the
 // network draws later. For a run that is to be changed bit by bit, chance can follow from place and

@@ -264,11 +264,11 @@ func TestHost_NothingOfALifeOutlastsIt(t *testing.T) {
 func TestLane_HoldsItsWork(t *testing.T) {
 	w := New(1, nil)
 	h := w.AddHost(1, 0)
-	held, did := true, ""
+	did := ""
 	begin := func() {
 		h.Begin()
 		l := h.Lane(time.Millisecond, time.Millisecond)
-		l.HoldWhile(func() bool { return held })
+		h.Hang(0)
 		for _, what := range []string{"a", "b"} {
 			l.Run(func() { did += what }, func() {})
 		}
@@ -282,7 +282,7 @@ func TestLane_HoldsItsWork(t *testing.T) {
 	if run(w, w.Now()+time.Second); did != "" {
 		t.Errorf("a held lane has done %q", did)
 	}
-	held = false
+	h.Unhang()
 	if run(w, w.Now()+time.Second); did != "ab" {
 		t.Errorf("then it has done %q", did)
 	}

@@ -1,0 +1,101 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// A start reaches other members by their addresses, unless the network is cut between them. It sees
+// at once what they know; a wish to be replaced takes its time.
+
+var (
+	errNobody    = errors.New("nobody answers")
+	errImpatient = errors.New("its operator has waited long enough")
+)
+
+// at returns the member that answers at an address; nil: none does.
+func (b *start) at(url string) *Process {
+	s, net := b.seat, b.seat.Cluster.World.Net()
+	for _, o := range slices.Backward(s.Cluster.Seats) {
+		m, _ := o.member()
+		there := slices.Contains(m.PeerURLs, url) || slices.Contains(o.Peer.PeerURLs, url)
+		cut := net.Blocked(s.Host, o.Host) || net.Blocked(o.Host, s.Host)
+		if there && !cut && o.Process != nil && !o.Process.Failed && !o.Host.Paused() {
+			return o.Process
+		}
+	}
+	return nil
+}
+
+// Prepare implements boot.Others, and so do the next ones.
+func (b *start) Prepare() error { return nil }
+
+func (b *start) Inquire(url string) (cluster uint64, members []*pb.Member, err error) {
+	o := b.at(url)
+	if o == nil {
+		return 0, nil, errNobody
+	}
+	v := o.Member.AcquireView()
+	defer v.Release()
+	if _, knows := v.Member(uint64(o.Seat.Peer.ID)); !knows {
+		return 0, nil, errNobody
+	}
+	return b.seat.Cluster.Setup.Node.ClusterID, v.PBMembers(), nil
+}
+
+func (b *start) AskToBeReplaced(url string, _ uint64, old port.MemberID, w boot.Wish) (string, error) {
+	c, o := b.seat.Cluster, b.at(url)
+	if o == nil || c.World.Now() > b.until || b.seat.starting != b {
+		return "", errNobody
+	}
+	wish := call.Replacement{Old: old, PeerURLs: w.URLs, Again: w.Again, Strict: c.Setup.Limits.StrictReconfig}
+	answer, over := errNobody, false
+	end := func(err error) {
+		if !over {
+			answer, over = err, true
+			b.resume()
+		}
+	}
+	o.Seat.Host.Do(0, world.Request, func() {
+		call.Replace(o.Member, wish, func(err error) { c.After(0, func() { end(err) }) })
+	})
+	c.After(startPatience/2, func() { end(errNobody) })
+	b.yield(struct{}{})
+	c.Story.Say("%s has asked %s to replace %s: error %v", b.seat, o.Seat, c.NameOf(old), answer)
+	switch answer {
+	case errNobody:
+		return "", answer
+	case nil:
+		c.wasReplaced(old, w.URLs)
+		return "", nil
+	}
+	return answer.Error(), nil
+}
+
+func (b *start) Wait(d time.Duration) error {
+	c := b.seat.Cluster
+	if c.After(d, b.resume); !b.yield(struct{}{}) || c.World.Now() > b.until {
+		return errImpatient
+	}
+	return nil
+}
+
+func (b *start) Now() port.Instant { return port.Instant(b.seat.Cluster.Now()) }
+
+// wasReplaced holds an answer to its word: the old member belongs to the cluster no more, and there
+// is a new one at its place, or was.
+func (c *Cluster) wasReplaced(old port.MemberID, urls []string) {
+	heir := func(s *Seat) bool { return s.Peer.ID != old && overlap(s.Peer.PeerURLs, urls) }
+	if !c.seatOf(old).Removed || !slices.ContainsFunc(c.Seats, heir) {
+		c.Failf("a repaired member is a new one",
+			"%s was told that a new member has taken its place at %v, and that is not so", c.NameOf(old), urls)
+	}
+}

@@ -1,0 +1,283 @@
+package cluster
+
+import (
+	"iter"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/setup"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// start is one start of a member, as a server makes it: package boot finds out who the member is,
+// from its directory, its flags or the others, and then opens it. boot's calls block. So the first
+// part is a coroutine, which events resume. Its host counts as down until the second.
+type start struct {
+	boot.Start
+	seat   *Seat
+	mayDie bool
+	until  time.Duration // when its operator gives up
+
+	resume, stop func()
+	yield        func(struct{}) bool
+}
+
+// startPatience is how long an operator looks at a start that waits for others.
+const startPatience = 10 * time.Second
+
+// Start starts the member. With mayDie its host may die in the middle of the start. Where that
+// happens, or the start is refused, another one follows later.
+func (s *Seat) Start(mayDie bool) { s.begin(mayDie, s.flags(s.Flags), nil) }
+
+// Repair starts the member once with --repair-from-peers, and with flags that name the members of
+// today. damage is why the last start was refused; nil: it has found no data.
+func (s *Seat) Repair(damage error) {
+	f := s.Flags
+	f.RepairFromPeers, f.JoinExisting = true, true
+	s.begin(!s.Cluster.Healed, s.flags(f), damage)
+}
+
+// flags names the members of today, for one who joins.
+func (s *Seat) flags(f boot.Flags) boot.Flags {
+	if !f.JoinExisting {
+		return f
+	}
+	own := s.Peer.PeerURLs
+	if m, there := s.member(); there {
+		own = m.PeerURLs
+	}
+	peers := []node.Peer{{Name: s.Name, PeerURLs: own}}
+	for _, m := range s.Cluster.Members {
+		if !overlap(m.PeerURLs, own) {
+			peers = append(peers, node.Peer{Name: s.Cluster.NameOf(port.MemberID(m.ID)), PeerURLs: m.PeerURLs})
+		}
+	}
+	f.AdvertisePeerURLs, f.InitialCluster = own, initialCluster(peers)
+	return f
+}
+
+// firstFlags are those that a new seat has.
+func (s *Seat) firstFlags() boot.Flags {
+	return boot.Flags{Name: s.Name, DataDir: filepath.FromSlash("/data"), Patience: 2 * time.Second,
+		AdvertisePeerURLs: s.Peer.PeerURLs, InitialClusterToken: setup.ClusterToken,
+		InitialCluster: initialCluster(s.Cluster.Setup.Node.Bootstrap)}
+}
+
+func initialCluster(peers []node.Peer) string {
+	var all []string
+	for _, p := range peers {
+		for _, url := range p.PeerURLs {
+			all = append(all, p.Name+"="+url)
+		}
+	}
+	return strings.Join(all, ",")
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(url string) bool { return slices.Contains(b, url) })
+}
+
+// member is the seat's member as the cluster has it now.
+func (s *Seat) member() (statemachine.MemberInfo, bool) {
+	for _, m := range s.Cluster.Members {
+		if m.ID == uint64(s.Peer.ID) {
+			return m, true
+		}
+	}
+	return statemachine.MemberInfo{}, false
+}
+
+// OpenDir opens the data directory that the flags name. anew is datadir.Options.Anew.
+func (s *Seat) OpenDir(anew bool) (*datadir.Dir, error) {
+	return datadir.Open(s.Host.Tree(), s.Flags.DataDir, datadir.Options{
+		WALDir: s.Flags.WALDir, WALPath: s.Flags.WALDir, Anew: anew,
+		Lock: func(string) error { return nil }, Unlock: func() error { return nil }, // nobody else works here
+	})
+}
+
+func (s *Seat) begin(mayDie bool, flags boot.Flags, damage error) {
+	c := s.Cluster
+	if s.starting != nil {
+		s.StartPlanned = false
+	}
+	if s.Host.Up() || s.Absent || s.starting != nil {
+		return
+	}
+	tell(c.On.Starting, s) // which may call StartSoon
+	s.StartPlanned, s.RefusalsAtStart = false, s.Refusals()
+	b := &start{seat: s, mayDie: mayDie, until: c.World.Now() + startPatience}
+	b.Start = boot.Start{Flags: flags, Machine: s.Host.Tree(), Others: b, Logger: s.Logger(),
+		OpenDir:  func() (*datadir.Dir, error) { return s.OpenDir(false) },
+		CloseDir: func() error { return nil }}
+	fuse := -1
+	if n, die := s.fuses.Intn(25), s.fuses.Permille(150); die && mayDie {
+		fuse = n
+	}
+	var who boot.Identity
+	var err error
+	alive := false
+	next, stop := iter.Pull(func(yield func(struct{}) bool) {
+		b.yield = yield
+		alive = s.Host.BurnFuse(fuse, func() { who, err = b.Begin(damage) })
+	})
+	s.starting, b.stop = b, stop
+	b.resume = func() {
+		if s.starting != b {
+			return
+		}
+		if _, waits := next(); !waits {
+			s.starting = nil
+			b.begun(who, alive, err)
+		}
+	}
+	b.resume()
+}
+
+// giveUp ends a start that waits for others, if there is one.
+func (s *Seat) giveUp() bool {
+	b := s.starting
+	if s.starting = nil; b != nil {
+		b.stop()
+	}
+	return b != nil
+}
+
+// Close ends what a run has left.
+func (c *Cluster) Close() {
+	for _, s := range c.Seats {
+		s.giveUp()
+	}
+}
+
+// begun goes on when boot has found out who the member is, or why it can't.
+func (b *start) begun(who boot.Identity, alive bool, err error) {
+	s, c := b.seat, b.seat.Cluster
+	switch {
+	case s.Absent:
+	case !alive:
+		c.Story.Say("%s dies before it knows who it is", s.Name)
+		s.StartSoon()
+	case err != nil:
+		tell2(c.On.Refused, s, err)
+		s.refused(err)
+	case who.Self != s.Peer.ID:
+		s.becomes(who.Self)
+	case b.JoinExisting != s.Flags.JoinExisting:
+		c.Story.Say("%s finds nothing to repair", s.Name)
+		s.StartSoon()
+	default:
+		if who.Joins != nil && s.Joins != nil {
+			s.Joins = who.Joins
+		}
+		b.open(who)
+	}
+}
+
+// becomes is told that the seat's machine has come to be another member's: by a repair, or as that
+// one was added at its address. A seat is one member's, so the files go to the other one's host.
+func (s *Seat) becomes(id port.MemberID) {
+	c := s.Cluster
+	c.Story.Say("%s finds that it is to be %s", s.Name, c.NameOf(id))
+	if !s.Removed { // whom it has asked lags
+		s.StartSoon()
+		return
+	}
+	s.Gone, s.Absent = true, true
+	heir := c.seatOf(id)
+	if heir == nil || heir.Starts > 0 || heir.Removed {
+		return
+	}
+	heir.giveUp()
+	heir.Host.Wipe()
+	heir.Flags.DataDir, heir.Flags.WALDir = s.Flags.DataDir, s.Flags.WALDir
+	heir.Flags.RepairFromPeers = heir.fuses.Permille(300) // nobody has dropped the flag
+	for _, dir := range []string{s.Flags.DataDir, s.Flags.WALDir} {
+		if dir != "" {
+			heir.Host.Tree().Copy(s.Host.Tree(), dir, dir)
+		}
+	}
+	c.Counts.Repaired++
+	heir.Start(!c.Healed)
+}
+
+// open opens the member.
+func (b *start) open(who boot.Identity) {
+	s, c := b.seat, b.seat.Cluster
+	s.Host.Begin()
+	s.Starts++
+	undoLog := s.Host.Tree().Mount(b.Dir.LogPath(), s.Host.Disk(DiskNames[0]))
+	undoSnapshots := s.Host.Tree().Mount(b.Dir.SnapshotPath(), s.Host.Disk(DiskNames[1]))
+	p, config := &Process{Seat: s, start: &b.Start}, s.Config()
+	config.Life, config.Name, config.ClientURLs = s.runs.Uint64(), s.Name, s.ClientURLs(s.Starts)
+	config.StrictReconfig = c.Setup.Limits.StrictReconfig
+	ports, fuse := p.ports(), -1
+	if n, die := s.chance.Intn(12), s.chance.Permille(150); die && b.mayDie {
+		fuse = n
+	}
+	var err error
+	open := func() error {
+		if p.Member, err = b.Open(who, config, ports); err != nil {
+			tell2(c.On.Refused, s, err)
+		}
+		return err
+	}
+	for _, f := range c.On.Opening {
+		if p.Member == nil && f(s, open) {
+			return
+		}
+	}
+	alive := p.Member != nil || s.Host.BurnFuse(fuse, func() { _ = open() })
+	switch {
+	case !alive:
+		c.Story.Say("%s dies while it starts", s.Name)
+		s.Crash(s.chance.Permille(500))
+		s.StartSoon()
+	case err != nil:
+		s.Host.Crash(false)
+		undoSnapshots() // checks go on to look at what the member has had last
+		undoLog()
+		s.refused(err)
+	default:
+		c.Story.Say("%s starts, life %d", s.Name, s.Starts)
+		s.Process = p
+		tell(c.On.Started, p)
+		s.Host.Attach(inbox{p})
+		s.Host.Do(0, world.Boot, func() {}) // a first turn, whatever comes
+	}
+}
+
+// refused judges a start that has ended with an error.
+func (s *Seat) refused(err error) {
+	if s.excuse(err, true) == nil {
+		s.Cluster.Failf("recoverability", "%s can't start: %v", s.Name, err)
+		return
+	}
+	s.Cluster.Story.Say("%s can't start: %v", s.Name, err)
+	s.StartSoon()
+}
+
+// finishRepair removes the note of a repair, if there is one, once the member has joined and has the
+// vote that it is owed.
+func (p *Process) finishRepair() {
+	if p.start == nil || p.Published == 0 {
+		return
+	}
+	votes := true
+	err := p.start.Finish(p.Seat.Peer.ID, func() bool {
+		votes = !p.Member.Status().Learner
+		return votes
+	})
+	if err != nil {
+		p.Seat.Cluster.Failf("recoverability", "%s: %v", p.Seat.Name, err)
+	}
+	if votes {
+		p.start = nil
+	}
+}

@@ -1,0 +1,114 @@
+package scenario
+
+import (
+	"bytes"
+	"errors"
+	"path/filepath"
+	"regexp"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// What detcdutl does to the directories of members that are down.
+
+// onLatest runs a command with --compare-with on one member, and on the one that it then says to
+// take instead, until it has success. It returns that member; nil: the run has failed.
+func onLatest(r *Run, s *cluster.Seat, command func(s *cluster.Seat, others []string) error) *cluster.Seat {
+	var err error
+	for range r.Seats {
+		var others []string
+		for _, o := range r.Present() {
+			if log := fault.LogDir(o); o != s && log != "" {
+				others = append(others, filepath.FromSlash("/log-of-"+o.Name))
+				s.Host.Tree().Copy(o.Host.Tree(), log, others[len(others)-1])
+			}
+		}
+		if err = fault.Offline(s, func() error { return command(s, others) }); err == nil {
+			return s
+		}
+		r.Story.Say("%s is not taken: %v", s.Name, err)
+		instead := takeInstead.FindStringSubmatch(err.Error())
+		if instead == nil {
+			break
+		}
+		s, _ = r.SeatOf(instead[1]) // it is one of those above
+	}
+	r.Failf("a cluster goes on from what is left", "%s: %v", s.Name, err)
+	return nil
+}
+
+var takeInstead = regexp.MustCompile(`Take \S+log-of-(m\d+) instead`)
+
+// dataOf is what the directories of a member hold.
+func dataOf(s *cluster.Seat) (*offline.Data, error) {
+	tree, f := s.Host.Tree(), &s.Flags
+	at, err := datadir.Look(tree, f.DataDir, f.WALDir)
+	if err != nil {
+		return nil, err
+	}
+	data := boot.Data(tree, f.DataDir, f.WALDir, at.Log, at.Snapshots, s.Logger())
+	data.Lived = at.Lived
+	return data, nil
+}
+
+// export makes a database of etcd's of all that a member has.
+func export(s *cluster.Seat, others []string) ([]byte, error) {
+	data, err := dataOf(s)
+	if err != nil {
+		return nil, err
+	}
+	held, err := data.Read(false, boot.OthersAt(s.Host.Tree(), others))
+	if err != nil {
+		return nil, err
+	}
+	defer held.Close()
+	state, err := held.Alone(held.Identity.Member)
+	if err != nil {
+		return nil, err
+	}
+	return backupOf(state)
+}
+
+// errNoBackup says that a state has names for which a backup has no place.
+var errNoBackup = errors.New("there is no backup of this state")
+
+func backupOf(v *statemachine.View) (file []byte, err error) {
+	w, err := backup.NewWriter(v)
+	if err != nil {
+		return nil, errors.Join(errNoBackup, err)
+	}
+	for part := w.Next(1 << 16); part != nil; part = w.Next(1 << 16) {
+		file = append(file, part...)
+	}
+	return file, w.Err()
+}
+
+// Restore makes the data of one founder of a new cluster from a backup, as `detcdutl snapshot
+// restore` does. Scripts remove member/ before, and nothing else. It returns the first state.
+func Restore(s *cluster.Seat, file []byte, founders []node.Peer, bump uint64) (first *statemachine.Machine, err error) {
+	tree, n := s.Host.Tree(), &s.Cluster.Setup.Node
+	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
+	if err := tree.RemoveAll(filepath.Join(s.Flags.DataDir, datadir.MemberName)); err != nil {
+		return nil, err
+	}
+	dir, err := s.OpenDir(true)
+	if err != nil {
+		return nil, err
+	}
+	_, err = boot.Restore(tree, dir, boot.Restoration{
+		Who:          boot.Identity{Self: s.Peer.ID, Cluster: n.ClusterID, Founding: founders},
+		RevisionBump: bump, SegmentBytes: n.SegmentBytes, Limits: n.Limits,
+		State: func(b offline.Beginning) (_ *statemachine.Machine, err error) {
+			first, err = saved.State(b.Change)
+			return first, err
+		},
+	})
+	return first, err
+}

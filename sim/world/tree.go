@@ -1,0 +1,229 @@
+package world
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/port"
+)
+
+// Tree is a host's file system, as a start knows it (boot.Machine). Its changes are durable at once,
+// and a host may die before each of them. The files of a log, or of snapshots, lie on a Disk that
+// belongs to their directory and moves with it.
+type Tree struct {
+	host  *Host
+	items map[string]item // by path; ranged in order only
+}
+
+// item is a directory, or a short text.
+type item struct {
+	dir bool
+	// implied: the directory is there only as long as its disk has files.
+	implied bool
+	text    string
+	disk    *Disk
+}
+
+// Tree returns the host's file system.
+func (h *Host) Tree() *Tree { return &h.tree }
+
+// below are the path itself, and all in it.
+func (t *Tree) below(path string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.items)), func(p string) bool {
+		return p != path && !strings.HasPrefix(p, path+string(filepath.Separator))
+	})
+}
+
+func (t *Tree) isDir(path string) bool {
+	i := t.items[path]
+	return i.dir && (!i.implied || len(i.disk.names) > 0) || path == filepath.Dir(path)
+}
+
+// onDisk returns the disk that has a file; nil: none has.
+func (t *Tree) onDisk(path string) *Disk {
+	if d := t.items[filepath.Dir(path)].disk; d != nil {
+		if _, there := find(d.names, filepath.Base(path)); there {
+			return d
+		}
+	}
+	return nil
+}
+
+// step is where the host may die. A fuse that is armed for lanes does not count.
+func (t *Tree) step() {
+	if t.host.died == nil && t.host.step(true) {
+		panic(died{})
+	}
+}
+
+func missing(what, path string) error { return fmt.Errorf("%s %s: %w", what, path, fs.ErrNotExist) }
+
+// List implements datadir.Files, and so do the next ones.
+func (t *Tree) List(dir string) (all []datadir.Entry, err error) {
+	if !t.isDir(dir) {
+		return nil, missing("list", dir)
+	}
+	if d := t.items[dir].disk; d != nil {
+		for _, e := range d.names {
+			all = append(all, datadir.Entry{Name: e.name})
+		}
+	}
+	for _, p := range t.below(dir) {
+		if filepath.Dir(p) == dir && t.Exists(p) {
+			all = append(all, datadir.Entry{Name: filepath.Base(p), Dir: t.items[p].dir})
+		}
+	}
+	slices.SortFunc(all, func(a, b datadir.Entry) int { return strings.Compare(a.Name, b.Name) })
+	return all, nil
+}
+
+func (t *Tree) Exists(path string) bool {
+	i, there := t.items[path]
+	return there && !i.dir || t.isDir(path) || t.onDisk(path) != nil
+}
+
+func (t *Tree) Read(path string) (string, error) {
+	i, there := t.items[path]
+	if !there || i.dir {
+		return "", missing("read", path)
+	}
+	return i.text, nil
+}
+
+func (t *Tree) Write(path, text string) error {
+	if !t.isDir(filepath.Dir(path)) {
+		return missing("create", path)
+	}
+	t.step()
+	t.items[path] = item{text: text}
+	return nil
+}
+
+func (t *Tree) MakeDir(dir string) error {
+	if t.isDir(dir) {
+		return nil
+	}
+	if t.Exists(dir) {
+		return fmt.Errorf("make directory %s: not a directory", dir)
+	}
+	if err := t.MakeDir(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	t.step()
+	t.items[dir] = item{dir: true, disk: t.items[dir].disk}
+	return nil
+}
+
+func (t *Tree) Move(from, to string) error {
+	if !t.Exists(from) {
+		return missing("move", from)
+	}
+	if err := t.MakeDir(filepath.Dir(to)); err != nil {
+		return err
+	}
+	if d := t.onDisk(from); d != nil {
+		return d.move(filepath.Base(from), t.disk(filepath.Dir(to)), filepath.Base(to))
+	}
+	if all, _ := t.List(to); len(all) > 0 {
+		return fmt.Errorf("move %s to %s: directory not empty", from, to)
+	}
+	t.step()
+	for _, p := range t.below(from) {
+		t.items[to+strings.TrimPrefix(p, from)] = t.items[p]
+		delete(t.items, p)
+	}
+	return nil
+}
+
+func (t *Tree) Remove(path string) error {
+	if !t.Exists(path) {
+		return missing("remove", path)
+	}
+	if all, _ := t.List(path); len(all) > 0 {
+		return fmt.Errorf("remove %s: directory not empty", path)
+	}
+	return t.RemoveAll(path)
+}
+
+func (t *Tree) RemoveAll(path string) error {
+	if d := t.onDisk(path); d != nil {
+		return errors.Join(d.Remove(filepath.Base(path)), d.SyncDir())
+	}
+	t.step()
+	for _, p := range t.below(path) {
+		if d := t.items[p].disk; d != nil {
+			d.Clear()
+		}
+		delete(t.items, p)
+	}
+	return nil
+}
+
+// Disk implements boot.Machine.
+func (t *Tree) Disk(dir string) port.Disk { return t.disk(dir) }
+
+// Unreadable implements boot.Machine.
+func (t *Tree) Unreadable(err error) bool { return errors.Is(err, ErrUnreadable) }
+
+func (t *Tree) disk(dir string) *Disk {
+	i, there := t.items[dir]
+	if i.disk == nil {
+		name := fmt.Sprintf("%s (%d)", filepath.ToSlash(dir), len(t.host.disks))
+		i = item{dir: true, implied: !there, disk: t.host.Disk(name)}
+		t.items[dir] = i
+	}
+	return i.disk
+}
+
+// Mount puts the files of a directory on a disk of the host, and those that were there on another
+// one. No path changes by that. So faults and checks find a member's log on one disk, wherever its
+// operator has put it. undo takes that back.
+func (t *Tree) Mount(dir string, on *Disk) (undo func()) {
+	other := t.disk(dir)
+	swap := func() {
+		a, b := &Image{on.names, on.durable, on.pending}, &Image{other.names, other.durable, other.pending}
+		on.adopt(b)
+		other.adopt(a)
+		for path, i := range t.items { // in any order
+			switch i.disk {
+			case on:
+				i.disk = other
+			case other:
+				i.disk = on
+			}
+			t.items[path] = i
+		}
+	}
+	swap()
+	return swap
+}
+
+// Copy copies a directory of any tree here, with all in it, as it is now.
+func (t *Tree) Copy(from *Tree, dir, to string) {
+	_ = t.MakeDir(filepath.Dir(to)) // else there is no copy
+	for _, p := range from.below(dir) {
+		i, at := from.items[p], to+strings.TrimPrefix(p, dir)
+		if i.disk != nil {
+			image := i.disk.Image()
+			i.disk = t.disk(at)
+			i.disk.Restore(image)
+		}
+		t.items[at] = i
+	}
+}
+
+// move moves a file to another directory of the same host, durably.
+func (d *Disk) move(from string, to *Disk, name string) error {
+	d.host.tree.step()
+	i, _ := find(d.names, from)
+	ino := d.names[i].ino
+	d.names = drop(d.names, from, ino)
+	to.names = put(to.names, name, ino)
+	return errors.Join(d.SyncDir(), to.SyncDir())
+}

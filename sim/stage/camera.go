@@ -49,7 +49,10 @@ func newCamera(r *scenario.Run) *camera {
 	r.On.Writing.Add(c.writing)
 	r.On.Committed.Add(c.applies)
 	r.On.RoleChanged.Add(c.becomes)
-	r.On.Refused.Add(func(s *cluster.Seat, err error) { c.notice(s, "stop", "refuses to start: %v", err) })
+	r.On.Refused.Add(func(s *cluster.Seat, err error) {
+		why, _, _ := strings.Cut(err.Error(), " (log in ") // what follows is about files, which a visitor lacks
+		c.notice(s, "stop", "refuses to start: %s", why)
+	})
 	r.On.Failed.Add(func(p *cluster.Process, err error) { c.notice(p.Seat, "stop", "stops: %v", err) })
 	r.On.Installed.Add(func(p *cluster.Process, s node.StateMark) {
 		c.notice(p.Seat, "snapshot", "takes over the leader's snapshot of entry %d", s.Index)

@@ -22,6 +22,8 @@ import (
 //	mistell op=N like=M  the history is changed: op N was given the answer of op M
 //	mistell watch        the last watch is changed: its last response but one did not come
 //	panic                a member panics
+//	blame                a check fails with the words in the lines that follow
+//	kill m1              it crashes, and the story says so, as with a fault
 //	stuck                the members have to agree, and can't
 //	tells leases         what members have believed of leases' times since the cluster began
 //	tells watches        what they have done for watches
@@ -44,6 +46,14 @@ func TestStories(t *testing.T) {
 					s.r.Seats[0].Host.Do(0, world.Fault, func() { panic("something that can't be") })
 					s.r.Advance(s.r.World.Now()+1e9, nil)
 				})
+				return "ok"
+			case "blame":
+				s.r.Failf("a test", "%s", d.Input)
+				return "ok"
+			case "kill":
+				x, _ := s.r.SeatOf(d.CmdArgs[0].Key)
+				s.r.Story.Say("%s is killed", x.Name)
+				x.Crash(false)
 				return "ok"
 			case "stuck":
 				scenario.Recover(s.r, "at the end")

@@ -20,12 +20,15 @@ type Narrator struct {
 	entries map[uint64][]*appliedEntry // by index: one for each content that members had there
 	members [][]standing               // by seat: what each was, from time to time
 	heard   [][]heard                  // by seat: what came from whom
+	links   links
 }
 
 // New begins to listen.
 func New(c *client.Clients) *Narrator {
 	r := &Narrator{Clients: c, entries: map[uint64][]*appliedEntry{}}
 	c.On.Stepped.Add(r.observe)
+	r.links.states = map[[2]*cluster.Seat]linkState{}
+	c.On.Stepped.Add(r.observeLinks)
 	c.On.Committed.Add(r.applied)
 	c.On.Receiving.Add(func(p *cluster.Process, from port.MemberID, payload []byte) []byte {
 		r.hears(p.Seat, from)
@@ -47,6 +50,7 @@ func (r *Narrator) Account() string {
 	w.tellEntries(&b)
 	fmt.Fprintf(&b, "the members at %s:\n", linearizability.Clock(int64(w.end)))
 	r.tellStandings(&b, w.end)
+	r.tellLinks(&b)
 	r.tellStates(&b)
 	r.tellWaiting(&b)
 	b.WriteString("what happened:\n")

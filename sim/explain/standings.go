@@ -157,15 +157,9 @@ func (r *Narrator) seatNames(bits uint64) string {
 
 // lastHeard says how long ago a member had heard each of the others.
 func (r *Narrator) lastHeard(seat int, at time.Duration) string {
-	last, all := make(map[int]time.Duration), r.heard[seat]
-	for i := sort.Search(len(all), func(i int) bool { return all[i].at > at }) - 1; i >= 0 && len(last) < len(r.Seats)-1; i-- {
-		if _, known := last[all[i].from]; !known {
-			last[all[i].from] = all[i].at
-		}
-	}
 	var texts []string
-	for i, s := range r.Seats {
-		if when, known := last[i]; known {
+	for _, s := range r.Seats {
+		if when, known := r.lastCame(s, r.Seats[seat], at); known {
 			texts = append(texts, s.Name+" "+story.Brief(at-when)+" ago")
 		}
 	}

@@ -3,9 +3,11 @@ package explain
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -23,8 +25,9 @@ type window struct {
 	names   *regexp.Regexp // finds what is in question, as lines name it
 	members *regexp.Regexp // finds the members in question
 	entries map[uint64]bool
-	event   uint64        // in which the run found out; 0: it was over by then
-	end     time.Duration // by then it had gone wrong
+	named   map[uint64]bool // those of them that the failure's own words name
+	event   uint64          // in which the run found out; 0: it was over by then
+	end     time.Duration   // by then it had gone wrong
 }
 
 const (
@@ -41,12 +44,13 @@ const (
 
 var (
 	memberName = regexp.MustCompile(`\bm\d+\b`)
+	entryNames = regexp.MustCompile(`\b(?:entry|entries|index) (\d+)(?: (?:to|and) (\d+))?`)
 	digits     = regexp.MustCompile(`\b[0-9.]+`)
 )
 
 // windowOf finds out what a failure is about.
 func (r *Narrator) windowOf(f *cluster.Failure) *window {
-	w := &window{run: r, entries: make(map[uint64]bool)}
+	w := &window{run: r, entries: map[uint64]bool{}, named: map[uint64]bool{}}
 	members, names := memberName.FindAllString(f.Story, -1), []string(nil)
 	w.moment(f.From)
 	w.moment(f.Until)
@@ -81,6 +85,14 @@ func (r *Narrator) windowOf(f *cluster.Failure) *window {
 		w.entries[index] = true
 		if n := len(r.Checks.First); index > 0 && index <= uint64(n) {
 			w.moment(r.Checks.First[index-1].Stamp)
+		}
+	}
+	for _, found := range entryNames.FindAllStringSubmatch(f.Story, -1) {
+		for _, number := range found[1:] {
+			if index, err := strconv.ParseUint(number, 10, 64); err == nil {
+				w.entries[index], w.named[index] = true, true
+				names = append(names, "entry "+number)
+			}
 		}
 	}
 	if !f.Judged {
@@ -177,20 +189,16 @@ func shorten(text string, most int) string {
 	return text
 }
 
-// tellEntries writes the entries of the log that are in question, and as there is room the last
-// ones before it went wrong.
+// tellEntries writes the entries of the log that the failure names. As there is room, others follow
+// that are in question, and then the last ones before it went wrong.
 func (w *window) tellEntries(b *strings.Builder) {
 	known := w.run.entries
-	var all, shown []uint64
-	for index := range known { // sorted below
-		all = append(all, index)
-	}
-	slices.SortFunc(all, func(x, y uint64) int { return cmp.Compare(y, x) })
+	all, shown := slices.Sorted(maps.Keys(known)), slices.Sorted(maps.Keys(w.named))
 	for _, inQuestion := range []bool{true, false} {
-		for _, index := range all {
+		for _, index := range slices.Backward(all) {
 			first := known[index][0]
 			told := inQuestion || len(first.Requests) > 0 && first.by[0].at <= w.end
-			if w.entries[index] == inQuestion && told && len(shown) < entriesShown {
+			if w.entries[index] == inQuestion && told && !w.named[index] && len(shown) < entriesShown {
 				shown = append(shown, index)
 			}
 		}
@@ -201,6 +209,9 @@ func (w *window) tellEntries(b *strings.Builder) {
 	slices.Sort(shown)
 	b.WriteString("what the log holds of it:\n")
 	for _, index := range shown {
+		if len(known[index]) == 0 {
+			fmt.Fprintf(b, "  entry %d: nobody has applied it\n", index)
+		}
 		for _, e := range known[index] {
 			fmt.Fprintf(b, "  entry %d of term %d: %s\n      applied by %s\n",
 				index, e.Term, w.contentOf(index, e), appliers(e, w.run, w.end))

@@ -171,3 +171,20 @@ func TestWays_StrangersKeepNobodyOut(t *testing.T) {
 	w.pass(3 * time.Second)
 	w.check(t, "in a crowd", true)
 }
+
+func TestObstacles_SayWhyNothingComes(t *testing.T) {
+	w := newTown(2)
+	w.ways.Turn(w.hosts[0], w.hosts[1], Filtered)
+	w.ways.Lead(w.url(0), nil)
+	w.Net().SetWeather(Weather{})
+	w.Net().SetLinkWeather(w.hosts[1], w.hosts[0], Weather{Loss: 5})
+	w.pass(5 * time.Second)
+	for from, want := range []string{
+		`["the way is filtered" "no connection"]`,
+		`["5 of 1,000 are lost" "no connection" "http://member1 leads nowhere"]`,
+	} {
+		if got := fmt.Sprintf("%q", w.Net().Obstacles(w.hosts[from], w.hosts[1-from])); got != want {
+			t.Errorf("from %d: got %s, want %s", from, got, want)
+		}
+	}
+}

@@ -103,6 +103,8 @@ var kinds = []kind{
 	{name: "memory limit", always: true, seeds: 700, every: span{10 * sec, 40 * sec},
 		lasts: span{200 * ms, 6 * sec}, new: newMemoryLimits},
 	{name: "hurry", seeds: 400, every: span{4 * sec, 20 * sec}, new: newHurries},
+	{name: "echo", always: true, members: 2, seeds: 300, every: span{5 * sec, 20 * sec},
+		lasts: span{200 * ms, 4 * sec}, new: newEchoes},
 }
 
 // Rates says of each kind which seeds have it, for setup.Draw.

@@ -63,6 +63,7 @@ var afterTrouble = []Part{
 	later("scrubs", Strikes, scenario.Scrub),
 	later("lost value", Strikes, scenario.LosesValue),
 	later("stretches", Strikes, scenario.LosesStretches),
+	later("unproved", Strikes, scenario.Unproved),
 	later("failover", Strikes, scenario.Failover),
 	later("flood", Asks, scenario.Flood),
 	later("lag", Asks, scenario.Lag),

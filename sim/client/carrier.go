@@ -28,6 +28,7 @@ type carrier struct {
 	res     *cluster.Process
 	chance  *prng.Source
 
+	questions
 	links map[*serve.Call]*Link // those that are not finished
 	made  int
 	// due are the calls that are woken and have not run since. prompt are those of them that run
@@ -81,11 +82,13 @@ func (k *carrier) Ask(waits []call.Wait) {
 	k.asked = true
 	l := k.running
 	for _, w := range waits {
+		answered := k.ask(l, w.Need)
 		call.NewQuestion(func(r call.Result) {
 			if l.heard != nil {
 				l.heard(w.Need, r)
 			}
 			w.For.Resumed(r)
+			answered()
 			l.step()
 		}).Ask(k.Member, w.Need)
 	}
@@ -177,6 +180,7 @@ func (k *carrier) schedule(l *Link, aside bool) {
 
 // runPrompt is called when a turn is over. It says whether another one has begun.
 func (k *carrier) runPrompt() bool {
+	k.checkAnswers()
 	k.asked = false
 	for i := 0; i < len(k.prompt) && k.lives(); i++ {
 		k.runIfDue(k.prompt[i])
@@ -242,6 +246,10 @@ func (k *carrier) meanwhile(l *Link) {
 // Close has the calls of a member that has stopped say what they have left to say.
 func (k *carrier) Close() {
 	k.closing = true
+	k.EndTurn() // its last one may have stayed open
+	for _, q := range k.unanswered() {
+		k.fail(q.link, PromiseAnswered, "%s has no answer, and the member has stopped", q.about)
+	}
 	for _, l := range k.open() {
 		l.wake()
 	}
@@ -269,6 +277,9 @@ func (k *carrier) holds() string {
 		if l.watches != nil {
 			streams, watchers = streams+1, watchers+l.watches.standing()
 		}
+	}
+	if left := k.unanswered(); len(left) > 0 {
+		return fmt.Sprintf("%s of client %d, without an answer", left[0].about, left[0].link.conn.ID)
 	}
 	n := &k.calls.Watches
 	got := [...]int64{n.Streams.Load(), n.Watchers.Load(), n.Behind.Load(), n.Pending.Load()}

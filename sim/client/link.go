@@ -50,6 +50,8 @@ type Link struct {
 	due, aside bool
 	// awaits: it has said what it waits for or works at, and not yet that this is over.
 	awaits bool
+	// questions is how many things it has asked that its member has not answered.
+	questions int
 	// out is the answer that is being sent. It is whole once rest has nothing more to add.
 	out     proto.Message
 	rest    func() (whole bool, err error)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/world"
 )
 
 // Calm lets clients go on for a while without any trouble, in some runs.
@@ -13,13 +14,9 @@ func Calm(r *Run) {
 	if r.Failure != nil || !chance.Permille(500) {
 		return
 	}
-	fair := r.Setup.Fair
-	defer func() {
-		r.Setup.Fair = fair
-		r.World.Net().SetWeather(fair)
-	}()
-	r.Setup.Fair.Loss = 0 // also for what sets the weather anew, such as the end of a storm
-	r.World.Net().SetWeather(r.Setup.Fair)
+	lossless := r.Setup.Fair
+	lossless.Loss = 0
+	defer setWeather(r, lossless)()
 	if r.Setup.DiskMost > r.Setup.ElectionTimeout()/16 {
 		// One write of the log is up to a dozen accesses of the disk. Where it takes an election timeout, the member takes its disk for stalled, and sends readers elsewhere.
 		pace(r, 50)
@@ -71,6 +68,15 @@ func stallsBriefly(r *Run) {
 			r.Clients.Calm.Stalled = r.Now()
 		})
 	})
+}
+
+// setWeather gives all links a weather until undo is called. It also holds for what sets the weather
+// anew, such as the end of a storm.
+func setWeather(r *Run, w world.Weather) (undo func()) {
+	fair := r.Setup.Fair
+	r.Setup.Fair = w
+	r.World.Net().SetWeather(w)
+	return func() { setWeather(r, fair) }
 }
 
 // pace has all disks take so many hundredths of their usual time.

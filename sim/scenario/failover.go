@@ -20,15 +20,9 @@ func Failover(r *Run) {
 	if r.Failure != nil || !r.Setup.NoticedEnds || len(voters) < 3 || within > r.Setup.ElectionTimeout()*2/3 || !chance.Permille(500) {
 		return
 	}
-	fair := r.Setup.Fair
-	defer func() {
-		r.Setup.Fair = fair
-		r.World.Net().SetWeather(fair)
-		r.World.SteadyDisks(false)
-	}()
+	defer r.World.SteadyDisks(false)
 	r.World.SteadyDisks(true) // of four members all three that are left have to vote, and one disk with something else to do would hold up all
-	r.Setup.Fair = world.Weather{DelayLeast: failoverHop / 10, DelayMost: failoverHop, BulkBytesPerSecond: fair.BulkBytesPerSecond}
-	r.World.Net().SetWeather(r.Setup.Fair)
+	defer setWeather(r, quickWeather(r))()
 	if r.Faults.Ways != nil { // until no connection is new
 		r.Advance(r.World.Now()+connectionsRest, nil)
 	}
@@ -66,6 +60,12 @@ func Failover(r *Run) {
 
 // failoverHop is the longest time that a message takes then.
 const failoverHop = 2 * time.Millisecond
+
+// quickWeather loses nothing, and no message takes longer than failoverHop.
+func quickWeather(r *Run) world.Weather {
+	return world.Weather{DelayLeast: failoverHop / 10, DelayMost: failoverHop,
+		BulkBytesPerSecond: r.Setup.Fair.BulkBytesPerSecond}
+}
 
 // failoverWithin is how long a failover may take. The first that stands for election waits for half a tick. What follows is some twenty messages one after the other,
 // each of which may wait for a turn to end, and some writes to the log: a vote on two members, and two entries.

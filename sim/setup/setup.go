@@ -3,6 +3,7 @@
 package setup
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
@@ -230,6 +231,11 @@ func (c *Setup) Bootstrap() (peers []node.Peer, cluster uint64) {
 
 // ElectionTimeout is the least time for which a member hears no leader before it stands.
 func (c *Setup) ElectionTimeout() time.Duration { return c.Ticks(c.Node.ElectionTicks) }
+
+// RequestTimeout is how long a member lets a request wait, also where that is left to its default.
+func (c *Setup) RequestTimeout() time.Duration {
+	return cmp.Or(c.Node.RequestTimeout, 5*time.Second+2*c.ElectionTimeout())
+}
 
 // Ticks is the time of so many ticks.
 func (c *Setup) Ticks(n int) time.Duration { return time.Duration(n) * c.Node.TickInterval }

@@ -54,12 +54,5 @@ canary: ## a build with a planted bug, which the simulator must catch
 mutants: ## put known bugs back, one at a time; each must be caught. Writes sim/mutants/score.txt
 	$(GO) run ./sim/mutants -alone=40 -score=sim/mutants/score.txt $(MUTANTS)
 
-# The packages whose unit tests are tried, and for how long each. A run goes on where the last one has stopped.
-PKG ?= ./statemachine ./node/wal ./node/snapshot ./node/watch ./node/lessor ./node/call
-FOR ?= 10m
-
-unit-mutants: ## change the code a little, thousands of times, and list what no unit test notices (PKG=./node/wal FOR=10m)
-	@for p in $(PKG); do nice $(GO) run ./sim/mutants/unit -for=$(FOR) $$p || exit 1; done
-
 FORCE:
-.PHONY: sim sim-test soak sim-profile sim-wasm sim-wasm-test sim-wasm-compare canary mutants unit-mutants FORCE
+.PHONY: sim sim-test soak sim-profile sim-wasm sim-wasm-test sim-wasm-compare canary mutants FORCE

@@ -9,7 +9,9 @@ $(TORTURE): FORCE
 	$(GO) run -exec cp ./cmd/detcdutl $@/detcdutl
 	$(GO) run $(if $(RACE),-race) -exec cp ./cmd/detcd $@/detcd
 
-# FOR and SEED have their defaults in sim.mk. Its SEEDS is for thousands of simulated runs.
+FOR ?= 10m
+
+# SEED has its default in sim.mk. Its SEEDS is for thousands of simulated runs.
 torture: $(TORTURE) ## real processes, rough clients and faults (FOR=1h SEED=N; also SEEDS, RACE=1, SERVER, OLD, ETCD, DIR)
 	$(TORTURE)/detcd-torture -server="$(or $(SERVER),$(TORTURE)/detcd)" -for=$(FOR) -seed=$(SEED) \
 	  $(if $(filter-out file,$(origin SEEDS)),-seeds=$(SEEDS)) \

@@ -17,14 +17,14 @@ func TestStep_ManyThatLagTakeFewSteps(t *testing.T) {
 		name         string
 		ranges, past bool
 	}{{"keys", false, false}, {"ranges", true, false}, {"keys from the past", false, true}, {"ranges from the past", true, true}} {
-		p := &benchPort{m: statemachine.New()}
+		p := &barePort{m: statemachine.New()}
 		p.publish()
 		s := watch.NewStream(p, watch.Options{Wake: func() {}})
 		create := func(start int64) {
 			for i := range watchers {
-				r := &pb.WatchCreateRequest{Key: benchKey(i), StartRevision: start}
+				r := &pb.WatchCreateRequest{Key: keyOf(i), StartRevision: start}
 				if c.ranges {
-					r.RangeEnd = append(benchKey(i), 'z')
+					r.RangeEnd = append(keyOf(i), 'z')
 				}
 				s.Handle(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}})
 			}
@@ -35,7 +35,7 @@ func TestStep_ManyThatLagTakeFewSteps(t *testing.T) {
 			p.publish()
 		}
 		for i := range watchers * rounds {
-			put := &pb.PutRequest{Key: benchKey(i % watchers), Value: fmt.Append(nil, i)}
+			put := &pb.PutRequest{Key: keyOf(i % watchers), Value: fmt.Append(nil, i)}
 			applyTo(t, p.m, &pb.InternalRaftRequest{Put: put})
 			if i%100 == 99 {
 				p.publish()

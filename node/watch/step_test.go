@@ -13,7 +13,7 @@ import (
 
 // TestStep_ASearchInVainIsNotRepeated: whoever lags behind in many changes of few keys does not look for them by key in each step.
 func TestStep_ASearchInVainIsNotRepeated(t *testing.T) {
-	p := &benchPort{m: statemachine.New()}
+	p := &barePort{m: statemachine.New()}
 	const revisions = 40_000
 	for i := range revisions {
 		applyTo(t, p.m, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k"), Value: fmt.Append(nil, i)}})

@@ -1,66 +1,18 @@
 package services
 
 import (
-	"context"
 	"testing"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/token"
 	"github.com/detcd/detcd/statemachine"
 )
-
-// benchmark makes calls from many goroutines over a few connections to a door whose backend costs next to nothing: by nobody with authentication off, and by a user who shows a token
-// with it on. The difference is what users cost, in the client, too.
-func benchmark(b *testing.B, call func(context.Context, pb.KVClient) error) {
-	b.Run("off", func(b *testing.B) { benchmarkAs(b, false, call) })
-	b.Run("on", func(b *testing.B) { benchmarkAs(b, true, call) })
-}
-
-func benchmarkAs(b *testing.B, on bool, call func(context.Context, pb.KVClient) error) {
-	backend := doortest.NewSingle()
-	backend.Apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("key"), Value: make([]byte, 256)}})
-	tokens := token.NewSimple(7, time.Hour, time.Now)
-	address := opened(b, backend, func(c *Config) { c.Tokens = tokens })
-	ctx := context.Background()
-	if on {
-		ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, enable(b, backend, tokens))
-	}
-	var clients []pb.KVClient
-	for range 8 {
-		conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-		if err != nil {
-			b.Fatal(err)
-		}
-		defer conn.Close()
-		clients = append(clients, pb.NewKVClient(conn))
-	}
-	next := make(chan pb.KVClient, 256)
-	for i := range cap(next) {
-		next <- clients[i%len(clients)]
-	}
-	b.SetParallelism(cap(next) / 2)
-	b.ReportAllocs()
-	b.ResetTimer()
-	b.RunParallel(func(p *testing.PB) {
-		c := <-next
-		defer func() { next <- c }()
-		for p.Next() {
-			if err := call(ctx, c); err != nil {
-				b.Error(err)
-				return
-			}
-		}
-	})
-}
 
 // enable switches authentication on, and returns a token of a user who may read and write all keys.
 func enable(t testing.TB, backend *doortest.Single, tokens call.Tokens) string {
@@ -88,16 +40,6 @@ func enable(t testing.TB, backend *doortest.Single, tokens call.Tokens) string {
 		t.Fatal(err)
 	}
 	return text
-}
-
-func BenchmarkRange(b *testing.B) {
-	r := &pb.RangeRequest{Key: []byte("key")}
-	benchmark(b, func(ctx context.Context, c pb.KVClient) error { _, err := c.Range(ctx, r); return err })
-}
-
-func BenchmarkPut(b *testing.B) {
-	r := &pb.PutRequest{Key: []byte("key"), Value: make([]byte, 256)}
-	benchmark(b, func(ctx context.Context, c pb.KVClient) error { _, err := c.Put(ctx, r); return err })
 }
 
 // BenchmarkCarry is what a call costs between its message and its answer, without the network.

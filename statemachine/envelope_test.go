@@ -179,7 +179,8 @@ func TestDecode_WhatIsNewerIsSaidToBe(t *testing.T) {
 	}
 	r := m.Publish().Snapshot()
 	defer r.Close()
-	if _, err := statemachine.RestoreKnown(r, format.Batches); !errors.As(err, &newer) || errors.Is(err, statemachine.ErrSnapshot) {
+	_, err := statemachine.RestoreWith(r, format.Batches, statemachine.Outside{})
+	if !errors.As(err, &newer) || errors.Is(err, statemachine.ErrSnapshot) {
 		t.Errorf("a snapshot: %v", err)
 	}
 }

@@ -21,15 +21,11 @@ func damaged(format string, args ...any) error {
 
 // Restore reads a snapshot to its end and returns the machine whose view it was taken of. Everything is checked: order, counts, a hash of
 // the bytes, and the state hash computed anew. Its errors are ErrSnapshot, a format.NewerError, or the reader's.
-func Restore(r io.Reader) (*Machine, error) { return RestoreKnown(r, format.Newest) }
+func Restore(r io.Reader) (*Machine, error) { return RestoreWith(r, format.Newest, Outside{}) }
 
-// RestoreKnown is Restore for a build that reads no newer format version than known.
-func RestoreKnown(r io.Reader, known format.Version) (*Machine, error) {
-	return RestoreWith(r, known, Outside{})
-}
-
-// RestoreWith is RestoreKnown for a machine that may have values outside. A snapshot that names such
-// values is read with Outside.Files only.
+// RestoreWith is Restore for a build that reads no newer format version than known, and
+// for a machine that may have values outside. A snapshot that names such values is read with
+// Outside.Files only.
 func RestoreWith(r io.Reader, known format.Version, o Outside) (*Machine, error) {
 	s := NewRestorer(known, o)
 	if _, err := io.Copy(s, r); err != nil {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/disk/disktest"
 )
 
 // stopped returns the data directory of a member that has stopped, with a short history.
@@ -111,7 +113,7 @@ func TestOffline(t *testing.T) {
 
 // goesThereAndBack makes a data directory of etcd's, and one of detcd's of that.
 func goesThereAndBack(t *testing.T, dir string) {
-	before := contents(t, dir)
+	before := disktest.Tree(t, dir)
 	theirs, ours := filepath.Join(t.TempDir(), "etcd"), filepath.Join(t.TempDir(), "detcd")
 	if out, err := run("export", "--data-dir", dir, "--to", theirs); err != nil || !strings.Contains(out, "revision 15. Start etcd there with --name=default.") {
 		t.Fatalf("error %v, printed %s", err, out)
@@ -134,9 +136,7 @@ func goesThereAndBack(t *testing.T, dir string) {
 	if _, err := run("import", "--from", theirs, "--data-dir", ours); err == nil || !strings.Contains(err.Error(), "not empty") {
 		t.Errorf("imported over a data directory: error %v", err)
 	}
-	if after := contents(t, dir); after != before {
-		t.Errorf("the directory has changed: it was\n%s\nand is\n%s", before, after)
-	}
+	disktest.SameTree(t, before, disktest.Tree(t, dir))
 }
 
 func dumps(t *testing.T, dir string) {
@@ -202,14 +202,12 @@ func dumps(t *testing.T, dir string) {
 }
 
 func verifies(t *testing.T, dir string) {
-	before := contents(t, dir)
+	before := disktest.Tree(t, dir)
 	out, err := run("verify", "--data-dir", dir)
 	if err != nil || !strings.Contains(out, "revision 15, 8 keys, 1 members\n") || !strings.HasSuffix(out, "is in order.\n") {
 		t.Errorf("error %v, printed\n%s", err, out)
 	}
-	if after := contents(t, dir); after != before {
-		t.Errorf("the directory has changed: it was\n%s\nand is\n%s", before, after)
-	}
+	disktest.SameTree(t, before, disktest.Tree(t, dir))
 
 	text, err := run("wal", "dump", "--data-dir", dir, "-w=json", "--key=k5")
 	if err != nil {
@@ -253,21 +251,4 @@ func verifies(t *testing.T, dir string) {
 	if out, err := run("verify", "--data-dir", dir); exitCode(err) != exitDamaged || !strings.Contains(out, "log") {
 		t.Errorf("without a log: error %v, printed\n%s", err, out)
 	}
-}
-
-// contents is all that lies in a directory.
-func contents(t *testing.T, dir string) string {
-	t.Helper()
-	var b strings.Builder
-	err := filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
-		if err != nil {
-			return err
-		}
-		fmt.Fprintln(&b, path, info.Mode(), info.Size(), info.ModTime())
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b.String()
 }

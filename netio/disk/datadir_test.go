@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/netio/disk/disktest"
 )
 
 func mustOpenDir(t *testing.T, path string, o DirOptions) *Dir {
@@ -15,43 +17,6 @@ func mustOpenDir(t *testing.T, path string, o DirOptions) *Dir {
 		t.Fatal(err)
 	}
 	return d
-}
-
-// tree returns all paths below dir with their content.
-func tree(t *testing.T, dir string) map[string]string {
-	t.Helper()
-	all := map[string]string{}
-	err := filepath.WalkDir(dir, func(path string, e os.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		content := "directory"
-		if !e.IsDir() {
-			b, err := os.ReadFile(path)
-			if err != nil {
-				return err
-			}
-			content = string(b)
-		}
-		all[path] = content
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all
-}
-
-func sameTree(t *testing.T, before, after map[string]string) {
-	t.Helper()
-	if len(before) != len(after) {
-		t.Errorf("there were %d files and directories, now %d", len(before), len(after))
-	}
-	for path, content := range before {
-		if after[path] != content {
-			t.Errorf("%s was touched", path)
-		}
-	}
 }
 
 func TestOpenDir_KeepsFiles(t *testing.T) {
@@ -111,12 +76,12 @@ func TestOpenDir_RefusesStockEtcd(t *testing.T) {
 		if err := os.WriteFile(full, []byte("etcd's"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		before := tree(t, path)
+		before := disktest.Tree(t, path)
 		_, err := OpenDir(path, DirOptions{})
 		if !errors.Is(err, ErrStockEtcd) || !strings.Contains(err.Error(), "detcdctl make-mirror --endpoints") {
 			t.Errorf("error %v, want ErrStockEtcd with the import command", err)
 		}
-		sameTree(t, before, tree(t, path))
+		disktest.SameTree(t, before, disktest.Tree(t, path))
 	}
 }
 
@@ -137,11 +102,11 @@ func TestOpenDir_RefusesOtherFormats(t *testing.T) {
 			} else if err := os.WriteFile(filepath.Join(path, formatName), []byte(content), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			before := tree(t, path)
+			before := disktest.Tree(t, path)
 			if _, err := OpenDir(path, DirOptions{}); !errors.Is(err, ErrFormat) {
 				t.Errorf("error %v, want ErrFormat", err)
 			}
-			sameTree(t, before, tree(t, path))
+			disktest.SameTree(t, before, disktest.Tree(t, path))
 		})
 	}
 }
@@ -217,24 +182,24 @@ func TestOpenDir_TakesALogThatWasMoved(t *testing.T) {
 	opens(t, path, "", filepath.Join(path, "member", "wal"))
 
 	move(t, filepath.Join(path, "member", "wal"), elsewhere)
-	before := tree(t, path)
+	before := disktest.Tree(t, path)
 	_, err := OpenDir(path, DirOptions{WALDir: elsewhere + "-not"})
 	if !errors.Is(err, ErrWALPlace) || !strings.Contains(err.Error(), filepath.Join(path, "member", "wal")) {
 		t.Errorf("the wrong directory: %v", err)
 	}
-	sameTree(t, before, tree(t, path))
+	disktest.SameTree(t, before, disktest.Tree(t, path))
 	opens(t, path, elsewhere, elsewhere)
 
 	// What is in its place is looked for; where it was is named.
 	for _, walDir := range []string{"", t.TempDir()} {
-		before = tree(t, path)
+		before = disktest.Tree(t, path)
 		_, err = OpenDir(path, DirOptions{WALDir: walDir})
 		if !errors.Is(err, ErrWALPlace) || !strings.Contains(err.Error(), "--wal-dir="+elsewhere) {
 			t.Errorf("--wal-dir=%s: %v", walDir, err)
 		}
-		sameTree(t, before, tree(t, path))
-		if walDir != "" && len(tree(t, walDir)) != 1 {
-			t.Errorf("%s was touched: %v", walDir, tree(t, walDir))
+		disktest.SameTree(t, before, disktest.Tree(t, path))
+		if walDir != "" && len(disktest.Tree(t, walDir)) != 1 {
+			t.Errorf("%s was touched: %v", walDir, disktest.Tree(t, walDir))
 		}
 	}
 	next := t.TempDir()
@@ -321,7 +286,7 @@ func TestOpenDir_SaysWhatIsNoDirectory(t *testing.T) {
 			t.Errorf("%s, %s: %v", c.data, c.wal, err)
 		}
 	}
-	if len(tree(t, good)) != 1 {
-		t.Errorf("made %v", tree(t, good))
+	if len(disktest.Tree(t, good)) != 1 {
+		t.Errorf("made %v", disktest.Tree(t, good))
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/netio/disk/disktest"
 )
 
 func write(t *testing.T, path, text string) {
@@ -80,7 +82,7 @@ func TestExchange_IsFinishedWhereverItIsCutOff(t *testing.T) {
 						t.Errorf("cut off before step %d: %s holds %q (%v), want %q", step, path, got, err, want)
 					}
 				}
-				for path := range tree(t, root) {
+				for path := range disktest.Tree(t, root) {
 					if strings.Contains(path, exchangeName) {
 						t.Errorf("cut off before step %d: %s is left", step, path)
 					}

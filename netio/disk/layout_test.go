@@ -278,10 +278,10 @@ func TestMakeDir_LeavesAloneWhatIsNoMember(t *testing.T) {
 	write(t, stranger, "stays")
 	failed := errors.New("failed")
 	if err := MakeDir(path, func(*Dir) error { return failed }); !errors.Is(err, failed) || exists(filepath.Join(path, "member")) || !exists(stranger) {
-		t.Errorf("error %v, and it holds %v", err, tree(t, path))
+		t.Errorf("error %v, and it holds %v", err, disktest.Tree(t, path))
 	}
 	if err := MakeDir(path, func(d *Dir) error { return WriteNote(filepath.Join(d.Notes(), "IDENTITY"), "new\n") }); err != nil || !exists(stranger) || exists(filepath.Join(path, "member.part")) {
-		t.Errorf("error %v, and it holds %v", err, tree(t, path))
+		t.Errorf("error %v, and it holds %v", err, disktest.Tree(t, path))
 	}
 	if text, err := ReadNote(filepath.Join(path, "member", "IDENTITY")); err != nil || text != "new\n" {
 		t.Errorf("it holds %q, error %v", text, err)

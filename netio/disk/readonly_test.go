@@ -7,37 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/node/port"
 )
-
-// inDir is all that lies below a directory, and when it was changed.
-func inDir(t *testing.T, dir string) map[string]string {
-	t.Helper()
-	all := map[string]string{}
-	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		info, err := d.Info()
-		if err != nil {
-			return err
-		}
-		text := info.Mode().String() + info.ModTime().String()
-		if !d.IsDir() {
-			b, err := os.ReadFile(path)
-			if err != nil {
-				return err
-			}
-			text += string(b)
-		}
-		all[path] = text
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all
-}
 
 func TestOpenReadOnly_ChangesNothing(t *testing.T) {
 	dir := t.TempDir()
@@ -59,7 +31,7 @@ func TestOpenReadOnly_ChangesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	before := inDir(t, dir)
+	before := disktest.Tree(t, dir)
 	l, err := OpenReadOnly(dir, "")
 	if err != nil {
 		t.Fatal(err)
@@ -96,15 +68,7 @@ func TestOpenReadOnly_ChangesNothing(t *testing.T) {
 	if _, err := l.WAL.Open("none"); !errors.Is(err, port.ErrNotExist) {
 		t.Errorf("error %v", err)
 	}
-	for path, text := range inDir(t, dir) {
-		if before[path] != text {
-			t.Errorf("%s has changed", path)
-		}
-		delete(before, path)
-	}
-	if len(before) > 0 {
-		t.Errorf("these are gone: %v", before)
-	}
+	disktest.SameTree(t, before, disktest.Tree(t, dir))
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}

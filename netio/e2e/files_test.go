@@ -2,9 +2,7 @@ package e2e
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -12,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/netio/disk/disktest"
 )
 
 // putSome puts n keys one after the other, each synced by itself, and returns them.
@@ -25,46 +25,6 @@ func putSome(t *testing.T, c *cluster, prefix string, n int) map[string]string {
 		acked[key] = value
 	}
 	return acked
-}
-
-// tree returns what is in a directory: path to size, time of change and digest.
-func tree(t *testing.T, dir string) map[string]string {
-	t.Helper()
-	files := map[string]string{}
-	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		data, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		info, err := entry.Info()
-		if err != nil {
-			return err
-		}
-		files[path] = fmt.Sprintf("%d bytes, %v, %x", info.Size(), info.ModTime(), sha256.Sum256(data))
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return files
-}
-
-// sameTree compares two results of tree.
-func sameTree(t *testing.T, what string, before, after map[string]string) {
-	t.Helper()
-	for path, was := range before {
-		if is := after[path]; is != was {
-			t.Errorf("%s: %s was %s, is %q", what, path, was, is)
-		}
-	}
-	for path := range after {
-		if _, ok := before[path]; !ok {
-			t.Errorf("%s: %s is new", what, path)
-		}
-	}
 }
 
 // refuses starts a member and checks that it ends by itself, with an exit code and with the words given in its log.
@@ -110,11 +70,8 @@ func tryFlip(path string, offset int64) error {
 // find returns the file below dir and the offset in it that hold a text.
 func find(t *testing.T, dir, text string) (path string, offset int64) {
 	t.Helper()
-	for name := range tree(t, dir) {
-		data, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+	for name := range disktest.Tree(t, dir) {
+		data, _ := os.ReadFile(name) // a directory has none
 		if i := bytes.Index(data, []byte(text)); i >= 0 {
 			return name, int64(i)
 		}
@@ -134,9 +91,9 @@ func TestWALByteChanged_RefusesToStartAndLosesNothing(t *testing.T) {
 	if stockEtcd {
 		refuses(t, m)
 	} else {
-		before := tree(t, filepath.Join(m.dir, "member"))
+		before := disktest.Tree(t, filepath.Join(m.dir, "member"))
 		refuses(t, m, regexp.QuoteMeta(filepath.Base(path)), `offset \d+`, "(?i)corrupt")
-		sameTree(t, "after a refused start", before, tree(t, filepath.Join(m.dir, "member")))
+		disktest.SameTree(t, before, disktest.Tree(t, filepath.Join(m.dir, "member")))
 	}
 	flip(t, path, offset)
 	m.start()
@@ -154,7 +111,7 @@ func TestSnapshotByteChanged_RefusesToStartAndLosesNothing(t *testing.T) {
 	eventually(t, "there is a snapshot", func() (err error) {
 		files, err = filepath.Glob(filepath.Join(m.dir, "member", "snapshot", "*.snap"))
 		if err == nil && len(files) == 0 {
-			err = fmt.Errorf("the directory holds %v", tree(t, filepath.Join(m.dir, "member", "snapshot")))
+			err = fmt.Errorf("the directory holds %v", disktest.Tree(t, filepath.Join(m.dir, "member", "snapshot")))
 		}
 		return err
 	})
@@ -256,9 +213,9 @@ func TestDataDir_OfStockEtcdIsRefusedAndUntouched(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	before := tree(t, m.dir)
+	before := disktest.Tree(t, m.dir)
 	refuses(t, m, "etcd", "detcdctl make-mirror", regexp.QuoteMeta(m.dir))
-	sameTree(t, "after a refused start", before, tree(t, m.dir))
+	disktest.SameTree(t, before, disktest.Tree(t, m.dir))
 	// Its directories are as they were, too: nothing was added beside what tree lists.
 	entries, err := os.ReadDir(m.dir)
 	if err != nil || len(entries) != 1 {

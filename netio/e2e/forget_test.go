@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/netio/disk/disktest"
 )
 
 // A member never forgets that it lived, nor believes a log that is shorter than it was. Each of these once started, served less than it had
@@ -57,9 +59,9 @@ func (m *member) walDir() string { return filepath.Join(m.dir, "member", "wal") 
 // refusesUntouched checks that the member refuses to start, with the words given, and changes no file of its data directory.
 func refusesUntouched(t *testing.T, m *member, words ...string) {
 	t.Helper()
-	before := tree(t, m.dir)
+	before := disktest.Tree(t, m.dir)
 	refuses(t, m, words...)
-	sameTree(t, "after a refused start", before, tree(t, m.dir))
+	disktest.SameTree(t, before, disktest.Tree(t, m.dir))
 }
 
 func TestForget_AnEmptyLogIsNoNewMember(t *testing.T) {

@@ -174,11 +174,6 @@ func (m *member) formatVersion() string {
 func awaitRaised(t *testing.T, c *cluster) {
 	t.Helper()
 	for _, m := range c.members {
-		eventually(t, m.name+" is at the newest format version", func() error {
-			if version := m.formatVersion(); version != newestFormat {
-				return fmt.Errorf("it is at version %q", version)
-			}
-			return nil
-		})
+		m.awaitRaised()
 	}
 }

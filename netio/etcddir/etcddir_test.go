@@ -19,6 +19,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/statemachine"
@@ -145,7 +146,7 @@ func TestOpen_TakesWhatOnlyTheLogHas(t *testing.T) {
 		}
 	}
 	dir := written(t, requests()...)
-	before := contents(t, dir)
+	before := disktest.Tree(t, dir)
 	d, got := read(t, dir)
 	if d.Self.ID != 7 || d.Self.Name != "one" || d.Stored != 1 || d.End.Index != 10 || d.End.Term != 2 {
 		t.Errorf("found %+v", d)
@@ -166,9 +167,7 @@ func TestOpen_TakesWhatOnlyTheLogHas(t *testing.T) {
 	if index, term := got.Applied(); index != 2 || term != 2 || len(got.Members()) != 1 || got.Members()[0].ID != 8 {
 		t.Errorf("as of entry %d of term %d, members %v", index, term, got.Members())
 	}
-	if after := contents(t, dir); after != before {
-		t.Errorf("etcd's directory was\n%s\nand is\n%s", before, after)
-	}
+	disktest.SameTree(t, before, disktest.Tree(t, dir))
 }
 
 // A new leader has written over the last entries of the log. Theirs count, and not those before.
@@ -340,22 +339,6 @@ func TestWrite_EndsAtAValueThatCantBeRead(t *testing.T) {
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("%v is left, error %v", left, err)
 	}
-}
-
-// contents is all that lies in a directory.
-func contents(t *testing.T, dir string) string {
-	t.Helper()
-	var b strings.Builder
-	err := filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
-		if err == nil {
-			b.WriteString(path + info.Mode().String() + info.ModTime().String() + "\n")
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b.String()
 }
 
 // etcd syncs a file before it begins the next one. So only the last one can have a torn end.

@@ -19,6 +19,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 	"github.com/detcd/detcd/node/datadir"
@@ -56,19 +57,7 @@ func start(t *testing.T, c Config) *Server {
 // dial connects etcd's own client.
 func dial(t *testing.T, s *Server) *clientv3.Client {
 	t.Helper()
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{s.ClientAddr().String()}, DialTimeout: 10 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	return c
-}
-
-func bounded(t *testing.T) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	t.Cleanup(cancel)
-	return ctx
+	return doortest.Dial(t, s.ClientAddr().String())
 }
 
 func TestServer_KeepsWhatItAcknowledgedOverARestart(t *testing.T) {
@@ -323,3 +312,5 @@ func TestFounders(t *testing.T) {
 		}
 	}
 }
+
+var bounded = doortest.Bounded

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -291,16 +289,8 @@ func TestServer_Metrics(t *testing.T) {
 
 func metricsOf(t *testing.T, s *Server) string {
 	t.Helper()
-	resp, err := http.Get("http://" + s.ClientAddr().String() + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
+	_, text := page(t, s, "/metrics")
+	return text
 }
 
 // A slow write says how long the queue, the disk, the other members and the apply took, wherever it was asked for.

@@ -1,4 +1,5 @@
-// Package disktest has data that earlier builds have written, for tests.
+// Package disktest has, for tests, data that earlier builds have written, and a way to see that
+// a directory was not touched.
 package disktest
 
 import (

@@ -1,0 +1,47 @@
+package disktest
+
+import (
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// Tree describes a directory and all below it, by path: the mode, the time of the last change, and
+// a file's size and checksum.
+func Tree(t testing.TB, dir string) map[string]string {
+	t.Helper()
+	all := map[string]string{}
+	err := filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		if err != nil {
+			return err
+		}
+		var data []byte
+		if !info.IsDir() {
+			data, err = os.ReadFile(path)
+		}
+		all[path] = fmt.Sprint(info.Mode(), info.ModTime(), len(data), crc32.ChecksumIEEE(data))
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+// SameTree fails a test for each path in which two results of Tree differ.
+func SameTree(t testing.TB, before, after map[string]string) {
+	t.Helper()
+	for path, was := range before {
+		if is := after[path]; is != was {
+			t.Errorf("%s was %q, and is %q", path, was, is)
+		}
+	}
+	for path := range after {
+		if before[path] == "" {
+			t.Errorf("%s is new", path)
+		}
+	}
+}

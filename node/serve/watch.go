@@ -92,6 +92,7 @@ func (w *watching) begin(c *Call) {
 	o.Await = func(v *statemachine.ValueError, done func()) {
 		k.Member.Turn(func(m call.Replica) { m.AwaitValue(v, done) })
 	}
+	o.Later = func(fn func()) { k.Member.Turn(func(call.Replica) { fn() }) }
 	o.Wake = func() {
 		if !w.news.Swap(true) {
 			c.Wake()

@@ -70,3 +70,34 @@ func TestStream_RightsChangeBeforeAWatchIsAttached(t *testing.T) {
 		t.Errorf("%+v", out)
 	}
 }
+
+
+// A compaction passes a watch that is on its way to the hub. Only a turn of the member can tell how
+// far it is, and a stream that asked again and again until then would take a processor.
+func TestStream_RestsUntilTheHubCanTellOfProgress(t *testing.T) {
+	p := &latePort{world: newWorld(t)}
+	woken := false
+	s := watch.NewStream(p, watch.Options{
+		Wake:  func() { woken = true },
+		Later: func(fn func()) { p.waiting = append(p.waiting, fn) },
+	})
+	s.Handle(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+		CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")}}})
+	put := &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("other")}}
+	for _, r := range []*pb.InternalRaftRequest{put, put, {Compaction: &pb.CompactionRequest{Revision: 3}}} {
+		applyTo(t, p.local, r)
+	}
+	p.publish(false)
+	s.Handle(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{
+		ProgressRequest: &pb.WatchProgressRequest{}}})
+	if out, more := s.Step(); len(out) != 1 || more {
+		t.Fatalf("%+v, more: %v", out, more)
+	}
+	for _, fn := range p.waiting {
+		fn()
+	}
+	if out, _ := s.Step(); !woken || len(out) != 1 {
+		t.Errorf("woken: %v, %+v", woken, out)
+	}
+}
+

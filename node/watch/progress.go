@@ -81,7 +81,7 @@ var markProgressAwaitsHub = mark.Rare("progress can't be told yet: a compaction 
 
 // advance has a resting cohort look at what the hub had not seen when this step began: the few events that are published, but not marked yet.
 // A compaction may have hidden some of them. Then only the hub can say whether they concerned the cohort. It does so in the turn that is
-// running, and a later step finds its mark.
+// running, or in the one that attaches the topic, and a later step finds its mark.
 func (s *Stream) advance(c *cohort, v *statemachine.View) {
 	head, first := v.Revision(), max(c.next, c.topic.seenTo+1)
 	if first < v.CompactRevision() && first <= head {

@@ -76,7 +76,13 @@ func (s *Stream) step(out []Response, budget int, brief bool) (_ []Response, mor
 		s.backlog = backlog{}
 	}
 	out, more = s.tellProgress(out, v.Revision())
-	return out, more || s.live.len()+s.behind.len() > 0 || s.progress.awaitsHub && s.progress.pending()
+	more = more || s.live.len()+s.behind.len() > 0
+	if !more && s.progress.awaitsHub && s.progress.pending() {
+		if more = s.options.Later == nil; !more {
+			s.options.Later(s.options.Wake)
+		}
+	}
+	return out, more
 }
 
 var markWatchForbidden = mark.Rare("a watch ends, as its client may not see those keys any more")

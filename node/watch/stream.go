@@ -60,6 +60,9 @@ type Options struct {
 	// Whole says whether a large response of so many bytes can be sent as one message. If not, its
 	// watch ends. Nil: it can.
 	Whole func(bytes int) bool
+	// Later calls a function in a later turn of the member. A stream that has to wait for the hub is
+	// woken by that. Nil: it says that there is more, and is stepped until the hub has come so far.
+	Later func(func())
 	// Wake says that the stream has something to do: call Step. It is called within turns of the member and must not block.
 	Wake func()
 }

@@ -53,9 +53,23 @@ type byteConn struct {
 func (s *byteCalls) wireOf(c *Connection, to *cluster.Seat) *byteConn {
 	w := s.findWire(c, to)
 	if s.run.Calm.On {
-		w.client.SetWindow(1 << 16) // a tiny one may take longer than is owed then
+		w.client.SetWindow(calmWindow)
 	}
 	return w
+}
+
+// calmWindow is that of clients in a calm time. With a tiny one an answer takes longer than is owed.
+const calmWindow = 1 << 16
+
+// WidenWindows is for the beginning of a calm time.
+func (r *Clients) WidenWindows() {
+	if r.bytes == nil {
+		return
+	}
+	for _, w := range r.bytes.wires {
+		w.client.SetWindow(calmWindow)
+		w.sendUp()
+	}
 }
 
 func (s *byteCalls) findWire(c *Connection, to *cluster.Seat) *byteConn {

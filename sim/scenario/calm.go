@@ -28,6 +28,7 @@ func Calm(r *Run) {
 	c := &r.Clients.Calm
 	c.On, c.OpsMost, c.From, c.Within = true, len(r.Clients.History)+client.CalmOps, r.Now(), int64(client.CalmWithin)
 	r.Clients.Quiet = false
+	r.Clients.WidenWindows()
 	r.Story.Say("a calm time begins")
 	actor.JoinCalm(r.Actors)
 	stallsBriefly(r)

@@ -27,6 +27,7 @@ type administrator struct {
 	coowned   *prng.Source // draws permissions for keys on the leases of several users
 	// settles: all faults have ended, and these are the last changes. settled: they are made.
 	settles, settled bool
+	begun            bool // a request has come into the log
 }
 
 // addAdministrator adds one to the runs that have users.
@@ -87,14 +88,14 @@ func (a *administrator) carryOut(steps []proto.Message, then func()) {
 		then()
 		return
 	}
-	if a.Run.Healed && a.At.Process != nil && a.At.Process.Member.Status().Format < format.Users {
+	if p := a.At.Process; a.Run.Healed && !a.begun && p != nil && p.Member.Status().Format < format.Users {
 		a.settled = true // some member can't store users, so there are none
 		return
 	}
 	a.ask(steps[0], func(certain bool) {
 		pause := 200 * time.Millisecond // it may have to log in
 		if certain {
-			steps, pause = steps[1:], 50*time.Millisecond
+			a.begun, steps, pause = true, steps[1:], 50*time.Millisecond
 		}
 		a.Run.World.After(a.Chance.Duration(pause/10, pause), world.Client, func() { a.carryOut(steps, then) })
 	})

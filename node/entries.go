@@ -96,27 +96,18 @@ func (s *entries) Snapshot() (*raftpb.Snapshot, error) { return s.snapshot() }
 
 func (s *entries) last() uint64 { return s.base.index + uint64(len(s.list)) }
 
-var (
-	markWrittenOver = mark.New("entries that were not committed are written over by another leader's")
-	markAppendBelow = mark.Rare("entries come that begin before what is in memory")
-)
+var markWrittenOver = mark.New("entries that were not committed are written over by another leader's")
 
-// append adds durable entries, replacing what was there from the first of them on.
+// append adds durable entries, replacing what was there from the first of them on. They never
+// begin before what is in memory: only applied entries leave it, and raft replaces none of those.
 func (s *entries) append(es []*raftpb.Entry) {
 	if len(es) == 0 {
 		return
 	}
 	first := es[0].GetIndex()
-	if first <= s.base.index {
-		markAppendBelow.Hit()
-		skip := s.base.index + 1 - first
-		if skip >= uint64(len(es)) {
-			return
-		}
-		es, first = es[skip:], s.base.index+1
-	}
-	if first > s.last()+1 {
-		panic(fmt.Sprintf("node: the log ends at %d, an append starts at %d", s.last(), first))
+	if first <= s.base.index || first > s.last()+1 {
+		panic(fmt.Sprintf("node: an append starts at %d, and entries %d to %d are in memory",
+			first, s.base.index+1, s.last()))
 	}
 	if first <= s.last() {
 		markWrittenOver.Hit()

@@ -83,6 +83,9 @@ type Limits struct {
 	// and ValueMemory how many bytes of such values stay, the newest (default 8 MiB). ValueFileBytes is
 	// how large a file grows (default 64 MiB).
 	ValuesFrom, ValueMemory, ValueFileBytes int
+	// SwampedBytes is by how much values may pass ValueMemory while they are being written (default
+	// 40 MiB). Beyond that a follower takes no entries.
+	SwampedBytes int
 	// StoreBytes is how much memory keys, small values and their history may take (default: any). As
 	// long as they take more, values from SmallFrom bytes on leave the memory, too (default 256 bytes:
 	// what stays in memory of a value that has left takes some 110).
@@ -114,7 +117,7 @@ func (l *Limits) complete() error {
 		l.LeaseMessages, l.LeaseAsksPerMessage, l.LeaseSpan, l.ExpiriesPerTick, l.CheckpointsPerTick, l.CheckpointsPerRequest, l.CompactEvents,
 		l.RemovalTicks, l.ReadBackChunks, l.ReadAheadChunks, l.LogReadBytes, l.LogScanBytes, l.SnapshotFillBytes, l.SnapshotBlockBytes,
 		l.SnapshotSyncBytes, l.ChunksUnderWay, l.ChunkRetryTicks, l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom, l.NumberedFrom,
-		l.HistoryFrom, l.MendBytes, l.ColdReadBytes); least < 0 || l.StoreBytes < 0 || l.HistoryBytes < 0 ||
+		l.HistoryFrom, l.MendBytes, l.ColdReadBytes, l.SwampedBytes); least < 0 || l.StoreBytes < 0 || l.HistoryBytes < 0 ||
 		min(l.CompactPause, l.CompactionInterval, l.CompactionCheck, l.ReachSyncWithin, l.SettleAfter, l.ScrubPause) < 0 {
 		return errors.New("node: a limit is negative")
 	}
@@ -144,6 +147,7 @@ func (l *Limits) complete() error {
 	defaulted(&l.SettleAfter, 500*time.Millisecond)
 	defaulted(&l.ValuesFrom, 1<<10+1)
 	defaulted(&l.ValueMemory, 8<<20)
+	defaulted(&l.SwampedBytes, 40<<20)
 	defaulted(&l.SmallFrom, 256)
 	defaulted(&l.HistoryBytes, 32<<20)
 	defaulted(&l.HistoryFrom, 128)

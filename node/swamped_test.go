@@ -10,7 +10,7 @@ import (
 
 // A follower whose disk is slower than its log must not run out of memory. It lags, and catches up.
 func TestValues_AFollowerTakesEntriesNoFasterThanItWritesThem(t *testing.T) {
-	const each, values = 1 << 20, swampedBytes>>20 + 12
+	const each, swampedBytes, values = 1 << 20, 40 << 20, 52
 	c, l := withColdValue(t, 3, format.Newest)
 	slow := c.seat(2)
 	writing := slow.hang(&slow.member.ports.SnapshotLane)

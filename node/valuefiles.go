@@ -104,13 +104,11 @@ func (v *valueFiles) fit() bool {
 	return v.machine.ValuesInMemory() <= int64(v.config.Limits.ValueMemory)
 }
 
-// swampedBytes is by how much values in memory may pass their bound while they are being written.
-const swampedBytes = 40 << 20
-
 // swamped says that values come faster than the disk takes them, as for a member that catches up
 // from the log. Without room on the disk nothing is written, and the log has to go on.
 func (v *valueFiles) swamped() bool {
-	return v.busy && v.machine.ValuesInMemory() > int64(v.config.Limits.ValueMemory)+swampedBytes
+	l := &v.config.Limits
+	return v.busy && v.machine.ValuesInMemory() > int64(l.ValueMemory)+int64(l.SwampedBytes)
 }
 
 // applied moves values out as soon as there are too many in memory.

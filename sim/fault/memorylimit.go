@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"errors"
 	"time"
 
 	"github.com/detcd/detcd/node"
@@ -14,7 +15,8 @@ const promiseShort = "a member knows whether it is short of space"
 // memory for a while. It raises the alarm for space then, and ends it when there is room again.
 type memoryLimits struct {
 	*Injector
-	low *cluster.Seat // nil: all have enough
+	low   *cluster.Seat // nil: all have enough
+	tight bool          // the next snapshot that any member is sent does not fit beside its state
 }
 
 // wasScarce says that a member has had a reason to be short in this life.
@@ -36,7 +38,7 @@ func newMemoryLimits(r *Injector) actions {
 		}
 		return false
 	})
-	return actions{strike: m.strike, mend: func() { m.low = nil }}
+	return actions{strike: m.strike, mend: func() { m.low, m.tight = nil, false }}
 }
 
 func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {
@@ -47,6 +49,13 @@ func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {
 		}
 		return space.Limit{Bytes: space.Unbounded}
 	}}
+	ports.BothFit = func(int64) error {
+		if m.tight {
+			m.tight = false
+			return errors.New("the limit is too low")
+		}
+		return nil
+	}
 }
 
 func (m *memoryLimits) strike(f *strike) bool {
@@ -56,6 +65,7 @@ func (m *memoryLimits) strike(f *strike) bool {
 	}
 	m.Story.Say("%s has too little memory for %v", s.Name, d)
 	p := s.Process
+	m.tight = true
 	joined := !s.Unready() && (p.Published > 0 || !m.Setup.Publishing) // before that it does not look
 	m.low, joined = s, joined && hasKeys(p)                            // an empty store fits into any limit
 	m.After(d, func() {

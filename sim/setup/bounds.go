@@ -138,6 +138,7 @@ func (c *Setup) scalePace(b *bounds) {
 	if most := l.AppendsUnderWayBytes; most > 0 {
 		l.AppendBytes = min(cmp.Or(l.AppendBytes, 1<<20), most)
 	}
+	scale(b, "swamped", &l.SwampedBytes, 1, 4<<10)
 	scale(b, "read back", &l.ReadBackChunks, 1, 16)
 	scale(b, "read ahead", &l.ReadAheadChunks, 1, 64)
 	scale(b, "chunks under way", &l.ChunksUnderWay, 1, 16)
@@ -149,7 +150,7 @@ func (c *Setup) scalePace(b *bounds) {
 func (c *Setup) usualPace() {
 	n, l := &c.Node, &c.Node.Limits
 	n.MaxPendingBytes, n.MaxBatchRequests, n.MaxBatchBytes, l.BatchesUnderWay, l.ProposedBytes, l.ReadRounds = 0, 0, 0, 0, 0, 0
-	l.LeaseMessages, l.LeaseAsksPerMessage, l.LeaseSpan = 0, 0, 0
+	l.LeaseMessages, l.LeaseAsksPerMessage, l.LeaseSpan, l.SwampedBytes = 0, 0, 0, 0
 	l.AppendBytes, l.AppendsUnderWay, l.AppendsUnderWayBytes, l.ReadBackChunks, l.ReadAheadChunks, l.ChunksUnderWay = 0, 0, 0, 0, 0, 0
 	c.Scaled = append(c.Scaled, "usual pace")
 }

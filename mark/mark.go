@@ -11,23 +11,26 @@
 //
 // A mark changes nothing: no result, no order, no fingerprint may depend on one. In production it costs a look at a variable that is always false.
 //
-// Concurrency: any goroutine may call Hit. But Begin and End are for the simulator, which runs one cluster at a time on one goroutine. Nothing else may
-// hit marks between the two.
+// Concurrency: any goroutine may call Hit. But Begin, End and Expect are for code that runs on one
+// goroutine, such as the simulator. Nothing else may hit marks meanwhile.
 package mark
 
 import (
 	"path"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 )
 
-// Mark is a situation with a name. Make one with New or Rare, as a variable of a package.
+// Mark is a situation with a name. Make one with New, Rare or Staged, as a variable of a package.
 type Mark struct {
 	// Name is a sentence that says what happens. No two marks have the same.
 	Name string
 	// Rare says that the seeds which every change is held against need not reach it.
 	Rare bool
+	// Staged says that no seed need reach it, as a test does.
+	Staged bool
 
 	declared uintptr // where, as a program counter
 	hit      bool
@@ -39,16 +42,18 @@ var (
 )
 
 // New makes a mark that the fixed set of seeds has to reach (see sim/sim_test.go). It is for what at least one seed in five reaches.
-func New(name string) *Mark { return declare(name, false) }
+func New(name string) *Mark { return declare(&Mark{Name: name}) }
 
-// Rare makes a mark that only some of many seeds reach.
-func Rare(name string) *Mark { return declare(name, true) }
+// Rare makes a mark that only some of many seeds reach. A run of 3,000 fails without it.
+func Rare(name string) *Mark { return declare(&Mark{Name: name, Rare: true}) }
 
-func declare(name string, rare bool) *Mark {
+// Staged makes a mark that seeds seldom or never reach. A test has to: see Expect.
+func Staged(name string) *Mark { return declare(&Mark{Name: name, Rare: true, Staged: true}) }
+
+func declare(m *Mark) *Mark {
 	var caller [1]uintptr
 	runtime.Callers(3, caller[:])
-	m := &Mark{Name: name, Rare: rare, declared: caller[0]}
-	all = append(all, m)
+	m.declared, all = caller[0], append(all, m)
 	return m
 }
 
@@ -64,6 +69,27 @@ func (m *Mark) HitIf(holds bool) {
 	if noting && holds {
 		m.hit = true
 	}
+}
+
+// Test is what Expect needs of a testing.T, a package that production must not import.
+type Test interface {
+	Cleanup(func())
+	Errorf(format string, args ...any)
+}
+
+// Expect fails a test unless the mark is hit between now and the test's end.
+func (m *Mark) Expect(t Test) {
+	m.hit, noting = false, true
+	t.Cleanup(func() {
+		if noting = false; !m.hit {
+			t.Errorf("the test no longer reaches this mark: %s", m.Name)
+		}
+	})
+}
+
+// Named is the mark of that name, for tests outside its package. It panics if there is none.
+func Named(name string) *Mark {
+	return all[slices.IndexFunc(all, func(m *Mark) bool { return m.Name == name })]
 }
 
 // Where is the file and the line in which the mark is declared, as seen from the module's root.

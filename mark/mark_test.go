@@ -37,9 +37,3 @@ func TestWhere_IsTheDeclaration(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkHit_WhileNobodyCounts(b *testing.B) {
-	for b.Loop() {
-		markOne.Hit()
-	}
-}

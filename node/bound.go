@@ -50,7 +50,7 @@ func (p *proposals) boundWait() bool { return p.window.ofTermWait() }
 
 var markBoundDropped = mark.Rare("a proposal that only this term's leader may make finds the term over, or raft does not take it")
 
-var markEndOutrun = mark.Rare("a leader finds a lease's time over, and somebody else ends the lease while that waits to be proposed")
+var markEndOutrun = mark.Staged("a leader finds a lease's time over, and somebody else ends the lease while that waits to be proposed")
 
 // sendBound proposes a bound batch once, if its term is still this leader's, and gives it up otherwise.
 func (p *proposals) sendBound(f *batchFlight) bool {

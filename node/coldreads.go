@@ -112,7 +112,7 @@ func (r *coldReads) complete(rank Rank, unread *statemachine.Unread, done func(e
 	})
 }
 
-var markAnswerLate = mark.Rare("the answer of a write takes longer to read than a request may wait")
+var markAnswerLate = mark.Staged("the answer of a write takes longer to read than a request may wait")
 
 func (r *coldReads) add(one *coldRead, bytes int, done func(error)) {
 	before := r.steps

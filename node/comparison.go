@@ -276,7 +276,7 @@ func (c *comparisons) hear(from uint64, w hashWord) {
 
 var (
 	markDiffers   = mark.Rare("a member's state is found to differ from that of the majority")
-	markUndecided = mark.Rare("the members' states differ, and no majority says which is right")
+	markUndecided = mark.Staged("the members' states differ, and no majority says which is right")
 )
 
 // judge looks at what was answered so far.
@@ -388,7 +388,7 @@ func (c *comparisons) alarm(action pb.AlarmRequest_AlarmAction, id uint64, done 
 	c.propose(&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: action, MemberID: id, Alarm: pb.AlarmType_CORRUPT}}, func(Applied, error) { done() })
 }
 
-var markAlarmOutlived = mark.Rare("the alarm for corruption ends, as the member that it names was replaced")
+var markAlarmOutlived = mark.Staged("the alarm for corruption ends, as the member that it names was replaced")
 
 // clear ends the alarms for members that are none any more.
 func (c *comparisons) clear() {

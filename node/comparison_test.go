@@ -85,6 +85,7 @@ func TestComparison_NamesTheMinority(t *testing.T) {
 
 // Two members can't know which of them is right: then neither changes anything, until somebody has decided.
 func TestComparison_WithoutAMajorityTheClusterRefusesChanges(t *testing.T) {
+	markUndecided.Expect(t)
 	c := compared(t, 2)
 	l := c.elect(1)
 	c.mishear(2)
@@ -116,6 +117,7 @@ func TestComparison_FindsAMemberThatLags(t *testing.T) {
 
 // The alarm for a member ends when that one was removed for good.
 func TestComparison_TheAlarmEndsWithTheMember(t *testing.T) {
+	markAlarmOutlived.Expect(t)
 	c := compared(t, 3)
 	l := c.elect(1)
 	l.apply(&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 3, Alarm: pb.AlarmType_CORRUPT}})

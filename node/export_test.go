@@ -31,8 +31,9 @@ var (
 
 // These are node/offline's, for tests that look into a restored member. Package node_test sets them.
 var (
-	BeginWith      func(*statemachine.Imported, []Peer)
-	WriteBeginning func(Config, Ports, func(statemachine.Outside) (*statemachine.Machine, error)) error
+	WithColdValue, SpoilCold, PutIf = withColdValue, spoilCold, putIf
+	BeginWith                       func(*statemachine.Imported, []Peer)
+	WriteBeginning                  func(Config, Ports, func(statemachine.Outside) (*statemachine.Machine, error)) error
 )
 
 func (c *cluster) Config() *Config                   { return &c.config }

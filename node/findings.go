@@ -54,7 +54,7 @@ func (d *dependent) applied(a Applied, err error) {
 	}
 }
 
-var markUnfound = mark.Rare("the format version was raised while a request without findings waited")
+var markUnfound = mark.Staged("the format version was raised while a request without findings waited")
 
 // sendBackUnfound has those requests of a flight try again that were made for a format version
 // without findings, if the cluster has a newer one by now.

@@ -164,6 +164,7 @@ func TestFindings_AHotKeyStarvesNobody(t *testing.T) {
 
 // A request waits for a leader without findings, and the format version is raised meanwhile.
 func TestFindings_AreMadeAnewAfterARaise(t *testing.T) {
+	markUnfound.Expect(t)
 	c, l := withColdValue(t, 3, format.Findings-1)
 	for _, s := range c.seats {
 		s.known = format.Newest
@@ -335,6 +336,7 @@ func TestColdReads_LongFindingsHoldUpNobody(t *testing.T) {
 
 // A write that has taken effect is answered, however long its values take, while the disk works.
 func TestColdReads_ASlowAnswerIsNotThrownAway(t *testing.T) {
+	markAnswerLate.Expect(t)
 	c, s := withColdValue(t, 1, format.Newest)
 	const values = 8
 	all := new(pb.TxnRequest)

@@ -22,7 +22,7 @@ func (m *Member) installs(msg *raftpb.Message) func() {
 }
 
 var (
-	markInstallCompacting = mark.Rare("a follower installs a snapshot while a compaction is under way")
+	markInstallCompacting = mark.Staged("a follower installs a snapshot while a compaction is under way")
 	markInstallReading    = mark.New("a follower installs a snapshot while clients wait to read")
 	markInstallProposing  = mark.New("a follower installs a snapshot while requests of its clients are under way")
 	markInstallWatched    = mark.New("a follower installs a snapshot while clients watch")

@@ -226,6 +226,7 @@ func TestOpen_ACrashLoopDoesNotFillTheDisk(t *testing.T) {
 }
 
 func TestOpen_NeedsNoRoomForValues(t *testing.T) {
+	markStartWithoutRoom.Expect(t)
 	s := withWholeSnapshot(t, format.Newest)
 	s.valuesMost = 50_000
 	s.open()

@@ -172,6 +172,7 @@ func TestLease_ANewLeaseIsNotEndedForTheOldOne(t *testing.T) {
 
 // The same, where the old lease's end was about to be proposed already, and waited for room in the log.
 func TestLease_ANewLeaseIsNotEndedByAnEndThatWaited(t *testing.T) {
+	markEndOutrun.Expect(t)
 	c := newCluster(t, 3, func(cfg *Config) { cfg.Limits.BatchesUnderWay = 2 })
 	l := c.elect(1)
 	l.apply(grant(7, 2))

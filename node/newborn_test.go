@@ -361,14 +361,17 @@ func TestMember_EndsWhereLogsDoNotFitTogether(t *testing.T) {
 	}
 	for name, x := range map[string]func(c *cluster, l, f *seat) *seat{
 		"a heartbeat commits what was never here": func(c *cluster, l, f *seat) *seat {
+			markLogTooShort.Expect(c.t)
 			send(c, f, &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(l.id)), Term: new(l.member.term), Commit: new(uint64(1000))})
 			return f
 		},
 		"a follower is ahead of its leader": func(c *cluster, l, f *seat) *seat {
+			markLeaderTooShort.Expect(c.t)
 			send(c, l, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(uint64(f.id)), Term: new(l.member.term), Index: new(uint64(1000))})
 			return l
 		},
 		"raft gives up": func(c *cluster, l, f *seat) *seat {
+			markRaftPanic.Expect(c.t)
 			at := f.member.writer.lastIndex
 			for i := range uint64(2) { // the second one replaces what the first one has committed
 				send(c, f, &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(uint64(l.id)), Term: new(l.member.term), Index: new(at + i), LogTerm: new(l.member.term),

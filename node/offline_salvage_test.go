@@ -3,13 +3,18 @@ package node_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -138,5 +143,20 @@ func TestReadIntact_RefusesTheLogOfAnotherMember(t *testing.T) {
 	left, err := offline.RefoundAt(node.Config{}, mixed, offline.Moment{Revision: revision}, offline.Refounding{Cluster: 7}, node.Ports{WALDisk: to, SnapshotDisk: to})
 	if !errors.Is(err, wal.ErrIdentity) {
 		t.Errorf("wound back: %+v, error %v", left, err)
+	}
+}
+
+// An entry without findings needs a value that is lost. Nothing from it on is saved.
+func TestReadIntact_EndsBeforeWhatIsUndecided(t *testing.T) {
+	mark.Named("what is intact ends before an entry that depends on a lost value").Expect(t)
+	_, l := node.WithColdValue(t, 1, format.Authors)
+	l.Apply(node.Put(strings.Repeat("k", 300<<10), 0)) // it begins a segment
+	l.Apply(node.PutIf(pb.Compare_EQUAL))
+	l.Apply(node.Put("later", 0))
+	node.SpoilCold(l)
+	_ = l.Disk().Remove(l.Names("wal-")[0]) // it has the value, too
+	s, err := offline.ReadIntact(l.Config(), l.Ports())
+	if err != nil || s.Revision != 3 || !errors.As(s.Damage, new(*statemachine.ValueError)) {
+		t.Errorf("what is intact: %+v, error %v", s, err)
 	}
 }

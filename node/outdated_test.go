@@ -54,6 +54,7 @@ func TestTransfer_ALateRefusalAsksForNoSecondSnapshot(t *testing.T) {
 // The same for an acknowledgement of old entries that the network has held back. That of the
 // snapshot gets lost.
 func TestTransfer_ALateAcknowledgementAsksForNoSecondSnapshot(t *testing.T) {
+	markAckOutdated.Expect(t)
 	c := newCluster(t, 3, keepLittle)
 	l, f := c.elect(1), c.seat(3)
 	var late []byte

@@ -43,7 +43,7 @@ func (p *promotions) tick(port.Instant) {
 	}
 }
 
-var markFallsBehind = mark.Rare("a learner that kept up falls behind, and is not promoted yet")
+var markFallsBehind = mark.Staged("a learner that kept up falls behind, and is not promoted yet")
 
 // keptUp looks at a learner, once a tick. It says whether the learner has kept up for long enough.
 func (p *promotions) keptUp(m *statemachine.MemberInfo) bool {

@@ -31,7 +31,7 @@ type peers struct {
 	handleReady func()
 }
 
-var markAskedTooEarly = mark.Rare("a sole voter is asked to confirm a read before an entry of its term is applied")
+var markAskedTooEarly = mark.Staged("a sole voter is asked to confirm a read before an entry of its term is applied")
 
 var markSwamped = mark.Rare("a follower takes no entries, as their values come faster than they leave its memory")
 
@@ -73,7 +73,7 @@ func (p *peers) receive(from port.MemberID, encoded []byte) error {
 	return p.stepPeer(from, msg)
 }
 
-var markRaftPanic = mark.Rare("raft panics on a message, since data was lost")
+var markRaftPanic = mark.Staged("raft panics on a message, since data was lost")
 
 // stepPeer steps raft with a message of another member, unless that shows that data was lost: then the member ends.
 func (p *peers) stepPeer(from port.MemberID, msg *raftpb.Message) (err error) {
@@ -101,8 +101,8 @@ const dataLostAdvice = "A disk that was put back from an old copy, cut short, or
 	"it again; do not delete it, it may hold what others lack"
 
 var (
-	markLogTooShort    = mark.Rare("a leader knows that a member has acknowledged more than it has")
-	markLeaderTooShort = mark.Rare("a member acknowledges entries beyond the leader's log")
+	markLogTooShort    = mark.Staged("a leader knows that a member has acknowledged more than it has")
+	markLeaderTooShort = mark.Staged("a member acknowledges entries beyond the leader's log")
 )
 
 // contradicts says whether a message tells that entries are missing that were acknowledged, and ends the member then.

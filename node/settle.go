@@ -27,7 +27,7 @@ func atStart(o statemachine.Outside) statemachine.Outside {
 	return o
 }
 
-var markStartWithoutRoom = mark.Rare("a start finds no room for values, and keeps them in memory")
+var markStartWithoutRoom = mark.Staged("a start finds no room for values, and keeps them in memory")
 
 func ifRoom[T any](write func(T) ([]statemachine.Piece, error)) func(T) ([]statemachine.Piece, error) {
 	return func(found T) ([]statemachine.Piece, error) {

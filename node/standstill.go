@@ -37,7 +37,7 @@ type standstill struct {
 // on says whether the member stands still.
 func (s *standstill) on() bool { return s.entries != nil }
 
-var markStandstill = mark.Rare("a member stands still, as an entry without findings depends on a damaged value")
+var markStandstill = mark.Staged("a member stands still, as an entry without findings depends on a damaged value")
 
 // standstillTicks is how long a member stands still while no value comes. Those that have not
 // answered by then may be gone for good, and nobody can remove them meanwhile.

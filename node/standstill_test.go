@@ -20,6 +20,7 @@ import (
 // Member 3 stands still while the others change the members and go on. Raft must not get ahead of
 // its state meanwhile.
 func TestStandstill_EndsWhenTheValueComes(t *testing.T) {
+	markStandstill.Expect(t)
 	c, l := withColdValue(t, 3, format.Authors)
 	f := c.seat(3)
 	spoilCold(f)

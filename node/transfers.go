@@ -117,7 +117,7 @@ func (t *transfers) awaited() []uint64 {
 
 var markRefusalOutdated = mark.Rare("a follower's refusal of entries comes after it got the snapshot that holds them")
 
-var markAckOutdated = mark.Rare("a follower's acknowledgement of entries comes after it got the snapshot that holds them")
+var markAckOutdated = mark.Staged("a follower's acknowledgement of entries comes after it got the snapshot that holds them")
 
 // outdated says whether a follower's answer to entries is older than the snapshot that it has
 // confirmed since. Raft can't tell: it would go back to these entries, and send another snapshot.

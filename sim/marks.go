@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/detcd/detcd/mark"
@@ -15,10 +17,11 @@ type Marks []MarkTotal
 
 // MarkTotal is one mark.
 type MarkTotal struct {
-	Name  string
-	Rare  bool   // the fixed set of seeds need not reach it
-	Where string // it is declared, as file:line
-	Seeds uint64 // that have reached it
+	Name   string
+	Rare   bool   // the fixed set of seeds need not reach it
+	Staged bool   // no seed need reach it
+	Where  string // it is declared, as file:line
+	Seeds  uint64 // that have reached it
 	// Lowest are the lowest of these seeds, in their order.
 	Lowest []uint64
 }
@@ -31,7 +34,8 @@ func (l *Marks) add(seed uint64, reached []string) {
 	if *l == nil {
 		for _, m := range mark.All() {
 			file, line := m.Where()
-			*l = append(*l, MarkTotal{Name: m.Name, Rare: m.Rare, Where: fmt.Sprintf("%s:%d", file, line)})
+			*l = append(*l, MarkTotal{Name: m.Name, Rare: m.Rare, Staged: m.Staged,
+				Where: fmt.Sprintf("%s:%d", file, line)})
 		}
 	}
 	for i := range *l {
@@ -46,16 +50,15 @@ func (l *Marks) add(seed uint64, reached []string) {
 	}
 }
 
-// Missing are the marks that the fixed set of seeds must reach, and that no run has.
-func (l Marks) Missing() Marks {
-	return slices.DeleteFunc(slices.Clone(l), func(m MarkTotal) bool { return m.Rare || m.Seeds > 0 })
-}
+// ManySeeds are enough to reach every mark that is not staged.
+const ManySeeds = 3000
 
-// rarestFirst sorts the marks by how many runs have reached them. Those that are equal stay in the order of the code.
-func (l Marks) rarestFirst() Marks {
-	sorted := slices.Clone(l)
-	slices.SortStableFunc(sorted, func(a, b MarkTotal) int { return cmp.Compare(a.Seeds, b.Seeds) })
-	return sorted
+// Missing are the marks that no run has reached, though the fixed set of seeds must; or, with many,
+// though ManySeeds must.
+func (l Marks) Missing(many bool) Marks {
+	return slices.DeleteFunc(slices.Clone(l), func(m MarkTotal) bool {
+		return m.Seeds > 0 || m.Staged || m.Rare && !many
+	})
 }
 
 // rarestShown is how many marks the short table has beside those that were never reached.
@@ -63,11 +66,9 @@ const rarestShown = 8
 
 // Table lists the marks, those on top that no run has reached, then the rarest. It is short unless all are asked for.
 func (l Marks) Table(whole bool) string {
-	sorted := l.rarestFirst()
-	never := 0
-	for never < len(sorted) && sorted[never].Seeds == 0 {
-		never++
-	}
+	sorted := slices.Clone(l)
+	slices.SortStableFunc(sorted, func(a, b MarkTotal) int { return cmp.Compare(a.Seeds, b.Seeds) })
+	never := sort.Search(len(sorted), func(i int) bool { return sorted[i].Seeds > 0 })
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d of %d reached", len(l)-never, len(l))
 	if !whole {
@@ -83,6 +84,9 @@ func (l Marks) Table(whole bool) string {
 
 // which names the seeds that have reached a mark, where they are few.
 func (m *MarkTotal) which() string {
+	if m.Seeds == 0 && m.Staged {
+		return "; a test reaches it"
+	}
 	if m.Seeds == 0 || m.Seeds > lowestKept {
 		return ""
 	}
@@ -92,20 +96,15 @@ func (m *MarkTotal) which() string {
 // WriteRare writes a line for each seed that has reached a mark which few others have: the command that runs it again, and what it reaches.
 func (l Marks) WriteRare(to io.Writer) error {
 	names := map[uint64][]string{}
-	var seeds []uint64
 	for _, m := range l {
 		if m.Seeds > lowestKept {
 			continue
 		}
 		for _, seed := range m.Lowest {
-			if names[seed] == nil {
-				seeds = append(seeds, seed)
-			}
 			names[seed] = append(names[seed], m.Name)
 		}
 	}
-	slices.Sort(seeds)
-	for _, seed := range seeds {
+	for _, seed := range slices.Sorted(maps.Keys(names)) {
 		if _, err := fmt.Fprintf(to, "go test ./sim -seed=%d  # %s\n", seed, strings.Join(names[seed], "; ")); err != nil {
 			return err
 		}

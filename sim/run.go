@@ -9,9 +9,12 @@
 package sim
 
 import (
+	"bytes"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
+	"os"
 	"slices"
 	"time"
 
@@ -172,4 +175,18 @@ func (r *run) live() {
 			r.pass(parts)
 		}
 	}
+}
+
+// ReadPlanFile is ReadPlan for a file. The commands in the story of a failure name that file.
+func ReadPlanFile(path string) (*plan.Plan, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	p, err := ReadPlan(bytes.NewReader(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	p.Path = path
+	return p, nil
 }

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/detcd/detcd/linearizability/locks"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/explain"
@@ -28,19 +30,20 @@ import (
 //
 // After a change that is meant, `go test ./sim -run TestScripts -rewrite` writes the answers anew; read the difference before you keep it.
 //
+// A line "# Reaches: NAME" names a mark that the file must reach.
 // Every line above the ---- is a command. Members are m0, m1, ...; times are in seconds since the cluster began.
 //
 //	cluster [members=3] [late=(m2,...)] [snapshot=ENTRIES] [catch-up=ENTRIES] [segment=BYTES] [checkpoint=DURATION] [tight]
 //	                        the members start, but for those that are late. Tight disks have no room for more of the log than a member
 //	                        needs itself. With joined=700 a member's turn stays open for a moment after so many of a thousand events, as with a busy one.
 //	                        older=(m1,m2): these read one format version less, or up to reads=VERSION.
-//	                        batches=1 bounds the batches that a member has under way. promote: leaders
-//	                        promote learners. by-hand: members may come and go, and only the script
+//	                        batches=1 bounds the batches that a member has under way, compact-events=1 and compact-pause=1s
+//	                        the steps of a compaction. promote: leaders promote learners. by-hand: members may come and go, and only the script
 //	                        starts them.
 //	run 500ms               time goes on
 //	await leader [m1]       until there is a leader (m1) that the others who live and are not cut off follow
 //
-//	put m0 KEY VALUE        a client asks m0, and waits for the answer. Likewise: get m0 KEY, delete m0 KEY, compact m0 REVISION. A put with lease=NAME
+//	put m0 KEY VALUE        a client asks m0, and waits for the answer. Likewise: get m0 KEY, compact m0 REVISION. A put with lease=NAME
 //	                        attaches the key to that lease.
 //	fill m0 COUNT BYTES     so many puts, one after the other. With clients=N: so many clients at once, each with its part of them. With messages=, sent=
 //	                        (bytes between members), syncs= or written= (bytes): the story fails where a put has cost more than that on average
@@ -52,7 +55,7 @@ import (
 //	downgrade m0 3.6.0      enables a downgrade; downgrade m0 cancel
 //	watch NAME m0 KEY [start=REVISION]
 //	resume NAME m1          the watcher goes on at another member
-//	lease NAME m0 SECONDS   a client takes a lease and keeps it alive, until: abandon NAME, which it does without a word, or revoke NAME
+//	lease NAME m0 SECONDS   a client takes a lease and keeps it alive, until: abandon NAME, which it does without a word
 //	look NAME [m1]          how much is left of the lease; from now on the client asks that member
 //	renew NAME m1           one renewal, at that member
 //	lock NAME               who has the lease of that name asks for the lock, and is told when it has it; unlock NAME
@@ -66,7 +69,7 @@ import (
 //	stop m1                 it ends in good order
 //	upgrade m1              it starts again with the newer build; step-back m1: with the older one
 //	power m1                it loses power, and what was not synced perhaps. With during-write: in the midst of its next write
-//	disk m1 slow=20         its disks take twenty times as long. Or: full, failing-sync, failing-write; well: they are as before
+//	disk m1 slow=20         its disks take twenty times as long. Or: full, failing-sync; well: they are as before
 //	damage m1 KIND          it ends, and what it finds when it starts is damaged: flip-last, flip-any, cut-short, zeroed, garbled, log-gone, log-older
 //	wipe m1                 it loses its disks, and starts again soon
 //
@@ -84,6 +87,7 @@ func TestScripts(t *testing.T) {
 	defer func() { rand.Reader = reader }()
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			ExpectMarks(t, file)
 			s := &script{}
 			datadriven.RunTest(t, file, s.block)
 			s.t = t
@@ -112,7 +116,7 @@ type script struct {
 type named struct {
 	watcher *client.Watcher
 	session *client.Session
-	lock    *held
+	lock    *locks.Record // that it has asked for
 }
 
 // command is one line of a script.
@@ -197,10 +201,8 @@ func (s *script) end() {
 
 // mend takes back what the script has broken.
 func (s *script) mend() {
-	for _, c := range s.cut {
-		s.r.World.Net().Unblock(c[0].Host, c[1].Host)
-	}
-	s.cut, s.lost, s.r.ByHand = nil, loss{}, false
+	s.heal()
+	s.lost, s.r.ByHand = loss{}, false
 	for _, x := range s.r.Seats {
 		x.Host.Disarm()
 		well(x)
@@ -208,16 +210,19 @@ func (s *script) mend() {
 	}
 }
 
+// heal mends the links that the script has cut.
+func (s *script) heal() {
+	for _, c := range s.cut {
+		s.r.World.Net().Unblock(c[0].Host, c[1].Host)
+	}
+	s.cut = nil
+}
+
 // well makes a seat's disks as they were.
 func well(s *cluster.Seat) {
 	s.Host.SetSlowness(100)
-	for _, name := range cluster.DiskNames {
-		d := s.Host.Disk(name)
-		d.Drain()
-		d.FailSyncs(0)
-		d.FailWrites(0)
-	}
-	fault.DisksOf(s).DiskFault = false
+	fault.DisksOf(s).DiskFault = false // so that nothing is told
+	fault.RepairDisks(s)
 }
 
 // say adds a line to what is told.
@@ -291,6 +296,7 @@ var setupFields = map[string]string{
 	"members": "Members", "joined": "Joined", "segment": "Node.SegmentBytes",
 	"snapshot": "Node.SnapshotEntries", "catch-up": "Node.CatchUpEntries",
 	"checkpoint": "Node.LeaseCheckpointInterval", "batches": "Node.Limits.BatchesUnderWay",
+	"compact-events": "Node.Limits.CompactEvents", "compact-pause": "Node.Limits.CompactPause",
 }
 
 func (s *script) cluster(c command) {
@@ -305,9 +311,7 @@ func (s *script) cluster(c command) {
 		case is:
 			set = append(set, path+" "+a.Vals[0])
 		case a.Key == "reads":
-			reads := 0
-			a.Scan(s.t, 0, &reads)
-			older = format.Version(reads)
+			older = format.Version(c.numberOption("reads", 0))
 		case a.Key != "late" && a.Key != "older":
 			s.t.Fatalf("unknown option %s", a.Key)
 		}
@@ -315,8 +319,8 @@ func (s *script) cluster(c command) {
 	if err := setup.Set(set); err != nil {
 		s.t.Fatal(err)
 	}
-	s.r, s.actors, s.leads = scenario.New(setup, nil, true), make(map[string]*named), make(map[string]bool)
-	s.counted = world.Counts{}
+	*s = script{t: s.t, told: s.told, r: scenario.New(setup, nil, true),
+		actors: map[string]*named{}, leads: map[string]bool{}}
 	rand.Reader = ranks{s.r}
 	s.narrator = explain.New(s.r.Clients)
 	s.r.Healed = true // nothing breaks by chance
@@ -332,7 +336,7 @@ func (s *script) cluster(c command) {
 			x.Start(false)
 		}
 	}
-	s.heard, s.clients, s.also = len(s.r.Story.Lines), nil, nil
+	s.heard = len(s.r.Story.Lines)
 }
 
 // ranks is what raft draws election timeouts from: the later a member comes in the order, the longer it waits before it asks for votes.
@@ -385,7 +389,8 @@ func (s *script) follows(name string) bool {
 		return false
 	}
 	for _, x := range s.r.Seats {
-		if x.Process == nil || x.Removed || x.Host.Paused() || s.isCut(l, x) {
+		cut := slices.Contains(s.cut, [2]*cluster.Seat{l, x}) // a partition cuts both ways
+		if x.Process == nil || x.Removed || x.Host.Paused() || cut {
 			continue
 		}
 		if st := x.Process.Member.Status(); st.Leader != l.Peer.ID || st.Applied < l.Process.Member.Status().Committed {
@@ -393,13 +398,4 @@ func (s *script) follows(name string) bool {
 		}
 	}
 	return l.Process.Member.Status().Applied > 0
-}
-
-func (s *script) isCut(a, b *cluster.Seat) bool {
-	for _, c := range s.cut {
-		if c == [2]*cluster.Seat{a, b} || c == [2]*cluster.Seat{b, a} {
-			return true
-		}
-	}
-	return false
 }

@@ -19,32 +19,9 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// scriptGroup is the group of all keys that scripts read and write.
-const scriptGroup = "s"
-
-// ask has a client ask a member something.
-func (c command) ask() {
-	switch c.name {
-	case "begin":
-		begun := c
-		begun.name, begun.words = c.word(0), c.words[1:]
-		begun.send(begun.request())
-	case "fill":
-		c.fill()
-	default:
-		answered := c.send(c.request())
-		c.until("there is an answer", answered)
-	}
-}
-
 // fill has clients put many keys, and holds what that costs to its bounds.
 func (c command) fill() {
-	count, clients := int(c.number(1)), 1
-	if n, is := c.option("clients"); is {
-		if _, err := fmt.Sscan(n, &clients); err != nil {
-			c.t.Fatalf("%q is no number", n)
-		}
-	}
+	count, clients := int(c.number(1)), c.numberOption("clients", 1)
 	value, before := bytes.Repeat([]byte{'v'}, int(c.number(2))), c.r.World.Counts
 	begun, answered := 0, 0
 	var next func()
@@ -115,8 +92,6 @@ func (c command) request() proto.Message {
 		return r
 	case "get", "peek":
 		return &pb.RangeRequest{Key: key, Serializable: c.name == "peek"}
-	case "delete":
-		return &pb.DeleteRangeRequest{Key: key}
 	case "compact":
 		return &pb.CompactionRequest{Revision: c.number(1)}
 	}
@@ -148,7 +123,7 @@ func (c command) send(r proto.Message) (answered func() bool) {
 }
 
 // sendQuietly sends a request by a client of the member's that has nothing else under way.
-func (c command) sendQuietly(r proto.Message, done func(op int)) (op int) {
+func (c command) sendQuietly(r proto.Message, done func(op int)) {
 	x := c.seat(0)
 	var with *client.Client
 	for _, cl := range c.clients {
@@ -161,13 +136,12 @@ func (c command) sendQuietly(r proto.Message, done func(op int)) (op int) {
 		with.At = x
 		c.script.clients = append(c.script.clients, with)
 	}
+	op, group := 0, "s" // the group of all keys of scripts
 	with.Done = func(bool) { done(op) }
-	group := scriptGroup
 	if c.name == "user" {
 		group = "" // of no key
 	}
 	op = with.Send(r, group)
-	return op
 }
 
 // outcome says what came of a request.
@@ -198,19 +172,14 @@ func (c command) act() {
 	case "watch":
 		c.watch(name)
 	case "resume":
-		a := c.actor(name)
-		a.watcher.At = c.seat(1)
-		goOn(a.watcher)
-		c.until("the watch stands", func() bool { return a.watcher.Stream.Settled() })
+		w := c.actor(name).watcher
+		w.At = c.seat(1)
+		goOn(w)
+		c.until("the watch stands", w.Stream.Settled)
 	case "lease":
 		c.lease(name)
 	case "abandon":
 		c.actor(name).session.Abandon()
-	case "revoke":
-		over := false
-		c.actor(name).session.Revoke(func() { over = true })
-		c.until("the lease is revoked", func() bool { return over })
-		c.say("%s's lease is revoked", name)
 	case "renew":
 		s, over := c.actor(name).session, false
 		s.Calls.At = c.seat(1)
@@ -235,12 +204,7 @@ func (c command) watch(name string) {
 		Packs: c.r.World.Stream("packs " + name)}
 	c.r.Clients.Watchers = append(c.r.Clients.Watchers, w)
 	c.actors[name] = &named{watcher: w}
-	r := &pb.WatchCreateRequest{Key: []byte(c.word(2))}
-	if start, is := c.option("start"); is {
-		if _, err := fmt.Sscan(start, &r.StartRevision); err != nil {
-			c.t.Fatal(err)
-		}
-	}
+	r := &pb.WatchCreateRequest{Key: []byte(c.word(2)), StartRevision: c.numberOption("start", 0)}
 	w.Stream = client.NewWatchStream(w)
 	w.Create(r, nil)
 	c.until("the watch stands", w.Stream.Settled)
@@ -264,11 +228,10 @@ func goOn(w *client.Watcher) {
 // reconnect has the watchers go on whose member has ended.
 func (s *script) reconnect() {
 	for _, w := range s.r.Clients.Watchers {
-		if w.Stream.Stands() {
-			continue
+		if !w.Stream.Stands() {
+			s.until("somebody lives", func() bool { return w.At.Process != nil })
+			goOn(w)
 		}
-		s.until("somebody lives", func() bool { return w.At.Process != nil })
-		goOn(w)
 	}
 }
 
@@ -301,16 +264,13 @@ func (c command) look(name string) {
 	c.say("%s's lease has %d of %d s left", name, l.Remaining, l.TTL)
 }
 
-// held is a lock that a named client has asked for.
-type held struct{ rec *locks.Record }
-
 // lock asks for the lock, and tells when it is there.
 func (c command) lock(name string) {
 	a, r := c.actor(name), c.r
 	rec := &locks.Record{Client: a.session.Client.ID, Name: client.LockName, Lease: a.session.Lease, Call: r.Stamp(),
 		Return: linearizability.Never, Until: leases.Forever}
 	r.Clients.Locks = append(r.Clients.Locks, rec)
-	a.lock = &held{rec}
+	a.lock = rec
 	a.session.Calls.Invoke(r.Setup.Patience*6, &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID}, func(p client.Reply) {
 		resp, ok := p.Value.(*v3lockpb.LockResponse)
 		if !ok {
@@ -324,8 +284,8 @@ func (c command) lock(name string) {
 
 func (c command) unlock(name string) {
 	a, r, over := c.actor(name), c.r, false
-	a.lock.rec.Until = r.Now()
-	a.session.Calls.Invoke(r.Setup.Patience, &v3lockpb.UnlockRequest{Key: a.lock.rec.Key}, func(client.Reply) { over = true })
+	a.lock.Until = r.Now()
+	a.session.Calls.Invoke(r.Setup.Patience, &v3lockpb.UnlockRequest{Key: a.lock.Key}, func(client.Reply) { over = true })
 	c.until("the lock is given up", func() bool { return over })
 	c.say("%s gives the lock up", name)
 }

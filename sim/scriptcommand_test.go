@@ -3,7 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
-	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
@@ -25,12 +25,13 @@ func (c command) do() {
 	case "cluster":
 		c.cluster(c)
 	case "run":
-		c.r.Advance(c.r.World.Now()+c.duration(c.word(0)), nil)
-	case "await":
-		name := ""
-		if len(c.words) > 1 {
-			name = c.words[1]
+		d, err := time.ParseDuration(c.word(0))
+		if err != nil {
+			c.t.Fatal(err)
 		}
+		c.r.Advance(c.r.World.Now()+d, nil)
+	case "await":
+		name := strings.Join(c.words[1:], "")
 		c.until("all follow a leader", func() bool { return c.follows(name) })
 	case "show":
 		c.show()
@@ -42,11 +43,15 @@ func (c command) do() {
 		now := c.r.World.Counts
 		c.say("messages %d, syncs %d, written %d KiB", now.Messages-c.counted.Messages, now.Syncs-c.counted.Syncs, (now.BytesWritten-c.counted.BytesWritten)>>10)
 		c.script.counted = now
-	case "watch", "resume", "lease", "abandon", "revoke", "look", "renew", "lock", "unlock":
+	case "watch", "resume", "lease", "abandon", "look", "renew", "lock", "unlock":
 		c.act()
-	case "put", "get", "peek", "delete", "compact", "fill", "begin",
-		"user", "add", "promote", "remove", "move", "downgrade":
-		c.ask()
+	case "put", "get", "peek", "compact", "user", "add", "promote", "remove", "move", "downgrade":
+		c.until("there is an answer", c.send(c.request()))
+	case "begin":
+		c.name, c.words = c.word(0), c.words[1:]
+		c.send(c.request())
+	case "fill":
+		c.fill()
 	default:
 		c.fault()
 	}
@@ -58,15 +63,11 @@ func (c command) fault() {
 	case "partition":
 		c.partition()
 	case "heal":
-		for _, cut := range c.cut {
-			c.r.World.Net().Unblock(cut[0].Host, cut[1].Host)
-		}
-		c.script.cut = nil
+		c.heal()
 	case "pause":
 		c.seat(0).Host.Pause()
 	case "wake":
-		x := c.seat(0)
-		x.Resume(x.Host.Epoch())
+		c.seat(0).Resume(c.seat(0).Host.Epoch())
 	case "crash":
 		c.seat(0).Crash(false)
 	case "power":
@@ -161,22 +162,15 @@ func (c command) power() {
 func (c command) disk() {
 	x := c.seat(0)
 	fault.DisksOf(x).DiskFault = c.words[len(c.words)-1] != "well"
-	if times, is := c.option("slow"); is {
-		n, err := strconv.Atoi(times)
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		x.Host.SetSlowness(100 * n)
+	if times := c.numberOption("slow", 0); times > 0 {
+		x.Host.SetSlowness(100 * int(times))
 		return
 	}
-	log := x.Host.Disk("wal")
-	switch c.word(1) {
+	switch log := x.Host.Disk("wal"); c.word(1) {
 	case "full":
 		log.Fill(0)
 	case "failing-sync":
 		log.FailSyncs(1)
-	case "failing-write":
-		log.FailWrites(1)
 	case "well":
 		well(x)
 	default:
@@ -206,32 +200,31 @@ func (c command) word(i int) string {
 	return c.words[i]
 }
 
-func (c command) number(i int) (n int64) {
-	c.t.Helper()
-	if _, err := fmt.Sscan(c.word(i), &n); err != nil {
-		c.t.Fatalf("%q is no number", c.word(i))
+func (c command) number(i int) int64 { return c.parse(c.word(i)) }
+
+// numberOption is the value of an option, or else usual.
+func (c command) numberOption(key string, usual int64) int64 {
+	if text, is := c.option(key); is {
+		return c.parse(text)
 	}
-	return n
+	return usual
 }
 
-func (c command) duration(text string) time.Duration {
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		c.t.Fatal(err)
+func (c command) parse(text string) (n int64) {
+	if _, err := fmt.Sscan(text, &n); err != nil {
+		c.t.Fatalf("%s: %q is no number", c.name, text)
 	}
-	return d
+	return n
 }
 
 // seat is the member that the i-th word names.
 func (c command) seat(i int) *cluster.Seat {
 	c.t.Helper()
-	for _, x := range c.r.Seats {
-		if x.Name == c.word(i) {
-			return x
-		}
+	at := slices.IndexFunc(c.r.Seats, func(x *cluster.Seat) bool { return x.Name == c.word(i) })
+	if at < 0 {
+		c.t.Fatalf("there is no member %s", c.words[i])
 	}
-	c.t.Fatalf("there is no member %s", c.words[i])
-	return nil
+	return c.r.Seats[at]
 }
 
 func (c command) has(word string) bool { return slices.Contains(c.words, word) }

@@ -7,12 +7,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/detcd/detcd/sim"
-	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/shrink"
 )
 
@@ -64,38 +62,25 @@ func printLine(line string) {
 
 func runOne(seed uint64, trace string) error {
 	o := sim.Options{Seed: seed}
+	var err error
 	if *planFlag != "" {
-		text, err := os.ReadFile(*planFlag)
+		if o.Plan, err = sim.ReadPlanFile(*planFlag); err != nil {
+			return err
+		}
+	}
+	paths := []string{trace, *storyFlag}
+	for i, to := range []*io.Writer{&o.Trace, &o.Story} {
+		if paths[i] == "" {
+			continue
+		}
+		file, err := os.Create(paths[i])
 		if err != nil {
 			return err
 		}
-		if o.Plan, err = sim.ReadPlan(bytes.NewReader(text)); err != nil {
-			return err
-		}
-		o.Plan.Path = *planFlag
-	}
-	var file *os.File
-	if trace != "" {
-		var err error
-		if file, err = os.Create(trace); err != nil {
-			return err
-		}
-		o.Trace = file
-	}
-	if *storyFlag != "" {
-		story, err := os.Create(*storyFlag)
-		if err != nil {
-			return err
-		}
-		defer story.Close()
-		o.Story = story
+		defer file.Close()
+		*to = file
 	}
 	r := sim.Simulate(o)
-	if file != nil {
-		if err := file.Close(); err != nil {
-			return err
-		}
-	}
 	if r.Failure == nil {
 		printLine(r.Line())
 		return nil
@@ -141,64 +126,39 @@ func inDir(dir string) func(string) (string, io.WriteCloser, error) {
 // showed: a seed shows something else as soon as the workload changes. Such a bug, and what few
 // seeds reach, has a plan in testdata/plans, or a test.
 var seeds = []uint64{1, 3, 4, 5, 7, 9, 10, 13, 16, 19, 21, 22, 23, 25, 26, 27, 28, 29, 32, 34, 37,
-	39, 42, 50, 52, 53, 55, 57, 58, 72, 95, 110, 243, 3092, 4091}
+	39, 42, 50, 52, 53, 55, 57, 58, 72, 95, 110, 243, 3092, 4091,
+	51, 69, 86, 91, 100, // users and roles
+	11, 31, 36, 44, // calls go as bytes
+	41, 102, // members keep the past
+	6, 12, 63, 73, // members reach each other by addresses
+}
 
-// withUsers are seeds whose runs have users and roles.
-var withUsers = []uint64{51, 69, 86, 91, 100}
-
-// withPosts are seeds whose clients' calls go as bytes.
-var withPosts = []uint64{11, 31, 36, 44}
-
-// withPast are seeds whose members keep the past.
-var withPast = []uint64{41, 102}
-
-// withWays are seeds whose members reach each other by addresses.
-var withWays = []uint64{6, 12, 63, 73}
-
-// plans are those in testdata/plans. They once showed a bug, or reach something that seeds seldom do.
-func plans(t *testing.T) (all []*plan.Plan) {
-	t.Helper()
+// The plans in testdata/plans once showed a bug, or reach something that seeds seldom do.
+func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
+	var sum sim.Totals
+	run := func(t *testing.T, o sim.Options) {
+		r := sim.Simulate(o)
+		t.Log(r.Line())
+		if sum.Add(r); r.Failure != nil {
+			t.Error(sim.Explain(r, inDir(t.ArtifactDir())))
+		}
+	}
+	for _, seed := range seeds {
+		run(t, sim.Options{Seed: seed})
+	}
 	files, err := filepath.Glob("testdata/plans/*.plan")
 	if err != nil || len(files) == 0 {
 		t.Fatal("there are no plans", err)
 	}
 	for _, file := range files {
-		all = append(all, readPlan(t, file))
-	}
-	return all
-}
-
-func readPlan(t *testing.T, file string) *plan.Plan {
-	t.Helper()
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := sim.ReadPlan(bytes.NewReader(text))
-	if err != nil {
-		t.Fatalf("%s: %v", file, err)
-	}
-	p.Path = file
-	return p
-}
-
-func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
-	var sum sim.Totals
-	for _, seed := range slices.Concat(seeds, withUsers, withPast, withPosts, withWays) {
-		r := sim.Simulate(sim.Options{Seed: seed})
-		t.Log(r.Line())
-		if r.Failure != nil {
-			t.Error(sim.Explain(r, inDir(t.ArtifactDir())))
-		}
-		sum.Add(r)
-	}
-	for _, p := range plans(t) {
-		r := sim.Simulate(sim.Options{Plan: p})
-		t.Log(p.Path, r.Line())
-		if r.Failure != nil {
-			t.Error(sim.Explain(r, inDir(t.ArtifactDir())))
-		}
-		sum.Add(r)
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			p, err := sim.ReadPlanFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			sim.ExpectMarks(t, file)
+			run(t, sim.Options{Plan: p})
+		})
 	}
 	for _, want := range []struct {
 		what string
@@ -247,7 +207,7 @@ func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
 			t.Errorf("too few calls of the kind %s were allowed, or refused, while authentication was on: %v", kind, sum.Counts.Access)
 		}
 	}
-	for _, m := range sum.Marks.Missing() {
+	for _, m := range sum.Marks.Missing(false) {
 		t.Errorf("no seed has reached this (%s): %s. If `detcd-sim -marks` says that many seeds reach it, add one of them to the list above; if few do, declare it with mark.Rare; "+
 			"if none does any more, something has stopped doing its work", m.Where, m.Name)
 	}

@@ -20,7 +20,7 @@ var errUnknownRequest = status.Error(codes.Unimplemented, "etcdserver: unknown r
 // ApplyNothing applies an entry without content, such as raft writes at the beginning of a term.
 func (m *Machine) ApplyNothing(index, term uint64) { m.advance(index, term) }
 
-var markFormat = mark.Rare("an envelope has no effect, since the cluster has not come to its format version, or is there already")
+var markFormat = mark.Staged("an envelope has no effect, since the cluster has not come to its format version, or is there already")
 
 // Apply applies a committed envelope: its requests, one after the other, or its change or raise. fresh is false, and nothing is changed, where it
 // was applied before, is of an older incarnation of its proposer, its proposer is no member, or its format version is not the cluster's (yet).
@@ -218,7 +218,7 @@ func (m *Machine) checkPut(d *decider, r *pb.PutRequest) error {
 	return nil
 }
 
-var markPutKeepsDeleted = mark.Rare("a put keeps the value or the lease of a key that its own transaction has deleted")
+var markPutKeepsDeleted = mark.Staged("a put keeps the value or the lease of a key that its own transaction has deleted")
 
 // execPut makes a put that checkPut let through. The value or lease that it keeps may be gone by now: the same transaction may have deleted the
 // key, by a range that CheckTxn does not see as overlapping. etcd panics then; here the value is empty.

@@ -15,7 +15,7 @@ import (
 
 // This file is what changes users, roles, and whether authentication is on. Answers and revisions are etcd's.
 
-var markAuthTooEarly = mark.Rare("a user or a role is to be changed before the cluster's format version has a place for them")
+var markAuthTooEarly = mark.Staged("a user or a role is to be changed before the cluster's format version has a place for them")
 
 // changeAuth applies a request about users and roles.
 func (m *Machine) changeAuth(r *pb.InternalRaftRequest) (proto.Message, error) {

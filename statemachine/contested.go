@@ -131,7 +131,7 @@ func (m *Machine) copyIfContested(key, value []byte, main int64) {
 // lasting is a contest or a copy.
 type lasting interface{ lasts() period }
 
-var markContestsFull = mark.Rare("the oldest contests, or copies of values, make room for newer ones")
+var markContestsFull = mark.Staged("the oldest contests, or copies of values, make room for newer ones")
 
 // putNewest enters a row, and has the oldest ones make room. One stays, whatever it weighs.
 func putNewest[T lasting](t *table[T], row T) {

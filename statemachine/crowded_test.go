@@ -6,19 +6,24 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
 // memoryFiles are files of values that keep all they are given.
 type memoryFiles struct {
-	kvs   [][]byte
-	reads int
-	lost  bool // all of them
+	kvs     [][]byte
+	reads   int
+	lost    bool         // all of them
+	reading func() error // unless nil, it takes the place of a read
 }
 
 func (f *memoryFiles) ReadPiece(at Piece, _ int, _ func() ([]byte, error)) ([]byte, error) {
 	if f.reads++; f.lost {
 		return nil, errors.New("the file is lost")
+	}
+	if f.reading != nil {
+		return nil, f.reading()
 	}
 	return f.kvs[at.Offset], nil
 }
@@ -73,5 +78,24 @@ func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 		if err != nil || string(kv.GetValue()) != value {
 			t.Fatalf("key %d has %q: %v", i, kv.GetValue(), err)
 		}
+	}
+}
+
+// The collector moves a value and removes its file while a reader is on its way there.
+func TestStore_AReadFollowsAValueThatMoves(t *testing.T) {
+	mark.Named("a value has moved while it was being read back").Expect(t)
+	g, files := &grown{t: t, m: New()}, &memoryFiles{}
+	g.m.KeepOutside(Outside{From: 1, Files: files})
+	g.m.raise(format.ValueFiles)
+	g.put("k", "value")
+	files.writeOut(g.m)
+	files.reading = func() error {
+		files.reading = nil
+		g.m.Moved(g.m.Publish().Pieces(1), []Piece{{File: 2, Bytes: 1}})
+		return errors.New("the file was removed")
+	}
+	chain, _ := g.m.live.Get([]byte("k"))
+	if kv, err := g.m.store.KeyValue(g.m.store.Newest(chain)); string(kv.GetValue()) != "value" {
+		t.Errorf("the value is %q: %v", kv.GetValue(), err)
 	}
 }

@@ -196,6 +196,7 @@ func TestFindings_EncodingStays(t *testing.T) {
 
 // Contests that nobody needs any more keep no new one out.
 func TestContested_TheOldestMakeRoom(t *testing.T) {
+	markContestsFull.Expect(t)
 	g := newFiledMachine(t, 5)
 	many := &pb.InternalRaftRequest{Txn: &pb.TxnRequest{}}
 	for i := range weightMost / rangeWeight {

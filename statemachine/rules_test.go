@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -338,6 +339,7 @@ func TestLease_GrantedCheckpointedRevoked(t *testing.T) {
 }
 
 func TestApply_RequestsWithoutMeaningHere(t *testing.T) {
+	mark.Named("a user or a role is to be changed before the cluster's format version has a place for them").Expect(t)
 	m := newMember()
 	for name, r := range map[string]*pb.InternalRaftRequest{"none": {}, "nil": nil} {
 		if got := m.do(t, r); status.Convert(got.Err).Message() != "etcdserver: unknown request" {

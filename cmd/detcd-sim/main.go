@@ -12,7 +12,7 @@
 //	detcd-sim debug -at=N -seed=42  stops in Delve where the run's N-th event begins; likewise with -plan
 //	detcd-sim shrink -seed=42 -o f the smallest plan that fails as the seed does; likewise with -plan
 //
-// It exits with 1 if any seed has failed.
+// It exits with 1 if any seed has failed, or if 3,000 seeds or more have missed a mark.
 package main
 
 import (
@@ -129,7 +129,7 @@ func runOne(f flags, out io.Writer) error {
 	o := sim.Options{Seed: f.one, Mixed: f.mixed, Without: f.without, StopAt: f.at}
 	if f.plan != "" {
 		var err error
-		if o.Plan, err = readPlan(f.plan); err != nil {
+		if o.Plan, err = sim.ReadPlanFile(f.plan); err != nil {
 			return err
 		}
 	}

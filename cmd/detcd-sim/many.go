@@ -42,7 +42,13 @@ func runMany(f flags, out io.Writer) error {
 	if m.sum.Totals.Failed > 0 || m.sum.Hung > 0 {
 		return errFailed
 	}
-	return nil
+	if f.seeds >= sim.ManySeeds && !f.mixed {
+		for _, missing := range m.sum.Totals.Marks.Missing(true) {
+			err = errors.Join(err, fmt.Errorf("no seed has reached this mark (%s): %s. "+
+				"See \"What the seeds reach\" in sim/DESIGN.md", missing.Where, missing.Name))
+		}
+	}
+	return err
 }
 
 // summary is what all seeds came to, as -json prints it.

@@ -39,7 +39,7 @@ func shrinkCommand(args []string, out io.Writer) error {
 	}
 	if *path != "" {
 		var err error
-		if o.Plan, err = readPlan(*path); err != nil {
+		if o.Plan, err = sim.ReadPlanFile(*path); err != nil {
 			return err
 		}
 	}
@@ -97,20 +97,6 @@ func tell(plan *plan.Plan, o sim.Options, out io.Writer) error {
 	}
 	_, err := io.WriteString(out, sim.Explain(r, picturesIn(os.TempDir())))
 	return err
-}
-
-func readPlan(path string) (*plan.Plan, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	plan, err := sim.ReadPlan(file)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	plan.Path = path
-	return plan, nil
 }
 
 // writePlan writes what a seed decides as a plan.

@@ -6,11 +6,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/call"
 )
 
 // A member that an alarm names as corrupt serves nothing that rests on its state. It still says how it is, and takes part in what helps.
 func TestGate_ACorruptMemberServesNoKeys(t *testing.T) {
+	mark.Named("a member whose state is known to be corrupt refuses a call").Expect(t)
 	c := newCluster(t, 1)
 	c.members[0].corrupt = true
 	refused := func(what string, err error) {

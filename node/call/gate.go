@@ -131,7 +131,7 @@ var ErrBehind = status.Error(codes.Unavailable, "detcd: the member does not know
 var (
 	markNoLeader = mark.Rare("a call is refused, as its member knows of no leader")
 	markLearner  = mark.New("a learner refuses a call")
-	markCorrupt  = mark.Rare("a member whose state is known to be corrupt refuses a call")
+	markCorrupt  = mark.Staged("a member whose state is known to be corrupt refuses a call")
 )
 
 // readsState says whether a call reads or changes keys and leases. A member that an alarm names as corrupt takes no such call: the others are there for them.
@@ -217,7 +217,7 @@ func (g *Gate) Prove(who Caller, at Local, level bool) (_ Caller, behind bool) {
 }
 
 // markAstray is out of the simulator's reach: nobody deletes files there while a member runs.
-var markAstray = mark.Rare("a member whose files went away refuses a write")
+var markAstray = mark.Staged("a member whose files went away refuses a write")
 
 // refuseWrite refuses what would have to be written by a member that can't. The request has not
 // left it, so clients may safely make it again. They do so at another member if there is one that

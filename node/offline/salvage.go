@@ -88,7 +88,7 @@ type undecidedEntry struct {
 	why   error
 }
 
-var markSalvageUndecided = mark.Rare("what is intact ends before an entry that depends on a lost value")
+var markSalvageUndecided = mark.Staged("what is intact ends before an entry that depends on a lost value")
 
 // salvageFrom begins with a snapshot, or with the beginning of the log. It ends before end, unless
 // that is nil.

@@ -106,6 +106,7 @@ func names(t testing.TB, d port.Disk) string {
 }
 
 func TestWrite_TakesThePlaceOfALeftover(t *testing.T) {
+	markPartLeft.Expect(t)
 	d := world.NewDisk()
 	d.Put(Name(70, 3)+tempSuffix, stream(3*contentBytes))
 	write(t, d, testMark, []byte("short"))

@@ -64,7 +64,7 @@ type draft struct {
 	crcs   uint32 // CRC over their CRCs
 }
 
-var markPartLeft = mark.Rare("a snapshot begins whose file was left by one that was given up")
+var markPartLeft = mark.Staged("a snapshot begins whose file was left by one that was given up")
 
 func begin(d port.Disk, id wal.Identity, mark wal.SnapshotMark, o Options) (*draft, error) {
 	if o.BlockBytes < 0 || o.BlockBytes > contentBytes || o.SyncBytes < 0 {

@@ -153,6 +153,7 @@ func TestUnpacker_RefusesWhatIsDamaged(t *testing.T) {
 // A damaged stream is the leader's fault, or that of the way here: the follower goes on, and takes
 // the next one.
 func TestTransfer_ADamagedStreamIsRefused(t *testing.T) {
+	markReceiptDamaged.Expect(t)
 	w := newPair(t, 1)
 	m := state(t, 7, 300)
 	w.leader.compress = true

@@ -306,7 +306,7 @@ var (
 	// Nobody measures memory in the simulator.
 	markReceiptNoMemory = mark.Rare("there is no memory for another member's snapshot: it is given up, and taken again later")
 	// The simulator's network loses what is damaged, as port.Network asks for.
-	markReceiptDamaged = mark.Rare("a chunk of a snapshot can't be read: the snapshot is given up, and taken again later")
+	markReceiptDamaged = mark.Staged("a chunk of a snapshot can't be read: the snapshot is given up, and taken again later")
 )
 
 // putOff gives up a snapshot that there is no room for, or that came damaged. The log does not

@@ -46,7 +46,7 @@ func newEncoder() (*zstd.Encoder, error) {
 		zstd.WithLowerEncoderMem(true), zstd.WithWindowSize(window))
 }
 
-var markUnfaithful = mark.Rare("a value was made smaller and is another one then")
+var markUnfaithful = mark.Staged("a value was made smaller and is another one then")
 
 // append appends a value as it is to be stored, and says of what kind it is. What was made smaller
 // is made large again and compared, before anybody relies on it.

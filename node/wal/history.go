@@ -173,7 +173,7 @@ func (r *EntryReader) seek(lo uint64) {
 	}
 }
 
-var markPastReleased = mark.Rare("an old segment is removed while it is to be read back")
+var markPastReleased = mark.Staged("an old segment is removed while it is to be read back")
 
 // segment scans the segment that the reader is in, from where it is.
 func (r *EntryReader) segment(s *scan) error {

@@ -274,3 +274,20 @@ func TestRecovered_HistoryIsOfOneTerm(t *testing.T) {
 		next += uint64(len(es))
 	}
 }
+
+// Release removes a file before it tells readers, which run in other lanes. They must not take that
+// for damage. But only the oldest segment can be gone so.
+func TestRelease_OvertakesItsReaders(t *testing.T) {
+	markPastReleased.Expect(t)
+	markPastScrubbed.Expect(t)
+	d := world.NewDisk()
+	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
+	term := longLog(t, l, 30)
+	must(t, errors.Join(d.Remove(segmentName(1)), d.Remove(segmentName(3))))
+	if _, err := NewEntryReader(l).Read(1, 30, 1000, term); !errors.Is(err, ErrGone) {
+		t.Errorf("entry 1: %v", err)
+	}
+	if found := scrub(t, l, 700); len(found) != 1 || found[0].File != segmentName(3) {
+		t.Errorf("the scrub finds %v", found)
+	}
+}

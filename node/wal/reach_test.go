@@ -320,6 +320,7 @@ func TestRotate_FitsLittleRoom(t *testing.T) {
 
 // On a disk with little room, segments are smaller; on one with none, the log says so.
 func TestRotate_FitsTheRoom(t *testing.T) {
+	markSmallSegment.Expect(t)
 	d := &tight{Disk: world.NewDisk(), free: 600 << 10}
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 1 << 20})
 	if l.size != 128<<10 || l.SegmentBytes() != l.size { // a fourth of half a MiB

@@ -55,7 +55,7 @@ func (s *Scrubber) Next(end Reach, limit int64) (done bool, err error) {
 // begin goes to the beginning of a segment of which nothing is known.
 func (s *Scrubber) begin(seq uint64) { s.seq, s.offset, s.follows = seq, 0, false }
 
-var markPastScrubbed = mark.Rare("an old segment is removed while it is read to compare its checksums")
+var markPastScrubbed = mark.Staged("an old segment is removed while it is read to compare its checksums")
 
 // segment reads on in one segment, and returns how many bytes it has read.
 func (s *Scrubber) segment(end Reach, limit int64) (read int64, err error) {

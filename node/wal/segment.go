@@ -215,7 +215,7 @@ func (l *Log) rotate(need int64, incarnation uint64) error {
 
 var (
 	markLargeBatch   = mark.New("a batch is so large that it begins a segment of its own")
-	markSmallSegment = mark.Rare("the disk has no room for a segment of the usual size")
+	markSmallSegment = mark.Staged("the disk has no room for a segment of the usual size")
 )
 
 // fit makes the file of a segment, of the usual size, or larger if the next batch needs it. If the disk has no room for the usual size, this

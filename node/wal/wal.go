@@ -159,7 +159,7 @@ func (l *Log) Write(batches ...Batch) error {
 
 var (
 	markLogReplaced = mark.New("a received snapshot takes the place of the whole log")
-	markOldMark     = mark.Rare("a snapshot's mark is passed over, as a later one is in the log")
+	markOldMark     = mark.Staged("a snapshot's mark is passed over, as a later one is in the log")
 )
 
 // encode applies the batches to the state and encodes what changes.

@@ -33,7 +33,7 @@ const pieceBytes = 128 << 10
 var (
 	markLarge        = mark.New("a revision is so large that it is read as it is sent")
 	markLargeRefused = mark.Rare("a watch ends, as a revision is too large for one response")
-	markLargeCut     = mark.Rare("a large revision is compacted while it is being sent")
+	markLargeCut     = mark.Staged("a large revision is compacted while it is being sent")
 )
 
 // measure finds the size of a revision. It also reads each value once, and keeps none: a message

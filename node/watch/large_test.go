@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -76,6 +77,9 @@ func TestLarge_IsReadAsItIsSent(t *testing.T) {
 		{"it is compacted", func(c *client) { c.stream.Unpin(); c.w.put("x", ""); c.w.compact(c.w.rev) }, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
+			if test.cut {
+				mark.Named("a large revision is compacted while it is being sent").Expect(t)
+			}
 			c, _ := largeDelete(t, watch.Options{}, &pb.WatchCreateRequest{})
 			if out, more := c.stream.StepBriefly(); len(out) > 0 || !more {
 				t.Fatalf("a brief step tells %d responses; more: %v", len(out), more)

@@ -77,7 +77,7 @@ func (s *Stream) advanceForProgress(v *statemachine.View) {
 	}
 }
 
-var markProgressAwaitsHub = mark.Rare("progress can't be told yet: a compaction hides what the hub has yet to look at")
+var markProgressAwaitsHub = mark.Staged("progress can't be told yet: a compaction hides what the hub has yet to look at")
 
 // advance has a resting cohort look at what the hub had not seen when this step began: the few events that are published, but not marked yet.
 // A compaction may have hidden some of them. Then only the hub can say whether they concerned the cohort. It does so in the turn that is

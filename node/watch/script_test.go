@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/watch"
 )
 
@@ -63,6 +64,9 @@ func TestScripts(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			if filepath.Base(file) == "progress.txt" {
+				mark.Named("progress can't be told yet: a compaction hides what the hub has yet to look at").Expect(t)
+			}
 			s := &script{}
 			datadriven.RunTest(t, file, s.block)
 		})

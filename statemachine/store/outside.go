@@ -198,7 +198,7 @@ func (o *outsiders) release(slot uint32) {
 
 var (
 	markReadBack  = mark.New("a value is read back from the files of values")
-	markReadMoved = mark.Rare("a value has moved while it was being read back")
+	markReadMoved = mark.Staged("a value has moved while it was being read back")
 )
 
 // Whole returns a version's key-value, from wherever it lies. It may wait for the disk.

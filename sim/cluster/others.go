@@ -21,14 +21,18 @@ var (
 	errImpatient = errors.New("its operator has waited long enough")
 )
 
+// isAt says whether an address is the member's first one, or the one that it was moved to.
+func (s *Seat) isAt(url string) bool {
+	m, _ := s.member()
+	return slices.Contains(m.PeerURLs, url) || slices.Contains(s.Peer.PeerURLs, url)
+}
+
 // at returns the member that answers at an address; nil: none does.
 func (b *start) at(url string) *Process {
 	s, net := b.seat, b.seat.Cluster.World.Net()
 	for _, o := range slices.Backward(s.Cluster.Seats) {
-		m, _ := o.member()
-		there := slices.Contains(m.PeerURLs, url) || slices.Contains(o.Peer.PeerURLs, url)
 		cut := net.Blocked(s.Host, o.Host) || net.Blocked(o.Host, s.Host)
-		if there && !cut && o.Process != nil && !o.Process.Failed && !o.Host.Paused() {
+		if o.isAt(url) && !cut && o.Process != nil && !o.Process.Failed && !o.Host.Paused() {
 			return o.Process
 		}
 	}
@@ -93,7 +97,7 @@ func (b *start) Now() port.Instant { return port.Instant(b.seat.Cluster.Now()) }
 // wasReplaced holds an answer to its word: the old member belongs to the cluster no more, and there
 // is a new one at its place, or was.
 func (c *Cluster) wasReplaced(old port.MemberID, urls []string) {
-	heir := func(s *Seat) bool { return s.Peer.ID != old && overlap(s.Peer.PeerURLs, urls) }
+	heir := func(s *Seat) bool { return s.Peer.ID != old && s.isAt(urls[0]) }
 	if !c.seatOf(old).Removed || !slices.ContainsFunc(c.Seats, heir) {
 		c.Failf("a repaired member is a new one",
 			"%s was told that a new member has taken its place at %v, and that is not so", c.NameOf(old), urls)

@@ -15,8 +15,7 @@ type Actors struct {
 	crowds      int
 	lockers     []*locker
 	executioner *executioner
-	operated    bool  // somebody looks after the space
-	alarmSeen   int64 // when that one has last seen an alarm; 0: never
+	operated    bool // somebody looks after the space
 	// repeats draws when operators ask for what is done already; nil: they never do.
 	repeats *prng.Source
 }

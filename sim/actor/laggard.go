@@ -1,6 +1,8 @@
 package actor
 
 import (
+	"fmt"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -11,42 +13,77 @@ import (
 )
 
 // laggard is an operator who compacts often, and hardly gets on: to the same revision again, or to
-// one of the next. So its compactions lag far behind. It hurries when an alarm has been seen.
+// one of the next. So its compactions lag far behind. It hurries as soon as an alarm for space is
+// up, and then also updates a large key. That uses up the alarm's reserve, and only then does it
+// show what a compaction has given back.
 type laggard struct {
 	*client.Client
-	actors *Actors
+	hurry  int  // so many more requests are made without rest under this alarm
+	hasKey bool // it has put its key since the last alarm
 }
 
-// laggardHurries is for how long it hurries.
-const laggardHurries = 3 * time.Second
+// laggardHurry is how many requests it makes in a hurry. What they store is more than a reserve.
+const laggardHurry = 30
 
 // addLaggard adds one to some of the runs, and to most of those where space is scarce.
 func addLaggard(r *Actors) {
-	if s := prng.New(r.Setup.Seed, "laggard"); s.Permille(250) || r.Setup.Mix.Alarms && s.Permille(500) {
-		l := &laggard{r.Add(), r}
+	if s := prng.New(r.Setup.Seed, "laggard"); s.Permille(250) || r.Setup.Mix.Alarms && s.Permille(700) {
+		l := &laggard{Client: r.Add()}
 		r.ActAs(&l.Connection, "laggard", client.RootUser)
-		l.Done = func(bool) { l.rest() }
+		l.Done = func(ok bool) {
+			if !ok && l.Chance.Permille(300) {
+				l.Move()
+			}
+			l.rest()
+		}
 		l.rest()
 	}
 }
 
 func (l *laggard) rest() {
-	most := l.Run.Setup.Trouble / 20
-	if at := l.actors.alarmSeen; at > 0 && l.Run.Now() < at+int64(laggardHurries) {
-		most = 500 * time.Millisecond
+	l.Run.World.After(l.Chance.Duration(0, 100*time.Millisecond), world.Client, l.act)
+}
+
+func (l *laggard) act() {
+	r, c, alarms := l.Run, l.Chance, l.alarms()
+	if len(alarms) == 0 {
+		l.hurry = laggardHurry
 	}
-	l.Run.World.After(l.Chance.Duration(0, most), world.Client, func() {
-		switch r, c := l.Run, l.Chance; {
-		case r.Healed || r.HistoryFull():
-		case r.Quiet || r.Now() < r.QuietUntil:
-			l.rest()
-		default:
-			if c.Permille(300) {
-				l.Move()
-			}
-			// The last step is for when members have compacted by themselves, and no client knows.
-			step := oneOf(c, 0, 1, 1, 1, 1, 2, 3, max(0, r.NewestTold()-r.Compacted)/4)
-			l.Send(&pb.CompactionRequest{Revision: r.Compacted + step, Physical: c.Permille(500)}, "")
-		}
-	})
+	hurries := len(alarms) > 0 && l.hurry > 0
+	if hurries {
+		l.hurry, l.hasKey = l.hurry-1, false
+	}
+	switch {
+	case r.Healed || r.HistoryFull():
+	case r.Quiet || r.Now() < r.QuietUntil || !hurries && !c.Permille(25):
+		l.rest()
+	case hurries && c.Permille(150):
+		l.Send(fumble(c, oneOf(c, alarms...)), "")
+	case hurries && c.Permille(600), r.Setup.Mix.Alarms && len(alarms) == 0 && !l.hasKey:
+		l.hasKey = !hurries
+		l.Send(&pb.PutRequest{Key: []byte("z/laggard"), Value: fmt.Appendf(nil, "%-900d", r.Now())}, "z")
+	default:
+		// Members may have compacted by themselves, and no client knows. So some steps are long.
+		step := oneOf(c, 0, 1, 1, 1, 2, 3, c.Between(0, max(0, r.NewestTold()-r.Compacted)))
+		l.Send(&pb.CompactionRequest{Revision: r.Compacted + step, Physical: c.Permille(500)}, "")
+	}
+}
+
+// alarms are those for space at its member, as monitoring would show them.
+func (l *laggard) alarms() []*pb.AlarmMember {
+	if !l.Run.Setup.Mix.Alarms || l.At.Process == nil {
+		return nil
+	}
+	v := l.At.Process.Member.AcquireView()
+	defer v.Release()
+	return slices.DeleteFunc(v.Alarms(), isCorrupt)
+}
+
+// fumble draws what must leave an alarm as it is, with what is left of its reserve: to raise it
+// again, or to end one of another member, or of no kind.
+func fumble(c *prng.Source, a *pb.AlarmMember) *pb.AlarmRequest {
+	again := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: a.MemberID, Alarm: a.Alarm}
+	return oneOf(c, again, again,
+		&pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID + 1, Alarm: a.Alarm},
+		&pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID})
 }

@@ -60,7 +60,7 @@ func (o *operator) lookWithin(most time.Duration) {
 				return
 			}
 			o.Run.Counts.Alarms++
-			if o.actors.alarmSeen = o.Run.Now(); o.doubts(alarms) {
+			if o.doubts(alarms) {
 				return
 			}
 			wait := o.Chance.Duration(0, 4*time.Second)
@@ -68,10 +68,6 @@ func (o *operator) lookWithin(most time.Duration) {
 				wait = 0
 			}
 			o.keeper.hurry = keeperHurry
-			if o.actors.needless() {
-				o.carryOut(fumble(alarms))
-				return
-			}
 			o.Run.World.After(wait, world.Client, func() { o.carryOut(o.remedy(alarms)) })
 		})
 	})
@@ -102,21 +98,6 @@ func (o *operator) doubts(alarms []*pb.AlarmMember) bool {
 		o.lookWithin(time.Second)
 	})
 	return true
-}
-
-// fumble is what must leave the alarms for space as they are, with what is left of their reserves:
-// to raise each again, and to end one of another member, and one of no kind.
-func fumble(alarms []*pb.AlarmMember) (steps []workload.Request) {
-	for _, a := range slices.DeleteFunc(slices.Clone(alarms), isCorrupt) {
-		for _, r := range []*pb.AlarmRequest{
-			{Action: pb.AlarmRequest_ACTIVATE, MemberID: a.GetMemberID(), Alarm: a.GetAlarm()},
-			{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.GetMemberID() + 1, Alarm: a.GetAlarm()},
-			{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.GetMemberID()},
-		} {
-			steps = append(steps, workload.Request{Message: r})
-		}
-	}
-	return steps
 }
 
 func isCorrupt(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_CORRUPT }

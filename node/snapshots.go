@@ -184,7 +184,6 @@ func (s *snapshots) shrunk() bool {
 	return size <= had*shrunkPercent/100
 }
 
-// markSnapshotCrowded is out of the simulator's reach: nobody measures memory there.
 var markSnapshotCrowded = mark.Rare("a snapshot is taken early, as a start may not have enough memory for the log after the last one")
 
 // crowded says whether a start may not have enough memory for the log after the last snapshot.

@@ -238,8 +238,7 @@ func (s *script) reconnect() {
 func (c command) lease(name string) {
 	x := c.seat(1)
 	s := c.r.Clients.AddSession(name, client.SessionIDs+len(c.r.Clients.Sessions))
-	s.Client.At, s.Calls.At = x, x
-	c.actors[name] = &named{session: s}
+	s.Client.At, s.Calls.At, c.actors[name] = x, x, &named{session: s}
 	over := false
 	s.Grant(&pb.LeaseGrantRequest{ID: int64(100 + len(c.r.Clients.Sessions)), TTL: c.number(2)}, func(ok bool) {
 		over = true
@@ -269,8 +268,7 @@ func (c command) lock(name string) {
 	a, r := c.actor(name), c.r
 	rec := &locks.Record{Client: a.session.Client.ID, Name: client.LockName, Lease: a.session.Lease, Call: r.Stamp(),
 		Return: linearizability.Never, Until: leases.Forever}
-	r.Clients.Locks = append(r.Clients.Locks, rec)
-	a.lock = rec
+	r.Clients.Locks, a.lock = append(r.Clients.Locks, rec), rec
 	a.session.Calls.Invoke(r.Setup.Patience*6, &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID}, func(p client.Reply) {
 		resp, ok := p.Value.(*v3lockpb.LockResponse)
 		if !ok {

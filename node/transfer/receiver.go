@@ -135,8 +135,11 @@ func NewReceiver(follower Follower, options ReceiverOptions) *Receiver {
 // Installing says whether a snapshot is on its way here, is being made durable, or is not settled.
 func (r *Receiver) Installing() bool { return r.incoming != nil }
 
-// Expecting says whether a snapshot is on its way here, or waits to be.
-func (r *Receiver) Expecting() bool { return r.incoming != nil || r.postponed != nil }
+// Expecting says whether a snapshot is on its way here, or waits for an own one to be written. In the
+// pause after one was put off, none is expected: an own snapshot may free the room that it lacks.
+func (r *Receiver) Expecting() bool { return r.incoming != nil || r.postponed != nil && !r.pauses() }
+
+func (r *Receiver) pauses() bool { return r.follower.Now() < r.takeAt }
 
 var (
 	markReceivedBefore = mark.Rare("a piece comes of a snapshot that is here already")
@@ -235,7 +238,7 @@ func (r *Receiver) decodeOffer(from port.MemberID, message []byte) (*Offer, erro
 }
 
 // mustWait says whether an own snapshot is being written, or one was put off a moment ago.
-func (r *Receiver) mustWait() bool { return r.follower.Busy() || r.follower.Now() < r.takeAt }
+func (r *Receiver) mustWait() bool { return r.follower.Busy() || r.pauses() }
 
 // Resume goes on with the stream that had to wait, if that is over.
 func (r *Receiver) Resume() {

@@ -146,8 +146,8 @@ func TestTransfer_WaitsForRoom(t *testing.T) {
 		}
 		w.leader.start(m, 3)
 		w.run(putOffPause / 2)
-		if w.follower.Installing() || len(w.leader.ends) != 1 {
-			t.Errorf("at once again: the leader is told %v", w.leader.ends)
+		if w.follower.Expecting() || len(w.leader.ends) != 1 { // else it takes no snapshot of its own
+			t.Errorf("at once again: the leader is told %v, or the follower expects it", w.leader.ends)
 		}
 		w.follower.full = false
 		w.run(putOffPause)

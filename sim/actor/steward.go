@@ -144,7 +144,7 @@ func (s *steward) place() []string {
 func change[Resp any](s *steward, r proto.Message, who func(Resp) uint64, votes, learns bool) {
 	run := s.Run
 	run.Story.Say("the steward asks %s: %T %v", s.At.Name, r, r)
-	s.Invoke(run.Setup.Node.RequestTimeout+time.Second, r, func(p client.Reply) {
+	s.Invoke(run.Setup.RequestTimeout()+time.Second, r, func(p client.Reply) {
 		resp, done := p.Value.(Resp)
 		if index := p.Entry; done {
 			run.Story.Say("the steward is answered: %v, by entry %d", resp, index)

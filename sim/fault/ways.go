@@ -175,7 +175,7 @@ func (w *Ways) Address(s *cluster.Seat) string {
 func (w *Ways) Announce(s *cluster.Seat, urls []string, then func(ok bool)) {
 	w.operator.Move()
 	w.run.Story.Say("%s is asked to announce that %s is at %v", w.operator.At.Name, s.Name, urls)
-	patience := w.run.Setup.Node.RequestTimeout + time.Second
+	patience := w.run.Setup.RequestTimeout() + time.Second
 	request := &pb.MemberUpdateRequest{ID: uint64(s.Peer.ID), PeerURLs: urls}
 	w.operator.Invoke(patience, request, func(p client.Reply) {
 		_, ok := p.Value.(*pb.MemberUpdateResponse)

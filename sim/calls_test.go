@@ -19,7 +19,9 @@ func TestSimulate_ClientsMakeEveryCall(t *testing.T) {
 			continue
 		}
 		called := sim.Simulate(sim.Options{Seed: seed}).Counts.Called
-		missing = slices.DeleteFunc(missing, func(m *serve.Method) bool { return called[m.Path] > 0 })
+		missing = slices.DeleteFunc(missing, func(m *serve.Method) bool {
+			return called[m.Path] > 0
+		})
 	}
 	for _, m := range missing {
 		t.Errorf("no client of %d seeds calls %s: have one in sim/actor do so, and check its answers", seedsMost, m.Path)

@@ -13,7 +13,8 @@ import (
 
 // A mark that seeds need not reach has a test, a script or a plan that fails without it.
 func TestMarks_EachStagedOneIsExpected(t *testing.T) {
-	outside := readAll(t, "testdata/*.txt", "testdata/plans/*", "../*/*_test.go", "../node/*/*_test.go")
+	outside := readAll(t, "testdata/*.txt", "testdata/plans/*", "../*/*_test.go",
+		"../node/*/*_test.go")
 	for _, m := range mark.All() {
 		file, line := m.Where()
 		if !m.Staged || strings.Contains(outside, `mark.Named("`+m.Name+`").Expect(`) ||
@@ -22,7 +23,8 @@ func TestMarks_EachStagedOneIsExpected(t *testing.T) {
 		}
 		declaration := strings.Split(readAll(t, "../"+file), "\n")[line-1]
 		variable := regexp.MustCompile(`mark\w+`).FindString(declaration)
-		if !strings.Contains(readAll(t, "../"+path.Dir(file)+"/*_test.go"), "\t"+variable+".Expect(") {
+		if !strings.Contains(readAll(t, "../"+path.Dir(file)+"/*_test.go"),
+			"\t"+variable+".Expect(") {
 			t.Errorf("%s:%d: no test calls Expect of %s, and no script or plan has the line %q",
 				file, line, variable, reaches+m.Name)
 		}

@@ -23,7 +23,8 @@ const (
 )
 
 // Usage is what the keys take that a caller may read.
-func (s *State) Usage(c Caller, r *inspectpb.UsageRequest, told *inspectpb.UsageResponse) *inspectpb.UsageResponse {
+func (s *State) Usage(c Caller, r *inspectpb.UsageRequest,
+	told *inspectpb.UsageResponse) *inspectpb.UsageResponse {
 	resp := &inspectpb.UsageResponse{
 		Revision: s.revision, Total: &inspectpb.Amount{}, RecentSeconds: told.GetRecentSeconds(),
 	}
@@ -39,7 +40,8 @@ func (s *State) Usage(c Caller, r *inspectpb.UsageRequest, told *inspectpb.Usage
 			name = strings.TrimSuffix(key, rest)
 		}
 		if n := len(resp.Parts); n == 0 || string(resp.Parts[n-1].Prefix) != name {
-			resp.Parts = append(resp.Parts, &inspectpb.Part{Prefix: []byte(name), Amount: &inspectpb.Amount{}})
+			resp.Parts = append(resp.Parts,
+				&inspectpb.Part{Prefix: []byte(name), Amount: &inspectpb.Amount{}})
 		}
 		for _, sum := range []*inspectpb.Amount{resp.Total, resp.Parts[len(resp.Parts)-1].Amount} {
 			sum.Keys += one.Keys
@@ -48,19 +50,22 @@ func (s *State) Usage(c Caller, r *inspectpb.UsageRequest, told *inspectpb.Usage
 			sum.RecentWrites += one.RecentWrites
 		}
 		if one.Keys > 0 {
-			resp.Largest = append(resp.Largest, &inspectpb.KeySize{Key: []byte(key), Bytes: bytesOf(one)})
+			resp.Largest = append(resp.Largest,
+				&inspectpb.KeySize{Key: []byte(key), Bytes: bytesOf(one)})
 		}
 	}
 	resp.PartsInAll = int64(len(resp.Parts))
 	resp.Parts = largest(resp.Parts, cmp.Or(r.GetParts(), itemsUsual),
 		func(p *inspectpb.Part) int64 { return bytesOf(p.Amount) })
-	resp.Largest = largest(resp.Largest, cmp.Or(r.GetLargest(), largestUsual), (*inspectpb.KeySize).GetBytes)
+	resp.Largest = largest(resp.Largest, cmp.Or(r.GetLargest(), largestUsual),
+		(*inspectpb.KeySize).GetBytes)
 	return resp
 }
 
 // Find searches the keys that a caller may read. Each member forgets at its own pace the deleted
 // keys that a compaction has made unreadable. Until then it may count them, and go on with one.
-func (s *State) Find(c Caller, r *inspectpb.FindRequest, told *inspectpb.FindResponse) *inspectpb.FindResponse {
+func (s *State) Find(c Caller, r *inspectpb.FindRequest,
+	told *inspectpb.FindResponse) *inspectpb.FindResponse {
 	resp, forgotten := &inspectpb.FindResponse{Revision: s.revision}, int64(0)
 	keys, kept := s.readable(c, r.GetPrefix())
 	pattern := patternOf(r)
@@ -80,8 +85,9 @@ func (s *State) Find(c Caller, r *inspectpb.FindRequest, told *inspectpb.FindRes
 		if resp.Searched++; pattern.MatchString(key) {
 			v := kept[key][0]
 			resp.Keys = append(resp.Keys, &inspectpb.FoundKey{
-				Key: []byte(key), CreateRevision: v.created, ModRevision: v.changed, Version: v.number,
-				Bytes: amountOf(kept[key], 0).LiveBytes, Deleted: v.number == 0,
+				Key: []byte(key), CreateRevision: v.created, ModRevision: v.changed,
+				Version: v.number,
+				Bytes:   amountOf(kept[key], 0).LiveBytes, Deleted: v.number == 0,
 			})
 		}
 	}
@@ -91,7 +97,8 @@ func (s *State) Find(c Caller, r *inspectpb.FindRequest, told *inspectpb.FindRes
 
 // History lists the versions of a key. Of authors it knows only that their addresses are for root:
 // see requests.CheckAuthors.
-func (s *State) History(c Caller, r *inspectpb.HistoryRequest, told *inspectpb.HistoryResponse) *inspectpb.HistoryResponse {
+func (s *State) History(c Caller, r *inspectpb.HistoryRequest,
+	told *inspectpb.HistoryResponse) *inspectpb.HistoryResponse {
 	resp := &inspectpb.HistoryResponse{Revision: s.revision, CompactRevision: max(s.compacted, 0)}
 	_, kept := s.readable(c, r.GetKey())
 	limit := int(cmp.Or(max(r.GetLimit(), 0), itemsUsual))
@@ -104,7 +111,8 @@ func (s *State) History(c Caller, r *inspectpb.HistoryRequest, told *inspectpb.H
 			break
 		}
 		one := &inspectpb.KeyVersion{
-			ModRevision: v.changed, CreateRevision: v.created, Version: v.number, Deleted: v.number == 0, Lease: v.lease,
+			ModRevision: v.changed, CreateRevision: v.created, Version: v.number,
+			Deleted: v.number == 0, Lease: v.lease,
 		}
 		if !r.GetWithoutValues() {
 			one.Value = v.value
@@ -133,7 +141,8 @@ func (s *State) Activity(c Caller, told *inspectpb.ActivityResponse) *inspectpb.
 	}
 	resp, left := &inspectpb.ActivityResponse{Revision: s.revision}, writes(nil)
 	for _, p := range told.GetPrefixes() {
-		resp.Prefixes = append(resp.Prefixes, &inspectpb.Busy{Name: p.Name, Writes: min(p.Writes, writes(p.Name))})
+		resp.Prefixes = append(resp.Prefixes,
+			&inspectpb.Busy{Name: p.Name, Writes: min(p.Writes, writes(p.Name))})
 	}
 	for _, u := range told.GetUsers() {
 		resp.Users = append(resp.Users, &inspectpb.Busy{Name: u.Name, Writes: min(u.Writes, left)})

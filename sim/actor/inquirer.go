@@ -42,7 +42,8 @@ func (q *inquirer) rest() {
 		case r.Quiet || r.Now() < r.QuietUntil:
 			q.rest()
 		case q.Chance.Permille(80):
-			q.Send(&pb.PutRequest{Key: []byte(oneOf(q.Chance, inquiredKeys...)), Value: fmt.Appendf(nil, "at %d", r.Now())}, "z")
+			q.Send(&pb.PutRequest{Key: []byte(oneOf(q.Chance, inquiredKeys...)),
+				Value: fmt.Appendf(nil, "at %d", r.Now())}, "z")
 		default:
 			if q.Chance.Permille(150) {
 				q.Move()
@@ -58,13 +59,16 @@ func (q *inquirer) request() proto.Message {
 	switch c.Weighted([]int{10, 10, 10, 2, 1}) {
 	case 0:
 		separator := oneOf(c, "", "", "/", "-", "0", "s/")
-		return &inspectpb.UsageRequest{Prefix: q.prefix(), Separator: []byte(separator), Parts: limit(), Largest: limit()}
+		return &inspectpb.UsageRequest{Prefix: q.prefix(), Separator: []byte(separator),
+			Parts: limit(), Largest: limit()}
 	case 1:
-		return &inspectpb.FindRequest{Pattern: q.pattern(), Prefix: q.prefix(), From: q.prefix(), Limit: limit(),
+		return &inspectpb.FindRequest{Pattern: q.pattern(), Prefix: q.prefix(), From: q.prefix(),
+			Limit:   limit(),
 			Deleted: c.Permille(500), IgnoreCase: c.Permille(500)}
 	case 2:
 		before := oneOf(c, 0, 0, q.Run.Compacted+c.Between(-1, 2), c.Between(0, q.Seen+2))
-		return &inspectpb.HistoryRequest{Key: q.key(), Before: before, Limit: limit(), WithoutValues: c.Permille(300)}
+		return &inspectpb.HistoryRequest{Key: q.key(), Before: before, Limit: limit(),
+			WithoutValues: c.Permille(300)}
 	case 3:
 		return &inspectpb.ActivityRequest{Seconds: c.Between(0, 100)}
 	}
@@ -74,7 +78,8 @@ func (q *inquirer) request() proto.Message {
 // key draws a key that somebody writes.
 func (q *inquirer) key() []byte {
 	if q.Chance.Permille(300) {
-		return []byte(oneOf(q.Chance, oneOf(q.Chance, inquiredKeys...), oneOf(q.Chance, coownedKeys...)))
+		return []byte(oneOf(q.Chance, oneOf(q.Chance, inquiredKeys...),
+			oneOf(q.Chance, coownedKeys...)))
 	}
 	return q.Workload.Put().Message.(*pb.PutRequest).GetKey()
 }
@@ -82,14 +87,16 @@ func (q *inquirer) key() []byte {
 // prefix draws the beginning of a key: often none, at times one that ends with the greatest byte.
 func (q *inquirer) prefix() []byte {
 	key := q.key()
-	return oneOf(q.Chance, nil, nil, key[:q.Chance.Intn(len(key)+1)], key[:min(len(key), 2)], []byte("z/\xff"))
+	return oneOf(q.Chance, nil, nil, key[:q.Chance.Intn(len(key)+1)], key[:min(len(key), 2)],
+		[]byte("z/\xff"))
 }
 
 // pattern draws a key, and then cuts it, changes its case, or puts wildcards into it.
 func (q *inquirer) pattern() string {
 	c, text := q.Chance, []rune(string(q.key()))
 	if c.Permille(500) {
-		return oneOf(c, strings.ToUpper, strings.ToLower)(strings.ToValidUTF8(string(q.prefix()), ""))
+		return oneOf(c, strings.ToUpper,
+			strings.ToLower)(strings.ToValidUTF8(string(q.prefix()), ""))
 	}
 	var b strings.Builder
 	for _, one := range text[:min(len(text), 12)] {

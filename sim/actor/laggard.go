@@ -27,7 +27,8 @@ const laggardHurry = 30
 
 // addLaggard adds one to some of the runs, and to most of those where space is scarce.
 func addLaggard(r *Actors) {
-	if s := prng.New(r.Setup.Seed, "laggard"); s.Permille(250) || r.Setup.Mix.Alarms && s.Permille(700) {
+	if s := prng.New(r.Setup.Seed, "laggard"); s.Permille(250) || r.Setup.Mix.Alarms &&
+		s.Permille(700) {
 		l := &laggard{Client: r.Add()}
 		r.ActAs(&l.Connection, "laggard", client.RootUser)
 		l.Done = func(ok bool) {
@@ -61,7 +62,8 @@ func (l *laggard) act() {
 		l.Send(fumble(c, oneOf(c, alarms...)), "")
 	case hurries && c.Permille(600), r.Setup.Mix.Alarms && len(alarms) == 0 && !l.hasKey:
 		l.hasKey = !hurries
-		l.Send(&pb.PutRequest{Key: []byte("z/laggard"), Value: fmt.Appendf(nil, "%-900d", r.Now())}, "z")
+		l.Send(&pb.PutRequest{Key: []byte("z/laggard"), Value: fmt.Appendf(nil, "%-900d", r.Now())},
+			"z")
 	default:
 		// Members may have compacted by themselves, and no client knows. So some steps are long.
 		step := oneOf(c, 0, 1, 1, 1, 2, 3, c.Between(0, max(0, r.NewestTold()-r.Compacted)))
@@ -82,8 +84,10 @@ func (l *laggard) alarms() []*pb.AlarmMember {
 // fumble draws what must leave an alarm as it is, with what is left of its reserve: to raise it
 // again, or to end one of another member, or of no kind.
 func fumble(c *prng.Source, a *pb.AlarmMember) *pb.AlarmRequest {
-	again := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: a.MemberID, Alarm: a.Alarm}
+	again := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: a.MemberID,
+		Alarm: a.Alarm}
 	return oneOf(c, again, again,
-		&pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID + 1, Alarm: a.Alarm},
+		&pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID + 1,
+			Alarm: a.Alarm},
 		&pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID})
 }

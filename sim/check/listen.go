@@ -63,18 +63,12 @@ func (c *Checks) listenToLives() {
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
 		l := c.lifeOf(p)
 		ports.SnapshotDisk = guardedDisk{ports.SnapshotDisk, l}
-		ports.WALLane, ports.SnapshotLane = timedLane{
-			ports.WALLane,
-			l,
-		}, timedLane{
-			ports.SnapshotLane,
-			l,
-		}
+		ports.WALLane = timedLane{ports.WALLane, l}
+		ports.SnapshotLane = timedLane{ports.SnapshotLane, l}
 	})
 	c.On.Started.Add(func(p *cluster.Process) { c.lifeOf(p).promised.Started(stored(p.Member)) })
 	c.On.Damaged.Add(
-		func(p *cluster.Process, _ string, _ int64, _ bool) { c.lifeOf(p).disturb(stuckTicks) },
-	)
+		func(p *cluster.Process, _ string, _ int64, _ bool) { c.lifeOf(p).disturb(stuckTicks) })
 	c.On.Cleaned.Add(func(p *cluster.Process, files []uint32) { c.lifeOf(p).cleaned(files) })
 	c.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
 		if c.Headers.Reached(s.Term, s.Role == node.Leader); s.Role == node.Leader {
@@ -123,8 +117,7 @@ func (c *Checks) listenToLog() {
 	})
 	c.On.Committed.Add(func(p *cluster.Process, e node.LogEntry) { c.committed(c.lifeOf(p), e) })
 	c.On.PutOff.Add(
-		func(p *cluster.Process, index uint64, places []int) { c.lifeOf(p).putOff(index, places) },
-	)
+		func(p *cluster.Process, index uint64, places []int) { c.lifeOf(p).putOff(index, places) })
 	c.On.Applied.Add(func(p *cluster.Process, s node.StateMark) {
 		c.lifeOf(p).appliedInMemory()
 		c.state(c.lifeOf(p), s, false)

@@ -105,10 +105,8 @@ func New(checks *check.Checks) *Clients {
 		strays: c.World.Stream("strays"), secrets: secrets{c.World.Stream("keys for tokens")},
 		putOff: map[string]int{}, Passwords: map[string]string{}, proved: map[model.Caller]int64{},
 		tokens: map[string]*int64{}}
-	r.Gate.Limits.MinLeaseTTL = call.MinLeaseTTL(
-		c.Setup.Node.TickInterval,
-		c.Setup.Node.ElectionTicks,
-	)
+	r.Gate.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
+		c.Setup.Node.ElectionTicks)
 	r.bytes, r.figures = newByteCalls(r), &figures{run: r, leader: map[uint64]uint64{}}
 	checks.OnPutOff = r.putOffAgain
 	c.On.Starting.Add(r.bytes.begins)
@@ -170,10 +168,8 @@ func (r *Clients) AddMix() {
 // Idle says whether no client waits for anything.
 func (r *Clients) Idle() bool {
 	return !slices.ContainsFunc(r.clients, func(c *Client) bool { return c.Op >= 0 }) &&
-		!slices.ContainsFunc(
-			r.Watchers,
-			func(w *Watcher) bool { return w.Stream == nil || !w.Stream.Settled() },
-		) &&
+		!slices.ContainsFunc(r.Watchers,
+			func(w *Watcher) bool { return w.Stream == nil || !w.Stream.Settled() }) &&
 		!slices.ContainsFunc(r.Unsettled, func(waits func() string) bool { return waits() != "" })
 }
 
@@ -219,14 +215,8 @@ func (r *Clients) Positions() (text string) {
 			continue
 		}
 		st := s.Process.Member.Status()
-		text += fmt.Sprintf(
-			"%s has applied %d of %d, %d proposals and %d reads wait; ",
-			s.Name,
-			st.Applied,
-			st.Committed,
-			st.PendingProposals,
-			st.PendingReads,
-		)
+		text += fmt.Sprintf("%s has applied %d of %d, %d proposals and %d reads wait; ", s.Name,
+			st.Applied, st.Committed, st.PendingProposals, st.PendingReads)
 		if st.Learner && r.Setup.Node.PromoteLearners {
 			text += s.Name + " was not promoted; "
 		}
@@ -243,10 +233,7 @@ func (r *Clients) Positions() (text string) {
 		case !w.Stream.Settled():
 			text += fmt.Sprintf(
 				"watcher %d waits for %d watches to be created, %d messages are on their way; ",
-				w.ID,
-				len(w.Stream.pending),
-				w.Stream.inFlight,
-			)
+				w.ID, len(w.Stream.pending), w.Stream.inFlight)
 		}
 	}
 	for _, waits := range r.Unsettled {
@@ -264,12 +251,9 @@ func (r *Clients) isUnread(s *cluster.Seat, err error) bool {
 		return false
 	}
 	if !s.ValuesDamaged {
-		r.Failf(
-			"damage is real",
+		r.Failf("damage is real",
 			"%s says that it can't read a value, and its disk gives back all that was written: %v",
-			s.Name,
-			err,
-		)
+			s.Name, err)
 	}
 	return true
 }

@@ -124,18 +124,14 @@ func (c *Cluster) Leader() (best *Seat) {
 
 // Present are the members that are not left out. Who was removed is no member.
 func (c *Cluster) Present() []*Seat {
-	return slices.DeleteFunc(
-		slices.Clone(c.Seats),
-		func(s *Seat) bool { return s.Absent || s.Removed },
-	)
+	return slices.DeleteFunc(slices.Clone(c.Seats),
+		func(s *Seat) bool { return s.Absent || s.Removed })
 }
 
 // Voters are the seats of the members that vote, whether they have begun or not.
 func (c *Cluster) Voters() []*Seat {
-	return slices.DeleteFunc(
-		slices.Clone(c.Seats),
-		func(s *Seat) bool { return s.Removed || s.Learner },
-	)
+	return slices.DeleteFunc(slices.Clone(c.Seats),
+		func(s *Seat) bool { return s.Removed || s.Learner })
 }
 
 // StartAll starts everyone who is down and is to come back.

@@ -28,9 +28,8 @@ type Failure struct {
 // Fail ends the run: the first failure counts.
 func (c *Cluster) Fail(f *Failure) {
 	if c.Failure == nil && f.Promise != c.Without {
-		f.Story, f.At, f.Event, f.Judged = c.Named(
-			f.Story,
-		), c.World.Now(), c.World.Count(), c.Judging
+		f.Story, f.Judged = c.Named(f.Story), c.Judging
+		f.At, f.Event = c.World.Now(), c.World.Count()
 		c.Failure = f
 		c.Story.Say("FAILURE of %s", f.Promise)
 		f.Lines = len(c.Story.Lines)
@@ -45,14 +44,8 @@ func (c *Cluster) Failf(promise, format string, args ...any) {
 // Violated is Fail for what a check of package linearizability has found, if it has.
 func (c *Cluster) Violated(v *linearizability.Violation) {
 	if v != nil {
-		c.Fail(
-			&Failure{
-				Promise:     v.Promise,
-				Story:       v.Story,
-				Subject:     v.Subject,
-				Differences: v.Differences,
-			},
-		)
+		c.Fail(&Failure{Promise: v.Promise, Story: v.Story, Subject: v.Subject,
+			Differences: v.Differences})
 	}
 }
 
@@ -122,13 +115,8 @@ func (c *Cluster) Panicked(p any) *Failure {
 			break // how the event came to the member
 		}
 		if panicking && strings.HasPrefix(f.Function, module) {
-			fmt.Fprintf(
-				&b,
-				"\n  %s  %s:%d",
-				strings.TrimPrefix(f.Function, module),
-				f.File[strings.LastIndexByte(f.File, '/')+1:],
-				f.Line,
-			)
+			fmt.Fprintf(&b, "\n  %s  %s:%d", strings.TrimPrefix(f.Function, module),
+				f.File[strings.LastIndexByte(f.File, '/')+1:], f.Line)
 			shown++
 		}
 		panicking = panicking || f.Function == "runtime.gopanic"

@@ -79,8 +79,7 @@ func (p observer) Reconfigured(to node.Configuration) {
 	}
 	ofRaft := replicas.Roster{
 		Voters: slices.Sorted(
-			slices.Values(to.Voters),
-		), Learners: slices.Sorted(slices.Values(to.Learners)),
+			slices.Values(to.Voters)), Learners: slices.Sorted(slices.Values(to.Learners)),
 	}
 	newest, v := c.Rosters.Observe(uint64(p.Seat.Peer.ID), to.Index, change.Now, ofRaft)
 	c.Violated(v)
@@ -137,10 +136,8 @@ func (c *Cluster) admit(m statemachine.MemberInfo) {
 	s.Learner, s.Flags.JoinExisting = m.Learner, true
 	for _, o := range c.Members {
 		if o.ID != m.ID {
-			s.Joins = append(
-				s.Joins,
-				node.Peer{ID: port.MemberID(o.ID), Name: o.Name, PeerURLs: o.PeerURLs},
-			)
+			s.Joins = append(s.Joins,
+				node.Peer{ID: port.MemberID(o.ID), Name: o.Name, PeerURLs: o.PeerURLs})
 		}
 	}
 	c.Counts.Added++

@@ -55,12 +55,14 @@ func (b *start) Inquire(url string) (cluster uint64, members []*pb.Member, err e
 	return b.seat.Cluster.Setup.Node.ClusterID, v.PBMembers(), nil
 }
 
-func (b *start) AskToBeReplaced(url string, _ uint64, old port.MemberID, w boot.Wish) (string, error) {
+func (b *start) AskToBeReplaced(url string, _ uint64, old port.MemberID, w boot.Wish) (string,
+	error) {
 	c, o := b.seat.Cluster, b.at(url)
 	if o == nil || c.World.Now() > b.until || b.seat.starting != b {
 		return "", errNobody
 	}
-	wish := call.Replacement{Old: old, PeerURLs: w.URLs, Again: w.Again, Strict: c.Setup.Limits.StrictReconfig}
+	wish := call.Replacement{Old: old, PeerURLs: w.URLs, Again: w.Again,
+		Strict: c.Setup.Limits.StrictReconfig}
 	answer, over := errNobody, false
 	end := func(err error) {
 		if !over {

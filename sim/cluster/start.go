@@ -56,7 +56,8 @@ func (s *Seat) flags(f boot.Flags) boot.Flags {
 	peers := []node.Peer{{Name: s.Name, PeerURLs: own}}
 	for _, m := range s.Cluster.Members {
 		if !overlap(m.PeerURLs, own) {
-			peers = append(peers, node.Peer{Name: s.Cluster.NameOf(port.MemberID(m.ID)), PeerURLs: m.PeerURLs})
+			peers = append(peers,
+				node.Peer{Name: s.Cluster.NameOf(port.MemberID(m.ID)), PeerURLs: m.PeerURLs})
 		}
 	}
 	f.AdvertisePeerURLs, f.InitialCluster = own, initialCluster(peers)
@@ -98,7 +99,8 @@ func (s *Seat) member() (statemachine.MemberInfo, bool) {
 func (s *Seat) OpenDir(anew bool) (*datadir.Dir, error) {
 	return datadir.Open(s.Host.Tree(), s.Flags.DataDir, datadir.Options{
 		WALDir: s.Flags.WALDir, WALPath: s.Flags.WALDir, Anew: anew,
-		Lock: func(string) error { return nil }, Unlock: func() error { return nil }, // nobody else works here
+		// nobody else works here
+		Lock: func(string) error { return nil }, Unlock: func() error { return nil },
 	})
 }
 
@@ -263,8 +265,8 @@ func (s *Seat) refused(err error) {
 	s.StartSoon()
 }
 
-// finishRepair removes the note of a repair, if there is one, once the member has joined and has the
-// vote that it is owed.
+// finishRepair removes the note of a repair, if there is one, once the member has joined and has
+// the vote that it is owed.
 func (p *Process) finishRepair() {
 	if p.start == nil || p.Published == 0 {
 		return

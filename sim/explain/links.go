@@ -31,7 +31,8 @@ func (r *Narrator) observeLinks() {
 		return
 	}
 	cause, said := "", r.Story.Lines[min(r.links.lines, len(r.Story.Lines)):]
-	if i := slices.IndexFunc(said, func(l story.Line) bool { return l.Kind == story.OfMembers }); i >= 0 {
+	if i := slices.IndexFunc(said,
+		func(l story.Line) bool { return l.Kind == story.OfMembers }); i >= 0 {
 		cause = said[i].Text
 	}
 	r.links.lines, r.links.leaderless = len(r.Story.Lines), r.Leader() == nil
@@ -46,8 +47,8 @@ func (r *Narrator) observeLinks() {
 	}
 }
 
-// tellLinks says who reaches whom, and why not, where a cluster makes no progress. Of a link that is
-// silent it also tells what last changed it.
+// tellLinks says who reaches whom, and why not, where a cluster makes no progress. Of a link that
+// is silent it also tells what last changed it.
 func (r *Narrator) tellLinks(b *strings.Builder) {
 	f := r.Failure
 	if f.Judged || f.Promise != "liveness" && f.Promise != "catching up" && !r.links.leaderless {
@@ -74,7 +75,8 @@ func (r *Narrator) tellLinks(b *strings.Builder) {
 }
 
 // lastCame says when a member had last heard another one, by a time.
-func (r *Narrator) lastCame(from, to *cluster.Seat, by time.Duration) (at time.Duration, ever bool) {
+func (r *Narrator) lastCame(from, to *cluster.Seat, by time.Duration) (at time.Duration,
+	ever bool) {
 	if i := to.Host.Index(); i < len(r.heard) {
 		for _, h := range slices.Backward(r.heard[i]) {
 			if h.from == from.Host.Index() && h.at <= by {

@@ -48,7 +48,8 @@ var advices = []advice{
 		`If the right files are elsewhere|start (?:it )?with --repair-from-peers`,
 		func(s *cluster.Seat, m *mess, _ []string, why error) bool {
 			lost := s.PutBack != nil
-			if lost && (m.refusals > 2 || !boot.Repairable(s.Host.Tree(), why) || !repairs(s, why)) {
+			if lost &&
+				(m.refusals > 2 || !boot.Repairable(s.Host.Tree(), why) || !repairs(s, why)) {
 				PutDisksBack(s)
 			}
 			return lost
@@ -91,7 +92,8 @@ var hurriedOperator = cluster.Excuse{
 func (m *mess) follow(s *cluster.Seat, why error) bool {
 	first := DisksOf(s).operator.Intn(len(advices))
 	for _, a := range slices.Concat(advices[first:], advices[:first]) {
-		if words := a.says.FindStringSubmatch(why.Error()); words != nil && a.take(s, m, words, why) {
+		if words := a.says.FindStringSubmatch(why.Error()); words != nil &&
+			a.take(s, m, words, why) {
 			s.Cluster.Story.Say("the operator of %s follows the advice %q", s.Name, words[0])
 			a.mark.Hit()
 			return true
@@ -100,8 +102,9 @@ func (m *mess) follow(s *cluster.Seat, why error) bool {
 	return false
 }
 
-// MayLose has the operator of a member that is alone follow its messages also where that loses data.
-// what says what has befallen it. lose is told the last revision that a message promises to save.
+// MayLose has the operator of a member that is alone follow its messages also where that loses
+// data. what says what has befallen it. lose is told the last revision that a message promises to
+// save.
 func MayLose(s *cluster.Seat, what string, lose func(revision int64)) {
 	DisksOf(s).mess = &mess{what: what, lose: lose}
 }
@@ -137,7 +140,8 @@ func windBack(s *cluster.Seat, m *mess, words []string, _ error) bool {
 		return false
 	}
 	snapshots := filepath.Join(from, datadir.MemberName, datadir.SnapshotName)
-	data := boot.Data(tree, from, walDir, cmp.Or(LogDir(s), freshPath(s, "no-log")), snapshots, s.Logger())
+	data := boot.Data(tree, from, walDir, cmp.Or(LogDir(s), freshPath(s, "no-log")), snapshots,
+		s.Logger())
 	open := func(path string) (unlocked, error) {
 		s.Flags.DataDir, s.Flags.WALDir = path, ""
 		d, err := s.OpenDir(false)
@@ -149,12 +153,14 @@ func windBack(s *cluster.Seat, m *mess, words []string, _ error) bool {
 			return err
 		}
 		return datadir.Make(tree, to, open, func(d unlocked) error {
-			_, err := boot.WindBack(tree, d.Dir, past, offline.Refounding{Cluster: s.Cluster.Setup.Node.ClusterID})
+			_, err := boot.WindBack(tree, d.Dir, past,
+				offline.Refounding{Cluster: s.Cluster.Setup.Node.ClusterID})
 			return err
 		})
 	})
 	if err != nil {
-		s.Cluster.Failf("each way out that a message names helps", "%s: %s: %v", s.Name, words[0], err)
+		s.Cluster.Failf("each way out that a message names helps", "%s: %s: %v", s.Name, words[0],
+			err)
 	}
 	s.Flags.DataDir = to
 	m.lose(revision)

@@ -122,7 +122,8 @@ func removeData(r *Injector, s *cluster.Seat, m *mess, chance *prng.Source) bool
 func spoilNotes(_ *Injector, s *cluster.Seat, _ *mess, chance *prng.Source) bool {
 	tree, cut := s.Host.Tree(), chance.Permille(500)
 	for _, path := range []string{
-		filepath.Join(memberDir(s), datadir.FormatName), filepath.Join(memberDir(s), boot.IdentityName),
+		filepath.Join(memberDir(s), datadir.FormatName),
+		filepath.Join(memberDir(s), boot.IdentityName),
 		filepath.Join(s.Flags.DataDir, datadir.FormatName),
 	} {
 		switch text, err := tree.Read(path); {
@@ -137,7 +138,8 @@ func spoilNotes(_ *Injector, s *cluster.Seat, _ *mess, chance *prng.Source) bool
 }
 
 func tryEtcd(r *Injector, s *cluster.Seat, _ *mess, _ *prng.Source) bool {
-	if served, err := stock.Start(s.Host.Tree(), s.Flags.DataDir, s.Flags.WALDir); served || err != nil {
+	if served, err := stock.Start(s.Host.Tree(), s.Flags.DataDir, s.Flags.WALDir); served ||
+		err != nil {
 		r.Failf("stock etcd does nothing to the data of detcd",
 			"it serves clients of %s: %v, error %v", s.Name, served, err)
 	}

@@ -28,10 +28,10 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Some runs have a sequel: another run, in a world of its own, whose members begin with what is left
-// of the first one's. It has a few faults and no clients but audits. Each step is checked as in any
-// run, and it must begin with the keys that the first cluster had, but for what a message has named
-// as lost.
+// Some runs have a sequel: another run, in a world of its own, whose members begin with what is
+// left of the first one's. It has a few faults and no clients but audits. Each step is checked as
+// in any run, and it must begin with the keys that the first cluster had, but for what a message
+// has named as lost.
 
 // sequel is what it is owed.
 type sequel struct {
@@ -47,8 +47,11 @@ type sequel struct {
 // Sequel has another cluster begin with the data of this one.
 func Sequel(r *Run) {
 	chance, alone := r.World.Stream("sequel"), len(r.Seats) == 1
-	damaged := func(s *cluster.Seat) bool { return s.Closed || s.ValuesDamaged || s.MayBeDamaged || check.Defective(s) }
-	if r.Failure != nil || !alone && !chance.Permille(150) || slices.ContainsFunc(r.Seats, damaged) || r.Leader() == nil {
+	damaged := func(s *cluster.Seat) bool {
+		return s.Closed || s.ValuesDamaged || s.MayBeDamaged || check.Defective(s)
+	}
+	if r.Failure != nil || !alone && !chance.Permille(150) ||
+		slices.ContainsFunc(r.Seats, damaged) || r.Leader() == nil {
 		return
 	}
 	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
@@ -80,7 +83,8 @@ func (q *sequel) begin(first *Run, members int) {
 	s := first.Setup
 	s.Seed, s.Members, s.Drift = q.chance.Uint64(), members, make([]int64, members)
 	s.Publishing, s.Ways, s.Asked = true, false, 0
-	s.Faults = setup.Rates{"crash": 2 * sec, "partition": 3 * sec, "usurper": 2 * sec, "pause": 3 * sec}
+	s.Faults = setup.Rates{"crash": 2 * sec, "partition": 3 * sec, "usurper": 2 * sec,
+		"pause": 3 * sec}
 	q.truth, q.Run = first.Checks.Truth(), New(s, nil, first.Story.Telling)
 	q.Clients.Passwords, q.Without = first.Clients.Passwords, first.Without
 	q.On.Opening.Add(q.opens)
@@ -156,7 +160,8 @@ func (q *sequel) opens(s *cluster.Seat, _ func() error) (refused bool) {
 	if q.begun {
 		return false
 	}
-	held, err := offline.Read(s.Config(), node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}, false)
+	held, err := offline.Read(s.Config(),
+		node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}, false)
 	if err != nil {
 		return false // it is refused, or begins empty
 	}
@@ -164,9 +169,11 @@ func (q *sequel) opens(s *cluster.Seat, _ func() error) (refused bool) {
 	q.begun = true
 	q.Checks.BeginAnew(held.State, nil)
 	if why := q.lacks(held.State); why != "" {
-		q.Failf("what was acknowledged is there, or a message says that it is lost", "%s %s", s.Name, why)
+		q.Failf("what was acknowledged is there, or a message says that it is lost", "%s %s",
+			s.Name, why)
 	}
-	if _, err := held.State.Range(&pb.RangeRequest{Key: []byte("a"), Revision: q.owed + 1}); q.bump > 0 && err == nil {
+	if _, err := held.State.Range(&pb.RangeRequest{Key: []byte("a"),
+		Revision: q.owed + 1}); q.bump > 0 && err == nil {
 		q.Failf("who has seen later revisions than a backup has starts over",
 			"%s tells what was at revision %d, which may be another cluster's", s.Name, q.owed+1)
 	}
@@ -190,13 +197,14 @@ func (q *sequel) lacks(v *statemachine.View) string {
 	has, err := presentKeys(v)
 	other := func(kv *mvccpb.KeyValue) bool { return !proto.Equal(kv, want[string(kv.GetKey())]) }
 	if err != nil || len(has) != len(want) || slices.ContainsFunc(has, other) {
-		return fmt.Sprintf("has other keys than the %d of revision %d: %v (%v)", len(want), revision, has, err)
+		return fmt.Sprintf("has other keys than the %d of revision %d: %v (%v)", len(want),
+			revision, has, err)
 	}
 	return ""
 }
 
-// hasNewKey holds a member to its promises about the key for tokens: whoever has the backup can make
-// the first one, and it is replaced by switching authentication off and on.
+// hasNewKey holds a member to its promises about the key for tokens: whoever has the backup can
+// make the first one, and it is replaced by switching authentication off and on.
 func (q *sequel) hasNewKey(p *cluster.Process) (again bool) {
 	v := p.Member.AcquireView()
 	defer v.Release()
@@ -204,9 +212,11 @@ func (q *sequel) hasNewKey(p *cluster.Process) (again bool) {
 	switch known := bytes.HasPrefix(v.TokenKey(), []byte(node.RestoredKeyPrefix)); {
 	case p.Seat.MayBeDamaged:
 	case on != q.auth:
-		q.Failf("a restored cluster is never open", "authentication at %s is on: %v", p.Seat.Name, on)
+		q.Failf("a restored cluster is never open", "authentication at %s is on: %v", p.Seat.Name,
+			on)
 	case on && known && p.Published > 0:
-		q.Failf("a restored cluster is never open", "%s serves with the key that a backup tells", p.Seat.Name)
+		q.Failf("a restored cluster is never open", "%s serves with the key that a backup tells",
+			p.Seat.Name)
 	}
 	return false
 }

@@ -20,7 +20,8 @@ import (
 
 // onLatest runs a command with --compare-with on one member, and on the one that it then says to
 // take instead, until it has success. It returns that member; nil: the run has failed.
-func onLatest(r *Run, s *cluster.Seat, command func(s *cluster.Seat, others []string) error) *cluster.Seat {
+func onLatest(r *Run, s *cluster.Seat,
+	command func(s *cluster.Seat, others []string) error) *cluster.Seat {
 	var err error
 	for range r.Seats {
 		var others []string
@@ -92,7 +93,8 @@ func backupOf(v *statemachine.View) (file []byte, err error) {
 
 // Restore makes the data of one founder of a new cluster from a backup, as `detcdutl snapshot
 // restore` does. Scripts remove member/ before, and nothing else. It returns the first state.
-func Restore(s *cluster.Seat, file []byte, founders []node.Peer, bump uint64) (first *statemachine.Machine, err error) {
+func Restore(s *cluster.Seat, file []byte, founders []node.Peer,
+	bump uint64) (first *statemachine.Machine, err error) {
 	tree, n := s.Host.Tree(), &s.Cluster.Setup.Node
 	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
 	if err := tree.RemoveAll(filepath.Join(s.Flags.DataDir, datadir.MemberName)); err != nil {

@@ -12,9 +12,10 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Unproved has a leader fail to prove that it leads, for a renewal through each member, and lead on.
-// Its log stalls for a moment, and its word to a successor is lost. All is well after that, so each
-// renewal must be answered. In trouble, one that was forgotten would just time out like many others.
+// Unproved has a leader fail to prove that it leads, for a renewal through each member, and lead
+// on. Its log stalls for a moment, and its word to a successor is lost. All is well after that, so
+// each renewal must be answered. In trouble, one that was forgotten would just time out like many
+// others.
 func Unproved(r *Run) {
 	election, tick := r.Setup.ElectionTimeout(), r.Setup.Node.TickInterval
 	if r.Failure != nil || len(r.Voters()) < 3 || r.Setup.RequestTimeout() < 2*election ||
@@ -55,8 +56,10 @@ func Unproved(r *Run) {
 	r.Advance(r.World.Now()+tick, nil)
 	r.Story.Say("the log of %s works again", l.Name)
 	l.Host.Unhang()
-	if !r.Advance(r.World.Now()+r.Setup.RequestTimeout()+election, func() bool { return left == 0 }) {
-		r.Failf(client.PromiseAnswered, "%d renewals have no answer whose proof %s has failed", left, l.Name)
+	if !r.Advance(r.World.Now()+r.Setup.RequestTimeout()+election,
+		func() bool { return left == 0 }) {
+		r.Failf(client.PromiseAnswered, "%d renewals have no answer whose proof %s has failed",
+			left, l.Name)
 	}
 	stays = false
 	Recover(r, "after a leader's log has stalled")

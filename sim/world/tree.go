@@ -13,9 +13,9 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Tree is a host's file system, as a start knows it (boot.Machine). Its changes are durable at once,
-// and a host may die before each of them. The files of a log, or of snapshots, lie on a Disk that
-// belongs to their directory and moves with it.
+// Tree is a host's file system, as a start knows it (boot.Machine). Its changes are durable at
+// once, and a host may die before each of them. The files of a log, or of snapshots, lie on a Disk
+// that belongs to their directory and moves with it.
 type Tree struct {
 	host  *Host
 	items map[string]item // by path; ranged in order only
@@ -187,7 +187,8 @@ func (t *Tree) disk(dir string) *Disk {
 func (t *Tree) Mount(dir string, on *Disk) (undo func()) {
 	other := t.disk(dir)
 	swap := func() {
-		a, b := &Image{on.names, on.durable, on.pending}, &Image{other.names, other.durable, other.pending}
+		a, b := &Image{on.names, on.durable, on.pending}, &Image{other.names, other.durable,
+			other.pending}
 		on.adopt(b)
 		other.adopt(a)
 		for path, i := range t.items { // in any order

@@ -204,7 +204,8 @@ func (c *watcher) Detach(i *watch.Interest) { c.driver.Detach(i) }
 // watch opens a stream. Its goroutine does what the door's does.
 func (w *whole) watch(id int) *watcher {
 	c := &watcher{whole: w, id: id, wake: make(chan struct{}, 1), requests: make(chan *pb.WatchRequest), byID: map[int64]*watches.Record{}}
-	c.stream = watch.NewStream(c, watch.Options{ChunkBytes: 1 + w.Draw(400), Wake: func() {
+	later := func(fn func()) { w.driver.Turn(func(calls.Replica) { fn() }) }
+	c.stream = watch.NewStream(c, watch.Options{ChunkBytes: 1 + w.Draw(400), Later: later, Wake: func() {
 		select {
 		case c.wake <- struct{}{}:
 		default:

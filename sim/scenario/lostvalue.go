@@ -106,6 +106,7 @@ func insist(c *client.Client, m proto.Message, group string) error {
 		over := false
 		c.Done = func(bool) { over = true }
 		op := c.Send(m, group)
+		r.WidenWindows() // with a tiny one a long list takes longer than any client waits
 		r.Advance(until, func() bool { return over })
 		var unread *statemachine.ValueError
 		if o := &r.History[op]; r.Failure != nil || o.Response != nil || errors.As(o.Err, &unread) {

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"go.uber.org/zap"
@@ -32,9 +31,10 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, card []by
 	case err != nil:
 		return err
 	case !s.progress.open.Load():
-		return errors.New("this member has just been started, and knows nothing yet")
+		return fmt.Errorf("this member has just been started, and knows nothing yet; %w", call.ErrUntouched)
 	case s.peers.ConnectedFor(old) > 0:
-		return fmt.Errorf("member %x runs, and is connected: it is not replaced. Does another process use a copy of its data directory?", uint64(old))
+		return fmt.Errorf("member %x runs, and is connected: it is not replaced. Does another process use "+
+			"a copy of its data directory? Until then %w", uint64(old), call.ErrUntouched)
 	}
 	var result error
 	if err := s.driver.Begin(ctx, func(m call.Replica, done func()) func() {

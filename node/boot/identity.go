@@ -61,8 +61,8 @@ func (s *Start) identityOfData() (who Identity, ok bool) {
 			return who, false // its first start was cut off, and begins again
 		}
 		id = reach.Identity
-	} else if s.Dir.LogInside() {
-		id, _, _, _ = wal.Whose(s.Machine.Disk(s.Dir.LogPath())) // what is wrong with the log is found as it is opened
+	} else if log := s.Machine.Disk(s.Dir.LogPath()); s.Dir.LogInside() && hasBegun(log) {
+		id, _, _, _ = wal.Whose(log) // what is wrong with the log is found as it is opened
 	}
 	return Identity{Self: port.MemberID(id.Member), Cluster: id.Cluster}, id.Member != 0 && id.Cluster != 0
 }

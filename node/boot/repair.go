@@ -1,9 +1,11 @@
 package boot
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 )
@@ -19,7 +22,7 @@ import (
 // How a member whose data is damaged or lost comes back (--repair-from-peers). It can't go on under its old id, as it does not know any more what it has promised under that id. So:
 //
 //  1. It notes whom it replaces (the file REPAIR), and asks another member to remove the old id, and to add a new member in its place, as a learner.
-//  2. It learns the new id from the others.
+//  2. It learns the new id from that member.
 //  3. The old data is moved aside. The directory belongs to the new member now, which has an empty log, and joins as any new member does.
 //  4. Once it has caught up, it asks for its promotion, if the old one had a vote. Then the note goes.
 //
@@ -28,13 +31,18 @@ import (
 const (
 	repairName = "REPAIR"
 	repairText = "cluster %x\nreplaces %x\nvotes %t\n"
+	repairURLs = "peer-urls "
 )
 
 // repair is what the file says.
 type repair struct {
 	cluster uint64
 	old     port.MemberID
-	votes   bool // the old member had a vote
+	votes   bool     // the old member had a vote
+	urls    []string // of the new member; nil: those of --initial-cluster
+
+	asked  bool    // the note is there, and somebody may have done what it says
+	before *repair // of the old member itself, which is not finished; nil: none
 }
 
 // readRepair returns nil where no repair is under way.
@@ -50,11 +58,48 @@ func (s *Start) readRepair() (*repair, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &repair{}
+	r := &repair{asked: true}
+	if _, urls, there := strings.Cut(text, repairURLs); there {
+		r.urls = strings.Split(strings.TrimSpace(urls), ",")
+	}
 	if _, err := fmt.Sscanf(text, repairText, &r.cluster, &r.old, &r.votes); err != nil || damage != nil {
 		return nil, fmt.Errorf("%s is not what was written there: %q; remove it, and start with --repair-from-peers", s.notePath(repairName), text)
 	}
 	return r, nil
+}
+
+// note writes a repair down, unless it is.
+func (s *Start) note(r *repair) error {
+	if r.asked {
+		return nil
+	}
+	return s.WriteNote(repairName, r.text())
+}
+
+func (r *repair) text() string {
+	text := fmt.Sprintf(repairText, r.cluster, uint64(r.old), r.votes)
+	if r.urls != nil {
+		text += repairURLs + strings.Join(r.urls, ",") + "\n"
+	}
+	return text
+}
+
+// retract takes that back.
+func (s *Start) retract(r *repair) error {
+	if r.asked = false; r.before != nil {
+		return s.WriteNote(repairName, r.before.text())
+	}
+	return s.Machine.Remove(s.notePath(repairName))
+}
+
+// repairOf is the repair of a member as the cluster has it. Where it has moved, as its advertised
+// URLs confirm, --initial-cluster is out of date.
+func (s *Start) repairOf(cluster uint64, m *pb.Member) *repair {
+	r := &repair{cluster: cluster, old: port.MemberID(m.GetID()), votes: !m.GetIsLearner()}
+	if urls := sorted(s.AdvertisePeerURLs); reachedAt(m, urls) {
+		r.urls = urls
+	}
+	return r
 }
 
 // Repairable says whether a start has failed for a reason that --repair-from-peers mends.
@@ -89,31 +134,34 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 	if !s.RepairFromPeers || damage == nil && hasBegun(s.Machine.Disk(s.Dir.LogPath())) {
 		return nil, nil
 	}
-	r, again, err := s.whomToReplace(self, cluster, damage)
-	if err != nil && damage != nil {
-		err = fmt.Errorf("%w; --repair-from-peers does not help: %w", damage, err)
-	}
-	if r == nil || err != nil {
-		return nil, err
-	}
-	about := []any{"old-member-id", r.old}
-	if damage != nil {
-		about = append(about, "error", damage)
-	}
-	s.Logger.Log(port.Warn, "the data of this member is damaged or lost; its cluster is asked to put a new member in its place", about...)
-	if !again {
-		if err := s.WriteNote(repairName, fmt.Sprintf(repairText, r.cluster, uint64(r.old), r.votes)); err != nil {
+	// Each round begins anew, and with another member: what one says who lags must not last.
+	var r *repair
+	for s.round = 0; ; s.round++ {
+		now, err := s.whomToReplace(self, cluster, damage)
+		if err != nil && damage != nil {
+			err = fmt.Errorf("%w; --repair-from-peers does not help: %w", damage, err)
+		}
+		if r = cmp.Or(now, r); r == nil || err != nil {
+			return nil, err
+		}
+		if about := []any{"old-member-id", r.old}; s.round == 0 {
+			if damage != nil {
+				about = append(about, "error", damage)
+			}
+			s.Logger.Log(port.Warn, "the data of this member is damaged or lost; its cluster is asked "+
+				"to put a new member in its place", about...)
+		}
+		who, refusals, err := s.askToBeReplaced(r)
+		if who != nil {
+			return who, s.beginAnew(who, r)
+		}
+		if err == nil {
+			err = s.waitForPeers(s.round+1, refusals)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
-	if err := s.askToBeReplaced(r, again); err != nil {
-		return nil, err
-	}
-	who, err := s.findSuccessor(r.old)
-	if err != nil {
-		return nil, err
-	}
-	return &who, s.beginAnew(&who, r)
 }
 
 // reopen is told why the data directory can't be opened. So it is where the directory of the log is
@@ -138,25 +186,24 @@ func (s *Start) reopen(err error) error {
 	return s.open()
 }
 
-// whomToReplace finds out whom the new member replaces, and whether that was asked for before. Nil: nobody.
-func (s *Start) whomToReplace(self port.MemberID, cluster uint64, damage error) (r *repair, again bool, err error) {
+// whomToReplace finds out whom the new member replaces. Nil: nobody. Without an identity, or with
+// one that a refused start has written down, this member is what the flags say.
+func (s *Start) whomToReplace(self port.MemberID, cluster uint64, damage error) (r *repair, err error) {
 	before, err := s.readRepair()
 	switch {
-	case err != nil:
-		return nil, false, err
-	case before != nil && (before.old == self || !s.known):
-		return before, true, nil
-	case !s.known || damage == nil: // nobody has written down who it is, or a start did that was refused: then it is what the flags say
-		if r = s.lost(self); r == nil && before != nil {
-			return before, true, nil // the others have done their part, and this member was cut off before it had done its own
+	case err != nil || before != nil && (before.old == self || !s.known):
+		return before, err
+	case !s.known || damage == nil:
+		if r = s.lost(self); r == nil || before != nil && before.old == r.old {
+			return before, nil // the others may have done their part, and this member not its own
 		}
 	default:
 		r, err = s.aboutOld(self, cluster)
 	}
 	if r != nil && before != nil {
-		r.votes = r.votes || before.votes // it was damaged again before it had its vote back
+		r.votes, r.before = r.votes || before.votes, before // it was damaged before it had its vote back
 	}
-	return r, false, err
+	return r, err
 }
 
 // beginAnew makes the data directory that of the new member. What is left of the old data is kept in it.
@@ -167,6 +214,12 @@ func (s *Start) beginAnew(who *Identity, r *repair) error {
 	}
 	if err := WriteIdentity(s.Machine, fresh.Notes, *who); err != nil {
 		return err
+	}
+	if s.Machine.Exists(s.notePath(offline.CorruptName)) { // one that is cut short would be about anybody
+		text := fmt.Sprintf(corruptText, uint64(r.old))
+		if err := datadir.WriteNote(s.Machine, filepath.Join(fresh.Notes, offline.CorruptName), text); err != nil {
+			return err
+		}
 	}
 	kept, err := s.Dir.Exchange(fmt.Sprintf("damaged-%x", uint64(r.old)))
 	if err != nil {
@@ -195,7 +248,8 @@ func (s *Start) peersToAsk() (others, own []string, err error) {
 	if len(others) == 0 {
 		return nil, nil, fmt.Errorf("--repair-from-peers: --initial-cluster=%s names no other member that has the data", s.InitialCluster)
 	}
-	return others, byName[s.Name], s.Others.Prepare()
+	first := s.round % len(others)
+	return slices.Concat(others[first:], others[:first]), byName[s.Name], s.Others.Prepare()
 }
 
 // aboutOld learns from the other members whether this one has a vote. It waits until one answers.
@@ -208,17 +262,14 @@ func (s *Start) aboutOld(self port.MemberID, cluster uint64) (*repair, error) {
 		var errs []error
 		var gone error
 		for _, u := range urls {
-			its, members, err := s.Others.Inquire(u)
-			if err == nil && its != cluster {
-				err = fmt.Errorf("it belongs to cluster %x, and this member to %x", its, cluster)
-			}
+			members, err := s.membersAt(u, cluster)
 			if err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", u, err))
 				continue
 			}
 			for _, m := range members {
 				if m.GetID() == uint64(self) {
-					return &repair{cluster: cluster, old: self, votes: !m.GetIsLearner()}, nil
+					return s.repairOf(cluster, m), nil
 				}
 			}
 			gone = fmt.Errorf("%w: %s does not know member %x. To have it there again, add it as a new one (`detcdctl member add`), and start it with an empty data directory",
@@ -248,8 +299,9 @@ func (s *Start) lost(self port.MemberID) *repair {
 			continue
 		}
 		for _, m := range members {
-			if lived(m, own) || m.GetID() == uint64(self) && len(m.GetClientURLs()) > 0 {
-				return &repair{cluster: cluster, old: port.MemberID(m.GetID()), votes: !m.GetIsLearner()}
+			known := m.GetID() == uint64(self) && len(m.GetClientURLs()) > 0
+			if known || lived(m, own) {
+				return s.repairOf(cluster, m)
 			}
 		}
 	}
@@ -266,59 +318,63 @@ func lived(m *pb.Member, urls []string) bool {
 	return reachedAt(m, urls) && len(m.GetClientURLs()) > 0
 }
 
-// askToBeReplaced asks the other members in turn, until one has done it.
-func (s *Start) askToBeReplaced(r *repair, again bool) error {
+// askToBeReplaced asks each other member once, until one has done it. It returns the new member as
+// that one knows it, for others may lag; else why nobody has. An error ends the start.
+func (s *Start) askToBeReplaced(r *repair) (who *Identity, refusals, err error) {
 	urls, own, err := s.peersToAsk()
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	for round := 1; ; round++ {
-		var errs []error
-		for _, u := range urls {
-			answer, err := s.Others.AskToBeReplaced(u, r.cluster, r.old, Wish{again, own})
-			switch {
-			case err == nil && answer == "":
-				return nil
-			case err == nil && answer == call.ErrRemovedBefore.Error():
-				return fmt.Errorf("%s: %w", u, call.ErrRemovedBefore)
-			case err == nil:
-				err = errors.New(answer)
+	if r.urls != nil {
+		own = r.urls
+	}
+	for _, u := range urls {
+		_, err := s.membersAt(u, r.cluster) // a wish that is sent in vain would leave doubts
+		if err == nil {
+			if err = s.note(r); err != nil {
+				return nil, nil, err
 			}
-			errs = append(errs, fmt.Errorf("%s: %w", u, err))
-			again = true // the outcome may be unknown
+			who, err = s.askOne(u, r, own)
 		}
-		if err := s.waitForPeers(round, errors.Join(errs...)); err != nil {
-			return err
+		if who != nil || errors.Is(err, call.ErrRemovedBefore) {
+			return who, nil, err
 		}
+		refusals = errors.Join(refusals, fmt.Errorf("%s: %w", u, err))
 	}
+	return nil, refusals, nil
 }
 
-// findSuccessor learns from the other members who is at this one's place now. Those that lag still name the old member there. What --initial-cluster says of the others may be out of date.
-func (s *Start) findSuccessor(old port.MemberID) (who Identity, err error) {
-	urls, own, err := s.peersToAsk()
-	if err != nil {
-		return who, err
+// askOne asks one member. The note stays only where the old member may have been removed for this
+// one: else a member that somebody else has removed would be let in again.
+func (s *Start) askOne(url string, r *repair, own []string) (*Identity, error) {
+	answer, err := s.Others.AskToBeReplaced(url, r.cluster, r.old, Wish{r.asked, own})
+	untouched := !r.asked && strings.HasSuffix(answer, call.ErrUntouched.Error())
+	switch r.asked = true; {
+	case err != nil:
+		return nil, err
+	case answer == call.ErrRemovedBefore.Error():
+		return nil, errors.Join(call.ErrRemovedBefore, s.retract(r))
+	case untouched, strings.Contains(answer, call.URLsTaken):
+		return nil, errors.Join(errors.New(answer), s.retract(r)) // or a later member has lived here
+	case answer != "":
+		return nil, errors.New(answer)
 	}
-	for round := 1; ; round++ {
-		var errs []error
-		for _, u := range urls {
-			cluster, members, err := s.Others.Inquire(u)
-			if err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", u, err))
-				continue
-			}
-			members = slices.DeleteFunc(members, func(m *pb.Member) bool { return m.GetID() == uint64(old) })
-			for _, m := range members {
-				if reachedAt(m, own) {
-					return joining(cluster, m, members), nil
-				}
-			}
-			errs = append(errs, fmt.Errorf("%s does not know of the new member yet", u))
-		}
-		if err := s.waitForPeers(round, errors.Join(errs...)); err != nil {
-			return who, err
-		}
+	members, err := s.membersAt(url, r.cluster)
+	members = slices.DeleteFunc(members, func(m *pb.Member) bool { return m.GetID() == uint64(r.old) })
+	if i := slices.IndexFunc(members, func(m *pb.Member) bool { return reachedAt(m, own) }); i >= 0 {
+		who := joining(r.cluster, members[i], members)
+		return &who, nil
 	}
+	return nil, cmp.Or(err, errors.New("it does not know of the new member yet"))
+}
+
+// membersAt asks a member of a cluster who the members are.
+func (s *Start) membersAt(url string, cluster uint64) ([]*pb.Member, error) {
+	its, members, err := s.Others.Inquire(url)
+	if err == nil && its != cluster {
+		return nil, fmt.Errorf("it belongs to cluster %x, and this member to %x", its, cluster)
+	}
+	return members, err
 }
 
 // waitForPeers waits before the next round of questions, and says ever more seldom why.

@@ -89,6 +89,7 @@ type Start struct {
 
 	known   bool // the data directory says who the member is
 	unnoted bool // its log does, but not IDENTITY
+	round   int  // of a repair's questions
 }
 
 // Identity is who a member is, and who the others are as far as it is told at its start.

@@ -25,6 +25,13 @@ type Replacement struct {
 	Strict bool
 }
 
+// ErrUntouched ends the text of a refusal that has certainly changed nothing. Who asks again after
+// it does so as for the first time.
+var ErrUntouched = errors.New("no member was removed")
+
+// URLsTaken is in the text of a refusal where another member has lived at the new one's place.
+const URLsTaken = "has one of the peer URLs"
+
 // ErrRemovedBefore refuses to replace a member that was removed from its cluster: somebody did not want it there any more.
 var ErrRemovedBefore = errors.New("this member was removed from its cluster before its data was found to be lost")
 
@@ -40,7 +47,7 @@ var (
 func Replace(m Replica, r Replacement, done func(error)) {
 	m.Linearize(node.Rank{First: true}, func(v *statemachine.View, err error) {
 		if err != nil {
-			done(err)
+			done(fmt.Errorf("%w; %w", err, ErrUntouched))
 			return
 		}
 		defer v.Release()
@@ -79,7 +86,7 @@ func (r *Replacement) added(v *statemachine.View) (bool, error) {
 		case len(o.ClientURLs) == 0 && slices.Equal(slices.Sorted(slices.Values(o.PeerURLs)), urls):
 			return true, nil
 		default:
-			return false, fmt.Errorf("member %x has one of the peer URLs %v: %w", o.ID, urls, rpctypes.ErrGRPCPeerURLExist)
+			return false, fmt.Errorf("member %x %s %v: %w", o.ID, URLsTaken, urls, rpctypes.ErrGRPCPeerURLExist)
 		}
 	}
 	return false, nil

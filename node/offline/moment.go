@@ -121,7 +121,8 @@ func (c *tool) withNoted(err error, index uint64) error {
 		return err
 	}
 	defer r.close()
-	return fmt.Errorf("%w. If this member was up to date, it had revision %d then", err, r.machine.Revision())
+	return fmt.Errorf("%w. If this member was up to date, and ran with --retain-log, "+
+		"it had revision %d then", err, r.machine.Revision())
 }
 
 // indexAt returns the last entry of a time: the last one that this member had applied by then, or a

@@ -175,8 +175,8 @@ func (b *start) begun(who boot.Identity, alive bool, err error) {
 		c.Story.Say("%s finds nothing to repair", s.Name)
 		s.StartSoon()
 	default:
-		if who.Joins != nil && s.Joins != nil {
-			s.Joins = who.Joins
+		if s.Joins != nil {
+			s.Joins = append([]node.Peer{}, who.Joins...) // none, if its note was lost
 		}
 		b.open(who)
 	}

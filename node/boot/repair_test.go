@@ -1,0 +1,103 @@
+package boot
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// twoPeers are a, which lags and has no leader, and b, which knows who is at this member's place.
+type twoPeers struct {
+	stale, now *pb.Member
+	round      port.Instant
+}
+
+const newID = 9
+
+func (*twoPeers) Prepare() error                 { return nil }
+func (*twoPeers) Log(port.Level, string, ...any) {}
+func (p *twoPeers) Now() port.Instant            { return p.round }
+
+func (p *twoPeers) Wait(time.Duration) error {
+	if p.round++; p.round > 5 {
+		return errors.New("it waits for ever")
+	}
+	return nil
+}
+
+func (p *twoPeers) Inquire(url string) (uint64, []*pb.Member, error) {
+	if url == "http://a:1" {
+		return 7, []*pb.Member{p.stale}, nil
+	}
+	return 7, []*pb.Member{p.now}, nil
+}
+
+func (p *twoPeers) AskToBeReplaced(url string, _ uint64, old port.MemberID, w Wish) (string,
+	error) {
+	switch {
+	case url == "http://a:1":
+		return fmt.Sprint("no leader; ", call.ErrUntouched), nil
+	case p.now == nil && !w.Again:
+		return call.ErrRemovedBefore.Error(), nil
+	case p.now != nil && p.now.ID != uint64(old):
+		return call.URLsTaken, nil
+	}
+	p.now = &pb.Member{ID: newID, PeerURLs: w.URLs}
+	return "", nil
+}
+
+func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
+	at := func(id uint64, url string) *pb.Member {
+		return &pb.Member{ID: id, Name: "e", PeerURLs: []string{url}, ClientURLs: []string{url}}
+	}
+	const first, moved = "http://e:1", "http://e:2"
+	for name, c := range map[string]struct {
+		peers     twoPeers
+		advertise string
+		damage    error // nil: its data is gone
+	}{
+		"it was removed":         {twoPeers{stale: at(1, first)}, first, nil},
+		"it was repaired before": {twoPeers{stale: at(1, first), now: at(2, first)}, first, nil},
+		"it has moved, and is bad": {twoPeers{stale: at(2, moved), now: at(2, moved)}, moved,
+			node.ErrDiffers},
+	} {
+		tree, removed := world.New(1, nil).AddHost(1, 0).Tree(), c.peers.now == nil
+		free := datadir.Options{Lock: func(string) error { return nil },
+			Unlock: func() error { return nil }}
+		s := Start{Machine: tree, Others: &c.peers, Logger: &c.peers, CloseDir: free.Unlock,
+			OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", free) },
+			Flags: Flags{Name: "e", DataDir: "/data", RepairFromPeers: true,
+				AdvertisePeerURLs: []string{c.advertise},
+				InitialCluster:    "a=http://a:1,b=http://b:1,e=" + first}}
+		if err := s.open(); c.damage != nil {
+			err = errors.Join(err,
+				WriteIdentity(tree, s.Dir.Notes(), Identity{Self: 2, Cluster: 7}),
+				tree.Write(s.notePath(offline.CorruptName), ""))
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		who, err := s.Begin(c.damage)
+		if removed {
+			if _, again := s.Begin(nil); !errors.Is(err, call.ErrRemovedBefore) ||
+				c.peers.now != nil {
+				t.Errorf("%s: errors %v and %v, and the cluster has %v", name, err, again,
+					c.peers.now)
+			}
+		} else if err = errors.Join(err, s.FoundCorrupt(newID)); err != nil || who.Self != newID ||
+			!slices.Equal(c.peers.now.PeerURLs, s.AdvertisePeerURLs) {
+			t.Errorf("%s: it is %+v, and the cluster has %v: %v", name, who, c.peers.now, err)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/statemachine"
@@ -76,6 +77,7 @@ func TestOpen_HasAHarmedFileMendedAtOnce(t *testing.T) {
 
 // The newest files are gone, so the disk does not tell which numbers were used.
 func TestOpen_GivesOutNoNumberThatTheSnapshotNames(t *testing.T) {
+	mark.Named("a start has given a new file of values the number of a missing one").Expect(t)
 	for _, early := range []bool{false, true} {
 		t.Run(fmt.Sprint("values are written as the snapshot is read: ", early), func(t *testing.T) {
 			c := newCluster(t, 1, outsiding)

@@ -58,7 +58,7 @@ func (k *tokenKeys) applied(uint64) {
 
 var (
 	markKeyReplaced = mark.Rare("a leader replaces the key for tokens of a restored cluster")
-	markKeyGivenUp  = mark.Rare("a leader gives up its proposal of a new key for tokens")
+	markKeyGivenUp  = mark.Staged("a leader gives up its proposal of a new key for tokens")
 )
 
 // replace replaces the key that there was at a revision of users and roles. Root switches

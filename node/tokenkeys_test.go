@@ -75,6 +75,7 @@ func TestTokenKeys_AnEntryInTheLogIsNotProposedAgain(t *testing.T) {
 
 // Nobody hears of the refusal, as the proposal was given up before.
 func TestTokenKeys_AnEntryThatIsRefusedLateIsProposedAgain(t *testing.T) {
+	markKeyGivenUp.Expect(t)
 	c, l, keys := newRestored(t)
 	l.member.proposals.window.options.timeout = hop
 	l.member.tokenKeys.looked = l.member.term

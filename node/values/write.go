@@ -299,7 +299,7 @@ func (f *Files) removeOwn() error {
 	return errors.Join(errs...)
 }
 
-var markNumberTaken = mark.Rare("a start has given a new file of values the number of a missing one")
+var markNumberTaken = mark.Staged("a start has given a new file of values the number of a missing one")
 
 // Reserve makes sure that no new file gets a number up to last, the highest that a snapshot names.
 // The disk alone does not tell these numbers, as the newest files may be missing. A start knows

@@ -151,6 +151,10 @@ func (q *sequel) damage(r *Run) {
 		harm := fault.Harm{Kind: fault.FlipAny, Chance: q.chance}
 		harm.DamageLog(s.Host.Tree().Disk(fault.LogDir(s)).(*world.Disk))
 	}
+	if q.chance.Permille(100) {
+		what = "has lost its log and its snapshots"
+		_ = errors.Join(s.Host.Tree().RemoveAll(fault.LogDir(s)), s.Host.Tree().RemoveAll(snapshots))
+	}
 	s.MayBeDamaged = true
 	fault.MayLose(s, what, func(revision int64) { q.owed = min(q.owed, revision) })
 }

@@ -89,6 +89,11 @@ func (q *sequel) begin(first *Run, members int) {
 	q.Clients.Passwords, q.Without = first.Clients.Passwords, first.Without
 	q.On.Opening.Add(q.opens)
 	q.On.TurnEnded.Add(q.hasNewKey)
+	q.On.Started.Add(func(p *cluster.Process) {
+		if !q.begun {
+			q.Failf("no start with an empty or foreign log", "%s starts with what no tool can read", p.Seat)
+		}
+	})
 }
 
 // export stops the members one after the other, and begins with the one that lags.
@@ -164,10 +169,12 @@ func (q *sequel) opens(s *cluster.Seat, _ func() error) (refused bool) {
 	if q.begun {
 		return false
 	}
-	held, err := offline.Read(s.Config(),
-		node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}, false)
+	config := s.Config()
+	config.Lived = q.owed > 0 // else it was told to begin empty
+	disks := node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}
+	held, err := offline.Read(config, disks, false)
 	if err != nil {
-		return false // it is refused, or begins empty
+		return false // it is refused
 	}
 	defer held.Close()
 	q.begun = true

@@ -80,6 +80,7 @@ type Member struct {
 	// KeepAlarms leaves it to operators to end the alarm for space, as etcd does. Else it ends once there is room again.
 	KeepAlarms bool
 	// These bound the operations of a transaction, the bytes of a request, and the streams on one connection.
+	// With a MaxConcurrentStreams of 0, clients are told of no bound, as with etcd.
 	MaxTxnOps, MaxRequestBytes uint
 	MaxConcurrentStreams       uint32
 	// These are about keep-alive of client connections, in gRPC's words. A client that pings more often than KeepAliveMinTime is cut off.

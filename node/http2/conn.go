@@ -13,7 +13,7 @@ import (
 // Config has the limits of a connection. Zero means the default.
 type Config struct {
 	// MaxStreams bounds the requests that a client waits for at a time. Above 2^31-1 the client is
-	// told of no bound, and there is one of 250,000. Default: 1,000.
+	// told of no bound, and there is one of 250,000. That is the default.
 	MaxStreams uint32
 	// MaxHeaderBytes bounds the header list of a request, counted as RFC 9113 says (section 6.5.2).
 	// A larger one is answered with status 431. Default: 1 MiB.
@@ -56,7 +56,7 @@ type Grower interface {
 }
 
 func (c *Config) setDefaults() {
-	setDefault(&c.MaxStreams, 1000)
+	setDefault(&c.MaxStreams, maxStreamID+1)
 	setDefault(&c.MaxHeaderBytes, 1<<20)
 	setDefault(&c.StreamWindow, 256<<10)
 	setDefault(&c.ConnWindow, 4<<20)
@@ -91,9 +91,10 @@ type Conn struct {
 	decoder *hpack.Decoder
 	in      *Batch // what Receive was given, while it runs
 
-	streams streams
-	quota   int // how much body the client may send, on all streams together
-	held    int // how much has come and is not consumed
+	streams  streams
+	quota    int // how much body the client may send, on all streams together
+	held     int // how much has come and is not consumed
+	narrowed int // see Narrow
 
 	out output
 

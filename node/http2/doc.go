@@ -11,7 +11,8 @@
 // caller's buffer, and the events in a Batch that the caller can use for any connection. The same
 // method is told the time; Wake says when at the latest.
 //
-// A client may send as much as its windows allow. Consumed opens them again.
+// A client may send as much as its windows allow. Consumed opens them again. Widen and Narrow
+// change their size.
 //
 // # Out
 //
@@ -42,7 +43,7 @@
 //   - make it walk over all streams for a frame of a few bytes: only streams that can send now are
 //     in the queue of those that wait
 //
-// The server in server_test.go joins connections to sockets, with a reader and a writer for each.
+// Package netio/door/rpcserver joins connections to sockets. The tests with real clients are there.
 //
 // Concurrency: a Conn is for one caller at a time. Its owner holds a lock over each call, but not
 // while it deals with the events.

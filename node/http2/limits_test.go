@@ -198,7 +198,7 @@ func TestLimits_FramesThatBelongToRequests(t *testing.T) {
 
 // Java reads a larger number as a negative one.
 func TestLimits_NoBoundOfStreamsIsNoSetting(t *testing.T) {
-	for limit, told := range map[uint32]bool{math.MaxInt32: true, math.MaxInt32 + 1: false, math.MaxUint32: false} {
+	for limit, told := range map[uint32]bool{0: false, math.MaxInt32: true, math.MaxInt32 + 1: false, math.MaxUint32: false} {
 		f, err := xhttp2.NewFramer(nil, bytes.NewReader(New(1, Config{MaxStreams: limit}).Output(nil))).ReadFrame()
 		if err != nil {
 			t.Fatal(err)

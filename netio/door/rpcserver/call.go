@@ -97,8 +97,12 @@ func (c *Call) Soon(t Task) {
 	if !c.method.Single {
 		when = afterCalls
 	}
-	if c.conn.tasks.add(t, when) {
-		c.conn.server.writers.add(c.conn, when)
+	c.conn.soon(t, when)
+}
+
+func (c *conn) soon(t Task, when haste) {
+	if c.tasks.add(t, when) {
+		c.server.writers.add(c, when)
 	}
 }
 

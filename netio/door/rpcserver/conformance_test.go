@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/node/http2"
 )
 
 // download fetches what a module of tests needs, or skips the test.
@@ -26,13 +28,13 @@ func download(t *testing.T, ctx context.Context, folder string) {
 func TestH2spec_AllCasesPass(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	const folder = "../../../node/http2/h2spectest"
+	const folder = "h2spectest"
 	download(t, ctx, folder)
 	for _, w := range ways[:2] {
 		t.Run(w.name, func(t *testing.T) {
 			l, _ := w.open(t)
 			defer l.Close()
-			server := newServer(t, Config{})
+			server := newServer(t, Config{HTTP2: http2.Config{MaxStreams: 1000}}) // or a case is skipped
 			server.plain = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				io.Copy(io.Discard, r.Body)
 				io.WriteString(w, "hello, world")

@@ -55,7 +55,7 @@ type conn struct {
 	load   load
 	timer  *time.Timer
 	wakeAt port.Instant // when timer goes off
-	used   port.Instant // when something last came
+	used   port.Instant // when something last came, or was admitted
 }
 
 func newConn(s *Server, inner net.Conn, open Scope) *conn {
@@ -71,7 +71,7 @@ func newConn(s *Server, inner net.Conn, open Scope) *conn {
 	c.ctx, c.end = context.WithCancel(peer.NewContext(context.Background(), p))
 	c.drained.L = &c.mu
 	config := rpc.Config{Config: s.config.HTTP2, MaxMessage: s.config.MaxMessage, Plain: open.Plain != nil}
-	config.Grower = c
+	config.Grower, config.Rationed = c, true
 	if c.peer.TLS != nil {
 		config.MinPing = 0 // with TLS, etcd serves gRPC by net/http, which has no rule for pings
 	}
@@ -124,6 +124,7 @@ func (c *conn) leave() {
 // endAll tells all requests that nobody waits for their answers. The connection is locked.
 func (c *conn) endAll() {
 	c.end()
+	c.letIn()
 	for _, call := range c.calls {
 		if !call.gone.Swap(true) {
 			call.Wake()
@@ -136,11 +137,7 @@ func (c *conn) receive(i *intake, b []byte) (ended bool) {
 	c.tasks.expect()
 	c.mu.Lock()
 	c.used = c.server.now()
-	c.rpc.Receive(c.used, b, &i.in)
-	for k := range i.in.Events {
-		c.handle(&i.in.Events[k], i)
-	}
-	c.wakeWaiting()
+	c.feed(c.used, b, i)
 	c.arm()
 	c.mu.Unlock()
 	if len(i.calls) > 0 {
@@ -153,6 +150,16 @@ func (c *conn) receive(i *intake, b []byte) (ended bool) {
 		c.drained.Wait() // a client that does not read its answers can't ask for more
 	}
 	return c.rpc.Err() != nil
+}
+
+// feed gives bytes and the time to the connection, which is locked.
+func (c *conn) feed(now port.Instant, b []byte, i *intake) {
+	c.rpc.Receive(now, b, &i.in)
+	for k := range i.in.Events {
+		c.handle(&i.in.Events[k], i)
+	}
+	c.letIn()
+	c.wakeWaiting()
 }
 
 // handle deals with an event, under the lock.
@@ -201,11 +208,7 @@ func (c *conn) tick() {
 	defer intakes.put(i)
 	c.mu.Lock()
 	now := c.server.now()
-	c.rpc.Receive(now, nil, &i.in)
-	for k := range i.in.Events {
-		c.handle(&i.in.Events[k], i)
-	}
-	c.wakeWaiting()
+	c.feed(now, nil, i)
 	rests := c.used.Add(restAfter) <= now
 	if rests {
 		c.socket.settle()

@@ -1,4 +1,4 @@
-module github.com/detcd/detcd/node/http2/h2spectest
+module github.com/detcd/detcd/netio/door/rpcserver/h2spectest
 
 go 1.26.0
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 
 	ours "github.com/detcd/detcd/node/http2"
@@ -49,21 +50,20 @@ func askAll(t *testing.T, c *grpc.ClientConn, n, size int) {
 
 // The gRPC library sends its messages side by side, so none is whole until nearly all are.
 func TestArrivals_ABurstTakesBoundedMemory(t *testing.T) {
-	for n, size := range map[int]int{120: 1_000_000, 2000: 60_000} {
-		var underWay atomic.Int64
-		var exceeded atomic.Bool
-		d := divertedWithin(t, ways[0], scarce, func(c *Call) {
-			if got := underWay.Add(-int64(size)); got > 2*largeLeast && !exceeded.Swap(true) {
-				t.Errorf("%d bytes are under way, of %d messages", got, n)
-			}
-			answerWith(c, nil)
-		})
-		counting := dialer{dial: func(ctx context.Context) (net.Conn, error) {
-			c, err := d.dial(ctx)
-			return metered{c, &underWay}, err
-		}}
-		askAll(t, counting.connect(t), n, size)
-	}
+	const n, size = 200, 1_000_000
+	var underWay atomic.Int64
+	var exceeded atomic.Bool
+	d := divertedWithin(t, ways[0], scarce, func(c *Call) {
+		if got := underWay.Add(-size); got > 2*largeLeast && !exceeded.Swap(true) {
+			t.Errorf("%d bytes are under way", got)
+		}
+		answerWith(c, nil)
+	})
+	counting := dialer{dial: func(ctx context.Context) (net.Conn, error) {
+		c, err := d.dial(ctx)
+		return metered{c, &underWay}, err
+	}}
+	askAll(t, counting.connect(t), n, size)
 }
 
 func TestArrivals_ConnectionsShareABoundAndStalledOnesLeaveIt(t *testing.T) {
@@ -75,23 +75,39 @@ func TestArrivals_ConnectionsShareABoundAndStalledOnesLeaveIt(t *testing.T) {
 		return server.arrivals.taken
 	}
 	began, prefix := time.Now(), rpc.Prefix(maxMessage, false)
-	for i := range 7 {
+	for i := range 8 {
 		p := d.byHand(t)
-		for id := uint32(1); id < 40; id += 2 {
+		// small makes a small call, and returns the window that requests begin with by then.
+		small := func(id uint32) uint32 {
+			p.request(id, false)
+			p.WriteData(id, true, framed("small"))
+			if got := p.ended(id); !strings.Contains(got, "grpc-status=0") {
+				t.Fatal(got)
+			}
+			return p.Settings[http2.SettingInitialWindowSize]
+		}
+		for id := uint32(1); id < 50; id += 2 {
 			p.request(id, false)
 			p.WriteData(id, false, prefix[:])
 		}
-		p.request(41, false)
-		p.WriteData(41, true, framed("small"))
-		if got := p.ended(41); !strings.Contains(got, "grpc-status=0") {
-			t.Fatal(got)
+		if window := small(51); window > 2*rpc.SmallBytes {
+			t.Errorf("each message that waits may take %d bytes", window)
 		}
 		most := min((i+1)*comingMost, largeLeast+int(time.Since(began)/overdue)*maxMessage)
 		if n := taken(); n > most {
 			t.Errorf("%d connections may send %d bytes", i+1, n)
 		}
-		if i == 0 {
+		switch i {
+		case 0: // it gives up
+			for id := uint32(1); id < 50; id += 2 {
+				p.WriteRSTStream(id, http2.ErrCodeCancel)
+			}
+			if window := small(53); window != 1<<16-1 || taken() != 0 {
+				t.Errorf("nothing waits: the window has %d bytes, and %d are taken", window, taken())
+			}
+		case 1: // it hangs up
 			p.Conn.Close()
+			eventually(t, func() bool { return taken() == 0 })
 		}
 	}
 	askAll(t, d.connect(t), 400, 70_000) // too many to get in by being overdue

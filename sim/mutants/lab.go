@@ -102,7 +102,7 @@ func (l *lab) checkSound(seed uint64, twice bool) error {
 }
 
 // failedTest is what go test says of a test that fails, or whose code panics in a goroutine of its own.
-var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: \S+|^panic: .+`)
+var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: \S+|^(panic|fatal error): .+`)
 
 // tryTest runs a test without the patch, when it must pass, and with it. It returns the first test that failed; empty if the mutant was not caught.
 func (l *lab) tryTest(m mutant) (by string, err error) {

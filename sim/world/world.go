@@ -11,6 +11,7 @@
 package world
 
 import (
+	"reflect"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -190,26 +191,8 @@ func (w *World) Step(until time.Duration) bool {
 
 // Add adds another world's counts.
 func (c *Counts) Add(o Counts) {
-	c.Messages += o.Messages
-	c.Lost += o.Lost
-	c.Repeated += o.Repeated
-	c.Blocked += o.Blocked
-	c.Crashes += o.Crashes
-	c.PowerLosses += o.PowerLosses
-	c.Pauses += o.Pauses
-	c.CrashedInDiskWork += o.CrashedInDiskWork
-	c.TornWrites += o.TornWrites
-	c.LostWrites += o.LostWrites
-	c.UndoneNames += o.UndoneNames
-	c.DiskFull += o.DiskFull
-	c.FailedSyncs += o.FailedSyncs
-	c.Syncs += o.Syncs
-	c.BytesWritten += o.BytesWritten
-	c.BytesSent += o.BytesSent
-	c.Outdated += o.Outdated
-	c.JoinedTurns += o.JoinedTurns
-	c.DefectsMet += o.DefectsMet
-	c.Misdirected += o.Misdirected
-	c.Garbled += o.Garbled
-	c.Strays += o.Strays
+	to, from := reflect.ValueOf(c).Elem(), reflect.ValueOf(o)
+	for i := range to.NumField() {
+		to.Field(i).SetUint(to.Field(i).Uint() + from.Field(i).Uint())
+	}
 }

@@ -91,10 +91,9 @@ type Conn struct {
 	decoder *hpack.Decoder
 	in      *Batch // what Receive was given, while it runs
 
-	streams  streams
-	quota    int // how much body the client may send, on all streams together
-	held     int // how much has come and is not consumed
-	narrowed int // see Narrow
+	streams streams
+	quota   int // how much body the client may send, on all streams together
+	held    int // how much has come and is not consumed
 
 	out output
 

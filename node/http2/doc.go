@@ -11,8 +11,7 @@
 // caller's buffer, and the events in a Batch that the caller can use for any connection. The same
 // method is told the time; Wake says when at the latest.
 //
-// A client may send as much as its windows allow. Consumed opens them again. Widen and Narrow
-// change their size.
+// A client may send as much as its windows allow. Consumed opens them again.
 //
 // # Out
 //

@@ -34,27 +34,6 @@ func (c *Conn) Consumed(name Stream, n int) {
 	}
 }
 
-// Widen makes the window of one request n bytes larger than Config.StreamWindow.
-func (c *Conn) Widen(name Stream, n int) {
-	if s := c.streams.get(name); s != nil && !s.heardAll && !s.deaf() && n > 0 {
-		n = min(n, maxWindow-c.config.StreamWindow)
-		s.quota.left += n
-		c.out.ready = appendNumber(c.out.ready, frameWindow, s.ID, uint32(n))
-	}
-}
-
-// Narrow asks the client to keep all windows of requests n bytes smaller, those of open ones too.
-// 0 takes that back. The client is not held to it. A request that is left with less than half of
-// Config.StreamWindow may stand still until it is widened.
-func (c *Conn) Narrow(n int) {
-	if n != c.narrowed && c.err == nil {
-		c.narrowed = n
-		b := appendHeader(c.out.ready, settingBytes, frameSettings, 0, 0)
-		c.out.ready = appendSetting(b, settingInitialWindow, uint32(c.config.StreamWindow-n))
-		c.earn()
-	}
-}
-
 // Windows returns the state of the connection's flow control, in bytes: what the client may send,
 // what it has sent that is not consumed, and what may be sent to it.
 func (c *Conn) Windows() (in, held, out int) { return c.quota, c.held, c.out.window }

@@ -1,9 +1,6 @@
 package rpc
 
 import (
-	"cmp"
-	"container/list"
-
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -22,8 +19,9 @@ type Config struct {
 	Find func(path string) (m *Method, missing string)
 	// Plain says that requests which are no gRPC are served as well.
 	Plain bool
-	// Rationed says that the owner admits large messages: see Conn.Admit. Otherwise none waits.
-	Rationed bool
+	// Refusal, unless nil, is asked whenever a single message that comes in pieces takes more memory.
+	// It is told what all such messages take. If it returns a status, that call ends with it.
+	Refusal func(gathered int) *status.Status
 }
 
 // Method is a method that is served.
@@ -47,12 +45,8 @@ type Conn struct {
 	// due is when the first deadline may be over. A request that has ended may have set it.
 	due port.Instant
 	in  *Batch // what Receive was given, while it runs
-	// waiting are the requests whose large message is not admitted yet, the oldest first. coming is
-	// the announced bytes of those that are admitted, and not told of yet.
-	waiting list.List
-	coming  int
-	// wider is by how much Config.StreamWindow is larger than firstWindow.
-	wider int
+	// gathered is the memory of single messages that are not whole yet.
+	gathered int
 	// Room for an answer.
 	parts  [][]byte
 	prefix [prefixBytes]byte
@@ -64,9 +58,7 @@ func New(now port.Instant, config Config) *Conn {
 	if config.Find != nil {
 		config.Lenient = lenient
 	}
-	wider := cmp.Or(config.StreamWindow, 4*firstWindow) - firstWindow
-	config.StreamWindow = firstWindow
-	return &Conn{Conn: http2.New(now, config.Config), config: config, now: now, due: never, wider: wider}
+	return &Conn{Conn: http2.New(now, config.Config), config: config, now: now, due: never}
 }
 
 // never is later than all deadlines.
@@ -139,9 +131,6 @@ func (c *Conn) Receive(now port.Instant, b []byte, in *Batch) {
 	}
 	if now >= c.due {
 		c.expire()
-	}
-	for !c.config.Rationed && c.waiting.Len() > 0 {
-		c.Admit()
 	}
 	c.in = nil
 }
@@ -241,7 +230,7 @@ func (c *Conn) Forget(r *Request) {
 		return
 	}
 	c.Conn.Consumed(r.Stream, r.reading.held+r.reading.owed)
-	c.arrived(&r.reading)
+	c.count(r, 0)
 	if c.find(r.Stream) == r {
 		c.requests[r.Slot] = nil
 	}

@@ -7,8 +7,7 @@
 // A request of a method with one message is told of once, when all of it is there (Call). What is
 // wrong with it before that is answered here. A request whose client sends as many messages as it
 // likes is told of at once (Opened), and then each message. Requests that are no gRPC are passed on as
-// they come (Plain), if Config.Plain says so. Config.StreamWindow is for these two kinds. A single
-// message has a small window until it is admitted (Conn.Admit), so the owner can bound their memory.
+// they come (Plain), if Config.Plain says so.
 //
 // The owner ends each request that it has been told of once, by Reply, Finish or Drop, also after
 // Aborted and Late; a Plain one also by http2.Conn's methods. Then it forgets the Request, as a later

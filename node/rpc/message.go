@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"container/list"
 	"encoding/binary"
 
 	"google.golang.org/grpc/codes"
@@ -13,14 +12,6 @@ import (
 // prefixBytes stand before each message: whether it is compressed, and its length.
 const prefixBytes = 5
 
-const (
-	// SmallBytes is the size up to which a message never waits to be admitted.
-	SmallBytes = 4 << 10
-	// firstWindow is how much of a larger one a client can send before that, and narrowWindow how
-	// much after Conn.Crowded. It leaves a small message room for its prefix and for padding.
-	firstWindow, narrowWindow = 1<<16 - 1, SmallBytes + 1<<10
-)
-
 // reading is what has come of a request's messages.
 type reading struct {
 	prefix  [prefixBytes]byte
@@ -31,15 +22,12 @@ type reading struct {
 	// windows were not opened again. That is done at once, or no message could be larger than a
 	// window, and many that come side by side could wait for each other. But a client is not to send
 	// more messages than the owner deals with. So it waits while the owner owes something.
-	// For a single message only the connection's window is opened: see Admit.
-	held int
-	owed int // bytes of messages that the owner knows of, and has not consumed
+	held    int
+	counted int // in Conn.gathered
+	owed    int // bytes of messages that the owner knows of, and has not consumed
 	// A single message is there, and waits for the end of the body.
 	whole, compressed bool
 	over              bool // nothing more is read
-	// A large single message has a place in Conn.waiting, and later is admitted.
-	place    *list.Element
-	admitted bool
 }
 
 // read takes in a piece of a gRPC request's body. A message that comes in one piece is not copied.
@@ -67,7 +55,12 @@ func (c *Conn) read(r *Request, b []byte, end bool) {
 			continue
 		}
 		n := min(missing, len(b))
-		m.add(b[:n])
+		if m.add(b[:n]); r.Method.Single && cap(m.message) > m.counted && c.config.Refusal != nil {
+			if why := c.config.Refusal(c.count(r, cap(m.message))); why != nil {
+				c.broken(r, why)
+				return
+			}
+		}
 		if b = b[n:]; len(m.message) == m.size {
 			c.complete(r, m.message, len(b), end)
 		}
@@ -80,42 +73,12 @@ func (c *Conn) read(r *Request, b []byte, end bool) {
 	case m.owed == 0:
 		c.consume(r)
 	}
-	if m.size > SmallBytes && !r.told && m.place == nil && !m.admitted {
-		m.place = c.waiting.PushBack(r)
-	}
 }
 
-// Arriving returns how many large single messages wait to be admitted, and the announced bytes of
-// those that are admitted and not whole yet.
-func (c *Conn) Arriving() (waiting, coming int) { return c.waiting.Len(), c.coming }
-
-// Admit lets the client send all of the oldest message that waits. There must be one. Messages wait
-// by their own windows. The connection's stays open: a client sends its messages side by side, so
-// it would be used up before any of them is whole.
-func (c *Conn) Admit() {
-	r := c.waiting.Remove(c.waiting.Front()).(*Request)
-	r.reading.place, r.reading.admitted = nil, true
-	c.coming += r.reading.size
-	c.Widen(r.Stream, r.reading.size+firstWindow) // enough, whatever Crowded takes
-}
-
-// Crowded says whether messages that wait are to take as little memory as they can.
-func (c *Conn) Crowded(is bool) {
-	if is && c.wider >= firstWindow { // or else streams would be left with too little
-		c.Narrow(firstWindow - narrowWindow)
-	} else {
-		c.Narrow(0)
-	}
-}
-
-// arrived stops counting a message that is whole, or never will be.
-func (c *Conn) arrived(m *reading) {
-	if m.place != nil {
-		c.waiting.Remove(m.place)
-	} else if m.admitted {
-		c.coming -= m.size
-	}
-	m.place, m.admitted = nil, false
+// count notes how much memory a request's message takes, and returns that of all.
+func (c *Conn) count(r *Request, bytes int) int {
+	c.gathered, r.reading.counted = c.gathered+bytes-r.reading.counted, bytes
+	return c.gathered
 }
 
 // growth is the factor by which the room for a message grows. A client that only announces a large
@@ -177,7 +140,7 @@ func (c *Conn) complete(r *Request, message []byte, more int, end bool) {
 // call tells the owner of a request with one message.
 func (c *Conn) call(r *Request, message []byte) {
 	c.consume(r)
-	c.arrived(&r.reading)
+	c.count(r, 0)
 	r.told, r.reading.over = true, true
 	c.tell(Event{Kind: Call, Request: r, Data: message, Compressed: r.reading.compressed})
 }
@@ -210,11 +173,7 @@ func (c *Conn) broken(r *Request, why *status.Status) {
 }
 
 func (c *Conn) consume(r *Request) {
-	name := r.Stream
-	if r.Method.Single {
-		name = http2.Stream{}
-	}
-	c.Conn.Consumed(name, r.reading.held)
+	c.Conn.Consumed(r.Stream, r.reading.held)
 	r.reading.held = 0
 }
 

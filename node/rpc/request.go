@@ -78,7 +78,6 @@ func (c *Conn) begin(e *http2.Event) {
 	if !IsGRPC(contentType) || c.config.Find == nil {
 		if c.config.Plain {
 			r.told = true
-			c.Widen(r.Stream, c.wider)
 			c.tell(Event{Kind: Plain, End: e.End, Request: r})
 			return
 		}
@@ -114,7 +113,6 @@ func (c *Conn) begin(e *http2.Event) {
 	}
 	if !method.Single {
 		r.told = true
-		c.Widen(r.Stream, c.wider)
 		c.tell(Event{Kind: Opened, Request: r})
 	}
 	if e.End {

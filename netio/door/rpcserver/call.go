@@ -97,12 +97,8 @@ func (c *Call) Soon(t Task) {
 	if !c.method.Single {
 		when = afterCalls
 	}
-	c.conn.soon(t, when)
-}
-
-func (c *conn) soon(t Task, when haste) {
-	if c.tasks.add(t, when) {
-		c.server.writers.add(c, when)
+	if c.conn.tasks.add(t, when) {
+		c.conn.server.writers.add(c.conn, when)
 	}
 }
 

@@ -289,7 +289,7 @@ func TestCalls_TooManyBytesOfRequestsAreRefused(t *testing.T) {
 	refused := make(chan error, 2)
 	d := diverted(t, ways[0], ours.Config{}, func(c *Call) {
 		c.conn.mu.Lock()
-		c.conn.load.asked += askedTimes * unreadMost // as if others had come meanwhile
+		c.conn.load.asked += askedMost // as if others had come meanwhile
 		c.conn.mu.Unlock()
 		_, _, err := c.Receive()
 		refused <- err

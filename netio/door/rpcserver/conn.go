@@ -55,7 +55,7 @@ type conn struct {
 	load   load
 	timer  *time.Timer
 	wakeAt port.Instant // when timer goes off
-	used   port.Instant // when something last came, or was admitted
+	used   port.Instant // when something last came
 }
 
 func newConn(s *Server, inner net.Conn, open Scope) *conn {
@@ -71,7 +71,7 @@ func newConn(s *Server, inner net.Conn, open Scope) *conn {
 	c.ctx, c.end = context.WithCancel(peer.NewContext(context.Background(), p))
 	c.drained.L = &c.mu
 	config := rpc.Config{Config: s.config.HTTP2, MaxMessage: s.config.MaxMessage, Plain: open.Plain != nil}
-	config.Grower, config.Rationed = c, true
+	config.Grower, config.Refusal = c, c.refusal
 	if c.peer.TLS != nil {
 		config.MinPing = 0 // with TLS, etcd serves gRPC by net/http, which has no rule for pings
 	}
@@ -124,7 +124,6 @@ func (c *conn) leave() {
 // endAll tells all requests that nobody waits for their answers. The connection is locked.
 func (c *conn) endAll() {
 	c.end()
-	c.letIn()
 	for _, call := range c.calls {
 		if !call.gone.Swap(true) {
 			call.Wake()
@@ -137,7 +136,11 @@ func (c *conn) receive(i *intake, b []byte) (ended bool) {
 	c.tasks.expect()
 	c.mu.Lock()
 	c.used = c.server.now()
-	c.feed(c.used, b, i)
+	c.rpc.Receive(c.used, b, &i.in)
+	for k := range i.in.Events {
+		c.handle(&i.in.Events[k], i)
+	}
+	c.wakeWaiting()
 	c.arm()
 	c.mu.Unlock()
 	if len(i.calls) > 0 {
@@ -150,16 +153,6 @@ func (c *conn) receive(i *intake, b []byte) (ended bool) {
 		c.drained.Wait() // a client that does not read its answers can't ask for more
 	}
 	return c.rpc.Err() != nil
-}
-
-// feed gives bytes and the time to the connection, which is locked.
-func (c *conn) feed(now port.Instant, b []byte, i *intake) {
-	c.rpc.Receive(now, b, &i.in)
-	for k := range i.in.Events {
-		c.handle(&i.in.Events[k], i)
-	}
-	c.letIn()
-	c.wakeWaiting()
 }
 
 // handle deals with an event, under the lock.
@@ -208,7 +201,11 @@ func (c *conn) tick() {
 	defer intakes.put(i)
 	c.mu.Lock()
 	now := c.server.now()
-	c.feed(now, nil, i)
+	c.rpc.Receive(now, nil, &i.in)
+	for k := range i.in.Events {
+		c.handle(&i.in.Events[k], i)
+	}
+	c.wakeWaiting()
 	rests := c.used.Add(restAfter) <= now
 	if rests {
 		c.socket.settle()

@@ -29,9 +29,10 @@ const (
 	// When all connections together have so many times that, the server is crowded: each may have
 	// only unreadEach. No connection wakes another one, so the server looks again after crowdedLook.
 	crowdedAt, crowdedLook = 4, 20 * time.Millisecond
-	// With requests under way of askedTimes the bound of answers, a new call is refused. Only those
-	// get that far that can't be made to wait: small and compressed ones.
-	askedTimes = 8
+	// Beyond askedMost bytes of requests under way, a new call is refused.
+	askedMost = 512 << 20
+	// Requests that come in pieces are refused sooner: beyond askedTimes the bound of answers.
+	askedTimes = askedMost / unreadMost
 )
 
 var tooMany = status.New(codes.Unavailable,
@@ -39,11 +40,7 @@ var tooMany = status.New(codes.Unavailable,
 
 // load is what the calls of a connection take. The connection's lock guards it.
 type load struct {
-	// asked are the bytes of its requests, and large those of them that are not small.
-	asked, large int
-	// counted is its part in arrivals.taken, and place where it is in arrivals.line.
-	counted int
-	place   *list.Element
+	asked int
 	// The answers of writes count apart, from their proposal on. That may wait for a quorum, and
 	// reads must not.
 	reads, writes backlog
@@ -67,12 +64,6 @@ func (s *Server) bounds() (most int, crowded bool) {
 	}
 	each := min(max(limit/unreadPart, unreadLeast), unreadMost)
 	return int(each), limit < math.MaxInt64 && s.unread.Load() >= crowdedAt*each
-}
-
-// overasked says that calls are refused behind so many bytes of requests.
-func (s *Server) overasked(asked int) bool {
-	most, _ := s.bounds()
-	return asked >= askedTimes*most
 }
 
 // full says that calls have to wait behind so many unread bytes.
@@ -107,6 +98,16 @@ func (s *Server) lookLater() {
 	})
 }
 
+// refusal counts requests while they come: clients send them side by side, so none may be whole until
+// nearly all are. To hold back their windows would not do. Behind a proxy, those that wait use up the
+// window that the others need. The connection is locked.
+func (c *conn) refusal(gathered int) *status.Status {
+	if most, _ := c.server.bounds(); c.load.asked+gathered > askedTimes*most {
+		return tooMany
+	}
+	return nil
+}
+
 // admit makes a call of a request; nil: it is refused. The connection is locked.
 func (c *conn) admit(e *rpc.Event) *Call {
 	r := e.Request
@@ -118,7 +119,7 @@ func (c *conn) admit(e *rpc.Event) *Call {
 	case !c.rpc.Answerable(r.Stream): // it was reset at once
 		c.rpc.Drop(r, http2.NoError)
 		return nil
-	case c.server.overasked(c.load.asked):
+	case c.load.asked >= askedMost:
 		c.rpc.Finish(r, tooMany, nil)
 		return nil
 	case r.Encoding != "" && call.compressor == nil:
@@ -133,9 +134,9 @@ func (c *conn) admit(e *rpc.Event) *Call {
 		}
 	}
 	call.backlog = &c.load.reads
-	r.Owner, call.slot = call, len(c.calls)
+	r.Owner, call.slot, call.asked = call, len(c.calls), len(e.Data)
 	c.calls = append(c.calls, call)
-	call.asks(len(e.Data))
+	c.load.asked += call.asked
 	return call
 }
 
@@ -144,8 +145,7 @@ func (c *conn) forget(call *Call) {
 	last := len(c.calls) - 1
 	c.calls[call.slot], c.calls[last].slot = c.calls[last], call.slot
 	c.calls[last], c.calls = nil, c.calls[:last]
-	call.asks(0)
-	c.letIn()
+	c.load.asked -= call.asked
 	call.goesOn()
 	call.leaves(0)
 	if last == 0 && c.broken {
@@ -211,22 +211,11 @@ func (c *Call) leaves(bytes int) {
 
 // grows notes that a request is larger than it came. False: the call is refused.
 func (c *Call) grows(bytes int) bool {
+	l := &c.conn.load
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
-	c.asks(bytes)
-	return !c.conn.server.overasked(c.conn.load.asked - bytes)
-}
-
-// asks notes how many bytes a call's request takes.
-func (c *Call) asks(bytes int) {
-	l := &c.conn.load
-	if c.asked > rpc.SmallBytes {
-		l.large -= c.asked
-	}
-	if bytes > rpc.SmallBytes {
-		l.large += bytes
-	}
 	l.asked, c.asked = l.asked+bytes-c.asked, bytes
+	return l.asked-bytes < askedMost
 }
 
 // goesOn takes a call out of those that wait, if it is one.

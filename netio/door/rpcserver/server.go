@@ -57,7 +57,6 @@ type Server struct {
 	methods  map[string]*method
 	began    time.Time
 	writers  writers
-	arrivals arrivals
 	unread   atomic.Int64 // the sum of all backlogs
 	looks    atomic.Bool  // see lookLater
 

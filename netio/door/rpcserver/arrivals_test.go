@@ -11,7 +11,7 @@ import (
 
 // A client sends its messages side by side, so none is whole until nearly all are.
 func TestArrivals_CountBeforeTheyAreWhole(t *testing.T) {
-	const size, fit = 1 << 20, askedTimes * unreadLeast >> 20
+	const size, fit = 1 << 20, askedLeast >> 20
 	_, d := listens(t, ways[0], Config{MemoryLimit: func() int64 { return 1 }}, &script{ask: repeat})
 	p, prefix, id := d.byHand(t), rpc.Prefix(size, false), uint32(1)
 	begin := func() {

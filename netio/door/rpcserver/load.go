@@ -31,8 +31,8 @@ const (
 	crowdedAt, crowdedLook = 4, 20 * time.Millisecond
 	// Beyond askedMost bytes of requests under way, a new call is refused.
 	askedMost = 512 << 20
-	// Requests that come in pieces are refused sooner: beyond askedTimes the bound of answers.
-	askedTimes = askedMost / unreadMost
+	// Requests that come in pieces are refused sooner: beyond this part of a memory limit.
+	askedPart, askedLeast = 3, 32 << 20
 )
 
 var tooMany = status.New(codes.Unavailable,
@@ -55,13 +55,17 @@ type backlog struct {
 	tight atomic.Bool
 }
 
+func (s *Server) limit() int64 {
+	if s.config.MemoryLimit == nil {
+		return math.MaxInt64
+	}
+	return s.config.MemoryLimit()
+}
+
 // bounds says how many bytes of answers may wait in a backlog now, and whether the server is
 // crowded.
 func (s *Server) bounds() (most int, crowded bool) {
-	limit := int64(math.MaxInt64)
-	if s.config.MemoryLimit != nil {
-		limit = s.config.MemoryLimit()
-	}
+	limit := s.limit()
 	each := min(max(limit/unreadPart, unreadLeast), unreadMost)
 	return int(each), limit < math.MaxInt64 && s.unread.Load() >= crowdedAt*each
 }
@@ -102,7 +106,7 @@ func (s *Server) lookLater() {
 // nearly all are. To hold back their windows would not do. Behind a proxy, those that wait use up the
 // window that the others need. The connection is locked.
 func (c *conn) refusal(gathered int) *status.Status {
-	if most, _ := c.server.bounds(); c.load.asked+gathered > askedTimes*most {
+	if c.load.asked+gathered > int(min(max(c.server.limit()/askedPart, askedLeast), askedMost)) {
 		return tooMany
 	}
 	return nil

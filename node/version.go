@@ -38,6 +38,10 @@ type versions struct {
 	// index of the first of that version; 0: none is newer than the cluster's.
 	logged   format.Version
 	loggedAt uint64
+	// members is how many there were at the last tick. For a while after a removal nothing is raised:
+	// a repair is about to add a member of the same build.
+	members   int
+	heldUntil port.Instant
 	// told is what the network was told last.
 	told port.Formats
 }
@@ -53,8 +57,14 @@ var markRaiseFailed = mark.Rare("a leader's raise of the format version comes to
 var markRaiseHeld = mark.Rare("the format version is not looked at, since a downgrade is enabled")
 
 // tick has the leader ask for a newer version, if all can read it.
-func (v *versions) tick(port.Instant) {
-	if !v.leads() || v.stopping || v.failed != nil || v.asked != 0 || !v.appliedOwnTerm() {
+func (v *versions) tick(now port.Instant) {
+	if v.machine.Format() < v.config.KnownFormat {
+		was := v.members
+		if v.members = len(v.machine.Members()); v.members < was {
+			v.heldUntil = now.Add(v.config.RequestTimeout)
+		}
+	}
+	if now < v.heldUntil || !v.leads() || v.stopping || v.failed != nil || v.asked != 0 || !v.appliedOwnTerm() {
 		return
 	}
 	if v.machine.Downgrade().Enabled {

@@ -68,14 +68,6 @@ func (s *Start) readRepair() (*repair, error) {
 	return r, nil
 }
 
-// note writes a repair down, unless it is.
-func (s *Start) note(r *repair) error {
-	if r.asked {
-		return nil
-	}
-	return s.WriteNote(repairName, r.text())
-}
-
 func (r *repair) text() string {
 	text := fmt.Sprintf(repairText, r.cluster, uint64(r.old), r.votes)
 	if r.urls != nil {
@@ -84,7 +76,7 @@ func (r *repair) text() string {
 	return text
 }
 
-// retract takes that back.
+// retract takes a repair's note back.
 func (s *Start) retract(r *repair) error {
 	if r.asked = false; r.before != nil {
 		return s.WriteNote(repairName, r.before.text())
@@ -191,7 +183,7 @@ func (s *Start) reopen(err error) error {
 func (s *Start) whomToReplace(self port.MemberID, cluster uint64, damage error) (r *repair, err error) {
 	before, err := s.readRepair()
 	switch {
-	case err != nil || before != nil && (before.old == self || !s.known):
+	case err != nil || before != nil && before.old == self && damage != nil:
 		return before, err
 	case !s.known || damage == nil:
 		if r = s.lost(self); r == nil || before != nil && before.old == r.old {
@@ -325,13 +317,20 @@ func (s *Start) askToBeReplaced(r *repair) (who *Identity, refusals, err error) 
 	if err != nil {
 		return nil, nil, err
 	}
-	if r.urls != nil {
-		own = r.urls
-	}
 	for _, u := range urls {
-		_, err := s.membersAt(u, r.cluster) // a wish that is sent in vain would leave doubts
+		members, err := s.membersAt(u, r.cluster) // a wish that is sent in vain would leave doubts
+		for _, m := range members {
+			if now := s.repairOf(r.cluster, m); now.old == r.old { // whoever has told of it may lag
+				if r.votes = r.votes || now.votes; !r.asked && now.urls != nil {
+					r.urls = now.urls
+				}
+			}
+		}
+		if r.urls != nil {
+			own = r.urls
+		}
 		if err == nil {
-			if err = s.note(r); err != nil {
+			if err = s.WriteNote(repairName, r.text()); err != nil {
 				return nil, nil, err
 			}
 			who, err = s.askOne(u, r, own)
@@ -354,8 +353,8 @@ func (s *Start) askOne(url string, r *repair, own []string) (*Identity, error) {
 		return nil, err
 	case answer == call.ErrRemovedBefore.Error():
 		return nil, errors.Join(call.ErrRemovedBefore, s.retract(r))
-	case untouched, strings.Contains(answer, call.URLsTaken):
-		return nil, errors.Join(errors.New(answer), s.retract(r)) // or a later member has lived here
+	case untouched:
+		return nil, errors.Join(errors.New(answer), s.retract(r))
 	case answer != "":
 		return nil, errors.New(answer)
 	}

@@ -51,7 +51,7 @@ func (p *twoPeers) AskToBeReplaced(url string, _ uint64, old port.MemberID, w Wi
 	case p.now == nil && !w.Again:
 		return call.ErrRemovedBefore.Error(), nil
 	case p.now != nil && p.now.ID != uint64(old):
-		return call.URLsTaken, nil
+		return fmt.Sprint("another member is there; ", call.ErrUntouched), nil
 	}
 	p.now = &pb.Member{ID: newID, PeerURLs: w.URLs}
 	return "", nil
@@ -62,6 +62,8 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 		return &pb.Member{ID: id, Name: "e", PeerURLs: []string{url}, ClientURLs: []string{url}}
 	}
 	const first, moved = "http://e:1", "http://e:2"
+	learner := at(2, first)
+	learner.IsLearner = true
 	for name, c := range map[string]struct {
 		peers     twoPeers
 		advertise string
@@ -69,7 +71,7 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 	}{
 		"it was removed":         {twoPeers{stale: at(1, first)}, first, nil},
 		"it was repaired before": {twoPeers{stale: at(1, first), now: at(2, first)}, first, nil},
-		"it has moved, and is bad": {twoPeers{stale: at(2, moved), now: at(2, moved)}, moved,
+		"it has moved, and is bad": {twoPeers{stale: learner, now: at(2, moved)}, moved,
 			node.ErrDiffers},
 	} {
 		tree, removed := world.New(1, nil).AddHost(1, 0).Tree(), c.peers.now == nil
@@ -89,6 +91,7 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 			}
 		}
 		who, err := s.Begin(c.damage)
+		r, _ := s.readRepair()
 		if removed {
 			if _, again := s.Begin(nil); !errors.Is(err, call.ErrRemovedBefore) ||
 				c.peers.now != nil {
@@ -96,6 +99,7 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 					c.peers.now)
 			}
 		} else if err = errors.Join(err, s.FoundCorrupt(newID)); err != nil || who.Self != newID ||
+			!r.votes ||
 			!slices.Equal(c.peers.now.PeerURLs, s.AdvertisePeerURLs) {
 			t.Errorf("%s: it is %+v, and the cluster has %v: %v", name, who, c.peers.now, err)
 		}

@@ -29,9 +29,6 @@ type Replacement struct {
 // it does so as for the first time.
 var ErrUntouched = errors.New("no member was removed")
 
-// URLsTaken is in the text of a refusal where another member has lived at the new one's place.
-const URLsTaken = "has one of the peer URLs"
-
 // ErrRemovedBefore refuses to replace a member that was removed from its cluster: somebody did not want it there any more.
 var ErrRemovedBefore = errors.New("this member was removed from its cluster before its data was found to be lost")
 
@@ -55,7 +52,7 @@ func Replace(m Replica, r Replacement, done func(error)) {
 		added, err := r.added(v)
 		switch {
 		case err != nil:
-			done(err)
+			done(fmt.Errorf("%w; %w", err, ErrUntouched))
 		case added:
 			markReplacedAgain.Hit()
 			done(nil)
@@ -63,6 +60,9 @@ func Replace(m Replica, r Replacement, done func(error)) {
 			remove := statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: uint64(r.Old)}, By: statemachine.Itself}
 			m.ChangeMembers(node.Change{MemberChange: remove, Strict: r.Strict}, func(_ node.Applied, err error) {
 				if err != nil && !errors.Is(err, rpctypes.ErrGRPCMemberNotFound) {
+					if node.CertainlyNotApplied(err) {
+						err = fmt.Errorf("%w; %w", err, ErrUntouched)
+					}
 					done(fmt.Errorf("remove member %x: %w", uint64(r.Old), err))
 					return
 				}
@@ -86,7 +86,7 @@ func (r *Replacement) added(v *statemachine.View) (bool, error) {
 		case len(o.ClientURLs) == 0 && slices.Equal(slices.Sorted(slices.Values(o.PeerURLs)), urls):
 			return true, nil
 		default:
-			return false, fmt.Errorf("member %x %s %v: %w", o.ID, URLsTaken, urls, rpctypes.ErrGRPCPeerURLExist)
+			return false, fmt.Errorf("member %x has one of the peer URLs %v: %w", o.ID, urls, rpctypes.ErrGRPCPeerURLExist)
 		}
 	}
 	return false, nil

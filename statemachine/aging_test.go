@@ -80,7 +80,7 @@ func TestAging_OldValuesLeave(t *testing.T) {
 		t.Errorf("%d bytes of %d are left, or another history", kept, before)
 	}
 	if v.InFile([]byte("/k/0")) || v.InFileAt([]byte("/k/0"), v.Revision()) ||
-		!v.InFileAt([]byte("/k/0"), 2) {
+		!v.InFileAt([]byte("/k/0"), 2) || g.m.store.AllInMemory() {
 		t.Error("a present value is in a file, or an old one is not")
 	}
 	for rev := int64(2); rev <= v.Revision(); rev += 7 {

@@ -50,7 +50,8 @@ func Sequel(r *Run) {
 	damaged := func(s *cluster.Seat) bool {
 		return s.Closed || s.ValuesDamaged || s.MayBeDamaged || check.Defective(s)
 	}
-	if r.Failure != nil || !alone && !chance.Permille(150) ||
+	often := alone || r.Setup.Users || chance.Permille(120) // few runs have users, or one member
+	if r.Failure != nil || !often ||
 		slices.ContainsFunc(r.Seats, damaged) || r.Leader() == nil {
 		return
 	}
@@ -62,7 +63,7 @@ func Sequel(r *Run) {
 	file, err := backupOf(v)
 	v.Release()
 	switch {
-	case alone && chance.Permille(700):
+	case alone && !q.auth && chance.Permille(700):
 		q.damage(r)
 	case errors.Is(err, errNoBackup):
 	case err != nil:

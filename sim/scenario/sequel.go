@@ -20,6 +20,7 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/prng"
@@ -241,6 +242,11 @@ func (q *sequel) live(first *Run) {
 	q.Advance(q.chance.Duration(time.Second, 8*time.Second), nil)
 	q.Faults.Heal()
 	Recover(q.Run, "after its faults end")
+	waits := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Published == 0 }
+	joined := func() bool { return !slices.ContainsFunc(q.Seats, waits) }
+	if !q.Advance(q.World.Now()+client.ServeWithin, joined) {
+		q.Failf("liveness", "a member does not get ready for clients within %v", client.ServeWithin)
+	}
 	first.Counts.Sequels++
 	first.World.Note(world.Judged, 0, q.World.Fingerprint(), 0)
 	for _, l := range q.Story.Lines {

@@ -243,7 +243,7 @@ func (q *sequel) live(first *Run) {
 	q.Faults.Heal()
 	Recover(q.Run, "after its faults end")
 	waits := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Published == 0 }
-	joined := func() bool { return !slices.ContainsFunc(q.Seats, waits) }
+	joined := func() bool { return !slices.ContainsFunc(q.Present(), waits) }
 	if !q.Advance(q.World.Now()+client.ServeWithin, joined) {
 		q.Failf("liveness", "a member does not get ready for clients within %v", client.ServeWithin)
 	}

@@ -71,7 +71,6 @@ func TestStream_RightsChangeBeforeAWatchIsAttached(t *testing.T) {
 	}
 }
 
-
 // A compaction passes a watch that is on its way to the hub. Only a turn of the member can tell how
 // far it is, and a stream that asked again and again until then would take a processor.
 func TestStream_RestsUntilTheHubCanTellOfProgress(t *testing.T) {
@@ -100,4 +99,3 @@ func TestStream_RestsUntilTheHubCanTellOfProgress(t *testing.T) {
 		t.Errorf("woken: %v, %+v", woken, out)
 	}
 }
-

@@ -213,7 +213,7 @@ func (s *Seat) becomes(id port.MemberID) {
 func (b *start) open(who boot.Identity) {
 	s, c := b.seat, b.seat.Cluster
 	s.Host.Begin()
-	s.Starts++
+	s.Starts, s.StartPlanned = s.Starts+1, false // one may have been planned while this one waited
 	undoLog := s.Host.Tree().Mount(b.Dir.LogPath(), s.Host.Disk(DiskNames[0]))
 	undoSnapshots := s.Host.Tree().Mount(b.Dir.SnapshotPath(), s.Host.Disk(DiskNames[1]))
 	p, config := &Process{Seat: s, start: &b.Start}, s.Config()

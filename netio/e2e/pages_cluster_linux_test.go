@@ -121,6 +121,21 @@ func TestPages_Failover(t *testing.T) {
 	}.run(t)
 }
 
+// Those of the page about looking into a cluster show what it says.
+func TestPages_Inspect(t *testing.T) {
+	story{
+		page: "../../docs/inspect.md", before: threeMembers,
+		around: [][2]string{
+			{"top --cluster", "COMMAND | grep '^m3 '"},
+			{"detcdctl du", "until COMMAND | grep ' jobs/$'; do sleep 0.2; done"},
+			{"find 'jobs/*'", "until COMMAND | grep 'jobs/17 (deleted'; do sleep 0.2; done"},
+			{"blame app/color", "COMMAND | grep '+ green'"},
+			{"report --cluster", "COMMAND\ngrep '# Member 3 of 3' report.txt"},
+			{"detcd/find", "until COMMAND | grep YXBwL2NvbG9y; do sleep 0.2; done"}, // app/color
+		},
+	}.try(t, "curl")
+}
+
 // Those of the page about bad data do. That a member differs is tried elsewhere.
 func TestPages_Corruption(t *testing.T) {
 	story{

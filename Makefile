@@ -90,9 +90,10 @@ race: ## the concurrent parts under the race detector
 
 FUZZTIME ?= 30m
 
-fuzz: ## let Go's fuzzer talk to the connection code: HTTP/2, then gRPC, for FUZZTIME each
+fuzz: ## let Go's fuzzer try the connection code (HTTP/2, then gRPC) and the decoder of values, for FUZZTIME each
 	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./node/http2
 	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./node/rpc
+	$(GO) test -run '^$$' -fuzz FuzzRead -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./decode
 
 # Where turns meet other goroutines.
 INTERLEAVED := ./interleave/... ./statemachine ./node/values ./node/serve ./netio/driver ./netio/transport

@@ -18,13 +18,14 @@ const module = "github.com/detcd/detcd/"
 
 // rooms says which rooms the code of a room may import, itself aside. Tests are free: they may look at anything.
 var rooms = map[string][]string{
-	"cmd":             {"netio", "sim", "node", "statemachine", "linearizability"},
+	"cmd":             {"netio", "sim", "node", "statemachine", "linearizability", "decode"},
 	"embed":           {"netio"},
-	"netio":           {"node", "statemachine", "interleave"},
+	"netio":           {"node", "statemachine", "interleave", "decode"},
 	"sim":             {"node", "statemachine", "linearizability", "mark"},
 	"node":            {"statemachine", "interleave", "mark"},
 	"statemachine":    {"interleave", "mark"},
 	"mark":            {},
+	"decode":          {},
 	"linearizability": {},
 	"interleave":      {},
 }

@@ -20,6 +20,7 @@ deploy-test: monitoring-test ## the files in deploy/, with what Kubernetes, dock
 	$(GO) test ./deploy
 	cd deploy/compose && $(GO) vet . && $(GO) test .
 	cd deploy/kubernetes && $(GO) vet . && $(GO) test .
+	cd decode/kinds && $(GO) vet . && $(GO) test .
 	cd deploy/release && $(GO) vet ./... && $(GO) test ./...
 
 # The tests read files of other modules, which Go's cache of results does not look at. promtool is built without what finds servers in clouds.

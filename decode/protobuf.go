@@ -1,0 +1,262 @@
+package decode
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"strconv"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+const (
+	// depthMax is how deep objects and lists may lie in each other.
+	depthMax = 100
+	// jsonBytesMax is how large the JSON of an object may become.
+	jsonBytesMax = 8 << 20
+)
+
+var (
+	errDamaged = errors.New("it is damaged")
+	errLarge   = errors.New("it is too large")
+)
+
+// writer turns protobuf into JSON. It builds no tree, so it needs no memory but for the JSON.
+// After an error it goes no further.
+type writer struct {
+	out   []byte
+	depth int
+	err   error
+}
+
+// anyKind is what all kinds have in common.
+func anyKind() message { return message{1: {name: "metadata", typ: "meta/v1.ObjectMeta"}} }
+
+// toJSON returns the JSON of an object. Fields that the table lacks are named by their numbers.
+func toJSON(apiVersion, kind, body []byte) ([]byte, error) {
+	m := messageOf(string(apiVersion) + "." + string(kind))
+	if m == nil {
+		m = anyKind()
+	}
+	w := writer{out: []byte{'{'}}
+	w.name([]byte("apiVersion"))
+	w.text(apiVersion)
+	w.name([]byte("kind"))
+	w.text(kind)
+	w.fields(m, body)
+	if w.put("}"); !w.ok() {
+		return nil, w.err
+	}
+	return w.out, nil
+}
+
+// ok says whether to go on.
+func (w *writer) ok() bool {
+	if len(w.out) > jsonBytesMax {
+		w.err = errLarge
+	}
+	return w.err == nil
+}
+
+// expect notes an error unless something holds, and says whether to go on.
+func (w *writer) expect(holds bool) bool {
+	if !holds {
+		w.err = errDamaged
+	}
+	return w.ok()
+}
+
+// fields writes the fields of a message into the object that is open.
+func (w *writer) fields(m message, b []byte) {
+	w.depth++
+	w.expect(w.depth <= depthMax && wellFormed(b))
+	for len(b) > 0 && w.ok() {
+		first, items, rest := cutField(b)
+		f, known := m[first.number]
+		_, more, _ := cutItem(items)
+		if b = rest; !known {
+			f = field{name: "field " + strconv.Itoa(int(first.number)), typ: "unknown"}
+			if len(more) > 0 {
+				f.shape = list
+			}
+		}
+		if f.shape == list || f.shape == mapping {
+			w.name([]byte(f.name))
+			w.many(f, items)
+		} else if w.expect(len(more) == 0) {
+			w.one(f, first)
+		}
+	}
+	w.depth--
+}
+
+// one writes a field that has a single value, unless Kubernetes' JSON has none for it.
+func (w *writer) one(f field, it item) {
+	switch {
+	case f.name == "":
+		if w.expect(it.isBytes) {
+			w.fields(messageOf(f.typ), it.bytes)
+		}
+	case f.shape == omitZero && it.integer == 0 && len(it.bytes) == 0:
+	default:
+		before := len(w.out)
+		w.name([]byte(f.name))
+		if w.value(f.typ, it); bytes.HasSuffix(w.out, []byte("null")) {
+			w.out = w.out[:before]
+		}
+	}
+}
+
+// many writes a list or a map. An item of a map is a message of its key and its value.
+func (w *writer) many(f field, items []byte) {
+	brackets := "[]"
+	if f.shape == mapping {
+		brackets = "{}"
+	}
+	w.put(brackets[:1])
+	for len(items) > 0 && w.ok() {
+		var it item
+		if it, items, _ = cutItem(items); f.shape == list {
+			w.comma()
+			w.value(f.typ, it)
+		} else if w.expect(it.isBytes && wellFormed(it.bytes)) {
+			w.name(pick(it.bytes, 1).bytes)
+			w.value(f.typ, pick(it.bytes, 2))
+		}
+	}
+	w.put(brackets[1:])
+}
+
+// value writes one value of a type of the table.
+func (w *writer) value(typ string, it item) {
+	if typ == "unknown" {
+		w.guess(it)
+		return
+	}
+	missing := it.number == 0 // a key of a map without its value: that is the zero value
+	if !w.expect(missing || it.isBytes != (typ == "int" || typ == "bool")) {
+		return
+	}
+	switch typ {
+	case "int":
+		w.integer(it.integer)
+	case "bool":
+		w.out = strconv.AppendBool(w.out, it.integer != 0)
+	case "string":
+		w.text(it.bytes)
+	case "bytes":
+		w.base64(it.bytes)
+	default:
+		if w.expect(wellFormed(it.bytes)) {
+			w.message(typ, it.bytes)
+		}
+	}
+}
+
+// message writes a value that is stored as a message. For most of them JSON has an object.
+func (w *writer) message(typ string, b []byte) {
+	switch first := pick(b, 1); typ {
+	case "time":
+		w.time(b, time.RFC3339)
+	case "microtime":
+		w.time(b, "2006-01-02T15:04:05.000000Z07:00")
+	case "duration":
+		w.text([]byte(time.Duration(first.integer).String()))
+	case "quantity":
+		w.text(first.bytes)
+	case "intorstring":
+		if first.integer == 0 {
+			w.integer(pick(b, 2).integer)
+		} else {
+			w.text(pick(b, 3).bytes)
+		}
+	case "strings":
+		w.many(field{shape: list, typ: "string"}, b)
+	case "json":
+		w.json(first.bytes)
+	default:
+		w.object(messageOf(typ), b)
+	}
+}
+
+func (w *writer) object(m message, b []byte) {
+	w.put("{")
+	w.fields(m, b)
+	w.put("}")
+}
+
+// guess writes a value whose type is not known, as what it looks like.
+func (w *writer) guess(it item) {
+	switch b := it.bytes; {
+	case !it.isBytes:
+		w.integer(it.integer)
+	case utf8.Valid(b) && !bytes.ContainsFunc(b, unicode.IsControl):
+		w.text(b)
+	case w.depth < depthMax/4 && wellFormed(b): // each level looks at its bytes once more
+		w.object(nil, b)
+	default:
+		w.base64(b)
+	}
+}
+
+func (w *writer) time(b []byte, layout string) {
+	if len(b) == 0 {
+		w.put("null")
+		return
+	}
+	at := time.Unix(pick(b, 1).integer, pick(b, 2).integer)
+	w.text([]byte(at.UTC().Format(layout)))
+}
+
+// json writes what is stored as JSON already.
+func (w *writer) json(b []byte) {
+	switch {
+	case len(b) == 0:
+		w.put("null")
+	case utf8.Valid(b) && json.Valid(b):
+		w.out = append(w.out, bytes.TrimSpace(b)...)
+	default:
+		w.base64(b)
+	}
+}
+
+func (w *writer) put(s string) { w.out = append(w.out, s...) }
+
+func (w *writer) integer(n int64) { w.out = strconv.AppendInt(w.out, n, 10) }
+
+func (w *writer) base64(b []byte) {
+	w.out = append(base64.StdEncoding.AppendEncode(append(w.out, '"'), b), '"')
+}
+
+// comma parts what follows from what came before in the same object or list.
+func (w *writer) comma() {
+	if last := w.out[len(w.out)-1]; last != '{' && last != '[' {
+		w.put(",")
+	}
+}
+
+func (w *writer) name(name []byte) {
+	w.comma()
+	w.text(name)
+	w.put(":")
+}
+
+// text writes a string. Unlike encoding/json it stops at the limit: an escape takes six bytes.
+func (w *writer) text(b []byte) {
+	const hex = "0123456789abcdef"
+	w.put(`"`)
+	for len(b) > 0 && w.ok() {
+		c, size := utf8.DecodeRune(b)
+		switch b = b[size:]; {
+		case c == '"' || c == '\\':
+			w.out = append(w.out, '\\', byte(c))
+		case c < ' ':
+			w.out = append(w.out, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
+		default:
+			w.out = utf8.AppendRune(w.out, c)
+		}
+	}
+	w.put(`"`)
+}

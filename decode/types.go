@@ -1,0 +1,84 @@
+package decode
+
+import (
+	_ "embed"
+	"strconv"
+	"strings"
+	"sync"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// typesText has a line for each struct of Kubernetes: its name, and then its fields.
+//
+//	apps/v1.Deployment,1 metadata meta/v1.ObjectMeta,2 spec .DeploymentSpec
+//
+// A field has its number in protobuf, its name in JSON ("-": it is inline), and its type. That is
+// a struct, of the same apiVersion if it begins with the dot, or one that writer.value knows.
+// Before the type stands [] for a list, {} for a map, or ? if JSON leaves out the zero value.
+//
+//go:embed types.txt
+var typesText string
+
+// shape says how many values a field has.
+type shape uint8
+
+const (
+	single   shape = iota
+	omitZero       // single, and left out if it is 0, false or empty
+	list
+	mapping
+)
+
+// field is a field of a struct.
+type field struct {
+	name  string // empty: its own fields stand in its place
+	shape shape
+	typ   string
+}
+
+// message is a struct's fields by their numbers.
+type message map[protowire.Number]field
+
+// types has the structs by their names, once somebody has asked for one. With sync.OnceValue the
+// linker would keep the table in programs that decode nothing, such as the playground.
+var types struct {
+	once   sync.Once
+	byName map[string]message
+}
+
+// messageOf returns the struct of this name; nil: there is none.
+func messageOf(name string) message {
+	types.once.Do(func() {
+		types.byName = map[string]message{}
+		for line := range strings.Lines(typesText) {
+			name, m := parseMessage(strings.TrimSpace(line))
+			types.byName[name] = m
+		}
+	})
+	return types.byName[name]
+}
+
+func parseMessage(line string) (name string, m message) {
+	parts := strings.Split(line, ",")
+	name, m = parts[0], message{}
+	home := name[:strings.LastIndexByte(name, '.')]
+	for _, part := range parts[1:] {
+		words := strings.Fields(part)
+		number, _ := strconv.Atoi(words[0]) // the table is part of the program
+		f := field{name: strings.TrimPrefix(words[1], "-"), typ: strings.TrimLeft(words[2], "?[]{}")}
+		switch words[2][0] {
+		case '?':
+			f.shape = omitZero
+		case '[':
+			f.shape = list
+		case '{':
+			f.shape = mapping
+		}
+		if f.typ[0] == '.' {
+			f.typ = home + f.typ
+		}
+		m[protowire.Number(number)] = f
+	}
+	return name, m
+}

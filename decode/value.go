@@ -1,0 +1,142 @@
+package decode
+
+import (
+	"bytes"
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Value is what a key's value holds.
+type Value struct {
+	// Tree is its JSON, if that is an object or a list: maps, slices, strings, json.Number, bools
+	// and nil. Of Kubernetes' protobuf it is the JSON that Kubernetes would give.
+	Tree any
+	// Kubernetes says that Tree is an object of Kubernetes.
+	Kubernetes bool
+	// Note says why a value of Kubernetes has no Tree: it is encrypted, for example.
+	Note string
+	// Secret says that only the fields for which Public holds may be shown unasked, and only if
+	// the value is an object of Kubernetes. The Note may always be shown.
+	Secret bool
+}
+
+// Read decodes the value of a key.
+func Read(key, value []byte) Value {
+	stored, binary := Kubernetes(value)
+	if stored.Note != "" {
+		return Value{Note: stored.Note, Secret: stored.Secret}
+	}
+	v := Value{Secret: stored.Secret || bytes.Contains(key, []byte("/secrets/"))}
+	text := value
+	if binary {
+		text = stored.JSON
+	}
+	if v.Tree = parse(text); v.Tree == nil {
+		if stored.JSON != nil {
+			v.Note = "an object of Kubernetes that can't be decoded: it is nested too deeply"
+		}
+		v.Secret = v.Secret || stored.JSON != nil || namesSecret(text)
+		return v
+	}
+	object, _ := v.Tree.(map[string]any)
+	_, hasVersion := object["apiVersion"].(string)
+	kind, hasKind := object["kind"].(string)
+	v.Kubernetes = hasVersion && hasKind
+	v.Secret = v.Secret || kind == "Secret" || holdsSecret(v.Tree)
+	return v
+}
+
+// parse returns the tree of a JSON object or list; nil: it is none, or too large or too deep.
+func parse(text []byte) (tree any) {
+	text = bytes.TrimSpace(text)
+	if len(text) == 0 || len(text) > jsonBytesMax || text[0] != '{' && text[0] != '[' {
+		return nil
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber() // a float64 would change large integers
+	if d.Decode(&tree) != nil || d.InputOffset() != int64(len(text)) {
+		return nil
+	}
+	if anywhere(tree, 0, func(_ any, depth int) bool { return depth > depthMax }) {
+		return nil
+	}
+	return tree
+}
+
+// anywhere says whether something holds for a tree, or for a part of it.
+func anywhere(tree any, depth int, holds func(part any, depth int) bool) bool {
+	if holds(tree, depth) {
+		return true
+	}
+	switch tree := tree.(type) {
+	case []any:
+		return slices.ContainsFunc(tree, func(p any) bool { return anywhere(p, depth+1, holds) })
+	case map[string]any:
+		for _, part := range tree {
+			if anywhere(part, depth+1, holds) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// holdsSecret finds a Secret within another object, such as a list or a template. A reference to
+// a Secret has that kind, too, but no data.
+func holdsSecret(tree any) bool {
+	return anywhere(tree, 0, func(part any, _ int) bool {
+		o, _ := part.(map[string]any)
+		return o["kind"] == "Secret" && (o["data"] != nil || o["stringData"] != nil)
+	})
+}
+
+// namesSecret finds the kind Secret in YAML, and in JSON that can't be parsed.
+func namesSecret(text []byte) bool {
+	return bytes.Contains(text, []byte("Secret")) &&
+		regexp.MustCompile(`\bkind"?\s*:\s*"?Secret\b`).Match(text)
+}
+
+// Public says whether a field of a secret may be shown. It names what may, so that a field is
+// hidden that nobody has thought of. Annotations are: kubectl copies the whole object into one.
+func Public(p Path) bool {
+	if len(p) > 1 && p[0] == ".metadata" {
+		return slices.Contains(strings.Fields(`.name .generateName .namespace .uid .resourceVersion
+			.generation .creationTimestamp .deletionTimestamp .deletionGracePeriodSeconds .labels
+			.ownerReferences .finalizers .managedFields`), p[1])
+	}
+	return len(p) == 1 && slices.Contains([]string{".apiVersion", ".kind", ".type", ".immutable"}, p[0])
+}
+
+// Managers are the programs that have written an object of Kubernetes since it was before, as far
+// as its managedFields tell: they have times in whole seconds.
+func Managers(before, after Value) (names []string) {
+	known := map[[4]string]bool{}
+	for _, entry := range before.managedFields() {
+		known[entry] = true
+	}
+	for _, entry := range after.managedFields() {
+		if !known[entry] && entry[0] != "" {
+			names = append(names, entry[0])
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// managedFields has of each entry who wrote, how, what, and when.
+func (v Value) managedFields() (entries [][4]string) {
+	object, _ := v.Tree.(map[string]any)
+	metadata, _ := object["metadata"].(map[string]any)
+	list, _ := metadata["managedFields"].([]any)
+	for _, item := range list {
+		fields, _ := item.(map[string]any)
+		var entry [4]string
+		for i, name := range []string{"manager", "operation", "subresource", "time"} {
+			entry[i], _ = fields[name].(string)
+		}
+		entries = append(entries, entry)
+	}
+	return entries
+}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,7 @@ The time is that of the member which took the write. Only root sees addresses. W
 
 func (a *app) blameCommand() *cobra.Command {
 	var limit int
+	var view viewFlags
 	c := &cobra.Command{
 		Use:   "blame [options] <key>",
 		Short: "Show who changed a key, when, and how",
@@ -29,13 +31,21 @@ func (a *app) blameCommand() *cobra.Command {
 			if limit < 0 {
 				return badArgs("--limit can't be negative")
 			}
-			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+			var nothing string
+			err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
 				past, err := versionsOf(ctx, c, args[0], limit)
-				return show.Blame(past, limit), err
+				if err == nil && len(past.Versions) == 0 {
+					key := keyScan{client: c, key: args[0], timeout: a.global.commandTimeout}
+					nothing = a.nothingFound(key, past.CompactRevision)
+				}
+				return show.Blame([]byte(args[0]), past, limit, a.view(view)), err
 			})
+			fmt.Fprint(a.stderr, nothing)
+			return err
 		},
 	}
 	c.Flags().IntVar(&limit, "limit", 0, "how many versions at most (0: all)")
+	view.register(c.Flags())
 	return c
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -26,6 +27,7 @@ there was then. See also: restore.`
 type historyFlags struct {
 	where           request.RangeFlags
 	values, deleted bool
+	view            viewFlags
 }
 
 func (a *app) historyCommand() *cobra.Command {
@@ -39,11 +41,13 @@ func (a *app) historyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			f.values = f.values || f.view.asked()
 			return a.history(cmd, keys, f)
 		},
 	}
 	fs := c.Flags()
 	f.where.Register(fs)
+	f.view.register(fs)
 	fs.BoolVar(&f.values, "values", false, "also show the values")
 	fs.BoolVar(&f.deleted, "deleted", false, "only keys that are deleted now")
 	return c
@@ -65,10 +69,41 @@ func (a *app) history(cmd *cobra.Command, keys keyScan, f historyFlags) error {
 	if err != nil {
 		return orFailure(err, exitError)
 	}
+	found := len(past.Events) > 0
 	if f.deleted {
 		past.Events = ofDeleted(past.Events)
 	}
-	return a.print(show.History(past, f.values))
+	if err := a.print(show.History(past, f.values, a.view(f.view))); err != nil {
+		return err
+	}
+	if !found {
+		fmt.Fprint(a.stderr, a.nothingFound(keys, past.CompactRevision))
+	} else if len(past.Events) == 0 && a.terminal {
+		fmt.Fprintln(a.stderr, "None of these keys is deleted now. Leave out --deleted to see them.")
+	}
+	return nil
+}
+
+// nothingFound is the line that tells a person that the server has no version of these keys, and
+// the likely reason. Scripts get none. compacted is the revision of the last compaction.
+func (a *app) nothingFound(keys keyScan, compacted int64) string {
+	if !a.terminal {
+		return ""
+	}
+	if keys.end == "" {
+		below := keys
+		below.end = clientv3.GetPrefixRangeEnd(keys.key)
+		if r, err := below.newest(); err == nil && r.Count > 0 { // the user may lack the right
+			return fmt.Sprintf("Nothing found: there is no key %q, but others begin with it. "+
+				"`%s history --prefix` takes a prefix.\n", keys.key, a.name)
+		}
+	}
+	reason := "no such key was ever written"
+	if compacted > 0 {
+		reason += fmt.Sprintf(", or it was deleted before the compaction at revision %d", compacted)
+	}
+	return fmt.Sprintf("Nothing found: %s. `%s find '*PART*'` looks for a part of a name.\n",
+		reason, a.name)
 }
 
 // ofDeleted leaves out the events of keys that are there in the end.

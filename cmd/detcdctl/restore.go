@@ -29,6 +29,7 @@ type restoreFlags struct {
 	keepNew, endedLeases bool
 	revision             int64
 	maxTxnOps            int
+	view                 viewFlags
 }
 
 func (a *app) restoreCommand() *cobra.Command {
@@ -52,6 +53,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	}
 	fs := c.Flags()
 	f.where.Register(fs)
+	f.view.register(fs)
 	fs.Int64Var(&f.revision, "revision", 0, "the `revision` to go back to")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only show what would change")
 	fs.BoolVar(&f.keysOnly, "keys-only", false, "show keys without their values")
@@ -87,7 +89,7 @@ func (a *app) restore(cmd *cobra.Command, r *restoring) error {
 	if err != nil {
 		return orFailure(err, exitError)
 	}
-	if err := a.print(show.Restore(&r.plan, r.keysOnly)); err != nil || r.dryRun || len(r.plan.Changes) == 0 {
+	if err := a.print(show.Restore(&r.plan, r.keysOnly, a.view(r.view))); err != nil || r.dryRun || len(r.plan.Changes) == 0 {
 		return err
 	}
 	done, total := 0, len(r.plan.Changes)

@@ -3,16 +3,18 @@ package show
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/detcd/detcd/decode"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // Blame shows who made the versions of a key, and what each changed. Where there is a limit, further
 // versions only serve to tell what the last one changed.
-func Blame(r *inspectpb.HistoryResponse, limit int) Answer {
+func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answer {
 	versions := r.GetVersions()
 	if limit > 0 && len(versions) > limit {
 		versions = versions[:limit]
@@ -21,18 +23,23 @@ func Blame(r *inspectpb.HistoryResponse, limit int) Answer {
 	return Answer{
 		message: form,
 		simple: func(w *simpleWriter) {
+			values := valueWriter{simpleWriter: w, View: view}
 			for i, v := range versions {
 				c := Change{Then: valueOf(v)}
 				if i+1 < len(r.GetVersions()) {
 					c.Now = valueOf(r.GetVersions()[i+1])
 				}
-				w.printf("%d %s %s%s\n", v.GetModRevision(), change(v), byline(v.GetAuthor()), c.lease())
+				before, after := view.read(key, c.Now), view.read(key, c.Then)
+				added, by := "+", byline(v.GetAuthor())
 				if c.Now == nil && v.GetVersion() > 1 { // the one before is compacted
-					w.marked(" ", w.lines(c.Then))
-					continue
+					added = " "
+				} else if names := decode.Managers(before.decoded, after.decoded); names != nil {
+					by += " (manager: " + values.excerpt(Plain(strings.Join(names, ", ")), "") + ")"
 				}
-				w.values(c)
+				w.printf("%d %s %s%s\n", v.GetModRevision(), change(v), by, c.lease())
+				values.change(before, after, added)
 			}
+			values.end()
 		},
 		fields: func(w *fieldsWriter) {
 			w.value("Revision", form.Revision)
@@ -52,7 +59,7 @@ func Blame(r *inspectpb.HistoryResponse, limit int) Answer {
 		table: func() (header []string, rows rows) {
 			for _, v := range versions {
 				rows = append(rows, slices.Concat([]string{strconv.FormatInt(v.GetModRevision(), 10), change(v).String()}, signature(v.GetAuthor()),
-					[]string{Plain(string(v.GetValue()))}))
+					[]string{view.cell(key, valueOf(v))}))
 			}
 			return []string{"Revision", "Type", "Time", "User", "Address", "Value"}, rows
 		},

@@ -5,19 +5,22 @@ import (
 	"strconv"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
 // History shows what happened to keys, in the order of revisions: the events that a watch from the past would tell.
-func History(r *pb.WatchResponse, values bool) Answer {
+func History(r *pb.WatchResponse, values bool, view View) Answer {
 	return Answer{
 		message: r,
 		simple: func(w *simpleWriter) {
+			past := pastWriter{valueWriter{simpleWriter: w, View: view}, map[string]*mvccpb.KeyValue{}}
 			for _, e := range r.GetEvents() {
 				w.printf("%d %s %s\n", e.GetKv().GetModRevision(), e.GetType(), w.plain(e.GetKv().GetKey()))
 				if values {
-					w.line(w.plain(e.GetKv().GetValue()))
+					past.value(e)
 				}
 			}
+			past.end()
 		},
 		fields: func(w *fieldsWriter) {
 			w.header(r.GetHeader())
@@ -36,13 +39,45 @@ func History(r *pb.WatchResponse, values bool) Answer {
 				kv := e.GetKv()
 				row := []string{strconv.FormatInt(kv.GetModRevision(), 10), e.GetType().String(), Plain(string(kv.GetKey())), strconv.FormatInt(kv.GetVersion(), 10), leaseName(kv.GetLease())}
 				if values {
-					row = append(row, Plain(string(kv.GetValue())))
+					row = append(row, view.cell(kv.GetKey(), eventValue(e)))
 				}
 				rows = append(rows, row)
 			}
 			return header, rows
 		},
 	}
+}
+
+// eventValue is what a key is after an event; nil: it is deleted.
+func eventValue(e *mvccpb.Event) *mvccpb.KeyValue {
+	if e.GetType() == mvccpb.Event_DELETE {
+		return nil
+	}
+	return e.GetKv()
+}
+
+// pastWriter writes the values of events, the oldest first.
+type pastWriter struct {
+	valueWriter
+	last map[string]*mvccpb.KeyValue // of the keys whose last value was an object
+}
+
+// value writes a value as one line. Of an object it writes what differs from the key's last one.
+func (w *pastWriter) value(e *mvccpb.Event) {
+	key := e.GetKv().GetKey()
+	before, after := w.read(key, w.last[string(key)]), w.read(key, eventValue(e))
+	delete(w.last, string(key))
+	if after.decoded.Tree != nil {
+		w.last[string(key)] = after.KeyValue
+	} else if !after.decoded.Secret && after.decoded.Note == "" {
+		w.line(w.excerpt(w.plain(e.GetKv().GetValue()), ""))
+		return
+	}
+	added := "+"
+	if before.KeyValue == nil && after.GetVersion() > 1 { // it is not known what has changed
+		added = " "
+	}
+	w.change(before, after, added)
 }
 
 // leaseName is a lease's id as people are shown it; empty: no lease.

@@ -26,8 +26,8 @@ func TestNobodysTextForgesALine(t *testing.T) {
 	}{
 		"restore": {Restore(&Restoration{
 			Changes: []Change{{Now: kv(forged)}, {Then: kv(forged)}, {Now: kv("1"), Then: kv(forged)}}, LeaseEnded: []*mvccpb.KeyValue{kv(forged)},
-		}, false), 9},
-		"history":  {History(&pb.WatchResponse{Events: []*mvccpb.Event{{Kv: kv(forged)}, {Kv: kv(forged)}}}, true), 4},
+		}, false, View{}), 9},
+		"history":  {History(&pb.WatchResponse{Events: []*mvccpb.Event{{Kv: kv(forged)}, {Kv: kv(forged)}}}, true, View{}), 4},
 		"role can": {RoleCan(can), 3},
 		"role may": {RoleCan(yes), 2},
 	} {

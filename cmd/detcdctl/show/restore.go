@@ -2,9 +2,7 @@ package show
 
 import (
 	"strconv"
-	"strings"
 
-	"github.com/pmezard/go-difflib/difflib"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
@@ -56,21 +54,23 @@ func (c Change) lease() string {
 }
 
 // Restore shows what a restoration changes, as a diff from the present to what was.
-func Restore(r *Restoration, keysOnly bool) Answer {
+func Restore(r *Restoration, keysOnly bool, view View) Answer {
 	return Answer{
 		value: restorationJSON(r, keysOnly),
 		simple: func(w *simpleWriter) {
 			counts := map[string]int{}
+			values := valueWriter{simpleWriter: w, View: view}
 			for _, c := range r.Changes {
 				counts[c.sign()]++
 				w.line(c.sign(), w.plain(c.Key())+c.lease())
 				if !keysOnly {
-					w.values(c)
+					values.change(view.read(c.Key(), c.Now), view.read(c.Key(), c.Then), "+")
 				}
 			}
 			for _, kv := range r.LeaseEnded {
 				w.line("!", w.plain(kv.GetKey()), "stays as it is: lease", leaseName(kv.GetLease()), "has ended")
 			}
+			values.end()
 			w.printf("From revision %d back to %d. Keys that come back: %d, change: %d, go: %d.\n", r.Now, r.Revision, counts["+"], counts["~"], counts["-"])
 		},
 		fields: func(w *fieldsWriter) {
@@ -92,7 +92,7 @@ func Restore(r *Restoration, keysOnly bool) Answer {
 			for _, c := range r.Changes {
 				row := []string{c.sign(), Plain(string(c.Key())), strconv.FormatInt(c.Now.GetModRevision(), 10), strconv.FormatInt(c.Then.GetModRevision(), 10)}
 				if !keysOnly {
-					row = append(row, Plain(string(c.Now.GetValue())), Plain(string(c.Then.GetValue())))
+					row = append(row, view.cell(c.Key(), c.Now), view.cell(c.Key(), c.Then))
 				}
 				rows = append(rows, row)
 			}
@@ -125,45 +125,4 @@ func withValue(kv *mvccpb.KeyValue, with bool) *mvccpb.KeyValue {
 		return kv
 	}
 	return &mvccpb.KeyValue{Key: kv.Key, CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version, Lease: kv.Lease}
-}
-
-// contextLines is how many lines are shown around one that differs.
-const contextLines = 2
-
-// values writes what differs between two values, line by line.
-func (w *simpleWriter) values(c Change) {
-	now, then := w.lines(c.Now), w.lines(c.Then)
-	for i, group := range difflib.NewMatcher(now, then).GetGroupedOpCodes(contextLines) {
-		if i > 0 {
-			w.line("      ...")
-		}
-		for _, op := range group {
-			if op.Tag == 'e' {
-				w.marked(" ", now[op.I1:op.I2])
-				continue
-			}
-			w.marked("-", now[op.I1:op.I2])
-			w.marked("+", then[op.J1:op.J2])
-		}
-	}
-}
-
-func (w *simpleWriter) marked(sign string, lines []string) {
-	for _, l := range lines {
-		w.line("   ", sign, l)
-	}
-}
-
-// lines are those of a value. What would not show as it is becomes one line, quoted as in Go.
-func (w *simpleWriter) lines(kv *mvccpb.KeyValue) []string {
-	switch text := string(kv.GetValue()); {
-	case kv == nil:
-		return nil
-	case w.Hex:
-		return []string{w.bytes(kv.Value)}
-	case !showsIn(text, "\n\t"):
-		return []string{strconv.Quote(text)}
-	default:
-		return strings.Split(strings.TrimSuffix(text, "\n"), "\n")
-	}
 }

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"github.com/spf13/pflag"
+
+	"github.com/detcd/detcd/cmd/detcdctl/show"
+)
+
+// viewFlags say how blame, history and restore show values.
+type viewFlags struct {
+	show.View
+	decode *pflag.Flag
+}
+
+func (f *viewFlags) register(fs *pflag.FlagSet) {
+	fs.BoolVar(&f.Decode, "decode", false, "show JSON and Kubernetes' objects by field, "+
+		"hide secrets, and cut large values (default: true on a terminal)")
+	fs.BoolVar(&f.Secrets, "show-secrets", false, "as --decode, but don't hide secrets")
+	fs.BoolVar(&f.Full, "full", false, "as --decode, but cut nothing, and show managedFields")
+	f.decode = fs.Lookup("decode")
+}
+
+// asked says whether a flag asks for decoded values.
+func (f viewFlags) asked() bool { return f.Decode || f.Secrets || f.Full }
+
+// view is how values are shown. Standard output alone decides: a secret stays hidden on a
+// terminal, wherever the errors go.
+func (a *app) view(f viewFlags) show.View {
+	if !f.decode.Changed {
+		f.Decode = f.asked() || a.terminal || isTerminal(a.stdout)
+	}
+	return f.View
+}

@@ -1,9 +1,10 @@
 # What runs detcd elsewhere, and what is released; included by the root Makefile. All of it lands in ./dist, and is the same, to the byte, each time it is made
 # of one commit with one version of Go.
 
-.PHONY: e2e-kube deploy-test monitoring-test binaries shares archives packages packages-test image release
+.PHONY: e2e-kube deploy-test monitoring-test binaries shares archives packages packages-test image release release-tag
 
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' netio/build/build.go)
+ETCD_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/call/cluster.go)
 # A package of a version that is not released yet is older than that version, and newer than packages of earlier commits: for apt and dnf, ~ comes before all else.
 PACKAGED := $(if $(findstring -dev,$(VERSION)),$(subst -,~,$(VERSION)).$(shell TZ=UTC0 git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0).$(subst -,.,$(COMMIT)),$(VERSION))
 DIST    := $(CURDIR)/dist
@@ -21,7 +22,7 @@ deploy-test: monitoring-test ## the files in deploy/, with what Kubernetes, dock
 	cd deploy/compose && $(GO) vet . && $(GO) test .
 	cd deploy/kubernetes && $(GO) vet . && $(GO) test .
 	cd decode/kinds && $(GO) vet . && $(GO) test .
-	cd deploy/release && $(GO) vet ./... && $(GO) test ./...
+	cd deploy/release && $(GO) vet ./... && $(GO) test -count=1 ./...
 
 # The tests read files of other modules, which Go's cache of results does not look at. promtool is built without what finds servers in clouds.
 monitoring-test: ## alerts and dashboards (builds promtool: some minutes for the first time)
@@ -52,9 +53,9 @@ packages: $(LINUX) shares ## .deb and .rpm, with a systemd service (ARCHES="amd6
 		ARCH=$$arch VERSION="$(PACKAGED)" DIST=$(DIST) SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) \
 		$(GO) tool nfpm package --config nfpm.yaml --packager $$form --target $(DIST) || exit 1; done; done
 
-image: $(LINUX) ## a container image as OCI layout and for `docker load` (PUSH=ghcr.io/detcd/detcd:TAG pushes it)
-	cd deploy/release && $(GO) run ./image -version $(VERSION) -commit "$(COMMIT)" -created $(SOURCE_DATE_EPOCH) -push "$(PUSH)" \
-		-out $(DIST)/detcd_$(VERSION)_image $(foreach a,$(ARCHES),$(a)=$(DIST)/linux-$(a))
+image: $(LINUX) ## two container images, detcd's and a stand-in for etcd's, for `docker load` (PUSH=REPOSITORY and PUSH_ETCD=REPOSITORY push them)
+	cd deploy/release && $(GO) run ./image -version $(VERSION) -etcd-version $(ETCD_VERSION) -commit "$(COMMIT)" -created $(SOURCE_DATE_EPOCH) \
+		-push "$(PUSH)" -push-etcd "$(PUSH_ETCD)" -out $(DIST) $(foreach a,$(ARCHES),$(a)=$(DIST)/linux-$(a))
 
 packages-test: ## run the image's files, and compose.yaml where docker is there; install, run and purge the .deb on a copy of this system (as root)
 	$(MAKE) --no-print-directory image packages ARCHES=$(HOSTARCH)
@@ -63,6 +64,10 @@ packages-test: ## run the image's files, and compose.yaml where docker is there;
 archives: $(ARCHIVED:%=$(DIST)/%)
 	@for t in $(ARCHIVED); do echo "detcd_$(VERSION)_$$t.tar.gz" && cp LICENSE README.md $(DIST)/$$t/ && tar -C $(DIST) --sort=name --mtime=@$(SOURCE_DATE_EPOCH) --owner=0 --group=0 --numeric-owner \
 		--transform 's|^[^/]*|detcd-$(VERSION)|' -c $$t | gzip -9n > $(DIST)/detcd_$(VERSION)_$$t.tar.gz || exit 1; done
+
+# The files in deploy/ name the image by the version in the source. So a release must have that one.
+release-tag:
+	@[ "$(TAG)" = "v$(VERSION)" ] || { echo "the tag is $(TAG), but netio/build/build.go says $(VERSION): change the version there, and tag that commit" >&2; exit 1; }
 
 release: packages image archives ## all of these and an archive for each system, with checksums
 	cd $(DIST) && sha256sum *.deb *.rpm *.tar *.tar.gz > SHA256SUMS && cat SHA256SUMS

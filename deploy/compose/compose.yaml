@@ -1,4 +1,5 @@
 # Three members with TLS on one machine, to try things out. First make the certificates: ./certificates.sh
+# The image is not public yet: build it with `make image`, and load it (deploy/README.md).
 #
 #   docker compose up -d
 #   export ETCDCTL_ENDPOINTS=https://localhost:12379,https://localhost:22379,https://localhost:32379

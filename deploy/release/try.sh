@@ -30,11 +30,14 @@ await() { # a command that succeeds in the end
 }
 
 echo "== the image"
-mkdir "$work/archive" "$work/image"
-tar -C "$work/archive" -xf "$dist/detcd_${version}_image_linux_$arch.tar"
-for layer in $(grep -o '"Layers":\[[^]]*' "$work/archive/manifest.json" | grep -o '[0-9a-f]*\.tar\.gz'); do
-  tar -C "$work/image" -xzf "$work/archive/$layer"
-done
+unpack() { # the files of an image, into $work/$1
+  mkdir "$work/$1.archive" "$work/$1"
+  tar -C "$work/$1.archive" -xf "$dist/detcd_${version}_${1}_linux_$arch.tar"
+  for layer in $(grep -o '"Layers":\[[^]]*' "$work/$1.archive/manifest.json" | grep -o '[0-9a-f]*\.tar\.gz'); do
+    tar -C "$work/$1" -xzf "$work/$1.archive/$layer"
+  done
+}
+unpack image
 in_image() { chroot --userspec=65532:65532 "$work/image" "$@"; }
 grep -q go.etcd.io/raft/v3 "$work/image/usr/local/share/sbom/detcd.cdx.json"
 in_image /usr/local/bin/etcd --version
@@ -43,6 +46,13 @@ await in_image /usr/local/bin/etcdctl endpoint health
 in_image /usr/local/bin/etcdctl put from image
 in_image /usr/local/bin/etcdctl snapshot save /tmp/backup.db
 in_image /usr/local/bin/etcdutl snapshot status /tmp/backup.db -w table
+kill $!
+wait $! || true
+
+echo "== the image in etcd's place"
+unpack etcd-image
+chroot "$work/etcd-image" etcd --data-dir=/etcd-data 2>>"$work/log" & # as kwok starts it: only root can make that directory
+await chroot "$work/etcd-image" etcdctl put from root
 kill $!
 wait $! || true
 

@@ -1,9 +1,12 @@
-// Command image puts the binaries into a container image for several architectures, on an empty base and without a container runtime. The same binaries and the
-// same time give the same image, to the byte.
+// Command image puts the binaries into container images for several architectures, on an empty base
+// and without a container runtime. The same binaries and the same time give the same images, to
+// the byte.
 //
-//	image -version 0.1.0 -commit 1234567 -created 1765000000 -out DIR amd64=DIR arm64=DIR
+//	image -version 0.1.0 -etcd-version 3.7.3 -commit 1234567 -created 1765000000 -out DIR amd64=DIR
 //
-// DIR then holds an OCI layout, and beside it is an archive for `docker load` for each architecture. With -push the image goes to a registry as well. The image also has a bill of its
+// It makes two images with the same files: detcd's own, and one to stand in for etcd's (flavor.go).
+// Each is written to DIR as an OCI layout, and as an archive for `docker load` for each
+// architecture. With -push and -push-etcd they go to a registry as well. Each has a bill of its
 // materials (sbom.go).
 package main
 
@@ -11,6 +14,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"encoding/pem"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -20,7 +24,6 @@ import (
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
-	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
@@ -40,67 +43,83 @@ var programs = [][2]string{{"detcd", "etcd"}, {"detcdctl", "etcdctl"}, {"detcdut
 // release says what an image is of.
 type release struct {
 	version, commit string
+	etcdVersion     string // whose API it has
 	created         time.Time
 }
 
 func main() {
 	var r release
 	flag.StringVar(&r.version, "version", "", "version of detcd")
+	flag.StringVar(&r.etcdVersion, "etcd-version", "", "version of etcd that detcd reports")
 	flag.StringVar(&r.commit, "commit", "", "commit that the binaries were built from")
 	created := flag.Int64("created", 0, "time of all files, in seconds since 1970")
-	out := flag.String("out", "", "directory for the OCI layout")
-	push := flag.String("push", "", "reference to push the image to; credentials are those of `docker login`")
+	out := flag.String("out", "", "directory for the layouts and archives")
+	push := flag.String("push", "",
+		"repository to push detcd's image to, or repository:tag; credentials are those of `docker login`")
+	pushEtcd := flag.String("push-etcd", "", "the same for the image that stands in for etcd's")
 	flag.Parse()
 	r.created = time.Unix(*created, 0).UTC()
-	if err := run(r, *out, *push, flag.Args()); err != nil {
+	err := r.write(r.own(), *out, *push, flag.Args())
+	if err == nil {
+		err = r.write(r.standIn(), *out, *pushEtcd, flag.Args())
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
 		os.Exit(1)
 	}
 }
 
-func run(r release, out, push string, builds []string) error {
-	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
-	if err := os.RemoveAll(out); err != nil {
+// write makes an image of the builds, which are ARCH=DIR, in the directory out. Unless push is
+// empty, it also pushes the image there.
+func (r release) write(f flavor, out, push string, builds []string) error {
+	names, err := f.references(f.repository)
+	if err != nil {
 		return err
 	}
+	path := filepath.Join(out, fmt.Sprintf("detcd_%s_%s", r.version, f.file))
+	if err := errors.Join(os.RemoveAll(path), os.MkdirAll(out, 0o755)); err != nil {
+		return err
+	}
+	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
 	for _, build := range builds {
 		arch, dir, _ := strings.Cut(build, "=")
-		img, err := r.image(arch, dir)
+		img, err := r.image(f, arch, dir)
 		if err != nil {
 			return fmt.Errorf("the image for %s: %w", arch, err)
 		}
-		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
-		tag, err := name.NewTag("ghcr.io/detcd/detcd:" + r.version)
-		if err != nil {
-			return err
-		}
-		if err := os.MkdirAll(filepath.Dir(out), 0o755); err != nil {
-			return err
-		}
-		if err := tarball.WriteToFile(fmt.Sprintf("%s_linux_%s.tar", out, arch), tag, img); err != nil {
+		platform := v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: platform})
+		// One name only: the library writes several in an order that differs from run to run.
+		archive := fmt.Sprintf("%s_linux_%s.tar", path, arch)
+		if err := tarball.WriteToFile(archive, names[0], img); err != nil {
 			return err
 		}
 	}
-	if _, err := layout.Write(out, index); err != nil {
+	if _, err := layout.Write(path, index); err != nil {
 		return err
 	}
 	digest, err := index.Digest()
 	if err != nil {
 		return err
 	}
-	fmt.Println(digest)
+	fmt.Println(names[0], digest)
 	if push == "" {
 		return nil
 	}
-	ref, err := name.ParseReference(push)
-	if err != nil {
+	if names, err = f.references(push); err != nil {
 		return err
 	}
-	return remote.WriteIndex(ref, index, remote.WithAuthFromKeychain(authn.DefaultKeychain))
+	for _, to := range names {
+		err := remote.WriteIndex(to, index, remote.WithAuthFromKeychain(authn.DefaultKeychain))
+		if err != nil {
+			return fmt.Errorf("push %s: %w", to, err)
+		}
+	}
+	return nil
 }
 
 // image is the image for one architecture, of the binaries in dir.
-func (r release) image(arch, dir string) (v1.Image, error) {
+func (r release) image(f flavor, arch, dir string) (v1.Image, error) {
 	base, err := r.layer(system)
 	if err != nil {
 		return nil, err
@@ -126,7 +145,7 @@ func (r release) image(arch, dir string) (v1.Image, error) {
 		Config: v1.Config{
 			Cmd:          []string{"/usr/local/bin/etcd"},
 			WorkingDir:   "/var/lib/etcd",
-			User:         fmt.Sprintf("%d:%d", user, user),
+			User:         fmt.Sprintf("%d:%d", f.user, f.user),
 			Env:          []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt"},
 			ExposedPorts: map[string]struct{}{"2379/tcp": {}, "2380/tcp": {}},
 			Labels: map[string]string{

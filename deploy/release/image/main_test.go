@@ -20,6 +20,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/layout"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 )
 
@@ -46,15 +47,48 @@ func TestImage_IsTheSameEachTimeAndHasWhatItNeeds(t *testing.T) {
 	}
 	hub := httptest.NewServer(registry.New())
 	defer hub.Close()
-	ref, err := name.ParseReference(strings.TrimPrefix(hub.URL, "http://") + "/detcd:test")
+	host := strings.TrimPrefix(hub.URL, "http://")
+	r := release{version: "1.2.3", etcdVersion: "3.7.9", commit: "abc", created: time.Unix(1765000000, 0).UTC()}
+	for _, want := range []struct {
+		flavor             flavor
+		file, loaded, user string
+		push               string
+		pushed             []string
+	}{
+		{r.own(), "detcd_1.2.3_image", "ghcr.io/detcd/detcd:1.2.3", "65532:65532",
+			"/detcd", []string{"/detcd:1.2.3"}},
+		{r.own(), "detcd_1.2.3_image", "ghcr.io/detcd/detcd:1.2.3", "65532:65532",
+			"/detcd:mine", []string{"/detcd:mine"}},
+		{r.standIn(), "detcd_1.2.3_etcd-image", "ghcr.io/detcd/etcd:v3.7.9", "0:0",
+			"/etcd", []string{"/etcd:v3.7.9", "/etcd:v3.7.9-detcd.1.2.3"}},
+	} {
+		one, two := t.TempDir(), t.TempDir()
+		err := errors.Join(r.write(want.flavor, one, host+want.push, builds), r.write(want.flavor, two, "", builds))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, pushed := range want.pushed {
+			checkPushed(t, host+pushed, filepath.Join(one, want.file), filepath.Join(two, want.file))
+		}
+		tag, err := name.NewTag(want.loaded)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, arch := range []string{"amd64", "arm64"} {
+			img, err := tarball.ImageFromPath(filepath.Join(one, want.file+"_linux_"+arch+".tar"), &tag)
+			if err != nil {
+				t.Fatal(err)
+			}
+			check(t, img, arch, want.user)
+		}
+	}
+}
+
+// checkPushed holds that a registry has an image for both architectures, the same as the layouts.
+func checkPushed(t *testing.T, reference string, layouts ...string) {
+	t.Helper()
+	ref, err := name.ParseReference(reference)
 	if err != nil {
-		t.Fatal(err)
-	}
-	r := release{version: "1.2.3", commit: "abc", created: time.Unix(1765000000, 0).UTC()}
-	if err := run(r, filepath.Join(dir, "one"), ref.String(), builds); err != nil {
-		t.Fatal(err)
-	}
-	if err := run(r, filepath.Join(dir, "two"), "", builds); err != nil {
 		t.Fatal(err)
 	}
 	index, err := remote.Index(ref)
@@ -65,8 +99,8 @@ func TestImage_IsTheSameEachTimeAndHasWhatItNeeds(t *testing.T) {
 		t.Error(err)
 	}
 	pushed, _ := index.Digest()
-	for _, path := range []string{"one", "two"} {
-		stored, err := layout.ImageIndexFromPath(filepath.Join(dir, path))
+	for _, path := range layouts {
+		stored, err := layout.ImageIndexFromPath(path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -74,20 +108,12 @@ func TestImage_IsTheSameEachTimeAndHasWhatItNeeds(t *testing.T) {
 			t.Errorf("%s has %s, and the registry %s", path, digest, pushed)
 		}
 	}
-	manifest, err := index.IndexManifest()
-	if err != nil || len(manifest.Manifests) != 2 {
-		t.Fatalf("%v, error %v", manifest, err)
-	}
-	for _, m := range manifest.Manifests {
-		img, err := index.Image(m.Digest)
-		if err != nil {
-			t.Fatal(err)
-		}
-		check(t, img, m.Platform.Architecture)
+	if manifest, err := index.IndexManifest(); err != nil || len(manifest.Manifests) != 2 {
+		t.Errorf("%v, error %v", manifest, err)
 	}
 }
 
-func check(t *testing.T, img v1.Image, arch string) {
+func check(t *testing.T, img v1.Image, arch, user string) {
 	t.Helper()
 	config, err := img.ConfigFile()
 	if err != nil {
@@ -95,6 +121,11 @@ func check(t *testing.T, img v1.Image, arch string) {
 	}
 	if config.Architecture != arch || config.Config.Labels["org.opencontainers.image.version"] != "1.2.3" {
 		t.Errorf("%s: the image says %+v", arch, config)
+	}
+	// Hosts give the command `etcd` or its whole path, and an entry point would come before that.
+	if c := config.Config; c.User != user || len(c.Entrypoint) > 0 ||
+		!slices.Equal(c.Cmd, []string{"/usr/local/bin/etcd"}) || !strings.Contains(c.Env[0], ":/usr/local/bin:") {
+		t.Errorf("%s: want user %s and etcd's command on the path; the image says %+v", arch, user, c)
 	}
 	all := mutate.Extract(img)
 	defer all.Close()

@@ -63,7 +63,7 @@ func (r release) materials(arch, dir string) ([]byte, error) {
 		}
 	}
 	bom := cyclonedx.NewBOM()
-	name := "ghcr.io/detcd/detcd"
+	name := r.own().repository
 	bom.Metadata = &cyclonedx.Metadata{
 		Timestamp: r.created.Format(time.RFC3339),
 		Component: &cyclonedx.Component{BOMRef: name, Type: cyclonedx.ComponentTypeContainer, Name: name, Version: r.version, Description: "linux/" + arch},

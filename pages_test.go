@@ -2,12 +2,10 @@ package detcd_test
 
 import (
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 )
@@ -119,50 +117,55 @@ func TestPages_ReadmeHasAll(t *testing.T) {
 	}
 }
 
-// figure is a number in a table, and its unit.
-var figure = regexp.MustCompile(`^([\d.]+) ?(\S*)$`)
-
-// The README has the figures of docs/benchmarks.md, rounded.
-func TestPages_ReadmeHasTheFigures(t *testing.T) {
-	measured := map[string][]string{}
-	for line := range strings.Lines(read(t, filepath.Join("docs", "benchmarks.md"))) {
-		if cells := strings.Split(line, " | "); len(cells) == 3 {
-			measured[cells[0]] = cells[1:]
+// rowsOf are the rows of the tables in a text, as cells, without heads and rulers.
+func rowsOf(text string) (rows [][]string) {
+	for line := range strings.SplitSeq(text, "\n") {
+		if ruler.MatchString(line) {
+			rows = rows[:len(rows)-1]
+		} else if strings.HasPrefix(line, "|") {
+			rows = append(rows, strings.Split(strings.Trim(line, "| "), " | "))
 		}
 	}
-	_, speed, _ := strings.Cut(read(t, "README.md"), "\n## Speed\n")
-	speed, _, _ = strings.Cut(speed, "\n## ")
-	compared := 0
-	for line := range strings.Lines(speed) {
-		cells := strings.Split(line, " | ")
-		if len(cells) != 3 || cells[0] == "|" {
-			continue
-		}
-		for i, shown := range cells[1:] {
-			compared++
-			if now := measured[cells[0]]; now == nil || !near(shown, now[i]) {
-				t.Errorf("README.md has %q in the row %q, and docs/benchmarks.md has %q: copy that, rounded", shown, cells[0], now)
-			}
-		}
-	}
-	if compared < 6 {
-		t.Errorf("only %d figures were found", compared)
-	}
+	return rows
 }
 
-// near says whether two cells have about the same figure.
-func near(a, b string) bool {
-	var values [2]float64
-	var units [2]string
-	for i, cell := range []string{a, b} {
-		m := figure.FindStringSubmatch(strings.ReplaceAll(strings.Trim(cell, " |\n"), ",", ""))
-		if m == nil {
-			return false
+// section is what a page has below a heading.
+func section(t *testing.T, page, heading string) string {
+	t.Helper()
+	_, text, _ := strings.Cut(read(t, page), "\n## "+heading+"\n")
+	text, _, _ = strings.Cut(text, "\n## ")
+	return text
+}
+
+// Each figure stands once in docs/benchmarks.md. The README and the sizing table have the same.
+func TestPages_FiguresAreThoseOfTheBenchmarks(t *testing.T) {
+	measured := map[string][]string{} // detcd's and etcd's
+	for _, row := range rowsOf(read(t, "docs/benchmarks.md")) {
+		if measured[row[0]] != nil {
+			t.Errorf("docs/benchmarks.md has the row %q twice", row[0])
 		}
-		values[i], _ = strconv.ParseFloat(m[1], 64)
-		units[i] = m[2]
+		measured[row[0]] = row[1:]
 	}
-	return units[0] == units[1] && math.Abs(values[0]-values[1]) <= values[1]/10
+	same := func(page, row string, shown ...string) {
+		if now := measured[row]; len(now) < len(shown) || !slices.Equal(shown, now[:len(shown)]) {
+			t.Errorf("%s has %q for %q, and docs/benchmarks.md has %q: make bench-report writes both",
+				page, shown, row, now)
+		}
+	}
+	headlines := rowsOf(section(t, "README.md", "Speed"))
+	for _, row := range headlines {
+		same("README.md", row[0], row[1:]...)
+	}
+	const operations = "docs/operations.md"
+	sizes := rowsOf(section(t, operations, "How large a machine?"))
+	for _, row := range sizes {
+		same(operations, "memory of a member with "+row[0]+" keys", row[1])
+		same(operations, "back after a kill with "+row[0]+" keys", row[3])
+		same(operations, "a backup of "+row[0]+" keys", row[4])
+	}
+	if len(headlines) == 0 || len(sizes) == 0 {
+		t.Errorf("%d headlines and %d sizes were found", len(headlines), len(sizes))
+	}
 }
 
 // Pages describe the product as it is, so no day is in them. CHANGELOG.md has those of releases.

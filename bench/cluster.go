@@ -23,7 +23,6 @@ type cluster struct {
 	addrs  []string     // by member, host:port for clients
 	argv   [][]string   // by member, what it was started with
 	leader int          // index of the member that led when the cluster was last asked
-	within *container   // where its processes run; nil: nowhere in particular
 }
 
 // startCluster starts members processes of the server binary, with the flags that detcd and etcd share, and waits until they serve.
@@ -60,29 +59,6 @@ func startCluster(ctx context.Context, name, binary, dir string, members int, ex
 	return c, nil
 }
 
-// startCeiling starts this very program as a server that does nothing: nameCeiling or nameLibrary.
-func startCeiling(ctx context.Context, name, dir string, valueBytes int) (*cluster, error) {
-	ports, err := freePorts(1)
-	if err != nil {
-		return nil, err
-	}
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	addr := fmt.Sprintf("127.0.0.1:%d", ports[0])
-	c := &cluster{name: name}
-	args := []string{"-serve-ceiling", addr, "-served-by", name, "-value-bytes", fmt.Sprint(valueBytes)}
-	if err := c.start(self, args, filepath.Join(dir, name+".log"), addr); err != nil {
-		return nil, err
-	}
-	if err := c.awaitLeader(ctx); err != nil {
-		c.stop()
-		return nil, err
-	}
-	return c, nil
-}
-
 func (c *cluster) start(binary string, args []string, log, addr string) error {
 	out, err := os.Create(log)
 	if err != nil {
@@ -100,13 +76,6 @@ func (c *cluster) start(binary string, args []string, log, addr string) error {
 		exited <- cmd.Wait()
 		close(exited)
 	}()
-	if c.within != nil {
-		if err := c.within.add(cmd.Process.Pid); err != nil {
-			_ = cmd.Process.Kill()
-			<-exited
-			return err
-		}
-	}
 	c.procs = append(c.procs, cmd)
 	c.exited = append(c.exited, exited)
 	c.logs = append(c.logs, log)
@@ -115,23 +84,10 @@ func (c *cluster) start(binary string, args []string, log, addr string) error {
 	return nil
 }
 
-// restart ends all members and starts them again on the data they have, and waits until they serve.
-func (c *cluster) restart(ctx context.Context) error {
-	c.stop()
-	old := *c
-	*c = cluster{name: old.name, within: old.within}
-	for i, argv := range old.argv {
-		if err := c.start(argv[0], argv[1:], old.logs[i], old.addrs[i]); err != nil {
-			return err
-		}
-	}
-	return c.awaitLeader(ctx)
-}
-
 // revive starts a member again that has been killed, on the data it has.
 func (c *cluster) revive(i int) error {
 	<-c.exited[i]
-	one := cluster{name: c.name, within: c.within}
+	one := cluster{name: c.name}
 	if err := one.start(c.argv[i][0], c.argv[i][1:], c.logs[i], c.addrs[i]); err != nil {
 		return err
 	}

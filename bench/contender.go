@@ -10,8 +10,6 @@ const (
 	nameDetcd    = "detcd"
 	nameBaseline = "baseline"
 	nameEtcd     = "etcd"
-	nameCeiling  = "ceiling" // answers without a database, by detcd's gRPC server
-	nameLibrary  = "library" // the same by the gRPC library's
 )
 
 // leftOut in place of etcd's binary says that the run goes without stock etcd.
@@ -29,7 +27,7 @@ func (o options) contenders() []contender {
 	if o.etcd != leftOut {
 		all = append(all, contender{nameEtcd, o.etcd})
 	}
-	return slices.DeleteFunc(all, func(c contender) bool { return o.only != "" && c.name != o.only })
+	return all
 }
 
 // reference is a contender that others are compared with.
@@ -42,7 +40,7 @@ type reference struct {
 }
 
 var references = []reference{
-	{name: nameEtcd, with: []string{nameDetcd, nameBaseline, nameCeiling, nameLibrary}},
+	{name: nameEtcd, with: []string{nameDetcd, nameBaseline}},
 	{name: nameBaseline, with: []string{nameDetcd}, paired: true},
 }
 

@@ -29,10 +29,9 @@ const (
 	failoverSettle = 1500 * time.Millisecond
 )
 
-func (failoverLoad) kind() string             { return "failover" }
-func (failoverLoad) offered(members int) bool { return members >= 3 }
-func (failoverLoad) lasts() time.Duration     { return 2 * time.Second }
-func (l failoverLoad) rounds() int            { return l.times }
+func (failoverLoad) kind() string         { return "failover" }
+func (failoverLoad) lasts() time.Duration { return 2 * time.Second }
+func (l failoverLoad) rounds() int        { return l.times }
 func (l failoverLoad) load() string {
 	if l.still {
 		return fmt.Sprintf("leader stopped (SIGSTOP), %d times", l.times)

@@ -31,8 +31,13 @@ type fakeServer struct {
 	events func(watcher int64, e []*mvccpb.Event) []*mvccpb.Event
 	// renewed may change the answer to a renewal; nil ends the stream.
 	renewed func(*pb.LeaseKeepAliveResponse) *pb.LeaseKeepAliveResponse
-	// ranged may change an answer to a Range, or a chunk of one.
-	ranged func(*pb.RangeResponse)
+}
+
+// serverOptions give the tests' servers the limits and windows of a real one.
+func serverOptions() []grpc.ServerOption {
+	return []grpc.ServerOption{
+		grpc.MaxRecvMsgSize(2 << 20), grpc.StaticStreamWindowSize(1 << 20), grpc.StaticConnWindowSize(4 << 20),
+	}
 }
 
 func serveFake(t *testing.T, f *fakeServer) (addr string) {
@@ -42,7 +47,7 @@ func serveFake(t *testing.T, f *fakeServer) (addr string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := grpc.NewServer(ceilingOptions()...)
+	server := grpc.NewServer(serverOptions()...)
 	pb.RegisterKVServer(server, f)
 	pb.RegisterWatchServer(server, f)
 	pb.RegisterLeaseServer(server, f)
@@ -73,27 +78,7 @@ func (f *fakeServer) Range(_ context.Context, r *pb.RangeRequest) (*pb.RangeResp
 	if !r.CountOnly {
 		answer.Kvs = f.stored
 	}
-	if f.ranged != nil && !r.CountOnly {
-		f.ranged(answer)
-	}
 	return answer, nil
-}
-
-func (f *fakeServer) RangeStream(_ *pb.RangeRequest, stream pb.KV_RangeStreamServer) error {
-	const chunk = 7
-	for first := 0; first < len(f.stored); first += chunk {
-		answer := &pb.RangeResponse{Kvs: f.stored[first:min(first+chunk, len(f.stored))]}
-		if first+chunk >= len(f.stored) {
-			answer.Header, answer.Count = f.header(), int64(len(f.stored))
-		}
-		if f.ranged != nil {
-			f.ranged(answer)
-		}
-		if err := stream.Send(&pb.RangeStreamResponse{RangeResponse: answer}); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (f *fakeServer) Watch(stream pb.Watch_WatchServer) error {
@@ -126,9 +111,6 @@ func (f *fakeServer) Watch(stream pb.Watch_WatchServer) error {
 			f.mu.Lock()
 			h := f.header()
 			f.watchers[told] = true
-			for past := r.StartRevision; past > 0 && past <= f.revision; past++ {
-				told <- past
-			}
 			f.mu.Unlock()
 			if err := stream.Send(&pb.WatchResponse{Header: h, WatchId: id, Created: true}); err != nil {
 				return err

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"math"
-	"net"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -14,18 +13,6 @@ import (
 // connect opens a stock gRPC connection, without waiting for it.
 func connect(addr string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
-}
-
-// connectFrom is connect from an address of this machine, where the system has it.
-func connectFrom(ip net.IP, addr string) (*grpc.ClientConn, error) {
-	from := net.Dialer{LocalAddr: &net.TCPAddr{IP: ip}}
-	return grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-			if c, err := from.DialContext(ctx, "tcp", addr); err == nil {
-				return c, nil
-			}
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
-		}))
 }
 
 // grpcCaller makes calls with the stock gRPC client; messages are encoded already.

@@ -18,15 +18,6 @@ type leaseLoad struct {
 	leases, streams int
 	pipeline        int
 	warmUp, measure time.Duration
-	idle            time.Duration
-	granted         map[*cluster]grants
-}
-
-// grants is what granting the leases of a cluster showed.
-type grants struct {
-	perSecond float64
-	cpu       time.Duration // of the servers
-	rss       uint64        // how much the servers grew
 }
 
 const (
@@ -38,44 +29,34 @@ const (
 	leaseFirst = int64(1) << 40
 	// The load that grants leases: as many clients and connections as the larger one of the simple loads.
 	grantClients, grantConns = 1000, 100
-	// quietBefore is a pause before the idle time, for what an earlier load has left to do.
-	quietBefore = 500 * time.Millisecond
 )
 
-func (leaseLoad) kind() string             { return "lease" }
-func (leaseLoad) offered(members int) bool { return true }
-func (l leaseLoad) lasts() time.Duration   { return l.warmUp + l.measure }
+func (leaseLoad) kind() string           { return "lease" }
+func (l leaseLoad) lasts() time.Duration { return l.warmUp + l.measure }
 func (l leaseLoad) load() string {
 	return fmt.Sprintf("%d leases/%d streams, %d under way on each", l.leases, l.streams, l.pipeline)
 }
 
 func (l leaseLoad) prepare(ctx context.Context, c *cluster) error {
-	g, err := l.grant(ctx, c.addrs, c)
-	if err != nil {
+	if err := l.grant(ctx, c.addrs); err != nil {
 		return fmt.Errorf("grant: %w", err)
 	}
-	l.granted[c] = g
 	return nil
 }
 
 // grant grants all leases, with many clients at once.
-func (l leaseLoad) grant(ctx context.Context, addrs []string, m meter) (g grants, err error) {
+func (l leaseLoad) grant(ctx context.Context, addrs []string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	conns := min(grantConns, l.leases)
 	perConn := min(grantClients/conns, (l.leases+conns-1)/conns)
-	cpu0, rss0, err := m.usage()
-	if err != nil {
-		return g, err
-	}
 	var next atomic.Int64
 	var all sync.WaitGroup
 	failed := make(chan error, conns*perConn)
-	begin := time.Now()
 	for i := range conns {
 		conn, err := dialRaw(ctx, addrs[i%len(addrs)], perConn)
 		if err != nil {
-			return g, err
+			return err
 		}
 		defer conn.close()
 		for client := range perConn {
@@ -94,38 +75,19 @@ func (l leaseLoad) grant(ctx context.Context, addrs []string, m meter) (g grants
 		}
 	}
 	all.Wait()
-	elapsed := time.Since(begin)
 	select {
 	case err := <-failed:
-		return g, err
+		return err
 	default:
+		return nil
 	}
-	cpu1, rss1, err := m.usage()
-	if rss1 > rss0 {
-		g.rss = rss1 - rss0
-	}
-	g.perSecond, g.cpu = float64(l.leases)/elapsed.Seconds(), cpu1-cpu0
-	return g, err
 }
 
 func (l leaseLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
-	return l.runOn(ctx, c.addrs, c, l.granted[c], started)
+	return l.runOn(ctx, c.addrs, c, started)
 }
 
-func (l leaseLoad) runOn(ctx context.Context, addrs []string, m meter, g grants, started func()) ([]figure, error) {
-	sleep(ctx, quietBefore)
-	idle0, _, err := m.usage()
-	if err != nil {
-		return nil, err
-	}
-	begin := time.Now()
-	sleep(ctx, l.idle)
-	idle1, _, err := m.usage()
-	if err != nil {
-		return nil, err
-	}
-	idle := time.Since(begin)
-
+func (l leaseLoad) runOn(ctx context.Context, addrs []string, m meter, started func()) ([]figure, error) {
 	peak := startPeak(m)
 	defer peak.stop()
 	ctx, cancel := context.WithTimeout(ctx, l.lasts()+20*time.Second)
@@ -151,7 +113,7 @@ func (l leaseLoad) runOn(ctx context.Context, addrs []string, m meter, g grants,
 	if err != nil {
 		return nil, err
 	}
-	begin = time.Now()
+	begin := time.Now()
 	phase.Store(measuring)
 	sleep(ctx, l.measure)
 	phase.Store(stopping)
@@ -181,11 +143,7 @@ func (l leaseLoad) runOn(ctx context.Context, addrs []string, m meter, g grants,
 		timeFigure("p99", times.quantile(0.99), ""),
 		cpuFigure("server CPU/keepalive", server1-server0, n, "CPU/keepalive"),
 		cpuFigure("client CPU/keepalive", client1-client0, n, ""),
-		countFigure("grants/s", g.perSecond, "grants/s"),
-		cpuFigure("server CPU/grant", g.cpu, uint64(l.leases), ""),
-		bytesFigure("RSS grown by leases", g.rss, ""),
 		bytesFigure("peak RSS", rss, "RSS"),
-		percentFigure("idle CPU of a core", idle1-idle0, idle, "idle CPU"),
 	}, nil
 }
 

@@ -68,17 +68,6 @@ type result struct {
 	rss       uint64        // bytes, all members, at the end
 }
 
-func (r result) perSecond() float64 { return float64(r.requests) / r.elapsed.Seconds() }
-
-func (r result) cpuPerRequest() time.Duration {
-	if r.requests == 0 {
-		return 0
-	}
-	return r.serverCPU / time.Duration(r.requests)
-}
-
-func (r result) cpuNanos() float64 { return float64(r.cpuPerRequest()) }
-
 // caller makes unary calls on one connection for a fixed number of clients. A client makes one call at a time.
 type caller interface {
 	// call sends request (an encoded message) and returns the length of the encoded answer.
@@ -218,21 +207,28 @@ func (l load) newRequests(next *atomic.Uint64) func() []byte {
 
 // fillValue makes a value that does not compress.
 func fillValue(value []byte) {
-	for i := range value {
-		value[i] = byte(rand.Uint32())
+	var word [8]byte
+	for i := 0; i < len(value); i += len(word) {
+		binary.LittleEndian.PutUint64(word[:], rand.Uint64())
+		copy(value[i:], word[:])
 	}
+}
+
+// opsPerTxn is how many keys are written at a time to fill a store. etcd's default limit is 128.
+const opsPerTxn = 100
+
+func putOp(key, value []byte) *pb.RequestOp {
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: value}}}
 }
 
 // preload writes every key once, many in a transaction.
 func preload(ctx context.Context, kv pb.KVClient, k keys) error {
-	const opsPerTxn = 100 // etcd's default limit is 128
 	for first := 0; first < k.space; first += opsPerTxn {
 		txn := &pb.TxnRequest{}
 		for i := first; i < min(first+opsPerTxn, k.space); i++ {
 			value := make([]byte, k.valueBytes)
 			fillValue(value)
-			put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: keyAt(i), Value: value}}
-			txn.Success = append(txn.Success, &pb.RequestOp{Request: put})
+			txn.Success = append(txn.Success, putOp(keyAt(i), value))
 		}
 		if _, err := kv.Txn(ctx, txn); err != nil {
 			return fmt.Errorf("preload: %w", err)

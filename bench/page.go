@@ -1,181 +1,214 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
 
-// A page with figures is written by hand, but for its tables. Each has a place between two
-// comments:
-//
-//	<!-- bench watch -->
-//	<!-- end -->
-//
-// The name is a kind of workload, or "calls" for the unary ones. Where -part=NAME is given, it
-// comes after that and a space. The place named "short" gets the headlines.
+// largestStore is the last row of the sizing table. etcd would take minutes to be filled with it.
+const largestStore = "10000000"
 
-// writePage writes each table to its place on the page.
-func writePage(path, part string, a about, tables []table) error {
-	text, err := os.ReadFile(path)
+// pageJobs are what docs/benchmarks.md shows. No flag may change that, as the page's text tells it.
+func pageJobs(given options) ([]job, error) {
+	o, err := parse([]string{fmt.Sprint("-short=", given.short)})
+	if err != nil {
+		return nil, err
+	}
+	o.report, o.dir, o.detcd, o.etcd = given.report, given.dir, given.detcd, given.etcd
+	if o != given || o.etcd == leftOut || o.detcd != "" && !o.short {
+		return nil, errors.New("-report measures this commit and etcd with fixed loads: " +
+			"give it no flags but -dir and -etcd=BINARY, or for a trial -short and -detcd")
+	}
+	jobs, err := o.jobs()
+	if err != nil {
+		return nil, err
+	}
+	o.ops, o.storeKeys = "store", largestStore
+	largest, err := o.jobs()
+	if err != nil {
+		return nil, err
+	}
+	largest[0].withoutEtcd = true
+	afterStores := slices.IndexFunc(jobs, func(j job) bool { return j.work.kind() == "kube" })
+	return slices.Insert(jobs, afterStores, largest...), nil
+}
+
+// writePages writes the outcomes into docs/benchmarks.md, and what the README and the sizing table
+// repeat of them.
+func writePages(root string, a about, outs []outcome) error {
+	benchmarks := map[string]string{"about": a.markdown()}
+	readme := "| | detcd | etcd |\n|---|---|---|\n"
+	sizing := "| keys | memory | give it | back after a kill | a backup takes |\n|---|---|---|---|---|\n"
+	for _, out := range outs {
+		if out.contender != nameDetcd {
+			continue
+		}
+		var etcd outcome
+		if i := slices.IndexFunc(outs, func(other outcome) bool {
+			return other.contender == nameEtcd && other.work.load() == out.work.load()
+		}); i >= 0 {
+			etcd = outs[i]
+		}
+		place, rows := pageRows(out.work)
+		if benchmarks[place] == "" {
+			benchmarks[place] = "| | detcd | etcd | spread |\n|---|---|---|---|\n"
+		}
+		for _, r := range rows {
+			line := fmt.Sprintf("| %s | %s | %s |", r.words, out.cell(r.figure), etcd.cell(r.figure))
+			benchmarks[place] += fmt.Sprintf("%s %s / %s |\n", line, out.spreadCell(r.figure), etcd.spreadCell(r.figure))
+			if r.headline {
+				readme += line + "\n"
+			}
+		}
+		if l, ok := out.work.(storeLoad); ok && out.figures != nil {
+			sizing += fmt.Sprintf("| %s | %s | %s | %s | %s |\n", grouped(l.keys), out.cell("RSS"),
+				size(memoryToGive(out.figures[out.index("RSS")].value)),
+				out.cell("back after a kill"), out.cell("backup"))
+		}
+	}
+	return errors.Join(
+		fill(filepath.Join(root, "docs", "benchmarks.md"), benchmarks),
+		fill(filepath.Join(root, "README.md"), map[string]string{"headlines": readme}),
+		fill(filepath.Join(root, "docs", "operations.md"), map[string]string{"sizing": sizing}))
+}
+
+// pageRow is a row of a table in docs/benchmarks.md.
+type pageRow struct {
+	words    string // what it says in its first cell; no other row says the same
+	figure   string // its name among the workload's figures
+	headline bool   // the README has the row, too
+}
+
+// pageRows are the rows that a workload gets, and the place of their table.
+func pageRows(w workload) (place string, _ []pageRow) {
+	switch w := w.(type) {
+	case callsLoad:
+		call := "put"
+		if w.calls.op != opPut {
+			call = "linearizable read"
+		}
+		if w.calls.clients == 1 {
+			return "calls", []pageRow{{call + "s a second, 1 client", "requests/s", call == "put"}}
+		}
+		many := ", " + grouped(w.calls.clients) + " clients"
+		rows := []pageRow{
+			{call + "s a second" + many, "requests/s", true},
+			{"p99 of a " + call + many, "p99", false},
+			{"processor time for a " + call + many, "server CPU/request", false},
+		}
+		if call == "put" {
+			rows = append(rows, pageRow{"memory of 3 members under these puts", "RSS", true})
+		}
+		return "calls", rows
+	case noSyncLoad:
+		return "nosync", []pageRow{{"a write with `--unsafe-no-fsync`", "time/write", false}}
+	case watchLoad:
+		return "streams", []pageRow{
+			{"events a second to " + grouped(w.watchers) + " watchers", "events/s", false},
+			{"processor time for an event", "server CPU/event", false},
+		}
+	case leaseLoad:
+		return "streams", []pageRow{
+			{"renewals a second of " + grouped(w.leases) + " leases", "keepalives/s", false},
+			{"processor time for a renewal", "server CPU/keepalive", false},
+		}
+	case failoverLoad:
+		if w.still {
+			return "failover", []pageRow{{"no writes after a leader went silent", "until the next put", false}}
+		}
+		return "failover", []pageRow{{"no writes after a leader was killed", "until the next put", true}}
+	case storeLoad:
+		keys := grouped(w.keys) + " keys"
+		return "store", []pageRow{
+			{"memory of a member with " + keys, "RSS", w.keys == 1_000_000},
+			{"back after a kill with " + keys, "back after a kill", false},
+			{"a backup of " + keys, "backup", false},
+		}
+	case kubeLoad:
+		return "kube", []pageRow{
+			{"anonymous memory with " + grouped(w.nodes) + " nodes and their pods", "anonymous memory", false},
+			{"back after a kill with these", "back after a kill", false},
+			{"a list of all objects", "list of all", false},
+			{"p99 of heartbeats beside the list", "heartbeats beside it, p99", false},
+		}
+	case *beatsLoad:
+		return "kube", []pageRow{
+			{"processor time for the heartbeats of " + grouped(beatingNodes) + " nodes", "CPU", false},
+			{"p99 of these heartbeats", "p99", false},
+		}
+	}
+	panic(fmt.Sprintf("bench: the page has no rows for %s", w.kind()))
+}
+
+// index finds a figure in an outcome that has figures.
+func (out outcome) index(name string) int {
+	i := slices.IndexFunc(out.figures, func(f figure) bool { return f.name == name })
+	if i < 0 {
+		panic(fmt.Sprintf("bench: %s has no figure %q", out.work.kind(), name))
+	}
+	return i
+}
+
+// cell is the median of a figure, as a page shows it.
+func (out outcome) cell(name string) string {
+	switch {
+	case out.work == nil:
+		return "not run"
+	case out.figures == nil:
+		return "failed"
+	}
+	f := out.figures[out.index(name)]
+	if out.failed != "" {
+		return f.text(f.value) + " (a round failed)"
+	}
+	return f.text(f.value)
+}
+
+// spreadCell says how far the lowest and the highest round lie apart, as a share of the median.
+func (out outcome) spreadCell(name string) string {
+	if out.figures == nil {
+		return "-"
+	}
+	values := present(out.each(out.index(name)))
+	if len(values) < 2 || middle(values) == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.0f%%", 100*(slices.Max(values)-slices.Min(values))/middle(values))
+}
+
+// memoryToGive follows the rule in docs/operations.md, rounded up to a power of two: twice what is
+// used, and 256 MiB at least.
+func memoryToGive(used float64) float64 {
+	give := float64(256 << 20)
+	for give < 2*used {
+		give *= 2
+	}
+	return give
+}
+
+// fill writes texts into a page, each at the place with its name. All else there is written by hand.
+//
+//	<!-- bench NAME -->
+//	<!-- end -->
+func fill(path string, texts map[string]string) error {
+	content, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	page, missing := string(text), []error(nil)
-	put := func(name, text string) {
-		name = strings.TrimSpace(part + " " + name)
+	page, missing := string(content), []error(nil)
+	for name, text := range texts {
 		begin, end := "<!-- bench "+name+" -->\n", "<!-- end -->"
 		before, rest, found := strings.Cut(page, begin)
 		_, after, ended := strings.Cut(rest, end)
 		if !found || !ended {
 			missing = append(missing, fmt.Errorf("%s has no place for these figures: write %q and %q there", path, begin, end))
-			return
+			continue
 		}
 		page = before + begin + text + end + after
 	}
-	for _, t := range tables {
-		source := fmt.Sprintf("`%s` (commit %s, %s)\n\n", t.command, a.commit, a.cores)
-		put(t.kind, source+t.markdown())
-	}
-	if short := headlineTable(tables); short != "" {
-		put("short", short)
-	}
 	return errors.Join(append(missing, os.WriteFile(path, []byte(page), 0o644))...)
-}
-
-// markdown has a line for each load, and in each cell what the contenders made of it, in their
-// order. The server that does nothing has its first figure there. A single load has a line for each
-// figure.
-func (t table) markdown() string {
-	var b strings.Builder
-	line := func(cells ...string) { fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | ")) }
-	server := slices.Index(t.columns, "server")
-	var names []string
-	for _, one := range t.groups[0] {
-		names = append(names, one[server])
-	}
-	if len(t.groups) == 1 && len(t.shown) > 3 {
-		line(append([]string{strings.Join(t.groups[0][0][1:server], ", ")}, names...)...)
-		b.WriteString("|" + strings.Repeat("---|", 1+len(names)) + "\n")
-		for _, i := range t.shown {
-			cells := []string{t.columns[i]}
-			for _, one := range t.groups[0] {
-				cells = append(cells, one[i])
-			}
-			line(cells...)
-		}
-		return b.String()
-	}
-	head := slices.Clone(t.columns[:server])
-	for n, i := range t.shown {
-		if head = append(head, t.columns[i]); n == 0 {
-			head[len(head)-1] += ": " + strings.Join(names, " / ")
-		}
-	}
-	line(head...)
-	b.WriteString("|" + strings.Repeat("---|", len(head)) + "\n")
-	for _, group := range t.groups {
-		cells := slices.Clone(group[0][:server])
-		for n, i := range t.shown {
-			var values []string
-			for _, one := range group {
-				if n == 0 || one[server] != nameCeiling && one[server] != nameLibrary {
-					values = append(values, one[i])
-				}
-			}
-			cells = append(cells, strings.Join(values, " / "))
-		}
-		line(cells...)
-	}
-	return b.String()
-}
-
-// headline is a figure that a page shows first.
-type headline struct {
-	words        string
-	kind, column string
-	load         string // what the line begins with; empty: the first one
-}
-
-var headlines = []headline{
-	{"puts a second: 3 members, 1,000 clients", "calls", "requests/s", "3 put 1000/100"},
-	{"linearizable reads a second: the same", "calls", "requests/s", "3 range (linearizable) 1000/100"},
-	{"puts a second: 3 members, 1 client", "calls", "requests/s", "3 put 1/1"},
-	{"memory of 3 members under puts", "calls", "RSS", "3 put 1000/100"},
-	{"events a second to 10,000 watchers: 3 members", "watch", "events/s", "3"},
-	{"lease renewals a second: 3 members", "lease", "keepalives/s", "3"},
-	{"nobody can write after a leader was killed", "failover", "until the next put", ""},
-	{"memory with 1,000,000 keys, values of 256 bytes", "footprint", "loaded", ""},
-	{"back after a kill, with these keys", "footprint", "back after a kill", ""},
-	{"longest put beside a backup of them", "upkeep", "longest put", ""},
-}
-
-// headlineTable is empty where the tables lack one of the headlines, or a contender.
-func headlineTable(tables []table) string {
-	var b strings.Builder
-	b.WriteString("| | detcd | etcd |\n|---|---|---|\n")
-	for _, h := range headlines {
-		values := map[string]string{}
-		for _, t := range tables {
-			column, server := slices.Index(t.columns, h.column), slices.Index(t.columns, "server")
-			if t.kind != h.kind || column < 0 {
-				continue
-			}
-			for _, group := range t.groups {
-				if !strings.HasPrefix(strings.Join(group[0], " "), h.load) {
-					continue
-				}
-				for _, one := range group {
-					values[one[server]] = cmp.Or(values[one[server]], one[column])
-				}
-			}
-		}
-		if values[nameDetcd] == "" || values[nameEtcd] == "" {
-			return ""
-		}
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", h.words, values[nameDetcd], values[nameEtcd])
-	}
-	return b.String()
-}
-
-// condensed has three outcomes in place of rounds that follow each other: the least, the middle and
-// the greatest value of each figure.
-func condensed(outs []outcome) (short []outcome) {
-	for len(outs) > 0 {
-		first, n := outs[0], 1
-		for first.round != "" && n < len(outs) && outs[n].round != "" && outs[n].contender == first.contender &&
-			outs[n].work.kind() == first.work.kind() {
-			n++
-		}
-		if n == 1 {
-			short = append(short, first)
-		} else {
-			short = append(short, condense(outs[:n])...)
-		}
-		outs = outs[n:]
-	}
-	return short
-}
-
-func condense(rounds []outcome) []outcome {
-	good := slices.DeleteFunc(slices.Clone(rounds), func(out outcome) bool { return out.figures == nil })
-	if len(good) == 0 {
-		return rounds[:1]
-	}
-	all := []outcome{good[0], good[0], good[0]}
-	names := []string{"least of %d rounds", "median of %d rounds", "greatest of %d rounds"}
-	for i := range all {
-		all[i].round, all[i].figures = fmt.Sprintf(names[i], len(good)), slices.Clone(good[0].figures)
-	}
-	for f := range good[0].figures {
-		var values []float64
-		for _, out := range good {
-			values = append(values, out.figures[f].value)
-		}
-		all[0].figures[f].value, all[1].figures[f].value, all[2].figures[f].value = slices.Min(values), middle(values), slices.Max(values)
-	}
-	return all
 }

@@ -7,74 +7,82 @@ import (
 	"testing"
 )
 
-func TestWritePage_ChangesItsPlacesOnly(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "page.md")
-	const page = "# Figures\n\n<!-- bench few watch -->\nold\n<!-- end -->\n\nBy hand.\n\n<!-- bench watch -->\nkept\n<!-- end -->\n"
-	if err := os.WriteFile(path, []byte(page), 0o600); err != nil {
+// madeUp has two rounds of each figure that the page shows of a job: value, and a fifth more.
+func madeUp(j job, contender string, value float64) outcome {
+	rounds := make([][]figure, 2)
+	_, rows := pageRows(j.work)
+	for _, r := range rows {
+		for i := range rounds {
+			rounds[i] = append(rounds[i], countFigure(r.figure, value*float64(5+i)/5, ""))
+		}
+	}
+	return newOutcome(j.members, j.work, contender, rounds, "")
+}
+
+// The real pages have a place for all that is measured, and none for anything else.
+func TestWritePages_RenewsAllFigures(t *testing.T) {
+	root, pages := t.TempDir(), []string{"README.md", "docs/benchmarks.md", "docs/operations.md"}
+	if err := os.Mkdir(filepath.Join(root, "docs"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	watch := table{
-		kind: "watch", columns: []string{"members", "load", "server", "events/s", "CPU"}, shown: []int{3, 4},
-		command: "go run . -ops=watch",
-		groups: [][][]string{
-			{{"1", "a", nameDetcd, "20", "1 ms"}, {"1", "a", nameEtcd, "10", "2 ms"}, {"1", "a", nameCeiling, "90", "0 ms"}},
-			{{"3", "a", nameDetcd, "15", "3 ms"}, {"3", "a", nameEtcd, "5", "4 ms"}, {"3", "a", nameCeiling, "90", "0 ms"}},
-		},
+	for _, page := range pages {
+		text := strings.ReplaceAll(read(t, "..", page), "<!-- end -->", "STALE\n<!-- end -->")
+		if err := os.WriteFile(filepath.Join(root, page), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
-	lost := table{kind: "lease", columns: watch.columns, shown: watch.shown, groups: watch.groups}
-	err := writePage(path, "few", about{commit: "abc", cores: "2 cores"}, []table{watch, lost})
-	if err == nil || !strings.Contains(err.Error(), "<!-- bench few lease -->") {
-		t.Errorf("no word of the table without a place: %v", err)
-	}
-	got, err := os.ReadFile(path)
+	jobs, err := jobsOf("-report=" + root)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := strings.Replace(page, "old\n", "`go run . -ops=watch`"+` (commit abc, 2 cores)
-
-| members | load | events/s: detcd / etcd / ceiling | CPU |
-|---|---|---|---|
-| 1 | a | 20 / 10 / 90 | 1 ms / 2 ms |
-| 3 | a | 15 / 5 / 90 | 3 ms / 4 ms |
-`, 1)
-	if string(got) != want {
-		t.Errorf("the page is\n%s\nwant\n%s", got, want)
-	}
-}
-
-// What `make bench-report` measures has a place in docs/benchmarks.md.
-func TestWritePage_TheRealPageHasAPlaceForEachKind(t *testing.T) {
-	page, err := os.ReadFile("../docs/benchmarks.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	names := []string{"short", "calls", "scale calls", "scale watch", "scale scale"}
-	for kind := range workloadTitles {
-		if kind != "scale" && kind != "beats" { // beats compares two builds
-			names = append(names, kind)
-		}
-	}
-	for _, name := range names {
-		_, rest, found := strings.Cut(string(page), "<!-- bench "+name+" -->\n")
-		if !found || !strings.Contains(rest, "<!-- end -->") {
-			t.Errorf("no place for %q", name)
-		}
-	}
-}
-
-func TestCondensed_ManyRoundsAreThreeLines(t *testing.T) {
 	var outs []outcome
-	for _, v := range []float64{5, 1, 9, 4, 6} {
-		out := newOutcome(3, steadyLoad{}, nameDetcd, [][]figure{{countFigure("calls/s", v, "")}}, "")
-		out.round = "minute"
-		outs = append(outs, out)
+	for _, j := range jobs {
+		outs = append(outs, madeUp(j, nameDetcd, 300e6))
+		if j.work.kind() == "nosync" {
+			outs = append(outs, newOutcome(1, j.work, nameEtcd, [][]figure{nil}, "it broke"))
+		} else if !j.withoutEtcd {
+			outs = append(outs, madeUp(j, nameEtcd, 100))
+		}
 	}
-	once := newOutcome(1, testWatch, nameDetcd, [][]figure{{countFigure("events/s", 7, "")}}, "")
-	var got []float64
-	for _, out := range condensed(append(outs, once)) {
-		got = append(got, out.figures[0].value)
+	if err := writePages(root, about{commit: "abc1234", disk: "a good one"}, outs); err != nil {
+		t.Fatal(err)
 	}
-	if len(got) != 4 || got[0] != 1 || got[1] != 5 || got[2] != 9 || got[3] != 7 {
-		t.Errorf("got %v, want 1 5 9 7", got)
+	for i, wants := range [][]string{
+		{"| memory of a member with 1,000,000 keys | 330,000,000 | 110 |\n", "\n## Pages\n"},
+		{
+			"commit abc1234", "a good one", "| puts a second, 1,000 clients | 330,000,000 | 110 | 18% / 18% |\n",
+			"| a backup of 10,000,000 keys | 330,000,000 | not run |", "fsync` | 330,000,000 | failed |",
+		},
+		{"| 10,000 | 330,000,000 | 1 GiB | 330,000,000 | 330,000,000 |\n", "\n## Install\n"},
+	} {
+		text := read(t, root, pages[i])
+		if strings.Contains(text, "STALE") {
+			t.Errorf("%s has a place that nothing is written to", pages[i])
+		}
+		for _, want := range wants {
+			if !strings.Contains(text, want) {
+				t.Errorf("%s lacks %q", pages[i], want)
+			}
+		}
 	}
+}
+
+func TestFill_SaysWhichPlaceIsMissing(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "page.md")
+	if err := os.WriteFile(path, []byte("By hand.\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err := fill(path, map[string]string{"lease": "figures"})
+	if err == nil || !strings.Contains(err.Error(), "<!-- bench lease -->") {
+		t.Errorf("error %v", err)
+	}
+}
+
+func read(t *testing.T, dir, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }

@@ -43,6 +43,9 @@ func forgetPeak(pid int) error {
 // peakMemory returns the most memory that a process has had resident since forgetPeak, in bytes.
 func peakMemory(pid int) (uint64, error) { return statusField(pid, "VmHWM") }
 
+// anonymousMemory returns the memory of a process that the system can't take back, in bytes.
+func anonymousMemory(pid int) (uint64, error) { return statusField(pid, "RssAnon") }
+
 // statusField returns a size that /proc/PID/status tells, in bytes.
 func statusField(pid int, name string) (uint64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
@@ -59,13 +62,3 @@ func statusField(pid int, name string) (uint64, error) {
 
 // endWithParent has the kernel end a server when bench itself is killed.
 func endWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
-
-// loadBefore says how busy the machine is with other things: figures from a busy machine are of little worth.
-func loadBefore() string {
-	data, err := os.ReadFile("/proc/loadavg")
-	if err != nil {
-		return "unknown"
-	}
-	first, _, _ := bytes.Cut(data, []byte(" "))
-	return string(first)
-}

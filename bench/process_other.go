@@ -39,8 +39,7 @@ func forgetPeak(int) error { return errors.ErrUnsupported }
 
 func peakMemory(int) (uint64, error) { return 0, errors.ErrUnsupported }
 
+func anonymousMemory(int) (uint64, error) { return 0, errors.ErrUnsupported }
+
 // endWithParent: only Linux has a way.
 func endWithParent() *syscall.SysProcAttr { return nil }
-
-// loadBefore says how busy the machine is with other things; only Linux tells simply.
-func loadBefore() string { return "unknown" }

@@ -41,7 +41,7 @@ func serveBytesEcho(t *testing.T, times int) (addr string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := grpc.NewServer(append(ceilingOptions(), grpc.ForceServerCodecV2(bytesCodec{}))...)
+	server := grpc.NewServer(append(serverOptions(), grpc.ForceServerCodecV2(bytesCodec{}))...)
 	server.RegisterService(desc, struct{}{})
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)

@@ -164,26 +164,6 @@ func scanKeepAlive(b []byte) (id, ttl int64, err error) {
 	return id, ttl, nil
 }
 
-// scanRange reads a RangeResponse: how many key-values it holds, how many there are by its own word, and whether it says that there are more.
-func scanRange(b []byte) (kvs int, count int64, more bool, err error) {
-	const rangeKVs, rangeMore, rangeCount = 2, 3, 4
-	for len(b) > 0 {
-		var f field
-		if f, b, err = nextField(b); err != nil {
-			return 0, 0, false, err
-		}
-		switch f.number {
-		case rangeKVs:
-			kvs++
-		case rangeMore:
-			more = f.value != 0
-		case rangeCount:
-			count = int64(f.value)
-		}
-	}
-	return kvs, count, more, nil
-}
-
 // scanTxn reads the beginning of a TxnResponse: the revision of its header, and whether the compares held.
 func scanTxn(b []byte) (revision int64, succeeded bool, err error) {
 	const txnHeader, txnSucceeded = 1, 2

@@ -42,15 +42,11 @@ func TestScanWatch_ReadsWhatWasWritten(t *testing.T) {
 	}
 }
 
-func TestScan_KeepAliveAndRange(t *testing.T) {
+func TestScan_KeepAlive(t *testing.T) {
 	header := &pb.ResponseHeader{Revision: 5}
 	id, ttl, err := scanKeepAlive(encode(t, &pb.LeaseKeepAliveResponse{Header: header, ID: 1<<62 + 5, TTL: 60}))
 	if err != nil || id != 1<<62+5 || ttl != 60 {
 		t.Errorf("%d, %d, %v", id, ttl, err)
-	}
-	kvs, count, more, err := scanRange(encode(t, &pb.RangeResponse{Header: header, Kvs: storedKeys(3, 20), More: true, Count: 1000}))
-	if err != nil || kvs != 3 || count != 1000 || !more {
-		t.Errorf("%d, %d, %v, %v", kvs, count, more, err)
 	}
 	var r pb.LeaseKeepAliveRequest
 	if err := proto.Unmarshal(appendKeepAlive(nil, 1<<62+5), &r); err != nil || r.ID != 1<<62+5 {
@@ -70,7 +66,6 @@ func FuzzScan(f *testing.F) {
 	f.Add([]byte{1<<3 | 1, 1, 2, 3, 4, 5, 6, 7, 8, 2<<3 | 5, 1, 2, 3, 4, 3<<3 | 3})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		scanKeepAlive(b)
-		scanRange(b)
 		a, err := scanWatch(b)
 		for events := a.events; err == nil && len(events) > 0; {
 			_, _, events, err = nextEvent(events)

@@ -38,9 +38,8 @@ var (
 	watchedEnd   = []byte("watched0")
 )
 
-func (watchLoad) kind() string             { return "watch" }
-func (watchLoad) offered(members int) bool { return members <= 3 }
-func (w watchLoad) lasts() time.Duration   { return w.warmUp + w.measure }
+func (watchLoad) kind() string           { return "watch" }
+func (w watchLoad) lasts() time.Duration { return w.warmUp + w.measure }
 func (w watchLoad) load() string {
 	return fmt.Sprintf("%d watchers/%d streams, %d writers %d ahead", w.watchers, w.streams, w.writers, w.ahead)
 }

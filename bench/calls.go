@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// callsLoad is unary calls of one kind, as fast as the servers answer.
+type callsLoad struct {
+	calls load
+	dial  dialer
+}
+
+// firstWarmUps is how many times longer than others the very first warm-up lasts. Go's runtime
+// learns within some seconds how large stacks and the heap become.
+const firstWarmUps = 4
+
+func (callsLoad) kind() string           { return "calls" }
+func (l callsLoad) lasts() time.Duration { return l.calls.warmUp + l.calls.measure }
+func (l callsLoad) load() string {
+	return fmt.Sprintf("%s, %d clients/%d connections", l.calls.op, l.calls.clients, l.calls.conns)
+}
+
+func (l callsLoad) prepare(ctx context.Context, c *cluster) error {
+	if err := c.preload(ctx, l.calls.keys); err != nil {
+		return err
+	}
+	first := l.calls
+	first.warmUp, first.measure = firstWarmUps*first.warmUp, 0
+	_, err := first.run(ctx, l.dial, c.targets(first), c.sample)
+	return err
+}
+
+func (l callsLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
+	started()
+	r, err := l.calls.run(ctx, l.dial, c.targets(l.calls), c.sample)
+	if err != nil {
+		return nil, err
+	}
+	if r.errors > 0 {
+		return nil, fmt.Errorf("%d requests failed, the first with: %s", r.errors, r.firstErr)
+	}
+	return []figure{
+		countFigure("requests/s", float64(r.requests)/r.elapsed.Seconds(), "requests/s"),
+		timeFigure("p50", r.p50, ""),
+		timeFigure("p99", r.p99, ""),
+		cpuFigure("server CPU/request", r.serverCPU, r.requests, "CPU"),
+		cpuFigure("client CPU/request", r.clientCPU, r.requests, ""),
+		bytesFigure("RSS", r.rss, ""),
+	}, nil
+}
+
+// targets are the members that l talks to: a single connection goes to the leader, more are spread
+// over all.
+func (c *cluster) targets(l load) []string {
+	if l.conns == 1 {
+		return c.addrs[c.leader : c.leader+1]
+	}
+	return c.addrs
+}
+
+func (c *cluster) preload(ctx context.Context, k keys) error {
+	conn, err := connect(c.addrs[c.leader])
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	return preload(ctx, pb.NewKVClient(conn), k)
+}
+
+// sample is the cluster's sampler.
+func (c *cluster) sample() (server, client time.Duration, rss uint64, err error) {
+	if server, rss, err = c.usage(); err != nil {
+		return
+	}
+	client, _, err = usage(os.Getpid())
+	return
+}

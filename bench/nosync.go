@@ -1,0 +1,71 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// noSyncLoad is what envtest does: it starts a member with --unsafe-no-fsync, and an API server
+// creates objects there, one after the other. Each round has a fresh server, as each suite of tests
+// has. So what one server puts off does not run in the other one's round.
+type noSyncLoad struct{ writes, times int }
+
+const noSyncWrites, noSyncValueBytes = 5000, 1500
+
+func (noSyncLoad) kind() string                            { return "nosync" }
+func (noSyncLoad) alone()                                  {}
+func (noSyncLoad) serverFlags() []string                   { return []string{"--unsafe-no-fsync"} }
+func (noSyncLoad) lasts() time.Duration                    { return time.Second }
+func (l noSyncLoad) rounds() int                           { return l.times }
+func (noSyncLoad) prepare(context.Context, *cluster) error { return nil }
+func (l noSyncLoad) load() string {
+	return fmt.Sprintf("%d transactions of %d bytes, no fsync", l.writes, noSyncValueBytes)
+}
+
+func (l noSyncLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	conn, err := connect(c.addrs[0])
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	kv := pb.NewKVClient(conn)
+	// Connects, and waits until the server serves, before the time runs.
+	if _, err := kv.Range(ctx, &pb.RangeRequest{Key: keyAt(0)}); err != nil {
+		return nil, err
+	}
+	creates := make([]*pb.TxnRequest, l.writes)
+	for i := range creates {
+		key, value := fmt.Appendf(nil, "/registry/configmaps/default/test-%d", i), make([]byte, noSyncValueBytes)
+		fillValue(value)
+		creates[i] = &pb.TxnRequest{
+			Compare: []*pb.Compare{{Key: key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{}}},
+			Success: []*pb.RequestOp{putOp(key, value)},
+		}
+	}
+	before, _, err := c.usage()
+	if err != nil {
+		return nil, err
+	}
+	started()
+	begin := time.Now()
+	for _, create := range creates {
+		answer, err := kv.Txn(ctx, create)
+		if err != nil {
+			return nil, err
+		}
+		if !answer.Succeeded {
+			return nil, fmt.Errorf("%s was there before it was created", create.Compare[0].Key)
+		}
+	}
+	took := time.Since(begin)
+	after, _, err := c.usage()
+	return []figure{
+		timeFigure("time/write", took/time.Duration(l.writes), "time"),
+		cpuFigure("server CPU/write", after-before, uint64(l.writes), "CPU"),
+	}, err
+}

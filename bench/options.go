@@ -1,0 +1,211 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// options are the flags.
+type options struct {
+	detcd, etcd string // binaries; empty: build them
+	baseline    string // another build of detcd; empty: none
+	dir         string
+	serverFlags string
+	report      string
+	profile     string
+	short       bool
+
+	ops, members    string
+	client, clients string
+	rounds          int
+	measure, warm   time.Duration
+	keys            keys
+	watch           watchLoad
+	lease           leaseLoad
+	storeKeys       string
+	nodes           int
+}
+
+const usualOps = "put,lrange,nosync,watch,lease,failover,store,kube,beats"
+
+// parse reads a command line. docs/benchmarks.md is measured with the defaults, and its text tells
+// them: change both together.
+func parse(args []string) (o options, _ error) {
+	f := flag.NewFlagSet("bench", flag.ContinueOnError)
+	f.StringVar(&o.detcd, "detcd", "", "detcd binary (default: built from the folder above)")
+	f.StringVar(&o.etcd, "etcd", "", "stock etcd binary (default: built from etcd.mod); none: leave it out")
+	f.StringVar(&o.baseline, "baseline", "", "another detcd binary that runs beside, to compare with")
+	f.StringVar(&o.dir, "dir", filepath.Join("..", "tmp"), "directory for data, on a real disk")
+	f.StringVar(&o.serverFlags, "server-flags", "", "further flags for all servers, separated by spaces")
+	f.StringVar(&o.report, "report", "",
+		"measure what docs/benchmarks.md shows, and write it into the pages of the repository in this directory")
+	f.StringVar(&o.profile, "profile", "", "save a CPU profile of each leader in each load to this directory")
+	f.BoolVar(&o.short, "short", false, "2 short rounds, and a hundredth of the data: a look, not a result")
+
+	f.StringVar(&o.ops, "ops", usualOps, "kinds of load; lrange reads linearizably, srange serializably")
+	f.StringVar(&o.members, "members", "3", "cluster sizes; nosync, store and kube have one member")
+	f.IntVar(&o.rounds, "rounds", 4,
+		"how often each server gets each load; nosync and failover about twice as often, store and kube once")
+	f.DurationVar(&o.measure, "measure", 4*time.Second, "length of a round")
+	f.DurationVar(&o.warm, "warm", 500*time.Millisecond, "load before each round that does not count")
+	f.IntVar(&o.keys.valueBytes, "value-bytes", 256, "put, lrange, srange, watch, store: size of values")
+	f.StringVar(&o.client, "client", "raw",
+		"put, lrange, srange: raw (frames written by hand) or grpc (the stock gRPC client)")
+	f.StringVar(&o.clients, "clients", "1/1,1000/100", "put, lrange, srange: clients/connections of each load")
+	f.IntVar(&o.keys.space, "key-space", 10000, "put, lrange, srange: number of different keys")
+	f.BoolVar(&o.keys.sequential, "sequential", false, "put, lrange, srange: keys in order, not at random")
+	f.IntVar(&o.watch.watchers, "watchers", 10000, "watch: number of watchers, all of one key range")
+	f.IntVar(&o.watch.streams, "watch-streams", 100, "watch: connections that the watchers are spread over")
+	f.IntVar(&o.watch.writers, "watch-writers", 16, "watch: clients that put into the range")
+	f.IntVar(&o.watch.ahead, "watch-ahead", 1000, "watch: puts that they may be ahead of the average watcher")
+	f.IntVar(&o.lease.leases, "leases", 100000, "lease: number of leases")
+	f.IntVar(&o.lease.streams, "lease-streams", 100, "lease: connections that renew them")
+	f.IntVar(&o.lease.pipeline, "lease-pipeline", 16, "lease: renewals that each has under way at a time")
+	f.StringVar(&o.storeKeys, "store-keys", "10000,100000,1000000", "store: numbers of keys; a load for each")
+	f.IntVar(&o.nodes, "nodes", 1000, "kube: number of Kubernetes nodes, with 30 pods each")
+	if err := f.Parse(args); err != nil {
+		return o, err
+	}
+	if f.NArg() > 0 {
+		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
+	}
+	if o.short {
+		o.rounds, o.measure, o.warm = 2, 500*time.Millisecond, 100*time.Millisecond
+	}
+	return o, o.validate()
+}
+
+func (o options) validate() error {
+	switch {
+	case min(o.rounds, o.keys.space, o.keys.valueBytes, o.nodes) < 1 || o.measure <= 0 || o.warm < 0:
+		return errors.New("-rounds, -key-space, -value-bytes, -nodes and -measure must be positive")
+	case min(o.watch.watchers, o.watch.streams, o.watch.writers, o.watch.ahead) < 1:
+		return errors.New("-watchers, -watch-streams, -watch-writers and -watch-ahead must be positive")
+	case o.watch.watchers%o.watch.streams != 0:
+		return errors.New("-watchers: want a multiple of -watch-streams")
+	case min(o.lease.leases, o.lease.streams) < 1 || o.lease.leases%o.lease.streams != 0:
+		return errors.New("-leases: want a multiple of -lease-streams")
+	case o.lease.pipeline < 1 || o.lease.pipeline > o.lease.leases/o.lease.streams:
+		return errors.New("-lease-pipeline: want a number from 1 to the leases of a stream")
+	case dialers[o.client] == nil:
+		return fmt.Errorf("-client=%s: want raw or grpc", o.client)
+	}
+	return nil
+}
+
+// dialers are the load generators by their names in -client.
+var dialers = map[string]dialer{"raw": dialRaw, "grpc": dialGRPC}
+
+// jobs are what -ops and -members name, in that order.
+func (o options) jobs() (all []job, _ error) {
+	sizes, err := numbers("-members", o.members)
+	if err != nil {
+		return nil, err
+	}
+	for name := range strings.SplitSeq(o.ops, ",") {
+		works, err := o.workloads(name)
+		if err != nil {
+			return nil, err
+		}
+		for _, w := range works {
+			if _, ok := w.(alone); ok {
+				all = append(all, job{work: w, members: 1})
+				continue
+			}
+			for _, members := range sizes {
+				if name != "failover" || members >= 3 { // fewer can't elect another leader
+					all = append(all, job{work: w, members: members})
+				}
+			}
+		}
+	}
+	if len(all) == 0 {
+		return nil, errors.New("failover needs -members=3 or more")
+	}
+	return all, nil
+}
+
+// workloads are those that have a name in -ops.
+func (o options) workloads(name string) (works []workload, _ error) {
+	switch name {
+	case "put":
+		return o.callsLoads(opPut)
+	case "lrange":
+		return o.callsLoads(opLinearizable)
+	case "srange":
+		return o.callsLoads(opSerializable)
+	case "nosync":
+		return []workload{noSyncLoad{writes: o.sized(noSyncWrites), times: 2 * o.rounds}}, nil
+	case "watch":
+		o.watch.valueBytes, o.watch.warmUp, o.watch.measure = o.keys.valueBytes, o.warm, o.measure
+		return []workload{o.watch}, nil
+	case "lease":
+		o.lease.leases = o.lease.streams * max(o.sized(o.lease.leases/o.lease.streams), o.lease.pipeline)
+		o.lease.warmUp, o.lease.measure = o.warm, o.measure
+		return []workload{o.lease}, nil
+	case "failover":
+		times := 2*o.rounds - 1
+		return []workload{failoverLoad{times: times}, failoverLoad{times: times, still: true}}, nil
+	case "store":
+		sizes, err := numbers("-store-keys", o.storeKeys)
+		for _, n := range sizes {
+			works = append(works, storeLoad{keys: o.sized(n), valueBytes: o.keys.valueBytes, rest: o.rest()})
+		}
+		return works, err
+	case "kube":
+		return []workload{kubeLoad{nodes: o.sized(o.nodes), rest: o.rest()}}, nil
+	case "beats":
+		return []workload{newBeatsLoad(o.measure)}, nil
+	}
+	return nil, fmt.Errorf("-ops: there is no load %q; want srange or some of %s", name, usualOps)
+}
+
+// callsLoads has a load for each entry of -clients.
+func (o options) callsLoads(kind op) (works []workload, _ error) {
+	for text := range strings.SplitSeq(o.clients, ",") {
+		clientText, connText, _ := strings.Cut(text, "/")
+		clients, err1 := strconv.Atoi(clientText)
+		conns, err2 := strconv.Atoi(connText)
+		if cmp.Or(err1, err2) != nil || conns < 1 || clients < conns || clients%conns != 0 {
+			return nil, fmt.Errorf("-clients: %q: want clients/connections, the first a multiple of the second", text)
+		}
+		l := load{op: kind, clients: clients, conns: conns, keys: o.keys, warmUp: o.warm, measure: o.measure}
+		works = append(works, callsLoad{l, dialers[o.client]})
+	}
+	return works, nil
+}
+
+// sized is how many of n things a run stores.
+func (o options) sized(n int) int {
+	if o.short {
+		return max(n/100, 1)
+	}
+	return n
+}
+
+// rest is how long a server is left alone before its memory is read. Until then it is chance how
+// much garbage there is, and large values have not yet moved to the disk.
+func (o options) rest() time.Duration {
+	if o.short {
+		return 0
+	}
+	return 10 * time.Second
+}
+
+// numbers reads the value of a flag that is a list of positive numbers.
+func numbers(flag, list string) (all []int, _ error) {
+	for text := range strings.SplitSeq(list, ",") {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < 1 {
+			return nil, fmt.Errorf("%s: %q is no positive number", flag, text)
+		}
+		all = append(all, n)
+	}
+	return all, nil
+}

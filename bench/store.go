@@ -1,0 +1,148 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+)
+
+// storeLoad is what a store of some size takes: memory, time for a backup, and time to serve again
+// after a kill.
+type storeLoad struct {
+	keys, valueBytes int
+	rest             time.Duration // before its memory is read
+}
+
+func (storeLoad) kind() string         { return "store" }
+func (storeLoad) alone()               {}
+func (storeLoad) lasts() time.Duration { return 10 * time.Second }
+func (storeLoad) rounds() int          { return 1 }
+func (l storeLoad) load() string       { return fmt.Sprintf("%d keys of %d bytes", l.keys, l.valueBytes) }
+
+// storeKey is a key of 36 bytes, as long as a UUID in text.
+func storeKey(i int) []byte { return fmt.Appendf(nil, "/store/%029d", i) }
+
+// prepare writes each key once, in an order that jumps about.
+func (l storeLoad) prepare(ctx context.Context, c *cluster) error {
+	const (
+		writers = 4
+		scatter = 1_000_003 // a prime: i*scatter visits each key once
+	)
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
+	conn, err := connect(c.addrs[0])
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	var errs [writers]error
+	var all sync.WaitGroup
+	for w := range writers {
+		all.Go(func() {
+			for first := w * opsPerTxn; first < l.keys && errs[w] == nil; first += writers * opsPerTxn {
+				txn := &pb.TxnRequest{}
+				for i := first; i < min(first+opsPerTxn, l.keys); i++ {
+					value := make([]byte, l.valueBytes)
+					fillValue(value)
+					txn.Success = append(txn.Success, putOp(storeKey(i*scatter%l.keys), value))
+				}
+				_, errs[w] = pb.NewKVClient(conn).Txn(ctx, txn)
+			}
+		})
+	}
+	all.Wait()
+	return cmp.Or(errs[:]...)
+}
+
+func (l storeLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
+	sleep(ctx, l.rest)
+	memory, err := settledMemory(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	started()
+	backup, err := c.backUp(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("backup: %w", err)
+	}
+	back, err := c.killAndStart(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return []figure{
+		bytesFigure("RSS", memory, "RSS"),
+		timeFigure("back after a kill", back, "start"),
+		timeFigure("backup", backup, "backup"),
+	}, l.verify(ctx, c)
+}
+
+// verify holds that the server has all keys.
+func (l storeLoad) verify(ctx context.Context, c *cluster) error {
+	conn, err := connect(c.addrs[0])
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	all := &pb.RangeRequest{Key: storeKey(0), RangeEnd: storeKey(l.keys), CountOnly: true}
+	got, err := pb.NewKVClient(conn).Range(ctx, all)
+	if err == nil && got.Count != int64(l.keys) {
+		err = fmt.Errorf("the server has %d of %d keys", got.Count, l.keys)
+	}
+	return err
+}
+
+// backUp returns how long it takes to read a backup to its end.
+func (c *cluster) backUp(ctx context.Context) (time.Duration, error) {
+	conn, err := connect(c.addrs[0])
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close()
+	begin := time.Now()
+	stream, err := pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{}, grpc.MaxCallRecvMsgSize(1<<30))
+	for err == nil {
+		_, err = stream.Recv()
+	}
+	if !errors.Is(err, io.EOF) {
+		return 0, err
+	}
+	return time.Since(begin), nil
+}
+
+// killAndStart kills the only member, starts it again, and returns how long it took from there until
+// it answered a linearizable read.
+func (c *cluster) killAndStart(ctx context.Context) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	c.stop()
+	begin := time.Now()
+	if err := c.revive(0); err != nil {
+		return 0, err
+	}
+	conn, err := connect(c.addrs[0])
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close()
+	for {
+		try, cancel := context.WithTimeout(ctx, time.Second)
+		_, err := pb.NewKVClient(conn).Range(try, &pb.RangeRequest{Key: storeKey(0)})
+		cancel()
+		if err == nil {
+			return time.Since(begin), nil
+		}
+		conn.ResetConnectBackoff()
+		if sleep(ctx, 10*time.Millisecond); ctx.Err() != nil {
+			return 0, fmt.Errorf("it does not serve again: %w\n%s", err, tail(c.logs[0]))
+		}
+	}
+}

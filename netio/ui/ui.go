@@ -1,6 +1,6 @@
-// Package ui is the page that shows a cluster in a browser. It only hands out files, which are built
-// from the folder page and lie in dist: the page asks the JSON gateway of the same address for all
-// that it shows, so it has no rights of its own.
+// Package ui is the page that shows a cluster in a browser. It hands out files, which are built from
+// the folder page and lie in dist, and decodes values that the page posts. The page asks the JSON
+// gateway of the same address for all that it shows, so it has no rights of its own.
 //
 // Concurrency: a handler serves any number of requests at a time.
 package ui
@@ -81,8 +81,13 @@ func pack(plain []byte) []byte {
 
 // Handler serves the page below Path.
 func Handler() http.Handler {
+	decoder := newDecoder()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, below := strings.CutPrefix(r.URL.Path, Path)
+		if below && name == decodeName {
+			decoder.ServeHTTP(w, r)
+			return
+		}
 		if name == "" {
 			name = "index.html"
 		}

@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { Failure, type KeyValue, own, range, writeIfSame } from './api';
 import { ago, type Bytes, count, encode, fromBase64, quoted, readable, size } from './bytes';
 import { Difference } from './difference';
-import { managers } from './kubernetes';
+import { managers } from './managers';
 import { Command, Copy, explain, say, Trouble, useAsked } from './parts';
 import { link, writable } from './state';
 import { refresh } from './tree';

@@ -1,7 +1,7 @@
 // What a value is, for people.
 import { stringify } from 'yaml';
-import { type Bytes, decode, hexDump } from './bytes';
-import { decodeObject, isKubernetes, loadNames, withoutManagers } from './kubernetes';
+import { type Bytes, decode, hexDump, toArray } from './bytes';
+import { withoutManagers } from './managers';
 
 export type Form = 'yaml' | 'json' | 'text' | 'hex';
 
@@ -11,15 +11,37 @@ export interface Meaning {
   text: string | null;
   kubernetes: boolean;
   forms: Form[];
+  /** Why a value of Kubernetes holds no object: it is encrypted, for example. */
+  note?: string;
+  /** It is a secret, or it may be one. */
+  secret?: boolean;
+}
+
+/** What the server makes of a value that Kubernetes has stored: Stored, of package decode. */
+type Stored = Partial<Pick<Meaning, 'object' | 'note' | 'secret'>>;
+
+/** How such values begin: protobuf, encrypted ones, and CBOR. */
+const binaryForm = /^(k8s\0|k8s:enc:|\xd9\xd9\xf7)/;
+
+/** Has the page's own server decode a value. It has the decoder of the command line. */
+async function stored(b: Bytes): Promise<Stored> {
+  try {
+    const answer = await fetch('decode', { method: 'POST', body: toArray(b) as BodyInit });
+    const text = await answer.text();
+    if (!answer.ok) throw new Error(text.trim() || answer.statusText);
+    return JSON.parse(text, exact);
+  } catch (e) {
+    return { note: `a value of Kubernetes that was not decoded: ${(e as Error).message}`, secret: true };
+  }
 }
 
 const largest = 1 << 21; // bytes that are read as more than text
 
 export async function meaning(b: Bytes): Promise<Meaning> {
-  if (isKubernetes(b)) {
-    await loadNames();
-    const object = decodeObject(b);
-    if (object) return { object, text: null, kubernetes: true, forms: ['yaml', 'json', 'hex'] };
+  if (binaryForm.test(b)) {
+    const { object, note, secret } = await stored(b);
+    const forms: Form[] = object ? ['yaml', 'json', 'hex'] : ['hex'];
+    return { object, note, secret, text: null, kubernetes: true, forms };
   }
   const text = decode(b);
   if (text === null) return { object: undefined, text, kubernetes: false, forms: ['hex'] };
@@ -59,7 +81,7 @@ export function write(b: Bytes, m: Meaning, form: Form, all = false): string {
     case 'json': return m.text !== null && object === m.object ? indented(m.text)
       : JSON.stringify(object, (_, v) => (typeof v === 'bigint' ? v.toString() : v), 2);
     case 'text': return m.text ?? '';
-    case 'hex': return hexDump(b);
+    case 'hex': return (m.note ? `This is ${m.note}.\n\n` : '') + hexDump(b);
   }
 }
 
@@ -77,5 +99,6 @@ export async function comparable(before: Bytes, after: Bytes): Promise<[string, 
 
 /** Kubernetes keeps its secrets below /registry/secrets/, unless it was given another prefix. */
 export function isSecret(key: Bytes, m?: Meaning | null): boolean {
+  if (m?.secret) return true;
   return /^(\/[^/]+)*\/secrets\//.test(key) || (m?.object as { kind?: unknown } | null | undefined)?.kind === 'Secret';
 }

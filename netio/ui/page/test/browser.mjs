@@ -132,6 +132,12 @@ const steps = {
     await logIn(page, root);
     await shows(value(page), /kind: Deployment[^]*replicas: 5[^]*image: shop\/web:1.4[^]*cpu: 500m[^]*port: 8080[^]*maxUnavailable: 25%/);
     await page.getByText('kubectl-client-side-apply').waitFor();
+    await ask('put', 'sealed', 'k8s:enc:aesgcm:v1:key1:x');
+    await go(page, '#/keys?key=sealed');
+    await shows(value(page), 'This is encrypted by Kubernetes with aesgcm.');
+    await ask('put', 'damaged', 'k8s\0hunter2');
+    await go(page, '#/keys?key=damaged');
+    await page.getByText('This is a secret.').waitFor();
     await page.context().close();
   },
 
@@ -150,6 +156,8 @@ const steps = {
     await heading(page, 'Cluster');
     await view(page, 'Keys');
     await page.getByRole('treeitem', { name: 'app/' }).waitFor();
+    await go(page, '#/keys?key=/registry/deployments/default/web');
+    await shows(value(page), 'kind: Deployment');
     await page.context().close();
     const other = await open(certified); // its member lets nobody in without a certificate
     await shows(other.locator('[data-test=leader]'), 'm0');

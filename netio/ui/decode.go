@@ -1,0 +1,71 @@
+package ui
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/detcd/detcd/decode"
+)
+
+// decodeName is where, below Path, the page posts a value of Kubernetes to learn what it holds.
+const decodeName = "decode"
+
+// Anybody may post, so these and the decoder's own limits bound what it costs a member.
+const (
+	decodesMax = 2                // values that are read, decoded or answered at a time
+	decodeWait = 10 * time.Second // for a place among these, and again for the client
+)
+
+// decoder answers a posted value with a decode.Stored as JSON. It reads nothing of the store, so
+// it tells nobody more than they have sent.
+type decoder struct {
+	places chan struct{} // has an item for each value at hand
+	wait   time.Duration
+}
+
+func newDecoder() *decoder {
+	return &decoder{places: make(chan struct{}, decodesMax), wait: decodeWait}
+}
+
+// ServeHTTP implements http.Handler.
+func (d *decoder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method != http.MethodPost {
+		w.Header().Set("Allow", http.MethodPost)
+		http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
+		return
+	}
+	select {
+	case d.places <- struct{}{}:
+		defer func() { <-d.places }()
+	case <-r.Context().Done():
+		return
+	case <-time.After(d.wait):
+		http.Error(w, "too many values wait to be decoded: try again", http.StatusServiceUnavailable)
+		return
+	}
+	// A client that stalls must not keep its place. A writer without deadlines is a test's.
+	control, deadline := http.NewResponseController(w), time.Now().Add(d.wait)
+	_ = control.SetReadDeadline(deadline)
+	_ = control.SetWriteDeadline(deadline)
+	// With one byte more than it takes, the decoder says that the value is too large.
+	value, err := io.ReadAll(io.LimitReader(r.Body, decode.BytesMax+1))
+	if err != nil {
+		http.Error(w, "the value has not come in time: try again", http.StatusBadRequest)
+		return
+	}
+	stored, ok := decode.Kubernetes(value)
+	if !ok {
+		http.Error(w, "this is no value that Kubernetes has stored", http.StatusBadRequest)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Cache-Control", "no-store")
+	answer := json.NewEncoder(w)
+	answer.SetEscapeHTML(false) // that could make the answer six times as large
+	if err := answer.Encode(stored); err != nil {
+		http.Error(w, "it is nested too deeply", http.StatusBadRequest) // or the client has gone
+	}
+}

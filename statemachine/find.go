@@ -23,6 +23,12 @@ func NewPattern(text string, ignoreCase bool) Pattern {
 	return Pattern{[]byte(text), strings.ContainsAny(text, "*?"), ignoreCase}
 }
 
+// Fits says whether a key fits the pattern.
+func (p *Pattern) Fits(key []byte) bool {
+	fits, _ := p.fits(key, nil)
+	return fits
+}
+
 // fits says whether a key fits the pattern. What it returns as room is for the next key.
 func (p *Pattern) fits(key, room []byte) (fits bool, _ []byte) {
 	if p.ignoreCase {

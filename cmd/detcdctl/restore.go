@@ -6,27 +6,42 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/statemachine"
 )
 
-const restoreHelp = `Make a key or range what it was at a revision. Keys that were there then come back, keys that have come since are deleted.
+const restoreHelp = `Make keys what they were at a revision, or at a time. Keys that were there then come back, keys
+that have come since are deleted. With --match, only keys that fit a pattern, as find takes it.
 
-First the command shows what changes, as a diff. Then it changes it, by transactions of at most --max-txn-ops keys. Each of them fails if somebody else has
-changed one of its keys since the diff was made. Then, or after an interruption, the same command goes on with what is left.
+First the command shows what changes, as a diff. Then it changes it, by transactions of at most
+--max-txn-ops keys. Each of them fails if somebody else has changed one of its keys since the diff
+was made. Then, or after an interruption, restore the same revision again: that does what is left.
 
-A key that belonged to a lease belongs to it again. If that lease has ended, the key stays as it is now: it would be gone anyway. See also: history.`
+A key that belonged to a lease belongs to it again. If that lease has ended, the key stays as it is
+now: it would be gone anyway.
+
+Kubernetes: stop kube-controller-manager first, unless you restore a single object. Each object gets
+a revision of its own, whatever --max-txn-ops says. docs/undo.md has the steps for a namespace.
+
+See also: find, history, blame.`
 
 // restoreFlags are the flags of restore.
 type restoreFlags struct {
 	where                request.RangeFlags
+	match, to            string
 	dryRun, keysOnly     bool
 	keepNew, endedLeases bool
+	force                bool
 	revision             int64
 	maxTxnOps            int
 	view                 viewFlags
@@ -35,30 +50,32 @@ type restoreFlags struct {
 func (a *app) restoreCommand() *cobra.Command {
 	var f restoreFlags
 	c := &cobra.Command{
-		Use:   "restore [options] <key> [range_end] --revision=<revision>",
-		Short: "Make a key, or the keys of a range, what they were at a revision",
+		Use:   "restore [options] (<key> [range_end] | --match=<pattern>) (--revision=<revision> | --to=<time>)",
+		Short: "Make a key, or the keys of a range, what they were at a revision or a time",
 		Long:  restoreHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := scanOf(args, &f.where)
-			switch {
-			case err != nil:
-				return err
-			case f.revision <= 0:
-				return badArgs("--revision says which revision to restore; `%s history` lists those that there are", a.name)
-			case f.maxTxnOps <= 0:
-				return badArgs("--max-txn-ops must be at least 1")
+			if cmd.Flags().Changed("match") && f.match == "" { // such as a variable that is not set
+				return badArgs("--match needs a pattern")
 			}
-			return a.restore(cmd, &restoring{restoreFlags: f, keys: keys})
+			r, err := a.newRestoring(f, args)
+			if err != nil {
+				return err
+			}
+			return a.restore(cmd, r)
 		},
 	}
 	fs := c.Flags()
 	f.where.Register(fs)
 	f.view.register(fs)
+	fs.StringVar(&f.match, "match", "",
+		"only keys that fit this `pattern`: a part of a name, or with * and ? a whole name")
 	fs.Int64Var(&f.revision, "revision", 0, "the `revision` to go back to")
+	fs.StringVar(&f.to, "to", "", "the `time` to go back to: "+timeForms)
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only show what would change")
 	fs.BoolVar(&f.keysOnly, "keys-only", false, "show keys without their values")
 	fs.BoolVar(&f.keepNew, "keep-new", false, "leave keys alone that were not there at the revision")
 	fs.BoolVar(&f.endedLeases, "ended-leases", false, "also bring back deleted keys whose lease has ended, without a lease")
+	fs.BoolVar(&f.force, "force", false, "write objects of Kubernetes though that may not be safe")
 	fs.IntVar(&f.maxTxnOps, "max-txn-ops", 128, "how many keys a transaction may change: at most what the server's flag of this name says")
 	return c
 }
@@ -66,11 +83,40 @@ func (a *app) restoreCommand() *cobra.Command {
 // restoring is one run of restore.
 type restoring struct {
 	restoreFlags
-	keys keyScan
-	plan show.Restoration
+	keys    keyScan
+	pattern statemachine.Pattern // the zero value fits all keys
+	moment  time.Time            // what --to says; zero: a revision was given
+	plan    show.Restoration
+	// compared is how many keys there are now or were then; kept, how many --keep-new leaves alone.
+	compared, kept int
 	// leases has what is known of leases: whether they have not ended. listed: it has all that there are.
 	leases map[int64]bool
 	listed bool
+}
+
+// newRestoring checks the arguments and flags.
+func (a *app) newRestoring(f restoreFlags, args []string) (r *restoring, err error) {
+	r = &restoring{restoreFlags: f, pattern: statemachine.NewPattern(f.match, false)}
+	if f.match != "" && len(args) == 0 {
+		// Only the keys that can fit are read: those that begin as a pattern for whole names does.
+		args = []string{f.match[:max(0, strings.IndexAny(f.match, "*?"))]}
+		f.where = request.RangeFlags{Prefix: true}
+	}
+	r.keys, err = scanOf(args, &f.where)
+	switch {
+	case err != nil:
+		return nil, err
+	case f.maxTxnOps <= 0:
+		return nil, badArgs("--max-txn-ops must be at least 1")
+	case f.to != "" && f.revision != 0:
+		return nil, badArgs("give either --revision or --to")
+	case f.to != "":
+		r.moment, err = parseMoment(f.to, time.Now())
+	case f.revision <= 0:
+		return nil, badArgs("--revision says which revision to restore, or --to which time; "+
+			"`%s history` lists the revisions that there are", a.name)
+	}
+	return r, err
 }
 
 func (a *app) restore(cmd *cobra.Command, r *restoring) error {
@@ -83,32 +129,77 @@ func (a *app) restore(cmd *cobra.Command, r *restoring) error {
 	}
 	defer client.Close()
 	r.keys.client, r.keys.timeout = client, a.global.commandTimeout
-	progress := a.progress(func() string { return "comparing" })
-	err = r.compare()
-	progress.stop()
+	kube, err := a.planRestore(r)
+	if errors.Is(err, rpctypes.ErrCompacted) {
+		err = r.tooOld(fmt.Sprint("revision ", r.revision))
+	}
 	if err != nil {
 		return orFailure(err, exitError)
 	}
-	if err := a.print(show.Restore(&r.plan, r.keysOnly, a.view(r.view))); err != nil || r.dryRun || len(r.plan.Changes) == 0 {
+	if err := a.print(show.Restore(&r.plan, r.keysOnly, a.view(r.view))); err != nil {
 		return err
 	}
+	if len(r.plan.Changes) == 0 {
+		if a.terminal {
+			fmt.Fprintln(a.stderr, r.whyNothing(a.name))
+		}
+		return nil
+	}
+	if err := a.guardKubernetes(kube, r); err != nil || r.dryRun {
+		return orFailure(err, exitError)
+	}
+	revision, err := a.carryOutAll(r)
+	if err != nil {
+		return err
+	}
+	takeBack := fmt.Sprintf("To take it back, restore revision %d.", r.plan.Now)
+	if err := kube.stayedStopped(); err != nil {
+		return fail(exitError, "all keys are written, but %w. %s", err, takeBack)
+	}
+	outcome := "Done"
+	if kube.forced {
+		outcome = "Written by force"
+	}
+	if a.printer.Simple() {
+		err = a.printer.Printf("%s at revision %d. %s\n", outcome, revision, takeBack)
+	}
+	if kube.needsStop {
+		fmt.Fprintln(a.stderr, "Now start kube-controller-manager. If it ran meanwhile, restart it.")
+	}
+	return err
+}
+
+// planRestore finds the revision, what has to change, and what that means for Kubernetes.
+func (a *app) planRestore(r *restoring) (kube *kubeCheck, err error) {
+	if !r.moment.IsZero() {
+		progress := a.progress(func() string { return "reading the history" })
+		r.revision, err = r.revisionAt(r.moment)
+		progress.stop()
+		if err != nil {
+			return nil, err
+		}
+		fmt.Fprintf(a.stderr, "For these keys, %s is revision %d.\n", stamp(r.moment), r.revision)
+	}
+	defer a.progress(func() string { return "comparing" }).stop()
+	if err := r.compare(); err != nil {
+		return nil, err
+	}
+	return r.checkKubernetes()
+}
+
+// carryOutAll makes the changes of the plan, and returns the revision of the last one.
+func (a *app) carryOutAll(r *restoring) (revision int64, err error) {
 	done, total := 0, len(r.plan.Changes)
-	progress = a.progress(func() string { return fmt.Sprintf("restoring %d keys", total) })
-	revision := int64(0)
+	defer a.progress(func() string { return fmt.Sprintf("restoring %d keys", total) }).stop()
 	for part := range r.parts() {
 		if revision, err = r.carryOut(part); err != nil {
-			break
+			// Not "the same command": --to=10m is another time by then.
+			return 0, fail(exitError, "%w (%d of %d keys are done; --revision=%d goes on from here, "+
+				"and --revision=%d takes it back)", err, done, total, r.revision, r.plan.Now)
 		}
 		done += len(part)
 	}
-	progress.stop()
-	if err != nil {
-		return fail(exitError, "%w (%d of %d keys are done; the same command goes on from here)", err, done, total)
-	}
-	if a.printer.Simple() {
-		return a.printer.Printf("Done at revision %d. To take it back, restore revision %d.\n", revision, r.plan.Now)
-	}
-	return nil
+	return revision, nil
 }
 
 // compare finds what has to change.
@@ -150,8 +241,14 @@ func (r *restoring) compare() error {
 
 // consider puts one key into the plan, unless nothing about it is to change.
 func (r *restoring) consider(c show.Change) error {
+	if !r.pattern.Fits(c.Key()) {
+		return nil
+	}
+	r.compared++
 	if c.Then == nil {
-		if !r.keepNew {
+		if r.keepNew {
+			r.kept++
+		} else {
 			r.plan.Changes = append(r.plan.Changes, c)
 		}
 		return nil
@@ -208,21 +305,32 @@ const (
 	opBytes   = 100
 )
 
-// parts are the changes that go into one transaction each. One that is too large by itself has its own.
+// parts are the changes that go into one transaction each. One that is too large by itself has its
+// own. So has each key of Kubernetes, which takes a revision for one event: a watch that broke off
+// within a revision would resume behind it, and never see the rest.
 func (r *restoring) parts() iter.Seq[[]show.Change] {
 	return func(yield func([]show.Change) bool) {
-		first, size := 0, 0
-		for i, c := range r.plan.Changes {
+		var part, objects []show.Change
+		size := 0
+		for _, c := range r.plan.Changes {
+			if ofKubernetes(c) {
+				objects = append(objects, c)
+				continue
+			}
 			bytes := 3*len(c.Key()) + len(c.Then.GetValue()) + opBytes
-			if i > first && (i-first == r.maxTxnOps || size+bytes > partBytes) {
-				if !yield(r.plan.Changes[first:i]) {
+			if len(part) > 0 && (len(part) == r.maxTxnOps || size+bytes > partBytes) {
+				if !yield(part) {
 					return
 				}
-				first, size = i, 0
+				part, size = nil, 0
 			}
-			size += bytes
+			part, size = append(part, c), size+bytes
 		}
-		yield(r.plan.Changes[first:])
+		if len(part) > 0 && !yield(part) {
+			return
+		}
+		slices.SortStableFunc(objects, ownersFirst)
+		slices.Chunk(objects, 1)(yield)
 	}
 }
 

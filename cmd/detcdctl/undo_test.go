@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +32,14 @@ func TestUndo(t *testing.T) {
 		"others meanwhile": testRestoreOthersMeanwhile,
 		"leases":           testRestoreLeases,
 		"large values":     testRestoreLargeValues,
+		"pattern":          testRestorePattern,
+		"nothing changes":  testRestoreSaysWhyNothingChanges,
+		"compacted":        testRestoreCompacted,
+		"kube revisions":   testRestoreKubeRevisions,
+		"kube controllers": testRestoreKubeControllers,
+		"kube takeover":    testRestoreKubeTakeover,
+		"kube namespace":   testRestoreKubeNamespace,
+		"kube rights":      testRestoreKubeRights,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -249,12 +258,85 @@ func testRestoreLargeValues(u undoing) {
 	u.expect("v/", want, "restored")
 }
 
+func testRestorePattern(u undoing) {
+	keys := []string{"a/1/mail", "a/1/name", "a/2/mail", "b/1/mail"}
+	var before int64
+	for _, key := range keys {
+		before = u.do(clientv3.OpPut(key, "old"))
+	}
+	for args, want := range map[string]string{
+		"--match=a/*/mail":            "a/1/mail a/2/mail a/3/name",
+		"--match=?/1/*":               "a/1/mail a/1/name a/3/mail a/3/name b/1/mail",
+		"--match=mail":                "a/1/mail a/2/mail a/3/name b/1/mail",
+		"b/ --prefix --match=mail":    "a/3/mail a/3/name b/1/mail",
+		"--match=a/*/mail --keep-new": "a/1/mail a/2/mail a/3/mail a/3/name",
+	} {
+		u.do(clientv3.OpDelete("", clientv3.WithPrefix()))
+		u.do(clientv3.OpPut("a/3/mail", "new"), clientv3.OpPut("a/3/name", "new"))
+		u.ctl(strings.Fields(fmt.Sprintf("restore %s --revision=%d", args, before))...)
+		if got := strings.Join(slices.Sorted(maps.Keys(u.state(""))), " "); got != want {
+			u.Errorf("%s leaves %s, want %s", args, got, want)
+		}
+	}
+}
+
+func testRestoreSaysWhyNothingChanges(u undoing) {
+	u.do(clientv3.OpPut("app/a", "1"), clientv3.OpPut("same", "1")) // revision 2
+	u.do(clientv3.OpDelete("app/a"))
+	u.do(clientv3.OpPut("new", "1"))
+	for args, want := range map[string]string{
+		"app/ --revision=2":           "add --prefix",
+		"app/ --prefix --revision=3":  "To undo a deletion, restore a revision before it",
+		"app/* --revision=2":          "give a pattern with --match",
+		"--match=pp/* --revision=2":   "must fit the whole name",
+		"same --revision=2":           "All is as it was at revision 2",
+		"new --keep-new --revision=2": "--keep-new leaves them alone",
+	} {
+		words := strings.Fields("restore " + args)
+		a, _, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS="+u.address, "ETCDCTL_COMMAND_TIMEOUT=1m")
+		a.terminal = true
+		if code := a.run(words); code != exitSuccess || !strings.Contains(said.String(), want) {
+			u.Errorf("%s: exit %d, %q; want %q", args, code, said, want)
+		}
+		if _, _, said := u.try(words...); said != "" {
+			u.Errorf("%s tells a script %q", args, said)
+		}
+	}
+}
+
+// refused runs a command, which must fail with these words and change nothing.
+func (u undoing) refused(want string, args ...string) {
+	u.Helper()
+	state := u.state("")
+	code, out, said := u.try(args...)
+	if code != exitError || !strings.Contains(said, want) || strings.Contains(out, "Done") {
+		u.Errorf("%q: exit %d, %s%s\nwant %q", args, code, out, said, want)
+	}
+	u.expect("", state, "after a refusal")
+}
+
+func testRestoreCompacted(u undoing) {
+	for range 3 {
+		u.do(clientv3.OpPut("k", "1"))
+	}
+	u.ctl("compaction", "--physical", "3")
+	u.refused("has been compacted: revision 2 is too old. The oldest revision left is 3. "+
+		"For what was before, take a backup", "restore", "k", "--revision=2")
+}
+
 func TestRestore_WhatItRefuses(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"restore a", "--revision says"},
 		{"restore --revision=5", "one argument as key"},
 		{"restore a --revision=5 --max-txn-ops=0", "at least 1"},
 		{"restore a b --prefix --revision=5", "too many arguments"},
+		{"restore --match= --revision=5", "needs a pattern"},
+		{"restore a --revision=5 --to=1m", "either"},
+		{"restore a --to=yesterday", "it takes 10m"},
+		{"restore a --to=5", "it takes 10m"},
+		{"restore a --to=-1m", "in the future"},
+		{"restore a --to=2999-01-01T00:00:00Z", "in the future"},
+		{"restore a --to=2001-01-01T00:00:00.5Z", "whole seconds"},
 		{"history a b c", "one argument as key"},
 	} {
 		a, _, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS=127.0.0.1:1")

@@ -1,0 +1,60 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/cmd/detcdctl/request"
+)
+
+// whyNothing tells a person the likely reason for a plan without changes.
+func (r *restoring) whyNothing(program string) string {
+	const nothing = "Nothing changes. "
+	switch {
+	case len(r.plan.LeaseEnded) > 0 && !r.endedLeases:
+		return nothing + "--ended-leases brings back deleted keys whose lease has ended."
+	case len(r.plan.LeaseEnded) > 0:
+		return nothing + "The keys marked with ! were written again after their lease had ended."
+	case r.kept > 0:
+		return nothing + "Keys have come since, but --keep-new leaves them alone."
+	case r.keys.end == "" && r.hadKeysBelow():
+		return nothing + "There were keys that begin with this one: add --prefix to restore them."
+	case r.compared > 0:
+		return fmt.Sprintf("%sAll is as it was at revision %d. To undo a write, restore a revision "+
+			"before it: `%s history` lists them.", nothing, r.revision, program)
+	case r.match == "" && strings.ContainsAny(r.keys.key, "*?"):
+		return nothing + "A key is taken as it is written: give a pattern with --match."
+	case strings.ContainsAny(r.match, "*?"):
+		return fmt.Sprintf("%sNo key fits, now or at revision %d. With * or ? a pattern must fit the "+
+			"whole name. Try it with `%s find --deleted`.", nothing, r.revision, program)
+	}
+	return fmt.Sprintf("%sThere is no such key, now or at revision %d. To undo a deletion, restore "+
+		"a revision before it: `%s history` lists them.", nothing, r.revision, program)
+}
+
+// hadKeysBelow says whether longer keys began with the single key that was named, at the revision.
+// An error counts as no: this is only for a hint.
+func (r *restoring) hadKeysBelow() bool {
+	below := r.keys
+	below.key, below.end = r.keys.key+"\x00", request.PrefixEnd(r.keys.key)
+	for _, err := range below.at(r.revision) {
+		return err == nil
+	}
+	return false
+}
+
+// tooOld is the error for a revision or a time that a compaction has removed. It does not wrap
+// ErrCompacted, whose hint is for those who read.
+func (r *restoring) tooOld(what string) error {
+	oldest := ""
+	var compacted compactedError
+	if errors.As(r.keys.follow(1, 1, func(*mvccpb.Event) {}), &compacted) {
+		oldest = fmt.Sprintf(" The oldest revision left is %d.", compacted.revision)
+	}
+	return fmt.Errorf("%v: %s is too old.%s For what was before, take a backup, or `detcdutl restore "+
+		"--from DIR` on a member's data directory: see docs/undo.md", rpctypes.ErrCompacted, what, oldest)
+}

@@ -1,0 +1,174 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// timeForms are the forms that --to takes.
+const timeForms = "10m (so long ago), 2026-12-31T23:59:59Z, or '2026-12-31 23:59:59' in this " +
+	"machine's time zone"
+
+// parseMoment reads --to. The result is a whole second, as versions record no more of their time.
+func parseMoment(text string, now time.Time) (time.Time, error) {
+	ago, err := time.ParseDuration(text)
+	moment := now.Add(-ago).Truncate(time.Second)
+	if err != nil {
+		if moment, err = time.Parse(time.RFC3339, text); err != nil {
+			moment, err = time.ParseInLocation(time.DateTime, text, now.Location())
+		}
+	}
+	switch {
+	case err != nil || moment.Unix() <= 0:
+		return moment, badArgs("--to %q: it takes %s", text, timeForms)
+	case moment.Nanosecond() != 0:
+		return moment, badArgs("--to %q: give whole seconds, as versions record no more", text)
+	case ago < 0 || moment.After(now):
+		return moment, badArgs("--to %q is in the future: it is %s now", text, stamp(now))
+	}
+	return moment, nil
+}
+
+// stamp writes a time as blame does.
+func stamp(t time.Time) string { return t.Local().Format(time.RFC3339) }
+
+// revisionAt returns the first revision at which the keys had all writes from before a moment, and
+// no other. Where the recorded times do not prove that, it fails. A later revision would do for
+// these keys, but may lie after the moment: their namespace may be on its way out by then.
+func (r *restoring) revisionAt(moment time.Time) (int64, error) {
+	past, err := r.keys.history(false)
+	if err != nil {
+		return 0, err
+	}
+	events := slices.DeleteFunc(past.Events, func(e *mvccpb.Event) bool {
+		return !r.pattern.Fits(e.Kv.Key)
+	})
+	times := &writeTimes{keys: &r.keys, known: map[int64]time.Time{}}
+	before, err := writesBefore(moment, events, times.of)
+	if err != nil {
+		return 0, err
+	}
+	last := int64(1) // the revision of an empty store
+	if before > 0 {
+		last = events[before-1].Kv.ModRevision
+	}
+	compacted := past.CompactRevision
+	if last >= compacted {
+		return last, nil
+	}
+	// A key that was deleted between the moment and the compacted revision has left no trace. So
+	// that revision itself must be older than the moment.
+	if before == len(events) || events[before].Kv.ModRevision > compacted {
+		written, err := times.ofCompacted(compacted, past.Header.Revision)
+		if err != nil {
+			return 0, fmt.Errorf("can't tell whether the compaction at revision %d has removed %s "+
+				"(%v): give --revision", compacted, stamp(moment), err)
+		}
+		if written.Before(moment) {
+			return compacted, nil
+		}
+	}
+	return 0, r.tooOld(stamp(moment))
+}
+
+// clockSkewMax is how far the clocks of two members are taken to differ at most.
+const clockSkewMax = time.Minute
+
+// writesBefore returns how many events, from the oldest on, were written before a moment. timeOf
+// returns the zero time for a write that has none. Each time is by the clock of the member that
+// took the write, so it may be out of order with the revisions: that is an error where it matters.
+func writesBefore(moment time.Time, events []*mvccpb.Event,
+	timeOf func(*mvccpb.KeyValue) (time.Time, error)) (before int, err error) {
+	for i, e := range slices.Backward(events) {
+		written, err := timeOf(e.Kv)
+		switch {
+		case err != nil:
+			return 0, err
+		case written.IsZero() && before == 0:
+			return 0, fmt.Errorf("revision %d of %q has no time, so it may be from before or after %s: "+
+				"give --revision", e.Kv.ModRevision, e.Kv.Key, stamp(moment))
+		case written.Before(moment.Add(-clockSkewMax)):
+			return max(before, i+1), nil
+		case written.Before(moment):
+			before = max(before, i+1)
+		case before > 0:
+			return 0, fmt.Errorf("no revision stands for %s: by the members' clocks, revision %d was "+
+				"written before that time, but the earlier revision %d was not: give --revision",
+				stamp(moment), events[before-1].Kv.ModRevision, e.Kv.ModRevision)
+		}
+	}
+	return before, nil
+}
+
+// writeTimes asks the server when revisions were written.
+type writeTimes struct {
+	keys  *keyScan
+	known map[int64]time.Time // by revision
+}
+
+// timesAtOnce is how many versions of a key are asked for in one request.
+const timesAtOnce = 1000
+
+// of returns when a version or a deletion was written, or the zero time if that was not recorded.
+func (w *writeTimes) of(kv *mvccpb.KeyValue) (time.Time, error) {
+	if written, known := w.known[kv.ModRevision]; known {
+		return written, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), w.keys.timeout)
+	defer cancel()
+	ask := &inspectpb.HistoryRequest{
+		Key: kv.Key, Before: kv.ModRevision + 1, Limit: timesAtOnce, WithoutValues: true,
+	}
+	past, err := inspectpb.NewInspectClient(w.keys.client.ActiveConnection()).History(ctx, ask)
+	if err != nil && unknownCall(err) {
+		return time.Time{}, errors.New("this server does not record when keys are written: give --revision")
+	} else if err != nil {
+		return time.Time{}, rpctypes.Error(err)
+	}
+	for _, v := range past.Versions {
+		w.known[v.ModRevision] = time.Time{}
+		if v.Author != nil {
+			w.known[v.ModRevision] = time.UnixMilli(v.Author.UnixMs)
+		}
+	}
+	if written, known := w.known[kv.ModRevision]; known {
+		return written, nil
+	}
+	return time.Time{}, errors.New("the history was compacted while it was read: try again")
+}
+
+// ofCompacted returns when the compacted revision was written, whichever key that was. A deletion
+// there has left no trace: then it is the time of the next revision, which is no earlier.
+func (w *writeTimes) ofCompacted(compacted, newest int64) (time.Time, error) {
+	all := *w.keys
+	all.key, all.end = "\x00", "\x00"
+	found, err := all.get(all.key, clientv3.WithRev(compacted), clientv3.WithMinModRev(compacted),
+		clientv3.WithKeysOnly(), clientv3.WithLimit(1))
+	if err != nil {
+		return time.Time{}, err
+	}
+	kvs := found.Kvs
+	if len(kvs) == 0 {
+		next := func(e *mvccpb.Event) { kvs = append(kvs, e.Kv) }
+		if err := all.follow(compacted+1, min(compacted+1, newest), next); err != nil {
+			return time.Time{}, err
+		}
+	}
+	var written time.Time
+	if len(kvs) > 0 {
+		written, err = w.of(kvs[0])
+	}
+	if err == nil && written.IsZero() {
+		err = errors.New("that revision has no time")
+	}
+	return written, err
+}

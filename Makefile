@@ -77,6 +77,16 @@ unit-real: # they mostly wait
 e2e: ## the end-to-end tests alone (E2E=full for the long forms; SERVER=/path/to/etcd asks the same of stock etcd)
 	DETCD_E2E=$(E2E) DETCD_E2E_SERVER=$(SERVER) $(GO) test -count=1 -timeout 40m ./netio/e2e
 
+# A directory with kube-apiserver and kube-controller-manager, and the package of conda-forge that has them.
+KUBE_BIN     ?= $(BIN)/kubernetes-server/bin
+KUBE_PACKAGE := kubernetes-server=1.34.3
+
+kube-test: ## undo a deletion under a real API server and controllers; some minutes (KUBE_BIN=DIR with these programs)
+	@test -x "$(KUBE_BIN)/kube-apiserver" -a -x "$(KUBE_BIN)/kube-controller-manager" || { \
+		echo "$(KUBE_BIN) lacks kube-apiserver or kube-controller-manager. Name their directory with KUBE_BIN=DIR, or get them:"; \
+		echo "    micromamba create -y -p $(abspath $(BIN))/kubernetes-server -c conda-forge $(KUBE_PACKAGE)"; exit 1; } >&2
+	KUBE_BIN="$(abspath $(KUBE_BIN))" $(GO) test $(VETTED) -count=1 -v -timeout 20m -run '^TestKubernetes_' ./cmd/detcdctl
+
 # Those of netio/server that work on the directories of members at rest meet no goroutines but those of members, which others try.
 AT_REST := '^Test(Recover|Verify|Refusals|RepairFromPeers|RestoreBackup|Runbooks)'
 
@@ -129,4 +139,4 @@ include deploy/deploy.mk
 clean: ## remove what was built and what tests left
 	rm -rf $(BIN) tmp dist/playground
 
-.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e race fuzz interleave ui ui-test ui-check clean
+.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e kube-test race fuzz interleave ui ui-test ui-check clean

@@ -206,12 +206,13 @@ func TestTour_Users(t *testing.T) {
 	}
 }
 
-// Those of docs/undo.md do.
+// Those of docs/undo.md do. Those for Kubernetes are left to `make kube-test`.
 func TestTour_Undo(t *testing.T) {
 	ownFiles(t)
 	t.Parallel()
 	needsNetworkOfItsOwn(t, "bash")
-	runPage(t, "../../docs/undo.md", ourEtcdctl(t))
+	leftOut := [2]string{"/registry/", ":"}
+	story{page: "../../docs/undo.md", ctl: ourEtcdctl(t), around: [][2]string{leftOut, leftOut, leftOut}}.run(t)
 }
 
 // Those of docs/tour.md do.

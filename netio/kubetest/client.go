@@ -1,0 +1,121 @@
+package kubetest
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+)
+
+// Object has the fields of an object that tests look at.
+type Object struct {
+	Metadata Metadata
+	Spec     struct {
+		Replicas  int
+		ClusterIP string
+	}
+	Status struct {
+		Phase              string
+		Replicas           int
+		ObservedGeneration int
+	}
+}
+
+// Metadata is that of an object or a list.
+type Metadata struct {
+	Name, UID, ResourceVersion string
+	Generation                 int
+	OwnerReferences            []struct{ UID string }
+}
+
+// List is the objects of one kind, as of Metadata.ResourceVersion.
+type List struct {
+	Metadata Metadata
+	Items    []Object
+}
+
+// ErrNotFound is in the error of Try where there is no such object.
+var ErrNotFound = errors.New("not found")
+
+// Try sends a request with a body of JSON, and decodes the answer into answer, unless that is nil.
+// The body of a PATCH is a merge patch.
+func (c *Cluster) Try(method, path, body string, answer any) error {
+	stream, err := c.open(method, path, body)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	if answer == nil {
+		return nil
+	}
+	return json.NewDecoder(stream).Decode(answer)
+}
+
+// Do is Try for a request that must succeed, and is answered with an object.
+func (c *Cluster) Do(method, path, body string) (answer Object) {
+	c.t.Helper()
+	c.must(c.Try(method, path, body, &answer))
+	return answer
+}
+
+// List returns the objects at a path.
+func (c *Cluster) List(path string) (list List) {
+	c.t.Helper()
+	c.must(c.Try("GET", path, "", &list))
+	return list
+}
+
+// Watch returns the objects of the first count events after a resource version, and breaks off. It
+// returns fewer if no more come for a long time.
+func (c *Cluster) Watch(path, after string, count int) (objects []Object) {
+	c.t.Helper()
+	stream, err := c.open("GET", path+"?watch=true&timeoutSeconds=30&resourceVersion="+after, "")
+	c.must(err)
+	defer stream.Close()
+	for events := json.NewDecoder(stream); len(objects) < count && events.More(); {
+		var event struct{ Object Object }
+		c.must(events.Decode(&event))
+		objects = append(objects, event.Object)
+	}
+	return objects
+}
+
+// open returns the body of a successful answer. Each request has a connection of its own, so none
+// outlives the API server that it was made to.
+func (c *Cluster) open(method, path, body string) (io.ReadCloser, error) {
+	authority, err := os.ReadFile(c.path(certificate))
+	if err != nil {
+		return nil, err
+	}
+	trusted := x509.NewCertPool()
+	trusted.AppendCertsFromPEM(authority)
+	client := http.Client{Timeout: patience, Transport: &http.Transport{
+		TLSClientConfig: &tls.Config{RootCAs: trusted}, DisableKeepAlives: true,
+	}}
+	request, err := http.NewRequest(method, "https://"+c.address+path, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	request.Header.Set("Authorization", "Bearer "+c.token)
+	if request.Header.Set("Content-Type", "application/json"); method == "PATCH" {
+		request.Header.Set("Content-Type", "application/merge-patch+json")
+	}
+	answer, err := client.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	if answer.StatusCode < 300 {
+		return answer.Body, nil
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode == http.StatusNotFound {
+		return nil, fmt.Errorf("%s %s: %w", method, path, ErrNotFound)
+	}
+	text, _ := io.ReadAll(answer.Body) // it only adds to the status
+	return nil, fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, text)
+}

@@ -1,0 +1,181 @@
+// Package kubetest runs a real control plane of Kubernetes for tests: kube-apiserver and
+// kube-controller-manager, on a store that the test has started. There are no nodes and no
+// scheduler, so pods stay Pending. Both programs listen and dial on the loopback interface only,
+// and end with the test. `make kube-test` says where they are.
+//
+// It speaks plain HTTP and JSON, so that detcd's module needs none of Kubernetes' libraries.
+//
+// Concurrency: only the test's goroutine may call its functions.
+package kubetest
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/netio/processtest"
+)
+
+// programsVariable names the directory with the programs.
+const programsVariable = "KUBE_BIN"
+
+// patience is how long a test waits for what must come. No healthy cluster needs it.
+const patience = 3 * time.Minute
+
+// Cluster is a control plane. Its programs can be stopped and started again, also on another store.
+type Cluster struct {
+	t             testing.TB
+	programs, dir string
+	address       string // of the API server
+	token         string // of its administrator
+
+	apiServer, controllers *processtest.Process // nil: not started
+}
+
+// New prepares a cluster, and starts nothing. It skips the test if nobody has named the programs.
+func New(t testing.TB) *Cluster {
+	t.Helper()
+	programs := os.Getenv(programsVariable)
+	if programs == "" {
+		t.Skip("needs Kubernetes' programs: run it by `make kube-test`")
+	}
+	c := &Cluster{
+		t: t, programs: programs, dir: t.TempDir(),
+		address: processtest.Addresses(t, 1)[0], token: rand.Text(),
+	}
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	c.must(err)
+	encoded, err := x509.MarshalECPrivateKey(key)
+	c.must(err)
+	c.write("accounts.key", string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: encoded})))
+	c.write("tokens.csv", c.token+",admin,1,system:masters\n")
+	c.write("kubeconfig", fmt.Sprintf(`{"apiVersion": "v1", "kind": "Config", "current-context": "c",
+		"clusters": [{"name": "c", "cluster": {"server": "https://%s", "certificate-authority": %q}}],
+		"users": [{"name": "c", "user": {"token": %q}}],
+		"contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}]}`,
+		c.address, c.path(certificate), c.token))
+	t.Cleanup(func() {
+		if t.Failed() {
+			c.showLogs()
+		}
+	})
+	return c
+}
+
+// certificate is the file that the API server makes for itself, with its authority.
+const certificate = "apiserver.crt"
+
+// StartAPIServer starts kube-apiserver on the store at a URL, and waits until it is ready.
+func (c *Cluster) StartAPIServer(store string, flags ...string) {
+	c.t.Helper()
+	host, port, err := net.SplitHostPort(c.address)
+	c.must(err)
+	c.apiServer = c.start("kube-apiserver", slices.Concat([]string{
+		"--etcd-servers=" + store, "--cert-dir=" + c.dir,
+		// By default it listens on all interfaces, and advertises that of the default route. Only
+		// without a reconciler may it advertise a loopback address.
+		"--bind-address=" + host, "--secure-port=" + port,
+		"--advertise-address=" + host, "--endpoint-reconciler-type=none",
+		"--authorization-mode=RBAC", "--token-auth-file=" + c.path("tokens.csv"),
+		"--service-cluster-ip-range=10.96.0.0/24", // only numbers in objects: nobody dials them
+		"--service-account-issuer=https://" + c.address,
+		"--service-account-key-file=" + c.path("accounts.key"),
+		"--service-account-signing-key-file=" + c.path("accounts.key"),
+	}, flags))
+	c.Eventually("kube-apiserver is ready", func() error { return c.Try("GET", "/readyz", "", nil) })
+}
+
+// controllers are those that act on namespaces and on what Deployments and Services make. The
+// others are for nodes, volumes, certificates and clouds.
+var controllers = []string{
+	"namespace-controller", "garbage-collector-controller", "serviceaccount-controller",
+	"root-ca-certificate-publisher-controller", "deployment-controller", "replicaset-controller",
+	"endpoints-controller", "endpointslice-controller",
+}
+
+// StartControllers starts kube-controller-manager. It does not wait: after a stop, the Lease of the
+// former process has to run out first.
+func (c *Cluster) StartControllers(flags ...string) {
+	c.t.Helper()
+	c.controllers = c.start("kube-controller-manager", slices.Concat([]string{
+		"--kubeconfig=" + c.path("kubeconfig"), "--root-ca-file=" + c.path(certificate),
+		"--secure-port=0", // by default it listens on all interfaces
+		"--controllers=" + strings.Join(controllers, ","),
+		"--kube-api-qps=100", "--kube-api-burst=100",
+	}, flags))
+}
+
+// StopAPIServer kills kube-apiserver, if it runs.
+func (c *Cluster) StopAPIServer() { stop(&c.apiServer) }
+
+// StopControllers kills kube-controller-manager, if it runs.
+func (c *Cluster) StopControllers() { stop(&c.controllers) }
+
+func stop(p **processtest.Process) {
+	if *p != nil {
+		(*p).End()
+		*p = nil
+	}
+}
+
+// Eventually calls try until it returns nil. It gives up at once if a program has ended by itself.
+func (c *Cluster) Eventually(what string, try func() error) {
+	c.t.Helper()
+	for deadline := time.Now().Add(patience); ; time.Sleep(250 * time.Millisecond) {
+		err := try()
+		if err == nil {
+			return
+		}
+		for _, p := range []*processtest.Process{c.apiServer, c.controllers} {
+			if p != nil && !p.Runs() {
+				c.t.Fatalf("%s: a program of Kubernetes has ended (%v): %v", what, p.State, err)
+			}
+		}
+		if time.Now().After(deadline) {
+			c.t.Fatalf("%s: still not after %v: %v", what, patience, err)
+		}
+	}
+}
+
+func (c *Cluster) start(program string, flags []string) *processtest.Process {
+	c.t.Helper()
+	cmd := exec.Command(filepath.Join(c.programs, program), flags...)
+	cmd.Env = []string{"HOME=" + c.dir} // no variable names a proxy, or another cluster
+	p, err := processtest.Start(cmd, c.path(program+".log"))
+	c.must(err)
+	c.t.Cleanup(p.End) // before the store ends, or the log is full of failed dials
+	return p
+}
+
+func (c *Cluster) showLogs() {
+	logs, _ := filepath.Glob(c.path("*.log")) // the pattern is well-formed
+	for _, log := range logs {
+		text, _ := os.ReadFile(log) // the test has failed already
+		c.t.Logf("the end of %s:\n%s", filepath.Base(log), text[max(0, len(text)-4000):])
+	}
+}
+
+func (c *Cluster) path(name string) string { return filepath.Join(c.dir, name) }
+
+func (c *Cluster) write(name, text string) {
+	c.t.Helper()
+	c.must(os.WriteFile(c.path(name), []byte(text), 0o600))
+}
+
+func (c *Cluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// kubeLoad is what a Kubernetes cluster does to its store: objects as they are, written and watched
+// kubeLoad is what a Kubernetes cluster does to its store: objects as they are, written and listed
 // as API servers do it (kubeobjects.go, kubeclient.go).
 type kubeLoad struct {
 	nodes int           // stored, each with podsPerNode pods
@@ -67,8 +67,8 @@ func (l kubeLoad) run(ctx context.Context, c *cluster, started func()) ([]figure
 	}, nil
 }
 
-// live stores all objects. Then it writes what the nodes write while history is kept, as fast as the
-// server takes it, and compacts as an API server does.
+// live stores all objects. Then it writes what the nodes write while history is kept, as fast as
+// the server takes it, and compacts as an API server does.
 func (l kubeLoad) live(ctx context.Context, c *cluster, store *kubeStore) error {
 	client, err := dialKube(ctx, c, store)
 	if err != nil {

@@ -77,7 +77,7 @@ func diskOf(ctx context.Context, dir string) string {
 	return system + " on " + cmp.Or(firstLine(ctx, "lsblk", "-nso", "MODEL", device), unknown)
 }
 
-// syncTime is the median time of a small append with a sync. It says more about a disk than its name.
+// syncTime is the median time of a small append with a sync. It tells more than a disk's name.
 func syncTime(dir string) (time.Duration, error) {
 	file, err := os.CreateTemp(dir, "sync")
 	if err != nil {

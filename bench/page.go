@@ -190,7 +190,7 @@ func memoryToGive(used float64) float64 {
 	return give
 }
 
-// fill writes texts into a page, each at the place with its name. All else there is written by hand.
+// fill writes texts into a page, each at the place with its name. The rest is written by hand.
 //
 //	<!-- bench NAME -->
 //	<!-- end -->

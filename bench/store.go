@@ -118,8 +118,8 @@ func (c *cluster) backUp(ctx context.Context) (time.Duration, error) {
 	return time.Since(begin), nil
 }
 
-// killAndStart kills the only member, starts it again, and returns how long it took from there until
-// it answered a linearizable read.
+// killAndStart kills the only member, starts it again, and returns how long it took from there
+// until it answered a linearizable read.
 func (c *cluster) killAndStart(ctx context.Context) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()

@@ -3,20 +3,18 @@
 package main
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/detcd/detcd/cmd/detcd-playground/play"
 	"github.com/detcd/detcd/sim/film"
 )
 
 const root = "../.."
-
-// shown is what each recording is there to show.
-var shown = map[string]string{
-	play.Opening: "Healed", "stale": "BROKEN: linearizability", "switch": "has to step down",
-	"overload": "nobody can get in", "divergence": "has 6 orders, and m1 has 5",
-}
 
 func TestRecordings_AreOfThisCode(t *testing.T) {
 	code, err := readCode(root)
@@ -32,9 +30,6 @@ func TestRecordings_AreOfThisCode(t *testing.T) {
 		if err != nil || kept.Sound != now.Sound || kept.Patch != now.Patch {
 			t.Errorf("the code has outgrown the recording of %s (%v): run make playground-record", s.Name, err)
 		}
-		if text := film.Transcript(kept.Reel); shown[s.Name] == "" || !strings.Contains(text, shown[s.Name]) {
-			t.Errorf("the recording of %s does not show %q: try another seed\n%s", s.Name, shown[s.Name], text)
-		}
 		for _, e := range kept.Reel.Events {
 			for name := range strings.FieldsSeq(e.Code) {
 				if code[name].Text == "" {
@@ -43,4 +38,59 @@ func TestRecordings_AreOfThisCode(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A sentence is said only when its facts hold. So if each one is said, with the scene's protection
+// or without it, all are true of what visitors see.
+func TestScenes_SayEverySentence(t *testing.T) {
+	for _, s := range play.Scenes() {
+		sound, err := soundRecording(root, s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := film.Transcript(sound.Reel)
+		if slices.Contains(recorded(), s) {
+			kept, err := readRecording(root, s)
+			if err != nil {
+				t.Fatal(err)
+			}
+			text += "Recorded:\n" + film.Transcript(kept.Reel)
+		}
+		for _, sentence := range sentencesOf(t, s) {
+			if !sentence.MatchString(text) {
+				t.Errorf("%s never says %s. Mend the scene, or try another seed:\n%s", s.Name, sentence, text)
+				break
+			}
+		}
+	}
+}
+
+// sentencesOf returns a pattern for each sentence of a scene, as a transcript has it.
+func sentencesOf(t *testing.T, s *play.Scene) (all []*regexp.Regexp) {
+	t.Helper()
+	script, err := syntax.NewParser().Parse(strings.NewReader(s.Script), s.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	syntax.Walk(script, func(n syntax.Node) bool {
+		call, is := n.(*syntax.CallExpr)
+		speaks := []string{"say", "remark", "end", "recall"}
+		if !is || len(call.Args) == 0 || !slices.Contains(speaks, call.Args[0].Lit()) {
+			return true
+		}
+		pattern := ""
+		for _, part := range call.Args[1].Parts[0].(*syntax.DblQuoted).Parts {
+			if plain, is := part.(*syntax.Lit); is {
+				pattern += regexp.QuoteMeta(strings.ReplaceAll(plain.Value, `\"`, `"`))
+			} else {
+				pattern += `\w+`
+			}
+		}
+		all = append(all, regexp.MustCompile("(?m)^## "+pattern+"$"))
+		return true
+	})
+	if len(all) == 0 {
+		t.Fatalf("%s has no sentence", s.Name)
+	}
+	return all
 }

@@ -77,6 +77,8 @@ type Member struct {
 	Durable uint64 `json:"durable"`
 	Commit  uint64 `json:"commit"`
 	Applied uint64 `json:"applied"`
+	// Snapshot is the index of the newest snapshot on its disk; 0: it has none.
+	Snapshot uint64 `json:"snapshot,omitempty"`
 	// Terms are those of the entries that end with Last; 0: there is no such entry.
 	Terms [8]uint64 `json:"terms"`
 	// Unsynced are the bytes of entries that wait for the disk, and Waiting the requests that wait.

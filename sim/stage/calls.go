@@ -10,7 +10,6 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/film"
 )
@@ -138,33 +137,4 @@ func outcomeOf(p client.Reply) client.Answer {
 		return client.Answer{Err: ErrLost}
 	}
 	return client.Answer{Err: ErrTimeout}
-}
-
-// callText is a request or an answer, for who does not know the names of the API's messages.
-func callText(m proto.Message) string {
-	switch r := m.(type) {
-	case *pb.LeaseGrantRequest:
-		return fmt.Sprintf("grant a lease of %d s", r.GetTTL())
-	case *pb.LeaseKeepAliveRequest:
-		return fmt.Sprintf("renew lease %x", r.GetID())
-	case *pb.LeaseKeepAliveResponse:
-		return fmt.Sprintf("%d s from now", r.GetTTL())
-	case *v3lockpb.LockRequest:
-		return "lock " + linearizability.Key(r.GetName())
-	case *v3lockpb.LockResponse:
-		return "held, by the key " + linearizability.Key(r.GetKey())
-	case *pb.SnapshotResponse:
-		return fmt.Sprintf("a backup of %d bytes", len(r.GetBlob()))
-	}
-	return linearizability.Text(m)
-}
-
-func describeReply(a client.Answer) (class, text string) {
-	switch {
-	case a.Err == nil:
-		return "ok", callText(a.Response)
-	case a.Certain:
-		return "refused", a.Err.Error()
-	}
-	return "unknown", a.Err.Error()
 }

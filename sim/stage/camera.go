@@ -59,9 +59,9 @@ func newCamera(r *scenario.Run) *camera {
 	})
 	r.On.Damaged.Add(func(p *cluster.Process, file string, _ int64, mended bool) {
 		if mended {
-			c.notice(p.Seat, "mended", "has written anew, from its memory, what was damaged")
+			c.notice(p.Seat, "mended", "has mended the damage from its memory. Nothing is lost")
 		} else {
-			c.notice(p.Seat, "damage", "finds a wrong checksum in %s", file)
+			c.notice(p.Seat, "damage", "finds a wrong checksum in %s, and begins to mend it", file)
 		}
 	})
 	return c

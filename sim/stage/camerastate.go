@@ -56,7 +56,8 @@ func portrait(s *cluster.Seat, was film.Member) film.Member {
 		status, tail := s.Process.Member.Status(), s.Process.Member.Tail()
 		m = film.Member{Role: status.Role.String(), Term: status.Term, Commit: status.Committed,
 			Applied: status.Applied, Waiting: status.PendingProposals + status.PendingReads,
-			Last: tail.Last, Durable: tail.Durable, Terms: tail.Terms, Unsynced: tail.UnsyncedBytes}
+			Last: tail.Last, Durable: tail.Durable, Terms: tail.Terms, Unsynced: tail.UnsyncedBytes,
+			Snapshot: status.SnapshotIndex}
 		if status.Learner {
 			m.Role = "learner"
 		}

@@ -3,7 +3,6 @@ package stage
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/film"
 )
@@ -30,10 +29,10 @@ func (s *Stage) Watch(
 	}
 	w := &Watch{stage: s, client: who, watcher: &client.Watcher{Connection: conn, Packs: conn.Chance}}
 	w.id = s.camera.cause(film.Event{Kind: film.Watch, Who: who, To: member,
-		Text: linearizability.Span(r.GetKey(), r.GetRangeEnd())})
+		Text: keysText(r.GetKey(), r.GetRangeEnd())})
 	w.watcher.Heard = func(resp *pb.WatchResponse) {
 		if all := resp.GetEvents(); len(all) > 0 {
-			s.camera.record(film.Event{Kind: film.Told, Who: who, Of: w.id, Text: linearizability.Text(all[len(all)-1])})
+			s.camera.record(film.Event{Kind: film.Told, Who: who, Of: w.id, Text: callText(all[len(all)-1])})
 		}
 		s.jury.unchecked++
 		heard(resp)

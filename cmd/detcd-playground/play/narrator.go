@@ -16,20 +16,27 @@ import (
 	"github.com/detcd/detcd/sim/stage"
 )
 
-// narrator runs a scene at the terminal "story". A scene waits for what it tells of, so its
-// sentences are true of the run. Its commands:
+// narrator runs a scene at the terminal "story". A sentence about the run is said only after the
+// facts that it tells were checked. Its commands, beside those of facts.go:
 //
-//	say TEXT, remark TEXT, end TEXT   a sentence at which the page stops, does not, or the last one
-//	as CLIENT COMMAND                 shows a client's command, and runs it
-//	await KIND [CLASS [WHO]]          waits for an event of the film, and prints whose it is
-//	leader, follower [N]              wait for a leader, and print it, or another member
-//	now                               prints the time in milliseconds
+//	given COMMAND         a fact of the next sentence; if the command fails, the scene ends
+//	say, remark, end TEXT a sentence at which the page stops, one at which it goes on, the last one
+//	recall TEXT           as say, for what happened in the real world: it needs no facts
+//	as CLIENT COMMAND     shows a client's command, and runs it
+//	leader, follower [N]  wait for a leader, and print it, or another member
+//	now                   prints the time in milliseconds
 type narrator struct {
 	stage    *stage.Stage
 	terminal *shell.Terminal
 	echo     io.Writer
-	ended    bool
+	// checked says that a fact was given since the last sentence.
+	checked bool
+	ended   bool
 }
+
+// Astray ends a scene whose next sentence is not true: another seed, or somebody at the console,
+// has changed the run.
+const Astray = "This run has gone another way than the scene tells. Go on by yourself."
 
 // storyVariable is set for all that a scene runs.
 const storyVariable = "STORY"
@@ -42,36 +49,76 @@ func (r *Run) narrate(scene *Scene) {
 	commands := r.system.Commands
 	maps.Copy(commands, map[string]shell.Command{
 		"say": n.say("stop"), "remark": n.say("remark"), "end": n.say("end"),
-		"as": n.as, "await": n.await, "leader": n.leader, "follower": n.follower, "now": n.now,
+		"given": n.given, "recall": n.recall,
+		"as": n.as, "leader": n.leader, "follower": n.follower, "now": n.now,
+		"await": n.await, "saw": n.happened(true), "never": n.happened(false), "count": n.count,
+		"of": n.of, "broken": n.broken,
 		"fault": n.endedBy(commands["fault"]), "mend": n.endedBy(commands["mend"]),
 	})
-	n.terminal.Type("{\n" + scene.script + "}")
+	n.terminal.Type("{\n" + scene.Script + "}")
 }
 
 // endedBy has the story end when somebody else runs a command: what it would say may no longer be
 // so.
 func (n *narrator) endedBy(command shell.Command) shell.Command {
 	return func(p *shell.Process, args []string) error {
-		if !n.ended && p.Variable(storyVariable) == "" {
-			n.terminal.Type("^C")
-			n.record("end", "You have taken over.")
+		if p.Variable(storyVariable) == "" {
+			n.interrupt("You have taken over.")
 		}
 		return command(p, args)
 	}
 }
 
+// interrupt ends the scene before its last sentence, unless it has ended.
+func (n *narrator) interrupt(why string) {
+	if !n.ended {
+		n.terminal.Type("^C")
+		n.record("end", why)
+	}
+}
+
 func (n *narrator) record(class, text string) {
-	n.ended = n.ended || class == "end"
+	n.ended, n.checked = n.ended || class == "end", false
 	n.stage.Record(film.Event{Kind: film.Say, Class: class, Text: text})
 }
 
-// say lets a moment pass, so that the page does not show at the sentence what comes after it.
+// abandon ends the scene from within, and says at its terminal why.
+func (n *narrator) abandon(p *shell.Process, why string) error {
+	fmt.Fprintln(p.Stderr, why)
+	n.interrupt(Astray)
+	p.Sleep(0) // takes the interrupt, so that no further command runs
+	return shell.Exit(1)
+}
+
+func (n *narrator) given(p *shell.Process, args []string) error {
+	if len(args) == 0 {
+		return errors.New("usage: given COMMAND")
+	}
+	if err := p.Run(args...); err != nil {
+		return n.abandon(p, fmt.Sprintf("This is not so: %s (%v)", strings.Join(args, " "), err))
+	}
+	n.checked = true
+	return nil
+}
+
 func (n *narrator) say(class string) shell.Command {
 	return func(p *shell.Process, words []string) error {
-		n.record(class, strings.Join(words, " "))
-		p.Sleep(10 * time.Microsecond)
-		return nil
+		if !n.checked {
+			return n.abandon(p, "No fact was given for: "+strings.Join(words, " "))
+		}
+		return n.speak(p, class, words)
 	}
+}
+
+func (n *narrator) recall(p *shell.Process, words []string) error {
+	return n.speak(p, "stop", words)
+}
+
+// speak lets a moment pass, so that the page does not show at the sentence what comes after it.
+func (n *narrator) speak(p *shell.Process, class string, words []string) error {
+	n.record(class, strings.Join(words, " "))
+	p.Sleep(10 * time.Microsecond)
+	return nil
 }
 
 func (n *narrator) as(p *shell.Process, args []string) error {
@@ -80,21 +127,6 @@ func (n *narrator) as(p *shell.Process, args []string) error {
 	}
 	fmt.Fprintf(n.echo, "%s$ %s\n", args[0], strings.Join(args[1:], " "))
 	return p.With(console.ClientVariable, args[0]).Run(args[1:]...)
-}
-
-func (n *narrator) await(p *shell.Process, args []string) error {
-	if len(args) < 1 || len(args) > 3 {
-		return errors.New("usage: await KIND [CLASS [WHO]]")
-	}
-	var who string
-	p.Wait(func(done func()) {
-		n.stage.Await(func(e *film.Event) bool {
-			who = e.Who
-			return slices.Equal(args, []string{string(e.Kind), e.Class, e.Who}[:len(args)])
-		}, done)
-	})
-	_, err := fmt.Fprintln(p.Stdout, who)
-	return err
 }
 
 func (n *narrator) awaitLeader(p *shell.Process) string {

@@ -25,25 +25,79 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// endings are what the last sentence of a scene has to say, where it depends on the run.
+// endings tell the last sentence of a scene with its protection from the one without.
 var endings = map[string]string{
-	"write": `reads "green"`, "partition": "door is locked", "stale": "bob gets 12", "lock": "report is by-bob",
-	"members": `says "hello"`, "backup": `only "tea"`, "switch": "were 0 elections", "overload": "agent is off",
+	"stale": "bob gets 12", "switch": "there was no election", "overload": "agent is off",
 	"divergence": "has 6 orders, as",
+}
+
+// wholeScene is what a run says up to the end of its scene.
+func wholeScene(address string) (text string, broken *film.Broken) {
+	a := must(ReadAddress(address))
+	a.Moment = must(End(a))
+	reel := must(Film(a, 0))
+	return film.Transcript(reel), reel.Verdict.Broken
 }
 
 func TestScenes_EndWell(t *testing.T) {
 	for _, s := range Scenes() {
 		t.Run(s.Name, func(t *testing.T) {
-			a := must(ReadAddress("scene=" + s.Name))
-			a.Moment = must(End(a))
-			reel := must(Film(a, 0))
-			text := film.Transcript(reel)
-			fails := strings.Contains(text, "Error") && s.Name != "partition" || strings.Contains(text, "not found")
-			if fails || !strings.Contains(text, endings[s.Name]) || reel.Verdict.Broken != nil || s.Title == "" {
+			text, broken := wholeScene("scene=" + s.Name)
+			fails := strings.Contains(text, "Error") && s.Name != "partition" ||
+				strings.Contains(text, "not found") || strings.Contains(text, Astray)
+			if fails || !strings.Contains(text, endings[s.Name]) || broken != nil || s.Title == "" {
 				t.Errorf("want %q, a title, and no error:\n%s", endings[s.Name], text)
 			}
 		})
+	}
+}
+
+// The visitor chooses the seed and the number of members of these.
+func TestScenes_FreeOnesFitEveryCluster(t *testing.T) {
+	for seed := range 12 {
+		for _, scene := range []string{"free", "empty"} {
+			const address = "scene=%s&plan=set+Seed+%d%%0Aset+Members+%d&t=8"
+			a := must(ReadAddress(fmt.Sprintf(address, scene, seed, 1+2*(seed%4))))
+			text := film.Transcript(must(Film(a, 0)))
+			if !strings.Contains(text, "## ") || strings.Contains(text, Astray) {
+				t.Errorf("%s, seed %d:\n%s", scene, seed, text)
+			}
+		}
+	}
+}
+
+func TestScene_DoesNotSayWhatAVisitorMadeUntrue(t *testing.T) {
+	text, _ := wholeScene("scene=partition&plan=4s+type+you+put+--endpoints=m2+door+open")
+	if !strings.Contains(text, "not so: never --ever apply m.: .*door=open") ||
+		!strings.HasSuffix(text, Astray+"\n") {
+		t.Errorf("the scene does not notice that the door is open:\n%s", text)
+	}
+}
+
+func TestNarrator_SaysOnlyWhatItHasChecked(t *testing.T) {
+	const put = `put a 1; `
+	for script, said := range map[string]bool{
+		put + `given saw "call checked operator" "return ok operator"`: true,
+		put + `given saw "return ok operator" "call checked operator"`: false,
+		put + `given saw "apply m0: .*put a=1"`:                        true,
+		put + `given saw "return o"`:                                   false,
+		put + `given never "return ok"`:                                false,
+		put + `given never "("`:                                        false,
+		put + `recall Once.; given saw "return ok"`:                    false,
+		put + `recall Once.; given saw --ever "return ok"`:             true,
+		put + put + `given [ $(count "return ok") = 2 ]`:               true,
+		`given [ $(of $(leader) Role) = leader ]`:                      true,
+		`given of $(leader) Rank`:                                      false,
+		`given of alice Ends`:                                          false,
+		`given true; say First.`:                                       false,
+		`true`:                                                         false,
+	} {
+		scene := readScene("test", script+"; end So.; echo after\n")
+		a := Address{Scene: scene, Plan: &plan.Plan{}, Moment: 4 * time.Second}
+		text := film.Transcript(must(Film(a, 0)))
+		if strings.Contains(text, "## So.\nafter") != said || strings.HasSuffix(text, Astray+"\n") == said {
+			t.Errorf("%s: want it said: %v\n%s", script, said, text)
+		}
 	}
 }
 

@@ -33,8 +33,10 @@ type Scene struct {
 	Protection string   `json:"protection,omitempty"`
 	Without    []string `json:"without,omitempty"`
 
-	set    []string // as sim.Plan.Set
-	script string
+	// Script is what the narrator runs.
+	Script string `json:"-"`
+
+	set []string // as sim.Plan.Set
 }
 
 // Scenes are all of them, in order.
@@ -56,7 +58,7 @@ func script(path string) string {
 }
 
 func readScene(name, text string) *Scene {
-	s := &Scene{Name: name, Group: "lesson", set: []string{usualSeed}, script: script("scenes/common.sh") + text}
+	s := &Scene{Name: name, Group: "lesson", set: []string{usualSeed}, Script: script("scenes/common.sh") + text}
 	for line := range strings.Lines(text) {
 		switch field, value, _ := strings.Cut(strings.TrimSpace(line), ": "); field {
 		case "# title":

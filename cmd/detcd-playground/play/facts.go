@@ -1,0 +1,157 @@
+package play
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/detcd/detcd/cmd/detcd-playground/shell"
+	"github.com/detcd/detcd/sim/film"
+)
+
+// The commands with which a scene asks what has happened:
+//
+//	await PATTERN               waits for such an event, and prints whose it is
+//	saw [--ever] PATTERN...     succeeds if there were such events, in this order
+//	never [--ever] PATTERN      succeeds if there was none
+//	count [--ever] PATTERN      prints how many there were
+//	of NAME FIELD               prints a field of a film.Member, or of a client's film.Lease
+//	broken                      prints the promise that is broken, if one is
+//
+// They look back to the last sentence, or with --ever to the beginning. A pattern is a regular
+// expression for the first words of an event's line (eventLine).
+
+// eventLine is "KIND CLASS WHO TO: TEXT", without the fields that are empty:
+//
+//	message vote m1 m2: vote for me; I have up to entry 9 of term 2 (term 3)
+func eventLine(e *film.Event) string {
+	fields := []string{string(e.Kind), e.Class, e.Who, e.To}
+	fields = slices.DeleteFunc(fields, func(f string) bool { return f == "" })
+	return strings.Join(fields, " ") + ": " + e.Text
+}
+
+func compile(pattern string) (*regexp.Regexp, error) {
+	return regexp.Compile(`^(?:` + pattern + `)(?:\W|$)`)
+}
+
+func (n *narrator) await(p *shell.Process, args []string) error {
+	if len(args) != 1 {
+		return errors.New("usage: await PATTERN")
+	}
+	pattern, err := compile(args[0])
+	if err != nil {
+		return err
+	}
+	var who string
+	p.Wait(func(done func()) {
+		n.stage.Await(func(e *film.Event) bool {
+			who = e.Who
+			return pattern.MatchString(eventLine(e))
+		}, done)
+	})
+	_, err = fmt.Fprintln(p.Stdout, who)
+	return err
+}
+
+// occurrences counts how often the events of the patterns have come, in their order.
+func (n *narrator) occurrences(args []string) (int, error) {
+	events := n.stage.Reel(0).Events
+	if len(args) > 0 && args[0] == "--ever" {
+		args = args[1:]
+	} else {
+		events = sinceLastSentence(events)
+	}
+	if len(args) == 0 {
+		return 0, errors.New("a pattern is missing")
+	}
+	var patterns []*regexp.Regexp
+	for _, text := range args {
+		pattern, err := compile(text)
+		if err != nil {
+			return 0, err
+		}
+		patterns = append(patterns, pattern)
+	}
+	matched := 0
+	for i := range events {
+		if patterns[matched%len(patterns)].MatchString(eventLine(&events[i])) {
+			matched++
+		}
+	}
+	return matched / len(patterns), nil
+}
+
+func sinceLastSentence(events []film.Event) []film.Event {
+	for i := range slices.Backward(events) {
+		if events[i].Kind == film.Say {
+			return events[i+1:]
+		}
+	}
+	return events
+}
+
+// happened is the command saw, or never.
+func (n *narrator) happened(want bool) shell.Command {
+	return func(_ *shell.Process, args []string) error {
+		count, err := n.occurrences(args)
+		if err == nil && (count > 0) != want {
+			return shell.Exit(1)
+		}
+		return err
+	}
+}
+
+func (n *narrator) count(p *shell.Process, args []string) error {
+	count, err := n.occurrences(args)
+	if err == nil {
+		_, err = fmt.Fprintln(p.Stdout, count)
+	}
+	return err
+}
+
+func (n *narrator) of(p *shell.Process, args []string) error {
+	if len(args) != 2 {
+		return errors.New("usage: of NAME FIELD")
+	}
+	thing := lastState(n.stage.Reel(0).Events, args[0])
+	if thing == nil {
+		return fmt.Errorf("%s is no member, and has no lease", args[0])
+	}
+	field := reflect.ValueOf(thing).FieldByName(args[1])
+	if !field.IsValid() {
+		return fmt.Errorf("%T has no field %s", thing, args[1])
+	}
+	_, err := fmt.Fprintln(p.Stdout, field)
+	return err
+}
+
+// lastState is the member of that name, or else the lease that the client of that name has now.
+func lastState(events []film.Event, name string) any {
+	leasesSeen := false
+	for _, e := range slices.Backward(events) {
+		switch {
+		case e.Kind == film.State && e.Who == name:
+			return *e.Member
+		case e.Kind == film.Leases && !leasesSeen:
+			leasesSeen = true
+			for _, l := range e.Leases {
+				if l.Owner == name {
+					return l
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (n *narrator) broken(p *shell.Process, _ []string) error {
+	broken := n.stage.Reel(0).Verdict.Broken
+	if broken == nil {
+		return nil
+	}
+	_, err := fmt.Fprintln(p.Stdout, broken.Promise)
+	return err
+}

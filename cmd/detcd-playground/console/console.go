@@ -44,16 +44,40 @@ func Install(system *shell.System, stage *stage.Stage) {
 	}
 }
 
-func help(p *shell.Process, _ []string) error {
-	_, err := fmt.Fprintf(p.Stdout, `detcdctl (the name can be left out; --help lists a command's flags, --endpoints=m1 picks a member):
+// helpText has short lines, as the page's console is narrow.
+const helpText = `detcdctl's commands (its name can be left out):
   %s
-detcdutl snapshot status FILE, detcdutl snapshot restore FILE --name MEMBER
-fault %s MEMBER
-fault cut FROM TO, boot MEMBER, mend [MEMBER]
-A shell: pipes, files, loops, functions, jobs (&, kill, wait), echo, printf, cat, grep, cut, seq, sleep.
-Ctrl-C interrupts a command, Ctrl-D ends its input.
-`, strings.Join(slices.Sorted(maps.Keys(commands)), ", "), strings.Join(stage.HandFaults(), "|"))
+  --help lists a command's flags.
+  --endpoints=m1 picks a member.
+Backups:
+  detcdutl snapshot status FILE
+  detcdutl snapshot restore FILE --name MEMBER
+Faults:
+  fault KIND MEMBER, with one of these kinds:
+  %s
+  fault cut FROM TO
+  boot MEMBER
+  mend [MEMBER]
+The shell:
+  pipes, files, loops, functions, &, kill, wait,
+  echo, printf, cat, grep, cut, seq, sleep
+  Ctrl-C interrupts a command.
+  Ctrl-D ends its input.
+`
+
+func help(p *shell.Process, _ []string) error {
+	names := slices.Sorted(maps.Keys(commands))
+	_, err := fmt.Fprintf(p.Stdout, helpText, inLines(names, 3), inLines(stage.HandFaults(), 5))
 	return err
+}
+
+// inLines lists names for helpText, so many a line.
+func inLines(names []string, each int) string {
+	var lines []string
+	for some := range slices.Chunk(names, each) {
+		lines = append(lines, strings.Join(some, ", "))
+	}
+	return strings.Join(lines, ",\n  ")
 }
 
 func (c *console) fault(_ *shell.Process, args []string) error {

@@ -31,6 +31,11 @@ export function writeAddress(a: Address): string {
   return query.toString()
 }
 
+/** What another browser can open. */
+export function wholeAddress(a: Address): string {
+  return new URL('#' + writeAddress(a), location.href).href
+}
+
 export function typedLine(at: number, terminal: string, text: string): string {
   return `${seconds(at, 6)}s type ${terminal} ${text}`
 }

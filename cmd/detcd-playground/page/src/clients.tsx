@@ -18,13 +18,13 @@ export function Clients() {
               <b>{l.owner}</b> {l.lock ? l.holds ? 'holds' : 'waits for' : 'has a lease'} <code>{l.lock ?? l.keys?.join(' ')}</code>
             </span>
             {l.ends ? <meter aria-label="seconds left of the lease" max={l.ttl} value={((l.ends - time) / second).toFixed(1)} />
-              : <small>no leader counts</small>}
+              : <small>can't expire without a leader</small>}
           </li>
         ))}
         {watches.map((w) => (
           <li key={w.id}>
             <span><b>{w.who}</b> watches <code>{w.text}</code></span>
-            <small>{film.track(`told of ${w.id}`).last(time)?.text}</small>
+            <Heard event={film.track(`told of ${w.id}`).last(time)} />
           </li>
         ))}
       </ul>
@@ -35,10 +35,14 @@ export function Clients() {
   )
 }
 
+function Heard({ event }: { event?: Event }) {
+  return event ? <small>last heard: {event.text}</small> : null
+}
+
 function Verdict({ film, time }: { film: Film; time: number }) {
   const { broken } = film.verdict
   if (!broken || broken.at > time) {
-    return <p class="verdict kept"><b>Linearizable.</b> Every answer so far fits one order of all requests.</p>
+    return <p class="verdict kept"><b>Linearizable.</b> Every answer so far agrees with one order of all requests.</p>
   }
   return (
     <div class="verdict broken" role="alert">
@@ -48,17 +52,28 @@ function Verdict({ film, time }: { film: Film; time: number }) {
   )
 }
 
+/** What has come of a call: a word, and what it means. */
+const marks = {
+  waits: ['waiting', 'The client has no answer yet.'],
+  ok: ['answered', 'The client has its answer, which was not compared with the log.'],
+  right: ['correct', 'The answer was compared with the log, and agrees with it.'],
+  wrong: ['wrong', 'This answer breaks a promise.'],
+  refused: ['refused', 'The request has had no effect.'],
+  unknown: ['outcome unknown', "The client can't know whether its request has had an effect."],
+}
+
 function Call({ call, film, time }: { call: Event; film: Film; time: number }) {
   const outcome = film.outcome(call, time), { checked, broken } = film.verdict
-  const fits = outcome && call.class === 'checked' && outcome.at <= checked && outcome.at < (broken?.at ?? Infinity)
+  const right = outcome && call.class === 'checked' && outcome.at <= checked && outcome.at < (broken?.at ?? Infinity)
   const mark = !outcome ? 'waits' : outcome.at === broken?.at ? 'wrong'
-    : outcome.class === 'ok' && fits ? 'fits' : outcome.class
+    : outcome.class === 'ok' && right ? 'right' : outcome.class as keyof typeof marks
+  const [word, meaning] = marks[mark]
   return (
     <li>
       <button onClick={() => explain(film.track(`answer of ${call.id}`).last(time) ?? call)}>
         <span><b>{call.who}</b> <code>{call.text}</code></span>
-        <span class={`mark ${mark}`}>{mark}</span>
-        <small>{seconds(call.at, 2)} s, {call.to}: {outcome?.text ?? '…'}</small>
+        <span class={`mark ${mark}`} title={meaning}>{word}</span>
+        <small>{seconds(call.at, 2)} s, from {call.to}: {outcome?.text ?? '…'}</small>
       </button>
     </li>
   )

@@ -1,37 +1,8 @@
 // The picture: members, clients, and what is on its way between them.
 import { chooseMember, chosenMember, explain, panel } from './choice'
 import { type Event, type Film, type Member, second, seconds, sentence } from './film'
+import { along, type Card, layOut, type Place, type Point, way } from './layout'
 import { now, run } from './player'
-
-const width = 900, height = 540, cardWidth = 216, cardHeight = 148
-
-/** A middle, and half of the width and height. */
-interface Place { x: number; y: number; w: number; h: number }
-interface Point { x: number; y: number }
-
-function layOut(members: string[], clients: string[]): Map<string, Place> {
-  const places = new Map<string, Place>(), n = members.length
-  const scale = n <= 3 ? 1.1 : n <= 5 ? 0.92 : n <= 7 ? 0.74 : 0.68
-  const w = scale * cardWidth / 2, h = scale * cardHeight / 2
-  const angles = members.map((_, i) => 2 * Math.PI * i / n)
-  const spread = (values: number[], from: number, to: number) => {
-    const least = Math.min(...values), span = Math.max(...values) - least
-    return values.map((v) => from + (to - from) * (span < 0.01 ? 0.5 : (v - least) / span))
-  }
-  const xs = spread(angles.map(Math.sin), 210 + w, width - 14 - w)
-  const ys = spread(angles.map((a) => -Math.cos(a)), 14 + h, height - 14 - h)
-  clients.forEach((name, i) => places.set(name, { x: 76, y: 50 + i * 88, w: 24, h: 24 }))
-  members.forEach((name, i) => places.set(name, { x: xs[i], y: ys[i], w, h }))
-  return places
-}
-
-/** A point on the way from the edge of one place to that of another. Each direction has its own side. */
-function along(a: Place, b: Place, part: number): Point {
-  const dx = b.x - a.x, dy = b.y - a.y, side = 7 / Math.hypot(dx, dy)
-  const edge = (p: Place) => Math.min(p.w / Math.abs(dx), p.h / Math.abs(dy))
-  const t = edge(a) + part * (1 - edge(a) - edge(b))
-  return { x: a.x + t * dx - side * dy, y: a.y + t * dy + side * dx }
-}
 
 const at = (p: Point) => `translate(${p.x.toFixed(1)} ${p.y.toFixed(1)})`
 const short = (text: string, most: number) => text.length > most ? text.slice(0, most - 1) + '…' : text
@@ -41,31 +12,35 @@ export const isCut = (from: Member, to: string) => !!from.cut?.split(' ').includ
 export function Cluster() {
   const film = run.value.shown, time = now.value
   const members = film.members(time), clients = film.clients(time).slice(-6)
-  const places = layOut([...members.keys()], clients)
+  const layout = layOut([...members.keys()], clients), { places, width, height, card } = layout
   const placed = (e: Event) => e.who !== e.to && places.has(e.who!) && places.has(e.to!)
-  const ends = (e: Event) => ({ from: places.get(e.who!)!, to: places.get(e.to!)! })
+  const wayOf = (e: Event) => way(layout, e.who!, e.to!)
   const calls = film.track('call').latest(time, 30).filter((c) => placed(c) && !film.outcome(c, time))
   const flights = film.track('flight').between(time - second / 10, time).filter((e) => e.until! > time && placed(e))
   return (
-    <svg class="cluster" viewBox={`0 0 ${width} ${height}`} role="group" aria-label="The cluster">
+    <svg class={`cluster ${card.compact ? 'compact' : ''}`} viewBox={`0 0 ${width} ${height}`}
+      role="group" aria-label="The cluster">
       <g aria-hidden="true">
         {[...members].flatMap(([a, m]) => [...members.keys()].filter((b) => a !== b).map((b) =>
-          <Link key={`${a} ${b}`} from={places.get(a)!} to={places.get(b)!} kind={isCut(m, b) ? 'cut' : ''} />))}
-        {[...calls, ...film.watches(time).filter(placed)].map((e) => <Link key={e.id} {...ends(e)} kind={e.kind} />)}
+          <Link key={`${a} ${b}`} corners={way(layout, a, b)} kind={isCut(m, b) ? 'cut' : ''} />))}
+        {[...calls, ...film.watches(time).filter(placed)].map((e) =>
+          <Link key={e.id} corners={wayOf(e)} kind={e.kind} />)}
         {clients.map((name) => <Client key={name} name={name} place={places.get(name)!} film={film} time={time} />)}
       </g>
-      {[...members].map(([name, m]) => <Figure key={name} name={name} member={m} place={places.get(name)!} />)}
-      <g aria-hidden="true">{flights.map((e) => <Flight key={e.id} event={e} {...ends(e)} time={time} />)}</g>
+      {[...members].map(([name, m]) =>
+        <Figure key={name} name={name} member={m} place={places.get(name)!} card={card} />)}
+      <g aria-hidden="true">
+        {flights.map((e) => <Flight key={e.id} event={e} corners={wayOf(e)} time={time} />)}
+      </g>
     </svg>
   )
 }
 
-function Link({ from, to, kind }: { from: Place; to: Place; kind: string }) {
-  const a = along(from, to, -0.04), b = along(from, to, 1.04)
+function Link({ corners, kind }: { corners: Point[]; kind: string }) {
   return (
     <g class={`link ${kind}`}>
-      <line x1={a.x} y1={a.y} x2={b.x} y2={b.y} />
-      {kind === 'cut' && <path transform={at(along(from, to, lostAt))} d="M-6-6 6 6M-6 6 6-6" />}
+      <polyline points={corners.map((p) => `${p.x.toFixed(1)},${p.y.toFixed(1)}`).join(' ')} />
+      {kind === 'cut' && <path transform={at(along(corners, lostAt))} d="M-6-6 6 6M-6 6 6-6" />}
     </g>
   )
 }
@@ -73,12 +48,12 @@ function Link({ from, to, kind }: { from: Place; to: Place; kind: string }) {
 /** How far a message gets on a link that is cut. */
 const lostAt = 0.35
 
-function Flight({ event: e, from, to, time }: { event: Event; from: Place; to: Place; time: number }) {
+function Flight({ event: e, corners, time }: { event: Event; corners: Point[]; time: number }) {
   const part = (time - e.at) / (e.until! - e.at)
   const label = e.kind === 'call' ? short(e.text!.split(' ')[0].replace(/Request$/, ''), 14) : e.class ?? ''
   const half = 8 + 3.8 * label.length
   return (
-    <g class={`flight ${e.kind} ${e.class}`} transform={at(along(from, to, e.lost ? Math.min(part, lostAt) : part))}
+    <g class={`flight ${e.kind} ${e.class}`} transform={at(along(corners, e.lost ? Math.min(part, lostAt) : part))}
       opacity={e.lost ? 1 - part * part : 1} onPointerDown={() => explain(e)}>
       <title>{sentence(e)}</title>
       <circle class="reach" r="18" />
@@ -88,23 +63,30 @@ function Flight({ event: e, from, to, time }: { event: Event; from: Place; to: P
   )
 }
 
+/** About how wide a letter of the picture is. */
+const letter = 6.6
+
 function Client({ name, place, film, time }: { name: string; place: Place; film: Film; time: number }) {
   const call = film.track(`call ${name}`).last(time), waits = call && !film.outcome(call, time)
   const lease = film.leases(time).find((l) => l.owner === name)
   const watch = film.watches(time).find((w) => w.who === name)
   const doing = lease?.lock ? `${lease.holds ? 'holds' : 'wants'} ${lease.lock}`
     : waits ? call.text! : watch ? `watches ${watch.text}` : ''
+  const { w, h } = place, hasIcon = w > 80, left = hasIcon ? 36 - w : 6 - w
+  const letters = Math.floor((w - left - 2) / letter)
   return (
     <g class={`client ${waits ? 'waits' : ''}`} transform={at(place)} onClick={() => explain(call)}>
-      <circle r="20" />
-      <path d="M0-11a5 5 0 1 0 .01 0M-10 11a10 10 0 0 1 20 0z" />
-      <text class="name" y="36">{short(name, 14)}</text>
-      <text class="dim" y="52">{short(doing, 20)}</text>
+      <rect x={-w} y={-h} width={2 * w} height={2 * h} rx="10" />
+      {hasIcon && <path transform={at({ x: 19 - w, y: 0 })}
+        d="M0-11a5 5 0 1 0 .01 0M-10 11a10 10 0 0 1 20 0z" />}
+      <text class="name" x={left} y={doing ? -3 : 5}>{short(name, letters)}</text>
+      <text class="dim" x={left} y="14">{short(doing, letters)}</text>
     </g>
   )
 }
 
-function Figure({ name, member: m, place }: { name: string; member: Member; place: Place }) {
+/** A compact card shows fewer entries, and leaves the indexes to the panel. */
+function Figure({ name, member: m, place, card }: { name: string; member: Member; place: Place; card: Card }) {
   const chosen = panel.value === 'Member' && chosenMember.value === name
   const onKeyDown = (e: KeyboardEvent) => {
     if (e.key !== 'Enter' && e.key !== ' ') return
@@ -112,32 +94,43 @@ function Figure({ name, member: m, place }: { name: string; member: Member; plac
     chooseMember(name)
   }
   const disk = [m.disk, m.unsynced ? `${m.unsynced} B not synced` : ''].filter(Boolean).join(', ')
+  const { width, height, compact } = card, terms = compact ? m.terms.slice(-5) : m.terms
+  const [left, roleAt, letters] = compact ? [10, 44, 16] : [14, 62, 25]
+  const [nameY, termY, logY, diskY] = compact ? [23, 41, 48, 94] : [30, 50, 62, 133]
   return (
     <g class={`member ${standing(m)} ${chosen ? 'chosen' : ''}`} role="button" tabindex={0}
       aria-label={`${name}, ${standing(m)}, term ${m.term}`} onClick={() => chooseMember(name)} onKeyDown={onKeyDown}
-      transform={`${at({ x: place.x - place.w, y: place.y - place.h })} scale(${2 * place.w / cardWidth})`}>
-      <rect class="card" width={cardWidth} height={cardHeight} rx="14" />
-      <text class="name" x="14" y="30">{name}</text>
-      <text class="role" x="62" y="30">{standing(m)}</text>
+      transform={`${at({ x: place.x - place.w, y: place.y - place.h })} scale(${2 * place.w / width})`}>
+      <rect class="card" width={width} height={height} rx="14" />
+      <text class="name" x={left} y={nameY}>{name}</text>
+      <text class="role" x={roleAt} y={nameY}>{standing(m)}</text>
       <g class="inside">
-        <text class="dim" x="14" y="50">term {m.term}{m.waiting! > 3 ? `, ${m.waiting} wait` : ''}</text>
-        <Clock member={m} />
-        {m.terms.map((term, i) => term > 0 && <Entry key={i} slot={i} term={term} member={m} />)}
-        <text class="dim" x="14" y="106">commit {m.commit}, applied {m.applied}</text>
+        <text class="dim" x={left} y={termY}>{short(`term ${m.term}`, letters)}</text>
+        <Clock member={m} middle={{ x: width - left - 12, y: nameY - 4 }} />
+        {terms.map((term, i) => term > 0 && (
+          <Entry key={i} index={m.last - terms.length + 1 + i} term={term} member={m}
+            corner={{ x: left + 24 * i, y: logY }} />
+        ))}
+        {!compact && <text class="dim" x={left} y="106">commit {m.commit}, applied {m.applied}</text>}
       </g>
-      <g class={`disk ${m.disk ? 'ill' : m.unsynced ? 'busy' : ''}`}>
-        <path d="M15 123a7 3 0 1 0 14 0a7 3 0 1 0-14 0v10a7 3 0 0 0 14 0v-10" />
-        <text x="36" y="133">{short(disk || (m.process === 'down' ? 'at rest' : 'all synced'), 25)}</text>
+      <g class={`disk ${m.disk ? 'ill' : m.unsynced ? 'busy' : ''}`} transform={at({ x: left, y: diskY })}>
+        <path d="M1-10a7 3 0 1 0 14 0a7 3 0 1 0-14 0v10a7 3 0 0 0 14 0v-10" />
+        <text x="22">{short(disk || (m.process === 'down' ? 'at rest' : 'all synced'), letters)}</text>
       </g>
+      {m.waiting! > 3 && (
+        <g class="queue" transform={at({ x: width / 2, y: height })}>
+          <rect x="-74" y="-9" width="148" height="19" rx="9" />
+          <text y="5">{m.waiting} requests waiting</text>
+        </g>
+      )}
     </g>
   )
 }
 
-function Entry({ slot, term, member: m }: { slot: number; term: number; member: Member }) {
-  const index = m.last - m.terms.length + 1 + slot
+function Entry({ index, term, member: m, corner }: { index: number; term: number; member: Member; corner: Point }) {
   const state = index > m.durable ? 'unsynced' : index > m.commit ? 'synced' : 'committed'
   return (
-    <g class={`entry ${state} term-${term % 4}`} transform={at({ x: 14 + 24 * slot, y: 62 })}>
+    <g class={`entry ${state} term-${term % 4}`} transform={at(corner)}>
       <title>entry {index} of term {term}: {state}</title>
       <rect width="21" height="25" rx="4" />
       <text x="10.5" y="16.5">{index % 100}</text>
@@ -146,13 +139,14 @@ function Entry({ slot, term, member: m }: { slot: number; term: number; member: 
 }
 
 /** Its hand goes round once in ten seconds. */
-function Clock({ member: m }: { member: Member }) {
+function Clock({ member: m, middle }: { member: Member; middle: Point }) {
   const ahead = (m.ahead ?? 0) + now.value * (m.drift ?? 0) / second
   return (
-    <g class={`clock ${m.drift ? 'ill' : ''}`} transform="translate(190 24)">
-      <circle r="12" />
-      <path d="M0 0v-9" transform={`rotate(${Math.round((now.value + ahead) / second * 36) % 360})`} />
-      {ahead > second / 10 && <text x="14" y="27">+{seconds(ahead, 1)} s</text>}
+    <g class={`clock ${m.drift ? 'ill' : ''}`} transform={at(middle)}>
+      <title>its clock</title>
+      <circle r="11" />
+      <path d="M0 0v-8" transform={`rotate(${Math.round((now.value + ahead) / second * 36) % 360})`} />
+      {ahead > second / 10 && <text x="14" y="25">+{seconds(ahead, 1)} s</text>}
     </g>
   )
 }
@@ -160,8 +154,15 @@ function Clock({ member: m }: { member: Member }) {
 export function Legend() {
   return (
     <p class="legend">
-      Log entries: <i class="unsynced" /> not synced <i class="synced" /> on the disk <i class="committed" /> committed.
-      Each term has a colour. Click anything.
+      Log entries: <span><i class="unsynced" /> not synced</span>{' '}
+      <span><i class="synced" /> on the disk</span> <span><i class="committed" /> committed,</span>
+      {' '}in the colour of their term.{' '}
+      <span>
+        <svg class="clock" viewBox="-13 -13 26 26" aria-hidden="true">
+          <circle r="11" /><path d="M0 0l5-6" />
+        </svg> The member's clock.
+      </span>{' '}
+      Click anything.
     </p>
   )
 }

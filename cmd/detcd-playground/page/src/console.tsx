@@ -1,6 +1,7 @@
 // Terminals of the simulated world. What is typed becomes part of the run's address.
 import { signal, useComputed } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
+import type { Event } from './film'
 import { now, run, type } from './player'
 
 const terminals = { you: 'Yours', friend: 'A second one', story: "The scene's" }
@@ -40,10 +41,15 @@ function Screen() {
   useEffect(() => { screen.current!.scrollTop = screen.current!.scrollHeight }, [last])
   return (
     <pre ref={screen} role="log" aria-label="Output" tabIndex={0}>
-      {last ? output().latest(last.at, 500).map((e) => <span key={e.id} class={e.class}>{e.text}</span>)
+      {last ? output().latest(last.at, 500).map((e) => <Printed key={e.id} event={e} />)
         : terminal.value !== 'story' && <span class="dim">{'Try:\n  put greeting hello\n  get greeting\n  member list\n  help'}</span>}
     </pre>
   )
+}
+
+/** Lines wrap, but not those of a table, which would fall apart. */
+function Printed({ event: e }: { event: Event }) {
+  return <span class={`${e.class} ${/[│─]/.test(e.text!) ? 'table' : ''}`}>{e.text}</span>
 }
 
 function Line({ prompt }: { prompt: string }) {

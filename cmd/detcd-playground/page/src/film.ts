@@ -10,7 +10,7 @@ export interface Member {
   process: 'up' | 'paused' | 'down' | 'removed'
   role: string; term: number
   last: number; durable: number; commit: number; applied: number; terms: number[]
-  unsynced?: number; waiting?: number; ahead?: number; drift?: number; disk?: string; cut?: string
+  snapshot?: number; unsynced?: number; waiting?: number; ahead?: number; drift?: number; disk?: string; cut?: string
 }
 
 export interface Lease {
@@ -145,4 +145,10 @@ export function sentence(e: Event): string {
   if (e.kind === 'watch') return `${e.who} watches ${e.text}`
   if (e.kind === 'return') return `${e.who} gets: ${e.text}`
   return e.to ? `${e.who} to ${e.to}: ${e.text}${e.lost ? ' (lost)' : ''}` : `${e.who} ${e.text}`
+}
+
+/** An event's first sentence, and the rest: a member's message may go on with long advice. */
+export function headline(e: Event): [first: string, rest: string] {
+  const text = sentence(e), end = e.kind === 'notice' ? text.search(/\. [A-Z]/) + 1 : 0
+  return end && text.length > 160 ? [text.slice(0, end), text.slice(end + 1)] : [text, '']
 }

@@ -19,7 +19,7 @@ const contents = { Clients, Member: MemberPanel, Why, Console, Replay }
 function Panel() {
   const Content = contents[panel.value]
   return (
-    <aside>
+    <aside class={panel.value === 'Console' || panel.value === 'Why' ? 'wide' : ''}>
       <nav aria-label="Panels">
         {panels.map((name) => <button aria-pressed={name === panel.value} onClick={() => { panel.value = name }}>{name}</button>)}
       </nav>

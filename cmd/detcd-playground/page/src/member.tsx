@@ -35,21 +35,24 @@ export function MemberPanel() {
   return (
     <>
       <h2 class="large">{name}: {standing(m)}</h2>
+      <div class="faults">
+        <fieldset class="actions" disabled={run.value.address.without}>
+          <legend>Break it</legend>
+          {faults.map(([fault, label, can]) => <Act command={`fault ${fault} ${name}`} label={label} can={can(m)} />)}
+          {[...members.keys()].filter((to) => to !== name).map((to) =>
+            <Act command={`fault cut ${name} ${to}`} label={`Cut the link to ${to}`} can={!isCut(m, to)} />)}
+        </fieldset>
+        <fieldset class="actions" disabled={run.value.address.without}>
+          <legend>Bring it back</legend>
+          <Act command={`boot ${name}`} label="Start it as it is" can={!runs(m)} />
+          <Act command={`mend ${name}`} label={`Mend ${name}`} can />
+        </fieldset>
+      </div>
+      <h2>Why it is so</h2>
       <p class="dim">
         Term {m.term}. Its log ends with entry {m.last}: {m.durable} is synced, {m.commit} committed, {m.applied} applied.
+        {m.snapshot && ` Its last snapshot is of entry ${m.snapshot}.`}
       </p>
-      <fieldset class="actions" disabled={run.value.address.without}>
-        <legend>Break it</legend>
-        {faults.map(([fault, label, can]) => <Act command={`fault ${fault} ${name}`} label={label} can={can(m)} />)}
-        {[...members.keys()].filter((to) => to !== name).map((to) =>
-          <Act command={`fault cut ${name} ${to}`} label={`Cut the link to ${to}`} can={!isCut(m, to)} />)}
-      </fieldset>
-      <fieldset class="actions" disabled={run.value.address.without}>
-        <legend>Bring it back</legend>
-        <Act command={`boot ${name}`} label="Start it as it is" can={!runs(m)} />
-        <Act command={`mend ${name}`} label={`Mend ${name}`} can />
-      </fieldset>
-      <h2>Why it is so</h2>
       <Events events={last} />
     </>
   )

@@ -1,6 +1,6 @@
 // How to see the same again: in another browser, or natively.
 import { useEffect, useState } from 'preact/hooks'
-import { writeAddress } from './address'
+import { wholeAddress, writeAddress } from './address'
 import { here, play, playing, run } from './player'
 import { ask } from './simulator'
 
@@ -20,7 +20,7 @@ export function Replay() {
   return (
     <>
       <p>The address holds the seed, all that you did, and this moment. Whoever opens it sees the same.</p>
-      <Command title="Address" text={new URL('#' + address, location.href).href} />
+      <Command title="Address" text={wholeAddress(here())} />
       {without ? <><h2>What this build lacks</h2><pre tabIndex={0}>{run.value.patch}</pre></> : (
         <>
           <Command title="The same natively, in a clone of detcd" text={`go run ./cmd/detcd-playground replay '${address}'`} />

@@ -1,15 +1,18 @@
 // The scenes, and the sentence that tells what there is to see.
 import { signal, useComputed } from '@preact/signals'
 import { type Address, setting, writeAddress } from './address'
-import { type Film, second, sentence } from './film'
+import { explain } from './choice'
+import { type Film, headline, second, sentence } from './film'
 import icon from './icon.svg'
 import { now, open, play, playing, reading, run, starved, type } from './player'
+import { Share } from './share'
 
 /** play.Scene says what the fields mean. */
 export interface Scene { name: string; title: string; group: string; report?: string; protection?: string }
 export const scenes = signal<Scene[]>([])
 const groups = { free: 'Your own', lesson: 'How it works', outage: 'Famous outages' }
 
+const project = 'https://github.com/detcd/detcd'
 const skipped = 'detcd-playground-skip'
 
 /** The scene of an address that names none. A browser may refuse to store anything. */
@@ -34,7 +37,13 @@ export function Header() {
     go({ scene: scene === 'empty' ? scene : 'free', plan: [`set Members ${members}`, `set Seed ${seed || 1}`] })
   return (
     <header class="row">
-      <h1><img src={icon} alt="" />detcd <span>playground</span></h1>
+      <div class="about">
+        <h1><img src={icon} alt="" />detcd <span>playground</span></h1>
+        <p>
+          <a href={project} rel="noreferrer" target="_blank">detcd</a> is a replicated key-value store
+          with etcd's API.
+        </p>
+      </div>
       <select aria-label="Scene" value={scene} onChange={(e) => go({ scene: e.currentTarget.value, plan: [] })}>
         {Object.entries(groups).map(([group, label]) => (
           <optgroup label={label}>
@@ -48,6 +57,7 @@ export function Header() {
       <input type="number" aria-label="Seed" placeholder="Seed" min="0" max="999999999" value={seed}
         onChange={(e) => e.currentTarget.reportValidity() && anew(members, String(+e.currentTarget.value))} />
       <button class="primary" disabled={without} onClick={() => type('hand', 'mend')}>Mend everything</button>
+      <Share />
     </header>
   )
 }
@@ -59,7 +69,8 @@ function caption(film: Film, time: number): string {
   if (!news) return film.length ? 'The members start, and elect their first leader.' : ''
   const voters = [...film.members(time).values()].filter((m) => m.role !== 'learner')
   const up = voters.filter((m) => m.process === 'up')
-  const text = news.class === 'leader' ? `A majority has elected ${sentence(news).replace(' is ', ' ')}` : sentence(news)
+  const [first] = headline(news)
+  const text = news.class === 'leader' ? `A majority has elected ${first.replace(' is ', ' ')}` : first
   const told = text.replace(/\.?$/, '.')
   if (up.length <= voters.length / 2) return `${told} No majority is left: writes wait, and so none is lost.`
   if (!up.some((m) => m.role === 'leader')) return `${told} Nobody leads, so writes wait for an election.`
@@ -73,6 +84,7 @@ export function Story() {
     return film.over && now.value >= film.until ? `${film.over} Go back in time, or choose a scene.` : caption(film, now.value)
   })
   const ended = useComputed(() => run.value.shown.track('say').last(now.value)?.class === 'end').value
+  const news = useComputed(() => run.value.shown.track('news').last(now.value)).value
   const { address, error } = run.value
   const at = scenes.value.findIndex((s) => s.name === address.scene), scene: Scene | undefined = scenes.value[at]
   const next = scenes.value.find((s, i) => i > at && s.group !== 'free')
@@ -84,14 +96,16 @@ export function Story() {
       <div class="row">
         {scene && scene.group !== 'free' && !ended &&
           <button class="primary" aria-disabled={playing.value && !reading.value} onClick={() => play(true)}>Go on</button>}
+        {ended && news && headline(news)[1] &&
+          <button onClick={() => explain(news)}>Read its whole message</button>}
         {scene?.protection && (
           <>
-            <button aria-pressed={!address.without} onClick={() => again(false)}>The same here</button>
-            <button aria-pressed={!!address.without} onClick={() => again(true)}>The same without this protection</button>
+            <button aria-pressed={!address.without} onClick={() => again(false)}>With the protection</button>
+            <button aria-pressed={!!address.without} onClick={() => again(true)}>Without it</button>
           </>
         )}
         {ended && next && <button onClick={() => go({ scene: next.name, plan: [] })}>Next: {next.title.split(' (')[0]}</button>}
-        {scene?.report && <a href={scene.report} rel="noreferrer" target="_blank">The report</a>}
+        {scene?.report && <a href={scene.report} rel="noreferrer" target="_blank">The incident report</a>}
         {address.scene === 'opening' && <button class="plain" onClick={skipForGood}>Skip the opening for good</button>}
         {starved.value && <small role="status">Waiting for the simulator…</small>}
       </div>

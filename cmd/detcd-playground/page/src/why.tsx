@@ -3,7 +3,7 @@ import { signal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
 import { writeAddress } from './address'
 import { chosenEvent, explain } from './choice'
-import { type Event, type Film, seconds, sentence } from './film'
+import { type Event, type Film, headline, seconds } from './film'
 import { now, run } from './player'
 import { Command } from './replay'
 import { load } from './simulator'
@@ -16,7 +16,7 @@ export function Events({ events }: { events: Event[] }) {
     <ol class="events">
       {events.map((e) => (
         <li key={e.id}>
-          <button onClick={() => explain(e)}><span>{sentence(e)}</span><small class="time">{seconds(e.at)} s</small></button>
+          <button onClick={() => explain(e)}><span>{headline(e)[0]}</span><small class="time">{seconds(e.at)} s</small></button>
         </li>
       ))}
     </ol>
@@ -39,11 +39,12 @@ export function Why() {
       </>
     )
   }
-  const causes = causesOf(film, e), first = causes.at(-1) ?? e
+  const causes = causesOf(film, e), first = causes.at(-1) ?? e, [title, rest] = headline(e)
   const address = writeAddress({ ...run.value.address, moment: e.at })
   return (
     <>
-      <h2 class="large">{sentence(e)}</h2>
+      <h2 class="large">{title}</h2>
+      {rest && <p>{rest}</p>}
       <p class="dim">At {seconds(e.at)} s. <button class="plain" onClick={() => explain()}>Choose another event</button></p>
       <h2>Because</h2>
       <Events events={causes} />

@@ -12,6 +12,14 @@ const natively = (...args) =>
   JSON.parse(execFileSync(join(root, 'bin', 'detcd-playground'), ['replay', '-json', ...args], { maxBuffer: 1 << 28 }));
 const sentences = (reel) => reel.events.filter((e) => e.kind === 'say').map((e) => e.text);
 
+/** Counts the points of the picture's lines that lie well within a member or a client. */
+function hiddenPoints() {
+  const boxes = [...document.querySelectorAll('.member .card, .client rect')].map((e) => e.getBoundingClientRect());
+  const hidden = ({ x, y }) => boxes.some((b) => x > b.left + 8 && x < b.right - 8 && y > b.top + 8 && y < b.bottom - 8);
+  return [...document.querySelectorAll('.link polyline')].flatMap((line) => Array.from({ length: 50 }, (_, i) =>
+    line.getPointAtLength(line.getTotalLength() * i / 50).matrixTransform(line.getScreenCTM()))).filter(hidden).length;
+}
+
 describe('the playground', { skip: !executablePath && 'Chromium is missing' }, () => {
   let site, page;
   const wrong = [];
@@ -54,7 +62,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     await go({ scene: 'empty', t: 3 });
     for (let i = 0; i < 4; i++) await page.keyboard.press('+');
     await page.evaluate(() => {
-      const live = document.querySelector('[aria-live]');
+      const live = document.querySelector('.sentence[aria-live]');
       new MutationObserver(() => window.heard?.push(live.textContent)).observe(live, { subtree: true, characterData: true, childList: true });
     });
   });
@@ -69,12 +77,12 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
       await see('.verdict.kept');
       if (!scene.protection) return;
       const { reel } = read(`recorded-${scene.name}`);
-      await hear(() => button('The same without this protection').click(), sentences(reel).at(-1));
+      await hear(() => button('Without it').click(), sentences(reel).at(-1));
       await see('.note', "can't be touched");
       await see(reel.verdict.broken ? '.verdict.broken' : '.verdict.kept');
       assert.ok(await button('Mend everything').isDisabled());
       await picture(page, `without-${scene.name}`);
-      await hear(() => button('The same here').click(), said[0]);
+      await hear(() => button('With the protection').click(), said[0]);
     });
   }
 
@@ -164,6 +172,86 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     await phone.goto(site.address);
     await phone.waitForFunction(() => document.querySelector('select').value === 'free');
     await phone.close();
+  });
+
+  test('the console and the code wrap their lines, and tables stay whole', async () => {
+    const overflows = () => page.locator('#panel pre').first().evaluate((e) => e.scrollWidth > e.clientWidth);
+    await go({ scene: 'empty', plan: '3s type you help\n5s type you endpoint status -w table', t: 4 });
+    await button('Console').click();
+    await see('[role=log]', 'Ctrl-D');
+    assert.equal(await overflows(), false);
+    await picture(page, 'help');
+    await page.getByLabel('Time').fill('6');
+    await see('[role=log]', '│ m2 ');
+    assert.equal(await overflows(), true);
+    await button('Why').click();
+    await page.locator('#panel li', { hasText: /m. to / }).first().click();
+    await see('#panel pre', 'func ');
+    assert.equal(await overflows(), false);
+  });
+
+  test("a member's long message is told by its first sentence, and can be read whole", async () => {
+    await go({ scene: 'empty', plan: '3s type hand fault wipe m1\n4s type hand boot m1', t: 5 });
+    await see('.sentence', /^m1 stops: .* that has taken part\.$/);
+    await button('Read its whole message').click();
+    await see('#panel p', 'member promote ID');
+    await picture(page, 'refusal');
+  });
+
+  test('Share copies the address of the moment, or shows it where there is no clipboard', async () => {
+    await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
+    await go({ scene: 'free', plan: '4s type hand fault crash m1', t: 5 });
+    await see('.now', '5.000');
+    await button('Share').click();
+    await button('Link copied').waitFor();
+    const address = `${site.address}#scene=free&plan=4s+type+hand+fault+crash+m1&t=5.000000`;
+    assert.equal(await page.evaluate(() => navigator.clipboard.readText()), address);
+    await page.evaluate(() => Object.defineProperty(navigator, 'clipboard', { value: undefined }));
+    await page.locator('.share').click();
+    assert.equal(await page.getByLabel('Address').inputValue(), address);
+  });
+
+  test('the first view links to the project', async () => {
+    const module = readFileSync(join(root, 'go.mod'), 'utf8').match(/^module (\S+)/)[1];
+    assert.equal(await page.locator('header a').getAttribute('href'), `https://${module}`);
+  });
+
+  const screens = { desktop: [1280, 760], upright: [390, 844], sideways: [844, 390] };
+  const resize = ([width, height]) => page.setViewportSize({ width, height });
+
+  test('no line passes behind a member or a client', async () => {
+    for (const members of [3, 5, 7]) {
+      const watches = Array.from({ length: members }, (_, i) => ['ann', 'ben', 'eve'].map((client) =>
+        `4s type you CLIENT=${client} watch k --endpoints=m${i} &`)).flat();
+      await go({ scene: 'empty', plan: [`set Members ${members}`, ...watches].join('\n'), t: 5 });
+      await page.locator('.link.watch').nth(watches.length - 1).waitFor({ state: 'attached' });
+      for (const [name, size] of Object.entries(screens)) {
+        await resize(size);
+        await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+        await picture(page, `lines-${members}-${name}`);
+        assert.equal(await page.evaluate(hiddenPoints), 0, `${members} members, ${name}`);
+      }
+    }
+    await resize(screens.desktop);
+  });
+
+  test('on a phone members can be read, and a tap brings their faults into view', async () => {
+    await go({ scene: 'free', t: 6 });
+    for (const name of ['upright', 'sideways']) {
+      await resize(screens[name]);
+      await see('.cluster.compact');
+      await page.locator('.member').first().click();
+      await page.waitForFunction(() => [...document.querySelectorAll('.faults button')].slice(0, 9).every((b) => {
+        const box = b.getBoundingClientRect();
+        return document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2) === b;
+      }));
+      const pixels = await page.locator('.member text').evaluateAll((all) =>
+        all.map((text) => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().a));
+      assert.ok(Math.min(...pixels) >= 9.5, `${name}: letters of ${Math.min(...pixels)} px`);
+      assert.equal(await page.evaluate(() => document.body.scrollWidth), screens[name][0]);
+      await picture(page, name);
+    }
+    await resize(screens.desktop);
   });
 
   test('light and dark differ', async () => {

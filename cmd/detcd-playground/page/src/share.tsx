@@ -1,0 +1,26 @@
+// The button that copies the address of what is shown.
+import { useEffect, useState } from 'preact/hooks'
+import { wholeAddress } from './address'
+import { showPanel } from './choice'
+import { here } from './player'
+
+export function Share() {
+  const [copied, setCopied] = useState(false)
+  useEffect(() => {
+    const timer = setTimeout(() => setCopied(false), 3000)
+    return () => clearTimeout(timer)
+  }, [copied])
+  const copy = async () => {
+    try {
+      await navigator.clipboard.writeText(wholeAddress(here()))
+      setCopied(true)
+    } catch {
+      showPanel('Replay') // plain HTTP has no clipboard; there the address can be copied by hand
+    }
+  }
+  return (
+    <button class="share" title="Copy the address of this run, at this moment" onClick={copy}>
+      <span aria-live="polite">{copied ? 'Link copied' : 'Share'}</span>
+    </button>
+  )
+}

@@ -58,7 +58,8 @@ func TestScenes_SayEverySentence(t *testing.T) {
 		}
 		for _, sentence := range sentencesOf(t, s) {
 			if !sentence.MatchString(text) {
-				t.Errorf("%s never says %s. Mend the scene, or try another seed:\n%s", s.Name, sentence, text)
+				t.Errorf("%s never says %s. Mend the scene, or try another seed:\n%s",
+					s.Name, sentence, text)
 				break
 			}
 		}

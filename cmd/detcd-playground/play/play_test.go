@@ -95,7 +95,8 @@ func TestNarrator_SaysOnlyWhatItHasChecked(t *testing.T) {
 		scene := readScene("test", script+"; end So.; echo after\n")
 		a := Address{Scene: scene, Plan: &plan.Plan{}, Moment: 4 * time.Second}
 		text := film.Transcript(must(Film(a, 0)))
-		if strings.Contains(text, "## So.\nafter") != said || strings.HasSuffix(text, Astray+"\n") == said {
+		astray := strings.HasSuffix(text, Astray+"\n")
+		if strings.Contains(text, "## So.\nafter") != said || astray == said {
 			t.Errorf("%s: want it said: %v\n%s", script, said, text)
 		}
 	}

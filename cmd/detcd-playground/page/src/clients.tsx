@@ -73,7 +73,7 @@ function Call({ call, film, time }: { call: Event; film: Film; time: number }) {
       <button onClick={() => explain(film.track(`answer of ${call.id}`).last(time) ?? call)}>
         <span><b>{call.who}</b> <code>{call.text}</code></span>
         <span class={`mark ${mark}`} title={meaning}>{word}</span>
-        <small>{seconds(call.at, 2)} s, from {call.to}: {outcome?.text ?? '…'}</small>
+        <small>asked {call.to} at {seconds(call.at, 2)} s: {outcome?.text ?? '…'}</small>
       </button>
     </li>
   )

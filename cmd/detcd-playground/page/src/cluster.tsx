@@ -85,8 +85,10 @@ function Client({ name, place, film, time }: { name: string; place: Place; film:
   )
 }
 
+interface FigureProps { name: string; member: Member; place: Place; card: Card }
+
 /** A compact card shows fewer entries, and leaves the indexes to the panel. */
-function Figure({ name, member: m, place, card }: { name: string; member: Member; place: Place; card: Card }) {
+function Figure({ name, member: m, place, card }: FigureProps) {
   const chosen = panel.value === 'Member' && chosenMember.value === name
   const onKeyDown = (e: KeyboardEvent) => {
     if (e.key !== 'Enter' && e.key !== ' ') return
@@ -127,7 +129,9 @@ function Figure({ name, member: m, place, card }: { name: string; member: Member
   )
 }
 
-function Entry({ index, term, member: m, corner }: { index: number; term: number; member: Member; corner: Point }) {
+interface EntryProps { index: number; term: number; member: Member; corner: Point }
+
+function Entry({ index, term, member: m, corner }: EntryProps) {
   const state = index > m.durable ? 'unsynced' : index > m.commit ? 'synced' : 'committed'
   return (
     <g class={`entry ${state} term-${term % 4}`} transform={at(corner)}>

@@ -10,7 +10,8 @@ export interface Member {
   process: 'up' | 'paused' | 'down' | 'removed'
   role: string; term: number
   last: number; durable: number; commit: number; applied: number; terms: number[]
-  snapshot?: number; unsynced?: number; waiting?: number; ahead?: number; drift?: number; disk?: string; cut?: string
+  snapshot?: number; unsynced?: number; waiting?: number
+  ahead?: number; drift?: number; disk?: string; cut?: string
 }
 
 export interface Lease {

@@ -69,7 +69,8 @@ function spread(values: number[], from: number, to: number): number[] {
 
 /** Clients on top, and members below them in two columns, as large as they are drawn. */
 function columns(members: string[], clients: string[]): Layout {
-  const width = 380, middle = width / 2, entrance = 72, w = compact.width / 2, h = compact.height / 2
+  const width = 380, middle = width / 2, entrance = 72
+  const w = compact.width / 2, h = compact.height / 2
   const rowAt = (i: number) => entrance + 12 + h + Math.floor(i / 2) * (2 * h + 40)
   const places = new Map(members.map((name, i) => {
     const x = i % 2 ? width - 3 - w : i === members.length - 1 ? middle : 3 + w
@@ -93,7 +94,8 @@ export function way(layout: Layout, from: string, to: string): Point[] {
     return port ? { ...port, w: 0, h: 0 } : layout.places.get(name)!
   }
   const a = end(from), b = end(to), { aisle, ports } = layout
-  const others = [...layout.places].filter(([name]) => name !== from && name !== to && !ports.has(name))
+  const others = [...layout.places]
+    .filter(([name]) => name !== from && name !== to && !ports.has(name))
   const detours = [[], [aisle(a)], [aisle(b)], [aisle(a), aisle(b)]]
   const ways = detours.map((via) => [edge(a, via[0] ?? b), ...via, edge(b, via.at(-1) ?? a)])
   const free = (corners: Point[]) =>
@@ -104,7 +106,8 @@ export function way(layout: Layout, from: string, to: string): Point[] {
 
 /** Where the line from a place's middle to a point leaves the place. */
 function edge(place: Place, towards: Point): Point {
-  const part = Math.min(place.w / Math.abs(towards.x - place.x), place.h / Math.abs(towards.y - place.y))
+  const dx = Math.abs(towards.x - place.x), dy = Math.abs(towards.y - place.y)
+  const part = Math.min(place.w / dx, place.h / dy)
   return between(place, towards, part || 0) // not a number where the point is the middle
 }
 

@@ -86,6 +86,7 @@ var composed = map[string]string{
 
 	// These pass a message on.
 	"transport.go: msg": "fixed texts", "gate.go: msg": "fixed texts", "core.go: msg": "fixed texts", "mending.go: msg": "fixed texts",
+	"startlog.go: msg": "what the member logs",
 }
 
 // A report shows messages as they are. So whatever is asked of a server, or stored there, has to be in a field.

@@ -216,8 +216,9 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 		CompareHistory:  c.CompactHashCheckTime,
 		RetainLog:       c.RetainLog,
 	}
+	memberLog, opened := newMemberLog(s.log)
 	ports := node.Ports{
-		Clock: s.driver.Clock(), Calendar: driver.Calendar{}, Network: s.peers, Logger: logger,
+		Clock: s.driver.Clock(), Calendar: driver.Calendar{}, Network: s.peers, Logger: memberLog,
 		WALLane: s.driver.Lane(), ReachLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
 		// The log has all that a snapshot or a file of values would hold.
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
@@ -236,6 +237,7 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 	s.dir.Keep()
 	s.log.Info("starting member", zap.String("local-member-id", id(self)), zap.String("cluster-id", fmt.Sprintf("%x", cluster)), zap.String("name", c.Name),
 		zap.Uint64("snapshot-catchup-entries", c.CatchUpEntries))
+	opened(m.Status())
 	s.driver.Start(m)
 	s.closeFiles = m.CloseFiles
 	s.progress.open.Store(true)
@@ -260,7 +262,9 @@ func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
 		Peers: func() []transport.PeerStatus { return s.peers.Peers() }, // there are none yet
 	}
 	s.metrics.Show(member)
-	s.recorder = recorder.New(recorder.Source{Member: member, Metrics: s.metrics, Config: c, Descriptors: s.descriptors, Lines: lines})
+	s.recorder = recorder.New(recorder.Source{
+		Member: member, Metrics: s.metrics, Config: c, Descriptors: s.descriptors, Lines: lines,
+	})
 	gate := call.Gate{
 		Limits: limits, Tokens: tokens, Secrets: secrets.NewPasswords(c.BcryptCost), Memory: s.memory,
 		Astray: s.files.unwritable, Recorder: s.recorder,
@@ -317,6 +321,7 @@ func (s *Server) join() {
 	}
 	s.door.Ready()
 	s.serve(door.All)
+	s.sayPage()
 	s.sayReady()
 	close(s.ready)
 	s.regularly(recorder.Interval, s.recorder.Note)

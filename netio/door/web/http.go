@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/door/listen"
-	"github.com/detcd/detcd/netio/ui"
 	"github.com/detcd/detcd/node/call"
 )
 
@@ -86,10 +85,8 @@ func (s *Server) newMain() (http.Handler, error) {
 			return nil, err
 		}
 		mux.Handle("/v3/", s.anonymous(gateway))
-		if s.config.UI {
-			mux.Handle(ui.Path, ui.Handler())
-		}
 	}
+	s.handlePage(mux)
 	mux.HandleFunc("/version", s.serveVersion)
 	mux.HandleFunc("/debug/vars", serveVars)
 	if s.config.Profiles {

@@ -19,7 +19,7 @@ require (
 	github.com/pmezard/go-difflib v1.0.1-0.20181226105442-5d4384ee4fb2 // detcdctl restore shows how values differ, line by line
 	github.com/prometheus/client_golang v1.25.0 // /metrics
 	github.com/prometheus/client_model v0.6.3 // the types of metrics
-	github.com/prometheus/common v0.72.0 // writes metrics into a report, and reads them in tests
+	github.com/prometheus/common v0.72.0 // reads metrics, and writes them into a report
 	github.com/prometheus/procfs v0.22.0 // detcd-torture looks at the memory and the sockets of members
 	github.com/spf13/cobra v1.10.2 // detcdctl's commands
 	github.com/spf13/pflag v1.0.10 // detcdctl's flags, cobra's

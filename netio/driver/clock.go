@@ -69,6 +69,14 @@ func (c *clock) fire() int {
 	return n
 }
 
+// late is how long the first timer has been due at the turn's time.
+func (c *clock) late() time.Duration {
+	if len(c.timers) == 0 {
+		return 0
+	}
+	return max(c.now.Sub(c.timers[0].at), 0)
+}
+
 // untilNext returns how long it is to the next timer, if there is one.
 func (c *clock) untilNext() (time.Duration, bool) {
 	if len(c.timers) == 0 {

@@ -45,8 +45,8 @@ type Options struct {
 	InboxMessages int
 	// StopLimit bounds a graceful stop (default 1.5 s, etcd's users count on it).
 	StopLimit time.Duration
-	// ObserveTurn is told of each turn: how many things it handled and how long it took. Nil: nobody is.
-	ObserveTurn func(items int, took time.Duration)
+	// Observer is told of each turn. Nil: nobody is.
+	Observer Observer
 }
 
 const (
@@ -319,16 +319,14 @@ func (d *Driver) turn(items []item) {
 	handled := 0
 	defer d.caught(func() { d.giveUp(items[handled:]) })
 	d.clock.beginTurn()
-	start := d.clock.now
+	d.observeBegin(items)
 	for ; handled < len(items); handled++ {
 		d.handle(&items[handled])
 	}
 	fired := d.clock.fire()
 	d.member.EndTurn()
 	d.publish()
-	if d.options.ObserveTurn != nil {
-		d.options.ObserveTurn(len(items)+fired, d.clock.read().Sub(start))
-	}
+	d.observeEnd(fired)
 }
 
 // guest takes one turn in place of the driver's goroutine, which sleeps. It reports whether that goroutine has something to do after the turn: a timer

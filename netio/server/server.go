@@ -68,6 +68,7 @@ type Server struct {
 	memory      *capacity.Memory
 	metrics     *metrics.Metrics
 	recorder    *recorder.Recorder
+	turns       recorder.Turns
 	files       files // whether they are where they were
 	driver      *driver.Driver
 	tracer      *tracing.Tracer // nil: nothing is traced
@@ -145,7 +146,8 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 			return nil, err
 		}
 	}
-	s.self, s.driver = who.Self, driver.New(driver.Options{ObserveTurn: s.metrics.ObserveTurn})
+	s.turns.AfterTurn = s.metrics.TurnEnded
+	s.self, s.driver = who.Self, driver.New(driver.Options{Observer: &s.turns})
 	if err := s.openDoor(who, lines); err != nil {
 		return nil, err
 	}
@@ -264,6 +266,7 @@ func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
 	s.metrics.Show(member)
 	s.recorder = recorder.New(recorder.Source{
 		Member: member, Metrics: s.metrics, Config: c, Descriptors: s.descriptors, Lines: lines,
+		Turns: &s.turns,
 	})
 	gate := call.Gate{
 		Limits: limits, Tokens: tokens, Secrets: secrets.NewPasswords(c.BcryptCost), Memory: s.memory,

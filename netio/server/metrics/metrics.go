@@ -82,8 +82,8 @@ func (m *Metrics) ObserveRoundTrip(peer port.MemberID, took time.Duration) {
 	m.roundTrips.WithLabelValues(id(peer)).Observe(took.Seconds())
 }
 
-// ObserveTurn is that of driver.Options.
-func (m *Metrics) ObserveTurn(int, time.Duration) { m.applying.turnEnded() }
+// TurnEnded is called at the end of each of the member's turns.
+func (m *Metrics) TurnEnded() { m.applying.turnEnded() }
 
 // EntryTimes is that of services.Config.
 func (m *Metrics) EntryTimes(index uint64) services.EntryTimes { return m.timeline.times(index) }

@@ -2,7 +2,6 @@ package recorder
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -28,6 +27,7 @@ const (
 const (
 	slowSync        = 100 // milliseconds
 	certificateSoon = 30 * 24 * time.Hour
+	stuckFrom       = time.Second
 )
 
 // condition is what problems are found in.
@@ -37,6 +37,8 @@ type condition struct {
 	members []*inspectpb.Peer
 	alarms  []*pb.AlarmMember
 	hour    []point // the newest last
+	// stuck is how long the present turn of the event loop has taken.
+	stuck time.Duration
 	// astray: the files went away. damaged counts the files that were found damaged.
 	astray  bool
 	damaged uint64
@@ -59,6 +61,7 @@ func (r *Recorder) condition(hour []point, members []*inspectpb.Peer) *condition
 		now: time.Now(), status: r.of.Driver.Status(), members: members, alarms: v.Alarms(), hour: hour,
 		astray: r.of.Astray() != nil, damaged: r.of.Metrics.Damaged(), certificates: r.of.Certificates(),
 		connections: r.of.Descriptors.MaxClients, byHand: r.of.Config.KeepAlarms,
+		stuck: r.of.Turns.stuck(time.Now()),
 	}
 }
 
@@ -92,6 +95,11 @@ func (c *condition) say(advice, format string, args ...any) {
 func (c *condition) lookAtCluster() {
 	if c.status.Failed != nil {
 		c.urgent("Its log says why. What it has acknowledged is safe.", "This member has stopped serving.")
+	}
+	if c.stuck > stuckFrom {
+		c.urgent("Save what `detcdctl report` tells of it. If it stays like this, start it again.",
+			"This member handles nothing: a turn of its event loop has taken %.0f s so far.",
+			c.stuck.Seconds())
 	}
 	if c.status.Leader == 0 && !c.status.ExpectsLeader {
 		c.urgent("A majority of the members has to run, and to reach each other: start those that are down, or look at the network.",
@@ -191,13 +199,25 @@ func (c *condition) lookAtCertificates() {
 			continue
 		}
 		p := &inspectpb.Problem{
-			Text:   fmt.Sprintf("The certificate that this member shows to %s ends in %.0f days.", port.to, math.Floor(left.Hours()/24)),
+			Text:   fmt.Sprintf("The certificate that this member shows to %s ends %s.", port.to, inDays(left)),
 			Advice: "Exchange the files, or those of the authority if that ends first. No restart is needed.", Urgent: left < certificateNow,
 		}
 		if left < 0 {
 			p.Text = fmt.Sprintf("The certificate that this member shows to %s has ended.", port.to)
 		}
 		c.found = append(c.found, p)
+	}
+}
+
+// inDays says when a time is over that lasts so long, in whole days.
+func inDays(left time.Duration) string {
+	switch days := int(left.Hours() / 24); days {
+	case 0:
+		return "within a day"
+	case 1:
+		return "in 1 day"
+	default:
+		return fmt.Sprintf("in %d days", days)
 	}
 }
 

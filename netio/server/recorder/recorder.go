@@ -1,6 +1,7 @@
 // Package recorder notes how a member does: a point each ten seconds, for an hour, as people come
 // after the trouble. It takes the numbers that /metrics shows, and some 40 KB. From these it answers
-// `detcdctl top` and `detcdctl report`, and says what is wrong.
+// `detcdctl top` and `detcdctl report`, and says what is wrong. It also keeps the last turns of the
+// event loop.
 //
 // Concurrency: any goroutine may call any method, once the member runs.
 package recorder
@@ -27,6 +28,7 @@ type Source struct {
 	Config      *config.Member
 	Descriptors *capacity.Descriptors
 	Lines       *logging.Lines // the last ones of the log
+	Turns       *Turns
 }
 
 // Recorder is that of one member.

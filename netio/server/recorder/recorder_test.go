@@ -108,6 +108,9 @@ func TestProblems(t *testing.T) {
 			c.hour = slices.Repeat(c.hour, typicalPoints)
 		}},
 		{"to clients ends in 20 days", false, func(c *condition) { c.certificates["client"] = now.Add(20*24*time.Hour + time.Minute) }},
+		{"ends in 1 day.", true, func(c *condition) { c.certificates["peer"] = now.Add(30 * time.Hour) }},
+		{"ends within a day.", true, func(c *condition) { c.certificates["peer"] = now.Add(time.Hour) }},
+		{"has taken 12 s so far", true, func(c *condition) { c.stuck = 12 * time.Second }},
 		{"to members has ended", true, func(c *condition) { c.certificates["peer"] = now.Add(-time.Minute) }},
 		{"and waits: 40 requests of app wait", false, func(c *condition) {
 			c.status.Waiting, c.namesClients = []node.Waiting{{Client: "app", Requests: 40, Oldest: time.Second}}, true

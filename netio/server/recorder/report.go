@@ -9,10 +9,8 @@ import (
 	"strings"
 	"time"
 
-	dto "github.com/prometheus/client_model/go"
-	"github.com/prometheus/common/expfmt"
-
 	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/netio/harmless"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -21,7 +19,8 @@ import (
 //   - of the configuration numbers, and yes or no. Of a text there is only whether it is set, and of a
 //     URL its scheme;
 //   - of the log what logging.Lines lets in;
-//   - of the metrics the lines whose labels have values of the program's own making.
+//   - of the metrics the lines whose labels have values of the program's own making;
+//   - of the event loop's turns only counts, sizes and times.
 
 // Report implements call.Recorder.
 func (r *Recorder) Report() *inspectpb.ReportResponse {
@@ -35,9 +34,10 @@ func (r *Recorder) Report() *inspectpb.ReportResponse {
 		{Name: "system", Value: runtime.GOOS + "/" + runtime.GOARCH}, {Name: "processors", Value: fmt.Sprint(runtime.GOMAXPROCS(0))},
 		{Name: "format", Value: fmt.Sprint(int(now.Format))}, {Name: "role", Value: fmt.Sprint(now.Role)},
 	}
+	metrics, _ := r.of.Metrics.Registry.Gather() // what can't be read is missing
 	return &inspectpb.ReportResponse{
 		About: about, Settings: settings("", reflect.ValueOf(*r.of.Config)), Problems: r.condition(hour, members).problems(),
-		Log: r.of.Lines.Last(), Metrics: r.harmlessMetrics(),
+		Log: r.of.Lines.Last(), Metrics: harmless.Metrics(metrics), Turns: r.of.Turns.lines(time.Now()),
 	}
 }
 
@@ -82,29 +82,4 @@ func scheme(of string) string {
 		return of
 	}
 	return "other"
-}
-
-// harmlessLabels are the labels whose values the program makes itself. The label client is none of
-// them, nor client_api_version: a client says that.
-var harmlessLabels = map[string]bool{
-	"grpc_method": true, "grpc_service": true, "grpc_type": true, "grpc_code": true, "type": true, "success": true, "op": true,
-	"version": true, "dir": true, "port": true, "alarm": true, "stage": true, "name": true, "commit": true,
-	"To": true, "From": true, "Local": true, "Remote": true, "server_id": true, "server_version": true,
-	"server_go_version": true, "cluster_version": true,
-}
-
-// harmlessMetrics are the metrics as text. What was never counted is left out, as there is much of it.
-func (r *Recorder) harmlessMetrics() string {
-	found, _ := r.of.Metrics.Registry.Gather() // what can't be read is missing
-	var b strings.Builder
-	for _, family := range found {
-		family.Metric = slices.DeleteFunc(family.Metric, func(m *dto.Metric) bool {
-			never := m.Counter != nil && m.Counter.GetValue() == 0 || m.Histogram != nil && m.Histogram.GetSampleCount() == 0
-			return never || slices.ContainsFunc(m.Label, func(l *dto.LabelPair) bool { return !harmlessLabels[l.GetName()] })
-		})
-		if family.Help = nil; len(family.Metric) > 0 {
-			_, _ = expfmt.MetricFamilyToText(&b, family) // a Builder takes everything
-		}
-	}
-	return b.String()
 }

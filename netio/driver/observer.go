@@ -1,0 +1,83 @@
+package driver
+
+import (
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	calls "github.com/detcd/detcd/node/call"
+)
+
+// Observer is told of each turn, by whoever takes it. So its methods must be quick.
+type Observer interface {
+	// TurnBegins tells what a turn is about to handle, and how long after the member's first timer
+	// was due.
+	TurnBegins(at time.Time, late time.Duration, load Load)
+	// TurnEnded tells how many timers have fired in it, and what the member says of itself now. The
+	// status is shared: don't change it.
+	TurnEnded(took time.Duration, timers int, s *Status)
+}
+
+// Load is what has come for a turn, by kind. It tells nothing of keys and values but their sizes.
+type Load struct {
+	Writes, WriteBytes     int // proposals, and the keys and values that they put
+	Reads                  int // linearizable ones: others need no turn
+	Messages, MessageBytes int // of other members
+	Other                  int // finished work of lanes, watches, renewals of leases, and the like
+}
+
+func (d *Driver) observeBegin(items []item) {
+	if o := d.options.Observer; o != nil {
+		o.TurnBegins(d.clock.origin.Add(time.Duration(d.clock.now)), d.clock.late(), loadOf(items))
+	}
+}
+
+func (d *Driver) observeEnd(timers int) {
+	if o := d.options.Observer; o != nil {
+		o.TurnEnded(d.clock.read().Sub(d.clock.now), timers, d.status.Load())
+	}
+}
+
+func loadOf(items []item) (l Load) {
+	for i := range items {
+		switch it := &items[i]; it.kind {
+		case itemMessage:
+			l.Messages++
+			l.MessageBytes += len(it.payload)
+		case itemCall:
+			for c := it.call; c != nil; c = c.together {
+				l.addCall(&c.need)
+			}
+		default:
+			l.Other++
+		}
+	}
+	return l
+}
+
+func (l *Load) addCall(need *calls.Need) {
+	switch need.Kind {
+	case calls.Propose:
+		l.Writes++
+		l.WriteBytes += putBytes(need.Request.GetPut()) + txnBytes(need.Request.GetTxn())
+	case calls.Linearize:
+		l.Reads++
+	default:
+		l.Other++
+	}
+}
+
+func putBytes(p *pb.PutRequest) int { return len(p.GetKey()) + len(p.GetValue()) }
+
+// txnBytes counts the puts of both branches. proto.Size would cost several times as much.
+func txnBytes(t *pb.TxnRequest) (bytes int) {
+	if t == nil {
+		return 0
+	}
+	for _, branch := range [...][]*pb.RequestOp{t.GetSuccess(), t.GetFailure()} {
+		for _, op := range branch {
+			bytes += putBytes(op.GetRequestPut()) + txnBytes(op.GetRequestTxn())
+		}
+	}
+	return bytes
+}

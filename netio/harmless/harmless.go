@@ -1,0 +1,42 @@
+// Package harmless picks the metrics that a stranger may see. A member uses it for its part of a
+// report, and detcdctl does where it gets no more of a member than /metrics.
+//
+// Concurrency: it has no state.
+package harmless
+
+import (
+	"slices"
+	"strings"
+
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+)
+
+// labels are those whose values the program makes itself. The label client is none of them, nor
+// client_api_version: a client says that.
+var labels = map[string]bool{
+	"grpc_method": true, "grpc_service": true, "grpc_type": true, "grpc_code": true,
+	"type": true, "success": true, "op": true, "version": true, "dir": true, "port": true,
+	"alarm": true, "stage": true, "name": true, "commit": true,
+	"To": true, "From": true, "Local": true, "Remote": true, "server_id": true,
+	"server_version": true, "server_go_version": true, "cluster_version": true,
+}
+
+// Metrics returns, as text, the lines whose labels all have values of the program's own making.
+// What was never counted is left out, as there is much of it.
+func Metrics(families []*dto.MetricFamily) string {
+	var b strings.Builder
+	for _, f := range families {
+		if kept := slices.DeleteFunc(slices.Clone(f.Metric), leftOut); len(kept) > 0 {
+			shown := &dto.MetricFamily{Name: f.Name, Type: f.Type, Metric: kept}
+			_, _ = expfmt.MetricFamilyToText(&b, shown) // a Builder takes everything
+		}
+	}
+	return b.String()
+}
+
+func leftOut(m *dto.Metric) bool {
+	return m.Counter != nil && m.Counter.GetValue() == 0 ||
+		m.Histogram != nil && m.Histogram.GetSampleCount() == 0 ||
+		slices.ContainsFunc(m.Label, func(l *dto.LabelPair) bool { return !labels[l.GetName()] })
+}

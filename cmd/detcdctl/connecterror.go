@@ -32,28 +32,38 @@ func (e *connectErrors) options() []grpc.DialOption {
 	}
 }
 
-// note keeps the error of an attempt if it is one of the connection. gRPC puts its own words around what went wrong; they are left out.
+// note keeps the error of an attempt if it is one of the connection.
 func (e *connectErrors) note(err error) {
-	if err == nil {
-		return
+	if why, broken := brokenConnection(err); broken {
+		e.mu.Lock()
+		e.text = why
+		e.mu.Unlock()
 	}
-	why := status.Convert(err).Message()
+}
+
+// brokenConnection says whether an error is one of the connection, and what went wrong. gRPC puts
+// its own words around that; they are left out.
+func brokenConnection(err error) (why string, broken bool) {
+	why = status.Convert(err).Message()
 	if _, after, found := strings.Cut(why, "latest balancer error: "); found {
 		why = after
 	} else if !strings.HasPrefix(why, "connection error: ") {
-		return
+		return "", false
 	}
 	why = strings.Trim(strings.TrimPrefix(why, "connection error: desc = "), `"`)
 	why = strings.TrimPrefix(why, "transport: ")
 	why = strings.TrimPrefix(why, "Error while dialing: ")
 	why = strings.TrimPrefix(why, "authentication handshake failed: ")
-	e.mu.Lock()
-	e.text = strings.ReplaceAll(why, `\"`, `"`)
-	e.mu.Unlock()
+	return strings.ReplaceAll(why, `\"`, `"`), true
 }
 
 func (e *connectErrors) last() string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.text
+}
+
+// lostConnection says whether a connection has ended during a call.
+func lostConnection(err error) bool {
+	return strings.Contains(status.Convert(err).Message(), "error reading from server")
 }

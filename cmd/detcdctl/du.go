@@ -1,7 +1,10 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -13,12 +16,15 @@ import (
 
 const duHelp = `Show what takes space in the store, or below a prefix, the largest first: bytes in all, bytes of these that are history (older versions and deleted keys), keys, and writes in the last minutes.
 
-A line is for all keys that begin so, up to the next separator. History goes with a compaction. The bytes are those that the quota counts.`
+A line is for all keys that begin so, up to the next separator. History goes with a compaction. The bytes are those that the quota counts.
+
+On a terminal, and without a prefix, it goes down as long as only one line ends with the separator: for Kubernetes, to what is in /registry/.`
 
 func (a *app) duCommand() *cobra.Command {
 	ask := &inspectpb.UsageRequest{}
 	var separator string
 	var largest int32
+	var descend bool
 	c := &cobra.Command{
 		Use:   "du [options] [prefix]",
 		Short: "Show what takes space, by prefix",
@@ -34,8 +40,15 @@ func (a *app) duCommand() *cobra.Command {
 				ask.Prefix = []byte(args[0])
 			}
 			ask.Separator, ask.Largest = []byte(separator), largest
+			if !cmd.Flags().Changed("descend") {
+				descend = a.terminal && len(args) == 0
+			}
 			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
-				usage, err := inspectpb.NewInspectClient(c.ActiveConnection()).Usage(ctx, ask)
+				inspect := inspectpb.NewInspectClient(c.ActiveConnection())
+				usage, err := inspect.Usage(ctx, ask)
+				if err == nil && descend {
+					err = goDown(ctx, inspect, ask, usage)
+				}
 				return show.Usage(usage, largest > 0), rpctypes.Error(err)
 			})
 		},
@@ -44,5 +57,50 @@ func (a *app) duCommand() *cobra.Command {
 	fs.StringVar(&separator, "separator", "/", "what stands between the parts of a key")
 	fs.Int32Var(&ask.Parts, "parts", 0, "how many lines at most (0: 100)")
 	fs.Int32Var(&largest, "largest", 0, "also show so many of the largest keys")
+	fs.BoolVar(&descend, "descend", false,
+		"go down while only one line ends with the separator (default: on a terminal, without a prefix)")
 	return c
 }
+
+// goDown replaces the only part of usage that ends with the separator by what is in it, again and
+// again. Single keys beside it stay: Kubernetes has one beside /registry/.
+func goDown(ctx context.Context, inspect inspectpb.InspectClient, ask *inspectpb.UsageRequest,
+	usage *inspectpb.UsageResponse,
+) error {
+	separator := []byte(cmp.Or(string(ask.GetSeparator()), "/"))
+	within := ask.GetPrefix()
+	// A key may end with the separator, too. It is the one part of itself, and no longer than that.
+	isFolder := func(p *inspectpb.Part) bool {
+		return bytes.HasSuffix(p.GetPrefix(), separator) && len(p.GetPrefix()) > len(within)
+	}
+	for depth := 0; depth < deepest && usage.PartsInAll == int64(len(usage.Parts)); depth++ {
+		at := slices.IndexFunc(usage.Parts, isFolder)
+		if at < 0 || slices.ContainsFunc(usage.Parts[at+1:], isFolder) {
+			break
+		}
+		within = usage.Parts[at].GetPrefix()
+		below, err := inspect.Usage(ctx, &inspectpb.UsageRequest{
+			Prefix: within, Separator: separator, Parts: ask.GetParts(), Largest: 1,
+		})
+		if err != nil {
+			return err
+		}
+		usage.Parts = slices.Replace(usage.Parts, at, at+1, below.GetParts()...)
+		usage.PartsInAll += below.GetPartsInAll() - 1
+	}
+	size := func(p *inspectpb.Part) int64 {
+		return p.GetAmount().GetLiveBytes() + p.GetAmount().GetHistoryBytes()
+	}
+	slices.SortStableFunc(usage.Parts, func(a, b *inspectpb.Part) int {
+		return cmp.Compare(size(b), size(a))
+	})
+	usage.Parts = usage.Parts[:min(len(usage.Parts), int(cmp.Or(ask.GetParts(), usualParts)))]
+	return nil
+}
+
+const (
+	// usualParts is how many parts a server tells if nobody says it.
+	usualParts = 100
+	// deepest bounds how often du goes down: each time is a question.
+	deepest = 8
+)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // Exit codes, as etcdctl has them.
@@ -153,14 +154,14 @@ func (a *app) adviceFor(err error) string {
 		return "Wait a few seconds, and try again: the members are changed only while enough of those who vote have been connected for 5 seconds. One that was started\n" +
 			"or promoted a moment ago has not. If it stays like this, `" + a.name + " endpoint health --cluster` shows who is away."
 	case errors.Is(err, rpctypes.ErrNoLeader):
-		return "Fewer than half of the members are in touch. `" + a.name + " endpoint status --cluster -w table` shows who is."
+		return "Fewer than half of the members are in touch. `" + a.name + " top --cluster` shows who is."
 	case unknownCall(err):
 		return "This server does not have that call."
 	case tookTooLong(err):
 		if why := unreachable(a.global.endpoints); why != "" {
 			return why + "\nStart the server, or say where it is with --endpoints or ETCDCTL_ENDPOINTS."
 		}
-		return endpoints + " can be reached but did not answer in time. Does the cluster have a leader (endpoint status --cluster)? Does it want\n" +
+		return endpoints + " can be reached but did not answer in time. Does the cluster have a leader (top --cluster)? Does it want\n" +
 			"TLS (https://, --cacert)? --command-timeout waits longer than " + a.global.commandTimeout.String() + "."
 	}
 	return ""
@@ -179,6 +180,19 @@ func unknownCall(err error) bool {
 	text := err.Error()
 	return status.Code(err) == codes.Unimplemented && (strings.Contains(text, "unknown service") || strings.Contains(text, "unknown method"))
 }
+
+// lacksOwnCalls is said of a server without the service detcd.v1.Inspect.
+const lacksOwnCalls = "this command needs detcd, and the server is etcd, or a proxy of etcd"
+
+// errorText is what a command says of its error.
+func errorText(err error) string {
+	if unknownCall(err) && strings.Contains(err.Error(), "unknown service "+ownService) {
+		return lacksOwnCalls
+	}
+	return err.Error()
+}
+
+var ownService = inspectpb.Inspect_ServiceDesc.ServiceName
 
 // knock is how long the search for a reason may take for each endpoint.
 const knock = 500 * time.Millisecond

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"fmt"
+	"strings"
+
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -55,7 +58,24 @@ func (a *app) find(cmd *cobra.Command, ask *inspectpb.FindRequest, limit int) er
 	if err != nil {
 		return failure{exitError, err}
 	}
+	if a.terminal && len(found.GetKeys()) == 0 {
+		fmt.Fprintln(a.stderr, whyNotFound(ask))
+	}
 	return a.print(show.Find(found))
+}
+
+// whyNotFound says that a search has found nothing, and what to try.
+func whyNotFound(ask *inspectpb.FindRequest) string {
+	pattern := ask.GetPattern()
+	wider := "*" + strings.Trim(pattern, "*") + "*"
+	switch {
+	case strings.ContainsAny(pattern, "*?") && len(wider) > len(pattern):
+		return fmt.Sprintf("No key matches. With * or ? in it, the pattern is the whole key: try '%s'.",
+			show.Plain(wider))
+	case !ask.GetDeleted():
+		return "No key matches. --deleted also finds deleted keys."
+	}
+	return "No key matches. Keys that were deleted before the last compaction are not kept."
 }
 
 // findMost is how many keys are asked for at a time: more than a server sends in one answer.

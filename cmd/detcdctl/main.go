@@ -63,7 +63,7 @@ func (a *app) run(args []string) int {
 		return exitError
 	}
 	if f.err != nil {
-		text := f.err.Error()
+		text := errorText(f.err)
 		if a.terminal {
 			text = show.Harmless(text)
 		}

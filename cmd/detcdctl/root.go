@@ -27,7 +27,7 @@ func (a *app) rootCommand() *cobra.Command {
 	matchPrefixes()
 	root := &cobra.Command{
 		Use:   a.name,
-		Short: "The command line of detcd, for any server with the etcd v3 API.",
+		Short: "The command line of detcd. All but top, du, find, blame and report also work with etcd.",
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) { // the arguments are in order: from here on errors are our own to print
 			cmd.SilenceUsage, cmd.Root().SilenceErrors = true, true
 		},

@@ -21,6 +21,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -169,12 +170,23 @@ func (s *eachServer) now() (*grpc.ClientConn, uint32) {
 	return s.clients[int(turn)%len(s.clients)].ActiveConnection(), turn
 }
 
-// note goes on to the next endpoint, for the next request, where the one of this turn is gone.
+// note goes on to the next endpoint, for the next request, where the one of this turn is gone, or
+// hangs without a connection. It puts what gRPC says of a connection into words for the page.
 func (s *eachServer) note(turn uint32, err error) error {
-	if status.Code(err) == codes.Unavailable {
+	c := s.clients[int(turn)%len(s.clients)]
+	hangs := err != nil && c.ActiveConnection().GetState() != connectivity.Ready
+	if status.Code(err) == codes.Unavailable || hangs {
 		s.turn.CompareAndSwap(turn, turn+1)
 	}
-	return err
+	why, broken := brokenConnection(err)
+	if !broken && !lostConnection(err) {
+		return err
+	}
+	// A member that ends while it is dialled fails the handshake in any way.
+	if !strings.Contains(why, "x509:") && !strings.Contains(why, "tls:") {
+		why = "it is down, or can't be reached"
+	}
+	return status.Errorf(codes.Unavailable, "%s does not answer: %s", c.Endpoints()[0], why)
 }
 
 // Invoke implements grpc.ClientConnInterface.

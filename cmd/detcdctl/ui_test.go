@@ -6,11 +6,13 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/ui"
 )
@@ -61,5 +63,38 @@ func TestUI_ServesItsOwnPageOnly(t *testing.T) {
 		if got := strings.ReplaceAll(w.Body.String(), " ", ""); w.Code != c.want || !strings.Contains(got, strings.ReplaceAll(c.says, " ", "")) {
 			t.Errorf("%s: %d %s, want %d %s", c.name, w.Code, got, c.want, c.says)
 		}
+	}
+}
+
+// The page is told in plain words that its member is gone, and the next request goes to another.
+// So it does after one that hangs.
+func TestUI_GoesOnFromAMemberThatIsGone(t *testing.T) {
+	gone := refusing(t)
+	hanging, _ := endpoint(t) // nobody accepts
+	defer hanging.Close()
+	there := answering(t, map[string][]proto.Message{"/etcdserverpb.KV/Range": {&pb.RangeResponse{}}})
+	a, _, _ := inProcess("detcdctl")
+	a.global.endpoints = []string{gone, hanging.Addr().String(), there}
+	a.global.insecureTransport = true
+	servers, err := a.connectEach()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer servers.close()
+	ask := func(patience time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		_, err := pb.NewKVClient(servers).Range(ctx, &pb.RangeRequest{})
+		return err
+	}
+	want := gone + " does not answer: it is down, or can't be reached"
+	if got := status.Convert(ask(time.Minute)).Message(); got != want {
+		t.Errorf("the page is told %q", got)
+	}
+	if err := ask(100 * time.Millisecond); status.Code(err) != codes.DeadlineExceeded {
+		t.Errorf("of a member that hangs: %v", err)
+	}
+	if err := ask(5 * time.Second); err != nil {
+		t.Errorf("the third member is not asked: %v", err)
 	}
 }

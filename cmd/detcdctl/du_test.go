@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"regexp"
 	"strings"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 )
 
 func TestDuAndFind(t *testing.T) {
@@ -40,4 +43,62 @@ func TestDuAndFind(t *testing.T) {
 	if got := u.ctl("du", "--largest=1", "-w", "json"); !strings.Contains(got, `"largest":[{"key":"bG9ncy9hLzE=","bytes":5`) {
 		t.Errorf("as JSON it prints %s", got)
 	}
+}
+
+// A person is taken down to where keys differ, and is told why a search has found nothing. A script
+// gets neither.
+func TestDuAndFind_OnATerminal(t *testing.T) {
+	address := startServer(t, serverBinary(t), "")
+	u := undoing{t, address, connectAs(t, address, "")}
+	for _, key := range []string{"/registry/pods/a/web-1", "/registry/leases/", "compact_rev_key"} {
+		u.do(clientv3.OpPut(key, ""))
+	}
+	for _, c := range []struct {
+		terminal      bool
+		command, want string
+	}{
+		{false, "du", "  /\n.*  compact_rev_key\n.*  in all\n"},
+		{true, "du", "  /registry/pods/\n.*  /registry/leases/\n.*  compact_rev_key\n.*  in all\n"},
+		{true, "du --parts=2", "  /registry/leases/\n.*  in all, with 1 that are not shown\n"},
+		{true, "du /", "PREFIX\n.*  /registry/\n.*  in all\n"},
+		{false, "du /registry/leases --descend", "PREFIX\n.*  /registry/leases/\n.*  in all\n"},
+		{false, "find pods/*/web-*", "^$"},
+		{true, "find pods/*/web-*", `^No key matches.* try '\*pods/\*/web-\*'`},
+		{true, "find nowhere", "^No key matches. --deleted"},
+		{true, "find *pods/*/web-*", "^/registry/pods/a/web-1\n$"},
+	} {
+		a, stdout, stderr := inProcess("detcdctl", "ETCDCTL_ENDPOINTS="+address)
+		a.terminal = c.terminal
+		code := a.run(strings.Fields(c.command))
+		said := stdout.String() + stderr.String()
+		if code != exitSuccess || !regexp.MustCompile(c.want).MatchString(said) {
+			t.Errorf("%+v: exit %d, it says\n%s", c, code, said)
+		}
+	}
+}
+
+func TestOwnCommands_SayThatTheyNeedDetcd(t *testing.T) {
+	l, _ := endpoint(t)
+	etcd := grpc.NewServer()
+	pb.RegisterMaintenanceServer(etcd, onlyStatus{})
+	go etcd.Serve(l)
+	defer etcd.Stop()
+	for _, command := range []string{"du", "find k", "blame k", "top", "report"} {
+		a, stdout, stderr := inProcess("detcdctl", "ETCDCTL_ENDPOINTS="+l.Addr().String(),
+			"ETCDCTL_COMMAND_TIMEOUT=1m")
+		a.run(strings.Fields(command))
+		said := stdout.String() + stderr.String()
+		if !strings.Contains(said, "needs detcd") || strings.Contains(said, "unknown service") {
+			t.Errorf("%s says %s", command, said)
+		}
+	}
+}
+
+// onlyStatus is a server that knows one of etcd's calls, and none of detcd's.
+type onlyStatus struct {
+	pb.UnimplementedMaintenanceServer
+}
+
+func (onlyStatus) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	return &pb.StatusResponse{}, nil
 }

@@ -1,30 +1,31 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
 	"os"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-const reportHelp = `Write what a bug report needs into a file, or to standard output: versions, settings, the state of each member, the last lines of its log, its last hour, and
-its metrics. With authentication on, only root gets all of it.
+const reportHelp = `Write what a bug report needs into a file, or to standard output: versions, settings, the state of each member, the last lines of its log, the last turns
+of its event loop, its last hour, and its metrics. With authentication on, only root gets all of it.
+
+It needs no majority. A member that is silent for 1.5 s counts as down, unless --command-timeout gives it longer.
 
 There are no keys, values, names of users, addresses or secrets in it. Nothing is taken out: only what is known to be harmless gets in, such as numbers and the
 program's own texts. Members are told by their ids.`
@@ -40,27 +41,39 @@ func (a *app) reportCommand() *cobra.Command {
 			if err := a.begin(cmd, false); err != nil {
 				return err
 			}
-			return a.report(cluster, args)
+			return a.report(cmd, cluster, args)
 		},
 	}
 	c.Flags().BoolVar(&cluster, "cluster", false, "all members of the cluster, at their client URLs, instead of --endpoints")
 	return c
 }
 
-func (a *app) report(cluster bool, path []string) error {
-	asked, err := a.askedMembers(cluster)
+func (a *app) report(cmd *cobra.Command, cluster bool, path []string) error {
+	asked, err := a.askedMembers(cmd, cluster)
 	if err != nil {
 		return err
 	}
 	defer asked.close()
 	progress := a.progress(func() string { return "asking the members" })
-	r := asked.report()
+	r, wrong := asked.report()
 	progress.stop()
 	if len(path) == 0 {
-		return a.print(show.BugReport(r))
+		err = a.print(show.BugReport(r))
+	} else {
+		err = orFailure(a.writeReport(path[0], r), exitError)
 	}
-	if err := a.writeReport(path[0], r); err != nil {
-		return orFailure(err, exitError)
+	if err != nil {
+		return err
+	}
+	for _, line := range wrong.Troubles(a.width) {
+		fmt.Fprintln(a.stderr, line.Text)
+	}
+	told := func(m show.ReportMember) bool { return len(m.Status) > 0 || m.Metrics != "" }
+	if !slices.ContainsFunc(r.Members, told) {
+		return fail(exitError, "no member has answered, so there is nothing of them in the report")
+	}
+	if len(path) == 0 {
+		return nil
 	}
 	return a.printer.Printf("Report saved at %s\n", path[0])
 }
@@ -79,42 +92,55 @@ func (a *app) writeReport(path string, r show.Report) error {
 	return f.Close()
 }
 
-func (m *askedMembers) report() show.Report {
-	r := show.Report{
-		Time: time.Now().UTC().Format(time.RFC3339),
-		About: []show.Setting{
-			{Name: "version", Value: build.Version}, {Name: "commit", Value: build.Commit()}, {Name: "system", Value: runtime.GOOS + "/" + runtime.GOARCH},
-		},
-		Members: make([]show.ReportMember, len(m.configs)),
+// report asks for a report. wrong is for who has asked: it names members and addresses.
+func (m *askedMembers) report() (r show.Report, wrong show.Top) {
+	r.Time = time.Now().UTC().Format(time.RFC3339)
+	r.About = []show.Setting{
+		{Name: "version", Value: build.Version}, {Name: "commit", Value: build.Commit()},
+		{Name: "system", Value: runtime.GOOS + "/" + runtime.GOARCH},
 	}
-	m.each(func(ctx context.Context, i int, c *clientv3.Client, err error) {
-		if err == nil {
-			r.Members[i], err = reportOf(ctx, c, m.configs[i].Endpoints[0])
+	r.Members = askAll(m, m.partOf)
+	r.Problems = m.problems()
+	wrong.Problems = slices.Clone(r.Problems)
+	for i, one := range m.members {
+		part := &r.Members[i]
+		if part.ID == "" && one.who != nil {
+			part.ID = fmt.Sprintf("%x", one.who.GetID())
 		}
-		if err != nil { // its text may name addresses and users
-			r.Members[i].Error = codeOf(err).String()
+		if one.failed != nil {
+			part.Error, part.Why = one.failed.code.String(), one.failed.why
+			row := topMember(memberAnswer{endpoint: one.endpoint, failed: one.failed}, one.who)
+			wrong.Members = append(wrong.Members, row)
 		}
-	})
-	return r
+		for _, p := range part.Problems {
+			if p.Urgent {
+				wrong.Problems = withProblem(wrong.Problems, p, cmp.Or(one.who.GetName(), part.ID))
+			}
+		}
+	}
+	return r, wrong
 }
 
-func codeOf(err error) codes.Code {
-	if e := (rpctypes.EtcdError{}); errors.As(err, &e) {
-		return e.Code()
+// partOf is a member's part of a report. It notes in one why there is no more.
+func (m *askedMembers) partOf(ctx context.Context, one *askedMember) (part show.ReportMember) {
+	if one.failed != nil {
+		if metrics := m.metricsOf(ctx, one); metrics != nil {
+			part.ID, part.Metrics = fmt.Sprintf("%x", metrics.id()), metrics.harmless()
+		}
+		return part
 	}
-	if code := status.Code(err); code != codes.Unknown {
-		return code
-	}
-	return status.FromContextError(err).Code()
-}
-
-// reportOf asks one member. What it names of the answers is all that gets into the report: the
-// errors of a status name users, and an activity has keys.
-func reportOf(ctx context.Context, c *clientv3.Client, endpoint string) (m show.ReportMember, err error) {
-	s, err := c.Status(ctx, endpoint)
+	part, err := reportOf(ctx, one.client, one.status)
 	if err != nil {
-		return m, err
+		one.failed = m.explain(err, m.app.global.commandTimeout)
 	}
+	return part
+}
+
+// reportOf asks one member, whose status is s. What it names of the answers is all that gets into
+// the report: the errors of a status name users, and an activity has keys.
+func reportOf(
+	ctx context.Context, c *clientv3.Client, s *pb.StatusResponse,
+) (m show.ReportMember, err error) {
 	m.ID = fmt.Sprintf("%x", s.Header.GetMemberId())
 	m.Status = []show.Setting{
 		{Name: "cluster", Value: fmt.Sprintf("%x", s.Header.GetClusterId())}, {Name: "leader", Value: fmt.Sprintf("%x", s.Leader)},
@@ -129,6 +155,7 @@ func reportOf(ctx context.Context, c *clientv3.Client, endpoint string) (m show.
 		return m, err
 	}
 	m.About, m.Settings, m.Log, m.Metrics = settingsOf(r.GetAbout()), settingsOf(r.GetSettings()), r.GetLog(), r.GetMetrics()
+	m.Turns = r.GetTurns()
 	for _, p := range r.GetProblems() {
 		m.Problems = append(m.Problems, show.TopProblem{Text: p.GetText(), Advice: p.GetAdvice(), Urgent: p.GetUrgent()})
 	}

@@ -69,12 +69,12 @@ func (m *askedMembers) live(s *screen, every time.Duration) error {
 			}
 		}
 	}()
-	answers := make(chan []memberAnswer)
+	answers := make(chan show.Top)
 	go func() {
 		defer close(answers)
 		for m.ctx.Err() == nil {
 			select {
-			case answers <- m.ask(topSeconds):
+			case answers <- m.top():
 			case <-m.ctx.Done():
 			}
 			select {
@@ -92,8 +92,7 @@ func (m *askedMembers) live(s *screen, every time.Duration) error {
 	sorted := 0
 	for {
 		select {
-		case all := <-answers:
-			now = topOf(all)
+		case now = <-answers:
 		case key, open := <-keys:
 			switch {
 			case !open, key == 'q', key == 'Q', key == 3: // Ctrl-C

@@ -7,13 +7,10 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/node/inspectpb"
@@ -22,7 +19,9 @@ import (
 const topHelp = `Show how the members do: who leads, rates, latencies, what is wrong, and what is written most. On a terminal that goes on until q is pressed; < and > choose
 the column that the members are sorted by. Otherwise it is printed once.
 
-P50 and P99 are how long half and 99 % of the writes take at most, as their clients see it.`
+P50 and P99 are how long half and 99 % of the writes take at most, as their clients see it.
+
+It needs no majority. A member that is silent for 1.5 s counts as down, unless --command-timeout gives it longer.`
 
 func (a *app) topCommand() *cobra.Command {
 	var cluster bool
@@ -51,7 +50,7 @@ func (a *app) top(cmd *cobra.Command, cluster bool, every time.Duration) error {
 	if err := a.begin(cmd, false); err != nil {
 		return err
 	}
-	asked, err := a.askedMembers(cluster)
+	asked, err := a.askedMembers(cmd, cluster)
 	if err != nil {
 		return err
 	}
@@ -60,51 +59,22 @@ func (a *app) top(cmd *cobra.Command, cluster bool, every time.Duration) error {
 		return asked.live(screen, every)
 	}
 	progress := a.progress(func() string { return "asking the members" })
-	all := asked.ask(topSeconds)
+	all := asked.top()
 	progress.stop()
-	if err := a.print(show.TopOnce(topOf(all))); err != nil {
+	if err := a.print(show.TopOnce(all)); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(all, func(m memberAnswer) bool { return m.err == nil }) {
+	if !slices.ContainsFunc(all.Members, func(m show.TopMember) bool { return m.Error == "" }) {
 		return failure{code: exitError} // all is said
 	}
 	return nil
 }
 
-// askedMembers are members that are asked again and again, each for itself.
-type askedMembers struct {
-	configs []*clientv3.Config
-	clients []*clientv3.Client // nil: it could not be reached yet
-	timeout time.Duration
-	ctx     context.Context
-	cancel  context.CancelFunc
-}
-
-// askedMembers are those at the endpoints that the flags name or, with cluster, all members.
-func (a *app) askedMembers(cluster bool) (*askedMembers, error) {
-	configs, err := a.each(cluster)
-	if err != nil {
-		return nil, err
-	}
-	m := &askedMembers{configs: configs, clients: make([]*clientv3.Client, len(configs)), timeout: a.global.commandTimeout}
-	m.ctx, m.cancel = context.WithCancel(context.Background())
-	return m, nil
-}
-
-func (m *askedMembers) close() {
-	m.cancel()
-	for _, c := range m.clients {
-		if c != nil {
-			_ = c.Close()
-		}
-	}
-}
-
 // memberAnswer is what one endpoint has answered.
 type memberAnswer struct {
 	endpoint string
-	err      error // then there is nothing else
-	status   *clientv3.StatusResponse
+	failed   *unanswered // then there is nothing else, but for what its metrics tell
+	status   *pb.StatusResponse
 	activity *inspectpb.ActivityResponse
 	// ahead is how far the member's clock is ahead of this machine's.
 	ahead time.Duration
@@ -113,58 +83,20 @@ type memberAnswer struct {
 // topSeconds is how much of the last hour top asks for: the present.
 const topSeconds = 1
 
-// each has f called for all members at once. f is told why there is no connection.
-func (m *askedMembers) each(f func(ctx context.Context, i int, c *clientv3.Client, err error)) {
-	var asking sync.WaitGroup
-	for i := range m.configs {
-		asking.Go(func() {
-			var err error
-			if m.clients[i] == nil {
-				m.clients[i], err = clientv3.New(*m.configs[i])
-			}
-			ctx, cancel := context.WithTimeout(m.ctx, m.timeout)
-			defer cancel()
-			f(ctx, i, m.clients[i], err)
-		})
-	}
-	asking.Wait()
-}
-
-// ask asks how they do, and did in the last seconds.
-func (m *askedMembers) ask(seconds int64) []memberAnswer {
-	all := make([]memberAnswer, len(m.configs))
-	m.each(func(ctx context.Context, i int, c *clientv3.Client, err error) {
-		all[i].endpoint, all[i].err = m.configs[i].Endpoints[0], err
-		if err == nil {
-			all[i].ask(ctx, c, seconds)
-		}
-	})
-	return all
-}
-
-func (m *memberAnswer) ask(ctx context.Context, c *clientv3.Client, seconds int64) {
-	if m.status, m.err = c.Status(ctx, m.endpoint); m.err != nil {
-		return
-	}
-	m.activity, m.err = inspectpb.NewInspectClient(c.ActiveConnection()).Activity(ctx, &inspectpb.ActivityRequest{Seconds: seconds})
-	if status.Code(m.err) == codes.Unimplemented {
-		m.err = fmt.Errorf("it is of version %s, and does not have that call", m.status.Version)
-	}
-	if times := m.activity.GetUnixMs(); len(times) > 0 {
-		m.ahead = time.Until(time.UnixMilli(times[len(times)-1]))
-	}
-}
-
-// topOf joins the answers.
-func topOf(all []memberAnswer) (t show.Top) {
+// top asks how the members do, and joins their answers.
+func (m *askedMembers) top() (t show.Top) {
+	all := askAll(m, m.activityOf)
 	var newest *inspectpb.ActivityResponse
-	for _, m := range all {
-		t.Members = append(t.Members, topMember(m))
-		if m.err == nil && (newest == nil || m.activity.GetRevision() > newest.GetRevision()) {
-			newest = m.activity
+	for i, one := range all {
+		t.Members = append(t.Members, topMember(one, m.members[i].who))
+		if one.failed == nil && one.activity.GetRevision() > newest.GetRevision() {
+			newest = one.activity
 		}
 	}
-	t.Problems = problemsOf(all)
+	t.Problems = append(m.problems(), problemsOf(all)...)
+	slices.SortStableFunc(t.Problems, func(a, b show.TopProblem) int {
+		return -cmp.Compare(urgency(a), urgency(b))
+	})
 	// All members know of all writes, so one tells.
 	for _, b := range newest.GetPrefixes() {
 		t.Written = append(t.Written, show.TopWritten{Name: b.GetName(), Writes: b.GetWrites()})
@@ -176,13 +108,44 @@ func topOf(all []memberAnswer) (t show.Top) {
 	return t
 }
 
-func topMember(m memberAnswer) show.TopMember {
-	if m.err != nil {
-		return show.TopMember{Endpoint: m.endpoint, Error: m.err.Error()}
+func (m *askedMembers) activityOf(ctx context.Context, one *askedMember) memberAnswer {
+	told := memberAnswer{endpoint: one.endpoint, failed: one.failed, status: one.status}
+	if one.failed != nil {
+		if metrics := m.metricsOf(ctx, one); metrics != nil {
+			told.status, told.activity = metrics.answers()
+			told.activity.Problems = append(told.activity.Problems, &inspectpb.Problem{
+				Text:   fmt.Sprintf("Of this member there is only /metrics: %v.", one.failed),
+				Advice: one.failed.advice, Urgent: true,
+			})
+		}
+		return told
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.patience) // the screen waits for all
+	defer cancel()
+	inspect := inspectpb.NewInspectClient(one.client.ActiveConnection())
+	activity, err := inspect.Activity(ctx, &inspectpb.ActivityRequest{Seconds: topSeconds})
+	if err != nil {
+		told.failed = m.explain(err, m.patience)
+		return told
+	}
+	told.activity = activity
+	if times := activity.GetUnixMs(); len(times) > 0 {
+		told.ahead = time.Until(time.UnixMilli(times[len(times)-1]))
+	}
+	return told
+}
+
+// topMember is the row of an answer. who is known to be at its endpoint, or nil.
+func topMember(m memberAnswer, who *pb.Member) show.TopMember {
+	if m.activity == nil {
+		return show.TopMember{
+			Endpoint: m.endpoint, ID: who.GetID(), Name: who.GetName(),
+			Error: m.failed.Error(), Advice: m.failed.advice,
+		}
 	}
 	id := m.status.Header.GetMemberId()
 	told := show.TopMember{
-		Endpoint: m.endpoint, ID: id, Name: m.name(), Version: m.status.Version, Leader: m.status.Leader == id, Learner: m.status.IsLearner,
+		Endpoint: m.endpoint, ID: id, Name: cmp.Or(who.GetName(), m.name()), Version: m.status.Version, Leader: m.status.Leader == id, Learner: m.status.IsLearner,
 		Revision: m.activity.GetRevision(), Numbers: map[string]float64{},
 	}
 	for _, s := range m.activity.GetSeries() {
@@ -212,23 +175,15 @@ func problemsOf(all []memberAnswer) (found []show.TopProblem) {
 	var first, last *memberAnswer
 	for i := range all {
 		m := &all[i]
-		if m.err != nil {
-			continue
-		}
-		if first == nil || m.ahead < first.ahead {
+		if m.failed == nil && (first == nil || m.ahead < first.ahead) {
 			first = m
 		}
-		if last == nil || m.ahead > last.ahead {
+		if m.failed == nil && (last == nil || m.ahead > last.ahead) {
 			last = m
 		}
 		for _, p := range m.activity.GetProblems() {
-			at := slices.IndexFunc(found, func(f show.TopProblem) bool { return f.Text == p.GetText() })
-			if at < 0 {
-				at, found = len(found), append(found, show.TopProblem{Text: p.GetText(), Advice: p.GetAdvice(), Urgent: p.GetUrgent()})
-			}
-			if strings.Contains(strings.ToLower(p.GetText()), "this member") {
-				found[at].Members = append(found[at].Members, m.name())
-			}
+			told := show.TopProblem{Text: p.GetText(), Advice: p.GetAdvice(), Urgent: p.GetUrgent()}
+			found = withProblem(found, told, m.name())
 		}
 	}
 	if first != nil && last.ahead-first.ahead > clocksApart {
@@ -237,7 +192,19 @@ func problemsOf(all []memberAnswer) (found []show.TopProblem) {
 			Advice: "Have a time service set them all. Certificates, tokens and log lines go by the clock.",
 		})
 	}
-	slices.SortStableFunc(found, func(a, b show.TopProblem) int { return -cmp.Compare(urgency(a), urgency(b)) })
+	return found
+}
+
+// withProblem adds what a member has told, unless another one has. If it is about that member
+// itself, its name is noted.
+func withProblem(found []show.TopProblem, p show.TopProblem, member string) []show.TopProblem {
+	at := slices.IndexFunc(found, func(f show.TopProblem) bool { return f.Text == p.Text })
+	if at < 0 {
+		at, found = len(found), append(found, p)
+	}
+	if strings.Contains(strings.ToLower(p.Text), "this member") {
+		found[at].Members = append(found[at].Members, member)
+	}
 	return found
 }
 

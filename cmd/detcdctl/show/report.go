@@ -11,18 +11,22 @@ type Report struct {
 	Time    string         `json:"time"`
 	About   []Setting      `json:"about"`
 	Members []ReportMember `json:"members"`
+	// Problems are those that follow from who has not answered.
+	Problems []TopProblem `json:"problems,omitempty"`
 }
 
 // ReportMember is what one member says.
 type ReportMember struct {
 	ID    string `json:"member_id,omitempty"`
-	Error string `json:"error,omitempty"` // it has said no more
+	Error string `json:"error,omitempty"` // it has said no more: a code of gRPC
+	Why   string `json:"why,omitempty"`   // the same in words, if there are harmless ones
 	// Status is its place in the cluster, and About its build and machine.
 	Status   []Setting    `json:"status,omitempty"`
 	About    []Setting    `json:"about,omitempty"`
 	Problems []TopProblem `json:"problems,omitempty"`
 	Settings []Setting    `json:"settings,omitempty"`
 	Log      []string     `json:"log,omitempty"`
+	Turns    []string     `json:"turns,omitempty"` // the lines of a table
 	// Hour has the series of the last hour, as text: a value may be missing.
 	Hour    []Setting `json:"hour,omitempty"`
 	Metrics string    `json:"metrics,omitempty"`
@@ -46,27 +50,38 @@ func (r Report) simple(w *simpleWriter) {
 			w.printf("%s: %s\n", Plain(s.Name), Plain(s.Value))
 		}
 	}
+	lines := func(title string, all []string) {
+		if len(all) > 0 {
+			w.printf("\n## %s\n\n%s\n", title, Harmless(strings.Join(all, "\n")))
+		}
+	}
 	w.printf("# Report of %s\n", r.Time)
 	settings("detcdctl", r.About)
+	settings("What is wrong", numbered(r.Problems))
 	for i, m := range r.Members {
 		w.printf("\n# Member %d of %d: %s\n", i+1, len(r.Members), m.ID)
 		if m.Error != "" {
 			w.printf("\nIt has said no more: %s\n", Plain(m.Error))
 		}
+		if m.Why != "" {
+			w.printf("Why: %s\n", Plain(m.Why))
+		}
 		settings("Status", m.Status)
 		settings("Build", m.About)
-		var problems []Setting
-		for n, p := range m.Problems {
-			problems = append(problems, Setting{fmt.Sprint(n + 1), p.Text})
-		}
-		settings("What is wrong", problems)
+		settings("What is wrong", numbered(m.Problems))
 		settings("Settings", m.Settings)
-		if len(m.Log) > 0 {
-			w.printf("\n## The last lines of its log\n\n%s\n", Harmless(strings.Join(m.Log, "\n")))
-		}
+		lines("The last lines of its log", m.Log)
+		lines("The last turns of its event loop", m.Turns)
 		settings("The last hour, with a value a minute", m.Hour)
 		if m.Metrics != "" {
 			w.printf("\n## Metrics\n\n%s", Harmless(m.Metrics))
 		}
 	}
+}
+
+func numbered(problems []TopProblem) (all []Setting) {
+	for i, p := range problems {
+		all = append(all, Setting{fmt.Sprint(i + 1), p.Text})
+	}
+	return all
 }

@@ -24,7 +24,8 @@ type Top struct {
 // TopMember is what one endpoint says.
 type TopMember struct {
 	Endpoint string `json:"endpoint"`
-	Error    string `json:"error,omitempty"` // it did not answer; then there is nothing else
+	Error    string `json:"error,omitempty"`  // it did not answer; then it has no numbers
+	Advice   string `json:"advice,omitempty"` // what to do about the error
 	ID       uint64 `json:"member_id,omitempty"`
 	Name     string `json:"name,omitempty"`
 	Version  string `json:"version,omitempty"`
@@ -144,27 +145,7 @@ func (t *Top) Lines(width, sorted int) (lines []TopLine) {
 	for i, row := range t.table(width, sorted) {
 		add([]TopKind{TopHead, TopPlain}[min(i, 1)], "%s", row)
 	}
-	for _, m := range t.Members {
-		if m.Error != "" {
-			add(TopUrgent, "%s does not answer: %s", Plain(m.Endpoint), Plain(m.Error))
-		}
-	}
-	for i, p := range t.Problems {
-		if i == 0 {
-			add(TopPlain, "")
-			add(TopHead, "WHAT IS WRONG")
-		}
-		whose := ""
-		if len(p.Members) > 0 {
-			whose = Plain(strings.Join(p.Members, ", ")) + ": "
-		}
-		kind := TopPlain
-		if p.Urgent {
-			kind = TopUrgent
-		}
-		add(kind, "%s%s", whose, Plain(p.Text))
-		add(TopPlain, "    %s", Plain(p.Advice))
-	}
+	lines = append(lines, t.Troubles(width)...)
 	for _, part := range []struct {
 		head  string
 		names []TopWritten
@@ -183,6 +164,60 @@ func (t *Top) Lines(width, sorted int) (lines []TopLine) {
 		}
 	}
 	return lines
+}
+
+// Troubles shows who does not answer, what is wrong, and what to do. Nothing of that is cut off:
+// where a line is wider than width, it goes on in the next one.
+func (t *Top) Troubles(width int) (lines []TopLine) {
+	add := func(kind TopKind, indent, text string) {
+		for _, line := range wrapped(text, width-len(indent)) {
+			lines = append(lines, TopLine{indent + line, kind})
+		}
+	}
+	silent := slices.DeleteFunc(slices.Clone(t.Members), func(m TopMember) bool {
+		return m.Error == ""
+	})
+	for i, m := range silent {
+		who := Plain(m.Endpoint)
+		if m.Name != "" {
+			who = Plain(m.Name) + " at " + who
+		}
+		add(TopUrgent, "", who+" does not answer: "+Plain(m.Error))
+		if m.Advice != "" && (i+1 == len(silent) || silent[i+1].Advice != m.Advice) {
+			add(TopPlain, "    ", Plain(strings.ReplaceAll(m.Advice, "\n", " ")))
+		}
+	}
+	if len(t.Problems) > 0 {
+		lines = append(lines, TopLine{}, TopLine{"WHAT IS WRONG", TopHead})
+	}
+	for _, p := range t.Problems {
+		whose, kind := "", TopPlain
+		if len(p.Members) > 0 {
+			whose = Plain(strings.Join(p.Members, ", ")) + ": "
+		}
+		if p.Urgent {
+			kind = TopUrgent
+		}
+		add(kind, "", whose+Plain(p.Text))
+		add(TopPlain, "    ", Plain(p.Advice))
+	}
+	return lines
+}
+
+// wrapped breaks a text into lines of that width at most, between words if it can. Without a
+// positive width it is one line.
+func wrapped(text string, width int) (lines []string) {
+	for width > 0 && runewidth.StringWidth(text) > width {
+		line := runewidth.Truncate(text, width, "")
+		if line == "" { // not even one character fits
+			break
+		}
+		if blank := strings.LastIndexByte(line, ' '); blank > 0 && text[len(line)] != ' ' {
+			line = line[:blank]
+		}
+		lines, text = append(lines, line), strings.TrimLeft(text[len(line):], " ")
+	}
+	return append(lines, text)
 }
 
 // table is the members', as far as it fits.

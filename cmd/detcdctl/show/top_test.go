@@ -1,0 +1,33 @@
+package show
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/mattn/go-runewidth"
+)
+
+func TestTop_CutsNothingOffWhatIsWrong(t *testing.T) {
+	advice := "Start those that are down, or look at the network: " + strings.Repeat("网", 60) + " end."
+	top := Top{
+		Members:  []TopMember{{Name: "m2", Endpoint: "host:2379", Error: "refused", Advice: advice}},
+		Problems: []TopProblem{{Text: "No leader is known, so nothing can be written.", Advice: advice}},
+	}
+	letters := func(lines []TopLine) (all string) {
+		for _, line := range lines {
+			all += strings.ReplaceAll(line.Text, " ", "")
+		}
+		return all
+	}
+	for _, width := range []int{1, 5, 20, 40, 80} {
+		lines := top.Lines(width, 0)
+		if !strings.Contains(letters(lines), letters(top.Troubles(0))) {
+			t.Errorf("at %d columns something is missing: %v", width, lines)
+		}
+		for _, line := range lines {
+			if width >= 20 && runewidth.StringWidth(line.Text) > width {
+				t.Errorf("at %d columns there is the line %q", width, line.Text)
+			}
+		}
+	}
+}

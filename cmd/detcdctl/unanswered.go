@@ -1,0 +1,129 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/cmd/detcdctl/show"
+)
+
+// unanswered is why a member has not answered top or report, and what to do.
+type unanswered struct {
+	code codes.Code
+	// why has only this program's own words, so a report may have it. detail may name addresses and
+	// users.
+	why, detail, advice string
+	// down: nothing came from it. noLogin: it is there, but has no majority for a login.
+	down, noLogin bool
+}
+
+// Error has all that is known.
+func (u *unanswered) Error() string {
+	if u.why == "" || u.detail == "" {
+		return u.why + u.detail
+	}
+	return u.why + ": " + u.detail
+}
+
+// explain says what an error means that has come of waiting so long at most.
+func (m *askedMembers) explain(err error, waited time.Duration) *unanswered {
+	err = rpctypes.Error(err)
+	u := &unanswered{code: codeOf(err)}
+	reason, broken := brokenConnection(err)
+	switch {
+	case tookTooLong(err):
+		u.why, u.down = fmt.Sprintf("nothing came within %v", waited), true
+		u.advice = "It hangs, is cut off, or has started and waits for a majority. " +
+			"--command-timeout waits longer."
+	case broken && strings.Contains(reason, "refused"):
+		u.why, u.down = "the connection is refused", true
+		u.advice = "Start it. If it runs, see whether it listens at that address."
+	case broken:
+		u.why, u.detail, u.down, u.advice = "no connection", reason, true, connectAdvice(reason)
+	case lostConnection(err):
+		u.why, u.down = "the connection has ended", true
+	case unknownCall(err):
+		u.why, u.advice = lacksOwnCalls, "`"+m.app.name+" endpoint status` works with it."
+	case errors.Is(err, rpctypes.ErrUserEmpty):
+		u.why, u.advice = "it wants a user", m.app.adviceFor(err)
+	case errors.Is(err, rpctypes.ErrPermissionDenied):
+		u.why, u.advice = "that is for root only", "Give --user root."
+	default:
+		u.detail, u.advice = status.Convert(err).Message(), m.app.adviceFor(err)
+	}
+	return u
+}
+
+// explainLogin is explain for a login at a member that has just answered.
+func (m *askedMembers) explainLogin(err error) *unanswered {
+	u := &unanswered{code: codeOf(err), noLogin: true}
+	switch {
+	case errors.Is(err, rpctypes.ErrNoLeader):
+		u.why = "a login needs a majority, and it knows no leader"
+	case tookTooLong(err), errors.Is(err, rpctypes.ErrTimeout):
+		u.why = fmt.Sprintf("a login needs a majority, and none has answered within %v", m.patience)
+	default:
+		return m.explain(err, m.patience)
+	}
+	u.advice = "Start the members that are down. A certificate that names a user (--cert, --key) " +
+		"needs no login, nor does a token from before (--auth-jwt-token)."
+	return u
+}
+
+func codeOf(err error) codes.Code {
+	if e := (rpctypes.EtcdError{}); errors.As(err, &e) {
+		return e.Code()
+	}
+	if code := status.Code(err); code != codes.Unknown {
+		return code
+	}
+	return status.FromContextError(err).Code()
+}
+
+// problems says what follows from who has not answered the last greeting. A member itself takes
+// seconds to find out that the others hang.
+func (m *askedMembers) problems() (found []show.TopProblem) {
+	voters, down := 0, 0
+	for _, who := range m.known() {
+		if !who.GetIsLearner() {
+			voters++
+			if m.isDown(who.GetID()) {
+				down++
+			}
+		}
+	}
+	if down > 0 && voters-down <= voters/2 {
+		found = append(found, show.TopProblem{
+			Text: fmt.Sprintf("No answer from %d of the %d members that vote. "+
+				"If they are down there is no majority, and nothing can be written.", down, voters),
+			Advice: "Start them. If they are lost for good, see docs/surgery.md.", Urgent: true,
+		})
+	}
+	there := func(one *askedMember) bool { return one.failed == nil || one.failed.noLogin }
+	if m.unlisted && slices.ContainsFunc(m.members, there) {
+		found = append(found, show.TopProblem{
+			Text:   "No member has told who the others are, so only --endpoints were asked.",
+			Advice: "Name all members there.",
+		})
+	}
+	return found
+}
+
+// isDown says whether a member was asked, and nothing came from any of its endpoints.
+func (m *askedMembers) isDown(id uint64) (down bool) {
+	for _, one := range m.members {
+		if one.who.GetID() == id {
+			if down = one.failed != nil && one.failed.down; !down {
+				break
+			}
+		}
+	}
+	return down
+}

@@ -8,6 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -122,4 +123,30 @@ func listed(all []*inspectpb.Busy) string {
 		texts = append(texts, fmt.Sprintf("%s %d", b.GetName(), b.GetWrites()))
 	}
 	return strings.Join(texts, ", ")
+}
+
+// A member whose event loop is stuck still gives its report, and says so there.
+func TestReport_OfAMemberThatIsStuck(t *testing.T) {
+	s := start(t, loopback(t))
+	own, client := inspect(t, s)
+	if _, err := client.Put(bounded(t), "key", strings.Repeat("v", 4708)); err != nil {
+		t.Fatal(err)
+	}
+	release := make(chan struct{})
+	defer close(release)
+	s.driver.Turn(func(call.Replica) { <-release })
+	for ctx := bounded(t); ; {
+		r, err := own.Report(ctx, &inspectpb.ReportRequest{}) // each waits a while for a turn
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(fmt.Sprint(r.GetProblems()), "a turn of its event loop") {
+			continue
+		}
+		turns := strings.Join(r.GetTurns(), "\n")
+		if !strings.Contains(turns, "has not ended") || !strings.Contains(turns, " 4711 ") {
+			t.Errorf("its turns are\n%s", turns)
+		}
+		return
+	}
 }

@@ -1,15 +1,12 @@
 package server
 
 import (
-	"context"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/statemachine"
@@ -19,26 +16,14 @@ import (
 // firstStartLog is what a new member with the page has logged when its format version is raised.
 func firstStartLog(t *testing.T, logFormat string) string {
 	t.Helper()
-	dir := t.TempDir()
-	path := filepath.Join(dir, "log")
+	path := filepath.Join(t.TempDir(), "log")
 	log, _, err := logging.New(logging.Config{Format: logFormat, Outputs: []string{path}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := DefaultConfig()
-	c.DataDir, c.Logger, c.UI = filepath.Join(dir, "data"), log, true
-	c.ListenClientURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
-	c.ListenPeerURLs = c.ListenClientURLs
-	s, err := Start(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { s.Close(context.Background()) })
-	select {
-	case <-s.Ready():
-	case <-time.After(time.Minute):
-		t.Fatal("the member does not get ready")
-	}
+	c := loopback(t)
+	c.Logger, c.UI = log, true
+	s := start(t, c)
 	s.await(func(v *statemachine.View) bool { return v.Format() > format.Oldest })
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -39,11 +39,11 @@ type pair struct {
 // compare yields the changes at and below a path. It returns false when no more are wanted.
 func compare(path Path, before, after any, yield func(Change) bool) bool {
 	absent := before == Absent{} || after == Absent{}
-	if !absent && reflect.TypeOf(before) != reflect.TypeOf(after) && (hasParts(before) || hasParts(after)) {
-		return compare(path, before, Absent{}, yield) && compare(path, Absent{}, after, yield)
-	}
 	if !hasParts(before) && !hasParts(after) {
 		return reflect.DeepEqual(before, after) || yield(Change{path, before, after})
+	}
+	if !absent && reflect.TypeOf(before) != reflect.TypeOf(after) {
+		return compare(path, before, Absent{}, yield) && compare(path, Absent{}, after, yield)
 	}
 	for _, p := range slices.Concat(fieldPairs(before, after), itemPairs(before, after)) {
 		if !compare(append(path, p.step), p.before, p.after, yield) {

@@ -66,7 +66,8 @@ func parseMessage(line string) (name string, m message) {
 	for _, part := range parts[1:] {
 		words := strings.Fields(part)
 		number, _ := strconv.Atoi(words[0]) // the table is part of the program
-		f := field{name: strings.TrimPrefix(words[1], "-"), typ: strings.TrimLeft(words[2], "?[]{}")}
+		f := field{name: strings.TrimPrefix(words[1], "-")}
+		f.typ = strings.TrimLeft(words[2], "?[]{}")
 		switch words[2][0] {
 		case '?':
 			f.shape = omitZero

@@ -99,14 +99,15 @@ func namesSecret(text []byte) bool {
 }
 
 // Public says whether a field of a secret may be shown. It names what may, so that a field is
-// hidden that nobody has thought of. Annotations are: kubectl copies the whole object into one.
+// hidden that nobody has thought of. So are annotations: kubectl copies all data into one.
 func Public(p Path) bool {
 	if len(p) > 1 && p[0] == ".metadata" {
 		return slices.Contains(strings.Fields(`.name .generateName .namespace .uid .resourceVersion
 			.generation .creationTimestamp .deletionTimestamp .deletionGracePeriodSeconds .labels
 			.ownerReferences .finalizers .managedFields`), p[1])
 	}
-	return len(p) == 1 && slices.Contains([]string{".apiVersion", ".kind", ".type", ".immutable"}, p[0])
+	top := []string{".apiVersion", ".kind", ".type", ".immutable"}
+	return len(p) == 1 && slices.Contains(top, p[0])
 }
 
 // Managers are the programs that have written an object of Kubernetes since it was before, as far

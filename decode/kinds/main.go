@@ -154,6 +154,6 @@ func (tb table) typeName(t reflect.Type) string {
 	case kind == reflect.Slice && t.Elem().Kind() == reflect.String && isMessage(t):
 		return "strings"
 	}
-	log.Fatalf("the decoder does not know the JSON of %v: add it to ownJSON, and to ../protobuf.go", t)
+	log.Fatalf("the JSON of %v is not known: add it to ownJSON, and to ../protobuf.go", t)
 	return ""
 }

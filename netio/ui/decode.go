@@ -42,7 +42,7 @@ func (d *decoder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case <-r.Context().Done():
 		return
 	case <-time.After(d.wait):
-		http.Error(w, "too many values wait to be decoded: try again", http.StatusServiceUnavailable)
+		http.Error(w, "too many values are at hand: try again", http.StatusServiceUnavailable)
 		return
 	}
 	// A client that stalls must not keep its place. A writer without deadlines is a test's.

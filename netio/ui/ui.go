@@ -1,6 +1,6 @@
-// Package ui is the page that shows a cluster in a browser. It hands out files, which are built from
-// the folder page and lie in dist, and decodes values that the page posts. The page asks the JSON
-// gateway of the same address for all that it shows, so it has no rights of its own.
+// Package ui is the page that shows a cluster in a browser. It hands out files, which are built
+// from the folder page and lie in dist, and decodes values that the page posts. The page asks the
+// JSON gateway of the same address for all that it shows, so it has no rights of its own.
 //
 // Concurrency: a handler serves any number of requests at a time.
 package ui

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -100,6 +101,38 @@ func TestActivity_OfThreeMembers(t *testing.T) {
 	if leaders != 2 || matches%3 != 0 {
 		t.Errorf("two members name %d leaders, and say of %d members how far they are", leaders, matches)
 	}
+}
+
+func TestActivity_HasTheNumbersOfTheOthers(t *testing.T) {
+	servers := startThree(t)
+	own, _ := inspect(t, servers[0])
+	// told asks until the others that have answered are these.
+	told := func(want ...*Server) {
+		t.Helper()
+		for ctx := bounded(t); ; time.Sleep(100 * time.Millisecond) {
+			a, err := own.Activity(ctx, &inspectpb.ActivityRequest{Others: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			memory := map[uint64]float64{}
+			for _, n := range a.GetOthers() {
+				its := &inspectpb.ActivityResponse{UnixMs: n.GetUnixMs(), Series: n.GetSeries()}
+				memory[n.GetMember()] = newestOf(t, its, "memory_bytes")
+			}
+			lacks := func(s *Server) bool { return !(memory[uint64(s.self)] > 0) }
+			if len(memory) == len(want) && !slices.ContainsFunc(want, lacks) {
+				return
+			}
+		}
+	}
+	told(servers[1], servers[2])
+	if a := counted(t, own, 0, 0); len(a.GetOthers()) > 0 {
+		t.Errorf("unasked, it tells of %d others", len(a.GetOthers()))
+	}
+	if err := servers[2].Close(bounded(t)); err != nil {
+		t.Fatal(err)
+	}
+	told(servers[1])
 }
 
 // counted asks until there are so many keys: numbers may be a second old.

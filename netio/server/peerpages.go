@@ -13,17 +13,21 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/driver"
+	"github.com/detcd/detcd/netio/server/recorder"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // peerPages are the pages that etcd has on its peer URLs, and that guides ask for to see whether
 // the port is open. Their answers are etcd's to the letter. Members ask for the hash of each
-// other's keys here.
+// other's keys here, and for each other's numbers.
 type peerPages struct {
 	driver  *driver.Driver
 	cluster uint64
 	// about is that of transport.Config. It returns nothing until there is a member to ask.
 	about func() []byte
+	// numbers are the member's last hour, once about returns something.
+	numbers func() *inspectpb.Numbers
 	// hashing is held while keys are hashed, which may take a processor for long.
 	hashing sync.Mutex
 }
@@ -37,6 +41,8 @@ func (p *peerPages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.get(w, r, p.members)
 	case hashPath:
 		p.hash(w, r)
+	case recorder.Path:
+		p.tellNumbers(w, r)
 	case "/raft/probing":
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		_ = json.NewEncoder(w).Encode(struct {
@@ -102,6 +108,20 @@ func (p *peerPages) hash(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(resp)
 	}
+}
+
+// tellNumbers serves recorder.Path, as protobuf: JSON has no form for a value that is missing.
+func (p *peerPages) tellNumbers(w http.ResponseWriter, r *http.Request) {
+	if !isGet(w, r) {
+		return
+	}
+	if p.about() == nil {
+		http.Error(w, "this member is starting", http.StatusServiceUnavailable)
+		return
+	}
+	body, _ := proto.Marshal(p.numbers()) // only text that is no UTF-8 can fail
+	w.Header().Set("Content-Type", "application/protobuf")
+	_, _ = w.Write(body)
 }
 
 func (p *peerPages) version(http.Header) []byte {

@@ -113,7 +113,7 @@ func (s *Server) openPeers(cluster uint64, log port.Logger) {
 	}
 	t := transport.New(transport.Config{
 		Self: s.self, Cluster: cluster, URLs: config.Texts(c.AdvertisePeerURLs), AboutUs: s.aboutUs,
-		Pages: &peerPages{driver: d, cluster: cluster, about: s.aboutUs}, Replace: s.replace,
+		Pages: &peerPages{driver: d, cluster: cluster, about: s.aboutUs, numbers: s.recorder.Numbers}, Replace: s.replace,
 		Listeners: listeners, TLS: sockets.tls, Deliver: d.Receive, Greeted: d.Greeted, Gone: d.Gone,
 		Logger: log, Newcomers: s.descriptors.Newcomers, LocalAddr: localAddr(c, log),
 		ObserveRoundTrip: s.metrics.ObserveRoundTrip, ElectionTimeout: c.ElectionTimeout,

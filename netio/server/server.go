@@ -15,6 +15,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
+	"net/http"
 	"strings"
 	"sync"
 	"time"
@@ -267,6 +268,9 @@ func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
 	s.recorder = recorder.New(recorder.Source{
 		Member: member, Metrics: s.metrics, Config: c, Descriptors: s.descriptors, Lines: lines,
 		Turns: &s.turns,
+		AskForPage: func(url string, r *http.Request) (*http.Response, error) {
+			return s.peers.AskForPage(url, r)
+		},
 	})
 	gate := call.Gate{
 		Limits: limits, Tokens: tokens, Secrets: secrets.NewPasswords(c.BcryptCost), Memory: s.memory,

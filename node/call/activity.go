@@ -13,6 +13,8 @@ type Recorder interface {
 	// Activity tells of the last seconds, 0 for all that is noted: everything but the revision and
 	// what was written most. Writes after the revision recent are the recent ones.
 	Activity(seconds int64) (a *inspectpb.ActivityResponse, recent int64)
+	// Others are the numbers of those other members that tell them within a second.
+	Others() []*inspectpb.Numbers
 	// Report is the answer of that call.
 	Report() *inspectpb.ReportResponse
 }
@@ -41,6 +43,9 @@ var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 		a, recent := o.Recorder.Activity(r.GetSeconds())
 		a.Revision = o.View.Revision()
 		a.Prefixes, a.Users = writtenMost(o.View, may, recent)
+		if r.GetOthers() {
+			a.Others = o.Recorder.Others()
+		}
 		return a, nil
 	},
 }

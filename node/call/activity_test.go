@@ -20,6 +20,7 @@ type records struct{ after int64 }
 func (r records) Activity(int64) (*inspectpb.ActivityResponse, int64) {
 	return &inspectpb.ActivityResponse{}, r.after
 }
+func (records) Others() []*inspectpb.Numbers      { return nil }
 func (records) Report() *inspectpb.ReportResponse { return &inspectpb.ReportResponse{} }
 
 // activity asks the only member of a cluster.

@@ -60,6 +60,8 @@ func (recorder) Activity(int64) (*inspectpb.ActivityResponse, int64) {
 	return &inspectpb.ActivityResponse{}, 0
 }
 
+func (recorder) Others() []*inspectpb.Numbers { return nil }
+
 func (recorder) Report() *inspectpb.ReportResponse { return &inspectpb.ReportResponse{} }
 
 // method counts a call, and returns its method. Jobs are used again, as in production.

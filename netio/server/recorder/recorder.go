@@ -8,6 +8,7 @@ package recorder
 
 import (
 	"math"
+	"net/http"
 	"sync"
 	"time"
 
@@ -29,6 +30,8 @@ type Source struct {
 	Descriptors *capacity.Descriptors
 	Lines       *logging.Lines // the last ones of the log
 	Turns       *Turns
+	// AskForPage sends a request to the member at a peer URL.
+	AskForPage func(url string, r *http.Request) (*http.Response, error)
 }
 
 // Recorder is that of one member.
@@ -38,6 +41,8 @@ type Recorder struct {
 	// reading is held while the numbers are read. That may hang, as a network's file system does.
 	reading sync.Mutex
 	files   filesSize // belongs to who reads
+
+	others others
 
 	mu     sync.Mutex
 	points [hourPoints]point // a ring
@@ -140,17 +145,23 @@ func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recen
 	for len(hour) > 1 && seconds > 0 && hour[0].at <= now.at-min(seconds, 3600)*1000 {
 		hour = hour[1:]
 	}
-	for _, p := range hour {
-		a.UnixMs = append(a.UnixMs, p.at)
+	a.UnixMs, a.Series = seriesOf(hour)
+	return a, recent
+}
+
+// seriesOf has points in the form of an answer.
+func seriesOf(points []point) (times []int64, all []*inspectpb.Series) {
+	for _, p := range points {
+		times = append(times, p.at)
 	}
 	for i := range series {
-		s := &inspectpb.Series{Name: series[i].name, Values: make([]float64, len(hour))}
-		for j := range hour {
-			s.Values[j] = float64(hour[j].values[i])
+		s := &inspectpb.Series{Name: series[i].name, Values: make([]float64, len(points))}
+		for j := range points {
+			s.Values[j] = float64(points[j].values[i])
 		}
-		a.Series = append(a.Series, s)
+		all = append(all, s)
 	}
-	return a, recent
+	return times, all
 }
 
 // members are the cluster's, as this one sees them.

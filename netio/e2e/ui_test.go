@@ -10,7 +10,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -82,7 +85,7 @@ func TestUI_InABrowser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
 	node := exec.CommandContext(ctx, "node", "test/browser.mjs", string(plan))
 	node.Dir, node.Stderr = pageDir, os.Stderr
@@ -117,6 +120,15 @@ func fillForUI(t *testing.T, client *clientv3.Client) {
 		"/registry/secrets/default/db": "hunter2",
 	} {
 		if _, err := client.Put(ctx, key, value); err != nil {
+			t.Fatal(err)
+		}
+	}
+	many := []clientv3.Op{clientv3.OpPut("many/odd/inner", "")}
+	for i := range 600 {
+		many = append(many, clientv3.OpPut(fmt.Sprintf("many/flat%04d", i), ""))
+	}
+	for some := range slices.Chunk(many, 100) {
+		if _, err := client.Txn(ctx).Then(some...).Commit(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -173,10 +185,6 @@ func serveUI(t *testing.T, flags ...string) string {
 
 // serveWishes does what the browser's part asks for, one line each, until it ends. It logs the other lines.
 func serveWishes(t *testing.T, c *cluster, client *clientv3.Client, out io.Reader, in io.Writer) {
-	byName := map[string]*member{}
-	for _, m := range c.members {
-		byName[m.name] = m
-	}
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
 		wish, isWish := strings.CutPrefix(lines.Text(), "do ")
@@ -185,22 +193,72 @@ func serveWishes(t *testing.T, c *cluster, client *clientv3.Client, out io.Reade
 			continue
 		}
 		var words []string
+		var answer struct {
+			Result any    `json:"result"`
+			Error  string `json:"error"`
+		}
 		err := json.Unmarshal([]byte(wish), &words)
-		switch {
-		case err != nil:
-		case words[0] == "put":
-			_, err = client.Put(t.Context(), words[1], words[2])
-		case words[0] == "kill":
-			byName[words[1]].kill()
-		case words[0] == "start":
-			byName[words[1]].start()
-		default:
-			err = fmt.Errorf("unknown: %s", wish)
+		if err == nil {
+			answer.Result, err = fulfil(t.Context(), c, client, words)
 		}
-		answer := "done"
 		if err != nil {
-			answer = err.Error()
+			answer.Error = err.Error()
 		}
-		fmt.Fprintln(in, answer)
+		_ = json.NewEncoder(in).Encode(answer) // a browser's part that has ended tells why
 	}
+}
+
+// fulfil does one thing that the browser's part asks for. Leases are named in hexadecimal.
+func fulfil(ctx context.Context, c *cluster, client *clientv3.Client, words []string) (any, error) {
+	lease := func(word string) clientv3.LeaseID {
+		id, _ := strconv.ParseInt(word, 16, 64)
+		return clientv3.LeaseID(id)
+	}
+	named := func() *member {
+		return c.members[slices.IndexFunc(c.members, func(m *member) bool { return m.name == words[1] })]
+	}
+	var err error
+	switch words[0] {
+	case "put": // KEY VALUE [LEASE]
+		_, err = client.Put(ctx, words[1], words[2], clientv3.WithLease(lease(append(words, "0")[3])))
+	case "delete":
+		_, err = client.Delete(ctx, words[1])
+	case "get": // gives value and lease
+		got, err := client.Get(ctx, words[1])
+		if err != nil || len(got.Kvs) == 0 {
+			return nil, err
+		}
+		return []string{string(got.Kvs[0].Value), strconv.FormatInt(got.Kvs[0].Lease, 16)}, nil
+	case "grant":
+		granted, err := client.Grant(ctx, 600)
+		if err != nil {
+			return nil, err
+		}
+		return strconv.FormatInt(int64(granted.ID), 16), nil
+	case "revoke":
+		_, err = client.Revoke(ctx, lease(words[1]))
+	case "lock": // takes and releases it, keeps the lease, and gives the key that it had
+		session, err := concurrency.NewSession(client, concurrency.WithTTL(600))
+		if err != nil {
+			return nil, err
+		}
+		session.Orphan()
+		lock := concurrency.NewMutex(session, words[1])
+		if err := lock.Lock(ctx); err != nil {
+			return nil, err
+		}
+		key := lock.Key()
+		return key, lock.Unlock(ctx)
+	case "kill":
+		named().kill()
+	case "start":
+		named().start()
+	case "pause":
+		named().signal(syscall.SIGSTOP)
+	case "resume":
+		named().signal(syscall.SIGCONT)
+	default:
+		err = fmt.Errorf("unknown: %q", words)
+	}
+	return nil, err
 }

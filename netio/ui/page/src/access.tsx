@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks';
 import { call, user as me } from './api';
 import { type Bytes, encode, fromBase64, prefixEnd, quoted, readable } from './bytes';
+import { outage, withMajority } from './health';
 import { Card, Command, Table, Trouble, useAsked } from './parts';
 
 interface Permission { kind: 'read' | 'write' | 'readwrite'; key: Bytes; end: Bytes }
@@ -34,12 +35,21 @@ function keysOf(p: Permission): string {
 
 const covers = (p: Permission, key: Bytes) => (p.end === '' ? p.key === key : p.key <= key && (p.end === '\0' || key < p.end));
 
+/** Members tell of users only with a majority. Until there is one again, this is shown. */
+let lastSeen: Awaited<ReturnType<typeof look>> | null = null;
+
 export function Access() {
-  const { data, error } = useAsked(look, []);
+  const { data, error } = useAsked(async (stop) => {
+    lastSeen = await withMajority(look, stop) ?? lastSeen;
+    return lastSeen;
+  }, [null, !outage.value]);
   return (
     <>
       <h1>Users and roles</h1>
       <Trouble error={error} />
+      {outage.value ? <p class="note">Users and roles can be read only with a majority.
+        {data && ' These are the ones that this page saw last.'}</p>
+        : !data && !error && <p class="dim">looking …</p>}
       {data && <>
         {!data.enabled && <p class="note warn">Authentication is off: everybody who reaches the cluster may do everything.</p>}
         <div class="columns">

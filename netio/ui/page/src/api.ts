@@ -6,32 +6,52 @@ export class Failure extends Error {
   constructor(message: string, readonly code: number, readonly status: number) { super(message); }
   /** The server does not know this call: it is older, or it is etcd. */
   get unknown() { return this.code === 12 || (this.status === 404 && this.message === 'Not Found'); }
+  /** The user's roles do not allow the call. */
+  get denied() { return /permission denied/.test(this.message); }
+  /** No member has answered: the browser, a proxy or `detcdctl ui` says that none is reached. */
+  get unreached() {
+    if (this.status === 0) return true;
+    return this.status >= 502 && !/^(etcdserver|detcd): /.test(this.message);
+  }
 }
 
 const root = new URL('../v3/', location.href.split('#')[0]);
 
-/** Who looks. The password stays in this tab's memory, to get a new token before the old one ends. */
-interface Login { name: string; password: string; token: string }
+/** Who looks. The password stays in memory, to get a new token before the old one ends. */
+interface Login { name: string; password?: string; token: string }
+/** Where the tab keeps name and token, so that a reload does not log out. */
+const keptAs = 'login ' + root.pathname;
 let login: Login | null = null;
+try {
+  login = JSON.parse(sessionStorage.getItem(keptAs) ?? 'null');
+} catch { /* the browser stores nothing for this site */ }
 /** The user's name. `detcdctl ui` says in the address as whom it asks. */
-export const user = signal(new URLSearchParams(location.search).get('user') ?? '');
-export const loggedIn = signal(false);
+export const user = signal(login?.name ?? new URLSearchParams(location.search).get('user') ?? '');
+export const loggedIn = signal(login !== null);
 /** The server wants to know who asks. */
 export const asksForLogin = signal(false);
-/** Since when there is no answer; 0: there is one. */
-export const silentSince = signal(0);
 
-async function send(path: string, body: unknown, stop?: AbortSignal): Promise<Response> {
+function setLogin(to: Login | null) {
+  login = to;
+  user.value = to?.name ?? '';
+  loggedIn.value = to !== null;
+  try {
+    if (to) sessionStorage.setItem(keptAs, JSON.stringify({ name: to.name, token: to.token }));
+    else sessionStorage.removeItem(keptAs);
+  } catch { /* a reload logs out, then */ }
+}
+
+async function send(
+  path: string, body: unknown, stop?: AbortSignal, token = login?.token,
+): Promise<Response> {
   const headers: Record<string, string> = { 'Content-Type': 'application/json' };
-  if (login) headers.Authorization = login.token;
+  if (token) headers.Authorization = token;
   let answer: Response;
   try {
     answer = await fetch(new URL(path, root), { method: 'POST', headers, body: JSON.stringify(body), signal: stop, cache: 'no-store' });
   } catch (e) {
-    if (!stop?.aborted && !silentSince.value) silentSince.value = Date.now();
     throw stop?.aborted ? e : new Failure('the member does not answer', 14, 0);
   }
-  silentSince.value = 0;
   if (answer.ok) return answer;
   const text = await answer.text();
   let said: { message?: string; code?: number } = {};
@@ -42,11 +62,13 @@ async function send(path: string, body: unknown, stop?: AbortSignal): Promise<Re
 const nobody = (e: unknown) => e instanceof Failure && /user name is empty|invalid auth token|revision of auth store is old/.test(e.message);
 
 async function asked(path: string, body: unknown, stop?: AbortSignal): Promise<Response> {
+  const token = login?.token;
   try {
     return await send(path, body, stop);
   } catch (e) {
     if (!nobody(e)) throw e;
-    if (login && await renew()) return send(path, body, stop);
+    // Somebody may have logged in while this call was under way.
+    if (login && (login.token !== token || await renew())) return send(path, body, stop);
     asksForLogin.value = true;
     throw e;
   }
@@ -57,44 +79,35 @@ export async function call<T>(path: string, body: unknown = {}, stop?: AbortSign
   return (await asked(path, body, stop)).json() as Promise<T>;
 }
 
-async function authenticate(name: string, password: string): Promise<string> {
-  const before = login;
-  login = null; // an old token would be refused first
-  try {
-    return (await (await send('auth/authenticate', { name, password })).json() as { token: string }).token;
-  } finally {
-    login = before;
-  }
-}
-
-export async function logIn(name: string, password: string) {
-  login = { name, password, token: await authenticate(name, password) };
-  user.value = name;
-  loggedIn.value = true;
-  asksForLogin.value = false;
+async function authenticate(name: string, password: string) {
+  // Without a token: an old one would be refused first.
+  const answer = await send('auth/authenticate', { name, password }, undefined, '');
+  setLogin({ name, password, token: (await answer.json() as { token: string }).token });
   renewInTime();
 }
 
+export async function logIn(name: string, password: string) {
+  await authenticate(name, password);
+  asksForLogin.value = false;
+}
+
 export function logOut() {
-  login = null;
+  setLogin(null);
   location.reload();
 }
 
 let renewing: Promise<boolean> | null = null;
+/** Gets a new token. False: the user has to log in again. */
 function renew(): Promise<boolean> {
-  renewing ??= (async () => {
-    try {
-      if (login) login.token = await authenticate(login.name, login.password);
-      renewInTime();
-      return login !== null;
-    } catch (e) {
-      // The password has changed, or the user is gone. No answer at all is no reason to log out.
-      if (e instanceof Failure && e.status !== 0 && e.status < 500) { login = null; user.value = ''; loggedIn.value = false; }
-      return false;
-    } finally {
-      renewing = null;
-    }
-  })();
+  if (login?.password === undefined) {
+    setLogin(null);
+    return Promise.resolve(false);
+  }
+  renewing ??= authenticate(login.name, login.password).then(() => true, (e) => {
+    // The password has changed, or the user is gone. No answer at all is no reason to log out.
+    if (e instanceof Failure && e.status !== 0 && e.status < 500) setLogin(null);
+    return false;
+  }).finally(() => { renewing = null; });
   return renewing;
 }
 
@@ -125,23 +138,37 @@ export interface Range { revision: number; keys: KeyValue[]; count: number; more
 
 export interface RangeOptions { end?: Bytes; limit?: number; keysOnly?: boolean; countOnly?: boolean; revision?: number; newestFirst?: boolean }
 
+/**
+ * Reads what the member knows, which takes no majority. health.ts finds out whether that may be
+ * stale, and a write checks that its key is still as it was read.
+ */
 export async function range(key: Bytes, o: RangeOptions = {}, stop?: AbortSignal): Promise<Range> {
   const answer = await call<{ header: Header; kvs?: RawKeyValue[]; count?: string; more?: boolean }>('kv/range', {
     key: toBase64(key || '\0'), range_end: o.end === undefined ? undefined : toBase64(o.end), limit: o.limit, keys_only: o.keysOnly,
-    count_only: o.countOnly, revision: o.revision, ...(o.newestFirst ? { sort_order: 'DESCEND', sort_target: 'CREATE' } : {}),
+    serializable: true, count_only: o.countOnly, revision: o.revision, ...(o.newestFirst ? { sort_order: 'DESCEND', sort_target: 'CREATE' } : {}),
   }, stop);
   return { revision: Number(answer.header.revision ?? 0), keys: (answer.kvs ?? []).map(keyValue), count: Number(answer.count ?? 0), more: answer.more ?? false };
 }
 
 export const below = (prefix: Bytes): Bytes => (prefix === '' ? '\0' : prefixEnd(prefix));
 
-/** Writes a key if it is still as it was seen; value null: deletes it. False: somebody else was faster. */
-export async function writeIfSame(key: Bytes, seenMod: number, value: Bytes | null, lease: string): Promise<boolean> {
-  const k = toBase64(key);
+/** The id of no lease. */
+export const noLease = '0';
+
+/**
+ * Writes a key if it is still as it was seen, which is null for one that was not there. Without
+ * `to` it deletes the key. False: somebody else was faster.
+ */
+export async function writeIfSame(
+  name: Bytes, seen: KeyValue | null, to?: { value: Bytes; lease: string },
+): Promise<boolean> {
+  const key = toBase64(name);
+  // To name a lease takes the right to write all of its keys. To keep it does not.
+  const lease = seen && seen.lease === to?.lease ? { ignore_lease: true } : { lease: to?.lease };
   const answer = await call<{ succeeded?: boolean }>('kv/txn', {
-    compare: [{ key: k, target: 'MOD', result: 'EQUAL', mod_revision: String(seenMod) }],
-    success: [value === null ? { request_delete_range: { key: k } }
-      : { request_put: { key: k, value: toBase64(value), ignore_lease: lease !== '0' && seenMod > 0 } }],
+    compare: [{ key, target: 'MOD', result: 'EQUAL', mod_revision: String(seen?.mod ?? 0) }],
+    success: [to ? { request_put: { key, value: toBase64(to.value), ...lease } }
+      : { request_delete_range: { key } }],
   });
   return answer.succeeded ?? false;
 }

@@ -67,10 +67,11 @@ export function hexDump(b: Bytes): string {
   return lines.join('\n');
 }
 
+/** Bytes in the units of `detcdctl du` and `top`. */
 export function size(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  const units = ['B', 'kB', 'MB', 'GB', 'TB'];
   let unit = 0;
-  while (bytes >= 1024 && unit < units.length - 1) { bytes /= 1024; unit++; }
+  while (bytes >= 999.5 && unit < units.length - 1) { bytes /= 1000; unit++; }
   return (unit === 0 || bytes >= 100 ? Math.round(bytes).toString() : bytes.toFixed(1)) + ' ' + units[unit];
 }
 

@@ -1,9 +1,11 @@
 // A live list of what changes below a prefix.
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type Change, watch } from './api';
-import { count, encode, quoted, readable, size } from './bytes';
+import { type Change, Failure, watch } from './api';
+import { type Bytes, count, encode, quoted, readable, size } from './bytes';
 import { Difference } from './difference';
+import { outage, withMajority } from './health';
 import { Card, Command, explain, KeyLink } from './parts';
+import { mayRead } from './rights';
 import { go, link, place } from './state';
 import { comparable, isSecret, meaning } from './value';
 
@@ -16,6 +18,8 @@ export function Changes() {
   const [list, setList] = useState<Seen[]>([]);
   const [held, setHeld] = useState<Seen[]>([]);
   const [state, setState] = useState('connecting …');
+  /** What the user may watch, once the user was refused all keys. */
+  const [allowed, setAllowed] = useState<Bytes[]>([]);
   // While the pointer or the focus is in the list nothing moves: new changes wait behind a button.
   const still = useRef(false);
   const release = () => { still.current = false; setHeld((h) => { setList((l) => [...h, ...l].slice(0, most)); return []; }); };
@@ -24,20 +28,27 @@ export function Changes() {
     const stop = new AbortController();
     setList([]);
     setHeld([]);
+    setText(readable(prefix));
     (async () => {
       let from = 0;
       while (!stop.signal.aborted) {
         try {
-          await watch(prefix, from, (changes, revision) => {
+          await withMajority((ended) => watch(prefix, from, (changes, revision) => {
             setState('');
             if (revision) from = revision + 1;
             const seen = changes.map((c, i): Seen => ({ ...c, at: new Date(), id: c.kv.mod + ':' + i + c.kv.key })).reverse();
             if (seen.length === 0) return;
             if (still.current) setHeld((h) => [...seen, ...h].slice(0, most));
             else setList((l) => [...seen, ...l].slice(0, most));
-          }, stop.signal);
+          }, ended), stop.signal);
         } catch (e) {
           if (stop.signal.aborted) return;
+          if (prefix === '' && e instanceof Failure && e.denied) {
+            const folders = (await mayRead('').catch(() => [])).filter((r) => r.folder);
+            if (stop.signal.aborted) return;
+            setAllowed(folders.map((r) => r.name));
+            if (folders.length) return location.replace(link('changes', { in: folders[0].name }));
+          }
           setState(explain(e as Error));
           if (/compacted/.test((e as Error).message)) from = 0;
         }
@@ -50,16 +61,20 @@ export function Changes() {
   return (
     <>
       <h1>Changes</h1>
-      <Card title="What changes now" wide extra={held.length > 0 ? <button type="button" class="primary" onClick={release}>Show {count(held.length)} more</button> : <span class="dim" role="status">{state || 'live'}</span>}>
+      <Card title="What changes now" wide extra={held.length > 0 ? <button type="button" class="primary" onClick={release}>Show {count(held.length)} more</button> : <span class="dim" role="status">{outage.value ? 'paused by the outage' : state || 'live'}</span>}>
         <form class="row" onSubmit={(e) => { e.preventDefault(); go(link('changes', { in: encode(text) })); }}>
           <input value={text} aria-label="Prefix" placeholder="Prefix; empty: all keys" spellcheck={false} onInput={(e) => setText(e.currentTarget.value)} />
           <button type="submit">Watch</button>
         </form>
+        {allowed.length > 0 && <p class="dim row wrap">
+          You may watch {allowed.map((p) => (
+            <a key={p} class="key" href={link('changes', { in: p })}>{readable(p)}</a>))}
+        </p>}
         <ol class="changes" aria-label="Changes, the newest first" onPointerEnter={() => { still.current = true; }} onPointerLeave={release}
           onFocusIn={() => { still.current = true; }} onFocusOut={(e) => { if (!e.currentTarget.contains(e.relatedTarget as Node | null)) release(); }}>
           {list.map((c) => <Entry key={c.id} change={c} />)}
         </ol>
-        {list.length === 0 && <p class="dim">Nothing has changed since you look.</p>}
+        {list.length === 0 && <p class="dim">No change has come since you opened this.</p>}
         <Command line={`detcdctl watch --prefix ${quoted(prefix)}`} />
       </Card>
     </>
@@ -85,7 +100,7 @@ function Entry({ change: c }: { change: Seen }) {
         <span class={'badge ' + (c.kind === 'delete' ? 'bad' : c.before ? '' : 'accent')}>{c.kind === 'delete' ? 'deleted' : c.before ? 'changed' : 'created'}</span>
         <KeyLink name={c.kv.key} />
         <span class="dim">{c.kind === 'put' && size(c.kv.value.length)}</span>
-        {secret ? <span class="dim end">a secret</span> : <button type="button" class="quiet end" aria-expanded={open} onClick={() => setOpen(!open)}>{open ? 'Less' : 'What?'}</button>}
+        {secret ? <span class="dim end">a secret</span> : <button type="button" class="quiet end" aria-expanded={open} onClick={() => setOpen(!open)}>{open ? 'Hide the difference' : 'Show the difference'}</button>}
       </div>
       {open && sides && <Difference before={sides[0]} after={sides[1]} />}
     </li>

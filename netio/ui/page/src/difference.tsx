@@ -30,13 +30,25 @@ export function Difference({ before, after }: { before: string; after: string })
   const rows = useMemo(() => rowsOf(before, after), [before, after]);
   if (before === after) return <p class="dim">Nothing differs.</p>;
   if (!rows) return <p class="dim">They differ, and are too large to compare here: {before.length} and {after.length} characters.</p>;
+  const lastEnd = before !== '' && after !== '' && before.endsWith('\n') !== after.endsWith('\n');
   return (
     <pre class="difference" tabIndex={0} aria-label="Differences">
       {rows.map((r, i) => (
         <div key={i} class={r.sign === '+' ? 'added' : r.sign === '-' ? 'removed' : r.sign === '…' ? 'same' : ''}>
-          <span class="sign">{r.sign}</span>{r.sign === '+' ? <ins>{r.text}</ins> : r.sign === '-' ? <del>{r.text}</del> : r.text}
+          <span class="sign">{r.sign}</span>
+          {r.sign === '+' ? <ins><Text row={r} /></ins>
+            : r.sign === '-' ? <del><Text row={r} /></del> : <Text row={r} />}
         </div>
       ))}
+      {lastEnd && <div class="same">
+        <span class="sign" />The last line {after.endsWith('\n') ? 'gets' : 'loses'} its \n.
+      </div>}
     </pre>
   );
+}
+
+/** A line in which carriage returns can be seen: they may be all that differs. */
+function Text({ row }: { row: Row }) {
+  const parts = row.text.split('\r');
+  return <>{parts.map((part, i) => <>{i > 0 && <span class="return">\r</span>}{part}</>)}</>;
 }

@@ -1,36 +1,48 @@
 // One key: its value, who wrote it and when, what it was before, and an edit that takes care.
 import { useEffect, useState } from 'preact/hooks';
-import { Failure, type KeyValue, own, range, writeIfSame } from './api';
-import { ago, type Bytes, count, encode, fromBase64, quoted, readable, size } from './bytes';
+import { Failure, type KeyValue, noLease, own, range } from './api';
+import { ago, type Bytes, count, fromBase64, quoted, readable, size } from './bytes';
 import { Difference } from './difference';
+import { Actions, type Draft, Edit } from './edit';
+import { outage, withMajority } from './health';
+import { inQueue, leaseName } from './lease';
 import { managers } from './managers';
-import { Command, Copy, explain, say, Trouble, useAsked } from './parts';
+import { Command, Copy, say, Trouble, useAsked } from './parts';
 import { link, writable } from './state';
 import { refresh } from './tree';
 import { comparable, type Form, isSecret, type Meaning, meaning, write } from './value';
 
 interface Author { user?: string; address?: string; unix_ms?: string }
-export interface Version { mod: number; version: number; deleted: boolean; value: Bytes; author: Author | null }
-interface RawVersion { mod_revision?: string; version?: string; deleted?: boolean; value?: string; author?: Author }
+export interface Version {
+  mod: number; version: number; deleted: boolean; value: Bytes; lease: string; author: Author | null;
+}
+interface RawVersion {
+  mod_revision?: string; version?: string; deleted?: boolean; value?: string; lease?: string;
+  author?: Author;
+}
 interface Past { versions: Version[]; more: boolean; authors: boolean }
 
 const versionsAtOnce = 20;
 
 /** The versions of a key before a revision, the newest first. */
 async function past(key: Bytes, now: KeyValue | null, before: number, stop: AbortSignal): Promise<Past> {
-  const a = await own<{ versions?: RawVersion[]; more?: boolean }>('history', { key: btoa(key), before: String(before), limit: versionsAtOnce }, stop);
+  const question = { key: btoa(key), before: String(before), limit: versionsAtOnce };
+  const a = await withMajority(
+    (stop) => own<{ versions?: RawVersion[]; more?: boolean }>('history', question, stop), stop);
   if (a) {
     return { authors: true, more: a.more ?? false, versions: (a.versions ?? []).map((v) => ({
-      mod: Number(v.mod_revision ?? 0), version: Number(v.version ?? 0), deleted: v.deleted ?? false, value: fromBase64(v.value), author: v.author ?? null })) };
+      mod: Number(v.mod_revision ?? 0), version: Number(v.version ?? 0), deleted: v.deleted ?? false, value: fromBase64(v.value),
+      lease: v.lease ?? noLease, author: v.author ?? null })) };
   }
-  // Without this call one asks for the key as it was before each change, until that is not kept.
+  // Without this call, or a majority for it, one asks for the key as it was before each change,
+  // until that is not kept.
   const versions: Version[] = [];
   let at = before ? before - 1 : now?.mod ?? 0;
   while (at > 0 && versions.length < versionsAtOnce) {
     try {
       const kv = (await range(key, { revision: at }, stop)).keys[0];
       if (!kv) break;
-      versions.push({ mod: kv.mod, version: kv.version, deleted: false, value: kv.value, author: null });
+      versions.push({ mod: kv.mod, version: kv.version, deleted: false, value: kv.value, lease: kv.lease, author: null });
       at = kv.mod - 1;
       if (kv.version === 1) { at = 0; break; }
     } catch (e) {
@@ -41,9 +53,6 @@ async function past(key: Bytes, now: KeyValue | null, before: number, stop: Abor
   return { versions, more: at > 0 && versions.length === versionsAtOnce, authors: false };
 }
 
-/** What somebody wants to write, before it is written. */
-interface Draft { text: string | null; value: Bytes; why: string }
-
 export function Key({ name }: { name: Bytes }) {
   const [turn, next] = useState(0);
   const { data, error } = useAsked(async (stop) => {
@@ -51,7 +60,7 @@ export function Key({ name }: { name: Bytes }) {
     const kv = keys[0] ?? null;
     return { kv, revision, means: kv ? await meaning(kv.value) : null };
   }, [name, turn]);
-  const history = useAsked((stop) => (data ? past(name, data.kv, 0, stop) : Promise.resolve(null)), [name, data]);
+  const history = useAsked((stop) => (data ? past(name, data.kv, 0, stop) : Promise.resolve(null)), [name, data, !outage.value]);
   const latest = useAsked(async (stop) => {
     const { keys, revision } = await range(name, { keysOnly: true }, stop);
     return { mod: keys[0]?.mod ?? 0, revision };
@@ -62,6 +71,8 @@ export function Key({ name }: { name: Bytes }) {
   const hidden = secret && !shown;
   const written = (what: string) => { setDraft(null); say(what); next((n) => n + 1); refresh(); };
   const kv = data?.kv ?? null;
+  // A key of a lock is nothing without its lease, even if somebody writes it anew.
+  const lease = kv?.lease ?? history.data?.versions.find((v) => inQueue(name, v.lease))?.lease;
   // What one reads does not change by itself.
   const newer = data !== null && latest !== null && latest.revision > data.revision && latest.mod !== (kv?.mod ?? 0);
   return (
@@ -76,12 +87,12 @@ export function Key({ name }: { name: Bytes }) {
       {kv && <Facts kv={kv} latest={history.data?.versions[0]} />}
       {hidden && kv && <div class="note warn"><strong>This is a secret.</strong> It stays hidden until you ask for it. <button type="button" onClick={() => show(true)}>Show the secret</button></div>}
       {kv && data?.means && !hidden && !draft && <Value kv={kv} means={data.means} />}
-      {data && writable.value && !hidden && !draft && <Actions name={name} kv={kv} means={data.means} edit={setDraft} done={written} />}
-      {data && draft && <Edit name={name} kv={kv} draft={draft} cancel={() => setDraft(null)} done={written} reload={() => next((n) => n + 1)} />}
+      {data && (kv || history.data) && writable.value && !hidden && !draft && <Actions name={name} kv={kv} lease={lease ?? noLease} means={data.means} edit={setDraft} done={written} />}
+      {data && draft && <Edit key={draft.why} name={name} kv={kv} draft={draft} cancel={() => setDraft(null)} done={written} reload={() => next((n) => n + 1)} />}
       {data?.means?.kubernetes && <Managers object={data.means.object} />}
       <Command line={`detcdctl get ${quoted(name)}`} />
       {history.data && <History name={name} kv={kv} first={history.data} hidden={hidden}
-        putBack={writable.value && !hidden ? (v) => setDraft({ text: null, value: v.value, why: `Put back what it was at revision ${count(v.mod)}` }) : null} />}
+        putBack={writable.value && !hidden ? (v) => setDraft({ text: null, value: v.value, lease: v.lease, why: `Put back what it was at revision ${count(v.mod)}` }) : null} />}
       <Trouble error={history.error} />
     </article>
   );
@@ -100,9 +111,9 @@ function Facts({ kv, latest }: { kv: KeyValue; latest?: Version }) {
     <dl class="facts">
       <div><dt>Version</dt><dd>{count(kv.version)}</dd></div>
       <div><dt>Changed at revision</dt><dd data-test="revision">{count(kv.mod)}</dd></div>
-      <div><dt>Created at</dt><dd>{count(kv.create)}</dd></div>
-      <div><dt>Size</dt><dd>{size(kv.value.length)}</dd></div>
-      {kv.lease !== '0' && <div><dt>Lease</dt><dd><a href={link('leases')}>{BigInt(kv.lease).toString(16)}</a></dd></div>}
+      <div><dt>Created at revision</dt><dd>{count(kv.create)}</dd></div>
+      <div><dt>Size of the value</dt><dd>{size(kv.value.length)}</dd></div>
+      {kv.lease !== noLease && <div><dt>Lease</dt><dd><a href={link('leases')}>{leaseName(kv.lease)}</a></dd></div>}
       {author && <div><dt>Last written</dt><dd><By author={author} /></dd></div>}
     </dl>
   );
@@ -131,72 +142,6 @@ function Value({ kv, means }: { kv: KeyValue; means: Meaning }) {
       </div>
       <pre class="value" tabIndex={0} data-test="value">{text === '' ? <span class="dim">(empty)</span> : text.slice(0, most)}</pre>
       {text.length > most && <p class="dim">These are the first {count(most)} of {count(text.length)} characters.</p>}
-    </section>
-  );
-}
-
-function Actions({ name, kv, means, edit, done }: {
-  name: Bytes; kv: KeyValue | null; means: Meaning | null; edit: (d: Draft) => void; done: (what: string) => void;
-}) {
-  const [asks, ask] = useState(false);
-  const [error, setError] = useState<Error | null>(null);
-  const text = kv ? means?.text ?? null : '';
-  const remove = async () => {
-    try {
-      if (await writeIfSame(name, kv!.mod, null, '0')) done('Deleted. The versions below bring it back.');
-      else setError(new Error('Somebody has changed the key meanwhile, so it was not deleted. Look at it again.'));
-    } catch (e) { setError(e as Error); }
-    ask(false);
-  };
-  return (
-    <div class="row actions">
-      {text !== null && <button type="button" onClick={() => edit({ text, value: kv?.value ?? '', why: kv ? 'Edit the value' : 'Write a new key' })}>{kv ? 'Edit' : 'Write it'}</button>}
-      {text === null && <span class="dim">{means?.kubernetes ? 'The API server writes this object: change it with kubectl.' : 'These bytes are no text, so they can not be edited here.'}</span>}
-      {kv && !asks && <button type="button" class="danger" onClick={() => ask(true)}>Delete …</button>}
-      {asks && <span role="alertdialog" aria-label="Delete this key?">Delete this key? <button type="button" class="danger" onClick={remove}>Delete it</button> <button type="button" onClick={() => ask(false)}>Keep it</button></span>}
-      <Trouble error={error} />
-    </div>
-  );
-}
-
-/** First the text, then what will differ, and only then the write, if nobody else was faster. */
-function Edit({ name, kv, draft, cancel, done, reload }: {
-  name: Bytes; kv: KeyValue | null; draft: Draft; cancel: () => void; done: (what: string) => void; reload: () => void;
-}) {
-  const [text, setText] = useState(draft.text ?? '');
-  const [review, setReview] = useState(draft.text === null);
-  const [error, setError] = useState<Error | null>(null);
-  const [busy, setBusy] = useState(false);
-  const value = draft.text === null ? draft.value : encode(text);
-  const [sides, setSides] = useState<[string, string] | null>(null);
-  const before = kv?.value ?? '';
-  useEffect(() => {
-    let gone = false;
-    setSides(null);
-    if (review) comparable(before, value).then((s) => { if (!gone) setSides(s); });
-    return () => { gone = true; };
-  }, [review, before, value]);
-  const put = async () => {
-    setBusy(true);
-    try {
-      if (await writeIfSame(name, kv?.mod ?? 0, value, kv?.lease ?? '0')) { done('Written. The versions below undo it.'); return; }
-      setError(new Error('Somebody else has written this key meanwhile, so yours was not. This is what would differ now.'));
-      reload();
-    } catch (e) { setError(e as Error); }
-    setBusy(false);
-  };
-  return (
-    <section class="edit" aria-label={draft.why}>
-      <h3>{draft.why}</h3>
-      {error && <p class="note bad" role="alert">{explain(error)}</p>}
-      {!review && <textarea value={text} onInput={(e) => setText(e.currentTarget.value)} rows={Math.min(24, Math.max(6, text.split('\n').length + 1))} spellcheck={false} aria-label="New value" ref={(t) => { if (t && !t.dataset.seen) { t.dataset.seen = '1'; t.focus(); } }} />}
-      {review && (before === value && kv ? <p class="dim">This is what the key has now.</p> : sides && <Difference before={sides[0]} after={sides[1]} />)}
-      <div class="row actions">
-        {!review && <button type="button" class="primary" onClick={() => setReview(true)} disabled={kv !== null && before === value}>Show the difference</button>}
-        {review && <button type="button" class="primary" onClick={put} disabled={busy || (kv !== null && before === value)}>Write</button>}
-        {review && draft.text !== null && <button type="button" onClick={() => setReview(false)}>Back to the text</button>}
-        <button type="button" onClick={cancel}>Cancel</button>
-      </div>
     </section>
   );
 }
@@ -232,7 +177,8 @@ function History({ name, kv, first, hidden, putBack }: {
       <ol class="versions">
         {all.map((v, i) => <Entry key={v.mod} version={v} before={all[i + 1]} hidden={hidden} authors={all.some((a) => a.author)} now={v.mod === kv?.mod} putBack={putBack} />)}
       </ol>
-      {pages.at(-1)!.more ? <button type="button" onClick={more}>Older versions</button> : <p class="dim">Older versions are not kept, or there were none.</p>}
+      {pages.at(-1)!.more ? <button type="button" onClick={more}>Older versions</button>
+        : all.at(-1)!.version !== 1 && <p class="dim">Older versions were compacted.</p>}
       <Trouble error={error} />
       <Command line={first.authors ? `detcdctl blame ${quoted(name)}` : `detcdctl history ${quoted(name)} --values`} />
     </section>

@@ -1,7 +1,8 @@
 // The keys: a tree and a search beside the key that is looked at.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { below, own, range } from './api';
-import { type Bytes, count, encode, fromBase64, quoted, readable, size } from './bytes';
+import { type Bytes, count, encode, fromBase64, quoted, readable } from './bytes';
+import { outage } from './health';
 import { Key } from './key';
 import { Command, explain, Trouble, useAsked } from './parts';
 import { go, link, place, writable } from './state';
@@ -10,6 +11,7 @@ import { folders, type Line, lines, load, refresh, reveal, toggle } from './tree
 export function Keys() {
   const { key, in: folder, find = '' } = place.value.at;
   useEffect(() => { reveal(key ?? folder ?? ''); }, [key, folder]);
+  useEffect(() => { if (folders.value.get('')?.error) refresh(); }, [outage.value?.kind]);
   const [search, setSearch] = useState(readable(find));
   useEffect(() => { setSearch(readable(find)); }, [find]);
   const submit = (e: Event) => { e.preventDefault(); go(link('keys', { find: encode(search), key })); };
@@ -23,11 +25,11 @@ export function Keys() {
               onInput={(e) => { setSearch(e.currentTarget.value); if (!e.currentTarget.value && find) go(link('keys', { key })); }} />
             <button type="submit">Search</button>
           </form>
-          {find ? <Found key={find} pattern={find} /> : <Tree chosen={key} />}
+          {find ? <Found key={find} pattern={find} /> : <Tree chosen={key ?? folder} kind={key === undefined ? 'folder' : 'key'} />}
         </div>
         <div class="main-pane">
           {key !== undefined ? <Key key={key} name={key} />
-            : <div class="card empty"><p>Choose a key, or search for one.</p>{writable.value && <NewKey />}
+            : <div class="card empty"><p>Choose a key{folder && <> below <code>{readable(folder)}</code></>}, or search for one.</p>{writable.value && <NewKey />}
               <Command line={`detcdctl get ${quoted(folder ?? '')} --prefix --keys-only --limit 100`} /></div>}
         </div>
       </div>
@@ -40,21 +42,25 @@ function NewKey() {
   return (
     <form class="row" onSubmit={(e) => { e.preventDefault(); if (name) go(link('keys', { key: encode(name) })); }}>
       <input value={name} onInput={(e) => set(e.currentTarget.value)} aria-label="Name of a new key" placeholder="Name of a new key" spellcheck={false} />
-      <button type="submit">Write it</button>
+      <button type="submit">New key …</button>
     </form>
   );
 }
 
 /** The tree, as WAI-ARIA has it: one line takes the focus, and the arrows move it. */
-function Tree({ chosen }: { chosen?: Bytes }) {
+function Tree({ chosen, kind }: { chosen?: Bytes; kind: 'key' | 'folder' }) {
   const all = lines(folders.value);
   const [focus, setFocus] = useState('');
   const box = useRef<HTMLDivElement>(null);
   const idOf = (l: Line) => l.kind + ':' + l.name;
   let at = all.findIndex((l) => idOf(l) === focus);
-  const on = all.findIndex((l) => l.kind === 'key' && l.name === chosen);
+  const on = all.findIndex((l) => l.kind === kind && l.name === chosen);
   if (at < 0) at = Math.max(0, on);
-  useEffect(() => { box.current?.children[on]?.scrollIntoView({ block: 'nearest' }); }, [chosen, on < 0]);
+  // A folder is shown with what is in it, which comes later than its own line.
+  const filling = kind === 'folder' && (folders.value.get(chosen ?? '')?.loading ?? true);
+  useEffect(() => {
+    box.current?.children[on]?.scrollIntoView({ block: kind === 'folder' ? 'center' : 'nearest' });
+  }, [chosen, on < 0, filling]);
   const move = (to: number) => {
     const i = Math.max(0, Math.min(all.length - 1, to));
     setFocus(idOf(all[i]));
@@ -84,8 +90,8 @@ function Tree({ chosen }: { chosen?: Bytes }) {
     <>
       <div class="tree" role="tree" aria-label="Keys" ref={box} onKeyDown={press}>
         {all.map((l, i) => (
-          <div key={idOf(l)} role="treeitem" class={'line ' + l.kind + (l.kind === 'key' && l.name === chosen ? ' on' : '')}
-            aria-level={l.level} aria-expanded={l.kind === 'folder' ? l.open : undefined} aria-selected={l.kind === 'key' && l.name === chosen}
+          <div key={idOf(l)} role="treeitem" class={'line ' + l.kind + (i === on ? ' on' : '')}
+            aria-level={l.level} aria-expanded={l.kind === 'folder' ? l.open : undefined} aria-selected={i === on}
             tabIndex={i === at ? 0 : -1} style={{ paddingLeft: l.level * 14 - 6 + 'px' }} title={l.kind === 'key' ? readable(l.name) : undefined}
             onClick={() => { setFocus(idOf(l)); act(l); }}>
             <Label line={l} />
@@ -108,9 +114,9 @@ function Label({ line }: { line: Line }) {
   }
 }
 
-interface FoundKey { key: string; mod_revision?: string; bytes?: string; deleted?: boolean }
+interface FoundKey { key: string; mod_revision?: string; deleted?: boolean }
 interface Answer { keys?: FoundKey[]; next?: string; searched?: string }
-interface Hit { key: Bytes; bytes: number | null; deleted: boolean }
+interface Hit { key: Bytes; deleted: boolean }
 
 /** What a search finds. It goes on until there is a page full, or somebody has waited long enough. */
 async function search(pattern: Bytes, deleted: boolean, from: string, stop: AbortSignal) {
@@ -121,9 +127,9 @@ async function search(pattern: Bytes, deleted: boolean, from: string, stop: Abor
     const a = await own<Answer>('find', { pattern: new TextDecoder().decode(Uint8Array.from(pattern, (c) => c.charCodeAt(0))), ignore_case: true, deleted, from: next, limit: 100 }, stop);
     if (!a) { // a server without this call finds keys by how they begin
       const r = await range(pattern, { end: below(pattern), limit: 100, keysOnly: true }, stop);
-      return { hits: r.keys.map((k): Hit => ({ key: k.key, bytes: null, deleted: false })), next: '', searched: 0, only: true };
+      return { hits: r.keys.map((k): Hit => ({ key: k.key, deleted: false })), next: '', searched: 0, only: true };
     }
-    hits.push(...(a.keys ?? []).map((k) => ({ key: fromBase64(k.key), bytes: Number(k.bytes ?? 0), deleted: k.deleted ?? false })));
+    hits.push(...(a.keys ?? []).map((k) => ({ key: fromBase64(k.key), deleted: k.deleted ?? false })));
     searched += Number(a.searched ?? 0);
     next = a.next ?? '';
     if (!next || hits.length >= 100 || Date.now() > end) return { hits, next, searched, only: false };
@@ -148,7 +154,7 @@ function Found({ pattern }: { pattern: Bytes }) {
       {hits.length > 0 && <ul class="tree found">
           {hits.map((h) => (
             <li key={h.key}><a class={'line key' + (place.value.at.key === h.key ? ' on' : '')} href={link('keys', { find: pattern, key: h.key })} title={readable(h.key)}>
-              {h.deleted ? <del>{readable(h.key)}</del> : readable(h.key)}{h.bytes !== null && <span class="dim"> {size(h.bytes)}</span>}
+              {h.deleted ? <del>{readable(h.key)}</del> : readable(h.key)}
             </a></li>
           ))}
       </ul>}

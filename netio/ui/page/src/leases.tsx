@@ -1,45 +1,72 @@
 // Leases, and the locks and elections that are made of them.
-import { call, type KeyValue, range } from './api';
-import { type Bytes, count, decode, duration, fromBase64, plural, readable } from './bytes';
+import { call, type KeyValue, noLease, range } from './api';
+import { type Bytes, count, decode, duration, plural, readable } from './bytes';
+import { outage, withMajority } from './health';
+import { inQueue, type Lease, leaseName, timeToLive } from './lease';
 import { Card, Command, KeyLink, Table, Trouble, useAsked } from './parts';
 
-interface Lease { id: string; left: number; granted: number; keys: Bytes[] }
 /** A lock or an election: who has it is the oldest key below its name. */
 interface Queue { name: Bytes; waiting: KeyValue[] }
+/**
+ * The leases, and the names that may be those of locks. Without a majority a member lists no leases:
+ * then the names come from its keys, and `partly` says that these were not all.
+ */
+interface Listed { leases: { found: Lease[]; inAll: number } | null; names: Bytes[]; partly?: boolean }
 
 const most = 300; // leases that are asked for their keys
-const hex = (id: string) => BigInt(id).toString(16);
+const atOnce = 3; // requests: a browser has six connections, and health.ts needs two of them
+const mostKeys = 20_000; // that are searched for locks
 
-async function look(stop: AbortSignal) {
+const namesOf = (keys: Bytes[]) => [...new Set(keys.map((k) => k.slice(0, k.lastIndexOf('/') + 1)))];
+
+async function byLeader(stop: AbortSignal): Promise<Listed> {
   const { leases = [] } = await call<{ leases?: { ID: string }[] }>('lease/leases', {}, stop);
-  const ids = leases.map((l) => l.ID);
+  const ids = leases.slice(0, most).map((l) => l.ID);
   const found: Lease[] = [];
-  for (let i = 0; i < Math.min(ids.length, most); i += 20) {
-    found.push(...await Promise.all(ids.slice(i, Math.min(i + 20, most)).map(async (ID) => {
-      const l = await call<{ TTL?: string; grantedTTL?: string; keys?: string[] }>('lease/timetolive', { ID, keys: true }, stop);
-      return { id: ID, left: Number(l.TTL ?? 0), granted: Number(l.grantedTTL ?? 0), keys: (l.keys ?? []).map(fromBase64) };
-    })));
+  for (let i = 0; i < ids.length; i += atOnce) {
+    const some = await Promise.all(ids.slice(i, i + atOnce).map((id) => timeToLive(id, true, stop)));
+    found.push(...some.filter((l) => l !== null));
   }
-  // The client libraries name the key of who waits after its lease: NAME/LEASE.
-  const names = new Set<Bytes>();
-  for (const l of found) for (const k of l.keys) if (k.endsWith('/' + hex(l.id))) names.add(k.slice(0, k.lastIndexOf('/') + 1));
+  const queued = found.flatMap((l) => l.keys.filter((k) => inQueue(k, l.id)));
+  return { leases: { found, inAll: leases.length }, names: namesOf(queued) };
+}
+
+/** Keys come without their leases unless their values come, too. So this goes by their names. */
+async function byKeys(stop: AbortSignal): Promise<Listed> {
+  const { keys, more } = await range('', { end: '\0', limit: mostKeys, keysOnly: true }, stop);
+  const likely = keys.map((k) => k.key).filter((k) => /\/[0-9a-f]{10,16}$/.test(k));
+  return { leases: null, names: namesOf(likely), partly: more };
+}
+
+async function queuesOf(names: Bytes[], stop: AbortSignal): Promise<Queue[]> {
   const queues: Queue[] = [];
-  for (const name of [...names].sort().slice(0, 100)) {
+  for (const name of names.toSorted().slice(0, 100)) {
+    // Clients wait for every older key below the name, also for one without a lease.
     const { keys } = await range(name, { end: name.slice(0, -1) + '0', limit: 100 }, stop);
-    queues.push({ name, waiting: keys.filter((k) => k.key === name + hex(k.lease)).sort((a, b) => a.create - b.create) });
+    keys.sort((a, b) => a.create - b.create);
+    if (keys.some((k) => inQueue(k.key, k.lease))) queues.push({ name, waiting: keys });
   }
-  return { found: found.filter((l) => l.left >= 0), inAll: ids.length, queues: queues.filter((q) => q.waiting.length > 0) };
+  return queues;
 }
 
 export function Leases() {
-  const { data, error } = useAsked(look, [], 4000);
+  const { data, error } = useAsked(
+    async (stop) => await withMajority(byLeader, stop) ?? byKeys(stop), [null, !outage.value], 4000);
+  const queues = useAsked(async (stop) => data && queuesOf(data.names, stop), [null, data]);
+  const leases = data?.leases;
   return (
     <>
       <h1>Leases and locks</h1>
-      <Trouble error={error} />
+      <Trouble error={error ?? queues.error} />
+      {!data && !error && <p class="dim">looking …</p>}
+      {data && !leases && <p class="note">
+        Leases can be listed only with a majority, and none ends without one. These locks were found
+        among {data.partly ? `the first ${count(mostKeys)} of ` : ''}this member's keys.
+      </p>}
       {data && <>
         <Card title="Locks and elections" wide>
-          <Table label="Locks and elections" rows={data.queues} id={(q) => q.name} empty="Nobody holds a lock or leads an election." columns={[
+          <Table label="Locks and elections" rows={queues.data ?? []} id={(q) => q.name}
+            empty={queues.data ? 'Nobody holds a lock or leads an election.' : 'looking …'} columns={[
             { head: 'Name', by: (q) => q.name, cell: (q) => <KeyLink name={q.waiting[0].key} short={q.name.slice(0, -1)} /> },
             { head: 'Held by', cell: (q) => <Holder kv={q.waiting[0]} /> },
             { head: 'Since revision', number: true, by: (q) => q.waiting[0].create, cell: (q) => count(q.waiting[0].create) },
@@ -47,16 +74,16 @@ export function Leases() {
               : <details><summary>{count(q.waiting.length - 1)}</summary><ol>{q.waiting.slice(1).map((k) => <li key={k.key}><Holder kv={k} /></li>)}</ol></details> },
           ]} />
         </Card>
-        <Card title="Leases" wide extra={<span class="dim">{plural(data.inAll, 'lease')}{data.inAll > most ? `, the first ${most} are shown` : ''}</span>}>
-          <Table label="Leases" rows={data.found} id={(l) => l.id} columns={[
-            { head: 'Lease', cell: (l) => <code>{hex(l.id)}</code> },
+        {leases && <Card title="Leases" wide extra={<span class="dim">{plural(leases.inAll, 'lease')}{leases.inAll > most ? `, the first ${most} are shown` : ''}</span>}>
+          <Table label="Leases" rows={leases.found} id={(l) => l.id} columns={[
+            { head: 'Lease', cell: (l) => <code>{leaseName(l.id)}</code> },
             { head: 'Ends in', number: true, by: (l) => l.left, cell: (l) => duration(l.left) },
             { head: 'Granted for', number: true, by: (l) => l.granted, cell: (l) => duration(l.granted) },
             { head: 'Keys', by: (l) => l.keys.length, cell: (l) => l.keys.length === 0 ? <span class="dim">none</span> : l.keys.length === 1 ? <KeyLink name={l.keys[0]} />
               : <details><summary>{plural(l.keys.length, 'key')}</summary><ul class="plain">{l.keys.slice(0, 100).map((k) => <li key={k}><KeyLink name={k} /></li>)}</ul></details> },
           ]} />
           <Command line="detcdctl lease list" />
-        </Card>
+        </Card>}
       </>}
     </>
   );
@@ -64,5 +91,8 @@ export function Leases() {
 
 function Holder({ kv }: { kv: KeyValue }) {
   const text = decode(kv.value);
-  return <>{text ? <strong>{text.length > 80 ? text.slice(0, 80) + '…' : text}</strong> : null} <span class="dim">lease {hex(kv.lease)}</span>{text === null && readable(kv.value).slice(0, 20)}</>;
+  const lease = kv.lease === noLease
+    ? <span class="badge bad">a key without a lease: it stays until it is deleted</span>
+    : <span class="dim">lease {leaseName(kv.lease)}</span>;
+  return <>{text ? <strong>{text.length > 80 ? text.slice(0, 80) + '…' : text}</strong> : null} {lease}{text === null && readable(kv.value).slice(0, 20)}</>;
 }

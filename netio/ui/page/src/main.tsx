@@ -3,9 +3,11 @@ import { render } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { signal } from '@preact/signals';
 import { Access } from './access';
-import { asksForLogin, call, loggedIn, logIn, logOut, own, silentSince, user } from './api';
+import { asksForLogin, loggedIn, logIn, logOut, own, user } from './api';
+import { Banner } from './banner';
 import { Changes } from './changes';
 import { Cluster } from './cluster';
+import { heard, outage, watchHealth } from './health';
 import { Keys } from './keys';
 import { Leases } from './leases';
 import { explain, said } from './parts';
@@ -26,9 +28,9 @@ function Page() {
   const main = useRef<HTMLElement>(null);
   useEffect(() => { document.title = `${views[view].name} – detcd`; }, [view]);
   useEffect(() => {
-    if (asksForLogin.value) return;
+    if (asksForLogin.value || !heard.value) return;
     own('usage', { parts: 1, largest: 1 }).then((a) => { without.value = a ? [] : ['space']; }, () => {});
-  }, [asksForLogin.value]);
+  }, [asksForLogin.value, heard.value]);
   return (
     <>
       <a class="skip" href="#main" onClick={(e) => { e.preventDefault(); main.current?.focus(); }}>Skip to the content</a>
@@ -42,13 +44,16 @@ function Page() {
         <div class="who">
           <label class={'switch' + (writable.value ? ' on' : '')}>
             <input type="checkbox" role="switch" checked={writable.value} onChange={(e) => { writable.value = e.currentTarget.checked; }} />
-            <span>{writable.value ? 'Changes allowed' : 'Read-only'}</span>
+            <span>Allow changes</span>
           </label>
           {user.value && <span class="user">{user.value} {loggedIn.value && <button type="button" class="quiet" onClick={logOut}>Log out</button>}</span>}
         </div>
       </header>
-      {silentSince.value > 0 && <Silence />}
-      <main id="main" tabIndex={-1} ref={main}>{asksForLogin.value ? <Login /> : <Shown key={view} />}</main>
+      {outage.value && <Banner outage={outage.value} />}
+      <main id="main" class={outage.value && !asksForLogin.value ? 'stale' : ''} tabIndex={-1} ref={main}>
+        {asksForLogin.value ? <Login /> : heard.value ? <Shown key={view} />
+          : !outage.value && <p class="dim">connecting …</p>}
+      </main>
       <div class="said" role="status" aria-live="polite">{said.value}</div>
     </>
   );
@@ -61,17 +66,6 @@ function Mark() {
       <circle cx="16" cy="9" r="3.8" fill="currentColor" /><circle cx="9" cy="22" r="3.8" fill="currentColor" /><circle cx="23" cy="22" r="3.8" fill="currentColor" />
     </svg>
   );
-}
-
-/** The member is gone. The page asks on, and goes on by itself once there is an answer. */
-function Silence() {
-  const [now, tick] = useState(Date.now());
-  useEffect(() => {
-    const timer = setInterval(() => { tick(Date.now()); call('maintenance/status').catch(() => {}); }, 2000);
-    return () => clearInterval(timer);
-  }, []);
-  const s = Math.max(0, Math.round((now - silentSince.value) / 1000));
-  return <p class="silence" role="alert">The member behind this page has not answered for {s} s. What you see is what it said last. The page goes on by itself, or open that of another member.</p>;
 }
 
 function Login() {
@@ -92,9 +86,10 @@ function Login() {
       <label>Password<input name="password" type="password" autocomplete="current-password" value={password} onInput={(e) => setPassword(e.currentTarget.value)} required /></label>
       {!isSecureContext && <p class="note warn">This connection is not encrypted: others on the way can read the password.</p>}
       {error && <p class="note bad" role="alert">{/authentication failed/.test(error.message) ? 'User and password do not match.' : explain(error)}</p>}
-      <button class="primary" disabled={busy}>{busy ? 'Logging in …' : 'Log in'}</button>
+      <button class="primary" disabled={busy || outage.value !== null}>{busy ? 'Logging in …' : 'Log in'}</button>
     </form>
   );
 }
 
+watchHealth();
 render(<Page />, document.getElementById('page')!);

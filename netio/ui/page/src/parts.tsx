@@ -7,6 +7,7 @@ import {
 } from '@tanstack/table-core';
 import { type Bytes, readable } from './bytes';
 import { Failure } from './api';
+import { outage } from './health';
 import { link } from './state';
 
 export interface Asked<T> { data: T | null; error: Error | null; again: () => void }
@@ -14,7 +15,7 @@ export interface Asked<T> { data: T | null; error: Error | null; again: () => vo
 /**
  * Asks the server when deps change, and every so many milliseconds while somebody looks. What was
  * there stays until the new answer has come, unless the first of deps has changed: then it is about
- * something else.
+ * something else. What has failed is asked again when an outage ends.
  */
 export function useAsked<T>(ask: (stop: AbortSignal) => Promise<T>, deps: unknown[], every = 0): Asked<T> {
   const [state, set] = useState<{ data: T | null; error: Error | null }>({ data: null, error: null });
@@ -39,22 +40,28 @@ export function useAsked<T>(ask: (stop: AbortSignal) => Promise<T>, deps: unknow
     run();
     return () => { stop.abort(); clearTimeout(timer); };
   }, [...deps, turn]);
-  return { ...state, again: () => next((n) => n + 1) };
+  const again = () => next((n) => n + 1);
+  useEffect(() => { if (state.error) again(); }, [outage.value?.kind]);
+  return { ...state, again };
 }
 
 /** What went wrong, in words that say what to do. */
 export function explain(e: Error): string {
   if (!(e instanceof Failure)) return e.message;
-  if (/permission denied/.test(e.message)) return 'You may not see or do this: your roles do not allow it.';
+  if (e.denied) return 'You may not see or do this: your roles do not allow it.';
   if (/database space exceeded/.test(e.message)) return 'The store is full, so nothing was written. Delete keys, or give it more room.';
   if (/required revision has been compacted/.test(e.message)) return 'This is no longer kept: it was compacted.';
   if (/CommonName of client/.test(e.message)) return 'Your browser shows a certificate, which this address does not take for a user. Use the page of `detcdctl ui`.';
-  if (/no leader/.test(e.message)) return 'The cluster has no leader now. It usually has one again within a second.';
+  if (e.unreached) return 'The member does not answer.';
+  if (/no leader/.test(e.message)) return 'The cluster has no leader now.';
+  if (/request timed out/.test(e.message)) return 'No majority of the members has answered in time.';
   return e.message[0].toUpperCase() + e.message.slice(1) + (/[.!?]$/.test(e.message) ? '' : '.');
 }
 
 export function Trouble({ error }: { error: Error | null }) {
-  if (!error || (error instanceof Failure && (error.status === 0 || /user name is empty/.test(error.message)))) return null; // the head of the page tells
+  const headTells = error instanceof Failure &&
+    ((error.unreached && outage.value) || /user name is empty/.test(error.message));
+  if (!error || headTells) return null;
   return <p class="note bad" role="alert">{explain(error)}</p>;
 }
 

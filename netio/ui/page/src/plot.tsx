@@ -2,7 +2,6 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { signal } from '@preact/signals';
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
-import { size } from './bytes';
 
 export interface Line { name: string; values: (number | null)[] }
 
@@ -10,8 +9,8 @@ const dark = matchMedia('(prefers-color-scheme: dark)');
 const scheme = signal(dark.matches);
 dark.addEventListener('change', () => { scheme.value = dark.matches; });
 
-/** Steps of an axis of bytes. */
-const powers = Array.from({ length: 50 }, (_, i) => 2 ** i);
+/** How many --line-N the style sheet has. */
+const colors = 7;
 
 /** Lines over time. times are in seconds since 1970. The axis reaches up to least at least. */
 export function Plot({ title, times, lines, show, least = 1e-9 }: {
@@ -34,12 +33,12 @@ export function Plot({ title, times, lines, show, least = 1e-9 }: {
       scales: { y: { range: (_u, _low, high) => [0, Math.max(high, least) * 1.15] } },
       axes: [
         { ...axis, size: 24, values: (_u, ticks, _i, _s, step) => ticks.map((t) => clock(t, step < 60)) },
-        { ...axis, size: 62, incrs: show === size ? powers : undefined, values: (_u, ticks) => ticks.map(show) },
+        { ...axis, size: 62, values: (_u, ticks) => ticks.map(show) },
       ],
       series: [
         {},
         ...lines.map((l, i) => ({
-          label: l.name, stroke: color(`--line-${i % 4 + 1}`), width: 1.75, points: { show: false },
+          label: l.name, stroke: color(`--line-${i % colors + 1}`), width: 1.75, points: { show: false },
           fill: lines.length === 1 ? color('--fill') : undefined,
         })),
       ],
@@ -57,7 +56,7 @@ export function Plot({ title, times, lines, show, least = 1e-9 }: {
     <figure class="plot">
       <figcaption>{title}{at !== null && <time> at {new Date(times[at] * 1000).toLocaleTimeString()}</time>}</figcaption>
       <div ref={box} aria-hidden="true" />
-      <ul class="legend">{lines.map((l, i) => <li key={l.name} class={'line-' + (i % 4 + 1)}>{l.name} <b>{told(l)}</b></li>)}</ul>
+      <ul class="legend">{lines.map((l, i) => <li key={l.name} class={'line-' + (i % colors + 1)}>{l.name} <b>{told(l)}</b></li>)}</ul>
     </figure>
   );
 }

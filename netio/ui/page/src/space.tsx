@@ -23,45 +23,61 @@ async function measure(prefix: Bytes, stop: AbortSignal): Promise<[Bytes, Usage]
   for (let depth = 0; ; depth++) {
     const usage = await own<Usage>('usage', { prefix: btoa(prefix), parts: 200 }, stop);
     if (!usage) return null;
+    // A slash at the start of keys is no folder: what follows it stands beside the other parts.
+    const slash = prefix === '' && usage.parts?.find((p) => fromBase64(p.prefix) === '/');
+    const inner = slash && await own<Usage>('usage', { prefix: btoa('/'), parts: 200 }, stop);
+    if (inner) {
+      usage.parts = [...usage.parts!.filter((p) => p !== slash), ...inner.parts ?? []];
+      usage.parts_in_all = String(Number(usage.parts_in_all) - 1 + Number(inner.parts_in_all ?? 0));
+    }
     const only = usage.parts?.length === 1 ? fromBase64(usage.parts[0].prefix) : '';
     if (!only.endsWith('/') || only === prefix || depth === 5) return [prefix, usage];
     prefix = only;
   }
 }
 
+const listedAtFirst = 15;
+
 export function Space() {
   const asked = place.value.at.in ?? '';
   const { data: found, error, again } = useAsked((stop) => measure(asked, stop), [asked]);
   const [prefix, data] = found ?? [asked, null];
+  const [unfolded, unfold] = useState<Bytes | null>(null);
   if (!data) return <><h1>Space</h1><Trouble error={error} />{!error && <p class="dim">measuring …</p>}</>;
   const total = part(prefix, data.total);
   const parts = (data.parts ?? []).map((p) => part(fromBase64(p.prefix), p.amount)).sort((a, b) => all(b) - all(a));
-  const shown = parts.reduce((sum, p) => sum + all(p), 0);
   const inAll = Number(data.parts_in_all ?? parts.length);
+  const listed = unfolded === prefix ? parts : parts.slice(0, listedAtFirst);
+  const shown = listed.reduce((sum, p) => sum + all(p), 0);
   const recent = Number(data.recent_seconds ?? 0);
   return (
     <>
       <h1>Space</h1>
       <Card title="What fills the store" wide extra={<button type="button" class="quiet" onClick={again}>Measure again</button>}>
-        <nav class="crumbs" aria-label="Prefix"><a href={link('space')}>all keys</a>{crumbs(prefix).map((c) => <span key={c}> › <a class="key" href={link('space', { in: c })}>{readable(c.slice(c.slice(0, -1).lastIndexOf('/') + 1))}</a></span>)}</nav>
-        <p><strong>{size(all(total))}</strong> in {count(total.keys)} keys: {size(total.live)} of what they are now, {size(total.history)} of what they were.</p>
-        <Map_ parts={parts} rest={Math.max(0, all(total) - shown)} />
+        <nav class="crumbs" aria-label="Prefix"><a href={link('space')}>all keys</a>{crumbs(prefix).map((c) => <span key={c}> › <a class="key" href={link('space', { in: c })}>{readable(c.replace(/^.+\/(?=[^/]*\/$)/, ''))}</a></span>)}</nav>
+        <p><strong>{size(all(total))}</strong> in {count(total.keys)} keys: {size(total.live)} of what they are now, {size(total.history)} of what they were.
+          <span class="dim"> These sizes count names and overhead, too.</span></p>
+        <Map_ parts={listed} rest={Math.max(0, all(total) - shown)} />
         <Command line={`detcdctl du ${prefix ? quoted(prefix) : ''}`.trim()} />
       </Card>
       <div class="columns">
         <Card title="By prefix">
-          <Table label="By prefix" rows={parts} id={(p) => p.prefix} columns={[
+          <Table label="By prefix" rows={listed} id={(p) => p.prefix} columns={[
             { head: 'Prefix', by: (p) => p.prefix, cell: (p) => <Deeper part={p} within={prefix} /> },
             { head: 'Keys', number: true, by: (p) => p.keys, cell: (p) => count(p.keys) },
             { head: 'Now', number: true, by: (p) => p.live, cell: (p) => size(p.live) },
             { head: 'Older', number: true, by: (p) => p.history, cell: (p) => size(p.history) },
             { head: recent ? `Writes in ${duration(recent)}` : 'Writes', number: true, by: (p) => p.writes, cell: (p) => count(p.writes) },
           ]} />
-          {inAll > parts.length && <p class="dim">These are the largest {count(parts.length)} of {count(inAll)}.</p>}
+          {inAll > listed.length && <p class="dim">
+            These are the largest {count(listed.length)} of {count(inAll)}.
+            {listed.length < parts.length &&
+              <button type="button" class="quiet" onClick={() => unfold(prefix)}>Show more</button>}
+          </p>}
         </Card>
         <Card title="Largest keys">
           <Table label="Largest keys" rows={data.largest ?? []} id={(k) => k.key ?? ''} columns={[
-            { head: 'Key', cell: (k) => <KeyLink name={fromBase64(k.key)} /> }, { head: 'Size', number: true, cell: (k) => size(Number(k.bytes ?? 0)) }]} />
+            { head: 'Key', cell: (k) => <KeyLink name={fromBase64(k.key)} /> }, { head: 'With older versions', number: true, cell: (k) => size(Number(k.bytes ?? 0)) }]} />
         </Card>
       </div>
     </>
@@ -97,7 +113,7 @@ function Map_({ parts, rest }: { parts: Part[]; rest: number }) {
         const p = l.data.part;
         const [w, h] = [l.x1 - l.x0, l.y1 - l.y0];
         const style = { left: l.x0 + 'px', top: l.y0 + 'px', width: w + 'px', height: h + 'px' };
-        const name = p ? readable(p.prefix.replace(/^.*\/(?=[^/]+\/?$)/, '')) : 'others';
+        const name = p ? readable(p.prefix.replace(/^.+\/(?=[^/]+\/?$)/, '')) : 'others';
         const text = w > 46 && h > 20 ? <><span>{name}</span>{h > 38 && <small>{size(l.data.bytes)}</small>}</> : null;
         if (!p) return <div key="rest" class="field rest" style={style} title={`others: ${size(l.data.bytes)}`}>{text}</div>;
         return <a key={p.prefix} class={`field hue-${i % 6}`} style={style} href={target(p)} title={`${readable(p.prefix)}: ${size(all(p))}, ${count(p.keys)} keys`} aria-label={`${readable(p.prefix)}, ${size(all(p))}`}>{text}</a>;

@@ -1,14 +1,17 @@
 // The tree of keys. A folder is what keys have in common up to a slash. It is listed by leaps: one
 // look at a folder's first keys, the next behind the folder. So a million keys are never fetched.
 import { signal } from '@preact/signals';
-import { below, call, Failure, range, user } from './api';
-import { type Bytes, fromBase64, prefixEnd } from './bytes';
+import { below, Failure, range } from './api';
+import { type Bytes, prefixEnd } from './bytes';
+import { mayRead } from './rights';
 
 export interface Row { name: Bytes; folder: boolean }
 export interface Folder {
   rows: Row[];
   /** Where to go on; null: that was all. */
   next: Bytes | null;
+  /** Rows that links have led to. They are shown even if the list has not come that far. */
+  linked: Row[];
   loading: boolean;
   open: boolean;
   error: Error | null;
@@ -18,7 +21,7 @@ const page = 200; // rows that one click brings
 const looks = 60; // requests that it may take
 const atOnce = 100; // keys of one request
 
-const none: Folder = { rows: [], next: '', loading: false, open: false, error: null };
+const none: Folder = { rows: [], next: '', linked: [], loading: false, open: false, error: null };
 /** The folders that were looked into, by prefix; '' is the root. */
 export const folders = signal<ReadonlyMap<Bytes, Folder>>(new Map());
 
@@ -60,25 +63,9 @@ export async function load(prefix: Bytes) {
     set(prefix, { rows: [...f.rows, ...rows], next, loading: false });
     if (f.rows.length === 0 && rows.length === 1 && rows[0].folder && next === null) await load(rows[0].name);
   } catch (e) {
-    const roots = prefix === '' && e instanceof Failure && /permission denied/.test(e.message) ? await allowed().catch(() => []) : [];
+    const roots = e instanceof Failure && e.denied ? await mayRead(prefix).catch(() => []) : [];
     set(prefix, roots.length ? { rows: roots, next: null, loading: false } : { loading: false, error: e as Error });
   }
-}
-
-interface Permission { permType?: string; key?: string; range_end?: string }
-
-/** What the user may read, for who may not see all. */
-async function allowed(): Promise<Row[]> {
-  const { roles = [] } = await call<{ roles?: string[] }>('auth/user/get', { name: user.value });
-  const rows = new Map<Bytes, Row>();
-  for (const role of roles) {
-    const { perm = [] } = await call<{ perm?: Permission[] }>('auth/role/get', { role });
-    for (const p of perm.filter((p) => p.permType !== 'WRITE')) {
-      const [name, end] = [fromBase64(p.key), fromBase64(p.range_end)];
-      if (end === '' || end === prefixEnd(name)) rows.set(name, { name, folder: end !== '' });
-    }
-  }
-  return [...rows.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 export function toggle(prefix: Bytes) {
@@ -87,14 +74,29 @@ export function toggle(prefix: Bytes) {
   else set(prefix, { open: !f.open });
 }
 
-/** Opens all folders on the way to a key. */
+let revealed: Bytes = '';
+
+/** Opens all folders on the way to a key or folder, however many others come before them. */
 export async function reveal(key: Bytes) {
+  revealed = key;
   for (let prefix: Bytes | null = ''; prefix !== null; prefix = folderOf(key, prefix)) {
     const f = folders.value.get(prefix);
-    if (!f) await load(prefix);
+    if (!f || f.error) await load(prefix);
     else if (!f.open) set(prefix, { open: true });
     if (prefix.length >= key.length) return;
+    const folder = folderOf(key, prefix);
+    await addLinked(prefix, { name: folder ?? key, folder: folder !== null });
   }
+}
+
+async function addLinked(prefix: Bytes, row: Row) {
+  const { next } = folders.value.get(prefix) ?? none;
+  if (next === null || row.name < next) return; // the list has it, if it is there
+  const end = row.folder ? below(row.name) : undefined;
+  const found = await range(row.name, { end, limit: 1, keysOnly: true }).catch(() => null);
+  if (!found?.keys.length) return; // why not is told where the key is shown
+  const others = (folders.value.get(prefix) ?? none).linked.filter((r) => r.name !== row.name);
+  set(prefix, { linked: [...others, row].sort((a, b) => (a.name < b.name ? -1 : 1)) });
 }
 
 /** Looks again at all that is open, after a change. */
@@ -102,6 +104,7 @@ export async function refresh() {
   const open = [...folders.value].filter(([, f]) => f.open).map(([p]) => p);
   folders.value = new Map();
   for (const p of open) if (!folders.value.has(p)) await load(p);
+  await reveal(revealed);
 }
 
 export interface Line { name: Bytes; level: number; parent: Bytes; kind: 'folder' | 'key' | 'more' | 'loading' | 'error' | 'empty'; open: boolean; label: Bytes }
@@ -112,14 +115,16 @@ export function lines(all: ReadonlyMap<Bytes, Folder>, prefix: Bytes = '', level
   if (!f) return [];
   const out: Line[] = [];
   const line = (kind: Line['kind'], name = prefix): Line => ({ name, level, parent: prefix, kind, open: false, label: name.slice(prefix.length) });
-  for (const r of f.rows) {
+  const add = (r: Row) => {
     const open = r.folder && (all.get(r.name)?.open ?? false);
     out.push({ ...line(r.folder ? 'folder' : 'key', r.name), open });
     if (open) out.push(...lines(all, r.name, level + 1));
-  }
+  };
+  f.rows.forEach(add);
   if (f.loading) out.push(line('loading'));
   else if (f.error) out.push(line('error'));
   else if (f.next !== null) out.push(line('more'));
   else if (f.rows.length === 0) out.push(line('empty'));
+  f.linked.filter((r) => f.next && r.name >= f.next).forEach(add);
   return out;
 }

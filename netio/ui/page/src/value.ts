@@ -1,6 +1,7 @@
 // What a value is, for people.
 import { stringify } from 'yaml';
 import { type Bytes, decode, hexDump, toArray } from './bytes';
+import { indented } from './json';
 import { withoutManagers } from './managers';
 
 export type Form = 'yaml' | 'json' | 'text' | 'hex';
@@ -58,20 +59,6 @@ export async function meaning(b: Bytes): Promise<Meaning> {
 /** Keeps integers that JavaScript's numbers can't hold. */
 function exact(this: unknown, _key: string, value: unknown, context?: { source?: string }) {
   return typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(context?.source ?? '') ? BigInt(context!.source!) : value;
-}
-
-/** JSON with a line for each item. Numbers and names stay as they are written. */
-function indented(json: string): string {
-  let out = '';
-  let depth = 0;
-  const line = () => '\n' + '  '.repeat(depth);
-  for (const [token] of json.matchAll(/"(?:[^"\\]|\\.)*"|[[\]{}]|[,:]|[^\s[\]{},:"]+/g)) {
-    if (token === '{' || token === '[') { depth++; out += token + line(); }
-    else if (token === '}' || token === ']') { depth--; out = /[[{]\s*$/.test(out.slice(-2 * depth - 6)) ? out.trimEnd() + token : out + line() + token; }
-    else if (token === ',') out += token + line();
-    else out += token === ':' ? ': ' : token;
-  }
-  return out;
 }
 
 export function write(b: Bytes, m: Meaning, form: Form, all = false): string {

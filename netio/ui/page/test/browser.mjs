@@ -1,5 +1,6 @@
 // Uses the page in a browser as people do. TestUI_InABrowser (netio/e2e) starts it, with the
 // addresses and users in its first argument, and does what it is asked for on standard output.
+// DETCD_UI_STEPS=TEXT runs only the steps with that text in their names.
 import { mkdirSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { chromium } from 'playwright-core';
@@ -7,11 +8,13 @@ import { chromium } from 'playwright-core';
 const { browser: executablePath, members, local, certified, root, alice, pictures } = JSON.parse(process.argv[2]);
 const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 
-/** Has the test do something to the cluster. */
+/** Has the test do something to the cluster, and returns what that gave. */
 async function ask(...words) {
   console.log('do ' + JSON.stringify(words));
   const { value } = await answers.next();
-  if (value !== 'done') throw new Error(`${words[0]}: ${value}`);
+  const { result, error } = JSON.parse(value);
+  if (error) throw new Error(`${words[0]}: ${error}`);
+  return result;
 }
 
 function check(right, what) { if (!right) throw new Error(what); }
@@ -47,6 +50,53 @@ const go = (page, hash) => page.evaluate((h) => { location.hash = h; }, hash);
 const value = (page) => page.locator('[data-test=value]');
 const shows = (locator, text) => locator.filter({ hasText: text }).first().waitFor();
 
+const button = (page, name) => page.getByRole('button', { name, exact: true });
+
+function same(got, want) {
+  check(JSON.stringify(got) === JSON.stringify(want), `got ${JSON.stringify(got)}, want ${JSON.stringify(want)}`);
+}
+
+/** A page in which root may change keys. */
+async function openForChanges() {
+  const page = await open(members.m0);
+  await logIn(page, root);
+  await heading(page, 'Cluster');
+  await page.getByRole('switch', { name: 'Allow changes' }).click();
+  return page;
+}
+
+async function openKey(page, key) {
+  await go(page, '#/keys?key=' + key);
+  await page.getByRole('article', { name: 'Key ' + key }).waitFor();
+}
+
+async function write(page) {
+  await button(page, 'Write').click();
+  await page.locator('.edit').waitFor({ state: 'detached' });
+}
+
+/** Each view tells of an outage, and shows what the member knows. */
+async function looksWithoutMajority(page) {
+  await page.getByRole('alert').getByText('has reached no majority').waitFor();
+  await view(page, 'Cluster');
+  await page.getByRole('cell', { name: 'm2' }).first().waitFor();
+  check(await page.getByText('All is well').count() === 0, 'all is said to be well');
+  await view(page, 'Keys');
+  await openKey(page, 'app/size');
+  await shows(value(page), 'width');
+  await page.getByRole('treeitem', { name: 'color' }).waitFor();
+  await page.getByRole('region', { name: 'Versions' }).getByText('created').waitFor();
+  await view(page, 'Space');
+  await page.getByRole('link', { name: /^app\// }).first().waitFor();
+  await view(page, 'Leases and locks');
+  await page.getByText('worker').first().waitFor();
+  await view(page, 'Users');
+  await page.getByText('can be read only with a majority').waitFor();
+  await view(page, 'Changes');
+  await page.getByText('paused by the outage').waitFor();
+  await page.getByRole('alert').getByText('may be stale').waitFor();
+}
+
 const steps = {
   async 'a user has no more rights than its own'() {
     const page = await open(members.m0);
@@ -64,6 +114,12 @@ const steps = {
     await page.getByText('You may not see or do this').first().waitFor();
     await view(page, 'Users');
     await page.getByRole('cell', { name: 'alice' }).waitFor();
+    await page.reload(); // which does not log out
+    await view(page, 'Changes');
+    await page.waitForURL(/changes\?in=app\/$/);
+    await page.getByText('live').waitFor();
+    await button(page, 'Log out').click();
+    await heading(page, 'Log in');
     await page.context().close();
   },
 
@@ -72,6 +128,9 @@ const steps = {
     await logIn(page, root);
     await heading(page, 'Cluster');
     for (const name of Object.keys(members)) await page.getByRole('cell', { name }).first().waitFor();
+    await shows(page.getByRole('figure').filter({ hasText: 'Memory' }), /m0 [\d.]+ MB.*m1 [\d.]+ MB.*m2 [\d.]+ MB/);
+    await page.getByRole('group', { name: 'Charts of' }).getByRole('button', { name: 'm2' }).click();
+    await shows(page.getByRole('figure'), 'on the disk');
     await view(page, 'Keys');
     await page.getByRole('treeitem', { name: 'odd' }).click();
     await shows(value(page), '<img src=x onerror=alert(1)>');
@@ -124,6 +183,108 @@ const steps = {
     await shows(page.locator('.difference del'), 'gold');
     await page.getByRole('button', { name: 'Cancel' }).click();
     await shows(value(page), 'gold');
+    await page.context().close();
+  },
+
+  async 'a key that is put back follows its lease'() {
+    const page = await openForChanges();
+    const putBack = async (key, says) => {
+      await openKey(page, key);
+      await button(page, 'Put it back …').first().click();
+      await shows(page.locator('[data-test=lease]'), says);
+    };
+    const [lives, ends] = [await ask('grant'), await ask('grant')];
+    await ask('put', 'services/a', 'here', lives);
+    await ask('delete', 'services/a');
+    await putBack('services/a', `lease ${lives}, and is attached to it again`);
+    await write(page);
+    same(await ask('get', 'services/a'), ['here', lives]);
+
+    for (const key of ['services/b', 'services/c', 'leaders/' + ends]) await ask('put', key, 'gone', ends);
+    await ask('revoke', ends);
+    await ask('put', 'services/c', 'other', lives);
+    await putBack('services/b', 'which has ended');
+    check(await button(page, 'Write').isDisabled(), 'a key outlives its lease unasked');
+    await page.getByLabel('Write it without a lease').check();
+    await write(page);
+    same(await ask('get', 'services/b'), ['gone', '0']);
+
+    const refused = async () => {
+      check(await button(page, 'Write').isDisabled(), 'it can be written');
+      check(await page.getByLabel('Write it without a lease').count() === 0, 'it can be forced');
+    };
+    await putBack('services/c', 'stays as it is');
+    await refused();
+    await putBack('leaders/' + ends, 'could block');
+    await refused();
+    await putBack(await ask('lock', 'deploy'), 'a place in a lock'); // its lease lives
+    await refused();
+    await button(page, 'Cancel').click();
+    await button(page, 'Create it …').click();
+    await button(page, 'Show the difference').click();
+    await shows(page.locator('[data-test=lease]'), 'a place in a lock');
+    await refused();
+
+    // A lease that ends during an edit takes the key with it.
+    await openKey(page, 'services/a');
+    await button(page, 'Edit').click();
+    await page.getByLabel('New value').fill('moved');
+    await button(page, 'Show the difference').click();
+    await ask('revoke', lives);
+    await button(page, 'Write').click();
+    await shows(page.locator('[data-test=lease]'), 'which has ended');
+    check(await button(page, 'Write').isDisabled(), 'an edit outlives its lease unasked');
+
+    await ask('put', '/registry/configmaps/default/a', '1');
+    await ask('delete', '/registry/configmaps/default/a');
+    await openKey(page, '/registry/configmaps/default/a');
+    await button(page, 'Put it back …').click();
+    await page.getByText('Stop kube-controller-manager first').waitFor();
+    await page.context().close();
+  },
+
+  async 'an edit keeps line ends, and the form of JSON'() {
+    const page = await openForChanges();
+    const cases = [ // what is stored, what is replaced in the editor and by what, what is stored then
+      ['[a]\r\nx=1\r\n', 'x=1\n', 'x=12\ny=2\n', '[a]\r\nx=12\r\ny=2\r\n'],
+      ['a\r\nb\nc\rd\r\ne', /^a\n(b\n)c/, '$1C\nnew', 'b\nC\rnew\rd\r\ne'],
+      ['a\rb\n\nc', 'b\n', '', 'a\r\rc'],
+      ['{"a":[1,2],"id":12345678901234567890}', '\n    2', '\n    3', '{"a":[1,3],"id":12345678901234567890}'],
+      ['{"a": 7, "b": "x, y"}\n', '7,\n', '8,\n', '{"a": 8, "b": "x, y"}\n'],
+      ['{"a":7,"b":1}', '7,', '7,,', '{\n  "a": 7,,\n  "b": 1\n}', 'broken'],
+    ];
+    for (const [i, [before, what, by, after, broken]] of cases.entries()) {
+      await ask('put', 'texts/' + i, before);
+      await openKey(page, 'texts/' + i);
+      await button(page, 'Edit').click();
+      const editor = page.getByLabel('New value');
+      await editor.fill((await editor.inputValue()).replace(what, by));
+      await button(page, 'Show the difference').click();
+      await page.locator('.difference').waitFor();
+      same(await page.getByText('not valid JSON any more').count(), broken ? 1 : 0);
+      await write(page);
+      same(await ask('get', 'texts/' + i), [after, '0']);
+    }
+    await page.context().close();
+  },
+
+  async 'a link leads behind many siblings'() {
+    const page = await open(members.m0 + '#/keys?in=many/odd/');
+    await logIn(page, root);
+    const inSight = (name) => page.waitForFunction((text) => {
+      const line = [...document.querySelectorAll('[role=treeitem]')].find((l) => l.textContent === text);
+      const at = line?.getBoundingClientRect();
+      return at && document.elementFromPoint(at.x + 50, at.y + at.height / 2) === line;
+    }, name);
+    await inSight('inner');
+    await openKey(page, 'many/flat0555');
+    await inSight('flat0555');
+    const more = page.getByRole('treeitem', { name: 'Show more' });
+    for (const reached of ['flat0399', 'flat0599']) {
+      await more.click();
+      await page.getByRole('treeitem', { name: reached }).waitFor();
+    }
+    same(await page.getByRole('treeitem', { name: 'flat0555' }).count(), 1);
     await page.context().close();
   },
 
@@ -183,11 +344,46 @@ const steps = {
     await ask('start', first);
     await page.getByText('has not answered').waitFor({ state: 'detached' });
     await shows(page.locator('[data-test=leader]'), /^m\d$/);
+    for (const context of browser.contexts()) await context.close();
+  },
+
+  async 'without a majority each view shows what the member knows'() {
+    const page = await openForChanges();
+    const limited = await open(members.m0);
+    await logIn(limited, alice);
+    await heading(limited, 'Cluster');
+    for (const name of ['m1', 'm2']) await ask('pause', name);
+    await looksWithoutMajority(page); // it was open before
+    await page.getByRole('alert').getByRole('link', { name: 'm1' }).waitFor();
+    const byCommand = await open(local);
+    await looksWithoutMajority(byCommand);
+    await byCommand.context().close();
+
+    for (const name of ['m1', 'm2']) await ask('kill', name);
+    await page.reload();
+    await looksWithoutMajority(page);
+    await page.getByRole('alert').getByText('m1 and m2 do not answer').waitFor();
+    await view(limited, 'Keys');
+    await limited.getByRole('treeitem', { name: 'app/' }).click();
+    await limited.getByRole('treeitem', { name: 'color' }).waitFor();
+    await button(limited, 'Log out').click();
+    await limited.getByText('Logging in needs a majority').waitFor();
+
+    await view(page, 'Users');
+    await ask('start', 'm1');
+    await page.getByRole('cell', { name: 'alice' }).waitFor();
+    await page.getByText('has reached no majority').waitFor({ state: 'detached' });
+    await ask('pause', 'm0');
+    await page.getByText('Member m0 has not answered').waitFor();
+    await ask('resume', 'm0');
+    await page.getByText('has not answered').waitFor({ state: 'detached' });
+    for (const context of browser.contexts()) await context.close();
   },
 };
 
 let failed = 0;
 for (const [name, step] of Object.entries(steps)) {
+  if (!name.includes(process.env.DETCD_UI_STEPS ?? '')) continue;
   const began = Date.now();
   try {
     await step();

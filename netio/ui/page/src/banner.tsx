@@ -1,0 +1,54 @@
+// What every view says in an outage: what is wrong, what to do, and where else to look.
+import { useEffect, useState } from 'preact/hooks';
+import { type Activity } from './activity';
+import { asksForLogin, own } from './api';
+import { duration } from './bytes';
+import { members, type Outage, status } from './health';
+import { useAsked } from './parts';
+
+export function Banner({ outage }: { outage: Outage }) {
+  const [now, tick] = useState(Date.now());
+  useEffect(() => {
+    const timer = setInterval(() => tick(Date.now()), 1000);
+    return () => clearInterval(timer);
+  }, []);
+  const me = members.value.find((m) => m.ID === status.value?.header.member_id);
+  const who = me?.name ? `Member ${me.name}` : 'The member behind this page';
+  // The time is not read aloud anew each second.
+  const time = <span aria-live="off">{duration(Math.max(1, (now - outage.since) / 1000))}</span>;
+  return (
+    <div class="banner" role="alert">
+      {outage.kind === 'silent'
+        ? <p><strong>{who} has not answered for {time}.</strong>
+          {status.value && ' What you see is what it said last.'} The page goes on by itself
+          once it answers.<Elsewhere /></p>
+        : <p><strong>{who} has reached no majority for {time}, so nothing can be written
+          here.</strong> <Missing /> Start the members that are down, or look at the network.{' '}
+          {asksForLogin.value ? 'Logging in needs a majority, too.'
+            : 'What you see is what this member still knows, and may be stale.'}<Elsewhere /></p>}
+    </div>
+  );
+}
+
+/** Which members the one behind the page misses, if it tells. */
+function Missing() {
+  const { data } = useAsked(
+    async (stop) => (asksForLogin.value ? null : own<Activity>('activity', { seconds: 1 }, stop)),
+    [], 1000);
+  const names = (data?.members ?? []).filter((m) => !m.reached && m.name).map((m) => m.name!);
+  if (names.length === 0) return null;
+  const list = new Intl.ListFormat('en').format(names.sort());
+  return <>{list} {names.length === 1 ? 'does' : 'do'} not answer.</>;
+}
+
+/** Links to the same view at the other members. `detcdctl ui` goes to another one by itself. */
+function Elsewhere() {
+  const others = members.value.filter((m) => m.ID !== status.value?.header.member_id)
+    .map((m) => ({ name: m.name, url: m.clientURLs?.find((u) => /^https?:\/\//.test(u)) }))
+    .filter((m) => m.url);
+  if (location.pathname !== '/ui/' || others.length === 0) return null;
+  return (
+    <> Other members' pages:{others.map((m) => (
+      <a key={m.url} href={`${m.url}/ui/${location.hash}`}>{m.name}</a>))}</>
+  );
+}

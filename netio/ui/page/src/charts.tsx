@@ -1,0 +1,136 @@
+// The charts of the cluster: all members side by side, or all that one of them has noted.
+import { useEffect, useState } from 'preact/hooks';
+import { type Activity, numbers, type Recorded } from './activity';
+import { own } from './api';
+import { count, duration, size } from './bytes';
+import { type Member, type Status } from './health';
+import { Card, Command, useAsked } from './parts';
+import { type Line, Plot } from './plot';
+
+const rate = (n: number) => (n >= 1000 ? (n / 1000).toFixed(n < 10000 ? 1 : 0) + 'k/s' : (n < 10 && n % 1 ? n.toFixed(1) : Math.round(n)) + '/s');
+const ms = (n: number) => (n >= 1000 ? (n / 1000).toFixed(1) + ' s' : n < 10 && n % 1 ? n.toFixed(1) + ' ms' : Math.round(n) + ' ms');
+
+const few = (n: number) => (n >= 10 ? count(Math.round(n)) : String(Number(n.toFixed(n < 1 ? 2 : 1))));
+
+interface Chart { title: string; show: (n: number) => string; least?: number }
+interface Drawn { times: number[]; plots: (Chart & { lines: Line[] })[] }
+
+/** The charts of one member: which series share one, and their names there. */
+const ofOne: (Chart & { lines: Record<string, string> })[] = [
+  { title: 'Requests a second', show: rate, least: 1, lines: { puts: 'puts', deletes: 'deletes', ranges: 'reads', events: 'events to watchers' } },
+  { title: 'How long they take', show: ms, lines: { write_p50_ms: 'half of the writes', write_p99_ms: '99 of 100 writes', sync_p99_ms: 'the disk' } },
+  { title: 'Memory', show: size, lines: { memory_bytes: 'in use', memory_limit_bytes: 'limit' } },
+  { title: 'Disk', show: size, lines: { disk_bytes: 'on the disk', data_bytes: 'stored' } },
+  { title: 'Who is connected', show: few, least: 4, lines: { clients: 'clients', watchers: 'watchers', leases: 'leases' } },
+  { title: 'Processors', show: few, least: 0.5, lines: { processors: 'in use' } },
+];
+
+/** The charts of all members: one series each, with a line for each member. */
+const ofAll: (Chart & { series: string })[] = [
+  { title: 'Puts a second, by the member that was asked', series: 'puts', show: rate, least: 1 },
+  { title: 'Reads a second', series: 'ranges', show: rate, least: 1 },
+  { title: '99 of 100 writes take at most', series: 'write_p99_ms', show: ms, least: 1 },
+  { title: '99 of 100 syncs of the disk take at most', series: 'sync_p99_ms', show: ms, least: 1 },
+  { title: 'Memory', series: 'memory_bytes', show: size },
+  { title: 'Processors in use', series: 'processors', show: few, least: 0.5 },
+  { title: 'Clients', series: 'clients', show: few, least: 4 },
+  { title: 'Watchers', series: 'watchers', show: few, least: 4 },
+];
+
+const timesOf = (r: Recorded) => (r.unix_ms ?? []).map((t) => Number(t) / 1000);
+const known = (l: Line) => l.values.some((v) => v !== null);
+
+function drawOne(r: Recorded): Drawn {
+  const plots = ofOne.map((chart) => ({
+    ...chart,
+    lines: Object.entries(chart.lines)
+      .map(([series, name]): Line => ({ name, values: numbers(r, series) })).filter(known),
+  }));
+  return { times: timesOf(r), plots: plots.filter((p) => p.lines.length > 0) };
+}
+
+/** Seconds between two points of a member. */
+const interval = 10;
+
+/**
+ * Members note at different moments, by different clocks. But the last point of each is of now. So
+ * points are matched by their age, on the axis of the member that has most.
+ */
+function drawAll(all: { name: string; recorded: Recorded }[]): Drawn {
+  const times = all.map((m) => timesOf(m.recorded)).reduce((a, b) => (b.length > a.length ? b : a));
+  const matched = all.map(({ recorded }) => {
+    const its = timesOf(recorded);
+    const ahead = its.at(-1)! - times.at(-1)!;
+    let i = 0;
+    return times.map((t) => {
+      const off = (at: number) => Math.abs(its[at] - ahead - t);
+      while (off(i + 1) <= off(i)) i++;
+      return off(i) <= interval ? i : -1;
+    });
+  });
+  const plots = ofAll.map((chart) => ({
+    ...chart,
+    lines: all.map(({ name, recorded }, m): Line => {
+      const values = numbers(recorded, chart.series);
+      return { name, values: matched[m].map((i) => values[i] ?? null) };
+    }),
+  }));
+  return { times, plots: plots.filter((p) => p.lines.some(known)) };
+}
+
+/** The last hour. activity is that of the member behind the page, whose id is me. */
+export function Hour({ activity, members, me }: { activity: Activity; members: Member[]; me: string }) {
+  // A call of its own: it waits for members that hang.
+  const fetched = useAsked((stop) => own<Activity>('activity', { others: true }, stop), [], 5000).data;
+  const [chosen, choose] = useState('');
+  const all = members.filter((m) => m.name).map((m) => ({
+    id: m.ID, name: m.name!,
+    recorded: (m.ID === me ? fetched ?? activity : fetched?.others?.find((o) => o.member === m.ID)) ?? {},
+  }));
+  if (all.length === 0) return null;
+  const one = all.length === 1 ? all[0] : all.find((m) => m.id === chosen);
+  const missing = (one ? [one] : all).filter((m) => fetched && !m.recorded.unix_ms);
+  const { times, plots } = one ? drawOne(one.recorded) : drawAll(all);
+  const choice = all.length > 1 && (
+    <div class="choice" role="group" aria-label="Charts of">
+      {[{ id: '', name: 'All members' }, ...all].map((m) => (
+        <button type="button" key={m.id} aria-pressed={m.id === (one?.id ?? '')}
+          onClick={() => choose(m.id)}>{m.name}</button>))}
+    </div>
+  );
+  return (
+    <Card title="The last hour" wide extra={choice}>
+      {missing.length > 0 && <p class="note">
+        No numbers of {missing.map((m) => m.name).join(', ')}: not reached, or an older version.
+      </p>}
+      {times.length === 1 && <p class="dim">Charts begin once a member has run for some seconds.</p>}
+      {times.length > 1 && <div class="plots">{plots.map((p) => (
+        <Plot key={p.title} title={p.title} times={times} lines={p.lines} show={p.show} least={p.least} />))}
+      </div>}
+      <Command line="detcdctl top --cluster" />
+    </Card>
+  );
+}
+
+/** What the page has seen itself, for servers that do not remember. */
+const points: { at: number; revision: number; stored: number }[] = [];
+
+export function SinceOpened({ status }: { status: Status }) {
+  useEffect(() => {
+    const at = Date.now() / 1000;
+    if (at - (points.at(-1)?.at ?? 0) < 2) return;
+    const [revision, stored] = [Number(status.header.revision ?? 0), Number(status.dbSizeInUse ?? 0)];
+    if (points.push({ at, revision, stored }) > 1800) points.shift();
+  }, [status]);
+  if (points.length < 3) return null;
+  const times = points.slice(1).map((p) => p.at);
+  const writes = points.slice(1).map((p, i) => Math.max(0, (p.revision - points[i].revision) / Math.max(0.1, p.at - points[i].at)));
+  return (
+    <Card title="Since this page was opened" wide extra={<span class="dim">{duration(times.at(-1)! - points[0].at)}</span>}>
+      <div class="plots">
+        <Plot title="Changes a second" times={times} lines={[{ name: 'changes', values: writes }]}  show={rate} least={1} />
+        <Plot title="Stored" times={times} lines={[{ name: 'bytes', values: points.slice(1).map((p) => p.stored) }]} show={size} />
+      </div>
+    </Card>
+  );
+}

@@ -1,0 +1,211 @@
+// Changes to one key: an edit, a former version that is put back, a deletion.
+import { type ComponentChildren } from 'preact';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { Failure, type KeyValue, noLease, writeIfSame } from './api';
+import { type Bytes, duration, encode } from './bytes';
+import { Difference } from './difference';
+import { outage, withMajority } from './health';
+import { inQueue, leaseName, timeToLive } from './lease';
+import { explain, Trouble, useAsked } from './parts';
+import { typing } from './typing';
+import { comparable, type Meaning } from './value';
+
+/** What somebody wants to write. text is what an edit begins with; null: value is put back. */
+export interface Draft { text: string | null; value: Bytes; lease: string; why: string }
+
+interface Target { name: Bytes; kv: KeyValue | null; done: (what: string) => void }
+
+export function Actions({ name, kv, lease, means, edit, done }: Target & {
+  lease: string; means: Meaning | null; edit: (d: Draft) => void;
+}) {
+  const [asks, ask] = useState(false);
+  const [error, setError] = useState<Error | null>(null);
+  const text = kv ? means?.text ?? null : '';
+  const remove = async () => {
+    try {
+      if (await writeIfSame(name, kv)) done('Deleted. Its former versions are below.');
+      else setError(new Error('Somebody has changed the key meanwhile, so it was not deleted. Look at it again.'));
+    } catch (e) { setError(ofWrite(e as Error)); }
+    ask(false);
+  };
+  const why = kv ? 'Edit the value' : 'Create the key';
+  return (
+    <>
+      {asks && <KubernetesWarning name={name} />}
+      <div class="row actions">
+        {text !== null
+          ? <button type="button" onClick={() => edit({ text, value: kv?.value ?? '', lease, why })}>
+            {kv ? 'Edit' : 'Create it …'}</button>
+          : <span class="dim">{means?.kubernetes ? 'The API server writes this object: change it with kubectl.'
+            : 'These bytes are no text, so they can not be edited here.'}</span>}
+        {kv && !asks && <button type="button" class="danger" onClick={() => ask(true)}>Delete …</button>}
+        {asks && <span role="alertdialog" aria-label="Delete this key?">
+          Delete this key?{' '}
+          <button type="button" class="danger" onClick={remove} disabled={outage.value !== null}>
+            Delete it</button>{' '}
+          <button type="button" onClick={() => ask(false)}>Keep it</button>
+        </span>}
+      </div>
+      <Trouble error={error} />
+    </>
+  );
+}
+
+/** A write that got no answer is not known to have failed. */
+function ofWrite(e: Error): Error {
+  if (!(e instanceof Failure) || (e.status !== 0 && e.status < 500)) return e;
+  return new Error(explain(e) + ' The change may still take effect: look at the key again.');
+}
+
+/** First the text, then what will differ, and only then the write, if nobody else was faster. */
+export function Edit({ name, kv, draft, cancel, done, reload }: Target & {
+  draft: Draft; cancel: () => void; reload: () => void;
+}) {
+  const editor = useMemo(() => (draft.text === null ? null : typing(draft.text)), [draft]);
+  const [text, setText] = useState(editor?.shown ?? '');
+  const [review, setReview] = useState(editor === null);
+  const section = useRef<HTMLElement>(null);
+  useEffect(() => {
+    section.current?.scrollIntoView({ block: 'nearest' });
+    section.current?.querySelector('textarea')?.focus();
+  }, [review]);
+  const broken = editor?.broken(text);
+  const back = editor && <button type="button" onClick={() => setReview(false)}>Back to the text</button>;
+  const leave = <button type="button" onClick={cancel}>Cancel</button>;
+  const value = useMemo(
+    () => (editor && review ? encode(editor.stored(text)) : draft.value), [review, draft]);
+  // Text that is no JSON any more is compared with what the editor began with, line by line.
+  const typed: Sides | null = broken && kv?.value === draft.value
+    ? [typing(draft.text!).shown, text] : null;
+  return (
+    <section class="edit" aria-label={draft.why} ref={section}>
+      <h3>{draft.why}</h3>
+      {!review && <textarea value={text} onInput={(e) => setText(e.currentTarget.value)}
+        rows={Math.min(24, Math.max(6, text.split('\n').length + 1))} spellcheck={false}
+        aria-label="New value" />}
+      {broken && <p class="note warn" role="status">
+        <strong>This is not valid JSON any more.</strong> {broken}. It would be stored as it is typed.
+      </p>}
+      {review
+        ? <Review name={name} kv={kv} value={value} lease={editor && kv ? kv.lease : draft.lease}
+          typed={typed} done={done} reload={reload}>{back}{leave}</Review>
+        : <div class="row actions">
+          <button type="button" class="primary" onClick={() => setReview(true)}
+            disabled={kv?.value === draft.value && text === editor?.shown}>Show the difference</button>
+          {leave}
+        </div>}
+    </section>
+  );
+}
+
+type Sides = [before: string, after: string];
+
+/** What a write would do, and the button that does it. */
+function Review({ name, kv, value, lease, typed, done, reload, children }: Target & {
+  value: Bytes; lease: string; typed: Sides | null; reload: () => void;
+  children: ComponentChildren;
+}) {
+  const [error, setError] = useState<Error | null>(null);
+  const [busy, setBusy] = useState(false);
+  const [forGood, setForGood] = useState(false);
+  const before = kv?.value ?? '';
+  const sides = useAsked(() => comparable(before, value), [before + '\0' + value]).data;
+  const left = useAsked(async (stop) => (lease === noLease ? null : withMajority(
+    async (stop) => (await timeToLive(lease, false, stop))?.left ?? 0, stop)),
+  [lease, !outage.value], 2000);
+  const rule = leaseRule(name, kv, value, lease, left.data);
+  const to = rule.then === 'write' ? { value, lease }
+    : rule.then === 'ask' && forGood ? { value, lease: noLease } : null;
+  const same = kv?.value === value && kv.lease === lease;
+  const put = async () => {
+    setBusy(true);
+    try {
+      if (await writeIfSame(name, kv, to!)) return done('Written. Its former versions are below.');
+      setError(new Error('Somebody else has written this key meanwhile, so yours was not. This is what would differ now.'));
+      reload();
+    } catch (e) {
+      setError(ofWrite(e as Error));
+      left.again();
+    }
+    setBusy(false);
+  };
+  const shown = typed ?? sides;
+  return (
+    <>
+      {error && <p class="note bad" role="alert">{explain(error)}</p>}
+      {same ? <p class="dim">This is what the key has now.</p>
+        : before === value
+          ? <p class="dim">{kv ? 'The value stays as it is.' : 'The key would be there, with an empty value.'}</p>
+          : shown && <Difference before={shown[0]} after={shown[1]} />}
+      {!same && rule.text && <div class={'note' + (rule.warns ? ' warn' : '')} data-test="lease">
+        {rule.text}
+        {rule.then === 'ask' && <label class="check">
+          <input type="checkbox" checked={forGood} onChange={(e) => setForGood(e.currentTarget.checked)} />
+          {' '}Write it without a lease. It then stays until somebody deletes it.
+        </label>}
+      </div>}
+      <Trouble error={left.error} />
+      <KubernetesWarning name={name} />
+      <div class="row actions">
+        <button type="button" class="primary" onClick={put}
+          disabled={busy || same || !to || outage.value !== null}>Write</button>
+        {children}
+      </div>
+    </>
+  );
+}
+
+/** What follows from the lease of a write, and how the preview says it. */
+interface LeaseRule { then: 'write' | 'ask' | 'refuse'; text: string; warns?: boolean }
+
+/**
+ * The rules of `detcdctl restore`: a key gets the lease that it had, and ends with it. Only one
+ * that is deleted now may come back without it, as with --ended-leases. But no key that would block
+ * a lock or an election is written. left is the lease's time in seconds; null: not known yet.
+ */
+function leaseRule(
+  name: Bytes, now: KeyValue | null, value: Bytes, lease: string, left: number | null,
+): LeaseRule {
+  if (lease === (now?.lease ?? noLease)) {
+    return { then: 'write', text: lease === noLease ? '' : `The key keeps its lease ${leaseName(lease)}.` };
+  }
+  const refuse = (text: string): LeaseRule => ({ then: 'refuse', text, warns: true });
+  if (now && inQueue(name, now.lease)) {
+    return refuse('The key is part of a lock or an election now, and must keep its lease.');
+  }
+  if (lease === noLease) {
+    const text = `The key had no lease then. It leaves lease ${leaseName(now!.lease)}, and stays ` +
+      'until somebody deletes it.';
+    return { then: 'write', text, warns: true };
+  }
+  const queued = inQueue(name, lease);
+  if (queued && value === '') { // those of elections have the candidate's name
+    return refuse('This key was a place in a lock, and is not put back. Its owner has given it ' +
+      'up or lost it, and would never release it: all others would wait.');
+  }
+  const its = `The key belonged to lease ${leaseName(lease)}`;
+  if (left === null) return { then: 'refuse', text: `${its}. Asking whether that has ended …` };
+  if (left > 0) {
+    const text = `${its}, and is attached to it again. That lease ends in ${duration(left)}, ` +
+      'unless it is renewed.';
+    return queued ? { then: 'write', warns: true, text: `${text} If the key is a candidate in ` +
+      'an election, those who come later wait that long.' } : { then: 'write', text };
+  }
+  if (now) return refuse(`${its}, which has ended. So the key stays as it is now.`);
+  const ended = `${its}, which has ended, and keys end with their lease.`;
+  return queued ? refuse(`${ended} Without a lease it could block a lock or an election for ever.`)
+    : { then: 'ask', text: ended, warns: true };
+}
+
+function KubernetesWarning({ name }: { name: Bytes }) {
+  if (!name.startsWith('/registry/')) return null;
+  return (
+    <p class="note warn">
+      <strong>This key belongs to Kubernetes,</strong> whose API server checks nothing that is
+      written here. Stop kube-controller-manager first, and the operators, if more than one object
+      is to come back, or if this one was made anew. Its namespace must be there, and a version with
+      a <code>deletionTimestamp</code> is deleted again. <code>detcdctl restore</code> looks out
+      for such cases, and this page does not: see docs/undo.md.
+    </p>
+  );
+}

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -189,8 +190,40 @@ func (s *eachServer) note(turn uint32, err error) error {
 	return status.Errorf(codes.Unavailable, "%s does not answer: %s", c.Endpoints()[0], why)
 }
 
+// headStart is how much sooner than the others the endpoint of this turn is asked whether it is there.
+const headStart = 300 * time.Millisecond
+
+// choose goes on to the first endpoint that answers, unless that of this turn does. A member that
+// hangs keeps its connection, and several may hang: one after the other would take too long.
+func (s *eachServer) choose(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	turn := s.turn.Load()
+	var asking sync.WaitGroup
+	var first sync.Once
+	for i := range uint32(len(s.clients)) {
+		asking.Go(func() {
+			select {
+			case <-time.After(time.Duration(min(i, 1)) * headStart):
+			case <-ctx.Done():
+				return
+			}
+			conn := s.clients[int(turn+i)%len(s.clients)].ActiveConnection()
+			_, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
+			if ctx.Err() == nil && status.Code(err) != codes.Unavailable { // a refusal is an answer
+				first.Do(func() { s.turn.Store(turn + i) })
+				cancel()
+			}
+		})
+	}
+	asking.Wait()
+}
+
 // Invoke implements grpc.ClientConnInterface.
 func (s *eachServer) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	if method == pb.Maintenance_Status_FullMethodName && len(s.clients) > 1 {
+		s.choose(ctx) // the page asks this all the time
+	}
 	conn, turn := s.now()
 	return s.note(turn, conn.Invoke(ctx, method, args, reply, opts...))
 }

@@ -77,9 +77,11 @@ func TestUI_InABrowser(t *testing.T) {
 	visitor := a.Issue("visitor", nil)
 	plan, err := json.Marshal(map[string]any{
 		"browser": browser, "members": pages, "pictures": os.Getenv("DETCD_E2E_LOGS"),
-		"root":      map[string]string{"name": "root", "password": "secret"},
-		"alice":     map[string]string{"name": "alice", "password": "hers"},
-		"local":     serveUI(t, "--endpoints", strings.Join(endpoints(c.members), ","), "--cacert", a.File, "--user", "root:secret"),
+		"root":  map[string]string{"name": "root", "password": "secret"},
+		"alice": map[string]string{"name": "alice", "password": "hers"},
+		"local": serveUI(t, "--endpoints", strings.Join(endpoints(c.members), ","), "--cacert", a.File, "--user", "root:secret"),
+		"m0Last": serveUI(t, "--endpoints", c.members[1].client+","+c.members[2].client+","+c.members[0].client,
+			"--cacert", a.File, "--user", "root:secret"),
 		"certified": serveUI(t, "--endpoints", certified.client, "--cacert", a.File, "--cert", visitor.CertFile, "--key", visitor.KeyFile),
 	})
 	if err != nil {

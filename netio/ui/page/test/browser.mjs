@@ -5,7 +5,7 @@ import { mkdirSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { chromium } from 'playwright-core';
 
-const { browser: executablePath, members, local, certified, root, alice, pictures } = JSON.parse(process.argv[2]);
+const { browser: executablePath, members, local, m0Last, certified, root, alice, pictures } = JSON.parse(process.argv[2]);
 const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 
 /** Has the test do something to the cluster, and returns what that gave. */
@@ -355,7 +355,7 @@ const steps = {
     for (const name of ['m1', 'm2']) await ask('pause', name);
     await looksWithoutMajority(page); // it was open before
     await page.getByRole('alert').getByRole('link', { name: 'm1' }).waitFor();
-    const byCommand = await open(local);
+    const byCommand = await open(m0Last); // it must get past those that hang
     await looksWithoutMajority(byCommand);
     await byCommand.context().close();
 

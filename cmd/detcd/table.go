@@ -152,7 +152,7 @@ var table = []spec{
 	{group: groupFeatures, name: "snapshot-catchup-entries", kind: kindUint, def: "5000", field: "CatchUpEntries", help: "Entries of the log kept for slow members after a snapshot."},
 
 	{group: groupUnsafe, name: "force-new-cluster", kind: kindBool, def: "false", field: "ForceNewCluster", help: "Make this member the only one of its cluster, with the data that it has. For when the others are lost for good. Drop the flag after."},
-	{group: groupUnsafe, name: "unsafe-no-fsync", kind: kindBool, def: "false", fate: moot, help: "what is acknowledged is always synced"},
+	{group: groupUnsafe, name: "unsafe-no-fsync", kind: kindBool, def: "false", field: "UnsafeNoFsync", help: "Acknowledge writes without syncing them, for tests. A crash of the machine loses them, and may damage the data."},
 
 	{group: groupOwn, name: "alarm-auto-disarm", kind: kindBool, def: "true", help: "End the alarm for space once a compaction has made room under the quota. With false it stays until somebody ends it, as with etcd."},
 	{group: groupOwn, name: "ui", kind: kindBool, def: "false", field: "UI", help: "Serve a page for browsers under /ui/, with the rights of who looks (needs --enable-grpc-gateway)."},

@@ -46,6 +46,9 @@ type Member struct {
 	// RepairFromPeers has a member whose data is damaged or lost be replaced by a new one, which
 	// gets its data from the others: see node/boot/repair.go.
 	RepairFromPeers bool
+	// UnsafeNoFsync acknowledges writes without syncing them, for tests. A crash of the machine
+	// then loses them, and may damage the data.
+	UnsafeNoFsync bool
 	// RepairCommand is what the operator is told to run where only RepairFromPeers helps: this member's own command with that flag. Empty: it is not known.
 	RepairCommand string
 	// ForceNewCluster makes the member the only one of its cluster, for when the others are lost

@@ -33,6 +33,8 @@ type DirOptions struct {
 	ObserveWALSync, ObserveSnapshotSync func(time.Duration)
 	// ObserveShortage is that of Options.
 	ObserveShortage func(path string, err error)
+	// NoSync leaves out all syncs of the log and the snapshots.
+	NoSync bool
 	// Anew is datadir.Options'.
 	Anew bool
 }
@@ -68,8 +70,8 @@ func OpenDir(path string, o DirOptions) (*Dir, error) {
 	if d.Dir, err = datadir.Open(System, path, how); err != nil {
 		return nil, err
 	}
-	d.wal = &FileDisk{dir: d.LogPath(), observeSync: o.ObserveWALSync, observeShortage: o.ObserveShortage}
-	d.snapshots = &FileDisk{dir: d.SnapshotPath(), observeSync: o.ObserveSnapshotSync, observeShortage: o.ObserveShortage}
+	d.wal = &FileDisk{dir: d.LogPath(), noSync: o.NoSync, observeSync: o.ObserveWALSync, observeShortage: o.ObserveShortage}
+	d.snapshots = &FileDisk{dir: d.SnapshotPath(), noSync: o.NoSync, observeSync: o.ObserveSnapshotSync, observeShortage: o.ObserveShortage}
 	return d, nil
 }
 

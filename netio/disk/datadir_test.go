@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/detcd/detcd/netio/disk/disktest"
 )
@@ -63,6 +64,24 @@ func TestOpenDir_OneProcessAtATime(t *testing.T) {
 	}
 	if err := mustOpenDir(t, path, DirOptions{WALDir: wal}).Close(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestOpenDir_NoSync(t *testing.T) {
+	for _, noSync := range []bool{false, true} {
+		syncs := 0
+		count := func(time.Duration) { syncs++ }
+		d := mustOpenDir(t, t.TempDir(),
+			DirOptions{NoSync: noSync, ObserveWALSync: count, ObserveSnapshotSync: count})
+		for _, on := range []*FileDisk{d.WAL(), d.Snapshots()} {
+			f, err := on.Create("f", 4096)
+			if err != nil || errors.Join(f.Sync(), on.SyncDir(), f.Close()) != nil {
+				t.Fatalf("a file is not made and synced: %v", err)
+			}
+		}
+		if err := d.Close(); err != nil || syncs != map[bool]int{false: 2}[noSync] {
+			t.Errorf("NoSync %v: %d syncs, error %v", noSync, syncs, err)
+		}
 	}
 }
 

@@ -25,6 +25,7 @@ import (
 type FileDisk struct {
 	dir             string
 	readOnly        bool // see ReadOnly
+	noSync          bool // see DirOptions
 	observeSync     func(time.Duration)
 	observeShortage func(path string, err error)
 	removed         removed
@@ -160,7 +161,7 @@ func (d *FileDisk) List() ([]string, error) {
 
 // SyncDir implements port.Disk.
 func (d *FileDisk) SyncDir() error {
-	if err := d.awaitHome(); err != nil {
+	if err := d.awaitHome(); err != nil || d.noSync {
 		return err
 	}
 	return d.patiently(d.dir, func() error { return syncDir(d.dir) })

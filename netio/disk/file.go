@@ -13,7 +13,9 @@ import (
 // zeroAhead is how many bytes behind the written ones are zeroed at a time (see file.zeroed).
 const zeroAhead = 1 << 20
 
-var zeroes [zeroAhead]byte
+// zeroes is how many of them one call writes. Linux caches a large write in large pages (folios).
+// Each later put would make a whole one dirty, and count in /proc/PID/io with all its bytes.
+var zeroes [8 << 10]byte
 
 // file is one open file.
 type file struct {
@@ -49,16 +51,24 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if err != nil {
 		return n, &Error{Op: "write", Path: f.path, Err: err}
 	}
-	if end := off + int64(n); end > f.zeroed {
-		f.zeroed = end
-		if ahead := min(zeroAhead, f.reserved-end); ahead > 0 {
-			f.zeroed += ahead
-			if _, err := f.f.WriteAt(zeroes[:ahead], end); err != nil {
-				return n, &Error{Op: "write", Path: f.path, Err: err}
-			}
-		}
+	if end := off + int64(n); end > f.zeroed && !f.disk.noSync {
+		return n, f.zeroAfter(end)
 	}
 	return n, nil
+}
+
+// zeroAfter writes zeroes ahead of the data, as far as the file was reserved.
+func (f *file) zeroAfter(end int64) error {
+	const piece = int64(len(zeroes))
+	f.zeroed = end
+	for to := min(end+zeroAhead, f.reserved); f.zeroed < to; {
+		from := f.zeroed
+		f.zeroed = min(from-from%piece+piece, to)
+		if _, err := f.f.WriteAt(zeroes[:f.zeroed-from], from); err != nil {
+			return &Error{Op: "write", Path: f.path, Err: err}
+		}
+	}
+	return nil
 }
 
 // Uncache implements port.Uncacher.
@@ -77,7 +87,7 @@ func (f *file) Size() (int64, error) {
 // next to nothing. To have the kernel sync in the background (io_submit) looks cheaper, but only as
 // its own threads then do the work.
 func (f *file) Sync() error {
-	if err := f.disk.lookForHome(); err != nil {
+	if err := f.disk.lookForHome(); err != nil || f.disk.noSync {
 		return err
 	}
 	start := time.Now()

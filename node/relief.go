@@ -21,11 +21,17 @@ type relief struct {
 	*core
 	idle
 	propose func(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error))
-	asked   bool // the end of an alarm is on its way
+	// roomy counts the ticks in a row with an alarm for space, and room.
+	roomy int
+	asked bool // the end of an alarm is on its way
 	// silent counts the ticks in a row in which a member was not heard of. With each check of its quorum raft
 	// forgets who was, so a single tick says nothing.
 	silent map[port.MemberID]int
 }
+
+// roomyTimeouts is for how many election timeouts there must be room. A large put is refused while
+// there is room for small ones, and whoever then lists the alarms is to find out why.
+const roomyTimeouts = 3
 
 // spare is how many bytes below the quota there must be room: else the next request would raise the alarm again.
 func spare(quota int64) int64 { return min(quota/16, 2<<20) }
@@ -41,25 +47,31 @@ var (
 
 func (r *relief) tick(port.Instant) {
 	quota := r.config.AlarmQuota
-	if quota <= 0 || r.asked || r.stopping || r.failed != nil || r.short {
+	if quota <= 0 || r.asked || r.stopping || r.failed != nil {
 		clear(r.silent)
 		return
 	}
 	view := r.machine.Published()
-	if stored, _ := view.Sizes(); !Roomy(stored, quota) {
+	if stored, _ := view.Sizes(); r.short || !Roomy(stored, quota) {
 		clear(r.silent)
+		r.roomy = 0
 		return
 	}
+	r.roomy++
 	var raised []port.MemberID
 	for _, a := range view.Alarms() {
 		if a.GetAlarm() != pb.AlarmType_NOSPACE {
 			continue
 		}
 		whose := port.MemberID(a.GetMemberID())
-		if raised = append(raised, whose); r.concerns(view, whose) {
+		raised = append(raised, whose)
+		if r.concerns(view, whose) && r.roomy > roomyTimeouts*r.config.ElectionTicks {
 			r.relieve(a)
 			return
 		}
+	}
+	if len(raised) == 0 {
+		r.roomy = 0
 	}
 	maps.DeleteFunc(r.silent, func(id port.MemberID, _ int) bool { return !slices.Contains(raised, id) })
 }

@@ -88,3 +88,20 @@ func TestRelief_TheAlarmStaysWhileTheMemberIsShortOfSpace(t *testing.T) {
 		t.Errorf("the alarms are %v, and there is room", l.alarms())
 	}
 }
+
+// A script lists the alarms, makes room, and disarms those that it has listed: in time, or too late.
+func TestRelief_AScriptFindsTheAlarmAndMayDisarmIt(t *testing.T) {
+	c := newCluster(t, 1, func(c *Config) { c.AlarmQuota = 10_000 })
+	l := c.leader()
+	disarm := raise(l.id)
+	disarm.Alarm.Action = pb.AlarmRequest_DEACTIVATE
+	for _, wait := range []time.Duration{2 * time.Second, 5 * time.Second, 2 * time.Second} {
+		l.apply(raise(l.id))
+		c.run(wait)
+		if up := len(l.alarms()) == 1; up != (wait == 2*time.Second) {
+			t.Errorf("after %v with room the alarms are %v", wait, l.alarms())
+		}
+		l.apply(disarm)
+		c.run(time.Second)
+	}
+}

@@ -249,8 +249,8 @@ func TestArrows_OnlyTheOfflineToolReadsEtcdsLog(t *testing.T) {
 		from := filepath.ToSlash(filepath.Dir(path))
 		for _, spec := range file.Imports {
 			name, _ := strconv.Unquote(spec.Path.Value)
-			if name == module+"netio/etcddir" && from != "cmd/detcdutl" || strings.HasPrefix(name, "go.etcd.io/etcd/server/v3/storage/") && from != "netio/etcddir" {
-				t.Errorf("%s: %s must not import %s: what is about etcd's data directories is in netio/etcddir, for cmd/detcdutl", fset.Position(spec.Pos()), from, name)
+			if name == module+"netio/etcddir" && from != "cmd/detcdutl" && from != "netio/server" || strings.HasPrefix(name, "go.etcd.io/etcd/server/v3/storage/") && from != "netio/etcddir" {
+				t.Errorf("%s: %s must not import %s: what is about etcd's data directories is in netio/etcddir, for cmd/detcdutl and netio/server", fset.Position(spec.Pos()), from, name)
 			}
 		}
 	})

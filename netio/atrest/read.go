@@ -18,6 +18,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
@@ -153,6 +154,10 @@ func readBackup(path string, read func(*offline.Backup) error) error {
 	}
 	if !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is no file", path)
+	}
+	if datadir.IsGuard(disk.System, path) {
+		return fmt.Errorf("%s has no data: in a data directory of detcd, member/snap/db is a text "+
+			"that keeps etcd away. Take backups with `detcdctl snapshot save`", path)
 	}
 	return read(&offline.Backup{In: f, Size: info.Size(), Path: path})
 }

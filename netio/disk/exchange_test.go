@@ -76,12 +76,13 @@ func TestExchange_IsFinishedWhereverItIsCutOff(t *testing.T) {
 				for path, want := range map[string]string{
 					filepath.Join(d.Notes(), "IDENTITY"): "new", filepath.Join(d.Snapshots().Dir(), "b"): "new", filepath.Join(d.WAL().Dir(), segment): "new",
 					at(filepath.Join("data/old", place.notes, "IDENTITY")): "old", at("data/old/member/snapshot/a"): "old", at(filepath.Join(place.kept, segment)): "old",
-					at("data/member/snap"): guardText, at("data/old/member/snap"): guardText,
+					at("data/old/member/snap"): guardText,
 				} {
 					if got, err := os.ReadFile(path); string(got) != want {
 						t.Errorf("cut off before step %d: %s holds %q (%v), want %q", step, path, got, err, want)
 					}
 				}
+				refusesEtcd(t, at("data"))
 				for path := range disktest.Tree(t, root) {
 					if strings.Contains(path, exchangeName) {
 						t.Errorf("cut off before step %d: %s is left", step, path)

@@ -27,11 +27,11 @@ func lived(t *testing.T, path, walDir string) string {
 }
 
 // refusesEtcd does what each start of etcd (3.4 to 3.7) does before it touches any data: it makes
-// the directory member/snap. It ends where it can't. (Stock etcd itself is not among the programs
-// that tests have.)
+// the directory member/snap, and opens its database there. It ends where it can't.
 func refusesEtcd(t *testing.T, path string) {
 	t.Helper()
-	if err := os.MkdirAll(filepath.Join(path, "member", "snap"), 0o700); err == nil {
+	snap := filepath.Join(path, "member", "snap")
+	if os.MkdirAll(snap, 0o700) == nil && !holdsText(filepath.Join(snap, "db"), guardText) {
 		t.Errorf("etcd starts on %s", path)
 	}
 }
@@ -47,7 +47,7 @@ func TestOpenDir_KeepsEtcdAway(t *testing.T) {
 			t.Fatal(err)
 		}
 		refusesEtcd(t, path)
-		if err := os.Remove(filepath.Join(path, "member", "snap")); err != nil {
+		if err := os.RemoveAll(filepath.Join(path, "member", "snap")); err != nil {
 			t.Fatal(err)
 		}
 		if err := mustOpenDir(t, path, DirOptions{}).Close(); err != nil {

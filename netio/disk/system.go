@@ -2,8 +2,10 @@ package disk
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
@@ -21,6 +23,7 @@ var (
 	replace = os.Rename // of short texts
 	remove  = os.Remove
 	rename  = os.Rename // of files and directories
+	swap    = swapNames
 )
 
 // List implements datadir.Files.
@@ -41,6 +44,15 @@ func (system) Exists(path string) bool { return exists(path) }
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
+}
+
+// Size implements datadir.Files.
+func (system) Size(path string) (int64, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0, &Error{Op: "stat", Path: path, Err: err}
+	}
+	return info.Size(), nil
 }
 
 // Read implements datadir.Files.
@@ -86,6 +98,21 @@ func (system) Move(from, to string) error {
 		return &Error{Op: "move to " + to, Path: from, Err: err}
 	}
 	return errors.Join(syncDir(filepath.Dir(to)), syncDir(filepath.Dir(from)))
+}
+
+// Swap implements datadir.Files. Windows can't, nor can NFS, and nobody with a mount point.
+func (system) Swap(a, b string) error {
+	if _, err := os.Readlink(b); err == nil { // the data would leave the disk that was chosen for it
+		return fmt.Errorf("%s is a link, and can't be swapped: %w", b, errors.ErrUnsupported)
+	}
+	if err := swap(a, b); err != nil {
+		if errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EBUSY) ||
+			errors.Is(err, syscall.EXDEV) {
+			err = fmt.Errorf("%w (%w)", errors.ErrUnsupported, err)
+		}
+		return &Error{Op: "swap in one step with " + a, Path: b, Err: err}
+	}
+	return errors.Join(syncDir(filepath.Dir(a)), syncDir(filepath.Dir(b)))
 }
 
 // Remove implements datadir.Files.

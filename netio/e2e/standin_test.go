@@ -31,7 +31,7 @@ func TestStandIn_DoesWhatStockEtcdDoes(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !guarded {
-				if err := os.Remove(filepath.Join(dir, "member", "snap")); err != nil {
+				if err := os.RemoveAll(filepath.Join(dir, "member", "snap")); err != nil {
 					t.Fatal(err)
 				}
 			}

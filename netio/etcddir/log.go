@@ -24,6 +24,8 @@ type etcdLog struct {
 	paths []string
 	begin uint64
 	end   detcdwal.LogEnd
+	// committed is the last entry of which the log says that it is.
+	committed uint64
 	// final has, for each entry after begin, the number of the record that counts. Earlier ones were
 	// written over by another leader.
 	final []int
@@ -53,7 +55,12 @@ func openLog(dir string, begin *walpb.Snapshot) (l *etcdLog, metadata []byte, er
 			}
 			l.final = append(l.final[:e.GetIndex()-l.begin-1], number)
 			l.end = detcdwal.LogEnd{Index: e.GetIndex(), Term: e.GetTerm()}
-		case wal.StateType, wal.SnapshotType:
+		case wal.StateType:
+			state := &raftpb.HardState{}
+			err := proto.Unmarshal(r.GetData(), state)
+			l.committed = state.GetCommit()
+			return err
+		case wal.SnapshotType:
 		default:
 			return fmt.Errorf("it has a record of type %d", r.GetType())
 		}

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"golang.org/x/crypto/bcrypt"
+
 	//lint:ignore SA1019 bcrypt is defined by it
 	"golang.org/x/crypto/blowfish"
 )

@@ -1,7 +1,6 @@
 package etcddir
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/datadir"
 	detcdwal "github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -29,11 +29,14 @@ type Dir struct {
 	// Stored is the last entry that is in the database.
 	Stored uint64
 	// End is the last entry of the log. Of a cluster's directories, the one whose log is the latest has all that was acknowledged.
-	End      detcdwal.LogEnd
-	file     *os.File
-	database *backup.File
-	log      *etcdLog
-	lock     io.Closer
+	End             detcdwal.LogEnd
+	cluster         uint64
+	snapDir, walDir string
+	begin           *walpb.Snapshot // from which the log is read
+	file            *os.File
+	database        *backup.File
+	log             *etcdLog
+	lock            io.Closer
 }
 
 // ErrNoDir is returned where there is no data directory of etcd's.
@@ -49,7 +52,10 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 	if _, err := os.Stat(path); err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", dataDir, ErrNoDir, err)
 	}
-	d := &Dir{}
+	if datadir.IsGuard(disk.System, path) {
+		return nil, fmt.Errorf("%s: %w, but one of detcd", dataDir, ErrNoDir)
+	}
+	d := &Dir{snapDir: snap, walDir: walDir}
 	if d.lock, err = disk.Share(path); errors.Is(err, disk.ErrLocked) {
 		return nil, fmt.Errorf("%s: %w: stop etcd first", dataDir, disk.ErrLocked)
 	} else if err != nil {
@@ -73,13 +79,12 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 		return nil, err
 	}
 	d.Stored = about.Index
-	begin := &walpb.Snapshot{}
 	for _, m := range marks {
 		if m.GetIndex() <= d.Stored {
-			begin = m
+			d.begin = m
 		}
 	}
-	if err := d.readLog(walDir, begin, about.Members); err != nil {
+	if err := d.readLog(about.Members); err != nil {
 		return nil, fmt.Errorf("read the log of etcd in %s: %w", walDir, err)
 	}
 	return d, nil
@@ -107,8 +112,8 @@ func (d *Dir) open(path string) (about *statemachine.Imported, err error) {
 }
 
 // readLog reads what the log has after the database. It begins at a snapshot that is not later than that.
-func (d *Dir) readLog(dir string, begin *walpb.Snapshot, members []statemachine.MemberInfo) error {
-	log, metadata, err := openLog(dir, begin)
+func (d *Dir) readLog(members []statemachine.MemberInfo) error {
+	log, metadata, err := openLog(d.walDir, d.begin)
 	if err != nil {
 		return err
 	}
@@ -117,7 +122,7 @@ func (d *Dir) readLog(dir string, begin *walpb.Snapshot, members []statemachine.
 	if err := proto.Unmarshal(metadata, &who); err != nil {
 		return fmt.Errorf("it does not say whose it is: %w", err)
 	}
-	d.Self.ID = who.GetNodeID()
+	d.Self.ID, d.cluster = who.GetNodeID(), who.GetClusterID()
 	if i := slices.IndexFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == d.Self.ID }); i >= 0 {
 		d.Self = members[i]
 	}
@@ -140,11 +145,10 @@ func (d *Dir) learn(e *raftpb.Entry) {
 		return
 	}
 	change := &raftpb.ConfChange{}
-	var m struct {
-		Name     string   `json:"name"`
-		PeerURLs []string `json:"peerURLs"`
+	if proto.Unmarshal(e.GetData(), change) != nil || change.GetNodeId() != d.Self.ID {
+		return
 	}
-	if proto.Unmarshal(e.GetData(), change) == nil && change.GetNodeId() == d.Self.ID && json.Unmarshal(change.GetContext(), &m) == nil && len(m.PeerURLs) > 0 {
+	if m := peerOf(change); len(m.PeerURLs) > 0 {
 		d.Self.PeerURLs = m.PeerURLs
 		if m.Name != "" {
 			d.Self.Name = m.Name

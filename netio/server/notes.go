@@ -26,3 +26,20 @@ func (s *Server) gatherNotes() {
 	}
 	s.log.Info("all that belongs to this member is in one directory now", zap.String("dir", s.dir.Notes()))
 }
+
+// moveGuard moves the text that keeps etcd away to member/snap/db, once the cluster is at a format
+// version that no build reads which takes that file for etcd's.
+func (s *Server) moveGuard() {
+	allowed := func(v *statemachine.View) bool { return v.Format() >= format.Departures }
+	if !s.dir.GuardIsOld() || !s.await(allowed) {
+		return
+	}
+	err := s.dir.Astray()
+	if err == nil {
+		err = s.dir.MoveGuard()
+	}
+	if err != nil {
+		s.log.Warn("failed to make member/snap/db, which only k0s looks for; etcd is kept away as "+
+			"before, and the next start tries again", zap.Error(err))
+	}
+}

@@ -27,6 +27,7 @@ import (
 	"github.com/detcd/detcd/netio/door"
 	"github.com/detcd/detcd/netio/door/services"
 	"github.com/detcd/detcd/netio/driver"
+	"github.com/detcd/detcd/netio/etcddir"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/netio/server/metrics"
@@ -133,6 +134,11 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 		return nil, err
 	}
 	s.memory = capacity.NewMemory(c.MemoryLimit, c.MemoryBudget, s.log)
+	if c.UnsafeNoFsync {
+		s.log.Warn("--unsafe-no-fsync: writes are acknowledged before they are on the disk. If this " +
+			"machine crashes or loses its power, they are lost, and its data may be damaged. " +
+			"Use the flag for tests only")
+	}
 	s.prepareStart(ctx)
 	who, err := s.start.Begin(damage)
 	if err != nil {
@@ -175,7 +181,7 @@ func (s *Server) prepareStart(ctx context.Context) {
 		},
 		OpenDir: func() (*datadir.Dir, error) {
 			dir, err := disk.OpenDir(s.config.DataDir, disk.DirOptions{
-				WALDir: s.config.WALDir, ObserveShortage: s.fileWaits,
+				WALDir: s.config.WALDir, NoSync: s.config.UnsafeNoFsync, ObserveShortage: s.fileWaits,
 				ObserveWALSync: s.metrics.ObserveWALSync, ObserveSnapshotSync: s.metrics.ObserveSnapshotSync,
 			})
 			if err != nil {
@@ -188,6 +194,9 @@ func (s *Server) prepareStart(ctx context.Context) {
 			return dir.Dir, nil
 		},
 		CloseDir: func() error { return s.dir.Close() },
+		OpenEtcd: func() (*boot.Etcd, error) {
+			return etcddir.Claim(s.config.DataDir, s.config.WALDir, s.start.Means.Limits)
+		},
 		Discover: func(known bool) error { return s.discover(ctx, known) },
 	}
 }
@@ -334,6 +343,7 @@ func (s *Server) join() {
 	s.regularly(recorder.Interval, s.recorder.Note)
 	s.finishRepair()
 	s.gatherNotes()
+	s.moveGuard()
 }
 
 // awaitPause is the time between two looks of await.

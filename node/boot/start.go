@@ -81,6 +81,8 @@ type Start struct {
 	OpenDir func() (*datadir.Dir, error)
 	// CloseDir closes it.
 	CloseDir func() error
+	// OpenEtcd, unless nil, opens the data directory as one of stock etcd, to take it over.
+	OpenEtcd func() (*Etcd, error)
 	// Discover, unless nil, finds the members of a cluster that begins, and sets InitialCluster and
 	// InitialClusterToken. known: this member's data says who it is.
 	Discover func(known bool) error
@@ -118,6 +120,12 @@ func (s *Start) Begin(damage error) (who Identity, err error) {
 
 func (s *Start) open() error {
 	dir, err := s.OpenDir()
+	if errors.Is(err, datadir.ErrStockEtcd) && s.OpenEtcd != nil &&
+		datadir.HoldsEtcd(s.Machine, s.DataDir) {
+		if err = s.takeOver(err); err == nil {
+			dir, err = s.OpenDir()
+		}
+	}
 	if err == nil {
 		s.Dir = dir
 	}

@@ -6,7 +6,7 @@
 // new member, and whoever moves one there has that one.
 //
 //	DIR/member/FORMAT    text: what this is, the format's number, where the WAL is (see format)
-//	DIR/member/snap      text for people, which keeps stock etcd away (etcdaway.go)
+//	DIR/member/snap/db   text for people, which keeps stock etcd away (etcdaway.go)
 //	DIR/member/LOCK      locked as long as a process works here
 //	DIR/member/wal/      the WAL, unless it has a directory of its own:
 //	DIR/member/snapshot/ the snapshots, and how far the log reaches
@@ -49,7 +49,7 @@ const (
 
 // Errors of Open, told apart with errors.Is.
 var (
-	// ErrStockEtcd: the directory belongs to etcd and has to be imported first. Nothing in it was touched.
+	// ErrStockEtcd: the directory belongs to etcd: see TakeOver. Nothing in it was touched.
 	ErrStockEtcd = errors.New("this is a data directory of etcd")
 	// ErrFormat: the directory is of another format, or not one of detcd's. Nothing in it was touched.
 	ErrFormat = errors.New("not a data directory that this version of detcd can use")
@@ -89,6 +89,11 @@ type Dir struct {
 // nothing is locked.
 func Open(system Files, path string, o Options) (_ *Dir, err error) {
 	on := files{system}
+	kept, err := on.finishTakeover(path)
+	if err != nil {
+		return nil, err
+	}
+	markTakeoverCutOff.HitIf(kept != nil)
 	l, err := on.examine(path, o.Anew)
 	if err = errors.Join(err, on.refuseStockLog(o.WALDir)); err != nil {
 		return nil, err
@@ -145,7 +150,7 @@ func Open(system Files, path string, o Options) (_ *Dir, err error) {
 	if finished, err := on.finishExchange(path, l.beside); err != nil || finished { // the log may be elsewhere now
 		return d.reopen(o, err)
 	}
-	if err := errors.Join(on.keepEtcdAway(path, o.WALDir), d.describe(l)); err != nil {
+	if err := errors.Join(on.keepEtcdAway(path, o.WALDir, l.fresh), d.describe(l)); err != nil {
 		return nil, err
 	}
 	return d, nil

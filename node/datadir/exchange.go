@@ -137,7 +137,7 @@ func (e *exchange) finish() error {
 		if e.walDir != "" && e.on.Exists(filepath.Join(e.walDir, e.aside)) {
 			oldLog = filepath.Join(e.walDir, e.aside)
 		}
-		if err := e.on.keepEtcdAway(old, oldLog); err != nil {
+		if err := e.on.keepEtcdAway(old, oldLog, false); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,8 @@ type Files interface {
 	List(dir string) ([]Entry, error)
 	// Exists says whether there is anything at a path.
 	Exists(path string) bool
+	// Size returns the size of a file in bytes.
+	Size(path string) (int64, error)
 	// Read returns the content of a short text.
 	Read(path string) (string, error)
 	// Write makes a short text durable, as a whole or not at all. One that is there is replaced.
@@ -21,6 +23,9 @@ type Files interface {
 	MakeDir(dir string) error
 	// Move moves a file or a directory, durably, into a directory that may have to be made.
 	Move(from, to string) error
+	// Swap puts each of two files or directories in the place of the other, durably and in one step.
+	// errors.ErrUnsupported: that can't be done here, and nothing was changed.
+	Swap(a, b string) error
 	// Remove removes a file or an empty directory, durably.
 	Remove(path string) error
 	// RemoveAll removes whatever there is at a path.
@@ -35,6 +40,11 @@ type Entry struct {
 
 // files has what is asked of the file system again and again.
 type files struct{ Files }
+
+func (on files) isDir(path string) bool {
+	entries, _ := on.List(filepath.Dir(path)) // as in holds
+	return slices.Contains(entries, Entry{Name: filepath.Base(path), Dir: true})
+}
 
 // holdsLog says whether there are segments of a WAL in a directory.
 func (on files) holdsLog(dir string) bool {

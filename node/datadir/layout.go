@@ -101,7 +101,7 @@ func (on files) lookInto(member string) (holds int, err error) {
 		switch {
 		case name == LogName || name == SnapshotName || name == exchangeName || slices.Contains(besideNotes, name):
 			return used, nil
-		case name != LockName && name != FormatName && name != "snap" && !strings.HasSuffix(name, ".tmp"):
+		case name != LockName && name != FormatName && name != snapName && !strings.HasSuffix(name, ".tmp"):
 			holds = strange
 		}
 	}
@@ -168,7 +168,7 @@ func Used(on Files, path string) error {
 // does not matter.
 func Vacant(on Files, path string) bool {
 	holds, err := files{on}.lookInto(filepath.Join(path, MemberName))
-	return err == nil && holds <= bare
+	return err == nil && holds <= bare && !(files{on}).holdsStock(path)
 }
 
 // FindNotes returns the directory of the notes about a member, given its data directory.

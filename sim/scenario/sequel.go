@@ -126,7 +126,9 @@ func (q *sequel) restore(r *Run, file []byte) {
 	q.begin(r, 1+2*q.chance.Intn(2))
 	q.bump = 1_000_000 * int64(q.chance.Intn(2))
 	for _, s := range q.Seats {
-		if err := fault.Offline(s, func() error {
+		if q.chance.Permille(400) {
+			q.restoreAsEtcd(s, file)
+		} else if err := fault.Offline(s, func() error {
 			_, err := Restore(s, file, q.Setup.Node.Bootstrap, uint64(q.bump))
 			return err
 		}); err != nil {

@@ -1,7 +1,6 @@
 package scenario
 
 import (
-	"bytes"
 	"errors"
 	"path/filepath"
 	"regexp"
@@ -95,8 +94,12 @@ func backupOf(v *statemachine.View) (file []byte, err error) {
 // restore` does. Scripts remove member/ before, and nothing else. It returns the first state.
 func Restore(s *cluster.Seat, file []byte, founders []node.Peer,
 	bump uint64) (first *statemachine.Machine, err error) {
-	tree, n := s.Host.Tree(), &s.Cluster.Setup.Node
-	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
+	tree, how := s.Host.Tree(), restorationOf(s, file, founders, bump)
+	state := how.State
+	how.State = func(b offline.Beginning) (_ *statemachine.Machine, err error) {
+		first, err = state(b)
+		return first, err
+	}
 	if err := tree.RemoveAll(filepath.Join(s.Flags.DataDir, datadir.MemberName)); err != nil {
 		return nil, err
 	}
@@ -104,13 +107,6 @@ func Restore(s *cluster.Seat, file []byte, founders []node.Peer,
 	if err != nil {
 		return nil, err
 	}
-	_, err = boot.Restore(tree, dir, boot.Restoration{
-		Who:          boot.Identity{Self: s.Peer.ID, Cluster: n.ClusterID, Founding: founders},
-		RevisionBump: bump, SegmentBytes: n.SegmentBytes, Limits: n.Limits,
-		State: func(b offline.Beginning) (_ *statemachine.Machine, err error) {
-			first, err = saved.State(b.Change)
-			return first, err
-		},
-	})
+	_, err = boot.Restore(tree, dir, how)
 	return first, err
 }

@@ -5,10 +5,18 @@
 package stock
 
 import (
+	"cmp"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/detcd/detcd/node/datadir"
+)
+
+const (
+	// magic begins the text of each file of etcd's.
+	magic        = "etcd's"
+	firstSegment = "0000000000000000-0000000000000000.wal"
 )
 
 // Start starts with a data directory. walDir is --wal-dir, or empty. It says whether clients would be
@@ -22,10 +30,14 @@ func Start(on datadir.Files, dataDir, walDir string) (serves bool, err error) {
 	if err := on.MakeDir(snap); err != nil {
 		return false, nil // it ends before it has touched anything
 	}
+	database := filepath.Join(snap, "db")
+	if text, err := on.Read(database); err == nil && text != "" && !strings.HasPrefix(text, magic) {
+		return false, nil // it is no database
+	}
 	entries, _ := on.List(log)
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name, ".wal") {
-			return false, on.Write(filepath.Join(snap, "db"), "a database")
+			return false, on.Write(database, magic)
 		}
 	}
 	// It takes what it finds for a log that was begun, and not finished.
@@ -35,10 +47,39 @@ func Start(on datadir.Files, dataDir, walDir string) (serves bool, err error) {
 	if err := on.MakeDir(log); err != nil {
 		return false, err
 	}
-	for _, path := range []string{filepath.Join(log, "0000000000000000-0000000000000000.wal"), filepath.Join(snap, "db")} {
-		if err := on.Write(path, "etcd's"); err != nil {
+	for _, path := range []string{filepath.Join(log, firstSegment), database} {
+		if err := on.Write(path, magic); err != nil {
 			return false, err
 		}
 	}
 	return true, nil
+}
+
+// restored are the files that a restore makes.
+func restored(dataDir, walDir string) []string {
+	member := filepath.Join(dataDir, "member")
+	return []string{filepath.Join(member, "snap", "db"),
+		filepath.Join(cmp.Or(walDir, filepath.Join(member, "wal")), firstSegment)}
+}
+
+// Restore copies what `etcdutl snapshot restore` makes over whatever is in the directories. label
+// tells its files from those of other restores.
+func Restore(on datadir.Files, dataDir, walDir, label string) error {
+	for _, path := range restored(dataDir, walDir) {
+		if err := on.MakeDir(filepath.Dir(path)); err != nil {
+			return err
+		}
+		if err := on.Write(path, magic+label+strings.Repeat(" ", 4<<12)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Holds says whether all files of that restore are in the directories.
+func Holds(on datadir.Files, dataDir, walDir, label string) bool {
+	return !slices.ContainsFunc(restored(dataDir, walDir), func(path string) bool {
+		text, _ := on.Read(path) // what is missing has none
+		return strings.TrimSpace(text) != magic+label
+	})
 }

@@ -88,6 +88,11 @@ func (t *Tree) Exists(path string) bool {
 	return there && !i.dir || t.isDir(path) || t.onDisk(path) != nil
 }
 
+func (t *Tree) Size(path string) (int64, error) {
+	text, err := t.Read(path)
+	return int64(len(text)), err
+}
+
 func (t *Tree) Read(path string) (string, error) {
 	i, there := t.items[path]
 	if !there || i.dir {
@@ -134,10 +139,26 @@ func (t *Tree) Move(from, to string) error {
 		return fmt.Errorf("move %s to %s: directory not empty", from, to)
 	}
 	t.step()
+	t.rename(from, to)
+	return nil
+}
+
+func (t *Tree) rename(from, to string) {
 	for _, p := range t.below(from) {
 		t.items[to+strings.TrimPrefix(p, from)] = t.items[p]
 		delete(t.items, p)
 	}
+}
+
+func (t *Tree) Swap(a, b string) error {
+	if !t.Exists(a) || !t.Exists(b) {
+		return missing("swap", a+" and "+b)
+	}
+	t.step()
+	const between = "nowhere"
+	t.rename(a, between)
+	t.rename(b, a)
+	t.rename(between, b)
 	return nil
 }
 

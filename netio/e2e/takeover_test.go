@@ -1,0 +1,156 @@
+package e2e
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/netio/disk/disktest"
+	"github.com/detcd/detcd/node/datadir"
+)
+
+// Three members, each restored by stock etcdutl, take their directories over one by one.
+func TestTakeover_OfARestoredCluster(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	from := startCluster(t, 1).members[0]
+	from.login = furnish(t, from)
+	want, file := inventoryOf(t, from), hosted{member: from}.backup()
+	c := newCluster(t, 3)
+	var all []string
+	for _, m := range c.members {
+		all = append(all, m.name+"="+m.peerURL())
+	}
+	for i, m := range c.members {
+		args := []string{"snapshot", "restore", file, "--data-dir", m.dir, "--name", m.name,
+			"--initial-cluster", strings.Join(all, ","), "--initial-advertise-peer-urls", m.peerURL()}
+		if i == 0 {
+			log := []string{"--wal-dir", filepath.Join(t.TempDir(), "log")}
+			args, m.flags = append(args, log...), append(m.flags, log...)
+		}
+		runs(t, stockUtl(t), args...)
+		m.login = from.login
+		m.start()
+	}
+	c.awaitServing()
+	for _, m := range c.members {
+		if got := inventoryOf(t, m); got != want {
+			t.Errorf("%s has\n%s\nwant\n%s", m.name, got, want)
+		}
+		if log := m.logText(); !strings.Contains(log, "the way back to etcd is `detcdutl export`") ||
+			!strings.Contains(log, filepath.Join(m.dir, "etcd-before")) {
+			t.Errorf("%s does not say where etcd's files are:\n%s", m.name, log)
+		}
+	}
+	// Scripts that back up etcd by copying its database are told what they have got.
+	guard := filepath.Join(from.dir, "member", "snap", "db")
+	said, err := output(ownUtl(t), "snapshot", "restore", guard, "--skip-hash-check",
+		"--data-dir", filepath.Join(t.TempDir(), "new"))
+	if err == nil || !strings.Contains(said+err.Error(), "keeps etcd away") {
+		t.Errorf("a restore of the guard says %q, %v", said, err)
+	}
+}
+
+func needsStock(t *testing.T) (etcd string) {
+	t.Helper()
+	ownFiles(t)
+	if etcd = stockServer(t); etcd == "" {
+		t.Skip("needs stock etcd: name its binary in DETCD_E2E_ETCD, or set DETCD_E2E=full")
+	}
+	return etcd
+}
+
+// A single member of stock etcd is killed under load, and moves by a change of the binary.
+func TestTakeover_OfASingleMemberOfStockEtcd(t *testing.T) {
+	t.Parallel()
+	etcd := needsStock(t)
+	c := newCluster(t, 1, "--snapshot-count=200", "--logger=zap")
+	m := c.members[0]
+	m.runBuild(etcd)
+	m.start()
+	m.awaitServing()
+	before, err := m.status()
+	noError(t, err)
+	second := newCluster(t, 1, "--data-dir", m.dir).members[0]
+	refuses(t, second, "stop etcd first")
+
+	// A learner counts for as long as it is one.
+	learner, err := newClient(t, m).MemberAddAsLearner(t.Context(), []string{second.peerURL()})
+	noError(t, err)
+	m.kill()
+	second.dir = m.dir
+	refusesUntouched(t, second, "its cluster has 2 members", "detcdutl import")
+	m.start()
+	m.awaitServing()
+	_, err = newClient(t, m).MemberRemove(t.Context(), learner.Member.ID)
+	noError(t, err)
+
+	acked := ackedUntilKilled(t, c)
+	m.command = nil
+	m.start()
+	m.awaitServing()
+	holdsAll(t, m, acked)
+	after, err := m.status()
+	noError(t, err)
+	if a, b := after.Header, before.Header; a.ClusterId != b.ClusterId || a.MemberId != b.MemberId {
+		t.Errorf("its ids were %v, and are %v", b, a)
+	}
+}
+
+// Stock etcd ends on a directory of detcd and changes nothing, wherever the guard is.
+func TestGuard_KeepsStockEtcdAway(t *testing.T) {
+	t.Parallel()
+	etcd := needsStock(t)
+	m := startCluster(t, 1).members[0]
+	m.stop()
+	m.runBuild(etcd)
+	snap := filepath.Join(m.dir, "member", "snap")
+	files := func() map[string]string {
+		all := disktest.Tree(t, m.dir)
+		for path, about := range all {
+			if strings.HasPrefix(about, "d") { // etcd tries whether it may write to a directory
+				all[path] = "a directory"
+			}
+		}
+		return all
+	}
+	for _, old := range []bool{false, true} {
+		if old {
+			noError(t, errors.Join(os.RemoveAll(snap), os.WriteFile(snap, []byte(datadir.GuardText), 0o600)))
+		}
+		before := files()
+		m.start()
+		if m.awaitExit(time.Minute).Success() {
+			t.Errorf("the old guard: %v; etcd ends as if all was well", old)
+		}
+		disktest.SameTree(t, before, files())
+	}
+}
+
+// A directory of an earlier build gets member/snap/db once that build can't come back, not before.
+func TestGuard_MovesWhenTheFormatIsRaised(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	c := newCluster(t, 3)
+	m := c.members[0]
+	snap := filepath.Join(m.dir, "member", "snap")
+	noError(t, errors.Join(os.MkdirAll(filepath.Dir(snap), 0o700),
+		os.WriteFile(snap, []byte(datadir.GuardText), 0o600)))
+	moved := func() error {
+		_, err := os.Stat(filepath.Join(snap, "db"))
+		return err
+	}
+	for _, m := range c.members[:2] { // nobody knows yet what the third one reads
+		m.start()
+	}
+	m.awaitServing()
+	hosted{member: m}.put("v")
+	if moved() == nil {
+		t.Fatal("the guard has moved, and an earlier build may still come back")
+	}
+	c.members[2].start()
+	eventually(t, "the guard moves", moved)
+}

@@ -1,0 +1,73 @@
+package etcddir
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"go.etcd.io/etcd/client/pkg/v3/fileutil"
+
+	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// Claim opens a directory for a start that wants to take it over, and changes nothing in it. Unlike
+// Open it keeps everybody else out, and not only a start of etcd. limits are the member's.
+func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error) {
+	var held []io.Closer
+	release := func() (err error) {
+		for _, c := range held {
+			err = errors.Join(err, c.Close())
+		}
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, release())
+		}
+	}()
+	// A restore may be copied into the directory of a detcd that still runs.
+	if lock, err := disk.Share(filepath.Join(dataDir, datadir.LockName)); err == nil {
+		held = append(held, lock)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	// etcd lets go of its database while it defragments, but never of the end of its log.
+	logDir := cmp.Or(walDir, filepath.Join(dataDir, "member", "wal"))
+	segments, err := fileutil.ReadDir(logDir, fileutil.WithExt(".wal"))
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range segments {
+		lock, err := fileutil.TryLockFile(filepath.Join(logDir, name), os.O_WRONLY, 0o600)
+		if errors.Is(err, fileutil.ErrLocked) {
+			return nil, fmt.Errorf("%w: stop etcd first", disk.ErrLocked)
+		} else if err != nil {
+			return nil, err
+		}
+		held = append(held, lock)
+	}
+	d, err := Open(dataDir, walDir)
+	if err != nil {
+		return nil, err
+	}
+	held = append(held, d)
+	etcd := &boot.Etcd{Restored: d.Restored(), Close: release}
+	etcd.Limits, etcd.Who = limits, boot.Identity{Self: port.MemberID(d.Self.ID), Cluster: d.cluster}
+	etcd.State = func(b offline.Beginning) (*statemachine.Machine, error) {
+		return d.State(b.Change, b.TokenKey)
+	}
+	if etcd.Who.Founding, err = d.Members(); err == nil && walDir != "" {
+		etcd.WALPath, err = filepath.Abs(walDir)
+	}
+	return etcd, err
+}

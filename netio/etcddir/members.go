@@ -1,0 +1,113 @@
+package etcddir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"go.etcd.io/etcd/server/v3/etcdserver/api/snap/snappb"
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+)
+
+// Restored says that the directory is as `etcdutl snapshot restore` leaves it. That writes an entry
+// of the first term for each member, and a snapshot of the last of them.
+func (d *Dir) Restored() bool {
+	return d.End.Term == 1 && d.End.Index > 0 && d.begin.GetIndex() == d.End.Index
+}
+
+// Members returns, in the order of their ids, all who may be members or learners by the whole log:
+// an addition counts at once, a removal once it is committed. It asks raft's own records, as the
+// database of etcd 3.4 may name members of the time before a restore.
+func (d *Dir) Members() ([]node.Peer, error) {
+	log, members := d.log, map[uint64]node.Peer{}
+	if d.Restored() { // the entries before the snapshot have names and URLs
+		var err error
+		if log, _, err = openLog(d.walDir, nil); err != nil {
+			return nil, err
+		}
+	} else if err := d.membersAtBegin(members); err != nil {
+		return nil, err
+	}
+	err := log.entries(log.begin, func(e *raftpb.Entry) error {
+		if e.GetType() == raftpb.EntryNormal {
+			return nil
+		}
+		change := &raftpb.ConfChange{}
+		if e.GetType() != raftpb.EntryConfChange || proto.Unmarshal(e.GetData(), change) != nil {
+			return fmt.Errorf("entry %d changes the members in an unknown way", e.GetIndex())
+		}
+		switch id := change.GetNodeId(); change.GetType() {
+		case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode:
+			members[id] = peerOf(change)
+		case raftpb.ConfChangeRemoveNode:
+			if e.GetIndex() <= max(d.Stored, log.committed) {
+				delete(members, id)
+			}
+		}
+		return nil
+	})
+	if self, is := members[d.Self.ID]; is && !d.Restored() && len(d.Self.PeerURLs) > 0 {
+		self.Name, self.PeerURLs = d.Self.Name, d.Self.PeerURLs // they may have been changed
+		members[d.Self.ID] = self
+	}
+	var all []node.Peer
+	for _, id := range slices.Sorted(maps.Keys(members)) {
+		all = append(all, members[id])
+	}
+	return all, err
+}
+
+// peerOf is the member that a change is about. It has no name and no URLs where that tells none.
+func peerOf(change *raftpb.ConfChange) node.Peer {
+	var m struct {
+		Name     string   `json:"name"`
+		PeerURLs []string `json:"peerURLs"`
+	}
+	_ = json.Unmarshal(change.GetContext(), &m) // a removal has no text
+	return node.Peer{ID: port.MemberID(change.GetNodeId()), Name: m.Name, PeerURLs: m.PeerURLs}
+}
+
+// membersAtBegin adds the members as of the snapshot at which the log is read.
+func (d *Dir) membersAtBegin(members map[uint64]node.Peer) error {
+	state := d.begin.GetConfState()
+	if state == nil && d.begin.GetIndex() > 0 { // the log of 3.4 does not say
+		name := fmt.Sprintf("%016x-%016x.snap", d.begin.GetTerm(), d.begin.GetIndex())
+		path := filepath.Join(d.snapDir, name)
+		var err error
+		if state, err = confStateIn(path); err != nil {
+			return fmt.Errorf("find out who the members are: %s: %w", path, err)
+		}
+	}
+	for _, id := range slices.Concat(state.GetVoters(), state.GetLearners()) {
+		members[id] = node.Peer{ID: port.MemberID(id)}
+	}
+	return nil
+}
+
+// confStateIn reads the members from a file *.snap.
+func confStateIn(path string) (*raftpb.ConfState, error) {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	file, snapshot := &snappb.Snapshot{}, &raftpb.Snapshot{}
+	if err := proto.Unmarshal(content, file); err != nil {
+		return nil, err
+	}
+	if crc32.Checksum(file.GetData(), crc32.MakeTable(crc32.Castagnoli)) != file.GetCrc() {
+		return nil, errors.New("its checksum is wrong")
+	}
+	if err := proto.Unmarshal(file.GetData(), snapshot); err != nil {
+		return nil, err
+	}
+	return snapshot.GetMetadata().GetConfState(), nil
+}

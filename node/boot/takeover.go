@@ -1,0 +1,89 @@
+package boot
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/port"
+)
+
+// Those who start etcd for others restore it with etcd's own code, and then start the server on
+// what that has left. So a start takes a directory of etcd over, where it needs nobody else's:
+//
+//   - The member is the only one, so it has all that was acknowledged.
+//   - The directory comes fresh from a restore. All members of that one have the same state, and
+//     nothing was acknowledged unless a majority has more, which is then not taken over.
+//
+// Members that took over their own directories in any other case would begin with different states.
+
+// Etcd is the data directory of a stock etcd, in which nobody else works until Close.
+type Etcd struct {
+	// Restoration has etcd's ids. Its founders are all who may be members by the whole log,
+	// learners included.
+	Restoration
+	// Restored says that it comes from a restore, and has got no entry since.
+	Restored bool
+	// WALPath is Flags.WALDir as an absolute path.
+	WALPath string
+	Close   func() error
+}
+
+var (
+	markTakenOver    = mark.Rare("a start takes over a directory of etcd")
+	markRestoredOver = mark.Rare("a start finds a restore of etcd's among the files of detcd")
+)
+
+// takeOver makes a directory of etcd one of detcd. refusal is what is said where it does not.
+func (s *Start) takeOver(refusal error) (err error) {
+	refuse := func(why error) error {
+		return fmt.Errorf("%w. This start could not take it over: %w", refusal, why)
+	}
+	etcd, err := s.OpenEtcd()
+	if err != nil {
+		return refuse(err)
+	}
+	defer func() { err = errors.Join(err, etcd.Close()) }()
+	both := datadir.HoldsDetcd(s.Machine, s.DataDir)
+	if err := etcd.doubt(both); err != nil {
+		return refuse(err)
+	}
+	s.Logger.Log(port.Info, "taking over the data directory of etcd", "data-dir", s.DataDir)
+	var revision int64
+	where := datadir.Options{WALDir: s.WALDir, WALPath: etcd.WALPath}
+	kept, err := datadir.TakeOver(s.Machine, s.DataDir, where, func(d *datadir.Dir) (err error) {
+		revision, err = Restore(s.Machine, d, etcd.Restoration)
+		return err
+	})
+	if errors.Is(err, errors.ErrUnsupported) {
+		return refuse(err)
+	} else if err != nil {
+		return fmt.Errorf("take over the data directory of etcd at %s: %w", s.DataDir, err)
+	}
+	markTakenOver.Hit()
+	markRestoredOver.HitIf(both)
+	s.Logger.Log(port.Warn, "took over the data directory of etcd. Its files are kept, but will "+
+		"lack all later writes: the way back to etcd is `detcdutl export`",
+		"kept-in", strings.Join(kept, ", "), "revision", revision)
+	return nil
+}
+
+// doubt says why it may be wrong to take the directory over. both: detcd has files there, too.
+func (e *Etcd) doubt(both bool) error {
+	self := slices.IndexFunc(e.Who.Founding, func(p node.Peer) bool { return p.ID == e.Who.Self })
+	switch members := len(e.Who.Founding); {
+	case both && !e.Restored:
+		return errors.New("there are files of detcd in member/, too, and only you can tell " +
+			"which data is the right one")
+	case members > 1 && !e.Restored:
+		return fmt.Errorf("its cluster has %d members, and another one may have later entries",
+			members)
+	case self < 0 || len(e.Who.Founding[self].PeerURLs) == 0:
+		return errors.New("its member was removed, or has not joined its cluster yet")
+	}
+	return nil
+}

@@ -1,0 +1,94 @@
+package scenario
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/stock"
+	"github.com/detcd/detcd/statemachine"
+)
+
+const takeoverPromise = "a takeover of etcd's directory loses nothing, wherever it is cut off"
+
+// takeoverStepsMax is more than the steps of a takeover with few values.
+const takeoverStepsMax = 70
+
+// restoreAsEtcd gives a member a backup as a host does that restores with etcd's own code. Some
+// hosts restore twice, the first time with another bump. Some clear the directories before.
+func (q *sequel) restoreAsEtcd(s *cluster.Seat, file []byte) {
+	tree, f := s.Host.Tree(), &s.Flags
+	for round := q.chance.Intn(2); round >= 0 && q.Failure == nil; round-- {
+		var err error
+		if q.chance.Permille(300) {
+			err = tree.RemoveAll(filepath.Join(f.DataDir, datadir.MemberName))
+		}
+		label := fmt.Sprint("restore ", round)
+		if err = errors.Join(err, stock.Restore(tree, f.DataDir, f.WALDir, label)); err == nil {
+			err = q.takeOver(s, label, restorationOf(s, file, q.Setup.Node.Bootstrap,
+				uint64(q.bump)+uint64(7*round)))
+		}
+		if err != nil {
+			q.Failf(takeoverPromise, "%s: %v", s.Name, err)
+		}
+	}
+}
+
+// takeOver begins starts until one is not cut off. Between them etcd finds its own data whole, or
+// is kept away.
+func (q *sequel) takeOver(s *cluster.Seat, label string, how boot.Restoration) (err error) {
+	tree, f := s.Host.Tree(), s.Flags
+	for alive := false; !alive; {
+		start := boot.Start{Flags: f, Machine: tree, Logger: s.Logger(),
+			OpenDir: func() (*datadir.Dir, error) { return s.OpenDir(false) },
+			OpenEtcd: func() (*boot.Etcd, error) {
+				return &boot.Etcd{Restoration: how, Restored: true, WALPath: f.WALDir,
+					Close: func() error { return nil }}, nil
+			}}
+		s.Host.Begin()
+		alive = s.Host.BurnFuse(q.chance.Intn(2*takeoverStepsMax), func() { _, err = start.Begin(nil) })
+		s.Host.Crash(!alive)
+		guard := filepath.Join(f.DataDir, datadir.MemberName, "snap", "db")
+		if !stock.Holds(tree, f.DataDir, f.WALDir, label) && !datadir.IsGuard(tree, guard) {
+			return errors.New("etcd would start with a part of its files, or with none")
+		}
+	}
+	if err == nil && !isKept(s, label) {
+		err = errors.New("the files of etcd are gone")
+	}
+	return err
+}
+
+// isKept says whether a restore lies aside, whole.
+func isKept(s *cluster.Seat, label string) bool {
+	for _, name := range []string{"etcd-before", "etcd-before-2"} {
+		walDir := s.Flags.WALDir
+		if walDir != "" {
+			walDir = filepath.Join(walDir, name)
+		}
+		if stock.Holds(s.Host.Tree(), filepath.Join(s.Flags.DataDir, name), walDir, label) {
+			return true
+		}
+	}
+	return false
+}
+
+// restorationOf says how a backup becomes the data of one founder.
+func restorationOf(s *cluster.Seat, file []byte, founders []node.Peer,
+	bump uint64) boot.Restoration {
+	n := &s.Cluster.Setup.Node
+	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
+	return boot.Restoration{
+		Who:          boot.Identity{Self: s.Peer.ID, Cluster: n.ClusterID, Founding: founders},
+		RevisionBump: bump, SegmentBytes: n.SegmentBytes, Limits: n.Limits,
+		State: func(b offline.Beginning) (*statemachine.Machine, error) {
+			return saved.State(b.Change)
+		},
+	}
+}

@@ -21,8 +21,8 @@ type relief struct {
 	*core
 	idle
 	propose func(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error))
-	// roomy counts the ticks in a row with an alarm for space, and room.
-	roomy int
+	// roomy counts for each alarm for space the ticks in a row in which there was room.
+	roomy map[port.MemberID]int
 	asked bool // the end of an alarm is on its way
 	// silent counts the ticks in a row in which a member was not heard of. With each check of its quorum raft
 	// forgets who was, so a single tick says nothing.
@@ -54,10 +54,12 @@ func (r *relief) tick(port.Instant) {
 	view := r.machine.Published()
 	if stored, _ := view.Sizes(); r.short || !Roomy(stored, quota) {
 		clear(r.silent)
-		r.roomy = 0
+		clear(r.roomy)
 		return
 	}
-	r.roomy++
+	if r.roomy == nil {
+		r.roomy = map[port.MemberID]int{}
+	}
 	var raised []port.MemberID
 	for _, a := range view.Alarms() {
 		if a.GetAlarm() != pb.AlarmType_NOSPACE {
@@ -65,15 +67,15 @@ func (r *relief) tick(port.Instant) {
 		}
 		whose := port.MemberID(a.GetMemberID())
 		raised = append(raised, whose)
-		if r.concerns(view, whose) && r.roomy > roomyTimeouts*r.config.ElectionTicks {
+		r.roomy[whose]++
+		if r.concerns(view, whose) && r.roomy[whose] > roomyTimeouts*r.config.ElectionTicks {
 			r.relieve(a)
 			return
 		}
 	}
-	if len(raised) == 0 {
-		r.roomy = 0
-	}
-	maps.DeleteFunc(r.silent, func(id port.MemberID, _ int) bool { return !slices.Contains(raised, id) })
+	ended := func(id port.MemberID, _ int) bool { return !slices.Contains(raised, id) }
+	maps.DeleteFunc(r.silent, ended)
+	maps.DeleteFunc(r.roomy, ended)
 }
 
 // concerns says whether this member is to end another one's alarm, or its own.
@@ -119,6 +121,7 @@ func (r *relief) relieve(a *pb.AlarmMember) {
 			return // the next tick tries again
 		}
 		markRelieved.Hit()
+		delete(r.roomy, port.MemberID(a.GetMemberID())) // it may be raised again before the next tick
 		r.log(port.Info, "there is room again: the alarm for space has ended", "member", port.MemberID(a.GetMemberID()), "quota", r.config.AlarmQuota)
 	})
 }

@@ -93,12 +93,13 @@ func TestRelief_TheAlarmStaysWhileTheMemberIsShortOfSpace(t *testing.T) {
 func TestRelief_AScriptFindsTheAlarmAndMayDisarmIt(t *testing.T) {
 	c := newCluster(t, 1, func(c *Config) { c.AlarmQuota = 10_000 })
 	l := c.leader()
+	l.apply(raise(0)) // a person's, which stays
 	disarm := raise(l.id)
 	disarm.Alarm.Action = pb.AlarmRequest_DEACTIVATE
 	for _, wait := range []time.Duration{2 * time.Second, 5 * time.Second, 2 * time.Second} {
 		l.apply(raise(l.id))
 		c.run(wait)
-		if up := len(l.alarms()) == 1; up != (wait == 2*time.Second) {
+		if up := len(l.alarms()) == 2; up != (wait == 2*time.Second) {
 			t.Errorf("after %v with room the alarms are %v", wait, l.alarms())
 		}
 		l.apply(disarm)

@@ -21,7 +21,7 @@ func TestShortage_RaisesTheAlarmUntilThereIsRoom(t *testing.T) {
 		want         string
 	}{{1 << 30, 1 << 30, ""}, {20_000, 1 << 30, "memory"}, {1 << 30, 1, "disk"}, {1 << 30, 1 << 30, ""}} {
 		limit.Bytes, f.size = step.memory, f.bytesOf("")+step.disk
-		c.run(3 * time.Second)
+		c.run(6 * time.Second)
 		what, _, _ := strings.Cut(f.member.shortage.why, ":")
 		short := step.want != ""
 		if what != step.want || f.member.Status().Short != short || (len(l.alarms()) == 1) != short {

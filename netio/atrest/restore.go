@@ -79,12 +79,12 @@ func RestoreBackup(how Restoration) (done Restored, err error) {
 	return done, err
 }
 
-// leaveNothing removes what an attempt has made, beside what was there before.
+// leaveNothing removes what an attempt makes, unless it was there before.
 func (how *Restoration) leaveNothing(before []os.DirEntry) {
-	made, _ := os.ReadDir(how.DataDir)
-	for _, e := range made {
-		if e.Name() == "member" || !slices.ContainsFunc(before, func(b os.DirEntry) bool { return b.Name() == e.Name() }) {
-			_ = os.RemoveAll(filepath.Join(how.DataDir, e.Name())) // what went wrong before is what matters
+	for _, name := range []string{datadir.MemberName, datadir.FormatName, datadir.LockName} {
+		was := slices.ContainsFunc(before, func(b os.DirEntry) bool { return b.Name() == name })
+		if name == datadir.MemberName || !was {
+			_ = os.RemoveAll(filepath.Join(how.DataDir, name)) // what went wrong before is what matters
 		}
 	}
 	if how.WALDir != "" {

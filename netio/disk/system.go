@@ -100,14 +100,10 @@ func (system) Move(from, to string) error {
 	return errors.Join(syncDir(filepath.Dir(to)), syncDir(filepath.Dir(from)))
 }
 
-// Swap implements datadir.Files. Windows can't, nor can NFS, and nobody with a mount point.
+// Swap implements datadir.Files. Windows and NFS can't, and no system across a mount point.
 func (system) Swap(a, b string) error {
-	if _, err := os.Readlink(b); err == nil { // the data would leave the disk that was chosen for it
-		return fmt.Errorf("%s is a link, and can't be swapped: %w", b, errors.ErrUnsupported)
-	}
 	if err := swap(a, b); err != nil {
-		if errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EBUSY) ||
-			errors.Is(err, syscall.EXDEV) {
+		if errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EXDEV) {
 			err = fmt.Errorf("%w (%w)", errors.ErrUnsupported, err)
 		}
 		return &Error{Op: "swap in one step with " + a, Path: b, Err: err}

@@ -2,9 +2,11 @@ package disk
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -88,8 +90,7 @@ func TestTakeOver_CutOffAtEachStep(t *testing.T) {
 			}
 			text := "first"
 			takeOver := func(on datadir.Files) {
-				o := datadir.Options{WALDir: walDir, WALPath: walDir}
-				if _, err := datadir.TakeOver(on, path, o, func(d *datadir.Dir) error {
+				if _, err := datadir.TakeOver(on, path, walDir, func(d *datadir.Dir) error {
 					write(t, filepath.Join(d.LogPath(), segment), text)
 					return d.Opened()
 				}); err != nil {
@@ -104,6 +105,9 @@ func TestTakeOver_CutOffAtEachStep(t *testing.T) {
 				takeOver(System)
 			}
 			refusesEtcd(t, path)
+			if apart {
+				startUnmounted(t, path, walDir)
+			}
 			d := mustOpenDir(t, path, DirOptions{WALDir: walDir})
 			if !d.Lived() || !holdsText(filepath.Join(d.LogPath(), segment), text) {
 				t.Errorf("step %d: the member does not have the data %q", step, text)
@@ -118,17 +122,48 @@ func TestTakeOver_CutOffAtEachStep(t *testing.T) {
 	}
 }
 
-func TestTakeOver_WithoutASwapChangesNothing(t *testing.T) {
-	defer func() { swap = swapNames }()
-	swap = func(string, string) error { return errors.ErrUnsupported }
-	path := t.TempDir()
-	etcdFiles(t, path, filepath.Join(path, "member/wal"), "log")
-	before := disktest.Tree(t, filepath.Join(path, "member"))
-	_, err := datadir.TakeOver(System, path, datadir.Options{}, (*datadir.Dir).Opened)
-	if left, _ := os.ReadDir(path); !errors.Is(err, errors.ErrUnsupported) || len(left) != 1 {
-		t.Errorf("error %v, and the directory has %v", err, left)
+// startUnmounted opens a directory while the disk of its log is an empty mount point.
+func startUnmounted(t *testing.T, path, walDir string) {
+	t.Helper()
+	if err := errors.Join(os.Rename(walDir, walDir+"-away"), os.Mkdir(walDir, 0o700)); err != nil {
+		t.Fatal(err)
 	}
-	disktest.SameTree(t, before, disktest.Tree(t, filepath.Join(path, "member")))
+	if d, err := OpenDir(path, DirOptions{WALDir: walDir}); err == nil {
+		_ = d.Close() // the member would find no log
+	}
+	if err := errors.Join(os.RemoveAll(walDir), os.Rename(walDir+"-away", walDir)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A start that is refused again and again fills no disk.
+func TestTakeOver_WithoutASwapLeavesNothing(t *testing.T) {
+	needsSwap(t)
+	defer func() { swap = swapNames }()
+	for _, link := range []string{"member", "member/wal", ""} {
+		root := t.TempDir()
+		path := filepath.Join(root, "data")
+		etcdFiles(t, path, filepath.Join(path, "member/wal"), "log")
+		if at, to := filepath.Join(path, link), filepath.Join(root, "disk"); link == "" {
+			swap = func(string, string) error { return errors.ErrUnsupported }
+		} else if err := errors.Join(os.Rename(at, to), os.Symlink(to, at)); err != nil {
+			t.Fatal(err)
+		}
+		names := func() (all []string) {
+			_ = filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
+				all = append(all, path)
+				return err // it shows in the names
+			})
+			return all
+		}
+		before := names()
+		_, err := datadir.TakeOver(System, path, "", func(*datadir.Dir) error {
+			return errors.New("it has begun to write")
+		})
+		if !errors.Is(err, errors.ErrUnsupported) || !slices.Equal(before, names()) {
+			t.Errorf("link %q: error %v, and there is %v", link, err, names())
+		}
+	}
 }
 
 // Wherever a first start or a move of the guard is cut off, no data is unguarded, and detcd opens
@@ -181,5 +216,14 @@ func TestGuard_IsNoDatabase(t *testing.T) {
 	write(t, guard, etcdDatabase)
 	if _, err := OpenDir(path, DirOptions{}); !errors.Is(err, ErrStockEtcd) {
 		t.Errorf("with a database: error %v", err)
+	}
+}
+
+// A script has saved member/snap/db as its backup, and puts it back.
+func TestGuard_ACopyOfItIsNoEmptyMember(t *testing.T) {
+	path := t.TempDir()
+	write(t, filepath.Join(path, "member/snap/db"), guardText)
+	if _, err := OpenDir(path, DirOptions{}); !errors.Is(err, ErrFormat) {
+		t.Errorf("error %v", err)
 	}
 }

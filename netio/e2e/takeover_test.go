@@ -12,14 +12,15 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// Three members, each restored by stock etcdutl, take their directories over one by one.
+// Members that stock etcdutl has restored take their directories over, wherever their logs are, and
+// are one cluster with a member that detcdutl has restored.
 func TestTakeover_OfARestoredCluster(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)
 	from := startCluster(t, 1).members[0]
 	from.login = furnish(t, from)
 	want, file := inventoryOf(t, from), hosted{member: from}.backup()
-	c := newCluster(t, 3)
+	c := newCluster(t, 4)
 	var all []string
 	for _, m := range c.members {
 		all = append(all, m.name+"="+m.peerURL())
@@ -27,11 +28,17 @@ func TestTakeover_OfARestoredCluster(t *testing.T) {
 	for i, m := range c.members {
 		args := []string{"snapshot", "restore", file, "--data-dir", m.dir, "--name", m.name,
 			"--initial-cluster", strings.Join(all, ","), "--initial-advertise-peer-urls", m.peerURL()}
-		if i == 0 {
+		utl := stockUtl(t)
+		switch i {
+		case 0:
+			utl = ownUtl(t)
+		case 1:
 			log := []string{"--wal-dir", filepath.Join(t.TempDir(), "log")}
 			args, m.flags = append(args, log...), append(m.flags, log...)
+		case 2:
+			m.flags = append(m.flags, "--wal-dir", filepath.Join(m.dir, "member", "wal"))
 		}
-		runs(t, stockUtl(t), args...)
+		runs(t, utl, args...)
 		m.login = from.login
 		m.start()
 	}
@@ -40,6 +47,8 @@ func TestTakeover_OfARestoredCluster(t *testing.T) {
 		if got := inventoryOf(t, m); got != want {
 			t.Errorf("%s has\n%s\nwant\n%s", m.name, got, want)
 		}
+	}
+	for _, m := range c.members[1:] {
 		if log := m.logText(); !strings.Contains(log, "the way back to etcd is `detcdutl export`") ||
 			!strings.Contains(log, filepath.Join(m.dir, "etcd-before")) {
 			t.Errorf("%s does not say where etcd's files are:\n%s", m.name, log)
@@ -67,7 +76,7 @@ func needsStock(t *testing.T) (etcd string) {
 func TestTakeover_OfASingleMemberOfStockEtcd(t *testing.T) {
 	t.Parallel()
 	etcd := needsStock(t)
-	c := newCluster(t, 1, "--snapshot-count=200", "--logger=zap")
+	c := newCluster(t, 1, "--snapshot-count=1000", "--logger=zap")
 	m := c.members[0]
 	m.runBuild(etcd)
 	m.start()
@@ -77,6 +86,10 @@ func TestTakeover_OfASingleMemberOfStockEtcd(t *testing.T) {
 	second := newCluster(t, 1, "--data-dir", m.dir).members[0]
 	refuses(t, second, "stop etcd first")
 
+	own := []string{m.peerURL()} // this is in the log, and adds nobody
+	if _, err := newClient(t, m).MemberAddAsLearner(t.Context(), own); err == nil {
+		t.Fatal("etcd adds a second member with the same URL")
+	}
 	// A learner counts for as long as it is one.
 	learner, err := newClient(t, m).MemberAddAsLearner(t.Context(), []string{second.peerURL()})
 	noError(t, err)

@@ -61,13 +61,61 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 		return nil, err
 	}
 	held = append(held, d)
-	etcd := &boot.Etcd{Restored: d.Restored(), Close: release}
-	etcd.Limits, etcd.Who = limits, boot.Identity{Self: port.MemberID(d.Self.ID), Cluster: d.cluster}
+	etcd, err := d.describe(dataDir)
+	if err != nil {
+		return nil, err
+	}
+	etcd.Limits, etcd.Close = limits, release
+	return etcd, nil
+}
+
+// describe tells a start what there is to take over.
+func (d *Dir) describe(dataDir string) (_ *boot.Etcd, err error) {
+	etcd := &boot.Etcd{Restored: d.Restored()}
+	etcd.Who = boot.Identity{Self: port.MemberID(d.Self.ID), Cluster: d.cluster}
 	etcd.State = func(b offline.Beginning) (*statemachine.Machine, error) {
+		if etcd.Restored { // the very state that detcdutl makes of the backup, for other members
+			return d.stored(b.Change)
+		}
 		return d.State(b.Change, b.TokenKey)
 	}
-	if etcd.Who.Founding, err = d.Members(); err == nil && walDir != "" {
-		etcd.WALPath, err = filepath.Abs(walDir)
+	if etcd.Who.Founding, err = d.Members(); err != nil {
+		return nil, err
 	}
+	if !etcd.Restored && len(d.members) > 0 && !d.names(d.Self.ID) {
+		return nil, fmt.Errorf("the log in %s is of member %x, which the database does not have",
+			d.walDir, d.Self.ID)
+	}
+	if has, err := d.hasKeysOfV2(); has || err != nil {
+		return nil, cmp.Or(err, errors.New("it has keys of the API v2, which detcd does not serve"))
+	}
+	etcd.WALDir, err = logApart(filepath.Join(dataDir, "member"), d.walDir)
 	return etcd, err
+}
+
+// logApart returns the absolute path of the log's directory; empty: it is member/wal.
+func logApart(member, walDir string) (path string, err error) {
+	inside := filepath.Join(member, "wal")
+	if path, err = filepath.Abs(walDir); err != nil {
+		return "", err
+	}
+	real, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return "", err
+	}
+	if sameFile(real, inside) {
+		return "", nil
+	}
+	for dir := real; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if sameFile(dir, member) {
+			return "", fmt.Errorf("--wal-dir lies within %s, which would be moved aside", member)
+		}
+	}
+	return path, nil
+}
+
+func sameFile(a, b string) bool {
+	one, errA := os.Stat(a)
+	other, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(one, other)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // openedByEtcd opens the log of a directory as etcd does, with its locks.
@@ -68,6 +70,38 @@ func TestClaim_CountsMembersByTheWholeLog(t *testing.T) {
 		}
 		if err := etcd.Close(); err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+func TestClaim_RefusesWhatItWouldGetWrong(t *testing.T) {
+	logOf := func(dir string) string { return filepath.Join(dir, "member", "wal") }
+	logged := func(data []byte) string {
+		dir := written(t)
+		w := openedByEtcd(t, dir)
+		e := &raftpb.Entry{Index: new(uint64(4)), Term: new(uint64(2)), Data: data}
+		if err := errors.Join(w.Save(&raftpb.HardState{}, []*raftpb.Entry{e}), w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		return dir
+	}
+	m := begun(t)
+	m.Refound([]statemachine.MemberInfo{{ID: 8, PeerURLs: []string{"http://127.0.0.1:2"}}},
+		m.Published().ConfState())
+	m.Publish()
+	within := written(t)
+	below := filepath.Join(within, "member", "log")
+	if err := disk.System.Move(logOf(within), below); err != nil {
+		t.Fatal(err)
+	}
+	for why, dirs := range map[string][2]string{
+		"which the database does not have": {written(t), logOf(writtenAfter(t, m))},
+		"would be moved aside":             {within, below},
+		"keys of the API v2":               {logged([]byte("\x08\x01\x12\x03PUT\x1a\x04/1/k")), ""},
+	} {
+		_, err := Claim(dirs[0], dirs[1], node.Limits{})
+		if err == nil || !strings.Contains(err.Error(), why) {
+			t.Errorf("error %v, want %q", err, why)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package etcddir
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // Restored says that the directory is as `etcdutl snapshot restore` leaves it. That writes an entry
@@ -25,8 +25,8 @@ func (d *Dir) Restored() bool {
 }
 
 // Members returns, in the order of their ids, all who may be members or learners by the whole log:
-// an addition counts at once, a removal once it is committed. It asks raft's own records, as the
-// database of etcd 3.4 may name members of the time before a restore.
+// an addition counts at once, a removal once it is committed. It begins with raft's own records, as
+// the database of etcd 3.4 may name members of the time before a restore.
 func (d *Dir) Members() ([]node.Peer, error) {
 	log, members := d.log, map[uint64]node.Peer{}
 	if d.Restored() { // the entries before the snapshot have names and URLs
@@ -47,7 +47,10 @@ func (d *Dir) Members() ([]node.Peer, error) {
 		}
 		switch id := change.GetNodeId(); change.GetType() {
 		case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode:
-			members[id] = peerOf(change)
+			// What was applied and is not in the database, etcd has rejected, or removed since.
+			if e.GetIndex() > d.Stored || d.Restored() || d.names(id) {
+				members[id] = peerOf(change)
+			}
 		case raftpb.ConfChangeRemoveNode:
 			if e.GetIndex() <= max(d.Stored, log.committed) {
 				delete(members, id)
@@ -66,6 +69,11 @@ func (d *Dir) Members() ([]node.Peer, error) {
 	return all, err
 }
 
+// names says whether the database has a member.
+func (d *Dir) names(id uint64) bool {
+	return slices.ContainsFunc(d.members, func(m statemachine.MemberInfo) bool { return m.ID == id })
+}
+
 // peerOf is the member that a change is about. It has no name and no URLs where that tells none.
 func peerOf(change *raftpb.ConfChange) node.Peer {
 	var m struct {
@@ -80,12 +88,11 @@ func peerOf(change *raftpb.ConfChange) node.Peer {
 func (d *Dir) membersAtBegin(members map[uint64]node.Peer) error {
 	state := d.begin.GetConfState()
 	if state == nil && d.begin.GetIndex() > 0 { // the log of 3.4 does not say
-		name := fmt.Sprintf("%016x-%016x.snap", d.begin.GetTerm(), d.begin.GetIndex())
-		path := filepath.Join(d.snapDir, name)
-		var err error
-		if state, err = confStateIn(path); err != nil {
-			return fmt.Errorf("find out who the members are: %s: %w", path, err)
+		snapshot, err := d.snapshotAtBegin()
+		if err != nil {
+			return fmt.Errorf("find out who the members are: %w", err)
 		}
+		state = snapshot.GetMetadata().GetConfState()
 	}
 	for _, id := range slices.Concat(state.GetVoters(), state.GetLearners()) {
 		members[id] = node.Peer{ID: port.MemberID(id)}
@@ -93,21 +100,19 @@ func (d *Dir) membersAtBegin(members map[uint64]node.Peer) error {
 	return nil
 }
 
-// confStateIn reads the members from a file *.snap.
-func confStateIn(path string) (*raftpb.ConfState, error) {
+// snapshotAtBegin reads the file *.snap at which the log is read.
+func (d *Dir) snapshotAtBegin() (*raftpb.Snapshot, error) {
+	name := fmt.Sprintf("%016x-%016x.snap", d.begin.GetTerm(), d.begin.GetIndex())
+	path := filepath.Join(d.snapDir, name)
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 	file, snapshot := &snappb.Snapshot{}, &raftpb.Snapshot{}
-	if err := proto.Unmarshal(content, file); err != nil {
-		return nil, err
+	if proto.Unmarshal(content, file) != nil ||
+		crc32.Checksum(file.GetData(), crc32.MakeTable(crc32.Castagnoli)) != file.GetCrc() ||
+		proto.Unmarshal(file.GetData(), snapshot) != nil {
+		return nil, fmt.Errorf("%s is damaged", path)
 	}
-	if crc32.Checksum(file.GetData(), crc32.MakeTable(crc32.Castagnoli)) != file.GetCrc() {
-		return nil, errors.New("its checksum is wrong")
-	}
-	if err := proto.Unmarshal(file.GetData(), snapshot); err != nil {
-		return nil, err
-	}
-	return snapshot.GetMetadata().GetConfState(), nil
+	return snapshot, nil
 }

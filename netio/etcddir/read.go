@@ -31,6 +31,7 @@ type Dir struct {
 	// End is the last entry of the log. Of a cluster's directories, the one whose log is the latest has all that was acknowledged.
 	End             detcdwal.LogEnd
 	cluster         uint64
+	members         []statemachine.MemberInfo // as the database has them
 	snapDir, walDir string
 	begin           *walpb.Snapshot // from which the log is read
 	file            *os.File
@@ -78,13 +79,13 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d.Stored = about.Index
+	d.Stored, d.members = about.Index, about.Members
 	for _, m := range marks {
 		if m.GetIndex() <= d.Stored {
 			d.begin = m
 		}
 	}
-	if err := d.readLog(about.Members); err != nil {
+	if err := d.readLog(); err != nil {
 		return nil, fmt.Errorf("read the log of etcd in %s: %w", walDir, err)
 	}
 	return d, nil
@@ -112,7 +113,7 @@ func (d *Dir) open(path string) (about *statemachine.Imported, err error) {
 }
 
 // readLog reads what the log has after the database. It begins at a snapshot that is not later than that.
-func (d *Dir) readLog(members []statemachine.MemberInfo) error {
+func (d *Dir) readLog() error {
 	log, metadata, err := openLog(d.walDir, d.begin)
 	if err != nil {
 		return err
@@ -123,8 +124,8 @@ func (d *Dir) readLog(members []statemachine.MemberInfo) error {
 		return fmt.Errorf("it does not say whose it is: %w", err)
 	}
 	d.Self.ID, d.cluster = who.GetNodeID(), who.GetClusterID()
-	if i := slices.IndexFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == d.Self.ID }); i >= 0 {
-		d.Self = members[i]
+	if i := slices.IndexFunc(d.members, func(m statemachine.MemberInfo) bool { return m.ID == d.Self.ID }); i >= 0 {
+		d.Self = d.members[i]
 	}
 	if d.End.Index < d.Stored {
 		return fmt.Errorf("it ends with entry %d, and the database has entry %d", d.End.Index, d.Stored)
@@ -164,14 +165,23 @@ func (d *Dir) Close() error {
 	return d.lock.Close()
 }
 
+// stored makes a state of the database alone.
+func (d *Dir) stored(change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
+	m, err := d.database.Import(change)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", d.file.Name(), err)
+	}
+	return m, nil
+}
+
 // State makes a state of all that is there. change is backup.File.Import's: it must name the members of the new cluster. tokenKey makes what tokens are signed with where the log switches authentication on.
 //
 // All entries of the log count, also those of which the member did not know yet that they are committed. It notes that a moment after it has acknowledged a write, so the last ones may
 // be acknowledged. Those that are not belong to requests whose clients don't know the outcome.
 func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*statemachine.View) string) (*statemachine.Machine, error) {
-	m, err := d.database.Import(change)
+	m, err := d.stored(change)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", d.file.Name(), err)
+		return nil, err
 	}
 	begun := m.Published()
 	index, term := begun.Applied()

@@ -28,9 +28,9 @@ type Etcd struct {
 	Restoration
 	// Restored says that it comes from a restore, and has got no entry since.
 	Restored bool
-	// WALPath is Flags.WALDir as an absolute path.
-	WALPath string
-	Close   func() error
+	// WALDir is the absolute path of its log's directory; empty: that is member/wal.
+	WALDir string
+	Close  func() error
 }
 
 var (
@@ -54,11 +54,11 @@ func (s *Start) takeOver(refusal error) (err error) {
 	}
 	s.Logger.Log(port.Info, "taking over the data directory of etcd", "data-dir", s.DataDir)
 	var revision int64
-	where := datadir.Options{WALDir: s.WALDir, WALPath: etcd.WALPath}
-	kept, err := datadir.TakeOver(s.Machine, s.DataDir, where, func(d *datadir.Dir) (err error) {
+	write := func(d *datadir.Dir) (err error) {
 		revision, err = Restore(s.Machine, d, etcd.Restoration)
 		return err
-	})
+	}
+	kept, err := datadir.TakeOver(s.Machine, s.DataDir, etcd.WALDir, write)
 	if errors.Is(err, errors.ErrUnsupported) {
 		return refuse(err)
 	} else if err != nil {

@@ -58,7 +58,13 @@ func (on files) examine(path string, anew bool) (l layout, err error) {
 	}
 	// In the earliest directories only IDENTITY tells that a member has lived there.
 	lived := outer.Lived || !outer.Recorded && on.Exists(filepath.Join(path, besideNotes[0]))
+	member := filepath.Join(path, MemberName)
 	switch {
+	case holds == bare && !there && on.Exists(filepath.Join(member, snapName, databaseName)) &&
+		!on.Exists(filepath.Join(member, LockName)): // a first start writes the guard after these
+		return l, fmt.Errorf("%s: %w: its member/snap/db was copied from a directory of detcd, where "+
+			"that is a text without any data. Restore a backup that `snapshot save` has made, or "+
+			"remove %s to begin empty", path, ErrFormat, member)
 	case there && outer.Number == besideNumber && !(holds == missing && lived && outer.WAL == inside):
 		return layout{about: outer, beside: true, noted: true}, nil
 	case holds == missing && !(there && lived && outer.WAL == outside), holds == bare && !there:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/detcd/detcd/mark"
 )
@@ -39,15 +40,16 @@ func HoldsEtcd(system Files, path string) bool { return files{system}.holdsStock
 func HoldsDetcd(system Files, path string) bool { return files{system}.holdsOwn(path) }
 
 // TakeOver replaces the data of etcd at path by what write writes, and returns the directories in
-// which the old files are kept. Of o, WALDir and WALPath count. The caller keeps etcd and detcd out
+// which the old files are kept. walDir is absolute, or empty. The caller keeps etcd and detcd out
 // meanwhile. After an error the directory is etcd's as before, or the next Open finishes the work.
-func TakeOver(system Files, path string, o Options, write func(*Dir) error) ([]string, error) {
+// errors.ErrUnsupported: it can't be done in one step here.
+func TakeOver(system Files, path, walDir string, write func(*Dir) error) ([]string, error) {
 	on := files{system}
 	member := filepath.Join(path, MemberName)
 	switch {
 	case !on.holdsStock(path):
 		return nil, errors.New("another process has taken it over meanwhile")
-	case o.WALDir != "" && on.holdsStockLog(filepath.Join(member, LogName)):
+	case walDir != "" && on.holdsStockLog(filepath.Join(member, LogName)):
 		return nil, fmt.Errorf("etcd has a log in %s: start without --wal-dir",
 			filepath.Join(member, LogName))
 	}
@@ -55,7 +57,10 @@ func TakeOver(system Files, path string, o Options, write func(*Dir) error) ([]s
 		return nil, err
 	}
 	part := filepath.Join(path, takeoverName)
-	err := on.prepareTakeover(part, o, write)
+	err := on.trySwap(part, member, walDir == "")
+	if err == nil {
+		err = on.prepareTakeover(part, walDir, write)
+	}
 	if err == nil {
 		err = on.Swap(filepath.Join(part, MemberName), member)
 	}
@@ -68,14 +73,41 @@ func TakeOver(system Files, path string, o Options, write func(*Dir) error) ([]s
 	return on.finishTakeover(path)
 }
 
+// trySwap finds out, before anything is written, whether etcd's directories can be swapped. A link
+// or a mount point would go aside with them, and the data leave the disk that was chosen for it.
+func (on files) trySwap(part, member string, logInside bool) error {
+	dirs := []string{member, filepath.Join(member, snapName)}
+	if logInside {
+		dirs = append(dirs, filepath.Join(member, LogName))
+	}
+	if i := slices.IndexFunc(dirs, func(dir string) bool { return !on.isDir(dir) }); i >= 0 {
+		return fmt.Errorf("%s is a link: %w", dirs[i], errors.ErrUnsupported)
+	}
+	const name = "takeover.tmp"
+	if err := on.MakeDir(filepath.Join(part, name)); err != nil {
+		return err
+	}
+	for _, dir := range dirs {
+		trial := filepath.Join(dir, name)
+		err := on.MakeDir(trial)
+		if err == nil {
+			err = on.Swap(filepath.Join(part, name), trial)
+		}
+		if err = errors.Join(err, on.RemoveAll(trial)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // prepareTakeover makes the new data directory at part. It puts nothing in etcd's way.
-func (on files) prepareTakeover(part string, o Options, write func(*Dir) error) (err error) {
+func (on files) prepareTakeover(part, walDir string, write func(*Dir) error) (err error) {
 	how := Options{Lock: func(string) error { return nil }, Unlock: func() error { return nil }}
 	if err := on.RemoveAll(part); err != nil {
 		return err
 	}
-	if o.WALDir != "" {
-		how.WALDir, how.WALPath = filepath.Join(o.WALDir, takeoverName), o.WALPath
+	if walDir != "" {
+		how.WALDir, how.WALPath = filepath.Join(walDir, takeoverName), walDir
 		if err := on.RemoveAll(how.WALDir); err != nil {
 			return err
 		}
@@ -91,10 +123,10 @@ func (on files) prepareTakeover(part string, o Options, write func(*Dir) error) 
 	if err := on.Remove(filepath.Join(part, FormatName)); err != nil { // it will be etcd's
 		return err
 	}
-	if err := on.Write(filepath.Join(part, "README"), beforeText); err != nil || o.WALDir == "" {
+	if err := on.Write(filepath.Join(part, "README"), beforeText); err != nil || walDir == "" {
 		return err
 	}
-	log := filepath.Join(o.WALDir, LogName)
+	log := filepath.Join(walDir, LogName)
 	if on.Exists(log) { // of an attempt that was cut off, or of detcd before a restore
 		if err := on.Move(log, on.freeName(log+"-before")); err != nil {
 			return err
@@ -113,6 +145,9 @@ func (on files) finishTakeover(path string) (kept []string, err error) {
 	kept = []string{on.freeName(filepath.Join(path, beforeName))}
 	// Not by the flag, which may be another one by now, and name the log of another etcd.
 	if walDir := WALDirOf(on.Files, path); walDir != "" {
+		if !on.holdsLog(filepath.Join(walDir, LogName)) {
+			return nil, nil // its disk is not mounted, which the start goes on to say
+		}
 		aside, err := on.moveStockLog(walDir)
 		if err != nil {
 			return nil, err

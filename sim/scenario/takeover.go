@@ -17,8 +17,8 @@ import (
 
 const takeoverPromise = "a takeover of etcd's directory loses nothing, wherever it is cut off"
 
-// takeoverStepsMax is more than the steps of a takeover with few values.
-const takeoverStepsMax = 70
+// takeoverStepsMax is about the steps of a takeover with few values.
+const takeoverStepsMax = 60
 
 // restoreAsEtcd gives a member a backup as a host does that restores with etcd's own code. Some
 // hosts restore twice, the first time with another bump. Some clear the directories before.
@@ -40,19 +40,20 @@ func (q *sequel) restoreAsEtcd(s *cluster.Seat, file []byte) {
 	}
 }
 
-// takeOver begins starts until one is not cut off. Between them etcd finds its own data whole, or
-// is kept away.
+// takeOver begins starts, each cut off a little later than the one before, until one comes to its
+// end. Between them etcd finds its own data whole, or is kept away.
 func (q *sequel) takeOver(s *cluster.Seat, label string, how boot.Restoration) (err error) {
 	tree, f := s.Host.Tree(), s.Flags
-	for alive := false; !alive; {
+	fuse := q.chance.Intn(takeoverStepsMax)
+	for alive := false; !alive; fuse += 1 + q.chance.Intn(3+fuse/takeoverStepsMax) {
 		start := boot.Start{Flags: f, Machine: tree, Logger: s.Logger(),
 			OpenDir: func() (*datadir.Dir, error) { return s.OpenDir(false) },
 			OpenEtcd: func() (*boot.Etcd, error) {
-				return &boot.Etcd{Restoration: how, Restored: true, WALPath: f.WALDir,
+				return &boot.Etcd{Restoration: how, Restored: true, WALDir: f.WALDir,
 					Close: func() error { return nil }}, nil
 			}}
 		s.Host.Begin()
-		alive = s.Host.BurnFuse(q.chance.Intn(2*takeoverStepsMax), func() { _, err = start.Begin(nil) })
+		alive = s.Host.BurnFuse(fuse, func() { _, err = start.Begin(nil) })
 		s.Host.Crash(!alive)
 		guard := filepath.Join(f.DataDir, datadir.MemberName, "snap", "db")
 		if !stock.Holds(tree, f.DataDir, f.WALDir, label) && !datadir.IsGuard(tree, guard) {

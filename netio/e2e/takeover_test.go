@@ -95,7 +95,7 @@ func TestTakeover_OfASingleMemberOfStockEtcd(t *testing.T) {
 	noError(t, err)
 	m.kill()
 	second.dir = m.dir
-	refusesUntouched(t, second, "its cluster has 2 members", "detcdutl import")
+	refusesUntouched(t, second, "the cluster may have [23] members", "detcdutl import")
 	m.start()
 	m.awaitServing()
 	_, err = newClient(t, m).MemberRemove(t.Context(), learner.Member.ID)

@@ -80,8 +80,8 @@ func (e *Etcd) doubt(both bool) error {
 		return errors.New("there are files of detcd in member/, too, and only you can tell " +
 			"which data is the right one")
 	case members > 1 && !e.Restored:
-		return fmt.Errorf("its cluster has %d members, and another one may have later entries",
-			members)
+		return fmt.Errorf("by its log the cluster may have %d members, and another one later "+
+			"entries", members)
 	case self < 0 || len(e.Who.Founding[self].PeerURLs) == 0:
 		return errors.New("its member was removed, or has not joined its cluster yet")
 	}

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"testing"
 
+	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/netio/server"
@@ -89,7 +90,7 @@ var allAdvice = []advice{
 	{"cmd/detcdutl/import.go", "--compare-with", "help", "cmd/detcdutl TestBeginningFromAMemberThatLags"},
 	{"cmd/detcdutl/recover.go", "--compare-with", "help", "cmd/detcdutl TestBeginningFromAMemberThatLags"},
 	{"cmd/detcdutl/restore.go", "--compare-with", "help", "cmd/detcdutl TestBeginningFromAMemberThatLags"},
-	{"node/datadir/etcdaway.go", "detcdutl import --from %s --data-dir NEW", "a start on a directory of etcd's", "cmd/detcdutl TestAdvice_OfDirectoriesThatAreRefused"},
+	{"node/datadir/etcdaway.go", "detcdutl import --from %s --data-dir NEW", "a start on a directory of etcd's that it can't take over", "cmd/detcdutl TestAdvice_OfDirectoriesThatAreRefused"},
 	{"node/datadir/etcdaway.go", "detcdctl make-mirror --endpoints=ETCD DETCD", "the same, while etcd runs", "netio/e2e TestPages_FromEtcd"},
 	{"node/boot/acquaint.go", "detcdctl member add NAME --peer-urls=%s", "a member joins that was not added", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"node/boot/compare.go", "detcdctl member add", "the flags found another cluster than the one that runs", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
@@ -97,6 +98,11 @@ var allAdvice = []advice{
 	{"netio/server/recorder/problems.go", "detcdctl alarm disarm", "members differ, and none is in the majority; or space is short", "netio/e2e TestPages_Corruption"},
 	{"netio/server/recorder/problems.go", "--repair-from-peers", "a member differs from the majority", "netio/e2e TestCorruption_AMemberWithAWrongStateIsReplaced"},
 	{"netio/server/recorder/problems.go", "detcdctl snapshot save FILE", "the files of a member were moved away", "netio/server TestFiles_AreMissedByAnIdleMember"},
+	{"netio/server/recorder/problems.go", "detcdctl report", "the event loop is stuck", "cmd/detcdctl TestReport_OfAMemberThatIsStuck"},
+	{"netio/door/web/page.go", "detcdctl ui", "a member serves no page", "netio/e2e TestAdvice_OfAMemberWithoutThePage"},
+	{"cmd/detcdctl/restoreadvice.go", "detcdutl restore --from DIR", "the revision to restore is compacted", "netio/e2e TestAdvice_OfARestoreThatComesTooLate"},
+	{"netio/atrest/read.go", "detcdctl snapshot save", "member/snap/db is taken for a backup", "netio/e2e TestAdvice_OfTheGuardAndOfATakeover"},
+	{"node/boot/takeover.go", "detcdutl export", "a directory of etcd was taken over", "netio/e2e TestAdvice_OfTheGuardAndOfATakeover"},
 	{"netio/server/corruptcheck.go", "detcdctl endpoint hashkv --cluster", "members have other keys", "netio/e2e TestPages_Corruption"},
 	{"node/offline/intact.go", "detcdutl restore --from %s --data-dir %s --to-revision %d%s", "a damaged log, of a member that is alone, or whose others are lost", "cmd/detcdutl TestDamagedAlone_EachWayNamesTheOneThatSavesTheRest"},
 	{"node/offline/intact.go", "detcdutl snapshot restore FILE --data-dir NEW", "the same, and nothing is intact", "cmd/detcdutl TestAdvice_OfDirectoriesThatAreRefused"},
@@ -166,8 +172,8 @@ func hasTest(t *testing.T, folder, name string) bool {
 	})
 }
 
-// Two directories with which no member starts, and what the refusals say to do with them: one of
-// etcd's, and one of a member that is alone, of which nothing can be read.
+// Two directories with which no member starts, and what the refusals say to do with them: one in
+// which etcd runs, and one of a member that is alone, of which nothing can be read.
 func TestAdvice_OfDirectoriesThatAreRefused(t *testing.T) {
 	s, dir := running(t)
 	backup := filepath.Join(t.TempDir(), "backup.db")
@@ -186,6 +192,15 @@ func TestAdvice_OfDirectoriesThatAreRefused(t *testing.T) {
 	if _, err := run("export", "--data-dir", dir, "--to", theirs); err != nil {
 		t.Fatal(err)
 	}
+	segments, err := filepath.Glob(filepath.Join(theirs, "member", "wal", "*.wal"))
+	if err != nil || len(segments) != 1 {
+		t.Fatalf("etcd's logs are %v, error %v", segments, err)
+	}
+	etcd, err := fileutil.TryLockFile(segments[0], os.O_WRONLY, 0o600) // as etcd does while it runs
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer etcd.Close()
 	logs, err := filepath.Glob(filepath.Join(unreadable, "member", "wal", "*.log"))
 	if err != nil || len(logs) != 1 {
 		t.Fatalf("the logs are %v, error %v", logs, err)
@@ -200,6 +215,9 @@ func TestAdvice_OfDirectoriesThatAreRefused(t *testing.T) {
 		}
 		if err == nil || !strings.Contains(err.Error(), "`"+command+"`") {
 			t.Fatalf("error %v, want one that names `%s`", err, command)
+		}
+		if refused == theirs {
+			_ = etcd.Close() // the message says to stop it
 		}
 		made := filepath.Join(t.TempDir(), "made")
 		if out, err := run(strings.Fields(strings.NewReplacer("detcdutl ", "", "FILE", backup, "NEW", made).Replace(command))...); err != nil {

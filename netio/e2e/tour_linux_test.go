@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // The commands of an introduction work as printed, with the stock etcdctl and with detcdctl under its name.
@@ -210,9 +211,14 @@ func TestTour_Users(t *testing.T) {
 func TestTour_Undo(t *testing.T) {
 	ownFiles(t)
 	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash")
+	needsNetworkOfItsOwn(t, "bash", "curl", "grep")
+	// As the page says, a new cluster records no times until its format version is raised. A script
+	// can be faster than that.
+	raised := [2]string{"endpoint health", fmt.Sprintf("COMMAND\nuntil curl -s localhost:2379/metrics |"+
+		" grep -x 'detcd_format_version %d'; do sleep 0.05; done", format.Newest)}
 	leftOut := [2]string{"/registry/", ":"}
-	story{page: "../../docs/undo.md", ctl: ourEtcdctl(t), around: [][2]string{leftOut, leftOut, leftOut}}.run(t)
+	around := [][2]string{raised, leftOut, leftOut, leftOut}
+	story{page: "../../docs/undo.md", ctl: ourEtcdctl(t), around: around}.run(t)
 }
 
 // Those of docs/tour.md do.

@@ -68,7 +68,8 @@ export function Cluster() {
           { head: 'For members', cell: (m) => <code>{(m.peerURLs ?? []).join(' ')}</code> },
           { head: 'Id', cell: (m) => <code class="dim">{BigInt(m.ID).toString(16)}</code> },
         ]} />
-        <Command line="detcdctl endpoint status --cluster -w table" />
+        {/* `endpoint status --cluster` needs a majority for its list of members. */}
+        <Command line={outage.value ? 'detcdctl top --cluster' : 'detcdctl endpoint status --cluster -w table'} />
       </Card>
       {activity.data ? <Hour activity={activity.data} members={members} me={status.header.member_id} /> : <SinceOpened status={status} />}
       {activity.data && <Busiest activity={activity.data} />}

@@ -81,6 +81,8 @@ async function looksWithoutMajority(page) {
   await view(page, 'Cluster');
   await page.getByRole('cell', { name: 'm2' }).first().waitFor();
   check(await page.getByText('All is well').count() === 0, 'all is said to be well');
+  await shows(page.locator('.command'), 'detcdctl top --cluster');
+  check(await page.getByText('endpoint status').count() === 0, 'a command is named that needs a majority');
   await view(page, 'Keys');
   await openKey(page, 'app/size');
   await shows(value(page), 'width');

@@ -108,6 +108,7 @@ func TestRead_KnowsSecrets(t *testing.T) {
 		{"json", `{"kind": "Secret"}`, true},
 		{"cut json", `{"kind": "Secret", "data": {"a`, true},
 		{"yaml", "kind: Secret\ndata:\n  a: b", true},
+		{"yaml in quotes", "kind: 'Secret'", true},
 		{"in a list", `{"items": [{"kind": "Secret", "stringData": {"a": "b"}}]}`, true},
 		{"a reference", `{"ref": {"kind": "Secret", "name": "db"}}`, false},
 		{"/registry/secrets/default/db", "k8s:enc:kms:v2:x", false},

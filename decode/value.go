@@ -95,7 +95,7 @@ func holdsSecret(tree any) bool {
 // namesSecret finds the kind Secret in YAML, and in JSON that can't be parsed.
 func namesSecret(text []byte) bool {
 	return bytes.Contains(text, []byte("Secret")) &&
-		regexp.MustCompile(`\bkind"?\s*:\s*"?Secret\b`).Match(text)
+		regexp.MustCompile(`\bkind["']?\s*:\s*["']?Secret\b`).Match(text)
 }
 
 // Public says whether a field of a secret may be shown. It names what may, so that a field is

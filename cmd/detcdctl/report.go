@@ -70,7 +70,7 @@ func (a *app) report(cmd *cobra.Command, cluster bool, path []string) error {
 	}
 	told := func(m show.ReportMember) bool { return len(m.Status) > 0 || m.Metrics != "" }
 	if !slices.ContainsFunc(r.Members, told) {
-		return fail(exitError, "no member has answered, so there is nothing of them in the report")
+		fmt.Fprintln(a.stderr, "No member has answered, so there is nothing of them in the report.")
 	}
 	if len(path) == 0 {
 		return nil

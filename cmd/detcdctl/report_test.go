@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -207,3 +208,19 @@ func testTop(t *testing.T, endpoints string) {
 
 // keyPress is a key that is pressed once a text shows.
 type keyPress struct{ shows, key string }
+
+// A script that collects reports goes on in an outage.
+func TestReport_IsSavedWhereNobodyAnswers(t *testing.T) {
+	t.Parallel()
+	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed.Close()
+	a, out, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS="+closed.Addr().String())
+	code := a.run([]string{"report", filepath.Join(t.TempDir(), "report")})
+	if code != exitSuccess || !strings.Contains(out.String(), "Report saved") ||
+		!strings.Contains(said.String(), "No member has answered") {
+		t.Errorf("exit %d, %s%s", code, out, said)
+	}
+}

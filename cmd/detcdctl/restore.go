@@ -98,6 +98,9 @@ type restoring struct {
 func (a *app) newRestoring(f restoreFlags, args []string) (r *restoring, err error) {
 	r = &restoring{restoreFlags: f, pattern: statemachine.NewPattern(f.match, false)}
 	if f.match != "" && len(args) == 0 {
+		if f.where.FromKey {
+			return nil, badArgs("--from-key needs a key")
+		}
 		// Only the keys that can fit are read: those that begin as a pattern for whole names does.
 		args = []string{f.match[:max(0, strings.IndexAny(f.match, "*?"))]}
 		f.where = request.RangeFlags{Prefix: true}

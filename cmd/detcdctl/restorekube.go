@@ -139,7 +139,8 @@ func (k *kubeCheck) byCluster(changes []show.Change, revision int64) ([]*kubeClu
 					landmark, err = k.get(prefix+kubeLandmark, revision)
 				}
 				if errors.Is(err, rpctypes.ErrPermissionDenied) {
-					denied = true // as is usual above a user's own prefix
+					// That is usual above a user's own prefix, where a value only looks like an object.
+					denied = denied || prefix == kubeUsualPrefix
 				} else if err != nil {
 					return nil, err
 				}

@@ -200,9 +200,13 @@ func testRestoreKubeNamespace(u undoing) {
 func testRestoreKubeRights(u undoing) {
 	u.do(clientv3.OpPut("/registry/pods/plain/a", "1"), clientv3.OpPut("/registry/pods/plain/b", "1"))
 	restore := append(u.deletedPods(kubeUsualPrefix), "--user=ann:ann")
+	at := u.do(clientv3.OpPut("/app/a", "\xd9\xd9\xf7 any CBOR begins as Kubernetes' does"))
+	own := []string{"restore", "/app/a", "--user=ann:ann", "--revision", fmt.Sprint(at)}
+	u.do(clientv3.OpDelete("/app/a"))
 	for _, command := range []string{
 		"user add root:root", "user grant-role root root", "user add ann:ann", "role add pods", "user grant-role ann pods",
-		"role grant-permission pods readwrite /registry/pods/ --prefix", "auth enable",
+		"role grant-permission pods readwrite /registry/pods/ --prefix",
+		"role grant-permission pods readwrite /app/ --prefix", "auth enable",
 	} {
 		u.ctl(strings.Fields(command)...)
 	}
@@ -211,6 +215,7 @@ func testRestoreKubeRights(u undoing) {
 		u.Errorf("exit %d, %s", code, said)
 	}
 	u.ctl(append(restore, "--force")...)
+	u.ctl(own...)
 	restore[2] = "/registry/pods/plain/*"
 	if out := u.ctl(restore...); !strings.Contains(out, "come back: 2") || !strings.Contains(out, "Done") {
 		u.Errorf("it prints %s", out)

@@ -329,6 +329,7 @@ func TestRestore_WhatItRefuses(t *testing.T) {
 		{"restore a", "--revision says"},
 		{"restore --revision=5", "one argument as key"},
 		{"restore a --revision=5 --max-txn-ops=0", "at least 1"},
+		{"restore --match=a --from-key --revision=5", "needs a key"},
 		{"restore a b --prefix --revision=5", "too many arguments"},
 		{"restore --match= --revision=5", "needs a pattern"},
 		{"restore a --revision=5 --to=1m", "either"},

@@ -65,7 +65,8 @@ func TestOutage_WithAuthentication(t *testing.T) {
 	for _, command := range []string{"top", "report"} {
 		out, err := exec.Command(ourEtcdctl(t), command, "--cluster", "--endpoints="+left[0],
 			"--command-timeout=1m").CombinedOutput()
-		if err == nil || !strings.Contains(string(out), "give --user") {
+		// A report is made whoever answers, so that a script that collects reports goes on.
+		if (err == nil) != (command == "report") || !strings.Contains(string(out), "give --user") {
 			t.Errorf("%s without a user ends with %v, and says:\n%s", command, err, out)
 		}
 	}

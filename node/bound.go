@@ -45,6 +45,13 @@ func (p *proposals) proposeRaise(to format.Version, done func(Applied, error)) {
 	p.window.addForTerm(p.now(), proposal{raise: to, term: p.term}, 0, done)
 }
 
+// proposeNote is proposeBound for a note of shipping, and the time that goes with it.
+func (p *proposals) proposeNote(n *statemachine.ShipNote, unixMs int64, done func(Applied, error)) {
+	p.wanted = true
+	note := &statemachine.Envelope{Note: n, UnixMs: unixMs}
+	p.window.addForTerm(p.now(), proposal{note: note, term: p.term}, 0, done)
+}
+
 // boundWait says whether bound requests are in no batch yet.
 func (p *proposals) boundWait() bool { return p.window.ofTermWait() }
 

@@ -77,6 +77,8 @@ type Config struct {
 	RetainBytes int64
 	// RetainLog is how much of the past the disks keep, so that the cluster's state can be wound back (default: none). See past.go.
 	RetainLog Retained
+	// BackupKeep is how far back the backups in Ports.Backup reach; 0: nothing is ever removed.
+	BackupKeep time.Duration
 	// SegmentBytes is the size of a file of the log (default 64 MiB).
 	SegmentBytes int64
 
@@ -179,6 +181,9 @@ func (c Config) WithDefaults() (Config, error) {
 	if c.LeaseCheckpointInterval < 0 {
 		return c, fmt.Errorf("node: the lease checkpoint interval is %v", c.LeaseCheckpointInterval)
 	}
+	if c.BackupKeep < 0 {
+		return c, fmt.Errorf("node: backups are to be kept for %v", c.BackupKeep)
+	}
 	if most := port.MaxMessageBytes / 2; max(c.ChunkBytes, c.MaxBatchBytes) > most {
 		return c, fmt.Errorf("node: a piece of a snapshot of %d bytes, or a batch of %d, may not fit into a message; both are %d at most", c.ChunkBytes, c.MaxBatchBytes, most)
 	}
@@ -233,6 +238,8 @@ type Ports struct {
 	// Calendar says when versions of keys are written, and with Config.RetainLog when entries are applied. Nil: nothing is noted of
 	// when things happened, and nothing goes for its age.
 	Calendar port.Calendar
+	// Backup has the member ship its log to a bucket while it leads (shipper.go). Nil: it does not.
+	Backup *BackupPorts
 }
 
 // SpacePorts measure the room that a member has. The lane and the limit are required.

@@ -83,6 +83,7 @@ func (m *Member) listDuties() duties {
 		&m.points,
 		&m.compactions, // after offers: a view that is in use holds on to what is to be removed
 		&m.past,
+		&m.shipper,
 		&m.retention, // after transfers, which may have given up followers that the log is kept for
 		&m.collector, // before snapshots: else it would never come between two of them
 		&m.snapshots,

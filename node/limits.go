@@ -109,6 +109,15 @@ type Limits struct {
 
 	// AttachEvents is how many events the hub looks at, at most, for a watch that begins in the past (default 4,096). See watch.Hub.
 	AttachEvents int
+
+	// ShipInterval is the least time between two uploads of the log (default 5 s), SurveyInterval
+	// that between two looks at what the bucket holds, and between two prunings (default 1 h).
+	ShipInterval, SurveyInterval time.Duration
+	// BaseInterval is the age at which a base, and the file for etcdutl, is followed by the next if
+	// anything was written (default 24 h). A base also comes once the log after the last one is as
+	// large as that, and has BaseAfterBytes at least (default 1 MiB).
+	BaseInterval   time.Duration
+	BaseAfterBytes int64
 }
 
 // complete sets the limits that are zero, but for those that other packages set, or says what can't work.
@@ -117,7 +126,8 @@ func (l *Limits) complete() error {
 		l.LeaseMessages, l.LeaseAsksPerMessage, l.LeaseSpan, l.ExpiriesPerTick, l.CheckpointsPerTick, l.CheckpointsPerRequest, l.CompactEvents,
 		l.RemovalTicks, l.ReadBackChunks, l.ReadAheadChunks, l.LogReadBytes, l.LogScanBytes, l.SnapshotFillBytes, l.SnapshotBlockBytes,
 		l.SnapshotSyncBytes, l.ChunksUnderWay, l.ChunkRetryTicks, l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom, l.NumberedFrom,
-		l.HistoryFrom, l.MendBytes, l.ColdReadBytes, l.SwampedBytes); least < 0 || l.StoreBytes < 0 || l.HistoryBytes < 0 ||
+		l.HistoryFrom, l.MendBytes, l.ColdReadBytes, l.SwampedBytes); least < 0 || min(l.StoreBytes, l.HistoryBytes, l.BaseAfterBytes) < 0 ||
+		min(l.ShipInterval, l.SurveyInterval, l.BaseInterval) < 0 ||
 		min(l.CompactPause, l.CompactionInterval, l.CompactionCheck, l.ReachSyncWithin, l.SettleAfter, l.ScrubPause) < 0 {
 		return errors.New("node: a limit is negative")
 	}
@@ -149,6 +159,10 @@ func (l *Limits) complete() error {
 	defaulted(&l.ValueMemory, 8<<20)
 	defaulted(&l.SwampedBytes, 40<<20)
 	defaulted(&l.SmallFrom, 256)
+	defaulted(&l.ShipInterval, 5*time.Second)
+	defaulted(&l.SurveyInterval, time.Hour)
+	defaulted(&l.BaseInterval, 24*time.Hour)
+	defaulted(&l.BaseAfterBytes, 1<<20)
 	defaulted(&l.HistoryBytes, 32<<20)
 	defaulted(&l.HistoryFrom, 128)
 	defaulted(&l.MendBytes, 4<<20)

@@ -44,6 +44,7 @@ type Member struct {
 	transfers   transfers
 	compactions compactions
 	past        past
+	shipper     shipper
 	retention   retention
 	snapshots   snapshots
 	values      valueFiles
@@ -114,7 +115,10 @@ func newMember(config Config, ports Ports) *Member {
 	m.transfers.open()
 	m.compactions = compactions{core: c, machine: &m.machine, views: &m.views}
 	m.past = past{core: c, writer: &m.writer, unused: m.values.unused}
-	m.retention = retention{core: c, entries: m.entries, writer: &m.writer, past: &m.past, awaited: m.transfers.awaited, pending: m.snapshots.pending}
+	m.retention = retention{core: c, entries: m.entries, writer: &m.writer, past: &m.past, awaited: m.transfers.awaited, pending: m.snapshots.pending,
+		unshipped: m.shipper.unshipped}
+	m.shipper = shipper{core: c, views: &m.views, entries: m.entries, writer: &m.writer,
+		propose: m.proposals.proposeNote, bases: bases{core: c}}
 	m.values = valueFiles{core: c, machine: &m.machine, writer: &m.writer}
 	m.collector = collector{core: c, machine: &m.machine, values: &m.values, past: &m.past, retention: &m.retention, snapshots: &m.snapshots, transfers: &m.transfers}
 	m.snapshots = snapshots{core: c, views: &m.views, writer: &m.writer, retention: &m.retention, past: &m.past, values: &m.values, receiving: m.transfers.receiver.Expecting}

@@ -70,7 +70,7 @@ type proposals struct {
 }
 
 type proposal struct {
-	request *pb.InternalRaftRequest // nil: there is a change or a raise
+	request *pb.InternalRaftRequest // nil: there is a change, a raise or a note
 	header  *pb.RequestHeader       // the request's, as it came
 	trace   uint64                  // likewise, its ID
 	address string                  // of the client; see Rank
@@ -78,6 +78,7 @@ type proposal struct {
 	patience Patience
 	change   *statemachine.MemberChange // of the members; nil: none
 	raise    format.Version             // of the cluster's format version; 0: none
+	note     *statemachine.Envelope     // of shipping, without an origin yet; nil: none
 	// term is the only one in which it may be put into the log; 0: any. See proposeBound.
 	term uint64
 	tied bool // it goes into the batch of the one before it, however full that is
@@ -282,6 +283,9 @@ func (p *proposals) pack(f *batchFlight) {
 	switch first := &f.requests[0].ask; {
 	case first.raise != 0:
 		e = &statemachine.Envelope{Origin: o, Raise: first.raise}
+	case first.note != nil:
+		e = first.note
+		e.Origin = o
 	case first.change != nil:
 		e = statemachine.NewChange(o, first.change, p.machine.Format())
 	default:

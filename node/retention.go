@@ -34,7 +34,9 @@ type retention struct {
 	writer  *writer
 	past    *past
 	// awaited returns the indexes of the snapshots after which followers will want the log.
-	awaited   func() []uint64
+	awaited func() []uint64
+	// unshipped returns the index after which the log is wanted for the backups; 0: it is not.
+	unshipped func() uint64
 	followers []follower // as of the last look at the log; none unless this member leads
 	releasing bool       // segments of the log are being removed
 	// spare has the log keep nothing for followers that may miss something some time, but once: see Member.Tidy. pending says that the snapshot for that is still to come.
@@ -108,10 +110,11 @@ func (r *retention) drop(index uint64) {
 
 // keepAfter returns the index after which all entries are kept.
 func (r *retention) keepAfter() uint64 {
-	if r.spare {
-		return min(r.wantedAfter(), r.writer.marked.index)
-	}
 	usual := r.retainBytes()
+	needed := min(r.writer.marked.index, r.backupsAfter(usual))
+	if r.spare {
+		return min(r.wantedAfter(), needed)
+	}
 	keep := r.beginsBefore(usual)
 	if wanted := r.entries.last() - min(r.entries.last(), r.config.CatchUpEntries); wanted < keep {
 		keep = max(wanted, r.beginsBefore(retainEntriesTimes*usual))
@@ -120,7 +123,17 @@ func (r *retention) keepAfter() uint64 {
 		markKeptForFollower.Hit()
 		keep = max(wanted, r.beginsBefore(retainPinnedTimes*usual))
 	}
-	return min(keep, r.writer.marked.index)
+	return min(keep, needed)
+}
+
+// backupsAfter returns the index after which the log is kept for the backups. A bucket that is away
+// must not fill the disk: beyond some times the usual bytes, the backups get a gap.
+func (r *retention) backupsAfter(usual int64) uint64 {
+	wanted := r.unshipped()
+	if wanted == 0 || wanted < r.beginsBefore(retainEntriesTimes*usual) {
+		return math.MaxUint64
+	}
+	return wanted
 }
 
 // beginsBefore returns the index after which the log's full segments hold that many bytes, or a little more; 0 if all hold less.

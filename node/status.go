@@ -57,6 +57,8 @@ type Status struct {
 	Points []PointHash
 	// Lately is a revision of some minutes ago.
 	Lately Lately
+	// Backup is how the backups in a bucket stand.
+	Backup BackupStatus
 	// Format is the cluster's format version, as far as this member has applied the log.
 	Format format.Version
 	// Failed says why the member can't go on; nil while it can.
@@ -82,6 +84,7 @@ func (m *Member) Status() Status {
 		Corrupt:          m.machine.Corrupt(uint64(m.config.ID)) || errors.Is(m.failed, ErrDiffers),
 		Points:           m.points.known,
 		Lately:           m.lately.told,
+		Backup:           m.shipper.status(),
 		Format:           m.machine.Format(),
 		SlowReads:        m.reads.window.retried,
 		ReadsFailed:      m.reads.window.failed,

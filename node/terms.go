@@ -42,3 +42,6 @@ func (t terms) from(index uint64) terms {
 	}
 	return slices.Clone(t[n:])
 }
+
+// lastBegan is the first entry of the last term, or the first of it that is known.
+func (t terms) lastBegan() uint64 { return t[len(t)-1].first }

@@ -61,7 +61,7 @@ func OpenValues(config Config, disk port.Disk) (*values.Files, error) {
 func OutsideOf(l *Limits, files *values.Files) statemachine.Outside {
 	return statemachine.Outside{
 		From: l.ValuesFrom, Budget: l.StoreBytes, SmallFrom: l.SmallFrom, AgingFrom: l.HistoryFrom,
-		Files: files, Filed: len(files.List()) > 0,
+		Files: files, Filed: files != nil && len(files.List()) > 0,
 		Memory: int64(l.ValueMemory), Write: writeValues(files),
 		History:    max(l.HistoryBytes, l.StoreBytes/builtPart),
 		WriteAging: func(found *statemachine.Aging) ([]statemachine.Piece, error) { return writeAging(files, found) },

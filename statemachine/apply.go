@@ -40,6 +40,11 @@ func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, wa
 	if !m.admit(e) {
 		return nil, false
 	}
+	if e.Note != nil {
+		m.noteShipping(e.Note, e.UnixMs)
+		return []Result{{Response: &pb.EmptyResponse{}}}, true
+	}
+	m.noteWritten(e.UnixMs)
 	switch {
 	case e.Raise != 0:
 		m.raise(e.Raise)

@@ -14,7 +14,7 @@ import (
 )
 
 // Envelope is all that is ever proposed: the payload of a log entry, or of a change of raft's configuration. It says whose proposal it is, so
-// that it is applied at most once, and it has exactly one body: Requests, Change or Raise. Its encoding, from format version 2 on:
+// that it is applied at most once, and it has exactly one body: Requests, Change, Raise or Note. Its encoding, from format version 2 on:
 //
 //	byte    format version of the cluster when it was proposed
 //	byte    kind of the body | 0x10: it has a trace | 0x20: it has callers | 0x40: it has a time
@@ -28,6 +28,7 @@ import (
 //	1 batch       varint number of requests, and for each: varint length, etcdserverpb.InternalRaftRequest
 //	2 change      byte kind, member, varint most learners
 //	3 raise       nothing: to the version that the envelope begins with
+//	4 note        history, varint shipped, byte ends; from format version 11 on
 //
 // Each request of a batch holds exactly one operation. Format version 1 is in legacy.go.
 type Envelope struct {
@@ -47,6 +48,8 @@ type Envelope struct {
 	Change *MemberChange
 	// Raise, if not zero, makes this the cluster's format version. It is encoded in that very version.
 	Raise format.Version
+	// Note, if not nil, says how the backups stand.
+	Note *ShipNote
 
 	// version is the format version that the envelope was read from.
 	version format.Version
@@ -139,6 +142,7 @@ const (
 	bodyBatch = 1 + iota
 	bodyChange
 	bodyRaise
+	bodyNote
 
 	bodyMask    = 0x0f
 	flagTrace   = 0x10
@@ -175,6 +179,8 @@ func (e *Envelope) Encode(in format.Version) []byte {
 		return out
 	case e.Change != nil:
 		return e.Change.append(out)
+	case e.Note != nil:
+		return e.Note.append(out)
 	}
 	return appendRequests(out, e.Requests)
 }
@@ -198,6 +204,8 @@ func (e *Envelope) head(authors bool) byte {
 		b = bodyRaise
 	case e.Change != nil:
 		b = bodyChange
+	case e.Note != nil:
+		b = bodyNote
 	}
 	if e.Trace != (TraceID{}) {
 		b |= flagTrace
@@ -323,6 +331,10 @@ func decode(data []byte, known format.Version, s *Scratch) (*Envelope, error) {
 		e.Change = &c
 	case bodyRaise:
 		e.Raise = version
+	case bodyNote:
+		if e.Note = d.shipNote(); version < format.Backups {
+			d.fail()
+		}
 	default:
 		return nil, fmt.Errorf("statemachine: an envelope with a body of kind %d: %w", head&bodyMask, errMalformed)
 	}

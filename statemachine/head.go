@@ -22,6 +22,7 @@ type head struct {
 	// departing are the removed members without a farewell: see departure.go. The list is never
 	// changed in place. It is not part of the state hash, as older snapshots lack it.
 	departing []MemberInfo
+	shipping  Shipping
 }
 
 // authHead is what there is of authentication beside users and roles.
@@ -41,7 +42,15 @@ func (h *head) append(b []byte) []byte {
 	b = binary.AppendVarint(binary.AppendVarint(b, h.rev), h.compacted)
 	b = appendString(appendString(b, h.confState), h.clusterVersion)
 	b = appendString(appendBool(b, h.downgrade.Enabled), h.downgrade.Target)
-	return h.appendDeparting(h.appendAuth(b))
+	return h.appendShipping(h.appendDeparting(h.appendAuth(b)))
+}
+
+// appendShipping appends what format versions before Backups have no place for.
+func (h *head) appendShipping(b []byte) []byte {
+	if h.format.Parts().State < format.Backups {
+		return b
+	}
+	return h.shipping.append(b)
 }
 
 // appendAuth appends what format versions before Users have no place for.
@@ -68,6 +77,9 @@ func (d *decoder) head(version format.Version) (h head) {
 	if version.Parts().State >= format.Departures {
 		h.departing = d.departing()
 	}
+	if version.Parts().State >= format.Backups {
+		h.shipping = d.shipping()
+	}
 	return h
 }
 
@@ -81,6 +93,6 @@ func (h *head) stateHash(content uint64) uint64 {
 	if h.format.Parts().State != format.Batches {
 		b = append(b, byte(h.format))
 	}
-	b = h.appendAuth(b)
+	b = h.appendShipping(h.appendAuth(b))
 	return xxhash.Sum64(b)
 }

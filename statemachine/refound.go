@@ -18,7 +18,7 @@ func (m *Machine) Refound(members []MemberInfo, confState []byte) {
 		o.PeerURLs, o.ClientURLs = slices.Clone(o.PeerURLs), slices.Clone(o.ClientURLs)
 		m.members.put(o)
 	}
-	m.departing = nil
+	m.departing, m.shipping = nil, Shipping{} // its backups are another history
 	m.SetConfState(confState)
 }
 
@@ -26,4 +26,17 @@ func (m *Machine) Refound(members []MemberInfo, confState []byte) {
 func (m *Machine) Rebase(index, term uint64) {
 	m.index, m.term = index, term
 	m.changed = true
+}
+
+// Disown forgets what else belongs to the old cluster, where none of its members is in the new one:
+// its alarms, the version that it had agreed on, and its key for tokens. tokenKey takes the place
+// of that key, if authentication is on.
+func (m *Machine) Disown(tokenKey []byte) {
+	for _, a := range m.alarms.list() {
+		m.alarms.remove(a)
+	}
+	if m.auth.enabled {
+		m.auth.tokenKey = tokenKey
+	}
+	m.clusterVersion, m.downgrade, m.changed = "", Downgrade{}, true
 }

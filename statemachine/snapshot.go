@@ -17,7 +17,8 @@ import (
 //
 //	H  cluster's format version, applied index and term, revision, compacted revision, configuration state, cluster version, downgrade,
 //	   and from format version 3 on: whether authentication is on, its revision, that of when it was last switched off, the key of tokens;
-//	   from format version 9 on: the number of departing members, and each of them
+//	   from format version 9 on: the number of departing members, and each of them;
+//	   from format version 11 on: the history of backups, and how far it is shipped (shipping.go)
 //	B  a version from before the compacted revision, visible at it: sub, encoded key-value; in key order
 //	E  a change from the compacted revision on: sub, encoded key-value (of a deletion: key and revision); in order
 //	      From format version 8 on the author's signature (store/author.go) stands before each encoded key-value

@@ -80,12 +80,13 @@ type walDump struct {
 const (
 	typeMember = "member"
 	typeRaise  = "raise"
+	typeBackup = "backup"
 	typeEmpty  = "empty"
 )
 
 // typesOfAll are all types that there are.
 func typesOfAll() []string {
-	all := []string{typeMember, typeRaise, typeEmpty, "header", "snapshot", "hardstate", "start", "settled"}
+	all := []string{typeMember, typeRaise, typeBackup, typeEmpty, "header", "snapshot", "hardstate", "start", "settled"}
 	fields := (&pb.InternalRaftRequest{}).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		if f := fields.Get(i); f.Message() != nil && f.Name() != "header" {
@@ -163,6 +164,9 @@ func (d *walDump) record(r wal.Record) error {
 	case e.Raise != 0:
 		s.Type = typeRaise
 		return d.other(&s, fmt.Sprintf("raise the format version to %d", e.Raise))
+	case e.Note != nil:
+		s.Type = typeBackup
+		return d.other(&s, e.Note.String())
 	case e.Change != nil:
 		s.Type = typeMember
 		return d.other(&s, changeText(e.Change))

@@ -30,6 +30,9 @@ type Beginning struct {
 	// TokenKey is what tokens are signed with at first, where authentication is switched on after
 	// that.
 	TokenKey func(*statemachine.View) string
+	// Refound is Change for a state that is made already, with its large values where Outside says.
+	Refound func(*statemachine.Machine)
+	Outside statemachine.Outside
 }
 
 // Beginning is that of the cluster, for a machine that keeps its large values so.
@@ -51,15 +54,28 @@ func (c *NewCluster) Beginning(outside statemachine.Outside) Beginning {
 			}
 			return nil
 		},
-		TokenKey: func(v *statemachine.View) string {
-			return string(restoredTokenKey(c.ID, func(yield func(name, hash []byte) bool) {
-				for _, name := range v.Users() {
-					hash, _ := v.PasswordHash(name)
-					yield([]byte(name), hash)
-				}
-			}))
-		},
+		TokenKey: c.tokenKey,
+		Refound:  c.refound,
+		Outside:  outside,
 	}
+}
+
+func (c *NewCluster) tokenKey(v *statemachine.View) string {
+	return string(restoredTokenKey(c.ID, func(yield func(name, hash []byte) bool) {
+		for _, name := range v.Users() {
+			hash, _ := v.PasswordHash(name)
+			yield([]byte(name), hash)
+		}
+	}))
+}
+
+func (c *NewCluster) refound(machine *statemachine.Machine) {
+	var begins statemachine.Imported
+	BeginWith(&begins, c.Members)
+	machine.Refound(begins.Members, begins.ConfState)
+	machine.Rebase(begins.Index, begins.Term)
+	machine.Disown([]byte(c.tokenKey(machine.Publish())))
+	machine.SkipRevisions(int64(c.RevisionBump))
 }
 
 // Backup is a backup, or the database of an etcd that does not run.

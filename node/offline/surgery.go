@@ -73,15 +73,29 @@ func readRemains(config node.Config, ports node.Ports) (*remains, error) {
 
 // applyTo applies an entry to a machine that is not this member's own, up to a revision. It does to the state what Member.apply does.
 func (c *tool) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int64) error {
-	index, term := e.GetIndex(), e.GetTerm()
-	envelope, err := node.DecodeEntry(e, c.config.KnownFormat)
-	switch {
-	case errors.Is(err, statemachine.ErrChangeDisagrees) || err == nil && envelope == nil:
-		machine.ApplyNothing(index, term)
-	case err != nil:
+	envelope, err := decodeEntry(e, c.config.KnownFormat)
+	if err != nil {
 		return err
-	default:
-		machine.ApplyUntil(until, index, term, envelope)
+	}
+	return applyDecoded(machine, e, envelope, until)
+}
+
+// decodeEntry returns what an entry asks for; nil: nothing.
+func decodeEntry(e *raftpb.Entry, known format.Version) (*statemachine.Envelope, error) {
+	envelope, err := node.DecodeEntry(e, known)
+	if errors.Is(err, statemachine.ErrChangeDisagrees) {
+		return nil, nil
+	}
+	return envelope, err
+}
+
+// applyDecoded is applyTo for an entry that decodeEntry has read.
+func applyDecoded(machine *statemachine.Machine, e *raftpb.Entry, envelope *statemachine.Envelope,
+	until int64) error {
+	if envelope == nil {
+		machine.ApplyNothing(e.GetIndex(), e.GetTerm())
+	} else {
+		machine.ApplyUntil(until, e.GetIndex(), e.GetTerm(), envelope)
 	}
 	return machine.Undecided()
 }
@@ -93,7 +107,7 @@ var (
 
 // StandAlone makes a member that does not run the only one of its cluster. The ids of the member and of the cluster stay, and so does everything in the log. The other members are
 // removed by entries at its end, as if the cluster had done so: a member that comes back is told that it was removed. Of ports it uses the disks and the logger. Where the
-// member is the only one already, or its disks are empty, nothing is changed, and changed is false.
+// member is the only one already and has no backups in a bucket, or its disks are empty, nothing is changed, and changed is false.
 func StandAlone(config node.Config, ports node.Ports) (left Remains, changed bool, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return left, false, err
@@ -109,7 +123,8 @@ func StandAlone(config node.Config, ports node.Ports) (left Remains, changed boo
 		return left, false, errors.Join(fmt.Errorf("%w: by its log, which ends with entry %d, member %x is not one of cluster %x", ErrNotAlone, left.Index,
 			uint64(config.ID), config.ClusterID), r.found.Close())
 	}
-	if r.recovered.Empty || len(changes) == 0 && !r.changeIsOpen(left.Committed) {
+	shipped := r.machine.Shipping().History != ""
+	if r.recovered.Empty || len(changes) == 0 && !r.changeIsOpen(left.Committed) && !shipped {
 		return left, false, r.found.Close()
 	}
 	log, err := r.found.Begin()
@@ -163,6 +178,12 @@ func (r *remains) changeMembers(self uint64, changes []statemachine.MemberChange
 		if err := (&tool{config: node.Config{KnownFormat: version}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
 			panic(fmt.Sprintf("node: a change of the members can't be read back: %v", err))
 		}
+	}
+	// First: the bucket may have other entries from here on, and so may the lost members.
+	if history := r.machine.Shipping().History; history != "" {
+		end := statemachine.Envelope{Origin: next(),
+			Note: &statemachine.ShipNote{History: history, Ends: true}}
+		write(&raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: end.Encode(version)})
 	}
 	for i := range changes {
 		changes[i].By = statemachine.Itself

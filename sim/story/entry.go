@@ -39,6 +39,8 @@ func NewEntry(e node.LogEntry) *Entry {
 		one.Text = "can't be read: " + err.Error()
 	case b.Raise != 0:
 		one.Text = fmt.Sprintf("raises the format version to %d", b.Raise)
+	case b.Note != nil:
+		one.Text = b.Note.String()
 	case b.Change != nil:
 		one.Text = "changes the membership"
 	default:

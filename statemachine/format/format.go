@@ -43,6 +43,9 @@ const (
 	// Findings has an entry carry what its proposer has read of long values, and the state hold the
 	// keys that are contested.
 	Findings
+	// Backups has the state say under which name the log is shipped to a bucket, and how far. An
+	// entry may be a note of that.
+	Backups
 )
 
 const (
@@ -72,6 +75,7 @@ var table = [...]Parts{
 	Authors:    {Envelope: Authors, State: Authors},
 	Departures: {Envelope: Authors, State: Departures},
 	Findings:   {Envelope: Findings, State: Findings},
+	Backups:    {Envelope: Backups, State: Backups},
 }
 
 // Parts returns the formats that belong to v, which must be a version that this package names.
@@ -90,6 +94,7 @@ const (
 	Snapshot = 1 // node/snapshot: the file around the stream
 	Timeline = 1 // node/timeline: the files that say when entries were applied
 	Values   = 1 // node/values: the files of large values
+	Archive  = 1 // node/archive: the objects of the log in a bucket
 
 	// Wire and WireOldest are the newest and the oldest protocol between members that this build speaks: frames, kinds of messages. Two members
 	// use the newest that both speak. 2 brought cards, by which those who don't know each other yet get acquainted (netio/transport/card.go). 3 has

@@ -2,4 +2,4 @@
 
 package format
 
-const newest = Findings
+const newest = Backups

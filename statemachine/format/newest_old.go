@@ -2,4 +2,4 @@
 
 package format
 
-const newest = Findings - 1
+const newest = Backups - 1

@@ -1,0 +1,181 @@
+package archive
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/detcd/detcd/node/port"
+)
+
+// Catalog is what a bucket holds of one history. Each list is in the order of its last entries.
+type Catalog struct {
+	History            string
+	Bases, Logs, Etcds []Object
+}
+
+// List returns the catalog of each history in a bucket. The one that was written last comes last.
+func List(b port.Bucket) ([]*Catalog, error) {
+	var all []*Catalog
+	err := b.List("", "", func(name string, stored int64) bool {
+		o, ours := Parse(name)
+		if !ours {
+			return true
+		}
+		if len(all) == 0 || all[len(all)-1].History != o.History {
+			all = append(all, &Catalog{History: o.History})
+		}
+		o.Stored = stored
+		of := all[len(all)-1].of(o.Kind)
+		*of = append(*of, o)
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(all, func(a, b *Catalog) int {
+		return cmp.Compare(a.End().UnixMs, b.End().UnixMs)
+	})
+	return all, nil
+}
+
+func (c *Catalog) of(kind Kind) *[]Object {
+	switch kind {
+	case Base:
+		return &c.Bases
+	case Log:
+		return &c.Logs
+	}
+	return &c.Etcds
+}
+
+// End is the last point that a base or a log ends with, whether or not it can be restored.
+func (c *Catalog) End() (end Point) {
+	for _, list := range [][]Object{c.Bases, c.Logs} {
+		if n := len(list); n > 0 && list[n-1].Index > end.Index {
+			end = list[n-1].Point
+		}
+	}
+	return end
+}
+
+// Stored is how many bytes all objects take.
+func (c *Catalog) Stored() int64 { return stored(c.Bases) + stored(c.Logs) + stored(c.Etcds) }
+
+func stored(list []Object) (bytes int64) {
+	for _, o := range list {
+		bytes += o.Stored
+	}
+	return bytes
+}
+
+// Without returns the catalog without one object.
+func (c *Catalog) Without(o Object) *Catalog {
+	rest := *c
+	of := rest.of(o.Kind)
+	*of = slices.DeleteFunc(slices.Clone(*of), func(p Object) bool { return p == o })
+	return &rest
+}
+
+// Chain returns the objects of the log that lead on from an entry, as far as they do. Each has the
+// entry after the last of the one before it, and may have earlier ones.
+func (c *Catalog) Chain(after uint64) (chain []Object) {
+	from := sort.Search(len(c.Logs), func(i int) bool { return c.Logs[i].Index > after })
+	for _, o := range c.Logs[from:] {
+		// One that is passed over ends before the next that fits, so it is never needed.
+		if o.First <= after+1 && o.Index > after {
+			chain, after = append(chain, o), o.Index
+		}
+	}
+	return chain
+}
+
+// MissingAfter returns the last of the entries after one that no object has; 0: nothing follows.
+func (c *Catalog) MissingAfter(index uint64) (missing uint64) {
+	for _, o := range slices.Concat(c.Bases, c.Logs) {
+		if before := cmp.Or(o.First, o.Index+1) - 1; before > index {
+			missing = min(cmp.Or(missing, before), before)
+		}
+	}
+	return missing
+}
+
+// Span is a stretch of a history of which each moment can be restored. Between two lies a gap.
+type Span struct {
+	From, To Point
+	// Bases are those within it. The first is at From.
+	Bases []Object
+}
+
+// Spans returns what can be restored, oldest first.
+func (c *Catalog) Spans() (spans []Span) {
+	for _, base := range c.Bases {
+		if n := len(spans); n > 0 && base.Index <= spans[n-1].To.Index {
+			spans[n-1].Bases = append(spans[n-1].Bases, base)
+			continue
+		}
+		s := Span{From: base.Point, To: base.Point, Bases: []Object{base}}
+		if chain := c.Chain(base.Index); len(chain) > 0 {
+			s.To = chain[len(chain)-1].Point
+		}
+		spans = append(spans, s)
+	}
+	return spans
+}
+
+// Survey is what a leader has to know of a history in order to go on with it.
+type Survey struct {
+	// Base and Etcd are the newest of their kinds; zero: there is none.
+	Base, Etcd Object
+	// Tip is the last point that the base leads to, and LogStored the bytes of the log up to there.
+	Tip       Point
+	LogStored int64
+	// Highest is the last entry that any object has.
+	Highest uint64
+}
+
+// TakeSurvey looks at a history. It lists no log from before the newest base, which is most of it.
+func TakeSurvey(b port.Bucket, history string) (s Survey, err error) {
+	c := Catalog{History: history}
+	if c.Bases, err = list(b, history, Base, 0, every); err != nil {
+		return s, err
+	}
+	if c.Etcds, err = list(b, history, Etcd, 0, every); err != nil {
+		return s, err
+	}
+	s.Base, s.Etcd = last(c.Bases), last(c.Etcds)
+	if c.Logs, err = list(b, history, Log, s.Base.Index+1, every); err != nil {
+		return s, err
+	}
+	s.Highest = max(c.End().Index, s.Etcd.Index)
+	if s.Tip = s.Base.Point; s.Base.Index > 0 {
+		if chain := c.Chain(s.Base.Index); len(chain) > 0 {
+			s.Tip, s.LogStored = last(chain).Point, stored(chain)
+		}
+	}
+	return s, nil
+}
+
+func every(Object) bool { return true }
+
+func last(list []Object) (o Object) {
+	if len(list) > 0 {
+		o = list[len(list)-1]
+	}
+	return o
+}
+
+// list returns the objects of a kind that end with an entry or later, until one is not wanted.
+func list(b port.Bucket, history string, kind Kind, from uint64,
+	wanted func(Object) bool) (found []Object, err error) {
+	err = b.List(folder(history, kind), place(history, kind, from), func(name string, n int64) bool {
+		o, ours := Parse(name)
+		if o.Stored = n; ours && !wanted(o) {
+			return false
+		} else if ours {
+			found = append(found, o)
+		}
+		return true
+	})
+	return found, err
+}

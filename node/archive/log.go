@@ -1,0 +1,180 @@
+package archive
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// An object of the log is a row of records. Each is its length in 4 bytes, its content, and the
+// CRC-32C of all contents so far in 4 bytes, little-endian. So no damaged entry is ever applied.
+//
+//	first    "detcdlog", byte format.Archive, the object's name
+//	entries  byte raft's type, varint term, data; one for each index from First on
+//	last     the hash of the state after the last entry, 8 bytes
+const logMagic = "detcdlog"
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// LogWriter writes an object of the log.
+type LogWriter struct {
+	out    *bufio.Writer // keeps its first error
+	crc    uint32
+	object Object
+	next   uint64
+	head   []byte
+}
+
+// NewLogWriter begins an object.
+func NewLogWriter(to io.Writer, o Object) *LogWriter {
+	w := &LogWriter{out: bufio.NewWriter(to), object: o, next: o.First}
+	_ = w.record(append([]byte(logMagic), format.Archive), []byte(o.Name())) // told again later
+	return w
+}
+
+func (w *LogWriter) record(head, body []byte) error {
+	w.crc = crc32.Update(crc32.Update(w.crc, castagnoli, head), castagnoli, body)
+	_ = w.word(uint32(len(head) + len(body)))
+	_, _ = w.out.Write(head)
+	_, _ = w.out.Write(body)
+	return w.word(w.crc)
+}
+
+func (w *LogWriter) word(n uint32) error {
+	_, err := w.out.Write(binary.LittleEndian.AppendUint32(w.out.AvailableBuffer(), n))
+	return err
+}
+
+// ErrOutOfOrder says that an object would lack an entry.
+var ErrOutOfOrder = errors.New("archive: entries are missing")
+
+// Next is the index of the entry that Add wants next.
+func (w *LogWriter) Next() uint64 { return w.next }
+
+// Add writes the next entry.
+func (w *LogWriter) Add(e *raftpb.Entry) error {
+	if e.GetIndex() != w.next {
+		return fmt.Errorf("%w: %d comes in place of %d", ErrOutOfOrder, e.GetIndex(), w.next)
+	}
+	w.next++
+	w.head = binary.AppendUvarint(append(w.head[:0], byte(e.GetType())), e.GetTerm())
+	return w.record(w.head, e.GetData())
+}
+
+// End ends the object with the hash of the state after its last entry.
+func (w *LogWriter) End(stateHash uint64) error {
+	if w.next != w.object.Index+1 {
+		return fmt.Errorf("%w: they end before %d", ErrOutOfOrder, w.next)
+	}
+	_ = w.record(binary.LittleEndian.AppendUint64(nil, stateHash), nil) // Flush tells
+	return w.out.Flush()
+}
+
+// ReadLog tells visit the entries of an object, each once its checksum is found right, and returns
+// the hash of the state after the last. An error of visit ends it. Damage is a port.ErrGarbled.
+func ReadLog(from io.Reader, o Object, visit func(*raftpb.Entry) error) (uint64, error) {
+	r := records{in: bufio.NewReader(from)}
+	if err := r.header(o); err != nil {
+		return 0, err
+	}
+	for index := o.First; index <= o.Index; index++ {
+		b, err := r.next()
+		if err != nil {
+			return 0, fmt.Errorf("entry %d: %w", index, err)
+		}
+		term, n := binary.Uvarint(b[1:])
+		if n <= 0 {
+			return 0, garbled("entry %d has no term", index)
+		}
+		e := &raftpb.Entry{Index: new(index), Term: &term, Type: raftpb.EntryType(b[0]).Enum(),
+			Data: b[1+n:]}
+		if err := visit(e); err != nil {
+			return 0, err
+		}
+	}
+	b, err := r.next()
+	if err != nil {
+		return 0, err
+	}
+	// To read to the end also lets the bucket check what it has added.
+	if _, err := r.in.ReadByte(); err == nil || len(b) != 8 {
+		return 0, garbled("it does not end with entry %d", o.Index)
+	} else if err != io.EOF {
+		return 0, err
+	}
+	return binary.LittleEndian.Uint64(b), nil
+}
+
+func garbled(text string, args ...any) error {
+	return fmt.Errorf("%w: %s", port.ErrGarbled, fmt.Sprintf(text, args...))
+}
+
+// records reads what LogWriter.record has written.
+type records struct {
+	in  *bufio.Reader
+	crc uint32
+}
+
+func (r *records) header(o Object) error {
+	b, err := r.next()
+	if err != nil {
+		return err
+	}
+	rest, ok := bytes.CutPrefix(b, []byte(logMagic))
+	switch {
+	case !ok || len(rest) == 0:
+		return garbled("it is no log of detcd")
+	case rest[0] != format.Archive:
+		return fmt.Errorf("it is a backup of format %d, and this build reads format %d: "+
+			"use a newer detcdutl", rest[0], format.Archive)
+	case string(rest[1:]) != o.Name():
+		return garbled("it was written as %s", rest[1:])
+	}
+	return nil
+}
+
+// next returns the content of the next record, which has a byte at least.
+func (r *records) next() ([]byte, error) {
+	b, err := r.take(4)
+	if err != nil {
+		return nil, err
+	}
+	n := int64(binary.LittleEndian.Uint32(b))
+	if n == 0 || n > port.MaxMessageBytes {
+		return nil, garbled("a record of %d bytes", n)
+	}
+	if b, err = r.take(n + 4); err != nil {
+		return nil, err
+	}
+	if r.crc = crc32.Update(r.crc, castagnoli, b[:n]); r.crc != binary.LittleEndian.Uint32(b[n:]) {
+		return nil, garbled("a checksum is wrong")
+	}
+	return b[:n:n], nil
+}
+
+// take reads n bytes. Memory grows as they come, for a damaged length may be large.
+func (r *records) take(n int64) ([]byte, error) {
+	const piece = 4 << 20
+	b := make([]byte, 0, min(n, piece))
+	for int64(len(b)) < n {
+		if len(b) == cap(b) {
+			b = append(make([]byte, 0, min(n, 2*int64(len(b)))), b...)
+		}
+		got, err := r.in.Read(b[len(b):cap(b)])
+		if b = b[:len(b)+got]; err == io.EOF && int64(len(b)) < n {
+			return nil, garbled("it is cut short")
+		} else if err != nil && err != io.EOF {
+			return nil, err
+		}
+	}
+	return b, nil
+}

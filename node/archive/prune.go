@@ -1,0 +1,45 @@
+package archive
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/detcd/detcd/node/port"
+)
+
+// Prune removes objects of a history that no moment from a time on needs: all that comes before the
+// last base of before that time. It removes at most so many, and returns how many it has.
+//
+// It goes by its own listing, never by what a member remembers. So any number of members may prune
+// at once, also one that leads no more: each leaves a base, and all that follows it.
+func Prune(b port.Bucket, history string, fromUnixMs int64, most int) (removed int, err error) {
+	// Clocks of leaders differ. So the first object that is young enough ends the old ones.
+	old := func(o Object) bool { return o.UnixMs < fromUnixMs }
+	bases, err := list(b, history, Base, 0, old)
+	if err != nil || len(bases) == 0 {
+		return 0, err
+	}
+	kept, seen := last(bases), 0
+	logs, err := list(b, history, Log, 0, func(o Object) bool {
+		seen++
+		return o.Index <= kept.Index && seen <= most
+	})
+	if err != nil {
+		return 0, err
+	}
+	etcds, err := list(b, history, Etcd, 0, old)
+	if err != nil {
+		return 0, err
+	}
+	// Bases go first, so that none is ever left without the log that follows it.
+	for _, o := range slices.Concat(bases[:len(bases)-1], etcds[:max(0, len(etcds)-1)], logs) {
+		if removed == most {
+			break
+		}
+		if err := b.Remove(o.Name()); err != nil {
+			return removed, fmt.Errorf("remove %s: %w", o.Name(), err)
+		}
+		removed++
+	}
+	return removed, nil
+}

@@ -1,0 +1,131 @@
+package node
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// bases is the part of the shipper that has the second lane: it uploads whole states, and prunes.
+type bases struct {
+	*core
+	// busy says that the lane has work, or is about to.
+	busy bool
+	held *stateContent // nil: no state is held
+}
+
+// due says which state is to be uploaded at a point, if any. written is the last entry that is
+// worth it: an idle cluster uploads nothing.
+func (b *bases) due(r *shipRun, at archive.Point, written uint64) (archive.Kind, bool) {
+	limits := &b.config.Limits
+	outdated := func(o archive.Object) bool {
+		return o.Index == 0 || o.Index < written && at.Time().Sub(o.Time()) >= limits.BaseInterval
+	}
+	grown := r.Base.Index < written && r.LogStored >= max(r.Base.Stored, limits.BaseAfterBytes)
+	switch now := b.now(); {
+	case b.busy:
+	case now >= r.baseAt && (r.sent.Index == 0 || grown || outdated(r.Base)):
+		return archive.Base, true
+	case now >= r.etcdAt && r.sent.Index > 0 && outdated(r.Etcd):
+		return archive.Etcd, true
+	}
+	return "", false
+}
+
+// hold pins a state. upload or drop must follow.
+func (b *bases) hold(kind archive.Kind, view *statemachine.View, at archive.Point) {
+	o := archive.Object{History: view.Shipping().History, Kind: kind, Point: at}
+	b.busy, b.held = true, newStateContent(o, view, &b.config.Limits)
+}
+
+// drop lets go of the state. The lane must not be reading it.
+func (b *bases) drop() {
+	b.giveUp()
+	b.busy, b.held = false, nil
+}
+
+// giveUp takes the state away from its upload, unless that reads it just now.
+func (b *bases) giveUp() bool { return b.held != nil && b.held.revoke() }
+
+var markBaseGivenUp = mark.Rare("an upload is given up, as its state keeps too much from going")
+
+// watch gives up a state that keeps compacted versions in memory, before they could fill it or the
+// quota. A slow bucket would else stop writes.
+func (b *bases) watch() {
+	if b.held == nil || b.machine.CompactRevision() <= b.held.compacted {
+		return
+	}
+	size, _ := b.machine.Published().Sizes()
+	grown, most := size-b.held.size, max(b.config.RetainBytes, b.held.size/4)
+	if quota := b.config.AlarmQuota; quota > 0 {
+		most = min(most, (quota-b.held.size)/2)
+	}
+	if grown > most || b.short {
+		markBaseGivenUp.HitIf(b.giveUp())
+	}
+}
+
+// retryTimes is how many times as long as a failed upload of a state has taken the next one waits.
+// So a bucket that refuses them at their end does not keep a processor busy.
+const retryTimes = 2
+
+// upload uploads the state that is held.
+func (b *bases) upload(r *shipRun) {
+	content, bucket, began := b.held, b.ports.Backup.Bucket, b.now()
+	o, logBefore, afterGap := content.object, r.LogStored, r.sent.Index == 0
+	if afterGap {
+		r.sent = o.Point // the log goes on from here meanwhile
+	}
+	var err error
+	b.ports.Backup.BaseLane.Run(func() { o.Stored, err = bucket.Put(o.Name(), content.write) }, func() {
+		b.drop()
+		pause := max(b.config.Limits.ShipInterval, retryTimes*b.now().Sub(began))
+		switch {
+		case o.Kind == archive.Etcd && r.report(b.core, taskEtcd, err):
+			r.Etcd = o
+		case o.Kind == archive.Etcd:
+			r.etcdAt = b.now().Add(max(pause, b.config.Limits.SurveyInterval))
+		case r.report(b.core, taskBase, err):
+			b.log(port.Info, "uploaded a base for backups", "object", o.Name(), "bytes", o.Stored)
+			r.Base, r.LogStored = o, r.LogStored-logBefore
+			if afterGap { // what was sent since leads on from it, unless there is another gap
+				r.Tip = cmp.Or(r.sent, o.Point)
+			}
+		case afterGap:
+			r.sent, r.baseAt = archive.Point{}, b.now().Add(b.config.Limits.ShipInterval)
+		default:
+			r.baseAt = b.now().Add(pause)
+		}
+	})
+}
+
+// pruneObjects is how many objects are removed before a base may have its turn.
+const pruneObjects = 200
+
+var markPruned = mark.Rare("old backups are removed")
+
+// prune removes what is older than Config.BackupKeep.
+func (b *bases) prune(r *shipRun) {
+	if b.busy || b.config.BackupKeep == 0 {
+		return
+	}
+	bucket, history := b.ports.Backup.Bucket, r.history
+	from := b.unixMs() - int64(b.config.BackupKeep/time.Millisecond)
+	var removed int
+	var err error
+	b.busy = true
+	b.ports.Backup.BaseLane.Run(func() {
+		removed, err = archive.Prune(bucket, history, from, pruneObjects)
+	}, func() {
+		markPruned.HitIf(removed > 0)
+		pause := b.config.Limits.SurveyInterval
+		if r.report(b.core, taskPrune, err) && removed == pruneObjects {
+			pause = b.config.Limits.ShipInterval
+		}
+		b.busy, r.pruneAt = false, b.now().Add(pause)
+	})
+}

@@ -1,0 +1,253 @@
+package offline
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// Shipped is one history of backups in a bucket. It is only read, and members may go on shipping.
+type Shipped struct {
+	Bucket  port.Bucket
+	Catalog *archive.Catalog
+	// Progress, unless nil, is told of each object that is about to be read.
+	Progress func(archive.Object)
+	// Passed, unless nil, is told of each bad object for which others are tried.
+	Passed func(*ObjectError)
+}
+
+// ObjectError is about an object that is damaged, or gone since it was listed.
+type ObjectError struct {
+	Object archive.Object
+	Err    error
+}
+
+func (e *ObjectError) Error() string { return e.Object.Name() + ": " + e.Err.Error() }
+
+// Unwrap returns what is wrong with the object.
+func (e *ObjectError) Unwrap() error { return e.Err }
+
+// UnreachableError refuses a moment to which the backups do not lead.
+type UnreachableError struct {
+	Wanted Moment
+	// Bad are the objects that would have led there.
+	Bad []*ObjectError
+	// Before is the last point before it that they lead to, and After the first after it. Index 0:
+	// there is none. Missing is the last entry that no object has, if objects lie beyond Before.
+	Before, After archive.Point
+	Missing       uint64
+}
+
+func (e *UnreachableError) Error() string {
+	text := fmt.Sprintf("the backups do not lead to %v", e.Wanted)
+	for _, bad := range e.Bad {
+		text += ": " + bad.Error()
+	}
+	if e.Missing > 0 && len(e.Bad) == 0 {
+		text += fmt.Sprintf(": no object has entries %d to %d", e.Before.Index+1, e.Missing)
+	}
+	if e.Before.Index > 0 {
+		text += fmt.Sprintf(". The last moment before it that they reach is %v: give --to-entry %d",
+			e.Before, e.Before.Index)
+	}
+	if e.After.Index > 0 {
+		text += fmt.Sprintf(". The first after it is %v: give --to-entry %d", e.After, e.After.Index)
+	}
+	if e.Before.Index == 0 && e.After.Index == 0 {
+		text += ". There is no base to begin with"
+	}
+	return text
+}
+
+// place says whether a point is before a moment (-1), at it, or after it (1).
+func (m Moment) place(p archive.Point) int {
+	switch {
+	case m.Revision != 0:
+		return cmp.Compare(p.Revision, m.Revision)
+	case !m.Time.IsZero():
+		return cmp.Compare(p.UnixMs, m.Time.UnixMilli())
+	}
+	return cmp.Compare(p.Index, m.Index)
+}
+
+// StateAt makes the state of a moment, with its large values where outside says, and returns it
+// with the point at which it ends. The zero Moment is the end of all that was shipped. A time means
+// all entries before the first that was proposed then or later.
+//
+// It begins with the last base before the moment. Where an object is bad it tries others that have
+// the same entries, but it never settles for an earlier moment: that is an UnreachableError.
+func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachine.Machine, archive.Point, error) {
+	if at == (Moment{}) {
+		at.Index = s.Catalog.End().Index
+	}
+	var bad []*ObjectError
+	for catalog := s.Catalog; ; catalog = catalog.Without(bad[len(bad)-1].Object) {
+		base, refused := baseFor(catalog, at)
+		if refused != nil {
+			refused.Bad = bad
+			return nil, archive.Point{}, refused
+		}
+		if len(bad) > 0 && s.Passed != nil {
+			s.Passed(bad[len(bad)-1])
+		}
+		r, err := s.load(base, outside)
+		if err == nil {
+			err = r.replay(catalog.Chain(base.Index), at)
+		}
+		var one *ObjectError
+		if err == nil {
+			return r.machine, r.point(), nil
+		} else if !errors.As(err, &one) {
+			return nil, archive.Point{}, err
+		}
+		bad = append(bad, one)
+	}
+}
+
+// baseFor returns the last base that leads to a moment.
+func baseFor(c *archive.Catalog, at Moment) (base archive.Object, refused *UnreachableError) {
+	refused = &UnreachableError{Wanted: at}
+	for _, span := range slices.Backward(c.Spans()) {
+		switch {
+		case at.place(span.From) > 0:
+			refused.After = span.From
+		case at.place(span.To) >= 0:
+			for _, b := range span.Bases {
+				if at.place(b.Point) > 0 {
+					break
+				}
+				base = b
+			}
+			return base, nil
+		default:
+			refused.Before, refused.Missing = span.To, c.MissingAfter(span.To.Index)
+			return base, refused
+		}
+	}
+	return base, refused
+}
+
+// read has use read an object. An error about the object itself is an ObjectError. One about the
+// bucket or the disk is not: the object may be intact.
+func (s *Shipped) read(o archive.Object, use func(io.Reader) error) error {
+	if s.Progress != nil {
+		s.Progress(o)
+	}
+	in, err := s.Bucket.Get(o.Name())
+	gone := errors.Is(err, port.ErrNotExist)
+	if err == nil {
+		err = use(in)
+		_ = in.Close() // it was only read
+	}
+	switch {
+	case err == nil, errors.Is(err, errThere):
+		return err
+	case gone, errors.Is(err, port.ErrGarbled), errors.Is(err, statemachine.ErrSnapshot):
+		return &ObjectError{Object: o, Err: err}
+	}
+	return fmt.Errorf("%s: %w", o.Name(), err)
+}
+
+// shippedReplay is a state that is made of a base and the log after it.
+type shippedReplay struct {
+	*Shipped
+	machine *statemachine.Machine
+	unixMs  int64 // of the base, or of the last entry that has a time
+}
+
+func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*shippedReplay, error) {
+	r := &shippedReplay{Shipped: s, unixMs: base.UnixMs}
+	return r, s.read(base, func(in io.Reader) (err error) {
+		if r.machine, err = statemachine.RestoreWith(in, format.Newest, outside); err != nil {
+			return err
+		}
+		if history := r.machine.Shipping().History; r.point() != base.Point || history != base.History {
+			return fmt.Errorf("%w: it holds %v of history %q", port.ErrGarbled, r.point(), history)
+		}
+		return nil
+	})
+}
+
+func (r *shippedReplay) point() archive.Point {
+	index, _ := r.machine.Applied()
+	return archive.Point{Index: index, Revision: r.machine.Revision(), UnixMs: r.unixMs}
+}
+
+// replay applies the entries of a chain up to a moment to which that leads.
+func (r *shippedReplay) replay(chain []archive.Object, at Moment) error {
+	if at.place(r.point()) == 0 {
+		return nil
+	}
+	for _, o := range chain {
+		err := r.read(o, func(in io.Reader) error { return r.replayOne(in, o, at) })
+		if errors.Is(err, errThere) {
+			return nil
+		}
+		if err != nil || at.place(o.Point) >= 0 {
+			return err
+		}
+	}
+	return nil
+}
+
+// replayOne applies what is new of one object. It returns errThere for a moment within it.
+func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) error {
+	hash, err := archive.ReadLog(in, o, func(e *raftpb.Entry) error {
+		index, term := r.machine.Applied()
+		switch {
+		case e.GetIndex() <= index:
+			return nil
+		case e.GetTerm() < term:
+			return fmt.Errorf("%w: entry %d is of another log", port.ErrGarbled, e.GetIndex())
+		case at.Time.IsZero() && at.place(r.point()) == 0:
+			return errThere
+		}
+		return r.apply(e, at)
+	})
+	if err != nil {
+		return err
+	}
+	// A moment by revision may leave out requests of the last entry.
+	if cut := r.machine.Revision() == at.Revision; !cut && hash != r.machine.StateHash() {
+		return fmt.Errorf("%w: the leader's state had the hash %016x after it, and the replay has %016x",
+			port.ErrGarbled, hash, r.machine.StateHash())
+	}
+	return nil
+}
+
+func (r *shippedReplay) apply(e *raftpb.Entry, at Moment) error {
+	envelope, err := decodeEntry(e, format.Newest)
+	if err != nil {
+		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
+	}
+	if envelope != nil && len(envelope.Requests) > 0 && envelope.UnixMs > 0 {
+		if !at.Time.IsZero() && !time.UnixMilli(envelope.UnixMs).Before(at.Time) {
+			return errThere
+		}
+		r.unixMs = envelope.UnixMs
+	}
+	if err := applyDecoded(r.machine, e, envelope, cmp.Or(at.Revision, math.MaxInt64)); err != nil {
+		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
+	}
+	return r.machine.Shrink()
+}
+
+// Begin makes the state of a moment that of a new cluster, and says where the old one is left.
+func (s *Shipped) Begin(at Moment, b Beginning) (*statemachine.Machine, archive.Point, error) {
+	machine, point, err := s.StateAt(at, b.Outside)
+	if err == nil {
+		b.Refound(machine)
+	}
+	return machine, point, err
+}

@@ -1,0 +1,124 @@
+package offline
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/port"
+)
+
+// Replayed is what came of reading all objects of a history.
+type Replayed struct {
+	// Hashes is how often a replayed state had the hash that the leader's had.
+	Hashes int
+	// Bad are the objects that are damaged or gone, or that lead to another state than they say.
+	Bad []*ObjectError
+	// Spans are what can be restored without them.
+	Spans []archive.Span
+}
+
+// Verify reads each object. It replays the log from each base to the next, and compares the state
+// with that after each object and with that base. An error says that it can't tell.
+func (s *Shipped) Verify(means Means) (Replayed, error) {
+	v := verification{Shipped: s, left: s.Catalog, read: map[archive.Object]bool{}}
+	tool, err := newTool(node.Config{Limits: means.Limits}, node.Ports{Scratch: means.Scratch})
+	for i := 0; err == nil && i < len(s.Catalog.Bases); i++ {
+		err = v.replayFrom(tool, s.Catalog.Bases[i:])
+	}
+	for _, o := range slices.Concat(s.Catalog.Logs, s.Catalog.Etcds) {
+		if err == nil && !v.read[o] {
+			err = v.judge(s.read(o, func(in io.Reader) error { return checkAlone(in, o) }))
+		}
+	}
+	v.Spans = v.left.Spans()
+	return v.Replayed, err
+}
+
+// verification is a Verify under way.
+type verification struct {
+	*Shipped
+	Replayed
+	left *archive.Catalog        // without what is bad
+	read map[archive.Object]bool // looked up, never ranged over
+	// reached is where the last replay has ended.
+	reached node.StateMark
+}
+
+// judge notes a bad object, and returns other errors.
+func (v *verification) judge(err error) error {
+	var bad *ObjectError
+	if !errors.As(err, &bad) {
+		return err
+	}
+	v.Bad, v.left, v.read[bad.Object] = append(v.Bad, bad), v.left.Without(bad.Object), true
+	return nil
+}
+
+// replayFrom replays from the first of some bases to the second. Only one state is in memory.
+func (v *verification) replayFrom(c *tool, bases []archive.Object) error {
+	values := &replay{tool: c, scratch: scratch{create: c.ports.Scratch}}
+	defer values.scratch.close()
+	base := bases[0]
+	r, err := v.load(base, values.outside())
+	if err != nil {
+		return v.judge(err)
+	}
+	if v.reached.Index == base.Index {
+		if hash := r.machine.StateHash(); hash != v.reached.Hash {
+			return v.judge(&ObjectError{base, fmt.Errorf("%w: its state has the hash %016x, and the "+
+				"log before it leads to %016x", port.ErrGarbled, hash, v.reached.Hash)})
+		}
+		v.Hashes++
+	}
+	until := Moment{Index: math.MaxUint64}
+	if len(bases) > 1 {
+		until.Index = bases[1].Index
+	}
+	for _, o := range v.left.Chain(base.Index) {
+		if r.point().Index == until.Index {
+			break
+		}
+		err := v.Shipped.read(o, func(in io.Reader) error { return r.replayOne(in, o, until) })
+		if err == nil {
+			v.read[o] = true
+			v.Hashes++
+		} else if !errors.Is(err, errThere) {
+			return v.judge(err)
+		}
+	}
+	v.reached = node.StateMark{Index: r.point().Index, Hash: r.machine.StateHash()}
+	return nil
+}
+
+// checkAlone compares the checksums of an object that no replay has read.
+func checkAlone(in io.Reader, o archive.Object) error {
+	if o.Kind == archive.Log {
+		_, err := archive.ReadLog(in, o, func(*raftpb.Entry) error { return nil })
+		return err
+	}
+	// etcd's file ends with the hash of all before it.
+	sum, buffered := sha256.New(), bufio.NewReader(in)
+	for {
+		b, err := buffered.Peek(buffered.Size())
+		n := max(0, len(b)-sha256.Size)
+		sum.Write(b[:n])
+		if err == io.EOF && !bytes.Equal(b[n:], sum.Sum(nil)) {
+			return fmt.Errorf("%w: the hash at its end is wrong", port.ErrGarbled)
+		} else if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		_, _ = buffered.Discard(n) // they are in the buffer
+	}
+}

@@ -1,0 +1,311 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// BackupPorts are what a member needs to ship its log to a bucket. All are required, and so is
+// Ports.Calendar.
+type BackupPorts struct {
+	Bucket port.Bucket
+	// LogLane uploads the log. BaseLane uploads whole states and prunes, which may take long.
+	LogLane, BaseLane port.Lane
+	// NewHistory makes a name that no history has had: random letters and digits.
+	NewHistory func() string
+}
+
+// BackupStatus is how the backups stand.
+type BackupStatus struct {
+	// On says that this member was given a bucket. Else all other fields are zero.
+	On bool
+	// History is the name of the cluster's backups in the bucket; empty: it has none yet.
+	History string
+	// Unshipped is the age of the oldest entry that is not known to be in the bucket; 0: none is.
+	Unshipped time.Duration
+	// Problem is what has last failed, until it succeeds. Only a leader knows of any.
+	Problem string
+}
+
+// shipper is the duty to ship committed entries to a bucket: ARCHITECTURE.md, "Backups". The leader
+// ships. The others keep the log that is not shipped, and tell how old it is.
+type shipper struct {
+	*core
+	idle
+	views   *views
+	entries *entries
+	writer  *writer
+	propose func(*statemachine.ShipNote, int64, func(Applied, error))
+
+	run   *shipRun // nil unless this member leads a cluster that has a history
+	bases bases
+	// busy says that the log's lane has work, maybe of a run that is over. Nothing is queued
+	// behind it, so a bucket that hangs costs no memory.
+	busy bool
+	// noting says that a note is on its way into the log.
+	noting bool
+	// level is the last time at which nothing waited to be shipped, or this member's first tick.
+	level  port.Instant
+	ticked bool
+}
+
+// shipRun is what one leader knows of one history in one term.
+type shipRun struct {
+	history string
+	// Survey is what was found in the bucket, and what was put there since. Tip is what a restore
+	// reaches.
+	archive.Survey
+	surveyed bool
+	// sent is where the next object of the log begins. It is ahead of Tip while the base that
+	// follows a gap is on its way. Index 0: there is no log to go on with.
+	sent archive.Point
+	// forked says that the bucket has entries which this log has not had.
+	forked bool
+
+	reader                  *wal.EntryReader // touched by the lane only
+	shipAt, surveyAt        port.Instant
+	baseAt, etcdAt, pruneAt port.Instant // not before then
+	problems                [taskCount]string
+}
+
+// A task is one of the things that a leader does with the bucket.
+type task int
+
+const (
+	taskSurvey task = iota
+	taskLog
+	taskBase
+	taskEtcd
+	taskPrune
+	taskCount
+)
+
+func (t task) String() string {
+	return [...]string{"list the backups", "upload the log", "upload a base",
+		"upload the file for etcdutl", "remove old backups"}[t]
+}
+
+// report logs when a task begins to fail, and when it succeeds again. It says whether it has.
+func (r *shipRun) report(c *core, t task, err error) (ok bool) {
+	failed := r.problems[t] != ""
+	if err == nil {
+		if r.problems[t] = ""; failed {
+			c.log(port.Info, "the bucket for backups works again", "task", t)
+		}
+		return true
+	}
+	if r.problems[t] = "can't " + t.String() + ": " + err.Error(); !failed {
+		c.log(port.Warn, "can't "+t.String()+"; writes go on, and it is tried again: "+
+			"look at the bucket and the credentials", "error", err)
+	}
+	return false
+}
+
+func (s *shipper) begin(uint64) { s.run = nil }
+
+func (s *shipper) end() {
+	s.run = nil
+	s.bases.giveUp()
+}
+
+func (s *shipper) tick(now port.Instant) {
+	if s.ports.Backup == nil {
+		return
+	}
+	state := s.machine.Shipping()
+	if !s.ticked || state.History != "" && !state.Behind() {
+		s.level, s.ticked = now, true
+	}
+	s.bases.watch()
+	if !s.leads() || !s.appliedOwnTerm() || s.stopping || s.failed != nil ||
+		s.machine.Format() < format.Backups {
+		return
+	}
+	if state.History == "" {
+		if s.run = nil; !s.noting {
+			s.note(statemachine.ShipNote{History: s.ports.Backup.NewHistory()}, s.unixMs())
+		}
+		return
+	}
+	if s.run == nil || s.run.history != state.History {
+		s.run = &shipRun{history: state.History, reader: wal.NewEntryReader(s.writer.log),
+			shipAt: now, surveyAt: now, baseAt: now, etcdAt: now, pruneAt: now}
+	}
+	s.advance(s.run, now)
+}
+
+// advance begins what is due.
+func (s *shipper) advance(r *shipRun, now port.Instant) {
+	if r.forked {
+		s.note(statemachine.ShipNote{History: r.history, Ends: true}, s.unixMs())
+		return
+	}
+	if r.surveyed && r.Tip.Index != s.machine.Shipping().Shipped {
+		at := r.Tip.UnixMs
+		if r.Tip.Index == 0 {
+			at = s.unixMs()
+		}
+		s.note(statemachine.ShipNote{History: r.history, Shipped: r.Tip.Index}, at)
+	}
+	switch {
+	case s.busy:
+	case now >= r.surveyAt && (!r.surveyed || !s.bases.busy):
+		s.survey(r, now)
+	case r.surveyed && now >= r.shipAt:
+		s.ship(r, now)
+	}
+	if r.surveyed && r.Tip.Index > 0 && !s.busy && now >= r.pruneAt {
+		s.bases.prune(r)
+	}
+}
+
+func (c *core) unixMs() int64 { return c.ports.Calendar.Date().UnixMilli() }
+
+// note proposes a note, unless one is on its way. What comes to nothing is due again.
+func (s *shipper) note(n statemachine.ShipNote, unixMs int64) {
+	if !s.noting {
+		s.noting = true
+		s.propose(&n, unixMs, func(Applied, error) { s.noting = false })
+	}
+}
+
+var (
+	markForked = mark.Rare("a leader finds entries in the bucket that its log has not had")
+	markGap    = mark.Rare("entries leave the log before they are shipped: a new base follows")
+	markReread = mark.Rare("entries are shipped from before what raft knows of the log")
+)
+
+// survey finds out where the backups end: at the beginning of a term, and then now and again, as
+// somebody may have removed objects.
+func (s *shipper) survey(r *shipRun, now port.Instant) {
+	bucket, history, termBegan := s.ports.Backup.Bucket, r.history, s.entries.terms.lastBegan()
+	var found archive.Survey
+	var err error
+	s.busy, r.surveyAt = true, now.Add(s.config.Limits.ShipInterval)
+	s.ports.Backup.LogLane.Run(func() { found, err = archive.TakeSurvey(bucket, history) }, func() {
+		if s.busy = false; s.run != r || !r.report(s.core, taskSurvey, err) {
+			return
+		}
+		// Nothing of this term was shipped yet. So either there is a later leader, and no note of
+		// this one is committed, or the cluster was started from old copies of its disks.
+		if r.forked = !r.surveyed && found.Highest > termBegan; r.forked {
+			markForked.Hit()
+			s.log(port.Warn, "the bucket has entries that this leader has not had; if it still "+
+				"leads, its backups go on as a new history", "history", history)
+			return
+		}
+		r.Survey, r.sent, r.surveyed = found, found.Tip, true
+		r.surveyAt = s.now().Add(s.config.Limits.SurveyInterval)
+	})
+}
+
+// ship uploads the entries up to the published state, and then that state if a base is due. Where
+// the log does not lead on from the backups, it begins with the base.
+func (s *shipper) ship(r *shipRun, now port.Instant) {
+	if r.sent.Index > 0 && r.sent.Index < s.writer.log.Spans()[0].Before {
+		s.lose(r, wal.ErrGone)
+	}
+	view := s.views.AcquireView()
+	defer view.Release()
+	index, _ := view.Applied()
+	at := archive.Point{Index: index, Revision: view.Revision(), UnixMs: s.unixMs()}
+	kind, due := s.bases.due(r, at, view.Shipping().Written)
+	switch {
+	case r.sent.Index == 0 || r.sent.Index >= index:
+		if due {
+			s.bases.hold(kind, view, at)
+			s.bases.upload(r)
+		}
+	case due || r.sent.Index < view.Shipping().Written:
+		if due {
+			s.bases.hold(kind, view, at)
+		}
+		r.shipAt = now.Add(s.config.Limits.ShipInterval)
+		s.uploadLog(r, at, view.StateHash(), due)
+	}
+}
+
+// uploadLog uploads the entries up to a point. held says that a state of that point is to follow:
+// only then, so that no leader finds a base with a gap before it that need not be.
+func (s *shipper) uploadLog(r *shipRun, to archive.Point, stateHash uint64, held bool) {
+	from := r.sent
+	o := archive.Object{History: r.history, Kind: archive.Log, First: from.Index + 1, Point: to}
+	content := logContent{object: o, stateHash: stateHash, disk: s.ports.WALDisk,
+		readBytes: int64(s.config.Limits.ReadBackChunks * s.config.ChunkBytes)}
+	if from.Index >= s.entries.floor {
+		content.reader, content.terms = r.reader, s.entries.terms.from(from.Index)
+	}
+	markReread.HitIf(content.reader == nil)
+	bucket := s.ports.Backup.Bucket
+	var err error
+	s.busy = true
+	s.ports.Backup.LogLane.Run(func() { o.Stored, err = bucket.Put(o.Name(), content.write) }, func() {
+		s.busy = false
+		var unread *unreadError
+		switch {
+		case s.run != r || r.sent != from:
+		case errors.As(err, &unread):
+			s.lose(r, unread.error)
+		case r.report(s.core, taskLog, err):
+			if r.sent, r.LogStored = to, r.LogStored+o.Stored; r.Tip == from {
+				r.Tip = to
+			}
+			if held {
+				s.bases.upload(r)
+			}
+			return
+		}
+		if held {
+			s.bases.drop()
+		}
+	})
+}
+
+// lose gives up the entries after those that were sent. The gap shows in the names of the objects.
+func (s *shipper) lose(r *shipRun, why error) {
+	markGap.Hit()
+	s.log(port.Warn, "the backups have a gap: entries have left the log before they were shipped. "+
+		"A new base follows; `detcdutl backup list` shows what can be restored",
+		"after-revision", r.sent.Revision, "after-entry", r.sent.Index, "error", why)
+	r.sent, r.baseAt = archive.Point{}, s.now()
+}
+
+// unshipped returns the index after which the log is wanted for the backups; 0: it is not.
+func (s *shipper) unshipped() uint64 {
+	switch {
+	case s.ports.Backup == nil:
+		return 0
+	case s.run != nil && s.run.surveyed:
+		return s.run.sent.Index
+	}
+	return s.machine.Shipping().Shipped
+}
+
+func (s *shipper) status() (b BackupStatus) {
+	if b.On = s.ports.Backup != nil; !b.On || !s.ticked {
+		return b
+	}
+	state := s.machine.Shipping()
+	if b.History = state.History; b.History == "" || state.Behind() {
+		// The state's time outlasts a restart. This member's own serves where that has none, or
+		// where the clock that gave it was ahead.
+		waited := s.unixMs() - state.SinceUnixMs
+		if state.SinceUnixMs > 0 && waited >= 0 {
+			b.Unshipped = time.Duration(waited) * time.Millisecond
+		} else {
+			b.Unshipped = s.ports.Clock.Now().Sub(s.level)
+		}
+	}
+	if s.run != nil {
+		b.Problem = cmp.Or(s.run.problems[:]...)
+	}
+	return b
+}

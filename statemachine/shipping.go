@@ -1,0 +1,103 @@
+package statemachine
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/detcd/detcd/mark"
+)
+
+// Shipping says how far the backups in a bucket have come. It is replicated, so that each member
+// keeps the log that is not shipped and can tell how old that is, without asking the bucket.
+type Shipping struct {
+	// History is the random name under which this cluster's backups are kept. Empty: there is none,
+	// and all other fields are zero.
+	History string
+	// Shipped is the last entry that can be restored, as a leader has noted it.
+	Shipped uint64
+	// Written is the last entry that is worth shipping. Notes of shipping and raft's own entries
+	// are not: else a cluster would never be idle.
+	Written uint64
+	// SinceUnixMs is since when entries wait to be shipped. 0: none does, or none has a time.
+	SinceUnixMs int64
+}
+
+// Behind says whether entries wait to be shipped.
+func (s Shipping) Behind() bool { return s.Written > s.Shipped }
+
+// ShipNote is what a leader says of the backups. It is a body of an envelope.
+type ShipNote struct {
+	// History is the one that the note is about. Where the cluster has none, it begins.
+	History string
+	// Shipped is the last entry that can be restored; 0: none. The envelope has the time at which
+	// that entry was the last.
+	Shipped uint64
+	// Ends says that the history is over: the log may differ from what was shipped under that name.
+	Ends bool
+}
+
+func (n *ShipNote) String() string {
+	if n.Ends {
+		return fmt.Sprintf("the backups of history %s end", n.History)
+	}
+	return fmt.Sprintf("the backups of history %s reach entry %d", n.History, n.Shipped)
+}
+
+// Shipping is how far the backups have come.
+func (m *Machine) Shipping() Shipping { return m.shipping }
+
+// Shipping is the machine's as of this view.
+func (v *View) Shipping() Shipping { return v.shipping }
+
+var markOtherHistory = mark.Staged("a note of shipping is about another history than the cluster's")
+
+// noteShipping applies a note.
+func (m *Machine) noteShipping(n *ShipNote, unixMs int64) {
+	s := &m.shipping
+	switch {
+	case s.History == "" && !n.Ends && n.Shipped == 0:
+		*s = Shipping{History: n.History, Written: m.index, SinceUnixMs: unixMs}
+	case s.History != n.History:
+		markOtherHistory.Hit()
+	case n.Ends:
+		*s = Shipping{}
+	default:
+		if n.Shipped > s.Shipped || s.SinceUnixMs == 0 {
+			s.SinceUnixMs = max(s.SinceUnixMs, unixMs)
+		}
+		if s.Shipped = n.Shipped; !s.Behind() {
+			s.SinceUnixMs = 0
+		}
+	}
+}
+
+// noteWritten takes notice of an entry that is worth shipping.
+func (m *Machine) noteWritten(unixMs int64) {
+	if s := &m.shipping; s.History != "" {
+		if s.Written = m.index; s.SinceUnixMs == 0 {
+			s.SinceUnixMs = unixMs
+		}
+	}
+}
+
+func (s *Shipping) append(b []byte) []byte {
+	b = binary.AppendUvarint(appendString(b, s.History), s.Shipped)
+	return binary.AppendVarint(binary.AppendUvarint(b, s.Written), s.SinceUnixMs)
+}
+
+func (d *decoder) shipping() Shipping {
+	return Shipping{History: d.string(), Shipped: d.uvarint(), Written: d.uvarint(),
+		SinceUnixMs: d.varint()}
+}
+
+func (n *ShipNote) append(b []byte) []byte {
+	return appendBool(binary.AppendUvarint(appendString(b, n.History), n.Shipped), n.Ends)
+}
+
+func (d *decoder) shipNote() *ShipNote {
+	n := &ShipNote{History: d.string(), Shipped: d.uvarint(), Ends: d.bool()}
+	if n.History == "" {
+		d.fail()
+	}
+	return n
+}

@@ -3,6 +3,7 @@ module github.com/detcd/detcd
 go 1.26.0
 
 require (
+	filippo.io/age v1.3.2 // encrypts backups
 	github.com/anishathalye/porcupine v1.3.1 // searches histories for a linearization
 	github.com/cespare/xxhash/v2 v2.3.0 // state hash: the same on every platform, unlike hash/maphash
 	github.com/coreos/go-semver v0.3.1 // versions that a downgrade may name, read as etcd reads them
@@ -10,10 +11,12 @@ require (
 	github.com/dustin/go-humanize v1.0.1 // detcdctl writes sizes as etcdctl does
 	github.com/gorilla/websocket v1.5.3 // frames of the gateway's streams for browsers
 	github.com/grpc-ecosystem/grpc-gateway/v2 v2.33.0 // runs the JSON gateway handlers of etcd's api module
+	github.com/johannesboyne/gofakes3 v1.2.0 // a server of S3 where SeaweedFS is missing, in tests only
 	github.com/klauspost/compress v1.20.5 // Zstandard for the files of large values, and for snapshots on their way: the same bytes on every platform
-	github.com/mattn/go-isatty v0.0.20 // detcd and detcdctl are kinder where a person looks
-	github.com/mattn/go-runewidth v0.0.23 // tells whether a table fits a terminal
+	github.com/mattn/go-isatty v0.0.22 // detcd and detcdctl are kinder where a person looks
+	github.com/mattn/go-runewidth v0.0.24 // tells whether a table fits a terminal
 	github.com/miekg/dns v1.1.72 // a DNS server for the tests of discovery
+	github.com/minio/minio-go/v7 v7.4.1 // the client of S3, for backups
 	github.com/olekukonko/tablewriter v1.1.4 // detcdctl's tables: etcdctl's library at its version, for the same bytes
 	github.com/petermattis/goid v0.0.0-20261109124353-7cfa343ad0ab // names goroutines where their schedules are explored, in tests only
 	github.com/pmezard/go-difflib v1.0.1-0.20181226105442-5d4384ee4fb2 // detcdctl restore shows how values differ, line by line
@@ -50,7 +53,7 @@ require (
 )
 
 require (
-	github.com/BurntSushi/toml v1.4.1-0.20240526193622-a339e1f7089c // indirect
+	github.com/BurntSushi/toml v1.6.0 // indirect
 	github.com/VividCortex/ewma v1.2.0 // indirect
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/bgentry/speakeasy v0.2.0 // indirect
@@ -66,7 +69,7 @@ require (
 	github.com/google/shlex v0.0.0-20191202100458-e7afc7fbc510 // indirect
 	github.com/inconshreveable/mousetrap v1.1.0 // indirect
 	github.com/jonboulle/clockwork v0.5.0 // indirect
-	github.com/mattn/go-colorable v0.1.14 // indirect
+	github.com/mattn/go-colorable v0.1.15 // indirect
 	github.com/munnerz/goautoneg v0.0.0-20191010083416-a7dc8b61c822 // indirect
 	github.com/olekukonko/cat v0.0.0-20250911104152-50322a0618f6 // indirect
 	github.com/olekukonko/errors v1.2.0 // indirect
@@ -74,7 +77,7 @@ require (
 	go.etcd.io/etcd/etcdctl/v3 v3.7.3 // indirect
 	go.etcd.io/etcd/pkg/v3 v3.7.3 // indirect
 	go.uber.org/multierr v1.11.0 // indirect
-	golang.org/x/exp/typeparams v0.0.0-20231108232855-2478ac86f678 // indirect
+	golang.org/x/exp/typeparams v0.0.0-20260811152304-ee035b5b010f // indirect
 	golang.org/x/mod v0.42.0 // indirect
 	golang.org/x/sync v0.24.0 // indirect
 	golang.org/x/text v0.43.0 // indirect
@@ -102,15 +105,28 @@ require (
 )
 
 require (
+	filippo.io/hpke v0.4.0 // indirect
 	github.com/cenkalti/backoff/v5 v5.0.3 // indirect
 	github.com/google/go-cmp v0.7.0 // indirect
 	github.com/google/uuid v1.6.0 // indirect
 	github.com/grpc-ecosystem/go-grpc-middleware/providers/prometheus v1.1.0 // indirect
 	github.com/grpc-ecosystem/go-grpc-middleware/v2 v2.3.3 // indirect
-	github.com/sirupsen/logrus v1.9.4 // indirect
+	github.com/klauspost/cpuid/v2 v2.4.0 // indirect
+	github.com/klauspost/crc32 v1.3.0 // indirect
+	github.com/minio/crc64nvme v1.1.1 // indirect
+	github.com/minio/md5-simd v1.1.2 // indirect
+	github.com/philhofer/fwd v1.2.0 // indirect
+	github.com/rs/xid v1.6.0 // indirect
+	github.com/ryszard/goskiplist v0.0.0-20150312221310-2dfbae5fcf46 // indirect
+	github.com/sirupsen/logrus v1.10.2 // indirect
 	github.com/soheilhy/cmux v0.1.5 // indirect
+	github.com/tinylib/msgp v1.6.4 // indirect
 	github.com/tmc/grpc-websocket-proxy v0.0.0-20220101234140-673ab2c3ae75 // indirect
+	github.com/zeebo/xxh3 v1.1.0 // indirect
 	go.opentelemetry.io/otel/exporters/otlp/otlptrace v1.47.0 // indirect
+	go.shabbyrobe.org/gocovmerge v0.0.0-20230507111327-fa4f82cfbf4d // indirect
+	go.yaml.in/yaml/v3 v3.0.5 // indirect
+	gopkg.in/ini.v1 v1.67.3 // indirect
 	k8s.io/utils v0.0.0-20260108192941-914a6e750570 // indirect
 	sigs.k8s.io/yaml v1.6.0 // indirect
 )

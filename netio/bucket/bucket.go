@@ -1,0 +1,222 @@
+// Package bucket keeps backups in an S3 bucket or in a directory: it implements port.Bucket.
+//
+// A store (s3.go, dir.go) keeps bytes by key. Above it, objects are compressed and encrypted
+// (coding.go), and their keys say how (names.go). So the programs zstd and age open them, too.
+package bucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/detcd/detcd/node/port"
+)
+
+// Options are what a bucket needs beside its URL.
+type Options struct {
+	// Recipients are public keys of age. If there are any, objects are encrypted for them.
+	Recipients []string
+	// IdentityFiles hold private keys of age, for reading.
+	IdentityFiles []string
+	// MetadataCredentials allows asking the cloud's metadata address for credentials.
+	MetadataCredentials bool
+
+	// patience is how long the store may keep a call waiting. Tests shorten it.
+	patience time.Duration
+}
+
+const defaultPatience = 20 * time.Second
+
+// A store keeps bytes by key. Its calls end in bounded time, and at once when the context ends
+// that it was made with.
+type store interface {
+	create(key string) upload
+	// open returns an error that wraps port.ErrNotExist where there is no such key.
+	open(key string) (io.ReadCloser, error)
+	// list visits keys in their order.
+	list(prefix, after string, visit func(key string, size int64) bool) error
+	remove(key string) error
+	// release lets go of what is kept between calls.
+	release()
+}
+
+// An upload is an object that nobody sees yet. After an error only abort may be called.
+type upload interface {
+	io.Writer
+	commit() error
+	abort()
+}
+
+// Bucket implements port.Bucket. Many goroutines may use it at once.
+type Bucket struct {
+	url   string
+	store store
+	keys  keys
+	life  context.Context
+	end   context.CancelCauseFunc
+}
+
+var _ port.Bucket = (*Bucket)(nil)
+
+var errClosed = errors.New("the bucket is closed")
+
+// Open reads the URL, s3://bucket/prefix or file:///directory, and the keys. It touches neither
+// the network nor the directory. Its errors repeat nothing that may be a secret.
+func Open(url string, o Options) (*Bucket, error) {
+	if o.patience == 0 {
+		o.patience = defaultPatience
+	}
+	at, err := parseURL(url)
+	if err != nil {
+		return nil, err
+	}
+	b := &Bucket{url: at.shown}
+	if b.keys, err = readKeys(o); err != nil {
+		return nil, err
+	}
+	b.life, b.end = context.WithCancelCause(context.Background())
+	if at.dir != "" {
+		b.store = newDirStore(b.life, at.dir, o.patience)
+	} else if b.store, err = newS3Store(b.life, at, o); err != nil {
+		b.end(errClosed)
+		return nil, err
+	}
+	return b, nil
+}
+
+// String is the URL, fit for logs.
+func (b *Bucket) String() string { return b.url }
+
+// Close ends the calls that are under way. Later ones fail.
+func (b *Bucket) Close() error {
+	b.end(errClosed)
+	b.store.release()
+	return nil
+}
+
+// Check tries whether the bucket can be listed and written. It does not ask for the right to
+// remove, which who keeps backups for ever may well withhold.
+func (b *Bucket) Check() error {
+	const key = "detcd-check" // no name is stored so: it is never listed
+	if err := b.store.list(key, "", func(string, int64) bool { return false }); err != nil {
+		return fmt.Errorf("list %s: %w", b, err)
+	}
+	_, err := b.upload(key, func(w io.Writer) error {
+		_, err := io.WriteString(w, "detcd has tried whether it can write here.\n")
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("write to %s: %w", b, err)
+	}
+	_ = b.store.remove(key)
+	return nil
+}
+
+// Put implements port.Bucket.
+func (b *Bucket) Put(name string, write func(io.Writer) error) (int64, error) {
+	if err := b.admit(name); err != nil {
+		return 0, err
+	}
+	f := formOf(name, len(b.keys.recipients) > 0)
+	stored, err := b.upload(f.key(name), func(w io.Writer) error {
+		return b.keys.encode(w, f, write)
+	})
+	if err != nil {
+		return 0, fmt.Errorf("put %s: %w", name, err)
+	}
+	return stored, nil
+}
+
+func (b *Bucket) upload(key string, write func(io.Writer) error) (int64, error) {
+	u := b.store.create(key)
+	to := &sink{life: b.life, to: u}
+	err := write(to)
+	if err == nil {
+		err = to.err
+	}
+	if err == nil {
+		err = u.commit()
+	}
+	if err != nil {
+		u.abort()
+	}
+	return to.bytes, err
+}
+
+// sink counts what is written, and keeps the first error: a writer that overlooks one must not
+// make an object with a hole.
+type sink struct {
+	life  context.Context
+	to    io.Writer
+	bytes int64
+	err   error
+}
+
+func (s *sink) Write(p []byte) (n int, err error) {
+	if s.err == nil {
+		s.err = context.Cause(s.life)
+	}
+	if s.err == nil {
+		n, s.err = s.to.Write(p)
+		s.bytes += int64(n)
+	}
+	return n, s.err
+}
+
+// Get implements port.Bucket. It finds an object whether that is encrypted or not.
+func (b *Bucket) Get(name string) (io.ReadCloser, error) {
+	if err := b.admit(name); err != nil {
+		return nil, err
+	}
+	likely := len(b.keys.identities) > 0
+	f := formOf(name, likely)
+	stored, err := b.store.open(f.key(name))
+	if errors.Is(err, port.ErrNotExist) {
+		f = formOf(name, !likely)
+		stored, err = b.store.open(f.key(name))
+	}
+	if err == nil {
+		stored, err = b.keys.decode(stored, f)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("get %s: %w", name, err)
+	}
+	return stored, nil
+}
+
+// List implements port.Bucket. Keys that no name is stored under are left out.
+func (b *Bucket) List(prefix, after string, visit func(name string, stored int64) bool) error {
+	names := sorter{prefix: prefix, after: after, visit: visit}
+	if err := b.store.list(prefix, after, names.add); err != nil {
+		return fmt.Errorf("list %s: %w", b, err)
+	}
+	names.flush()
+	return nil
+}
+
+// Remove implements port.Bucket.
+func (b *Bucket) Remove(name string) error {
+	if err := b.admit(name); err != nil {
+		return err
+	}
+	for _, encrypted := range []bool{false, true} {
+		if err := b.store.remove(formOf(name, encrypted).key(name)); err != nil {
+			return fmt.Errorf("remove %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (b *Bucket) admit(name string) error {
+	if !validName(name) {
+		return fmt.Errorf("%q can't be the name of an object", name)
+	}
+	return context.Cause(b.life)
+}
+
+// silent is the error of a store that has kept a call waiting for too long.
+func silent(patience time.Duration) error {
+	return fmt.Errorf("no answer within %v", patience.Round(time.Millisecond))
+}

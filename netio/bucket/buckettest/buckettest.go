@@ -1,0 +1,118 @@
+// Package buckettest starts a server of S3 on the loopback interface, for tests.
+//
+// It is SeaweedFS, if the variable DETCD_WEED names its program or `weed` is on the PATH. Else it
+// is a fake within the process, which keeps all in memory and checks no signature.
+package buckettest
+
+import (
+	"context"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+)
+
+// What each server has.
+const (
+	Bucket    = "backups"
+	AccessKey = "detcd-tests"
+	SecretKey = "a-secret-of-the-tests"
+
+	region = "us-east-1"
+)
+
+// Server has one bucket, which is empty at first.
+type Server struct {
+	// URL names a prefix in the bucket, as s3://backups/prod. More of a path may be appended.
+	URL string
+	// Env has the endpoint and the credentials, for processes. It overrides all that would lead
+	// them to the accounts of whoever runs the tests.
+	Env []string
+	// Address is the server's host and port.
+	Address string
+	// Real says that it is SeaweedFS.
+	Real bool
+	// Client looks at the bucket as other programs would.
+	Client *minio.Core
+}
+
+// Start starts a server that ends with the test.
+func Start(t testing.TB) *Server {
+	t.Helper()
+	weed := os.Getenv("DETCD_WEED")
+	if weed == "" {
+		weed, _ = exec.LookPath("weed")
+	}
+	if weed == "" {
+		t.Log("SeaweedFS is missing (weed, or DETCD_WEED): S3 is a fake within the process")
+		return StartFake(t)
+	}
+	s := newServer(t, startWeed(t, weed))
+	s.Real = true
+	return s
+}
+
+// StartFake starts the fake, which takes no time.
+func StartFake(t testing.TB) *Server {
+	t.Helper()
+	fake := httptest.NewServer(gofakes3.New(s3mem.New()).Server())
+	t.Cleanup(fake.Close)
+	return newServer(t, fake.Listener.Addr().String())
+}
+
+// newServer waits until the server has made the bucket, and has stored something in it.
+func newServer(t testing.TB, address string) *Server {
+	t.Helper()
+	client, err := minio.NewCore(address, &minio.Options{Region: region, MaxRetries: 1,
+		Creds: credentials.NewStaticV4(AccessKey, SecretKey, "")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	const key = "ready"
+	for {
+		_ = client.MakeBucket(ctx, Bucket, minio.MakeBucketOptions{}) // the put tells
+		_, err := client.PutObject(ctx, Bucket, key, strings.NewReader(key), int64(len(key)), "",
+			"", minio.PutObjectOptions{DisableContentSha256: true})
+		if err == nil {
+			err = client.RemoveObject(ctx, Bucket, key, minio.RemoveObjectOptions{})
+		}
+		if err == nil {
+			break
+		} else if ctx.Err() != nil {
+			t.Fatalf("the server of S3 stores nothing: %v", err)
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return &Server{URL: "s3://" + Bucket + "/prod", Env: Env(t, address), Address: address,
+		Client: client}
+}
+
+// Env is Server.Env for a server of the test's own, at a host and port.
+func Env(t testing.TB, address string) []string {
+	missing := filepath.Join(t.TempDir(), "missing")
+	return []string{
+		"AWS_ENDPOINT_URL=http://" + address, "AWS_REGION=" + region,
+		"AWS_ACCESS_KEY_ID=" + AccessKey, "AWS_SECRET_ACCESS_KEY=" + SecretKey,
+		"AWS_CONFIG_FILE=" + missing, "AWS_SHARED_CREDENTIALS_FILE=" + missing,
+		"AWS_ENDPOINT_URL_S3=", "AWS_ENDPOINT_URL_STS=", "AWS_ACCESS_KEY=", "AWS_SECRET_KEY=",
+		"AWS_SESSION_TOKEN=", "AWS_PROFILE=", "AWS_WEB_IDENTITY_TOKEN_FILE=", "AWS_CA_BUNDLE=",
+	}
+}
+
+// Setenv gives variables such as Server.Env to this process, until the test ends.
+func Setenv(t testing.TB, env ...string) {
+	for _, variable := range env {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, value)
+	}
+}

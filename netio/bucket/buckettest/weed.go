@@ -1,0 +1,53 @@
+package buckettest
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/detcd/detcd/netio/processtest"
+)
+
+// startWeed starts all parts of SeaweedFS as one process, and returns the address of its S3.
+func startWeed(t testing.TB, weed string) string {
+	t.Helper()
+	dir := t.TempDir()
+	users, log := filepath.Join(dir, "users.json"), filepath.Join(dir, "log")
+	err := os.WriteFile(users, fmt.Appendf(nil, `{"identities": [{"name": "tests",
+		"credentials": [{"accessKey": %q, "secretKey": %q}],
+		"actions": ["Admin", "Read", "Write", "List"]}]}`, AccessKey, SecretKey), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"-logtostderr", "server", "-dir=" + dir, "-s3", "-s3.config=" + users,
+		// By default it listens on the machine's own address. Nothing else here dials out.
+		"-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.peers=none",
+		"-s3.port.iceberg=0", "-s3.iam=false",
+		"-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock",
+		"-volume.max=100", "-master.volumeSizeLimitMB=1024", "-volume.minFreeSpace=100MiB"}
+	parts := []string{"s3", "master", "volume", "filer"}
+	addresses := processtest.Addresses(t, 2*len(parts))
+	for i, address := range addresses {
+		_, port, _ := net.SplitHostPort(address)
+		flag := []string{"port", "port.grpc"}[i%2]
+		args = append(args, fmt.Sprintf("-%s.%s=%s", parts[i/2], flag, port))
+	}
+	cmd := exec.Command(weed, args...)
+	// It looks for settings in its directory, the home and the environment.
+	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}
+	p, err := processtest.Start(cmd, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if !p.Runs() {
+			said, _ := os.ReadFile(log)
+			t.Errorf("SeaweedFS has ended:\n%s", said[max(0, len(said)-2000):])
+		}
+		p.End()
+	})
+	return addresses[0]
+}

@@ -1,0 +1,179 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/detcd/detcd/node/port"
+)
+
+const (
+	// callsMost is how many calls may hang in a file system. Each holds a thread.
+	callsMost = 16
+	// pieceBytes is how much is read or written at a time.
+	pieceBytes = 256 << 10
+)
+
+// dirStore keeps each object in a file. The directory is made by the first upload.
+type dirStore struct {
+	life     context.Context
+	root     string
+	patience time.Duration
+	calls    chan struct{} // an item for each that is under way
+}
+
+func newDirStore(life context.Context, root string, patience time.Duration) *dirStore {
+	return &dirStore{life, root, patience, make(chan struct{}, callsMost)}
+}
+
+func (d *dirStore) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
+
+// ask calls the file system, which may be one of the network, and hang. A call can't be broken
+// off, so it is made by a goroutine that may be left behind.
+func ask[T any](life context.Context, d *dirStore, call func() (T, error)) (none T, err error) {
+	if life.Err() != nil {
+		return none, context.Cause(life)
+	}
+	ctx, cancel := context.WithTimeoutCause(life, d.patience, silent(d.patience))
+	defer cancel()
+	select {
+	case d.calls <- struct{}{}:
+	case <-ctx.Done():
+		return none, context.Cause(ctx)
+	}
+	var result T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		result, err = call()
+		<-d.calls
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-ctx.Done():
+		return none, context.Cause(ctx) // a file that is opened later is closed as garbage
+	}
+}
+
+func (d *dirStore) do(life context.Context, call func() error) error {
+	_, err := ask(life, d, func() (struct{}, error) { return struct{}{}, call() })
+	return err
+}
+
+// tidy makes a call whose failure loses nothing, also when the bucket is closed.
+func (d *dirStore) tidy(call func() error) {
+	ctx, cancel := afterlife(d.life)
+	defer cancel()
+	_ = d.do(ctx, call)
+}
+
+func (d *dirStore) open(key string) (io.ReadCloser, error) {
+	f, err := ask(d.life, d, func() (*os.File, error) { return os.Open(d.path(key)) })
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, port.ErrNotExist
+	} else if err != nil {
+		return nil, err
+	}
+	return &dirReader{store: d, file: f, piece: make([]byte, pieceBytes)}, nil
+}
+
+// dirReader has a buffer of its own, as a call that was left behind may still fill it.
+type dirReader struct {
+	store         *dirStore
+	file          *os.File
+	piece, unread []byte
+	err           error
+}
+
+func (r *dirReader) Read(p []byte) (int, error) {
+	if len(r.unread) == 0 && r.err == nil {
+		var n int
+		n, r.err = ask(r.store.life, r.store, func() (int, error) { return r.file.Read(r.piece) })
+		r.unread = r.piece[:n]
+	}
+	if len(r.unread) == 0 {
+		return 0, r.err
+	}
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
+	return n, nil
+}
+
+func (r *dirReader) Close() error {
+	r.store.tidy(r.file.Close)
+	return nil
+}
+
+func (d *dirStore) list(prefix, after string, visit func(key string, size int64) bool) error {
+	_, err := d.walk("", prefix, after, visit)
+	return err
+}
+
+// walk lists below folder, which is empty or ends with a slash.
+func (d *dirStore) walk(folder, prefix, after string,
+	visit func(string, int64) bool) (more bool, err error) {
+	keys, err := ask(d.life, d, func() ([]string, error) { return d.keysIn(folder) })
+	if err != nil {
+		return false, err
+	}
+	for _, key := range keys {
+		more = true
+		if strings.HasSuffix(key, "/") {
+			if (strings.HasPrefix(key, prefix) || strings.HasPrefix(prefix, key)) &&
+				(key > after || strings.HasPrefix(after, key)) {
+				more, err = d.walk(key, prefix, after, visit)
+			}
+		} else if strings.HasPrefix(key, prefix) && key > after {
+			var info fs.FileInfo
+			info, err = ask(d.life, d, func() (fs.FileInfo, error) { return os.Stat(d.path(key)) })
+			if err == nil {
+				more = visit(key, info.Size())
+			} else if errors.Is(err, fs.ErrNotExist) { // removed meanwhile
+				err = nil
+			}
+		}
+		if err != nil || !more {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// keysIn returns what is in a folder, sorted. Folders end with a slash.
+func (d *dirStore) keysIn(folder string) ([]string, error) {
+	entries, err := os.ReadDir(d.path(folder))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	keys := make([]string, 0, len(entries))
+	for _, e := range entries {
+		switch name := e.Name(); {
+		case name[0] == '.', name == "lost+found": // which only root may read
+		case e.IsDir():
+			keys = append(keys, folder+name+"/")
+		default:
+			keys = append(keys, folder+name)
+		}
+	}
+	slices.Sort(keys)
+	return keys, nil
+}
+
+func (d *dirStore) remove(key string) error {
+	err := d.do(d.life, func() error { return os.Remove(d.path(key)) })
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+func (*dirStore) release() {}

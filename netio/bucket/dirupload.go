@@ -1,0 +1,115 @@
+package bucket
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"time"
+)
+
+const (
+	// uploadsFolder holds files until they are whole.
+	uploadsFolder = ".uploads"
+	// abandonedAfter is how long nobody has written to a file there before it is removed. It may
+	// be that of another member.
+	abandonedAfter = time.Hour
+	// syncBytes is how much is written between two syncs, so that none takes long.
+	syncBytes = 8 << 20
+)
+
+// dirUpload writes a temporary file, and gives it its name when it is durable.
+type dirUpload struct {
+	store    *dirStore
+	path     string
+	file     *os.File // nil until the first piece is full
+	piece    []byte
+	unsynced int
+}
+
+func (d *dirStore) create(key string) upload { return &dirUpload{store: d, path: d.path(key)} }
+
+func (u *dirUpload) Write(p []byte) (int, error) {
+	return fill(&u.piece, p, func() int { return pieceBytes }, u.flush)
+}
+
+func (u *dirUpload) flush() (err error) {
+	d := u.store
+	if u.file == nil {
+		if u.file, err = ask(d.life, d, d.temporary); err != nil {
+			return err
+		}
+	}
+	file, piece := u.file, u.piece
+	_, err = ask(d.life, d, func() (int, error) { return file.Write(piece) })
+	if u.unsynced += len(piece); err == nil && u.unsynced >= syncBytes {
+		u.unsynced, err = 0, d.do(d.life, file.Sync)
+	}
+	return err
+}
+
+func (u *dirUpload) commit() error {
+	if err := u.flush(); err != nil {
+		return err
+	}
+	return u.store.do(u.store.life, func() error {
+		if err := errors.Join(u.file.Sync(), u.file.Close()); err != nil {
+			return err
+		}
+		if err := makeDir(filepath.Dir(u.path)); err != nil {
+			return err
+		}
+		if err := os.Rename(u.file.Name(), u.path); err != nil {
+			return err
+		}
+		return syncDir(filepath.Dir(u.path))
+	})
+}
+
+func (u *dirUpload) abort() {
+	if u.file != nil {
+		u.store.tidy(func() error { return errors.Join(u.file.Close(), os.Remove(u.file.Name())) })
+	}
+}
+
+// temporary makes a file for an upload, and removes those that crashes have left.
+func (d *dirStore) temporary() (*os.File, error) {
+	dir := d.path(uploadsFolder)
+	if err := makeDir(dir); err != nil {
+		return nil, err
+	}
+	left, _ := os.ReadDir(dir) // the next upload tries again
+	for _, e := range left {
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
+			_ = os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
+	return os.CreateTemp(dir, "")
+}
+
+// makeDir makes a directory and those above it, durably.
+func makeDir(dir string) error {
+	parent := filepath.Dir(dir)
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
+		return err
+	}
+	if err := makeDir(parent); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return syncDir(parent)
+}
+
+func syncDir(dir string) error {
+	if runtime.GOOS == "windows" { // which can't
+		return nil
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}

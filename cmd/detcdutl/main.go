@@ -88,7 +88,7 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 	_ = root.RegisterFlagCompletionFunc("write-out", cobra.FixedCompletions(show.Formats, cobra.ShellCompDirectiveDefault)) // there is such a flag
 	root.AddCommand(
 		verifyCommand(p), walCommand(p), hashKVCommand(p), recoverCommand(out), restoreCommand(out), snapshotCommand(p),
-		importCommand(out), exportCommand(out),
+		backupCommand(p), importCommand(out), exportCommand(out),
 		defragCommand(out), migrateCommand(out), versionCommand(out), completionCommand(name, out),
 	)
 	return root

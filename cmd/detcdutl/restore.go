@@ -1,14 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/netio/bucket"
 )
 
 // restoreCommand makes a data directory as of an earlier point in time.
@@ -16,12 +19,15 @@ func restoreCommand(out io.Writer) *cobra.Command {
 	var how atrest.WindingBack
 	var at string
 	var markCompacted bool
+	var shipped bucketRestore
+	onlyWithURL := shipped.flags()
 	c := &cobra.Command{
-		Use:   "restore --from DIR --data-dir NEW (--to-revision N | --to-time T)",
+		Use:   "restore --from DIR|URL --data-dir NEW [--to-revision N | --to-time T]",
 		Short: "Make a data directory that holds what a cluster held at an earlier time",
 		Long: `Make a data directory that holds what a cluster held at an earlier time, also where a compaction came later.
 
---from is the data directory of any member, or a copy of it. It stays as it is, and its member may run. How far back it goes is up to the
+--from DIR needs --to-revision or --to-time. DIR is the data directory of any member, or a copy of it.
+It stays as it is, and its member may run. How far back it goes is up to the
 member's flag --retain-log. Without that flag there is only what a restart needs, and no time. Where a log is damaged, all before the damage can be had.
 
 A member that lags may not have come to that time yet. So take the directory with the latest entries: with --compare-with DIR, once for each other
@@ -30,10 +36,26 @@ directory, the command refuses if another one has later entries.
 The new directory is the start of a new cluster with one member. Start it with the flags that the old member had, but for --data-dir. Then add
 other members to it.
 
+--from URL reads the backups in a bucket: the URL is the members' --backup-to. Without a moment it
+restores the newest. Where the bucket has several histories, --history must name one. A cluster of
+several members needs the command once for each, with the same --initial-cluster and
+--initial-cluster-token, and the member's own --name and --initial-advertise-peer-urls. The first
+run prints the flags with which the others get the same state.
+
 Clients that go on from before have seen later revisions. With --bump-revision N --mark-compacted the new cluster begins N revisions later,
 and watches from before are told to start over.`,
 		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(c *cobra.Command, _ []string) error {
+			if bucket.IsURL(how.From) {
+				to, err := shipped.take(c.Flags(), how, at)
+				if err = cmp.Or(err, checkBump(how.RevisionBump, markCompacted)); err != nil {
+					return err
+				}
+				return shipped.run(how.From, to, out, c.ErrOrStderr())
+			}
+			if err := refuseWithDir(onlyWithURL); err != nil {
+				return err
+			}
 			if (at == "") == (how.To.Revision == 0) {
 				return errors.New("give either --to-revision or --to-time")
 			}
@@ -55,13 +77,14 @@ and watches from before are told to start over.`,
 			fmt.Fprintf(out, "%s is the start of cluster %x. Member %x is its only voter.\n", how.DataDir, done.Cluster, uint64(done.Member))
 			fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d of cluster %x.\n", done.Revision, done.Index, done.Term, done.Before)
 			if how.RevisionBump > 0 {
-				fmt.Fprintf(out, "The new cluster begins at revision %d. All before that is compacted.\n", done.Revision+int64(how.RevisionBump))
+				tellBumped(out, done.Revision+int64(how.RevisionBump))
 			}
 			return nil
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&how.From, "from", "", "data directory of a member, or a copy of one")
+	f.StringVar(&how.From, "from", "", "data directory of a member, a copy of one, or a bucket's URL")
+	f.AddFlagSet(onlyWithURL)
 	f.StringVar(&how.FromWALDir, "from-wal-dir", "", "the directory of that member's write-ahead log, if it is apart and was moved")
 	f.StringVar(&how.DataDir, "data-dir", "", "the data directory to make")
 	compareFlag(f, &how.Others)
@@ -72,6 +95,20 @@ and watches from before are told to start over.`,
 	bumpFlags(f, &how.RevisionBump, &markCompacted, "that point in time")
 	_, _ = c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir") // there are such flags
 	return c
+}
+
+// refuseWithDir refuses each of the flags for a bucket that is given.
+func refuseWithDir(onlyWithURL *pflag.FlagSet) (err error) {
+	onlyWithURL.VisitAll(func(f *pflag.Flag) {
+		if f.Changed {
+			err = fmt.Errorf("--%s is for a bucket, and --from is no s3:// or file:// URL", f.Name)
+		}
+	})
+	return err
+}
+
+func tellBumped(out io.Writer, revision int64) {
+	fmt.Fprintf(out, "The new cluster begins at revision %d. All before that is compacted.\n", revision)
 }
 
 // parseTime reads a time, to the second or more exactly.

@@ -1,0 +1,163 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/netio/bucket"
+	"github.com/detcd/detcd/node/archive"
+)
+
+// backupListCommand tells what a bucket offers, by the names of its objects.
+func backupListCommand(p *printing) *cobra.Command {
+	var from source
+	c := &cobra.Command{
+		Use:   "list URL",
+		Short: "Show what can be restored from a bucket, and the gaps",
+		Long: `Show what can be restored from a bucket, and the gaps.
+
+The URL is the members' --backup-to. A cluster begins a new history whenever it is founded, restored
+or forced to start. The one that was written last comes last. Each moment within a span can be
+restored, and none within a gap.
+
+Only names are read, so this needs no key, and finds no damage. The formats are simple and json.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			return from.with(args[0], func(b *bucket.Bucket, all []*archive.Catalog) error {
+				var text strings.Builder
+				histories := []listing{}
+				for _, c := range all {
+					l := listingOf(c, c.Spans())
+					l.write(&text)
+					histories = append(histories, l)
+				}
+				if len(all) == 0 {
+					fmt.Fprintf(&text, "%v.\n", errNoBackups(b))
+				}
+				return p.print(show.Told(text.String(), map[string]any{"histories": histories}))
+			})
+		},
+	}
+	from.listingFlags(c.Flags())
+	return c
+}
+
+// listing is what is told of a history, to people and to programs.
+type listing struct {
+	History string       `json:"history"`
+	Objects int          `json:"objects"`
+	Bytes   int64        `json:"bytes"`
+	Spans   []listedSpan `json:"spans"`
+	// Gaps has one after each span but the last.
+	Gaps []stretch `json:"gaps"`
+	// Beyond is what no span leads to, at the end.
+	Beyond    *beyond      `json:"beyond,omitempty"`
+	EtcdFiles []listedFile `json:"etcdFiles"`
+}
+
+// point is an archive.Point as programs are told it.
+type point struct {
+	Entry    uint64    `json:"entry"`
+	Revision int64     `json:"revision"`
+	Time     time.Time `json:"time"`
+}
+
+func pointOf(p archive.Point) point { return point{p.Index, p.Revision, p.Time()} }
+
+func (p point) String() string {
+	return archive.Point{Index: p.Entry, Revision: p.Revision, UnixMs: p.Time.UnixMilli()}.String()
+}
+
+type stretch struct {
+	From point `json:"from"`
+	To   point `json:"to"`
+}
+
+type listedSpan struct {
+	stretch
+	Bases int `json:"bases"`
+}
+
+// beyond are the objects that end after the last span.
+type beyond struct {
+	Objects int   `json:"objects"`
+	To      point `json:"to"`
+	// Missing says what would lead on from the last span.
+	Missing string `json:"missing"`
+}
+
+type listedFile struct {
+	Name string `json:"name"`
+	point
+	Bytes int64 `json:"bytes"`
+}
+
+// listingOf describes a history of which these spans can be restored.
+func listingOf(c *archive.Catalog, spans []archive.Span) listing {
+	objects := slices.Concat(c.Bases, c.Logs, c.Etcds)
+	l := listing{History: c.History, Objects: len(objects), Bytes: c.Stored(),
+		Spans: []listedSpan{}, Gaps: []stretch{}, EtcdFiles: []listedFile{}}
+	var end archive.Point
+	for i, s := range spans {
+		if i > 0 {
+			l.Gaps = append(l.Gaps, stretch{pointOf(end), pointOf(s.From)})
+		}
+		l.Spans = append(l.Spans, listedSpan{stretch{pointOf(s.From), pointOf(s.To)}, len(s.Bases)})
+		end = s.To
+	}
+	for _, o := range c.Etcds {
+		l.EtcdFiles = append(l.EtcdFiles, listedFile{o.Name(), pointOf(o.Point), o.Stored})
+	}
+	later := slices.DeleteFunc(objects, func(o archive.Object) bool { return o.Index <= end.Index })
+	if len(later) > 0 {
+		l.Beyond = &beyond{len(later), pointOf(newest(c)), missingAfter(c, end)}
+	}
+	return l
+}
+
+// missingAfter names what would lead on from the end of the last span, as nearly as is known.
+func missingAfter(c *archive.Catalog, end archive.Point) string {
+	if end.Index == 0 {
+		return fmt.Sprintf("a base in %s/%s/", c.History, archive.Base)
+	}
+	last := cmp.Or(c.MissingAfter(end.Index), newest(c).Index)
+	return fmt.Sprintf("entries %d to %d in %s/%s/", end.Index+1, last, c.History, archive.Log)
+}
+
+func (l *listing) write(w io.Writer) {
+	fmt.Fprintf(w, "History %s: %s, %s\n", l.History, count(l.Objects, "object"), size(l.Bytes))
+	for i, s := range l.Spans {
+		if i > 0 {
+			gap := l.Gaps[i-1]
+			fmt.Fprintf(w, "  GAP      of %v: no moment between these spans can be restored\n",
+				gap.To.Time.Sub(gap.From.Time).Round(time.Second))
+		}
+		fmt.Fprintf(w, "  span     from %v\n           to   %v, with %s\n", s.From, s.To,
+			count(s.Bases, "base"))
+	}
+	if b := l.Beyond; b != nil {
+		fmt.Fprintf(w, "  BEYOND   %s that no span leads to, up to %v\n           missing: %s\n",
+			count(b.Objects, "object"), b.To, b.Missing)
+	}
+	for _, f := range l.EtcdFiles {
+		fmt.Fprintf(w, "  etcdutl  %s, %s\n", f.Name, size(f.Bytes))
+	}
+}
+
+func size(bytes int64) string { return humanize.Bytes(uint64(bytes)) }
+
+// count puts a number before a noun whose plural ends in s.
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}

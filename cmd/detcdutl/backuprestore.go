@@ -1,0 +1,112 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/netio/bucket"
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/offline"
+)
+
+// bucketRestore is what only a restore from a bucket is told.
+type bucketRestore struct {
+	source
+	founding atrest.Restoration
+	entry    uint64
+}
+
+// flags are those that are refused with a data directory.
+func (r *bucketRestore) flags() *pflag.FlagSet {
+	f := pflag.NewFlagSet("", pflag.ContinueOnError)
+	r.readingFlags(f)
+	f.Uint64Var(&r.entry, "to-entry", 0, "the last `entry` of the log to restore")
+	f.StringVar(&r.founding.Name, "name", "default", "this member's name")
+	f.StringVar(&r.founding.InitialCluster, "initial-cluster", "",
+		"all members of the new cluster, as NAME=URL,... (default: this one alone)")
+	f.StringVar(&r.founding.InitialClusterToken, "initial-cluster-token", "etcd-cluster",
+		"what tells the new cluster from others with the same members")
+	f.StringVar(&r.founding.WALDir, "wal-dir", "",
+		"a directory for the write-ahead log, if that is to be apart")
+	f.VisitAll(func(flag *pflag.Flag) { flag.Usage = "with a URL: " + flag.Usage })
+	return f
+}
+
+// take reads the flags that go with both kinds of --from, and returns the moment; zero: the newest.
+func (r *bucketRestore) take(f *pflag.FlagSet, how atrest.WindingBack,
+	toTime string) (at offline.Moment, err error) {
+	if other := given(f, "from-wal-dir", "compare-with", "drop-lost-keys"); len(other) > 0 {
+		return at, fmt.Errorf("--%s is for a data directory, and --from is a URL", other[0])
+	}
+	at = offline.Moment{Revision: how.To.Revision, Index: r.entry}
+	if f.Changed("to-time") {
+		if at.Time, err = parseTime(toTime); err != nil {
+			return at, err
+		}
+	}
+	switch to := given(f, "to-revision", "to-time", "to-entry"); {
+	case len(to) > 1:
+		return at, errors.New("give only one of --to-revision, --to-time and --to-entry")
+	case len(to) == 1 && at.Revision <= 0 && at.Index == 0 && at.Time.IsZero():
+		return at, fmt.Errorf("--%s names no moment: leave it out for the newest", to[0])
+	}
+	founding := &r.founding
+	founding.DataDir, founding.RevisionBump = how.DataDir, how.RevisionBump
+	peerURLs := cmp.Or(strings.Join(how.PeerURLs, ","), "http://localhost:2380")
+	if founding.InitialCluster == "" {
+		member := founding.Name + "="
+		founding.InitialCluster = member + strings.ReplaceAll(peerURLs, ",", ","+member)
+	}
+	founding.AdvertisePeerURLs, err = parseURLs(peerURLs)
+	return at, err
+}
+
+// given returns those of some flags that the command line has.
+func given(f *pflag.FlagSet, names ...string) (found []string) {
+	for _, name := range names {
+		if f.Changed(name) {
+			found = append(found, name)
+		}
+	}
+	return found
+}
+
+// run makes the data directory of one member, and says how the others get the same state.
+func (r *bucketRestore) run(url string, at offline.Moment, out, progress io.Writer) error {
+	return r.with(url, func(b *bucket.Bucket, all []*archive.Catalog) error {
+		if len(all) == 0 {
+			return errNoBackups(b)
+		}
+		if len(all) > 1 {
+			return fmt.Errorf("%s has %d histories: say which one to restore. The last may be that "+
+				"of a cluster that was wiped, and began empty.%s", b, len(all), choices(all))
+		}
+		history := all[0]
+		if at == (offline.Moment{}) {
+			at.Index = newest(history).Index
+		}
+		done, left, err := atrest.RestoreShipped(r.founding, watched(b, history, progress), at)
+		if err != nil {
+			return err
+		}
+		same := fmt.Sprint("--to-entry ", left.Index)
+		if at.Revision != 0 { // that may be within an entry
+			same = fmt.Sprint("--to-revision ", at.Revision)
+		}
+		fmt.Fprintf(out, "%s holds member %x of cluster %x.\nIt has history %s up to %v.\n",
+			r.founding.DataDir, uint64(done.Member), done.Cluster, history.History, left)
+		if bump := r.founding.RevisionBump; bump > 0 {
+			tellBumped(out, done.Revision)
+			same += fmt.Sprintf(" --bump-revision %d --mark-compacted", bump)
+		}
+		_, err = fmt.Fprintf(out, "Other members get the same state with: --history %s %s\n",
+			history.History, same)
+		return err
+	})
+}

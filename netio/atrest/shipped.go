@@ -1,0 +1,27 @@
+package atrest
+
+import (
+	"os"
+
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// RestoreShipped is RestoreBackup of a moment of the backups in a bucket, in place of a file. It
+// also returns where the old cluster is left.
+func RestoreShipped(how Restoration, from *offline.Shipped,
+	at offline.Moment) (done Restored, left archive.Point, err error) {
+	how.State = func(begins offline.Beginning) (machine *statemachine.Machine, err error) {
+		machine, left, err = from.Begin(at, begins)
+		return machine, err
+	}
+	done, err = RestoreBackup(how)
+	return done, left, err
+}
+
+// VerifyShipped reads all objects of a history, as offline.Shipped.Verify does. Values for which
+// there is no memory go to a file in the directory for temporary files.
+func VerifyShipped(s *offline.Shipped) (offline.Replayed, error) {
+	return s.Verify(toolMeans(os.TempDir()))
+}

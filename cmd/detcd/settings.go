@@ -29,6 +29,9 @@ func (o options) settings() (cfg server.Config, notes []string, err error) {
 		return cfg, nil, err
 	}
 	o.fill(&cfg)
+	if err := o.validateBackups(&cfg); err != nil {
+		return cfg, nil, err
+	}
 	cfg.JoinExisting = o.text("initial-cluster-state") == "existing"
 	cfg.AuthTokenTTL = time.Duration(o.integer("auth-token-ttl")) * time.Second
 	cfg.History = o.history()

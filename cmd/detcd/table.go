@@ -160,6 +160,17 @@ var table = []spec{
 	{group: groupOwn, name: "memory-limit", kind: kindInt, def: "0", field: "MemoryLimit", help: "Bytes of memory that the member may take (0: GOMEMLIMIT, or the container's limit; negative: any). Data that can't fit is not loaded, and near the limit large reads and new watches are refused."},
 	{group: groupOwn, name: "memory-budget-bytes", kind: kindInt, def: "0", field: "MemoryBudget", help: "Bytes of memory that keys, small values and their history may take before small values leave it for files, too, as large ones always do (0: half of the memory limit, or else a quarter of the machine's memory, and 32 MiB of it for history; negative: any)."},
 	{group: groupOwn, name: "retain-log", kind: kindString, def: "", help: "How much of the past to keep, so that detcdutl restore can go back to any revision or second of it: a time (24h), a size (10GiB), or both (24h,10GiB: what comes first)."},
+	{group: groupOwn, name: "backup-to", kind: kindString, def: "", field: "BackupTo",
+		help: "Where the leader keeps backups, seconds behind the cluster: s3://bucket/prefix, " +
+			"or file:///directory. Give all members the same."},
+	{group: groupOwn, name: "backup-keep", kind: kindDuration, def: "168h0m0s", field: "BackupKeep",
+		help: "How far back the backups reach (0: nothing is ever removed)."},
+	{group: groupOwn, name: "backup-recipient", kind: kindList, def: "", field: "BackupRecipients",
+		help: "Public keys of age (age1...) that backups are encrypted for. " +
+			"The secret key of any one restores them."},
+	{group: groupOwn, name: "backup-metadata-credentials", kind: kindBool, def: "false",
+		field: "BackupMetadataCredentials",
+		help:  "Ask the cloud's metadata address for the bucket's credentials, if no others are found."},
 	{group: groupOwn, name: "repair-from-peers", kind: kindBool, def: "false", field: "RepairFromPeers", help: "If this member's data is damaged or lost, have a new member take its place, which gets its data from the others. What is left of the old data is kept."},
 
 	{group: groupOlder, name: "experimental-initial-corrupt-check", kind: kindBool, def: "false", help: "Older form of --feature-gates=InitialCorruptCheck=true."},

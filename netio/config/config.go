@@ -70,6 +70,15 @@ type Member struct {
 	// CatchUpEntries is how many applied entries are kept for members that lag.
 	CatchUpEntries uint64
 
+	// BackupTo is the URL of the bucket for backups, as netio/bucket reads it; empty: there are none.
+	BackupTo string
+	// BackupKeep is how far back they reach; 0: nothing is ever removed.
+	BackupKeep time.Duration
+	// BackupRecipients are the public keys of age that they are encrypted for.
+	BackupRecipients []string
+	// BackupMetadataCredentials allows asking the cloud's metadata address for credentials.
+	BackupMetadataCredentials bool
+
 	// QuotaBytes bounds the stored data; 0: etcd's 2 GiB, negative: none.
 	QuotaBytes int64
 	// MemoryLimit is how many bytes of memory the process may take. Data that can't fit is not loaded
@@ -143,6 +152,7 @@ func Default() Member {
 		ElectionTimeout:      time.Second,
 		PreVote:              true,
 		CatchUpEntries:       5000,
+		BackupKeep:           7 * 24 * time.Hour,
 		MaxLearners:          1,
 		StrictReconfig:       true,
 		MaxTxnOps:            128,

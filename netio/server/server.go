@@ -22,6 +22,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/door"
@@ -74,6 +75,7 @@ type Server struct {
 	files       files // whether they are where they were
 	driver      *driver.Driver
 	tracer      *tracing.Tracer // nil: nothing is traced
+	bucket      *bucket.Bucket  // nil: there are no backups
 	sockets     *peerSockets    // for other members, until the transport has them
 	peers       *peers
 	door        *door.Door
@@ -123,6 +125,9 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	if s.descriptors, err = capacity.ShareDescriptors(s.log); err != nil {
 		return nil, err
 	}
+	if s.bucket, err = openBucket(&s.config); err != nil {
+		return nil, err
+	}
 	// The sockets come first: if a port is in use, no data directory is left behind.
 	if s.listeners, err = openListeners(&s.config); err != nil {
 		return nil, err
@@ -159,6 +164,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 		return nil, err
 	}
 	s.background.Go(s.sayProgress)
+	s.background.Go(s.checkBucket)
 	if err := s.startMember(who); err != nil {
 		return nil, err
 	}
@@ -227,6 +233,7 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 		ScrubInterval:   c.CorruptCheckTime,
 		CompareHistory:  c.CompactHashCheckTime,
 		RetainLog:       c.RetainLog,
+		BackupKeep:      c.BackupKeep,
 	}
 	memberLog, opened := newMemberLog(s.log)
 	ports := node.Ports{
@@ -238,7 +245,7 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 		Joined:   func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.start.Means.Scratch,
 		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit,
 			Apart: s.config.WALDir != ""},
-		Serves: s.isReady,
+		Serves: s.isReady, Backup: s.backupPorts(),
 	}
 	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.read)
 	s.memory.Provide(&about.Limits, &ports, s.progress.loaded)
@@ -472,6 +479,10 @@ func (s *Server) Close(ctx context.Context) error {
 func (s *Server) close(ctx context.Context) error {
 	var errs []error
 	s.cancel()
+	if s.bucket != nil {
+		// No stop waits for an upload: the next leader ships what is left.
+		errs = append(errs, s.bucket.Close())
+	}
 	if s.closeFiles != nil {
 		// The member comes first. It answers all that waits in it; then the doors have only to send the answers.
 		errs = append(errs, s.driver.Stop(ctx))
@@ -494,7 +505,8 @@ func (s *Server) close(ctx context.Context) error {
 		errs = append(errs, s.peers.Close(ctx))
 	}
 	if s.closeFiles != nil {
-		// Answers have read values until now, and a lane that Stop has given up on may still write.
+		// Answers have read values until now, and a lane that Stop has given up on may still write,
+		// or read for an upload.
 		unlock := s.dir.BeginClose()
 		errs = append(errs, s.driver.AfterLanes(func() error { return errors.Join(s.closeFiles(), unlock()) }))
 	} else if s.dir != nil {

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"io"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/netio/server"
+)
+
+func backupSettings(t *testing.T, args ...string) (server.Config, error) {
+	t.Helper()
+	o := newOptions()
+	if err := o.parseCommandLine(args, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	cfg, _, err := o.settings()
+	return cfg, err
+}
+
+func TestBackupFlags_AreTaken(t *testing.T) {
+	const key = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+	url := "file://" + filepath.ToSlash(t.TempDir())
+	cfg, err := backupSettings(t, "--backup-to", url)
+	if err != nil || cfg.BackupTo != url || cfg.BackupKeep != 7*24*time.Hour {
+		t.Errorf("to %q for %v, error %v", cfg.BackupTo, cfg.BackupKeep, err)
+	}
+	cfg, err = backupSettings(t, "--backup-to", url, "--backup-keep=0", "--backup-recipient", key)
+	if err != nil || cfg.BackupKeep != 0 || strings.Join(cfg.BackupRecipients, ",") != key {
+		t.Errorf("for %q and %v, error %v", cfg.BackupRecipients, cfg.BackupKeep, err)
+	}
+}
+
+// What settings refuses is never logged among the arguments.
+func TestBackupFlags_AreRefusedWithoutTheirSecrets(t *testing.T) {
+	to := "--backup-to=file://" + filepath.ToSlash(t.TempDir())
+	for want, args := range map[string][]string{
+		"--backup-keep needs --backup-to":      {"--backup-keep=1h"},
+		"--backup-recipient needs --backup-to": {"--backup-recipient=HIDDEN"},
+		"--backup-keep is -1h":                 {to, "--backup-keep=-1h"},
+		"--backup-recipient":                   {to, "--backup-recipient=AGE-SECRET-KEY-1HIDDEN"},
+		"--backup-to":                          {"--backup-to=s3://me:HIDDEN@bucket/prefix"},
+	} {
+		_, err := backupSettings(t, args...)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "HIDDEN") {
+			t.Errorf("%q: got %v, want %q", args, err, want)
+		}
+	}
+}

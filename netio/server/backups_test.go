@@ -1,0 +1,129 @@
+package server
+
+import (
+	"context"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/detcd/detcd/netio/door/doortest"
+)
+
+const (
+	bucketWorks  = "the bucket for backups works"
+	bucketFails  = "the bucket for backups does not work"
+	bucketSecret = "SECRET-of-the-bucket"
+)
+
+// backingUp is the configuration of a member that has a bucket, and its log.
+func backingUp(t *testing.T, url string) (Config, *observer.ObservedLogs) {
+	c := loopback(t)
+	core, logs := observer.New(zap.InfoLevel)
+	c.BackupTo, c.Logger = url, zap.New(core)
+	return c, logs
+}
+
+// mockBucket returns the URL of a bucket whose server answers in this way.
+func mockBucket(t *testing.T, answer http.HandlerFunc) string {
+	server := httptest.NewServer(answer)
+	t.Cleanup(server.Close)
+	t.Setenv("AWS_ACCESS_KEY_ID", "tester")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", bucketSecret)
+	return "s3://hidden-bucket/hidden-prefix?region=test&endpoint=" + server.URL
+}
+
+func refuseAll(w http.ResponseWriter, _ *http.Request) {
+	w.WriteHeader(http.StatusForbidden)
+	io.WriteString(w, "<Error><Code>AccessDenied</Code><Message>Access Denied</Message></Error>")
+}
+
+func TestBackups_ReachTheBucket(t *testing.T) {
+	dir, ctx := t.TempDir(), bounded(t)
+	c, logs := backingUp(t, "file://"+filepath.ToSlash(dir))
+	s := start(t, c)
+	doortest.Until(t, ctx, "a base is uploaded, and the bucket checked", func() bool {
+		return logs.FilterMessage("uploaded a base for backups").Len() > 0 &&
+			logs.FilterMessage(bucketWorks).Len() == 1
+	})
+	history := s.driver.Status().Backup.History
+	if !regexp.MustCompile("^[0-9a-f]{16}$").MatchString(history) || history == newHistory() {
+		t.Errorf("the history is %q", history)
+	}
+	if err := s.Close(ctx); err != nil {
+		t.Fatal(err)
+	}
+	objects := 0
+	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() && strings.Contains(path, history) {
+			objects++
+		}
+		return err
+	})
+	if err != nil || objects == 0 {
+		t.Errorf("the bucket has %d objects of the history, error %v", objects, err)
+	}
+}
+
+func TestBackups_WrongFlagsEndTheStart(t *testing.T) {
+	good := "file://" + filepath.ToSlash(t.TempDir())
+	for want, change := range map[string]func(*Config){
+		"s3://":            func(c *Config) { c.BackupTo = "ftp://127.0.0.1/x" },
+		"age1":             func(c *Config) { c.BackupRecipients = []string{bucketSecret} },
+		"--backup-keep":    func(c *Config) { c.BackupKeep = -1 },
+		"need --backup-to": func(c *Config) { c.BackupTo, c.BackupRecipients = "", []string{"k"} },
+	} {
+		c, _ := backingUp(t, good)
+		change(&c)
+		s, err := Start(c)
+		if err == nil {
+			s.Close(context.Background())
+			t.Fatalf("%s: the member has started", want)
+		}
+		if !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), bucketSecret) {
+			t.Errorf("the error lacks %q, or has a secret: %v", want, err)
+		}
+		if left, _ := os.ReadDir(c.DataDir); len(left) > 0 {
+			t.Errorf("%s: the data directory has %v", want, left)
+		}
+	}
+}
+
+func TestBackups_ABucketThatRefusesStopsNoWrite(t *testing.T) {
+	c, logs := backingUp(t, mockBucket(t, refuseAll))
+	s, ctx := start(t, c), bounded(t)
+	doortest.Until(t, ctx, "an error is logged", func() bool {
+		return logs.FilterLevelExact(zap.ErrorLevel).FilterMessageSnippet(bucketFails).Len() == 1
+	})
+	if _, err := dial(t, s).Put(ctx, "k", "v"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestClose_WaitsForNoBucket(t *testing.T) {
+	var hanging atomic.Int32
+	c, logs := backingUp(t, mockBucket(t, func(_ http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet || r.Method == http.MethodPut {
+			hanging.Add(1)
+		}
+		io.Copy(io.Discard, r.Body) // only then the server sees that the member has hung up
+		<-r.Context().Done()
+	}))
+	s, ctx := start(t, c), bounded(t)
+	doortest.Until(t, ctx, "the check and a lane hang", func() bool { return hanging.Load() >= 2 })
+	if err := s.Close(ctx); err != nil {
+		t.Error(err)
+	}
+	for _, line := range logs.FilterMessageSnippet("bucket").All() {
+		t.Errorf("the stop is told as the bucket's failure: %s", line.Message)
+	}
+}

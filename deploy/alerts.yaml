@@ -167,11 +167,21 @@ groups:
           summary: A certificate of {{ $labels.instance }} at its {{ $labels.port }} port ends in {{ $value | humanizeDuration }}.
           description: Then nobody connects to it any more. To exchange the files is enough, without a restart. docs/tls.md says how.
 
-      # A snapshot from any member is a backup of all. Leave this one out where backups are made in another way.
+      # Only members with --backup-to have the metric. Followers tell it, too: the leader may lack the flag.
+      - alert: DetcdBackupsLate
+        expr: max by (job) (detcd_backup_unshipped_age_seconds{job="detcd"}) > 300
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Writes to {{ $labels.job }} of {{ $value | humanizeDuration }} ago are in no backup yet.
+          description: Writes go on. The leader's log and `detcdctl top --cluster` say what is wrong with the bucket. A member that is cut off from the others tells an old age, too. docs/backups.md says more.
+
+      # A snapshot from any member is a backup of all, and --backup-to needs none. Leave this one out where backups are made in yet another way.
       - alert: DetcdNoBackup
         expr: |
           time() - max by (job) (max_over_time(detcd_snapshot_sent_timestamp_seconds{job="detcd"}[2d])) > 26 * 3600
             and on (job) time() - min by (job) (process_start_time_seconds{job="detcd"}) > 26 * 3600
+            unless on (job) detcd_backup_unshipped_age_seconds{job="detcd"}
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -97,6 +97,7 @@ var gauges = [][2]string{
 	{"disk_free_bytes", "detcd_disk_free_bytes"},
 	{"keys", "etcd_debugging_mvcc_keys_total"},
 	{"watchers", "etcd_debugging_mvcc_watcher_total"},
+	{"unshipped_seconds", "detcd_backup_unshipped_age_seconds"},
 }
 
 // answers are as much of a member's answers as its metrics tell.

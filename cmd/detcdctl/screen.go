@@ -98,9 +98,9 @@ func (m *askedMembers) live(s *screen, every time.Duration) error {
 			case !open, key == 'q', key == 'Q', key == 3: // Ctrl-C
 				return nil
 			case key == '>', key == 'C': // an arrow ends with this letter
-				sorted = (sorted + 1) % (show.TopColumns() + 1)
+				sorted = (sorted + 1) % (now.Columns() + 1)
 			case key == '<', key == 'D':
-				sorted = (sorted + show.TopColumns()) % (show.TopColumns() + 1)
+				sorted = (sorted + now.Columns()) % (now.Columns() + 1)
 			}
 		case <-ends:
 			return nil

@@ -20,6 +20,7 @@ const topHelp = `Show how the members do: who leads, rates, latencies, what is w
 the column that the members are sorted by. Otherwise it is printed once.
 
 P50 and P99 are how long half and 99 % of the writes take at most, as their clients see it.
+UNSHIPPED, with --backup-to, is the age of the oldest write that is in no backup yet.
 
 It needs no majority. A member that is silent for 1.5 s counts as down, unless --command-timeout gives it longer.`
 

@@ -215,3 +215,15 @@ tests:
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 25h, exp_samples: []}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 28h, exp_samples: [{labels: '{alertname="DetcdNoBackup"}', value: 1}]}
+
+  - name: backups in a bucket need no snapshots, and may be late for a while
+    interval: 1m
+    input_series:
+      - {series: 'detcd_backup_unshipped_age_seconds{job="detcd", instance="a"}', values: 3x59 0+60x8 3x1730 0+60x30}
+      - {series: 'detcd_backup_unshipped_age_seconds{job="detcd", instance="b"}', values: 0x1830}
+      - {series: 'detcd_snapshot_sent_timestamp_seconds{job="detcd", instance="a"}', values: 0x1830}
+      - {series: 'process_start_time_seconds{job="detcd", instance="a"}', values: 0x1830}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 68m, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 28h, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30h15m, exp_samples: [{labels: '{alertname="DetcdBackupsLate"}', value: 1}]}

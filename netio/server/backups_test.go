@@ -2,8 +2,10 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -17,6 +19,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 const (
@@ -106,6 +109,47 @@ func TestBackups_ABucketThatRefusesStopsNoWrite(t *testing.T) {
 	})
 	if _, err := dial(t, s).Put(ctx, "k", "v"); err != nil {
 		t.Error(err)
+	}
+}
+
+// Whoever looks at the member is told what is wrong. A report, which is handed on, names no bucket.
+func TestBackups_AFailureIsShown(t *testing.T) {
+	url := mockBucket(t, refuseAll)
+	c, logs := backingUp(t, url)
+	s, ctx := start(t, c), bounded(t)
+	own, _ := inspect(t, s)
+	doortest.Until(t, ctx, "the age and the leader's problem are shown", func() bool {
+		a, err := own.Activity(ctx, &inspectpb.ActivityRequest{})
+		return err == nil && newestOf(t, a, "unshipped_seconds") > 0 &&
+			strings.Contains(fmt.Sprint(a.GetProblems()), "can't list the backups") &&
+			logs.FilterMessageSnippet(bucketFails).Len() > 0
+	})
+	report, err := own.Report(ctx, &inspectpb.ReportRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := report.String()
+	for _, want := range []string{"Backups fail", "detcd_backup_unshipped_age_seconds", bucketFails} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the report lacks %q", want)
+		}
+	}
+	_, address, _ := strings.Cut(url, "http://")
+	for _, hidden := range []string{"hidden-", address, bucketSecret} {
+		if strings.Contains(text, hidden) {
+			t.Errorf("the report has %q", hidden)
+		}
+	}
+	if strings.Contains(fmt.Sprint(logs.All()), bucketSecret) {
+		t.Error("the log has the secret")
+	}
+}
+
+func TestBackups_WithoutABucketThereIsNoAge(t *testing.T) {
+	own, _ := inspect(t, start(t, loopback(t)))
+	a, err := own.Activity(bounded(t), &inspectpb.ActivityRequest{})
+	if err != nil || !math.IsNaN(newestOf(t, a, "unshipped_seconds")) {
+		t.Errorf("got %v, error %v", a.GetSeries(), err)
 	}
 }
 

@@ -101,6 +101,27 @@ var topColumns = []topColumn{
 	{"BEHIND", 4, number("behind_entries"), rate},
 }
 
+// backupColumn is there only where members make backups.
+var backupColumn = topColumn{"UNSHIPPED", 2, number("unshipped_seconds"), age}
+
+func (t *Top) columns() []topColumn {
+	known := func(m TopMember) bool { return !math.IsNaN(backupColumn.value(&m)) }
+	if slices.ContainsFunc(t.Members, known) {
+		return append(slices.Clip(topColumns), backupColumn)
+	}
+	return topColumns
+}
+
+func age(seconds float64) string {
+	switch {
+	case seconds < 120:
+		return fmt.Sprintf("%.0f s", seconds)
+	case seconds < 120*60:
+		return fmt.Sprintf("%.0f min", seconds/60)
+	}
+	return fmt.Sprintf("%.0f h", seconds/3600)
+}
+
 func rate(n float64) string {
 	if n < 10 && n != math.Trunc(n) {
 		return strconv.FormatFloat(n, 'f', 1, 64)
@@ -117,17 +138,18 @@ func milliseconds(n float64) string {
 
 func bytesText(n float64) string { return humanize.Bytes(uint64(max(n, 0))) }
 
-// TopColumns is how many columns the members can be sorted by, the names aside.
-func TopColumns() int { return len(topColumns) }
+// Columns is how many columns the members can be sorted by, the names aside.
+func (t *Top) Columns() int { return len(t.columns()) }
 
 // Sort puts the members into the order of a column, the largest first; 0: of their names.
 func (t *Top) Sort(column int) {
+	columns := t.columns() // the last one may have gone since it was chosen
 	slices.SortStableFunc(t.Members, func(a, b TopMember) int {
 		byName := cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Endpoint, b.Endpoint))
-		if column == 0 {
+		if column == 0 || column > len(columns) {
 			return byName
 		}
-		value := topColumns[column-1].value
+		value := columns[column-1].value
 		return cmp.Or(cmp.Compare(value(&b), value(&a)), byName) // what is not known is the least
 	})
 }
@@ -237,7 +259,7 @@ func (t *Top) table(width, sorted int) []string {
 			}
 			rows = append(rows, []string{Plain(cmp.Or(m.Name, hexID(m.ID))), role})
 		}
-		for i, c := range topColumns {
+		for i, c := range t.columns() {
 			if c.rank > most && sorted != i+1 {
 				continue
 			}
@@ -297,12 +319,12 @@ func TopOnce(t Top) Answer {
 		},
 		table: func() (header []string, rows rows) {
 			header = []string{"endpoint", "member", "leader", "error"}
-			for _, c := range topColumns {
+			for _, c := range t.columns() {
 				header = append(header, c.head)
 			}
 			for _, m := range t.Members {
 				row := []string{m.Endpoint, Plain(m.Name), strconv.FormatBool(m.Leader), Plain(m.Error)}
-				for _, c := range topColumns {
+				for _, c := range t.columns() {
 					text := ""
 					if n := c.value(&m); !math.IsNaN(n) {
 						text = c.text(n)

@@ -31,3 +31,23 @@ func TestTop_CutsNothingOffWhatIsWrong(t *testing.T) {
 		}
 	}
 }
+
+func TestTop_ShowsTheAgeOfBackupsWhereThereAreAny(t *testing.T) {
+	top := Top{Members: []TopMember{{Name: "m1"}, {Name: "m2"}}}
+	if head := top.Lines(0, 0)[0].Text; strings.Contains(head, "UNSHIPPED") {
+		t.Errorf("without backups: %s", head)
+	}
+	top.Members[1].Numbers = map[string]float64{"unshipped_seconds": 420}
+	last := top.Columns()
+	top.Sort(last)
+	lines := top.Lines(0, last)
+	for i, want := range []string{"UNSHIPPED▼", " 7 min", " -"} {
+		if !strings.HasSuffix(lines[i].Text, want) {
+			t.Errorf("%q does not end with %q", lines[i].Text, want)
+		}
+	}
+	top.Members[0].Numbers = nil
+	if top.Sort(last); top.Members[0].Name != "m1" {
+		t.Errorf("once the column has gone, the order is %v", top.Members)
+	}
+}

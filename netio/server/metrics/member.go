@@ -112,6 +112,12 @@ func (m *Member) readStatus(s samples) {
 	s.gauge("detcd_pinned_views", int64(now.PinnedViews),
 		"States in use besides the newest one; one that is held for long keeps compaction from freeing memory.")
 	s.gauge("detcd_format_version", int64(now.Format), "The cluster's format version; a member whose build does not read it can't take part.")
+	if now.Backup.On {
+		s.add(prometheus.GaugeValue, "detcd_backup_unshipped_age_seconds",
+			now.Backup.Unshipped.Seconds(),
+			"Age of the oldest entry that is not known to be in the bucket for backups. 0 if all are.",
+			nil)
+	}
 }
 
 func (m *Member) readState(s samples) {

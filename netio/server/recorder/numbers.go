@@ -35,6 +35,7 @@ const (
 	leaseCount
 	behindEntries
 	leaderChanges
+	unshippedAge
 	seriesCount
 )
 
@@ -64,6 +65,7 @@ var series = [seriesCount]struct {
 	leaseCount:    {name: "leases"},
 	behindEntries: {name: "behind_entries"},
 	leaderChanges: {"leader_changes", "etcd_server_leader_changes_seen_total", false},
+	unshippedAge:  {"unshipped_seconds", "detcd_backup_unshipped_age_seconds", false},
 }
 
 // numbers are what the metrics say at a moment, as far as it is noted.

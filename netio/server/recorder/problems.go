@@ -3,6 +3,7 @@ package recorder
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -21,6 +22,7 @@ const (
 	// A disk has room for so many times the data, and so many bytes beside.
 	diskCopies, diskSpare = 2, 256 << 20
 	certificateNow        = 7 * 24 * time.Hour
+	backupsLate           = 5 * time.Minute
 )
 
 // An alert wakes somebody. Who looks here wants to know earlier.
@@ -47,8 +49,8 @@ type condition struct {
 	// connections is how many clients may have at most. byHand: nobody but an operator ends alarms.
 	connections int
 	byHand      bool
-	// namesClients is not for reports, which are handed on to others.
-	namesClients bool
+	// names lets problems name clients and the bucket. It is not for reports, which are handed on.
+	names bool
 
 	found []*inspectpb.Problem
 }
@@ -72,6 +74,7 @@ func (c *condition) problems() []*inspectpb.Problem {
 	c.lookAtDisk()
 	c.lookAtCertificates()
 	c.lookAtClients()
+	c.lookAtBackups()
 	slices.SortStableFunc(c.found, func(a, b *inspectpb.Problem) int {
 		switch {
 		case a.GetUrgent() == b.GetUrgent():
@@ -224,7 +227,7 @@ func inDays(left time.Duration) string {
 func (c *condition) lookAtClients() {
 	if i := slices.IndexFunc(c.status.Waiting, func(w node.Waiting) bool { return w.Overloaded() }); i >= 0 {
 		who := ""
-		if c.namesClients {
+		if c.names {
 			who = ": " + c.status.Waiting[i].String()
 		}
 		c.say("Others go on. The metric detcd_waiting_seconds says who waits, and for what.",
@@ -234,6 +237,24 @@ func (c *condition) lookAtClients() {
 		c.say("Raise the limit of open files (ulimit -n, or LimitNOFILE of systemd), or see who opens so many.",
 			"Clients have %.0f connections open, and there may be %d.", open, c.connections)
 	}
+}
+
+func (c *condition) lookAtBackups() {
+	b := c.status.Backup
+	if b.Unshipped > backupsLate { // in the same words at all members, so that top says it once
+		c.urgent("Writes go on. The leader knows why: see `detcdctl top --cluster`, or its log. "+
+			"All members need the same --backup-to.",
+			"Writes of more than %.0f minutes ago are in no backup yet.", backupsLate.Minutes())
+	}
+	if b.Problem == "" {
+		return
+	}
+	what := "can't use the bucket"
+	if c.names {
+		what = strings.TrimSuffix(b.Problem, ".")
+	}
+	c.say("It tries again, and writes go on. Look at the bucket and the credentials.",
+		"Backups fail, as this member %s.", what)
 }
 
 // last is the newest value of a series.

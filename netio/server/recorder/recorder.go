@@ -134,7 +134,7 @@ func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recen
 	now := hour[len(hour)-1]
 	a = &inspectpb.ActivityResponse{Members: r.members()}
 	c := r.condition(hour, a.GetMembers())
-	c.namesClients = true
+	c.names = true
 	a.Problems = c.problems()
 	recent = hour[0].revision
 	for _, p := range hour {

@@ -113,9 +113,18 @@ func TestProblems(t *testing.T) {
 		{"has taken 12 s so far", true, func(c *condition) { c.stuck = 12 * time.Second }},
 		{"to members has ended", true, func(c *condition) { c.certificates["peer"] = now.Add(-time.Minute) }},
 		{"and waits: 40 requests of app wait", false, func(c *condition) {
-			c.status.Waiting, c.namesClients = []node.Waiting{{Client: "app", Requests: 40, Oldest: time.Second}}, true
+			c.status.Waiting, c.names = []node.Waiting{{Client: "app", Requests: 40, Oldest: time.Second}}, true
 		}},
 		{"asks for more than this member can do, and waits.", false, func(c *condition) { c.status.Waiting = []node.Waiting{{Client: "app", Refused: 1}} }},
+		{"5 minutes ago are in no backup", true, func(c *condition) {
+			c.status.Backup.Unshipped = 6 * time.Minute
+		}},
+		{"as this member can't upload to s3://b.", false, func(c *condition) {
+			c.status.Backup.Problem, c.names = "can't upload to s3://b", true
+		}},
+		{"as this member can't use the bucket.", false, func(c *condition) {
+			c.status.Backup.Problem = "can't upload to s3://b"
+		}},
 		{"have 900 connections open", false, set(clientCount, 900)},
 	} {
 		c := well(now)
@@ -184,6 +193,7 @@ func TestAlerts_HaveTheBoundsOfProblems(t *testing.T) {
 		"LeaderChanges": {leadersSpan.Minutes(), manyLeaders}, "MemberBehind": {manyEntries},
 		"SpaceLow": {fullQuota}, "MemoryLow": {fullMemory}, "FewDescriptors": {fullConnections},
 		"DiskLow": {diskCopies, diskSpare}, "CertificateEnds": {certificateNow.Hours() / 24, 24, 3600},
+		"BackupsLate": {backupsLate.Seconds()},
 	} {
 		pattern, with := `(alert: Detcd`+alert+`\n +expr: .*[^\d.\n])`, "${1}"
 		for i, n := range numbers {

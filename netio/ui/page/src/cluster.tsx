@@ -1,7 +1,7 @@
 // The cluster: who is in it, how it does, and what is wrong.
 import { type Activity, newest, type Peer, type Problem } from './activity';
 import { call, own } from './api';
-import { type Bytes, count, fromBase64, plural, readable, size } from './bytes';
+import { type Bytes, count, duration, fromBase64, plural, readable, size } from './bytes';
 import { Hour, SinceOpened } from './charts';
 import * as health from './health';
 import { type Member, outage, type Status, withMajority } from './health';
@@ -47,6 +47,7 @@ export function Cluster() {
   const leader = members.find((m) => m.ID === status.leader);
   const me = members.find((m) => m.ID === status.header.member_id);
   const [keys, free] = [newest(activity.data, 'keys'), newest(activity.data, 'disk_free_bytes')];
+  const unshipped = newest(activity.data, 'unshipped_seconds');
   return (
     <>
       <h1>Cluster</h1>
@@ -58,6 +59,11 @@ export function Cluster() {
         <div><dt>Stored</dt><dd>{size(stored)}</dd>{quota > 0 ? <><Bar part={stored / quota} label="Part of the quota" /><small>of a quota of {size(quota)}</small></> : <small>no quota</small>}</div>
         {free === null ? <div><dt>API</dt><dd>{status.version}</dd><small>as of this version of etcd</small></div>
           : <div><dt>Free disk space</dt><dd>{size(free)}</dd><small>on member {me?.name}</small></div>}
+        {unshipped !== null && <div>
+          <dt>Backups</dt>
+          <dd>{unshipped < 1 ? 'up to date' : `${duration(unshipped)} behind`}</dd>
+          <small>{unshipped < 1 ? 'writes are in the bucket' : 'later writes are not in the bucket'}</small>
+        </div>}
       </dl>
       <Card title="Members" wide>
         <Table label="Members" rows={members} id={(m) => m.ID} columns={[

@@ -119,6 +119,11 @@ var everything = embed.Config{
 				Logger:     (*zap.Logger)(nil),
 			},
 			Logger: (*zap.Logger)(nil),
+
+			BackupTo:                  string(""),
+			BackupKeep:                time.Duration(0),
+			BackupRecipients:          []string(nil),
+			BackupMetadataCredentials: bool(false),
 		}
 	},
 }

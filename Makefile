@@ -72,6 +72,7 @@ unit-rest:
 	$(GO) test $(VETTED) -timeout 12m $(UNIT)
 
 unit-real: # they mostly wait
+	@[ -n "$$DETCD_WEED" ] || command -v weed >/dev/null || echo "SeaweedFS is missing (weed, or DETCD_WEED=/path/to/weed): backups are tried against a fake of S3 within the process."
 	$(AGAIN) --packages="$(REAL)" -- $(VETTED) -timeout 12m
 
 e2e: ## the end-to-end tests alone (E2E=full for the long forms; SERVER=/path/to/etcd asks the same of stock etcd)

@@ -63,7 +63,8 @@ func (k keys) decode(stored io.ReadCloser, f form) (io.ReadCloser, error) {
 		}
 	}
 	if err == nil && f.compressed {
-		d.zstd, err = zstd.NewReader(d.from, zstd.WithDecoderConcurrency(1),
+		d.packed.from = d.from
+		d.zstd, err = zstd.NewReader(&d.packed, zstd.WithDecoderConcurrency(1),
 			zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(windowMost))
 		d.from = d.zstd
 	}
@@ -74,8 +75,8 @@ func (k keys) decode(stored io.ReadCloser, f form) (io.ReadCloser, error) {
 	return d, nil
 }
 
-// source remembers whether the store has failed. To the layers above, a connection that breaks
-// looks like an object that is cut short.
+// source remembers whether a layer has failed. To those above, a connection that breaks looks like
+// an object that is cut short.
 type source struct {
 	from  io.Reader
 	bytes int64
@@ -97,6 +98,7 @@ func (s *source) Read(p []byte) (int, error) {
 type decoder struct {
 	stored  io.Closer
 	fetched source
+	packed  source // what zstd reads
 	zstd    *zstd.Decoder
 	from    io.Reader
 	err     error
@@ -107,8 +109,8 @@ func (d *decoder) Read(p []byte) (n int, err error) {
 		return 0, d.err
 	}
 	n, err = d.from.Read(p)
-	if err == io.EOF && d.zstd != nil && d.fetched.bytes < frameLeast {
-		err = io.ErrUnexpectedEOF // zstd takes no frame at all for no content
+	if err == io.EOF && d.zstd != nil && (d.packed.bytes < frameLeast || d.packed.err != nil) {
+		err = io.ErrUnexpectedEOF // zstd takes this for the end where a frame would begin
 	}
 	if err != nil && (err != io.EOF || d.fetched.err != nil) {
 		err = d.blame(err)

@@ -34,6 +34,10 @@ func startWeed(t testing.TB, weed string) string {
 		_, port, _ := net.SplitHostPort(address)
 		flag := []string{"port", "port.grpc"}[i%2]
 		args = append(args, fmt.Sprintf("-%s.%s=%s", parts[i/2], flag, port))
+		if flag == "port.grpc" { // no flag moves this socket, and a process that is killed leaves it
+			socket := fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%s.sock", parts[i/2], port)
+			t.Cleanup(func() { _ = os.Remove(socket) })
+		}
 	}
 	cmd := exec.Command(weed, args...)
 	// It looks for settings in its directory, the home and the environment.

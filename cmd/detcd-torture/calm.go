@@ -131,7 +131,16 @@ func (r *run) checkRestore() error {
 	if err != nil {
 		return fmt.Errorf("a polite client takes a backup: %w", err)
 	}
-	got, err := r.restore(ctx, file, revision)
+	if err := r.compareRestored(ctx, revision, "snapshot", "restore", file); err != nil {
+		return err
+	}
+	return errors.Join(os.Remove(file), os.RemoveAll(r.path("restored")))
+}
+
+// compareRestored wants the cluster's keys at a revision of the one that a command of the offline
+// tool makes.
+func (r *run) compareRestored(ctx context.Context, revision int64, command ...string) error {
+	got, err := r.restore(ctx, command, revision)
 	if err != nil {
 		return fmt.Errorf("the cluster that is restored from a backup: %w", err)
 	}
@@ -142,11 +151,11 @@ func (r *run) checkRestore() error {
 		return fmt.Errorf("at revision %d a restored backup has %s, and not %s",
 			revision, got, want)
 	}
-	return errors.Join(os.Remove(file), os.RemoveAll(r.path("restored")))
+	return nil
 }
 
 // restore returns the contents of a backup at a revision.
-func (r *run) restore(ctx context.Context, file string, revision int64) (string, error) {
+func (r *run) restore(ctx context.Context, command []string, revision int64) (string, error) {
 	s, err := r.newSite("restored", r.server, 1)
 	if err != nil {
 		return "", err
@@ -155,7 +164,7 @@ func (r *run) restore(ctx context.Context, file string, revision int64) (string,
 	if r.setup.users {
 		s.haveUsers()
 	}
-	if err := s.cluster.Restore(ctx, file); err != nil {
+	if err := s.cluster.Restore(ctx, command...); err != nil {
 		return "", err
 	}
 	if err := s.mend(); err != nil {

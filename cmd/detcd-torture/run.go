@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,6 +35,9 @@ type run struct {
 	sites atomic.Pointer[[]*site]
 	rand  *rand.Rand
 	setup setup
+	// bucketRand draws all that is about the bucket, and shifts no other draw.
+	bucketRand *rand.Rand
+	bucket     *bucket // nil: the cluster has none
 	// dir is this run's own.
 	dir, collector string
 	// etcdErrors are the kinds that etcd has given under the calm load; nil: it was not asked.
@@ -49,6 +53,9 @@ func runSeed(ctx context.Context, o options, seed uint64) bool {
 		// It has many times the memory, and a new member would need many minutes for a large store.
 		r.setup.memory, r.setup.bulk = 0, smallStore
 	}
+	r.bucketRand = rand.New(rand.NewPCG(seed, 1))
+	// Windows lets few users make the bucket's link.
+	r.setup.backups = r.bucketRand.IntN(2) == 0 && o.server.Ships && runtime.GOOS != "windows"
 	r.ctx, r.end = context.WithCancelCause(ctx)
 	defer r.end(nil)
 	r.sites.Store(new([]*site))
@@ -128,6 +135,13 @@ func (r *run) live() {
 		return
 	}
 	defer r.cluster.Close()
+	if r.setup.backups {
+		if r.bucket, err = newBucket(r.dir); !r.check(err) {
+			return
+		}
+		r.cluster.BackupFlags = []string{"--backup-to", r.bucket.url(),
+			"--backup-keep", backupsKeep.String()}
+	}
 	defer r.sample(r.site)()
 	until := time.Now().Add(r.length)
 	if !r.check(r.found(r.setup.users)) || r.old != nil && !r.check(r.upgrade()) ||
@@ -145,8 +159,11 @@ func (r *run) live() {
 		if !r.check(r.storm()) || !r.check(r.calm(round)) {
 			return
 		}
-		r.say("round %d is over: %s", round, r.summary())
-		if time.Until(until) < time.Since(began)/2 {
+		last := time.Until(until) < time.Since(began)/2
+		if (last || round%restoreEach == 0) && !r.check(r.checkBucket()) {
+			return
+		}
+		if r.say("round %d is over: %s", round, r.summary()); last {
 			return
 		}
 	}
@@ -181,7 +198,12 @@ func (r *run) storm() error {
 	draws := rand.New(rand.NewPCG(r.rand.Uint64(), 0))
 	r.during(r.site, r.setup.stormPlan(draws), draws.Uint64(), func(*load.Phase) error {
 		defer r.span("storm")()
+		weather := r.newWeather()
+		defer func() { r.check(weather.clear()) }()
 		for until := time.Now().Add(stormLength); time.Now().Before(until) && r.ctx.Err() == nil; {
+			if err := weather.change(); err != nil {
+				return err
+			}
 			r.rest(between(draws, 500*time.Millisecond, 3*time.Second))
 			if err := r.strike(draws); err != nil {
 				return err

@@ -21,6 +21,7 @@ type setup struct {
 	members              int
 	tls, users, tracing  bool
 	repairs              bool  // damaged members replace themselves
+	backups              bool  // go to a bucket; runSeed draws that
 	memory, quota, keeps int64 // bytes: the limit, the quota, --retain-log; 0: none
 	bulk                 int64 // bytes that are stored to begin with
 	manners              load.Manners
@@ -91,7 +92,7 @@ func (s setup) String() string {
 		text  string
 	}{
 		{s.tls, "TLS"}, {s.users, "users"}, {s.tracing, "tracing"},
-		{s.repairs, "--repair-from-peers"},
+		{s.repairs, "--repair-from-peers"}, {s.backups, "--backup-to"},
 		{s.memory > 0, fmt.Sprint("memory limit ", s.memory/mib, " MiB")},
 		{s.quota > 0, fmt.Sprint("quota ", s.quota/mib, " MiB")},
 		{s.keeps > 0, fmt.Sprint("--retain-log ", s.keeps/mib, " MiB")},

@@ -11,8 +11,8 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -40,6 +40,8 @@ type Cluster struct {
 	Network *Network
 	// TLS is what clients need; nil without TLS.
 	TLS *tls.Config
+	// BackupFlags are for members whose program ships backups, from their next start on.
+	BackupFlags []string
 
 	config      Config
 	certificate transport.TLSInfo
@@ -118,18 +120,11 @@ func (c *Cluster) Addresses() (all []string) {
 	return all
 }
 
-// Restore makes the data directories of a new cluster from a backup.
-func (c *Cluster) Restore(ctx context.Context, backup string) error {
-	utl, err := c.config.Program.Utl()
-	if err != nil {
-		return err
-	}
+// Restore makes the data directories of a new cluster, with a command of the offline tool.
+func (c *Cluster) Restore(ctx context.Context, command ...string) error {
 	for _, m := range c.Members {
-		args := append([]string{"snapshot", "restore", backup}, m.identity()...)
-		cmd := exec.CommandContext(ctx, utl, args...)
-		processtest.EndWithUs(cmd)
-		if said, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("%s: %w\n%s", cmd, err, said)
+		if err := c.config.Program.RunUtl(ctx, slices.Concat(command, m.identity())...); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -64,6 +64,9 @@ func (m *Member) flags() []string {
 	if m.Program.Detcd {
 		flags = append(flags, c.config.OwnFlags...)
 	}
+	if m.Program.Ships {
+		flags = append(flags, c.BackupFlags...)
+	}
 	if cert, key := c.certificate.CertFile, c.certificate.KeyFile; c.config.TLS {
 		flags = append(flags, "--cert-file", cert, "--key-file", key, "--peer-cert-file", cert,
 			"--peer-key-file", key, "--peer-trusted-ca-file", cert, "--peer-client-cert-auth")

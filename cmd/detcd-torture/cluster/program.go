@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // Program is a server binary that takes etcd's flags.
@@ -17,6 +19,8 @@ type Program struct {
 	Path string
 	// Detcd says that it has detcd's own flags and calls, and makes detcd's own promises.
 	Detcd bool
+	// Ships says that it has --backup-to, as earlier builds of detcd have not.
+	Ships bool
 	// Race says that it was built with the race detector, which multiplies its memory.
 	Race bool
 }
@@ -35,6 +39,10 @@ func Identify(path string) (Program, error) {
 			path, said, err)
 	}
 	p := Program{Path: found, Detcd: strings.Contains(string(said), "detcd")}
+	if p.Detcd {
+		help, _ := exec.CommandContext(ctx, found, "--help").Output() // what fails has no such flag
+		p.Ships = strings.Contains(string(help), "--backup-to")
+	}
 	if info, err := buildinfo.ReadFile(found); err == nil { // a script has none
 		p.Race = slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 	}
@@ -52,4 +60,18 @@ func (p Program) Utl() (string, error) {
 		return "", fmt.Errorf("put %s beside %s, to restore backups: %w", name, p.Path, err)
 	}
 	return path, nil
+}
+
+// RunUtl runs that tool. An error has all that it has said.
+func (p Program) RunUtl(ctx context.Context, args ...string) error {
+	utl, err := p.Utl()
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, utl, args...)
+	processtest.EndWithUs(cmd)
+	if said, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", cmd, err, said)
+	}
+	return nil
 }

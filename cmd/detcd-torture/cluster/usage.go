@@ -7,7 +7,9 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"time"
 
+	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 )
@@ -42,14 +44,9 @@ func (m *Member) Holdings() (Holdings, error) {
 			return Holdings{}, err
 		}
 	}
-	text, err := m.page("/metrics")
+	families, err := m.metrics()
 	if err != nil {
 		return Holdings{}, err
-	}
-	parser := expfmt.NewTextParser(model.UTF8Validation)
-	families, err := parser.TextToMetricFamilies(bytes.NewReader(text))
-	if err != nil {
-		return Holdings{}, fmt.Errorf("the metrics of %s: %w", m.Name, err)
 	}
 	gauge := func(name string) (sum int64) {
 		for _, one := range families[name].GetMetric() {
@@ -63,6 +60,33 @@ func (m *Member) Holdings() (Holdings, error) {
 		return h, fmt.Errorf("the metrics of %s tell of no goroutines, or no heap", m.Name)
 	}
 	return h, nil
+}
+
+// Unshipped is the age of the oldest entry that the member does not know to be in its bucket.
+func (m *Member) Unshipped() (time.Duration, error) {
+	const name = "detcd_backup_unshipped_age_seconds"
+	families, err := m.metrics()
+	if err != nil {
+		return 0, err
+	}
+	lines := families[name].GetMetric()
+	if len(lines) != 1 {
+		return 0, fmt.Errorf("the metrics of %s have %d lines of %s", m.Name, len(lines), name)
+	}
+	return time.Duration(lines[0].GetGauge().GetValue() * float64(time.Second)), nil
+}
+
+func (m *Member) metrics() (map[string]*dto.MetricFamily, error) {
+	text, err := m.page("/metrics")
+	if err != nil {
+		return nil, err
+	}
+	parser := expfmt.NewTextParser(model.UTF8Validation)
+	families, err := parser.TextToMetricFamilies(bytes.NewReader(text))
+	if err != nil {
+		return nil, fmt.Errorf("the metrics of %s: %w", m.Name, err)
+	}
+	return families, nil
 }
 
 // SaveProfiles writes what the member is doing, and what it holds, beside its log. One that does

@@ -1,0 +1,201 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/netio/server"
+)
+
+func TestBackup_OfARealMember(t *testing.T) {
+	bucket, dir, between := shippedStory(t)
+	from, history := urlOf(bucket), listed(t, bucket)[0]
+	t.Run("list", func(t *testing.T) {
+		if s := history.Spans; len(s) != 1 || s[0].From.Revision != 2 || s[0].To.Revision != storyEnd ||
+			len(history.Gaps) > 0 || history.Beyond != nil || history.Bytes < 3000 {
+			t.Fatalf("it lists %+v", history)
+		}
+		mentions(t, says(t, "backup list", from), "History "+history.History+": ",
+			"from revision 2 (entry ", "to   revision 7 (entry ", "with 1 base\n",
+			"etcdutl  "+history.History+"/etcd/")
+	})
+	t.Run("verify", func(t *testing.T) {
+		points := count(len(filesOf(t, bucket, "*/log/*")), "point")
+		mentions(t, says(t, "backup verify", from), "hash at "+points, "All objects are in order.\n")
+	})
+	t.Run("progress keeps out of the answer", func(t *testing.T) {
+		var out, progress strings.Builder
+		root := rootCommand("detcdutl", &out)
+		root.SetErr(&progress)
+		root.SetArgs([]string{"backup", "verify", from, "-w=json"})
+		if err := root.Execute(); err != nil || !strings.HasPrefix(out.String(), `{"histories":`) {
+			t.Errorf("error %v, printed %s", err, &out)
+		}
+		mentions(t, out.String(), `"ok":true`, `"bad":[]`)
+		mentions(t, progress.String(), "Reading object 1, "+history.History+"/base/")
+	})
+	t.Run("the newest", func(t *testing.T) {
+		made := vacant(t)
+		mentions(t, says(t, "restore --from", from, "--data-dir", made), "up to revision 7 (",
+			fmt.Sprintf("with: --history %s --to-entry %d\n", history.History, history.Spans[0].To.Entry))
+		mentions(t, refuses(t, "restore --from", from, "--data-dir", made), "not empty")
+		hasWholeStory(t, startedWith(t, configFor(made)))
+	})
+	t.Run("by time", func(t *testing.T) {
+		made := vacant(t)
+		says(t, "restore --from", from, "--data-dir", made, "--to-time", between.Format(time.RFC3339Nano))
+		hasK(t, made, 3, "3")
+	})
+	t.Run("by revision, bumped", func(t *testing.T) {
+		const flags = "--to-revision 4 --bump-revision 100 --mark-compacted"
+		made := vacant(t)
+		mentions(t, says(t, "restore "+flags, "--from", from, "--data-dir", made),
+			"begins at revision 104.", flags+"\n")
+		hasK(t, made, 104, "4")
+	})
+	t.Run("moments outside", func(t *testing.T) {
+		mentions(t, unrestored(t, bucket, "--to-revision=8"), "last moment before it", "revision 7 (")
+		mentions(t, unrestored(t, bucket, "--to-time=2001-01-01T00:00:00Z"), "after it is revision 2 (")
+	})
+	t.Run("three members", func(t *testing.T) { restoresThree(t, from) })
+	t.Run("the file for etcdutl", func(t *testing.T) {
+		made := vacant(t)
+		says(t, "snapshot restore", filepath.Join(bucket, history.EtcdFiles[0].Name), "--data-dir", made)
+		hasK(t, made, 2, "2")
+	})
+	t.Run("damaged", func(t *testing.T) { refusesDamage(t, bucket) })
+	t.Run("missing", func(t *testing.T) { refusesHoles(t, bucket) })
+	t.Run("new histories", func(t *testing.T) { beginsHistories(t, copyOfBucket(t, bucket), dir) })
+}
+
+var sameState = regexp.MustCompile(`same state with: (.*)\n`)
+
+// restoresThree gives the second and third member the flags that the first was told.
+func restoresThree(t *testing.T, from string) {
+	peers := processtest.Addresses(t, 3)
+	cluster := fmt.Sprintf("m0=http://%s,m1=http://%s,m2=http://%s", peers[0], peers[1], peers[2])
+	var configs []server.Config
+	same := ""
+	for i, peer := range peers {
+		c := configFor(vacant(t))
+		c.Name, c.WALDir = fmt.Sprint("m", i), vacant(t)
+		c.ListenPeerURLs = []url.URL{{Scheme: "http", Host: peer}}
+		c.AdvertisePeerURLs = c.ListenPeerURLs
+		out := says(t, "restore "+same, "--from", from, "--data-dir", c.DataDir, "--wal-dir", c.WALDir,
+			"--name", c.Name, "--initial-cluster", cluster, "--initial-cluster-token", "again",
+			"--initial-advertise-peer-urls", "http://"+peer)
+		same, configs = sameState.FindStringSubmatch(out)[1], append(configs, c)
+		filesOf(t, c.WALDir, "*.log")
+	}
+	var members []*server.Server
+	for _, c := range configs {
+		c.ElectionTimeout = time.Second // so that a busy machine keeps its leader
+		members = append(members, startedWith(t, c))
+	}
+	for _, s := range members {
+		select {
+		case <-s.Ready():
+		case <-time.After(time.Minute):
+			t.Fatal("a member is not ready")
+		}
+		hasWholeStory(t, s)
+	}
+}
+
+// beginsHistories has a restored cluster, a forced one and a wiped one ship to the story's bucket.
+func beginsHistories(t *testing.T, bucket, dir string) {
+	before := listed(t, bucket)[0]
+	restored := vacant(t)
+	says(t, "restore --to-revision 4 --from", urlOf(bucket), "--data-dir", restored)
+	second := ship(t, configFor(restored), bucket, 2, 4)
+	forced := configFor(dir)
+	forced.ForceNewCluster = true
+	third := ship(t, forced, bucket, 3, storyEnd)
+	wiped := ship(t, configFor(t.TempDir()), bucket, 4, 1)
+	if after := listed(t, bucket)[0]; fmt.Sprint(after) != fmt.Sprint(before) {
+		t.Errorf("the first history was %v, and is %v", before, after)
+	}
+	mentions(t, unrestored(t, bucket), "has 4 histories", "--history "+before.History,
+		"--history "+second.History, "--history "+third.History, "--history "+wiped.History)
+	mentions(t, unrestored(t, bucket, "--history=other"), `no history "other"`, before.History)
+	for flags, want := range map[string]int{"": 4, "--history " + second.History: 1} {
+		if out := says(t, "backup verify "+flags, urlOf(bucket)); strings.Count(out, "History ") != want {
+			t.Errorf("verify %s tells not of %d histories:\n%s", flags, want, out)
+		}
+	}
+	made := vacant(t)
+	says(t, "restore --history", second.History, "--from", urlOf(bucket), "--data-dir", made)
+	hasK(t, made, 4, "4")
+}
+
+// A member loses entries from its log while it ships none. It names the command that shows the gap.
+func TestBackup_AGapIsListed(t *testing.T) {
+	bucket, config := t.TempDir(), configFor(t.TempDir())
+	config.SnapshotEntries, config.CatchUpEntries = 10, 1
+	ship(t, config, bucket, 1, 1)
+	const puts = 100 // a file of the log has 64 MiB
+	during(t, startedWith(t, config), func(ctx context.Context, c *clientv3.Client) error {
+		first := filesOf(t, config.DataDir, "member/wal/*.log")[0]
+		for range puts {
+			if _, err := c.Put(ctx, "k", strings.Repeat("x", 1<<20)); err != nil {
+				return err
+			}
+		}
+		for filesOf(t, config.DataDir, "member/wal/*.log")[0] == first && ctx.Err() == nil {
+			time.Sleep(10 * time.Millisecond)
+		}
+		return errorOf(c.Compact(ctx, 1+puts))
+	})
+	core, logs := observer.New(zap.WarnLevel)
+	config.Logger = zap.New(core)
+	l := ship(t, config, bucket, 1, 1+puts)
+	if logs.FilterMessageSnippet("`detcdutl backup list`").Len() == 0 {
+		t.Errorf("the member has logged %v", logs.All())
+	}
+	if len(l.Gaps) != 1 || l.Gaps[0].From.Revision != 1 || l.Gaps[0].To.Revision != 1+puts {
+		t.Errorf("it lists %+v", l)
+	}
+	mentions(t, says(t, "backup list", urlOf(bucket)), "GAP")
+	mentions(t, says(t, "backup verify", urlOf(bucket)), "GAP", "All objects are in order.")
+	mentions(t, unrestored(t, bucket, "--to-revision=50"), "no object has entries",
+		"they reach is revision 1 (", "after it is revision 101 (")
+}
+
+func TestBackup_SaysWhatItNeeds(t *testing.T) {
+	empty := t.TempDir()
+	for flags, want := range map[string]string{
+		"":                             "has no backups",
+		"--history h":                  "has no backups",
+		"--to-revision 3 --to-entry 4": "only one of",
+		"--to-revision 0":              "names no moment",
+		"--to-revision -1":             "names no moment",
+		"--to-entry 0":                 "names no moment",
+		"--to-time=":                   "it takes 2026",
+		"--compare-with a":             "--compare-with is for a data directory",
+		"--drop-lost-keys":             "--drop-lost-keys is for a data directory",
+		"--from-wal-dir a":             "--from-wal-dir is for a data directory",
+	} {
+		mentions(t, unrestored(t, empty, strings.Fields(flags)...), want)
+	}
+	for _, flag := range []string{"--history", "--identity", "--to-entry", "--name", "--wal-dir"} {
+		mentions(t, refuses(t, "restore --from a --data-dir b --to-revision 3", flag, "1"),
+			flag+" is for a bucket")
+	}
+	mentions(t, refuses(t, "backup verify", urlOf(empty)), "has no backups")
+	mentions(t, says(t, "backup list", urlOf(empty)), "has no backups")
+	mentions(t, refuses(t, "backup list", empty), "file://")
+	if _, err := run("backup", "verify", urlOf(empty), "-w=table"); exitCode(err) != exitBadFeature {
+		t.Errorf("as a table: error %v", err)
+	}
+}

@@ -24,7 +24,7 @@ import (
 
 // advised finds what a message tells its reader to run: a command of detcd's between ` marks, or a
 // flag for the next start.
-var advised = regexp.MustCompile("`(detcd|detcdctl|detcdutl) [^`]*`|--(repair-from-peers|force-new-cluster|compare-with|drop-lost-keys)\\b")
+var advised = regexp.MustCompile("`(detcd|detcdctl|detcdutl) [^`]*`|--(repair-from-peers|force-new-cluster|compare-with|drop-lost-keys|to-entry)\\b")
 
 // toldIn returns what the messages of a file tell their readers to run. A message is a text that
 // the program can print: so help texts count, and comments do not.
@@ -115,6 +115,9 @@ var allAdvice = []advice{
 	{"node/boot/surgery.go", "--force-new-cluster", "the flag was carried out, and is to be dropped", "netio/e2e TestForceNewCluster"},
 	{"node/offline/versus.go", "--compare-with", "a cluster is begun with the data of one of several members", "cmd/detcdutl TestBeginningFromAMemberThatLags"},
 	{"node/comparison.go", "detcdctl alarm disarm", "members differ, and none is in the majority", "netio/e2e TestPages_Corruption"},
+	{"node/shipper.go", "detcdutl backup list", "entries have left the log unshipped", "cmd/detcdutl TestBackup_AGapIsListed"},
+	{"node/offline/shipped.go", "--to-entry", "an object is bad or missing", "cmd/detcdutl TestBackup_OfARealMember"},
+	{"cmd/detcdutl/backuprestore.go", "--to-entry", "further members are to get the same state", "cmd/detcdutl TestBackup_OfARealMember"},
 	{"node/era.go", "--repair-from-peers", "one member was restored from a backup, and the others were not", "netio/server TestRestore_OfOneMemberIsRefusedByTheOthers"},
 	{"node/newborn.go", "--repair-from-peers", "a member has lost its data", "netio/server TestRepairFromPeers_AfterRefusedStarts"},
 	{"node/newborn.go", "detcdctl member remove %x", "the same, by hand", "netio/server TestRefusals_WhatTheyNameByHandHelps"},

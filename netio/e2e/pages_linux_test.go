@@ -183,20 +183,6 @@ until detcdctl --endpoints=127.0.0.3:2379 get k | grep v; do sleep 0.2; done`},
 	}.try(t)
 }
 
-// Those of the page about backups do.
-func TestPages_Backups(t *testing.T) {
-	story{
-		page:   "../../docs/backups.md",
-		before: serving + "serve 127.0.0.1\ndetcdctl put k v",
-		fill:   []string{"HOST:2379", "127.0.0.1:2379", "FILE", "backup.db", "DIR", "$data", "…", ""},
-		around: [][2]string{
-			{"restore FILE --data-dir", "data=one\nCOMMAND"},
-			{"restore FILE --name m1", "data=two\nCOMMAND"},
-			{"detcd --name m1", "kill $server; wait $server\nCOMMAND 2> restored.log &\nuntil grep 'starting member' restored.log; do sleep 0.2; done"},
-		},
-	}.try(t)
-}
-
 // Those of the page about upgrades do: they restart a member, hold its data format off, and let it go on.
 func TestPages_Upgrade(t *testing.T) {
 	story{

@@ -59,6 +59,7 @@ var afterTrouble = []Part{
 	later("dies within a change", Strikes, scenario.DiesWithinChange),
 	later("replaced", Strikes, scenario.Replaced),
 	later("calm", Looks, scenario.Calm),
+	later("ships", Asks, scenario.Ships),
 	later("remains", Looks, scenario.Remains),
 	later("scrubs", Strikes, scenario.Scrub),
 	later("lost value", Strikes, scenario.LosesValue),
@@ -73,6 +74,7 @@ var afterTrouble = []Part{
 var atTheEnd = []Part{
 	later("power loss", Strikes, scenario.LosesPower),
 	later("past", Looks, scenario.PastLeads),
+	later("shipped", Looks, scenario.ShippedLeads),
 	later("salvage", Strikes, scenario.Salvage),
 	later("anew", Strikes, scenario.BeginsAnew),
 	later("rest", Asks, scenario.Rest),

@@ -26,8 +26,7 @@ func List(b port.Bucket) ([]*Catalog, error) {
 			all = append(all, &Catalog{History: o.History})
 		}
 		o.Stored = stored
-		of := all[len(all)-1].of(o.Kind)
-		*of = append(*of, o)
+		all[len(all)-1].Add(o)
 		return true
 	})
 	if err != nil {
@@ -37,6 +36,13 @@ func List(b port.Bucket) ([]*Catalog, error) {
 		return cmp.Compare(a.End().UnixMs, b.End().UnixMs)
 	})
 	return all, nil
+}
+
+// Add adds an object of the catalog's history.
+func (c *Catalog) Add(o Object) {
+	of := c.of(o.Kind)
+	behind := sort.Search(len(*of), func(i int) bool { return (*of)[i].Index > o.Index })
+	*of = slices.Insert(*of, behind, o)
 }
 
 func (c *Catalog) of(kind Kind) *[]Object {
@@ -73,7 +79,8 @@ func stored(list []Object) (bytes int64) {
 func (c *Catalog) Without(o Object) *Catalog {
 	rest := *c
 	of := rest.of(o.Kind)
-	*of = slices.DeleteFunc(slices.Clone(*of), func(p Object) bool { return p == o })
+	same := func(p Object) bool { return p.Point == o.Point && p.First == o.First }
+	*of = slices.DeleteFunc(slices.Clone(*of), same)
 	return &rest
 }
 

@@ -33,6 +33,7 @@ type Checks struct {
 	away      []away       // members that were down when a leader was elected
 	whatIfs   *prng.Source // see whatif.go
 	slowReads *prng.Source // see roots.go; nil: nobody reads slowly
+	backups   backups
 }
 
 // ledger is what is known of one cluster's log. All its maps are looked up, never ranged.
@@ -133,6 +134,7 @@ func (c *Checks) committed(r *life, e node.LogEntry) {
 		return
 	}
 	c.applied[name], c.Newest[b.Proposer] = true, b.Incarnation
+	c.noted(b.Note)
 	if b.Raise > c.format {
 		c.format = b.Raise
 		c.raises(e.Term, b.Raise)

@@ -30,6 +30,8 @@ type Cluster struct {
 	World  *world.World
 	Story  *story.Story
 	Counts counts.Counts
+	// Bucket is where the members ship their log; nil: they don't.
+	Bucket *world.Bucket
 	// Seats are those of all members that there ever were, in the order in which they came.
 	Seats []*Seat
 	On    Hooks
@@ -65,6 +67,9 @@ func New(s setup.Setup, tracer *world.Tracer) *Cluster {
 	c.World.ByPlace(s.Chance)
 	rand.Reader = c.World.Draws(c.World.Stream("raft"))
 	c.Story = story.New(c.World, tracer, c.Named, c.hostName)
+	if s.Backups {
+		c.Bucket = c.World.NewBucket()
+	}
 	c.Excuses = []Excuse{removal, notLetIn}
 	return c
 }

@@ -132,6 +132,11 @@ func (p *Process) ports() node.Ports {
 	if s.Host.Lanes() != len(Lanes) {
 		panic(fmt.Sprintf("sim: a member has the lanes %v, and is given %d", Lanes, s.Host.Lanes()))
 	}
+	if b := c.Bucket; b != nil {
+		ports.Backup = &node.BackupPorts{Bucket: b,
+			LogLane: b.Lane(s.Host, "shipping"), BaseLane: b.Lane(s.Host, "bases"),
+			NewHistory: func() string { return fmt.Sprintf("%016x", s.runs.Uint64()) }}
+	}
 	if life := s.Starts; c.Setup.Publishing {
 		ports.Joined = func() { p.Published = life }
 		ports.TokenKey = func() string { return fmt.Sprint(s.fuses.Uint64()) }

@@ -65,6 +65,8 @@ type Counts struct {
 	WhatIfs, WhatIfElections, MidChanges uint64
 	// LostValues are values that were damaged on the disk of a cluster's only member.
 	LostValues uint64
+	// Shipped and Pruned are objects that came into the bucket and went, Restored moments of it.
+	Shipped, Pruned, Restored uint64
 	// SpaceLooks counts how often a member under load was held to the bound for its files of values.
 	SpaceLooks uint64
 	// Called is how often each method of the API was called, by its path.

@@ -105,6 +105,8 @@ var kinds = []kind{
 	{name: "hurry", seeds: 400, every: span{4 * sec, 20 * sec}, new: newHurries},
 	{name: "echo", always: true, members: 2, seeds: 300, every: span{5 * sec, 20 * sec},
 		lasts: span{200 * ms, 4 * sec}, new: newEchoes},
+	{name: "bucket", always: true, lasts: span{sec, 40 * sec},
+		new: stateless(troublesBucket, mendBucket)},
 }
 
 // Rates says of each kind which seeds have it, for setup.Draw.

@@ -51,7 +51,7 @@ func Sequel(r *Run) {
 	damaged := func(s *cluster.Seat) bool {
 		return s.Closed || s.ValuesDamaged || s.MayBeDamaged || check.Defective(s)
 	}
-	often := alone || r.Setup.Users || chance.Permille(120) // few runs have users, or one member
+	often := alone || r.Setup.Users || r.Bucket != nil || chance.Permille(120) // few runs have users, or one member
 	if r.Failure != nil || !often ||
 		slices.ContainsFunc(r.Seats, damaged) || r.Leader() == nil {
 		return
@@ -64,6 +64,10 @@ func Sequel(r *Run) {
 	file, err := backupOf(v)
 	v.Release()
 	switch {
+	case r.Bucket != nil && !r.Setup.Users && chance.Permille(250):
+		q.wipe(r)
+	case r.Bucket != nil && chance.Permille(400) && catchesUp(r):
+		q.restoreShipped(r)
 	case alone && !q.auth && chance.Permille(700):
 		q.damage(r)
 	case errors.Is(err, errNoBackup):

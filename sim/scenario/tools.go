@@ -94,19 +94,25 @@ func backupOf(v *statemachine.View) (file []byte, err error) {
 // restore` does. Scripts remove member/ before, and nothing else. It returns the first state.
 func Restore(s *cluster.Seat, file []byte, founders []node.Peer,
 	bump uint64) (first *statemachine.Machine, err error) {
-	tree, how := s.Host.Tree(), restorationOf(s, file, founders, bump)
+	how := restorationOf(s, file, founders, bump)
 	state := how.State
 	how.State = func(b offline.Beginning) (_ *statemachine.Machine, err error) {
 		first, err = state(b)
 		return first, err
 	}
+	err = restoreInto(s, how)
+	return first, err
+}
+
+// restoreInto makes a member's data anew.
+func restoreInto(s *cluster.Seat, how boot.Restoration) error {
+	tree := s.Host.Tree()
 	if err := tree.RemoveAll(filepath.Join(s.Flags.DataDir, datadir.MemberName)); err != nil {
-		return nil, err
+		return err
 	}
 	dir, err := s.OpenDir(true)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		_, err = boot.Restore(tree, dir, how)
 	}
-	_, err = boot.Restore(tree, dir, how)
-	return first, err
+	return err
 }

@@ -74,6 +74,8 @@ type Setup struct {
 	NoticedEnds bool
 	// Lag is a follower that misses something when all trouble is over.
 	Lag LagSetup
+	// Backups: the members ship their log to a bucket.
+	Backups bool
 	// Floods: a client asks for more than the members can do, when all trouble is over.
 	Floods bool
 	// Posts is how clients' calls go as bytes.
@@ -146,6 +148,7 @@ func Draw(seed uint64, faults []Rate) Setup {
 		c.usualPace()
 	}
 	c.pickRates(faults, true)
+	c.pickBackups()
 	if succession > 0 {
 		delete(c.Faults, "restart") // see pickPosts
 		c.Faults["depose"] = succession

@@ -1,0 +1,34 @@
+package setup
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/detcd/detcd/sim/prng"
+)
+
+// pickBackups has the members of some runs ship their log to a bucket. Hours and days are seconds
+// there, so that a run has many bases, and prunes.
+func (c *Setup) pickBackups() {
+	s := prng.New(c.Seed, "backups")
+	if c.Backups = s.Permille(300); !c.Backups {
+		return
+	}
+	if s.Permille(850) {
+		c.Faults["bucket"] = s.Duration(3*time.Second, 25*time.Second)
+	}
+	if s.Permille(800) {
+		c.Node.BackupKeep = s.Duration(time.Second, time.Minute)
+	}
+	b, l := &bounds{seed: c.Seed, scaled: 750}, &c.Node.Limits
+	scale(b, "ship interval", &l.ShipInterval, 300*time.Millisecond, 5*time.Second)
+	scale(b, "survey interval", &l.SurveyInterval, 2*time.Second, time.Minute)
+	scale(b, "base interval", &l.BaseInterval, 8*time.Second, 2*time.Minute)
+	l.BaseAfterBytes = []int64{0, 1, 16 << 10}[s.Intn(3)]
+	c.Scaled = append(c.Scaled, b.told...)
+}
+
+// ShipInterval is the least time between two uploads of the log, also where that is the default.
+func (c *Setup) ShipInterval() time.Duration {
+	return cmp.Or(c.Node.Limits.ShipInterval, 5*time.Second)
+}

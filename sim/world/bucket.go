@@ -1,0 +1,152 @@
+package world
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/prng"
+)
+
+// Bucket implements port.Bucket. It belongs to no host, so it outlives all crashes.
+type Bucket struct {
+	// Trouble is what goes wrong with it now.
+	Trouble BucketTrouble
+	// Changed, unless nil, is told of each object that has come or gone.
+	Changed func(name string, stored int64, gone bool)
+
+	w       *World
+	chance  *prng.Source
+	objects map[string][]byte // looked up, never ranged
+	names   []string          // in order
+}
+
+// BucketTrouble is what goes wrong with a bucket; the zero value is nothing.
+type BucketTrouble struct {
+	// Away fails each call, and Full each upload after its first bytes.
+	Away, Full bool
+	// LostAnswers is how many changes of 1,000 are made, and fail all the same. Where Late is not
+	// zero, such a change is made up to so much later.
+	LostAnswers int
+	Late        time.Duration
+	// Slow is up to how much longer than BucketTakes a piece of work takes.
+	Slow time.Duration
+}
+
+// BucketTakes is how long a piece of work takes at most with a bucket that is well.
+const BucketTakes = 50 * time.Millisecond
+
+var (
+	errBucketAway = errors.New("the bucket is away")
+	errBucketFull = errors.New("the bucket is full")
+	errAnswerLost = errors.New("the bucket's answer is lost")
+)
+
+// NewBucket returns an empty bucket.
+func (w *World) NewBucket() *Bucket {
+	return &Bucket{w: w, chance: w.Stream("bucket"), objects: map[string][]byte{}}
+}
+
+// Take makes this bucket hold what one of another world holds.
+func (b *Bucket) Take(of *Bucket) {
+	b.objects, b.names = maps.Clone(of.objects), slices.Clone(of.names)
+}
+
+// Put implements port.Bucket.
+func (b *Bucket) Put(name string, write func(io.Writer) error) (int64, error) {
+	var content bytes.Buffer
+	to := io.Writer(&content)
+	if b.Trouble.Away {
+		return 0, errBucketAway
+	} else if b.Trouble.Full {
+		to = fullBucket{}
+	}
+	if err := write(to); err != nil {
+		return 0, err
+	}
+	return int64(content.Len()), b.change(name, content.Bytes())
+}
+
+type fullBucket struct{}
+
+func (fullBucket) Write([]byte) (int, error) { return 0, errBucketFull }
+
+// Remove implements port.Bucket.
+func (b *Bucket) Remove(name string) error {
+	if b.Trouble.Away {
+		return errBucketAway
+	}
+	return b.change(name, nil)
+}
+
+// change stores an object, or without content removes it: now, or later than its caller is told.
+func (b *Bucket) change(name string, content []byte) error {
+	if !b.chance.Permille(b.Trouble.LostAnswers) {
+		b.Set(name, content)
+		return nil
+	}
+	b.w.After(b.chance.Duration(0, b.Trouble.Late), Fault, func() { b.Set(name, content) })
+	return errAnswerLost
+}
+
+// Set stores an object at once, or without content removes it.
+func (b *Bucket) Set(name string, content []byte) {
+	at, there := slices.BinarySearch(b.names, name)
+	switch {
+	case there && content == nil:
+		b.names = slices.Delete(b.names, at, at+1)
+	case !there && content != nil:
+		b.names = slices.Insert(b.names, at, name)
+	}
+	if b.objects[name] = content; b.Changed != nil && there == (content == nil) {
+		b.Changed(name, int64(len(content)), there)
+	}
+}
+
+// Get implements port.Bucket.
+func (b *Bucket) Get(name string) (io.ReadCloser, error) {
+	switch {
+	case b.Trouble.Away:
+		return nil, errBucketAway
+	case b.objects[name] == nil:
+		return nil, fmt.Errorf("%s: %w", name, port.ErrNotExist)
+	}
+	return io.NopCloser(bytes.NewReader(b.objects[name])), nil
+}
+
+// List implements port.Bucket.
+func (b *Bucket) List(prefix, after string, visit func(string, int64) bool) error {
+	if b.Trouble.Away {
+		return errBucketAway
+	}
+	for _, name := range b.names {
+		if strings.HasPrefix(name, prefix) && name > after &&
+			!visit(name, int64(len(b.objects[name]))) {
+			break
+		}
+	}
+	return nil
+}
+
+// Lane makes a lane of a host's present life whose work takes as long as the bucket does.
+func (b *Bucket) Lane(h *Host, name string) port.Lane {
+	return bucketLane{h.LaneApart(name, 0, 0), b}
+}
+
+type bucketLane struct {
+	lane   *Lane
+	bucket *Bucket
+}
+
+func (l bucketLane) Run(work, done func()) {
+	// Now and then a lane waits up to eleven times as long.
+	l.lane.SetWait(l.bucket.chance.Duration(time.Millisecond, BucketTakes/11) +
+		l.bucket.chance.Duration(0, l.bucket.Trouble.Slow))
+	l.lane.Run(work, done)
+}

@@ -26,7 +26,8 @@ type cluster struct {
 	config Config
 	world  *world.World
 	seats  []*seat
-	lives  uint64 // of all seats
+	lives  uint64        // of all seats
+	bucket *world.Bucket // for backups; nil: there are none
 	// lose says whether a message is lost; nil: none is. It may keep a copy of it.
 	lose func(from, to port.MemberID, payload []byte) bool
 }
@@ -157,7 +158,13 @@ func (s *seat) tryOpen() error {
 	config := s.config()
 	s.c.lives++
 	config.Life = s.c.lives
-	m, err := Open(config, s.ports())
+	ports := s.ports()
+	if b := s.c.bucket; b != nil {
+		ports.Backup = &BackupPorts{Bucket: b,
+			LogLane: b.Lane(s.host, "log"), BaseLane: b.Lane(s.host, "bases"),
+			NewHistory: func() string { return fmt.Sprint("life", config.Life) }}
+	}
+	m, err := Open(config, ports)
 	if err != nil {
 		s.host.Leave()
 		return err

@@ -157,7 +157,8 @@ func (s *shipper) advance(r *shipRun, now port.Instant) {
 	}
 	switch {
 	case s.busy:
-	case now >= r.surveyAt && (!r.surveyed || !s.bases.busy):
+	case now >= r.surveyAt && (!r.surveyed || !s.bases.busy && r.sent.Index > 0):
+		// Not between a gap and its base: the survey would lead back before the gap.
 		s.survey(r, now)
 	case r.surveyed && now >= r.shipAt:
 		s.ship(r, now)
@@ -275,7 +276,7 @@ func (s *shipper) lose(r *shipRun, why error) {
 	s.log(port.Warn, "the backups have a gap: entries have left the log before they were shipped. "+
 		"A new base follows; `detcdutl backup list` shows what can be restored",
 		"after-revision", r.sent.Revision, "after-entry", r.sent.Index, "error", why)
-	r.sent, r.baseAt = archive.Point{}, s.now()
+	r.sent, r.shipAt, r.baseAt = archive.Point{}, s.now(), s.now()
 }
 
 // unshipped returns the index after which the log is wanted for the backups; 0: it is not.

@@ -32,8 +32,16 @@ func (c *Checks) listenToBucket() {
 	})
 }
 
-// Offers says whether an entry of a history can be restored, or could be until it was pruned.
-func (c *Checks) Offers(history string, index uint64) bool {
+// Restorable is the last entry of a history that can be restored; 0: none can.
+func (c *Checks) Restorable(history string) (index uint64) {
+	for _, s := range c.catalog(history).Spans() {
+		index = s.To.Index
+	}
+	return index
+}
+
+// offers says whether an entry of a history can be restored, or could be until it was pruned.
+func (c *Checks) offers(history string, index uint64) bool {
 	spans := c.catalog(history).Spans()
 	return slices.ContainsFunc(spans, func(s archive.Span) bool {
 		return index <= s.To.Index && (index >= s.From.Index || c.outdated(s.From))
@@ -56,7 +64,7 @@ func (c *Checks) outdated(p archive.Point) bool {
 // noted sees a note of shipping that is committed. By it members let go of the log, and say that
 // all is well.
 func (c *Checks) noted(n *statemachine.ShipNote) {
-	if n != nil && n.Shipped > 0 && !c.Offers(n.History, n.Shipped) {
+	if n != nil && n.Shipped > 0 && !c.offers(n.History, n.Shipped) {
 		c.Failf("what counts as shipped can be restored", "%v, but the bucket offers %v", n,
 			c.catalog(n.History).Spans())
 	}

@@ -68,7 +68,7 @@ func Ships(r *Run) {
 	if r.Counts.Leaders != leaders || then.History == "" {
 		return
 	}
-	if !r.Checks.Offers(then.History, then.Written) {
+	if r.Checks.Restorable(then.History) < then.Written {
 		r.Failf("backups go on", "entry %d is not in the bucket after %v", then.Written, within)
 	}
 	if !catchesUp(r) {
@@ -146,6 +146,9 @@ func restores(r *Run, from *offline.Shipped, at offline.Moment) {
 	case !known || hash != machine.StateHash():
 		why = "the cluster's was another one"
 	case !at.Time.IsZero():
+		for index > 0 && r.Checks.UnixMs[index] == 0 { // what has no time counts with the last write
+			index--
+		}
 		why = otherTime(r, index, shippedBefore(from.Catalog, at.Time), at.Time)
 	}
 	if why != "" {

@@ -1,0 +1,153 @@
+package archive_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// object reads "b5", "e5" or "l3-5". Entry n has revision n, and is of second n.
+func object(short string) archive.Object {
+	kinds := map[byte]archive.Kind{'b': archive.Base, 'l': archive.Log, 'e': archive.Etcd}
+	o := archive.Object{History: "h", Kind: kinds[short[0]]}
+	if n, _ := fmt.Sscanf(short[1:], "%d-%d", &o.First, &o.Index); n == 1 {
+		o.First, o.Index = 0, o.First
+	}
+	o.Revision, o.UnixMs = int64(o.Index), int64(o.Index)*1000
+	return o
+}
+
+func bucketOf(objects string) *world.Bucket {
+	b := world.New(1, nil).NewBucket()
+	for short := range strings.FieldsSeq(objects) {
+		b.Set(object(short).Name(), []byte("x"))
+	}
+	return b
+}
+
+func names(b port.Bucket) (all []string) {
+	_ = b.List("", "", func(name string, _ int64) bool { all = append(all, name); return true })
+	return all
+}
+
+func TestNames_Stay(t *testing.T) {
+	for short, want := range map[string]string{
+		"b5":   "h/base/00000000000000000005-r5-19700101T000005.000Z",
+		"l3-5": "h/log/00000000000000000005-r5-19700101T000005.000Z-f3",
+		"e5":   "h/etcd/00000000000000000005-r5-19700101T000005.000Z.db",
+	} {
+		if read, ours := archive.Parse(want); object(short).Name() != want || !ours ||
+			read != object(short) {
+			t.Errorf("%s is called %s, and %s is read as %v", short, object(short).Name(), want, read)
+		}
+		for _, other := range []string{want + "~", "a/" + want, want[1:], want[:len(want)-2],
+			strings.Replace(want, "/0", "/", 1)} {
+			if _, ours := archive.Parse(other); ours {
+				t.Errorf("%s is taken for a backup", other)
+			}
+		}
+	}
+}
+
+func TestCatalog_Spans(t *testing.T) {
+	for objects, want := range map[string]string{
+		"l1-5":                      "",
+		"b5 e9":                     "5-5",
+		"b5 l6-7 l8-9 b9 l10-12":    "5-12",
+		"b5 l3-7 l6-6 l6-9 l8-10":   "5-10", // of several leaders
+		"b5 l8-9 l6-12":             "5-12",
+		"b5 l6-7 l9-10":             "5-7",
+		"b5 l6-7 l9-10 b10 l11-12":  "5-7 10-12",
+		"b5 l6-7 b8 l9-10 b20 l1-4": "5-7 8-10 20-20",
+	} {
+		all, err := archive.List(bucketOf(objects))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		var tip archive.Point
+		for _, s := range all[0].Spans() {
+			got, tip = append(got, fmt.Sprintf("%d-%d", s.From.Index, s.To.Index)), s.To
+		}
+		survey, err := archive.TakeSurvey(bucketOf(objects), "h")
+		if strings.Join(got, " ") != want || err != nil || survey.Tip != tip {
+			t.Errorf("%s: the spans are %v, not %s; a leader finds %v, %v", objects, got, want,
+				survey.Tip, err)
+		}
+	}
+}
+
+func TestPrune(t *testing.T) {
+	const all = "b2 e2 l3-4 b4 e4 l5-6 l5-8 b7 l9-9 b9 e9"
+	for _, c := range []struct {
+		from int64
+		most int
+		left string
+	}{
+		{4, 99, all},
+		{5, 99, "b4 e4 l5-6 l5-8 b7 l9-9 b9 e9"},
+		{8, 99, "e4 l5-8 b7 l9-9 b9 e9"},
+		{99, 99, "b9 e9"},
+		{99, 2, "e2 l3-4 e4 l5-6 l5-8 b7 l9-9 b9 e9"},
+	} {
+		b, want := bucketOf(all), bucketOf(c.left)
+		for _, other := range []string{"g" + object("b1").Name()[1:], "h/base/notes.txt"} {
+			b.Set(other, []byte("x"))
+			want.Set(other, []byte("x"))
+		}
+		if _, err := archive.Prune(b, "h", c.from*1000, c.most); err != nil ||
+			!slices.Equal(names(b), names(want)) {
+			t.Errorf("from %d on, %d at most: %v is left, %v", c.from, c.most, names(b), err)
+		}
+	}
+}
+
+func TestLog_NoDamagedEntryIsTold(t *testing.T) {
+	o, file := object("l3-5"), &bytes.Buffer{}
+	w := archive.NewLogWriter(file, o)
+	for i := o.First; i <= o.Index; i++ {
+		if err := w.End(0); !errors.Is(err, archive.ErrOutOfOrder) {
+			t.Fatalf("it ends before entry %d: %v", i, err)
+		}
+		if err := w.Add(&raftpb.Entry{Index: &i, Term: &i, Data: fmt.Append(nil, i)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.End(42); err != nil {
+		t.Fatal(err)
+	}
+	told := 0
+	read := func(content []byte, as archive.Object) (uint64, error) {
+		return archive.ReadLog(bytes.NewReader(content), as, func(e *raftpb.Entry) error {
+			if told++; string(e.GetData()) != fmt.Sprint(e.GetIndex()) || e.GetTerm() != e.GetIndex() {
+				t.Errorf("%v is told", e)
+			}
+			return nil
+		})
+	}
+	if hash, err := read(file.Bytes(), o); hash != 42 || err != nil || told != 3 {
+		t.Fatalf("%d entries, hash %d, %v", told, hash, err)
+	}
+	if _, err := read(file.Bytes(), object("l4-6")); !errors.Is(err, port.ErrGarbled) {
+		t.Errorf("under another name: %v", err)
+	}
+	for at := range file.Len() {
+		flipped := bytes.Clone(file.Bytes())
+		flipped[at] ^= 0x10
+		longer := append(bytes.Clone(file.Bytes()), byte(at))
+		for _, content := range [][]byte{flipped, file.Bytes()[:at], longer} {
+			if _, err := read(content, o); !errors.Is(err, port.ErrGarbled) {
+				t.Errorf("damaged at %d: %v", at, err)
+			}
+		}
+	}
+}

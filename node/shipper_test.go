@@ -1,0 +1,195 @@
+package node
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// newShippingCluster has small segments and snapshots, and a base in its bucket.
+func newShippingCluster(t *testing.T, members int) (*cluster, *seat) {
+	t.Helper()
+	c := newSeats(t, members, func(c *Config) {
+		c.SegmentBytes, c.SnapshotBytes, c.RetainBytes, c.CatchUpEntries = 8<<10, 4<<10, 32<<10, 1
+		c.Limits.SurveyInterval = 20 * time.Second
+	})
+	c.bucket = c.world.NewBucket()
+	for _, s := range c.seats {
+		s.open()
+	}
+	l := c.leader()
+	l.ships()
+	return c, l
+}
+
+// ships waits until all that this member has applied counts as shipped.
+func (s *seat) ships() {
+	s.c.t.Helper()
+	s.c.until("all is shipped", func() bool {
+		state := s.member.machine.Shipping()
+		return state.History != "" && !state.Behind()
+	})
+}
+
+// overwrites puts a KiB to one key, so many times.
+func (s *seat) overwrites(times int) {
+	for range times {
+		s.apply(&pb.InternalRaftRequest{
+			Put: &pb.PutRequest{Key: []byte("k"), Value: bytes.Repeat([]byte("v"), 1<<10)}})
+	}
+}
+
+func (s *seat) compactsAll() {
+	s.apply(&pb.InternalRaftRequest{
+		Compaction: &pb.CompactionRequest{Revision: s.member.machine.Revision()}})
+}
+
+// wantSpans checks how many spans each history has, and that the last one is up to date.
+func (c *cluster) wantSpans(want ...int) {
+	c.t.Helper()
+	all, err := archive.List(c.bucket)
+	var got []int
+	for _, catalog := range all {
+		got = append(got, len(catalog.Spans()))
+	}
+	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
+		c.t.Fatalf("the histories have %v spans, not %v (%v)", got, want, err)
+	}
+	spans, revision := all[len(all)-1].Spans(), c.leader().member.machine.Revision()
+	if end := spans[len(spans)-1].To; end.Revision != revision {
+		c.t.Fatalf("the backups end with %v, and the cluster has revision %d", end, revision)
+	}
+}
+
+func TestShipper_KeepsTheLogThroughAShortOutage(t *testing.T) {
+	c, l := newShippingCluster(t, 3)
+	c.bucket.Trouble.Away = true
+	for range 9 { // more than followers are kept, and less than the bound
+		l.overwrites(10)
+		l.compactsAll()
+	}
+	c.run(30 * time.Second)
+	for _, s := range c.seats {
+		b := s.member.Status().Backup
+		if b.Unshipped < 30*time.Second || strings.Contains(b.Problem, "away") != (s == l) {
+			t.Errorf("member %d says %+v", s.id, b)
+		}
+	}
+	l.kill() // the next leader has kept the log, too
+	c.bucket.Trouble.Away = false
+	l = c.leader()
+	l.ships()
+	c.wantSpans(1)
+	if b := l.member.Status().Backup; b.Unshipped != 0 || b.Problem != "" {
+		t.Errorf("all is shipped, and it says %+v", b)
+	}
+}
+
+func TestShipper_ADeadBucketFillsNoDisk(t *testing.T) {
+	markGap.Expect(t)
+	c, l := newShippingCluster(t, 1)
+	c.bucket.Trouble.Away = true
+	for range 100 {
+		l.overwrites(10)
+		l.compactsAll()
+		var bytes int64
+		for _, span := range l.member.writer.log.Spans() {
+			bytes += span.Bytes
+		}
+		if most := 6 * c.config.RetainBytes; bytes > most {
+			t.Fatalf("the log takes %d bytes, more than %d", bytes, most)
+		}
+	}
+	c.bucket.Trouble.Away = false
+	l.ships()
+	c.wantSpans(2)
+}
+
+// A start does not know the terms of entries from before its snapshot.
+func TestShipper_ARestartMakesNoGap(t *testing.T) {
+	markReread.Expect(t)
+	c, l := newShippingCluster(t, 1)
+	c.bucket.Trouble.Away = true
+	for range 3 {
+		l.overwrites(10)
+		c.run(time.Second)
+		l.kill()
+		l.open()
+		c.leader()
+	}
+	c.run(time.Second)
+	if age := l.member.Status().Backup.Unshipped; age < 4*time.Second {
+		t.Errorf("the first write is said to be %v old", age)
+	}
+	c.bucket.Trouble.Away = false
+	l.ships()
+	c.wantSpans(1)
+}
+
+func TestShipper_AnIdleClusterUploadsNothing(t *testing.T) {
+	c, l := newShippingCluster(t, 3)
+	c.run(time.Minute) // for etcd's file
+	c.bucket.Changed = func(name string, _ int64, _ bool) { t.Errorf("%s is touched", name) }
+	before, _ := l.member.machine.Applied()
+	c.run(5 * time.Minute)
+	if after, _ := l.member.machine.Applied(); after != before {
+		t.Errorf("the log has grown from %d to %d", before, after)
+	}
+	c.elect(l.id%3 + 1)
+	c.run(time.Minute)
+}
+
+func TestShipper_NoticesThatTheBucketWasEmptied(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	l.overwrites(3)
+	l.ships()
+	c.run(10 * time.Second)
+	c.bucket.Take(c.world.NewBucket())
+	c.bucket.Trouble.Full = true
+	c.until("it says so", func() bool { return l.member.Status().Backup.Unshipped > 0 })
+	c.bucket.Trouble.Full = false
+	l.ships()
+	c.wantSpans(1)
+}
+
+// The disk of a machine is put back from an image. Its next entries are others than those shipped.
+func TestShipper_AnOldCopyBeginsANewHistory(t *testing.T) {
+	markForked.Expect(t)
+	c, l := newShippingCluster(t, 1)
+	old := l.disk.Clone()
+	l.overwrites(10)
+	l.ships()
+	l.kill()
+	c.bucket.Trouble.Away = true
+	l.disk = old
+	l.open()
+	c.leader().overwrites(20) // beyond what the bucket has
+	c.bucket.Trouble.Away = false
+	l.ships()
+	c.wantSpans(1, 1)
+}
+
+func TestShipper_ASlowUploadKeepsNoCompactedVersions(t *testing.T) {
+	markBaseGivenUp.Expect(t)
+	c, l := newShippingCluster(t, 1)
+	c.run(time.Minute)
+	c.bucket.Take(c.world.NewBucket())
+	c.until("the bucket is looked at", func() bool { return l.member.shipper.busy })
+	c.bucket.Trouble = world.BucketTrouble{Slow: time.Hour}
+	c.until("a base is on its way", func() bool { return l.member.shipper.bases.held != nil })
+	for range 50 {
+		l.overwrites(10)
+		l.compactsAll()
+		c.run(100 * time.Millisecond)
+	}
+	if size, _ := l.member.Sizes(); size > 2*c.config.RetainBytes || l.member.shipper.bases.held == nil {
+		t.Errorf("the state takes %d bytes, while %v is on its way", size, l.member.shipper.bases.held)
+	}
+}

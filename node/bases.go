@@ -51,7 +51,7 @@ func (b *bases) drop() {
 // giveUp takes the state away from its upload, unless that reads it just now.
 func (b *bases) giveUp() bool { return b.held != nil && b.held.revoke() }
 
-var markBaseGivenUp = mark.Rare("an upload is given up, as its state keeps too much from going")
+var markBaseGivenUp = mark.Staged("an upload is given up, as its state keeps too much from going")
 
 // watch gives up a state that keeps compacted versions in memory, before they could fill it or the
 // quota. A slow bucket would else stop writes.

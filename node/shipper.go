@@ -39,7 +39,6 @@ type BackupStatus struct {
 // ships. The others keep the log that is not shipped, and tell how old it is.
 type shipper struct {
 	*core
-	idle
 	views   *views
 	entries *entries
 	writer  *writer
@@ -98,13 +97,13 @@ func (r *shipRun) report(c *core, t task, err error) (ok bool) {
 	failed := r.problems[t] != ""
 	if err == nil {
 		if r.problems[t] = ""; failed {
-			c.log(port.Info, "the bucket for backups works again", "task", t)
+			c.log(port.Info, "the bucket for backups works again", "task", t.String())
 		}
 		return true
 	}
 	if r.problems[t] = "can't " + t.String() + ": " + err.Error(); !failed {
-		c.log(port.Warn, "can't "+t.String()+"; writes go on, and it is tried again: "+
-			"look at the bucket and the credentials", "error", err)
+		c.log(port.Warn, "backups fail; writes go on, and it is tried again: "+
+			"look at the bucket and the credentials", "task", t.String(), "error", err)
 	}
 	return false
 }
@@ -179,7 +178,7 @@ func (s *shipper) note(n statemachine.ShipNote, unixMs int64) {
 }
 
 var (
-	markForked = mark.Rare("a leader finds entries in the bucket that its log has not had")
+	markForked = mark.Staged("a leader finds entries in the bucket that its log has not had")
 	markGap    = mark.Rare("entries leave the log before they are shipped: a new base follows")
 	markReread = mark.Rare("entries are shipped from before what raft knows of the log")
 )

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -71,14 +72,27 @@ func windBack(r *Run, s *cluster.Seat, p node.Ports, at offline.Moment) {
 // otherTime says why an entry is not the last one of a time; empty: it is. An entry that was under
 // way then may count or not. last is the last entry that the member has.
 func otherTime(r *Run, index, last uint64, t time.Time) string {
-	c := r.Checks
-	applied := func(i uint64) time.Time { return cluster.CalendarBegins.Add(time.Duration(c.First[i-1].Time)) }
-	proposedBefore := func(i uint64) bool { return c.UnixMs[i] > 0 && c.UnixMs[i] < t.UnixMilli() }
-	if index > 0 && index < c.Next && applied(index).After(t) && !proposedBefore(index) {
+	return cmp.Or(tooLate(r, index, t), tooEarly(r, index, last, t))
+}
+
+func appliedAt(r *Run, index uint64) time.Time {
+	return cluster.CalendarBegins.Add(time.Duration(r.Checks.First[index-1].Time))
+}
+
+// tooLate says so if an entry does not belong to the state of a time.
+func tooLate(r *Run, index uint64, t time.Time) string {
+	ms := r.Checks.UnixMs[index]
+	if index > 0 && index < r.Checks.Next && appliedAt(r, index).After(t) &&
+		(ms <= 0 || ms >= t.UnixMilli()) {
 		return "that was proposed later"
 	}
-	for i := index + 1; i <= last && applied(i).Before(t); i++ {
-		if ms, requests := c.UnixMs[i]; requests && ms < t.UnixMilli() { // also without a time
+	return ""
+}
+
+// tooEarly says so if one of the entries after index, up to last, belongs to the state of a time.
+func tooEarly(r *Run, index, last uint64, t time.Time) string {
+	for i := index + 1; i <= last && appliedAt(r, i).Before(t); i++ {
+		if ms, requests := r.Checks.UnixMs[i]; requests && ms < t.UnixMilli() { // also without a time
 			return fmt.Sprintf("entry %d was applied before", i)
 		}
 	}

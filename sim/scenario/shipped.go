@@ -146,10 +146,12 @@ func restores(r *Run, from *offline.Shipped, at offline.Moment) {
 	case !known || hash != machine.StateHash():
 		why = "the cluster's was another one"
 	case !at.Time.IsZero():
-		for index > 0 && r.Checks.UnixMs[index] == 0 { // what has no time counts with the last write
-			index--
+		timed := index
+		for timed > 0 && r.Checks.UnixMs[timed] == 0 { // what has no time counts with the last write
+			timed--
 		}
-		why = otherTime(r, index, shippedBefore(from.Catalog, at.Time), at.Time)
+		why = cmp.Or(tooLate(r, timed, at.Time),
+			tooEarly(r, index, shippedBefore(from.Catalog, at.Time), at.Time))
 	}
 	if why != "" {
 		r.Failf(restoresPromise, "%v gives a state of entry %d, but %s", at, index, why)

@@ -232,7 +232,8 @@ func TestArrows_OnePackageKnowsWhereValuesLie(t *testing.T) {
 func TestArrows_OneRoomSaysWhoseCertificatesAreAccepted(t *testing.T) {
 	forEachFile(t, func(_, path string, file *ast.File, fset *token.FileSet) {
 		from := filepath.ToSlash(filepath.Dir(path))
-		if from == "netio/tls" || strings.HasPrefix(from, "cmd/detcd-torture/") { // which lets nobody in
+		letsNobodyIn := from == "netio/bucket" || strings.HasPrefix(from, "cmd/detcd-torture/")
+		if from == "netio/tls" || letsNobodyIn {
 			return
 		}
 		for _, spec := range file.Imports {

@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -53,6 +54,7 @@ func newTransport(patience time.Duration) (*http.Transport, error) {
 		Proxy:               http.ProxyFromEnvironment,
 		DialContext:         (&net.Dialer{Timeout: patience}).DialContext,
 		TLSHandshakeTimeout: patience,
+		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12},
 		IdleConnTimeout:     time.Minute,
 		DisableCompression:  true,
 	}

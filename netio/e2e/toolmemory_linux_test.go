@@ -39,13 +39,18 @@ func peakOf(pid int) (bytes int64) {
 	return bytes << 10
 }
 
-// runsInLittle runs a tool. The system's own account of a child's peak begins with that of its parent,
-// so it looks while the tool runs.
 func runsInLittle(t *testing.T, tool string, args ...string) {
+	t.Helper()
+	runsWithin(t, littleMemory, peakMost, tool, args...)
+}
+
+// runsWithin runs a tool that is told a limit, and may take most bytes. The system's own account of
+// a child's peak begins with that of its parent, so it looks while the tool runs.
+func runsWithin(t *testing.T, limit, most int64, tool string, args ...string) {
 	t.Helper()
 	var out bytes.Buffer
 	cmd := exec.Command(tool, args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", littleMemory)), &out, &out
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", limit)), &out, &out
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +64,7 @@ func runsInLittle(t *testing.T, tool string, args ...string) {
 			if err != nil {
 				t.Fatalf("%v: %v\n%s", args, err, &out)
 			}
-			if t.Logf("%v: %d MB", args[:2], peak/1e6); peak == 0 || peak > peakMost {
+			if t.Logf("%v: %d MB", args[:2], peak/1e6); peak == 0 || peak > most {
 				t.Errorf("%v has taken %d MB", args, peak/1e6)
 			}
 			return

@@ -1,0 +1,184 @@
+package e2e
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"github.com/detcd/detcd/netio/bucket/buckettest"
+)
+
+const unshippedAge = "detcd_backup_unshipped_age_seconds"
+
+// bucketUser runs programs with the address and the credentials of a test's bucket. The test's own
+// environment is shared with parallel tests.
+type bucketUser struct {
+	url string
+	env []string
+}
+
+func (b bucketUser) command(name string, args ...string) *exec.Cmd {
+	cmd := exec.Command(name, args...)
+	cmd.Env = append(os.Environ(), b.env...)
+	return cmd
+}
+
+// ship starts the members of a cluster, with the bucket for their backups.
+func (b bucketUser) ship(c *cluster) {
+	c.t.Helper()
+	for _, m := range c.members {
+		m.flags, m.command = append(m.flags, "--backup-to", b.url), b.command
+		m.start()
+	}
+	c.awaitServing()
+}
+
+// restoring has the arguments of detcdutl that make the directory of a member.
+func (b bucketUser) restoring(c *cluster, m *member) []string {
+	var all []string
+	for _, one := range c.members {
+		all = append(all, one.name+"="+one.peerURL())
+	}
+	return []string{"restore", "--from", b.url, "--data-dir", m.dir, "--name", m.name,
+		"--initial-cluster", strings.Join(all, ","), "--initial-cluster-token", "restored",
+		"--initial-advertise-peer-urls", m.peerURL()}
+}
+
+// restore makes the directories of all members as docs/backups.md tells it: the first gets the
+// newest state, and says how the others get the same.
+func (b bucketUser) restore(c *cluster, flags ...string) {
+	c.t.Helper()
+	var same string
+	for _, m := range c.members {
+		args := slices.Concat(b.restoring(c, m), flags, strings.Fields(same))
+		out, err := b.command(ownUtl(c.t), args...).CombinedOutput()
+		var told bool
+		if _, same, told = strings.Cut(string(out), "the same state with: "); err != nil || !told {
+			c.t.Fatalf("%v: error %v\n%s", args, err, out)
+		}
+	}
+}
+
+// loseAll kills all members, and only then deletes their disks.
+func (c *cluster) loseAll() {
+	c.t.Helper()
+	for _, m := range c.members {
+		m.kill()
+	}
+	for _, m := range c.members {
+		if err := os.RemoveAll(m.dir); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// awaitShipped waits until a member says that the bucket has what it has applied before a moment.
+func awaitShipped(t *testing.T, m *member, moment time.Time) {
+	t.Helper()
+	eventually(t, m.name+" says that the writes are in the bucket", func() error {
+		since := time.Since(moment).Seconds()
+		if age := metric(t, m, unshippedAge); age >= since {
+			time.Sleep(100 * time.Millisecond) // all metrics cost too much to ask more often
+			return fmt.Errorf("an entry has waited for %.1f s", age)
+		}
+		return nil
+	})
+}
+
+// Three members under load are killed, and their disks deleted. The bucket gives back all that was
+// acknowledged 15 s before. The short form kills them sooner: when the leader says that it is safe.
+func TestBucket_BringsBackALostCluster(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	long(t)
+	const lostMost = 15 * time.Second
+	key := must[*age.X25519Identity](t)(age.GenerateX25519Identity())
+	keyFile := filepath.Join(t.TempDir(), "key.txt")
+	if err := os.WriteFile(keyFile, []byte(key.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s3 := buckettest.Start(t)
+	b := bucketUser{s3.URL, s3.Env}
+	c := newCluster(t, 3, "--backup-recipient", key.Recipient().String())
+	b.ship(c)
+	load := startStorm(t, c, 10)
+	load.awaitAcks(500)
+	load.mu.Lock()
+	acked := maps.Clone(load.acked)
+	load.mu.Unlock()
+	if moment := time.Now(); full {
+		time.Sleep(lostMost)
+	} else {
+		awaitShipped(t, c.leader(), moment)
+		promise(t, "writes reach the bucket", time.Since(moment), lostMost)
+	}
+	c.loseAll()
+	load.stop()
+
+	out, err := b.command(ownUtl(t), b.restoring(c, c.members[0])...).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "--identity") {
+		t.Fatalf("a restore without the key: error %v\n%s", err, out)
+	}
+	b.restore(c, "--identity", keyFile)
+	for _, m := range c.members {
+		m.start()
+	}
+	c.awaitServing()
+	put(t, newClient(t, c.members...), "after", "the restore")
+	acked["after"] = "the restore"
+	equalMembers(t, c, acked)
+}
+
+// While the bucket is dead, writes go on and the metric grows. Then the bucket catches up.
+func TestBucket_DiesAndCatchesUp(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	long(t)
+	s3 := buckettest.StartFake(t)
+	relay := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s3.Address})
+	var dead atomic.Bool
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if dead.Load() {
+			panic(http.ErrAbortHandler) // hangs up
+		}
+		relay.ServeHTTP(w, r)
+	}))
+	t.Cleanup(front.Close)
+	b := bucketUser{s3.URL, buckettest.Env(t, front.Listener.Addr().String())}
+	c := newCluster(t, 1)
+	b.ship(c)
+	m := c.members[0]
+	awaitLine(t, m, "uploaded a base for backups")
+
+	dead.Store(true)
+	load := startStorm(t, c, 2)
+	awaitLine(t, m, "backups fail", "upload the log")
+	before := metric(t, m, unshippedAge)
+	load.awaitAcks(100)
+	if after := metric(t, m, unshippedAge); before == 0 || after <= before {
+		t.Errorf("the age of what is not shipped has gone from %v s to %v s", before, after)
+	}
+	load.stop()
+
+	dead.Store(false)
+	awaitShipped(t, m, time.Now())
+	awaitLine(t, m, "the bucket for backups works again")
+	c.loseAll()
+	b.restore(c)
+	m.start()
+	c.awaitServing()
+	load.check(c)
+}

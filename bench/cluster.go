@@ -23,6 +23,7 @@ type cluster struct {
 	addrs  []string     // by member, host:port for clients
 	argv   [][]string   // by member, what it was started with
 	leader int          // index of the member that led when the cluster was last asked
+	bucket string       // the directory of its backups; empty: it has none
 }
 
 // startCluster starts members processes of the server binary, with the flags that detcd and etcd share, and waits until they serve.

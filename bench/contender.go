@@ -10,6 +10,9 @@ const (
 	nameDetcd    = "detcd"
 	nameBaseline = "baseline"
 	nameEtcd     = "etcd"
+	// These two are detcd, for backupsLoad.
+	nameBackups   = "backups on"
+	nameNoBackups = "backups off"
 )
 
 // leftOut in place of etcd's binary says that the run goes without stock etcd.
@@ -30,6 +33,16 @@ func (o options) contenders() []contender {
 	return all
 }
 
+// contendersIn are those of one job.
+func (o options) contendersIn(j job) []contender {
+	if _, ok := j.work.(backupsLoad); ok {
+		return []contender{{nameBackups, o.detcd}, {nameNoBackups, o.detcd}}
+	}
+	return slices.DeleteFunc(o.contenders(), func(c contender) bool {
+		return c.name == nameEtcd && j.withoutEtcd
+	})
+}
+
 // reference is a contender that others are compared with.
 type reference struct {
 	name string
@@ -42,6 +55,7 @@ type reference struct {
 var references = []reference{
 	{name: nameEtcd, with: []string{nameDetcd, nameBaseline}},
 	{name: nameBaseline, with: []string{nameDetcd}, paired: true},
+	{name: nameNoBackups, with: []string{nameBackups}, paired: true},
 }
 
 // referencesAmong are those that take part.

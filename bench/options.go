@@ -48,7 +48,8 @@ func parse(args []string) (o options, _ error) {
 	f.StringVar(&o.profile, "profile", "", "save a CPU profile of each leader in each load to this directory")
 	f.BoolVar(&o.short, "short", false, "2 short rounds, and a hundredth of the data: a look, not a result")
 
-	f.StringVar(&o.ops, "ops", usualOps, "kinds of load; lrange reads linearizably, srange serializably")
+	f.StringVar(&o.ops, "ops", usualOps, "kinds of load; lrange reads linearizably, srange "+
+		"serializably; backups is put with --backup-to and without")
 	f.StringVar(&o.members, "members", "3", "cluster sizes; nosync, store and kube have one member")
 	f.IntVar(&o.rounds, "rounds", 4,
 		"how often each server gets each load; nosync and failover about twice as often, store and kube once")
@@ -140,6 +141,13 @@ func (o options) workloads(name string) (works []workload, _ error) {
 		return o.callsLoads(opLinearizable)
 	case "srange":
 		return o.callsLoads(opSerializable)
+	case "backups":
+		o.measure *= backupsLonger
+		works, err := o.callsLoads(opPut)
+		for i, w := range works {
+			works[i] = backupsLoad{w.(callsLoad)}
+		}
+		return works, err
 	case "nosync":
 		return []workload{noSyncLoad{writes: o.sized(noSyncWrites), times: 2 * o.rounds}}, nil
 	case "watch":
@@ -163,7 +171,8 @@ func (o options) workloads(name string) (works []workload, _ error) {
 	case "beats":
 		return []workload{newBeatsLoad(o.measure)}, nil
 	}
-	return nil, fmt.Errorf("-ops: there is no load %q; want srange or some of %s", name, usualOps)
+	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups or some of %s",
+		name, usualOps)
 }
 
 // callsLoads has a load for each entry of -clients.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -47,12 +48,10 @@ func (o options) runJobs(ctx context.Context, jobs []job) (outs []outcome, faile
 // what one load leaves behind would show in the next one's memory.
 func (o options) runJob(ctx context.Context, j job) (outs []outcome) {
 	var entrants []*entrant
-	for _, c := range o.contenders() {
-		if c.name != nameEtcd || !j.withoutEtcd {
-			e := &entrant{contender: c}
-			defer e.stop()
-			entrants = append(entrants, e)
-		}
+	for _, c := range o.contendersIn(j) {
+		e := &entrant{contender: c}
+		defer e.stop()
+		entrants = append(entrants, e)
 	}
 	rounds := o.rounds
 	if c, ok := j.work.(counted); ok {
@@ -69,7 +68,8 @@ func (o options) runJob(ctx context.Context, j job) (outs []outcome) {
 			}
 			fmt.Fprintf(os.Stderr, "%d member(s), %s, round %d, %s: %s\n", j.members, j.work.load(), round+1, e.name, told)
 			e.rounds = append(e.rounds, figures)
-			if _, ok := j.work.(alone); ok || err != nil {
+			_, single := j.work.(alone)
+			if _, ships := j.work.(backupsLoad); single || ships || err != nil {
 				e.stop()
 			}
 		}
@@ -103,7 +103,8 @@ func (o options) runRound(ctx context.Context, j job, e *entrant, round int) ([]
 	return figures, err
 }
 
-// start gives a contender servers that are prepared for the job. All get the same flags.
+// start gives a contender servers that are prepared for the job. All get the same flags, but for
+// --backup-to.
 func (o options) start(ctx context.Context, j job, e *entrant) (err error) {
 	flags := strings.Fields(o.serverFlags)
 	if o.profile != "" {
@@ -115,9 +116,18 @@ func (o options) start(ctx context.Context, j job, e *entrant) (err error) {
 	if e.dir, err = os.MkdirTemp(o.dir, e.name); err != nil {
 		return err
 	}
+	var bucket string
+	if e.name == nameBackups {
+		bucket = filepath.Join(e.dir, "bucket")
+		if err := os.Mkdir(bucket, 0o700); err != nil {
+			return err
+		}
+		flags = append(flags, "--backup-to", bucketURL(bucket))
+	}
 	if e.running, err = startCluster(ctx, e.name, e.binary, e.dir, j.members, flags); err != nil {
 		return err
 	}
+	e.running.bucket = bucket
 	return j.work.prepare(ctx, e.running)
 }
 

@@ -90,4 +90,5 @@ var workloadTitles = map[string]string{
 	"calls": "Unary calls", "nosync": "One client without fsync", "watch": "Watches", "lease": "Leases",
 	"failover": "A leader that is gone", "store": "Small and large stores",
 	"kube": "Kubernetes' objects", "beats": "Heartbeats of Kubernetes nodes",
+	"backups": "Puts with backups and without",
 }

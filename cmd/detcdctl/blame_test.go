@@ -15,7 +15,7 @@ var stamps = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(Z|[+-]\d\d:\d\d)
 
 // Who wrote what, when and from where, as a server tells it.
 func TestBlame(t *testing.T) {
-	address := startServer(t, serverBinary(t), "")
+	address := startRecordingServer(t)
 	u := undoing{t, address, connectAs(t, address, "")}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

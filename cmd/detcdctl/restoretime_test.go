@@ -67,7 +67,7 @@ func nextSecond() string {
 
 func TestRestore_ToATime(t *testing.T) {
 	t.Parallel()
-	address := startServer(t, serverBinary(t), "")
+	address := startRecordingServer(t)
 	u := undoing{t, address, connectAs(t, address, "")}
 	u.do(clientv3.OpPut("app/a", "1"), clientv3.OpPut("app/b", "1"), clientv3.OpPut("old", "1")) // revision 2
 	u.do(clientv3.OpPut("other", "1"))
@@ -108,7 +108,7 @@ func TestRestore_ToATime(t *testing.T) {
 // late.
 func TestRestore_ANamespaceToATime(t *testing.T) {
 	t.Parallel()
-	address := startServer(t, serverBinary(t), "")
+	address := startRecordingServer(t)
 	u := undoing{t, address, connectAs(t, address, "")}
 	const shop, pod = kubeUsualPrefix + "namespaces/shop", kubeUsualPrefix + "pods/shop/a"
 	for _, key := range []string{kubeUsualPrefix + kubeLandmark, shop, pod} {

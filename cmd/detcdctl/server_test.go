@@ -2,10 +2,14 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -14,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // serverBinary is what DETCD_CTL_SERVER names, or detcd, built for the test.
@@ -63,6 +68,40 @@ func startServer(t *testing.T, binary, advertised string) string {
 	t.Cleanup(p.End)
 	waitUntilServing(t, clients, log)
 	return clients
+}
+
+// startRecordingServer starts a member, and waits until it records who writes and when. A new one
+// answers a moment before it has raised its format version that far.
+func startRecordingServer(t *testing.T) string {
+	t.Helper()
+	address := startServer(t, serverBinary(t), "")
+	deadline := time.Now().Add(time.Minute)
+	for formatOf(t, address) < format.Authors {
+		if time.Now().After(deadline) {
+			t.Fatal("the server does not raise its format version")
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return address
+}
+
+// formatOf is the format version in a member's metrics.
+func formatOf(t *testing.T, address string) (version format.Version) {
+	t.Helper()
+	answer, err := (&http.Client{Timeout: time.Minute}).Get("http://" + address + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	metrics, err := io.ReadAll(answer.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, value, _ := strings.Cut(string(metrics), "\ndetcd_format_version ")
+	if _, err := fmt.Sscan(value, &version); err != nil {
+		t.Fatalf("the metrics have no format version: %v", err)
+	}
+	return version
 }
 
 // connectAs connects a user whose name is the password, too.

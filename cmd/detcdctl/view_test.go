@@ -9,7 +9,7 @@ import (
 
 // A person is shown fields, and told when nothing is found. A script gets bytes, unless it asks.
 func TestView_OnATerminalOrByAFlag(t *testing.T) {
-	address := startServer(t, serverBinary(t), "")
+	address := startRecordingServer(t)
 	u := undoing{t, address, connectAs(t, address, "")}
 	u.do(clientv3.OpPut("app/k", `{"n": 1}`), clientv3.OpPut("a/secrets/s", "hunter2"))
 	u.do(clientv3.OpPut("app/k", `{"n": 2}`))

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -36,7 +35,8 @@ func (b bucketUser) command(name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// ship starts the members of a cluster, with the bucket for their backups.
+// ship starts the members of a cluster, with the bucket for their backups. It waits for the first
+// base, as a server of S3 that has just started may be slow for a while.
 func (b bucketUser) ship(c *cluster) {
 	c.t.Helper()
 	for _, m := range c.members {
@@ -44,6 +44,9 @@ func (b bucketUser) ship(c *cluster) {
 		m.start()
 	}
 	c.awaitServing()
+	eventually(c.t, "a base is uploaded", func() error {
+		return c.leader().says("uploaded a base for backups")
+	})
 }
 
 // restoring has the arguments of detcdutl that make the directory of a member.
@@ -88,14 +91,21 @@ func (c *cluster) loseAll() {
 // awaitShipped waits until a member says that the bucket has what it has applied before a moment.
 func awaitShipped(t *testing.T, m *member, moment time.Time) {
 	t.Helper()
-	eventually(t, m.name+" says that the writes are in the bucket", func() error {
+	awaitUploads(t, m.name+" says that the writes are in the bucket", func() bool {
 		since := time.Since(moment).Seconds()
-		if age := metric(t, m, unshippedAge); age >= since {
-			time.Sleep(100 * time.Millisecond) // all metrics cost too much to ask more often
-			return fmt.Errorf("an entry has waited for %.1f s", age)
-		}
-		return nil
+		return metric(t, m, unshippedAge) < since
 	})
+}
+
+// awaitUploads has more patience than eventually, as gigabytes may be on their way, and asks less.
+func awaitUploads(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	const patience = 5 * time.Minute
+	for began := time.Now(); !done(); time.Sleep(250 * time.Millisecond) {
+		if time.Since(began) > patience {
+			t.Fatalf("%s: still not after %v", what, patience)
+		}
+	}
 }
 
 // Three members under load are killed, and their disks deleted. The bucket gives back all that was
@@ -161,7 +171,6 @@ func TestBucket_DiesAndCatchesUp(t *testing.T) {
 	c := newCluster(t, 1)
 	b.ship(c)
 	m := c.members[0]
-	awaitLine(t, m, "uploaded a base for backups")
 
 	dead.Store(true)
 	load := startStorm(t, c, 2)

@@ -52,12 +52,8 @@ func TestBucket_TakesAStoreLargerThanMemory(t *testing.T) {
 	before := files()
 	m.start()
 	c.awaitServing()
-	eventually(t, "the restored store is in the bucket, in both formats", func() error {
-		if files() == before {
-			time.Sleep(500 * time.Millisecond)
-			return fmt.Errorf("there are still %d files for etcdutl", before)
-		}
-		return nil
+	awaitUploads(t, "the restored store is in the bucket in both formats", func() bool {
+		return files() > before
 	})
 	if r, h := end("the restored member"); r != revision || h != hash {
 		t.Errorf("it has the hash %d at revision %d, and had %d at %d", h, r, hash, revision)

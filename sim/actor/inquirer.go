@@ -70,7 +70,8 @@ func (q *inquirer) request() proto.Message {
 		return &inspectpb.HistoryRequest{Key: q.key(), Before: before, Limit: limit(),
 			WithoutValues: c.Permille(300)}
 	case 3:
-		return &inspectpb.ActivityRequest{Seconds: c.Between(0, 100)}
+		seconds := c.Between(0, 100)
+		return &inspectpb.ActivityRequest{Seconds: seconds, Others: seconds%2 == 1}
 	}
 	return &inspectpb.ReportRequest{}
 }

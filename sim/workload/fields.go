@@ -128,6 +128,7 @@ var fields = map[protoreflect.FullName]how{
 	"detcd.v1.HistoryRequest.limit":          {by: "sim/actor/inquirer.go"},
 	"detcd.v1.HistoryRequest.without_values": {by: "sim/actor/inquirer.go"},
 	"detcd.v1.ActivityRequest.seconds":       {by: "sim/actor/inquirer.go"},
+	"detcd.v1.ActivityRequest.others":        {by: "sim/actor/inquirer.go"},
 
 	// Users and roles
 	"etcdserverpb.AuthUserAddRequest.name":                      {by: "sim/actor/administrator.go"},

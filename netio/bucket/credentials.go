@@ -22,6 +22,8 @@ type provider struct {
 	options   Options
 	region    string
 	transport *http.Transport
+	// looking has an item while a look is under way. One that hangs holds a thread or a process.
+	looking chan struct{}
 
 	mu      sync.Mutex
 	from    string
@@ -50,10 +52,15 @@ func (p *provider) RetrieveWithCredContext(*credentials.CredContext) (credential
 		err   error
 	}
 	done := make(chan result, 1)
-	go func() { // a profile's credential_process heeds no context
-		value, err := p.find(ctx)
-		done <- result{value, err}
-	}()
+	select {
+	case p.looking <- struct{}{}:
+		go func() { // a profile's credential_process heeds no context
+			value, err := p.find(ctx)
+			<-p.looking
+			done <- result{value, err}
+		}()
+	case <-ctx.Done():
+	}
 	var r result
 	select {
 	case r = <-done:
@@ -157,14 +164,18 @@ func (p *provider) remember(secrets ...string) {
 	p.secrets = p.secrets[max(0, len(p.secrets)-most):]
 }
 
-// hide takes the secrets out of what a server has said.
+// hide takes the secrets out of what a server has said, also where that is cut within one.
 func (p *provider) hide(text string) string {
 	const least = 8 // to hide a shorter one within words would tell it
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, secret := range p.secrets {
-		if len(secret) >= least {
-			text = strings.ReplaceAll(text, secret, "(secret)")
+		if len(secret) < least {
+			continue
+		}
+		text = strings.ReplaceAll(text, secret, "(secret)")
+		if before, _, cut := strings.Cut(text, secret[:min(len(secret), 2*least)]); cut {
+			text = before + "(secret)"
 		}
 	}
 	return text

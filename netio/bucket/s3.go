@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path"
 	"strings"
 	"time"
 
@@ -38,7 +39,8 @@ func newS3Store(life context.Context, at location, o Options) (*s3Store, error) 
 		return nil, err
 	}
 	s := &s3Store{location: at, life: life, patience: o.patience, transport: transport,
-		credentials: &provider{life: life, options: o, region: at.region, transport: transport}}
+		credentials: &provider{life: life, options: o, region: at.region, transport: transport,
+			looking: make(chan struct{}, 1)}}
 	s.client, err = minio.NewCore(at.endpoint.Host, &minio.Options{
 		Creds: credentials.New(s.credentials), Secure: at.endpoint.Scheme == "https",
 		Transport: transport, Region: at.region, MaxRetries: attempts})
@@ -145,11 +147,19 @@ func (s *s3Store) list(prefix, after string, visit func(key string, size int64) 
 		}
 		o.StartAfter = s.prefix + after
 	}
+	last := ""
 	for object := range s.client.ListObjectsIter(w, s.bucket, o) {
 		w.pause()
 		if object.Err != nil {
 			return s.explain(w, object.Err)
 		}
+		// Else a list may never end, and pruning goes by the order. Servers sort folders in their
+		// own ways.
+		if object.Key <= last && path.Dir(object.Key) == path.Dir(last) {
+			return fmt.Errorf("%s lists objects out of order, or twice: backups need a bucket "+
+				"that sorts them, with no cache in front of it", s.endpoint.Host)
+		}
+		last = object.Key
 		key, below := strings.CutPrefix(object.Key, s.prefix)
 		if below && !visit(key, object.Size) {
 			return nil

@@ -163,6 +163,7 @@ func TestS3_MemoryIsBounded(t *testing.T) {
 	serve(t, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		requests.Add(1)
 		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("ETag", "a")
 		_, _ = io.WriteString(w, "<R><Bucket>b</Bucket><UploadId>1</UploadId></R>")
 	})
 	b, piece := open(t, s3URL, keyed(t)), noise(1<<20)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/base64"
+	"fmt"
 	"path"
 	"time"
 
@@ -62,9 +63,13 @@ func (u *s3Upload) commit() error {
 	s := u.store
 	if u.id == "" {
 		return s.request(s.life, len(u.part), func(ctx context.Context) error {
-			_, err := s.client.PutObject(ctx, s.bucket, u.key, bytes.NewReader(u.part),
+			stored, err := s.client.PutObject(ctx, s.bucket, u.key, bytes.NewReader(u.part),
 				int64(len(u.part)), u.checksum(), "",
 				minio.PutObjectOptions{DisableContentSha256: true})
+			if err == nil && stored.ETag == "" { // a page for browsers may say 200 to anything
+				return fmt.Errorf("%s answers an upload without an ETag, so it is no server of S3: "+
+					"look at the endpoint", s.endpoint.Host)
+			}
 			return err
 		})
 	}

@@ -151,3 +151,15 @@ func TestLog_NoDamagedEntryIsTold(t *testing.T) {
 		}
 	}
 }
+
+// A leader whose clock is behind has uploaded the last base.
+func TestPrune_KeepsAYoungLogBeforeABaseThatSeemsOld(t *testing.T) {
+	b, wrong := bucketOf("b1 l2-2 b2 l3-4 l5-8"), object("b8")
+	wrong.UnixMs = 0
+	b.Set(wrong.Name(), []byte("x"))
+	want := bucketOf("b2 l3-4 l5-8")
+	want.Set(wrong.Name(), []byte("x"))
+	if _, err := archive.Prune(b, "h", 5000, 99); err != nil || !slices.Equal(names(b), names(want)) {
+		t.Errorf("%v is left, %v", names(b), err)
+	}
+}

@@ -175,14 +175,21 @@ func last(list []Object) (o Object) {
 // list returns the objects of a kind that end with an entry or later, until one is not wanted.
 func list(b port.Bucket, history string, kind Kind, from uint64,
 	wanted func(Object) bool) (found []Object, err error) {
-	err = b.List(folder(history, kind), place(history, kind, from), func(name string, n int64) bool {
-		o, ours := Parse(name)
-		if o.Stored = n; ours && !wanted(o) {
+	err = each(b, history, kind, from, func(o Object) bool {
+		if !wanted(o) {
 			return false
-		} else if ours {
-			found = append(found, o)
 		}
+		found = append(found, o)
 		return true
 	})
 	return found, err
+}
+
+// each visits the objects of a kind that end with an entry or later, until visit returns false.
+func each(b port.Bucket, history string, kind Kind, from uint64, visit func(Object) bool) error {
+	return b.List(folder(history, kind), place(history, kind, from), func(name string, n int64) bool {
+		o, ours := Parse(name)
+		o.Stored = n
+		return !ours || visit(o)
+	})
 }

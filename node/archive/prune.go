@@ -16,6 +16,17 @@ func Prune(b port.Bucket, history string, fromUnixMs int64, most int) (removed i
 	// Clocks of leaders differ. So the first object that is young enough ends the old ones.
 	old := func(o Object) bool { return o.UnixMs < fromUnixMs }
 	bases, err := list(b, history, Base, 0, old)
+	if err == nil && len(bases) > 1 {
+		// Also a log ends them: the base that follows it only seems old.
+		end := last(bases).Index
+		err = each(b, history, Log, bases[0].Index+1, func(o Object) bool {
+			if !old(o) {
+				end = min(end, o.Index-1)
+			}
+			return o.Index <= end
+		})
+		bases = slices.DeleteFunc(bases, func(o Object) bool { return o.Index > end })
+	}
 	if err != nil || len(bases) == 0 {
 		return 0, err
 	}

@@ -96,7 +96,7 @@ func restoresThree(t *testing.T, from string) {
 			"--name", c.Name, "--initial-cluster", cluster, "--initial-cluster-token", "again",
 			"--initial-advertise-peer-urls", "http://"+peer)
 		same, configs = sameState.FindStringSubmatch(out)[1], append(configs, c)
-		filesOf(t, c.WALDir, "*.log")
+		filesOf(t, c.WALDir, "wal/*.log")
 	}
 	var members []*server.Server
 	for _, c := range configs {
@@ -144,18 +144,22 @@ func TestBackup_AGapIsListed(t *testing.T) {
 	bucket, config := t.TempDir(), configFor(t.TempDir())
 	config.SnapshotEntries, config.CatchUpEntries = 10, 1
 	ship(t, config, bucket, 1, 1)
-	const puts = 100 // a file of the log has 64 MiB
+	const puts = 140 // a file of the log has 64 MiB, and one that is full is kept in any case
 	during(t, startedWith(t, config), func(ctx context.Context, c *clientv3.Client) error {
 		first := filesOf(t, config.DataDir, "member/wal/*.log")[0]
 		for range puts {
-			if _, err := c.Put(ctx, "k", strings.Repeat("x", 1<<20)); err != nil {
+			put, err := c.Put(ctx, "k", strings.Repeat("x", 1<<20))
+			if err == nil { // as much of the log is kept as the state takes
+				_, err = c.Compact(ctx, put.Header.Revision)
+			}
+			if err != nil {
 				return err
 			}
 		}
 		for filesOf(t, config.DataDir, "member/wal/*.log")[0] == first && ctx.Err() == nil {
 			time.Sleep(10 * time.Millisecond)
 		}
-		return errorOf(c.Compact(ctx, 1+puts))
+		return ctx.Err()
 	})
 	core, logs := observer.New(zap.WarnLevel)
 	config.Logger = zap.New(core)
@@ -169,7 +173,7 @@ func TestBackup_AGapIsListed(t *testing.T) {
 	mentions(t, says(t, "backup list", urlOf(bucket)), "GAP")
 	mentions(t, says(t, "backup verify", urlOf(bucket)), "GAP", "All objects are in order.")
 	mentions(t, unrestored(t, bucket, "--to-revision=50"), "no object has entries",
-		"they reach is revision 1 (", "after it is revision 101 (")
+		"they reach is revision 1 (", "after it is revision 141 (")
 }
 
 func TestBackup_SaysWhatItNeeds(t *testing.T) {

@@ -4,6 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -82,7 +85,8 @@ func ship(t *testing.T, c server.Config, bucket string, histories int, revision 
 		all := listed(t, bucket)
 		if len(all) == histories {
 			l := all[histories-1]
-			if n := len(l.Spans); n > 0 && l.Spans[n-1].To.Revision == revision && len(l.EtcdFiles) > 0 {
+			if n := len(l.Spans); n > 0 && l.Spans[n-1].To.Revision == revision && len(l.EtcdFiles) > 0 &&
+				hasNoted(t, s, l.Spans[n-1].To.Entry) {
 				break
 			}
 		}
@@ -94,6 +98,24 @@ func ship(t *testing.T, c server.Config, bucket string, histories int, revision 
 		t.Fatal(err)
 	}
 	return listed(t, bucket)[histories-1]
+}
+
+// hasNoted says whether a member's log tells that an entry is shipped. If it is stopped before
+// that, its next start uploads a base.
+func hasNoted(t *testing.T, s *server.Server, entry uint64) bool {
+	t.Helper()
+	answer, err := http.Get("http://" + s.ClientAddr().String() + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	metrics, err := io.ReadAll(answer.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	has := func(line string) bool { return strings.Contains(string(metrics), "\n"+line+"\n") }
+	return has("detcd_backup_unshipped_age_seconds 0") &&
+		!has(fmt.Sprint("etcd_server_proposals_applied_total ", entry))
 }
 
 // storyLease is the lease of the story, and storyEnd its last revision.

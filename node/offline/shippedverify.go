@@ -40,8 +40,40 @@ func (s *Shipped) Verify(means Means) (Replayed, error) {
 			err = v.judge(s.read(o, func(in io.Reader) error { return checkAlone(in, o) }))
 		}
 	}
+	if err == nil && len(v.Bad) > 0 {
+		err = v.forgetPruned()
+	}
 	v.Spans = v.left.Spans()
 	return v.Replayed, err
+}
+
+// forgetPruned takes what a leader has pruned meanwhile for what it is: objects that are gone, and
+// that come before all which the bucket still begins with.
+func (v *verification) forgetPruned() error {
+	all, err := archive.List(v.Bucket)
+	i := slices.IndexFunc(all, func(c *archive.Catalog) bool { return c.History == v.left.History })
+	if i < 0 || len(all[i].Bases) == 0 {
+		return err
+	}
+	now := all[i]
+	pruned := func(o archive.Object) bool {
+		switch o.Kind {
+		case archive.Base:
+			return o.Index < now.Bases[0].Index
+		case archive.Log:
+			return o.Index <= now.Bases[0].Index
+		}
+		return len(now.Etcds) > 0 && o.Index < now.Etcds[0].Index
+	}
+	v.Bad = slices.DeleteFunc(v.Bad, func(bad *ObjectError) bool {
+		return errors.Is(bad, port.ErrNotExist) && pruned(bad.Object)
+	})
+	for _, base := range v.left.Bases {
+		if pruned(base) {
+			v.left = v.left.Without(base)
+		}
+	}
+	return nil
 }
 
 // verification is a Verify under way.

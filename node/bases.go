@@ -23,12 +23,14 @@ type bases struct {
 func (b *bases) due(r *shipRun, at archive.Point, written uint64) (archive.Kind, bool) {
 	limits := &b.config.Limits
 	outdated := func(o archive.Object) bool {
-		return o.Index == 0 || o.Index < written && at.Time().Sub(o.Time()) >= limits.BaseInterval
+		age := at.Time().Sub(o.Time()).Abs() // a clock may have been far ahead
+		return o.Index == 0 || o.Index < written && age >= limits.BaseInterval
 	}
 	grown := r.Base.Index < written && r.LogStored >= max(r.Base.Stored, limits.BaseAfterBytes)
+	needed := r.sent.Index == 0 || r.Base.Index <= r.unnoted
 	switch now := b.now(); {
 	case b.busy:
-	case now >= r.baseAt && (r.sent.Index == 0 || grown || outdated(r.Base)):
+	case now >= r.baseAt && (needed || grown || outdated(r.Base)):
 		return archive.Base, true
 	case now >= r.etcdAt && r.sent.Index > 0 && outdated(r.Etcd):
 		return archive.Etcd, true
@@ -77,8 +79,8 @@ const retryTimes = 2
 func (b *bases) upload(r *shipRun) {
 	content, bucket, began := b.held, b.ports.Backup.Bucket, b.now()
 	o, logBefore, afterGap := content.object, r.LogStored, r.sent.Index == 0
-	if afterGap {
-		r.sent = o.Point // the log goes on from here meanwhile
+	if r.offered = max(r.offered, o.Index); afterGap {
+		r.sent, r.unread = o.Point, 0 // the log goes on from here meanwhile
 	}
 	var err error
 	b.ports.Backup.BaseLane.Run(func() { o.Stored, err = bucket.Put(o.Name(), content.write) }, func() {
@@ -94,6 +96,7 @@ func (b *bases) upload(r *shipRun) {
 			r.Base, r.LogStored = o, r.LogStored-logBefore
 			if afterGap { // what was sent since leads on from it, unless there is another gap
 				r.Tip = cmp.Or(r.sent, o.Point)
+				r.report(b.core, taskLog, nil) // the entries that failed are not tried again
 			}
 		case afterGap:
 			r.sent, r.baseAt = archive.Point{}, b.now().Add(b.config.Limits.ShipInterval)

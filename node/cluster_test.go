@@ -162,7 +162,7 @@ func (s *seat) tryOpen() error {
 	if b := s.c.bucket; b != nil {
 		ports.Backup = &BackupPorts{Bucket: b,
 			LogLane: b.Lane(s.host, "log"), BaseLane: b.Lane(s.host, "bases"),
-			NewHistory: func() string { return fmt.Sprint("life", config.Life) }}
+			NewHistory: func() string { return fmt.Sprint("at", int64(s.c.now())) }}
 	}
 	m, err := Open(config, ports)
 	if err != nil {

@@ -66,8 +66,15 @@ type shipRun struct {
 	// sent is where the next object of the log begins. It is ahead of Tip while the base that
 	// follows a gap is on its way. Index 0: there is no log to go on with.
 	sent archive.Point
+	// offered is the last entry that this leader, or one before it, may have uploaded.
+	offered uint64
 	// forked says that the bucket has entries which this log has not had.
 	forked bool
+	// unnoted is where the bucket ended at first, if no leader had noted that. Mostly one has died
+	// before it could. But the entries may be of another log, so a base is to follow them.
+	unnoted uint64
+	// unread is how often in a row the log could not be read.
+	unread int
 
 	reader                  *wal.EntryReader // touched by the lane only
 	shipAt, surveyAt        port.Instant
@@ -136,7 +143,8 @@ func (s *shipper) tick(now port.Instant) {
 	}
 	if s.run == nil || s.run.history != state.History {
 		s.run = &shipRun{history: state.History, reader: wal.NewEntryReader(s.writer.log),
-			shipAt: now, surveyAt: now, baseAt: now, etcdAt: now, pruneAt: now}
+			offered: s.entries.terms.lastBegan() - 1,
+			shipAt:  now, surveyAt: now, baseAt: now, etcdAt: now, pruneAt: now}
 	}
 	s.advance(s.run, now)
 }
@@ -158,11 +166,11 @@ func (s *shipper) advance(r *shipRun, now port.Instant) {
 	case s.busy:
 	case now >= r.surveyAt && (!r.surveyed || !s.bases.busy && r.sent.Index > 0):
 		// Not between a gap and its base: the survey would lead back before the gap.
-		s.survey(r, now)
+		s.survey(r)
 	case r.surveyed && now >= r.shipAt:
 		s.ship(r, now)
 	}
-	if r.surveyed && r.Tip.Index > 0 && !s.busy && now >= r.pruneAt {
+	if r.surveyed && r.Tip.Index > 0 && now >= r.pruneAt {
 		s.bases.prune(r)
 	}
 }
@@ -185,26 +193,43 @@ var (
 
 // survey finds out where the backups end: at the beginning of a term, and then now and again, as
 // somebody may have removed objects.
-func (s *shipper) survey(r *shipRun, now port.Instant) {
-	bucket, history, termBegan := s.ports.Backup.Bucket, r.history, s.entries.terms.lastBegan()
+func (s *shipper) survey(r *shipRun) {
+	bucket, history := s.ports.Backup.Bucket, r.history
 	var found archive.Survey
 	var err error
-	s.busy, r.surveyAt = true, now.Add(s.config.Limits.ShipInterval)
+	s.busy = true
 	s.ports.Backup.LogLane.Run(func() { found, err = archive.TakeSurvey(bucket, history) }, func() {
-		if s.busy = false; s.run != r || !r.report(s.core, taskSurvey, err) {
+		// From now: a list that takes long to fail must leave the log its turn.
+		s.busy, r.surveyAt = false, s.now().Add(s.config.Limits.ShipInterval)
+		if s.run != r || !r.report(s.core, taskSurvey, err) {
 			return
 		}
-		// Nothing of this term was shipped yet. So either there is a later leader, and no note of
-		// this one is committed, or the cluster was started from old copies of its disks.
-		if r.forked = !r.surveyed && found.Highest > termBegan; r.forked {
+		// Either there is a later leader, and no note of this one is committed any more, or a
+		// cluster was started from copies of the disks.
+		if r.forked = found.Highest > r.offered; r.forked {
 			markForked.Hit()
 			s.log(port.Warn, "the bucket has entries that this leader has not had; if it still "+
 				"leads, its backups go on as a new history", "history", history)
 			return
 		}
-		r.Survey, r.sent, r.surveyed = found, found.Tip, true
+		if !r.surveyed && found.Tip.Index > s.machine.Shipping().Shipped {
+			r.unnoted = found.Tip.Index
+		}
+		r.take(s.core, found)
 		r.surveyAt = s.now().Add(s.config.Limits.SurveyInterval)
 	})
+}
+
+// take goes on from what a survey has found. That may be an upload whose answer was lost: it is
+// not tried again, so its problem ends here.
+func (r *shipRun) take(c *core, found archive.Survey) {
+	for t, arrived := range [...]bool{taskLog: found.Tip.Index > r.Tip.Index,
+		taskBase: found.Base.Index > r.Base.Index, taskEtcd: found.Etcd.Index > r.Etcd.Index} {
+		if arrived {
+			r.report(c, task(t), nil)
+		}
+	}
+	r.Survey, r.sent, r.surveyed = found, found.Tip, true
 }
 
 // ship uploads the entries up to the published state, and then that state if a base is due. Where
@@ -233,6 +258,10 @@ func (s *shipper) ship(r *shipRun, now port.Instant) {
 	}
 }
 
+// readTries is how often entries are read before they count as lost. The process may be out of
+// descriptors for a moment, and the end of a log that is being written may look damaged.
+const readTries = 3
+
 // uploadLog uploads the entries up to a point. held says that a state of that point is to follow:
 // only then, so that no leader finds a base with a gap before it that need not be.
 func (s *shipper) uploadLog(r *shipRun, to archive.Point, stateHash uint64, held bool) {
@@ -246,15 +275,18 @@ func (s *shipper) uploadLog(r *shipRun, to archive.Point, stateHash uint64, held
 	markReread.HitIf(content.reader == nil)
 	bucket := s.ports.Backup.Bucket
 	var err error
-	s.busy = true
+	s.busy, r.offered = true, max(r.offered, to.Index)
 	s.ports.Backup.LogLane.Run(func() { o.Stored, err = bucket.Put(o.Name(), content.write) }, func() {
 		s.busy = false
 		var unread *unreadError
 		switch {
 		case s.run != r || r.sent != from:
 		case errors.As(err, &unread):
-			s.lose(r, unread.error)
+			if r.unread++; r.unread >= readTries || errors.Is(unread.error, wal.ErrGone) {
+				s.lose(r, unread.error)
+			}
 		case r.report(s.core, taskLog, err):
+			r.unread = 0
 			if r.sent, r.LogStored = to, r.LogStored+o.Stored; r.Tip == from {
 				r.Tip = to
 			}

@@ -1,0 +1,206 @@
+package node
+
+import (
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/port"
+)
+
+// This file has what the shipper must get over beyond a bucket that is away.
+
+// survey is what the bucket has of the leader's history.
+func (c *cluster) survey() archive.Survey {
+	c.t.Helper()
+	found, err := archive.TakeSurvey(c.bucket, c.leader().member.machine.Shipping().History)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return found
+}
+
+// The one entry that the copy lacks is at the place where the copy's term begins.
+func TestShipper_ACopyThatLacksOneEntryBeginsANewHistory(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	c.run(time.Minute)
+	old := l.disk.Clone()
+	l.overwrites(1)
+	l.ships()
+	l.kill()
+	l.disk = old
+	l.open()
+	c.leader().overwrites(2)
+	l.ships()
+	c.wantSpans(1, 1)
+}
+
+// By its second term the copy is beyond the bucket, and nothing tells the two logs apart.
+func TestShipper_ABaseFollowsEntriesThatNobodyHasNoted(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	c.run(time.Minute)
+	old := l.disk.Clone()
+	l.overwrites(3)
+	l.ships()
+	others := c.survey().Tip
+	l.kill()
+	c.bucket.Trouble.Away = true
+	l.disk = old
+	l.open()
+	c.leader().overwrites(9)
+	l.kill()
+	c.bucket.Trouble.Away = false
+	l.open()
+	c.leader().ships()
+	c.run(time.Second)
+	if base := c.survey().Base; base.Index <= others.Index {
+		t.Errorf("a restore begins with %v, and applies another log up to %v", base, others)
+	}
+}
+
+// Somebody has started a copy of an idle cluster, and written to it.
+func TestShipper_EntriesOfOthersDoNotCountAsShipped(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	c.run(time.Minute)
+	found := c.survey()
+	other := archive.Object{History: found.Base.History, Kind: archive.Log,
+		First: found.Tip.Index + 1, Point: found.Tip}
+	other.Index += 100
+	c.bucket.Set(other.Name(), []byte("x"))
+	c.run(time.Minute)
+	l.overwrites(3)
+	l.ships()
+	c.wantSpans(1, 1)
+}
+
+type unlisted struct{ port.Bucket }
+
+func (unlisted) List(string, string, func(string, int64) bool) error {
+	return errors.New("no answer")
+}
+
+// slowsDown has each piece of work in the log's lane take longer than the interval.
+func (s *seat) slowsDown() {
+	takes := 2 * s.member.config.Limits.ShipInterval
+	s.member.ports.Backup.LogLane = s.host.LaneApart("slow", takes, takes)
+}
+
+func TestShipper_AListThatHangsKeepsNothingFromBeingShipped(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	l.member.ports.Backup.Bucket = unlisted{c.bucket}
+	l.slowsDown()
+	c.run(time.Minute)
+	l.overwrites(3)
+	l.ships()
+	c.wantSpans(1)
+}
+
+// A bucket that is full, and slow to say so, gets room only by pruning.
+func TestShipper_PrunesWhileUploadsAreSlow(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	l.member.config.Limits.BaseAfterBytes = 1
+	first := c.survey().Base
+	l.overwrites(10)
+	c.until("there is another base", func() bool { return c.survey().Base != first })
+	c.run(time.Minute)
+	l.member.config.Limits.SurveyInterval = time.Hour
+	c.run(time.Minute)
+	l.slowsDown()
+	c.bucket.Trouble.Full = true
+	l.overwrites(1)
+	c.run(time.Second)
+	l.member.config.BackupKeep = time.Second
+	c.until("the first base is gone", func() bool {
+		_, err := c.bucket.Get(first.Name())
+		return errors.Is(err, port.ErrNotExist)
+	})
+}
+
+// unopened is a disk of a process that is out of descriptors for a moment.
+type unopened struct {
+	port.Disk
+	failures *int
+}
+
+func (u unopened) Open(name string) (port.File, error) {
+	if *u.failures > 0 {
+		*u.failures--
+		return nil, errors.New("too many open files")
+	}
+	return u.Disk.Open(name)
+}
+
+func TestShipper_AReadThatFailsOnceMakesNoGap(t *testing.T) {
+	for failures, spans := range map[int]int{1: 1, 1000: 2} {
+		c, l := newShippingCluster(t, 1)
+		c.bucket.Trouble.Away = true
+		l.overwrites(10)
+		c.run(time.Second)
+		l.kill()
+		l.open()
+		c.leader()
+		l.member.ports.WALDisk = unopened{l.member.ports.WALDisk, &failures}
+		c.bucket.Trouble.Away = false
+		l.ships()
+		c.wantSpans(spans)
+	}
+}
+
+func TestShipper_AClockThatWasAheadStopsNoDailyFile(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	c.run(time.Minute)
+	ahead := c.survey().Etcd
+	c.bucket.Set(ahead.Name(), nil)
+	ahead.UnixMs += (365 * 24 * time.Hour).Milliseconds()
+	c.bucket.Set(ahead.Name(), []byte("x"))
+	l.member.config.Limits.BaseInterval = time.Minute
+	c.run(time.Minute)
+	l.overwrites(1)
+	c.until("there is another file", func() bool { return c.survey().Etcd.Index > ahead.Index })
+}
+
+// unanswered stores whole states, and its answer is lost.
+type unanswered struct{ port.Bucket }
+
+func (u unanswered) Put(name string, write func(io.Writer) error) (int64, error) {
+	stored, err := u.Bucket.Put(name, write)
+	if err == nil && !strings.Contains(name, "/log/") {
+		err = errors.New("no answer")
+	}
+	return stored, err
+}
+
+// What has failed may never be tried again, as something else has taken its place.
+func TestShipper_TellsNoProblemThatIsOver(t *testing.T) {
+	t.Run("a gap", func(t *testing.T) {
+		c, l := newShippingCluster(t, 1)
+		c.run(time.Minute)
+		c.bucket.Trouble.Away = true
+		l.overwrites(1)
+		c.run(10 * time.Second)
+		for range 100 {
+			l.overwrites(10)
+			l.compactsAll()
+		}
+		c.bucket.Trouble.Away = false
+		c.run(2 * time.Minute)
+		if b := l.member.Status().Backup; b.Problem != "" || b.Unshipped > 0 {
+			t.Errorf("it says %+v", b)
+		}
+	})
+	t.Run("a lost answer", func(t *testing.T) {
+		c, l := newShippingCluster(t, 1)
+		c.run(time.Minute)
+		l.member.config.Limits.BaseInterval = 10 * time.Minute
+		l.overwrites(1)
+		c.run(2 * time.Minute)
+		l.member.ports.Backup.Bucket = unanswered{c.bucket}
+		c.run(10 * time.Minute)
+		if b := l.member.Status().Backup; b.Problem != "" || b.Unshipped > 0 {
+			t.Errorf("it says %+v", b)
+		}
+	})
+}

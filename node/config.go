@@ -79,6 +79,9 @@ type Config struct {
 	RetainLog Retained
 	// BackupKeep is how far back the backups in Ports.Backup reach; 0: nothing is ever removed.
 	BackupKeep time.Duration
+	// FollowCompare is the time between two comparisons of a shadow's hash with its source's
+	// (default 10 min).
+	FollowCompare time.Duration
 	// SegmentBytes is the size of a file of the log (default 64 MiB).
 	SegmentBytes int64
 
@@ -240,6 +243,8 @@ type Ports struct {
 	Calendar port.Calendar
 	// Backup has the member ship its log to a bucket while it leads (shipper.go). Nil: it does not.
 	Backup *BackupPorts
+	// Follow makes an empty cluster the shadow of another one (shadow.go). Nil: it is none.
+	Follow *FollowPorts
 }
 
 // SpacePorts measure the room that a member has. The lane and the limit are required.

@@ -29,7 +29,7 @@ type applier interface {
 var _ = [...]applier{
 	(*leaseLeader)(nil), (*catchUps)(nil), (*offers)(nil), (*transfers)(nil), (*pointHashes)(nil),
 	(*compactions)(nil), (*collector)(nil), (*snapshots)(nil), (*valueFiles)(nil), (*removed)(nil),
-	(*shortage)(nil), (*joining)(nil), (*tokenKeys)(nil),
+	(*shortage)(nil), (*joining)(nil), (*tokenKeys)(nil), (*sourceReads)(nil),
 }
 
 // idle does nothing. A duty that embeds it writes only the methods that it needs.
@@ -84,6 +84,8 @@ func (m *Member) listDuties() duties {
 		&m.compactions, // after offers: a view that is in use holds on to what is to be removed
 		&m.past,
 		&m.shipper,
+		&m.shadow,
+		&m.sourceReads,
 		&m.retention, // after transfers, which may have given up followers that the log is kept for
 		&m.collector, // before snapshots: else it would never come between two of them
 		&m.snapshots,

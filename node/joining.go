@@ -47,7 +47,9 @@ func (j *joining) applied(uint64) {
 	if !j.published || j.joined {
 		return
 	}
-	if v := j.machine.Published(); v.ClusterVersion() != "" && !hasRestoredKey(v) {
+	// A cluster that is to follow another one must not take a write first.
+	early := j.ports.Follow != nil && j.machine.Phase() == statemachine.NoShadow
+	if v := j.machine.Published(); v.ClusterVersion() != "" && !hasRestoredKey(v) && !early {
 		j.joined = true
 		j.later(j.ports.Joined)
 	}

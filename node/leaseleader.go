@@ -44,6 +44,8 @@ type leaseTerm struct {
 	// lessor holds the deadlines, once an entry of the term is applied; nil otherwise. Everything that former leaders had done about leases
 	// and that will ever count is applied then.
 	lessor *lessor.Lessor
+	// resting says that the lessor is empty, as the leases belong to a shadow's source.
+	resting bool
 	// queue are questions that came since the last turn; they are answered after a round of reads has shown that this member still leads.
 	queue []*leaseWork
 	// askers are the members that asked in this term.
@@ -98,12 +100,15 @@ func (l *leaseLeader) forget() {
 // applied begins to keep deadlines when this member leads and knows all that former leaders did. Leases get an election timeout more
 // than what was left of them: for that long there may have been nobody to renew them.
 func (l *leaseLeader) applied(uint64) {
-	if l.lessor != nil || l.role != Leader || !l.appliedOwnTerm() {
+	follows := l.machine.Phase().Follows()
+	if l.lessor != nil && l.resting == follows || l.role != Leader || !l.appliedOwnTerm() {
 		return
 	}
 	l.lessor = lessor.New(lessor.Options{CheckpointInterval: l.config.LeaseCheckpointInterval, Retry: l.electionTimeout()})
-	view := l.machine.Published()
-	l.lessor.Load(l.now(), l.electionTimeout(), view.LeaseCount(), view.Leases)
+	if l.resting = follows; !follows {
+		view := l.machine.Published()
+		l.lessor.Load(l.now(), l.electionTimeout(), view.LeaseCount(), view.Leases)
+	}
 	l.wanted = l.wanted || len(l.queue) > 0
 }
 
@@ -298,6 +303,14 @@ func (l *leaseLeader) prove() {
 // answerItem answers one question, if it can be at once. The member is proved to lead.
 func (l *leaseLeader) answerItem(s leaseSlot) {
 	item, now := s.work.items[s.at], l.now()
+	if l.resting { // no time passes; the gate refuses renewals
+		held, found := l.machine.Lease(item.id)
+		if item.op == opRenew {
+			held, found = statemachine.Lease{}, false
+		}
+		l.answerSlot(s, LeaseTTL{Granted: held.TTL, Remaining: held.TTL, Found: found})
+		return
+	}
 	if item.op == opTime {
 		granted, remaining, found := l.lessor.Time(now, item.id)
 		l.answerSlot(s, LeaseTTL{Granted: granted, Remaining: remaining, Found: found})

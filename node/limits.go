@@ -113,6 +113,13 @@ type Limits struct {
 	// ShipInterval is the least time between two uploads of the log (default 5 s), SurveyInterval
 	// that between two looks at what the bucket holds, and between two prunings (default 1 h).
 	ShipInterval, SurveyInterval time.Duration
+
+	// FollowInterval is the time between two questions of a shadow for its source's revision (default
+	// 1 s); package follow takes its other times from it. FollowBytes is about how large an entry
+	// with the source's changes is at most (default 1 MiB).
+	FollowInterval time.Duration
+	FollowBytes    int
+
 	// BaseInterval is the age at which a base, and the file for etcdutl, is followed by the next if
 	// anything was written (default 24 h). A base also comes once the log after the last one is as
 	// large as that, and has BaseAfterBytes at least (default 1 MiB).
@@ -127,7 +134,7 @@ func (l *Limits) complete() error {
 		l.RemovalTicks, l.ReadBackChunks, l.ReadAheadChunks, l.LogReadBytes, l.LogScanBytes, l.SnapshotFillBytes, l.SnapshotBlockBytes,
 		l.SnapshotSyncBytes, l.ChunksUnderWay, l.ChunkRetryTicks, l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom, l.NumberedFrom,
 		l.HistoryFrom, l.MendBytes, l.ColdReadBytes, l.SwampedBytes); least < 0 || min(l.StoreBytes, l.HistoryBytes, l.BaseAfterBytes) < 0 ||
-		min(l.ShipInterval, l.SurveyInterval, l.BaseInterval) < 0 ||
+		min(l.ShipInterval, l.SurveyInterval, l.BaseInterval, l.FollowInterval) < 0 || l.FollowBytes < 0 ||
 		min(l.CompactPause, l.CompactionInterval, l.CompactionCheck, l.ReachSyncWithin, l.SettleAfter, l.ScrubPause) < 0 {
 		return errors.New("node: a limit is negative")
 	}
@@ -161,6 +168,8 @@ func (l *Limits) complete() error {
 	defaulted(&l.SmallFrom, 256)
 	defaulted(&l.ShipInterval, 5*time.Second)
 	defaulted(&l.SurveyInterval, time.Hour)
+	defaulted(&l.FollowInterval, time.Second)
+	defaulted(&l.FollowBytes, 1<<20)
 	defaulted(&l.BaseInterval, 24*time.Hour)
 	defaulted(&l.BaseAfterBytes, 1<<20)
 	defaulted(&l.HistoryBytes, 32<<20)

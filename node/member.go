@@ -45,6 +45,8 @@ type Member struct {
 	compactions compactions
 	past        past
 	shipper     shipper
+	shadow      shadow
+	sourceReads sourceReads
 	retention   retention
 	snapshots   snapshots
 	values      valueFiles
@@ -101,6 +103,9 @@ func newMember(config Config, ports Ports) *Member {
 	m.changes = newChanges(c, m.proposals, m.acquaintance.knows)
 	m.acquaintance = acquaintance{core: c, writer: &m.writer, propose: m.proposals.proposeBound}
 	m.reads = newReads(c, m.raft.readIndex, &m.views, &m.stall, &m.crowd)
+	m.sourceReads = sourceReads{core: c, views: &m.views, linearize: m.Linearize}
+	m.reads.atSource = m.sourceReads.add
+	m.shadow = shadow{core: c, views: &m.views, joining: &m.joining, propose: m.proposals.proposeBound}
 	m.eras = eras{core: c, writer: &m.writer}
 	m.peers = peers{core: c, raft: &m.raft, writer: &m.writer, eras: &m.eras, still: m.standstill.on, outdated: m.transfers.outdated,
 		swamped: m.values.swamped, answered: m.reads.answerAtOnce, handleReady: m.handleReadyWithin}

@@ -13,6 +13,8 @@ type Rank struct {
 	// queue back, or the read for a watch's progress. It is not refused for the number of requests
 	// that wait: there is one of them at most for each call that was let in.
 	Owed bool
+	// Local says of a linearizable read that it is not about keys: a shadow does not ask its source.
+	Local bool
 	// Patience says whether the caller still waits; nil: it always does. See abandoned.go.
 	Patience Patience
 }
@@ -24,4 +26,4 @@ type Patience interface {
 }
 
 // itself is the rank of what a member asks for by itself.
-var itself = Rank{First: true, Owed: true}
+var itself = Rank{First: true, Owed: true, Local: true}

@@ -18,17 +18,22 @@ import (
 type reads struct {
 	*core
 	askRaft func(context []byte) // for the index of a round
-	window  *window[struct{}, *statemachine.View, round]
+	window  *window[local, *statemachine.View, round]
 	views   *views
 	stall   *stall
 	crowd   *crowd
+	// atSource takes the reads that a shadow can't answer by itself.
+	atSource func(done func(*statemachine.View, error))
 	// postponed says that a round could not be asked for yet (see mayAsk).
 	postponed bool
 }
 
+// local is a read's Rank.Local.
+type local bool
+
 type round struct{ index uint64 } // once it is confirmed
 
-type readRound = flight[struct{}, *statemachine.View, round]
+type readRound = flight[local, *statemachine.View, round]
 
 func newReads(c *core, askRaft func(context []byte), v *views, s *stall, crowd *crowd) *reads {
 	r := &reads{core: c, askRaft: askRaft, views: v, stall: s, crowd: crowd}
@@ -68,7 +73,7 @@ func (r *reads) linearize(rank Rank, done func(*statemachine.View, error)) {
 		return
 	}
 	r.wanted = true
-	r.window.add(r.now(), rank, struct{}{}, 0, done)
+	r.window.add(r.now(), rank, local(rank.Local), 0, done)
 }
 
 // ask begins a round for all reads that wait.
@@ -88,7 +93,7 @@ func (r *reads) tick() { r.window.tick(r.now()) }
 func (r *reads) stop() { r.window.stopWith(ErrStopped) }
 
 // joins implements carrier: a round is for all that wait.
-func (r *reads) joins(*readRound, *waiter[struct{}, *statemachine.View]) bool { return true }
+func (r *reads) joins(*readRound, *waiter[local, *statemachine.View]) bool { return true }
 
 var markReadTooEarly = mark.New("a new leader is asked to read before an entry of its term is applied")
 
@@ -176,6 +181,11 @@ func (r *reads) serve() {
 			continue
 		}
 		readers := r.window.take(f)
+		if r.machine.Phase().Follows() {
+			if readers = r.passOn(readers); len(readers) == 0 {
+				continue
+			}
+		}
 		// The newest view: at least as new as the index asked for. Each reader releases it.
 		v := r.views.AcquireView()
 		for range readers[1:] {
@@ -187,4 +197,16 @@ func (r *reads) serve() {
 			}
 		})
 	}
+}
+
+// passOn has the source asked for the reads of a shadow, and returns those that need not wait for it.
+func (r *reads) passOn(all []waiter[local, *statemachine.View]) (own []waiter[local, *statemachine.View]) {
+	for _, one := range all {
+		if one.ask {
+			own = append(own, one)
+		} else {
+			r.atSource(one.done)
+		}
+	}
+	return own
 }

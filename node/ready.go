@@ -249,7 +249,7 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 		m.machine.ApplyNothing(index, term)
 		return
 	}
-	before := m.machine.Revision()
+	before, forced := m.machine.Revision(), m.machine.Following().Forced
 	results, fresh := m.machine.Apply(index, term, e.Envelope, e.want)
 	if err := m.machine.Undecided(); err != nil {
 		m.standstill.giveUp(err.(*statemachine.ValueError), before)
@@ -257,6 +257,9 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 	}
 	if places := m.machine.PutOff(); len(places) > 0 {
 		m.ports.Observer.PutOff(index, places)
+	}
+	if m.machine.Following().Forced != forced {
+		m.replaced = true // watchers may have seen revisions of the source that are lost
 	}
 	m.relays.applied(e.Envelope)
 	if e.Raise != 0 && fresh {

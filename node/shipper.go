@@ -132,7 +132,7 @@ func (s *shipper) tick(now port.Instant) {
 	}
 	s.bases.watch()
 	if !s.leads() || !s.appliedOwnTerm() || s.stopping || s.failed != nil ||
-		s.machine.Format() < format.Backups {
+		s.machine.Format() < format.Backups || s.machine.Phase() == statemachine.Copying {
 		return
 	}
 	if state.History == "" {

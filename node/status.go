@@ -59,6 +59,8 @@ type Status struct {
 	Lately Lately
 	// Backup is how the backups in a bucket stand.
 	Backup BackupStatus
+	// Follow is how this member follows another cluster.
+	Follow FollowStatus
 	// Format is the cluster's format version, as far as this member has applied the log.
 	Format format.Version
 	// Failed says why the member can't go on; nil while it can.
@@ -85,6 +87,7 @@ func (m *Member) Status() Status {
 		Points:           m.points.known,
 		Lately:           m.lately.told,
 		Backup:           m.shipper.status(),
+		Follow:           m.sourceReads.status(),
 		Format:           m.machine.Format(),
 		SlowReads:        m.reads.window.retried,
 		ReadsFailed:      m.reads.window.failed,
@@ -104,3 +107,6 @@ func (m *Member) Status() Status {
 		Failed:           m.failed,
 	}
 }
+
+// ShownTerm is the term that clients are shown. After a promotion it lies above the source's.
+func (s *Status) ShownTerm() uint64 { return s.Term + s.Follow.TermOffset }

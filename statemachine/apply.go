@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -32,7 +33,7 @@ func (m *Machine) Apply(index, term uint64, e *Envelope, want bool) (results []R
 // applyEnvelope is Apply, but leaves out the requests that come after the revision until.
 func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, want bool) (results []Result, fresh bool) {
 	m.advance(index, term)
-	m.undecided, m.wasPutOff = nil, nil
+	m.undecided, m.wasPutOff, m.until, m.unixMs = nil, nil, until, e.UnixMs
 	if !m.admitsFormat(e) {
 		markFormat.Hit()
 		return nil, false
@@ -110,6 +111,8 @@ func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *findings, who Caller, 
 		}
 	}
 	switch {
+	case m.following.Phase.Follows() && BelongsToSource(r):
+		return nil, m.following.RefusesWrites()
 	case r.Put != nil && !r.Put.IgnoreValue:
 		return m.applyPut(&decider{reader: m.reader()}, r.Put, want)
 	case r.Put != nil, r.Txn != nil:
@@ -190,6 +193,9 @@ func (m *Machine) applyOther(r *pb.InternalRaftRequest) (proto.Message, error) {
 		return m.setDowngrade(r.DowngradeInfoSet)
 	case r.DowngradeVersionTest != nil:
 		return &pb.EmptyResponse{}, nil
+	}
+	if f := FollowOf(r); f != nil && m.format >= format.Shadows {
+		return &pb.EmptyResponse{}, m.follow(f)
 	}
 	return m.changeAuth(r)
 }

@@ -23,6 +23,7 @@ type head struct {
 	// changed in place. It is not part of the state hash, as older snapshots lack it.
 	departing []MemberInfo
 	shipping  Shipping
+	following Following
 }
 
 // authHead is what there is of authentication beside users and roles.
@@ -42,7 +43,15 @@ func (h *head) append(b []byte) []byte {
 	b = binary.AppendVarint(binary.AppendVarint(b, h.rev), h.compacted)
 	b = appendString(appendString(b, h.confState), h.clusterVersion)
 	b = appendString(appendBool(b, h.downgrade.Enabled), h.downgrade.Target)
-	return h.appendShipping(h.appendDeparting(h.appendAuth(b)))
+	return h.appendFollowing(h.appendShipping(h.appendDeparting(h.appendAuth(b))))
+}
+
+// appendFollowing appends what format versions before Shadows have no place for.
+func (h *head) appendFollowing(b []byte) []byte {
+	if h.format.Parts().State < format.Shadows {
+		return b
+	}
+	return h.following.append(b)
 }
 
 // appendShipping appends what format versions before Backups have no place for.
@@ -80,6 +89,9 @@ func (d *decoder) head(version format.Version) (h head) {
 	if version.Parts().State >= format.Backups {
 		h.shipping = d.shipping()
 	}
+	if version.Parts().State >= format.Shadows {
+		h.following = d.following()
+	}
 	return h
 }
 
@@ -93,6 +105,6 @@ func (h *head) stateHash(content uint64) uint64 {
 	if h.format.Parts().State != format.Batches {
 		b = append(b, byte(h.format))
 	}
-	b = h.appendShipping(h.appendAuth(b))
+	b = h.appendFollowing(h.appendShipping(h.appendAuth(b)))
 	return xxhash.Sum64(b)
 }

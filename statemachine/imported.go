@@ -167,27 +167,46 @@ func (im *Importer) Build() (*Machine, error) {
 }
 
 func (im *Importer) addAuth(m *Machine) error {
-	for _, u := range im.with.Auth.Users {
-		one := user{name: string(u.GetName()), roles: slices.Sorted(slices.Values(u.GetRoles())), since: m.auth.revision}
+	users, roles, err := im.with.Auth.rows(m.auth.revision)
+	m.users.replace(users)
+	m.roles.replace(roles)
+	return err
+}
+
+// rows returns the users, as made at a revision of authentication, and the roles.
+func (a *ImportedAuth) rows(revision uint64) (users []user, roles []role, _ error) {
+	administered := false
+	for _, u := range a.Users {
+		one := user{name: string(u.GetName()), roles: slices.Sorted(slices.Values(u.GetRoles())), since: revision}
 		if !u.GetOptions().GetNoPassword() {
 			one.hash = slices.Clone(u.GetPassword())
 		}
-		m.users.put(one)
+		administered = administered || one.name == RootName && slices.Contains(one.roles, RootName)
+		users = append(users, one)
 	}
-	for _, r := range im.with.Auth.Roles {
+	for _, r := range a.Roles {
 		name := string(r.GetName())
 		var permissions []permission
 		for _, p := range r.GetKeyPermission() {
 			if _, known := authpb.Permission_Type_name[int32(p.GetPermType())]; !known {
-				return errors.New("role " + name + " has a permission of a kind that there is not")
+				return nil, nil, errors.New("role " + name + " has a permission of a kind that there is not")
 			}
 			permissions = append(permissions, permission{kind: p.GetPermType(), key: string(p.GetKey()), end: string(p.GetRangeEnd())})
 		}
 		slices.SortFunc(permissions, permission.compare)
-		m.roles.put(newRole(name, permissions))
+		roles = append(roles, newRole(name, permissions))
 	}
-	if root, _ := m.users.get(user{name: RootName}); m.auth.enabled && !slices.Contains(root.roles, RootName) {
-		return errors.New("authentication is on, and nobody may administer it: there is no user root with the role root")
+	if a.Enabled && !administered {
+		return nil, nil, errors.New("authentication is on, and nobody may administer it: there is no user root with the role root")
 	}
-	return nil
+	return users, roles, nil
+}
+
+// Followed is what is stored, as a shadow takes it. It has its own bytes.
+func (s *Stored) Followed() (Followed, error) {
+	c, err := s.change()
+	if err != nil {
+		return Followed{}, err
+	}
+	return Followed{KeyValue: store.ReadKeyValue(slices.Clone(c.KV)), Sub: s.Sub}, nil
 }

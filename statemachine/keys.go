@@ -21,22 +21,31 @@ var markLeaseToLease = mark.New("a key goes from one lease to another")
 
 // put stores a version of key in the running transaction and returns the version that it replaces, if any.
 func (m *Machine) put(key, value []byte, lease int64) (old *store.Version) {
-	f := store.KeyValue{Key: key, Value: value, Mod: m.rev + 1, Create: m.rev + 1, Number: 1, Lease: lease}
-	oldLease := int64(0)
-	if chain, ok := m.live.Get(key); ok {
+	return m.putVersion(&store.KeyValue{Key: key, Value: value, Mod: m.rev + 1, Lease: lease})
+}
+
+// putVersion is put. It fills in Create and Number, unless the version has them from elsewhere.
+func (m *Machine) putVersion(f *store.KeyValue) (old *store.Version) {
+	was := store.KeyValue{Create: f.Mod}
+	chain, exists := m.live.Get(f.Key)
+	if exists {
 		old = m.store.Newest(chain)
-		was := old.Fields()
-		f.Create, f.Number, oldLease = was.Create, was.Number+1, was.Lease
-		m.content -= old.Hash()
-		m.content += m.push(chain, &f).Hash()
-	} else {
-		m.content += m.enliven(&f).Hash()
+		was = old.Fields()
 	}
-	m.copyIfContested(key, value, f.Mod)
-	if oldLease != lease {
-		markLeaseToLease.HitIf(oldLease != 0 && lease != 0)
-		m.detach(oldLease, old)
-		m.attach(lease, key)
+	if f.Number == 0 {
+		f.Create, f.Number = was.Create, was.Number+1
+	}
+	if exists {
+		m.content -= old.Hash()
+		m.content += m.push(chain, f).Hash()
+	} else {
+		m.content += m.enliven(f).Hash()
+	}
+	m.copyIfContested(f.Key, f.Value, f.Mod)
+	if was.Lease != f.Lease {
+		markLeaseToLease.HitIf(was.Lease != 0 && f.Lease != 0)
+		m.detach(was.Lease, old)
+		m.attach(f.Lease, f.Key)
 	}
 	return old
 }

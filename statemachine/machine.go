@@ -48,6 +48,8 @@ type Machine struct {
 	unread    Unread // of the running request's answer
 	undecided error  // see Undecided
 	wasPutOff []int  // see PutOff
+	// until is the last revision that the running envelope may make, and unixMs its time.
+	until, unixMs int64
 
 	beforeCompaction func()
 }

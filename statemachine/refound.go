@@ -29,12 +29,16 @@ func (m *Machine) Rebase(index, term uint64) {
 }
 
 // Disown forgets what else belongs to the old cluster, where none of its members is in the new one:
-// its alarms, the version that it had agreed on, and its key for tokens. tokenKey takes the place
-// of that key, if authentication is on.
+// its alarms, the version that it had agreed on, whom it followed, and its key for tokens. tokenKey
+// takes the place of that key, if authentication is on.
 func (m *Machine) Disown(tokenKey []byte) {
 	for _, a := range m.alarms.list() {
 		m.alarms.remove(a)
 	}
+	if m.following.Phase.Follows() {
+		m.endFollowing()
+	}
+	m.following = Following{}
 	if m.auth.enabled {
 		m.auth.tokenKey = tokenKey
 	}

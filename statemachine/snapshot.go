@@ -18,7 +18,8 @@ import (
 //	H  cluster's format version, applied index and term, revision, compacted revision, configuration state, cluster version, downgrade,
 //	   and from format version 3 on: whether authentication is on, its revision, that of when it was last switched off, the key of tokens;
 //	   from format version 9 on: the number of departing members, and each of them;
-//	   from format version 11 on: the history of backups, and how far it is shipped (shipping.go)
+//	   from format version 11 on: the history of backups, and how far it is shipped (shipping.go);
+//	   from format version 12 on: how the cluster follows another one (following.go)
 //	B  a version from before the compacted revision, visible at it: sub, encoded key-value; in key order
 //	E  a change from the compacted revision on: sub, encoded key-value (of a deletion: key and revision); in order
 //	      From format version 8 on the author's signature (store/author.go) stands before each encoded key-value
@@ -33,6 +34,7 @@ import (
 //	P  role, with its permissions; by name
 //	C  contested key or range, from format version 10 on (contested.go)
 //	V  copy of a contested key's value; by key
+//	F  piece of a revision that a shadow has not got whole, from format version 12 on; in order
 //	T  number of records before this one, state hash, xxhash64 of all bytes before this record's hash field
 //
 // All but the last are the items of a Walk, in its order. What the records look like depends on the cluster's format version. (Version 2 differs from 1

@@ -217,3 +217,13 @@ func (c *tableCursor[T]) next(b []byte) ([]byte, bool) {
 	}
 	return c.of.append(c.it.Item(), append(b, c.of.letter)), true
 }
+
+// replace has these rows take the place of all.
+func (t *table[T]) replace(rows []T) {
+	for _, old := range t.list() {
+		t.remove(old)
+	}
+	for _, row := range rows {
+		t.put(row)
+	}
+}

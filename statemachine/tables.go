@@ -20,6 +20,7 @@ type tables struct {
 	roles     table[role]      // by name
 	contested table[contest]   // single keys, then ranges
 	copies    table[valueCopy] // by key
+	staged    table[piece]     // by number
 }
 
 func newTables(sum *tally) tables {
@@ -87,12 +88,20 @@ func newTables(sum *tally) tables {
 			bytes:  func(valueCopy) int64 { return 0 },
 			weight: valueCopy.weight,
 		}),
+		staged: newTable(sum, rowType[piece]{
+			letter: 'F',
+			before: func(a, b piece) bool { return a.number < b.number },
+			append: piece.append,
+			read:   (*decoder).piece,
+			bytes:  func(piece) int64 { return 0 },
+		}),
 	}
 }
 
 // all lists the tables in the order in which snapshots hold them. A new one comes last.
 func (t *tables) all() []replicated {
-	return []replicated{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms, &t.users, &t.roles, &t.contested, &t.copies}
+	return []replicated{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms, &t.users, &t.roles, &t.contested,
+		&t.copies, &t.staged}
 }
 
 func (l Lease) append(b []byte) []byte {

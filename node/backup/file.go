@@ -88,6 +88,11 @@ func (f *File) Size() int64 { return int64(f.count) * f.page }
 // Walk visits the buckets in the order of their names. bucket returns what is called with each row, in the order of keys, or nil for a bucket whose rows are not wanted. Keys and values are valid until that
 // returns. Each page that is read is checked. An error of either ends the walk.
 func (f *File) Walk(bucket func(name string) func(key, value []byte) error) error {
+	return f.walkFrom(nil, bucket)
+}
+
+// walkFrom is Walk, but leaves out the pages of a bucket whose rows all come before a key.
+func (f *File) walkFrom(from []byte, bucket func(name string) func(key, value []byte) error) error {
 	w := f.walker()
 	return w.visit(f.root, 0, new(order), func(at place, flags uint32, key, value []byte) error {
 		name := string(key)
@@ -98,6 +103,8 @@ func (f *File) Walk(bucket func(name string) func(key, value []byte) error) erro
 		if row == nil {
 			return nil
 		}
+		w.from = from
+		defer func() { w.from = nil }()
 		return w.bucket(at, value, func(at place, flags uint32, key, value []byte) error {
 			if flags != 0 {
 				return at.damaged("there is a bucket %q in bucket %s", key, name)
@@ -109,7 +116,12 @@ func (f *File) Walk(bucket func(name string) func(key, value []byte) error) erro
 
 // Rows visits the rows of one bucket. A bucket that is not there has none.
 func (f *File) Rows(bucket string, row func(key, value []byte) error) error {
-	return f.Walk(func(name string) func(key, value []byte) error {
+	return f.rowsFrom(bucket, nil, row)
+}
+
+// rowsFrom is Rows, but may begin as late as at a key.
+func (f *File) rowsFrom(bucket string, from []byte, row func(key, value []byte) error) error {
+	return f.walkFrom(from, func(name string) func(key, value []byte) error {
 		if name != bucket {
 			return nil
 		}
@@ -156,6 +168,8 @@ type walker struct {
 	seen []uint64 // a bit for each page
 	// lastOnly has only the last page below each branch visited.
 	lastOnly bool
+	// from has the pages left out that end before it.
+	from []byte
 }
 
 func (f *File) walker() *walker { return &walker{File: f, seen: make([]uint64, f.count/64+1)} }
@@ -217,7 +231,7 @@ func (w *walker) visit(id uint64, depth int, o *order, f each) error {
 	}
 	for i := range count {
 		e := page[headBytes+i*elementBytes:]
-		if w.lastOnly && i < count-1 {
+		if i < count-1 && (w.lastOnly || w.reaches(e[elementBytes:])) {
 			continue
 		}
 		if err := w.visit(binary.LittleEndian.Uint64(e[8:]), depth+1, o, f); err != nil {
@@ -225,6 +239,12 @@ func (w *walker) visit(id uint64, depth int, o *order, f each) error {
 		}
 	}
 	return nil
+}
+
+// reaches says whether the page to which a branch's element leads begins at from, or before.
+func (w *walker) reaches(e []byte) bool {
+	at, size := uint64(binary.LittleEndian.Uint32(e)), uint64(binary.LittleEndian.Uint32(e[4:]))
+	return w.from != nil && at+size <= uint64(len(e)) && bytes.Compare(e[at:at+size], w.from) <= 0
 }
 
 // leaf goes over the elements of a leaf.

@@ -18,7 +18,7 @@ import (
 // Import makes a state of what a file holds, of any version of etcd from 3.4 on. change, unless nil, is shown all but the keys before the state is made, and may change it: its members,
 // or its revision and how far it is compacted. A state with authentication on needs a TokenKey.
 func (f *File) Import(change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
-	with, err := f.aside()
+	with, err := f.Aside()
 	if err != nil {
 		return nil, err
 	}
@@ -31,14 +31,7 @@ func (f *File) Import(change func(*statemachine.Imported) error) (*statemachine.
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if err := f.Rows(keyBucket, func(key, value []byte) error {
-		s, err := stored(key, value)
-		if err != nil {
-			return err
-		}
-		if len(s.Key) == 0 && len(value) == 0 {
-			return nil // as `etcdutl snapshot restore --bump-revision` leaves it, so that the revision is the last one's
-		}
+	if err := f.Stored(statemachine.Revision{}, func(s statemachine.Stored) error {
 		if err = im.Add(s); err != nil && !statemachine.Unwritable(err) {
 			return fmt.Errorf("%w: bucket %s: %w", ErrDamaged, keyBucket, err)
 		}
@@ -51,6 +44,21 @@ func (f *File) Import(change func(*statemachine.Imported) error) (*statemachine.
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	return m, nil
+}
+
+// Stored visits the versions and deletions from a revision on, in order. Their bytes are valid until
+// visit returns. An error of visit ends that.
+func (f *File) Stored(from statemachine.Revision, visit func(statemachine.Stored) error) error {
+	first := append(binary.BigEndian.AppendUint64(nil, uint64(from.Main)), revisionSplit)
+	first = binary.BigEndian.AppendUint64(first, uint64(from.Sub))
+	return f.rowsFrom(keyBucket, first, func(key, value []byte) error {
+		s, err := stored(key, value)
+		// `etcdutl snapshot restore --bump-revision` leaves an empty row, for its revision alone.
+		if err != nil || len(value) == 0 || s.Main >= 0 && s.Compare(from) < 0 {
+			return err
+		}
+		return visit(s)
+	})
 }
 
 // readRevision reads a key of the bucket "key".
@@ -83,8 +91,8 @@ func stored(key, value []byte) (s statemachine.Stored, err error) {
 	return s, nil
 }
 
-// aside reads all but the keys.
-func (f *File) aside() (*statemachine.Imported, error) {
+// Aside reads all but the keys.
+func (f *File) Aside() (*statemachine.Imported, error) {
 	a := &aside{Imported: statemachine.Imported{Revision: 1, Compacted: -1}}
 	last, err := f.Last(keyBucket)
 	if err != nil {

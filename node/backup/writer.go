@@ -38,6 +38,9 @@ type Writer struct {
 // NewWriter finds out where everything in the file has its place. It visits all that is stored: call it outside of the member's turns. The view stays pinned while the writer is in use.
 // An error says what has no place in such a file.
 func NewWriter(v *statemachine.View) (*Writer, error) {
+	if v.Following().Phase == statemachine.Copying {
+		return nil, statemachine.ErrCopying
+	}
 	if err := checkNames(v); err != nil {
 		return nil, err
 	}

@@ -116,10 +116,10 @@ func headRevision(at Local) int64 {
 
 // header is an answer's header; revision is that of the state it speaks of.
 func header(s node.Status, revision int64) *pb.ResponseHeader {
-	return &pb.ResponseHeader{ClusterId: s.ClusterID, MemberId: uint64(s.ID), RaftTerm: s.Term, Revision: revision}
+	return &pb.ResponseHeader{ClusterId: s.ClusterID, MemberId: uint64(s.ID), RaftTerm: s.ShownTerm(), Revision: revision}
 }
 
 // complete fills in the header of an applied request's answer, of which the state machine knows the revision only.
 func complete(h *pb.ResponseHeader, s node.Status) {
-	h.ClusterId, h.MemberId, h.RaftTerm = s.ClusterID, uint64(s.ID), s.Term
+	h.ClusterId, h.MemberId, h.RaftTerm = s.ClusterID, uint64(s.ID), s.ShownTerm()
 }

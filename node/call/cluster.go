@@ -38,7 +38,7 @@ var Status = Unary[*pb.StatusRequest, *pb.StatusResponse]{
 			DbSizeInUse:      inUse,
 			Leader:           uint64(s.Leader),
 			RaftIndex:        s.Committed,
-			RaftTerm:         s.Term,
+			RaftTerm:         s.ShownTerm(),
 			RaftAppliedIndex: s.Applied,
 			IsLearner:        s.Learner,
 			DbSizeQuota:      o.Limits.QuotaBytes,

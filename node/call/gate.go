@@ -147,17 +147,19 @@ func readsState(method string) bool {
 
 // enter is the first step. learners says that learners serve the call. Where the call is to wait
 // for a leader (Replica.AwaitLeader) before it goes on, awaits is true.
-func (g *Gate) enter(who Caller, at Local, method string, learners bool) (awaits bool, _ error) {
+func (g *Gate) enter(who Caller, s *node.Status, method string, learners bool) (awaits bool, _ error) {
 	if g.Entered != nil {
 		g.Entered(who, method)
 	}
-	s := at.Status()
 	if s.Corrupt && readsState(method) {
 		markCorrupt.Hit()
 		if s.Failed != nil {
 			return false, node.ErrElsewhere // so that clients go to the others by themselves
 		}
 		return false, rpctypes.ErrGRPCCorrupt
+	}
+	if s.Follow.Phase == statemachine.Copying && readsState(method) {
+		return false, statemachine.ErrCopying
 	}
 	if s.Learner && !learners {
 		markLearner.Hit()
@@ -242,6 +244,23 @@ func (g *Gate) refuseWrite(way Kind, at Local) error {
 	return status.Error(codes.Unavailable, "detcd: "+why.Error())
 }
 
+var markShadowRefuses = mark.Rare("a shadow refuses a write")
+
+// refuseInShadow refuses what belongs to a shadow's source. The log would refuse it, too, but for a
+// renewal, which does not go there.
+func refuseInShadow(need *Need, at Local) error {
+	if need.Kind != Renew && (need.Kind != Propose || !statemachine.BelongsToSource(need.Request)) {
+		return nil
+	}
+	v := at.AcquireView()
+	defer v.Release()
+	if f := v.Following(); f.Phase.Follows() {
+		markShadowRefuses.Hit()
+		return f.RefusesWrites()
+	}
+	return nil
+}
+
 func (g *Gate) log(msg string, kv ...any) {
 	if g.Log != nil {
 		g.Log.Log(port.Warn, msg, kv...)
@@ -271,7 +290,8 @@ func (g *Gate) admit(who Caller, m Replica, method string, shape error, then fun
 		}
 		then(g.pass(who, m))
 	}
-	awaits, err := g.enter(who, m, method, false)
+	s := m.Status()
+	awaits, err := g.enter(who, &s, method, false)
 	if awaits {
 		m.AwaitLeader(goOn)
 		return
@@ -293,7 +313,8 @@ type Stream struct {
 
 // Open admits a stream. It returns the caller of what the stream's messages ask for.
 func (g *Gate) Open(who Caller, at Local, s *Stream) (Caller, error) {
-	if _, err := g.enter(who, at, s.Method, s.Learners); err != nil {
+	now := at.Status()
+	if _, err := g.enter(who, &now, s.Method, s.Learners); err != nil {
 		return who, err
 	}
 	if err := g.roomForStream(s); err != nil {

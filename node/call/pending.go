@@ -182,6 +182,7 @@ type Pending[Req, Resp any] struct {
 	raising  bool // the space is used up: what is applied is the alarm
 	weighed  bool // there is memory for the answer of a write
 	viewless bool // see Unpin
+	shadow   bool // the member followed another cluster as the call came
 	need     Need
 	awaited  awaited
 	outcome  Outcome
@@ -208,7 +209,9 @@ func (p *Pending[Req, Resp]) Begin(g *Gate, at Local, who Caller, u *Unary[Req, 
 	p.outcome.Limits, p.outcome.Tokens, p.outcome.Secrets = g.Limits, g.Tokens, g.Secrets
 	p.outcome.Memory, p.outcome.Recorder, p.outcome.pace = g.memoryFor(&who, &p.grant), g.Recorder, who.Pace
 	p.who = who
-	awaits, err := g.enter(who, at, u.Method, u.Learners != nil && u.Learners(r))
+	s := at.Status()
+	p.shadow = s.Follow.Phase.Follows()
+	awaits, err := g.enter(who, &s, u.Method, u.Learners != nil && u.Learners(r))
 	switch {
 	case err != nil:
 		p.err = err
@@ -227,6 +230,11 @@ func (p *Pending[Req, Resp]) look() {
 	// A client may make requests and reset them at once, as fast as it can send. What each costs is then a goroutine, and little more.
 	if p.err = Impatient(p.who.gone(), p.step.Kind); p.err != nil {
 		return
+	}
+	if p.shadow {
+		if p.err = refuseInShadow(&p.step.Need, p.at); p.err != nil {
+			return
+		}
 	}
 	p.first = p.method.Mends != nil && p.method.Mends(p.request)
 	if !p.method.Anonymous {

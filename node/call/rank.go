@@ -43,6 +43,8 @@ func asksForHealth(r *pb.RangeRequest) bool {
 // rank says where the call stands among others.
 func (p *Pending[Req, Resp]) rank() node.Rank {
 	rank := node.Rank{Client: p.who.Client(), Address: p.who.Address, First: p.first}
+	// Who logs in, or asks about members, needs no source that may be gone.
+	rank.Local = p.need.Kind == Linearize && (p.stage != onItsWay || !readsState(p.method.Method))
 	if !p.raising { // the alarm is not the client's to give up
 		rank.Patience = p.who.Patience
 	}

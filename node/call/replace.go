@@ -42,7 +42,7 @@ var (
 //
 // It is called in one of m's turns, and done is called in the same turn or in a later one.
 func Replace(m Replica, r Replacement, done func(error)) {
-	m.Linearize(node.Rank{First: true}, func(v *statemachine.View, err error) {
+	m.Linearize(node.Rank{First: true, Local: true}, func(v *statemachine.View, err error) {
 		if err != nil {
 			done(fmt.Errorf("%w; %w", err, ErrUntouched))
 			return

@@ -46,6 +46,9 @@ const (
 	// Backups has the state say under which name the log is shipped to a bucket, and how far. An
 	// entry may be a note of that.
 	Backups
+	// Shadows has a cluster follow another one: the state says which, and how far a promotion has
+	// come. Entries are as before, with one more request.
+	Shadows
 )
 
 const (
@@ -76,6 +79,7 @@ var table = [...]Parts{
 	Departures: {Envelope: Authors, State: Departures},
 	Findings:   {Envelope: Findings, State: Findings},
 	Backups:    {Envelope: Backups, State: Backups},
+	Shadows:    {Envelope: Backups, State: Shadows},
 }
 
 // Parts returns the formats that belong to v, which must be a version that this package names.

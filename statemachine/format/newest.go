@@ -2,4 +2,4 @@
 
 package format
 
-const newest = Backups
+const newest = Shadows

@@ -2,4 +2,4 @@
 
 package format
 
-const newest = Backups - 1
+const newest = Shadows - 1

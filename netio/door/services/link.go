@@ -161,7 +161,7 @@ func (l *link) Tell(out []watch.Response) (taken int, _ error) {
 		l.watch = new(wire.WatchEncoder)
 	}
 	s := l.srv.backend.Status()
-	h := wire.Header{Cluster: s.ClusterID, Member: uint64(s.ID), Term: s.Term}
+	h := wire.Header{Cluster: s.ClusterID, Member: uint64(s.ID), Term: s.ShownTerm()}
 	if l.plain && len(out) > 1 {
 		if data, n := l.watch.EncodeSmall(l.srv.codec, h, out); n > 0 {
 			l.method.sent.Add(uint64(n))

@@ -1,0 +1,183 @@
+package follow
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// fetched is a snapshot of the source.
+type fetched struct {
+	*backup.File
+	*statemachine.Imported
+	close func()
+}
+
+// fetch fetches a snapshot, and reads all but its keys. next must close it.
+func (l *Leader) fetch(endpoint string, done func(error), next func(*fetched)) {
+	fail := func(err error) {
+		if !l.ended {
+			l.leave(endpoint)
+			done(fmt.Errorf("Snapshot at %s: %w", endpoint, err))
+		}
+	}
+	l.Source.Snapshot(endpoint, func(file port.SourceFile, err error) {
+		if err != nil {
+			fail(err)
+			return
+		}
+		s := &fetched{close: file.Close}
+		l.Lane.Run(func() {
+			if s.File, err = backup.Open(file, file.Size()); err == nil {
+				s.Imported, err = s.Aside()
+			}
+		}, func() {
+			if err != nil || l.ended {
+				file.Close()
+				fail(err)
+				return
+			}
+			next(s)
+		})
+	})
+}
+
+// copier proposes the rows of a snapshot that come after the shadow's revision.
+type copier struct {
+	*Leader
+	*fetched
+	pieces
+	done func(error)
+	// from is the next row to be read.
+	from statemachine.Revision
+	// stale are keys of an unfinished copy that the source has deleted and compacted away since.
+	stale []string
+}
+
+var markCopyResumed = mark.Rare("a copy goes on with another snapshot")
+
+// copySnapshot copies the keys, then the leases, and last the users: that they are noted says that
+// the copy is whole.
+func (l *Leader) copySnapshot(endpoint string, done func(error)) {
+	l.fetch(endpoint, done, func(s *fetched) {
+		v := l.Acquire()
+		step := v.Following().Step
+		c := &copier{Leader: l, fetched: s, pieces: pieces{after: v.Revision(), open: true},
+			from: statemachine.Revision{Main: v.Revision() + 1}}
+		l.copying, c.done = s, func(err error) {
+			s.close()
+			l.copying = nil
+			if err != nil {
+				done(err)
+				return
+			}
+			l.recopy = false
+			inOrder(done,
+				func(done func(error)) { l.proposeLeases(step, s.Leases, done) },
+				func(done func(error)) { l.proposeUsers(step, s.Auth, done) })
+		}
+		markCopyResumed.HitIf(v.Revision() > 1)
+		l.Logger.Log(port.Info, "copying the source's snapshot", "endpoint", endpoint,
+			"revision", s.Revision, "bytes", s.Size(), "after-revision", v.Revision())
+		c.inLane(func() error { return c.findStale(v) }, v.Release)
+	})
+}
+
+// inLane has the lane read the file, and goes on.
+func (c *copier) inLane(work func() error, after func()) {
+	var err error
+	c.copying = nil // the lane has it
+	c.Lane.Run(func() { err = work() }, func() {
+		if after(); c.ended {
+			c.close()
+			return
+		}
+		c.copying = c.fetched
+		then(c.done, c.next)(err)
+	})
+}
+
+var markStale = mark.Rare("an unfinished copy has keys that the next snapshot knows nothing of")
+
+// findStale blocks. Where the snapshot is compacted past the shadow, deletions in between are lost:
+// those keys have no row before its compacted revision.
+func (c *copier) findStale(v *statemachine.View) error {
+	if v.Revision() >= c.Compacted-1 || v.Keys() == 0 {
+		return nil
+	}
+	keys := make(map[string]bool, v.Keys())
+	v.EachKey(func(key []byte) { keys[string(key)] = true })
+	err := c.Stored(statemachine.Revision{}, func(s statemachine.Stored) error {
+		if s.Main >= c.Compacted {
+			return errNotYet
+		}
+		delete(keys, string(s.Key))
+		return nil
+	})
+	if err != nil && !errors.Is(err, errNotYet) {
+		return err
+	}
+	c.stale = slices.Sorted(maps.Keys(keys))
+	markStale.HitIf(len(c.stale) > 0)
+	return nil
+}
+
+// read queues about a piece of rows. It blocks.
+func (c *copier) read() error {
+	size := 0
+	err := c.Stored(c.from, func(s statemachine.Stored) error {
+		if size >= c.PieceBytes {
+			return errNotYet
+		}
+		if s.Main >= c.Compacted {
+			c.deleteStale()
+		}
+		one, err := s.Followed()
+		c.queue, size = append(c.queue, one), size+sizeOf(&one)
+		c.from = statemachine.Revision{Main: s.Main, Sub: s.Sub + 1}
+		return err
+	})
+	if errors.Is(err, errNotYet) {
+		return nil
+	}
+	c.deleteStale()
+	c.open = false
+	return err
+}
+
+// deleteStale deletes the stale keys in the last revision that nobody will be able to read.
+func (c *copier) deleteStale() {
+	main, sub := c.Compacted-1, int64(0)
+	if c.from.Main == main {
+		sub = c.from.Sub
+	}
+	for i, key := range c.stale {
+		c.queue = append(c.queue, statemachine.Followed{
+			KeyValue: statemachine.KeyValue{Key: []byte(key), Mod: main}, Sub: sub + int64(i)})
+	}
+	c.stale = nil
+}
+
+// next proposes a piece, reads more, or ends the copy.
+func (c *copier) next() {
+	if v := c.View(); v.Following().Stopped != "" || v.Revision() != c.after {
+		c.done(errNotYet)
+		return
+	}
+	changes, ok := c.cut(c.PieceBytes)
+	next := c.next
+	if !ok && c.open {
+		c.inLane(c.read, func() {})
+		return
+	} else if !ok {
+		changes.Head, next = c.Revision, func() { c.done(nil) }
+	}
+	changes.Copied, changes.Compacted = true, c.Compacted
+	c.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: changes}, then(c.done, next))
+}

@@ -1,0 +1,167 @@
+package follow
+
+import (
+	"cmp"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// This file is what no watch tells: leases, users and roles.
+
+// level is a round while the shadow follows.
+func (l *Leader) level(done func(error)) {
+	step := l.state().Step
+	inOrder(done, l.survey,
+		func(done func(error)) { l.levelLeases(step, false, done) },
+		func(done func(error)) { l.levelUsers(step, false, done) })
+}
+
+// leasesAtOnce is how many questions about leases are under way at a time.
+const leasesAtOnce = 32
+
+// levelLeases has the shadow hold the source's leases. Only with all are the TTLs asked for that it
+// knows: an id may have been granted again.
+func (l *Leader) levelLeases(step uint64, all bool, done func(error)) {
+	endpoint := l.endpoint()
+	l.askHead(endpoint, done, func(int64) { // etcd lists what the member happens to know
+		need(l, endpoint, &pb.LeaseLeasesRequest{}, done, func(r *pb.LeaseLeasesResponse) {
+			v := l.View()
+			var leases []statemachine.Lease
+			for _, one := range r.GetLeases() {
+				known, _ := v.Lease(one.GetID())
+				if known.ID = one.GetID(); all {
+					known.TTL = 0
+				}
+				leases = append(leases, known)
+			}
+			l.askTTLs(endpoint, leases, then(done, func() { l.proposeLeases(step, leases, done) }))
+		})
+	})
+}
+
+// askTTLs fills in the TTLs that are 0. Those stay 0 of leases that have ended meanwhile.
+func (l *Leader) askTTLs(endpoint string, leases []statemachine.Lease, done func(error)) {
+	var failed error
+	next, askers := 0, leasesAtOnce
+	var askNext func()
+	askNext = func() {
+		for next < len(leases) && leases[next].TTL != 0 {
+			next++
+		}
+		if next == len(leases) || failed != nil {
+			if askers--; askers == 0 {
+				done(failed)
+			}
+			return
+		}
+		lease := &leases[next]
+		next++
+		ask(l, endpoint, &pb.LeaseTimeToLiveRequest{ID: lease.ID}, func(r *pb.LeaseTimeToLiveResponse, err error) {
+			if lease.TTL = r.GetGrantedTTL(); !is(err, rpctypes.ErrGRPCLeaseNotFound) {
+				failed = cmp.Or(failed, err)
+			}
+			askNext()
+		})
+	}
+	for range leasesAtOnce {
+		askNext()
+	}
+}
+
+// proposeLeases proposes in what the shadow's leases differ from these.
+func (l *Leader) proposeLeases(step uint64, leases []statemachine.Lease, done func(error)) {
+	v := l.View()
+	var differ []statemachine.Lease
+	granted := make(map[int64]bool, len(leases)) // looked up, never ranged
+	for _, one := range leases {
+		granted[one.ID] = one.TTL > 0
+		if known, _ := v.Lease(one.ID); one.TTL > 0 && known.TTL != one.TTL {
+			differ = append(differ, one)
+		}
+	}
+	v.Leases(func(known statemachine.Lease) bool {
+		if !granted[known.ID] {
+			differ = append(differ, statemachine.Lease{ID: known.ID})
+		}
+		return true
+	})
+	var next func()
+	next = func() {
+		n := min(len(differ), 1+l.PieceBytes/changeOverhead)
+		if n == 0 {
+			done(nil)
+			return
+		}
+		r := &statemachine.Follow{Kind: statemachine.FollowLeases, Step: step, Leases: differ[:n]}
+		differ = differ[n:]
+		l.propose(r, then(done, next))
+	}
+	next()
+}
+
+var markUsersFetched = mark.Rare("a shadow fetches a snapshot for its users")
+
+// usersPauses is how many times Options.Look lie between two snapshots for users, unless it's urgent.
+const usersPauses = 30
+
+// levelUsers has the shadow hold the source's users and roles. Only a snapshot has the hashes of
+// their passwords, so one is fetched where they have changed.
+func (l *Leader) levelUsers(step uint64, urgent bool, done func(error)) {
+	endpoint := l.endpoint()
+	l.askUsers(endpoint, done, func(changed, blind bool) {
+		pause := usersPauses * l.Look
+		if blind {
+			pause = l.Compare
+		}
+		if !changed && !blind || !urgent && l.Now().Sub(l.usersAt) < pause {
+			done(nil)
+			return
+		}
+		markUsersFetched.Hit()
+		l.askHead(endpoint, done, func(int64) {
+			l.fetch(endpoint, done, func(s *fetched) {
+				s.close()
+				l.proposeUsers(step, s.Auth, done)
+			})
+		})
+	})
+}
+
+// askUsers says whether the source's users have changed, or that it can't tell, as etcd 3.4.
+func (l *Leader) askUsers(endpoint string, done func(error), next func(changed, blind bool)) {
+	ask(l, endpoint, &pb.AuthStatusRequest{}, func(r *pb.AuthStatusResponse, err error) {
+		switch {
+		case status.Code(err) == codes.Unimplemented:
+			next(false, true)
+		case err != nil:
+			l.leave(endpoint)
+			done(err)
+		default:
+			next(markOf(r.GetEnabled(), r.GetAuthRevision()) != l.state().Users, false)
+		}
+	})
+}
+
+// markOf counts from 1, as etcd does once it has stored anything about users.
+func markOf(enabled bool, revision uint64) statemachine.UsersMark {
+	return statemachine.UsersMark{Enabled: enabled, Revision: max(1, revision)}
+}
+
+func (l *Leader) proposeUsers(step uint64, a statemachine.ImportedAuth, done func(error)) {
+	l.usersAt = l.Now()
+	a.Revision, a.TokenKey = max(1, a.Revision), []byte(l.TokenKey())
+	if markOf(a.Enabled, a.Revision) == l.state().Users {
+		done(nil)
+		return
+	}
+	l.Logger.Log(port.Info, "copying the source's users and roles", "users", len(a.Users),
+		"roles", len(a.Roles), "authentication", a.Enabled)
+	l.propose(&statemachine.Follow{Kind: statemachine.FollowUsers, Step: step, Auth: a}, done)
+}

@@ -1,0 +1,139 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node/follow"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// FollowPorts are what a member of a shadow needs. All are required, and so are Ports.Calendar,
+// Ports.Joined and Ports.TokenKey.
+type FollowPorts struct {
+	Source port.Source
+	// Endpoints are the client URLs of the source's members.
+	Endpoints []string
+	// Lane reads the source's snapshots, and hashes.
+	Lane port.Lane
+}
+
+// FollowStatus is how a member of a shadow stands. statemachine.Following has what all members share.
+type FollowStatus struct {
+	Phase statemachine.Phase
+	// Stopped says that the shadow follows no more.
+	Stopped bool
+	// TermOffset is statemachine.Following's.
+	TermOffset uint64
+	// SourceRevision is the highest that the source has told this member; 0: none.
+	SourceRevision int64
+	// Behind is how long ago the source was last known to have nothing that this member lacks. It
+	// grows while the source can't be asked.
+	Behind time.Duration
+	// Problem is why this member's last question to the source has failed; empty: it has not.
+	Problem string
+}
+
+// ErrFollowFlag is what errors.Is finds where a member ends as its flags do not fit its cluster.
+var ErrFollowFlag = errors.New("--follow does not fit this cluster")
+
+// shadow is the duty to follow another cluster: ARCHITECTURE.md, "A shadow". The leader's work is
+// in package follow.
+type shadow struct {
+	*core
+	views   *views
+	joining *joining
+	propose func(*pb.InternalRaftRequest, func(Applied, error))
+
+	leader *follow.Leader // nil unless this member leads a shadow
+	asked  bool           // the request that begins it is on its way
+	// told is the phase and the reason for a stop that were last logged.
+	told        statemachine.Phase
+	toldStopped bool
+}
+
+func (s *shadow) begin(uint64) { s.end() }
+
+func (s *shadow) end() {
+	if s.leader != nil {
+		s.leader.End()
+		s.leader = nil
+	}
+}
+
+func (s *shadow) tick(port.Instant) {
+	phase := s.machine.Phase()
+	if s.ports.Follow == nil && !phase.Follows() || s.stopping || s.failed != nil {
+		return
+	}
+	// Until then the state may be an old one.
+	if s.joining.published {
+		s.tell()
+		if err := s.misfit(); err != nil {
+			s.halt(err)
+			return
+		}
+	}
+	switch {
+	case s.ports.Follow == nil || !s.leads() || !s.appliedOwnTerm():
+	case phase == statemachine.NoShadow && !s.asked && s.machine.Format() >= format.Shadows:
+		s.asked = true
+		first := statemachine.Follow{Kind: statemachine.FollowBegin}
+		first.Source.Endpoints = s.ports.Follow.Endpoints
+		s.propose(first.Request(), func(Applied, error) { s.asked = false })
+	case s.leader == nil && phase.Follows():
+		s.leader = s.newLeader()
+		fallthrough
+	case s.leader != nil:
+		s.leader.Tick()
+	}
+}
+
+// misfit refuses a member that would let clients take its cluster for what it is not.
+func (s *shadow) misfit() error {
+	switch v := s.machine.Published(); {
+	case s.ports.Follow == nil:
+		return fmt.Errorf("%w: it is a shadow. Start this member with --follow=%s; to end that, give "+
+			"`detcdctl follow promote`", ErrFollowFlag, strings.Join(v.Following().Source.Endpoints, ","))
+	case v.Following().Phase == statemachine.NoShadow && !v.Empty():
+		return fmt.Errorf("%w: it has data of its own, which is untouched. Drop the flag, or give all "+
+			"members empty data directories", ErrFollowFlag)
+	}
+	return nil
+}
+
+// tell logs what has changed.
+func (s *shadow) tell() {
+	f := s.machine.Following()
+	if f.Phase != s.told {
+		s.told = f.Phase
+		s.log(port.Info, "the shadow is in another phase", "phase", f.Phase, "revision", s.machine.Revision())
+	}
+	if f.Stopped != "" && !s.toldStopped {
+		s.toldStopped = true
+		s.log(port.Error, "the shadow has stopped following, and keeps what it has. To follow again, "+
+			"start all its members with empty data directories", "why", f.Stopped)
+	}
+}
+
+func (s *shadow) newLeader() *follow.Leader {
+	ports, limits := s.ports.Follow, &s.config.Limits
+	return follow.New(follow.Options{
+		Endpoints: ports.Endpoints, Look: limits.FollowInterval, PieceBytes: limits.FollowBytes,
+		Compare: cmp.Or(s.config.FollowCompare, 10*time.Minute),
+	}, follow.Host{
+		Source: ports.Source, Lane: ports.Lane, Logger: s.ports.Logger, TokenKey: s.ports.TokenKey,
+		Now: s.now, UnixMs: s.unixMs, Acquire: s.views.AcquireView,
+		View: func() *statemachine.View { return s.machine.Published() },
+		Propose: func(r *statemachine.Follow, done func(error)) {
+			s.propose(r.Request(), func(_ Applied, err error) { done(err) })
+		},
+	})
+}

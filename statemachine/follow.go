@@ -1,0 +1,251 @@
+package statemachine
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark"
+)
+
+// This file is what requests about a shadow do, but for the changes of keys (followed.go).
+
+func refusal(text string) error { return status.Error(codes.FailedPrecondition, "detcd: "+text) }
+
+var (
+	// ErrOvertaken refuses a Follow that was made for another state than the present one.
+	ErrOvertaken = refusal("the shadow has moved on meanwhile; look at its status, and try again")
+	// ErrNotEmpty refuses to make a cluster a shadow that has data.
+	ErrNotEmpty = refusal("this cluster has data of its own, and only an empty one can follow")
+	errNoShadow = refusal("this cluster is no shadow: its members were not started with --follow")
+	errPromoted = refusal("this cluster was promoted, and takes writes; `detcdutl export` leads back")
+	// ErrCopying is the answer to reads of a shadow that is not whole yet.
+	ErrCopying = status.Error(codes.Unavailable,
+		"detcd: this shadow is still copying its source; `detcdctl follow status` shows how far it is")
+)
+
+// Empty says that no client has stored anything.
+func (v *View) Empty() bool { return isEmpty(&v.head, &v.tables) }
+
+func isEmpty(h *head, t *tables) bool {
+	return h.rev == 1 && h.compacted < 0 && t.leases.len()+t.users.len()+t.roles.len() == 0
+}
+
+// BelongsToSource says whether a request is one that a shadow refuses.
+func BelongsToSource(r *pb.InternalRaftRequest) bool {
+	return r.Put != nil || r.DeleteRange != nil || r.Txn != nil || r.Compaction != nil ||
+		r.LeaseGrant != nil || r.LeaseRevoke != nil || r.LeaseCheckpoint != nil || IsAuth(r)
+}
+
+var markOvertaken = mark.Rare("what a shadow's leader has found out is void, as the phase has changed")
+
+// follow applies a request about a shadow.
+func (m *Machine) follow(r *Follow) error {
+	f := &m.following
+	switch {
+	case r.Kind == FollowBegin:
+		return m.beginFollowing(r.Source)
+	case f.Phase == NoShadow:
+		return errNoShadow
+	case r.Kind >= FollowPromote:
+		return m.command(r)
+	case f.Phase == Promoted, f.Stopped != "" && r.Kind != FollowTurn && r.Kind != FollowTrouble:
+		return ErrOvertaken
+	}
+	switch r.Kind {
+	case FollowChanges:
+		return m.followChanges(&r.Changes)
+	case FollowCompact:
+		_, err := m.compact(&pb.CompactionRequest{Revision: r.Revision})
+		return err
+	case FollowSurvey:
+		f.Source = r.Source
+	case FollowTrouble:
+		f.Trouble = r.Text
+	case FollowStop:
+		m.stopFollowing(r.Text)
+	default:
+		return m.followInStep(r)
+	}
+	return nil
+}
+
+// followInStep applies what is true only as of the step in which it was found out.
+func (m *Machine) followInStep(r *Follow) error {
+	f := &m.following
+	// That the source is not as it was frozen stays true, whatever has happened here since.
+	thawed := r.Kind == FollowTurn && r.To == Freezing && f.Phase > Freezing
+	if r.Step != f.Step && !thawed {
+		markOvertaken.Hit()
+		return ErrOvertaken
+	}
+	switch r.Kind {
+	case FollowLeases:
+		m.levelLeases(r.Leases)
+	case FollowUsers:
+		return m.levelUsers(&r.Auth)
+	case FollowEqual:
+		f.Equal, f.EqualUnixMs, f.Compared = r.Revision, m.unixMs, f.Phase == Freezing
+	case FollowTurn:
+		return m.turn(r.To, r.Revision)
+	}
+	return nil
+}
+
+func (m *Machine) beginFollowing(source Source) error {
+	switch {
+	case m.following.Phase != NoShadow:
+		return ErrOvertaken
+	case !isEmpty(&m.head, &m.tables):
+		return ErrNotEmpty
+	}
+	m.following = Following{Phase: Copying, Source: source}
+	return nil
+}
+
+// turns are the phases to which the leader may go from each.
+var turns = [Promoted][]Phase{
+	Copying:   {Shadowing},
+	Thawing:   {Shadowing},
+	Freezing:  {Frozen},
+	Frozen:    {Silent, Freezing},
+	Silent:    {Frozen, Freezing},
+	Confirmed: {Promoted, Frozen, Freezing},
+}
+
+func (m *Machine) turn(to Phase, revision int64) error {
+	f := &m.following
+	switch {
+	case to == f.Phase:
+		return nil
+	case !slices.Contains(turns[f.Phase], to):
+		return ErrOvertaken
+	case f.Phase == Freezing:
+		if revision != m.rev || m.staged.len() > 0 {
+			return ErrOvertaken
+		}
+		f.Final = revision
+	case f.Phase == Thawing:
+		f.Source.Alarmed = false
+	case to == Promoted:
+		m.takeOver()
+		return nil
+	}
+	f.enter(to)
+	return nil
+}
+
+func (f *Following) enter(to Phase) { f.Phase, f.Step, f.Trouble = to, f.Step+1, "" }
+
+var markShadowStops = mark.Rare("a shadow stops following")
+
+// stopFollowing leaves the data as it is. A source that may be frozen is thawed.
+func (m *Machine) stopFollowing(why string) {
+	markShadowStops.Hit()
+	m.unstage()
+	f := &m.following
+	if f.Stopped, f.Trouble = why, ""; f.Phase.Promoting() {
+		f.enter(Thawing)
+	}
+}
+
+// command applies what an operator asks for. Each may be given again.
+func (m *Machine) command(r *Follow) error {
+	f := &m.following
+	switch {
+	case f.Phase == Promoted && r.Kind == FollowAbort:
+		return errPromoted
+	case f.Phase == Promoted:
+	case f.Phase == Copying:
+		return refusal(f.Obstacles()[0])
+	case r.Kind == FollowAbort:
+		f.enter(Thawing)
+	case r.Kind == FollowForce:
+		f.Final, f.Forced = m.rev, true
+		m.takeOver()
+		m.SkipRevisions(r.Revision)
+	case r.Kind == FollowPromote && !f.Phase.Promoting():
+		if why := f.Obstacles(); len(why) > 0 {
+			return refusal(strings.Join(why, "; "))
+		}
+		f.Compared = false
+		f.enter(Freezing)
+	case r.Kind == FollowConfirm && f.Phase != Confirmed:
+		if f.Phase != Silent || r.Step != f.Step {
+			return ErrOvertaken
+		}
+		f.enter(Confirmed)
+	}
+	return nil
+}
+
+const (
+	// termMargin is for the elections that the source has held since its last survey.
+	termMargin = 1000
+	// unknownTTL is given to a lease of which only keys have come, in seconds.
+	unknownTTL = 60
+)
+
+// takeOver makes the cluster take writes.
+func (m *Machine) takeOver() {
+	f := &m.following
+	m.endFollowing()
+	*f = Following{Phase: Promoted, Step: f.Step + 1, Final: f.Final, Forced: f.Forced,
+		Equal: f.Equal, EqualUnixMs: f.EqualUnixMs, TermOffset: f.Source.Term + termMargin}
+}
+
+// endFollowing leaves nothing half done.
+func (m *Machine) endFollowing() {
+	m.unstage()
+	for _, l := range m.leases.list() {
+		if l.TTL == 0 {
+			m.leases.put(Lease{ID: l.ID, TTL: unknownTTL})
+		}
+	}
+}
+
+// levelLeases keeps a lease that has keys: their deletions are still to come.
+func (m *Machine) levelLeases(leases []Lease) {
+	for _, l := range leases {
+		if l.TTL > 0 {
+			m.leases.put(Lease{ID: l.ID, TTL: l.TTL})
+			continue
+		}
+		used := false
+		m.leaseKeys.from(leaseKey{lease: l.ID}, func(k leaseKey) bool {
+			used = k.lease == l.ID
+			return false
+		})
+		if !used {
+			m.leases.remove(l)
+		}
+	}
+}
+
+// levelUsers replaces users and roles. Tokens stay valid of those whose passwords are the same.
+func (m *Machine) levelUsers(a *ImportedAuth) error {
+	revision := max(a.Revision, m.auth.revision+1)
+	users, roles, err := a.rows(revision)
+	if err != nil {
+		return refusal(err.Error())
+	}
+	for i, u := range users {
+		if old, known := m.users.get(u); known && bytes.Equal(old.hash, u.hash) {
+			users[i].since = old.since
+		}
+	}
+	m.users.replace(users)
+	m.roles.replace(roles)
+	switch m.auth.revision = revision; {
+	case a.Enabled && !m.auth.enabled:
+		m.auth.enabled, m.auth.tokenKey = true, slices.Clone(a.TokenKey)
+	case !a.Enabled && m.auth.enabled:
+		m.auth.enabled, m.auth.tokenKey, m.auth.since = false, nil, revision
+	}
+	m.following.Users = UsersMark{a.Enabled, a.Revision}
+	return nil
+}

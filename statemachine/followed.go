@@ -1,0 +1,271 @@
+package statemachine
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/store"
+)
+
+// KeyValue is a version of a key, as etcd's message has it.
+type KeyValue = store.KeyValue
+
+// Followed is a change of one key at the source. Number 0 is a deletion, which has Key and Mod.
+type Followed struct {
+	KeyValue
+	// Sub is its place in its revision. Only what is copied has one: events are counted.
+	Sub int64
+}
+
+// Changes are what a shadow takes over in one request: whole revisions, or a piece of a large one.
+// Pieces wait in the state until the last has come. So entries are small, and a revision is seen
+// whole or not at all.
+type Changes struct {
+	// After is the revision that the state must have, and Piece how many pieces must wait there.
+	// The first piece takes the place of those that a former leader has left.
+	After, Piece int64
+	// More says that the last revision goes on in the next piece.
+	More bool
+	// Copied says that these are rows of a snapshot, which is compacted up to Compacted. Before that
+	// revision most changes are missing. Head, unless 0, says that the snapshot ends there.
+	Copied          bool
+	Compacted, Head int64
+	List            []Followed
+}
+
+func (c *Changes) append(b []byte) []byte {
+	b = binary.AppendVarint(binary.AppendVarint(b, c.After), c.Piece)
+	b = binary.AppendVarint(appendBool(appendBool(b, c.More), c.Copied), c.Compacted)
+	return appendFollowed(binary.AppendVarint(b, c.Head), c.List)
+}
+
+func (d *decoder) changes() Changes {
+	return Changes{After: d.varint(), Piece: d.varint(), More: d.bool(), Copied: d.bool(),
+		Compacted: d.varint(), Head: d.varint(), List: d.followed(nil)}
+}
+
+func appendFollowed(b []byte, list []Followed) []byte {
+	b = binary.AppendUvarint(b, uint64(len(list)))
+	for i := range list {
+		b = list[i].append(binary.AppendVarint(b, list[i].Sub))
+	}
+	return b
+}
+
+// append leaves out Sub.
+func (c *Followed) append(b []byte) []byte {
+	b = binary.AppendVarint(binary.AppendVarint(appendString(b, c.Key), c.Mod), c.Number)
+	if c.Number == 0 {
+		return b
+	}
+	return appendString(binary.AppendVarint(binary.AppendVarint(b, c.Create), c.Lease), c.Value)
+}
+
+func (d *decoder) followed(list []Followed) []Followed {
+	n := d.count()
+	list = slices.Grow(list, int(n))
+	for range n {
+		c := Followed{Sub: d.varint()}
+		if c.Key, c.Mod, c.Number = d.bytes(), d.varint(), d.varint(); c.Number != 0 {
+			c.Create, c.Lease, c.Value = d.varint(), d.varint(), d.bytes()
+		}
+		list = append(list, c)
+	}
+	return list
+}
+
+// ChangesHash goes on with the hash of a revision's changes, from 0. By it a leader sees that the
+// source still has the revision with which the shadow ends.
+func ChangesHash(hash uint64, list []Followed) uint64 {
+	var b []byte
+	for i := range list {
+		b = list[i].append(binary.LittleEndian.AppendUint64(b[:0], hash))
+		hash = xxhash.Sum64(b)
+	}
+	return hash
+}
+
+// piece is a row of the table of pieces that wait: changes, encoded.
+type piece struct {
+	number  int64
+	changes []byte
+}
+
+func (p piece) append(b []byte) []byte {
+	return appendString(binary.AppendVarint(b, p.number), p.changes)
+}
+
+func (d *decoder) piece() piece { return piece{d.varint(), slices.Clone(d.bytes())} }
+
+func (m *Machine) unstage() { m.staged.replace(nil) }
+
+var (
+	markStaged   = mark.Rare("a revision comes to a shadow in pieces")
+	markRestaged = mark.Rare("a revision in pieces begins again")
+	markUnfrozen = mark.Rare("a source that was frozen makes a revision")
+)
+
+// followChanges applies changes. Where they do not go on from the state, the shadow stops.
+func (m *Machine) followChanges(c *Changes) error {
+	f := &m.following
+	if c.After != m.rev || c.Piece != 0 && c.Piece != int64(m.staged.len()) ||
+		c.Copied && f.Phase != Copying {
+		return ErrOvertaken
+	}
+	if f.Phase > Freezing {
+		markUnfrozen.Hit()
+		f.enter(Freezing)
+	}
+	if c.Copied {
+		f.Users = UsersMark{} // they are copied last, and say that a copy is whole
+	}
+	if c.Piece == 0 {
+		markRestaged.HitIf(m.staged.len() > 0)
+		m.unstage()
+	}
+	if c.More {
+		markStaged.Hit()
+		m.staged.put(piece{c.Piece, appendFollowed(nil, c.List)})
+		return nil
+	}
+	if c.Copied {
+		m.signature = store.Signature{} // nobody knows when these were written
+	}
+	for list := m.withStaged(c.List); len(list) > 0 && m.rev < m.until; {
+		n := 1
+		for n < len(list) && list[n].Mod == list[0].Mod {
+			n++
+		}
+		if why := m.misfit(list[:n], c); why != "" {
+			m.stopFollowing(why)
+			return nil
+		}
+		m.followRevision(list[:n], c)
+		list = list[n:]
+	}
+	if c.Copied && c.Head >= m.rev && c.Head <= m.until {
+		m.rev = c.Head // the last changes may be compacted away
+		m.compactCopy(c.Compacted)
+	}
+	return nil
+}
+
+// withStaged takes the pieces that wait out of the state, and puts them before the last one.
+func (m *Machine) withStaged(last []Followed) (list []Followed) {
+	if m.staged.len() == 0 {
+		return last
+	}
+	for _, p := range m.staged.list() {
+		list = (&decoder{b: p.changes}).followed(list)
+	}
+	m.unstage()
+	return append(list, last...)
+}
+
+// misfit says why the changes of one revision can't be the next; empty: they can.
+func (m *Machine) misfit(list []Followed, of *Changes) string {
+	main := list[0].Mod
+	sparse := of.Copied && main <= of.Compacted
+	// A snapshot may have nothing of the revision up to which it is compacted.
+	next := main == m.rev+1 || of.Copied && main > m.rev && main <= of.Compacted+1
+	if !next {
+		return fmt.Sprintf("after revision %d the source has sent revision %d", m.rev, main)
+	}
+	var changed map[string]*Followed // in this revision; looked up, never ranged
+	if len(list) > 1 && slices.ContainsFunc(list, func(c Followed) bool { return c.Number != 0 }) {
+		changed = map[string]*Followed{}
+	}
+	for i := range list {
+		c := &list[i]
+		bad := len(c.Key) == 0 || c.Number < 0 || c.Sub < 0 || max(c.Sub, int64(i)) >= store.SubsMost ||
+			of.Copied && i > 0 && c.Sub <= list[i-1].Sub
+		if bad || !sparse && !c.succeeds(m.before(c.Key, changed)) {
+			return fmt.Sprintf("change %d of the source's revision %d does not go on from the "+
+				"version of its key that the shadow has", i, main)
+		}
+		if changed != nil {
+			changed[string(c.Key)] = c
+		}
+	}
+	return ""
+}
+
+// before is the version that a change of a key replaces; Number 0: the key does not exist.
+func (m *Machine) before(key []byte, changed map[string]*Followed) (old store.KeyValue) {
+	if c := changed[string(key)]; c != nil {
+		return c.KeyValue
+	}
+	if chain, live := m.live.Get(key); live {
+		return m.store.Newest(chain).Fields()
+	}
+	return old
+}
+
+func (c *Followed) succeeds(old store.KeyValue) bool {
+	switch {
+	case c.Number == 0:
+		return old.Number != 0
+	case old.Number == 0:
+		return c.Number == 1 && c.Create == c.Mod
+	}
+	return c.Number == old.Number+1 && c.Create == old.Create
+}
+
+// followRevision makes a revision of changes that fit.
+func (m *Machine) followRevision(list []Followed, of *Changes) {
+	main := list[0].Mod
+	if m.rev = main - 1; of.Copied {
+		m.compactCopy(of.Compacted)
+	}
+	for i := range list {
+		c := &list[i]
+		if m.sub = int64(i); of.Copied {
+			m.sub = c.Sub
+		}
+		if c.Number != 0 {
+			if l := (Lease{ID: c.Lease}); l.ID != 0 && !m.leases.has(l) {
+				m.leases.put(l) // its TTL follows
+			}
+			m.putVersion(&c.KeyValue)
+		} else if chain, live := m.live.Get(c.Key); live {
+			m.delete(chain)
+		} else if of.Copied && main == of.Compacted {
+			m.deleteUnknown(c.Key)
+		}
+	}
+	m.rev, m.sub, m.following.LastHash = main, 0, ChangesHash(0, list)
+	if of.Copied {
+		m.compactCopy(of.Compacted)
+	}
+}
+
+// compactCopy compacts as the snapshot is, once the state has come so far.
+func (m *Machine) compactCopy(to int64) {
+	if to > m.compacted && to <= m.rev {
+		_, _ = m.compact(&pb.CompactionRequest{Revision: to}) // it refuses nothing else
+	}
+}
+
+var markDeletionCopied = mark.Rare("a shadow copies a deletion whose key is compacted away")
+
+// deleteUnknown enters a deletion at the compacted revision. What it has deleted can't be read any
+// more, but a watch may begin there.
+func (m *Machine) deleteUnknown(key []byte) {
+	markDeletionCopied.Hit()
+	m.enliven(&store.KeyValue{Key: key, Mod: m.rev + 1})
+	chain, _ := m.live.Get(key)
+	m.bury(key, chain)
+}
+
+// EachKey calls f with each key that exists, in order.
+func (v *View) EachKey(f func(key []byte)) {
+	v.keys.visit(span{open: true}, v.rev, func(ver *store.Version) bool {
+		f(ver.Key())
+		return true
+	})
+}

@@ -53,6 +53,11 @@ func routes(t *testing.T) (all []route) {
 	for i := range own.Len() { // its rules are in node/inspectpb/http.yaml
 		all = append(all, route{"/v3/detcd/" + strings.ToLower(string(own.Get(i).Name())), own.Get(i)})
 	}
+	own = inspectpb.File_inspect_proto.Services().ByName("Shadow").Methods()
+	for i := range own.Len() {
+		path := "/v3/detcd/shadow/" + strings.ToLower(string(own.Get(i).Name()))
+		all = append(all, route{path, own.Get(i)})
+	}
 	return all
 }
 

@@ -45,6 +45,7 @@ type Step struct {
 	// Need is the way: Work where the newest view at hand will do, which may be old.
 	Need
 	// View, with TimeToLive, asks for a linearized view, too, of after the leader's answer.
+	// With Propose it asks for the newest view at hand, once the request is applied.
 	View bool
 	// Ends, with Linearize, asks for when leases end, too, as far as the member knows.
 	Ends bool
@@ -64,7 +65,7 @@ type Step struct {
 
 // Outcome is what came of the way.
 type Outcome struct {
-	// View is pinned while Finish runs (with Work and Linearize, and with TimeToLive where it was asked for).
+	// View is pinned while Finish runs (with Work and Linearize, and where Step.View has asked for it).
 	View    *statemachine.View
 	Applied node.Applied // with Propose
 	// Revision, with Renew and TimeToLive, is that of the newest view before the leader was asked: what the answer's header says, so that it is

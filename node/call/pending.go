@@ -424,7 +424,7 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		if p.need = p.after(had); p.need.Kind != Nothing {
 			return
 		}
-		if (p.step.Kind == Work || p.viewless) && o.View == nil {
+		if (p.step.Kind == Work || p.viewless || had == Propose && p.step.View) && o.View == nil {
 			o.View = p.at.AcquireView()
 		}
 	}

@@ -7,3 +7,5 @@ http:
     - {selector: detcd.v1.Inspect.History, post: /v3/detcd/history, body: "*"}
     - {selector: detcd.v1.Inspect.Activity, post: /v3/detcd/activity, body: "*"}
     - {selector: detcd.v1.Inspect.Report, post: /v3/detcd/report, body: "*"}
+    - {selector: detcd.v1.Shadow.Status, post: /v3/detcd/shadow/status, body: "*"}
+    - {selector: detcd.v1.Shadow.Command, post: /v3/detcd/shadow/command, body: "*"}

@@ -41,4 +41,6 @@ var Methods = []*Method{
 
 	Unary(&call.Usage), Unary(&call.Find), Unary(&call.History),
 	Unary(&call.Activity), Unary(&call.Report),
+
+	Unary(&call.ShadowStatus), Unary(&call.ShadowCommand),
 }

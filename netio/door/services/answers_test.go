@@ -58,6 +58,7 @@ var sampleRequests = map[string]proto.Message{
 	"Observe":             &v3electionpb.LeaderRequest{Name: []byte("e")},
 	"RoleGrantPermission": &pb.AuthRoleGrantPermissionRequest{Name: "r"},
 	"History":             &inspectpb.HistoryRequest{Key: []byte("k")},
+	"Command":             &inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_PROMOTE},
 }
 
 // localRequests are those of methods that can also be answered from what the member itself knows.

@@ -70,7 +70,8 @@ func TestCVE_2026_33413_EveryCallIsJudged(t *testing.T) {
 			t.Errorf("%s answers nobody: %v", m.full(), err)
 		}
 		err = m.ask(guest, conn, request)
-		if refused := err != nil && strings.HasSuffix(err.Error(), "permission denied"); refused == (forAll[m.name] || forUsers[m.name]) {
+		allowed := forAll[m.name] || forUsers[m.name] && m.service != "detcd.v1.Shadow"
+		if refused := err != nil && strings.HasSuffix(err.Error(), "permission denied"); refused == allowed {
 			t.Errorf("%s answers a user without a role: %v", m.full(), err)
 		}
 	}

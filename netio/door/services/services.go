@@ -15,7 +15,7 @@ import (
 var described = []*grpc.ServiceDesc{
 	&pb.KV_ServiceDesc, &pb.Watch_ServiceDesc, &pb.Lease_ServiceDesc, &pb.Maintenance_ServiceDesc,
 	&pb.Cluster_ServiceDesc, &pb.Auth_ServiceDesc, &v3lockpb.Lock_ServiceDesc,
-	&v3electionpb.Election_ServiceDesc, &inspectpb.Inspect_ServiceDesc,
+	&v3electionpb.Election_ServiceDesc, &inspectpb.Inspect_ServiceDesc, &inspectpb.Shadow_ServiceDesc,
 }
 
 // countAnswer counts what etcd's metrics tell of answers.

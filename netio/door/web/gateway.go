@@ -34,6 +34,7 @@ func RegisterRoutes(ctx context.Context, mux *runtime.ServeMux, conn grpc.Client
 		lockgw.RegisterLockHandlerClient(ctx, mux, v3lockpb.NewLockClient(conn)),
 		electiongw.RegisterElectionHandlerClient(ctx, mux, v3electionpb.NewElectionClient(conn)),
 		inspectgw.RegisterInspectHandlerClient(ctx, mux, inspectpb.NewInspectClient(conn)),
+		inspectgw.RegisterShadowHandlerClient(ctx, mux, inspectpb.NewShadowClient(conn)),
 		gw.RegisterWatchHandlerClient(ctx, mux, pb.NewWatchClient(conn)),
 	)
 }

@@ -1,0 +1,117 @@
+package call
+
+import (
+	"fmt"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// ShadowStatus tells how a shadow stands, from what the member knows itself (Shadow.Status). So it
+// answers while the keys are being copied, without a majority, and without the source.
+var ShadowStatus = Unary[*inspectpb.ShadowStatusRequest, *inspectpb.ShadowStatus]{
+	Method:   inspectpb.Shadow_Status_FullMethodName,
+	Mends:    mends[*inspectpb.ShadowStatusRequest],
+	Learners: everywhere[*inspectpb.ShadowStatusRequest],
+	Begin: func(Limits, *inspectpb.ShadowStatusRequest) (Step, error) {
+		return Step{Need: Need{Kind: Work}}, nil
+	},
+	May:    admin[*inspectpb.ShadowStatusRequest],
+	Finish: shadowStatus[*inspectpb.ShadowStatusRequest],
+}
+
+// ShadowCommand is an operator's step of a promotion (Shadow.Command). The log judges it: who may
+// give it, and whether it fits the phase. The answer is of a state that has it, or of a later one.
+var ShadowCommand = Unary[*inspectpb.ShadowCommand, *inspectpb.ShadowStatus]{
+	Method: inspectpb.Shadow_Command_FullMethodName,
+	Mends:  mends[*inspectpb.ShadowCommand],
+	Begin: func(_ Limits, r *inspectpb.ShadowCommand) (Step, error) {
+		f, err := followFor(r)
+		if err != nil {
+			return Step{}, err
+		}
+		return Step{Need: Need{Kind: Propose, Request: f.Request()}, View: true}, nil
+	},
+	Finish: shadowStatus[*inspectpb.ShadowCommand],
+}
+
+// bumpMost is how many revisions a forced promotion may skip. No source makes so many, and clients
+// that read numbers as floats still tell one revision from the next.
+const bumpMost int64 = 1e15
+
+// followFor is what a command proposes.
+func followFor(r *inspectpb.ShadowCommand) (*statemachine.Follow, error) {
+	switch r.GetAction() {
+	case inspectpb.ShadowCommand_PROMOTE:
+		return &statemachine.Follow{Kind: statemachine.FollowPromote}, nil
+	case inspectpb.ShadowCommand_CONFIRM:
+		return &statemachine.Follow{Kind: statemachine.FollowConfirm, Step: r.GetStep()}, nil
+	case inspectpb.ShadowCommand_ABORT:
+		return &statemachine.Follow{Kind: statemachine.FollowAbort}, nil
+	case inspectpb.ShadowCommand_FORCE:
+		if bump := r.GetBumpRevision(); bump < 1 || bump > bumpMost {
+			return nil, status.Errorf(codes.InvalidArgument,
+				"detcd: a forced promotion skips from 1 to %d revisions, not %d", bumpMost, bump)
+		}
+		return &statemachine.Follow{Kind: statemachine.FollowForce, Revision: r.GetBumpRevision()}, nil
+	}
+	return nil, status.Error(codes.InvalidArgument,
+		"detcd: the action must be PROMOTE, CONFIRM, ABORT or FORCE")
+}
+
+func shadowStatus[Req any](_ Req, o Outcome) (*inspectpb.ShadowStatus, error) {
+	f := o.View.Following()
+	s := &inspectpb.ShadowStatus{
+		Phase: f.Phase.String(), Step: f.Step, Revision: o.View.Revision(),
+		EqualRevision: f.Equal, EqualUnixMs: f.EqualUnixMs,
+		SourceEndpoints: f.Source.Endpoints, Forced: f.Forced,
+	}
+	if f.Phase >= statemachine.Frozen { // before that it is of a promotion that has failed
+		s.FinalRevision = f.Final
+	}
+	if !f.Phase.Follows() {
+		return s, nil
+	}
+	own := o.Status.Follow
+	s.SourceRevision, s.SourceProblem = own.SourceRevision, text(own.Problem)
+	s.BehindMs, s.Stopped, s.Trouble = own.Behind.Milliseconds(), text(f.Stopped), text(f.Trouble)
+	for _, m := range f.Source.Members {
+		s.SourceMembers = append(s.SourceMembers,
+			&inspectpb.SourceMember{Id: m.ID, Name: m.Name, Endpoint: m.Endpoint})
+	}
+	for _, why := range append(f.Obstacles(), ownObstacles(&o)...) {
+		s.Obstacles = append(s.Obstacles, text(why))
+	}
+	return s, nil
+}
+
+// text mends what quotes the words of another server: an answer's strings must be UTF-8.
+func text(s string) string { return strings.ToValidUTF8(s, "?") }
+
+// ownObstacles are what would have this member refuse writes after a promotion. As a shadow it
+// takes over all that the source has accepted, so nothing else shows them.
+func ownObstacles(o *Outcome) (why []string) {
+	if size, _ := o.View.Sizes(); o.Limits.QuotaBytes > 0 && size >= o.Limits.QuotaBytes {
+		why = append(why, fmt.Sprintf("the data takes %d bytes, and the quota of member %x is %d: "+
+			"raise its --quota-backend-bytes, or compact the source",
+			size, uint64(o.Status.ID), o.Limits.QuotaBytes))
+	}
+	if o.Status.Short {
+		why = append(why, fmt.Sprintf("member %x has too little memory or disk to store more: its "+
+			"log says which", uint64(o.Status.ID)))
+	}
+	for _, a := range o.View.Alarms() {
+		mend := "make room, and end the alarm"
+		if a.GetAlarm() == pb.AlarmType_CORRUPT {
+			mend = "replace that member, and end the alarm"
+		}
+		why = append(why, fmt.Sprintf("the shadow itself has the alarm %v for member %x: %s",
+			a.GetAlarm(), a.GetMemberID(), mend))
+	}
+	return why
+}

@@ -188,6 +188,22 @@ groups:
           summary: Nobody has taken a whole snapshot of {{ $labels.job }} for more than a day.
           description: Look at what runs `detcdctl snapshot save`. docs/backups.md says more.
 
+      # Only the members of a shadow have these metrics. A first copy that takes long counts as behind.
+      - alert: DetcdShadowBehind
+        expr: max by (job) (detcd_follow_behind_seconds{job="detcd"} unless detcd_follow_stopped{job="detcd"} == 1) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The shadow {{ $labels.job }} may lack {{ $value | humanizeDuration }} of its source's writes.
+          description: It lags, or can't reach the source; `detcdctl follow status` says which. If the source compacts what it lacks, it stops. docs/from-etcd.md says more.
+
+      - alert: DetcdShadowStopped
+        expr: max by (job) (detcd_follow_stopped{job="detcd"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The shadow {{ $labels.job }} has stopped following its source, and has old data.
+          description: Ask `detcdctl follow status` why. To follow again, start all its members with empty data directories. docs/from-etcd.md says more.
+
       - alert: DetcdFewDescriptors
         expr: process_open_fds{job="detcd"} / process_max_fds{job="detcd"} > 0.8
         for: 10m

@@ -124,6 +124,14 @@ var everything = embed.Config{
 			BackupKeep:                time.Duration(0),
 			BackupRecipients:          []string(nil),
 			BackupMetadataCredentials: bool(false),
+
+			Follow:             []string(nil),
+			FollowCACert:       string(""),
+			FollowCert:         string(""),
+			FollowKey:          string(""),
+			FollowUser:         string(""),
+			FollowPasswordFile: string(""),
+			FollowCompare:      time.Duration(0),
 		}
 	},
 }

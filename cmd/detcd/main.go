@@ -268,6 +268,9 @@ func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int
 		if errors.Is(err, node.ErrBootstrapped) {
 			what = "the member does not start: its data is not here"
 		}
+		if errors.Is(err, node.ErrFollowFlag) {
+			what = "the member does not start: its flags do not fit its cluster"
+		}
 		fields := []zap.Field{zap.Error(err)}
 		var bug *driver.Bug
 		if errors.As(err, &bug) {

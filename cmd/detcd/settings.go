@@ -32,6 +32,9 @@ func (o options) settings() (cfg server.Config, notes []string, err error) {
 	if err := o.validateBackups(&cfg); err != nil {
 		return cfg, nil, err
 	}
+	if err := o.validateFollow(&cfg); err != nil {
+		return cfg, nil, err
+	}
 	cfg.JoinExisting = o.text("initial-cluster-state") == "existing"
 	cfg.AuthTokenTTL = time.Duration(o.integer("auth-token-ttl")) * time.Second
 	cfg.History = o.history()

@@ -216,6 +216,16 @@ tests:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 25h, exp_samples: []}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 28h, exp_samples: [{labels: '{alertname="DetcdNoBackup"}', value: 1}]}
 
+  - name: a shadow may lag for a while, and one that has stopped is told of once
+    interval: 1m
+    input_series:
+      - {series: 'detcd_follow_behind_seconds{job="detcd", instance="a"}', values: 1x9 0+60x4 1x14 0+60x30}
+      - {series: 'detcd_follow_stopped{job="detcd", instance="a"}', values: 0x44 1x15}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 40m, exp_samples: [{labels: '{alertname="DetcdShadowBehind"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 50m, exp_samples: [{labels: '{alertname="DetcdShadowStopped"}', value: 1}]}
+
   - name: backups in a bucket need no snapshots, and may be late for a while
     interval: 1m
     input_series:

@@ -79,6 +79,17 @@ type Member struct {
 	// BackupMetadataCredentials allows asking the cloud's metadata address for credentials.
 	BackupMetadataCredentials bool
 
+	// Follow are the client URLs of all members of the cluster whose shadow this one is; empty: it is
+	// none. Once it is promoted, they are not used any more.
+	Follow []string
+	// These are files: the authorities of the source's certificates (empty: the system's), and what
+	// is shown there.
+	FollowCACert, FollowCert, FollowKey string
+	// FollowUser, unless empty, logs in at the source with the password in FollowPasswordFile.
+	FollowUser, FollowPasswordFile string
+	// FollowCompare is node.Config's.
+	FollowCompare time.Duration
+
 	// QuotaBytes bounds the stored data; 0: etcd's 2 GiB, negative: none.
 	QuotaBytes int64
 	// MemoryLimit is how many bytes of memory the process may take. Data that can't fit is not loaded
@@ -153,6 +164,7 @@ func Default() Member {
 		PreVote:              true,
 		CatchUpEntries:       5000,
 		BackupKeep:           7 * 24 * time.Hour,
+		FollowCompare:        10 * time.Minute,
 		MaxLearners:          1,
 		StrictReconfig:       true,
 		MaxTxnOps:            128,

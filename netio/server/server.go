@@ -34,6 +34,7 @@ import (
 	"github.com/detcd/detcd/netio/server/metrics"
 	"github.com/detcd/detcd/netio/server/recorder"
 	"github.com/detcd/detcd/netio/server/secrets"
+	"github.com/detcd/detcd/netio/source"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tracing"
 	"github.com/detcd/detcd/netio/transport"
@@ -76,6 +77,8 @@ type Server struct {
 	driver      *driver.Driver
 	tracer      *tracing.Tracer // nil: nothing is traced
 	bucket      *bucket.Bucket  // nil: there are no backups
+	source      *source.Source  // nil: no cluster is followed
+	answers     port.Lane       // see inTurn
 	sockets     *peerSockets    // for other members, until the transport has them
 	peers       *peers
 	door        *door.Door
@@ -128,6 +131,9 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	if s.bucket, err = openBucket(&s.config); err != nil {
 		return nil, err
 	}
+	if s.source, err = openSource(&s.config, s.log, s.inTurn); err != nil {
+		return nil, err
+	}
 	// The sockets come first: if a port is in use, no data directory is left behind.
 	if s.listeners, err = openListeners(&s.config); err != nil {
 		return nil, err
@@ -171,6 +177,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	s.regularly(filesEvery, s.lookAtFiles)
 	s.regularly(time.Second, s.memory.Follow)
 	s.background.Go(s.join)
+	s.background.Go(s.leaveSource)
 	if len(who.Founding) > 1 {
 		s.background.Go(func() { s.watchFounding(who) })
 	}
@@ -234,6 +241,7 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 		CompareHistory:  c.CompactHashCheckTime,
 		RetainLog:       c.RetainLog,
 		BackupKeep:      c.BackupKeep,
+		FollowCompare:   c.FollowCompare,
 	}
 	memberLog, opened := newMemberLog(s.log)
 	ports := node.Ports{
@@ -245,7 +253,7 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 		Joined:   func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.start.Means.Scratch,
 		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit,
 			Apart: s.config.WALDir != ""},
-		Serves: s.isReady, Backup: s.backupPorts(),
+		Serves: s.isReady, Backup: s.backupPorts(), Follow: s.followPorts(),
 	}
 	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.read)
 	s.memory.Provide(&about.Limits, &ports, s.progress.loaded)
@@ -436,7 +444,8 @@ func (s *Server) sayReady() {
 // Ready is closed when clients are served.
 func (s *Server) Ready() <-chan struct{} { return s.ready }
 
-// Failed delivers an error when the member can't go on: its disk failed, its data is not what it was (node.ErrBootstrapped, node.ErrDataLost, node.ErrDiffers), or
+// Failed delivers an error when the member can't go on: its disk failed, its data is not what it was (node.ErrBootstrapped, node.ErrDataLost, node.ErrDiffers),
+// Config.Follow does not fit its cluster (node.ErrFollowFlag), or
 // it was removed from its cluster (node.ErrRemoved). From then on it serves nobody.
 func (s *Server) Failed() <-chan error { return s.driver.Failed() }
 
@@ -488,6 +497,9 @@ func (s *Server) close(ctx context.Context) error {
 		errs = append(errs, s.driver.Stop(ctx))
 	} else if s.driver != nil {
 		_ = s.driver.Stop(ctx) // its lanes have nothing to do
+	}
+	if s.source != nil {
+		s.source.Close() // after the member, which would take that for the source's failure
 	}
 	s.background.Wait()
 	if s.door != nil {

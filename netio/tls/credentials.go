@@ -200,8 +200,10 @@ func (s *Credentials) resume(c *tls.Config, editions []uint64) {
 }
 
 // Client makes the TLS connection on conn, which leads to that host. If it fails, conn is still open.
-func (s *Credentials) Client(ctx context.Context, conn net.Conn, host string) (*Conn, error) {
+// protocols are the application's that are offered.
+func (s *Credentials) Client(ctx context.Context, conn net.Conn, host string, protocols ...string) (*Conn, error) {
 	c := s.common()
+	c.NextProtos = protocols
 	c.ServerName = cmp.Or(s.config.ServerName, host)
 	if s.dial != nil {
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {

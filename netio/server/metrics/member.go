@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // Member is where the metrics of a running member are read.
@@ -118,6 +119,18 @@ func (m *Member) readStatus(s samples) {
 			"Age of the oldest entry that is not known to be in the bucket for backups. 0 if all are.",
 			nil)
 	}
+	s.follow(now.Follow)
+}
+
+// follow adds nothing in a cluster that never was a shadow.
+func (s samples) follow(f node.FollowStatus) {
+	if f.Phase == statemachine.NoShadow {
+		return
+	}
+	s.gauge("detcd_follow_phase", int64(f.Phase), "The shadow's phase, from 1 (copying) to 8 (promoted).")
+	s.flag("detcd_follow_stopped", f.Stopped, "1 if the shadow has stopped following for good. 0 if not.")
+	s.add(prometheus.GaugeValue, "detcd_follow_behind_seconds", f.Behind.Seconds(),
+		"How long ago this member was last known to have all that its source had. 0 once promoted.", nil)
 }
 
 func (m *Member) readState(s samples) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // The bounds from which something is a problem. The alerts in deploy/alerts.yaml are given them by
@@ -17,6 +18,7 @@ import (
 const (
 	manyEntries              = 10_000 // that a member is behind
 	manyLeaders, leadersSpan = 3, 15 * time.Minute
+	shadowLate               = time.Minute
 	// These are parts of the quota, of the memory and of the connections that there may be.
 	fullQuota, fullMemory, fullConnections = 0.85, 0.8, 0.8
 	// A disk has room for so many times the data, and so many bytes beside.
@@ -75,6 +77,7 @@ func (c *condition) problems() []*inspectpb.Problem {
 	c.lookAtCertificates()
 	c.lookAtClients()
 	c.lookAtBackups()
+	c.lookAtShadow()
 	slices.SortStableFunc(c.found, func(a, b *inspectpb.Problem) int {
 		switch {
 		case a.GetUrgent() == b.GetUrgent():
@@ -255,6 +258,24 @@ func (c *condition) lookAtBackups() {
 	}
 	c.say("It tries again, and writes go on. Look at the bucket and the credentials.",
 		"Backups fail, as this member %s.", what)
+}
+
+// lookAtShadow names no endpoint, and leaves the reasons to the command that it advises.
+func (c *condition) lookAtShadow() {
+	switch f := c.status.Follow; {
+	case f.Stopped:
+		c.urgent("`detcdctl follow status` says why. To follow again, start all members with empty "+
+			"data directories.", "This shadow has stopped following its source, and has old data.")
+	case f.Phase.Promoting():
+		c.say("`detcdctl follow status` says what it waits for.",
+			"This shadow is being promoted, and its source may take no writes.")
+	case f.Phase == statemachine.Copying:
+		c.say("`detcdctl follow status` shows how far it is, and what is in its way.",
+			"This shadow is still copying its source, and serves no keys.")
+	case f.Behind > shadowLate:
+		c.urgent("`detcdctl follow status` says why. If the source compacts what it lacks, it stops.",
+			"This shadow may lack more than %.0f seconds of its source's writes.", shadowLate.Seconds())
+	}
 }
 
 // last is the newest value of a series.

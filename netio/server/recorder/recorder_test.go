@@ -21,6 +21,7 @@ import (
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // An hour is kept, and no more; a question gets the part that it asks for.
@@ -125,6 +126,10 @@ func TestProblems(t *testing.T) {
 		{"as this member can't use the bucket.", false, func(c *condition) {
 			c.status.Backup.Problem = "can't upload to s3://b"
 		}},
+		{"has stopped following", true, func(c *condition) { c.status.Follow.Stopped = true }},
+		{"is being promoted", false, func(c *condition) { c.status.Follow.Phase = statemachine.Frozen }},
+		{"is still copying", false, func(c *condition) { c.status.Follow.Phase = statemachine.Copying }},
+		{"may lack more than 60 seconds", true, func(c *condition) { c.status.Follow.Behind = time.Hour }},
 		{"have 900 connections open", false, set(clientCount, 900)},
 	} {
 		c := well(now)
@@ -193,7 +198,7 @@ func TestAlerts_HaveTheBoundsOfProblems(t *testing.T) {
 		"LeaderChanges": {leadersSpan.Minutes(), manyLeaders}, "MemberBehind": {manyEntries},
 		"SpaceLow": {fullQuota}, "MemoryLow": {fullMemory}, "FewDescriptors": {fullConnections},
 		"DiskLow": {diskCopies, diskSpare}, "CertificateEnds": {certificateNow.Hours() / 24, 24, 3600},
-		"BackupsLate": {backupsLate.Seconds()},
+		"BackupsLate": {backupsLate.Seconds()}, "ShadowBehind": {shadowLate.Seconds()},
 	} {
 		pattern, with := `(alert: Detcd`+alert+`\n +expr: .*[^\d.\n])`, "${1}"
 		for i, n := range numbers {

@@ -1,0 +1,29 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/detcd/detcd/netio/server"
+)
+
+// validateFollow refuses flags that would leave somebody believing in a shadow that is none. It comes
+// before the arguments are logged: what is refused may hold a password.
+func (o options) validateFollow(cfg *server.Config) error {
+	for _, name := range []string{"follow-cacert", "follow-cert", "follow-key", "follow-user",
+		"follow-password-file", "follow-compare-interval"} {
+		if len(cfg.Follow) == 0 && o[name].from != fromDefault {
+			return fmt.Errorf("--%s needs --follow: without it this cluster is no shadow", name)
+		}
+	}
+	switch {
+	case strings.Contains(cfg.FollowUser, ":"):
+		return errors.New("--follow-user takes a name alone: put the password into a file, and give " +
+			"--follow-password-file")
+	case cfg.FollowCompare == 0:
+		return errors.New("--follow-compare-interval is 0, and a shadow always compares: give a time " +
+			"such as 10m")
+	}
+	return server.CheckFollow(cfg)
+}

@@ -1,0 +1,74 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/logging"
+	"github.com/detcd/detcd/netio/source"
+	"github.com/detcd/detcd/netio/tls"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// CheckFollow returns the error with which Start would refuse what c says of a cluster to follow. It
+// touches no network, and its errors repeat no secret.
+func CheckFollow(c *Config) error {
+	s, err := openSource(c, zap.NewNop(), nil)
+	if s != nil {
+		s.Close()
+	}
+	return err
+}
+
+// openSource returns the way to the cluster that this one follows; nil: it follows none.
+func openSource(c *Config, log *zap.Logger, inTurn func(func())) (*source.Source, error) {
+	switch {
+	case len(c.Follow) == 0 && c.FollowCACert+c.FollowCert+c.FollowKey+c.FollowUser+c.FollowPasswordFile != "":
+		return nil, errors.New("certificates and a user for a source need --follow: without it " +
+			"this cluster is no shadow")
+	case len(c.Follow) == 0:
+		return nil, nil
+	case c.FollowCompare < 0:
+		return nil, fmt.Errorf("--follow-compare-interval is %v: give a time such as 10m", c.FollowCompare)
+	case (c.FollowCert == "") != (c.FollowKey == ""):
+		return nil, errors.New("give both --follow-cert and --follow-key, or neither")
+	case (c.FollowUser == "") != (c.FollowPasswordFile == ""):
+		return nil, errors.New("give both --follow-user NAME and --follow-password-file FILE, or neither")
+	}
+	s, err := source.Open(source.Config{
+		Endpoints: c.Follow, User: c.FollowUser, PasswordFile: c.FollowPasswordFile,
+		TLS:     tls.Config{TrustedCAFile: c.FollowCACert, CertFile: c.FollowCert, KeyFile: c.FollowKey},
+		Scratch: func() (port.File, error) { return disk.Scratch(c.DataDir) },
+		InTurn:  inTurn, Logger: logging.NewPort(log),
+	})
+	if err != nil {
+		return nil, fmt.Errorf("can't use --follow: %w", err)
+	}
+	return s, nil
+}
+
+// followPorts are nil without a source.
+func (s *Server) followPorts() *node.FollowPorts {
+	if s.source == nil {
+		return nil
+	}
+	s.answers = s.driver.SpareLane()
+	return &node.FollowPorts{Source: s.source, Endpoints: s.config.Follow, Lane: s.driver.SpareLane()}
+}
+
+// inTurn brings what the source has answered to the member.
+func (s *Server) inTurn(answer func()) { s.answers.Run(func() {}, answer) }
+
+// leaveSource closes the connections to the source once the cluster is promoted. They would else be
+// dialled again and again, at ports that may be this cluster's own by now.
+func (s *Server) leaveSource() {
+	promoted := func(v *statemachine.View) bool { return v.Following().Phase == statemachine.Promoted }
+	if s.source != nil && s.await(promoted) {
+		s.source.Close()
+	}
+}

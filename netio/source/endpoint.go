@@ -1,0 +1,145 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"net"
+	"net/url"
+	"strconv"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
+
+	"github.com/detcd/detcd/netio/tls"
+	"github.com/detcd/detcd/node/port"
+)
+
+// address is where a URL leads.
+type address struct {
+	network, where string // as net.Dial takes them
+	host           string // that its certificate must name
+	secure         bool
+}
+
+// parseAddress does not repeat the URL in its errors: it may hold a password.
+func parseAddress(raw string) (address, error) {
+	u, err := url.Parse(raw)
+	switch {
+	case err != nil:
+	case u.User != nil:
+		return address{}, errors.New("has a user in it: give --follow-user and --follow-password-file")
+	case u.RawQuery != "" || u.Fragment != "":
+	case (u.Scheme == "unix" || u.Scheme == "unixs") && u.Host+u.Path != "":
+		host := cmp.Or(u.Hostname(), "localhost")
+		return address{"unix", u.Host + u.Path, host, u.Scheme == "unixs"}, nil
+	case (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != "" && u.Path == "":
+		if n, err := strconv.ParseUint(u.Port(), 10, 16); err == nil && n > 0 {
+			return address{"tcp", u.Host, u.Hostname(), u.Scheme == "https"}, nil
+		}
+	}
+	return address{}, errors.New("is not like https://HOST:PORT, http://HOST:PORT or unix://PATH")
+}
+
+// endpoint is the one connection to a member of the source.
+type endpoint struct {
+	address
+	tls   *tls.Credentials
+	login *login
+
+	mu     sync.Mutex
+	conn   *grpc.ClientConn // nil: nothing was asked yet
+	closed bool
+}
+
+var errClosed = errors.New("the connections to the source are closed")
+
+// window is how many bytes may be on their way. That it is fixed spares the source the pings with
+// which gRPC would measure the line.
+const window = 8 << 20
+
+func (e *endpoint) connection() (_ *grpc.ClientConn, err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.closed {
+		return nil, errClosed
+	}
+	if e.conn != nil {
+		return e.conn, nil
+	}
+	security, authority := insecure.NewCredentials(), e.where
+	if e.secure {
+		security = handshaker{e.tls, e.host}
+	}
+	if e.network == "unix" {
+		authority = e.host
+	}
+	e.conn, err = grpc.NewClient("passthrough:///source",
+		grpc.WithAuthority(authority), grpc.WithTransportCredentials(security),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, e.network, e.where)
+		}),
+		grpc.WithConnectParams(grpc.ConnectParams{
+			MinConnectTimeout: port.SourcePatience,
+			Backoff: backoff.Config{
+				BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
+		}),
+		// etcd cuts off who pings more often than each 5 s, or while no call is under way.
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{
+			Time: 10 * time.Second, Timeout: 10 * time.Second}),
+		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithUserAgent("detcd-shadow"),
+		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(2*window),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
+	return e.conn, err
+}
+
+func (e *endpoint) close() {
+	e.mu.Lock()
+	conn := e.conn
+	e.conn, e.closed = nil, true
+	e.mu.Unlock()
+	if conn != nil {
+		go conn.Close() // it waits for a last frame to be written, for seconds if nobody reads
+	}
+}
+
+// handshaker gives gRPC the TLS of netio/tls. It can't be hidden in the dialer: gRPC would then say
+// that its scheme is http, and etcd would not look at the certificate's name.
+type handshaker struct {
+	tls  *tls.Credentials
+	host string
+}
+
+// ClientHandshake implements credentials.TransportCredentials.
+func (h handshaker) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (
+	net.Conn, credentials.AuthInfo, error) {
+	secure, err := h.tls.Client(ctx, conn, h.host, "h2")
+	if err != nil {
+		return nil, nil, err
+	}
+	info := credentials.TLSInfo{State: secure.ConnectionState()}
+	info.SecurityLevel = credentials.PrivacyAndIntegrity
+	return secure, info, nil
+}
+
+// ServerHandshake implements credentials.TransportCredentials.
+func (handshaker) ServerHandshake(net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return nil, nil, errors.ErrUnsupported
+}
+
+// Info implements credentials.TransportCredentials.
+func (handshaker) Info() credentials.ProtocolInfo {
+	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
+}
+
+// Clone implements credentials.TransportCredentials.
+func (h handshaker) Clone() credentials.TransportCredentials { return h }
+
+// OverrideServerName implements credentials.TransportCredentials.
+func (handshaker) OverrideServerName(string) error { return errors.ErrUnsupported }

@@ -1,0 +1,141 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/detcd/detcd/node/port"
+)
+
+// linger is the least time between two small answers of Next. Each becomes an entry of the shadow's
+// log, and a sync on all its members.
+const linger = 5 * time.Millisecond
+
+// feed implements port.Feed. One goroutine receives into the spool, and one for each Next takes
+// from it. Responses wait there as they have come, not decoded.
+type feed struct {
+	inTurn func(func())
+	cancel context.CancelFunc
+	spool  *spool
+	gaveAt time.Time // belongs to the Next that is under way
+}
+
+var (
+	errFeedClosed = errors.New("the shadow has ended the watch")
+	errFeedEnded  = errors.New("the source has ended the watch")
+)
+
+// Watch implements port.Source.
+func (s *Source) Watch(url string, from int64) port.Feed {
+	ctx, cancel := context.WithCancel(s.ctx)
+	f := &feed{inTurn: s.config.InTurn, cancel: cancel, spool: newSpool(s.spool, s.config.Scratch)}
+	context.AfterFunc(ctx, func() { f.spool.discard(errFeedClosed) })
+	go func() {
+		f.spool.end(s.call(ctx, url, func(ctx context.Context, conn *grpc.ClientConn) error {
+			return f.receive(ctx, conn, from)
+		}))
+	}()
+	return f
+}
+
+// receive fills the spool until the watch ends, and says why it has.
+func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, from int64) error {
+	ctx, cancel := context.WithCancel(requireLeader(ctx))
+	defer cancel()
+	stream, err := pb.NewWatchClient(conn).Watch(ctx)
+	if err != nil {
+		return err
+	}
+	// If this fails, the stream has ended, and the next receive says why.
+	_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+		CreateRequest: &pb.WatchCreateRequest{
+			Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: from, Fragment: true}}})
+	for begun := false; ; {
+		var message emptypb.Empty // it keeps all fields as unknown ones
+		if err := stream.RecvMsg(&message); errors.Is(err, io.EOF) {
+			return errFeedEnded
+		} else if err != nil && begun {
+			return midway{err}
+		} else if err != nil {
+			return err
+		}
+		raw := message.ProtoReflect().GetUnknown()
+		if hasEvents(raw) {
+			begun = true
+			f.spool.add(raw)
+			continue
+		}
+		r := &pb.WatchResponse{}
+		switch err := proto.Unmarshal(raw, r); {
+		case err != nil:
+			return err
+		case r.GetCanceled() && !begun && aboutLogin(errors.New(r.GetCancelReason())):
+			return errors.New(r.GetCancelReason())
+		case r.GetCanceled() || r.GetCompactRevision() > 0:
+			f.spool.add(raw)
+			return errFeedEnded
+		}
+	}
+}
+
+// midway is the error of a watch that has brought events. It is not tried again with a new token,
+// as they would come twice.
+type midway struct{ error }
+
+func (m midway) Unwrap() error { return m.error }
+
+// eventsField is the number of WatchResponse.Events.
+const eventsField = 11
+
+func hasEvents(response []byte) bool {
+	for len(response) > 0 {
+		number, _, n := protowire.ConsumeField(response)
+		if n < 0 || number == eventsField {
+			return n > 0
+		}
+		response = response[n:]
+	}
+	return false
+}
+
+// Next implements port.Feed.
+func (f *feed) Next(done func([]*pb.WatchResponse, error)) {
+	go func() {
+		all, err := f.next()
+		f.inTurn(func() { done(all, err) })
+	}()
+}
+
+func (f *feed) next() (all []*pb.WatchResponse, err error) {
+	if !f.spool.hasWholeBatch() {
+		time.Sleep(linger - time.Since(f.gaveAt))
+	}
+	batch, err := f.spool.take()
+	f.gaveAt = time.Now()
+	for len(batch) > 0 && err == nil {
+		raw, n := protowire.ConsumeBytes(batch)
+		if n < 0 {
+			err = errSpoolDamaged
+			break
+		}
+		r := &pb.WatchResponse{}
+		all, batch, err = append(all, r), batch[n:], proto.Unmarshal(raw, r)
+	}
+	if err != nil {
+		f.spool.discard(err) // what comes after a hole is of no use
+		f.cancel()
+		return nil, err
+	}
+	return all, nil
+}
+
+// Close implements port.Feed.
+func (f *feed) Close() { f.cancel() }

@@ -1,0 +1,145 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+)
+
+// loginPause is the time between two logins that are unlikely to help. Each costs the source a hash
+// of the password, which is made to be slow.
+const loginPause = 3 * time.Second
+
+// login keeps the token for one endpoint: a member of etcd forgets its tokens when it restarts.
+type login struct {
+	user, passwordFile string
+	// turn is held while last is read or made, so that calls share a login.
+	turn chan struct{}
+	last *session // nil: there was none
+}
+
+// session is what has come of a login.
+type session struct {
+	at    time.Time
+	token string // empty: the source's authentication was off
+	// denied says that the source did not take password.
+	denied   error
+	password string
+}
+
+func newLogin(user, passwordFile string) *login {
+	return &login{user: user, passwordFile: passwordFile, turn: make(chan struct{}, 1)}
+}
+
+// with makes a call with the token. If that is refused, the call has had no effect, and is made once
+// more with a new one.
+func (l *login) with(ctx context.Context, conn *grpc.ClientConn, do attempt) error {
+	if l.user == "" {
+		err := do(ctx, conn)
+		if says(err, rpctypes.ErrGRPCUserEmpty) {
+			return fmt.Errorf("the source wants a user; give --follow-user and --follow-password-file: %w", err)
+		}
+		return err
+	}
+	var refused *session
+	for {
+		s, err := l.session(ctx, conn, refused)
+		if err != nil {
+			return err
+		}
+		within := ctx
+		if s.token != "" {
+			within = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token)
+		}
+		if err = do(within, conn); refused != nil || !s.refusedBy(err) {
+			return err
+		}
+		refused = s
+	}
+}
+
+// refusedBy says whether another token may help against an error.
+func (s *session) refusedBy(err error) bool {
+	if !aboutLogin(err) || errors.As(err, new(midway)) {
+		return false
+	}
+	// These are about a certificate's name if there is no token. And etcd 3.4 has no other words
+	// for a watch with an old one.
+	doubtful := says(err, rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCUserNotFound)
+	return !doubtful || s.token == "" || time.Since(s.at) > loginPause
+}
+
+// aboutLogin says whether an error is about who has asked.
+func aboutLogin(err error) bool {
+	return says(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision,
+		rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCUserNotFound)
+}
+
+// session returns the last one, or a new one if the last is of no use.
+func (l *login) session(ctx context.Context, conn *grpc.ClientConn, refused *session) (*session, error) {
+	select {
+	case l.turn <- struct{}{}:
+		defer func() { <-l.turn }()
+	case <-ctx.Done():
+		return nil, status.FromContextError(ctx.Err()).Err()
+	}
+	last := l.last
+	if last != nil && last != refused && last.denied == nil {
+		return last, nil
+	}
+	password, err := readPassword(l.passwordFile)
+	if err != nil {
+		return nil, err
+	}
+	if last != nil && last.denied != nil && last.password == password && time.Since(last.at) < loginPause {
+		return nil, last.denied
+	}
+	request := &pb.AuthenticateRequest{Name: l.user, Password: password}
+	r, err := pb.NewAuthClient(conn).Authenticate(requireLeader(ctx), request)
+	s := &session{at: time.Now(), token: r.GetToken()}
+	switch {
+	case says(err, rpctypes.ErrGRPCAuthFailed):
+		s.password = password
+		s.denied = fmt.Errorf("can't log in; look at --follow-user and --follow-password-file: %w", err)
+	case err != nil && !says(err, rpctypes.ErrGRPCAuthNotEnabled):
+		return nil, err
+	}
+	l.last = s
+	return s, s.denied
+}
+
+// readPassword leaves out the end of the line.
+func readPassword(file string) (string, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		// Without the file's name: somebody may have given the password in its place.
+		if path, ok := err.(*os.PathError); ok {
+			err = path.Err
+		}
+		return "", fmt.Errorf("can't read --follow-password-file: %w", err)
+	}
+	password := strings.TrimRight(string(text), "\r\n")
+	if password == "" {
+		return "", fmt.Errorf("--follow-password-file %s is empty", file)
+	}
+	return password, nil
+}
+
+// says looks at the words alone: the code differs between calls and versions, and a watch has none.
+func says(err error, these ...error) bool {
+	for _, one := range these {
+		if err != nil && strings.HasSuffix(err.Error(), status.Convert(one).Message()) {
+			return true
+		}
+	}
+	return false
+}

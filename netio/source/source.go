@@ -1,0 +1,167 @@
+// Package source is how a shadow reaches the cluster that it follows: port.Source, by plain gRPC
+// clients of etcd's API. etcd's own client would choose endpoints, repeat calls and resume watches,
+// and all of that is node/follow's to decide.
+//
+// Nothing is dialled before the member asks for it.
+//
+// Concurrency: the methods of the port are called in the member's turns, and hand all that blocks
+// to goroutines. Close may be called by any goroutine.
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/netio/tls"
+	"github.com/detcd/detcd/node/port"
+)
+
+// Config says where the source is, and who the shadow is there.
+type Config struct {
+	// Endpoints are the client URLs of the source's members.
+	Endpoints []string
+	// TLS is for the endpoints with https or unixs.
+	TLS tls.Config
+	// User, unless empty, logs in with the password that PasswordFile holds at that time.
+	User, PasswordFile string
+	// Scratch makes a temporary file that goes when it is closed, and however the process ends.
+	Scratch func() (port.File, error)
+	// InTurn has a function called in a turn of the member. It does not block.
+	InTurn func(func())
+	Logger port.Logger
+}
+
+// Source implements port.Source.
+type Source struct {
+	config    Config
+	endpoints map[string]*endpoint
+	ctx       context.Context
+	cancel    context.CancelFunc
+	// Tests make these smaller.
+	spool spoolBounds
+	stall time.Duration
+}
+
+var _ port.Source = (*Source)(nil)
+
+// Open checks the configuration and reads its files. Its errors repeat no secret.
+func Open(c Config) (*Source, error) {
+	s := &Source{config: c, endpoints: map[string]*endpoint{}, spool: defaultBounds, stall: stallMost}
+	credentials, err := tls.Open(c.TLS, c.Logger)
+	if err != nil {
+		return nil, err
+	}
+	if c.User != "" {
+		if _, err := readPassword(c.PasswordFile); err != nil {
+			return nil, err
+		}
+	}
+	secure := false
+	for i, url := range c.Endpoints {
+		at, err := parseAddress(url)
+		if err != nil {
+			return nil, fmt.Errorf("URL number %d %w", i+1, err)
+		}
+		if s.endpoints[url] != nil {
+			return nil, fmt.Errorf("%s is named twice", url)
+		}
+		s.endpoints[url] = &endpoint{address: at, tls: credentials, login: newLogin(c.User, c.PasswordFile)}
+		secure = secure || at.secure
+	}
+	if !secure && (c.TLS.CertFile != "" || c.TLS.TrustedCAFile != "") {
+		return nil, errors.New("certificates are given, and no URL has TLS: write https://")
+	}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s, nil
+}
+
+// Close ends all connections and temporary files. What is under way fails, and so does what is asked
+// later, without dialling. It may be called again.
+func (s *Source) Close() {
+	s.cancel()
+	for _, e := range s.endpoints {
+		e.close()
+	}
+}
+
+// call runs do with the connection to an endpoint, and a context that has the token.
+func (s *Source) call(ctx context.Context, url string, do attempt) error {
+	e := s.endpoints[url]
+	if e == nil {
+		return errors.New("this member was not given that endpoint")
+	}
+	conn, err := e.connection()
+	if err != nil {
+		return err
+	}
+	return e.login.with(ctx, conn, do)
+}
+
+// attempt is a call at the source.
+type attempt func(context.Context, *grpc.ClientConn) error
+
+// hashMost is how long HashKV may take, for which the source reads all that it stores.
+const hashMost = 5 * time.Minute
+
+// Ask implements port.Source.
+func (s *Source) Ask(url string, request proto.Message, done func(proto.Message, error)) {
+	patience := port.SourcePatience
+	if _, long := request.(*pb.HashKVRequest); long {
+		patience = hashMost
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	go func() {
+		defer cancel()
+		method, answer, leader := methodOf(request)
+		err := s.call(ctx, url, func(ctx context.Context, conn *grpc.ClientConn) error {
+			if answer == nil {
+				return fmt.Errorf("a shadow does not send a %T", request)
+			}
+			if leader {
+				ctx = requireLeader(ctx)
+			}
+			return conn.Invoke(ctx, method, request, answer)
+		})
+		if err != nil {
+			answer = nil
+		}
+		s.config.InTurn(func() { done(answer, err) })
+	}()
+}
+
+// methodOf says how a request is sent, and whether only a member with a leader can answer it.
+func methodOf(request proto.Message) (method string, answer proto.Message, leader bool) {
+	switch r := request.(type) {
+	case *pb.RangeRequest:
+		return pb.KV_Range_FullMethodName, &pb.RangeResponse{}, !r.GetSerializable()
+	case *pb.StatusRequest:
+		return pb.Maintenance_Status_FullMethodName, &pb.StatusResponse{}, false
+	case *pb.MemberListRequest:
+		return pb.Cluster_MemberList_FullMethodName, &pb.MemberListResponse{}, r.GetLinearizable()
+	case *pb.AlarmRequest:
+		return pb.Maintenance_Alarm_FullMethodName, &pb.AlarmResponse{}, true
+	case *pb.HashKVRequest:
+		return pb.Maintenance_HashKV_FullMethodName, &pb.HashKVResponse{}, false
+	case *pb.LeaseLeasesRequest:
+		return pb.Lease_LeaseLeases_FullMethodName, &pb.LeaseLeasesResponse{}, true
+	case *pb.LeaseTimeToLiveRequest:
+		return pb.Lease_LeaseTimeToLive_FullMethodName, &pb.LeaseTimeToLiveResponse{}, true
+	case *pb.AuthStatusRequest:
+		return pb.Auth_AuthStatus_FullMethodName, &pb.AuthStatusResponse{}, true
+	}
+	return "", nil, false
+}
+
+// requireLeader has a member that is cut off say so, so that another one is asked without a wait.
+func requireLeader(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx,
+		rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+}

@@ -181,7 +181,7 @@ func unknownCall(err error) bool {
 	return status.Code(err) == codes.Unimplemented && (strings.Contains(text, "unknown service") || strings.Contains(text, "unknown method"))
 }
 
-// lacksOwnCalls is said of a server without the service detcd.v1.Inspect.
+// lacksOwnCalls is said of a server without the services of detcd.v1.
 const lacksOwnCalls = "this command needs detcd, and the server is etcd, or a proxy of etcd"
 
 // errorText is what a command says of its error.
@@ -192,7 +192,7 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-var ownService = inspectpb.Inspect_ServiceDesc.ServiceName
+var ownService = string(inspectpb.File_inspect_proto.Package())
 
 // knock is how long the search for a reason may take for each endpoint.
 const knock = 500 * time.Millisecond

@@ -27,7 +27,7 @@ func (a *app) rootCommand() *cobra.Command {
 	matchPrefixes()
 	root := &cobra.Command{
 		Use:   a.name,
-		Short: "The command line of detcd. All but top, du, find, blame and report also work with etcd.",
+		Short: "The command line of detcd. All but top, du, find, blame, report and follow also work with etcd.",
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) { // the arguments are in order: from here on errors are our own to print
 			cmd.SilenceUsage, cmd.Root().SilenceErrors = true, true
 		},
@@ -47,7 +47,8 @@ func (a *app) rootCommand() *cobra.Command {
 	a.add(root, groupKV, a.getCommand(), a.putCommand(), a.delCommand(), a.txnCommand(), a.watchCommand(), a.compactionCommand(), a.leaseCommand(),
 		a.findCommand(), a.historyCommand(), a.blameCommand(), a.restoreCommand())
 	a.add(root, groupMaintenance, a.endpointCommand(), a.memberCommand(), a.alarmCommand(), a.defragCommand(), a.moveLeaderCommand(),
-		a.snapshotCommand(), a.downgradeCommand(), a.topCommand(), a.duCommand(), a.reportCommand())
+		a.snapshotCommand(), a.downgradeCommand(), a.topCommand(), a.duCommand(), a.reportCommand(),
+		a.followCommand())
 	a.add(root, groupConcurrency, a.lockCommand(), a.electCommand())
 	a.add(root, groupAuth, a.authCommand(), a.userCommand(), a.roleCommand())
 	a.add(root, groupUtility, a.checkCommand(), a.makeMirrorCommand(), a.uiCommand(), a.versionCommand(), a.completionCommand(), a.optionsCommand())

@@ -93,6 +93,9 @@ func (m *askedMembers) top() (t show.Top) {
 		if one.failed == nil && one.activity.GetRevision() > newest.GetRevision() {
 			newest = one.activity
 		}
+		if a := one.activity; a != nil && a.ShadowBehindMs != nil {
+			t.Shadow, t.ShadowBehindMs = true, max(t.ShadowBehindMs, a.GetShadowBehindMs())
+		}
 	}
 	t.Problems = append(m.problems(), problemsOf(all)...)
 	slices.SortStableFunc(t.Problems, func(a, b show.TopProblem) int {

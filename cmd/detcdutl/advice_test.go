@@ -124,6 +124,11 @@ var allAdvice = []advice{
 	{"node/newborn.go", "detcdctl member remove %x", "the same, by hand", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"node/newborn.go", "detcdctl member add NAME --learner --peer-urls=URL", "the same, by hand", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"node/newborn.go", "detcdctl member promote ID", "the same, by hand", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
+	{"netio/server/recorder/problems.go", "detcdctl follow status", "a shadow copies, lags, is being promoted, or has stopped", "cmd/detcdctl TestFollow_FromTheCopyToThePromotion"},
+	{"statemachine/follow.go", "detcdctl follow status", "a shadow is read while it copies", "cmd/detcdctl TestFollow_FromTheCopyToThePromotion"},
+	{"statemachine/follow.go", "detcdutl export", "a promotion is called off too late", "netio/e2e TestPages_Shadow"},
+	{"statemachine/following.go", "detcdctl follow abort", "the source has an alarm that was left", "cmd/detcdctl TestFollow_AnAlarmThatWasLeftIsLifted"},
+	{"node/shadow.go", "detcdctl follow promote", "a shadow's member is started without --follow", "cmd/detcdctl TestFollow_TheFlagGoesAfterThePromotion"},
 }
 
 // Whoever reads a message is often in trouble, and does what it says. So each command that a
@@ -131,7 +136,7 @@ var allAdvice = []advice{
 func TestAdvice_EachCommandOfAMessageIsTried(t *testing.T) {
 	root := filepath.Join("..", "..")
 	told := map[advice]bool{} // file and what
-	for _, folder := range []string{"cmd", "netio", "node"} {
+	for _, folder := range []string{"cmd", "netio", "node", "statemachine"} {
 		if err := filepath.WalkDir(filepath.Join(root, folder), func(path string, e fs.DirEntry, err error) error {
 			if err == nil && e.Name() == "detcd-torture" { // it passes flags to members, and advises nobody
 				return fs.SkipDir

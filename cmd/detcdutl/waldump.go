@@ -39,7 +39,8 @@ func walDumpCommand(p *printing) *cobra.Command {
 
 Each line has the entry's index and term, and what is asked for. With -w json there is an object for each record. Hashes of passwords and keys of tokens are left out.
 
-The types are those of the requests, such as put, delete-range, txn or lease-grant; "member" for changes of the members, "raise" for those of the format version, "empty" for entries without effect;
+The types are those of the requests, such as put, delete-range, txn or lease-grant; "member" for changes of the members, "raise" for those of the format version,
+"follow" for what a shadow takes over and the steps of its promotion, "empty" for entries without effect;
 and "header", "snapshot", "hardstate", "start" and "settled" for records that are no entries. The exit code is 2 if the log is damaged.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -81,12 +82,13 @@ const (
 	typeMember = "member"
 	typeRaise  = "raise"
 	typeBackup = "backup"
+	typeFollow = "follow"
 	typeEmpty  = "empty"
 )
 
 // typesOfAll are all types that there are.
 func typesOfAll() []string {
-	all := []string{typeMember, typeRaise, typeBackup, typeEmpty, "header", "snapshot", "hardstate", "start", "settled"}
+	all := []string{typeMember, typeRaise, typeBackup, typeFollow, typeEmpty, "header", "snapshot", "hardstate", "start", "settled"}
 	fields := (&pb.InternalRaftRequest{}).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		if f := fields.Get(i); f.Message() != nil && f.Name() != "header" {
@@ -195,6 +197,12 @@ func (d *walDump) requests(s *shown, e *statemachine.Envelope) error {
 				callers, used = callers[1:], 0
 			}
 		}
+		if f := statemachine.FollowOf(r); f != nil {
+			if err := d.follow(*s, f); err != nil {
+				return err
+			}
+			continue
+		}
 		name, one := operation(r)
 		s.Type = name
 		if one == nil || !d.wants(name) || !d.about(one) {
@@ -216,6 +224,22 @@ func (d *walDump) requests(s *shown, e *statemachine.Envelope) error {
 		}
 	}
 	return nil
+}
+
+// follow shows a request about a shadow. It is about the keys that it changes.
+func (d *walDump) follow(s shown, f *statemachine.Follow) error {
+	about := d.key == "" && d.prefix == "" ||
+		slices.ContainsFunc(f.Changes.List, func(c statemachine.Followed) bool {
+			return d.about(&pb.PutRequest{Key: c.Key})
+		})
+	if !about || !d.wants(typeFollow) {
+		return nil
+	}
+	s.Type, s.Request, s.Text = typeFollow, nil, show.Plain(f.String())
+	if s.User != "" {
+		return d.tell(&s, s.Text+" (by "+s.User+")")
+	}
+	return d.tell(&s, s.Text)
 }
 
 // operation finds what a request of the log asks for.

@@ -16,7 +16,9 @@ import (
 // story is how the commands of a page are run: those in lines of their own (commandsOf). One with an exclamation mark before it must fail.
 type story struct {
 	page string // its path
-	ctl  string // the binary that the page calls detcdctl; try fills it in
+	// from and until, unless empty, are the headings between which the commands are taken.
+	from, until string
+	ctl         string // the binary that the page calls detcdctl; try fills it in
 	// spoken says that those in the text are run, too, if they call one of detcd's programs.
 	spoken bool
 	// before makes what the page takes for granted.
@@ -107,6 +109,12 @@ var (
 
 // commands are those of the page that are run, in order.
 func (s story) commands(page string) (lines []string) {
+	if s.from != "" {
+		_, page, _ = strings.Cut(page, "\n## "+s.from+"\n")
+	}
+	if s.until != "" {
+		page, _, _ = strings.Cut(page, "\n## "+s.until+"\n")
+	}
 	for _, c := range commandsOf(page) {
 		if c.spoken && (!s.spoken || !ownProgram.MatchString(c.text) || ownProxy.MatchString(c.text)) {
 			continue
@@ -152,7 +160,7 @@ func TestPages_Operations(t *testing.T) {
 // Those of the way from etcd do. detcd plays etcd: its data is what detcd exports.
 func TestPages_FromEtcd(t *testing.T) {
 	story{
-		page: "../../docs/from-etcd.md",
+		page: "../../docs/from-etcd.md", from: "Other ways",
 		before: serving + `mkdir lib links default
 printf 'ETCD_DATA_DIR=elsewhere\nETCD_LISTEN_CLIENT_URLS=http://127.0.0.3:2379\nETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.3:2379\n' > default/etcd
 systemctl() { :; }

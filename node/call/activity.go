@@ -43,6 +43,9 @@ var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 		a, recent := o.Recorder.Activity(r.GetSeconds())
 		a.Revision = o.View.Revision()
 		a.Prefixes, a.Users = writtenMost(o.View, may, recent)
+		if f := o.Status.Follow; f.Phase.Follows() {
+			a.ShadowBehindMs = new(f.Behind.Milliseconds())
+		}
 		if r.GetOthers() {
 			a.Others = o.Recorder.Others()
 		}

@@ -1026,9 +1026,11 @@ type ActivityResponse struct {
 	Users    []*Busy `protobuf:"bytes,6,rep,name=users,proto3" json:"users,omitempty"`
 	Members  []*Peer `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
 	// Those of the other members that have answered, if the request asks for them.
-	Others        []*Numbers `protobuf:"bytes,8,rep,name=others,proto3" json:"others,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Others []*Numbers `protobuf:"bytes,8,rep,name=others,proto3" json:"others,omitempty"`
+	// Only a member of a shadow has it: see behind_ms of ShadowStatus.
+	ShadowBehindMs *int64 `protobuf:"varint,9,opt,name=shadow_behind_ms,json=shadowBehindMs,proto3,oneof" json:"shadow_behind_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ActivityResponse) Reset() {
@@ -1115,6 +1117,13 @@ func (x *ActivityResponse) GetOthers() []*Numbers {
 		return x.Others
 	}
 	return nil
+}
+
+func (x *ActivityResponse) GetShadowBehindMs() int64 {
+	if x != nil && x.ShadowBehindMs != nil {
+		return *x.ShadowBehindMs
+	}
+	return 0
 }
 
 // Numbers are the series of one member, with times by its own clock.
@@ -2012,7 +2021,7 @@ const file_inspect_proto_rawDesc = "" +
 	"\aunix_ms\x18\x03 \x01(\x03R\x06unixMs\"C\n" +
 	"\x0fActivityRequest\x12\x18\n" +
 	"\aseconds\x18\x01 \x01(\x03R\aseconds\x12\x16\n" +
-	"\x06others\x18\x02 \x01(\bR\x06others\"\xc7\x02\n" +
+	"\x06others\x18\x02 \x01(\bR\x06others\"\x8b\x03\n" +
 	"\x10ActivityResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12\x17\n" +
 	"\aunix_ms\x18\x02 \x03(\x03R\x06unixMs\x12(\n" +
@@ -2021,7 +2030,9 @@ const file_inspect_proto_rawDesc = "" +
 	"\bprefixes\x18\x05 \x03(\v2\x0e.detcd.v1.BusyR\bprefixes\x12$\n" +
 	"\x05users\x18\x06 \x03(\v2\x0e.detcd.v1.BusyR\x05users\x12(\n" +
 	"\amembers\x18\a \x03(\v2\x0e.detcd.v1.PeerR\amembers\x12)\n" +
-	"\x06others\x18\b \x03(\v2\x11.detcd.v1.NumbersR\x06others\"d\n" +
+	"\x06others\x18\b \x03(\v2\x11.detcd.v1.NumbersR\x06others\x12-\n" +
+	"\x10shadow_behind_ms\x18\t \x01(\x03H\x00R\x0eshadowBehindMs\x88\x01\x01B\x13\n" +
+	"\x11_shadow_behind_ms\"d\n" +
 	"\aNumbers\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x17\n" +
 	"\aunix_ms\x18\x02 \x03(\x03R\x06unixMs\x12(\n" +
@@ -2185,6 +2196,7 @@ func file_inspect_proto_init() {
 	if File_inspect_proto != nil {
 		return
 	}
+	file_inspect_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

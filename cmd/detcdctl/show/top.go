@@ -19,6 +19,10 @@ type Top struct {
 	// Written has what was written most in the last minutes, and Writers who wrote most.
 	Written []TopWritten `json:"written,omitempty"`
 	Writers []TopWritten `json:"writers,omitempty"`
+	// Shadow says that the cluster follows another one, and ShadowBehindMs how far its last member
+	// may be behind that.
+	Shadow         bool  `json:"shadow,omitempty"`
+	ShadowBehindMs int64 `json:"shadow_behind_ms,omitempty"`
 }
 
 // TopMember is what one endpoint says.
@@ -166,6 +170,10 @@ func (t *Top) Lines(width, sorted int) (lines []TopLine) {
 	}
 	for i, row := range t.table(width, sorted) {
 		add([]TopKind{TopHead, TopPlain}[min(i, 1)], "%s", row)
+	}
+	if t.Shadow {
+		add(TopPlain, "This is a shadow, at most %s behind its source. It takes no writes.",
+			lag(t.ShadowBehindMs))
 	}
 	lines = append(lines, t.Troubles(width)...)
 	for _, part := range []struct {

@@ -10,6 +10,8 @@ export interface Recorded {
 }
 export interface Activity extends Recorded {
   problems?: Problem[]; prefixes?: Busy[]; users?: Busy[]; members?: Peer[];
+  /** Only a member of a shadow has it. */
+  shadow_behind_ms?: string;
   others?: (Recorded & { member: string })[];
 }
 

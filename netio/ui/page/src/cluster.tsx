@@ -48,10 +48,15 @@ export function Cluster() {
   const me = members.find((m) => m.ID === status.header.member_id);
   const [keys, free] = [newest(activity.data, 'keys'), newest(activity.data, 'disk_free_bytes')];
   const unshipped = newest(activity.data, 'unshipped_seconds');
+  const behind = activity.data?.shadow_behind_ms;
   return (
     <>
       <h1>Cluster</h1>
       <Trouble error={health.refusal.value} />
+      {behind != null && <p class="note" data-test="shadow">
+        This is a shadow, at most {duration(Math.ceil(Number(behind) / 1000))} behind its source.
+        It takes no writes.
+      </p>}
       <Problems list={problems} members={members.length} sure={activity.data !== null} />
       <dl class="tiles">
         <div><dt>Leader</dt><dd data-test="leader">{leader?.name ?? (Number(status.leader ?? 0) ? 'unknown' : 'none')}</dd><small>term {count(status.raftTerm ?? 0)}</small></div>

@@ -1,0 +1,74 @@
+package main
+
+import (
+	"io"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+
+	"github.com/detcd/detcd/netio/processtest"
+)
+
+// promoteOnTerminal starts follow promote as a person does, and returns that one's keyboard.
+func promoteOnTerminal(t *testing.T, shadow *processCluster) (_ *ctlRun, typing func(string)) {
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	person, terminal := processtest.Terminal(t)
+	r := &ctlRun{of: shadow, ended: make(chan struct{})}
+	c := exec.Command(self, "follow", "promote", "--command-timeout=20s",
+		"--endpoints="+shadow.endpoints())
+	c.Env, c.Stdin, c.Stdout, c.Stderr = []string{asCommand + "=1"}, terminal, r, r
+	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true} // its keys make signals
+	processtest.EndWithUs(c)
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Process.Kill() })
+	go func() {
+		defer close(r.ended)
+		_ = c.Wait() // the code tells
+		r.code = c.ProcessState.ExitCode()
+	}()
+	return r, func(keys string) {
+		if _, err := io.WriteString(person, keys); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestFollow_PromoteAsksAndGoesOnAfterAnyEnd(t *testing.T) {
+	t.Parallel()
+	const asks, ctrlC = "Type yes: ", "\x03"
+	left := []string{"may still be frozen", "follow promote` goes on", "follow abort` calls it off"}
+	source, shadow := following(t)
+
+	r, typing := promoteOnTerminal(t, shadow)
+	r.says(stopThem, 1)
+	typing(ctrlC)
+	r.ends(exitInterrupted, left...)
+
+	source.kill()
+	for keys, code := range map[string]int{"no\n": exitError, ctrlC: exitInterrupted} {
+		r, typing = promoteOnTerminal(t, shadow)
+		r.says(asks, 1)
+		typing(keys)
+		r.ends(code, left...)
+		shadow.begin("put k w").ends(exitError, "takes no writes")
+	}
+
+	// A word that was asked for before the source came back does not count.
+	r, typing = promoteOnTerminal(t, shadow)
+	r.says(asks, 1)
+	source.start()
+	shadow.comesTo("follow status", exitSuccess, "frozen: ")
+	source.kill()
+	shadow.comesTo("follow status", exitSuccess, "silent: ")
+	typing("yes\n")
+	r.says(asks, 2)
+	typing("yes\n")
+	r.ends(exitSuccess, "Promoted")
+	shadow.begin("put k w").ends(exitSuccess)
+}

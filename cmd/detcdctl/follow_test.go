@@ -1,0 +1,205 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// In these tests detcd is the source, too. TestPages_Shadow in netio/e2e has stock etcd.
+
+const (
+	// ready is in the status of a shadow that can be promoted.
+	ready = "no obstacle is known"
+	// stopThem is what promote says once the source is frozen.
+	stopThem    = "Stop all members of the source"
+	namesStatus = "`detcdctl follow status`"
+)
+
+// following starts a source with the key k at revision 2, and a shadow that has it.
+func following(t *testing.T, flags ...string) (source, shadow *processCluster) {
+	source = newCluster(t, serverBinary(t), 1).start()
+	source.begin("put k v").ends(exitSuccess)
+	shadow = newCluster(t, serverBinary(t), 1, append(flags, "--follow="+source.endpoints())...)
+	shadow.start().comesTo("follow status", exitSuccess, "following", "2; the source's is 2")
+	return source, shadow
+}
+
+func TestFollow_FromTheCopyToThePromotion(t *testing.T) {
+	t.Parallel()
+	source := newCluster(t, serverBinary(t), 1)
+	shadow := newCluster(t, serverBinary(t), 3, "--follow="+source.endpoints()).start()
+	shadow.comesTo("follow status", exitSuccess, "copying", "Trouble:", source.endpoints())
+	shadow.comesTo("top", exitSuccess, "still copying", namesStatus)
+	shadow.comesTo("get k", exitError, namesStatus)
+	shadow.begin("follow promote --yes").ends(exitError, "still being copied")
+	shadow.begin("follow promote --yes --force").ends(exitError, "has not copied all")
+
+	source.start().begin("put k v").ends(exitSuccess)
+	shadow.comesTo("follow status", exitSuccess, ready, "2; the source's is 2", "at most")
+	shadow.comesTo("top", exitSuccess, "This is a shadow, at most")
+	source.begin("follow status").ends(exitSuccess, "no shadow")
+	source.begin("follow promote --yes").ends(exitError, "no shadow")
+	both := *shadow
+	both.clients = slices.Concat(shadow.clients, source.clients)
+	both.begin("follow promote --yes").ends(exitError, "more than one cluster")
+	shadow.begin("follow promote").ends(exitBadArgs, "--yes")
+	source.begin("put k w").ends(exitSuccess) // none of that has frozen it
+
+	promote := shadow.begin("follow promote --yes")
+	promote.says(stopThem, 1)
+	promote.says("m0 (", 1)
+	source.begin("put k frozen").ends(exitError, "corrupt")
+	shadow.comesTo("top", exitSuccess, "being promoted", namesStatus)
+	shadow.comesTo("follow status", exitSuccess, "frozen", "the source's last is 3")
+
+	// Neither the loss of the leader ends the command, nor an alarm that is lifted by hand.
+	shadow.running[shadow.leader()].End()
+	source.begin("alarm disarm").ends(exitSuccess)
+	promote.says(stopThem, 2)
+	source.kill()
+	promote.ends(exitSuccess, "Promoted", "the source's last is 3")
+
+	shadow.begin("put other x").ends(exitSuccess)
+	shadow.begin("get k").ends(exitSuccess, "k\nw\n")
+	shadow.begin("follow promote").ends(exitSuccess, "Promoted")
+	shadow.begin("follow abort").ends(exitError, "`detcdutl export`")
+	if out := shadow.begin("top").ends(exitSuccess); strings.Contains(out, "shadow") {
+		t.Errorf("after the promotion top says\n%s", out)
+	}
+}
+
+// The source is stopped when the promotion is called off, so abort has to wait for it.
+func TestFollow_AbortThawsTheSource(t *testing.T) {
+	t.Parallel()
+	source, shadow := following(t)
+	promote := shadow.begin("follow promote --yes")
+	promote.says(stopThem, 1)
+	abort := shadow.begin("follow abort")
+	promote.ends(exitError, "somebody has called the promotion off")
+	source.kill()
+	abort.says("Waiting: ", 1)
+	source.start()
+	abort.ends(exitSuccess, "start them", "the source is not frozen")
+	source.begin("put k w").ends(exitSuccess)
+	shadow.begin("get k").ends(exitSuccess, "k\nw\n")
+}
+
+func TestFollow_AnAlarmThatWasLeftIsLifted(t *testing.T) {
+	t.Parallel()
+	source, shadow := following(t)
+	raise := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}
+	maintenance := pb.NewMaintenanceClient(source.client().ActiveConnection())
+	if _, err := maintenance.Alarm(t.Context(), raise); err != nil {
+		t.Fatal(err)
+	}
+	shadow.comesTo("follow status", exitSuccess, "Obstacle:", "`detcdctl follow abort`")
+	shadow.begin("follow promote --yes").ends(exitError, "`detcdctl follow abort`")
+	shadow.begin("follow abort").ends(exitSuccess)
+	source.begin("put k w").ends(exitSuccess)
+	shadow.comesTo("follow status", exitSuccess, ready)
+}
+
+func TestFollow_AQuotaIsAnObstacle(t *testing.T) {
+	t.Parallel()
+	source, shadow := following(t, "--quota-backend-bytes=100000")
+	source.begin("put large " + strings.Repeat("x", 200_000)).ends(exitSuccess)
+	shadow.comesTo("follow status", exitSuccess, "Obstacle:", "--quota-backend-bytes")
+	shadow.begin("follow promote --yes").ends(exitError, "--quota-backend-bytes")
+	source.begin("put k w").ends(exitSuccess)
+}
+
+// A member that has lost its flag names the promotion as the way to be rid of it.
+func TestFollow_TheFlagGoesAfterThePromotion(t *testing.T) {
+	t.Parallel()
+	source, shadow := following(t)
+	flags := shadow.flags
+	shadow.kill()
+	shadow.flags = nil
+	ended := shadow.start().running[0].EndsWithin(clusterPatience)
+	if log := shadow.log(0); !ended || !strings.Contains(log, "`detcdctl follow promote`") {
+		t.Fatalf("without the flag, ended: %v", ended)
+	}
+	shadow.flags = flags
+	shadow.start().comesTo("follow status", exitSuccess, ready)
+	promote := shadow.begin("follow promote --yes -w json")
+	promote.says(stopThem, 1)
+	source.kill()
+	promote.ends(exitSuccess, `{"phase":"promoted"`)
+	shadow.kill()
+	shadow.flags = nil
+	shadow.start().begin("put k w").ends(exitSuccess)
+}
+
+func TestFollow_StatusFailsOnceTheShadowHasStopped(t *testing.T) {
+	t.Parallel()
+	source, shadow := following(t)
+	source.kill()
+	if err := os.RemoveAll(source.path(0)); err != nil {
+		t.Fatal(err)
+	}
+	source.start() // with the same ids, and without the key
+	shadow.comesTo("top", exitSuccess, "has stopped following", namesStatus)
+	shadow.begin("follow status").ends(exitError, "Stopped:", "empty data directories")
+	var told inspectpb.ShadowStatus
+	out := shadow.begin("follow status -w json").ends(exitError)
+	if err := json.Unmarshal([]byte(out), &told); err != nil || told.Stopped == "" || told.Revision != 2 {
+		t.Errorf("error %v of %s", err, out)
+	}
+	shadow.begin("follow promote --yes").ends(exitError, "has stopped following")
+}
+
+func TestFollow_ByForceAndForRootOnly(t *testing.T) {
+	t.Parallel()
+	source := newCluster(t, serverBinary(t), 1).start()
+	for _, command := range []string{"put k v", "user add root:r", "user add app:a", "auth enable"} {
+		source.begin(command).ends(exitSuccess)
+	}
+	password := filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(password, []byte("r"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	shadow := newCluster(t, serverBinary(t), 1, "--follow="+source.endpoints(),
+		"--follow-user=root", "--follow-password-file="+password).start()
+	shadow.comesTo("follow status --user=root:r", exitSuccess, ready, "the source's is 2")
+	shadow.begin("follow status").ends(exitError, "it wants a user")
+	shadow.begin("follow promote --force --yes --user=app:a").ends(exitError, "for root only")
+
+	const force = "follow promote --user=root:r --force"
+	shadow.begin(force).ends(exitBadArgs, "the source still answers", "--yes")
+	shadow.begin(force+" --yes --bump-revision=0").ends(exitBadArgs, "1 at least")
+	shadow.begin(force+" --yes --bump-revision=9223372036854775807").ends(exitError, "skips from 1")
+	shadow.begin("follow promote --bump-revision=5").ends(exitBadArgs, "goes with --force")
+	source.kill()
+	shadow.until("it does not say that the source answers", func() (bool, string) {
+		out := shadow.begin(force).ends(exitBadArgs)
+		return !strings.Contains(out, "still answers"), out
+	})
+	shadow.begin(force+" --yes").ends(exitSuccess,
+		"the source's revision 2", "last heard", "two holders for one TTL", "1000000002")
+	shadow.begin(force+" --yes").ends(exitSuccess, "1000000002") // once only
+	shadow.begin("put k w --user=root:r -w json").ends(exitSuccess, `"revision":1000000003`)
+	shadow.begin("get k --rev=2 --user=root:r").ends(exitError, "compacted")
+}
+
+// A member that is cut off tells of a step that is over, and of obstacles that are gone.
+func TestFollow_TheNewestAnswerCounts(t *testing.T) {
+	s := &shadow{}
+	s.note(joined([]*inspectpb.ShadowStatus{
+		{Phase: "copying", Step: 0, Revision: 9, Obstacles: []string{"old"}},
+		{Phase: "following", Step: 1, Revision: 8, Obstacles: []string{"of all", "of the second"}},
+		{Phase: "following", Step: 1, Revision: 9, Obstacles: []string{"of all"}},
+	}))
+	s.note(&inspectpb.ShadowStatus{Phase: "copying"})
+	if got := s.status; got.Phase != "following" || got.Revision != 9 ||
+		!slices.Equal(got.Obstacles, []string{"of all", "of the second"}) {
+		t.Errorf("the status is %v", got)
+	}
+}

@@ -1,0 +1,261 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// promotion is a run of follow promote or follow abort. All that counts is in the cluster's state,
+// so a run goes by the phase that it finds.
+type promotion struct {
+	*shadow
+	app  *app
+	yes  bool
+	bump int64
+
+	// touched says that the source may be frozen, be it by an earlier run.
+	touched bool
+	// agreed is the step for which the operator has given the word; 0: none.
+	agreed uint64
+	// The step and the trouble that were said last.
+	saidStep    uint64
+	saidTrouble string
+}
+
+// promotePause is the time between two looks. Clients can't write meanwhile, so it is short.
+const promotePause = 100 * time.Millisecond
+
+// by makes a command of one of the ways below. A signal ends it with a word on what is left.
+func (p *promotion) by(way func(*promotion) error) func(*shadow) error {
+	return func(s *shadow) error {
+		if s.status.GetPhase() == "none" {
+			return errors.New("this cluster is no shadow: its members were not started with --follow")
+		}
+		if f := p.app.printer.Format(); f != "simple" && f != "json" {
+			return failure{exitBadFeature, show.ErrFormat{Format: f}}
+		}
+		signalled, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		defer context.AfterFunc(signalled, s.asked.cancel)()
+		p.shadow, p.touched = s, mayBeFrozen(s.status)
+		err := way(p)
+		switch {
+		case err != nil && signalled.Err() != nil:
+			return fail(exitInterrupted, "interrupted. %s", p.left())
+		case err == nil && !p.app.printer.Simple():
+			return p.app.print(show.Shadow(p.status, time.Now()))
+		}
+		return err
+	}
+}
+
+func mayBeFrozen(s *inspectpb.ShadowStatus) bool {
+	return promoting(s) || s.GetPhase() == "thawing"
+}
+
+func promoting(s *inspectpb.ShadowStatus) bool {
+	phase := s.GetPhase()
+	return phase == "freezing" || phase == "frozen" || phase == "silent" || phase == "confirmed"
+}
+
+// left says how things stand after a run that has not come to its end.
+func (p *promotion) left() string {
+	if !p.touched {
+		return "Nothing was changed."
+	}
+	return fmt.Sprintf("The source may still be frozen, and then takes no writes. `%[1]s follow "+
+		"status` shows the phase. `%[1]s follow promote` goes on with the promotion, and `%[1]s "+
+		"follow abort` calls it off.", p.app.name)
+}
+
+// promote begins a promotion, unless one is under way, and goes with it to its end.
+func (p *promotion) promote() error {
+	if p.status.GetPhase() != "promoted" {
+		if err := p.canAsk(); err != nil { // found out before the source is frozen
+			return err
+		}
+	}
+	begun := false
+	return p.rounds(func() (over bool, _ error) {
+		s := p.status
+		if begun = begun || promoting(s); begun || s.GetPhase() == "promoted" {
+			p.sayStep()
+		}
+		switch {
+		case s.GetPhase() == "promoted":
+			return true, nil
+		case !begun && len(s.GetObstacles()) > 0:
+			return true, fmt.Errorf("the shadow can't be promoted now:\n- %s",
+				strings.Join(s.GetObstacles(), "\n- "))
+		case !begun:
+			p.touched = true
+			err := p.command(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_PROMOTE})
+			begun = err == nil
+			return errors.As(err, new(errRefused)), err
+		case s.GetStopped() != "":
+			return true, fmt.Errorf("the promotion is off, as the shadow has stopped following: %s. "+
+				"The source takes writes again once `%s follow status` shows the phase following",
+				s.GetStopped(), p.app.name)
+		case !promoting(s):
+			return true, errors.New("somebody has called the promotion off")
+		case s.GetPhase() == "silent":
+			return p.confirm(s.GetStep())
+		}
+		return false, nil
+	})
+}
+
+// confirm passes the operator's word on. It is for one step: a source that was back may be again.
+func (p *promotion) confirm(step uint64) (over bool, _ error) {
+	if p.agreed != step {
+		if err := p.ask("Have all processes of the source ended, and will nothing start them " +
+			"again (systemd, a kubelet)?"); err != nil {
+			return true, err
+		}
+		p.agreed = step
+	}
+	// If it is refused, the phase is another by now, and the next look shows which.
+	return false, p.command(&inspectpb.ShadowCommand{
+		Action: inspectpb.ShadowCommand_CONFIRM, Step: step})
+}
+
+// force promotes without the source, once the operator knows what that may cost.
+func (p *promotion) force() error {
+	switch p.status.GetPhase() {
+	case "promoted":
+		p.sayStep()
+		return nil
+	case "copying":
+		return errors.New("the shadow has not copied all of its source, and can't take its place")
+	}
+	p.say(show.ForcedPromotion(p.status, p.answers, p.bump))
+	if err := p.ask("Is the source gone, and does it stay so?"); err != nil {
+		return err
+	}
+	p.touched = true
+	return p.rounds(func() (bool, error) {
+		err := p.command(&inspectpb.ShadowCommand{
+			Action: inspectpb.ShadowCommand_FORCE, BumpRevision: p.bump})
+		if err == nil {
+			p.sayStep()
+		}
+		return err == nil || errors.As(err, new(errRefused)), err
+	})
+}
+
+// abort calls a promotion off, and waits until the source's alarm is lifted.
+func (p *promotion) abort() error {
+	begun := false
+	return p.rounds(func() (over bool, _ error) {
+		if !begun {
+			err := p.command(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_ABORT})
+			if begun = err == nil; !begun {
+				return errors.As(err, new(errRefused)), err
+			}
+		}
+		switch p.status.GetPhase() {
+		case "thawing":
+			p.sayStep()
+			return false, nil
+		case "following":
+			p.say("The promotion is called off, and the source is not frozen.")
+			return true, nil
+		}
+		return true, errors.New("somebody has begun another promotion meanwhile")
+	})
+}
+
+// rounds does a round after each look, until one says that it is over. The errors of the others
+// may pass: they are said, as is the leader's trouble.
+func (p *promotion) rounds(round func() (over bool, _ error)) error {
+	for err := error(nil); ; err = p.look() {
+		over := errors.Is(err, errTwoClusters)
+		if err == nil {
+			over, err = round()
+		}
+		if over {
+			return err
+		}
+		if p.asked.ctx.Err() == nil {
+			p.sayTrouble(err)
+		}
+		select {
+		case <-time.After(promotePause):
+		case <-p.asked.ctx.Done():
+			return p.asked.ctx.Err()
+		}
+	}
+}
+
+func (p *promotion) sayTrouble(err error) {
+	trouble := p.status.GetTrouble()
+	if err != nil {
+		trouble = err.Error()
+	}
+	if trouble != "" && trouble != p.saidTrouble {
+		p.say("Waiting: " + trouble)
+	}
+	p.saidTrouble = trouble
+}
+
+// sayStep says what the present phase means, once for each step.
+func (p *promotion) sayStep() {
+	if step := p.status.GetStep(); step != p.saidStep {
+		if p.saidStep != 0 && p.status.GetPhase() == "freezing" {
+			p.say("The source has changed since it was frozen. The promotion begins again.")
+		}
+		p.saidStep = step
+		p.say(show.PromotionStep(p.status))
+	}
+}
+
+// say writes for people. Where a program reads standard output, that has the last status only.
+func (p *promotion) say(text string) {
+	out := p.app.stdout
+	if !p.app.printer.Simple() {
+		out = p.app.stderr
+	}
+	if text != "" {
+		fmt.Fprintln(out, show.Harmless(text))
+	}
+}
+
+func (p *promotion) canAsk() error {
+	if !p.yes && p.app.keyboard() == nil {
+		return badArgs("there is no terminal to ask whether the source stays stopped: " +
+			"--yes gives your word for that")
+	}
+	return nil
+}
+
+// ask fails unless the operator says yes.
+func (p *promotion) ask(question string) error {
+	if err := p.canAsk(); err != nil || p.yes {
+		return err
+	}
+	fmt.Fprintf(p.app.stderr, "%s Type yes: ", question)
+	answered := make(chan string, 1)
+	go func() {
+		line, _ := readLine(p.app.stdin) // what can't be read is no yes
+		answered <- strings.TrimSpace(line)
+	}()
+	select {
+	case line := <-answered:
+		if !strings.EqualFold(line, "yes") {
+			return fmt.Errorf("that was no yes, so the shadow takes no writes. %s", p.left())
+		}
+		return nil
+	case <-p.asked.ctx.Done():
+		fmt.Fprintln(p.app.stderr)
+		return p.asked.ctx.Err()
+	}
+}

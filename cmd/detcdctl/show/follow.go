@@ -1,0 +1,170 @@
+package show
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// phases say what the names of a shadow's phases mean.
+var phases = map[string]string{
+	"none":      "this cluster is no shadow",
+	"copying":   "the source's data is being copied, and no keys are served yet",
+	"following": "it serves reads and watches, and takes no writes",
+	"thawing":   "a promotion is called off, and the source may still be frozen",
+	"freezing":  "a promotion has begun, and the source may be frozen",
+	"frozen":    "the source takes no writes, and its members are to be stopped",
+	"silent":    "the source is stopped; the promotion waits for your word that it stays so",
+	"confirmed": "the promotion is about to end",
+	"promoted":  "it takes writes, and follows no more",
+}
+
+// Shadow shows how a shadow stands.
+func Shadow(s *inspectpb.ShadowStatus, now time.Time) Answer {
+	return Answer{message: s, simple: func(w *simpleWriter) {
+		for _, row := range shadowRows(s, now) {
+			if row[1] != "" {
+				w.printf("%-10s %s\n", row[0], Plain(row[1]))
+			}
+		}
+	}}
+}
+
+// shadowRows are names with their texts, which are empty where there is nothing to say.
+func shadowRows(s *inspectpb.ShadowStatus, now time.Time) (rows [][2]string) {
+	add := func(name, text string) { rows = append(rows, [2]string{name, text}) }
+	phase := s.GetPhase()
+	if s.GetStopped() != "" {
+		add("Stopped:", s.GetStopped())
+		add("", "To follow again, start all members with empty data directories.")
+	}
+	if s.GetStopped() == "" || phase == "thawing" {
+		add("Phase:", phase+": "+phases[phase])
+	}
+	if phase == "none" {
+		return rows
+	}
+	add("Source:", strings.Join(s.GetSourceEndpoints(), ","))
+	for _, m := range s.GetSourceMembers() {
+		add("", sourceMember(m))
+	}
+	add("Revision:", revisions(s))
+	if phase != "promoted" && phase != "copying" {
+		add("Behind:", behindText(s))
+	}
+	hashes := "not compared yet"
+	if at := time.UnixMilli(s.GetEqualUnixMs()); s.GetEqualRevision() > 0 {
+		hashes = fmt.Sprintf("equal at revision %d, %s ago (%s)", s.GetEqualRevision(),
+			age(max(now.Sub(at).Seconds(), 0)), at.UTC().Format(time.RFC3339))
+	}
+	add("Hashes:", hashes)
+	add("Trouble:", cmp.Or(s.GetTrouble(), s.GetSourceProblem()))
+	if s.GetStopped() != "" {
+		return rows // that is the obstacle
+	}
+	for _, why := range s.GetObstacles() {
+		add("Obstacle:", why)
+	}
+	if len(s.GetObstacles()) == 0 && phase == "following" {
+		add("Promotion:", "no obstacle is known")
+	}
+	return rows
+}
+
+func sourceMember(m *inspectpb.SourceMember) string {
+	return fmt.Sprintf("%s (%x) at %s", m.GetName(), m.GetId(),
+		cmp.Or(m.GetEndpoint(), "none of these endpoints"))
+}
+
+func revisions(s *inspectpb.ShadowStatus) string {
+	switch own := s.GetRevision(); {
+	case s.GetForced():
+		return fmt.Sprintf("%d; promoted by force after the source's %d", own, s.GetFinalRevision())
+	case s.GetFinalRevision() > 0:
+		return fmt.Sprintf("%d; the source's last is %d", own, s.GetFinalRevision())
+	case s.GetSourceRevision() > 0:
+		// The source is asked now and then, and its events come at once.
+		return fmt.Sprintf("%d; the source's is %d", own, max(own, s.GetSourceRevision()))
+	}
+	return fmt.Sprint(s.GetRevision())
+}
+
+func behindText(s *inspectpb.ShadowStatus) string {
+	if s.GetSourceRevision() == 0 {
+		return "unknown: the source has not answered since this member started, " +
+			lag(s.GetBehindMs()) + " ago"
+	}
+	return lag(s.GetBehindMs()) + " at most"
+}
+
+func lag(ms int64) string {
+	if ms < 10_000 {
+		return fmt.Sprintf("%.1f s", float64(ms)/1000)
+	}
+	return age(float64(ms) / 1000)
+}
+
+// PromotionStep says what happens in a phase of a promotion, and what the operator is to do.
+func PromotionStep(s *inspectpb.ShadowStatus) string {
+	switch s.GetPhase() {
+	case "freezing":
+		return "Comparing the hashes. Then the source is frozen, and takes no writes."
+	case "frozen":
+		text := fmt.Sprintf("The source is frozen at revision %d, and the shadow has all of it.\n"+
+			"Stop all members of the source now, so that they stay stopped:", s.GetFinalRevision())
+		for _, m := range s.GetSourceMembers() {
+			text += "\n    " + Plain(sourceMember(m))
+		}
+		return text
+	case "silent":
+		return "All members of the source refuse connections. (One that is shutting down may still " +
+			"serve those that it has.)"
+	case "confirmed":
+		return "Looking at the source once more."
+	case "thawing":
+		return "Lifting the source's alarm. If its members are stopped, start them."
+	case "promoted":
+		return "Promoted: this cluster takes writes. Its revision is " + revisions(s) + ".\n" +
+			"Send the clients here, and never start the source again."
+	}
+	return ""
+}
+
+// ForcedPromotion says what a promotion by force may cost. all are the answers of the members.
+func ForcedPromotion(s *inspectpb.ShadowStatus, all []*inspectpb.ShadowStatus, bump int64) string {
+	lines := []string{fmt.Sprintf("The shadow has the source's revision %d. All later writes are "+
+		"lost, and so are the last changes of leases and users.", s.GetRevision())}
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	heard := slices.DeleteFunc(slices.Clone(all), func(m *inspectpb.ShadowStatus) bool {
+		return m.GetSourceRevision() == 0
+	})
+	highest, last, answers := int64(0), int64(-1), false
+	for _, m := range heard {
+		highest, answers = max(highest, m.GetSourceRevision()), answers || m.GetSourceProblem() == ""
+		if last < 0 || m.GetBehindMs() < last {
+			last = m.GetBehindMs()
+		}
+	}
+	if len(heard) == 0 {
+		add("The source has not been heard since the members that were asked have started.")
+	} else {
+		add("The source was last heard to have nothing more %s ago.", lag(last))
+	}
+	if highest > s.GetRevision() {
+		add("Since then it has had revision %d.", highest)
+	}
+	add("A lock may have two holders for one TTL: its holder at the source is told nothing.")
+	add("%d revisions are skipped, and all before them count as compacted: watchers start over.", bump)
+	for _, why := range s.GetObstacles() {
+		add("Warning: %s.", why)
+	}
+	if answers && s.GetStopped() == "" { // else nobody asks it any more
+		add("Warning: the source still answers, or did a moment ago. If it goes on, two clusters " +
+			"take writes. A promotion without --force loses nothing.")
+	}
+	return strings.Join(lines, "\n")
+}

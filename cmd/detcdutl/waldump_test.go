@@ -1,0 +1,50 @@
+package main
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+
+	"github.com/detcd/detcd/statemachine"
+)
+
+func TestWALDump_ShowsWhatAShadowDoes(t *testing.T) {
+	changed := statemachine.Followed{KeyValue: statemachine.KeyValue{Key: []byte("app/k"), Mod: 8}}
+	var e statemachine.Envelope
+	for _, f := range []statemachine.Follow{
+		{Kind: statemachine.FollowChanges,
+			Changes: statemachine.Changes{After: 7, List: []statemachine.Followed{changed}}},
+		{Kind: statemachine.FollowUsers, Auth: statemachine.ImportedAuth{TokenKey: []byte("secret"),
+			Users: []*authpb.User{{Name: []byte("root"), Password: []byte("secret")}}}},
+		{Kind: statemachine.FollowPromote},
+	} {
+		e.Requests = append(e.Requests, f.Request())
+	}
+	const changes, promote = "1 changes after revision 7", "follow: promote"
+	for _, c := range []struct {
+		dump  walDump
+		lines int
+		has   string
+	}{
+		{walDump{}, 3, promote},
+		{walDump{types: []string{"follow"}}, 3, changes},
+		{walDump{types: []string{"put"}}, 0, ""},
+		{walDump{prefix: "app/"}, 1, changes},
+		{walDump{key: "other"}, 0, ""},
+	} {
+		for _, format := range []string{"simple", "json"} {
+			var out bytes.Buffer
+			c.dump.printing = &printing{out: &out, format: format}
+			if err := c.dump.check(); err != nil {
+				t.Fatal(err)
+			}
+			err := c.dump.requests(&shown{}, &e)
+			if got := out.String(); err != nil || strings.Count(got, "\n") != c.lines ||
+				!strings.Contains(got, c.has) || strings.Contains(got, "secret") {
+				t.Errorf("error %v of %+v, want %d lines with %q:\n%s", err, c.dump, c.lines, c.has, got)
+			}
+		}
+	}
+}

@@ -82,11 +82,14 @@ e2e: ## the end-to-end tests alone (E2E=full for the long forms; SERVER=/path/to
 KUBE_BIN     ?= $(BIN)/kubernetes-server/bin
 KUBE_PACKAGE := kubernetes-server=1.34.3
 
-kube-test: ## undo a deletion under a real API server and controllers; some minutes (KUBE_BIN=DIR with these programs)
+# How many megabytes etcd has when the API server moves from it.
+KUBE_MB ?= 50
+
+kube-test: ## undo a deletion, and move from etcd, under a real API server; some minutes (KUBE_BIN=DIR with its programs, KUBE_MB=1000)
 	@test -x "$(KUBE_BIN)/kube-apiserver" -a -x "$(KUBE_BIN)/kube-controller-manager" || { \
 		echo "$(KUBE_BIN) lacks kube-apiserver or kube-controller-manager. Name their directory with KUBE_BIN=DIR, or get them:"; \
 		echo "    micromamba create -y -p $(abspath $(BIN))/kubernetes-server -c conda-forge $(KUBE_PACKAGE)"; exit 1; } >&2
-	KUBE_BIN="$(abspath $(KUBE_BIN))" $(GO) test $(VETTED) -count=1 -v -timeout 20m -run '^TestKubernetes_' ./cmd/detcdctl
+	KUBE_BIN="$(abspath $(KUBE_BIN))" KUBE_MB=$(KUBE_MB) $(GO) test $(VETTED) -count=1 -v -timeout 20m -run '^TestKubernetes_' ./cmd/detcdctl
 
 # Those of netio/server that work on the directories of members at rest meet no goroutines but those of members, which others try.
 AT_REST := '^Test(Recover|Verify|Refusals|RepairFromPeers|RestoreBackup|Runbooks)'

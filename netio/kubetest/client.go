@@ -9,7 +9,9 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strconv"
 	"strings"
+	"time"
 )
 
 // Object has the fields of an object that tests look at.
@@ -85,16 +87,79 @@ func (c *Cluster) Watch(path, after string, count int) (objects []Object) {
 	return objects
 }
 
+// Event is what a watch tells.
+type Event struct {
+	Type   string
+	Object Object
+}
+
+// Watching opens one watch, which lasts until the test ends and is never opened again. next returns
+// its next event, and fails the test if the watch has ended, or none comes.
+func (c *Cluster) Watching(path, after string) (next func() Event) {
+	c.t.Helper()
+	stream, err := c.openFor(0, "GET", path+"?watch=true&resourceVersion="+after, "")
+	c.must(err)
+	c.t.Cleanup(func() { stream.Close() })
+	// The API server ends a watch that is not read.
+	events, ended := make(chan Event, 1<<16), error(nil)
+	go func() {
+		defer close(events)
+		for from := json.NewDecoder(stream); len(events) < cap(events); {
+			var event Event
+			if ended = from.Decode(&event); ended != nil {
+				return
+			}
+			events <- event
+		}
+	}()
+	return func() (event Event) {
+		c.t.Helper()
+		open := false
+		select {
+		case event, open = <-events:
+		case <-time.After(patience):
+			c.t.Fatalf("the watch of %s has no event within %v", path, patience)
+		}
+		if !open {
+			c.t.Fatalf("the watch of %s has ended: %v", path, ended)
+		}
+		return event
+	}
+}
+
+// Metric is the sum of all series of one of the API server's metrics with labels.
+func (c *Cluster) Metric(name string) (sum float64) {
+	c.t.Helper()
+	stream, err := c.open("GET", "/metrics", "")
+	c.must(err)
+	defer stream.Close()
+	text, err := io.ReadAll(stream)
+	c.must(err)
+	for line := range strings.Lines(string(text)) {
+		if strings.HasPrefix(line, name+"{") {
+			n, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndex(line, " "):]), 64)
+			c.must(err)
+			sum += n
+		}
+	}
+	return sum
+}
+
 // open returns the body of a successful answer. Each request has a connection of its own, so none
 // outlives the API server that it was made to.
 func (c *Cluster) open(method, path, body string) (io.ReadCloser, error) {
+	return c.openFor(patience, method, path, body)
+}
+
+// openFor is open for an answer that may take so long; 0: any time.
+func (c *Cluster) openFor(limit time.Duration, method, path, body string) (io.ReadCloser, error) {
 	authority, err := os.ReadFile(c.path(certificate))
 	if err != nil {
 		return nil, err
 	}
 	trusted := x509.NewCertPool()
 	trusted.AppendCertsFromPEM(authority)
-	client := http.Client{Timeout: patience, Transport: &http.Transport{
+	client := http.Client{Timeout: limit, Transport: &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: trusted}, DisableKeepAlives: true,
 	}}
 	request, err := http.NewRequest(method, "https://"+c.address+path, strings.NewReader(body))

@@ -5,7 +5,7 @@
 //
 // It speaks plain HTTP and JSON, so that detcd's module needs none of Kubernetes' libraries.
 //
-// Concurrency: only the test's goroutine may call its functions.
+// Concurrency: only the test's goroutine may call its functions, but for Try.
 package kubetest
 
 import (

@@ -103,7 +103,7 @@ func newMember(config Config, ports Ports) *Member {
 	m.changes = newChanges(c, m.proposals, m.acquaintance.knows)
 	m.acquaintance = acquaintance{core: c, writer: &m.writer, propose: m.proposals.proposeBound}
 	m.reads = newReads(c, m.raft.readIndex, &m.views, &m.stall, &m.crowd)
-	m.sourceReads = sourceReads{core: c, views: &m.views, linearize: m.Linearize}
+	m.sourceReads = sourceReads{core: c, views: &m.views, joining: &m.joining, linearize: m.Linearize}
 	m.reads.atSource = m.sourceReads.add
 	m.shadow = shadow{core: c, views: &m.views, joining: &m.joining, propose: m.proposals.proposeBound}
 	m.eras = eras{core: c, writer: &m.writer}

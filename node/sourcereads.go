@@ -28,6 +28,7 @@ type sourceReads struct {
 	*core
 	idle
 	views     *views
+	joining   *joining
 	linearize func(rank Rank, done func(*statemachine.View, error))
 
 	waiting []sourceRead // oldest first
@@ -131,6 +132,9 @@ func (r *sourceReads) ask() {
 	wanted := len(r.waiting) > 0 && r.waiting[len(r.waiting)-1].question > r.asked
 	if r.asking || r.now() < r.askAt && (!wanted || r.problem != "") {
 		return
+	}
+	if !wanted && r.joining.pending() {
+		return // the state may be one from before a promotion, and the endpoints somebody else's
 	}
 	r.asked, r.asking = r.asked+1, true
 	ports, had := r.ports.Follow, r.machine.Revision()

@@ -19,6 +19,8 @@ type intake struct {
 	waits      bool
 	waitsSince port.Instant
 	owed       int64
+	// hung counts the watches in a row that have brought nothing.
+	hung int
 	// asking are the watches that find out how far the source is compacted.
 	asking []asked
 	// recopy says that the source has compacted past an unfinished copy.
@@ -52,8 +54,10 @@ func (l *Leader) checkFeeds() {
 	case !l.waits:
 	case l.owed <= l.View().Revision():
 		l.owed, l.waitsSince = l.head, l.Now()
-	case l.Now().Sub(l.waitsSince) > port.SourcePatience:
+	// Where all endpoints hang, the revision may be so large that the source needs longer to send it.
+	case l.Now().Sub(l.waitsSince) > port.SourcePatience<<min(l.hung/len(l.Endpoints), 6):
 		markFeedHangs.Hit()
+		l.hung++
 		l.leave(l.feedEndpoint)
 		l.closeFeed()
 	}
@@ -176,7 +180,7 @@ func (p *passage) take(r *pb.WatchResponse) error {
 			if err := p.checkRepeated(); err != nil {
 				return err
 			}
-			p.queue, p.beyond = append(p.queue, c), true
+			p.queue, p.beyond, p.hung = append(p.queue, c), true, 0
 		}
 	}
 	if p.open = r.GetFragment(); !p.open && p.repeated != 0 {

@@ -68,7 +68,10 @@ func ask[R answer](l *Leader, endpoint string, request proto.Message, done func(
 			done(r, fmt.Errorf("%s at %s: %w", name, endpoint, err))
 			return
 		}
-		if err = checkCluster(r.GetHeader(), l.state()); err == nil {
+		if r.GetHeader().GetClusterId() != 0 { // etcd 3.4 answers Alarm without one
+			err = checkCluster(r.GetHeader(), l.state())
+		}
+		if err == nil {
 			l.term = max(l.term, r.GetHeader().GetRaftTerm())
 		}
 		done(r, err)

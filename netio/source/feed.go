@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -25,6 +28,7 @@ type feed struct {
 	inTurn func(func())
 	cancel context.CancelFunc
 	spool  *spool
+	from   int64     // the next revision; belongs to the goroutine that receives
 	gaveAt time.Time // belongs to the Next that is under way
 }
 
@@ -33,44 +37,62 @@ var (
 	errFeedEnded  = errors.New("the source has ended the watch")
 )
 
+// wholeMost is the size of the largest response that is taken whole. etcd is asked for fragments only
+// beyond it, as it measures a fragment anew for each event that it adds: a delete of 100,000 keys
+// costs it minutes of processor time that way.
+const wholeMost = 256 << 20
+
 // Watch implements port.Source.
 func (s *Source) Watch(url string, from int64) port.Feed {
 	ctx, cancel := context.WithCancel(s.ctx)
-	f := &feed{inTurn: s.config.InTurn, cancel: cancel, spool: newSpool(s.spool, s.config.Scratch)}
+	f := &feed{inTurn: s.config.InTurn, cancel: cancel, spool: newSpool(s.spool, s.config.Scratch),
+		from: from}
 	context.AfterFunc(ctx, func() { f.spool.discard(errFeedClosed) })
+	watch := func(fragment bool, most int) error {
+		return s.call(ctx, url, func(ctx context.Context, conn *grpc.ClientConn) error {
+			return f.receive(ctx, conn, fragment, most)
+		})
+	}
 	go func() {
-		f.spool.end(s.call(ctx, url, func(ctx context.Context, conn *grpc.ClientConn) error {
-			return f.receive(ctx, conn, from)
-		}))
+		err := watch(false, s.whole)
+		if status.Code(err) == codes.ResourceExhausted {
+			err = watch(true, math.MaxInt32)
+		}
+		f.spool.end(err)
 	}()
 	return f
 }
 
-// receive fills the spool until the watch ends, and says why it has.
-func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, from int64) error {
+// receive fills the spool until the stream ends, and says why it has. Another stream can go on from
+// there, unless this one has left a revision unfinished.
+func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, fragment bool, most int) error {
 	ctx, cancel := context.WithCancel(requireLeader(ctx))
 	defer cancel()
-	stream, err := pb.NewWatchClient(conn).Watch(ctx)
+	stream, err := pb.NewWatchClient(conn).Watch(ctx, grpc.MaxCallRecvMsgSize(most))
 	if err != nil {
 		return err
 	}
 	// If this fails, the stream has ended, and the next receive says why.
 	_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
 		CreateRequest: &pb.WatchCreateRequest{
-			Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: from, Fragment: true}}})
+			Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: f.from, Fragment: fragment}}})
 	for begun := false; ; {
 		var message emptypb.Empty // it keeps all fields as unknown ones
 		if err := stream.RecvMsg(&message); errors.Is(err, io.EOF) {
 			return errFeedEnded
-		} else if err != nil && begun {
+		} else if err != nil && begun && fragment {
 			return midway{err}
 		} else if err != nil {
 			return err
 		}
 		raw := message.ProtoReflect().GetUnknown()
-		if hasEvents(raw) {
-			begun = true
-			f.spool.add(raw)
+		if event := lastEvent(raw); event != nil {
+			revision, err := revisionOf(event)
+			if err != nil {
+				return err
+			}
+			begun, f.from = true, revision+1
+			fragments(raw, f.spool.bounds.batch, f.spool.add)
 			continue
 		}
 		r := &pb.WatchResponse{}
@@ -86,25 +108,11 @@ func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, from int64) e
 	}
 }
 
-// midway is the error of a watch that has brought events. It is not tried again with a new token,
-// as they would come twice.
+// midway is the error of a stream that may have left a revision unfinished. It is not tried again
+// with a new token.
 type midway struct{ error }
 
 func (m midway) Unwrap() error { return m.error }
-
-// eventsField is the number of WatchResponse.Events.
-const eventsField = 11
-
-func hasEvents(response []byte) bool {
-	for len(response) > 0 {
-		number, _, n := protowire.ConsumeField(response)
-		if n < 0 || number == eventsField {
-			return n > 0
-		}
-		response = response[n:]
-	}
-	return false
-}
 
 // Next implements port.Feed.
 func (f *feed) Next(done func([]*pb.WatchResponse, error)) {

@@ -48,13 +48,15 @@ type Source struct {
 	// Tests make these smaller.
 	spool spoolBounds
 	stall time.Duration
+	whole int
 }
 
 var _ port.Source = (*Source)(nil)
 
 // Open checks the configuration and reads its files. Its errors repeat no secret.
 func Open(c Config) (*Source, error) {
-	s := &Source{config: c, endpoints: map[string]*endpoint{}, spool: defaultBounds, stall: stallMost}
+	s := &Source{config: c, endpoints: map[string]*endpoint{},
+		spool: defaultBounds, stall: stallMost, whole: wholeMost}
 	credentials, err := tls.Open(c.TLS, c.Logger)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/netio/tls/tlstest"
+)
+
+func TestFollowFlags_AreTaken(t *testing.T) {
+	urls := []string{"https://127.0.0.1:1", "unix:///run/etcd"}
+	cfg, err := backupSettings(t, "--follow="+strings.Join(urls, ","))
+	if err != nil || !slices.Equal(cfg.Follow, urls) || cfg.FollowCompare != 10*time.Minute {
+		t.Errorf("%q each %v, error %v", cfg.Follow, cfg.FollowCompare, err)
+	}
+}
+
+func TestFollowFlags_AreRefusedWithoutTheirSecrets(t *testing.T) {
+	const one = "--follow=http://127.0.0.1:1"
+	empty := filepath.Join(t.TempDir(), "empty")
+	if err := os.WriteFile(empty, []byte("\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ca := tlstest.NewAuthority(t, "authority").File
+	for want, args := range map[string][]string{
+		"--follow-user needs --follow":      {"--follow-user=root"},
+		"URL number 1 is not like":          {"--follow=127.0.0.1:1"},
+		"URL number 2 is not like":          {one + ",http://127.0.0.1"},
+		"has a user in it":                  {"--follow=http://root:HIDDEN@127.0.0.1:1"},
+		"is named twice":                    {one + ",http://127.0.0.1:1"},
+		"takes a name alone":                {one, "--follow-user=root:HIDDEN"},
+		"give both --follow-user":           {one, "--follow-user=root"},
+		"can't read --follow-password-file": {one, "--follow-user=root", "--follow-password-file=HIDDEN"},
+		"is empty":                          {one, "--follow-user=root", "--follow-password-file=" + empty},
+		"give both --follow-cert":           {one, "--follow-cert=" + ca},
+		"no URL has TLS":                    {one, "--follow-cacert=" + ca},
+		empty:                               {"--follow=https://127.0.0.1:1", "--follow-cacert=" + empty},
+		"--follow-compare-interval is 0":    {one, "--follow-compare-interval=0"},
+		"--follow-compare-interval is -1s":  {one, "--follow-compare-interval=-1s"},
+	} {
+		_, err := backupSettings(t, args...)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "HIDDEN") {
+			t.Errorf("%q: %v; want %q", args, err, want)
+		}
+	}
+}

@@ -1,0 +1,187 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// The source goes back to a copy of its directory, so its cluster's id stays. Where it then writes
+// past the shadow, only the revision that both have can tell.
+func TestFollow_StopsAtASourceThatWasRestored(t *testing.T) {
+	t.Parallel()
+	for name, later := range map[string]int{"behind the shadow": 0, "past the shadow": 20} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source := newSource(t, 1).startAll()
+			m, backup := source.members[0], filepath.Join(t.TempDir(), "backup")
+			putSome(t, source, "early", 5)
+			m.stop()
+			if err := os.CopyFS(backup, os.DirFS(m.dir)); err != nil {
+				t.Fatal(err)
+			}
+			s := startShadow(t, source.startAll(), 1)
+			putSome(t, source, "lost", 10)
+			s.awaitEqual("before the restore")
+			s.members[0].stop()
+			m.kill()
+			if err := errors.Join(os.RemoveAll(m.dir), os.Rename(backup, m.dir)); err != nil {
+				t.Fatal(err)
+			}
+			putSome(t, source.startAll(), "other", later)
+			s.startAll()
+			s.awaitStopped("it was restored")
+			s.holds("lost", 10)
+			s.holds("other", 0)
+		})
+	}
+}
+
+// holds counts the keys with a prefix, without asking the source.
+func (s *shadowOf) holds(prefix string, n int64) {
+	s.t.Helper()
+	got := must[*clientv3.GetResponse](s.t)(s.client.Get(s.t.Context(), prefix, clientv3.WithPrefix(),
+		clientv3.WithSerializable(), clientv3.WithCountOnly()))
+	if got.Count != n {
+		s.t.Errorf("the shadow has %d keys that begin with %s; want %d", got.Count, prefix, n)
+	}
+}
+
+func TestFollow_StopsAtASourceThatHasCompactedPastIt(t *testing.T) {
+	t.Parallel()
+	source := newSource(t, 1).startAll()
+	s := startShadow(t, source, 1)
+	putSome(t, source, "early", 5)
+	s.awaitEqual("at first")
+	if n := metric(t, s.members[0], "detcd_follow_stopped"); n != 0 {
+		t.Errorf("detcd_follow_stopped is %v", n)
+	}
+	s.members[0].kill()
+	putSome(t, source, "late", 5)
+	client := newClient(t, source.members...)
+	must[*clientv3.CompactResponse](t)(client.Compact(t.Context(), headRevision(t, source)))
+	s.startAll()
+	s.awaitStopped("the source has compacted")
+	s.holds("early", 5)
+	s.holds("late", 0)
+}
+
+// The source's authentication is off at first, too, and the shadow has a user all the same.
+func TestFollow_OutlastsItsSourceAndItsLogin(t *testing.T) {
+	t.Parallel()
+	source, password := newSource(t, 1).startAll(), filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(password, []byte("root-word"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := startShadow(t, source, 1, "--follow-user=root", "--follow-password-file="+password)
+	m, client := source.members[0], newClient(t, source.members...)
+	const ttl = 3
+	lease := must[*clientv3.LeaseGrantResponse](t)(client.Grant(t.Context(), ttl)).ID
+	must[<-chan *clientv3.LeaseKeepAliveResponse](t)(client.KeepAlive(t.Context(), lease))
+	put(t, client, "leased", "1", clientv3.WithLease(lease))
+	eventually(t, "the shadow knows the lease", func() error {
+		left, err := s.client.TimeToLive(t.Context(), lease)
+		if err == nil && left.GrantedTTL != ttl {
+			err = fmt.Errorf("%+v", left)
+		}
+		return err
+	})
+	enableAuth(t, client, "")
+	client.Close()
+	m.connection.Close()
+	m.connection, m.login = nil, login{"root", "root-word"}
+	put(t, newClient(t, m), "k", "1")
+	s.client = newClient(t, &member{client: s.members[0].client, login: m.login})
+	m.kill()
+	s.await("the shadow is behind", func(now *inspectpb.ShadowStatus) bool {
+		return now.GetBehindMs() > (ttl+1)*1000 && now.GetTrouble() != ""
+	})
+	if behind := metric(t, s.members[0], "detcd_follow_behind_seconds"); behind < ttl {
+		t.Errorf("detcd_follow_behind_seconds is %v", behind)
+	}
+	s.holds("leased", 1) // nothing expires by itself
+	source.startAll()
+	eventually(t, "the lease ends with the source's", func() error {
+		got, err := s.client.Get(t.Context(), "leased")
+		if err == nil && got.Count > 0 {
+			err = errors.New("its key is there")
+		}
+		return err
+	})
+	s.awaitEqual("with a login")
+}
+
+func TestFollow_FlagsThatDoNotFitEndTheMember(t *testing.T) {
+	t.Parallel()
+	source := newSource(t, 1).startAll()
+	shadow, plain := startShadow(t, source, 1).members[0], startCluster(t, 1)
+	putSome(t, plain, "own", 1)
+	own := plain.members[0]
+	shadow.flags = withoutFlag(withoutFlag(shadow.flags, followFlag(source)), compareOften)
+	own.flags = append(own.flags, followFlag(source))
+	for m, advice := range map[*member]string{shadow: followFlag(source), own: "Drop the flag"} {
+		m.stop()
+		m.start()
+		if state := m.awaitExit(time.Minute); state.ExitCode() != 1 {
+			t.Errorf("the member ends with %v", state)
+		}
+		if err := m.says("its flags do not fit its cluster", advice); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestFollow_ADeleteOfVeryManyKeysComesInSmallEntries(t *testing.T) {
+	t.Parallel()
+	const atOnce = 5000
+	keys := 100_000
+	if full {
+		keys = 1_000_000
+	}
+	source := newSource(t, 1, fmt.Sprint("--max-txn-ops=", atOnce)).startAll()
+	client := newClient(t, source.members...)
+	name := func(i int) string { return fmt.Sprintf("many/%s/%07d", strings.Repeat("k", 30), i) }
+	for first := 0; first < keys; first += atOnce {
+		ops := make([]clientv3.Op, atOnce)
+		for i := range ops {
+			ops[i] = clientv3.OpPut(name(first+i), "")
+		}
+		must[*clientv3.TxnResponse](t)(client.Txn(t.Context()).Then(ops...).Commit())
+	}
+	put(t, client, "stays", "1")
+	// No comparison adds entries meanwhile.
+	s := startShadow(t, source, 1, "--follow-compare-interval=1h")
+	s.awaitEqual("after the copy")
+	const applied = "etcd_server_proposals_applied_total"
+	before, begin := metric(t, s.members[0], applied), time.Now()
+	head := headRevision(t, source)
+	_, _ = client.Delete(t.Context(), "many/", clientv3.WithPrefix()) // etcd may say that it took too long
+	t.Logf("the source has deleted %d keys in %v", keys, time.Since(begin))
+	eventually(t, "the shadow has the delete", func() error {
+		got, err := s.client.Get(t.Context(), "many/", clientv3.WithPrefix(), clientv3.WithCountOnly(),
+			clientv3.WithSerializable())
+		switch {
+		case err != nil:
+		case got.Count == int64(keys) && got.Header.Revision == head:
+			time.Sleep(100 * time.Millisecond)
+			return errors.New("all keys are there")
+		case got.Count != 0 || got.Header.Revision != head+1:
+			t.Fatalf("%d keys at revision %d: the delete is not shown whole", got.Count, got.Header.Revision)
+		}
+		return err
+	})
+	entries := int(metric(t, s.members[0], applied) - before)
+	t.Logf("the shadow has it after %v, in %d entries", time.Since(begin), entries)
+	if least := keys * len(name(0)) >> 20; entries <= least {
+		t.Errorf("%d entries hold more than %d MiB of keys", entries, least)
+	}
+	s.sameHashes()
+}

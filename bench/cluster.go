@@ -16,14 +16,15 @@ import (
 
 // cluster is the running processes of one contender, one a member.
 type cluster struct {
-	name   string
-	procs  []*exec.Cmd
-	exited []chan error // by member; closed after the process has ended and its error was sent
-	logs   []string     // by member, the file that holds what it printed
-	addrs  []string     // by member, host:port for clients
-	argv   [][]string   // by member, what it was started with
-	leader int          // index of the member that led when the cluster was last asked
-	bucket string       // the directory of its backups; empty: it has none
+	name     string
+	procs    []*exec.Cmd
+	exited   []chan error // by member; closed after the process has ended and its error was sent
+	logs     []string     // by member, the file that holds what it printed
+	addrs    []string     // by member, host:port for clients
+	argv     [][]string   // by member, what it was started with
+	leader   int          // index of the member that led when the cluster was last asked
+	bucket   string       // the directory of its backups; empty: it has none
+	follower *follower    // nil: it has none
 }
 
 // startCluster starts members processes of the server binary, with the flags that detcd and etcd share, and waits until they serve.
@@ -98,6 +99,9 @@ func (c *cluster) revive(i int) error {
 
 // stop ends the processes and waits for them.
 func (c *cluster) stop() {
+	if c.follower != nil {
+		c.follower.stop()
+	}
 	for _, p := range c.procs {
 		p.Process.Kill()
 	}

@@ -13,6 +13,9 @@ const (
 	// These two are detcd, for backupsLoad.
 	nameBackups   = "backups on"
 	nameNoBackups = "backups off"
+	// These two are the source of shadowLoad.
+	nameShadowed = "shadowed"
+	nameWatched  = "watched"
 )
 
 // leftOut in place of etcd's binary says that the run goes without stock etcd.
@@ -38,6 +41,13 @@ func (o options) contendersIn(j job) []contender {
 	if _, ok := j.work.(backupsLoad); ok {
 		return []contender{{nameBackups, o.detcd}, {nameNoBackups, o.detcd}}
 	}
+	if _, ok := j.work.(shadowLoad); ok {
+		source := o.etcd
+		if source == leftOut {
+			source = o.detcd
+		}
+		return []contender{{nameShadowed, source}, {nameWatched, source}}
+	}
 	return slices.DeleteFunc(o.contenders(), func(c contender) bool {
 		return c.name == nameEtcd && j.withoutEtcd
 	})
@@ -56,6 +66,7 @@ var references = []reference{
 	{name: nameEtcd, with: []string{nameDetcd, nameBaseline}},
 	{name: nameBaseline, with: []string{nameDetcd}, paired: true},
 	{name: nameNoBackups, with: []string{nameBackups}, paired: true},
+	{name: nameWatched, with: []string{nameShadowed}, paired: true},
 }
 
 // referencesAmong are those that take part.

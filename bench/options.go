@@ -49,7 +49,8 @@ func parse(args []string) (o options, _ error) {
 	f.BoolVar(&o.short, "short", false, "2 short rounds, and a hundredth of the data: a look, not a result")
 
 	f.StringVar(&o.ops, "ops", usualOps, "kinds of load; lrange reads linearizably, srange "+
-		"serializably; backups is put with --backup-to and without")
+		"serializably; backups is put with --backup-to and without; shadow is put at etcd "+
+		"with a shadow and with a watcher")
 	f.StringVar(&o.members, "members", "3", "cluster sizes; nosync, store and kube have one member")
 	f.IntVar(&o.rounds, "rounds", 4,
 		"how often each server gets each load; nosync and failover about twice as often, store and kube once")
@@ -148,6 +149,12 @@ func (o options) workloads(name string) (works []workload, _ error) {
 			works[i] = backupsLoad{w.(callsLoad)}
 		}
 		return works, err
+	case "shadow":
+		works, err := o.callsLoads(opPut)
+		for i, w := range works {
+			works[i] = shadowLoad{callsLoad: w.(callsLoad)}
+		}
+		return works, err
 	case "nosync":
 		return []workload{noSyncLoad{writes: o.sized(noSyncWrites), times: 2 * o.rounds}}, nil
 	case "watch":
@@ -171,7 +178,7 @@ func (o options) workloads(name string) (works []workload, _ error) {
 	case "beats":
 		return []workload{newBeatsLoad(o.measure)}, nil
 	}
-	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups or some of %s",
+	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups, shadow or some of %s",
 		name, usualOps)
 }
 

@@ -128,6 +128,10 @@ func (o options) start(ctx context.Context, j job, e *entrant) (err error) {
 		return err
 	}
 	e.running.bucket = bucket
+	if l, ok := j.work.(shadowLoad); ok {
+		l.detcd = o.detcd
+		j.work = l
+	}
 	return j.work.prepare(ctx, e.running)
 }
 

@@ -91,4 +91,5 @@ var workloadTitles = map[string]string{
 	"failover": "A leader that is gone", "store": "Small and large stores",
 	"kube": "Kubernetes' objects", "beats": "Heartbeats of Kubernetes nodes",
 	"backups": "Puts with backups and without",
+	"shadow":  "Puts at a source with a shadow, and with a watcher of everything",
 }

@@ -1,0 +1,125 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+)
+
+// shadowLoad is puts at a source that one member of detcd follows, and at one that a plain client
+// watches. The source is stock etcd, or detcd where that is left out. The figures are the source's.
+type shadowLoad struct {
+	callsLoad
+	detcd string // the binary; start fills it in, as it may have to be built first
+}
+
+// follower is a shadow, or a watcher of everything.
+type follower struct {
+	// revision is how far it has come.
+	revision func(context.Context) (int64, error)
+	stop     func()
+}
+
+func (shadowLoad) kind() string { return "shadow" }
+
+func (l shadowLoad) prepare(ctx context.Context, c *cluster) (err error) {
+	if c.name == nameShadowed {
+		c.follower, err = startShadow(ctx, l.detcd, c)
+	} else {
+		c.follower, err = startWatcher(ctx, c.addrs[0]) // where a shadow begins, too
+	}
+	if err == nil {
+		err = l.callsLoad.prepare(ctx, c)
+	}
+	if err != nil {
+		return err
+	}
+	return c.awaitFollower(ctx)
+}
+
+// run fails where the follower does not get all. One that lags does a part of its work after the
+// round, which "catch-up" shows.
+func (l shadowLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
+	figures, err := l.callsLoad.run(ctx, c, started)
+	if err != nil {
+		return nil, err
+	}
+	begin := time.Now()
+	err = c.awaitFollower(ctx)
+	return append(figures, timeFigure("catch-up", time.Since(begin), "")), err
+}
+
+// awaitFollower waits until the follower has the cluster's revision.
+func (c *cluster) awaitFollower(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	head, err := revisionAt(ctx, c.addrs[c.leader])
+	for has := int64(0); err == nil; time.Sleep(5 * time.Millisecond) {
+		if has, err = c.follower.revision(ctx); has >= head {
+			return nil
+		} else if err == nil {
+			err = ctx.Err()
+		}
+	}
+	return fmt.Errorf("%s: the follower does not come to revision %d: %w", c.name, head, err)
+}
+
+func revisionAt(ctx context.Context, addr string) (int64, error) {
+	conn, err := connect(addr)
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close()
+	s, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
+	return s.GetHeader().GetRevision(), err
+}
+
+func startShadow(ctx context.Context, detcd string, source *cluster) (*follower, error) {
+	flags := []string{"--follow=http://" + strings.Join(source.addrs, ",http://")}
+	c, err := startCluster(ctx, "shadow", detcd, filepath.Dir(source.logs[0]), 1, flags)
+	if err != nil {
+		return nil, err
+	}
+	revision := func(ctx context.Context) (int64, error) { return revisionAt(ctx, c.addrs[0]) }
+	return &follower{revision, c.stop}, nil
+}
+
+// startWatcher watches all keys with the stock gRPC client, and decodes what comes.
+func startWatcher(ctx context.Context, addr string) (*follower, error) {
+	conn, err := connect(addr)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := pb.NewWatchClient(conn).Watch(ctx, grpc.MaxCallRecvMsgSize(math.MaxInt32))
+	if err == nil {
+		err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+			CreateRequest: &pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: 1}}})
+	}
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	var last atomic.Int64
+	ended, end := context.WithCancelCause(ctx)
+	go func() {
+		for {
+			r, err := stream.Recv()
+			if err != nil {
+				end(err)
+				return
+			}
+			if events := r.GetEvents(); len(events) > 0 {
+				last.Store(events[len(events)-1].GetKv().GetModRevision())
+			}
+		}
+	}()
+	revision := func(context.Context) (int64, error) { return last.Load(), context.Cause(ended) }
+	return &follower{revision, func() { conn.Close() }}, nil
+}

@@ -8,8 +8,8 @@ import (
 	"github.com/detcd/detcd/netio/server"
 )
 
-// validateFollow refuses flags that would leave somebody believing in a shadow that is none. It comes
-// before the arguments are logged: what is refused may hold a password.
+// validateFollow refuses flags that would leave somebody believing in a shadow that is none. It
+// comes before the arguments are logged: what is refused may hold a password.
 func (o options) validateFollow(cfg *server.Config) error {
 	for _, name := range []string{"follow-cacert", "follow-cert", "follow-key", "follow-user",
 		"follow-password-file", "follow-compare-interval"} {

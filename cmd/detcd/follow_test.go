@@ -35,7 +35,7 @@ func TestFollowFlags_AreRefusedWithoutTheirSecrets(t *testing.T) {
 		"takes a name alone":                {one, "--follow-user=root:HIDDEN"},
 		"give both --follow-user":           {one, "--follow-user=root"},
 		"can't read --follow-password-file": {one, "--follow-user=root", "--follow-password-file=HIDDEN"},
-		"is empty":                          {one, "--follow-user=root", "--follow-password-file=" + empty},
+		"is empty":                          {one, "--follow-user=u", "--follow-password-file=" + empty},
 		"give both --follow-cert":           {one, "--follow-cert=" + ca},
 		"no URL has TLS":                    {one, "--follow-cacert=" + ca},
 		empty:                               {"--follow=https://127.0.0.1:1", "--follow-cacert=" + empty},

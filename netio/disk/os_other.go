@@ -2,7 +2,13 @@
 
 package disk
 
-import "os"
+import (
+	"errors"
+	"os"
+)
+
+// createNameless is Linux's alone.
+func createNameless(string) (*os.File, error) { return nil, errors.ErrUnsupported }
 
 // preallocate only sets the size; blocks are reserved by the writes.
 func preallocate(f *os.File, size int64) error { return f.Truncate(size) }

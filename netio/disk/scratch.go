@@ -14,6 +14,10 @@ func Scratch(near string) (port.File, error) {
 	for !System.Exists(near) && filepath.Dir(near) != near {
 		near = filepath.Dir(near)
 	}
+	if f, err := createNameless(near); err == nil {
+		return scratchFile{f}, nil
+	}
+	// A kill just now leaves an empty file, which nothing looks at.
 	path := filepath.Join(near, "detcd-"+rand.Text()+".tmp")
 	f, err := createFile(path)
 	if err != nil {

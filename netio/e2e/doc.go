@@ -9,6 +9,9 @@
 //
 // DETCD_E2E_ETCD=/path/to/etcd names stock etcd for the tests that run it beside detcd. With DETCD_E2E=full it is built here.
 //
+// DETCD_E2E_SOURCE=/path/to/etcd names the stock etcd that shadows follow. Without it, that of
+// go.mod is built.
+//
 // DETCD_E2E_LOGS=/a/directory keeps what all members printed.
 //
 // DETCD_E2E=full runs the long forms and holds detcd to the times it promises; otherwise those get some slack, since the tests

@@ -38,7 +38,7 @@ func TestFollow_DetcdUnderLoad(t *testing.T) {
 // leaders, and then promotes them.
 func followUnderLoad(t *testing.T, source *cluster) {
 	ctx, password := t.Context(), filepath.Join(t.TempDir(), "password")
-	flags := secureSource(t, source)
+	flags := secureSource(t, source, "no-user")
 	client := newClient(t, source.members...)
 	setPassword := func(word string) {
 		if err := os.WriteFile(password, []byte(word+"\n"), 0o600); err != nil {
@@ -122,10 +122,11 @@ func followUnderLoad(t *testing.T, source *cluster) {
 	}
 }
 
-// secureSource starts a source that wants certificates and users. It returns a shadow's flags for TLS.
-func secureSource(t *testing.T, source *cluster) (flags []string) {
+// secureSource starts a source that wants certificates and users. It returns the flags with
+// which a shadow shows a certificate of that name.
+func secureSource(t *testing.T, source *cluster, name string) (flags []string) {
 	a := tlstest.NewAuthority(t, "authority")
-	own, theirs := a.Issue("server", nil), a.Issue("no-user", nil)
+	own, theirs := a.Issue("server", nil), a.Issue(name, nil)
 	for _, m := range source.members {
 		m.flags = append(m.flags, "--listen-client-urls", "https://"+m.client,
 			"--advertise-client-urls", "https://"+m.client, "--client-cert-auth",

@@ -92,7 +92,8 @@ func (s *shadowOf) await(what string, is func(*inspectpb.ShadowStatus) bool) (
 	eventually(s.t, what, func() (err error) {
 		ctx, cancel := context.WithTimeout(s.t.Context(), 2*time.Second)
 		defer cancel()
-		if status, err = s.calls().Status(ctx, &inspectpb.ShadowStatusRequest{}); err != nil || is(status) {
+		status, err = s.calls().Status(ctx, &inspectpb.ShadowStatusRequest{})
+		if err != nil || is(status) {
 			return err
 		}
 		if status.GetStopped() != "" {
@@ -118,7 +119,7 @@ func (s *shadowOf) awaitEqual(when string) {
 	s.await("equal hashes "+when, func(now *inspectpb.ShadowStatus) bool {
 		return now.GetEqualRevision() >= head
 	})
-	s.t.Logf("%s: equal at revision %d, after %v", when, head, time.Since(begin).Round(time.Millisecond))
+	s.t.Logf("%s: equal at revision %d, after %v", when, head, time.Since(begin))
 }
 
 // sameHashes asks all members of both clusters by itself. The source must be at rest.

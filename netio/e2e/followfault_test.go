@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -119,6 +120,57 @@ func TestFollow_OutlastsItsSourceAndItsLogin(t *testing.T) {
 	s.awaitEqual("with a login")
 }
 
+// A certificate alone is the login here.
+func TestFollow_ASourceThatHangsIsInNoReportAndDelaysNoStop(t *testing.T) {
+	t.Parallel()
+	source := newSource(t, 1)
+	s := startShadow(t, source, 1, secureSource(t, source, "root")...)
+	m, theirs := s.members[0], source.members[0]
+	put(t, newClient(t, theirs), "k", "1")
+	s.awaitEqual("at first")
+	theirs.signal(syscall.SIGSTOP)
+	awaitLine(t, m, "the shadow has trouble", theirs.client)
+	inspect := inspectpb.NewInspectClient(s.client.ActiveConnection())
+	report := must[*inspectpb.ReportResponse](t)(
+		inspect.Report(t.Context(), &inspectpb.ReportRequest{}))
+	if text := report.String(); strings.Contains(text, theirs.client) ||
+		!strings.Contains(text, "the shadow has trouble") ||
+		!strings.Contains(text, "detcd_follow_phase 2") {
+		t.Errorf("the report: %s", text)
+	}
+	s.client.Close()
+	m.connection.Close()
+	m.connection = nil
+	begin := time.Now()
+	m.stop()
+	if full {
+		promise(t, "a stop", time.Since(begin), 1500*time.Millisecond)
+	}
+
+	theirs.signal(syscall.SIGCONT)
+	if err := os.WriteFile(filepath.Join(m.dir, "detcd-LEFT.tmp"), nil, 0o600); err != nil {
+		t.Fatal(err) // where files can't be made without a name, a kill may leave one
+	}
+	s.client = newClient(t, s.startAll().members...)
+	put(t, newClient(t, theirs), "k", "2")
+	s.awaitEqual("afterwards")
+}
+
+// What a shadow has missed comes in responses of 1,000 revisions, here too large to be taken whole.
+func TestFollow_CatchesUpOnLargeValues(t *testing.T) {
+	if !full {
+		t.Skip("only with DETCD_E2E=full")
+	}
+	source := newSource(t, 1).startAll()
+	s, client := startShadow(t, source, 1), newClient(t, source.members...)
+	s.members[0].kill()
+	for i := range 300 {
+		put(t, client, fmt.Sprint("large/", i), strings.Repeat(fmt.Sprintf("%04d", i), 1<<18))
+	}
+	s.startAll()
+	s.awaitEqual("after 300 MiB")
+}
+
 func TestFollow_FlagsThatDoNotFitEndTheMember(t *testing.T) {
 	t.Parallel()
 	source := newSource(t, 1).startAll()
@@ -141,8 +193,8 @@ func TestFollow_FlagsThatDoNotFitEndTheMember(t *testing.T) {
 
 func TestFollow_ADeleteOfVeryManyKeysComesInSmallEntries(t *testing.T) {
 	t.Parallel()
-	const atOnce = 5000
-	keys := 100_000
+	const atOnce = 1000
+	keys := 50_000
 	if full {
 		keys = 1_000_000
 	}
@@ -163,7 +215,8 @@ func TestFollow_ADeleteOfVeryManyKeysComesInSmallEntries(t *testing.T) {
 	const applied = "etcd_server_proposals_applied_total"
 	before, begin := metric(t, s.members[0], applied), time.Now()
 	head := headRevision(t, source)
-	_, _ = client.Delete(t.Context(), "many/", clientv3.WithPrefix()) // etcd may say that it took too long
+	// etcd may say that it took too long, and does it all the same.
+	_, _ = client.Delete(t.Context(), "many/", clientv3.WithPrefix())
 	t.Logf("the source has deleted %d keys in %v", keys, time.Since(begin))
 	eventually(t, "the shadow has the delete", func() error {
 		got, err := s.client.Get(t.Context(), "many/", clientv3.WithPrefix(), clientv3.WithCountOnly(),

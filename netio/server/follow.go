@@ -15,8 +15,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// CheckFollow returns the error with which Start would refuse what c says of a cluster to follow. It
-// touches no network, and its errors repeat no secret.
+// CheckFollow returns the error with which Start would refuse what c says of a cluster to follow.
+// It touches no network, and its errors repeat no secret.
 func CheckFollow(c *Config) error {
 	s, err := openSource(c, zap.NewNop(), nil)
 	if s != nil {
@@ -27,14 +27,16 @@ func CheckFollow(c *Config) error {
 
 // openSource returns the way to the cluster that this one follows; nil: it follows none.
 func openSource(c *Config, log *zap.Logger, inTurn func(func())) (*source.Source, error) {
+	others := c.FollowCACert + c.FollowCert + c.FollowKey + c.FollowUser + c.FollowPasswordFile
 	switch {
-	case len(c.Follow) == 0 && c.FollowCACert+c.FollowCert+c.FollowKey+c.FollowUser+c.FollowPasswordFile != "":
+	case len(c.Follow) == 0 && others != "":
 		return nil, errors.New("certificates and a user for a source need --follow: without it " +
 			"this cluster is no shadow")
 	case len(c.Follow) == 0:
 		return nil, nil
 	case c.FollowCompare < 0:
-		return nil, fmt.Errorf("--follow-compare-interval is %v: give a time such as 10m", c.FollowCompare)
+		return nil, fmt.Errorf("--follow-compare-interval is %v: give a time such as 10m",
+			c.FollowCompare)
 	case (c.FollowCert == "") != (c.FollowKey == ""):
 		return nil, errors.New("give both --follow-cert and --follow-key, or neither")
 	case (c.FollowUser == "") != (c.FollowPasswordFile == ""):

@@ -37,9 +37,9 @@ var (
 	errFeedEnded  = errors.New("the source has ended the watch")
 )
 
-// wholeMost is the size of the largest response that is taken whole. etcd is asked for fragments only
-// beyond it, as it measures a fragment anew for each event that it adds: a delete of 100,000 keys
-// costs it minutes of processor time that way.
+// wholeMost is the size of the largest response that is taken whole. etcd is asked for fragments
+// only beyond it, as it measures a fragment anew for each event that it adds: a delete of 100,000
+// keys costs it minutes of processor time that way.
 const wholeMost = 256 << 20
 
 // Watch implements port.Source.

@@ -39,7 +39,8 @@ func TestFeed_KeepsWhatNobodyAsksForAndEndsAfterIt(t *testing.T) {
 	const revisions = 500
 	f := (&fake{watch: func(_ *pb.WatchCreateRequest, stream pb.Watch_WatchServer) error {
 		for i := range int64(revisions) {
-			if err := errors.Join(stream.Send(revision(i, 1, 100)), stream.Send(revision(i, 0, 0))); err != nil {
+			err := errors.Join(stream.Send(revision(i, 1, 100)), stream.Send(revision(i, 0, 0)))
+			if err != nil {
 				return err
 			}
 		}
@@ -101,7 +102,8 @@ func TestFeed_GivesLargeRevisionsInFragments(t *testing.T) {
 			t.Errorf("fragments are asked for from revision %d on", r.GetStartRevision())
 		}
 		h, events := whole[1].GetHeader(), whole[1].GetEvents()
-		return errors.Join(stream.Send(&pb.WatchResponse{Header: h, Events: events[:150], Fragment: true}),
+		return errors.Join(
+			stream.Send(&pb.WatchResponse{Header: h, Events: events[:150], Fragment: true}),
 			stream.Send(&pb.WatchResponse{Header: h, Events: events[150:]}))
 	}}).serve(t)
 	s, _ := open(t, Config{Endpoints: []string{f.url}})
@@ -117,7 +119,8 @@ func TestFeed_GivesLargeRevisionsInFragments(t *testing.T) {
 			joined, events = append(joined, &pb.WatchResponse{Header: r.GetHeader(), Events: events}), nil
 		}
 	}
-	if !slices.EqualFunc(joined, whole, func(a, b *pb.WatchResponse) bool { return proto.Equal(a, b) }) {
+	equal := func(a, b *pb.WatchResponse) bool { return proto.Equal(a, b) }
+	if !slices.EqualFunc(joined, whole, equal) {
 		t.Errorf("%d revisions that are not the source's, error %v", len(joined), err)
 	}
 }

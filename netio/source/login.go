@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/node/port"
 )
 
 // loginPause is the time between two logins that are unlikely to help. Each costs the source a hash
@@ -40,13 +42,14 @@ func newLogin(user, passwordFile string) *login {
 	return &login{user: user, passwordFile: passwordFile, turn: make(chan struct{}, 1)}
 }
 
-// with makes a call with the token. If that is refused, the call has had no effect, and is made once
-// more with a new one.
+// with makes a call with the token. If that is refused, the call has had no effect, and is made
+// once more with a new one.
 func (l *login) with(ctx context.Context, conn *grpc.ClientConn, do attempt) error {
 	if l.user == "" {
 		err := do(ctx, conn)
 		if says(err, rpctypes.ErrGRPCUserEmpty) {
-			return fmt.Errorf("the source wants a user; give --follow-user and --follow-password-file: %w", err)
+			return fmt.Errorf("the source wants a user; give --follow-user and "+
+				"--follow-password-file: %w", err)
 		}
 		return err
 	}
@@ -85,7 +88,8 @@ func aboutLogin(err error) bool {
 }
 
 // session returns the last one, or a new one if the last is of no use.
-func (l *login) session(ctx context.Context, conn *grpc.ClientConn, refused *session) (*session, error) {
+func (l *login) session(ctx context.Context, conn *grpc.ClientConn, refused *session) (
+	*session, error) {
 	select {
 	case l.turn <- struct{}{}:
 		defer func() { <-l.turn }()
@@ -100,9 +104,12 @@ func (l *login) session(ctx context.Context, conn *grpc.ClientConn, refused *ses
 	if err != nil {
 		return nil, err
 	}
-	if last != nil && last.denied != nil && last.password == password && time.Since(last.at) < loginPause {
+	if last != nil && last.denied != nil && last.password == password &&
+		time.Since(last.at) < loginPause {
 		return nil, last.denied
 	}
+	ctx, cancel := context.WithTimeout(ctx, port.SourcePatience) // that of a watch has no end
+	defer cancel()
 	request := &pb.AuthenticateRequest{Name: l.user, Password: password}
 	r, err := pb.NewAuthClient(conn).Authenticate(requireLeader(ctx), request)
 	s := &session{at: time.Now(), token: r.GetToken()}

@@ -6,7 +6,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// This file handles a WatchResponse as it has come. Decoded, it would take several times the memory.
+// This file handles a WatchResponse as it has come. Decoded, it would take several times the
+// memory.
 
 // These are the numbers of its fields.
 const fragmentField, eventsField = 7, 11

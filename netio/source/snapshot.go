@@ -55,7 +55,8 @@ func (s *Source) fetch(url string) (port.SourceFile, error) {
 }
 
 // download writes the database into a file, and returns its size. The stream ends with its hash.
-func download(ctx context.Context, conn *grpc.ClientConn, to port.File, moved func()) (int64, error) {
+func download(ctx context.Context, conn *grpc.ClientConn, to port.File, moved func()) (
+	int64, error) {
 	stream, err := pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{})
 	if err != nil {
 		return 0, err

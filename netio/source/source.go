@@ -75,7 +75,8 @@ func Open(c Config) (*Source, error) {
 		if s.endpoints[url] != nil {
 			return nil, fmt.Errorf("%s is named twice", url)
 		}
-		s.endpoints[url] = &endpoint{address: at, tls: credentials, login: newLogin(c.User, c.PasswordFile)}
+		login := newLogin(c.User, c.PasswordFile)
+		s.endpoints[url] = &endpoint{address: at, tls: credentials, login: login}
 		secure = secure || at.secure
 	}
 	if !secure && (c.TLS.CertFile != "" || c.TLS.TrustedCAFile != "") {
@@ -85,8 +86,8 @@ func Open(c Config) (*Source, error) {
 	return s, nil
 }
 
-// Close ends all connections and temporary files. What is under way fails, and so does what is asked
-// later, without dialling. It may be called again.
+// Close ends all connections and temporary files. What is under way fails, and so does what is
+// asked later, without dialling. It may be called again.
 func (s *Source) Close() {
 	s.cancel()
 	for _, e := range s.endpoints {

@@ -34,10 +34,12 @@ func TestAsk_RequiresALeaderOnlyWhereOneIsNeeded(t *testing.T) {
 		}
 		f.mu.Unlock()
 	}
-	if r, err := ask(s, f.url, &pb.AuthStatusRequest{}); r != nil || status.Code(err) != codes.Unimplemented {
+	r, err := ask(s, f.url, &pb.AuthStatusRequest{})
+	if r != nil || status.Code(err) != codes.Unimplemented {
 		t.Errorf("a call that the source lacks: %v, error %v", r, err)
 	}
-	if _, err := ask(s, f.url, &pb.PutRequest{}); err == nil || !strings.Contains(err.Error(), "does not send") {
+	_, err = ask(s, f.url, &pb.PutRequest{})
+	if err == nil || !strings.Contains(err.Error(), "does not send") {
 		t.Errorf("a put: %v", err)
 	}
 	s.Close()
@@ -47,7 +49,8 @@ func TestAsk_RequiresALeaderOnlyWhereOneIsNeeded(t *testing.T) {
 }
 
 // sendDatabase sends data and its hash in pieces that cut through the hash.
-func sendDatabase(data []byte, spoil func([]byte) []byte) func(pb.Maintenance_SnapshotServer) error {
+func sendDatabase(data []byte, spoil func([]byte) []byte) (
+	send func(pb.Maintenance_SnapshotServer) error) {
 	return func(stream pb.Maintenance_SnapshotServer) error {
 		sum := sha256.Sum256(data)
 		for piece := range slices.Chunk(spoil(slices.Concat(data, sum[:])), 21) {
@@ -67,7 +70,8 @@ func TestLogin_IsMadeAgainWhenTheTokenIsRefused(t *testing.T) {
 		},
 	}).serve(t)
 	dir := t.TempDir()
-	s, _ := open(t, Config{Endpoints: []string{f.url}, User: "u", PasswordFile: writePassword(t, dir, "one")})
+	s, _ := open(t, Config{Endpoints: []string{f.url}, User: "u",
+		PasswordFile: writePassword(t, dir, "one")})
 	for name, call := range map[string]func() error{
 		"ask":      func() error { _, err := ask(s, f.url, &pb.RangeRequest{}); return err },
 		"watch":    func() error { _, err := wait(s.Watch(f.url, 2).Next); return err },
@@ -90,11 +94,13 @@ func TestLogin_IsMadeAgainWhenTheTokenIsRefused(t *testing.T) {
 
 func TestLogin_AWrongPasswordIsNotTriedWithEachCall(t *testing.T) {
 	f, dir := (&fake{password: "right"}).serve(t), t.TempDir()
-	s, _ := open(t, Config{Endpoints: []string{f.url}, User: "u", PasswordFile: writePassword(t, dir, "HIDDEN")})
+	s, _ := open(t, Config{Endpoints: []string{f.url}, User: "u",
+		PasswordFile: writePassword(t, dir, "HIDDEN")})
 	begin := time.Now()
 	for range 10 {
 		_, err := ask(s, f.url, &pb.RangeRequest{})
-		if err == nil || !strings.Contains(err.Error(), "--follow-user") || strings.Contains(err.Error(), "HIDDEN") {
+		if err == nil || !strings.Contains(err.Error(), "--follow-user") ||
+			strings.Contains(err.Error(), "HIDDEN") {
 			t.Fatal(err)
 		}
 	}
@@ -147,7 +153,8 @@ func TestSnapshot_Fails(t *testing.T) {
 		if !spoiled {
 			s.stall = 50 * time.Millisecond
 		}
-		if file, err := snapshot(s, f.url); file != nil || err == nil || !strings.Contains(err.Error(), want) {
+		file, err := snapshot(s, f.url)
+		if file != nil || err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, error %v", name, file, err)
 		}
 		files.await(t, 0)
@@ -189,7 +196,8 @@ func TestProbe_IsTrueForARefusalAlone(t *testing.T) {
 		t.Skipf("there is no second address on the loopback interface: %v", err)
 	}
 	defer second.Close()
-	if allRefuse(t.Context(), []string{"127.0.0.1", "127.0.0.2"}, number) || allRefuse(t.Context(), nil, number) {
+	if allRefuse(t.Context(), []string{"127.0.0.1", "127.0.0.2"}, number) ||
+		allRefuse(t.Context(), nil, number) {
 		t.Error("not all of its addresses refuse")
 	}
 }

@@ -201,7 +201,8 @@ func (s *Credentials) resume(c *tls.Config, editions []uint64) {
 
 // Client makes the TLS connection on conn, which leads to that host. If it fails, conn is still open.
 // protocols are the application's that are offered.
-func (s *Credentials) Client(ctx context.Context, conn net.Conn, host string, protocols ...string) (*Conn, error) {
+func (s *Credentials) Client(ctx context.Context, conn net.Conn, host string, protocols ...string) (
+	*Conn, error) {
 	c := s.common()
 	c.NextProtos = protocols
 	c.ServerName = cmp.Or(s.config.ServerName, host)

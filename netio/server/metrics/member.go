@@ -127,8 +127,10 @@ func (s samples) follow(f node.FollowStatus) {
 	if f.Phase == statemachine.NoShadow {
 		return
 	}
-	s.gauge("detcd_follow_phase", int64(f.Phase), "The shadow's phase, from 1 (copying) to 8 (promoted).")
-	s.flag("detcd_follow_stopped", f.Stopped, "1 if the shadow has stopped following for good. 0 if not.")
+	s.gauge("detcd_follow_phase", int64(f.Phase),
+		"The shadow's phase, from 1 (copying) to 8 (promoted).")
+	s.flag("detcd_follow_stopped", f.Stopped,
+		"1 if the shadow has stopped following for good. 0 if not.")
 	s.add(prometheus.GaugeValue, "detcd_follow_behind_seconds", f.Behind.Seconds(),
 		"How long ago this member was last known to have all that its source had. 0 once promoted.", nil)
 }

@@ -129,7 +129,9 @@ func TestProblems(t *testing.T) {
 		{"has stopped following", true, func(c *condition) { c.status.Follow.Stopped = true }},
 		{"is being promoted", false, func(c *condition) { c.status.Follow.Phase = statemachine.Frozen }},
 		{"is still copying", false, func(c *condition) { c.status.Follow.Phase = statemachine.Copying }},
-		{"may lack more than 60 seconds", true, func(c *condition) { c.status.Follow.Behind = time.Hour }},
+		{"may lack more than 60 seconds", true, func(c *condition) {
+			c.status.Follow.Behind = time.Hour
+		}},
 		{"have 900 connections open", false, set(clientCount, 900)},
 	} {
 		c := well(now)

@@ -8,6 +8,7 @@ import (
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/scenario"
+	"github.com/detcd/detcd/sim/shadow"
 )
 
 // Part is something that a run has beside its members, the clients of its mix and its faults. A plan
@@ -80,6 +81,7 @@ var atTheEnd = []Part{
 	later("rest", Asks, scenario.Rest),
 	later("last ones", Strikes, scenario.TwistsOrLoses),
 	later("sequel", Strikes, scenario.Sequel),
+	later("move", Strikes, shadow.Move),
 }
 
 // Parts are all that there are. Two of them belong to others, which look whether the plan has them.

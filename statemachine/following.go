@@ -128,6 +128,8 @@ func (f *Following) Obstacles() (why []string) {
 		return []string{"the shadow has stopped following: " + f.Stopped}
 	case f.Phase == Copying:
 		return []string{"the source's data is still being copied: wait"}
+	case f.Phase == Thawing: // what lifts the alarm may still be on its way
+		return []string{"a promotion is being called off: wait some seconds"}
 	case f.Phase == Shadowing && f.Source.Alarmed:
 		why = append(why, "the source has an alarm for corruption: mend the source, or, if a "+
 			"promotion has left it there, give `detcdctl follow abort`")

@@ -57,7 +57,7 @@ func (l *Leader) hasher() string {
 
 var (
 	markEqual   = mark.Rare("a shadow finds the source's hash equal")
-	markDiffers = mark.Staged("a shadow finds another hash at the source")
+	markDiffers = mark.Rare("a shadow finds another hash at the source")
 )
 
 // compare compares the hashes at the shadow's revision. Two that differ in a row stop the shadow,

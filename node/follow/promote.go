@@ -43,9 +43,7 @@ func (l *Leader) turn(step uint64, to statemachine.Phase, done func(error)) {
 // is the present one. It names no member: so it freezes all of detcd's, too.
 func (l *Leader) alarm(step uint64, action pb.AlarmRequest_AlarmAction, done func(error)) {
 	l.turn(step, l.state().Phase, then(done, func() {
-		if action == pb.AlarmRequest_ACTIVATE {
-			l.quietAt = l.Now().Add(2 * port.SourcePatience)
-		}
+		l.quietAt = l.Now().Add(2 * port.SourcePatience)
 		request := &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_CORRUPT}
 		need(l, l.endpoint(), request, done, func(*pb.AlarmResponse) { done(nil) })
 	}))

@@ -38,6 +38,7 @@ type Counts struct {
 	Repaired                uint64 // members with damaged data that were replaced by new ones
 	WoundBack, Salvaged     uint64 // states that were wound back, or saved from a damaged log
 	Sequels                 uint64 // clusters that began with what was left of a run's
+	Moves                   uint64 // pairs of a source and its shadow
 	LastOnes                uint64 // clusters that went on from one member, as all others were lost for good
 	Late, Wiped             uint64 // members that started late; disks that were lost
 	Barred, LetIn           uint64 // members that did not start after that; members that began anew, as nobody knew them

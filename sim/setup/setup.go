@@ -76,6 +76,8 @@ type Setup struct {
 	Lag LagSetup
 	// Backups: the members ship their log to a bucket.
 	Backups bool
+	// Moves: the run ends with a move from one cluster to its shadow.
+	Moves bool
 	// Floods: a client asks for more than the members can do, when all trouble is over.
 	Floods bool
 	// Posts is how clients' calls go as bytes.
@@ -149,6 +151,7 @@ func Draw(seed uint64, faults []Rate) Setup {
 	}
 	c.pickRates(faults, true)
 	c.pickBackups()
+	c.pickMoves()
 	if succession > 0 {
 		delete(c.Faults, "restart") // see pickPosts
 		c.Faults["depose"] = succession

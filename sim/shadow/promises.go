@@ -1,0 +1,193 @@
+package shadow
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// truth is what the two clusters have come to, by the members that have come furthest.
+type truth struct {
+	// events are the source's, by revision. They are taken from the model of its log, when one is
+	// wanted that is not here yet.
+	events map[int64][]*mvccpb.Event
+	// theirs is the source, and own the shadow, of which newest says how it follows.
+	theirs, own summary
+	newest      statemachine.Following
+	// term is the source's highest; lied says that it has told a lie.
+	term uint64
+	lied bool
+}
+
+// summary is a state without its keys.
+type summary struct {
+	index               uint64
+	revision, compacted int64
+	frozen              bool
+	leases, users       string
+}
+
+func summaryOf(v *statemachine.View) summary {
+	s := summary{revision: v.Revision(), compacted: v.CompactRevision()}
+	s.index, _ = v.Applied()
+	s.frozen = slices.ContainsFunc(v.Alarms(), func(a *pb.AlarmMember) bool {
+		return a.GetAlarm() == pb.AlarmType_CORRUPT
+	})
+	v.Leases(func(l statemachine.Lease) bool {
+		s.leases += fmt.Sprintf("%x:%d ", l.ID, l.TTL)
+		return true
+	})
+	on, _ := v.Auth()
+	s.users = fmt.Sprint(on, v.Roles())
+	for _, name := range v.Users() {
+		hash, _ := v.PasswordHash(name)
+		roles, _ := v.UserRoles(name)
+		s.users += fmt.Sprintf(" %s:%s%v", name, hash, roles)
+	}
+	return s
+}
+
+const promiseSame = "a shadow has its source's revisions, and no others"
+
+// looked is how far one life of a member of the shadow was held to the truth; 0: not yet.
+type looked struct{ revision int64 }
+
+func (p *pair) listen() {
+	p.source.On.TurnEnded.Add(func(m *cluster.Process) bool {
+		v := m.Member.AcquireView()
+		defer v.Release()
+		if index, _ := v.Applied(); index > p.theirs.index {
+			p.theirs = summaryOf(v)
+		}
+		p.term = max(p.term, m.Term)
+		return false
+	})
+	p.shadow.On.TurnEnded.Add(func(m *cluster.Process) bool {
+		v := m.Member.AcquireView()
+		defer v.Release()
+		if phase := v.Following().Phase; phase > statemachine.Copying {
+			p.compare(m, v)
+		}
+		if index, _ := v.Applied(); index > p.own.index {
+			was := p.newest
+			p.own, p.newest = summaryOf(v), *v.Following()
+			p.stepped(&was)
+		}
+		return false
+	})
+}
+
+// eventsOf returns the events of one of the source's revisions.
+func (p *pair) eventsOf(revision int64) []*mvccpb.Event {
+	if p.events[revision] == nil {
+		p.events = map[int64][]*mvccpb.Event{}
+		for _, e := range p.source.Checks.Truth().Since(0) {
+			main := e.GetKv().GetModRevision()
+			p.events[main] = append(p.events[main], &mvccpb.Event{Type: e.GetType(), Kv: e.GetKv()})
+		}
+	}
+	return p.events[revision]
+}
+
+// compare holds what is new in a member to the source's history.
+func (p *pair) compare(m *cluster.Process, v *statemachine.View) {
+	l, last := cluster.Local[looked](m), v.Revision()
+	if f := v.Following(); f.Phase == statemachine.Promoted {
+		last = f.Final
+	}
+	if l.revision == last || last < v.CompactRevision() {
+		return
+	}
+	if l.revision < max(1, v.CompactRevision()) {
+		p.compareKeys(m, v, max(1, v.CompactRevision()))
+	}
+	from := max(l.revision+1, v.CompactRevision(), 2)
+	all, err := revisionsOf(v, from)
+	for revision := from; revision <= last; revision++ {
+		if i := int(revision - from); err != nil || i >= len(all) ||
+			!slices.EqualFunc(all[i], p.eventsOf(revision), equal[*mvccpb.Event]) {
+			p.failf(promiseSame, "the source's revision %d is %v. From there on %s has %v (%v)",
+				revision, p.eventsOf(revision), m.Seat, all[min(i, len(all)):], err)
+			return
+		}
+	}
+	l.revision = last
+}
+
+func equal[M proto.Message](a, b M) bool { return proto.Equal(a, b) }
+
+// compareKeys holds all keys of a revision to the source's.
+func (p *pair) compareKeys(m *cluster.Process, v *statemachine.View, revision int64) {
+	want := map[string]*mvccpb.KeyValue{} // looked up, never ranged
+	for main := int64(2); main <= revision; main++ {
+		for _, e := range p.eventsOf(main) {
+			key := string(e.GetKv().GetKey())
+			if want[key] = e.GetKv(); e.GetType() == mvccpb.Event_DELETE {
+				delete(want, key)
+			}
+		}
+	}
+	has, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision})
+	if err == nil {
+		err = has.Load()
+	}
+	if err != nil || has.Len() != len(want) {
+		p.failf(promiseSame, "%s has not the %d keys of revision %d (%v)", m.Seat, len(want), revision, err)
+		return
+	}
+	for i := range has.Len() {
+		if kv := has.KeyValue(i); !proto.Equal(kv, want[string(kv.GetKey())]) {
+			p.failf(promiseSame, "at revision %d %s has %v", revision, m.Seat, kv)
+		}
+	}
+}
+
+// stepped holds the shadow's newest state to the source's.
+func (p *pair) stepped(was *statemachine.Following) {
+	f := &p.newest
+	if f.Step != was.Step {
+		p.shadow.Story.Say("the shadow is %v in step %d, at revision %d", f.Phase, f.Step, p.own.revision)
+	}
+	switch {
+	case f.Phase.Follows() && p.own.compacted > p.theirs.compacted:
+		p.failf("a shadow compacts only as its source has", "to %d; the source to %d",
+			p.own.compacted, p.theirs.compacted)
+	case f.Stopped != "" && was.Stopped == "":
+		overtaken := p.theirs.compacted > p.own.revision+1 && strings.Contains(f.Stopped, "compacted")
+		if !p.lied && !overtaken {
+			p.failf("a shadow stops only where its source is at fault", "%s", f.Stopped)
+		}
+	case f.Phase == statemachine.Shadowing && was.Phase == statemachine.Thawing && p.theirs.frozen &&
+		!(p.lied && p.lie == restoredLie):
+		p.failf("a promotion that is called off leaves the source as it was", "it is still frozen")
+	case f.Phase == statemachine.Promoted && was.Phase != statemachine.Promoted:
+		p.promoted()
+	}
+}
+
+const promiseWhole = "a promoted cluster has all that its source had"
+
+func (p *pair) promoted() {
+	f, theirs, own := &p.newest, &p.theirs, &p.own
+	switch {
+	case f.Forced && (own.compacted <= theirs.revision || !p.doomed):
+		p.failf("a forced promotion has clients start over", "it is compacted to %d, and the source "+
+			"had revision %d", own.compacted, theirs.revision)
+	case f.Forced:
+	case slices.ContainsFunc(p.source.Seats, func(s *cluster.Seat) bool { return s.Process != nil }):
+		p.failf("a shadow is promoted only when its source is stopped", "a member of it runs")
+	case f.Final != theirs.revision:
+		p.failf(promiseWhole, "it has revision %d of %d", f.Final, theirs.revision)
+	case p.lie == otherHash:
+		p.failf(promiseWhole, "its hash is another one")
+	case own.revision == f.Final && (own.leases != theirs.leases || own.users != theirs.users):
+		p.failf(promiseWhole, "it has %+v, and the source %+v", *own, *theirs)
+	}
+}

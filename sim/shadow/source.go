@@ -1,0 +1,196 @@
+package shadow
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// A lie is how the source breaks its promises in some runs. The shadow may stop then, and must not
+// hold anything but the truth.
+type lie int
+
+const (
+	honest      lie = iota
+	skips           // a watch leaves out a revision
+	repeats         // a watch tells a revision twice
+	otherHash       // HashKV is another one
+	restoredLie     // its revision falls back
+)
+
+// sourcePort implements port.Source for one life of a member of the shadow.
+type sourcePort struct {
+	*pair
+	member *cluster.Process
+}
+
+func (p *pair) endpoints() (all []string) {
+	for _, s := range p.source.Seats {
+		all = append(all, "http://"+s.Name+".source:2379")
+	}
+	return all
+}
+
+func (s sourcePort) seat(endpoint string) *cluster.Seat {
+	return s.source.Seats[slices.Index(s.endpoints(), endpoint)]
+}
+
+// inTurn calls f in a turn of the member, if it still lives. It is for what happens outside both.
+func (s sourcePort) inTurn(f func()) {
+	if seat := s.member.Seat; seat.Process == s.member {
+		seat.Host.Do(0, world.Answer, f)
+	}
+}
+
+// timesOut has a call come to nothing if the way is cut, and says so.
+func (s sourcePort) timesOut(done func()) bool {
+	if s.cut {
+		s.after(port.SourcePatience, port.SourcePatience, func() { s.inTurn(done) })
+	}
+	return s.cut
+}
+
+// Ask implements port.Source.
+func (s sourcePort) Ask(endpoint string, request proto.Message, done func(proto.Message, error)) {
+	if s.timesOut(func() { done(nil, errLate) }) {
+		return
+	}
+	switch r := request.(type) {
+	case *pb.RangeRequest:
+		pass(s, endpoint, &call.Range, r, done)
+	case *pb.StatusRequest:
+		pass(s, endpoint, &call.Status, r, done)
+	case *pb.MemberListRequest:
+		pass(s, endpoint, &call.MemberList, r, done)
+	case *pb.HashKVRequest:
+		pass(s, endpoint, &call.HashKV, r, done)
+	case *pb.LeaseLeasesRequest:
+		pass(s, endpoint, &call.LeaseLeases, r, done)
+	case *pb.LeaseTimeToLiveRequest:
+		pass(s, endpoint, &call.LeaseTimeToLive, r, done)
+	case *pb.AuthStatusRequest:
+		pass(s, endpoint, &call.AuthStatus, r, done)
+	case *pb.AlarmRequest:
+		if !s.commanded {
+			s.failf("a shadow only reads its source", "%s asks for %v", s.member.Seat, r)
+		}
+		pass(s, endpoint, &call.Alarm, r, done)
+	default:
+		panic(fmt.Sprintf("sim: the port has no call for %T", request))
+	}
+}
+
+func pass[Req, Resp any](s sourcePort, endpoint string, u *call.Unary[Req, Resp], r Req,
+	done func(proto.Message, error)) {
+	ask(s.pair, s.seat(endpoint), u, r, func(resp Resp, err error) {
+		var m proto.Message
+		if err == nil {
+			m, err = s.asTold(resp)
+		}
+		s.inTurn(func() { done(m, err) })
+	})
+}
+
+// asTold is an answer as this source gives it.
+func (s sourcePort) asTold(answer any) (proto.Message, error) {
+	switch a := answer.(type) {
+	case call.RangeAnswer:
+		r := a.Response()
+		if s.lie == restoredLie && s.newest.Equal > 2 && s.chance.Permille(50) {
+			s.lied, r.Header.Revision = true, 1
+		}
+		return r, nil
+	case *pb.HashKVResponse:
+		if s.lie == otherHash {
+			s.lied = true
+			a.Hash++
+		}
+	case *pb.AuthStatusResponse:
+		if s.blind {
+			return nil, status.Error(codes.Unimplemented, "unknown method AuthStatus")
+		}
+	}
+	return answer.(proto.Message), nil
+}
+
+// Probe implements port.Source.
+func (s sourcePort) Probe(endpoint string, done func(refused bool)) {
+	if s.timesOut(func() { done(false) }) {
+		return
+	}
+	visit(s.pair, s.seat(endpoint), func(_ *cluster.Process, answer func(bool, error)) {
+		answer(true, nil)
+	}, func(_ bool, err error) { s.inTurn(func() { done(err == errRefused) }) })
+}
+
+// Snapshot implements port.Source.
+func (s sourcePort) Snapshot(endpoint string, done func(port.SourceFile, error)) {
+	if s.timesOut(func() { done(nil, errLate) }) {
+		return
+	}
+	visit(s.pair, s.seat(endpoint), func(m *cluster.Process, answer func([]byte, error)) {
+		answer(snapshotOf(m))
+	}, func(content []byte, err error) {
+		s.inTurn(func() {
+			if err != nil {
+				done(nil, err)
+				return
+			}
+			done(&file{Reader: bytes.NewReader(content), open: s.opens()}, nil)
+		})
+	})
+}
+
+func snapshotOf(m *cluster.Process) (content []byte, _ error) {
+	v := m.Member.AcquireView()
+	defer v.Release()
+	w, err := backup.NewWriter(v)
+	if err != nil {
+		return nil, err
+	}
+	for part := w.Next(1 << 20); part != nil; part = w.Next(1 << 20) {
+		content = append(content, part...)
+	}
+	if w.Err() != nil {
+		return nil, w.Err()
+	}
+	return content[:len(content)-sha256.Size], nil
+}
+
+// openMost is more files and watches than a member of a shadow has a use for at a time.
+const openMost = 8
+
+// held counts those of one life.
+type held struct{ open int }
+
+// opens counts one more.
+func (s sourcePort) opens() *held {
+	h := cluster.Local[held](s.member)
+	if h.open++; h.open > openMost {
+		s.failf("a shadow gives back what it holds", "%s has %d files and watches", s.member.Seat, h.open)
+	}
+	return h
+}
+
+// file implements port.SourceFile. A read after Close panics.
+type file struct {
+	*bytes.Reader
+	open *held
+}
+
+func (f *file) Close() {
+	f.open.open--
+	f.Reader, f.open = nil, nil
+}

@@ -1,0 +1,209 @@
+package statemachine
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// shadowed is a machine that follows. After each request it is made anew of its snapshot.
+type shadowed struct {
+	*Machine
+	t *testing.T
+}
+
+func newShadowed(t *testing.T, phases ...Phase) *shadowed {
+	s := &shadowed{New(), t}
+	s.Apply(1, 2, &Envelope{Origin: Origin{1, 1, 1}, Raise: format.Shadows}, false)
+	s.must(Follow{Kind: FollowBegin, Source: Source{Endpoints: []string{"http://a"}, Term: 7}})
+	for _, to := range phases {
+		s.must(s.toward(to))
+	}
+	return s
+}
+
+// toward is the request that leads to a phase.
+func (s *shadowed) toward(to Phase) Follow {
+	f := Follow{Kind: FollowTurn, Step: s.following.Step, To: to, Revision: s.rev}
+	if to == Freezing {
+		f.Kind = FollowPromote
+	} else if to == Confirmed {
+		f.Kind = FollowConfirm
+	}
+	return f
+}
+
+func (s *shadowed) request(r *pb.InternalRaftRequest) error {
+	s.t.Helper()
+	Itself.Sign(r)
+	index := s.index + 1
+	batch := NewBatch(Origin{1, 1, index}, []*pb.InternalRaftRequest{r})
+	e, err := Decode(batch.Encode(format.Shadows), format.Shadows)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	results, _ := s.Apply(index, 2, e, true)
+	v := s.Publish()
+	snapshot, _ := io.ReadAll(v.Snapshot())
+	if s.Machine, err = Restore(bytes.NewReader(snapshot)); err != nil || s.StateHash() != v.ScanStateHash() {
+		s.t.Fatalf("the snapshot of entry %d is another state: %v", index, err)
+	}
+	return results[0].Err
+}
+
+func (s *shadowed) must(f Follow) {
+	s.t.Helper()
+	if err := s.request(f.Request()); err != nil {
+		s.t.Fatalf("%v: %v", &f, err)
+	}
+}
+
+func (s *shadowed) changes(c Changes) Follow {
+	c.After = s.rev
+	return Follow{Kind: FollowChanges, Changes: c}
+}
+
+func followedPut(key string, create, mod, number int64) Followed {
+	return Followed{KeyValue: KeyValue{Key: []byte(key), Value: []byte("v"), Create: create, Mod: mod, Number: number}}
+}
+
+func followedDelete(key string, mod int64) Followed {
+	return Followed{KeyValue: KeyValue{Key: []byte(key), Mod: mod}}
+}
+
+func TestFollow_WhatDoesNotFitStopsItAndChangesNothing(t *testing.T) {
+	fits := followedPut("b", 3, 3, 1)
+	for name, list := range map[string][]Followed{
+		"a gap":                  {followedPut("b", 4, 4, 1)},
+		"a revision again":       {followedPut("b", 2, 2, 1)},
+		"a version is missed":    {fits, followedPut("a", 2, 3, 3)},
+		"a deletion is missed":   {fits, followedPut("a", 3, 3, 1)},
+		"a creation is missed":   {fits, followedDelete("c", 3)},
+		"a key is created twice": {fits, fits},
+		"a change without a key": {followedPut("", 3, 3, 1)},
+	} {
+		s := newShadowed(t, Shadowing)
+		s.must(s.changes(Changes{List: []Followed{followedPut("a", 2, 2, 1)}}))
+		s.must(s.toward(Freezing))
+		s.must(s.changes(Changes{List: list}))
+		if f := s.following; f.Stopped == "" || f.Phase != Thawing || s.rev != 2 || s.live.Len() != 1 {
+			t.Errorf("%s: revision %d with %d keys, %+v", name, s.rev, s.live.Len(), f)
+		}
+		more := s.changes(Changes{List: []Followed{fits}})
+		if err := s.request(more.Request()); !errors.Is(err, ErrOvertaken) {
+			t.Errorf("%s: it goes on: %v", name, err)
+		}
+	}
+}
+
+func TestFollow_ARevisionInPiecesIsSeenWhole(t *testing.T) {
+	s := newShadowed(t, Shadowing)
+	piece := func(number int64, more bool, key string) Follow {
+		return s.changes(Changes{Piece: number, More: more, List: []Followed{followedPut(key, 2, 2, 1)}})
+	}
+	s.must(piece(0, true, "of a former leader"))
+	s.must(piece(0, true, "a"))
+	if skips := piece(2, false, "c"); !errors.Is(s.request(skips.Request()), ErrOvertaken) {
+		t.Error("a piece may be left out")
+	}
+	if s.must(piece(1, true, "b")); s.rev != 1 || s.live.Len() != 0 {
+		t.Errorf("a part is seen: revision %d, %d keys", s.rev, s.live.Len())
+	}
+	if s.must(piece(2, false, "c")); s.rev != 2 || s.live.Len() != 3 || s.staged.len() != 0 {
+		t.Errorf("revision %d, %d keys, %d pieces", s.rev, s.live.Len(), s.staged.len())
+	}
+}
+
+func TestFollow_OwnAlarmsRefuseNothingOfTheSource(t *testing.T) {
+	s := newShadowed(t, Shadowing)
+	for _, kind := range []pb.AlarmType{pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT} {
+		raise := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: kind}
+		if err := s.request(&pb.InternalRaftRequest{Alarm: raise}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if s.must(s.changes(Changes{List: []Followed{followedPut("a", 2, 2, 1)}})); s.rev != 2 {
+		t.Errorf("revision %d", s.rev)
+	}
+}
+
+func TestFollow_WritesAreRefusedUntilThePromotion(t *testing.T) {
+	s := newShadowed(t)
+	for _, to := range []Phase{Shadowing, Freezing, Frozen, Silent, Confirmed, Promoted} {
+		for _, r := range []*pb.InternalRaftRequest{{Put: &pb.PutRequest{Key: []byte("k")}},
+			{LeaseGrant: &pb.LeaseGrantRequest{ID: 1, TTL: 5}}, {AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "r"}}} {
+			if err := s.request(r); err == nil || !strings.Contains(err.Error(), "http://a") {
+				t.Errorf("while %v, %v: %v", s.following.Phase, r, err)
+			}
+		}
+		if early := s.toward(Promoted); to != Promoted && s.request(early.Request()) == nil {
+			t.Fatalf("it is promoted before it is %v", to)
+		}
+		s.must(s.toward(to))
+	}
+	if err := s.request(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k")}}); err != nil {
+		t.Error(err)
+	}
+	if s.following.TermOffset <= 7 || s.request((&Follow{Kind: FollowAbort}).Request()) == nil {
+		t.Errorf("%+v", s.following)
+	}
+}
+
+// goldenShadow has something in each field and table that the format version Shadows has brought.
+func goldenShadow(t *testing.T) *shadowed {
+	s := newShadowed(t)
+	leased := followedPut("a", 2, 5, 3)
+	leased.Lease = 9
+	s.must(s.changes(Changes{Copied: true, Compacted: 8, Head: 8, List: []Followed{leased, followedDelete("b", 8)}}))
+	s.must(Follow{Kind: FollowUsers, Auth: ImportedAuth{Enabled: true, Revision: 4, TokenKey: []byte("key"),
+		Users: []*authpb.User{{Name: []byte(RootName), Password: []byte("hash"), Roles: []string{RootName}}}}})
+	s.must(Follow{Kind: FollowSurvey, Source: Source{Endpoints: []string{"http://a"}, ClusterID: 3, Term: 7,
+		Members: []SourceMember{{1, "a", "http://a"}}}})
+	s.must(s.toward(Shadowing))
+	s.must(Follow{Kind: FollowEqual, Step: 1, Revision: 8})
+	s.must(Follow{Kind: FollowTrouble, Text: "away"})
+	s.must(s.changes(Changes{More: true, List: []Followed{followedDelete("a", 9)}}))
+	return s
+}
+
+func TestFollow_FormatStays(t *testing.T) {
+	snapshot, _ := io.ReadAll(goldenShadow(t).Publish().Snapshot())
+	request := (&Follow{Kind: FollowChanges, Step: 1, To: Frozen, Revision: 2, Text: "t",
+		Source: Source{Endpoints: []string{"e"}}, Leases: []Lease{{ID: 3, TTL: 4}},
+		Auth:    ImportedAuth{Revision: 5, Roles: []*authpb.Role{{Name: []byte("r")}}},
+		Changes: Changes{After: 6, List: []Followed{followedPut("k", 7, 7, 1)}}}).Request()
+	for path, made := range map[string][]byte{"testdata/snapshot-12.bin": snapshot,
+		"testdata/follow-12.bin": request.ProtoReflect().GetUnknown()} {
+		if *rewrite {
+			_ = os.WriteFile(path, made, 0o644) // it is read next
+		}
+		if kept, err := os.ReadFile(path); err != nil || !bytes.Equal(kept, made) {
+			t.Errorf("%s is not what is written today (%v)", path, err)
+		}
+	}
+}
+
+func TestFollow_ARestoredShadowIsNone(t *testing.T) {
+	s := goldenShadow(t)
+	s.Disown([]byte("another key"))
+	if l, _ := s.Lease(9); s.following.Phase != NoShadow || s.staged.len() > 0 || l.TTL != unknownTTL {
+		t.Errorf("%+v, %d pieces, %+v", s.following, s.staged.len(), l)
+	}
+}
+
+func TestFollow_OnlyAnEmptyClusterBegins(t *testing.T) {
+	s := &shadowed{New(), t}
+	s.Apply(1, 2, &Envelope{Origin: Origin{1, 1, 1}, Raise: format.Shadows}, false)
+	_ = s.request(&pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 1, TTL: 5}})
+	if err := s.request((&Follow{Kind: FollowBegin}).Request()); !errors.Is(err, ErrNotEmpty) {
+		t.Error(err)
+	}
+}

@@ -46,24 +46,33 @@ func (l *Leader) levelLeases(step uint64, all bool, done func(error)) {
 	})
 }
 
-// askTTLs fills in the TTLs that are 0. Those stay 0 of leases that have ended meanwhile.
+// askTTLs fills in the TTLs that are 0. Those stay 0 of leases that have ended meanwhile. A source
+// that has too many requests is asked by fewer at a time.
 func (l *Leader) askTTLs(endpoint string, leases []statemachine.Lease, done func(error)) {
+	var open []*statemachine.Lease
+	for i := range leases {
+		if leases[i].TTL == 0 {
+			open = append(open, &leases[i])
+		}
+	}
 	var failed error
-	next, askers := 0, leasesAtOnce
+	askers := leasesAtOnce
 	var askNext func()
 	askNext = func() {
-		for next < len(leases) && leases[next].TTL != 0 {
-			next++
-		}
-		if next == len(leases) || failed != nil {
+		if len(open) == 0 || failed != nil {
 			if askers--; askers == 0 {
 				done(failed)
 			}
 			return
 		}
-		lease := &leases[next]
-		next++
-		ask(l, endpoint, &pb.LeaseTimeToLiveRequest{ID: lease.ID}, func(r *pb.LeaseTimeToLiveResponse, err error) {
+		lease := open[0]
+		open = open[1:]
+		request := &pb.LeaseTimeToLiveRequest{ID: lease.ID}
+		ask(l, endpoint, request, func(r *pb.LeaseTimeToLiveResponse, err error) {
+			if is(err, rpctypes.ErrGRPCRequestTooManyRequests) && askers > 1 {
+				open, askers = append(open, lease), askers-1
+				return
+			}
 			if lease.TTL = r.GetGrantedTTL(); !is(err, rpctypes.ErrGRPCLeaseNotFound) {
 				failed = cmp.Or(failed, err)
 			}

@@ -27,6 +27,9 @@ type operator struct {
 	settledAt time.Duration
 }
 
+// stopped says whether he has stopped a member of the source.
+type stopped struct{ is bool }
+
 func (p *pair) startOperator() {
 	p.beginsAt, p.whims = p.now()+p.chance.Duration(2*time.Second, 20*time.Second), p.chance.Intn(5)
 	p.lookAtStatus()
@@ -66,7 +69,9 @@ func (p *pair) whim() bool {
 }
 
 func (p *pair) act(phase statemachine.Phase, step uint64) {
-	runs := slices.IndexFunc(p.source.Seats, func(s *cluster.Seat) bool { return !s.Absent })
+	runs := slices.IndexFunc(p.source.Seats, func(s *cluster.Seat) bool {
+		return !cluster.Local[stopped](s).is
+	})
 	switch leader := p.shadow.Leader(); {
 	case phase <= statemachine.Copying || phase == statemachine.Promoted:
 	case p.doomed && runs >= 0:
@@ -111,14 +116,14 @@ func (p *pair) stopIfFrozen(s *cluster.Seat) {
 
 func (p *pair) stop(s *cluster.Seat) {
 	p.shadow.Story.Say("the operator stops %s of the source", s)
-	s.Absent = true
+	s.Absent, cluster.Local[stopped](s).is = true, true
 	p.source.World.At(p.now(), world.Fault, func() { s.Crash(false) })
 }
 
 func (p *pair) revive() {
 	for _, s := range p.source.Seats {
-		if s.Absent {
-			s.Absent = false
+		if byHand := cluster.Local[stopped](s); byHand.is {
+			s.Absent, byHand.is = false, false
 			p.source.World.At(p.now(), world.Fault, p.source.StartAll)
 		}
 	}

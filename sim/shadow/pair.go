@@ -101,8 +101,13 @@ func (p *pair) live() {
 	p.startOperator()
 	p.advance(p.chance.Duration(5*time.Second, troubleMost), p.over)
 	p.healed, p.cut = true, false
-	p.source.Faults.Heal()
-	p.shadow.Faults.Heal()
+	for _, r := range []*scenario.Run{p.source, p.shadow} {
+		r.Faults.Heal()
+		for _, s := range r.Seats {
+			s.Absent = cluster.Local[stopped](s).is // none stays down but by the operator's hand
+		}
+		r.StartAll()
+	}
 	if !p.advance(movesWithin, p.over) {
 		p.failf("a move comes to an end", "%v after the last fault the shadow stands at %+v",
 			movesWithin, p.newest)

@@ -92,7 +92,7 @@ var (
 // compact has the leader compact to a revision, unless that has been done. done is called when the compaction is applied.
 func (c *compactor) compact(to int64, done func()) {
 	if !c.leads() || c.asked || c.stopping || c.failed != nil || !c.appliedOwnTerm() ||
-		c.machine.Phase().Follows() || to <= max(0, c.machine.CompactRevision()) {
+		c.awaitsShadow() || c.machine.Phase().Follows() || to <= max(0, c.machine.CompactRevision()) {
 		return
 	}
 	c.asked = true

@@ -47,9 +47,7 @@ func (j *joining) applied(uint64) {
 	if !j.published || j.joined {
 		return
 	}
-	// A cluster that is to follow another one must not take a write first.
-	early := j.ports.Follow != nil && j.machine.Phase() == statemachine.NoShadow
-	if v := j.machine.Published(); v.ClusterVersion() != "" && !hasRestoredKey(v) && !early {
+	if v := j.machine.Published(); v.ClusterVersion() != "" && !hasRestoredKey(v) && !j.awaitsShadow() {
 		j.joined = true
 		j.later(j.ports.Joined)
 	}

@@ -137,3 +137,9 @@ func (s *shadow) newLeader() *follow.Leader {
 		},
 	})
 }
+
+// awaitsShadow says that the cluster is to follow another one, and has yet to begin. Nothing may
+// change its keys until then.
+func (c *core) awaitsShadow() bool {
+	return c.ports.Follow != nil && c.machine.Phase() == statemachine.NoShadow
+}

@@ -182,9 +182,6 @@ func TestFollow_FormatStays(t *testing.T) {
 		Changes: Changes{After: 6, List: []Followed{followedPut("k", 7, 7, 1)}}}).Request()
 	for path, made := range map[string][]byte{"testdata/snapshot-12.bin": snapshot,
 		"testdata/follow-12.bin": request.ProtoReflect().GetUnknown()} {
-		if *rewrite {
-			_ = os.WriteFile(path, made, 0o644) // it is read next
-		}
 		if kept, err := os.ReadFile(path); err != nil || !bytes.Equal(kept, made) {
 			t.Errorf("%s is not what is written today (%v)", path, err)
 		}

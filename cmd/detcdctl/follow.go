@@ -24,8 +24,7 @@ const followPromoteHelp = `Make a shadow take writes in its source's place:
 The cluster does the work, and this command says each step. It can be given again after any failure.
 Until step 3, "follow abort" calls the promotion off.
 
-With --yes, step 3 comes as soon as the source refuses connections. An etcd that shuts down in order
-still renews leases for some seconds then: kill it, if clients hold locks.
+With --yes, step 3 comes as soon as the source refuses connections and has ended its streams.
 
 --force is for a source that is gone. Its last writes may be lost.`
 

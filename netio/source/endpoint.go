@@ -50,8 +50,9 @@ func parseAddress(raw string) (address, error) {
 // endpoint is the one connection to a member of the source.
 type endpoint struct {
 	address
-	tls   *tls.Credentials
-	login *login
+	tls     *tls.Credentials
+	login   *login
+	witness witness
 
 	mu     sync.Mutex
 	conn   *grpc.ClientConn // nil: nothing was asked yet

@@ -18,7 +18,7 @@ func (s *Source) Probe(url string, done func(refused bool)) {
 		ctx, cancel := context.WithTimeout(s.ctx, port.SourcePatience)
 		defer cancel()
 		e := s.endpoints[url]
-		refused := e != nil && ctx.Err() == nil && e.refuses(ctx)
+		refused := e != nil && ctx.Err() == nil && e.refuses(ctx) && !e.witness.open.Load()
 		s.config.InTurn(func() { done(refused) })
 	}()
 }

@@ -116,6 +116,7 @@ const hashMost = 5 * time.Minute
 
 // Ask implements port.Source.
 func (s *Source) Ask(url string, request proto.Message, done func(proto.Message, error)) {
+	s.witnessAll()
 	patience := port.SourcePatience
 	if _, long := request.(*pb.HashKVRequest); long {
 		patience = hashMost

@@ -112,12 +112,15 @@ func (l *Leader) watched(done func(error)) {
 // caughtUp keeps the source from being frozen while the shadow lags far: it must have all that the
 // source had at the end of the round before.
 func (l *Leader) caughtUp(done func(error)) {
-	goal := cmp.Or(l.goal, l.head)
-	if l.goal = l.head; l.View().Revision() < goal {
+	has, goal := l.View().Revision(), l.goal
+	switch l.goal = l.head; {
+	case has >= cmp.Or(goal, l.head):
+		done(nil)
+	case goal == 0:
 		done(errNotYet)
-		return
+	default:
+		done(errors.New("the shadow lags, and does not freeze its source before it has caught up"))
 	}
-	done(nil)
 }
 
 var markRest = mark.Rare("a source is frozen, and the shadow lacks some of its revisions")

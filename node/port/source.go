@@ -21,7 +21,8 @@ type Source interface {
 	Watch(endpoint string, from int64) Feed
 	// Snapshot fetches the source's database into a temporary file, and checks its hash.
 	Snapshot(endpoint string, done func(SourceFile, error))
-	// Probe says whether an endpoint refuses connections. One that does not answer does not.
+	// Probe says whether an endpoint refuses connections, and has ended those that it had. One that
+	// does not answer does not.
 	Probe(endpoint string, done func(refused bool))
 }
 

@@ -8,7 +8,7 @@ import (
 
 // pickMoves has some runs end with a move to a shadow, and draws that shadow's bounds.
 func (c *Setup) pickMoves() {
-	if c.Moves = prng.New(c.Seed, "moves").Permille(150); !c.Moves {
+	if c.Moves = prng.New(c.Seed, "moves").Permille(120); !c.Moves {
 		return
 	}
 	b, l := &bounds{seed: c.Seed, scaled: 750}, &c.Node.Limits

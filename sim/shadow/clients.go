@@ -51,6 +51,14 @@ func (p *pair) anywhere(elsewhere int) *cluster.Seat {
 	return p.anyOf(p.source)
 }
 
+// pause is the longest that a client makes between two requests.
+func (p *pair) pause() time.Duration {
+	if p.healed && p.now() > p.restAt && p.newest.Phase.Follows() {
+		return 8 * time.Second
+	}
+	return 400 * time.Millisecond
+}
+
 func (p *pair) value() []byte {
 	p.values++
 	return append(fmt.Appendf(nil, "%d", p.values), bytes.Repeat([]byte{'.'}, p.chance.Intn(3)*p.chance.Intn(200))...)
@@ -72,7 +80,7 @@ func (p *pair) answered(s *cluster.Seat, h *pb.ResponseHeader, least int64) {
 // register writes or reads one of a few keys, again and again.
 func (p *pair) register() {
 	key, before := fmt.Sprint("r/", p.chance.Intn(3)), p.highest
-	again := func() { p.after(0, 400*time.Millisecond, p.register) }
+	again := func() { p.after(0, p.pause(), p.register) }
 	if p.chance.Permille(400) {
 		s, value := p.anywhere(150), p.value()
 		ask(p, s, &call.Put, &pb.PutRequest{Key: []byte(key), Value: value}, func(r *pb.PutResponse, err error) {
@@ -168,7 +176,7 @@ func ignore[R any](R, error) {}
 
 // churn makes what is hard to follow: large revisions, leases without keys, and compactions.
 func (p *pair) churn() {
-	p.after(0, 500*time.Millisecond, p.churn)
+	p.after(0, p.pause(), p.churn)
 	s, group := p.anywhere(50), fmt.Sprint("g/", p.chance.Intn(4))
 	lease := 1 + int64(p.chance.Intn(4))
 	switch p.chance.Weighted([]int{8, 2, 2, 1, 2, 1}) {

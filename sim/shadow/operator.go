@@ -60,8 +60,8 @@ func (p *pair) command(action inspectpb.ShadowCommand_Action, step uint64) {
 	ask(p, p.anyOf(p.shadow), &call.ShadowCommand, c, ignore)
 }
 
-func (p *pair) whim() bool {
-	has := p.whims > 0 && !p.healed && p.chance.Permille(120)
+func (p *pair) whim(permille int) bool {
+	has := p.whims > 0 && (!p.healed || p.now() < p.restAt) && p.chance.Permille(permille)
 	if has {
 		p.whims--
 	}
@@ -78,19 +78,19 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 		p.stop(p.source.Seats[runs])
 	case p.doomed:
 		p.command(inspectpb.ShadowCommand_FORCE, 0)
-	case phase.Promoting() && leader != nil && p.whim():
+	case phase.Promoting() && leader != nil && p.whim(80):
 		leader.Crash(p.chance.Permille(500))
 		leader.StartSoon()
-	case phase.Promoting() && p.whim():
+	case phase.Promoting() && p.whim(40):
 		p.command(inspectpb.ShadowCommand_ABORT, 0)
 	case phase <= statemachine.Freezing:
 		// A comparison of hashes says nothing without keys.
 		if p.revive(); phase == statemachine.Shadowing && p.anchor > 0 && p.own.revision >= p.anchor {
 			p.command(inspectpb.ShadowCommand_PROMOTE, 0)
 		}
-	case phase == statemachine.Frozen && runs == 0 && p.whim():
+	case phase == statemachine.Frozen && runs == 0 && p.whim(400):
 		p.meddle()
-	case phase == statemachine.Silent && p.confirmed != step && p.whim():
+	case phase == statemachine.Silent && p.confirmed != step && p.whim(300):
 		p.revive()
 	case runs >= 0:
 		p.stopIfFrozen(p.source.Seats[runs])

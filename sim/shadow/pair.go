@@ -31,6 +31,8 @@ type pair struct {
 
 	// cut says that nothing passes from the shadow to the source; healed, that trouble is over.
 	cut, healed bool
+	// restAt is when clients begin to write less: a shadow with tiny entries may not keep up.
+	restAt time.Duration
 	// blind: the source does not tell of changes of its users, as etcd 3.4. reckless: it is
 	// compacted without regard to the shadow. doomed: it is lost, and the promotion is forced.
 	blind, reckless, doomed bool
@@ -100,8 +102,11 @@ func (p *pair) live() {
 	p.cuts()
 	p.startOperator()
 	p.advance(p.chance.Duration(5*time.Second, troubleMost), p.over)
-	p.healed, p.cut = true, false
+	p.healed, p.cut, p.restAt = true, false, p.now()+troubleMost/2
 	for _, r := range []*scenario.Run{p.source, p.shadow} {
+		for _, s := range r.Seats {
+			s.Absent = false // Heal chooses among all
+		}
 		r.Faults.Heal()
 		for _, s := range r.Seats {
 			s.Absent = cluster.Local[stopped](s).is // none stays down but by the operator's hand
@@ -119,7 +124,8 @@ func (p *pair) live() {
 func (p *pair) over() bool {
 	const answersEnough = 40
 	return p.afterwards >= answersEnough ||
-		p.newest.Stopped != "" && !p.doomed && p.newest.Phase <= statemachine.Shadowing
+		p.newest.Stopped != "" && (p.newest.Phase == statemachine.Copying ||
+			p.newest.Phase == statemachine.Shadowing && !p.doomed)
 }
 
 // advance lets both worlds go on for a time, or until a condition holds, and says whether it does.

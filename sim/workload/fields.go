@@ -129,6 +129,9 @@ var fields = map[protoreflect.FullName]how{
 	"detcd.v1.HistoryRequest.without_values": {by: "sim/actor/inquirer.go"},
 	"detcd.v1.ActivityRequest.seconds":       {by: "sim/actor/inquirer.go"},
 	"detcd.v1.ActivityRequest.others":        {by: "sim/actor/inquirer.go"},
+	"detcd.v1.ShadowCommand.action":          {by: "sim/shadow/operator.go"},
+	"detcd.v1.ShadowCommand.step":            {by: "sim/shadow/operator.go"},
+	"detcd.v1.ShadowCommand.bump_revision":   {by: "sim/shadow/operator.go"},
 
 	// Users and roles
 	"etcdserverpb.AuthUserAddRequest.name":                      {by: "sim/actor/administrator.go"},

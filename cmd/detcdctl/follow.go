@@ -9,8 +9,8 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-const followStatusHelp = `Show how a shadow stands: how far it is behind its source, when their hashes were
-last equal, and what would keep a promotion from working.
+const followStatusHelp = `Show how a shadow stands: how far it is behind its source, when their
+hashes were last equal, and what would keep a promotion from working.
 
 It needs neither a majority nor the source. Name all members in --endpoints: each knows its own
 quota only. The exit code is 1 if the shadow has stopped following.`

@@ -150,7 +150,8 @@ func TestFollow_StatusFailsOnceTheShadowHasStopped(t *testing.T) {
 	shadow.begin("follow status").ends(exitError, "Stopped:", "empty data directories")
 	var told inspectpb.ShadowStatus
 	out := shadow.begin("follow status -w json").ends(exitError)
-	if err := json.Unmarshal([]byte(out), &told); err != nil || told.Stopped == "" || told.Revision != 2 {
+	err := json.Unmarshal([]byte(out), &told)
+	if err != nil || told.Stopped == "" || told.Revision != 2 {
 		t.Errorf("error %v of %s", err, out)
 	}
 	shadow.begin("follow promote --yes").ends(exitError, "has stopped following")

@@ -155,6 +155,7 @@ func (p *promotion) force() error {
 // abort calls a promotion off, and waits until the source's alarm is lifted.
 func (p *promotion) abort() error {
 	begun := false
+	p.touched = true // by an alarm that an earlier shadow has left, perhaps
 	return p.rounds(func() (over bool, _ error) {
 		if !begun {
 			err := p.command(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_ABORT})

@@ -29,8 +29,8 @@ detcdctl put k first
 `
 
 // The commands with which the way from etcd begins move from stock etcd to a shadow. The promoted
-// one is exported, as its refusal of an abort says. A shadow of the etcd that starts on that has its
-// promotion called off, and then forced.
+// one is exported, as its refusal of an abort says. A shadow of the etcd that starts on that has
+// its promotion called off, and then forced.
 func TestPages_Shadow(t *testing.T) {
 	ownFiles(t)
 	stock, err := processtest.Etcd(t.TempDir())

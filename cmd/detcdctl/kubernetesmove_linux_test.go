@@ -50,8 +50,8 @@ func TestKubernetes_MovesToAShadow(t *testing.T) {
 	frozen := time.Now()
 	etcdEnds := etcd.terminate(0, 1, 2)
 	promote.says("Type yes", 1)
-	t.Logf("etcd refuses connections %.1f s after the signal", time.Since(frozen).Seconds())
-	etcdEnds() // until then it serves the streams that are open
+	t.Logf("etcd is seen to be stopped %.1f s after the signal", time.Since(frozen).Seconds())
+	etcdEnds() // as the question asks
 	stopped := time.Now()
 	typing("yes\n")
 	t.Log(promote.ends(exitSuccess))

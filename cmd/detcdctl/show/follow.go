@@ -121,8 +121,7 @@ func PromotionStep(s *inspectpb.ShadowStatus) string {
 		}
 		return text
 	case "silent":
-		return "All members of the source refuse connections. (One that is shutting down may still " +
-			"serve those that it has.)"
+		return "All members of the source refuse connections."
 	case "confirmed":
 		return "Looking at the source once more."
 	case "thawing":

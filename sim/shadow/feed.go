@@ -88,7 +88,7 @@ func (f *feed) look() {
 			f.err = errBroken
 		}
 		f.give()
-		f.after(0, 150*time.Millisecond, f.look)
+		f.after(0, f.lag, f.look)
 	})
 }
 

@@ -37,6 +37,8 @@ type pair struct {
 	// compacted without regard to the shadow. doomed: it is lost, and the promotion is forced.
 	blind, reckless, doomed bool
 	lie                     lie
+	// lag is how long an event may wait at the source before a watch tells of it.
+	lag time.Duration
 
 	truth
 	history
@@ -58,6 +60,7 @@ func Move(r *scenario.Run) {
 	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
 	p := &pair{first: r, chance: chance, blind: chance.Permille(200), reckless: chance.Permille(150),
 		doomed: chance.Permille(150), lie: lie(chance.Weighted([]int{14, 2, 2, 1, 1}))}
+	p.lag = []time.Duration{100 * time.Millisecond, 2 * time.Second}[chance.Intn(2)]
 	p.gate = &call.Gate{Limits: call.DefaultLimits()}
 	p.source, p.shadow = p.newRun(), p.newRun()
 	defer p.source.Close()

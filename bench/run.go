@@ -69,7 +69,8 @@ func (o options) runJob(ctx context.Context, j job) (outs []outcome) {
 			fmt.Fprintf(os.Stderr, "%d member(s), %s, round %d, %s: %s\n", j.members, j.work.load(), round+1, e.name, told)
 			e.rounds = append(e.rounds, figures)
 			_, single := j.work.(alone)
-			if _, ships := j.work.(backupsLoad); single || ships || err != nil {
+			_, followed := j.work.(shadowLoad)
+			if _, ships := j.work.(backupsLoad); single || ships || followed || err != nil {
 				e.stop()
 			}
 		}

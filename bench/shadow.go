@@ -15,6 +15,8 @@ import (
 
 // shadowLoad is puts at a source that one member of detcd follows, and at one that a plain client
 // watches. The source is stock etcd, or detcd where that is left out. The figures are the source's.
+// Each round has fresh servers: else it would be chance, once for all rounds, whether the member
+// that is watched leads.
 type shadowLoad struct {
 	callsLoad
 	detcd string // the binary; start fills it in, as it may have to be built first
@@ -25,6 +27,8 @@ type follower struct {
 	// revision is how far it has come.
 	revision func(context.Context) (int64, error)
 	stop     func()
+	// shadow is nil for the watcher, whose processor time counts as the client's.
+	shadow *cluster
 }
 
 func (shadowLoad) kind() string { return "shadow" }
@@ -47,13 +51,30 @@ func (l shadowLoad) prepare(ctx context.Context, c *cluster) (err error) {
 // run fails where the follower does not get all. One that lags does a part of its work after the
 // round, which "catch-up" shows.
 func (l shadowLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
+	firstRevision, firstCPU, err := c.follower.done(ctx)
+	if err != nil {
+		return nil, err
+	}
 	figures, err := l.callsLoad.run(ctx, c, started)
 	if err != nil {
 		return nil, err
 	}
 	begin := time.Now()
-	err = c.awaitFollower(ctx)
-	return append(figures, timeFigure("catch-up", time.Since(begin), "")), err
+	if err := c.awaitFollower(ctx); err != nil {
+		return nil, err
+	}
+	figures = append(figures, timeFigure("catch-up", time.Since(begin), ""))
+	revision, cpu, err := c.follower.done(ctx)
+	puts := uint64(revision - firstRevision)
+	return append(figures, cpuFigure("shadow CPU/request", cpu-firstCPU, puts, "")), err
+}
+
+// done is how far the follower has come, and the processor time that a shadow has taken for it.
+func (f *follower) done(ctx context.Context) (revision int64, cpu time.Duration, err error) {
+	if revision, err = f.revision(ctx); err == nil && f.shadow != nil {
+		cpu, _, err = f.shadow.usage()
+	}
+	return revision, cpu, err
 }
 
 // awaitFollower waits until the follower has the cluster's revision.
@@ -88,7 +109,7 @@ func startShadow(ctx context.Context, detcd string, source *cluster) (*follower,
 		return nil, err
 	}
 	revision := func(ctx context.Context) (int64, error) { return revisionAt(ctx, c.addrs[0]) }
-	return &follower{revision, c.stop}, nil
+	return &follower{revision, c.stop, c}, nil
 }
 
 // startWatcher watches all keys with the stock gRPC client, and decodes what comes.
@@ -121,5 +142,5 @@ func startWatcher(ctx context.Context, addr string) (*follower, error) {
 		}
 	}()
 	revision := func(context.Context) (int64, error) { return last.Load(), context.Cause(ended) }
-	return &follower{revision, func() { conn.Close() }}, nil
+	return &follower{revision, func() { conn.Close() }, nil}, nil
 }

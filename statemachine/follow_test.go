@@ -204,3 +204,21 @@ func TestFollow_OnlyAnEmptyClusterBegins(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The state may be an old one, of a promotion that was called off or carried through since.
+func TestFollow_ANewClusterGoesOnWithNoPromotion(t *testing.T) {
+	phases := []Phase{Shadowing, Freezing, Frozen, Silent, Confirmed}
+	for n := 2; n <= len(phases); n++ {
+		s := newShadowed(t, phases[:n]...)
+		if s.Refound(nil, nil); s.following.Phase != Thawing {
+			t.Errorf("from %v it comes to %v", phases[n-1], s.following.Phase)
+		}
+	}
+}
+
+func TestFollow_SkippedRevisionsStopIt(t *testing.T) {
+	s := newShadowed(t, Shadowing)
+	if s.SkipRevisions(10); s.following.Stopped == "" {
+		t.Error("it would go on without ten of the source's revisions")
+	}
+}

@@ -19,6 +19,10 @@ func (m *Machine) Refound(members []MemberInfo, confState []byte) {
 		m.members.put(o)
 	}
 	m.departing, m.shipping = nil, Shipping{} // its backups are another history
+	// The old cluster may have called its promotion off since, or carried it through.
+	if m.following.Phase.Promoting() {
+		m.following.enter(Thawing)
+	}
 	m.SetConfState(confState)
 }
 

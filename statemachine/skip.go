@@ -12,6 +12,9 @@ func (m *Machine) SkipRevisions(n int64) {
 	if n <= 0 {
 		return
 	}
+	if m.following.Phase.Follows() {
+		m.stopFollowing("its revision was bumped, and is not the source's any more")
+	}
 	m.rev += n
 	m.compactTo(m.rev)
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/node/inspectpb"
@@ -237,4 +239,28 @@ func TestFollow_ADeleteOfVeryManyKeysComesInSmallEntries(t *testing.T) {
 		t.Errorf("%d entries hold more than %d MiB of keys", entries, least)
 	}
 	s.sameHashes()
+}
+
+// etcd 3.4 and 3.5 forget CORRUPT when NOSPACE ends, though they still list it.
+func TestFollow_TheSourceStaysFrozenWhenAnotherAlarmEnds(t *testing.T) {
+	t.Parallel()
+	source := newSource(t, 1).startAll()
+	putSome(t, source, "k", 3)
+	s, client := startShadow(t, source, 1), newClient(t, source.members...)
+	maintenance := pb.NewMaintenanceClient(client.ActiveConnection())
+	noSpace := func(action pb.AlarmRequest_AlarmAction) {
+		must[*pb.AlarmResponse](t)(maintenance.Alarm(t.Context(),
+			&pb.AlarmRequest{Action: action, MemberID: 1, Alarm: pb.AlarmType_NOSPACE}))
+	}
+	noSpace(pb.AlarmRequest_ACTIVATE)
+	s.command(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_PROMOTE})
+	s.awaitPhase("frozen")
+	noSpace(pb.AlarmRequest_DEACTIVATE)
+	eventually(t, "the source refuses writes", func() error {
+		if _, err := client.Delete(t.Context(), "none"); !errors.Is(err, rpctypes.ErrCorrupt) {
+			return fmt.Errorf("a delete ends with %v", err)
+		}
+		return nil
+	})
+	s.awaitPhase("frozen")
 }

@@ -158,6 +158,10 @@ func methodOf(request proto.Message) (method string, answer proto.Message, leade
 		return pb.Lease_LeaseLeases_FullMethodName, &pb.LeaseLeasesResponse{}, true
 	case *pb.LeaseTimeToLiveRequest:
 		return pb.Lease_LeaseTimeToLive_FullMethodName, &pb.LeaseTimeToLiveResponse{}, true
+	case *pb.LeaseRevokeRequest:
+		if r.GetID() == 0 { // no lease has this id
+			return pb.Lease_LeaseRevoke_FullMethodName, &pb.LeaseRevokeResponse{}, true
+		}
 	case *pb.AuthStatusRequest:
 		return pb.Auth_AuthStatus_FullMethodName, &pb.AuthStatusResponse{}, true
 	}

@@ -52,7 +52,10 @@ func (l *Leader) hasher() string {
 	if len(followers) > 0 && (l.failure == nil || l.asks%4 != 0) {
 		return followers[l.asks%len(followers)]
 	}
-	return l.Endpoints[l.asks/4%len(l.Endpoints)]
+	if len(others) == 0 {
+		return l.differed
+	}
+	return others[l.asks/4%len(others)]
 }
 
 var (

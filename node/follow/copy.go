@@ -19,8 +19,27 @@ type fetched struct {
 	close func()
 }
 
-// fetch fetches a snapshot, and reads all but its keys. next must close it.
-func (l *Leader) fetch(endpoint string, done func(error), next func(*fetched)) {
+// wasted are the snapshots in a row that have come to nothing. Each has cost the source a read of
+// all that it stores, so the pause after them doubles. The next is not fetched before again.
+type wasted struct {
+	count int
+	why   error
+	again port.Instant
+}
+
+// fetch fetches a snapshot, and reads all but its keys. next closes it, and says what came of it.
+func (l *Leader) fetch(endpoint string, end func(error), next func(*fetched, func(error))) {
+	if w := l.wasted; w.count > 0 && l.Now() < w.again {
+		end(w.why)
+		return
+	}
+	done := func(err error) {
+		n := l.wasted.count
+		if l.wasted = (wasted{}); err != nil {
+			l.wasted = wasted{n + 1, err, l.Now().Add(l.Look / 4 << min(n, 10))}
+		}
+		end(err)
+	}
 	fail := func(err error) {
 		if !l.ended {
 			l.leave(endpoint)
@@ -43,7 +62,7 @@ func (l *Leader) fetch(endpoint string, done func(error), next func(*fetched)) {
 				fail(err)
 				return
 			}
-			next(s)
+			next(s, done)
 		})
 	})
 }
@@ -65,7 +84,7 @@ var markCopyResumed = mark.Rare("a copy goes on with another snapshot")
 // copySnapshot copies the keys, then the leases, and last the users: that they are noted says that
 // the copy is whole.
 func (l *Leader) copySnapshot(endpoint string, done func(error)) {
-	l.fetch(endpoint, done, func(s *fetched) {
+	l.fetch(endpoint, done, func(s *fetched, done func(error)) {
 		v := l.Acquire()
 		step := v.Following().Step
 		c := &copier{Leader: l, fetched: s, pieces: pieces{after: v.Revision(), open: true},

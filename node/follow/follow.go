@@ -14,6 +14,9 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -69,6 +72,7 @@ type Leader struct {
 	usersAt port.Instant
 	// copying is the snapshot that is being copied, unless the lane reads it just now.
 	copying *fetched
+	wasted  wasted
 	intake
 	hashing
 	promotion
@@ -193,10 +197,14 @@ func (l *Leader) begin(which int, pause time.Duration, round step) {
 }
 
 // propose proposes a request. That one fails says nothing of the source: the next round tries again.
+// Only what the state refuses for its content is trouble, as that does not pass by itself.
 func (l *Leader) propose(r *statemachine.Follow, done func(error)) {
 	l.Propose(r, func(err error) {
 		switch {
 		case l.ended:
+		case status.Code(err) == codes.FailedPrecondition &&
+			!errors.Is(err, statemachine.ErrOvertaken):
+			done(errors.New(status.Convert(err).Message()))
 		case err != nil:
 			done(errNotYet)
 		default:

@@ -135,7 +135,7 @@ func (l *Leader) levelUsers(step uint64, urgent bool, done func(error)) {
 		}
 		markUsersFetched.Hit()
 		l.askHead(endpoint, done, func(int64) {
-			l.fetch(endpoint, done, func(s *fetched) {
+			l.fetch(endpoint, done, func(s *fetched, done func(error)) {
 				s.close()
 				l.proposeUsers(step, s.Auth, done)
 			})

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
@@ -19,7 +20,11 @@ type promotion struct {
 	quietAt port.Instant
 	// thawed says that the source was seen not to be as it was frozen, and the state does not say so.
 	thawed bool
-	goal   int64 // see caughtUp
+	// freezing is the last step in which this leader has tried to freeze the source.
+	freezing uint64
+	goal     int64 // see caughtUp
+	// foreign are the endpoints at which another cluster has answered, since the source has last.
+	foreign []string
 }
 
 // promote is one round of a promotion, or of calling one off.
@@ -39,29 +44,75 @@ func (l *Leader) turn(step uint64, to statemachine.Phase, done func(error)) {
 	l.propose(&statemachine.Follow{Kind: statemachine.FollowTurn, Step: step, To: to}, done)
 }
 
-// alarm changes the source's alarm, once the log has shown that this member leads and that the step
-// is the present one. It names no member: so it freezes all of detcd's, too.
-func (l *Leader) alarm(step uint64, action pb.AlarmRequest_AlarmAction, done func(error)) {
+// alarm changes the source's alarm, at an endpoint that has just been found to lead to it, once the
+// log has shown that this member leads and that the step is the present one. It names no member: so
+// it freezes all of detcd's, too.
+func (l *Leader) alarm(endpoint string, step uint64, action pb.AlarmRequest_AlarmAction,
+	done func(error)) {
 	l.turn(step, l.state().Phase, then(done, func() {
 		l.quietAt = l.Now().Add(2 * port.SourcePatience)
 		request := &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_CORRUPT}
-		need(l, l.endpoint(), request, done, func(*pb.AlarmResponse) { done(nil) })
+		need(l, endpoint, request, done, func(*pb.AlarmResponse) { done(nil) })
 	}))
 }
 
-// askFrozen says whether the alarm is up, and which revision the source has then.
+// askListed says whether the source lists the alarm.
+func (l *Leader) askListed(endpoint string, done func(error), next func(listed bool)) {
+	need(l, endpoint, &pb.AlarmRequest{Action: pb.AlarmRequest_GET}, done, func(r *pb.AlarmResponse) {
+		next(slices.ContainsFunc(r.GetAlarms(), func(a *pb.AlarmMember) bool {
+			return a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0
+		}))
+	})
+}
+
+// askFrozen says whether the alarm is up, and which revision the source has then. That it is listed
+// is not enough: etcd 3.4 and 3.5 take writes again when their alarm NOSPACE begins or ends. So a
+// write is tried that can change nothing, as no lease has the id 0.
 func (l *Leader) askFrozen(done func(error), next func(up bool, head int64)) {
 	endpoint := l.endpoint()
-	need(l, endpoint, &pb.AlarmRequest{Action: pb.AlarmRequest_GET}, done, func(r *pb.AlarmResponse) {
-		up := slices.ContainsFunc(r.GetAlarms(), func(a *pb.AlarmMember) bool {
-			return a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0
-		})
+	found := func(up bool) {
+		l.thawed = l.thawed || !up // also if this was the source's last answer
 		l.askHead(endpoint, done, func(head int64) { next(up, head) })
+	}
+	l.askListed(endpoint, done, func(listed bool) {
+		if !listed {
+			found(false)
+			return
+		}
+		ask(l, endpoint, &pb.LeaseRevokeRequest{}, func(_ *pb.LeaseRevokeResponse, err error) {
+			switch {
+			case is(err, rpctypes.ErrGRPCCorrupt):
+				found(true)
+			case err == nil, is(err, rpctypes.ErrGRPCLeaseNotFound):
+				found(false)
+			default:
+				l.leave(endpoint)
+				done(err)
+			}
+		})
+	})
+}
+
+// raise raises the alarm. One that is listed and does not hold has to be lifted for that.
+func (l *Leader) raise(step uint64, done func(error)) {
+	endpoint := l.endpoint()
+	l.askHead(endpoint, done, func(int64) {
+		l.askListed(endpoint, done, func(listed bool) {
+			activate := func() { l.alarm(endpoint, step, pb.AlarmRequest_ACTIVATE, done) }
+			if listed && l.thawed {
+				l.alarm(endpoint, step, pb.AlarmRequest_DEACTIVATE, then(done, activate))
+				return
+			}
+			activate()
+		})
 	})
 }
 
 // freeze does all that takes long before it raises the alarm, and only the rest under it.
 func (l *Leader) freeze(step uint64, done func(error)) {
+	if l.freezing != step {
+		l.freezing, l.goal, l.wasted = step, 0, wasted{}
+	}
 	l.askFrozen(done, func(up bool, head int64) {
 		if up && l.state().Compared {
 			l.takeRest(step, head, done)
@@ -78,7 +129,7 @@ func (l *Leader) freeze(step uint64, done func(error)) {
 			func(done func(error)) { l.levelLeases(step, false, done) },
 			func(done func(error)) { l.levelUsersIfChanged(step, done) },
 			l.caughtUp,
-			func(done func(error)) { l.alarm(step, pb.AlarmRequest_ACTIVATE, done) })
+			func(done func(error)) { l.raise(step, done) })
 	})
 }
 
@@ -199,8 +250,7 @@ func (l *Leader) probe(next func(stopped bool)) {
 
 // guard looks for what a frozen source still lets change: its alarm, its users and its members.
 func (l *Leader) guard(done func(error)) {
-	l.askFrozen(done, func(up bool, _ int64) {
-		l.thawed = l.thawed || !up
+	l.askFrozen(done, func(bool, int64) {
 		l.askUsers(l.endpoint(), done, func(changed, _ bool) {
 			l.thawed = l.thawed || changed
 			l.survey(done)
@@ -208,21 +258,35 @@ func (l *Leader) guard(done func(error)) {
 	})
 }
 
-// thaw lifts the alarm, again and again until nobody can raise it any more.
+// thaw lifts the alarm, again and again until nobody can raise it any more. It does so whatever has
+// become of the source's history. Another cluster's alarm is not this shadow's.
 func (l *Leader) thaw(step uint64, done func(error)) {
-	quiet := l.Now() >= l.quietAt
-	over := func(err error) {
-		if err != nil && !errors.As(err, new(errApart)) || !quiet {
-			done(err)
+	endpoint, quiet := l.endpoint(), l.Now() >= l.quietAt
+	over := func() {
+		if !quiet {
+			done(nil)
 			return
 		}
-		l.turn(step, statemachine.Shadowing, done) // another cluster's alarm is not this shadow's
+		l.turn(step, statemachine.Shadowing, done)
 	}
-	l.askFrozen(over, func(up bool, _ int64) {
-		if !up {
-			over(nil)
+	failed := func(err error) {
+		if errors.As(err, new(errApart)) && !slices.Contains(l.foreign, endpoint) {
+			l.foreign = append(l.foreign, endpoint)
+		}
+		if len(l.foreign) == len(l.Endpoints) {
+			over()
 			return
 		}
-		l.alarm(step, pb.AlarmRequest_DEACTIVATE, done)
+		done(errors.New(err.Error())) // trouble, and no reason for a stop
+	}
+	need(l, endpoint, HeadRequest(), failed, func(*pb.RangeResponse) {
+		l.foreign = nil
+		l.askListed(endpoint, failed, func(listed bool) {
+			if !listed {
+				over()
+				return
+			}
+			l.alarm(endpoint, step, pb.AlarmRequest_DEACTIVATE, done)
+		})
 	})
 }

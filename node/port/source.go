@@ -15,7 +15,8 @@ import (
 type Source interface {
 	// Ask makes one call at one endpoint, and never repeats it. It ends within SourcePatience, but
 	// for HashKV. The request is one of: RangeRequest, StatusRequest, MemberListRequest,
-	// AlarmRequest, HashKVRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, AuthStatusRequest.
+	// AlarmRequest, HashKVRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, AuthStatusRequest,
+	// and a LeaseRevokeRequest that names no lease.
 	Ask(endpoint string, request proto.Message, done func(proto.Message, error))
 	// Watch begins a watch of all keys from a revision on, with fragments.
 	Watch(endpoint string, from int64) Feed

@@ -82,6 +82,11 @@ func (s sourcePort) Ask(endpoint string, request proto.Message, done func(proto.
 		pass(s, endpoint, &call.LeaseTimeToLive, r, done)
 	case *pb.AuthStatusRequest:
 		pass(s, endpoint, &call.AuthStatus, r, done)
+	case *pb.LeaseRevokeRequest:
+		if !s.commanded || r.GetID() != 0 {
+			s.failf("a shadow only reads its source", "%s revokes %v", s.member.Seat, r)
+		}
+		pass(s, endpoint, &call.LeaseRevoke, r, done)
 	case *pb.AlarmRequest:
 		if !s.commanded {
 			s.failf("a shadow only reads its source", "%s asks for %v", s.member.Seat, r)

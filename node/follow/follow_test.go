@@ -1,0 +1,288 @@
+package follow
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// These tests script what the simulator's source, which is a detcd, never does.
+
+// rig is a Leader with a real state machine, and an etcd whose watches bring nothing.
+type rig struct {
+	*Leader
+	t       *testing.T
+	machine *statemachine.Machine
+	now     port.Instant
+	turns   []func()
+
+	head int64
+	// listed says that the source lists the alarm, and holds that it refuses writes for it.
+	listed, holds bool
+	// down says that all endpoints refuse connections. foreign ones lead to another cluster.
+	down    bool
+	foreign []string
+	// asked is called after each answer is made.
+	asked     func(request proto.Message)
+	snapshots int
+}
+
+const sourceID = 7
+
+// newRig begins in the phase Copying.
+func newRig(t *testing.T, endpoints ...string) *rig {
+	r := &rig{t: t, machine: statemachine.New(), head: 1, asked: func(proto.Message) {}}
+	r.machine.Apply(1, 2, &statemachine.Envelope{Origin: origin(1), Raise: format.Shadows}, false)
+	r.must(statemachine.Follow{Kind: statemachine.FollowBegin})
+	r.Leader = New(
+		Options{Endpoints: endpoints, Look: time.Second, Compare: time.Hour, PieceBytes: 99},
+		Host{Source: r, Lane: r, Logger: r, View: r.machine.Published,
+			Now: func() port.Instant { return r.now }, UnixMs: func() int64 { return 0 },
+			TokenKey: func() string { return "key" },
+			Acquire: func() *statemachine.View {
+				r.machine.Published().Acquire()
+				return r.machine.Published()
+			},
+			Propose: func(f *statemachine.Follow, done func(error)) {
+				r.later(func() { done(r.apply(f)) })
+			}})
+	return r
+}
+
+// following ends the copy, and lets the leader settle.
+func (r *rig) following() *rig {
+	r.must(statemachine.Follow{Kind: statemachine.FollowUsers,
+		Auth: statemachine.ImportedAuth{Revision: 1}})
+	r.pass(time.Minute)
+	r.want(statemachine.Shadowing)
+	return r
+}
+
+// frozen carries a promotion as far as the source's stop.
+func (r *rig) frozen() *rig {
+	r.following().must(statemachine.Follow{Kind: statemachine.FollowPromote})
+	r.pass(time.Minute)
+	r.want(statemachine.Frozen)
+	return r
+}
+
+func origin(n uint64) statemachine.Origin {
+	return statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: n}
+}
+
+func (r *rig) apply(f *statemachine.Follow) error {
+	index, _ := r.machine.Applied()
+	request := f.Request()
+	statemachine.Itself.Sign(request)
+	batch := statemachine.NewBatch(origin(index+1), []*pb.InternalRaftRequest{request})
+	results, _ := r.machine.Apply(index+1, 2, batch, true)
+	r.machine.Publish()
+	return results[0].Err
+}
+
+func (r *rig) must(f statemachine.Follow) {
+	r.t.Helper()
+	if err := r.apply(&f); err != nil {
+		r.t.Fatalf("%v: %v", &f, err)
+	}
+}
+
+func (r *rig) want(phase statemachine.Phase) {
+	r.t.Helper()
+	if f := r.state(); f.Phase != phase {
+		r.t.Fatalf("the shadow is not %v: %+v", phase, f)
+	}
+}
+
+func (r *rig) later(f func()) { r.turns = append(r.turns, f) }
+
+func (r *rig) pass(d time.Duration) {
+	for end := r.now.Add(d); r.now < end; r.now = r.now.Add(100 * time.Millisecond) {
+		for r.Tick(); len(r.turns) > 0; r.turns = r.turns[1:] {
+			r.turns[0]()
+		}
+	}
+}
+
+func (r *rig) Log(port.Level, string, ...any) {}
+
+func (r *rig) Run(work, done func()) {
+	r.later(work)
+	r.later(done)
+}
+
+func (r *rig) Ask(endpoint string, request proto.Message, done func(proto.Message, error)) {
+	r.later(func() {
+		m, err := r.answer(endpoint, request)
+		r.asked(request)
+		done(m, err)
+	})
+}
+
+func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, error) {
+	if r.down {
+		return nil, errors.New("connection refused")
+	}
+	h := &pb.ResponseHeader{ClusterId: sourceID, Revision: r.head,
+		MemberId: uint64(1 + slices.Index(r.Endpoints, endpoint))}
+	if slices.Contains(r.foreign, endpoint) {
+		h.ClusterId++
+	}
+	switch q := request.(type) {
+	case *pb.StatusRequest:
+		return &pb.StatusResponse{Header: h, Leader: 1}, nil
+	case *pb.MemberListRequest:
+		return &pb.MemberListResponse{Header: h, Members: []*pb.Member{{ID: 1}}}, nil
+	case *pb.LeaseLeasesRequest:
+		return &pb.LeaseLeasesResponse{Header: h}, nil
+	case *pb.AuthStatusRequest:
+		return &pb.AuthStatusResponse{Header: h}, nil
+	case *pb.LeaseRevokeRequest:
+		if r.holds {
+			return nil, rpctypes.ErrGRPCCorrupt
+		}
+		return nil, rpctypes.ErrGRPCLeaseNotFound
+	case *pb.AlarmRequest:
+		return r.answerAlarm(q, h), nil
+	}
+	return &pb.RangeResponse{Header: h}, nil
+}
+
+// answerAlarm is etcd 3.4's: without a header, and an alarm that is listed is not raised again.
+func (r *rig) answerAlarm(q *pb.AlarmRequest, h *pb.ResponseHeader) *pb.AlarmResponse {
+	up := q.GetAction() == pb.AlarmRequest_ACTIVATE
+	switch {
+	case h.GetClusterId() != sourceID && q.GetAction() != pb.AlarmRequest_GET:
+		r.t.Errorf("another cluster is asked for %v", q)
+	case h.GetClusterId() != sourceID:
+	case q.GetAction() != pb.AlarmRequest_GET && up != r.listed:
+		r.listed, r.holds = up, up
+	case r.listed:
+		return &pb.AlarmResponse{Alarms: []*pb.AlarmMember{{Alarm: pb.AlarmType_CORRUPT}}}
+	}
+	return &pb.AlarmResponse{}
+}
+
+func (r *rig) Probe(_ string, done func(bool)) { r.later(func() { done(r.down) }) }
+
+func (r *rig) Snapshot(_ string, done func(port.SourceFile, error)) {
+	r.snapshots++
+	r.later(func() { done(nil, errors.New("no space left on device")) })
+}
+
+func (r *rig) Watch(string, int64) port.Feed { return &idleFeed{rig: r} }
+
+type idleFeed struct {
+	*rig
+	waiting func([]*pb.WatchResponse, error)
+}
+
+func (f *idleFeed) Next(done func([]*pb.WatchResponse, error)) { f.waiting = done }
+
+func (f *idleFeed) Close() {
+	if done := f.waiting; done != nil {
+		f.waiting = nil
+		f.later(func() { done(nil, errors.New("closed")) })
+	}
+}
+
+func TestLeader_ACopyThatFailsDoesNotKeepTheSourceBusy(t *testing.T) {
+	r := newRig(t, "a")
+	r.pass(time.Hour)
+	if trouble := r.state().Trouble; r.snapshots > 30 || r.snapshots < 10 ||
+		!strings.Contains(trouble, "no space") {
+		t.Errorf("%d snapshots in an hour, and the trouble is %q", r.snapshots, trouble)
+	}
+}
+
+func TestLeader_WhatTheStateRefusesForGoodIsTrouble(t *testing.T) {
+	r := newRig(t, "a").following()
+	odd := &authpb.Role{Name: []byte("odd"), KeyPermission: []*authpb.Permission{{PermType: 9}}}
+	var got error
+	r.proposeUsers(r.state().Step,
+		statemachine.ImportedAuth{Revision: 2, Roles: []*authpb.Role{odd}},
+		func(err error) { got = err })
+	if r.pass(time.Second); got == nil || !strings.Contains(got.Error(), "role odd") {
+		t.Errorf("the round ends with %v", got)
+	}
+}
+
+// etcd 3.4 and 3.5 take writes again when their alarm NOSPACE ends, and still list CORRUPT.
+func TestLeader_AnAlarmThatDoesNotHoldIsRaisedAnew(t *testing.T) {
+	r := newRig(t, "a").frozen()
+	step := r.state().Step
+	r.holds = false
+	r.pass(time.Minute)
+	if r.want(statemachine.Frozen); !r.holds || r.state().Step == step {
+		t.Errorf("the source refuses writes: %v, and the shadow is at %+v", r.holds, r.state())
+	}
+}
+
+func TestLeader_AnAlarmThatWasSeenLiftedIsNotForgotten(t *testing.T) {
+	r := newRig(t, "a").frozen()
+	r.listed, r.holds = false, false
+	r.asked = func(request proto.Message) {
+		if _, alarm := request.(*pb.AlarmRequest); alarm {
+			r.down = true
+		}
+	}
+	r.pass(time.Minute)
+	r.want(statemachine.Freezing)
+}
+
+func TestLeader_AShadowThatStopsLiftsItsAlarm(t *testing.T) {
+	for name, fault := range map[string]func(*rig){
+		"other clusters have taken some ports": func(r *rig) { r.foreign = []string{"a", "b"} },
+		"the source has lost its revision":     func(r *rig) { r.head = 0 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, "a", "b", "c").frozen()
+			fault(r)
+			r.pass(time.Minute)
+			if r.want(statemachine.Shadowing); r.listed || r.state().Stopped == "" {
+				t.Errorf("the alarm is up: %v, and the shadow is at %+v", r.listed, r.state())
+			}
+		})
+	}
+}
+
+func TestLeader_NoAlarmIsLeftWhereTheSourceIsNoMore(t *testing.T) {
+	r := newRig(t, "a", "b").frozen()
+	r.foreign = r.Endpoints
+	r.pass(time.Minute)
+	r.want(statemachine.Shadowing)
+}
+
+func TestLeader_ASecondPromotionWaitsForAShadowThatLags(t *testing.T) {
+	r := newRig(t, "a").frozen()
+	r.must(statemachine.Follow{Kind: statemachine.FollowAbort})
+	r.pass(time.Minute)
+	r.head = 1000
+	r.must(statemachine.Follow{Kind: statemachine.FollowPromote})
+	if r.pass(time.Minute); r.listed {
+		t.Error("the source is frozen, and the shadow lacks 999 revisions")
+	}
+}
+
+func TestLeader_ASecondOpinionIsOfAnotherMember(t *testing.T) {
+	for _, endpoints := range [][]string{{"a", "b"}, {"a", "b", "c"}} {
+		r := newRig(t, endpoints...).following()
+		r.differed, r.failure = "b", errors.New("another hash")
+		for range 20 {
+			if r.hasher() == "b" {
+				t.Fatalf("of %v, b is asked again", endpoints)
+			}
+		}
+	}
+}

@@ -36,7 +36,9 @@ type Config struct {
 	Listeners []net.Listener
 	// Logger takes the member's log; nil: nobody does.
 	Logger *zap.Logger
-	// Adjust, unless nil, may change all that a member can be told, as the last one: members of a larger cluster, TLS, quotas, backups, a cluster to follow. server.Config is config.Member, which says what there is.
+	// Adjust, unless nil, may change all that a member can be told, as the last one: members of a
+	// larger cluster, TLS, quotas, backups, a cluster to follow. server.Config is config.Member, which
+	// says what there is.
 	Adjust func(*server.Config)
 }
 

@@ -83,27 +83,28 @@ func (b *bases) upload(r *shipRun) {
 		r.sent, r.unread = o.Point, 0 // the log goes on from here meanwhile
 	}
 	var err error
-	b.ports.Backup.BaseLane.Run(func() { o.Stored, err = bucket.Put(o.Name(), content.write) }, func() {
-		b.drop()
-		pause := max(b.config.Limits.ShipInterval, retryTimes*b.now().Sub(began))
-		switch {
-		case o.Kind == archive.Etcd && r.report(b.core, taskEtcd, err):
-			r.Etcd = o
-		case o.Kind == archive.Etcd:
-			r.etcdAt = b.now().Add(max(pause, b.config.Limits.SurveyInterval))
-		case r.report(b.core, taskBase, err):
-			b.log(port.Info, "uploaded a base for backups", "object", o.Name(), "bytes", o.Stored)
-			r.Base, r.LogStored = o, r.LogStored-logBefore
-			if afterGap { // what was sent since leads on from it, unless there is another gap
-				r.Tip = cmp.Or(r.sent, o.Point)
-				r.report(b.core, taskLog, nil) // the entries that failed are not tried again
+	b.ports.Backup.BaseLane.Run(func() { o.Stored, err = bucket.Put(o.Name(), content.write) },
+		func() {
+			b.drop()
+			pause := max(b.config.Limits.ShipInterval, retryTimes*b.now().Sub(began))
+			switch {
+			case o.Kind == archive.Etcd && r.report(b.core, taskEtcd, err):
+				r.Etcd = o
+			case o.Kind == archive.Etcd:
+				r.etcdAt = b.now().Add(max(pause, b.config.Limits.SurveyInterval))
+			case r.report(b.core, taskBase, err):
+				b.log(port.Info, "uploaded a base for backups", "object", o.Name(), "bytes", o.Stored)
+				r.Base, r.LogStored = o, r.LogStored-logBefore
+				if afterGap { // what was sent since leads on from it, unless there is another gap
+					r.Tip = cmp.Or(r.sent, o.Point)
+					r.report(b.core, taskLog, nil) // the entries that failed are not tried again
+				}
+			case afterGap:
+				r.sent, r.baseAt = archive.Point{}, b.now().Add(b.config.Limits.ShipInterval)
+			default:
+				r.baseAt = b.now().Add(pause)
 			}
-		case afterGap:
-			r.sent, r.baseAt = archive.Point{}, b.now().Add(b.config.Limits.ShipInterval)
-		default:
-			r.baseAt = b.now().Add(pause)
-		}
-	})
+		})
 }
 
 // pruneObjects is how many objects are removed before a base may have its turn.

@@ -47,7 +47,8 @@ func (j *joining) applied(uint64) {
 	if !j.published || j.joined {
 		return
 	}
-	if v := j.machine.Published(); v.ClusterVersion() != "" && !hasRestoredKey(v) && !j.awaitsShadow() {
+	if v := j.machine.Published(); v.ClusterVersion() != "" && !hasRestoredKey(v) &&
+		!j.awaitsShadow() {
 		j.joined = true
 		j.later(j.ports.Joined)
 	}

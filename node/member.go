@@ -120,7 +120,8 @@ func newMember(config Config, ports Ports) *Member {
 	m.transfers.open()
 	m.compactions = compactions{core: c, machine: &m.machine, views: &m.views}
 	m.past = past{core: c, writer: &m.writer, unused: m.values.unused}
-	m.retention = retention{core: c, entries: m.entries, writer: &m.writer, past: &m.past, awaited: m.transfers.awaited, pending: m.snapshots.pending,
+	m.retention = retention{core: c, entries: m.entries, writer: &m.writer, past: &m.past,
+		awaited: m.transfers.awaited, pending: m.snapshots.pending,
 		unshipped: m.shipper.unshipped}
 	m.shipper = shipper{core: c, views: &m.views, entries: m.entries, writer: &m.writer,
 		propose: m.proposals.proposeNote, bases: bases{core: c}}

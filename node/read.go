@@ -199,8 +199,10 @@ func (r *reads) serve() {
 	}
 }
 
-// passOn has the source asked for the reads of a shadow, and returns those that need not wait for it.
-func (r *reads) passOn(all []waiter[local, *statemachine.View]) (own []waiter[local, *statemachine.View]) {
+// passOn has the source asked for the reads of a shadow, and returns those that need not wait for
+// it.
+func (r *reads) passOn(all []waiter[local, *statemachine.View]) (own []waiter[local,
+	*statemachine.View]) {
 	for _, one := range all {
 		if one.ask {
 			own = append(own, one)

@@ -25,7 +25,8 @@ type FollowPorts struct {
 	Lane port.Lane
 }
 
-// FollowStatus is how a member of a shadow stands. statemachine.Following has what all members share.
+// FollowStatus is how a member of a shadow stands. statemachine.Following has what all members
+// share.
 type FollowStatus struct {
 	Phase statemachine.Phase
 	// Stopped says that the shadow follows no more.
@@ -114,7 +115,8 @@ func (s *shadow) tell() {
 	f := s.machine.Following()
 	if f.Phase != s.told {
 		s.told = f.Phase
-		s.log(port.Info, "the shadow is in another phase", "phase", f.Phase, "revision", s.machine.Revision())
+		s.log(port.Info, "the shadow is in another phase", "phase", f.Phase, "revision",
+			s.machine.Revision())
 	}
 	if f.Stopped != "" && !s.toldStopped {
 		s.toldStopped = true

@@ -189,7 +189,8 @@ func TestShipper_ASlowUploadKeepsNoCompactedVersions(t *testing.T) {
 		l.compactsAll()
 		c.run(100 * time.Millisecond)
 	}
-	if size, _ := l.member.Sizes(); size > 2*c.config.RetainBytes || l.member.shipper.bases.held == nil {
+	if size, _ := l.member.Sizes(); size > 2*c.config.RetainBytes ||
+		l.member.shipper.bases.held == nil {
 		t.Errorf("the state takes %d bytes, while %v is on its way", size, l.member.shipper.bases.held)
 	}
 }

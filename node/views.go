@@ -72,7 +72,8 @@ func (s *views) publish() {
 // can take part only after this one has applied the change that lets it in, and from then on this is false.
 // That holds for a learner, too. It may have applied, and shown, what waits here for values from the disk.
 func (s *views) answersAlone() bool {
-	if s.role != Leader || s.failed != nil || s.stopping || !s.alone() || s.machine.Following().Phase.Follows() {
+	if s.role != Leader || s.failed != nil || s.stopping || !s.alone() ||
+		s.machine.Following().Phase.Follows() {
 		return false
 	}
 	return s.appliedOwnTerm()

@@ -14,7 +14,8 @@ import (
 )
 
 // Envelope is all that is ever proposed: the payload of a log entry, or of a change of raft's configuration. It says whose proposal it is, so
-// that it is applied at most once, and it has exactly one body: Requests, Change, Raise or Note. Its encoding, from format version 2 on:
+// that it is applied at most once, and it has exactly one body: Requests, Change, Raise or Note.
+// Its encoding, from format version 2 on:
 //
 //	byte    format version of the cluster when it was proposed
 //	byte    kind of the body | 0x10: it has a trace | 0x20: it has callers | 0x40: it has a time

@@ -53,7 +53,8 @@ func (s *shadowed) request(r *pb.InternalRaftRequest) error {
 	results, _ := s.Apply(index, 2, e, true)
 	v := s.Publish()
 	snapshot, _ := io.ReadAll(v.Snapshot())
-	if s.Machine, err = Restore(bytes.NewReader(snapshot)); err != nil || s.StateHash() != v.ScanStateHash() {
+	if s.Machine, err = Restore(bytes.NewReader(snapshot)); err != nil ||
+		s.StateHash() != v.ScanStateHash() {
 		s.t.Fatalf("the snapshot of entry %d is another state: %v", index, err)
 	}
 	return results[0].Err
@@ -72,7 +73,8 @@ func (s *shadowed) changes(c Changes) Follow {
 }
 
 func followedPut(key string, create, mod, number int64) Followed {
-	return Followed{KeyValue: KeyValue{Key: []byte(key), Value: []byte("v"), Create: create, Mod: mod, Number: number}}
+	return Followed{KeyValue: KeyValue{Key: []byte(key), Value: []byte("v"), Create: create, Mod: mod,
+		Number: number}}
 }
 
 func followedDelete(key string, mod int64) Followed {
@@ -139,7 +141,8 @@ func TestFollow_WritesAreRefusedUntilThePromotion(t *testing.T) {
 	s := newShadowed(t)
 	for _, to := range []Phase{Shadowing, Freezing, Frozen, Silent, Confirmed, Promoted} {
 		for _, r := range []*pb.InternalRaftRequest{{Put: &pb.PutRequest{Key: []byte("k")}},
-			{LeaseGrant: &pb.LeaseGrantRequest{ID: 1, TTL: 5}}, {AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "r"}}} {
+			{LeaseGrant: &pb.LeaseGrantRequest{ID: 1,
+				TTL: 5}}, {AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "r"}}} {
 			if err := s.request(r); err == nil || !strings.Contains(err.Error(), "http://a") {
 				t.Errorf("while %v, %v: %v", s.following.Phase, r, err)
 			}
@@ -162,11 +165,15 @@ func goldenShadow(t *testing.T) *shadowed {
 	s := newShadowed(t)
 	leased := followedPut("a", 2, 5, 3)
 	leased.Lease = 9
-	s.must(s.changes(Changes{Copied: true, Compacted: 8, Head: 8, List: []Followed{leased, followedDelete("b", 8)}}))
-	s.must(Follow{Kind: FollowUsers, Auth: ImportedAuth{Enabled: true, Revision: 4, TokenKey: []byte("key"),
-		Users: []*authpb.User{{Name: []byte(RootName), Password: []byte("hash"), Roles: []string{RootName}}}}})
-	s.must(Follow{Kind: FollowSurvey, Source: Source{Endpoints: []string{"http://a"}, ClusterID: 3, Term: 7,
-		Members: []SourceMember{{1, "a", "http://a"}}}})
+	s.must(s.changes(Changes{Copied: true, Compacted: 8, Head: 8,
+		List: []Followed{leased, followedDelete("b", 8)}}))
+	s.must(Follow{Kind: FollowUsers,
+		Auth: ImportedAuth{Enabled: true, Revision: 4, TokenKey: []byte("key"),
+			Users: []*authpb.User{{Name: []byte(RootName), Password: []byte("hash"),
+				Roles: []string{RootName}}}}})
+	s.must(Follow{Kind: FollowSurvey,
+		Source: Source{Endpoints: []string{"http://a"}, ClusterID: 3, Term: 7,
+			Members: []SourceMember{{1, "a", "http://a"}}}})
 	s.must(s.toward(Shadowing))
 	s.must(Follow{Kind: FollowEqual, Step: 1, Revision: 8})
 	s.must(Follow{Kind: FollowTrouble, Text: "away"})

@@ -177,7 +177,8 @@ func (im *Importer) addAuth(m *Machine) error {
 func (a *ImportedAuth) rows(revision uint64) (users []user, roles []role, _ error) {
 	administered := false
 	for _, u := range a.Users {
-		one := user{name: string(u.GetName()), roles: slices.Sorted(slices.Values(u.GetRoles())), since: revision}
+		one := user{name: string(u.GetName()), roles: slices.Sorted(slices.Values(u.GetRoles())),
+			since: revision}
 		if !u.GetOptions().GetNoPassword() {
 			one.hash = slices.Clone(u.GetPassword())
 		}

@@ -100,7 +100,8 @@ func newTables(sum *tally) tables {
 
 // all lists the tables in the order in which snapshots hold them. A new one comes last.
 func (t *tables) all() []replicated {
-	return []replicated{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms, &t.users, &t.roles, &t.contested,
+	return []replicated{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms,
+		&t.users, &t.roles, &t.contested,
 		&t.copies, &t.staged}
 }
 

@@ -50,7 +50,8 @@ func runsWithin(t *testing.T, limit, most int64, tool string, args ...string) {
 	t.Helper()
 	var out bytes.Buffer
 	cmd := exec.Command(tool, args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", limit)), &out, &out
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(),
+		fmt.Sprint("GOMEMLIMIT=", limit)), &out, &out
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -444,9 +444,10 @@ func (s *Server) sayReady() {
 // Ready is closed when clients are served.
 func (s *Server) Ready() <-chan struct{} { return s.ready }
 
-// Failed delivers an error when the member can't go on: its disk failed, its data is not what it was (node.ErrBootstrapped, node.ErrDataLost, node.ErrDiffers),
-// Config.Follow does not fit its cluster (node.ErrFollowFlag), or
-// it was removed from its cluster (node.ErrRemoved). From then on it serves nobody.
+// Failed delivers an error when the member can't go on: its disk failed, its data is not what it
+// was (node.ErrBootstrapped, node.ErrDataLost, node.ErrDiffers), Config.Follow does not fit its
+// cluster (node.ErrFollowFlag), or it was removed from its cluster (node.ErrRemoved). From then on
+// it serves nobody.
 func (s *Server) Failed() <-chan error { return s.driver.Failed() }
 
 // ClientAddr is the address of the first listener for clients. If the URL has port 0, it has the real one.

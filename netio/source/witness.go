@@ -8,9 +8,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// witness is a stream of renewals that is kept open at one member of the source, and renews nothing.
-// An etcd that shuts down in order refuses connections at once, but serves its open streams for many
-// seconds more, and renews leases on them. It has not stopped before this one has ended.
+// witness is a stream of renewals that is kept open at one member of the source, and renews
+// nothing.
+// An etcd that shuts down in order refuses connections at once, but serves its open streams for
+// many seconds more, and renews leases on them. It has not stopped before this one has ended.
 type witness struct {
 	// begun says that a goroutine looks after the stream, and open that the member has it.
 	begun, open atomic.Bool
@@ -19,8 +20,8 @@ type witness struct {
 // witnessPause is the time between two tries to open it.
 const witnessPause = 200 * time.Millisecond
 
-// witnessAll keeps a stream open at each endpoint from now on, until Close. Each member of the shadow
-// does so, as it may lead by the time that the source is stopped.
+// witnessAll keeps a stream open at each endpoint from now on, until Close. Each member of the
+// shadow does so, as it may lead by the time that the source is stopped.
 func (s *Source) witnessAll() {
 	for _, e := range s.endpoints {
 		if !e.witness.begun.Swap(true) {

@@ -46,8 +46,8 @@ func (f *File) Import(change func(*statemachine.Imported) error) (*statemachine.
 	return m, nil
 }
 
-// Stored visits the versions and deletions from a revision on, in order. Their bytes are valid until
-// visit returns. An error of visit ends that.
+// Stored visits the versions and deletions from a revision on, in order. Their bytes are valid
+// until visit returns. An error of visit ends that.
 func (f *File) Stored(from statemachine.Revision, visit func(statemachine.Stored) error) error {
 	first := append(binary.BigEndian.AppendUint64(nil, uint64(from.Main)), revisionSplit)
 	first = binary.BigEndian.AppendUint64(first, uint64(from.Sub))

@@ -65,7 +65,8 @@ type Step struct {
 
 // Outcome is what came of the way.
 type Outcome struct {
-	// View is pinned while Finish runs (with Work and Linearize, and where Step.View has asked for it).
+	// View is pinned while Finish runs (with Work and Linearize, and where Step.View has asked for
+	// it).
 	View    *statemachine.View
 	Applied node.Applied // with Propose
 	// Revision, with Renew and TimeToLive, is that of the newest view before the leader was asked: what the answer's header says, so that it is
@@ -117,7 +118,8 @@ func headRevision(at Local) int64 {
 
 // header is an answer's header; revision is that of the state it speaks of.
 func header(s node.Status, revision int64) *pb.ResponseHeader {
-	return &pb.ResponseHeader{ClusterId: s.ClusterID, MemberId: uint64(s.ID), RaftTerm: s.ShownTerm(), Revision: revision}
+	return &pb.ResponseHeader{ClusterId: s.ClusterID, MemberId: uint64(s.ID), RaftTerm: s.ShownTerm(),
+		Revision: revision}
 }
 
 // complete fills in the header of an applied request's answer, of which the state machine knows the revision only.

@@ -147,7 +147,8 @@ func readsState(method string) bool {
 
 // enter is the first step. learners says that learners serve the call. Where the call is to wait
 // for a leader (Replica.AwaitLeader) before it goes on, awaits is true.
-func (g *Gate) enter(who Caller, s *node.Status, method string, learners bool) (awaits bool, _ error) {
+func (g *Gate) enter(who Caller, s *node.Status, method string, learners bool) (awaits bool,
+	_ error) {
 	if g.Entered != nil {
 		g.Entered(who, method)
 	}

@@ -45,8 +45,10 @@ const retriesMost = 20
 // hasher is the endpoint to ask: a follower, so that the source's leader is not slowed.
 func (l *Leader) hasher() string {
 	s := &l.state().Source
-	others := slices.DeleteFunc(slices.Clone(l.Endpoints), func(e string) bool { return e == l.differed })
-	followers := slices.DeleteFunc(slices.Clone(others), func(e string) bool { return memberAt(s, e) == l.leads })
+	others := slices.DeleteFunc(slices.Clone(l.Endpoints),
+		func(e string) bool { return e == l.differed })
+	followers := slices.DeleteFunc(slices.Clone(others),
+		func(e string) bool { return memberAt(s, e) == l.leads })
 	l.asks++
 	// Each fourth time any member is asked: the followers may be down.
 	if len(followers) > 0 && (l.failure == nil || l.asks%4 != 0) {
@@ -75,7 +77,8 @@ func (l *Leader) compare(step uint64, end func(error)) {
 	equal := func() {
 		markEqual.Hit()
 		l.differed = ""
-		l.propose(&statemachine.Follow{Kind: statemachine.FollowEqual, Step: step, Revision: revision}, done)
+		l.propose(&statemachine.Follow{Kind: statemachine.FollowEqual, Step: step, Revision: revision},
+			done)
 	}
 	if v.Keys() == 0 { // etcd then hashes whatever its compaction has not removed yet
 		v.Release()
@@ -102,7 +105,8 @@ func (l *Leader) compare(step uint64, end func(error)) {
 }
 
 // askHash asks for the hash of a revision, which is of use only as of the same compaction.
-func (l *Leader) askHash(endpoint string, revision, compacted int64, done func(error), next func(uint32)) {
+func (l *Leader) askHash(endpoint string, revision, compacted int64, done func(error),
+	next func(uint32)) {
 	request := &pb.HashKVRequest{Revision: revision}
 	if revision <= compacted {
 		request.Revision = 0 // some etcds refuse the compacted revision, unless it is their newest

@@ -43,7 +43,7 @@ func (l *Leader) fetch(endpoint string, end func(error), next func(*fetched, fun
 	fail := func(err error) {
 		if !l.ended {
 			l.leave(endpoint)
-			done(fmt.Errorf("Snapshot at %s: %w", endpoint, err))
+			done(fmt.Errorf("the snapshot at %s: %w", endpoint, err))
 		}
 	}
 	l.Source.Snapshot(endpoint, func(file port.SourceFile, err error) {
@@ -198,5 +198,6 @@ func (c *copier) next() {
 		changes.Head, next = c.Revision, func() { c.done(nil) }
 	}
 	changes.Copied, changes.Compacted = true, c.Compacted
-	c.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: changes}, then(c.done, next))
+	c.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: changes},
+		then(c.done, next))
 }

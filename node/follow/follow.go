@@ -196,7 +196,8 @@ func (l *Leader) begin(which int, pause time.Duration, round step) {
 	})
 }
 
-// propose proposes a request. That one fails says nothing of the source: the next round tries again.
+// propose proposes a request. That one fails says nothing of the source: the next round tries
+// again.
 // Only what the state refuses for its content is trouble, as that does not pass by itself.
 func (l *Leader) propose(r *statemachine.Follow, done func(error)) {
 	l.Propose(r, func(err error) {

@@ -63,8 +63,8 @@ func (l *Leader) checkFeeds() {
 	}
 }
 
-// takeIn opens a watch, copies a snapshot if one is needed, and then proposes events until something
-// fails. The watch comes first, so that it does not lag by the time that the copy takes.
+// takeIn opens a watch, copies a snapshot if one is needed, and then proposes events until
+// something fails. The watch comes first, so that it does not lag by the time that the copy takes.
 func (l *Leader) takeIn(done func(error)) {
 	end := func(err error) {
 		l.closeFeed()
@@ -138,7 +138,8 @@ func (p *passage) next() {
 		return
 	}
 	if c, ok := p.cut(p.PieceBytes); ok {
-		p.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: c}, then(p.done, p.next))
+		p.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: c},
+			then(p.done, p.next))
 		return
 	}
 	if p.cancel != nil {
@@ -152,7 +153,7 @@ func (p *passage) next() {
 		}
 		if err != nil {
 			p.leave(p.feedEndpoint)
-			err = fmt.Errorf("Watch at %s: %w", p.feedEndpoint, err)
+			err = fmt.Errorf("the watch at %s: %w", p.feedEndpoint, err)
 		}
 		for i := 0; i < len(all) && err == nil; i++ {
 			err = p.take(all[i])

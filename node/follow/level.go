@@ -117,7 +117,8 @@ func (l *Leader) proposeLeases(step uint64, leases []statemachine.Lease, done fu
 
 var markUsersFetched = mark.Rare("a shadow fetches a snapshot for its users")
 
-// usersPauses is how many times Options.Look lie between two snapshots for users, unless it's urgent.
+// usersPauses is how many times Options.Look lie between two snapshots for users, unless it's
+// urgent.
 const usersPauses = 30
 
 // levelUsers has the shadow hold the source's users and roles. Only a snapshot has the hashes of

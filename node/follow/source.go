@@ -79,7 +79,8 @@ func ask[R answer](l *Leader, endpoint string, request proto.Message, done func(
 }
 
 // need is ask for a step that can't go on without the answer. The next round asks elsewhere.
-func need[R answer](l *Leader, endpoint string, request proto.Message, done func(error), next func(R)) {
+func need[R answer](l *Leader, endpoint string, request proto.Message, done func(error),
+	next func(R)) {
 	ask(l, endpoint, request, func(r R, err error) {
 		if err != nil {
 			l.leave(endpoint)
@@ -130,7 +131,7 @@ func (l *Leader) askCompacted(endpoint string, done func(error)) {
 			switch {
 			case l.ended:
 			case err != nil:
-				done(fmt.Errorf("Watch at %s: %w", endpoint, err))
+				done(fmt.Errorf("the watch at %s: %w", endpoint, err))
 			default:
 				l.compacted = max(l.compacted, all[0].GetCompactRevision())
 				done(nil)
@@ -174,7 +175,8 @@ func (l *Leader) survey(done func(error)) {
 }
 
 // noteSurvey proposes what is new. said is by endpoint, and nil where one has not answered.
-func (l *Leader) noteSurvey(list *pb.MemberListResponse, said []*pb.StatusResponse, done func(error)) {
+func (l *Leader) noteSurvey(list *pb.MemberListResponse, said []*pb.StatusResponse,
+	done func(error)) {
 	known := &l.state().Source
 	s := statemachine.Source{Endpoints: l.Endpoints, ClusterID: list.GetHeader().GetClusterId(),
 		Term: max(known.Term, l.term)}
@@ -187,9 +189,13 @@ func (l *Leader) noteSurvey(list *pb.MemberListResponse, said []*pb.StatusRespon
 	for _, m := range list.GetMembers() {
 		s.Members = append(s.Members, statemachine.SourceMember{ID: m.GetID(), Name: m.GetName()})
 	}
-	slices.SortFunc(s.Members, func(a, b statemachine.SourceMember) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(s.Members, func(a,
+		b statemachine.SourceMember) int {
+		return cmp.Compare(a.ID, b.ID)
+	})
 	for i, endpoint := range l.Endpoints {
-		id := cmp.Or(said[i].GetHeader().GetMemberId(), memberAt(known, endpoint), advertiser(list, endpoint))
+		id := cmp.Or(said[i].GetHeader().GetMemberId(), memberAt(known, endpoint),
+			advertiser(list, endpoint))
 		for j := range s.Members {
 			if m := &s.Members[j]; m.ID == id && (m.Endpoint == "" || said[i] != nil) {
 				m.Endpoint = endpoint

@@ -87,7 +87,8 @@ func (m Moment) place(p archive.Point) int {
 //
 // It begins with the last base before the moment. Where an object is bad it tries others that have
 // the same entries, but it never settles for an earlier moment: that is an UnreachableError.
-func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachine.Machine, archive.Point, error) {
+func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachine.Machine,
+	archive.Point, error) {
 	if at == (Moment{}) {
 		at.Index = s.Catalog.End().Index
 	}

@@ -107,7 +107,8 @@ var (
 
 // StandAlone makes a member that does not run the only one of its cluster. The ids of the member and of the cluster stay, and so does everything in the log. The other members are
 // removed by entries at its end, as if the cluster had done so: a member that comes back is told that it was removed. Of ports it uses the disks and the logger. Where the
-// member is the only one already and has no backups in a bucket, or its disks are empty, nothing is changed, and changed is false.
+// member is the only one already and has no backups in a bucket, or its disks are empty, nothing is
+// changed, and changed is false.
 func StandAlone(config node.Config, ports node.Ports) (left Remains, changed bool, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return left, false, err

@@ -51,7 +51,8 @@ func Sequel(r *Run) {
 	damaged := func(s *cluster.Seat) bool {
 		return s.Closed || s.ValuesDamaged || s.MayBeDamaged || check.Defective(s)
 	}
-	often := alone || r.Setup.Users || r.Bucket != nil || chance.Permille(120) // few runs have users, or one member
+	often := alone || r.Setup.Users || r.Bucket != nil ||
+		chance.Permille(120) // few runs have users, or one member
 	if r.Failure != nil || !often ||
 		slices.ContainsFunc(r.Seats, damaged) || r.Leader() == nil {
 		return

@@ -112,7 +112,8 @@ func ShippedLeads(r *Run) {
 				index := chance.Between(int64(s.From.Index), int64(s.To.Index))
 				restores(r, from, offline.Moment{Index: uint64(index)})
 				restores(r, from, offline.Moment{Revision: chance.Between(s.From.Revision, s.To.Revision)})
-				restores(r, from, offline.Moment{Time: time.UnixMilli(chance.Between(s.From.UnixMs, s.To.UnixMs))})
+				restores(r, from, offline.Moment{Time: time.UnixMilli(chance.Between(s.From.UnixMs,
+					s.To.UnixMs))})
 			}
 		}
 		found, err := from.Verify(offline.Means{Limits: r.Setup.Node.Limits,

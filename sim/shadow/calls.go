@@ -30,9 +30,10 @@ func (p *pair) delay() time.Duration {
 
 func (p *pair) lost() bool { return !p.healed && p.chance.Permille(5) }
 
-// visit has a member do something in a turn, and brings the outcome back. done is called once, outside
-// both clusters, within port.SourcePatience.
-func visit[R any](p *pair, s *cluster.Seat, do func(*cluster.Process, func(R, error)), done func(R, error)) {
+// visit has a member do something in a turn, and brings the outcome back. done is called once,
+// outside both clusters, within port.SourcePatience.
+func visit[R any](p *pair, s *cluster.Seat, do func(*cluster.Process, func(R, error)),
+	done func(R, error)) {
 	var none R
 	over := false
 	end := func(r R, err error) {
@@ -63,7 +64,8 @@ func visit[R any](p *pair, s *cluster.Seat, do func(*cluster.Process, func(R, er
 }
 
 // ask makes a call at a member, through its gate, as one who may do everything.
-func ask[Req, Resp any](p *pair, s *cluster.Seat, u *call.Unary[Req, Resp], r Req, done func(Resp, error)) {
+func ask[Req, Resp any](p *pair, s *cluster.Seat, u *call.Unary[Req, Resp], r Req,
+	done func(Resp, error)) {
 	p.first.Counts.Called.Add(u.Method, 1)
 	visit(p, s, func(m *cluster.Process, answer func(Resp, error)) {
 		who := call.Caller{Caller: statemachine.Itself}

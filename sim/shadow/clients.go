@@ -13,9 +13,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// history is what clients have seen at both clusters. Revisions are its order. So it is linearizable
-// if no answer has a lower one than an answer that came before its request, each revision is one
-// write's, and a read finds the last write of its key up to its own.
+// history is what clients have seen at both clusters. Revisions are its order. So it is
+// linearizable if no answer has a lower one than an answer that came before its request, each
+// revision is one write's, and a read finds the last write of its key up to its own.
 type history struct {
 	highest int64
 	// writes are the acknowledged puts of the registers, by revision; last is the newest of each key.
@@ -61,16 +61,19 @@ func (p *pair) pause() time.Duration {
 
 func (p *pair) value() []byte {
 	p.values++
-	return append(fmt.Appendf(nil, "%d", p.values), bytes.Repeat([]byte{'.'}, p.chance.Intn(3)*p.chance.Intn(200))...)
+	return append(fmt.Appendf(nil, "%d", p.values),
+		bytes.Repeat([]byte{'.'}, p.chance.Intn(3)*p.chance.Intn(200))...)
 }
 
 // answered holds an answer to those that had come when its request was made.
 func (p *pair) answered(s *cluster.Seat, h *pb.ResponseHeader, least int64) {
 	if h.GetRevision() < least {
-		p.failf(promiseLinear, "%s answers with revision %d; it must be %d at least", s, h.GetRevision(), least)
+		p.failf(promiseLinear, "%s answers with revision %d; it must be %d at least", s, h.GetRevision(),
+			least)
 	}
 	p.highest = max(p.highest, h.GetRevision())
-	if f := &p.newest; f.Phase == statemachine.Promoted && h.GetRevision() > f.Final && s.Cluster == p.shadow.Cluster {
+	if f := &p.newest; f.Phase == statemachine.Promoted && h.GetRevision() > f.Final &&
+		s.Cluster == p.shadow.Cluster {
 		if p.afterwards++; h.GetRaftTerm() <= p.term {
 			p.failf("a promoted cluster shows a higher term", "%d, after %d", h.GetRaftTerm(), p.term)
 		}
@@ -83,18 +86,19 @@ func (p *pair) register() {
 	again := func() { p.after(0, p.pause(), p.register) }
 	if p.chance.Permille(400) {
 		s, value := p.anywhere(150), p.value()
-		ask(p, s, &call.Put, &pb.PutRequest{Key: []byte(key), Value: value}, func(r *pb.PutResponse, err error) {
-			if again(); err != nil {
-				return
-			}
-			p.answered(s, r.GetHeader(), before+1)
-			revision := r.GetHeader().GetRevision()
-			if p.writes[revision] != "" {
-				p.failf(promiseLinear, "two writes have revision %d", revision)
-			}
-			p.writes[revision], p.last[key] = string(value), max(p.last[key], revision)
-			p.anchor = cmp.Or(p.anchor, revision)
-		})
+		ask(p, s, &call.Put, &pb.PutRequest{Key: []byte(key), Value: value},
+			func(r *pb.PutResponse, err error) {
+				if again(); err != nil {
+					return
+				}
+				p.answered(s, r.GetHeader(), before+1)
+				revision := r.GetHeader().GetRevision()
+				if p.writes[revision] != "" {
+					p.failf(promiseLinear, "two writes have revision %d", revision)
+				}
+				p.writes[revision], p.last[key] = string(value), max(p.last[key], revision)
+				p.anchor = cmp.Or(p.anchor, revision)
+			})
 		return
 	}
 	s, written := p.anywhere(500), p.last[key]
@@ -108,8 +112,10 @@ func (p *pair) register() {
 		if kvs := r.GetKvs(); len(kvs) > 0 {
 			revision, value = kvs[0].GetModRevision(), string(kvs[0].GetValue())
 		}
-		if known := p.writes[revision]; !p.newest.Forced && (revision < written || known != "" && known != value) {
-			p.failf(promiseLinear, "%s has %s as of revision %d, and it was written at %d", s, key, revision, written)
+		if known := p.writes[revision]; !p.newest.Forced &&
+			(revision < written || known != "" && known != value) {
+			p.failf(promiseLinear, "%s has %s as of revision %d, and it was written at %d", s, key, revision,
+				written)
 		}
 	})
 }
@@ -121,22 +127,23 @@ const leaseSeconds = 4
 func (p *pair) acquire(holder int) {
 	again := func() { p.after(0, 2*time.Second, func() { p.acquire(holder) }) }
 	s, until := p.anywhere(100), p.now()+leaseSeconds*time.Second
-	ask(p, s, &call.LeaseGrant, &pb.LeaseGrantRequest{TTL: leaseSeconds}, func(l *pb.LeaseGrantResponse, err error) {
-		if err != nil {
-			again()
-			return
-		}
-		key := []byte("lock")
-		free := &pb.TxnRequest{Compare: []*pb.Compare{{Key: key, Target: pb.Compare_CREATE,
-			TargetUnion: &pb.Compare_CreateRevision{}}}, Success: []*pb.RequestOp{putOp(key, nil, l.GetID())}}
-		ask(p, s, &call.Txn, free, func(r *pb.TxnResponse, err error) {
-			if err != nil || !r.GetSucceeded() {
+	ask(p, s, &call.LeaseGrant, &pb.LeaseGrantRequest{TTL: leaseSeconds},
+		func(l *pb.LeaseGrantResponse, err error) {
+			if err != nil {
 				again()
 				return
 			}
-			p.hold(holder, l.GetID(), until, again)
+			key := []byte("lock")
+			free := &pb.TxnRequest{Compare: []*pb.Compare{{Key: key, Target: pb.Compare_CREATE,
+				TargetUnion: &pb.Compare_CreateRevision{}}}, Success: []*pb.RequestOp{putOp(key, nil, l.GetID())}}
+			ask(p, s, &call.Txn, free, func(r *pb.TxnResponse, err error) {
+				if err != nil || !r.GetSucceeded() {
+					again()
+					return
+				}
+				p.hold(holder, l.GetID(), until, again)
+			})
 		})
-	})
 }
 
 // hold notes until when a holder has the lock, and renews its lease for a while, at both clusters.
@@ -188,14 +195,17 @@ func (p *pair) churn() {
 		}
 		ask(p, s, &call.Txn, many, ignore)
 	case 1:
-		ask(p, s, &call.DeleteRange, &pb.DeleteRangeRequest{Key: []byte(group), RangeEnd: []byte(group + "0")}, ignore)
+		ask(p, s, &call.DeleteRange, &pb.DeleteRangeRequest{Key: []byte(group),
+			RangeEnd: []byte(group + "0")}, ignore)
 	case 2:
-		ask(p, s, &call.LeaseGrant, &pb.LeaseGrantRequest{ID: lease, TTL: p.chance.Between(2, 60)}, ignore)
+		ask(p, s, &call.LeaseGrant, &pb.LeaseGrantRequest{ID: lease, TTL: p.chance.Between(2, 60)},
+			ignore)
 	case 3:
 		ask(p, s, &call.LeaseRevoke, &pb.LeaseRevokeRequest{ID: lease}, ignore)
 	case 4:
 		to := p.own.revision
-		if p.reckless || p.newest.Phase <= statemachine.Copying && p.newest.Users == (statemachine.UsersMark{}) {
+		if p.reckless || p.newest.Phase <= statemachine.Copying &&
+			p.newest.Users == (statemachine.UsersMark{}) {
 			to = p.theirs.revision
 		}
 		ask(p, s, &call.Compact, &pb.CompactionRequest{Revision: to - int64(p.chance.Intn(3))}, ignore)

@@ -98,7 +98,8 @@ func (f *feed) read(m *cluster.Process) (all []*pb.WatchResponse, _ error) {
 	defer v.Release()
 	header := &pb.ResponseHeader{ClusterId: m.Member.Status().ClusterID, Revision: v.Revision()}
 	if f.next < v.CompactRevision() {
-		return []*pb.WatchResponse{{Header: header, Canceled: true, CompactRevision: v.CompactRevision()}}, nil
+		return []*pb.WatchResponse{{Header: header, Canceled: true,
+			CompactRevision: v.CompactRevision()}}, nil
 	}
 	revisions, err := revisionsOf(v, f.next)
 	f.next = max(f.next, v.Revision()+1)
@@ -115,7 +116,8 @@ func (f *feed) read(m *cluster.Process) (all []*pb.WatchResponse, _ error) {
 		if f.chance.Permille(400) {
 			n = 1 + f.chance.Intn(n)
 		}
-		all = append(all, &pb.WatchResponse{Header: header, Events: events[:n], Fragment: n < len(events)})
+		all = append(all, &pb.WatchResponse{Header: header, Events: events[:n],
+			Fragment: n < len(events)})
 		events = events[n:]
 	}
 	return all, err

@@ -1,8 +1,8 @@
 // Package shadow simulates a move: one cluster follows another, and is promoted, while both have
 // faults and clients go to both.
 //
-// Each cluster is a run in a world of its own, with all checks of its steps. The two worlds go on in
-// turns, a millisecond at a time, and whatever passes between them takes at least as long.
+// Each cluster is a run in a world of its own, with all checks of its steps. The two worlds go on
+// in turns, a millisecond at a time, and whatever passes between them takes at least as long.
 package shadow
 
 import (
@@ -122,8 +122,8 @@ func (p *pair) live() {
 	}
 }
 
-// over says that the promoted cluster has served clients for a while, or that the shadow has stopped
-// and left the source as it was.
+// over says that the promoted cluster has served clients for a while, or that the shadow has
+// stopped and left the source as it was.
 func (p *pair) over() bool {
 	const answersEnough = 40
 	return p.afterwards >= answersEnough ||

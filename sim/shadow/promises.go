@@ -139,7 +139,8 @@ func (p *pair) compareKeys(m *cluster.Process, v *statemachine.View, revision in
 		err = has.Load()
 	}
 	if err != nil || has.Len() != len(want) {
-		p.failf(promiseSame, "%s has not the %d keys of revision %d (%v)", m.Seat, len(want), revision, err)
+		p.failf(promiseSame, "%s has not the %d keys of revision %d (%v)", m.Seat, len(want), revision,
+			err)
 		return
 	}
 	for i := range has.Len() {

@@ -71,7 +71,8 @@ func TestCVE_2026_33413_EveryCallIsJudged(t *testing.T) {
 		}
 		err = m.ask(guest, conn, request)
 		allowed := forAll[m.name] || forUsers[m.name] && m.service != "detcd.v1.Shadow"
-		if refused := err != nil && strings.HasSuffix(err.Error(), "permission denied"); refused == allowed {
+		if refused := err != nil && strings.HasSuffix(err.Error(),
+			"permission denied"); refused == allowed {
 			t.Errorf("%s answers a user without a role: %v", m.full(), err)
 		}
 	}

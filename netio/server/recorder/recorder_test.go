@@ -114,7 +114,8 @@ func TestProblems(t *testing.T) {
 		{"has taken 12 s so far", true, func(c *condition) { c.stuck = 12 * time.Second }},
 		{"to members has ended", true, func(c *condition) { c.certificates["peer"] = now.Add(-time.Minute) }},
 		{"and waits: 40 requests of app wait", false, func(c *condition) {
-			c.status.Waiting, c.names = []node.Waiting{{Client: "app", Requests: 40, Oldest: time.Second}}, true
+			c.status.Waiting, c.names = []node.Waiting{{Client: "app", Requests: 40,
+				Oldest: time.Second}}, true
 		}},
 		{"asks for more than this member can do, and waits.", false, func(c *condition) { c.status.Waiting = []node.Waiting{{Client: "app", Refused: 1}} }},
 		{"5 minutes ago are in no backup", true, func(c *condition) {

@@ -53,7 +53,7 @@ func Replace(m Replica, r Replacement, done func(error)) {
 		switch {
 		case err != nil:
 			done(fmt.Errorf("%w; %w", err, ErrUntouched))
-		case added:
+		case added && !there:
 			markReplacedAgain.Hit()
 			done(nil)
 		case there:
@@ -64,6 +64,10 @@ func Replace(m Replica, r Replacement, done func(error)) {
 						err = fmt.Errorf("%w; %w", err, ErrUntouched)
 					}
 					done(fmt.Errorf("remove member %x: %w", uint64(r.Old), err))
+					return
+				}
+				if added { // by somebody else, while the old one was still there
+					done(nil)
 					return
 				}
 				r.add(m, done)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -26,32 +27,58 @@ import (
 // which wrote it: all keys and HashKV at several revisions, and every version of every key with its
 // author. It does so again after this build has run there.
 func TestReleasedData_AnswersAsItsBuildDid(t *testing.T) {
-	dir, answers := disktest.DataDir(t, disktest.Cold), disktest.Answers(t)
-	if len(answers) != 147 {
-		t.Fatalf("there are %d answers", len(answers))
-	}
+	dir, answers := disktest.DataDir(t, disktest.Cold), disktest.Answers(t, disktest.Cold)
 	for _, start := range []string{"first", "second"} {
 		out, err := run("verify", "--data-dir", dir)
 		if err != nil || !strings.Contains(out, "revision 67, 114 keys, 1 members\n") {
 			t.Fatalf("verify before the %s start: error %v, printed\n%s", start, err, out)
 		}
-		t.Run(start+" start", func(t *testing.T) {
-			s, ctx, stop := startReleased(t, dir)
-			defer stop()
-			api := jsonAPI{t, ctx, "http://" + s.ClientAddr().String(), map[string]string{}}
-			defer http.DefaultClient.CloseIdleConnections()
-			for _, a := range answers {
-				got, want := lasting(t, api.callAs(a.User, a.Path, a.Request)), lasting(t, a.Response)
-				if got != want {
-					from := 0
-					for from+40 < min(len(got), len(want)) && got[from:from+40] == want[from:from+40] {
-						from++
-					}
-					t.Errorf("%s asks %s %s:\n got …%.200s\nwant …%.200s",
-						a.User, a.Path, a.Request, got[from:], want[from:])
-				}
-			}
+		t.Run(start+" start", func(t *testing.T) { givesAnswers(t, dir, answers) })
+	}
+}
+
+// What is in a bucket is a released format, and so are the hashes of the states that it names.
+func TestReleasedData_BucketsRestoreWhatTheirBuildHad(t *testing.T) {
+	plain, secret, key := disktest.Buckets(t)
+	answers := disktest.Answers(t, disktest.Shipped)
+	for i, a := range answers { // a restore voids all tokens, which takes a revision of the users
+		answers[i].Response = bytes.ReplaceAll(a.Response,
+			[]byte(`"authRevision":"11"`), []byte(`"authRevision":"12"`))
+	}
+	for _, bucket := range []string{plain, secret} {
+		t.Run(filepath.Base(bucket), func(t *testing.T) {
+			mentions(t, says(t, "backup verify", urlOf(bucket), "--identity", key),
+				"hash at "+count(len(filesOf(t, bucket, "*/log/*")), "point"),
+				"All objects are in order.\n")
+			const peer = "http://127.0.0.1:32918" // the ids in the answers follow from it
+			dir := vacant(t)
+			says(t, "restore --from", urlOf(bucket), "--identity", key, "--data-dir", dir,
+				"--initial-cluster", "default="+peer, "--initial-advertise-peer-urls", peer)
+			givesAnswers(t, dir, answers)
 		})
+	}
+}
+
+// givesAnswers starts a member, and compares its answers with those of an earlier build.
+func givesAnswers(t *testing.T, dir string, answers []disktest.Answer) {
+	t.Helper()
+	if len(answers) != 147 {
+		t.Fatalf("there are %d answers", len(answers))
+	}
+	s, ctx, stop := startReleased(t, dir)
+	defer stop()
+	api := jsonAPI{t, ctx, "http://" + s.ClientAddr().String(), map[string]string{}}
+	defer http.DefaultClient.CloseIdleConnections()
+	for _, a := range answers {
+		got, want := lasting(t, api.callAs(a.User, a.Path, a.Request)), lasting(t, a.Response)
+		if got != want {
+			from := 0
+			for from+40 < min(len(got), len(want)) && got[from:from+40] == want[from:from+40] {
+				from++
+			}
+			t.Errorf("%s asks %s %s:\n got …%.200s\nwant …%.200s",
+				a.User, a.Path, a.Request, got[from:], want[from:])
+		}
 	}
 }
 

@@ -29,6 +29,16 @@ const (
 	Cold   = "8f1f8e2" // 8, made by testdata/released/cold.sh; see Answers
 )
 
+// Shipped is the build that has left buckets here, in format version 12.
+const Shipped = "34389aa"
+
+// Buckets unpacks two buckets that lead to the same state. The file key opens the second one.
+func Buckets(t testing.TB) (plain, secret, key string) {
+	t.Helper()
+	dir := DataDir(t, Shipped)
+	return filepath.Join(dir, "plain"), filepath.Join(dir, "secret"), filepath.Join(dir, "key.txt")
+}
+
 // unzipped opens one of the files.
 func unzipped(t testing.TB, name string) io.Reader {
 	t.Helper()
@@ -105,10 +115,10 @@ type Answer struct {
 	Request, Response json.RawMessage
 }
 
-// Answers returns what the build Cold answered before it left its data directory.
-func Answers(t testing.TB) (all []Answer) {
+// Answers returns what the build Cold or Shipped answered before it left its files.
+func Answers(t testing.TB, build string) (all []Answer) {
 	t.Helper()
-	for lines := json.NewDecoder(unzipped(t, Cold+".answers.gz")); lines.More(); {
+	for lines := json.NewDecoder(unzipped(t, build+".answers.gz")); lines.More(); {
 		var a Answer
 		if err := lines.Decode(&a); err != nil {
 			t.Fatal(err)

@@ -6,6 +6,10 @@
 #
 # 8f1f8e2 is the commit whose build made the files here. It takes curl and jq.
 #
+# With BUCKETS=1 (and age-keygen) NAME.tar.gz has two buckets in place of the directory, as made of
+# 34389aa. "plain" begins with an empty base, and has all in its log. "secret" begins with a base of
+# the second start, and key.txt opens it.
+#
 # The snapshot names values in files: large ones, older versions as differences, and small ones that
 # have aged or left a crowded memory. Entries of the log after it depend on such values.
 # An answer is a line of JSON: who asked, the path, the request and the response.
@@ -25,6 +29,16 @@ start() {
 	until curl -sf "$client/health" >/dev/null; do kill -0 $member; sleep 0.2; done
 }
 crash() { kill -9 $member; wait $member 2>/dev/null || member=; }
+
+plain=() secret=()
+if [ -n "${BUCKETS:-}" ]; then
+	mkdir packed
+	age-keygen -o packed/key.txt
+	plain=(--backup-to "file://$work/packed/plain")
+	secret=(--backup-to "file://$work/packed/secret")
+	secret+=(--backup-recipient "$(age-keygen -y packed/key.txt)")
+fi
+await_shipping() { [ -z "${BUCKETS:-}" ] || sleep 15; }
 
 # call PATH REQUEST calls as the user who has logged in last. REQUEST is a program of jq.
 user='' token=''
@@ -47,7 +61,7 @@ login() {
 }
 revision() { jq -r .header.revision response; }
 
-start --snapshot-count 10
+start --snapshot-count 10 "${plain[@]}"
 sleep 2 # the format version is raised
 must kv/put 'put("anonymous"; "before there were users")'
 for who in root alice bob; do ctl user add "$who:$who's password"; done
@@ -88,10 +102,12 @@ must kv/txn 'puts(range(8) | put("bulk/\(.)"; "value \(.) " + "b" * 40000))'
 sleep 7
 for i in $(seq 12); do must kv/put "put(\"small\"; \"value $i\")"; done # a snapshot names the values
 sleep 1
+await_shipping
 crash
 
 # No snapshot is taken of what follows.
-start
+start "${secret[@]}"
+await_shipping
 login alice
 compare() { # OBJECT RESULT VERSION: the key "object/OBJECT/RESULT/VERSION" says what came of it
 	must kv/txn "{compare: [put(\"object/$1\"; object($1; $3)) + {target: \"VALUE\", result: \"$2\"}],
@@ -139,8 +155,16 @@ for who in alice bob; do
 	for key in object/1 object/2 small; do ask kv/range "{key: (\"$key\" | b)}"; done
 done
 sleep 1
+await_shipping
 crash
 
 gzip -9n <answers >"$here/$name.answers.gz"
-cp -r --sparse=always data holes
-tar --create --sparse --owner=0 --group=0 --directory holes . | gzip -9n >"$here/$name.tar.gz"
+if [ -n "${BUCKETS:-}" ]; then
+	start "${plain[@]}" # it catches up
+	await_shipping
+	crash
+	rm -r packed/secret/*/etcd # a megabyte that does not compress
+else
+	cp -r --sparse=always data packed
+fi
+tar --create --sparse --owner=0 --group=0 --directory packed . | gzip -9n >"$here/$name.tar.gz"

@@ -99,9 +99,7 @@ func TestAdvice_OfTheGuardAndOfATakeover(t *testing.T) {
 	back := filepath.Join(t.TempDir(), "etcd")
 	runs(t, ownUtl(t), "export", "--data-dir", m.dir, "--to", back)
 	runs(t, stockUtl(t), "snapshot", "status", filepath.Join(back, "member", "snap", "db"))
-	if etcd := stockServer(t); etcd != "" { // without one, detcd takes the directory over again
-		m.runBuild(etcd)
-	}
+	m.runBuild(stockServer(t))
 	m.flags = append(m.flags, "--data-dir", back)
 	m.start()
 	m.awaitServing()

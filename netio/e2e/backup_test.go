@@ -43,13 +43,12 @@ func tool(t testing.TB, pkg string) string {
 func ownUtl(t testing.TB) string   { return tool(t, "github.com/detcd/detcd/cmd/detcdutl") }
 func stockUtl(t testing.TB) string { return tool(t, "go.etcd.io/etcd/etcdutl/v3") }
 
-// stockServer is the stock etcd that DETCD_E2E_ETCD names, or one that the long form builds in a module of its own; empty: there is none.
+var builtEtcd = sync.OnceValues(func() (string, error) { return processtest.Etcd(binaries) })
+
+// stockServer is the stock etcd that runs beside detcd. It is built when the first test asks.
 func stockServer(t testing.TB) string {
 	t.Helper()
-	if path := os.Getenv("DETCD_E2E_ETCD"); path != "" || !full {
-		return path
-	}
-	return ofEtcd(t, "server", "v3.7.3")
+	return must[string](t)(builtEtcd())
 }
 
 // olderUtls are etcdutl of earlier versions: those that DETCD_E2E_ETCDUTL names, separated by commas, or in the long form some that it builds.
@@ -227,7 +226,8 @@ func (c *cluster) restored(file string, as login, flags ...string) {
 	c.awaitServing()
 }
 
-// A backup goes from detcd through the stock tools, and where there is one through a stock server, back to a new cluster of detcd. Everything stays.
+// A backup goes from detcd through the stock tools and a stock server back to a new cluster of
+// detcd. Everything stays.
 func TestBackup_ThroughStockEtcdAndBack(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)
@@ -259,22 +259,24 @@ func TestBackup_ThroughStockEtcdAndBack(t *testing.T) {
 	stock := newCluster(t, 1).members[0]
 	runs(t, stockUtl(t), "snapshot", "restore", file, "--data-dir", stock.dir, "--name", stock.name, "--initial-cluster", stock.name+"=http://"+stock.peer,
 		"--initial-cluster-token", "e2e", "--initial-advertise-peer-urls", "http://"+stock.peer)
-	flags := []string{"--skip-hash-check"}
-	file = filepath.Join(stock.dir, "member", "snap", "db")
-	if server := stockServer(t); server != "" {
-		stock.login = root
-		stock.runBuild(server)
-		stock.start()
-		stock.awaitServing()
-		if got := inventoryOf(t, stock); got != want {
-			t.Errorf("stock etcd has\n%s\nand detcd had\n%s", got, want)
-		}
-		file, flags = filepath.Join(dir, "of stock etcd"), nil
-		stock.saveTo(filepath.Join(filepath.Dir(ourEtcdctl(t)), "detcdctl"), file)
+	bare := newCluster(t, 1)
+	bare.restored(filepath.Join(stock.dir, "member", "snap", "db"), root, "--skip-hash-check")
+	if got := inventoryOf(t, bare.members[0]); got != want {
+		t.Errorf("etcd's database is restored as\n%s\nand there was\n%s", got, want)
 	}
 
+	stock.login = root
+	stock.runBuild(stockServer(t))
+	stock.start()
+	stock.awaitServing()
+	if got := inventoryOf(t, stock); got != want {
+		t.Errorf("stock etcd has\n%s\nand detcd had\n%s", got, want)
+	}
+	file = filepath.Join(dir, "of stock etcd")
+	stock.saveTo(filepath.Join(filepath.Dir(ourEtcdctl(t)), "detcdctl"), file)
+
 	again := newCluster(t, 3)
-	again.restored(file, root, flags...)
+	again.restored(file, root)
 	for _, m := range again.members {
 		if got := inventoryOf(t, m); got != want {
 			t.Errorf("%s of the restored cluster has\n%s\nand there was\n%s", m.name, got, want)

@@ -7,10 +7,8 @@
 //
 // DETCD_E2E_OLD=/path/to/detcd names an earlier build of detcd, of which a cluster is upgraded then. Its format versions must be older than this one's.
 //
-// DETCD_E2E_ETCD=/path/to/etcd names stock etcd for the tests that run it beside detcd. With DETCD_E2E=full it is built here.
-//
-// DETCD_E2E_SOURCE=/path/to/etcd names the stock etcd that shadows follow. Without it, that of
-// go.mod is built.
+// DETCD_E2E_ETCD=/path/to/etcd names stock etcd for the tests that run it beside detcd.
+// Without it, that of go.mod is built.
 //
 // DETCD_E2E_LOGS=/a/directory keeps what all members printed.
 //

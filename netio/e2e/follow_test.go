@@ -21,7 +21,7 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// DETCD_E2E_SOURCE names another etcd than that of go.mod.
+// DETCD_E2E_ETCD names another etcd than that of go.mod.
 func TestFollow_StockEtcdUnderLoad(t *testing.T) {
 	t.Parallel()
 	followUnderLoad(t, newSource(t, 3))

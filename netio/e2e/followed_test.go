@@ -5,26 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // This file is what the tests of a shadow share.
-
-var sourceEtcd = sync.OnceValues(func() (string, error) { return processtest.Etcd(binaries) })
 
 // newSource makes a cluster of stock etcd without starting it.
 func newSource(t *testing.T, n int, flags ...string) *cluster {
 	t.Helper()
 	ownFiles(t)
 	long(t)
-	binary := must[string](t)(sourceEtcd())
+	binary := stockServer(t)
 	c := newCluster(t, n, append([]string{"--logger=zap", "--bcrypt-cost=4"}, flags...)...)
 	for _, m := range c.members {
 		m.runBuild(binary)

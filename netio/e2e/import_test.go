@@ -18,9 +18,6 @@ func TestImport_OfAKilledClusterUnderLoad(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)
 	stock := stockServer(t)
-	if stock == "" {
-		t.Skip("needs stock etcd: name its binary in DETCD_E2E_ETCD, or set DETCD_E2E=full")
-	}
 	utl := ownUtl(t)
 	c := newCluster(t, 3, "--snapshot-count=200", "--logger=zap")
 	for _, m := range c.members {

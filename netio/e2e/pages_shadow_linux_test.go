@@ -3,8 +3,6 @@ package e2e
 import (
 	"fmt"
 	"testing"
-
-	"github.com/detcd/detcd/netio/processtest"
 )
 
 // shadowing has, for a shell, three members of stock etcd with a key, and what the story needs.
@@ -33,10 +31,7 @@ detcdctl put k first
 // its promotion called off, and then forced.
 func TestPages_Shadow(t *testing.T) {
 	ownFiles(t)
-	stock, err := processtest.Etcd(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	stock := stockServer(t)
 	story{
 		page: "../../docs/from-etcd.md", until: "Other ways",
 		before: fmt.Sprintf("stock=%q\n%s", stock, shadowing),

@@ -19,9 +19,6 @@ func TestStandIn_DoesWhatStockEtcdDoes(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)
 	etcd := stockServer(t)
-	if etcd == "" {
-		t.Skip("needs stock etcd: name its binary in DETCD_E2E_ETCD, or set DETCD_E2E=full")
-	}
 	m := startCluster(t, 1).members[0]
 	m.stop()
 	for _, guarded := range []bool{true, false} {

@@ -63,19 +63,11 @@ func TestTakeover_OfARestoredCluster(t *testing.T) {
 	}
 }
 
-func needsStock(t *testing.T) (etcd string) {
-	t.Helper()
-	ownFiles(t)
-	if etcd = stockServer(t); etcd == "" {
-		t.Skip("needs stock etcd: name its binary in DETCD_E2E_ETCD, or set DETCD_E2E=full")
-	}
-	return etcd
-}
-
 // A single member of stock etcd is killed under load, and moves by a change of the binary.
 func TestTakeover_OfASingleMemberOfStockEtcd(t *testing.T) {
 	t.Parallel()
-	etcd := needsStock(t)
+	ownFiles(t)
+	etcd := stockServer(t)
 	c := newCluster(t, 1, "--snapshot-count=1000", "--logger=zap")
 	m := c.members[0]
 	m.runBuild(etcd)
@@ -116,7 +108,8 @@ func TestTakeover_OfASingleMemberOfStockEtcd(t *testing.T) {
 // Stock etcd ends on a directory of detcd and changes nothing, wherever the guard is.
 func TestGuard_KeepsStockEtcdAway(t *testing.T) {
 	t.Parallel()
-	etcd := needsStock(t)
+	ownFiles(t)
+	etcd := stockServer(t)
 	m := startCluster(t, 1).members[0]
 	m.stop()
 	m.runBuild(etcd)

@@ -151,13 +151,24 @@ func (a *app) restore(cmd *cobra.Command, r *restoring) error {
 	if err := a.guardKubernetes(kube, r); err != nil || r.dryRun {
 		return orFailure(err, exitError)
 	}
-	revision, err := a.carryOutAll(r)
+	revision, passed, err := a.carryOutAll(r)
 	if err != nil {
 		return err
 	}
 	takeBack := fmt.Sprintf("To take it back, restore revision %d.", r.plan.Now)
+	written := "all keys are written"
+	if len(passed) > 0 {
+		for _, why := range passed {
+			fmt.Fprintln(a.stderr, "Not restored:", why)
+		}
+		written += fmt.Sprintf(" except %d that others have changed", len(passed))
+	}
 	if err := kube.stayedStopped(); err != nil {
-		return fail(exitError, "all keys are written, but %w. %s", err, takeBack)
+		return fail(exitError, "%s, but %w. %s", written, err, takeBack)
+	}
+	if len(passed) > 0 {
+		return fail(exitError, "%s. Leases that are renewed need no restore; for other keys, "+
+			"--revision=%d tries again. %s", written, r.revision, takeBack)
 	}
 	outcome := "Done"
 	if kube.forced {
@@ -190,19 +201,26 @@ func (a *app) planRestore(r *restoring) (kube *kubeCheck, err error) {
 	return r.checkKubernetes()
 }
 
-// carryOutAll makes the changes of the plan, and returns the revision of the last one.
-func (a *app) carryOutAll(r *restoring) (revision int64, err error) {
+// carryOutAll makes the changes of the plan, and returns the revision of the last one. It goes on
+// past keys of Kubernetes that others have changed, and returns their errors: kubelets and API
+// servers write all the time, so no second run would get further.
+func (a *app) carryOutAll(r *restoring) (revision int64, passed []error, err error) {
 	done, total := 0, len(r.plan.Changes)
 	defer a.progress(func() string { return fmt.Sprintf("restoring %d keys", total) }).stop()
 	for part := range r.parts() {
-		if revision, err = r.carryOut(part); err != nil {
+		revision, err = r.carryOut(part)
+		if errors.Is(err, errChanged) && ofKubernetes(part[0]) {
+			passed = append(passed, err)
+			continue
+		}
+		if err != nil {
 			// Not "the same command": --to=10m is another time by then.
-			return 0, fail(exitError, "%w (%d of %d keys are done; --revision=%d goes on from here, "+
-				"and --revision=%d takes it back)", err, done, total, r.revision, r.plan.Now)
+			return 0, nil, fail(exitError, "%w (%d of %d keys are done; --revision=%d goes on from "+
+				"here, and --revision=%d takes it back)", err, done, total, r.revision, r.plan.Now)
 		}
 		done += len(part)
 	}
-	return revision, nil
+	return revision, passed, nil
 }
 
 // compare finds what has to change.
@@ -337,6 +355,9 @@ func (r *restoring) parts() iter.Seq[[]show.Change] {
 	}
 }
 
+// errChanged begins the error about a key that is not what the plan has found.
+var errChanged = errors.New("somebody else has changed")
+
 // carryOut makes changes in one transaction, if none of the keys has changed since they were compared. It returns the revision of that.
 func (r *restoring) carryOut(changes []show.Change) (revision int64, err error) {
 	var guards []clientv3.Cmp
@@ -366,8 +387,8 @@ func (r *restoring) carryOut(changes []show.Change) (revision int64, err error) 
 			is = found[0]
 		}
 		if is.GetModRevision() != c.Now.GetModRevision() {
-			return 0, fmt.Errorf("somebody else has changed %q meanwhile", c.Key())
+			return 0, fmt.Errorf("%w %q meanwhile", errChanged, c.Key())
 		}
 	}
-	return 0, errors.New("somebody else has changed a key meanwhile")
+	return 0, fmt.Errorf("%w a key meanwhile", errChanged)
 }

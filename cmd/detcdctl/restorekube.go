@@ -83,6 +83,9 @@ func (r *restoring) checkKubernetes() (*kubeCheck, error) {
 	}
 	for _, c := range clusters {
 		err := k.checkNamespaces(c, r.revision)
+		if err == nil {
+			err = k.checkOrphans(c, r.plan.Now)
+		}
 		if err == nil && c.needsStop() {
 			k.needsStop = true
 			err = k.findControllers(c)
@@ -236,6 +239,36 @@ func (k *kubeCheck) objectToDeletion(key string, namespace *mvccpb.KeyValue, rev
 		}
 	}
 	k.object("%s The last revision before that is %d.", said, revision)
+	return nil
+}
+
+// checkOrphans objects to deleting a namespace whose objects stay: Kubernetes would never remove
+// them. now is the revision at which the plan was made.
+func (k *kubeCheck) checkOrphans(c *kubeCluster, now int64) error {
+	going := map[string]bool{}
+	for _, change := range c.changes {
+		name, is := strings.CutPrefix(string(change.Key()), c.prefix+kubeNamespaces)
+		if is && change.Then == nil {
+			going[name] = true
+		}
+	}
+	if len(going) == 0 {
+		return nil
+	}
+	all := k.keys
+	all.key, all.end = c.prefix, clientv3.GetPrefixRangeEnd(c.prefix)
+	for kv, err := range all.at(now, clientv3.WithKeysOnly()) {
+		if err != nil {
+			return err
+		}
+		key := string(kv.Key)
+		resource, name := path.Split(path.Dir(key[len(c.prefix):]))
+		if _, planned := c.change(key); resource != "" && going[name] && !planned {
+			delete(going, name)
+			k.object("The namespace %q would go, and leave objects such as %q. Delete it with "+
+				"kubectl.", name, key)
+		}
+	}
 	return nil
 }
 

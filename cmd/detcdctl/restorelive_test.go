@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+func newUndoing(t *testing.T) undoing {
+	address := startRecordingServer(t)
+	return undoing{t, address, connectAs(t, address, "")}
+}
+
+// An API server or a kubelet renews its Lease each 10 s, and restore waits for 15 s.
+func TestRestore_GetsPastALeaseThatIsRenewed(t *testing.T) {
+	u := newUndoing(t)
+	const node = kubeUsualPrefix + "leases/kube-node-lease/one"
+	u.do(clientv3.OpPut(kubeUsualPrefix+kubeControllers, aLease(2)))
+	u.do(clientv3.OpPut(node, aLease(8)))
+	revision := u.deletedPods(kubeUsualPrefix)[3]
+	u.do(clientv3.OpPut(kubeUsualPrefix+"pods/shop/new", anObject), clientv3.OpPut(node, aLease(8)))
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	go func() {
+		for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+			_, _ = u.client.Put(ctx, node, aLease(8))
+		}
+	}()
+	code, _, said := u.try("restore", kubeUsualPrefix, "--prefix", revision)
+	if code != exitError || !strings.Contains(said, "Not restored: somebody else has changed \""+node) {
+		t.Errorf("exit %d: %s", code, said)
+	}
+	const pods = kubeUsualPrefix + "pods/shop/"
+	u.expect(pods, map[string]string{pods + "a": anObject + " 0", pods + "b": anObject + " 0"},
+		revision)
+}
+
+// No client of the API can remove a namespace and leave its objects.
+func TestRestore_LeavesNoObjectsWithoutTheirNamespace(t *testing.T) {
+	u := newUndoing(t)
+	const shop = kubeUsualPrefix + "namespaces/shop"
+	before := u.do(clientv3.OpPut(kubeUsualPrefix+kubeLandmark, anObject))
+	u.do(clientv3.OpPut(shop, anObject), clientv3.OpPut(kubeUsualPrefix+"pods/shop/a", anObject))
+	restore := []string{"restore", shop, fmt.Sprint("--revision=", before)}
+	u.refused(`The namespace "shop" would go`, restore...)
+	u.do(clientv3.OpDelete(kubeUsualPrefix + "pods/shop/a"))
+	u.ctl(restore...)
+	u.expect(shop, map[string]string{}, "without objects")
+}

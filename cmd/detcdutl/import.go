@@ -133,11 +133,13 @@ Of a cluster, stop all members, and take the directory with the latest entries: 
 			}
 			defer data.Close()
 			self := data.Identity.Member
+			_, term := data.State.Applied()
+			term += data.State.Following().TermOffset
 			state, err := data.Alone(self)
 			if err != nil {
 				return err
 			}
-			if err := etcddir.Write(to, state, data.Identity.Cluster); err != nil {
+			if err := etcddir.Write(to, state, data.Identity.Cluster, term); err != nil {
 				return err
 			}
 			tellCompared(out, data.Compared, offline.Uncompared(data.Members, self, data.Compared))

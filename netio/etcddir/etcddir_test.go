@@ -74,7 +74,7 @@ func written(t *testing.T, requests ...*pb.InternalRaftRequest) string {
 func writtenAfter(t *testing.T, m *statemachine.Machine, requests ...*pb.InternalRaftRequest) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "etcd")
-	if err := Write(dir, m.Published(), 99); err != nil {
+	if err := Write(dir, m.Published(), 99, 1); err != nil {
 		t.Fatal(err)
 	}
 	w, err := wal.Open(zap.NewNop(), filepath.Join(dir, "member", "wal"), &walpb.Snapshot{})
@@ -308,7 +308,7 @@ func TestOpen_NeedsADirectoryOfEtcds(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 	dir := written(t)
-	if err := Write(dir, begun(t).Published(), 1); !errors.Is(err, ErrNotEmpty) {
+	if err := Write(dir, begun(t).Published(), 1, 1); !errors.Is(err, ErrNotEmpty) {
 		t.Errorf("error %v", err)
 	}
 	if err := os.RemoveAll(filepath.Join(dir, "member", "wal")); err != nil {
@@ -333,7 +333,7 @@ func TestWrite_EndsAtAValueThatCantBeRead(t *testing.T) {
 	m.Written(m.Unwritten(0, 1<<20), []statemachine.Piece{{File: 1, Bytes: 200}})
 	dir := t.TempDir()
 	var unread *statemachine.ValueError
-	if err := Write(dir, m.Publish(), 99); !errors.As(err, &unread) || string(unread.Key) != "large" {
+	if err := Write(dir, m.Publish(), 99, 1); !errors.As(err, &unread) || string(unread.Key) != "large" {
 		t.Errorf("error %v, want one that names the key", err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {

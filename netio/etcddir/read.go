@@ -188,8 +188,12 @@ func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*st
 	members, confState := begun.Members(), begun.ConfState()
 	t := newTail(m, members[0].ID, tokenKey)
 	if err := d.log.entries(d.Stored, func(e *raftpb.Entry) error {
-		if e.GetType() == raftpb.EntryNormal {
-			t.apply(e)
+		if e.GetType() != raftpb.EntryNormal {
+			return nil
+		}
+		if err := t.apply(e); err != nil {
+			return fmt.Errorf("only etcd can tell what entry %d of its log has done, as %w. Start "+
+				"etcd again, and move by a snapshot of it: see docs/from-etcd.md", e.GetIndex(), err)
 		}
 		return errors.Join(m.Undecided(), m.Shrink())
 	}); err != nil {

@@ -1,7 +1,10 @@
 package etcddir
 
 import (
+	"errors"
+	"fmt"
 	"math"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
@@ -35,19 +38,28 @@ func (t *tail) propose(e *statemachine.Envelope) {
 	t.machine.Apply(index+1, term, e, false)
 }
 
-// apply applies one entry. What etcd has refused is refused here, too.
-func (t *tail) apply(e *raftpb.Entry) {
+// apply applies one entry. What etcd has refused is refused here, too. An error says why nobody can
+// tell what it has done there.
+func (t *tail) apply(e *raftpb.Entry) error {
+	if len(e.GetData()) == 0 || isOfV2(e.GetData()) {
+		return nil
+	}
 	r := &pb.InternalRaftRequest{}
-	// What can't be read is a request of the API's second version. By these, members of 3.4 tell their names and the cluster's version.
-	if len(e.GetData()) == 0 || proto.Unmarshal(e.GetData(), r) != nil {
-		return
+	if err := proto.Unmarshal(e.GetData(), r); err != nil {
+		return fmt.Errorf("it can't be read: %w", err)
+	}
+	if r.Put != nil && len(r.Put.Key) == 0 {
+		return errors.New("it is a put without a key")
 	}
 	if r.ClusterVersionSet != nil || r.ClusterMemberAttrSet != nil || r.DowngradeInfoSet != nil {
-		return // these were about the old cluster
+		return nil // these were about the old cluster
 	}
 	who, ok := t.caller(r)
 	if !ok {
-		return
+		return nil
+	}
+	if r.Txn != nil && dependsOnVersion(t.machine.Publish(), who, r.Txn) {
+		return errors.New("it is a transaction that some versions of etcd take, and others refuse")
 	}
 	id := r.GetHeader().GetID()
 	who.Sign(r)
@@ -63,6 +75,33 @@ func (t *tail) apply(e *raftpb.Entry) {
 		r.AuthUserChangePassword.HashedPassword = hashed(e, id, r.AuthUserChangePassword)
 	}
 	t.propose(statemachine.NewBatch(statemachine.Origin{}, []*pb.InternalRaftRequest{r}))
+	return nil
+}
+
+// dependsOnVersion says whether only later versions of etcd refuse a transaction. Earlier ones do
+// not look into nested transactions, be it for rights or for space, and judge a put by its key
+// alone. A directory does not say which patch release has written it.
+func dependsOnVersion(v *statemachine.View, who statemachine.Caller, r *pb.TxnRequest) bool {
+	judged := &pb.TxnRequest{Compare: r.Compare} // what all versions look at
+	var nests, puts bool
+	for _, op := range slices.Concat(r.Success, r.Failure) {
+		if op.GetRequestTxn() != nil {
+			nests = true
+			continue
+		}
+		if put := op.GetRequestPut(); put != nil {
+			bare := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: put.Key}}
+			puts, op = true, &pb.RequestOp{Request: bare}
+		}
+		judged.Success = append(judged.Success, op)
+	}
+	full := slices.ContainsFunc(v.Alarms(), func(a *pb.AlarmMember) bool {
+		return a.GetAlarm() == pb.AlarmType_NOSPACE
+	})
+	if v.Access(who).Txn(judged) != nil || full && puts {
+		return false // all refuse it
+	}
+	return v.Access(who).Txn(r) != nil || full && nests
 }
 
 // caller is on whose behalf a request is made. It is false where etcd refuses whoever makes it: it does so with requests about keys after any change of users or roles.

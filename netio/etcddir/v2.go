@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
 // Up to 3.5 etcd serves the second version of its API, with keys of its own. They are not in the
@@ -34,22 +35,30 @@ func (d *Dir) hasKeysOfV2() (has bool, err error) {
 	return has, err
 }
 
+// Numbers of fields in a request of that version.
+const v2Method, v2Path = 2, 3
+
+// isOfV2 says whether an entry is a request of that version. Members also log these by themselves:
+// for their names, for the cluster's version, and for each health check. Some would pass for a
+// request of the third version, but that has this field only where it wraps one of the second.
+func isOfV2(entry []byte) bool {
+	_, has := textField(entry, v2Method)
+	return has
+}
+
 // storesByV2 says whether an entry is a request of that version that stores a key.
 func storesByV2(entry []byte) bool {
-	const method, path = 2, 3 // numbers of fields
-	stores := false
-	for {
-		number, kind, n := protowire.ConsumeField(entry)
-		if n < 0 {
-			return false
+	method, _ := textField(entry, v2Method)
+	path, _ := textField(entry, v2Path)
+	return (method == "PUT" || method == "POST") && strings.HasPrefix(path, "/1/")
+}
+
+// textField returns the first field of a message that has a number, and holds bytes.
+func textField(message []byte, number uint64) (text string, has bool) {
+	for r := pbfield.Read(message); r.Next(); {
+		if r.Field == pbfield.Bytes|number {
+			return string(r.Bytes), true
 		}
-		if kind == protowire.BytesType && (number == method || number == path && stores) {
-			text, _ := protowire.ConsumeString(entry[protowire.SizeTag(number):])
-			if number == path {
-				return strings.HasPrefix(text, "/1/")
-			}
-			stores = text == "PUT" || text == "POST"
-		}
-		entry = entry[n:]
 	}
+	return "", false
 }

@@ -28,7 +28,10 @@ const partBytes = 1 << 20
 // Write makes a data directory of etcd's. The state must be that of a cluster with one member, after the first entry of its log: see offline.Holdings.Alone. To etcd it looks like a young cluster, whose log has no
 // more than that entry. After an error nothing is left.
 // When it returns, the directory is durable.
-func Write(dataDir string, state *statemachine.View, cluster uint64) (err error) {
+//
+// etcd goes on above the term shown, the last that clients have seen: Patroni takes a lower one
+// under the same cluster id for that of a stale member.
+func Write(dataDir string, state *statemachine.View, cluster, shown uint64) (err error) {
 	entries, err := os.ReadDir(dataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -50,7 +53,7 @@ func Write(dataDir string, state *statemachine.View, cluster uint64) (err error)
 	if err := writeDatabase(database, state); err != nil {
 		return fmt.Errorf("write the database: %w", err)
 	}
-	if err := writeLog(filepath.Join(part, "wal"), state, cluster); err != nil {
+	if err := writeLog(filepath.Join(part, "wal"), state, cluster, shown); err != nil {
 		return fmt.Errorf("write the log: %w", err)
 	}
 	// Move makes the names durable, too.
@@ -82,7 +85,7 @@ func writeDatabase(path string, state *statemachine.View) error {
 }
 
 // writeLog writes a log with the entry that adds the only member.
-func writeLog(dir string, state *statemachine.View, cluster uint64) error {
+func writeLog(dir string, state *statemachine.View, cluster, shown uint64) error {
 	self := state.Members()[0]
 	metadata, err := proto.Marshal(&pb.Metadata{NodeID: &self.ID, ClusterID: &cluster})
 	if err != nil {
@@ -101,6 +104,6 @@ func writeLog(dir string, state *statemachine.View, cluster uint64) error {
 	if err != nil {
 		return err
 	}
-	err = w.Save(&raftpb.HardState{Term: &term, Vote: &self.ID, Commit: &index}, []*raftpb.Entry{{Type: raftpb.EntryConfChange.Enum(), Term: &term, Index: &index, Data: change}})
+	err = w.Save(&raftpb.HardState{Term: &shown, Vote: &self.ID, Commit: &index}, []*raftpb.Entry{{Type: raftpb.EntryConfChange.Enum(), Term: &term, Index: &index, Data: change}})
 	return errors.Join(err, w.Close())
 }

@@ -118,12 +118,12 @@ func (b *bases) prune(r *shipRun) {
 		return
 	}
 	bucket, history := b.ports.Backup.Bucket, r.history
-	from := b.unixMs() - int64(b.config.BackupKeep/time.Millisecond)
+	now, keep := time.UnixMilli(b.unixMs()), b.config.BackupKeep
 	var removed int
 	var err error
 	b.busy = true
 	b.ports.Backup.BaseLane.Run(func() {
-		removed, err = archive.Prune(bucket, history, from, pruneObjects)
+		removed, err = archive.Prune(bucket, history, now, keep, pruneObjects)
 	}, func() {
 		markPruned.HitIf(removed > 0)
 		pause := b.config.Limits.SurveyInterval

@@ -51,9 +51,11 @@ type shipper struct {
 	busy bool
 	// noting says that a note is on its way into the log.
 	noting bool
-	// level is the last time at which nothing waited to be shipped, or this member's first tick.
-	level  port.Instant
-	ticked bool
+	// level is the last time at which nothing waited or more was shipped, or this member's first
+	// tick. shipped is the state's at the last tick.
+	level   port.Instant
+	shipped uint64
+	ticked  bool
 }
 
 // shipRun is what one leader knows of one history in one term.
@@ -127,9 +129,10 @@ func (s *shipper) tick(now port.Instant) {
 		return
 	}
 	state := s.machine.Shipping()
-	if !s.ticked || state.History != "" && !state.Behind() {
+	if !s.ticked || state.History != "" && !state.Behind() || state.Shipped > s.shipped {
 		s.level, s.ticked = now, true
 	}
+	s.shipped = state.Shipped
 	s.bases.watch()
 	if !s.leads() || !s.appliedOwnTerm() || s.stopping || s.failed != nil ||
 		s.machine.Format() < format.Backups || s.machine.Phase() == statemachine.Copying {
@@ -155,7 +158,9 @@ func (s *shipper) advance(r *shipRun, now port.Instant) {
 		s.note(statemachine.ShipNote{History: r.history, Ends: true}, s.unixMs())
 		return
 	}
-	if r.surveyed && r.Tip.Index != s.machine.Shipping().Shipped {
+	// A note would make the next leader trust entries for which this one still owes a base.
+	owesBase := r.Base.Index > 0 && r.Base.Index <= r.unnoted
+	if r.surveyed && !owesBase && r.Tip.Index != s.machine.Shipping().Shipped {
 		at := r.Tip.UnixMs
 		if r.Tip.Index == 0 {
 			at = s.unixMs()

@@ -186,8 +186,8 @@ func (m *Machine) command(r *Follow) error {
 const (
 	// termMargin is for the elections that the source has held since its last survey.
 	termMargin = 1000
-	// unknownTTL is given to a lease of which only keys have come, in seconds.
-	unknownTTL = 60
+	// UnknownTTL is given to a lease of which only keys have come, in seconds.
+	UnknownTTL = 60
 )
 
 // takeOver makes the cluster take writes.
@@ -203,7 +203,7 @@ func (m *Machine) endFollowing() {
 	m.unstage()
 	for _, l := range m.leases.list() {
 		if l.TTL == 0 {
-			m.leases.put(Lease{ID: l.ID, TTL: unknownTTL})
+			m.leases.put(Lease{ID: l.ID, TTL: UnknownTTL})
 		}
 	}
 }

@@ -198,7 +198,7 @@ func TestFollow_FormatStays(t *testing.T) {
 func TestFollow_ARestoredShadowIsNone(t *testing.T) {
 	s := goldenShadow(t)
 	s.Disown([]byte("another key"))
-	if l, _ := s.Lease(9); s.following.Phase != NoShadow || s.staged.len() > 0 || l.TTL != unknownTTL {
+	if l, _ := s.Lease(9); s.following.Phase != NoShadow || s.staged.len() > 0 || l.TTL != UnknownTTL {
 		t.Errorf("%+v, %d pieces, %+v", s.following, s.staged.len(), l)
 	}
 }

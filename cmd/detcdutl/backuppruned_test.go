@@ -2,9 +2,9 @@ package main
 
 import (
 	"context"
-	"math"
 	"os"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -38,7 +38,7 @@ func TestBackup_WhatIsPrunedWhileItIsVerifiedIsNotBad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if removed, err := archive.Prune(b, history, math.MaxInt64, 99); removed == 0 || err != nil {
+	if removed, err := archive.Prune(b, history, time.Now(), 0, 99); removed == 0 || err != nil {
 		t.Fatalf("%d objects are pruned: error %v", removed, err)
 	}
 	from := &offline.Shipped{Bucket: b, Catalog: all[0]}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -104,7 +105,7 @@ func TestPrune(t *testing.T) {
 			b.Set(other, []byte("x"))
 			want.Set(other, []byte("x"))
 		}
-		if _, err := archive.Prune(b, "h", c.from*1000, c.most); err != nil ||
+		if _, err := archive.Prune(b, "h", time.Unix(c.from+60, 0), time.Minute, c.most); err != nil ||
 			!slices.Equal(names(b), names(want)) {
 			t.Errorf("from %d on, %d at most: %v is left, %v", c.from, c.most, names(b), err)
 		}
@@ -159,7 +160,16 @@ func TestPrune_KeepsAYoungLogBeforeABaseThatSeemsOld(t *testing.T) {
 	b.Set(wrong.Name(), []byte("x"))
 	want := bucketOf("b2 l3-4 l5-8")
 	want.Set(wrong.Name(), []byte("x"))
-	if _, err := archive.Prune(b, "h", 5000, 99); err != nil || !slices.Equal(names(b), names(want)) {
+	if _, err := archive.Prune(b, "h", time.Unix(65, 0), time.Minute, 99); err != nil ||
+		!slices.Equal(names(b), names(want)) {
+		t.Errorf("%v is left, %v", names(b), err)
+	}
+}
+
+func TestPrune_ByAClockThatIsFarBehindRemovesNothing(t *testing.T) {
+	b := bucketOf("b100 e100 l101-102 b102 e102")
+	if removed, err := archive.Prune(b, "h", time.Unix(0, 0), time.Minute, 99); removed > 0 ||
+		err != nil {
 		t.Errorf("%v is left, %v", names(b), err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/detcd/detcd/node/port"
 )
@@ -128,6 +129,25 @@ func (c *Catalog) Spans() (spans []Span) {
 		spans = append(spans, s)
 	}
 	return spans
+}
+
+// skewMost is how far the clocks of two leaders may differ before one of them counts as wrong.
+const skewMost = time.Minute
+
+// Crossings returns each point after which the leaders' clocks have come to a time. setBack says
+// that a clock has also gone back over it by more than skewMost: then that time tells no moment.
+func (c *Catalog) Crossings(t time.Time) (after []Point, setBack bool) {
+	all := slices.Concat(c.Bases, c.Logs)
+	slices.SortStableFunc(all, func(a, b Object) int { return cmp.Compare(a.Index, b.Index) })
+	for i := 1; i < len(all); i++ {
+		switch was, is := all[i-1].Time(), all[i].Time(); {
+		case was.Before(t) && !is.Before(t):
+			after = append(after, all[i-1].Point)
+		case !was.Before(t) && is.Before(t) && was.Sub(is) > skewMost:
+			setBack = true
+		}
+	}
+	return after, setBack
 }
 
 // Survey is what a leader has to know of a history in order to go on with it.

@@ -294,6 +294,9 @@ func (l *leaseRows) next() (row, bool) {
 	}
 	one := l.known[l.at]
 	l.at++
+	if one.TTL == 0 && l.view.Following().Phase.Follows() { // a restore would end it at once
+		one.TTL = statemachine.UnknownTTL
+	}
 	l.last, l.begun = uint64(one.ID), true
 	l.key = binary.BigEndian.AppendUint64(l.key[:0], uint64(one.ID))
 	l.value = l.value[:0]

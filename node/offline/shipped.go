@@ -92,6 +92,9 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 	if at == (Moment{}) {
 		at.Index = s.Catalog.End().Index
 	}
+	if err := s.checkClocks(at); err != nil {
+		return nil, archive.Point{}, err
+	}
 	var bad []*ObjectError
 	for catalog := s.Catalog; ; catalog = catalog.Without(bad[len(bad)-1].Object) {
 		base, refused := baseFor(catalog, at)
@@ -106,14 +109,36 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 		if err == nil {
 			err = r.replay(catalog.Chain(base.Index), at)
 		}
+		if err == nil && r.differs != nil {
+			err = r.differs
+			// The base may be what is wrong. One other is tried: each costs a whole replay.
+			if _, refused := baseFor(catalog.Without(base), at); refused == nil && len(bad) == 0 {
+				err = &ObjectError{base, errors.New("the log after it leads to another state than " +
+					"the leader had")}
+			}
+		}
 		var one *ObjectError
 		if err == nil {
-			return r.machine, r.point(), nil
+			return r.machine, r.point(), r.checkServed(at)
 		} else if !errors.As(err, &one) {
 			return nil, archive.Point{}, err
 		}
 		bad = append(bad, one)
 	}
+}
+
+// checkClocks refuses a time that a wrong clock has shown, too.
+func (s *Shipped) checkClocks(at Moment) error {
+	after, setBack := s.Catalog.Crossings(at.Time)
+	if !setBack {
+		return nil
+	}
+	text := fmt.Sprintf("a leader's clock was wrong, so the backups do not tell when %v was: "+
+		"give --to-entry or --to-revision", at)
+	for _, p := range after {
+		text += fmt.Sprintf(". A clock came to that time after %v", p)
+	}
+	return errors.New(text)
 }
 
 // baseFor returns the last base that leads to a moment.
@@ -165,6 +190,9 @@ type shippedReplay struct {
 	*Shipped
 	machine *statemachine.Machine
 	unixMs  int64 // of the base, or of the last entry that has a time
+	// differs is the first of the objects in a row, up to the last one, after which the leader had
+	// another hash than the replay. A later hash that is equal shows that the leader was wrong.
+	differs *ObjectError
 }
 
 func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*shippedReplay, error) {
@@ -183,6 +211,19 @@ func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*ship
 func (r *shippedReplay) point() archive.Point {
 	index, _ := r.machine.Applied()
 	return archive.Point{Index: index, Revision: r.machine.Revision(), UnixMs: r.unixMs}
+}
+
+// checkServed refuses a moment at which a shadow had no state that clients could see.
+func (r *shippedReplay) checkServed(at Moment) error {
+	switch f := r.machine.Following(); {
+	case f.Phase == statemachine.Copying:
+		return fmt.Errorf("at %v the cluster was a shadow that had not copied all of its source "+
+			"yet: take a later moment", at)
+	case at.Revision != 0 && r.machine.Revision() != at.Revision:
+		return fmt.Errorf("a forced promotion has skipped %v: give --to-revision %d or %d", at,
+			f.Final, r.machine.Revision())
+	}
+	return nil
 }
 
 // replay applies the entries of a chain up to a moment to which that leads.
@@ -211,7 +252,7 @@ func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) err
 			return nil
 		case e.GetTerm() < term:
 			return fmt.Errorf("%w: entry %d is of another log", port.ErrGarbled, e.GetIndex())
-		case at.Time.IsZero() && at.place(r.point()) == 0:
+		case at.Time.IsZero() && at.place(r.point()) >= 0:
 			return errThere
 		}
 		return r.apply(e, at)
@@ -220,9 +261,12 @@ func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) err
 		return err
 	}
 	// A moment by revision may leave out requests of the last entry.
-	if cut := r.machine.Revision() == at.Revision; !cut && hash != r.machine.StateHash() {
-		return fmt.Errorf("%w: the leader's state had the hash %016x after it, and the replay has %016x",
-			port.ErrGarbled, hash, r.machine.StateHash())
+	cut := at.Revision != 0 && r.machine.Revision() >= at.Revision
+	if own := r.machine.StateHash(); hash == own {
+		r.differs = nil
+	} else if !cut && r.differs == nil {
+		r.differs = &ObjectError{o, fmt.Errorf("%w: the leader's state had the hash %016x after it, "+
+			"and the replay has %016x", port.ErrGarbled, hash, own)}
 	}
 	return nil
 }

@@ -120,13 +120,26 @@ func (v *verification) replayFrom(c *tool, bases []archive.Object) error {
 		if r.point().Index == until.Index {
 			break
 		}
-		err := v.Shipped.read(o, func(in io.Reader) error { return r.replayOne(in, o, until) })
-		if err == nil {
-			v.read[o] = true
-			v.Hashes++
-		} else if !errors.Is(err, errThere) {
-			return v.judge(err)
+		differed := r.differs
+		err = v.Shipped.read(o, func(in io.Reader) error { return r.replayOne(in, o, until) })
+		if err != nil {
+			break
 		}
+		if v.read[o] = true; r.differs != nil {
+			continue
+		}
+		if v.Hashes++; differed != nil { // a restore gets past it, so it stays in the spans
+			v.Bad = append(v.Bad, &ObjectError{differed.Object, fmt.Errorf("%w. That leader was "+
+				"wrong: moments from %v on can be restored", differed.Err, o.Point)})
+		}
+	}
+	if err != nil && !errors.Is(err, errThere) {
+		if err = v.judge(err); err != nil || r.differs == nil {
+			return err
+		}
+	}
+	if r.differs != nil {
+		return v.judge(r.differs)
 	}
 	v.reached = node.StateMark{Index: r.point().Index, Hash: r.machine.StateHash()}
 	return nil

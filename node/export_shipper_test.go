@@ -1,0 +1,44 @@
+package node
+
+import (
+	"errors"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/port"
+)
+
+// These are for offline_shipped_test.go.
+
+var NewShippingCluster = newShippingCluster
+
+func (c *cluster) Bucket() port.Bucket { return c.bucket }
+func (c *cluster) SetAway(away bool)   { c.bucket.Trouble.Away = away }
+func (s *seat) Ships()                 { s.ships() }
+func (s *seat) Overwrites(times int)   { s.overwrites(times) }
+func (s *seat) Skew(by time.Duration)  { s.member.ports.Calendar = skewedBy{s, by} }
+func (s *seat) EndsNoBase()            { s.member.ports.Backup.Bucket = baseless{s.c.bucket} }
+
+// Strays changes the state without an entry, as a fault of memory would.
+func (s *seat) Strays() { s.member.views.machine.SkipRevisions(1) }
+
+type skewedBy struct {
+	port.Calendar
+	by time.Duration
+}
+
+func (s skewedBy) Date() time.Time { return s.Calendar.Date().Add(s.by) }
+
+type baseless struct{ port.Bucket }
+
+func (b baseless) Put(name string, write func(io.Writer) error) (int64, error) {
+	if strings.Contains(name, "/base/") {
+		return 0, errors.New("no answer")
+	}
+	return b.Bucket.Put(name, write)
+}
+
+// OwesBase makes a base due.
+func (s *seat) OwesBase() { s.member.shipper.run.Base = archive.Object{} }

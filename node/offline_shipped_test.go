@@ -1,0 +1,137 @@
+package node_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/statemachine"
+)
+
+func lastHistory(t *testing.T, c *node.Cluster) *offline.Shipped {
+	t.Helper()
+	all, err := archive.List(c.Bucket())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &offline.Shipped{Bucket: c.Bucket(), Catalog: all[len(all)-1]}
+}
+
+// restoresAs checks that a moment of the last history has a revision.
+func restoresAs(t *testing.T, c *node.Cluster, at offline.Moment, revision int64) {
+	t.Helper()
+	_, point, err := lastHistory(t, c).StateAt(at, statemachine.Outside{})
+	if err != nil {
+		t.Errorf("the leader says %+v, and a restore: %v", c.Leader().Member().Status().Backup, err)
+	} else if point.Revision != revision {
+		t.Errorf("%v is restored as %v, not as revision %d", at, point, revision)
+	}
+}
+
+// The cluster finds the member out and goes on. The bucket has all entries, and a good base.
+func TestShipped_OutlastsALeaderWhoseStateDiffered(t *testing.T) {
+	blamed := map[archive.Kind]int{}
+	for second := range 20 { // twice the time between two comparisons
+		c, wrong := node.NewShippingCluster(t, 3)
+		for range 30 + second {
+			wrong.Overwrites(1)
+			c.Run(time.Second)
+		}
+		if wrong.Strays(); second >= 10 {
+			wrong.OwesBase()
+		}
+		wrong.Overwrites(1)
+		c.Until("it has ended", func() bool { return errors.Is(wrong.Failure(), node.ErrDiffers) })
+		wrong.Kill()
+		l := c.Leader()
+		for range 10 {
+			l.Overwrites(1)
+			c.Run(time.Minute)
+		}
+		restoresAs(t, c, offline.Moment{}, l.View().Revision())
+		from := lastHistory(t, c)
+		from.Passed = func(bad *offline.ObjectError) { blamed[bad.Object.Kind]++ }
+		_, _, _ = from.StateAt(offline.Moment{}, statemachine.Outside{}) // it was judged above
+		found, err := from.Verify(offline.Means{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, bad := range found.Bad {
+			blamed[bad.Object.Kind]++
+			at := offline.Moment{Index: bad.Object.Index}
+			if _, _, err := from.StateAt(at, statemachine.Outside{}); err == nil && second < 10 {
+				t.Errorf("%v is restored, though no hash confirms it", at)
+			}
+		}
+	}
+	if blamed[archive.Log] == 0 || blamed[archive.Base] == 0 {
+		t.Errorf("the wrong leaders have shipped %v", blamed)
+	}
+}
+
+// TestShipper_ABaseFollowsEntriesThatNobodyHasNoted, with a restart before that base is there.
+func TestShipped_TheBaseAfterAnotherLogOutlastsARestart(t *testing.T) {
+	c, l := node.NewShippingCluster(t, 1)
+	c.Run(time.Minute)
+	old := l.Disk().Clone()
+	l.Overwrites(3)
+	l.Ships()
+	l.Kill()
+	c.SetAway(true)
+	l.SetDisk(old)
+	l.Open()
+	c.Leader().Overwrites(9)
+	l.Kill()
+	c.SetAway(false)
+	l.Open()
+	l.EndsNoBase()
+	c.Run(3 * time.Second)
+	l.Kill()
+	l.Open()
+	c.Leader().Overwrites(1)
+	c.Run(10 * time.Minute)
+	restoresAs(t, c, offline.Moment{}, l.View().Revision())
+}
+
+// The clock is right at the moment that is asked for, and for minutes around it.
+func TestShipped_AClockThatWasWrongAtAnotherTime(t *testing.T) {
+	const year = 365 * 24 * time.Hour // so that no time is before 1970
+	for name, skew := range map[string]struct{ before, after time.Duration }{
+		"never":        {},
+		"ahead before": {before: 48 * time.Hour},
+		"behind after": {after: -48 * time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, l := node.NewShippingCluster(t, 1)
+			writes := func(minutes int, skew time.Duration) {
+				l.Skew(year + skew)
+				for range minutes {
+					l.Overwrites(1)
+					c.Run(time.Minute)
+				}
+			}
+			writes(1, 0)
+			writes(1, skew.before)
+			writes(5, 0)
+			at := l.Date().Add(year - time.Second)
+			revision := l.View().Revision()
+			writes(5, 0)
+			writes(1, skew.after)
+			writes(5, 0)
+			if name == "never" {
+				restoresAs(t, c, offline.Moment{Time: at}, revision)
+				return
+			}
+			_, _, err := lastHistory(t, c).StateAt(offline.Moment{Time: at}, statemachine.Outside{})
+			if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("after revision %d ", revision)) {
+				t.Errorf("revision %d is not offered: error %v", revision, err)
+			}
+			restoresAs(t, c, offline.Moment{Revision: revision}, revision)
+		})
+	}
+}

@@ -1,0 +1,41 @@
+package node
+
+import (
+	"testing"
+	"time"
+)
+
+func TestShipper_AFollowerWhoseClockLagsRaisesNoAlert(t *testing.T) {
+	for _, lag := range []time.Duration{0, time.Second, 10 * time.Second} {
+		c, l := newShippingCluster(t, 3)
+		s := c.seat(l.id%3 + 1)
+		s.Skew(-lag)
+		var most time.Duration
+		for end := c.now() + 2*time.Minute; c.now() < end; c.run(50 * time.Millisecond) {
+			l.apply(put("k", 0))
+			most = max(most, s.member.Status().Backup.Unshipped)
+		}
+		if most > time.Minute {
+			t.Errorf("with a lag of %v it says %v, and the leader %v", lag, most,
+				l.member.Status().Backup.Unshipped)
+		}
+	}
+}
+
+func TestShipper_AClockThatWasAheadStopsNoPruning(t *testing.T) {
+	for _, ahead := range []time.Duration{0, 365 * 24 * time.Hour} {
+		c, l := newShippingCluster(t, 1)
+		l.member.config.Limits.BaseInterval, l.member.config.BackupKeep = time.Minute, 2*time.Minute
+		l.Skew(ahead)
+		for range 20 {
+			l.overwrites(1)
+			c.run(time.Minute)
+			l.Skew(0)
+		}
+		bases, b := 0, l.member.Status().Backup
+		_ = c.bucket.List(b.History+"/base/", "", func(string, int64) bool { bases++; return true })
+		if bases > 6 {
+			t.Errorf("once ahead by %v: %d bases are kept, and it says %+v", ahead, bases, b)
+		}
+	}
+}

@@ -16,6 +16,12 @@ import (
 // It is the CRC-32C over the name of etcd's table, "key", and then over each row in order: the revision in etcd's form, and the stored
 // key-value. The rows are all changes after the compacted revision, and, from up to that revision, the versions that a read at rev sees.
 func (v *View) HashKV(rev int64) (hash uint32, compactRevision int64, err error) {
+	return v.HashKVBumped(rev, 0)
+}
+
+// HashKVBumped is the HashKV of an etcd whose revision a restore has bumped to a revision that is
+// compacted here; 0: none has. etcdutl leaves an empty row there, which no compaction removes.
+func (v *View) HashKVBumped(rev, bumped int64) (hash uint32, compactRevision int64, err error) {
 	rev = max(rev, 0)
 	if err := v.keys.checkRevision(rev); err != nil {
 		return 0, 0, err
@@ -24,7 +30,14 @@ func (v *View) HashKV(rev int64) (hash uint32, compactRevision int64, err error)
 		rev = v.keys.rev
 	}
 	h := rowHash{crc: crc32.Update(0, castagnoli, []byte("key"))}
-	for _, ver := range v.keptAt(rev) {
+	kept := v.keptAt(rev)
+	for ; len(kept) > 0 && kept[0].Main() < bumped; kept = kept[1:] {
+		h.add(kept[0])
+	}
+	if bumped > 0 {
+		h.crc = crc32.Update(h.crc, castagnoli, h.rowKey(Revision{Main: bumped}))
+	}
+	for _, ver := range kept {
 		h.add(ver)
 	}
 	for pos := v.log.Find(v.keys.compacted + 1); pos < v.log.End() && v.log.At(pos).Main() <= rev; pos++ {
@@ -68,8 +81,7 @@ type rowHash struct {
 // add hashes one row. The row's key is the revision: two numbers, and a mark if the row is a deletion. Of a deletion etcd stores only the key that was
 // deleted.
 func (h *rowHash) add(ver *store.Version) {
-	b := binary.BigEndian.AppendUint64(h.buf[:0], uint64(ver.Main()))
-	b = binary.BigEndian.AppendUint64(append(b, '_'), uint64(ver.Sub()))
+	b := h.rowKey(ver.Revision())
 	if ver.Deleted() {
 		row := store.KeyValue{Key: ver.Key()}
 		b = row.Append(append(b, 't'))
@@ -78,4 +90,10 @@ func (h *rowHash) add(ver *store.Version) {
 		h.crc = ver.UpdateCRC(crc32.Update(h.crc, castagnoli, b))
 	}
 	h.buf = b
+}
+
+// rowKey is a revision in etcd's form.
+func (h *rowHash) rowKey(r Revision) []byte {
+	b := binary.BigEndian.AppendUint64(h.buf[:0], uint64(r.Main))
+	return binary.BigEndian.AppendUint64(append(b, '_'), uint64(r.Sub))
 }

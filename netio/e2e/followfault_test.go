@@ -18,10 +18,12 @@ import (
 )
 
 // The source goes back to a copy of its directory, so its cluster's id stays. Where it then writes
-// past the shadow, only the revision that both have can tell.
+// past the shadow, only the revision that both have can tell, or else its compaction.
 func TestFollow_StopsAtASourceThatWasRestored(t *testing.T) {
 	t.Parallel()
-	for name, later := range map[string]int{"behind the shadow": 0, "past the shadow": 20} {
+	for name, later := range map[string]int{
+		"behind the shadow": 0, "past the shadow": 20, "compacted": 20,
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			source := newSource(t, 1).startAll()
@@ -34,6 +36,10 @@ func TestFollow_StopsAtASourceThatWasRestored(t *testing.T) {
 			s := startShadow(t, source.startAll(), 1)
 			putSome(t, source, "lost", 10)
 			s.awaitEqual("before the restore")
+			if name == "compacted" { // no revision is left that a watch could repeat
+				noError(t, errorOf(newClient(t, m).Compact(t.Context(), headRevision(t, source))))
+				s.sameHashes()
+			}
 			s.members[0].stop()
 			m.kill()
 			if err := errors.Join(os.RemoveAll(m.dir), os.Rename(backup, m.dir)); err != nil {
@@ -43,7 +49,9 @@ func TestFollow_StopsAtASourceThatWasRestored(t *testing.T) {
 			s.startAll()
 			s.awaitStopped("it was restored")
 			s.holds("lost", 10)
-			s.holds("other", 0)
+			if name != "compacted" { // that is found by the next comparison only
+				s.holds("other", 0)
+			}
 		})
 	}
 }

@@ -61,6 +61,18 @@ func (f *File) Stored(from statemachine.Revision, visit func(statemachine.Stored
 	})
 }
 
+// Bumped returns the revision of the last empty row, which Stored leaves out; 0: there is none.
+func (f *File) Bumped() (revision int64, err error) {
+	err = f.Rows(keyBucket, func(key, value []byte) error {
+		r, _, err := readRevision(key)
+		if len(value) == 0 {
+			revision = r.Main
+		}
+		return err
+	})
+	return revision, err
+}
+
 // readRevision reads a key of the bucket "key".
 func readRevision(key []byte) (r statemachine.Revision, deletion bool, err error) {
 	deletion = len(key) == revisionBytes+1 && key[revisionBytes] == deletionMark

@@ -24,14 +24,18 @@ type hashing struct {
 	asks int
 	// differed is the endpoint whose hash was another one at the last comparison; empty: none.
 	differed string
+	// bumped is the revision to which a restore has once bumped the source; 0: none has. etcd's hash
+	// depends on it, and only a snapshot tells. bumpKnown says that this leader has looked at one.
+	bumped    int64
+	bumpKnown bool
 }
 
 // compareIfDue goes by the state's time, so that changes of leader do not burden the source.
 func (l *Leader) compareIfDue(done func(error)) {
 	f := l.state()
 	age := time.Duration(l.UnixMs()-f.EqualUnixMs) * time.Millisecond
-	if l.differed == "" && (f.Equal > 0 && age >= 0 && age < l.Compare ||
-		l.tried && l.Now().Sub(l.triedAt) < l.Compare/retriesMost) {
+	if l.differed == "" && f.Equal > 0 && age >= 0 && age < l.Compare ||
+		l.tried && l.Now().Sub(l.triedAt) < l.Compare/retriesMost {
 		done(l.failure)
 		return
 	}
@@ -82,25 +86,57 @@ func (l *Leader) compare(step uint64, end func(error)) {
 	}
 	if v.Keys() == 0 { // etcd then hashes whatever its compaction has not removed yet
 		v.Release()
-		equal()
+		l.askEmpty(endpoint, revision, then(done, equal))
 		return
 	}
 	var own uint32
 	var compacted int64
 	var err error
-	l.Lane.Run(func() { own, compacted, err = v.HashKV(revision) }, func() {
+	bumped, certain := l.bumped, l.bumpKnown || v.CompactRevision() <= 0 // a bump also compacts
+	l.Lane.Run(func() { own, compacted, err = v.HashKVBumped(revision, bumped) }, func() {
 		if v.Release(); l.ended {
 			return
 		}
 		then(done, func() {
 			l.askHash(endpoint, revision, compacted, done, func(theirs uint32) {
-				if theirs == own {
+				switch {
+				case theirs == own:
 					equal()
-					return
+				case certain:
+					done(l.differs(endpoint, fmt.Sprintf("at revision %d, %s has the hash %d, and "+
+						"the shadow has %d", revision, endpoint, theirs, own)))
+				default:
+					l.findBump(endpoint, done)
 				}
-				done(l.differs(endpoint, revision, theirs, own))
 			})
 		})(err)
+	})
+}
+
+// findBump fetches a snapshot for hashing.bumped, and makes the next comparison due.
+func (l *Leader) findBump(endpoint string, done func(error)) {
+	again := func() {
+		l.tried = false
+		done(errNotYet)
+	}
+	l.fetch(endpoint, then(done, again), func(s *fetched, done func(error)) {
+		s.close()
+		done(nil)
+	})
+}
+
+// askEmpty fails unless the source has no key at a revision.
+func (l *Leader) askEmpty(endpoint string, revision int64, done func(error)) {
+	all := HeadRequest()
+	all.RangeEnd, all.Revision = []byte{0}, revision
+	ask(l, endpoint, all, func(r *pb.RangeResponse, err error) {
+		if is(err, rpctypes.ErrGRPCCompacted) {
+			err = errNotYet
+		} else if err == nil && r.GetCount() > 0 {
+			err = l.differs(endpoint, fmt.Sprintf("at revision %d, %s has %d keys, and the shadow "+
+				"has none", revision, endpoint, r.GetCount()))
+		}
+		done(err)
 	})
 }
 
@@ -118,7 +154,10 @@ func (l *Leader) askHash(endpoint string, revision, compacted int64, done func(e
 				done(errNotYet)
 			case err != nil:
 				done(err)
-			case max(0, r.GetCompactRevision()) != max(0, compacted),
+			case max(0, r.GetCompactRevision()) < compacted:
+				done(l.differs(endpoint, fmt.Sprintf("the source had compacted to revision %d, and "+
+					"%s has not: it was restored, or has lost data", compacted, endpoint)))
+			case r.GetCompactRevision() > max(0, compacted),
 				request.Revision == 0 && r.GetHeader().GetRevision() != revision:
 				l.compacted = max(l.compacted, r.GetCompactRevision())
 				done(errNotYet)
@@ -129,15 +168,14 @@ func (l *Leader) askHash(endpoint string, revision, compacted int64, done func(e
 	})
 }
 
-func (l *Leader) differs(endpoint string, revision int64, theirs, own uint32) error {
+// differs has another member asked at once. If this was that one, it stops the shadow.
+func (l *Leader) differs(endpoint, how string) error {
 	markDiffers.Hit()
-	text := fmt.Sprintf("at revision %d, %s has the hash %d, and the shadow has %d", revision,
-		endpoint, theirs, own)
 	if l.differed != "" {
-		return errApart(text)
+		return errApart(how)
 	}
-	l.differed = endpoint
+	l.differed, l.tried = endpoint, false
 	l.Logger.Log(port.Warn, "a member of the source has another hash than the shadow; asking again",
-		"endpoint", endpoint, "revision", revision, "its-hash", theirs, "own-hash", own)
-	return errors.New(text)
+		"endpoint", endpoint, "how", how)
+	return errors.New(how)
 }

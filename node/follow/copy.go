@@ -52,15 +52,24 @@ func (l *Leader) fetch(endpoint string, end func(error), next func(*fetched, fun
 			return
 		}
 		s := &fetched{close: file.Close}
+		// The look for a bump reads all rows, for which a frozen source is not to wait.
+		frozen := l.state().Phase.Promoting() && l.state().Compared
+		var bumped int64
 		l.Lane.Run(func() {
 			if s.File, err = backup.Open(file, file.Size()); err == nil {
 				s.Imported, err = s.Aside()
+			}
+			if err == nil && !frozen {
+				bumped, err = s.Bumped()
 			}
 		}, func() {
 			if err != nil || l.ended {
 				file.Close()
 				fail(err)
 				return
+			}
+			if !frozen {
+				l.bumped, l.bumpKnown = bumped, true
 			}
 			next(s, done)
 		})

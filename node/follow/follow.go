@@ -65,6 +65,8 @@ type Leader struct {
 	head, compacted int64
 	// leads is the source's leader as of the last survey, and term the highest term seen.
 	leads, term uint64
+	// versions are what the endpoints have last said of theirs. Looked up, never ranged.
+	versions map[string]string
 
 	chores [choreCount]chore
 	told   []string // see tell
@@ -97,7 +99,7 @@ const (
 
 // New begins a term. The member must have applied an entry of it.
 func New(o Options, h Host) *Leader {
-	l := &Leader{Options: o, Host: h, usersAt: h.Now()}
+	l := &Leader{Options: o, Host: h, usersAt: h.Now(), versions: map[string]string{}}
 	l.quietAt = h.Now().Add(2 * port.SourcePatience)
 	for i := range l.chores {
 		l.chores[i].due = h.Now()

@@ -27,7 +27,8 @@ type rig struct {
 	now     port.Instant
 	turns   []func()
 
-	head int64
+	head, keys int64
+	version    string
 	// listed says that the source lists the alarm, and holds that it refuses writes for it.
 	listed, holds bool
 	// down says that all endpoints refuse connections. foreign ones lead to another cluster.
@@ -141,7 +142,7 @@ func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, err
 	}
 	switch q := request.(type) {
 	case *pb.StatusRequest:
-		return &pb.StatusResponse{Header: h, Leader: 1}, nil
+		return &pb.StatusResponse{Header: h, Leader: 1, Version: r.version}, nil
 	case *pb.MemberListRequest:
 		return &pb.MemberListResponse{Header: h, Members: []*pb.Member{{ID: 1}}}, nil
 	case *pb.LeaseLeasesRequest:
@@ -156,7 +157,7 @@ func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, err
 	case *pb.AlarmRequest:
 		return r.answerAlarm(q, h), nil
 	}
-	return &pb.RangeResponse{Header: h}, nil
+	return &pb.RangeResponse{Header: h, Count: r.keys}, nil
 }
 
 // answerAlarm is etcd 3.4's: without a header, and an alarm that is listed is not raised again.
@@ -283,6 +284,27 @@ func TestLeader_ASecondOpinionIsOfAnotherMember(t *testing.T) {
 			if r.hasher() == "b" {
 				t.Fatalf("of %v, b is asked again", endpoints)
 			}
+		}
+	}
+}
+
+func TestLeader_AnEmptyShadowIsComparedToo(t *testing.T) {
+	r := newRig(t, "a")
+	r.keys = 1
+	if f := r.following().state(); f.Equal != 0 || !strings.Contains(f.Stopped, "has 1 keys") {
+		t.Errorf("the source has a key, and the shadow is at %+v", f)
+	}
+}
+
+func TestLeader_TakesNoCompactedRevisionOfAnOldEtcd(t *testing.T) {
+	for version, stops := range map[string]bool{
+		"3.4.33": true, "3.4.34": false, "3.5.15": true, "3.5.16": false, "3.7.3": false,
+	} {
+		r := newRig(t, "a").following()
+		r.version, r.head, r.compacted = version, 2, 2
+		r.closeFeed()
+		if r.pass(time.Second); (r.state().Stopped != "") != stops {
+			t.Errorf("with etcd %s the shadow is at %+v", version, r.state())
 		}
 	}
 }

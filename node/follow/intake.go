@@ -86,6 +86,13 @@ func (l *Leader) watch(endpoint string, head int64, done func(error)) {
 	if copies {
 		from = head
 	}
+	// A copy is compared as soon as it is whole.
+	if version := l.versions[endpoint]; l.compacted == from+1 && dropsDeletions(version) &&
+		f.Phase != statemachine.Copying {
+		done(errApart(fmt.Sprintf("the source has compacted to revision %d, which the shadow "+
+			"lacks, and of which etcd %s keeps no deletions", l.compacted, version)))
+		return
+	}
 	// The watch repeats a revision if it can. Some etcds lack deletions at the compacted one.
 	if from <= max(1, l.compacted) {
 		from++
@@ -105,6 +112,14 @@ func (l *Leader) watch(endpoint string, head int64, done func(error)) {
 	} else {
 		pass()
 	}
+}
+
+// dropsDeletions says whether a version of etcd compacts the deletions of the very revision that it
+// compacts to. A watch from there gets half a revision.
+func dropsDeletions(version string) bool {
+	var minor, patch int
+	_, _ = fmt.Sscanf(version, "3.%d.%d", &minor, &patch) // any other is a later one
+	return minor == 4 && patch <= 33 || minor == 5 && patch <= 15
 }
 
 // passage passes the events of one feed on.

@@ -108,7 +108,15 @@ func (l *Leader) askHead(endpoint string, done func(error), next func(head int64
 // look finds the source's revision, and follows its compactions.
 func (l *Leader) look(done func(error)) {
 	endpoint := l.endpoint()
-	l.askHead(endpoint, done, func(int64) {
+	failed := func(err error) {
+		// An open watch outlasts a login. But the users that protect its keys could not be copied.
+		if is(err, rpctypes.ErrGRPCUserEmpty) || is(err, rpctypes.ErrGRPCAuthFailed) ||
+			is(err, rpctypes.ErrGRPCPermissionDenied) {
+			l.closeFeed()
+		}
+		done(err)
+	}
+	l.askHead(endpoint, failed, func(int64) {
 		l.askCompacted(endpoint, then(done, func() { l.compact(done) }))
 	})
 }
@@ -161,7 +169,7 @@ func (l *Leader) survey(done func(error)) {
 			for i, one := range l.Endpoints {
 				ask(l, one, &pb.StatusRequest{}, func(r *pb.StatusResponse, err error) {
 					if err == nil {
-						said[i] = r
+						said[i], l.versions[one] = r, r.GetVersion()
 					} else if errors.As(err, new(errApart)) {
 						apart = err
 					}

@@ -20,6 +20,7 @@ func (s *seat) Ships()                 { s.ships() }
 func (s *seat) Overwrites(times int)   { s.overwrites(times) }
 func (s *seat) Skew(by time.Duration)  { s.member.ports.Calendar = skewedBy{s, by} }
 func (s *seat) EndsNoBase()            { s.member.ports.Backup.Bucket = baseless{s.c.bucket} }
+func (s *seat) EndsBases()             { s.member.ports.Backup.Bucket = s.c.bucket }
 
 // Strays changes the state without an entry, as a fault of memory would.
 func (s *seat) Strays() { s.member.views.machine.SkipRevisions(1) }

@@ -128,7 +128,8 @@ func TestShipped_AClockThatWasWrongAtAnotherTime(t *testing.T) {
 				return
 			}
 			_, _, err := lastHistory(t, c).StateAt(offline.Moment{Time: at}, statemachine.Outside{})
-			if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("after revision %d ", revision)) {
+			if err == nil ||
+				!strings.Contains(err.Error(), fmt.Sprintf("after revision %d ", revision)) {
 				t.Errorf("revision %d is not offered: error %v", revision, err)
 			}
 			restoresAs(t, c, offline.Moment{Revision: revision}, revision)

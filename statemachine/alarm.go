@@ -105,19 +105,19 @@ func (m *Machine) refusedByAlarm(r *pb.InternalRaftRequest) error {
 			return rpctypes.ErrGRPCCorrupt
 		}
 	}
-	if m.refusesAll() && (r.Put != nil || r.LeaseGrant != nil || r.Txn != nil && txnHasPut(r.Txn)) {
+	if m.refusesAll() && (r.Put != nil || r.LeaseGrant != nil || r.Txn != nil && TxnHasPut(r.Txn)) {
 		markNoSpace.Hit()
 		return rpctypes.ErrGRPCNoSpace
 	}
 	return nil
 }
 
-// txnHasPut says whether a branch of the transaction, or of one nested in it, has a put. When space is out etcd refuses such a transaction, also if the
+// TxnHasPut says whether a branch of the transaction, or of one nested in it, has a put. When space is out etcd refuses such a transaction, also if the
 // branch with the put would not run.
-func txnHasPut(r *pb.TxnRequest) bool {
+func TxnHasPut(r *pb.TxnRequest) bool {
 	for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
-			if op.GetRequestPut() != nil || op.GetRequestTxn() != nil && txnHasPut(op.GetRequestTxn()) {
+			if op.GetRequestPut() != nil || op.GetRequestTxn() != nil && TxnHasPut(op.GetRequestTxn()) {
 				return true
 			}
 		}

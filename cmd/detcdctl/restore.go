@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -168,7 +169,8 @@ func (a *app) restore(cmd *cobra.Command, r *restoring) error {
 	}
 	if len(passed) > 0 {
 		return fail(exitError, "%s. Leases that are renewed need no restore; for other keys, "+
-			"--revision=%d tries again. %s", written, r.revision, takeBack)
+			"--revision=%d tries again. Then start kube-controller-manager, if it is stopped. %s",
+			written, r.revision, takeBack)
 	}
 	outcome := "Done"
 	if kube.forced {
@@ -207,16 +209,23 @@ func (a *app) planRestore(r *restoring) (kube *kubeCheck, err error) {
 func (a *app) carryOutAll(r *restoring) (revision int64, passed []error, err error) {
 	done, total := 0, len(r.plan.Changes)
 	defer a.progress(func() string { return fmt.Sprintf("restoring %d keys", total) }).stop()
+	inUse := map[string]bool{} // the namespaces of those keys
 	for part := range r.parts() {
+		key := string(part[0].Key())
+		if deletesNamespace(part[0], inUse) {
+			passed = append(passed, fmt.Errorf("%w an object in %q meanwhile", errChanged, key))
+			continue
+		}
 		revision, err = r.carryOut(part)
 		if errors.Is(err, errChanged) && ofKubernetes(part[0]) {
-			passed = append(passed, err)
+			passed, inUse[path.Base(path.Dir(key))] = append(passed, err), true
 			continue
 		}
 		if err != nil {
 			// Not "the same command": --to=10m is another time by then.
-			return 0, nil, fail(exitError, "%w (%d of %d keys are done; --revision=%d goes on from "+
-				"here, and --revision=%d takes it back)", err, done, total, r.revision, r.plan.Now)
+			return 0, nil, fail(exitError, "%w (%d of %d keys are done; --revision=%d goes on "+
+				"from here, and --revision=%d takes it back)",
+				err, done, total, r.revision, r.plan.Now)
 		}
 		done += len(part)
 	}

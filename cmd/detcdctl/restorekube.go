@@ -50,6 +50,12 @@ func ownersFirst(a, b show.Change) int {
 	return cmp.Compare(rank(a), rank(b))
 }
 
+// deletesNamespace says whether a change deletes one of the namespaces with these names.
+func deletesNamespace(c show.Change, names map[string]bool) bool {
+	dir, name := path.Split(string(c.Key()))
+	return c.Then == nil && names[name] && strings.HasSuffix(dir, "/"+kubeNamespaces)
+}
+
 // kubeCheck is what a restore knows of the Kubernetes clusters whose objects it changes. Several
 // may share a store, each with its prefix. The zero value is for a restore that touches none.
 type kubeCheck struct {
@@ -263,7 +269,11 @@ func (k *kubeCheck) checkOrphans(c *kubeCluster, now int64) error {
 		}
 		key := string(kv.Key)
 		resource, name := path.Split(path.Dir(key[len(c.prefix):]))
-		if _, planned := c.change(key); resource != "" && going[name] && !planned {
+		// An object in no namespace has the key RESOURCE/NAME, or GROUP/RESOURCE/NAME.
+		if resource == "" || strings.Count(resource, "/") == 1 && strings.Contains(resource, ".") {
+			continue
+		}
+		if _, planned := c.change(key); going[name] && !planned {
 			delete(going, name)
 			k.object("The namespace %q would go, and leave objects such as %q. Delete it with "+
 				"kubectl.", name, key)

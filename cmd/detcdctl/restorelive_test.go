@@ -31,7 +31,8 @@ func TestRestore_GetsPastALeaseThatIsRenewed(t *testing.T) {
 		}
 	}()
 	code, _, said := u.try("restore", kubeUsualPrefix, "--prefix", revision)
-	if code != exitError || !strings.Contains(said, "Not restored: somebody else has changed \""+node) {
+	if code != exitError ||
+		!strings.Contains(said, "Not restored: somebody else has changed \""+node) {
 		t.Errorf("exit %d: %s", code, said)
 	}
 	const pods = kubeUsualPrefix + "pods/shop/"
@@ -50,4 +51,33 @@ func TestRestore_LeavesNoObjectsWithoutTheirNamespace(t *testing.T) {
 	u.do(clientv3.OpDelete(kubeUsualPrefix + "pods/shop/a"))
 	u.ctl(restore...)
 	u.expect(shop, map[string]string{}, "without objects")
+}
+
+// The key of a custom resource without a namespace is GROUP/PLURAL/NAME.
+func TestRestore_ANamespaceThatIsNamedLikeAResource(t *testing.T) {
+	u := newUndoing(t)
+	const tenants = kubeUsualPrefix + "namespaces/tenants"
+	before := u.do(clientv3.OpPut(kubeUsualPrefix+kubeLandmark, anObject),
+		clientv3.OpPut(kubeUsualPrefix+"example.com/tenants/one", anObject))
+	u.do(clientv3.OpPut(tenants, anObject))
+	u.ctl("restore", tenants, fmt.Sprint("--revision=", before))
+}
+
+// A kubelet writes the status of a pod while restore waits.
+func TestRestore_KeepsTheNamespaceOfAnObjectThatItPasses(t *testing.T) {
+	u := newUndoing(t)
+	const shop, pod = kubeUsualPrefix + "namespaces/shop", kubeUsualPrefix + "pods/shop/a"
+	before := u.do(clientv3.OpPut(kubeUsualPrefix+kubeLandmark, anObject),
+		clientv3.OpPut(kubeUsualPrefix+kubeControllers, aLease(2)))
+	u.do(clientv3.OpPut(shop, anObject))
+	u.do(clientv3.OpPut(pod, anObject))
+	go func() {
+		for ctx := t.Context(); ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+			_, _ = u.client.Put(ctx, pod, anObject)
+		}
+	}()
+	_, _, said := u.try("restore", kubeUsualPrefix, "--prefix", fmt.Sprint("--revision=", before))
+	if !strings.Contains(said, pod) || len(u.state(shop)) == 0 {
+		t.Errorf("the pod and its namespace do not both stay: %s", said)
+	}
 }

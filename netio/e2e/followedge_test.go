@@ -32,7 +32,8 @@ func TestFollow_ASourceWhoseRevisionWasOnceBumped(t *testing.T) {
 	m := source.members[0]
 	runs(t, stockUtl(t), "snapshot", "restore", savedAt(t, old.members[0]), "--data-dir", m.dir,
 		"--name", m.name, "--initial-cluster", m.name+"="+m.peerURL(),
-		"--initial-advertise-peer-urls", m.peerURL(), "--bump-revision=1000", "--mark-compacted")
+		"--initial-advertise-peer-urls", m.peerURL(),
+		"--bump-revision=1000", "--mark-compacted")
 	putSome(t, source.startAll(), "late", 5)
 	must[*clientv3.CompactResponse](t)(newClient(t, m).Compact(t.Context(),
 		headRevision(t, source)-1, clientv3.WithCompactPhysical()))
@@ -111,10 +112,29 @@ func TestFollow_ShowsNobodyWhatTheSourceHasSinceProtected(t *testing.T) {
 		}
 		return nil
 	})
-	put(t, newClient(t, &member{client: m.client, login: login{"root", "root-word"}}), "secret", "1")
+	root := newClient(t, &member{client: m.client, login: login{"root", "root-word"}})
+	put(t, root, "secret", "1")
 	s.await("it says why", func(now *inspectpb.ShadowStatus) bool { return now.GetTrouble() != "" })
 	got, err := s.client.Get(t.Context(), "secret", clientv3.WithSerializable())
 	if err == nil && got.Count > 0 {
 		t.Errorf("it is read without a login: %v", s.statusNow())
 	}
+}
+
+// Only the last of the empty rows counts, also where nothing was written since.
+func TestFollow_AnIdleSourceThatWasBumpedTwice(t *testing.T) {
+	t.Parallel()
+	source := newSource(t, 1).startAll()
+	for range 2 {
+		putSome(t, source, "early", 5)
+		file := savedAt(t, source.members[0])
+		source = newSource(t, 1)
+		m := source.members[0]
+		runs(t, stockUtl(t), "snapshot", "restore", file, "--data-dir", m.dir,
+			"--name", m.name, "--initial-cluster", m.name+"="+m.peerURL(),
+			"--initial-advertise-peer-urls", m.peerURL(),
+			"--bump-revision=1000", "--mark-compacted")
+		source.startAll()
+	}
+	startShadow(t, source, 1).awaitEqual("at the bumped revision")
 }

@@ -63,7 +63,8 @@ func TestImport_OfAKilledClusterUnderLoad(t *testing.T) {
 	from.start()
 	from.awaitServing()
 	holdsAll(t, from, acked)
-	if after := hashOf(t, from); after.Hash != hash.Hash || after.Header.Revision != hash.HashRevision {
+	if after := hashOf(t, from); after.Hash != hash.Hash ||
+		after.Header.Revision != hash.HashRevision {
 		t.Errorf("stock etcd has the hash %v, and detcd had %v", after, hash)
 	}
 }

@@ -77,9 +77,10 @@ func TestTakeover_TheEndOfTheLogHasTheEffectThatItHad(t *testing.T) {
 			} else {
 				refuses(t, next.members[0], "some versions of etcd take", "move by a snapshot")
 				m.start()
-				eventually(t, "etcd has applied its log", func() error { // a login before that is void
-					return errorOf(output(ourEtcdctl(t), "--endpoints", m.client, "--user=root:root",
-						"get", "later"))
+				// Until then a login finds authentication off.
+				eventually(t, "etcd has applied its log", func() error {
+					return errorOf(output(ourEtcdctl(t), "--endpoints", m.client,
+						"--user=root:root", "get", "later"))
 				})
 				file := filepath.Join(t.TempDir(), "snapshot")
 				m.saveTo(ourEtcdctl(t), file)

@@ -83,10 +83,9 @@ func (t *tail) apply(e *raftpb.Entry) error {
 // alone. A directory does not say which patch release has written it.
 func dependsOnVersion(v *statemachine.View, who statemachine.Caller, r *pb.TxnRequest) bool {
 	judged := &pb.TxnRequest{Compare: r.Compare} // what all versions look at
-	var nests, puts bool
+	puts := false
 	for _, op := range slices.Concat(r.Success, r.Failure) {
 		if op.GetRequestTxn() != nil {
-			nests = true
 			continue
 		}
 		if put := op.GetRequestPut(); put != nil {
@@ -101,7 +100,7 @@ func dependsOnVersion(v *statemachine.View, who statemachine.Caller, r *pb.TxnRe
 	if v.Access(who).Txn(judged) != nil || full && puts {
 		return false // all refuse it
 	}
-	return v.Access(who).Txn(r) != nil || full && nests
+	return v.Access(who).Txn(r) != nil || full && statemachine.TxnHasPut(r)
 }
 
 // caller is on whose behalf a request is made. It is false where etcd refuses whoever makes it: it does so with requests about keys after any change of users or roles.

@@ -58,3 +58,20 @@ func TestTail_RefusesWhatOnlyEtcdCanTell(t *testing.T) {
 		}
 	}
 }
+
+// Only puts cost space, in all versions.
+func TestTail_TakesANestedDeletionWithoutSpace(t *testing.T) {
+	inner := &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{
+		RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("k")}}}}}
+	nested := &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: inner}}
+	log := newTail(begun(t), 7, nil)
+	for _, r := range []*pb.InternalRaftRequest{
+		{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE}},
+		{Txn: &pb.TxnRequest{Success: []*pb.RequestOp{nested}}},
+	} {
+		data, err := proto.Marshal(r)
+		if err = errors.Join(err, log.apply(&raftpb.Entry{Data: data})); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -105,7 +105,8 @@ func TestPrune(t *testing.T) {
 			b.Set(other, []byte("x"))
 			want.Set(other, []byte("x"))
 		}
-		if _, err := archive.Prune(b, "h", time.Unix(c.from+60, 0), time.Minute, c.most); err != nil ||
+		now := time.Unix(c.from+60, 0)
+		if _, err := archive.Prune(b, "h", now, time.Minute, c.most); err != nil ||
 			!slices.Equal(names(b), names(want)) {
 			t.Errorf("from %d on, %d at most: %v is left, %v", c.from, c.most, names(b), err)
 		}

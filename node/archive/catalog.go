@@ -138,7 +138,9 @@ const skewMost = time.Minute
 // that a clock has also gone back over it by more than skewMost: then that time tells no moment.
 func (c *Catalog) Crossings(t time.Time) (after []Point, setBack bool) {
 	all := slices.Concat(c.Bases, c.Logs)
-	slices.SortStableFunc(all, func(a, b Object) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortFunc(all, func(a, b Object) int {
+		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.UnixMs, b.UnixMs))
+	})
 	for i := 1; i < len(all); i++ {
 		switch was, is := all[i-1].Time(), all[i].Time(); {
 		case was.Before(t) && !is.Before(t):

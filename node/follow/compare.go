@@ -24,8 +24,8 @@ type hashing struct {
 	asks int
 	// differed is the endpoint whose hash was another one at the last comparison; empty: none.
 	differed string
-	// bumped is the revision to which a restore has once bumped the source; 0: none has. etcd's hash
-	// depends on it, and only a snapshot tells. bumpKnown says that this leader has looked at one.
+	// bumped is the revision to which a restore has once bumped the source; 0: none has. etcd's
+	// hash depends on it, and only a snapshot tells. bumpKnown says that this leader has read one.
 	bumped    int64
 	bumpKnown bool
 }
@@ -155,8 +155,8 @@ func (l *Leader) askHash(endpoint string, revision, compacted int64, done func(e
 			case err != nil:
 				done(err)
 			case max(0, r.GetCompactRevision()) < compacted:
-				done(l.differs(endpoint, fmt.Sprintf("the source had compacted to revision %d, and "+
-					"%s has not: it was restored, or has lost data", compacted, endpoint)))
+				done(l.differs(endpoint, fmt.Sprintf("the source had compacted to revision %d, "+
+					"and %s has not: it was restored, or has lost data", compacted, endpoint)))
 			case r.GetCompactRevision() > max(0, compacted),
 				request.Revision == 0 && r.GetHeader().GetRevision() != revision:
 				l.compacted = max(l.compacted, r.GetCompactRevision())

@@ -113,8 +113,8 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 			err = r.differs
 			// The base may be what is wrong. One other is tried: each costs a whole replay.
 			if _, refused := baseFor(catalog.Without(base), at); refused == nil && len(bad) == 0 {
-				err = &ObjectError{base, errors.New("the log after it leads to another state than " +
-					"the leader had")}
+				err = &ObjectError{base, errors.New("it, or the log after it, leads to another " +
+					"state than the leader had")}
 			}
 		}
 		var one *ObjectError
@@ -255,7 +255,7 @@ func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) err
 		case at.Time.IsZero() && at.place(r.point()) >= 0:
 			return errThere
 		}
-		return r.apply(e, at)
+		return r.apply(e, o, at)
 	})
 	if err != nil {
 		return err
@@ -265,22 +265,24 @@ func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) err
 	if own := r.machine.StateHash(); hash == own {
 		r.differs = nil
 	} else if !cut && r.differs == nil {
-		r.differs = &ObjectError{o, fmt.Errorf("%w: the leader's state had the hash %016x after it, "+
-			"and the replay has %016x", port.ErrGarbled, hash, own)}
+		r.differs = &ObjectError{o, fmt.Errorf("%w: the leader's state had the hash %016x after "+
+			"it, and the replay has %016x", port.ErrGarbled, hash, own)}
 	}
 	return nil
 }
 
-func (r *shippedReplay) apply(e *raftpb.Entry, at Moment) error {
+func (r *shippedReplay) apply(e *raftpb.Entry, in archive.Object, at Moment) error {
 	envelope, err := decodeEntry(e, format.Newest)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
 	}
 	if envelope != nil && len(envelope.Requests) > 0 && envelope.UnixMs > 0 {
-		if !at.Time.IsZero() && !time.UnixMilli(envelope.UnixMs).Before(at.Time) {
+		// It was not proposed after it was shipped, whatever its proposer's clock has said.
+		unixMs := min(envelope.UnixMs, in.UnixMs)
+		if !at.Time.IsZero() && !time.UnixMilli(unixMs).Before(at.Time) {
 			return errThere
 		}
-		r.unixMs = envelope.UnixMs
+		r.unixMs = unixMs
 	}
 	if err := applyDecoded(r.machine, e, envelope, cmp.Or(at.Revision, math.MaxInt64)); err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)

@@ -112,18 +112,37 @@ func (v *verification) replayFrom(c *tool, bases []archive.Object) error {
 		}
 		v.Hashes++
 	}
-	until := Moment{Index: math.MaxUint64}
-	if len(bases) > 1 {
-		until.Index = bases[1].Index
+	err = v.replayTo(r, bases[1:], false)
+	reached := node.StateMark{Index: r.point().Index, Hash: r.machine.StateHash()}
+	if err == nil && r.differs != nil && len(bases) > 1 {
+		// The next base may be of the same wrong leader. What fails here is read again after it.
+		_ = v.replayTo(r, bases[2:], true)
 	}
-	for _, o := range v.left.Chain(base.Index) {
-		if r.point().Index == until.Index {
+	if r.differs != nil {
+		_ = v.judge(r.differs) // it is about an object
+	} else if err == nil {
+		v.reached = reached
+	}
+	return v.judge(err)
+}
+
+// replayTo replays up to the first of some bases, or to the end. With settle it goes on only while
+// the hashes differ.
+func (v *verification) replayTo(r *shippedReplay, bases []archive.Object, settle bool) error {
+	until := Moment{Index: math.MaxUint64}
+	if len(bases) > 0 {
+		until.Index = bases[0].Index
+	}
+	for _, o := range v.left.Chain(r.point().Index) {
+		differed := r.differs
+		if r.point().Index == until.Index || settle && differed == nil {
 			break
 		}
-		differed := r.differs
-		err = v.Shipped.read(o, func(in io.Reader) error { return r.replayOne(in, o, until) })
-		if err != nil {
+		err := v.Shipped.read(o, func(in io.Reader) error { return r.replayOne(in, o, until) })
+		if errors.Is(err, errThere) {
 			break
+		} else if err != nil {
+			return err
 		}
 		if v.read[o] = true; r.differs != nil {
 			continue
@@ -133,15 +152,6 @@ func (v *verification) replayFrom(c *tool, bases []archive.Object) error {
 				"wrong: moments from %v on can be restored", differed.Err, o.Point)})
 		}
 	}
-	if err != nil && !errors.Is(err, errThere) {
-		if err = v.judge(err); err != nil || r.differs == nil {
-			return err
-		}
-	}
-	if r.differs != nil {
-		return v.judge(r.differs)
-	}
-	v.reached = node.StateMark{Index: r.point().Index, Hash: r.machine.StateHash()}
 	return nil
 }
 

@@ -73,7 +73,7 @@ unit-rest:
 
 unit-real: # they mostly wait
 	@[ -n "$$DETCD_WEED" ] || command -v weed >/dev/null || echo "SeaweedFS is missing (weed, or DETCD_WEED=/path/to/weed): backups are tried against a fake of S3 within the process."
-	$(AGAIN) --packages="$(REAL)" -- $(VETTED) -timeout 12m
+	$(AGAIN) --packages="$(REAL)" -- $(VETTED) -timeout 20m
 
 e2e: ## the end-to-end tests alone (E2E=full for the long forms; SERVER=/path/to/etcd asks the same of stock etcd)
 	DETCD_E2E=$(E2E) DETCD_E2E_SERVER=$(SERVER) $(GO) test -count=1 -timeout 40m ./netio/e2e

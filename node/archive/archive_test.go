@@ -174,3 +174,14 @@ func TestPrune_ByAClockThatIsFarBehindRemovesNothing(t *testing.T) {
 		t.Errorf("%v is left, %v", names(b), err)
 	}
 }
+
+func TestCatalog_ASpanBeginsWithTheFirstTryOfItsBase(t *testing.T) {
+	first, again := object("b5"), object("b5")
+	again.UnixMs++
+	var c archive.Catalog
+	c.Add(again)
+	c.Add(first)
+	if from := c.Spans()[0].From; from != first.Point {
+		t.Errorf("it begins at %d ms", from.UnixMs)
+	}
+}

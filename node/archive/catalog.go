@@ -42,8 +42,14 @@ func List(b port.Bucket) ([]*Catalog, error) {
 // Add adds an object of the catalog's history.
 func (c *Catalog) Add(o Object) {
 	of := c.of(o.Kind)
-	behind := sort.Search(len(*of), func(i int) bool { return (*of)[i].Index > o.Index })
+	behind := sort.Search(len(*of), func(i int) bool { return byEnd((*of)[i], o) > 0 })
 	*of = slices.Insert(*of, behind, o)
+}
+
+// byEnd orders objects as their names do. An upload that is tried again may end with the same
+// entry, and arrive first.
+func byEnd(a, b Object) int {
+	return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.UnixMs, b.UnixMs))
 }
 
 func (c *Catalog) of(kind Kind) *[]Object {
@@ -138,9 +144,7 @@ const skewMost = time.Minute
 // that a clock has also gone back over it by more than skewMost: then that time tells no moment.
 func (c *Catalog) Crossings(t time.Time) (after []Point, setBack bool) {
 	all := slices.Concat(c.Bases, c.Logs)
-	slices.SortFunc(all, func(a, b Object) int {
-		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.UnixMs, b.UnixMs))
-	})
+	slices.SortFunc(all, byEnd)
 	for i := 1; i < len(all); i++ {
 		switch was, is := all[i-1].Time(), all[i].Time(); {
 		case was.Before(t) && !is.Before(t):

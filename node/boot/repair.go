@@ -120,10 +120,26 @@ func hasBegun(log port.Disk) bool {
 
 var errBegun = errors.New("the log has begun")
 
+// cutOffBesideOldLog says that a repair has begun, and only the old member's log is left: one in a
+// --wal-dir outlasts a lost data directory. That repair goes on also without the flag, as a start
+// would else take itself for the new member, and be refused by that log.
+func (s *Start) cutOffBesideOldLog() bool {
+	if s.known {
+		return false
+	}
+	r, _ := s.readRepair() // Finish tells of a note that can't be read
+	if r == nil {
+		return false
+	}
+	id, _, _, err := wal.Whose(s.Machine.Disk(s.Dir.LogPath()))
+	return err == nil && id.Member == uint64(r.old)
+}
+
 // repair has this member replaced by a new one, if it has to be: damage says why the start before this one has failed, or the data is gone. It returns the new member; nil: there is
 // nothing to repair.
 func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Identity, error) {
-	if !s.RepairFromPeers || damage == nil && hasBegun(s.Machine.Disk(s.Dir.LogPath())) {
+	wanted := s.RepairFromPeers && (damage != nil || !hasBegun(s.Machine.Disk(s.Dir.LogPath())))
+	if !wanted && !s.cutOffBesideOldLog() {
 		return nil, nil
 	}
 	// Each round begins anew, and with another member: what one says who lags must not last.

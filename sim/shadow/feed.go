@@ -103,7 +103,8 @@ func (f *feed) read(m *cluster.Process) (all []*pb.WatchResponse, _ error) {
 	}
 	revisions, err := revisionsOf(v, f.next)
 	f.next = max(f.next, v.Revision()+1)
-	if n := len(revisions); n > 0 && (f.lie == skips || f.lie == repeats) && f.chance.Permille(15) {
+	// By revision: a watch that lags is read only a few times in a move.
+	if (f.lie == skips || f.lie == repeats) && f.chance.Permille(min(500, 30*len(revisions))) {
 		if f.lied = true; f.lie == skips {
 			revisions = revisions[1:]
 		} else {

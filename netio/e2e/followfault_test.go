@@ -241,11 +241,15 @@ func TestFollow_ADeleteOfVeryManyKeysComesInSmallEntries(t *testing.T) {
 		}
 		return err
 	})
-	entries := int(metric(t, s.members[0], applied) - before)
-	t.Logf("the shadow has it after %v, in %d entries", time.Since(begin), entries)
-	if least := keys * len(name(0)) >> 20; entries <= least {
-		t.Errorf("%d entries hold more than %d MiB of keys", entries, least)
-	}
+	t.Logf("the shadow has it after %v", time.Since(begin))
+	// Readers see what a turn has applied before its end, and the metrics only then.
+	eventually(t, "the entries are counted", func() error {
+		entries := int(metric(t, s.members[0], applied) - before)
+		if least := keys * len(name(0)) >> 20; entries <= least {
+			return fmt.Errorf("%d entries hold more than %d MiB of keys", entries, least)
+		}
+		return nil
+	})
 	s.sameHashes()
 }
 

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,6 +10,9 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/node/datadir"
 )
 
 // refusedToStart starts a member that has lost its data, and waits until it ends.
@@ -115,6 +119,45 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 			t.Errorf("a member in order was replaced")
 		}
 		c.RepairFromPeers = false
+	}
+}
+
+// A repair was cut off after the others had done their part, and the old log is still in its
+// --wal-dir. Only the flag makes it go on.
+func TestRepairFromPeers_CutOffBesideTheOldLog(t *testing.T) {
+	walDirs := t.TempDir()
+	servers := startThree(t, func(c *Config) {
+		c.StrictReconfig = false
+		c.WALDir = filepath.Join(walDirs, c.Name)
+	})
+	old, client := servers[2], dial(t, servers[0])
+	c, urls := old.config, old.start.AdvertisePeerURLs
+	takeSnapshot(t, old, dial(t, old)) // else the log would have all that the member needs
+	stop(t, old)
+	if err := os.RemoveAll(c.DataDir); err != nil {
+		t.Fatal(err)
+	}
+	_ = refusedToStart(t, c) // which makes the directory again
+	if _, err := client.MemberRemove(bounded(t), uint64(old.self)); err != nil {
+		t.Fatal(err)
+	}
+	added, err := client.MemberAddAsLearner(bounded(t), urls)
+	if err != nil {
+		t.Fatal(err)
+	}
+	note := fmt.Sprintf("cluster %x\nreplaces %x\nvotes true\n", added.Header.ClusterId,
+		uint64(old.self))
+	err = datadir.WriteNote(disk.System, filepath.Join(old.dir.Notes(), "REPAIR"), note)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.JoinExisting = true
+	if err := refusedToStart(t, c); !strings.Contains(err.Error(), "is not finished") {
+		t.Fatalf("without the flag: %v", err)
+	}
+	c.RepairFromPeers = true
+	if s := start(t, c); uint64(s.self) != added.Member.ID {
+		t.Errorf("it is member %x, and %x was added", uint64(s.self), added.Member.ID)
 	}
 }
 

@@ -121,8 +121,8 @@ func hasBegun(log port.Disk) bool {
 var errBegun = errors.New("the log has begun")
 
 // cutOffBesideOldLog says that a repair has begun, and only the old member's log is left: one in a
-// --wal-dir outlasts a lost data directory. That repair goes on also without the flag, as a start
-// would else take itself for the new member, and be refused by that log.
+// --wal-dir outlasts a lost data directory. The others may have added the new member by now, and a
+// start that took itself for that one would be refused by that log.
 func (s *Start) cutOffBesideOldLog() bool {
 	if s.known {
 		return false
@@ -138,8 +138,14 @@ func (s *Start) cutOffBesideOldLog() bool {
 // repair has this member replaced by a new one, if it has to be: damage says why the start before this one has failed, or the data is gone. It returns the new member; nil: there is
 // nothing to repair.
 func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Identity, error) {
-	wanted := s.RepairFromPeers && (damage != nil || !hasBegun(s.Machine.Disk(s.Dir.LogPath())))
-	if !wanted && !s.cutOffBesideOldLog() {
+	cutOff := s.cutOffBesideOldLog()
+	if cutOff && !s.RepairFromPeers {
+		return nil, fmt.Errorf("the repair of this member is not finished (%s), and only its old log "+
+			"is left (%s). If the right files are elsewhere, put them in place; else start with "+
+			"--repair-from-peers%s", s.notePath(repairName), s.Dir.LogPath(), s.command())
+	}
+	lost := cutOff || damage != nil
+	if !s.RepairFromPeers || !lost && hasBegun(s.Machine.Disk(s.Dir.LogPath())) {
 		return nil, nil
 	}
 	// Each round begins anew, and with another member: what one says who lags must not last.

@@ -2,28 +2,71 @@ package node_test
 
 import (
 	"errors"
+	"fmt"
+	"io"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/statemachine"
 )
+
+// isInDoubt wants a moment refused, with a revision among those that it may follow.
+func isInDoubt(t *testing.T, c *node.Cluster, at offline.Moment, revision int64) {
+	t.Helper()
+	_, got, err := lastHistory(t, c).StateAt(at, statemachine.Outside{})
+	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("after revision %d ", revision)) {
+		t.Errorf("%v gives %v, and revision %d is not offered: error %v", at, got, revision, err)
+	}
+}
 
 // An entry has the time of its proposer, which no name of an object shows.
 func TestShipped_AFollowersClockThatWasAhead(t *testing.T) {
-	c, l := node.NewShippingCluster(t, 3)
-	f := c.Seat(l.Config().ID%3 + 1)
-	f.Skew(48 * time.Hour)
-	f.Overwrites(1)
-	f.Skew(0)
-	for range 5 {
-		l.Overwrites(1)
+	for _, away := range []bool{false, true} { // if the bucket is, one object has all the writes
+		c, l := node.NewShippingCluster(t, 3)
+		f := c.Seat(l.Config().ID%3 + 1)
 		c.Run(time.Minute)
+		c.SetAway(away)
+		f.Skew(48 * time.Hour)
+		f.Overwrites(1)
+		f.Skew(0)
+		for range 5 {
+			l.Overwrites(1)
+			c.Run(time.Minute)
+		}
+		at, revision := offline.Moment{Time: l.Date().Add(-time.Second)}, l.View().Revision()
+		l.Overwrites(1)
+		c.SetAway(false)
+		c.Run(time.Minute)
+		if away {
+			revision = 1
+		}
+		isInDoubt(t, c, at, revision)
 	}
-	at, revision := offline.Moment{Time: l.Date().Add(-time.Second)}, l.View().Revision()
-	l.Overwrites(1)
-	c.Run(time.Minute)
-	restoresAs(t, c, at, revision)
+}
+
+// A restore to just before a mistake must not hold that mistake.
+func TestShipped_ALeadersClockThatIsBehind(t *testing.T) {
+	for _, by := range []time.Duration{45 * time.Second, 10 * time.Minute} {
+		c, l := node.NewShippingCluster(t, 3)
+		f := c.Seat(l.Config().ID%3 + 1)
+		c.Run(11 * time.Minute)
+		l.Skew(-by)
+		f.Overwrites(1)
+		c.Run(time.Minute)
+		at, revision := offline.Moment{Time: f.Date()}, l.View().Revision()
+		for range 40 {
+			c.Run(20 * time.Second)
+			f.Overwrites(1)
+		}
+		if c.Run(time.Minute); by < time.Minute {
+			restoresAs(t, c, at, revision)
+		} else {
+			isInDoubt(t, c, at, revision)
+		}
+	}
 }
 
 // No note follows the log while a base is owed, so that base ends with the same entry.
@@ -81,5 +124,52 @@ func TestShipped_VerifyNamesAWrongBase(t *testing.T) {
 	found, err := lastHistory(t, c).Verify(offline.Means{})
 	if err != nil || found.Spans[len(found.Spans)-1].To.Revision != l.View().Revision() {
 		t.Errorf("it blames %v, and offers %v (%v)", found.Bad, found.Spans, err)
+	}
+}
+
+func TestShipped_ARevisionThatAWrongLeaderHadTooEarly(t *testing.T) {
+	c := afterAWrongBase(t)
+	l := c.Leader()
+	last := l.View().Revision()
+	for range 3 {
+		l.Overwrites(1)
+		c.Run(time.Minute)
+	}
+	isInDoubt(t, c, offline.Moment{Revision: last + 1}, last)
+	restoresAs(t, c, offline.Moment{Revision: last + 2}, last+2)
+}
+
+func TestShipped_VerifyComparesHashesAfterADamagedBase(t *testing.T) {
+	c, l := node.NewShippingCluster(t, 1)
+	c.Until("there is a second base", func() bool {
+		l.Overwrites(1)
+		l.OwesBase()
+		c.Run(time.Second)
+		return len(lastHistory(t, c).Catalog.Bases) > 1
+	})
+	for range 5 {
+		c.Run(time.Minute)
+		l.Overwrites(1)
+	}
+	s := lastHistory(t, c)
+	intact, err := s.Verify(offline.Means{})
+	if err != nil || len(s.Catalog.Bases) != 2 {
+		t.Fatalf("the bases are %v: %v", s.Catalog.Bases, err)
+	}
+	zeros := func(w io.Writer) error {
+		_, err := w.Write(make([]byte, 200))
+		return err
+	}
+	name := s.Catalog.Bases[1].Name()
+	if err := c.Bucket().Remove(name); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Bucket().Put(name, zeros); err != nil {
+		t.Fatal(err)
+	}
+	found, err := s.Verify(offline.Means{})
+	if err != nil || len(found.Bad) != 1 || found.Hashes != intact.Hashes-1 { // all but the base's
+		t.Errorf("%d of %d hashes are compared; bad: %v (%v)", found.Hashes, intact.Hashes,
+			found.Bad, err)
 	}
 }

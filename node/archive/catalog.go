@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"sort"
-	"time"
 
 	"github.com/detcd/detcd/node/port"
 )
@@ -137,19 +136,18 @@ func (c *Catalog) Spans() (spans []Span) {
 	return spans
 }
 
-// skewMost is how far the clocks of two leaders may differ before one of them counts as wrong.
-const skewMost = time.Minute
-
-// Crossings returns each point after which the leaders' clocks have come to a time. setBack says
-// that a clock has also gone back over it by more than skewMost: then that time tells no moment.
-func (c *Catalog) Crossings(t time.Time) (after []Point, setBack bool) {
+// Crossings returns each point after which a measure, the time or the revision, has come to a
+// value. setBack says that it has also gone back over that value by more than slack: then a leader
+// was wrong, and the value tells no moment.
+func (c *Catalog) Crossings(measure func(Point) int64, value, slack int64) (after []Point,
+	setBack bool) {
 	all := slices.Concat(c.Bases, c.Logs)
 	slices.SortFunc(all, byEnd)
 	for i := 1; i < len(all); i++ {
-		switch was, is := all[i-1].Time(), all[i].Time(); {
-		case was.Before(t) && !is.Before(t):
+		switch was, is := measure(all[i-1].Point), measure(all[i].Point); {
+		case was < value && is >= value:
 			after = append(after, all[i-1].Point)
-		case !was.Before(t) && is.Before(t) && was.Sub(is) > skewMost:
+		case was >= value && is < value && was-is > slack:
 			setBack = true
 		}
 	}

@@ -92,8 +92,8 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 	if at == (Moment{}) {
 		at.Index = s.Catalog.End().Index
 	}
-	if err := s.checkClocks(at); err != nil {
-		return nil, archive.Point{}, err
+	if after, setBack := s.crossings(at); setBack {
+		return nil, archive.Point{}, inDoubt(at, after)
 	}
 	var bad []*ObjectError
 	for catalog := s.Catalog; ; catalog = catalog.Without(bad[len(bad)-1].Object) {
@@ -127,16 +127,32 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 	}
 }
 
-// checkClocks refuses a time that a wrong clock has shown, too.
-func (s *Shipped) checkClocks(at Moment) error {
-	after, setBack := s.Catalog.Crossings(at.Time)
-	if !setBack {
-		return nil
+// skewMostMs is how far the clocks of two members may differ before one of them counts as wrong.
+const skewMostMs = 60_000
+
+// crossings is Catalog.Crossings for a moment. An entry's index is never in doubt.
+func (s *Shipped) crossings(at Moment) (after []archive.Point, setBack bool) {
+	switch {
+	case at.Revision != 0:
+		revision := func(p archive.Point) int64 { return p.Revision }
+		return s.Catalog.Crossings(revision, at.Revision, 0)
+	case !at.Time.IsZero():
+		unixMs := func(p archive.Point) int64 { return p.UnixMs }
+		return s.Catalog.Crossings(unixMs, at.Time.UnixMilli(), skewMostMs)
 	}
-	text := fmt.Sprintf("a leader's clock was wrong, so the backups do not tell when %v was: "+
-		"give --to-entry or --to-revision", at)
+	return nil, false
+}
+
+// inDoubt refuses a moment about which members disagree, and names the points that it may follow.
+func inDoubt(at Moment, after []archive.Point) error {
+	wrong := "clock"
+	if at.Revision != 0 {
+		wrong = "state"
+	}
+	text := fmt.Sprintf("a member's %s was wrong, so the backups do not tell when %v was: "+
+		"give --to-entry", wrong, at)
 	for _, p := range after {
-		text += fmt.Sprintf(". A clock came to that time after %v", p)
+		text += fmt.Sprintf(". One member came to it after %v", p)
 	}
 	return errors.New(text)
 }
@@ -277,12 +293,15 @@ func (r *shippedReplay) apply(e *raftpb.Entry, in archive.Object, at Moment) err
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
 	}
 	if envelope != nil && len(envelope.Requests) > 0 && envelope.UnixMs > 0 {
-		// It was not proposed after it was shipped, whatever its proposer's clock has said.
-		unixMs := min(envelope.UnixMs, in.UnixMs)
-		if !at.Time.IsZero() && !time.UnixMilli(unixMs).Before(at.Time) {
+		if !at.Time.IsZero() && !time.UnixMilli(envelope.UnixMs).Before(at.Time) {
+			// Proposed after it was shipped: nobody can tell which of the two clocks was right.
+			if envelope.UnixMs-in.UnixMs > skewMostMs {
+				after, _ := r.crossings(at)
+				return inDoubt(at, append([]archive.Point{r.point()}, after...))
+			}
 			return errThere
 		}
-		r.unixMs = unixMs
+		r.unixMs = envelope.UnixMs
 	}
 	if err := applyDecoded(r.machine, e, envelope, cmp.Or(at.Revision, math.MaxInt64)); err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)

@@ -35,6 +35,14 @@ func (s *Shipped) Verify(means Means) (Replayed, error) {
 	for i := 0; err == nil && i < len(s.Catalog.Bases); i++ {
 		err = v.replayFrom(tool, s.Catalog.Bases[i:])
 	}
+	// The log after a bad base is replayed from the base before it, as a restore would.
+	for good := v.left.Bases; err == nil && len(good) > 0; good = good[1:] {
+		later := s.Catalog.Bases[slices.Index(s.Catalog.Bases, good[0])+1:]
+		if len(later) > 0 && !slices.Contains(good, later[0]) {
+			v.reached = node.StateMark{}
+			err = v.replayFrom(tool, good)
+		}
+	}
 	for _, o := range slices.Concat(s.Catalog.Logs, s.Catalog.Etcds) {
 		if err == nil && !v.read[o] {
 			err = v.judge(s.read(o, func(in io.Reader) error { return checkAlone(in, o) }))
@@ -144,7 +152,8 @@ func (v *verification) replayTo(r *shippedReplay, bases []archive.Object, settle
 		} else if err != nil {
 			return err
 		}
-		if v.read[o] = true; r.differs != nil {
+		again := v.read[o]
+		if v.read[o] = true; again || r.differs != nil {
 			continue
 		}
 		if v.Hashes++; differed != nil { // a restore gets past it, so it stays in the spans

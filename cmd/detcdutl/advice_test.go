@@ -113,6 +113,8 @@ var allAdvice = []advice{
 	{"node/boot/refusal.go", "--repair-from-peers", "a member's data is damaged, or its log is gone", "netio/server TestRepairFromPeers_AfterRefusedStarts"},
 	{"node/boot/repair.go", "--repair-from-peers", "a part of the data directory is gone", "netio/server TestRepairFromPeers_AfterRefusedStarts"},
 	{"node/boot/repair.go", "detcdctl member add", "a damaged member was removed by somebody", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
+	{"node/boot/repair.go", "detcdctl member list", "a repair was cut off, and its flag is dropped",
+		"netio/server TestRepairFromPeers_CutOffBesideTheOldLog"},
 	{"node/boot/surgery.go", "--force-new-cluster", "the flag was carried out, and is to be dropped", "netio/e2e TestForceNewCluster"},
 	{"node/offline/versus.go", "--compare-with", "a cluster is begun with the data of one of several members", "cmd/detcdutl TestBeginningFromAMemberThatLags"},
 	{"node/comparison.go", "detcdctl alarm disarm", "members differ, and none is in the majority", "netio/e2e TestPages_Corruption"},

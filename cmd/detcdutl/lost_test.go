@@ -17,6 +17,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
@@ -305,7 +307,8 @@ func TestLostValues_ThatTheLogStillHasAreSaved(t *testing.T) {
 	during(t, restarted(t, dir), func(ctx context.Context, c *clientv3.Client) error { // a start moves them out
 		small := map[string]bool{} // snapshots without the values
 		for ctx.Err() == nil {
-			if _, err := c.Defragment(ctx, c.Endpoints()[0]); err != nil {
+			_, err := c.Defragment(ctx, c.Endpoints()[0])
+			if err != nil && status.Code(err) != codes.Unavailable { // a busy disk counts as stalled
 				return err
 			}
 			snapshots, _ := filepath.Glob(filepath.Join(dir, "member", "snapshot", "*.snap"))

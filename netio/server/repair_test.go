@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/netio/disk"
@@ -122,41 +124,55 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 	}
 }
 
-// A repair was cut off after the others had done their part, and the old log is still in its
-// --wal-dir. Only the flag makes it go on.
+// A repair was cut off, and the old log is still in its --wal-dir. Only the flag makes it go on.
+// Until the others have done their part, the old files help, too.
 func TestRepairFromPeers_CutOffBesideTheOldLog(t *testing.T) {
-	walDirs := t.TempDir()
+	walDirs, aside := t.TempDir(), filepath.Join(t.TempDir(), "aside")
 	servers := startThree(t, func(c *Config) {
 		c.StrictReconfig = false
 		c.WALDir = filepath.Join(walDirs, c.Name)
 	})
-	old, client := servers[2], dial(t, servers[0])
-	c, urls := old.config, old.start.AdvertisePeerURLs
-	takeSnapshot(t, old, dial(t, old)) // else the log would have all that the member needs
-	stop(t, old)
-	if err := os.RemoveAll(c.DataDir); err != nil {
-		t.Fatal(err)
+	s, client := servers[2], dial(t, servers[0])
+	c, old := s.config, uint64(s.self)
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
-	_ = refusedToStart(t, c) // which makes the directory again
-	if _, err := client.MemberRemove(bounded(t), uint64(old.self)); err != nil {
-		t.Fatal(err)
+	cutOff := func() {
+		t.Helper()
+		list, err := dial(t, s).MemberList(bounded(t))
+		check(err)
+		stop(t, s)
+		check(os.Rename(c.DataDir, aside))
+		_ = refusedToStart(t, c) // which makes the directory again
+		note := fmt.Sprintf("cluster %x\nreplaces %x\nvotes true\n", list.Header.ClusterId, old)
+		check(datadir.WriteNote(disk.System, filepath.Join(s.dir.Notes(), "REPAIR"), note))
+		if err := refusedToStart(t, c); !strings.Contains(err.Error(), "is not finished") {
+			t.Fatalf("without the flag: %v", err)
+		}
 	}
-	added, err := client.MemberAddAsLearner(bounded(t), urls)
-	if err != nil {
-		t.Fatal(err)
+	takeSnapshot(t, s, dial(t, s)) // else the log would have all that the member needs
+	cutOff()
+	list, err := client.MemberList(bounded(t))
+	check(err)
+	if !slices.ContainsFunc(list.Members, func(m *pb.Member) bool { return m.ID == old }) {
+		t.Fatalf("a start without the flag has changed the members: %v", list.Members)
 	}
-	note := fmt.Sprintf("cluster %x\nreplaces %x\nvotes true\n", added.Header.ClusterId,
-		uint64(old.self))
-	err = datadir.WriteNote(disk.System, filepath.Join(old.dir.Notes(), "REPAIR"), note)
-	if err != nil {
-		t.Fatal(err)
+	check(os.RemoveAll(c.DataDir))
+	check(os.Rename(aside, c.DataDir))
+	if s = start(t, c); uint64(s.self) != old {
+		t.Fatalf("with the files of member %x it is %x", old, uint64(s.self))
 	}
-	c.JoinExisting = true
-	if err := refusedToStart(t, c); !strings.Contains(err.Error(), "is not finished") {
-		t.Fatalf("without the flag: %v", err)
-	}
-	c.RepairFromPeers = true
-	if s := start(t, c); uint64(s.self) != added.Member.ID {
+
+	cutOff()
+	_, err = client.MemberRemove(bounded(t), old)
+	check(err)
+	added, err := client.MemberAddAsLearner(bounded(t), s.start.AdvertisePeerURLs)
+	check(err)
+	c.JoinExisting, c.RepairFromPeers = true, true
+	if s = start(t, c); uint64(s.self) != added.Member.ID {
 		t.Errorf("it is member %x, and %x was added", uint64(s.self), added.Member.ID)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -17,7 +18,8 @@ import (
 // Span is one segment, as readers of old entries see it.
 type Span struct {
 	seq uint64
-	// Before is the last index of the log when the segment began. Every valid entry after that index is in this segment or in a later one.
+	// Before is the last index of the log when the segment began, or when a later one did, if that
+	// is less. Every valid entry after that index is in this segment or in a later one.
 	Before uint64
 	// Bytes is the size of the file.
 	Bytes int64
@@ -28,8 +30,12 @@ func (l *Log) Spans() []Span { return *l.spans.Load() }
 
 func (l *Log) publishSpans() {
 	spans := make([]Span, len(l.segments))
-	for i, s := range l.segments {
-		spans[i] = Span{seq: s.seq, Before: s.before, Bytes: s.size}
+	least := uint64(math.MaxUint64) // a log gets shorter when a leader replaces its end
+	for i, s := range slices.Backward(l.segments) {
+		spans[i] = Span{seq: s.seq, Before: min(s.before, least), Bytes: s.size}
+		if s.before > 0 { // else its header may be damaged
+			least = spans[i].Before
+		}
 	}
 	l.spans.Store(&spans)
 }

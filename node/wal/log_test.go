@@ -263,6 +263,29 @@ func TestRelease_KeepsWhatARestartNeeds(t *testing.T) {
 	}
 }
 
+// A segment may have begun at an index that the log never comes to again. It goes all the same, and
+// the log opens after each removal.
+func TestRelease_AfterALongEndWasReplaced(t *testing.T) {
+	d, o := world.NewDisk(), Options{SegmentBytes: 1 << 16}
+	l, _ := mustOpen(t, d, o)
+	must(t, l.Write(Batch{Entries: entries(1, 40, 1, "old"), HardState: hard(1, 1, 5)}))
+	must(t, l.Rotate())
+	must(t, l.Write(Batch{Entries: entries(6, 5, 2, "new"), HardState: hard(2, 1, 10)}))
+	must(t, l.Rotate())
+	must(t, l.Write(Batch{Snapshot: &SnapshotMark{Index: 10, Term: 2}}))
+	must(t, l.Write(Batch{Entries: entries(11, 1, 2, "after")}))
+	for want := l.Segments() - 1; want > 0; want-- {
+		_, err := l.ReleaseOldest(10)
+		must(t, err)
+		must(t, l.Close())
+		var r *Recovered
+		l, r = mustOpen(t, d, o)
+		if l.Segments() != want || l.Spans()[0].Before > 10 || len(r.Entries) != 1 {
+			t.Fatalf("segments %v, want %d: %s", l.Spans(), want, show(r))
+		}
+	}
+}
+
 // When a received snapshot replaces the log, everything before is of no more use.
 func TestRelease_AfterAReceivedSnapshotLeavesOneSegment(t *testing.T) {
 	d := world.NewDisk()

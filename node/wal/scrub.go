@@ -123,8 +123,9 @@ func (s *Scrubber) header(name string, rec *record, ok bool) error {
 	return nil
 }
 
-// Behind says what comes after a segment that Spans names: before is the last index of the log when the next segment began. last says that there is none yet, and gone
-// that the segment itself was removed. Any goroutine may call it.
+// Behind says what comes after a segment that Spans names: before is Span.Before of the next one.
+// last says that there is none yet, and gone that the segment itself was removed. Any goroutine may
+// call it.
 func (l *Log) Behind(file string) (before uint64, last, gone bool) {
 	spans := l.Spans()
 	for i := range spans {

@@ -303,7 +303,7 @@ func (l *Log) giveWay(size int64) error { return l.MakeRoom(size + size/2) }
 
 // removable says whether the oldest segment can go: it holds no entry after index, and a restart does not need it.
 func (l *Log) removable(index uint64) bool {
-	return len(l.segments) > 1 && l.segments[1].before <= min(index, l.state.mark.Index)
+	return len(l.segments) > 1 && l.Spans()[1].Before <= min(index, l.state.mark.Index)
 }
 
 func (l *Log) removeOldest() error {

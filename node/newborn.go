@@ -31,7 +31,7 @@ type newborn struct {
 	// alive is called when the log has begun: this member is no newborn any more.
 	alive func(*raftpb.HardState)
 	// told is the newest answer of each other founding member to a question of this run.
-	told map[port.MemberID]newbornAnswer
+	told map[port.MemberID]heardAnswer
 	// written: somebody has told of entries beyond those that found the cluster. Once that is so, only a leader can let this member in.
 	written bool
 	// enough is since when a majority, this member included, allows to found the cluster; zero: it does not.
@@ -43,6 +43,12 @@ type newborn struct {
 	deciding bool
 }
 
+// heardAnswer is an answer, and when it came.
+type heardAnswer struct {
+	newbornAnswer
+	at port.Instant
+}
+
 // firstTerm is raft's term of the entries that found a cluster. All later entries, and all elections, have higher terms.
 const firstTerm = 1
 
@@ -51,7 +57,7 @@ const newbornWarnTimeouts = 5
 
 // newNewborn makes a newborn. It begins to ask at the end of its first turn.
 func newNewborn(c *core, w *writer, alive func(*raftpb.HardState)) *newborn {
-	n := &newborn{core: c, writer: w, alive: alive, told: make(map[port.MemberID]newbornAnswer)}
+	n := &newborn{core: c, writer: w, alive: alive, told: make(map[port.MemberID]heardAnswer)}
 	n.log(port.Info, "the disk is empty: asking the other members whether their cluster lives already", "members", len(n.config.others()))
 	return n
 }
@@ -141,7 +147,7 @@ func (n *newborn) hear(from port.MemberID, payload []byte) error {
 	if _, told := n.told[from]; !told && a.written {
 		n.log(port.Info, "the cluster lives already: waiting for its leader", "told-by", from)
 	}
-	n.told[from], n.written = a, n.written || a.written
+	n.told[from], n.written = heardAnswer{a, n.now()}, n.written || a.written
 	return nil
 }
 
@@ -169,14 +175,15 @@ func (n *newborn) decide() {
 	answered, untouched, term := 1, 1, uint64(firstTerm)
 	for _, a := range n.config.Bootstrap {
 		told, ok := n.told[a.ID]
-		if !ok {
+		term = max(term, told.term)
+		// A member that has fallen silent may have got its data back since it answered.
+		if !ok || n.now().Sub(told.at) >= n.electionTimeout() {
 			continue
 		}
 		answered++
 		if told.term <= firstTerm {
 			untouched++
 		}
-		term = max(term, told.term)
 	}
 	// Those who have heard of an election, together with those who did not answer, must be too few to have elected anybody.
 	if answered < majority || untouched <= size-majority {

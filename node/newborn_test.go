@@ -303,6 +303,30 @@ func TestNewborn_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
 	}
 }
 
+// isAnswered has members, from first on, answer a newborn again and again for three seconds.
+func (s *seat) isAnswered(first port.MemberID, answers ...newbornAnswer) {
+	for range 30 {
+		for i, a := range answers {
+			a.life = s.member.config.Life
+			s.turn(func() { s.member.Receive(first+port.MemberID(i), a.encode()) })
+		}
+		s.c.run(100 * time.Millisecond)
+	}
+}
+
+// Members that are without their disks one after the other are no majority of new members.
+func TestDecide_OldAnswersDoNotCount(t *testing.T) {
+	s := newSeats(t, 5, nil).seat(1)
+	s.open()
+	s.isAnswered(2, newbornAnswer{})
+	if s.isAnswered(3, newbornAnswer{}); !s.newlyBorn() {
+		t.Fatal("it founds the cluster, though never more than two of five were empty")
+	}
+	if s.isAnswered(2, newbornAnswer{}, newbornAnswer{}); s.newlyBorn() {
+		t.Error("three of five do not found the cluster")
+	}
+}
+
 func TestDecide_FoundsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
 	fresh, candidate, lives := newbornAnswer{}, newbornAnswer{term: 5}, newbornAnswer{term: 5, written: true}
 	for _, x := range []struct {
@@ -334,14 +358,10 @@ func TestDecide_FoundsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
 		c := newSeats(t, x.size, nil)
 		s := c.seat(1)
 		s.open()
-		for i, a := range x.answers {
-			a.life = s.member.config.Life
-			s.turn(func() { s.member.Receive(port.MemberID(i+2), a.encode()) })
-		}
 		for _, peer := range c.seats[1:] {
 			peer.cut = true
 		}
-		c.run(3 * time.Second)
+		s.isAnswered(2, x.answers...)
 		if founded := !s.newlyBorn(); founded != x.founds {
 			t.Errorf("of %d members, with the answers %+v: founds the cluster: %v", x.size, x.answers, founded)
 		}

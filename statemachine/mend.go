@@ -1,6 +1,11 @@
 package statemachine
 
-import "github.com/detcd/detcd/statemachine/store"
+import (
+	"bytes"
+	"sort"
+
+	"github.com/detcd/detcd/statemachine/store"
+)
 
 // Values in files may be damaged there. Whoever finds one says so (Outside.Damaged). Members that have
 // the same version have the same value, so another one can help out.
@@ -14,7 +19,18 @@ func (v *View) CheckValues(from uint32, bytes int64) (next uint32, err error) {
 }
 
 // madeAt returns a key's version that was made at a revision; nil: it is not there.
-func (rd *reader) madeAt(key []byte, at Revision) *store.Version {
+func (rd *reader) madeAt(log *store.Log, key []byte, at Revision) *store.Version {
+	// Watches and backups get all changes of the compacted revision. No key leads to a version
+	// that was deleted within it.
+	if at.Main == rd.compacted {
+		first := log.Find(at.Main)
+		i, found := sort.Find(int(log.End()-first), func(i int) int {
+			return at.Compare(log.At(first + int64(i)).Revision())
+		})
+		if found && bytes.Equal(log.At(first+int64(i)).Key(), key) {
+			return log.At(first + int64(i))
+		}
+	}
 	// Below the compacted revision there are no links to follow, but the chain goes on until the
 	// compaction has cut it.
 	v := rd.lastBefore(key, max(at.Main, rd.compacted)+1)
@@ -30,7 +46,7 @@ func (rd *reader) madeAt(key []byte, at Revision) *store.Version {
 // ValueAt returns the encoded key-value of a key that was made at a revision; nil: it is not there. Any
 // goroutine may call it, and waits for the disk.
 func (v *View) ValueAt(key []byte, at Revision) ([]byte, error) {
-	ver := v.keys.madeAt(key, at)
+	ver := v.keys.madeAt(&v.log, key, at)
 	if ver == nil || ver.Deleted() {
 		return nil, nil
 	}
@@ -40,7 +56,7 @@ func (v *View) ValueAt(key []byte, at Revision) ([]byte, error) {
 // Lacks returns the size of a version's key-value in bytes, if that is in the files only; else 0.
 func (m *Machine) Lacks(key []byte, at Revision) int {
 	rd := m.reader()
-	if v := rd.madeAt(key, at); v != nil && !m.store.InMemory(v) {
+	if v := rd.madeAt(m.store.Log(), key, at); v != nil && !m.store.InMemory(v) {
 		return v.Size()
 	}
 	return 0
@@ -50,7 +66,7 @@ func (m *Machine) Lacks(key []byte, at Revision) int {
 // one.
 func (m *Machine) Mend(key []byte, at Revision, kv []byte) bool {
 	rd := m.reader()
-	v := rd.madeAt(key, at)
+	v := rd.madeAt(m.store.Log(), key, at)
 	if v == nil || m.store.InMemory(v) {
 		return true // it is not needed any more
 	}

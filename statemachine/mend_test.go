@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -50,5 +52,27 @@ func TestMend_AsksForCompactedVersions(t *testing.T) {
 		look(2)
 		g.settle(100)
 		look(compacted)
+	}
+}
+
+// A backup has all changes of the compacted revision, also of a key that did not outlast it.
+func TestMend_FindsWhatTheCompactedRevisionPutAndDeleted(t *testing.T) {
+	g, key := newFiledMachine(t, 1), []byte("k")
+	put := &pb.PutRequest{Key: key, Value: []byte("value")}
+	remove := &pb.DeleteRangeRequest{Key: key, RangeEnd: []byte{0}}
+	g.apply(&pb.InternalRaftRequest{Txn: &pb.TxnRequest{Success: []*pb.RequestOp{
+		{Request: &pb.RequestOp_RequestPut{RequestPut: put}},
+		{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: remove}},
+	}}})
+	g.files.writeOut(g.m)
+	g.compact(2)
+	g.settle(100)
+	at := Revision{Main: 2}
+	kv, err := g.m.Publish().ValueAt(key, at)
+	if err != nil || kv == nil || g.m.Lacks(key, at) == 0 {
+		t.Fatalf("the value is %q, and %d bytes are in files: %v", kv, g.m.Lacks(key, at), err)
+	}
+	if !g.m.Mend(key, at, kv) || g.m.Lacks(key, at) > 0 {
+		t.Error("it is not mended")
 	}
 }

@@ -208,6 +208,8 @@ func (s *Start) whomToReplace(self port.MemberID, cluster uint64, damage error) 
 	switch {
 	case err != nil || before != nil && before.old == self && damage != nil:
 		return before, err
+	case before != nil && before.old != self && damage == nil && s.awaited(self, cluster):
+		return nil, nil // it is the new member already, whose URLs may have changed since
 	case !s.known || damage == nil:
 		if r = s.lost(self); r == nil || before != nil && before.old == r.old {
 			return before, nil // the others may have done their part, and this member not its own
@@ -321,6 +323,25 @@ func (s *Start) lost(self port.MemberID) *repair {
 		}
 	}
 	return nil
+}
+
+// awaited says whether others know this member as a learner, and none that it was ever started.
+func (s *Start) awaited(self port.MemberID, cluster uint64) (is bool) {
+	urls, _, err := s.peersToAsk()
+	if err != nil || !s.known {
+		return false
+	}
+	for _, u := range urls {
+		members, _ := s.membersAt(u, cluster) // another one may answer
+		for _, m := range members {
+			if m.GetID() == uint64(self) {
+				if is = m.GetIsLearner() && len(m.GetClientURLs()) == 0; !is {
+					return false
+				}
+			}
+		}
+	}
+	return is
 }
 
 // reachedAt says whether a member's peer URLs are these; urls are sorted.

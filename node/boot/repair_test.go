@@ -105,3 +105,26 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 		}
 	}
 }
+
+// The directory is the new member's already, and that one was moved before its log began.
+func TestRepair_TheNewMemberDoesNotAskAgain(t *testing.T) {
+	heir := &pb.Member{ID: newID, PeerURLs: []string{"http://e:2"}, IsLearner: true}
+	peers, tree := &twoPeers{stale: heir, now: heir}, world.New(1, nil).AddHost(1, 0).Tree()
+	free := datadir.Options{Lock: func(string) error { return nil },
+		Unlock: func() error { return nil }}
+	s := Start{Machine: tree, Others: peers, Logger: peers, CloseDir: free.Unlock,
+		OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", free) },
+		Flags: Flags{Name: "e", DataDir: "/data", RepairFromPeers: true,
+			InitialCluster: "a=http://a:1,b=http://b:1,e=http://e:2"}}
+	if err := s.open(); err != nil {
+		t.Fatal(err)
+	}
+	note := repair{cluster: 7, old: 2, urls: []string{"http://e:1"}}
+	if err := errors.Join(s.WriteNote(repairName, note.text()),
+		WriteIdentity(tree, s.Dir.Notes(), Identity{Self: newID, Cluster: 7})); err != nil {
+		t.Fatal(err)
+	}
+	if who, err := s.Begin(nil); err != nil || who.Self != newID {
+		t.Errorf("it is %+v: %v", who, err)
+	}
+}

@@ -173,3 +173,24 @@ func TestShipped_VerifyComparesHashesAfterADamagedBase(t *testing.T) {
 			found.Bad, err)
 	}
 }
+
+func TestShipped_VerifyComparesHashesAfterAWrongFirstBase(t *testing.T) {
+	c := afterAWrongBase(t)
+	l, bases := c.Leader(), lastHistory(t, c).Catalog.Bases
+	c.Until("there is a right base", func() bool {
+		l.Overwrites(1)
+		l.OwesBase()
+		c.Run(time.Second)
+		return len(lastHistory(t, c).Catalog.Bases) > len(bases)
+	})
+	const logs = 8
+	for range logs {
+		l.Overwrites(1)
+		c.Run(time.Minute)
+	}
+	s := lastHistory(t, c)
+	s.Catalog.Bases = s.Catalog.Bases[len(bases)-1:]
+	if found, err := s.Verify(offline.Means{}); err != nil || found.Hashes < logs {
+		t.Errorf("%d hashes are equal: %v", found.Hashes, err)
+	}
+}

@@ -59,6 +59,19 @@ func TestNames_Stay(t *testing.T) {
 	}
 }
 
+func TestCatalog_OffersNoTimeOfADeposedLeader(t *testing.T) {
+	b, late := bucketOf("b8 l9-10"), object("b5")
+	late.UnixMs = 12_000
+	b.Set(late.Name(), []byte("x"))
+	all, err := archive.List(b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s := all[0].Spans()[0]; s.From.UnixMs != 8000 || s.To.UnixMs != 8000 {
+		t.Errorf("it offers %v to %v, though entry 8 was there at second 8", s.From, s.To)
+	}
+}
+
 func TestCatalog_Spans(t *testing.T) {
 	for objects, want := range map[string]string{
 		"l1-5":                      "",

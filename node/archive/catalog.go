@@ -2,6 +2,7 @@ package archive
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sort"
 
@@ -116,7 +117,7 @@ func (c *Catalog) MissingAfter(index uint64) (missing uint64) {
 // Span is a stretch of a history of which each moment can be restored. Between two lies a gap.
 type Span struct {
 	From, To Point
-	// Bases are those within it. The first is at From.
+	// Bases are those within it. The first is of the entry of From.
 	Bases []Object
 }
 
@@ -132,6 +133,14 @@ func (c *Catalog) Spans() (spans []Span) {
 			s.To = chain[len(chain)-1].Point
 		}
 		spans = append(spans, s)
+	}
+	// A leader that does not know that it is deposed dates its objects too late.
+	latest := int64(math.MaxInt64)
+	for i := range slices.Backward(spans) {
+		for _, p := range []*Point{&spans[i].To, &spans[i].From} {
+			latest = min(latest, p.UnixMs)
+			p.UnixMs = latest
+		}
 	}
 	return spans
 }

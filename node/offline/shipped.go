@@ -165,7 +165,8 @@ func baseFor(c *archive.Catalog, at Moment) (base archive.Object, refused *Unrea
 		case at.place(span.From) > 0:
 			refused.After = span.From
 		case at.place(span.To) >= 0:
-			for _, b := range span.Bases {
+			base = span.Bases[0]
+			for _, b := range span.Bases[1:] {
 				if at.place(b.Point) > 0 {
 					break
 				}

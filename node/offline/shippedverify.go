@@ -30,7 +30,8 @@ type Replayed struct {
 // Verify reads each object. It replays the log from each base to the next, and compares the state
 // with that after each object and with that base. An error says that it can't tell.
 func (s *Shipped) Verify(means Means) (Replayed, error) {
-	v := verification{Shipped: s, left: s.Catalog, read: map[archive.Object]bool{}}
+	v := verification{Shipped: s, left: s.Catalog, read: map[archive.Object]bool{},
+		equal: map[archive.Object]bool{}}
 	tool, err := newTool(node.Config{Limits: means.Limits}, node.Ports{Scratch: means.Scratch})
 	for i := 0; err == nil && i < len(s.Catalog.Bases); i++ {
 		err = v.replayFrom(tool, s.Catalog.Bases[i:])
@@ -90,6 +91,8 @@ type verification struct {
 	Replayed
 	left *archive.Catalog        // without what is bad
 	read map[archive.Object]bool // looked up, never ranged over
+	// equal are the logs whose hash a replay has had. Some are replayed twice.
+	equal map[archive.Object]bool
 	// reached is where the last replay has ended.
 	reached node.StateMark
 }
@@ -152,10 +155,10 @@ func (v *verification) replayTo(r *shippedReplay, bases []archive.Object, settle
 		} else if err != nil {
 			return err
 		}
-		again := v.read[o]
-		if v.read[o] = true; again || r.differs != nil {
+		if v.read[o] = true; v.equal[o] || r.differs != nil {
 			continue
 		}
+		v.equal[o] = true
 		if v.Hashes++; differed != nil { // a restore gets past it, so it stays in the spans
 			v.Bad = append(v.Bad, &ObjectError{differed.Object, fmt.Errorf("%w. That leader was "+
 				"wrong: moments from %v on can be restored", differed.Err, o.Point)})

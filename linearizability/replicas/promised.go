@@ -24,7 +24,12 @@ type Stored struct {
 // Started notes what a start has found: the member goes by it from then on.
 func (p *Promised) Started(s Stored) {
 	p.Voted(s.Term, s.Vote)
-	p.Acknowledged(s.Term, s.Last, s.TermOf)
+	// The leader of its present term may yet replace entries of earlier ones.
+	to := s.Term
+	if s.Last > 0 && s.TermOf(s.Last) != 0 && s.TermOf(s.Last) < to {
+		to--
+	}
+	p.Acknowledged(to, s.Last, s.TermOf)
 }
 
 // Voted notes a vote; for 0, that the member has spoken in a term.

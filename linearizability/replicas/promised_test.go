@@ -57,3 +57,20 @@ func TestCommits_AreTheSameEverywhere(t *testing.T) {
 		t.Error("a leader that has all, or one of an earlier term, is refused")
 	}
 }
+
+// A member may start in a term whose leader has yet to replace the end of its log.
+func TestPromised_AStartAcknowledgesNothingToALaterLeader(t *testing.T) {
+	var p Promised
+	old := Stored{Term: 4, Last: 4, TermOf: logOf(1, 3, 3, 3)}
+	p.Started(old)
+	if p.Check(1, Stored{Term: 4, Last: 3, TermOf: logOf(1, 3, 3)}) == nil {
+		t.Error("an entry may get lost")
+	}
+	p.Acknowledged(4, 2, logOf(1, 4))
+	if v := p.Check(1, Stored{Term: 4, Last: 2, TermOf: logOf(1, 4)}); v != nil {
+		t.Error(v)
+	}
+	if p.Check(1, old) == nil {
+		t.Error("what that leader was told may get lost")
+	}
+}

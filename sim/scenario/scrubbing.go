@@ -74,6 +74,9 @@ func unmended(s *cluster.Seat) bool {
 	var ofValues []world.Defect
 	for _, name := range cluster.DiskNames {
 		for _, d := range s.Host.Disk(name).Defects() {
+			if name == "wal" && lostSettleMark(s.Host.Disk(name), d) {
+				continue
+			}
 			if !check.IsValueFile(d.File) {
 				return true
 			}
@@ -88,6 +91,23 @@ func unmended(s *cluster.Seat) bool {
 		need.looked, need.is = now, check.Needs(s, ofValues)
 	}
 	return need.is
+}
+
+// lostSettleMark says whether a defect is just the mark of a member at rest, after the last batch
+// of a full segment. That mark is never synced, so the log is the same as after a loss of power.
+func lostSettleMark(log *world.Disk, d world.Defect) bool {
+	const markBytes = 24
+	if d.Size != markBytes {
+		return false
+	}
+	end, full := int64(0), false
+	err := wal.Dump(log, func(r wal.Record) error {
+		if full = r.File > d.File; r.File == d.File {
+			end = r.Offset + r.Bytes
+		}
+		return nil
+	})
+	return err == nil && full && end == d.Off
 }
 
 // servesNow returns the member, or one that votes where it is a learner: a learner serves nobody.

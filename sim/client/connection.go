@@ -37,7 +37,7 @@ func (r *Clients) PickMember(chance *prng.Source) *cluster.Seat {
 	n := chance.Intn(len(r.Seats))
 	if r.Setup.Asked > 0 {
 		n %= r.Setup.Asked
-		for r.Seats[n].Absent { // all that they know of may stay down
+		for r.Seats[n].Absent || r.Seats[n].Closed { // all that they know of may stay down
 			n = (n + 1) % len(r.Seats)
 		}
 	}

@@ -45,6 +45,9 @@ var removal = Excuse{
 // otherMembers is what a start says where the members are not those that it was told of.
 var otherMembers = regexp.MustCompile(`error validating peerURLs|names no other member`)
 
+// rightMembers is the way out that it names.
+var rightMembers = regexp.MustCompile(`Start with --initial-cluster=(\S+)`)
+
 // notLetIn has a member try again that has to ask others who it is. That it comes in once all is
 // well is a promise of its own.
 var notLetIn = Excuse{
@@ -52,6 +55,9 @@ var notLetIn = Excuse{
 	Applies: func(s *Seat, err error, starting bool) bool {
 		is := starting && (errors.Is(err, errImpatient) || errors.Is(err, call.ErrRemovedBefore) ||
 			otherMembers.MatchString(err.Error()))
+		if words := rightMembers.FindStringSubmatch(err.Error()); words != nil && s.Cluster.Healed {
+			s.advised = words[1]
+		}
 		if is && s.Removed {
 			s.Gone, s.Absent = true, true
 		}

@@ -45,6 +45,7 @@ type Seat struct {
 	RefusalsAtStart uint64
 
 	starting *start       // the one that waits for other members; nil: none does
+	advised  string       // the --initial-cluster that a refusal has named for the next start
 	fuses    *prng.Source // draws where its host dies before the member is opened
 	cutFrom  [][]*Seat    // whom it is cut off from, for each reason there is
 	chance   *prng.Source // draws when and how it starts

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"iter"
 	"path/filepath"
 	"slices"
@@ -60,7 +61,8 @@ func (s *Seat) flags(f boot.Flags) boot.Flags {
 				node.Peer{Name: s.Cluster.NameOf(port.MemberID(m.ID)), PeerURLs: m.PeerURLs})
 		}
 	}
-	f.AdvertisePeerURLs, f.InitialCluster = own, initialCluster(peers)
+	f.AdvertisePeerURLs, f.InitialCluster = own, cmp.Or(s.advised, initialCluster(peers))
+	s.advised = ""
 	return f
 }
 

@@ -237,3 +237,12 @@ tests:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 68m, exp_samples: []}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 28h, exp_samples: []}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30h15m, exp_samples: [{labels: '{alertname="DetcdBackupsLate"}', value: 1}]}
+
+  - name: a client floods a member, and one that waits for a leader does not
+    interval: 1m
+    input_series:
+      - {series: 'detcd_waiting_seconds{job="detcd", instance="a", client="x", for="room"}', values: 0x9 3x10}
+      - {series: 'detcd_waiting_seconds{job="detcd", instance="a", client="y", for="leader"}', values: 3x20}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 13m, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 18m, exp_samples: [{labels: '{alertname="DetcdClientFloods"}', value: 1}]}

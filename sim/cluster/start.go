@@ -108,8 +108,8 @@ func (s *Seat) OpenDir(anew bool) (*datadir.Dir, error) {
 
 func (s *Seat) begin(mayDie bool, flags boot.Flags, damage error) {
 	c := s.Cluster
-	if s.starting != nil {
-		s.StartPlanned = false
+	if s.starting != nil || s.Host.Up() {
+		s.StartPlanned = false // another start came first
 	}
 	if s.Host.Up() || s.Absent || s.starting != nil {
 		return

@@ -159,6 +159,9 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 		if r = cmp.Or(now, r); r == nil || err != nil {
 			return nil, err
 		}
+		if r.asked && r.old != self && damage == nil && s.awaited(self, cluster) {
+			return nil, nil // it is the new member already, whose URLs may have changed since
+		}
 		if about := []any{"old-member-id", r.old}; s.round == 0 {
 			if damage != nil {
 				about = append(about, "error", damage)
@@ -208,8 +211,6 @@ func (s *Start) whomToReplace(self port.MemberID, cluster uint64, damage error) 
 	switch {
 	case err != nil || before != nil && before.old == self && damage != nil:
 		return before, err
-	case before != nil && before.old != self && damage == nil && s.awaited(self, cluster):
-		return nil, nil // it is the new member already, whose URLs may have changed since
 	case !s.known || damage == nil:
 		if r = s.lost(self); r == nil || before != nil && before.old == r.old {
 			return before, nil // the others may have done their part, and this member not its own

@@ -60,15 +60,18 @@ func TestNames_Stay(t *testing.T) {
 }
 
 func TestCatalog_OffersNoTimeOfADeposedLeader(t *testing.T) {
-	b, late := bucketOf("b8 l9-10"), object("b5")
-	late.UnixMs = 12_000
-	b.Set(late.Name(), []byte("x"))
-	all, err := archive.List(b)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s := all[0].Spans()[0]; s.From.UnixMs != 8000 || s.To.UnixMs != 8000 {
-		t.Errorf("it offers %v to %v, though entry 8 was there at second 8", s.From, s.To)
+	// Entry 8 was there at second 8. An hour's difference is that of a clock, and is not hidden.
+	for dated, want := range map[int64]int64{12_000: 8000, 3600_000: 3600_000} {
+		b, late := bucketOf("b8 l9-10"), object("b5")
+		late.UnixMs = dated
+		b.Set(late.Name(), []byte("x"))
+		all, err := archive.List(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s := all[0].Spans()[0]; s.From.UnixMs != want || s.To.UnixMs != want {
+			t.Errorf("of a base dated %d it offers %v to %v", dated, s.From, s.To)
+		}
 	}
 }
 

@@ -121,6 +121,9 @@ type Span struct {
 	Bases []Object
 }
 
+// SkewMostMs is how far the clocks of two members may differ before one of them counts as wrong.
+const SkewMostMs = 60_000
+
 // Spans returns what can be restored, oldest first.
 func (c *Catalog) Spans() (spans []Span) {
 	for _, base := range c.Bases {
@@ -134,12 +137,15 @@ func (c *Catalog) Spans() (spans []Span) {
 		}
 		spans = append(spans, s)
 	}
-	// A leader that does not know that it is deposed dates its objects too late.
+	// A leader that does not know that it is deposed dates its objects too late. Beyond SkewMostMs
+	// it is rather a clock that is wrong, and nobody knows which.
 	latest := int64(math.MaxInt64)
 	for i := range slices.Backward(spans) {
 		for _, p := range []*Point{&spans[i].To, &spans[i].From} {
-			latest = min(latest, p.UnixMs)
-			p.UnixMs = latest
+			if p.UnixMs > latest && p.UnixMs-latest <= SkewMostMs {
+				p.UnixMs = latest
+			}
+			latest = p.UnixMs
 		}
 	}
 	return spans

@@ -127,9 +127,6 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 	}
 }
 
-// skewMostMs is how far the clocks of two members may differ before one of them counts as wrong.
-const skewMostMs = 60_000
-
 // crossings is Catalog.Crossings for a moment. An entry's index is never in doubt.
 func (s *Shipped) crossings(at Moment) (after []archive.Point, setBack bool) {
 	switch {
@@ -138,7 +135,7 @@ func (s *Shipped) crossings(at Moment) (after []archive.Point, setBack bool) {
 		return s.Catalog.Crossings(revision, at.Revision, 0)
 	case !at.Time.IsZero():
 		unixMs := func(p archive.Point) int64 { return p.UnixMs }
-		return s.Catalog.Crossings(unixMs, at.Time.UnixMilli(), skewMostMs)
+		return s.Catalog.Crossings(unixMs, at.Time.UnixMilli(), archive.SkewMostMs)
 	}
 	return nil, false
 }
@@ -296,7 +293,7 @@ func (r *shippedReplay) apply(e *raftpb.Entry, in archive.Object, at Moment) err
 	if envelope != nil && len(envelope.Requests) > 0 && envelope.UnixMs > 0 {
 		if !at.Time.IsZero() && !time.UnixMilli(envelope.UnixMs).Before(at.Time) {
 			// Proposed after it was shipped: nobody can tell which of the two clocks was right.
-			if envelope.UnixMs-in.UnixMs > skewMostMs {
+			if envelope.UnixMs-in.UnixMs > archive.SkewMostMs {
 				after, _ := r.crossings(at)
 				return inDoubt(at, append([]archive.Point{r.point()}, after...))
 			}

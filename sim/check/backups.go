@@ -44,7 +44,7 @@ func (c *Checks) Restorable(history string) (index uint64) {
 func (c *Checks) offers(history string, index uint64) bool {
 	spans := c.catalog(history).Spans()
 	return slices.ContainsFunc(spans, func(s archive.Span) bool {
-		return index <= s.To.Index && (index >= s.From.Index || c.outdated(s.From))
+		return index <= s.To.Index && (index >= s.From.Index || c.outdated(s.Bases[0].Point))
 	})
 }
 
@@ -89,7 +89,8 @@ func (c *Checks) bucketChanged(name string, stored int64, gone bool) {
 	after := of.Spans()
 	for i, was := range before {
 		stays := func(s archive.Span) bool {
-			return s.To.Index >= was.To.Index && (s.From.Index <= was.From.Index || c.outdated(s.From))
+			return s.To.Index >= was.To.Index &&
+				(s.From.Index <= was.From.Index || c.outdated(s.Bases[0].Point))
 		}
 		if !slices.ContainsFunc(after, stays) {
 			c.Failf("pruning keeps what a kept moment needs", "without %s the span %d, from %v to %v, "+

@@ -13,13 +13,17 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// isInDoubt wants a moment refused, with a revision among those that it may follow.
+// isInDoubt wants a moment refused, with a revision among those that it may follow. The entry that
+// the refusal names for it must restore.
 func isInDoubt(t *testing.T, c *node.Cluster, at offline.Moment, revision int64) {
 	t.Helper()
 	_, got, err := lastHistory(t, c).StateAt(at, statemachine.Outside{})
-	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("after revision %d ", revision)) {
-		t.Errorf("%v gives %v, and revision %d is not offered: error %v", at, got, revision, err)
+	_, entry, _ := strings.Cut(fmt.Sprint(err), fmt.Sprintf("after revision %d (entry ", revision))
+	var offered offline.Moment
+	if n, _ := fmt.Sscanf(entry, "%d", &offered.Index); n == 0 {
+		t.Fatalf("%v gives %v, and revision %d is not offered: error %v", at, got, revision, err)
 	}
+	restoresAs(t, c, offered, revision)
 }
 
 // An entry has the time of its proposer, which no name of an object shows.

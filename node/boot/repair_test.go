@@ -21,6 +21,7 @@ import (
 type twoPeers struct {
 	stale, now *pb.Member
 	round      port.Instant
+	awayUntil  port.Instant // the first round in which they answer
 }
 
 const newID = 9
@@ -37,6 +38,9 @@ func (p *twoPeers) Wait(time.Duration) error {
 }
 
 func (p *twoPeers) Inquire(url string) (uint64, []*pb.Member, error) {
+	if p.round < p.awayUntil {
+		return 0, nil, errors.New("nobody answers")
+	}
 	if url == "http://a:1" {
 		return 7, []*pb.Member{p.stale}, nil
 	}
@@ -109,7 +113,8 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 // The directory is the new member's already, and that one was moved before its log began.
 func TestRepair_TheNewMemberDoesNotAskAgain(t *testing.T) {
 	heir := &pb.Member{ID: newID, PeerURLs: []string{"http://e:2"}, IsLearner: true}
-	peers, tree := &twoPeers{stale: heir, now: heir}, world.New(1, nil).AddHost(1, 0).Tree()
+	peers := &twoPeers{stale: heir, now: heir, awayUntil: 1}
+	tree := world.New(1, nil).AddHost(1, 0).Tree()
 	free := datadir.Options{Lock: func(string) error { return nil },
 		Unlock: func() error { return nil }}
 	s := Start{Machine: tree, Others: peers, Logger: peers, CloseDir: free.Unlock,

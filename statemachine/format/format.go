@@ -49,6 +49,9 @@ const (
 	// Shadows has a cluster follow another one: the state says which, and how far a promotion has
 	// come. Entries are as before, with one more request.
 	Shadows
+	// FileNames has members rename their data files that end in ".log", which log cleanup jobs take
+	// for disposable. Entries and state are as before.
+	FileNames
 )
 
 const (
@@ -80,6 +83,7 @@ var table = [...]Parts{
 	Findings:   {Envelope: Findings, State: Findings},
 	Backups:    {Envelope: Backups, State: Backups},
 	Shadows:    {Envelope: Backups, State: Shadows},
+	FileNames:  {Envelope: Backups, State: Shadows},
 }
 
 // Parts returns the formats that belong to v, which must be a version that this package names.

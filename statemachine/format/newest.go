@@ -2,4 +2,4 @@
 
 package format
 
-const newest = Shadows
+const newest = FileNames

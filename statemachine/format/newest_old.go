@@ -2,4 +2,4 @@
 
 package format
 
-const newest = Shadows - 1
+const newest = FileNames - 1

@@ -1,12 +1,17 @@
 package requests
 
 import (
+	"cmp"
+	"encoding/base64"
+	"strings"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/model"
 )
 
 // promiseAccess is broken by a call that was allowed or refused, and it had to be the other way round.
@@ -26,6 +31,17 @@ var fieldsOfLog = (&pb.InternalRaftRequest{}).ProtoReflect().Descriptor().Fields
 
 // usersWrapped is such a request as it stands in the log.
 func usersWrapped(m proto.Message) *pb.InternalRaftRequest {
+	switch r := m.(type) {
+	case *pb.AuthUserAddRequest:
+		add := &pb.AuthUserAddRequest{Name: r.GetName(), Options: r.GetOptions()}
+		if !r.GetOptions().GetNoPassword() {
+			add.HashedPassword = cmp.Or(hashFor(r.GetPassword(), r.GetHashedPassword()), model.HashOf(""))
+		}
+		m = add
+	case *pb.AuthUserChangePasswordRequest:
+		hash := hashFor(r.GetPassword(), r.GetHashedPassword())
+		m = &pb.AuthUserChangePasswordRequest{Name: r.GetName(), HashedPassword: hash}
+	}
 	in := &pb.InternalRaftRequest{}
 	for i := range fieldsOfLog.Len() {
 		if f := fieldsOfLog.Get(i); f.Message() == m.ProtoReflect().Descriptor() {
@@ -33,6 +49,23 @@ func usersWrapped(m proto.Message) *pb.InternalRaftRequest {
 		}
 	}
 	return in
+}
+
+// hashFor is the hash that a request asks for; empty if it has neither a password nor a hash.
+func hashFor(password, hashedPassword string) string {
+	if password != "" {
+		return model.HashOf(password)
+	}
+	hash, _ := base64.StdEncoding.DecodeString(hashedPassword) // invalid ones never reach the log
+	return string(hash)
+}
+
+// matchable returns a hash if some password matches it, and else "".
+func matchable(hash string) string {
+	if strings.HasPrefix(hash, model.HashOf("")) {
+		return hash
+	}
+	return ""
 }
 
 // usersIn is such a request inside one of the log's; nil if there is none.
@@ -49,7 +82,8 @@ func usersIn(r *pb.InternalRaftRequest) (found proto.Message) {
 	return found
 }
 
-// withoutSecrets leaves out of a request what the log has in place of a password, and the key for tokens.
+// withoutSecrets leaves out what a member chooses: the key for tokens, and the form of a hash that
+// no password matches. Other hashes stay, so the log must hold the password that was requested.
 func withoutSecrets(r *pb.InternalRaftRequest) *pb.InternalRaftRequest {
 	if r.Authenticate == nil && r.AuthUserAdd == nil && r.AuthUserChangePassword == nil {
 		return r
@@ -57,10 +91,10 @@ func withoutSecrets(r *pb.InternalRaftRequest) *pb.InternalRaftRequest {
 	r = proto.CloneOf(r)
 	r.Authenticate = nil
 	if a := r.AuthUserAdd; a != nil {
-		a.Password, a.HashedPassword = "", ""
+		a.HashedPassword = matchable(a.HashedPassword)
 	}
 	if c := r.AuthUserChangePassword; c != nil {
-		c.Password, c.HashedPassword = "", ""
+		c.HashedPassword = matchable(c.HashedPassword)
 	}
 	return r
 }

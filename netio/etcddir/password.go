@@ -10,6 +10,8 @@ import (
 
 	//lint:ignore SA1019 bcrypt is defined by it
 	"golang.org/x/crypto/blowfish"
+
+	"github.com/detcd/detcd/statemachine/auth"
 )
 
 // withPassword is a request that gives a user a password.
@@ -24,22 +26,20 @@ const passwordBytesMax = 72
 
 // hashed is the hash of a password as a state has it. The request is in entry e, and has the given
 // id there. etcd writes the hash in base64, and 3.4 has the password itself in the log.
-func hashed(e *raftpb.Entry, id uint64, r withPassword) string {
+// ok is false for a request that etcd refused when it applied the entry.
+func hashed(e *raftpb.Entry, id uint64, r withPassword) (hash string, ok bool) {
 	password := r.GetPassword()
 	if r.GetHashedPassword() != "" || password == "" {
-		b, err := base64.StdEncoding.DecodeString(r.GetHashedPassword())
-		if err != nil {
-			return ""
-		}
-		return string(b)
+		hash, err := auth.DecodeHash(r.GetHashedPassword())
+		return hash, err == nil
 	}
 	if len(password) > passwordBytesMax {
-		return "" // nobody can log in with it, with etcd neither
+		return auth.LockedHash, true // nobody can log in with it, with etcd neither
 	}
 	// Each member of a cluster is imported by itself, and all must get the same state. So the salt
 	// is not random. It is unique all the same: the id has etcd's member and the time in it.
 	salt := sha256.Sum256(fmt.Appendf(nil, "%d %d %d %q", e.GetIndex(), e.GetTerm(), id, r.GetName()))
-	return bcryptWithSalt(password, [16]byte(salt[:]))
+	return bcryptWithSalt(password, [16]byte(salt[:])), true
 }
 
 var bcryptBase64 = base64.NewEncoding("./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789").

@@ -66,13 +66,18 @@ func (t *tail) apply(e *raftpb.Entry) error {
 	switch {
 	case r.AuthEnable != nil:
 		r.Authenticate = &pb.InternalAuthenticateRequest{SimpleToken: t.tokenKey(t.machine.Publish())}
+	case r.AuthUserAdd.GetOptions().GetNoPassword():
+		r.AuthUserAdd.HashedPassword = ""
 	case r.AuthUserAdd != nil:
-		r.AuthUserAdd.HashedPassword = hashed(e, id, r.AuthUserAdd)
-		if r.AuthUserAdd.GetOptions().GetNoPassword() {
-			r.AuthUserAdd.HashedPassword = ""
-		}
+		r.AuthUserAdd.HashedPassword, ok = hashed(e, id, r.AuthUserAdd)
 	case r.AuthUserChangePassword != nil:
-		r.AuthUserChangePassword.HashedPassword = hashed(e, id, r.AuthUserChangePassword)
+		change := r.AuthUserChangePassword
+		change.HashedPassword, ok = hashed(e, id, change)
+		old, _ := t.machine.Publish().PasswordHash(change.GetName())
+		ok = ok || len(old) == 0 // etcd does not decode the hash for a --no-password user
+	}
+	if !ok {
+		return nil
 	}
 	t.propose(statemachine.NewBatch(statemachine.Origin{}, []*pb.InternalRaftRequest{r}))
 	return nil

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/auth"
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
@@ -242,7 +243,13 @@ func (a *aside) auth(key, value []byte) (err error) {
 func (a *aside) user(_, value []byte) error {
 	one := new(authpb.User)
 	a.Auth.Users = append(a.Auth.Users, one)
-	return proto.Unmarshal(value, one)
+	if err := proto.Unmarshal(value, one); err != nil {
+		return err
+	}
+	if len(one.GetPassword()) == 0 && !one.GetOptions().GetNoPassword() {
+		one.Password = []byte(auth.LockedHash) // etcd's password was changed to ""
+	}
+	return nil
 }
 
 func (a *aside) role(_, value []byte) error {

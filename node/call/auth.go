@@ -10,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/auth"
 )
 
 // The calls of the Auth service. What changes users and roles goes through the log, and its errors are the state machine's (statemachine/authchange.go). What asks for them is answered
@@ -100,20 +101,42 @@ func passwordOf(v *statemachine.View, r *pb.AuthenticateRequest) ([]byte, error)
 	return hash, nil
 }
 
-// UserAdd adds a user (Auth.UserAdd).
-var UserAdd = withPassword(pb.Auth_UserAdd_FullMethodName, func(r *pb.AuthUserAddRequest) (*pb.InternalRaftRequest, *string) {
-	add := &pb.AuthUserAddRequest{Name: r.GetName(), Options: r.GetOptions()}
-	if r.GetOptions().GetNoPassword() {
-		return &pb.InternalRaftRequest{AuthUserAdd: add}, nil
-	}
-	return &pb.InternalRaftRequest{AuthUserAdd: add}, &add.HashedPassword
-}, applied[*pb.AuthUserAddRequest, *pb.AuthUserAddResponse])
+// UserAdd adds a user (Auth.UserAdd). A request with only a hash sets that hash, where etcd would
+// ignore it and set the empty password.
+var UserAdd = Unary[*pb.AuthUserAddRequest, *pb.AuthUserAddResponse]{
+	Method: pb.Auth_UserAdd_FullMethodName,
+	May:    admin[*pb.AuthUserAddRequest],
+	Begin: func(l Limits, r *pb.AuthUserAddRequest) (Step, error) {
+		add := &pb.AuthUserAddRequest{Name: r.GetName(), Options: r.GetOptions()}
+		var prepare func(Secrets) error
+		switch {
+		case r.GetOptions().GetNoPassword():
+		case r.GetPassword() == "" && r.GetHashedPassword() != "":
+			prepare = useHash(&add.HashedPassword, r.GetHashedPassword())
+		default:
+			prepare = usePassword(&add.HashedPassword, r.GetPassword())
+		}
+		return proposePassword(l, &pb.InternalRaftRequest{AuthUserAdd: add}, prepare)
+	},
+	Finish: applied[*pb.AuthUserAddRequest, *pb.AuthUserAddResponse],
+}
 
-// UserChangePassword gives a user another password (Auth.UserChangePassword). The user's tokens are void then. Only root may do it, as in etcd.
-var UserChangePassword = withPassword(pb.Auth_UserChangePassword_FullMethodName, func(r *pb.AuthUserChangePasswordRequest) (*pb.InternalRaftRequest, *string) {
-	change := &pb.AuthUserChangePasswordRequest{Name: r.GetName()}
-	return &pb.InternalRaftRequest{AuthUserChangePassword: change}, &change.HashedPassword
-}, applied[*pb.AuthUserChangePasswordRequest, *pb.AuthUserChangePasswordResponse])
+// UserChangePassword sets a user's password and invalidates its tokens (Auth.UserChangePassword).
+// As in etcd, only root may call it, and a request with neither a password nor a hash locks the
+// user out until the next change.
+var UserChangePassword = Unary[*pb.AuthUserChangePasswordRequest, *pb.AuthUserChangePasswordResponse]{
+	Method: pb.Auth_UserChangePassword_FullMethodName,
+	May:    admin[*pb.AuthUserChangePasswordRequest],
+	Begin: func(l Limits, r *pb.AuthUserChangePasswordRequest) (Step, error) {
+		change := &pb.AuthUserChangePasswordRequest{Name: r.GetName()}
+		prepare := usePassword(&change.HashedPassword, r.GetPassword())
+		if r.GetPassword() == "" {
+			prepare = useHash(&change.HashedPassword, r.GetHashedPassword())
+		}
+		return proposePassword(l, &pb.InternalRaftRequest{AuthUserChangePassword: change}, prepare)
+	},
+	Finish: applied[*pb.AuthUserChangePasswordRequest, *pb.AuthUserChangePasswordResponse],
+}
 
 // proposeAuth is propose, and refuses to make a user or a role whose name is too long for a backup.
 // Here, and not as the entry is applied: older entries mean what they always did, and who has such
@@ -125,25 +148,33 @@ func proposeAuth(l Limits, r *pb.InternalRaftRequest) (Step, error) {
 	return propose(l, r)
 }
 
-// withPassword is a change with a password, of which the log has the hash only. To make that is work, so the caller is judged before.
-func withPassword[Req interface{ GetPassword() string }, Resp any](method string, request func(Req) (r *pb.InternalRaftRequest, hash *string),
-	finish func(Req, Outcome) (Resp, error)) Unary[Req, Resp] {
-	return Unary[Req, Resp]{
-		Method: method, Finish: finish, May: admin[Req],
-		Begin: func(l Limits, r Req) (Step, error) {
-			change, hash := request(r)
-			s, err := proposeAuth(l, change)
-			s.Judged = true
-			if hash != nil {
-				s.Prepare = func(secrets Secrets) error {
-					made, err := secrets.Hash(r.GetPassword())
-					*hash = string(made)
-					return err
-				}
-			}
-			return s, err
-		},
+// proposePassword proposes a request whose hash prepare completes: the log holds no plain password.
+// Hashing is expensive, so the caller's permission is checked first.
+func proposePassword(l Limits, r *pb.InternalRaftRequest, prepare func(Secrets) error) (Step, error) {
+	s, err := proposeAuth(l, r)
+	s.Judged = true
+	s.Prepare = prepare
+	return s, err
+}
+
+// usePassword returns a Step.Prepare that hashes password into *hash.
+func usePassword(hash *string, password string) func(Secrets) error {
+	return func(secrets Secrets) error {
+		made, err := secrets.Hash(password)
+		*hash = string(made)
+		return err
 	}
+}
+
+// useHash decodes a client's hash into *hash at once, so that it counts towards the size limit. It
+// returns a Step.Prepare that refuses invalid base64 with etcd's error, or nil.
+func useHash(hash *string, hashedPassword string) func(Secrets) error {
+	decoded, err := auth.DecodeHash(hashedPassword)
+	if err != nil {
+		return func(Secrets) error { return errNoPassword }
+	}
+	*hash = decoded
+	return nil
 }
 
 // Changes of users and roles that need nothing but the log.

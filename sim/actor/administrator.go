@@ -1,7 +1,9 @@
 package actor
 
 import (
+	"encoding/base64"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -25,6 +27,7 @@ type administrator struct {
 	pretender *client.Client
 	granted   []*pb.AuthRoleGrantPermissionRequest
 	coowned   *prng.Source // draws permissions for keys on the leases of several users
+	hashes    *prng.Source // draws how a password is changed
 	// settles: all faults have ended, and these are the last changes. settled: they are made.
 	settles, settled bool
 	begun            bool // a request has come into the log
@@ -36,6 +39,7 @@ func addAdministrator(r *Actors) {
 		return
 	}
 	a := &administrator{Client: r.Add(), actors: r, pretender: r.Add(), coowned: r.World.Stream("permissions of coowners")}
+	a.hashes = r.World.Stream("password changes")
 	r.ActAs(&a.Connection, "administrator", client.RootUser)
 	r.ActAs(&a.pretender.Connection, "pretender", append([]string{client.StaffUser}, client.Guests...)...)
 	a.pretender.Done = func(bool) {}
@@ -134,6 +138,11 @@ func (a *administrator) noted(m proto.Message) {
 		a.Run.Passwords[r.GetName()] = r.GetPassword()
 	case *pb.AuthUserChangePasswordRequest:
 		a.Run.Passwords[r.GetName()] = r.GetPassword()
+		for _, password := range client.Passwords {
+			if r.GetHashedPassword() == encodedHash(password) {
+				a.Run.Passwords[r.GetName()] = password
+			}
+		}
 	}
 }
 
@@ -195,7 +204,7 @@ func (a *administrator) changes() (steps []proto.Message) {
 		steps = append(steps, &pb.AuthUserRevokeRoleRequest{Name: g, Role: roleOf(other)})
 	case 4:
 		name := append([]string{client.RootUser, client.StaffUser}, client.Guests...)[c.Intn(2+len(client.Guests))]
-		steps = append(steps, &pb.AuthUserChangePasswordRequest{Name: name, Password: a.password(), HashedPassword: a.claimed()})
+		steps = append(steps, a.passwordChanges(name)...)
 	case 5:
 		steps = append(steps, &pb.AuthUserDeleteRequest{Name: g}, a.newcomer(g), &pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
 	case 6:
@@ -208,6 +217,24 @@ func (a *administrator) changes() (steps []proto.Message) {
 		steps = append(steps, a.question())
 	}
 	return steps
+}
+
+// passwordChanges sets a user's password, at times by its hash. A guest may be locked out first.
+func (a *administrator) passwordChanges(name string) []proto.Message {
+	r := &pb.AuthUserChangePasswordRequest{Name: name, Password: a.password()}
+	r.HashedPassword = a.claimed()
+	if a.hashes.Permille(400) {
+		r.HashedPassword = encodedHash(r.Password)
+		r.Password = ""
+	}
+	if slices.Contains(client.Guests, name) && a.hashes.Permille(300) {
+		return []proto.Message{&pb.AuthUserChangePasswordRequest{Name: name}, r}
+	}
+	return []proto.Message{r}
+}
+
+func encodedHash(password string) string {
+	return base64.StdEncoding.EncodeToString([]byte(model.HashOf(password)))
 }
 
 // newcomer adds a user, who has no password at times.

@@ -1,5 +1,5 @@
-// Package auth keeps the ranges of keys that permissions name: joined, and in order. It is pure,
-// and knows neither users nor requests.
+// Package auth keeps the ranges of keys that permissions name: joined, and in order. It also
+// decodes password hashes. It is pure, and knows no users.
 package auth
 
 import (

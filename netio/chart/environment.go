@@ -84,6 +84,10 @@ var without = []string{
 // nil if none of the names is set. It returns an error where the image would not start either, and
 // where the member would let in whom it should not.
 func Read(environ []string) (e *Environment, rest []string, err error) {
+	wantsPassword := slices.ContainsFunc(environ, func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		return strings.TrimSuffix(name, "_FILE") == "ETCD_ROOT_PASSWORD"
+	})
 	environ, warnings, err := readFiled(environ)
 	if err != nil {
 		return nil, nil, err
@@ -107,6 +111,10 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 				set[name] = value
 			}
 		}
+	}
+	if wantsPassword && set["ETCD_ROOT_PASSWORD"] == "" && !yes(set["ALLOW_NONE_AUTHENTICATION"]) {
+		return nil, nil, errors.New("the password in ETCD_ROOT_PASSWORD or ETCD_ROOT_PASSWORD_FILE " +
+			"is empty: set one, or set ALLOW_NONE_AUTHENTICATION=yes to run without authentication")
 	}
 	if !slices.ContainsFunc(variables, func(name string) bool { return set[name] != "" }) && len(moot)+len(settings)+len(warnings) == 0 {
 		return nil, rest, nil

@@ -137,3 +137,21 @@ func TestNewest(t *testing.T) {
 		}
 	}
 }
+
+func TestRead_EmptyPasswordNeedsConsent(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(file, []byte("\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, suffix := range []string{"=", "_FILE=", "_FILE=" + file} {
+		variable := "ETCD_ROOT_PASSWORD" + suffix
+		_, _, err := Read([]string{variable})
+		if err == nil || !strings.Contains(err.Error(), "is empty") {
+			t.Errorf("%s: error %v", variable, err)
+		}
+		e, _, err := Read([]string{variable, "ALLOW_NONE_AUTHENTICATION=yes"})
+		if err != nil || e.password != "" {
+			t.Errorf("%s, with consent: %+v, error %v", variable, e, err)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -48,4 +49,31 @@ func TestBackupFlags_AreRefusedWithoutTheirSecrets(t *testing.T) {
 			t.Errorf("%q: got %v, want %q", args, err, want)
 		}
 	}
+}
+
+func TestBackupKeep_NumberInFile(t *testing.T) {
+	const refused = -1
+	for text, want := range map[string]time.Duration{
+		"30": refused, "30.0": refused, "'30'": refused, "2592000": refused, "2592000000": refused,
+		"0": 0, "30d": 720 * time.Hour, "3600000000000": time.Hour,
+	} {
+		o := newOptions()
+		_, err := o.parseFile(tempFile(t, "backup-keep: "+text))
+		got := o.duration("backup-keep")
+		if err != nil && strings.Contains(err.Error(), "30d") {
+			got = refused
+		}
+		if got != want {
+			t.Errorf("%s is %v, error %v; want %v", text, got, err, want)
+		}
+	}
+}
+
+func tempFile(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }

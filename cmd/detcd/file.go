@@ -188,7 +188,7 @@ func (o *option) assignWords(list []any) error {
 // plain tells the kinds whose value is a number, a truth value or a time.
 func (k kind) plain() bool {
 	switch k {
-	case kindBool, kindUint, kindUint32, kindInt, kindDuration:
+	case kindBool, kindUint, kindUint32, kindInt, kindDuration, kindPeriod, kindSize, kindBytes:
 		return true
 	}
 	return false
@@ -210,7 +210,9 @@ func fileValue(k kind, value any) (string, error) {
 	case int:
 		return fileValue(k, int64(v))
 	case int64:
-		if k == kindDuration {
+		// In etcd's files a number is nanoseconds. For detcd's own settings that is credible only
+		// if it makes whole seconds: 30 or 86400000 was meant in another unit, and is refused.
+		if k == kindDuration || k == kindPeriod && time.Duration(v)%time.Second == 0 {
 			return time.Duration(v).String(), nil
 		}
 	case map[any]any:

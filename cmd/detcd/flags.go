@@ -40,6 +40,9 @@ const (
 	kindUint32        //
 	kindInt           //
 	kindDuration      // Go's notation; in a file also nanoseconds
+	kindPeriod        // see parse.Duration
+	kindSize          // see parse.Size
+	kindBytes         // see parse.Bytes
 	kindURLs          // comma-separated, each once
 	kindList          // comma-separated words
 	kindState         // new or existing
@@ -99,7 +102,8 @@ func (o *option) IsBoolFlag() bool {
 }
 
 func (o *option) assign(v string, from origin) error {
-	if err := o.kind.check(v); err != nil {
+	v, err := o.kind.canonical(v)
+	if err != nil {
 		return err
 	}
 	o.value, o.from, o.words = v, from, nil

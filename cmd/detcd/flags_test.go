@@ -15,8 +15,8 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// parse reads a command line and environment as run does, without starting anything.
-func parse(t *testing.T, args []string, environ []string) (options, error) {
+// parseOptions reads a command line and environment as run does, without starting anything.
+func parseOptions(t *testing.T, args []string, environ []string) (options, error) {
 	t.Helper()
 	o := newOptions()
 	if err := o.parseCommandLine(args, &bytes.Buffer{}); err != nil {
@@ -31,7 +31,7 @@ func parse(t *testing.T, args []string, environ []string) (options, error) {
 // settings does all that a start does before the server.
 func settings(t *testing.T, args []string, environ []string) (server.Config, []string, error) {
 	t.Helper()
-	o, err := parse(t, args, environ)
+	o, err := parseOptions(t, args, environ)
 	if err != nil {
 		return server.Config{}, nil, err
 	}
@@ -50,7 +50,7 @@ func TestTable_NamesAreUniqueAndDefaultsValid(t *testing.T) {
 			t.Errorf("--%s is in the table twice", s.name)
 		}
 		seen[s.name] = true
-		if s.kind != kindAnything && s.kind.check(s.def) != nil {
+		if v, err := s.kind.canonical(s.def); err != nil || v != s.def {
 			t.Errorf("--%s: the default %q is not a value of its kind", s.name, s.def)
 		}
 		if s.alias == "" && s.help == "" {
@@ -330,7 +330,7 @@ no-such-key: 7
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	o, err := parse(t, []string{"--config-file", path, "--name=flag", "--max-txn-ops=3"}, nil)
+	o, err := parseOptions(t, []string{"--config-file", path, "--name=flag", "--max-txn-ops=3"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

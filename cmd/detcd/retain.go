@@ -3,10 +3,8 @@ package main
 import (
 	"fmt"
 	"strings"
-	"time"
 
-	"github.com/dustin/go-humanize"
-
+	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/node"
 )
 
@@ -17,13 +15,13 @@ func retained(text string) (r node.Retained, err error) {
 	}
 	for part := range strings.SplitSeq(text, ",") {
 		part = strings.TrimSpace(part)
-		age, errTime := time.ParseDuration(part)
-		size, errSize := humanize.ParseBytes(part)
+		age, errTime := parse.Duration(part)
+		size, errSize := parse.Size(strings.TrimLeft(part, "0")) // never octal
 		switch {
 		case errTime == nil && age > 0 && r.For == 0:
 			r.For = age
 		case errTime != nil && errSize == nil && size > 0 && size < 1<<62 && r.Bytes == 0:
-			r.Bytes = int64(size)
+			r.Bytes = size
 		default:
 			return r, fmt.Errorf("--retain-log=%q: it takes a time such as 24h, a size such as 10GiB, or both: 24h,10GiB", text)
 		}

@@ -16,7 +16,7 @@ func TestRetained(t *testing.T) {
 			t.Errorf("%q: %+v, error %v", text, got, err)
 		}
 	}
-	for _, text := range []string{"0", "-1h", "24h,1h", "1GiB,2GiB", "soon", ",", "24h,", "99EiB"} {
+	for _, text := range []string{"0", "30", "1,5h", "-1h", "24h,1h", "1GiB,2GiB", "soon", ",", "24h,", "99EiB"} {
 		if got, err := retained(text); err == nil {
 			t.Errorf("%q is taken: %+v", text, got)
 		}

@@ -40,7 +40,7 @@ func TestTLS_EachFlagFindsItsPlace(t *testing.T) {
 				c.Auto, c.CertFile, c.KeyFile, c.TrustedCAFile, c.CheckAddress = true, "c", "k", "a", true
 			})},
 	} {
-		o, err := parse(t, append(strings.Fields(c.args), common...), nil)
+		o, err := parseOptions(t, append(strings.Fields(c.args), common...), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -117,7 +117,8 @@ func (b *bases) prune(r *shipRun) {
 	if b.busy || b.config.BackupKeep == 0 {
 		return
 	}
-	bucket, history := b.ports.Backup.Bucket, r.history
+	bucket := &removalRecorder{Bucket: b.ports.Backup.Bucket}
+	history := r.history
 	now, keep := time.UnixMilli(b.unixMs()), b.config.BackupKeep
 	var removed int
 	var err error
@@ -126,10 +127,30 @@ func (b *bases) prune(r *shipRun) {
 		removed, err = archive.Prune(bucket, history, now, keep, pruneObjects)
 	}, func() {
 		markPruned.HitIf(removed > 0)
+		if removed > 0 {
+			b.log(port.Info, "pruned backups older than --backup-keep", "retention", keep.String(),
+				"objects", removed, "first", bucket.first, "last", bucket.last)
+		}
 		pause := b.config.Limits.SurveyInterval
 		if r.report(b.core, taskPrune, err) && removed == pruneObjects {
 			pause = b.config.Limits.ShipInterval
 		}
 		b.busy, r.pruneAt = false, b.now().Add(pause)
 	})
+}
+
+// removalRecorder remembers the first and the last object removed, for the server log.
+type removalRecorder struct {
+	port.Bucket
+	first, last string
+}
+
+// Remove implements port.Bucket.
+func (r *removalRecorder) Remove(name string) error {
+	err := r.Bucket.Remove(name)
+	if err == nil {
+		r.first = cmp.Or(r.first, name)
+		r.last = name
+	}
+	return err
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -116,6 +117,9 @@ func TestShipper_PrunesWhileUploadsAreSlow(t *testing.T) {
 	c.until("the first base is gone", func() bool {
 		_, err := c.bucket.Get(first.Name())
 		return errors.Is(err, port.ErrNotExist)
+	})
+	c.until("the pruning is logged", func() bool {
+		return slices.Contains(l.lines[port.Info], "pruned backups older than --backup-keep")
 	})
 }
 

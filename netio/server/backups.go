@@ -51,6 +51,11 @@ func (s *Server) checkBucket() {
 	if s.bucket == nil {
 		return
 	}
+	retention := "forever"
+	if s.config.BackupKeep > 0 {
+		retention = s.config.BackupKeep.String()
+	}
+	s.log.Info("continuous backup is enabled", zap.String("retention", retention))
 	err, where := s.bucket.Check(), zap.Stringer("bucket", s.bucket)
 	switch {
 	case s.ctx.Err() != nil:

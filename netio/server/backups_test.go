@@ -58,6 +58,9 @@ func TestBackups_ReachTheBucket(t *testing.T) {
 		return logs.FilterMessage("uploaded a base for backups").Len() > 0 &&
 			logs.FilterMessage(bucketWorks).Len() == 1
 	})
+	if logs.FilterField(zap.String("retention", c.BackupKeep.String())).Len() != 1 {
+		t.Error("the retention is not logged")
+	}
 	history := s.driver.Status().Backup.History
 	if !regexp.MustCompile("^[0-9a-f]{16}$").MatchString(history) || history == newHistory() {
 		t.Errorf("the history is %q", history)

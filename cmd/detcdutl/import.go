@@ -12,6 +12,7 @@ import (
 
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/etcddir"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -29,7 +30,10 @@ func importCommand(out io.Writer) *cobra.Command {
 Stop etcd first. It may also have been killed: all that it had acknowledged is in the new directory. Of a cluster, stop all members, and take
 the directory with the latest entries: with --compare-with DIR, once for each other directory, the command refuses if another one has later entries.
 
-The new cluster has one member, which has the name and the peer URLs that it had with etcd. A cluster of several members needs the command once for each member, with the same --from, the same
+A single member keeps its name and its peer URLs. If etcd had several members, --initial-cluster is
+required. Name only this member there to start with one, and add the others with empty directories.
+
+A new cluster of several members needs the command once for each member, with the same --from, the same
 --initial-cluster and --initial-cluster-token, and the member's own --name and --initial-advertise-peer-urls. Start the members with these flags then.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) (err error) {
@@ -49,6 +53,9 @@ The new cluster has one member, which has the name and the peer URLs that it had
 			}
 			if how.InitialCluster == "" {
 				how.InitialCluster = how.Name + "=" + strings.ReplaceAll(peerURLs, ",", ","+how.Name+"=")
+				if err := requireSingleMember(dir, how.InitialCluster); err != nil {
+					return fmt.Errorf("%s: %w", from, err)
+				}
 			}
 			var members []statemachine.MemberInfo // of etcd's cluster
 			how.State = func(b offline.Beginning) (*statemachine.Machine, error) {
@@ -78,10 +85,29 @@ The new cluster has one member, which has the name and the peer URLs that it had
 	f.StringVar(&how.WALDir, "wal-dir", "", "a directory for the write-ahead log, if that is to be apart")
 	f.StringVar(&how.Name, "name", "", "this member's name (default: as with etcd)")
 	f.StringVar(&peerURLs, "initial-advertise-peer-urls", "", "where other members will reach this one (default: as with etcd)")
-	f.StringVar(&how.InitialCluster, "initial-cluster", "", "all members of the new cluster, as NAME=URL,... (default: this one alone)")
+	f.StringVar(&how.InitialCluster, "initial-cluster", "", "all members of the new cluster, as NAME=URL,... (default: this one alone; required if etcd had several)")
 	f.StringVar(&how.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "what tells the new cluster from others with the same members")
 	_ = errors.Join(c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("from"), c.MarkFlagDirname("data-dir")) // there are such flags
 	return c
+}
+
+// requireSingleMember refuses the default --initial-cluster, alone, if etcd had other members. The
+// same command on each of them would split the cluster.
+func requireSingleMember(dir *etcddir.Dir, alone string) error {
+	members, err := dir.Members()
+	if err != nil {
+		return fmt.Errorf("--initial-cluster is required, as etcd's membership is unknown: %w", err)
+	}
+	isOther := func(p node.Peer) bool { return uint64(p.ID) != dir.Self.ID }
+	if !slices.ContainsFunc(members, isOther) {
+		return nil
+	}
+	return fmt.Errorf("--initial-cluster is required, as this etcd cluster has other members: "+
+		"importing each member's own directory would create separate clusters. Nothing was "+
+		"written. Stop all members. Then either import the same directory once for each member, "+
+		"with all of them in --initial-cluster; or import on ONE machine only, with "+
+		"--initial-cluster=%s and add the others with empty directories. See docs/offline.md, "+
+		"or docs/from-etcd.md for kubeadm", alone)
 }
 
 // compareEtcd refuses a directory if another one of the cluster has later entries.
@@ -122,7 +148,7 @@ func exportCommand(out io.Writer) *cobra.Command {
 		Short: "Make a data directory that stock etcd starts on",
 		Long: `Make a data directory that stock etcd starts on. Keys with their history, leases, users and roles, and alarms are taken over. Nothing in detcd's directory is changed.
 
-All entries of the log count. The member becomes the only one of its cluster: add the others to it as new members.
+All entries of the log count. The member becomes the only one of its cluster: export on one machine only, and add the others as new members with empty directories.
 
 Of a cluster, stop all members, and take the directory with the latest entries: with --compare-with DIR, once for each other directory, the command refuses if another one has later entries.`,
 		Args: cobra.NoArgs,

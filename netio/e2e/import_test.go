@@ -32,7 +32,8 @@ func TestImport_OfAKilledClusterUnderLoad(t *testing.T) {
 	var said []string
 	data := filepath.Join(t.TempDir(), "detcd")
 	for _, m := range c.members {
-		args := []string{"import", "--from", m.dir, "--data-dir", data}
+		args := []string{"import", "--from", m.dir, "--data-dir", data,
+			"--initial-cluster", m.name + "=" + m.peerURL()}
 		for _, o := range c.others(m) {
 			args = append(args, "--compare-with", o.dir)
 		}

@@ -18,6 +18,7 @@ type story struct {
 	page string // its path
 	// from and until, unless empty, are the headings between which the commands are taken.
 	from, until string
+	without     string // the heading of a section that another test runs
 	ctl         string // the binary that the page calls detcdctl; try fills it in
 	// spoken says that those in the text are run, too, if they call one of detcd's programs.
 	spoken bool
@@ -115,6 +116,10 @@ func (s story) commands(page string) (lines []string) {
 	if s.until != "" {
 		page, _, _ = strings.Cut(page, "\n## "+s.until+"\n")
 	}
+	if before, section, found := strings.Cut(page, "\n## "+s.without+"\n"); found {
+		_, after, _ := strings.Cut(section, "\n## ")
+		page = before + "\n## " + after
+	}
 	for _, c := range commandsOf(page) {
 		if c.spoken && (!s.spoken || !ownProgram.MatchString(c.text) || ownProxy.MatchString(c.text)) {
 			continue
@@ -160,7 +165,7 @@ func TestPages_Operations(t *testing.T) {
 // Those of the way from etcd do. detcd plays etcd: its data is what detcd exports.
 func TestPages_FromEtcd(t *testing.T) {
 	story{
-		page: "../../docs/from-etcd.md", from: "Other ways",
+		page: "../../docs/from-etcd.md", from: "Other ways", without: threeControlPlanes,
 		before: serving + `mkdir lib links default
 printf 'ETCD_DATA_DIR=elsewhere\nETCD_LISTEN_CLIENT_URLS=http://127.0.0.3:2379\nETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.3:2379\n' > default/etcd
 systemctl() { :; }
@@ -183,8 +188,7 @@ kill $! $server`},
 (set -a; . default/detcd; ETCD_DATA_DIR=lib/detcd exec detcd) 2> service.log &
 server=$!
 until detcdctl --endpoints=127.0.0.3:2379 get k | grep v; do sleep 0.2; done`},
-			{"detcdutl import", "stop $server\nrm -r lib/detcd\nCOMMAND"},
-			{"mv /var/lib/detcd", "COMMAND\nserve 127.0.0.1 --data-dir lib/etcd\ndetcdctl get k | grep v\nstop $server"},
+			{"detcdutl import", "stop $server\nrm -r lib/detcd\nCOMMAND\ntest -d lib/etcd-before\nserve 127.0.0.1 --data-dir lib/etcd\ndetcdctl get k | grep v\nstop $server"},
 			{"ln -s", "COMMAND\nls -l links"},
 			{"detcdutl export", "mv lib/etcd lib/detcd\nCOMMAND\ntest -f lib/etcd/member/snap/db"},
 		},

@@ -3,7 +3,6 @@ package etcddir
 import (
 	"encoding/json"
 	"fmt"
-	"hash/crc32"
 	"maps"
 	"os"
 	"path/filepath"
@@ -19,7 +18,7 @@ import (
 )
 
 // Restored says that the directory is as `etcdutl snapshot restore` leaves it. That writes an entry
-// of the first term for each member, and a snapshot of the last of them.
+// of the first term for each member, and a snapshot of the last of them. So does Write.
 func (d *Dir) Restored() bool {
 	return d.End.Term == 1 && d.End.Index > 0 && d.begin.GetIndex() == d.End.Index
 }
@@ -102,15 +101,14 @@ func (d *Dir) membersAtBegin(members map[uint64]node.Peer) error {
 
 // snapshotAtBegin reads the file *.snap at which the log is read.
 func (d *Dir) snapshotAtBegin() (*raftpb.Snapshot, error) {
-	name := fmt.Sprintf("%016x-%016x.snap", d.begin.GetTerm(), d.begin.GetIndex())
-	path := filepath.Join(d.snapDir, name)
+	path := filepath.Join(d.snapDir, snapshotName(d.begin))
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 	file, snapshot := &snappb.Snapshot{}, &raftpb.Snapshot{}
 	if proto.Unmarshal(content, file) != nil ||
-		crc32.Checksum(file.GetData(), crc32.MakeTable(crc32.Castagnoli)) != file.GetCrc() ||
+		snapshotChecksum(file.GetData()) != file.GetCrc() ||
 		proto.Unmarshal(file.GetData(), snapshot) != nil {
 		return nil, fmt.Errorf("%s is damaged", path)
 	}

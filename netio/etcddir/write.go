@@ -25,9 +25,11 @@ var ErrNotEmpty = errors.New("there is something in this directory already")
 // partBytes is how much of the database is written at once.
 const partBytes = 1 << 20
 
-// Write makes a data directory of etcd's. The state must be that of a cluster with one member, after the first entry of its log: see offline.Holdings.Alone. To etcd it looks like a young cluster, whose log has no
-// more than that entry. After an error nothing is left.
-// When it returns, the directory is durable.
+// Write makes a data directory of etcd's. The state must be that of a cluster with one member, after the first entry of its log: see offline.Holdings.Alone.
+// After an error nothing is left. When it returns, the directory is durable.
+//
+// As after `etcdutl snapshot restore`, a Raft snapshot covers that entry. Without it etcd would
+// send new members only its log, and never the database.
 //
 // etcd goes on above the term shown, the last that clients have seen: Patroni takes a lower one
 // under the same cluster id for that of a stale member.
@@ -60,6 +62,9 @@ func Write(dataDir string, state *statemachine.View, cluster, shown uint64) (err
 	if err := disk.System.Move(database, filepath.Join(part, "snap", "db")); err != nil {
 		return err
 	}
+	if err := writeSnapshot(filepath.Join(part, "snap"), state); err != nil {
+		return fmt.Errorf("write the Raft snapshot: %w", err)
+	}
 	return disk.System.Move(part, member)
 }
 
@@ -84,7 +89,7 @@ func writeDatabase(path string, state *statemachine.View) error {
 	return errors.Join(err, f.Close())
 }
 
-// writeLog writes a log with the entry that adds the only member.
+// writeLog writes a log with the entry that adds the only member, and its snapshot record.
 func writeLog(dir string, state *statemachine.View, cluster, shown uint64) error {
 	self := state.Members()[0]
 	metadata, err := proto.Marshal(&pb.Metadata{NodeID: &self.ID, ClusterID: &cluster})
@@ -105,5 +110,8 @@ func writeLog(dir string, state *statemachine.View, cluster, shown uint64) error
 		return err
 	}
 	err = w.Save(&raftpb.HardState{Term: &shown, Vote: &self.ID, Commit: &index}, []*raftpb.Entry{{Type: raftpb.EntryConfChange.Enum(), Term: &term, Index: &index, Data: change}})
+	if err == nil {
+		err = w.SaveSnapshot(snapshotRecord(state))
+	}
 	return errors.Join(err, w.Close())
 }

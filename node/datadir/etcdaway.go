@@ -122,7 +122,10 @@ func (on files) refuseStock(dir string) error {
 	if !on.holdsStock(dir) {
 		return nil
 	}
-	return fmt.Errorf("%s: %w (nothing in it was changed). Stop etcd, and make a data directory of detcd of it: `detcdutl import --from %s --data-dir NEW`. Or start detcd with another --data-dir beside the "+
+	return fmt.Errorf("%s: %w (nothing in it was changed). If it is the only member, stop etcd "+
+		"and run `detcdutl import --from %s --data-dir NEW`. Migrate a cluster of several members "+
+		"as a whole, never member by member: see docs/from-etcd.md. "+
+		"Or start detcd with another --data-dir beside the "+
 		"running etcd, and copy its keys: `detcdctl make-mirror --endpoints=ETCD DETCD`", dir, ErrStockEtcd, dir)
 }
 

@@ -25,9 +25,10 @@ func (t *Transport) meet(conn net.Conn, g links.Greeting) (*peer, error) {
 	if p := t.peers[g.From]; p != nil {
 		return p, nil // SetPeers, or another connection, came first
 	}
-	p := newPeer(t, port.Peer{ID: g.From, URLs: strings.Fields(string(card))})
+	urls := strings.Fields(string(card))
+	p := newPeer(t, port.Peer{ID: g.From, URLs: urls})
 	t.add(p)
-	t.log(port.Info, "heard of a member that this one does not know yet", "remote-peer-id", g.From, "urls", strings.Join(p.link.URLs(), ","))
+	t.log(port.Info, "heard of a member that this one does not know yet", "remote-peer-id", g.From, "urls", strings.Join(urls, ","))
 	return p, nil
 }
 

@@ -193,7 +193,8 @@ func (t *Transport) SetPeers(peers []port.Peer) {
 	}
 }
 
-// add begins to keep up with a peer. The caller has locked t.mu.
+// add begins to keep up with a peer. The caller has locked t.mu. It starts the peer's goroutines,
+// so from here on p.link needs p.mu.
 func (t *Transport) add(p *peer) {
 	t.peers[p.id] = p
 	t.workers.Go(p.run)

@@ -182,7 +182,17 @@ func offTape(t *testing.T, output string) string {
 	return string(decoded)
 }
 
-func mark(text, port string) string { return strings.ReplaceAll(text, ":"+port, ":"+portMark) }
+// mark masks the port only in the endpoint's address: a hash in JSON may have the same digits.
+func mark(text, port string) string {
+	return strings.ReplaceAll(text, "127.0.0.1:"+port, "127.0.0.1:"+portMark)
+}
+
+func TestTape_MasksThePortOnlyInAddresses(t *testing.T) {
+	got := mark(`{"Endpoint":"127.0.0.1:41234","hash":4123456789,"size":41234}`, "41234")
+	if want := `{"Endpoint":"127.0.0.1:PPPPP","hash":4123456789,"size":41234}`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
 
 func markAll(words []string, port string) (marked []string) {
 	for _, w := range words {

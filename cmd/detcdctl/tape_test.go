@@ -102,7 +102,7 @@ func (r *recorder) take() []*call {
 func (r *recorder) keep(c *call, m message) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	m.Bytes = bytes.ReplaceAll(m.Bytes, []byte(":"+r.port), []byte(":"+portMark))
+	m.Bytes = []byte(mark(string(m.Bytes), r.port))
 	c.Messages = append(c.Messages, m)
 }
 

@@ -28,12 +28,18 @@ run: ## start one member on 127.0.0.1:2379, data in ./default.etcd (ARGS="--flag
 	$(PURE) $(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/detcd ./cmd/detcd
 	exec $(BIN)/detcd $(ARGS)
 
-test: ## all that CI runs; fails if a process is left that it started
-	@+$(MAKE) --no-print-directory none-left RUN="$(MAKE) --no-print-directory tests"
+# The target that `test` runs. Its own test names another.
+SUITE := tests
+
+# tee stands outside of none-left: a leftover process would keep the pipe open.
+test: ## all that CI runs; ends with a list of what failed, leftover processes included
+	@+out=$$(mktemp -d) || exit 1; trap 'rm -r "$$out"' EXIT; \
+	{ $(MAKE) --no-print-directory none-left RUN="$(MAKE) --no-print-directory $(SUITE)" 2>&1 && touch "$$out/passed"; } | tee "$$out/log"; \
+	[ -e "$$out/passed" ] || { awk -f .ci/failures.awk "$$out/log"; exit 1; }
 
 # Two parts at a time, as some mostly wait and others compute. Those that take longest begin.
 tests: check ui-check
-	@$(MAKE) --no-print-directory -j2 unit-real unit-rest race sim-wasm-test interleave sim-test torture-test canary playground-test
+	@$(MAKE) --no-print-directory -k -j2 unit-real unit-rest race sim-wasm-test interleave sim-test torture-test canary playground-test
 
 # How many seconds a process may take that was told to end.
 PATIENCE ?= 10
@@ -45,7 +51,7 @@ none-left:
 	for i in $$(seq $(PATIENCE)); do left=$$(holders); [ -n "$$left" ] || break; sleep 1; done; rm "$$mark"; \
 	if [ -n "$$left" ]; then echo "these processes were started here, and had not ended:"; for p in $$left; do ps -o pid= -o args= -p $$p; kill -9 $$p; done; code=1; fi; exit $$code
 
-check: ## format, vet, staticcheck, import arrows, the types for every system
+check: ## format, vet, staticcheck, import arrows, API compatibility, the types for every system
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "not gofmt-clean:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...

@@ -49,10 +49,17 @@ sim-wasm-compare:
 
 canary: ## a build with a planted bug, which the simulator must catch
 	@if out=$$($(GO) run -tags canary ./cmd/detcd-sim -seeds=100 2>&1); then echo "the canary was not caught: the checks check nothing"; exit 1; \
-	else echo "$$out" | grep -m1 'result=FAILED' || { echo "$$out"; echo "the canary failed for another reason"; exit 1; }; fi
+	elif seed=$$(echo "$$out" | grep -m1 'result=FAILED'); then echo "canary: ok, the planted bug was caught ($${seed%% *})"; \
+	else echo "$$out"; echo "the canary failed for another reason"; exit 1; fi
 
 mutants: ## put known bugs back, one at a time; each must be caught. Writes sim/mutants/score.txt
 	$(GO) run ./sim/mutants -alone=40 -score=sim/mutants/score.txt $(MUTANTS)
 
+PKG ?= ./statemachine ./node/wal ./node/snapshot ./node/watch ./node/lessor ./node/call
+
+# FOR has its default in torture.mk.
+unit-mutants: ## mutation testing: list small code changes that no unit test notices (PKG=./node/wal FOR=10m)
+	@for p in $(PKG); do nice $(GO) run ./sim/mutants/unit -for=$(FOR) $$p || exit 1; done
+
 FORCE:
-.PHONY: sim sim-test soak sim-profile sim-wasm sim-wasm-test sim-wasm-compare canary mutants FORCE
+.PHONY: sim sim-test soak sim-profile sim-wasm sim-wasm-test sim-wasm-compare canary mutants unit-mutants FORCE

@@ -7,6 +7,7 @@
 //   - put, lrange, srange: unary calls in a loop (calls.go, load.go)
 //   - backups: puts on detcd with --backup-to and without, if -ops names it (backups.go)
 //   - shadow: puts at etcd with a shadow and with a watcher, if -ops names it (shadow.go)
+//   - steady: a mixed load at a fixed rate, if -ops names it (steady.go)
 //   - nosync: one client's writes with --unsafe-no-fsync, as under envtest (nosync.go)
 //   - watch, lease: watchers of one range, and leases that are renewed (watch.go, lease.go)
 //   - failover: a leader that is gone (failover.go)

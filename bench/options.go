@@ -50,7 +50,7 @@ func parse(args []string) (o options, _ error) {
 
 	f.StringVar(&o.ops, "ops", usualOps, "kinds of load; lrange reads linearizably, srange "+
 		"serializably; backups is put with --backup-to and without; shadow is put at etcd "+
-		"with a shadow and with a watcher")
+		"with a shadow and with a watcher; steady is a mixed load at a fixed rate")
 	f.StringVar(&o.members, "members", "3", "cluster sizes; nosync, store and kube have one member")
 	f.IntVar(&o.rounds, "rounds", 4,
 		"how often each server gets each load; nosync and failover about twice as often, store and kube once")
@@ -175,10 +175,13 @@ func (o options) workloads(name string) (works []workload, _ error) {
 		return works, err
 	case "kube":
 		return []workload{kubeLoad{nodes: o.sized(o.nodes), rest: o.rest()}}, nil
+	case "steady":
+		return []workload{steadyLoad{rate: steadyRate, keys: o.keys.space,
+			valueBytes: o.keys.valueBytes, measure: o.measure}}, nil
 	case "beats":
 		return []workload{newBeatsLoad(o.measure)}, nil
 	}
-	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups, shadow or some of %s",
+	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups, shadow, steady or some of %s",
 		name, usualOps)
 }
 

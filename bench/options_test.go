@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -47,6 +49,25 @@ func TestJobs_BadFlagsAreNamed(t *testing.T) {
 		flag, _, _ := strings.Cut(line, "=")
 		if _, err := jobsOf(line); err == nil || !strings.Contains(err.Error(), flag) {
 			t.Errorf("%s: error %v", line, err)
+		}
+	}
+}
+
+func TestJobs_OfMakeTargets(t *testing.T) {
+	for target, want := range map[string]string{
+		"bench-scale":          "10000000 keys of 256 bytes",
+		"bench-steady":         "100000 keys, 2000 calls/s",
+		"bench-memory KEYS=77": "77 keys of 256 bytes",
+		"bench-kube NODES=2":   "2 nodes, 60 pods",
+	} {
+		out, err := exec.Command("make", strings.Fields("-n -s -f bench.mk "+target)...).Output()
+		if err != nil {
+			t.Fatalf("%s: %v", target, err)
+		}
+		_, flags, _ := strings.Cut(strings.ReplaceAll(string(out), "\\\n", ""), "go run . ")
+		jobs, err := jobsOf(flags)
+		if !slices.ContainsFunc(jobs, func(j job) bool { return j.work.load() == want }) {
+			t.Errorf("%s does not run %q: %s, error %v", target, want, flags, err)
 		}
 	}
 }

@@ -63,6 +63,11 @@ func (o options) runJob(ctx context.Context, j job) (outs []outcome) {
 			var told string
 			if err == nil {
 				told = figures[0].text(figures[0].value) + " " + figures[0].name
+				if _, steady := j.work.(steadyLoad); steady {
+					for _, f := range figures[1:] {
+						told += ", " + f.text(f.value) + " " + f.name
+					}
+				}
 			} else {
 				figures, told, e.failed = nil, err.Error(), cmp.Or(e.failed, err.Error())
 			}

@@ -3,7 +3,9 @@
 package processtest
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -23,5 +25,41 @@ func TestMake_NamesAndEndsWhatIsLeft(t *testing.T) {
 	}
 	if _, err := run("false"); err == nil {
 		t.Error("a command that fails is taken for a good one")
+	}
+}
+
+func TestMake_EndsWithWhatFailed(t *testing.T) {
+	const rules = `good:
+	@echo fine
+bad:
+	@printf '%b\n' '--- FAIL: TestA (0.1s)' 'FAIL\tsome/pkg\t1s' '--- FAIL: TestA (0.2s)' \
+		'=== FAIL: some/pkg TestA (re-run 1) (0.2s)'; exit 1
+slow:
+	@printf '\trunning tests:\n\t\tTestB (1m0s)\n'; exit 1
+`
+	makefile := filepath.Join(t.TempDir(), "Makefile")
+	if err := os.WriteFile(makefile, []byte(rules), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run := func(targets string) (string, error) {
+		suite := "SUITE=-k -f " + makefile + " " + targets
+		cmd := exec.Command("make", "-C", "../..", "--no-print-directory", "test", suite)
+		cmd.Env = append(os.Environ(), "MAKEFLAGS=") // of the make that runs this test
+		out, err := cmd.Output()
+		return string(out), err
+	}
+	if out, err := run("good"); err != nil || out != "fine\n" {
+		t.Errorf("without a failure: %v\n%s", err, out)
+	}
+	const want = `FAILED:
+  target   bad
+  target   slow
+  package  some/pkg
+  test     TestA
+  test     TestB (timed out)
+  twice    some/pkg TestA
+`
+	if out, err := run("bad good slow"); err == nil || !strings.HasSuffix(out, want) {
+		t.Errorf("error %v, output:\n%s\nwant it to end with:\n%s", err, out, want)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/internal/recovery"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/timeline"
@@ -21,25 +22,11 @@ import (
 // This file winds a state back: it makes what a cluster held at an earlier point in time, from the disks of one member. It loads a snapshot from before that point, and
 // applies the log after it. node.Config.RetainLog says how far back that goes.
 
-// Moment is a point in time: of the three, the one that is not zero.
-type Moment struct {
-	Revision int64
-	Time     time.Time // to the second
-	Index    uint64    // of the log's last entry
-}
-
-func (m Moment) String() string {
-	switch {
-	case m.Revision != 0:
-		return fmt.Sprintf("revision %d", m.Revision)
-	case !m.Time.IsZero():
-		return m.Time.Format(time.RFC3339)
-	}
-	return fmt.Sprintf("entry %d", m.Index)
-}
+// Moment is a point in time: a Revision, a Time or a log Index.
+type Moment = recovery.Moment
 
 // ErrNoMoment is returned where a member's disks do not lead back, or not on, to the point in time.
-var ErrNoMoment = errors.New("node: this member's data does not lead to that point in time")
+var ErrNoMoment = recovery.ErrNoMoment
 
 // errThere ends a replay that has come to the point in time.
 var errThere = errors.New("there")

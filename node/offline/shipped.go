@@ -71,7 +71,7 @@ func (e *UnreachableError) Error() string {
 }
 
 // place says whether a point is before a moment (-1), at it, or after it (1).
-func (m Moment) place(p archive.Point) int {
+func place(m Moment, p archive.Point) int {
 	switch {
 	case m.Revision != 0:
 		return cmp.Compare(p.Revision, m.Revision)
@@ -159,12 +159,12 @@ func baseFor(c *archive.Catalog, at Moment) (base archive.Object, refused *Unrea
 	refused = &UnreachableError{Wanted: at}
 	for _, span := range slices.Backward(c.Spans()) {
 		switch {
-		case at.place(span.From) > 0:
+		case place(at, span.From) > 0:
 			refused.After = span.From
-		case at.place(span.To) >= 0:
+		case place(at, span.To) >= 0:
 			base = span.Bases[0]
 			for _, b := range span.Bases[1:] {
-				if at.place(b.Point) > 0 {
+				if place(at, b.Point) > 0 {
 					break
 				}
 				base = b
@@ -242,7 +242,7 @@ func (r *shippedReplay) checkServed(at Moment) error {
 
 // replay applies the entries of a chain up to a moment to which that leads.
 func (r *shippedReplay) replay(chain []archive.Object, at Moment) error {
-	if at.place(r.point()) == 0 {
+	if place(at, r.point()) == 0 {
 		return nil
 	}
 	for _, o := range chain {
@@ -250,7 +250,7 @@ func (r *shippedReplay) replay(chain []archive.Object, at Moment) error {
 		if errors.Is(err, errThere) {
 			return nil
 		}
-		if err != nil || at.place(o.Point) >= 0 {
+		if err != nil || place(at, o.Point) >= 0 {
 			return err
 		}
 	}
@@ -266,7 +266,7 @@ func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) err
 			return nil
 		case e.GetTerm() < term:
 			return fmt.Errorf("%w: entry %d is of another log", port.ErrGarbled, e.GetIndex())
-		case at.Time.IsZero() && at.place(r.point()) >= 0:
+		case at.Time.IsZero() && place(at, r.point()) >= 0:
 			return errThere
 		}
 		return r.apply(e, o, at)

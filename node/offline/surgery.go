@@ -12,6 +12,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/internal/recovery"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -25,7 +26,7 @@ import (
 // member learns of that a moment later. So the last entries may be acknowledged ones. Those that are not belong to requests whose clients don't know the outcome.
 
 // ErrNotAlone is returned where a member can't be made the only one: its cluster has removed it, or it never was a part of one.
-var ErrNotAlone = errors.New("node: this member can't become the only one of its cluster")
+var ErrNotAlone = recovery.ErrNotAlone
 
 // Remains is what a member's disks hold of its cluster, once all of its log is applied.
 type Remains struct {
@@ -219,7 +220,7 @@ func finishLog(log *wal.Log, batch wal.Batch, beside port.Disk) error {
 }
 
 // ErrNothingLeft is returned where a member's disks hold nothing of its cluster.
-var ErrNothingLeft = errors.New("node: there is nothing to recover: no entry was ever written")
+var ErrNothingLeft = recovery.ErrNothingLeft
 
 // Refounding says how a new cluster begins.
 type Refounding struct {

@@ -1,0 +1,48 @@
+package wire
+
+import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/statemachine"
+)
+
+// AppendSmallRange appends a range response if it fits into b's capacity, and else returns nil.
+//
+// Deprecated: detcd no longer uses it.
+func AppendSmallRange(b []byte, h Header, r *statemachine.RangeResult) []byte {
+	if r.Packed() || rangeSizeAtMost(r) > cap(b)-len(b) {
+		return nil
+	}
+	return appendRange(b, h, r)
+}
+
+// AppendSmall appends v if it is a keep-alive response.
+//
+// Deprecated: Use Marshal.
+func (c *Codec) AppendSmall(b []byte, v any) ([]byte, bool) {
+	m, small := v.(*pb.LeaseKeepAliveResponse)
+	if !small {
+		return b, false
+	}
+	with := appendKeepAlive(b, m)
+	c.Sent.Add(uint64(len(with) - len(b)))
+	return with, true
+}
+
+// WatchResponse decodes an encoded watch response.
+//
+// Deprecated: Use Marshal and proto.Unmarshal.
+func (c *Codec) WatchResponse(e *Encoded) (*pb.WatchResponse, error) {
+	data, err := c.Marshal(e)
+	if err != nil {
+		return nil, err
+	}
+	r := &pb.WatchResponse{}
+	return r, proto.Unmarshal(flat(data), r)
+}
+
+// Room returns an empty buffer with that capacity.
+//
+// Deprecated: Use make.
+func (e *WatchEncoder) Room(bytes int) []byte { return make([]byte, 0, bytes) }

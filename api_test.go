@@ -1,0 +1,187 @@
+package detcd_test
+
+import (
+	"flag"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coreos/go-semver/semver"
+	"golang.org/x/tools/go/packages"
+)
+
+var recordAPI = flag.Bool("record-api", false, "add today's Go API and make targets to api.txt")
+
+// versionConstants may grow. All other constants keep their values.
+var versionConstants = strings.Fields(`netio/build.Version node.ClusterVersion node/call.Version
+	node/call.StorageVersion node/links.Protocol statemachine/format.Newest statemachine/format.Log
+	statemachine/format.Reach statemachine/format.Snapshot statemachine/format.Timeline
+	statemachine/format.Values statemachine/format.Archive statemachine/format.Wire`)
+
+// api.txt has the exported Go API and the make targets that were released.
+func TestAPI_IsCompatible(t *testing.T) {
+	today := describeAPI(loadDeclarations(t))
+	for _, target := range makeTargets(t, "Makefile") {
+		today.facts["make:"+target+" target"] = true
+	}
+	recorded := strings.FieldsFunc(read(t, "api.txt"), func(r rune) bool { return r == '\n' })
+	for _, fact := range today.broken(recorded) {
+		name, _, _ := strings.Cut(fact, " ")
+		t.Errorf("incompatible change\nwas: %s\nnow: %q", fact, today.list(name+" "))
+	}
+	switch {
+	case t.Failed():
+		t.Log("Keep the old name working, with an alias or a forwarder in deprecated.go.")
+	case *recordAPI:
+		text := strings.Join(today.list(""), "\n") + "\n"
+		if err := os.WriteFile("api.txt", []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	case len(recorded) == 0:
+		t.Error("api.txt is empty")
+	}
+}
+
+// loadDeclarations type-checks the module without function bodies, which needs no compiling. It
+// ignores type errors, as imports are unused then; go vet reports the real ones.
+func loadDeclarations(t *testing.T) (pkgs []*types.Package) {
+	found, err := packages.Load(typesOf("linux", "amd64", ""), "./...")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range found {
+		pkgs = append(pkgs, p.Types)
+	}
+	return pkgs
+}
+
+var makeRule = regexp.MustCompile(`(?m)^(?:([a-z][a-z0-9-]*):(?:[^=]|$)|include (\S+))`)
+
+func makeTargets(t *testing.T, makefile string) (targets []string) {
+	for _, m := range makeRule.FindAllStringSubmatch(read(t, makefile), -1) {
+		if m[1] != "" {
+			targets = append(targets, m[1])
+		} else {
+			targets = append(targets, makeTargets(t, m[2])...)
+		}
+	}
+	return targets
+}
+
+// list returns the facts with a prefix that are worth recording, sorted.
+func (a *api) list(prefix string) (facts []string) {
+	for fact, record := range a.facts {
+		if record && strings.HasPrefix(fact, prefix) {
+			facts = append(facts, fact)
+		}
+	}
+	slices.Sort(facts)
+	return facts
+}
+
+var typeReference = regexp.MustCompile(`@[\w/-]+\.\w+`)
+
+// broken returns the recorded facts that no longer hold.
+func (a *api) broken(recorded []string) (facts []string) {
+	for _, fact := range recorded {
+		// A type may have moved behind an alias since.
+		current := typeReference.ReplaceAllStringFunc(fact, func(name string) string {
+			if t, ok := a.types[name].(*types.Named); ok {
+				return a.nameOf(t)
+			}
+			return name
+		})
+		if _, holds := a.facts[current]; !holds && !a.hasGrown(current) {
+			facts = append(facts, fact)
+		}
+	}
+	return facts
+}
+
+// hasGrown reports whether the fact is about a version constant that is higher now.
+func (a *api) hasGrown(fact string) bool {
+	name, _, _ := strings.Cut(fact, " ")
+	if !slices.Contains(versionConstants, name) {
+		return false
+	}
+	declaration, _, _ := strings.Cut(fact, "=")
+	version := func(fact string) *semver.Version {
+		_, value, _ := strings.Cut(fact, " = ")
+		if !strings.Contains(value, ".") {
+			value += ".0.0"
+		}
+		return semver.New(strings.Trim(value, `"`))
+	}
+	now := a.list(declaration + "=")
+	return len(now) == 1 && version(fact).LessThan(*version(now[0]))
+}
+
+func TestAPI_TellsBreaksFromCompatibleChanges(t *testing.T) {
+	const typeT = "type T struct{ A int }; func (T) M() {}"
+	const before = typeT + `
+		func F(t *T, more ...byte) (r result)
+		type result struct{ N int }
+		type I interface{ Do() }
+		var V []string
+		const Newest, Limit = 9, 5`
+	recorded := apiOfSource(t, before, "").list("")
+	for _, c := range []struct{ old, new, internal, broken string }{
+		{old: "A int", new: "A, B int"},
+		{old: "t *T, more ...byte", new: "other *T, rest ...uint8"},
+		{old: "result", new: "renamed"},
+		{old: "= 9,", new: "= 10,"},
+		{old: typeT, new: "type T = U; type U struct{ A int }; func (U) M() {}"},
+		{old: typeT, new: "type T = p.T", internal: typeT},
+		{old: typeT, new: "type T = p.T", internal: "type T struct{ A int }", broken: "T.M"},
+		{old: "func F", new: "func G", broken: "F"},
+		{old: "...byte", new: "[]byte", broken: "F"},
+		{old: "N int", new: "n int", broken: "F#0.N"},
+		{old: "A int", new: "A int64", broken: "T.A"},
+		{old: "{ A int }", new: "{ E }; type E struct{ A int }", broken: "T.A"},
+		{old: "A int", new: "A int; B []int", broken: "T"},
+		{old: "(T) M", new: "(*T) M", broken: "T.M"},
+		{old: "Do()", new: "Do(); More()", broken: "I"},
+		{old: "[]string", new: "string", broken: "V"},
+		{old: "9, 5", new: "9, 6", broken: "Limit"},
+		{old: "= 9,", new: "= 8,", broken: "Newest"},
+	} {
+		after := apiOfSource(t, strings.ReplaceAll(before, c.old, c.new), c.internal)
+		broken := strings.Join(after.broken(recorded), "\n")
+		first, _, _ := strings.Cut(strings.TrimPrefix(broken, "statemachine/format."), " ")
+		if first != c.broken {
+			t.Errorf("%q to %q breaks %q, want %q", c.old, c.new, broken, c.broken)
+		}
+	}
+}
+
+// onePackage is a types.Importer.
+type onePackage struct{ *types.Package }
+
+func (p onePackage) Import(string) (*types.Package, error) { return p.Package, nil }
+
+// apiOfSource describes a package that imports an internal one as p.
+func apiOfSource(t *testing.T, source, internal string) *api {
+	t.Helper()
+	check := func(path, source string, imported *types.Package) *types.Package {
+		fset := token.NewFileSet()
+		file, err := parser.ParseFile(fset, "", "package p; "+source, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		config := types.Config{IgnoreFuncBodies: true, Importer: onePackage{imported}}
+		pkg, err := config.Check(module+path, fset, []*ast.File{file}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return pkg
+	}
+	inner := check("statemachine/internal/p", internal, nil)
+	outer := check("statemachine/format", `import "p"; `+source, inner)
+	return describeAPI([]*types.Package{inner, outer})
+}

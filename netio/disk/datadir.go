@@ -71,6 +71,7 @@ func OpenDir(path string, o DirOptions) (*Dir, error) {
 		return nil, err
 	}
 	d.wal = &FileDisk{dir: d.LogPath(), noSync: o.NoSync, observeSync: o.ObserveWALSync, observeShortage: o.ObserveShortage}
+	d.wal.fixedSizes = true
 	d.snapshots = &FileDisk{dir: d.SnapshotPath(), noSync: o.NoSync, observeSync: o.ObserveSnapshotSync, observeShortage: o.ObserveShortage}
 	return d, nil
 }

@@ -26,6 +26,7 @@ type FileDisk struct {
 	dir             string
 	readOnly        bool // see ReadOnly
 	noSync          bool // see DirOptions
+	fixedSizes      bool // its files are WAL segments: see truncated.go
 	observeSync     func(time.Duration)
 	observeShortage func(path string, err error)
 	removed         removed

@@ -31,6 +31,9 @@ type file struct {
 	// long. So zeroes are written ahead of the data, a megabyte at once, and nearly every sync is one of plain data.
 	// Invariant: no byte at or after zeroed was ever written.
 	zeroed int64
+	// fixedSize is the size of a WAL segment, and 0 for other files. See truncated.go.
+	fixedSize int64
+	truncated atomic.Bool
 }
 
 // ReadAt implements port.File.
@@ -47,7 +50,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if !f.written.Load() {
 		f.written.Store(true)
 	}
-	n, err := f.f.WriteAt(p, off)
+	n, err := f.write(p, off)
 	if err != nil {
 		return n, &Error{Op: "write", Path: f.path, Err: err}
 	}
@@ -64,7 +67,7 @@ func (f *file) zeroAfter(end int64) error {
 	for to := min(end+zeroAhead, f.reserved); f.zeroed < to; {
 		from := f.zeroed
 		f.zeroed = min(from-from%piece+piece, to)
-		if _, err := f.f.WriteAt(zeroes[:f.zeroed-from], from); err != nil {
+		if _, err := f.write(zeroes[:f.zeroed-from], from); err != nil {
 			return &Error{Op: "write", Path: f.path, Err: err}
 		}
 	}
@@ -87,6 +90,13 @@ func (f *file) Size() (int64, error) {
 // next to nothing. To have the kernel sync in the background (io_submit) looks cheaper, but only as
 // its own threads then do the work.
 func (f *file) Sync() error {
+	if err := f.sync(); err != nil || !f.Truncated() {
+		return err
+	}
+	return f.disk.awaitHome()
+}
+
+func (f *file) sync() error {
 	if err := f.disk.lookForHome(); err != nil || f.disk.noSync {
 		return err
 	}

@@ -108,6 +108,9 @@ func (f *file) Deleted() bool { return unlinked(f.f) }
 // opened takes notice of a file that was opened.
 func (d *FileDisk) opened(f *file) *file {
 	f.disk = d
+	if d.fixedSizes {
+		f.fixSize()
+	}
 	place := func() datadir.Place {
 		if d.readOnly {
 			return nil

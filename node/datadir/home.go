@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -53,6 +54,9 @@ type OpenFile interface {
 	Deleted() bool
 }
 
+// sizedFile is an OpenFile that can tell whether another process has truncated it.
+type sizedFile interface{ Truncated() bool }
+
 // ErrAstray says that a member's files are not where they were. The errors of a look wrap it.
 var ErrAstray = errors.New("its files may lack what was written last, so save a snapshot before you stop the member")
 
@@ -61,6 +65,9 @@ var (
 	ErrMissing  = fmt.Errorf("the directory of its files was deleted, moved or unmounted; put it back, and the member goes on; %w", ErrAstray)
 	ErrAnother  = fmt.Errorf("another directory lies where that of its files was; put the right one back, and the member goes on; %w", ErrAstray)
 	ErrUnlinked = fmt.Errorf("a file was deleted that it writes to; %w", ErrAstray)
+
+	errTruncated = fmt.Errorf("its WAL was truncated by another process, such as a log cleanup "+
+		"job; %w", ErrAstray)
 )
 
 // Opened takes notice of a file that was opened. place opens the directory, for the first of them;
@@ -111,7 +118,16 @@ func (h *Home) Look() (look func() error) {
 			files = append(files, f)
 		}
 	}
-	return func() error { return lookAt(places, files) }
+	return func() error { return cmp.Or(lookAt(places, files), checkSizes(files)) }
+}
+
+func checkSizes(files []OpenFile) error {
+	for _, f := range files {
+		if sized, ok := f.(sizedFile); ok && sized.Truncated() {
+			return errTruncated
+		}
+	}
+	return nil
 }
 
 // Found notes what a look has found, and returns what counts. closed says that nobody is to wait until

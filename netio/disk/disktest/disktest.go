@@ -32,6 +32,13 @@ const (
 // Shipped is the build that has left buckets here, in format version 12.
 const Shipped = "34389aa"
 
+// LogNames is the last build that calls data files *.log, in format version 12. It has left a data
+// directory, and in LogNamesBuckets what Buckets describes. DataDir and Answers take both.
+const (
+	LogNames        = "9bb790f"
+	LogNamesBuckets = "9bb790f-buckets"
+)
+
 // Buckets unpacks two buckets that lead to the same state. The file key opens the second one.
 func Buckets(t testing.TB) (plain, secret, key string) {
 	t.Helper()

@@ -4,11 +4,12 @@
 #
 #     cold.sh NAME PROGRAMS [HOST]     PROGRAMS has detcd and detcdctl of that build
 #
-# 8f1f8e2 is the commit whose build made the files here. It takes curl and jq.
+# The builds 8f1f8e2 and, with RETAIN=1 for a timeline, 9bb790f (format version 12) made the files
+# here. It takes curl and jq.
 #
 # With BUCKETS=1 (and age-keygen) NAME.tar.gz has two buckets in place of the directory, as made of
-# 34389aa. "plain" begins with an empty base, and has all in its log. "secret" begins with a base of
-# the second start, and key.txt opens it.
+# 34389aa and 9bb790f. "plain" begins with an empty base, and has all in its log. "secret" begins
+# with a base of the second start, and key.txt opens it.
 #
 # The snapshot names values in files: large ones, older versions as differences, and small ones that
 # have aged or left a crowded memory. Entries of the log after it depend on such values.
@@ -23,6 +24,7 @@ client=http://$host:32917 peer=http://$host:32918
 ctl() { "$programs/detcdctl" --endpoints "$client" "$@" >/dev/null; }
 start() {
 	"$programs/detcd" --data-dir data --memory-budget-bytes 131072 --bcrypt-cost 4 "$@" \
+		${RETAIN:+--retain-log 1h} \
 		--listen-client-urls "$client" --advertise-client-urls "$client" --listen-peer-urls "$peer" \
 		--initial-advertise-peer-urls "$peer" --initial-cluster "default=$peer" 2>>log &
 	member=$!

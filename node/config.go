@@ -49,6 +49,8 @@ type Config struct {
 	Life uint64
 	// Lived says that the member is known to have run before, apart from what its disks say: then it does not begin with an empty one.
 	Lived bool
+	// NewFileNames says that the data directory's format is raised already (filenames.go).
+	NewFileNames bool
 	// Name and ClientURLs are what the member publishes of itself: see Ports.Joined.
 	Name       string
 	ClientURLs []string
@@ -214,6 +216,8 @@ type Ports struct {
 	WALLane, SnapshotLane, ReachLane, HistoryLane, ScrubLane, ValueLane port.Lane
 	Logger                                                              port.Logger
 	Observer                                                            Observer
+	// RaiseDirFormat is datadir.Dir.RaiseFormat. It blocks. Nil: files keep their names.
+	RaiseDirFormat func() error
 	// FreeMemory gives memory that the process does not use back to the system, in its own time. It does not block. Nil: there is nothing to give back.
 	FreeMemory func()
 	// Joined is called once, in a turn, when the member may serve clients (joining.go). Nil: the

@@ -106,6 +106,7 @@ func (m *Member) listDuties() duties {
 		&m.joining,
 		&m.tokenKeys,
 		&m.budget,
+		&m.fileNames,
 		&m.scrubs,
 		&m.valueScrubs,
 		&m.comparisons,

@@ -70,6 +70,7 @@ type Member struct {
 	joining     joining
 	tokenKeys   tokenKeys
 	budget      budget
+	fileNames   fileNames
 	scrubs      scrubs
 	valueScrubs valueScrubs
 	comparisons comparisons
@@ -119,7 +120,8 @@ func newMember(config Config, ports Ports) *Member {
 	m.transfers = transfers{core: c, views: &m.views, offers: &m.offers, writer: &m.writer, values: &m.values, versions: &m.versions, saving: m.snapshots.saving, stepPeer: m.peers.stepPeer, handleReady: m.handleReadyWithin, report: m.raft.reportSnapshot}
 	m.transfers.open()
 	m.compactions = compactions{core: c, machine: &m.machine, views: &m.views}
-	m.past = past{core: c, writer: &m.writer, unused: m.values.unused}
+	m.fileNames = fileNames{core: c, writer: &m.writer}
+	m.past = past{core: c, writer: &m.writer, fileNames: &m.fileNames, unused: m.values.unused}
 	m.retention = retention{core: c, entries: m.entries, writer: &m.writer, past: &m.past,
 		awaited: m.transfers.awaited, pending: m.snapshots.pending,
 		unshipped: m.shipper.unshipped}

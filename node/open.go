@@ -86,6 +86,9 @@ func (m *Member) beginLog(found *wal.Found, r *wal.Recovered) error {
 	if err := m.writer.openReach(log); err != nil {
 		return errors.Join(err, log.Close())
 	}
+	if err := m.fileNames.open(); err != nil {
+		return errors.Join(err, m.writer.reach.file.Close(), log.Close())
+	}
 	if err := m.snapshots.sweep(); err != nil {
 		return errors.Join(fmt.Errorf("remove old snapshots: %w", err), m.writer.reach.file.Close(), log.Close())
 	}

@@ -28,7 +28,8 @@ type Retained struct {
 type past struct {
 	*core
 	idle
-	writer *writer
+	writer    *writer
+	fileNames *fileNames
 	// unused returns the files of values that the present state does not need.
 	unused func() []values.File
 	// stale: there may be snapshots on the disk that are not kept. The collector removes them.
@@ -331,7 +332,7 @@ func (p *past) tick(now port.Instant) {
 	disk, chapter, notes := p.ports.SnapshotDisk, p.saved[len(p.saved)-1].index, p.notes
 	p.notes, p.writeAt, p.busy = nil, now.Add(writeNotesEvery), true
 	var err error
-	p.ports.ReachLane.Run(func() { err = timeline.Note(disk, chapter, notes) }, func() {
+	p.ports.ReachLane.Run(func() { err = p.fileNames.noteTimes(disk, chapter, notes) }, func() {
 		p.busy = false
 		if err != nil && p.failed == nil {
 			p.log(port.Warn, "could not note when entries were applied: the state can't be wound back to these times, but to its revisions", "entry", notes[0].Index, "error", err)

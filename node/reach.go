@@ -38,7 +38,8 @@ func ReadLog(config Config, ports Ports) (*wal.Found, error) {
 		return nil, fmt.Errorf("open the log: %w", err)
 	}
 	found, err := wal.Read(ports.WALDisk, config.Identity(), wal.Options{SegmentBytes: config.SegmentBytes, Reach: known, Fits: ports.LogFits,
-		ReadBytes: int64(config.Limits.LogReadBytes), ScanBytes: int64(config.Limits.LogScanBytes)})
+		ReadBytes: int64(config.Limits.LogReadBytes), ScanBytes: int64(config.Limits.LogScanBytes),
+		NewNames: config.NewFileNames})
 	if err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)
 	}

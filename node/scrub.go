@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"time"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
@@ -29,7 +30,7 @@ type scrubs struct {
 	// begun: next is set. next is when to read on, or to go on mending.
 	begun bool
 	next  port.Instant
-	// segments and snapshot are what a pass reads, one after the other; nil: there was none yet. The
+	// segments and snapshot are what a pass reads, one after the other. The
 	// lane touches them while reading. marked is which snapshot; atSnapshot: the log has been read.
 	segments   *wal.Scrubber
 	snapshot   *snapshot.Scrubber
@@ -42,7 +43,12 @@ type scrubs struct {
 	rotating bool
 	// passes counts those that have come to their end.
 	passes uint64
+	// sizesAt is when to check the sizes of the closed segments.
+	sizesAt port.Instant
 }
+
+// checkSizesEvery bounds how long a deleted or truncated closed segment goes unnoticed.
+const checkSizesEvery = 2 * time.Second
 
 // tick reads on, or goes on mending.
 func (s *scrubs) tick(now port.Instant) {
@@ -51,8 +57,12 @@ func (s *scrubs) tick(now port.Instant) {
 	}
 	if !s.begun {
 		s.begun, s.next = true, now.Add(s.config.ScrubInterval) // a start has just read what it needs
+		s.segments = wal.NewScrubber(s.writer.log)
+		s.snapshot = snapshot.NewScrubber(s.ports.SnapshotDisk, 0, 0)
 	}
 	switch {
+	case s.damage == nil && now >= s.sizesAt && len(s.writer.log.Spans()) > 1:
+		s.checkSizes()
 	case now < s.next:
 	case s.damage != nil:
 		s.mend()
@@ -61,12 +71,23 @@ func (s *scrubs) tick(now port.Instant) {
 	}
 }
 
+// checkSizes looks for closed segments that another process has deleted or truncated.
+func (s *scrubs) checkSizes() {
+	s.reading = true
+	var err error
+	s.ports.ScrubLane.Run(func() { err = s.segments.CheckSizes() }, func() {
+		s.reading = false
+		s.sizesAt = s.now().Add(max(checkSizesEvery, s.electionTimeout())) // leave ticks for readOn
+		if err != nil && s.failed == nil && !s.stopping {
+			s.next = s.now()
+			s.rewind()
+			s.found(err)
+		}
+	})
+}
+
 // readOn reads a little in the background.
 func (s *scrubs) readOn() {
-	if s.segments == nil {
-		s.segments = wal.NewScrubber(s.writer.log)
-		s.snapshot = snapshot.NewScrubber(s.ports.SnapshotDisk, 0, 0)
-	}
 	s.reading = true
 	segments, snap, end, limit := s.segments, s.snapshot, s.writer.reach.at, int64(s.config.Limits.ScrubBytes)
 	atSnapshot := s.atSnapshot

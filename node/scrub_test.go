@@ -100,3 +100,33 @@ func TestScrub_KeepsWhatIsNotCommitted(t *testing.T) {
 	c.until("the damage is mended", func() bool { return !slices.Contains(l.names("wal-"), damaged) })
 	c.until("the request has its answer", o.come)
 }
+
+// A single member repairs the loss of a closed segment without waiting for the next pass.
+func TestScrub_RepairsALostClosedSegmentPromptly(t *testing.T) {
+	for name, harm := range map[string]func(s *seat, file string){
+		"truncated": func(s *seat, file string) { s.disk.Truncate(file, 0) },
+		"deleted":   func(s *seat, file string) { _ = s.disk.Remove(file) },
+	} {
+		for segment := range 2 {
+			t.Run(fmt.Sprint(name, segment), func(t *testing.T) {
+				c := newCluster(t, 1, func(c *Config) {
+					c.ScrubInterval = time.Hour
+					c.SegmentBytes = 16 << 10
+				})
+				s := c.leader()
+				for i := range 50 {
+					s.apply(put(fmt.Sprint("k", i, strings.Repeat("x", 1000)), 0))
+				}
+				want := s.member.machine.Revision()
+				file := s.names("wal-")[segment]
+				harm(s, file)
+				c.run(2 * checkSizesEvery)
+				if !slices.Equal(s.mended, []string{file}) {
+					t.Fatalf("found %q, repaired %q", s.damaged, s.mended)
+				}
+				s.reopened()
+				c.until("all puts are back", func() bool { return s.member.machine.Revision() == want })
+			})
+		}
+	}
+}

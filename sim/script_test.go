@@ -69,6 +69,8 @@ import (
 //	stop m1                 it ends in good order
 //	upgrade m1              it starts again with the newer build; step-back m1: with the older one
 //	power m1                it loses power, and what was not synced perhaps. With during-write: in the midst of its next write
+//	crash m1 at-rename=N    it is killed before its Nth next change of a file name, or directory sync
+//	files m1                lists its WAL segments; truncate m1 empties the oldest while it runs
 //	disk m1 slow=20         its disks take twenty times as long. Or: full, failing-sync; well: they are as before
 //	damage m1 KIND          it ends, and what it finds when it starts is damaged: flip-last, flip-any, cut-short, zeroed, garbled, log-gone, log-older
 //	wipe m1                 it loses its disks, and starts again soon

@@ -69,7 +69,7 @@ func (c command) fault() {
 	case "wake":
 		c.seat(0).Resume(c.seat(0).Host.Epoch())
 	case "crash":
-		c.seat(0).Crash(false)
+		c.crash()
 	case "power":
 		c.power()
 	case "start":
@@ -96,6 +96,13 @@ func (c command) fault() {
 		x := c.seat(0)
 		c.r.Faults.ChangeBuild(x, c.name == "step-back")
 		x.Start(false)
+	case "files":
+		names, _ := c.seat(0).Host.Disk("wal").List()
+		c.r.Story.Say("%s has the WAL files %v", c.seat(0), names)
+	case "truncate":
+		x := c.seat(0)
+		names, _ := x.Host.Disk("wal").List()
+		x.MayBeDamaged = x.Host.Disk("wal").Truncate(names[0], 0)
 	case "disk":
 		c.disk()
 	case "damage":
@@ -144,6 +151,20 @@ func (c command) partition() {
 			}
 		}
 	}
+}
+
+// crash kills a member: now, or while it renames files.
+func (c command) crash() {
+	x := c.seat(0)
+	n := c.numberOption("at-rename", 0)
+	if n == 0 {
+		x.Crash(false)
+		return
+	}
+	x.Host.ArmFuse(int(n)-1, true, func() {
+		x.Cluster.Story.Say("%s is killed while it renames files", x.Name)
+		x.Crash(false)
+	})
 }
 
 // power takes a member's power: now, or in the midst of its next write.

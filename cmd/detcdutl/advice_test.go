@@ -212,7 +212,7 @@ func TestAdvice_OfDirectoriesThatAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer etcd.Close()
-	logs, err := filepath.Glob(filepath.Join(unreadable, "member", "wal", "*.log"))
+	logs, err := filepath.Glob(filepath.Join(unreadable, "member", "wal", "*.seg"))
 	if err != nil || len(logs) != 1 {
 		t.Fatalf("the logs are %v, error %v", logs, err)
 	}

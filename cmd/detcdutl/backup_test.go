@@ -96,7 +96,7 @@ func restoresThree(t *testing.T, from string) {
 			"--name", c.Name, "--initial-cluster", cluster, "--initial-cluster-token", "again",
 			"--initial-advertise-peer-urls", "http://"+peer)
 		same, configs = sameState.FindStringSubmatch(out)[1], append(configs, c)
-		filesOf(t, c.WALDir, "wal/*.log")
+		filesOf(t, c.WALDir, "wal/*.seg")
 	}
 	var members []*server.Server
 	for _, c := range configs {
@@ -146,7 +146,7 @@ func TestBackup_AGapIsListed(t *testing.T) {
 	ship(t, config, bucket, 1, 1)
 	const puts = 140 // a file of the log has 64 MiB, and one that is full is kept in any case
 	during(t, startedWith(t, config), func(ctx context.Context, c *clientv3.Client) error {
-		first := filesOf(t, config.DataDir, "member/wal/*.log")[0]
+		first := filesOf(t, config.DataDir, "member/wal/*.seg")[0]
 		for range puts {
 			put, err := c.Put(ctx, "k", strings.Repeat("x", 1<<20))
 			if err == nil { // as much of the log is kept as the state takes
@@ -156,7 +156,7 @@ func TestBackup_AGapIsListed(t *testing.T) {
 				return err
 			}
 		}
-		for filesOf(t, config.DataDir, "member/wal/*.log")[0] == first && ctx.Err() == nil {
+		for filesOf(t, config.DataDir, "member/wal/*.seg")[0] == first && ctx.Err() == nil {
 			time.Sleep(10 * time.Millisecond)
 		}
 		return ctx.Err()

@@ -25,7 +25,7 @@ import (
 // spoil changes one byte of a member's log: the first one of the last place that has the text.
 func spoil(t *testing.T, dir, text string) {
 	t.Helper()
-	logs, err := filepath.Glob(filepath.Join(dir, "member", "wal", "*.log"))
+	logs, err := filepath.Glob(filepath.Join(dir, "member", "wal", "*.seg"))
 	if err != nil || len(logs) == 0 {
 		t.Fatalf("no log in %s: %v", dir, err)
 	}

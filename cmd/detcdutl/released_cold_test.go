@@ -27,7 +27,13 @@ import (
 // which wrote it: all keys and HashKV at several revisions, and every version of every key with its
 // author. It does so again after this build has run there.
 func TestReleasedData_AnswersAsItsBuildDid(t *testing.T) {
-	dir, answers := disktest.DataDir(t, disktest.Cold), disktest.Answers(t, disktest.Cold)
+	for _, build := range []string{disktest.Cold, disktest.LogNames} {
+		t.Run(build, func(t *testing.T) { answersAsItsBuildDid(t, build) })
+	}
+}
+
+func answersAsItsBuildDid(t *testing.T, build string) {
+	dir, answers := disktest.DataDir(t, build), disktest.Answers(t, build)
 	for _, start := range []string{"first", "second"} {
 		out, err := run("verify", "--data-dir", dir)
 		if err != nil || !strings.Contains(out, "revision 67, 114 keys, 1 members\n") {
@@ -40,13 +46,20 @@ func TestReleasedData_AnswersAsItsBuildDid(t *testing.T) {
 // What is in a bucket is a released format, and so are the hashes of the states that it names.
 func TestReleasedData_BucketsRestoreWhatTheirBuildHad(t *testing.T) {
 	plain, secret, key := disktest.Buckets(t)
-	answers := disktest.Answers(t, disktest.Shipped)
+	restoreWhatTheirBuildHad(t, disktest.Shipped, key, plain, secret)
+	dir := disktest.DataDir(t, disktest.LogNamesBuckets)
+	restoreWhatTheirBuildHad(t, disktest.LogNamesBuckets, filepath.Join(dir, "key.txt"),
+		filepath.Join(dir, "plain"), filepath.Join(dir, "secret"))
+}
+
+func restoreWhatTheirBuildHad(t *testing.T, build, key string, buckets ...string) {
+	answers := disktest.Answers(t, build)
 	for i, a := range answers { // a restore voids all tokens, which takes a revision of the users
 		answers[i].Response = bytes.ReplaceAll(a.Response,
 			[]byte(`"authRevision":"11"`), []byte(`"authRevision":"12"`))
 	}
-	for _, bucket := range []string{plain, secret} {
-		t.Run(filepath.Base(bucket), func(t *testing.T) {
+	for _, bucket := range buckets {
+		t.Run(build+"/"+filepath.Base(bucket), func(t *testing.T) {
 			mentions(t, says(t, "backup verify", urlOf(bucket), "--identity", key),
 				"hash at "+count(len(filesOf(t, bucket, "*/log/*")), "point"),
 				"All objects are in order.\n")
@@ -54,6 +67,7 @@ func TestReleasedData_BucketsRestoreWhatTheirBuildHad(t *testing.T) {
 			dir := vacant(t)
 			says(t, "restore --from", urlOf(bucket), "--identity", key, "--data-dir", dir,
 				"--initial-cluster", "default="+peer, "--initial-advertise-peer-urls", peer)
+			cleanUp(t, dir)
 			givesAnswers(t, dir, answers)
 		})
 	}
@@ -149,6 +163,7 @@ func lasting(t *testing.T, response []byte) string {
 func TestReleasedData_FormatVersions(t *testing.T) {
 	for build, want := range map[string]format.Version{
 		disktest.Early: 1, disktest.Users: 4, disktest.Values: 6, disktest.Cold: 8,
+		disktest.LogNames: 12,
 	} {
 		if m, _ := releasedSnapshot(t, disktest.DataDir(t, build)); m.Format() != want {
 			t.Errorf("%s is of format version %d, want %d", build, m.Format(), want)

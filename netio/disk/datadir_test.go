@@ -106,7 +106,7 @@ func TestOpenDir_RefusesStockEtcd(t *testing.T) {
 
 func TestOpenDir_RefusesOtherFormats(t *testing.T) {
 	for name, content := range map[string]string{
-		"newer":       "detcd data directory\nformat 3\nwal inside\n",
+		"newer":       "detcd data directory\nformat 4\nwal inside\n",
 		"foreign":     "something else\n",
 		"empty":       "",
 		"place":       "detcd data directory\nformat 1\nwal nowhere\n",

@@ -113,7 +113,7 @@ func awaitReleased(t *testing.T, members ...*member) {
 		return
 	}
 	for _, m := range members {
-		first := filepath.Join(m.dir, "member", "wal", "wal-0000000000000001.log")
+		first := filepath.Join(m.dir, "member", "wal", "wal-0000000000000001.seg")
 		eventually(t, m.name+" has removed the beginning of its log", func() error {
 			if _, err := os.Stat(first); err == nil {
 				return fmt.Errorf("%s is there", first)
@@ -169,7 +169,7 @@ func outgrowLog(t *testing.T, client *clientv3.Client, members ...*member) {
 // segments returns the paths of the segments of the log that a member of detcd's has, the oldest first.
 func (m *member) segments(t *testing.T) []string {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(m.walDir(), "wal-*.log"))
+	names, err := filepath.Glob(filepath.Join(m.walDir(), "wal-*.seg"))
 	if len(names) == 0 {
 		t.Fatalf("no log in %s: %v", m.dir, err)
 	}

@@ -55,8 +55,8 @@ func TestDescriptors_IdleConnectionsLeaveTheMemberItsFiles(t *testing.T) {
 	if stockEtcd {
 		return
 	}
-	segments, err := filepath.Glob(filepath.Join(m.dir, "member", "wal", "*.log"))
-	if err != nil || len(segments) == 0 || strings.HasSuffix(segments[len(segments)-1], "0001.log") && len(segments) == 1 {
+	segments, err := filepath.Glob(filepath.Join(m.dir, "member", "wal", "*.seg"))
+	if err != nil || len(segments) == 0 || strings.HasSuffix(segments[len(segments)-1], "0001.seg") && len(segments) == 1 {
 		t.Errorf("the log has not gone on to another file: %v, %v", segments, err)
 	}
 	awaitLine(t, m, `"level":"warn"`, "the limit of file descriptors is low", `"limit":1024`)

@@ -163,7 +163,7 @@ func TestWALTornTail_StartsWithAllThatWasAcknowledged(t *testing.T) {
 		}},
 	} {
 		m.kill()
-		segments, err := filepath.Glob(filepath.Join(m.dir, "member", "wal", "*.log"))
+		segments, err := filepath.Glob(filepath.Join(m.dir, "member", "wal", "*.seg"))
 		if err != nil || len(segments) == 0 {
 			t.Fatalf("%s: segments %v, %v", tear.name, segments, err)
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -45,7 +46,14 @@ func TestUpgrade_FromAnEarlierBuild(t *testing.T) {
 	if old == "" {
 		t.Skip("DETCD_E2E_OLD names no earlier build of detcd")
 	}
-	upgrade(t, old, func(*cluster, *member, string) {}, func(late *member) {
+	rollBack := func(c *cluster, last *member, old string) {
+		for _, build := range []string{old, serverBinary} {
+			for _, m := range c.others(last) {
+				m.change(build)
+			}
+		}
+	}
+	upgrade(t, old, rollBack, func(late *member) {
 		if state := late.awaitExit(time.Minute); state.Success() {
 			t.Errorf("it ended with %v", state)
 		}
@@ -56,6 +64,8 @@ func TestUpgrade_FromAnEarlierBuild(t *testing.T) {
 // started with the older build again when it is too late. mixed sees the cluster when its last member is still of the older build.
 func upgrade(t *testing.T, old string, mixed func(c *cluster, last *member, old string), refused func(*member)) {
 	c := newCluster(t, 3)
+	walDir := t.TempDir()
+	c.members[1].flags = append(c.members[1].flags, "--wal-dir", walDir)
 	for _, m := range c.members {
 		m.runBuild(old)
 		m.start()
@@ -85,10 +95,22 @@ func upgrade(t *testing.T, old string, mixed func(c *cluster, last *member, old 
 	if text := c.leader().logText(); !strings.Contains(text, "the cluster's format version was raised") {
 		t.Errorf("the leader's log does not tell of the raise:\n%s", text)
 	}
+	eventually(t, "the WAL segments are renamed", func() error {
+		for _, dir := range []string{a.walDir(), filepath.Join(walDir, "wal"), last.walDir()} {
+			if left, _ := filepath.Glob(filepath.Join(dir, "*.log")); len(left) > 0 {
+				return fmt.Errorf("there is %v", left)
+			}
+		}
+		return nil
+	})
 	b.stop()
+	data := disktest.Tree(t, b.dir)
+	wal := disktest.Tree(t, walDir)
 	b.runBuild(old)
 	b.start()
 	refused(b)
+	disktest.SameTree(t, data, disktest.Tree(t, b.dir))
+	disktest.SameTree(t, wal, disktest.Tree(t, walDir))
 	s.awaitAcks(20)
 	b.runBuild(serverBinary)
 	b.start()

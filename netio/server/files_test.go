@@ -230,3 +230,44 @@ func TestFiles_LargeValuesAreServedWithoutThem(t *testing.T) {
 		})
 	}
 }
+
+// Not one write is acknowledged into a truncated WAL, and all earlier ones can still be read.
+func TestFiles_ATruncatedWALStopsWrites(t *testing.T) {
+	t.Parallel()
+	for _, idle := range []bool{false, true} {
+		c := loopback(t)
+		c.DataDir = t.TempDir()
+		s := start(t, c)
+		client := dial(t, s)
+		if _, err := client.Put(bounded(t), "k", "acknowledged"); err != nil {
+			t.Fatal(err)
+		}
+		segment := filepath.Join(s.dir.LogPath(), "wal-0000000000000001.seg")
+		if err := os.Truncate(segment, 0); err != nil {
+			t.Fatal(err)
+		}
+		if idle {
+			awaitUnwritable(t, s, true)
+		}
+		ctx, cancel := context.WithCancel(bounded(t))
+		put := make(chan error, 1)
+		go func() {
+			_, err := client.Put(ctx, "k", "lost")
+			put <- err
+		}()
+		awaitUnwritable(t, s, true)
+		code, text := page(t, s, "/readyz")
+		if code != http.StatusServiceUnavailable || !strings.Contains(text, "WAL was truncated") {
+			t.Errorf("/readyz: %d %s", code, text)
+		}
+		got, err := client.Get(bounded(t), "k")
+		if err != nil || string(got.Kvs[0].Value) != "acknowledged" {
+			t.Errorf("get: %v, error %v", got, err)
+		}
+		cancel()
+		if <-put == nil {
+			t.Error("a put was acknowledged")
+		}
+		_ = s.Close(context.Background()) // it reports the truncation
+	}
+}

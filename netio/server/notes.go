@@ -43,3 +43,13 @@ func (s *Server) moveGuard() {
 			"before, and the next start tries again", zap.Error(err))
 	}
 }
+
+// raiseDirFormat is node.Ports.RaiseDirFormat.
+func (s *Server) raiseDirFormat() error {
+	s.noting.Lock()
+	defer s.noting.Unlock()
+	if err := s.dir.Astray(); err != nil { // another member's directory may be mounted there
+		return err
+	}
+	return s.dir.RaiseFormat()
+}

@@ -27,7 +27,7 @@ type progress struct {
 func (p *progress) read(f port.File, name string, n int) {
 	switch {
 	case p.open.Load(): // what a running member reads is for others
-	case strings.HasSuffix(name, ".log"):
+	case strings.HasPrefix(name, "wal-"):
 		p.logBytes.Add(int64(n))
 	case strings.HasSuffix(name, ".snap"):
 		if p.snapshotSize.Load() == 0 {

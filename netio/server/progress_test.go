@@ -19,7 +19,7 @@ func TestProgress_FollowsWhatIsRead(t *testing.T) {
 	}
 	files := world.NewDisk()
 	files.Put("reach", make([]byte, 100))
-	files.Put("a.log", make([]byte, 3<<20))
+	files.Put("wal-1.seg", make([]byte, 3<<20))
 	files.Put("a.snap", make([]byte, 4<<20))
 	read := func(d port.Disk, name string, n int) {
 		t.Helper()
@@ -34,7 +34,7 @@ func TestProgress_FollowsWhatIsRead(t *testing.T) {
 	}
 	log, snapshots := metrics.New(0).Disks(files, files, p.read)
 	expect("the member is starting")
-	read(log, "a.log", 2<<20)
+	read(log, "wal-1.seg", 2<<20)
 	read(snapshots, "reach", 100)
 	expect("the member is starting: it has read 2 MiB of its log")
 	read(snapshots, "a.snap", 1<<20)

@@ -254,6 +254,7 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit,
 			Apart: s.config.WALDir != ""},
 		Serves: s.isReady, Backup: s.backupPorts(), Follow: s.followPorts(),
+		RaiseDirFormat: s.raiseDirFormat,
 	}
 	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.read)
 	s.memory.Provide(&about.Limits, &ports, s.progress.loaded)

@@ -7,6 +7,7 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -37,6 +38,9 @@ func Recover(m Machine, dir *datadir.Dir, how Recovery) (done offline.Recovered,
 		}
 		return to, err
 	})
+	if err == nil && dir.FormatRaised() {
+		err = wal.Rename(m.Disk(fresh.Log))
+	}
 	if err != nil {
 		return done, err
 	}
@@ -51,6 +55,9 @@ func Recover(m Machine, dir *datadir.Dir, how Recovery) (done offline.Recovered,
 // of which the member that has kept that past is the only voter.
 func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, how offline.Refounding) (done offline.Recovered, err error) {
 	if done, err = past.Refound(how, portsOf(m, dir)); err != nil {
+		return done, err
+	}
+	if err := renameFiles(m, dir); err != nil {
 		return done, err
 	}
 	return done, WriteIdentity(m, dir.Notes(), Identity{Self: done.Member, Cluster: done.Cluster})
@@ -85,6 +92,9 @@ func Restore(m Machine, dir *datadir.Dir, how Restoration) (revision int64, err 
 		return state, err
 	})
 	if err != nil {
+		return 0, err
+	}
+	if err := renameFiles(m, dir); err != nil {
 		return 0, err
 	}
 	return revision, WriteIdentity(m, dir.Notes(), Identity{Self: who.Self, Cluster: who.Cluster})

@@ -178,6 +178,9 @@ func (s *Start) Open(who Identity, c node.Config, ports node.Ports) (*node.Membe
 	if r, _ := s.readRepair(); r != nil { // Finish tells of a note that can't be read
 		c.ClaimVote = r.votes && r.old != who.Self
 	}
+	if err := s.chooseFileNames(&c, &ports); err != nil {
+		return nil, err
+	}
 	if err := s.forceNewCluster(c, ports); err != nil {
 		return nil, s.WaysOn(err)
 	}

@@ -121,6 +121,11 @@ func Open(system Files, path string, o Options) (_ *Dir, err error) {
 	d.now = format{Number: formatNumber, WAL: inside, Recorded: true, Lived: true}
 	if l.beside {
 		d.now.Number = besideNumber
+	} else if l.about.Number == renamedNumber || on.holds(log, isSegment) {
+		d.now.Number = renamedNumber
+		if !l.noted { // FORMAT was lost
+			d.before.Number = renamedNumber
+		}
 	}
 	if o.WALDir != "" {
 		d.now.WAL, d.now.WALDir = outside, o.WALPath
@@ -197,7 +202,8 @@ func (d *Dir) describe(l layout) error {
 	if d.before.WAL == "" {
 		return nil
 	}
-	if !l.noted {
+	// A process that was killed in RaiseFormat may have left a FORMAT that is not durable yet.
+	if !l.noted || d.FormatRaised() && !l.copied {
 		if err := d.files.writeFormat(d.Notes(), d.before); err != nil {
 			return err
 		}

@@ -48,7 +48,15 @@ func (on files) isDir(path string) bool {
 
 // holdsLog says whether there are segments of a WAL in a directory.
 func (on files) holdsLog(dir string) bool {
-	return on.holds(dir, func(name string) bool { return strings.HasPrefix(name, "wal-") && strings.HasSuffix(name, ".log") })
+	return on.holds(dir, func(name string) bool { return isSegment(name) || isOldSegment(name) })
+}
+
+func isSegment(name string) bool {
+	return strings.HasPrefix(name, "wal-") && strings.HasSuffix(name, ".seg")
+}
+
+func isOldSegment(name string) bool {
+	return strings.HasPrefix(name, "wal-") && strings.HasSuffix(name, ".log")
 }
 
 // holds says whether there is something with such a name in a directory.

@@ -14,6 +14,9 @@ const (
 	// formatNumber is for those with all notes in member/. Earlier builds refuse it, and say to
 	// start the version that wrote it.
 	formatNumber = 2
+	// renamedNumber is for those whose files may have the names of the cluster's format version 13.
+	// Earlier builds would overlook these files, and refuse the number.
+	renamedNumber = 3
 )
 
 const (
@@ -68,9 +71,9 @@ func (on files) readFormat(dir string) (f format, ok bool, err error) {
 	if _, err := fmt.Sscanf(text, formatText, &f.Number, &f.WAL); err != nil {
 		return f, false, fmt.Errorf("%s: %w: its content is %q. If it was detcd's, %s", path, ErrFormat, firstLine(text), ways)
 	}
-	if f.Number > formatNumber {
+	if f.Number > renamedNumber {
 		return f, false, fmt.Errorf("%s: %w: it has format %d, this version uses format %d; start the version that wrote it", path, ErrFormat, f.Number,
-			formatNumber)
+			renamedNumber)
 	}
 	n, _ := fmt.Sscanf(text, formatText+placeText, &f.Number, &f.WAL, &f.WALDir, &f.Lived)
 	f.Recorded = n == 4
@@ -89,4 +92,28 @@ func (on files) readFormat(dir string) (f format, ok bool, err error) {
 // writeFormat writes FORMAT, as a whole or not at all.
 func (on files) writeFormat(dir string, f format) error {
 	return WriteNote(on, filepath.Join(dir, FormatName), f.text())
+}
+
+// FormatRaised reports whether files may have their new names: see RaiseFormat.
+func (d *Dir) FormatRaised() bool { return d.now.Number == renamedNumber }
+
+// RaiseFormat durably makes builds before format version 13 refuse the directory. It must succeed
+// before the first file gets a new name, and can't before Gather.
+func (d *Dir) RaiseFormat() error {
+	if d.Beside() {
+		return fmt.Errorf("the notes in %s have not been moved into %s yet", d.path, MemberName)
+	}
+	raised := d.before
+	raised.Number = renamedNumber
+	if raised == d.before {
+		return nil
+	}
+	for _, dir := range []string{d.memberDir(), d.path} {
+		if err := d.files.writeFormat(dir, raised); err != nil {
+			return err
+		}
+	}
+	d.before.Number = renamedNumber
+	d.now.Number = renamedNumber
+	return nil
 }

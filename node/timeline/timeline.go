@@ -6,7 +6,8 @@
 //
 // # Format
 //
-// The notes lie in files called times-<index as 16 hex digits>.log, beside the snapshots. A file begins with the snapshot of that index, or with the log (0). It goes when the log after its
+// The notes lie in files called times-<index as 16 hex digits>.marks (.log before format.FileNames),
+// beside the snapshots. A file begins with the snapshot of that index, or with the log (0). It goes when the log after its
 // snapshot goes. It is a sequence of marks, all numbers little-endian:
 //
 //	 0     4         8       16      24
@@ -37,7 +38,8 @@ import (
 
 const (
 	filePrefix = "times-"
-	fileSuffix = ".log"
+	fileSuffix = ".marks"
+	oldSuffix  = ".log"
 	markBytes  = 24
 )
 
@@ -69,6 +71,37 @@ func decode(b []byte) (m Mark, ok bool) {
 
 func name(chapter uint64) string { return fmt.Sprintf("%s%016x%s", filePrefix, chapter, fileSuffix) }
 
+func oldName(chapter uint64) string { return strings.TrimSuffix(name(chapter), fileSuffix) + oldSuffix }
+
+// open tries the old name first, so that a concurrent Rename can't hide the file.
+func open(d port.Disk, chapter uint64) (port.File, error) {
+	f, err := d.Open(oldName(chapter))
+	if errors.Is(err, port.ErrNotExist) {
+		return d.Open(name(chapter))
+	}
+	return f, err
+}
+
+// Rename gives all files their new names, durably. It may overlap RemoveBefore.
+func Rename(d port.Disk) error {
+	found, err := chapters(d)
+	if err != nil {
+		return err
+	}
+	changed := false
+	for _, c := range found {
+		err := d.Rename(oldName(c), name(c))
+		if err != nil && !errors.Is(err, port.ErrNotExist) {
+			return fmt.Errorf("timeline: rename %s: %w", oldName(c), err)
+		}
+		changed = changed || err == nil
+	}
+	if !changed {
+		return nil
+	}
+	return d.SyncDir()
+}
+
 // chapters returns the indexes with which the files begin, in order.
 func chapters(d port.Disk) (found []uint64, err error) {
 	names, err := d.List()
@@ -76,27 +109,37 @@ func chapters(d port.Disk) (found []uint64, err error) {
 		return nil, fmt.Errorf("timeline: list: %w", err)
 	}
 	for _, n := range names { // sorted
-		hex := strings.TrimSuffix(strings.TrimPrefix(n, filePrefix), fileSuffix)
-		if index, err := strconv.ParseUint(hex, 16, 64); err == nil && n == name(index) {
+		hex, _, _ := strings.Cut(strings.TrimPrefix(n, filePrefix), ".")
+		if index, err := strconv.ParseUint(hex, 16, 64); err == nil && (n == name(index) || n == oldName(index)) {
 			found = append(found, index)
 		}
 	}
-	return found, nil
+	return slices.Compact(found), nil
 }
 
 // Note appends marks to the file that begins with the snapshot of index chapter, and makes the file if there is none. When it returns, the marks are durable.
-func Note(d port.Disk, chapter uint64, marks []Mark) (err error) {
+// A new file gets the name that builds before format.FileNames read.
+func Note(d port.Disk, chapter uint64, marks []Mark) error {
+	return appendMarks(d, chapter, oldName(chapter), marks)
+}
+
+// NoteRenamed is Note for a directory whose files have their new names.
+func NoteRenamed(d port.Disk, chapter uint64, marks []Mark) error {
+	return appendMarks(d, chapter, name(chapter), marks)
+}
+
+func appendMarks(d port.Disk, chapter uint64, file string, marks []Mark) error {
 	var text []byte
 	for _, m := range marks {
 		text = m.append(text)
 	}
-	f, err := d.Open(name(chapter))
+	f, err := open(d, chapter)
 	fresh := errors.Is(err, port.ErrNotExist)
 	if fresh {
-		f, err = d.Create(name(chapter), 0)
+		f, err = d.Create(file, 0)
 	}
 	if err != nil {
-		return fmt.Errorf("timeline: open %s: %w", name(chapter), err)
+		return fmt.Errorf("timeline: open %s: %w", file, err)
 	}
 	size, err := f.Size()
 	if err == nil {
@@ -109,7 +152,7 @@ func Note(d port.Disk, chapter uint64, marks []Mark) (err error) {
 		err = d.SyncDir()
 	}
 	if err != nil {
-		return fmt.Errorf("timeline: write %s: %w", name(chapter), err)
+		return fmt.Errorf("timeline: write %s: %w", file, err)
 	}
 	return nil
 }
@@ -148,7 +191,7 @@ func Began(d port.Disk, chapter uint64) (m Mark, ok bool, err error) {
 
 // read returns the intact ones of the first marks of a file; of all, if most is negative.
 func read(d port.Disk, chapter uint64, most int64) (marks []Mark, err error) {
-	f, err := d.Open(name(chapter))
+	f, err := open(d, chapter)
 	if err != nil {
 		return nil, fmt.Errorf("timeline: open %s: %w", name(chapter), err)
 	}
@@ -196,8 +239,10 @@ func RemoveBefore(d port.Disk, index uint64) error {
 		if c >= index {
 			break
 		}
-		if err := d.Remove(name(c)); err != nil {
-			return fmt.Errorf("timeline: remove %s: %w", name(c), err)
+		for _, file := range []string{oldName(c), name(c)} {
+			if err := d.Remove(file); err != nil && !errors.Is(err, port.ErrNotExist) {
+				return fmt.Errorf("timeline: remove %s: %w", file, err)
+			}
 		}
 	}
 	return nil

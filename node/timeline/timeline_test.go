@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -70,7 +71,7 @@ func TestBegan_PassesOverMarksOfEarlierEntries(t *testing.T) {
 func TestNotes_Damaged(t *testing.T) {
 	d := world.NewDisk()
 	note(t, d, 0, Mark{1, at(1)}, Mark{2, at(2)}, Mark{3, at(3)})
-	f, err := d.Open(name(0))
+	f, err := open(d, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,6 +92,35 @@ func TestAt(t *testing.T) {
 	for second, want := range map[int64]uint64{9: 0, 10: 1, 14: 1, 15: 3, 25: 3, 30: 4, 99: 4} {
 		if m, ok := At(marks, at(second)); ok != (want > 0) || m.Index != want {
 			t.Errorf("second %d: %v, %t, want entry %d", second, m, ok, want)
+		}
+	}
+}
+
+func TestRename_SurvivesACrashAtEveryStep(t *testing.T) {
+	want := []Mark{{1, at(1)}, {20, at(2)}, {21, at(3)}, {40, at(4)}}
+	for step, crashed := 1, true; crashed; step++ {
+		d := world.NewDisk()
+		note(t, d, 0, want[0])
+		note(t, d, 16, want[1])
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatalf("step %d: %v", step, err)
+			}
+		}
+		crashed = d.CrashAt(step, 0, func() { must(Rename(d)) })
+		for seed := range uint64(10) {
+			left := d.AfterPowerLoss(seed)
+			must(NoteRenamed(left, 16, want[2:3]))
+			must(NoteRenamed(left, 32, want[3:]))
+			if got, err := Read(left); err != nil || !equal(got, want) {
+				t.Fatalf("step %d: marks %v, error %v", step, got, err)
+			}
+			must(RemoveBefore(left, 16))
+			must(Rename(left))
+			if names, _ := left.List(); !slices.Equal(names, []string{name(16), name(32)}) {
+				t.Fatalf("step %d: files %v", step, names)
+			}
 		}
 	}
 }

@@ -5,7 +5,8 @@
 //
 // # Format
 //
-// The WAL is a sequence of files wal-<seq as 16 hex digits>.log, called segments. A new segment is preallocated with zeroes under a temporary name and
+// The WAL is a sequence of files wal-<seq as 16 hex digits>.seg (or .log: rename.go), called segments.
+// A new segment is preallocated with zeroes under a temporary name and
 // gets its header; it is synced and renamed, and the directory is synced. Only then it is used. It is a sequence of records, each at a
 // multiple of 8, all numbers little-endian:
 //

@@ -17,7 +17,8 @@ import (
 
 // Span is one segment, as readers of old entries see it.
 type Span struct {
-	seq uint64
+	seq     uint64
+	newName bool
 	// Before is the last index of the log when the segment began, or when a later one did, if that
 	// is less. Every valid entry after that index is in this segment or in a later one.
 	Before uint64
@@ -32,7 +33,7 @@ func (l *Log) publishSpans() {
 	spans := make([]Span, len(l.segments))
 	least := uint64(math.MaxUint64) // a log gets shorter when a leader replaces its end
 	for i, s := range slices.Backward(l.segments) {
-		spans[i] = Span{seq: s.seq, Before: min(s.before, least), Bytes: s.size}
+		spans[i] = Span{seq: s.seq, newName: s.newName, Before: min(s.before, least), Bytes: s.size}
 		if s.before > 0 { // else its header may be damaged
 			least = spans[i].Before
 		}
@@ -64,7 +65,7 @@ func history(d port.Disk, id *Identity, segments []segment) (old, needed []segme
 	old = make([]segment, first)
 	for i := range old {
 		h, size, ok := peek(d, id, segments[i].seq)
-		old[i] = segment{seq: segments[i].seq, size: size}
+		old[i] = segment{seq: segments[i].seq, size: size, newName: segments[i].newName}
 		if ok {
 			old[i].before, old[i].beforeTerm = h.state.last, h.state.lastTerm
 		}
@@ -105,9 +106,14 @@ func peek(d port.Disk, id *Identity, seq uint64) (h header, size int64, ok bool)
 	return h, r.size, err == nil && reason == "" && h.seq == seq && (id == nil || h.id == *id)
 }
 
+// openSegment tries the old name first, so that a concurrent Rename can't hide the file.
 func openSegment(d port.Disk, seq uint64) (*reader, error) {
-	name := segmentName(seq)
+	name := fileName(seq, false)
 	f, err := d.Open(name)
+	if errors.Is(err, port.ErrNotExist) {
+		name = fileName(seq, true)
+		f, err = d.Open(name)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("wal: open %s: %w", name, err)
 	}

@@ -99,6 +99,10 @@ func (f *Found) Begin() (*Log, error) {
 	l.publishSpans()
 
 	err := l.repair(p, f.temps)
+	renamed := slices.ContainsFunc(l.segments, func(s segment) bool { return s.newName })
+	if err == nil && (f.options.NewNames || renamed) {
+		err = l.Rename()
+	}
 	if err == nil {
 		err = l.begin()
 	}
@@ -144,13 +148,13 @@ func (l *Log) repair(p *replay, temps []string) error {
 	zeroes := make([]byte, min(cmp.Or(p.scan, scanBytes), p.dirty-p.end))
 	for at := p.end; at < p.dirty; at += int64(len(zeroes)) {
 		if _, err := l.file.WriteAt(zeroes[:min(int64(len(zeroes)), p.dirty-at)], at); err != nil {
-			return fmt.Errorf("wal: cut the torn tail of %s: %w", segmentName(l.seq()), err)
+			return fmt.Errorf("wal: cut the torn tail of %s: %w", l.name(), err)
 		}
 	}
 	// The sync comes before anything new is written. Else new records could stand among remnants of the tail after a loss of power, and that
 	// looks like corruption.
 	if err := l.file.Sync(); err != nil {
-		return fmt.Errorf("wal: sync %s: %w", segmentName(l.seq()), err)
+		return fmt.Errorf("wal: sync %s: %w", l.name(), err)
 	}
 	if err := l.disk.SyncDir(); err != nil {
 		return fmt.Errorf("wal: sync directory: %w", err)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"strings"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -73,12 +74,17 @@ func list(d port.Disk) (segments []segment, temps []string, err error) {
 		case !ok:
 		case temp:
 			temps = append(temps, name)
+		case len(segments) > 0 && segments[len(segments)-1].seq == seq:
+			return segments[:len(segments)-1], temps, &CorruptError{File: name,
+				Reason: "the same segment also exists as " + fileName(seq, false) + ": two copies " +
+					"of the directory were mixed. Copy one of them into an empty directory"}
 		default:
+			newName := strings.HasSuffix(name, fileSuffix)
 			if n := len(segments); n > 0 && segments[n-1].seq+1 != seq {
-				missing := segmentName(segments[n-1].seq + 1)
+				missing := fileName(segments[n-1].seq+1, newName)
 				return segments, temps, &CorruptError{File: missing, Reason: "segment is missing, though " + name + " is there"}
 			}
-			segments = append(segments, segment{seq: seq})
+			segments = append(segments, segment{seq: seq, newName: newName})
 		}
 	}
 	return segments, temps, nil
@@ -139,15 +145,14 @@ func (p *replay) uncacheTail(r *reader) {
 const pageBytesMost = 2 << 20
 
 func (p *replay) open(s *segment) (*reader, error) {
-	f, err := p.disk.Open(s.name())
+	r, err := openSegment(p.disk, s.seq)
 	if err != nil {
-		return nil, fmt.Errorf("wal: open %s: %w", s.name(), err)
+		return nil, err
 	}
-	if s.size, err = f.Size(); err != nil {
-		_ = f.Close() // the first error is the one that matters
-		return nil, fmt.Errorf("wal: size of %s: %w", s.name(), err)
-	}
-	return &reader{file: f, name: s.name(), seq: s.seq, size: s.size, most: p.most, salvages: p.salvages}, nil
+	s.size = r.size
+	r.most = p.most
+	r.salvages = p.salvages
+	return r, nil
 }
 
 // readHeader reads segment i's header, and checks that it continues the segments before it. Reading of the segment before ended at stopped.
@@ -399,12 +404,13 @@ func (p *replay) checkReached(r *reader, stopped int64) error {
 		return nil // what the reach names has been released since
 	}
 	markShortOfReach.Hit()
+	reached := fileName(k.Seq, p.segments[p.at].newName)
 	if r.seq < k.Seq {
-		return &CorruptError{File: segmentName(k.Seq), Short: true, Reason: fmt.Sprintf("segment is missing: this member's log went on to batch %d at offset %d of it (entry %d), but ends with batch %d in %s",
+		return &CorruptError{File: reached, Short: true, Reason: fmt.Sprintf("segment is missing: this member's log went on to batch %d at offset %d of it (entry %d), but ends with batch %d in %s",
 			k.Batch, k.Offset, k.Last, p.batch, r.name)}
 	}
 	return &CorruptError{File: r.name, Offset: stopped, Short: true, Reason: fmt.Sprintf("the log ends here, with batch %d (entry %d), but this member wrote and synced it up to batch %d at offset %d of %s (entry %d): it was cut short or damaged, or is an old copy, or a copy that was made while the member ran",
-		p.batch, p.state.last, k.Batch, k.Offset, segmentName(k.Seq), k.Last)}
+		p.batch, p.state.last, k.Batch, k.Offset, reached, k.Last)}
 }
 
 // checkBeginning checks that no entries are missing between the snapshot and the first entry.

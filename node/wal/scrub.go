@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
@@ -66,7 +67,7 @@ func (s *Scrubber) segment(end Reach, limit int64) (read int64, err error) {
 		return 0, nil
 	}
 	if err != nil {
-		return 0, &CorruptError{File: segmentName(s.seq), Reason: err.Error()}
+		return 0, &CorruptError{File: fileName(s.seq, s.log.Spans()[0].newName), Reason: err.Error()}
 	}
 	defer in.file.Close() // it was opened for reading, so an error of Close loses nothing
 	in.most, in.chunk, in.scratch = max(limit, frameBytes), s.chunk[:0], true
@@ -123,14 +124,38 @@ func (s *Scrubber) header(name string, rec *record, ok bool) error {
 	return nil
 }
 
+// CheckSizes returns a CorruptError for the newest closed segment that was deleted or truncated. It
+// reads no data, so it can run far more often than a pass of Next, to which it leaves I/O errors.
+func (s *Scrubber) CheckSizes() error {
+	spans := s.log.Spans()
+	for _, span := range slices.Backward(spans[:len(spans)-1]) {
+		in, err := openSegment(s.log.disk, span.seq)
+		if err == nil {
+			_ = in.file.Close() // nothing was written
+		}
+		switch {
+		case span.seq <= s.log.released.Load():
+			return nil
+		case errors.Is(err, port.ErrNotExist):
+			return &CorruptError{File: fileName(span.seq, span.newName),
+				Reason: "the segment was deleted"}
+		case err == nil && in.size < span.Bytes:
+			return &CorruptError{File: in.name, Offset: in.size,
+				Reason: fmt.Sprintf("the segment was truncated: it had %d bytes", span.Bytes)}
+		}
+	}
+	return nil
+}
+
 // Behind says what comes after a segment that Spans names: before is Span.Before of the next one.
 // last says that there is none yet, and gone that the segment itself was removed. Any goroutine may
 // call it.
 func (l *Log) Behind(file string) (before uint64, last, gone bool) {
+	seq, _, _ := parseName(file) // the segment may have been renamed since
 	spans := l.Spans()
 	for i := range spans {
 		switch {
-		case segmentName(spans[i].seq) != file:
+		case spans[i].seq != seq:
 		case i == len(spans)-1:
 			return 0, true, false
 		default:

@@ -13,7 +13,8 @@ import (
 
 const (
 	filePrefix  = "wal-"
-	fileSuffix  = ".log"
+	fileSuffix  = ".seg"
+	oldSuffix   = ".log" // see rename.go
 	tempSuffix  = ".tmp"
 	sizeUnit    = 4096
 	magic       = "detcdWAL"
@@ -33,11 +34,19 @@ type segment struct {
 	before uint64
 	// beforeTerm is the term of that index then; 0 where it was not read.
 	beforeTerm uint64
+	// newName says that the file name ends in fileSuffix, not oldSuffix.
+	newName bool
 }
 
-func (s *segment) name() string { return segmentName(s.seq) }
+func (s *segment) name() string { return fileName(s.seq, s.newName) }
 
-func segmentName(seq uint64) string { return fmt.Sprintf("%s%016x%s", filePrefix, seq, fileSuffix) }
+func fileName(seq uint64, newName bool) string {
+	suffix := oldSuffix
+	if newName {
+		suffix = fileSuffix
+	}
+	return fmt.Sprintf("%s%016x%s", filePrefix, seq, suffix)
+}
 
 // parseName tells segments (temp false) and leftovers of their making (temp true) from other files.
 func parseName(name string) (seq uint64, temp, ok bool) {
@@ -46,6 +55,9 @@ func parseName(name string) (seq uint64, temp, ok bool) {
 		return 0, false, false
 	}
 	hex, ok := strings.CutSuffix(rest, fileSuffix)
+	if !ok {
+		hex, ok = strings.CutSuffix(rest, oldSuffix)
+	}
 	if !ok {
 		if hex, ok = strings.CutSuffix(rest, tempSuffix); !ok {
 			return 0, false, false
@@ -69,6 +81,8 @@ type header struct {
 	// size is the file's size in bytes, and first the size of the batch after the header where that is large (see largeShare). Both are 0 in
 	// segments of detcd 0.1.0, which did not say.
 	size, first int64
+	// newName is that of the segment to create. It is not encoded.
+	newName bool
 }
 
 func (h *header) append(b []byte) []byte {
@@ -156,7 +170,7 @@ func establish(d port.Disk, f port.File, h *header, chain uint32, batch uint64) 
 		err = fmt.Errorf("wal: write %s: %w", temp, err)
 	} else if err = f.Sync(); err != nil {
 		err = fmt.Errorf("wal: sync %s: %w", temp, err)
-	} else if err = d.Rename(temp, segmentName(h.seq)); err != nil {
+	} else if err = d.Rename(temp, fileName(h.seq, h.newName)); err != nil {
 		err = fmt.Errorf("wal: rename %s: %w", temp, err)
 	} else if err = d.SyncDir(); err != nil {
 		err = fmt.Errorf("wal: sync directory: %w", err)
@@ -178,7 +192,7 @@ const earlySegmentBytes = 64 << 20
 
 // rotate goes on in a new segment with room for need bytes of records, under the given incarnation.
 func (l *Log) rotate(need int64, incarnation uint64) error {
-	h := header{id: l.id, seq: 1, incarnation: incarnation, state: l.state}
+	h := header{id: l.id, seq: 1, incarnation: incarnation, state: l.state, newName: l.newNames}
 	if len(l.segments) > 0 {
 		h.seq = l.seq() + 1
 	}
@@ -200,12 +214,13 @@ func (l *Log) rotate(need int64, incarnation uint64) error {
 	if l.file != nil {
 		if err := l.file.Close(); err != nil {
 			_ = f.Close()
-			return l.fail("close "+segmentName(l.seq()), err)
+			return l.fail("close "+l.name(), err)
 		}
 	}
 	l.file, l.size, l.offset, l.incarnation = f, h.size, next, incarnation
 	l.chain, l.synced, l.settled, l.syncedEnd = crc, crc, true, next
-	l.segments = append(l.segments, segment{seq: h.seq, size: h.size, before: h.state.last, beforeTerm: h.state.lastTerm})
+	l.segments = append(l.segments, segment{seq: h.seq, size: h.size, before: h.state.last, beforeTerm: h.state.lastTerm,
+		newName: h.newName})
 	l.total.Add(h.size)
 	l.files.Add(1)
 	l.publishSpans()

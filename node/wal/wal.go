@@ -101,6 +101,8 @@ type Options struct {
 	// Fits, unless nil, is told again and again how many bytes the entries take that are kept. Its
 	// error ends the reading, unless these are entries that a snapshot has.
 	Fits func(bytes int64) error
+	// NewNames has Begin call Log.Rename before it writes. So does a segment that has a new name.
+	NewNames bool
 }
 
 // A segment has at least 1/leastShare of SegmentBytes, however full the disk is.
@@ -121,6 +123,7 @@ type Log struct {
 	offset    int64     // in file, where the next record goes
 	syncedEnd int64     // where the last complete batch, or the header, ends
 	segments  []segment // ascending; the last is file's
+	newNames  bool      // see Rename
 
 	state   state
 	enc     encoder
@@ -133,6 +136,8 @@ type Log struct {
 	written, syncs, total atomic.Int64
 	files                 atomic.Int64
 	spans                 atomic.Pointer[[]Span]
+	// released is the newest segment whose removal has begun.
+	released atomic.Uint64
 }
 
 // Write makes the batches durable. If the machine dies before Write returns, all of them are there afterwards, or none is. Write costs one write
@@ -308,7 +313,8 @@ func (l *Log) removable(index uint64) bool {
 
 func (l *Log) removeOldest() error {
 	s := l.segments[0]
-	if err := l.disk.Remove(s.name()); err != nil {
+	l.released.Store(s.seq)
+	if err := l.disk.Remove(s.name()); err != nil && !errors.Is(err, port.ErrNotExist) {
 		return l.fail("remove "+s.name(), err)
 	}
 	// Each removal is synced by itself, oldest first. Of several that were not synced, a crash may undo any, and a hole in the sequence of
@@ -358,6 +364,8 @@ func (l *Log) DiskBytes() int64 { return l.total.Load() }
 func (l *Log) Segments() int { return int(l.files.Load()) }
 
 func (l *Log) seq() uint64 { return l.segments[len(l.segments)-1].seq }
+
+func (l *Log) name() string { return l.segments[len(l.segments)-1].name() }
 
 func (l *Log) fail(what string, err error) error {
 	l.err = fmt.Errorf("wal: %s: %w", what, err)

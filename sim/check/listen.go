@@ -22,6 +22,7 @@ func New(of *cluster.Cluster) *Checks {
 	c.listenToTurns()
 	c.listenToLog()
 	c.listenToBucket()
+	c.listenToFileNames()
 	return c
 }
 

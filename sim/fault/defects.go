@@ -3,6 +3,7 @@ package fault
 import (
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -113,7 +114,7 @@ func forgive(s *cluster.Seat) {
 		if reach == nil {
 			return true
 		}
-		last := fmt.Sprintf("wal-%016x.log", reach.Seq)
+		last := fmt.Sprintf("wal-%016x%s", reach.Seq, path.Ext(d.File))
 		return d.File > last || d.File == last && d.Off >= reach.Offset
 	})
 }
@@ -156,6 +157,7 @@ func refusesDamage(err error) bool {
 func damageIsReal(p *cluster.Process, file string, offset int64, mended bool) {
 	s := p.Seat
 	if mended || s.MayBeDamaged || check.Defective(s) || wasDefective(s, file) ||
+		wasDefective(s, strings.Replace(file, ".log", ".seg", 1)) || // renamed since it was read
 		s.ValuesDamaged && check.IsValueFile(file) {
 		return
 	}

@@ -1,0 +1,37 @@
+package boot
+
+import (
+	"cmp"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// The new directory of a new cluster has the file names of format.FileNames from the start. Any
+// other directory waits for its cluster (node/filenames.go), so that a member that joins during a
+// rolling upgrade can be rolled back with the others.
+
+// chooseFileNames tells a member which names its files have, and how to change that.
+func (s *Start) chooseFileNames(c *node.Config, ports *node.Ports) error {
+	bootstraps := !s.Dir.Began() && !s.known && len(c.Bootstrap) > 0
+	if bootstraps && cmp.Or(c.KnownFormat, format.Newest) >= format.FileNames {
+		if err := s.Dir.RaiseFormat(); err != nil {
+			return err
+		}
+	}
+	c.NewFileNames = s.Dir.FormatRaised()
+	if ports.RaiseDirFormat == nil {
+		ports.RaiseDirFormat = s.Dir.RaiseFormat
+	}
+	return nil
+}
+
+// renameFiles gives the new names to the WAL that a tool has written into a new directory.
+func renameFiles(m Machine, dir *datadir.Dir) error {
+	if err := dir.RaiseFormat(); err != nil {
+		return err
+	}
+	return wal.Rename(m.Disk(dir.LogPath()))
+}

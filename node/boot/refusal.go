@@ -18,15 +18,17 @@ func (s *Start) restore() string {
 	case s.ForceNewCluster && !s.Machine.Exists(s.notePath(forcedName)): // the others are lost. (Later, the flag was forgotten.)
 		return "go on with what is left. " + left.Say()
 	case !s.othersNamed() && len(left.Others()) == 0:
-		return "put back a copy of both directories that was made while the member was stopped, or go on with what is left: this member is the only one of its cluster, as far as can be read. " + left.Say()
+		return "go on with what is left: this member is the only one of its cluster, as far as can be " +
+			"read. Only if it has no peers may you put back a copy of both directories instead, made " +
+			"while it was stopped; later writes are then lost. " + left.Say()
 	}
 	text := "start with --repair-from-peers" + s.command()
 	if !s.othersNamed() { // it has founded the cluster alone
 		text += ", and with --initial-cluster=" + left.InitialCluster(s.Name) + ", which names whom to ask"
 	}
 	text += ": a new member then takes the place of this one and gets the data from the others, which must be a majority. " +
-		"Or put back a copy of both directories that was made while the member was stopped. " +
-		"Do not start it with empty directories: its cluster relies on what it had acknowledged"
+		"Do not start it with empty directories or from an older copy: the cluster could lose " +
+		"writes that this member has acknowledged"
 	if left.HasKeys() {
 		text += ". Only where the others are lost for good: " + left.Say()
 	}
@@ -69,9 +71,9 @@ func (s *Start) WaysOn(err error) error {
 			"start with the --wal-dir where it is now; if it is lost, %s", err, dirs, was, s.restore())
 	case offline.EndsEarly(err):
 		return fmt.Errorf("%w (%s). Copies that were made while the member ran look like this: their files are of different moments. Else the disk has lost what came after. "+
-			"If the right files are elsewhere, put them in place; else %s", err, dirs, s.restore())
+			"If the files it last ran with are elsewhere, put them in place; else %s", err, dirs, s.restore())
 	case damaged(s.Machine, err):
-		return fmt.Errorf("%w (%s). The disk, or who copied these files, can't be trusted. If the right files are elsewhere, put them in place; else %s", err, dirs, s.restore())
+		return fmt.Errorf("%w (%s). The disk, or who copied these files, can't be trusted. If the files it last ran with are elsewhere, put them in place; else %s", err, dirs, s.restore())
 	case errors.Is(err, node.ErrDiffers):
 		return fmt.Errorf("%w. Its data is kept (%s), but nothing that rests on it can be trusted. Look for faults of the memory or the disk. Then start with --repair-from-peers%s: a new member takes the place of "+
 			"this one, and gets the data from the others. To start with this data all the same, remove the file %s", err, dirs, s.command(), s.notePath(offline.CorruptName))

@@ -141,7 +141,8 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 	cutOff := s.cutOffBesideOldLog()
 	if cutOff && !s.RepairFromPeers {
 		return nil, fmt.Errorf("the repair of this member is not finished (%s), and only its old log "+
-			"is left (%s). If the right files are elsewhere, and `detcdctl member list` still shows "+
+			"is left (%s). If the files it last ran with are elsewhere, and "+
+			"`detcdctl member list` still shows "+
 			"the id that it replaces, put them in place; else start with --repair-from-peers%s",
 			s.notePath(repairName), s.Dir.LogPath(), s.command())
 	}

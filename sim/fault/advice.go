@@ -45,7 +45,7 @@ var advices = []advice{
 			return s.Host.Tree().Remove(words[1]) == nil
 		}),
 	told("to put the data back, or to have the member repaired",
-		`If the right files are elsewhere|start (?:it )?with --repair-from-peers`,
+		`If the files it last ran with are elsewhere|start (?:it )?with --repair-from-peers`,
 		func(s *cluster.Seat, m *mess, _ []string, why error) bool {
 			lost := s.PutBack != nil
 			if lost &&

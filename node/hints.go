@@ -31,20 +31,38 @@ type hints struct {
 }
 
 // hint names an entry that is committed.
-type hint struct{ index, term uint64 }
+type hint struct {
+	index, term uint64
+	// senderTerm is the sender's current term, so at least the term that committed the entry. Raft
+	// assumes that a member knows of no commit from a term after its own: it would acknowledge the
+	// entry to a deposed leader that lacks it. 0 from and to builds before format 13.
+	senderTerm uint64
+}
 
-const hintBytes = 1 + 2*8
+const (
+	legacyHintBytes = 1 + 2*8
+	hintBytes       = legacyHintBytes + 8
+)
 
 func (h hint) encode() []byte {
 	b := append(make([]byte, 0, hintBytes), kindCommitted)
-	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, h.index), h.term)
+	b = binary.LittleEndian.AppendUint64(b, h.index)
+	b = binary.LittleEndian.AppendUint64(b, h.term)
+	if h.senderTerm == 0 {
+		return b
+	}
+	return binary.LittleEndian.AppendUint64(b, h.senderTerm)
 }
 
 func decodeHint(b []byte) (hint, error) {
-	if len(b) != hintBytes {
+	if len(b) != hintBytes && len(b) != legacyHintBytes {
 		return hint{}, errShortMessage
 	}
-	return hint{binary.LittleEndian.Uint64(b[1:]), binary.LittleEndian.Uint64(b[9:])}, nil
+	h := hint{index: binary.LittleEndian.Uint64(b[1:]), term: binary.LittleEndian.Uint64(b[9:])}
+	if len(b) == hintBytes {
+		h.senderTerm = binary.LittleEndian.Uint64(b[legacyHintBytes:])
+	}
+	return h, nil
 }
 
 // heard takes notice of a message of raft.
@@ -69,11 +87,14 @@ func (h *hints) tick(now port.Instant) {
 	}
 	for _, m := range h.machine.Members() {
 		id := port.MemberID(m.ID)
-		said, greeted := h.versions.greeted[id]
-		older := greeted && !said.Reads.Reads(format.Departures)
-		if id != h.config.ID && (removed || !older) {
-			h.ports.Network.Send(id, port.Urgent, hint{index, term}.encode())
+		if id == h.config.ID || !removed && !h.versions.shared(id, format.Departures) {
+			continue
 		}
+		committed := hint{index: index, term: term}
+		if h.versions.shared(id, format.Shadows+1) {
+			committed.senderTerm = h.raft.BasicStatus().GetTerm()
+		}
+		h.ports.Network.Send(id, port.Urgent, committed.encode())
 	}
 }
 
@@ -91,13 +112,17 @@ func (h *hints) receive(from port.MemberID, payload []byte) error {
 		h.entries.changes(s.GetCommit(), told.index) == 0 {
 		return nil
 	}
+	if eraOf(told.senderTerm) > eraOf(s.GetTerm()) {
+		return nil // from another history
+	}
 	markHintTaken.Hit()
 	// Raft takes a commit index from a leader only, and is to forget that one at once. It gets an
 	// append and no heartbeat, so that it compares the entry with its own log: a write may be under
 	// way that replaces what the disk has there.
 	if err := h.raft.Step(&raftpb.Message{
 		Type: raftpb.MsgApp.Enum(), From: new(uint64(from)), To: new(uint64(h.config.ID)),
-		Term: new(s.GetTerm()), Index: &told.index, LogTerm: &told.term, Commit: &told.index,
+		Term:  new(max(s.GetTerm(), told.senderTerm)),
+		Index: &told.index, LogTerm: &told.term, Commit: &told.index,
 	}); err != nil {
 		return err
 	}

@@ -112,31 +112,72 @@ func TestDepartures_OutliveARestart(t *testing.T) {
 	})
 }
 
+// campaign ends the election timeout of a member, and the leader lease of members 3 and 4.
+func (c *cluster) campaign(s *seat) {
+	for _, o := range []*seat{c.seat(3), c.seat(4), s} {
+		o.turn(func() { _ = o.member.raft.ForgetLeader() })
+	}
+	s.turn(func() { s.member.raft.campaign(s) })
+}
+
+// Member 5 learns by a hint of a commit in a later term. If it stayed in its own term, it would
+// acknowledge that entry to the deposed leader 2, which would conclude that it has lost data.
+func TestHints_CarryTheSendersTerm(t *testing.T) {
+	c := newCluster(t, 5, nil)
+	one, two, five := c.elect(1).raised(), c.seat(2), c.seat(5)
+	c.run(time.Second)
+	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == 1 && to != 5 }
+	one.propose(put("a", 0))
+	one.change(statemachine.Remove, 4)
+	c.run(20 * hop)
+	one.kill()
+
+	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 5 || isRaft(p, raftpb.MsgApp) }
+	c.campaign(two)
+	c.until("2 leads", func() bool { return two.member.role == Leader })
+
+	isolated := func(id port.MemberID) bool { return id == 2 || id == 5 }
+	c.lose = func(from, to port.MemberID, p []byte) bool {
+		return (isolated(from) || isolated(to)) && (to != 5 || p[0] != kindCommitted)
+	}
+	one.open()
+	c.campaign(one) // it learns the term
+	c.run(20 * hop)
+	c.campaign(one)
+	four := c.seat(4)
+	c.until("4 is removed", func() bool { return four.member.removed.gone })
+	four.turn(func() { four.member.hints.tick(four.member.now()) })
+	c.run(20 * hop)
+	if !five.member.machine.Removed(4) || two.member.role != Leader {
+		t.Fatal("not the schedule")
+	}
+
+	c.lose = func(from, to port.MemberID, _ []byte) bool { return isolated(from) != isolated(to) }
+	c.run(3 * tick)
+	if two.failed != nil {
+		t.Errorf("no disk has lost anything, and 2 exits: %v", two.failed)
+	}
+}
+
 // Figure 3.7 of the thesis. A hint names an entry that is on the disk of member 5, while a write is
 // under way there that replaces it.
 func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	c := newCluster(t, 5, nil)
 	one, two, five := c.elect(1).raised(), c.seat(2), c.seat(5)
 	c.run(time.Second)
-	stand := func(s *seat) { // its election timeout is over, and so is that of 3 and 4
-		for _, o := range []*seat{c.seat(3), c.seat(4), s} {
-			o.turn(func() { _ = o.member.raft.ForgetLeader() })
-		}
-		s.turn(func() { s.member.raft.campaign(s) })
-	}
 
 	// A put and the removal of 4 reach 5 only.
 	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == 1 && to != 5 }
 	one.propose(put("by-1", 0))
 	one.change(statemachine.Remove, 4)
 	c.run(20 * hop)
-	removal := hint{five.member.writer.lastIndex, five.member.writer.lastTerm}
+	removal := hint{index: five.member.writer.lastIndex, term: five.member.writer.lastTerm}
 	one.kill()
 
 	// 3 and 4 elect 2. Its entries reach 5 only, whose disk hangs.
 	log := five.hang(&five.member.ports.WALLane)
 	c.lose = func(from, to port.MemberID, p []byte) bool { return from == 2 && to != 5 && isRaft(p, raftpb.MsgApp) }
-	stand(two)
+	c.campaign(two)
 	c.until("2 leads", func() bool { return two.member.role == Leader })
 	two.propose(put("by-2", 0))
 	c.until("5 has these entries", func() bool {
@@ -147,9 +188,9 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	// 3 and 4 elect 1 again, which commits the removal.
 	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == 5 || to == 5 }
 	one.open()
-	stand(one) // it learns the term
+	c.campaign(one) // it learns the term
 	c.run(20 * hop)
-	stand(one)
+	c.campaign(one)
 	c.until("4 is removed", func() bool { return c.seat(4).member.removed.gone })
 	five.turn(func() { five.member.Receive(4, removal.encode()) })
 	log.release()

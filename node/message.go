@@ -21,7 +21,8 @@ import (
 //	kindNewborn      life uint64: a founding member with an empty disk asks whether the cluster lives, and knows it
 //	kindReady        incarnation uint64 | number uint64 | member uint64: does this learner keep up?
 //	kindReadyAnswer  incarnation uint64 | number uint64 | ready uint8
-//	kindCommitted    index uint64 | term uint64: this entry is committed (hints.go)
+//	kindCommitted    index uint64 | term uint64 | sender's term uint64, between builds that read
+//	                 format 13: this entry is committed (hints.go)
 //	kindHash         what uint8 | index uint64 | hash uint64: about the state hash at an entry (comparison.go)
 //	kindValue     what uint8 | revision uint64 | sub uint64 | length uint64 | key | key-value: about a value that is damaged on a disk (valuemessage.go)
 //	kindNewbornAnswer  life uint64 | flags uint8 (1: knows, 2: written) | term uint64 | vouched uint64

@@ -112,6 +112,13 @@ func (v *versions) readByAll() format.Version {
 	return to
 }
 
+// shared reports whether both this build and a peer's read a version, and so understand the
+// messages that came with it. A peer counts as current until its handshake says otherwise.
+func (v *versions) shared(peer port.MemberID, version format.Version) bool {
+	said, greeted := v.greeted[peer]
+	return v.config.KnownFormat >= version && (!greeted || said.Reads.Reads(version))
+}
+
 var markRaiseReplaced = mark.Rare("a raise of the format version is written over by another leader's entries")
 
 // note looks at entries that come into the log.

@@ -409,7 +409,10 @@ func TestMember_EndsWhereLogsDoNotFitTogether(t *testing.T) {
 			if !errors.Is(ended.failed, ErrDataLost) {
 				t.Fatalf("failed with %v", ended.failed)
 			}
-			t.Log(ended.failed)
+			ownDisk := name == "a heartbeat commits what was never here"
+			if errors.Is(ended.failed, ErrStaleData) != ownDisk {
+				t.Errorf("the evidence is against its own disk: %t, but it says: %v", ownDisk, ended.failed)
+			}
 			if !strings.Contains(ended.failed.Error(), "put the right data directory back") {
 				t.Error("it does not say what to do")
 			}

@@ -36,6 +36,6 @@ var markOldCopy = mark.Rare("a member finds out that its data is an old copy, by
 // endAsOldCopy ends the member, whose data is not its newest.
 func (p *proposals) endAsOldCopy(seen string) {
 	markOldCopy.Hit()
-	p.halt(fmt.Errorf("%w: %s that it has not made in this run (incarnation %d, up to number %d): its data directory is an old copy. %s", ErrDataLost, seen,
-		p.incarnation, p.window.newest, dataLostAdvice))
+	p.halt(fmt.Errorf("%w: %s that it has not made in this run (incarnation %d, up to number %d): its data directory is an old copy. %s", ErrStaleData, seen,
+		p.incarnation, p.window.newest, staleDataAdvice))
 }

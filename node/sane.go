@@ -14,6 +14,10 @@ import (
 // in the log that this member leads with. Raft takes for granted that this can't be, and would panic or go on with the wrong log.
 var ErrDataLost = errors.New("acknowledged data is missing")
 
+// ErrStaleData is the case of ErrDataLost that proves this member's own disk stale: it lacks what
+// the member itself has acknowledged or proposed. Other cases can hit a member whose disk is sound.
+var ErrStaleData = fmt.Errorf("%w", ErrDataLost)
+
 // peers is how raft hears other members: what they send is held against what this member knows of its log before raft is stepped with it.
 type peers struct {
 	*core
@@ -97,8 +101,13 @@ func (p *peers) stepPeer(from port.MemberID, msg *raftpb.Message) (err error) {
 	return p.raft.Step(msg)
 }
 
-const dataLostAdvice = "A disk that was put back from an old copy, cut short, or lost can be the reason. Stop this member, put the right data directory back, and start " +
-	"it again; do not delete it, it may hold what others lack"
+const dataLostAdvice = "Some member runs on an old copy of its data, or has lost it. Do not " +
+	"delete any data directory: it may hold writes that the others lack. Stop all members, and " +
+	"put the right data directory back on that one (docs/surgery.md)"
+
+const staleDataAdvice = "If the files it last ran with still exist, put the right data directory " +
+	"back in place of this one. Otherwise move this one and its --wal-dir away, and start with " +
+	"--repair-from-peers"
 
 var (
 	markLogTooShort    = mark.Staged("a leader knows that a member has acknowledged more than it has")
@@ -111,7 +120,7 @@ func (p *peers) contradicts(from port.MemberID, msg *raftpb.Message) bool {
 	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetCommit()):
 		markLogTooShort.Hit()
 		p.halt(fmt.Errorf("%w: leader %x (term %d) knows that this member had acknowledged the log up to entry %d at least, but its log ends with entry %d. %s",
-			ErrDataLost, uint64(from), msg.GetTerm(), msg.GetCommit(), p.writer.lastIndex, dataLostAdvice))
+			ErrStaleData, uint64(from), msg.GetTerm(), msg.GetCommit(), p.writer.lastIndex, staleDataAdvice))
 	case msg.GetType() == raftpb.MsgAppResp && !msg.GetReject() && p.role == Leader && msg.GetTerm() == p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetIndex()):
 		markLeaderTooShort.Hit()
 		p.halt(fmt.Errorf("%w: member %x (term %d) has the log up to entry %d, but this member, which leads, has it only up to entry %d: the data of this member, or of "+

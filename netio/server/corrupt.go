@@ -23,6 +23,7 @@ func (s *Server) fail(err error) { s.driver.Fail(s.ended(err)) }
 // ended is told why the member can't go on, and returns what to tell the operator.
 func (s *Server) ended(err error) error {
 	if !errors.Is(err, node.ErrDiffers) {
+		s.recordFailure(err)
 		return s.start.Ended(err)
 	}
 	s.noting.Lock()
@@ -35,6 +36,23 @@ func (s *Server) ended(err error) error {
 		s.log.Warn("the next start will not know that the state of this member is corrupt", zap.Error(e))
 	}
 	return s.start.WaysOn(err)
+}
+
+// recordFailure keeps a member whose disk is stale from starting again. Only these errors come from
+// peers; after others the disk may hang.
+func (s *Server) recordFailure(failure error) {
+	if !errors.Is(failure, node.ErrStaleData) && !errors.Is(failure, node.ErrBootstrapped) &&
+		!errors.Is(failure, node.ErrRemoved) {
+		return
+	}
+	err := s.dir.Astray() // the path may lead to another directory by now
+	if err == nil {
+		err = s.start.RecordFailure(failure)
+	}
+	if err != nil {
+		s.log.Error("failed to record why this member must not start again; disable its automatic "+
+			"restart", zap.Error(err))
+	}
 }
 
 // trouble listens for what goes wrong in the member.

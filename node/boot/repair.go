@@ -169,6 +169,9 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 			}
 			s.Logger.Log(port.Warn, "the data of this member is damaged or lost; its cluster is asked "+
 				"to put a new member in its place", about...)
+			if err := s.recordLoss(r); err != nil {
+				return nil, err
+			}
 		}
 		who, refusals, err := s.askToBeReplaced(r)
 		if who != nil {

@@ -92,6 +92,8 @@ type Start struct {
 	known   bool // the data directory says who the member is
 	unnoted bool // its log does, but not IDENTITY
 	round   int  // of a repair's questions
+
+	opened Identity // the argument of Open
 }
 
 // Identity is who a member is, and who the others are as far as it is told at its start.
@@ -115,7 +117,11 @@ func (s *Start) Begin(damage error) (who Identity, err error) {
 			return who, err
 		}
 	}
-	return s.identify(damage)
+	who, err = s.identify(damage)
+	if err != nil {
+		return who, err
+	}
+	return who, s.enforceVerdict(who)
 }
 
 func (s *Start) open() error {
@@ -174,6 +180,7 @@ func (s *Start) identify(damage error) (who Identity, err error) {
 // Open opens the member. Where it refuses, the error says what its operator can do. Once it is open,
 // the directory says whose it is.
 func (s *Start) Open(who Identity, c node.Config, ports node.Ports) (*node.Member, error) {
+	s.opened = who
 	c.ID, c.ClusterID, c.Bootstrap, c.Joins, c.Lived = who.Self, who.Cluster, who.Founding, who.Joins, s.lived()
 	if r, _ := s.readRepair(); r != nil { // Finish tells of a note that can't be read
 		c.ClaimVote = r.votes && r.old != who.Self

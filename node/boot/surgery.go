@@ -41,6 +41,9 @@ func (s *Start) forceNewCluster(c node.Config, ports node.Ports) error {
 	} else {
 		s.Logger.Log(port.Warn, "--force-new-cluster has nothing to do: this member is new, or the only one already; drop the flag")
 	}
+	if err := s.clearVerdict(); err != nil {
+		return err
+	}
 	return s.WriteNote(forcedName, forcedText)
 }
 

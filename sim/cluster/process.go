@@ -20,7 +20,8 @@ type Process struct {
 	// Published is the life whose addresses the member has published; 0: none yet.
 	Published int
 
-	start *boot.Start // nil once a repair is finished, or there is none
+	start    *boot.Start // nil: a tool applies the log
+	repaired bool        // a repair is finished, or there is none
 }
 
 // Gone tells the member, in a turn, that the process of another one has ended.
@@ -162,6 +163,11 @@ func (p observer) Failed(err error) {
 	s, c := p.Seat, p.Seat.Cluster
 	c.Story.Say("%s fails: %v", s.Name, err)
 	p.Process.Failed = true
+	if p.start != nil {
+		if err := p.start.RecordFailure(err); err != nil {
+			c.Failf("recoverability", "%s: %v", s.Name, err)
+		}
+	}
 	tell2(c.On.Failed, p.Process, err)
 	excuse, exited := s.excuse(err, false), (*Seat).StartSoon
 	if excuse == nil {

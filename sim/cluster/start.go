@@ -270,7 +270,7 @@ func (s *Seat) refused(err error) {
 // finishRepair removes the note of a repair, if there is one, once the member has joined and has
 // the vote that it is owed.
 func (p *Process) finishRepair() {
-	if p.start == nil || p.Published == 0 {
+	if p.start == nil || p.repaired || p.Published == 0 {
 		return
 	}
 	votes := true
@@ -281,7 +281,5 @@ func (p *Process) finishRepair() {
 	if err != nil {
 		p.Seat.Cluster.Failf("recoverability", "%s: %v", p.Seat.Name, err)
 	}
-	if votes {
-		p.start = nil
-	}
+	p.repaired = votes
 }

@@ -29,6 +29,8 @@ type Disks struct {
 	// forgot is the newest incarnation of which an old copy knows nothing. A run with this number or
 	// a lower one is one that was lived before.
 	forgot uint64
+	// condemned: a member has found the present disks stale.
+	condemned bool
 }
 
 // DisksOf returns those of a seat.

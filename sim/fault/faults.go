@@ -41,6 +41,7 @@ func New(c *client.Clients) *Injector {
 	r.On.Started.Add(tidy)
 	r.On.Sending.Add(func(m cluster.Message) bool { return r.midChange.loses(m) || r.keeps(m) })
 	listenToWipes(r)
+	listenToVerdicts(r)
 	listenToDamage(r)
 	addWays(r)
 	return r

@@ -37,8 +37,8 @@ const messagesGone = 6 * time.Second
 
 // oldCopies copy a member's disks while it is down, and put the copy back later, while all members are down. No member remembers then what that
 // one had acknowledged. The others are level at that time, so nothing that the copy has forgotten was promised by this member alone, neither entries
-// nor votes: see fits. What is left is for the member to find out: that it lives a part of its life twice. It may end because of that, and is then
-// started again with what it has, as the others have sent it the log.
+// nor votes: see fits. What is left is for the member to find out: that it lives a part of its life twice. It may end because of that. Its
+// next start is refused; then the verdict is erased, and it starts with what it has.
 func oldCopies(r *Injector, f *strike) bool {
 	s, later := f.anybody("who"), f.time("back", 2*time.Second, 15*time.Second)
 	course := f.course("old copy")
@@ -188,7 +188,7 @@ func fits(r *Injector, s *cluster.Seat) *aged {
 
 // outdated says whether a member may end with this error: its disks are an old copy, and this run of it is one that was lived before.
 func outdated(s *cluster.Seat, err error) bool {
-	if DisksOf(s).forgot == 0 || !errors.Is(err, node.ErrDataLost) || !strings.Contains(err.Error(), "its data directory is an old copy") {
+	if DisksOf(s).forgot == 0 || !errors.Is(err, node.ErrStaleData) || !strings.Contains(err.Error(), "its data directory is an old copy") {
 		return false
 	}
 	sum, unread := wal.Verify(s.Host.Disk("wal").Durable())
@@ -200,7 +200,10 @@ var markFoundOut = mark.New("a member finds out that its disks are an old copy, 
 var anOldCopy = cluster.Excuse{
 	Why: "its disks are an old copy, and it lives a run twice",
 	Applies: func(s *cluster.Seat, err error, starting bool) bool {
-		is := !starting && outdated(s, err)
+		is := outdated(s, err) && DisksOf(s).condemned
+		if is && (starting || s.Cluster.Healed) {
+			eraseVerdict(s) // safe here: see fits
+		}
 		markFoundOut.HitIf(is)
 		return is
 	},

@@ -19,7 +19,11 @@ func listenToWipes(r *Injector) {
 var emptyDisks = cluster.Excuse{
 	Why: "its disks were emptied, and others know it",
 	Applies: func(s *cluster.Seat, err error, starting bool) bool {
-		return !starting && s.PutBack != nil && errors.Is(err, node.ErrBootstrapped)
+		is := s.PutBack != nil && errors.Is(err, node.ErrBootstrapped)
+		if is && starting && !s.Cluster.ByHand {
+			refused(s, DisksOf(s).losses)
+		}
+		return is
 	},
 	Exited: func(s *cluster.Seat) {
 		if !s.Cluster.ByHand {
@@ -133,6 +137,7 @@ func (r *Injector) loses(s *cluster.Seat, restore func()) {
 	r.Counts.Wiped++
 	DisksOf(s).Harm, DisksOf(s).older = nil, nil
 	DisksOf(s).wiped++
+	DisksOf(s).condemned = false
 	took := s.Began
 	s.PutBack = func() { restore(); s.Began = took }
 	s.Began, DisksOf(s).Known = false, r.checks.Newest[uint64(s.Peer.ID)] != 0
@@ -149,6 +154,9 @@ func refused(s *cluster.Seat, chance *prng.Source) {
 		often = 850 // until nobody remembers
 	}
 	again := chance.Permille(often)
+	if again && chance.Permille(600) {
+		eraseVerdict(s)
+	}
 	if again && !s.Cluster.Healed || repairs(s, nil) {
 		return
 	}
@@ -159,6 +167,7 @@ func refused(s *cluster.Seat, chance *prng.Source) {
 func PutDisksBack(s *cluster.Seat) {
 	s.Cluster.Story.Say("%s gets its disks back", s.Name)
 	s.PutBack()
+	DisksOf(s).condemned = false
 	s.PutBack, DisksOf(s).Known, s.LacksUpTo = nil, false, 0
 	keepValues(s.Cluster)
 }

@@ -1,0 +1,125 @@
+package boot
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/port"
+)
+
+// Only a peer can tell a member that its disk is empty or old when it should not be. That peer may
+// be down at the next start, and the member would then vote or bootstrap a second cluster. So the
+// verdict is kept in the data directory, and refuses every start until the data is replaced.
+
+const verdictHeader = "cluster %x\nmember %x\nempty %t\n"
+
+// verdict records that a member's disk lacks data which the member once had.
+type verdict struct {
+	cluster uint64
+	member  port.MemberID
+	empty   bool   // the WAL was empty; otherwise it was an old copy
+	reason  string // the evidence, and what the operator can do
+}
+
+func (v *verdict) Error() string { return v.reason }
+
+// Unwrap lets callers treat the refusal as they treated the original failure.
+func (v *verdict) Unwrap() error {
+	if v.empty {
+		return node.ErrBootstrapped
+	}
+	return node.ErrStaleData
+}
+
+// verdictPath is inside member/ in every layout, so that it moves with the data that it judges.
+func (s *Start) verdictPath() string {
+	return filepath.Join(s.Dir.Path(), datadir.MemberName, datadir.StaleName)
+}
+
+// RecordFailure persists why the running member failed, if that proves its own disk stale. Any
+// other failure leaves no trace, as a restart may cure it.
+func (s *Start) RecordFailure(failure error) error {
+	v := verdict{cluster: s.opened.Cluster, member: s.opened.Self}
+	switch {
+	case errors.Is(failure, node.ErrStaleData):
+	case errors.Is(failure, node.ErrBootstrapped):
+		v.empty = true
+	case errors.Is(failure, node.ErrRemoved) && len(s.opened.Founding) > 1 && s.emptyWAL():
+		v.empty = true // the flags name a member that has been replaced since
+	default:
+		return nil
+	}
+	v.reason = s.Ended(failure).Error()
+	return s.writeVerdict(v)
+}
+
+// recordLoss persists that peers know the member which a repair is about to replace, if its WAL is
+// empty. The repair may wait for a quorum, and be interrupted.
+func (s *Start) recordLoss(r *repair) error {
+	if !s.emptyWAL() {
+		return nil
+	}
+	reason := fmt.Sprintf("member %x %v, and its data is missing. Put its data directory back, or "+
+		"start it with --repair-from-peers while a quorum of its cluster runs",
+		uint64(r.old), node.ErrBootstrapped)
+	return s.writeVerdict(verdict{cluster: r.cluster, member: r.old, empty: true, reason: reason})
+}
+
+func (s *Start) emptyWAL() bool { return !hasBegun(s.Machine.Disk(s.Dir.LogPath())) }
+
+func (s *Start) writeVerdict(v verdict) error {
+	text := fmt.Sprintf(verdictHeader, v.cluster, uint64(v.member), v.empty) + v.reason + "\n"
+	return datadir.WriteNote(s.Machine, s.verdictPath(), text)
+}
+
+func (s *Start) readVerdict() (*verdict, error) {
+	text, err := datadir.ReadNote(s.Machine, s.verdictPath())
+	if err != nil {
+		return nil, err
+	}
+	v := &verdict{}
+	if _, err := fmt.Sscanf(text, verdictHeader, &v.cluster, &v.member, &v.empty); err != nil {
+		return nil, fmt.Errorf("%s: %w", s.verdictPath(), err)
+	}
+	header := fmt.Sprintf(verdictHeader, v.cluster, uint64(v.member), v.empty)
+	v.reason = strings.TrimSpace(strings.TrimPrefix(text, header))
+	return v, nil
+}
+
+// enforceVerdict refuses the start if an earlier one found this data stale. It removes a verdict
+// on data that has been replaced since.
+func (s *Start) enforceVerdict(who Identity) error {
+	v, err := s.readVerdict()
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("an earlier start found this member's data stale, and its record can't be "+
+			"read: %w. Move the data directory away, and replace the member (docs/surgery.md)", err)
+	}
+	sameMember := who.Self == v.member && who.Cluster == v.cluster
+	switch {
+	case v.empty && s.emptyWAL() && (sameMember || len(who.Founding) > 0):
+		return fmt.Errorf("%w. An earlier start recorded this. If the quorum is lost for good, see "+
+			"docs/surgery.md. To give up the cluster's data and bootstrap an empty one, stop all "+
+			"members and delete their data directories", v)
+	case v.empty || !sameMember:
+		return s.clearVerdict()
+	case s.ForceNewCluster && !s.Machine.Exists(s.notePath(forcedName)):
+		return nil // forceNewCluster clears the verdict once no peer relies on this member
+	}
+	return fmt.Errorf("%w. An earlier start recorded this in %s. If the other members are lost for "+
+		"good, see docs/surgery.md", v, s.verdictPath())
+}
+
+func (s *Start) clearVerdict() error {
+	if !s.Machine.Exists(s.verdictPath()) {
+		return nil
+	}
+	return s.Machine.Remove(s.verdictPath())
+}

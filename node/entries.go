@@ -192,3 +192,8 @@ func (s *entries) changes(after, last uint64) (n int) {
 	}
 	return n
 }
+
+// after returns the entries in memory that follow an index.
+func (s *entries) after(index uint64) []*raftpb.Entry {
+	return s.list[min(max(index, s.base.index), s.last())-s.base.index:]
+}

@@ -218,6 +218,8 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 		return m.changes.answered(payload)
 	case kindCommitted:
 		return m.hints.receive(from, payload)
+	case kindLastRun:
+		return m.proposals.receiveLastRun(from, payload)
 	case kindHash:
 		return m.comparisons.receive(from, payload)
 	case kindValue:

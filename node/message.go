@@ -23,6 +23,7 @@ import (
 //	kindReadyAnswer  incarnation uint64 | number uint64 | ready uint8
 //	kindCommitted    index uint64 | term uint64 | sender's term uint64, between builds that read
 //	                 format 13: this entry is committed (hints.go)
+//	kindLastRun      term uint64 | incarnation uint64: the receiver's last known run (lastrun.go)
 //	kindHash         what uint8 | index uint64 | hash uint64: about the state hash at an entry (comparison.go)
 //	kindValue     what uint8 | revision uint64 | sub uint64 | length uint64 | key | key-value: about a value that is damaged on a disk (valuemessage.go)
 //	kindNewbornAnswer  life uint64 | flags uint8 (1: knows, 2: written) | term uint64 | vouched uint64
@@ -43,6 +44,7 @@ const (
 	kindHash          byte = 12
 	kindValue         byte = 13
 	kindForwardIn     byte = 14
+	kindLastRun       byte = 15
 )
 
 // MessageKind names the kind of an encoded message, for traces.
@@ -73,6 +75,8 @@ func MessageKind(payload []byte) string {
 		return "ready-answer"
 	case kindCommitted:
 		return "committed"
+	case kindLastRun:
+		return "last-run"
 	case kindHash:
 		return "hash"
 	case kindValue:

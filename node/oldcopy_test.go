@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/node/port"
 )
 
 // One member's data is put back from an old copy while all are down, so that no leader remembers what it had. What its former run has proposed must
@@ -46,6 +48,7 @@ func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 				seat.kill()
 			}
 			s.disk = old
+			c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == kindLastRun }
 			s.open()
 			// Asked before it hears of any leader, so that what was in the log before can be taken for the answer.
 			asked := []*outcome[Applied]{s.propose(put(x.ask+"0", 0)), s.propose(put(x.ask+"1", 0))}
@@ -56,7 +59,7 @@ func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 			}
 			c.elect(1)
 			c.run(5 * time.Second)
-			if !errors.Is(s.failed, ErrDataLost) || !strings.Contains(s.failed.Error(), "old copy") || !strings.Contains(s.failed.Error(), "put the right data directory back") {
+			if !errors.Is(s.failed, ErrStaleData) || !strings.Contains(s.failed.Error(), "old copy") || !strings.Contains(s.failed.Error(), "put the right data directory back") {
 				t.Errorf("failed with %v", s.failed)
 			}
 			for i, o := range asked {
@@ -65,6 +68,39 @@ func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 				}
 			}
 			c.seat(1).apply(put("others go on", 0))
+		})
+	}
+}
+
+// Members 1 and 2 commit a write while 3 is down. An old copy of 2 must not elect 3.
+func TestOldCopy_ExitsBeforeItVotes(t *testing.T) {
+	for name, settle := range map[string]time.Duration{
+		"3 has applied the evidence": time.Second,
+		"3 has only logged it":       0,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 3, nil)
+			one, two, three := c.elect(1).raised(), c.seat(2), c.seat(3)
+			c.run(time.Second)
+			two.kill()
+			old := two.disk.Clone()
+			two.open()
+			two.apply(put("evidence", 0))
+			c.run(settle)
+			three.kill()
+			one.apply(put("acknowledged", 0))
+			one.kill()
+			two.kill()
+
+			two.disk = old
+			two.open()
+			three.open()
+			c.run(10 * time.Second)
+			if !errors.Is(two.failed, ErrStaleData) {
+				t.Fatalf("the old copy has failed with %v", two.failed)
+			}
+			one.open()
+			c.until("3 has the acknowledged write", func() bool { return three.holds("acknowledged") })
 		})
 	}
 }

@@ -67,6 +67,8 @@ type proposals struct {
 	coldReads   *coldReads
 	// trimCheckpoints is leaseLeader.trimCheckpoints.
 	trimCheckpoints func([]*pb.InternalRaftRequest) (trimmed bool)
+	// anySent: a batch of this run may be in some log.
+	anySent bool
 }
 
 type proposal struct {
@@ -244,6 +246,7 @@ func (p *proposals) send(f *batchFlight) bool {
 		}
 		p.pack(f)
 	}
+	p.anySent = true
 	until := p.term
 	switch {
 	case f.class == ofTerm:

@@ -107,6 +107,7 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 			m.failover.spoken = true
 		}
 		m.assertDurable(msg)
+		m.sendLastRun(msg)
 		m.ports.Network.Send(port.MemberID(msg.GetTo()), raftClass(msg), encodeRaft(msg))
 	}
 }

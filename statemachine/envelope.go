@@ -286,6 +286,24 @@ func Needs(data []byte) format.Version {
 	return format.Version(data[0])
 }
 
+// OriginOf reads the origin of an encoded envelope without decoding its body. It is zero for an
+// entry without content, and for one that this build can't read.
+func OriginOf(data []byte) Origin {
+	version := Needs(data)
+	if version < format.Oldest || version > format.Newest {
+		return Origin{}
+	}
+	d := decoder{b: data[1:]}
+	if version.Parts().Envelope != format.Batches {
+		d.byte() // the head
+	}
+	origin := d.origin()
+	if d.failed {
+		return Origin{}
+	}
+	return origin
+}
+
 // Decode reads what Encode wrote, up to a format version that is known. It fails with a format.NewerError for a later one. The requests may
 // share memory with data, which must not change after.
 func Decode(data []byte, known format.Version) (*Envelope, error) {

@@ -21,6 +21,15 @@ func (m *Machine) HasProposed(proposer MemberID) bool {
 	return m.sessions.has(session{proposer: proposer})
 }
 
+// LastIncarnation is the newest run of a proposer of which a batch was applied; 0: none.
+func (m *Machine) LastIncarnation(proposer MemberID) uint64 {
+	s, known := m.sessions.get(session{proposer: proposer})
+	if !known {
+		return 0
+	}
+	return s.incarnation
+}
+
 // Members returns the members of the cluster, ordered by id.
 func (m *Machine) Members() []MemberInfo { return m.members.list() }
 

@@ -1,0 +1,116 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// isRefused starts a member, which must exit with an error that contains the text.
+func (m *member) isRefused(text string) {
+	m.t.Helper()
+	before := len(m.logText())
+	m.start()
+	code := m.awaitExit(time.Minute).ExitCode()
+	if log := m.logText()[before:]; code != 1 || !strings.Contains(log, text) {
+		m.t.Fatalf("%s exits with %d, want 1 and %q:\n%s", m.name, code, text, log)
+	}
+}
+
+// Two of three members lose their disks and meet the survivor, which is then stopped for the
+// recovery. Restarted meanwhile, they must not bootstrap an empty cluster.
+func TestWipedMajority_StaysRefusedWhileTheSurvivorIsDown(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	for _, repair := range []bool{false, true} {
+		t.Run(fmt.Sprint("repair=", repair), func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, 3, fmt.Sprint("--repair-from-peers=", repair))
+			acked := putSome(t, c, "old", 30)
+			equalMembers(t, c, acked)
+			survivor, wiped := c.members[0], c.members[1:]
+			wipe := func() {
+				for _, m := range wiped {
+					m.kill()
+					if err := os.RemoveAll(m.dir); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			wipe()
+			for _, m := range wiped {
+				m.start()
+				eventually(t, "it learns that it had data", func() error {
+					_, err := os.Stat(filepath.Join(m.dir, "member", "STALE"))
+					return err
+				})
+				m.kill()
+			}
+			survivor.kill()
+			for _, m := range wiped {
+				// An interrupted repair request is repeated for ever, which is as safe.
+				_ = os.Remove(filepath.Join(m.dir, "member", "REPAIR"))
+				m.isRefused("has already been bootstrapped")
+			}
+
+			survivor.flags = append(survivor.flags, "--force-new-cluster")
+			survivor.start()
+			survivor.awaitServing()
+			c.members = c.members[:1]
+			equalMembers(t, c, acked)
+		})
+	}
+}
+
+// Members a and b acknowledge writes while the third is down. Then a stops, and b starts from an
+// older copy. It must never form a quorum with the lagging member.
+func TestOldCopy_StaysRefusedAndLosesNoWrite(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	c := startCluster(t, 3)
+	a, b, lagging := c.members[0], c.members[1], c.members[2]
+	b.kill()
+	old := b.dir + ".copy"
+	if err := os.CopyFS(old, os.DirFS(b.dir)); err != nil {
+		t.Fatal(err)
+	}
+	b.start()
+	b.awaitServing()
+	equalMembers(t, c, putThrough(t, newClient(t, b), "before", 1))
+	lagging.kill()
+	acked := putThrough(t, newClient(t, a, b), "acknowledged", 50)
+	a.kill()
+	b.kill()
+
+	if err := os.RemoveAll(filepath.Join(b.dir, "member", "wal")); err != nil {
+		t.Fatal(err)
+	}
+	b.isRefused("Do not start it with empty directories or from an older copy")
+	if strings.Contains(b.logText(), "put back a copy") {
+		t.Errorf("it advises a copy:\n%s", b.logTail())
+	}
+
+	if err := errors.Join(os.RemoveAll(b.dir), os.Rename(old, b.dir)); err != nil {
+		t.Fatal(err)
+	}
+	lagging.start()
+	b.isRefused("old copy")
+	b.flags = append(b.flags, "--repair-from-peers")
+	for range 5 {
+		b.isRefused("An earlier start recorded this")
+	}
+
+	// As the refusal advises.
+	if err := os.Rename(b.dir, old); err != nil {
+		t.Fatal(err)
+	}
+	a.start()
+	a.awaitServing()
+	b.start()
+	c.awaitServing()
+	equalMembers(t, c, acked)
+}

@@ -56,6 +56,7 @@ func onlyWanted(t *testing.T, s *seat, givenUp, wanted *outcome[Applied]) {
 func TestAbandoned_ADeposedLeaderDoesNotProposeItAgain(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	old, who := c.elect(1).raised(), &caller{}
+	c.run(tick) // the bootstrap ends
 	old.cut = true
 	givenUp, wanted := old.proposeFor(who)
 	who.gone = true

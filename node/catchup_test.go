@@ -182,10 +182,9 @@ func TestCatchUp_FallsBackToASnapshot(t *testing.T) {
 		"no room": func(l *seat) { l.disk.Spare = 1 },
 		"damaged": func(l *seat) {
 			names, _ := l.disk.List()
-			for _, name := range names[:3] {
-				if strings.HasPrefix(name, "wal-") {
-					clear(l.disk.Content(name)[200:])
-				}
+			isSegment := func(name string) bool { return strings.HasPrefix(name, "wal-") }
+			for _, name := range names[slices.IndexFunc(names, isSegment):][:2] {
+				clear(l.disk.Content(name)[200:])
 			}
 		},
 	} {

@@ -18,7 +18,7 @@ import (
 // changes are the changes of the cluster's members that clients ask this member for. Each waits here until it may go on, and then it is a proposal like any
 // other (propose.go): it goes into the log once, whoever leads, and its answer says what the log made of it.
 //
-// It waits for two things. The cluster's format version must have a place for it, which a new cluster reaches within some ticks. And the leader must say that a
+// It waits for two things. The cluster's format version must have a place for it, which a new cluster reaches before it serves. And the leader must say that a
 // learner keeps up that is to be promoted: only the leader knows. What is refused here was never proposed.
 type changes struct {
 	*core

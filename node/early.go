@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// early are changes of users and roles that the cluster's format version has no place for yet. A new cluster reaches the newest one within some ticks, so they wait. They do so outside
+// early are changes of users and roles that the cluster's format version has no place for yet. They wait, as the last member may just have been upgraded. They do so outside
 // the window: a flight that can't be sent holds up those behind it.
 type early struct {
 	list []earlyOne // oldest first

@@ -91,7 +91,7 @@ func (h *hints) tick(now port.Instant) {
 			continue
 		}
 		committed := hint{index: index, term: term}
-		if h.versions.shared(id, format.Shadows+1) {
+		if h.versions.shared(id, format.FileNames) {
 			committed.senderTerm = h.raft.BasicStatus().GetTerm()
 		}
 		h.ports.Network.Send(id, port.Urgent, committed.encode())

@@ -130,6 +130,7 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 	one.propose(put("a", 0))
 	one.change(statemachine.Remove, 4)
 	c.run(20 * hop)
+	removal := hint{index: five.member.writer.lastIndex, term: five.member.writer.lastTerm}
 	one.kill()
 
 	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 5 || isRaft(p, raftpb.MsgApp) }
@@ -138,7 +139,11 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 
 	isolated := func(id port.MemberID) bool { return id == 2 || id == 5 }
 	c.lose = func(from, to port.MemberID, p []byte) bool {
-		return (isolated(from) || isolated(to)) && (to != 5 || p[0] != kindCommitted)
+		if from == 4 && p[0] == kindCommitted {
+			sent, _ := decodeHint(p)
+			removal.senderTerm = sent.senderTerm
+		}
+		return isolated(from) || isolated(to)
 	}
 	one.open()
 	c.campaign(one) // it learns the term
@@ -147,6 +152,8 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 	four := c.seat(4)
 	c.until("4 is removed", func() bool { return four.member.removed.gone })
 	four.turn(func() { four.member.hints.tick(four.member.now()) })
+	// As if 4 had applied nothing beyond its removal yet.
+	five.turn(func() { five.member.Receive(4, removal.encode()) })
 	c.run(20 * hop)
 	if !five.member.machine.Removed(4) || two.member.role != Leader {
 		t.Fatal("not the schedule")

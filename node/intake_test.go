@@ -110,13 +110,13 @@ func TestIntake_HasThePastGiveWay(t *testing.T) {
 	}
 }
 
-// A restored state has the oldest format version, and that is not raised while a member is away.
-// The member that comes empty is sent no entries here, so it does not learn of the raise.
+// A restored state has the oldest format version, and that stays while the others run an older build.
 func TestIntake_OfARestoredStateHasFiles(t *testing.T) {
 	c := newSeats(t, 3, func(c *Config) { smallFiles(c); c.Limits.ValueMemory, c.ChunkBytes = 4000, 2000 })
 	for _, s := range c.seats[:2] {
 		s.restoreLarge()
 		s.open()
+		s.member.config.KnownFormat = format.Oldest
 	}
 	l, f := c.leader(), c.seat(3)
 	c.lose = func(_, to port.MemberID, payload []byte) bool {

@@ -46,7 +46,7 @@ func (m *Member) sendLastRun(msg *raftpb.Message) {
 	}
 	to := port.MemberID(msg.GetTo())
 	r := lastRun{term: m.term, incarnation: m.lastIncarnationOf(msg.GetTo())}
-	if r.incarnation != 0 && m.versions.shared(to, format.Shadows+1) {
+	if r.incarnation != 0 && m.versions.shared(to, format.FileNames) {
 		m.ports.Network.Send(to, raftClass(msg), r.encode())
 	}
 }

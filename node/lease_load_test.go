@@ -43,6 +43,7 @@ func TestLease_CheckpointsAreTakenBackTogether(t *testing.T) {
 	const n = 1100
 	c := newCluster(t, 3, func(c *Config) { c.MaxPendingRequests, c.Limits.CheckpointsPerRequest = 2*n, n-100 })
 	l := c.elect(1)
+	c.run(tick) // the bootstrap ends
 	checkpoint := &pb.LeaseCheckpointRequest{}
 	l.turn(func() {
 		for id := range int64(n) {

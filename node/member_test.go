@@ -217,9 +217,10 @@ func TestMember_LogsNothingThatOnlyRaftUnderstands(t *testing.T) {
 	const noise = "missing from unstable log"
 	c := newCluster(t, 3, nil)
 	l := c.elect(2)
-	for range 3 {
-		l.propose(put("a", 0)) // one is written, the others wait and are then written together
-	}
+	c.run(tick)
+	c.seat(3).stall(tick) // it learns of the commit and of a new term while it writes the entry
+	l.apply(put("a", 0))
+	c.elect(1)
 	c.run(time.Second)
 	quiet := 0
 	for _, s := range c.seats {

@@ -194,6 +194,9 @@ func (m *Member) decideVersion() {
 	if _, term := m.machine.Applied(); term != m.term {
 		return
 	}
+	if m.versions.raiseIfDue(m.now()) {
+		return // the format comes first, so that clients never meet a new cluster in an old one
+	}
 	m.versionAsked = true
 	request := &pb.InternalRaftRequest{ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: ClusterVersion}}
 	statemachine.Itself.Sign(request)

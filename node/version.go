@@ -24,6 +24,9 @@ import (
 // port.Network.SetFormats). So a member that steps back to an older build between its greeting and the raise is as one that is down, until it is
 // started with a newer build again. It is told so, and ends.
 //
+// A new or restored cluster has no older build to roll back to. Its leader raises the version before
+// any member serves, and does not wait for members that are down: see bootstrapping.
+//
 // While the operator has a downgrade enabled, nothing is raised: a raise can't be taken back.
 type versions struct {
 	idle
@@ -64,31 +67,52 @@ func (v *versions) tick(now port.Instant) {
 			v.heldUntil = now.Add(v.config.RequestTimeout)
 		}
 	}
-	if now < v.heldUntil || !v.leads() || v.stopping || v.failed != nil || v.asked != 0 || !v.appliedOwnTerm() {
-		return
+	v.raiseIfDue(now)
+}
+
+// raiseIfDue has the leader propose the newest version that all members read. It reports whether a
+// raise is outstanding.
+func (v *versions) raiseIfDue(now port.Instant) bool {
+	if !v.leads() || v.stopping || v.failed != nil || !v.appliedOwnTerm() {
+		return false
 	}
 	if v.machine.Downgrade().Enabled {
 		markRaiseHeld.Hit()
-		return
+		return false
 	}
 	if v.machine.Format() >= v.config.KnownFormat {
-		return // as nearly always
+		return false // as nearly always
 	}
 	to := v.readByAll()
 	if to <= v.machine.Format() {
-		return
+		return false
+	}
+	if now < v.heldUntil || v.asked != 0 {
+		return true
 	}
 	v.asked = to
 	v.tell() // before the proposal leaves
 	v.log(port.Info, "every member reads the next format version: raising the cluster's", "from", int(v.machine.Format()), "to", int(to))
 	v.raise(to, func(_ Applied, err error) {
-		markRaiseFailed.HitIf(err != nil)
+		if err != nil {
+			markRaiseFailed.Hit()
+			v.heldUntil = max(v.heldUntil, v.now().Add(v.config.TickInterval)) // no retry in each turn
+		}
 		v.asked = 0 // all may come to read a still newer one while this leader leads
 		v.tell()    // if it is in the log, that is known from there
 	})
+	return true
 }
 
-var markLeavingLeftOut = mark.Rare("a member that is away does not hold the format version up, as it is to be removed")
+// bootstrapping reports that a member has never served in this cluster, so that the first raise
+// need not wait for it. No member serves before the cluster version is set. Builds before format 13
+// set it without a raise, and stay in the oldest format while a member has never started.
+func (v *versions) bootstrapping(member uint64) bool {
+	return v.machine.ClusterVersion() == "" ||
+		v.machine.Format() == format.Oldest && !v.machine.HasProposed(member)
+}
+
+var markLeavingLeftOut = mark.Staged("a member that is away does not hold the format version up, as it is to be removed")
 
 // readByAll is the newest version that all members of the configuration read; 0 where one of them was not heard of lately.
 func (v *versions) readByAll() format.Version {
@@ -97,17 +121,19 @@ func (v *versions) readByAll() format.Version {
 		if port.MemberID(id) == v.config.ID {
 			return
 		}
-		if port.MemberID(id) == v.leaving && !pr.RecentActive {
+		said, greeted := v.greeted[port.MemberID(id)]
+		if port.MemberID(id) == v.leaving && !pr.RecentActive && (greeted || !v.bootstrapping(id)) {
 			to = min(to, format.Envelopes) // which its removal waits for
 			markLeavingLeftOut.Hit()
 			return // it is not to come back
 		}
-		said, greeted := v.greeted[port.MemberID(id)]
-		if !greeted || !pr.RecentActive {
+		if (!greeted || !pr.RecentActive) && !v.bootstrapping(id) {
 			to = 0
 			return
 		}
-		to = min(to, said.Reads.Known().Newest)
+		if greeted {
+			to = min(to, said.Reads.Known().Newest)
+		}
 	})
 	return to
 }

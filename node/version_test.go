@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -95,4 +96,59 @@ func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 		t.Errorf("the leader needs format version %d, and all that it has is of version %d", one.formats.Needs, one.member.machine.Format())
 	}
 	c.until("the raise is made later", func() bool { return three.member.machine.Format() == format.Envelopes })
+}
+
+// Members serve once the cluster version is set. By then the format must be the newest, whichever
+// minority is down, or has never started.
+func TestVersions_ANewClusterServesInTheNewestFormat(t *testing.T) {
+	for _, started := range []int{3, 4, 5} {
+		c := newSeats(t, 5, nil)
+		for _, s := range c.seats[:started] {
+			s.open()
+		}
+		l := c.leader()
+		c.until("it serves", func() bool { return l.member.machine.ClusterVersion() != "" })
+		if got := l.member.machine.Format(); got != format.Newest {
+			t.Errorf("%d of 5 members serve in format %d", started, got)
+		}
+	}
+}
+
+// upgradedWithoutThree upgrades members 1 and 2 of a cluster in the oldest format while 3 is down.
+func upgradedWithoutThree(t *testing.T, threeHasRun bool) *seat {
+	c := newSeats(t, 3, nil)
+	for _, s := range c.seats {
+		s.known = format.Oldest
+	}
+	c.seat(1).open()
+	c.seat(2).open()
+	if threeHasRun {
+		c.seat(3).open()
+		c.seat(3).apply(put("a", 0))
+		c.seat(3).kill()
+	}
+	c.leader()
+	c.run(time.Second)
+	for _, s := range c.seats[:2] {
+		s.kill()
+		s.known = 0
+		s.open()
+	}
+	l := c.leader()
+	c.run(5 * time.Second)
+	return l
+}
+
+func TestVersions_AMemberThatNeverStartedDoesNotHoldTheOldestFormat(t *testing.T) {
+	upgradedWithoutThree(t, false).raised()
+}
+
+func TestVersions_AMemberThatHasRunHoldsTheOldestFormatUntilItIsRemoved(t *testing.T) {
+	markLeavingLeftOut.Expect(t)
+	l := upgradedWithoutThree(t, true)
+	if got := l.member.machine.Format(); got != format.Oldest {
+		t.Fatalf("raised to %d while a member of the oldest build is down", got)
+	}
+	l.changed(statemachine.Remove, 3)
+	l.raised()
 }

@@ -74,6 +74,7 @@ import (
 //	disk m1 slow=20         its disks take twenty times as long. Or: full, failing-sync; well: they are as before
 //	damage m1 KIND          it ends, and what it finds when it starts is damaged: flip-last, flip-any, cut-short, zeroed, garbled, log-gone, log-older
 //	wipe m1                 it loses its disks, and starts again soon
+//	wipe-quorum m2          the same, although no quorum keeps its disks then
 //
 //	tell REGEXP             lines of the run's story that match are told, too, until: tell nothing.
 //	                        Messages are "m0 > m1: ...", entries "m0 is the first to apply ...".

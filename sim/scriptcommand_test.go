@@ -107,6 +107,8 @@ func (c command) fault() {
 		c.disk()
 	case "damage":
 		c.damage()
+	case "wipe-quorum":
+		c.r.Faults.Empty(c.seat(0), false)
 	case "wipe":
 		if !c.r.Faults.Wipe(c.seat(0), false) {
 			c.t.Fatal("it can't be wiped: a majority must still have what was promised")

@@ -29,6 +29,7 @@ func (m Machine) StateHash() uint64                 { return m.of.StateHash() }
 func (m Machine) Published() *statemachine.View     { return m.of.Published() }
 func (m Machine) Format() format.Version            { return m.of.Format() }
 func (m Machine) Downgrade() statemachine.Downgrade { return m.of.Downgrade() }
+func (m Machine) ClusterVersion() string            { return m.of.ClusterVersion() }
 func (m Machine) Shipping() statemachine.Shipping   { return m.of.Shipping() }
 func (m Machine) Following() statemachine.Following { return *m.of.Following() }
 func (m Machine) Phase() statemachine.Phase         { return m.of.Following().Phase }

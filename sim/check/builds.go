@@ -1,6 +1,8 @@
 package check
 
 import (
+	"cmp"
+
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
@@ -58,8 +60,9 @@ func (r *Checks) noteAway(term uint64) {
 
 // raises sees that the leader of a term has raised the format version. It had to hear of every member first: one that is away may come back with an older build.
 // What that reads as well it may raise without: so a member can be removed that was never there.
+// A cluster that has not served yet waits for no member.
 func (r *Checks) raises(term uint64, to format.Version) {
-	if to <= r.Older {
+	if to <= r.Older || !r.serving {
 		return
 	}
 	for _, a := range r.away {
@@ -68,3 +71,16 @@ func (r *Checks) raises(term uint64, to format.Version) {
 		}
 	}
 }
+
+// beginsToServe checks the entry that sets the cluster version, which members wait for before they
+// serve: the format must be the newest that all builds of the run read.
+func (r *Checks) beginsToServe(index uint64) {
+	if !r.serving && r.format < cmp.Or(r.Older, format.Newest) {
+		r.Failf("a new cluster serves in the newest format",
+			"entry %d sets the cluster version, and the format version is %d", index, r.format)
+	}
+	r.serving = true
+}
+
+// Serving reports whether the cluster has finished its bootstrap.
+func (r *Checks) Serving() bool { return r.serving }

@@ -52,6 +52,7 @@ type ledger struct {
 	// Next is the first entry that no member has applied yet, and Last the term of the one before.
 	Next, Last uint64
 	format     format.Version // the cluster's, before that entry
+	serving    bool           // the cluster version is set
 	applied    map[statemachine.Origin]bool
 	// Newest is each proposer's newest incarnation in the log.
 	Newest map[uint64]uint64
@@ -81,6 +82,7 @@ func (c *Checks) BeginAnew(first *statemachine.View, held []linearizability.Appl
 	index, _ := first.Applied()
 	c.ledger, c.Rosters = newLedger(c.Setup.Node.ClusterID), replicas.Members{}
 	c.Log, c.Next, c.format = held, index+1, first.Format()
+	c.serving = first.ClusterVersion() != ""
 	c.First, c.Signed = make([]linearizability.Moment, index), make([]bool, index)
 	c.turns.sizes = make([]int, index)
 }
@@ -149,6 +151,9 @@ func (c *Checks) committed(r *life, e node.LogEntry) {
 	for i, req := range b.Requests {
 		req.ProtoReflect().SetUnknown(nil) // the model decides without the proposer's findings
 		c.Log = append(c.Log, linearizability.Applied{Index: e.Index, Position: uint32(i), Request: req})
+		if req.GetClusterVersionSet() != nil {
+			c.beginsToServe(e.Index)
+		}
 		delete(c.steps.departing, req.GetClusterMemberAttrSet().GetMember_ID())
 		if a := req.GetAlarm(); a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0 {
 			c.doubted(a)

@@ -34,6 +34,8 @@ type Hooks struct {
 	Sent    hook[func(Message)]
 	// Peers sees whom a member tells the network of.
 	Peers hook[func(*Process, []port.Peer)]
+	// Greeted sees a peer's handshake arrive.
+	Greeted hook[func(*Process, port.MemberID)]
 	// Receiving returns what the member is to take the message for.
 	Receiving hook[func(p *Process, from port.MemberID, payload []byte) []byte]
 

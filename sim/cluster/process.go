@@ -47,6 +47,7 @@ func (p inbox) Greeted(from port.MemberID, f port.Formats) {
 	c := p.Seat.Cluster
 	c.Story.SayOf(story.OfTrifles, "%s greets %s: it reads format versions up to %d",
 		c.NameOf(from), p.Seat.Name, f.Reads.Known().Newest)
+	tell2(c.On.Greeted, p.Process, from)
 	p.Member.Greeted(from, f)
 }
 

@@ -42,6 +42,7 @@ func New(c *client.Clients) *Injector {
 	r.On.Sending.Add(func(m cluster.Message) bool { return r.midChange.loses(m) || r.keeps(m) })
 	listenToWipes(r)
 	listenToVerdicts(r)
+	listenToBootstrap(r)
 	listenToDamage(r)
 	addWays(r)
 	return r

@@ -2,8 +2,10 @@ package fault
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/statemachine/format"
@@ -91,8 +93,30 @@ type stepped bool
 
 func steppedBack(s *cluster.Seat) *stepped { return cluster.Local[stepped](s) }
 
+// handshakes has the peers that have told a process which formats they read.
+type handshakes []port.MemberID
+
+// listenToBootstrap notes the members of the older build that a new cluster's leader has not heard
+// from. It raises the format without them, so they are in the position of one that stepped back.
+func listenToBootstrap(r *Injector) {
+	r.On.Greeted.Add(func(p *cluster.Process, from port.MemberID) {
+		heard := cluster.Local[handshakes](p)
+		*heard = append(*heard, from)
+	})
+	r.On.Elected.Add(func(p *cluster.Process) {
+		if r.checks.Serving() || p.Seat.Reads != 0 {
+			return
+		}
+		for _, s := range r.Seats {
+			if s.Reads != 0 && !slices.Contains(*cluster.Local[handshakes](p), s.Peer.ID) {
+				*steppedBack(s) = true
+			}
+		}
+	})
+}
+
 var olderBuild = cluster.Excuse{
-	Why:     "it has stepped back to an older build, or was removed, and the format has been raised",
+	Why:     "it has stepped back to an older build, missed the bootstrap with one, or was removed, and the format has been raised",
 	Applies: func(s *cluster.Seat, err error, _ bool) bool { return tooOld(s, err) },
 }
 

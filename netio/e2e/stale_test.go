@@ -33,15 +33,12 @@ func TestWipedMajority_StaysRefusedWhileTheSurvivorIsDown(t *testing.T) {
 			acked := putSome(t, c, "old", 30)
 			equalMembers(t, c, acked)
 			survivor, wiped := c.members[0], c.members[1:]
-			wipe := func() {
-				for _, m := range wiped {
-					m.kill()
-					if err := os.RemoveAll(m.dir); err != nil {
-						t.Fatal(err)
-					}
+			for _, m := range wiped {
+				m.kill()
+				if err := os.RemoveAll(m.dir); err != nil {
+					t.Fatal(err)
 				}
 			}
-			wipe()
 			for _, m := range wiped {
 				m.start()
 				eventually(t, "it learns that it had data", func() error {
@@ -111,6 +108,12 @@ func TestOldCopy_StaysRefusedAndLosesNoWrite(t *testing.T) {
 	a.start()
 	a.awaitServing()
 	b.start()
+	eventually(t, "b is replaced", func() error {
+		if !strings.Contains(b.logText(), "this member is repaired") {
+			return errors.New("not in its log")
+		}
+		return nil
+	})
 	c.awaitServing()
 	equalMembers(t, c, acked)
 }

@@ -107,7 +107,8 @@ func (on files) lookInto(member string) (holds int, err error) {
 		switch {
 		case name == LogName || name == SnapshotName || name == exchangeName || slices.Contains(besideNotes, name):
 			return used, nil
-		case name != LockName && name != FormatName && name != snapName && !strings.HasSuffix(name, ".tmp"):
+		case name != LockName && name != FormatName && name != snapName && name != StaleName &&
+			!strings.HasSuffix(name, ".tmp"):
 			holds = strange
 		}
 	}

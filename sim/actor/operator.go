@@ -34,9 +34,9 @@ func addOperator(r *Actors) {
 	}
 }
 
-// CallOperator has somebody end the alarms where a plan has a quota, and nobody who looks after it.
+// CallOperator has somebody end the alarms where a run has a quota and no operator.
 func CallOperator(r *Actors) {
-	if r.Plan == nil || r.Setup.Limits.QuotaBytes == 0 || r.operated {
+	if r.Setup.Limits.QuotaBytes == 0 || r.operated {
 		return
 	}
 	r.operated = true

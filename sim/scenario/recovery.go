@@ -83,7 +83,9 @@ func makeRoom(r *Run) {
 	for _, s := range r.Seats {
 		s.Host.Disk("wal").Tight(false)
 	}
-	actor.CallOperator(r.Actors)
+	if r.Clients.Plan != nil {
+		actor.CallOperator(r.Actors)
+	}
 }
 
 // audit has a client of its own write and read through one member until both work.

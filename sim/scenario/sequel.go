@@ -16,9 +16,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
@@ -173,6 +175,8 @@ func (q *sequel) damage(r *Run) {
 	fault.MayLose(s, what, func(revision int64) { q.owed = min(q.owed, revision) })
 }
 
+var markInheritedAlarm = mark.Staged("a restored cluster starts with an active alarm")
+
 // opens looks at the data with which the first member is opened, and begins the checks there.
 func (q *sequel) opens(s *cluster.Seat, _ func() error) (refused bool) {
 	if q.begun {
@@ -188,6 +192,11 @@ func (q *sequel) opens(s *cluster.Seat, _ func() error) (refused bool) {
 	defer held.Close()
 	q.begun = true
 	q.Checks.BeginAnew(held.State, nil)
+	if len(held.State.Alarms()) > 0 {
+		// A snapshot file keeps alarms, as etcd's does, and so does a copy of the directory.
+		markInheritedAlarm.Hit()
+		actor.CallOperator(q.Actors)
+	}
 	if why := q.lacks(held.State); why != "" {
 		q.Failf("what was acknowledged is there, or a message says that it is lost", "%s %s",
 			s.Name, why)

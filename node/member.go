@@ -92,7 +92,8 @@ func newMember(config Config, ports Ports) *Member {
 	m.halted = m.stopServing
 	m.views.core, m.views.machine = c, &m.machine
 	m.hub.AttachEvents = config.Limits.AttachEvents
-	m.writer = writer{core: c, entries: m.entries, deliver: m.deliver, whenClosed: m.stop.closed}
+	m.writer = writer{core: c, entries: m.entries, deliver: m.deliver, whenClosed: m.stop.closed,
+		still: m.standstill.on}
 	m.relays = newRelays(c, &m.raft, m.acquaintance.knows)
 	m.crowd = crowd{core: c, stall: &m.stall}
 	m.coldReads = newColdReads(c, &m.views, &m.mending)

@@ -19,8 +19,9 @@ var ErrUndecided = errors.New("an entry of the log depends on a value that is lo
 // standstill holds a member while other members are asked for values that its next entry depends on.
 //
 // That takes an entry without findings, as formats before 10 have them, and a damaged disk. It is so
-// rare that the member simply takes no part meanwhile: raft gets no message and no tick, and hands
-// over nothing. To the others it is down for a moment. So raft never gets ahead of the state.
+// rare that the member simply takes no part meanwhile: raft gets no peer message and no tick, and
+// hands over nothing. To the others it is down for a moment. Queued WAL writes still finish, so that
+// the member can stop; they may advance a leader's commit index.
 type standstill struct {
 	*core
 	idle

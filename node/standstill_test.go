@@ -9,6 +9,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
@@ -210,5 +211,32 @@ func TestStandstill_DamageIsFoundBehindWhatTheBatchDeletes(t *testing.T) {
 	c.run(10 * time.Second)
 	if o.err != nil || f.failed != nil || !f.holds("won") {
 		t.Errorf("error %v; member 3 has ended with %v", o.err, f.failed)
+	}
+}
+
+// With one follower down, the leader's own WAL write completes a quorum during the standstill. The
+// next write begins before raft has handed over the new commit index.
+func TestStandstill_OwnWriteAdvancesTheCommitIndex(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Authors)
+	c.seat(3).kill()
+	spoilCold(l)
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return isRaft(p, raftpb.MsgAppResp) }
+	kept := c.seat(2).propose(keepValue("cold"))
+	c.run(20 * hop)
+	log := l.hang(&l.member.ports.WALLane)
+	c.lose = nil
+	first := l.propose(put("under way", 0))
+	second := l.propose(put("queued", 0))
+	c.until("the leader stands still", l.member.standstill.on)
+	before := l.member.machine.Revision()
+	log.release()
+	c.run(time.Second)
+	if err := errors.Join(kept.err, first.err, second.err); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range c.seats[:2] {
+		if got := s.member.machine.Revision(); got != before+3 {
+			t.Errorf("member %d has revision %d, want %d", s.id, got, before+3)
+		}
 	}
 }

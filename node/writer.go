@@ -27,6 +27,8 @@ type writer struct {
 	marked savedSnapshot
 	// deliver passes on raft's answers, once what they speak of is durable.
 	deliver func([]*raftpb.Message)
+	// still reports a standstill: finished writes step raft, but no Ready is taken from it.
+	still   func() bool
 	repeats repeats
 	// queue waits for the write under way.
 	queue, underWay []appendRequest
@@ -139,7 +141,7 @@ func (w *writer) write(settle bool) {
 		batches = append(batches, wal.Batch{HardState: hardState})
 	}
 	var owed wal.HardState
-	if !settle { // a tick may come before raft has handed over what it has
+	if !settle && !w.still() { // at a tick or in a standstill, raft may hold back a newer one
 		owed = w.raftHardState()
 	}
 	w.underWay = requests

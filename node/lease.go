@@ -39,6 +39,7 @@ type leaseAsks struct {
 	// own answers when this member leads.
 	own interface {
 		take(from port.MemberID, r leaseRequest)
+		hold(item leaseItem)
 	}
 }
 
@@ -89,6 +90,7 @@ func (a *leaseAsks) ask(item leaseItem, done func(LeaseTTL, error)) {
 	case a.window.count >= a.config.MaxPendingLeaseAsks:
 		a.later(func() { done(LeaseTTL{}, rpctypes.ErrGRPCRequestTooManyRequests) })
 	default:
+		a.own.hold(item) // without a quorum the window fills up, and the renewal waits there
 		a.window.add(a.now(), Rank{}, item, 0, done)
 	}
 }

@@ -110,6 +110,23 @@ func (l *leaseLeader) applied(uint64) {
 		l.lessor.Load(l.now(), l.electionTimeout(), view.LeaseCount(), view.Leases)
 	}
 	l.wanted = l.wanted || len(l.queue) > 0
+	for _, w := range l.queue {
+		l.holdAll(w)
+	}
+}
+
+// hold keeps a lease alive from the moment its renewal reaches the leader. The response waits for a
+// quorum and the expiry does not, so a short quorum loss would otherwise expire the lease.
+func (l *leaseLeader) hold(item leaseItem) {
+	if l.lessor != nil && item.op == opRenew {
+		l.lessor.Hold(l.now(), item.id)
+	}
+}
+
+func (l *leaseLeader) holdAll(w *leaseWork) {
+	for _, item := range w.items {
+		l.hold(item)
+	}
 }
 
 // stillEnd says whether these leases, whose end this leader is about to propose, are there still, and nobody else is ending them.
@@ -260,6 +277,7 @@ func (l *leaseLeader) take(from port.MemberID, r leaseRequest) {
 		w.times = make([]LeaseTTL, len(r.items))
 		a.work[r.sequence] = w
 		l.queue = append(l.queue, w)
+		l.holdAll(w)
 	case w.left == 0:
 		markLeaseAskedTwice.Hit()
 		l.send(w) // the answer was lost

@@ -66,6 +66,7 @@ var afterTrouble = []Part{
 	later("lost value", Strikes, scenario.LosesValue),
 	later("stretches", Strikes, scenario.LosesStretches),
 	later("unproved", Strikes, scenario.Unproved),
+	later("late renewal", Strikes, scenario.LateRenewal),
 	later("failover", Strikes, scenario.Failover),
 	later("flood", Asks, scenario.Flood),
 	later("lag", Asks, scenario.Lag),

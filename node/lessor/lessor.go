@@ -39,6 +39,8 @@ type lease struct {
 	ttl int64 // seconds
 	// deadline is when the lease ends unless it is renewed.
 	deadline port.Instant
+	// heldUntil postpones the expiry for a renewal that is not acknowledged yet: see Hold.
+	heldUntil port.Instant
 	// checkpointAt is when what remains is to be written down.
 	checkpointAt port.Instant
 	// noted is the least remaining TTL, in seconds, that the log has or may come to have of this lease; 0: none.
@@ -190,6 +192,17 @@ func (l *Lessor) Renew(now port.Instant, id int64) (ttl int64, r Renewal) {
 	return e.ttl, Renewed
 }
 
+// Hold keeps a lease from expiring for one TTL, because a renewal has arrived that can't be
+// acknowledged yet. The remaining time that clients see changes only with Renew.
+func (l *Lessor) Hold(now port.Instant, id int64) {
+	if e := l.leases[id]; e != nil && !e.ending {
+		e.heldUntil = after(now, e.ttl)
+	}
+}
+
+// expiry is when the lease is to be revoked.
+func (e *lease) expiry() port.Instant { return max(e.deadline, e.heldUntil) }
+
 // Clearing says that a checkpoint of 0 of this lease is about to be proposed, and returns a name for it; 0 if one is on its way already.
 func (l *Lessor) Clearing(id int64) (token uint64) {
 	e := l.leases[id]
@@ -241,8 +254,8 @@ func (l *Lessor) Expired(now port.Instant, limit int, busy func(id int64) bool) 
 		if e.ends.at > now {
 			break
 		}
-		if !e.ending && e.ends.at != e.deadline { // renewed
-			l.ends.put(e, e.deadline)
+		if !e.ending && e.ends.at != e.expiry() { // renewed or held
+			l.ends.put(e, e.expiry())
 			continue
 		}
 		markExpiresAgain.HitIf(e.ending)

@@ -1,0 +1,89 @@
+package scenario
+
+import (
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/lessor"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/world"
+)
+
+var markLateRenewal = mark.New("a lease's deadline passes while its renewal waits for a quorum")
+
+// LateRenewal renews a lease at the leader just before its deadline, while the leader's messages are
+// lost until just after it. The lease must survive. The history alone can't show this, because it
+// does not record when a renewal reached the leader.
+func LateRenewal(r *Run) {
+	if r.Failure != nil || len(r.Voters()) < 2 || !r.World.Stream("late renewal").Permille(300) {
+		return
+	}
+	defer setWeather(r, quickWeather(r))()
+	if !settles(r) {
+		return
+	}
+	l := r.Leader()
+	leaders := r.Counts.Leaders
+	rec := leaseAboutToExpire(r, l)
+	if rec == nil || r.Counts.Leaders != leaders {
+		return
+	}
+	r.Story.Say("lease %x is renewed at %s, whose messages are lost for a moment", rec.ID, l.Name)
+	lost := true
+	r.On.Sending.Add(func(m cluster.Message) bool { return lost && m.From.Seat == l })
+	asked := r.Now()
+	rec.Renewals = append(rec.Renewals, leases.Answer{Act: leases.Act{
+		Asked: asked, Until: asked + int64(client.UnknownFor), Outcome: linearizability.Unknown}})
+	renewed := func(ttl int64, err error) {
+		markLateRenewal.HitIf(ttl > 0 && !lost)
+		if err == nil && ttl == 0 && r.Counts.Leaders == leaders {
+			r.Failf("a lease does not expire while the leader holds its renewal",
+				"lease %x has expired; its renewal reached %s in time, at %s",
+				rec.ID, l.Name, linearizability.Clock(asked))
+		}
+	}
+	member := l.Process.Member
+	l.Host.Do(0, world.Request, func() { member.Renew(rec.ID, renewed) })
+	r.Advance(r.World.Now()+r.Setup.Ticks(4), nil)
+	lost = false
+	Recover(r, "after a late renewal")
+}
+
+// leaseAboutToExpire grants a lease, and waits until two ticks before its deadline at the leader. It
+// returns nil if the grant fails or its response is too late.
+func leaseAboutToExpire(r *Run, leader *cluster.Seat) *leases.Record {
+	s := r.Clients.AddSession("late renewer", client.SessionIDs+len(r.Clients.Sessions))
+	s.Client.At = leader
+	if !r.Clients.Introduce(s.Client) {
+		return nil
+	}
+	answered := false
+	s.Grant(&pb.LeaseGrantRequest{TTL: 5}, func(bool) {
+		s.Abandon()
+		answered = true
+	})
+	if !r.Advance(r.World.Now()+client.ServeWithin, func() bool { return answered }) {
+		return nil
+	}
+	for r.Failure == nil && leader.Process != nil {
+		ends := leader.Process.Member.LeaseEnds()
+		i := slices.IndexFunc(ends, func(e lessor.End) bool { return e.ID == s.Lease.ID })
+		if i < 0 {
+			return nil
+		}
+		left := ends[i].At.Sub(leader.Host.Clock().Now())
+		if left > r.Setup.Ticks(1)/2 && left <= r.Setup.Ticks(2) {
+			return s.Lease
+		}
+		if left <= 0 {
+			return nil
+		}
+		r.Advance(r.World.Now()+r.Setup.Ticks(1), nil)
+	}
+	return nil
+}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"math"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -30,7 +31,10 @@ func (d *dependent) try() {
 		p.coldReads.find(d.rank, d.request, d.putOff, d.found)
 		return
 	}
-	d.found(p.machine.Published().WithFindings(d.request))
+	finder := p.machine.Published().NewFinder(d.request, d.putOff)
+	for finder.Step(math.MaxInt) {
+	}
+	d.found(finder.Request())
 }
 
 func (d *dependent) found(request *pb.InternalRaftRequest, err error) {

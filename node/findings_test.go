@@ -362,3 +362,34 @@ func TestColdReads_ASlowAnswerIsNotThrownAway(t *testing.T) {
 	}
 	reading.release()
 }
+
+// The compare changes between each try and its entry. The retry must carry both branches.
+func TestFindings_AFlippingCompareStarvesNobody(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.Limits.ValuesFrom = 100 })
+	l := c.elect(1).raised()
+	l.apply(putValue("yes", longValue))
+	l.apply(putValue("no", longValue))
+	c.run(2 * tick)
+	keep := func(key string) []*pb.RequestOp {
+		return []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: keepValue(key).Put}}}
+	}
+	// Version 1 selects the success branch, versions 0 and 2 the failure branch.
+	compare := &pb.Compare{Key: []byte("flag"), TargetUnion: &pb.Compare_Version{Version: 1}}
+	var sizes []int
+	c.lose = func(_, _ port.MemberID, p []byte) bool {
+		if MessageKind(p) == "forward" {
+			sizes = append(sizes, len(p))
+		}
+		return false
+	}
+	o := c.seat(2).propose(&pb.InternalRaftRequest{Txn: &pb.TxnRequest{
+		Compare: []*pb.Compare{compare}, Success: keep("yes"), Failure: keep("no")}})
+	l.propose(putValue("flag", "1"))
+	c.until("the retry is sent", func() bool { return len(sizes) == 2 })
+	l.propose(putValue("flag", "2"))
+	c.until("an answer", o.come)
+	both := 2 * len(longValue)
+	if o.err != nil || len(sizes) != 2 || sizes[0] >= both || sizes[1] < both {
+		t.Errorf("error %v after tries of %v bytes; both values take %d", o.err, sizes, both)
+	}
+}

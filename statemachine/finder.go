@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	"math"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -36,6 +37,10 @@ type Finder struct {
 	// failed versions have failed it so far. It is done when they are enough.
 	compares, keeps []dependency
 	failed, enough  int
+	// predict: once the compares are done, keeps is narrowed to the branches that they select.
+	// skipped are the keeps of the other branches.
+	predict bool
+	skipped []dependency
 }
 
 // NewFinder begins the findings of a request that was put off so many times. The view must stay pinned
@@ -47,13 +52,15 @@ func (v *View) NewFinder(r *pb.InternalRaftRequest, putOff int) *Finder {
 	}
 	f := v.keys.find(r, enough)
 	f.view = v
+	f.predict = putOff == 0 && r.Put == nil && len(f.keeps) > 0 && v.format >= format.Findings
 	return f
 }
 
-// WithFindings is a first try of a Finder, in one step.
+// WithFindings is a first try of a Finder, with all its steps.
 func (v *View) WithFindings(r *pb.InternalRaftRequest) (*pb.InternalRaftRequest, error) {
 	f := v.NewFinder(r, 0)
-	f.Step(math.MaxInt)
+	for f.Step(math.MaxInt) {
+	}
 	return f.Request()
 }
 
@@ -109,15 +116,63 @@ func (f *Finder) Step(bytes int) (more bool) {
 	for bytes > 0 && len(f.compares) > 0 {
 		bytes = f.compare(bytes)
 	}
+	if f.predict && len(f.compares) == 0 {
+		f.skipUntaken()
+	}
 	// Kept values are read in one step as far as they fit: finders that wait don't hold them.
 	for ; bytes > 0 && len(f.keeps) > 0; f.keeps = f.keeps[1:] {
 		if read := f.keep(f.keeps[0].key); f.tooLarge() {
 			bytes, f.findings.kept = bytes-read, nil
 		}
 	}
+	if f.tooLarge() && len(f.skipped) > 0 {
+		// Such an entry is never put off, so the values of all branches must be readable.
+		f.keeps = append(f.keeps, f.skipped...)
+		f.skipped = nil
+	}
 	more = len(f.compares)+len(f.keeps) > 0
 	markFindingsInSteps.HitIf(more)
 	return more
+}
+
+var markUntaken = mark.Rare("findings leave out the kept values of a branch that is not taken")
+
+// skipUntaken leaves out the values that only untaken branches keep. If the transaction takes such a
+// branch after all, it is put off, as for any value that its findings lack. The retry carries all
+// branches, so a compare that keeps changing can't starve it.
+func (f *Finder) skipUntaken() {
+	d := decider{reader: f.reader.reader, findings: &f.findings, copies: &f.view.copies}
+	taken := map[string]bool{}
+	d.keptKeys(f.request.Txn, taken)
+	all := f.keeps
+	f.keeps = nil
+	for _, keep := range all {
+		if taken[string(keep.key)] {
+			f.keeps = append(f.keeps, keep)
+		} else {
+			markUntaken.Hit()
+			f.skipped = append(f.skipped, keep)
+		}
+	}
+	f.predict = false
+}
+
+// keptKeys adds the keys of the ignore_value puts that a transaction would execute. If its compares
+// can't be decided, both branches count.
+func (d *decider) keptKeys(r *pb.TxnRequest, keys map[string]bool) {
+	ops := r.GetFailure()
+	if holds, unknown := d.holdAll(r.GetCompare()); unknown != nil {
+		ops = slices.Concat(r.GetSuccess(), ops)
+	} else if holds {
+		ops = r.GetSuccess()
+	}
+	for _, op := range ops {
+		if put := op.GetRequestPut(); put.GetIgnoreValue() {
+			keys[string(put.Key)] = true
+		} else if nested := op.GetRequestTxn(); nested != nil {
+			d.keptKeys(nested, keys)
+		}
+	}
 }
 
 func (f *Finder) tooLarge() bool { return f.bytes > findingsBytesMost }

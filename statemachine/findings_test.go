@@ -182,6 +182,7 @@ func TestFindings_EncodingStays(t *testing.T) {
 	g.put("k", "a long value")
 	request := keeping("k")
 	request.Txn.Compare = compareAll(pb.Compare_GREATER, "b").Txn.Compare
+	request.Txn.Failure = request.Txn.Success
 	const want = "\xc2\xb2\x04\x17" + "\x02\x05" + "\x01\x01k\x01" + "\x01\x01k\x02\x0ca long value"
 	if got := string(g.found(request).ProtoReflect().GetUnknown()); got != want {
 		t.Errorf("findings %q, want %q", got, want)

@@ -85,5 +85,9 @@ func (v *rivals) request() *pb.TxnRequest {
 	if chance.Permille(300) {
 		c.RangeEnd = []byte("z/i")
 	}
-	return &pb.TxnRequest{Compare: []*pb.Compare{c}, Success: signed, Failure: signed}
+	txn := &pb.TxnRequest{Compare: []*pb.Compare{c}, Success: signed, Failure: signed}
+	if v.values%2 == 0 { // the proposer has to predict whether the value is needed
+		txn.Success = append(signed, put(&pb.PutRequest{Key: hotKey, IgnoreValue: true}))
+	}
+	return txn
 }

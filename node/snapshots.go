@@ -36,6 +36,8 @@ type snapshots struct {
 	calmTicks   int
 	// busy: one is being written, or the log is about to record it.
 	busy bool
+	// file is the one being written, or nil. Only the lane calls it, until the lanes have ended.
+	file *snapshot.Writer
 	// asked: one is to be taken whatever the log has grown by.
 	asked bool
 	// whole: the newest has many values whole that could lie in files, as an older build leaves
@@ -256,22 +258,31 @@ func (s *snapshots) take(again bool) {
 	var err, broken error
 	last := s.expectedBytes()
 	options.Expected = s.writer.marked.bytes
-	s.ports.SnapshotLane.Run(func() {
-		if err = makeRoom(); err == nil {
-			err = leastRoom(disk, last)
+	file := snapshot.NewWriter(disk, id, mark, content, options)
+	s.file = file
+	begun := false
+	s.inSteps(func() (more bool) {
+		if !begun {
+			begun = true
+			err = makeRoom()
+			if err == nil {
+				err = leastRoom(disk, last)
+			}
 		}
 		if err == nil {
-			size, err = snapshot.Write(disk, id, mark, content, options)
+			size, err = file.Step()
 		}
 		if err != nil {
 			room, broken = roomOf(disk), files.Broken()
 		}
+		return size == 0 && err == nil
 	}, func() {
 		_ = reader.Close() // never fails
 		madeRoom()
 		if s.failed != nil {
 			return
 		}
+		s.file = nil
 		if broken != nil {
 			s.fail(broken)
 			return
@@ -285,6 +296,31 @@ func (s *snapshots) take(again bool) {
 		s.log(port.Info, "saved snapshot", "snapshot-index", index, "bytes", size)
 		s.mark(mark, size, reader.Files())
 	})
+}
+
+var markValuesBetweenSteps = mark.Rare("values are written between two steps of a snapshot")
+
+// inSteps queues step in the lane until it reports the end or the member fails, and then calls done.
+// Values get the lane between two steps. All members take a snapshot at about the same entry: if
+// values waited for its end, all followers would be swamped at once, and no write could commit.
+func (s *snapshots) inSteps(step func() (more bool), done func()) {
+	var more bool
+	s.ports.SnapshotLane.Run(func() { more = step() }, func() {
+		if !more || s.failed != nil {
+			done()
+			return
+		}
+		markValuesBetweenSteps.HitIf(s.values.busy)
+		s.inSteps(step, done)
+	})
+}
+
+// abort discards a snapshot between whose steps the member has stopped. The lanes must have ended.
+func (s *snapshots) abort() error {
+	if s.file == nil {
+		return nil
+	}
+	return s.file.Abort()
 }
 
 // mark makes the log record a durable snapshot that names these files, and then lets go of what it

@@ -55,7 +55,7 @@ var (
 func (t *transfers) open() {
 	c := &t.config
 	// HistoryLane has nothing else to do than to read for followers, a few MB at a time. In
-	// SnapshotLane a follower would wait until an own snapshot is written, and in ScrubLane until
+	// SnapshotLane a follower would wait behind snapshots and values, and in ScrubLane until
 	// all keys are hashed.
 	t.sender = transfer.NewSender(t, transfer.SenderOptions{ChunkBytes: c.ChunkBytes, TickInterval: c.TickInterval, Logger: t.ports.Logger,
 		Lane: t.ports.HistoryLane, Window: c.Limits.ChunksUnderWay, RetryTicks: c.Limits.ChunkRetryTicks, Begun: c.Limits.NumberedFrom})

@@ -31,6 +31,8 @@ type valueFiles struct {
 	machine *writableMachine // is told where its values are
 	writer  *writer
 	files   *values.Files
+	// saving says whether a snapshot is being written.
+	saving func() bool
 	// busy: values are being written, to the file addsTo or to newer ones.
 	busy   bool
 	addsTo uint32
@@ -254,6 +256,9 @@ type replaced struct {
 
 // differ stores values that were replaced as differences from those that took their place.
 func (v *valueFiles) differ() {
+	if v.saving() {
+		return // the snapshot can't name a difference from a newer value, and would copy it whole
+	}
 	found := v.machine.Replaced()
 	if len(found) == 0 {
 		return
@@ -303,6 +308,8 @@ func (n named) Read(p []byte) (int, error) {
 	return read, err
 }
 
-// CloseFiles closes the files of values. It comes after all lanes have ended. Who still reads a value
-// then gets an error.
-func (m *Member) CloseFiles() error { return m.values.files.Close() }
+// CloseFiles closes the files of values, and discards an unfinished snapshot. It comes after all lanes
+// have ended. Who still reads a value then gets an error.
+func (m *Member) CloseFiles() error {
+	return errors.Join(m.snapshots.abort(), m.values.files.Close())
+}

@@ -29,16 +29,69 @@ const defaultSyncBytes = 1 << 20
 // term. After an error there is no such snapshot, or still the old one. If the sync of the
 // directory has failed, it may also be the new one.
 func Write(d port.Disk, id wal.Identity, mark wal.SnapshotMark, content io.Reader, o Options) (size int64, err error) {
-	in, err := begin(d, id, mark, o)
-	if err != nil {
-		return 0, err
+	w := NewWriter(d, id, mark, content, o)
+	for size == 0 && err == nil {
+		size, err = w.Step()
 	}
-	if err = in.from(content); err == nil {
+	return size, err
+}
+
+// stepBlocks is how many blocks one step writes: 4 MiB by default.
+const stepBlocks = 16
+
+// Writer is Write in bounded steps, so that its goroutine can do other work between them.
+type Writer struct {
+	disk    port.Disk
+	id      wal.Identity
+	mark    wal.SnapshotMark
+	content io.Reader
+	options Options
+	draft   *draft // nil before the first step and after the last
+}
+
+// NewWriter prepares a snapshot. It does not touch the disk.
+func NewWriter(
+	d port.Disk, id wal.Identity, mark wal.SnapshotMark, content io.Reader, o Options,
+) *Writer {
+	return &Writer{disk: d, id: id, mark: mark, content: content, options: o}
+}
+
+// Step writes the next blocks. It returns 0 and nil while content is left, and then the result of
+// Write, after which it must not be called again.
+func (w *Writer) Step() (size int64, err error) {
+	if w.draft == nil {
+		w.draft, err = begin(w.disk, w.id, w.mark, w.options)
+		if err != nil {
+			return 0, err
+		}
+	}
+	in := w.draft
+	err = in.from(w.content)
+	if err == nil {
+		return 0, nil
+	}
+	if err == io.EOF {
 		err = in.finish()
 	}
 	if err != nil {
-		return 0, errors.Join(err, in.abort())
+		return 0, errors.Join(err, w.Abort())
 	}
+	w.draft = nil
+	return in.publish(w.mark)
+}
+
+// Abort closes and removes the file of an unfinished snapshot, if there is one.
+func (w *Writer) Abort() error {
+	in := w.draft
+	if in == nil {
+		return nil
+	}
+	w.draft = nil
+	return in.abort()
+}
+
+// publish durably gives a finished draft its name, and returns its size.
+func (in *draft) publish(mark wal.SnapshotMark) (int64, error) {
 	if err := in.disk.Rename(in.temp, Name(mark.Index, mark.Term)); err != nil {
 		return 0, fmt.Errorf("snapshot: rename %s: %w", in.temp, err)
 	}
@@ -110,9 +163,10 @@ func (in *draft) makeRoom() {
 	}
 }
 
-// from takes all of the content, and reads it straight into the blocks.
+// from reads the content of one step straight into the blocks. It returns io.EOF at its end.
 func (in *draft) from(content io.Reader) error {
-	for empty := 0; ; {
+	end := in.number + stepBlocks
+	for empty := 0; in.number < end; {
 		in.makeRoom()
 		n, err := content.Read(in.block[len(in.block):cap(in.block)])
 		if in.block = in.block[:len(in.block)+n]; len(in.block) == in.full {
@@ -121,7 +175,7 @@ func (in *draft) from(content io.Reader) error {
 			}
 		}
 		if err == io.EOF {
-			return nil
+			return err
 		}
 		if empty++; n > 0 {
 			empty = 0
@@ -133,6 +187,7 @@ func (in *draft) from(content io.Reader) error {
 			return fmt.Errorf("snapshot: content of %s: %w", in.temp, err)
 		}
 	}
+	return nil
 }
 
 // flush writes the block being filled and begins the next.

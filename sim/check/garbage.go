@@ -74,6 +74,7 @@ func (l timedLane) Run(work, done func()) {
 	}
 	var m margin
 	l.Lane.Run(func() {
+		l.of.stepWrites = 0
 		if work(); stored > 0 {
 			m = l.of.marginNow(stored)
 		}

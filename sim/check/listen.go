@@ -47,6 +47,8 @@ type life struct {
 	step              changeStep
 	roots             roots
 	garbage           garbage
+	// stepWrites counts the writes to its own snapshot in the running job of a lane.
+	stepWrites int
 }
 
 func (c *Checks) lifeOf(p *cluster.Process) *life {

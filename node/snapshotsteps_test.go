@@ -1,0 +1,120 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/node/port"
+)
+
+// slowSnapshots is a disk and its lane, on which each block of a snapshot takes blockTime.
+type slowSnapshots struct {
+	port.Disk
+	clock  port.Clock
+	jobs   [][2]func()
+	blocks time.Duration // written by the running job
+}
+
+const blockTime = 10 * time.Millisecond
+
+type slowSnapshotFile struct {
+	port.File
+	on *slowSnapshots
+}
+
+func (d *slowSnapshots) Create(name string, size int64) (port.File, error) {
+	f, err := d.Disk.Create(name, size)
+	return slowSnapshotFile{f, d}, err
+}
+
+func (f slowSnapshotFile) WriteAt(p []byte, offset int64) (int, error) {
+	f.on.blocks++
+	return f.File.WriteAt(p, offset)
+}
+
+func (d *slowSnapshots) Run(work, done func()) {
+	d.jobs = append(d.jobs, [2]func(){work, done})
+	if len(d.jobs) == 1 {
+		d.clock.After(0, d.next)
+	}
+}
+
+func (d *slowSnapshots) next() {
+	d.blocks = 0
+	d.jobs[0][0]()
+	d.clock.After(d.blocks*blockTime, func() {
+		d.jobs[0][1]()
+		d.jobs = d.jobs[1:]
+		if len(d.jobs) > 0 {
+			d.next()
+		}
+	})
+}
+
+// inSlowSnapshots returns a cluster whose members have all begun a snapshot of about 10 s.
+func inSlowSnapshots(t *testing.T) (*cluster, *seat) {
+	c := newCluster(t, 3, func(c *Config) {
+		c.Limits.ValuesFrom = 2000
+		c.Limits.ValueMemory = 4000
+		c.Limits.SwampedBytes = 20_000
+		c.Limits.SnapshotBlockBytes = 64
+		c.Limits.SnapshotFillBytes = 64
+	})
+	l := c.elect(1).raised()
+	for i := range 64 {
+		l.apply(putValue(fmt.Sprint("small/", i), incompressible(i, 1000)))
+	}
+	l.apply(putValue("large", incompressible(0, 3000))) // leaves the memory during the snapshot
+	c.run(2 * tick)
+	for _, s := range c.seats {
+		ports := &s.member.ports
+		slow := &slowSnapshots{Disk: ports.SnapshotDisk, clock: ports.Clock}
+		ports.SnapshotDisk = slow
+		ports.SnapshotLane = slow
+		s.turn(s.member.snapshots.renew)
+	}
+	return c, l
+}
+
+func TestSnapshotSteps_WritesGoOnWhileAllMembersSnapshot(t *testing.T) {
+	c, l := inSlowSnapshots(t)
+	for i := range 40 {
+		l.apply(putValue("large", incompressible(0, 3000)+fmt.Sprint(i)))
+		c.run(tick)
+	}
+	for _, s := range c.seats {
+		if !s.member.snapshots.saving() {
+			t.Fatalf("the puts have waited for the snapshot of member %d", s.id)
+		}
+	}
+	c.run(15 * time.Second)
+	want := l.member.machine.Revision()
+	history, err := l.member.machine.Published().ScanHistoryHash()
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := c.seat(2)
+	f.kill()
+	f.open()
+	c.until("the WAL is replayed", func() bool { return f.member.machine.Revision() == want })
+	got, err := f.member.machine.Published().ScanHistoryHash()
+	if index := f.member.Status().SnapshotIndex; err != nil || got != history || index == 0 {
+		t.Errorf("from snapshot %d: history %x, want %x; error %v", index, got, history, err)
+	}
+}
+
+func TestSnapshotSteps_CloseDiscardsAnUnfinishedFile(t *testing.T) {
+	c, l := inSlowSnapshots(t)
+	c.run(time.Second)
+	temporary := func(name string) bool { return strings.HasSuffix(name, ".tmp") }
+	if !slices.ContainsFunc(l.names("snap-"), temporary) {
+		t.Fatal("no snapshot is being written")
+	}
+	err := l.member.CloseFiles()
+	if left := l.names("snap-"); err != nil || len(left) > 0 {
+		t.Errorf("files %v are left, error %v", left, err)
+	}
+}

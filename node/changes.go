@@ -138,7 +138,7 @@ func (ch *changes) send(f *changeFlight) bool {
 	case ch.machine.Format() < format.Envelopes:
 		markChangeEarly.Hit()
 		if c.Kind == statemachine.Remove {
-			ch.leaving = port.MemberID(c.Member.ID)
+			ch.announceRemoval(c.Member.ID)
 		}
 		return false
 	case c.Kind != statemachine.Promote:
@@ -155,6 +155,16 @@ func (ch *changes) send(f *changeFlight) bool {
 		ch.decide(f, ready)
 	}
 	return known
+}
+
+// announceRemoval tells the leader that a removal waits for the format version, so that the raise
+// does not wait for the member to be removed. It is repeated at each tick. The message is a
+// readyQuestion with incarnation 0, which no run has: an older leader's answer matches no request.
+func (ch *changes) announceRemoval(member uint64) {
+	ch.leaving = port.MemberID(member)
+	if ch.leader != 0 && !ch.leads() {
+		ch.ports.Network.Send(ch.leader, port.Normal, readyQuestion{member: member}.encode())
+	}
 }
 
 // goOn makes a proposal of a change.
@@ -203,6 +213,10 @@ func (ch *changes) asked(from port.MemberID, payload []byte) error {
 	q, err := decodeReadyQuestion(payload)
 	if err != nil {
 		return err
+	}
+	if q.incarnation == 0 { // see announceRemoval
+		ch.leaving = port.MemberID(q.member)
+		return nil
 	}
 	if ready, known := ch.ready(q.member); known && !ch.stopping {
 		ch.ports.Network.Send(from, port.Normal, readyAnswer{incarnation: q.incarnation, number: q.number, ready: ready}.encode())

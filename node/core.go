@@ -27,7 +27,7 @@ type core struct {
 	standing
 	turn
 
-	// leaving is a member whose removal was asked for here, and waits for the cluster's format version; 0: none.
+	// leaving is a member whose removal was requested here or announced by a follower, and waits for the cluster's format version; 0: none.
 	leaving port.MemberID
 
 	// short says that the member is not known to have room to store more: an alarm for space stays.

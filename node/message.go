@@ -20,6 +20,7 @@ import (
 //	kindLeaseAnswer  incarnation uint64 | sequence uint64 | for each answer: found uint8 | granted uint64 | remaining uint64
 //	kindNewborn      life uint64: a founding member with an empty disk asks whether the cluster lives, and knows it
 //	kindReady        incarnation uint64 | number uint64 | member uint64: does this learner keep up?
+//	                 With incarnation 0: this member's removal waits for the format version
 //	kindReadyAnswer  incarnation uint64 | number uint64 | ready uint8
 //	kindCommitted    index uint64 | term uint64 | sender's term uint64, between builds that read
 //	                 format 13: this entry is committed (hints.go)

@@ -43,7 +43,7 @@ func (p *peerPages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.hash(w, r)
 	case recorder.Path:
 		p.tellNumbers(w, r)
-	case "/raft/probing":
+	case probePath:
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		_ = json.NewEncoder(w).Encode(struct {
 			OK  bool

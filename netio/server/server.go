@@ -357,6 +357,7 @@ func (s *Server) join() {
 	s.sayReady()
 	close(s.ready)
 	s.regularly(recorder.Interval, s.recorder.Note)
+	s.regularly(clockCheckInterval, s.checkClocks)
 	s.finishRepair()
 	s.gatherNotes()
 	s.moveGuard()

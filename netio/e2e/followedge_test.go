@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // savedAt takes a snapshot of a member.
@@ -137,4 +140,26 @@ func TestFollow_AnIdleSourceThatWasBumpedTwice(t *testing.T) {
 		source.startAll()
 	}
 	startShadow(t, source, 1).awaitEqual("at the bumped revision")
+}
+
+// A shadow that cannot log in at its source never gets its users, and must not be open meanwhile.
+func TestFollow_ACopyingShadowServesOnlyStatusCalls(t *testing.T) {
+	t.Parallel()
+	source := newSource(t, 1).startAll()
+	enableAuth(t, newClient(t, source.members...), "hers")
+	m := startCluster(t, 1, followFlag(source)).members[0]
+	conn := dialRaw(t, m)
+	members := pb.NewClusterClient(conn)
+	add := &pb.MemberAddRequest{PeerURLs: []string{"http://" + freeAddress(t)}, IsLearner: true}
+	if _, err := members.MemberAdd(t.Context(), add); !errors.Is(err, statemachine.ErrCopying) {
+		t.Errorf("member add: %v", err)
+	}
+	list, err := members.MemberList(t.Context(), &pb.MemberListRequest{Linearizable: true})
+	if len(list.GetMembers()) != 1 {
+		t.Errorf("members: %v, error %v", list, err)
+	}
+	report, err := inspectpb.NewInspectClient(conn).Report(t.Context(), &inspectpb.ReportRequest{})
+	if !strings.Contains(report.String(), "etcd_server_has_leader") {
+		t.Errorf("report: %v, error %v", report, err)
+	}
 }

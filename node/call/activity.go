@@ -27,6 +27,7 @@ var errNoRecords = status.Error(codes.Unimplemented, "detcd: this member keeps n
 // only keys that the caller may read.
 var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 	Method:   inspectpb.Inspect_Activity_FullMethodName,
+	scope:    statusScope[*inspectpb.ActivityRequest],
 	Mends:    mends[*inspectpb.ActivityRequest],
 	Learners: func(*inspectpb.ActivityRequest) bool { return true },
 	Begin: func(_ Limits, r *inspectpb.ActivityRequest) (Step, error) {
@@ -42,7 +43,9 @@ var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 		}
 		a, recent := o.Recorder.Activity(r.GetSeconds())
 		a.Revision = o.View.Revision()
-		a.Prefixes, a.Users = writtenMost(o.View, may, recent)
+		if o.View.Following().Phase != statemachine.Copying { // no users protect the keys yet
+			a.Prefixes, a.Users = writtenMost(o.View, may, recent)
+		}
 		if f := o.Status.Follow; f.Phase.Follows() {
 			a.ShadowBehindMs = new(f.Behind.Milliseconds())
 		}
@@ -57,6 +60,7 @@ var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 // for administrators only.
 var Report = Unary[*inspectpb.ReportRequest, *inspectpb.ReportResponse]{
 	Method:   inspectpb.Inspect_Report_FullMethodName,
+	scope:    statusScope[*inspectpb.ReportRequest],
 	Mends:    mends[*inspectpb.ReportRequest],
 	Learners: func(*inspectpb.ReportRequest) bool { return true },
 	Begin: func(Limits, *inspectpb.ReportRequest) (Step, error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // records are of a member for which writes after a revision are recent.
@@ -146,5 +147,29 @@ func TestActivity_RefusesATimeThatIsNone(t *testing.T) {
 	_, _, err = onItsOwn(g, c.members[0], call.Caller{}, &call.Activity, &inspectpb.ActivityRequest{})
 	if status.Code(err) != codes.Unimplemented {
 		t.Errorf("without records: %v", err)
+	}
+}
+
+// A shadow copies users last, so until then no permission protects the names of its keys.
+func TestActivity_NamesNoKeyWhileAShadowCopies(t *testing.T) {
+	c := newCluster(t, 1)
+	follow := func(f statemachine.Follow) string {
+		r := f.Request()
+		statemachine.Itself.Sign(r)
+		if err := c.append(r).Err; err != nil {
+			t.Fatal(err)
+		}
+		c.settle()
+		return listed(activity(t, c, call.Caller{}, 1).GetPrefixes())
+	}
+	follow(statemachine.Follow{Kind: statemachine.FollowBegin})
+	kv := store.KeyValue{Key: []byte("secret"), Create: 2, Mod: 2, Number: 1}
+	changes := statemachine.Changes{After: 1, List: []statemachine.Followed{{KeyValue: kv}}}
+	if got := follow(statemachine.Follow{Kind: statemachine.FollowChanges, Changes: changes}); got != "" {
+		t.Errorf("while copying: %q", got)
+	}
+	got := follow(statemachine.Follow{Kind: statemachine.FollowTurn, To: statemachine.Shadowing})
+	if got != "secret 1\n" {
+		t.Errorf("after the copy: %q", got)
 	}
 }

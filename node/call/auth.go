@@ -19,6 +19,7 @@ import (
 // AuthStatus says whether authentication is on (Auth.AuthStatus). Everybody may ask.
 var AuthStatus = Unary[*pb.AuthStatusRequest, *pb.AuthStatusResponse]{
 	Method: pb.Auth_AuthStatus_FullMethodName,
+	scope:  statusScope[*pb.AuthStatusRequest],
 	Begin:  linearized[*pb.AuthStatusRequest],
 	Finish: func(_ *pb.AuthStatusRequest, o Outcome) (*pb.AuthStatusResponse, error) {
 		on, revision := o.View.Auth()
@@ -29,6 +30,7 @@ var AuthStatus = Unary[*pb.AuthStatusRequest, *pb.AuthStatusResponse]{
 // AuthEnable switches authentication on (Auth.AuthEnable). A user named root must have the role of that name.
 var AuthEnable = Unary[*pb.AuthEnableRequest, *pb.AuthEnableResponse]{
 	Method: pb.Auth_AuthEnable_FullMethodName,
+	scope:  adminScope[*pb.AuthEnableRequest],
 	Begin: func(l Limits, r *pb.AuthEnableRequest) (Step, error) {
 		// etcd keeps there what its API makes up for a token. Here it is what all tokens are signed with.
 		key := &pb.InternalAuthenticateRequest{}
@@ -54,6 +56,7 @@ var errNoPassword = status.Error(codes.Unknown, "auth: authentication failed, pa
 // one waits for the other: meanwhile no view is held.
 var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 	Method: pb.Auth_Authenticate_FullMethodName, Anonymous: true,
+	scope: statusScope[*pb.AuthenticateRequest],
 	Begin: func(_ Limits, r *pb.AuthenticateRequest) (Step, error) {
 		var hash, similar []byte
 		look := func(v *statemachine.View) (err error) {
@@ -105,6 +108,7 @@ func passwordOf(v *statemachine.View, r *pb.AuthenticateRequest) ([]byte, error)
 // ignore it and set the empty password.
 var UserAdd = Unary[*pb.AuthUserAddRequest, *pb.AuthUserAddResponse]{
 	Method: pb.Auth_UserAdd_FullMethodName,
+	scope:  adminScope[*pb.AuthUserAddRequest],
 	May:    admin[*pb.AuthUserAddRequest],
 	Begin: func(l Limits, r *pb.AuthUserAddRequest) (Step, error) {
 		add := &pb.AuthUserAddRequest{Name: r.GetName(), Options: r.GetOptions()}
@@ -126,6 +130,7 @@ var UserAdd = Unary[*pb.AuthUserAddRequest, *pb.AuthUserAddResponse]{
 // user out until the next change.
 var UserChangePassword = Unary[*pb.AuthUserChangePasswordRequest, *pb.AuthUserChangePasswordResponse]{
 	Method: pb.Auth_UserChangePassword_FullMethodName,
+	scope:  adminScope[*pb.AuthUserChangePasswordRequest],
 	May:    admin[*pb.AuthUserChangePasswordRequest],
 	Begin: func(l Limits, r *pb.AuthUserChangePasswordRequest) (Step, error) {
 		change := &pb.AuthUserChangePasswordRequest{Name: r.GetName()}
@@ -217,7 +222,7 @@ var (
 // authChange is a call that goes through the log as it is.
 func authChange[Req any, Resp answer](method string, request func(Req) *pb.InternalRaftRequest) Unary[Req, Resp] {
 	return Unary[Req, Resp]{
-		Method: method, Finish: applied[Req, Resp],
+		Method: method, Finish: applied[Req, Resp], scope: adminScope[Req],
 		Begin: func(l Limits, r Req) (Step, error) { return proposeAuth(l, request(r)) },
 	}
 }
@@ -225,7 +230,8 @@ func authChange[Req any, Resp answer](method string, request func(Req) *pb.Inter
 // UserGet lists the roles of a user (Auth.UserGet). A user may ask for itself.
 var UserGet = Unary[*pb.AuthUserGetRequest, *pb.AuthUserGetResponse]{
 	Method: pb.Auth_UserGet_FullMethodName, Begin: linearized[*pb.AuthUserGetRequest],
-	May: func(a statemachine.Access, r *pb.AuthUserGetRequest) error { return a.SeeUser(r.GetName()) },
+	scope: adminScope[*pb.AuthUserGetRequest],
+	May:   func(a statemachine.Access, r *pb.AuthUserGetRequest) error { return a.SeeUser(r.GetName()) },
 	Finish: func(r *pb.AuthUserGetRequest, o Outcome) (*pb.AuthUserGetResponse, error) {
 		roles, exists := o.View.UserRoles(r.GetName())
 		if !exists {
@@ -238,6 +244,7 @@ var UserGet = Unary[*pb.AuthUserGetRequest, *pb.AuthUserGetResponse]{
 // UserList lists all users (Auth.UserList).
 var UserList = Unary[*pb.AuthUserListRequest, *pb.AuthUserListResponse]{
 	Method: pb.Auth_UserList_FullMethodName, Begin: linearized[*pb.AuthUserListRequest], May: admin[*pb.AuthUserListRequest],
+	scope: adminScope[*pb.AuthUserListRequest],
 	Finish: func(_ *pb.AuthUserListRequest, o Outcome) (*pb.AuthUserListResponse, error) {
 		return &pb.AuthUserListResponse{Header: viewHeader(o), Users: o.View.Users()}, nil
 	},
@@ -246,7 +253,8 @@ var UserList = Unary[*pb.AuthUserListRequest, *pb.AuthUserListResponse]{
 // RoleGet lists what a role may do (Auth.RoleGet). A user may ask for the roles that it has.
 var RoleGet = Unary[*pb.AuthRoleGetRequest, *pb.AuthRoleGetResponse]{
 	Method: pb.Auth_RoleGet_FullMethodName, Begin: linearized[*pb.AuthRoleGetRequest],
-	May: func(a statemachine.Access, r *pb.AuthRoleGetRequest) error { return a.SeeRole(r.GetRole()) },
+	scope: adminScope[*pb.AuthRoleGetRequest],
+	May:   func(a statemachine.Access, r *pb.AuthRoleGetRequest) error { return a.SeeRole(r.GetRole()) },
 	Finish: func(r *pb.AuthRoleGetRequest, o Outcome) (*pb.AuthRoleGetResponse, error) {
 		permissions, exists := o.View.RolePermissions(r.GetRole())
 		if !exists {
@@ -262,6 +270,7 @@ var RoleGet = Unary[*pb.AuthRoleGetRequest, *pb.AuthRoleGetResponse]{
 // RoleList lists all roles (Auth.RoleList).
 var RoleList = Unary[*pb.AuthRoleListRequest, *pb.AuthRoleListResponse]{
 	Method: pb.Auth_RoleList_FullMethodName, Begin: linearized[*pb.AuthRoleListRequest], May: admin[*pb.AuthRoleListRequest],
+	scope: adminScope[*pb.AuthRoleListRequest],
 	Finish: func(_ *pb.AuthRoleListRequest, o Outcome) (*pb.AuthRoleListResponse, error) {
 		return &pb.AuthRoleListResponse{Header: viewHeader(o), Roles: o.View.Roles()}, nil
 	},

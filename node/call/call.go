@@ -106,6 +106,8 @@ type Unary[Req, Resp any] struct {
 	// Tell, unless nil, is there in place of Finish where the answer depends on who asks: a is what the
 	// caller may do by Outcome.View, which there must be.
 	Tell func(a statemachine.Access, r Req, o Outcome) (Resp, error)
+	// scope says what a request touches. Nil: scopeData.
+	scope func(r Req) scope
 	// library says that its errors are told throughLibrary.
 	library bool
 }

@@ -22,6 +22,7 @@ const emptyBytes = 4 << 10
 // more than the member can do.
 var Status = Unary[*pb.StatusRequest, *pb.StatusResponse]{
 	Method:   pb.Maintenance_Status_FullMethodName,
+	scope:    statusScope[*pb.StatusRequest],
 	Mends:    mends[*pb.StatusRequest],
 	Learners: func(*pb.StatusRequest) bool { return true },
 	Begin:    func(Limits, *pb.StatusRequest) (Step, error) { return Step{Need: Need{Kind: Work}}, nil },

@@ -16,6 +16,7 @@ import (
 // enabled, the cluster's format version is not raised: members can step back to a build that reads what there is by now.
 var Downgrade = Unary[*pb.DowngradeRequest, *pb.DowngradeResponse]{
 	Method: pb.Maintenance_Downgrade_FullMethodName,
+	scope:  adminScope[*pb.DowngradeRequest],
 	Begin: func(l Limits, r *pb.DowngradeRequest) (Step, error) {
 		set := &membershippb.DowngradeInfoSetRequest{}
 		switch r.GetAction() {

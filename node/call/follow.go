@@ -16,6 +16,7 @@ import (
 // answers while the keys are being copied, without a majority, and without the source.
 var ShadowStatus = Unary[*inspectpb.ShadowStatusRequest, *inspectpb.ShadowStatus]{
 	Method:   inspectpb.Shadow_Status_FullMethodName,
+	scope:    statusScope[*inspectpb.ShadowStatusRequest],
 	Mends:    mends[*inspectpb.ShadowStatusRequest],
 	Learners: everywhere[*inspectpb.ShadowStatusRequest],
 	Begin: func(Limits, *inspectpb.ShadowStatusRequest) (Step, error) {
@@ -29,6 +30,7 @@ var ShadowStatus = Unary[*inspectpb.ShadowStatusRequest, *inspectpb.ShadowStatus
 // give it, and whether it fits the phase. The answer is of a state that has it, or of a later one.
 var ShadowCommand = Unary[*inspectpb.ShadowCommand, *inspectpb.ShadowStatus]{
 	Method: inspectpb.Shadow_Command_FullMethodName,
+	scope:  adminScope[*inspectpb.ShadowCommand],
 	Mends:  mends[*inspectpb.ShadowCommand],
 	Begin: func(_ Limits, r *inspectpb.ShadowCommand) (Step, error) {
 		f, err := followFor(r)

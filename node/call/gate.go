@@ -3,7 +3,6 @@ package call
 import (
 	"errors"
 	"slices"
-	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -134,32 +132,21 @@ var (
 	markCorrupt  = mark.Staged("a member whose state is known to be corrupt refuses a call")
 )
 
-// readsState says whether a call reads or changes keys and leases. A member that an alarm names as corrupt takes no such call: the others are there for them.
-func readsState(method string) bool {
-	switch service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); service {
-	case "etcdserverpb.KV", "etcdserverpb.Lease", "etcdserverpb.Watch", "v3lockpb.Lock", "v3electionpb.Election":
-		return true
-	case "detcd.v1.Inspect":
-		return method != inspectpb.Inspect_Activity_FullMethodName
-	}
-	return method == "/etcdserverpb.Maintenance/Snapshot"
-}
-
 // enter is the first step. learners says that learners serve the call. Where the call is to wait
 // for a leader (Replica.AwaitLeader) before it goes on, awaits is true.
-func (g *Gate) enter(who Caller, s *node.Status, method string, learners bool) (awaits bool,
-	_ error) {
+func (g *Gate) enter(who Caller, s *node.Status, method string, touches scope,
+	learners bool) (awaits bool, _ error) {
 	if g.Entered != nil {
 		g.Entered(who, method)
 	}
-	if s.Corrupt && readsState(method) {
+	if s.Corrupt && touches == scopeData {
 		markCorrupt.Hit()
 		if s.Failed != nil {
 			return false, node.ErrElsewhere // so that clients go to the others by themselves
 		}
 		return false, rpctypes.ErrGRPCCorrupt
 	}
-	if s.Follow.Phase == statemachine.Copying && readsState(method) {
+	if s.Follow.Phase == statemachine.Copying && touches != scopeStatus {
 		return false, statemachine.ErrCopying
 	}
 	if s.Learner && !learners {
@@ -292,7 +279,7 @@ func (g *Gate) admit(who Caller, m Replica, method string, shape error, then fun
 		then(g.pass(who, m))
 	}
 	s := m.Status()
-	awaits, err := g.enter(who, &s, method, false)
+	awaits, err := g.enter(who, &s, method, scopeData, false)
 	if awaits {
 		m.AwaitLeader(goOn)
 		return
@@ -315,7 +302,7 @@ type Stream struct {
 // Open admits a stream. It returns the caller of what the stream's messages ask for.
 func (g *Gate) Open(who Caller, at Local, s *Stream) (Caller, error) {
 	now := at.Status()
-	if _, err := g.enter(who, &now, s.Method, s.Learners); err != nil {
+	if _, err := g.enter(who, &now, s.Method, scopeData, s.Learners); err != nil {
 		return who, err
 	}
 	if err := g.roomForStream(s); err != nil {

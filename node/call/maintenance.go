@@ -12,6 +12,7 @@ import (
 // takes it for a proof that proposals work.
 var Alarm = Unary[*pb.AlarmRequest, *pb.AlarmResponse]{
 	Method: pb.Maintenance_Alarm_FullMethodName, Mends: mends[*pb.AlarmRequest],
+	scope: alarmScope,
 	Begin: func(l Limits, r *pb.AlarmRequest) (Step, error) {
 		return propose(l, &pb.InternalRaftRequest{Alarm: r})
 	},
@@ -26,6 +27,7 @@ var Alarm = Unary[*pb.AlarmRequest, *pb.AlarmResponse]{
 // software only.
 var Hash = Unary[*pb.HashRequest, *pb.HashResponse]{
 	Method: pb.Maintenance_Hash_FullMethodName,
+	scope:  adminScope[*pb.HashRequest],
 	Begin:  func(Limits, *pb.HashRequest) (Step, error) { return Step{Need: Need{Kind: Work}}, nil },
 	May:    admin[*pb.HashRequest],
 	Finish: func(_ *pb.HashRequest, o Outcome) (*pb.HashResponse, error) {
@@ -39,6 +41,7 @@ var Hash = Unary[*pb.HashRequest, *pb.HashResponse]{
 // before (node.PointHash), as etcd does. Else Finish visits all that is stored: run it off the member.
 var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 	Method: pb.Maintenance_HashKV_FullMethodName,
+	scope:  adminScope[*pb.HashKVRequest],
 	Begin:  func(Limits, *pb.HashKVRequest) (Step, error) { return Step{Need: Need{Kind: Work}}, nil },
 	May:    admin[*pb.HashKVRequest],
 	Finish: func(r *pb.HashKVRequest, o Outcome) (*pb.HashKVResponse, error) {
@@ -64,6 +67,7 @@ var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 // MoveLeader has a chosen member lead (Maintenance.MoveLeader). Only the leader is asked for it. As etcd's, the answer has no header.
 var MoveLeader = Unary[*pb.MoveLeaderRequest, *pb.MoveLeaderResponse]{
 	Method: pb.Maintenance_MoveLeader_FullMethodName, Mends: mends[*pb.MoveLeaderRequest],
+	scope: adminScope[*pb.MoveLeaderRequest],
 	Begin: func(_ Limits, r *pb.MoveLeaderRequest) (Step, error) {
 		return Step{Need: Need{Kind: HandOver, Member: port.MemberID(r.GetTargetID())}, Judged: true}, nil
 	},
@@ -80,6 +84,7 @@ var errStalled = status.Error(codes.Unavailable, "detcd: the disk of this member
 // the answer has no header.
 var Defragment = Unary[*pb.DefragmentRequest, *pb.DefragmentResponse]{
 	Method: pb.Maintenance_Defragment_FullMethodName, Mends: mends[*pb.DefragmentRequest],
+	scope: adminScope[*pb.DefragmentRequest],
 	Begin: func(Limits, *pb.DefragmentRequest) (Step, error) { return Step{Need: Need{Kind: Tidy}}, nil },
 	May:   admin[*pb.DefragmentRequest],
 	Finish: func(_ *pb.DefragmentRequest, o Outcome) (*pb.DefragmentResponse, error) {

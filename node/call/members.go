@@ -14,6 +14,7 @@ import (
 // MemberList lists the cluster's members (Cluster.MemberList).
 var MemberList = Unary[*pb.MemberListRequest, *pb.MemberListResponse]{
 	Method: pb.Cluster_MemberList_FullMethodName, Mends: mends[*pb.MemberListRequest],
+	scope: statusScope[*pb.MemberListRequest],
 	Begin: func(_ Limits, r *pb.MemberListRequest) (Step, error) {
 		return Step{Need: Need{Kind: reading(!r.GetLinearizable())}}, nil
 	},
@@ -26,6 +27,7 @@ var MemberList = Unary[*pb.MemberListRequest, *pb.MemberListResponse]{
 // MemberAdd adds a member, as a voter or as a learner (Cluster.MemberAdd). It takes part once it is started.
 var MemberAdd = Unary[*pb.MemberAddRequest, *pb.MemberAddResponse]{
 	Method: pb.Cluster_MemberAdd_FullMethodName, Mends: mends[*pb.MemberAddRequest],
+	scope: adminScope[*pb.MemberAddRequest],
 	Begin: func(l Limits, r *pb.MemberAddRequest) (Step, error) {
 		urls, err := peerURLs(r.GetPeerURLs())
 		if err != nil {
@@ -50,6 +52,7 @@ var MemberAdd = Unary[*pb.MemberAddRequest, *pb.MemberAddResponse]{
 // MemberRemove removes a member for good (Cluster.MemberRemove).
 var MemberRemove = Unary[*pb.MemberRemoveRequest, *pb.MemberRemoveResponse]{
 	Method: pb.Cluster_MemberRemove_FullMethodName, Mends: mends[*pb.MemberRemoveRequest],
+	scope: adminScope[*pb.MemberRemoveRequest],
 	Begin: func(_ Limits, r *pb.MemberRemoveRequest) (Step, error) {
 		return change(statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: r.GetID()}})
 	},
@@ -64,6 +67,7 @@ var MemberRemove = Unary[*pb.MemberRemoveRequest, *pb.MemberRemoveResponse]{
 // member any more.
 var MemberUpdate = Unary[*pb.MemberUpdateRequest, *pb.MemberUpdateResponse]{
 	Method: pb.Cluster_MemberUpdate_FullMethodName, Mends: mends[*pb.MemberUpdateRequest],
+	scope: adminScope[*pb.MemberUpdateRequest],
 	Begin: func(_ Limits, r *pb.MemberUpdateRequest) (Step, error) {
 		urls, err := peerURLs(r.GetPeerURLs())
 		if err != nil {
@@ -81,6 +85,7 @@ var MemberUpdate = Unary[*pb.MemberUpdateRequest, *pb.MemberUpdateResponse]{
 // MemberPromote makes a voter of a learner that keeps up with the leader (Cluster.MemberPromote).
 var MemberPromote = Unary[*pb.MemberPromoteRequest, *pb.MemberPromoteResponse]{
 	Method: pb.Cluster_MemberPromote_FullMethodName, Mends: mends[*pb.MemberPromoteRequest],
+	scope: adminScope[*pb.MemberPromoteRequest],
 	Begin: func(_ Limits, r *pb.MemberPromoteRequest) (Step, error) {
 		return change(statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: r.GetID()}})
 	},

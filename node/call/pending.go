@@ -211,7 +211,7 @@ func (p *Pending[Req, Resp]) Begin(g *Gate, at Local, who Caller, u *Unary[Req, 
 	p.who = who
 	s := at.Status()
 	p.shadow = s.Follow.Phase.Follows()
-	awaits, err := g.enter(who, &s, u.Method, u.Learners != nil && u.Learners(r))
+	awaits, err := g.enter(who, &s, u.Method, u.scopeOf(r), u.Learners != nil && u.Learners(r))
 	switch {
 	case err != nil:
 		p.err = err

@@ -68,6 +68,7 @@ func ask[Req, Resp any](p *pair, s *cluster.Seat, u *call.Unary[Req, Resp], r Re
 	done func(Resp, error)) {
 	p.first.Counts.Called.Add(u.Method, 1)
 	visit(p, s, func(m *cluster.Process, answer func(Resp, error)) {
+		p.intrude(m)
 		who := call.Caller{Caller: statemachine.Itself}
 		call.Do(p.gate, m.Member, who, u, r, func(resp Resp, _ *call.Outcome, err error) {
 			answer(resp, err)

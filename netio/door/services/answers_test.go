@@ -25,6 +25,7 @@ import (
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // sampleRequests are requests that nothing is wrong with, for the methods that take more than an empty one.
@@ -141,6 +142,10 @@ func situated(t *testing.T, situation string, change ...func(*Config)) (*Server,
 	case "no leader":
 		b.State.Leader = 0
 		ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+	case "corrupt":
+		b.State.Corrupt = true
+	case "copying":
+		b.State.Follow.Phase = statemachine.Copying
 	case "stopping":
 		b.Stopped = true
 	}
@@ -158,7 +163,8 @@ var rewrite = flag.Bool("rewrite", false, "record anew what each method answers"
 const answersFile = "testdata/answers.txt"
 
 // TestAnswers_OfAMemberThatCanNotDoAll compares what each method answers at a learner, at a member without a leader when the client requires one, and at a
-// member that is stopping, with a recording. A line is a method, and what it answers; "(local)" is a request that asks for no more than what the member
+// member that is stopping, corrupt, or still copying as a shadow,
+// with a recording. A line is a method, and what it answers; "(local)" is a request that asks for no more than what the member
 // itself knows. -rewrite records anew: read the difference.
 func TestAnswers_OfAMemberThatCanNotDoAll(t *testing.T) {
 	was, err := os.ReadFile(answersFile)
@@ -172,7 +178,7 @@ func TestAnswers_OfAMemberThatCanNotDoAll(t *testing.T) {
 		}
 		out.WriteString(line)
 	}
-	for _, situation := range []string{"learner", "no leader", "stopping"} {
+	for _, situation := range []string{"learner", "no leader", "stopping", "corrupt", "copying"} {
 		fmt.Fprintf(&out, "\n== %s\n", situation)
 		d, _, _ := situated(t, situation)
 		for _, m := range apiMethods(d.clients) {
@@ -185,6 +191,9 @@ func TestAnswers_OfAMemberThatCanNotDoAll(t *testing.T) {
 				fmt.Fprintf(&out, "%-50s %s\n", m.full()+form, answer)
 			}
 			say("", sampleRequests[m.name])
+			if m.name == "Alarm" {
+				say(" (disarm)", &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE})
+			}
 			if local, ok := localRequests[m.name]; ok {
 				say(" (local)", local)
 			}

@@ -12,8 +12,10 @@ func cancelAnswered(t *linearizability.Truth, watches []*Record) *linearizabilit
 				continue
 			}
 			ended := uint64(linearizability.Never)
-			if n := len(old.Told); n > 0 && old.Told[n-1].Response.GetCanceled() {
+			if n := len(old.Told); n > 0 && freesID(old.Told[n-1]) {
 				ended = old.Told[n-1].Stamp
+			} else if old.released != nil {
+				ended = old.released.Stamp
 			}
 			for _, w := range stream {
 				if w.Call > old.CancelCall && len(w.Told) > 0 && w.Told[0].Stamp < ended {
@@ -24,4 +26,22 @@ func cancelAnswered(t *linearizability.Truth, watches []*Record) *linearizabilit
 		}
 	}
 	return nil
+}
+
+// freesID says whether a response frees its watch's id. One that reports a compaction does not.
+func freesID(t Told) bool { return t.Response.GetCanceled() && t.Response.GetCompactRevision() == 0 }
+
+// Compacted says whether a compaction has ended the watch.
+func (w *Record) Compacted() bool {
+	return len(w.Told) > 0 && w.Told[len(w.Told)-1].Response.GetCompactRevision() > 0
+}
+
+// Release records the one response that may follow the end of a watch: the answer to its client's
+// cancel request, after a compaction. It returns false for any other response.
+func (w *Record) Release(t Told) bool {
+	if !w.Compacted() || w.CancelCall == 0 || w.released != nil || !freesID(t) {
+		return false
+	}
+	w.released = &t
+	return true
 }

@@ -109,9 +109,12 @@ type turn struct {
 func (s streamed) turns() (all []turn) {
 	for _, w := range s {
 		for _, told := range w.Told {
-			if told.Response.GetCreated() || told.Response.GetCanceled() {
+			if told.Response.GetCreated() || freesID(told) {
 				all = append(all, turn{told, w})
 			}
+		}
+		if w.released != nil {
+			all = append(all, turn{*w.released, w})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b turn) int { return cmp.Compare(a.Stamp, b.Stamp) })

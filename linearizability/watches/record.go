@@ -30,6 +30,8 @@ type Record struct {
 	CancelCall uint64
 	// CancelAsked is the true time of that request.
 	CancelAsked int64
+	// released is the answer to that request if a compaction had ended the watch: see Release.
+	released *Told
 	// Resumes is the watch that this one goes on from; nil: none. The start revision in Request is what that watch's Next said.
 	Resumes *Record
 	// Unsure: the member can't know what the watch may have missed. Its state was replaced by a snapshot, or a compaction came before the watch was

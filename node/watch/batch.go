@@ -137,6 +137,17 @@ func (b *batch) forget() {
 	b.events, b.encoded = b.events[:0], nil
 }
 
+// scratchEvents is for how many events a stream keeps scratch memory between steps. That saves live
+// streams an allocation per step, and fits into the memory that a stream is charged.
+const scratchEvents = 128
+
+// shrink frees the scratch memory of a large step: the stream may now be idle for ever.
+func (b *batch) shrink() {
+	if cap(b.events) > scratchEvents {
+		*b = batch{}
+	}
+}
+
 // start is the index of the first event at or after a revision.
 func (b *batch) start(next int64) int {
 	if len(b.events) == 0 || b.events[0].Revision().Main >= next {

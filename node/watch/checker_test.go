@@ -21,6 +21,7 @@ type observed struct {
 	within   bool  // a run of fragments
 	past     bool  // started at or before the head, and was not seen to have caught up
 	ended    bool
+	reserved bool // a compaction has ended it, and no cancel was answered yet
 }
 
 func (o *observed) matches(c change) bool {
@@ -82,11 +83,14 @@ func (c *checker) check(m *pb.WatchResponse) {
 	}
 	o := c.watches[m.WatchId]
 	switch {
+	case o != nil && o.reserved && m.Canceled && m.CompactRevision == 0:
+		o.reserved = false
 	case o == nil || o.ended:
 		c.fail("an answer for a watch that there is not: %v", m)
 	case m.Canceled:
 		o.ended, c.sure = true, false
 		if m.CompactRevision != 0 {
+			o.reserved = true
 			c.checkOvertaken(o, m)
 		}
 	case len(m.Events) == 0:
@@ -108,7 +112,7 @@ func (c *checker) checkCreated(m *pb.WatchResponse) {
 	if m.Canceled || len(m.Events) > 0 {
 		c.fail("created: %v", m)
 	}
-	if o := c.watches[m.WatchId]; o != nil && !o.ended {
+	if o := c.watches[m.WatchId]; o != nil && (!o.ended || o.reserved) {
 		c.fail("watch id %d is used twice", m.WatchId)
 	}
 	o := &observed{id: m.WatchId, request: r, start: r.StartRevision, past: r.StartRevision != 0 && r.StartRevision <= m.Header.Revision}

@@ -28,7 +28,7 @@ func (s *Stream) create(r *pb.WatchCreateRequest) {
 		key = []byte{0} // the smallest key
 	}
 	sp, id := spanOf(key, end), r.GetWatchId()
-	switch _, taken := s.watchers[id]; {
+	switch taken := s.inUse(id); {
 	case forbidden != nil:
 		answer.CancelReason = forbidden.Error()
 	case r.GetStartRevision() < 0:
@@ -94,7 +94,7 @@ var markIDTaken = mark.Rare("a watch gets the next id but one, as the client has
 
 // chooseID is the next id that is free, counting from 0.
 func (s *Stream) chooseID() int64 {
-	for s.watchers[s.nextID] != nil {
+	for s.inUse(s.nextID) {
 		markIDTaken.Hit()
 		s.nextID++
 	}

@@ -31,6 +31,7 @@ func (s *Stream) stepWithin(budget int, brief bool) (out []Response, more bool) 
 	}
 	s.Unpin()
 	out, more = s.step(append(s.out[:0], s.answers...), budget, brief)
+	s.batch.shrink()
 	clear(s.answers)
 	s.answers = s.answers[:0]
 	s.out = nil
@@ -278,6 +279,7 @@ func (s *Stream) overtaken(c *cohort, v *statemachine.View, out []Response) []Re
 		}
 		out = append(out, Response{WatchID: w.id, Canceled: true, CompactRevision: compacted})
 		s.remove(w)
+		s.compacted[w.id] = true
 	}
 	// Revisions after until may concern the other watchers: their mark is not taken yet.
 	c.moveTo(min(compacted, c.until+1))

@@ -112,3 +112,19 @@ func TestStep_TakesTurns(t *testing.T) {
 	}
 	t.Errorf("only %d events of the past were told, %d of now", past, now)
 }
+
+func TestStep_KeepsNoMemoryOfALargeStep(t *testing.T) {
+	p := &barePort{m: statemachine.New()}
+	const events = 5000
+	for range events {
+		applyTo(t, p.m, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k")}})
+	}
+	p.publish()
+	s := watch.NewStream(p, watch.Options{})
+	r := &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: 2}
+	s.Handle(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}})
+	out, _ := s.Step()
+	if got := len(out[len(out)-1].Message(nil).Events); got != events || s.Scratch() > 128 {
+		t.Errorf("%d events were sent, and memory for %d is kept", got, s.Scratch())
+	}
+}

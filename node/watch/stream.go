@@ -77,6 +77,10 @@ type Stream struct {
 	topics   []*topic
 	bySpan   map[span]*topic
 
+	// compacted has the ids of watchers that a compaction has ended. As in etcd, such an id stays in
+	// use until the client cancels it, so a late cancel cannot hit a new watcher.
+	compacted map[int64]bool
+
 	// ready is a stack of topics that were marked, pushed in turns of the member and taken as a whole by Step. A topic is on it
 	// once at most: an interest is woken again only after its mark was taken.
 	ready atomic.Pointer[topic]
@@ -117,7 +121,8 @@ func NewStream(p Port, o Options) *Stream {
 	if o.WalkPerLook <= 0 {
 		o.WalkPerLook = WalkPerLookDefault
 	}
-	return &Stream{port: p, options: o, watchers: make(map[int64]*watcher), bySpan: make(map[span]*topic)}
+	return &Stream{port: p, options: o, watchers: make(map[int64]*watcher), bySpan: make(map[span]*topic),
+		compacted: make(map[int64]bool)}
 }
 
 // Watchers is the number of watchers.
@@ -151,13 +156,18 @@ func (s *Stream) Handle(r *pb.WatchRequest) {
 
 // cancel ends a watcher and says so. If there is no such watcher it says nothing, as etcd.
 func (s *Stream) cancel(id int64) {
-	w := s.watchers[id]
-	if w == nil {
+	if !s.inUse(id) {
 		return
 	}
-	s.remove(w)
+	if w := s.watchers[id]; w != nil {
+		s.remove(w)
+	}
+	delete(s.compacted, id)
 	s.answers = append(s.answers, Response{WatchID: id, Revision: s.head(), Canceled: true})
 }
+
+// inUse says whether a watch id is taken.
+func (s *Stream) inUse(id int64) bool { return s.watchers[id] != nil || s.compacted[id] }
 
 // head is the revision that the member is at.
 func (s *Stream) head() int64 {

@@ -52,6 +52,8 @@ func (p *planCalls) watch(e *plan.Event) {
 		w.named[e.Value(watchName)] = w.Stream.create(r.related(e).(*pb.WatchCreateRequest), nil)
 	case *pb.WatchCancelRequest:
 		switch rec := w.named[e.Value(watchName)]; {
+		case rec != nil && rec.Compacted() && rec.CancelCall == 0:
+			w.Stream.cancel(rec, w.Stream.idOf(rec))
 		case rec == nil || w.Stream.Ended[rec]:
 			if q.GetWatchId() >= unheardID { // any other may be that of a watch that goes on
 				w.Stream.send(cancelRequest(q.GetWatchId()))

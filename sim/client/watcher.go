@@ -165,7 +165,7 @@ func (w *Watcher) act() {
 	}
 }
 
-// askedAgain says whether a request without an answer names the id of a watch. If a compaction has
+// askedAgain says whether a request without an answer names the id of a watch. If the member has
 // ended that watch meanwhile, the new one gets the id, and a cancel would hit it.
 func (s *watchStream) askedAgain(id int64) bool {
 	return id != 0 && slices.ContainsFunc(s.Records, func(rec *watches.Record) bool {
@@ -245,6 +245,9 @@ func (w *Watcher) told(s *watchStream, resp *pb.WatchResponse, from, applied uin
 		return
 	}
 	rec := s.byID[resp.GetWatchId()]
+	if rec != nil && rec.Release(now) {
+		return
+	}
 	if rec == nil || s.Ended[rec] {
 		r.Fail(&cluster.Failure{Promise: "watch: a response has its watch", Story: "there is no watch " + linearizability.Text(resp)})
 		return
@@ -261,6 +264,9 @@ func (w *Watcher) told(s *watchStream, resp *pb.WatchResponse, from, applied uin
 			}
 		}
 		if resp.GetCompactRevision() > 0 && w.Heard == nil && w.Chance.Permille(700) && !r.Quiet {
+			if rec.CancelCall == 0 && len(s.Records)%2 == 0 { // as etcd's Go client does
+				s.cancel(rec, resp.GetWatchId())
+			}
 			again := proto.CloneOf(rec.Request)
 			again.StartRevision, again.WatchId = resp.GetCompactRevision(), 0
 			w.Create(again, nil)

@@ -206,8 +206,8 @@ func (s *watchStream) note(told watches.Told) {
 			about = i == s.created
 		case m.WatchId == -1:
 			about = len(r.Told) > 0 && !canceled(r)
-		case !s.Detcd && m.Canceled && canceled(r) && r.CancelCall > 0:
-			about = false // etcd says it twice if a compaction comes at the same moment
+		case about:
+			about = !r.Release(told)
 		}
 		if about {
 			r.Told = append(r.Told, told)

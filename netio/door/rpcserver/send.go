@@ -3,6 +3,7 @@ package rpcserver
 import (
 	"bytes"
 	"io"
+	"math"
 
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/codes"
@@ -24,11 +25,18 @@ type sending struct {
 	packed *bytes.Buffer
 }
 
-func (s *sending) begin(m Message, compressed bool) {
+func (s *sending) begin(m Message, compressed bool) error {
 	*s = sending{message: m, prefix: rpc.Prefix(m.left, compressed)}
-	if !m.framed {
-		s.before = s.prefix[:]
+	if m.framed {
+		return nil
 	}
+	if uint64(m.left) > math.MaxUint32 { // the prefix has 32 bits for the length
+		return status.Errorf(codes.ResourceExhausted,
+			"grpc: trying to send message larger than max (%d vs. %d); use a limit, or RangeStream",
+			m.left, uint32(math.MaxUint32))
+	}
+	s.before = s.prefix[:]
+	return nil
 }
 
 // countedFrom is from how many bytes on an answer counts as unread before its first Push. That of a
@@ -45,7 +53,10 @@ func (c *Call) Send(m Message) (err error) {
 		c.leaves(m.left)
 		c.conn.mu.Unlock()
 	}
-	if c.out.begin(m, false); c.compressor != nil && m.left > 0 {
+	if err := c.out.begin(m, false); err != nil {
+		return err
+	}
+	if c.compressor != nil && m.left > 0 {
 		c.out.packed = new(bytes.Buffer)
 		c.out.packer, err = c.compressor.Compress(c.out.packed)
 	}
@@ -59,8 +70,10 @@ func (s *sending) pack() error {
 	}
 	err := s.packer.Close()
 	s.message.Free()
-	s.begin(Whole(mem.BufferSlice{mem.SliceBuffer(s.packed.Bytes())}), true)
-	return uncompressed(err)
+	if err != nil {
+		return uncompressed(err)
+	}
+	return s.begin(Whole(mem.BufferSlice{mem.SliceBuffer(s.packed.Bytes())}), true)
 }
 
 func uncompressed(err error) error {

@@ -22,10 +22,20 @@ func (c *conn) send(patient bool) {
 	c.writeOn(patient)
 }
 
+// impatientWrites is after how many writes an impatient caller, which may be the event loop, leaves
+// the rest to a goroutine. Other calls can refill the output for as long as the client keeps up.
+const impatientWrites = 4
+
 // writeOn goes on with it until there is nothing left. The connection is locked before, and not after
 // it.
 func (c *conn) writeOn(patient bool) {
-	for !c.broken && c.rpc.Pending() > 0 {
+	for writes := 0; !c.broken && c.rpc.Pending() > 0; writes++ {
+		if !patient && writes == impatientWrites {
+			c.writing = false
+			c.mu.Unlock()
+			go c.write()
+			return
+		}
 		if c.spare == nil {
 			c.spare = make([]byte, 0, littleOutput)
 		}

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/detcd/detcd/netio/door/listen"
 	"github.com/detcd/detcd/node/call"
 )
@@ -58,9 +60,9 @@ func withTLS(next http.Handler) http.Handler {
 	})
 }
 
-// crashing lets a panic in a handler end the process, as anywhere else: net/http would swallow it and go on with whatever was
-// half done.
-func crashing(h http.Handler) http.Handler {
+// recovering logs a panic in a handler, and aborts only that request. Handlers change no replicated
+// state themselves; a panic within a turn is caught by the driver, which stops the member.
+func (s *Server) recovering(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
 			switch p := recover(); p {
@@ -68,8 +70,9 @@ func crashing(h http.Handler) http.Handler {
 			case http.ErrAbortHandler: // not a bug: the way to cut an answer off
 				panic(p)
 			default:
-				go panic(fmt.Sprintf("in a handler of %s: %v", r.URL.Path, p))
-				select {}
+				s.log.Error("a bug has ended a call; the member goes on: please report this line",
+					zap.String("panic", fmt.Sprint(p)), zap.StackSkip("stack", 1))
+				panic(http.ErrAbortHandler)
 			}
 		}()
 		h.ServeHTTP(w, r)
@@ -97,7 +100,7 @@ func (s *Server) newMain() (http.Handler, error) {
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
 	s.handleMetrics(mux)
-	return crashing(s.guarded(mux)), nil
+	return s.recovering(s.guarded(mux)), nil
 }
 
 // anonymous refuses clients of the gateway whose certificate names a user, while authentication is on. The gateway calls the services by a connection of its own, so they would take such a
@@ -124,7 +127,7 @@ func (s *Server) anonymous(gateway http.Handler) http.Handler {
 func (s *Server) newMetrics() http.Handler {
 	mux := http.NewServeMux()
 	s.handleMetrics(mux)
-	return crashing(s.onceStarted(mux))
+	return s.recovering(s.onceStarted(mux))
 }
 
 func (s *Server) handleMetrics(mux *http.ServeMux) {

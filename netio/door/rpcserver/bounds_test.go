@@ -1,0 +1,85 @@
+package rpcserver
+
+import (
+	"bytes"
+	"math"
+	"net"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/node/rpc"
+)
+
+// A truncated length would let the client take the start of the response for all of it.
+func TestSend_RefusesAMessageThatOverflowsItsPrefix(t *testing.T) {
+	if strconv.IntSize < 64 {
+		t.Skip("no message is that large")
+	}
+	size := int64(math.MaxUint32)
+	var s sending
+	if err := s.begin(InPieces(int(size), nil), false); err != nil {
+		t.Errorf("the largest message: %v", err)
+	}
+	err := s.begin(InPieces(int(size+1), nil), false)
+	if status.Code(err) != codes.ResourceExhausted {
+		t.Errorf("one byte more: prefix %v, error %v", s.prefix, err)
+	}
+}
+
+// hookedConn calls before ahead of each write.
+type hookedConn struct {
+	syscall.RawConn
+	before func()
+}
+
+func (h hookedConn) Write(f func(uintptr) bool) error {
+	h.before()
+	return h.RawConn.Write(f)
+}
+
+// The event loop flushes connections. It must not be held by one whose output is always refilled.
+func TestSend_AnImpatientCallerHandsOverALongWrite(t *testing.T) {
+	l, _ := openTCP(t)
+	defer l.Close()
+	inner, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer inner.Close()
+	c := newConn(newServer(t, Config{}).Server, inner, Scope{})
+	if c.socket.raw == nil {
+		t.Skip("on this system every write has a goroutine")
+	}
+	c.rpc.Receive(0, []byte(http2.ClientPreface), new(rpc.Batch))
+	var settings bytes.Buffer // each is acknowledged, which refills the output
+	if err := http2.NewFramer(&settings, nil).WriteSettings(); err != nil {
+		t.Fatal(err)
+	}
+	var writes, byCaller int
+	done := make(chan struct{})
+	c.socket.raw = hookedConn{c.socket.raw, func() {
+		if strings.Contains(string(debug.Stack()), "testing.tRunner") {
+			byCaller++
+		}
+		writes++
+		if writes == 50 {
+			close(done)
+			return
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.rpc.Receive(0, settings.Bytes(), new(rpc.Batch))
+	}}
+	c.send(false)
+	<-done
+	if byCaller > impatientWrites {
+		t.Errorf("the caller made %d of %d writes itself", byCaller, writes)
+	}
+}

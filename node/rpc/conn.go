@@ -30,6 +30,9 @@ type Method struct {
 	Path string
 	// Single says that the client sends one message.
 	Single bool
+	// Unary, with Single, says that the server sends one message, too. As in etcd, such a call begins
+	// without waiting for the client's half-close, and anything after its message is ignored.
+	Unary bool
 	// Owner is whatever the owner knows the method by.
 	Owner any
 }

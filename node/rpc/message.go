@@ -127,7 +127,7 @@ func (c *Conn) complete(r *Request, message []byte, more int, end bool) {
 		c.tell(Event{Kind: Message, Request: r, Data: message, Compressed: m.compressed, Size: size})
 		m.owed += size
 		m.held, m.message = more, nil
-	case end && more == 0:
+	case r.Method.Unary, end && more == 0:
 		c.call(r, message)
 	default: // the end comes by another frame
 		m.whole = true

@@ -114,6 +114,7 @@ var methodsByRequest, methodsByPath = func() (map[protoreflect.FullName]*rpc.Met
 			for j := range service.Methods().Len() {
 				m := service.Methods().Get(j)
 				method := &rpc.Method{Path: fmt.Sprintf("/%s/%s", service.FullName(), m.Name()), Single: !m.IsStreamingClient()}
+				method.Unary = method.Single && !m.IsStreamingServer()
 				if byPath[method.Path] = method; m.IsStreamingClient() == m.IsStreamingServer() {
 					byRequest[m.Input().FullName()] = method
 				}

@@ -85,7 +85,9 @@ func (s *byteCalls) findWire(c *Connection, to *cluster.Seat) *byteConn {
 		}
 		return w
 	}
-	w := &byteConn{of: s, number: number, to: to, chance: r.World.Stream("wire " + strconv.Itoa(s.made)), client: rpcclient.New(r.Setup.Posts.Client)}
+	config := r.Setup.Posts.Client
+	config.LeaveOpen = config.EndApart && s.made%2 == 1
+	w := &byteConn{of: s, number: number, to: to, chance: r.World.Stream("wire " + strconv.Itoa(s.made)), client: rpcclient.New(config)}
 	s.made++
 	s.wires = append(s.wires, w)
 	return w

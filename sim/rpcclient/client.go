@@ -21,6 +21,8 @@ type Config struct {
 	Frame int
 	// EndApart: the end of a request comes by a frame of its own.
 	EndApart bool
+	// LeaveOpen: Call never half-closes its stream.
+	LeaveOpen bool
 }
 
 // Client is a connection as its client sees it.
@@ -130,6 +132,7 @@ func (c *Client) Closes() bool { return c.closes }
 // Call begins a call with one message each way, and returns its stream.
 func (c *Client) Call(path string, fields []hpack.HeaderField, message []byte) uint32 {
 	s := c.begin(path, fields)
+	s.more = c.config.LeaveOpen
 	s.say(message)
 	c.send()
 	return s.id

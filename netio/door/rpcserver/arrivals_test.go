@@ -36,3 +36,27 @@ func TestArrivals_CountBeforeTheyAreWhole(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// As in etcd, a unary call needs no half-close, and whatever follows its message is ignored.
+func TestUnary_BeginsWithItsFirstMessage(t *testing.T) {
+	_, d := listens(t, ways[0], Config{}, &script{ask: repeat})
+	p := d.byHand(t)
+	message := framed("in pieces")
+	for i, frames := range [][][]byte{
+		{message},
+		{message[:7], message[7:]},
+		{append(framed("first"), message...)},
+		{message, message},
+		{message},
+	} {
+		id := uint32(2*i + 1)
+		p.request(id, false)
+		for _, frame := range frames {
+			p.WriteData(id, false, frame)
+		}
+		if got := p.ended(id); !strings.Contains(got, "grpc-status=0") {
+			t.Errorf("case %d: %s", i, got)
+		}
+		p.WriteData(id, true, nil) // a late half-close does not harm the connection
+	}
+}

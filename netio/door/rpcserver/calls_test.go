@@ -276,6 +276,9 @@ var conversations = []conversation{
 	}, call: func(a *account, ctx context.Context, c *grpc.ClientConn) {
 		for _, path := range []string{"Ask", "Tell"} {
 			for _, messages := range [][]string{nil, {"a"}, {"a", "b"}} {
+				if path == "Ask" && len(messages) > 1 {
+					continue // etcd's older library differs: see TestUnary_BeginsWithItsFirstMessage
+				}
 				s, err := c.NewStream(ctx, talk, "/test.Script/"+path)
 				if err != nil {
 					a.says("%s", failure(err))

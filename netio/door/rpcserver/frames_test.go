@@ -60,6 +60,8 @@ func TestStrangeRequests_AreAnsweredAsByTheLibrarysServer(t *testing.T) {
 	}
 	good := string(framed("a"))
 	stream := []string{":path", "/test.Script/Talk"}
+	// Unary calls ignore surplus data, as in etcd: see TestUnary_BeginsWithItsFirstMessage.
+	serverStream := []string{":path", "/test.Script/Tell"}
 	for _, c := range []struct {
 		name   string
 		fields []string
@@ -110,7 +112,7 @@ func TestStrangeRequests_AreAnsweredAsByTheLibrarysServer(t *testing.T) {
 		{"no body", nil, "-"},
 		{"an empty message", nil, prefix(0, 0)},
 		{"an end of its own", nil, good + "|"},
-		{"two messages in two frames", nil, good + "|" + good},
+		{"two messages in two frames", serverStream, good + "|" + good},
 		{"too large in two frames", nil, prefix(0, maxMessage+1) + "abc|def"},
 		{"a stream", stream, good + "|" + good + "|" + prefix(0, 0)},
 		{"a stream without messages", stream, ""},
@@ -118,8 +120,8 @@ func TestStrangeRequests_AreAnsweredAsByTheLibrarysServer(t *testing.T) {
 		{"a stream's message is too large", stream, good + "|" + prefix(0, maxMessage+1)},
 		{"half a prefix", nil, good[:3]},
 		{"half a message", nil, good[:7]},
-		{"two messages", nil, good + good},
-		{"a message and a bit", nil, good + "\x00"},
+		{"two messages", serverStream, good + good},
+		{"a message and a bit", serverStream, good + "\x00"},
 		{"too large", nil, prefix(0, maxMessage+1)},
 		{"much too large", nil, prefix(0, 1<<32-1)},
 		{"no such message", nil, prefix(0, 2) + "\xff\xff"},

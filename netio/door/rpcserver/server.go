@@ -92,6 +92,7 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 	s.services[d.ServiceName] = info
 	add := func(m *method, name string, client, server bool) {
 		m.Path, m.Single, m.Owner, m.service = "/"+d.ServiceName+"/"+name, !client, m, service
+		m.Unary = !client && !server
 		m.info = &grpc.StreamServerInfo{FullMethod: m.Path, IsClientStream: client, IsServerStream: server}
 		s.methods[m.Path] = m
 		info.Methods = append(info.Methods, grpc.MethodInfo{Name: name, IsClientStream: client, IsServerStream: server})

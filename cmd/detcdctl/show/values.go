@@ -191,19 +191,31 @@ func (w *valueWriter) text(indent string, before, after []string, added string) 
 			w.marked(mark, indent+w.excerpt(line, other))
 		}
 	}
-	for i, group := range difflib.NewMatcher(before, after).GetGroupedOpCodes(contextLines) {
-		if i > 0 {
-			w.marked(" ", indent+"...")
+	first := true
+	for len(before)+len(after) > 0 && !w.filled() {
+		from, toBefore, toAfter := 0, len(before), len(after)
+		if w.cuts() && max(toBefore, toAfter) > windowLines {
+			from, toBefore, toAfter = nextWindow(before, after)
 		}
-		for _, op := range group {
-			gone, come := before[op.I1:op.I2], after[op.J1:op.J2]
-			if op.Tag == 'e' {
-				side(" ", gone, nil)
-				continue
+		a := before[from:toBefore]
+		b := after[from:toAfter]
+		for _, group := range difflib.NewMatcher(a, b).GetGroupedOpCodes(contextLines) {
+			if !first {
+				w.marked(" ", indent+"...")
 			}
-			side("-", gone, come)
-			side(added, come, gone)
+			first = false
+			for _, op := range group {
+				gone, come := a[op.I1:op.I2], b[op.J1:op.J2]
+				if op.Tag == 'e' {
+					side(" ", gone, nil)
+					continue
+				}
+				side("-", gone, come)
+				side(added, come, gone)
+			}
 		}
+		before = before[toBefore:]
+		after = after[toAfter:]
 	}
 }
 

@@ -20,6 +20,9 @@ func expectRaised(t *testing.T, path string, how datadir.Options, want bool) {
 	if err := d.Opened(); err != nil || d.FormatRaised() != want {
 		t.Fatalf("raised: %v, want %v; error %v", d.FormatRaised(), want, err)
 	}
+	if want && how.WALDir != "" && !System.Exists(filepath.Join(how.WALDir, "detcd-format3.wal")) {
+		t.Fatal("nothing keeps older builds from the --wal-dir")
+	}
 	for _, dir := range []string{path, filepath.Join(path, memberName)} {
 		text, err := ReadNote(filepath.Join(dir, formatName))
 		if err != nil || strings.Contains(text, "\nformat 3\n") != want {
@@ -50,7 +53,7 @@ func TestRaiseFormat_SurvivesACrashAndTheLossOfFORMAT(t *testing.T) {
 			write(t, filepath.Join(d.SnapshotPath(), "reach"), "position")
 			system.left = step
 			done = survives(0, func(datadir.Files) { err = d.RaiseFormat() })
-			expectRaised(t, path, how, step > 0)
+			expectRaised(t, path, how, step > 1 || step == 1 && !apart)
 
 			err = errors.Join(err, os.Rename(segment, strings.TrimSuffix(segment, ".log")+".seg"),
 				os.Remove(filepath.Join(path, formatName)),

@@ -15,6 +15,7 @@
 //	DIR/LOCK             locked as well: it keeps a second process away when member/ was removed under a running one
 //	WALDIR/LOCK          the same lock, WALDIR being the directory given for the WAL
 //	WALDIR/detcd.wal     keeps stock etcd away as well
+//	WALDIR/detcd-*.wal   keeps older builds away (format.go)
 //	WALDIR/wal/          the WAL, or, where somebody has put it there:
 //	WALDIR/              the WAL itself
 //
@@ -78,6 +79,7 @@ type Dir struct {
 	files  files
 	path   string
 	log    string      // the directory of the WAL's files
+	walDir string      // Options.WALDir
 	beside atomic.Bool // the notes are beside member/
 	fresh  bool        // nobody has worked here before
 	// before is the content of FORMAT as it was found, now the content that it has to have.
@@ -105,7 +107,7 @@ func Open(system Files, path string, o Options) (_ *Dir, err error) {
 	if err := on.MakeDir(path); err != nil {
 		return nil, err
 	}
-	d := &Dir{files: on, path: path, log: log, fresh: l.fresh, before: l.about}
+	d := &Dir{files: on, path: path, log: log, walDir: o.WALDir, fresh: l.fresh, before: l.about}
 	d.beside.Store(l.beside)
 	defer func() {
 		if err != nil {
@@ -217,6 +219,11 @@ func (d *Dir) describe(l layout) error {
 // Opened makes sure that FORMAT says that a member lives here, and where its WAL is. It is called
 // when the WAL was found to be this member's, and before anything is acknowledged.
 func (d *Dir) Opened() error {
+	if d.FormatRaised() { // the WAL may have been moved
+		if err := d.markWALDir(); err != nil {
+			return err
+		}
+	}
 	if d.before == d.now {
 		return nil
 	}

@@ -140,4 +140,6 @@ func (on files) refuseStockLog(walDir string) error {
 // holdsStockLog says whether there are segments of etcd's WAL in a directory.
 func (on files) holdsStockLog(dir string) bool { return on.holds(dir, isStockSegment) }
 
-func isStockSegment(name string) bool { return strings.HasSuffix(name, ".wal") && name != guardName }
+func isStockSegment(name string) bool {
+	return strings.HasSuffix(name, ".wal") && name != guardName && name != walMarkerName
+}

@@ -179,7 +179,7 @@ func (e *exchange) swapLog() error {
 			return err
 		}
 		for _, f := range segments {
-			if f.Dir || f.Name == LockName || f.Name == guardName {
+			if f.Dir || f.Name == LockName || f.Name == guardName || f.Name == walMarkerName {
 				continue
 			}
 			if err := e.on.Move(filepath.Join(e.walDir, f.Name), filepath.Join(e.walDir, e.aside, f.Name)); err != nil {

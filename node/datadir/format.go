@@ -108,6 +108,9 @@ func (d *Dir) RaiseFormat() error {
 	if raised == d.before {
 		return nil
 	}
+	if err := d.markWALDir(); err != nil {
+		return err
+	}
 	for _, dir := range []string{d.memberDir(), d.path} {
 		if err := d.files.writeFormat(dir, raised); err != nil {
 			return err
@@ -116,4 +119,19 @@ func (d *Dir) RaiseFormat() error {
 	d.before.Number = renamedNumber
 	d.now.Number = renamedNumber
 	return nil
+}
+
+// A --wal-dir has no FORMAT. If the data directory is gone or not mounted, an older build would
+// overlook the renamed segments and start empty. It does refuse a --wal-dir with an unknown *.wal.
+const (
+	walMarkerName = "detcd-format3.wal"
+	walMarkerText = "This file keeps older builds of detcd away: they can't read wal-*.seg.\n"
+)
+
+func (d *Dir) markWALDir() error {
+	path := filepath.Join(d.walDir, walMarkerName)
+	if d.walDir == "" || d.files.Exists(path) {
+		return nil
+	}
+	return d.files.Write(path, walMarkerText)
 }

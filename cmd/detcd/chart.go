@@ -37,7 +37,13 @@ func (o options) offer(d chart.Defaults) error {
 	}
 	for _, variable := range slices.Sorted(maps.Keys(d.Settings)) {
 		opt := o.named(variable)
+		if opt == nil {
+			if err := refuseMisspelledKey(strings.TrimPrefix(variable, "ETCD_CFG_")); err != nil {
+				return fmt.Errorf("%s: %w", variable, err)
+			}
+		}
 		switch {
+		case d.Settings[variable] == "" && (opt == nil || !opt.protects()):
 		case opt == nil && chart.Guards(variable):
 			return fmt.Errorf("%s seems to be about who gets in, but names no setting that there is. The member does not start without what was asked for: "+
 				"take the variable away, or give the flag that does it (see --help)", variable)
@@ -49,6 +55,7 @@ func (o options) offer(d chart.Defaults) error {
 			if err := opt.assign(d.Settings[variable], fromFile); err != nil {
 				return fmt.Errorf("invalid value %q for %s: %w", d.Settings[variable], variable, err)
 			}
+			opt.chartVariable = variable
 		}
 	}
 	return nil

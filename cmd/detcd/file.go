@@ -82,8 +82,11 @@ func (o options) parseFile(path string) (warnings []string, err error) {
 	if err := yaml.Unmarshal(data, &keys); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	if err := o.refuseHiddenKeys(data, keys); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	for _, opt := range o {
-		opt.value, opt.from = opt.def, fromDefault
+		*opt = option{spec: opt.spec, value: opt.def}
 	}
 	for _, key := range sortedKeys(keys) {
 		if _, nested := sections[key]; !nested {
@@ -134,7 +137,11 @@ func flatten(to map[string]any, prefix string, section map[any]any) {
 func (o options) fromFile(path, key, name string, value any) (warnings []string, err error) {
 	opt, ok := o[name]
 	if !ok || name == "version" || name == "config-file" {
-		return []string{fmt.Sprintf("unknown key in %s: %s", path, key)}, nil
+		return []string{fmt.Sprintf("unknown key in %s: %s", path, key)},
+			wrap(path, key, refuseMisspelledKey(name))
+	}
+	if opt.protects() && (value == nil || value == "") {
+		return nil, wrap(path, key, opt.assign("", fromFile)) // for validateOwn to refuse
 	}
 	if value == nil {
 		return nil, nil // a key without a value keeps the default

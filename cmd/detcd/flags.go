@@ -83,6 +83,8 @@ type option struct {
 	value string
 	from  origin
 	words []string // of a list in a file; nil: value holds them, with commas between
+	// chartVariable is the ETCD_CFG_* variable that gave the value, if one did.
+	chartVariable string
 }
 
 // String and Set make an option a flag.Value.
@@ -93,8 +95,13 @@ func (o *option) String() string {
 	return o.value
 }
 
-// Set takes a value from the command line.
-func (o *option) Set(v string) error { return o.assign(v, fromCommandLine) }
+// Set takes a value from the command line. Repeating one of detcd's own lists adds to it.
+func (o *option) Set(v string) error {
+	if o.own() && o.kind == kindList && o.from == fromCommandLine && v != o.value {
+		v = o.value + "," + v
+	}
+	return o.assign(v, fromCommandLine)
+}
 
 // IsBoolFlag lets a boolean stand as a bare word.
 func (o *option) IsBoolFlag() bool {
@@ -251,10 +258,14 @@ func (o options) parseEnvironment(environ []string) (warnings []string, err erro
 		switch {
 		case opt == nil || opt.name == "version":
 			warnings = append(warnings, "unrecognized environment variable "+name)
-		case value == "":
+		case value == "" && !opt.protects():
 		case opt.from == fromCommandLine:
 			warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by the flag --%s", name, opt.name))
 		case opt.from == fromFile: // of the chart's image, which has it come first
+			if opt.own() {
+				warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by "+
+					"ETCD_CFG_* or the chart's configuration file", name))
+			}
 		default:
 			if err := opt.assign(value, fromEnvironment); err != nil {
 				return warnings, fmt.Errorf("invalid value %q for %s: %w", value, name, err)

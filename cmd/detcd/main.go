@@ -96,6 +96,9 @@ func configure(o options, argErr error, args, environ []string, person bool) (se
 	if argErr != nil {
 		return server.Config{}, nil, argErr
 	}
+	if err := refuseMisspelledVariables(environ); err != nil {
+		return server.Config{}, nil, err
+	}
 	file := o.text("config-file")
 	if file == "" {
 		for _, e := range environ {
@@ -107,7 +110,7 @@ func configure(o options, argErr error, args, environ []string, person bool) (se
 	var warnings []string
 	var err error
 	if file != "" {
-		warnings, err = o.parseFile(file)
+		warnings, err = o.parseFileAndOwn(file, environ)
 	} else {
 		warnings, err = o.parseEnvironment(environ)
 	}
@@ -137,7 +140,7 @@ func configure(o options, argErr error, args, environ []string, person bool) (se
 	logger.Info("starting detcd", zap.String("etcd-version", version.Version), zap.String("detcd-version", build.Version), zap.String("commit", build.Commit()), zap.Strings("args", withoutSecrets(args)))
 	if file != "" {
 		logger.Info("loaded server configuration, other configuration command line flags and environment variables will be ignored if provided",
-			zap.String("path", file))
+			zap.String("path", file), zap.String("except", "detcd's own settings"))
 	}
 	for _, w := range append(warnings, judged...) {
 		logger.Warn(w)
@@ -148,7 +151,7 @@ func configure(o options, argErr error, args, environ []string, person bool) (se
 	return cfg, logger, nil
 }
 
-// repairCommand is the command that starts this member with --repair-from-peers, for a shell. Where a file has the configuration, flags do not count: then that file gets another line first.
+// repairCommand is the command that starts this member with --repair-from-peers, for a shell. Where a file has the configuration, a flag might contradict it: then that file gets another line first.
 func repairCommand(program string, args []string, file string) string {
 	words := append([]string{program}, withoutSecrets(args)...)
 	if file == "" && !slices.Contains(args, "--repair-from-peers") {

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/detcd/detcd/cmd/internal/parse"
 )
@@ -24,4 +28,87 @@ func (k kind) canonical(v string) (string, error) {
 		return strconv.FormatInt(n, 10), err
 	}
 	return v, k.check(v)
+}
+
+// protects reports whether a setting protects data. An empty value is usually an unset variable or
+// a missing file, so it must not switch the protection off.
+func (s *spec) protects() bool {
+	switch s.name {
+	case "backup-to", "backup-keep", "backup-recipient", "retain-log", "follow", "follow-cacert":
+		return true
+	}
+	return false
+}
+
+// validateOwn refuses own settings that would have no effect. It repeats no value.
+func (o options) validateOwn() error {
+	blank := func(v string) bool { return strings.TrimSpace(v) == "" }
+	for _, s := range table {
+		v := o.text(s.name)
+		switch {
+		case !s.protects() || o[s.name].from == fromDefault:
+		case blank(v):
+			return fmt.Errorf("--%s (%s) is given but empty: set a value, or remove the setting",
+				s.name, environmentName(s.name))
+		case s.kind == kindList && slices.ContainsFunc(strings.Split(v, ","), blank):
+			return fmt.Errorf("--%s has an empty item: fill it in, or remove it", s.name)
+		}
+	}
+	if o.is("ui") && !o.is("enable-grpc-gateway") {
+		return errors.New("--ui needs --enable-grpc-gateway: enable that, or remove --ui")
+	}
+	return nil
+}
+
+// parseFileAndOwn reads --config-file. As in etcd, the file replaces etcd's flags and variables.
+// detcd's own still apply. A conflict is refused, as either choice would ignore a setting.
+func (o options) parseFileAndOwn(path string, environ []string) (warnings []string, err error) {
+	outside := options{}
+	for name, opt := range o {
+		outside[name] = new(*opt)
+	}
+	warnings, err = outside.parseEnvironment(ownVariables(environ))
+	if err != nil {
+		return nil, err
+	}
+	unknown, err := o.parseFile(path)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range table {
+		given := outside[s.name]
+		switch {
+		case s.own() && o[s.name].from == fromDefault:
+			*o[s.name] = *given
+		case o.agrees(outside, s.name):
+		case s.own() && given.from != fromDefault:
+			return nil, fmt.Errorf("%s has one value in %s, and another in a flag or variable: "+
+				"remove one of them", s.name, path)
+		// The chart copies etcd's ETCD_INITIAL_CLUSTER to ETCD_CFG_*, and a file overrides that.
+		case given.chartVariable != "" && s.name != "initial-cluster":
+			return nil, fmt.Errorf("%s has no effect beside --config-file: move the setting to %s",
+				given.chartVariable, path)
+		}
+	}
+	return append(warnings, unknown...), nil
+}
+
+// ownVariables returns the entries of an environment that are detcd's own settings.
+func ownVariables(environ []string) (own []string) {
+	for _, entry := range environ {
+		if slices.ContainsFunc(table, func(s spec) bool {
+			return s.own() && strings.HasPrefix(entry, environmentName(s.name)+"=")
+		}) {
+			own = append(own, entry)
+		}
+	}
+	return own
+}
+
+// agrees reports whether a setting has the same value in both sets of options.
+func (o options) agrees(other options, name string) bool {
+	if o[name].kind == kindBool {
+		return o.is(name) == other.is(name)
+	}
+	return slices.Equal(o.list(name), other.list(name))
 }

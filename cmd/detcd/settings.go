@@ -28,6 +28,9 @@ func (o options) settings() (cfg server.Config, notes []string, err error) {
 	if err := o.validate(); err != nil {
 		return cfg, nil, err
 	}
+	if err := o.validateOwn(); err != nil {
+		return cfg, nil, err
+	}
 	o.fill(&cfg)
 	if err := o.validateBackups(&cfg); err != nil {
 		return cfg, nil, err

@@ -61,7 +61,7 @@ var table = []spec{
 	{group: groupMember, name: "raft-read-timeout", kind: kindDuration, def: "5s", fate: moot, help: "the peer transport finds dead peers by its own heartbeats"},
 	{group: groupMember, name: "raft-write-timeout", kind: kindDuration, def: "5s", fate: moot, help: "the peer transport finds dead peers by its own heartbeats"},
 	{group: groupMember, name: "feature-gates", kind: kindGates, def: "", help: "Feature gates, as Name=true|false,..."},
-	{group: groupMember, name: "config-file", kind: kindString, def: "", help: "YAML file with the configuration; other flags and the environment are then ignored."},
+	{group: groupMember, name: "config-file", kind: kindString, def: "", help: "YAML file with the configuration; etcd's flags and variables are then ignored, detcd's own still apply."},
 	{group: groupMember, name: "version", kind: kindBool, def: "false", help: "Print the version and exit."},
 
 	{group: groupClustering, name: "initial-advertise-peer-urls", kind: kindURLs, def: "http://localhost:2380", field: "AdvertisePeerURLs", help: "Peer URLs of this member, as others reach it."},

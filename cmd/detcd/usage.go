@@ -17,7 +17,8 @@ const usage = `Usage:
     Show all flags.
 
   detcd --config-file FILE
-    Read the configuration from a YAML file; other flags and the environment are then ignored.
+    Read the configuration from a YAML file; etcd's flags and variables are then ignored.
+    Those of detcd alone still apply, and must not contradict the file.
     Durations in the file are integers of nanoseconds, or words such as "10m".
 
 `

@@ -88,7 +88,7 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 		name, _, _ := strings.Cut(entry, "=")
 		return strings.TrimSuffix(name, "_FILE") == "ETCD_ROOT_PASSWORD"
 	})
-	environ, warnings, err := readFiled(environ)
+	environ, err = readFiled(environ)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -100,9 +100,7 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 		case slices.Contains(variables, name):
 			set[name] = value
 		case strings.HasPrefix(name, setting):
-			if value != "" {
-				settings[name] = value
-			}
+			settings[name] = value
 		case slices.Contains(without, name):
 			moot = append(moot, name)
 		default:
@@ -112,17 +110,20 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 			}
 		}
 	}
+	if err := checkSwitches(set); err != nil {
+		return nil, nil, err
+	}
 	if wantsPassword && set["ETCD_ROOT_PASSWORD"] == "" && !yes(set["ALLOW_NONE_AUTHENTICATION"]) {
 		return nil, nil, errors.New("the password in ETCD_ROOT_PASSWORD or ETCD_ROOT_PASSWORD_FILE " +
 			"is empty: set one, or set ALLOW_NONE_AUTHENTICATION=yes to run without authentication")
 	}
-	if !slices.ContainsFunc(variables, func(name string) bool { return set[name] != "" }) && len(moot)+len(settings)+len(warnings) == 0 {
+	if !slices.ContainsFunc(variables, func(name string) bool { return set[name] != "" }) && len(moot)+len(settings) == 0 {
 		return nil, rest, nil
 	}
 	slices.Sort(moot)
 	e = &Environment{
 		password: set["ETCD_ROOT_PASSWORD"], kubernetes: yes(set["ETCD_ON_K8S"]), pod: set["MY_POD_NAME"], set: set["MY_STS_NAME"], domain: set["ETCD_CLUSTER_DOMAIN"],
-		settings: settings, moot: moot, warnings: warnings,
+		settings: settings, moot: moot,
 	}
 	if i := slices.IndexFunc(configuration, isFile); i >= 0 {
 		e.file = configuration[i]
@@ -148,7 +149,7 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 }
 
 // readFiled puts the values that lie in files into the environment.
-func readFiled(environ []string) (full, warnings []string, err error) {
+func readFiled(environ []string) (full []string, err error) {
 	set := map[string]string{}
 	for _, entry := range environ {
 		name, file, _ := strings.Cut(entry, "=")
@@ -157,13 +158,15 @@ func readFiled(environ []string) (full, warnings []string, err error) {
 			continue
 		}
 		text, err := os.ReadFile(file)
+		value := strings.TrimRight(string(text), "\r\n")
 		switch {
-		case err == nil:
-			set[name] = strings.TrimRight(string(text), "\r\n")
-		case Guards(name):
-			return nil, nil, fmt.Errorf("%s_FILE: %w", name, err)
-		default:
-			warnings = append(warnings, fmt.Sprintf("%s_FILE has no effect: %v", name, err))
+		case value != "" && err == nil, slices.Contains(without, name):
+			set[name] = value
+		case err != nil:
+			return nil, fmt.Errorf("%s_FILE: %w", name, err)
+		case name != "ETCD_ROOT_PASSWORD": // Read decides whether that may be empty
+			return nil, fmt.Errorf("%s_FILE: %s is empty: write the value there, or unset "+
+				"the variable", name, file)
 		}
 	}
 	for _, entry := range environ {
@@ -176,7 +179,7 @@ func readFiled(environ []string) (full, warnings []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		full = append(full, name+"="+set[name])
 	}
-	return full, warnings, nil
+	return full, nil
 }
 
 func isFile(path string) bool {

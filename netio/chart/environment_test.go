@@ -78,14 +78,14 @@ func TestRead_ValuesInFiles(t *testing.T) {
 		return name + "_FILE=" + path
 	}
 	e, rest, err := Read([]string{"ETCD_NAME=before", named("ETCD_NAME", "m1\n"), named("ETCD_CERT_FILE", "/cert.pem"), "ETCD_KEY_FILE=/key.pem", named("ALLOW_NONE_AUTHENTICATION", "yes\n"),
-		"ETCD_LOG_LEVEL_FILE=/nowhere", "ETCD_CLIENT_CERT_AUTH_FILE=", "OTHER_FILE=/nowhere"})
+		"ETCD_SNAPSHOT_HISTORY_LIMIT_FILE=/nowhere", "ETCD_CLIENT_CERT_AUTH_FILE=", "OTHER_FILE=/nowhere"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if want := []string{"ETCD_KEY_FILE=/key.pem", "OTHER_FILE=/nowhere", "ETCD_CERT_FILE=/cert.pem", "ETCD_NAME=m1"}; !slices.Equal(rest, want) {
 		t.Errorf("left are %q, not %q", rest, want)
 	}
-	if w := e.Warnings(); !e.image || len(w) != 1 || !strings.Contains(w[0], "ETCD_LOG_LEVEL_FILE") {
+	if w := e.Warnings(); !e.image || len(w) != 1 || !strings.Contains(w[0], "ETCD_SNAPSHOT_HISTORY_LIMIT") {
 		t.Errorf("the image's: %v, warnings %q", e.image, w)
 	}
 }

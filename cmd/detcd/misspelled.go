@@ -1,0 +1,123 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v2"
+)
+
+// etcd tolerates unknown keys and variables, and so must detcd. But one that was clearly meant as
+// a setting of detcd's own, or of the chart, stops the start.
+
+// chartSwitches are the chart's variables that protect data, written like flags.
+var chartSwitches = []string{"root-password", "disaster-recovery", "start-from-snapshot"}
+
+// refuseMisspelledVariables checks an environment from which the chart's variables were removed.
+// It matches closely: Kubernetes and scripts set names such as ETCD_BACKUP_PORT for their own use.
+func refuseMisspelledVariables(environ []string) error {
+	for _, entry := range environ {
+		variable, _, _ := strings.Cut(entry, "=")
+		name, prefixed := strings.CutPrefix(strings.TrimPrefix(variable, "D"), "ETCD_")
+		if !prefixed {
+			continue
+		}
+		meant := resembled(name)
+		if meant != "" && variable != environmentName(meant) {
+			return fmt.Errorf("unknown variable %s: use %s, or unset it", variable,
+				environmentName(meant))
+		}
+	}
+	return nil
+}
+
+// refuseMisspelledKey checks the name of a file key or ETCD_CFG_* variable that sets nothing.
+func refuseMisspelledKey(key string) error {
+	meant := resembled(key)
+	switch {
+	case slices.Contains(chartSwitches, meant):
+		return fmt.Errorf("unknown setting: use the variable %s", environmentName(meant))
+	case meant != "":
+		return fmt.Errorf("unknown setting: use %s, or remove it", meant)
+	case strings.HasPrefix(squash(key), "backup"), strings.HasPrefix(squash(key), "follow"):
+		return fmt.Errorf("unknown setting: remove it, or see %q in --help", groupOwn)
+	}
+	return nil
+}
+
+// refuseHiddenKeys finds own settings that decoding a file into top has dropped: those that are
+// indented under another key, repeated, or in a later YAML document.
+func (o options) refuseHiddenKeys(data []byte, top map[string]any) error {
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	for {
+		var document yaml.MapSlice
+		if decoder.Decode(&document) != nil {
+			return nil // the end, or a later document that etcd would not read either
+		}
+		if key := o.hiddenKey(document, top); key != "" {
+			return fmt.Errorf("%s would be ignored: give it once, not indented, in the first "+
+				"YAML document; write several values as a list", key)
+		}
+	}
+}
+
+func (o options) hiddenKey(section yaml.MapSlice, top map[string]any) string {
+	for _, item := range section {
+		key := fmt.Sprint(item.Key)
+		// repairCommand appends its line to a file that may have the key already.
+		appended := key == "repair-from-peers" && top[key] == true
+		if o[key] != nil && o[key].own() && !appended && !reflect.DeepEqual(item.Value, top[key]) {
+			return key
+		}
+		inner, _ := item.Value.(yaml.MapSlice)
+		if hidden := o.hiddenKey(inner, top); hidden != "" {
+			return hidden
+		}
+	}
+	return ""
+}
+
+// resembled returns the own or chart setting that name is, apart from case, separators, a suffix
+// "file" and a typo or two. It returns "" if there is none.
+func resembled(name string) string {
+	known := slices.Clone(chartSwitches)
+	for _, s := range table {
+		if s.own() {
+			known = append(known, s.name)
+		}
+	}
+	const lettersPerTypo = 6
+	for typos := range 3 { // the closest first
+		for _, candidate := range known {
+			want := squash(candidate)
+			if typos <= len(want)/lettersPerTypo && withinEdits(squash(name), want, typos) {
+				return candidate
+			}
+		}
+	}
+	return ""
+}
+
+var separators = strings.NewReplacer("-", "", "_", "", ".", "", " ", "")
+
+func squash(name string) string {
+	return strings.TrimSuffix(separators.Replace(strings.ToLower(name)), "file")
+}
+
+// withinEdits reports whether n insertions, deletions, substitutions or swaps can turn a into b.
+func withinEdits(a, b string, n int) bool {
+	switch {
+	case a == "" || b == "":
+		return len(a)+len(b) <= n
+	case a[0] == b[0]:
+		return withinEdits(a[1:], b[1:], n)
+	case n == 0:
+		return false
+	}
+	swapped := len(a) > 1 && len(b) > 1 && a[0] == b[1] && a[1] == b[0]
+	return swapped && withinEdits(a[2:], b[2:], n-1) || withinEdits(a[1:], b[1:], n-1) ||
+		withinEdits(a[1:], b, n-1) || withinEdits(a, b[1:], n-1)
+}

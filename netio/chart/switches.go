@@ -1,0 +1,43 @@
+package chart
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// switches are the yes/no variables that enable a feature.
+var switches = []struct {
+	name     string
+	protects bool     // if it were off by mistake, the cluster would start without its data
+	details  []string // variables that have no effect without it
+}{
+	{"ETCD_ON_K8S", false, []string{"ETCD_CLUSTER_DOMAIN"}},
+	{"ETCD_DISASTER_RECOVERY", true, []string{"ETCD_SNAPSHOTS_DIR"}},
+	{"ETCD_START_FROM_SNAPSHOT", true,
+		[]string{"ETCD_INIT_SNAPSHOT_FILENAME", "ETCD_INIT_SNAPSHOTS_DIR"}},
+}
+
+// checkSwitches refuses a feature that is off though the operator has not clearly said so.
+func checkSwitches(set map[string]string) error {
+	for _, s := range switches {
+		value, given := set[s.name]
+		if yes(value) || no(value) {
+			continue
+		}
+		if value != "" || given && s.protects {
+			return fmt.Errorf("%s=%q: set it to yes or no", s.name, value)
+		}
+		for _, detail := range s.details {
+			if set[detail] != "" {
+				return fmt.Errorf("%s has no effect without %s: set that to yes or no",
+					detail, s.name)
+			}
+		}
+	}
+	return nil
+}
+
+func no(value string) bool {
+	return slices.Contains([]string{"no", "n", "false", "off", "0"}, strings.ToLower(value))
+}

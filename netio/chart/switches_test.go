@@ -1,0 +1,83 @@
+package chart
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func tempFile(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// Each variable takes effect or stops the start, whether it is given directly or as NAME_FILE.
+// cmd/detcd has the table for the settings that are flags.
+func TestVariables_FailClosed(t *testing.T) {
+	snapshot := tempFile(t, "")
+	dir := filepath.Dir(snapshot)
+	start := "ETCD_START_FROM_SNAPSHOT=yes"
+	inDir := "ETCD_INIT_SNAPSHOTS_DIR=" + dir
+	named := "ETCD_INIT_SNAPSHOT_FILENAME=file"
+	restores := func(e *Environment) bool { return e.snapshot == snapshot }
+	rows := map[string]struct {
+		value      string
+		needs, bad []string
+		effect     func(*Environment) bool
+	}{
+		"ALLOW_NONE_AUTHENTICATION": {"yes", nil, []string{"no", "yse"},
+			func(e *Environment) bool { return e.image }},
+		"ETCD_ROOT_PASSWORD": {"p", nil, []string{""},
+			func(e *Environment) bool { return e.password == "p" }},
+		"ETCD_ON_K8S": {"True", nil, []string{"yse"},
+			func(e *Environment) bool { return e.kubernetes }},
+		"ETCD_CLUSTER_DOMAIN": {"d", []string{"ETCD_ON_K8S=yes"}, nil,
+			func(e *Environment) bool { return e.domain == "d" }},
+		"ETCD_DISASTER_RECOVERY": {"1", nil, []string{"", "enabled", `"yes"`},
+			func(e *Environment) bool { return e.snapshots == snapshotsDir }},
+		"ETCD_SNAPSHOTS_DIR": {dir, []string{"ETCD_DISASTER_RECOVERY=yes"}, nil,
+			func(e *Environment) bool { return e.snapshots == dir }},
+		"ETCD_START_FROM_SNAPSHOT":    {"yes", []string{inDir, named}, []string{"", "y"}, restores},
+		"ETCD_INIT_SNAPSHOT_FILENAME": {"file", []string{start, inDir}, []string{""}, restores},
+		"ETCD_INIT_SNAPSHOTS_DIR":     {dir, []string{start, named}, []string{dir + "x"}, restores},
+	}
+	refused := func(name string, environ ...string) {
+		t.Helper()
+		if _, _, err := Read(environ); err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("%q: error %v", environ, err)
+		}
+	}
+	for _, name := range variables {
+		row, found := rows[name]
+		if !found {
+			t.Fatalf("%s has no row", name)
+		}
+		for _, entry := range []func(string) string{
+			func(value string) string { return name + "=" + value },
+			func(value string) string { return name + "_FILE=" + tempFile(t, value+"\n") },
+		} {
+			e, _, err := Read(append(row.needs, entry(row.value)))
+			if err != nil || !row.effect(e) {
+				t.Errorf("%s has no effect: %+v, error %v", entry(row.value), e, err)
+			}
+			if row.needs != nil {
+				refused(name, entry(row.value))
+			}
+			for _, bad := range row.bad {
+				refused(name, append(row.needs, entry(bad))...)
+			}
+		}
+	}
+	for _, name := range filed {
+		if !slices.Contains(without, name) {
+			refused(name, name+"_FILE="+tempFile(t, ""))
+			refused(name, name+"_FILE="+filepath.Join(dir, "missing"))
+		}
+	}
+}

@@ -27,6 +27,7 @@ import (
 	"runtime/pprof"
 	"time"
 
+	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/shrink"
 )
@@ -90,11 +91,13 @@ func run(args []string, out io.Writer) error {
 	set.IntVar(&f.procs, "procs", runtime.NumCPU(), "`processes` at a time")
 	set.BoolVar(&f.asJSON, "json", false, "print the summary as JSON")
 	set.BoolVar(&f.keepGoing, "keep-going", false, "go on after a seed has failed")
-	set.DurationVar(&f.limit, "limit", hungAfter, "`time` that one seed may take before it counts as hung")
+	set.Var(parse.DurationFlag(&f.limit, hungAfter), "limit",
+		"`time` that one seed may take before it counts as hung")
 	set.Uint64Var(&f.one, "seed", 0, "run this `seed` only, in this process")
 	set.StringVar(&f.plan, "plan", "", "run what the plan in this `file` tells, in this process")
 	set.BoolVar(&f.plans, "plans", false, "run plans from the standard input for a detcd-sim that started this one")
-	set.DurationVar(&f.shrink, "shrink", 30*time.Second, "with -seed: `time` to make a failure small before it is told; 0: it is told as it came")
+	set.Var(parse.DurationFlag(&f.shrink, 30*time.Second), "shrink",
+		"with -seed: `time` to make a failure small before it is told; 0: it is told as it came")
 	set.Uint64Var(&f.at, "at", 0, "the `step` at which the debugger stops that detcd-sim debug has started")
 	set.StringVar(&f.trace, "trace", "", "with -seed: write a line for each event to this `file`")
 	set.StringVar(&f.story, "story", "", "with -seed: write all that happens, for a person, to this `file`")

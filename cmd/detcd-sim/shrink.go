@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/shrink"
@@ -31,7 +32,9 @@ func shrinkCommand(args []string, out io.Writer) error {
 	path := set.String("plan", "", "shrink the failure of the plan in this `file`")
 	to := set.String("o", "", "write the plan that is left to this `file` (default: print it)")
 	procs := set.Int("procs", runtime.NumCPU(), "`processes` at a time")
-	within := set.Duration("within", time.Minute, "`time` after which it stops with what it has")
+	var within time.Duration
+	set.Var(parse.DurationFlag(&within, time.Minute), "within",
+		"`time` after which it stops with what it has")
 	set.BoolVar(&o.Mixed, "mixed", false, "as without shrink")
 	set.StringVar(&o.Without, "without", "", "as without shrink")
 	if err := set.Parse(args); err != nil {
@@ -44,13 +47,13 @@ func shrinkCommand(args []string, out io.Writer) error {
 		}
 	}
 	// Some runs are in this process, and nothing else can end one that hangs.
-	hung := time.AfterFunc(*within+hungAfter, func() {
+	hung := time.AfterFunc(within+hungAfter, func() {
 		fmt.Fprintln(os.Stderr, "detcd-sim: the run hangs, so it can't be shrunk. "+
 			"To see where, run it with -seed or -plan and press Ctrl-\\")
 		os.Exit(1)
 	})
 	defer hung.Stop()
-	plan, runs, err := makeSmall(o, *procs, *within)
+	plan, runs, err := makeSmall(o, *procs, within)
 	if err != nil {
 		return err
 	}

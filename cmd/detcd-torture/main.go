@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
+	"github.com/detcd/detcd/cmd/internal/parse"
 )
 
 // options are the command line.
@@ -44,7 +45,7 @@ func main() {
 
 // torture returns 0 if all seeds pass, 1 if not, and 2 for a wrong command line.
 func torture(ctx context.Context, args []string, out, errs io.Writer) (code int) {
-	o, err := parse(args, errs)
+	o, err := parseOptions(args, errs)
 	if errors.Is(err, flag.ErrHelp) {
 		return 0
 	}
@@ -61,7 +62,7 @@ func torture(ctx context.Context, args []string, out, errs io.Writer) (code int)
 	return code
 }
 
-func parse(args []string, errs io.Writer) (o options, err error) {
+func parseOptions(args []string, errs io.Writer) (o options, err error) {
 	flags := flag.NewFlagSet("detcd-torture", flag.ContinueOnError)
 	flags.SetOutput(errs)
 	server := flags.String("server", "detcd",
@@ -71,7 +72,8 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 		"stock etcd's `binary`: errors that it does not give are failures")
 	flags.Uint64Var(&o.seed, "seed", 1, "draws the set-up, the faults and the clients")
 	flags.IntVar(&o.seeds, "seeds", 1, "how many seeds from that one on share the time")
-	flags.DurationVar(&o.length, "for", 10*time.Minute, "how long to go on, in all")
+	flags.Var(parse.DurationFlag(&o.length, 10*time.Minute), "for",
+		"the `duration` of the whole run")
 	flags.StringVar(&o.dir, "dir", filepath.Join("tmp", "torture"),
 		"the `directory` for data, logs and reports: on the disk that is to be tried")
 	if err := flags.Parse(args); err != nil {

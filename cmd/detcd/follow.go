@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/netio/server"
 )
 
@@ -26,4 +27,13 @@ func (o options) validateFollow(cfg *server.Config) error {
 			"such as 10m")
 	}
 	return server.CheckFollow(cfg)
+}
+
+// followURLs are the endpoints of --follow, as URLs.
+func (o options) followURLs() (urls []string) {
+	secure := o.text("follow-cacert") != "" || o.text("follow-cert") != ""
+	for _, endpoint := range o.list("follow") {
+		urls = append(urls, parse.Endpoint(endpoint, secure))
+	}
+	return urls
 }

@@ -28,7 +28,7 @@ func TestFollowFlags_AreRefusedWithoutTheirSecrets(t *testing.T) {
 	ca := tlstest.NewAuthority(t, "authority").File
 	for want, args := range map[string][]string{
 		"--follow-user needs --follow":      {"--follow-user=root"},
-		"URL number 1 is not like":          {"--follow=127.0.0.1:1"},
+		"URL number 1 is not like":          {"--follow=ftp://127.0.0.1:1"},
 		"URL number 2 is not like":          {one + ",http://127.0.0.1"},
 		"has a user in it":                  {"--follow=http://root:HIDDEN@127.0.0.1:1"},
 		"is named twice":                    {one + ",http://127.0.0.1:1"},
@@ -45,6 +45,20 @@ func TestFollowFlags_AreRefusedWithoutTheirSecrets(t *testing.T) {
 		_, err := backupSettings(t, args...)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "HIDDEN") {
 			t.Errorf("%q: %v; want %q", args, err, want)
+		}
+	}
+}
+
+func TestFollow_TakesEndpointsAsEtcdctlDoes(t *testing.T) {
+	ca := tlstest.NewAuthority(t, "authority").File
+	for want, args := range map[string][]string{
+		"http://127.0.0.1:1,http://[::1]:1": {"--follow=127.0.0.1:1,[::1]:1"},
+		"https://localhost:1":               {"--follow=localhost:1", "--follow-cacert=" + ca},
+		"http://localhost:1,unix://socket":  {"--follow=http://localhost:1/,unix:socket"},
+	} {
+		cfg, err := backupSettings(t, args...)
+		if err != nil || strings.Join(cfg.Follow, ",") != want {
+			t.Errorf("%q: %q, error %v; want %s", args, cfg.Follow, err, want)
 		}
 	}
 }

@@ -32,6 +32,7 @@ func (o options) settings() (cfg server.Config, notes []string, err error) {
 		return cfg, nil, err
 	}
 	o.fill(&cfg)
+	cfg.Follow = o.followURLs()
 	if err := o.validateBackups(&cfg); err != nil {
 		return cfg, nil, err
 	}

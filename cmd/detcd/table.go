@@ -166,12 +166,12 @@ var table = []spec{
 	{group: groupOwn, name: "backup-keep", kind: kindPeriod, def: "168h0m0s", field: "BackupKeep",
 		help: "How far back the backups reach, such as 30d (0: nothing is ever removed)."},
 	{group: groupOwn, name: "backup-recipient", kind: kindList, def: "", field: "BackupRecipients",
-		help: "Public keys of age (age1...) that backups are encrypted for. " +
+		help: "Public keys (age1... or ssh-...), or files of them, that backups are encrypted for. " +
 			"The secret key of any one restores them."},
 	{group: groupOwn, name: "backup-metadata-credentials", kind: kindBool, def: "false",
 		field: "BackupMetadataCredentials",
 		help:  "Ask the cloud's metadata address for the bucket's credentials, if no others are found."},
-	{group: groupOwn, name: "follow", kind: kindList, def: "", field: "Follow",
+	{group: groupOwn, name: "follow", kind: kindList, def: "",
 		help: "Be the shadow of a running etcd: the client URLs of all its members. " +
 			"Give all members the same, and empty data directories."},
 	{group: groupOwn, name: "follow-cacert", kind: kindString, def: "", field: "FollowCACert",

@@ -18,6 +18,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -71,7 +72,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	fs.StringVar(&f.match, "match", "",
 		"only keys that fit this `pattern`: a part of a name, or with * and ? a whole name")
 	fs.Int64Var(&f.revision, "revision", 0, "the `revision` to go back to")
-	fs.StringVar(&f.to, "to", "", "the `time` to go back to: "+timeForms)
+	fs.StringVar(&f.to, "to", "", "the `time` to go back to: "+parse.TimeForms)
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only show what would change")
 	fs.BoolVar(&f.keysOnly, "keys-only", false, "show keys without their values")
 	fs.BoolVar(&f.keepNew, "keep-new", false, "leave keys alone that were not there at the revision")

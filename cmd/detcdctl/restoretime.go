@@ -6,36 +6,28 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	_ "time/tzdata" // the container image has no zone files
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// timeForms are the forms that --to takes.
-const timeForms = "10m (so long ago), 2026-12-31T23:59:59Z, or '2026-12-31 23:59:59' in this " +
-	"machine's time zone"
-
 // parseMoment reads --to. The result is a whole second, as versions record no more of their time.
 func parseMoment(text string, now time.Time) (time.Time, error) {
-	ago, err := time.ParseDuration(text)
-	moment := now.Add(-ago).Truncate(time.Second)
-	if err != nil {
-		if moment, err = time.Parse(time.RFC3339, text); err != nil {
-			moment, err = time.ParseInLocation(time.DateTime, text, now.Location())
-		}
-	}
+	moment, err := parse.Time(text, now)
 	switch {
-	case err != nil || moment.Unix() <= 0:
-		return moment, badArgs("--to %q: it takes %s", text, timeForms)
-	case moment.Nanosecond() != 0:
-		return moment, badArgs("--to %q: give whole seconds, as versions record no more", text)
-	case ago < 0 || moment.After(now):
+	case err != nil:
+		return moment, badArgs("--to %q: %v", text, err)
+	case moment.Unix() <= 0:
+		return moment, badArgs("--to %q: it takes %s", text, parse.TimeForms)
+	case moment.After(now):
 		return moment, badArgs("--to %q is in the future: it is %s now", text, stamp(now))
 	}
-	return moment, nil
+	return moment.Truncate(time.Second), nil
 }
 
 // stamp writes a time as blame does.

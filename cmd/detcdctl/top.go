@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -40,7 +41,8 @@ func (a *app) topCommand() *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&cluster, "cluster", false, "all members of the cluster, at their client URLs, instead of --endpoints")
-	c.Flags().DurationVar(&every, "interval", 2*time.Second, "how often the numbers are renewed")
+	c.Flags().Var(parse.DurationFlag(&every, 2*time.Second), "interval",
+		"how often the numbers are renewed")
 	return c
 }
 

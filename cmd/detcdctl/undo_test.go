@@ -337,7 +337,6 @@ func TestRestore_WhatItRefuses(t *testing.T) {
 		{"restore a --to=5", "it takes 10m"},
 		{"restore a --to=-1m", "in the future"},
 		{"restore a --to=2999-01-01T00:00:00Z", "in the future"},
-		{"restore a --to=2001-01-01T00:00:00.5Z", "whole seconds"},
 		{"history a b c", "one argument as key"},
 	} {
 		a, _, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS=127.0.0.1:1")

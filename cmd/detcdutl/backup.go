@@ -36,7 +36,7 @@ func (s *source) listingFlags(f *pflag.FlagSet) {
 func (s *source) readingFlags(f *pflag.FlagSet) {
 	s.listingFlags(f)
 	f.StringArrayVar(&s.options.IdentityFiles, "identity", nil,
-		"a `file` with the private age key for encrypted backups; once for each file")
+		"a `file` with the private age or SSH key for encrypted backups (-: stdin); repeatable")
 }
 
 // with opens a bucket, and gives use the histories that are asked for, the last written last.

@@ -57,6 +57,13 @@ func TestBackup_OfARealMember(t *testing.T) {
 		says(t, "restore --from", from, "--data-dir", made, "--to-time", between.Format(time.RFC3339Nano))
 		hasK(t, made, 3, "3")
 	})
+	t.Run("from a plain path, by a time as Go prints it", func(t *testing.T) {
+		made := vacant(t)
+		at := between.In(time.FixedZone("CET", 3600)).String()
+		mentions(t, says(t, "restore --from", bucket, "--data-dir", made, "--to-time", at),
+			" is "+between.UTC().Format(time.RFC3339Nano))
+		hasK(t, made, 3, "3")
+	})
 	t.Run("by revision, bumped", func(t *testing.T) {
 		const flags = "--to-revision 4 --bump-revision 100 --mark-compacted"
 		made := vacant(t)
@@ -185,7 +192,7 @@ func TestBackup_SaysWhatItNeeds(t *testing.T) {
 		"--to-revision 0":              "names no moment",
 		"--to-revision -1":             "names no moment",
 		"--to-entry 0":                 "names no moment",
-		"--to-time=":                   "it takes 2026",
+		"--to-time=":                   "it takes 10m",
 		"--compare-with a":             "--compare-with is for a data directory",
 		"--drop-lost-keys":             "--drop-lost-keys is for a data directory",
 		"--from-wal-dir a":             "--from-wal-dir is for a data directory",
@@ -198,7 +205,7 @@ func TestBackup_SaysWhatItNeeds(t *testing.T) {
 	}
 	mentions(t, refuses(t, "backup verify", urlOf(empty)), "has no backups")
 	mentions(t, says(t, "backup list", urlOf(empty)), "has no backups")
-	mentions(t, refuses(t, "backup list", empty), "file://")
+	mentions(t, refuses(t, "backup list", "bucket/prefix"), "file://")
 	if _, err := run("backup", "verify", urlOf(empty), "-w=table"); exitCode(err) != exitBadFeature {
 		t.Errorf("as a table: error %v", err)
 	}

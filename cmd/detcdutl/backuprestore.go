@@ -40,13 +40,13 @@ func (r *bucketRestore) flags() *pflag.FlagSet {
 
 // take reads the flags that go with both kinds of --from, and returns the moment; zero: the newest.
 func (r *bucketRestore) take(f *pflag.FlagSet, how atrest.WindingBack,
-	toTime string) (at offline.Moment, err error) {
+	toTime string, stderr io.Writer) (at offline.Moment, err error) {
 	if other := given(f, "from-wal-dir", "compare-with", "drop-lost-keys"); len(other) > 0 {
 		return at, fmt.Errorf("--%s is for a data directory, and --from is a URL", other[0])
 	}
 	at = offline.Moment{Revision: how.To.Revision, Index: r.entry}
 	if f.Changed("to-time") {
-		if at.Time, err = parseTime(toTime); err != nil {
+		if at.Time, err = parseTime(toTime, stderr); err != nil {
 			return at, err
 		}
 	}

@@ -5,13 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"time"
+	_ "time/tzdata" // the container image has no zone files
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/bucket"
+	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/datadir"
 )
 
 // restoreCommand makes a data directory as of an earlier point in time.
@@ -46,12 +52,12 @@ Clients that go on from before have seen later revisions. With --bump-revision N
 and watches from before are told to start over.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if bucket.IsURL(how.From) {
-				to, err := shipped.take(c.Flags(), how, at)
+			if backups, found := backupsAt(how.From); found {
+				to, err := shipped.take(c.Flags(), how, at, c.ErrOrStderr())
 				if err = cmp.Or(err, checkBump(how.RevisionBump, markCompacted)); err != nil {
 					return err
 				}
-				return shipped.run(how.From, to, out, c.ErrOrStderr())
+				return shipped.run(backups, to, out, c.ErrOrStderr())
 			}
 			if err := refuseWithDir(onlyWithURL); err != nil {
 				return err
@@ -64,7 +70,7 @@ and watches from before are told to start over.`,
 			}
 			var err error
 			if at != "" {
-				if how.To.Time, err = parseTime(at); err != nil {
+				if how.To.Time, err = parseTime(at, c.ErrOrStderr()); err != nil {
 					return err
 				}
 			}
@@ -83,14 +89,15 @@ and watches from before are told to start over.`,
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&how.From, "from", "", "data directory of a member, a copy of one, or a bucket's URL")
+	f.StringVar(&how.From, "from", "",
+		"data directory of a member, a copy of one, a bucket's URL, or a directory of backups")
 	f.AddFlagSet(onlyWithURL)
 	f.StringVar(&how.FromWALDir, "from-wal-dir", "", "the directory of that member's write-ahead log, if it is apart and was moved")
 	f.StringVar(&how.DataDir, "data-dir", "", "the data directory to make")
 	compareFlag(f, &how.Others)
 	dropFlag(f, &how.DropLost)
 	f.Int64Var(&how.To.Revision, "to-revision", 0, "the `revision` to go back to")
-	f.StringVar(&at, "to-time", "", "the `time` to go back to: 2026-12-31T23:59:59Z, or 2026-12-31 23:59:59 in the time zone of this machine")
+	f.StringVar(&at, "to-time", "", "the `time` to go back to: "+parse.TimeForms)
 	f.StringSliceVar(&how.PeerURLs, "initial-advertise-peer-urls", nil, "where other members will reach the new one, if that is elsewhere")
 	bumpFlags(f, &how.RevisionBump, &markCompacted, "that point in time")
 	_, _ = c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir") // there are such flags
@@ -111,14 +118,35 @@ func tellBumped(out io.Writer, revision int64) {
 	fmt.Fprintf(out, "The new cluster begins at revision %d. All before that is compacted.\n", revision)
 }
 
-// parseTime reads a time, to the second or more exactly.
-func parseTime(text string) (time.Time, error) {
-	if t, err := time.Parse(time.RFC3339, text); err == nil {
-		return t, nil
-	}
-	t, err := time.ParseInLocation(time.DateTime, text, time.Local)
+// parseTime reads --to-time, and tells the operator how it was understood.
+func parseTime(text string, stderr io.Writer) (time.Time, error) {
+	t, err := parse.Time(text, time.Now())
 	if err != nil {
-		return t, fmt.Errorf("--to-time %q: it takes 2026-12-31T23:59:59Z, or 2026-12-31 23:59:59", text)
+		return t, fmt.Errorf("--to-time %q: %w", text, err)
 	}
+	fmt.Fprintf(stderr, "--to-time %q is %s.\n", text, t.UTC().Format(time.RFC3339Nano))
 	return t, nil
+}
+
+// backupsAt returns what bucket.Open takes for --from, if that is a URL or a directory of backups.
+// A member's data comes first, where a directory has both.
+func backupsAt(from string) (location string, found bool) {
+	if bucket.IsURL(from) {
+		return from, true
+	}
+	dir, err := filepath.Abs(from)
+	_, hasWAL := datadir.FindLog(disk.System, from)
+	if err != nil || from == "" || hasWAL || !datadir.Vacant(disk.System, from) {
+		return "", false
+	}
+	b, err := bucket.Open(dir, bucket.Options{})
+	if err != nil {
+		return "", false
+	}
+	defer b.Close() // it is only read
+	err = b.List("", "", func(name string, _ int64) bool {
+		_, found = archive.Parse(name)
+		return !found
+	})
+	return dir, found && err == nil
 }

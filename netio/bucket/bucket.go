@@ -16,9 +16,10 @@ import (
 
 // Options are what a bucket needs beside its URL.
 type Options struct {
-	// Recipients are public keys of age. If there are any, objects are encrypted for them.
+	// Recipients are public keys of age or SSH, or files of them. If there are any,
+	// objects are encrypted for them.
 	Recipients []string
-	// IdentityFiles hold private keys of age, for reading.
+	// IdentityFiles hold private keys of age or SSH, for reading. "-" is the standard input.
 	IdentityFiles []string
 	// MetadataCredentials allows asking the cloud's metadata address for credentials.
 	MetadataCredentials bool

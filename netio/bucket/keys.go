@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"filippo.io/age"
+	"filippo.io/age/agessh"
 )
 
 // ErrNoKey says that an object is encrypted, and that none of Options.IdentityFiles opens it.
@@ -25,14 +26,9 @@ const secretKeyPrefix = "AGE-SECRET-KEY-"
 // readKeys passes on no error of age's parsers: they may quote what they were given.
 func readKeys(o Options) (k keys, err error) {
 	for i, text := range o.Recipients {
-		if strings.Contains(strings.ToUpper(text), secretKeyPrefix) {
-			return k, fmt.Errorf("recipient %d is a private key, which members must not have: "+
-				"give its public key, which `age-keygen -y FILE` prints", i+1)
-		}
-		some, err := age.ParseRecipients(strings.NewReader(strings.TrimSpace(text)))
+		some, err := readRecipients(text)
 		if err != nil {
-			return k, fmt.Errorf("recipient %d is no public key of age, or has a typing error: "+
-				"give the age1… that `age-keygen -y FILE` prints", i+1)
+			return k, fmt.Errorf("recipient %d %w", i+1, err)
 		}
 		k.recipients = append(k.recipients, some...)
 	}
@@ -42,22 +38,84 @@ func readKeys(o Options) (k keys, err error) {
 		}
 	}
 	for _, file := range o.IdentityFiles {
-		if strings.Contains(strings.ToUpper(file), secretKeyPrefix) {
-			return k, errors.New("an identity is the name of a file that holds the private key, " +
-				"not the key itself")
-		}
-		text, err := os.ReadFile(file)
+		some, err := readIdentities(file)
 		if err != nil {
-			return k, fmt.Errorf("read the identity: %w", err)
-		}
-		some, err := age.ParseIdentities(bytes.NewReader(text))
-		if err != nil {
-			return k, fmt.Errorf("%s is no file of private keys as age-keygen writes it, with "+
-				"lines that begin with %s", file, secretKeyPrefix)
+			return k, err
 		}
 		k.identities = append(k.identities, some...)
 	}
 	return k, nil
+}
+
+func isPrivateKey(text string) bool {
+	return strings.Contains(strings.ToUpper(text), secretKeyPrefix) ||
+		strings.Contains(text, "PRIVATE KEY-----")
+}
+
+// readRecipients takes public keys, or the name of a file of them.
+func readRecipients(text string) ([]age.Recipient, error) {
+	all := parseRecipients(text)
+	if all == nil && !isPrivateKey(text) {
+		content, _ := os.ReadFile(text) // its error would repeat a mistyped secret
+		text = string(content)
+		all = parseRecipients(text)
+	}
+	switch {
+	case isPrivateKey(text):
+		return nil, errors.New("is a private key, which members must not have: " +
+			"give its public key, which `age-keygen -y FILE` prints")
+	case all == nil:
+		return nil, errors.New("is no public key of age or SSH (Ed25519, RSA), nor a readable " +
+			"file of such keys: give the age1… that `age-keygen -y FILE` prints")
+	}
+	return all, nil
+}
+
+// parseRecipients reads one key a line. It returns nil if there is none, or if any is invalid.
+func parseRecipients(text string) (all []age.Recipient) {
+	for line := range strings.Lines(text) {
+		line = strings.TrimSpace(line)
+		if line == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
+		if native, err := age.ParseRecipients(strings.NewReader(line)); err == nil {
+			all = append(all, native...)
+			continue
+		}
+		ssh, err := agessh.ParseRecipient(line)
+		// The library would skip another key before this one, as an option of authorized_keys.
+		if err != nil || !strings.HasPrefix(line, "ssh-") {
+			return nil
+		}
+		all = append(all, ssh)
+	}
+	return all
+}
+
+func readIdentities(file string) (all []age.Identity, err error) {
+	var text []byte
+	switch {
+	case isPrivateKey(file):
+		return nil, errors.New("an identity is the name of a file that holds the private key, " +
+			"not the key itself")
+	case file == "-":
+		text, err = io.ReadAll(os.Stdin)
+	default:
+		text, err = os.ReadFile(file)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the identity: %w", err)
+	}
+	if ssh, err := agessh.ParseIdentity(text); err == nil {
+		return []age.Identity{ssh}, nil
+	}
+	all, err = age.ParseIdentities(bytes.NewReader(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s is no file of private keys as age-keygen writes it, with lines "+
+			"that begin with %s, nor an SSH key without a passphrase (`ssh-keygen -p -f COPY` "+
+			"removes one)", file, secretKeyPrefix)
+	}
+	return all, nil
 }
 
 // lacking says which key is wanted. An object does not tell for whom it was encrypted.
@@ -71,7 +129,7 @@ func (k keys) lacking() error {
 		if x, ok := identity.(*age.X25519Identity); ok {
 			given = append(given, x.Recipient().String())
 		} else {
-			given = append(given, "a post-quantum key") // its public key fills a page
+			given = append(given, "an SSH or post-quantum key") // its public key fills a page
 		}
 	}
 	return fmt.Errorf("%w for another key than %s: give --identity FILE, with %s", ErrNoKey,

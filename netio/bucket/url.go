@@ -28,6 +28,17 @@ type location struct {
 
 // parseURL never repeats the URL: somebody may have written a password into it.
 func parseURL(s string) (location, error) {
+	path, _, _ := strings.Cut(s, "?")
+	switch {
+	case s != strings.TrimSpace(s):
+		return location{}, errors.New("the URL of a bucket begins or ends with white space: " +
+			"remove it, or write %20 if the name really has a space")
+	case strings.Contains(path, "&region="), strings.Contains(path, "&endpoint="):
+		return location{}, errors.New("the first parameter in the URL of a bucket follows a ?, " +
+			"as in s3://BUCKET/PREFIX?region=REGION; write %26 if the prefix really has an &")
+	case filepath.IsAbs(s):
+		return location{shown: s, dir: filepath.Clean(s)}, nil
+	}
 	u, err := url.Parse(s)
 	switch {
 	case !IsURL(s), err != nil && !strings.Contains(s, "@"), err == nil && u.Fragment != "":
@@ -80,8 +91,15 @@ func parseS3(u *url.URL) (location, error) {
 	if strings.HasPrefix(at.region, "cn-") {
 		amazon = "https://s3." + at.region + ".amazonaws.com.cn"
 	}
-	e, err := url.Parse(cmp.Or(query.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"),
-		os.Getenv("AWS_ENDPOINT_URL"), amazon))
+	endpoint := cmp.Or(query.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"),
+		os.Getenv("AWS_ENDPOINT_URL"))
+	if endpoint == "" && query.Has("endpoint") { // it was not meant for Amazon
+		return at, errors.New("?endpoint= is empty: give HOST:PORT, or remove it for Amazon S3")
+	}
+	if endpoint != "" && !strings.Contains(endpoint, "://") {
+		endpoint = "https://" + endpoint
+	}
+	e, err := url.Parse(cmp.Or(endpoint, amazon))
 	if err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Host == "" || e.User != nil ||
 		strings.Trim(e.Path, "/") != "" || e.RawQuery != "" {
 		return at, errors.New("the endpoint of a bucket (?endpoint=, AWS_ENDPOINT_URL_S3 or " +

@@ -11,11 +11,9 @@ import (
 	"flag"
 	"io"
 	"os"
-	"os/signal"
 	"runtime"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/mattn/go-isatty"
@@ -30,6 +28,7 @@ import (
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/call"
 )
 
 // stopTimeout bounds a graceful stop: leadership is handed over and requests under way are answered within it.
@@ -215,35 +214,39 @@ func isTerminal(w io.Writer) bool {
 	return ok && isatty.IsTerminal(f.Fd())
 }
 
-// serve runs the server until a signal or a failure ends it, and returns the exit code.
-func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int {
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+// serveOnce runs one server, and returns an exit code or mustRejoin. A signal ends starting.
+func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Config,
+	theirs *chart.Environment, logger *zap.Logger) int {
 	pacing, rest := context.WithCancel(context.Background())
 	defer rest()
 	go pace(pacing)
 	if !cfg.Profiles {
 		runtime.MemProfileRate = 0 // nobody can ask for the samples, which take a megabyte
 	}
-	starting, cancel := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	protector := theirs.Protector(&cfg)
 	var s *server.Server
 	err := theirs.Begin(starting, &cfg)
 	if err == nil {
 		s, err = server.StartWithin(starting, cfg)
 	}
-	stopped := starting.Err() != nil
-	cancel()
-	if err != nil && stopped {
+	if err != nil && starting.Err() != nil {
 		logger.Info("received signal before the member was started")
 		return exitOK
+	}
+	removed := errors.Is(err, node.ErrRemoved) || errors.Is(err, call.ErrRemovedBefore)
+	if removed && theirs.CanRejoin(&cfg) {
+		return mustRejoin
 	}
 	if err != nil {
 		logger.Warn("failed to start", zap.Error(err))
 		return exitFailed
 	}
 	go func() {
-		<-s.Ready()
+		select {
+		case <-s.Ready():
+		case <-pacing.Done():
+			return
+		}
 		if s.HasLargeValues() {
 			giveBackStart()
 		}
@@ -254,6 +257,9 @@ func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int
 	}()
 	select {
 	case err := <-s.Failed():
+		if errors.Is(err, node.ErrRemoved) && theirs.CanRejoin(&cfg) {
+			return closeRemovedPod(s, signals, logger)
+		}
 		if errors.Is(err, node.ErrRemoved) {
 			logger.Warn("the member has been permanently removed from the cluster; it stops. To bring the machine back, add it as a new member with an "+
 				"empty data directory", zap.String("data-dir", cfg.DataDir), zap.Error(err)) // the error knows whether the disk was lost

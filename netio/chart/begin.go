@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -19,7 +18,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/node/datadir"
 )
 
 const (
@@ -33,16 +34,10 @@ const (
 // Begin says where a member without data gets it from. If its cluster runs, that is the cluster: a pod that is new there is added first. If it does not run, a new cluster begins, with a snapshot
 // if there is one. A member that has data keeps it, whatever there is to restore.
 func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
-	if e == nil {
+	if e == nil || !datadir.Vacant(disk.System, c.DataDir) {
 		return nil
 	}
-	if left, err := os.ReadDir(c.DataDir); len(left) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil // the server says what is wrong with it
-	}
-	snapshot, err := e.newest(c.JoinExisting)
-	if err != nil {
-		return err
-	}
+	snapshot, unreadable := e.newest(c.JoinExisting) // no obstacle to joining a running cluster
 	asked := time.Now()
 	for round := 1; ; round++ {
 		joined, err := e.join(ctx, c)
@@ -52,11 +47,16 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 		case errors.Is(err, errRunning) || c.JoinExisting && (snapshot == "" || time.Since(asked) < lostAfter):
 		case snapshot != "":
 			return restore(snapshot, c)
+		case unreadable == nil && e.snapshots != "":
+			c.Logger.Warn("ETCD_DISASTER_RECOVERY found no snapshot db-*; starting without data",
+				zap.String("path", e.snapshots))
+			return nil
 		default:
-			return nil // a cluster begins
+			return unreadable // else a cluster begins
 		}
 		if round&(round-1) == 0 { // ever more seldom
-			c.Logger.Warn("waiting for the cluster that this pod joins", zap.Error(err))
+			c.Logger.Warn("waiting for the cluster that this pod joins",
+				zap.Error(errors.Join(err, unreadable)))
 		}
 		select {
 		case <-time.After(pause):
@@ -70,12 +70,16 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 // has existed. Their names begin with the time.
 func (e *Environment) newest(existed bool) (string, error) {
 	if e.snapshots != "" {
-		taken, err := filepath.Glob(filepath.Join(e.snapshots, "db-*"))
+		taken, err := os.ReadDir(e.snapshots)
 		if err != nil {
-			return "", fmt.Errorf("ETCD_SNAPSHOTS_DIR: %w", err)
+			return "", fmt.Errorf("ETCD_DISASTER_RECOVERY can't look for snapshots: %w; mount the "+
+				"directory, or correct ETCD_SNAPSHOTS_DIR", err)
 		}
-		if len(taken) > 0 {
-			return slices.Max(taken), nil
+		for _, file := range slices.Backward(taken) {
+			// An interrupted `snapshot save` leaves NAME.part.
+			if strings.HasPrefix(file.Name(), "db-") && !strings.HasSuffix(file.Name(), ".part") {
+				return filepath.Join(e.snapshots, file.Name()), nil
+			}
 		}
 	}
 	if existed {
@@ -118,14 +122,9 @@ func (e *Environment) join(ctx context.Context, c *server.Config) (bool, error) 
 		return false, err
 	}
 	own := urls(c)
-	members := list.Members
-	if !slices.ContainsFunc(members, func(m *pb.Member) bool { return reachedAt(m, own) }) {
-		added, err := client.MemberAddAsLearner(ctx, own)
-		if err != nil {
-			return false, fmt.Errorf("%w: %w", errRunning, err)
-		}
-		c.Logger.Info("this pod was added to the cluster", zap.String("member-id", strconv.FormatUint(added.Member.ID, 16)))
-		members = added.Members
+	members, err := enroll(ctx, client, c, list.Members)
+	if err != nil {
+		return false, err
 	}
 	var cluster []string
 	for _, m := range members {
@@ -141,6 +140,22 @@ func (e *Environment) join(ctx context.Context, c *server.Config) (bool, error) 
 	}
 	c.JoinExisting, c.InitialCluster = true, strings.Join(cluster, ",")
 	return true, nil
+}
+
+// enroll adds this pod as a learner, unless it is among the members. It returns all members.
+func enroll(ctx context.Context, client *clientv3.Client, c *server.Config,
+	members []*pb.Member) ([]*pb.Member, error) {
+	own := urls(c)
+	if slices.ContainsFunc(members, func(m *pb.Member) bool { return reachedAt(m, own) }) {
+		return members, nil
+	}
+	added, err := client.MemberAddAsLearner(ctx, own)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errRunning, err)
+	}
+	c.Logger.Info("this pod was added to the cluster",
+		zap.String("member-id", strconv.FormatUint(added.Member.ID, 16)))
+	return added.Members, nil
 }
 
 func urls(c *server.Config) (all []string) {

@@ -51,6 +51,20 @@ echo 127.0.1.4 ` + added.host + ` >> hosts
 until [ "$(voters)" = 4 ]; do sleep 1; done
 ETCDCTL_ENDPOINTS=http://` + added.host + `:2379 detcdctl get from | grep 'the snapshot'
 `
+	// Scale down and up. The removed pod must idle, then come back with the volume that it kept.
+	story += `pod=$!
+id=$(detcdctl member list | grep etcd-3 | cut -d, -f1)
+until detcdctl member remove $id; do sleep 1; done
+until grep 'scale the StatefulSet down' 3.log; do sleep 0.2; done
+kill $pod
+wait $pod
+[ "$(detcdctl member list | wc -l)" = 3 ]
+detcdctl put while away
+` + added.command("127.0.1.4") + `2> 3.log &
+until [ "$(voters)" = 4 ]; do kill -0 $!; sleep 1; done
+ETCDCTL_ENDPOINTS=http://` + added.host + `:2379 detcdctl get while | grep away
+[ -n "$(ls volume-etcd-3/data/removed-$id/member/wal)" ]
+`
 	if full {
 		story += `kill -9 $(jobs -p | sed -n 2p)
 old=$(detcdctl member list | grep etcd-1)

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/chart"
+	"github.com/detcd/detcd/netio/server"
+)
+
+// mustRejoin is what serveOnce returns, instead of an exit code, for a pod of the chart that was
+// started with the data of a removed member.
+const mustRejoin = -1
+
+// serve runs the server until a signal or a failure ends it, and returns the exit code.
+func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int {
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer cancel()
+	for {
+		code := serveOnce(ctx, signals, cfg, theirs, logger)
+		if code != mustRejoin {
+			return code
+		}
+		err := theirs.Rejoin(ctx, &cfg)
+		if ctx.Err() != nil {
+			logger.Info("received signal before the member was started")
+			return exitOK
+		}
+		if err != nil {
+			logger.Warn("failed to start", zap.Error(err))
+			return exitFailed
+		}
+	}
+}
+
+// closeRemovedPod closes the server of a pod whose member was removed. If it was serving, a
+// scale-down is under way, and the pod waits for that. Had it exited, Kubernetes would restart it,
+// it would rejoin, and the scale-down would take a voter away.
+func closeRemovedPod(s *server.Server, signals <-chan os.Signal, logger *zap.Logger) int {
+	defer s.Close(expired()) // the member has stopped already
+	select {
+	case <-s.Ready():
+	default:
+		return mustRejoin
+	}
+	logger.Warn("the member has been permanently removed from the cluster; scale the " +
+		"StatefulSet down, or restart this pod to rejoin under a new id")
+	s.Quarantine()
+	logger.Info("received signal; shutting down", zap.Stringer("signal", <-signals))
+	return exitOK
+}

@@ -1,0 +1,116 @@
+package chart
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/port"
+)
+
+// errWrongVolume is a reason not to rejoin that no retry cures.
+var errWrongVolume = errors.New("this pod's volume does not fit the running cluster")
+
+// CanRejoin reports whether the member is a pod that knows other pods, as Rejoin requires.
+func (e *Environment) CanRejoin(c *server.Config) bool { return e != nil && len(e.others(c)) > 0 }
+
+// Rejoin is for a stopped member that was removed from its cluster: a StatefulSet keeps the volumes
+// when it scales down. It adds the pod under a new id, and sets the old data aside.
+//
+// The directory goes from the old identity to the new one in one crash-safe exchange. It is never
+// vacant, so no restart can bootstrap a second cluster or restore a snapshot there.
+func (e *Environment) Rejoin(ctx context.Context, c *server.Config) (err error) {
+	dir, err := disk.OpenDir(c.DataDir, disk.DirOptions{WALDir: c.WALDir})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dir.Close()) }()
+	old, _, err := boot.IdentityIn(disk.System, c.DataDir)
+	if err != nil {
+		return err
+	}
+	who, err := e.awaitSuccessor(ctx, c, old)
+	if err != nil {
+		return err
+	}
+	fresh, err := dir.Fresh(false)
+	if err != nil {
+		return err
+	}
+	if err := boot.WriteIdentity(disk.System, fresh.Notes, who); err != nil {
+		return err
+	}
+	kept, err := dir.Exchange(fmt.Sprintf("removed-%x", uint64(old.Self)))
+	if err != nil {
+		return err
+	}
+	c.Logger.Warn("this pod's member was removed; it rejoins under a new id, and keeps the old data",
+		zap.Strings("kept-in", kept))
+	return nil
+}
+
+func (e *Environment) awaitSuccessor(ctx context.Context, c *server.Config,
+	old boot.Identity) (boot.Identity, error) {
+	for round := 1; ; round++ {
+		who, err := e.successor(ctx, c, old)
+		if err == nil || errors.Is(err, errWrongVolume) {
+			return who, err
+		}
+		if round&(round-1) == 0 { // at powers of two
+			c.Logger.Warn("waiting for the cluster that this pod rejoins", zap.Error(err))
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return who, ctx.Err()
+		}
+	}
+}
+
+// successor adds the member that replaces old, or finds the one that an earlier attempt added.
+func (e *Environment) successor(ctx context.Context, c *server.Config,
+	old boot.Identity) (who boot.Identity, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	client, err := e.client(ctx, c, e.others(c))
+	if err != nil {
+		return who, err
+	}
+	defer client.Close()
+	list, err := client.MemberList(ctx)
+	if err != nil {
+		return who, err
+	}
+	who.Cluster = list.Header.ClusterId
+	if who.Cluster != old.Cluster {
+		return who, fmt.Errorf("%w: it belongs to cluster %x, the other pods to %x; move %s away "+
+			"to join them", errWrongVolume, old.Cluster, who.Cluster, c.DataDir)
+	}
+	members, err := enroll(ctx, client, c, list.Members)
+	if err != nil {
+		return who, err
+	}
+	for _, m := range members {
+		id := port.MemberID(m.ID)
+		switch {
+		case !reachedAt(m, urls(c)):
+			who.Joins = append(who.Joins, node.Peer{ID: id, Name: m.Name, PeerURLs: m.PeerURLs})
+		case m.Name != "" || id == old.Self: // it may have voted, so its id can't be reused
+			return who, fmt.Errorf("%w: member %x has run at its peer URLs; mount that member's "+
+				"volume, or move %s away", errWrongVolume, m.ID, c.DataDir)
+		default:
+			who.Self = id
+		}
+	}
+	if who.Self == 0 {
+		return who, errRunning
+	}
+	return who, nil
+}

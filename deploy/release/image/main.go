@@ -198,7 +198,9 @@ func addPrograms(files *files, dir string) error {
 		}
 		files.file("usr/local/bin/"+p[0], 0o755, content)
 		if p[1] != "" {
-			files.add(tar.Header{Typeflag: tar.TypeSymlink, Name: "usr/local/bin/" + p[1], Linkname: p[0], Mode: 0o777}, nil)
+			// A hard link: installers fetch etcdctl with `docker cp`, which follows no symlink.
+			files.add(tar.Header{Typeflag: tar.TypeLink, Name: "usr/local/bin/" + p[1],
+				Linkname: "usr/local/bin/" + p[0], Mode: 0o755}, nil)
 		}
 	}
 	return nil

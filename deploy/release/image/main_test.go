@@ -137,11 +137,14 @@ func check(t *testing.T, img v1.Image, arch, user string) {
 		} else if err != nil {
 			t.Fatal(err)
 		}
+		if header.Typeflag == tar.TypeSymlink {
+			t.Errorf("%s is a symlink, which dangles after `docker cp`", header.Name)
+		}
 		content, _ := io.ReadAll(archive)
 		found["/"+strings.TrimSuffix(header.Name, "/")] = header.Linkname + string(content)
 	}
 	for _, p := range programs {
-		if !strings.HasSuffix(found["/usr/local/bin/"+p[0]], p[0]+" for "+arch) || p[1] != "" && found["/usr/local/bin/"+p[1]] != p[0] {
+		if !strings.HasSuffix(found["/usr/local/bin/"+p[0]], p[0]+" for "+arch) || p[1] != "" && found["/usr/local/bin/"+p[1]] != "usr/local/bin/"+p[0] {
 			t.Errorf("%s: %s has %d bytes of another program, and %s leads to %q", arch, p[0], len(found["/usr/local/bin/"+p[0]]), p[1], found["/usr/local/bin/"+p[1]])
 		}
 	}

@@ -72,3 +72,18 @@ func read(t testing.TB, path string) string {
 	}
 	return string(content)
 }
+
+// ProtectSystem=strict makes every directory read-only that the unit does not list.
+func TestUnit_AllowsTheDocumentedBackupDirectory(t *testing.T) {
+	unit := read(t, "systemd/detcd.service")
+	page := read(t, "../docs/backups.md")
+	examples := regexp.MustCompile(`file://(/[a-z/]+)`).FindAllStringSubmatch(page, -1)
+	if len(examples) == 0 {
+		t.Fatal("the page has no example of a directory")
+	}
+	for _, example := range examples {
+		if !strings.Contains(unit, "\nReadWritePaths=-"+example[1]+"\n") {
+			t.Errorf("the service can't write to %s", example[1])
+		}
+	}
+}

@@ -117,3 +117,61 @@ func TestOldCopy_StaysRefusedAndLosesNoWrite(t *testing.T) {
 	c.awaitServing()
 	equalMembers(t, c, acked)
 }
+
+// wipeAndRefuse leaves a member with an empty WAL and a verdict.
+func (m *member) wipeAndRefuse() {
+	m.t.Helper()
+	m.kill()
+	noError(m.t, os.RemoveAll(m.dir))
+	m.isRefused("has already been bootstrapped")
+}
+
+// The operator looks for the lost WAL, as the refusal advises, and tries the wrong one.
+func TestVerdict_SurvivesAStartWithTheWrongWAL(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	c := startCluster(t, 3)
+	equalMembers(t, c, putSome(t, c, "old", 3))
+	wiped := c.members[2]
+	wiped.wipeAndRefuse()
+	for _, m := range c.members {
+		m.kill()
+	}
+	flags := wiped.flags
+	wiped.flags = append(wiped.flags, "--wal-dir", c.members[1].walDir())
+	wiped.isRefused("that belong together")
+	wiped.flags = flags
+	wiped.isRefused("An earlier start recorded this")
+}
+
+// After a restore no peer remembers that the refused member has ever run.
+func TestVerdict_IsRepairedAfterThePeersWereRestored(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	c := startCluster(t, 3)
+	acked := putSome(t, c, "old", 30)
+	equalMembers(t, c, acked)
+	file := filepath.Join(t.TempDir(), "backup")
+	c.members[0].saveTo(etcdctlBinary, file)
+	wiped := c.members[2]
+	wiped.wipeAndRefuse()
+
+	var all []string
+	for _, m := range c.members {
+		m.kill()
+		all = append(all, m.name+"="+m.peerURL())
+	}
+	for _, m := range c.others(wiped) {
+		noError(t, os.RemoveAll(m.dir))
+		runs(t, ownUtl(t), "snapshot", "restore", file, "--data-dir", m.dir, "--name", m.name,
+			"--initial-cluster", strings.Join(all, ","), "--initial-cluster-token", "e2e",
+			"--initial-advertise-peer-urls", m.peerURL())
+		m.start()
+	}
+	c.members[0].awaitServing()
+	wiped.flags = append(wiped.flags, "--repair-from-peers")
+	wiped.start()
+	c.awaitServing()
+	awaitReplaced(t, wiped, 0)
+	equalMembers(t, c, acked)
+}

@@ -91,8 +91,8 @@ func (s *Start) readVerdict() (*verdict, error) {
 	return v, nil
 }
 
-// enforceVerdict refuses the start if an earlier one found this data stale. It removes a verdict
-// on data that has been replaced since.
+// enforceVerdict refuses the start if an earlier one found this data stale. A verdict on data that
+// seems replaced stays until Open succeeds: the WAL may just be unreadable, or another member's.
 func (s *Start) enforceVerdict(who Identity) error {
 	v, err := s.readVerdict()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -109,7 +109,7 @@ func (s *Start) enforceVerdict(who Identity) error {
 			"docs/surgery.md. To give up the cluster's data and bootstrap an empty one, stop all "+
 			"members and delete their data directories", v)
 	case v.empty || !sameMember:
-		return s.clearVerdict()
+		return nil
 	case s.ForceNewCluster && !s.Machine.Exists(s.notePath(forcedName)):
 		return nil // forceNewCluster clears the verdict once no peer relies on this member
 	}

@@ -202,6 +202,9 @@ func (s *Start) Open(who Identity, c node.Config, ports node.Ports) (*node.Membe
 	if err == nil {
 		err = s.Dir.Opened()
 	}
+	if err == nil {
+		err = s.clearVerdict() // see enforceVerdict
+	}
 	if err != nil {
 		return nil, errors.Join(err, m.CloseFiles())
 	}

@@ -199,7 +199,7 @@ func (s *Start) reopen(err error) error {
 		}
 		return err
 	}
-	if s.lost(0) == nil {
+	if s.lost(0, 0) == nil {
 		return fmt.Errorf("%w; --repair-from-peers does not help: no other member answers that knows this one", err)
 	}
 	if err := s.Machine.MakeDir(s.WALDir); err != nil {
@@ -216,7 +216,8 @@ func (s *Start) whomToReplace(self port.MemberID, cluster uint64, damage error) 
 	case err != nil || before != nil && before.old == self && damage != nil:
 		return before, err
 	case !s.known || damage == nil:
-		if r = s.lost(self); r == nil || before != nil && before.old == r.old {
+		r = s.lost(self, s.wipedMember(self))
+		if r == nil || before != nil && before.old == r.old {
 			return before, nil // the others may have done their part, and this member not its own
 		}
 	default:
@@ -309,8 +310,9 @@ func (s *Start) aboutOld(self port.MemberID, cluster uint64) (*repair, error) {
 // lost finds out whether a member without any data has lived: others know one with its peer URLs,
 // or its id, that was started. Nil: it has not, or nobody answers. Then it is new as far as one can
 // tell, and the start goes on: what is wrong with the flags is found there, too. self is 0 where no
-// start has found it out.
-func (s *Start) lost(self port.MemberID) *repair {
+// start has found it out. wiped, unless 0, has lived even if the peers have forgotten that, as
+// after a restore.
+func (s *Start) lost(self, wiped port.MemberID) *repair {
 	urls, own, err := s.peersToAsk()
 	if err != nil {
 		return nil
@@ -322,7 +324,7 @@ func (s *Start) lost(self port.MemberID) *repair {
 		}
 		for _, m := range members {
 			known := m.GetID() == uint64(self) && len(m.GetClientURLs()) > 0
-			if known || lived(m, own) {
+			if known || lived(m, own) || wiped != 0 && m.GetID() == uint64(wiped) {
 				return s.repairOf(cluster, m)
 			}
 		}

@@ -91,6 +91,16 @@ func (s *Start) readVerdict() (*verdict, error) {
 	return v, nil
 }
 
+// wipedMember returns this member's id if a verdict says that it has lost its data, and else 0.
+// self is 0 where the directory has no identity.
+func (s *Start) wipedMember(self port.MemberID) port.MemberID {
+	v, err := s.readVerdict() // enforceVerdict reports an unreadable one
+	if err != nil || !v.empty || self != 0 && self != v.member {
+		return 0
+	}
+	return v.member
+}
+
 // enforceVerdict refuses the start if an earlier one found this data stale. A verdict on data that
 // seems replaced stays until Open succeeds: the WAL may just be unreadable, or another member's.
 func (s *Start) enforceVerdict(who Identity) error {

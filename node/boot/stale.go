@@ -123,8 +123,9 @@ func (s *Start) enforceVerdict(who Identity) error {
 	case s.ForceNewCluster && !s.Machine.Exists(s.notePath(forcedName)):
 		return nil // forceNewCluster clears the verdict once no peer relies on this member
 	}
-	return fmt.Errorf("%w. An earlier start recorded this in %s. If the other members are lost for "+
-		"good, see docs/surgery.md", v, s.verdictPath())
+	return fmt.Errorf("%w. An earlier start recorded this in %s. If you are restoring the cluster, "+
+		"stop all members first, and then restore each one again. If the other members are lost "+
+		"for good, see docs/surgery.md", v, s.verdictPath())
 }
 
 func (s *Start) clearVerdict() error {

@@ -111,6 +111,8 @@ var allAdvice = []advice{
 	{"node/standstill.go", "detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[4]d --drop-lost-keys", "an old entry depends on a value that is lost", "cmd/detcdutl TestLostValues_NoCommandGuessesWhatAnEntryHasDone"},
 	{"node/boot/refusal.go", "detcdctl member add", "a member with its data was removed by somebody", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"node/boot/refusal.go", "--repair-from-peers", "a member's data is damaged, or its log is gone", "netio/server TestRepairFromPeers_AfterRefusedStarts"},
+	{"node/boot/stale.go", "--repair-from-peers", "an earlier start found the data missing", "netio/e2e TestVerdict_IsRepairedAfterThePeersWereRestored"},
+	{"node/sane.go", "--repair-from-peers", "the data is an old copy", "netio/e2e TestOldCopy_StaysRefusedAndLosesNoWrite"},
 	{"node/boot/repair.go", "--repair-from-peers", "a part of the data directory is gone", "netio/server TestRepairFromPeers_AfterRefusedStarts"},
 	{"node/boot/repair.go", "detcdctl member add", "a damaged member was removed by somebody", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"node/boot/repair.go", "detcdctl member list", "a repair was cut off, and its flag is dropped",

@@ -144,6 +144,7 @@ func TestPages_Corruption(t *testing.T) {
 		around: [][2]string{
 			{"member remove", "n=3\n" + removing},
 			{"snapshot save", "ETCDCTL_ENDPOINTS=127.0.0.1:2379 COMMAND"}, // of the member whose files are gone
+			{"detcdutl recover", "cp -r m1 DIR\nCOMMAND"},                 // TestTornCopy_ checks the data
 			{"endpoint hashkv", "export ETCDCTL_ENDPOINTS=127.0.0.1:2379\nuntil COMMAND; do sleep 0.2; done"},
 		},
 	}.try(t)

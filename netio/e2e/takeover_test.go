@@ -149,11 +149,13 @@ func TestGuard_MovesWhenTheFormatIsRaised(t *testing.T) {
 		_, err := os.Stat(filepath.Join(snap, "db"))
 		return err
 	}
-	for _, m := range c.members[:2] { // nobody knows yet what the third one reads
-		m.start()
-	}
-	m.awaitServing()
-	hosted{member: m}.put("v")
+	m.start() // without a quorum the format stays the oldest
+	eventually(t, "it waits for its peers", func() error {
+		if !strings.Contains(m.logText(), "it waits for more of the other members") {
+			return errors.New("not in its log")
+		}
+		return nil
+	})
 	if moved() == nil {
 		t.Fatal("the guard has moved, and an earlier build may still come back")
 	}

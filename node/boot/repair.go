@@ -169,7 +169,7 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 			}
 			s.Logger.Log(port.Warn, "the data of this member is damaged or lost; its cluster is asked "+
 				"to put a new member in its place", about...)
-			if err := s.recordLoss(r); err != nil {
+			if err := s.recordLoss(r, damage); err != nil {
 				return nil, err
 			}
 		}

@@ -59,9 +59,10 @@ func (s *Start) RecordFailure(failure error) error {
 }
 
 // recordLoss persists that peers know the member which a repair is about to replace, if its WAL is
-// empty. The repair may wait for a quorum, and be interrupted.
-func (s *Start) recordLoss(r *repair) error {
-	if !s.emptyWAL() {
+// empty. The repair may wait for a quorum, and be interrupted. Damage proves no loss, as the member
+// may never have had an entry, and it refuses the next start by itself.
+func (s *Start) recordLoss(r *repair, damage error) error {
+	if damage != nil || !s.emptyWAL() {
 		return nil
 	}
 	reason := fmt.Sprintf("member %x %v, and its data is missing. Put its data directory back, or "+

@@ -16,8 +16,11 @@ const (
 
 // age moves small values of old history to the files, as far as history takes more memory than
 // Limits.HistoryBytes.
+//
+// It waits while a snapshot is written. A value that is replaced by now may be its key's newest in
+// the snapshot, which must have it whole: later entries read short values without findings.
 func (v *valueFiles) age() {
-	if !v.ready() {
+	if !v.ready() || v.saving() {
 		return
 	}
 	keep := v.config.Limits.HistoryBytes

@@ -128,7 +128,7 @@ func newMember(config Config, ports Ports) *Member {
 		unshipped: m.shipper.unshipped}
 	m.shipper = shipper{core: c, views: &m.views, entries: m.entries, writer: &m.writer,
 		propose: m.proposals.proposeNote, bases: bases{core: c}}
-	m.values = valueFiles{core: c, saving: m.snapshots.saving, machine: &m.machine, writer: &m.writer}
+	m.values = valueFiles{core: c, saving: m.snapshots.writing, machine: &m.machine, writer: &m.writer}
 	m.collector = collector{core: c, machine: &m.machine, values: &m.values, past: &m.past, retention: &m.retention, snapshots: &m.snapshots, transfers: &m.transfers}
 	m.snapshots = snapshots{core: c, views: &m.views, writer: &m.writer, retention: &m.retention, past: &m.past, values: &m.values, receiving: m.transfers.receiver.Expecting}
 	m.stop = stop{core: c, writer: &m.writer, handOver: m.raft.handOver, shutDown: m.shutDown}

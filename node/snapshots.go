@@ -90,6 +90,9 @@ func (s *snapshots) sweep() error {
 // saving says whether a snapshot is being written.
 func (s *snapshots) saving() bool { return s.busy }
 
+// writing is saving without the wait for the WAL, so it is false between back-to-back snapshots.
+func (s *snapshots) writing() bool { return s.file != nil }
+
 // pending says whether one is to be taken, or is being written.
 func (s *snapshots) pending() bool { return s.asked || s.busy }
 

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -54,6 +56,14 @@ func (d *slowSnapshots) next() {
 	})
 }
 
+func (s *seat) beginSlowSnapshot() {
+	ports := &s.member.ports
+	slow := &slowSnapshots{Disk: ports.SnapshotDisk, clock: ports.Clock}
+	ports.SnapshotDisk = slow
+	ports.SnapshotLane = slow
+	s.turn(s.member.snapshots.renew)
+}
+
 // inSlowSnapshots returns a cluster whose members have all begun a snapshot of about 10 s.
 func inSlowSnapshots(t *testing.T) (*cluster, *seat) {
 	c := newCluster(t, 3, func(c *Config) {
@@ -70,11 +80,7 @@ func inSlowSnapshots(t *testing.T) (*cluster, *seat) {
 	l.apply(putValue("large", incompressible(0, 3000))) // leaves the memory during the snapshot
 	c.run(2 * tick)
 	for _, s := range c.seats {
-		ports := &s.member.ports
-		slow := &slowSnapshots{Disk: ports.SnapshotDisk, clock: ports.Clock}
-		ports.SnapshotDisk = slow
-		ports.SnapshotLane = slow
-		s.turn(s.member.snapshots.renew)
+		s.beginSlowSnapshot()
 	}
 	return c, l
 }
@@ -116,5 +122,44 @@ func TestSnapshotSteps_CloseDiscardsAnUnfinishedFile(t *testing.T) {
 	err := l.member.CloseFiles()
 	if left := l.names("snap-"); err != nil || len(left) > 0 {
 		t.Errorf("files %v are left, error %v", left, err)
+	}
+}
+
+// A short value is replaced while a snapshot is written in which it is still the newest. Entries
+// compare short values without findings, so replaying them must not depend on a value file.
+func TestSnapshotSteps_ReplayNeedsNoAgedValue(t *testing.T) {
+	c := newCluster(t, 1, func(c *Config) {
+		c.Limits.HistoryBytes = 1
+		c.Limits.SnapshotBlockBytes = 64
+		c.Limits.SnapshotFillBytes = 64
+		c.ScrubInterval = time.Hour
+	})
+	s := c.leader().raised()
+	const keys = 100
+	key := func(i int) string { return fmt.Sprint("k", i) }
+	old := strings.Repeat("v", 200)
+	for i := range keys {
+		s.apply(putValue(key(i), old))
+	}
+	s.beginSlowSnapshot()
+	for i := range keys {
+		swap := putIf(pb.Compare_EQUAL)
+		swap.Txn.Compare[0].Key = []byte(key(i))
+		swap.Txn.Compare[0].TargetUnion = &pb.Compare_Value{Value: []byte(old)}
+		swap.Txn.Success[0].GetRequestPut().Key = []byte(key(i))
+		s.apply(swap)
+	}
+	if !s.member.snapshots.saving() {
+		t.Fatal("the snapshot has ended before the values were replaced")
+	}
+	c.run(15 * time.Second)
+	if s.spoil(1) == 0 {
+		t.Fatal("no value has aged")
+	}
+	s.kill()
+	s.open()
+	c.run(time.Minute)
+	if got := s.member.machine.Revision(); s.failed != nil || got != 1+2*keys {
+		t.Errorf("revision %d, want %d; the member has ended with %v", got, 1+2*keys, s.failed)
 	}
 }

@@ -196,7 +196,7 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 		newborn.heardFrom(from)
 		return nil // lost: it will be sent again
 	}
-	if kind != kindRaft && m.eras.isApart(from) || kind != kindValue && m.standstill.on() {
+	if kind != kindRaft && m.eras.isApart(from) || m.standstill.drops(kind) {
 		return nil
 	}
 	switch kind {

@@ -38,6 +38,11 @@ type standstill struct {
 // on says whether the member stands still.
 func (s *standstill) on() bool { return s.entries != nil }
 
+// drops says whether a peer's message is ignored. Renewals are not, because leases go on expiring.
+func (s *standstill) drops(kind byte) bool {
+	return s.on() && kind != kindValue && kind != kindLease
+}
+
 var markStandstill = mark.Staged("a member stands still, as an entry without findings depends on a damaged value")
 
 // standstillTicks is how long a member stands still while no value comes. Those that have not

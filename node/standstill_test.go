@@ -240,3 +240,25 @@ func TestStandstill_OwnWriteAdvancesTheCommitIndex(t *testing.T) {
 		}
 	}
 }
+
+// A lease's deadline passes during its leader's standstill, after a follower forwarded a renewal.
+func TestStandstill_AForwardedRenewalHoldsItsLease(t *testing.T) {
+	c, l := withColdValue(t, 3, format.Authors)
+	l.apply(grant(7, 3))
+	c.run(3*time.Second - 4*tick)
+	spoilCold(l)
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == kindValue }
+	f := c.seat(2)
+	f.propose(putIf(pb.Compare_EQUAL))
+	c.until("the leader stands still", l.member.standstill.on)
+	o := f.renew(7)
+	c.run(5 * tick)
+	if o.come() || !l.member.standstill.on() {
+		t.Fatalf("answered: %v; standstill: %v", o.come(), l.member.standstill.on())
+	}
+	c.lose = nil
+	c.run(2 * time.Second)
+	if o.value != 3 || !f.has(7) {
+		t.Errorf("TTL %d, error %v; the lease exists: %v", o.value, o.err, f.has(7))
+	}
+}

@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	"bytes"
+	"cmp"
 	"sort"
 
 	"github.com/detcd/detcd/statemachine/store"
@@ -15,7 +16,25 @@ import (
 // value that is not as it was written, a ValueError. Outside.Damaged is told of each. The view must
 // be pinned. Any goroutine may call it, and waits for the disk.
 func (v *View) CheckValues(from uint32, bytes int64) (next uint32, err error) {
-	return v.keys.store.CheckValues(v.retired, from, bytes)
+	next, err = v.keys.store.CheckValues(v.retired, from, bytes)
+	if next == 0 {
+		err = cmp.Or(err, v.checkCompactedRevision())
+	}
+	return next, err
+}
+
+// checkCompactedRevision reads the values that the compacted revision wrote and then deleted.
+// Watches and backups still need them, but no key leads to them.
+func (v *View) checkCompactedRevision() (first error) {
+	rev := v.keys.compacted
+	for i := v.log.Find(rev); i < v.log.End() && v.log.At(i).Main() == rev; i++ {
+		ver := v.log.At(i)
+		if !ver.Deleted() && v.keys.lastBefore(ver.Key(), rev+1) != ver {
+			_, err := v.keys.store.Whole(ver)
+			first = cmp.Or(first, err)
+		}
+	}
+	return first
 }
 
 // madeAt returns a key's version that was made at a revision; nil: it is not there.

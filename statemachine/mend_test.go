@@ -72,6 +72,10 @@ func TestMend_FindsWhatTheCompactedRevisionPutAndDeleted(t *testing.T) {
 	if err != nil || kv == nil || g.m.Lacks(key, at) == 0 {
 		t.Fatalf("the value is %q, and %d bytes are in files: %v", kv, g.m.Lacks(key, at), err)
 	}
+	g.files.lost = true
+	if _, err := g.m.Publish().CheckValues(0, 1<<20); err == nil {
+		t.Error("the scrub does not find the damage")
+	}
 	if !g.m.Mend(key, at, kv) || g.m.Lacks(key, at) > 0 {
 		t.Error("it is not mended")
 	}

@@ -76,7 +76,7 @@ func (v *versions) raiseIfDue(now port.Instant) bool {
 	if !v.leads() || v.stopping || v.failed != nil || !v.appliedOwnTerm() {
 		return false
 	}
-	if v.machine.Downgrade().Enabled {
+	if v.machine.Downgrade().Enabled && v.machine.ClusterVersion() != "" {
 		markRaiseHeld.Hit()
 		return false
 	}

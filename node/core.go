@@ -18,6 +18,8 @@ type core struct {
 	ports  Ports
 	// incarnation tells this run of the member from its earlier ones; it is durable in the log.
 	incarnation uint64
+	// logCheck is what leaders' messages have shown about the log with which this run started.
+	logCheck logCheck
 
 	// raft and machine are for reading. What changes them is in writable.go.
 	raft      readonly.Raft

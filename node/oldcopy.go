@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -38,4 +40,30 @@ func (p *proposals) endAsOldCopy(seen string) {
 	markOldCopy.Hit()
 	p.halt(fmt.Errorf("%w: %s that it has not made in this run (incarnation %d, up to number %d): its data directory is an old copy. %s", ErrStaleData, seen,
 		p.incarnation, p.window.newest, staleDataAdvice))
+}
+
+// logCheck keeps an old copy from proposing before a heartbeat exposes it. Its request would carry
+// the incarnation that the right data directory uses next, which would then be refused as stale.
+type logCheck uint8
+
+const (
+	logUnchecked logCheck = iota
+	logSuspect            // the leader assumed a longer log: the member lags, or is an old copy
+	logAccepted           // a heartbeat has not contradicted the log
+)
+
+// checkLog updates logCheck from a Raft message that has not exposed the member.
+func (p *peers) checkLog(msg *raftpb.Message) {
+	if p.logCheck == logAccepted || msg.GetTerm() < p.term {
+		return
+	}
+	switch msg.GetType() {
+	case raftpb.MsgHeartbeat:
+		p.logCheck = logAccepted
+	case raftpb.MsgApp:
+		p.logCheck = logUnchecked
+		if msg.GetIndex() > p.writer.lastIndex {
+			p.logCheck = logSuspect
+		}
+	}
 }

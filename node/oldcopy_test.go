@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -102,5 +104,38 @@ func TestOldCopy_ExitsBeforeItVotes(t *testing.T) {
 			one.open()
 			c.until("3 has the acknowledged write", func() bool { return three.holds("acknowledged") })
 		})
+	}
+}
+
+// A volume snapshot hears an append before the heartbeat that exposes it, and has a request.
+// The operator then puts the right directory back, as advised. That has the same incarnation.
+func TestOldCopy_DoesNotCondemnTheRightDirectory(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	one, two := c.elect(1).raised(), c.seat(2)
+	c.run(time.Second)
+	old := two.disk.Clone()
+	one.apply(put("later", 0))
+	c.run(time.Second)
+	two.kill()
+	right := two.disk
+
+	two.disk = old
+	c.lose = func(_, to port.MemberID, p []byte) bool {
+		return to == 2 && isRaft(p, raftpb.MsgHeartbeat)
+	}
+	two.open()
+	two.propose(put("publish", 0))
+	one.apply(put("load", 0))
+	c.run(20 * hop)
+	c.lose = nil
+	c.until("the copy is exposed", func() bool { return errors.Is(two.failed, ErrStaleData) })
+	two.kill()
+
+	two.disk = right
+	two.failed = nil
+	two.open()
+	c.run(5 * time.Second)
+	if errors.Is(two.failed, ErrStaleData) {
+		t.Errorf("the right directory is condemned: %v", two.failed)
 	}
 }

@@ -237,6 +237,9 @@ func (p *proposals) joins(f *batchFlight, r *proposed) bool {
 
 // send implements carrier: it proposes a batch if this member leads, else passes it to the leader; without a leader it waits for one.
 func (p *proposals) send(f *batchFlight) bool {
+	if f.class != ofTerm && p.logCheck == logSuspect && !p.leads() {
+		return false
+	}
 	if f.class != ofTerm && (p.leader == 0 || !p.weed(f)) {
 		return false
 	}

@@ -126,6 +126,7 @@ func (p *peers) contradicts(from port.MemberID, msg *raftpb.Message) bool {
 		p.halt(fmt.Errorf("%w: member %x (term %d) has the log up to entry %d, but this member, which leads, has it only up to entry %d: the data of this member, or of "+
 			"the majority that has elected it, is not what it was. %s", ErrDataLost, uint64(from), msg.GetTerm(), msg.GetIndex(), p.writer.lastIndex, dataLostAdvice))
 	default:
+		p.checkLog(msg)
 		return false
 	}
 	return true

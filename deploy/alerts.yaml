@@ -14,7 +14,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Member {{ $labels.instance }} does not answer.
-          description: The others go on while a majority is left. docs/surgery.md says what to do where it does not come back by itself.
+          description: The others go on while a majority is left. docs/disaster-recovery.md says what to do where it does not come back by itself.
 
       - alert: DetcdMajorityLost
         expr: sum by (job) (up{job="detcd"}) <= count by (job) (up{job="detcd"}) / 2
@@ -133,7 +133,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The alarm {{ $labels.alarm }} is raised in {{ $labels.job }}.
-          description: With NOSPACE puts are refused until there is room again (docs/space.md). With CORRUPT members have different data (docs/corruption.md).
+          description: With NOSPACE puts are refused until there is room again (docs/maintenance.md). With CORRUPT members have different data (docs/corruption.md).
 
       - alert: DetcdMemoryLow
         expr: detcd_memory_in_use_bytes{job="detcd"} / detcd_memory_limit_bytes{job="detcd"} > 0.8
@@ -165,7 +165,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A certificate of {{ $labels.instance }} at its {{ $labels.port }} port ends in {{ $value | humanizeDuration }}.
-          description: Then nobody connects to it any more. To exchange the files is enough, without a restart. docs/tls.md says how.
+          description: Then nobody connects to it any more. To exchange the files is enough, without a restart. docs/security.md says how.
 
       # Only members with --backup-to have the metric. Followers tell it, too: the leader may lack the flag.
       - alert: DetcdBackupsLate
@@ -174,7 +174,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Writes to {{ $labels.job }} of {{ $value | humanizeDuration }} ago are in no backup yet.
-          description: Writes go on. The leader's log and `detcdctl top --cluster` say what is wrong with the bucket. A member that is cut off from the others tells an old age, too. docs/backups.md says more.
+          description: Writes go on. The leader's log and `detcdctl top --cluster` say what is wrong with the bucket. A member that is cut off from the others tells an old age, too. docs/backup-restore.md says more.
 
       # A snapshot from any member is a backup of all, and --backup-to needs none. Leave this one out where backups are made in yet another way.
       - alert: DetcdNoBackup
@@ -186,7 +186,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Nobody has taken a whole snapshot of {{ $labels.job }} for more than a day.
-          description: Look at what runs `detcdctl snapshot save`. docs/backups.md says more.
+          description: Look at what runs `detcdctl snapshot save`. docs/backup-restore.md says more.
 
       # Only the members of a shadow have these metrics. A first copy that takes long counts as behind.
       - alert: DetcdShadowBehind
@@ -195,14 +195,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The shadow {{ $labels.job }} may lack {{ $value | humanizeDuration }} of its source's writes.
-          description: It lags, or can't reach the source; `detcdctl follow status` says which. If the source compacts what it lacks, it stops. docs/from-etcd.md says more.
+          description: It lags, or can't reach the source; `detcdctl follow status` says which. If the source compacts what it lacks, it stops. docs/migration.md says more.
 
       - alert: DetcdShadowStopped
         expr: max by (job) (detcd_follow_stopped{job="detcd"}) == 1
         labels: {severity: critical}
         annotations:
           summary: The shadow {{ $labels.job }} has stopped following its source, and has old data.
-          description: Ask `detcdctl follow status` why. To follow again, start all its members with empty data directories. docs/from-etcd.md says more.
+          description: Ask `detcdctl follow status` why. To follow again, start all its members with empty data directories. docs/migration.md says more.
 
       - alert: DetcdFewDescriptors
         expr: process_open_fds{job="detcd"} / process_max_fds{job="detcd"} > 0.8

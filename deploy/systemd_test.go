@@ -76,7 +76,7 @@ func read(t testing.TB, path string) string {
 // ProtectSystem=strict makes every directory read-only that the unit does not list.
 func TestUnit_AllowsTheDocumentedBackupDirectory(t *testing.T) {
 	unit := read(t, "systemd/detcd.service")
-	page := read(t, "../docs/backups.md")
+	page := read(t, "../docs/backup-restore.md")
 	examples := regexp.MustCompile(`file://(/[a-z/]+)`).FindAllStringSubmatch(page, -1)
 	if len(examples) == 0 {
 		t.Fatal("the page has no example of a directory")

@@ -18,7 +18,7 @@ const (
 )
 
 // Its disk may have three times what is stored, and this: 256 MiB for files of values, as
-// docs/space.md says, and the rest for the log. What --retain-log keeps comes on top.
+// docs/maintenance.md says, and the rest for the log. What --retain-log keeps comes on top.
 const moreDiskBytes = (256 + 256) * mib
 
 // noteHoldings takes the most that any member holds: a leader holds more than a follower.

@@ -55,7 +55,7 @@ func TestDifferences_AreInTheDocs(t *testing.T) {
 	for _, d := range differences {
 		_, own, _ := strings.Cut(d.kind, "detcd: ")
 		for page, words := range map[string]string{
-			"differences.md": d.line, "errors.md": "`detcd: " + own,
+			"differences.md": d.line, "troubleshooting.md": "`detcd: " + own,
 		} {
 			text, err := os.ReadFile(filepath.Join("..", "..", "docs", page))
 			if err != nil || own == "" || d.line == "" || !strings.Contains(string(text), words) {

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// replace does what docs/surgery.md says of a member that has lost its data.
+// replace does what docs/disaster-recovery.md says of a member that has lost its data.
 func (s *site) replace(m *cluster.Member) error {
 	m.Kill()
 	other := s.cluster.Members[0]

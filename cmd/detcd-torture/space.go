@@ -20,7 +20,7 @@ func alarms(ctx context.Context, conn *way.Conn) ([]*pb.AlarmMember, error) {
 	return nil, err
 }
 
-// makeRoom does what docs/space.md says, if a storm has filled the store. detcd's alarm then ends
+// makeRoom does what docs/maintenance.md says, if a storm has filled the store. detcd's alarm then ends
 // by itself; etcd needs more.
 func (s *site) makeRoom() error {
 	return s.insist("the alarm ends", s.sound(), func(ctx context.Context, conn *way.Conn) error {

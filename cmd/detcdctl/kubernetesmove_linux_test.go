@@ -19,7 +19,7 @@ import (
 	"github.com/detcd/detcd/netio/processtest"
 )
 
-// A running API server moves from etcd to a shadow, as docs/from-etcd.md tells. It is not told.
+// A running API server moves from etcd to a shadow, as docs/migration.md tells. It is not told.
 func TestKubernetes_MovesToAShadow(t *testing.T) {
 	kube := kubetest.New(t)
 	megabytes, err := strconv.Atoi(cmp.Or(os.Getenv("KUBE_MB"), "50"))

@@ -107,7 +107,7 @@ func requireSingleMember(dir *etcddir.Dir, alone string) error {
 		"written. Stop all members. Then either import the same directory once for each member, "+
 		"with all of them in --initial-cluster; or import on ONE machine only, with "+
 		"--initial-cluster=%s and add the others with empty directories. See docs/offline.md, "+
-		"or docs/from-etcd.md for kubeadm", alone)
+		"or docs/migration.md for kubeadm", alone)
 }
 
 // compareEtcd refuses a directory if another one of the cluster has later entries.

@@ -4,7 +4,7 @@
 #
 # The image is not public yet: build it with `make image`, and load it (deploy/README.md).
 # It has the programs under etcd's names, too, and detcd takes the flags that kubeadm gives. All else stays as kubeadm writes it.
-# A node that has etcd's data: see docs/from-etcd.md first.
+# A node that has etcd's data: see docs/migration.md first.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -1,4 +1,4 @@
-# A backup of the cluster in detcd.yaml each hour, kept for a week. docs/backups.md says how to restore one.
+# A backup of the cluster in detcd.yaml each hour, kept for a week. docs/backup-restore.md says how to restore one.
 # The image is not public yet: build it with `make image`, and load it (deploy/README.md).
 apiVersion: v1
 kind: PersistentVolumeClaim

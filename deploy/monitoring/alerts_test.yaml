@@ -53,7 +53,7 @@ tests:
           - exp_labels: {job: detcd, instance: c, severity: warning}
             exp_annotations:
               summary: Member c does not answer.
-              description: The others go on while a majority is left. docs/surgery.md says what to do where it does not come back by itself.
+              description: The others go on while a majority is left. docs/disaster-recovery.md says what to do where it does not come back by itself.
 
   - name: a client floods one member; another one waits for a leader, as all do
     interval: 1m

@@ -1,5 +1,5 @@
 // Package chart gives a member what the image of the widely used chart for etcd (bitnami/etcd) makes of its environment. There a script reads these variables, starts
-// the server a first time, and calls etcdctl. Here is neither a shell nor a second program, so the member does it itself. docs/chart.md lists the names.
+// the server a first time, and calls etcdctl. Here is neither a shell nor a second program, so the member does it itself. docs/helm-chart.md lists the names.
 //
 // Concurrency: an Environment belongs to one goroutine; a Protector may have another.
 package chart

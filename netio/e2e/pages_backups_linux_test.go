@@ -23,7 +23,7 @@ func TestPages_Backups(t *testing.T) {
 		t.Fatal(err)
 	}
 	story{
-		page:   "../../docs/backups.md",
+		page:   "../../docs/backup-restore.md",
 		before: serving + shipping + fmt.Sprintf("echo %s > key.txt", key),
 		fill: []string{
 			"HOST:2379", "127.0.0.1:2379", "FILE", "backup.db", "DIR", "$data",

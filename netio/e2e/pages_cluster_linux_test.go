@@ -37,7 +37,7 @@ const (
 // The commands of the page about lost members bring them back: one that has lost its disk, with a flag and by hand, and then a cluster whose majority is gone, in both ways.
 func TestPages_Surgery(t *testing.T) {
 	story{
-		page: "../../docs/surgery.md", spoken: true, before: threeMembers,
+		page: "../../docs/disaster-recovery.md", spoken: true, before: threeMembers,
 		fill: []string{"…", "$(flags $n)", "NEWID", "$(id $n)", "ID", "$(id $n)", "[--compare-with OTHERDIR] [--keep-members NAME,NAME]", "--compare-with $other --keep-members m3", "NAME", "m$n", "URL", "http://127.0.0.$n:2380", "DIR", "$dir"},
 		around: [][2]string{
 			{"--repair-from-peers", "die 3; rm -r m3\nCOMMAND 2>> m3.log &\nserver[3]=$!\nuntil grep 'this member is repaired' m3.log; do sleep 0.2; done"},

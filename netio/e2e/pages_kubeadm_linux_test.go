@@ -39,7 +39,7 @@ done
 func TestPages_ThreeControlPlanes(t *testing.T) {
 	ownFiles(t)
 	story{
-		page: "../../docs/from-etcd.md", from: threeControlPlanes, until: "Upgrades with kubeadm",
+		page: "../../docs/migration.md", from: threeControlPlanes, until: "Upgrades with kubeadm",
 		before: fmt.Sprintf("stock=%q\n%s", stockServer(t), controlPlanes),
 		fill: []string{"/etc/kubernetes/pki/etcd", "pki", "/var/lib/", "cp$n/", "NAME", "cp$n",
 			"ADDRESS", "127.0.0.$n", "10.0.0.", "127.0.0."},

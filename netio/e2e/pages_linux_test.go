@@ -165,7 +165,7 @@ func TestPages_Operations(t *testing.T) {
 // Those of the way from etcd do. detcd plays etcd: its data is what detcd exports.
 func TestPages_FromEtcd(t *testing.T) {
 	story{
-		page: "../../docs/from-etcd.md", from: "Other ways", without: threeControlPlanes,
+		page: "../../docs/migration.md", from: "Other ways", without: threeControlPlanes,
 		before: serving + `mkdir lib links default
 printf 'ETCD_DATA_DIR=elsewhere\nETCD_LISTEN_CLIENT_URLS=http://127.0.0.3:2379\nETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.3:2379\n' > default/etcd
 systemctl() { :; }
@@ -198,7 +198,7 @@ until detcdctl --endpoints=127.0.0.3:2379 get k | grep v; do sleep 0.2; done`},
 // Those of the page about upgrades do: they restart a member, hold its data format off, and let it go on.
 func TestPages_Upgrade(t *testing.T) {
 	story{
-		page: "../../docs/upgrade.md", spoken: true,
+		page: "../../docs/upgrading.md", spoken: true,
 		before: serving + `serve 127.0.0.1
 systemctl() { kill $server; wait $server; serve 127.0.0.1; }`,
 	}.try(t, "curl")
@@ -207,7 +207,7 @@ systemctl() { kill $server; wait $server; serve 127.0.0.1; }`,
 // Those of the page about a quota that is used up make room.
 func TestPages_Space(t *testing.T) {
 	story{
-		page: "../../docs/space.md",
+		page: "../../docs/maintenance.md",
 		before: serving + `serve 127.0.0.1 --quota-backend-bytes=1000000
 detcdctl put logs/1 old
 head -c 50000 /dev/zero | tr '\0' x > value

@@ -33,7 +33,7 @@ func TestPages_Shadow(t *testing.T) {
 	ownFiles(t)
 	stock := stockServer(t)
 	story{
-		page: "../../docs/from-etcd.md", until: "Other ways",
+		page: "../../docs/migration.md", until: "Other ways",
 		before: fmt.Sprintf("stock=%q\n%s", stock, shadowing),
 		fill: []string{"/var/lib/", "", "etcd-1", "127.0.0.1", "etcd-2", "127.0.0.2",
 			"etcd-3", "127.0.0.3", "SHADOW", "127.0.0.4", "…", "$alone"},

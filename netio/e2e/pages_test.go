@@ -176,7 +176,7 @@ func TestPages_ErrorsAreSaid(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	page, err := os.ReadFile("../../docs/errors.md")
+	page, err := os.ReadFile("../../docs/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +194,7 @@ func TestPages_ErrorsAreSaid(t *testing.T) {
 			}
 			for part := range strings.SplitSeq(m[1], "…") {
 				if !strings.Contains(said.String(), strings.TrimSpace(part)) {
-					t.Errorf("docs/errors.md has the message %q, and nobody says %q", m[1], part)
+					t.Errorf("docs/troubleshooting.md has the message %q, and nobody says %q", m[1], part)
 				}
 			}
 		}

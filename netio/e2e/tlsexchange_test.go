@@ -229,7 +229,7 @@ func ask(m *member, path string, trusts *tlstest.Authority, client ...tlstest.Pa
 	return string(text), err
 }
 
-// All certificates and the authority behind them are exchanged, in the order that docs/tls.md gives, while the members run and a client writes.
+// All certificates and the authority behind them are exchanged, in the order that docs/security.md gives, while the members run and a client writes.
 func TestTLS_CertificatesAndTheirAuthorityAreExchangedWhileTheClusterRuns(t *testing.T) {
 	ownFiles(t) // stock etcd reads authorities once
 	t.Parallel()

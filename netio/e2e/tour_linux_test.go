@@ -188,12 +188,12 @@ func raiseLoopback() error {
 	return nil
 }
 
-// The commands of docs/tls.md work as printed.
+// The commands of docs/security.md work as printed.
 func TestTour_TLS(t *testing.T) {
 	ownFiles(t)
 	t.Parallel()
 	needsNetworkOfItsOwn(t, "bash", "curl", "openssl")
-	runPage(t, "../../docs/tls.md", ourEtcdctl(t))
+	runPage(t, "../../docs/security.md", ourEtcdctl(t))
 }
 
 // Those of docs/users.md do with the stock tool, too, which is then called detcdctl, but for what it lacks. With detcdctl itself only in the long form.
@@ -221,10 +221,10 @@ func TestTour_Undo(t *testing.T) {
 	story{page: "../../docs/undo.md", ctl: ourEtcdctl(t), around: around}.run(t)
 }
 
-// Those of docs/tour.md do.
+// Those of docs/quickstart.md do.
 func TestTour_TenMinutes(t *testing.T) {
 	ownFiles(t)
 	t.Parallel()
 	needsNetworkOfItsOwn(t, "bash")
-	runPage(t, "../../docs/tour.md", ourEtcdctl(t))
+	runPage(t, "../../docs/quickstart.md", ourEtcdctl(t))
 }

@@ -193,7 +193,7 @@ func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*st
 		}
 		if err := t.apply(e); err != nil {
 			return fmt.Errorf("only etcd can tell what entry %d of its log has done, as %w. Start "+
-				"etcd again, and move by a snapshot of it: see docs/from-etcd.md",
+				"etcd again, and move by a snapshot of it: see docs/migration.md",
 				e.GetIndex(), err)
 		}
 		return errors.Join(m.Undecided(), m.Shrink())

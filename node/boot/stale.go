@@ -111,13 +111,13 @@ func (s *Start) enforceVerdict(who Identity) error {
 	}
 	if err != nil {
 		return fmt.Errorf("an earlier start found this member's data stale, and its record can't be "+
-			"read: %w. Move the data directory away, and replace the member (docs/surgery.md)", err)
+			"read: %w. Move the data directory away, and replace the member (docs/disaster-recovery.md)", err)
 	}
 	sameMember := who.Self == v.member && who.Cluster == v.cluster
 	switch {
 	case v.empty && s.emptyWAL() && (sameMember || len(who.Founding) > 0):
 		return fmt.Errorf("%w. An earlier start recorded this. If the quorum is lost for good, see "+
-			"docs/surgery.md. To give up the cluster's data and bootstrap an empty one, stop all "+
+			"docs/disaster-recovery.md. To give up the cluster's data and bootstrap an empty one, stop all "+
 			"members and delete their data directories", v)
 	case v.empty || !sameMember:
 		return nil
@@ -126,7 +126,7 @@ func (s *Start) enforceVerdict(who Identity) error {
 	}
 	return fmt.Errorf("%w. An earlier start recorded this in %s. If you are restoring the cluster, "+
 		"stop all members first, and then restore each one again. If the other members are lost "+
-		"for good, see docs/surgery.md", v, s.verdictPath())
+		"for good, see docs/disaster-recovery.md", v, s.verdictPath())
 }
 
 func (s *Start) clearVerdict() error {

@@ -124,7 +124,7 @@ func (on files) refuseStock(dir string) error {
 	}
 	return fmt.Errorf("%s: %w (nothing in it was changed). If it is the only member, stop etcd "+
 		"and run `detcdutl import --from %s --data-dir NEW`. Migrate a cluster of several members "+
-		"as a whole, never member by member: see docs/from-etcd.md. "+
+		"as a whole, never member by member: see docs/migration.md. "+
 		"Or start detcd with another --data-dir beside the "+
 		"running etcd, and copy its keys: `detcdctl make-mirror --endpoints=ETCD DETCD`", dir, ErrStockEtcd, dir)
 }

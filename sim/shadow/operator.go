@@ -15,7 +15,7 @@ import (
 )
 
 // operator promotes the shadow. At each step he may kill its leader, call the promotion off, change
-// the frozen source, or start it again. He keeps to what docs/from-etcd.md asks of him.
+// the frozen source, or start it again. He keeps to what docs/migration.md asks of him.
 type operator struct {
 	beginsAt time.Duration
 	// commanded says that he has given a command. confirmed is the last step that he has confirmed.

@@ -141,7 +141,7 @@ func TestScripts(t *testing.T) {
 
 func TestTour_WorksAsPrinted(t *testing.T) {
 	var commands string
-	for line := range strings.Lines(string(must(os.ReadFile("../../../docs/tour.md")))) {
+	for line := range strings.Lines(string(must(os.ReadFile("../../../docs/quickstart.md")))) {
 		if command, is := strings.CutPrefix(line, "    "); is {
 			commands += command
 		}

@@ -145,6 +145,7 @@ include cmd/detcd-torture/torture.mk
 include cmd/detcd-playground/playground.mk
 include bench/bench.mk
 include deploy/deploy.mk
+include netio/processtest/stock/stock.mk
 
 clean: ## remove what was built and what tests left
 	rm -rf $(BIN) tmp dist/playground

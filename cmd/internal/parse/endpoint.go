@@ -5,7 +5,7 @@ import "strings"
 // Endpoint turns what etcdctl's --endpoints takes into a URL. As there, HOST:PORT means TLS if the
 // client has certificates (secure). The code that dials the URL validates it.
 func Endpoint(text string, secure bool) string {
-	text = strings.TrimSpace(text)
+	text = strings.TrimSuffix(strings.TrimSpace(text), "/")
 	scheme, rest, _ := strings.Cut(text, ":")
 	unix := scheme == "unix" || scheme == "unixs"
 	switch {
@@ -14,7 +14,7 @@ func Endpoint(text string, secure bool) string {
 	case unix:
 		return scheme + "://" + rest
 	case strings.HasPrefix(rest, "//"):
-		return strings.TrimSuffix(text, "/")
+		return text
 	case secure:
 		return "https://" + text
 	}

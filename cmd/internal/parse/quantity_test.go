@@ -34,7 +34,15 @@ func TestDuration(t *testing.T) {
 func TestSize(t *testing.T) {
 	checkParser(t, Size, map[string]int64{
 		"0": 0, "-1": -1, "8000000": 8e6, "0x200000": 2 << 20, "2_000_000": 2e6, "2G": 2e9,
-		"2GiB": 2 << 30, "2Gi": 2 << 30, "512m": 512e6, "1.5 GB": 15e8, "512B": 512,
-	}, "", "512", "65536", "2.5", "0.5", "1,5G", "9EiB", "-1G", "50%", "GiB")
+		"2GiB": 2 << 30, "2Gi": 2 << 30, "512m": 512e6, "1.5 GB": 15e8, "512B": 512, "0GiB": 0,
+	}, "", "512", "65536", "2.5", "0.5", "1,5G", "9EiB", "-1G", "50%", "GiB", "0x200", "4_096", "0.5B")
 	checkParser(t, Bytes, map[string]int64{"512": 512, "1KiB": 1024}, "0.5")
+}
+
+func TestEndpoint(t *testing.T) {
+	read := func(text string) (string, error) { return Endpoint(text, true), nil }
+	checkParser(t, read, map[string]string{
+		" a:1": "https://a:1", "a:1/": "https://a:1", "[::1]:1": "https://[::1]:1",
+		"http://a:1/": "http://a:1", "unix:a": "unix://a", "unixs:///a": "unixs:///a",
+	})
 }

@@ -23,7 +23,8 @@ func Bytes(text string) (int64, error) {
 	}
 	n, err := humanize.ParseBytes(text)
 	// The library reads 1,5G as 15G, and rounds 0.5 down to 0, which selects a default.
-	if err != nil || n > math.MaxInt64 || strings.Contains(text, ",") || n == 0 && isBare(text) {
+	roundedToZero := n == 0 && strings.ContainsAny(text, "123456789")
+	if err != nil || n > math.MaxInt64 || strings.Contains(text, ",") || roundedToZero {
 		return 0, errSize
 	}
 	return int64(n), nil
@@ -31,15 +32,20 @@ func Bytes(text string) (int64, error) {
 
 // Size is Bytes for settings whose name has no unit. It refuses a small bare number such as 512,
 // which was meant as megabytes, days or a count.
-func Size(text string) (int64, error) {
+func Size(text string) (int64, error) { return SizeFrom(text, bareSizeMin) }
+
+// SizeFrom is Size for a setting where a bare number means bytes only from bareMin on.
+func SizeFrom(text string, bareMin int64) (int64, error) {
 	n, err := Bytes(text)
-	if 0 < n && n < bareSizeMin && isBare(text) {
+	if 0 < n && n < bareMin && isBare(text) {
 		return 0, errSize
 	}
 	return n, err
 }
 
 func isBare(text string) bool {
-	_, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
-	return err == nil
+	text = strings.TrimSpace(text)
+	_, errInt := strconv.ParseInt(text, 0, 64)
+	_, errFloat := strconv.ParseFloat(text, 64)
+	return errInt == nil || errFloat == nil
 }

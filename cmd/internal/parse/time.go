@@ -26,10 +26,14 @@ var (
 		"Mon 2006-01-02 15:04:05",   // systemd
 		"Mon Jan 2 15:04:05 2006",   // date, git
 		"Mon Jan 2 3:04:05 PM 2006", // date in the locale en_US
+		"Mon 2 Jan 2006 3:04:05 PM", // the same with an older glibc
+		"Mon 2 Jan 15:04:05 2006",   // date in the locale en_GB
 		"Mon, 2 Jan 2006 15:04:05",  // date -R, kubectl describe, HTTP
 	}
 	offsets      = []string{"Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " Z07"}
 	abbreviation = regexp.MustCompile(` [A-Z]{3,5}\b`)
+	// date prints an offset before the year in zones that have no abbreviation.
+	offsetBeforeYear = regexp.MustCompile(`( [+-]\d+)( \d{4})$`)
 )
 
 // Time reads a timestamp, @SECONDS since 1970, or a Duration before now. A timestamp without a zone
@@ -39,7 +43,7 @@ var (
 // A program that calls it imports time/tzdata, as containers often have no zone files.
 func Time(text string, now time.Time) (time.Time, error) {
 	text = strings.Join(strings.Fields(text), " ")
-	if ago, err := Duration(text); err == nil {
+	if ago, err := Duration(strings.TrimSuffix(text, " ago")); err == nil && ago >= 0 {
 		return now.Add(-ago), nil
 	}
 	if digits, ok := strings.CutPrefix(text, "@"); ok {
@@ -47,6 +51,7 @@ func Time(text string, now time.Time) (time.Time, error) {
 			return time.Unix(int64(seconds), 0), nil
 		}
 	}
+	text = offsetBeforeYear.ReplaceAllString(text, "$2$1")
 	zone := abbreviation.FindString(text)
 	// Only whole words: the sign in UTC+1 means east to people, and west to POSIX.
 	text = strings.TrimSpace(strings.Replace(text+" ", zone+" ", " ", 1))

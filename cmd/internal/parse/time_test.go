@@ -30,13 +30,15 @@ func TestTime(t *testing.T) {
 		"2026-12-08 20:18:00+02", "2026-12-08T20:18:00+0200", "2026-12-08 12:18:00 -0600 CST",
 		"Tue Dec  8 18:18:00 UTC 2026", "Tue Dec  8 07:18:00 PM CET 2026",
 		"Tue 2026-12-08 19:18:00 CET", "Tue, 08 Dec 2026 18:18:00 GMT",
-		"Tue Dec 8 19:18:00 2026 +0100",
+		"Tue Dec 8 19:18:00 2026 +0100", "1 day ago",
+		"Tue Dec  8 15:18:00 -03 2026", "Wed Dec  9 12:03:00 AM +0545 2026",
+		"Tue  8 Dec 18:18:00 GMT 2026", "Tue 08 Dec 2026 07:18:00 PM CET",
 	} {
 		good[text] = usual
 	}
 	checkParser(t, read, good, "", "5", "yesterday", "01/02/2026", "2026-02-30", "2026-12-08-05",
 		"2026-10-25 02:30", "2026-03-29 02:30", "2026-12-08 12:18 CST", "2026-12-08 12:18 UTC+01",
-		"@1000000000000")
+		"@1000000000000", "-1h")
 	for _, unknown := range []string{"Europe/Berln", "CET-1CEST", t.TempDir()} {
 		t.Setenv("TZ", unknown)
 		checkParser(t, read, map[string]string{usual: usual, "1d": usual}, "2026-12-08 19:18")

@@ -26,12 +26,31 @@ func refuseMisspelledVariables(environ []string) error {
 			continue
 		}
 		meant := resembled(name)
-		if meant != "" && variable != environmentName(meant) {
+		if meant != "" && variable != environmentName(meant) && !hasOtherWord(name, meant) {
 			return fmt.Errorf("unknown variable %s: use %s, or unset it", variable,
 				environmentName(meant))
 		}
 	}
 	return nil
+}
+
+// hasOtherWord reports whether a variable's name differs from a setting in so much of one word that
+// it is no typo: BACKUP_TZ is not backup-to, and HOST_PASSWORD is not root-password.
+func hasOtherWord(name, setting string) bool {
+	got := strings.Split(strings.TrimSuffix(strings.ToLower(name), "_file"), "_")
+	want := strings.Split(strings.TrimSuffix(setting, "-file"), "-")
+	if len(got) != len(want) {
+		return false
+	}
+	const lettersPerTypo = 3
+	for i, word := range want {
+		typos := len(word) / lettersPerTypo
+		jumbled := typos == 0 && strings.Trim(got[i], word+"0") == "" // OT, TOO, T0
+		if !jumbled && !withinEdits(got[i], word, typos) {
+			return true
+		}
+	}
+	return false
 }
 
 // refuseMisspelledKey checks the name of a file key or ETCD_CFG_* variable that sets nothing.

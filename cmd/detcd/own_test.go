@@ -182,6 +182,9 @@ func TestOwnSettings_AreNeverDropped(t *testing.T) {
 		{input{file: "name: a", environ: words("ETCD_CFG_CLIENT_CERT_AUTH=true")}, "no effect"},
 		{input{environ: words("DETCD_BACKUP_TO=/b")}, "use ETCD_BACKUP_TO,"},
 		{input{environ: words("ETCD_BACKUP_RECIPIENT_FILE=/k")}, "use ETCD_BACKUP_RECIPIENT,"},
+		{input{environ: words("ETCD_BACKUP_OT=/b")}, "use ETCD_BACKUP_TO,"},
+		{input{environ: words("ETCD_BACKUP_T0=/b")}, "use ETCD_BACKUP_TO,"},
+		{input{environ: words("ETCD_RETAIN_LOGS=1h")}, "use ETCD_RETAIN_LOG,"},
 		{input{environ: words("ETCD_ROOT_PASSWD=p")}, "use ETCD_ROOT_PASSWORD,"},
 		{input{args: words("--ui --enable-grpc-gateway=false")}, "--ui needs"},
 	} {
@@ -193,7 +196,9 @@ func TestOwnSettings_AreNeverDropped(t *testing.T) {
 
 func TestOwnSettings_Accepted(t *testing.T) {
 	words := strings.Fields
-	foreign := words("ETCD_BACKUP_PORT=1 ETCD_BACKUP_DIR=/b ETCD_BACKUP_KEY=k ETCD_UID=1 ETCD_UI=")
+	foreign := words("ETCD_BACKUP_PORT=1 ETCD_BACKUP_DIR=/b ETCD_BACKUP_KEY=k ETCD_UID=1 ETCD_UI= " +
+		"ETCD_BACKUP_TZ=UTC ETCD_BACKUP_TS=1 ETCD_BACKUP_NO=1 ETCD_RO_PASSWORD=p " +
+		"ETCD_HOST_PASSWORD_FILE=/p")
 	for _, c := range []struct {
 		in          input
 		field, want string

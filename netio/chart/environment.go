@@ -150,6 +150,10 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 
 // readFiled puts the values that lie in files into the environment.
 func readFiled(environ []string) (full []string, err error) {
+	hasPassword := slices.ContainsFunc(environ, func(entry string) bool {
+		name, value, _ := strings.Cut(entry, "=")
+		return name == "ETCD_ROOT_PASSWORD" && value != ""
+	})
 	set := map[string]string{}
 	for _, entry := range environ {
 		name, file, _ := strings.Cut(entry, "=")
@@ -164,7 +168,7 @@ func readFiled(environ []string) (full []string, err error) {
 			set[name] = value
 		case err != nil:
 			return nil, fmt.Errorf("%s_FILE: %w", name, err)
-		case name != "ETCD_ROOT_PASSWORD": // Read decides whether that may be empty
+		case name != "ETCD_ROOT_PASSWORD" || hasPassword: // else Read decides whether one is needed
 			return nil, fmt.Errorf("%s_FILE: %s is empty: write the value there, or unset "+
 				"the variable", name, file)
 		}

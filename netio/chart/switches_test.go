@@ -81,3 +81,18 @@ func TestVariables_FailClosed(t *testing.T) {
 		}
 	}
 }
+
+func TestRead_EmptyPasswordFileBesideAPassword(t *testing.T) {
+	const password = "ETCD_ROOT_PASSWORD=placeholder"
+	file := "ETCD_ROOT_PASSWORD_FILE=" + tempFile(t, "\n")
+	for _, allowed := range []string{"", "yes"} {
+		_, _, err := Read([]string{file, password, "ALLOW_NONE_AUTHENTICATION=" + allowed})
+		if err == nil || !strings.Contains(err.Error(), "is empty") {
+			t.Errorf("ALLOW_NONE_AUTHENTICATION=%s: error %v", allowed, err)
+		}
+	}
+	e, _, err := Read([]string{"ETCD_ROOT_PASSWORD_FILE=", password})
+	if err != nil || e.password != "placeholder" {
+		t.Errorf("without a file name: %+v, error %v", e, err)
+	}
+}

@@ -47,6 +47,7 @@ func (s *Stream) create(r *pb.WatchCreateRequest) {
 	if id == 0 {
 		id = s.chooseID()
 	}
+	s.compacted.trim()
 	answer.WatchID = id
 	s.answers = append(s.answers, answer)
 

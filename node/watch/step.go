@@ -279,7 +279,7 @@ func (s *Stream) overtaken(c *cohort, v *statemachine.View, out []Response) []Re
 		}
 		out = append(out, Response{WatchID: w.id, Canceled: true, CompactRevision: compacted})
 		s.remove(w)
-		s.compacted[w.id] = true
+		s.compacted.add(w.id)
 	}
 	// Revisions after until may concern the other watchers: their mark is not taken yet.
 	c.moveTo(min(compacted, c.until+1))

@@ -79,7 +79,7 @@ type Stream struct {
 
 	// compacted has the ids of watchers that a compaction has ended. As in etcd, such an id stays in
 	// use until the client cancels it, so a late cancel cannot hit a new watcher.
-	compacted map[int64]bool
+	compacted reservedIDs
 
 	// ready is a stack of topics that were marked, pushed in turns of the member and taken as a whole by Step. A topic is on it
 	// once at most: an interest is woken again only after its mark was taken.
@@ -121,8 +121,7 @@ func NewStream(p Port, o Options) *Stream {
 	if o.WalkPerLook <= 0 {
 		o.WalkPerLook = WalkPerLookDefault
 	}
-	return &Stream{port: p, options: o, watchers: make(map[int64]*watcher), bySpan: make(map[span]*topic),
-		compacted: make(map[int64]bool)}
+	return &Stream{port: p, options: o, watchers: make(map[int64]*watcher), bySpan: make(map[span]*topic)}
 }
 
 // Watchers is the number of watchers.
@@ -162,12 +161,12 @@ func (s *Stream) cancel(id int64) {
 	if w := s.watchers[id]; w != nil {
 		s.remove(w)
 	}
-	delete(s.compacted, id)
+	s.compacted.release(id)
 	s.answers = append(s.answers, Response{WatchID: id, Revision: s.head(), Canceled: true})
 }
 
 // inUse says whether a watch id is taken.
-func (s *Stream) inUse(id int64) bool { return s.watchers[id] != nil || s.compacted[id] }
+func (s *Stream) inUse(id int64) bool { return s.watchers[id] != nil || s.compacted.has(id) }
 
 // head is the revision that the member is at.
 func (s *Stream) head() int64 {

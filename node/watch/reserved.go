@@ -1,0 +1,30 @@
+package watch
+
+// reservedMin is how many of the most recently reserved ids a stream remembers at least.
+const reservedMin = 4096
+
+// reservedIDs is a set of watch ids that forgets old ones, as some clients never cancel a compacted
+// watch. The zero value is empty.
+type reservedIDs struct{ recent, older map[int64]bool }
+
+func (r *reservedIDs) has(id int64) bool { return r.recent[id] || r.older[id] }
+
+func (r *reservedIDs) add(id int64) {
+	if r.recent == nil {
+		r.recent = make(map[int64]bool)
+	}
+	r.recent[id] = true
+}
+
+func (r *reservedIDs) release(id int64) {
+	delete(r.recent, id)
+	delete(r.older, id)
+}
+
+// trim is called for each new watcher, not by add: one compaction may end any number of watchers,
+// and each of their cancels needs a response.
+func (r *reservedIDs) trim() {
+	if len(r.recent) >= reservedMin {
+		*r = reservedIDs{older: r.recent}
+	}
+}

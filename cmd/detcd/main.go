@@ -239,6 +239,9 @@ func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Co
 	}
 	if err != nil {
 		logger.Warn("failed to start", zap.Error(err))
+		if theirs.CanRejoin(&cfg) && mayBeRemoved(err, cfg.DataDir) {
+			return mustRejoin
+		}
 		return exitFailed
 	}
 	go func() {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/signal"
 	"syscall"
@@ -9,7 +10,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/netio/chart"
+	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
 )
 
 // mustRejoin is what serveOnce returns, instead of an exit code, for a pod of the chart that was
@@ -37,6 +41,13 @@ func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int
 			return exitFailed
 		}
 	}
+}
+
+// mayBeRemoved reports whether a start was refused by the verdict on a wiped disk. That member
+// never runs, so no peer can tell it of its removal. Rejoin asks, and refuses if it is still listed.
+func mayBeRemoved(refusal error, dataDir string) bool {
+	_, known, _ := boot.IdentityIn(disk.System, dataDir)
+	return known && errors.Is(refusal, node.ErrBootstrapped)
 }
 
 // closeRemovedPod closes the server of a pod whose member was removed. If it was serving, a

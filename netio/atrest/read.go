@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"go.uber.org/zap"
@@ -100,7 +101,14 @@ func Verify(dataDir, walDir string) (v *offline.Verified, err error) {
 	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
 		who, known, damage := boot.IdentityIn(disk.System, dataDir)
 		v, err = d.Verify(offline.Note{Name: boot.IdentityName, Identity: who.OfLog(), Known: known, Err: damage})
-		return err
+		if err != nil {
+			return err
+		}
+		if verdict := boot.VerdictOn(disk.System, dataDir, d.Log, v.Identity); verdict != nil {
+			file := filepath.Join(dataDir, datadir.MemberName, datadir.StaleName)
+			v.Damages = append(v.Damages, offline.Damage{File: file, Reason: verdict.Error()})
+		}
+		return nil
 	})
 	return v, err
 }

@@ -34,10 +34,24 @@ const (
 // Begin says where a member without data gets it from. If its cluster runs, that is the cluster: a pod that is new there is added first. If it does not run, a new cluster begins, with a snapshot
 // if there is one. A member that has data keeps it, whatever there is to restore.
 func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
-	if e == nil || !datadir.Vacant(disk.System, c.DataDir) {
+	if e == nil {
 		return nil
 	}
 	snapshot, unreadable := e.newest(c.JoinExisting) // no obstacle to joining a running cluster
+	if snapshot != "" && hasVerdict(c) {
+		c.Logger.Warn("the snapshot is not restored, as a peer may have later writes; if all "+
+			"data is lost, stop all members and delete their data directories",
+			zap.String("path", snapshot))
+		snapshot = ""
+	}
+	if snapshot != "" {
+		if err := clearAbortedBootstrap(c); err != nil {
+			return err
+		}
+	}
+	if !datadir.Vacant(disk.System, c.DataDir) {
+		return nil
+	}
 	asked := time.Now()
 	for round := 1; ; round++ {
 		joined, err := e.join(ctx, c)
@@ -47,7 +61,7 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 		case errors.Is(err, errRunning) || c.JoinExisting && (snapshot == "" || time.Since(asked) < lostAfter):
 		case snapshot != "":
 			return restore(snapshot, c)
-		case unreadable == nil && e.snapshots != "":
+		case unreadable == nil && e.snapshots != "" && !hasVerdict(c):
 			c.Logger.Warn("ETCD_DISASTER_RECOVERY found no snapshot db-*; starting without data",
 				zap.String("path", e.snapshots))
 			return nil

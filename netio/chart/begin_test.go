@@ -1,16 +1,23 @@
 package chart
 
 import (
+	"context"
+	"errors"
 	"io"
+	"net"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/embed"
+	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/datadir"
 )
 
@@ -22,7 +29,8 @@ func check(t *testing.T, err error) {
 }
 
 func TestBegin_RestoresOnlyWhereThereIsNoData(t *testing.T) {
-	ctx := t.Context()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
 	e := &Environment{snapshots: t.TempDir()}
 	dir := t.TempDir()
 	var dataDir string
@@ -67,6 +75,51 @@ func TestBegin_RestoresOnlyWhereThereIsNoData(t *testing.T) {
 	check(t, os.RemoveAll(dataDir))
 	check(t, os.MkdirAll(filepath.Join(dataDir, "lost+found"), 0o700))
 	startsWith("saved")
+
+	// A lost WAL is damage, which no snapshot may hide.
+	c := besideSilentPeer(t, dataDir)
+	check(t, os.RemoveAll(filepath.Join(member, datadir.LogName)))
+	check(t, e.Begin(ctx, &c))
+	if _, err := server.Start(c); !errors.Is(err, node.ErrLogMissing) {
+		t.Fatalf("a start without the WAL returns %v", err)
+	}
+
+	// A start that never met a peer leaves files, but no data.
+	neverBootstraps := func() {
+		check(t, os.RemoveAll(dataDir))
+		s, err := server.Start(c)
+		check(t, err)
+		check(t, s.Close(ctx))
+	}
+	neverBootstraps()
+	startsWith("saved")
+
+	// The peer that exposed a wiped disk may have later writes than the snapshot.
+	for _, wipe := range []func(){neverBootstraps, func() { check(t, os.RemoveAll(dataDir)) }} {
+		wipe()
+		check(t, os.MkdirAll(member, 0o700))
+		check(t, datadir.WriteNote(disk.System, filepath.Join(member, datadir.StaleName),
+			"cluster 1\nmember 1\nempty true\nwiped\n"))
+		check(t, e.Begin(ctx, &c))
+		if _, err := server.Start(c); !errors.Is(err, node.ErrBootstrapped) {
+			t.Fatalf("a start after a verdict returns %v", err)
+		}
+	}
+}
+
+// besideSilentPeer configures a member that can't bootstrap, as its only peer never responds.
+func besideSilentPeer(t *testing.T, dataDir string) server.Config {
+	peer, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	t.Cleanup(func() { peer.Close() })
+	c := server.DefaultConfig()
+	c.DataDir = dataDir
+	c.Logger = zap.NewNop()
+	c.ListenClientURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
+	c.ListenPeerURLs = c.ListenClientURLs
+	c.AdvertisePeerURLs = c.ListenClientURLs
+	c.InitialCluster = c.Name + "=http://127.0.0.1:0,peer=http://" + peer.Addr().String()
+	return c
 }
 
 func TestBegin_RefusesAMissingSnapshotDirectory(t *testing.T) {

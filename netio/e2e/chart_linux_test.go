@@ -65,6 +65,22 @@ until [ "$(voters)" = 4 ]; do kill -0 $!; sleep 1; done
 ETCDCTL_ENDPOINTS=http://` + added.host + `:2379 detcdctl get while | grep away
 [ -n "$(ls volume-etcd-3/data/removed-$id/member/wal)" ]
 `
+	// A removed and wiped member records a verdict, and exits before it rejoins. A restart resumes.
+	interrupted := pod(2, 3, "new")
+	interrupted.variables["ETCD_ON_K8S"] = "no"
+	interrupted.variables["ETCD_START_FROM_SNAPSHOT"] = "no"
+	story += `pod=$(jobs -p | sed -n 3p)
+id=$(detcdctl member list | grep etcd-2 | cut -d, -f1)
+kill $pod
+wait $pod
+while detcdctl member list | grep $id; do detcdctl member remove $id || sleep 1; done
+rm -r volume-etcd-2
+` + interrupted.command("127.0.1.3") + `2> 2.log || true
+grep "empty true" volume-etcd-2/data/member/STALE
+` + members[2].command("127.0.1.3") + `2> 2.log &
+until [ "$(voters)" = 4 ]; do kill -0 $!; sleep 1; done
+ETCDCTL_ENDPOINTS=http://` + members[2].host + `:2379 detcdctl get while | grep away
+`
 	if full {
 		story += `kill -9 $(jobs -p | sed -n 2p)
 old=$(detcdctl member list | grep etcd-1)

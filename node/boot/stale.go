@@ -78,14 +78,16 @@ func (s *Start) writeVerdict(v verdict) error {
 	return datadir.WriteNote(s.Machine, s.verdictPath(), text)
 }
 
-func (s *Start) readVerdict() (*verdict, error) {
-	text, err := datadir.ReadNote(s.Machine, s.verdictPath())
+func (s *Start) readVerdict() (*verdict, error) { return readVerdictAt(s.Machine, s.verdictPath()) }
+
+func readVerdictAt(m Machine, path string) (*verdict, error) {
+	text, err := datadir.ReadNote(m, path)
 	if err != nil {
 		return nil, err
 	}
 	v := &verdict{}
 	if _, err := fmt.Sscanf(text, verdictHeader, &v.cluster, &v.member, &v.empty); err != nil {
-		return nil, fmt.Errorf("%s: %w", s.verdictPath(), err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	header := fmt.Sprintf(verdictHeader, v.cluster, uint64(v.member), v.empty)
 	v.reason = strings.TrimSpace(strings.TrimPrefix(text, header))

@@ -1,0 +1,49 @@
+package boot
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+)
+
+// VerdictOn returns the recorded verdict that refuses a start with this data, or nil. It is
+// enforceVerdict for tools, which do not know the flags. owner is zero if the data names no member.
+func VerdictOn(m Machine, dataDir string, log port.Disk, owner wal.Identity) error {
+	v, err := readVerdictAt(m, filepath.Join(dataDir, datadir.MemberName, datadir.StaleName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("a start found this data stale, and its record can't be read: %w", err)
+	}
+	judged := wal.Identity{Cluster: v.cluster, Member: uint64(v.member)}
+	if owner.Member != 0 && owner != judged || v.empty && hasBegun(log) {
+		return nil // the data was replaced since
+	}
+	return v
+}
+
+// NeverBootstrapped reports whether a directory provably holds only the files of a founding member
+// that has waited for its peers in vain. A member that joins or is repaired does not count.
+func NeverBootstrapped(m Machine, dataDir, walDir string) bool {
+	places, err := datadir.Look(m, dataDir, walDir)
+	if err != nil || m.Exists(filepath.Join(datadir.FindNotes(m, dataDir), repairName)) {
+		return false
+	}
+	who, _, err := IdentityIn(m, dataDir)
+	if err != nil || len(who.Joins) > 0 {
+		return false
+	}
+	reach, err := wal.ReadReach(m.Disk(places.Snapshots))
+	if err != nil || reach == nil || reach.Last > 0 {
+		return false
+	}
+	log := m.Disk(places.Log)
+	_, _, _, err = wal.Whose(log) // a missing WAL is not an empty one
+	return err == nil && !hasBegun(log)
+}

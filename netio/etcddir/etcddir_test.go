@@ -319,6 +319,31 @@ func TestOpen_NeedsADirectoryOfEtcds(t *testing.T) {
 	}
 }
 
+func TestWrite_AfterAnInterruptionOnANewVolume(t *testing.T) {
+	dir := t.TempDir()
+	part := filepath.Join(dir, partName)
+	err := errors.Join(os.Mkdir(part, 0o700), os.Mkdir(filepath.Join(dir, "lost+found"), 0o700))
+	if err != nil {
+		t.Fatal(err)
+	}
+	state := begun(t).Published()
+	err = Write(dir, state, 1, 1)
+	if !errors.Is(err, ErrNotEmpty) || !strings.Contains(err.Error(), "remove "+part) {
+		t.Fatalf("error %v", err)
+	}
+	if err := errors.Join(os.Remove(part), Write(dir, state, 1, 1)); err != nil {
+		t.Fatal(err)
+	}
+	d, err := Open(dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	if want := state.Members()[0].ID; d.Self.ID != want {
+		t.Errorf("member %x, want %x", d.Self.ID, want)
+	}
+}
+
 // lostFiles are files of values that can't be read.
 type lostFiles struct{}
 

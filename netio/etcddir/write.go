@@ -20,7 +20,10 @@ import (
 )
 
 // ErrNotEmpty refuses to write where something lies already.
-var ErrNotEmpty = errors.New("there is something in this directory already")
+var ErrNotEmpty = errors.New("the directory is not empty")
+
+// partName is the name of member/ until it is complete.
+const partName = "member.part"
 
 // partBytes is how much of the database is written at once.
 const partBytes = 1 << 20
@@ -38,11 +41,19 @@ func Write(dataDir string, state *statemachine.View, cluster, shown uint64) (err
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if len(entries) > 0 {
-		return fmt.Errorf("%s: %w", dataDir, ErrNotEmpty)
+	for _, entry := range entries {
+		switch entry.Name() {
+		case "lost+found": // the root of a new volume
+		case partName:
+			return fmt.Errorf("%s: %w: another export is running or was interrupted. If none is "+
+				"running, remove %s and retry", dataDir, ErrNotEmpty, filepath.Join(dataDir, partName))
+		default:
+			return fmt.Errorf("%s: %w: it contains %s. Check that this path is exactly etcd's "+
+				"--data-dir, move the old data aside, and retry", dataDir, ErrNotEmpty, entry.Name())
+		}
 	}
 	// etcd must not find half a member, whenever this is cut off. So member/ appears in one step.
-	part, member := filepath.Join(dataDir, "member.part"), filepath.Join(dataDir, "member")
+	part, member := filepath.Join(dataDir, partName), filepath.Join(dataDir, "member")
 	defer func() {
 		if err != nil { // the first error is the one that matters
 			_, _ = os.RemoveAll(part), os.RemoveAll(member)

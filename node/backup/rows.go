@@ -69,7 +69,9 @@ func bucketsOf(v *statemachine.View) []bucket {
 		{authBucket, authRows(v)},
 		{rolesBucket, roleRows(v)},
 		{usersBucket, userRows(v)},
-		{clusterBucket, clusterRows(v)},
+		// No cluster version and no downgrade target: etcd refuses to start if they do not fit its
+		// own version. A restored cluster decides its version anew.
+		{clusterBucket, new(list)},
 		{keyBucket, newKeyRows(v)},
 		{leaseBucket, &leaseRows{view: v}},
 		{membersBucket, memberRows(v)},
@@ -166,17 +168,6 @@ type downgrade struct {
 	Enabled bool   `json:"enabled"`
 }
 
-func clusterRows(v *statemachine.View) rows {
-	l := new(list)
-	if version := v.ClusterVersion(); version != "" {
-		l.add(versionRow, []byte(version))
-	}
-	if d := v.Downgrade(); d.Enabled {
-		l.add(downgradeRow, encodeJSON(downgrade{d.Target, true}))
-	}
-	return l
-}
-
 // member is a member as etcd keeps it.
 type member struct {
 	ID         uint64   `json:"id"`
@@ -218,13 +209,13 @@ func metaRows(v *statemachine.View) rows {
 		l.add(scheduledRow, at)
 		l.add(finishedRow, at)
 	}
-	if version := StorageVersion(v); version != "" {
-		l.add(storageRow, []byte(version))
-	}
+	// etcd 3.7 has the schema of 3.6, which refuses a higher number. 3.4 and 3.5 ignore the row.
+	l.add(storageRow, []byte(oldestWithSchema))
 	return l.sorted()
 }
 
-// StorageVersion is the version of etcd whose buckets a backup of the view has. It is the cluster's, and empty before 3.6, as with etcd.
+// StorageVersion is the version that a Snapshot response reports. It is the cluster's, and empty
+// before 3.6, as with etcd. The file itself always says 3.6.0.
 func StorageVersion(v *statemachine.View) string {
 	version, err := semver.NewVersion(v.ClusterVersion())
 	if err != nil || version.LessThan(*semver.New(oldestWithSchema)) {

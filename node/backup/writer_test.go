@@ -136,3 +136,30 @@ func TestWriter_AnythingComesBack(t *testing.T) {
 		}
 	}
 }
+
+// etcd 3.6 does not start on a higher cluster or storage version, nor 3.5 on a downgrade to 3.6.
+func TestWriter_NamesNoVersionThatAnOlderEtcdRefuses(t *testing.T) {
+	open := func(v *statemachine.View) *backup.File {
+		file := save(t, v, 1<<16)
+		if rows, exists := check(t, file)["cluster"]; !exists || rows != 0 {
+			t.Errorf("cluster bucket: exists %v, %d rows; want it empty", exists, rows)
+		}
+		f, err := backup.Open(bytes.NewReader(file), int64(len(file)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return f
+	}
+	m, err := open(newStore(t, 1).Publish()).Import(func(state *statemachine.Imported) error {
+		state.ClusterVersion = "3.7.0"
+		state.Downgrade = statemachine.Downgrade{Enabled: true, Target: "3.6.0"}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	status, err := open(m.Published()).Status()
+	if err != nil || status.Version != "3.6.0" {
+		t.Errorf("storage version %q, error %v", status.Version, err)
+	}
+}

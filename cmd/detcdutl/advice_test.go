@@ -103,6 +103,7 @@ var allAdvice = []advice{
 	{"netio/door/web/page.go", "detcdctl ui", "a member serves no page", "netio/e2e TestAdvice_OfAMemberWithoutThePage"},
 	{"cmd/detcdctl/restoreadvice.go", "detcdutl restore --from DIR", "the revision to restore is compacted", "netio/e2e TestAdvice_OfARestoreThatComesTooLate"},
 	{"netio/atrest/read.go", "detcdctl snapshot save", "member/snap/db is taken for a backup", "netio/e2e TestAdvice_OfTheGuardAndOfATakeover"},
+	{"node/boot/takeover.go", "detcdctl alarm disarm", "data of a frozen etcd was restored", "netio/e2e TestTakeover_NotOfAShadowsSource"},
 	{"node/boot/takeover.go", "detcdutl export", "a directory of etcd was taken over", "netio/e2e TestAdvice_OfTheGuardAndOfATakeover"},
 	{"netio/server/corruptcheck.go", "detcdctl endpoint hashkv --cluster", "members have other keys", "netio/e2e TestPages_Corruption"},
 	{"node/offline/intact.go", "detcdutl restore --from %s --data-dir %s --to-revision %d%s", "a damaged log, of a member that is alone, or whose others are lost", "cmd/detcdutl TestDamagedAlone_EachWayNamesTheOneThatSavesTheRest"},

@@ -13,6 +13,7 @@ import (
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/etcddir"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -24,19 +25,19 @@ func importCommand(out io.Writer) *cobra.Command {
 	var how atrest.Restoration
 	c := &cobra.Command{
 		Use:   "import --from ETCDDIR --data-dir DIR",
-		Short: "Make a data directory of one of stock etcd's",
-		Long: `Make a data directory of one of stock etcd's, versions 3.4 to 3.7. Keys with their history, leases, users and roles, and alarms are taken over. Nothing in etcd's directory is changed.
+		Short: "Import an etcd data directory",
+		Long: `Convert a data directory of etcd 3.4 to 3.7, with its keys, history, leases, users, roles and
+alarms. etcd's directory is not modified.
 
-Stop etcd first. It may also have been killed: all that it had acknowledged is in the new directory. Of a cluster, stop all members, and take
-the directory with the latest entries: with --compare-with DIR, once for each other directory, the command refuses if another one has later entries.
+Stop or kill all etcd members first, and import the most recent member. Pass each other member's
+directory with --compare-with: the command fails if one of them has later entries.
 
-A single member keeps its name and its peer URLs. If etcd had several members, --initial-cluster is
-required. Name only this member there to start with one, and add the others with empty directories.
-
-A new cluster of several members needs the command once for each member, with the same --from, the same
---initial-cluster and --initial-cluster-token, and the member's own --name and --initial-advertise-peer-urls. Start the members with these flags then.`,
+A single member keeps its name and peer URLs. If etcd had several members, --initial-cluster is
+required. Either list only this member and add the others later, with empty directories. Or run
+the command once per member, with the same --from, --initial-cluster and --initial-cluster-token,
+and the member's own --name and --initial-advertise-peer-urls.`,
 		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) (err error) {
+		RunE: func(c *cobra.Command, _ []string) (err error) {
 			dir, err := etcddir.Open(from, fromWAL)
 			if err != nil {
 				return err
@@ -68,27 +69,34 @@ A new cluster of several members needs the command once for each member, with th
 			if err != nil {
 				return err
 			}
+			warnIfFrozen(c, done)
 			tellCompared(out, compared, offline.Uncompared(members, dir.Self.ID, compared))
 			fmt.Fprintf(out, "%s holds what %s had, up to entry %d of term %d: it is member %x of cluster %x, at revision %d.\n",
 				how.DataDir, from, dir.End.Index, dir.End.Term, uint64(done.Member), done.Cluster, done.Revision)
 			if n := dir.End.Index - dir.Stored; n > 0 {
-				fmt.Fprintf(out, "The last entries (%d) came from etcd's log. All of them count, whether etcd knew yet that they are committed or not.\n", n)
+				fmt.Fprintf(out, "The last entries (%d) came from etcd's WAL. All were applied, including any not yet marked as committed.\n", n)
 			}
 			return nil
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&from, "from", "", "data directory of etcd")
-	f.StringVar(&fromWAL, "from-wal-dir", "", "its directory for the write-ahead log, if that is apart")
-	f.StringArrayVar(&others, "compare-with", nil, "data directory of another member of etcd's cluster, or a copy; may be given again")
-	f.StringVar(&how.DataDir, "data-dir", "", "the data directory to make")
-	f.StringVar(&how.WALDir, "wal-dir", "", "a directory for the write-ahead log, if that is to be apart")
+	f.StringVar(&fromWAL, "from-wal-dir", "", "etcd's --wal-dir, if it had one")
+	f.StringArrayVar(&others, "compare-with", nil, "data directory of another member of etcd's cluster, or a copy; repeatable")
+	f.StringVar(&how.DataDir, "data-dir", "", "data directory to create")
+	f.StringVar(&how.WALDir, "wal-dir", "", "separate WAL directory to create")
 	f.StringVar(&how.Name, "name", "", "this member's name (default: as with etcd)")
-	f.StringVar(&peerURLs, "initial-advertise-peer-urls", "", "where other members will reach this one (default: as with etcd)")
+	f.StringVar(&peerURLs, "initial-advertise-peer-urls", "", "this member's peer URLs (default: as with etcd)")
 	f.StringVar(&how.InitialCluster, "initial-cluster", "", "all members of the new cluster, as NAME=URL,... (default: this one alone; required if etcd had several)")
-	f.StringVar(&how.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "what tells the new cluster from others with the same members")
+	f.StringVar(&how.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "token that distinguishes the new cluster from others with the same members")
 	_ = errors.Join(c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("from"), c.MarkFlagDirname("data-dir")) // there are such flags
 	return c
+}
+
+func warnIfFrozen(c *cobra.Command, done atrest.Restored) {
+	if done.Frozen {
+		c.PrintErrf("Warning: %s.\n", boot.FrozenWarning)
+	}
 }
 
 // requireSingleMember refuses the default --initial-cluster, alone, if etcd had other members. The
@@ -145,12 +153,15 @@ func exportCommand(out io.Writer) *cobra.Command {
 	var others []string
 	c := &cobra.Command{
 		Use:   "export --data-dir DIR --to ETCDDIR",
-		Short: "Make a data directory that stock etcd starts on",
-		Long: `Make a data directory that stock etcd starts on. Keys with their history, leases, users and roles, and alarms are taken over. Nothing in detcd's directory is changed.
+		Short: "Export a data directory for etcd",
+		Long: `Convert a data directory for etcd 3.4 to 3.7, with its keys, history, leases, users, roles and
+alarms. All entries in the WAL are applied. detcd's directory is not modified.
 
-All entries of the log count. The member becomes the only one of its cluster: export on one machine only, and add the others as new members with empty directories.
+Stop all members first, and export the most recent member. Pass each other member's directory
+with --compare-with: the command fails if one of them has later entries.
 
-Of a cluster, stop all members, and take the directory with the latest entries: with --compare-with DIR, once for each other directory, the command refuses if another one has later entries.`,
+The result is a single-member cluster. Export on one machine only, and add the other members with
+empty directories. See docs/migration.md#roll-back-by-export.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			data, err := atrest.ReadToExport(dataDir, walDir, to, drop, others...)
@@ -173,14 +184,14 @@ Of a cluster, stop all members, and take the directory with the latest entries: 
 			if data.Early != nil {
 				fmt.Fprintf(out, "%s.\n", data.Early)
 			}
-			fmt.Fprintf(out, "%s holds what member %x had, up to entry %d of term %d: revision %d. Start etcd there with --name=%s. The member is the only one of its cluster.\n",
+			fmt.Fprintf(out, "%s holds what member %x had, up to entry %d of term %d: revision %d. Start etcd with --name=%s and --data-dir=%[1]s. It is a single-member cluster.\n",
 				to, self, data.Index, data.Term, state.Revision(), state.Members()[0].Name)
 			return nil
 		},
 	}
 	dataDirFlag(c, &dataDir)
-	c.Flags().StringVar(&walDir, "wal-dir", "", "its directory for the write-ahead log, if that is apart")
-	c.Flags().StringVar(&to, "to", "", "the new data directory for etcd; it must be empty")
+	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
+	c.Flags().StringVar(&to, "to", "", "etcd's --data-dir (Debian: /var/lib/etcd/default); must be empty or absent")
 	compareFlag(c.Flags(), &others)
 	dropFlag(c.Flags(), &drop)
 	_ = errors.Join(c.MarkFlagRequired("to"), c.MarkFlagDirname("to")) // there is such a flag

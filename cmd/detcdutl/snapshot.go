@@ -53,7 +53,7 @@ A cluster of several members needs the command once for each member, with the sa
 
 Clients that go on from before may have seen later revisions than the backup has. With --bump-revision N --mark-compacted
 the new cluster begins N revisions later, and watches from before are told to start over.`,
-		RunE: func(_ *cobra.Command, args []string) (err error) {
+		RunE: func(c *cobra.Command, args []string) (err error) {
 			if len(args) != 1 {
 				return failure{exitBadArgs, errors.New("snapshot restore requires exactly one argument")}
 			}
@@ -71,6 +71,7 @@ the new cluster begins N revisions later, and watches from before are told to st
 			if err != nil {
 				return err
 			}
+			warnIfFrozen(c, done)
 			_, err = fmt.Fprintf(p.out, "%s holds member %x of cluster %x, at revision %d.\n", how.DataDir, uint64(done.Member), done.Cluster, done.Revision)
 			return err
 		},

@@ -39,6 +39,8 @@ type Restored struct {
 	Member   port.MemberID
 	Cluster  uint64
 	Revision int64
+	// Frozen reports the cluster-wide CORRUPT alarm: see boot.FrozenWarning.
+	Frozen bool
 }
 
 // RestoreBackup makes the data directory of a member of a new cluster. Each member is given one, of the same backup and with the same flags. The backup is only read. After an error nothing is left of the
@@ -73,8 +75,13 @@ func RestoreBackup(how Restoration) (done Restored, err error) {
 		how.State = how.read
 	}
 	done = Restored{Member: who.Self, Cluster: who.Cluster}
+	state := func(b offline.Beginning) (*statemachine.Machine, error) {
+		m, err := how.State(b)
+		done.Frozen = err == nil && m.Corrupt(0)
+		return m, err
+	}
 	done.Revision, err = boot.Restore(disk.System, dir.Dir, boot.Restoration{
-		Who: who, State: how.State, RevisionBump: how.RevisionBump, Limits: node.Limits{StoreBytes: capacity.ToolBudget()},
+		Who: who, State: state, RevisionBump: how.RevisionBump, Limits: node.Limits{StoreBytes: capacity.ToolBudget()},
 	})
 	return done, err
 }

@@ -3,10 +3,13 @@ package e2e
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/node/datadir"
@@ -49,7 +52,7 @@ func TestTakeover_OfARestoredCluster(t *testing.T) {
 		}
 	}
 	for _, m := range c.members[1:] {
-		if log := m.logText(); !strings.Contains(log, "the way back to etcd is `detcdutl export`") ||
+		if log := m.logText(); !strings.Contains(log, "to roll back, use `detcdutl export`") ||
 			!strings.Contains(log, filepath.Join(m.dir, "etcd-before")) {
 			t.Errorf("%s does not say where etcd's files are:\n%s", m.name, log)
 		}
@@ -102,6 +105,56 @@ func TestTakeover_OfASingleMemberOfStockEtcd(t *testing.T) {
 	noError(t, err)
 	if a, b := after.Header, before.Header; a.ClusterId != b.ClusterId || a.MemberId != b.MemberId {
 		t.Errorf("its ids were %v, and are %v", b, a)
+	}
+}
+
+// Neither a shadow nor a promoted member takes over the directory of its source. Data from the
+// time of the freeze can still be restored on purpose, with a warning.
+func TestTakeover_NotOfAShadowsSource(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	// The long interval leaves the alarm in the WAL only.
+	c := newCluster(t, 1, "--backend-batch-interval=1h")
+	source := c.members[0]
+	source.runBuild(stockServer(t))
+	source.start()
+	source.awaitServing()
+	acked := ackedUntilKilled(t, c)
+	shadow := newCluster(t, 1, "--data-dir", source.dir, "--follow", "http://"+source.client).members[0]
+	shadow.dir = source.dir
+	refusesUntouched(t, shadow, "--follow needs an empty directory")
+
+	source.start()
+	source.awaitServing()
+	freeze := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}
+	maintenance := pb.NewMaintenanceClient(newClient(t, source).ActiveConnection())
+	_, err := maintenance.Alarm(t.Context(), freeze)
+	noError(t, err)
+	source.kill()
+	refuses(t, newCluster(t, 1, "--data-dir", source.dir).members[0], "the shadow's directory")
+
+	source.start() // its data is intact
+	source.awaitServing()
+	file := hosted{member: source}.backup()
+	source.kill()
+	for _, command := range [][]string{
+		{ownUtl(t), "snapshot", "restore", file},
+		{ownUtl(t), "import", "--from", source.dir},
+		{stockUtl(t), "snapshot", "restore", file},
+	} {
+		m := newCluster(t, 1).members[0]
+		args := append(command[1:], "--data-dir", m.dir, "--name", m.name, "--initial-cluster",
+			m.name+"="+m.peerURL(), "--initial-advertise-peer-urls", m.peerURL())
+		said, err := exec.Command(command[0], args...).CombinedOutput()
+		noError(t, err)
+		m.start()
+		m.awaitServing()
+		if !strings.Contains(string(said)+m.logText(), "promoted cluster may have later writes") {
+			t.Errorf("%v does not warn of the alarm: %s", command, said)
+		}
+		runs(t, ourEtcdctl(t), "--endpoints", m.client, "alarm", "disarm")
+		holdsAll(t, m, acked)
+		runs(t, ourEtcdctl(t), "--endpoints", m.client, "put", "after", "1")
 	}
 }
 

@@ -210,6 +210,7 @@ func (s *Server) prepareStart(ctx context.Context) {
 		OpenEtcd: func() (*boot.Etcd, error) {
 			return etcddir.Claim(s.config.DataDir, s.config.WALDir, s.start.Means.Limits)
 		},
+		Shadow:   len(s.config.Follow) > 0,
 		Discover: func(known bool) error { return s.discover(ctx, known) },
 	}
 }

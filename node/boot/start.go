@@ -83,6 +83,8 @@ type Start struct {
 	CloseDir func() error
 	// OpenEtcd, unless nil, opens the data directory as one of stock etcd, to take it over.
 	OpenEtcd func() (*Etcd, error)
+	// Shadow is true with --follow. A shadow takes no directory over: it may be the source's.
+	Shadow bool
 	// Discover, unless nil, finds the members of a cluster that begins, and sets InitialCluster and
 	// InitialClusterToken. known: this member's data says who it is.
 	Discover func(known bool) error

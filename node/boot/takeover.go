@@ -9,7 +9,9 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // Those who start etcd for others restore it with etcd's own code, and then start the server on
@@ -38,10 +40,29 @@ var (
 	markRestoredOver = mark.Rare("a start finds a restore of etcd's among the files of detcd")
 )
 
+// FrozenWarning is shown when restored or imported data has the cluster-wide CORRUPT alarm.
+const FrozenWarning = "this data has the cluster-wide CORRUPT alarm, so the cluster will refuse " +
+	"writes. If a shadow's promotion raised it, the promoted cluster may have later writes. If " +
+	"this is the data that you want, start the cluster and run `detcdctl alarm disarm`"
+
+// errFrozen refuses the directory that a promotion leaves behind. A fresh restore with the same
+// alarm is taken over, since the operator has chosen that state.
+var errFrozen = errors.New("it has the cluster-wide CORRUPT alarm, with which a promotion " +
+	"freezes etcd, so it may lack all later writes. If a shadow was promoted, set --data-dir to " +
+	"the shadow's directory. Otherwise start etcd, and resolve the alarm there first")
+
 // takeOver makes a directory of etcd one of detcd. refusal is what is said where it does not.
 func (s *Start) takeOver(refusal error) (err error) {
 	refuse := func(why error) error {
 		return fmt.Errorf("%w. This start could not take it over: %w", refusal, why)
+	}
+	// Unlike refusal, this does not advise an import.
+	wrongDir := func(why error) error {
+		return fmt.Errorf("%s: %w (its data is unchanged): %w", s.DataDir, datadir.ErrStockEtcd, why)
+	}
+	if s.Shadow {
+		return wrongDir(errors.New("--follow needs an empty directory of its own. " +
+			"Check --data-dir and ETCD_DATA_DIR"))
 	}
 	etcd, err := s.OpenEtcd()
 	if err != nil {
@@ -53,13 +74,26 @@ func (s *Start) takeOver(refusal error) (err error) {
 		return refuse(err)
 	}
 	s.Logger.Log(port.Info, "taking over the data directory of etcd", "data-dir", s.DataDir)
+	// The alarm may be in the WAL only, so it is not known before the state is built.
+	frozen := false
+	how := etcd.Restoration
+	how.State = func(b offline.Beginning) (*statemachine.Machine, error) {
+		state, err := etcd.State(b)
+		frozen = err == nil && state.Corrupt(0)
+		if frozen && !etcd.Restored {
+			return nil, errFrozen
+		}
+		return state, err
+	}
 	var revision int64
 	write := func(d *datadir.Dir) (err error) {
-		revision, err = Restore(s.Machine, d, etcd.Restoration)
+		revision, err = Restore(s.Machine, d, how)
 		return err
 	}
 	kept, err := datadir.TakeOver(s.Machine, s.DataDir, etcd.WALDir, write)
-	if errors.Is(err, errors.ErrUnsupported) {
+	if errors.Is(err, errFrozen) {
+		return wrongDir(err)
+	} else if errors.Is(err, errors.ErrUnsupported) {
 		return refuse(err)
 	} else if err != nil {
 		return fmt.Errorf("take over the data directory of etcd at %s: %w", s.DataDir, err)
@@ -67,8 +101,11 @@ func (s *Start) takeOver(refusal error) (err error) {
 	markTakenOver.Hit()
 	markRestoredOver.HitIf(both)
 	s.Logger.Log(port.Warn, "took over the data directory of etcd. Its files are kept, but will "+
-		"lack all later writes: the way back to etcd is `detcdutl export`",
+		"lack all later writes: to roll back, use `detcdutl export`",
 		"kept-in", strings.Join(kept, ", "), "revision", revision)
+	if frozen {
+		s.Logger.Log(port.Warn, FrozenWarning)
+	}
 	return nil
 }
 

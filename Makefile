@@ -84,6 +84,10 @@ unit-real: # they mostly wait
 e2e: ## the end-to-end tests alone (E2E=full for the long forms; SERVER=/path/to/etcd asks the same of stock etcd)
 	DETCD_E2E=$(E2E) DETCD_E2E_SERVER=$(SERVER) $(GO) test -count=1 -timeout 40m ./netio/e2e
 
+runbooks: stock-etcd ## all runbooks of docs/ on three members, also interrupted, with etcd 3.4 to 3.7 (RUNBOOK=regexp of tests)
+	DETCD_RUNBOOKS=all STOCK_ETCD="$(abspath $(STOCK_ETCD))" ETCD_VERSIONS="$(ETCD_VERSIONS)" \
+		$(GO) test $(VETTED) -count=1 -timeout 60m -run '$(RUNBOOK)' ./cmd/internal/runbook
+
 # A directory with kube-apiserver and kube-controller-manager, and the package of conda-forge that has them.
 KUBE_BIN     ?= $(BIN)/kubernetes-server/bin
 KUBE_PACKAGE := kubernetes-server=1.34.3
@@ -150,4 +154,4 @@ include netio/processtest/stock/stock.mk
 clean: ## remove what was built and what tests left
 	rm -rf $(BIN) tmp dist/playground
 
-.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e kube-test race fuzz interleave ui ui-test ui-check clean
+.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e runbooks kube-test race fuzz interleave ui ui-test ui-check clean

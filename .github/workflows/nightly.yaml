@@ -45,3 +45,12 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - run: go run ./cmd/detcd-sim -keep-going -seeds=50000 -from=${{ github.run_number }}00000
+  runbooks:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - uses: mamba-org/setup-micromamba@v2 # installs etcd 3.4
+      - run: make runbooks

@@ -204,27 +204,6 @@ systemctl() { kill $server; wait $server; serve 127.0.0.1; }`,
 	}.try(t, "curl")
 }
 
-// Those of the page about a quota that is used up make room.
-func TestPages_Space(t *testing.T) {
-	story{
-		page: "../../docs/maintenance.md",
-		before: serving + `serve 127.0.0.1 --quota-backend-bytes=1000000
-detcdctl put logs/1 old
-head -c 50000 /dev/zero | tr '\0' x > value
-while detcdctl put k < value 2> refusal; do :; done
-grep 'database space exceeded' refusal
-until detcdctl alarm list | grep NOSPACE; do sleep 0.2; done`,
-		around: [][2]string{
-			// The key is new and large: a put that makes a value smaller passes under the alarm, too.
-			{"compaction", `COMMAND
-until detcdctl put new < value; do sleep 0.2; done
-test -z "$(detcdctl alarm list)"`},
-			{"du logs/", "COMMAND | grep ' logs/1$'"},
-			{"del logs/", "test \"$(COMMAND)\" = 1"},
-		},
-	}.try(t)
-}
-
 // Those of the README do. What make and go do there is tried elsewhere: here the programs are built already.
 func TestPages_Readme(t *testing.T) {
 	story{

@@ -97,7 +97,7 @@ func commandsOf(page string) (all []command) {
 	page = strings.ReplaceAll(page, "\\\n", " ")
 	printed := false
 	for line := range strings.Lines(page) {
-		if strings.HasPrefix(line, "```") {
+		if strings.HasPrefix(strings.TrimSpace(line), "```") {
 			printed = !printed
 		}
 		text, indented := strings.CutPrefix(line, "    ")

@@ -28,8 +28,15 @@ type Member struct {
 	cluster     *Cluster
 	peer, proxy string // the others know only the proxy's address
 	joins       bool   // it is no founder
+	mayExit     bool
 	damaged     atomic.Bool
 	process     atomic.Pointer[process]
+}
+
+// Unmanaged returns a member that the caller configures and starts with StartCommand. It may exit
+// by itself, as after its removal; fail hears only of panics and other bugs.
+func Unmanaged(name, dir string, fail func(error)) *Member {
+	return &Member{Name: name, Dir: dir, mayExit: true, cluster: &Cluster{config: Config{Fail: fail}}}
 }
 
 // process is one life of a member.
@@ -93,6 +100,13 @@ func (m *Member) Runs() bool { return m.running() != nil }
 
 // Start starts the member, unless it runs.
 func (m *Member) Start() error {
+	cmd := exec.Command(m.Program.Path, m.flags()...)
+	cmd.Env = append(processtest.Environ(), "GORACE=halt_on_error=1")
+	return m.StartCommand(cmd)
+}
+
+// StartCommand is Start with the caller's flags and environment.
+func (m *Member) StartCommand(cmd *exec.Cmd) error {
 	if m.Runs() {
 		return nil
 	}
@@ -101,13 +115,11 @@ func (m *Member) Start() error {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(m.Program.Path, m.flags()...)
 	fmt.Fprintf(log, "=== %s: %s\n", time.Now().UTC().Format(time.RFC3339Nano), cmd)
 	begin, err := log.Seek(0, 2)
 	if err != nil {
 		return err
 	}
-	cmd.Env = append(processtest.Environ(), "GORACE=halt_on_error=1")
 	started, err := processtest.Start(cmd, m.Log())
 	if err != nil {
 		return err
@@ -130,7 +142,7 @@ func (m *Member) judgeEnd(p *process, state *os.ProcessState, begin int64) {
 	switch {
 	case bug != "":
 		m.cluster.config.Fail(fmt.Errorf("%s has met a bug (%v):\n%s", m.Name, state, bug))
-	case p.killed.Load(), refused:
+	case p.killed.Load(), refused, m.mayExit:
 	case p.stopped.Load() && state.ExitCode() > 0:
 		m.cluster.config.Fail(fmt.Errorf("%s fails at SIGTERM (%v):\n%s", m.Name, state, last))
 	case !p.stopped.Load():

@@ -1,0 +1,111 @@
+package runbook
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// Cluster is the services that should form one cluster.
+type Cluster []*Service
+
+// Configure writes the settings of a new cluster with mutual TLS. The peer port is port+1.
+func (s *Site) Configure(unit string, port int, machines ...*Machine) (c Cluster) {
+	var peers []string
+	for _, m := range machines {
+		v := m.Service(unit)
+		v.configure(m.Name, port)
+		peers = append(peers, m.Name+"="+v.Get("ETCD_LISTEN_PEER_URLS"))
+		c = append(c, v)
+	}
+	c.Set("ETCD_INITIAL_CLUSTER=" + strings.Join(peers, ","))
+	return c
+}
+
+func (v *Service) configure(name string, port int) {
+	client := fmt.Sprintf("https://%s:%d", v.Machine.IP, port)
+	peer := fmt.Sprintf("https://%s:%d", v.Machine.IP, port+1)
+	v.Set("ETCD_NAME="+name, "ETCD_BCRYPT_COST=4",
+		"ETCD_LISTEN_CLIENT_URLS="+client, "ETCD_ADVERTISE_CLIENT_URLS="+client,
+		"ETCD_LISTEN_PEER_URLS="+peer, "ETCD_INITIAL_ADVERTISE_PEER_URLS="+peer)
+	for _, prefix := range []string{"ETCD_", "ETCD_PEER_"} {
+		v.Set(prefix+"CERT_FILE=/etc/detcd/member.pem", prefix+"KEY_FILE=/etc/detcd/member.key",
+			prefix+"TRUSTED_CA_FILE=/etc/detcd/ca.pem", prefix+"CLIENT_CERT_AUTH=true")
+	}
+}
+
+// Bootstrap starts a new cluster, enables authentication, and starts the writer.
+func (s *Site) Bootstrap(c Cluster) {
+	s.T.Helper()
+	c.Start()
+	root := c[0].Client()
+	must := func(_ any, err error) {
+		s.T.Helper()
+		s.must(err)
+	}
+	for _, name := range []string{"root", "app"} {
+		must(root.UserAdd(s.ctx, name, password))
+		must(root.RoleAdd(s.ctx, name))
+		must(root.UserGrantRole(s.ctx, name, name))
+	}
+	must(root.RoleGrantPermission(s.ctx, "app", prefix, clientv3.GetPrefixRangeEnd(prefix),
+		clientv3.PermissionType(clientv3.PermReadWrite)))
+	must(root.AuthEnable(s.ctx))
+	root.Close()
+	s.Use(c)
+	s.StartWriter()
+}
+
+// Set is Service.Set for all members.
+func (c Cluster) Set(settings ...string) {
+	for _, v := range c {
+		v.Set(settings...)
+	}
+}
+
+// Start starts all members, and waits until they are ready.
+func (c Cluster) Start() { c.concurrently(func(v *Service) error { return v.start(true) }) }
+
+// Stop stops all members gracefully.
+func (c Cluster) Stop() { c.concurrently(func(v *Service) error { return v.member.Stop() }) }
+
+// Kill kills all members.
+func (c Cluster) Kill() {
+	for _, v := range c {
+		v.Kill()
+	}
+}
+
+func (c Cluster) concurrently(action func(*Service) error) {
+	var all sync.WaitGroup
+	errs := make([]error, len(c))
+	for i, v := range c {
+		all.Go(func() { errs[i] = action(v) })
+	}
+	all.Wait()
+	c[0].Machine.site.must(errors.Join(errs...))
+}
+
+// Leader waits for a leader, and returns it.
+func (c Cluster) Leader() (leader *Service) {
+	c[0].Machine.site.Eventually("find the leader", func() error {
+		for _, v := range c {
+			if status, err := v.status(); err == nil && status.Leader == status.Header.MemberId {
+				leader = v
+				return nil
+			}
+		}
+		return errors.New("no member leads")
+	})
+	return leader
+}
+
+func (c Cluster) clientURLs() (urls []string) {
+	for _, v := range c {
+		urls = append(urls, v.ClientURL())
+	}
+	return urls
+}

@@ -1,0 +1,187 @@
+package runbook
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/netio/tls/tlstest"
+)
+
+const (
+	patience     = 2 * time.Minute // for any one step or condition
+	pollInterval = 100 * time.Millisecond
+)
+
+// Site is the machines of one run. Only the test's goroutine may use it.
+type Site struct {
+	T      *testing.T
+	Writer *Writer
+
+	ctx         context.Context
+	dir         string
+	subnet      string // stands for "10.0.0."
+	ca          *tlstest.Authority
+	installed   []string
+	machines    map[int]*Machine
+	cluster     atomic.Value
+	books       []*Runbook
+	interrupted bool
+	jobs        []*Job
+	closers     []io.Closer
+	background  sync.WaitGroup
+}
+
+// buildDir holds the programs that are built for the tests.
+var buildDir string
+
+// Main is the body of TestMain.
+func Main(m *testing.M) int {
+	var err error
+	buildDir, err = os.MkdirTemp("", "runbook-bin")
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	defer os.RemoveAll(buildDir)
+	return processtest.Main(m.Run)
+}
+
+var buildDetcd = sync.OnceValues(func() (string, error) {
+	if dir := os.Getenv("DETCD_RUNBOOK_BIN"); dir != "" {
+		return dir, nil
+	}
+	dir := filepath.Join(buildDir, "detcd")
+	for _, name := range []string{"detcd", "detcdctl", "detcdutl"} {
+		err := processtest.Build(filepath.Join(dir, name), "github.com/detcd/detcd/cmd/"+name)
+		if err != nil {
+			return "", err
+		}
+	}
+	return dir, nil
+})
+
+// Detcd returns the directory with this version's programs, which every machine starts with.
+func (s *Site) Detcd() string {
+	dir, err := buildDetcd()
+	s.must(err)
+	return dir
+}
+
+// All reports whether `make runbooks` runs the tests.
+func All() bool { return os.Getenv("DETCD_RUNBOOKS") == "all" }
+
+// Long leaves a test to `make runbooks`.
+func Long(t *testing.T) {
+	t.Helper()
+	if !All() {
+		t.Skip("run by make runbooks")
+	}
+}
+
+// Run runs a scenario on a new site, and then the final check.
+func Run(t *testing.T, scenario func(*Site)) {
+	t.Helper()
+	s := newSite(t)
+	scenario(s)
+	if err := s.finalCheck(); err != nil {
+		t.Fatalf("final check: %v", err)
+	}
+}
+
+// Twice runs a scenario straight through, and under `make runbooks` once more with an interruption.
+func Twice(t *testing.T, scenario func(s *Site, interrupted bool)) {
+	t.Run("straight", func(t *testing.T) {
+		t.Parallel()
+		Run(t, func(s *Site) { scenario(s, false) })
+	})
+	t.Run("interrupted", func(t *testing.T) {
+		Long(t)
+		t.Parallel()
+		Run(t, func(s *Site) {
+			scenario(s, true)
+			if !s.interrupted {
+				t.Error("no step was interrupted")
+			}
+		})
+	})
+}
+
+func newSite(t *testing.T) *Site {
+	// A reserved port is unique among all running tests, and so is a subnet made from it.
+	port := netip.MustParseAddrPort(processtest.Addresses(t, 1)[0]).Port()
+	s := &Site{T: t, ctx: t.Context(), subnet: fmt.Sprintf("127.%d.%d.", port>>8, port&0xff),
+		ca: tlstest.NewAuthority(t, "ca"), machines: map[int]*Machine{}}
+	s.Writer = &Writer{site: s}
+	var err error
+	s.dir, err = os.MkdirTemp("", "runbook") // t.TempDir may have characters that a shell reads
+	s.must(err)
+	t.Cleanup(s.close)
+	s.Use(nil)
+	s.Install(s.Detcd())
+	return s
+}
+
+func (s *Site) close() {
+	for _, j := range s.jobs {
+		j.close()
+	}
+	for _, c := range s.closers {
+		c.Close()
+	}
+	s.background.Wait()
+	for _, m := range s.machines {
+		for _, v := range m.services {
+			if s.T.Failed() {
+				s.T.Logf("the log of %v ends:\n%s", v, v.logTail())
+			}
+			v.Kill()
+		}
+	}
+	s.must(os.RemoveAll(s.dir))
+}
+
+// Install is Machine.Install for all present and future machines.
+func (s *Site) Install(dir string) {
+	s.installed = append(s.installed, dir)
+	for _, m := range s.machines {
+		m.Install(dir)
+	}
+}
+
+// Use points the writer, ETCDCTL_ENDPOINTS and the final check at a cluster.
+func (s *Site) Use(c Cluster) { s.cluster.Store(c) }
+
+func (s *Site) inUse() Cluster { return s.cluster.Load().(Cluster) }
+
+// Eventually retries until try succeeds, and fails the test if that takes too long.
+func (s *Site) Eventually(what string, try func() error) {
+	s.T.Helper()
+	if err := retry(try); err != nil {
+		s.T.Fatalf("%s: %v", what, err)
+	}
+}
+
+func retry(try func() error) error {
+	for deadline := time.Now().Add(patience); ; time.Sleep(pollInterval) {
+		err := try()
+		if err == nil || isViolation(err) || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+func (s *Site) must(err error) {
+	s.T.Helper()
+	if err != nil {
+		s.T.Fatal(err)
+	}
+}

@@ -1,0 +1,85 @@
+package runbook
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+)
+
+// serveSystemctl serves the stand-in of session.bash. Services are children of the test, so they
+// survive an interrupted step, as under systemd.
+func (m *Machine) serveSystemctl() {
+	s := m.site
+	listener, err := net.Listen("tcp", m.IP+":0")
+	s.must(err)
+	m.systemd = listener.Addr().String()
+	s.closers = append(s.closers, listener)
+	s.background.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			s.background.Go(func() { m.answerSystemctl(conn) })
+		}
+	})
+}
+
+func (m *Machine) answerSystemctl(conn net.Conn) {
+	defer conn.Close()
+	line, err := bufio.NewReader(conn).ReadString('\n')
+	if err != nil {
+		return
+	}
+	args := strings.Fields(line)
+	switch err := m.systemctl(args); {
+	case err != nil:
+		fmt.Fprintf(conn, "1\n%v\n", err)
+	case slices.Contains(args, "is-active"):
+		fmt.Fprint(conn, "0\nactive\n")
+	default:
+		fmt.Fprint(conn, "0\n")
+	}
+}
+
+func (m *Machine) systemctl(args []string) error {
+	now := slices.Contains(args, "--now")
+	block := !slices.Contains(args, "--no-block")
+	words := slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a[0] == '-' })
+	if len(words) != 2 {
+		return fmt.Errorf("systemctl %v: give a verb and one unit", args)
+	}
+	service := m.Service(words[1])
+	switch verb := words[0]; verb {
+	case "start", "enable":
+		if verb == "start" || now {
+			return service.start(block)
+		}
+	case "stop", "disable", "mask":
+		if verb == "mask" {
+			service.masked.Store(true)
+		}
+		if verb == "stop" || now {
+			return service.member.Stop()
+		}
+	case "unmask":
+		service.masked.Store(false)
+	case "restart":
+		return errors.Join(service.member.Stop(), service.start(block))
+	case "kill":
+		if !strings.Contains(strings.Join(args, " "), "KILL") {
+			return service.member.Stop()
+		}
+		service.Kill()
+	case "is-active":
+		if !service.Runs() {
+			return errors.New("inactive")
+		}
+	default:
+		return fmt.Errorf("systemctl %s is not supported", verb)
+	}
+	return nil
+}

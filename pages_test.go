@@ -152,16 +152,16 @@ func TestPages_FiguresAreThoseOfTheBenchmarks(t *testing.T) {
 				page, shown, row, now)
 		}
 	}
-	headlines := rowsOf(section(t, "README.md", "Speed"))
+	headlines := rowsOf(section(t, "README.md", "Performance"))
 	for _, row := range headlines {
 		same("README.md", row[0], row[1:]...)
 	}
-	const operations = "docs/operations.md"
-	sizes := rowsOf(section(t, operations, "How large a machine?"))
+	const sizing = "docs/sizing.md"
+	sizes := rowsOf(section(t, sizing, "Memory"))
 	for _, row := range sizes {
-		same(operations, "memory of a member with "+row[0]+" keys", row[1])
-		same(operations, "back after a kill with "+row[0]+" keys", row[3])
-		same(operations, "a backup of "+row[0]+" keys", row[4])
+		same(sizing, "member memory, "+row[0]+" keys", row[1])
+		same(sizing, "restart, "+row[0]+" keys", row[3])
+		same(sizing, "snapshot, "+row[0]+" keys", row[4])
 	}
 	if len(headlines) == 0 || len(sizes) == 0 {
 		t.Errorf("%d headlines and %d sizes were found", len(headlines), len(sizes))

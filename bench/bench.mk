@@ -9,7 +9,7 @@ bench: ## detcd and stock etcd under the same loads (BENCHFLAGS=-ops=put for one
 bench-short: ## the same in some minutes: a look, not a result
 	cd bench && go run . -short $(BENCHFLAGS)
 
-bench-report: ## measure all figures of docs/benchmarks.md, and write them there, into the README and into docs/operations.md (a quarter of an hour on a quiet machine)
+bench-report: ## measure all figures of docs/benchmarks.md, and write them there, into the README and into docs/sizing.md (a quarter of an hour on a quiet machine)
 	cd bench && go run . -report .. $(BENCHFLAGS)
 
 bench-scale: ## 1 to 7 members, and stores of 10,000 to 10,000,000 keys (needs 20 GB of memory)

@@ -18,7 +18,7 @@
 // fails the run, however fast it is.
 //
 // -report measures all that docs/benchmarks.md shows, and writes it there, into the README and into
-// the sizing table of docs/operations.md (page.go).
+// the sizing table of docs/sizing.md (page.go).
 //
 // The load generator writes gRPC's HTTP/2 frames itself (rawclient.go, rawstream.go) and reads of
 // answers only what it must (scan.go): generator and servers share the cores, and a stock gRPC

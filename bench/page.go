@@ -42,7 +42,8 @@ func pageJobs(given options) ([]job, error) {
 func writePages(root string, a about, outs []outcome) error {
 	benchmarks := map[string]string{"about": a.markdown()}
 	readme := "| | detcd | etcd |\n|---|---|---|\n"
-	sizing := "| keys | memory | give it | back after a kill | a backup takes |\n|---|---|---|---|---|\n"
+	sizing := "| Keys | Memory used | Recommended | Restart time | Snapshot time |\n" +
+		"|---|---|---|---|---|\n"
 	for _, out := range outs {
 		if out.contender != nameDetcd {
 			continue
@@ -73,7 +74,7 @@ func writePages(root string, a about, outs []outcome) error {
 	return errors.Join(
 		fill(filepath.Join(root, "docs", "benchmarks.md"), benchmarks),
 		fill(filepath.Join(root, "README.md"), map[string]string{"headlines": readme}),
-		fill(filepath.Join(root, "docs", "operations.md"), map[string]string{"sizing": sizing}))
+		fill(filepath.Join(root, "docs", "sizing.md"), map[string]string{"sizing": sizing}))
 }
 
 // pageRow is a row of a table in docs/benchmarks.md.
@@ -92,53 +93,53 @@ func pageRows(w workload) (place string, _ []pageRow) {
 			call = "linearizable read"
 		}
 		if w.calls.clients == 1 {
-			return "calls", []pageRow{{call + "s a second, 1 client", "requests/s", call == "put"}}
+			return "calls", []pageRow{{call + "s/s, 1 client", "requests/s", call == "put"}}
 		}
 		many := ", " + grouped(w.calls.clients) + " clients"
 		rows := []pageRow{
-			{call + "s a second" + many, "requests/s", true},
-			{"p99 of a " + call + many, "p99", false},
-			{"processor time for a " + call + many, "server CPU/request", false},
+			{call + "s/s" + many, "requests/s", true},
+			{"p99 latency per " + call + many, "p99", false},
+			{"CPU per " + call + many, "server CPU/request", false},
 		}
 		if call == "put" {
-			rows = append(rows, pageRow{"memory of 3 members under these puts", "RSS", true})
+			rows = append(rows, pageRow{"memory under write load, 3 members", "RSS", true})
 		}
 		return "calls", rows
 	case noSyncLoad:
-		return "nosync", []pageRow{{"a write with `--unsafe-no-fsync`", "time/write", false}}
+		return "nosync", []pageRow{{"mean write latency, `--unsafe-no-fsync`", "time/write", false}}
 	case watchLoad:
 		return "streams", []pageRow{
-			{"events a second to " + grouped(w.watchers) + " watchers", "events/s", false},
-			{"processor time for an event", "server CPU/event", false},
+			{"events/s, " + grouped(w.watchers) + " watchers", "events/s", false},
+			{"CPU per event", "server CPU/event", false},
 		}
 	case leaseLoad:
 		return "streams", []pageRow{
-			{"renewals a second of " + grouped(w.leases) + " leases", "keepalives/s", false},
-			{"processor time for a renewal", "server CPU/keepalive", false},
+			{"renewals/s, " + grouped(w.leases) + " leases", "keepalives/s", false},
+			{"CPU per renewal", "server CPU/keepalive", false},
 		}
 	case failoverLoad:
 		if w.still {
-			return "failover", []pageRow{{"no writes after a leader went silent", "until the next put", false}}
+			return "failover", []pageRow{{"failover time, leader frozen", "until the next put", false}}
 		}
-		return "failover", []pageRow{{"no writes after a leader was killed", "until the next put", true}}
+		return "failover", []pageRow{{"failover time, leader killed", "until the next put", true}}
 	case storeLoad:
 		keys := grouped(w.keys) + " keys"
 		return "store", []pageRow{
-			{"memory of a member with " + keys, "RSS", w.keys == 1_000_000},
-			{"back after a kill with " + keys, "back after a kill", false},
-			{"a backup of " + keys, "backup", false},
+			{"member memory, " + keys, "RSS", w.keys == 1_000_000},
+			{"restart, " + keys, "back after a kill", false},
+			{"snapshot, " + keys, "backup", false},
 		}
 	case kubeLoad:
 		return "kube", []pageRow{
-			{"anonymous memory with " + grouped(w.nodes) + " nodes and their pods", "anonymous memory", false},
-			{"back after a kill with these", "back after a kill", false},
-			{"a list of all objects", "list of all", false},
-			{"p99 of heartbeats beside the list", "heartbeats beside it, p99", false},
+			{"anonymous memory, " + grouped(w.nodes) + " nodes", "anonymous memory", false},
+			{"restart time", "back after a kill", false},
+			{"listing all objects", "list of all", false},
+			{"p99 heartbeat latency while listing", "heartbeats beside it, p99", false},
 		}
 	case *beatsLoad:
 		return "kube", []pageRow{
-			{"processor time for the heartbeats of " + grouped(beatingNodes) + " nodes", "CPU", false},
-			{"p99 of these heartbeats", "p99", false},
+			{"heartbeat CPU, " + grouped(beatingNodes) + " nodes", "CPU", false},
+			{"p99 heartbeat latency", "p99", false},
 		}
 	}
 	panic(fmt.Sprintf("bench: the page has no rows for %s", w.kind()))
@@ -180,7 +181,7 @@ func (out outcome) spreadCell(name string) string {
 	return fmt.Sprintf("%.0f%%", 100*(slices.Max(values)-slices.Min(values))/middle(values))
 }
 
-// memoryToGive follows the rule in docs/operations.md, rounded up to a power of two: twice what is
+// memoryToGive follows the rule in docs/sizing.md, rounded up to a power of two: twice what is
 // used, and 256 MiB at least.
 func memoryToGive(used float64) float64 {
 	give := float64(256 << 20)

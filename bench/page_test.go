@@ -21,7 +21,7 @@ func madeUp(j job, contender string, value float64) outcome {
 
 // The real pages have a place for all that is measured, and none for anything else.
 func TestWritePages_RenewsAllFigures(t *testing.T) {
-	root, pages := t.TempDir(), []string{"README.md", "docs/benchmarks.md", "docs/operations.md"}
+	root, pages := t.TempDir(), []string{"README.md", "docs/benchmarks.md", "docs/sizing.md"}
 	if err := os.Mkdir(filepath.Join(root, "docs"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -48,12 +48,12 @@ func TestWritePages_RenewsAllFigures(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, wants := range [][]string{
-		{"| memory of a member with 1,000,000 keys | 330,000,000 | 110 |\n", "\n## Pages\n"},
+		{"| member memory, 1,000,000 keys | 330,000,000 | 110 |\n", "\n## Documentation\n"},
 		{
-			"commit abc1234", "a good one", "| puts a second, 1,000 clients | 330,000,000 | 110 | 18% / 18% |\n",
-			"| a backup of 10,000,000 keys | 330,000,000 | not run |", "fsync` | 330,000,000 | failed |",
+			"commit abc1234", "a good one", "| puts/s, 1,000 clients | 330,000,000 | 110 | 18% / 18% |\n",
+			"| snapshot, 10,000,000 keys | 330,000,000 | not run |", "fsync` | 330,000,000 | failed |",
 		},
-		{"| 10,000 | 330,000,000 | 1 GiB | 330,000,000 | 330,000,000 |\n", "\n## Install\n"},
+		{"| 10,000 | 330,000,000 | 1 GiB | 330,000,000 | 330,000,000 |\n", "\n## Limits\n"},
 	} {
 		text := read(t, root, pages[i])
 		if strings.Contains(text, "STALE") {

@@ -10,7 +10,7 @@ import (
 
 // What a member of detcd may hold when its clients have gone, beyond what one held before the first
 // storm. The store is as large as it was then. So these bounds do not grow with time.
-// docs/testing.md states them.
+// README.md states them.
 const (
 	moreGoroutines  = 10
 	moreDescriptors = 20

@@ -13,7 +13,7 @@ var differences = []struct{ kind, line string }{
 	{"ResourceExhausted: detcd: this member is short of memory", "little memory is left"},
 	{"Unavailable: detcd: this member has no memory for another stream", "little memory is left"},
 	{"Unknown: a watch is canceled: detcd: the events of revision",
-		"the same through JSON, websockets or gzip"},
+		"Over JSON, websockets or gzip"},
 }
 
 // onlyKnown finds the kinds of errors that only detcd gives. Without etcd's there are none.

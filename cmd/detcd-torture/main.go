@@ -1,5 +1,5 @@
 // Command detcd-torture runs a cluster of real processes under rough clients and faults, and
-// checks what they do. It takes any server with etcd's flags. docs/testing.md tells how to use it.
+// checks what they do. It takes any server with etcd's flags. README.md tells how to use it.
 //
 // Package cluster has the processes, way the protocols, load the clients and their judges, and
 // report the page. This package draws the set-up, makes the faults, and is the operator.

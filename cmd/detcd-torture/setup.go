@@ -38,7 +38,7 @@ func drawSetup(r *rand.Rand) setup {
 	}
 	switch r.IntN(5) {
 	case 0, 1:
-		// The least that docs/operations.md advises, and mostly a store that does not fit into it.
+		// The least that docs/sizing.md advises, and mostly a store that does not fit into it.
 		if s.memory = 256 * mib; !oneIn(4) {
 			s.bulk = largeStore
 		}

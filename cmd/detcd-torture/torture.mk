@@ -1,4 +1,4 @@
-# The targets of detcd-torture; included by the root Makefile. docs/testing.md tells how to use them.
+# The targets of detcd-torture; included by the root Makefile. README.md tells how to use them.
 
 TORTURE := $(BIN)/torture
 

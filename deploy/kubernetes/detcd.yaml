@@ -4,7 +4,7 @@
 #
 # The image is not public yet: build it with `make image`, and load it (deploy/README.md).
 # Clients in the cluster ask http://detcd-client:2379. There is no TLS, and no authentication until you switch it on: docs/security.md, docs/users.md.
-# Keys and small values are in memory: docs/operations.md says how much of it to give.
+# Keys and small values are in memory: docs/sizing.md says how much of it to give.
 apiVersion: v1
 kind: Service
 metadata:
@@ -52,7 +52,7 @@ metadata:
     app.kubernetes.io/name: detcd
 spec:
   serviceName: detcd
-  # More members are first added with `detcdctl member add`: see docs/operations.md.
+  # More members are first added with `detcdctl member add`: see docs/maintenance.md.
   replicas: 3
   # No member is ready before a majority is there.
   podManagementPolicy: Parallel

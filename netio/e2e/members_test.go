@@ -186,7 +186,7 @@ func TestMembers_WhoWasNotAddedIsToldWhatTheClusterHas(t *testing.T) {
 }
 
 // With empty disks, two of three founders that reach nobody else can't tell that this is not their
-// first start. docs/operations.md advises the flag that tells them.
+// first start. docs/install.md advises the flag that tells them.
 func TestMembers_FoundersThatAreToldOfTheClusterFoundNoSecondOne(t *testing.T) {
 	t.Parallel()
 	two := newCluster(t, 3).members[:2]

@@ -81,7 +81,7 @@ func TestPages_Discovery(t *testing.T) {
 done
 until detcdctl --endpoints 127.0.0.$first:2379,127.0.0.$((first + 1)):2379,127.0.0.$((first + 2)):2379 endpoint health; do sleep 0.2; done`
 	story{
-		page: "../../docs/discovery.md", spoken: true,
+		page: "../../docs/install.md", from: "Discovery", spoken: true,
 		names: []string{
 			"infra0.example.com. IN A 127.0.0.1", "infra1.example.com. IN A 127.0.0.2", "infra2.example.com. IN A 127.0.0.3",
 			"_etcd-client._tcp.example.com. IN SRV 0 0 2379 infra0.example.com.",
@@ -107,7 +107,7 @@ func TestPages_Failover(t *testing.T) {
 		t.Skipf("needs a file system in a file: %v", err)
 	}
 	story{
-		page: "../../docs/failover.md", ctl: ourEtcdctl(t), outlived: true,
+		page: "README.md", from: "Stalling the leader's disk", ctl: ourEtcdctl(t), outlived: true,
 		before: "PATH=$PATH:/usr/sbin:/sbin; truncate -s 256M disk; mkfs.ext4 -q disk; mkdir m1; mount -o loop disk m1\n" + threeMembers,
 		fill:   []string{"/mnt/", "", " ID", " $(id 1)", "ANOTHER", "127.0.0.2"},
 		around: [][2]string{

@@ -148,16 +148,18 @@ const joining = `detcd --name second --initial-cluster-state=existing --initial-
 id=$(detcdctl member list | grep 127.0.0.2 | cut -d , -f 1)
 until COMMAND; do sleep 0.5; done`
 
-// The commands of the guide to operations do what they are said to, also those within the text. A cluster of one takes in a second member, and lets it go.
-func TestPages_Operations(t *testing.T) {
+// The install guide's settings bootstrap one cluster of three. A function stands in for systemd.
+func TestPages_Install(t *testing.T) {
 	story{
-		page: "../../docs/operations.md", spoken: true,
-		before: serving + "serve 127.0.0.1",
-		fill:   []string{"HOST:2379", "127.0.0.1:2379", "HOST:2380", "127.0.0.2:2380", "FILE", "backup.db", "NAME", "second", " ID", " $id"},
+		page: "../../docs/install.md", from: "Bootstrap a cluster on three machines", until: "Settings",
+		before: `systemctl() { (set -a; . ./$name.env; exec detcd) 2> $name.log & }`,
+		fill:   []string{"/etc/default/detcd", "$name.env", "10.0.0.", "127.0.0."},
 		around: [][2]string{
-			{"member promote", joining},
-			{"member remove", "until COMMAND; do sleep 0.5; done"},
-			{"member update", "id=$(detcdctl member list | cut -d , -f 1)\nCOMMAND"},
+			{"name=m1 ip=10.0.0.1", "for n in 1 2 3; do name=m$n ip=10.0.0.$n"},
+			{"systemctl enable", "COMMAND\ndone"},
+			{"endpoint health", `until COMMAND; do sleep 0.2; done
+detcdctl put k v
+for n in 1 2 3; do detcdctl --endpoints=10.0.0.$n:2379 get k | grep -x v; done`},
 		},
 	}.try(t)
 }
@@ -209,8 +211,10 @@ func TestPages_Readme(t *testing.T) {
 	story{
 		page: "../../README.md",
 		before: serving + `make() {
-  if [ "$1" = build ]; then mkdir bin; ln -s "$(command -v detcdctl)" bin/; else serve 127.0.0.1; fi
-}`,
+  if [ "$1" = build ]; then mkdir bin; ln -s "$(command -v detcdctl)" bin/; fi
+  if [ "$1" = run ]; then serve 127.0.0.1; fi
+}
+go() { :; }`,
 		around: [][2]string{
 			{"detcdctl get", "COMMAND | grep hello"},
 			{"kv/range", "{ COMMAND\n} | grep aGVsbG8="}, // hello

@@ -48,7 +48,8 @@ func TestPages_ShowCommandsThatThereAre(t *testing.T) {
 		makefiles += string(text)
 	}
 	seen := map[string]bool{}
-	for _, pattern := range []string{"[B-Z]*.md", "docs/*.md", "deploy/*.md"} { // ARCHITECTURE.md has no commands, but a map that looks so
+	// ARCHITECTURE.md has no commands, but a map that looks so.
+	for _, pattern := range []string{"[B-Z]*.md", "docs/*.md", "*/README.md", "*/*/README.md"} {
 		pages, err := filepath.Glob(filepath.Join("../..", pattern))
 		if err != nil {
 			t.Fatal(err)
@@ -163,6 +164,7 @@ func TestPages_ErrorsAreSaid(t *testing.T) {
 		said.WriteString(err.Error() + "\n")
 	}
 	said.WriteString("error reading server preface\ntrying to send message larger than max\n") // by gRPC
+	said.WriteString("authentication handshake failed\n")                                      // by gRPC
 	for _, folder := range []string{"cmd", "netio", "node", "statemachine"} {
 		err := filepath.WalkDir(filepath.Join("../..", folder), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
@@ -183,7 +185,7 @@ func TestPages_ErrorsAreSaid(t *testing.T) {
 	messages := 0
 	for line := range strings.Lines(string(page)) {
 		cells := strings.Split(line, "|")
-		if len(cells) != 5 || !strings.HasPrefix(cells[1], " `") {
+		if len(cells) < 4 || !strings.HasPrefix(cells[1], " `") {
 			continue
 		}
 		for _, m := range inText.FindAllStringSubmatch(cells[1], -1) {

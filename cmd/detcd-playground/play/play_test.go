@@ -141,7 +141,9 @@ func TestScripts(t *testing.T) {
 
 func TestTour_WorksAsPrinted(t *testing.T) {
 	var commands string
-	for line := range strings.Lines(string(must(os.ReadFile("../../../docs/quickstart.md")))) {
+	page := string(must(os.ReadFile("../../../docs/quickstart.md")))
+	page, _, _ = strings.Cut(page, "\n## Inspect and undo\n") // the console has only etcdctl's commands
+	for line := range strings.Lines(page) {
 		if command, is := strings.CutPrefix(line, "    "); is {
 			commands += command
 		}

@@ -18,7 +18,7 @@ import (
 	"github.com/detcd/detcd/node/rpc"
 )
 
-// What one connection may have under way. docs/operations.md states these.
+// What one connection may have under way. DESIGN.md states these.
 const (
 	// With unreadMost bytes of answers that wait for their client, calls wait before they make
 	// more. An answer counts for unreadEach at most: a larger one has asked for its memory, and a

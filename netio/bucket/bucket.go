@@ -2,10 +2,13 @@
 //
 // A store (s3.go, dir.go) keeps bytes by key. Above it, objects are compressed and encrypted
 // (coding.go), and their keys say how (names.go). So the programs zstd and age open them, too.
+//
+// Errors that a retry can't fix have a method Permanent (errors.go).
 package bucket
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -38,6 +41,9 @@ type store interface {
 	open(key string) (io.ReadCloser, error)
 	// list visits keys in their order.
 	list(prefix, after string, visit func(key string, size int64) bool) error
+	// variants returns the keys to remove for an object: its unencrypted key, its encrypted one,
+	// both or neither.
+	variants(plain string) ([]string, error)
 	remove(key string) error
 	// release lets go of what is kept between calls.
 	release()
@@ -61,7 +67,7 @@ type Bucket struct {
 
 var _ port.Bucket = (*Bucket)(nil)
 
-var errClosed = errors.New("the bucket is closed")
+var errClosed = permanent(errors.New("the bucket is closed"))
 
 // Open reads the URL, s3://bucket/prefix or file:///directory, and the keys. It touches neither
 // the network nor the directory. Its errors repeat nothing that may be a secret.
@@ -97,23 +103,31 @@ func (b *Bucket) Close() error {
 	return nil
 }
 
-// Check tries whether the bucket can be listed and written. It does not ask for the right to
-// remove, which who keeps backups for ever may well withhold.
+// Check tests listing and each kind of upload. It does not require the permission to delete, which
+// a bucket that keeps backups forever may withhold.
 func (b *Bucket) Check() error {
-	const key = "detcd-check" // no name is stored so: it is never listed
+	// The key is unique, as a bucket may forbid overwrites. List skips it, as it has no suffix.
+	key := "detcd-check-" + rand.Text()
 	if err := b.store.list(key, "", func(string, int64) bool { return false }); err != nil {
 		return fmt.Errorf("list %s: %w", b, err)
 	}
 	_, err := b.upload(key, func(w io.Writer) error {
-		_, err := io.WriteString(w, "detcd has tried whether it can write here.\n")
+		_, err := io.WriteString(w, checkContent)
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("write to %s: %w", b, err)
 	}
 	_ = b.store.remove(key)
+	if s, ok := b.store.(*s3Store); ok {
+		if err := s.checkMultipart(key + "-multipart"); err != nil {
+			return fmt.Errorf("write to %s: %w", b, err)
+		}
+	}
 	return nil
 }
+
+const checkContent = "detcd wrote this object to test its permissions. It can be deleted.\n"
 
 // Put implements port.Bucket.
 func (b *Bucket) Put(name string, write func(io.Writer) error) (int64, error) {
@@ -202,8 +216,12 @@ func (b *Bucket) Remove(name string) error {
 	if err := b.admit(name); err != nil {
 		return err
 	}
-	for _, encrypted := range []bool{false, true} {
-		if err := b.store.remove(formOf(name, encrypted).key(name)); err != nil {
+	keys, err := b.store.variants(formOf(name, false).key(name))
+	if err != nil {
+		return fmt.Errorf("remove %s: %w", name, err)
+	}
+	for _, key := range keys {
+		if err := b.store.remove(key); err != nil {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
@@ -212,7 +230,7 @@ func (b *Bucket) Remove(name string) error {
 
 func (b *Bucket) admit(name string) error {
 	if !validName(name) {
-		return fmt.Errorf("%q can't be the name of an object", name)
+		return permanent(fmt.Errorf("%q can't be the name of an object", name))
 	}
 	return context.Cause(b.life)
 }

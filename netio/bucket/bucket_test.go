@@ -117,7 +117,7 @@ func TestContract(t *testing.T) {
 	t.Run("Directory", func(t *testing.T) { run(t, dirURL(t.TempDir())) })
 	t.Run("S3", func(t *testing.T) {
 		s := buckettest.Start(t)
-		buckettest.Setenv(t, s.Env...)
+		use(t, s.Env)
 		run(t, s.URL)
 		left, err := s.Client.ListMultipartUploads(t.Context(), buckettest.Bucket, "", "", "", "", 9)
 		if err != nil || len(left.Uploads) > 0 {
@@ -356,6 +356,10 @@ func TestOpen_RefusesAndRepeatsNoSecret(t *testing.T) {
 		{url: "s3://bucket/p?endpoint=http://key:HUSH@host", want: "no password"},
 		{url: "s3://bucket/p?endpoint=ftp://host:9000", want: "https://HOST"},
 		{url: "s3://bucket/p&region=x", want: "follows a ?"},
+		{url: "s3://bucket/p&sse=AES256", want: "follows a ?"},
+		{url: "s3://bucket/p?sse=", want: "must be AES256"},
+		{url: "s3://bucket/p?sse-kms-key-id=HUSH", want: "?sse=aws:kms"},
+		{url: "s3://bucket/p?addressing-style=HUSH", want: "path or virtual"},
 		{url: "s3://bucket/p ", want: "white space"},
 		{"s3://bucket", Options{Recipients: []string{file(t, private)}}, "is a private key"},
 		{"s3://bucket", Options{Recipients: []string{file(t, "# HUSH\n")}}, "no public key"},

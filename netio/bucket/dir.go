@@ -7,8 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
+	"syscall"
 	"time"
 
 	"github.com/detcd/detcd/node/port"
@@ -58,6 +57,10 @@ func ask[T any](life context.Context, d *dirStore, call func() (T, error)) (none
 	}()
 	select {
 	case err := <-done:
+		if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR) ||
+			errors.Is(err, syscall.EISDIR) {
+			err = permanent(err)
+		}
 		return result, err
 	case <-ctx.Done():
 		return none, context.Cause(ctx) // a file that is opened later is closed as garbage
@@ -113,59 +116,8 @@ func (r *dirReader) Close() error {
 	return nil
 }
 
-func (d *dirStore) list(prefix, after string, visit func(key string, size int64) bool) error {
-	_, err := d.walk("", prefix, after, visit)
-	return err
-}
-
-// walk lists below folder, which is empty or ends with a slash.
-func (d *dirStore) walk(folder, prefix, after string,
-	visit func(string, int64) bool) (more bool, err error) {
-	keys, err := ask(d.life, d, func() ([]string, error) { return d.keysIn(folder) })
-	if err != nil {
-		return false, err
-	}
-	for _, key := range keys {
-		more = true
-		if strings.HasSuffix(key, "/") {
-			if (strings.HasPrefix(key, prefix) || strings.HasPrefix(prefix, key)) &&
-				(key > after || strings.HasPrefix(after, key)) {
-				more, err = d.walk(key, prefix, after, visit)
-			}
-		} else if strings.HasPrefix(key, prefix) && key > after {
-			var info fs.FileInfo
-			info, err = ask(d.life, d, func() (fs.FileInfo, error) { return os.Stat(d.path(key)) })
-			if err == nil {
-				more = visit(key, info.Size())
-			} else if errors.Is(err, fs.ErrNotExist) { // removed meanwhile
-				err = nil
-			}
-		}
-		if err != nil || !more {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
-// keysIn returns what is in a folder, sorted. Folders end with a slash.
-func (d *dirStore) keysIn(folder string) ([]string, error) {
-	entries, err := os.ReadDir(d.path(folder))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	keys := make([]string, 0, len(entries))
-	for _, e := range entries {
-		switch name := e.Name(); {
-		case name[0] == '.', name == "lost+found": // which only root may read
-		case e.IsDir():
-			keys = append(keys, folder+name+"/")
-		default:
-			keys = append(keys, folder+name)
-		}
-	}
-	slices.Sort(keys)
-	return keys, nil
+func (*dirStore) variants(plain string) ([]string, error) {
+	return []string{plain, plain + encryptedSuffix}, nil
 }
 
 func (d *dirStore) remove(key string) error {

@@ -85,7 +85,43 @@ func (d *dirStore) temporary() (*os.File, error) {
 			_ = os.Remove(filepath.Join(dir, e.Name()))
 		}
 	}
-	return os.CreateTemp(dir, "")
+	f, err := os.CreateTemp(dir, "")
+	if gid, shared := sharedGroup(dir); shared && err == nil {
+		share(f, gid, 0o640)
+	}
+	return f, err
+}
+
+// share opens a new file or directory to a group, whatever the umask. It sets no setgid bit, which
+// the systemd unit forbids. Errors are ignored: some file systems have fixed owners and modes.
+func share(f *os.File, gid int, mode fs.FileMode) {
+	if f.Chown(-1, gid) == nil {
+		_ = f.Chmod(mode)
+	}
+}
+
+// mkdir creates a directory that is private unless its parent is shared. A shared one gets its
+// name last, so that a crash can't lock the other members out.
+func mkdir(dir string) error {
+	gid, shared := sharedGroup(filepath.Dir(dir))
+	if !shared {
+		return os.Mkdir(dir, 0o700)
+	}
+	temporary, err := os.MkdirTemp(filepath.Dir(dir), ".new")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(temporary)
+	f, err := os.Open(temporary)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	share(f, gid, 0o770)
+	if os.Rename(temporary, dir) != nil { // it exists by now, or directories can't be renamed here
+		return os.Mkdir(dir, 0o700)
+	}
+	return nil
 }
 
 // makeDir makes a directory and those above it, durably.
@@ -97,7 +133,7 @@ func makeDir(dir string) error {
 	if err := makeDir(parent); err != nil {
 		return err
 	}
-	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := mkdir(dir); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return syncDir(parent)

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNoKey says that an object is encrypted, and that none of Options.IdentityFiles opens it.
-var ErrNoKey = errors.New("the object is encrypted")
+var ErrNoKey = permanent(errors.New("the object is encrypted"))
 
 // keys are those of age.
 type keys struct {

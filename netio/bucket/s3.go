@@ -1,214 +1,137 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
-	"os"
-	"path"
-	"strings"
+	"regexp"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/signer"
 
 	"github.com/detcd/detcd/node/port"
 )
 
-// attempts is how often a request is made. Who calls the bucket tries again in any case.
+// attempts is the number of quick tries of a request. Callers of the bucket outwait longer faults,
+// except within a download or a listing, where they would lose their progress.
 const attempts = 3
 
-// s3Store keeps objects below a prefix in a bucket of S3.
+// s3Store keeps objects below a prefix in an S3 bucket.
 type s3Store struct {
 	location
-	life        context.Context
-	patience    time.Duration
-	client      *minio.Core
-	transport   *http.Transport
-	credentials *provider
+	life     context.Context
+	patience time.Duration
+	sessions *sessions
+	listed   listedKeys
 }
 
 func newS3Store(life context.Context, at location, o Options) (*s3Store, error) {
-	transport, err := newTransport(o.patience)
-	if err != nil {
-		return nil, err
-	}
-	s := &s3Store{location: at, life: life, patience: o.patience, transport: transport,
-		credentials: &provider{life: life, options: o, region: at.region, transport: transport,
-			looking: make(chan struct{}, 1)}}
-	s.client, err = minio.NewCore(at.endpoint.Host, &minio.Options{
-		Creds: credentials.New(s.credentials), Secure: at.endpoint.Scheme == "https",
-		Transport: transport, Region: at.region, MaxRetries: attempts})
-	if err != nil {
-		return nil, fmt.Errorf("the endpoint of the bucket: %w", err)
-	}
-	return s, nil
+	return &s3Store{location: at, life: life, patience: o.patience,
+		sessions: &sessions{life: life, at: at, options: o}}, checkCABundle()
 }
 
-// newTransport speaks HTTP/1 only: there a request that is given up takes its connection along.
-func newTransport(patience time.Duration) (*http.Transport, error) {
-	t := &http.Transport{
-		Proxy:               http.ProxyFromEnvironment,
-		DialContext:         (&net.Dialer{Timeout: patience}).DialContext,
-		TLSHandshakeTimeout: patience,
-		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12},
-		IdleConnTimeout:     time.Minute,
-		DisableCompression:  true,
-	}
-	if file := os.Getenv("AWS_CA_BUNDLE"); file != "" {
-		pem, err := os.ReadFile(file)
-		if err != nil {
-			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
-		}
-		t.TLSClientConfig.RootCAs = x509.NewCertPool()
-		if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("AWS_CA_BUNDLE: %s holds no certificate in PEM", file)
-		}
-	}
-	return t, nil
-}
+func (s *s3Store) release() { s.sessions.release() }
 
-func (s *s3Store) release() { s.transport.CloseIdleConnections() }
+// An operation sends a request. It may be repeated.
+type operation func(context.Context, *minio.Core) error
 
-// request makes one, with a deadline that leaves a slow line the time to send so many bytes.
-func (s *s3Store) request(life context.Context, bytes int, call func(context.Context) error) error {
+// request runs op with a deadline that lets a slow link send so many bytes.
+func (s *s3Store) request(life context.Context, bytes int, op operation) error {
 	const bytesInPatience = 1 << 20
 	limit := s.patience * time.Duration(1+bytes/bytesInPatience)
 	ctx, cancel := context.WithTimeoutCause(life, limit, silent(limit))
 	defer cancel()
-	return s.explain(ctx, call(ctx))
+	return s.run(ctx, op)
 }
 
-// watch is the context of an answer that may be of any length. It ends when the server has been
-// waited for too long at a time. What the caller takes between two waits does not count.
-type watch struct {
-	context.Context
-	cancel   context.CancelCauseFunc
-	timer    *time.Timer
-	patience time.Duration
-}
+var regionName = regexp.MustCompile(`^[\w-]+$`)
 
-// watch returns one that waits.
-func (s *s3Store) watch() *watch {
-	ctx, cancel := context.WithCancelCause(s.life)
-	timer := time.AfterFunc(s.patience, func() { cancel(silent(s.patience)) })
-	return &watch{ctx, cancel, timer, s.patience}
-}
-
-func (w *watch) wait()  { w.timer.Reset(w.patience) }
-func (w *watch) pause() { w.timer.Stop() }
-func (w *watch) end()   { w.pause(); w.cancel(nil) }
-
-func (s *s3Store) open(key string) (io.ReadCloser, error) {
-	w := s.watch()
-	body, _, _, err := s.client.GetObject(w, s.bucket, s.prefix+key, minio.GetObjectOptions{})
+// run runs op in the bucket's region. Like the AWS CLI, it follows a server that names another
+// region than the configured one.
+func (s *s3Store) run(ctx context.Context, op operation) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	session, err := s.sessions.get(ctx)
 	if err != nil {
-		defer w.end()
-		return nil, s.explain(w, err)
+		return err
 	}
-	w.pause()
-	return &s3Reader{s, w, body}, nil
+	region := *session.region.Load()
+	if region == "" {
+		err = session.send(ctx, "", func(ctx context.Context, c *minio.Core) (err error) {
+			region, err = c.GetBucketLocation(ctx, s.bucket)
+			return err
+		})
+		if refusal, ok := errors.AsType[minio.ErrorResponse](err); ok && isFinal(refusal) {
+			region = defaultRegion // the lookup is optional
+		} else if err != nil {
+			return s.explain(ctx, session, err)
+		}
+		session.region.Store(&region)
+	}
+	err = session.send(ctx, region, op)
+	refusal, _ := errors.AsType[minio.ErrorResponse](err)
+	if refusal.Region != region && regionName.MatchString(refusal.Region) &&
+		refusal.StatusCode <= http.StatusForbidden {
+		err = session.send(ctx, refusal.Region, op)
+		if err == nil {
+			session.region.Store(&refusal.Region)
+		}
+	}
+	return s.explain(ctx, session, err)
 }
 
-type s3Reader struct {
-	store *s3Store
-	watch *watch
-	body  io.ReadCloser
+// send gives op a client of its own, because a client's region is fixed. That is cheap: the
+// connections belong to the transport.
+func (s *session) send(ctx context.Context, region string, op operation) error {
+	endpoint := s.endpoint(region)
+	keys := s.credentials
+	static := credentials.NewStaticV4(keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken)
+	client, err := minio.NewCore(endpoint.Host, &minio.Options{
+		Creds:        static,
+		Secure:       endpoint.Scheme == "https",
+		Transport:    roundTripper{ctx, s, region},
+		Region:       region,
+		BucketLookup: s.addressing,
+		MaxRetries:   attempts,
+	})
+	if err != nil {
+		return fmt.Errorf("the endpoint of the bucket: %w", err)
+	}
+	client.SetS3EnableDualstack(s.dualStack)
+	return op(ctx, client)
 }
 
-func (r *s3Reader) Read(p []byte) (int, error) {
-	r.watch.wait()
-	n, err := r.body.Read(p)
-	r.watch.pause()
-	if err != io.EOF {
-		err = r.store.explain(r.watch, err)
-	}
-	return n, err
+// roundTripper adds two things that the client lacks: a context for every call, and endpoints
+// with a path.
+type roundTripper struct {
+	ctx     context.Context
+	session *session
+	region  string
 }
 
-func (r *s3Reader) Close() error {
-	r.watch.end()
-	_ = r.body.Close() // it was only read
-	return nil
-}
-
-func (s *s3Store) list(prefix, after string, visit func(key string, size int64) bool) error {
-	w := s.watch()
-	defer w.end()
-	o := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true, FetchOwner: new(false)}
-	if after > prefix { // some servers stumble over a start outside of the prefix
-		if !strings.HasPrefix(after, prefix) {
-			return context.Cause(w)
-		}
-		o.StartAfter = s.prefix + after
+func (t roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(t.ctx)
+	if base := t.session.custom; base != nil && base.Path != "" {
+		r.URL.RawPath = base.EscapedPath() + r.URL.EscapedPath()
+		r.URL.Path = base.Path + r.URL.Path
+		keys := t.session.credentials
+		r = signer.SignV4(*r, keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken,
+			cmp.Or(t.region, defaultRegion))
 	}
-	last := ""
-	for object := range s.client.ListObjectsIter(w, s.bucket, o) {
-		w.pause()
-		if object.Err != nil {
-			return s.explain(w, object.Err)
-		}
-		// Else a list may never end, and pruning goes by the order. Servers sort folders in their
-		// own ways.
-		if object.Key <= last && path.Dir(object.Key) == path.Dir(last) {
-			return fmt.Errorf("%s lists objects out of order, or twice: backups need a bucket "+
-				"that sorts them, with no cache in front of it", s.endpoint.Host)
-		}
-		last = object.Key
-		key, below := strings.CutPrefix(object.Key, s.prefix)
-		if below && !visit(key, object.Size) {
-			return nil
-		}
-		w.wait()
-	}
-	return s.explain(w, w.Err()) // the client ends a list without a word when its context ends
+	return t.session.transport.RoundTrip(r)
 }
 
 func (s *s3Store) remove(key string) error {
-	err := s.request(s.life, 0, func(ctx context.Context) error {
-		return s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{})
+	err := s.request(s.life, 0, func(ctx context.Context, c *minio.Core) error {
+		return c.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{})
 	})
 	if errors.Is(err, port.ErrNotExist) {
 		return nil
 	}
 	return err
-}
-
-// explain says what to do about an error of the client. It wraps none: their texts may quote a
-// request with its secrets, and an io.ErrUnexpectedEOF would pass for a damaged object.
-func (s *s3Store) explain(ctx context.Context, err error) error {
-	if err == nil {
-		return nil
-	}
-	if ctx.Err() != nil {
-		return fmt.Errorf("%s: %w", s.endpoint.Host, context.Cause(ctx))
-	}
-	answer, answered := errors.AsType[minio.ErrorResponse](err)
-	text := s.credentials.hide(err.Error())
-	if !answered {
-		return errors.New(text)
-	}
-	var advice string
-	switch answer.Code {
-	case minio.NoSuchKey:
-		return port.ErrNotExist
-	case minio.NoSuchBucket:
-		advice = "; make the bucket " + s.bucket + " first"
-	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "ExpiredToken":
-		advice = "; the credentials from " + s.credentials.origin() + " are wrong or have expired"
-	case minio.AccessDenied:
-		advice = "; the credentials from " + s.credentials.origin() + " are wrong, or lack the " +
-			"right to do this in the bucket " + s.bucket
-	case minio.AuthorizationHeaderMalformed, minio.InvalidRegion, "PermanentRedirect":
-		advice = "; name the bucket's region with AWS_REGION or ?region="
-	case "RequestTimeTooSkewed":
-		advice = "; set this machine's clock"
-	}
-	return fmt.Errorf("%s answers %s: %.300s%s", s.endpoint.Host, s.credentials.hide(answer.Code),
-		strings.TrimSuffix(strings.Join(strings.Fields(text), " "), "."), advice)
 }

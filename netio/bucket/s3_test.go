@@ -8,7 +8,6 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"runtime"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -26,7 +25,7 @@ func serve(t *testing.T, handle func(w http.ResponseWriter, r *http.Request, fak
 		handle(w, r, fake)
 	}))
 	t.Cleanup(s.Close)
-	buckettest.Setenv(t, buckettest.Env(t, s.Listener.Addr().String())...)
+	use(t, buckettest.Env(t, s.Listener.Addr().String()))
 }
 
 func TestS3_ThatHangsIsAnError(t *testing.T) {
@@ -64,6 +63,11 @@ func TestS3_AnswerThatBreaksOffIsNoDamage(t *testing.T) {
 	var sent atomic.Int64
 	var hang atomic.Bool
 	serve(t, func(w http.ResponseWriter, r *http.Request, fake http.Handler) {
+		if r.Header.Get("Range") != "" && hang.Load() {
+			<-r.Context().Done()
+			return
+		}
+		r.Header.Del("Range") // so no download can be resumed
 		answer := httptest.NewRecorder()
 		fake.ServeHTTP(answer, r)
 		for name, values := range answer.Header() {
@@ -81,7 +85,7 @@ func TestS3_AnswerThatBreaksOffIsNoDamage(t *testing.T) {
 		for _, name := range []string{"a", "a.db"} {
 			b := open(t, s3URL, o)
 			stored := put(t, b, name, noise(200_000))
-			for _, n := range []int64{0, 2, 100, 184, stored / 2, stored - 1} {
+			for _, n := range []int64{2, 100, 184, stored / 2, stored - 1} {
 				sent.Store(n)
 				_, err := get(b, name)
 				wantError(t, err)
@@ -92,6 +96,9 @@ func TestS3_AnswerThatBreaksOffIsNoDamage(t *testing.T) {
 			_, err := get(open(t, s3URL, impatient), name)
 			wantError(t, err, "no answer within")
 			hang.Store(false)
+			sent.Store(0) // retried until the deadline
+			_, err = get(open(t, s3URL, impatient), name)
+			wantError(t, err)
 		}
 	}
 }
@@ -147,7 +154,7 @@ func TestS3_AbortsUploadsThatCrashesHaveLeft(t *testing.T) {
 
 func TestS3_ListsManyPages(t *testing.T) {
 	s := buckettest.StartFake(t)
-	buckettest.Setenv(t, s.Env...)
+	use(t, s.Env)
 	b := open(t, s.URL, Options{})
 	const objects = 1010
 	for i := range objects {
@@ -194,62 +201,3 @@ func TestS3_MemoryIsBounded(t *testing.T) {
 		t.Errorf("S3's 10,000 parts hold %d bytes", most)
 	}
 }
-
-func TestS3_Credentials(t *testing.T) {
-	const secret = "hush-hush-hush"
-	none := []string{"AWS_ACCESS_KEY_ID=", "AWS_SECRET_ACCESS_KEY="}
-	shared := func(text string) string { return "AWS_SHARED_CREDENTIALS_FILE=" + file(t, text) }
-	keys := "aws_access_key_id = of-file\naws_secret_access_key = " + secret
-	web := []string{"AWS_WEB_IDENTITY_TOKEN_FILE=" + file(t, secret), "AWS_ROLE_ARN=role"}
-	for name, c := range map[string]struct {
-		env        []string
-		key, fails string // the key that signs, or what the error says
-	}{
-		"none":          {fails: "--backup-metadata-credentials"},
-		"no home":       {env: []string{"HOME=", "AWS_CONFIG_FILE="}, fails: "no credentials for"},
-		"half":          {env: []string{"AWS_SECRET_ACCESS_KEY=" + secret}, fails: "only one"},
-		"file":          {env: []string{shared("[default]\n" + keys)}, key: "of-file"},
-		"profile":       {env: []string{shared("[p]\n" + keys), "AWS_PROFILE=p"}, key: "of-file"},
-		"other profile": {env: []string{shared("[p]\n" + keys)}, fails: "no credentials for"},
-		"lost profile":  {env: []string{shared(""), "AWS_PROFILE=p"}, fails: `profile "p"`},
-		"broken file":   {env: []string{shared("[default]\n" + secret)}, fails: "shared files"},
-		"web identity":  {env: web, key: "of-sts"},
-		"wrong role":    {env: append(web[:1:1], "AWS_ROLE_ARN=other"), fails: "web identity"},
-		"quoted": {env: []string{"AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=b",
-			"AWS_SESSION_TOKEN=" + secret}, fails: "are wrong, or lack the right"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			serve(t, func(w http.ResponseWriter, r *http.Request, fake http.Handler) {
-				switch {
-				case c.key != "" && strings.Contains(r.Header.Get("Authorization"), "="+c.key+"/"):
-					fake.ServeHTTP(w, r)
-				case r.URL.Path == "/container":
-					t.Error("the container's credentials were asked for")
-				case r.FormValue("WebIdentityToken") == secret && r.FormValue("RoleArn") == "role":
-					fmt.Fprintf(w, stsAnswer, time.Now().Add(time.Hour).Format(time.RFC3339))
-				default: // as a proxy may, it quotes the request
-					quoted := r.Header.Get("X-Amz-Security-Token") + r.FormValue("WebIdentityToken")
-					http.Error(w, "<Error><Code>AccessDenied</Code><Message>"+quoted+
-						"</Message></Error>", http.StatusForbidden)
-				}
-			})
-			// Were the metadata address asked, it would be our own server.
-			b := open(t, s3URL, Options{})
-			buckettest.Setenv(t, append(none, "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=",
-				"AWS_CONTAINER_CREDENTIALS_FULL_URI="+b.store.(*s3Store).endpoint.String()+
-					"/container")...)
-			buckettest.Setenv(t, c.env...)
-			if err := b.Check(); c.fails == "" {
-				check(t, err)
-			} else if wantError(t, err, c.fails); strings.Contains(err.Error(), secret) {
-				t.Errorf("the secret is repeated: %v", err)
-			}
-		})
-	}
-}
-
-const stsAnswer = `<AssumeRoleWithWebIdentityResponse
-xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><AssumeRoleWithWebIdentityResult><Credentials>
-<AccessKeyId>of-sts</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>
-<Expiration>%s</Expiration></Credentials></AssumeRoleWithWebIdentityResult>
-</AssumeRoleWithWebIdentityResponse>`

@@ -6,14 +6,36 @@ import (
 	"crypto/md5"
 	"encoding/base64"
 	"fmt"
+	"net/http"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
 
 // partBytes is the size of the part that follows so many. S3 takes 10,000, which makes 520 GB.
 func partBytes(parts int) int { return 8 << 20 << min(parts/2000, 4) }
+
+// uniformPartBytes is for Cloudflare R2, which requires parts of one size. It allows 335 GB.
+const uniformPartBytes = 32 << 20
+
+// encryption is the server-side encryption that uploads request, if any.
+type encryption struct{ algorithm, kmsKey string }
+
+// Type implements encrypt.ServerSide. The client only tells SSE-C from the other types.
+func (encryption) Type() encrypt.Type { return encrypt.S3 }
+
+// Marshal implements encrypt.ServerSide.
+func (e encryption) Marshal(h http.Header) {
+	if e.algorithm != "" {
+		h.Set(encrypt.SseGenericHeader, e.algorithm)
+	}
+	if e.kmsKey != "" {
+		h.Set(encrypt.SseKmsKeyID, e.kmsKey)
+	}
+}
 
 // s3Upload holds one part in memory. An object that fits into it is a single request.
 type s3Upload struct {
@@ -22,12 +44,30 @@ type s3Upload struct {
 	part  []byte
 	id    string // of the upload in parts, once it has begun
 	parts []minio.CompletePart
+	host  string // of the server, from the first Write
 }
 
-func (s *s3Store) create(key string) upload { return &s3Upload{store: s, key: s.prefix + key} }
+func (s *s3Store) create(key string) upload {
+	s.listed.take(key) // outdated from now on
+	return &s3Upload{store: s, key: s.prefix + key}
+}
 
 func (u *s3Upload) Write(p []byte) (int, error) {
-	return fill(&u.part, p, func() int { return partBytes(len(u.parts)) }, u.sendPart)
+	if u.host == "" {
+		session, err := u.store.sessions.get(u.store.life)
+		if err != nil {
+			return 0, err
+		}
+		u.host = session.endpoint("").Hostname()
+	}
+	return fill(&u.part, p, u.partSize, u.flush)
+}
+
+func (u *s3Upload) partSize() int {
+	if strings.HasSuffix(u.host, ".r2.cloudflarestorage.com") {
+		return uniformPartBytes
+	}
+	return partBytes(len(u.parts))
 }
 
 // checksum has the server refuse what was damaged on its way. MD5 is the one that all know, and
@@ -37,24 +77,39 @@ func (u *s3Upload) checksum() string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-func (u *s3Upload) sendPart() error {
+func (u *s3Upload) flush() error {
+	if u.id == "" {
+		u.store.abortAbandoned(path.Dir(u.key) + "/")
+	}
+	return u.sendPart()
+}
+
+func (u *s3Upload) sendPart() (err error) {
+	defer func() {
+		if isPermanent(err) && u.store.life.Err() == nil {
+			err = fmt.Errorf("multipart upload, which large backups need (with SSE-KMS it "+
+				"requires kms:Decrypt): %w", err)
+		}
+	}()
 	s := u.store
 	if u.id == "" {
-		s.abortAbandoned(path.Dir(u.key) + "/")
-		err := s.request(s.life, 0, func(ctx context.Context) (err error) {
-			u.id, err = s.client.NewMultipartUpload(ctx, s.bucket, u.key, minio.PutObjectOptions{})
+		err := s.request(s.life, 0, func(ctx context.Context, c *minio.Core) (err error) {
+			u.id, err = c.NewMultipartUpload(ctx, s.bucket, u.key,
+				minio.PutObjectOptions{ServerSideEncryption: s.encryption})
 			return err
 		})
 		if err != nil {
 			return err
 		}
 	}
-	return s.request(s.life, len(u.part), func(ctx context.Context) error {
+	return s.request(s.life, len(u.part), func(ctx context.Context, c *minio.Core) error {
 		number := len(u.parts) + 1
-		sent, err := s.client.PutObjectPart(ctx, s.bucket, u.key, u.id, number,
+		sent, err := c.PutObjectPart(ctx, s.bucket, u.key, u.id, number,
 			bytes.NewReader(u.part), int64(len(u.part)),
 			minio.PutObjectPartOptions{Md5Base64: u.checksum(), DisableContentSha256: true})
-		u.parts = append(u.parts, minio.CompletePart{PartNumber: number, ETag: sent.ETag})
+		if err == nil {
+			u.parts = append(u.parts, minio.CompletePart{PartNumber: number, ETag: sent.ETag})
+		}
 		return err
 	})
 }
@@ -62,26 +117,45 @@ func (u *s3Upload) sendPart() error {
 func (u *s3Upload) commit() error {
 	s := u.store
 	if u.id == "" {
-		return s.request(s.life, len(u.part), func(ctx context.Context) error {
-			stored, err := s.client.PutObject(ctx, s.bucket, u.key, bytes.NewReader(u.part),
+		return s.request(s.life, len(u.part), func(ctx context.Context, c *minio.Core) error {
+			stored, err := c.PutObject(ctx, s.bucket, u.key, bytes.NewReader(u.part),
 				int64(len(u.part)), u.checksum(), "",
-				minio.PutObjectOptions{DisableContentSha256: true})
+				minio.PutObjectOptions{DisableContentSha256: true,
+					ServerSideEncryption: s.encryption})
 			if err == nil && stored.ETag == "" { // a page for browsers may say 200 to anything
-				return fmt.Errorf("%s answers an upload without an ETag, so it is no server of S3: "+
-					"look at the endpoint", s.endpoint.Host)
+				return fmt.Errorf("%s answers an upload without an ETag, so it is not an S3 "+
+					"server: check the endpoint", c.EndpointURL().Host)
 			}
 			return err
 		})
 	}
+	return u.commitMultipart()
+}
+
+func (u *s3Upload) commitMultipart() error {
+	s := u.store
 	if err := u.sendPart(); err != nil {
 		return err
 	}
 	// Some servers copy the parts now: they get as long as a hundredth of them takes to send.
-	return s.request(s.life, len(u.parts)*(partBytes(0)/100), func(ctx context.Context) error {
-		_, err := s.client.CompleteMultipartUpload(ctx, s.bucket, u.key, u.id, u.parts,
+	size := len(u.parts) * (partBytes(0) / 100)
+	return s.request(s.life, size, func(ctx context.Context, c *minio.Core) error {
+		_, err := c.CompleteMultipartUpload(ctx, s.bucket, u.key, u.id, u.parts,
 			minio.PutObjectOptions{})
 		return err
 	})
+}
+
+// checkMultipart uploads one small part. Multipart uploads need more permissions than a PUT, and
+// the first real one may come months after the setup.
+func (s *s3Store) checkMultipart(key string) error {
+	u := &s3Upload{store: s, key: s.prefix + key, part: []byte(checkContent)}
+	if err := u.commitMultipart(); err != nil {
+		u.abort()
+		return err
+	}
+	_ = s.remove(key)
+	return nil
 }
 
 func (u *s3Upload) abort() {
@@ -90,8 +164,9 @@ func (u *s3Upload) abort() {
 	}
 	ctx, cancel := afterlife(u.store.life)
 	defer cancel()
-	_ = u.store.request(ctx, 0, func(ctx context.Context) error { // or abortAbandoned does it
-		return u.store.client.AbortMultipartUpload(ctx, u.store.bucket, u.key, u.id)
+	// If this fails, abortAbandoned does it later.
+	_ = u.store.request(ctx, 0, func(ctx context.Context, c *minio.Core) error {
+		return c.AbortMultipartUpload(ctx, u.store.bucket, u.key, u.id)
 	})
 }
 
@@ -99,11 +174,11 @@ func (u *s3Upload) abort() {
 // them, but they are paid for. The credentials need not allow it.
 func (s *s3Store) abortAbandoned(folder string) {
 	const age, most = 24 * time.Hour, 100
-	_ = s.request(s.life, 0, func(ctx context.Context) error {
-		found, err := s.client.ListMultipartUploads(ctx, s.bucket, folder, "", "", "/", most)
+	_ = s.request(s.life, 0, func(ctx context.Context, c *minio.Core) error {
+		found, err := c.ListMultipartUploads(ctx, s.bucket, folder, "", "", "/", most)
 		for _, u := range found.Uploads {
 			if err == nil && !u.Initiated.IsZero() && time.Since(u.Initiated) > age {
-				err = s.client.AbortMultipartUpload(ctx, s.bucket, u.Key, u.UploadID)
+				err = c.AbortMultipartUpload(ctx, s.bucket, u.Key, u.UploadID)
 			}
 		}
 		return err

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/s3utils"
@@ -22,18 +23,23 @@ type location struct {
 	dir   string // of file://; the rest is of s3://
 
 	bucket, region string
-	prefix         string // empty, or with a slash at its end
-	endpoint       *url.URL
+	prefix         string   // empty, or with a slash at its end
+	endpoint       *url.URL // nil: the profile's, or Amazon's
+	addressing     string
+	encryption     encryption
 }
+
+var parameters = []string{"endpoint", "region", "addressing-style", "sse", "sse-kms-key-id"}
 
 // parseURL never repeats the URL: somebody may have written a password into it.
 func parseURL(s string) (location, error) {
 	path, _, _ := strings.Cut(s, "?")
+	inPath := func(parameter string) bool { return strings.Contains(path, "&"+parameter+"=") }
 	switch {
 	case s != strings.TrimSpace(s):
 		return location{}, errors.New("the URL of a bucket begins or ends with white space: " +
 			"remove it, or write %20 if the name really has a space")
-	case strings.Contains(path, "&region="), strings.Contains(path, "&endpoint="):
+	case slices.ContainsFunc(parameters, inPath):
 		return location{}, errors.New("the first parameter in the URL of a bucket follows a ?, " +
 			"as in s3://BUCKET/PREFIX?region=REGION; write %26 if the prefix really has an &")
 	case filepath.IsAbs(s):
@@ -77,35 +83,64 @@ func parseS3(u *url.URL) (location, error) {
 	}
 	query, err := url.ParseQuery(u.RawQuery)
 	for name := range query {
-		if name != "endpoint" && name != "region" {
+		if !slices.Contains(parameters, name) {
 			err = errors.ErrUnsupported
 		}
 	}
 	if err != nil {
-		return at, errors.New("the URL of a bucket has no parameters but endpoint and region, " +
-			"as in s3://BUCKET/PREFIX?endpoint=https://HOST&region=REGION")
+		return at, errors.New("the URL of a bucket has no parameters but " +
+			strings.Join(parameters, ", ") +
+			", as in s3://BUCKET/PREFIX?endpoint=https://HOST&region=REGION")
 	}
 	at.region = cmp.Or(query.Get("region"), os.Getenv("AWS_REGION"),
 		os.Getenv("AWS_DEFAULT_REGION"))
-	amazon := "https://s3.amazonaws.com" // the client goes on to that of the region
-	if strings.HasPrefix(at.region, "cn-") {
-		amazon = "https://s3." + at.region + ".amazonaws.com.cn"
+	at.addressing = query.Get("addressing-style")
+	if _, known := addressingStyles[at.addressing]; !known {
+		return at, errors.New("?addressing-style= must be auto, path or virtual")
 	}
-	endpoint := cmp.Or(query.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"),
-		os.Getenv("AWS_ENDPOINT_URL"))
+	at.encryption, err = parseEncryption(query)
+	if err != nil {
+		return at, err
+	}
+	endpoint := query.Get("endpoint")
+	if !strings.EqualFold(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true") {
+		endpoint = cmp.Or(endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	}
 	if endpoint == "" && query.Has("endpoint") { // it was not meant for Amazon
 		return at, errors.New("?endpoint= is empty: give HOST:PORT, or remove it for Amazon S3")
 	}
-	if endpoint != "" && !strings.Contains(endpoint, "://") {
-		endpoint = "https://" + endpoint
+	at.shown = u.String()
+	at.endpoint, err = parseEndpoint(endpoint)
+	return at, err
+}
+
+func parseEncryption(query url.Values) (encryption, error) {
+	e := encryption{query.Get("sse"), query.Get("sse-kms-key-id")}
+	kms := e.algorithm == "aws:kms" || e.algorithm == "aws:kms:dsse"
+	switch {
+	case query.Has("sse") && !kms && e.algorithm != "AES256":
+		return e, errors.New("?sse= must be AES256, aws:kms or aws:kms:dsse")
+	case query.Has("sse-kms-key-id") && (!kms || e.kmsKey == ""):
+		return e, errors.New("to choose a KMS key, write ?sse=aws:kms&sse-kms-key-id=KEY")
 	}
-	e, err := url.Parse(cmp.Or(endpoint, amazon))
-	if err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Host == "" || e.User != nil ||
-		strings.Trim(e.Path, "/") != "" || e.RawQuery != "" {
-		return at, errors.New("the endpoint of a bucket (?endpoint=, AWS_ENDPOINT_URL_S3 or " +
-			"AWS_ENDPOINT_URL) is https://HOST[:PORT] or http://HOST[:PORT], with no password " +
-			"and no path")
+	return e, nil
+}
+
+// parseEndpoint returns nil for an empty string.
+func parseEndpoint(s string) (*url.URL, error) {
+	if s == "" {
+		return nil, nil
 	}
-	at.endpoint, at.shown = e, u.String()
-	return at, nil
+	if !strings.Contains(s, "://") {
+		s = "https://" + s
+	}
+	e, err := url.Parse(strings.TrimRight(s, "/"))
+	if err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Host == "" ||
+		strings.Contains(s, "@") || e.RawQuery != "" ||
+		!s3utils.IsValidDomain(e.Hostname()) && !s3utils.IsValidIP(e.Hostname()) {
+		return nil, errors.New("the endpoint of a bucket (?endpoint=, AWS_ENDPOINT_URL_S3, " +
+			"AWS_ENDPOINT_URL or the profile's endpoint_url) is https://HOST[:PORT][/PATH] or " +
+			"http://HOST[:PORT][/PATH], with no password")
+	}
+	return e, nil
 }

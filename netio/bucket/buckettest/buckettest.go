@@ -106,6 +106,14 @@ func Env(t testing.TB, address string) []string {
 		"AWS_CONFIG_FILE=" + missing, "AWS_SHARED_CREDENTIALS_FILE=" + missing,
 		"AWS_ENDPOINT_URL_S3=", "AWS_ENDPOINT_URL_STS=", "AWS_ACCESS_KEY=", "AWS_SECRET_KEY=",
 		"AWS_SESSION_TOKEN=", "AWS_PROFILE=", "AWS_WEB_IDENTITY_TOKEN_FILE=", "AWS_CA_BUNDLE=",
+		"AWS_DEFAULT_PROFILE=", "AWS_DEFAULT_REGION=", "AWS_ROLE_ARN=",
+		"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=", "AWS_USE_DUALSTACK_ENDPOINT=",
+		"AWS_USE_FIPS_ENDPOINT=", "AWS_EC2_METADATA_DISABLED=true",
+		"AWS_EC2_METADATA_SERVICE_ENDPOINT=http://" + address,
+		"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=", "AWS_CONTAINER_CREDENTIALS_FULL_URI=",
+		"AWS_CONTAINER_AUTHORIZATION_TOKEN=", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=",
+		// A process's request to any host but loopback ends at the test's server, too.
+		"HTTP_PROXY=http://" + address, "HTTPS_PROXY=http://" + address, "NO_PROXY=localhost",
 	}
 }
 
@@ -113,6 +121,8 @@ func Env(t testing.TB, address string) []string {
 func Setenv(t testing.TB, env ...string) {
 	for _, variable := range env {
 		name, value, _ := strings.Cut(variable, "=")
-		t.Setenv(name, value)
+		if !strings.HasSuffix(name, "_PROXY") { // net/http would cache it beyond the test
+			t.Setenv(name, value)
+		}
 	}
 }

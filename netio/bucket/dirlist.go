@@ -1,0 +1,113 @@
+package bucket
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// firstBatch is the number of keys that the first scan of a folder keeps. Each further scan keeps
+// four times as many, so memory depends on how far the caller reads, not on the folder's size.
+const firstBatch = 4096
+
+// backupFolder matches the folders that detcd creates.
+var backupFolder = regexp.MustCompile(`^[0-9a-f]{16}/([a-z]+/)?$`)
+
+// dirListing is one call of dirStore.list. The key of a folder ends with a slash.
+type dirListing struct {
+	*dirStore
+	prefix, after string
+	visit         func(key string, size int64) bool
+	batch         int
+}
+
+func (d *dirStore) list(prefix, after string, visit func(key string, size int64) bool) error {
+	_, err := dirListing{d, prefix, after, visit, firstBatch}.walk("")
+	return err
+}
+
+func (l dirListing) walk(folder string) (more bool, err error) {
+	cursor := ""
+	for limit := l.batch; ; limit *= 4 {
+		keys, err := l.scan(folder, cursor, limit)
+		if err != nil {
+			return l.skip(folder, err)
+		}
+		for _, key := range keys {
+			more, err = l.enter(key)
+			if !more {
+				return false, err
+			}
+			cursor = key
+		}
+		if len(keys) < limit {
+			return true, nil
+		}
+	}
+}
+
+func (l dirListing) enter(key string) (more bool, err error) {
+	if strings.HasSuffix(key, "/") {
+		return l.walk(key)
+	}
+	stat := func() (fs.FileInfo, error) { return os.Stat(l.path(key)) }
+	info, err := ask(l.life, l.dirStore, stat)
+	if err != nil {
+		return l.skip(key[:strings.LastIndex(key, "/")+1], err)
+	}
+	return l.visit(key, info.Size()), nil
+}
+
+// skip goes on after an entry that was removed meanwhile, and after an unreadable folder of other
+// software, such as a NAS's #recycle. Skipping backups would make an older state look the newest.
+func (l dirListing) skip(folder string, cause error) (more bool, err error) {
+	foreign := !strings.HasPrefix(l.prefix, folder) && !backupFolder.MatchString(folder)
+	if errors.Is(cause, fs.ErrNotExist) || foreign && errors.Is(cause, fs.ErrPermission) {
+		return true, nil
+	}
+	return false, cause
+}
+
+// scan returns the first wanted keys of a folder that follow the cursor, in order.
+func (l dirListing) scan(folder, cursor string, limit int) ([]string, error) {
+	f, err := ask(l.life, l.dirStore, func() (*os.File, error) { return os.Open(l.path(folder)) })
+	if err != nil {
+		return nil, err
+	}
+	defer l.tidy(f.Close)
+	var keys []string
+	for {
+		entries, err := ask(l.life, l.dirStore, func() ([]fs.DirEntry, error) {
+			return f.ReadDir(1024)
+		})
+		if err != nil && err != io.EOF {
+			return nil, err
+		}
+		for _, e := range entries {
+			key := folder + e.Name()
+			if e.IsDir() {
+				key += "/"
+			}
+			if e.Name()[0] != '.' && e.Name() != "lost+found" && key > cursor && l.wanted(key) {
+				keys = append(keys, key)
+			}
+		}
+		if err == io.EOF || len(keys) > 2*limit {
+			slices.Sort(keys)
+			keys = keys[:min(len(keys), limit)]
+		}
+		if err == io.EOF {
+			return keys, nil
+		}
+	}
+}
+
+func (l dirListing) wanted(key string) bool {
+	isFolder := strings.HasSuffix(key, "/")
+	return (strings.HasPrefix(key, l.prefix) || isFolder && strings.HasPrefix(l.prefix, key)) &&
+		(key > l.after || isFolder && strings.HasPrefix(l.after, key))
+}

@@ -1,0 +1,6 @@
+//go:build !unix
+
+package bucket
+
+// sharedGroup finds none: on Windows, new files inherit the directory's ACL.
+func sharedGroup(string) (gid int, shared bool) { return 0, false }

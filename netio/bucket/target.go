@@ -1,0 +1,85 @@
+package bucket
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/minio/minio-go/v7"
+)
+
+const defaultRegion = "us-east-1"
+
+var addressingStyles = map[string]minio.BucketLookupType{
+	"":        minio.BucketLookupAuto,
+	"auto":    minio.BucketLookupAuto,
+	"path":    minio.BucketLookupPath,
+	"virtual": minio.BucketLookupDNS,
+}
+
+// A target says how to reach the bucket. The URL overrides the environment, which overrides the
+// profile.
+type target struct {
+	custom     *url.URL // nil for Amazon S3
+	addressing minio.BucketLookupType
+	dualStack  bool
+	fips       bool
+	transport  *http.Transport
+	region     atomic.Pointer[string] // the server may correct it
+}
+
+func newTarget(ctx context.Context, at location, c awsConfig) (*target, error) {
+	t := &target{custom: at.endpoint}
+	if t.custom == nil {
+		var err error
+		t.custom, err = parseEndpoint(c.endpoint(ctx))
+		if err != nil {
+			return nil, err
+		}
+	}
+	style := cmp.Or(at.addressing, c.s3Setting("addressing_style"))
+	addressing, known := addressingStyles[style]
+	if !known {
+		return nil, fmt.Errorf("addressing_style in %s must be auto, path or virtual", c.file)
+	}
+	t.addressing = addressing
+	switch dual := cmp.Or(c.env.UseDualStackEndpoint, c.profile.UseDualStackEndpoint); {
+	case t.custom != nil:
+		t.dualStack = strings.Contains(t.custom.Host, ".dualstack.")
+	case dual == aws.DualStackEndpointStateUnset:
+		t.dualStack = strings.EqualFold(c.s3Setting("use_dualstack_endpoint"), "true")
+	default:
+		t.dualStack = dual == aws.DualStackEndpointStateEnabled
+	}
+	fips := cmp.Or(c.env.UseFIPSEndpoint, c.profile.UseFIPSEndpoint)
+	t.fips = fips == aws.FIPSEndpointStateEnabled
+	t.region.Store(new(cmp.Or(at.region, c.profile.Region)))
+	// The SDK has added the configured CA bundle to the client of loadAWSConfig.
+	roots := c.HTTPClient.(*awshttp.BuildableClient).GetTransport().TLSClientConfig.RootCAs
+	t.transport = newTransport(roots)
+	return t, nil
+}
+
+func (t *target) endpoint(region string) *url.URL {
+	host := "s3.amazonaws.com" // the client replaces it with the region's
+	switch {
+	case t.custom != nil:
+		return t.custom
+	case t.fips && t.dualStack:
+		host = "s3-fips.dualstack." + cmp.Or(region, defaultRegion) + ".amazonaws.com"
+	case t.fips:
+		host = "s3-fips." + cmp.Or(region, defaultRegion) + ".amazonaws.com"
+	case strings.HasPrefix(region, "cn-"):
+		host = "s3." + region + ".amazonaws.com.cn"
+	}
+	return &url.URL{Scheme: "https", Host: host}
+}
+
+// host names the server in error messages.
+func (t *target) host() string { return t.endpoint(*t.region.Load()).Host }

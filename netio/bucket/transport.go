@@ -1,0 +1,54 @@
+package bucket
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"time"
+)
+
+// dial opens the connections to S3, STS and SSO. Tests replace it, to reach only their mocks.
+var dial = (&net.Dialer{Timeout: defaultPatience}).DialContext
+
+// newTransport uses HTTP/1 only, where a request that times out takes its connection with it.
+func newTransport(roots *x509.CertPool) *http.Transport {
+	return &http.Transport{
+		Proxy:               http.ProxyFromEnvironment,
+		DialContext:         dial,
+		TLSHandshakeTimeout: defaultPatience,
+		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
+		IdleConnTimeout:     time.Minute,
+		MaxIdleConnsPerHost: 64, // a restore prefetches
+		DisableCompression:  true,
+	}
+}
+
+// proxyFor bypasses the proxy for metadata services: it would return its own machine's role.
+func proxyFor(r *http.Request) (*url.URL, error) {
+	ip, _ := netip.ParseAddr(r.URL.Hostname())
+	if ip.IsLinkLocalUnicast() || netip.MustParsePrefix("fd00:ec2::/32").Contains(ip) {
+		return nil, nil
+	}
+	return http.ProxyFromEnvironment(r)
+}
+
+// checkCABundle reports a wrong AWS_CA_BUNDLE at startup. The SDK reads it at the first request.
+func checkCABundle() error {
+	file := os.Getenv("AWS_CA_BUNDLE")
+	if file == "" {
+		return nil
+	}
+	pem, err := os.ReadFile(file)
+	if err != nil {
+		return fmt.Errorf("AWS_CA_BUNDLE: %w", err)
+	}
+	if !x509.NewCertPool().AppendCertsFromPEM(pem) {
+		return fmt.Errorf("AWS_CA_BUNDLE: %s contains no PEM certificate", file)
+	}
+	return nil
+}

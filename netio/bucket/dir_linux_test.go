@@ -9,11 +9,14 @@ import (
 	"testing"
 )
 
-const backupGroup = 60000
+const (
+	primaryGroup = 59999
+	backupGroup  = 60000
+)
 
 // asUser runs f as a user with backupGroup as a supplementary group. Without root it runs f as the
 // current user.
-func asUser(t *testing.T, id int, f func()) {
+func asUser(t *testing.T, id, gid int, f func()) {
 	if os.Getuid() == 0 {
 		groups, err := syscall.Getgroups()
 		check(t, err)
@@ -23,7 +26,7 @@ func asUser(t *testing.T, id int, f func()) {
 			check(t, syscall.Setgroups(groups))
 		}()
 		check(t, syscall.Setgroups([]int{backupGroup}))
-		check(t, syscall.Setegid(id))
+		check(t, syscall.Setegid(gid))
 		check(t, syscall.Seteuid(id))
 	}
 	f()
@@ -45,8 +48,8 @@ func TestDirectory_IsSharedByAGroup(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o077)) // as in the systemd unit
 	for _, mode := range []fs.FileMode{0o770, 0o777 | fs.ModeSetgid} {
 		b := open(t, filepath.Join(groupDir(t, mode), "prod"), Options{})
-		asUser(t, 60001, func() { put(t, b, "h/log/1", []byte("first")) })
-		asUser(t, 60002, func() {
+		asUser(t, 60001, 60001, func() { put(t, b, "h/log/1", []byte("first")) })
+		asUser(t, 60002, 60002, func() {
 			check(t, b.Check())
 			put(t, b, "h/log/2", nil)
 			got, err := get(b, "h/log/1")
@@ -58,6 +61,15 @@ func TestDirectory_IsSharedByAGroup(t *testing.T) {
 				t.Errorf("listed %v", names)
 			}
 		})
+	}
+}
+
+func TestDirectory_OfAnotherGroupIsSharedByTheMembersOwn(t *testing.T) {
+	dir := groupDir(t, 0o777|fs.ModeSetgid)
+	check(t, os.Chown(dir, -1, os.Getgid()))
+	b := open(t, dir, Options{})
+	for _, id := range []int{60001, 60002} {
+		asUser(t, id, primaryGroup, func() { roundTrip(t, b) })
 	}
 }
 
@@ -83,7 +95,7 @@ func TestDirectory_SkipsOnlyForeignUnreadableFolders(t *testing.T) {
 	const history = "0123456789abcdef"
 	dir := groupDir(t, 0o770)
 	b := open(t, dir, Options{})
-	asUser(t, 60001, func() {
+	asUser(t, 60001, 60001, func() {
 		put(t, b, history+"/base/1", nil)
 		check(t, os.Mkdir(filepath.Join(dir, "#recycle"), 0))
 		check(t, os.Mkdir(filepath.Join(dir, history, "@eaDir"), 0))

@@ -5,6 +5,7 @@ package bucket
 import (
 	"io/fs"
 	"os"
+	"slices"
 	"syscall"
 )
 
@@ -17,5 +18,10 @@ func sharedGroup(dir string) (gid int, shared bool) {
 	}
 	mode := info.Mode()
 	shared = mode&0o070 == 0o070 && (mode&fs.ModeSetgid != 0 || mode&0o007 == 0)
-	return int(info.Sys().(*syscall.Stat_t).Gid), shared
+	gid = int(info.Sys().(*syscall.Stat_t).Gid)
+	groups, _ := os.Getgroups()
+	if mode&0o002 != 0 && os.Geteuid() != 0 && !slices.Contains(groups, gid) {
+		gid = os.Getegid() // the members write here as "others": their own group is the shared one
+	}
+	return gid, shared
 }

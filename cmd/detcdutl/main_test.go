@@ -67,6 +67,13 @@ func TestRecover_SaysWhatItHasDone(t *testing.T) {
 	if _, err := run("recover", "--data-dir", dir, "--keep-members", "somebody"); err == nil || !strings.Contains(err.Error(), `had no member "somebody"`) {
 		t.Errorf("an unknown member was kept: error %v", err)
 	}
+	for _, bump := range [][]string{
+		{"--bump-revision=5"}, {"--bump-revision=9223372036854775807", "--mark-compacted"},
+	} {
+		if out, err := run(append([]string{"recover", "--data-dir", dir}, bump...)...); err == nil {
+			t.Errorf("%v was accepted:\n%s", bump, out)
+		}
+	}
 	if _, err := run("recover"); err == nil || !strings.Contains(err.Error(), "data-dir") {
 		t.Errorf("error %v", err)
 	}

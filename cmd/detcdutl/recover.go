@@ -16,19 +16,27 @@ import (
 // recoverCommand makes a cluster of what one member of a lost one has.
 func recoverCommand(out io.Writer) *cobra.Command {
 	var how atrest.Recovery
+	var markCompacted bool
 	c := &cobra.Command{
 		Use:   "recover --data-dir DIR",
-		Short: "Make one member's data directory the start of a new cluster",
-		Long: `Make one member's data directory the start of a new cluster. This is for a cluster that has lost its majority for good.
+		Short: "Recover from quorum loss with one member's data directory",
+		Long: `Recover from permanent quorum loss. The member becomes the only voter of a new cluster with a
+new ID, and all entries in its WAL are committed. The old data is kept, so the disk needs space for
+a second copy.
 
-The member becomes the only voter of the new cluster, which has an id of its own. All entries of its log count. What only
-lost members had is lost, so take the directory that has the latest entries: with --compare-with DIR, once for each other
-directory that is left, the command refuses if another one has later entries.
+Writes that only the lost members had are gone, so use the most recent directory. With
+--compare-with, the command refuses if another directory has later entries. --bump-revision with
+--mark-compacted makes watchers that have seen lost writes reload.
 
-Members named with --keep-members belong to the new cluster, too. They start with empty data directories and
---initial-cluster-state=existing, and are then promoted. The old data is kept, so there must be room for a second copy.`,
+Members in --keep-members become learners. Start them with empty data directories and
+--initial-cluster-state=existing, and then promote them.
+
+Runbook: docs/disaster-recovery.md#recover-from-quorum-loss`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
+			if err := checkBump(how.RevisionBump, markCompacted); err != nil {
+				return err
+			}
 			done, err := atrest.Recover(how)
 			if err != nil {
 				return err
@@ -38,12 +46,14 @@ Members named with --keep-members belong to the new cluster, too. They start wit
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&how.DataDir, "data-dir", "", "data directory of the member that the new cluster begins with")
-	f.StringVar(&how.WALDir, "wal-dir", "", "its directory for the write-ahead log, if that is apart")
+	f.StringVar(&how.DataDir, "data-dir", "", "data directory of the surviving member")
+	f.StringVar(&how.WALDir, "wal-dir", "", "its WAL directory, if separate")
 	compareFlag(f, &how.Others)
 	dropFlag(f, &how.DropLost)
-	f.StringSliceVar(&how.KeepMembers, "keep-members", nil, "names or ids of other members that the new cluster has, too")
-	f.StringSliceVar(&how.PeerURLs, "initial-advertise-peer-urls", nil, "where other members will reach this one, if that has changed")
+	bumpFlags(f, &how.RevisionBump, &markCompacted, "the recovered data")
+	f.StringSliceVar(&how.KeepMembers, "keep-members", nil,
+		"other members to keep, each as a name, an ID, or NAME=PEER-URL")
+	f.StringSliceVar(&how.PeerURLs, "initial-advertise-peer-urls", nil, "its peer URLs, if they have changed")
 	_ = c.MarkFlagRequired("data-dir") // there is such a flag
 	return c
 }
@@ -62,6 +72,9 @@ func tellRecovered(out io.Writer, how *atrest.Recovery, done *offline.Recovered)
 	}
 	fmt.Fprintf(out, "%s is the start of cluster %x now. Member %x is its only voter.\n", how.DataDir, done.Cluster, uint64(done.Member))
 	fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d.\n", done.Revision, done.Index, done.Term)
+	if how.RevisionBump > 0 {
+		tellBumped(out, done.Revision+int64(how.RevisionBump))
+	}
 	if n := done.Index - done.Committed; n > 0 {
 		fmt.Fprintf(out, "Of the last entries (%d), the member did not know yet whether they are committed. They count.\n", n)
 	}

@@ -102,6 +102,9 @@ func checkBump(bump uint64, markCompacted bool) error {
 	if markCompacted != (bump > 0) {
 		return failure{exitBadArgs, errors.New("--mark-compacted required if --revision-bump > 0")}
 	}
+	if bump > 1<<60 { // revisions are signed: a larger bump could overflow, or be ignored
+		return failure{exitBadArgs, errors.New("--bump-revision is too large: 1000000000 is usual")}
+	}
 	return nil
 }
 

@@ -25,6 +25,8 @@ type Recovery struct {
 	// DropLost is offline.Refounding's.
 	DropLost bool
 	Logger   *zap.Logger
+	// RevisionBump, unless 0, is added to the revision, and all history is compacted.
+	RevisionBump uint64
 }
 
 // Recover makes a member's data directory the start of a new cluster. No process may work in it. The old data is kept in the directory. After an error everything is as it was, or the next
@@ -39,7 +41,7 @@ func Recover(how Recovery) (done offline.Recovered, err error) {
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	refounding := offline.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)),
-		Keep: how.KeepMembers, DropLost: how.DropLost}
+		Keep: how.KeepMembers, DropLost: how.DropLost, RevisionBump: int64(how.RevisionBump)}
 	return boot.Recover(disk.System, dir.Dir, boot.Recovery{
 		Refounding: refounding, Others: how.Others, WALDir: how.WALDir, Logger: loggerOf(how.Logger),
 		Means: toolMeans(how.DataDir),

@@ -30,7 +30,11 @@ func (r *Recovered) InitialCluster() string {
 	var list []string
 	for _, m := range r.Members {
 		self := port.MemberID(m.ID) == r.Member
-		if self || slices.ContainsFunc(r.Kept, func(p node.Peer) bool { return uint64(p.ID) == m.ID }) {
+		kept := slices.IndexFunc(r.Kept, func(p node.Peer) bool { return uint64(p.ID) == m.ID })
+		if kept >= 0 {
+			m.Name = r.Kept[kept].Name
+		}
+		if self || kept >= 0 {
 			for _, url := range m.PeerURLs {
 				list = append(list, m.Name+"="+url)
 			}

@@ -237,16 +237,27 @@ type Refounding struct {
 	DropLost bool
 }
 
-// FindMember finds a member by its name or id.
+// FindMember finds a member by its name, its ID, or NAME=PEER-URL. The last form also names a
+// member that has not started yet, such as one that an earlier recovery kept.
 func (r *Remains) FindMember(name string) (one statemachine.MemberInfo, err error) {
 	var known []string
+	var advice string
+	given, url, _ := strings.Cut(name, "=")
 	for _, m := range r.Members {
+		if slices.Contains(m.PeerURLs, url) && (m.Name == "" || m.Name == given) {
+			m.Name = given
+			return m, nil
+		}
+		if m.Name == "" {
+			advice = ". A member that has not started has no name yet: give it as NAME=PEER-URL"
+		}
 		if m.Name == name || fmt.Sprintf("%x", m.ID) == name {
 			return m, nil
 		}
-		known = append(known, fmt.Sprintf("%s (%x)", m.Name, m.ID))
+		known = append(known, fmt.Sprintf("%s (%x) at %s", m.Name, m.ID, strings.Join(m.PeerURLs, " ")))
 	}
-	return one, fmt.Errorf("the old cluster had no member %q; its members were %s", name, strings.Join(known, ", "))
+	return one, fmt.Errorf("the old cluster had no member %q; its members were %s%s",
+		name, strings.Join(known, ", "), advice)
 }
 
 // Refound writes what a member's disks hold as the beginning of a new cluster, of which that member is the only voter, to the disks of to. The member keeps its id. Of ports and to, the

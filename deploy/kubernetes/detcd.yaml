@@ -3,7 +3,7 @@
 #   kubectl apply -n my-namespace -f detcd.yaml
 #
 # The image is not public yet: build it with `make image`, and load it (deploy/README.md).
-# Clients in the cluster ask http://detcd-client:2379. There is no TLS, and no authentication until you switch it on: docs/security.md, docs/users.md.
+# Clients in the cluster ask http://detcd-client:2379. There is no TLS, and no authentication until you switch it on: docs/security.md.
 # Keys and small values are in memory: docs/sizing.md says how much of it to give.
 apiVersion: v1
 kind: Service

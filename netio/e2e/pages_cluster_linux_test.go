@@ -29,33 +29,7 @@ until detcdctl put k v; do sleep 0.2; done
 `
 
 // A change of members that fails, as the leader changes, may have been made.
-const (
-	adding   = `until COMMAND || test -n "$(id $n)"; do sleep 0.5; done`
-	removing = `until COMMAND || { all=$(detcdctl member list) && ! grep 127.0.0.$n:2380 <<< "$all"; }; do sleep 0.5; done`
-)
-
-// The commands of the page about lost members bring them back: one that has lost its disk, with a flag and by hand, and then a cluster whose majority is gone, in both ways.
-func TestPages_Surgery(t *testing.T) {
-	story{
-		page: "../../docs/disaster-recovery.md", spoken: true, before: threeMembers,
-		fill: []string{"…", "$(flags $n)", "NEWID", "$(id $n)", "ID", "$(id $n)", "[--compare-with OTHERDIR] [--keep-members NAME,NAME]", "--compare-with $other --keep-members m3", "NAME", "m$n", "URL", "http://127.0.0.$n:2380", "DIR", "$dir"},
-		around: [][2]string{
-			{"--repair-from-peers", "die 3; rm -r m3\nCOMMAND 2>> m3.log &\nserver[3]=$!\nuntil grep 'this member is repaired' m3.log; do sleep 0.2; done"},
-			{"member remove", "die 3\n" + removing},
-			{"member add", adding},
-			{"member promote", "rm -r m3; start 3 --initial-cluster-state=existing\nuntil COMMAND; do sleep 0.5; done"},
-			{"recover --data-dir", "die 1 2 3\nn=1 dir=m1 other=m2\nCOMMAND || { n=2 dir=m2 other=m1; COMMAND; }"},
-			{"member add", `start $n
-cluster=$dir=http://127.0.0.$n:2380,m3=http://127.0.0.3:2380
-rm -r m3; start 3 --initial-cluster-state=existing
-until detcdctl member promote $(id 3); do sleep 0.5; done
-n=${other#m}
-` + adding},
-			{"member promote", "cluster=$cluster,$other=http://127.0.0.$n:2380\nrm -r $other; start $n --initial-cluster-state=existing\nuntil COMMAND; do sleep 0.5; done"},
-			{"--force-new-cluster", "die 1 2 3; n=1\nCOMMAND 2>> m1.log &\nexport ETCDCTL_ENDPOINTS=127.0.0.1:2379\nuntil detcdctl get k | grep v; do sleep 0.2; done\ntest $(detcdctl member list | wc -l) = 1"},
-		},
-	}.try(t)
-}
+const removing = `until COMMAND || { all=$(detcdctl member list) && ! grep 127.0.0.$n:2380 <<< "$all"; }; do sleep 0.5; done`
 
 // Those of the page about data directories do what it says. A directory of etcd's is there already.
 func TestPages_Offline(t *testing.T) {

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -57,9 +56,6 @@ func (s story) run(t *testing.T) {
 		t.Fatal(err)
 	}
 	script := "set -e\ncd \"$DIR\"\ntrap '[ -z \"$(jobs -p)\" ] || kill $(jobs -p); wait' EXIT\n"
-	if ours := ourEtcdctl(t); s.ctl != ours {
-		script += fmt.Sprintf("detcdctl() { case \" $* \" in *' role can '*) %q \"$@\";; *) %q \"$@\";; esac; }\n", ours, s.ctl)
-	}
 	script += s.before + "\n"
 	lines := 0
 	for _, command := range s.commands(string(page)) {
@@ -84,7 +80,7 @@ func (s story) run(t *testing.T) {
 	if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	tools := []string{filepath.Dir(serverBinary), filepath.Dir(ourEtcdctl(t)), filepath.Dir(ownUtl(t)), "/usr/local/bin", "/usr/bin", "/bin"}
+	tools := []string{filepath.Dir(serverBinary), filepath.Dir(s.ctl), filepath.Dir(ownUtl(t)), "/usr/local/bin", "/usr/bin", "/bin"}
 	further := uintptr(syscall.CLONE_NEWPID)
 	if s.outlived {
 		further = 0
@@ -195,15 +191,6 @@ until detcdctl --endpoints=127.0.0.3:2379 get k | grep v; do sleep 0.2; done`},
 			{"detcdutl export", "mv lib/etcd lib/detcd\nCOMMAND\ntest -f lib/etcd/member/snap/db"},
 		},
 	}.try(t)
-}
-
-// Those of the page about upgrades do: they restart a member, hold its data format off, and let it go on.
-func TestPages_Upgrade(t *testing.T) {
-	story{
-		page: "../../docs/upgrading.md", spoken: true,
-		before: serving + `serve 127.0.0.1
-systemctl() { kill $server; wait $server; serve 127.0.0.1; }`,
-	}.try(t, "curl")
 }
 
 // Those of the README do. What make and go do there is tried elsewhere: here the programs are built already.

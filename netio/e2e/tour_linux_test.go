@@ -188,25 +188,6 @@ func raiseLoopback() error {
 	return nil
 }
 
-// The commands of docs/security.md work as printed.
-func TestTour_TLS(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash", "curl", "openssl")
-	runPage(t, "../../docs/security.md", ourEtcdctl(t))
-}
-
-// Those of docs/users.md do with the stock tool, too, which is then called detcdctl, but for what it lacks. With detcdctl itself only in the long form.
-func TestTour_Users(t *testing.T) {
-	ownFiles(t)
-	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash", "curl", "openssl")
-	runPage(t, "../../docs/users.md", etcdctlBinary)
-	if full {
-		runPage(t, "../../docs/users.md", ourEtcdctl(t))
-	}
-}
-
 // Those of docs/undo.md do. Those for Kubernetes are left to `make kube-test`.
 func TestTour_Undo(t *testing.T) {
 	ownFiles(t)

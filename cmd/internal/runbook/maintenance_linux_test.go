@@ -3,6 +3,7 @@ package runbook_test
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -46,20 +47,9 @@ func TestMembership(t *testing.T) {
 		c, m := bootstrapDetcd(s)
 		m4 := s.Machine(4)
 		added := s.Configure("detcd", 2379, m4)[0]
-		add := s.Open("maintenance.md#add-a-member")
-		output := add.Step(1).Until(m4)
-		add.Fill("ID", strings.Fields(output)[1])
-		if interrupted {
-			add.Step(2).InterruptAfter(1, m4)
-		}
-		add.Step(2).On(m4)
-		add.Step(3).Until(m4)
-
+		addMember(s, m4, interrupted)
 		s.Use(runbook.Cluster{c[1], c[2], added})
-		remove := s.Open("maintenance.md#remove-a-member")
-		remove.Fill("ID", c[0].ID())
-		remove.Step(1).Until(m4)
-		remove.Step(2).On(m[0])
+		removeMember(s, m[0], c[0].ID())
 
 		move := s.Open("maintenance.md#change-a-peer-url")
 		move.Fill("ID", c[1].ID(), "URL", "https://"+m[1].IP+":2390")
@@ -69,4 +59,23 @@ func TestMembership(t *testing.T) {
 		move.Step(1).On(m[1])
 		move.Step(2).On(m[1])
 	})
+}
+
+func addMember(s *runbook.Site, m *runbook.Machine, interrupted bool) {
+	r := s.Open("maintenance.md#add-a-member")
+	output := r.Step(1).Until(m)
+	r.Fill("ID", regexp.MustCompile(`(\w+) added`).FindStringSubmatch(output)[1])
+	if interrupted {
+		r.Step(2).InterruptAfter(2, m)
+		m.Service("detcd").Kill()
+	}
+	r.Step(2).On(m)
+	r.Step(3).Until(m)
+}
+
+func removeMember(s *runbook.Site, m *runbook.Machine, id string) {
+	r := s.Open("maintenance.md#remove-a-member")
+	r.Fill("ID", id)
+	r.Step(1).Until(m)
+	r.Step(2).On(m)
 }

@@ -28,10 +28,16 @@ type Step struct {
 // Open reads a runbook, named as "page.md#anchor". The run fails unless all its steps complete.
 func (s *Site) Open(name string) *Runbook {
 	s.T.Helper()
-	file, anchor, _ := strings.Cut(name, "#")
+	file, _, _ := strings.Cut(name, "#")
 	page, err := os.ReadFile(filepath.Join("../../../docs", file))
 	s.must(err)
-	steps, err := parse(string(page), anchor)
+	return s.open(name, string(page))
+}
+
+func (s *Site) open(name, page string) *Runbook {
+	s.T.Helper()
+	_, anchor, _ := strings.Cut(name, "#")
+	steps, err := parse(page, anchor)
 	if err != nil {
 		s.T.Fatalf("%s: %v", name, err)
 	}
@@ -144,7 +150,11 @@ func (s *Step) On(machines ...*Machine) (output string) {
 func (s *Step) Until(m *Machine) (output string) {
 	m.site.T.Helper()
 	m.site.Eventually(s.String(), func() (err error) {
+		previous := output
 		output, err = s.Start(m).result()
+		if err != nil && output != previous {
+			m.site.T.Logf("retrying after %v", err)
+		}
 		return err
 	})
 	return output

@@ -1,0 +1,150 @@
+package runbook_test
+
+import (
+	"errors"
+	"regexp"
+	"strings"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/cmd/internal/runbook"
+)
+
+// One member's WAL is damaged, and then another one loses its disk.
+func TestReplaceMember(t *testing.T) {
+	t.Parallel()
+	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
+		const name = "disaster-recovery.md#replace-a-member"
+		c, m := bootstrapDetcd(s)
+		for i, damage := range []string{
+			"echo damage | dd of=$(ls /var/lib/detcd/member/wal/*1.seg) bs=1 seek=500 conv=notrunc",
+			"rm -r /var/lib/detcd",
+		} {
+			old := c[i].ID()
+			c[i].Kill()
+			m[i].Sh(damage)
+			s.Writer.Await(10)
+			_, err := m[i].Try("systemctl start detcd")
+			if err == nil || !strings.Contains(c[i].Log(), name) {
+				s.T.Fatalf("the start was not refused with a link to the runbook: %v", err)
+			}
+			r := s.Open(name)
+			if interrupted {
+				c[2].Stop() // the repair waits for quorum
+				job := r.Step(1).Start(m[i])
+				awaitLogged(s, c[i], "waiting for the other members to replace")
+				job.Interrupt()
+				c[i].Kill()
+				c[2].Start()
+			}
+			r.Step(1).On(m[i])
+			r.Step(2).Until(m[i])
+			awaitLogged(s, c[i], "this member is repaired")
+			m[i].Sh("test -d /var/lib/detcd/damaged-" + old)
+			if c[i].ID() == old {
+				s.T.Errorf("%v has kept its ID", c[i])
+			}
+		}
+	})
+}
+
+func awaitLogged(s *runbook.Site, v *runbook.Service, text string) {
+	s.T.Helper()
+	s.Eventually(text, func() error {
+		if !strings.Contains(v.Log(), text) {
+			return errors.New("not in the log of " + v.String())
+		}
+		return nil
+	})
+}
+
+func TestReplaceMemberManually(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
+		c, _ := bootstrapDetcd(s)
+		lost := c.Leader()
+		id := lost.ID()
+		lost.Kill()
+		removeMember(s, lost.Machine, id)
+		lost.Machine.Sh("rm -r /var/lib/detcd")
+		addMember(s, lost.Machine, interrupted)
+	})
+}
+
+// loseQuorum leaves only the first member, which lacks the latest writes.
+func loseQuorum(s *runbook.Site, c runbook.Cluster) {
+	applied, err := c[0].Client().Get(s.T.Context(), "any")
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	c[0].Stop()
+	s.Writer.Await(10)
+	c.Kill()
+	s.Writer.Pause()
+	s.Writer.MayLoseAfter(applied.Header.Revision)
+	s.Writer.Resume()
+	c[0].Machine.Sh("systemctl start --no-block detcd")
+}
+
+func TestQuorumLoss(t *testing.T) {
+	t.Parallel()
+	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
+		c, m := bootstrapDetcd(s)
+		loseQuorum(s, c)
+		seen := s.Writer.Revision()
+		m[1].Sh("rm -r /var/lib/detcd")
+
+		r := s.Open("disaster-recovery.md#recover-from-quorum-loss")
+		r.Step(1).On(m[0])
+		r.Step(2).On(m[0])
+		if interrupted {
+			r.Step(3).InterruptAfter(1, m[0])
+		}
+		output := r.Step(3).On(m[0])
+		m[2].Sh("systemctl start --no-block detcd") // an old member returns with a longer log
+		r.Step(4).On(m[0])
+		s.Writer.Await(30)
+		r.Step(5).On(m[1], m[2])
+		kept := regexp.MustCompile(`--initial-cluster=(\S+)\. .* promote (\w+)`).
+			FindAllStringSubmatch(output, -1)
+		r.Fill("PEERS", kept[0][1])
+		r.Step(6).On(m[1], m[2])
+		for _, member := range kept {
+			r.Fill("ID", member[2])
+			r.Step(7).Until(m[0])
+		}
+
+		// A watcher that saw the lost writes must reload, not resume in another history.
+		resumed := <-c[1].Client().Watch(s.T.Context(), "app/", clientv3.WithPrefix(),
+			clientv3.WithRev(seen+1))
+		if !errors.Is(resumed.Err(), rpctypes.ErrCompacted) {
+			s.T.Errorf("a watch resumed with %d events, error %v", len(resumed.Events), resumed.Err())
+		}
+	})
+}
+
+func TestForceNewCluster(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
+		c, m := bootstrapDetcd(s)
+		loseQuorum(s, c)
+		r := s.Open("disaster-recovery.md#force-a-new-cluster")
+		r.Step(1).Do(c.Stop)
+		if interrupted {
+			r.Step(2).InterruptAfter(2, m[0])
+			s.Writer.Await(10)
+			c[0].Kill()
+		}
+		r.Step(2).On(m[0])
+		r.Step(3).Do(func() {
+			for _, lost := range m[1:] {
+				lost.Sh("rm -r /var/lib/detcd")
+				addMember(s, lost, false)
+			}
+		})
+	})
+}

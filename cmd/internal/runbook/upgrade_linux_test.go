@@ -1,0 +1,92 @@
+package runbook_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/detcd/detcd/cmd/internal/runbook"
+	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// olderDetcd returns a directory with the server that DETCD_E2E_OLD names, or else with a build
+// that lacks the newest data format.
+func olderDetcd(t *testing.T) string {
+	server := filepath.Join(t.TempDir(), "detcd")
+	var err error
+	if old := os.Getenv("DETCD_E2E_OLD"); old != "" {
+		err = os.Symlink(old, server)
+	} else {
+		err = processtest.Build(server, "github.com/detcd/detcd/cmd/detcd", "-tags=detcd_oldformat")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Dir(server)
+}
+
+func usesNewestFormat(m *runbook.Machine) bool {
+	metric := m.Sh("curl -sf --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY " +
+		"https://127.0.0.1:2379/metrics | grep ^detcd_format_version")
+	return strings.Fields(metric)[1] == fmt.Sprint(int(format.Newest))
+}
+
+// All members are upgraded, rolled back, and upgraded for good.
+func TestRollingUpgrade(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	old := olderDetcd(t)
+	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
+		s.Install(old)
+		c, m := bootstrapDetcd(s)
+		restart := func(step *runbook.Step, v *runbook.Service) {
+			if interrupted {
+				step.InterruptAfter(1, v.Machine)
+				v.Kill()
+			}
+			step.On(v.Machine)
+			s.Writer.Await(20)
+			if usesNewestFormat(v.Machine) {
+				s.T.Fatalf("the format is not held after %v", step)
+			}
+		}
+		restartAll := func(step *runbook.Step) {
+			leader := c.Leader()
+			for _, v := range c {
+				if v != leader {
+					restart(step, v)
+				}
+			}
+			restart(step, leader)
+		}
+		up := s.Open("upgrading.md#rolling-upgrade")
+		upgrade := func() {
+			up.Step(1).On(m[0])
+			if interrupted && !strings.Contains(up.Step(1).Fails(m[0]), "downgrade job in progress") {
+				s.T.Error("repeating step 1 does not give the documented error")
+			}
+			up.Step(2).Do(func() { s.Install(s.Detcd()) })
+			restartAll(up.Step(3))
+		}
+		upgrade()
+
+		back := s.Open("upgrading.md#roll-back")
+		back.Step(1).Do(func() { s.Install(old) })
+		restartAll(back.Step(2))
+		back.Step(3).On(m[0])
+
+		upgrade()
+		up.Step(4).On(m[0])
+		for _, machine := range m {
+			s.Eventually("raise the format", func() error {
+				if !usesNewestFormat(machine) {
+					return fmt.Errorf("%s uses the old one", machine.Name)
+				}
+				return nil
+			})
+		}
+	})
+}

@@ -338,7 +338,8 @@ func (c *comparisons) undecided() {
 	default:
 		markUndecided.Hit()
 		c.core.log(port.Error, "the states of members differ, and no majority tells which one is right: the cluster refuses changes. Remove the members that you trust least, and then end the alarm "+
-			"(`detcdctl alarm disarm`)", "index", r.index, "voters", len(voters))
+			"(`detcdctl alarm disarm`). See docs/corruption.md#no-majority",
+			"index", r.index, "voters", len(voters))
 		c.raise(0, func() {})
 	}
 }

@@ -70,7 +70,8 @@ func (e *eras) refuses(from port.MemberID, msg *raftpb.Message) bool {
 	if n >= apartMessagesMin && isPowerOfTwo(n) { // ever more seldom
 		e.log(port.Error, "refusing a member with another history: one of us was restored from a backup, and the other was not, or from another backup. "+
 			"To restore the cluster, stop all members, and restore each from the same backup, with the same version of detcdutl. To keep what the majority has, "+
-			"start the odd member with an empty data directory and --repair-from-peers",
+			"start the odd member with an empty data directory and --repair-from-peers "+
+			"(see docs/disaster-recovery.md#replace-a-member)",
 			"member", from, "its-term", msg.GetTerm(), "own-term", own, "this-member-was-restored", eraOf(own) > 0)
 	}
 	return msg.GetTerm() > own

@@ -103,11 +103,11 @@ func (p *peers) stepPeer(from port.MemberID, msg *raftpb.Message) (err error) {
 
 const dataLostAdvice = "Some member runs on an old copy of its data, or has lost it. Do not " +
 	"delete any data directory: it may hold writes that the others lack. Stop all members, and " +
-	"put the right data directory back on that one (docs/disaster-recovery.md)"
+	"put the right data directory back on that one (docs/disaster-recovery.md#stale-data-directory)"
 
 const staleDataAdvice = "If the files it last ran with still exist, put the right data directory " +
 	"back in place of this one. Otherwise move this one and its --wal-dir away, and start with " +
-	"--repair-from-peers"
+	"--repair-from-peers (see docs/disaster-recovery.md#replace-a-member)"
 
 var (
 	markLogTooShort    = mark.Staged("a leader knows that a member has acknowledged more than it has")

@@ -93,6 +93,7 @@ func (s *standstill) giveUp(lost *statemachine.ValueError, revision int64) {
 			"if you can, bring one of them back, and start this one again. ", silent)
 	}
 	s.halt(fmt.Errorf("%w: %w. %sAll up to revision %d is known. To make a new cluster of that: "+
-		"`detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[4]d --drop-lost-keys`",
+		"`detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[4]d --drop-lost-keys` "+
+		"(see docs/disaster-recovery.md#salvage-a-damaged-member)",
 		ErrUndecided, lost, first, revision))
 }

@@ -217,7 +217,8 @@ var ErrOutdated = errors.New("this build is too old for the cluster")
 // outdatedError says which format version was found, and what to do.
 func (c *Config) outdatedError(what string, version format.Version) error {
 	return fmt.Errorf("%w: %s is of format version %d, and this build reads up to version %d. The cluster has gone on to that version, or is about to, since all of its members could read it, "+
-		"and it does not go back. Start a newer build of detcd on this data directory; there is nothing wrong with it", ErrOutdated, what, version, c.KnownFormat)
+		"and it does not go back. Start a newer build of detcd on this data directory; there is nothing wrong with it "+
+		"(see docs/upgrading.md#roll-back)", ErrOutdated, what, version, c.KnownFormat)
 }
 
 // unreadable ends the member at a committed entry that it can't read: it is of a later format version. Any other reason is a bug.

@@ -139,7 +139,8 @@ func (a *app) adviceFor(err error) string {
 		return "There is no such revision yet."
 	case errors.Is(err, rpctypes.ErrNoSpace):
 		return "The space quota is used up. Delete what is not needed. Then `" + a.name + " compaction REVISION` makes room: `" + a.name + " get / -w fields` tells the present revision.\n" +
-			"The alarm ends by itself then. (Servers of etcd itself also need `" + a.name + " defrag` and `" + a.name + " alarm disarm`.) Or raise --quota-backend-bytes of the servers."
+			"The alarm ends by itself then. (Servers of etcd itself also need `" + a.name + " defrag` and `" + a.name + " alarm disarm`.) Or raise --quota-backend-bytes of the servers.\n" +
+			"See docs/maintenance.md#recover-from-nospace."
 	case errors.Is(err, rpctypes.ErrLeaseNotFound):
 		return "The lease has ended, or never was. `" + a.name + " lease list` shows those that there are."
 	case errors.Is(err, rpctypes.ErrUserEmpty):

@@ -103,7 +103,7 @@ func (m *askedMembers) problems() (found []show.TopProblem) {
 		found = append(found, show.TopProblem{
 			Text: fmt.Sprintf("No answer from %d of the %d members that vote. "+
 				"If they are down there is no majority, and nothing can be written.", down, voters),
-			Advice: "Start them. If they are lost for good, see docs/disaster-recovery.md.", Urgent: true,
+			Advice: "Start them. If they are lost for good, see docs/disaster-recovery.md#recover-from-quorum-loss.", Urgent: true,
 		})
 	}
 	there := func(one *askedMember) bool { return one.failed == nil || one.failed.noLogin }

@@ -230,7 +230,8 @@ func (s *Credentials) shown(own *kept[certificate]) (*tls.Certificate, uint64) {
 	c, edition := own.latest()
 	if time.Now().After(c.Leaf.NotAfter) {
 		if _, ok := s.expired.Allow(""); ok {
-			s.log.Log(port.Warn, "this member's certificate has expired; to exchange the files is enough", append([]any{"files", own.files}, c.fields()...)...)
+			s.log.Log(port.Warn, "this member's certificate has expired; replace the files, no restart "+
+				"is needed (see docs/security.md#rotate-certificates)", append([]any{"files", own.files}, c.fields()...)...)
 		}
 	}
 	return c.Certificate, edition

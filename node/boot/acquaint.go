@@ -122,7 +122,7 @@ func (e *unfit) Error() string { return e.text }
 func notAdded(asked string, cluster uint64, members []*pb.Member, own []string) error {
 	urls := strings.Join(own, ",")
 	return &unfit{fmt.Sprintf("error validating peerURLs: no member of cluster %x has the peer URLs %s, which --initial-cluster gives this one; %s knows of %s. Add this member first: "+
-		"`detcdctl member add NAME --peer-urls=%s`, or start it with the peer URLs that it was added with", cluster, urls, asked, describe(members), urls)}
+		"`detcdctl member add NAME --peer-urls=%s`, or start it with the peer URLs that it was added with"+seeAdd, cluster, urls, asked, describe(members), urls)}
 }
 
 // otherMembers says what differs where --initial-cluster does not name the members that the cluster

@@ -102,7 +102,7 @@ func (f *Flags) Misled(others Others, who Identity, empty bool) string {
 			switch {
 			case err != nil:
 			case slices.ContainsFunc(members, lost):
-				return fmt.Sprintf("%s is of cluster %x, in which this member has taken part: its data is lost; start it with --repair-from-peers%s", u, cluster, f.command())
+				return fmt.Sprintf("%s is of cluster %x, in which this member has taken part: its data is lost; start it with --repair-from-peers%s"+seeReplace, u, cluster, f.command())
 			case cluster != who.Cluster:
 				return fmt.Sprintf("%s is of cluster %x, and the flags here make cluster %x: %s", u, cluster, who.Cluster, f.foundingDiffers(who, members))
 			}
@@ -122,7 +122,7 @@ func (f *Flags) foundingDiffers(who Identity, members []*pb.Member) string {
 		}
 		byName[name], names = p.PeerURLs, append(names, name)
 	}
-	const joins = "To join a cluster that runs, add this member there (`detcdctl member add`), and start it with an empty data directory and --initial-cluster-state=existing"
+	const joins = "To join a cluster that runs, add this member there (`detcdctl member add`), and start it with an empty data directory and --initial-cluster-state=existing" + seeAdd
 	if differs := f.compareMembers(byName, names, members).differs(); len(differs) > 0 {
 		return "--initial-cluster differs: " + strings.Join(differs, "; ") + ". " + joins
 	}

@@ -10,6 +10,12 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
+// These end a message with the runbook for its advice.
+const (
+	seeReplace = " (see docs/disaster-recovery.md#replace-a-member)"
+	seeAdd     = " (see docs/maintenance.md#add-a-member)"
+)
+
 // restore says what to do when data is gone. That depends on who has it, too: the flags name other
 // members, or the data itself does.
 func (s *Start) restore() string {
@@ -28,7 +34,7 @@ func (s *Start) restore() string {
 	}
 	text += ": a new member then takes the place of this one and gets the data from the others, which must be a majority. " +
 		"Do not start it with empty directories or from an older copy: the cluster could lose " +
-		"writes that this member has acknowledged"
+		"writes that this member has acknowledged" + seeReplace
 	if left.HasKeys() {
 		text += ". Only where the others are lost for good: " + left.Say()
 	}
@@ -76,11 +82,11 @@ func (s *Start) WaysOn(err error) error {
 		return fmt.Errorf("%w (%s). The disk, or who copied these files, can't be trusted. If the files it last ran with are elsewhere, put them in place; else %s", err, dirs, s.restore())
 	case errors.Is(err, node.ErrDiffers):
 		return fmt.Errorf("%w. Its data is kept (%s), but nothing that rests on it can be trusted. Look for faults of the memory or the disk. Then start with --repair-from-peers%s: a new member takes the place of "+
-			"this one, and gets the data from the others. To start with this data all the same, remove the file %s", err, dirs, s.command(), s.notePath(offline.CorruptName))
+			"this one, and gets the data from the others"+seeReplace+". To start with this data all the same, remove the file %s", err, dirs, s.command(), s.notePath(offline.CorruptName))
 	case errors.Is(err, wal.ErrIdentity):
 		text := "Start with the --data-dir and --wal-dir that belong together"
 		if !s.known && s.othersNamed() {
-			text += ". If the data directory that belongs to this log is lost, move the log away, too, and start with --repair-from-peers" + s.command()
+			text += ". If the data directory that belongs to this log is lost, move the log away, too, and start with --repair-from-peers" + s.command() + seeReplace
 		}
 		return fmt.Errorf("%w (%s). %s", err, dirs, text)
 	case errors.Is(err, port.ErrNoSpace):
@@ -95,8 +101,8 @@ func (s *Start) Ended(err error) error {
 	case !errors.Is(err, node.ErrRemoved) || !s.othersNamed():
 		return err
 	case hasBegun(s.Machine.Disk(s.Dir.LogPath())):
-		return fmt.Errorf("%w. To have it there again, add it as a new one (`detcdctl member add`), and start it with an empty data directory and --initial-cluster-state=existing", err)
+		return fmt.Errorf("%w. To have it there again, add it as a new one (`detcdctl member add`), and start it with an empty data directory and --initial-cluster-state=existing"+seeAdd, err)
 	}
 	// The flags name the member that was here at first. Another one has taken its place since.
-	return fmt.Errorf("%w. But its disk was empty as it started. Put its data directory back, if there is one; where the data is lost, start it with --repair-from-peers%s", err, s.command())
+	return fmt.Errorf("%w. But its disk was empty as it started. Put its data directory back, if there is one; where the data is lost, start it with --repair-from-peers%s"+seeReplace, err, s.command())
 }

@@ -63,7 +63,7 @@ func (s *Start) readRepair() (*repair, error) {
 		r.urls = strings.Split(strings.TrimSpace(urls), ",")
 	}
 	if _, err := fmt.Sscanf(text, repairText, &r.cluster, &r.old, &r.votes); err != nil || damage != nil {
-		return nil, fmt.Errorf("%s is not what was written there: %q; remove it, and start with --repair-from-peers", s.notePath(repairName), text)
+		return nil, fmt.Errorf("%s is not what was written there: %q; remove it, and start with --repair-from-peers"+seeReplace, s.notePath(repairName), text)
 	}
 	return r, nil
 }
@@ -143,7 +143,7 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 		return nil, fmt.Errorf("the repair of this member is not finished (%s), and only its old log "+
 			"is left (%s). If the files it last ran with are elsewhere, and "+
 			"`detcdctl member list` still shows "+
-			"the id that it replaces, put them in place; else start with --repair-from-peers%s",
+			"the id that it replaces, put them in place; else start with --repair-from-peers%s"+seeReplace,
 			s.notePath(repairName), s.Dir.LogPath(), s.command())
 	}
 	lost := cutOff || damage != nil
@@ -195,7 +195,7 @@ func (s *Start) reopen(err error) error {
 	}
 	if !s.RepairFromPeers {
 		if s.othersNamed() {
-			err = fmt.Errorf("%w. If it is lost, and the cluster runs, start with --repair-from-peers%s", err, s.command())
+			err = fmt.Errorf("%w. If it is lost, and the cluster runs, start with --repair-from-peers%s"+seeReplace, err, s.command())
 		}
 		return err
 	}
@@ -295,7 +295,7 @@ func (s *Start) aboutOld(self port.MemberID, cluster uint64) (*repair, error) {
 					return s.repairOf(cluster, m), nil
 				}
 			}
-			gone = fmt.Errorf("%w: %s does not know member %x. To have it there again, add it as a new one (`detcdctl member add`), and start it with an empty data directory",
+			gone = fmt.Errorf("%w: %s does not know member %x. To have it there again, add it as a new one (`detcdctl member add`), and start it with an empty data directory"+seeAdd,
 				call.ErrRemovedBefore, u, uint64(self))
 		}
 		if gone != nil { // all who answer say so

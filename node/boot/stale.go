@@ -66,7 +66,7 @@ func (s *Start) recordLoss(r *repair, damage error) error {
 		return nil
 	}
 	reason := fmt.Sprintf("member %x %v, and its data is missing. Put its data directory back, or "+
-		"start it with --repair-from-peers while a quorum of its cluster runs",
+		"start it with --repair-from-peers while a quorum of its cluster runs"+seeReplace,
 		uint64(r.old), node.ErrBootstrapped)
 	return s.writeVerdict(verdict{cluster: r.cluster, member: r.old, empty: true, reason: reason})
 }
@@ -113,13 +113,14 @@ func (s *Start) enforceVerdict(who Identity) error {
 	}
 	if err != nil {
 		return fmt.Errorf("an earlier start found this member's data stale, and its record can't be "+
-			"read: %w. Move the data directory away, and replace the member (docs/disaster-recovery.md)", err)
+			"read: %w. Move the data directory away, and replace the member"+seeReplace, err)
 	}
 	sameMember := who.Self == v.member && who.Cluster == v.cluster
 	switch {
 	case v.empty && s.emptyWAL() && (sameMember || len(who.Founding) > 0):
 		return fmt.Errorf("%w. An earlier start recorded this. If the quorum is lost for good, see "+
-			"docs/disaster-recovery.md. To give up the cluster's data and bootstrap an empty one, stop all "+
+			"docs/disaster-recovery.md#recover-from-quorum-loss. "+
+			"To give up the cluster's data and bootstrap an empty one, stop all "+
 			"members and delete their data directories", v)
 	case v.empty || !sameMember:
 		return nil
@@ -128,7 +129,7 @@ func (s *Start) enforceVerdict(who Identity) error {
 	}
 	return fmt.Errorf("%w. An earlier start recorded this in %s. If you are restoring the cluster, "+
 		"stop all members first, and then restore each one again. If the other members are lost "+
-		"for good, see docs/disaster-recovery.md", v, s.verdictPath())
+		"for good, see docs/disaster-recovery.md#recover-from-quorum-loss", v, s.verdictPath())
 }
 
 func (s *Start) clearVerdict() error {

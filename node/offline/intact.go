@@ -101,7 +101,8 @@ func (i *Intact) Say() string {
 	if i.left.Loss.Any() {
 		but = ", but " + i.left.Loss.String()
 	}
-	return fmt.Sprintf("All up to revision %d is intact%s. %s makes the start of a new cluster of it: then start with --data-dir=%s", i.left.Revision, but, i.command(), quoted(i.newDir()))
+	return fmt.Sprintf("All up to revision %d is intact%s. %s makes the start of a new cluster of it: then start with --data-dir=%s "+
+		"(see docs/disaster-recovery.md#salvage-a-damaged-member)", i.left.Revision, but, i.command(), quoted(i.newDir()))
 }
 
 // withDrop adds the ways on to an error that says that values are lost.

@@ -119,6 +119,9 @@ type Limits struct {
 	// with the source's changes is at most (default 1 MiB).
 	FollowInterval time.Duration
 	FollowBytes    int
+	// FollowBacklog is how many missed revisions a shadow reads by a watch rather than from a
+	// snapshot (default 10,000).
+	FollowBacklog int
 
 	// BaseInterval is the age at which a base, and the file for etcdutl, is followed by the next if
 	// anything was written (default 24 h). A base also comes once the log after the last one is as
@@ -136,7 +139,7 @@ func (l *Limits) complete() error {
 		l.HistoryFrom, l.MendBytes, l.ColdReadBytes, l.SwampedBytes); least < 0 ||
 		min(l.StoreBytes, l.HistoryBytes, l.BaseAfterBytes) < 0 ||
 		min(l.ShipInterval, l.SurveyInterval, l.BaseInterval, l.FollowInterval) < 0 ||
-		l.FollowBytes < 0 ||
+		min(l.FollowBytes, l.FollowBacklog) < 0 ||
 		min(l.CompactPause, l.CompactionInterval, l.CompactionCheck, l.ReachSyncWithin, l.SettleAfter, l.ScrubPause) < 0 {
 		return errors.New("node: a limit is negative")
 	}
@@ -172,6 +175,7 @@ func (l *Limits) complete() error {
 	defaulted(&l.SurveyInterval, time.Hour)
 	defaulted(&l.FollowInterval, time.Second)
 	defaulted(&l.FollowBytes, 1<<20)
+	defaulted(&l.FollowBacklog, 10_000)
 	defaulted(&l.BaseInterval, 24*time.Hour)
 	defaulted(&l.BaseAfterBytes, 1<<20)
 	defaulted(&l.HistoryBytes, 32<<20)

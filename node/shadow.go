@@ -45,7 +45,7 @@ type FollowStatus struct {
 // ErrFollowFlag is what errors.Is finds where a member ends as its flags do not fit its cluster.
 var ErrFollowFlag = errors.New("--follow does not fit this cluster")
 
-// shadow is the duty to follow another cluster: ARCHITECTURE.md, "A shadow". The leader's work is
+// shadow is the duty to follow another cluster: follow/DESIGN.md. The leader's work is
 // in package follow.
 type shadow struct {
 	*core
@@ -54,15 +54,23 @@ type shadow struct {
 	propose func(*pb.InternalRaftRequest, func(Applied, error))
 
 	leader *follow.Leader // nil unless this member leads a shadow
+	fence  *follow.Fence  // nil until the cluster follows
 	asked  bool           // the request that begins it is on its way
 	// told is the phase and the reason for a stop that were last logged.
 	told        statemachine.Phase
 	toldStopped bool
 }
 
-func (s *shadow) begin(uint64) { s.end() }
+func (s *shadow) begin(uint64) { s.endTerm() }
 
 func (s *shadow) end() {
+	s.endTerm()
+	if s.fence != nil {
+		s.fence.End()
+	}
+}
+
+func (s *shadow) endTerm() {
 	if s.leader != nil {
 		s.leader.End()
 		s.leader = nil
@@ -82,6 +90,12 @@ func (s *shadow) tick(port.Instant) {
 			return
 		}
 	}
+	if s.fence == nil && s.ports.Follow != nil && phase.Follows() {
+		s.fence = follow.NewFence(s.wiring())
+	}
+	if s.fence != nil && s.joining.published {
+		s.fence.Tick()
+	}
 	switch {
 	case s.ports.Follow == nil || !s.leads() || !s.appliedOwnTerm():
 	case phase == statemachine.NoShadow && !s.asked && s.machine.Format() >= format.Shadows:
@@ -90,7 +104,7 @@ func (s *shadow) tick(port.Instant) {
 		first.Source.Endpoints = s.ports.Follow.Endpoints
 		s.propose(first.Request(), func(Applied, error) { s.asked = false })
 	case s.leader == nil && phase.Follows():
-		s.leader = s.newLeader()
+		s.leader = follow.New(s.wiring())
 		fallthrough
 	case s.leader != nil:
 		s.leader.Tick()
@@ -125,19 +139,19 @@ func (s *shadow) tell() {
 	}
 }
 
-func (s *shadow) newLeader() *follow.Leader {
+func (s *shadow) wiring() (follow.Options, follow.Host) {
 	ports, limits := s.ports.Follow, &s.config.Limits
-	return follow.New(follow.Options{
-		Endpoints: ports.Endpoints, Look: limits.FollowInterval, PieceBytes: limits.FollowBytes,
-		Compare: cmp.Or(s.config.FollowCompare, 10*time.Minute),
-	}, follow.Host{
-		Source: ports.Source, Lane: ports.Lane, Logger: s.ports.Logger, TokenKey: s.ports.TokenKey,
-		Now: s.now, UnixMs: s.unixMs, Acquire: s.views.AcquireView,
-		View: func() *statemachine.View { return s.machine.Published() },
-		Propose: func(r *statemachine.Follow, done func(error)) {
-			s.propose(r.Request(), func(_ Applied, err error) { done(err) })
-		},
-	})
+	return follow.Options{
+			Endpoints: ports.Endpoints, Look: limits.FollowInterval, PieceBytes: limits.FollowBytes,
+			Compare: cmp.Or(s.config.FollowCompare, 10*time.Minute), Backlog: limits.FollowBacklog,
+		}, follow.Host{
+			Source: ports.Source, Lane: ports.Lane, Logger: s.ports.Logger, TokenKey: s.ports.TokenKey,
+			Now: s.now, UnixMs: s.unixMs, Acquire: s.views.AcquireView, Fence: s.fence,
+			View: func() *statemachine.View { return s.machine.Published() },
+			Propose: func(r *statemachine.Follow, done func(error)) {
+				s.propose(r.Request(), func(_ Applied, err error) { done(err) })
+			},
+		}
 }
 
 // awaitsShadow says that the cluster is to follow another one, and has yet to begin. Nothing may

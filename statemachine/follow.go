@@ -51,6 +51,8 @@ func (m *Machine) follow(r *Follow) error {
 		return m.beginFollowing(r.Source)
 	case f.Phase == NoShadow:
 		return errNoShadow
+	case r.Kind >= FollowRenew:
+		return m.steerPromotion(r)
 	case r.Kind >= FollowPromote:
 		return m.command(r)
 	case f.Phase == Promoted, f.Stopped != "" && r.Kind != FollowTurn && r.Kind != FollowTrouble:
@@ -90,6 +92,9 @@ func (m *Machine) followInStep(r *Follow) error {
 		return m.levelUsers(&r.Auth)
 	case FollowEqual:
 		f.Equal, f.EqualUnixMs, f.Compared = r.Revision, m.unixMs, f.Phase == Freezing
+		if m.storesPromotion() {
+			f.Promotion.Dissent = r.Text
+		}
 	case FollowTurn:
 		return m.turn(r.To, r.Revision)
 	}
@@ -172,8 +177,9 @@ func (m *Machine) command(r *Follow) error {
 		if why := f.Obstacles(); len(why) > 0 {
 			return refusal(strings.Join(why, "; "))
 		}
-		f.Compared = false
-		f.enter(Freezing)
+		m.beginPromotion(r.Revision)
+	case r.Kind == FollowPromote:
+		m.renewPromotion(r.Revision)
 	case r.Kind == FollowConfirm && f.Phase != Confirmed:
 		if f.Phase != Silent || r.Step != f.Step {
 			return ErrOvertaken

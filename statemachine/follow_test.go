@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -227,5 +228,29 @@ func TestFollow_SkippedRevisionsStopIt(t *testing.T) {
 	s := newShadowed(t, Shadowing)
 	if s.SkipRevisions(10); s.following.Stopped == "" {
 		t.Error("it would go on without ten of the source's revisions")
+	}
+}
+
+func TestFollow_ThePromotionIsStoredFromFormat13(t *testing.T) {
+	s := newShadowed(t, Shadowing, Freezing, Frozen)
+	source := Source{Members: []SourceMember{{ID: 5}}}
+	s.must(Follow{Kind: FollowSurvey, Source: source})
+	step := s.following.Step
+	requests := []Follow{{Kind: FollowRenew, Revision: 4000}, {Kind: FollowPreflight, Text: "p"},
+		{Kind: FollowAttest, Step: step, Source: source}, {Kind: FollowCancel, Step: step, Text: "c"}}
+	before := s.following
+	for _, r := range requests {
+		if err := s.request(r.Request()); err == nil || !reflect.DeepEqual(s.following, before) {
+			t.Errorf("%v has an effect in format 12: %v", &r, err)
+		}
+	}
+	s.Apply(s.index+1, 2, &Envelope{Origin: Origin{1, 1, s.index + 1}, Raise: format.FileNames}, false)
+	s.must(Follow{Kind: FollowEqual, Step: step, Text: "d"})
+	for _, r := range requests {
+		s.must(r)
+	}
+	const want = "\x01p\x01d\x00\x01\xc0\x3e\x01c\x01\x05"
+	if got := s.following.Promotion.append(nil); string(got) != want {
+		t.Errorf("%+v is stored as %q", s.following.Promotion, got)
 	}
 }

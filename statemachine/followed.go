@@ -119,7 +119,11 @@ func (m *Machine) followChanges(c *Changes) error {
 	}
 	if f.Phase > Freezing {
 		markUnfrozen.Hit()
-		f.enter(Freezing)
+		if m.storesPromotion() {
+			f.cancel("the source's alarm was lifted, and it accepted a write")
+		} else {
+			f.enter(Freezing)
+		}
 	}
 	if c.Copied {
 		f.Users = UsersMark{} // they are copied last, and say that a copy is whole

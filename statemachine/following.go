@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Phase is where a shadow stands: ARCHITECTURE.md, "A shadow". The numbers are on disk.
+// Phase is where a shadow stands: node/follow/DESIGN.md. The numbers are on disk.
 type Phase uint8
 
 // The phases. A promotion goes through them in this order.
@@ -71,6 +71,7 @@ type Following struct {
 	Forced bool
 	// TermOffset is what clients are shown more than raft's term, after a promotion.
 	TermOffset uint64
+	Promotion  Promotion
 }
 
 // Source is the cluster that is followed, as the leader has last surveyed it.
@@ -79,7 +80,7 @@ type Source struct {
 	ClusterID uint64 // 0: none has answered yet
 	Term      uint64 // the highest that was seen
 	Members   []SourceMember
-	// Alarmed says that it has an alarm for corruption.
+	// Alarmed says that it has a CORRUPT alarm that names no member, as a promotion's does.
 	Alarmed bool
 }
 
@@ -129,10 +130,13 @@ func (f *Following) Obstacles() (why []string) {
 	case f.Phase == Copying:
 		return []string{"the source's data is still being copied: wait"}
 	case f.Phase == Thawing: // what lifts the alarm may still be on its way
-		return []string{"a promotion is being called off: wait some seconds"}
+		return []string{"a promotion is being aborted: wait until the source is running and thawed"}
 	case f.Phase == Shadowing && f.Source.Alarmed:
-		why = append(why, "the source has an alarm for corruption: mend the source, or, if a "+
-			"promotion has left it there, give `detcdctl follow abort`")
+		why = append(why, "the source has a CORRUPT alarm: repair the source, or, if a "+
+			"promotion left the alarm, run `detcdctl follow abort`")
+	}
+	if f.Phase == Shadowing && f.Promotion.Preflight != "" {
+		why = append(why, strings.Split(f.Promotion.Preflight, "\n")...)
 	}
 	return append(why, f.Source.Unwatched()...)
 }

@@ -27,7 +27,7 @@ const (
 	FollowUsers
 	// FollowSurvey notes Source.
 	FollowSurvey
-	// FollowEqual notes that the hashes were equal at Revision.
+	// FollowEqual notes that the hashes were equal at Revision, but for the minority in Text.
 	FollowEqual
 	// FollowTrouble notes Text as the leader's trouble.
 	FollowTrouble
@@ -36,7 +36,8 @@ const (
 	// FollowTurn goes to the phase To; to Frozen at Revision. One to the present phase changes
 	// nothing, and proves that it is the present one.
 	FollowTurn
-	// FollowPromote begins a promotion. This and the rest are an operator's.
+	// FollowPromote begins a promotion, with a deadline as in FollowRenew. This and the next five are
+	// an operator's.
 	FollowPromote
 	// FollowConfirm says that the source stays stopped, as it was seen in Step.
 	FollowConfirm
@@ -44,6 +45,16 @@ const (
 	FollowAbort
 	// FollowForce promotes at once, and skips Revision revisions.
 	FollowForce
+
+	// FollowRenew restarts the deadline, of Revision milliseconds. This and the following kinds need
+	// format version FileNames.
+	FollowRenew
+	// FollowAttest declares Source.Members stopped, for the promotion that Step belongs to.
+	FollowAttest
+	// FollowCancel is the leader's abort of Step, for the reason in Text.
+	FollowCancel
+	// FollowPreflight notes the leader's obstacles in Text.
+	FollowPreflight
 )
 
 // Follow is a request about a shadow. etcd's message has no field for it, so it travels in one of
@@ -98,7 +109,7 @@ func FollowOf(r *pb.InternalRaftRequest) *Follow {
 	mark := d.usersMark()
 	f.Auth = ImportedAuth{Enabled: mark.Enabled, Revision: mark.Revision, TokenKey: d.bytes(),
 		Users: readMessages[authpb.User](d), Roles: readMessages[authpb.Role](d)}
-	if f.Changes = d.changes(); d.err() != nil || f.Kind < FollowBegin || f.Kind > FollowForce {
+	if f.Changes = d.changes(); d.err() != nil || f.Kind < FollowBegin || f.Kind > FollowPreflight {
 		return nil
 	}
 	return f
@@ -145,5 +156,7 @@ func (f *Follow) String() string {
 		FollowUsers: "level the users", FollowSurvey: "a survey", FollowEqual: "hashes are equal",
 		FollowTrouble: "trouble: ", FollowStop: "stop: ", FollowPromote: "promote",
 		FollowConfirm: "the source stays stopped", FollowAbort: "call the promotion off",
-		FollowForce: "promote by force"}[f.Kind] + f.Text
+		FollowForce: "promote by force", FollowRenew: "renew the deadline",
+		FollowAttest: "members are stopped", FollowCancel: "cancel: ",
+		FollowPreflight: "preflight: "}[f.Kind] + f.Text
 }

@@ -51,7 +51,11 @@ func (h *head) appendFollowing(b []byte) []byte {
 	if h.format.Parts().State < format.Shadows {
 		return b
 	}
-	return h.following.append(b)
+	b = h.following.append(b)
+	if h.storesPromotion() && h.following.Phase.Follows() {
+		b = h.following.Promotion.append(b)
+	}
+	return b
 }
 
 // appendShipping appends what format versions before Backups have no place for.
@@ -91,6 +95,9 @@ func (d *decoder) head(version format.Version) (h head) {
 	}
 	if version.Parts().State >= format.Shadows {
 		h.following = d.following()
+	}
+	if h.storesPromotion() && h.following.Phase.Follows() {
+		h.following.Promotion = d.promotion()
 	}
 	return h
 }

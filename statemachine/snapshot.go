@@ -20,6 +20,7 @@ import (
 //	   from format version 9 on: the number of departing members, and each of them;
 //	   from format version 11 on: the history of backups, and how far it is shipped (shipping.go);
 //	   from format version 12 on: how the cluster follows another one (following.go)
+//	   from format version 13 on, while it follows: its promotion (followpromotion.go)
 //	B  a version from before the compacted revision, visible at it: sub, encoded key-value; in key order
 //	E  a change from the compacted revision on: sub, encoded key-value (of a deletion: key and revision); in order
 //	      From format version 8 on the author's signature (store/author.go) stands before each encoded key-value

@@ -9,44 +9,47 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-const followStatusHelp = `Show how a shadow stands: how far it is behind its source, when their
-hashes were last equal, and what would keep a promotion from working.
+const followStatusHelp = `Show a shadow's phase, replication lag, last hash comparison, and
+obstacles to a promotion.
 
-It needs neither a majority nor the source. Name all members in --endpoints: each knows its own
-quota only. The exit code is 1 if the shadow has stopped following.`
+It needs neither a quorum nor the source. List all members in --endpoints: each checks only its own
+quota. The exit code is 1 if the shadow has stopped following.`
 
-const followPromoteHelp = `Make a shadow take writes in its source's place:
+const followPromoteHelp = `Make a shadow accept writes in place of its source.
 
-1. The hashes are compared, and the source is frozen: its clients' writes fail from then on.
-2. You stop all members of the source, and say that they stay stopped.
-3. The shadow takes writes. Leases begin with their whole time.
+First disable automatic restarts of the source (systemd, kubelet, liveness probes). Then:
 
-The cluster does the work, and this command says each step. It can be given again after any failure.
-Until step 3, "follow abort" calls the promotion off.
+1. The shadow runs the preflight checks and freezes the source. Writes fail from here on.
+2. You kill all members of the source with SIGKILL, and confirm that they stay stopped.
+3. The shadow accepts writes. Leases restart with their full TTL.
 
-With --yes, step 3 comes as soon as the source refuses connections and has ended its streams.
+Keep the command running. If it is interrupted, repeat it within --deadline; after that the shadow
+thaws the source. Until step 3, "follow abort" does so at once.
+
+A stopped pod or host may not refuse connections. In that case repeat the command with --stopped,
+within 15 seconds of the kill.
 
 --force is for a source that is gone. Its last writes may be lost.`
 
-const followAbortHelp = `Call a promotion off, and wait until the source takes writes again.
+const followAbortHelp = `Abort a promotion, and wait until the source accepts writes again.
 
-The source's members must run for that: start them, if you have stopped them.`
+The source must be running: start its members if you have stopped them.`
 
 // usualBump is more revisions than a source makes while its shadow lags.
 const usualBump = 1_000_000_000
 
 func (a *app) followCommand() *cobra.Command {
 	status := &cobra.Command{
-		Use: "status", Short: "Show how a shadow stands", Long: followStatusHelp, Args: cobra.NoArgs,
+		Use: "status", Short: "Show a shadow's status", Long: followStatusHelp, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.withShadow(cmd, a.followStatus) },
 	}
 	abort := &cobra.Command{
-		Use: "abort", Short: "Call a promotion off", Long: followAbortHelp, Args: cobra.NoArgs,
+		Use: "abort", Short: "Abort a promotion", Long: followAbortHelp, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withShadow(cmd, (&promotion{app: a}).by((*promotion).abort))
 		},
 	}
-	return parent("follow", "Look at a shadow of another cluster, and promote it",
+	return parent("follow", "Inspect a shadow of another cluster, and promote it",
 		status, a.promoteCommand(), abort)
 }
 
@@ -61,6 +64,10 @@ func (a *app) promoteCommand() *cobra.Command {
 				return badArgs("--bump-revision goes with --force: else the revisions just go on")
 			case p.bump < 1:
 				return badArgs("--bump-revision must be 1 at least")
+			case p.deadline < 3*time.Second || p.deadline > time.Hour:
+				return badArgs("--deadline must be from 3s to 1h")
+			case force && len(p.stopped) > 0:
+				return badArgs("--stopped and --force exclude each other")
 			case force:
 				return a.withShadow(cmd, p.by((*promotion).force))
 			}
@@ -68,7 +75,11 @@ func (a *app) promoteCommand() *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&p.yes, "yes", false,
-		"do not ask: your word that the source, once stopped, stays stopped")
+		"confirm in advance that the source, once stopped, stays stopped")
+	c.Flags().DurationVar(&p.deadline, "deadline", 30*time.Second,
+		"how long the promotion outlives this command before the source is thawed")
+	c.Flags().StringSliceVar(&p.stopped, "stopped", nil,
+		"attest that these members of the frozen source are stopped: names, IDs, or all")
 	c.Flags().BoolVar(&force, "force", false, "promote at once, without the source")
 	c.Flags().Int64Var(&p.bump, "bump-revision", usualBump,
 		"with --force: how many revisions to skip, so that none of the source's is used again")

@@ -11,7 +11,8 @@ import (
 )
 
 // promoteOnTerminal starts follow promote as a person does, and returns that one's keyboard.
-func promoteOnTerminal(t *testing.T, shadow *processCluster) (_ *ctlRun, typing func(string)) {
+func promoteOnTerminal(t *testing.T, shadow *processCluster, flags ...string) (
+	_ *ctlRun, typing func(string)) {
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -20,6 +21,7 @@ func promoteOnTerminal(t *testing.T, shadow *processCluster) (_ *ctlRun, typing 
 	r := &ctlRun{of: shadow, ended: make(chan struct{})}
 	c := exec.Command(self, "follow", "promote", "--command-timeout=20s",
 		"--endpoints="+shadow.endpoints())
+	c.Args = append(c.Args, flags...)
 	c.Env, c.Stdin, c.Stdout, c.Stderr = []string{asCommand + "=1"}, terminal, r, r
 	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true} // its keys make signals
 	processtest.EndWithUs(c)

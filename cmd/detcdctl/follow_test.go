@@ -60,10 +60,9 @@ func TestFollow_FromTheCopyToThePromotion(t *testing.T) {
 	shadow.comesTo("top", exitSuccess, "being promoted", namesStatus)
 	shadow.comesTo("follow status", exitSuccess, "frozen", "the source's last is 3")
 
-	// Neither the loss of the leader ends the command, nor an alarm that is lifted by hand.
+	// The loss of the leader does not end the command.
 	shadow.running[shadow.leader()].End()
-	source.begin("alarm disarm").ends(exitSuccess)
-	promote.says(stopThem, 2)
+	promote.says("is running", 1)
 	source.kill()
 	promote.ends(exitSuccess, "Promoted", "the source's last is 3")
 

@@ -21,6 +21,9 @@ type promotion struct {
 	app  *app
 	yes  bool
 	bump int64
+	// stopped are the members of --stopped that have yet to be attested.
+	stopped []string
+	renewal
 
 	// touched says that the source may be frozen, be it by an earlier run.
 	touched bool
@@ -74,7 +77,7 @@ func (p *promotion) left() string {
 	}
 	return fmt.Sprintf("The source may still be frozen, and then takes no writes. `%[1]s follow "+
 		"status` shows the phase. `%[1]s follow promote` goes on with the promotion, and `%[1]s "+
-		"follow abort` calls it off.", p.app.name)
+		"follow abort` calls it off. Otherwise it expires at its deadline.", p.app.name)
 }
 
 // promote begins a promotion, unless one is under way, and goes with it to its end.
@@ -86,19 +89,26 @@ func (p *promotion) promote() error {
 	}
 	begun := false
 	return p.rounds(func() (over bool, _ error) {
+		begun = begun || promoting(p.status)
+		p.renew()
 		s := p.status
-		if begun = begun || promoting(s); begun || s.GetPhase() == "promoted" {
+		if promoting(s) || s.GetPhase() == "promoted" {
 			p.sayStep()
 		}
 		switch {
 		case s.GetPhase() == "promoted":
 			return true, nil
+		case !promoting(s) && s.GetCancelled() != "" && (begun || s.GetPhase() == "thawing"):
+			return true, p.cancelled()
+		case len(p.stopped) > 0:
+			return p.attest()
 		case !begun && len(s.GetObstacles()) > 0:
 			return true, fmt.Errorf("the shadow can't be promoted now:\n- %s",
 				strings.Join(s.GetObstacles(), "\n- "))
 		case !begun:
 			p.touched = true
-			err := p.command(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_PROMOTE})
+			err := p.command(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_PROMOTE,
+				DeadlineMs: p.deadline.Milliseconds()})
 			begun = err == nil
 			return errors.As(err, new(errRefused)), err
 		case s.GetStopped() != "":
@@ -112,6 +122,16 @@ func (p *promotion) promote() error {
 		}
 		return false, nil
 	})
+}
+
+// cancelled explains a promotion that the shadow has ended.
+func (p *promotion) cancelled() error {
+	next := "The source is not frozen."
+	if p.status.GetPhase() == "thawing" {
+		next = "If the source is stopped, start it: the shadow thaws it, and you can promote again " +
+			"without loss. If it is gone, use --force."
+	}
+	return fmt.Errorf("the promotion was cancelled: %s.\n%s", p.status.GetCancelled(), next)
 }
 
 // confirm passes the operator's word on. It is for one step: a source that was back may be again.
@@ -186,6 +206,9 @@ func (p *promotion) rounds(round func() (over bool, _ error)) error {
 		if over {
 			return err
 		}
+		if p.lostContact() {
+			return fmt.Errorf("the promotion could not be renewed for %v. %s", p.deadline, p.left())
+		}
 		if p.asked.ctx.Err() == nil {
 			p.sayTrouble(err)
 		}
@@ -211,9 +234,6 @@ func (p *promotion) sayTrouble(err error) {
 // sayStep says what the present phase means, once for each step.
 func (p *promotion) sayStep() {
 	if step := p.status.GetStep(); step != p.saidStep {
-		if p.saidStep != 0 && p.status.GetPhase() == "freezing" {
-			p.say("The source has changed since it was frozen. The promotion begins again.")
-		}
 		p.saidStep = step
 		p.say(show.PromotionStep(p.status))
 	}
@@ -233,7 +253,7 @@ func (p *promotion) say(text string) {
 func (p *promotion) canAsk() error {
 	if !p.yes && p.app.keyboard() == nil {
 		return badArgs("there is no terminal to ask whether the source stays stopped: " +
-			"--yes gives your word for that")
+			"--yes confirms it")
 	}
 	return nil
 }
@@ -249,14 +269,20 @@ func (p *promotion) ask(question string) error {
 		line, _ := readLine(p.app.stdin) // what can't be read is no yes
 		answered <- strings.TrimSpace(line)
 	}()
-	select {
-	case line := <-answered:
-		if !strings.EqualFold(line, "yes") {
-			return fmt.Errorf("that was no yes, so the shadow takes no writes. %s", p.left())
+	for {
+		select {
+		case <-time.After(renewInterval):
+			if p.renewing() && p.look() == nil {
+				p.renew()
+			}
+		case line := <-answered:
+			if !strings.EqualFold(line, "yes") {
+				return fmt.Errorf("the answer was not yes, so the shadow takes no writes. %s", p.left())
+			}
+			return nil
+		case <-p.asked.ctx.Done():
+			fmt.Fprintln(p.app.stderr)
+			return p.asked.ctx.Err()
 		}
-		return nil
-	case <-p.asked.ctx.Done():
-		fmt.Fprintln(p.app.stderr)
-		return p.asked.ctx.Err()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -138,6 +139,7 @@ func TestFollow_ASourceThatHangsIsInNoReportAndDelaysNoStop(t *testing.T) {
 	m, theirs := s.members[0], source.members[0]
 	put(t, newClient(t, theirs), "k", "1")
 	s.awaitEqual("at first")
+	awaitLine(t, m, "requires none itself")
 	theirs.signal(syscall.SIGSTOP)
 	awaitLine(t, m, "the shadow has trouble", theirs.client)
 	inspect := inspectpb.NewInspectClient(s.client.ActiveConnection())
@@ -253,8 +255,8 @@ func TestFollow_ADeleteOfVeryManyKeysComesInSmallEntries(t *testing.T) {
 	s.sameHashes()
 }
 
-// etcd 3.4 and 3.5 forget CORRUPT when NOSPACE ends, though they still list it.
-func TestFollow_TheSourceStaysFrozenWhenAnotherAlarmEnds(t *testing.T) {
+// etcd 3.4 and 3.5 enforce only the alarm that changed last.
+func TestFollow_AFullSourceIsNotFrozen(t *testing.T) {
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	putSome(t, source, "k", 3)
@@ -265,14 +267,85 @@ func TestFollow_TheSourceStaysFrozenWhenAnotherAlarmEnds(t *testing.T) {
 			&pb.AlarmRequest{Action: action, MemberID: 1, Alarm: pb.AlarmType_NOSPACE}))
 	}
 	noSpace(pb.AlarmRequest_ACTIVATE)
-	s.command(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_PROMOTE})
-	s.awaitPhase("frozen")
+	s.await("NOSPACE is an obstacle", func(now *inspectpb.ShadowStatus) bool {
+		return strings.Contains(fmt.Sprint(now.GetObstacles()), "NOSPACE")
+	})
+	promote := &inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_PROMOTE}
+	if _, err := s.calls().Command(t.Context(), promote); err == nil {
+		t.Error("the promotion has begun")
+	}
 	noSpace(pb.AlarmRequest_DEACTIVATE)
-	eventually(t, "the source refuses writes", func() error {
-		if _, err := client.Delete(t.Context(), "none"); !errors.Is(err, rpctypes.ErrCorrupt) {
-			return fmt.Errorf("a delete ends with %v", err)
+	s.command(promote)
+	s.awaitPhase("frozen")
+	if _, err := client.Delete(t.Context(), "none"); !errors.Is(err, rpctypes.ErrCorrupt) {
+		t.Errorf("a delete ends with %v", err)
+	}
+}
+
+func TestFollow_AddsNoRaftEntryToItsSource(t *testing.T) {
+	t.Parallel()
+	source := newSource(t, 1).startAll()
+	client := newClient(t, source.members...)
+	index := func() uint64 {
+		return must[*clientv3.StatusResponse](t)(
+			client.Status(t.Context(), source.members[0].client)).RaftIndex
+	}
+	s := startShadow(t, source, 1)
+	before := index()
+	put(t, client, "k", "v")
+	noError(t, errorOf(client.RoleAdd(t.Context(), "late")))
+	eventually(t, "the role is copied", func() error {
+		return errorOf(s.client.RoleGet(t.Context(), "late"))
+	})
+	s.awaitEqual("with the role")
+	if n := index() - before; n != 2 {
+		t.Errorf("the source has %d new entries after 2 writes", n)
+	}
+}
+
+func TestFollow_NoticesSoonThatAuthenticationIsEnabled(t *testing.T) {
+	t.Parallel()
+	source := newSource(t, 1).startAll()
+	password := filepath.Join(t.TempDir(), "password")
+	noError(t, os.WriteFile(password, []byte("root-word"), 0o600))
+	s := startShadow(t, source, 1, "--follow-user=root", "--follow-password-file="+password,
+		"--follow-compare-interval=1h")
+	enableAuth(t, newClient(t, source.members...), "")
+	eventually(t, "the shadow requires a login", func() error {
+		_, err := pb.NewKVClient(s.client.ActiveConnection()).Range(t.Context(),
+			&pb.RangeRequest{Key: []byte("k"), Serializable: true})
+		if !errors.Is(rpctypes.Error(err), rpctypes.ErrUserEmpty) {
+			return fmt.Errorf("an anonymous read ends with %v", err)
 		}
 		return nil
 	})
-	s.awaitPhase("frozen")
+}
+
+func TestFollow_ReadsALongBacklogFromASnapshot(t *testing.T) {
+	t.Parallel()
+	source := newSource(t, 1).startAll()
+	putSome(t, source, "early", 3)
+	s := startShadow(t, source, 1)
+	s.members[0].kill()
+	client := newClient(t, source.members...)
+	var writers sync.WaitGroup
+	for w := range 101 {
+		writers.Go(func() {
+			for i := range 100 {
+				_, err := client.Txn(t.Context()).Then(clientv3.OpDelete(fmt.Sprint("k", w, i-1)),
+					clientv3.OpPut(fmt.Sprint("k", w, i), "v")).Commit()
+				if err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	writers.Wait()
+	s.startAll()
+	s.awaitEqual("after the backlog")
+	put(t, client, "late", "v")
+	s.sameHashes()
+	if n := metric(t, source.members[0], "etcd_debugging_mvcc_events_total"); n > 100 {
+		t.Errorf("the source has sent %v events", n)
+	}
 }

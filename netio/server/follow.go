@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -59,8 +60,23 @@ func (s *Server) followPorts() *node.FollowPorts {
 	if s.source == nil {
 		return nil
 	}
+	if s.config.FollowCert != "" && !requiresCertificates(&s.config) {
+		s.log.Warn("the shadow reads its source with a client certificate, but requires none itself. " +
+			"Unless the source has authentication enabled, any client can read all keys here: use " +
+			"https client URLs with --client-cert-auth and --trusted-ca-file")
+	}
 	s.answers = s.driver.SpareLane()
 	return &node.FollowPorts{Source: s.source, Endpoints: s.config.Follow, Lane: s.driver.SpareLane()}
+}
+
+// requiresCertificates reports whether every client URL requires a client certificate.
+func requiresCertificates(c *Config) bool {
+	for _, u := range slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs) {
+		if u.Scheme != "https" && u.Scheme != "unixs" {
+			return false
+		}
+	}
+	return c.ClientTLS.ClientCertAuth || c.ClientTLS.TrustedCAFile != ""
 }
 
 // inTurn brings what the source has answered to the member.

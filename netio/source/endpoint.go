@@ -50,9 +50,8 @@ func parseAddress(raw string) (address, error) {
 // endpoint is the one connection to a member of the source.
 type endpoint struct {
 	address
-	tls     *tls.Credentials
-	login   *login
-	witness witness
+	tls   *tls.Credentials
+	login *login
 
 	mu     sync.Mutex
 	conn   *grpc.ClientConn // nil: nothing was asked yet

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -27,6 +28,8 @@ type login struct {
 	// turn is held while last is read or made, so that calls share a login.
 	turn chan struct{}
 	last *session // nil: there was none
+	// tokens counts the successful logins.
+	tokens atomic.Uint64
 }
 
 // session is what has come of a login.
@@ -114,6 +117,8 @@ func (l *login) session(ctx context.Context, conn *grpc.ClientConn, refused *ses
 	r, err := pb.NewAuthClient(conn).Authenticate(requireLeader(ctx), request)
 	s := &session{at: time.Now(), token: r.GetToken()}
 	switch {
+	case err == nil:
+		l.tokens.Add(1)
 	case says(err, rpctypes.ErrGRPCAuthFailed):
 		s.password = password
 		s.denied = fmt.Errorf("can't log in; look at --follow-user and --follow-password-file: %w", err)

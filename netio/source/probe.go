@@ -18,7 +18,7 @@ func (s *Source) Probe(url string, done func(refused bool)) {
 		ctx, cancel := context.WithTimeout(s.ctx, port.SourcePatience)
 		defer cancel()
 		e := s.endpoints[url]
-		refused := e != nil && ctx.Err() == nil && e.refuses(ctx) && !e.witness.open.Load()
+		refused := e != nil && ctx.Err() == nil && e.refuses(ctx)
 		s.config.InTurn(func() { done(refused) })
 	}()
 }
@@ -34,13 +34,24 @@ func (a address) refuses(ctx context.Context) bool {
 }
 
 // allRefuse dials each by itself: a dial of the name would tell the first one's error alone.
-func allRefuse(ctx context.Context, hosts []string, number string) bool {
+// It skips addresses that this machine cannot use at all.
+func allRefuse(ctx context.Context, hosts []string, number string) (refused bool) {
 	for _, host := range hosts {
-		if !isRefusal(knock(ctx, "tcp", net.JoinHostPort(host, number))) {
+		switch err := knock(ctx, "tcp", net.JoinHostPort(host, number)); {
+		case isRefusal(err):
+			refused = true
+		case !isUnusable(host, err):
 			return false
 		}
 	}
-	return len(hosts) > 0
+	return refused
+}
+
+// isUnusable recognizes an IPv6 address, such as localhost's ::1, where IPv6 is disabled.
+func isUnusable(host string, err error) bool {
+	ip := net.ParseIP(host)
+	return ip.To4() == nil && (errors.Is(err, syscall.EADDRNOTAVAIL) ||
+		errors.Is(err, syscall.EAFNOSUPPORT) || ip.IsLoopback() && errors.Is(err, syscall.ENETUNREACH))
 }
 
 func knock(ctx context.Context, network, where string) error {

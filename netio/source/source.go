@@ -95,6 +95,14 @@ func (s *Source) Close() {
 	}
 }
 
+// Logins counts the tokens obtained. Each shows that the source had authentication enabled.
+func (s *Source) Logins() (n uint64) {
+	for _, e := range s.endpoints {
+		n += e.login.tokens.Load()
+	}
+	return n
+}
+
 // call runs do with the connection to an endpoint, and a context that has the token.
 func (s *Source) call(ctx context.Context, url string, do attempt) error {
 	e := s.endpoints[url]
@@ -116,7 +124,6 @@ const hashMost = 5 * time.Minute
 
 // Ask implements port.Source.
 func (s *Source) Ask(url string, request proto.Message, done func(proto.Message, error)) {
-	s.witnessAll()
 	patience := port.SourcePatience
 	if _, long := request.(*pb.HashKVRequest); long {
 		patience = hashMost

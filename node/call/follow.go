@@ -48,9 +48,21 @@ const bumpMost int64 = 1e15
 
 // followFor is what a command proposes.
 func followFor(r *inspectpb.ShadowCommand) (*statemachine.Follow, error) {
+	deadline := r.GetDeadlineMs()
+	if deadline != 0 && (deadline < 3_000 || deadline > 3_600_000) {
+		return nil, status.Error(codes.InvalidArgument, "detcd: the deadline must be from 3s to 1h")
+	}
 	switch r.GetAction() {
 	case inspectpb.ShadowCommand_PROMOTE:
-		return &statemachine.Follow{Kind: statemachine.FollowPromote}, nil
+		return &statemachine.Follow{Kind: statemachine.FollowPromote, Revision: deadline}, nil
+	case inspectpb.ShadowCommand_RENEW:
+		return &statemachine.Follow{Kind: statemachine.FollowRenew, Revision: deadline}, nil
+	case inspectpb.ShadowCommand_ATTEST:
+		f := &statemachine.Follow{Kind: statemachine.FollowAttest, Step: r.GetStep()}
+		for _, id := range r.GetStoppedMembers() {
+			f.Source.Members = append(f.Source.Members, statemachine.SourceMember{ID: id})
+		}
+		return f, nil
 	case inspectpb.ShadowCommand_CONFIRM:
 		return &statemachine.Follow{Kind: statemachine.FollowConfirm, Step: r.GetStep()}, nil
 	case inspectpb.ShadowCommand_ABORT:
@@ -63,7 +75,7 @@ func followFor(r *inspectpb.ShadowCommand) (*statemachine.Follow, error) {
 		return &statemachine.Follow{Kind: statemachine.FollowForce, Revision: r.GetBumpRevision()}, nil
 	}
 	return nil, status.Error(codes.InvalidArgument,
-		"detcd: the action must be PROMOTE, CONFIRM, ABORT or FORCE")
+		"detcd: the action must be PROMOTE, RENEW, ATTEST, CONFIRM, ABORT or FORCE")
 }
 
 func shadowStatus[Req any](_ Req, o Outcome) (*inspectpb.ShadowStatus, error) {
@@ -79,6 +91,8 @@ func shadowStatus[Req any](_ Req, o Outcome) (*inspectpb.ShadowStatus, error) {
 	if !f.Phase.Follows() {
 		return s, nil
 	}
+	s.Cancelled = text(f.Promotion.Cancelled)
+	s.Dissent = text(f.Promotion.Dissent)
 	own := o.Status.Follow
 	s.SourceRevision, s.SourceProblem = own.SourceRevision, text(own.Problem)
 	s.BehindMs, s.Stopped, s.Trouble = own.Behind.Milliseconds(), text(f.Stopped), text(f.Trouble)
@@ -108,9 +122,9 @@ func ownObstacles(o *Outcome) (why []string) {
 			"log says which", uint64(o.Status.ID)))
 	}
 	for _, a := range o.View.Alarms() {
-		mend := "make room, and end the alarm"
+		mend := "free space, and disarm the alarm"
 		if a.GetAlarm() == pb.AlarmType_CORRUPT {
-			mend = "replace that member, and end the alarm"
+			mend = "replace that member, and disarm the alarm"
 		}
 		why = append(why, fmt.Sprintf("the shadow itself has the alarm %v for member %x: %s",
 			a.GetAlarm(), a.GetMemberID(), mend))

@@ -1,9 +1,10 @@
 package follow
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"slices"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -20,10 +21,10 @@ type hashing struct {
 	tried   bool
 	triedAt port.Instant
 	failure error
-	// asks counts the questions, so that the source's members take turns.
-	asks int
-	// differed is the endpoint whose hash was another one at the last comparison; empty: none.
-	differed string
+	// disagreement describes the last comparison if members differed and no majority agreed.
+	// outvoted says that a majority differed.
+	disagreement string
+	outvoted     bool
 	// bumped is the revision to which a restore has once bumped the source; 0: none has. etcd's
 	// hash depends on it, and only a snapshot tells. bumpKnown says that this leader has read one.
 	bumped    int64
@@ -34,7 +35,7 @@ type hashing struct {
 func (l *Leader) compareIfDue(done func(error)) {
 	f := l.state()
 	age := time.Duration(l.UnixMs()-f.EqualUnixMs) * time.Millisecond
-	if l.differed == "" && f.Equal > 0 && age >= 0 && age < l.Compare ||
+	if l.disagreement == "" && f.Equal > 0 && age >= 0 && age < l.Compare ||
 		l.tried && l.Now().Sub(l.triedAt) < l.Compare/retriesMost {
 		done(l.failure)
 		return
@@ -46,22 +47,19 @@ func (l *Leader) compareIfDue(done func(error)) {
 // retriesMost is how often in Options.Compare a comparison is tried that comes to nothing.
 const retriesMost = 20
 
-// hasher is the endpoint to ask: a follower, so that the source's leader is not slowed.
-func (l *Leader) hasher() string {
-	s := &l.state().Source
-	others := slices.DeleteFunc(slices.Clone(l.Endpoints),
-		func(e string) bool { return e == l.differed })
-	followers := slices.DeleteFunc(slices.Clone(others),
-		func(e string) bool { return memberAt(s, e) == l.leads })
-	l.asks++
-	// Each fourth time any member is asked: the followers may be down.
-	if len(followers) > 0 && (l.failure == nil || l.asks%4 != 0) {
-		return followers[l.asks%len(followers)]
+// hashers returns the voters, the leader last: a member applies no writes while it hashes.
+func (l *Leader) hashers() []string {
+	var followers, leader []string
+	for _, m := range l.state().Source.Members {
+		switch {
+		case m.Endpoint == "" || !l.isVoter(m.Endpoint):
+		case m.ID == l.leads:
+			leader = append(leader, m.Endpoint)
+		default:
+			followers = append(followers, m.Endpoint)
+		}
 	}
-	if len(others) == 0 {
-		return l.differed
-	}
-	return others[l.asks/4%len(others)]
+	return append(followers, leader...)
 }
 
 var (
@@ -69,48 +67,116 @@ var (
 	markDiffers = mark.Rare("a shadow finds another hash at the source")
 )
 
-// compare compares the hashes at the shadow's revision. Two that differ in a row stop the shadow,
-// from two members if there are: one of these may be what is wrong.
+// errDiffers is one member's vote against the shadow's data.
+type errDiffers string
+
+func (e errDiffers) Error() string { return string(e) }
+
+// compare compares the hashes at the shadow's revision.
 func (l *Leader) compare(step uint64, end func(error)) {
-	done := func(err error) {
+	v := l.Acquire()
+	f := v.Following()
+	revision := v.Revision()
+	b := &ballot{Leader: l, step: step, revision: revision, voters: l.hashers(),
+		askAll: f.Phase.Promoting() || f.Equal == 0 || f.Promotion.Dissent != ""}
+	b.done = func(err error) {
 		l.failure = err
 		end(err)
 	}
-	endpoint, v := l.hasher(), l.Acquire()
-	revision := v.Revision()
-	equal := func() {
-		markEqual.Hit()
-		l.differed = ""
-		l.propose(&statemachine.Follow{Kind: statemachine.FollowEqual, Step: step, Revision: revision},
-			done)
-	}
 	if v.Keys() == 0 { // etcd then hashes whatever its compaction has not removed yet
 		v.Release()
-		l.askEmpty(endpoint, revision, then(done, equal))
+		b.poll(0, func(endpoint string, vote func(error)) { l.askEmpty(endpoint, revision, vote) })
 		return
 	}
 	var own uint32
 	var compacted int64
 	var err error
-	bumped, certain := l.bumped, l.bumpKnown || v.CompactRevision() <= 0 // a bump also compacts
+	bumped := l.bumped
+	certain := l.bumpKnown || v.CompactRevision() <= 0 // a bump also compacts
+	check := func(endpoint string, vote func(error)) {
+		l.askHash(endpoint, revision, compacted, vote, func(theirs uint32) {
+			switch {
+			case theirs == own:
+				vote(nil)
+			case certain:
+				vote(errDiffers(fmt.Sprintf("at revision %d, %s has the hash %d, and the shadow has %d",
+					revision, endpoint, theirs, own)))
+			default:
+				l.findBump(endpoint, vote)
+			}
+		})
+	}
 	l.Lane.Run(func() { own, compacted, err = v.HashKVBumped(revision, bumped) }, func() {
-		if v.Release(); l.ended {
+		v.Release()
+		if !l.ended {
+			then(b.done, func() { b.poll(0, check) })(err)
+		}
+	})
+}
+
+// ballot is one comparison. A single equal hash proves nothing: it may be that of the damaged
+// member from which the shadow copied.
+type ballot struct {
+	*Leader
+	step     uint64
+	revision int64
+	voters   []string
+	askAll   bool
+	done     func(error)
+
+	equal   int
+	differs []string
+	failed  error
+}
+
+func (b *ballot) isMajority(votes int) bool { return votes > len(b.voters)/2 }
+
+// poll asks the voters from index i on, one at a time, so that the source keeps a working quorum.
+func (b *ballot) poll(i int, check func(endpoint string, vote func(error))) {
+	if i == len(b.voters) || !b.askAll && len(b.differs) == 0 && b.isMajority(b.equal) {
+		b.count()
+		return
+	}
+	check(b.voters[i], func(err error) {
+		switch {
+		case err == nil:
+			b.equal++
+		case errors.As(err, new(errDiffers)):
+			b.differs = append(b.differs, err.Error())
+		case isTrouble(err):
+			b.failed = err
+		default:
+			b.done(err)
 			return
 		}
-		then(done, func() {
-			l.askHash(endpoint, revision, compacted, done, func(theirs uint32) {
-				switch {
-				case theirs == own:
-					equal()
-				case certain:
-					done(l.differs(endpoint, fmt.Sprintf("at revision %d, %s has the hash %d, and "+
-						"the shadow has %d", revision, endpoint, theirs, own)))
-				default:
-					l.findBump(endpoint, done)
-				}
-			})
-		})(err)
+		b.poll(i+1, check)
 	})
+}
+
+// count stops the shadow when a majority differs for the second time in a row.
+func (b *ballot) count() {
+	how := strings.Join(b.differs, "; ")
+	if how != "" {
+		markDiffers.Hit()
+		b.Logger.Log(port.Warn, "a member of the source has another hash than the shadow", "how", how)
+	}
+	switch outvoted := b.isMajority(len(b.differs)); {
+	case b.isMajority(b.equal):
+		markEqual.Hit()
+		b.disagreement = ""
+		b.outvoted = false
+		b.propose(&statemachine.Follow{Kind: statemachine.FollowEqual, Step: b.step,
+			Revision: b.revision, Text: how}, b.done)
+	case how == "":
+		b.done(cmp.Or(b.failed, errNotYet))
+	case outvoted && b.outvoted:
+		b.done(errApart(how))
+	default:
+		b.disagreement = how
+		b.outvoted = outvoted
+		b.tried = b.tried && !outvoted // repeat at once
+		b.done(errors.New(how))
+	}
 }
 
 // findBump fetches a snapshot for hashing.bumped, and makes the next comparison due.
@@ -129,11 +195,11 @@ func (l *Leader) findBump(endpoint string, done func(error)) {
 func (l *Leader) askEmpty(endpoint string, revision int64, done func(error)) {
 	all := HeadRequest()
 	all.RangeEnd, all.Revision = []byte{0}, revision
-	ask(l, endpoint, all, func(r *pb.RangeResponse, err error) {
+	ask(l.client, endpoint, all, func(r *pb.RangeResponse, err error) {
 		if is(err, rpctypes.ErrGRPCCompacted) {
 			err = errNotYet
 		} else if err == nil && r.GetCount() > 0 {
-			err = l.differs(endpoint, fmt.Sprintf("at revision %d, %s has %d keys, and the shadow "+
+			err = errDiffers(fmt.Sprintf("at revision %d, %s has %d keys, and the shadow "+
 				"has none", revision, endpoint, r.GetCount()))
 		}
 		done(err)
@@ -148,14 +214,14 @@ func (l *Leader) askHash(endpoint string, revision, compacted int64, done func(e
 		request.Revision = 0 // some etcds refuse the compacted revision, unless it is their newest
 	}
 	l.askHead(endpoint, done, func(int64) {
-		ask(l, endpoint, request, func(r *pb.HashKVResponse, err error) {
+		ask(l.client, endpoint, request, func(r *pb.HashKVResponse, err error) {
 			switch {
 			case is(err, rpctypes.ErrGRPCCompacted):
 				done(errNotYet)
 			case err != nil:
 				done(err)
 			case max(0, r.GetCompactRevision()) < compacted:
-				done(l.differs(endpoint, fmt.Sprintf("the source had compacted to revision %d, "+
+				done(errDiffers(fmt.Sprintf("the source had compacted to revision %d, "+
 					"and %s has not: it was restored, or has lost data", compacted, endpoint)))
 			case r.GetCompactRevision() > max(0, compacted),
 				request.Revision == 0 && r.GetHeader().GetRevision() != revision:
@@ -166,16 +232,4 @@ func (l *Leader) askHash(endpoint string, revision, compacted int64, done func(e
 			}
 		})
 	})
-}
-
-// differs has another member asked at once. If this was that one, it stops the shadow.
-func (l *Leader) differs(endpoint, how string) error {
-	markDiffers.Hit()
-	if l.differed != "" {
-		return errApart(how)
-	}
-	l.differed, l.tried = endpoint, false
-	l.Logger.Log(port.Warn, "a member of the source has another hash than the shadow; asking again",
-		"endpoint", endpoint, "how", how)
-	return errors.New(how)
 }

@@ -86,6 +86,8 @@ type copier struct {
 	from statemachine.Revision
 	// stale are keys of an unfinished copy that the source has deleted and compacted away since.
 	stale []string
+	// events says that the rows continue a complete copy.
+	events bool
 }
 
 var markCopyResumed = mark.Rare("a copy goes on with another snapshot")
@@ -203,10 +205,13 @@ func (c *copier) next() {
 	if !ok && c.open {
 		c.inLane(c.read, func() {})
 		return
+	} else if !ok && c.events {
+		c.done(nil)
+		return
 	} else if !ok {
 		changes.Head, next = c.Revision, func() { c.done(nil) }
 	}
-	changes.Copied, changes.Compacted = true, c.Compacted
+	changes.Copied, changes.Compacted = !c.events, c.Compacted
 	c.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: changes},
 		then(c.done, next))
 }

@@ -1,6 +1,6 @@
 // Package follow is what the leader of a shadow does: it copies the source's snapshot, proposes the
 // source's events, levels leases and users, compares hashes, and carries a promotion through.
-// ARCHITECTURE.md, "A shadow", has the design; statemachine/follow.go, what the requests do.
+// DESIGN.md has the design; statemachine/follow.go, what the requests do.
 //
 // A Leader lives for one term, and goes by the replicated state alone. So after any failure, and
 // after a change of leader, it begins again from what the state says.
@@ -21,17 +21,19 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Options are how often and how much. All are required.
+// Options are how often and how much. All but Backlog are required.
 type Options struct {
 	// Endpoints are the client URLs of the source's members.
 	Endpoints []string
-	// Look is the time between two questions for the source's revision and compaction. Leases and
-	// users are levelled a fifth as often, and a promotion looks ten times as often.
+	// Look is the time between two questions for the source's revision and compaction. Leases
+	// are levelled a fifth as often, and a promotion looks ten times as often.
 	Look time.Duration
-	// Compare is the time between two comparisons of hashes.
+	// Compare is the time between two comparisons of hashes, and two copies of the users.
 	Compare time.Duration
 	// PieceBytes is about how large a request is at most.
 	PieceBytes int
+	// Backlog is how many missed revisions a watch may replay; 0: any number.
+	Backlog int
 }
 
 // Host is the member.
@@ -51,27 +53,28 @@ type Host struct {
 	Propose func(r *statemachine.Follow, done func(error))
 	// TokenKey makes a key for tokens that nobody can guess.
 	TokenKey func() string
+	// Fence is the member's own, which outlives terms. If it is nil, the Leader makes one.
+	Fence *Fence
 }
 
 // Leader follows the source for one term.
 type Leader struct {
 	Options
 	Host
-	ended bool
-	// at is the place of the endpoint that is asked. It moves on when that one fails.
-	at int
+	*client
 
-	// head and compacted are the highest revision and compaction that the source has told.
-	head, compacted int64
-	// leads is the source's leader as of the last survey, and term the highest term seen.
-	leads, term uint64
-	// versions are what the endpoints have last said of theirs. Looked up, never ranged.
-	versions map[string]string
+	// compacted is the highest compaction that the source has told.
+	compacted int64
+	// leads is the source's leader as of the last survey.
+	leads    uint64
+	deadline deadline
+	fence    *Fence
 
 	chores [choreCount]chore
 	told   []string // see tell
-	// usersAt is when a snapshot was last read for users, or when the term began.
-	usersAt port.Instant
+	// usersAt is when a snapshot was last read for users, and usersLogins the login count then.
+	usersAt     port.Instant
+	usersLogins uint64
 	// copying is the snapshot that is being copied, unless the lane reads it just now.
 	copying *fetched
 	wasted  wasted
@@ -93,13 +96,21 @@ const (
 	choreLevel
 	choreCompare
 	chorePromote
+	choreExpire
+	chorePreflight
 	choreTell
 	choreCount
 )
 
 // New begins a term. The member must have applied an entry of it.
 func New(o Options, h Host) *Leader {
-	l := &Leader{Options: o, Host: h, usersAt: h.Now(), versions: map[string]string{}}
+	l := &Leader{Options: o, Host: h, usersAt: h.Now(), client: newClient(o, h),
+		fence: cmp.Or(h.Fence, NewFence(o, h))}
+	f := l.state()
+	l.deadline = newDeadline(f, h.Now())
+	if f.Equal > 0 { // leader changes must not postpone the users for ever
+		l.usersAt = h.Now().Add(-time.Duration(max(0, h.UnixMs()-f.EqualUnixMs)) * time.Millisecond)
+	}
 	l.quietAt = h.Now().Add(2 * port.SourcePatience)
 	for i := range l.chores {
 		l.chores[i].due = h.Now()
@@ -110,6 +121,9 @@ func New(o Options, h Host) *Leader {
 // End gives back what is held. What is under way comes to nothing.
 func (l *Leader) End() {
 	l.ended = true
+	if l.Fence == nil {
+		l.fence.End()
+	}
 	l.closeFeed()
 	l.checkFeeds()
 	if l.copying != nil {
@@ -117,8 +131,6 @@ func (l *Leader) End() {
 		l.copying = nil
 	}
 }
-
-func (l *Leader) state() *statemachine.Following { return l.View().Following() }
 
 // Tick begins what is due.
 func (l *Leader) Tick() {
@@ -128,6 +140,9 @@ func (l *Leader) Tick() {
 		return
 	}
 	l.checkFeeds()
+	l.fence.Tick()
+	l.deadline.observe(f, l.Now())
+	l.begin(choreExpire, l.Look/10, l.expire)
 	l.begin(choreTell, l.Look, l.tell)
 	if f.Phase.Promoting() || f.Phase == statemachine.Thawing {
 		l.begin(chorePromote, l.Look/10, l.promote)
@@ -140,6 +155,9 @@ func (l *Leader) Tick() {
 	}
 	l.begin(choreLook, l.Look, l.look)
 	l.begin(choreIntake, l.Look/5, l.takeIn)
+	if !f.Phase.Promoting() {
+		l.begin(chorePreflight, l.Look, l.publishPreflight)
+	}
 	if f.Phase == statemachine.Shadowing {
 		l.begin(choreLevel, 5*l.Look, l.level)
 		l.begin(choreCompare, l.Look, l.compareIfDue)
@@ -219,7 +237,8 @@ func (l *Leader) propose(r *statemachine.Follow, done func(error)) {
 // tell notes in the state what goes wrong, so that each member can say it.
 func (l *Leader) tell(done func(error)) {
 	f := l.state()
-	chores := []int{chorePromote, choreLook, choreIntake, choreLevel, choreCompare}
+	chores := []int{chorePromote, choreLook, choreIntake, choreLevel, choreCompare,
+		chorePreflight}
 	switch {
 	case f.Stopped != "", f.Phase == statemachine.Thawing, f.Phase >= statemachine.Frozen:
 		chores = chores[:1] // the source may well be away
@@ -231,11 +250,13 @@ func (l *Leader) tell(done func(error)) {
 		trouble = cmp.Or(trouble, l.chores[which].problem)
 	}
 	// A source that is away is asked at one endpoint after the other, and each has another error.
-	if trouble == f.Trouble || trouble != "" && f.Trouble != "" && slices.Contains(l.told, trouble) {
+	awaiting := f.Phase >= statemachine.Frozen
+	repeated := trouble != "" && f.Trouble != "" && slices.Contains(l.told, trouble)
+	if trouble == f.Trouble || repeated && !awaiting {
 		done(nil)
 		return
 	}
-	if trouble == "" {
+	if trouble == "" || awaiting {
 		l.told = nil
 	} else {
 		l.told = append(l.told[max(0, len(l.told)-toldMost):], trouble)

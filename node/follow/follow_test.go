@@ -37,14 +37,28 @@ type rig struct {
 	// asked is called after each answer is made.
 	asked     func(request proto.Message)
 	snapshots int
+	// gone endpoints neither answer nor refuse. differing ones have one more key.
+	gone, differing []string
+	// draining says that streams stay open although the source is down.
+	draining bool
+	feeds    []*idleFeed
+	auth     bool
+	alarms   []string // beside the promotion's
+	added    []*pb.Member
+	entries  int // in the source's Raft log
 }
 
 const sourceID = 7
 
-// newRig begins in the phase Copying.
+// newRig begins in the phase Copying. Each endpoint is a voter, but for "learner" and "removed".
 func newRig(t *testing.T, endpoints ...string) *rig {
-	r := &rig{t: t, machine: statemachine.New(), head: 1, asked: func(proto.Message) {}}
-	r.machine.Apply(1, 2, &statemachine.Envelope{Origin: origin(1), Raise: format.Shadows}, false)
+	return newRigAt(t, format.FileNames, endpoints...)
+}
+
+func newRigAt(t *testing.T, version format.Version, endpoints ...string) *rig {
+	r := &rig{t: t, machine: statemachine.New(), head: 1, version: "3.7.3",
+		asked: func(proto.Message) {}}
+	r.machine.Apply(1, 2, &statemachine.Envelope{Origin: origin(1), Raise: version}, false)
 	r.must(statemachine.Follow{Kind: statemachine.FollowBegin})
 	r.Leader = New(
 		Options{Endpoints: endpoints, Look: time.Second, Compare: time.Hour, PieceBytes: 99},
@@ -58,6 +72,7 @@ func newRig(t *testing.T, endpoints ...string) *rig {
 			Propose: func(f *statemachine.Follow, done func(error)) {
 				r.later(func() { done(r.apply(f)) })
 			}})
+	r.Fence = r.fence
 	return r
 }
 
@@ -110,6 +125,11 @@ func (r *rig) later(f func()) { r.turns = append(r.turns, f) }
 
 func (r *rig) pass(d time.Duration) {
 	for end := r.now.Add(d); r.now < end; r.now = r.now.Add(100 * time.Millisecond) {
+		for _, f := range r.feeds {
+			if r.down && !r.draining {
+				f.Close()
+			}
+		}
 		for r.Tick(); len(r.turns) > 0; r.turns = r.turns[1:] {
 			r.turns[0]()
 		}
@@ -132,7 +152,10 @@ func (r *rig) Ask(endpoint string, request proto.Message, done func(proto.Messag
 }
 
 func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, error) {
-	if r.down {
+	if _, status := request.(*pb.StatusRequest); endpoint == "learner" && !status {
+		return nil, rpctypes.ErrGRPCNotSupportedForLearner
+	}
+	if r.down || slices.Contains(r.gone, endpoint) {
 		return nil, errors.New("connection refused")
 	}
 	h := &pb.ResponseHeader{ClusterId: sourceID, Revision: r.head,
@@ -142,20 +165,37 @@ func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, err
 	}
 	switch q := request.(type) {
 	case *pb.StatusRequest:
-		return &pb.StatusResponse{Header: h, Leader: 1, Version: r.version}, nil
+		alarms := slices.Clone(r.alarms)
+		if r.listed {
+			alarms = append(alarms, "alarm:CORRUPT ")
+		}
+		return &pb.StatusResponse{Header: h, Leader: 1, Version: r.version, Errors: alarms,
+			IsLearner: endpoint == "learner"}, nil
 	case *pb.MemberListRequest:
-		return &pb.MemberListResponse{Header: h, Members: []*pb.Member{{ID: 1}}}, nil
+		members := slices.Clone(r.added)
+		for i, e := range r.Endpoints {
+			if e != "removed" {
+				members = append(members, &pb.Member{ID: uint64(i + 1), IsLearner: e == "learner"})
+			}
+		}
+		return &pb.MemberListResponse{Header: h, Members: members}, nil
 	case *pb.LeaseLeasesRequest:
 		return &pb.LeaseLeasesResponse{Header: h}, nil
 	case *pb.AuthStatusRequest:
-		return &pb.AuthStatusResponse{Header: h}, nil
+		r.entries++
+		return &pb.AuthStatusResponse{Header: h, Enabled: r.auth}, nil
 	case *pb.LeaseRevokeRequest:
+		r.entries++
 		if r.holds {
 			return nil, rpctypes.ErrGRPCCorrupt
 		}
 		return nil, rpctypes.ErrGRPCLeaseNotFound
 	case *pb.AlarmRequest:
+		r.entries++
 		return r.answerAlarm(q, h), nil
+	}
+	if slices.Contains(r.differing, endpoint) {
+		return &pb.RangeResponse{Header: h, Count: r.keys + 1}, nil
 	}
 	return &pb.RangeResponse{Header: h, Count: r.keys}, nil
 }
@@ -175,14 +215,20 @@ func (r *rig) answerAlarm(q *pb.AlarmRequest, h *pb.ResponseHeader) *pb.AlarmRes
 	return &pb.AlarmResponse{}
 }
 
-func (r *rig) Probe(_ string, done func(bool)) { r.later(func() { done(r.down) }) }
+func (r *rig) Probe(endpoint string, done func(bool)) {
+	r.later(func() { done(r.down && !slices.Contains(r.gone, endpoint)) })
+}
 
 func (r *rig) Snapshot(_ string, done func(port.SourceFile, error)) {
 	r.snapshots++
 	r.later(func() { done(nil, errors.New("no space left on device")) })
 }
 
-func (r *rig) Watch(string, int64) port.Feed { return &idleFeed{rig: r} }
+func (r *rig) Watch(string, int64) port.Feed {
+	f := &idleFeed{rig: r}
+	r.feeds = append(r.feeds, f)
+	return f
+}
 
 type idleFeed struct {
 	*rig
@@ -219,29 +265,6 @@ func TestLeader_WhatTheStateRefusesForGoodIsTrouble(t *testing.T) {
 	}
 }
 
-// etcd 3.4 and 3.5 take writes again when their alarm NOSPACE ends, and still list CORRUPT.
-func TestLeader_AnAlarmThatDoesNotHoldIsRaisedAnew(t *testing.T) {
-	r := newRig(t, "a").frozen()
-	step := r.state().Step
-	r.holds = false
-	r.pass(time.Minute)
-	if r.want(statemachine.Frozen); !r.holds || r.state().Step == step {
-		t.Errorf("the source refuses writes: %v, and the shadow is at %+v", r.holds, r.state())
-	}
-}
-
-func TestLeader_AnAlarmThatWasSeenLiftedIsNotForgotten(t *testing.T) {
-	r := newRig(t, "a").frozen()
-	r.listed, r.holds = false, false
-	r.asked = func(request proto.Message) {
-		if _, alarm := request.(*pb.AlarmRequest); alarm {
-			r.down = true
-		}
-	}
-	r.pass(time.Minute)
-	r.want(statemachine.Freezing)
-}
-
 func TestLeader_AShadowThatStopsLiftsItsAlarm(t *testing.T) {
 	for name, fault := range map[string]func(*rig){
 		"other clusters have taken some ports": func(r *rig) { r.foreign = []string{"a", "b"} },
@@ -273,18 +296,6 @@ func TestLeader_ASecondPromotionWaitsForAShadowThatLags(t *testing.T) {
 	r.must(statemachine.Follow{Kind: statemachine.FollowPromote})
 	if r.pass(time.Minute); r.listed {
 		t.Error("the source is frozen, and the shadow lacks 999 revisions")
-	}
-}
-
-func TestLeader_ASecondOpinionIsOfAnotherMember(t *testing.T) {
-	for _, endpoints := range [][]string{{"a", "b"}, {"a", "b", "c"}} {
-		r := newRig(t, endpoints...).following()
-		r.differed, r.failure = "b", errors.New("another hash")
-		for range 20 {
-			if r.hasher() == "b" {
-				t.Fatalf("of %v, b is asked again", endpoints)
-			}
-		}
 	}
 }
 

@@ -54,6 +54,9 @@ func (l *Leader) checkFeeds() {
 	case !l.waits:
 	case l.owed <= l.View().Revision():
 		l.owed, l.waitsSince = l.head, l.Now()
+	// The backlog of an open watch, as after a pause, burdens the source just as much.
+	case l.farBehind() && l.Now().Sub(l.waitsSince) > l.Look/10:
+		l.closeFeed()
 	// Where all endpoints hang, the revision may be so large that the source needs longer to send it.
 	case l.Now().Sub(l.waitsSince) > port.SourcePatience<<min(l.hung/len(l.Endpoints), 6):
 		markFeedHangs.Hit()
@@ -83,11 +86,12 @@ func (l *Leader) watch(endpoint string, head int64, done func(error)) {
 	f := v.Following()
 	copies := f.Phase == statemachine.Copying && (l.recopy || f.Users == statemachine.UsersMark{})
 	from := v.Revision()
-	if copies {
+	backlog := !copies && l.farBehind()
+	if copies || backlog {
 		from = head
 	}
 	// A copy is compared as soon as it is whole.
-	if version := l.versions[endpoint]; l.compacted == from+1 && dropsDeletions(version) &&
+	if version := l.statuses[endpoint].GetVersion(); l.compacted == from+1 && dropsDeletions(version) &&
 		f.Phase != statemachine.Copying {
 		done(errApart(fmt.Sprintf("the source has compacted to revision %d, which the shadow "+
 			"lacks, and of which etcd %s keeps no deletions", l.compacted, version)))
@@ -107,9 +111,12 @@ func (l *Leader) watch(endpoint string, head int64, done func(error)) {
 			hash:    v.Following().LastHash, pieces: pieces{after: v.Revision()}}
 		p.next()
 	}
-	if copies {
+	switch {
+	case copies:
 		l.copySnapshot(endpoint, then(done, pass))
-	} else {
+	case backlog:
+		l.readBacklog(endpoint, then(done, pass))
+	default:
 		pass()
 	}
 }
@@ -227,8 +234,12 @@ func (p *passage) checkRepeated() error {
 	case !again:
 		return errNotYet
 	}
+	return errRestored(p.last)
+}
+
+func errRestored(revision int64) error {
 	return errApart(fmt.Sprintf("the source's revision %d is another one than the shadow has got "+
-		"from it: it was restored", p.last))
+		"from it: it was restored", revision))
 }
 
 var markRecopy = mark.Rare("the source compacts past a copy, and another snapshot is taken")

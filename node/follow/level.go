@@ -5,8 +5,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
@@ -18,9 +16,9 @@ import (
 // level is a round while the shadow follows.
 func (l *Leader) level(done func(error)) {
 	step := l.state().Step
-	inOrder(done, l.survey,
+	inOrder(done,
 		func(done func(error)) { l.levelLeases(step, false, done) },
-		func(done func(error)) { l.levelUsers(step, false, done) })
+		func(done func(error)) { l.levelUsersIfDue(step, done) })
 }
 
 // leasesAtOnce is how many questions about leases are under way at a time.
@@ -31,7 +29,7 @@ const leasesAtOnce = 32
 func (l *Leader) levelLeases(step uint64, all bool, done func(error)) {
 	endpoint := l.endpoint()
 	l.askHead(endpoint, done, func(int64) { // etcd lists what the member happens to know
-		need(l, endpoint, &pb.LeaseLeasesRequest{}, done, func(r *pb.LeaseLeasesResponse) {
+		need(l.client, endpoint, &pb.LeaseLeasesRequest{}, done, func(r *pb.LeaseLeasesResponse) {
 			v := l.View()
 			var leases []statemachine.Lease
 			for _, one := range r.GetLeases() {
@@ -68,7 +66,7 @@ func (l *Leader) askTTLs(endpoint string, leases []statemachine.Lease, done func
 		lease := open[0]
 		open = open[1:]
 		request := &pb.LeaseTimeToLiveRequest{ID: lease.ID}
-		ask(l, endpoint, request, func(r *pb.LeaseTimeToLiveResponse, err error) {
+		ask(l.client, endpoint, request, func(r *pb.LeaseTimeToLiveResponse, err error) {
 			if is(err, rpctypes.ErrGRPCRequestTooManyRequests) && askers > 1 {
 				open, askers = append(open, lease), askers-1
 				return
@@ -117,45 +115,45 @@ func (l *Leader) proposeLeases(step uint64, leases []statemachine.Lease, done fu
 
 var markUsersFetched = mark.Rare("a shadow fetches a snapshot for its users")
 
-// usersPauses is how many times Options.Look lie between two snapshots for users, unless it's
-// urgent.
-const usersPauses = 30
+// levelUsersIfDue goes by time, since every call that reports on users adds to etcd's Raft log.
+// A successful login shows sooner that authentication was enabled.
+func (l *Leader) levelUsersIfDue(step uint64, done func(error)) {
+	var logins uint64
+	if counter, ok := l.Source.(interface{ Logins() uint64 }); ok {
+		logins = counter.Logins()
+	}
+	enabled := logins != l.usersLogins && !l.state().Users.Enabled
+	if !enabled && l.Now().Sub(l.usersAt) < l.Compare {
+		done(nil)
+		return
+	}
+	l.levelUsers(step, then(done, func() {
+		l.usersLogins = logins
+		done(nil)
+	}))
+}
 
-// levelUsers has the shadow hold the source's users and roles. Only a snapshot has the hashes of
-// their passwords, so one is fetched where they have changed.
-func (l *Leader) levelUsers(step uint64, urgent bool, done func(error)) {
+// levelUsers copies the source's users and roles. Only a snapshot has their password hashes.
+func (l *Leader) levelUsers(step uint64, done func(error)) {
+	markUsersFetched.Hit()
 	endpoint := l.endpoint()
-	l.askUsers(endpoint, done, func(changed, blind bool) {
-		pause := usersPauses * l.Look
-		if blind {
-			pause = l.Compare
-		}
-		if !changed && !blind || !urgent && l.Now().Sub(l.usersAt) < pause {
-			done(nil)
-			return
-		}
-		markUsersFetched.Hit()
-		l.askHead(endpoint, done, func(int64) {
-			l.fetch(endpoint, done, func(s *fetched, done func(error)) {
-				s.close()
-				l.proposeUsers(step, s.Auth, done)
-			})
+	l.askHead(endpoint, done, func(int64) {
+		l.fetch(endpoint, done, func(s *fetched, done func(error)) {
+			s.close()
+			l.proposeUsers(step, s.Auth, done)
 		})
 	})
 }
 
-// askUsers says whether the source's users have changed, or that it can't tell, as etcd 3.4.
-func (l *Leader) askUsers(endpoint string, done func(error), next func(changed, blind bool)) {
-	ask(l, endpoint, &pb.AuthStatusRequest{}, func(r *pb.AuthStatusResponse, err error) {
-		switch {
-		case status.Code(err) == codes.Unimplemented:
-			next(false, true)
-		case err != nil:
-			l.leave(endpoint)
-			done(err)
-		default:
-			next(markOf(r.GetEnabled(), r.GetAuthRevision()) != l.state().Users, false)
-		}
+// askUsers reports whether the source's users have changed, or that it cannot ask: the request's
+// Raft entry crashes any etcd 3.4 member. It is for promotions only.
+func (c *client) askUsers(endpoint string, done func(error), next func(changed, blind bool)) {
+	if !c.allAtLeast(5) {
+		next(false, true)
+		return
+	}
+	need(c, endpoint, &pb.AuthStatusRequest{}, done, func(r *pb.AuthStatusResponse) {
+		next(markOf(r.GetEnabled(), r.GetAuthRevision()) != c.state().Users, false)
 	})
 }
 

@@ -3,11 +3,11 @@ package follow
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
@@ -18,23 +18,47 @@ import (
 type promotion struct {
 	// quietAt is when no request for the alarm can be on its way any more, be it a former leader's.
 	quietAt port.Instant
-	// thawed says that the source was seen not to be as it was frozen, and the state does not say so.
-	thawed bool
-	// freezing is the last step in which this leader has tried to freeze the source.
-	freezing uint64
-	goal     int64 // see caughtUp
+	attempt
+	// thawAt is the index of the endpoint for thawing, which tries them all.
+	thawAt int
 	// foreign are the endpoints at which another cluster has answered, since the source has last.
 	foreign []string
 }
 
+// attempt is this leader's progress within one step.
+type attempt struct {
+	step    uint64
+	beganAt port.Instant
+	goal    int64 // see caughtUp
+	// usersCopied says that a snapshot was read for users, and raised that the alarm was up.
+	usersCopied, raised bool
+}
+
+// errCancel is why a promotion must be cancelled.
+type errCancel string
+
+func (e errCancel) Error() string { return string(e) }
+
 // promote is one round of a promotion, or of calling one off.
-func (l *Leader) promote(done func(error)) {
-	switch f := l.state(); {
-	case f.Phase == statemachine.Thawing:
-		l.thaw(f.Step, done)
-	case f.Phase == statemachine.Freezing:
-		l.thawed = false
-		l.freeze(f.Step, done)
+func (l *Leader) promote(end func(error)) {
+	f := l.state()
+	step := f.Step
+	if l.step != step {
+		l.attempt = attempt{step: step, beganAt: l.Now()}
+		l.wasted = wasted{}
+	}
+	done := func(err error) {
+		if errors.As(err, new(errCancel)) {
+			l.cancel(step, err.Error(), end)
+			return
+		}
+		end(err)
+	}
+	switch f.Phase {
+	case statemachine.Thawing:
+		l.thaw(step, done)
+	case statemachine.Freezing:
+		l.freeze(step, done)
 	default:
 		l.await(f, done)
 	}
@@ -44,120 +68,81 @@ func (l *Leader) turn(step uint64, to statemachine.Phase, done func(error)) {
 	l.propose(&statemachine.Follow{Kind: statemachine.FollowTurn, Step: step, To: to}, done)
 }
 
+func (l *Leader) cancel(step uint64, why string, done func(error)) {
+	if l.state().Step != step {
+		done(nil)
+		return
+	}
+	l.Logger.Log(port.Warn, "cancelling the promotion", "why", why)
+	r := &statemachine.Follow{Kind: statemachine.FollowCancel, Step: step, Text: why}
+	if !l.storesPromotion() {
+		r = &statemachine.Follow{Kind: statemachine.FollowAbort}
+	}
+	l.propose(r, done)
+}
+
+var errUnasked = errors.New("the source is frozen only while the promote command runs")
+
 // alarm changes the source's alarm, at an endpoint that has just been found to lead to it, once the
 // log has shown that this member leads and that the step is the present one. It names no member: so
 // it freezes all of detcd's, too.
 func (l *Leader) alarm(endpoint string, step uint64, action pb.AlarmRequest_AlarmAction,
 	done func(error)) {
 	l.turn(step, l.state().Phase, then(done, func() {
-		l.quietAt = l.Now().Add(2 * port.SourcePatience)
-		request := &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_CORRUPT}
-		need(l, endpoint, request, done, func(*pb.AlarmResponse) { done(nil) })
-	}))
-}
-
-// askListed says whether the source lists the alarm.
-func (l *Leader) askListed(endpoint string, done func(error), next func(listed bool)) {
-	need(l, endpoint, &pb.AlarmRequest{Action: pb.AlarmRequest_GET}, done, func(r *pb.AlarmResponse) {
-		next(slices.ContainsFunc(r.GetAlarms(), func(a *pb.AlarmMember) bool {
-			return a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0
-		}))
-	})
-}
-
-// askFrozen says whether the alarm is up, and which revision the source has then. That it is listed
-// is not enough: etcd 3.4 and 3.5 take writes again when their alarm NOSPACE begins or ends. So a
-// write is tried that can change nothing, as no lease has the id 0.
-func (l *Leader) askFrozen(done func(error), next func(up bool, head int64)) {
-	endpoint := l.endpoint()
-	found := func(up bool) {
-		l.thawed = l.thawed || !up // also if this was the source's last answer
-		l.askHead(endpoint, done, func(head int64) { next(up, head) })
-	}
-	l.askListed(endpoint, done, func(listed bool) {
-		if !listed {
-			found(false)
+		if action == pb.AlarmRequest_ACTIVATE && l.Now() >= l.deadline.freezesBy {
+			done(errUnasked)
 			return
 		}
-		ask(l, endpoint, &pb.LeaseRevokeRequest{}, func(_ *pb.LeaseRevokeResponse, err error) {
-			switch {
-			case is(err, rpctypes.ErrGRPCCorrupt):
-				found(true)
-			case err == nil, is(err, rpctypes.ErrGRPCLeaseNotFound):
-				found(false)
-			default:
-				l.leave(endpoint)
-				done(err)
-			}
-		})
-	})
-}
-
-// raise raises the alarm. One that is listed and does not hold has to be lifted for that.
-func (l *Leader) raise(step uint64, done func(error)) {
-	endpoint := l.endpoint()
-	l.askHead(endpoint, done, func(int64) {
-		l.askListed(endpoint, done, func(listed bool) {
-			activate := func() { l.alarm(endpoint, step, pb.AlarmRequest_ACTIVATE, done) }
-			if listed && l.thawed {
-				l.alarm(endpoint, step, pb.AlarmRequest_DEACTIVATE, then(done, activate))
-				return
-			}
-			activate()
-		})
-	})
+		l.quietAt = l.Now().Add(2 * port.SourcePatience)
+		request := &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_CORRUPT}
+		need(l.client, endpoint, request, done, func(*pb.AlarmResponse) { done(nil) })
+	}))
 }
 
 // freeze does all that takes long before it raises the alarm, and only the rest under it.
 func (l *Leader) freeze(step uint64, done func(error)) {
-	if l.freezing != step {
-		l.freezing, l.goal, l.wasted = step, 0, wasted{}
+	if !l.state().Compared {
+		inOrder(done, l.requirePreflight, func(done func(error)) { l.compare(step, done) })
+		return
 	}
-	l.askFrozen(done, func(up bool, head int64) {
-		if up && l.state().Compared {
+	endpoint := l.endpoint()
+	l.askFrozen(endpoint, done, func(frozen bool, head int64) {
+		switch {
+		case frozen:
+			l.raised = true
 			l.takeRest(step, head, done)
-			return
+		case l.raised:
+			done(errLifted)
+		default:
+			l.raise(endpoint, step, done)
 		}
-		inOrder(done, l.survey, l.watched,
-			func(done func(error)) {
-				if l.state().Compared {
-					done(nil)
-					return
-				}
-				l.compare(step, done)
-			},
-			func(done func(error)) { l.levelLeases(step, false, done) },
-			func(done func(error)) { l.levelUsersIfChanged(step, done) },
-			l.caughtUp,
-			func(done func(error)) { l.raise(step, done) })
 	})
+}
+
+func (l *Leader) raise(endpoint string, step uint64, done func(error)) {
+	inOrder(done, l.requirePreflight,
+		func(done func(error)) { l.levelLeases(step, false, done) },
+		func(done func(error)) { l.levelUsersIfChanged(step, done) },
+		l.caughtUp,
+		l.requirePreflight, // time has passed, and authentication may be enabled now
+		func(done func(error)) { l.alarm(endpoint, step, pb.AlarmRequest_ACTIVATE, done) },
+		func(done func(error)) {
+			l.raised = true
+			done(nil)
+		})
 }
 
 func (l *Leader) levelUsersIfChanged(step uint64, done func(error)) {
-	l.askUsers(l.endpoint(), done, func(changed, _ bool) {
-		if !changed {
+	l.askUsers(l.endpoint(), done, func(changed, blind bool) {
+		if !changed && (!blind || l.usersCopied) {
 			done(nil)
 			return
 		}
-		l.levelUsers(step, true, done)
+		l.levelUsers(step, then(done, func() {
+			l.usersCopied = true
+			done(nil)
+		}))
 	})
-}
-
-// watched fails where a member of the source could not be seen to stop.
-func (l *Leader) watched(done func(error)) {
-	s := l.state().Source
-	if s.Members = slices.Clone(s.Members); !slices.Equal(s.Endpoints, l.Endpoints) {
-		for i := range s.Members { // the survey is of a leader with other flags
-			if m := &s.Members[i]; !slices.Contains(l.Endpoints, m.Endpoint) {
-				m.Endpoint = ""
-			}
-		}
-	}
-	if why := s.Unwatched(); len(why) > 0 {
-		done(errors.New(strings.Join(why, "; ")))
-		return
-	}
-	done(nil)
 }
 
 // caughtUp keeps the source from being frozen while the shadow lags far: it must have all that the
@@ -183,85 +168,60 @@ func (l *Leader) takeRest(step uint64, final int64, done func(error)) {
 		done(errNotYet)
 		return
 	}
+	proof := l.fence.proof
 	inOrder(done,
 		func(done func(error)) { l.askCompacted(l.endpoint(), done) },
 		l.compact,
 		func(done func(error)) { l.levelLeases(step, true, done) },
-		func(done func(error)) { l.levelUsers(step, true, done) },
-		l.survey, l.watched,
 		func(done func(error)) {
-			l.askFrozen(done, func(up bool, head int64) {
-				if !up || head != final {
-					done(errNotYet)
-					return
-				}
-				l.propose(&statemachine.Follow{Kind: statemachine.FollowTurn, Step: step,
-					To: statemachine.Frozen, Revision: final}, done)
-			})
+			if proof == nil || proof.ended {
+				done(errNotYet)
+				return
+			}
+			proof.verify(l.client, final, done)
+		},
+		func(done func(error)) {
+			l.propose(&statemachine.Follow{Kind: statemachine.FollowTurn, Step: step,
+				To: statemachine.Frozen, Revision: final}, done)
 		})
 }
 
 var (
-	markRefreeze = mark.Rare("a frozen source has changed, and its promotion begins again")
-	markRevived  = mark.Rare("a source that was stopped accepts connections again")
+	markUnverified = mark.Rare("a source has stopped too long after its freeze was verified")
+	markRevived    = mark.Rare("a source that was stopped accepts connections again")
 )
 
-// await waits for the source to stop, and looks meanwhile that it stays as it was frozen.
+// await acts on the fence's evidence until the source has stopped.
 func (l *Leader) await(f *statemachine.Following, done func(error)) {
-	step, phase := f.Step, f.Phase
-	l.probe(func(stopped bool) {
-		l.watched(func(err error) { l.thawed = l.thawed || err != nil || l.head > f.Final })
-		switch {
-		case l.thawed:
-			markRefreeze.Hit()
-			l.turn(step, statemachine.Freezing, done)
-		case stopped && phase == statemachine.Frozen:
-			l.turn(step, statemachine.Silent, done)
-		case stopped && phase == statemachine.Confirmed:
-			l.turn(step, statemachine.Promoted, done)
-		case stopped:
-			done(nil)
-		case phase != statemachine.Frozen:
-			markRevived.Hit()
-			l.turn(step, statemachine.Frozen, done)
-		default:
-			l.guard(func(err error) {
-				if !errors.As(err, new(errApart)) {
-					err = nil // it is being stopped
-				}
-				done(err)
-			})
-		}
-	})
-}
-
-// probe says whether all endpoints refuse connections.
-func (l *Leader) probe(next func(stopped bool)) {
-	left, stopped := len(l.Endpoints), true
-	for _, endpoint := range l.Endpoints {
-		l.Source.Probe(endpoint, func(refused bool) {
-			stopped = stopped && refused
-			if left--; left == 0 && !l.ended {
-				next(stopped)
-			}
-		})
+	proof := l.fence.proof
+	switch awaited, asOf := proof.awaited(); {
+	case proof.broken != nil:
+		done(proof.broken)
+	case l.head > f.Final:
+		done(errLifted)
+	case len(awaited) > 0 && f.Phase == statemachine.Frozen:
+		done(errors.New(strings.Join(awaited, "; ")))
+	case len(awaited) > 0:
+		markRevived.Hit()
+		l.turn(f.Step, statemachine.Frozen, done)
+	case !proof.holds():
+		markUnverified.Hit()
+		done(errCancel(fmt.Sprintf("the source's stop was not seen within %v of a verified freeze, "+
+			"so it may have accepted more writes", maxGap)))
+	case f.Phase == statemachine.Frozen:
+		l.turn(f.Step, statemachine.Silent, done)
+	case f.Phase == statemachine.Confirmed && asOf >= l.beganAt:
+		l.turn(f.Step, statemachine.Promoted, done)
+	default:
+		done(nil)
 	}
-}
-
-// guard looks for what a frozen source still lets change: its alarm, its users and its members.
-func (l *Leader) guard(done func(error)) {
-	l.askFrozen(done, func(bool, int64) {
-		l.askUsers(l.endpoint(), done, func(changed, _ bool) {
-			l.thawed = l.thawed || changed
-			l.survey(done)
-		})
-	})
 }
 
 // thaw lifts the alarm, again and again until nobody can raise it any more. It does so whatever has
 // become of the source's history. Another cluster's alarm is not this shadow's.
 func (l *Leader) thaw(step uint64, done func(error)) {
-	endpoint, quiet := l.endpoint(), l.Now() >= l.quietAt
+	endpoint := l.Endpoints[l.thawAt]
+	quiet := l.Now() >= l.quietAt
 	over := func() {
 		if !quiet {
 			done(nil)
@@ -270,6 +230,7 @@ func (l *Leader) thaw(step uint64, done func(error)) {
 		l.turn(step, statemachine.Shadowing, done)
 	}
 	failed := func(err error) {
+		l.thawAt = (l.thawAt + 1) % len(l.Endpoints)
 		if errors.As(err, new(errApart)) && !slices.Contains(l.foreign, endpoint) {
 			l.foreign = append(l.foreign, endpoint)
 		}
@@ -279,14 +240,16 @@ func (l *Leader) thaw(step uint64, done func(error)) {
 		}
 		done(errors.New(err.Error())) // trouble, and no reason for a stop
 	}
-	need(l, endpoint, HeadRequest(), failed, func(*pb.RangeResponse) {
+	l.askAlarms(endpoint, failed, func(r *pb.StatusResponse) {
 		l.foreign = nil
-		l.askListed(endpoint, failed, func(listed bool) {
-			if !listed {
-				over()
-				return
-			}
+		switch listed, others := alarmsOf(r); {
+		case !listed:
+			over()
+		case slices.Contains(others, pb.AlarmType_NOSPACE) && !l.allAtLeast(6):
+			done(errors.New("the source also has a NOSPACE alarm, and etcd before 3.6 can diverge " +
+				"if only one alarm is cleared: disarm both with etcdctl before any member restarts"))
+		default:
 			l.alarm(endpoint, step, pb.AlarmRequest_DEACTIVATE, done)
-		})
+		}
 	})
 }

@@ -1,8 +1,6 @@
 package follow
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -41,12 +40,45 @@ func checkCluster(h *pb.ResponseHeader, f *statemachine.Following) error {
 	return nil
 }
 
-func (l *Leader) endpoint() string { return l.Endpoints[l.at] }
+// client sends requests to the source, and remembers what the responses reveal.
+type client struct {
+	source    port.Source
+	endpoints []string
+	view      func() *statemachine.View
+	ended     bool
+	// at is the index of the endpoint in use. It advances when that one fails.
+	at int
+	// head and term are the highest revision and Raft term seen.
+	head int64
+	term uint64
+	// statuses has each endpoint's last status. Looked up, never ranged.
+	statuses map[string]*pb.StatusResponse
+}
+
+func newClient(o Options, h Host) *client {
+	return &client{source: h.Source, endpoints: o.Endpoints, view: h.View,
+		statuses: map[string]*pb.StatusResponse{}}
+}
+
+func (c *client) state() *statemachine.Following { return c.view().Following() }
+
+// isVoter reports whether an endpoint leads to a member that is not known to be a learner.
+func (c *client) isVoter(endpoint string) bool {
+	return memberAt(&c.state().Source, endpoint) != 0 && !c.statuses[endpoint].GetIsLearner()
+}
+
+// endpoint skips learners and former members, unless there is nothing else.
+func (c *client) endpoint() string {
+	for i := 0; i < len(c.endpoints) && !c.isVoter(c.endpoints[c.at]); i++ {
+		c.at = (c.at + 1) % len(c.endpoints)
+	}
+	return c.endpoints[c.at]
+}
 
 // leave goes on to the next endpoint, unless that was done since this one was chosen.
-func (l *Leader) leave(endpoint string) {
-	if l.endpoint() == endpoint {
-		l.at = (l.at + 1) % len(l.Endpoints)
+func (c *client) leave(endpoint string) {
+	if c.endpoints[c.at] == endpoint {
+		c.at = (c.at + 1) % len(c.endpoints)
 	}
 }
 
@@ -57,9 +89,9 @@ func is(err, target error) bool {
 }
 
 // ask asks one endpoint. An answer of another cluster is an error.
-func ask[R answer](l *Leader, endpoint string, request proto.Message, done func(R, error)) {
-	l.Source.Ask(endpoint, request, func(m proto.Message, err error) {
-		if l.ended {
+func ask[R answer](c *client, endpoint string, request proto.Message, done func(R, error)) {
+	c.source.Ask(endpoint, request, func(m proto.Message, err error) {
+		if c.ended {
 			return
 		}
 		r, _ := m.(R)
@@ -69,21 +101,24 @@ func ask[R answer](l *Leader, endpoint string, request proto.Message, done func(
 			return
 		}
 		if r.GetHeader().GetClusterId() != 0 { // etcd 3.4 answers Alarm without one
-			err = checkCluster(r.GetHeader(), l.state())
+			err = checkCluster(r.GetHeader(), c.state())
 		}
 		if err == nil {
-			l.term = max(l.term, r.GetHeader().GetRaftTerm())
+			c.term = max(c.term, r.GetHeader().GetRaftTerm())
+			if s, ok := m.(*pb.StatusResponse); ok {
+				c.statuses[endpoint] = s
+			}
 		}
 		done(r, err)
 	})
 }
 
 // need is ask for a step that can't go on without the answer. The next round asks elsewhere.
-func need[R answer](l *Leader, endpoint string, request proto.Message, done func(error),
+func need[R answer](c *client, endpoint string, request proto.Message, done func(error),
 	next func(R)) {
-	ask(l, endpoint, request, func(r R, err error) {
+	ask(c, endpoint, request, func(r R, err error) {
 		if err != nil {
-			l.leave(endpoint)
+			c.leave(endpoint)
 			done(err)
 			return
 		}
@@ -93,14 +128,14 @@ func need[R answer](l *Leader, endpoint string, request proto.Message, done func
 
 // askHead finds the source's revision. What that endpoint answers by itself from then on holds all
 // that the source had acknowledged before.
-func (l *Leader) askHead(endpoint string, done func(error), next func(head int64)) {
-	had := l.View().Revision()
-	need(l, endpoint, HeadRequest(), done, func(r *pb.RangeResponse) {
-		if err := CheckHead(r.GetHeader(), l.state(), had); err != nil {
+func (c *client) askHead(endpoint string, done func(error), next func(head int64)) {
+	had := c.view().Revision()
+	need(c, endpoint, HeadRequest(), done, func(r *pb.RangeResponse) {
+		if err := CheckHead(r.GetHeader(), c.state(), had); err != nil {
 			done(err)
 			return
 		}
-		l.head = max(l.head, r.GetHeader().GetRevision())
+		c.head = max(c.head, r.GetHeader().GetRevision())
 		next(r.GetHeader().GetRevision())
 	})
 }
@@ -126,7 +161,7 @@ func (l *Leader) look(done func(error)) {
 func (l *Leader) askCompacted(endpoint string, done func(error)) {
 	oldest := HeadRequest()
 	oldest.Revision, oldest.Serializable = max(1, l.compacted), true
-	ask(l, endpoint, oldest, func(_ *pb.RangeResponse, err error) {
+	ask(l.client, endpoint, oldest, func(_ *pb.RangeResponse, err error) {
 		if !is(err, rpctypes.ErrGRPCCompacted) {
 			done(err)
 			return
@@ -157,86 +192,4 @@ func (l *Leader) compact(done func(error)) {
 		return
 	}
 	l.propose(&statemachine.Follow{Kind: statemachine.FollowCompact, Revision: l.compacted}, done)
-}
-
-// survey finds the source's members, and which endpoint leads to which.
-func (l *Leader) survey(done func(error)) {
-	endpoint := l.endpoint()
-	l.askHead(endpoint, done, func(int64) {
-		need(l, endpoint, &pb.MemberListRequest{}, done, func(list *pb.MemberListResponse) {
-			said, left := make([]*pb.StatusResponse, len(l.Endpoints)), len(l.Endpoints)
-			var apart error
-			for i, one := range l.Endpoints {
-				ask(l, one, &pb.StatusRequest{}, func(r *pb.StatusResponse, err error) {
-					if err == nil {
-						said[i], l.versions[one] = r, r.GetVersion()
-					} else if errors.As(err, new(errApart)) {
-						apart = err
-					}
-					if left--; left == 0 {
-						then(done, func() { l.noteSurvey(list, said, done) })(apart)
-					}
-				})
-			}
-		})
-	})
-}
-
-// noteSurvey proposes what is new. said is by endpoint, and nil where one has not answered.
-func (l *Leader) noteSurvey(list *pb.MemberListResponse, said []*pb.StatusResponse,
-	done func(error)) {
-	known := &l.state().Source
-	s := statemachine.Source{Endpoints: l.Endpoints, ClusterID: list.GetHeader().GetClusterId(),
-		Term: max(known.Term, l.term)}
-	for _, r := range said {
-		l.leads = cmp.Or(r.GetLeader(), l.leads)
-		s.Alarmed = s.Alarmed || slices.ContainsFunc(r.GetErrors(), func(text string) bool {
-			return strings.Contains(text, pb.AlarmType_CORRUPT.String())
-		})
-	}
-	for _, m := range list.GetMembers() {
-		s.Members = append(s.Members, statemachine.SourceMember{ID: m.GetID(), Name: m.GetName()})
-	}
-	slices.SortFunc(s.Members, func(a,
-		b statemachine.SourceMember) int {
-		return cmp.Compare(a.ID, b.ID)
-	})
-	for i, endpoint := range l.Endpoints {
-		id := cmp.Or(said[i].GetHeader().GetMemberId(), memberAt(known, endpoint),
-			advertiser(list, endpoint))
-		for j := range s.Members {
-			if m := &s.Members[j]; m.ID == id && (m.Endpoint == "" || said[i] != nil) {
-				m.Endpoint = endpoint
-			}
-		}
-	}
-	if s.Equal(known) {
-		done(nil)
-		return
-	}
-	l.propose(&statemachine.Follow{Kind: statemachine.FollowSurvey, Source: s}, done)
-}
-
-// memberAt is the member to which an endpoint has led; 0: none is known.
-func memberAt(s *statemachine.Source, endpoint string) uint64 {
-	for _, m := range s.Members {
-		if m.Endpoint == endpoint {
-			return m.ID
-		}
-	}
-	return 0
-}
-
-// advertiser is the only member that names an endpoint as its own; 0: none does, or several do.
-func advertiser(list *pb.MemberListResponse, endpoint string) (id uint64) {
-	for _, m := range list.GetMembers() {
-		if !slices.Contains(m.GetClientURLs(), endpoint) {
-			continue
-		}
-		if id != 0 {
-			return 0
-		}
-		id = m.GetID()
-	}
-	return id
 }

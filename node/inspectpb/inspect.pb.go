@@ -37,6 +37,10 @@ const (
 	ShadowCommand_ABORT ShadowCommand_Action = 3
 	// Promotes at once, without the source.
 	ShadowCommand_FORCE ShadowCommand_Action = 4
+	// Restarts the deadline of a running promotion. Send it each second.
+	ShadowCommand_RENEW ShadowCommand_Action = 5
+	// Declares members of the frozen source stopped.
+	ShadowCommand_ATTEST ShadowCommand_Action = 6
 )
 
 // Enum value maps for ShadowCommand_Action.
@@ -47,6 +51,8 @@ var (
 		2: "CONFIRM",
 		3: "ABORT",
 		4: "FORCE",
+		5: "RENEW",
+		6: "ATTEST",
 	}
 	ShadowCommand_Action_value = map[string]int32{
 		"NONE":    0,
@@ -54,6 +60,8 @@ var (
 		"CONFIRM": 2,
 		"ABORT":   3,
 		"FORCE":   4,
+		"RENEW":   5,
+		"ATTEST":  6,
 	}
 )
 
@@ -1683,7 +1691,11 @@ type ShadowStatus struct {
 	FinalRevision int64 `protobuf:"varint,13,opt,name=final_revision,json=finalRevision,proto3" json:"final_revision,omitempty"`
 	Forced        bool  `protobuf:"varint,14,opt,name=forced,proto3" json:"forced,omitempty"`
 	// What would keep a promotion from working, each with what to do.
-	Obstacles     []string `protobuf:"bytes,15,rep,name=obstacles,proto3" json:"obstacles,omitempty"`
+	Obstacles []string `protobuf:"bytes,15,rep,name=obstacles,proto3" json:"obstacles,omitempty"`
+	// Why the shadow itself ended the latest promotion; empty: it did not.
+	Cancelled string `protobuf:"bytes,16,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	// The minority of the source's members whose hash differs; empty: none.
+	Dissent       string `protobuf:"bytes,17,opt,name=dissent,proto3" json:"dissent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1823,6 +1835,20 @@ func (x *ShadowStatus) GetObstacles() []string {
 	return nil
 }
 
+func (x *ShadowStatus) GetCancelled() string {
+	if x != nil {
+		return x.Cancelled
+	}
+	return ""
+}
+
+func (x *ShadowStatus) GetDissent() string {
+	if x != nil {
+		return x.Dissent
+	}
+	return ""
+}
+
 type SourceMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1887,12 +1913,17 @@ func (x *SourceMember) GetEndpoint() string {
 type ShadowCommand struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Action ShadowCommand_Action   `protobuf:"varint,1,opt,name=action,proto3,enum=detcd.v1.ShadowCommand_Action" json:"action,omitempty"`
-	// With CONFIRM: the step in which the phase was seen to be silent.
+	// With CONFIRM: the step in which the phase was seen to be silent. With ATTEST: to be frozen.
 	Step uint64 `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
 	// With FORCE: how many revisions are skipped, from 1 to 10^15.
-	BumpRevision  int64 `protobuf:"varint,3,opt,name=bump_revision,json=bumpRevision,proto3" json:"bump_revision,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BumpRevision int64 `protobuf:"varint,3,opt,name=bump_revision,json=bumpRevision,proto3" json:"bump_revision,omitempty"`
+	// With PROMOTE and RENEW: the promotion expires after this time without a renewal. From 3 seconds
+	// to an hour; 0: five minutes, for a client that does not renew.
+	DeadlineMs int64 `protobuf:"varint,4,opt,name=deadline_ms,json=deadlineMs,proto3" json:"deadline_ms,omitempty"`
+	// With ATTEST: the IDs of the stopped members.
+	StoppedMembers []uint64 `protobuf:"varint,5,rep,packed,name=stopped_members,json=stoppedMembers,proto3" json:"stopped_members,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ShadowCommand) Reset() {
@@ -1944,6 +1975,20 @@ func (x *ShadowCommand) GetBumpRevision() int64 {
 		return x.BumpRevision
 	}
 	return 0
+}
+
+func (x *ShadowCommand) GetDeadlineMs() int64 {
+	if x != nil {
+		return x.DeadlineMs
+	}
+	return 0
+}
+
+func (x *ShadowCommand) GetStoppedMembers() []uint64 {
+	if x != nil {
+		return x.StoppedMembers
+	}
+	return nil
 }
 
 var File_inspect_proto protoreflect.FileDescriptor
@@ -2065,7 +2110,7 @@ const file_inspect_proto_rawDesc = "" +
 	"\aSetting\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"\x15\n" +
-	"\x13ShadowStatusRequest\"\x87\x04\n" +
+	"\x13ShadowStatusRequest\"\xbf\x04\n" +
 	"\fShadowStatus\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\x04R\x04step\x12\x1a\n" +
@@ -2082,21 +2127,29 @@ const file_inspect_proto_rawDesc = "" +
 	"\x0esource_members\x18\f \x03(\v2\x16.detcd.v1.SourceMemberR\rsourceMembers\x12%\n" +
 	"\x0efinal_revision\x18\r \x01(\x03R\rfinalRevision\x12\x16\n" +
 	"\x06forced\x18\x0e \x01(\bR\x06forced\x12\x1c\n" +
-	"\tobstacles\x18\x0f \x03(\tR\tobstacles\"N\n" +
+	"\tobstacles\x18\x0f \x03(\tR\tobstacles\x12\x1c\n" +
+	"\tcancelled\x18\x10 \x01(\tR\tcancelled\x12\x18\n" +
+	"\adissent\x18\x11 \x01(\tR\adissent\"N\n" +
 	"\fSourceMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
-	"\bendpoint\x18\x03 \x01(\tR\bendpoint\"\xc4\x01\n" +
+	"\bendpoint\x18\x03 \x01(\tR\bendpoint\"\xa5\x02\n" +
 	"\rShadowCommand\x126\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1e.detcd.v1.ShadowCommand.ActionR\x06action\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\x04R\x04step\x12#\n" +
-	"\rbump_revision\x18\x03 \x01(\x03R\fbumpRevision\"B\n" +
+	"\rbump_revision\x18\x03 \x01(\x03R\fbumpRevision\x12\x1f\n" +
+	"\vdeadline_ms\x18\x04 \x01(\x03R\n" +
+	"deadlineMs\x12'\n" +
+	"\x0fstopped_members\x18\x05 \x03(\x04R\x0estoppedMembers\"Y\n" +
 	"\x06Action\x12\b\n" +
 	"\x04NONE\x10\x00\x12\v\n" +
 	"\aPROMOTE\x10\x01\x12\v\n" +
 	"\aCONFIRM\x10\x02\x12\t\n" +
 	"\x05ABORT\x10\x03\x12\t\n" +
-	"\x05FORCE\x10\x042\xc4\x02\n" +
+	"\x05FORCE\x10\x04\x12\t\n" +
+	"\x05RENEW\x10\x05\x12\n" +
+	"\n" +
+	"\x06ATTEST\x10\x062\xc4\x02\n" +
 	"\aInspect\x12:\n" +
 	"\x05Usage\x12\x16.detcd.v1.UsageRequest\x1a\x17.detcd.v1.UsageResponse\"\x00\x127\n" +
 	"\x04Find\x12\x15.detcd.v1.FindRequest\x1a\x16.detcd.v1.FindResponse\"\x00\x12@\n" +

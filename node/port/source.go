@@ -11,7 +11,7 @@ import (
 // Source is the cluster that a shadow follows, by etcd's client API. An endpoint is one of those
 // that the member was given. No method blocks. Each done is called once, in a later turn, unless
 // the member has ended. Errors are fit for logs, and have the source's gRPC status where it has
-// answered. The port logs in by itself.
+// answered. The port logs in by itself; an optional method, Logins() uint64, counts its successes.
 type Source interface {
 	// Ask makes one call at one endpoint, and never repeats it. It ends within SourcePatience, but
 	// for HashKV. The request is one of: RangeRequest, StatusRequest, MemberListRequest,
@@ -22,8 +22,7 @@ type Source interface {
 	Watch(endpoint string, from int64) Feed
 	// Snapshot fetches the source's database into a temporary file, and checks its hash.
 	Snapshot(endpoint string, done func(SourceFile, error))
-	// Probe says whether an endpoint refuses connections, and has ended those that it had. One that
-	// does not answer does not.
+	// Probe says whether an endpoint refuses connections. A timeout is no refusal.
 	Probe(endpoint string, done func(refused bool))
 }
 

@@ -15,5 +15,6 @@ func (c *Setup) pickMoves() {
 	scale(b, "follow interval", &l.FollowInterval, 100*time.Millisecond, time.Second)
 	scale(b, "follow bytes", &l.FollowBytes, 1, 2<<10)
 	scale(b, "follow compare", &c.Node.FollowCompare, time.Second, 20*time.Second)
+	scale(b, "follow backlog", &l.FollowBacklog, 20, 300)
 	c.Scaled = append(c.Scaled, b.told...)
 }

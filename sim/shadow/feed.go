@@ -69,7 +69,7 @@ func (f *feed) look() {
 	switch {
 	case f.err != nil || f.member.Seat.Process != f.member:
 		return
-	case f.cut:
+	case f.cut || f.severed:
 		f.after(0, time.Second, f.look)
 		return
 	}

@@ -32,6 +32,8 @@ type stopped struct{ is bool }
 
 func (p *pair) startOperator() {
 	p.beginsAt, p.whims = p.now()+p.chance.Duration(2*time.Second, 20*time.Second), p.chance.Intn(5)
+	p.deadline = p.chance.Duration(5*time.Second, 30*time.Second)
+	p.renew()
 	p.lookAtStatus()
 }
 
@@ -53,7 +55,12 @@ func (p *pair) lookAtStatus() {
 func (p *pair) command(action inspectpb.ShadowCommand_Action, step uint64) {
 	p.commanded = true
 	p.shadow.Story.Say("the operator says %v in step %d", action, step)
-	c := &inspectpb.ShadowCommand{Action: action, Step: step}
+	c := &inspectpb.ShadowCommand{Action: action, Step: step, DeadlineMs: p.deadline.Milliseconds()}
+	if action == inspectpb.ShadowCommand_ATTEST {
+		for _, m := range p.newest.Source.Members {
+			c.StoppedMembers = append(c.StoppedMembers, m.ID)
+		}
+	}
 	if action == inspectpb.ShadowCommand_FORCE {
 		c.BumpRevision = 1_000_000
 	}
@@ -72,8 +79,11 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 	runs := slices.IndexFunc(p.source.Seats, func(s *cluster.Seat) bool {
 		return !cluster.Local[stopped](s).is
 	})
+	// Once he has declared the source stopped, he does not start it.
+	revivable := phase == statemachine.Silent && p.confirmed != step && !p.vanishes
 	switch leader := p.shadow.Leader(); {
 	case phase <= statemachine.Copying || phase == statemachine.Promoted:
+	case p.severed || p.now() < p.resumesAt:
 	case p.doomed && runs >= 0:
 		p.stop(p.source.Seats[runs])
 	case p.doomed:
@@ -83,6 +93,10 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 		leader.StartSoon()
 	case phase.Promoting() && p.whim(40):
 		p.command(inspectpb.ShadowCommand_ABORT, 0)
+	case phase.Promoting() && p.whim(80):
+		p.interrupt()
+	case (phase == statemachine.Frozen && runs == 0 || revivable) && p.whim(350):
+		p.thawUnobserved()
 	case phase <= statemachine.Freezing:
 		// A comparison of hashes says nothing without keys.
 		if p.revive(); phase == statemachine.Shadowing && p.anchor > 0 && p.own.revision >= p.anchor {
@@ -90,10 +104,12 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 		}
 	case phase == statemachine.Frozen && runs == 0 && p.whim(400):
 		p.meddle()
-	case phase == statemachine.Silent && p.confirmed != step && p.whim(300):
+	case revivable && p.whim(300):
 		p.revive()
 	case runs >= 0:
 		p.stopIfFrozen(p.source.Seats[runs])
+	case phase == statemachine.Frozen && p.vanishes:
+		p.command(inspectpb.ShadowCommand_ATTEST, step)
 	case phase == statemachine.Silent:
 		p.confirmed = step
 		p.command(inspectpb.ShadowCommand_CONFIRM, step)
@@ -138,6 +154,10 @@ func (p *pair) meddle() {
 		p.changeUsers()
 		return
 	}
+	p.liftAlarm()
+}
+
+func (p *pair) liftAlarm() {
 	p.unsettle()
 	p.shadow.Story.Say("the operator lifts the source's alarm")
 	lift := &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, Alarm: pb.AlarmType_CORRUPT}
@@ -157,6 +177,9 @@ func (p *pair) changeUsers() {
 		{{AuthUserDelete: &pb.AuthUserDeleteRequest{Name: name}}},
 		{{AuthDisable: &pb.AuthDisableRequest{}}},
 	}[p.chance.Weighted([]int{4, 3, 1, 1})]
+	if p.blind { // with authentication, etcd 3.4 cannot be promoted
+		all = all[:min(len(all), 3)]
+	}
 	p.unsettle()
 	visit(p, p.anyOf(p.source), func(m *cluster.Process, _ func(bool, error)) {
 		for _, r := range all {

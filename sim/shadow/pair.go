@@ -33,16 +33,19 @@ type pair struct {
 	cut, healed bool
 	// restAt is when clients begin to write less: a shadow with tiny entries may not keep up.
 	restAt time.Duration
-	// blind: the source does not tell of changes of its users, as etcd 3.4. reckless: it is
+	// blind: one member of the source claims to be etcd 3.4. reckless: it is
 	// compacted without regard to the shadow. doomed: it is lost, and the promotion is forced.
 	blind, reckless, doomed bool
 	lie                     lie
+	// vanishes says that a stopped member of the source loses its address, as a pod does.
+	vanishes bool
 	// lag is how long an event may wait at the source before a watch tells of it.
 	lag time.Duration
 
 	truth
 	history
 	operator
+	interruptions
 }
 
 const (
@@ -61,6 +64,7 @@ func Move(r *scenario.Run) {
 	p := &pair{first: r, chance: chance, blind: chance.Permille(200), reckless: chance.Permille(150),
 		doomed: chance.Permille(150), lie: lie(chance.Weighted([]int{14, 2, 2, 1, 1}))}
 	p.lag = []time.Duration{100 * time.Millisecond, 2 * time.Second}[chance.Intn(2)]
+	p.vanishes = chance.Permille(250)
 	p.gate = &call.Gate{Limits: call.DefaultLimits()}
 	p.source, p.shadow = p.newRun(), p.newRun()
 	defer p.source.Close()

@@ -72,6 +72,7 @@ func (p *pair) listen() {
 	p.shadow.On.TurnEnded.Add(func(m *cluster.Process) bool {
 		v := m.Member.AcquireView()
 		defer v.Release()
+		p.noteRenewal(m, v.Following())
 		if phase := v.Following().Phase; phase > statemachine.Copying {
 			p.compare(m, v)
 		}
@@ -169,6 +170,9 @@ func (p *pair) stepped(was *statemachine.Following) {
 		!(p.lied && p.lie == restoredLie):
 		p.failf("a promotion that is called off leaves the source as it was", "it is still frozen")
 	case f.Phase == statemachine.Promoted && was.Phase != statemachine.Promoted:
+		if !f.Forced && was.Promotion.Began == p.spoiled {
+			p.failf(promiseFenced, "it has revision %d of %d", f.Final, p.theirs.revision)
+		}
 		p.promoted()
 	}
 }

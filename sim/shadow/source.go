@@ -7,8 +7,6 @@ import (
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/backup"
@@ -26,7 +24,7 @@ const (
 	honest      lie = iota
 	skips           // a watch leaves out a revision
 	repeats         // a watch tells a revision twice
-	otherHash       // HashKV is another one
+	otherHash       // HashKV is another one at a majority
 	restoredLie     // its revision falls back
 )
 
@@ -56,14 +54,15 @@ func (s sourcePort) inTurn(f func()) {
 
 // timesOut has a call come to nothing if the way is cut, and says so.
 func (s sourcePort) timesOut(done func()) bool {
-	if s.cut {
+	if s.cut || s.severed {
 		s.after(port.SourcePatience, port.SourcePatience, func() { s.inTurn(done) })
 	}
-	return s.cut
+	return s.cut || s.severed
 }
 
 // Ask implements port.Source.
 func (s sourcePort) Ask(endpoint string, request proto.Message, done func(proto.Message, error)) {
+	s.checkHarmless(request)
 	if s.timesOut(func() { done(nil, errLate) }) {
 		return
 	}
@@ -83,14 +82,8 @@ func (s sourcePort) Ask(endpoint string, request proto.Message, done func(proto.
 	case *pb.AuthStatusRequest:
 		pass(s, endpoint, &call.AuthStatus, r, done)
 	case *pb.LeaseRevokeRequest:
-		if !s.commanded || r.GetID() != 0 {
-			s.failf("a shadow only reads its source", "%s revokes %v", s.member.Seat, r)
-		}
 		pass(s, endpoint, &call.LeaseRevoke, r, done)
 	case *pb.AlarmRequest:
-		if !s.commanded {
-			s.failf("a shadow only reads its source", "%s asks for %v", s.member.Seat, r)
-		}
 		pass(s, endpoint, &call.Alarm, r, done)
 	default:
 		panic(fmt.Sprintf("sim: the port has no call for %T", request))
@@ -102,14 +95,14 @@ func pass[Req, Resp any](s sourcePort, endpoint string, u *call.Unary[Req, Resp]
 	ask(s.pair, s.seat(endpoint), u, r, func(resp Resp, err error) {
 		var m proto.Message
 		if err == nil {
-			m, err = s.asTold(resp)
+			m, err = s.asTold(resp, endpoint == s.endpoints()[0])
 		}
 		s.inTurn(func() { done(m, err) })
 	})
 }
 
 // asTold is an answer as this source gives it.
-func (s sourcePort) asTold(answer any) (proto.Message, error) {
+func (s sourcePort) asTold(answer any, first bool) (proto.Message, error) {
 	switch a := answer.(type) {
 	case call.RangeAnswer:
 		r := a.Response()
@@ -118,13 +111,13 @@ func (s sourcePort) asTold(answer any) (proto.Message, error) {
 		}
 		return r, nil
 	case *pb.HashKVResponse:
-		if s.lie == otherHash {
+		if s.lie == otherHash && (!first || len(s.source.Seats) == 1) {
 			s.lied = true
 			a.Hash++
 		}
-	case *pb.AuthStatusResponse:
-		if s.blind {
-			return nil, status.Error(codes.Unimplemented, "unknown method AuthStatus")
+	case *pb.StatusResponse:
+		if s.blind && first {
+			a.Version = "3.4.40"
 		}
 	}
 	return answer.(proto.Message), nil
@@ -137,7 +130,7 @@ func (s sourcePort) Probe(endpoint string, done func(refused bool)) {
 	}
 	visit(s.pair, s.seat(endpoint), func(_ *cluster.Process, answer func(bool, error)) {
 		answer(true, nil)
-	}, func(_ bool, err error) { s.inTurn(func() { done(err == errRefused) }) })
+	}, func(_ bool, err error) { s.inTurn(func() { done(err == errRefused && !s.vanishes) }) })
 }
 
 // Snapshot implements port.Source.

@@ -50,7 +50,7 @@ const (
 	// come. Entries are as before, with one more request.
 	Shadows
 	// FileNames has members rename their data files that end in ".log", which log cleanup jobs take
-	// for disposable. Entries and state are as before.
+	// for disposable. A shadow's state also has its promotion's preflight, deadline and attestations.
 	FileNames
 )
 
@@ -83,7 +83,7 @@ var table = [...]Parts{
 	Findings:   {Envelope: Findings, State: Findings},
 	Backups:    {Envelope: Backups, State: Backups},
 	Shadows:    {Envelope: Backups, State: Shadows},
-	FileNames:  {Envelope: Backups, State: Shadows},
+	FileNames:  {Envelope: Backups, State: FileNames},
 }
 
 // Parts returns the formats that belong to v, which must be a version that this package names.

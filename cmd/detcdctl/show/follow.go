@@ -18,7 +18,7 @@ var phases = map[string]string{
 	"thawing":   "a promotion is called off, and the source may still be frozen",
 	"freezing":  "a promotion has begun, and the source may be frozen",
 	"frozen":    "the source takes no writes, and its members are to be stopped",
-	"silent":    "the source is stopped; the promotion waits for your word that it stays so",
+	"silent":    "the source is stopped; the promotion waits for your confirmation",
 	"confirmed": "the promotion is about to end",
 	"promoted":  "it takes writes, and follows no more",
 }
@@ -62,6 +62,8 @@ func shadowRows(s *inspectpb.ShadowStatus, now time.Time) (rows [][2]string) {
 			age(max(now.Sub(at).Seconds(), 0)), at.UTC().Format(time.RFC3339))
 	}
 	add("Hashes:", hashes)
+	add("Differs:", s.GetDissent())
+	add("Cancelled:", s.GetCancelled())
 	add("Trouble:", cmp.Or(s.GetTrouble(), s.GetSourceProblem()))
 	if s.GetStopped() != "" {
 		return rows // that is the obstacle
@@ -115,13 +117,15 @@ func PromotionStep(s *inspectpb.ShadowStatus) string {
 		return "Comparing the hashes. Then the source is frozen, and takes no writes."
 	case "frozen":
 		text := fmt.Sprintf("The source is frozen at revision %d, and the shadow has all of it.\n"+
-			"Stop all members of the source now, so that they stay stopped:", s.GetFinalRevision())
+			"Stop all members of the source now. Disable their restart, then kill them (SIGKILL):",
+			s.GetFinalRevision())
 		for _, m := range s.GetSourceMembers() {
 			text += "\n    " + Plain(sourceMember(m))
 		}
-		return text
+		return text + "\nIf they lose their addresses, as pods do, repeat this command with " +
+			"--stopped=all within 15 s of the kill."
 	case "silent":
-		return "All members of the source refuse connections."
+		return "All members of the source refuse connections, or are attested as stopped."
 	case "confirmed":
 		return "Looking at the source once more."
 	case "thawing":

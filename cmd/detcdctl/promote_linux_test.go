@@ -1,0 +1,57 @@
+package main
+
+import (
+	"net"
+	"strings"
+	"testing"
+)
+
+func TestFollow_AnInterruptedPromotionExpires(t *testing.T) {
+	t.Parallel()
+	source, shadow := following(t)
+	r, typing := promoteOnTerminal(t, shadow, "--deadline=8s")
+	r.says(stopThem, 1)
+	typing("\x03")
+	r.ends(exitInterrupted, "expires")
+	shadow.comesTo("follow status", exitSuccess, "Cancelled:", "deadline")
+	source.comesTo("put k w", exitSuccess)
+	shadow.begin("get k").ends(exitSuccess, "k\nw\n")
+}
+
+func TestFollow_WritesBehindTheShadowsBackAreNotLost(t *testing.T) {
+	t.Parallel()
+	source, shadow := following(t)
+	promote := shadow.begin("follow promote --yes")
+	promote.says(stopThem, 1)
+	shadow.kill()
+	source.begin("alarm disarm").ends(exitSuccess)
+	source.begin("put k unseen").ends(exitSuccess)
+	source.kill()
+	shadow.start()
+	promote.ends(exitError, "may have accepted more writes", "start it", "--force")
+	shadow.begin("follow promote --yes --stopped=all").ends(exitError, "cancelled")
+	source.start()
+	shadow.comesTo("get k", exitSuccess, "k\nunseen\n")
+	source.begin("put k w").ends(exitSuccess)
+}
+
+func TestFollow_AMemberThatNeverRefusesIsAttested(t *testing.T) {
+	t.Parallel()
+	source, shadow := following(t)
+	shadow.begin("follow promote --yes --stopped=m0").ends(exitError, "not frozen")
+	r, typing := promoteOnTerminal(t, shadow)
+	r.says(stopThem, 1)
+	typing("\x03")
+	r.ends(exitInterrupted)
+	source.kill()
+	mute, err := net.Listen("tcp", strings.TrimPrefix(source.endpoints(), "http://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mute.Close()
+	shadow.comesTo("follow status", exitSuccess, "frozen: ", "--stopped=m0")
+	shadow.begin("follow promote --yes --stopped=m9").ends(exitBadArgs, "matches 0 members")
+	shadow.begin("follow promote --yes --stopped=m0").ends(exitSuccess, "Promoted")
+	shadow.begin("put k w -w json").ends(exitSuccess, `"revision":3,`)
+	shadow.begin("get k --rev=2").ends(exitSuccess, "k\nv\n")
+}

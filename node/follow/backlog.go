@@ -1,0 +1,70 @@
+package follow
+
+import (
+	"errors"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+var markBacklog = mark.Rare("a shadow reads its backlog from a snapshot")
+
+// farBehind reports whether a snapshot should supply the missed revisions: a watch costs etcd time
+// quadratic in their number. If they are compacted, the watch reports that.
+func (l *Leader) farBehind() bool {
+	has := l.View().Revision()
+	return l.Backlog > 0 && l.head-has > int64(l.Backlog) && l.compacted <= has
+}
+
+// readBacklog proposes a snapshot's rows after the shadow's revision as ordinary events.
+func (l *Leader) readBacklog(endpoint string, done func(error)) {
+	l.fetch(endpoint, done, func(s *fetched, done func(error)) {
+		v := l.View()
+		last := v.Revision()
+		if s.Compacted > last {
+			l.compacted = max(l.compacted, s.Compacted)
+			s.close()
+			done(errNotYet)
+			return
+		}
+		markBacklog.Hit()
+		l.Logger.Log(port.Info, "catching up from a snapshot of the source", "endpoint", endpoint,
+			"revision", s.Revision, "after-revision", last)
+		c := &copier{Leader: l, fetched: s, pieces: pieces{after: last, open: true}, events: true,
+			from: statemachine.Revision{Main: last + 1}}
+		c.done = func(err error) {
+			s.close()
+			l.copying = nil
+			done(err)
+		}
+		hash := v.Following().LastHash
+		whole := last > max(1, s.Compacted, v.CompactRevision())
+		c.inLane(func() error {
+			if !whole {
+				return nil
+			}
+			return s.checkRevision(last, hash)
+		}, func() {})
+	})
+}
+
+// checkRevision detects a restored source by the hash of one revision's changes. It blocks.
+func (s *fetched) checkRevision(revision int64, want uint64) error {
+	var hash uint64
+	err := s.Stored(statemachine.Revision{Main: revision}, func(row statemachine.Stored) error {
+		if row.Main > revision {
+			return errNotYet
+		}
+		change, err := row.Followed()
+		hash = statemachine.ChangesHash(hash, []statemachine.Followed{change})
+		return err
+	})
+	switch {
+	case err != nil && !errors.Is(err, errNotYet):
+		return err
+	case hash != want:
+		return errRestored(revision)
+	}
+	return nil
+}

@@ -1,0 +1,64 @@
+package follow
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+const (
+	// fixedDeadline applies to clients that do not renew.
+	fixedDeadline = 5 * time.Minute
+	// freezeWithin is how long a renewal permits raising the alarm.
+	freezeWithin = 3 * time.Second
+)
+
+// deadline times the operator's renewals on this leader's clock.
+type deadline struct {
+	// phase and renewals are the state at the last observation.
+	phase      statemachine.Phase
+	renewals   uint64
+	observedAt port.Instant
+	// freezesBy is until when the alarm may be raised.
+	expiresAt, freezesBy port.Instant
+}
+
+func newDeadline(f *statemachine.Following, now port.Instant) deadline {
+	return deadline{phase: f.Phase, renewals: f.Promotion.Renewals, freezesBy: now, observedAt: now,
+		expiresAt: now.Add(deadlineOf(f))}
+}
+
+func deadlineOf(f *statemachine.Following) time.Duration {
+	return cmp.Or(time.Duration(f.Promotion.DeadlineMs)*time.Millisecond, fixedDeadline)
+}
+
+// observe ignores a renewal after the expiry: it may have waited in a paused process.
+func (d *deadline) observe(f *statemachine.Following, now port.Instant) {
+	began := f.Phase.Promoting() && !d.phase.Promoting()
+	if began || f.Promotion.Renewals != d.renewals && now < d.expiresAt {
+		d.expiresAt = now.Add(deadlineOf(f))
+		d.freezesBy = d.expiresAt
+		if f.Promotion.DeadlineMs > 0 {
+			d.freezesBy = min(d.expiresAt, d.observedAt.Add(freezeWithin))
+		}
+	}
+	if f.Phase == statemachine.Freezing && d.phase > statemachine.Freezing {
+		d.expiresAt = now // format 12 returns to Freezing when the frozen source changes
+		d.freezesBy = now
+	}
+	d.observedAt = now
+	d.phase = f.Phase
+	d.renewals = f.Promotion.Renewals
+}
+
+// expire runs beside the promotion's rounds, which may wait minutes for a hash.
+func (l *Leader) expire(done func(error)) {
+	f := l.state()
+	if !f.Phase.Promoting() || f.Phase == statemachine.Confirmed || l.Now() < l.deadline.expiresAt {
+		done(nil)
+		return
+	}
+	l.cancel(f.Step, "its deadline passed without a renewal by the promote command", done)
+}

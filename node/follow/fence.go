@@ -1,0 +1,199 @@
+package follow
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// maxGap is the longest time between the last verified freeze and the source's observed stop.
+const maxGap = 15 * time.Second
+
+const (
+	errLifted  = errCancel("the source's alarm was lifted, or no longer blocks writes")
+	errUsers   = errCancel("the source's users or roles changed during the freeze; review them")
+	errMembers = errCancel("the source's membership changed during the freeze")
+)
+
+// Fence verifies during a promotion that the source cannot have accepted a write. Every member runs
+// one, so that the evidence survives a leader change. It proposes nothing.
+type Fence struct {
+	options Options
+	host    Host
+	proof   *proof // nil outside a promotion
+}
+
+// NewFence returns an idle fence.
+func NewFence(o Options, h Host) *Fence { return &Fence{options: o, host: h} }
+
+// Tick starts the checks that are due.
+func (f *Fence) Tick() {
+	state := f.host.View().Following()
+	if f.proof != nil && (!state.Phase.Promoting() || state.Promotion.Began != f.proof.began) {
+		f.End()
+	}
+	if !state.Phase.Promoting() {
+		return
+	}
+	if f.proof == nil {
+		f.proof = &proof{client: newClient(f.options, f.host), now: f.host.Now,
+			pause: f.options.Look / 10, began: state.Promotion.Began, due: f.host.Now()}
+	}
+	f.proof.tick(state)
+}
+
+// End closes the fence's streams and discards its evidence.
+func (f *Fence) End() {
+	if f.proof == nil {
+		return
+	}
+	f.proof.ended = true
+	for _, m := range f.proof.members {
+		if m.stream != nil {
+			m.stream.Close()
+		}
+	}
+	f.proof = nil
+}
+
+// proof is one member's evidence about one promotion.
+type proof struct {
+	*client
+	now     func() port.Instant
+	pause   time.Duration
+	began   uint64
+	members []*observed
+
+	busy bool
+	due  port.Instant
+	// voters are as of the last verification; nil: there was none.
+	voters []uint64
+	// heldAt is when the source was last known to be unable to write.
+	heldAt port.Instant
+	// broken is why the promotion must not complete. It is final.
+	broken error
+}
+
+func (p *proof) tick(f *statemachine.Following) {
+	if p.broken != nil {
+		return
+	}
+	for _, m := range f.Source.Members {
+		p.observe(p.member(m))
+	}
+	if f.Phase < statemachine.Frozen {
+		return
+	}
+	p.extend()
+	if p.busy || p.now() < p.due {
+		return
+	}
+	p.busy = true
+	p.verify(p.client, f.Final, func(err error) {
+		p.busy = false
+		p.due = p.now().Add(2 * p.pause)
+		if errors.As(err, new(errCancel)) || errors.As(err, new(errApart)) {
+			p.broken = err
+		}
+	})
+}
+
+// holds reports whether the evidence reaches up to now.
+func (p *proof) holds() bool { return p.voters != nil && p.now().Sub(p.heldAt) <= maxGap }
+
+// extend carries the evidence forward while too many voters are down for a quorum.
+func (p *proof) extend() {
+	if !p.holds() {
+		return
+	}
+	var seen []port.Instant
+	for _, m := range p.state().Source.Members {
+		if at, down := p.down(p.member(m)); down && slices.Contains(p.voters, m.ID) {
+			seen = append(seen, at)
+		}
+	}
+	if needed := (len(p.voters) + 1) / 2; len(seen) >= needed {
+		slices.Sort(seen)
+		p.heldAt = max(p.heldAt, seen[len(seen)-needed])
+	}
+}
+
+// verify checks that the source is frozen at a revision, with the known members and users. It
+// uses the caller's client, so done is called unless the caller has ended.
+func (p *proof) verify(c *client, final int64, done func(error)) {
+	start := p.now()
+	endpoint := c.endpoint()
+	c.askFrozen(endpoint, done, func(frozen bool, head int64) {
+		if !frozen || head != final {
+			done(errLifted)
+			return
+		}
+		need(c, endpoint, &pb.MemberListRequest{}, done, func(list *pb.MemberListResponse) {
+			voters, same := votersOf(list, p.state().Source.Members)
+			if !same {
+				done(errMembers)
+				return
+			}
+			c.askUsers(endpoint, done, func(changed, _ bool) {
+				if changed {
+					done(errUsers)
+					return
+				}
+				p.voters = voters
+				p.heldAt = start
+				done(nil)
+			})
+		})
+	})
+}
+
+// votersOf also reports whether the list has exactly the known members.
+func votersOf(list *pb.MemberListResponse, known []statemachine.SourceMember) ([]uint64, bool) {
+	var voters []uint64
+	for _, m := range list.GetMembers() {
+		if !slices.ContainsFunc(known, func(k statemachine.SourceMember) bool {
+			return k.ID == m.GetID() && k.Endpoint != ""
+		}) {
+			return nil, false
+		}
+		if !m.GetIsLearner() {
+			voters = append(voters, m.GetID())
+		}
+	}
+	return voters, len(list.GetMembers()) == len(known)
+}
+
+// askAlarms returns a status that reflects every committed alarm, without Alarm GET's Raft entry.
+func (c *client) askAlarms(endpoint string, done func(error), next func(*pb.StatusResponse)) {
+	need(c, endpoint, HeadRequest(), done, func(*pb.RangeResponse) {
+		need(c, endpoint, &pb.StatusRequest{}, done, next)
+	})
+}
+
+// askFrozen reports whether the source refuses writes, and if so its revision. A listed alarm is no
+// proof in etcd 3.4 and 3.5, so it tries a write that can change nothing: no lease has the ID 0.
+func (c *client) askFrozen(endpoint string, done func(error), next func(frozen bool, head int64)) {
+	c.askAlarms(endpoint, done, func(r *pb.StatusResponse) {
+		if listed, _ := alarmsOf(r); !listed {
+			next(false, 0)
+			return
+		}
+		ask(c, endpoint, &pb.LeaseRevokeRequest{}, func(_ *pb.LeaseRevokeResponse, err error) {
+			switch {
+			case is(err, rpctypes.ErrGRPCCorrupt):
+				c.askHead(endpoint, done, func(head int64) { next(true, head) })
+			case err == nil, is(err, rpctypes.ErrGRPCLeaseNotFound):
+				next(false, 0)
+			default:
+				c.leave(endpoint)
+				done(err)
+			}
+		})
+	})
+}

@@ -1,0 +1,131 @@
+package follow
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// atLeast compares an etcd version with 3.minor.patch. An unknown version counts as old.
+func atLeast(version string, minor, patch int) bool {
+	var v [3]int
+	_, _ = fmt.Sscanf(version, "%d.%d.%d", &v[0], &v[1], &v[2]) // the rest stays 0
+	return slices.Compare(v[:], []int{3, minor, patch}) >= 0
+}
+
+// allAtLeast reports whether every member is known to run 3.minor or later.
+func (c *client) allAtLeast(minor int) bool {
+	members := c.state().Source.Members
+	return len(members) > 0 && !slices.ContainsFunc(members, func(m statemachine.SourceMember) bool {
+		return !atLeast(c.statuses[m.Endpoint].GetVersion(), minor, 0)
+	})
+}
+
+// alarmsOf separates a promotion's alarm, which names no member, from the others.
+func alarmsOf(r *pb.StatusResponse) (freeze bool, others []pb.AlarmType) {
+	for _, text := range r.GetErrors() {
+		switch {
+		case strings.Contains(text, pb.AlarmType_NOSPACE.String()):
+			others = append(others, pb.AlarmType_NOSPACE)
+		case !strings.Contains(text, pb.AlarmType_CORRUPT.String()):
+		case strings.Contains(text, "memberID") && !strings.Contains(text, "memberID:0 "):
+			others = append(others, pb.AlarmType_CORRUPT)
+		default:
+			freeze = true
+		}
+	}
+	return freeze, others
+}
+
+func describe(m statemachine.SourceMember) string {
+	return fmt.Sprintf("%s (%x) at %s", m.Name, m.ID, m.Endpoint)
+}
+
+// obstacles lists why the source must not be frozen, given the statuses of one survey.
+func (l *Leader) obstacles(answers map[string]*pb.StatusResponse) (why []string) {
+	f := l.state()
+	add := func(format string, args ...any) {
+		if text := fmt.Sprintf(format, args...); !slices.Contains(why, text) {
+			why = append(why, text)
+		}
+	}
+	for _, m := range f.Source.Members {
+		r := answers[m.Endpoint]
+		switch {
+		case m.Endpoint == "": // see Source.Unwatched
+		case r == nil:
+			add("source member %s is unreachable: start it, or remove it from the source", describe(m))
+		case f.Users.Enabled && !atLeast(r.GetVersion(), 5, 36):
+			add("etcd %s may skip permission checks while frozen: upgrade it to 3.5.36 or later, or "+
+				"stop the clients and migrate with a snapshot (docs/migration.md)", r.GetVersion())
+		}
+		_, alarms := alarmsOf(r)
+		for _, alarm := range alarms {
+			add("the source has a %v alarm: fix its cause, and disarm it", alarm)
+		}
+	}
+	if l.disagreement != "" {
+		add("no majority of the source has the shadow's hash (%s): repair the source", l.disagreement)
+	}
+	return why
+}
+
+// preflight surveys the source. It reports the obstacles, and the survey's error.
+func (l *Leader) preflight(done func(obstacles []string, err error)) {
+	l.askStatuses(func(answers map[string]*pb.StatusResponse, err error) {
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		l.askMembers(answers, func(err error) {
+			why := l.obstacles(answers)
+			if len(why) == 0 && isTrouble(err) {
+				why = []string{"the source does not serve linearizable reads: check its health"}
+			}
+			done(why, err)
+		})
+	})
+}
+
+// isTrouble reports whether an error is the source's, and may pass.
+func isTrouble(err error) bool {
+	return err != nil && !errors.Is(err, errNotYet) && !errors.As(err, new(errApart))
+}
+
+func (l *Leader) storesPromotion() bool { return l.View().Format() >= format.FileNames }
+
+// publishPreflight replicates the obstacles, so that every member can report them.
+func (l *Leader) publishPreflight(done func(error)) {
+	l.preflight(func(why []string, err error) {
+		switch text := strings.Join(why, "\n"); {
+		case errors.As(err, new(errApart)), text == l.state().Promotion.Preflight:
+			done(err)
+		case !l.storesPromotion():
+			done(errors.New(strings.Join(why, "; ")))
+		default:
+			l.propose(&statemachine.Follow{Kind: statemachine.FollowPreflight, Text: text}, done)
+		}
+	})
+}
+
+// requirePreflight cancels the promotion on any obstacle. Waiting it out would freeze the source at
+// a moment that nobody chose.
+func (l *Leader) requirePreflight(done func(error)) {
+	l.preflight(func(why []string, err error) {
+		f := l.state()
+		why = append(why, f.Source.Unwatched()...)
+		if f.Source.Alarmed && !f.Compared {
+			why = append(why, "the source already has a CORRUPT alarm")
+		}
+		if len(why) > 0 && !errors.As(err, new(errApart)) {
+			err = errCancel(strings.Join(why, "; "))
+		}
+		done(err)
+	})
+}

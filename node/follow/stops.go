@@ -1,0 +1,129 @@
+package follow
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+const (
+	// silentAfter is how long a member must leave requests unanswered to count as silent.
+	silentAfter = time.Second
+	// neverRevision starts a watch that gets no events.
+	neverRevision = 1 << 62
+)
+
+// observed is what a fence knows about whether one source member has stopped.
+type observed struct {
+	statemachine.SourceMember
+	busy bool
+	due  port.Instant
+	// unanswered says that no request has been answered since askedAt.
+	unanswered bool
+	askedAt    port.Instant
+	// refuses is the result of the probe that started at probedAt.
+	refuses  bool
+	probedAt port.Instant
+	// attested says that the operator's attestation was seen, first at attestedAt.
+	attested   bool
+	attestedAt port.Instant
+	// stream is an idle watch. An etcd in graceful shutdown refuses connections at once, but renews
+	// leases on open streams for many seconds.
+	stream port.Feed
+}
+
+func (p *proof) member(m statemachine.SourceMember) *observed {
+	for _, known := range p.members {
+		if known.SourceMember == m {
+			return known
+		}
+	}
+	fresh := &observed{SourceMember: m, due: p.now()}
+	p.members = append(p.members, fresh)
+	return fresh
+}
+
+// observe polls one member, so that a member that hangs delays no other.
+func (p *proof) observe(m *observed) {
+	start := p.now()
+	if !m.attested && slices.Contains(p.state().Promotion.Attested, m.ID) {
+		m.attested = true
+		m.attestedAt = start
+	}
+	if m.busy || start < m.due {
+		return
+	}
+	m.busy = true
+	if !m.unanswered {
+		m.unanswered = true
+		m.askedAt = start
+	}
+	finish := func(refuses bool) {
+		m.busy = false
+		m.due = p.now().Add(p.pause)
+		m.refuses = refuses
+		m.probedAt = start
+	}
+	ask(p.client, m.Endpoint, &pb.StatusRequest{}, func(r *pb.StatusResponse, err error) {
+		if errors.As(err, new(errApart)) {
+			p.broken = err
+		}
+		if err != nil {
+			p.source.Probe(m.Endpoint, finish)
+			return
+		}
+		m.unanswered = false
+		if m.attested && start.Sub(m.attestedAt) > port.SourcePatience {
+			p.broken = errCancel(describe(m.SourceMember) + " was declared stopped, but is running")
+		}
+		if m.stream == nil && !r.GetIsLearner() {
+			p.openStream(m)
+		}
+		finish(false)
+	})
+}
+
+func (p *proof) openStream(m *observed) {
+	m.stream = p.source.Watch(m.Endpoint, neverRevision)
+	m.stream.Next(func([]*pb.WatchResponse, error) {
+		m.stream.Close()
+		m.stream = nil
+	})
+}
+
+func (p *proof) silent(m *observed) bool {
+	return m.unanswered && p.now().Sub(m.askedAt) >= silentAfter
+}
+
+// down reports whether a member accepts no new requests, and as of when.
+func (p *proof) down(m *observed) (port.Instant, bool) {
+	if m.attested && p.silent(m) {
+		return p.now(), true
+	}
+	return m.probedAt, m.refuses
+}
+
+// awaited describes the members that have not stopped. asOf is the oldest observation of the rest.
+func (p *proof) awaited() (why []string, asOf port.Instant) {
+	asOf = p.now()
+	for _, member := range p.state().Source.Members {
+		m := p.member(member)
+		switch at, down := p.down(m); {
+		case down && (m.stream == nil || m.attested):
+			asOf = min(asOf, at)
+		case down:
+			why = append(why, describe(member)+" is shutting down")
+		case p.silent(m):
+			why = append(why, describe(member)+" neither answers nor refuses connections (if it is "+
+				"stopped, repeat the command now with --stopped="+m.Name+")")
+		default:
+			why = append(why, describe(member)+" is running")
+		}
+	}
+	return why, asOf
+}

@@ -1,0 +1,140 @@
+package shadow
+
+import (
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/statemachine"
+)
+
+const (
+	promiseReadOnly = "a shadow adds no Raft entry to its source before a promotion"
+	promiseAsked    = "a shadow never freezes its source unasked"
+	promiseFenced   = "no unforced promotion succeeds after an unobserved thaw"
+	promiseExpires  = "an abandoned promotion expires"
+)
+
+// interruptions are the ways in which an operator abandons a promotion.
+type interruptions struct {
+	deadline time.Duration
+	// resumesAt is when the promote command runs again.
+	resumesAt time.Duration
+	// severed says that the operator works at the source, which the shadow cannot reach.
+	severed bool
+	// spoiled and frozen are the first steps of the last promotion that was thawed unobserved, and
+	// of the last that reached the phase Frozen.
+	spoiled, frozen uint64
+}
+
+// renew is the running command's heartbeat.
+func (p *pair) renew() {
+	if p.newest.Phase.Promoting() && p.now() >= p.resumesAt {
+		ask(p, p.anyOf(p.shadow), &call.ShadowCommand, &inspectpb.ShadowCommand{
+			Action: inspectpb.ShadowCommand_RENEW, DeadlineMs: p.deadline.Milliseconds()}, ignore)
+	}
+	p.after(time.Second, time.Second, p.renew)
+}
+
+// interrupt is Ctrl-C.
+func (p *pair) interrupt() {
+	p.shadow.Story.Say("the operator interrupts the promotion")
+	away := p.chance.Duration(time.Second, 30*time.Second)
+	p.resumesAt = p.now() + away
+	if p.chance.Permille(300) {
+		p.restartShadow()
+	} else if p.healed && away > p.deadline+15*time.Second {
+		p.after(away-time.Second, away-time.Second, func() {
+			if p.newest.Phase.Promoting() {
+				p.failf(promiseExpires, "after %v the shadow is at %+v", away, p.newest)
+			}
+		})
+	}
+}
+
+func (p *pair) restartShadow() {
+	for _, s := range p.shadow.Seats {
+		s.Crash(false)
+		s.StartSoon()
+	}
+}
+
+var markSpoiled = mark.Rare("a source is thawed and stopped while its shadow is away")
+
+// thawUnobserved lifts the alarm while the shadow is away, and lets clients write. Usually it then
+// stops the source. The operator carries on as if nothing had happened.
+func (p *pair) thawUnobserved() {
+	p.severed = true
+	began := p.newest.Promotion.Began
+	away := 16 * time.Second // just beyond the documented window
+	if p.chance.Permille(500) {
+		p.restartShadow()
+		away = 6 * time.Second // a restart leaves no window
+	}
+	p.revive()
+	p.after(time.Second, 3*time.Second, p.liftAlarm)
+	p.after(away, away, func() {
+		if !p.theirs.frozen && p.chance.Permille(800) {
+			markSpoiled.Hit()
+			p.spoiled = began
+			for _, s := range p.source.Seats {
+				p.stop(s)
+			}
+		}
+		p.severed = false
+	})
+}
+
+// renewed is the last renewal that one life of a member has applied.
+type renewed struct {
+	count uint64
+	at    time.Duration
+}
+
+func (p *pair) noteRenewal(m *cluster.Process, f *statemachine.Following) {
+	if r := cluster.Local[renewed](m); r.count != f.Promotion.Renewals {
+		*r = renewed{f.Promotion.Renewals, p.now()}
+	}
+	if f.Phase == statemachine.Frozen {
+		p.frozen = max(p.frozen, f.Promotion.Began)
+	}
+}
+
+// checkHarmless judges a request by what it would do in etcd.
+func (s sourcePort) checkHarmless(request proto.Message) {
+	switch r := request.(type) {
+	case *pb.AuthStatusRequest:
+		if s.blind {
+			s.failf("a shadow does not crash etcd 3.4", "%s sends AuthStatus", s.member.Seat)
+		}
+	case *pb.LeaseRevokeRequest:
+		if r.GetID() != 0 {
+			s.failf("a shadow changes no data of its source", "%s revokes %v", s.member.Seat, r)
+		}
+	case *pb.AlarmRequest:
+		if r.GetAction() == pb.AlarmRequest_ACTIVATE {
+			s.checkAsked()
+		}
+	default:
+		return
+	}
+	if !s.commanded {
+		s.failf(promiseReadOnly, "%s sends a %T", s.member.Seat, request)
+	}
+}
+
+func (s sourcePort) checkAsked() {
+	v := s.member.Member.AcquireView()
+	defer v.Release()
+	f := v.Following()
+	s.noteRenewal(s.member, f)
+	age := s.now() - cluster.Local[renewed](s.member).at
+	if age > 3100*time.Millisecond || f.Step == s.newest.Step && f.Promotion.Began == s.frozen {
+		s.failf(promiseAsked, "%s raises the alarm %v after a renewal, at %+v", s.member.Seat, age, *f)
+	}
+}

@@ -26,14 +26,14 @@ done
 detcdctl put k first
 `
 
-// The commands with which the way from etcd begins move from stock etcd to a shadow. The promoted
+// The commands of the reference page migrate from stock etcd to a shadow. The promoted
 // one is exported, as its refusal of an abort says. A shadow of the etcd that starts on that has
 // its promotion called off, and then forced.
 func TestPages_Shadow(t *testing.T) {
 	ownFiles(t)
 	stock := stockServer(t)
 	story{
-		page: "../../docs/migration.md", until: "Other ways",
+		page: "../../docs/shadow.md", until: "Metrics",
 		before: fmt.Sprintf("stock=%q\n%s", stock, shadowing),
 		fill: []string{"/var/lib/", "", "etcd-1", "127.0.0.1", "etcd-2", "127.0.0.2",
 			"etcd-3", "127.0.0.3", "SHADOW", "127.0.0.4", "…", "$alone"},

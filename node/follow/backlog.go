@@ -17,8 +17,10 @@ func (l *Leader) farBehind() bool {
 	return l.Backlog > 0 && l.head-has > int64(l.Backlog) && l.compacted <= has
 }
 
-// readBacklog proposes a snapshot's rows after the shadow's revision as ordinary events.
+// readBacklog proposes a snapshot's rows after the shadow's revision as ordinary events. The
+// same snapshot supplies the users, unless a promotion is checking them.
 func (l *Leader) readBacklog(endpoint string, done func(error)) {
+	l.usersAt = l.Now()
 	l.fetch(endpoint, done, func(s *fetched, done func(error)) {
 		v := l.View()
 		last := v.Revision()
@@ -40,12 +42,20 @@ func (l *Leader) readBacklog(endpoint string, done func(error)) {
 		}
 		hash := v.Following().LastHash
 		whole := last > max(1, s.Compacted, v.CompactRevision())
-		c.inLane(func() error {
-			if !whole {
-				return nil
-			}
-			return s.checkRevision(last, hash)
-		}, func() {})
+		read := func() {
+			c.inLane(func() error {
+				if !whole {
+					return nil
+				}
+				return s.checkRevision(last, hash)
+			}, func() {})
+		}
+		if f := v.Following(); f.Phase == statemachine.Shadowing {
+			l.copying = s
+			l.proposeUsers(f.Step, s.Auth, func(error) { read() }) // levelUsersIfDue retries
+			return
+		}
+		read()
 	})
 }
 

@@ -123,7 +123,8 @@ func (l *Leader) levelUsersIfDue(step uint64, done func(error)) {
 		logins = counter.Logins()
 	}
 	enabled := logins != l.usersLogins && !l.state().Users.Enabled
-	if !enabled && l.Now().Sub(l.usersAt) < l.Compare {
+	backlogNext := l.feed == nil && l.farBehind()
+	if backlogNext || !enabled && l.Now().Sub(l.usersAt) < l.Compare {
 		done(nil)
 		return
 	}

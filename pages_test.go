@@ -175,6 +175,7 @@ func TestPages_NoDiary(t *testing.T) {
 			continue
 		}
 		for i, line := range strings.Split(read(t, page), "\n") {
+			line = strings.ReplaceAll(line, `"Version": "2012-10-17"`, "") // IAM's policy language
 			if found := day.FindStringSubmatch(line); found != nil {
 				t.Errorf("%s:%d has the date %s: say what is so today, and leave history to commits", page, i+1, found[1]+found[2])
 			}

@@ -74,10 +74,11 @@ func read(t testing.TB, path string) string {
 }
 
 // ProtectSystem=strict makes every directory read-only that the unit does not list.
-func TestUnit_AllowsTheDocumentedBackupDirectory(t *testing.T) {
+func TestUnit_AllowsTheDocumentedDirectories(t *testing.T) {
 	unit := read(t, "systemd/detcd.service")
-	page := read(t, "../docs/backup-restore.md")
-	examples := regexp.MustCompile(`file://(/[a-z/]+)`).FindAllStringSubmatch(page, -1)
+	page := read(t, "../docs/backup-restore.md") + read(t, "../docs/object-storage.md")
+	paths := regexp.MustCompile(`(?:file://|--wal-dir[ =])(/[a-z/]+)`)
+	examples := paths.FindAllStringSubmatch(page, -1)
 	if len(examples) == 0 {
 		t.Fatal("the page has no example of a directory")
 	}

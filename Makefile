@@ -88,7 +88,7 @@ runbooks: stock-etcd ## all runbooks of docs/ on three members, also interrupted
 	DETCD_RUNBOOKS=all STOCK_ETCD="$(abspath $(STOCK_ETCD))" ETCD_VERSIONS="$(ETCD_VERSIONS)" \
 		$(GO) test $(VETTED) -count=1 -timeout 60m -run '$(RUNBOOK)' ./cmd/internal/runbook
 
-# A directory with kube-apiserver and kube-controller-manager, and the package of conda-forge that has them.
+# A directory with kube-apiserver, kube-controller-manager and kube-scheduler, and the package of conda-forge that has them.
 KUBE_BIN     ?= $(BIN)/kubernetes-server/bin
 KUBE_PACKAGE := kubernetes-server=1.34.3
 
@@ -96,8 +96,8 @@ KUBE_PACKAGE := kubernetes-server=1.34.3
 KUBE_MB ?= 50
 
 kube-test: ## undo a deletion, and move from etcd, under a real API server; some minutes (KUBE_BIN=DIR with its programs, KUBE_MB=1000)
-	@test -x "$(KUBE_BIN)/kube-apiserver" -a -x "$(KUBE_BIN)/kube-controller-manager" || { \
-		echo "$(KUBE_BIN) lacks kube-apiserver or kube-controller-manager. Name their directory with KUBE_BIN=DIR, or get them:"; \
+	@test -x "$(KUBE_BIN)/kube-apiserver" -a -x "$(KUBE_BIN)/kube-controller-manager" -a -x "$(KUBE_BIN)/kube-scheduler" || { \
+		echo "$(KUBE_BIN) lacks kube-apiserver, kube-controller-manager or kube-scheduler. Name their directory with KUBE_BIN=DIR, or get them:"; \
 		echo "    micromamba create -y -p $(abspath $(BIN))/kubernetes-server -c conda-forge $(KUBE_PACKAGE)"; exit 1; } >&2
 	KUBE_BIN="$(abspath $(KUBE_BIN))" KUBE_MB=$(KUBE_MB) $(GO) test $(VETTED) -count=1 -v -timeout 20m -run '^TestKubernetes_' ./cmd/detcdctl
 

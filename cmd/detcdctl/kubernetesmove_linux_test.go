@@ -19,7 +19,8 @@ import (
 	"github.com/detcd/detcd/netio/processtest"
 )
 
-// A running API server moves from etcd to a shadow, as docs/migration.md tells. It is not told.
+// A running control plane moves from etcd to a shadow, by the cut-over of docs/migration.md.
+// kube-controller-manager and kube-scheduler keep their leadership, with their default timeouts.
 func TestKubernetes_MovesToAShadow(t *testing.T) {
 	kube := kubetest.New(t)
 	megabytes, err := strconv.Atoi(cmp.Or(os.Getenv("KUBE_MB"), "50"))
@@ -34,8 +35,14 @@ func TestKubernetes_MovesToAShadow(t *testing.T) {
 	etcd := newCluster(t, stock, 3, quota).start()
 	fill(etcd, megabytes)
 	kube.StartAPIServer(etcd.endpoints())
+	kube.StartControllers()
+	kube.StartScheduler()
 	kube.Do("POST", "/api/v1/namespaces", `{"metadata": {"name": "shop"}}`)
 	const path = shop + "/configmaps"
+	const rootCA = "kube-root-ca.crt"
+	kube.Eventually("the controllers have added their ConfigMap", func() error {
+		return kube.Try("GET", path+"/"+rootCA, "", nil)
+	})
 	watched := kube.Watching(path, kube.List(path).Metadata.ResourceVersion)
 	w := startWriter(t, kube, path)
 
@@ -44,30 +51,27 @@ func TestKubernetes_MovesToAShadow(t *testing.T) {
 	// The API server counts how often a cache of its own has begun with a list of the store.
 	const lists = "apiserver_watch_cache_initializations_total"
 	listed := kube.Metric(lists)
+	leaders := leadersAfter(kube, time.Now())
 
-	promote, typing := promoteOnTerminal(t, shadow)
+	promote := shadow.begin("follow promote --yes")
 	promote.says(stopThem, 1)
 	frozen := time.Now()
-	etcdEnds := etcd.terminate(0, 1, 2)
-	promote.says("Type yes", 1)
-	t.Logf("etcd is seen to be stopped %.1f s after the signal", time.Since(frozen).Seconds())
-	etcdEnds() // as the question asks
+	etcd.kill()
 	stopped := time.Now()
-	typing("yes\n")
 	t.Log(promote.ends(exitSuccess))
 	promoted := time.Now()
-	// One after the other, so that the first to be back has a majority. The leader goes last.
-	leader := shadow.leader()
 	shadow.flags = []string{quota}
 	var back time.Time
-	for n := range 3 {
-		i := (leader + 1 + n) % 3
+	for i := range 3 {
 		shadow.terminate(i)()
 		shadow.clients[i] = etcd.clients[i]
 		shadow.startMember(i)
 		shadow.comesTo("endpoint health", exitSuccess)
 		back = cmp.Or(back, time.Now())
-		kube.Eventually("a write is acknowledged", w.wroteAfter(time.Now()))
+	}
+	kube.Eventually("a write is acknowledged", w.wroteAfter(time.Now()))
+	if now := leadersAfter(kube, time.Now()); !slices.Equal(now, leaders) {
+		t.Errorf("the leaders were %q, and are %q", leaders, now)
 	}
 	acknowledged := w.stop()
 
@@ -83,8 +87,8 @@ func TestKubernetes_MovesToAShadow(t *testing.T) {
 	// The list may be of the API server's cache.
 	shadow.begin("get --prefix /registry/configmaps/shop/ --count-only -w fields").
 		ends(exitSuccess, fmt.Sprintf("\"Count\" : %d\n", len(stored)))
-	var seen []string
-	for range stored {
+	seen := []string{rootCA}
+	for len(seen) < len(stored) {
 		event := watched()
 		if event.Type != "ADDED" {
 			t.Fatalf("after %d events the watch has %+v", len(seen), event)
@@ -104,11 +108,33 @@ func TestKubernetes_MovesToAShadow(t *testing.T) {
 		t.Fatal("nothing was written before the freeze")
 	}
 	last, first := acknowledged[next-1].at, acknowledged[next].at
-	t.Logf("%d MB, %d writes. From the freeze to the next write: %.1f s, etcd's own stop (%.1f s) "+
-		"aside; the goal is 15 s. Until frozen %.1f s, promoted %.1f s, a member on etcd's port %.1f s.",
-		megabytes, len(acknowledged), (first.Sub(last) - stopped.Sub(frozen)).Seconds(),
-		stopped.Sub(frozen).Seconds(), frozen.Sub(last).Seconds(), promoted.Sub(stopped).Seconds(),
-		back.Sub(promoted).Seconds())
+	t.Logf("%d MB, %d writes. From the freeze to the next write: %.1f s. Freeze %.1f s, "+
+		"promotion %.1f s, first member on etcd's port %.1f s.",
+		megabytes, len(acknowledged), first.Sub(last).Seconds(), frozen.Sub(last).Seconds(),
+		promoted.Sub(stopped).Seconds(), back.Sub(promoted).Seconds())
+}
+
+// leadersAfter waits until both leader leases are renewed after a time, and returns who has held
+// them since when. A program that loses its lease exits, which fails the test.
+func leadersAfter(kube *kubetest.Cluster, then time.Time) (leaders []string) {
+	const leases = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/"
+	for _, name := range []string{"kube-controller-manager", "kube-scheduler"} {
+		var lease struct {
+			Spec struct {
+				HolderIdentity, AcquireTime string
+				RenewTime                   time.Time
+			}
+		}
+		kube.Eventually(name+" renews its lease", func() error {
+			err := kube.Try("GET", leases+name, "", &lease)
+			if err == nil && !lease.Spec.RenewTime.After(then) {
+				return fmt.Errorf("last renewed at %v", lease.Spec.RenewTime)
+			}
+			return err
+		})
+		leaders = append(leaders, lease.Spec.HolderIdentity+" since "+lease.Spec.AcquireTime)
+	}
+	return leaders
 }
 
 // terminate stops members at once, as a service manager does. wait waits for their ends.

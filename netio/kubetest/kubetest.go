@@ -1,6 +1,6 @@
-// Package kubetest runs a real control plane of Kubernetes for tests: kube-apiserver and
-// kube-controller-manager, on a store that the test has started. There are no nodes and no
-// scheduler, so pods stay Pending. Both programs listen and dial on the loopback interface only,
+// Package kubetest runs a real control plane of Kubernetes for tests: kube-apiserver,
+// kube-controller-manager and kube-scheduler, on a store that the test has started. There are no
+// nodes, so pods stay Pending. The programs listen and dial on the loopback interface only,
 // and end with the test. `make kube-test` says where they are.
 //
 // It speaks plain HTTP and JSON, so that detcd's module needs none of Kubernetes' libraries.
@@ -40,7 +40,7 @@ type Cluster struct {
 	address       string // of the API server
 	token         string // of its administrator
 
-	apiServer, controllers *processtest.Process // nil: not started
+	apiServer, controllers, scheduler *processtest.Process // nil: not started
 }
 
 // New prepares a cluster, and starts nothing. It skips the test if nobody has named the programs.
@@ -116,6 +116,15 @@ func (c *Cluster) StartControllers(flags ...string) {
 	}, flags))
 }
 
+// StartScheduler starts kube-scheduler. It does not wait.
+func (c *Cluster) StartScheduler() {
+	c.t.Helper()
+	c.scheduler = c.start("kube-scheduler", []string{
+		"--kubeconfig=" + c.path("kubeconfig"),
+		"--secure-port=0", // by default it listens on all interfaces
+	})
+}
+
 // StopAPIServer kills kube-apiserver, if it runs.
 func (c *Cluster) StopAPIServer() { stop(&c.apiServer) }
 
@@ -137,7 +146,7 @@ func (c *Cluster) Eventually(what string, try func() error) {
 		if err == nil {
 			return
 		}
-		for _, p := range []*processtest.Process{c.apiServer, c.controllers} {
+		for _, p := range []*processtest.Process{c.apiServer, c.controllers, c.scheduler} {
 			if p != nil && !p.Runs() {
 				c.t.Fatalf("%s: a program of Kubernetes has ended (%v): %v", what, p.State, err)
 			}

@@ -44,6 +44,9 @@ func (s *Site) finalCheck() error {
 		return err
 	}
 	added, err := s.addMember(c[0])
+	if err == nil && s.AfterJoin != nil {
+		s.AfterJoin(added)
+	}
 	if err == nil {
 		err = s.checkCluster(append(slices.Clone(c), added))
 	}

@@ -25,6 +25,8 @@ const (
 type Site struct {
 	T      *testing.T
 	Writer *Writer
+	// AfterJoin, if set, is called with the member that the final check has added.
+	AfterJoin func(*Service)
 
 	ctx         context.Context
 	dir         string

@@ -36,13 +36,13 @@ func TestPages_Offline(t *testing.T) {
 	story{
 		page: "../../docs/offline.md", spoken: true,
 		before: serving + "serve 127.0.0.1 --data-dir one\ndetcdctl put config/color blue",
-		fill:   []string{"ETCDDIR", "etcd", "DIR", "$dir", "NAME", "second", "URL", "http://127.0.0.2:2380", " ID", " $id"},
+		fill:   []string{"ETCDDIR", "etcd", "DIR", "$dir"},
 		around: [][2]string{
-			{"detcdutl verify", "kill $server; wait $server\ndir=one\nCOMMAND"},
+			{"detcdutl verify", "hash=$(detcdctl endpoint hashkv | cut -d , -f 2 | xargs)\n" +
+				"kill $server; wait $server\ndir=one\nCOMMAND"},
+			{"detcdutl hashkv", `COMMAND | grep "^$hash,"`},
 			{"wal dump", "COMMAND | grep config/color"},
 			{"detcdutl import", "detcdutl export --data-dir one --to etcd\ndir=two\nCOMMAND\nserve 127.0.0.1 --data-dir two\ndetcdctl get config/color | grep blue"},
-			{"member promote", joining},
-			{"detcdutl export", "kill $server; wait $server\nrm -r etcd\nCOMMAND\ntest -f etcd/member/snap/db"},
 		},
 	}.try(t)
 }

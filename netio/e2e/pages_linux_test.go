@@ -17,7 +17,6 @@ type story struct {
 	page string // its path
 	// from and until, unless empty, are the headings between which the commands are taken.
 	from, until string
-	without     string // the heading of a section that another test runs
 	ctl         string // the binary that the page calls detcdctl; try fills it in
 	// spoken says that those in the text are run, too, if they call one of detcd's programs.
 	spoken bool
@@ -112,10 +111,6 @@ func (s story) commands(page string) (lines []string) {
 	if s.until != "" {
 		page, _, _ = strings.Cut(page, "\n## "+s.until+"\n")
 	}
-	if before, section, found := strings.Cut(page, "\n## "+s.without+"\n"); found {
-		_, after, _ := strings.Cut(section, "\n## ")
-		page = before + "\n## " + after
-	}
 	for _, c := range commandsOf(page) {
 		if c.spoken && (!s.spoken || !ownProgram.MatchString(c.text) || ownProxy.MatchString(c.text)) {
 			continue
@@ -138,12 +133,6 @@ const serving = `serve() { # address, more flags
 }
 `
 
-// joining has a member come that was added by the name second, and runs the command that promotes it, whose id it sets.
-const joining = `detcd --name second --initial-cluster-state=existing --initial-cluster default=http://127.0.0.1:2380,second=http://127.0.0.2:2380 \
-  --listen-client-urls http://127.0.0.2:2379 --advertise-client-urls http://127.0.0.2:2379 --listen-peer-urls http://127.0.0.2:2380 --initial-advertise-peer-urls http://127.0.0.2:2380 2> second.log &
-id=$(detcdctl member list | grep 127.0.0.2 | cut -d , -f 1)
-until COMMAND; do sleep 0.5; done`
-
 // The install guide's settings bootstrap one cluster of three. A function stands in for systemd.
 func TestPages_Install(t *testing.T) {
 	story{
@@ -160,35 +149,19 @@ for n in 1 2 3; do detcdctl --endpoints=10.0.0.$n:2379 get k | grep -x v; done`}
 	}.try(t)
 }
 
-// Those of the way from etcd do. detcd plays etcd: its data is what detcd exports.
+// The commands outside the migration runbooks, which cmd/internal/runbook runs. detcd plays etcd.
 func TestPages_FromEtcd(t *testing.T) {
 	story{
-		page: "../../docs/migration.md", from: "Other ways", without: threeControlPlanes,
-		before: serving + `mkdir lib links default
-printf 'ETCD_DATA_DIR=elsewhere\nETCD_LISTEN_CLIENT_URLS=http://127.0.0.3:2379\nETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.3:2379\n' > default/etcd
-systemctl() { :; }
-stop() { kill $1; wait $1; }
-serve 127.0.0.1 --data-dir lib/first
-detcdctl put k v`,
-		fill: []string{"/var/lib/", "lib/", "/etc/default/", "default/", "/usr/local/bin/", "links/", "…", "", "DETCD:2379", "127.0.0.2:2379", "ETCD:2379", "127.0.0.1:2379"},
+		page: "../../docs/migration.md", from: "Other methods",
+		before: serving + `serve 127.0.0.2 --data-dir source
+detcdctl --endpoints=127.0.0.2:2379 put k v`,
+		fill: []string{"DETCD:2379", "127.0.0.3:2379", "ETCD:2379", "127.0.0.2:2379"},
 		around: [][2]string{
-			{"--keys-only", "COMMAND | grep k"},
 			{"detcdutl hashkv", "hash=$(COMMAND | cut -d , -f 1)"},
-			{"endpoint hashkv", "COMMAND | grep \" $hash,\""},
-			{"detcdutl import", "stop $server\ndetcdutl export --data-dir lib/first --to lib/etcd\nCOMMAND\nserve 127.0.0.1 --data-dir lib/detcd\ndetcdctl get k | grep v"},
-			{"snapshot restore", "stop $server\nrm -r lib/detcd\nCOMMAND\nserve 127.0.0.1 --data-dir lib/detcd\ndetcdctl get k | grep v"},
-			{"make-mirror", `old=$server
-serve 127.0.0.2 --data-dir lib/mirrored
+			{"endpoint hashkv", "detcdctl get k | grep v\nCOMMAND | grep \" $hash,\""},
+			{"make-mirror", `serve 127.0.0.3 --data-dir mirrored
 COMMAND &
-until detcdctl --endpoints=127.0.0.2:2379 get k | grep v; do sleep 0.2; done
-kill $! $server`},
-			{"systemctl enable", `stop $old
-(set -a; . default/detcd; ETCD_DATA_DIR=lib/detcd exec detcd) 2> service.log &
-server=$!
 until detcdctl --endpoints=127.0.0.3:2379 get k | grep v; do sleep 0.2; done`},
-			{"detcdutl import", "stop $server\nrm -r lib/detcd\nCOMMAND\ntest -d lib/etcd-before\nserve 127.0.0.1 --data-dir lib/etcd\ndetcdctl get k | grep v\nstop $server"},
-			{"ln -s", "COMMAND\nls -l links"},
-			{"detcdutl export", "mv lib/etcd lib/detcd\nCOMMAND\ntest -f lib/etcd/member/snap/db"},
 		},
 	}.try(t)
 }

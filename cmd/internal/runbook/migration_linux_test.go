@@ -29,6 +29,9 @@ func (s *migration) withShadow(interrupted bool) {
 		})
 		m[1].Sh("detcdctl auth disable")
 		defer m[1].Sh("detcdctl auth enable")
+		s.detcd.Stop()
+		s.detcd.Set("ETCD_FOLLOW_COMPARE_INTERVAL=10s") // users are copied at this interval
+		s.detcd.Start()
 	}
 	r.Step(2).Until(m[0])
 	s.Writer.Await(10)

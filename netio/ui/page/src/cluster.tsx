@@ -1,14 +1,22 @@
 // The cluster: who is in it, how it does, and what is wrong.
 import { type Activity, newest, type Peer, type Problem } from './activity';
-import { call, own } from './api';
+import { own } from './api';
 import { type Bytes, count, duration, fromBase64, plural, readable, size } from './bytes';
 import { Hour, SinceOpened } from './charts';
 import * as health from './health';
-import { type Member, outage, type Status, withMajority } from './health';
+import { type Member, outage, type Status } from './health';
 import { Bar, Card, Command, KeyLink, Table, Trouble, useAsked } from './parts';
 import { link } from './state';
 
 interface Alarm { memberID?: string; alarm?: string }
+
+/** Reads the alarms from a status. The Alarm call would add an entry to the Raft log each time. */
+function alarmsOf(status: Status): Alarm[] {
+  return (status.errors ?? []).flatMap((error) => {
+    const found = /memberID:(\d+)\s+alarm:(\w+)/.exec(error);
+    return found ? [{ memberID: found[1], alarm: found[2] }] : [];
+  });
+}
 
 /** What the page can tell by itself is wrong, but for an outage: the banner tells of that. */
 function problemsOf(status: Status, members: Member[], alarms: Alarm[], peers: Peer[]): Problem[] {
@@ -36,12 +44,10 @@ export function Cluster() {
   // Each call is on its own, so that none waits for a slower one.
   const [status, members] = [health.status.value, health.members.value];
   const activity = useAsked((stop) => own<Activity>('activity', {}, stop), [null, !outage.value], 2000);
-  const alarms = useAsked((stop) => withMajority(
-    (stop) => call<{ alarms?: Alarm[] }>('maintenance/alarm', { action: 'GET' }, stop), stop), [], 2000);
   if (!status) return <><h1>Cluster</h1><Trouble error={health.refusal.value} /></>;
   const peers = activity.data?.members ?? [];
   const told = activity.data?.problems;
-  const problems = told?.length ? told : problemsOf(status, members, alarms.data?.alarms ?? [], peers);
+  const problems = told?.length ? told : problemsOf(status, members, alarmsOf(status), peers);
   const quota = Number(status.dbSizeQuota ?? 0);
   const stored = Number(status.dbSizeInUse ?? 0);
   const leader = members.find((m) => m.ID === status.leader);

@@ -11,7 +11,7 @@ export interface Member {
 }
 export interface Status {
   header: Header; version?: string; dbSizeInUse?: string; dbSizeQuota?: string; leader?: string;
-  raftIndex?: string; raftAppliedIndex?: string; raftTerm?: string;
+  raftIndex?: string; raftAppliedIndex?: string; raftTerm?: string; errors?: string[];
 }
 /** silent: the member does not answer. alone: it does, but no majority confirms what it says. */
 export interface Outage { kind: 'silent' | 'alone'; since: number }

@@ -125,6 +125,19 @@ const steps = {
     await page.context().close();
   },
 
+  async 'the cluster view shows alarms without writing to the Raft log'() {
+    const page = await open(members.m0);
+    const calls = [];
+    page.on('request', (r) => calls.push(r.url()));
+    await page.route('**/activity', (route) => route.fulfill({ json: {} }));
+    await page.route('**/maintenance/status', (route) => route.fulfill({
+      json: { header: { member_id: '1' }, leader: '1', errors: ['memberID:1  alarm:NOSPACE'] } }));
+    await logIn(page, root);
+    await page.getByText('The store is full').waitFor();
+    same(calls.filter((url) => url.includes('maintenance/alarm')), []);
+    await page.context().close();
+  },
+
   async 'each view opens'() {
     const page = await open(members.m0);
     await logIn(page, root);

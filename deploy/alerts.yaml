@@ -176,6 +176,15 @@ groups:
           summary: Writes to {{ $labels.job }} of {{ $value | humanizeDuration }} ago are in no backup yet.
           description: Writes go on. The leader's log and `detcdctl top --cluster` say what is wrong with the bucket. A member that is cut off from the others tells an old age, too. docs/backup-restore.md says more.
 
+      # Only the leader reports failures. The range bridges a change of leader.
+      - alert: DetcdBackupsFailing
+        expr: max by (job, cause) (max_over_time(detcd_backup_failing{job="detcd"}[2m])) == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: Continuous backup of {{ $labels.job }} is failing ({{ $labels.cause }}).
+          description: Writes are not affected. `detcdctl top --cluster` and the leader's server log show the error. docs/backup-restore.md lists the causes.
+
       # A snapshot from any member is a backup of all, and --backup-to needs none. Leave this one out where backups are made in yet another way.
       - alert: DetcdNoBackup
         expr: |

@@ -27,16 +27,18 @@ func (b *bases) due(r *shipRun, at archive.Point, written uint64) (archive.Kind,
 		return o.Index == 0 || o.Index < written && age >= limits.BaseInterval
 	}
 	grown := r.Base.Index < written && r.LogStored >= max(r.Base.Stored, limits.BaseAfterBytes)
-	needed := r.sent.Index == 0 || r.Base.Index <= r.unnoted
 	switch now := b.now(); {
 	case b.busy:
-	case now >= r.baseAt && (needed || grown || outdated(r.Base)):
+	case now >= r.baseAt && (r.needsBase() || grown || outdated(r.Base)):
 		return archive.Base, true
 	case now >= r.etcdAt && r.sent.Index > 0 && outdated(r.Etcd):
 		return archive.Etcd, true
 	}
 	return "", false
 }
+
+// needsBase reports that new writes do not count as backed up until a base is uploaded.
+func (r *shipRun) needsBase() bool { return r.sent.Index == 0 || r.Base.Index <= r.unnoted }
 
 // hold pins a state. upload or drop must follow.
 func (b *bases) hold(kind archive.Kind, view *statemachine.View, at archive.Point) {
@@ -75,6 +77,16 @@ func (b *bases) watch() {
 // So a bucket that refuses them at their end does not keep a processor busy.
 const retryTimes = 2
 
+// retryAt returns when to retry a failed upload of a state.
+func (b *bases) retryAt(r *shipRun, t task, began port.Instant) port.Instant {
+	limit := b.config.Limits.SurveyInterval
+	if t == taskBase && r.needsBase() {
+		limit = min(limit, b.probeInterval())
+	}
+	pause := r.backoff(t, b.config.Limits.ShipInterval, limit)
+	return b.now().Add(max(pause, retryTimes*b.now().Sub(began)))
+}
+
 // upload uploads the state that is held.
 func (b *bases) upload(r *shipRun) {
 	content, bucket, began := b.held, b.ports.Backup.Bucket, b.now()
@@ -86,12 +98,11 @@ func (b *bases) upload(r *shipRun) {
 	b.ports.Backup.BaseLane.Run(func() { o.Stored, err = bucket.Put(o.Name(), content.write) },
 		func() {
 			b.drop()
-			pause := max(b.config.Limits.ShipInterval, retryTimes*b.now().Sub(began))
 			switch {
 			case o.Kind == archive.Etcd && r.report(b.core, taskEtcd, err):
 				r.Etcd = o
 			case o.Kind == archive.Etcd:
-				r.etcdAt = b.now().Add(max(pause, b.config.Limits.SurveyInterval))
+				r.etcdAt = b.retryAt(r, taskEtcd, began)
 			case r.report(b.core, taskBase, err):
 				b.log(port.Info, "uploaded a base for backups", "object", o.Name(), "bytes", o.Stored)
 				r.Base, r.LogStored = o, r.LogStored-logBefore
@@ -100,11 +111,40 @@ func (b *bases) upload(r *shipRun) {
 					r.report(b.core, taskLog, nil) // the entries that failed are not tried again
 				}
 			case afterGap:
-				r.sent, r.baseAt = archive.Point{}, b.now().Add(b.config.Limits.ShipInterval)
+				r.sent = archive.Point{}
+				r.baseAt = b.retryAt(r, taskBase, began)
 			default:
-				r.baseAt = b.now().Add(pause)
+				r.baseAt = b.retryAt(r, taskBase, began)
 			}
 		})
+}
+
+// probeInterval is a minute by default.
+func (b *bases) probeInterval() time.Duration { return 12 * b.config.Limits.ShipInterval }
+
+// probe requests a survey unless the newest base is still listed. Uploads to an emptied bucket
+// succeed but restore nothing, and a survey costs too many requests to run this often.
+func (b *bases) probe(r *shipRun) {
+	if b.busy {
+		return
+	}
+	bucket := b.ports.Backup.Bucket
+	name := r.Base.Name()
+	listed := false
+	b.busy = true
+	b.ports.Backup.BaseLane.Run(func() {
+		// The survey reports an error if it lasts.
+		_ = bucket.List(name, "", func(string, int64) bool {
+			listed = true
+			return false
+		})
+	}, func() {
+		b.busy = false
+		r.probeAt = b.now().Add(b.probeInterval())
+		if !listed {
+			r.surveyAt = b.now()
+		}
+	})
 }
 
 // pruneObjects is how many objects are removed before a base may have its turn.
@@ -132,7 +172,9 @@ func (b *bases) prune(r *shipRun) {
 				"objects", removed, "first", bucket.first, "last", bucket.last)
 		}
 		pause := b.config.Limits.SurveyInterval
-		if r.report(b.core, taskPrune, err) && removed == pruneObjects {
+		if !r.report(b.core, taskPrune, err) {
+			pause = r.backoff(taskPrune, b.config.Limits.ShipInterval, pause)
+		} else if removed == pruneObjects {
 			pause = b.config.Limits.ShipInterval
 		}
 		b.busy, r.pruneAt = false, b.now().Add(pause)

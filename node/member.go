@@ -127,7 +127,7 @@ func newMember(config Config, ports Ports) *Member {
 		awaited: m.transfers.awaited, pending: m.snapshots.pending,
 		unshipped: m.shipper.unshipped}
 	m.shipper = shipper{core: c, views: &m.views, entries: m.entries, writer: &m.writer,
-		propose: m.proposals.proposeNote, bases: bases{core: c}}
+		propose: m.proposals.proposeNote, bases: bases{core: c}, versions: &m.versions}
 	m.values = valueFiles{core: c, saving: m.snapshots.writing, machine: &m.machine, writer: &m.writer}
 	m.collector = collector{core: c, machine: &m.machine, values: &m.values, past: &m.past, retention: &m.retention, snapshots: &m.snapshots, transfers: &m.transfers}
 	m.snapshots = snapshots{core: c, views: &m.views, writer: &m.writer, retention: &m.retention, past: &m.past, values: &m.values, receiving: m.transfers.receiver.Expecting}

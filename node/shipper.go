@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"errors"
 	"time"
 
@@ -31,21 +30,26 @@ type BackupStatus struct {
 	History string
 	// Unshipped is the age of the oldest entry that is not known to be in the bucket; 0: none is.
 	Unshipped time.Duration
-	// Problem is what has last failed, until it succeeds. Only a leader knows of any.
+	// Problem describes all current failures. Only a leader knows of any.
 	Problem string
+
+	failing [taskCount]bool
 }
 
-// shipper is the duty to ship committed entries to a bucket: ARCHITECTURE.md, "Backups". The leader
+// shipper is the duty to ship committed entries to a bucket: see archive/DESIGN.md. The leader
 // ships. The others keep the log that is not shipped, and tell how old it is.
 type shipper struct {
 	*core
-	views   *views
-	entries *entries
-	writer  *writer
-	propose func(*statemachine.ShipNote, int64, func(Applied, error))
+	views    *views
+	entries  *entries
+	writer   *writer
+	versions *versions
+	propose  func(*statemachine.ShipNote, int64, func(Applied, error))
 
 	run   *shipRun // nil unless this member leads a cluster that has a history
 	bases bases
+	// blocked is why this leader can't start a run.
+	blocked taskFailures
 	// busy says that the log's lane has work, maybe of a run that is over. Nothing is queued
 	// behind it, so a bucket that hangs costs no memory.
 	busy bool
@@ -81,43 +85,14 @@ type shipRun struct {
 	reader                  *wal.EntryReader // touched by the lane only
 	shipAt, surveyAt        port.Instant
 	baseAt, etcdAt, pruneAt port.Instant // not before then
-	problems                [taskCount]string
+	probeAt                 port.Instant
+	taskFailures
 }
 
-// A task is one of the things that a leader does with the bucket.
-type task int
-
-const (
-	taskSurvey task = iota
-	taskLog
-	taskBase
-	taskEtcd
-	taskPrune
-	taskCount
-)
-
-func (t task) String() string {
-	return [...]string{"list the backups", "upload the log", "upload a base",
-		"upload the file for etcdutl", "remove old backups"}[t]
+func (s *shipper) begin(uint64) {
+	s.run = nil
+	s.blocked = taskFailures{}
 }
-
-// report logs when a task begins to fail, and when it succeeds again. It says whether it has.
-func (r *shipRun) report(c *core, t task, err error) (ok bool) {
-	failed := r.problems[t] != ""
-	if err == nil {
-		if r.problems[t] = ""; failed {
-			c.log(port.Info, "the bucket for backups works again", "task", t.String())
-		}
-		return true
-	}
-	if r.problems[t] = "can't " + t.String() + ": " + err.Error(); !failed {
-		c.log(port.Warn, "backups fail; writes go on, and it is tried again: "+
-			"look at the bucket and the credentials", "task", t.String(), "error", err)
-	}
-	return false
-}
-
-func (s *shipper) begin(uint64) { s.run = nil }
 
 func (s *shipper) end() {
 	s.run = nil
@@ -135,9 +110,14 @@ func (s *shipper) tick(now port.Instant) {
 	s.shipped = state.Shipped
 	s.bases.watch()
 	if !s.leads() || !s.appliedOwnTerm() || s.stopping || s.failed != nil ||
-		s.machine.Format() < format.Backups || s.machine.Phase() == statemachine.Copying {
+		s.machine.Phase() == statemachine.Copying {
 		return
 	}
+	if s.machine.Format() < format.Backups {
+		s.blocked.report(s.core, taskFormat, s.versions.formatObstacle())
+		return
+	}
+	s.blocked.report(s.core, taskFormat, nil)
 	if state.History == "" {
 		if s.run = nil; !s.noting {
 			s.note(statemachine.ShipNote{History: s.ports.Backup.NewHistory()}, s.unixMs())
@@ -177,6 +157,9 @@ func (s *shipper) advance(r *shipRun, now port.Instant) {
 	}
 	if r.surveyed && r.Tip.Index > 0 && now >= r.pruneAt {
 		s.bases.prune(r)
+	}
+	if r.surveyed && r.Base.Index > 0 && now >= r.probeAt && now < r.surveyAt {
+		s.bases.probe(r)
 	}
 }
 
@@ -220,7 +203,17 @@ func (s *shipper) survey(r *shipRun) {
 		if !r.surveyed && found.Tip.Index > s.machine.Shipping().Shipped {
 			r.unnoted = found.Tip.Index
 		}
+		// The uploads that follow repair the newest state, not the past. So the problem stays until
+		// the next survey, which is long enough for an alert.
+		uploaded := r.Tip.Index
+		if !r.surveyed {
+			uploaded = s.machine.Shipping().Shipped
+		}
+		if !r.report(s.core, taskIntact, checkIntact(found, uploaded)) {
+			r.baseAt = s.now()
+		}
 		r.take(s.core, found)
+		r.probeAt = s.now().Add(s.bases.probeInterval())
 		r.surveyAt = s.now().Add(s.config.Limits.SurveyInterval)
 	})
 }
@@ -342,7 +335,9 @@ func (s *shipper) status() (b BackupStatus) {
 		}
 	}
 	if s.run != nil {
-		b.Problem = cmp.Or(s.run.problems[:]...)
+		s.run.describe(&b)
+	} else {
+		s.blocked.describe(&b)
 	}
 	return b
 }

@@ -61,6 +61,7 @@ var afterTrouble = []Part{
 	later("replaced", Strikes, scenario.Replaced),
 	later("calm", Looks, scenario.Calm),
 	later("ships", Asks, scenario.Ships),
+	later("emptied bucket", Strikes, scenario.EmptiesBucket),
 	later("remains", Looks, scenario.Remains),
 	later("scrubs", Strikes, scenario.Scrub),
 	later("lost value", Strikes, scenario.LosesValue),

@@ -238,6 +238,16 @@ tests:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 28h, exp_samples: []}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30h15m, exp_samples: [{labels: '{alertname="DetcdBackupsLate"}', value: 1}]}
 
+  - name: a lasting backup failure alerts across a change of leader, and a brief one does not
+    interval: 1m
+    input_series:
+      - {series: 'detcd_backup_failing{job="detcd", instance="a", cause="full_backup"}', values: 1x9 0x20}
+      - {series: 'detcd_backup_failing{job="detcd", instance="b", cause="full_backup"}', values: 0x10 1x19}
+      - {series: 'detcd_backup_failing{job="detcd", instance="a", cause="prune"}', values: 1x5 0x24}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count by (alertname, cause) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="DetcdBackupsFailing", cause="full_backup"}', value: 1}]}
+
   - name: a client floods a member, and one that waits for a leader does not
     interval: 1m
     input_series:

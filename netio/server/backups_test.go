@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node/inspectpb"
 )
@@ -40,6 +41,7 @@ func backingUp(t *testing.T, url string) (Config, *observer.ObservedLogs) {
 func mockBucket(t *testing.T, answer http.HandlerFunc) string {
 	server := httptest.NewServer(answer)
 	t.Cleanup(server.Close)
+	buckettest.Setenv(t, buckettest.Env(t, server.Listener.Addr().String())...)
 	t.Setenv("AWS_ACCESS_KEY_ID", "tester")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", bucketSecret)
 	return "s3://hidden-bucket/hidden-prefix?region=test&endpoint=" + server.URL
@@ -132,7 +134,9 @@ func TestBackups_AFailureIsShown(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := report.String()
-	for _, want := range []string{"Backups fail", "detcd_backup_unshipped_age_seconds", bucketFails} {
+	for _, want := range []string{"Backups fail", "detcd_backup_unshipped_age_seconds", bucketFails,
+		"the bucket (list)", `detcd_backup_failing{cause=\"list\"} 1`,
+		`detcd_backup_failing{cause=\"prune\"} 0`} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the report lacks %q", want)
 		}

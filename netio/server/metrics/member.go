@@ -118,6 +118,10 @@ func (m *Member) readStatus(s samples) {
 			now.Backup.Unshipped.Seconds(),
 			"Age of the oldest entry that is not known to be in the bucket for backups. 0 if all are.",
 			nil)
+		for cause, failing := range now.Backup.Causes() {
+			s.flag("detcd_backup_failing", failing,
+				"1 on the leader while continuous backup fails for this cause, else 0.", "cause", cause)
+		}
 	}
 	s.follow(now.Follow)
 }

@@ -253,10 +253,15 @@ func (c *condition) lookAtBackups() {
 		return
 	}
 	what := "can't use the bucket"
+	for cause, failing := range b.Causes() {
+		if failing {
+			what += " (" + cause + ")"
+		}
+	}
 	if c.names {
 		what = strings.TrimSuffix(b.Problem, ".")
 	}
-	c.say("It tries again, and writes go on. Look at the bucket and the credentials.",
+	c.say("It retries, and writes are not affected. See docs/backup-restore.md#monitor-backups.",
 		"Backups fail, as this member %s.", what)
 }
 

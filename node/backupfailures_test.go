@@ -1,0 +1,144 @@
+package node
+
+import (
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/membershippb"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// wantFailing checks the reported causes, separated by blanks, and a part of the problem's text.
+func (s *seat) wantFailing(causes, text string) {
+	s.c.t.Helper()
+	status := s.member.Status().Backup
+	var got []string
+	for cause, failing := range status.Causes() {
+		if failing {
+			got = append(got, cause)
+		}
+	}
+	if strings.Join(got, " ") != causes || !strings.Contains(status.Problem, text) {
+		s.c.t.Fatalf("got %v, %q; want [%s], %q", got, status.Problem, causes, text)
+	}
+}
+
+// denying rejects the uploads to one folder, or all deletes.
+type denying struct {
+	port.Bucket
+	what   string
+	denied int
+}
+
+func (d *denying) Put(name string, write func(io.Writer) error) (int64, error) {
+	if strings.Contains(name, d.what) {
+		d.denied++
+		return 0, errors.New("access denied")
+	}
+	return d.Bucket.Put(name, write)
+}
+
+func (d *denying) Remove(name string) error {
+	if d.what == "delete" {
+		return errors.New("access denied")
+	}
+	return d.Bucket.Remove(name)
+}
+
+// The log keeps flowing in all these cases, so the unshipped age shows nothing.
+func TestShipper_ReportsEachFailureWhileItLasts(t *testing.T) {
+	for cause, what := range map[string]string{
+		"full_backup": "/base/", "etcd_snapshot": "/etcd/", "prune": "delete",
+	} {
+		t.Run(cause, func(t *testing.T) {
+			c, l := newShippingCluster(t, 1)
+			c.run(time.Minute)
+			l.member.ports.Backup.Bucket = &denying{Bucket: c.bucket, what: what}
+			l.member.config.Limits.SurveyInterval = time.Hour
+			l.member.config.Limits.BaseInterval = time.Second
+			l.overwrites(1)
+			c.run(30 * time.Second)
+			l.member.config.BackupKeep = time.Second
+			c.run(time.Minute)
+			l.ships()
+			l.wantFailing(cause, "access denied")
+			l.member.ports.Backup.Bucket = c.bucket
+			c.run(3 * time.Minute)
+			l.wantFailing("", "")
+		})
+	}
+}
+
+func TestShipper_RepairsAndReportsAnEmptiedBucketBetweenSurveys(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	l.member.config.Limits.SurveyInterval = time.Hour
+	c.run(time.Minute)
+	c.bucket.Take(c.world.NewBucket())
+	l.overwrites(3)
+	c.run(70 * time.Second)
+	c.wantSpans(1)
+	c.run(30 * time.Minute)
+	l.wantFailing("objects_missing", "lifecycle rules")
+	c.run(31 * time.Minute)
+	l.wantFailing("", "")
+}
+
+func TestShipper_BacksOffWhenTheFirstBaseFails(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	l.member.config.Limits.SurveyInterval = time.Hour
+	bucket := &denying{Bucket: c.bucket, what: "/base/"}
+	l.member.ports.Backup.Bucket = bucket
+	c.bucket.Take(c.world.NewBucket())
+	c.run(10 * time.Minute)
+	l.wantFailing("full_backup objects_missing", "access denied")
+	if bucket.denied > 15 {
+		t.Errorf("%d attempts in ten minutes", bucket.denied)
+	}
+	l.member.ports.Backup.Bucket = c.bucket
+	c.run(70 * time.Second)
+	c.wantSpans(1)
+}
+
+func TestShipper_ReportsWhatHoldsTheFormat(t *testing.T) {
+	c := newSeats(t, 3, nil)
+	c.bucket = c.world.NewBucket()
+	old := c.seat(3)
+	for _, s := range c.seats {
+		s.known = format.Backups - 1
+		s.open()
+	}
+	c.leader().apply(&pb.InternalRaftRequest{
+		ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: "3.7.0"}})
+	c.run(5 * time.Second)
+	old.kill()
+	upgrade := func(s *seat) {
+		s.kill()
+		s.known = 0
+		s.open()
+	}
+	upgrade(c.seat(1))
+	upgrade(c.seat(2))
+	l := c.leader()
+	held := func(advice string) {
+		t.Helper()
+		c.run(10 * time.Second)
+		l.wantFailing("format_held", advice)
+	}
+	held("start or remove member 3")
+	old.open()
+	held("upgrade member 3")
+	l.apply(&pb.InternalRaftRequest{
+		DowngradeInfoSet: &membershippb.DowngradeInfoSetRequest{Enabled: true, Ver: "3.6.0"}})
+	upgrade(old)
+	held("`detcdctl downgrade cancel`")
+	l.apply(&pb.InternalRaftRequest{DowngradeInfoSet: &membershippb.DowngradeInfoSetRequest{}})
+	l.ships()
+	l.wantFailing("", "")
+	c.wantSpans(1)
+}

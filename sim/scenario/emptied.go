@@ -1,0 +1,66 @@
+package scenario
+
+import (
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/sim/world"
+)
+
+const reportsPromise = "backup failures are reported while they last"
+
+// EmptiesBucket takes all objects out of the bucket and rejects uploads, then undoes both. The
+// leader must report each failure with its cause, none beforehand, and recover by itself.
+func EmptiesBucket(r *Run) {
+	if r.Bucket == nil || !settles(r) || !catchesUp(r) {
+		return
+	}
+	if slices.Contains(backupFailures(r), "objects_missing") {
+		r.Failf(reportsPromise, "objects are reported missing, but none was deleted")
+	}
+	if !r.World.Stream("emptied bucket").Permille(400) {
+		return
+	}
+	r.Story.Say("the bucket is emptied, and rejects uploads")
+	saved := new(world.Bucket)
+	saved.Take(r.Bucket)
+	r.Bucket.Take(r.World.NewBucket())
+	r.Bucket.Trouble.Full = true
+	for _, cause := range []string{"objects_missing", "full_backup"} {
+		awaitFailure(r, cause, true)
+	}
+	r.Story.Say("the bucket has its objects back, and accepts uploads")
+	r.Bucket.Take(saved)
+	r.Bucket.Trouble.Full = false
+	awaitFailure(r, "full_backup", false)
+	catchesUp(r)
+}
+
+// backupFailures returns the causes that the leader reports.
+func backupFailures(r *Run) (causes []string) {
+	if l := r.Leader(); l != nil {
+		for cause, failing := range l.Process.Member.Status().Backup.Causes() {
+			if failing {
+				causes = append(causes, cause)
+			}
+		}
+	}
+	return causes
+}
+
+// awaitFailure waits until the leader reports a cause, or no longer does. It gives up at a change
+// of leader, as the next one knows nothing of earlier failures.
+func awaitFailure(r *Run, cause string, want bool) {
+	leaders := r.Counts.Leaders
+	deadline := r.World.Now() + shipsWithin + time.Minute // the probe's interval
+	for r.Failure == nil && r.Counts.Leaders == leaders {
+		got := backupFailures(r)
+		if slices.Contains(got, cause) == want {
+			return
+		}
+		if r.World.Now() > deadline {
+			r.Failf(reportsPromise, "the leader reports %v; %s should be %v", got, cause, want)
+		}
+		r.Advance(r.World.Now()+r.Setup.Ticks(1), nil)
+	}
+}

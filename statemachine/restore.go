@@ -36,6 +36,9 @@ func RestoreWith(r io.Reader, known format.Version, o Outside) (*Machine, error)
 
 // Restorer is RestoreWith for a snapshot that comes in pieces. It hands the records to a Builder.
 type Restorer struct {
+	// AfterRecord, unless nil, may move the values of the unfinished machine between its files.
+	AfterRecord func(*Machine) error
+
 	layout
 	records *records
 	builder *Builder
@@ -88,6 +91,9 @@ func (s *Restorer) take(body []byte) error {
 	}
 	if err == nil {
 		err = s.builder.Add(item)
+	}
+	if err == nil && s.AfterRecord != nil {
+		return s.AfterRecord(s.builder.m)
 	}
 	if err == nil {
 		return nil

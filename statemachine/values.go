@@ -91,6 +91,9 @@ func (m *Machine) FileUse(number uint32) FileUse { return m.store.FileUse(number
 // Pieces returns what lies in some files, for Moved. Any goroutine may call it.
 func (v *View) Pieces(files ...uint32) []Moving { return v.keys.store.Pieces(files...) }
 
+// Pieces is View.Pieces for a machine that may have no view yet.
+func (m *Machine) Pieces(files ...uint32) []Moving { return m.store.Pieces(files...) }
+
 // Moved takes notice of where pieces lie now.
 func (m *Machine) Moved(pieces []Moving, to []Piece) { m.store.Moved(pieces, to) }
 

@@ -1,33 +1,43 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/detcd/detcd/cmd/internal/fetch"
+	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/port"
 )
 
 // backupCommand has the commands for what members have shipped to a bucket.
 func backupCommand(p *printing) *cobra.Command {
-	c := &cobra.Command{Use: "backup <subcommand>", Short: "Look at the backups in a bucket"}
+	c := &cobra.Command{Use: "backup <subcommand>", Short: "List or verify the backups in a bucket"}
 	c.AddCommand(backupListCommand(p), backupVerifyCommand(p))
 	return c
 }
 
 // source is what flags say about the backups to read.
 type source struct {
-	options bucket.Options
-	history string // empty: all
+	options      bucket.Options
+	history      string // empty: all
+	retryTimeout time.Duration
 }
 
 // listingFlags are the flags of a command that needs only the names of objects.
 func (s *source) listingFlags(f *pflag.FlagSet) {
 	f.StringVar(&s.history, "history", "", "the `id` of one history in the bucket")
+	f.Var(parse.DurationFlag(&s.retryTimeout, 5*time.Minute), "retry-timeout",
+		"how long to retry a request while the bucket is unavailable")
 	f.BoolVar(&s.options.MetadataCredentials, "metadata-credentials", false,
 		"ask the cloud's metadata address for credentials, if there are no others")
 }
@@ -39,32 +49,73 @@ func (s *source) readingFlags(f *pflag.FlagSet) {
 		"a `file` with the private age or SSH key for encrypted backups (-: stdin); repeatable")
 }
 
-// with opens a bucket, and gives use the histories that are asked for, the last written last.
-func (s *source) with(url string, use func(*bucket.Bucket, []*archive.Catalog) error) error {
-	b, err := bucket.Open(url, s.options)
+// openBucket is a bucket that retries. It prints as its URL.
+type openBucket struct {
+	port.Bucket
+	fmt.Stringer
+	// stderr is safe for concurrent use.
+	stderr io.Writer
+}
+
+// with opens a bucket and calls use with the requested histories, oldest first. Each is listed
+// from an entry on, as by archive.ListFrom.
+func (s *source) with(url string, from uint64, stderr io.Writer,
+	use func(openBucket, []*archive.Catalog) error) error {
+	raw, err := bucket.Open(url, s.options)
 	if err != nil {
 		return err
 	}
-	defer b.Close() // it is only read
-	all, err := archive.List(b)
+	defer raw.Close() // it is only read
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	notes := &notices{out: stderr}
+	defer notes.mute()
+	b := openBucket{Stringer: raw, stderr: notes, Bucket: &fetch.Retrier{
+		Bucket: raw, Context: ctx, Timeout: s.retryTimeout, OnRetry: notes.retrying}}
+	all, err := s.catalogs(b, from)
 	if err != nil {
-		return fmt.Errorf("list %s: %w", b, err)
+		return err
 	}
-	if s.history == "" {
-		return use(b, all)
-	}
-	i := slices.IndexFunc(all, func(c *archive.Catalog) bool { return c.History == s.history })
-	switch {
-	case len(all) == 0:
-		return errNoBackups(b)
-	case i < 0:
-		return fmt.Errorf("%s has no history %q. It has:%s", b, s.history, choices(all))
-	}
-	return use(b, all[i:i+1])
+	return use(b, all)
 }
 
-func errNoBackups(b *bucket.Bucket) error {
-	return fmt.Errorf("%s has no backups: give the whole URL that the members have as --backup-to", b)
+func (s *source) catalogs(b openBucket, from uint64) ([]*archive.Catalog, error) {
+	if s.history != "" {
+		c, err := archive.ListFrom(b, s.history, from)
+		if err != nil || newest(c).Index > 0 {
+			return []*archive.Catalog{c}, err
+		}
+	}
+	all, err := allCatalogs(b, from)
+	switch {
+	case err != nil || s.history == "":
+		return all, err
+	case len(all) == 0:
+		return nil, errNoBackups(b)
+	}
+	return nil, fmt.Errorf("%s has no history %q. It has:%s", b, s.history, choices(all))
+}
+
+func allCatalogs(b port.Bucket, from uint64) ([]*archive.Catalog, error) {
+	names, err := archive.Histories(b)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]*archive.Catalog, len(names))
+	for i, name := range names {
+		if all[i], err = archive.ListFrom(b, name, from); err != nil {
+			return nil, err
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *archive.Catalog) int {
+		return cmp.Compare(a.End().UnixMs, b.End().UnixMs)
+	})
+	return all, nil
+}
+
+func errNoBackups(b openBucket) error {
+	return fmt.Errorf("%s has no backups: use the full URL of the members' --backup-to. "+
+		"If this is it, the leader's server log says why nothing was uploaded", b)
 }
 
 // choices has a line for each history, with what tells it from the others.

@@ -68,12 +68,14 @@ func TestBackup_OfARealMember(t *testing.T) {
 		const flags = "--to-revision 4 --bump-revision 100 --mark-compacted"
 		made := vacant(t)
 		mentions(t, says(t, "restore "+flags, "--from", from, "--data-dir", made),
-			"begins at revision 104.", flags+"\n")
+			"begins at revision 104.", flags+"\n", "after the write of revision 4 are not restored")
 		hasK(t, made, 104, "4")
 	})
 	t.Run("moments outside", func(t *testing.T) {
 		mentions(t, unrestored(t, bucket, "--to-revision=8"), "last moment before it", "revision 7 (")
 		mentions(t, unrestored(t, bucket, "--to-time=2001-01-01T00:00:00Z"), "after it is revision 2 (")
+		mentions(t, unrestored(t, bucket, "--to-time="+time.Now().Format(time.RFC3339Nano)),
+			"if the cluster was idle")
 	})
 	t.Run("three members", func(t *testing.T) { restoresThree(t, from) })
 	t.Run("the file for etcdutl", func(t *testing.T) {

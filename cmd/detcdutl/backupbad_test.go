@@ -72,7 +72,7 @@ func refusesDamage(t *testing.T, whole string, key ...string) {
 				if mentions(t, why, name); strings.Contains(pattern, "log") {
 					reaches(t, bucket, why, 5, "4", key...)
 				} else {
-					mentions(t, why, "no base to begin with")
+					mentions(t, why, "no full backup to start from")
 				}
 			}
 		})
@@ -111,7 +111,7 @@ func refusesHoles(t *testing.T, whole string) {
 
 	bucket = without("*/base/*")
 	mentions(t, refuses(t, "backup verify", urlOf(bucket)), "MISSING: a base in "+l.History)
-	mentions(t, unrestored(t, bucket), "no base to begin with")
+	mentions(t, unrestored(t, bucket), "no full backup to start from")
 }
 
 // newKey returns a public key, and the flag that gives the private one.

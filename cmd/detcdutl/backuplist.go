@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/node/archive"
 )
 
@@ -24,14 +23,15 @@ func backupListCommand(p *printing) *cobra.Command {
 		Short: "Show what can be restored from a bucket, and the gaps",
 		Long: `Show what can be restored from a bucket, and the gaps.
 
-The URL is the members' --backup-to. A cluster begins a new history whenever it is founded, restored
-or forced to start. The one that was written last comes last. Each moment within a span can be
-restored, and none within a gap.
+URL is the members' --backup-to. A cluster starts a new history when it is bootstrapped, restored
+or force-started. The most recent history is listed last. Any point within a span can be restored,
+and none within a gap. A base is a full backup.
 
-Only names are read, so this needs no key, and finds no damage. The formats are simple and json.`,
+Only object names are read, so this needs no key and detects no corruption.
+Output formats: simple, json.`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
-			return from.with(args[0], func(b *bucket.Bucket, all []*archive.Catalog) error {
+		RunE: func(c *cobra.Command, args []string) error {
+			return from.with(args[0], 0, c.ErrOrStderr(), func(b openBucket, all []*archive.Catalog) error {
 				var text strings.Builder
 				histories := []listing{}
 				for _, c := range all {

@@ -3,8 +3,10 @@ package main
 import (
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
+	"github.com/detcd/detcd/cmd/internal/fetch"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
@@ -24,13 +26,44 @@ type progress struct {
 	toldAt  time.Time
 }
 
-// watched returns a history that tells out how far it is read.
-func watched(b port.Bucket, c *archive.Catalog, out io.Writer) *offline.Shipped {
-	p := &progress{Bucket: b, out: out}
+// watched returns a history that prefetches and prints its progress, until stop is called.
+func watched(b openBucket, c *archive.Catalog) (_ *offline.Shipped, stop func()) {
+	ahead := fetch.NewPrefetcher(b, c)
+	p := &progress{Bucket: ahead, out: b.stderr}
 	return &offline.Shipped{Bucket: p, Catalog: c, Progress: p.begin,
 		Passed: func(bad *offline.ObjectError) {
-			fmt.Fprintf(out, "BAD: %v. Other objects have the same entries, and are tried.\n", bad)
-		}}
+			fmt.Fprintf(p.out, "BAD: %v. Trying other objects with the same entries.\n", bad)
+		}}, ahead.Stop
+}
+
+// notices serializes the output of the replay and of parallel downloads.
+type notices struct {
+	mu        sync.Mutex
+	out       io.Writer
+	lastRetry time.Time
+}
+
+func (n *notices) Write(p []byte) (int, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.out.Write(p)
+}
+
+// retrying is rate-limited, as an outage fails all downloads at once.
+func (n *notices) retrying(err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if time.Since(n.lastRetry) >= progressEvery {
+		n.lastRetry = time.Now()
+		fmt.Fprintf(n.out, "Retrying: %v\n", err)
+	}
+}
+
+// mute silences downloads that outlive the command.
+func (n *notices) mute() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.out = io.Discard
 }
 
 func (p *progress) begin(o archive.Object) {

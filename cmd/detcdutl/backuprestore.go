@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/detcd/detcd/netio/atrest"
-	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/offline"
 )
@@ -78,35 +78,73 @@ func given(f *pflag.FlagSet, names ...string) (found []string) {
 }
 
 // run makes the data directory of one member, and says how the others get the same state.
-func (r *bucketRestore) run(url string, at offline.Moment, out, progress io.Writer) error {
-	return r.with(url, func(b *bucket.Bucket, all []*archive.Catalog) error {
+func (r *bucketRestore) run(url string, at offline.Moment, out, stderr io.Writer) error {
+	from := cmp.Or(at.Index, math.MaxUint64)
+	if at.Revision != 0 || !at.Time.IsZero() {
+		from = oldestBase // only the whole log shows whether a leader's clock or revision went back
+	}
+	return r.with(url, from, stderr, func(b openBucket, all []*archive.Catalog) error {
 		if len(all) == 0 {
 			return errNoBackups(b)
 		}
 		if len(all) > 1 {
-			return fmt.Errorf("%s has %d histories: say which one to restore. The last may be that "+
-				"of a cluster that was wiped, and began empty.%s", b, len(all), choices(all))
+			return fmt.Errorf("%s has %d histories: choose one. The last may belong to a cluster "+
+				"that was wiped and started empty.%s", b, len(all), choices(all))
 		}
 		history := all[0]
 		if at == (offline.Moment{}) {
 			at.Index = newest(history).Index
 		}
-		done, left, err := atrest.RestoreShipped(r.founding, watched(b, history, progress), at)
-		if err != nil {
+		if at.Time.IsZero() {
+			fmt.Fprintf(b.stderr, "To restore other members in parallel, use: %s\n",
+				r.sameState(history, at.Revision, at.Index))
+		}
+		err := r.restore(b, history, at, out)
+		if !errors.As(err, new(*offline.UnreachableError)) && !errors.As(err, new(*offline.ObjectError)) {
 			return err
 		}
-		same := fmt.Sprint("--to-entry ", left.Index)
-		if at.Revision != 0 { // that may be within an entry
-			same = fmt.Sprint("--to-revision ", at.Revision)
+		whole, listErr := archive.ListFrom(b, history.History, oldestBase)
+		if listErr != nil || len(whole.Bases) <= len(history.Bases) {
+			return errors.Join(err, listErr)
 		}
-		fmt.Fprintf(out, "%s holds member %x of cluster %x.\nIt has history %s up to %v.\n",
-			r.founding.DataDir, uint64(done.Member), done.Cluster, history.History, left)
-		if bump := r.founding.RevisionBump; bump > 0 {
-			tellBumped(out, done.Revision)
-			same += fmt.Sprintf(" --bump-revision %d --mark-compacted", bump)
-		}
-		_, err = fmt.Fprintf(out, "Other members get the same state with: --history %s %s\n",
-			history.History, same)
-		return err
+		fmt.Fprintln(b.stderr, "An object is corrupt or missing. Retrying with older full backups.")
+		return r.restore(b, whole, at, out)
 	})
+}
+
+// oldestBase makes archive.ListFrom start with the oldest full backup.
+const oldestBase = 1
+
+func (r *bucketRestore) restore(b openBucket, history *archive.Catalog, at offline.Moment,
+	out io.Writer) error {
+	shipped, stop := watched(b, history)
+	done, left, err := atrest.RestoreShipped(r.founding, shipped, at)
+	stop()
+	if err != nil {
+		return err
+	}
+	if at.Revision != 0 && left.Index < history.End().Index {
+		fmt.Fprintf(b.stderr, "Note: changes to users, roles, authentication and leases have no "+
+			"revision. Any made after the write of revision %d are not restored.\n", at.Revision)
+	}
+	fmt.Fprintf(out, "%s holds member %x of cluster %x.\nIt has history %s up to %v.\n",
+		r.founding.DataDir, uint64(done.Member), done.Cluster, history.History, left)
+	if r.founding.RevisionBump > 0 {
+		tellBumped(out, done.Revision)
+	}
+	_, err = fmt.Fprintf(out, "Other members get the same state with: %s\n",
+		r.sameState(history, at.Revision, left.Index))
+	return err
+}
+
+// sameState returns the flags that pin the restored state, even if the bucket still grows.
+func (r *bucketRestore) sameState(c *archive.Catalog, revision int64, entry uint64) string {
+	flags := fmt.Sprint("--to-entry ", entry)
+	if revision != 0 { // that may be within an entry
+		flags = fmt.Sprint("--to-revision ", revision)
+	}
+	if bump := r.founding.RevisionBump; bump > 0 {
+		flags += fmt.Sprintf(" --bump-revision %d --mark-compacted", bump)
+	}
+	return "--history " + c.History + " " + flags
 }

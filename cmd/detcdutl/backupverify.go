@@ -3,13 +3,14 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/atrest"
-	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/offline"
 )
@@ -20,27 +21,30 @@ func backupVerifyCommand(p *printing) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "verify URL",
 		Short: "Read all backups in a bucket, replay them, and compare the hashes",
-		Long: `Read all backups in a bucket, or one --history. The log is replayed from each base to the
-next, and the state is compared with the leader's after each object. Nothing is changed.
+		Long: `Read all backups in a bucket, or one --history. The log is replayed from each full backup to
+the next, and the state hash is compared with the leader's after each object. Nothing is changed.
 
-This needs about as much memory as a member. Large values go to a temporary file, in $TMPDIR.
+This needs about as much memory as a member. Large values go to temporary files in $TMPDIR.
 
-The exit code is 1 if an object is bad, if one is missing that the newest moment needs, or if the
-bucket can't be read. A gap that a base follows is shown, and is no error. The formats are simple
-and json.`,
+The exit code is 1 if an object is corrupt, if one is missing that the latest state needs, or if
+the bucket can't be read. A gap followed by a full backup is shown, but is not an error.
+Output formats: simple, json.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			// A format that can't be printed is refused before the work, which may take hours.
 			if err := (&printing{io.Discard, p.format}).print(show.Told("", nil)); err != nil {
 				return err
 			}
-			return from.with(args[0], func(b *bucket.Bucket, all []*archive.Catalog) error {
+			return from.with(args[0], 0, c.ErrOrStderr(), func(b openBucket, all []*archive.Catalog) error {
 				if len(all) == 0 {
 					return errNoBackups(b)
 				}
 				var verdicts []verdict
 				for _, history := range all {
-					replayed, err := atrest.VerifyShipped(watched(b, history, c.ErrOrStderr()))
+					shipped, stop := watched(b, history)
+					replayed, err := atrest.VerifyShipped(shipped)
+					stop()
+					warnIfOverdue(b.stderr, history)
 					verdicts = append(verdicts, verdictOn(history, replayed, err))
 				}
 				return tellVerdicts(p, b, verdicts)
@@ -50,6 +54,29 @@ and json.`,
 	from.readingFlags(c.Flags())
 	return c
 }
+
+// warnIfOverdue warns if the log has continued for hours after the daily full backup was due.
+func warnIfOverdue(stderr io.Writer, c *archive.Catalog) {
+	const interval, grace = 24 * time.Hour, 2 * time.Hour
+	if len(c.Bases) == 0 {
+		return
+	}
+	base := c.Bases[len(c.Bases)-1]
+	log := c.Chain(base.Index)
+	due := slices.IndexFunc(log, func(o archive.Object) bool {
+		return o.Time().Sub(base.Time()) > interval
+	})
+	if due >= 0 && c.End().Time().Sub(log[due].Time()) > grace {
+		fmt.Fprintf(stderr, "Warning: history %s has had no full backup since %v. "+
+			"The leader's server log says why.\n", c.History, base.Point)
+	}
+}
+
+// repairAdvice works because a new leader lists the bucket, and uploads whatever the latest state
+// lacks: the entries if it still has them, or else a full backup.
+const repairAdvice = "If the cluster is running, move any corrupt objects out of the bucket, then " +
+	"restart the leader. It makes the latest state restorable again. " +
+	"See docs/backup-restore.md#verify-backups"
 
 // verdict is what came of reading a history. Its spans are those that are left without Bad.
 type verdict struct {
@@ -92,13 +119,16 @@ func (v *verdict) faults() (lines []string) {
 }
 
 // tellVerdicts prints what can be restored. What is wrong is its error.
-func tellVerdicts(p *printing, b *bucket.Bucket, verdicts []verdict) error {
+func tellVerdicts(p *printing, b openBucket, verdicts []verdict) error {
 	var text strings.Builder
 	var faults []string
 	for _, v := range verdicts {
 		v.write(&text)
 		fmt.Fprintf(&text, "  replay   had the leader's hash at %s\n", count(v.Hashes, "point"))
 		faults = append(faults, v.faults()...)
+	}
+	if slices.ContainsFunc(verdicts, func(v verdict) bool { return len(v.Bad) > 0 || v.Beyond != nil }) {
+		faults = append(faults, repairAdvice)
 	}
 	if len(faults) == 0 {
 		text.WriteString("All objects are in order.\n")

@@ -64,8 +64,12 @@ func (e *UnreachableError) Error() string {
 	if e.After.Index > 0 {
 		text += fmt.Sprintf(". The first after it is %v: give --to-entry %d", e.After, e.After.Index)
 	}
+	if !e.Wanted.Time.IsZero() && e.Before.Index > 0 && e.After.Index+e.Missing == 0 &&
+		len(e.Bad) == 0 {
+		text += ". That is the last upload: if the cluster was idle afterwards, no write is missing"
+	}
 	if e.Before.Index == 0 && e.After.Index == 0 {
-		text += ". There is no base to begin with"
+		text += ". There is no full backup to start from"
 	}
 	return text
 }
@@ -121,6 +125,9 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 		if err == nil {
 			return r.machine, r.point(), r.checkServed(at)
 		} else if !errors.As(err, &one) {
+			return nil, archive.Point{}, err
+		}
+		if err := r.space.discard(); err != nil {
 			return nil, archive.Point{}, err
 		}
 		bad = append(bad, one)
@@ -207,12 +214,13 @@ type shippedReplay struct {
 	// differs is the first of the objects in a row, up to the last one, after which the leader had
 	// another hash than the replay. A later hash that is equal shows that the leader was wrong.
 	differs *ObjectError
+	space   *reclaimer
 }
 
 func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*shippedReplay, error) {
-	r := &shippedReplay{Shipped: s, unixMs: base.UnixMs}
+	r := &shippedReplay{Shipped: s, unixMs: base.UnixMs, space: newReclaimer(outside)}
 	return r, s.read(base, func(in io.Reader) (err error) {
-		if r.machine, err = statemachine.RestoreWith(in, format.Newest, outside); err != nil {
+		if r.machine, err = r.space.load(in, outside); err != nil {
 			return err
 		}
 		if history := r.machine.Shipping().History; r.point() != base.Point || history != base.History {
@@ -304,7 +312,7 @@ func (r *shippedReplay) apply(e *raftpb.Entry, in archive.Object, at Moment) err
 	if err := applyDecoded(r.machine, e, envelope, cmp.Or(at.Revision, math.MaxInt64)); err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
 	}
-	return r.machine.Shrink()
+	return r.space.shrink(r.machine)
 }
 
 // Begin makes the state of a moment that of a new cluster, and says where the old one is left.

@@ -59,12 +59,10 @@ func (s *Shipped) Verify(means Means) (Replayed, error) {
 // forgetPruned takes what a leader has pruned meanwhile for what it is: objects that are gone, and
 // that come before all which the bucket still begins with.
 func (v *verification) forgetPruned() error {
-	all, err := archive.List(v.Bucket)
-	i := slices.IndexFunc(all, func(c *archive.Catalog) bool { return c.History == v.left.History })
-	if i < 0 || len(all[i].Bases) == 0 {
+	now, err := archive.ListFrom(v.Bucket, v.left.History, 1)
+	if err != nil || len(now.Bases) == 0 {
 		return err
 	}
-	now := all[i]
 	pruned := func(o archive.Object) bool {
 		switch o.Kind {
 		case archive.Base:
@@ -109,10 +107,13 @@ func (v *verification) judge(err error) error {
 
 // replayFrom replays from the first of some bases to the second. Only one state is in memory.
 func (v *verification) replayFrom(c *tool, bases []archive.Object) error {
-	values := &replay{tool: c, scratch: scratch{create: c.ports.Scratch}}
-	defer values.scratch.close()
+	outside, free, err := c.scratchValues()
+	if err != nil {
+		return err
+	}
+	defer free()
 	base := bases[0]
-	r, err := v.load(base, values.outside())
+	r, err := v.load(base, outside)
 	if err != nil {
 		return v.judge(err)
 	}

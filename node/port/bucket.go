@@ -11,6 +11,9 @@ import (
 //
 // Names have slashes between their parts. How an object is stored, compressed or encrypted, is the
 // bucket's matter: callers see the names and the bytes that they have put.
+//
+// An error is transient unless it wraps ErrNotExist, ErrGarbled, or an error whose method
+// Permanent() returns true, such as for denied access.
 type Bucket interface {
 	// Put stores what write writes, and returns how many bytes that takes in the bucket. It calls
 	// write at most once, in the caller's goroutine, and returns its error, wrapped or not. Nobody

@@ -40,6 +40,9 @@ func (s *Store) AddBase(chain uint32, f *KeyValue, c Change, compacted int64) *V
 // AddEvent is Put for a store that is being built. f are the fields of c.KV.
 func (s *Store) AddEvent(chain uint32, f *KeyValue, c Change, compacted int64) *Version {
 	p, v := s.keep(chain, f, c)
+	if s.values.BuildDeltas {
+		s.replacedBy(chain, v, f.Mod)
+	}
 	s.link(chain, p, v, compacted)
 	return v
 }

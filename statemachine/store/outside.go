@@ -43,6 +43,8 @@ type Outside struct {
 	// bytes.
 	WriteAging func(*Aging) ([]Piece, error)
 	History    int64
+	// BuildDeltas makes Store.Replaced report versions while a machine is built, too.
+	BuildDeltas bool
 	// Fits, unless nil, is told Machine.Memory again and again while a machine is built. Its error
 	// ends that.
 	Fits func(bytes int64) error

@@ -1,0 +1,53 @@
+package archive
+
+import (
+	"slices"
+
+	"github.com/detcd/detcd/node/port"
+)
+
+// Histories returns the names of the histories in a bucket. It skips over their objects.
+func Histories(b port.Bucket) (names []string, err error) {
+	for after := ""; ; {
+		found := ""
+		err := b.List("", after, func(name string, _ int64) bool {
+			if o, ours := Parse(name); ours {
+				found = o.History
+			}
+			return found == ""
+		})
+		if err != nil || found == "" {
+			return names, err
+		}
+		names = append(names, found)
+		after = found + "/z" // sorts after every Kind
+	}
+}
+
+// ListFrom returns the catalog of one history, starting with the last full backup at or before an
+// entry, or else with the oldest one. Entry 0 lists everything.
+//
+// Skipping the older log also skips the delete markers that pruning leaves in a versioned bucket.
+func ListFrom(b port.Bucket, history string, entry uint64) (c *Catalog, err error) {
+	c = &Catalog{History: history}
+	if c.Bases, err = list(b, history, Base, 0, every); err != nil {
+		return nil, err
+	}
+	if c.Etcds, err = list(b, history, Etcd, 0, every); err != nil {
+		return nil, err
+	}
+	for len(c.Bases) > 1 && c.Bases[1].Index <= entry {
+		c.Bases = c.Bases[1:]
+	}
+	from := uint64(0)
+	if entry > 0 && len(c.Bases) > 0 {
+		from = c.Bases[0].Index + 1
+	}
+	if c.Logs, err = list(b, history, Log, from, every); err != nil {
+		return nil, err
+	}
+	for _, objects := range [][]Object{c.Bases, c.Logs, c.Etcds} {
+		slices.SortStableFunc(objects, byEnd)
+	}
+	return c, nil
+}

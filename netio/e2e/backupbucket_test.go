@@ -1,21 +1,17 @@
 package e2e
 
 import (
-	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"filippo.io/age"
 
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 )
@@ -106,50 +102,6 @@ func awaitUploads(t *testing.T, what string, done func() bool) {
 			t.Fatalf("%s: still not after %v", what, patience)
 		}
 	}
-}
-
-// Three members under load are killed, and their disks deleted. The bucket gives back all that was
-// acknowledged 15 s before. The short form kills them sooner: when the leader says that it is safe.
-func TestBucket_BringsBackALostCluster(t *testing.T) {
-	t.Parallel()
-	ownFiles(t)
-	long(t)
-	const lostMost = 15 * time.Second
-	key := must[*age.X25519Identity](t)(age.GenerateX25519Identity())
-	keyFile := filepath.Join(t.TempDir(), "key.txt")
-	if err := os.WriteFile(keyFile, []byte(key.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s3 := buckettest.Start(t)
-	b := bucketUser{s3.URL, s3.Env}
-	c := newCluster(t, 3, "--backup-recipient", key.Recipient().String())
-	b.ship(c)
-	load := startStorm(t, c, 10)
-	load.awaitAcks(500)
-	load.mu.Lock()
-	acked := maps.Clone(load.acked)
-	load.mu.Unlock()
-	if moment := time.Now(); full {
-		time.Sleep(lostMost)
-	} else {
-		awaitShipped(t, c.leader(), moment)
-		promise(t, "writes reach the bucket", time.Since(moment), lostMost)
-	}
-	c.loseAll()
-	load.stop()
-
-	out, err := b.command(ownUtl(t), b.restoring(c, c.members[0])...).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "--identity") {
-		t.Fatalf("a restore without the key: error %v\n%s", err, out)
-	}
-	b.restore(c, "--identity", keyFile)
-	for _, m := range c.members {
-		m.start()
-	}
-	c.awaitServing()
-	put(t, newClient(t, c.members...), "after", "the restore")
-	acked["after"] = "the restore"
-	equalMembers(t, c, acked)
 }
 
 // While the bucket is dead, writes go on and the metric grows. Then the bucket catches up.

@@ -46,7 +46,7 @@ func (p *pair) interrupt() {
 	p.shadow.Story.Say("the operator interrupts the promotion")
 	away := p.chance.Duration(time.Second, 30*time.Second)
 	p.resumesAt = p.now() + away
-	if p.chance.Permille(300) {
+	if p.chance.Permille(500) {
 		p.restartShadow()
 	} else if p.healed && away > p.deadline+15*time.Second {
 		p.after(away-time.Second, away-time.Second, func() {
@@ -79,7 +79,7 @@ func (p *pair) thawUnobserved() {
 	p.revive()
 	p.after(time.Second, 3*time.Second, p.liftAlarm)
 	p.after(away, away, func() {
-		if !p.theirs.frozen && p.chance.Permille(800) {
+		if !p.theirs.frozen && p.chance.Permille(650) {
 			markSpoiled.Hit()
 			p.spoiled = began
 			for _, s := range p.source.Seats {
@@ -90,7 +90,8 @@ func (p *pair) thawUnobserved() {
 	})
 }
 
-// renewed is the last renewal that one life of a member has applied.
+// renewed is the last renewal that one life of a member has applied, and when it last applied one
+// as the leader.
 type renewed struct {
 	count uint64
 	at    time.Duration
@@ -98,7 +99,10 @@ type renewed struct {
 
 func (p *pair) noteRenewal(m *cluster.Process, f *statemachine.Following) {
 	if r := cluster.Local[renewed](m); r.count != f.Promotion.Renewals {
-		*r = renewed{f.Promotion.Renewals, p.now()}
+		r.count = f.Promotion.Renewals
+		if s := m.Member.Status(); s.Leader == s.ID {
+			r.at = p.now()
+		}
 	}
 	if f.Phase == statemachine.Frozen {
 		p.frozen = max(p.frozen, f.Promotion.Began)

@@ -93,7 +93,7 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 		leader.StartSoon()
 	case phase.Promoting() && p.whim(40):
 		p.command(inspectpb.ShadowCommand_ABORT, 0)
-	case phase.Promoting() && p.whim(80):
+	case phase.Promoting() && p.whim(80), phase == statemachine.Freezing && p.whim(200):
 		p.interrupt()
 	case (phase == statemachine.Frozen && runs == 0 || revivable) && p.whim(350):
 		p.thawUnobserved()

@@ -91,8 +91,8 @@ func (l *Leader) watch(endpoint string, head int64, done func(error)) {
 		from = head
 	}
 	// A copy is compared as soon as it is whole.
-	if version := l.statuses[endpoint].GetVersion(); l.compacted == from+1 && dropsDeletions(version) &&
-		f.Phase != statemachine.Copying {
+	version := l.statuses[endpoint].GetVersion()
+	if l.compacted == from+1 && dropsDeletions(version) && f.Phase != statemachine.Copying {
 		done(errApart(fmt.Sprintf("the source has compacted to revision %d, which the shadow "+
 			"lacks, and of which etcd %s keeps no deletions", l.compacted, version)))
 		return

@@ -63,7 +63,7 @@ func (l *Leader) obstacles(answers map[string]*pb.StatusResponse) (why []string)
 			add("source member %s is unreachable: start it, or remove it from the source", describe(m))
 		case f.Users.Enabled && !atLeast(r.GetVersion(), 5, 36):
 			add("etcd %s may skip permission checks in a freeze: upgrade it to 3.5.36 or later, or "+
-				"stop the clients and migrate with a snapshot (docs/migration.md)", r.GetVersion())
+				"stop the clients and use docs/migration.md#migrate-by-snapshot", r.GetVersion())
 		}
 		_, alarms := alarmsOf(r)
 		for _, alarm := range alarms {

@@ -104,7 +104,7 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 		}
 	case phase == statemachine.Frozen && runs == 0 && p.whim(400):
 		p.meddle()
-	case revivable && p.whim(300):
+	case revivable && p.whim(600):
 		p.revive()
 	case runs >= 0:
 		p.stopIfFrozen(p.source.Seats[runs])

@@ -11,15 +11,15 @@ playground: ## build the playground into ./dist/playground (needs Node)
 	cat "$$($(GO) env GOROOT)/lib/wasm/wasm_exec.js" > $(PLAYGROUND)/public/wasm_exec.js
 	cd $(PLAYGROUND) && npm ci --no-progress --loglevel=error && npx tsc --noEmit && npx vite build --logLevel=error && node test/bounds.mjs
 
-playground-serve: playground ## show it at a local port
+playground-serve: playground ## serve the playground on a local port
 	cd $(PLAYGROUND) && npx vite preview
 
-playground-test: ## play its scenes in Chromium, and compare it with the native program
+playground-test: ## test the playground's scenes in Chromium against the native simulator
 	@if command -v npm >/dev/null || [ -n "$$CI" ]; then \
 		$(MAKE) --no-print-directory playground && node --test --test-reporter=spec $(PLAYGROUND)/test/page.test.mjs; \
 	else echo "The playground is neither built nor tried: npm is missing."; fi
 
-playground-record: ## make its recordings anew, when the code has outgrown them
+playground-record: ## regenerate the playground's recordings
 	$(GO) run ./cmd/detcd-playground record
 
 .PHONY: playground playground-serve playground-test playground-record

@@ -11,9 +11,22 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdmain"
 )
 
+const usage = `detcd-proxy contains etcd's proxies. detcd runs it for these commands.
+
+Usage:
+
+  detcd grpc-proxy start [flags]
+    Start a gRPC proxy, which coalesces watches and caches serializable reads.
+
+  detcd gateway start [flags]
+    Start a TCP proxy, which forwards connections to the members.
+
+Add --help after start to list the flags.
+`
+
 func main() {
 	if len(os.Args) < 2 || !slices.Contains([]string{"grpc-proxy", "gateway"}, os.Args[1]) { // with anything else, etcd's server would start
-		fmt.Fprintln(os.Stderr, "usage: detcd grpc-proxy start [flags]\n       detcd gateway start [flags]\n--help after start lists the flags.")
+		fmt.Fprint(os.Stderr, usage)
 		os.Exit(2)
 	}
 	etcdmain.Main(os.Args)

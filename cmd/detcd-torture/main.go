@@ -22,6 +22,15 @@ import (
 	"github.com/detcd/detcd/cmd/internal/parse"
 )
 
+const usage = `Usage: detcd-torture [flags]
+
+Run a cluster of real processes on loopback, inject faults under load, and check
+linearizability, availability and resource usage. Each seed writes a report to -dir.
+The exit code is 0 if all seeds pass, 1 if one fails, and 2 for a usage error.
+
+Flags:
+`
+
 // options are the command line.
 type options struct {
 	server    cluster.Program
@@ -65,25 +74,31 @@ func torture(ctx context.Context, args []string, out, errs io.Writer) (code int)
 func parseOptions(args []string, errs io.Writer) (o options, err error) {
 	flags := flag.NewFlagSet("detcd-torture", flag.ContinueOnError)
 	flags.SetOutput(errs)
+	flags.Usage = func() {
+		fmt.Fprint(errs, usage)
+		flags.PrintDefaults()
+	}
 	server := flags.String("server", "detcd",
-		"the server's `binary`, with detcdutl or etcdutl beside it")
-	old := flags.String("old", "", "an earlier `binary`, from which the cluster is upgraded")
+		"server `binary` to test; detcdutl or etcdutl must be in the same directory")
+	old := flags.String("old", "", "older server `binary` to start with, for a rolling upgrade "+
+		"under load")
 	etcd := flags.String("etcd", "",
-		"stock etcd's `binary`: errors that it does not give are failures")
-	flags.Uint64Var(&o.seed, "seed", 1, "draws the set-up, the faults and the clients")
-	flags.IntVar(&o.seeds, "seeds", 1, "how many seeds from that one on share the time")
+		"reference etcd `binary`; client errors that only -server returns fail the run")
+	flags.Uint64Var(&o.seed, "seed", 1, "first seed; it selects the cluster setup, faults and "+
+		"clients")
+	flags.IntVar(&o.seeds, "seeds", 1, "number of consecutive seeds to run")
 	flags.Var(parse.DurationFlag(&o.length, 10*time.Minute), "for",
-		"the `duration` of the whole run")
+		"total `duration`, divided among the seeds")
 	flags.StringVar(&o.dir, "dir", filepath.Join("tmp", "torture"),
-		"the `directory` for data, logs and reports: on the disk that is to be tried")
+		"`directory` for data, logs and reports; needs 10 GB of free space")
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
 	switch {
 	case flags.NArg() > 0:
-		return o, fmt.Errorf("%q is no flag: -help lists them", flags.Arg(0))
+		return o, fmt.Errorf("unexpected argument %q: see -help", flags.Arg(0))
 	case o.seeds < 1 || o.length <= 0:
-		return o, errors.New("-seeds and -for must be more than 0")
+		return o, errors.New("-seeds and -for must be positive")
 	}
 	o.length /= time.Duration(o.seeds)
 	if o.server, err = cluster.Identify(*server); err != nil {

@@ -26,9 +26,9 @@ func TestTorture_RefusesWrongCommandLines(t *testing.T) {
 	refused(t, "-server: name the binary of a server", missing)
 	refused(t, "not defined: -sead", missing, "-sead=1")
 	refused(t, `invalid value "10" for flag -for`, missing, "-for=10")
-	refused(t, `"1h" is no flag`, missing, "1h")
-	refused(t, "must be more than 0", missing, "-seeds=0")
-	refused(t, "must be more than 0", missing, "-for=0s")
+	refused(t, `unexpected argument "1h"`, missing, "1h")
+	refused(t, "must be positive", missing, "-seeds=0")
+	refused(t, "must be positive", missing, "-for=0s")
 }
 
 func TestOnlyKnown_FindsWhatOnlyDetcdGives(t *testing.T) {

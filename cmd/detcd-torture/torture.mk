@@ -12,13 +12,13 @@ $(TORTURE): FORCE
 FOR ?= 10m
 
 # SEED has its default in sim.mk. Its SEEDS is for thousands of simulated runs.
-torture: $(TORTURE) ## real processes, rough clients and faults (FOR=1h SEED=N; also SEEDS, RACE=1, SERVER, OLD, ETCD, DIR)
+torture: $(TORTURE) ## inject faults into real processes under load (FOR=1h SEED=N; SEEDS, RACE=1, SERVER, OLD, ETCD, DIR)
 	$(TORTURE)/detcd-torture -server="$(or $(SERVER),$(TORTURE)/detcd)" -for=$(FOR) -seed=$(SEED) \
 	  $(if $(filter-out file,$(origin SEEDS)),-seeds=$(SEEDS)) \
 	  $(if $(OLD),-old="$(OLD)") $(if $(ETCD),-etcd="$(ETCD)") $(if $(DIR),-dir="$(DIR)")
 
 # This seed has three members, TLS, users, all ways in and all that is rude, and begins with a storm.
-torture-test: $(TORTURE) ## a minute of it
+torture-test: $(TORTURE) ## run the torture test for one minute
 	$(TORTURE)/detcd-torture -server=$(TORTURE)/detcd -for=1m -seed=1183
 
 .PHONY: torture torture-test

@@ -11,7 +11,7 @@ import (
 func (o options) validateBackups(cfg *server.Config) error {
 	for _, name := range []string{"backup-keep", "backup-recipient", "backup-metadata-credentials"} {
 		if cfg.BackupTo == "" && o[name].from != fromDefault {
-			return fmt.Errorf("--%s needs --backup-to: without it no backups are made", name)
+			return fmt.Errorf("--%s needs --backup-to: without it, backups are disabled", name)
 		}
 	}
 	return server.CheckBackups(cfg)

@@ -25,7 +25,7 @@ func (o options) offer(d chart.Defaults) error {
 		if err != nil {
 			return err
 		}
-		d.Warn("the configuration file of the chart's image is read: " + d.File)
+		d.Warn("loaded the Helm chart's configuration file: " + d.File)
 		for _, w := range warnings {
 			d.Warn(w)
 		}
@@ -45,10 +45,10 @@ func (o options) offer(d chart.Defaults) error {
 		switch {
 		case d.Settings[variable] == "" && (opt == nil || !opt.protects()):
 		case opt == nil && chart.Guards(variable):
-			return fmt.Errorf("%s seems to be about who gets in, but names no setting that there is. The member does not start without what was asked for: "+
-				"take the variable away, or give the flag that does it (see --help)", variable)
+			return fmt.Errorf("%s looks like a security setting, but matches no flag: unset it, "+
+				"or use the equivalent flag (see --help)", variable)
 		case opt == nil:
-			d.Warn(variable + " has no effect: it names no setting that there is")
+			d.Warn(variable + " has no effect: unknown setting")
 		case opt.from == fromCommandLine:
 			d.Warn(fmt.Sprintf("environment variable %s is shadowed by the flag --%s", variable, opt.name))
 		default:

@@ -71,7 +71,7 @@ func TestChart_WhatComesFirst(t *testing.T) {
 			t.Errorf("--%s is %s, not %s", flag, o.text(flag), want)
 		}
 	}
-	if all := strings.Join(warnings, "\n"); len(warnings) != 4 || !strings.Contains(all, "is read: "+file) || !strings.Contains(all, "no-such-key") ||
+	if all := strings.Join(warnings, "\n"); len(warnings) != 4 || !strings.Contains(all, "configuration file: "+file) || !strings.Contains(all, "no-such-key") ||
 		!strings.Contains(all, "ETCD_CFG_NO_SUCH has no effect") || !strings.Contains(all, "ETCD_CFG_MAX_REQUEST_BYTES is shadowed") {
 		t.Errorf("warnings:\n%s", all)
 	}

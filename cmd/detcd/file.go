@@ -91,7 +91,8 @@ func (o options) parseFile(path string) (warnings []string, err error) {
 	for _, key := range sortedKeys(keys) {
 		if _, nested := sections[key]; !nested {
 			if section, inside := insideOnly(key); inside {
-				warnings = append(warnings, fmt.Sprintf("unknown key in %s: %s (it belongs into the section %s)", path, key, section))
+				warnings = append(warnings, fmt.Sprintf("unknown key in %s: %s (it belongs in "+
+					"the section %s)", path, key, section))
 				continue
 			}
 			w, err := o.fromFile(path, key, key, keys[key])
@@ -175,7 +176,7 @@ func wrap(path, key string, err error) error {
 // assignWords sets a flag from a list in a file. Its words are kept as they are, commas in them, too.
 func (o *option) assignWords(list []any) error {
 	if o.kind != kindList && o.kind != kindURLs {
-		return errors.New("one value is expected, not a list")
+		return errors.New("expected a single value, not a list")
 	}
 	words := make([]string, len(list))
 	for i, v := range list {
@@ -223,7 +224,7 @@ func fileValue(k kind, value any) (string, error) {
 			return time.Duration(v).String(), nil
 		}
 	case map[any]any:
-		return "", errors.New("one value is expected, not a section")
+		return "", errors.New("expected a single value, not a section")
 	}
 	return fmt.Sprint(value), nil
 }
@@ -233,7 +234,8 @@ func fileValue(k kind, value any) (string, error) {
 func textValue(value any) (string, error) {
 	text, ok := value.(string)
 	if !ok {
-		return "", fmt.Errorf("text is expected, but YAML reads what is written there as %v; put it in quotes", value)
+		return "", fmt.Errorf("expected a string, but YAML parses the value as %v; put it in "+
+			"quotes", value)
 	}
 	return text, nil
 }

@@ -165,7 +165,7 @@ func oneOf(v string, valid ...string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("invalid value %q, valid ones are %s", v, strings.Join(valid, ", "))
+	return fmt.Errorf("invalid value %q, valid values are %s", v, strings.Join(valid, ", "))
 }
 
 // parseURLs reads a comma-separated list of URLs to listen on or to be reached at: schemes http and https with host and
@@ -323,10 +323,12 @@ func (o options) judge() (warnings []string, err error) {
 // judgeAuth names what etcd passes over in silence.
 func (o options) judgeAuth() (warnings []string) {
 	if kind, _, more := strings.Cut(o.text("auth-token"), ","); more && kind != "jwt" {
-		warnings = append(warnings, "--auth-token=simple takes no options, and they have no effect: how long such a token lasts is --auth-token-ttl")
+		warnings = append(warnings, "--auth-token=simple takes no options, so they have no "+
+			"effect: set the token lifetime with --auth-token-ttl")
 	}
 	if cost := o.integer("bcrypt-cost"); cost < 4 || cost > 31 {
-		warnings = append(warnings, fmt.Sprintf("--bcrypt-cost=%d is not between 4 and 31; it is taken as 10", cost))
+		warnings = append(warnings, fmt.Sprintf("--bcrypt-cost=%d is not between 4 and 31; using "+
+			"10", cost))
 	}
 	return warnings
 }

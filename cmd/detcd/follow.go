@@ -15,16 +15,15 @@ func (o options) validateFollow(cfg *server.Config) error {
 	for _, name := range []string{"follow-cacert", "follow-cert", "follow-key", "follow-user",
 		"follow-password-file", "follow-compare-interval"} {
 		if len(cfg.Follow) == 0 && o[name].from != fromDefault {
-			return fmt.Errorf("--%s needs --follow: without it this cluster is no shadow", name)
+			return fmt.Errorf("--%s needs --follow: set both, or neither", name)
 		}
 	}
 	switch {
 	case strings.Contains(cfg.FollowUser, ":"):
-		return errors.New("--follow-user takes a name alone: put the password into a file, and give " +
-			"--follow-password-file")
+		return errors.New("--follow-user must not contain a password: use --follow-password-file")
 	case cfg.FollowCompare == 0:
-		return errors.New("--follow-compare-interval is 0, and a shadow always compares: give a time " +
-			"such as 10m")
+		return errors.New("--follow-compare-interval is 0, but hash comparison cannot be " +
+			"disabled: set a duration such as 10m")
 	}
 	return server.CheckFollow(cfg)
 }

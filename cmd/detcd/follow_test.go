@@ -32,7 +32,7 @@ func TestFollowFlags_AreRefusedWithoutTheirSecrets(t *testing.T) {
 		"URL number 2 is not like":          {one + ",http://127.0.0.1"},
 		"has a user in it":                  {"--follow=http://root:HIDDEN@127.0.0.1:1"},
 		"is named twice":                    {one + ",http://127.0.0.1:1"},
-		"takes a name alone":                {one, "--follow-user=root:HIDDEN"},
+		"must not contain a password":                {one, "--follow-user=root:HIDDEN"},
 		"give both --follow-user":           {one, "--follow-user=root"},
 		"can't read --follow-password-file": {one, "--follow-user=root", "--follow-password-file=HIDDEN"},
 		"is empty":                          {one, "--follow-user=u", "--follow-password-file=" + empty},

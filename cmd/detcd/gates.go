@@ -17,14 +17,15 @@ type gate struct {
 
 // Gates as of etcd 3.7. AllAlpha and AllBeta stand for all gates of a stage.
 var gates = []gate{
-	{"AllAlpha", false, "what is behind alpha gates is fixed here, or not there yet"},
-	{"AllBeta", false, "what is behind beta gates is fixed here"},
+	{"AllAlpha", false, "set each alpha gate by name"},
+	{"AllBeta", false, "beta features are not configurable"},
 	{"CompactHashCheck", false, ""},
-	{"FastLeaseKeepAlive", true, "a renewal never waits for anything but the leader's proof that it still leads"},
+	{"FastLeaseKeepAlive", true, "a lease renewal waits only for the leader to confirm its " +
+		"leadership"},
 	{"InitialCorruptCheck", false, ""},
-	{"LeaseCheckpoint", false, "remaining lease times are always kept through the log"},
-	{"LeaseCheckpointPersist", false, "remaining lease times are always kept through the log"},
-	{"PriorityRequest", false, "urgent messages always overtake others"},
+	{"LeaseCheckpoint", false, "remaining lease TTLs are always checkpointed"},
+	{"LeaseCheckpointPersist", false, "remaining lease TTLs are always checkpointed"},
+	{"PriorityRequest", false, "administrative requests always have priority"},
 	{"SetMemberLocalAddr", false, ""},
 	{"StopGRPCServiceOnDefrag", false, "defragmentation does not interrupt the service"},
 	{"TxnModeWriteWithSharedBuffer", true, noBackend},

@@ -254,7 +254,7 @@ func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Co
 			giveBackStart()
 		}
 		if err := notifySystemd(os.Getenv("NOTIFY_SOCKET")); err != nil {
-			logger.Warn("failed to tell systemd that the server is ready", zap.Error(err))
+			logger.Warn("failed to notify systemd of readiness", zap.Error(err))
 		}
 		protector.Run(pacing)
 	}()
@@ -264,24 +264,26 @@ func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Co
 			return closeRemovedPod(s, signals, logger)
 		}
 		if errors.Is(err, node.ErrRemoved) {
-			logger.Warn("the member has been permanently removed from the cluster; it stops. To bring the machine back, add it as a new member with an "+
-				"empty data directory", zap.String("data-dir", cfg.DataDir), zap.Error(err)) // the error knows whether the disk was lost
+			logger.Warn("the member has been permanently removed from the cluster; shutting "+
+				"down. To rejoin, add it as a new member with an empty data directory",
+				zap.String("data-dir", cfg.DataDir), zap.Error(err)) // the error knows whether the disk was lost
 			break
 		}
 		if errors.Is(err, node.ErrDiffers) && !cfg.RepairFromPeers {
-			logger.Error("the member serves no clients any more, and only says how it is; stop it to heal it", zap.Error(err))
+			logger.Error("the member is quarantined and serves only status requests; stop it and "+
+				"repair it (docs/corruption.md)", zap.Error(err))
 			s.Quarantine()
 			logger.Info("received signal; shutting down", zap.String("signal", (<-signals).String()))
 			_ = s.Close(expired())
 			return exitOK
 		}
 		// The member is stopped already: after a failed disk nothing more may be written or promised.
-		what := "the member failed and stops"
+		what := "the member failed; shutting down"
 		if errors.Is(err, node.ErrBootstrapped) {
-			what = "the member does not start: its data is not here"
+			what = "the member cannot start: its data is missing"
 		}
 		if errors.Is(err, node.ErrFollowFlag) {
-			what = "the member does not start: its flags do not fit its cluster"
+			what = "the member cannot start: --follow does not match the cluster's state"
 		}
 		fields := []zap.Field{zap.Error(err)}
 		var bug *driver.Bug
@@ -302,7 +304,7 @@ func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Co
 		}
 	}()
 	if err := s.Close(ctx); err != nil {
-		logger.Warn("stopped without finishing all", zap.Error(err))
+		logger.Warn("graceful shutdown did not complete", zap.Error(err))
 	}
 	return exitOK
 }

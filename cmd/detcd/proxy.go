@@ -22,8 +22,9 @@ func isProxy(args []string) bool {
 func runProxy(args, environ []string, stderr io.Writer) int {
 	path, err := findProxy()
 	if err != nil {
-		fmt.Fprintf(stderr, "detcd %s needs the program %s, which is neither beside detcd nor in the PATH. The packages, the archives and the image have it; "+
-			"`go install github.com/detcd/detcd/cmd/%s@latest` makes it.\n", args[0], proxyProgram, proxyProgram)
+		fmt.Fprintf(stderr, "detcd %s requires %s in detcd's directory or in PATH. Install it "+
+			"from a package or archive, or run `go install "+
+			"github.com/detcd/detcd/cmd/%s@latest`.\n", args[0], proxyProgram, proxyProgram)
 		return exitFailed
 	}
 	code, err := replaceBy(path, args, environ)

@@ -27,7 +27,8 @@ func retained(text string) (r node.Retained, err error) {
 		case errTime != nil && errSize == nil && size > 0 && size < 1<<62 && r.Bytes == 0:
 			r.Bytes = size
 		default:
-			return r, fmt.Errorf("--retain-log=%q: it takes a time such as 24h, a size such as 10GiB, or both: 24h,10GiB", text)
+			return r, fmt.Errorf("--retain-log=%q: expected a duration (24h), a size (10GiB), or "+
+				"both (24h,10GiB)", text)
 		}
 	}
 	return r, nil

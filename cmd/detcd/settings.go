@@ -82,7 +82,8 @@ func (o options) settings() (cfg server.Config, notes []string, err error) {
 		return cfg, notes, err
 	}
 	if cfg.PeerTLS.Auto && cfg.PeerTLS.CertFile == "" && (o.is("peer-client-cert-auth") || o.text("peer-trusted-ca-file") != "") {
-		notes = append(notes, "members' certificates are not checked: with --peer-auto-tls each member makes its own, for which no authority vouches")
+		notes = append(notes, "peer certificates are not verified: --peer-auto-tls uses "+
+			"self-signed certificates")
 	}
 	if o.number("bootstrap-defrag-threshold-megabytes") > 0 {
 		notes = append(notes, "Skipping defragmentation") // in etcd's words, which tests wait for: there is never anything to defragment
@@ -137,7 +138,8 @@ func (o options) validate() error {
 	tick, election := o.number("heartbeat-interval"), o.number("election-timeout")
 	switch {
 	case len(o.text("name")) > nameMax:
-		return fmt.Errorf("--name has %d bytes, and may have %d at most", len(o.text("name")), nameMax)
+		return fmt.Errorf("--name is %d bytes long; the maximum is %d",
+			len(o.text("name")), nameMax)
 	case tick == 0:
 		return fmt.Errorf("--heartbeat-interval must be >0 (set to %dms)", tick)
 	case election == 0:

@@ -24,7 +24,8 @@ import (
 //	DETCD_E2E_SERVER=/path/to/etcd go test ./cmd/detcd -run AsStock -rewrite
 //
 // testdata/differs.txt lists where detcd answers otherwise, and why.
-var rewrite = flag.Bool("rewrite", false, "ask stock etcd (DETCD_E2E_SERVER) and write its answers to testdata")
+var rewrite = flag.Bool("rewrite", false,
+	"regenerate golden files; the AsStock tests need stock etcd in DETCD_E2E_SERVER")
 
 // Answers to a command line. After exit 1 and exit 2 comes what was said.
 const (

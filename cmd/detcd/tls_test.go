@@ -53,7 +53,7 @@ func TestTLS_EachFlagFindsItsPlace(t *testing.T) {
 				t.Errorf("%s:\n%+v, want\n%+v", c.args, side.got, side.want)
 			}
 		}
-		if warned := strings.Contains(strings.Join(notes, ""), "members' certificates are not checked"); warned != (c.peer.Auto && c.peer.CertFile == "") {
+		if warned := strings.Contains(strings.Join(notes, ""), "peer certificates are not verified"); warned != (c.peer.Auto && c.peer.CertFile == "") {
 			t.Errorf("%s: notes %q", c.args, notes)
 		}
 	}

@@ -3,45 +3,94 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 )
 
 const usage = `Usage:
 
   detcd [flags]
-    Start a server.
-
-  detcd --version
-    Show the version.
-
-  detcd -h | --help
-    Show all flags.
+    Start a member.
 
   detcd --config-file FILE
-    Read the configuration from a YAML file; etcd's flags and variables are then ignored.
-    Those of detcd alone still apply, and must not contradict the file.
-    Durations in the file are integers of nanoseconds, or words such as "10m".
+    Start a member with a YAML configuration file. etcd's flags and environment
+    variables are ignored. detcd-specific ones apply, and must not conflict
+    with the file. Write durations in the file as "10m" or in nanoseconds.
+
+  detcd grpc-proxy start | detcd gateway start
+    Start etcd's gRPC proxy or TCP gateway.
+
+  detcd --version
+    Print the version.
+
+  detcd -h | --help
+    List all flags.
 
 `
 
-// printFlags lists the flags that take effect, then the others with the reason why they do not.
-func printFlags(w io.Writer) {
-	group := ""
-	for i := range table {
-		s := &table[i]
-		if s.group != group {
-			group = s.group
-			fmt.Fprintf(w, "\n%s:\n", group)
+const flagsIntro = `Flags are shown with their defaults. They can also be set in the environment:
+--data-dir is ETCD_DATA_DIR. Packages install docs/ in /usr/share/doc/detcd.
+`
+
+// flagSection is a heading of --help and of the configuration reference.
+type flagSection struct {
+	title string
+	flags []spec
+}
+
+// flagSections groups the flags. Those without effect come last, so that they hide no others.
+func flagSections() (all []flagSection) {
+	ignored := flagSection{title: "Accepted for compatibility"}
+	for _, group := range groups {
+		section := flagSection{title: group}
+		for _, s := range table {
+			switch {
+			case s.group != group:
+			case s.fate == effective:
+				section.flags = append(section.flags, s)
+			default:
+				ignored.flags = append(ignored.flags, s)
+			}
 		}
-		fmt.Fprintf(w, "  --%s '%s'\n", s.name, s.def)
-		switch {
-		case s.alias != "":
-			fmt.Fprintf(w, "    Older spelling of --%s.\n", s.alias)
-		case s.fate == moot:
-			fmt.Fprintf(w, "    Accepted without effect: %s.\n", s.help)
-		case s.fate == missing:
-			fmt.Fprintf(w, "    Only the default is accepted: %s.\n", s.help)
-		default:
-			fmt.Fprintf(w, "    %s\n", s.help)
+		all = append(all, section)
+	}
+	return append(all, ignored)
+}
+
+// description says what a flag does, or why it does nothing.
+func (s *spec) description() string {
+	switch {
+	case s.alias != "":
+		return "Alias of --" + s.alias + "."
+	case s.fate == moot:
+		return "No effect: " + s.help + "."
+	case s.fate == missing:
+		return "Only the default is accepted: " + s.help + "."
+	}
+	return s.help
+}
+
+// printFlags lists all flags in the layout of etcd's --help.
+func printFlags(w io.Writer) {
+	fmt.Fprint(w, flagsIntro)
+	for _, section := range flagSections() {
+		fmt.Fprintf(w, "\n%s:\n", section.title)
+		for _, s := range section.flags {
+			fmt.Fprintf(w, "  --%s '%s'\n", s.name, s.def)
+			printWrapped(w, s.description())
 		}
 	}
+}
+
+// printWrapped indents a paragraph and wraps it for a terminal or a man page.
+func printWrapped(w io.Writer, text string) {
+	const indent, width = "   ", 80
+	line := indent
+	for word := range strings.FieldsSeq(text) {
+		if line != indent && len(line)+1+len(word) > width {
+			fmt.Fprintln(w, line)
+			line = indent
+		}
+		line += " " + word
+	}
+	fmt.Fprintln(w, line)
 }

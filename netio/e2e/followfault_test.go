@@ -197,7 +197,7 @@ func TestFollow_FlagsThatDoNotFitEndTheMember(t *testing.T) {
 		if state := m.awaitExit(time.Minute); state.ExitCode() != 1 {
 			t.Errorf("the member ends with %v", state)
 		}
-		if err := m.says("its flags do not fit its cluster", advice); err != nil {
+		if err := m.says("--follow does not match the cluster's state", advice); err != nil {
 			t.Error(err)
 		}
 	}

@@ -19,12 +19,12 @@ BINARY_TARGETS := linux/amd64 linux/arm64 darwin/arm64 windows/amd64
 .DEFAULT_GOAL := help
 
 help: ## list the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  %-18s %s\n", $$1, $$2}'
 
 build: ## build the binaries into ./bin
 	$(PURE) $(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/...
 
-run: ## start one member on 127.0.0.1:2379, data in ./default.etcd (ARGS="--flag …" for more)
+run: ## start one member on 127.0.0.1:2379, data in ./default.etcd (ARGS="--flag ...")
 	$(PURE) $(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/detcd ./cmd/detcd
 	exec $(BIN)/detcd $(ARGS)
 
@@ -32,7 +32,7 @@ run: ## start one member on 127.0.0.1:2379, data in ./default.etcd (ARGS="--flag
 SUITE := tests
 
 # tee stands outside of none-left: a leftover process would keep the pipe open.
-test: ## all that CI runs; ends with a list of what failed, leftover processes included
+test: ## run the checks, unit tests, race detector and simulator; list failures and leaked processes
 	@+out=$$(mktemp -d) || exit 1; trap 'rm -r "$$out"' EXIT; \
 	{ $(MAKE) --no-print-directory none-left RUN="$(MAKE) --no-print-directory $(SUITE)" 2>&1 && touch "$$out/passed"; } | tee "$$out/log"; \
 	[ -e "$$out/passed" ] || { awk -f .ci/failures.awk "$$out/log"; exit 1; }
@@ -51,13 +51,13 @@ none-left:
 	for i in $$(seq $(PATIENCE)); do left=$$(holders); [ -n "$$left" ] || break; sleep 1; done; rm "$$mark"; \
 	if [ -n "$$left" ]; then echo "these processes were started here, and had not ended:"; for p in $$left; do ps -o pid= -o args= -p $$p; kill -9 $$p; done; code=1; fi; exit $$code
 
-check: ## format, vet, staticcheck, import arrows, API compatibility, the types for every system
+check: ## check formatting, vet, staticcheck, import rules, API compatibility and types on all platforms
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "not gofmt-clean:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 	$(GO) test . -systems
 
-cross: ## build the binaries for every system that is promised
+cross: ## cross-compile the binaries for all supported platforms
 	@for t in $(BINARY_TARGETS); do echo "build the binaries for $$t"; GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcd && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcdctl && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcdutl && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcd-proxy || exit 1; done
 
 # The rooms that meet real disks, networks and processes. The others give the same answer every time. The one that takes longest, and mostly waits, begins.
@@ -71,7 +71,7 @@ AGAIN := $(GO) tool gotestsum --format standard-quiet --rerun-fails=1 --rerun-fa
 # `check` has vetted everything. go test would vet again, and for the race detector all dependencies, too.
 VETTED := -vet=off
 
-unit: ## tests of all packages, end-to-end tests included, without the simulator's seeds
+unit: ## run the unit and end-to-end tests, without the simulator's seeds
 	@$(MAKE) --no-print-directory -j2 unit-rest unit-real
 
 unit-rest:
@@ -81,10 +81,10 @@ unit-real: # they mostly wait
 	@[ -n "$$DETCD_WEED" ] || command -v weed >/dev/null || echo "SeaweedFS is missing (weed, or DETCD_WEED=/path/to/weed): backups are tried against a fake of S3 within the process."
 	$(AGAIN) --packages="$(REAL)" -- $(VETTED) -timeout 20m
 
-e2e: ## the end-to-end tests alone (E2E=full for the long forms; SERVER=/path/to/etcd asks the same of stock etcd)
+e2e: ## run the end-to-end tests (E2E=full for long variants, SERVER=/path/to/etcd to test etcd)
 	DETCD_E2E=$(E2E) DETCD_E2E_SERVER=$(SERVER) $(GO) test -count=1 -timeout 40m ./netio/e2e
 
-runbooks: stock-etcd ## all runbooks of docs/ on three members, also interrupted, with etcd 3.4 to 3.7 (RUNBOOK=regexp of tests)
+runbooks: stock-etcd ## test the runbooks in docs/ on three members, with etcd 3.4 to 3.7 (RUNBOOK=regexp)
 	DETCD_RUNBOOKS=all STOCK_ETCD="$(abspath $(STOCK_ETCD))" ETCD_VERSIONS="$(ETCD_VERSIONS)" \
 		$(GO) test $(VETTED) -count=1 -timeout 60m -run '$(RUNBOOK)' ./cmd/internal/runbook
 
@@ -95,7 +95,7 @@ KUBE_PACKAGE := kubernetes-server=1.34.3
 # How many megabytes etcd has when the API server moves from it.
 KUBE_MB ?= 50
 
-kube-test: ## undo a deletion, and move from etcd, under a real API server; some minutes (KUBE_BIN=DIR with its programs, KUBE_MB=1000)
+kube-test: ## test undo and migration under a real kube-apiserver (KUBE_BIN=DIR, KUBE_MB=1000)
 	@test -x "$(KUBE_BIN)/kube-apiserver" -a -x "$(KUBE_BIN)/kube-controller-manager" -a -x "$(KUBE_BIN)/kube-scheduler" || { \
 		echo "$(KUBE_BIN) lacks kube-apiserver, kube-controller-manager or kube-scheduler. Name their directory with KUBE_BIN=DIR, or get them:"; \
 		echo "    micromamba create -y -p $(abspath $(BIN))/kubernetes-server -c conda-forge $(KUBE_PACKAGE)"; exit 1; } >&2
@@ -108,13 +108,13 @@ AT_REST := '^Test(Recover|Verify|Refusals|RepairFromPeers|RestoreBackup|Runbooks
 PASSIVE := ./statemachine ./node/watch ./node/values
 STARTING = $$(grep -lE 'go func|\.Go\(' $(PASSIVE:%=%/*_test.go) | xargs sed -n 's/^func \(Test[^(]*\)(.*/\1/p' | paste -s -d '|' -)
 
-race: ## the concurrent parts under the race detector
+race: ## run the concurrent packages under the race detector
 	$(GO) test -race $(VETTED) -timeout 6m -run "^($(STARTING))$$" $(PASSIVE)
 	$(AGAIN) --packages="./netio/driver/... ./netio/transport/... ./netio/door/... ./netio/server/..." -- -race $(VETTED) -timeout 6m -skip $(AT_REST)
 
 FUZZTIME ?= 30m
 
-fuzz: ## let Go's fuzzer try the connection code (HTTP/2, then gRPC) and the decoder of values, for FUZZTIME each
+fuzz: ## fuzz HTTP/2, gRPC and the value decoder, for FUZZTIME each
 	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./node/http2
 	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./node/rpc
 	$(GO) test -run '^$$' -fuzz FuzzRead -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./decode
@@ -123,21 +123,21 @@ fuzz: ## let Go's fuzzer try the connection code (HTTP/2, then gRPC) and the dec
 INTERLEAVED := ./interleave/... ./statemachine ./node/values ./node/serve ./netio/driver ./netio/transport
 SCHEDULES   ?= 0
 
-interleave: ## orders in which goroutines may go on, by seed (SCHEDULES=100000 of each scenario; 0: some seconds of each)
+interleave: ## explore goroutine interleavings (SCHEDULES=100000 per scenario; 0 runs a few seconds each)
 	$(GO) vet -tags detcd_interleave $(INTERLEAVED)
 	$(GO) test -tags detcd_interleave $(VETTED) -count=1 -run Interleave $(INTERLEAVED) -schedules=$(SCHEDULES)
 
 # The page for browsers. What is built of it is committed, so that programs build with Go alone.
 PAGE := netio/ui/page
 
-ui: ## build the page for browsers again (needs Node)
+ui: ## rebuild the web UI (needs Node)
 	cd $(PAGE) && npm ci --no-progress && npm run build
 
-ui-test: ui-check ## try the page in Chromium, on a cluster of three members
+ui-test: ui-check ## test the web UI in Chromium against three members
 	$(GO) test $(VETTED) -count=1 -v -timeout 5m -run TestUI_ ./netio/e2e
 
 # Also installs what the page's tests need, which `make unit` runs. Without Node both are left out, but not in CI.
-ui-check: ## is the page that is committed what is built of its sources?
+ui-check: ## check that the committed web UI bundle matches its sources
 	@cd $(PAGE); if command -v npm >/dev/null && npm ci --no-progress --loglevel=error; then \
 		out=$$(mktemp -d); npx tsc --noEmit && npx vite build --logLevel=error --outDir="$$out/dist" && diff -rq ../dist "$$out/dist"; code=$$?; rm -r "$$out"; \
 		[ $$code = 0 ] || echo "netio/ui/dist is not what its sources make: see above, or run make ui"; exit $$code; \
@@ -151,7 +151,7 @@ include bench/bench.mk
 include deploy/deploy.mk
 include netio/processtest/stock/stock.mk
 
-clean: ## remove what was built and what tests left
+clean: ## remove build and test output
 	rm -rf $(BIN) tmp dist/playground
 
 .PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e runbooks kube-test race fuzz interleave ui ui-test ui-check clean

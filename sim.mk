@@ -6,20 +6,20 @@ SEEDS     ?= 1000
 WASM_SEEDS ?= 3 17 32 41
 JS_EXEC   := $(shell $(GO) env GOROOT)/lib/wasm/go_js_wasm_exec
 
-sim: ## run one seed (SEED=42)
+sim: ## simulate one seed (SEED=42)
 	$(GO) test ./sim -seed=$(SEED)
 
-sim-test: ## the fixed set of seeds, natively
+sim-test: ## simulate the fixed set of seeds
 	$(GO) test $(VETTED) ./sim
 
 # Go's allocator with code for each size makes long runs some percent faster.
 # Empty where Go does not know it.
 FAST_ALLOC = $(shell GOEXPERIMENT=sizespecializedmalloc $(GO) env GOEXPERIMENT 2>/dev/null)
 
-soak: ## many seeds on all cores (SEEDS=1000); those that reach rare marks are kept in tmp/rare-seeds
+soak: ## simulate many seeds on all cores (SEEDS=1000); save those with rare coverage in tmp/rare-seeds
 	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run -pgo=auto ./cmd/detcd-sim -seeds=$(SEEDS) -rare=tmp/rare-seeds
 
-sim-profile: ## profile the simulator anew, for the compiler: long runs are some percent faster with it
+sim-profile: ## regenerate the simulator's PGO profile
 	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run ./cmd/detcd-sim -batch -seeds=400 -profile=cmd/detcd-sim/default.pgo >/dev/null
 
 # `go run` keeps what it has linked, as `go build` does not.
@@ -33,7 +33,7 @@ $(BIN)/wasm: FORCE
 sim-wasm: $(BIN)/wasm ## run one seed natively, in wasip1 under wazero, and in js under node (SEED=42)
 	@$(MAKE) --no-print-directory sim-wasm-compare WASM_SEEDS="$(SEED)"
 
-sim-wasm-test: $(BIN)/wasm ## compare the fingerprints of some seeds on the three platforms
+sim-wasm-test: $(BIN)/wasm ## check that native, wasip1 and js runs have the same fingerprints
 	@$(MAKE) --no-print-directory sim-wasm-compare
 
 sim-wasm-compare:
@@ -47,12 +47,12 @@ sim-wasm-compare:
 	    if [ "$${o#* }" = "$$n" ]; then echo "$${o%% *} the same"; else \
 	      echo "$$o"; echo "seed $$s differs; write traces with -trace on both and compare them: detcd-sim diff A B"; exit 1; fi; done; done
 
-canary: ## a build with a planted bug, which the simulator must catch
+canary: ## check that the simulator catches a planted bug
 	@if out=$$($(GO) run -tags canary ./cmd/detcd-sim -seeds=100 2>&1); then echo "the canary was not caught: the checks check nothing"; exit 1; \
 	elif seed=$$(echo "$$out" | grep -m1 'result=FAILED'); then echo "canary: ok, the planted bug was caught ($${seed%% *})"; \
 	else echo "$$out"; echo "the canary failed for another reason"; exit 1; fi
 
-mutants: ## put known bugs back, one at a time; each must be caught. Writes sim/mutants/score.txt
+mutants: ## reintroduce known bugs and check that each is caught; writes sim/mutants/score.txt
 	$(GO) run ./sim/mutants -alone=40 -score=sim/mutants/score.txt $(MUTANTS)
 
 PKG ?= ./statemachine ./node/wal ./node/snapshot ./node/watch ./node/lessor ./node/call

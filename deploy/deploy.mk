@@ -1,7 +1,7 @@
 # What runs detcd elsewhere, and what is released; included by the root Makefile. All of it lands in ./dist, and is the same, to the byte, each time it is made
 # of one commit with one version of Go.
 
-.PHONY: e2e-kube deploy-test monitoring-test binaries shares archives packages packages-test image release release-tag
+.PHONY: e2e-kube deploy-test monitoring-test binaries shares dist-docs archives packages packages-test image release release-tag
 
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' netio/build/build.go)
 ETCD_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/call/cluster.go)
@@ -17,7 +17,7 @@ HOSTARCH := $(shell $(GO) env GOHOSTARCH)
 HOST    := $(DIST)/linux-$(HOSTARCH)
 ARCHIVED := $(LINUX:$(DIST)/%=%) $(filter-out linux-%,$(subst /,-,$(BINARY_TARGETS)))
 
-deploy-test: monitoring-test ## the files in deploy/, with what Kubernetes, docker compose, Prometheus and Grafana read them with, and what makes packages and images
+deploy-test: monitoring-test ## test the manifests, alerts, dashboards and release tooling in deploy/
 	$(GO) test ./deploy
 	cd deploy/compose && $(GO) vet . && $(GO) test .
 	cd deploy/kubernetes && $(GO) vet . && $(GO) test .
@@ -25,14 +25,14 @@ deploy-test: monitoring-test ## the files in deploy/, with what Kubernetes, dock
 	cd deploy/release && $(GO) vet ./... && $(GO) test -count=1 ./...
 
 # The tests read files of other modules, which Go's cache of results does not look at. promtool is built without what finds servers in clouds.
-monitoring-test: ## alerts and dashboards (builds promtool: some minutes for the first time)
+monitoring-test: ## test the alerts and dashboards (the first run builds promtool)
 	cd deploy/monitoring && $(GO) vet . && $(GO) test -count=1 . && GOFLAGS="$(GOFLAGS) -tags=remove_all_sd" $(GO) tool promtool test rules alerts_test.yaml
 
 # The versions of kube-apiserver that are built, each in a module of its own. Each takes up to an hour of a processor the first time.
 KUBE := 1.36 1.37
 APISERVERS := $(CURDIR)/$(BIN)/kubernetes
 
-e2e-kube: ## kube-apiserver on detcd, with TLS, one member and three (KUBE=1.37 for one of the versions; SERVER=/path/to/etcd asks the same of stock etcd)
+e2e-kube: ## test kube-apiserver on detcd with TLS (KUBE=1.37 for one version, SERVER=/path/to/etcd to test etcd)
 	$(GO) build -o $(BIN)/ ./cmd/detcd
 	@mkdir -p $(APISERVERS); for v in $(KUBE); do echo "build kube-apiserver $$v"; cd $(CURDIR)/deploy/kubernetes/e2e/apiserver-$$v && \
 		$(GO) build -ldflags "-X k8s.io/component-base/version.gitVersion=$$($(GO) list -m -f '{{.Version}}' k8s.io/kubernetes)" -o $(APISERVERS)/kube-apiserver-$$v k8s.io/kubernetes/cmd/kube-apiserver || exit 1; done
@@ -48,26 +48,38 @@ shares: $(HOST)
 	@for shell in bash zsh fish; do mkdir -p $(DIST)/share/$$shell && for p in detcdctl detcdutl; do \
 		$(HOST)/$$p completion $$shell > $(DIST)/share/$$shell/$$p || exit 1; done; done
 
-packages: $(LINUX) shares ## .deb and .rpm, with a systemd service (ARCHES="amd64 arm64")
+# Messages name pages by their path in the repository, so packages and archives keep that layout.
+DOCS := README.md CHANGELOG.md SECURITY.md LICENSE docs/*.md docs/*.png deploy/README.md \
+	deploy/alerts.yaml deploy/grafana/*.json deploy/kubeadm/*.yaml deploy/kubernetes/*.yaml \
+	deploy/systemd/detcd.* $(addprefix deploy/compose/,.env certificates.sh compose.yaml)
+
+dist-docs:
+	@rm -rf "$(DIST)/doc" && mkdir -p "$(DIST)/doc"
+	@cp --parents $(DOCS) "$(DIST)/doc"
+	@chmod -R u=rwX,go=rX "$(DIST)/doc"
+	@find "$(DIST)/doc" -exec touch -d @$(SOURCE_DATE_EPOCH) {} +
+
+packages: $(LINUX) shares dist-docs ## build the .deb and .rpm packages (ARCHES="amd64 arm64")
 	cd deploy/release && for arch in $(ARCHES); do for form in deb rpm; do \
 		ARCH=$$arch VERSION="$(PACKAGED)" DIST=$(DIST) SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) \
 		$(GO) tool nfpm package --config nfpm.yaml --packager $$form --target $(DIST) || exit 1; done; done
 
-image: $(LINUX) ## two container images, detcd's and a stand-in for etcd's, for `docker load` (PUSH=REPOSITORY and PUSH_ETCD=REPOSITORY push them)
+image: $(LINUX) ## build the detcd and etcd-compatible images for `docker load` (PUSH=REPOSITORY, PUSH_ETCD=REPOSITORY)
 	cd deploy/release && $(GO) run ./image -version $(VERSION) -etcd-version $(ETCD_VERSION) -commit "$(COMMIT)" -created $(SOURCE_DATE_EPOCH) \
 		-push "$(PUSH)" -push-etcd "$(PUSH_ETCD)" -out $(DIST) $(foreach a,$(ARCHES),$(a)=$(DIST)/linux-$(a))
 
-packages-test: ## run the image's files, and compose.yaml where docker is there; install, run and purge the .deb on a copy of this system (as root)
+packages-test: ## test the images, compose.yaml and the .deb in an isolated copy of this system (needs root)
 	$(MAKE) --no-print-directory image packages ARCHES=$(HOSTARCH)
 	deploy/release/try.sh $(DIST) $(VERSION) "$(PACKAGED)" $(HOSTARCH)
 
-archives: $(ARCHIVED:%=$(DIST)/%)
-	@for t in $(ARCHIVED); do echo "detcd_$(VERSION)_$$t.tar.gz" && cp LICENSE README.md $(DIST)/$$t/ && tar -C $(DIST) --sort=name --mtime=@$(SOURCE_DATE_EPOCH) --owner=0 --group=0 --numeric-owner \
+archives: $(ARCHIVED:%=$(DIST)/%) dist-docs ## build a .tar.gz of the binaries and docs for each platform
+	@for t in $(ARCHIVED); do echo "detcd_$(VERSION)_$$t.tar.gz" && rm -rf "$(DIST)/$$t/docs" "$(DIST)/$$t/deploy" && \
+		cp -Rp $(DIST)/doc/. $(DIST)/$$t/ && tar -C $(DIST) --sort=name --mtime=@$(SOURCE_DATE_EPOCH) --owner=0 --group=0 --numeric-owner \
 		--transform 's|^[^/]*|detcd-$(VERSION)|' -c $$t | gzip -9n > $(DIST)/detcd_$(VERSION)_$$t.tar.gz || exit 1; done
 
 # The files in deploy/ name the image by the version in the source. So a release must have that one.
 release-tag:
 	@[ "$(TAG)" = "v$(VERSION)" ] || { echo "the tag is $(TAG), but netio/build/build.go says $(VERSION): change the version there, and tag that commit" >&2; exit 1; }
 
-release: packages image archives ## all of these and an archive for each system, with checksums
+release: packages image archives ## build the packages, images and archives, with checksums
 	cd $(DIST) && sha256sum *.deb *.rpm *.tar *.tar.gz > SHA256SUMS && cat SHA256SUMS

@@ -1,4 +1,4 @@
-# Three members with TLS on one machine, to try things out. First make the certificates: ./certificates.sh
+# A three-member test cluster with mTLS on one machine. Run ./certificates.sh first.
 # The image is not public yet: build it with `make image`, and load it (deploy/README.md).
 #
 #   docker compose up -d

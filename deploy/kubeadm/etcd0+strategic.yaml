@@ -1,16 +1,16 @@
-# kubeadm puts detcd in etcd's place with this patch: copy it into a directory and name that.
+# This patch makes kubeadm run detcd instead of etcd. Copy it into a directory, and run:
 #
-#   kubeadm init --patches DIRECTORY          (and so for join and upgrade)
+#   kubeadm init --patches DIRECTORY          (likewise for join and upgrade)
 #
 # The image is not public yet: build it with `make image`, and load it (deploy/README.md).
-# It has the programs under etcd's names, too, and detcd takes the flags that kubeadm gives. All else stays as kubeadm writes it.
-# A node that has etcd's data: see docs/migration.md first.
+# It also has the binaries under etcd's names, so kubeadm's command and flags stay unchanged.
+# If the node already has etcd data, read docs/migration.md first.
 apiVersion: v1
 kind: Pod
 metadata:
   name: etcd
 spec:
-  # By default the image runs as a user who can't read kubeadm's keys.
+  # The image's default user cannot read kubeadm's private keys.
   securityContext:
     runAsUser: 0
     runAsGroup: 0

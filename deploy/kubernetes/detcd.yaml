@@ -1,10 +1,10 @@
-# Three members in a namespace of your choice:
+# A three-member cluster, for any namespace:
 #
 #   kubectl apply -n my-namespace -f detcd.yaml
 #
 # The image is not public yet: build it with `make image`, and load it (deploy/README.md).
-# Clients in the cluster ask http://detcd-client:2379. There is no TLS, and no authentication until you switch it on: docs/security.md.
-# Keys and small values are in memory: docs/sizing.md says how much of it to give.
+# Clients connect to http://detcd-client:2379. TLS and authentication are off: see docs/security.md.
+# Keys and small values must fit in memory: see docs/sizing.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,7 +12,7 @@ metadata:
   labels: &labels
     app.kubernetes.io/name: detcd
 spec:
-  # A name for each member. It must exist before the member is ready, or the members would not find each other.
+  # Headless service. Members need each other's DNS names before they can become ready.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: *labels
@@ -39,7 +39,7 @@ metadata:
   labels: &labels
     app.kubernetes.io/name: detcd
 spec:
-  # Of three members one may be away.
+  # Three members keep quorum with one unavailable.
   maxUnavailable: 1
   selector:
     matchLabels: *labels
@@ -52,9 +52,9 @@ metadata:
     app.kubernetes.io/name: detcd
 spec:
   serviceName: detcd
-  # More members are first added with `detcdctl member add`: see docs/maintenance.md.
+  # Run `detcdctl member add` before scaling up: see docs/maintenance.md.
   replicas: 3
-  # No member is ready before a majority is there.
+  # Readiness requires quorum, so the pods must start together.
   podManagementPolicy: Parallel
   selector:
     matchLabels: *labels
@@ -102,7 +102,7 @@ spec:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}
             - {name: metrics, containerPort: 2381}
-          # A member that reads a large state from its disk has ten minutes for it.
+          # Allow ten minutes to load a large data set.
           startupProbe:
             httpGet: {path: /livez, port: metrics}
             periodSeconds: 5

@@ -1,4 +1,4 @@
-# A backup of the cluster in detcd.yaml each hour, kept for a week. docs/backup-restore.md says how to restore one.
+# Hourly snapshots of the cluster in detcd.yaml, kept for a week. See docs/backup-restore.md.
 # The image is not public yet: build it with `make image`, and load it (deploy/README.md).
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -40,7 +40,7 @@ spec:
             - name: save
               image: ghcr.io/detcd/detcd:0.2.0-dev
               command: [/usr/local/bin/detcdctl]
-              # The name of the pod holds the minute of the schedule.
+              # The pod name includes the scheduled time, so file names are unique.
               args: [snapshot, save, /snapshots/$(POD_NAME).db]
               env:
                 - name: POD_NAME
@@ -53,7 +53,7 @@ spec:
                 capabilities: {drop: [ALL]}
               volumeMounts: &mounts
                 - {name: snapshots, mountPath: /snapshots}
-          # Old backups go only when a new one is there.
+          # Old snapshots are deleted only after a new one is saved.
           containers:
             - name: prune
               image: busybox:1.37

@@ -10,8 +10,8 @@ priority: optional
 maintainer: The detcd authors <https://github.com/detcd/detcd>
 description: |
   Replicated key-value store with the etcd v3 API.
-  The server detcd as a systemd service, the command line detcdctl, and
-  detcdutl for data directories.
+  Includes the detcd server with a systemd unit, the detcdctl client,
+  the detcdutl offline tool, and the manual.
 vendor: detcd
 homepage: https://github.com/detcd/detcd
 license: Apache-2.0
@@ -41,6 +41,7 @@ contents:
   - {src: "${DIST}/share/zsh/detcdutl", dst: /usr/share/zsh/site-functions/_detcdutl, expand: true, packager: rpm, file_info: {mode: 0644}}
   - {src: "${DIST}/share/fish/detcdctl", dst: /usr/share/fish/vendor_completions.d/detcdctl.fish, expand: true, file_info: {mode: 0644}}
   - {src: "${DIST}/share/fish/detcdutl", dst: /usr/share/fish/vendor_completions.d/detcdutl.fish, expand: true, file_info: {mode: 0644}}
+  - {src: "${DIST}/doc", dst: /usr/share/doc/detcd, type: tree, expand: true}
   - {src: ../../LICENSE, dst: /usr/share/doc/detcd/copyright, file_info: {mode: 0644}}
 scripts:
   postinstall: scripts/postinstall.sh

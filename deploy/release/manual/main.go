@@ -18,8 +18,8 @@ import (
 // pages are the programs, each with its section of the manual and what it is.
 var pages = []struct{ program, section, is string }{
 	{"detcd", "8", "a replicated key-value store with the etcd v3 API"},
-	{"detcdctl", "1", "command line for detcd, and for any server with the etcd v3 API"},
-	{"detcdutl", "1", "works on data directories of detcd while no member runs in them"},
+	{"detcdctl", "1", "command-line client for detcd and etcd"},
+	{"detcdutl", "1", "offline tool for detcd data directories, snapshots and backups"},
 }
 
 func main() {

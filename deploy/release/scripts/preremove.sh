@@ -1,5 +1,5 @@
 #!/bin/sh
-# Stops the service when the package goes for good (dpkg says "remove", rpm how many are left), not when a new one takes its place.
+# Stops the service on removal (dpkg passes "remove", rpm passes 0), but not on upgrade.
 set -e
 case "$1" in
 remove | 0)

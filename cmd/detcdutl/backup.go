@@ -39,7 +39,7 @@ func (s *source) listingFlags(f *pflag.FlagSet) {
 	f.Var(parse.DurationFlag(&s.retryTimeout, 5*time.Minute), "retry-timeout",
 		"how long to retry a request while the bucket is unavailable")
 	f.BoolVar(&s.options.MetadataCredentials, "metadata-credentials", false,
-		"ask the cloud's metadata address for credentials, if there are no others")
+		"fetch credentials from the cloud metadata service if no others are found")
 }
 
 // readingFlags are those of one that reads objects.

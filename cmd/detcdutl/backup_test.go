@@ -74,6 +74,7 @@ func TestBackup_OfARealMember(t *testing.T) {
 	t.Run("moments outside", func(t *testing.T) {
 		mentions(t, unrestored(t, bucket, "--to-revision=8"), "last moment before it", "revision 7 (")
 		mentions(t, unrestored(t, bucket, "--to-time=2001-01-01T00:00:00Z"), "after it is revision 2 (")
+		mentions(t, unrestored(t, bucket, "--to-time=1d"), "after it is revision 2 (")
 		mentions(t, unrestored(t, bucket, "--to-time="+time.Now().Format(time.RFC3339Nano)),
 			"if the cluster was idle")
 	})
@@ -191,9 +192,9 @@ func TestBackup_SaysWhatItNeeds(t *testing.T) {
 		"":                             "has no backups",
 		"--history h":                  "has no backups",
 		"--to-revision 3 --to-entry 4": "only one of",
-		"--to-revision 0":              "names no moment",
-		"--to-revision -1":             "names no moment",
-		"--to-entry 0":                 "names no moment",
+		"--to-revision 0":              "not a valid target",
+		"--to-revision -1":             "not a valid target",
+		"--to-entry 0":                 "not a valid target",
 		"--to-time=":                   "it takes 10m",
 		"--compare-with a":             "--compare-with is for a data directory",
 		"--drop-lost-keys":             "--drop-lost-keys is for a data directory",

@@ -26,14 +26,14 @@ type bucketRestore struct {
 func (r *bucketRestore) flags() *pflag.FlagSet {
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	r.readingFlags(f)
-	f.Uint64Var(&r.entry, "to-entry", 0, "the last `entry` of the log to restore")
+	f.Uint64Var(&r.entry, "to-entry", 0, "target Raft `index`")
 	f.StringVar(&r.founding.Name, "name", "default", "this member's name")
 	f.StringVar(&r.founding.InitialCluster, "initial-cluster", "",
 		"all members of the new cluster, as NAME=URL,... (default: this one alone)")
 	f.StringVar(&r.founding.InitialClusterToken, "initial-cluster-token", "etcd-cluster",
-		"what tells the new cluster from others with the same members")
+		"unique token for the new cluster")
 	f.StringVar(&r.founding.WALDir, "wal-dir", "",
-		"a directory for the write-ahead log, if that is to be apart")
+		"separate WAL directory to create")
 	f.VisitAll(func(flag *pflag.Flag) { flag.Usage = "with a URL: " + flag.Usage })
 	return f
 }
@@ -52,9 +52,10 @@ func (r *bucketRestore) take(f *pflag.FlagSet, how atrest.WindingBack,
 	}
 	switch to := given(f, "to-revision", "to-time", "to-entry"); {
 	case len(to) > 1:
-		return at, errors.New("give only one of --to-revision, --to-time and --to-entry")
+		return at, errors.New("specify only one of --to-revision, --to-time and --to-entry")
 	case len(to) == 1 && at.Revision <= 0 && at.Index == 0 && at.Time.IsZero():
-		return at, fmt.Errorf("--%s names no moment: leave it out for the newest", to[0])
+		return at, fmt.Errorf("--%s is not a valid target: omit it to restore the latest state",
+			to[0])
 	}
 	founding := &r.founding
 	founding.DataDir, founding.RevisionBump = how.DataDir, how.RevisionBump

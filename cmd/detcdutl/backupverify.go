@@ -136,7 +136,8 @@ func tellVerdicts(p *printing, b openBucket, verdicts []verdict) error {
 	err := p.print(show.Told(text.String(),
 		map[string]any{"ok": len(faults) == 0, "histories": verdicts}))
 	if err == nil && len(faults) > 0 {
-		err = fmt.Errorf("the backups in %s are not in order:\n%s", b, strings.Join(faults, "\n"))
+		err = fmt.Errorf("the backups in %s failed verification:\n%s",
+			b, strings.Join(faults, "\n"))
 	}
 	return err
 }

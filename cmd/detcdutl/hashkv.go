@@ -22,12 +22,12 @@ func hashKVCommand(p *printing) *cobra.Command {
 	var drop bool
 	c := &cobra.Command{
 		Use:   "hashkv DIR|FILE",
-		Short: "Show the hash of the keys and their history in a data directory or a backup",
-		Long: `Show the hash of the keys and their history in a data directory, or in a backup that detcd or etcd has sent. It is equal to that of stock etcd with the same history and the same compacted revision.
+		Short: "Print the KV history hash of a data directory or snapshot file",
+		Long: `Print the KV history hash of a data directory, or of a detcd or etcd snapshot file.
+It equals etcd's hash for the same history and compaction revision. The input is not modified.
 
-Of a data directory, entries count of which it is certain that they are committed. Nothing is changed, neither in a directory nor in a file.
-
-Values that are damaged are named. The hash is that of what was stored, so it still equals the other members'.`,
+In a data directory, only entries known to be committed are hashed. Corrupt values are listed on
+stderr. The hash covers them as originally written, so it still matches the other members'.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			state, err := stateIn(args[0], walDir, drop, c.ErrOrStderr()) // the answer is for programs
@@ -45,7 +45,7 @@ Values that are damaged are named. The hash is that of what was stored, so it st
 		},
 	}
 	c.Flags().Int64Var(&revision, "rev", 0, "maximum revision to hash (default: latest revision)")
-	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's directory for the write-ahead log, if that is apart")
+	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
 	dropFlag(c.Flags(), &drop)
 	return c
 }

@@ -85,8 +85,9 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 	f.StringArrayVar(&others, "compare-with", nil, "data directory of another member of etcd's cluster, or a copy; repeatable")
 	f.StringVar(&how.DataDir, "data-dir", "", "data directory to create")
 	f.StringVar(&how.WALDir, "wal-dir", "", "separate WAL directory to create")
-	f.StringVar(&how.Name, "name", "", "this member's name (default: as with etcd)")
-	f.StringVar(&peerURLs, "initial-advertise-peer-urls", "", "this member's peer URLs (default: as with etcd)")
+	f.StringVar(&how.Name, "name", "", "this member's name (default: its name in etcd)")
+	f.StringVar(&peerURLs, "initial-advertise-peer-urls", "",
+		"this member's peer URLs (default: its URLs in etcd)")
 	f.StringVar(&how.InitialCluster, "initial-cluster", "", "all members of the new cluster, as NAME=URL,... (default: this one alone; required if etcd had several)")
 	f.StringVar(&how.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "token that distinguishes the new cluster from others with the same members")
 	_ = errors.Join(c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("from"), c.MarkFlagDirname("data-dir")) // there are such flags

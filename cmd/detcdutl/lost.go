@@ -12,7 +12,7 @@ import (
 // dropFlag lets a command go on where values are lost.
 func dropFlag(f *pflag.FlagSet, drop *bool) {
 	f.BoolVar(drop, "drop-lost-keys", false,
-		"go on where values are damaged: delete their keys, and compact the history that has them")
+		"delete keys whose values are corrupt, and compact the affected history")
 }
 
 // tellLost names each lost value in a line that begins with a word.
@@ -30,6 +30,7 @@ func tellLost(out io.Writer, word string, loss *statemachine.Loss) {
 func tellDropped(out io.Writer, loss *statemachine.Loss) {
 	if loss.Any() {
 		tellLost(out, "DROPPED", loss)
-		fmt.Fprintf(out, "The history before revision %d is compacted, as values of it are lost.\n", loss.Compact)
+		fmt.Fprintf(out, "History before revision %d was compacted, because it contains lost "+
+			"values.\n", loss.Compact)
 	}
 }

@@ -77,14 +77,15 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 	cobra.EnablePrefixMatching = true // as with etcdutl
 	root := &cobra.Command{
 		Use:           name,
-		Short:         "Works on data directories of detcd while no member runs in them.",
+		Short:         "Offline tool for detcd data directories, snapshots and backups.",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 	p := &printing{out: out}
 	flags := root.PersistentFlags()
 	flags.StringVarP(&p.format, "write-out", "w", "simple", "set the output format (fields, json, protobuf, simple, table)")
-	flags.Duration("timeout", 0, "accepted as etcdutl's; a directory that is in use is refused at once")
+	flags.Duration("timeout", 0, "ignored (etcdutl compatibility); a locked directory fails "+
+		"immediately")
 	_ = root.RegisterFlagCompletionFunc("write-out", cobra.FixedCompletions(show.Formats, cobra.ShellCompDirectiveDefault)) // there is such a flag
 	root.AddCommand(
 		verifyCommand(p), walCommand(p), hashKVCommand(p), recoverCommand(out), restoreCommand(out), snapshotCommand(p),
@@ -97,7 +98,7 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 func versionCommand(out io.Writer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "Show the version",
+		Short: "Print the version",
 		Args:  cobra.NoArgs,
 		Run: func(*cobra.Command, []string) {
 			fmt.Fprintln(out, "etcdutl version:", version.Version)
@@ -115,9 +116,10 @@ func completionCommand(name string, out io.Writer) *cobra.Command {
 		"powershell": func(root *cobra.Command) error { return root.GenPowerShellCompletionWithDesc(out) },
 	}
 	return &cobra.Command{
-		Use:                   "completion [bash|zsh|fish|powershell]",
-		Short:                 "Write a script that completes commands in a shell",
-		Long:                  fmt.Sprintf("Write a script that completes commands in a shell. For bash:\n\n  source <(%s completion bash)", name),
+		Use:   "completion [bash|zsh|fish|powershell]",
+		Short: "Generate a shell completion script",
+		Long: fmt.Sprintf("Generate a shell completion script. For bash:\n\n  "+
+			"source <(%s completion bash)", name),
 		DisableFlagsInUseLine: true,
 		ValidArgs:             []string{"bash", "zsh", "fish", "powershell"},
 		Args:                  cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),

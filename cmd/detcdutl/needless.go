@@ -31,13 +31,14 @@ func defragCommand(out io.Writer) *cobra.Command {
 	var dataDir string
 	c := &cobra.Command{
 		Use:   "defrag --data-dir DIR",
-		Short: "Accepted as etcdutl's; there is nothing to defragment",
+		Short: "Do nothing (etcdutl compatibility): detcd needs no defragmentation",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if err := ours(dataDir); err != nil {
 				return err
 			}
-			fmt.Fprintf(out, "There is nothing to defragment in %s: detcd keeps no free space within files. Nothing was changed.\n", dataDir)
+			fmt.Fprintf(out, "There is nothing to defragment in %s: detcd reclaims space "+
+				"automatically. Nothing was changed.\n", dataDir)
 			return nil
 		},
 	}
@@ -49,7 +50,7 @@ func migrateCommand(out io.Writer) *cobra.Command {
 	var dataDir, target string
 	c := &cobra.Command{
 		Use:   "migrate --data-dir DIR --target-version X.Y",
-		Short: "Accepted as etcdutl's; there is nothing to migrate",
+		Short: "Do nothing (etcdutl compatibility): detcd needs no schema migration",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if err := checkTarget(target); err != nil {
@@ -58,13 +59,14 @@ func migrateCommand(out io.Writer) *cobra.Command {
 			if err := ours(dataDir); err != nil {
 				return err
 			}
-			fmt.Fprintf(out, "There is nothing to migrate in %s: the files of detcd are the same for every version of etcd's API. Nothing was changed.\n", dataDir)
+			fmt.Fprintf(out, "There is nothing to migrate in %s: detcd's data format is "+
+				"independent of the etcd version. Nothing was changed.\n", dataDir)
 			return nil
 		},
 	}
 	dataDirFlag(c, &dataDir)
 	c.Flags().StringVar(&target, "target-version", "", `version of etcd, "3.5" or later`)
-	c.Flags().Bool("force", false, "accepted as etcdutl's")
+	c.Flags().Bool("force", false, "ignored (etcdutl compatibility)")
 	_ = c.MarkFlagRequired("target-version") // there is such a flag
 	return c
 }
@@ -85,6 +87,6 @@ func checkTarget(target string) error {
 }
 
 func dataDirFlag(c *cobra.Command, dataDir *string) {
-	c.Flags().StringVar(dataDir, "data-dir", "", "data directory of a member that does not run, or a copy of one")
+	c.Flags().StringVar(dataDir, "data-dir", "", "data directory of a stopped member, or a copy")
 	_ = errors.Join(c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("data-dir")) // there is such a flag
 }

@@ -47,20 +47,22 @@ Runbook: docs/disaster-recovery.md#recover-from-quorum-loss`,
 	}
 	f := c.Flags()
 	f.StringVar(&how.DataDir, "data-dir", "", "data directory of the surviving member")
-	f.StringVar(&how.WALDir, "wal-dir", "", "its WAL directory, if separate")
+	f.StringVar(&how.WALDir, "wal-dir", "", "the member's --wal-dir, if it has one")
 	compareFlag(f, &how.Others)
 	dropFlag(f, &how.DropLost)
 	bumpFlags(f, &how.RevisionBump, &markCompacted, "the recovered data")
 	f.StringSliceVar(&how.KeepMembers, "keep-members", nil,
 		"other members to keep, each as a name, an ID, or NAME=PEER-URL")
-	f.StringSliceVar(&how.PeerURLs, "initial-advertise-peer-urls", nil, "its peer URLs, if they have changed")
+	f.StringSliceVar(&how.PeerURLs, "initial-advertise-peer-urls", nil,
+		"the member's peer URLs, if they have changed")
 	_ = c.MarkFlagRequired("data-dir") // there is such a flag
 	return c
 }
 
 // compareFlag names the directories of other members.
 func compareFlag(f *pflag.FlagSet, others *[]string) {
-	f.StringArrayVar(others, "compare-with", nil, "data directory, or log, of another member of the same cluster, or a copy; may be given again")
+	f.StringArrayVar(others, "compare-with", nil,
+		"another member's data or WAL directory; fail if it has later entries (repeatable)")
 }
 
 // tellRecovered says what was done, and what comes next.
@@ -76,10 +78,11 @@ func tellRecovered(out io.Writer, how *atrest.Recovery, done *offline.Recovered)
 		tellBumped(out, done.Revision+int64(how.RevisionBump))
 	}
 	if n := done.Index - done.Committed; n > 0 {
-		fmt.Fprintf(out, "Of the last entries (%d), the member did not know yet whether they are committed. They count.\n", n)
+		fmt.Fprintf(out, "The last entries (%d) were not yet marked as committed. They were "+
+			"applied.\n", n)
 	}
 	fmt.Fprintf(out, "The data of cluster %x is kept in %s.\n", done.Before, strings.Join(done.Aside, " and "))
-	fmt.Fprintln(out, "Start the member with the flags that it had.")
+	fmt.Fprintln(out, "Start the member with its previous flags.")
 	for _, m := range done.Kept {
 		fmt.Fprintf(out, "Then start %s with an empty data directory, --initial-cluster-state=existing and --initial-cluster=%s. Promote it: detcdctl member promote %x\n",
 			show.Plain(m.Name), show.Plain(done.InitialCluster()), uint64(m.ID))

@@ -29,27 +29,24 @@ func restoreCommand(out io.Writer) *cobra.Command {
 	onlyWithURL := shipped.flags()
 	c := &cobra.Command{
 		Use:   "restore --from DIR|URL --data-dir NEW [--to-revision N | --to-time T]",
-		Short: "Make a data directory that holds what a cluster held at an earlier time",
-		Long: `Make a data directory that holds what a cluster held at an earlier time, also where a compaction came later.
+		Short: "Restore a point in time from a continuous backup or a member's WAL",
+		Long: `Restore a point in time into the data directory of a new cluster. Later compactions do not matter.
 
---from DIR needs --to-revision or --to-time. DIR is the data directory of any member, or a copy of it.
-It stays as it is, and its member may run. How far back it goes is up to the
-member's flag --retain-log. Without that flag there is only what a restart needs, and no time. Where a log is damaged, all before the damage can be had.
+--from URL reads a continuous backup. URL is the members' --backup-to. The default target is the
+latest state. If the bucket has several histories, select one with --history. Run the command once
+per member, with the same --initial-cluster and --initial-cluster-token, and the member's own
+--name and --initial-advertise-peer-urls. The first run prints the flags that give the other
+members the same state. See docs/backup-restore.md.
 
-A member that lags may not have come to that time yet. So take the directory with the latest entries: with --compare-with DIR, once for each other
-directory, the command refuses if another one has later entries.
+--from DIR replays a member's WAL, and requires --to-revision or --to-time. DIR is not modified,
+and its member may be running. The member's --retain-log sets how far back you can go. Without it,
+only recent revisions are available, and --to-time is not. A corrupt WAL can be restored up to the
+corruption. Use the most recent member: --compare-with fails if another directory has later
+entries. The result is a single-member cluster. Start it with the old member's flags and the new
+--data-dir, then add the other members. See docs/undo.md.
 
-The new directory is the start of a new cluster with one member. Start it with the flags that the old member had, but for --data-dir. Then add
-other members to it.
-
---from URL reads the backups in a bucket: the URL is the members' --backup-to. Without a moment it
-restores the newest. Where the bucket has several histories, --history must name one. A cluster of
-several members needs the command once for each, with the same --initial-cluster and
---initial-cluster-token, and the member's own --name and --initial-advertise-peer-urls. The first
-run prints the flags with which the others get the same state.
-
-Clients that go on from before have seen later revisions. With --bump-revision N --mark-compacted the new cluster begins N revisions later,
-and watches from before are told to start over.`,
+Clients may have seen later revisions. --bump-revision N --mark-compacted advances the revision
+by N and compacts the history, so that watchers reload. Always use both for Kubernetes.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if backups, found := backupsAt(how.From); found {
@@ -63,7 +60,7 @@ and watches from before are told to start over.`,
 				return err
 			}
 			if (at == "") == (how.To.Revision == 0) {
-				return errors.New("give either --to-revision or --to-time")
+				return errors.New("specify either --to-revision or --to-time")
 			}
 			if err := checkBump(how.RevisionBump, markCompacted); err != nil {
 				return err
@@ -90,16 +87,18 @@ and watches from before are told to start over.`,
 	}
 	f := c.Flags()
 	f.StringVar(&how.From, "from", "",
-		"data directory of a member, a copy of one, a bucket's URL, or a directory of backups")
+		"backup URL, backup directory, or a member's data directory")
 	f.AddFlagSet(onlyWithURL)
-	f.StringVar(&how.FromWALDir, "from-wal-dir", "", "the directory of that member's write-ahead log, if it is apart and was moved")
-	f.StringVar(&how.DataDir, "data-dir", "", "the data directory to make")
+	f.StringVar(&how.FromWALDir, "from-wal-dir", "",
+		"the source member's separate WAL directory, if it was moved")
+	f.StringVar(&how.DataDir, "data-dir", "", "data directory to create")
 	compareFlag(f, &how.Others)
 	dropFlag(f, &how.DropLost)
-	f.Int64Var(&how.To.Revision, "to-revision", 0, "the `revision` to go back to")
-	f.StringVar(&at, "to-time", "", "the `time` to go back to: "+parse.TimeForms)
-	f.StringSliceVar(&how.PeerURLs, "initial-advertise-peer-urls", nil, "where other members will reach the new one, if that is elsewhere")
-	bumpFlags(f, &how.RevisionBump, &markCompacted, "that point in time")
+	f.Int64Var(&how.To.Revision, "to-revision", 0, "target `revision`")
+	f.StringVar(&at, "to-time", "", "target `time`: "+parse.TimeForms)
+	f.StringSliceVar(&how.PeerURLs, "initial-advertise-peer-urls", nil,
+		"the new member's peer URLs (default: unchanged; with a URL, http://localhost:2380)")
+	bumpFlags(f, &how.RevisionBump, &markCompacted, "the restored data")
 	_, _ = c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir") // there are such flags
 	return c
 }
@@ -108,14 +107,16 @@ and watches from before are told to start over.`,
 func refuseWithDir(onlyWithURL *pflag.FlagSet) (err error) {
 	onlyWithURL.VisitAll(func(f *pflag.Flag) {
 		if f.Changed {
-			err = fmt.Errorf("--%s is for a bucket, and --from is no s3:// or file:// URL", f.Name)
+			err = fmt.Errorf("--%s is for a bucket, but --from is not an s3:// or file:// URL",
+				f.Name)
 		}
 	})
 	return err
 }
 
 func tellBumped(out io.Writer, revision int64) {
-	fmt.Fprintf(out, "The new cluster begins at revision %d. All before that is compacted.\n", revision)
+	fmt.Fprintf(out, "The new cluster begins at revision %d. Earlier revisions are compacted.\n",
+		revision)
 }
 
 // parseTime reads --to-time, and tells the operator how it was understood.

@@ -14,7 +14,7 @@ import (
 )
 
 func snapshotCommand(p *printing) *cobra.Command {
-	c := &cobra.Command{Use: "snapshot <subcommand>", Short: "Look at backups, and restore them"}
+	c := &cobra.Command{Use: "snapshot <subcommand>", Short: "Inspect or restore snapshot files"}
 	c.AddCommand(snapshotStatusCommand(p), snapshotRestoreCommand(p))
 	return c
 }
@@ -22,10 +22,11 @@ func snapshotCommand(p *printing) *cobra.Command {
 func snapshotStatusCommand(p *printing) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status FILE",
-		Short: "Check a backup, and tell what it holds",
-		Long: `Check a backup, and tell what it holds: hash, revision, number of keys, size, and the version of etcd that its form belongs to.
+		Short: "Verify a snapshot file and print its status",
+		Long: `Verify a snapshot file, and print its hash, revision, key count, size and storage version.
 
-The file is one that detcd or etcd has sent ("snapshot save"), or the database of a stopped etcd (member/snap/db). It is only read.`,
+FILE comes from "snapshot save" on detcd or etcd, or is member/snap/db of a stopped etcd.
+It is not modified.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return failure{exitBadArgs, errors.New("snapshot status requires exactly one argument")}
@@ -45,14 +46,14 @@ func snapshotRestoreCommand(p *printing) *cobra.Command {
 	var markCompacted bool
 	c := &cobra.Command{
 		Use:   "restore FILE --data-dir DIR",
-		Short: "Make a data directory of a backup",
-		Long: `Make a data directory of a backup that detcd or etcd has sent. It belongs to a member of a new cluster.
+		Short: "Restore a snapshot file into a new data directory",
+		Long: `Restore a detcd or etcd snapshot file into the data directory of a new cluster.
 
-A cluster of several members needs the command once for each member, with the same file, the same --initial-cluster and
---initial-cluster-token, and the member's own --name and --initial-advertise-peer-urls. Start the members with these flags then.
+Run the command once per member, with the same file, --initial-cluster and --initial-cluster-token,
+and the member's own --name and --initial-advertise-peer-urls. Start the members with these flags.
 
-Clients that go on from before may have seen later revisions than the backup has. With --bump-revision N --mark-compacted
-the new cluster begins N revisions later, and watches from before are told to start over.`,
+Clients may have seen later revisions. --bump-revision N --mark-compacted advances the revision
+by N and compacts the history, so that watchers reload. Always use both for Kubernetes.`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if len(args) != 1 {
 				return failure{exitBadArgs, errors.New("snapshot restore requires exactly one argument")}
@@ -77,15 +78,18 @@ the new cluster begins N revisions later, and watches from before are told to st
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&how.DataDir, "data-dir", "", "the data directory to make (default: NAME.etcd)")
-	f.StringVar(&how.WALDir, "wal-dir", "", "a directory for the write-ahead log, if that is to be apart")
+	f.StringVar(&how.DataDir, "data-dir", "", "data directory to create (default: NAME.etcd)")
+	f.StringVar(&how.WALDir, "wal-dir", "", "separate WAL directory to create")
 	f.StringVar(&how.InitialCluster, "initial-cluster", "default=http://localhost:2380", "all members of the new cluster, as NAME=URL,...")
-	f.StringVar(&how.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "what tells the new cluster from others with the same members")
-	f.StringVar(&peerURLs, "initial-advertise-peer-urls", "http://localhost:2380", "where other members will reach this one")
+	f.StringVar(&how.InitialClusterToken, "initial-cluster-token", "etcd-cluster",
+		"unique token for the new cluster")
+	f.StringVar(&peerURLs, "initial-advertise-peer-urls", "http://localhost:2380",
+		"this member's peer URLs")
 	f.StringVar(&how.Name, "name", "default", "this member's name")
-	f.BoolVar(&how.SkipHashCheck, "skip-hash-check", false, "take a file that has no hash, such as one from a data directory, or another one than it says")
-	bumpFlags(f, &how.RevisionBump, &markCompacted, "the backup")
-	f.Uint64("initial-memory-map-size", 0, "accepted as etcdutl's; nothing is mapped into memory")
+	f.BoolVar(&how.SkipHashCheck, "skip-hash-check", false,
+		"ignore a missing or wrong integrity hash (required for a copy of etcd's member/snap/db)")
+	bumpFlags(f, &how.RevisionBump, &markCompacted, "the snapshot")
+	f.Uint64("initial-memory-map-size", 0, "ignored (etcdutl compatibility)")
 	_ = c.MarkFlagDirname("data-dir") // there are such flags
 	_ = c.MarkFlagDirname("wal-dir")
 	return c
@@ -93,8 +97,10 @@ the new cluster begins N revisions later, and watches from before are told to st
 
 // bumpFlags are the flags of commands by which revisions may go back.
 func bumpFlags(f *pflag.FlagSet, bump *uint64, markCompacted *bool, than string) {
-	f.Uint64Var(bump, "bump-revision", 0, "how many revisions later than "+than+" the new cluster begins")
-	f.BoolVar(markCompacted, "mark-compacted", false, "say that all before the new beginning is compacted; goes with --bump-revision")
+	f.Uint64Var(bump, "bump-revision", 0, "increase the revision of "+than+" by this amount; "+
+		"requires --mark-compacted")
+	f.BoolVar(markCompacted, "mark-compacted", false,
+		"compact at the bumped revision, so that watchers reload; requires --bump-revision")
 }
 
 // checkBump wants both flags or neither, as etcdutl does.

@@ -16,11 +16,12 @@ func verifyCommand(p *printing) *cobra.Command {
 	var dataDir, walDir string
 	c := &cobra.Command{
 		Use:   "verify --data-dir DIR",
-		Short: "Check all of a data directory",
-		Long: `Check all of a data directory: every checksum of the log and of the snapshots, also where no start looks, and that everything fits together. The log is applied, so this needs as much memory as
-the member does. Nothing in the directory is changed.
+		Short: "Check a data directory for corruption",
+		Long: `Verify all checksums in a data directory, and replay the WAL to check consistency.
+This needs as much memory as the member. The directory is not modified.
 
-The exit code is 0 if all is in order, 2 if something is damaged, and 1 if the directory could not be looked at. The output formats are simple and json.`,
+The exit code is 0 if the data is intact, 2 if it is corrupt, and 1 if the check could not run.
+Output formats: simple, json.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			v, err := atrest.Verify(dataDir, walDir)
@@ -37,7 +38,7 @@ The exit code is 0 if all is in order, 2 if something is damaged, and 1 if the d
 		},
 	}
 	dataDirFlag(c, &dataDir)
-	c.Flags().StringVar(&walDir, "wal-dir", "", "its directory for the write-ahead log, if that is apart")
+	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
 	return c
 }
 
@@ -49,7 +50,8 @@ func verifiedText(dataDir string, v *offline.Verified) string {
 	if l := v.Log; l != nil {
 		fmt.Fprintf(&b, "Log: ends with entry %d of term %d; segments: %d, and %d older ones for members that lag\n", l.LastIndex, l.LastTerm, len(l.Segments), len(l.History))
 		if l.TornBytes > 0 {
-			fmt.Fprintf(&b, "     A write of %d bytes was not finished at its end. Nobody was told of it, and the next start removes it\n", l.TornBytes)
+			fmt.Fprintf(&b, "     The WAL ends with a torn write of %d bytes. It was never "+
+				"acknowledged, and is discarded at startup\n", l.TornBytes)
 		}
 	}
 	for _, s := range v.Snapshots {

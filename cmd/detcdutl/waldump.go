@@ -24,7 +24,7 @@ import (
 )
 
 func walCommand(p *printing) *cobra.Command {
-	c := &cobra.Command{Use: "wal", Short: "Look at a write-ahead log"}
+	c := &cobra.Command{Use: "wal", Short: "Inspect the write-ahead log (WAL)"}
 	c.AddCommand(walDumpCommand(p))
 	return c
 }
@@ -34,14 +34,21 @@ func walDumpCommand(p *printing) *cobra.Command {
 	var dataDir, walDir string
 	c := &cobra.Command{
 		Use:   "dump --data-dir DIR",
-		Short: "Show what the log holds, request by request",
-		Long: `Show what the log holds, request by request, and where it ends and why. Nothing in the directory is changed.
+		Short: "Print the requests in the WAL",
+		Long: `Print each request in the WAL with its Raft index and term, and then where the WAL ends.
+With -w json, each record is one object. Password hashes and token keys are omitted.
 
-Each line has the entry's index and term, and what is asked for. With -w json there is an object for each record. Hashes of passwords and keys of tokens are left out.
+--type takes request types, such as put, delete-range, txn or lease-grant, and:
 
-The types are those of the requests, such as put, delete-range, txn or lease-grant; "member" for changes of the members, "raise" for those of the format version,
-"follow" for what a shadow takes over and the steps of its promotion, "empty" for entries without effect;
-and "header", "snapshot", "hardstate", "start" and "settled" for records that are no entries. The exit code is 2 if the log is damaged.`,
+  member   membership changes
+  raise    format version upgrades
+  backup   continuous backup markers
+  follow   replication and promotion of a shadow cluster
+  empty    no-op entries
+  header, snapshot, hardstate, start, settled
+           WAL records that are not Raft entries
+
+The directory is not modified. The exit code is 2 if the WAL is corrupt.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if err := d.check(); err != nil {
@@ -56,12 +63,12 @@ and "header", "snapshot", "hardstate", "start" and "settled" for records that ar
 	}
 	dataDirFlag(c, &dataDir)
 	f := c.Flags()
-	f.StringVar(&walDir, "wal-dir", "", "its directory for the write-ahead log, if that is apart")
-	f.Uint64Var(&d.from, "from", 0, "first entry to show")
-	f.Uint64Var(&d.to, "to", 0, "last entry to show (default: that of the log)")
-	f.StringSliceVar(&d.types, "type", nil, "types to show, with commas between them (default: all)")
-	f.StringVar(&d.key, "key", "", "show only requests that are about this key")
-	f.StringVar(&d.prefix, "prefix", "", "show only requests that are about keys with this prefix")
+	f.StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
+	f.Uint64Var(&d.from, "from", 0, "first Raft index to show")
+	f.Uint64Var(&d.to, "to", 0, "last Raft index to show (default: end of the WAL)")
+	f.StringSliceVar(&d.types, "type", nil, "comma-separated types to show (default: all)")
+	f.StringVar(&d.key, "key", "", "show only requests that access this key")
+	f.StringVar(&d.prefix, "prefix", "", "show only requests that access keys with this prefix")
 	c.MarkFlagsMutuallyExclusive("key", "prefix")
 	return c
 }
@@ -107,7 +114,7 @@ func (d *walDump) check() error {
 	known := typesOfAll()
 	for _, t := range d.types {
 		if !slices.Contains(known, t) {
-			return fmt.Errorf("there is no type %q; the types are %s", t, strings.Join(known, ", "))
+			return fmt.Errorf("unknown --type %q; valid types are %s", t, strings.Join(known, ", "))
 		}
 	}
 	switch d.format {
@@ -115,7 +122,7 @@ func (d *walDump) check() error {
 	case "json":
 		d.json = json.NewEncoder(d.out)
 	default:
-		return fmt.Errorf("the output format is simple or json, not %q", d.format)
+		return fmt.Errorf("the output format must be simple or json, not %q", d.format)
 	}
 	return nil
 }
@@ -392,7 +399,7 @@ func (d *walDump) end(about *wal.Summary) error {
 		}
 	}
 	if d.damages > 0 {
-		return failure{exitDamaged, errors.New("the log is damaged")}
+		return failure{exitDamaged, errors.New("the WAL is corrupt")}
 	}
 	return nil
 }

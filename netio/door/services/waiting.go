@@ -23,9 +23,9 @@ type waitMetrics struct{ srv *Server }
 
 var (
 	waitingDesc = prometheus.NewDesc("detcd_waiting_requests",
-		"Requests of a client that asks for much, and has to wait.", []string{"client", "for"}, nil)
+		"Number of queued requests of a throttled client.", []string{"client", "for"}, nil)
 	waitedDesc = prometheus.NewDesc("detcd_waiting_seconds",
-		"For how long the oldest of them has waited.", []string{"client", "for"}, nil)
+		"Age of a throttled client's oldest queued request.", []string{"client", "for"}, nil)
 )
 
 // Describe implements prometheus.Collector.

@@ -78,8 +78,10 @@ func (s samples) flag(name string, is bool, help string, labels ...string) {
 
 func (m *Metrics) readCounts(s samples) {
 	s.counter("etcd_server_leader_changes_seen_total", m.leaders.Load(), "The number of leader changes seen.")
-	s.counter("detcd_damaged_files_total", m.damaged.Load(), "Files of this member that were found damaged while it ran.")
-	s.counter("detcd_mended_files_total", m.mended.Load(), "Damaged files that this member has written anew, or could do without.")
+	s.counter("detcd_damaged_files_total", m.damaged.Load(),
+		"Total number of corrupt files detected since startup.")
+	s.counter("detcd_mended_files_total", m.mended.Load(),
+		"Total number of corrupt files that were repaired or were no longer needed.")
 	// This is a gauge in etcd, too.
 	s.gauge("etcd_disk_wal_write_bytes_total", int64(m.walBytes.Load()), "Total number of bytes written in WAL.")
 	// This is of etcd's API 2. Zabbix' template needs it to be there.
@@ -92,9 +94,12 @@ func (m *Member) readStatus(s samples) {
 	s.flag("etcd_server_has_leader", now.Leader != 0, "Whether or not a leader exists. 1 is existence, 0 is not.")
 	s.flag("etcd_server_is_leader", now.Role == node.Leader, "Whether or not this member is a leader. 1 if is, 0 otherwise.")
 	s.flag("etcd_server_snapshot_apply_in_progress_total", now.Installing, "1 if the server is applying the incoming snapshot. 0 if none.")
-	s.flag("detcd_files_astray", m.Astray() != nil, "1 if this member takes no more writes, as its files are not where they were. 0 if all is well.")
-	s.flag("detcd_snapshot_overdue", now.SnapshotOverdue, "1 if this member could not write its last snapshot, so that its log grows. 0 if all is well.")
-	s.counter("detcd_snapshots_failed_total", now.SnapshotsFailed, "Snapshots of its own that this member could not write. It goes on, and tries again.")
+	s.flag("detcd_files_astray", m.Astray() != nil,
+		"1 if writes are rejected because data files were deleted or moved, else 0.")
+	s.flag("detcd_snapshot_overdue", now.SnapshotOverdue,
+		"1 if the last Raft snapshot failed, so the WAL keeps growing, else 0.")
+	s.counter("detcd_snapshots_failed_total", now.SnapshotsFailed,
+		"Total number of failed attempts to write a Raft snapshot.")
 	s.counter("etcd_server_proposals_failed_total", now.ProposalsFailed, "The total number of failed proposals seen.")
 	s.counter("etcd_server_slow_read_indexes_total", now.SlowReads,
 		"The total number of pending read indexes not in sync with leader's or timed out read index requests.")
@@ -111,12 +116,13 @@ func (m *Member) readStatus(s samples) {
 	s.gauge("etcd_server_proposals_applied_total", int64(now.Applied), "The total number of consensus proposals applied.")
 	s.gauge("etcd_server_proposals_pending", int64(now.PendingProposals), "The current number of pending proposals to commit.")
 	s.gauge("detcd_pinned_views", int64(now.PinnedViews),
-		"States in use besides the newest one; one that is held for long keeps compaction from freeing memory.")
-	s.gauge("detcd_format_version", int64(now.Format), "The cluster's format version; a member whose build does not read it can't take part.")
+		"Number of old MVCC views still being read. Compaction cannot free their memory.")
+	s.gauge("detcd_format_version", int64(now.Format),
+		"The cluster's data format version, which every member must support.")
 	if now.Backup.On {
 		s.add(prometheus.GaugeValue, "detcd_backup_unshipped_age_seconds",
 			now.Backup.Unshipped.Seconds(),
-			"Age of the oldest entry that is not known to be in the bucket for backups. 0 if all are.",
+			"Age of the oldest Raft entry not known to be backed up, or 0 if there is none.",
 			nil)
 		for cause, failing := range now.Backup.Causes() {
 			s.flag("detcd_backup_failing", failing,
@@ -134,9 +140,10 @@ func (s samples) follow(f node.FollowStatus) {
 	s.gauge("detcd_follow_phase", int64(f.Phase),
 		"The shadow's phase, from 1 (copying) to 8 (promoted).")
 	s.flag("detcd_follow_stopped", f.Stopped,
-		"1 if the shadow has stopped following for good. 0 if not.")
+		"1 if the shadow has permanently stopped replicating, else 0.")
 	s.add(prometheus.GaugeValue, "detcd_follow_behind_seconds", f.Behind.Seconds(),
-		"How long ago this member was last known to have all that its source had. 0 once promoted.", nil)
+		"Time since this shadow was last known to be in sync with its source. 0 after promotion.",
+		nil)
 }
 
 func (m *Member) readState(s samples) {
@@ -158,7 +165,8 @@ func (m *Member) readState(s samples) {
 		raised[a.GetAlarm()]++
 	}
 	for _, kind := range []pb.AlarmType{pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT} {
-		s.gauge("detcd_alarms", raised[kind], "How many members have raised the alarm.", "alarm", kind.String())
+		s.gauge("detcd_alarms", raised[kind], "Number of members that have raised the alarm.",
+			"alarm", kind.String())
 	}
 	var major, minor int // etcd shows no more of it
 	if n, _ := fmt.Sscanf(v.ClusterVersion(), "%d.%d", &major, &minor); n == 2 {
@@ -187,18 +195,21 @@ func (m *Member) readPeers(s samples) {
 // readMachine reads what surrounds the member. What nobody can tell is left out.
 func (m *Member) readMachine(s samples) {
 	if limit := m.Memory.Limit().Bytes; limit != space.Unbounded {
-		s.gauge("detcd_memory_limit_bytes", limit, "How much memory the member may take. Large reads and new watches are refused when 90 % are in use.")
-		s.gauge("detcd_memory_in_use_bytes", capacity.InUse(), "How much memory the member needs, garbage aside: what counts against the limit.")
+		s.gauge("detcd_memory_limit_bytes", limit,
+			"Memory limit. Large reads and new watches are rejected at 90% usage.")
+		s.gauge("detcd_memory_in_use_bytes", capacity.InUse(),
+			"Memory usage that counts against the limit, excluding garbage.")
 	}
 	for dir, disk := range map[string]port.Disk{"data": m.Snapshots, "wal": m.Log} {
 		if free, err := disk.Room(); err == nil {
 			s.gauge("detcd_disk_free_bytes", free,
-				"How many more bytes fit on the disk of the snapshots (data), and on that of the log (wal). Both may be the same.", "dir", dir)
+				"Free space on the file system of the data or WAL directory.", "dir", dir)
 		}
 	}
 	for at, end := range m.Certificates() {
 		s.gauge("detcd_certificate_expiry_timestamp_seconds", end.Unix(),
-			"When the first certificate ends that this member shows at a port, or when it dials from there, or the authority that has issued it.", "port", at)
+			"Earliest expiry of the port's certificates and their CAs, in Unix seconds.",
+			"port", at)
 	}
 	if runtime.GOOS == "linux" { // alerts watch these; process_open_fds and process_max_fds say the same
 		open, _ := os.ReadDir("/proc/self/fd") // after an error, those that could be read count
@@ -208,7 +219,8 @@ func (m *Member) readMachine(s samples) {
 }
 
 func readBuild(s samples) {
-	s.flag("detcd_build_info", true, "Which build of detcd runs: always 1.", "version", build.Version, "commit", build.Commit())
+	s.flag("detcd_build_info", true, "The detcd version and commit, as labels. Always 1.",
+		"version", build.Version, "commit", build.Commit())
 	s.flag("etcd_server_version", true, "Which version is running. 1 for 'server_version' label with current version.", "server_version", call.Version)
 	s.flag("etcd_server_go_version", true, "Which Go version server is running with. 1 for 'server_go_version' label with current version.",
 		"server_go_version", runtime.Version())

@@ -115,7 +115,7 @@ func TestOffline(t *testing.T) {
 func goesThereAndBack(t *testing.T, dir string) {
 	before := disktest.Tree(t, dir)
 	theirs, ours := filepath.Join(t.TempDir(), "etcd"), filepath.Join(t.TempDir(), "detcd")
-	if out, err := run("export", "--data-dir", dir, "--to", theirs); err != nil || !strings.Contains(out, "revision 15. Start etcd there with --name=default.") {
+	if out, err := run("export", "--data-dir", dir, "--to", theirs); err != nil || !strings.Contains(out, "revision 15. Start etcd with --name=default and --data-dir="+theirs+".") {
 		t.Fatalf("error %v, printed %s", err, out)
 	}
 	if out, err := run("hashkv", filepath.Join(theirs, "member", "snap", "db"), "-w=json"); err != nil || out != stockJSON {

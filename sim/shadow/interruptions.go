@@ -25,6 +25,8 @@ type interruptions struct {
 	deadline time.Duration
 	// resumesAt is when the promote command runs again.
 	resumesAt time.Duration
+	// thaws says that thawUnobserved is still to come.
+	thaws bool
 	// severed says that the operator works at the source, which the shadow cannot reach.
 	severed bool
 	// spoiled and frozen are the first steps of the last promotion that was thawed unobserved, and
@@ -69,6 +71,7 @@ var markSpoiled = mark.Rare("a source is thawed and stopped while its shadow is 
 // thawUnobserved lifts the alarm while the shadow is away, and lets clients write. Usually it then
 // stops the source. The operator carries on as if nothing had happened.
 func (p *pair) thawUnobserved() {
+	p.thaws = false
 	p.severed = true
 	began := p.newest.Promotion.Began
 	away := 16 * time.Second // just beyond the documented window

@@ -33,6 +33,7 @@ type stopped struct{ is bool }
 func (p *pair) startOperator() {
 	p.beginsAt, p.whims = p.now()+p.chance.Duration(2*time.Second, 20*time.Second), p.chance.Intn(5)
 	p.deadline = p.chance.Duration(5*time.Second, 30*time.Second)
+	p.thaws = p.chance.Permille(400)
 	p.renew()
 	p.lookAtStatus()
 }
@@ -95,7 +96,8 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 		p.command(inspectpb.ShadowCommand_ABORT, 0)
 	case phase.Promoting() && p.whim(80), phase == statemachine.Freezing && p.whim(200):
 		p.interrupt()
-	case (phase == statemachine.Frozen && runs == 0 || revivable) && p.whim(350):
+	case (phase == statemachine.Frozen && runs == 0 || revivable) &&
+		p.thaws && (!p.healed || p.now() < p.restAt) && p.chance.Permille(600):
 		p.thawUnobserved()
 	case phase <= statemachine.Freezing:
 		// A comparison of hashes says nothing without keys.

@@ -16,7 +16,6 @@ import (
 func TestReplaceMember(t *testing.T) {
 	t.Parallel()
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
-		const name = "disaster-recovery.md#replace-a-member"
 		c, m := bootstrapDetcd(s)
 		for i, damage := range []string{
 			"echo damage | dd of=$(ls /var/lib/detcd/member/wal/*1.seg) bs=1 seek=500 conv=notrunc",
@@ -26,11 +25,7 @@ func TestReplaceMember(t *testing.T) {
 			c[i].Kill()
 			m[i].Sh(damage)
 			s.Writer.Await(10)
-			_, err := m[i].Try("systemctl start detcd")
-			if err == nil || !strings.Contains(c[i].Log(), name) {
-				s.T.Fatalf("the start was not refused with a link to the runbook: %v", err)
-			}
-			r := s.Open(name)
+			r := openAfterRefusal(s, c[i], "disaster-recovery.md#replace-a-member")
 			if interrupted {
 				c[2].Stop() // the repair waits for quorum
 				job := r.Step(1).Start(m[i])
@@ -48,6 +43,16 @@ func TestReplaceMember(t *testing.T) {
 			}
 		}
 	})
+}
+
+// openAfterRefusal expects a start to fail with a link to the runbook, and opens that.
+func openAfterRefusal(s *runbook.Site, v *runbook.Service, name string) *runbook.Runbook {
+	s.T.Helper()
+	_, err := v.Machine.Try("systemctl start detcd")
+	if err == nil || !strings.Contains(v.Log(), name) {
+		s.T.Fatalf("the start was not refused with a link to %s: %v", name, err)
+	}
+	return s.Open(name)
 }
 
 func awaitLogged(s *runbook.Site, v *runbook.Service, text string) {
@@ -140,11 +145,40 @@ func TestForceNewCluster(t *testing.T) {
 			c[0].Kill()
 		}
 		r.Step(2).On(m[0])
-		r.Step(3).Do(func() {
-			for _, lost := range m[1:] {
-				lost.Sh("rm -r /var/lib/detcd")
-				addMember(s, lost, false)
-			}
-		})
+		r.Step(3).Do(func() { addWiped(s, m[1:]) })
+	})
+}
+
+func addWiped(s *runbook.Site, machines []*runbook.Machine) {
+	for _, m := range machines {
+		m.Sh("rm -r /var/lib/detcd")
+		addMember(s, m, false)
+	}
+}
+
+func TestSalvage(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
+		c, m := bootstrapDetcd(s)
+		const put = "detcdctl --endpoints=https://127.0.0.1:2379 put "
+		intact := s.Writer.Revision()
+		m[0].Sh(put + "before x; " + put + "marker to-be-damaged; " + put + "after x")
+		s.Writer.Await(10)
+		c.Kill()
+		s.Writer.Pause()
+		s.Writer.MayLoseAfter(intact)
+		s.Writer.Resume()
+		m[0].Sh("sed -i s/to-be-damaged/it-is-damaged/ /var/lib/detcd/member/wal/*.seg")
+
+		r := openAfterRefusal(s, c[0], "disaster-recovery.md#salvage-a-damaged-member")
+		output := r.Step(1).On(m[0])
+		r.Fill("REVISION", regexp.MustCompile(`up to revision (\d+)`).FindStringSubmatch(output)[1])
+		if interrupted {
+			r.Step(2).InterruptAfter(2, m[0])
+		}
+		r.Step(2).On(m[0])
+		r.Step(3).On(m[0])
+		r.Step(4).Do(func() { addWiped(s, m[1:]) })
 	})
 }

@@ -14,7 +14,7 @@ var (
 	link    = regexp.MustCompile(`\]\(([^):# ]*)(#[^) ]*)?\)`)
 	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	// mention is how code, settings and pages name a page without a link.
-	mention = regexp.MustCompile(`\b(?:docs|deploy)/[\w-]+\.md\b`)
+	mention = regexp.MustCompile(`\b(?:docs|deploy)/[\w-]+\.md\b(?:#[\w-]+)?`)
 	// day is a date, as in a diary. With a time of the day it is an example.
 	day = regexp.MustCompile(`\b(20\d\d-\d\d-\d\d)(?:[^T\d]|$)|\b((?:January|February|March|April|May|June|July|August|September|October|November|December) (?:\d\d?, )?20\d\d)\b`)
 	// ruler is the second line of a table, which makes the first one its head.
@@ -91,14 +91,17 @@ func hasHeading(page, name string) bool {
 	return false
 }
 
-// Pages that code, settings or other pages name are there.
+// Pages and headings that code, settings or other pages name are there.
 func TestPages_NamedOnesAreThere(t *testing.T) {
 	named := 0
 	for _, path := range files(t, ".go", ".md", ".yaml", ".json", ".sh", ".mk") {
-		for _, page := range mention.FindAllString(read(t, path), -1) {
+		for _, name := range mention.FindAllString(read(t, path), -1) {
 			named++
+			page, anchor, _ := strings.Cut(name, "#")
 			if _, err := os.Stat(page); err != nil {
 				t.Errorf("%s names %s: %v", path, page, err)
+			} else if anchor != "" && !hasHeading(read(t, page), anchor) {
+				t.Errorf("%s names %s, but the page has no such heading", path, name)
 			}
 		}
 	}

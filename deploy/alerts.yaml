@@ -69,14 +69,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Member {{ $labels.instance }} has found damage on its disk.
-          description: It mends what it can from its memory. The disk is failing, so replace it. docs/corruption.md says more.
+          description: It mends what it can from its memory. The disk is failing, so replace it. docs/disaster-recovery.md#replace-a-member says more.
 
       - alert: DetcdFilesAstray
         expr: detcd_files_astray{job="detcd"} == 1
         labels: {severity: critical}
         annotations:
           summary: The files of {{ $labels.instance }} were deleted or moved, or their volume unmounted.
-          description: It takes no more writes, and still has everything in memory. Save a snapshot of it before you stop it. docs/corruption.md says more.
+          description: It takes no more writes, and still has everything in memory. Save a snapshot of it before you stop it. docs/corruption.md#missing-files says more.
 
       - alert: DetcdSnapshotOverdue
         expr: detcd_snapshot_overdue{job="detcd"} == 1
@@ -133,7 +133,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The alarm {{ $labels.alarm }} is raised in {{ $labels.job }}.
-          description: With NOSPACE puts are refused until there is room again (docs/maintenance.md). With CORRUPT members have different data (docs/corruption.md).
+          description: With NOSPACE puts are refused until there is room again (docs/maintenance.md#recover-from-nospace). With CORRUPT members have different data (docs/corruption.md#corrupt-alarm).
 
       - alert: DetcdMemoryLow
         expr: detcd_memory_in_use_bytes{job="detcd"} / detcd_memory_limit_bytes{job="detcd"} > 0.8
@@ -165,7 +165,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A certificate of {{ $labels.instance }} at its {{ $labels.port }} port ends in {{ $value | humanizeDuration }}.
-          description: Then nobody connects to it any more. To exchange the files is enough, without a restart. docs/security.md says how.
+          description: Then nobody connects to it any more. To exchange the files is enough, without a restart. docs/security.md#rotate-certificates says how.
 
       # Only members with --backup-to have the metric. Followers tell it, too: the leader may lack the flag.
       - alert: DetcdBackupsLate

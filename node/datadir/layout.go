@@ -64,7 +64,8 @@ func (on files) examine(path string, anew bool) (l layout, err error) {
 		!on.Exists(filepath.Join(member, LockName)): // a first start writes the guard after these
 		return l, fmt.Errorf("%s: %w: its member/snap/db was copied from a directory of detcd, where "+
 			"that is a text without any data. Restore a backup that `snapshot save` has made, or "+
-			"remove %s to begin empty", path, ErrFormat, member)
+			"remove %s to begin empty (see docs/backup-restore.md#restore-from-a-snapshot-file)",
+			path, ErrFormat, member)
 	case there && outer.Number == besideNumber && !(holds == missing && lived && outer.WAL == inside):
 		return layout{about: outer, beside: true, noted: true}, nil
 	case holds == missing && !(there && lived && outer.WAL == outside), holds == bare && !there:

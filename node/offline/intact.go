@@ -95,7 +95,8 @@ func quoted(word string) string {
 // Say says what is intact, as the end of an error.
 func (i *Intact) Say() string {
 	if !i.HasKeys() {
-		return "No key can be read there any more. What is left is a backup: `detcdutl snapshot restore FILE --data-dir NEW`"
+		return "No key can be read there any more. What is left is a backup: `detcdutl snapshot restore FILE --data-dir NEW` " +
+			"(see docs/backup-restore.md#restore-from-a-snapshot-file)"
 	}
 	but := ""
 	if i.left.Loss.Any() {

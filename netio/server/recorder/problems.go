@@ -108,7 +108,8 @@ func (c *condition) lookAtCluster() {
 			c.stuck.Seconds())
 	}
 	if c.status.Leader == 0 && !c.status.ExpectsLeader {
-		c.urgent("A majority of the members has to run, and to reach each other: start those that are down, or look at the network.",
+		c.urgent("A majority of the members has to run, and to reach each other: start those that are down, or look at the network. "+
+			"If they are lost, see docs/disaster-recovery.md#recover-from-quorum-loss.",
 			"No leader is known, so nothing can be written.")
 	}
 	for _, a := range c.alarms {
@@ -116,11 +117,13 @@ func (c *condition) lookAtCluster() {
 			continue
 		}
 		if a.GetMemberID() == 0 {
-			c.urgent("Start members that are down, as they can decide. Else remove those that you trust least, and then run `detcdctl alarm disarm`.",
+			c.urgent("Start members that are down, as they can decide. Else remove those that you trust least, and then run `detcdctl alarm disarm`. "+
+				"See docs/corruption.md#no-majority.",
 				"Members have different data, and no majority says which is right: all changes are refused.")
 			continue
 		}
-		c.urgent("Test its memory. Then start it again with --repair-from-peers.", "%s has other data than the majority, and serves nobody.", c.nameOf(a.GetMemberID()))
+		c.urgent("Test its memory. Then start it again with --repair-from-peers. "+
+			"See docs/disaster-recovery.md#replace-a-member.", "%s has other data than the majority, and serves nobody.", c.nameOf(a.GetMemberID()))
 	}
 	for _, m := range c.members {
 		if !m.GetReached() {
@@ -163,7 +166,8 @@ func (c *condition) lookAtSpace() {
 		if c.byHand {
 			advice = "Compact the history, and delete keys that nobody needs; then run `detcdctl alarm disarm`."
 		}
-		c.urgent(advice+" If a member is short of memory or disk, its log says how much it lacks.", "Nothing new is stored, as space is short: the alarm NOSPACE is up.")
+		c.urgent(advice+" If a member is short of memory or disk, its log says how much it lacks. "+
+			"See docs/maintenance.md#recover-from-nospace.", "Nothing new is stored, as space is short: the alarm NOSPACE is up.")
 	case quota > 0 && data > fullQuota*quota:
 		c.urgent("Compact the history, delete keys, or raise --quota-backend-bytes. Nothing needs to be defragmented.",
 			"The data takes %.0f %% of the quota. Beyond it nothing new is stored.", 100*data/quota)
@@ -181,11 +185,13 @@ func (c *condition) lookAtSpace() {
 func (c *condition) lookAtDisk() {
 	const slow = "Look at the disk, and at who else uses it. Give the log a disk of its own (--wal-dir), or a faster one."
 	if c.astray {
-		c.urgent("Save the data: `detcdctl snapshot save FILE`. Then put the same directory back, and the member goes on.",
+		c.urgent("Save the data: `detcdctl snapshot save FILE`. Then put the same directory back, and the member goes on. "+
+			"See docs/corruption.md#missing-files.",
 			"This member takes no more writes, as its files were deleted or moved, or their volume unmounted.")
 	}
 	if c.damaged > 0 {
-		c.urgent("The member writes it anew from its memory. The disk is failing: replace it.", "Damage was found on this member's disk.")
+		c.urgent("The member writes it anew from its memory. The disk is failing: replace it. "+
+			"See docs/disaster-recovery.md#replace-a-member.", "Damage was found on this member's disk.")
 	}
 	if c.status.SnapshotOverdue {
 		c.say("Its log says whether room is short, or what else is wrong with the disk.", "This member can't write a snapshot, so its log grows.")

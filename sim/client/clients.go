@@ -116,7 +116,12 @@ func New(checks *check.Checks) *Clients {
 	// Calls that the turn has woken may begin another one.
 	c.On.TurnEnded.Add(func(p *cluster.Process) bool { return lifeOf(p).carrier.runPrompt() })
 	c.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
-		if lifeOf(p).leaders.turn(s.Leader, p.Seat.Host.Clock().Now()); s.Role == node.Leader {
+		at := p.Seat.Host.Clock().Now()
+		if s.Leader == 0 {
+			at = p.Seat.Host.TurnBegan() // Raft lost the leader before the member reported it
+		}
+		lifeOf(p).leaders.turn(s.Leader, at)
+		if s.Role == node.Leader {
 			r.figures.leader[s.Term] = uint64(p.Seat.Peer.ID)
 		}
 	})

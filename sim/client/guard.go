@@ -77,7 +77,7 @@ func (g *guard) asksForLeader(a Answer) string {
 	if g.refusedAt == 0 {
 		g.hears(a.Err)
 	}
-	now, known, n := g.refusedAt, g.refusing, &g.Run.Setup.Node
+	now, known := g.refusedAt, g.refusing
 	election := g.Run.Setup.ElectionTimeout()
 	if !errors.Is(a.Err, rpctypes.ErrGRPCNoLeader) {
 		if g.requiresLeader && a.Err == nil && g.came.leader == 0 && lifeOf(g.res).leaders.times == g.came.times {
@@ -90,7 +90,7 @@ func (g *guard) asksForLeader(a Answer) string {
 		return "It had to be served, or refused for another reason"
 	case known.leader != 0 && known.since < now:
 		return "The member knows of a leader"
-	case known.leader == 0 && without < election-n.TickInterval: // a turn may have begun a little before its changes are heard of here
+	case known.leader == 0 && without < election:
 		return fmt.Sprintf("The member has been without a leader for %v, and an election timeout is %v", without, election)
 	}
 	return ""

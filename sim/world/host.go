@@ -56,6 +56,8 @@ type Host struct {
 	shut   func()       // ends it
 	// overdue: the turn ends with this event, whatever comes.
 	overdue bool
+
+	turnBegan port.Instant // of a turn that has stayed open; otherwise 0
 }
 
 // Process is what runs on a host in one of its lives: a member.
@@ -102,6 +104,7 @@ func (h *Host) Begin() {
 	}
 	h.epoch++
 	h.up, h.open, h.busy = true, false, 0
+	h.turnBegan = 0
 	h.w.acting = h
 	h.unrest = h.w.now
 	h.lanes = h.lanes[:0]
@@ -253,7 +256,17 @@ func (h *Host) take(e *event) {
 	}
 	if h.member != nil && !h.staysOpen() {
 		h.member.EndTurn()
+		h.turnBegan = 0
 	}
+}
+
+// TurnBegan returns the host's time at the start of the current turn. A pause can delay the end of
+// a turn, and the member's reports with it, by any time.
+func (h *Host) TurnBegan() port.Instant {
+	if h.turnBegan != 0 {
+		return h.turnBegan
+	}
+	return h.clock.Now()
 }
 
 // Spend has the turn that is under way take time. What comes for the host meanwhile waits, in its order.
@@ -284,6 +297,7 @@ func (h *Host) staysOpen() bool {
 		return false
 	}
 	h.open = true
+	h.turnBegan = h.TurnBegan()
 	h.w.schedule(h.w.now+int64(h.joined.Duration(0, turnMost)), event{kind: TurnEnd, host: h, epoch: h.epoch, fn: h.shut})
 	return true
 }

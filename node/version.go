@@ -122,7 +122,8 @@ func (v *versions) readByAll() format.Version {
 			return
 		}
 		said, greeted := v.greeted[port.MemberID(id)]
-		if port.MemberID(id) == v.leaving && !pr.RecentActive && (greeted || !v.bootstrapping(id)) {
+		holdsBack := !v.bootstrapping(id) || greeted && !said.Reads.Reads(format.Envelopes)
+		if port.MemberID(id) == v.leaving && !pr.RecentActive && holdsBack {
 			to = min(to, format.Envelopes) // which its removal waits for
 			markLeavingLeftOut.Hit()
 			return // it is not to come back

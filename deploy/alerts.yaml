@@ -1,10 +1,12 @@
-# Prometheus alerts for detcd. `rule_files` of prometheus.yml names this file, and `scrape_configs` a job:
+# Prometheus alerts for detcd. In prometheus.yml, add this file to `rule_files`, and this job to
+# `scrape_configs`:
 #
 #   - job_name: detcd
 #     static_configs: [{targets: ["m1:2379", "m2:2379", "m3:2379"]}]
 #
-# With several clusters, give each its own job and write its name here. monitoring/alerts_test.yaml says when each alert fires, and when it does not.
-# Bounds that `detcdctl top` has, too, are written here from netio/server/recorder/problems.go.
+# For several clusters, use one job each and adjust the job selectors below.
+# The rules are tested in monitoring/alerts_test.yaml.
+# Thresholds shared with `detcdctl top` are generated from netio/server/recorder/problems.go.
 groups:
   - name: detcd
     rules:
@@ -13,24 +15,24 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: Member {{ $labels.instance }} does not answer.
-          description: The others go on while a majority is left. docs/disaster-recovery.md says what to do where it does not come back by itself.
+          summary: Member {{ $labels.instance }} is down.
+          description: The cluster stays available while it has quorum. If the member does not recover, see docs/disaster-recovery.md.
 
       - alert: DetcdMajorityLost
         expr: sum by (job) (up{job="detcd"}) <= count by (job) (up{job="detcd"}) / 2
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Only {{ $value }} members of {{ $labels.job }} answer, which is no majority.
-          description: Nothing can be written, nor read linearizably, until more of them are back.
+          summary: Cluster {{ $labels.job }} has lost quorum ({{ $value }} members up).
+          description: Writes and linearizable reads fail until a majority of members is up. See docs/disaster-recovery.md.
 
       - alert: DetcdNoLeader
         expr: etcd_server_has_leader{job="detcd"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Member {{ $labels.instance }} knows no leader.
-          description: It can't serve writes, nor linearizable reads. It is cut off from the others, has left them as its data differs, or there is no majority.
+          summary: Member {{ $labels.instance }} has no leader.
+          description: It cannot serve writes or linearizable reads. Check for a network partition, quorum loss or a CORRUPT alarm.
 
       - alert: DetcdLeaderChanges
         expr: max by (job) (increase(etcd_server_leader_changes_seen_total{job="detcd"}[15m])) > 3
@@ -38,85 +40,85 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The leader of {{ $labels.job }} changed {{ $value | printf "%.0f" }} times in 15 minutes.
-          description: Members or their network stop for longer than the election timeout. Look at the processor, the disks and the round trips.
+          description: Members or the network stall for longer than the election timeout. Check CPU usage, fsync latency and peer round-trip time.
 
       - alert: DetcdPeerUnreachable
         expr: etcd_network_active_peers{job="detcd"} == 0 and on (job) min by (job) (up{job="detcd"}) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Member {{ $labels.instance }} does not reach member {{ $labels.Remote }}, though both run.
-          description: A firewall, an address that the others can't use, or a certificate. The member's log says which.
+          summary: Member {{ $labels.instance }} cannot reach peer {{ $labels.Remote }}, although both are up.
+          description: Check firewalls, advertised peer URLs and certificates. The server log shows the connection error.
 
       - alert: DetcdMemberBehind
         expr: max by (job) (etcd_server_proposals_committed_total{job="detcd"}) - on (job) group_right etcd_server_proposals_applied_total{job="detcd"} > 10000
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Member {{ $labels.instance }} is {{ $value }} entries behind.
-          description: It does not catch up. Until it does, the cluster has one member less to rely on.
+          summary: Member {{ $labels.instance }} lags by {{ $value }} Raft entries.
+          description: Fault tolerance is reduced until it catches up. Check its disk, CPU and network.
 
       - alert: DetcdSlowDisk
         expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="detcd"}[5m])) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Syncs of {{ $labels.instance }} take up to {{ $value | humanizeDuration }}.
-          description: Each write waits for a majority of the disks. Give the log a disk of its own (--wal-dir), or a faster one.
+          summary: WAL fsync latency (p99) on {{ $labels.instance }} is {{ $value | humanizeDuration }}.
+          description: Every write waits for fsync on a quorum. Use a faster disk, or a dedicated one for the WAL (--wal-dir).
 
       - alert: DetcdDamagedFile
         expr: increase(detcd_damaged_files_total{job="detcd"}[1d]) > 0
         labels: {severity: critical}
         annotations:
-          summary: Member {{ $labels.instance }} has found damage on its disk.
-          description: It mends what it can from its memory. The disk is failing, so replace it. docs/disaster-recovery.md#replace-a-member says more.
+          summary: Member {{ $labels.instance }} detected a corrupt file.
+          description: The member attempts a repair, but the disk is probably failing. Replace it. See docs/disaster-recovery.md#replace-a-member.
 
       - alert: DetcdFilesAstray
         expr: detcd_files_astray{job="detcd"} == 1
         labels: {severity: critical}
         annotations:
-          summary: The files of {{ $labels.instance }} were deleted or moved, or their volume unmounted.
-          description: It takes no more writes, and still has everything in memory. Save a snapshot of it before you stop it. docs/corruption.md#missing-files says more.
+          summary: The data files of {{ $labels.instance }} were deleted, moved or unmounted.
+          description: The member rejects writes. Save a snapshot from it before you stop it. See docs/corruption.md#missing-files.
 
       - alert: DetcdSnapshotOverdue
         expr: detcd_snapshot_overdue{job="detcd"} == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Member {{ $labels.instance }} can't write a snapshot.
-          description: Its log grows until it can. Its own log says whether room is short, or what else is wrong with the disk.
+          summary: Member {{ $labels.instance }} cannot write a Raft snapshot.
+          description: The WAL grows until a snapshot succeeds. Check free disk space, and the server log for I/O errors.
 
       - alert: DetcdSpaceLow
         expr: etcd_mvcc_db_total_size_in_bytes{job="detcd"} / etcd_server_quota_backend_bytes{job="detcd"} > 0.85
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: The data of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of the quota.
-          description: Beyond it only reads and deletions are served. Compact the history, delete keys, or raise --quota-backend-bytes. Nothing needs to be defragmented.
+          summary: Member {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its storage quota.
+          description: At the quota, the NOSPACE alarm rejects puts. Compact, delete keys, or raise --quota-backend-bytes. Defragmentation is not needed. See docs/maintenance.md.
 
       - alert: DetcdSpaceRunsOut
         expr: predict_linear(etcd_mvcc_db_total_size_in_bytes{job="detcd"}[4h], 4 * 3600) > etcd_server_quota_backend_bytes{job="detcd"}
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: At this rate the data of {{ $labels.instance }} reaches the quota within four hours.
-          description: Find out who writes, and see that the history is compacted (--auto-compaction-retention).
+          summary: Member {{ $labels.instance }} is predicted to reach its storage quota within four hours.
+          description: Find the clients that write most, and check that compaction runs (--auto-compaction-retention).
 
       - alert: DetcdSlowRequests
         expr: histogram_quantile(0.99, sum by (job, instance, type, le) (rate(etcd_server_request_duration_seconds_bucket{job="detcd"}[5m]))) > 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.type }} requests take up to {{ $value | humanizeDuration }} at {{ $labels.instance }}.'
-          description: The lines "request stats" in its log say which step took how long.
+          summary: '{{ $labels.type }} latency (p99) on {{ $labels.instance }} is {{ $value | humanizeDuration }}.'
+          description: The "request stats" lines in the server log show the duration of each step. See docs/monitoring.md#slow-requests.
 
       - alert: DetcdClientFloods
         expr: max by (job, instance, client) (detcd_waiting_seconds{job="detcd", for!="leader"}) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.client }} asks {{ $labels.instance }} for more than it can do.'
-          description: Its requests wait, and others' go on. docs/operations.md says what each kind of wait means.
+          summary: Client {{ $labels.client }} is throttled on {{ $labels.instance }}.
+          description: Its requests are queued so that other clients are still served. See docs/monitoring.md#throttled-clients.
 
       - alert: DetcdFailedRequests
         expr: |
@@ -126,55 +128,55 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the {{ $labels.grpc_method }} requests fail at {{ $labels.instance }}.'
-          description: grpc_server_handled_total tells the codes. Unavailable and DeadlineExceeded mean that there is no leader or that it is slow, ResourceExhausted that space or memory is short.
+          description: grpc_server_handled_total shows the status codes. Unavailable and DeadlineExceeded indicate a missing or slow leader. ResourceExhausted indicates low storage or memory.
 
       - alert: DetcdAlarm
         expr: max by (job, alarm) (detcd_alarms{job="detcd"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: The alarm {{ $labels.alarm }} is raised in {{ $labels.job }}.
-          description: With NOSPACE puts are refused until there is room again (docs/maintenance.md#recover-from-nospace). With CORRUPT members have different data (docs/corruption.md#corrupt-alarm).
+          summary: The {{ $labels.alarm }} alarm is active in {{ $labels.job }}.
+          description: NOSPACE rejects puts until space is freed (docs/maintenance.md#recover-from-nospace). CORRUPT means that members have inconsistent data (docs/corruption.md#corrupt-alarm).
 
       - alert: DetcdMemoryLow
         expr: detcd_memory_in_use_bytes{job="detcd"} / detcd_memory_limit_bytes{job="detcd"} > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Member {{ $labels.instance }} needs {{ $value | humanizePercentage }} of the memory that it may take.
-          description: From 90 % on it refuses large reads and new watches. All keys are in memory. Compact the history, delete keys, or give it more.
+          summary: Member {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit.
+          description: At 90% it rejects large reads and new watches. Compact, delete keys, or raise the limit. See docs/sizing.md.
 
       - alert: DetcdDiskLow
         expr: detcd_disk_free_bytes{job="detcd"} < on (job, instance) group_left () (2 * etcd_mvcc_db_total_size_in_bytes{job="detcd"} + 268435456)
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Member {{ $labels.instance }} has {{ $value | humanize1024 }}B left on the disk of its {{ $labels.dir }} directory.
-          description: It needs room for the next snapshot beside the last one, and for its log. A member whose disk is full ends.
+          summary: Member {{ $labels.instance }} has {{ $value | humanize1024 }}B free on its {{ $labels.dir }} disk.
+          description: It needs space for two snapshots and the WAL, and can exit if the disk fills up. See docs/maintenance.md#full-disk.
 
       - alert: DetcdDiskRunsOut
         expr: predict_linear(detcd_disk_free_bytes{job="detcd"}[6h], 24 * 3600) < 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: At this rate the disk of {{ $labels.instance }}'s {{ $labels.dir }} directory is full within a day.
-          description: Find out who writes there. detcd itself gives back what is older than its last snapshots.
+          summary: The {{ $labels.dir }} disk of {{ $labels.instance }} is predicted to fill up within a day.
+          description: Check data growth, --retain-log and other processes that write to the disk. detcd deletes obsolete files automatically.
 
-      # Where certificates last for days only, choose less.
+      # Lower the threshold if you use short-lived certificates.
       - alert: DetcdCertificateEnds
         expr: detcd_certificate_expiry_timestamp_seconds{job="detcd"} - time() < 7 * 24 * 3600
         labels: {severity: warning}
         annotations:
-          summary: A certificate of {{ $labels.instance }} at its {{ $labels.port }} port ends in {{ $value | humanizeDuration }}.
-          description: Then nobody connects to it any more. To exchange the files is enough, without a restart. docs/security.md#rotate-certificates says how.
+          summary: The {{ $labels.port }} certificate of {{ $labels.instance }}, or its CA, expires in {{ $value | humanizeDuration }}.
+          description: TLS handshakes fail after expiry. Rotate the certificate files; no restart is needed. See docs/security.md#rotate-certificates.
 
-      # Only members with --backup-to have the metric. Followers tell it, too: the leader may lack the flag.
+      # All members with --backup-to export the metric, so this also fires if the leader lacks the flag.
       - alert: DetcdBackupsLate
         expr: max by (job) (detcd_backup_unshipped_age_seconds{job="detcd"}) > 300
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Writes to {{ $labels.job }} of {{ $value | humanizeDuration }} ago are in no backup yet.
-          description: Writes go on. The leader's log and `detcdctl top --cluster` say what is wrong with the bucket. A member that is cut off from the others tells an old age, too. docs/backup-restore.md says more.
+          summary: Continuous backup of {{ $labels.job }} lags by {{ $value | humanizeDuration }}.
+          description: Writes are not affected. `detcdctl top --cluster` and the leader's server log show upload errors. A partitioned member also reports lag. See docs/backup-restore.md.
 
       # Only the leader reports failures. The range bridges a change of leader.
       - alert: DetcdBackupsFailing
@@ -185,7 +187,7 @@ groups:
           summary: Continuous backup of {{ $labels.job }} is failing ({{ $labels.cause }}).
           description: Writes are not affected. `detcdctl top --cluster` and the leader's server log show the error. docs/backup-restore.md lists the causes.
 
-      # A snapshot from any member is a backup of all, and --backup-to needs none. Leave this one out where backups are made in yet another way.
+      # A snapshot from any member counts, as does --backup-to. Remove this rule if you back up another way.
       - alert: DetcdNoBackup
         expr: |
           time() - max by (job) (max_over_time(detcd_snapshot_sent_timestamp_seconds{job="detcd"}[2d])) > 26 * 3600
@@ -194,29 +196,29 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Nobody has taken a whole snapshot of {{ $labels.job }} for more than a day.
-          description: Look at what runs `detcdctl snapshot save`. docs/backup-restore.md says more.
+          summary: No snapshot of {{ $labels.job }} has been saved for more than a day.
+          description: Check the job that runs `detcdctl snapshot save`. See docs/backup-restore.md.
 
-      # Only the members of a shadow have these metrics. A first copy that takes long counts as behind.
+      # Only shadow clusters export these metrics. A slow initial copy counts as lag.
       - alert: DetcdShadowBehind
         expr: max by (job) (detcd_follow_behind_seconds{job="detcd"} unless detcd_follow_stopped{job="detcd"} == 1) > 60
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The shadow {{ $labels.job }} may lack {{ $value | humanizeDuration }} of its source's writes.
-          description: It lags, or can't reach the source; `detcdctl follow status` says which. If the source compacts what it lacks, it stops. docs/migration.md says more.
+          summary: Shadow cluster {{ $labels.job }} lags its source by up to {{ $value | humanizeDuration }}.
+          description: Run `detcdctl follow status` to see whether it is slow or disconnected. It stops if the source compacts revisions that it still needs. See docs/shadow.md.
 
       - alert: DetcdShadowStopped
         expr: max by (job) (detcd_follow_stopped{job="detcd"}) == 1
         labels: {severity: critical}
         annotations:
-          summary: The shadow {{ $labels.job }} has stopped following its source, and has old data.
-          description: Ask `detcdctl follow status` why. To follow again, start all its members with empty data directories. docs/migration.md says more.
+          summary: Shadow cluster {{ $labels.job }} has stopped replicating, and its data is stale.
+          description: Run `detcdctl follow status` for the cause. To start over, restart all its members with empty data directories. See docs/shadow.md.
 
       - alert: DetcdFewDescriptors
         expr: process_open_fds{job="detcd"} / process_max_fds{job="detcd"} > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Member {{ $labels.instance }} has used {{ $value | humanizePercentage }} of its file descriptors.
-          description: It will refuse clients. Raise its limit, or see who keeps so many connections.
+          summary: Member {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors.
+          description: Near the limit it rejects new connections. Raise LimitNOFILE or ulimit -n, or find the client that leaks connections.

@@ -52,8 +52,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: detcd, instance: c, severity: warning}
             exp_annotations:
-              summary: Member c does not answer.
-              description: The others go on while a majority is left. docs/disaster-recovery.md says what to do where it does not come back by itself.
+              summary: Member c is down.
+              description: The cluster stays available while it has quorum. If the member does not recover, see docs/disaster-recovery.md.
 
   - name: a client floods one member; another one waits for a leader, as all do
     interval: 1m
@@ -67,8 +67,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: detcd, instance: a, client: 10.0.0.5, severity: warning}
             exp_annotations:
-              summary: 10.0.0.5 asks a for more than it can do.
-              description: Its requests wait, and others' go on. docs/operations.md says what each kind of wait means.
+              summary: Client 10.0.0.5 is throttled on a.
+              description: Its requests are queued so that other clients are still served. See docs/monitoring.md#throttled-clients.
 
   - name: two of four members are down, which leaves no majority and no leader
     interval: 1m
@@ -157,7 +157,7 @@ tests:
           - exp_labels: {job: detcd, instance: a, grpc_method: Put, severity: warning}
             exp_annotations:
               summary: 10% of the Put requests fail at a.
-              description: grpc_server_handled_total tells the codes. Unavailable and DeadlineExceeded mean that there is no leader or that it is slow, ResourceExhausted that space or memory is short.
+              description: grpc_server_handled_total shows the status codes. Unavailable and DeadlineExceeded indicate a missing or slow leader. ResourceExhausted indicates low storage or memory.
 
   - name: what runs out - memory, disks, certificates - and an alarm
     interval: 1m

@@ -19,8 +19,12 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-func diskUsage(t *testing.T, d port.Disk) (total int64) {
+func diskUsage(t *testing.T, d port.Disk) int64 {
 	names, _ := d.List() // a simulated disk without faults
+	return sizeOfFiles(t, d, names)
+}
+
+func sizeOfFiles(t *testing.T, d port.Disk, names []string) (total int64) {
 	for _, name := range names {
 		f, err := d.Open(name)
 		if err != nil {
@@ -58,7 +62,7 @@ func smallValueFiles(t *testing.T) (*node.Cluster, *node.Seat) {
 	c, l := node.NewShippingCluster(t, 1)
 	limits := &c.Config().Limits
 	limits.BaseAfterBytes = math.MaxInt64
-	limits.ValueMemory = 8 << 10
+	limits.ValueMemory = 32 << 10
 	limits.ValueFileBytes = 128 << 10
 	limits.ShipInterval = 100 * time.Millisecond
 	l.Kill()
@@ -86,16 +90,16 @@ func TestShipped_ALongLogFitsInTwiceTheMembersDiskSpace(t *testing.T) {
 			c.Run(time.Second)
 		}
 	}
-	restoresInTwiceTheSpace(t, c, 1)
+	restoresInTwiceTheSpace(t, c, 1, diskUsage(t, l.Disk()))
 }
 
 // The member stores old versions as deltas, and a full backup does not.
 func TestShipped_ALongHistoryFitsInTwiceTheMembersDiskSpace(t *testing.T) {
 	c, l := smallValueFiles(t)
 	random := rand.NewChaCha8([32]byte{})
-	value := make([]byte, 16<<10)
+	value := make([]byte, 4<<10)
 	_, _ = random.Read(value)
-	for i := range 500 {
+	for i := range 1000 {
 		_, _ = random.Read(value[:8])
 		l.Apply(&pb.InternalRaftRequest{
 			Put: &pb.PutRequest{Key: fmt.Append(nil, i%3), Value: bytes.Clone(value)}})
@@ -103,14 +107,14 @@ func TestShipped_ALongHistoryFitsInTwiceTheMembersDiskSpace(t *testing.T) {
 	}
 	l.OwesBase()
 	c.Run(time.Minute)
-	restoresInTwiceTheSpace(t, c, l.View().Revision())
+	// The WAL is left out, as it may shrink at any time.
+	restoresInTwiceTheSpace(t, c, l.View().Revision(), sizeOfFiles(t, l.Disk(), l.Names("values-")))
 }
 
 // restoresInTwiceTheSpace verifies, and restores from the full backup of a revision.
-func restoresInTwiceTheSpace(t *testing.T, c *node.Cluster, baseRevision int64) {
+func restoresInTwiceTheSpace(t *testing.T, c *node.Cluster, baseRevision, member int64) {
 	l := c.Leader()
 	limits := c.Config().Limits
-	member := diskUsage(t, l.Disk())
 	l.Overwrites(1) // the last entry may be a note, which is not shipped
 	last, _ := l.View().Applied()
 	want := wholeState(t, l.View())
@@ -148,6 +152,7 @@ func restoresInTwiceTheSpace(t *testing.T, c *node.Cluster, baseRevision int64) 
 		t.Fatal(err)
 	}
 	from.Progress(archive.Object{})
+	t.Logf("restored: %d bytes, member: %d", diskUsage(t, disk), member)
 	if !bytes.Equal(wholeState(t, machine.Publish()), want) {
 		t.Error("the restored state differs from the member's")
 	}

@@ -208,6 +208,15 @@ groups:
           summary: Shadow cluster {{ $labels.job }} lags its source by up to {{ $value | humanizeDuration }}.
           description: Run `detcdctl follow status` to see whether it is slow or disconnected. It stops if the source compacts revisions that it still needs. See docs/shadow.md.
 
+      # Phases 3 to 7 are thawing to confirmed.
+      - alert: DetcdShadowPromotionStuck
+        expr: max by (job) (detcd_follow_phase{job="detcd"}) > 2 < 8
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A promotion of the shadow {{ $labels.job }} is unfinished, and its source may refuse writes.
+          description: Run `detcdctl follow status` to see what it waits for. Finish or abort the promotion. See docs/shadow.md.
+
       - alert: DetcdShadowStopped
         expr: max by (job) (detcd_follow_stopped{job="detcd"}) == 1
         labels: {severity: critical}

@@ -216,6 +216,15 @@ tests:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 25h, exp_samples: []}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 28h, exp_samples: [{labels: '{alertname="DetcdNoBackup"}', value: 1}]}
 
+  - name: a promotion alerts only while it is stuck
+    interval: 1m
+    input_series:
+      - {series: 'detcd_follow_phase{job="detcd", instance="a"}', values: 2x9 5x9 8x9}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 11m, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{alertname="DetcdShadowPromotionStuck"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 25m, exp_samples: []}
+
   - name: a shadow may lag for a while, and one that has stopped is told of once
     interval: 1m
     input_series:

@@ -124,6 +124,7 @@ func (r *bucketRestore) restore(b openBucket, history *archive.Catalog, at offli
 	if err != nil {
 		return err
 	}
+	warnIfFrozen(b.stderr, done)
 	if at.Revision != 0 && left.Index < history.End().Index {
 		fmt.Fprintf(b.stderr, "Note: changes to users, roles, authentication and leases have no "+
 			"revision. Any made after the write of revision %d are not restored.\n", at.Revision)

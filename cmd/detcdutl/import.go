@@ -69,7 +69,7 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 			if err != nil {
 				return err
 			}
-			warnIfFrozen(c, done)
+			warnIfFrozen(c.ErrOrStderr(), done)
 			tellCompared(out, compared, offline.Uncompared(members, dir.Self.ID, compared))
 			fmt.Fprintf(out, "%s holds what %s had, up to entry %d of term %d: it is member %x of cluster %x, at revision %d.\n",
 				how.DataDir, from, dir.End.Index, dir.End.Term, uint64(done.Member), done.Cluster, done.Revision)
@@ -94,9 +94,9 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 	return c
 }
 
-func warnIfFrozen(c *cobra.Command, done atrest.Restored) {
+func warnIfFrozen(stderr io.Writer, done atrest.Restored) {
 	if done.Frozen {
-		c.PrintErrf("Warning: %s.\n", boot.FrozenWarning)
+		fmt.Fprintf(stderr, "Warning: %s.\n", boot.FrozenWarning)
 	}
 }
 

@@ -72,7 +72,7 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 			if err != nil {
 				return err
 			}
-			warnIfFrozen(c, done)
+			warnIfFrozen(c.ErrOrStderr(), done)
 			_, err = fmt.Fprintf(p.out, "%s holds member %x of cluster %x, at revision %d.\n", how.DataDir, uint64(done.Member), done.Cluster, done.Revision)
 			return err
 		},

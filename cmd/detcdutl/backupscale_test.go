@@ -5,8 +5,12 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -194,4 +198,31 @@ func TestBackup_VerifysAdviceRepairsTheLog(t *testing.T) {
 	made := vacant(t)
 	says(t, "restore --from", urlOf(damaged), "--data-dir", made)
 	hasWholeStory(t, startedWith(t, configFor(made)))
+}
+
+// A gateway answers one listing of the log with status 200 and something else than a listing.
+func TestBackup_AnErrorPageIsNotAnEmptyLog(t *testing.T) {
+	s3 := buckettest.StartFake(t)
+	buckettest.Setenv(t, s3.Env...)
+	trickle{"a", 9, 0, time.Second}.upload(t, s3.URL)
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s3.Address})
+	for _, page := range []string{
+		"<html><body>Down for maintenance</body></html>",
+		"<Error><Code>InternalError</Code></Error>",
+	} {
+		var failed atomic.Bool
+		gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Query().Get("prefix") == "prod/a/log/" && !failed.Swap(true) {
+				fmt.Fprint(w, page)
+				return
+			}
+			forward.ServeHTTP(w, r)
+		}))
+		t.Cleanup(gateway.Close)
+		t.Setenv("AWS_ENDPOINT_URL", gateway.URL)
+		made := vacant(t)
+		out := says(t, "restore --from", s3.URL, "--data-dir", made)
+		hasK(t, made, 9, "9")
+		mentions(t, out, "Retrying: ")
+	}
 }

@@ -3,6 +3,7 @@ package bucket
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"strings"
 	"sync"
@@ -69,12 +70,23 @@ func (s *s3Store) page(prefix, start, token string) (page minio.ListBucketV2Resu
 		select {
 		case err := <-done:
 			page = result
+			if err == nil && !isListing(page) {
+				return fmt.Errorf("the response of %s is not an S3 listing: check the endpoint, "+
+					"and any proxy in front of it", c.EndpointURL().Host)
+			}
 			return err
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	})
 	return page, err
+}
+
+// isListing is false for an error page with status 200. The client decodes any XML or HTML as an
+// empty last page, which would make an older state look the newest.
+func isListing(page minio.ListBucketV2Result) bool {
+	return page.Name != "" || page.Prefix != "" || page.MaxKeys > 0 || page.IsTruncated ||
+		len(page.Contents) > 0
 }
 
 // variants returns only keys that a listing has shown: in a versioned bucket, deleting a key that

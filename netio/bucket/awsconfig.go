@@ -30,6 +30,8 @@ type awsConfig struct {
 	env     config.EnvConfig
 	profile config.SharedConfig
 	file    string // of the profile
+	// rejected is why the SDK did not load the configuration, if this is the fallback.
+	rejected error
 }
 
 // loadAWSConfig sends no request. The region, if any, overrides the configured one.
@@ -40,11 +42,11 @@ func loadAWSConfig(ctx context.Context, region string, o Options) (c awsConfig, 
 	if hasID != hasSecret {
 		return c, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set")
 	}
-	c.env, err = config.NewEnvConfig()
-	if err != nil {
-		return c, err
-	}
+	c.env, err = config.NewEnvConfig() // it reads the credentials and paths before it can fail
 	c.file = cmp.Or(c.env.SharedConfigFile, config.DefaultSharedConfigFilename())
+	if err != nil {
+		return c.fallback(err, region, o)
+	}
 	c.Config, err = loadSDK(ctx, c.file, region, nil, o)
 	if err == nil && c.BaseEndpoint != nil {
 		// The SDK creates its STS client before it resolves the endpoint for all services, so it
@@ -52,7 +54,7 @@ func loadAWSConfig(ctx context.Context, region string, o Options) (c awsConfig, 
 		c.Config, err = loadSDK(ctx, c.file, region, c.BaseEndpoint, o)
 	}
 	if err != nil {
-		return c, fmt.Errorf("%s: %w", c.origin(), err)
+		return c.fallback(fmt.Errorf("%s: %w", c.origin(), err), region, o)
 	}
 	for _, source := range c.ConfigSources {
 		if profile, ok := source.(config.SharedConfig); ok {
@@ -62,14 +64,18 @@ func loadAWSConfig(ctx context.Context, region string, o Options) (c awsConfig, 
 	return c, nil
 }
 
-func loadSDK(ctx context.Context, file, region string, stsEndpoint *string,
-	o Options) (aws.Config, error) {
-	client := awshttp.NewBuildableClient().WithTimeout(o.patience).
+func sdkClient(o Options) *awshttp.BuildableClient {
+	return awshttp.NewBuildableClient().WithTimeout(o.patience).
 		WithTransportOptions(func(t *http.Transport) {
 			t.Proxy = proxyFor
 			t.DialContext = dial
 			t.DisableKeepAlives = true // each refresh has its own client
 		})
+}
+
+func loadSDK(ctx context.Context, file, region string, stsEndpoint *string,
+	o Options) (aws.Config, error) {
+	client := sdkClient(o)
 	return config.LoadDefaultConfig(ctx,
 		config.WithSharedConfigFiles([]string{file}),
 		config.WithHTTPClient(client),
@@ -156,8 +162,8 @@ func (c awsConfig) retrieve(ctx context.Context) (aws.Credentials, error) {
 	if err == nil {
 		return found, nil
 	}
-	if errors.Is(err, errNoCredentials) {
-		return found, errNoCredentials
+	if own, ok := errors.AsType[permanentError](err); ok {
+		return found, own
 	}
 	text := redact(err.Error(), c.secrets()...)
 	if process, ok := errors.AsType[*processcreds.ProviderError](err); ok {
@@ -212,19 +218,24 @@ func (c awsConfig) endpoint(ctx context.Context) string {
 	return cmp.Or(ofService, c.profile.BaseEndpoint)
 }
 
-// s3Setting is a value nested under the profile's key "s3". The AWS CLI reads these; the SDK does
-// not.
-func (c awsConfig) s3Setting(name string) string {
+// section is the profile's raw section of the config file. It is empty if that can't be read.
+func (c awsConfig) section() *ini.Section {
 	file, err := ini.LoadSources(
 		ini.LoadOptions{AllowNestedValues: true, SkipUnrecognizableLines: true}, c.file)
 	if err != nil {
-		return ""
+		file = ini.Empty()
 	}
-	section := "profile " + c.profile.Profile
-	if c.profile.Profile == "default" && !file.HasSection(section) {
-		section = "default"
+	name := cmp.Or(c.env.SharedConfigProfile, "default")
+	if name == "default" && !file.HasSection("profile default") {
+		return file.Section(name)
 	}
-	for _, line := range file.Section(section).Key("s3").NestedValues() {
+	return file.Section("profile " + name)
+}
+
+// s3Setting is a value nested under the profile's key "s3". The AWS CLI reads these; the SDK does
+// not.
+func (c awsConfig) s3Setting(name string) string {
+	for _, line := range c.section().Key("s3").NestedValues() {
 		key, value, _ := strings.Cut(line, "=")
 		if strings.TrimSpace(key) == name {
 			return strings.TrimSpace(value)

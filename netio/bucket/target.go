@@ -37,6 +37,9 @@ type target struct {
 func newTarget(ctx context.Context, at location, c awsConfig) (*target, error) {
 	t := &target{custom: at.endpoint}
 	if t.custom == nil {
+		if c.lostEndpoint() {
+			return nil, c.rejected
+		}
 		var err error
 		t.custom, err = parseEndpoint(c.endpoint(ctx))
 		if err != nil {

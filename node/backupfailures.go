@@ -59,7 +59,7 @@ type taskFailures struct {
 func (f *taskFailures) report(c *core, t task, err error) (ok bool) {
 	if err == nil {
 		if f.streak[t] > 0 {
-			c.log(port.Info, "the bucket for backups works again", "task", tasks[t].action)
+			c.log(port.Info, "the backup bucket is accessible again", "task", tasks[t].action)
 		}
 		f.problems[t] = ""
 		f.streak[t] = 0

@@ -104,7 +104,7 @@ func (b *bases) upload(r *shipRun) {
 			case o.Kind == archive.Etcd:
 				r.etcdAt = b.retryAt(r, taskEtcd, began)
 			case r.report(b.core, taskBase, err):
-				b.log(port.Info, "uploaded a base for backups", "object", o.Name(), "bytes", o.Stored)
+				b.log(port.Info, "uploaded a full backup", "object", o.Name(), "bytes", o.Stored)
 				r.Base, r.LogStored = o, r.LogStored-logBefore
 				if afterGap { // what was sent since leads on from it, unless there is another gap
 					r.Tip = cmp.Or(r.sent, o.Point)

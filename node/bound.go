@@ -12,10 +12,10 @@ import (
 )
 
 // errTermOver is the answer to a bound proposal that has not left, or may not have, when the term ended.
-var errTermOver = errors.New("node: the term of a proposal is over")
+var errTermOver = errors.New("node: the term changed while the proposal was pending")
 
 // errOutrun is the answer to the end of a lease that somebody else has ended first.
-var errOutrun = errors.New("node: a request that ends the same lease has come into the log before")
+var errOutrun = errors.New("node: an earlier Raft log entry already revokes this lease")
 
 // proposeBound proposes a request that only the leader of the present term may make: what it says is true by that leader's clock, as
 // long as it leads. It goes into the log in this very term, or never: it is not forwarded, and not sent again after a change. done is

@@ -77,7 +77,7 @@ func (c *catchUps) applied(uint64) {
 			r = &pastReader{to: port.MemberID(id), reader: wal.NewEntryReader(c.writer.log), next: pr.Next}
 			c.begun++
 			c.ports.Observer.CatchingUp(r.to, false)
-			c.log(port.Info, "sending a follower what it lacks from the log on the disk", "to", r.to, "from-index", pr.Next, "last-index", c.entries.last())
+			c.log(port.Info, "catching up a follower from the WAL", "to", r.to, "from-index", pr.Next, "last-index", c.entries.last())
 		}
 		r.move(&pr, c.entries.floor)
 		readers = append(readers, r)
@@ -159,7 +159,8 @@ func (c *catchUps) lose(r *pastReader, err error) {
 	markPastLost.Hit()
 	c.entries.forget(c.writer.log.Spans()[0].Before)
 	c.entries.forget(r.next)
-	c.log(port.Warn, "can't read entries back from the log on the disk; a follower that lacks them is sent a snapshot instead",
+	c.log(port.Warn, "failed to read entries from the WAL; a follower that needs them receives a "+
+		"snapshot instead",
 		"to", r.to, "from-index", r.next, "error", err)
 }
 

@@ -117,7 +117,7 @@ func (r *relays) removesLeader(c *statemachine.MemberChange) bool {
 		return false
 	}
 	markChangeHandOver.Hit()
-	r.log(port.Info, "this leader is to be removed: handing leadership over first", "to", to)
+	r.log(port.Info, "transferring leadership before this member is removed", "to", to)
 	r.raft.handOver(to)
 	return true
 }
@@ -129,7 +129,7 @@ func (r *relays) proposeChange(w *waitingChange) bool {
 	entries := []*raftpb.Entry{ChangeEntry(w.envelope.Change, w.encoded)}
 	err := r.raft.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(uint64(r.config.ID)), Entries: entries})
 	if err != nil && !errors.Is(err, raft.ErrProposalDropped) {
-		r.log(port.Warn, "raft refused a change of the members", "error", err)
+		r.log(port.Warn, "raft rejected a membership change", "error", err)
 	}
 	// Raft puts an empty entry into this list where it does not take the change.
 	taken := err == nil && entries[0].GetType() == raftpb.EntryConfChange

@@ -82,7 +82,7 @@ func (ch *changes) ask(asked Change, done func(Applied, error)) {
 		err = ch.endangers(&c)
 	}
 	if err != nil {
-		ch.log(port.Warn, "refused a change of the members", "kind", int(c.Kind), "member", port.MemberID(c.Member.ID), "error", err)
+		ch.log(port.Warn, "rejected a membership change", "kind", int(c.Kind), "member", port.MemberID(c.Member.ID), "error", err)
 		refuse(err)
 		return
 	}

@@ -49,7 +49,7 @@ func (one *coldRead) wanted() bool {
 type coldFlight = flight[*coldRead, struct{}, struct{}]
 
 // errNotRead ends a read that has taken too long, or that nobody waits for.
-var errNotRead = errors.New("node: the values were not read in time")
+var errNotRead = errors.New("node: timed out reading values")
 
 func newColdReads(c *core, v *views, m *mending) *coldReads {
 	r := &coldReads{core: c, views: v, mending: m}

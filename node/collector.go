@@ -172,8 +172,8 @@ func (c *collector) remove(gone []uint32) {
 	}, func() {
 		if c.unremoved = err != nil; c.unremoved {
 			c.ticks = collectAgain
-			c.log(port.Warn, "old snapshots or files of values can't be removed; the member tries again: "+
-				"look at the disk", "error", err)
+			c.log(port.Warn, "failed to remove old snapshots or value files; will retry: check "+
+				"the disk", "error", err)
 		}
 	})
 }
@@ -312,8 +312,9 @@ func (c *collector) read(old savedSnapshot) {
 	var err error
 	c.run(func() { files, err = snapshot.Files(disk, old.index, old.term, known) }, func() {
 		if err != nil {
-			c.log(port.Warn, "an old snapshot can't be read; files of values that it may name stay as long "+
-				"as it does: look at the disk", "snapshot-index", old.index, "error", err)
+			c.log(port.Warn, "failed to read an old snapshot; value files that it may reference "+
+				"are kept until it is removed: check the disk",
+				"snapshot-index", old.index, "error", err)
 		}
 		c.past.wasRead(old.index, files, err == nil)
 		c.goOn()

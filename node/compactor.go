@@ -23,9 +23,9 @@ type History struct {
 func (h *History) check() error {
 	switch {
 	case h.Time < 0 || h.Revisions < 0:
-		return errors.New("node: the history that is kept is negative")
+		return errors.New("node: auto-compaction retention must not be negative")
 	case h.Time > 0 && h.Revisions > 0:
-		return errors.New("node: history is kept by time or by revisions, not by both")
+		return errors.New("node: auto-compaction must be either periodic or by revision, not both")
 	}
 	return nil
 }
@@ -100,11 +100,11 @@ func (c *compactor) compact(to int64, done func()) {
 		c.asked = false
 		if err != nil && !errors.Is(err, rpctypes.ErrGRPCCompacted) { // somebody else may have compacted further
 			markCompactionFails.Hit()
-			c.log(port.Warn, "history was not compacted; it is tried again later", "revision", to, "error", err)
+			c.log(port.Warn, "auto-compaction failed; will retry", "revision", to, "error", err)
 			return
 		}
 		markCompactsByItself.Hit()
-		c.log(port.Info, "compacted history by the clock", "revision", to)
+		c.log(port.Info, "completed auto-compaction", "revision", to)
 		done()
 	})
 }

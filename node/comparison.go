@@ -334,11 +334,14 @@ func (c *comparisons) undecided() {
 	switch {
 	case !differ:
 	case answers < len(voters):
-		c.core.log(port.Error, "the states of members differ, and those that could tell which one is right do not answer: start them", "index", r.index, "answers", answers, "voters", len(voters))
+		c.core.log(port.Error, "state hashes of members differ, and the members needed for a "+
+			"majority are not responding: start them",
+			"index", r.index, "answers", answers, "voters", len(voters))
 	default:
 		markUndecided.Hit()
-		c.core.log(port.Error, "the states of members differ, and no majority tells which one is right: the cluster refuses changes. Remove the members that you trust least, and then end the alarm "+
-			"(`detcdctl alarm disarm`). See docs/corruption.md#no-majority",
+		c.core.log(port.Error, "state hashes of members differ, and no majority agrees: the "+
+			"cluster rejects writes. Remove the members that you trust least, then clear the "+
+			"alarm (`detcdctl alarm disarm`). See docs/corruption.md#no-majority",
 			"index", r.index, "voters", len(voters))
 		c.raise(0, func() {})
 	}
@@ -366,7 +369,8 @@ func (c *comparisons) majority() (right uint64, decided bool) {
 func (c *comparisons) accuse(id, hash, right uint64) {
 	markDiffers.Hit()
 	r := c.round
-	c.core.log(port.Error, "the state of a member differs from that of the majority; that member ends, and has to be replaced", "member", port.MemberID(id),
+	c.core.log(port.Error, "a member's state hash differs from the majority's; that member will "+
+		"exit and must be replaced", "member", port.MemberID(id),
 		placeWord(r.point), r.index, "hash", fmt.Sprintf("%016x", hash), "right-hash", fmt.Sprintf("%016x", right))
 	if id != uint64(c.config.ID) {
 		c.ports.Network.Send(port.MemberID(id), port.Urgent, r.word(hashRight, right).encode())

@@ -184,13 +184,15 @@ func (c Config) WithDefaults() (Config, error) {
 		return c, fmt.Errorf("node: the election timeout is %d heartbeat intervals; it must be more than %d", c.ElectionTicks, heartbeatTicks)
 	}
 	if c.LeaseCheckpointInterval < 0 {
-		return c, fmt.Errorf("node: the lease checkpoint interval is %v", c.LeaseCheckpointInterval)
+		return c, fmt.Errorf("node: invalid lease checkpoint interval %v",
+			c.LeaseCheckpointInterval)
 	}
 	if c.BackupKeep < 0 {
-		return c, fmt.Errorf("node: backups are to be kept for %v", c.BackupKeep)
+		return c, fmt.Errorf("node: invalid backup retention %v", c.BackupKeep)
 	}
 	if most := port.MaxMessageBytes / 2; max(c.ChunkBytes, c.MaxBatchBytes) > most {
-		return c, fmt.Errorf("node: a piece of a snapshot of %d bytes, or a batch of %d, may not fit into a message; both are %d at most", c.ChunkBytes, c.MaxBatchBytes, most)
+		return c, fmt.Errorf("node: snapshot chunk size %d or batch size %d is too large for a "+
+			"message; both are limited to %d bytes", c.ChunkBytes, c.MaxBatchBytes, most)
 	}
 	if err := errors.Join(c.History.check(), c.Limits.complete()); err != nil {
 		return c, err

@@ -109,9 +109,10 @@ func (c *core) fail(err error) {
 	if c.failed != nil {
 		return
 	}
-	what := "the member can't go on: its disk failed; mend the disk and start it again"
+	what := "stopping the member: its disk failed; repair the disk and restart the member"
 	if errors.Is(err, port.ErrNoSpace) {
-		what = "the member can't go on: its disk is full; make room on it and start the member again, nothing acknowledged is lost"
+		what = "stopping the member: its disk is full; free disk space and restart the member. " +
+			"No acknowledged write is lost"
 	}
 	c.log(port.Error, what, "error", err)
 	c.halt(err)

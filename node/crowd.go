@@ -32,11 +32,11 @@ func (w *Waiting) String() string {
 	if w.Client != "" {
 		whose = w.Client
 	}
-	refused := fmt.Sprintf("%d were refused, as too many waited", w.Refused)
+	refused := fmt.Sprintf("%d were rejected because the queue was full", w.Refused)
 	if w.Requests == 0 {
-		return "of the requests of " + whose + " " + refused
+		return "of the requests from " + whose + " " + refused
 	}
-	text := fmt.Sprintf("%d requests of %s wait, the oldest for %.1f s", w.Requests, whose, w.Oldest.Seconds())
+	text := fmt.Sprintf("%d requests from %s are queued, the oldest for %.1f s", w.Requests, whose, w.Oldest.Seconds())
 	if w.Refused > 0 {
 		text += ", and " + refused
 	}

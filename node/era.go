@@ -68,10 +68,12 @@ func (e *eras) refuses(from port.MemberID, msg *raftpb.Message) bool {
 	n := e.apart[from].messages + 1
 	e.apart[from] = stranger{n, e.now()}
 	if n >= apartMessagesMin && isPowerOfTwo(n) { // ever more seldom
-		e.log(port.Error, "refusing a member with another history: one of us was restored from a backup, and the other was not, or from another backup. "+
-			"To restore the cluster, stop all members, and restore each from the same backup, with the same version of detcdutl. To keep what the majority has, "+
-			"start the odd member with an empty data directory and --repair-from-peers "+
-			"(see docs/disaster-recovery.md#replace-a-member)",
+		e.log(port.Error, "rejecting a peer with a different history: only one of the two "+
+			"members was restored from a backup, or they were restored from different backups. "+
+			"To restore the cluster, stop all members, and restore each from the same backup, "+
+			"with the same version of detcdutl. To keep the majority's data, start the diverged "+
+			"member with an empty data directory and --repair-from-peers (see "+
+			"docs/disaster-recovery.md#replace-a-member)",
 			"member", from, "its-term", msg.GetTerm(), "own-term", own, "this-member-was-restored", eraOf(own) > 0)
 	}
 	return msg.GetTerm() > own

@@ -50,7 +50,7 @@ func (f *failover) gone(peer port.MemberID) {
 	} else {
 		f.next = now.Add(f.electionTimeout())
 	}
-	f.log(port.Info, "the leader's process has ended: there will be an election soon", "leader", peer, "term", s.GetTerm())
+	f.log(port.Info, "the leader's process exited; an election will start soon", "leader", peer, "term", s.GetTerm())
 	if err := f.raft.ForgetLeader(); err != nil {
 		f.log(port.Warn, "raft refused to forget the leader", "error", err)
 		return

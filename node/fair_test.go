@@ -191,7 +191,7 @@ func TestStatus_TellsWhoWaits(t *testing.T) {
 	if w.Client != "10.0.0.5" || w.Requests != 80 || w.Refused != 10 || w.For != ForRoom || w.Oldest < 300*time.Millisecond || w.Oldest > 500*time.Millisecond {
 		t.Errorf("told of is %+v", w)
 	}
-	if text := w.String(); !strings.HasPrefix(text, "80 requests of 10.0.0.5 wait, the oldest for 0.") || !strings.HasSuffix(text, " s, and 10 were refused, as too many waited") {
+	if text := w.String(); !strings.HasPrefix(text, "80 requests from 10.0.0.5 are queued, the oldest for 0.") || !strings.HasSuffix(text, " s, and 10 were rejected because the queue was full") {
 		t.Errorf("in words: %s", text)
 	}
 	c.lose = nil

@@ -98,7 +98,8 @@ func (j *joining) claimVote() {
 		j.asked, j.votes = false, err == nil || errors.Is(err, rpctypes.ErrGRPCMemberNotLearner)
 		markClaimsAgain.HitIf(!j.votes)
 		if !j.votes && j.claims&(j.claims-1) == 0 { // ever more seldom
-			j.log(port.Info, "this member was repaired, and does not vote yet", "error", err)
+			j.log(port.Info, "this member was repaired, and is not a voting member yet",
+				"error", err)
 		}
 	})
 }

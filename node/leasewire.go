@@ -36,7 +36,7 @@ const (
 	leaseTimeBytes   = 1 + 2*8
 )
 
-var errLeaseItems = errors.New("questions or answers about leases are cut off")
+var errLeaseItems = errors.New("truncated lease message")
 
 func (r *leaseRequest) encode() []byte {
 	b := append(make([]byte, 0, leaseRequestHead+len(r.items)*leaseItemBytes), kindLease)

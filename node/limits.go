@@ -141,7 +141,7 @@ func (l *Limits) complete() error {
 		min(l.ShipInterval, l.SurveyInterval, l.BaseInterval, l.FollowInterval) < 0 ||
 		min(l.FollowBytes, l.FollowBacklog) < 0 ||
 		min(l.CompactPause, l.CompactionInterval, l.CompactionCheck, l.ReachSyncWithin, l.SettleAfter, l.ScrubPause) < 0 {
-		return errors.New("node: a limit is negative")
+		return errors.New("node: limits must not be negative")
 	}
 	defaulted(&l.AppendBytes, 1<<20)
 	defaulted(&l.AppendsUnderWay, 512)
@@ -191,11 +191,13 @@ func (l *Limits) complete() error {
 func (l *Limits) check() error {
 	switch {
 	case l.AppendsUnderWayBytes < l.AppendBytes:
-		return fmt.Errorf("node: %d bytes of entries may be under way to a follower, but one message may have %d", l.AppendsUnderWayBytes, l.AppendBytes)
+		return fmt.Errorf("node: the limit of %d in-flight bytes per follower is below the "+
+			"message size of %d", l.AppendsUnderWayBytes, l.AppendBytes)
 	case l.BatchesUnderWay > statemachine.SessionWindow/2:
-		return fmt.Errorf("node: %d batches under way; more than %d could be taken for old ones", l.BatchesUnderWay, statemachine.SessionWindow/2)
+		return fmt.Errorf("node: %d in-flight batches exceed the deduplication limit of %d", l.BatchesUnderWay, statemachine.SessionWindow/2)
 	case l.LeaseAsksPerMessage > maxLeaseAsks || l.LeaseSpan > leaseWindow:
-		return fmt.Errorf("node: messages with %d questions about leases, %d apart; other members take at most %d, and %d", l.LeaseAsksPerMessage, l.LeaseSpan,
+		return fmt.Errorf("node: lease messages with %d requests, %d apart, exceed the peers' "+
+			"limits of %d and %d", l.LeaseAsksPerMessage, l.LeaseSpan,
 			maxLeaseAsks, leaseWindow)
 	}
 	return nil

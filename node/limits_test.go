@@ -10,12 +10,12 @@ import (
 
 func TestLimits_WhatCanNotWorkIsRefused(t *testing.T) {
 	for want, set := range map[string]func(*Config){
-		"negative":                             func(c *Config) { c.Limits.ReadRounds = -1 },
-		"one message may have 1048576":         func(c *Config) { c.Limits.AppendsUnderWayBytes = 1000 },
-		"could be taken for old ones":          func(c *Config) { c.Limits.BatchesUnderWay = 513 },
-		"other members take at most 1024":      func(c *Config) { c.Limits.LeaseAsksPerMessage = 1025 },
-		"other members take at most 1024, and": func(c *Config) { c.Limits.LeaseSpan = 257 },
-		"may not fit into a message":           func(c *Config) { c.ChunkBytes = 1 << 30 },
+		"negative":                          func(c *Config) { c.Limits.ReadRounds = -1 },
+		"below the message size of 1048576": func(c *Config) { c.Limits.AppendsUnderWayBytes = 1000 },
+		"exceed the deduplication limit":    func(c *Config) { c.Limits.BatchesUnderWay = 513 },
+		"the peers' limits of 1024":         func(c *Config) { c.Limits.LeaseAsksPerMessage = 1025 },
+		"the peers' limits of 1024 and":     func(c *Config) { c.Limits.LeaseSpan = 257 },
+		"too large for a message":           func(c *Config) { c.ChunkBytes = 1 << 30 },
 	} {
 		c := Config{ID: 1, ClusterID: 1}
 		if _, err := c.WithDefaults(); err != nil {

@@ -226,7 +226,7 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 	case kindValue:
 		return m.mending.receive(from, payload)
 	}
-	return fmt.Errorf("unknown kind %d", kind)
+	return fmt.Errorf("unknown message type %d", kind)
 }
 
 // Stop ends the member's part in the cluster in good order: a leader hands leadership over if someone can take it, requests under way are

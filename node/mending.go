@@ -174,7 +174,8 @@ func (m *mending) want(v *statemachine.ValueError, ticks int) *wanted {
 	m.wanted[v.Revision], m.known = w, append(m.known, w)
 	m.enqueue(w)
 	m.scrubs.suspects = true
-	m.tell(&m.counts.damaged, port.Error, "a value on this member's disk is damaged; asking the other members for it", w, "error", v.Err)
+	m.tell(&m.counts.damaged, port.Error, "a value on this member's disk is damaged; fetching it "+
+		"from peers", w, "error", v.Err)
 	m.observe(w, false)
 	return w
 }
@@ -383,7 +384,8 @@ func (m *mending) giveUp(w *wanted, silent []port.MemberID) {
 	m.move(w, givenUp)
 	if w.vain++; w.vain == 1 {
 		markValueLost.Hit()
-		m.tell(&m.counts.lost, port.Error, "no other member has a value that is damaged on this member's disk; put the key again", w)
+		m.tell(&m.counts.lost, port.Error, "no peer has an intact copy of a value that is "+
+			"damaged on this member's disk; put the key again", w)
 	}
 }
 
@@ -433,7 +435,7 @@ func (m *mending) took(w *wanted, from port.MemberID) {
 	m.move(w, unwanted)
 	m.helper, m.renew = from, true
 	m.unwritten, m.lastValue, m.mendedAt = m.unwritten+w.bytes, m.machine.LastValue(), m.now()
-	m.tell(&m.counts.mended, port.Info, "a value that was damaged on this member's disk is there again", w, "from", from)
+	m.tell(&m.counts.mended, port.Info, "repaired a damaged value on this member's disk", w, "from", from)
 	m.observe(w, true)
 }
 
@@ -453,7 +455,8 @@ func (m *mending) refusal(w *wanted, from port.MemberID, gone bool) {
 // conclude ends a case of damage: all of it is found, and mended or given up.
 func (m *mending) conclude() {
 	if c := m.counts; max(c.damaged, c.mended, c.lost) > valueLines {
-		m.log(port.Error, "more values were damaged on this member's disk than the log has named; detcdutl verify names those that are lost",
+		m.log(port.Error, "more values are damaged on this member's disk than were logged; "+
+			"detcdutl verify lists the lost ones",
 			"damaged", c.damaged, "mended", c.mended, "lost", c.lost)
 	}
 	if m.counts.mended > 0 {

@@ -95,7 +95,7 @@ func raftClass(m *raftpb.Message) port.Class {
 	return port.Urgent
 }
 
-var errShortMessage = errors.New("message is too short for its kind")
+var errShortMessage = errors.New("message is too short for its type")
 
 // forward is a batch on its way to the leader of a term; 0: of any.
 type forward struct {

@@ -58,7 +58,8 @@ const newbornWarnTimeouts = 5
 // newNewborn makes a newborn. It begins to ask at the end of its first turn.
 func newNewborn(c *core, w *writer, alive func(*raftpb.HardState)) *newborn {
 	n := &newborn{core: c, writer: w, alive: alive, told: make(map[port.MemberID]heardAnswer)}
-	n.log(port.Info, "the disk is empty: asking the other members whether their cluster lives already", "members", len(n.config.others()))
+	n.log(port.Info, "the data directory is empty: asking peers whether the cluster is already "+
+		"bootstrapped", "members", len(n.config.others()))
 	return n
 }
 
@@ -80,7 +81,8 @@ func (n *newborn) tick() {
 	}
 	n.askAll()
 	if every := newbornWarnTimeouts * n.config.ElectionTicks; n.ticks%every == 0 && isPowerOfTwo(n.ticks/every) {
-		n.log(port.Warn, "the disk is empty, and it is not clear yet whether this member is new: it waits "+n.awaitedAnswer(), "answers", len(n.told),
+		n.log(port.Warn, "the data directory is empty, and it is not clear yet whether this "+
+			"member is new: waiting "+n.awaitedAnswer(), "answers", len(n.told),
 			"members", len(n.config.others()))
 	}
 }
@@ -90,9 +92,10 @@ func isPowerOfTwo(n int) bool { return n > 0 && n&(n-1) == 0 }
 // awaitedAnswer says what a newborn waits for.
 func (n *newborn) awaitedAnswer() string {
 	if n.written || n.joins() {
-		return "for a leader of the cluster, which lives already, to let it in; has the cluster a majority of its members?"
+		return "for the leader of the existing cluster to admit it; check that the cluster has " +
+			"quorum"
 	}
-	return "for more of the other members to answer; are they running, and can they be reached?"
+	return "for more peers to respond; check that they are running and reachable"
 }
 
 // joins says whether this member was added to a cluster that others have founded.
@@ -140,12 +143,14 @@ func (n *newborn) hear(from port.MemberID, payload []byte) error {
 		n.refuse(from)
 		return nil
 	case a.vouched != 0:
-		n.log(port.Info, "the cluster lives already, and does not know this member: it joins late", "leader", from, "term", a.term, "entry", a.vouched)
+		n.log(port.Info, "the cluster is already bootstrapped, and has not seen this member "+
+			"before: joining it", "leader", from, "term", a.term, "entry", a.vouched)
 		n.begin(a.term, a.vouched)
 		return nil
 	}
 	if _, told := n.told[from]; !told && a.written {
-		n.log(port.Info, "the cluster lives already: waiting for its leader", "told-by", from)
+		n.log(port.Info, "the cluster is already bootstrapped: waiting for its leader",
+			"told-by", from)
 	}
 	n.told[from], n.written = heardAnswer{a, n.now()}, n.written || a.written
 	return nil
@@ -200,7 +205,7 @@ func (n *newborn) decide() {
 		return
 	}
 	markFoundedWithout.HitIf(answered < size)
-	n.log(port.Info, "no member knows of a cluster: founding it", "answers", answered, "members", size)
+	n.log(port.Info, "no peer knows of an existing cluster: bootstrapping a new one", "answers", answered, "members", size)
 	n.begin(term, 0)
 }
 
@@ -241,7 +246,7 @@ func foundingEntries(members []Peer) ([]*raftpb.Entry, error) {
 	for i, p := range peers {
 		data, err := proto.Marshal(&raftpb.ConfChange{Type: raftpb.ConfChangeAddNode.Enum(), NodeId: new(p.ID), Context: p.Context})
 		if err != nil {
-			return nil, fmt.Errorf("encode founding member %x: %w", p.ID, err)
+			return nil, fmt.Errorf("encode initial member %x: %w", p.ID, err)
 		}
 		entries[i] = &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Term: new(uint64(firstTerm)), Index: new(uint64(i + 1)), Data: data}
 	}

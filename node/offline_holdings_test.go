@@ -70,7 +70,7 @@ func TestRead_TakesNoRemovedFileForALoss(t *testing.T) {
 	if c.Run(10 * time.Second); !slices.Equal(s.Names("snap-"), before[len(before)-1:]) {
 		t.Fatalf("%q has become %q", before, s.Names("snap-"))
 	}
-	if err := h.Whole(true); err == nil || !strings.Contains(err.Error(), "try again") || h.Dropped.Any() {
+	if err := h.Whole(true); err == nil || !strings.Contains(err.Error(), "retry") || h.Dropped.Any() {
 		t.Errorf("%d values are dropped, error %v", len(h.Dropped.Values), err)
 	}
 }

@@ -80,7 +80,7 @@ func Open(config Config, ports Ports) (*Member, error) {
 func (m *Member) beginLog(found *wal.Found, r *wal.Recovered) error {
 	log, err := found.Begin()
 	if err != nil {
-		return fmt.Errorf("open the log: %w", err)
+		return fmt.Errorf("open the WAL: %w", err)
 	}
 	m.writer.log, m.writer.hardState, m.writer.durable, m.writer.unsettled = log, r.HardState, r.HardState, true
 	if err := m.writer.openReach(log); err != nil {
@@ -166,10 +166,10 @@ func (m *Member) startRaft(storage raft.Storage) error {
 func CheckRecovered(r *wal.Recovered, machine *statemachine.Machine) error {
 	applied, _ := machine.Applied()
 	if len(r.Entries) > 0 && r.Entries[0].GetIndex() != applied+1 {
-		return fmt.Errorf("%w: the log goes on with entry %d after a snapshot of entry %d", wal.ErrCorrupt, r.Entries[0].GetIndex(), applied)
+		return fmt.Errorf("%w: the WAL continues with entry %d after a snapshot of entry %d", wal.ErrCorrupt, r.Entries[0].GetIndex(), applied)
 	}
 	if last := applied + uint64(len(r.Entries)); r.HardState.GetCommit() > last {
-		return fmt.Errorf("%w: the log ends with entry %d, but %d was committed", wal.ErrCorrupt, last, r.HardState.GetCommit())
+		return fmt.Errorf("%w: the WAL ends with entry %d, but %d was committed", wal.ErrCorrupt, last, r.HardState.GetCommit())
 	}
 	return nil
 }

@@ -111,7 +111,8 @@ func (p *past) open(found []values.File) error {
 func (p *past) takenAt(index uint64) time.Time {
 	began, ok, err := timeline.Began(p.ports.SnapshotDisk, index)
 	if err != nil { // it counts as taken now, and stays a little longer
-		p.log(port.Warn, "can't read when an old snapshot was taken; it is kept as long as one that was taken now", "snapshot-index", index, "error", err)
+		p.log(port.Warn, "failed to read the creation time of an old snapshot; retaining it as "+
+			"if it were new", "snapshot-index", index, "error", err)
 	} else if ok {
 		return began.At
 	}
@@ -305,7 +306,7 @@ func (p *past) room(need int64) (remove func() error, removed func()) {
 			markPastGivesWay.Hit()
 			need, left, frees = need-frees[0], left[1:], frees[1:]
 			if err := snapshot.RemoveOlder(disk, left[0].index); err != nil {
-				return fmt.Errorf("make room: %w", err)
+				return fmt.Errorf("free disk space: %w", err)
 			}
 		}
 		return nil
@@ -335,7 +336,8 @@ func (p *past) tick(now port.Instant) {
 	p.ports.ReachLane.Run(func() { err = p.fileNames.noteTimes(disk, chapter, notes) }, func() {
 		p.busy = false
 		if err != nil && p.failed == nil {
-			p.log(port.Warn, "could not note when entries were applied: the state can't be wound back to these times, but to its revisions", "entry", notes[0].Index, "error", err)
+			p.log(port.Warn, "failed to record when entries were applied; this period can be "+
+				"restored by revision, but not by time", "entry", notes[0].Index, "error", err)
 		}
 	})
 }

@@ -75,14 +75,14 @@ func (p *promotions) keptUp(m *statemachine.MemberInfo) bool {
 
 func (p *promotions) promote(id uint64) {
 	markPromotes.Hit()
-	p.log(port.Info, "promoting a learner that has kept up for a while", "learner", port.MemberID(id), "while", p.config.HealthyAfter)
+	p.log(port.Info, "promoting a learner that is in sync with the leader", "learner", port.MemberID(id), "while", p.config.HealthyAfter)
 	p.asked = true
 	delete(p.paces, id) // if nothing comes of it, the learner has to keep up for as long again
 	promotion := statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: id}, By: statemachine.Itself}
 	p.change(Change{MemberChange: promotion, Strict: true}, func(_ Applied, err error) {
 		p.asked = false
 		if err != nil {
-			p.log(port.Warn, "a learner that has kept up is not promoted", "learner", port.MemberID(id), "error", err)
+			p.log(port.Warn, "failed to promote a learner that is in sync with the leader", "learner", port.MemberID(id), "error", err)
 		}
 	})
 }

@@ -388,7 +388,8 @@ type lostAnswer struct {
 }
 
 func (e *lostAnswer) Error() string {
-	return fmt.Sprintf("the write was applied at revision %d, do not repeat it; only its answer is lost: %v",
+	return fmt.Sprintf("the write was applied at revision %d, do not retry it; only its response "+
+		"is lost: %v",
 		e.revision, e.value)
 }
 

@@ -37,7 +37,7 @@ func (l *raftLogger) pass(level port.Level, line string) {
 	case n&(n-1) != 0:
 		return
 	case n > 1:
-		line = fmt.Sprintf("%s (%d times by now)", line, n)
+		line = fmt.Sprintf("%s (%d times so far)", line, n)
 	}
 	l.log.Log(level, line)
 }

@@ -29,7 +29,7 @@ func TestRaftLogger_RepeatedLinesAreThinned(t *testing.T) {
 	for n := 1; n <= 512; n *= 2 {
 		line := "a became pre-candidate at term 7"
 		if n > 1 {
-			line = fmt.Sprintf("%s (%d times by now)", line, n)
+			line = fmt.Sprintf("%s (%d times so far)", line, n)
 		}
 		if n == 512 {
 			want.Log(port.Info, "a became candidate at term 8")

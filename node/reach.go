@@ -12,7 +12,7 @@ import (
 
 // ErrLogMissing is what errors.Is finds in the error of Open when the member has lived, but the disk of its log holds none. Both disks are
 // as they were.
-var ErrLogMissing = errors.New("the log of this member is missing")
+var ErrLogMissing = errors.New("the WAL of this member is missing")
 
 // reach keeps the file that says how far the log is durable, on the disk of the snapshots. The log's lane writes to it after each write of
 // the log, without a sync; a lane of its own syncs it now and then, so that no answer waits for that.
@@ -35,13 +35,13 @@ type reach struct {
 func ReadLog(config Config, ports Ports) (*wal.Found, error) {
 	known, err := wal.ReadReach(ports.SnapshotDisk)
 	if err != nil {
-		return nil, fmt.Errorf("open the log: %w", err)
+		return nil, fmt.Errorf("open the WAL: %w", err)
 	}
 	found, err := wal.Read(ports.WALDisk, config.Identity(), wal.Options{SegmentBytes: config.SegmentBytes, Reach: known, Fits: ports.LogFits,
 		ReadBytes: int64(config.Limits.LogReadBytes), ScanBytes: int64(config.Limits.LogScanBytes),
 		NewNames: config.NewFileNames})
 	if err != nil {
-		return nil, fmt.Errorf("open the log: %w", err)
+		return nil, fmt.Errorf("open the WAL: %w", err)
 	}
 	if err := checkLives(config, ports.SnapshotDisk, found.Recovered(), known); err != nil {
 		return nil, errors.Join(err, found.Close())
@@ -55,7 +55,8 @@ func checkLives(config Config, disk port.Disk, r *wal.Recovered, known *wal.Reac
 		return nil
 	}
 	if known != nil && known.Seq > 0 {
-		return fmt.Errorf("%w: its disk holds no segment of it, though it was written up to entry %d (segment %d, incarnation %d)", ErrLogMissing,
+		return fmt.Errorf("%w: no segment found, although it was written up to entry %d (segment "+
+			"%d, incarnation %d)", ErrLogMissing,
 			known.Last, known.Seq, known.Incarnation)
 	}
 	snapshots, err := snapshot.List(disk)
@@ -63,10 +64,10 @@ func checkLives(config Config, disk port.Disk, r *wal.Recovered, known *wal.Reac
 		return err
 	}
 	if n := len(snapshots); n > 0 {
-		return fmt.Errorf("%w: its disk holds no segment of it, though there is the snapshot %s", ErrLogMissing, snapshots[n-1].Name)
+		return fmt.Errorf("%w: no segment found, although snapshot %s exists", ErrLogMissing, snapshots[n-1].Name)
 	}
 	if config.Lived {
-		return fmt.Errorf("%w: its disk holds no segment of it, though the member was started before", ErrLogMissing)
+		return fmt.Errorf("%w: no segment found, although the member was started before", ErrLogMissing)
 	}
 	return nil
 }
@@ -76,7 +77,7 @@ func (w *writer) openReach(log *wal.Log) error {
 	at := log.Reach()
 	f, durable, err := wal.OpenReach(w.ports.SnapshotDisk, at)
 	if err != nil {
-		return fmt.Errorf("note how far the log reaches: %w", err)
+		return fmt.Errorf("record the WAL's durable watermark: %w", err)
 	}
 	w.reach = reach{file: f, durable: durable, slot: durable, at: at}
 	return nil

@@ -54,7 +54,7 @@ func (r *relays) forwarded(from port.MemberID, payload []byte) error {
 	e, err := r.scratch.Decode(f.batch, r.config.KnownFormat)
 	defer r.scratch.Forget()
 	if err != nil || e.Proposer != uint64(from) {
-		r.log(port.Warn, "dropped a forwarded request that can't be read", "from", from, "error", err)
+		r.log(port.Warn, "dropped a malformed forwarded request", "from", from, "error", err)
 		return nil
 	}
 	r.add(e, f.batch)

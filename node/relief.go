@@ -122,6 +122,6 @@ func (r *relief) relieve(a *pb.AlarmMember) {
 		}
 		markRelieved.Hit()
 		delete(r.roomy, port.MemberID(a.GetMemberID())) // it may be raised again before the next tick
-		r.log(port.Info, "there is room again: the alarm for space has ended", "member", port.MemberID(a.GetMemberID()), "quota", r.config.AlarmQuota)
+		r.log(port.Info, "space is available again: cleared the NOSPACE alarm", "member", port.MemberID(a.GetMemberID()), "quota", r.config.AlarmQuota)
 	})
 }

@@ -64,7 +64,8 @@ func (r *removed) tick(port.Instant) {
 	} else if late {
 		markStaysRemoved.Hit()
 		if every := newbornWarnTimeouts * r.config.ElectionTicks; r.ticks%every == 0 && isPowerOfTwo(r.ticks/every) {
-			r.log(port.Warn, "this member has been removed, and waits for those who are left to know it: are they running, and can they be reached?")
+			r.log(port.Warn, "this member has been removed, and is waiting for the remaining "+
+				"members to learn of it; check that they are running and reachable")
 		}
 	}
 }

@@ -72,7 +72,7 @@ func (r *retention) release() {
 	if keep = min(keep, r.past.keepAfter()); spansBefore(spans, keep) == 0 {
 		return // followers don't need it, but whoever winds the state back does
 	}
-	r.remove("remove old segments of the log", keep)
+	r.remove("remove old WAL segments", keep)
 }
 
 // remove removes the segments that hold no entry after an index, one at a time: what is to be written meanwhile does not wait for all of them.
@@ -105,7 +105,7 @@ func (r *retention) drop(index uint64) {
 		return
 	}
 	r.entries.forget(index)
-	r.remove("remove damaged segments of the log", index)
+	r.remove("remove damaged WAL segments", index)
 }
 
 // keepAfter returns the index after which all entries are kept.
@@ -202,5 +202,5 @@ func (r *retention) noteReleased() { r.entries.forget(r.writer.log.Spans()[0].Be
 // makeRoom has the log give up what only followers may want, until its disk has so much room.
 func (r *retention) makeRoom(bytes int64) {
 	log := r.writer.log
-	r.writer.onLog("make room for a snapshot", func() error { return log.MakeRoom(bytes) }, r.noteReleased)
+	r.writer.onLog("free disk space for a snapshot", func() error { return log.MakeRoom(bytes) }, r.noteReleased)
 }

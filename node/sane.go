@@ -46,7 +46,7 @@ func (p *peers) receive(from port.MemberID, encoded []byte) error {
 		return err
 	}
 	if msg.GetFrom() != uint64(from) || msg.GetTo() != uint64(p.config.ID) {
-		return fmt.Errorf("message of %x for %x", msg.GetFrom(), msg.GetTo())
+		return fmt.Errorf("misrouted message from %x to %x", msg.GetFrom(), msg.GetTo())
 	}
 	switch msg.GetType() {
 	case raftpb.MsgSnap, raftpb.MsgProp:

@@ -152,7 +152,7 @@ func (s *scrubs) found(err error) {
 		return // a newer one has taken its place meanwhile
 	}
 	s.damage, s.snapshots.rewritten = damage, 0
-	s.core.log(port.Error, "data on this member's disk is damaged; the member writes it anew from its memory", "file", damage.File, "offset", damage.Offset, "reason", damage.Reason)
+	s.core.log(port.Error, "data on this member's disk is damaged; rewriting it from memory", "file", damage.File, "offset", damage.Offset, "reason", damage.Reason)
 	s.ports.Observer.Damaged(damage.File, damage.Offset, false)
 	s.mend()
 }
@@ -173,7 +173,8 @@ func (s *scrubs) mend() {
 	if !mended {
 		return
 	}
-	s.core.log(port.Info, "what was damaged on this member's disk is written anew, or not needed any more; nothing is lost", "file", s.damage.File)
+	s.core.log(port.Info, "the damaged data on this member's disk was rewritten or is no longer "+
+		"needed; nothing is lost", "file", s.damage.File)
 	s.ports.Observer.Damaged(s.damage.File, s.damage.Offset, true)
 	s.damage = nil
 }
@@ -203,7 +204,7 @@ func (s *scrubs) mendLog() (mended bool) {
 	case s.rotating:
 	case last:
 		s.rotating = true
-		s.writer.onLog("go on in a new segment of the log", s.writer.log.Rotate, func() {
+		s.writer.onLog("start a new WAL segment", s.writer.log.Rotate, func() {
 			s.rotating, s.next = false, s.now().Add(s.electionTimeout()) // it may come to nothing, for want of room
 		})
 	case before <= s.writer.marked.index:

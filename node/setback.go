@@ -59,7 +59,8 @@ func (s *snapshots) putOff(before snapshots, room int64, err error) {
 	b.until, b.bytes = s.now().Add(b.pause), s.storedBytes()
 	if !errors.Is(err, port.ErrNoSpace) {
 		markSnapshotFails.Hit()
-		s.log(port.Warn, "a snapshot can't be written; the member goes on, and its log grows until one can: look at the disk", "next-try-in", b.pause, "error", err)
+		s.log(port.Warn, "failed to write a snapshot; the member keeps running, and its WAL "+
+			"grows until a snapshot succeeds: check the disk", "next-try-in", b.pause, "error", err)
 		return
 	}
 	markSnapshotNoRoom.Hit()
@@ -67,7 +68,9 @@ func (s *snapshots) putOff(before snapshots, room int64, err error) {
 	if room >= 0 {
 		about = append(about, "free-mb", megabytes(room))
 	}
-	s.log(port.Warn, "the disk has no room for a snapshot; the member goes on, and its log grows until there is: make room on the disk, or delete keys, compact and defragment", about...)
+	s.log(port.Warn, "not enough disk space for a snapshot; the member keeps running, and its "+
+		"WAL grows until a snapshot succeeds: free disk space, or delete keys, compact and "+
+		"defragment", about...)
 }
 
 // megabytes rounds up.
@@ -124,7 +127,7 @@ func (c *careful) Read(p []byte) (int, error) {
 	if c.shared && c.read >= c.looked {
 		c.looked = c.read + min(carefulBytes, c.spare)
 		if room := roomOf(c.log); room >= 0 && room < c.spare {
-			return 0, fmt.Errorf("%d MB are left, and the log needs them: %w", room>>20, port.ErrNoSpace)
+			return 0, fmt.Errorf("%d MB are left, and the WAL needs them: %w", room>>20, port.ErrNoSpace)
 		}
 	}
 	n, err := c.content.Read(p)

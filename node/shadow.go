@@ -43,7 +43,7 @@ type FollowStatus struct {
 }
 
 // ErrFollowFlag is what errors.Is finds where a member ends as its flags do not fit its cluster.
-var ErrFollowFlag = errors.New("--follow does not fit this cluster")
+var ErrFollowFlag = errors.New("the --follow setting does not match this cluster")
 
 // shadow is the duty to follow another cluster: follow/DESIGN.md. The leader's work is
 // in package follow.
@@ -115,11 +115,12 @@ func (s *shadow) tick(port.Instant) {
 func (s *shadow) misfit() error {
 	switch v := s.machine.Published(); {
 	case s.ports.Follow == nil:
-		return fmt.Errorf("%w: it is a shadow. Start this member with --follow=%s; to end that, give "+
-			"`detcdctl follow promote`", ErrFollowFlag, strings.Join(v.Following().Source.Endpoints, ","))
+		return fmt.Errorf("%w: it is a shadow. Start this member with --follow=%s; to stop "+
+			"following, run `detcdctl follow promote`",
+			ErrFollowFlag, strings.Join(v.Following().Source.Endpoints, ","))
 	case v.Following().Phase == statemachine.NoShadow && !v.Empty():
-		return fmt.Errorf("%w: it has data of its own, which is untouched. Drop the flag, or give all "+
-			"members empty data directories", ErrFollowFlag)
+		return fmt.Errorf("%w: it has data of its own, which is untouched. Remove the flag, or "+
+			"give all members empty data directories", ErrFollowFlag)
 	}
 	return nil
 }
@@ -129,13 +130,13 @@ func (s *shadow) tell() {
 	f := s.machine.Following()
 	if f.Phase != s.told {
 		s.told = f.Phase
-		s.log(port.Info, "the shadow is in another phase", "phase", f.Phase, "revision",
+		s.log(port.Info, "shadow phase changed", "phase", f.Phase, "revision",
 			s.machine.Revision())
 	}
 	if f.Stopped != "" && !s.toldStopped {
 		s.toldStopped = true
-		s.log(port.Error, "the shadow has stopped following, and keeps what it has. To follow again, "+
-			"start all its members with empty data directories", "why", f.Stopped)
+		s.log(port.Error, "the shadow has stopped following, and keeps its data. To follow "+
+			"again, start all its members with empty data directories", "why", f.Stopped)
 	}
 }
 

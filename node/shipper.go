@@ -196,8 +196,8 @@ func (s *shipper) survey(r *shipRun) {
 		// cluster was started from copies of the disks.
 		if r.forked = found.Highest > r.offered; r.forked {
 			markForked.Hit()
-			s.log(port.Warn, "the bucket has entries that this leader has not had; if it still "+
-				"leads, its backups go on as a new history", "history", history)
+			s.log(port.Warn, "the bucket has entries that are not in this leader's Raft log; if "+
+				"it is still the leader, backups continue as a new history", "history", history)
 			return
 		}
 		if !r.surveyed && found.Tip.Index > s.machine.Shipping().Shipped {
@@ -302,8 +302,8 @@ func (s *shipper) uploadLog(r *shipRun, to archive.Point, stateHash uint64, held
 // lose gives up the entries after those that were sent. The gap shows in the names of the objects.
 func (s *shipper) lose(r *shipRun, why error) {
 	markGap.Hit()
-	s.log(port.Warn, "the backups have a gap: entries have left the log before they were shipped. "+
-		"A new base follows; `detcdutl backup list` shows what can be restored",
+	s.log(port.Warn, "the backups have a gap: entries were purged from the WAL before they were "+
+		"uploaded. A new full backup follows; `detcdutl backup list` shows what can be restored",
 		"after-revision", r.sent.Revision, "after-entry", r.sent.Index, "error", why)
 	r.sent, r.shipAt, r.baseAt = archive.Point{}, s.now(), s.now()
 }

@@ -116,11 +116,11 @@ func (s *shortage) raise(v *statemachine.View, reserve int64) {
 	s.asked = true
 	s.propose(itself, statemachine.RaiseNoSpace(self, v.Format(), reserve), func(_ Applied, err error) {
 		if s.asked = false; err != nil {
-			s.log(port.Warn, "this member is short of space, and stores nothing more; "+
-				"it could not raise the alarm", "short-of", why, "error", err)
+			s.log(port.Warn, "this member is low on memory or disk space, and rejects new data; "+
+				"failed to raise the NOSPACE alarm", "short-of", why, "error", err)
 		} else if first {
-			s.log(port.Warn, "this member is short of space, and has raised the alarm: "+
-				"nothing new is stored until there is room", "short-of", why)
+			s.log(port.Warn, "this member is low on memory or disk space, and raised the NOSPACE "+
+				"alarm: new data is rejected until space is freed", "short-of", why)
 		}
 	})
 }

@@ -108,7 +108,7 @@ func (r *sourceReads) applied(uint64) {
 		r.waiting, r.answers = nil, nil
 	case f.Stopped != "":
 		r.refuse(len(r.waiting), status.Error(codes.FailedPrecondition, "detcd: this shadow has "+
-			"stopped following, and has old data, which only serializable reads get: "+f.Stopped))
+			"stopped following; its data is stale, and it serves only serializable reads: "+f.Stopped))
 	case r.ports.Follow != nil && !r.stopping:
 		r.serve()
 		r.ask()

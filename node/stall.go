@@ -31,7 +31,7 @@ func (s *stall) stalled() bool { return s.ticks >= s.config.ElectionTicks }
 func (s *stall) tick(port.Instant) {
 	if !s.writer.busy || s.writer.writes != s.write {
 		if s.stalled() {
-			s.log(port.Info, "the disk of the log works again", "after", s.lasts())
+			s.log(port.Info, "WAL writes resumed", "after", s.lasts())
 		}
 		s.write, s.ticks = s.writer.writes, 0
 		return
@@ -40,7 +40,7 @@ func (s *stall) tick(port.Instant) {
 	if s.ticks%s.config.ElectionTicks != 0 {
 		return
 	}
-	s.log(port.Warn, "the disk of the log does not finish a write", "since", s.lasts())
+	s.log(port.Warn, "WAL write is stalled; check the disk", "since", s.lasts())
 	if s.role != Leader || s.stopping {
 		return
 	}
@@ -50,7 +50,7 @@ func (s *stall) tick(port.Instant) {
 		return
 	}
 	markStalledLeader.Hit()
-	s.log(port.Warn, "handing leadership over, as the disk of the log does not finish a write", "to", to)
+	s.log(port.Warn, "transferring leadership because a WAL write is stalled", "to", to)
 	s.handOver(to)
 }
 

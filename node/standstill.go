@@ -89,11 +89,11 @@ func (s *standstill) giveUp(lost *statemachine.ValueError, revision int64) {
 	}
 	first := ""
 	if silent := s.mending.silent(lost); len(silent) > 0 {
-		first = fmt.Sprintf("The members %v have not answered, and may have it: "+
-			"if you can, bring one of them back, and start this one again. ", silent)
+		first = fmt.Sprintf("Members %v did not respond, and may have it: if possible, start one "+
+			"of them, then restart this member. ", silent)
 	}
-	s.halt(fmt.Errorf("%w: %w. %sAll up to revision %d is known. To make a new cluster of that: "+
-		"`detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[4]d --drop-lost-keys` "+
-		"(see docs/disaster-recovery.md#salvage-a-damaged-member)",
+	s.halt(fmt.Errorf("%w: %w. %sThe state up to revision %d is known. To create a new cluster "+
+		"from it: `detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[4]d "+
+		"--drop-lost-keys` (see docs/disaster-recovery.md#salvage-a-damaged-member)",
 		ErrUndecided, lost, first, revision))
 }

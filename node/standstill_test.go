@@ -176,7 +176,7 @@ func TestStandstill_EndsWhereAMemberStaysSilent(t *testing.T) {
 	}
 	c.run(2 * standstillTicks * tick)
 	for _, s := range c.seats[:2] {
-		if !errors.Is(s.failed, ErrUndecided) || !strings.Contains(s.failed.Error(), "[3] have not answered") {
+		if !errors.Is(s.failed, ErrUndecided) || !strings.Contains(s.failed.Error(), "[3] did not respond") {
 			t.Fatalf("member %v has ended with %v", s.id, s.failed)
 		}
 	}

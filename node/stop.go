@@ -29,7 +29,7 @@ func (s *stop) ask(done func()) {
 	}
 	s.deadline = s.now().Add(s.electionTimeout())
 	if to := s.successor(0); to != 0 {
-		s.log(port.Info, "handing leadership over", "to", to)
+		s.log(port.Info, "transferring leadership", "to", to)
 		s.handOver(to)
 		return
 	}

@@ -84,8 +84,8 @@ func (k *tokenKeys) replace(revision uint64) {
 				k.again = k.writer.lastIndex
 			}
 		case hasRestoredKey(k.machine.Published()) && k.failed == nil:
-			k.halt(fmt.Errorf("the restored cluster can't switch authentication on with a new key "+
-				"for tokens: %w. Nothing was served. Restore the backup again", err))
+			k.halt(fmt.Errorf("the restored cluster failed to enable authentication with a new "+
+				"token signing key: %w. Nothing was served. Restore the backup again", err))
 		}
 	})
 }

@@ -88,8 +88,8 @@ const (
 	contentRevoked
 )
 
-var errRevoked = errors.New("the bucket is too slow: the state was given up, as it kept " +
-	"compacted versions in memory, or the member stops")
+var errRevoked = errors.New("full backup aborted: the bucket is too slow and the upload kept " +
+	"compacted revisions in memory, or the member is stopping")
 
 func newStateContent(o archive.Object, view *statemachine.View, l *Limits) *stateContent {
 	c := &stateContent{object: o, compacted: view.CompactRevision(), view: view,

@@ -221,7 +221,7 @@ func (v *valueFiles) job(what string, write func() error, done func()) (work, en
 		case v.failed != nil:
 		case errors.Is(err, port.ErrNoSpace):
 			v.tryAt = v.now().Add(valuesPause)
-			v.log(port.Warn, "the disk has no room for values that are to leave the memory; make room on the disk", "error", err)
+			v.log(port.Warn, "not enough disk space to move values out of memory; free disk space", "error", err)
 		case err != nil:
 			v.fail(fmt.Errorf("%s: %w", what, err))
 		case machine == v.machine.Machine: // else a received state has come: what was written is of no use
@@ -265,7 +265,7 @@ func (v *valueFiles) differ() {
 	}
 	machine, files := v.machine, v.files
 	var made []replaced
-	v.run("write differences of values to a file", func() error {
+	v.run("write value deltas to a file", func() error {
 		for _, r := range found {
 			kv, newer, err := r.Read()
 			if err != nil {

@@ -80,10 +80,12 @@ func (s *valueScrubs) readOn() {
 	}, func() {
 		view.Release()
 		for _, file := range rescued {
-			s.log(port.Error, "somebody has deleted a file of values; the member had it open, and has written it anew", "file", file)
+			s.log(port.Error, "a value file was deleted by another process; restored it from the "+
+				"open file descriptor", "file", file)
 		}
 		if err != nil {
-			s.log(port.Error, "the member can't make sure that all files of values are there; save a snapshot before you stop it", "error", err)
+			s.log(port.Error, "failed to verify that all value files exist; save a snapshot "+
+				"before you stop the member", "error", err)
 		}
 		switch s.reading, s.slot = false, slot; {
 		case slot == 0:

@@ -92,7 +92,8 @@ func (v *versions) raiseIfDue(now port.Instant) bool {
 	}
 	v.asked = to
 	v.tell() // before the proposal leaves
-	v.log(port.Info, "every member reads the next format version: raising the cluster's", "from", int(v.machine.Format()), "to", int(to))
+	v.log(port.Info, "all members support a newer format version: raising the cluster's format "+
+		"version", "from", int(v.machine.Format()), "to", int(to))
 	v.raise(to, func(_ Applied, err error) {
 		if err != nil {
 			markRaiseFailed.Hit()
@@ -191,7 +192,8 @@ func (v *versions) tell() {
 
 // raised notes that the cluster's version has grown.
 func (v *versions) raised() {
-	v.log(port.Info, "the cluster's format version was raised; a build of detcd that does not read it can't take part any more", "to", int(v.machine.Format()))
+	v.log(port.Info, "the cluster's format version was raised; builds of detcd that do not "+
+		"support it can no longer join", "to", int(v.machine.Format()))
 	v.tell()
 }
 
@@ -207,7 +209,8 @@ func (m *Member) Greeted(from port.MemberID, f port.Formats) {
 	}
 	v.greeted[from] = f
 	if f.Needs > m.config.KnownFormat {
-		m.halt(m.config.outdatedError(fmt.Sprintf("what member %x sends", uint64(from)), f.Needs))
+		m.halt(m.config.outdatedError(fmt.Sprintf("the data from member %x",
+			uint64(from)), f.Needs))
 	}
 }
 
@@ -217,9 +220,11 @@ var ErrOutdated = errors.New("this build is too old for the cluster")
 
 // outdatedError says which format version was found, and what to do.
 func (c *Config) outdatedError(what string, version format.Version) error {
-	return fmt.Errorf("%w: %s is of format version %d, and this build reads up to version %d. The cluster has gone on to that version, or is about to, since all of its members could read it, "+
-		"and it does not go back. Start a newer build of detcd on this data directory; there is nothing wrong with it "+
-		"(see docs/upgrading.md#roll-back)", ErrOutdated, what, version, c.KnownFormat)
+	return fmt.Errorf("%w: %s has format version %d, but this build reads up to version %d. The "+
+		"cluster has upgraded to that version, or is about to, because all members supported it, "+
+		"and it cannot be downgraded. Start a newer build of detcd on this data directory; the "+
+		"data is intact (see docs/upgrading.md#roll-back)",
+		ErrOutdated, what, version, c.KnownFormat)
 }
 
 // unreadable ends the member at a committed entry that it can't read: it is of a later format version. Any other reason is a bug.
@@ -235,7 +240,7 @@ func (m *Member) unreadable(index, term uint64, err error) {
 func (c *Config) CheckReadable(entries []*raftpb.Entry) error {
 	for _, e := range entries {
 		if n := statemachine.Needs(e.GetData()); e.GetType() == raftpb.EntryNormal && n > c.KnownFormat {
-			return c.outdatedError(fmt.Sprintf("entry %d of the log", e.GetIndex()), n)
+			return c.outdatedError(fmt.Sprintf("WAL entry %d", e.GetIndex()), n)
 		}
 	}
 	return nil

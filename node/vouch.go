@@ -111,7 +111,8 @@ func (a *acquaintance) vouch(id port.MemberID, life uint64) uint64 {
 		a.vouching = make(map[port.MemberID]*voucher)
 	}
 	a.vouching[id] = v
-	a.log(port.Info, "a founding member starts with an empty disk, and nobody here knows it: letting it in", "member", id)
+	a.log(port.Info, "admitting an initial member that has an empty data directory and is not "+
+		"known to have participated", "member", id)
 	// The request changes nothing; it is there to be an entry of this term, of which it is known when it is applied.
 	a.propose(&pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}, func(applied Applied, _ error) {
 		switch {

@@ -36,7 +36,7 @@ func (b *Builder) Add(item Item) error {
 	case item.kind == headItem:
 		return b.addHead(item.head)
 	case !b.begun:
-		return fmt.Errorf("an item of kind %q comes before the head", item.kind)
+		return fmt.Errorf("an item of type %q precedes the header", item.kind)
 	case item.kind == baseItem:
 		return b.addBase(item.change)
 	case item.kind == eventItem:
@@ -48,7 +48,7 @@ func (b *Builder) Add(item Item) error {
 // Build returns the machine, with a view published.
 func (b *Builder) Build() (*Machine, error) {
 	if !b.begun {
-		return nil, errors.New("there is no head")
+		return nil, errors.New("missing header")
 	}
 	b.m.Publish()
 	return b.m, nil
@@ -56,10 +56,10 @@ func (b *Builder) Build() (*Machine, error) {
 
 func (b *Builder) addHead(h *head) error {
 	if b.begun {
-		return errors.New("there is a second head")
+		return errors.New("duplicate header")
 	}
 	if h.rev < 1 || h.compacted > h.rev {
-		return fmt.Errorf("the head's revision is %d, compacted up to %d", h.rev, h.compacted)
+		return fmt.Errorf("invalid header: revision %d, compact revision %d", h.rev, h.compacted)
 	}
 	b.begun = true
 	b.m.head = *h
@@ -115,7 +115,7 @@ func (b *Builder) addEvent(c store.Change) error {
 		// What it deleted can't be read any more; the deletion itself can still be watched.
 		chain = m.store.NewChain()
 	default:
-		return fmt.Errorf("change %d.%d deletes a key that is not there", f.Mod, c.Sub)
+		return fmt.Errorf("change %d.%d deletes a key that does not exist", f.Mod, c.Sub)
 	}
 	if !was {
 		m.bytes += keyOverhead
@@ -141,10 +141,10 @@ func (b *Builder) addRow(item Item) error {
 	for _, t := range b.m.tables.all() {
 		if t.kind() != 0 && t.kind() == item.kind {
 			if !t.load(&decoder{b: item.row[1:]}) {
-				return fmt.Errorf("a row of kind %q can't be read, or is out of order", item.kind)
+				return fmt.Errorf("a row of type %q is malformed or out of order", item.kind)
 			}
 			return nil
 		}
 	}
-	return fmt.Errorf("there are no items of kind %q", item.kind)
+	return fmt.Errorf("unknown item type %q", item.kind)
 }

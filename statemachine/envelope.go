@@ -340,7 +340,7 @@ func decode(data []byte, known format.Version, s *Scratch) (*Envelope, error) {
 		e.Callers = d.callers(authors)
 	}
 	if d.failed || head&^flags != 0 || head&flagTrace != 0 && e.Trace == (TraceID{}) {
-		return nil, fmt.Errorf("statemachine: the head of an envelope: %w", errMalformed)
+		return nil, fmt.Errorf("statemachine: envelope header: %w", errMalformed)
 	}
 	switch head & bodyMask {
 	case bodyBatch:
@@ -355,11 +355,11 @@ func decode(data []byte, known format.Version, s *Scratch) (*Envelope, error) {
 			d.fail()
 		}
 	default:
-		return nil, fmt.Errorf("statemachine: an envelope with a body of kind %d: %w", head&bodyMask, errMalformed)
+		return nil, fmt.Errorf("statemachine: envelope body of type %d: %w", head&bodyMask, errMalformed)
 	}
 	// In format version 2 only requests had callers.
 	if d.err() != nil || len(e.Callers) > 0 && (e.Change == nil || version < format.Users) {
-		return nil, fmt.Errorf("statemachine: the body of an envelope: %w", errMalformed)
+		return nil, fmt.Errorf("statemachine: envelope body: %w", errMalformed)
 	}
 	return e, e.checkCallers()
 }
@@ -397,7 +397,7 @@ var requestDecoder = proto.UnmarshalOptions{RecursionLimit: protowire.DefaultRec
 func (e *Envelope) decodeRequests(d *decoder, s *Scratch) error {
 	n := d.uvarint()
 	if d.failed || n > uint64(len(d.b)) { // each takes a byte at least
-		return fmt.Errorf("statemachine: a batch's head: %w", errMalformed)
+		return fmt.Errorf("statemachine: batch header: %w", errMalformed)
 	}
 	e.Requests = make([]*pb.InternalRaftRequest, n)
 	slab := s.take(len(e.Requests))

@@ -18,14 +18,16 @@ func refusal(text string) error { return status.Error(codes.FailedPrecondition, 
 
 var (
 	// ErrOvertaken refuses a Follow that was made for another state than the present one.
-	ErrOvertaken = refusal("the shadow has moved on meanwhile; look at its status, and try again")
+	ErrOvertaken = refusal("the shadow's state has changed; check its status, and retry")
 	// ErrNotEmpty refuses to make a cluster a shadow that has data.
 	ErrNotEmpty = refusal("this cluster has data of its own, and only an empty one can follow")
-	errNoShadow = refusal("this cluster is no shadow: its members were not started with --follow")
-	errPromoted = refusal("this cluster was promoted, and takes writes; `detcdutl export` leads back")
+	errNoShadow = refusal("this cluster is not a shadow: its members were not started with --follow")
+	errPromoted = refusal("this cluster was promoted, and accepts writes; to roll back, use " +
+		"`detcdutl export`")
 	// ErrCopying is the answer to reads of a shadow that is not whole yet.
 	ErrCopying = status.Error(codes.Unavailable,
-		"detcd: this shadow is still copying its source; `detcdctl follow status` shows how far it is")
+		"detcd: this shadow is still copying its source; `detcdctl follow status` shows the "+
+			"progress")
 )
 
 // Empty says that no client has stored anything.

@@ -114,9 +114,9 @@ func (s *Source) Equal(o *Source) bool {
 func (s *Source) Unwatched() (why []string) {
 	for _, m := range s.Members {
 		if m.Endpoint == "" {
-			why = append(why, fmt.Sprintf("no endpoint is known to lead to the source's member %x "+
-				"(%s), so nobody could see it stop: give --follow its client URL, or remove it from "+
-				"the source", m.ID, m.Name))
+			why = append(why, fmt.Sprintf("no endpoint is known for source member %x (%s), so "+
+				"its stop could not be verified: add its client URL to --follow, or remove it "+
+				"from the source", m.ID, m.Name))
 		}
 	}
 	return why
@@ -143,8 +143,8 @@ func (f *Following) Obstacles() (why []string) {
 
 // RefusesWrites is the answer to a write while Phase.Follows. It has had no effect.
 func (f *Following) RefusesWrites() error {
-	return status.Errorf(codes.FailedPrecondition, "detcd: this cluster is a shadow, and takes no "+
-		"writes: send them to %s", strings.Join(f.Source.Endpoints, ","))
+	return status.Errorf(codes.FailedPrecondition, "detcd: this cluster is a shadow, and does "+
+		"not accept writes: send them to %s", strings.Join(f.Source.Endpoints, ","))
 }
 
 func (f *Following) append(b []byte) []byte {

@@ -56,7 +56,7 @@ const importedAtOnce = 4096
 // NewImporter begins a machine. An error says what can't be true.
 func NewImporter(with Imported) (*Importer, error) {
 	if with.Compacted > max(with.Revision, 1) {
-		return nil, fmt.Errorf("the revision is %d, compacted up to %d", with.Revision, with.Compacted)
+		return nil, fmt.Errorf("invalid revision %d with compact revision %d", with.Revision, with.Compacted)
 	}
 	im := &Importer{builder: NewBuilderWith(with.Outside), with: with}
 	h := head{
@@ -64,7 +64,7 @@ func NewImporter(with Imported) (*Importer, error) {
 		confState: slices.Clone(with.ConfState), clusterVersion: with.ClusterVersion, downgrade: with.Downgrade, auth: authHead{revision: 1},
 	}
 	if with.Auth.Enabled && len(with.Auth.TokenKey) == 0 {
-		return nil, errors.New("authentication is on, and there is no key for tokens")
+		return nil, errors.New("authentication is enabled, but there is no token signing key")
 	}
 	if a := with.Auth; a.Enabled || len(a.Users)+len(a.Roles) > 0 {
 		h.format = format.Users
@@ -106,11 +106,12 @@ func Unwritable(err error) bool { return errors.As(err, new(*store.WriteError)) 
 // change checks what is stored. It shares the bytes.
 func (s *Stored) change() (store.Change, error) {
 	if s.Sub < 0 || s.Sub >= store.SubsMost || s.Main < 1 {
-		return store.Change{}, fmt.Errorf("%d.%d is no revision", s.Main, s.Sub)
+		return store.Change{}, fmt.Errorf("invalid revision %d.%d", s.Main, s.Sub)
 	}
 	if s.KeyValue == nil {
 		if len(s.Key) == 0 {
-			return store.Change{}, fmt.Errorf("revision %d.%d deletes nothing", s.Main, s.Sub)
+			return store.Change{}, fmt.Errorf("revision %d.%d is a tombstone without a key",
+				s.Main, s.Sub)
 		}
 		f := store.KeyValue{Key: s.Key, Mod: s.Main}
 		return store.Change{KV: f.Append(nil), Sub: int32(s.Sub)}, nil
@@ -120,7 +121,8 @@ func (s *Stored) change() (store.Change, error) {
 		return store.Change{}, fmt.Errorf("revision %d.%d: %w", s.Main, s.Sub, err)
 	}
 	if f.Mod != s.Main || f.Number == 0 {
-		return store.Change{}, fmt.Errorf("revision %d.%d has a key-value that says revision %d, version %d", s.Main, s.Sub, f.Mod, f.Number)
+		return store.Change{}, fmt.Errorf("revision %d.%d has an inconsistent key-value: "+
+			"revision %d, version %d", s.Main, s.Sub, f.Mod, f.Number)
 	}
 	return store.Change{KV: s.KeyValue, Sub: int32(s.Sub)}, nil
 }
@@ -141,12 +143,12 @@ func (im *Importer) compact(revision int64) {
 func (im *Importer) Build() (*Machine, error) {
 	im.compact(im.with.Compacted)
 	if im.last.Main > im.with.Revision {
-		return nil, fmt.Errorf("the last change is of revision %d, and the state of revision %d", im.last.Main, im.with.Revision)
+		return nil, fmt.Errorf("the last change is at revision %d, but the state is at revision %d", im.last.Main, im.with.Revision)
 	}
 	m := im.builder.m
 	for _, l := range im.with.Leases {
 		if l.ID == 0 || m.leases.has(l) {
-			return nil, fmt.Errorf("there can't be a lease %x, or not twice", l.ID)
+			return nil, fmt.Errorf("invalid or duplicate lease %x", l.ID)
 		}
 		m.leases.put(l)
 	}
@@ -190,7 +192,7 @@ func (a *ImportedAuth) rows(revision uint64) (users []user, roles []role, _ erro
 		var permissions []permission
 		for _, p := range r.GetKeyPermission() {
 			if _, known := authpb.Permission_Type_name[int32(p.GetPermType())]; !known {
-				return nil, nil, errors.New("role " + name + " has a permission of a kind that there is not")
+				return nil, nil, errors.New("role " + name + " has an unknown permission type")
 			}
 			permissions = append(permissions, permission{kind: p.GetPermType(), key: string(p.GetKey()), end: string(p.GetRangeEnd())})
 		}
@@ -198,7 +200,8 @@ func (a *ImportedAuth) rows(revision uint64) (users []user, roles []role, _ erro
 		roles = append(roles, newRole(name, permissions))
 	}
 	if a.Enabled && !administered {
-		return nil, nil, errors.New("authentication is on, and nobody may administer it: there is no user root with the role root")
+		return nil, nil, errors.New("authentication is enabled, but there is no user root with " +
+			"the role root")
 	}
 	return users, roles, nil
 }

@@ -54,7 +54,7 @@ func (r *records) next(b []byte) (int, error) {
 	case len(b) == 0 || !r.begun && len(b) < len(snapshotMagic):
 		return 0, nil
 	case r.ended:
-		return 0, damaged("there is more after its trailer")
+		return 0, damaged("unexpected data after the trailer")
 	case !r.begun:
 		if r.begun = string(b[:len(snapshotMagic)]) == snapshotMagic; !r.begun {
 			return 0, damaged("it does not begin with %q", snapshotMagic)
@@ -101,7 +101,7 @@ func (r *records) trailer(record, fields []byte) error {
 // end is called when nothing more comes.
 func (r *records) end() error {
 	if !r.ended {
-		return damaged("it ends too early")
+		return damaged("it is truncated")
 	}
 	return nil
 }

@@ -82,7 +82,8 @@ func (s *Restorer) take(body []byte) error {
 		item.change, err = s.change(body[1:])
 	case baseItem + named, eventItem + named:
 		if !s.names {
-			return errors.New("statemachine: the snapshot names values that lie beside it, and there are no files of values")
+			return errors.New("statemachine: the snapshot references external values, but there " +
+				"are no value files")
 		}
 		item.kind -= named
 		item.change, err = s.named(body[1:])

@@ -20,7 +20,7 @@ func SnapshotRevision(r io.Reader, known format.Version) (int64, error) {
 	var h *head
 	err := newRecords(func(body []byte) (err error) {
 		if body[0] != headItem {
-			return damaged("it does not begin with its head")
+			return damaged("it does not begin with a header")
 		}
 		if h, err = (&layout{known: known}).header(body[1:]); err != nil {
 			return err

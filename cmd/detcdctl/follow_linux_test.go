@@ -58,7 +58,7 @@ func TestFollow_PromoteAsksAndGoesOnAfterAnyEnd(t *testing.T) {
 		r.says(asks, 1)
 		typing(keys)
 		r.ends(code, left...)
-		shadow.begin("put k w").ends(exitError, "takes no writes")
+		shadow.begin("put k w").ends(exitError, "does not accept writes")
 	}
 
 	// A word that was asked for before the source came back does not count.

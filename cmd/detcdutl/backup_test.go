@@ -72,9 +72,9 @@ func TestBackup_OfARealMember(t *testing.T) {
 		hasK(t, made, 104, "4")
 	})
 	t.Run("moments outside", func(t *testing.T) {
-		mentions(t, unrestored(t, bucket, "--to-revision=8"), "last moment before it", "revision 7 (")
-		mentions(t, unrestored(t, bucket, "--to-time=2001-01-01T00:00:00Z"), "after it is revision 2 (")
-		mentions(t, unrestored(t, bucket, "--to-time=1d"), "after it is revision 2 (")
+		mentions(t, unrestored(t, bucket, "--to-revision=8"), "closest earlier restore point", "revision 7 (")
+		mentions(t, unrestored(t, bucket, "--to-time=2001-01-01T00:00:00Z"), "later restore point is revision 2 (")
+		mentions(t, unrestored(t, bucket, "--to-time=1d"), "later restore point is revision 2 (")
 		mentions(t, unrestored(t, bucket, "--to-time="+time.Now().Format(time.RFC3339Nano)),
 			"if the cluster was idle")
 	})
@@ -183,7 +183,7 @@ func TestBackup_AGapIsListed(t *testing.T) {
 	mentions(t, says(t, "backup list", urlOf(bucket)), "GAP")
 	mentions(t, says(t, "backup verify", urlOf(bucket)), "GAP", "All objects are in order.")
 	mentions(t, unrestored(t, bucket, "--to-revision=50"), "no object has entries",
-		"they reach is revision 1 (", "after it is revision 141 (")
+		"earlier restore point is revision 1 (", "later restore point is revision 141 (")
 }
 
 func TestBackup_SaysWhatItNeeds(t *testing.T) {

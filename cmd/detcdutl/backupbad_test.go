@@ -23,7 +23,7 @@ func unrestored(t *testing.T, bucket string, flags ...string) string {
 	return why
 }
 
-var advisedEntry = regexp.MustCompile(`give (--to-entry \d+)`)
+var advisedEntry = regexp.MustCompile(`use (--to-entry \d+)`)
 
 // reaches does what a refusal advises, which must lead to a revision of the story and its k.
 func reaches(t *testing.T, bucket, refusal string, revision int64, k string, flags ...string) {

@@ -63,7 +63,7 @@ func TestBackup_RefusesARevisionThatAPromotionHasSkipped(t *testing.T) {
 		errorOf(shadow.Put(ctx, "k", "1003")))
 	awaitShipped(t, bucket, 1003)
 	says(t, "backup verify", urlOf(bucket))
-	mentions(t, unrestored(t, bucket, "--to-revision", "5"), "give --to-revision 2 or 1002")
+	mentions(t, unrestored(t, bucket, "--to-revision", "5"), "use --to-revision 2 or 1002")
 	for _, revision := range []int64{2, 1002} {
 		made := vacant(t)
 		says(t, fmt.Sprint("restore --to-revision ", revision), "--from", urlOf(bucket),
@@ -83,7 +83,7 @@ func TestBackup_RestoresNoHalfCopy(t *testing.T) {
 	ship(t, alone, bucket, 1, 1)
 	startedWith(t, config)
 	awaitShipped(t, bucket, 4)
-	mentions(t, unrestored(t, bucket, "--to-revision", "3"), "had not copied all")
+	mentions(t, unrestored(t, bucket, "--to-revision", "3"), "had not finished copying")
 }
 
 // The daily file in the bucket has the same writer as a snapshot.

@@ -107,14 +107,14 @@ func TestBeginningFromAMemberThatLags(t *testing.T) {
 				return append([]string{name}, append(strings.Fields(strings.ReplaceAll(strings.Join(args, " "), "NEW", made)), dir)...)
 			}
 			_, err := run(append(command(lags), "--compare-with", late)...)
-			if !errors.Is(err, offline.ErrLaterEntries) || !strings.Contains(err.Error(), "Take "+late+" instead") {
+			if !errors.Is(err, offline.ErrLaterEntries) || !strings.Contains(err.Error(), "Use "+late+" instead") {
 				t.Errorf("with a later directory beside it: error %v", err)
 			}
 			if out, err := run(append(command(copyOf(t, late)), "--compare-with", lags)...); err != nil || !strings.Contains(out, lags+" ends with entry") {
 				t.Errorf("with an earlier directory beside it: error %v, printed %s", err, out)
 			}
 			out, err := run(command(copyOf(t, lags))...)
-			if err != nil || !strings.Contains(out, "It was not compared with the data of (no name) (") || !strings.Contains(out, "What only they have is lost") {
+			if err != nil || !strings.Contains(out, "It was not compared with the data of (no name) (") || !strings.Contains(out, "Writes that only they have are lost") {
 				t.Errorf("without a comparison: error %v, printed %s", err, out)
 			}
 			if name == "export" && !strings.Contains(out, ": revision 2.") {

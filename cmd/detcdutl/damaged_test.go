@@ -189,7 +189,7 @@ func TestDamagedWithOthers_NamesBothWays(t *testing.T) {
 		_ = s.Close(context.Background())
 		t.Fatal("it starts")
 	}
-	repair, save := strings.Index(err.Error(), "--repair-from-peers"), strings.Index(err.Error(), "Only where the others are lost for good: All up to revision 2 is intact")
+	repair, save := strings.Index(err.Error(), "--repair-from-peers"), strings.Index(err.Error(), "Only if the other members are permanently lost: All data up to revision 2 is intact")
 	if repair < 0 || save < repair {
 		t.Errorf("error %v", err)
 	}
@@ -218,7 +218,7 @@ func TestCopyOfARunningMember(t *testing.T) {
 		}
 		return dir
 	}
-	const told = "a copy that was made while the member ran?"
+	const told = "a torn copy, made while the member was running"
 	for _, args := range [][]string{{"hashkv", "DIR"}, {"export", "--data-dir", "DIR", "--to", "DIR.etcd"}, {"recover", "--data-dir", "DIR"}} {
 		dir := mixed()
 		for i := range args {
@@ -228,7 +228,7 @@ func TestCopyOfARunningMember(t *testing.T) {
 			t.Errorf("%v: error %v, printed %s", args, err, out)
 		}
 	}
-	if out, err := run("verify", "--data-dir", mixed()); exitCode(err) != exitDamaged || !strings.Contains(out, "copy that was made while the member ran") {
+	if out, err := run("verify", "--data-dir", mixed()); exitCode(err) != exitDamaged || !strings.Contains(out, "made while the member was running") {
 		t.Errorf("verify: error %v, printed %s", err, out)
 	}
 	s, err := server.Start(configFor(mixed()))
@@ -236,7 +236,7 @@ func TestCopyOfARunningMember(t *testing.T) {
 		_ = s.Close(context.Background())
 		t.Fatal("a member starts that has forgotten what it acknowledged")
 	}
-	if !strings.Contains(err.Error(), "while the member ran") {
+	if !strings.Contains(err.Error(), "made while the member was running") {
 		t.Errorf("it does not say what this looks like: %v", err)
 	}
 	during(t, restarted(t, follow(t, err.Error())), func(ctx context.Context, c *clientv3.Client) error {

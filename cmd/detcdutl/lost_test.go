@@ -273,7 +273,7 @@ func TestLostValues_NoCommandGuessesWhatAnEntryHasDone(t *testing.T) {
 			"restore --from DIR --data-dir DIR.new --to-revision 8 --drop-lost-keys",
 		} {
 			out, err := run(strings.Fields(strings.ReplaceAll(command, "DIR", dir))...)
-			if said = fmt.Sprint(out, err); err == nil || !strings.Contains(said, `All up to revision 7 is intact, but the values of these keys are lost: "a"`) {
+			if said = fmt.Sprint(out, err); err == nil || !strings.Contains(said, `All data up to revision 7 is intact, but the values of these keys are lost: "a"`) {
 				t.Fatalf("%s: %s: %s", name, command, said)
 			}
 		}

@@ -161,11 +161,12 @@ func readBackup(path string, read func(*offline.Backup) error) error {
 		return err
 	}
 	if !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is no file", path)
+		return fmt.Errorf("%s is not a regular file", path)
 	}
 	if datadir.IsGuard(disk.System, path) {
-		return fmt.Errorf("%s has no data: in a data directory of detcd, member/snap/db is a text "+
-			"that keeps etcd away. Take backups with `detcdctl snapshot save`", path)
+		return fmt.Errorf("%s has no data: in a detcd data directory, member/snap/db is a "+
+			"placeholder that prevents etcd from starting. Take backups with `detcdctl snapshot "+
+			"save`", path)
 	}
 	return read(&offline.Backup{In: f, Size: info.Size(), Path: path})
 }

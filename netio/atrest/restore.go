@@ -53,7 +53,7 @@ func RestoreBackup(how Restoration) (done Restored, err error) {
 	}
 	before, err := os.ReadDir(how.DataDir)
 	if !datadir.Vacant(disk.System, how.DataDir) || err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return done, fmt.Errorf("data-dir %q not empty or could not be read: there must be no %s", how.DataDir, filepath.Join(how.DataDir, "member"))
+		return done, fmt.Errorf("data-dir %q not empty or could not be read: %s must not exist", how.DataDir, filepath.Join(how.DataDir, "member"))
 	}
 	if _, err := os.Lstat(how.WALDir); how.WALDir != "" && err == nil {
 		return done, fmt.Errorf("wal-dir %q exists", how.WALDir)

@@ -230,7 +230,7 @@ func (b *Bucket) Remove(name string) error {
 
 func (b *Bucket) admit(name string) error {
 	if !validName(name) {
-		return permanent(fmt.Errorf("%q can't be the name of an object", name))
+		return permanent(fmt.Errorf("invalid object name %q", name))
 	}
 	return context.Cause(b.life)
 }

@@ -326,7 +326,7 @@ func TestDirectory_KeepsDatabasesAsTheyAreAndCleansUp(t *testing.T) {
 		t.Errorf("listed: %v", names)
 	}
 	_, err = b.Put("../outside", writing(nil))
-	wantError(t, err, "can't be the name")
+	wantError(t, err, "invalid object name")
 }
 
 func TestDirectory_ThatHangsIsAnError(t *testing.T) {
@@ -352,24 +352,24 @@ func TestOpen_RefusesAndRepeatsNoSecret(t *testing.T) {
 		{url: "https://key:HUSH@host/b", want: "s3://BUCKET"},
 		{url: "s3://key:HUSH@bucket/p", want: "AWS_SECRET_ACCESS_KEY"},
 		{url: "s3://key:HUSH/more@bucket/p", want: "AWS_SECRET_ACCESS_KEY"},
-		{url: "s3://bucket/p?secret=HUSH", want: "no parameters but"},
+		{url: "s3://bucket/p?secret=HUSH", want: "supports only the parameters"},
 		{url: "s3://bucket/p?endpoint=http://key:HUSH@host", want: "no password"},
 		{url: "s3://bucket/p?endpoint=ftp://host:9000", want: "https://HOST"},
-		{url: "s3://bucket/p&region=x", want: "follows a ?"},
-		{url: "s3://bucket/p&sse=AES256", want: "follows a ?"},
+		{url: "s3://bucket/p&region=x", want: "must follow a ?"},
+		{url: "s3://bucket/p&sse=AES256", want: "must follow a ?"},
 		{url: "s3://bucket/p?sse=", want: "must be AES256"},
 		{url: "s3://bucket/p?sse-kms-key-id=HUSH", want: "?sse=aws:kms"},
 		{url: "s3://bucket/p?addressing-style=HUSH", want: "path or virtual"},
 		{url: "s3://bucket/p ", want: "white space"},
 		{"s3://bucket", Options{Recipients: []string{file(t, private)}}, "is a private key"},
-		{"s3://bucket", Options{Recipients: []string{file(t, "# HUSH\n")}}, "no public key"},
-		{url: "s3:///p", want: "name of a bucket"},
+		{"s3://bucket", Options{Recipients: []string{file(t, "# HUSH\n")}}, "is not an age or SSH"},
+		{url: "s3:///p", want: "no valid bucket name"},
 		{url: "file://relative/dir", want: "three slashes"},
 		{"s3://bucket", Options{Recipients: []string{private}}, "is a private key"},
-		{"s3://bucket", Options{Recipients: []string{"age1HUSH"}}, "no public key"},
-		{"s3://bucket", Options{Recipients: []string{""}}, "no public key"},
+		{"s3://bucket", Options{Recipients: []string{"age1HUSH"}}, "is not an age or SSH"},
+		{"s3://bucket", Options{Recipients: []string{""}}, "is not an age or SSH"},
 		{"s3://bucket", Options{IdentityFiles: []string{private}}, "name of a file"},
-		{"s3://bucket", Options{IdentityFiles: []string{file(t, private)}}, "no file of private"},
+		{"s3://bucket", Options{IdentityFiles: []string{file(t, private)}}, "not an age identity file"},
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			_, err := Open(c.url, c.o)

@@ -34,7 +34,7 @@ func readKeys(o Options) (k keys, err error) {
 	}
 	if len(k.recipients) > 0 {
 		if _, err := age.Encrypt(io.Discard, k.recipients...); err != nil {
-			return k, fmt.Errorf("nothing can be encrypted for these recipients: %w", err)
+			return k, fmt.Errorf("cannot encrypt for these recipients: %w", err)
 		}
 	}
 	for _, file := range o.IdentityFiles {
@@ -65,8 +65,8 @@ func readRecipients(text string) ([]age.Recipient, error) {
 		return nil, errors.New("is a private key, which members must not have: " +
 			"give its public key, which `age-keygen -y FILE` prints")
 	case all == nil:
-		return nil, errors.New("is no public key of age or SSH (Ed25519, RSA), nor a readable " +
-			"file of such keys: give the age1… that `age-keygen -y FILE` prints")
+		return nil, errors.New("is not an age or SSH (Ed25519, RSA) public key, or a readable " +
+			"file of such keys: use the age1… key that `age-keygen -y FILE` prints")
 	}
 	return all, nil
 }
@@ -111,9 +111,9 @@ func readIdentities(file string) (all []age.Identity, err error) {
 	}
 	all, err = age.ParseIdentities(bytes.NewReader(text))
 	if err != nil {
-		return nil, fmt.Errorf("%s is no file of private keys as age-keygen writes it, with lines "+
-			"that begin with %s, nor an SSH key without a passphrase (`ssh-keygen -p -f COPY` "+
-			"removes one)", file, secretKeyPrefix)
+		return nil, fmt.Errorf("%s is not an age identity file (lines that begin with %s) or an "+
+			"SSH key without a passphrase (`ssh-keygen -p -f COPY` removes one)",
+			file, secretKeyPrefix)
 	}
 	return all, nil
 }

@@ -100,7 +100,7 @@ func (s *session) send(ctx context.Context, region string, op operation) error {
 		MaxRetries:   attempts,
 	})
 	if err != nil {
-		return fmt.Errorf("the endpoint of the bucket: %w", err)
+		return fmt.Errorf("bucket endpoint: %w", err)
 	}
 	client.SetS3EnableDualstack(s.dualStack)
 	return op(ctx, client)

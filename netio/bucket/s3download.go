@@ -14,7 +14,7 @@ import (
 )
 
 // errNoResume ends a download, but a new one may succeed.
-var errNoResume = errors.New("the download broke off and can't be resumed: the object was " +
+var errNoResume = errors.New("the download was interrupted and cannot be resumed: the object was " +
 	"replaced, or the server does not support ranges")
 
 // s3Download reads one version of an object. If a response breaks off or stalls, it requests the
@@ -113,7 +113,7 @@ func (d *s3Download) read(p []byte) (int, error) {
 		return n, nil
 	}
 	// Not wrapped: io.ErrUnexpectedEOF would pass for a damaged object.
-	return 0, fmt.Errorf("the download broke off after %d bytes: %v", d.offset, err)
+	return 0, fmt.Errorf("the download was interrupted after %d bytes: %v", d.offset, err)
 }
 
 // Close ends the current response.

@@ -37,23 +37,23 @@ func parseURL(s string) (location, error) {
 	inPath := func(parameter string) bool { return strings.Contains(path, "&"+parameter+"=") }
 	switch {
 	case s != strings.TrimSpace(s):
-		return location{}, errors.New("the URL of a bucket begins or ends with white space: " +
-			"remove it, or write %20 if the name really has a space")
+		return location{}, errors.New("the bucket URL begins or ends with white space: remove " +
+			"it, or write %20 if the name really has a space")
 	case slices.ContainsFunc(parameters, inPath):
-		return location{}, errors.New("the first parameter in the URL of a bucket follows a ?, " +
-			"as in s3://BUCKET/PREFIX?region=REGION; write %26 if the prefix really has an &")
+		return location{}, errors.New("the first parameter of the bucket URL must follow a ?, as " +
+			"in s3://BUCKET/PREFIX?region=REGION; write %26 if the prefix really has an &")
 	case filepath.IsAbs(s):
 		return location{shown: s, dir: filepath.Clean(s)}, nil
 	}
 	u, err := url.Parse(s)
 	switch {
 	case !IsURL(s), err != nil && !strings.Contains(s, "@"), err == nil && u.Fragment != "":
-		return location{}, errors.New("the URL of a bucket is s3://BUCKET/PREFIX or " +
+		return location{}, errors.New("the bucket URL must be s3://BUCKET/PREFIX or " +
 			"file:///DIRECTORY")
 	case err != nil, u.User != nil, u.Scheme == "s3" && strings.Contains(u.Host, ":"):
-		return location{}, errors.New("the URL of a bucket has no user, password or port: " +
-			"credentials belong into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and a server " +
-			"into ?endpoint=https://HOST:PORT")
+		return location{}, errors.New("the bucket URL must not contain a user, password or port: " +
+			"set credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and the server in " +
+			"?endpoint=https://HOST:PORT")
 	case u.Scheme == "file":
 		return parseFile(u)
 	}
@@ -66,8 +66,8 @@ func parseFile(u *url.URL) (location, error) {
 		dir = dir[1:]
 	}
 	if u.Host != "" || u.RawQuery != "" || !filepath.IsAbs(dir) {
-		return location{}, errors.New("the URL of a directory has three slashes and then its " +
-			"whole path, as in file:///mnt/backups")
+		return location{}, errors.New("a file URL needs three slashes and an absolute path, as " +
+			"in file:///mnt/backups")
 	}
 	return location{shown: u.String(), dir: filepath.Clean(dir)}, nil
 }
@@ -75,8 +75,8 @@ func parseFile(u *url.URL) (location, error) {
 func parseS3(u *url.URL) (location, error) {
 	at := location{bucket: u.Host, prefix: strings.Trim(u.Path, "/")}
 	if s3utils.CheckValidBucketName(at.bucket) != nil {
-		return at, errors.New("the URL lacks a valid name of a bucket, of 3 to 63 letters, " +
-			"digits, dots and hyphens: write s3://BUCKET/PREFIX")
+		return at, errors.New("the URL has no valid bucket name (3 to 63 letters, digits, dots " +
+			"and hyphens): use s3://BUCKET/PREFIX")
 	}
 	if at.prefix != "" {
 		at.prefix += "/"
@@ -88,7 +88,7 @@ func parseS3(u *url.URL) (location, error) {
 		}
 	}
 	if err != nil {
-		return at, errors.New("the URL of a bucket has no parameters but " +
+		return at, errors.New("the bucket URL supports only the parameters " +
 			strings.Join(parameters, ", ") +
 			", as in s3://BUCKET/PREFIX?endpoint=https://HOST&region=REGION")
 	}
@@ -138,9 +138,9 @@ func parseEndpoint(s string) (*url.URL, error) {
 	if err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Host == "" ||
 		strings.Contains(s, "@") || e.RawQuery != "" ||
 		!s3utils.IsValidDomain(e.Hostname()) && !s3utils.IsValidIP(e.Hostname()) {
-		return nil, errors.New("the endpoint of a bucket (?endpoint=, AWS_ENDPOINT_URL_S3, " +
-			"AWS_ENDPOINT_URL or the profile's endpoint_url) is https://HOST[:PORT][/PATH] or " +
-			"http://HOST[:PORT][/PATH], with no password")
+		return nil, errors.New("the bucket endpoint (?endpoint=, AWS_ENDPOINT_URL_S3, " +
+			"AWS_ENDPOINT_URL or the profile's endpoint_url) must be https://HOST[:PORT][/PATH] " +
+			"or http://HOST[:PORT][/PATH], with no password")
 	}
 	return e, nil
 }

@@ -69,7 +69,7 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 			return unreadable // else a cluster begins
 		}
 		if round&(round-1) == 0 { // ever more seldom
-			c.Logger.Warn("waiting for the cluster that this pod joins",
+			c.Logger.Warn("waiting to join the cluster",
 				zap.Error(errors.Join(err, unreadable)))
 		}
 		select {
@@ -86,7 +86,7 @@ func (e *Environment) newest(existed bool) (string, error) {
 	if e.snapshots != "" {
 		taken, err := os.ReadDir(e.snapshots)
 		if err != nil {
-			return "", fmt.Errorf("ETCD_DISASTER_RECOVERY can't look for snapshots: %w; mount the "+
+			return "", fmt.Errorf("ETCD_DISASTER_RECOVERY cannot list snapshots: %w; mount the "+
 				"directory, or correct ETCD_SNAPSHOTS_DIR", err)
 		}
 		for _, file := range slices.Backward(taken) {
@@ -109,14 +109,14 @@ func restore(snapshot string, c *server.Config) error {
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, AdvertisePeerURLs: c.AdvertisePeerURLs,
 	})
 	if err != nil {
-		return fmt.Errorf("to begin with the snapshot %s: %w", snapshot, err)
+		return fmt.Errorf("restore snapshot %s: %w", snapshot, err)
 	}
-	c.Logger.Info("the cluster begins with a snapshot", zap.String("path", snapshot), zap.Int64("revision", done.Revision))
+	c.Logger.Info("bootstrapping the cluster from a snapshot", zap.String("path", snapshot), zap.Int64("revision", done.Revision))
 	return nil
 }
 
 // errRunning is returned for a cluster that runs and has not taken this pod in yet.
-var errRunning = errors.New("the cluster runs, and does not take this pod in")
+var errRunning = errors.New("the running cluster refused to add this pod")
 
 // join finds out whether the cluster runs, and has this pod taken in. Then it changes the configuration, so that the member gets its data from there.
 func (e *Environment) join(ctx context.Context, c *server.Config) (bool, error) {

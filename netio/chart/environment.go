@@ -133,13 +133,15 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 	}
 	allowed := set["ALLOW_NONE_AUTHENTICATION"]
 	if e.password == "" && allowed != "" && !yes(allowed) {
-		return nil, nil, errors.New("ALLOW_NONE_AUTHENTICATION=" + allowed + " asks for a password, and neither ETCD_ROOT_PASSWORD nor ETCD_ROOT_PASSWORD_FILE has one")
+		return nil, nil, errors.New("ALLOW_NONE_AUTHENTICATION=" + allowed + " requires a " +
+			"password, but neither ETCD_ROOT_PASSWORD nor ETCD_ROOT_PASSWORD_FILE sets one")
 	}
 	e.image = e.password != "" || allowed != ""
 	if yes(set["ETCD_START_FROM_SNAPSHOT"]) {
 		e.snapshot = filepath.Join(or(set["ETCD_INIT_SNAPSHOTS_DIR"], initialDir), set["ETCD_INIT_SNAPSHOT_FILENAME"])
 		if !isFile(e.snapshot) {
-			return nil, nil, fmt.Errorf("ETCD_START_FROM_SNAPSHOT: there is no snapshot %s; its name is ETCD_INIT_SNAPSHOT_FILENAME, in the directory ETCD_INIT_SNAPSHOTS_DIR", e.snapshot)
+			return nil, nil, fmt.Errorf("ETCD_START_FROM_SNAPSHOT: snapshot %s not found; check "+
+				"ETCD_INIT_SNAPSHOT_FILENAME and ETCD_INIT_SNAPSHOTS_DIR", e.snapshot)
 		}
 	}
 	if yes(set["ETCD_DISASTER_RECOVERY"]) {
@@ -245,5 +247,6 @@ func (e *Environment) Warnings() []string {
 	if len(e.moot) == 0 {
 		return e.warnings
 	}
-	return append(slices.Clone(e.warnings), "these variables of the chart's image have no effect, as its scripts are not here: "+strings.Join(e.moot, ", "))
+	return append(slices.Clone(e.warnings), "these variables have no effect without the scripts "+
+		"of the chart's image: "+strings.Join(e.moot, ", "))
 }

@@ -53,7 +53,7 @@ func (p *Protector) Run(ctx context.Context) {
 		},
 	})
 	if err != nil {
-		p.log.Error("can't set the password of root", zap.Error(err))
+		p.log.Error("failed to set the root password", zap.Error(err))
 		return
 	}
 	defer client.Close()
@@ -63,7 +63,7 @@ func (p *Protector) Run(ctx context.Context) {
 			return
 		}
 		if round&(round-1) == 0 { // ever more seldom
-			p.log.Warn("it is not certain yet that root has its password", zap.Error(err))
+			p.log.Warn("cannot confirm yet that the root password is set", zap.Error(err))
 		}
 		select {
 		case <-time.After(pause):
@@ -92,6 +92,6 @@ func (p *Protector) protect(ctx context.Context, client *clientv3.Client) (done 
 	if _, err := client.AuthEnable(ctx); err != nil {
 		return false, err
 	}
-	p.log.Info("authentication is on: the user root has the password of ETCD_ROOT_PASSWORD")
+	p.log.Info("enabled authentication with the root password from ETCD_ROOT_PASSWORD")
 	return true, nil
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // errWrongVolume is a reason not to rejoin that no retry cures.
-var errWrongVolume = errors.New("this pod's volume does not fit the running cluster")
+var errWrongVolume = errors.New("this pod's volume does not match the running cluster")
 
 // CanRejoin reports whether the member is a pod that knows other pods, as Rejoin requires.
 func (e *Environment) CanRejoin(c *server.Config) bool { return e != nil && len(e.others(c)) > 0 }
@@ -64,7 +64,7 @@ func (e *Environment) awaitSuccessor(ctx context.Context, c *server.Config,
 			return who, err
 		}
 		if round&(round-1) == 0 { // at powers of two
-			c.Logger.Warn("waiting for the cluster that this pod rejoins", zap.Error(err))
+			c.Logger.Warn("waiting to rejoin the cluster", zap.Error(err))
 		}
 		select {
 		case <-time.After(pause):

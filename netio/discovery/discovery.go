@@ -62,7 +62,8 @@ func (c *Config) BySRV(name string, advertised []url.URL, log *zap.Logger) (stri
 	}
 	cluster := distinct(found, name)
 	if !strings.HasPrefix(cluster, name+"=") && !strings.Contains(cluster, ","+name+"=") {
-		return "", fmt.Errorf("cannot find local etcd member %q in SRV records: none of %s leads to an address in --initial-advertise-peer-urls", name, cluster)
+		return "", fmt.Errorf("cannot find local etcd member %q in SRV records: none of %s "+
+			"resolves to an address in --initial-advertise-peer-urls", name, cluster)
 	}
 	return cluster, nil
 }
@@ -117,7 +118,7 @@ func (c *Config) Register(ctx context.Context, id uint64, name string, advertise
 	case r := <-done:
 		return r.cluster, c.explain(r.err)
 	case <-ctx.Done():
-		return "", fmt.Errorf("discovery of the cluster: %w", context.Cause(ctx))
+		return "", fmt.Errorf("cluster discovery: %w", context.Cause(ctx))
 	}
 }
 
@@ -128,9 +129,11 @@ func (c *Config) explain(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, v3discovery.ErrFullCluster):
-		return fmt.Errorf("%w: as many members as it is to have are registered under the token %q, and this one is not among them; take a new token for a new cluster", err, token)
+		return fmt.Errorf("%w: all members are already registered under token %q, and this "+
+			"member is not one of them; use a new token for a new cluster", err, token)
 	case errors.Is(err, v3discovery.ErrSizeNotFound), errors.Is(err, v3discovery.ErrBadSizeKey):
-		return fmt.Errorf("%w: the number of members must be stored first, for example with etcdctl put /_etcd/registry/%s/_config/size 3", err, token)
+		return fmt.Errorf("%w: set the cluster size first, for example with etcdctl put "+
+			"/_etcd/registry/%s/_config/size 3", err, token)
 	}
-	return fmt.Errorf("discovery of the cluster under the token %q: %w", token, err)
+	return fmt.Errorf("cluster discovery with token %q: %w", token, err)
 }

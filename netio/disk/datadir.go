@@ -130,7 +130,7 @@ func (d *Dir) lock(dir string, look bool) error {
 		select {
 		case <-done.(chan struct{}):
 		case <-time.After(closingWait):
-			return fmt.Errorf("%s: a member that was closed still waits for this disk: try again later", dir)
+			return fmt.Errorf("%s: a closed member still has pending disk I/O: retry later", dir)
 		}
 	}
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -165,7 +165,8 @@ func refuseNoDir(dir string) error {
 		return nil // the code that uses the path says what is wrong
 	}
 	if target, err := os.Readlink(dir); err == nil {
-		return fmt.Errorf("%s: %w but a link to %s, which does not exist; mount its disk, make that directory, or mend the link", dir, ErrNoDir, target)
+		return fmt.Errorf("%s: %w but a link to %s, which does not exist; mount its disk, create "+
+			"that directory, or fix the link", dir, ErrNoDir, target)
 	}
 	return nil
 }

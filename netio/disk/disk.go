@@ -205,7 +205,7 @@ func makeDirs(dir string) error {
 		}
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil && !os.IsExist(err) {
-		return &Error{Op: "make directory", Path: dir, Err: err}
+		return &Error{Op: "create directory", Path: dir, Err: err}
 	}
 	return syncDir(parent)
 }

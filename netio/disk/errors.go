@@ -36,7 +36,7 @@ func (e *Error) Is(target error) bool {
 
 var (
 	errNotDir   = errors.New("not a directory")
-	errReadOnly = errors.New("this directory is only looked at")
+	errReadOnly = errors.New("the directory was opened read-only")
 )
 
 // reason takes package os's wrapping off, which says operation and path a second time.

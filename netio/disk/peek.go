@@ -12,7 +12,7 @@ import (
 func FindLog(path string) (*FileDisk, error) {
 	dir, ok := datadir.FindLog(System, path)
 	if !ok {
-		return nil, &Error{Op: "find a log in", Path: path, Err: fs.ErrNotExist}
+		return nil, &Error{Op: "find the WAL in", Path: path, Err: fs.ErrNotExist}
 	}
 	return &FileDisk{dir: dir}, nil
 }
@@ -36,5 +36,5 @@ func Peek(path, walDir string) (log, snapshots *FileDisk, err error) {
 // files.
 func PeekWithoutLog(path string) (log, snapshots *FileDisk) {
 	at := filepath.Join(path, datadir.MemberName, datadir.SnapshotName)
-	return &FileDisk{dir: filepath.Join(at, "no log"), readOnly: true}, &FileDisk{dir: at, readOnly: true}
+	return &FileDisk{dir: filepath.Join(at, "no WAL"), readOnly: true}, &FileDisk{dir: at, readOnly: true}
 }

@@ -55,7 +55,9 @@ func (l *ReadOnly) lock(dir string) error {
 	}
 	l.locks = append(l.locks, f)
 	if err = shareLock(f); errors.Is(err, errLockHeld) {
-		return fmt.Errorf("%s: %w: stop the member first, or take a copy", dir, ErrLocked)
+		return fmt.Errorf("%s: %w: stop the member first. Do not copy its files while it runs: "+
+			"such a copy is usually torn (see docs/offline.md#copy-a-running-member)",
+			dir, ErrLocked)
 	}
 	if err != nil {
 		return &Error{Op: "lock", Path: path, Err: err}

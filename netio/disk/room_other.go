@@ -6,5 +6,5 @@ import "errors"
 
 // freeBytes is not known on this system. Any disk counts as one with enough room.
 func freeBytes(string) (int64, error) {
-	return 0, errors.New("not known on this system")
+	return 0, errors.New("not supported on this system")
 }

@@ -106,7 +106,7 @@ func (system) Swap(a, b string) error {
 		if errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EXDEV) {
 			err = fmt.Errorf("%w (%w)", errors.ErrUnsupported, err)
 		}
-		return &Error{Op: "swap in one step with " + a, Path: b, Err: err}
+		return &Error{Op: "atomically swap with " + a, Path: b, Err: err}
 	}
 	return errors.Join(syncDir(filepath.Dir(a)), syncDir(filepath.Dir(b)))
 }

@@ -15,8 +15,9 @@ type Bug struct {
 
 // Error says what happened and what to do.
 func (b *Bug) Error() string {
-	return fmt.Sprintf("a bug in detcd, or data that makes no sense to it: %v. What was acknowledged is on the disk; start the member again. If it ends like this "+
-		"again, leave its data directory as it is, and report this line", b.Panic)
+	return fmt.Sprintf("internal error (a bug in detcd, or invalid data): %v. Acknowledged "+
+		"writes are on disk; restart the member. If the error recurs, keep the data directory "+
+		"unchanged and report this message", b.Panic)
 }
 
 // caught is deferred around a turn, and around work in a lane: a panic ends the member and not the process, so that the user is told what

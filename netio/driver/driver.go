@@ -57,7 +57,7 @@ const (
 
 // ErrNotGraceful is Stop's answer when the member had not finished when the time was up. What it acknowledged is as safe as
 // after a crash.
-var ErrNotGraceful = errors.New("the member did not stop in time and was cut off")
+var ErrNotGraceful = errors.New("graceful shutdown timed out; the member was stopped forcibly")
 
 // Driver drives one member.
 type Driver struct {

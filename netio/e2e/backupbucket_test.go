@@ -41,7 +41,7 @@ func (b bucketUser) ship(c *cluster) {
 	}
 	c.awaitServing()
 	eventually(c.t, "a base is uploaded", func() error {
-		return c.leader().says("uploaded a base for backups")
+		return c.leader().says("uploaded a full backup")
 	})
 }
 
@@ -137,7 +137,7 @@ func TestBucket_DiesAndCatchesUp(t *testing.T) {
 
 	dead.Store(false)
 	awaitShipped(t, m, time.Now())
-	awaitLine(t, m, "the bucket for backups works again")
+	awaitLine(t, m, "the backup bucket is accessible again")
 	c.loseAll()
 	b.restore(c)
 	m.start()

@@ -89,7 +89,7 @@ func TestCorruption_IsNoticedNamedAndHealed(t *testing.T) {
 		if _, err := os.Stat(segment); err == nil {
 			return errors.New("the damaged file is still there")
 		}
-		return m.says("is written anew", filepath.Base(segment))
+		return m.says("was rewritten", filepath.Base(segment))
 	})
 
 	segment = m.segments(t)[0]

@@ -59,6 +59,6 @@ func TestDescriptors_IdleConnectionsLeaveTheMemberItsFiles(t *testing.T) {
 	if err != nil || len(segments) == 0 || strings.HasSuffix(segments[len(segments)-1], "0001.seg") && len(segments) == 1 {
 		t.Errorf("the log has not gone on to another file: %v, %v", segments, err)
 	}
-	awaitLine(t, m, `"level":"warn"`, "the limit of file descriptors is low", `"limit":1024`)
-	awaitLine(t, m, `"level":"warn"`, "refused a client's connection", `"remote-addr":"127.0.0.1:`)
+	awaitLine(t, m, `"level":"warn"`, "file descriptor limit is low", `"limit":1024`)
+	awaitLine(t, m, `"level":"warn"`, "rejected client connection", `"remote-addr":"127.0.0.1:`)
 }

@@ -96,7 +96,7 @@ func putUntil(t *testing.T, c *cluster, prefix string, stop func() bool) map[str
 // as it had to write.
 func noticed(m *member) func() bool {
 	return func() bool {
-		return ended(m)() || strings.Contains(m.logText(), "short of space, and has raised the alarm")
+		return ended(m)() || strings.Contains(m.logText(), "disk space, and raised the NOSPACE alarm")
 	}
 }
 

@@ -72,6 +72,6 @@ func TestPeerPort_SilentConnectionsKeepNoMemberOut(t *testing.T) {
 		t.Fatal("the flood has ended")
 	}
 	if !stockEtcd {
-		awaitLine(t, leader, `"level":"warn"`, "did not say in time that it is a member", `"remote-addr":"127.0.0.1:`)
+		awaitLine(t, leader, `"level":"warn"`, "its handshake was too slow", `"remote-addr":"127.0.0.1:`)
 	}
 }

@@ -114,7 +114,7 @@ func followUnderLoad(t *testing.T, source *cluster) {
 	s.takesWrites(final, term, lease)
 	s.dialsNothing()
 	for _, m := range s.members {
-		for _, word := range []string{"another hash", "first-secret", "second-secret"} {
+		for _, word := range []string{"hash mismatch", "first-secret", "second-secret"} {
 			if m.says(word) == nil {
 				t.Errorf("the log of %s has %q", m.name, word)
 			}

@@ -70,7 +70,7 @@ func startShadow(t *testing.T, source *cluster, n int, flags ...string) *shadowO
 	}
 	for _, m := range s.members {
 		m.login = source.members[0].login
-		awaitLine(t, m, "the shadow is in another phase", "following")
+		awaitLine(t, m, "shadow phase changed", "following")
 	}
 	s.awaitServing()
 	s.client = newClient(t, s.members...)

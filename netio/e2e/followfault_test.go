@@ -141,12 +141,12 @@ func TestFollow_ASourceThatHangsIsInNoReportAndDelaysNoStop(t *testing.T) {
 	s.awaitEqual("at first")
 	awaitLine(t, m, "requires none itself")
 	theirs.signal(syscall.SIGSTOP)
-	awaitLine(t, m, "the shadow has trouble", theirs.client)
+	awaitLine(t, m, "failed to replicate from the source", theirs.client)
 	inspect := inspectpb.NewInspectClient(s.client.ActiveConnection())
 	report := must[*inspectpb.ReportResponse](t)(
 		inspect.Report(t.Context(), &inspectpb.ReportRequest{}))
 	if text := report.String(); strings.Contains(text, theirs.client) ||
-		!strings.Contains(text, "the shadow has trouble") ||
+		!strings.Contains(text, "failed to replicate from the source") ||
 		!strings.Contains(text, "detcd_follow_phase 2") {
 		t.Errorf("the report: %s", text)
 	}
@@ -191,7 +191,7 @@ func TestFollow_FlagsThatDoNotFitEndTheMember(t *testing.T) {
 	own := plain.members[0]
 	shadow.flags = withoutFlag(withoutFlag(shadow.flags, followFlag(source)), compareOften)
 	own.flags = append(own.flags, followFlag(source))
-	for m, advice := range map[*member]string{shadow: followFlag(source), own: "Drop the flag"} {
+	for m, advice := range map[*member]string{shadow: followFlag(source), own: "Remove the flag"} {
 		m.stop()
 		m.start()
 		if state := m.awaitExit(time.Minute); state.ExitCode() != 1 {

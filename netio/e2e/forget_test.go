@@ -87,7 +87,7 @@ func TestForget_AnEmptyLogIsNoNewMember(t *testing.T) {
 		}
 		m.stop()
 		aside := filepath.Join(t.TempDir(), "wal")
-		missing := []string{"the log of this member is missing", regexp.QuoteMeta(m.walDir()), "mount", "--wal-dir"}
+		missing := []string{"the WAL of this member is missing", regexp.QuoteMeta(m.walDir()), "mount", "--wal-dir"}
 		if err := os.Rename(m.walDir(), aside); err != nil {
 			t.Fatal(err)
 		}

@@ -217,7 +217,7 @@ func TestHosts_Envtest(t *testing.T) {
 	if err != nil || !strings.Contains(metrics, "etcd_disk_wal_fsync_duration_seconds_count 0\n") {
 		t.Errorf("it syncs its log, or does not say: %v", err)
 	}
-	if !strings.Contains(h.logText(), "Use the flag for tests only") {
+	if !strings.Contains(h.logText(), "Use this flag only for tests") {
 		t.Errorf("it does not warn:\n%s", h.logTail())
 	}
 	h.kill() // the system still has what was not synced

@@ -194,7 +194,7 @@ func TestInstallers_TheirCommandLinesStart(t *testing.T) {
 			if strings.Contains(said, `"level":"error"`) || !strings.Contains(said, "ready to serve client requests") {
 				t.Errorf("it logs errors, or not that it is ready:\n%s", said)
 			}
-			if asked := strings.Contains(strings.ToLower(i.args+i.file), "corrupt"); asked != strings.Contains(said, "keys are not compared before serving: no other member") {
+			if asked := strings.Contains(strings.ToLower(i.args+i.file), "corrupt"); asked != strings.Contains(said, "skipped initial corruption check: no ") {
 				t.Errorf("it was asked for a check: %t; it says\n%s", asked, said)
 			}
 		})

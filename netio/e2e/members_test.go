@@ -195,7 +195,7 @@ func TestMembers_FoundersThatAreToldOfTheClusterFoundNoSecondOne(t *testing.T) {
 		m.start()
 	}
 	for _, m := range two {
-		awaitLine(t, m, "waiting for the cluster that this member joins")
+		awaitLine(t, m, "waiting to join the cluster")
 	}
 	for _, m := range two {
 		if status, err := m.status(); err == nil {
@@ -218,7 +218,7 @@ func TestMembers_WhoseFlagsDifferIsToldWhich(t *testing.T) {
 	c.members = c.others(astray)
 	c.awaitServing()
 	defer astray.kill()
-	awaitLine(t, astray, "this member waits for a cluster that others do not belong to", `--initial-cluster-token differs: it is \"another\" here`)
+	awaitLine(t, astray, "peers belong to a different cluster than this member", `--initial-cluster-token differs: it is \"another\" here`)
 
 	other := startCluster(t, 1)
 	one, _ := other.addMember(other.members[0], true)
@@ -226,7 +226,7 @@ func TestMembers_WhoseFlagsDifferIsToldWhich(t *testing.T) {
 	one.flags = append(one.flags, "--initial-cluster", right+",gone=http://127.0.0.1:1")
 	one.start()
 	state := one.awaitExit(time.Minute)
-	if text := one.logText(); state.ExitCode() != 1 || !strings.Contains(text, "member count is unequal") || !strings.Contains(text, "it names gone=http://127.0.0.1:1") ||
+	if text := one.logText(); state.ExitCode() != 1 || !strings.Contains(text, "member count is unequal") || !strings.Contains(text, "it lists gone=http://127.0.0.1:1") ||
 		!strings.Contains(text, "Start with --initial-cluster="+right) {
 		t.Errorf("it ended with %v:\n%s", state, text)
 	}

@@ -150,7 +150,7 @@ func TestLoneFounder_WaitsAndSaysWhatFor(t *testing.T) {
 	lone := c.members[0]
 	lone.start()
 	eventually(t, "it says what it waits for", func() error {
-		if !strings.Contains(lone.logText(), "it waits for more of the other members to answer") {
+		if !strings.Contains(lone.logText(), "waiting for more peers to respond") {
 			return fmt.Errorf("not in its log:\n%s", lone.logTail())
 		}
 		return nil

@@ -49,7 +49,7 @@ func TestStart_WaitsForTheOthers(t *testing.T) {
 	early := c.members[0]
 	manager := manage(t, early, t.TempDir())
 	early.start()
-	awaitLine(t, early, `"level":"warn"`, "it waits for more of the other members to answer; are they running, and can they be reached?")
+	awaitLine(t, early, `"level":"warn"`, "waiting for more peers to respond; check that they are running and reachable")
 	if text := early.logText(); strings.Contains(text, "ready to serve client requests") {
 		t.Errorf("it serves without a majority:\n%s", text)
 	}

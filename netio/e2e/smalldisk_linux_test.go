@@ -57,7 +57,7 @@ func TestSmallDisk_IsEnough(t *testing.T) {
 		}
 		return nil
 	})
-	if text := strings.ToLower(m.logText()); !strings.Contains(text, "make room on") {
+	if text := strings.ToLower(m.logText()); !strings.Contains(text, "free disk space") {
 		t.Errorf("its log does not say what to do:\n%s", m.logTail())
 	}
 	if ended(m)() {

@@ -139,7 +139,7 @@ func TestVerdict_SurvivesAStartWithTheWrongWAL(t *testing.T) {
 	}
 	flags := wiped.flags
 	wiped.flags = append(wiped.flags, "--wal-dir", c.members[1].walDir())
-	wiped.isRefused("that belong together")
+	wiped.isRefused("of the same member")
 	wiped.flags = flags
 	wiped.isRefused("An earlier start recorded this")
 }

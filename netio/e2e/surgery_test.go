@@ -46,7 +46,7 @@ func TestForceNewCluster(t *testing.T) {
 	if len(list.Members) != 2 {
 		t.Errorf("the members are %v, want two", list.Members)
 	}
-	if !strings.Contains(left.logText(), "carried out at an earlier start") {
+	if !strings.Contains(left.logText(), "an earlier start already applied") {
 		t.Errorf("the log does not say that the flag is ignored:\n%s", left.logTail())
 	}
 	equalMembers(t, c, acked)

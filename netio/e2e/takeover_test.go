@@ -61,7 +61,7 @@ func TestTakeover_OfARestoredCluster(t *testing.T) {
 	guard := filepath.Join(from.dir, "member", "snap", "db")
 	said, err := output(ownUtl(t), "snapshot", "restore", guard, "--skip-hash-check",
 		"--data-dir", filepath.Join(t.TempDir(), "new"))
-	if err == nil || !strings.Contains(said+err.Error(), "keeps etcd away") {
+	if err == nil || !strings.Contains(said+err.Error(), "prevents etcd from starting") {
 		t.Errorf("a restore of the guard says %q, %v", said, err)
 	}
 }
@@ -204,7 +204,7 @@ func TestGuard_MovesWhenTheFormatIsRaised(t *testing.T) {
 	}
 	m.start() // without a quorum the format stays the oldest
 	eventually(t, "it waits for its peers", func() error {
-		if !strings.Contains(m.logText(), "it waits for more of the other members") {
+		if !strings.Contains(m.logText(), "waiting for more peers to respond") {
 			return errors.New("not in its log")
 		}
 		return nil

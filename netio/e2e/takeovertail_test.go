@@ -75,7 +75,7 @@ func TestTakeover_TheEndOfTheLogHasTheEffectThatItHad(t *testing.T) {
 			if next.members[0].login = m.login; name == "a plain transaction" {
 				next.startAll()
 			} else {
-				refuses(t, next.members[0], "some versions of etcd take", "move by a snapshot")
+				refuses(t, next.members[0], "some etcd versions accept", "migrate with a snapshot")
 				m.start()
 				// Until then a login finds authentication off.
 				eventually(t, "etcd has applied its log", func() error {

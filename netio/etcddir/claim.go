@@ -83,11 +83,11 @@ func (d *Dir) describe(dataDir string) (_ *boot.Etcd, err error) {
 		return nil, err
 	}
 	if !etcd.Restored && len(d.members) > 0 && !d.names(d.Self.ID) {
-		return nil, fmt.Errorf("the log in %s is of member %x, which the database does not have",
+		return nil, fmt.Errorf("the WAL in %s belongs to member %x, which is not in the database",
 			d.walDir, d.Self.ID)
 	}
 	if has, err := d.hasKeysOfV2(); has || err != nil {
-		return nil, cmp.Or(err, errors.New("it has keys of the API v2, which detcd does not serve"))
+		return nil, cmp.Or(err, errors.New("it has v2 API keys, which detcd does not serve"))
 	}
 	etcd.WALDir, err = logApart(filepath.Join(dataDir, "member"), d.walDir)
 	return etcd, err
@@ -108,7 +108,7 @@ func logApart(member, walDir string) (path string, err error) {
 	}
 	for dir := real; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if sameFile(dir, member) {
-			return "", fmt.Errorf("--wal-dir lies within %s, which would be moved aside", member)
+			return "", fmt.Errorf("--wal-dir is inside %s, which would be moved aside", member)
 		}
 	}
 	return path, nil

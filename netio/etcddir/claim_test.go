@@ -95,9 +95,9 @@ func TestClaim_RefusesWhatItWouldGetWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	for why, dirs := range map[string][2]string{
-		"which the database does not have": {written(t), logOf(writtenAfter(t, m))},
-		"would be moved aside":             {within, below},
-		"keys of the API v2":               {logged([]byte("\x08\x01\x12\x03PUT\x1a\x04/1/k")), ""},
+		"which is not in the database": {written(t), logOf(writtenAfter(t, m))},
+		"would be moved aside":         {within, below},
+		"v2 API keys":                  {logged([]byte("\x08\x01\x12\x03PUT\x1a\x04/1/k")), ""},
 	} {
 		_, err := Claim(dirs[0], dirs[1], node.Limits{})
 		if err == nil || !strings.Contains(err.Error(), why) {

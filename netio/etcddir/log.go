@@ -51,7 +51,7 @@ func openLog(dir string, begin *walpb.Snapshot) (l *etcdLog, metadata []byte, er
 				return err
 			}
 			if e.GetIndex() > l.end.Index+1 {
-				return fmt.Errorf("it goes on with entry %d after entry %d", e.GetIndex(), l.end.Index)
+				return fmt.Errorf("unexpected entry %d after entry %d", e.GetIndex(), l.end.Index)
 			}
 			l.final = append(l.final[:e.GetIndex()-l.begin-1], number)
 			l.end = detcdwal.LogEnd{Index: e.GetIndex(), Term: e.GetTerm()}
@@ -62,7 +62,7 @@ func openLog(dir string, begin *walpb.Snapshot) (l *etcdLog, metadata []byte, er
 			return err
 		case wal.SnapshotType:
 		default:
-			return fmt.Errorf("it has a record of type %d", r.GetType())
+			return fmt.Errorf("unexpected record type %d", r.GetType())
 		}
 		return nil
 	})
@@ -91,7 +91,7 @@ func segmentsAfter(dir string, index uint64) (paths []string, err error) {
 		next = number + 1
 	}
 	if paths == nil || missing {
-		return nil, fmt.Errorf("a file is missing that has entries after entry %d", index)
+		return nil, fmt.Errorf("the WAL file with the entries after entry %d is missing", index)
 	}
 	return paths, nil
 }
@@ -124,8 +124,8 @@ func (l *etcdLog) records(visit func(number int, r *walpb.Record) error) (err er
 		case i == len(l.paths)-1:
 			return nil
 		default: // etcd syncs a file before it begins the next one
-			return fmt.Errorf("%s is damaged: %w, and the log goes on in another file. "+
-				"Take the directory of another member, or a backup", filepath.Base(path), err)
+			return fmt.Errorf("%s is damaged: %w, and it is not the last WAL file. Use another "+
+				"member's data directory, or a backup", filepath.Base(path), err)
 		}
 		if err != nil {
 			return err
@@ -134,7 +134,7 @@ func (l *etcdLog) records(visit func(number int, r *walpb.Record) error) (err er
 	return nil
 }
 
-var errTorn = errors.New("a record is not whole")
+var errTorn = errors.New("incomplete record")
 
 // fileRecords is records for one file. It takes the checksum of the log before that file (0: there
 // is none), and returns the one after it.

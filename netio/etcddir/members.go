@@ -42,7 +42,7 @@ func (d *Dir) Members() ([]node.Peer, error) {
 		}
 		change := &raftpb.ConfChange{}
 		if e.GetType() != raftpb.EntryConfChange || proto.Unmarshal(e.GetData(), change) != nil {
-			return fmt.Errorf("entry %d changes the members in an unknown way", e.GetIndex())
+			return fmt.Errorf("entry %d has an unknown type of membership change", e.GetIndex())
 		}
 		switch id := change.GetNodeId(); change.GetType() {
 		case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode:
@@ -89,7 +89,7 @@ func (d *Dir) membersAtBegin(members map[uint64]node.Peer) error {
 	if state == nil && d.begin.GetIndex() > 0 { // the log of 3.4 does not say
 		snapshot, err := d.snapshotAtBegin()
 		if err != nil {
-			return fmt.Errorf("find out who the members are: %w", err)
+			return fmt.Errorf("read the cluster membership: %w", err)
 		}
 		state = snapshot.GetMetadata().GetConfState()
 	}

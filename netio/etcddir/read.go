@@ -41,7 +41,7 @@ type Dir struct {
 }
 
 // ErrNoDir is returned where there is no data directory of etcd's.
-var ErrNoDir = errors.New("not a data directory of etcd")
+var ErrNoDir = errors.New("not an etcd data directory")
 
 // Open opens the data directory of an etcd from 3.4 to 3.7. walDir is its directory for the log, if that is apart. etcd can't start there until Close.
 func Open(dataDir, walDir string) (_ *Dir, err error) {
@@ -54,7 +54,7 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 		return nil, fmt.Errorf("%s: %w: %w", dataDir, ErrNoDir, err)
 	}
 	if datadir.IsGuard(disk.System, path) {
-		return nil, fmt.Errorf("%s: %w, but one of detcd", dataDir, ErrNoDir)
+		return nil, fmt.Errorf("%s: %w, but a detcd one", dataDir, ErrNoDir)
 	}
 	d := &Dir{snapDir: snap, walDir: walDir}
 	if d.lock, err = disk.Share(path); errors.Is(err, disk.ErrLocked) {
@@ -69,7 +69,7 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 	}()
 	marks, err := wal.ValidSnapshotEntries(zap.NewNop(), walDir)
 	if err != nil {
-		return nil, fmt.Errorf("read the log of etcd in %s: %w", walDir, err)
+		return nil, fmt.Errorf("read etcd's WAL in %s: %w", walDir, err)
 	}
 	about, err := d.open(path)
 	if err == nil && len(marks) > 0 && marks[len(marks)-1].GetIndex() > about.Index {
@@ -86,7 +86,7 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 		}
 	}
 	if err := d.readLog(); err != nil {
-		return nil, fmt.Errorf("read the log of etcd in %s: %w", walDir, err)
+		return nil, fmt.Errorf("read etcd's WAL in %s: %w", walDir, err)
 	}
 	return d, nil
 }
@@ -121,7 +121,7 @@ func (d *Dir) readLog() error {
 	d.log, d.End = log, log.end
 	var who pb.Metadata
 	if err := proto.Unmarshal(metadata, &who); err != nil {
-		return fmt.Errorf("it does not say whose it is: %w", err)
+		return fmt.Errorf("invalid WAL metadata: %w", err)
 	}
 	d.Self.ID, d.cluster = who.GetNodeID(), who.GetClusterID()
 	if i := slices.IndexFunc(d.members, func(m statemachine.MemberInfo) bool { return m.ID == d.Self.ID }); i >= 0 {
@@ -192,8 +192,8 @@ func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*st
 			return nil
 		}
 		if err := t.apply(e); err != nil {
-			return fmt.Errorf("only etcd can tell what entry %d of its log has done, as %w. Start "+
-				"etcd again, and move by a snapshot of it: see docs/migration.md",
+			return fmt.Errorf("only etcd can apply entry %d of its WAL, because %w. Restart "+
+				"etcd, and migrate with a snapshot: see docs/migration.md",
 				e.GetIndex(), err)
 		}
 		return errors.Join(m.Undecided(), m.Shrink())

@@ -59,7 +59,7 @@ func (t *tail) apply(e *raftpb.Entry) error {
 		return nil
 	}
 	if r.Txn != nil && dependsOnVersion(t.machine.Publish(), who, r.Txn) {
-		return errors.New("it is a transaction that some versions of etcd take, and others refuse")
+		return errors.New("it is a transaction that some etcd versions accept and others reject")
 	}
 	id := r.GetHeader().GetID()
 	who.Sign(r)

@@ -49,7 +49,7 @@ func TestTail_RefusesWhatOnlyEtcdCanTell(t *testing.T) {
 		{encoded(txn(nested)), ""},
 		{encoded(&pb.InternalRaftRequest{Alarm: full}), ""},
 		{encoded(txn(plain, nested)), ""}, // no version takes it
-		{encoded(txn(nested)), "some versions"},
+		{encoded(txn(nested)), "some etcd versions"},
 	} {
 		err := log.apply(&raftpb.Entry{Data: step.entry})
 		if (err == nil) != (step.refusal == "") ||

@@ -67,7 +67,7 @@ func Write(dataDir string, state *statemachine.View, cluster, shown uint64) (err
 		return fmt.Errorf("write the database: %w", err)
 	}
 	if err := writeLog(filepath.Join(part, "wal"), state, cluster, shown); err != nil {
-		return fmt.Errorf("write the log: %w", err)
+		return fmt.Errorf("write the WAL: %w", err)
 	}
 	// Move makes the names durable, too.
 	if err := disk.System.Move(database, filepath.Join(part, "snap", "db")); err != nil {

@@ -29,7 +29,8 @@ type journalCore struct {
 func newJournal(outputs []string, encoder zapcore.Encoder, level zapcore.LevelEnabler) (zapcore.Core, error) {
 	for _, o := range outputs {
 		if o != journalOutput {
-			return nil, fmt.Errorf("running with systemd/journal but other '--log-outputs' values (%q) are configured; leave one or the other out", outputs)
+			return nil, fmt.Errorf("running with systemd/journal but other '--log-outputs' "+
+				"values (%q) are configured; remove one or the other", outputs)
 		}
 	}
 	c, err := net.Dial("unixgram", journalSocket)

@@ -76,13 +76,13 @@ func TestLines_AreTheLastOnes(t *testing.T) {
 
 // composed are the messages that are no fixed texts, and what they are made of.
 var composed = map[string]string{
-	"progress.go: what": "how far a start is", `progress.go: fmt.Sprintf("the member is starting: it has applied %d %% of its log", 100*now.Applied/now.Committed)`: "a number",
+	"progress.go: what": "how far a start is", `progress.go: fmt.Sprintf("the member is starting: it has applied %d %% of its WAL", 100*now.Applied/now.Committed)`: "a number",
 	"server.go: w": "the path of the data directory", "server.go: how": "fixed texts", "server.go: ready": "a fixed text",
 	`server.go: "serving on " + strings.Join(where, ", ") + ": " + ready`: "addresses of this member",
 	"rejections.go: r.message": "a fixed text, and the port's kind", "reports.go: r.text": "fixed texts",
 	"raftlogger.go: line": "raft's words: ids of members, terms and indexes",
 	"core.go: what":       "fixed texts", "receiver.go: why": "fixed texts", "verify.go: reach": "it is no line of a log",
-	`newborn.go: "the disk is empty, and it is not clear yet whether this member is new: it waits " + n.awaitedAnswer()`: "fixed texts",
+	`newborn.go: "the data directory is empty, and it is not clear yet whether this member is new: waiting " + n.awaitedAnswer()`: "fixed texts",
 
 	// These pass a message on.
 	"transport.go: msg": "fixed texts", "gate.go: msg": "fixed texts", "core.go: msg": "fixed texts", "mending.go: msg": "fixed texts",

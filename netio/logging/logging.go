@@ -54,7 +54,7 @@ func New(c Config) (*zap.Logger, zap.AtomicLevel, error) {
 	}
 	sink, err := open(paths, c.Rotation)
 	if err != nil {
-		return nil, level, fmt.Errorf("open the log: %w", err)
+		return nil, level, fmt.Errorf("open log output: %w", err)
 	}
 	core := zapcore.NewCore(encoder, sink, level)
 	if c.Format == Person {
@@ -86,7 +86,7 @@ func newEncoder(format string) (zapcore.Encoder, error) {
 	case Person:
 		return newPersonEncoder(), nil
 	}
-	return nil, fmt.Errorf("log format %q: json and console are known", format)
+	return nil, fmt.Errorf("unknown log format %q: use json or console", format)
 }
 
 // encodeTime writes UTC with six digits, as etcd 3.6 and later do.

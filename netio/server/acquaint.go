@@ -28,7 +28,7 @@ func (s *Server) aboutUs() []byte {
 	}
 	b, err := proto.Marshal(&pb.MemberListResponse{Members: v.PBMembers()})
 	if err != nil {
-		s.log.Warn("can't tell who the members are", zap.Error(err))
+		s.log.Warn("failed to encode the member list", zap.Error(err))
 	}
 	return b
 }
@@ -100,7 +100,7 @@ func (s *Server) watchFounding(who boot.Identity) {
 			return
 		}
 		if why := config.Flags(&s.config).Misled(asker{s, s.ctx, time.Now()}, who, s.driver.Status().Applied == 0); why != "" {
-			s.log.Warn("this member waits for a cluster that others do not belong to", zap.String("reason", why))
+			s.log.Warn("cluster ID mismatch: peers belong to a different cluster than this member", zap.String("reason", why))
 		}
 	}
 }

@@ -28,7 +28,8 @@ func CheckBackups(c *Config) error {
 func openBucket(c *Config) (*bucket.Bucket, error) {
 	switch {
 	case c.BackupKeep < 0:
-		return nil, fmt.Errorf("--backup-keep is %v: give a time such as 168h, or 0 to keep all",
+		return nil, fmt.Errorf("--backup-keep is %v: use a duration such as 168h, or 0 to keep "+
+			"all backups",
 			c.BackupKeep)
 	case c.BackupTo == "" && (len(c.BackupRecipients) > 0 || c.BackupMetadataCredentials):
 		return nil, errors.New("--backup-recipient and --backup-metadata-credentials need " +
@@ -40,7 +41,7 @@ func openBucket(c *Config) (*bucket.Bucket, error) {
 		Recipients: c.BackupRecipients, MetadataCredentials: c.BackupMetadataCredentials,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("can't make backups with this --backup-to and --backup-recipient: %w", err)
+		return nil, fmt.Errorf("invalid --backup-to or --backup-recipient: %w", err)
 	}
 	return b, nil
 }
@@ -60,11 +61,11 @@ func (s *Server) checkBucket() {
 	switch {
 	case s.ctx.Err() != nil:
 	case err != nil:
-		s.log.Error("the bucket for backups does not work; the member runs, but makes no backups "+
-			"until it does: look at --backup-to, the credentials and the bucket's rights",
+		s.log.Error("cannot access the backup bucket; the member runs without backups until this "+
+			"is fixed: check --backup-to, the credentials and the bucket's permissions",
 			where, zap.Error(err))
 	default:
-		s.log.Info("the bucket for backups works", where,
+		s.log.Info("the backup bucket is accessible", where,
 			zap.Bool("encrypted", len(s.config.BackupRecipients) > 0))
 	}
 }

@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	bucketWorks  = "the bucket for backups works"
-	bucketFails  = "the bucket for backups does not work"
+	bucketWorks  = "the backup bucket is accessible"
+	bucketFails  = "cannot access the backup bucket"
 	bucketSecret = "SECRET-of-the-bucket"
 )
 
@@ -57,7 +57,7 @@ func TestBackups_ReachTheBucket(t *testing.T) {
 	c, logs := backingUp(t, "file://"+filepath.ToSlash(dir))
 	s := start(t, c)
 	doortest.Until(t, ctx, "a base is uploaded, and the bucket checked", func() bool {
-		return logs.FilterMessage("uploaded a base for backups").Len() > 0 &&
+		return logs.FilterMessage("uploaded a full backup").Len() > 0 &&
 			logs.FilterMessage(bucketWorks).Len() == 1
 	})
 	if logs.FilterField(zap.String("retention", c.BackupKeep.String())).Len() != 1 {

@@ -33,7 +33,7 @@ func (s *Server) ended(err error) error {
 		e = s.start.NoteCorrupt(s.self, err)
 	}
 	if e != nil {
-		s.log.Warn("the next start will not know that the state of this member is corrupt", zap.Error(e))
+		s.log.Warn("failed to record that this member is corrupt; the next start will not detect it", zap.Error(e))
 	}
 	return s.start.WaysOn(err)
 }
@@ -68,7 +68,7 @@ func (t trouble) Failed(err error) { t.s.fail(err) }
 // Damaged implements node.Observer.
 func (t trouble) Damaged(file string, _ int64, mended bool) {
 	if !mended && t.repair != "" && !values.IsFile(file) { // no value keeps a member from starting
-		t.s.log.Warn("should this member end before the damaged data is written anew, it will refuse to start; "+
-			"then this command heals it", zap.String("command", t.repair))
+		t.s.log.Warn("if this member exits before the damaged data is rewritten, it will refuse "+
+			"to start; in that case, repair it with this command", zap.String("command", t.repair))
 	}
 }

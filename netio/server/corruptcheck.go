@@ -44,13 +44,13 @@ func (s *Server) checkHashes() bool {
 		return m.ID == uint64(s.self) || len(m.ClientURLs) == 0
 	})
 	if len(others) == 0 {
-		s.log.Info("keys are not compared before serving: no other member has started")
+		s.log.Info("skipped initial corruption check: no other member has started")
 		return true
 	}
 	at := v.Revision()
 	hash, compacted, err := v.HashKV(at)
 	if err != nil {
-		s.log.Warn("can't compare keys with other members", zap.Error(err))
+		s.log.Warn("failed to run initial corruption check", zap.Error(err))
 		return true
 	}
 	var agree, differ, leftOut []string
@@ -61,7 +61,7 @@ func (s *Server) checkHashes() bool {
 		}
 		switch {
 		case h.err != nil:
-			s.log.Warn("a member does not say what its keys are like", zap.String("member", member), zap.Error(h.err))
+			s.log.Warn("failed to fetch the KV hash of a peer", zap.String("member", member), zap.Error(h.err))
 			leftOut = append(leftOut, member)
 		case h.hash == hash:
 			agree = append(agree, member)
@@ -75,18 +75,20 @@ func (s *Server) checkHashes() bool {
 	}
 	switch {
 	case len(leftOut) == len(others):
-		s.log.Warn("keys are not compared before serving: no other member has told their hash; "+
-			"compare with `detcdctl endpoint hashkv --cluster`", fields...)
+		s.log.Warn("skipped initial corruption check: no peer returned its hash; compare with "+
+			"`detcdctl endpoint hashkv --cluster`", fields...)
 		return true
 	case len(differ) == 0:
-		s.log.Info("compared keys with other members before serving", fields...)
+		s.log.Info("initial corruption check passed", fields...)
 		return true
 	case len(agree) >= len(differ):
-		s.log.Error("keys of other members differ from this one's, and from those of as many others; compare with `detcdctl endpoint hashkv --cluster`", fields...)
+		s.log.Error("KV hash mismatch with some peers, but at least as many agree with this "+
+			"member; compare with `detcdctl endpoint hashkv --cluster`", fields...)
 		return true
 	}
-	s.fail(fmt.Errorf("%w: at revision %d the keys here have the hash %d; members %v have another one, and members %v the same. "+
-		"Nothing was served or changed. Compare with `detcdctl endpoint hashkv --cluster`", ErrInconsistent, at, hash, differ, agree))
+	s.fail(fmt.Errorf("%w: at revision %d the local KV hash is %d; members %v differ, and "+
+		"members %v agree. Nothing was served or changed. Compare with `detcdctl endpoint hashkv "+
+		"--cluster`", ErrInconsistent, at, hash, differ, agree))
 	return false
 }
 
@@ -112,12 +114,12 @@ func (s *Server) askHashes(members []statemachine.MemberInfo, at int64) []hashOf
 }
 
 // errNotYet is the answer of a member that starts, is behind, or hashes for another one.
-var errNotYet = errors.New("it can't tell yet")
+var errNotYet = errors.New("the peer is not ready")
 
 // askHash asks one member, at one URL after the other, and again while it can't tell yet.
 func (s *Server) askHash(ctx context.Context, m *statemachine.MemberInfo, at int64) hashOf {
 	for {
-		failed := errors.New("no peer URL gives an answer")
+		failed := errors.New("no peer URL responded")
 		for _, url := range m.PeerURLs {
 			r, err := s.askHashAt(ctx, url, m.ID, at)
 			if err == nil {
@@ -156,7 +158,7 @@ func (s *Server) askHashAt(ctx context.Context, url string, member uint64, at in
 	case answer.StatusCode == http.StatusServiceUnavailable:
 		return nil, fmt.Errorf("%w: %s", errNotYet, said)
 	case answer.StatusCode == http.StatusNotFound:
-		return nil, errors.New("its build is too old to tell its hash to other members")
+		return nil, errors.New("the peer's version is too old to report its hash")
 	case answer.StatusCode != http.StatusOK:
 		return nil, fmt.Errorf("%s: %s", answer.Status, said)
 	}
@@ -166,7 +168,7 @@ func (s *Server) askHashAt(ctx context.Context, url string, member uint64, at in
 	}
 	h := resp.GetHeader()
 	if h.GetClusterId() != s.driver.Status().ClusterID || h.GetMemberId() != member {
-		return nil, fmt.Errorf("member %x of cluster %x answers there", h.GetMemberId(), h.GetClusterId())
+		return nil, fmt.Errorf("the peer URL belongs to member %x of cluster %x", h.GetMemberId(), h.GetClusterId())
 	}
 	return resp, nil
 }

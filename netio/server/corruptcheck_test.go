@@ -72,8 +72,8 @@ func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
 	}
 	nobody := func(*Server) string { return "unix://" + t.TempDir() + "/nobody:1" }
 	const (
-		compared    = "compared keys with other members before serving"
-		notCompared = "keys are not compared before serving"
+		compared    = "initial corruption check passed"
+		notCompared = "skipped initial corruption check"
 	)
 	for _, at := range []struct {
 		name   string
@@ -83,7 +83,7 @@ func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
 	}{
 		{"all agree", [2]place{itself, itself}, compared, 2},
 		{"one can't tell at first", [2]place{late, itself}, compared, 2},
-		{"one of two differs", [2]place{itself, liar}, "keys of other members differ", 1},
+		{"one of two differs", [2]place{itself, liar}, "KV hash mismatch with some peers", 1},
 		{"both differ", [2]place{liar, liar}, "", 0},
 		{"one differs, and nobody else answers", [2]place{liar, nobody}, "", 0},
 		{"one agrees, and nobody else answers", [2]place{itself, nobody}, compared, 1},
@@ -117,7 +117,7 @@ func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
 			said := lines.FilterFieldKey("agree").All()
 			if at.says == "" || len(said) != 1 || !strings.HasPrefix(said[0].Message, at.says) ||
 				len(said[0].ContextMap()["agree"].([]any)) != at.agree {
-				t.Errorf("it serves, and says %v", lines.FilterMessageSnippet("keys").All())
+				t.Errorf("it serves, and says %v", lines.FilterMessageSnippet("corruption check").All())
 			}
 		})
 	}

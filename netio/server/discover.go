@@ -24,14 +24,17 @@ func (s *Server) discover(ctx context.Context, known bool) error {
 	}
 	if c.Discovery.Registers() {
 		if c.JoinExisting && !known {
-			return errors.New("--discovery-endpoints can't be used with --initial-cluster-state=existing: it is for clusters that begin; name the members with --initial-cluster")
+			return errors.New("--discovery-endpoints cannot be used with " +
+				"--initial-cluster-state=existing: discovery only bootstraps new clusters; list " +
+				"the members in --initial-cluster")
 		}
 		c.InitialClusterToken = c.Discovery.Registry.Token
 	}
 	if known {
 		text, err := s.start.ReadNote(discoveredName)
 		if errors.Is(err, datadir.ErrNote) {
-			return fmt.Errorf("%w. It names the members that --discovery found. It is needed only before the member has served for the first time: remove it", err)
+			return fmt.Errorf("%w. It caches the members that --discovery found, and is needed "+
+				"only until the member first serves clients: remove it", err)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -54,9 +54,9 @@ func (f *files) note(log *zap.Logger, err error) {
 	before := f.why.Swap(now)
 	switch {
 	case err != nil && before == nil:
-		log.Error("this member takes no more writes", zap.Error(err))
+		log.Error("this member stopped accepting writes", zap.Error(err))
 	case err == nil && before != nil:
-		log.Info("this member takes writes again: its files are back where they were")
+		log.Info("this member accepts writes again: its files are back in place")
 	}
 }
 
@@ -66,5 +66,5 @@ func (f *files) unwritable() error {
 	if why == nil {
 		return nil
 	}
-	return fmt.Errorf("this member takes no more writes: %w", *why)
+	return fmt.Errorf("this member stopped accepting writes: %w", *why)
 }

@@ -52,7 +52,7 @@ func awaitUnwritable(t *testing.T, s *Server, want bool) {
 // refusesWrites checks what a member that is alone does without its files.
 func refusesWrites(t *testing.T, s *Server, client *clientv3.Client) {
 	t.Helper()
-	const why = "this member takes no more writes: the directory of its files was deleted, moved or unmounted"
+	const why = "this member stopped accepting writes: its directory was deleted, moved or unmounted"
 	if code, text := page(t, s, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(text, why) {
 		t.Errorf("/readyz: %d %s", code, text)
 	}

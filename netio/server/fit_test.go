@@ -68,7 +68,7 @@ func takeSnapshot(t *testing.T, s *Server, client *clientv3.Client) {
 func TestStart_IsRefusedForWhatItTakes(t *testing.T) {
 	defer leaveGoAlone()()
 	c := loopback(t)
-	for _, what := range []string{"its log takes more than", "its keys and their history"} {
+	for _, what := range []string{"its WAL needs more than", "its keys and their history"} {
 		s := start(t, c)
 		if client := dial(t, s); strings.Contains(what, "log") {
 			fillKeys(t, client, "a", 80)
@@ -81,7 +81,7 @@ func TestStart_IsRefusedForWhatItTakes(t *testing.T) {
 		small := c
 		small.MemoryLimit = 2 * mb
 		_, err := Start(small)
-		if !errors.Is(err, ErrMemory) || !strings.Contains(err.Error(), what) || !strings.Contains(err.Error(), "may take 2 MiB (--memory-limit)") {
+		if !errors.Is(err, ErrMemory) || !strings.Contains(err.Error(), what) || !strings.Contains(err.Error(), "is limited to 2 MiB (--memory-limit)") {
 			t.Errorf("a start with 2 MiB: error %v", err)
 		}
 	}

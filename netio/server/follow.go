@@ -31,12 +31,12 @@ func openSource(c *Config, log *zap.Logger, inTurn func(func())) (*source.Source
 	others := c.FollowCACert + c.FollowCert + c.FollowKey + c.FollowUser + c.FollowPasswordFile
 	switch {
 	case len(c.Follow) == 0 && others != "":
-		return nil, errors.New("certificates and a user for a source need --follow: without it " +
-			"this cluster is no shadow")
+		return nil, errors.New("source certificates and credentials need --follow: without it " +
+			"this cluster is not a shadow")
 	case len(c.Follow) == 0:
 		return nil, nil
 	case c.FollowCompare < 0:
-		return nil, fmt.Errorf("--follow-compare-interval is %v: give a time such as 10m",
+		return nil, fmt.Errorf("--follow-compare-interval is %v: use a duration such as 10m",
 			c.FollowCompare)
 	case (c.FollowCert == "") != (c.FollowKey == ""):
 		return nil, errors.New("give both --follow-cert and --follow-key, or neither")
@@ -50,7 +50,7 @@ func openSource(c *Config, log *zap.Logger, inTurn func(func())) (*source.Source
 		InTurn:  inTurn, Logger: logging.NewPort(log),
 	})
 	if err != nil {
-		return nil, fmt.Errorf("can't use --follow: %w", err)
+		return nil, fmt.Errorf("invalid --follow configuration: %w", err)
 	}
 	return s, nil
 }

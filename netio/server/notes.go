@@ -21,10 +21,11 @@ func (s *Server) gatherNotes() {
 		err = s.dir.Gather()
 	}
 	if err != nil {
-		s.log.Warn("failed to move the notes about this member into its directory; the next start tries again", zap.Error(err))
+		s.log.Warn("failed to move metadata files into the member directory; will retry at the "+
+			"next start", zap.Error(err))
 		return
 	}
-	s.log.Info("all that belongs to this member is in one directory now", zap.String("dir", s.dir.Notes()))
+	s.log.Info("moved metadata files into the member directory", zap.String("dir", s.dir.Notes()))
 }
 
 // moveGuard moves the text that keeps etcd away to member/snap/db, once the cluster is at a format
@@ -39,8 +40,8 @@ func (s *Server) moveGuard() {
 		err = s.dir.MoveGuard()
 	}
 	if err != nil {
-		s.log.Warn("failed to make member/snap/db, which only k0s looks for; etcd is kept away as "+
-			"before, and the next start tries again", zap.Error(err))
+		s.log.Warn("failed to create member/snap/db, which only k0s needs; etcd still cannot "+
+			"start here; will retry at the next start", zap.Error(err))
 	}
 }
 

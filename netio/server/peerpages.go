@@ -92,7 +92,7 @@ func (p *peerPages) hash(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if p.about() == nil || !p.hashing.TryLock() {
-		http.Error(w, "this member is starting, or hashes for another one", http.StatusServiceUnavailable)
+		http.Error(w, "this member is starting, or is computing a hash for another peer", http.StatusServiceUnavailable)
 		return
 	}
 	defer p.hashing.Unlock()

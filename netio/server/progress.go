@@ -56,7 +56,7 @@ func (p *progress) starting() string {
 	case size > 0:
 		return fmt.Sprintf("the member is starting: it has loaded %d %% of a snapshot of %d MiB", p.loaded(), size>>20)
 	case p.logBytes.Load() > 0:
-		return fmt.Sprintf("the member is starting: it has read %d MiB of its log", p.logBytes.Load()>>20)
+		return fmt.Sprintf("the member is starting: it has read %d MiB of its WAL", p.logBytes.Load()>>20)
 	}
 	return "the member is starting"
 }
@@ -76,7 +76,7 @@ func (s *Server) sayProgress() {
 		if what := s.progress.starting(); what != "" {
 			s.log.Info(what)
 		} else if now := s.driver.Status(); now.Applied < now.Committed {
-			s.log.Info(fmt.Sprintf("the member is starting: it has applied %d %% of its log", 100*now.Applied/now.Committed), zap.Uint64("applied", now.Applied), zap.Uint64("committed", now.Committed))
+			s.log.Info(fmt.Sprintf("the member is starting: it has applied %d %% of its WAL", 100*now.Applied/now.Committed), zap.Uint64("applied", now.Applied), zap.Uint64("committed", now.Committed))
 		}
 	}
 }

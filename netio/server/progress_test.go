@@ -36,7 +36,7 @@ func TestProgress_FollowsWhatIsRead(t *testing.T) {
 	expect("the member is starting")
 	read(log, "wal-1.seg", 2<<20)
 	read(snapshots, "reach", 100)
-	expect("the member is starting: it has read 2 MiB of its log")
+	expect("the member is starting: it has read 2 MiB of its WAL")
 	read(snapshots, "a.snap", 1<<20)
 	expect("the member is starting: it has loaded 25 % of a snapshot of 4 MiB")
 	read(snapshots, "a.snap", 3<<20)

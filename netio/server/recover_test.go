@@ -42,7 +42,7 @@ func TestRecover_TakesTheLatestDirectoryOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := atrest.Recover(atrest.Recovery{DataDir: older, Others: []string{c.DataDir}}); !errors.Is(err, offline.ErrLaterEntries) || !strings.Contains(err.Error(), "Take "+c.DataDir+" instead") {
+	if _, err := atrest.Recover(atrest.Recovery{DataDir: older, Others: []string{c.DataDir}}); !errors.Is(err, offline.ErrLaterEntries) || !strings.Contains(err.Error(), "Use "+c.DataDir+" instead") {
 		t.Errorf("an older copy was recovered from: error %v", err)
 	}
 	if after, _ := os.ReadFile(filepath.Join(older, "member", identityName)); string(after) != string(before) {

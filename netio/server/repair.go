@@ -18,7 +18,7 @@ import (
 // replace replaces another member that asks for it. The answer is empty, or says why not.
 func (s *Server) replace(ctx context.Context, old port.MemberID, card []byte) []byte {
 	err := s.replaceMember(ctx, old, card)
-	s.log.Info("a member asked to be replaced, as its data is lost", zap.String("old-member-id", id(old)), zap.Error(err))
+	s.log.Info("a member that lost its data requested a replacement", zap.String("old-member-id", id(old)), zap.Error(err))
 	if err != nil {
 		return []byte(err.Error())
 	}
@@ -31,10 +31,11 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, card []by
 	case err != nil:
 		return err
 	case !s.progress.open.Load():
-		return fmt.Errorf("this member has just been started, and knows nothing yet; %w", call.ErrUntouched)
+		return fmt.Errorf("this member is still starting; %w", call.ErrUntouched)
 	case s.peers.ConnectedFor(old) > 0:
-		return fmt.Errorf("member %x runs, and is connected: it is not replaced. Does another process use "+
-			"a copy of its data directory? Until then %w", uint64(old), call.ErrUntouched)
+		return fmt.Errorf("cannot replace member %x while it is running and connected. Check "+
+			"whether another process uses a copy of its data directory; %w",
+			uint64(old), call.ErrUntouched)
 	}
 	var result error
 	if err := s.driver.Begin(ctx, func(m call.Replica, done func()) func() {
@@ -56,6 +57,6 @@ func (s *Server) finishRepair() {
 		return there && !m.Learner
 	}
 	if err := s.start.Finish(s.self, func() bool { return s.await(votes) }); err != nil {
-		s.log.Warn("can't finish the repair of this member", zap.Error(err))
+		s.log.Warn("failed to finish the repair of this member", zap.Error(err))
 	}
 }

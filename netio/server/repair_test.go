@@ -68,8 +68,8 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 		mustName string // in the refusal
 	}{
 		{"all", 2, func() { remove(c.DataDir, c.WALDir) }, "has already been bootstrapped"},
-		{"the log, with its directory", 1, func() { remove(c.WALDir) }, "the log (WAL) is not where"},
-		{"the log", 1, func() { remove(filepath.Join(c.WALDir, "wal")) }, "the log of this member is missing"},
+		{"the log, with its directory", 1, func() { remove(c.WALDir) }, "the WAL is not where"},
+		{"the log", 1, func() { remove(filepath.Join(c.WALDir, "wal")) }, "the WAL of this member is missing"},
 		{"all but the snapshots", 1, func() {
 			remove(c.WALDir)
 			for _, e := range entriesOf(t, c.DataDir) {

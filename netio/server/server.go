@@ -146,9 +146,8 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	}
 	s.memory = capacity.NewMemory(c.MemoryLimit, c.MemoryBudget, s.log)
 	if c.UnsafeNoFsync {
-		s.log.Warn("--unsafe-no-fsync: writes are acknowledged before they are on the disk. If this " +
-			"machine crashes or loses its power, they are lost, and its data may be damaged. " +
-			"Use the flag for tests only")
+		s.log.Warn("--unsafe-no-fsync: writes are acknowledged without fsync. A machine crash or " +
+			"power failure can lose them and corrupt the data. Use this flag only for tests")
 	}
 	s.prepareStart(ctx)
 	who, err := s.start.Begin(damage)

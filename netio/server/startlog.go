@@ -30,7 +30,7 @@ func (s *Server) sayPage() {
 		if at.IP.IsUnspecified() { // no browser opens that
 			page = strings.Replace(page, at.String(), fmt.Sprint("localhost:", at.Port), 1)
 		}
-		s.log.Info("serving the page for browsers", zap.String("url", page))
+		s.log.Info("serving web UI", zap.String("url", page))
 	}
 }
 

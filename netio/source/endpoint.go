@@ -34,7 +34,8 @@ func parseAddress(raw string) (address, error) {
 	switch {
 	case err != nil:
 	case u.User != nil:
-		return address{}, errors.New("has a user in it: give --follow-user and --follow-password-file")
+		return address{}, errors.New("must not contain a user: use --follow-user and " +
+			"--follow-password-file")
 	case u.RawQuery != "" || u.Fragment != "":
 	case (u.Scheme == "unix" || u.Scheme == "unixs") && u.Host+u.Path != "":
 		host := cmp.Or(u.Hostname(), "localhost")
@@ -44,7 +45,7 @@ func parseAddress(raw string) (address, error) {
 			return address{"tcp", u.Host, u.Hostname(), u.Scheme == "https"}, nil
 		}
 	}
-	return address{}, errors.New("is not like https://HOST:PORT, http://HOST:PORT or unix://PATH")
+	return address{}, errors.New("must be https://HOST:PORT, http://HOST:PORT or unix://PATH")
 }
 
 // endpoint is the one connection to a member of the source.

@@ -73,14 +73,14 @@ func Open(c Config) (*Source, error) {
 			return nil, fmt.Errorf("URL number %d %w", i+1, err)
 		}
 		if s.endpoints[url] != nil {
-			return nil, fmt.Errorf("%s is named twice", url)
+			return nil, fmt.Errorf("%s is listed twice", url)
 		}
 		login := newLogin(c.User, c.PasswordFile)
 		s.endpoints[url] = &endpoint{address: at, tls: credentials, login: login}
 		secure = secure || at.secure
 	}
 	if !secure && (c.TLS.CertFile != "" || c.TLS.TrustedCAFile != "") {
-		return nil, errors.New("certificates are given, and no URL has TLS: write https://")
+		return nil, errors.New("certificates are configured, but no URL uses TLS: use https://")
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil

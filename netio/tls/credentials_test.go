@@ -234,7 +234,7 @@ func TestCredentials_FilesAreExchangedWhileTheyAreInUse(t *testing.T) {
 	trust(young)
 	step("without the old authority", as(s), true)
 	step("a client of the old authority", with(showing(first, young)), false)
-	if lines := log.take(); len(lines) != 3 || strings.Count(strings.Join(lines, ""), "TLS files have changed") != 3 {
+	if lines := log.take(); len(lines) != 3 || strings.Count(strings.Join(lines, ""), "reloaded TLS files") != 3 {
 		t.Errorf("three changes were logged as %q", lines)
 	}
 
@@ -251,7 +251,7 @@ func TestCredentials_FilesAreExchangedWhileTheyAreInUse(t *testing.T) {
 		for range 3 {
 			step("with a damaged "+filepath.Base(file), as(s), true)
 		}
-		if lines := log.take(); len(lines) != 1 || !strings.Contains(lines[0], "TLS files can't be used") || !strings.Contains(lines[0], file) {
+		if lines := log.take(); len(lines) != 1 || !strings.Contains(lines[0], "failed to reload TLS files") || !strings.Contains(lines[0], file) {
 			t.Errorf("a damaged file is logged as %q", lines)
 		}
 		use(second)
@@ -402,9 +402,9 @@ func TestOpen_SaysWhatIsWrong(t *testing.T) {
 		"AllowedCNs and AllowedHostnames are mutually exclusive":   {AllowedCNs: []string{"a"}, AllowedHostnames: []string{"b"}},
 		one.CertFile + ", " + other.KeyFile + ": tls: private key": {CertFile: one.CertFile, KeyFile: other.KeyFile},
 		none:                                {CertFile: one.CertFile, KeyFile: one.KeyFile, TrustedCAFile: none},
-		empty + ": it holds no certificate": {TrustedCAFile: empty},
+		empty + ": no CA certificate found": {TrustedCAFile: empty},
 		empty + ": x509: malformed":         {CertFile: one.CertFile, KeyFile: one.KeyFile, CRLFile: empty},
-		one.KeyFile + ": it holds no certificate": {TrustedCAFile: one.KeyFile},
+		one.KeyFile + ": no CA certificate found": {TrustedCAFile: one.KeyFile},
 	} {
 		if _, err := Open(c, &logbook{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", c, err, want)

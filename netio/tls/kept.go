@@ -65,13 +65,13 @@ func (k *kept[T]) latest() (T, uint64) {
 		if value, err = k.parse(contents); err == nil {
 			k.value, k.trouble = value, ""
 			k.edition++
-			k.log.Log(port.Info, "TLS files have changed, and count from now on", append([]any{"files", k.files}, value.fields()...)...)
+			k.log.Log(port.Info, "reloaded TLS files", append([]any{"files", k.files}, value.fields()...)...)
 			return value, k.edition
 		}
 	}
 	if text := err.Error(); text != k.trouble {
 		k.trouble = text
-		k.log.Log(port.Warn, "TLS files can't be used; what they held before still counts", "files", k.files, "error", err)
+		k.log.Log(port.Warn, "failed to reload TLS files; keeping the previous ones", "files", k.files, "error", err)
 	}
 	return k.value, k.edition
 }
@@ -146,7 +146,7 @@ func parseAuthorities(contents [][]byte) (authorities, error) {
 		return nil
 	})
 	if err == nil && a.count == 0 {
-		err = errors.New("it holds no certificate of an authority to trust")
+		err = errors.New("no CA certificate found")
 	}
 	return a, err
 }

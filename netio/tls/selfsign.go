@@ -22,7 +22,7 @@ func (s *Credentials) SelfSign(dir string, hosts []string) error {
 		return nil
 	}
 	if s.own != nil {
-		s.log.Log(port.Warn, "certificates are given, so none is made", "cert-file", s.config.CertFile)
+		s.log.Log(port.Warn, "ignoring auto TLS because certificates are configured", "cert-file", s.config.CertFile)
 		return nil
 	}
 	if err := s.removeUseless(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")); err != nil {
@@ -39,7 +39,7 @@ func (s *Credentials) SelfSign(dir string, hosts []string) error {
 		s.dial = s.own
 	}
 	s.selfSigned = true
-	s.log.Log(port.Info, "serving with a certificate of this member's own making", append([]any{"cert-file", made.CertFile}, s.own.now().fields()...)...)
+	s.log.Log(port.Info, "serving with a self-signed certificate", append([]any{"cert-file", made.CertFile}, s.own.now().fields()...)...)
 	return nil
 }
 
@@ -60,6 +60,6 @@ func (s *Credentials) removeUseless(certFile, keyFile string) error {
 	default:
 		return nil
 	}
-	s.log.Log(port.Warn, "the certificate of this member's own making is of no use; making another one", "cert-file", certFile, "reason", why)
+	s.log.Log(port.Warn, "the self-signed certificate is unusable; generating a new one", "cert-file", certFile, "reason", why)
 	return errors.Join(os.Remove(certFile), os.Remove(keyFile))
 }

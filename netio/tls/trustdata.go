@@ -29,7 +29,7 @@ func cutTrustData(der []byte) (certificate []byte, trust trustData, err error) {
 		_, err = asn1.Unmarshal(rest, &trust)
 	}
 	if err != nil {
-		return nil, trust, fmt.Errorf("a trusted certificate can't be read: %w", err)
+		return nil, trust, fmt.Errorf("failed to parse a trusted CA certificate: %w", err)
 	}
 	return whole.FullBytes, trust, nil
 }

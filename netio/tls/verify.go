@@ -38,10 +38,12 @@ func (s *Credentials) verify(state tls.ConnectionState) error {
 	}
 	leaf := state.PeerCertificates[0]
 	if names := s.config.AllowedCNs; len(names) > 0 && !slices.Contains(names, leaf.Subject.CommonName) {
-		return refuse(state, "client certificate authentication failed: its common name is none of %q", names)
+		return refuse(state, "client certificate authentication failed: its common name is not "+
+			"in %q", names)
 	}
 	if names := s.config.AllowedHostnames; len(names) > 0 && !slices.ContainsFunc(names, func(h string) bool { return leaf.VerifyHostname(h) == nil }) {
-		return refuse(state, "client certificate authentication failed: it is for none of the hosts %q", names)
+		return refuse(state, "client certificate authentication failed: it is not valid for any "+
+			"of the hosts %q", names)
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) er
 	err := e.SpanExporter.ExportSpans(ctx, spans)
 	if err != nil {
 		if _, ok := e.rare.Allow(""); ok {
-			e.log.Warn("the collector does not take traces", zap.String("address", e.address), zap.Int("spans-lost", len(spans)), zap.Error(err))
+			e.log.Warn("failed to export traces to the collector", zap.String("address", e.address), zap.Int("spans-lost", len(spans)), zap.Error(err))
 		}
 	}
 	return nil

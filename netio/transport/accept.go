@@ -27,7 +27,7 @@ func (t *Transport) accept(l net.Listener) {
 				return
 			}
 			if leftOut, ok := t.rare.Allow("accept"); ok {
-				t.log(port.Warn, "could not accept a connection of a peer", "address", l.Addr(), "error", err, "left-out", leftOut)
+				t.log(port.Warn, "failed to accept a peer connection", "address", l.Addr(), "error", err, "left-out", leftOut)
 			}
 			select {
 			case <-time.After(acceptPause):
@@ -93,7 +93,7 @@ func (t *Transport) identify(n *newcomer) (*peer, links.Greeting) {
 	p, said, err := t.welcome(n.Conn)
 	// Whoever comes and goes without a word only wanted to see whether the port is open. That is not worth a line.
 	if thrown := t.greeters.leave(n); err != nil && !thrown && !errors.Is(err, io.EOF) && t.strange.first(strangerKey(n.Conn, err)) {
-		t.log(port.Warn, "refused a connection on the peer address", "remote-addr", n.Conn.RemoteAddr(), "error", err)
+		t.log(port.Warn, "rejected a peer connection", "remote-addr", n.Conn.RemoteAddr(), "error", err)
 	}
 	return p, said
 }
@@ -109,7 +109,8 @@ func (t *Transport) handshake(n *newcomer, secure *tls.Conn) error {
 // noteThrown logs that somebody who said nothing had to make way.
 func (t *Transport) noteThrown(n *newcomer) {
 	if leftOut, ok := t.rare.Allow("thrown " + n.Host); ok {
-		t.log(port.Warn, "closed a connection on the peer address: it did not say in time that it is a member, and others wait", "remote-addr", n.Conn.RemoteAddr(),
+		t.log(port.Warn, "closed a peer connection: its handshake was too slow, and other "+
+			"connections are waiting", "remote-addr", n.Conn.RemoteAddr(),
 			"connected-for", t.instant().Sub(n.Since).Round(time.Millisecond), "left-out", leftOut)
 	}
 }
@@ -139,7 +140,7 @@ func (t *Transport) welcome(conn net.Conn) (p *peer, g links.Greeting, err error
 		said = links.WrongVersion // detcd 0.1.0 has no word for the other
 	}
 	if _, err := conn.Write(t.greet(g.From, said)); err != nil {
-		return nil, g, fmt.Errorf("answer a greeting: %w", err)
+		return nil, g, fmt.Errorf("send handshake response: %w", err)
 	}
 	switch verdict {
 	case links.AboutUs:

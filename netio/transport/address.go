@@ -35,10 +35,10 @@ func parseURL(raw string) (address, error) {
 	case "unix", "unixs":
 		return address{network: "unix", address: u.Host + u.Path, host: u.Hostname(), secure: u.Scheme == "unixs"}, nil
 	}
-	return address{}, fmt.Errorf("peer URL %q: the scheme is none of http, https, unix, unixs", raw)
+	return address{}, fmt.Errorf("peer URL %q: scheme must be http, https, unix or unixs", raw)
 }
 
-var errNoTLS = errors.New("the URL needs TLS, for which no certificates are configured")
+var errNoTLS = errors.New("the URL requires TLS, but no certificates are configured")
 
 // dialURL connects to a peer URL, TLS handshake included.
 func dialURL(ctx context.Context, raw string, credentials *tls.Credentials) (net.Conn, error) {
@@ -69,7 +69,7 @@ func dialFrom(ctx context.Context, local net.IP, raw string, credentials *tls.Cr
 	secure, err := credentials.Client(ctx, conn, a.host)
 	if err != nil {
 		_ = conn.Close()
-		return nil, &stoodError{fmt.Errorf("TLS with %s: %w", raw, err)}
+		return nil, &stoodError{fmt.Errorf("TLS handshake with %s: %w", raw, err)}
 	}
 	return secure, nil
 }

@@ -49,7 +49,7 @@ func TestTransport_BorrowsThePeersConnection(t *testing.T) {
 		{"two wrong addresses", []string{nowhere, "http://127.0.0.1:2"}, "connection refused"},
 		{"no address", nil, "no peer URL is known"},
 		{"a name that nobody knows", []string{unknown}, "no such host"},
-		{"a scheme without a certificate", []string{"https://127.0.0.1:1"}, "needs TLS"},
+		{"a scheme without a certificate", []string{"https://127.0.0.1:1"}, "requires TLS"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a, b := open(t, 1, nil), open(t, 2, nil)
@@ -63,7 +63,7 @@ func TestTransport_BorrowsThePeersConnection(t *testing.T) {
 			a.SetPeers([]port.Peer{{ID: 2, URLs: c.urls}})
 			b.SetPeers([]port.Peer{{ID: 1, URLs: []string{a.url}}})
 			bothWays(t, a, b)
-			if a.log.count("messages go over the peer's connection") != 1 || a.log.count(c.why) == 0 {
+			if a.log.count("sending messages over its inbound connection") != 1 || a.log.count(c.why) == 0 {
 				t.Errorf("the log does not say how: %q", a.log.all())
 			}
 			before, _ := a.Peer(2)
@@ -161,7 +161,7 @@ func TestTransport_SendsNothingOverAnOlderPeersConnection(t *testing.T) {
 	if n, _ := conn.Read(make([]byte, 1)); n > 0 {
 		t.Error("something comes that the peer has not asked for")
 	}
-	if n := host.log.count("though it reaches this member"); n != 1 {
+	if n := host.log.count("although it can connect to this member"); n != 1 {
 		t.Errorf("%d lines say that messages are lost: %q", n, host.log.all())
 	}
 }

@@ -12,7 +12,8 @@ const cardBytes = 256 << 10
 // writeCard writes what is to be said beside a greeting.
 func writeCard(w io.Writer, text []byte) error {
 	if len(text) > cardBytes {
-		return fmt.Errorf("a card of %d bytes; the most is %d", len(text), cardBytes)
+		return fmt.Errorf("handshake payload of %d bytes exceeds the limit of %d",
+			len(text), cardBytes)
 	}
 	_, err := w.Write(append(binary.LittleEndian.AppendUint32(make([]byte, 0, 4+len(text)), uint32(len(text))), text...))
 	return err
@@ -26,7 +27,8 @@ func readCard(r io.Reader) ([]byte, error) {
 	}
 	n := binary.LittleEndian.Uint32(head[:])
 	if n > cardBytes {
-		return nil, fmt.Errorf("a card of %d bytes; the most is %d", n, cardBytes)
+		return nil, fmt.Errorf("handshake payload of %d bytes exceeds the limit of %d",
+			n, cardBytes)
 	}
 	text := make([]byte, n)
 	_, err := io.ReadFull(r, text)

@@ -261,9 +261,9 @@ func connectionError(err error, idle time.Duration) error {
 	var timeout net.Error
 	switch {
 	case errors.Is(err, io.EOF):
-		return errors.New("closed by the other side")
+		return errors.New("connection closed by peer")
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return fmt.Errorf("nothing was heard for %v", idle)
+		return fmt.Errorf("no data received for %v", idle)
 	}
 	return err
 }

@@ -73,14 +73,14 @@ func (p *peer) introduce(ctx context.Context, conn net.Conn) (g links.Greeting, 
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	if _, err := conn.Write(p.t.greet(p.id, links.Welcome)); err != nil {
-		return g, &stoodError{fmt.Errorf("greet: %w", err)}
+		return g, &stoodError{fmt.Errorf("peer handshake: %w", err)}
 	}
 	g, err = readGreeting(conn)
 	switch {
 	case errors.Is(err, errNotAMember):
-		return g, &links.Refusal{Text: "greet: " + err.Error(), Why: links.SomebodyElse}
+		return g, &links.Refusal{Text: "peer handshake: " + err.Error(), Why: links.SomebodyElse}
 	case err != nil:
-		return g, &stoodError{fmt.Errorf("greet: %w", err)}
+		return g, &stoodError{fmt.Errorf("peer handshake: %w", err)}
 	}
 	known, err := p.t.self.Answered(p.id, g, *p.t.formats.Load())
 	if known {
@@ -94,7 +94,7 @@ func (p *peer) introduce(ctx context.Context, conn net.Conn) (g links.Greeting, 
 	}
 	if g.Verdict == links.WhereAreYou {
 		if err := writeCard(conn, []byte(strings.Join(p.t.config.URLs, "\n"))); err != nil {
-			return g, &stoodError{fmt.Errorf("greet: %w", err)}
+			return g, &stoodError{fmt.Errorf("peer handshake: %w", err)}
 		}
 	}
 	return g, conn.SetDeadline(time.Time{})

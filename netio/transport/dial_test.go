@@ -19,7 +19,7 @@ func TestFailure_TellsACutFromNoWay(t *testing.T) {
 	op := func(what string, err error) error {
 		return &net.OpError{Op: what, Net: "tcp", Err: os.NewSyscallError(what, err)}
 	}
-	stood := func(err error) error { return &stoodError{fmt.Errorf("greet: %w", err)} }
+	stood := func(err error) error { return &stoodError{fmt.Errorf("peer handshake: %w", err)} }
 	for _, c := range []struct {
 		err  error
 		want links.Failure

@@ -33,14 +33,14 @@ func encodeGreeting(g links.Greeting) []byte {
 }
 
 // errNotAMember is about a connection whose first bytes are no greeting: a browser, a port scan, another protocol.
-var errNotAMember = errors.New("what is on the other side does not speak detcd's peer protocol")
+var errNotAMember = errors.New("the remote end does not speak detcd's peer protocol")
 
 func decodeGreeting(b []byte) (links.Greeting, error) {
 	if len(b) != greetingBytes || string(b[:len(greetingMagic)]) != greetingMagic {
 		return links.Greeting{}, errNotAMember
 	}
 	if binary.LittleEndian.Uint32(b[44:]) != crc32.Checksum(b[:44], castagnoli) {
-		return links.Greeting{}, errors.New("the greeting arrived damaged")
+		return links.Greeting{}, errors.New("corrupt handshake message")
 	}
 	return links.Greeting{
 		Version: binary.LittleEndian.Uint16(b[8:]),

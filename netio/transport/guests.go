@@ -15,7 +15,7 @@ import (
 func (t *Transport) meet(conn net.Conn, g links.Greeting) (*peer, error) {
 	card, err := readCard(conn)
 	if err != nil {
-		return nil, fmt.Errorf("where member %x can be reached: %w", uint64(g.From), err)
+		return nil, fmt.Errorf("read the peer URLs of member %x: %w", uint64(g.From), err)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -28,7 +28,7 @@ func (t *Transport) meet(conn net.Conn, g links.Greeting) (*peer, error) {
 	urls := strings.Fields(string(card))
 	p := newPeer(t, port.Peer{ID: g.From, URLs: urls})
 	t.add(p)
-	t.log(port.Info, "heard of a member that this one does not know yet", "remote-peer-id", g.From, "urls", strings.Join(urls, ","))
+	t.log(port.Info, "contacted by a peer that is not in the local member list yet", "remote-peer-id", g.From, "urls", strings.Join(urls, ","))
 	return p, nil
 }
 
@@ -43,4 +43,4 @@ func (t *Transport) dismiss(p *peer) {
 }
 
 // ErrNoAnswer is what Inquire fails with where a member was reached that has nothing to say yet, or is of a build that can't.
-var ErrNoAnswer = errors.New("the member there can't tell who the members are")
+var ErrNoAnswer = errors.New("the peer cannot provide the member list")

@@ -72,7 +72,7 @@ func TestTransport_NoticesSilence(t *testing.T) {
 		return s.HeardSince.IsZero()
 	})
 	// The end that notices first says so; the other may then see no more than the connection ending.
-	if a.log.count("nothing was heard for 200ms")+b.log.count("nothing was heard for 200ms") == 0 {
+	if a.log.count("no data received for 200ms")+b.log.count("no data received for 200ms") == 0 {
 		t.Errorf("the reason is in neither log: %q, %q", a.log.all(), b.log.all())
 	}
 	px.set(false, false)
@@ -161,7 +161,7 @@ func TestTransport_ALineThatIsCutAgainAndAgainIsLoggedOnce(t *testing.T) {
 	a := open(t, 1, nil)
 	a.SetPeers([]port.Peer{{ID: 2, URLs: []string{"http://" + l.Addr().String()}}})
 	eventually(t, "attempts", func() bool { s, _ := a.Peer(2); return s.DialFailures >= 10 })
-	if n := a.log.count("a peer can't be reached"); n > 2 { // a reset may be seen while writing, or while reading
+	if n := a.log.count("peer is unreachable"); n > 2 { // a reset may be seen while writing, or while reading
 		t.Errorf("%d lines: %q", n, a.log.all())
 	}
 }

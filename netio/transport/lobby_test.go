@@ -77,7 +77,7 @@ func TestTransport_SilentConnectionsKeepNobodyOut(t *testing.T) {
 			member := openOn(t, 2, c.url, c.tls, func(config *Config) { config.TLS = c.tls })
 			member.SetPeers([]port.Peer{{ID: 1, URLs: []string{host.url}}})
 			reach(t, member, host, 1, "hello")
-			if n := host.log.count("did not say in time that it is a member"); n == 0 || n > 20 {
+			if n := host.log.count("its handshake was too slow"); n == 0 || n > 20 {
 				t.Errorf("%d lines name those who were silent", n)
 			}
 			if n := host.log.count("127.0.0.1:"); n == 0 {

@@ -68,7 +68,7 @@ func TestTransport_AnswersForPages(t *testing.T) {
 		member := openOn(t, 2, url, serve, func(c *Config) { c.TLS = own })
 		member.SetPeers([]port.Peer{{ID: 1, URLs: []string{host.url}}})
 		reach(t, member, host, 1, "hello")
-		if n := host.log.count("refused a connection") + host.log.count("rejected") + host.log.count("closed a connection"); n > 0 {
+		if n := host.log.count("rejected a peer connection") + host.log.count("rejected") + host.log.count("closed a peer connection"); n > 0 {
 			t.Errorf("lines about those who asked: %q", host.log.all())
 		}
 	}

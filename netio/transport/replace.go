@@ -19,7 +19,8 @@ func ReplaceTimeoutFor(electionTimeout time.Duration) time.Duration {
 }
 
 // ErrCantReplace is what AskToBeReplaced fails with where a member was reached whose build knows nothing of it.
-var ErrCantReplace = errors.New("the member there does not take this question; a newer build of detcd is needed there")
+var ErrCantReplace = errors.New("the peer does not support member replacement; upgrade it to a " +
+	"newer build of detcd")
 
 // AskToBeReplaced asks the member at a peer URL to replace a member of its cluster whose data is lost. The member itself asks, before it has any part in the cluster again. card says how
 // (Config.Replace). An answer that is not empty says why not. It waits until ctx ends.
@@ -55,7 +56,7 @@ func AskToBeReplaced(ctx context.Context, url string, secure *tls.Credentials, c
 func (t *Transport) replace(conn net.Conn, g links.Greeting) error {
 	card, err := readCard(conn)
 	if err != nil {
-		return fmt.Errorf("how member %x is to be replaced: %w", uint64(g.From), err)
+		return fmt.Errorf("read the replacement request of member %x: %w", uint64(g.From), err)
 	}
 	timeout := ReplaceTimeoutFor(t.config.ElectionTimeout)
 	if err := conn.SetDeadline(time.Now().Add(timeout)); err != nil {

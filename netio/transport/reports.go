@@ -62,9 +62,10 @@ func (p *peer) failed(url string, err error) report {
 	p.reports.failures[url], p.reports.url, p.reports.err = text, url, err
 	r := p.detour()
 	if r.text == "" && news && !p.reports.borrows {
-		r = report{level: port.Warn, text: "a peer can't be reached", more: p.reason()}
+		r = report{level: port.Warn, text: "peer is unreachable", more: p.reason()}
 		if lost {
-			r.text = "a peer can't be reached, though it reaches this member; messages to it are lost"
+			r.text = "peer is unreachable, although it can connect to this member; messages to " +
+				"it are dropped"
 		}
 	}
 	r.gone = p.link.Gone()
@@ -75,7 +76,8 @@ func (p *peer) failed(url string, err error) report {
 func (p *peer) detour() (r report) {
 	if borrows := p.link.Borrows(); borrows != p.reports.borrows {
 		if p.reports.borrows = borrows; borrows && p.reports.err != nil {
-			return report{level: port.Warn, text: "a peer reaches this member, but this one can't reach it; messages go over the peer's connection", more: p.reason()}
+			return report{level: port.Warn, text: "cannot dial peer; sending messages over its " +
+				"inbound connection", more: p.reason()}
 		}
 	}
 	return r
@@ -92,7 +94,7 @@ func (p *peer) lost(c *connection, why error) (r report) {
 	case c.url != "":
 		r = report{level: port.Warn, text: "lost the connection to a peer", more: []any{"error", why}}
 	case !p.link.Calls():
-		r = report{text: "a peer's connection ended", more: []any{"reason", why}}
+		r = report{text: "inbound peer connection closed", more: []any{"reason", why}}
 	}
 	p.reports.borrows = p.link.Borrows()
 	r.gone = p.link.Gone()

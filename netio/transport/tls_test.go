@@ -60,7 +60,7 @@ func TestTransport_SaysOnceWhoseCertificateIsRefused(t *testing.T) {
 		s, _ := member.Peer(1)
 		return s.DialFailures >= 30 // over more than a second: the present time must not make each failure a new one
 	})
-	if n := member.log.count("a peer can't be reached"); n != 1 || member.log.count("subjectCN=old") != 1 || member.log.count("issuerCN=members") != 1 {
+	if n := member.log.count("peer is unreachable"); n != 1 || member.log.count("subjectCN=old") != 1 || member.log.count("issuerCN=members") != 1 {
 		t.Errorf("%d lines: %q", n, member.log.all())
 	}
 }

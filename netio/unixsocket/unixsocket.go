@@ -21,7 +21,8 @@ const knock = time.Second
 // is no socket is left alone.
 func Listen(path string) (net.Listener, error) {
 	if info, err := os.Lstat(path); err == nil && (info.Mode().IsRegular() || info.IsDir()) {
-		return nil, fmt.Errorf("listen on the Unix socket %s: there is something else with that name; choose another one, or remove it", path)
+		return nil, fmt.Errorf("listen on the Unix socket %s: the path exists and is not a "+
+			"socket; choose another path, or remove it", path)
 	}
 	c, err := net.DialTimeout("unix", path, knock)
 	if err == nil {

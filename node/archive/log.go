@@ -63,7 +63,7 @@ func (w *LogWriter) Next() uint64 { return w.next }
 // Add writes the next entry.
 func (w *LogWriter) Add(e *raftpb.Entry) error {
 	if e.GetIndex() != w.next {
-		return fmt.Errorf("%w: %d comes in place of %d", ErrOutOfOrder, e.GetIndex(), w.next)
+		return fmt.Errorf("%w: found entry %d, expected %d", ErrOutOfOrder, e.GetIndex(), w.next)
 	}
 	w.next++
 	w.head = binary.AppendUvarint(append(w.head[:0], byte(e.GetType())), e.GetTerm())
@@ -132,10 +132,10 @@ func (r *records) header(o Object) error {
 	rest, ok := bytes.CutPrefix(b, []byte(logMagic))
 	switch {
 	case !ok || len(rest) == 0:
-		return garbled("it is no log of detcd")
+		return garbled("not a detcd log object")
 	case rest[0] != format.Archive:
-		return fmt.Errorf("it is a backup of format %d, and this build reads format %d: "+
-			"use a newer detcdutl", rest[0], format.Archive)
+		return fmt.Errorf("the backup has format %d, but this build reads format %d: use a newer "+
+			"detcdutl", rest[0], format.Archive)
 	case string(rest[1:]) != o.Name():
 		return garbled("it was written as %s", rest[1:])
 	}
@@ -150,13 +150,13 @@ func (r *records) next() ([]byte, error) {
 	}
 	n := int64(binary.LittleEndian.Uint32(b))
 	if n == 0 || n > port.MaxMessageBytes {
-		return nil, garbled("a record of %d bytes", n)
+		return nil, garbled("invalid record length %d", n)
 	}
 	if b, err = r.take(n + 4); err != nil {
 		return nil, err
 	}
 	if r.crc = crc32.Update(r.crc, castagnoli, b[:n]); r.crc != binary.LittleEndian.Uint32(b[n:]) {
-		return nil, garbled("a checksum is wrong")
+		return nil, garbled("checksum mismatch")
 	}
 	return b[:n:n], nil
 }
@@ -171,7 +171,7 @@ func (r *records) take(n int64) ([]byte, error) {
 		}
 		got, err := r.in.Read(b[len(b):cap(b)])
 		if b = b[:len(b)+got]; err == io.EOF && int64(len(b)) < n {
-			return nil, garbled("it is cut short")
+			return nil, garbled("it is truncated")
 		} else if err != nil && err != io.EOF {
 			return nil, err
 		}

@@ -48,7 +48,7 @@ func Open(in io.ReaderAt, size int64) (*File, error) {
 	case f.page == 0:
 		return nil, why
 	case f.count < firstID || f.count > uint64(size/f.page):
-		return nil, fmt.Errorf("%w: it should have %d pages of %d bytes, and has %d bytes", ErrDamaged, f.count, f.page, size)
+		return nil, fmt.Errorf("%w: expected %d pages of %d bytes, found %d bytes", ErrDamaged, f.count, f.page, size)
 	}
 	return f, nil
 }
@@ -73,11 +73,11 @@ func readMeta(in io.ReaderAt, at int64) (m meta, err error) {
 	}
 	switch {
 	case binary.LittleEndian.Uint32(b) != fileMagic || binary.LittleEndian.Uint32(b[4:]) != fileVersion:
-		return m, fmt.Errorf("%w: there is no database of etcd's at byte %d", ErrDamaged, at)
+		return m, fmt.Errorf("%w: no etcd database at byte %d", ErrDamaged, at)
 	case binary.LittleEndian.Uint64(b[metaBytes:]) != h.Sum64():
-		return m, fmt.Errorf("%w: the meta page at byte %d does not have the hash that it says", ErrDamaged, at)
+		return m, fmt.Errorf("%w: checksum mismatch in the meta page at byte %d", ErrDamaged, at)
 	case m.page < pageLeast || m.page > pageMost || bits.OnesCount64(uint64(m.page)) != 1:
-		return m, fmt.Errorf("%w: by the meta page at byte %d, pages have %d bytes", ErrDamaged, at, m.page)
+		return m, fmt.Errorf("%w: the meta page at byte %d has an invalid page size of %d bytes", ErrDamaged, at, m.page)
 	}
 	return m, nil
 }
@@ -97,7 +97,7 @@ func (f *File) walkFrom(from []byte, bucket func(name string) func(key, value []
 	return w.visit(f.root, 0, new(order), func(at place, flags uint32, key, value []byte) error {
 		name := string(key)
 		if flags&bucketElement == 0 || len(value) < 16 {
-			return at.damaged("%q is no bucket", name)
+			return at.damaged("%q is not a bucket", name)
 		}
 		row := bucket(name)
 		if row == nil {
@@ -107,7 +107,7 @@ func (f *File) walkFrom(from []byte, bucket func(name string) func(key, value []
 		defer func() { w.from = nil }()
 		return w.bucket(at, value, func(at place, flags uint32, key, value []byte) error {
 			if flags != 0 {
-				return at.damaged("there is a bucket %q in bucket %s", key, name)
+				return at.damaged("unexpected bucket %q in bucket %s", key, name)
 			}
 			return row(key, value)
 		})
@@ -200,11 +200,11 @@ func (w *walker) read(id uint64) (page []byte, err error) {
 	}
 	more := uint64(binary.LittleEndian.Uint32(head[12:]))
 	if got := binary.LittleEndian.Uint64(head); got != id || more >= w.count-id {
-		return nil, at.damaged("it says that it is page %d, and goes on for %d more", got, more)
+		return nil, at.damaged("invalid page header: ID %d, overflow %d", got, more)
 	}
 	for i := id; i <= id+more; i++ {
 		if w.seen[i/64]&(1<<(i%64)) != 0 {
-			return nil, at.damaged("page %d belongs to something else, too", i)
+			return nil, at.damaged("page %d is referenced more than once", i)
 		}
 		w.seen[i/64] |= 1 << (i % 64)
 	}
@@ -227,7 +227,7 @@ func (w *walker) visit(id uint64, depth int, o *order, f each) error {
 	case kind == leafPage:
 		return w.leaf(at, page, o, f)
 	case kind != branchPage || count == 0 || headBytes+count*elementBytes > len(page) || depth == deepest:
-		return at.damaged("a page of kind %#x with %d elements can't be here", kind, count)
+		return at.damaged("unexpected page of type %#x with %d elements", kind, count)
 	}
 	for i := range count {
 		e := page[headBytes+i*elementBytes:]
@@ -250,21 +250,21 @@ func (w *walker) reaches(e []byte) bool {
 // leaf goes over the elements of a leaf.
 func (w *walker) leaf(at place, page []byte, o *order, f each) error {
 	if len(page) < headBytes || binary.LittleEndian.Uint16(page[8:]) != leafPage {
-		return at.damaged("it should have a leaf")
+		return at.damaged("expected a leaf page")
 	}
 	count := int(binary.LittleEndian.Uint16(page[10:]))
 	if headBytes+count*elementBytes > len(page) {
-		return at.damaged("%d elements don't fit into it", count)
+		return at.damaged("%d elements do not fit in the page", count)
 	}
 	for i := range count {
 		e := page[headBytes+i*elementBytes:]
 		from, key, value := uint64(binary.LittleEndian.Uint32(e[4:])), uint64(binary.LittleEndian.Uint32(e[8:])), uint64(binary.LittleEndian.Uint32(e[12:]))
 		if from+key+value > uint64(len(e)) {
-			return at.damaged("element %d ends behind it", i)
+			return at.damaged("element %d extends past the end of the page", i)
 		}
 		k := e[from : from+key : from+key]
 		if o.begun && bytes.Compare(k, o.last) <= 0 {
-			return at.damaged("the key of element %d does not come after the one before it", i)
+			return at.damaged("the key of element %d is out of order", i)
 		}
 		o.last, o.begun = append(o.last[:0], k...), true
 		if err := f(at, binary.LittleEndian.Uint32(e), k, e[from+key:from+key+value:from+key+value]); err != nil {

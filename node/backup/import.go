@@ -78,7 +78,8 @@ func (f *File) Bumped() (revision int64, err error) {
 func readRevision(key []byte) (r statemachine.Revision, deletion bool, err error) {
 	deletion = len(key) == revisionBytes+1 && key[revisionBytes] == deletionMark
 	if len(key) != revisionBytes && !deletion || key[8] != revisionSplit {
-		return r, false, fmt.Errorf("%w: bucket %s: %x is no revision", ErrDamaged, keyBucket, key)
+		return r, false, fmt.Errorf("%w: bucket %s: invalid revision %x",
+			ErrDamaged, keyBucket, key)
 	}
 	return statemachine.Revision{Main: int64(binary.BigEndian.Uint64(key)), Sub: int64(binary.BigEndian.Uint64(key[9:]))}, deletion, nil
 }
@@ -144,7 +145,7 @@ type aside struct{ statemachine.Imported }
 
 func number(b []byte) (uint64, error) {
 	if len(b) != 8 {
-		return 0, fmt.Errorf("it should have 8 bytes, and has %d", len(b))
+		return 0, fmt.Errorf("expected 8 bytes, found %d", len(b))
 	}
 	return binary.BigEndian.Uint64(b), nil
 }
@@ -221,10 +222,10 @@ func (a *aside) lease(key, value []byte) error {
 		}
 	}
 	if r.Bad {
-		return fmt.Errorf("%x is no lease", value)
+		return fmt.Errorf("invalid lease ID %x", value)
 	}
 	if fields[1] != id {
-		return fmt.Errorf("it has lease %x", fields[1])
+		return fmt.Errorf("mismatched lease ID %x", fields[1])
 	}
 	a.Leases = append(a.Leases, statemachine.Lease{ID: int64(id), TTL: int64(fields[2]), Remaining: int64(fields[3])})
 	return nil

@@ -21,7 +21,9 @@ func checkNames(v *statemachine.View) error {
 	}{{"user", v.Users()}, {"role", v.Roles()}} {
 		for _, name := range of.names {
 			if len(name) > NameMax {
-				return fmt.Errorf("the name of %s %q... has %d bytes, and etcd's database takes no more than %d: delete that %s first", of.kind, name[:shownBytes], len(name), NameMax, of.kind)
+				return fmt.Errorf("the name of %s %q... has %d bytes, but etcd's database allows "+
+					"at most %d: delete that %s first",
+					of.kind, name[:shownBytes], len(name), NameMax, of.kind)
 			}
 		}
 	}

@@ -51,20 +51,22 @@ func (s *Start) acquaint() (who Identity, err error) {
 		var stranger *unfit
 		switch {
 		case err == nil && (!who.Used || gaveUp):
-			s.Logger.Log(port.Info, "found this member in the cluster that it joins", "local-member-id", who.Self, "cluster-id", fmt.Sprintf("%x", who.Cluster))
+			s.Logger.Log(port.Info, "found this member in the cluster's member list", "local-member-id", who.Self, "cluster-id", fmt.Sprintf("%x", who.Cluster))
 			return who, nil
 		case err == nil || errors.As(err, &stranger):
 			if answered == 0 {
 				answered = s.Others.Now()
 			}
 			if err == nil {
-				err = fmt.Errorf("a member with the peer URLs %s has taken part in cluster %x already: its data is lost, or whoever says so lags", strings.Join(byName[s.Name], ","), who.Cluster)
+				err = fmt.Errorf("a member with the peer URLs %s has already participated in "+
+					"cluster %x: its data is lost, or the responding peer is lagging",
+					strings.Join(byName[s.Name], ","), who.Cluster)
 			} else if gaveUp {
 				return who, err
 			}
 		}
 		if round&(round-1) == 0 { // ever more seldom
-			s.Logger.Log(port.Warn, "waiting for the cluster that this member joins", "error", err)
+			s.Logger.Log(port.Warn, "waiting to join the cluster", "error", err)
 		}
 		if err := s.Others.Wait(Pause); err != nil {
 			return who, err
@@ -121,8 +123,10 @@ func (e *unfit) Error() string { return e.text }
 // notAdded says what the cluster has, and what to do, where this member is none of it.
 func notAdded(asked string, cluster uint64, members []*pb.Member, own []string) error {
 	urls := strings.Join(own, ",")
-	return &unfit{fmt.Sprintf("error validating peerURLs: no member of cluster %x has the peer URLs %s, which --initial-cluster gives this one; %s knows of %s. Add this member first: "+
-		"`detcdctl member add NAME --peer-urls=%s`, or start it with the peer URLs that it was added with"+seeAdd, cluster, urls, asked, describe(members), urls)}
+	return &unfit{fmt.Sprintf("error validating peerURLs: no member of cluster %x has the peer "+
+		"URLs %s, which --initial-cluster sets for this member; %s lists %s. Add this member "+
+		"first: `detcdctl member add NAME --peer-urls=%s`, or start it with the peer URLs that "+
+		"it was added with"+seeAdd, cluster, urls, asked, describe(members), urls)}
 }
 
 // otherMembers says what differs where --initial-cluster does not name the members that the cluster
@@ -132,6 +136,7 @@ func otherMembers(asked string, cluster uint64, c *comparison) error {
 	if len(c.all) != len(c.names) {
 		what = "member count is unequal"
 	}
-	return &unfit{fmt.Sprintf("error validating peerURLs: %s: --initial-cluster is not what cluster %x has, as %s says: %s. Start with --initial-cluster=%s",
+	return &unfit{fmt.Sprintf("error validating peerURLs: %s: --initial-cluster does not match "+
+		"cluster %x, according to %s: %s. Start with --initial-cluster=%s",
 		what, cluster, asked, strings.Join(c.differs(), "; "), c.right())}
 }

@@ -49,7 +49,7 @@ func (f *Flags) compareMembers(urls map[string][]string, names []string, members
 func (c *comparison) differs() (all []string) {
 	for _, name := range c.names {
 		if c.member[name] == nil {
-			all = append(all, fmt.Sprintf("it names %s=%s, and no member has these peer URLs", name, strings.Join(c.urls[name], ",")))
+			all = append(all, fmt.Sprintf("it lists %s=%s, but no member has these peer URLs", name, strings.Join(c.urls[name], ",")))
 		}
 	}
 	for _, m := range c.lacks {
@@ -102,9 +102,11 @@ func (f *Flags) Misled(others Others, who Identity, empty bool) string {
 			switch {
 			case err != nil:
 			case slices.ContainsFunc(members, lost):
-				return fmt.Sprintf("%s is of cluster %x, in which this member has taken part: its data is lost; start it with --repair-from-peers%s"+seeReplace, u, cluster, f.command())
+				return fmt.Sprintf("%s belongs to cluster %x, in which this member has "+
+					"participated: its data is lost; start it with --repair-from-peers%s"+seeReplace, u, cluster, f.command())
 			case cluster != who.Cluster:
-				return fmt.Sprintf("%s is of cluster %x, and the flags here make cluster %x: %s", u, cluster, who.Cluster, f.foundingDiffers(who, members))
+				return fmt.Sprintf("%s belongs to cluster %x, but the local flags define cluster "+
+					"%x: %s", u, cluster, who.Cluster, f.foundingDiffers(who, members))
 			}
 		}
 	}
@@ -122,7 +124,8 @@ func (f *Flags) foundingDiffers(who Identity, members []*pb.Member) string {
 		}
 		byName[name], names = p.PeerURLs, append(names, name)
 	}
-	const joins = "To join a cluster that runs, add this member there (`detcdctl member add`), and start it with an empty data directory and --initial-cluster-state=existing" + seeAdd
+	const joins = "To join a running cluster, add this member there (`detcdctl member add`), and " +
+		"start it with an empty data directory and --initial-cluster-state=existing" + seeAdd
 	if differs := f.compareMembers(byName, names, members).differs(); len(differs) > 0 {
 		return "--initial-cluster differs: " + strings.Join(differs, "; ") + ". " + joins
 	}
@@ -130,7 +133,9 @@ func (f *Flags) foundingDiffers(who Identity, members []*pb.Member) string {
 		return port.MemberID(m.GetID()) == node.MemberIDFor(sorted(m.GetPeerURLs()), f.InitialClusterToken)
 	})
 	if !sameToken {
-		return fmt.Sprintf("--initial-cluster-token differs: it is %q here, and that cluster was founded with another one", f.InitialClusterToken)
+		return fmt.Sprintf("--initial-cluster-token differs: it is %q here, but that cluster was "+
+			"bootstrapped with a different token", f.InitialClusterToken)
 	}
-	return "that cluster was founded with other members, and has changed since. " + joins
+	return "that cluster was bootstrapped with different members, and its membership has changed " +
+		"since. " + joins
 }

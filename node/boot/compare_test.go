@@ -22,7 +22,7 @@ func TestCompare_WhatAJoinerIsTold(t *testing.T) {
 		{"one is missing", "a=http://127.0.0.1:1,c=http://127.0.0.1:4", "3",
 			"member count is unequal: it lacks b=http://127.0.0.1:2,http://127.0.0.1:3. Start with --initial-cluster=a=http://127.0.0.1:1,c=http://127.0.0.1:4,b=http://127.0.0.1:2,b=http://127.0.0.1:3"},
 		{"one has another URL", "a=http://127.0.0.1:9,b=http://127.0.0.1:3,b=http://127.0.0.1:2,c=http://127.0.0.1:4", "3",
-			"unmatched member while checking PeerURLs: it names a=http://127.0.0.1:9, and no member has these peer URLs; it lacks a=http://127.0.0.1:1. " +
+			"unmatched member while checking PeerURLs: it lists a=http://127.0.0.1:9, but no member has these peer URLs; it lacks a=http://127.0.0.1:1. " +
 				"Start with --initial-cluster=b=http://127.0.0.1:2,b=http://127.0.0.1:3,c=http://127.0.0.1:4,a=http://127.0.0.1:1"},
 		{"it was not added", "a=http://127.0.0.1:1,b=http://127.0.0.1:3,b=http://127.0.0.1:2,c=http://127.0.0.1:7", "", ""},
 	} {
@@ -43,7 +43,7 @@ func TestCompare_WhatAJoinerIsTold(t *testing.T) {
 		text := ""
 		if len(got.differs()) > 0 {
 			text = otherMembers("http://127.0.0.1:1", 7, got).Error()
-			text = strings.NewReplacer("error validating peerURLs: ", "", "--initial-cluster is not what cluster 7 has, as http://127.0.0.1:1 says: ", "").Replace(text)
+			text = strings.NewReplacer("error validating peerURLs: ", "", "--initial-cluster does not match cluster 7, according to http://127.0.0.1:1: ", "").Replace(text)
 		}
 		if text != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, text, c.want)

@@ -89,7 +89,8 @@ func IdentityIn(m Machine, dataDir string) (who Identity, ok bool, err error) {
 	}
 	earlier := dir == dataDir && who.text() == text // earlier builds wrote no checksum
 	if err != nil || who.Self == 0 || who.Cluster == 0 || damage != nil && !earlier {
-		return who, false, fmt.Errorf("%s is not what was written there, or cut short: %q; remove it: the log of this member says whose it is", path, text)
+		return who, false, fmt.Errorf("%s is corrupt or truncated: %q; remove it: the WAL also "+
+			"records this member's identity", path, text)
 	}
 	return who, true, nil
 }

@@ -67,10 +67,11 @@ func corruptIn(m Machine, notes string, member port.MemberID) error {
 	}
 	who, why, whole := strings.Cut(text, "\n")
 	if !whole {
-		return fmt.Errorf("%w, as the others have found; its note is cut short", node.ErrDiffers)
+		return fmt.Errorf("%w, as its peers detected; the file with the details is truncated",
+			node.ErrDiffers)
 	}
 	if who+"\n" != fmt.Sprintf(corruptText, uint64(member)) {
 		return nil
 	}
-	return fmt.Errorf("%w, as the others have found: %s", node.ErrDiffers, strings.TrimSpace(strings.TrimPrefix(why, node.ErrDiffers.Error()+": ")))
+	return fmt.Errorf("%w, as its peers detected: %s", node.ErrDiffers, strings.TrimSpace(strings.TrimPrefix(why, node.ErrDiffers.Error()+": ")))
 }

@@ -63,7 +63,7 @@ func (s *Start) readRepair() (*repair, error) {
 		r.urls = strings.Split(strings.TrimSpace(urls), ",")
 	}
 	if _, err := fmt.Sscanf(text, repairText, &r.cluster, &r.old, &r.votes); err != nil || damage != nil {
-		return nil, fmt.Errorf("%s is not what was written there: %q; remove it, and start with --repair-from-peers"+seeReplace, s.notePath(repairName), text)
+		return nil, fmt.Errorf("%s is corrupt: %q; remove it, and start with --repair-from-peers"+seeReplace, s.notePath(repairName), text)
 	}
 	return r, nil
 }
@@ -140,10 +140,10 @@ func (s *Start) cutOffBesideOldLog() bool {
 func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Identity, error) {
 	cutOff := s.cutOffBesideOldLog()
 	if cutOff && !s.RepairFromPeers {
-		return nil, fmt.Errorf("the repair of this member is not finished (%s), and only its old log "+
-			"is left (%s). If the files it last ran with are elsewhere, and "+
-			"`detcdctl member list` still shows "+
-			"the id that it replaces, put them in place; else start with --repair-from-peers%s"+seeReplace,
+		return nil, fmt.Errorf("the repair of this member is not finished (%s), and only its old "+
+			"WAL is left (%s). If the files it last ran with are elsewhere, and `detcdctl member "+
+			"list` still shows the ID that it replaces, put them in place; otherwise start with "+
+			"--repair-from-peers%s"+seeReplace,
 			s.notePath(repairName), s.Dir.LogPath(), s.command())
 	}
 	lost := cutOff || damage != nil
@@ -167,8 +167,8 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 			if damage != nil {
 				about = append(about, "error", damage)
 			}
-			s.Logger.Log(port.Warn, "the data of this member is damaged or lost; its cluster is asked "+
-				"to put a new member in its place", about...)
+			s.Logger.Log(port.Warn, "the data of this member is damaged or lost; asking the "+
+				"cluster to replace the member", about...)
 			if err := s.recordLoss(r, damage); err != nil {
 				return nil, err
 			}
@@ -195,12 +195,14 @@ func (s *Start) reopen(err error) error {
 	}
 	if !s.RepairFromPeers {
 		if s.othersNamed() {
-			err = fmt.Errorf("%w. If it is lost, and the cluster runs, start with --repair-from-peers%s"+seeReplace, err, s.command())
+			err = fmt.Errorf("%w. If it is lost and the cluster is running, start with "+
+				"--repair-from-peers%s"+seeReplace, err, s.command())
 		}
 		return err
 	}
 	if s.lost(0, 0) == nil {
-		return fmt.Errorf("%w; --repair-from-peers does not help: no other member answers that knows this one", err)
+		return fmt.Errorf("%w; --repair-from-peers does not help: no reachable peer knows this "+
+			"member", err)
 	}
 	if err := s.Machine.MakeDir(s.WALDir); err != nil {
 		return err
@@ -248,7 +250,8 @@ func (s *Start) beginAnew(who *Identity, r *repair) error {
 	if err != nil {
 		return err
 	}
-	s.Logger.Log(port.Info, "this member is a new one now, and gets its data from the others; what was left of the old data is kept",
+	s.Logger.Log(port.Info, "this member was replaced under a new ID and replicates from its "+
+		"peers; the remaining old data is kept",
 		"local-member-id", who.Self, "old-member-id", r.old, "kept-in", kept)
 	s.known = true
 	if err := s.CloseDir(); err != nil {
@@ -261,7 +264,8 @@ func (s *Start) beginAnew(who *Identity, r *repair) error {
 func (s *Start) peersToAsk() (others, own []string, err error) {
 	byName, names, err := s.namedCluster()
 	if err != nil {
-		return nil, nil, fmt.Errorf("--repair-from-peers needs --initial-cluster, to know whom to ask: %w", err)
+		return nil, nil, fmt.Errorf("--repair-from-peers needs --initial-cluster to find the "+
+			"peers: %w", err)
 	}
 	for _, name := range names {
 		if name != s.Name {
@@ -295,7 +299,8 @@ func (s *Start) aboutOld(self port.MemberID, cluster uint64) (*repair, error) {
 					return s.repairOf(cluster, m), nil
 				}
 			}
-			gone = fmt.Errorf("%w: %s does not know member %x. To have it there again, add it as a new one (`detcdctl member add`), and start it with an empty data directory"+seeAdd,
+			gone = fmt.Errorf("%w: %s does not know member %x. To rejoin, add it as a new member "+
+				"(`detcdctl member add`), and start it with an empty data directory"+seeAdd,
 				call.ErrRemovedBefore, u, uint64(self))
 		}
 		if gone != nil { // all who answer say so
@@ -415,7 +420,7 @@ func (s *Start) askOne(url string, r *repair, own []string) (*Identity, error) {
 		who := joining(r.cluster, members[i], members)
 		return &who, nil
 	}
-	return nil, cmp.Or(err, errors.New("it does not know of the new member yet"))
+	return nil, cmp.Or(err, errors.New("the peer does not list the new member yet"))
 }
 
 // membersAt asks a member of a cluster who the members are.
@@ -430,7 +435,8 @@ func (s *Start) membersAt(url string, cluster uint64) ([]*pb.Member, error) {
 // waitForPeers waits before the next round of questions, and says ever more seldom why.
 func (s *Start) waitForPeers(round int, why error) error {
 	if round&(round-1) == 0 {
-		s.Logger.Log(port.Warn, "waiting for the other members to replace this one; this takes a majority of the cluster", "error", why)
+		s.Logger.Log(port.Warn, "waiting for the other members to replace this one; this "+
+			"requires quorum", "error", why)
 	}
 	return s.Others.Wait(Pause)
 }
@@ -454,7 +460,8 @@ func (w Wish) Encode() []byte {
 func DecodeWish(card []byte) (w Wish, err error) {
 	words := strings.Fields(string(card))
 	if len(words) < 2 || words[0] != "first" && words[0] != "again" {
-		return w, errors.New("the question can't be read; is that member's build another one?")
+		return w, errors.New("malformed replacement request; check that both members run the " +
+			"same version")
 	}
 	return Wish{Again: words[0] == "again", URLs: words[1:]}, nil
 }
@@ -471,7 +478,7 @@ func (s *Start) Finish(self port.MemberID, votes func() bool) error {
 		return nil
 	}
 	if err := s.Machine.Remove(s.notePath(repairName)); err != nil {
-		return fmt.Errorf("the note about this member's repair can't be removed: %w", err)
+		return fmt.Errorf("failed to remove this member's repair marker: %w", err)
 	}
 	if r.old != self { // else the old data was put back in order
 		s.Logger.Log(port.Info, "this member is repaired", "local-member-id", self, "old-member-id", r.old, "votes", r.votes)

@@ -244,7 +244,7 @@ func OthersAt(m Machine, paths []string) offline.Others {
 	return offline.Others{Paths: paths, Find: func(path string) (port.Disk, string, error) {
 		dir, ok := datadir.FindLog(m, path)
 		if !ok {
-			return nil, "", fmt.Errorf("find a log in %s: %w", path, fs.ErrNotExist)
+			return nil, "", fmt.Errorf("find the WAL in %s: %w", path, fs.ErrNotExist)
 		}
 		return m.Disk(dir), dir, nil
 	}}

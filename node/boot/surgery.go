@@ -24,7 +24,8 @@ func (s *Start) forceNewCluster(c node.Config, ports node.Ports) error {
 	case forced && !s.ForceNewCluster:
 		return s.Machine.Remove(path)
 	case forced:
-		s.Logger.Log(port.Warn, "--force-new-cluster was carried out at an earlier start, and is ignored now; drop the flag")
+		s.Logger.Log(port.Warn, "ignoring --force-new-cluster, which an earlier start already "+
+			"applied; remove the flag")
 		return nil
 	case !s.ForceNewCluster:
 		return nil
@@ -34,12 +35,15 @@ func (s *Start) forceNewCluster(c node.Config, ports node.Ports) error {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}
 	if changed {
-		s.Logger.Log(port.Warn, "forced a new cluster: this member is the only one now. Its data was not compared with that of the others, and what only they have is lost. Drop --force-new-cluster, then add new members",
+		s.Logger.Log(port.Warn, "forced a new cluster with this member as its only member. Its "+
+			"data was not compared with the other members', and writes that only they have are "+
+			"lost. Remove --force-new-cluster, then add new members",
 			"not-compared-with", offline.Named(offline.MembersBut(left.Members, uint64(c.ID))),
 			"cluster-id", fmt.Sprintf("%x", c.ClusterID), "local-member-id", c.ID, "removed-member-ids", others(left.Members, c.ID),
 			"last-entry", left.Index, "known-to-be-committed", left.Committed, "revision", left.Revision)
 	} else {
-		s.Logger.Log(port.Warn, "--force-new-cluster has nothing to do: this member is new, or the only one already; drop the flag")
+		s.Logger.Log(port.Warn, "--force-new-cluster has no effect: this member is new, or "+
+			"already the only member; remove the flag")
 	}
 	if err := s.clearVerdict(); err != nil {
 		return err

@@ -114,11 +114,10 @@ func (e *Etcd) doubt(both bool) error {
 	self := slices.IndexFunc(e.Who.Founding, func(p node.Peer) bool { return p.ID == e.Who.Self })
 	switch members := len(e.Who.Founding); {
 	case both && !e.Restored:
-		return errors.New("there are files of detcd in member/, too, and only you can tell " +
-			"which data is the right one")
+		return errors.New("member/ also contains detcd files, so you must choose which data to keep")
 	case members > 1 && !e.Restored:
-		return fmt.Errorf("by its log the cluster may have %d members, and another one later "+
-			"entries", members)
+		return fmt.Errorf("according to its WAL the cluster may have %d members, and another "+
+			"member may have later entries", members)
 	case self < 0 || len(e.Who.Founding[self].PeerURLs) == 0:
 		return errors.New("its member was removed, or has not joined its cluster yet")
 	}

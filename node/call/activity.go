@@ -20,7 +20,7 @@ type Recorder interface {
 }
 
 // errNoRecords is the answer of a member that notes nothing of itself.
-var errNoRecords = status.Error(codes.Unimplemented, "detcd: this member keeps no records")
+var errNoRecords = status.Error(codes.Unimplemented, "detcd: this member does not record activity")
 
 // Activity tells how a member does, from what it knows itself (Inspect.Activity). So it answers when
 // there is no leader, too. Every user may ask, as with Status; of what was written, the answer names

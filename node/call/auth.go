@@ -148,7 +148,8 @@ var UserChangePassword = Unary[*pb.AuthUserChangePasswordRequest, *pb.AuthUserCh
 // a name already goes on with it, and can be deleted.
 func proposeAuth(l Limits, r *pb.InternalRaftRequest) (Step, error) {
 	if n := max(len(r.AuthUserAdd.GetName()), len(r.AuthRoleAdd.GetName())); n > backup.NameMax {
-		return Step{}, status.Errorf(codes.InvalidArgument, "etcdserver: the name has %d bytes; that of a user or a role has %d at most", n, backup.NameMax)
+		return Step{}, status.Errorf(codes.InvalidArgument, "etcdserver: the name has %d bytes; "+
+			"user and role names are limited to %d", n, backup.NameMax)
 	}
 	return propose(l, r)
 }

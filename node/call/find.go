@@ -22,7 +22,7 @@ var Find = Unary[*inspectpb.FindRequest, *inspectpb.FindResponse]{
 	Method: inspectpb.Inspect_Find_FullMethodName, Learners: everywhere[*inspectpb.FindRequest],
 	Begin: func(_ Limits, r *inspectpb.FindRequest) (Step, error) {
 		if len(r.GetPattern()) > patternBytes {
-			return Step{}, status.Errorf(codes.InvalidArgument, "detcd: a pattern has at most %d bytes", patternBytes)
+			return Step{}, status.Errorf(codes.InvalidArgument, "detcd: pattern must be at most %d bytes", patternBytes)
 		}
 		return Step{Need: Need{Kind: Work}}, notNegative(r.GetLimit())
 	},

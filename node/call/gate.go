@@ -317,8 +317,8 @@ func (g *Gate) Open(who Caller, at Local, s *Stream) (Caller, error) {
 
 // The end of a client's patience, as whoever waits for a call reports it (Result.Err). What the client is told depends on what was waited for.
 var (
-	ErrClientGone = errors.New("the client has cancelled its call")
-	ErrClientLate = errors.New("the client's deadline has passed")
+	ErrClientGone = errors.New("the client canceled the request")
+	ErrClientLate = errors.New("the client's deadline was exceeded")
 )
 
 // Impatient is what a client is told that waited no longer; other errors are told as they are. Where the log was waited for, etcd has errors of its own: nobody

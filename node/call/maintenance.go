@@ -78,7 +78,8 @@ var MoveLeader = Unary[*pb.MoveLeaderRequest, *pb.MoveLeaderResponse]{
 }
 
 // errStalled is the answer where there is no disk to give room back on.
-var errStalled = status.Error(codes.Unavailable, "detcd: the disk of this member finishes no write; its log says why")
+var errStalled = status.Error(codes.Unavailable, "detcd: disk writes on this member are stalled; "+
+	"see its server log")
 
 // Defragment has the member that is asked give back room on its disk and memory (Maintenance.Defragment). It answers at once, for nothing is fragmented: see node.Member.Tidy. As etcd's,
 // the answer has no header.

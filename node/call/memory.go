@@ -43,11 +43,13 @@ func (p *Pending[Req, Resp]) End() {
 }
 
 // ErrMemory refuses what would take more memory than there is. Nothing has happened.
-var ErrMemory = status.Error(codes.ResourceExhausted, "detcd: this member is short of memory: read fewer keys at a time (limit, or RangeStream), or ask another member")
+var ErrMemory = status.Error(codes.ResourceExhausted, "detcd: this member is short of memory: "+
+	"read fewer keys at a time (limit, or RangeStream), or use another member")
 
 // ErrStreamMemory refuses a stream. Clients open it again after this code, and give it up after
 // that of ErrMemory.
-var ErrStreamMemory = status.Error(codes.Unavailable, "detcd: this member has no memory for another stream: try again, or ask another member")
+var ErrStreamMemory = status.Error(codes.Unavailable, "detcd: this member has no memory for "+
+	"another stream: retry, or use another member")
 
 // copied is the memory for answers that are made in one piece: see Caller.Copies.
 type copied struct {

@@ -379,7 +379,9 @@ func (p *Pending[Req, Resp]) setOut(raise *pb.InternalRaftRequest) {
 		p.who.Sign(p.need.Request)
 		if p.raising = raise != nil; p.raising {
 			p.first = true
-			p.gate.log("the space quota is used up; raising the alarm. Nothing new is stored until a compaction has made room, which also ends the alarm; or raise --quota-backend-bytes", "quota", p.gate.Limits.QuotaBytes)
+			p.gate.log("space quota exceeded; raising the NOSPACE alarm. New data is rejected "+
+				"until a compaction frees space, which also clears the alarm; or raise "+
+				"--quota-backend-bytes", "quota", p.gate.Limits.QuotaBytes)
 			p.need.Request = raise
 		}
 	case ChangeMembers:

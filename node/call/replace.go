@@ -103,7 +103,7 @@ func (r *Replacement) add(m Replica, done func(error)) {
 	}
 	m.ChangeMembers(node.Change{MemberChange: c, Strict: r.Strict}, func(_ node.Applied, err error) {
 		if err != nil {
-			err = fmt.Errorf("add a member in the place of %x: %w", uint64(r.Old), err)
+			err = fmt.Errorf("add a replacement for member %x: %w", uint64(r.Old), err)
 		}
 		done(err)
 	})

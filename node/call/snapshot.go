@@ -26,7 +26,7 @@ var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 	Finish: func(_ *pb.SnapshotRequest, o Outcome) (*Snapshot, error) {
 		file, err := backup.NewWriter(o.View)
 		if err != nil {
-			return nil, status.Error(codes.FailedPrecondition, "etcdserver: there can be no backup: "+err.Error())
+			return nil, status.Error(codes.FailedPrecondition, "etcdserver: cannot create a snapshot: "+err.Error())
 		}
 		if !o.View.Acquire() {
 			panic("call: a view that is in use can't be pinned")

@@ -57,7 +57,7 @@ var (
 	// ErrWALPlace: there is no WAL where the flags say, and the WAL was elsewhere when the member
 	// last ran. To go on would begin an empty WAL, and so forget what was acknowledged. Nothing was
 	// touched.
-	ErrWALPlace = errors.New("the log (WAL) is not where this data directory had it")
+	ErrWALPlace = errors.New("the WAL is not where this data directory expects it")
 )
 
 // Options of a data directory.
@@ -270,10 +270,12 @@ func (on files) placeLog(path, walDir string, l layout) (string, error) {
 	case on.holdsLog(was):
 		return "", fmt.Errorf("%s: %w: there is none in %s, but there is one in %s: start with --wal-dir=%s, or move it", path, ErrWALPlace, dir, was, before.WALDir)
 	case given != before.WAL:
-		return "", fmt.Errorf("%s: %w: there is none in %s; when the member last ran, it was in %s: mount its disk, or start with the --wal-dir where it is now",
+		return "", fmt.Errorf("%s: %w: there is none in %s; when the member last ran, it was in "+
+			"%s: mount its disk, or set --wal-dir to its new location",
 			path, ErrWALPlace, dir, before.words(path))
 	case given == outside && !on.Exists(walDir):
-		return "", fmt.Errorf("%s: %w: there is no directory %s; when the member last ran, it was in %s: mount its disk, or start with the --wal-dir where it is now",
+		return "", fmt.Errorf("%s: %w: there is no directory %s; when the member last ran, it "+
+			"was in %s: mount its disk, or set --wal-dir to its new location",
 			path, ErrWALPlace, walDir, before.words(path))
 	}
 	return dir, nil
@@ -290,7 +292,8 @@ func (on files) logBelow(path, walDir string) (string, error) {
 		return own, nil
 	}
 	if on.holdsLog(own) {
-		return "", fmt.Errorf("%w: both %s and %s hold segments of a log; move away those that are not this member's", ErrWALPlace, walDir, own)
+		return "", fmt.Errorf("%w: both %s and %s contain WAL segments; move away those that are "+
+			"not this member's", ErrWALPlace, walDir, own)
 	}
 	return walDir, nil
 }

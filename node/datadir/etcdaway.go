@@ -134,7 +134,8 @@ func (on files) refuseStockLog(walDir string) error {
 	if walDir == "" || !on.holdsStockLog(walDir) {
 		return nil
 	}
-	return fmt.Errorf("%s: %w: the log (WAL) of one (nothing in it was changed). Give detcd a --wal-dir of its own", walDir, ErrStockEtcd)
+	return fmt.Errorf("%s: %w: it contains etcd's WAL (nothing in it was changed). Give detcd a "+
+		"separate --wal-dir", walDir, ErrStockEtcd)
 }
 
 // holdsStockLog says whether there are segments of etcd's WAL in a directory.

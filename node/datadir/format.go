@@ -54,7 +54,7 @@ func (f *format) words(dir string) string {
 	case f.WALDir != "":
 		return f.WALDir + " (--wal-dir=" + f.WALDir + ")"
 	}
-	return "a directory of its own (--wal-dir)"
+	return "a separate directory (--wal-dir)"
 }
 
 // readFormat reads the file FORMAT in dir. ok is false where there is none.
@@ -67,7 +67,8 @@ func (on files) readFormat(dir string) (f format, ok bool, err error) {
 	if damage != nil && !errors.Is(damage, ErrNote) {
 		return f, false, damage
 	}
-	const ways = "it can be done without: remove this file, and start with the same --wal-dir as before, if there was one"
+	const ways = "it can be recreated: remove this file, and start with the same --wal-dir as " +
+		"before, if any"
 	if _, err := fmt.Sscanf(text, formatText, &f.Number, &f.WAL); err != nil {
 		return f, false, fmt.Errorf("%s: %w: its content is %q. If it was detcd's, %s", path, ErrFormat, firstLine(text), ways)
 	}
@@ -84,7 +85,7 @@ func (on files) readFormat(dir string) (f format, ok bool, err error) {
 		return f, false, fmt.Errorf("%w; %s", damage, ways)
 	}
 	if f.WAL != inside && f.WAL != outside {
-		return f, false, fmt.Errorf("%s: %w: the WAL's place is %q; %s", path, ErrFormat, f.WAL, ways)
+		return f, false, fmt.Errorf("%s: %w: invalid WAL location %q; %s", path, ErrFormat, f.WAL, ways)
 	}
 	return f, true, nil
 }
@@ -101,7 +102,8 @@ func (d *Dir) FormatRaised() bool { return d.now.Number == renamedNumber }
 // before the first file gets a new name, and can't before Gather.
 func (d *Dir) RaiseFormat() error {
 	if d.Beside() {
-		return fmt.Errorf("the notes in %s have not been moved into %s yet", d.path, MemberName)
+		return fmt.Errorf("the metadata files in %s have not been moved into %s yet",
+			d.path, MemberName)
 	}
 	raised := d.before
 	raised.Number = renamedNumber

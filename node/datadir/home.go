@@ -58,13 +58,16 @@ type OpenFile interface {
 type sizedFile interface{ Truncated() bool }
 
 // ErrAstray says that a member's files are not where they were. The errors of a look wrap it.
-var ErrAstray = errors.New("its files may lack what was written last, so save a snapshot before you stop the member")
+var ErrAstray = errors.New("its files may lack the latest writes, so save a snapshot before you " +
+	"stop the member")
 
 // Errors of a look.
 var (
-	ErrMissing  = fmt.Errorf("the directory of its files was deleted, moved or unmounted; put it back, and the member goes on; %w", ErrAstray)
-	ErrAnother  = fmt.Errorf("another directory lies where that of its files was; put the right one back, and the member goes on; %w", ErrAstray)
-	ErrUnlinked = fmt.Errorf("a file was deleted that it writes to; %w", ErrAstray)
+	ErrMissing = fmt.Errorf("its directory was deleted, moved or unmounted; put it back, and "+
+		"the member resumes; %w", ErrAstray)
+	ErrAnother = fmt.Errorf("its directory was replaced by another directory; put the right one "+
+		"back, and the member resumes; %w", ErrAstray)
+	ErrUnlinked = fmt.Errorf("a file that it writes to was deleted; %w", ErrAstray)
 
 	errTruncated = fmt.Errorf("its WAL was truncated by another process, such as a log cleanup "+
 		"job; %w", ErrAstray)

@@ -62,9 +62,9 @@ func (on files) examine(path string, anew bool) (l layout, err error) {
 	switch {
 	case holds == bare && !there && on.Exists(filepath.Join(member, snapName, databaseName)) &&
 		!on.Exists(filepath.Join(member, LockName)): // a first start writes the guard after these
-		return l, fmt.Errorf("%s: %w: its member/snap/db was copied from a directory of detcd, where "+
-			"that is a text without any data. Restore a backup that `snapshot save` has made, or "+
-			"remove %s to begin empty (see docs/backup-restore.md#restore-from-a-snapshot-file)",
+		return l, fmt.Errorf("%s: %w: its member/snap/db was copied from a detcd data directory, "+
+			"where it is a placeholder without data. Restore a backup made with `snapshot save`, "+
+			"or remove %s to start empty (see docs/backup-restore.md#restore-from-a-snapshot-file)",
 			path, ErrFormat, member)
 	case there && outer.Number == besideNumber && !(holds == missing && lived && outer.WAL == inside):
 		return layout{about: outer, beside: true, noted: true}, nil
@@ -73,7 +73,8 @@ func (on files) examine(path string, anew bool) (l layout, err error) {
 	case there: // member/ lost its FORMAT, or all it had, as when its disk is not mounted
 		return layout{about: outer}, nil
 	case holds == strange:
-		return l, fmt.Errorf("%s: %w: %s holds nothing that is detcd's; give another --data-dir, or move it away", path, ErrFormat, filepath.Join(path, MemberName))
+		return l, fmt.Errorf("%s: %w: %s contains no detcd files; use another --data-dir, or "+
+			"move it away", path, ErrFormat, filepath.Join(path, MemberName))
 	}
 	// Somebody has copied nothing but member/, or FORMAT was lost.
 	l.about = format{Number: formatNumber, Recorded: true, Lived: true}
@@ -167,7 +168,7 @@ func (d *Dir) Gather() error {
 func Used(on Files, path string) error {
 	l, err := files{on}.examine(path, false)
 	if err == nil && l.fresh {
-		return fmt.Errorf("there is no data directory of detcd at %s: %w", path, fs.ErrNotExist)
+		return fmt.Errorf("no detcd data directory at %s: %w", path, fs.ErrNotExist)
 	}
 	return nil // whoever opens it says what is wrong
 }

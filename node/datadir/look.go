@@ -7,7 +7,8 @@ import (
 )
 
 // ErrUnfinished: data was being exchanged in the directory when somebody cut that off. Nothing was touched.
-var ErrUnfinished = errors.New("other data was being put into this directory, and that was cut off; the next start of the member finishes it")
+var ErrUnfinished = errors.New("replacing the data in this directory was interrupted; the next " +
+	"start of the member completes it")
 
 // Places are the directories of a member's log and snapshots.
 type Places struct {

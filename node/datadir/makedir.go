@@ -13,7 +13,7 @@ import (
 func Make[D Opened](system Files, path string, open func(path string) (D, error), write func(D) error) (err error) {
 	on := files{system}
 	if !Vacant(on, path) {
-		return fmt.Errorf("make a data directory at %s: %w", path, fs.ErrExist)
+		return fmt.Errorf("create a data directory at %s: %w", path, fs.ErrExist)
 	}
 	made := !on.Exists(path)
 	if err := on.MakeDir(path); err != nil {

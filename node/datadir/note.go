@@ -8,7 +8,7 @@ import (
 )
 
 // ErrNote is returned for a short text that is not as it was written: it was cut short, or changed.
-var ErrNote = errors.New("this file is damaged or cut short")
+var ErrNote = errors.New("this file is damaged or truncated")
 
 // A note is a short text. Its last line is a checksum of all lines before it.
 const sealText = "checksum %08x\n"

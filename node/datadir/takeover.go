@@ -48,9 +48,9 @@ func TakeOver(system Files, path, walDir string, write func(*Dir) error) ([]stri
 	member := filepath.Join(path, MemberName)
 	switch {
 	case !on.holdsStock(path):
-		return nil, errors.New("another process has taken it over meanwhile")
+		return nil, errors.New("another process has already taken it over")
 	case walDir != "" && on.holdsStockLog(filepath.Join(member, LogName)):
-		return nil, fmt.Errorf("etcd has a log in %s: start without --wal-dir",
+		return nil, fmt.Errorf("etcd has a WAL in %s: start without --wal-dir",
 			filepath.Join(member, LogName))
 	}
 	if _, err := on.finishTakeover(path); err != nil {

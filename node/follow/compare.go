@@ -158,7 +158,7 @@ func (b *ballot) count() {
 	how := strings.Join(b.differs, "; ")
 	if how != "" {
 		markDiffers.Hit()
-		b.Logger.Log(port.Warn, "a member of the source has another hash than the shadow", "how", how)
+		b.Logger.Log(port.Warn, "hash mismatch between a source member and the shadow", "how", how)
 	}
 	switch outvoted := b.isMajority(len(b.differs)); {
 	case b.isMajority(b.equal):

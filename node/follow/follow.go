@@ -260,7 +260,7 @@ func (l *Leader) tell(done func(error)) {
 		l.told = nil
 	} else {
 		l.told = append(l.told[max(0, len(l.told)-toldMost):], trouble)
-		l.Logger.Log(port.Warn, "the shadow has trouble with its source, and tries again",
+		l.Logger.Log(port.Warn, "failed to replicate from the source; will retry",
 			"error", trouble)
 	}
 	l.propose(&statemachine.Follow{Kind: statemachine.FollowTrouble, Text: trouble}, done)

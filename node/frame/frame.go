@@ -144,7 +144,7 @@ func (r *Reader) Next() (Frame, error) {
 			return Frame{}, err
 		}
 		if crc32.Update(sum, castagnoli, into) != crc {
-			return Frame{}, fmt.Errorf("%w: the checksum is wrong", ErrInvalid)
+			return Frame{}, fmt.Errorf("%w: checksum mismatch", ErrInvalid)
 		}
 		if f.Kind != Data {
 			f.Payload = into
@@ -176,7 +176,7 @@ func (r *Reader) place(f *Frame, length uint32) ([]byte, error) {
 	}
 	p := &r.parts[f.Class]
 	if first := f.Flags&First != 0; first != (p.buffer == nil) {
-		return nil, fmt.Errorf("%w: a first frame, or one that goes on, out of turn", ErrInvalid)
+		return nil, fmt.Errorf("%w: first or continuation frame out of order", ErrInvalid)
 	} else if first {
 		if f.Total > r.limit {
 			return nil, fmt.Errorf("%w: a message of %d bytes", ErrInvalid, f.Total)

@@ -208,7 +208,7 @@ func (c *Conn) Receive(now port.Instant, b []byte, in *Batch) {
 	c.sayGoodbye()
 	if c.err == nil && len(c.out.ready) > c.config.MaxOutput+c.config.MaxWaiting {
 		c.out.ready = nil
-		c.fail(EnhanceYourCalm, "the client does not read its answers")
+		c.fail(EnhanceYourCalm, "the client does not read its responses")
 	}
 	if c.err != nil {
 		in.Events = append(in.Events, Event{Kind: Gone})
@@ -220,7 +220,7 @@ func (c *Conn) readPreface(b []byte) []byte {
 	n := min(len(preface)-c.greeted, len(b))
 	if string(b[:n]) != preface[c.greeted:c.greeted+n] {
 		// No GOAWAY: whatever is on the other side, it does not speak HTTP/2.
-		c.err = errors.New("what the client has sent is no HTTP/2")
+		c.err = errors.New("received data is not HTTP/2")
 		c.out.ready = nil
 		return nil
 	}
@@ -321,7 +321,7 @@ func (c *Conn) handle(h header, payload []byte) {
 	case frameWindow:
 		c.handleWindow(h, payload)
 	case framePush:
-		c.fail(ProtocolError, "a client can't push")
+		c.fail(ProtocolError, "PUSH_PROMISE from a client")
 	}
 }
 
@@ -362,7 +362,7 @@ func (c *Conn) charge(n int) {
 		c.cost, c.costFrom = 0, c.now
 	}
 	if c.cost += n; c.cost > maxCost {
-		c.fail(EnhanceYourCalm, "too many frames that ask for nothing")
+		c.fail(EnhanceYourCalm, "too many empty or control frames")
 	}
 }
 

@@ -110,7 +110,7 @@ func (c *Conn) handlePing(h header, p []byte) {
 	case h.stream != 0:
 		c.fail(ProtocolError, "PING on a stream")
 	case len(p) != 8:
-		c.fail(FrameSizeError, "PING of a wrong size")
+		c.fail(FrameSizeError, "invalid PING size")
 	case h.flags&flagAck == 0:
 		c.out.ready = append(appendHeader(c.out.ready, 8, framePing, flagAck, 0), p...)
 		c.countPing()

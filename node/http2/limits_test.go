@@ -49,7 +49,7 @@ func TestLimits_FramesThatAskForNothing(t *testing.T) {
 			if n := flood(p, 2*maxCost, func(i int) { do(p, i) }); n > maxCost+4000 {
 				t.Errorf("%d frames were read", n)
 			}
-			if err := p.c.Err(); err == nil || !strings.Contains(err.Error(), "ask for nothing") {
+			if err := p.c.Err(); err == nil || !strings.Contains(err.Error(), "empty or control frames") {
 				t.Error(err)
 			}
 

@@ -64,7 +64,7 @@ func (c *Conn) beginBody(h header) {
 	case c.streams.idle(h.stream):
 		c.fail(ProtocolError, "DATA on a stream that is not open")
 	case h.length > c.quota:
-		c.fail(FlowControlError, "more DATA than the connection's window has room for")
+		c.fail(FlowControlError, "DATA exceeds the connection's flow-control window")
 	case h.flags&flagPadded != 0 && h.length == 0:
 		c.fail(FrameSizeError, "DATA without its padding")
 	}
@@ -204,7 +204,7 @@ func (c *Conn) handlePriority(h header, p []byte) {
 	case h.stream == 0:
 		c.fail(ProtocolError, "PRIORITY without a stream")
 	case len(p) != 5:
-		c.streamError(h.stream, FrameSizeError, "PRIORITY of a wrong size")
+		c.streamError(h.stream, FrameSizeError, "invalid PRIORITY size")
 	case dependsOn(p) == h.stream:
 		c.streamError(h.stream, ProtocolError, "a stream that depends on itself")
 	}
@@ -213,7 +213,7 @@ func (c *Conn) handlePriority(h header, p []byte) {
 func (c *Conn) handleReset(h header, p []byte) {
 	switch {
 	case len(p) != 4:
-		c.fail(FrameSizeError, "RST_STREAM of a wrong size")
+		c.fail(FrameSizeError, "invalid RST_STREAM size")
 		return
 	case c.streams.idle(h.stream):
 		c.fail(ProtocolError, "RST_STREAM on a stream that is not open")
@@ -232,7 +232,7 @@ func (c *Conn) handleGoAway(h header, p []byte) {
 	case h.stream != 0:
 		c.fail(ProtocolError, "GOAWAY on a stream")
 	case len(p) < 8:
-		c.fail(FrameSizeError, "GOAWAY of a wrong size")
+		c.fail(FrameSizeError, "invalid GOAWAY size")
 	}
 	// A client says by it that it takes no more pushes. There are none.
 }
@@ -240,19 +240,19 @@ func (c *Conn) handleGoAway(h header, p []byte) {
 func (c *Conn) handleWindow(h header, p []byte) {
 	c.charge(1)
 	if len(p) != 4 {
-		c.fail(FrameSizeError, "WINDOW_UPDATE of a wrong size")
+		c.fail(FrameSizeError, "invalid WINDOW_UPDATE size")
 		return
 	}
 	n := int(binary.BigEndian.Uint32(p) & maxWindow)
 	switch s := c.streams.find(h.stream); {
 	case h.stream == 0 && n == 0:
-		c.fail(ProtocolError, "WINDOW_UPDATE by nothing")
+		c.fail(ProtocolError, "WINDOW_UPDATE with a zero increment")
 	case h.stream == 0 && c.out.window+n > maxWindow:
 		c.fail(FlowControlError, "the connection's window is too large")
 	case h.stream == 0:
 		c.out.window += n
 	case n == 0:
-		c.streamError(h.stream, ProtocolError, "WINDOW_UPDATE by nothing")
+		c.streamError(h.stream, ProtocolError, "WINDOW_UPDATE with a zero increment")
 	case s == nil:
 		if c.streams.idle(h.stream) {
 			c.fail(ProtocolError, "WINDOW_UPDATE on a stream that is not open")
@@ -271,7 +271,7 @@ func (c *Conn) handleSettings(h header, p []byte) {
 	case h.stream != 0:
 		c.fail(ProtocolError, "SETTINGS on a stream")
 	case h.flags&flagAck != 0 && len(p) != 0 || len(p)%settingBytes != 0:
-		c.fail(FrameSizeError, "SETTINGS of a wrong size")
+		c.fail(FrameSizeError, "invalid SETTINGS size")
 	}
 	c.charge(1 + len(p)/64)
 	window := c.out.firstWindow

@@ -76,7 +76,7 @@ func (c *Conn) fateOf(id uint32) fate {
 func (c *Conn) handleHeaders(h header, p []byte) {
 	id := h.stream
 	if id%2 == 0 {
-		c.fail(ProtocolError, "HEADERS on a stream that no client can open")
+		c.fail(ProtocolError, "HEADERS with an invalid client stream ID")
 		return
 	}
 	padding := 0
@@ -193,9 +193,9 @@ func (c *Conn) endBlock() {
 		c.abort(c.streams.find(id), StreamClosed)
 	case lost:
 		if c.streams.skipped(id) {
-			c.fail(ProtocolError, "a stream's number is smaller than the last one's")
+			c.fail(ProtocolError, "stream ID is lower than the previous one")
 		} else {
-			c.fail(StreamClosed, "HEADERS for a request that is over")
+			c.fail(StreamClosed, "HEADERS on a closed stream")
 		}
 	case trails:
 		s := c.streams.find(id)

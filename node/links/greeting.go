@@ -60,15 +60,15 @@ func (v Verdict) String() string {
 	case RemovedMember:
 		return "removed from the cluster"
 	case WrongVersion:
-		return "no common version of the peer protocol"
+		return "no common peer protocol version"
 	case WrongFormat:
-		return "its build does not read the cluster's format version; " + newerBuild
+		return "its build does not support the cluster's format version; " + newerBuild
 	case WhereAreYou:
 		return "not known yet"
 	case AboutUs:
-		return "not a member, but somebody who asks"
+		return "a non-member that requests the member list"
 	case ReplaceMe:
-		return "a member without its data, which asks to be replaced"
+		return "a member that lost its data and requests a replacement"
 	}
 	return fmt.Sprintf("verdict %d", uint8(v))
 }
@@ -135,8 +135,8 @@ func refuse(why Failure, format string, args ...any) error {
 	return &Refusal{fmt.Sprintf(format, args...), why}
 }
 
-var failureNames = [...]string{"it did not fail", "nobody listens", "there is no way",
-	"somebody else answers", "the line is cut", "it is turned away"}
+var failureNames = [...]string{"no failure", "connection refused", "unreachable",
+	"unexpected peer", "connection lost", "rejected by peer"}
 
 // String says it in words.
 func (f Failure) String() string { return failureNames[f] }
@@ -157,7 +157,8 @@ func (s Self) Answered(peer port.MemberID, g Greeting, f port.Formats) (known bo
 		}
 		return known, refuse(why, "refused by %x of cluster %x: %v", uint64(g.From), g.Cluster, g.Verdict)
 	case !known || g.To != s.ID:
-		return known, refuse(SomebodyElse, "%x of cluster %x answered in place of the peer",
+		return known, refuse(SomebodyElse, "member %x of cluster %x responded instead of the "+
+			"expected peer",
 			uint64(g.From), g.Cluster)
 	case !g.commonVersion():
 		return known, refuse(TurnedAway, "the peer speaks versions %d to %d of the peer protocol",
@@ -173,7 +174,7 @@ func (s Self) Answered(peer port.MemberID, g Greeting, f port.Formats) (known bo
 // says f of itself. An error says what is missing.
 func Readable(f port.Formats, by format.Range) error {
 	if f.Needs > by.Newest {
-		return fmt.Errorf("the peer's build reads %v, and the cluster has come to version %d: %s",
+		return fmt.Errorf("the peer's build supports %v, but the cluster is at version %d: %s",
 			by, f.Needs, newerBuild)
 	}
 	return nil

@@ -74,7 +74,7 @@ func writeFirst(config node.Config, to node.Ports, view *statemachine.View, cont
 	}
 	log, _, err := wal.Open(to.WALDisk, config.Identity(), wal.Options{SegmentBytes: config.SegmentBytes})
 	if err != nil {
-		return fmt.Errorf("make a log: %w", err)
+		return fmt.Errorf("create the WAL: %w", err)
 	}
 	return finishLog(log, wal.Batch{
 		Snapshot:    &mark,

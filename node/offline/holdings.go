@@ -98,10 +98,10 @@ func (h *Holdings) Alone(self uint64) (*statemachine.View, error) {
 // Check adds up anew what the state keeps a running account of. No value may be lost. An error means that the memory of this machine, or the software, is at fault.
 func (h *Holdings) Check() error {
 	if kept, scanned := h.State.StateHash(), h.State.ScanStateHash(); kept != scanned {
-		return fmt.Errorf("%w: the hash of the state is %016x, and %016x when it is computed anew", wal.ErrCorrupt, kept, scanned)
+		return fmt.Errorf("%w: the recorded state hash is %016x, but the recomputed hash is %016x", wal.ErrCorrupt, kept, scanned)
 	}
 	if kept, _ := h.State.Sizes(); kept != h.state.machine.Recount() {
-		return fmt.Errorf("%w: the state takes %d bytes, and %d when they are counted anew", wal.ErrCorrupt, kept, h.state.machine.Recount())
+		return fmt.Errorf("%w: the recorded state size is %d bytes, but the recomputed size is %d", wal.ErrCorrupt, kept, h.state.machine.Recount())
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func checkSnapshot(config node.Config, ports node.Ports, one snapshot.Info) erro
 		return err
 	}
 	if id != config.Identity() {
-		return fmt.Errorf("%w: %s is of cluster %x member %x, not cluster %x member %x", wal.ErrIdentity, one.Name, id.Cluster, id.Member, config.ClusterID, uint64(config.ID))
+		return fmt.Errorf("%w: %s belongs to cluster %x member %x, not cluster %x member %x", wal.ErrIdentity, one.Name, id.Cluster, id.Member, config.ClusterID, uint64(config.ID))
 	}
 	state, err := (&tool{config: config, ports: ports}).replayFrom(one)
 	if err != nil {
@@ -129,7 +129,7 @@ func checkSnapshot(config node.Config, ports node.Ports, one snapshot.Info) erro
 	}
 	defer state.close()
 	if !bytes.Equal(state.machine.Published().ConfState(), mark.ConfState) {
-		return fmt.Errorf("%w: %s has one configuration of raft in its header, and another one in its state", wal.ErrCorrupt, one.Name)
+		return fmt.Errorf("%w: %s has different Raft configurations in its header and its state", wal.ErrCorrupt, one.Name)
 	}
 	return nil
 }

@@ -95,15 +95,16 @@ func quoted(word string) string {
 // Say says what is intact, as the end of an error.
 func (i *Intact) Say() string {
 	if !i.HasKeys() {
-		return "No key can be read there any more. What is left is a backup: `detcdutl snapshot restore FILE --data-dir NEW` " +
-			"(see docs/backup-restore.md#restore-from-a-snapshot-file)"
+		return "No keys can be salvaged. Restore a backup: `detcdutl snapshot restore FILE " +
+			"--data-dir NEW` (see docs/backup-restore.md#restore-from-a-snapshot-file)"
 	}
 	but := ""
 	if i.left.Loss.Any() {
 		but = ", but " + i.left.Loss.String()
 	}
-	return fmt.Sprintf("All up to revision %d is intact%s. %s makes the start of a new cluster of it: then start with --data-dir=%s "+
-		"(see docs/disaster-recovery.md#salvage-a-damaged-member)", i.left.Revision, but, i.command(), quoted(i.newDir()))
+	return fmt.Sprintf("All data up to revision %d is intact%s. %s creates a new cluster from "+
+		"it; then start with --data-dir=%s (see docs/disaster-recovery.md#salvage-a-damaged-member)",
+		i.left.Revision, but, i.command(), quoted(i.newDir()))
 }
 
 // withDrop adds the ways on to an error that says that values are lost.
@@ -111,8 +112,9 @@ func withDrop(err error) error {
 	if !errors.As(err, new(*LostError)) {
 		return err
 	}
-	return fmt.Errorf("%w. Take the data of another member. Or give the command again with --drop-lost-keys: "+
-		"it deletes the keys whose present values are lost, and compacts the history that has lost values", err)
+	return fmt.Errorf("%w. Use another member's data, or rerun with --drop-lost-keys, which "+
+		"deletes the keys whose current values are lost and compacts the history that has lost "+
+		"values", err)
 }
 
 // lost says whether an error tells that files are missing.
@@ -155,7 +157,9 @@ type Early struct {
 }
 
 func (e *Early) String() string {
-	return fmt.Sprintf("The log ends with entry %d, and its member had written up to entry %d. Is this a copy that was made while the member ran? Else the disk has lost what came after", e.Has, e.Wrote)
+	return fmt.Sprintf("The WAL ends with entry %d, but its member had written up to entry %d. "+
+		"Either this is a torn copy, made while the member was running, or the disk lost the "+
+		"latest writes", e.Has, e.Wrote)
 }
 
 // whatsThere reads with the note how far the log reaches, and, if all that is wrong is that the log

@@ -85,7 +85,7 @@ func (c *tool) replayTo(at Moment) (*replay, error) {
 	}
 	if gone := len(errs) - 1; gone >= 0 && errors.Is(errs[gone], wal.ErrGone) { // the log's beginning, which comes last
 		if errs = errs[:gone]; gone == 0 {
-			errs = []error{errors.New("what is kept begins later")}
+			errs = []error{errors.New("the retained history begins later")}
 		}
 	}
 	return nil, fmt.Errorf("%w: %v: %w", ErrNoMoment, at, errors.Join(errs...))
@@ -93,8 +93,8 @@ func (c *tool) replayTo(at Moment) (*replay, error) {
 
 // Why a log does not tell whether entries are of a time.
 var (
-	errReplaced = errors.New("another member's snapshot has taken their place")
-	errUntimed  = errors.New("some are of a format version without times")
+	errReplaced = errors.New("a snapshot from another member replaced them")
+	errUntimed  = errors.New("some use a format version without timestamps")
 )
 
 // withNoted adds to errUntimed which revision the member itself had. Other members' data may say no
@@ -122,11 +122,12 @@ func (c *tool) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 		return 0, err
 	}
 	if len(marks) == 0 {
-		return 0, fmt.Errorf("%w: it does not say when anything happened, as the member ran without --retain-log: name a revision", ErrNoMoment)
+		return 0, fmt.Errorf("%w: it has no timestamps, because the member ran without "+
+			"--retain-log: specify a revision", ErrNoMoment)
 	}
 	noted, ok := timeline.At(marks, t)
 	if !ok {
-		return 0, fmt.Errorf("%w: %s is before %s, when it begins", ErrNoMoment, t.Format(time.RFC3339), marks[0].At.Format(time.RFC3339))
+		return 0, fmt.Errorf("%w: %s is before %s, the earliest retained time", ErrNoMoment, t.Format(time.RFC3339), marks[0].At.Format(time.RFC3339))
 	}
 	index, last := noted.Index, noted.Index
 	var doubt error // why entries after index may be of that time, too
@@ -157,17 +158,18 @@ func (c *tool) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 	case n > 0 && snapshots[n-1].Index > last:
 		err = errReplaced
 	case marks[len(marks)-1].Index > last:
-		err = fmt.Errorf("the log ends with entry %d, though the member has applied later ones", last)
+		err = fmt.Errorf("the WAL ends with entry %d, but the member has applied later entries", last)
 	}
 	if err = cmp.Or(doubt, err); err != nil {
-		err = fmt.Errorf("%w: %s: it does not say whether the entries after %d came later: %w. "+
-			"Take the data of another member, or name a revision", ErrNoMoment, t.Format(time.RFC3339), index, err)
+		err = fmt.Errorf("%w: %s: cannot determine whether the entries after %d are later than "+
+			"that: %w. Use another member's data, or specify a revision",
+			ErrNoMoment, t.Format(time.RFC3339), index, err)
 	}
 	return index, err
 }
 
 // errLogEnds says that a point in time lies behind all that there is.
-var errLogEnds = errors.New("the log ends")
+var errLogEnds = errors.New("the WAL ends")
 
 // windBack begins with a snapshot, or with the beginning of the log. It returns nil where that is of a later time.
 func windBack(c *tool, begin snapshot.Info, at Moment) (r *replay, err error) {
@@ -198,7 +200,8 @@ func windBack(c *tool, begin snapshot.Info, at Moment) (r *replay, err error) {
 	}
 	err = wal.Replay(c.ports.WALDisk, begin.Index, func(e *raftpb.Entry) error {
 		if last, _ := machine.Applied(); e.GetIndex() != last+1 {
-			return fmt.Errorf("entries %d to %d are missing, as another member's snapshot has taken their place: the data of another member may have them", last+1, e.GetIndex()-1)
+			return fmt.Errorf("entries %d to %d are missing, because a snapshot from another "+
+				"member replaced them: another member's data may have them", last+1, e.GetIndex()-1)
 		}
 		if err := r.apply(e, until); err != nil {
 			return err
@@ -230,7 +233,8 @@ func (c *tool) ownerOf(one snapshot.Info) (wal.Identity, error) {
 	}
 	// What else is wrong with the log is found as it is read.
 	if log, _, _, err := wal.Whose(c.ports.WALDisk); err == nil && log != id {
-		return id, fmt.Errorf("%w: the log is of cluster %x member %x, and %s of cluster %x member %x: name the directories that belong together",
+		return id, fmt.Errorf("%w: the WAL belongs to cluster %x member %x, but %s to cluster %x "+
+			"member %x: specify the directories of the same member",
 			wal.ErrIdentity, log.Cluster, log.Member, one.Name, id.Cluster, id.Member)
 	}
 	return id, nil

@@ -63,7 +63,8 @@ func (d *Data) trusted(id wal.Identity) error {
 	}
 	err := d.Corrupt(port.MemberID(id.Member))
 	if errors.Is(err, node.ErrDiffers) {
-		return fmt.Errorf("%w. Take the data of another member. To use this data all the same, remove the file %s", err, filepath.Join(d.NotesAt, CorruptName))
+		return fmt.Errorf("%w. Use another member's data. To use this data anyway, remove the "+
+			"file %s", err, filepath.Join(d.NotesAt, CorruptName))
 	}
 	return err
 }
@@ -79,7 +80,7 @@ func (d *Data) config(id wal.Identity) node.Config {
 }
 
 // ErrNoData is returned for a data directory in which no member has written anything yet.
-var ErrNoData = errors.New("no member has written anything there yet")
+var ErrNoData = errors.New("the directory contains no member data yet")
 
 // Held is what a member's data holds.
 type Held struct {
@@ -126,7 +127,7 @@ func (d *Data) Read(certain bool, others Others) (*Held, error) {
 		return nil, fmt.Errorf("%s: %w", d.Dir, ErrNoData)
 	}
 	if err != nil {
-		return nil, d.withIntact(fmt.Errorf("read the log in %s: %w", d.LogAt, err))
+		return nil, d.withIntact(fmt.Errorf("read the WAL in %s: %w", d.LogAt, err))
 	}
 	held := &Held{Identity: about.Identity, Corrupt: d.trusted(about.Identity), data: d}
 	if held.Compared, err = others.compare(d.Dir, about.Identity, about.End()); err != nil {
@@ -149,7 +150,7 @@ func (d *Data) ExamineLog(how wal.Examination) (about *wal.Summary, err error) {
 	}
 	about, err = wal.Examine(d.Log, how)
 	if errors.Is(err, port.ErrNotExist) {
-		return nil, fmt.Errorf("there is no log in %s: %w", d.LogAt, err)
+		return nil, fmt.Errorf("there is no WAL in %s: %w", d.LogAt, err)
 	}
 	return about, err
 }

@@ -120,7 +120,7 @@ func TestData_FindsDamage(t *testing.T) {
 		if v, err := d.Verify(Note{}); err != nil || len(v.Damages) != 1 || !strings.HasPrefix(v.Damages[0].File, "DIR") {
 			t.Errorf("byte %d: %+v, error %v", at, v, err)
 		}
-		if _, err := d.Read(false, Others{}); err == nil || !strings.Contains(err.Error(), "is a backup") {
+		if _, err := d.Read(false, Others{}); err == nil || !strings.Contains(err.Error(), "Restore a backup") {
 			t.Errorf("byte %d: error %v", at, err)
 		}
 		if _, err := f.WriteAt(one, at); err != nil {

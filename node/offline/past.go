@@ -37,7 +37,9 @@ func (d *Data) At(when Moment) (*Past, error) {
 		p.id, p.end = about.Identity, about.End()
 		return p, d.trusted(p.id)
 	case d.LogGuessed && errors.As(err, &misfit) && (misfit.Short || misfit.Other):
-		return nil, fmt.Errorf("the member of %s had its log in %s, but what is there now may be another's: %w. Name its log with --from-wal-dir", d.Dir, d.LogAt, err)
+		return nil, fmt.Errorf("the member of %s had its WAL in %s, but the WAL there now may "+
+			"belong to another member: %w. Specify its WAL with --from-wal-dir",
+			d.Dir, d.LogAt, err)
 	case !d.Damaged(err) && !lost(err):
 		return nil, err
 	}

@@ -122,12 +122,13 @@ func (r *replay) apply(e *raftpb.Entry, until int64) error {
 	}
 	if errors.As(err, new(*statemachine.ValueError)) {
 		if doubt := r.doubt(); doubt != nil {
-			return fmt.Errorf("entry %d of the log: %w", e.GetIndex(), doubt)
+			return fmt.Errorf("WAL entry %d: %w", e.GetIndex(), doubt)
 		}
-		return fmt.Errorf("entry %d of the log compares or keeps a value, and nobody can tell what it has done: %w", e.GetIndex(), err)
+		return fmt.Errorf("cannot replay WAL entry %d, which compares or keeps an unreadable "+
+			"value: %w", e.GetIndex(), err)
 	}
 	if err != nil {
-		return fmt.Errorf("entry %d of the log: %w", e.GetIndex(), err)
+		return fmt.Errorf("WAL entry %d: %w", e.GetIndex(), err)
 	}
 	return nil
 }
@@ -177,11 +178,11 @@ func (r *replay) doubt() error {
 		var sum snapshot.Sum
 		sum, err = file.Sum()
 		if err = errors.Join(err, file.Close()); err == nil && sum != r.sum {
-			err = errors.New("its snapshot is another one now")
+			err = errors.New("its snapshot has changed")
 		}
 	}
 	if err != nil {
-		r.failed = fmt.Errorf("the member has removed files while they were read; try again: %w", err)
+		r.failed = fmt.Errorf("the member removed files while they were being read; retry: %w", err)
 	}
 	return r.failed
 }

@@ -50,7 +50,7 @@ type UnreachableError struct {
 }
 
 func (e *UnreachableError) Error() string {
-	text := fmt.Sprintf("the backups do not lead to %v", e.Wanted)
+	text := fmt.Sprintf("the backups do not cover %v", e.Wanted)
 	for _, bad := range e.Bad {
 		text += ": " + bad.Error()
 	}
@@ -58,11 +58,11 @@ func (e *UnreachableError) Error() string {
 		text += fmt.Sprintf(": no object has entries %d to %d", e.Before.Index+1, e.Missing)
 	}
 	if e.Before.Index > 0 {
-		text += fmt.Sprintf(". The last moment before it that they reach is %v: give --to-entry %d",
+		text += fmt.Sprintf(". The closest earlier restore point is %v: use --to-entry %d",
 			e.Before, e.Before.Index)
 	}
 	if e.After.Index > 0 {
-		text += fmt.Sprintf(". The first after it is %v: give --to-entry %d", e.After, e.After.Index)
+		text += fmt.Sprintf(". The closest later restore point is %v: use --to-entry %d", e.After, e.After.Index)
 	}
 	if !e.Wanted.Time.IsZero() && e.Before.Index > 0 && e.After.Index+e.Missing == 0 &&
 		len(e.Bad) == 0 {
@@ -117,8 +117,8 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 			err = r.differs
 			// The base may be what is wrong. One other is tried: each costs a whole replay.
 			if _, refused := baseFor(catalog.Without(base), at); refused == nil && len(bad) == 0 {
-				err = &ObjectError{base, errors.New("it, or the log after it, leads to another " +
-					"state than the leader had")}
+				err = &ObjectError{base, errors.New("this object, or the log after it, yields a " +
+					"state that differs from the leader's")}
 			}
 		}
 		var one *ObjectError
@@ -153,10 +153,10 @@ func inDoubt(at Moment, after []archive.Point) error {
 	if at.Revision != 0 {
 		wrong = "state"
 	}
-	text := fmt.Sprintf("a member's %s was wrong, so the backups do not tell when %v was: "+
-		"give --to-entry", wrong, at)
+	text := fmt.Sprintf("a member's %s was wrong, so %v cannot be located in the backups: use "+
+		"--to-entry", wrong, at)
 	for _, p := range after {
-		text += fmt.Sprintf(". One member came to it after %v", p)
+		text += fmt.Sprintf(". One member reached it after %v", p)
 	}
 	return errors.New(text)
 }
@@ -239,10 +239,10 @@ func (r *shippedReplay) point() archive.Point {
 func (r *shippedReplay) checkServed(at Moment) error {
 	switch f := r.machine.Following(); {
 	case f.Phase == statemachine.Copying:
-		return fmt.Errorf("at %v the cluster was a shadow that had not copied all of its source "+
-			"yet: take a later moment", at)
+		return fmt.Errorf("at %v the cluster was a shadow that had not finished copying its "+
+			"source: choose a later restore point", at)
 	case at.Revision != 0 && r.machine.Revision() != at.Revision:
-		return fmt.Errorf("a forced promotion has skipped %v: give --to-revision %d or %d", at,
+		return fmt.Errorf("a forced promotion skipped %v: use --to-revision %d or %d", at,
 			f.Final, r.machine.Revision())
 	}
 	return nil
@@ -273,7 +273,8 @@ func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) err
 		case e.GetIndex() <= index:
 			return nil
 		case e.GetTerm() < term:
-			return fmt.Errorf("%w: entry %d is of another log", port.ErrGarbled, e.GetIndex())
+			return fmt.Errorf("%w: entry %d belongs to a different Raft log",
+				port.ErrGarbled, e.GetIndex())
 		case at.Time.IsZero() && place(at, r.point()) >= 0:
 			return errThere
 		}
@@ -287,8 +288,8 @@ func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) err
 	if own := r.machine.StateHash(); hash == own {
 		r.differs = nil
 	} else if !cut && r.differs == nil {
-		r.differs = &ObjectError{o, fmt.Errorf("%w: the leader's state had the hash %016x after "+
-			"it, and the replay has %016x", port.ErrGarbled, hash, own)}
+		r.differs = &ObjectError{o, fmt.Errorf("%w: the leader's state hash after it was %016x, "+
+			"but replay yields %016x", port.ErrGarbled, hash, own)}
 	}
 	return nil
 }

@@ -119,8 +119,8 @@ func (v *verification) replayFrom(c *tool, bases []archive.Object) error {
 	}
 	if v.reached.Index == base.Index {
 		if hash := r.machine.StateHash(); hash != v.reached.Hash {
-			return v.judge(&ObjectError{base, fmt.Errorf("%w: its state has the hash %016x, and the "+
-				"log before it leads to %016x", port.ErrGarbled, hash, v.reached.Hash)})
+			return v.judge(&ObjectError{base, fmt.Errorf("%w: its state hash is %016x, but the "+
+				"preceding log yields %016x", port.ErrGarbled, hash, v.reached.Hash)})
 		}
 		v.Hashes++
 	}
@@ -162,7 +162,7 @@ func (v *verification) replayTo(r *shippedReplay, bases []archive.Object, settle
 		v.equal[o] = true
 		if v.Hashes++; differed != nil { // a restore gets past it, so it stays in the spans
 			v.Bad = append(v.Bad, &ObjectError{differed.Object, fmt.Errorf("%w. That leader was "+
-				"wrong: moments from %v on can be restored", differed.Err, o.Point)})
+				"wrong: restore points from %v on are usable", differed.Err, o.Point)})
 		}
 	}
 	return nil
@@ -181,7 +181,7 @@ func checkAlone(in io.Reader, o archive.Object) error {
 		n := max(0, len(b)-sha256.Size)
 		sum.Write(b[:n])
 		if err == io.EOF && !bytes.Equal(b[n:], sum.Sum(nil)) {
-			return fmt.Errorf("%w: the hash at its end is wrong", port.ErrGarbled)
+			return fmt.Errorf("%w: trailing hash mismatch", port.ErrGarbled)
 		} else if err == io.EOF {
 			return nil
 		} else if err != nil {

@@ -122,7 +122,8 @@ func StandAlone(config node.Config, ports node.Ports) (left Remains, changed boo
 	left = r.tell()
 	changes := r.othersLeave(uint64(config.ID))
 	if _, member := r.machine.Member(uint64(config.ID)); !member && !r.recovered.Empty {
-		return left, false, errors.Join(fmt.Errorf("%w: by its log, which ends with entry %d, member %x is not one of cluster %x", ErrNotAlone, left.Index,
+		return left, false, errors.Join(fmt.Errorf("%w: according to its WAL, which ends with "+
+			"entry %d, member %x is not in cluster %x", ErrNotAlone, left.Index,
 			uint64(config.ID), config.ClusterID), r.found.Close())
 	}
 	shipped := r.machine.Shipping().History != ""
@@ -131,7 +132,7 @@ func StandAlone(config node.Config, ports node.Ports) (left Remains, changed boo
 	}
 	log, err := r.found.Begin()
 	if err != nil {
-		return left, false, fmt.Errorf("open the log: %w", err)
+		return left, false, fmt.Errorf("open the WAL: %w", err)
 	}
 	batch := r.changeMembers(uint64(config.ID), changes)
 	markStandsAlone.Hit()
@@ -313,7 +314,8 @@ func (r *Remains) chosen(self uint64, how Refounding) (members []statemachine.Me
 	if len(how.PeerURLs) > 0 {
 		one.PeerURLs = how.PeerURLs
 	} else if err != nil {
-		return nil, nil, fmt.Errorf("%w: it was removed from the old cluster, and where it can be reached is forgotten: give its peer URLs", ErrNotAlone)
+		return nil, nil, fmt.Errorf("%w: it was removed from the old cluster, so its address is "+
+			"unknown: specify its peer URLs", ErrNotAlone)
 	}
 	one.ID, one.Learner = self, false
 	members, cs = append(members, one), &raftpb.ConfState{Voters: []uint64{self}}

@@ -65,7 +65,8 @@ func (d *Data) Verify(note Note) (*Verified, error) {
 	if id := note.Identity; note.Known && v.Identity == (wal.Identity{}) {
 		v.Identity = id
 	} else if note.Known && id != v.Identity {
-		v.found(d, d.NotesAt, note.Name, fmt.Errorf("it names member %x of cluster %x, and the data is that of member %x of cluster %x", id.Member, id.Cluster,
+		v.found(d, d.NotesAt, note.Name, fmt.Errorf("it names member %x of cluster %x, but the "+
+			"data belongs to member %x of cluster %x", id.Member, id.Cluster,
 			v.Identity.Member, v.Identity.Cluster), false)
 	}
 	if v.Identity == (wal.Identity{}) && len(v.Damages) == 0 && !d.Lived {

@@ -48,7 +48,7 @@ func (o Others) compare(dataDir string, whose wal.Identity, own wal.LogEnd) (all
 		}
 		its, err := verifyLog(log, at)
 		if err != nil {
-			return nil, fmt.Errorf("%w. To go on without a comparison with %s, leave that one out", err, path)
+			return nil, fmt.Errorf("%w. To continue without comparing with %s, omit that directory", err, path)
 		}
 		end := its.End()
 		if its.Identity.Cluster != whose.Cluster {
@@ -67,14 +67,15 @@ func RefuseEarlier(dataDir string, own wal.LogEnd, path string, end wal.LogEnd) 
 	if !end.Later(own) {
 		return nil
 	}
-	return fmt.Errorf("%w: %s ends with entry %d of term %d, and %s with entry %d of term %d. Take %s instead: what only it has may have been acknowledged",
+	return fmt.Errorf("%w: %s ends with entry %d of term %d, and %s with entry %d of term %d. "+
+		"Use %s instead: its additional entries may have been acknowledged",
 		ErrLaterEntries, path, end.Index, end.Term, dataDir, own.Index, own.Term, path)
 }
 
 func verifyLog(log port.Disk, at string) (*wal.Summary, error) {
 	about, err := wal.Verify(log)
 	if err != nil {
-		return nil, fmt.Errorf("read the log in %s: %w", at, err)
+		return nil, fmt.Errorf("read the WAL in %s: %w", at, err)
 	}
 	return about, nil
 }
@@ -89,7 +90,8 @@ func Uncompared(members []statemachine.MemberInfo, self uint64, compared []Versu
 	if len(left) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("It was not compared with the data of %s. What only they have is lost. To compare: --compare-with DIR", strings.Join(Named(left), ", "))
+	return fmt.Sprintf("It was not compared with the data of %s. Writes that only they have are "+
+		"lost. To compare: --compare-with DIR", strings.Join(Named(left), ", "))
 }
 
 // Named are members by name and id.

@@ -66,7 +66,8 @@ const (
 
 // ErrBug is what a client is told whose call has met a bug. The member's state is not touched: it
 // changes in turns only.
-var ErrBug = status.Error(codes.Internal, "detcd: a bug has ended this call; the member's log says where: please report it")
+var ErrBug = status.Error(codes.Internal, "detcd: internal error while handling this request; "+
+	"please report the panic in the server log")
 
 // Wake has the call look at what it waits for. It does not block, and may come at any time.
 func (c *Call) Wake() {

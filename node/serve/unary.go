@@ -16,7 +16,7 @@ type message[M any] interface {
 	proto.Message
 }
 
-var errNoRequest = status.Error(codes.Internal, "detcd: the call has ended without a request")
+var errNoRequest = status.Error(codes.Internal, "detcd: the stream ended without a request")
 
 // receiveOne returns the request of a call that has one; nil: the step is to pause.
 func receiveOne[M any, Req message[M]](c *Call) (Req, error) {

@@ -18,7 +18,7 @@ func OpenMarked(d port.Disk, index, term uint64) (*Reader, error) {
 	r, err := Open(d, index, term)
 	if errors.Is(err, port.ErrNotExist) {
 		markSnapshotMissing.Hit()
-		err = &wal.CorruptError{File: Name(index, term), Reason: "this snapshot is missing, though the log goes on from it"}
+		err = &wal.CorruptError{File: Name(index, term), Reason: "this snapshot is missing, but the WAL depends on it"}
 	}
 	return r, err
 }

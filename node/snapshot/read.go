@@ -111,7 +111,7 @@ func (r *Reader) advance() error {
 		r.crcs = crc32.Update(r.crcs, castagnoli, r.block[:4])
 		return nil
 	case kind != kindTrailer || len(p) != trailerBytes:
-		return corrupt(r.name, at, "neither content nor trailer")
+		return corrupt(r.name, at, "block is neither content nor a valid trailer")
 	case order.Uint64(p) != blocks || order.Uint64(p[8:]) != r.bytes || order.Uint32(p[16:]) != r.crcs:
 		return corrupt(r.name, at, "trailer does not match the content")
 	case r.offset != r.size:
@@ -123,7 +123,7 @@ func (r *Reader) advance() error {
 // next reads and checks one block with a payload of at most limit bytes. The payload is valid until the next call.
 func (r *Reader) next(limit int) (payload []byte, kind uint32, err error) {
 	if r.size-r.offset < frameBytes {
-		return nil, 0, corrupt(r.name, r.offset, "the file ends too early")
+		return nil, 0, corrupt(r.name, r.offset, "the file is truncated")
 	}
 	var frame [frameBytes]byte
 	if err := r.readFull(frame[:], r.offset); err != nil {
@@ -131,7 +131,7 @@ func (r *Reader) next(limit int) (payload []byte, kind uint32, err error) {
 	}
 	length := int64(order.Uint32(frame[4:]))
 	if length > int64(limit) || frameBytes+length > r.size-r.offset {
-		return nil, 0, corrupt(r.name, r.offset, "block of impossible length")
+		return nil, 0, corrupt(r.name, r.offset, "invalid block length")
 	}
 	if n := frameBytes + int(length); cap(r.block) < n {
 		r.block = make([]byte, n)
@@ -143,7 +143,7 @@ func (r *Reader) next(limit int) (payload []byte, kind uint32, err error) {
 		return nil, 0, err
 	}
 	if r.check.checksum(r.block) != order.Uint32(frame[:]) || order.Uint64(frame[16:]) != r.number {
-		return nil, 0, corrupt(r.name, r.offset, "checksum or number of the block is wrong")
+		return nil, 0, corrupt(r.name, r.offset, "block checksum or sequence number mismatch")
 	}
 	r.number++
 	r.offset += frameBytes + length

@@ -121,10 +121,10 @@ var markPartLeft = mark.Staged("a snapshot begins whose file was left by one tha
 
 func begin(d port.Disk, id wal.Identity, mark wal.SnapshotMark, o Options) (*draft, error) {
 	if o.BlockBytes < 0 || o.BlockBytes > contentBytes || o.SyncBytes < 0 {
-		return nil, fmt.Errorf("snapshot: blocks of %d bytes (at most %d), synced after each %d", o.BlockBytes, contentBytes, o.SyncBytes)
+		return nil, fmt.Errorf("snapshot: invalid block size %d (at most %d) or sync interval %d", o.BlockBytes, contentBytes, o.SyncBytes)
 	}
 	if len(mark.ConfState) > maxHeaderBytes-headerBytes {
-		return nil, fmt.Errorf("snapshot: conf state of %d bytes", len(mark.ConfState))
+		return nil, fmt.Errorf("snapshot: conf state of %d bytes is too large", len(mark.ConfState))
 	}
 	in := &draft{disk: d, temp: Name(mark.Index, mark.Term) + tempSuffix, check: newChecker(mark.Index, mark.Term)}
 	in.full, in.often = frameBytes+cmp.Or(o.BlockBytes, contentBytes), int64(cmp.Or(o.SyncBytes, defaultSyncBytes))

@@ -89,21 +89,21 @@ func (l Limit) Shortage(u *Use, was bool) string {
 		return ""
 	}
 	if need := l.cleared(u); lacks(need, l.Bytes, was) {
-		return fmt.Sprintf("memory: the keys and their history take %s, a restart and the room to "+
-			"delete them up to %s, and %s. Delete what nobody needs, and compact; or give the member %s",
+		return fmt.Sprintf("memory: the keys and their history use %s, restarting and deleting "+
+			"them needs up to %s, and %s. Delete unneeded keys and compact, or give the member %s",
 			MiB(u.Memory), MiB(need), l, l.More)
 	}
 	if need := l.restart(u) + 2*u.Reserve; lacks(need, l.Bytes, was) { // in the state, and in the log
-		return fmt.Sprintf("memory: a restart takes %s, as the log has grown by %s since the last "+
-			"snapshot, and %s. The next snapshot ends that; so much is written that it helps to give "+
-			"the member %s", MiB(need), MiB(u.Log), l, l.More)
+		return fmt.Sprintf("memory: a restart needs %s, because the WAL has grown by %s since "+
+			"the last snapshot, and %s. The next snapshot resolves this; at this write rate, "+
+			"give the member %s", MiB(need), MiB(u.Log), l, l.More)
 	}
 	return ""
 }
 
 // String is a part of a sentence.
 func (l Limit) String() string {
-	return fmt.Sprintf("the process may take %s (%s)", MiB(l.Bytes), l.By)
+	return fmt.Sprintf("the process is limited to %s (%s)", MiB(l.Bytes), l.By)
 }
 
 // MiB writes a size for a message. It rounds up.
@@ -134,13 +134,13 @@ func (d *Disks) Shortage(u *Use, was bool) string {
 		if !lacks(need, room, was) {
 			return ""
 		}
-		return fmt.Sprintf("disk: %s %s, and there are %s. Make room on the disk; "+
-			"or delete what nobody needs, and compact", what, MiB(need), MiB(room))
+		return fmt.Sprintf("disk: %s %s, but only %s are free. Free disk space, or delete "+
+			"unneeded keys and compact", what, MiB(need), MiB(room))
 	}
 	if !d.Apart {
-		return say("the next snapshot and the log until then need",
+		return say("the next snapshot and the WAL until then need",
 			next+d.Segment+2*u.Reserve, d.DataFree+d.Older+history)
 	}
 	return cmp.Or(say("the next snapshot needs", next+u.Reserve, d.DataFree+d.Older),
-		say("the log needs", d.Segment+u.Reserve, d.LogFree+history))
+		say("the WAL needs", d.Segment+u.Reserve, d.LogFree+history))
 }

@@ -16,10 +16,10 @@ func TestLimit_IsShortWhileARestartStillFits(t *testing.T) {
 		want string // a part of what is said; empty: nothing is
 	}{
 		{"a state with room", Use{Memory: 300 * mb}, false, ""},
-		{"a large one", Use{Memory: 520 * mb}, false, "memory: the keys and their history take 520 MiB"},
+		{"a large one", Use{Memory: 520 * mb}, false, "memory: the keys and their history use 520 MiB"},
 		{"a snapshot that has large values whole", Use{Stored: 5000 * mb, Snapshot: 5000 * mb, Memory: 100 * mb, Log: 50 * mb}, false, ""},
-		{"keys whose deletion takes as much as they do", Use{Memory: 300 * mb, Keys: 4 << 20}, false, "the room to delete them"},
-		{"a log that is as long as the state", Use{Memory: 300 * mb, Log: 290 * mb}, false, "the log has grown by 290 MiB"},
+		{"keys whose deletion takes as much as they do", Use{Memory: 300 * mb, Keys: 4 << 20}, false, "restarting and deleting them"},
+		{"a log that is as long as the state", Use{Memory: 300 * mb, Log: 290 * mb}, false, "the WAL has grown by 290 MiB"},
 		{"hardly enough", Use{Memory: 400 * mb}, false, ""},
 		{"hardly enough again", Use{Memory: 400 * mb}, true, "memory: "},
 		{"enough again", Use{Memory: 380 * mb}, true, ""},
@@ -42,14 +42,14 @@ func TestDisks_AreShortWhileASnapshotStillFits(t *testing.T) {
 		want string
 	}{
 		{"room", Disks{DataFree: 270 * mb, Segment: 64 * mb}, false, ""},
-		{"none for the next snapshot", Disks{DataFree: 250 * mb, Segment: 64 * mb}, false, "disk: the next snapshot and the log until then need 264 MiB, and there are 250 MiB"},
+		{"none for the next snapshot", Disks{DataFree: 250 * mb, Segment: 64 * mb}, false, "disk: the next snapshot and the WAL until then need 264 MiB, but only 250 MiB"},
 		{"an older snapshot, which goes", Disks{DataFree: 150 * mb, Older: 120 * mb, Segment: 64 * mb}, false, ""},
 		{"a log that only others may want", Disks{DataFree: 150 * mb, Log: 350 * mb, Segment: 64 * mb}, false, ""},
 		{"a log that is needed", Disks{DataFree: 150 * mb, Log: 228 * mb, Segment: 64 * mb}, false, "disk: "},
 		{"hardly enough again", Disks{DataFree: 270 * mb, Segment: 64 * mb}, true, "disk: "},
 		{"two disks with room", Disks{DataFree: 210 * mb, LogFree: 70 * mb, Apart: true, Segment: 64 * mb}, false, ""},
 		{"two disks, and none for the next snapshot", Disks{DataFree: 190 * mb, LogFree: 900 * mb, Apart: true, Segment: 64 * mb}, false, "disk: the next snapshot needs"},
-		{"two disks, and none for the log", Disks{DataFree: 900 * mb, LogFree: 60 * mb, Apart: true, Segment: 64 * mb}, false, "disk: the log needs"},
+		{"two disks, and none for the log", Disks{DataFree: 900 * mb, LogFree: 60 * mb, Apart: true, Segment: 64 * mb}, false, "disk: the WAL needs"},
 	} {
 		if why := c.d.Shortage(&e, c.was); (why == "") != (c.want == "") || !strings.Contains(why, c.want) {
 			t.Errorf("%s: %q", c.name, why)

@@ -58,7 +58,7 @@ func NewJWT(o JWTOptions, now func() time.Time) (*JWT, error) {
 		return nil, ErrNoKey
 	}
 	if err := j.readKeys(o.Public, o.Private); err != nil {
-		return nil, fmt.Errorf("auth: a key for tokens by %s: %w", o.Method, err)
+		return nil, fmt.Errorf("auth: invalid token key for %s: %w", o.Method, err)
 	}
 	j.parser = jwt.NewParser(jwt.WithValidMethods([]string{o.Method}), jwt.WithTimeFunc(now))
 	return j, nil
@@ -98,7 +98,8 @@ func readPair[Public, Private any](j *JWT, public, private []byte, readPublic fu
 			return fmt.Errorf("pub-key: %w", err)
 		}
 		if given, ok := any(key).(interface{ Equal(crypto.PublicKey) bool }); ok && j.verify != nil && !given.Equal(j.verify) {
-			return errors.New("pub-key does not belong to priv-key: this member could not read its own tokens")
+			return errors.New("pub-key does not match priv-key: this member could not verify its " +
+				"own tokens")
 		}
 		j.verify = key
 	}

@@ -50,7 +50,7 @@ type Intake interface {
 }
 
 // ErrNoMemory is returned by an Intake whose state does not fit into memory beside the member's.
-var ErrNoMemory = errors.New("too little memory")
+var ErrNoMemory = errors.New("not enough memory")
 
 // Offer is a snapshot that a leader offers, as its first chunk tells.
 type Offer struct {
@@ -228,7 +228,7 @@ func (r *Receiver) decodeOffer(from port.MemberID, message []byte) (*Offer, erro
 	}
 	meta := msg.GetSnapshot().GetMetadata()
 	if msg.GetType() != raftpb.MsgSnap || msg.GetFrom() != uint64(from) || msg.GetTo() != uint64(r.options.Member) || meta.GetIndex() == 0 {
-		return nil, fmt.Errorf("a snapshot's first chunk holds a %v of %x", msg.GetType(), msg.GetFrom())
+		return nil, fmt.Errorf("unexpected %v from %x in the first snapshot chunk", msg.GetType(), msg.GetFrom())
 	}
 	confState, err := proto.MarshalOptions{Deterministic: true}.Marshal(meta.GetConfState())
 	if err != nil {
@@ -284,17 +284,17 @@ func (r *Receiver) write(in *incoming) {
 		case r.incoming != in: // it was given up meanwhile
 		case noRoom:
 			markReceiptNoRoom.Hit()
-			r.putOff(in, "the disk has no room for the snapshot that this member needs to catch up; "+
-				"make room on the disk")
+			r.putOff(in, "not enough disk space for the snapshot that this member needs to catch "+
+				"up; free disk space")
 			r.follower.NoRoom(in.intake)
 		case noMemory:
 			markReceiptNoMemory.Hit()
-			r.putOff(in, "the snapshot that this member needs to catch up does not fit into memory "+
-				"beside its old state; give it more memory")
+			r.putOff(in, "the snapshot that this member needs to catch up does not fit into "+
+				"memory alongside its current state; add memory")
 		case damaged:
 			markReceiptDamaged.Hit()
-			r.putOff(in, "the snapshot that this member needs to catch up came damaged; "+
-				"it is taken again later")
+			r.putOff(in, "the snapshot that this member needs to catch up arrived damaged; will "+
+				"retry")
 		default:
 			r.written(in, len(chunks), a)
 		}

@@ -182,8 +182,9 @@ func (s *Sender) took(o *outgoing, p pieces) {
 	if p.err != nil {
 		markStateUnreadable.Hit()
 		s.readableAt = s.leader.Now().Add(readPause)
-		s.options.Logger.Log(port.Warn, "can't read this member's own state for a follower that is "+
-			"too far behind; it is sent again later: look at the disk", "to", o.to, "snapshot-index", o.Index, "next-try-in", readPause, "error", p.err)
+		s.options.Logger.Log(port.Warn, "failed to read the local state for a snapshot to a "+
+			"lagging follower; will retry: check the disk",
+			"to", o.to, "snapshot-index", o.Index, "next-try-in", readPause, "error", p.err)
 		s.end(o.to, false)
 		return
 	}
@@ -291,7 +292,7 @@ func (s *Sender) Tick() {
 		}
 		if now.Sub(o.lastProgress) >= GiveUpTicks*s.options.TickInterval {
 			markTransferGivenUp.Hit()
-			s.options.Logger.Log(port.Warn, "gave up sending a snapshot: the follower does not answer", "to", o.to, "snapshot-index", o.Index)
+			s.options.Logger.Log(port.Warn, "aborted sending a snapshot: the follower is not responding", "to", o.to, "snapshot-index", o.Index)
 			s.end(o.to, false)
 			continue
 		}

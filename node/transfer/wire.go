@@ -51,8 +51,8 @@ func (c *chunk) encode() []byte {
 }
 
 var (
-	errShort = errors.New("a message of a snapshot's transfer is too short")
-	errFlags = errors.New("a chunk of a snapshot has flags that this build does not know")
+	errShort = errors.New("truncated snapshot transfer message")
+	errFlags = errors.New("snapshot chunk has flags that this build does not support")
 )
 
 func decodeChunk(b []byte) (chunk, error) {

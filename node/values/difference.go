@@ -21,7 +21,7 @@ const (
 	indexBits = 16 // of the largest index, which has 256 KiB
 )
 
-var errDifference = errors.New("values: a difference that no value can have")
+var errDifference = errors.New("values: invalid delta")
 
 // differ makes differences. It keeps its memory for the next one.
 type differ struct {

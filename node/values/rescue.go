@@ -35,7 +35,7 @@ func (f *Files) Rescue() (rescued []string, err error) {
 		err := f.writeAnew(known, open.file)
 		open.release()
 		if err != nil {
-			return rescued, fmt.Errorf("values: write %s anew: %w", name, err)
+			return rescued, fmt.Errorf("values: rewrite %s: %w", name, err)
 		}
 		rescued = append(rescued, name)
 	}

@@ -122,7 +122,7 @@ var (
 // when it is read.
 func Open(d port.Disk, id wal.Identity, o Options) (*Files, error) {
 	if o.FileBytes < 0 {
-		return nil, fmt.Errorf("values: files of %d bytes", o.FileBytes)
+		return nil, fmt.Errorf("values: invalid file size %d", o.FileBytes)
 	}
 	o.FileBytes = cmp.Or(o.FileBytes, DefaultFileBytes)
 	names, err := d.List()

@@ -140,7 +140,7 @@ func (f *Files) begin() ([]byte, error) {
 	}
 	if w.file == nil {
 		if w.last == math.MaxUint32 {
-			return nil, errors.New("values: there is no number left for another file")
+			return nil, errors.New("values: file numbers exhausted")
 		}
 		w.last++
 		number := w.last
@@ -159,7 +159,7 @@ func (f *Files) end(buffer []byte, kind byte) (statemachine.Piece, error) {
 	w := &f.writer
 	frame := buffer[len(w.buffer):]
 	if int64(len(frame)) > math.MaxUint32 {
-		return statemachine.Piece{}, fmt.Errorf("values: a key-value of %d bytes", len(frame))
+		return statemachine.Piece{}, fmt.Errorf("values: invalid key-value size %d", len(frame))
 	}
 	p := statemachine.Piece{
 		File: w.file.number, Bytes: uint32(len(frame)), Offset: w.offset + int64(len(w.buffer)),

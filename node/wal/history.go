@@ -126,7 +126,7 @@ func openSegment(d port.Disk, seq uint64) (*reader, error) {
 }
 
 // ErrGone is returned by EntryReader.Read when no segment has the entries any more.
-var ErrGone = errors.New("wal: the entries are no longer in the log's segments")
+var ErrGone = errors.New("wal: the entries are no longer in the WAL segments")
 
 // EntryReader reads entries back from the segments of an open Log, while the Log is being written. It reads forward, and remembers where
 // it is. It is for one caller at a time, who may be another than the Log's.
@@ -205,7 +205,7 @@ func (r *EntryReader) segment(s *scan) error {
 			return err // the end of the segment, or damage; after damage the next entry is found nowhere, and Read fails with ErrGone
 		}
 		if !r.follows(&rec) {
-			return &CorruptError{File: in.name, Offset: r.offset, Reason: "an intact record that is not of this log, or out of its order"}
+			return &CorruptError{File: in.name, Offset: r.offset, Reason: "an intact record is out of order, or belongs to another WAL"}
 		}
 		if !s.take(&rec) {
 			break

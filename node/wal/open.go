@@ -28,10 +28,11 @@ func Read(d port.Disk, id Identity, o Options) (*Found, error) {
 		o.SegmentBytes = DefaultSegmentBytes
 	}
 	if o.ReadBytes < 0 || o.ScanBytes < 0 || o.ScanBytes%8 != 0 {
-		return nil, fmt.Errorf("wal: %d bytes to read at once, %d behind the end: none may be negative, and the second is a multiple of 8", o.ReadBytes, o.ScanBytes)
+		return nil, fmt.Errorf("wal: invalid ReadBytes %d or ScanBytes %d: neither may be "+
+			"negative, and ScanBytes must be a multiple of 8", o.ReadBytes, o.ScanBytes)
 	}
 	if o.Reach != nil && o.Reach.Identity != id {
-		return nil, fmt.Errorf("%w: %s is of cluster %x member %x, not cluster %x member %x", ErrIdentity, ReachName,
+		return nil, fmt.Errorf("%w: %s belongs to cluster %x member %x, not cluster %x member %x", ErrIdentity, ReachName,
 			o.Reach.Identity.Cluster, o.Reach.Identity.Member, id.Cluster, id.Member)
 	}
 	segments, temps, err := list(d)

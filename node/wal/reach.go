@@ -46,7 +46,8 @@ const (
 )
 
 // reachWays says what an operator can do about a damaged reach file.
-const reachWays = "This file says how far the log goes. Only who is sure that the log is whole may remove it: the next start makes it anew"
+const reachWays = "This file records the WAL's durable watermark. Remove it only if you are sure " +
+	"that the WAL is complete: the next start recreates it"
 
 // ReachFile is an open reach file. Put is for one caller at a time and Sync for another one; the two may overlap.
 type ReachFile struct {
@@ -76,7 +77,7 @@ func readReach(d port.Disk) (reach *Reach, count uint64, next int, err error) {
 	}
 	if size, err := f.Size(); err != nil || size < ReachSlots*reachPage {
 		if err == nil {
-			err = &CorruptError{File: ReachName, Offset: size, Reason: fmt.Sprintf("it was cut short: it has %d of %d bytes. %s", size, ReachSlots*reachPage, reachWays)}
+			err = &CorruptError{File: ReachName, Offset: size, Reason: fmt.Sprintf("it is truncated: it has %d of %d bytes. %s", size, ReachSlots*reachPage, reachWays)}
 		}
 		return nil, 0, 0, errors.Join(err, f.Close())
 	}
@@ -110,7 +111,7 @@ func readReach(d port.Disk) (reach *Reach, count uint64, next int, err error) {
 		return nil, 0, 0, fmt.Errorf("wal: close %s: %w", ReachName, closeErr)
 	}
 	if reach == nil {
-		reason := "no slot of it is intact"
+		reason := "it has no intact slot"
 		if err != nil {
 			reason += fmt.Sprintf(" (%v)", err)
 		}

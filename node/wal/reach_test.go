@@ -184,7 +184,7 @@ func TestOpen_RefusesALogThatEndsBeforeTheReach(t *testing.T) {
 	for i := range uint64(20) {
 		must(t, l.Write(Batch{Entries: entries(i+1, 1, 1, strings.Repeat("y", 600)), HardState: hard(1, 1, i)}))
 	}
-	refused(t, "another log of the same member", other.Clone(), &reach, file, "another's")
+	refused(t, "another log of the same member", other.Clone(), &reach, file, "from another member")
 	foreign := reach
 	foreign.Identity.Member++
 	if _, _, err := Open(d.Clone(), testID, Options{Reach: &foreign}); !errors.Is(err, ErrIdentity) {
@@ -393,7 +393,7 @@ func TestReadReach_NoticesThatItWasCutShort(t *testing.T) {
 			if err != nil || r.Last != 5 {
 				t.Errorf("the whole file: %+v, error %v", r, err)
 			}
-		} else if !errors.As(err, &damage) || damage.File != ReachName || !strings.Contains(damage.Reason, "cut short") {
+		} else if !errors.As(err, &damage) || damage.File != ReachName || !strings.Contains(damage.Reason, "truncated") {
 			t.Errorf("%d of %d bytes: %+v, error %v", n, len(whole), r, err)
 		}
 	}

@@ -82,7 +82,7 @@ func list(d port.Disk) (segments []segment, temps []string, err error) {
 			newName := strings.HasSuffix(name, fileSuffix)
 			if n := len(segments); n > 0 && segments[n-1].seq+1 != seq {
 				missing := fileName(segments[n-1].seq+1, newName)
-				return segments, temps, &CorruptError{File: missing, Reason: "segment is missing, though " + name + " is there"}
+				return segments, temps, &CorruptError{File: missing, Reason: "segment is missing, though " + name + " exists"}
 			}
 			segments = append(segments, segment{seq: seq, newName: newName})
 		}
@@ -176,7 +176,7 @@ func (p *replay) readHeader(r *reader, i int, stopped int64) (next int64, err er
 		return bad(reason + " (or of another segment)")
 	}
 	if p.id != nil && h.id != *p.id {
-		return 0, fmt.Errorf("%w: %s is of cluster %x member %x, not cluster %x member %x", ErrIdentity, r.name,
+		return 0, fmt.Errorf("%w: %s belongs to cluster %x member %x, not cluster %x member %x", ErrIdentity, r.name,
 			h.id.Cluster, h.id.Member, p.id.Cluster, p.id.Member)
 	}
 	if i == 0 {
@@ -200,7 +200,7 @@ func (p *replay) readHeader(r *reader, i int, stopped int64) (next int64, err er
 		made = p.early
 	}
 	if r.size < made {
-		return 0, &CorruptError{File: r.name, Offset: r.size, Reason: fmt.Sprintf("the file ends here, though it was made with %d bytes", made)}
+		return 0, &CorruptError{File: r.name, Offset: r.size, Reason: fmt.Sprintf("the file ends here, but was created with %d bytes", made)}
 	}
 	p.segments[i].before, p.segments[i].beforeTerm = h.state.last, h.state.lastTerm
 	p.header, p.synced, p.pending = h, rec.crc, p.pending[:0]
@@ -220,7 +220,9 @@ func (p *replay) compare(r *reader, off int64) error {
 		return nil
 	}
 	if p.synced != k.CRC {
-		return &CorruptError{File: r.name, Offset: off, Other: true, Reason: fmt.Sprintf("batch %d is not the one that this member wrote: the log is another's, or of another time", k.Batch)}
+		return &CorruptError{File: r.name, Offset: off, Other: true, Reason: fmt.Sprintf("batch %d is not the "+
+			"one that this member wrote: the WAL is from another member or another point in time",
+			k.Batch)}
 	}
 	p.reached = true
 	return nil
@@ -406,10 +408,15 @@ func (p *replay) checkReached(r *reader, stopped int64) error {
 	markShortOfReach.Hit()
 	reached := fileName(k.Seq, p.segments[p.at].newName)
 	if r.seq < k.Seq {
-		return &CorruptError{File: reached, Short: true, Reason: fmt.Sprintf("segment is missing: this member's log went on to batch %d at offset %d of it (entry %d), but ends with batch %d in %s",
+		return &CorruptError{File: reached, Short: true, Reason: fmt.Sprintf("segment is missing: "+
+			"this member's WAL reached batch %d at offset %d of that segment (entry %d), but "+
+			"ends with batch %d in %s",
 			k.Batch, k.Offset, k.Last, p.batch, r.name)}
 	}
-	return &CorruptError{File: r.name, Offset: stopped, Short: true, Reason: fmt.Sprintf("the log ends here, with batch %d (entry %d), but this member wrote and synced it up to batch %d at offset %d of %s (entry %d): it was cut short or damaged, or is an old copy, or a copy that was made while the member ran",
+	return &CorruptError{File: r.name, Offset: stopped, Short: true, Reason: fmt.Sprintf("the WAL ends here, "+
+		"with batch %d (entry %d), but this member wrote and synced it up to batch %d at offset "+
+		"%d of %s (entry %d): it was truncated or damaged, or is an old copy, or a copy made "+
+		"while the member was running",
 		p.batch, p.state.last, k.Batch, k.Offset, reached, k.Last)}
 }
 
@@ -420,7 +427,7 @@ func (p *replay) checkBeginning() error {
 		have = p.entries[0].GetIndex()
 	}
 	if have > p.state.mark.Index+1 {
-		return &CorruptError{File: p.segments[0].name(), Reason: fmt.Sprintf("the log begins at entry %d, its snapshot ends at %d", have, p.state.mark.Index)}
+		return &CorruptError{File: p.segments[0].name(), Reason: fmt.Sprintf("the WAL begins at entry %d, but its snapshot ends at %d", have, p.state.mark.Index)}
 	}
 	return nil
 }

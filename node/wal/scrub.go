@@ -119,7 +119,8 @@ func (s *Scrubber) header(name string, rec *record, ok bool) error {
 	case s.follows && (rec.chain != s.synced || rec.batch != s.batch):
 		// This segment is in order. So the reading goes on with it the next time: Next begins behind the segment that s.seq names.
 		s.seq--
-		return &CorruptError{File: s.last, Offset: s.stopped, Reason: fmt.Sprintf("no intact record of batch %d, though %s says that the log went on to batch %d", s.batch+1, name, rec.batch)}
+		return &CorruptError{File: s.last, Offset: s.stopped, Reason: fmt.Sprintf("no intact record of "+
+			"batch %d, though %s says that the WAL reached batch %d", s.batch+1, name, rec.batch)}
 	}
 	return nil
 }

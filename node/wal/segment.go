@@ -130,7 +130,7 @@ func parseHeader(p []byte) (h header, reason string, err error) {
 		s.runs = []run{{s.last, s.lastTerm}}
 	}
 	if h.size < 0 || h.first < 0 || h.first > h.size {
-		return h, "segment header with impossible sizes", nil
+		return h, "segment header has invalid sizes", nil
 	}
 	if s.commit > s.last || s.mark.Index > s.last {
 		return h, "segment header whose commit index or snapshot is beyond its last entry", nil

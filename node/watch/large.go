@@ -83,7 +83,7 @@ func (s *Stream) refuse(r *Response) string {
 	case r.Fragment:
 		return ""
 	case l.bytes > math.MaxInt32-responseOverheadBytes:
-		why = "that is more than one message can hold"
+		why = "that exceeds the maximum message size"
 	case s.options.Whole != nil && !s.options.Whole(l.bytes):
 		why = "this member has no memory for such a message"
 	default:
@@ -162,7 +162,7 @@ func (r *largeReader) append(to []byte, most int) (_ []byte, n int, err error) {
 	events, err := v.Events(r.revision)
 	if err != nil || r.hasPrev && v.CompactRevision() == r.revision {
 		markLargeCut.Hit()
-		return nil, 0, r.cut("it is compacted, and the client has not read all of it yet")
+		return nil, 0, r.cut("it was compacted before the client finished reading it")
 	}
 	events.Skip(r.looked)
 	for prevKV := r.cohort.kind.has(withPrevKV); r.read < r.events; r.looked++ {
@@ -184,5 +184,6 @@ func (r *largeReader) append(to []byte, most int) (_ []byte, n int, err error) {
 
 // cut is the error of a revision that can't be sent to its end. Clients watch again after this code.
 func (l *Large) cut(why string) error {
-	return status.Errorf(codes.Unavailable, "detcd: revision %d can't be sent to its end: %s; watch again", l.revision, why)
+	return status.Errorf(codes.Unavailable, "detcd: cannot finish sending revision %d: %s; "+
+		"restart the watch", l.revision, why)
 }

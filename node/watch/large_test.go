@@ -74,7 +74,7 @@ func TestLarge_IsReadAsItIsSent(t *testing.T) {
 		{"its view is unpinned", func(c *client) { c.stream.Unpin(); c.w.put("x", ""); c.w.compact(2) }, false},
 		{"the state is replaced", func(c *client) { c.stream.Unpin(); c.w.restore() }, false},
 		{"its old values are compacted", func(c *client) { c.stream.Unpin(); c.w.compact(c.w.rev) }, true},
-		{"it is compacted", func(c *client) { c.stream.Unpin(); c.w.put("x", ""); c.w.compact(c.w.rev) }, true},
+		{"it was compacted", func(c *client) { c.stream.Unpin(); c.w.put("x", ""); c.w.compact(c.w.rev) }, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			if test.cut {

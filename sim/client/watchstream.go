@@ -171,7 +171,7 @@ func (s *watchStream) end(err error) {
 	run, st := s.w.Run, s.Res.Member.Status()
 	refused := s.steppedAt == 0 && (run.MemoryShort || st.Learner || st.Corrupt)
 	cut := s.steppedAt != 0 && (run.World.Now()-s.steppedAt >= largePinned || s.To.ValuesDamaged) &&
-		strings.Contains(status.Convert(err).Message(), "can't be sent to its end")
+		strings.Contains(status.Convert(err).Message(), "cannot finish sending revision")
 	if !s.link.left && !refused && !cut {
 		run.Failf("a stream of watches goes on, and a response that has begun is sent to its end", "%s ends the stream of watcher %d: %v", s.To.Name, s.w.ID, err)
 	}

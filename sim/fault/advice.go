@@ -35,7 +35,7 @@ var advices = []advice{
 			s.Flags.WALDir = words[1]
 			return true
 		}),
-	told("to give the --wal-dir to which the log was moved", `the --wal-dir where it is now`,
+	told("to give the --wal-dir to which the log was moved", "set --wal-dir to its new location",
 		func(s *cluster.Seat, m *mess, _ []string, _ error) bool {
 			s.Flags.WALDir = cmp.Or(m.log, s.Flags.WALDir)
 			return m.log != ""
@@ -57,7 +57,7 @@ var advices = []advice{
 	told("to save what is intact",
 		"`detcdutl restore --from (\\S+?)(?: --from-wal-dir (\\S+))? --data-dir (\\S+) --to-revision (\\d+)`",
 		windBack),
-	told("that only a backup is left", "What is left is a backup: `detcdutl snapshot restore",
+	told("that only a backup is left", "Restore a backup: `detcdutl snapshot restore",
 		func(s *cluster.Seat, m *mess, _ []string, _ error) bool {
 			if m.lose != nil {
 				s.Flags.DataDir, s.Flags.WALDir = freshPath(s, "anew"), "" // nobody has one

@@ -50,7 +50,7 @@ func newCamera(r *scenario.Run) *camera {
 	r.On.Committed.Add(c.applies)
 	r.On.RoleChanged.Add(c.becomes)
 	r.On.Refused.Add(func(s *cluster.Seat, err error) {
-		why, _, _ := strings.Cut(err.Error(), " (log in ") // what follows is about files, which a visitor lacks
+		why, _, _ := strings.Cut(err.Error(), " (WAL in ") // what follows is about files, which a visitor lacks
 		c.notice(s, "stop", "refuses to start: %s", why)
 	})
 	r.On.Failed.Add(func(p *cluster.Process, err error) { c.notice(p.Seat, "stop", "stops: %v", err) })

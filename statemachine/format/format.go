@@ -141,5 +141,5 @@ type NewerError struct {
 }
 
 func (e *NewerError) Error() string {
-	return fmt.Sprintf("%s is of format version %d; this build reads up to version %d", e.What, e.Version, e.Known)
+	return fmt.Sprintf("%s has format version %d; this build reads up to version %d", e.What, e.Version, e.Known)
 }

@@ -174,7 +174,7 @@ func (s *Splitter) hello(c net.Conn) (secured *tls.Conn, sorted net.Conn, two bo
 }
 
 // errNoRequest is a connection that speaks neither.
-var errNoRequest = errors.New("what has come is no HTTP request")
+var errNoRequest = errors.New("received data is not an HTTP request")
 
 // sniff compares the beginning of c with the HTTP/2 preface. What differs from that must have a request's first line.
 func sniff(c net.Conn, start []byte) (sorted net.Conn, two bool, err error) {

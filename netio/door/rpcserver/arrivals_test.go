@@ -25,7 +25,7 @@ func TestArrivals_CountBeforeTheyAreWhole(t *testing.T) {
 	for range fit + 1 {
 		begin()
 	}
-	if got := p.ended(id); !strings.Contains(got, "too many calls") {
+	if got := p.ended(id); !strings.Contains(got, "too many requests in flight") {
 		t.Fatal(got)
 	}
 	p.WriteRSTStream(3, http2.ErrCodeCancel) // which makes room

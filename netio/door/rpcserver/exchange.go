@@ -83,7 +83,7 @@ func (x *exchange) leave(cut bool) {
 	}
 }
 
-var errUserInfo = errors.New("a user's name in the authority")
+var errUserInfo = errors.New("userinfo in the :authority header")
 
 // parse makes what a handler knows requests by.
 func (x *exchange) parse() (*http.Request, error) {
@@ -148,7 +148,7 @@ func (x *exchange) take(e *rpc.Event) {
 	}
 }
 
-var errAborted = errors.New("http2: the client has given up the request")
+var errAborted = errors.New("http2: the client canceled the request")
 
 // body is what comes of a request's body. The client may send as much as its window allows; what was
 // read makes room for more.

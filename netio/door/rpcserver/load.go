@@ -36,7 +36,7 @@ const (
 )
 
 var tooMany = status.New(codes.Unavailable,
-	"detcd: too many calls are under way on this connection: read their answers, and try again")
+	"detcd: too many requests in flight on this connection: read the pending responses, then retry")
 
 // load is what the calls of a connection take. The connection's lock guards it.
 type load struct {

@@ -44,7 +44,7 @@ func (m *Message) Free() {
 	*m = Message{}
 }
 
-var errPieces = status.Error(codes.Internal, "detcd: the pieces of an answer do not fit its size")
+var errPieces = status.Error(codes.Internal, "detcd: response chunks do not match the response size")
 
 // fill makes the next piece, if one is due. It may wait for the disk.
 func (m *Message) fill() (err error) {

@@ -61,6 +61,7 @@ func (*host) Yield() { runtime.Gosched() }
 // Panicked implements serve.Host.
 func (h *host) Panicked(value any) {
 	h.panics.Add(1)
-	h.log.Error("a bug has ended a call; the member goes on: please report this line",
+	h.log.Error("a bug has ended a call: recovered from a panic in the request handler; please "+
+		"report this message",
 		zap.String("panic", fmt.Sprint(value)), zap.StackSkip("stack", 1))
 }

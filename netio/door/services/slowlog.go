@@ -51,7 +51,7 @@ func (l *slowLog) sum() {
 	}
 	l.end.Stop()
 	if l.left > 0 {
-		l.log.Warn("more slow requests were not logged one by one", zap.Int("left-out", l.left), zap.Duration("slowest", l.slowest),
+		l.log.Warn("suppressed further slow request warnings", zap.Int("left-out", l.left), zap.Duration("slowest", l.slowest),
 			zap.Duration("within", slowSpan))
 	}
 	l.end, l.said, l.left, l.slowest = nil, 0, 0, 0

@@ -63,7 +63,7 @@ func TestSlowRequests_AFloodOfThemMakesFewLines(t *testing.T) {
 	if n := lines.FilterMessage("request stats").Len(); n != slowLines {
 		t.Errorf("%d lines for 50 slow requests, want %d", n, slowLines)
 	}
-	left := lines.FilterMessage("more slow requests were not logged one by one").All()
+	left := lines.FilterMessage("suppressed further slow request warnings").All()
 	if len(left) != 1 || left[0].ContextMap()["left-out"] != int64(50-slowLines) {
 		t.Errorf("what was left out: %v", left)
 	}

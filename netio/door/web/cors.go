@@ -16,8 +16,9 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 		renewPath(r.URL)
 		if host := hostname(r.Host); r.TLS == nil && !anyHost && !slices.Contains(s.config.HostWhitelist, host) {
 			s.log.Warn("rejecting HTTP request to prevent DNS rebinding attacks")
-			http.Error(w, fmt.Sprintf("The host name %q in this request is not one of --host-whitelist, so it was refused: it may come "+
-				"from a web page (DNS rebinding, CVE-2018-5702). Add the name, or use TLS.", host), http.StatusMisdirectedRequest)
+			http.Error(w, fmt.Sprintf("Request rejected to prevent DNS rebinding "+
+				"(CVE-2018-5702): host %q is not in --host-whitelist. Add the host, or use TLS.",
+				host), http.StatusMisdirectedRequest)
 			return
 		}
 		switch origin := r.Header.Get("Origin"); {
@@ -35,8 +36,9 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 		}
 		// The headers above only hide the answer. A browser posts plain text for any page, unasked.
 		if r.Method != http.MethodGet && r.Method != http.MethodHead && !s.trustsOrigin(r) {
-			http.Error(w, fmt.Sprintf("This request comes from a web page at %q, which is not one of --cors, so it was refused. "+
-				"Add that origin if its pages may use this store.", r.Header.Get("Origin")), http.StatusForbidden)
+			http.Error(w, fmt.Sprintf("Cross-origin request rejected: origin %q is not in "+
+				"--cors. Add the origin if its pages may access this cluster.",
+				r.Header.Get("Origin")), http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -98,7 +98,7 @@ func (b *requestBody) unreadable(err error) *status.Status {
 	var network net.Error
 	gone := errors.As(err, &network) || errors.Is(err, net.ErrClosed) || errors.Is(err, http.ErrBodyReadAfterClose) || errors.Is(err, io.ErrClosedPipe)
 	if gone || b.endless && errors.Is(err, io.ErrUnexpectedEOF) {
-		return status.Newf(codes.Canceled, "request body broke off: %v", err)
+		return status.Newf(codes.Canceled, "failed to read request body: %v", err)
 	}
 	return status.New(codes.InvalidArgument, err.Error())
 }

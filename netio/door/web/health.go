@@ -174,18 +174,18 @@ func (s *Server) checkLocalRead(context.Context) error {
 }
 
 // errNotReady is about a member that has not said in its cluster where it is, or does not know the cluster's version.
-var errNotReady = errors.New("the member does not serve clients yet; it does when it has joined its cluster")
+var errNotReady = errors.New("the member does not serve clients until it has joined its cluster")
 
 // notReady is errNotReady. Of a member that has much of its log to apply before, it says how far that is.
 func (s *Server) notReady() error {
 	if now := s.member.Status(); now.Applied < now.Committed {
-		return fmt.Errorf("%w; it has applied %d of the %d entries of its log", errNotReady, now.Applied, now.Committed)
+		return fmt.Errorf("%w; it has applied %d of %d Raft log entries", errNotReady, now.Applied, now.Committed)
 	}
 	return errNotReady
 }
 
 // errStalled is about a member that can't apply what its cluster writes.
-var errStalled = errors.New("the disk of the log has not finished a write within an election timeout")
+var errStalled = errors.New("a WAL write has been stalled for longer than the election timeout")
 
 // checkReady is checkRead once clients are served.
 func (s *Server) checkReady(ctx context.Context) error {

@@ -70,7 +70,8 @@ func (s *Server) recovering(h http.Handler) http.Handler {
 			case http.ErrAbortHandler: // not a bug: the way to cut an answer off
 				panic(p)
 			default:
-				s.log.Error("a bug has ended a call; the member goes on: please report this line",
+				s.log.Error("a bug has ended a call: recovered from a panic in the request "+
+					"handler; please report this message",
 					zap.String("panic", fmt.Sprint(p)), zap.StackSkip("stack", 1))
 				panic(http.ErrAbortHandler)
 			}

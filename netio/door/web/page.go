@@ -8,9 +8,9 @@ import (
 )
 
 // noPage is what a member says that does not serve the page for browsers.
-const noPage = "404 page not found\n\n" +
-	"This is a member of detcd. It serves a page for browsers if it is started with --ui, and " +
-	"without --enable-grpc-gateway=false.\n`detcdctl ui` shows the same page, and needs neither."
+const noPage = "404 page not found\n\nThis is a detcd member. To serve the web UI, start it with " +
+	"--ui, and without --enable-grpc-gateway=false.\n`detcdctl ui` opens the same web UI " +
+	"regardless of these flags."
 
 // handlePage serves the page for browsers, or says how to get it. It leads browsers there from the
 // root. For programs the root stays what it is in etcd: not found.

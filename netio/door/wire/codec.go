@@ -49,7 +49,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
 	case *Encoded:
 		if data = m.data; m.later != nil {
-			err = errors.New("wire: a message that is made in pieces was asked for whole")
+			err = errors.New("wire: cannot marshal a chunked message as a whole")
 		}
 	case *pb.PutResponse:
 		data = encodePut(m)
@@ -64,7 +64,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	case proto.Message:
 		data, err = marshalAny(m)
 	default:
-		err = fmt.Errorf("wire: %T is no message", v)
+		err = fmt.Errorf("wire: %T is not a protobuf message", v)
 	}
 	c.Sent.Add(uint64(data.Len()))
 	return data, err

@@ -51,8 +51,10 @@ func share(limit uint64) (Descriptors, error) {
 	d := Descriptors{limit: int(min(limit, manyDescriptors))}
 	room := d.limit - reservedDescriptors
 	if room <= 0 {
-		return d, fmt.Errorf("file descriptor limit of etcd process is too low; please set higher: it is %d, of which %d are kept for the member's own files "+
-			"(ulimit -n, or LimitNOFILE of systemd; %d is recommended)", limit, reservedDescriptors, recommendedDescriptors)
+		return d, fmt.Errorf("file descriptor limit of etcd process is too low; please set "+
+			"higher: it is %d, of which %d are reserved for the member's own files (ulimit -n, "+
+			"or LimitNOFILE in systemd; %d is recommended)",
+			limit, reservedDescriptors, recommendedDescriptors)
 	}
 	d.Newcomers = max(1, min(newcomersMost, room/16))
 	d.maxMetrics = max(metricsLeast, min(metricsMost, room/32))
@@ -67,7 +69,7 @@ func ShareDescriptors(log *zap.Logger) (*Descriptors, error) {
 		return nil, err
 	}
 	if d.MaxClients < fewClients {
-		log.Warn("the limit of file descriptors is low; raise it (ulimit -n, or LimitNOFILE of systemd)", zap.Int("limit", d.limit),
+		log.Warn("file descriptor limit is low; raise it (ulimit -n, or LimitNOFILE in systemd)", zap.Int("limit", d.limit),
 			zap.Int("recommended-limit", recommendedDescriptors), zap.Int("client-connections", d.MaxClients))
 	}
 	d.log, d.lines = log, logging.NewRarely(descriptorLines)
@@ -79,8 +81,9 @@ func ShareDescriptors(log *zap.Logger) (*Descriptors, error) {
 func (d *Descriptors) limited(whose string, most int) *listen.Limit {
 	return listen.NewLimit(most, func(c net.Conn) {
 		if leftOut, ok := d.lines.Allow(whose); ok {
-			d.log.Warn("refused a client's connection: as many are open as the limit of file descriptors allows; raise it (ulimit -n, or LimitNOFILE of systemd), "+
-				"or find out who opens so many", zap.String("port", whose), zap.String("remote-addr", c.RemoteAddr().String()), zap.Int("limit", d.limit),
+			d.log.Warn("rejected client connection: file descriptor limit reached; raise it "+
+				"(ulimit -n, or LimitNOFILE in systemd), or check clients for connection leaks",
+				zap.String("port", whose), zap.String("remote-addr", c.RemoteAddr().String()), zap.Int("limit", d.limit),
 				zap.Int("connections", most), zap.Int("left-out", leftOut))
 		}
 	})
@@ -89,7 +92,7 @@ func (d *Descriptors) limited(whose string, most int) *listen.Limit {
 // FileWaits logs that a file waits for a descriptor.
 func (d *Descriptors) FileWaits(path string, err error) {
 	if leftOut, ok := d.lines.Allow("files"); ok {
-		d.log.Warn("a file can't be opened for want of file descriptors; the member tries again for a while", zap.String("path", path), zap.Int("limit", d.limit),
+		d.log.Warn("failed to open a file: out of file descriptors; retrying for a limited time", zap.String("path", path), zap.Int("limit", d.limit),
 			zap.Int("left-out", leftOut), zap.Error(err))
 	}
 }

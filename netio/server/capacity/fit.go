@@ -36,7 +36,8 @@ func (f *fitting) stateFits(state int64) error {
 	}
 	if state > 0 && !f.warned && f.Doubts(state+2*f.logBytes) {
 		f.warned = true
-		f.log.Warn("the data of this member may not fit into memory: if its log ends here, the system has killed it",
+		f.log.Warn("the data of this member may not fit into memory; if this is the last log "+
+			"line, the process was OOM-killed",
 			zap.String("why", f.explain(state, f.Limit)))
 	}
 	return nil
@@ -47,20 +48,20 @@ func holdsBoth(b space.Limit, states int64) error {
 	if !b.Refuses(states) {
 		return nil
 	}
-	return fmt.Errorf("the two states take more than %s, and %s. Give it %s",
+	return fmt.Errorf("the old and the new state need more than %s, and %s. Give it %s",
 		space.MiB(states), b, b.More)
 }
 
 // explain says how much is needed, how much there is, and what to do.
 func (f *fitting) explain(state int64, b space.Limit) string {
-	takes := fmt.Sprintf("its log takes more than %s", space.MiB(f.logBytes))
+	takes := fmt.Sprintf("its WAL needs more than %s", space.MiB(f.logBytes))
 	if state > 0 {
-		takes = fmt.Sprintf("its log takes %s, its keys and their history %s", space.MiB(f.logBytes), space.MiB(state))
+		takes = fmt.Sprintf("its WAL needs %s, its keys and their history %s", space.MiB(f.logBytes), space.MiB(state))
 		if percent := f.loaded(); percent < 100 {
 			takes += fmt.Sprintf(" when %d %% of them are loaded", percent)
 		}
 	}
-	return fmt.Sprintf("%s, and %s. "+
-		"Give it %s, or move the data directory to a machine with more memory. Once it runs, delete what nobody needs, and compact",
+	return fmt.Sprintf("%s, and %s. Give it %s, or move the data directory to a machine with "+
+		"more memory. Once it runs, delete unneeded keys and compact",
 		takes, b, b.More)
 }

@@ -42,15 +42,15 @@ func lookAround(root string) surroundings {
 
 // bounds says which limits count. What was asked for (--memory-limit) counts alone.
 func (s surroundings) bounds(asked int64) bounds {
-	const container, larger = "the limit of its container", "a larger limit for the container"
+	const container, larger = "container memory limit", "a higher container memory limit"
 	b := bounds{hard: space.Limit{Bytes: s.groupMax, By: container, More: larger}}
 	soft := []space.Limit{
 		{Bytes: s.groupHigh, By: container + ", memory.high", More: larger},
-		{Bytes: s.ofGo, By: "GOMEMLIMIT", More: "a larger GOMEMLIMIT, if there is as much"},
+		{Bytes: s.ofGo, By: "GOMEMLIMIT", More: "a higher GOMEMLIMIT, if the memory is available"},
 	}
 	switch {
 	case asked > 0:
-		b.hard, soft = space.Limit{Bytes: asked, By: "--memory-limit", More: "a larger --memory-limit, if there is as much"}, nil
+		b.hard, soft = space.Limit{Bytes: asked, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}, nil
 	case asked < 0:
 		b.hard, soft = space.Limit{Bytes: unbounded}, nil
 	}
@@ -61,7 +61,7 @@ func (s surroundings) bounds(asked int64) bounds {
 		}
 	}
 	if b.Bytes != unbounded && s.installed > 0 && s.installed < b.Bytes {
-		b.Limit = space.Limit{Bytes: s.installed, By: "all that the machine has", More: "a larger machine"}
+		b.Limit = space.Limit{Bytes: s.installed, By: "total system memory", More: "a larger machine"}
 	}
 	return b
 }

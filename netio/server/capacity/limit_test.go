@@ -61,11 +61,11 @@ func TestBounds_WhoseLimitCounts(t *testing.T) {
 	}{
 		{5, surroundings{3, 3, 2, 9}, 5, 5, "--memory-limit"},
 		{-1, surroundings{3, 3, 2, 9}, none, none, ""},
-		{0, surroundings{none, none, none, 9}, none, none, "the limit of its container"},
-		{0, surroundings{3, none, none, 0}, 3, 3, "the limit of its container"},
+		{0, surroundings{none, none, none, 9}, none, none, "container memory limit"},
+		{0, surroundings{3, none, none, 0}, 3, 3, "container memory limit"},
 		{0, surroundings{3, none, 2, 9}, 2, 3, "GOMEMLIMIT"},
-		{0, surroundings{none, 2, 3, 9}, 2, none, "the limit of its container, memory.high"},
-		{0, surroundings{20, none, none, 9}, 9, 20, "all that the machine has"},
+		{0, surroundings{none, 2, 3, 9}, 2, none, "container memory limit, memory.high"},
+		{0, surroundings{20, none, none, 9}, 9, 20, "total system memory"},
 	} {
 		if b := c.around.bounds(c.asked); b.Bytes != c.limit || b.hard.Bytes != c.hard || b.By != c.by {
 			t.Errorf("asked for %d in %+v: %+v", c.asked, c.around, b)

@@ -90,9 +90,9 @@ func (m *Memory) Follow() {
 		debug.SetMemoryLimit(m.toldGo)
 	}
 	if b.Bytes != unbounded {
-		m.log.Info("memory is bounded: large reads and new watches are refused near the limit", zap.Int64("limit-bytes", b.Bytes))
+		m.log.Info("memory limit in effect: large reads and new watches are rejected near the limit", zap.Int64("limit-bytes", b.Bytes))
 	} else if was != nil {
-		m.log.Info("memory is not bounded any more")
+		m.log.Info("memory limit removed")
 	}
 }
 

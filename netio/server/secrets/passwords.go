@@ -55,7 +55,7 @@ func NewKey() string { return rand.Text() + rand.Text() }
 func (s *Passwords) Hash(password string) ([]byte, error) {
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), s.cost)
 	if errors.Is(err, bcrypt.ErrPasswordTooLong) {
-		return nil, status.Error(codes.InvalidArgument, "etcdserver: a password has at most 72 bytes")
+		return nil, status.Error(codes.InvalidArgument, "etcdserver: password must be at most 72 bytes")
 	}
 	return hash, err
 }

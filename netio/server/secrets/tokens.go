@@ -22,8 +22,10 @@ const (
 )
 
 // tokensAdvice follows each error about --auth-token.
-const tokensAdvice = "write --auth-token=simple, or --auth-token=jwt,priv-key=FILE,sign-method=RS256,ttl=10m (other methods: RS, PS, ES and HS with 256, 384 or 512, and EdDSA; " +
-	"with pub-key=FILE in place of priv-key the member reads tokens and makes none)"
+const tokensAdvice = "use --auth-token=simple, or " +
+	"--auth-token=jwt,priv-key=FILE,sign-method=RS256,ttl=10m (other methods: RS, PS, ES and HS " +
+	"with 256, 384 or 512, and EdDSA; with pub-key=FILE in place of priv-key the member verifies " +
+	"tokens but issues none)"
 
 // NewTokens makes what --auth-token says: "simple", or "jwt," and key=value pairs: pub-key and
 // priv-key (paths), sign-method, ttl. It reads the files. An error says what to write.
@@ -53,7 +55,7 @@ func NewTokens(text string, ttl time.Duration, cluster uint64) (_ call.Tokens, e
 			o.Method = value
 		case key == "ttl":
 			if o.TTL, err = time.ParseDuration(value); err == nil && o.TTL <= 0 {
-				err = errors.New("a token must last for some time")
+				err = errors.New("the token TTL must be positive")
 			}
 		case key == "pub-key":
 			o.Public, err = os.ReadFile(value)

@@ -10,8 +10,8 @@ import (
 
 // Package offline documents these errors.
 var (
-	ErrNoMoment    = errors.New("node: this member's data does not lead to that point in time")
-	ErrNotAlone    = errors.New("node: this member can't become the only one of its cluster")
+	ErrNoMoment    = errors.New("node: this member's data does not cover that point in time")
+	ErrNotAlone    = errors.New("node: cannot force a new cluster from this member")
 	ErrNothingLeft = errors.New("node: there is nothing to recover: no entry was ever written")
 )
 

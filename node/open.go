@@ -58,6 +58,7 @@ func Open(config Config, ports Ports) (*Member, error) {
 	m.comparisons.note(StateMark{Index: applied, Hash: m.machine.StateHash()})
 	m.versions.tell()
 	m.versions.note(recovered.Entries)
+	m.versions.replayed = m.versions.logged
 	m.setPeers()
 	if recovered.Snapshot != nil {
 		m.tellConfiguration(recovered.Snapshot.Index)

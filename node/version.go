@@ -41,6 +41,9 @@ type versions struct {
 	// index of the first of that version; 0: none is newer than the cluster's.
 	logged   format.Version
 	loggedAt uint64
+	// replayed is what logged was at startup. A raise up to it is WAL replay, and is not reported
+	// again. The commit index cannot decide that, because it is persisted lazily.
+	replayed format.Version
 	// members is how many there were at the last tick. For a while after a removal nothing is raised:
 	// a repair is about to add a member of the same build.
 	members   int
@@ -157,6 +160,7 @@ func (v *versions) note(entries []*raftpb.Entry) {
 	if v.logged != 0 && entries[0].GetIndex() <= v.loggedAt {
 		markRaiseReplaced.Hit()
 		v.logged, v.loggedAt = 0, 0 // written over
+		v.replayed = 0
 	}
 	for _, e := range entries {
 		if e.GetType() != raftpb.EntryNormal {
@@ -192,8 +196,10 @@ func (v *versions) tell() {
 
 // raised notes that the cluster's version has grown.
 func (v *versions) raised() {
-	v.log(port.Info, "the cluster's format version was raised; builds of detcd that do not "+
-		"support it can no longer join", "to", int(v.machine.Format()))
+	if to := v.machine.Format(); to > v.replayed {
+		v.log(port.Info, "the cluster's format version was raised; builds of detcd that do not "+
+			"support it can no longer join", "to", int(to))
+	}
 	v.tell()
 }
 

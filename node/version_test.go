@@ -1,6 +1,7 @@
 package node
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -151,4 +152,19 @@ func TestVersions_AMemberThatHasRunHoldsTheOldestFormatUntilItIsRemoved(t *testi
 	}
 	l.changed(statemachine.Remove, 3)
 	l.raised()
+}
+
+func TestVersions_ARestartDoesNotLogTheRaiseAgain(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		c := newCluster(t, size, nil)
+		c.leader()
+		for _, s := range c.seats {
+			s.raised().kill()
+			s.open()
+			lines := strings.Join(s.raised().lines[port.Info], "\n")
+			if n := strings.Count(lines, "format version was raised"); n != 1 {
+				t.Errorf("%d members: the raise was logged %d times, want 1:\n%s", size, n, lines)
+			}
+		}
+	}
 }

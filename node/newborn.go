@@ -81,9 +81,9 @@ func (n *newborn) tick() {
 	}
 	n.askAll()
 	if every := newbornWarnTimeouts * n.config.ElectionTicks; n.ticks%every == 0 && isPowerOfTwo(n.ticks/every) {
-		n.log(port.Warn, "the data directory is empty, and it is not clear yet whether this "+
-			"member is new: waiting "+n.awaitedAnswer(), "answers", len(n.told),
-			"members", len(n.config.others()))
+		waiting := "the data directory is empty, and it is not clear yet whether this " +
+			"member is new: waiting " + n.awaitedAnswer()
+		n.log(port.Warn, waiting, "answers", len(n.told), "members", len(n.config.others()))
 	}
 }
 

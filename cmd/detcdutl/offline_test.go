@@ -248,7 +248,7 @@ func verifies(t *testing.T, dir string) {
 	if err := os.RemoveAll(filepath.Dir(path)); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := run("verify", "--data-dir", dir); exitCode(err) != exitDamaged || !strings.Contains(out, "log") {
+	if out, err := run("verify", "--data-dir", dir); exitCode(err) != exitDamaged || !strings.Contains(out, "WAL of this member is missing") {
 		t.Errorf("without a log: error %v, printed\n%s", err, out)
 	}
 }

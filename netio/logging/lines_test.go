@@ -82,7 +82,7 @@ var composed = map[string]string{
 	"rejections.go: r.message": "a fixed text, and the port's kind", "reports.go: r.text": "fixed texts",
 	"raftlogger.go: line": "raft's words: ids of members, terms and indexes",
 	"core.go: what":       "fixed texts", "receiver.go: why": "fixed texts", "verify.go: reach": "it is no line of a log",
-	`newborn.go: "the data directory is empty, and it is not clear yet whether this member is new: waiting " + n.awaitedAnswer()`: "fixed texts",
+	"newborn.go: waiting": "fixed texts", "takeover.go: FrozenWarning": "a fixed text",
 
 	// These pass a message on.
 	"transport.go: msg": "fixed texts", "gate.go: msg": "fixed texts", "core.go: msg": "fixed texts", "mending.go: msg": "fixed texts",

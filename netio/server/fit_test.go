@@ -70,7 +70,7 @@ func TestStart_IsRefusedForWhatItTakes(t *testing.T) {
 	c := loopback(t)
 	for _, what := range []string{"its WAL needs more than", "its keys and their history"} {
 		s := start(t, c)
-		if client := dial(t, s); strings.Contains(what, "log") {
+		if client := dial(t, s); strings.Contains(what, "WAL") {
 			fillKeys(t, client, "a", 80)
 		} else {
 			takeSnapshot(t, s, client)

@@ -113,7 +113,7 @@ func TestProblems(t *testing.T) {
 		{"ends within a day.", true, func(c *condition) { c.certificates["peer"] = now.Add(time.Hour) }},
 		{"has taken 12 s so far", true, func(c *condition) { c.stuck = 12 * time.Second }},
 		{"to members has ended", true, func(c *condition) { c.certificates["peer"] = now.Add(-time.Minute) }},
-		{"and waits: 40 requests of app wait", false, func(c *condition) {
+		{"and waits: 40 requests from app are queued", false, func(c *condition) {
 			c.status.Waiting, c.names = []node.Waiting{{Client: "app", Requests: 40,
 				Oldest: time.Second}}, true
 		}},

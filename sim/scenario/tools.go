@@ -44,7 +44,7 @@ func onLatest(r *Run, s *cluster.Seat,
 	return nil
 }
 
-var takeInstead = regexp.MustCompile(`Take \S+log-of-(m\d+) instead`)
+var takeInstead = regexp.MustCompile(`Use \S+log-of-(m\d+) instead`)
 
 // dataOf is what the directories of a member hold.
 func dataOf(s *cluster.Seat) (*offline.Data, error) {

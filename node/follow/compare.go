@@ -78,9 +78,12 @@ func (l *Leader) compare(step uint64, end func(error)) {
 	f := v.Following()
 	revision := v.Revision()
 	b := &ballot{Leader: l, step: step, revision: revision, voters: l.hashers(),
-		askAll: f.Phase.Promoting() || f.Equal == 0 || f.Promotion.Dissent != ""}
+		promoting: f.Phase.Promoting(),
+		askAll:    f.Phase.Promoting() || f.Equal == 0 || f.Promotion.Dissent != ""}
 	b.done = func(err error) {
-		l.failure = err
+		if !errors.As(err, new(errCancel)) {
+			l.failure = err
+		}
 		end(err)
 	}
 	if v.Keys() == 0 { // etcd then hashes whatever its compaction has not removed yet
@@ -118,11 +121,12 @@ func (l *Leader) compare(step uint64, end func(error)) {
 // member from which the shadow copied.
 type ballot struct {
 	*Leader
-	step     uint64
-	revision int64
-	voters   []string
-	askAll   bool
-	done     func(error)
+	step      uint64
+	revision  int64
+	voters    []string
+	askAll    bool
+	promoting bool
+	done      func(error)
 
 	equal   int
 	differs []string
@@ -165,8 +169,9 @@ func (b *ballot) count() {
 		markEqual.Hit()
 		b.disagreement = ""
 		b.outvoted = false
-		b.propose(&statemachine.Follow{Kind: statemachine.FollowEqual, Step: b.step,
-			Revision: b.revision, Text: how}, b.done)
+		b.recordEqual(how)
+	case how == "" && b.failed != nil && b.promoting: // retries would keep the source hashing
+		b.done(errCancel("no majority of the source returned a hash: " + b.failed.Error()))
 	case how == "":
 		b.done(cmp.Or(b.failed, errNotYet))
 	case outvoted && b.outvoted:
@@ -177,6 +182,20 @@ func (b *ballot) count() {
 		b.tried = b.tried && !outvoted // repeat at once
 		b.done(errors.New(how))
 	}
+}
+
+// recordEqual repeats a promotion's preflight first. Hashing can take minutes, and from this entry
+// on a CORRUPT alarm counts as the promotion's own.
+func (b *ballot) recordEqual(dissent string) {
+	record := func() {
+		b.propose(&statemachine.Follow{Kind: statemachine.FollowEqual, Step: b.step,
+			Revision: b.revision, Text: dissent}, b.done)
+	}
+	if !b.promoting {
+		record()
+		return
+	}
+	b.requirePreflight(then(b.done, record))
 }
 
 // findBump fetches a snapshot for hashing.bumped, and makes the next comparison due.

@@ -46,6 +46,9 @@ type rig struct {
 	alarms   []string // beside the promotion's
 	added    []*pb.Member
 	entries  int // in the source's Raft log
+	// leaderless says that only Status is served. unhashed endpoints fail in a comparison.
+	leaderless bool
+	unhashed   []string
 }
 
 const sourceID = 7
@@ -157,6 +160,13 @@ func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, err
 	}
 	if r.down || slices.Contains(r.gone, endpoint) {
 		return nil, errors.New("connection refused")
+	}
+	if _, status := request.(*pb.StatusRequest); r.leaderless && !status {
+		return nil, rpctypes.ErrGRPCNoLeader
+	}
+	q, _ := request.(*pb.RangeRequest)
+	if q.GetRangeEnd() != nil && slices.Contains(r.unhashed, endpoint) {
+		return nil, rpctypes.ErrGRPCTimeout
 	}
 	h := &pb.ResponseHeader{ClusterId: sourceID, Revision: r.head,
 		MemberId: uint64(1 + slices.Index(r.Endpoints, endpoint))}

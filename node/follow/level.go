@@ -150,7 +150,7 @@ func (l *Leader) levelUsers(step uint64, done func(error)) {
 // Raft entry crashes any etcd 3.4 member. It is for promotions only.
 func (c *client) askUsers(endpoint string, done func(error), next func(changed, blind bool)) {
 	if !c.allAtLeast(5) {
-		next(false, true)
+		then(done, func() { next(false, true) })(c.requireVersions())
 		return
 	}
 	need(c, endpoint, &pb.AuthStatusRequest{}, done, func(r *pb.AuthStatusResponse) {

@@ -27,6 +27,20 @@ func (c *client) allAtLeast(minor int) bool {
 	})
 }
 
+// requireVersions fails if a member's version is unknown, unless another member is known to run
+// etcd 3.4. Only that excuses a promotion from checking the users.
+func (c *client) requireVersions() (err error) {
+	for _, m := range c.state().Source.Members {
+		switch r := c.statuses[m.Endpoint]; {
+		case r == nil:
+			err = fmt.Errorf("source member %s has not reported its version: start it", describe(m))
+		case !atLeast(r.GetVersion(), 5, 0):
+			return nil
+		}
+	}
+	return err
+}
+
 // alarmsOf separates a promotion's alarm, which names no member, from the others.
 func alarmsOf(r *pb.StatusResponse) (freeze bool, others []pb.AlarmType) {
 	for _, text := range r.GetErrors() {

@@ -81,7 +81,13 @@ func (l *Leader) cancel(step uint64, why string, done func(error)) {
 	l.propose(r, done)
 }
 
-var errUnasked = errors.New("the source is frozen only while the promote command runs")
+// unasked is why the alarm may not be raised now. Waiting helps only if the command can renew.
+func (l *Leader) unasked() error {
+	if l.state().Promotion.DeadlineMs == 0 {
+		return errCancel("the request to freeze the source is too old: repeat the command")
+	}
+	return errors.New("the source is frozen only while the promote command runs")
+}
 
 // alarm changes the source's alarm, at an endpoint that has just been found to lead to it, once the
 // log has shown that this member leads and that the step is the present one. It names no member: so
@@ -90,7 +96,7 @@ func (l *Leader) alarm(endpoint string, step uint64, action pb.AlarmRequest_Alar
 	done func(error)) {
 	l.turn(step, l.state().Phase, then(done, func() {
 		if action == pb.AlarmRequest_ACTIVATE && l.Now() >= l.deadline.freezesBy {
-			done(errUnasked)
+			done(l.unasked())
 			return
 		}
 		l.quietAt = l.Now().Add(2 * port.SourcePatience)
@@ -200,6 +206,9 @@ func (l *Leader) await(f *statemachine.Following, done func(error)) {
 	case l.head > f.Final:
 		done(errLifted)
 	case len(awaited) > 0 && f.Phase == statemachine.Frozen:
+		if !proof.holds() {
+			awaited = append(awaited, "the freeze is not verified: all members must run until it is")
+		}
 		done(errors.New(strings.Join(awaited, "; ")))
 	case len(awaited) > 0:
 		markRevived.Hit()

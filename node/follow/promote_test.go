@@ -268,3 +268,87 @@ func TestThaw_LeavesAFullOldEtcdToTheOperator(t *testing.T) {
 		}
 	}
 }
+
+// A member without a quorum serves neither reads nor watches, but still reports its revision.
+func TestFence_TheLastMembersRevisionCounts(t *testing.T) {
+	r := newRig(t, "a", "b", "c").frozen()
+	r.head++
+	r.leaderless = true
+	r.pass(2 * time.Second)
+	r.down = true
+	r.pass(2 * time.Second)
+	_ = r.confirm() // checked below
+	r.pass(time.Second)
+	r.wantCancelled("lifted")
+}
+
+func TestFence_AnUnknownVersionDoesNotWaiveTheUserCheck(t *testing.T) {
+	for _, returns := range []bool{false, true} {
+		r := newRig(t, "a", "b", "c").frozen()
+		r.gone = []string{"c"}
+		r.auth = !returns
+		r.reelect(true)
+		r.pass(time.Minute)
+		if trouble := r.state().Trouble; !strings.Contains(trouble, "not verified") {
+			t.Errorf("it waits for %q", trouble)
+		}
+		r.gone = nil
+		if returns {
+			r.pass(time.Second)
+			r.down = true
+			r.wantPromoted()
+			continue
+		}
+		r.down = true
+		r.pass(2 * time.Second)
+		_ = r.confirm() // checked below
+		r.pass(time.Second)
+		r.wantCancelled("not seen within")
+	}
+}
+
+func TestPreflight_AnAlarmDuringTheComparisonIsTheSourcesOwn(t *testing.T) {
+	r := newRig(t, "a").following()
+	r.asked = func(request proto.Message) {
+		if q, ok := request.(*pb.RangeRequest); ok && q.GetRangeEnd() != nil {
+			r.listed = true
+			r.holds = true
+		}
+	}
+	r.must(promote)
+	r.pass(time.Minute)
+	if !r.listed {
+		t.Error("the shadow has cleared the source's own alarm")
+	}
+	r.wantCancelled("already has a CORRUPT alarm")
+}
+
+func TestDeadline_ANewLeaderDoesNotWaitForRenewalsThatCannotCome(t *testing.T) {
+	for _, version := range []format.Version{format.Shadows, format.FileNames} {
+		r := newRigAt(t, version, "a").following()
+		r.must(statemachine.Follow{Kind: statemachine.FollowPromote})
+		r.reelect(false)
+		r.pass(15 * time.Second)
+		r.want(statemachine.Shadowing)
+		r.must(promote)
+		r.pass(2 * time.Second)
+		r.want(statemachine.Frozen)
+	}
+}
+
+func TestPromotion_AFailingComparisonDoesNotKeepTheSourceBusy(t *testing.T) {
+	r := newRig(t, "a", "b", "c").following()
+	r.unhashed = []string{"b", "c"}
+	hashes := 0
+	r.asked = func(request proto.Message) {
+		if q, ok := request.(*pb.RangeRequest); ok && q.GetRangeEnd() != nil {
+			hashes++
+		}
+	}
+	r.must(promote)
+	r.pass(20 * time.Second)
+	if hashes > 3 || r.listed {
+		t.Errorf("%d requests for a hash; frozen: %v", hashes, r.listed)
+	}
+	r.wantCancelled("timed out")
+}

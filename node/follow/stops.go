@@ -78,6 +78,10 @@ func (p *proof) observe(m *observed) {
 			return
 		}
 		m.unanswered = false
+		// Without a quorum, only the status still reveals a write.
+		if f := p.state(); f.Phase >= statemachine.Frozen && r.GetHeader().GetRevision() > f.Final {
+			p.broken = errLifted
+		}
 		if m.attested && start.Sub(m.attestedAt) > port.SourcePatience {
 			p.broken = errCancel(describe(m.SourceMember) + " was declared stopped, but is running")
 		}

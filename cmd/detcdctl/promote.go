@@ -29,6 +29,8 @@ type promotion struct {
 	touched bool
 	// agreed is the step for which the operator has given the word; 0: none.
 	agreed uint64
+	// answered gets the next line of standard input; nil: no read is pending.
+	answered chan string
 	// The step and the trouble that were said last.
 	saidStep    uint64
 	saidTrouble string
@@ -107,8 +109,7 @@ func (p *promotion) promote() error {
 				strings.Join(s.GetObstacles(), "\n- "))
 		case !begun:
 			p.touched = true
-			err := p.command(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_PROMOTE,
-				DeadlineMs: p.deadline.Milliseconds()})
+			err := p.sendDeadline(inspectpb.ShadowCommand_PROMOTE)
 			begun = err == nil
 			return errors.As(err, new(errRefused)), err
 		case s.GetStopped() != "":
@@ -138,7 +139,9 @@ func (p *promotion) cancelled() error {
 func (p *promotion) confirm(step uint64) (over bool, _ error) {
 	if p.agreed != step {
 		if err := p.ask("Have all processes of the source ended, and will nothing start them " +
-			"again (systemd, a kubelet)?"); err != nil {
+			"again (systemd, a kubelet)?"); errors.Is(err, errPromptOutdated) {
+			return false, nil
+		} else if err != nil {
 			return true, err
 		}
 		p.agreed = step
@@ -258,24 +261,37 @@ func (p *promotion) canAsk() error {
 	return nil
 }
 
+// errPromptOutdated ends a prompt when the promotion has changed. The operator must see that at
+// once: there may be only seconds left to attest a stop.
+var errPromptOutdated = errors.New("the promotion changed during the prompt")
+
 // ask fails unless the operator says yes.
 func (p *promotion) ask(question string) error {
 	if err := p.canAsk(); err != nil || p.yes {
 		return err
 	}
+	if p.answered == nil || len(p.answered) > 0 { // an answer to an outdated prompt is dropped
+		answered := make(chan string, 1)
+		p.answered = answered
+		go func() {
+			line, _ := readLine(p.app.stdin) // what can't be read is no yes
+			answered <- strings.TrimSpace(line)
+		}()
+	}
 	fmt.Fprintf(p.app.stderr, "%s Type yes: ", question)
-	answered := make(chan string, 1)
-	go func() {
-		line, _ := readLine(p.app.stdin) // what can't be read is no yes
-		answered <- strings.TrimSpace(line)
-	}()
+	step := p.status.GetStep()
 	for {
 		select {
 		case <-time.After(renewInterval):
 			if p.renewing() && p.look() == nil {
 				p.renew()
 			}
-		case line := <-answered:
+			if p.status.GetStep() != step || p.lostContact() {
+				fmt.Fprintln(p.app.stderr)
+				return errPromptOutdated
+			}
+		case line := <-p.answered:
+			p.answered = nil
 			if !strings.EqualFold(line, "yes") {
 				return fmt.Errorf("the answer was not yes, so the shadow takes no writes. %s", p.left())
 			}

@@ -55,3 +55,35 @@ func TestFollow_AMemberThatNeverRefusesIsAttested(t *testing.T) {
 	shadow.begin("put k w -w json").ends(exitSuccess, `"revision":3,`)
 	shadow.begin("get k --rev=2").ends(exitSuccess, "k\nv\n")
 }
+
+// A killed pod refuses connections at first, and loses its address while the operator reads.
+func TestFollow_ThePromptReportsWhatChanges(t *testing.T) {
+	t.Parallel()
+	source, shadow := following(t)
+	r, _ := promoteOnTerminal(t, shadow)
+	r.says(stopThem, 1)
+	source.kill()
+	r.says("Type yes: ", 1)
+	mute, err := net.Listen("tcp", strings.TrimPrefix(source.endpoints(), "http://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mute.Close()
+	r.says("--stopped=all", 2)
+	shadow.begin("follow promote --yes --stopped=all").ends(exitSuccess, "Promoted")
+	r.ends(exitSuccess, "Promoted")
+	shadow.begin("put k w -w json").ends(exitSuccess, `"revision":3,`)
+}
+
+func TestFollow_PromoteDoesNotWaitForeverForAQuorum(t *testing.T) {
+	t.Parallel()
+	source := newCluster(t, serverBinary(t), 1).start()
+	shadow := newCluster(t, serverBinary(t), 2, "--follow="+source.endpoints()).start()
+	source.begin("put k v").ends(exitSuccess)
+	survivor := *shadow
+	survivor.clients = shadow.clients[:1]
+	survivor.comesTo("follow status", exitSuccess, ready, "2; the source's is 2")
+	shadow.running[1].End()
+	survivor.begin("follow promote --yes --deadline=3s").ends(exitError, "could not be renewed")
+	source.begin("put k w").ends(exitSuccess)
+}

@@ -27,9 +27,17 @@ func (p *promotion) renew() {
 	if !promoting(p.status) || time.Since(p.renewedAt) < renewInterval || p.lostContact() {
 		return
 	}
-	err := p.command(&inspectpb.ShadowCommand{
-		Action: inspectpb.ShadowCommand_RENEW, DeadlineMs: p.deadline.Milliseconds()})
-	if err == nil || errors.As(err, new(errRefused)) || !p.renewing() {
+	_ = p.sendDeadline(inspectpb.ShadowCommand_RENEW) // lostContact reports a lasting failure
+}
+
+// sendDeadline sends PROMOTE or RENEW. The first attempt starts the clock of lostContact.
+func (p *promotion) sendDeadline(action inspectpb.ShadowCommand_Action) error {
+	if !p.renewing() {
 		p.renewedAt = time.Now()
 	}
+	err := p.command(&inspectpb.ShadowCommand{Action: action, DeadlineMs: p.deadline.Milliseconds()})
+	if err == nil || errors.As(err, new(errRefused)) {
+		p.renewedAt = time.Now()
+	}
+	return err
 }

@@ -142,3 +142,32 @@ func TestShipper_ReportsWhatHoldsTheFormat(t *testing.T) {
 	l.wantFailing("", "")
 	c.wantSpans(1)
 }
+
+// failingList fails the next listing only.
+type failingList struct {
+	port.Bucket
+	failed bool
+}
+
+func (f *failingList) List(prefix, after string, visit func(string, int64) bool) error {
+	if !f.failed {
+		f.failed = true
+		return errors.New("slow down")
+	}
+	return f.Bucket.List(prefix, after, visit)
+}
+
+// The failed probe brings the next survey forward, which finds the repaired backups.
+func TestShipper_AnEarlySurveyDoesNotHideAnEmptiedBucket(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	l.member.config.Limits.SurveyInterval = time.Hour
+	c.run(time.Minute)
+	c.bucket.Take(c.world.NewBucket())
+	c.run(2 * time.Minute)
+	l.wantFailing("objects_missing", "lifecycle rules")
+	l.member.ports.Backup.Bucket = &failingList{Bucket: c.bucket}
+	c.run(30 * time.Minute)
+	l.wantFailing("objects_missing", "lifecycle rules")
+	c.run(35 * time.Minute)
+	l.wantFailing("", "")
+}

@@ -86,6 +86,7 @@ type shipRun struct {
 	shipAt, surveyAt        port.Instant
 	baseAt, etcdAt, pruneAt port.Instant // not before then
 	probeAt                 port.Instant
+	missingUntil            port.Instant // missing objects are reported at least until then
 	taskFailures
 }
 
@@ -203,14 +204,18 @@ func (s *shipper) survey(r *shipRun) {
 		if !r.surveyed && found.Tip.Index > s.machine.Shipping().Shipped {
 			r.unnoted = found.Tip.Index
 		}
-		// The uploads that follow repair the newest state, not the past. So the problem stays until
-		// the next survey, which is long enough for an alert.
+		// The uploads that follow repair the newest state, not the past. So the problem stays for
+		// a survey interval, long enough for an alert, even if the next survey comes early.
 		uploaded := r.Tip.Index
 		if !r.surveyed {
 			uploaded = s.machine.Shipping().Shipped
 		}
-		if !r.report(s.core, taskIntact, checkIntact(found, uploaded)) {
+		if missing := checkIntact(found, uploaded); missing != nil {
+			r.report(s.core, taskIntact, missing)
 			r.baseAt = s.now()
+			r.missingUntil = s.now().Add(s.config.Limits.SurveyInterval)
+		} else if s.now() >= r.missingUntil {
+			r.report(s.core, taskIntact, nil)
 		}
 		r.take(s.core, found)
 		r.probeAt = s.now().Add(s.bases.probeInterval())

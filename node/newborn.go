@@ -158,10 +158,12 @@ func (n *newborn) hear(from port.MemberID, payload []byte) error {
 
 // refuse ends a member whose data was lost.
 func (n *newborn) refuse(by port.MemberID) {
-	n.halt(fmt.Errorf("member %x %w: its disk is empty, but member %x knows it as a member of cluster %x that has taken part. Its data is elsewhere, or lost, and "+
-		"without it this member could go back on what it has promised to the others. Put its data directory back (mount the disk, look at --data-dir and "+
-		"--wal-dir) and start it again. Where the data is lost, start it with --repair-from-peers, or let a new member take its place by hand: `detcdctl member remove %x`, then `detcdctl member add NAME --learner "+
-		"--peer-urls=URL`, start it with an empty data directory and --initial-cluster-state=existing, and `detcdctl member promote ID` "+
+	n.halt(fmt.Errorf("member %x %w: its data directory is empty, but member %x knows it as an "+
+		"existing member of cluster %x. Put its data directory back (check the mount, --data-dir "+
+		"and --wal-dir) and restart it. If the data is lost, start it with --repair-from-peers, "+
+		"or replace it manually: `detcdctl member remove %x`, then `detcdctl member add NAME "+
+		"--learner --peer-urls=URL`, start it with an empty data directory and "+
+		"--initial-cluster-state=existing, and `detcdctl member promote ID` "+
 		"(see docs/disaster-recovery.md#replace-a-member)",
 		uint64(n.config.ID), ErrBootstrapped, uint64(by), n.config.ClusterID, uint64(n.config.ID)))
 }

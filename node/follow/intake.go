@@ -94,7 +94,7 @@ func (l *Leader) watch(endpoint string, head int64, done func(error)) {
 	version := l.statuses[endpoint].GetVersion()
 	if l.compacted == from+1 && dropsDeletions(version) && f.Phase != statemachine.Copying {
 		done(errApart(fmt.Sprintf("the source has compacted to revision %d, which the shadow "+
-			"lacks, and of which etcd %s keeps no deletions", l.compacted, version)))
+			"lacks, and etcd %s drops that revision's deletions", l.compacted, version)))
 		return
 	}
 	// The watch repeats a revision if it can. Some etcds lack deletions at the compacted one.
@@ -238,8 +238,8 @@ func (p *passage) checkRepeated() error {
 }
 
 func errRestored(revision int64) error {
-	return errApart(fmt.Sprintf("the source's revision %d is another one than the shadow has got "+
-		"from it: it was restored", revision))
+	return errApart(fmt.Sprintf("the source no longer matches the shadow at revision %d: "+
+		"it was restored", revision))
 }
 
 var markRecopy = mark.Rare("the source compacts past a copy, and another snapshot is taken")
@@ -260,6 +260,6 @@ func (p *passage) canceled(r *pb.WatchResponse) error {
 		p.recopy = true
 		return errNotYet
 	}
-	return errApart(fmt.Sprintf("the source has compacted to revision %d, and the shadow has come to "+
-		"%d only", to, p.after))
+	return errApart(fmt.Sprintf("the source has compacted to revision %d, but the shadow is only "+
+		"at %d", to, p.after))
 }

@@ -28,14 +28,14 @@ func CheckHead(h *pb.ResponseHeader, f *statemachine.Following, had int64) error
 	if err := checkCluster(h, f); err != nil || h.GetRevision() >= had {
 		return err
 	}
-	return errApart(fmt.Sprintf("the source has revision %d, and has had %d before: it was restored, "+
+	return errApart(fmt.Sprintf("the source's revision fell to %d from %d: it was restored, "+
 		"or has lost data", h.GetRevision(), had))
 }
 
 func checkCluster(h *pb.ResponseHeader, f *statemachine.Following) error {
 	if known := f.Source.ClusterID; known != 0 && h.GetClusterId() != known {
 		return errApart(fmt.Sprintf("the source is the cluster %x, and %x has answered: it was "+
-			"restored, or an endpoint leads elsewhere", known, h.GetClusterId()))
+			"restored, or an endpoint points to another cluster", known, h.GetClusterId()))
 	}
 	return nil
 }

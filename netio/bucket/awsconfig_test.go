@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -270,6 +271,9 @@ func TestS3_EndpointsAndRegions(t *testing.T) {
 // Presigning shows the host without sending a request.
 func TestS3_AmazonHosts(t *testing.T) {
 	const plain, dual = "s3.eu-west-3.amazonaws.com", "s3.dualstack.eu-west-3.amazonaws.com"
+	const ipv6 = "# on a host with IPv6\n"
+	original := interfaceAddrs
+	t.Cleanup(func() { interfaceAddrs = original })
 	for profile, want := range map[string]string{
 		"":                                     plain,
 		"endpoint_url = https://" + plain:      plain,
@@ -279,7 +283,17 @@ func TestS3_AmazonHosts(t *testing.T) {
 		"use_fips_endpoint = true":             "s3-fips.eu-west-3.amazonaws.com",
 
 		"endpoint_url = http://s3.test\nignore_configured_endpoint_urls = true": plain,
+
+		ipv6:                                    dual,
+		ipv6 + "use_dualstack_endpoint = false": plain,
 	} {
+		interfaceAddrs = func() ([]net.Addr, error) {
+			ip := "fe80::1"
+			if strings.HasPrefix(profile, ipv6) {
+				ip = "2001:db8::1"
+			}
+			return []net.Addr{&net.IPNet{IP: net.ParseIP(ip)}}, nil
+		}
 		serveKey(t, "")
 		useProfile(t, "[default]\nregion = eu-west-3\n"+fileKeys+profile)
 		buckettest.Setenv(t, "AWS_REGION=", "AWS_ENDPOINT_URL=")

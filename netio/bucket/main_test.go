@@ -22,6 +22,7 @@ func TestMain(m *testing.M) {
 			os.Unsetenv(name)
 		}
 	}
+	interfaceAddrs = func() ([]net.Addr, error) { return nil, nil }
 	dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		own := mock.Load()
 		if own == nil || address != *own && !strings.HasSuffix(address, ".test:80") {

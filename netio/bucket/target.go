@@ -56,7 +56,8 @@ func newTarget(ctx context.Context, at location, c awsConfig) (*target, error) {
 	case t.custom != nil:
 		t.dualStack = strings.Contains(t.custom.Host, ".dualstack.")
 	case dual == aws.DualStackEndpointStateUnset:
-		t.dualStack = strings.EqualFold(c.s3Setting("use_dualstack_endpoint"), "true")
+		setting := c.s3Setting("use_dualstack_endpoint")
+		t.dualStack = strings.EqualFold(setting, "true") || setting == "" && hasIPv6()
 	default:
 		t.dualStack = dual == aws.DualStackEndpointStateEnabled
 	}

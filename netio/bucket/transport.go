@@ -9,11 +9,25 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"slices"
 	"time"
 )
 
 // dial opens the connections to S3, STS and SSO. Tests replace it, to reach only their mocks.
 var dial = (&net.Dialer{Timeout: defaultPatience}).DialContext
+
+// interfaceAddrs is replaced in tests.
+var interfaceAddrs = net.InterfaceAddrs
+
+// hasIPv6 reports whether the host may need Amazon's dual-stack endpoints. Other hosts default to
+// the IPv4 endpoints, which also work behind VPC interface endpoints.
+func hasIPv6() bool {
+	addrs, err := interfaceAddrs()
+	return err != nil || slices.ContainsFunc(addrs, func(addr net.Addr) bool {
+		n, ok := addr.(*net.IPNet)
+		return ok && n.IP.To4() == nil && n.IP.IsGlobalUnicast()
+	})
+}
 
 // newTransport uses HTTP/1 only, where a request that times out takes its connection with it.
 func newTransport(roots *x509.CertPool) *http.Transport {

@@ -33,10 +33,12 @@ func Explain(r Result, create func(name string) (path string, file io.WriteClose
 			fmt.Fprintf(&b, "the operations around the error are drawn in %s\n", path)
 		}
 	}
-	fmt.Fprintf(&b, "replay it with: %s\n  -story=FILE tells all of it, -trace=FILE has a line for each event\n", r.Replay())
+	fmt.Fprintf(&b, "replay it with: %s\n", r.Replay())
+	b.WriteString("  add -timeline for an overview, -story=FILE for the full log, " +
+		"-trace=FILE for every event\n")
 	fmt.Fprintf(&b, "stop there in a debugger: %s\n", r.command("debug", fmt.Sprintf("-at=%d", r.Failure.Event)))
 	if r.Plan == nil {
-		fmt.Fprintf(&b, "make it small: %s\n", r.command("shrink", "-o=FILE"))
+		fmt.Fprintf(&b, "minimize it: %s\n", r.command("shrink", "-o=FILE"))
 	}
 	return b.String()
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/detcd/detcd/sim/counts"
 	"github.com/detcd/detcd/sim/explain"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/timeline"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/setup"
@@ -47,13 +48,15 @@ type Options struct {
 	StopAt uint64
 	// Noted has the run note its choices (Result.Noted).
 	Noted bool
+	// Timeline fills Result.Timeline. It does not change the run.
+	Timeline bool
 }
 
 // Result is what came of a run.
 type Result struct {
 	Seed        uint64
 	Fingerprint uint64
-	Members     int
+	Members     int    // all that ever belonged to the cluster, including added and removed ones
 	Mixed       bool   // as Options.Mixed
 	Without     string // as Options.Without
 	Simulated   time.Duration
@@ -66,6 +69,8 @@ type Result struct {
 	Failure *cluster.Failure
 	// Story is the window around the failure, of a run that tells a story.
 	Story string
+	// Timeline is the run on one screen: setup, main events, checks and verdict.
+	Timeline string `json:"-"`
 	// Plan is what the run has followed; nil: a seed has decided. Noted are its choices, if that
 	// was wanted: who follows them gets the same run again.
 	Plan, Noted *plan.Plan `json:"-"`
@@ -76,7 +81,8 @@ type Result struct {
 // run is one that a seed or a plan directs.
 type run struct {
 	*scenario.Run
-	mixed bool // Options.Mixed
+	mixed    bool               // Options.Mixed
+	timeline *timeline.Recorder // nil without Options.Timeline
 }
 
 // Simulate runs one seed.
@@ -93,7 +99,7 @@ func Simulate(o Options) Result {
 	if o.Trace != nil {
 		tracer = world.NewTracer(o.Trace)
 	}
-	r := &run{scenario.New(drawn, tracer, o.Story != nil || o.Trace != nil), o.Mixed}
+	r := &run{Run: scenario.New(drawn, tracer, o.Story != nil || o.Trace != nil), mixed: o.Mixed}
 	defer r.Close()
 	if r.Without, r.Clients.Plan = o.Without, o.Plan; o.Plan != nil {
 		r.Until = o.Plan.Until
@@ -104,6 +110,9 @@ func Simulate(o Options) Result {
 	var narrator *explain.Narrator
 	if r.Story.Telling {
 		narrator = explain.New(r.Clients)
+	}
+	if o.Timeline {
+		r.timeline = timeline.Record(r.Clients)
 	}
 	result := Result{Seed: drawn.Seed, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without}
 	mark.Begin()
@@ -121,6 +130,9 @@ func Simulate(o Options) Result {
 	result.Members, result.Ops, result.Failure = len(r.Seats), len(r.Clients.History), r.Failure
 	result.Simulated, result.Events = r.World.Now(), r.World.Count()
 	result.World, result.Counts = r.World.Counts, r.Counts
+	if o.Timeline {
+		result.Timeline = r.timeline.Report(result.Replay())
+	}
 	return result
 }
 
@@ -160,6 +172,9 @@ func (r *run) live() {
 	r.pass(actors())
 	r.Faults.Begin()
 	r.Advance(r.Setup.Trouble, nil)
+	if r.timeline != nil {
+		r.timeline.FaultsEnd()
+	}
 	r.Faults.Heal()
 	if slices.ContainsFunc(r.Seats, func(s *cluster.Seat) bool { return s.Absent && !s.Gone }) {
 		scenario.Recover(r.Run, "after the faults end, without those who stay down")

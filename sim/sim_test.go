@@ -2,6 +2,7 @@ package sim_test
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -18,6 +19,8 @@ var (
 	seedFlag  = flag.Uint64("seed", 0, "run this seed only, and print its line; with go test's -trace, write a line for each event to that file")
 	planFlag  = flag.String("plan", "", "run what the plan in this file tells, and print its line; a relative path begins in ./sim")
 	storyFlag = flag.String("story", "", "with -seed: write all that happens, for a person, to this file; a relative path begins in ./sim")
+
+	timelineFlag = flag.Bool("timeline", false, "with -seed or -plan: print an overview of the run")
 )
 
 // TestMain runs one seed and prints one line if -seed is given, else the tests.
@@ -25,7 +28,15 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "seed" })
+	if flag.NArg() > 0 {
+		fmt.Printf("unexpected argument %q; to run one seed, use -seed=N\n", flag.Arg(0))
+		os.Exit(2)
+	}
 	if !given && *planFlag == "" {
+		if *timelineFlag || *storyFlag != "" {
+			fmt.Println("-timeline and -story describe one run: add -seed=N or -plan=FILE")
+			os.Exit(2)
+		}
 		os.Exit(m.Run())
 	}
 	if err := runOne(*seedFlag, traceFile()); err != nil {
@@ -61,7 +72,7 @@ func printLine(line string) {
 }
 
 func runOne(seed uint64, trace string) error {
-	o := sim.Options{Seed: seed}
+	o := sim.Options{Seed: seed, Timeline: *timelineFlag}
 	var err error
 	if *planFlag != "" {
 		if o.Plan, err = sim.ReadPlanFile(*planFlag); err != nil {
@@ -82,8 +93,11 @@ func runOne(seed uint64, trace string) error {
 	}
 	r := sim.Simulate(o)
 	if r.Failure == nil {
-		printLine(r.Line())
+		printLine(r.Timeline + r.Line())
 		return nil
+	}
+	if r.Timeline != "" {
+		return errors.New(r.Timeline + r.Line())
 	}
 	fmt.Println(r.Line())
 	if o.Plan == nil && o.Trace == nil && o.Story == nil {
@@ -105,10 +119,10 @@ func shrunk(r sim.Result) sim.Result {
 		err = os.WriteFile(small.Path, []byte(small.String()), 0o644)
 	}
 	if err != nil {
-		fmt.Println("it is told as it came:", err)
+		fmt.Println("the failure could not be minimized:", err)
 		return r
 	}
-	fmt.Printf("made small, it is in %s: %s\n", small.Path, shrink.Size(small))
+	fmt.Printf("minimized plan saved to %s: %s\n", small.Path, shrink.Size(small))
 	return sim.Simulate(sim.Options{Plan: small})
 }
 

@@ -17,17 +17,17 @@ const delve = "github.com/go-delve/delve/cmd/dlv@v1.27.2"
 // called in the root of the tree.
 func inDebugger(args []string) error {
 	set := flag.NewFlagSet("detcd-sim debug", flag.ContinueOnError)
-	at := set.Uint64("at", 0, "the `step` to stop at: an event, by the number that -story and -trace give it")
+	at := set.Uint64("at", 0, "the `event` to stop at, as numbered by -story and -trace")
 	seed := set.Uint64("seed", 1, "debug the run of this `seed`")
-	plan := set.String("plan", "", "debug the run that the plan in this `file` tells")
+	plan := set.String("plan", "", "debug the plan in this `file`")
 	address := set.String("address", "", "debug the run at this `address` of the playground")
-	mixed := set.Bool("mixed", false, "as without debug")
-	without := set.String("without", "", "as without debug")
-	if err := set.Parse(args); err != nil {
-		return flag.ErrHelp
+	mixed := set.Bool("mixed", false, mixedHelp)
+	without := set.String("without", "", withoutHelp)
+	if err := parseFlags(set, args); err != nil {
+		return err
 	}
 	if *at == 0 {
-		return errors.New("which step? Name it with -at; -story=FILE has the number of each")
+		return errors.New("debug needs -at=N, the event to stop at; -story=FILE lists the numbers")
 	}
 	dir, err := os.MkdirTemp("", "detcd-debug-")
 	if err != nil {
@@ -55,7 +55,7 @@ func inDebugger(args []string) error {
 	if err := os.WriteFile(script, []byte(commands), 0o600); err != nil {
 		return err
 	}
-	fmt.Printf("It stops where step %d begins: `step` goes into the member that handles it.\n", *at)
+	fmt.Printf("Stopping at event %d. Type `step` to enter the member that handles it.\n", *at)
 	run = append([]string{"exec", "--init=" + script, program, "--"}, run...)
 	if dlv, err := exec.LookPath("dlv"); err == nil {
 		return attached(dlv, run...)

@@ -1,18 +1,5 @@
-// Command detcd-sim runs many seeds of the simulator on all cores, each batch of seeds in a process of its own, and adds up what they
-// reached.
-//
-//	detcd-sim                     1,000 seeds from 1 on
-//	detcd-sim -from=1 -seeds=50   these
-//	detcd-sim -seed=42             one seed, in this process; the line, and on failure the story
-//	detcd-sim -seed=42 -story=f    the same, with all that happened in the file f, for a person
-//	detcd-sim -seed=42 -trace=f    the same, with a line for each event in the file f
-//	detcd-sim diff A B            the first event in which two traces part
-//	detcd-sim plan -seed=42 -o f   what the seed decides, written down: a plan (see plan.Plan)
-//	detcd-sim -plan=f             the run that a plan tells
-//	detcd-sim debug -at=N -seed=42  stops in Delve where the run's N-th event begins; likewise with -plan
-//	detcd-sim shrink -seed=42 -o f the smallest plan that fails as the seed does; likewise with -plan
-//
-// It exits with 1 if any seed has failed, or if 3,000 seeds or more have missed a mark.
+// Command detcd-sim runs the deterministic simulator: one seed, or many in parallel processes. It
+// also minimizes and debugs failures. See "detcd-sim help".
 package main
 
 import (
@@ -27,7 +14,6 @@ import (
 	"runtime/pprof"
 	"time"
 
-	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/shrink"
 )
@@ -48,32 +34,11 @@ func main() {
 	}
 }
 
-type flags struct {
-	from, seeds uint64
-	procs       int
-	asJSON      bool
-	keepGoing   bool
-	limit       time.Duration
-	one         uint64
-	plan        string
-	plans       bool
-	shrink      time.Duration
-	at          uint64
-	trace       string
-	story       string
-	batch       bool
-	untold      bool
-	pictures    string
-	mixed       bool
-	without     string
-	marks       bool
-	rare        string
-	profile     string
-}
-
 func run(args []string, out io.Writer) error {
 	if len(args) > 0 {
 		switch args[0] {
+		case "help":
+			return help(args[1:], out)
 		case "diff":
 			return diff(args[1:], out)
 		case "plan":
@@ -85,40 +50,17 @@ func run(args []string, out io.Writer) error {
 		}
 	}
 	var f flags
-	set := flag.NewFlagSet("detcd-sim", flag.ContinueOnError)
-	set.Uint64Var(&f.from, "from", 1, "first `seed`")
-	set.Uint64Var(&f.seeds, "seeds", 1000, "`number` of seeds")
-	set.IntVar(&f.procs, "procs", runtime.NumCPU(), "`processes` at a time")
-	set.BoolVar(&f.asJSON, "json", false, "print the summary as JSON")
-	set.BoolVar(&f.keepGoing, "keep-going", false, "go on after a seed has failed")
-	set.Var(parse.DurationFlag(&f.limit, hungAfter), "limit",
-		"`time` that one seed may take before it counts as hung")
-	set.Uint64Var(&f.one, "seed", 0, "run this `seed` only, in this process")
-	set.StringVar(&f.plan, "plan", "", "run what the plan in this `file` tells, in this process")
-	set.BoolVar(&f.plans, "plans", false, "run plans from the standard input for a detcd-sim that started this one")
-	set.Var(parse.DurationFlag(&f.shrink, 30*time.Second), "shrink",
-		"with -seed: `time` to make a failure small before it is told; 0: it is told as it came")
-	set.Uint64Var(&f.at, "at", 0, "the `step` at which the debugger stops that detcd-sim debug has started")
-	set.StringVar(&f.trace, "trace", "", "with -seed: write a line for each event to this `file`")
-	set.StringVar(&f.story, "story", "", "with -seed: write all that happens, for a person, to this `file`")
-	set.StringVar(&f.pictures, "pictures", os.TempDir(), "`directory` for pictures of histories that are wrong, and for plans of failures")
-	set.BoolVar(&f.batch, "batch", false, "run seeds in this process and print results for a detcd-sim that started it")
-	set.BoolVar(&f.untold, "untold", false, "with -batch: do not explain failures")
-	set.BoolVar(&f.mixed, "mixed", false, "begin each run of several members with two builds, of which the older reads one format version less")
-	set.StringVar(&f.without, "without", "", "do not hold this `promise`, to see whether another one notices the same")
-	set.BoolVar(&f.marks, "marks", false, "list all marks, not only those that few seeds have reached")
-	set.StringVar(&f.rare, "rare", "", "write the seeds that have reached rare marks to this `file`, each with the command that runs it again")
-	set.StringVar(&f.profile, "profile", "", "with -batch: write a profile of the processor's time to this `file` (make sim-profile)")
-	if err := set.Parse(args); err != nil {
-		return flag.ErrHelp
+	set := f.define()
+	if err := parseFlags(set, args); err != nil {
+		return err
 	}
 	given := false
 	set.Visit(func(g *flag.Flag) { given = given || g.Name == "seed" })
 	switch {
 	case given || f.plan != "":
 		return runOne(f, out)
-	case f.trace != "" || f.story != "":
-		return errors.New("-trace and -story tell of one run: name it with -seed")
+	case f.trace != "" || f.story != "" || f.timeline:
+		return errors.New("-timeline, -story and -trace describe one run: add -seed=N or -plan=FILE")
 	case f.plans:
 		return runPlans(f, os.Stdin, out)
 	case f.batch:
@@ -129,7 +71,8 @@ func run(args []string, out io.Writer) error {
 
 // runOne runs one seed here.
 func runOne(f flags, out io.Writer) error {
-	o := sim.Options{Seed: f.one, Mixed: f.mixed, Without: f.without, StopAt: f.at}
+	o := sim.Options{Seed: f.one, Mixed: f.mixed, Without: f.without, StopAt: f.at,
+		Timeline: f.timeline}
 	if f.plan != "" {
 		var err error
 		if o.Plan, err = sim.ReadPlanFile(f.plan); err != nil {
@@ -151,9 +94,12 @@ func runOne(f flags, out io.Writer) error {
 		*to.out = file
 	}
 	r := sim.Simulate(o)
-	fmt.Fprintln(out, r.Line())
+	fmt.Fprintln(out, r.Timeline+r.Line())
 	if r.Failure == nil {
 		return nil
+	}
+	if r.Timeline != "" {
+		return errFailed // it names the command for the full report
 	}
 	if f.shrink > 0 && o.Plan == nil && o.Story == nil && o.Trace == nil && o.StopAt == 0 {
 		if err := tellSmall(o, f, out); err == nil {
@@ -166,7 +112,7 @@ func runOne(f flags, out io.Writer) error {
 
 // tellSmall tells a failure by the smallest plan that has it, too. There may be none.
 func tellSmall(o sim.Options, f flags, out io.Writer) error {
-	fmt.Fprintf(out, "making the failure small, for up to %v (-shrink=0 tells it as it came)\n", f.shrink)
+	fmt.Fprintf(out, "minimizing the failure for up to %v (-shrink=0 skips this)\n", f.shrink)
 	plan, _, err := makeSmall(o, f.procs, f.shrink)
 	if err == nil {
 		err = savePlan(plan, filepath.Join(f.pictures, fmt.Sprintf("detcd-seed-%d.plan", o.Seed)))
@@ -175,7 +121,7 @@ func tellSmall(o sim.Options, f flags, out io.Writer) error {
 		fmt.Fprintln(out, err)
 		return err
 	}
-	fmt.Fprintf(out, "made small, it is in %s: %s\n", plan.Path, shrink.Size(plan))
+	fmt.Fprintf(out, "minimized plan saved to %s: %s\n", plan.Path, shrink.Size(plan))
 	return tell(plan, sim.Options{Mixed: o.Mixed, Without: o.Without}, out)
 }
 
@@ -227,7 +173,7 @@ func runBatch(f flags, out io.Writer) error {
 
 func diff(args []string, out io.Writer) error {
 	if len(args) != 2 {
-		return errors.New("diff wants two files")
+		return errors.New("diff compares two files written by -trace: detcd-sim diff A B")
 	}
 	a, err := os.Open(args[0])
 	if err != nil {
@@ -247,7 +193,7 @@ func diff(args []string, out io.Writer) error {
 		fmt.Fprintln(out, "the traces are equal")
 		return nil
 	}
-	fmt.Fprintf(out, "the traces part in line %d\n%s\n%s\n", at, orEnd(lineA), orEnd(lineB))
+	fmt.Fprintf(out, "the traces first differ at event %d\n%s\n%s\n", at, orEnd(lineA), orEnd(lineB))
 	return errFailed
 }
 

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/detcd/detcd/sim"
@@ -26,6 +27,7 @@ func runMany(f flags, out io.Writer) error {
 		return err
 	}
 	m := &many{flags: f, self: self, out: out, next: f.from}
+	m.progress = startProgress(f)
 	start := time.Now()
 	var wg sync.WaitGroup
 	for range max(1, f.procs) {
@@ -33,22 +35,27 @@ func runMany(f flags, out io.Writer) error {
 	}
 	wg.Wait()
 	m.sum.Seconds = time.Since(start).Seconds()
+	m.progress.clear()
+	missed := m.missedMarks()
+	for _, mark := range missed {
+		fmt.Fprintf(os.Stderr, "no seed reached this coverage mark (%s): %s\n",
+			mark.Where, mark.Name)
+	}
 	if err := errors.Join(m.summary(), m.keepRare()); err != nil {
 		return err
 	}
-	if m.err != nil {
-		return m.err
-	}
-	if m.sum.Totals.Failed > 0 || m.sum.Hung > 0 {
+	if len(m.failed) > 0 || len(missed) > 0 {
 		return errFailed
 	}
-	if f.seeds >= sim.ManySeeds && !f.mixed {
-		for _, missing := range m.sum.Totals.Marks.Missing(true) {
-			err = errors.Join(err, fmt.Errorf("no seed has reached this mark (%s): %s. "+
-				"See \"What the seeds reach\" in sim/DESIGN.md", missing.Where, missing.Name))
-		}
+	return nil
+}
+
+// missedMarks returns the coverage marks that so many passing seeds should have reached.
+func (m *many) missedMarks() sim.Marks {
+	if m.flags.seeds < sim.ManySeeds || m.flags.mixed || len(m.failed) > 0 {
+		return nil
 	}
-	return err
+	return m.sum.Totals.Marks.Missing(true)
 }
 
 // summary is what all seeds came to, as -json prints it.
@@ -69,11 +76,12 @@ type many struct {
 	self  string
 	out   io.Writer
 
-	mu   sync.Mutex
-	next uint64
-	stop bool
-	err  error
-	sum  summary
+	mu       sync.Mutex
+	next     uint64
+	stop     bool
+	failed   []uint64 // seeds, including those without a result
+	progress *progress
+	sum      summary
 	// Of the seeds with three members; of those whose calls go as bytes, and of the others.
 	three, asBytes, direct speed
 }
@@ -134,9 +142,9 @@ func (m *many) batch(from, n uint64) (done uint64, err error) {
 	if err := cmd.Start(); err != nil {
 		return 0, err
 	}
-	var hung bool
+	var hung atomic.Bool
 	watchdog := time.AfterFunc(m.flags.limit, func() {
-		hung = true
+		hung.Store(true)
 		_ = cmd.Process.Kill() // it may have ended just now
 	})
 	dec := json.NewDecoder(bufio.NewReader(pipe))
@@ -158,7 +166,7 @@ func (m *many) batch(from, n uint64) (done uint64, err error) {
 		return done, cmd.Wait()
 	}
 	waited := cmd.Wait()
-	if hung {
+	if hung.Load() {
 		return done, fmt.Errorf("took more than %v", m.flags.limit)
 	}
 	return done, errors.Join(err, waited)
@@ -179,9 +187,9 @@ func (m *many) take(r report) {
 		m.direct.add(&r)
 	}
 	if r.Result.Failure != nil {
-		fmt.Fprintf(os.Stderr, "%s\n%s\n", r.Line, r.Story)
-		m.stop = m.stop || !m.flags.keepGoing
+		m.fail(r.Result.Seed, r.Line+"\n"+r.Story)
 	}
+	m.progress.advance(len(m.failed))
 }
 
 // lost notes a seed of which there is no report.
@@ -189,8 +197,17 @@ func (m *many) lost(seed uint64, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := sim.Result{Seed: seed, Mixed: m.flags.mixed}
-	fmt.Fprintf(os.Stderr, "seed=%d result=FAILED: its process gave no result: %v\nreplay it with: %s\n", seed, err, r.Replay())
+	m.fail(seed, fmt.Sprintf("seed=%d result=FAILED: its process gave no result: %v\n"+
+		"replay it with: %s", seed, err, r.Replay()))
 	m.sum.Hung++
+	m.progress.advance(len(m.failed))
+}
+
+// fail prints the report of a failed seed. The caller holds mu.
+func (m *many) fail(seed uint64, report string) {
+	m.progress.clear()
+	fmt.Fprintln(os.Stderr, report)
+	m.failed = append(m.failed, seed)
 	m.stop = m.stop || !m.flags.keepGoing
 }
 
@@ -206,59 +223,7 @@ func (m *many) summary() error {
 		enc.SetIndent("", "  ")
 		return enc.Encode(s)
 	}
-	t, w, c := &s.Totals, &s.Totals.World, &s.Totals.Counts
-	_, err := fmt.Fprintf(m.out, `seeds        %d ok, %d failed, %d without a result
-seeds with   crashes %d, partitions %d, torn writes %d, snapshots installed %d, full disks %d
-faults       %d crashes (%d with loss of power, %d in the middle of disk work), %d partitions, %d pauses, %d graceful stops
-struck       %v
-damage       %d starts refused for it (%d where power went while at rest), %d in spite of it with nothing lost
-disks        %d torn writes, %d lost writes, %d names undone, %d times full, %d failed syncs, %d members stopped by them
-defects      %d bits flipped on disks, %d sectors could not be read, %d writes missed their place; running members met them %d times, %d starts refused for them
-scrubs       %d files found damaged and mended by running members, %d times in calm, on the disks of a minority; %d members whose state went wrong found out
-network      %d messages: %d lost, %d blocked, %d repeated, %d with flipped bits, %d long after or to another member
-members      %d changes of leader, %d snapshots installed, %d batches twice in the log, %d compactions carried out
-membership   changed in %d seeds: %d changes acknowledged, %d members added, %d removed; %d leaders died within one
-what if      %d copies of a member's disks were started, and %d of a cluster without one member
-empty disks  %d members started late; %d lost their disks: %d times one was refused, %d began anew as nobody knew them
-two builds   %d members upgraded, %d stepped back, %d of them after their cluster had gone on
-repairs      %d members with damaged data were replaced
-last ones    %d clusters went on from one member, as all others were lost
-floods       %d clients asked for more than a member could do
-catching up  %d snapshots and %d times old entries of the log sent; %d members away under load, %d of them level by a snapshot
-requests     %d: %d answered, %d refused, %d unknown; porcupine judged %d, could not decide %d
-bytes        %d calls went as bytes; %d of them lost their connection
-services     %d watch events told, %d watches overtaken by compactions; %d renewals of leases, %d locks, %d elections won, %d backups taken and restored
-users        allowed/refused: %v
-marks        %sevents       %d
-speed        %d simulated seconds in %.1f CPU seconds, %.1f s of wall clock
-             %.0f simulated seconds per CPU second, %.0f with 3 members
-             %.0f where calls go as bytes, %.0f where they do not
-`,
-		t.Runs-t.Failed, t.Failed, s.Hung,
-		t.WithCrashes, t.WithPartitions, t.WithTornWrites, t.WithInstalled, t.WithFull,
-		w.Crashes, w.PowerLosses, w.CrashedInDiskWork, c.Partitions, w.Pauses, c.Stops,
-		c.Struck,
-		c.Damaged, c.AtRest, c.Stood,
-		w.TornWrites, w.LostWrites, w.UndoneNames, w.DiskFull, w.FailedSyncs, c.Failed,
-		c.Rotten, c.Unreadable, w.Misdirected, w.DefectsMet, c.DefectsRefused, c.Scrubbed, c.Scrubs, c.Twisted,
-		w.Messages, w.Lost, w.Blocked, w.Repeated, w.Garbled, w.Strays,
-		c.Leaders, c.Installed, c.Duplicates, c.Removals,
-		t.WithChanges, c.Changes, c.Added, c.Removed, c.MidChanges,
-		c.WhatIfs, c.WhatIfElections,
-		c.Late, c.Wiped, c.Barred, c.LetIn,
-		c.Upgraded, c.SteppedBack, c.TooOld,
-		c.Repaired,
-		c.LastOnes,
-		c.Floods,
-		c.SnapshotsSent, c.LogsSent, c.Lags, c.LagSnapshots,
-		t.Ops, c.Answered, c.Refused, c.Unknown, c.Judged, c.Undecided,
-		c.Posts, c.PostsLost,
-		c.Told, c.Overtaken, c.Renewed, c.Locked, c.Elected, c.Backups,
-		c.Access,
-		t.Marks.Table(m.flags.marks),
-		t.Events,
-		t.SimulatedSeconds, s.CPU.Seconds(), s.Seconds, s.PerCPUSecond, s.PerCPUSecondOfThree,
-		s.PerCPUSecondAsBytes, s.PerCPUSecondDirect)
+	_, err := io.WriteString(m.out, s.text(m.flags.marks)+m.verdict())
 	return err
 }
 

@@ -30,15 +30,15 @@ func shrinkCommand(args []string, out io.Writer) error {
 	var o sim.Options
 	set.Uint64Var(&o.Seed, "seed", 0, "shrink the failure of this `seed`")
 	path := set.String("plan", "", "shrink the failure of the plan in this `file`")
-	to := set.String("o", "", "write the plan that is left to this `file` (default: print it)")
-	procs := set.Int("procs", runtime.NumCPU(), "`processes` at a time")
+	to := set.String("o", "", "write the minimized plan to this `file` (default: print it)")
+	procs := set.Int("procs", runtime.NumCPU(), procsHelp)
 	var within time.Duration
 	set.Var(parse.DurationFlag(&within, time.Minute), "within",
-		"`time` after which it stops with what it has")
-	set.BoolVar(&o.Mixed, "mixed", false, "as without shrink")
-	set.StringVar(&o.Without, "without", "", "as without shrink")
-	if err := set.Parse(args); err != nil {
-		return flag.ErrHelp
+		"`time` limit; the smallest plan so far is kept")
+	set.BoolVar(&o.Mixed, "mixed", false, mixedHelp)
+	set.StringVar(&o.Without, "without", "", withoutHelp)
+	if err := parseFlags(set, args); err != nil {
+		return err
 	}
 	if *path != "" {
 		var err error
@@ -106,10 +106,10 @@ func tell(plan *plan.Plan, o sim.Options, out io.Writer) error {
 func writePlan(args []string, out io.Writer) error {
 	set := flag.NewFlagSet("detcd-sim plan", flag.ContinueOnError)
 	o := sim.Options{Noted: true}
-	set.Uint64Var(&o.Seed, "seed", 1, "write down what this `seed` decides")
-	to := set.String("o", "", "the plan's `file` (default: print it)")
-	if err := set.Parse(args); err != nil {
-		return flag.ErrHelp
+	set.Uint64Var(&o.Seed, "seed", 1, "write the plan of this `seed`")
+	to := set.String("o", "", "output `file` (default: print it)")
+	if err := parseFlags(set, args); err != nil {
+		return err
 	}
 	r := sim.Simulate(o)
 	r.Noted.Title = r.Line()

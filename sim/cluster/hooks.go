@@ -11,6 +11,8 @@ import (
 type Hooks struct {
 	// Stepped follows each event.
 	Stepped hook[func()]
+	// Recovered follows each liveness check that passes: the members serve, and their states match.
+	Recovered hook[func()]
 
 	// Seated is told of each new seat, and Removed of each member that belongs to the cluster no
 	// more. Reconfigured follows each change of the members, as each member applies it.

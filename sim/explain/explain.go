@@ -5,6 +5,7 @@ package explain
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/node/port"
@@ -56,6 +57,11 @@ func (r *Narrator) Account() string {
 	b.WriteString("what happened:\n")
 	w.tellLines(&b)
 	return b.String()
+}
+
+// FailedAt returns when a failed run went wrong. History checks notice that only at the end.
+func FailedAt(c *client.Clients) time.Duration {
+	return (&Narrator{Clients: c}).windowOf(c.Failure).end
 }
 
 // tellWaiting says who waits for what, where a run could not go on.

@@ -15,7 +15,8 @@ func troublesBucket(r *Injector, f *strike) bool {
 	if r.Bucket == nil || r.Bucket.Trouble != (world.BucketTrouble{}) {
 		return false
 	}
-	r.Story.Say("the bucket has trouble for %v: %+v", d, t)
+	r.Story.Highlight("the backup bucket is unreliable for %v", d)
+	r.Story.Say("bucket faults: %+v", t)
 	r.Bucket.Trouble = t
 	r.After(d, func() { mendBucket(r) })
 	return true

@@ -11,7 +11,7 @@ func crashes(r *Injector, f *strike) bool {
 		return false
 	}
 	crash := func() {
-		r.Story.Say("%s crashes (power lost: %v)", s.Name, power)
+		r.Story.Highlight("%s %s", s.Name, dies(power))
 		s.Crash(power)
 		s.StartSoon()
 	}
@@ -47,11 +47,19 @@ func blackouts(r *Injector, f *strike) bool {
 		}
 		r.After(after, func() {
 			if s.Host.Up() {
-				r.Story.Say("%s goes down in a blackout (power lost: %v)", s.Name, power)
+				r.Story.Highlight("correlated failure: %s %s", s.Name, dies(power))
 				s.Crash(power)
 				s.StartSoon()
 			}
 		})
 	}
 	return true
+}
+
+// dies is the verb for a crash. Only a power loss affects unsynced writes.
+func dies(power bool) string {
+	if power {
+		return "loses power"
+	}
+	return "is killed"
 }

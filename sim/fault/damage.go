@@ -48,7 +48,7 @@ func harmSoon(s *cluster.Seat, h *Harm, power bool) {
 	// A member that wrote a moment ago and loses power may not notice the damage (see package wal). So only its process ends.
 	h.power = power && h.rested
 	h.Owed = LogSummary(s, s.Host.Disk("wal").Durable())
-	s.Cluster.Story.Say("%s crashes (power lost: %v, at rest: %v), and what it will find is damaged", s.Name, h.power, h.rested)
+	s.Cluster.Story.Highlight("%s %s, and %s", s.Name, dies(h.power), harmTexts[h.Kind])
 	DisksOf(s).Harm = h
 	s.Crash(h.power)
 	s.StartSoon()
@@ -69,6 +69,19 @@ const (
 	FlipBeside                 // a bit of a file beside the log
 	BesideGone                 // no file is there beside the log
 )
+
+var harmTexts = [...]string{
+	FlipLast:   "a bit flips in its last WAL write",
+	FlipAny:    "a bit flips in its WAL",
+	CutShort:   "its WAL is truncated",
+	Zeroed:     "part of its WAL is zeroed",
+	Garbled:    "part of its WAL is overwritten",
+	LogGone:    "its WAL is deleted",
+	logOthers:  "gets another member's WAL",
+	LogOlder:   "its WAL reverts to an old copy",
+	FlipBeside: "a bit flips in its snapshot directory",
+	BesideGone: "its snapshot directory is emptied",
+}
 
 // Harm is damage that a member is to find.
 type Harm struct {

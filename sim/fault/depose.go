@@ -14,12 +14,12 @@ func deposals(r *Injector, f *strike) bool {
 	case l == nil:
 		return false
 	case still:
-		r.Story.Say("%s, who leads, is held still for %v", l.Name, d)
+		r.Story.Highlight("leader %s is paused for %v", l.Name, d)
 		l.Host.Pause()
 		epoch := l.Host.Epoch()
 		r.After(d, func() { l.Resume(epoch) })
 	default:
-		r.Story.Say("%s, who leads, crashes", l.Name)
+		r.Story.Highlight("leader %s is killed", l.Name)
 		l.Crash(false)
 		l.StartSoon()
 	}

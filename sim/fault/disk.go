@@ -21,7 +21,7 @@ func excused(s *cluster.Seat, err error) bool {
 func slowDisks(r *Injector, f *strike) bool {
 	s := f.anybody("who")
 	percent, d := int(f.between("percent", 500, 30_000)), f.duration()
-	r.Story.Say("the disk of %s is %d times slower for %v", s.Name, percent/100, d)
+	r.Story.Highlight("%s's disk is %dx slower for %v", s.Name, percent/100, d)
 	s.Host.SetSlowness(percent)
 	r.After(d, func() { s.Host.SetSlowness(100) })
 	return true
@@ -45,13 +45,13 @@ func badDisks(r *Injector, f *strike) bool {
 	DisksOf(s).DiskFault = true
 	switch kind {
 	case 0:
-		r.Story.Say("a disk of %s has %d bytes left for %v", s.Name, spare, d)
+		r.Story.Highlight("%s's disk is full (%d bytes free) for %v", s.Name, spare, d)
 		disk.Fill(spare)
 	case 1:
-		r.Story.Say("a disk of %s fails its next sync", s.Name)
+		r.Story.Highlight("%s's next fsync will fail", s.Name)
 		disk.FailSyncs(1)
 	case 2:
-		r.Story.Say("a disk of %s fails its next write", s.Name)
+		r.Story.Highlight("%s's next disk write will fail", s.Name)
 		disk.FailWrites(1)
 	}
 	r.After(d, func() { RepairDisks(s) })
@@ -66,7 +66,7 @@ func failsSync(r *Injector, f *strike) bool {
 		return false
 	}
 	DisksOf(s).DiskFault = true
-	r.Story.Say("the disk %s of %s fails its next sync of more than a sector", disk, s.Name)
+	r.Story.Highlight("%s's next large fsync will fail (%s disk)", s.Name, disk)
 	s.Host.Disk(disk).FailLargeSync()
 	r.After(d, func() { RepairDisks(s) })
 	return true
@@ -80,7 +80,7 @@ func crams(r *Injector, f *strike) bool {
 		return false
 	}
 	DisksOf(s).DiskFault = true
-	r.Story.Say("%s is killed, and the disk with its values has %d bytes left for %v", s.Name, spare, d)
+	r.Story.Highlight("%s is killed; its disk is full (%d bytes free) for %v", s.Name, spare, d)
 	s.Crash(false)
 	s.Host.Disk("snap").Fill(spare)
 	s.StartSoon()

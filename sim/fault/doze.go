@@ -7,7 +7,7 @@ func dozes(r *Injector, f *strike) bool {
 	if s == nil || s.Host.Paused() {
 		return false
 	}
-	r.Story.Say("%s is suspended for %v, and its clock with it", s.Name, d)
+	r.Story.Highlight("%s is suspended for %v, with its clock stopped", s.Name, d)
 	s.Host.Doze()
 	epoch := s.Host.Epoch()
 	r.After(d, func() {

@@ -113,7 +113,7 @@ func (e *echoes) restart(s *cluster.Seat, down time.Duration, then func()) {
 	if e.Healed || !sound(s) {
 		return
 	}
-	e.Story.Say("%s crashes, and is asked as soon as it is back", s.Name)
+	e.Story.Highlight("%s is killed, to test stale responses after its restart", s.Name)
 	s.Crash(false)
 	s.StartAfter(down)
 	e.askSoon(s, e.World.Now()+down+2*e.Setup.ElectionTimeout(), then)

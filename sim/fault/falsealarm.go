@@ -14,6 +14,7 @@ func falseAlarms(r *Injector, f *strike) bool {
 		if l == nil || s == l || s.Process == nil || !all && !hit {
 			continue
 		}
+		r.Story.Highlight("%s wrongly suspects that the leader has exited", s.Name)
 		res := s.Process
 		s.Host.Do(after, world.Fault, func() { res.Gone(l.Peer.ID) })
 		struck = true

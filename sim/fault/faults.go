@@ -181,7 +181,7 @@ func (r *Injector) leaveOut() {
 	}
 	leave := func(s *cluster.Seat) {
 		if absent > 0 && !s.Absent {
-			r.Story.Say("%s stays down", s.Name)
+			r.Story.Highlight("%s stays down", s.Name)
 			absent--
 			s.Absent = true
 			s.Crash(false)

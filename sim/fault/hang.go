@@ -1,6 +1,10 @@
 package fault
 
-import "github.com/detcd/detcd/sim/cluster"
+import (
+	"cmp"
+
+	"github.com/detcd/detcd/sim/cluster"
+)
 
 // hangs stop one lane of a member for seconds, while all its others go on: a log that is not written
 // while snapshots come, or a value that is not read while entries do.
@@ -9,7 +13,7 @@ func hangs(r *Injector, f *strike) bool {
 	if s == nil || s.Host.Hangs() {
 		return false
 	}
-	r.Story.Say("the %s of %s hangs for %v", cluster.Lanes[lane], s.Name, d)
+	r.Story.Highlight("%s's %s I/O hangs for %v", s.Name, laneName(lane), d)
 	s.Host.Hang(lane)
 	life := s.Process
 	r.After(d, func() {
@@ -24,4 +28,15 @@ func endHangs(r *Injector) {
 	for _, s := range r.Seats {
 		s.Host.Unhang()
 	}
+}
+
+// laneName names the I/O that a worker queue does.
+func laneName(lane int) string {
+	name := cluster.Lanes[lane]
+	return cmp.Or(laneNames[name], name)
+}
+
+var laneNames = map[string]string{
+	"WALLane": "WAL", "SnapshotLane": "snapshot", "ReachLane": "WAL watermark",
+	"HistoryLane": "catch-up", "ScrubLane": "scrubber", "ValueLane": "value file",
 }

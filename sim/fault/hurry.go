@@ -31,13 +31,13 @@ var hastes = []struct {
 	what string
 	do   func(r *Injector, s *cluster.Seat, m *mess, chance *prng.Source) bool
 }{
-	{"is given another --wal-dir, or none", mistakeLog},
-	{"has its log moved", moveLog},
-	{"has nothing but member/ moved elsewhere", moveMember},
+	{"is restarted with the wrong --wal-dir", mistakeLog},
+	{"has its WAL moved", moveLog},
+	{"has only member/ moved elsewhere", moveMember},
 	{"has its data directory removed", removeData},
-	{"has notes removed, or cut short", spoilNotes},
-	{"gives way to stock etcd for a moment", tryEtcd},
-	{"is given --repair-from-peers for no reason, or that flag is dropped", toggleRepair},
+	{"has metadata files deleted or truncated", spoilNotes},
+	{"has etcd started on its data directory", tryEtcd},
+	{"has --repair-from-peers toggled", toggleRepair},
 }
 
 // newHurries gives some members a directory for their log.
@@ -62,7 +62,7 @@ func hurries(r *Injector, f *strike) bool {
 	}
 	s.Crash(power)
 	if m := (&mess{what: haste.what}); haste.do(r, s, m, chance) {
-		r.Story.Say("%s is stopped, and %s", s.Name, haste.what)
+		r.Story.Highlight("operator error: %s %s", s.Name, haste.what)
 		DisksOf(s).mess = m
 	}
 	s.StartSoon()

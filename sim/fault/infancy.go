@@ -38,7 +38,7 @@ func (i *infancy) turns(leader *cluster.Process, now node.Standing) {
 		if s := r.Seats[(first+n)%len(r.Seats)]; s != leader.Seat && len(i.few) < (len(r.Seats)-1)/2 {
 			i.few = append(i.few, s)
 			s.Isolate(true)
-			r.Story.Say("%s is cut off from the first leader", s.Name)
+			r.Story.Highlight("%s is partitioned from the first leader", s.Name)
 		}
 	}
 	r.After(i.chance.Duration(300*time.Millisecond, 3*time.Second), i.strike)
@@ -74,7 +74,7 @@ func (i *infancy) strike() {
 			r.Empty(s, true)
 			continue
 		}
-		r.Story.Say("%s is down for %v", s.Name, away)
+		r.Story.Highlight("%s is down for %v", s.Name, away)
 		s.Crash(false)
 		s.StartAfter(away)
 	}

@@ -19,7 +19,7 @@ func PickLate(r *Injector) {
 		s := r.Seats[(first+i)%len(r.Seats)]
 		DisksOf(s).late = wait
 		r.Counts.Late++
-		r.Story.Say("%s is to start %v late", s.Name, wait)
+		r.Story.Highlight("%s will start %v late", s.Name, wait)
 	}
 }
 

@@ -17,10 +17,15 @@ func limps(r *Injector, f *strike) bool {
 		return false
 	}
 	if disk {
-		r.Story.Say("the %s of %s is %d times slower for %v", cluster.Lanes[lane], s.Name, percent/100, d)
+		r.Story.Highlight("%s's %s I/O is %dx slower for %v",
+			s.Name, laneName(lane), percent/100, d)
 		s.Host.Limp(lane, percent)
 	} else {
-		r.Story.Say("messages from %s to %s are %v late for %v (class %d only: %v)", s.Name, to.Name, late, d, class, one)
+		r.Story.Highlight("%s messages from %s to %s are delayed by %v for %v",
+			allOrSome(!one), s.Name, to.Name, late, d)
+		if one {
+			r.Story.Say("only messages of class %d are delayed", class)
+		}
 		for c := port.Urgent; c <= port.Bulk; c++ {
 			if c == class || !one {
 				r.World.Net().SetDrag(s.Host, to.Host, c, late)

@@ -103,7 +103,7 @@ func (a *lostAck) lose(s *cluster.Seat, after, away time.Duration, done func()) 
 		if s.Process != life || a.run.Healed {
 			return
 		}
-		a.run.Story.Say("%s loses its power", s.Name)
+		a.run.Story.Highlight("%s loses power just after an entry is acknowledged", s.Name)
 		s.Crash(true)
 		s.Host.SetSlowness(100)
 		s.StartAfter(away)

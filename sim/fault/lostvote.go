@@ -55,7 +55,7 @@ func loseVote(r *Injector, f *strike) *lostVote {
 	}
 	r.rigsVotes = true
 	r.On.RoleChanged.Add(v.turns)
-	r.Story.Say("all members crash; %s is to ask for votes first", l.Name)
+	r.Story.Highlight("all members crash; %s will campaign first", l.Name)
 	for _, s := range voters {
 		s.Crash(v.chance.Permille(300))
 	}
@@ -165,7 +165,7 @@ func (v *lostVote) crashSoon(res *cluster.Process, wait time.Duration) {
 		}
 		v.crashed = true
 		markVoteLost.Hit()
-		v.run.Story.Say("%s crashes, having asked for votes (power lost: %v)", v.seat.Name, power)
+		v.run.Story.Highlight("%s %s just after requesting votes", v.seat.Name, dies(power))
 		v.seat.Crash(power)
 		v.seat.Host.SetSlowness(100)
 		v.deafen(false)

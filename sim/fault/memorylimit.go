@@ -63,7 +63,7 @@ func (m *memoryLimits) strike(f *strike) bool {
 	if s == nil || m.low != nil {
 		return false
 	}
-	m.Story.Say("%s has too little memory for %v", s.Name, d)
+	m.Story.Highlight("%s is over its memory limit for %v", s.Name, d)
 	p := s.Process
 	m.tight = true
 	joined := !s.Unready() && (p.Published > 0 || !m.Setup.Publishing) // before that it does not look

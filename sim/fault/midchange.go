@@ -106,7 +106,7 @@ func (m *midChange) begin(from *cluster.Seat, msg *raftpb.Message) bool {
 			return
 		}
 		if r.midChange = nil; from.Process == leader {
-			r.Story.Say("%s dies within a change of the members", from.Name)
+			r.Story.Highlight("leader %s crashes during a membership change", from.Name)
 			r.Counts.MidChanges++
 			from.Crash(m.chance.Permille(500))
 			m.dead(from)

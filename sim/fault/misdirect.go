@@ -23,7 +23,7 @@ func misdirections(r *Injector, f *strike) bool {
 		if !mayDamage(s, file) {
 			continue
 		}
-		r.Story.Say("the next write of %s to %s* will miss its place", s.Name, file)
+		r.Story.Highlight("%s's next write to %s* will be lost or misdirected", s.Name, file)
 		s.Host.Disk(disk).Misdirect(file, elsewhere)
 		struck = true
 	}

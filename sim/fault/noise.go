@@ -4,7 +4,8 @@ package fault
 // message would break another promise.
 func noises(r *Injector, f *strike) bool {
 	permille, d, everywhere := 1+f.below("more", 100), f.duration(), f.yes("everywhere", 500)
-	r.Story.Say("bits flip in %d of 1,000 messages for %v (on all links: %v)", permille, d, everywhere)
+	r.Story.Highlight("bit flips in %.1f%% of messages on %s links for %v",
+		float64(permille)/10, allOrSome(everywhere), d)
 	for _, a := range r.Seats {
 		for _, b := range r.Seats {
 			if hit := f.yes(nameIf(!everywhere && a != b, "link."+a.Name+"."+b.Name), 300); a != b && (hit || everywhere) {

@@ -45,7 +45,7 @@ func oldCopies(r *Injector, f *strike) bool {
 	if !sound(s) {
 		return false
 	}
-	r.Story.Say("%s is stopped, and its disks are copied", s.Name)
+	r.Story.Highlight("%s is killed, and its disks are copied", s.Name)
 	s.Crash(false)
 	c := copyDisks(s)
 	s.StartSoon()
@@ -127,7 +127,8 @@ func putBack(r *Injector, c *oldCopy, chance *prng.Source) {
 	}
 	if at := fits(r, c.seat); at != nil {
 		s := c.seat
-		r.Story.Say("the disks of %s are an old copy now, what it did up to incarnation %d is forgotten", s.Name, at.lost)
+		r.Story.Highlight("%s's disks revert to an old copy; it had reached incarnation %d",
+			s.Name, at.lost)
 		markOldCopy.Hit()
 		newest := copyDisks(s)
 		for i, name := range cluster.DiskNames {

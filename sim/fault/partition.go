@@ -3,6 +3,7 @@ package fault
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/detcd/detcd/sim/cluster"
 )
@@ -54,6 +55,12 @@ func (r *partitioner) partitions(f *strike) bool {
 	for _, c := range cuts {
 		r.World.Net().Block(c.from.Host, c.to.Host)
 	}
+	if scattered {
+		r.Story.Highlight("partial partition for %v: %s cannot reach %s (links cut: %d)",
+			d, cuts[0].from.Name, cuts[0].to.Name, len(cuts))
+	} else {
+		r.highlight(side, oneWay, reversed, d)
+	}
 	if r.Story.Telling {
 		var names []string
 		for _, c := range cuts {
@@ -64,6 +71,28 @@ func (r *partitioner) partitions(f *strike) bool {
 	r.cuts = append(r.cuts, cuts)
 	r.After(d, func() { r.mendCuts(cuts) })
 	return true
+}
+
+// highlight describes a partition by its two sides, without members that have left the cluster.
+func (r *partitioner) highlight(side []bool, oneWay, reversed bool, d time.Duration) {
+	var from, to []string
+	for i, s := range r.Seats {
+		switch {
+		case s.Gone:
+		case side[i] != reversed:
+			from = append(from, s.Name)
+		default:
+			to = append(to, s.Name)
+		}
+	}
+	if len(from) == 0 || len(to) == 0 {
+		return
+	}
+	format := "partition for %v: %s | %s"
+	if oneWay {
+		format = "one-way partition for %v: %s cannot reach %s"
+	}
+	r.Story.Highlight(format, d, strings.Join(from, " "), strings.Join(to, " "))
 }
 
 // mendCuts ends a partition, unless that was done before.

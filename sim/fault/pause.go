@@ -12,7 +12,7 @@ func pauses(r *Injector, f *strike) bool {
 	if s == nil || s.Host.Paused() {
 		return false
 	}
-	r.Story.Say("%s is held still for %v", s.Name, d)
+	r.Story.Highlight("%s is paused for %v", s.Name, d)
 	s.Host.Pause()
 	epoch := s.Host.Epoch()
 	r.After(d, func() { s.Resume(epoch) })

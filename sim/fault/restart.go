@@ -17,7 +17,7 @@ func restarts(r *Injector, f *strike) bool {
 
 // Stop has a member end in good order, and calls then when it has.
 func (r *Injector) Stop(s *cluster.Seat, then func()) {
-	r.Story.Say("%s is asked to stop", s.Name)
+	r.Story.Highlight("%s shuts down gracefully", s.Name)
 	s.Stopping = true
 	r.Counts.Stops++
 	res := s.Process

@@ -19,7 +19,7 @@ func rots(r *Injector, f *strike) bool {
 		for range 1 + f.below("bits."+s.Name, 3) {
 			bit := byte(1) << f.rest().Intn(8)
 			if p, ok := pickPlace(s, f.rest()); ok && p.disk.Rot(p.file, p.off, bit) {
-				r.Story.Say("a bit flips on a disk of %s, at %d of %s", s.Name, p.off, p.file)
+				r.Story.Highlight("bit flip on %s's disk, at byte %d of %s", s.Name, p.off, p.file)
 				r.Counts.Rotten++
 				struck = true
 			}
@@ -31,7 +31,7 @@ func rots(r *Injector, f *strike) bool {
 // rotHistory cuts a follower off, and flips a bit in many of the entries that the others have in their logs by the time that it is back.
 func rotHistory(r *Injector, f *strike) {
 	away, d, often := f.anybody("away"), f.duration(), 50+f.below("often", 500)
-	r.Story.Say("%s is cut off for %v, and old entries rot on the others", away.Name, d)
+	r.Story.Highlight("%s is isolated for %v, while bits flip in the others' WALs", away.Name, d)
 	away.Isolate(true)
 	r.After(d, func() {
 		for _, s := range r.Seats {
@@ -74,8 +74,7 @@ func unreadables(r *Injector, f *strike) bool {
 	struck := false
 	for _, s := range f.afflicted() {
 		if p, ok := pickPlace(s, f.rest()); ok && p.disk.Spoil(p.file, p.off) {
-			r.Story.Say("a sector of a disk of %s can't be read any more, at %d of %s", s.Name, p.off,
-				p.file)
+			r.Story.Highlight("bad sector on %s's disk, at byte %d of %s", s.Name, p.off, p.file)
 			r.Counts.Unreadable++
 			struck = true
 		}

@@ -131,7 +131,8 @@ func (v *secondVote) crash() {
 			return
 		}
 		markVoterCrashed.Hit()
-		v.run.Story.Say("%s loses its power, having given its vote to %s", v.voter.Name, v.asks[0].Name)
+		v.run.Story.Highlight("%s loses power just after voting for %s",
+			v.voter.Name, v.asks[0].Name)
 		v.voter.Crash(true)
 		v.voter.Host.SetSlowness(100)
 		v.voter.StartPlanned = true

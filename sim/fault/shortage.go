@@ -32,7 +32,7 @@ func newShortages(r *Injector) actions {
 	r.clients.Gate.Memory = &scarceMemory{run: r, granted: map[int64]int{}}
 	end := func() { r.clients.MemoryShort = false }
 	return actions{mend: end, strike: func(f *strike) bool {
-		r.Story.Say("the members are short of memory")
+		r.Story.Highlight("all members are short of memory")
 		r.clients.MemoryShort = true
 		r.After(f.duration(), end)
 		return true

@@ -13,8 +13,10 @@ func storms(r *Injector, f *strike) bool {
 	foul.DelayMost = foul.DelayLeast + f.time("more", 0, 100*time.Millisecond)
 	d := f.duration()
 	everywhere := f.yes("everywhere", 500)
-	r.Story.Say("a storm of %v: lost %d, repeated %d, reordered %d, late %d permille, by up to %v",
-		d, foul.Loss, foul.Repeat, foul.Reorder, foul.Tail, foul.DelayTail)
+	r.Story.Highlight("%s links drop %d%% and duplicate %d%% of messages for %v",
+		allOrSome(everywhere), foul.Loss/10, foul.Repeat/10, d)
+	r.Story.Say("they reorder %d%%, and delay %d%% by up to %v",
+		foul.Reorder/10, foul.Tail/10, foul.DelayTail)
 	for _, a := range r.Seats {
 		for _, b := range r.Seats {
 			if hit := f.yes(nameIf(!everywhere && a != b, "link."+a.Name+"."+b.Name), 400); a != b && (hit || everywhere) {
@@ -23,8 +25,15 @@ func storms(r *Injector, f *strike) bool {
 		}
 	}
 	r.After(d, func() {
-		r.Story.Say("the storm is over")
+		r.Story.Say("the links are back to normal")
 		r.World.Net().SetWeather(r.Setup.Fair)
 	})
 	return true
+}
+
+func allOrSome(all bool) string {
+	if all {
+		return "all"
+	}
+	return "some"
 }

@@ -66,7 +66,8 @@ func newStrays(r *Injector) actions {
 	})
 	return actions{strike: func(f *strike) bool {
 		permille, most := 1+f.below("more", 200), f.duration()
-		r.Story.Say("%d of 1,000 messages come once more, up to %v later", permille, most)
+		r.Story.Highlight("%.1f%% of messages are replayed, up to %v later",
+			float64(permille)/10, most)
 		r.World.Net().Stray(permille, most, checksReceiver)
 		if chunks == nil {
 			chunks = &aimed{chance: r.World.Stream("aimed strays")}

@@ -37,7 +37,7 @@ func (r *secondFailure) failsTwice(f *strike) bool {
 	if l == nil || l.Host.Paused() {
 		return false
 	}
-	r.Story.Say("%s, who leads, fails, and so will its successor", l.Name)
+	r.Story.Highlight("leader %s fails, and so will its successor", l.Name)
 	l.Crash(power)
 	l.StartPlanned = true
 	chance := f.course("second failure")
@@ -76,7 +76,7 @@ func (r *secondFailure) awaitSuccessor(chance *prng.Source, former *cluster.Seat
 		fail := func(wait time.Duration) {
 			r.After(wait, func() {
 				if l.Process == res && !r.Healed {
-					r.Story.Say("%s, who leads since a moment ago, fails as well", l.Name)
+					r.Story.Highlight("new leader %s fails too", l.Name)
 					l.Crash(false)
 					l.StartSoon()
 				}

@@ -77,14 +77,14 @@ func upgradeAll(r *Injector) {
 func stepBack(r *Injector, s *cluster.Seat) {
 	r.Counts.SteppedBack++
 	s.Reads, *steppedBack(s) = r.checks.Older, true
-	r.Story.Say("%s steps back to the older build", s.Name)
+	r.Story.Highlight("%s is rolled back to the older build", s.Name)
 }
 
 // upgrade gives it the newer one.
 func upgrade(s *cluster.Seat) {
 	s.Cluster.Counts.Upgraded++
 	s.Reads, *steppedBack(s) = 0, false
-	s.Cluster.Story.Say("%s is upgraded", s.Name)
+	s.Cluster.Story.Highlight("%s is upgraded", s.Name)
 }
 
 // stepped says that a seat's build is an older one than it had before. Such a member may find that

@@ -43,7 +43,7 @@ func (r *upheaval) overthrow(f *strike, election time.Duration) {
 	if r.Healed || l == nil || l.Host.Paused() {
 		return
 	}
-	r.Story.Say("%s, who leads, is overthrown", l.Name)
+	r.Story.Highlight("leader %s is taken down amid lease requests", l.Name)
 	if f.rest().Permille(300) {
 		l.Crash(f.rest().Permille(300))
 		l.StartSoon()

@@ -28,13 +28,13 @@ func (r *usurper) usurpers(f *strike) bool {
 		// It may be elected before its own vote is durable.
 		slow := f.anybody("who")
 		percent, d := int(f.between("percent", 500, 5000)), f.time("slow-for", 2*time.Second, 8*time.Second)
-		r.Story.Say("the disk of %s is %d times slower for %v", slow.Name, percent/100, d)
+		r.Story.Highlight("%s's disk is %dx slower for %v", slow.Name, percent/100, d)
 		slow.Host.SetSlowness(percent)
 		r.After(d, func() { slow.Host.SetSlowness(100) })
 	}
 	if l := r.Leader(); l != nil && cutOff && len(r.Seats) > 1 {
 		d := f.time("cut-off-for", time.Second, 6*time.Second)
-		r.Story.Say("%s, who leads, is cut off for %v", l.Name, d)
+		r.Story.Highlight("leader %s is isolated for %v", l.Name, d)
 		r.Counts.Partitions++
 		l.Isolate(true)
 		r.After(d, func() {
@@ -53,7 +53,7 @@ func (r *usurper) usurpers(f *strike) bool {
 		}
 		r.After(wait, func() {
 			if s.Process == res && !r.Healed {
-				r.Story.Say("%s crashes, having just been elected (power lost: %v)", s.Name, power)
+				r.Story.Highlight("%s %s just after winning an election", s.Name, dies(power))
 				s.Crash(power)
 				s.StartSoon()
 			}

@@ -140,6 +140,7 @@ func turnsWays(r *Injector, f *strike) bool {
 		if back {
 			a, b = o, s
 		}
+		r.Story.Highlight("%s cannot dial %s for %v", a.Name, b.Name, d)
 		w.Turn(a, b, way)
 		r.After(d, func() {
 			if !r.Healed {
@@ -152,7 +153,8 @@ func turnsWays(r *Injector, f *strike) bool {
 
 // Crowd has strangers dial a member who say nothing.
 func (w *Ways) Crowd(s *cluster.Seat, strangers int, pause time.Duration) {
-	w.run.Story.Say("%d strangers dial %s, one each %v, and say nothing", strangers, s.Name, pause)
+	w.run.Story.Highlight("%d idle connections flood %s's peer port, one every %v",
+		strangers, s.Name, pause)
 	s.Host.Crowd(strangers, pause)
 }
 

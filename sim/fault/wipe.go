@@ -61,11 +61,11 @@ func wipes(r *Injector, f *strike) bool {
 	if alone {
 		return r.Wipe(s, power)
 	}
-	r.Story.Say("%s is cut off, and then %s is to lose its disks", laggard.Name, s.Name)
+	r.Story.Highlight("%s is isolated, before an attempt to wipe %s", laggard.Name, s.Name)
 	laggard.Isolate(true)
 	r.After(lag, func() {
 		if l := r.Leader(); l != nil && l != s && l != laggard && !r.Healed && r.Wipe(s, power) {
-			r.Story.Say("%s, who leads, is down for %v", l.Name, away)
+			r.Story.Highlight("leader %s is down for %v", l.Name, away)
 			l.Crash(power)
 			l.StartAfter(away)
 		}
@@ -126,7 +126,7 @@ func couldFoundAnew(r *Injector, s *cluster.Seat) bool {
 
 // Empty takes a seat's disks away, and starts the member again with empty ones.
 func (r *Injector) Empty(s *cluster.Seat, power bool) {
-	r.Story.Say("%s loses its disks", s.Name)
+	r.Story.Highlight("%s's disks are wiped", s.Name)
 	s.Crash(power)
 	r.loses(s, s.Host.Wipe())
 	s.StartSoon()

@@ -29,7 +29,7 @@ func Calm(r *Run) {
 	c.On, c.OpsMost, c.From, c.Within = true, len(r.Clients.History)+client.CalmOps, r.Now(), int64(client.CalmWithin)
 	r.Clients.Quiet = false
 	r.Clients.WidenWindows()
-	r.Story.Say("a calm time begins")
+	r.Story.Highlight("steady load: responses must meet their deadlines")
 	actor.JoinCalm(r.Actors)
 	stallsBriefly(r)
 	leaders := r.Counts.Leaders

@@ -21,7 +21,7 @@ func EmptiesBucket(r *Run) {
 	if !r.World.Stream("emptied bucket").Permille(400) {
 		return
 	}
-	r.Story.Say("the bucket is emptied, and rejects uploads")
+	r.Story.Highlight("the backup bucket is emptied, and rejects uploads")
 	saved := new(world.Bucket)
 	saved.Take(r.Bucket)
 	r.Bucket.Take(r.World.NewBucket())

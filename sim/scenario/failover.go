@@ -45,7 +45,7 @@ func Failover(r *Run) {
 			r.World.After(failoverHop, world.Client, write)
 		}
 	}
-	r.Story.Say("%s, who leads, is killed in a calm time", l.Name)
+	r.Story.Highlight("leader %s is killed: failover must beat the election timeout", l.Name)
 	r.Counts.Failovers++
 	l.Crash(false)
 	write()

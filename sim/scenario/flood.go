@@ -58,7 +58,7 @@ func Flood(r *Run) {
 	if to.Process == nil || to.Learner {
 		return
 	}
-	r.Story.Say("a client floods %s with puts of %d bytes", to.Name, size)
+	r.Story.Highlight("a client floods %s with puts of %d bytes", to.Name, size)
 	r.Counts.Floods++
 	f := Pour(r, to, floodWork, size)
 	r.Advance(r.World.Now()+floodLasts/4, nil) // until there is as much as may be

@@ -94,7 +94,7 @@ func (l *lag) course() {
 		// So long that the leader does not wait for it any more.
 		away += node.AwaitedTicks * r.Setup.Node.TickInterval * 11 / 10
 	}
-	r.Story.Say("%s is away for %v", f.Name, away)
+	r.Story.Highlight("follower %s misses %v of writes, and must catch up", f.Name, away)
 	comeBack := l.leave(how)
 	r.Advance(r.World.Now()+away, nil)
 	if r.Setup.Lag.Rotten {

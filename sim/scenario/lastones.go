@@ -38,7 +38,7 @@ func lastOnes(r *Run) {
 	if r.Failure != nil {
 		return
 	}
-	r.Story.Say("power is lost everywhere at once, and all members but one are lost for good")
+	r.Story.Highlight("quorum loss: all members but one are lost for good")
 	fault.MendValues(r.Cluster) // nobody could send what is damaged
 	for _, s := range r.Seats {
 		s.Crash(chance.Permille(700))

@@ -33,7 +33,7 @@ func LateRenewal(r *Run) {
 	if rec == nil || r.Counts.Leaders != leaders {
 		return
 	}
-	r.Story.Say("lease %x is renewed at %s, whose messages are lost for a moment", rec.ID, l.Name)
+	r.Story.Highlight("lease %x is renewed at %s just before it expires", rec.ID, l.Name)
 	lost := true
 	r.On.Sending.Add(func(m cluster.Message) bool { return lost && m.From.Seat == l })
 	asked := r.Now()

@@ -91,7 +91,7 @@ func loseValue(s *cluster.Seat, chance *prng.Source) *mvccpb.KeyValue {
 		if err != nil || now.Count != 1 || now.KeyValue(0).GetModRevision() != kv.ModRevision {
 			continue
 		}
-		s.Cluster.Story.Say("the value of %q is damaged on the disk of %s, and nobody else has it", kv.Key, s.Name)
+		s.Cluster.Story.Highlight("the only copy of %q is corrupted on %s's disk", kv.Key, s.Name)
 		s.ValuesDamaged = true
 		disk.Rot(values.Name(p.File), p.Offset+chance.Between(0, int64(p.Bytes)-1), 1<<chance.Intn(8))
 		return kv

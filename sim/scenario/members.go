@@ -94,7 +94,7 @@ func WithoutSome(r *Run) {
 	chance.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
 	for _, s := range r.Seats {
 		if absent := s.Learner && chance.Permille(500) || slices.Contains(voters[:down], s); absent && !s.Removed {
-			r.Story.Say("%s stays down", s.Name)
+			r.Story.Highlight("%s stays down", s.Name)
 			s.Absent = true
 			s.Crash(chance.Permille(300))
 		}

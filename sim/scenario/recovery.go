@@ -76,6 +76,11 @@ func Recover(r *Run, when string) {
 		return
 	}
 	compare(r, when)
+	if r.Failure == nil {
+		for _, f := range r.On.Recovered {
+			f()
+		}
+	}
 }
 
 // makeRoom ends the want of room on the disks. A leader without room for old entries sends a slow follower one snapshot after the other, for as long as clients write.
@@ -202,7 +207,7 @@ func compare(r *Run, when string) {
 
 // LosesPower has all members lose their power at once, and recover from nothing but what their disks hold.
 func LosesPower(r *Run) {
-	r.Story.Say("power is lost everywhere at once")
+	r.Story.Highlight("all members lose power at once")
 	for _, s := range r.Seats {
 		s.Crash(true)
 		s.StartSoon()

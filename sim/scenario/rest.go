@@ -52,7 +52,7 @@ func restsCramped(r *Run) {
 	for _, s := range r.Present() {
 		if s.Process != nil {
 			spare := chance.Between(0, 2*check.Stored(s.Process)+1)
-			r.Story.Say("the disk with the values of %s has %d bytes left", s.Name, spare)
+			r.Story.Highlight("%s must collect garbage with %d bytes of free space", s.Name, spare)
 			fault.DisksOf(s).DiskFault = true
 			s.Host.Disk("snap").Fill(spare)
 		}

@@ -101,6 +101,7 @@ func Salvage(r *Run) {
 		wrong("%v", err)
 		return
 	}
+	r.Story.Highlight("a corrupted copy of a WAL is salvaged offline")
 	r.Counts.Salvaged++
 	hash, known := r.Checks.States.At(left.Index)
 	switch {

@@ -24,7 +24,7 @@ func Scrub(r *Run) {
 	chance.Shuffle(len(present), func(i, j int) { present[i], present[j] = present[j], present[i] })
 	hurt := present[:max(1, (len(present)-1)/2)]
 	r.Advance(r.World.Now()+fault.RestAfter(r.Cluster), nil) // what the members have to say of their rest is written
-	r.Story.Say("the disks of a minority are damaged, while nothing else is wrong")
+	r.Story.Highlight("a minority's disks are corrupted: the scrubber must repair them")
 	r.Counts.Scrubs++
 	written, values := true, r.World.Stream("scrubs of values")
 	fault.MendValues(r.Cluster) // what is left of these from earlier on

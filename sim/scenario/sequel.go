@@ -263,6 +263,7 @@ func (q *sequel) live(first *Run) {
 	if !q.Advance(q.World.Now()+client.ServeWithin, joined) {
 		q.Failf("liveness", "a member does not get ready for clients within %v", client.ServeWithin)
 	}
+	first.Story.Highlight("disaster recovery: a successor cluster runs, with its own faults")
 	first.Counts.Sequels++
 	first.World.Note(world.Judged, 0, q.World.Fingerprint(), 0)
 	for _, l := range q.Story.Lines {

@@ -53,6 +53,7 @@ func LosesStretches(r *Run) {
 		return
 	}
 	present := r.Present()
+	r.Story.Highlight("value files are corrupted, truncated or deleted")
 	c.strike(present)
 	r.Advance(r.World.Now()+c.within(present), nil)
 	c.judge(present)

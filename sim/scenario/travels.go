@@ -109,7 +109,7 @@ func relocate(r *Run) {
 			mustAnnounce(r, s, s.Peer.PeerURLs)
 			continue
 		}
-		r.Story.Say("%s moves to %s", s.Name, urls[i])
+		r.Story.Highlight("%s moves to %s", s.Name, urls[i])
 		for _, url := range s.Peer.PeerURLs {
 			w.Net.Lead(url, nil)
 		}

@@ -33,7 +33,7 @@ func twists(r *Run) bool {
 	wrong, healthy := healthy[:n], healthy[n:]
 	fault.MendValues(r.Cluster) // those who are wrong may be needed for what is damaged
 	for _, s := range wrong {
-		r.Story.Say("the memory of %s is about to fail; no client goes there any more", s.Name)
+		r.Story.Highlight("%s is restarted without clients, to have its memory corrupted", s.Name)
 		s.Closed = true
 		s.Crash(false) // ends the streams of clients
 		s.StartSoon()

@@ -36,7 +36,7 @@ func Unproved(r *Run) {
 	r.On.Sending.Add(func(m cluster.Message) bool {
 		return stays && check.RaftOf(m.Payload, raftpb.MsgTimeoutNow) != nil
 	})
-	r.Story.Say("the log of %s, who leads, hangs, and it can't hand over", l.Name)
+	r.Story.Highlight("leader %s's WAL hangs during lease renewals", l.Name)
 	l.Host.Hang(slices.Index(cluster.Lanes, "WALLane"))
 	c.Done = func(bool) {}
 	c.Send(&pb.DeleteRangeRequest{Key: []byte("a/unproved")}, "a")

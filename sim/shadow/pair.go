@@ -175,6 +175,7 @@ func (p *pair) failf(promise, format string, args ...any) {
 
 // report tells the first run how the move went.
 func (p *pair) report() {
+	p.first.Story.Highlight("live migration between two more clusters, with their own faults")
 	p.first.Counts.Moves++
 	for i, r := range []*scenario.Run{p.source, p.shadow} {
 		name := [...]string{"source", "shadow"}[i]

@@ -20,6 +20,8 @@ type Story struct {
 	Telling bool
 	Lines   []Line
 	Tracer  *world.Tracer
+	// OnHighlight, unless nil, receives the arguments of Highlight, even without Telling.
+	OnHighlight func(format string, args ...any)
 
 	world    *world.World
 	named    func(string) string
@@ -78,6 +80,15 @@ const storyLinesMost = 1_000_000
 
 // Say tells what befalls members.
 func (s *Story) Say(format string, args ...any) { s.SayOf(OfMembers, format, args...) }
+
+// Highlight is Say for the start of a fault or scenario, which the timeline may show too. The text
+// should stand on its own and fit in 65 columns. Lines with the same format count as one kind.
+func (s *Story) Highlight(format string, args ...any) {
+	s.Say(format, args...)
+	if s.OnHighlight != nil {
+		s.OnHighlight(format, args...)
+	}
+}
 
 // SayOf tells something else. What a line is about it names: "op 7", "watch 2", "lease 1f".
 func (s *Story) SayOf(kind Kind, format string, args ...any) {

@@ -1,0 +1,132 @@
+package main
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/cmd/internal/parse"
+)
+
+const usage = `detcd-sim runs detcd clusters in a deterministic simulator, injects faults, and
+checks invariants. On a given commit, a seed reproduces its run exactly.
+
+Usage:
+  detcd-sim -seed=42 -timeline       run one seed, and show what happened
+  detcd-sim -seed=42                 print its result; minimize and explain a failure
+  detcd-sim [-from=1] [-seeds=1000]  run many seeds on all CPUs
+  detcd-sim -plan=FILE               run a plan
+
+Commands (add -h for their flags):
+  detcd-sim shrink -seed=42 -o FILE  minimize a failing seed or plan
+  detcd-sim plan -seed=42 -o FILE    write a seed's setup and faults as an editable plan
+  detcd-sim diff A B                 find the first event at which two traces differ
+  detcd-sim debug -seed=42 -at=N     stop in Delve at event N
+
+In the result line, fingerprint is a hash of all events, and ops counts client
+requests. A cluster starts with 1, 3 or 5 members; members= also counts every
+member that was added later.
+
+The exit code is 1 if a seed fails, or if 3,000 or more seeds miss a coverage mark.
+It is 2 for an unknown flag or argument.
+
+Flags:
+`
+
+// The help of flags that several commands share.
+const (
+	mixedHelp   = "start clusters with mixed builds, one format version apart"
+	withoutHelp = "disable this `invariant`, to see whether another one catches the same bug"
+	procsHelp   = "`number` of parallel processes"
+)
+
+type flags struct {
+	from, seeds uint64
+	procs       int
+	asJSON      bool
+	keepGoing   bool
+	limit       time.Duration
+	one         uint64
+	plan        string
+	plans       bool
+	shrink      time.Duration
+	at          uint64
+	trace       string
+	story       string
+	timeline    bool
+	batch       bool
+	untold      bool
+	pictures    string
+	mixed       bool
+	without     string
+	marks       bool
+	rare        string
+	profile     string
+}
+
+func (f *flags) define() *flag.FlagSet {
+	set := flag.NewFlagSet("detcd-sim", flag.ContinueOnError)
+	set.Usage = func() {
+		fmt.Fprint(set.Output(), usage)
+		set.PrintDefaults()
+	}
+	set.Uint64Var(&f.from, "from", 1, "first `seed`")
+	set.Uint64Var(&f.seeds, "seeds", 1000, "`number` of seeds")
+	set.IntVar(&f.procs, "procs", runtime.NumCPU(), procsHelp)
+	set.BoolVar(&f.asJSON, "json", false, "print the summary of many seeds as JSON")
+	set.BoolVar(&f.keepGoing, "keep-going", false, "continue after a seed fails")
+	set.Var(parse.DurationFlag(&f.limit, hungAfter), "limit", "`timeout` for each of many seeds")
+	set.BoolVar(&f.marks, "marks", false, "add coverage marks and detailed counts to the summary")
+	set.StringVar(&f.rare, "rare", "", "list the seeds that reached rare marks in this `file`")
+
+	set.Uint64Var(&f.one, "seed", 0, "run only this `seed`")
+	set.StringVar(&f.plan, "plan", "", "run the plan in this `file`")
+	set.BoolVar(&f.timeline, "timeline", false,
+		"with -seed or -plan: print the setup, main events, checks and verdict")
+	set.StringVar(&f.story, "story", "", "with -seed or -plan: write a readable log to this `file`")
+	set.StringVar(&f.trace, "trace", "", "with -seed or -plan: write every event to this `file`")
+	set.Var(parse.DurationFlag(&f.shrink, 30*time.Second), "shrink",
+		"with -seed: `time` to spend minimizing a failure; 0 skips it")
+
+	set.StringVar(&f.pictures, "pictures", os.TempDir(),
+		"`directory` for minimized plans and diagrams of non-linearizable histories")
+	set.BoolVar(&f.mixed, "mixed", false, mixedHelp)
+	set.StringVar(&f.without, "without", "", withoutHelp)
+
+	set.BoolVar(&f.batch, "batch", false, "internal: run seeds as a worker, and print JSON lines")
+	set.BoolVar(&f.plans, "plans", false, "internal: run plans from standard input as a worker")
+	set.BoolVar(&f.untold, "untold", false, "with -batch: do not explain failures")
+	set.StringVar(&f.profile, "profile", "", "with -batch: write a CPU profile to this `file`")
+	set.Uint64Var(&f.at, "at", 0, "internal: the `event` at which detcd-sim debug stops")
+	return set
+}
+
+// parseFlags refuses positional arguments. Package flag ignores them and every flag after them, so
+// a typo would start 1,000 seeds. An error has been printed already.
+func parseFlags(set *flag.FlagSet, args []string) error {
+	if err := set.Parse(args); err != nil {
+		return flag.ErrHelp
+	}
+	if set.NArg() > 0 {
+		fmt.Fprintf(set.Output(), "%s: unexpected argument %q. Select a seed with -seed=N, "+
+			"or see detcd-sim help\n", set.Name(), set.Arg(0))
+		return flag.ErrHelp
+	}
+	return nil
+}
+
+// help prints the usage of the program, or of the command that args name.
+func help(args []string, out io.Writer) error {
+	if len(args) > 0 && slices.Contains([]string{"shrink", "plan", "debug"}, args[0]) {
+		_ = run([]string{args[0], "-h"}, out) // always flag.ErrHelp
+		return nil
+	}
+	set := new(flags).define()
+	set.SetOutput(out)
+	set.Usage()
+	return nil
+}

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/detcd/detcd/sim"
+)
+
+// asCommand makes the test binary act as detcd-sim, also for the workers that it starts.
+const asCommand = "DETCD_SIM_TEST_MAIN"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asCommand) != "" {
+		main()
+		return
+	}
+	m.Run()
+}
+
+func execute(t *testing.T, dir, args string) (stdout, stderr string, code int) {
+	t.Helper()
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out, errs strings.Builder
+	cmd := exec.CommandContext(t.Context(), self, strings.Fields(args)...)
+	cmd.Env = append(os.Environ(), asCommand+"=1")
+	cmd.Dir = dir
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
+}
+
+func TestCommandLine(t *testing.T) {
+	dir := t.TempDir()
+	failing := []byte("set Members 3\nset Trouble 10s\n5s crash who=nobody\n")
+	if err := os.WriteFile(filepath.Join(dir, "bad.plan"), failing, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const commands = `sim shrink .*sim plan .*sim diff .*sim debug .*members=.*-timeline`
+	const line = `seed=32 fingerprint=\w{16} members=\d+ simulated=\d+s events=\d+ ops=\d+ ` +
+		`crashes=\d+ partitions=\d+ result=ok\n$`
+	for _, c := range []struct {
+		args           string
+		code           int
+		stdout, stderr string
+	}{
+		{"help", 0, commands, "^$"},
+		{"-h", 2, "^$", commands},
+		{"help shrink", 0, "^$", "-within"},
+		{"-seeds=1 42", 2, "^$", `unexpected argument "42"`},
+		{"-seed=32 shrink", 2, "^$", `unexpected argument "shrink"`},
+		{"shrink 42", 2, "^$", `unexpected argument "42"`},
+		{"plan 42", 2, "^$", `unexpected argument "42"`},
+		{"debug 42", 2, "^$", `unexpected argument "42"`},
+		{"-seeds=1 -timeline", 1, "^$", "add -seed=N"},
+		{"-seed=32", 0, "^" + line, "^$"},
+		{"-seed=32 -timeline", 0, `^setup .*\nPASS [^\n]*\n` + line, "^$"},
+		{"-plan=bad.plan -timeline", 1, `5.0s +-- INVARIANT.*\nFAIL .*result=FAILED\S+\n$`, "^$"},
+		// sim/mutants reads these two lines.
+		{"-plan=bad.plan", 1, `^seed=[^\n]*\nthe plan broke the promise of `, "^$"},
+		{"-from=32 -seeds=2", 0, `^([^\n]*\n){5,20}PASS: 2 of 2 seeds \(32 to 33\)\n$`,
+			`^0/2 seeds.*\n1/2 seeds.*\n2/2 seeds, 0 failed\n$`},
+		{"-from=32 -seeds=1 -marks", 0, `^marks +\d+ of \d+ reached.*\nPASS[^\n]*\n$`, "1/1"},
+		{"-from=4 -seeds=2 -limit=1ns", 1,
+			`-seed=4\nStopped early.*\nFAIL: 1 of 1 seeds failed: 4 \(1 timed out or crashed\)\n$`,
+			`\nseed=4 result=FAILED`}, // make canary needs the seed at the start of a line
+		{"-from=4 -seeds=2 -limit=1ns -keep-going", 1,
+			`FAIL: 2 of 2 seeds failed: 4 5 `, "2 failed"},
+	} {
+		stdout, stderr, code := execute(t, dir, c.args)
+		if code != c.code || !regexp.MustCompile("(?s)"+c.stdout).MatchString(stdout) ||
+			!regexp.MustCompile("(?s)"+c.stderr).MatchString(stderr) {
+			t.Errorf("want %+v, got exit code %d\nstdout: %s\nstderr: %s", c, code, stdout, stderr)
+		}
+	}
+}
+
+func TestJSON_IsTheOnlyOutput(t *testing.T) {
+	stdout, stderr, code := execute(t, t.TempDir(), "-from=32 -seeds=1 -json")
+	var s summary
+	err := json.Unmarshal([]byte(stderr+stdout), &s)
+	if err != nil || code != 0 || s.Totals.Runs != 1 || len(s.Totals.Marks) == 0 {
+		t.Fatalf("exit code %d, %v:\n%s%s", code, err, stderr, stdout)
+	}
+}
+
+func TestVerdict_FailsIfManySeedsMissAMark(t *testing.T) {
+	for seeds, want := range map[uint64]string{sim.ManySeeds - 1: "PASS", sim.ManySeeds: "FAIL"} {
+		m := &many{flags: flags{from: 1, seeds: seeds}}
+		m.sum.Totals = sim.Totals{Runs: seeds, Marks: sim.Marks{{Name: "never reached"}}}
+		if got := m.verdict(); !strings.HasPrefix(got, "\n"+want) {
+			t.Errorf("%d seeds: %s", seeds, got)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/detcd/detcd/sim"
+)
+
+// table is text with a label before each line.
+type table struct{ strings.Builder }
+
+func (t *table) row(label, format string, args ...any) {
+	fmt.Fprintf(t, "%-13s%s\n", label, fmt.Sprintf(format, args...))
+}
+
+// text is the summary for a person. Without details it fits on one screen.
+func (s *summary) text(details bool) string {
+	var b table
+	if details {
+		s.details(&b)
+	}
+	t := &s.Totals
+	w := &t.World
+	c := &t.Counts
+	b.row("processes", "%d crashes (%d power losses, %d during disk I/O), %d pauses",
+		w.Crashes, w.PowerLosses, w.CrashedInDiskWork, w.Pauses)
+	b.row("network", "%d partitions; %d messages: %d dropped, %d duplicated, %d corrupted",
+		c.Partitions, w.Messages, w.Lost, w.Repeated, w.Garbled)
+	b.row("disks", "%d torn writes, %d lost writes, %d failed fsyncs, %d out-of-space errors",
+		w.TornWrites, w.LostWrites, w.FailedSyncs, w.DiskFull)
+	b.row("corruption", "%d bit flips, %d bad sectors, %d misdirected writes, %d wiped members",
+		c.Rotten, c.Unreadable, w.Misdirected, c.Wiped)
+	b.row("raft", "%d elections, %d snapshots installed, %d members added, %d removed",
+		c.Leaders, c.Installed, c.Added, c.Removed)
+	b.row("recovery", "%d files repaired, %d backups restored, %d recoveries from quorum loss",
+		c.Scrubbed, c.Backups+c.Restored, c.LastOnes)
+	b.row("requests", "%d: %d succeeded, %d rejected, %d indeterminate",
+		t.Ops, c.Answered, c.Refused, c.Unknown)
+	b.row("porcupine", "%d operations linearizable, %d undecided", c.Judged, c.Undecided)
+	b.row("services", "%d watch events, %d lease renewals, %d locks acquired, %d campaigns won",
+		c.Told, c.Renewed, c.Locked, c.Elected)
+	b.row("simulated", "%v and %d events in %.1fs (%.0f simulated seconds per CPU second)",
+		time.Duration(t.SimulatedSeconds)*time.Second, t.Events, s.Seconds, s.PerCPUSecond)
+	return b.String()
+}
+
+// details adds what matters only to someone who works on the simulator's coverage or speed.
+func (s *summary) details(b *table) {
+	t := &s.Totals
+	c := &t.Counts
+	b.row("marks", "%s", t.Marks.Table(true))
+	b.row("faults", "by their names in plans: %v", c.Struck)
+	b.row("seeds with", "crashes %d, partitions %d, torn writes %d, snapshots installed %d, "+
+		"full disks %d, membership changes %d", t.WithCrashes, t.WithPartitions, t.WithTornWrites,
+		t.WithInstalled, t.WithFull, t.WithChanges)
+	b.row("auth", "allowed/denied: %v", c.Access)
+	b.row("speed", "simulated seconds per CPU second: %.0f with 3 members, %.0f with gRPC, "+
+		"%.0f without", s.PerCPUSecondOfThree, s.PerCPUSecondAsBytes, s.PerCPUSecondDirect)
+	b.row("", "-json has all counters\n")
+}
+
+// failedListed is how many failed seeds the verdict names. Each has its own report above.
+const failedListed = 10
+
+// verdict ends the output.
+func (m *many) verdict() string {
+	ran := m.sum.Totals.Runs + m.sum.Hung
+	missed := len(m.missedMarks())
+	switch {
+	case ran == 0:
+		return "\nNo seeds were run.\n"
+	case missed > 0:
+		return fmt.Sprintf("\nFAIL: all %d seeds passed, but missed %d of the coverage marks. "+
+			"See \"What the seeds reach\" in sim/DESIGN.md\n", ran, missed)
+	case len(m.failed) == 0:
+		return fmt.Sprintf("\nPASS: %d of %d seeds (%d to %d)\n",
+			ran, m.flags.seeds, m.flags.from, m.flags.from+ran-1)
+	}
+	failed := slices.Sorted(slices.Values(m.failed))
+	first := sim.Result{Seed: failed[0], Mixed: m.flags.mixed, Without: m.flags.without}
+	text := fmt.Sprintf("\nReproduce: %s\n", first.Replay())
+	if ran < m.flags.seeds {
+		text += fmt.Sprintf("Stopped early; -keep-going runs all %d seeds.\n", m.flags.seeds)
+	}
+	list := strings.Trim(fmt.Sprint(failed[:min(len(failed), failedListed)]), "[]")
+	if len(failed) > failedListed {
+		list += " …"
+	}
+	if m.sum.Hung > 0 {
+		list += fmt.Sprintf(" (%d timed out or crashed)", m.sum.Hung)
+	}
+	return text + fmt.Sprintf("FAIL: %d of %d seeds failed: %s\n", len(failed), ran, list)
+}

@@ -42,7 +42,7 @@ func (d *decoder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case <-r.Context().Done():
 		return
 	case <-time.After(d.wait):
-		http.Error(w, "too many values are at hand: try again", http.StatusServiceUnavailable)
+		http.Error(w, "too many concurrent decode requests; retry later", http.StatusServiceUnavailable)
 		return
 	}
 	// A client that stalls must not keep its place. A writer without deadlines is a test's.
@@ -52,12 +52,12 @@ func (d *decoder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// With one byte more than it takes, the decoder says that the value is too large.
 	value, err := io.ReadAll(io.LimitReader(r.Body, decode.BytesMax+1))
 	if err != nil {
-		http.Error(w, "the value has not come in time: try again", http.StatusBadRequest)
+		http.Error(w, "failed to read the request body; retry", http.StatusBadRequest)
 		return
 	}
 	stored, ok := decode.Kubernetes(value)
 	if !ok {
-		http.Error(w, "this is no value that Kubernetes has stored", http.StatusBadRequest)
+		http.Error(w, "not a Kubernetes value", http.StatusBadRequest)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -66,6 +66,6 @@ func (d *decoder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	answer := json.NewEncoder(w)
 	answer.SetEscapeHTML(false) // that could make the answer six times as large
 	if err := answer.Encode(stored); err != nil {
-		http.Error(w, "it is nested too deeply", http.StatusBadRequest) // or the client has gone
+		http.Error(w, "the value is nested too deeply", http.StatusBadRequest) // or the client has gone
 	}
 }

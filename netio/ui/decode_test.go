@@ -24,7 +24,7 @@ func TestDecode_Answers(t *testing.T) {
 	for value, want := range map[string]string{
 		k8s.Object("v1", "Secret"): `200 {"object":{"apiVersion":"v1","kind":"Secret"},"secret":true}`,
 		"k8s:enc:kms:v2:":          `200 {"note":"encrypted by Kubernetes with kms"}`,
-		"text":                     "400 this is no value that Kubernetes has stored",
+		"text":                     "400 not a Kubernetes value",
 	} {
 		if got := post(Handler(), strings.NewReader(value)); got != want+"\n" {
 			t.Errorf("%q: %s, want %s", value, got, want)

@@ -29,8 +29,8 @@ async function look(stop: AbortSignal) {
 
 function keysOf(p: Permission): string {
   if (p.end === '') return readable(p.key);
-  if (p.end === '\0') return p.key === '' || p.key === '\0' ? 'all keys' : `from ${readable(p.key)} on`;
-  return p.end === prefixEnd(p.key) ? `${readable(p.key)}…` : `from ${readable(p.key)} to before ${readable(p.end)}`;
+  if (p.end === '\0') return p.key === '' || p.key === '\0' ? 'all keys' : `[${readable(p.key)}, <open ended>)`;
+  return p.end === prefixEnd(p.key) ? `${readable(p.key)}…` : `[${readable(p.key)}, ${readable(p.end)})`;
 }
 
 const covers = (p: Permission, key: Bytes) => (p.end === '' ? p.key === key : p.key <= key && (p.end === '\0' || key < p.end));
@@ -47,11 +47,11 @@ export function Access() {
     <>
       <h1>Users and roles</h1>
       <Trouble error={error} />
-      {outage.value ? <p class="note">Users and roles can be read only with a majority.
-        {data && ' These are the ones that this page saw last.'}</p>
-        : !data && !error && <p class="dim">looking …</p>}
+      {outage.value ? <p class="note">Reading users and roles requires quorum.
+        {data && ' Showing the last known state.'}</p>
+        : !data && !error && <p class="dim">Loading…</p>}
       {data && <>
-        {!data.enabled && <p class="note warn">Authentication is off: everybody who reaches the cluster may do everything.</p>}
+        {!data.enabled && <p class="note warn">Authentication is disabled. Every client has full access.</p>}
         <div class="columns">
           <Card title="Users">
             <Table label="Users" rows={data.users} id={(u) => u.name} columns={[
@@ -63,7 +63,7 @@ export function Access() {
           <Card title="Roles">
             <Table label="Roles" rows={data.roles} id={(r) => r.name} columns={[
               { head: 'Role', by: (r) => r.name, cell: (r) => <strong>{r.name}</strong> },
-              { head: 'May', cell: (r) => r.name === 'root' ? 'do everything' : r.permissions.length === 0 ? <span class="dim">nothing</span>
+              { head: 'Permissions', cell: (r) => r.name === 'root' ? 'full access' : r.permissions.length === 0 ? <span class="dim">none</span>
                 : <ul class="plain">{r.permissions.map((p, i) => <li key={i}>{p.kind === 'readwrite' ? 'read and write' : p.kind} <code class="key">{keysOf(p)}</code></li>)}</ul> },
             ]} />
             <Command line="detcdctl role list" />
@@ -86,16 +86,16 @@ function Can({ users, roles }: { users: User[]; roles: Role[] }) {
   const by = roles.filter((r) => own.includes(r.name) && may(r)).map((r) => r.name);
   const others = roles.filter((r) => !own.includes(r.name) && r.name !== 'root' && may(r)).map((r) => r.name);
   return (
-    <Card title="Who may do what?" wide>
+    <Card title="Check permissions" wide>
       <div class="row wrap">
-        <span>May</span>
+        <span>Can</span>
         <select aria-label="User" value={name} onChange={(e) => setName(e.currentTarget.value)}>{users.map((u) => <option key={u.name}>{u.name}</option>)}</select>
-        <select aria-label="What" value={kind} onChange={(e) => setKind(e.currentTarget.value as 'read' | 'write')}><option>read</option><option>write</option></select>
-        <input aria-label="Key" placeholder="a key" value={text} spellcheck={false} onInput={(e) => setText(e.currentTarget.value)} /><span>?</span>
+        <select aria-label="Operation" value={kind} onChange={(e) => setKind(e.currentTarget.value as 'read' | 'write')}><option>read</option><option>write</option></select>
+        <input aria-label="Key" placeholder="Key" value={text} spellcheck={false} onInput={(e) => setText(e.currentTarget.value)} /><span>?</span>
       </div>
       {text && <p role="status" class={'note ' + (by.length ? 'good' : 'bad')}>
-        {by.length ? <>Yes, by {by.length > 1 ? 'the roles' : 'the role'} <strong>{by.join(', ')}</strong>.</>
-          : <>No. {others.length ? <>The role <strong>{others[0]}</strong> would allow it.</> : 'No role that you can see would allow it.'}</>}
+        {by.length ? <>Allowed by {by.length > 1 ? 'roles' : 'role'} <strong>{by.join(', ')}</strong>.</>
+          : <>Denied. {others.length ? <>Role <strong>{others[0]}</strong> would allow it.</> : 'No role visible to you allows it.'}</>}
       </p>}
       <Command line={`detcdctl role can ${quoted(encode(name))} ${kind} ${text ? quoted(key) : 'KEY'}`} />
     </Card>

@@ -50,7 +50,7 @@ async function send(
   try {
     answer = await fetch(new URL(path, root), { method: 'POST', headers, body: JSON.stringify(body), signal: stop, cache: 'no-store' });
   } catch (e) {
-    throw stop?.aborted ? e : new Failure('the member does not answer', 14, 0);
+    throw stop?.aborted ? e : new Failure('the member is unreachable', 14, 0);
   }
   if (answer.ok) return answer;
   const text = await answer.text();
@@ -188,7 +188,7 @@ export async function watch(prefix: Bytes, from: number, tell: (changes: Change[
     for (const line of lines.filter((l) => l.trim())) {
       const { result, error } = JSON.parse(line);
       if (error) throw new Failure(error.message, error.code ?? error.grpc_code ?? 2, 200);
-      if (result.canceled) throw new Failure(result.cancel_reason || 'the watch has ended', 1, 200);
+      if (result.canceled) throw new Failure(result.cancel_reason || 'the watch was canceled', 1, 200);
       const changes = (result.events ?? []).map((e: { type?: string; kv: RawKeyValue; prev_kv?: RawKeyValue }): Change => ({
         kind: e.type === 'DELETE' ? 'delete' : 'put', kv: keyValue(e.kv), before: e.prev_kv ? keyValue(e.prev_kv) : null,
       }));

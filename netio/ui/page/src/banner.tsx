@@ -13,19 +13,20 @@ export function Banner({ outage }: { outage: Outage }) {
     return () => clearInterval(timer);
   }, []);
   const me = members.value.find((m) => m.ID === status.value?.header.member_id);
-  const who = me?.name ? `Member ${me.name}` : 'The member behind this page';
+  const who = me?.name ? `Member ${me.name}` : 'This member';
   // The time is not read aloud anew each second.
   const time = <span aria-live="off">{duration(Math.max(1, (now - outage.since) / 1000))}</span>;
   return (
     <div class="banner" role="alert">
       {outage.kind === 'silent'
-        ? <p><strong>{who} has not answered for {time}.</strong>
-          {status.value && ' What you see is what it said last.'} The page goes on by itself
-          once it answers.<Elsewhere /></p>
-        : <p><strong>{who} has reached no majority for {time}, so nothing can be written
-          here.</strong> <Missing /> Start the members that are down, or look at the network.{' '}
-          {asksForLogin.value ? 'Logging in needs a majority, too.'
-            : 'What you see is what this member still knows, and may be stale.'}<Elsewhere /></p>}
+        ? <p><strong>{who} has been unreachable for {time}.</strong>
+          {status.value && ' Showing the last known state.'} Reconnecting
+          automatically.<Elsewhere /></p>
+        : <p><strong>{who} has had no quorum for {time}. Writes are unavailable.</strong>{' '}
+          <Missing />{' '}
+          {asksForLogin.value ? 'Logging in requires quorum.' : 'The data shown may be stale.'}{' '}
+          Restart the failed members, or check the network. If they are permanently lost, see{' '}
+          <code>docs/disaster-recovery.md#recover-from-quorum-loss</code>.<Elsewhere /></p>}
     </div>
   );
 }
@@ -38,7 +39,7 @@ function Missing() {
   const names = (data?.members ?? []).filter((m) => !m.reached && m.name).map((m) => m.name!);
   if (names.length === 0) return null;
   const list = new Intl.ListFormat('en').format(names.sort());
-  return <>{list} {names.length === 1 ? 'does' : 'do'} not answer.</>;
+  return <>{list} {names.length === 1 ? 'is' : 'are'} unreachable.</>;
 }
 
 /** Links to the same view at the other members. `detcdctl ui` goes to another one by itself. */
@@ -48,7 +49,7 @@ function Elsewhere() {
     .filter((m) => m.url);
   if (location.pathname !== '/ui/' || others.length === 0) return null;
   return (
-    <> Other members' pages:{others.map((m) => (
+    <> Try another member:{others.map((m) => (
       <a key={m.url} href={`${m.url}/ui/${location.hash}`}>{m.name}</a>))}</>
   );
 }

@@ -17,7 +17,7 @@ export function Changes() {
   const [text, setText] = useState(readable(prefix));
   const [list, setList] = useState<Seen[]>([]);
   const [held, setHeld] = useState<Seen[]>([]);
-  const [state, setState] = useState('connecting …');
+  const [state, setState] = useState('Connecting…');
   /** What the user may watch, once the user was refused all keys. */
   const [allowed, setAllowed] = useState<Bytes[]>([]);
   // While the pointer or the focus is in the list nothing moves: new changes wait behind a button.
@@ -61,20 +61,20 @@ export function Changes() {
   return (
     <>
       <h1>Changes</h1>
-      <Card title="What changes now" wide extra={held.length > 0 ? <button type="button" class="primary" onClick={release}>Show {count(held.length)} more</button> : <span class="dim" role="status">{outage.value ? 'paused by the outage' : state || 'live'}</span>}>
+      <Card title="Watch events" wide extra={held.length > 0 ? <button type="button" class="primary" onClick={release}>Show {count(held.length)} more</button> : <span class="dim" role="status">{outage.value ? 'paused during the outage' : state || 'live'}</span>}>
         <form class="row" onSubmit={(e) => { e.preventDefault(); go(link('changes', { in: encode(text) })); }}>
-          <input value={text} aria-label="Prefix" placeholder="Prefix; empty: all keys" spellcheck={false} onInput={(e) => setText(e.currentTarget.value)} />
+          <input value={text} aria-label="Prefix" placeholder="Prefix (empty for all keys)" spellcheck={false} onInput={(e) => setText(e.currentTarget.value)} />
           <button type="submit">Watch</button>
         </form>
         {allowed.length > 0 && <p class="dim row wrap">
-          You may watch {allowed.map((p) => (
+          Readable prefixes: {allowed.map((p) => (
             <a key={p} class="key" href={link('changes', { in: p })}>{readable(p)}</a>))}
         </p>}
-        <ol class="changes" aria-label="Changes, the newest first" onPointerEnter={() => { still.current = true; }} onPointerLeave={release}
+        <ol class="changes" aria-label="Changes, newest first" onPointerEnter={() => { still.current = true; }} onPointerLeave={release}
           onFocusIn={() => { still.current = true; }} onFocusOut={(e) => { if (!e.currentTarget.contains(e.relatedTarget as Node | null)) release(); }}>
           {list.map((c) => <Entry key={c.id} change={c} />)}
         </ol>
-        {list.length === 0 && <p class="dim">No change has come since you opened this.</p>}
+        {list.length === 0 && <p class="dim">No events yet.</p>}
         <Command line={`detcdctl watch --prefix ${quoted(prefix)}`} />
       </Card>
     </>
@@ -97,10 +97,10 @@ function Entry({ change: c }: { change: Seen }) {
     <li>
       <div class="row">
         <time class="dim">{c.at.toLocaleTimeString()}</time>
-        <span class={'badge ' + (c.kind === 'delete' ? 'bad' : c.before ? '' : 'accent')}>{c.kind === 'delete' ? 'deleted' : c.before ? 'changed' : 'created'}</span>
+        <span class={'badge ' + (c.kind === 'delete' ? 'bad' : c.before ? '' : 'accent')}>{c.kind === 'delete' ? 'deleted' : c.before ? 'updated' : 'created'}</span>
         <KeyLink name={c.kv.key} />
         <span class="dim">{c.kind === 'put' && size(c.kv.value.length)}</span>
-        {secret ? <span class="dim end">a secret</span> : <button type="button" class="quiet end" aria-expanded={open} onClick={() => setOpen(!open)}>{open ? 'Hide the difference' : 'Show the difference'}</button>}
+        {secret ? <span class="dim end">secret</span> : <button type="button" class="quiet end" aria-expanded={open} onClick={() => setOpen(!open)}>{open ? 'Hide diff' : 'Show diff'}</button>}
       </div>
       {open && sides && <Difference before={sides[0]} after={sides[1]} />}
     </li>

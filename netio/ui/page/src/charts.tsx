@@ -17,22 +17,22 @@ interface Drawn { times: number[]; plots: (Chart & { lines: Line[] })[] }
 
 /** The charts of one member: which series share one, and their names there. */
 const ofOne: (Chart & { lines: Record<string, string> })[] = [
-  { title: 'Requests a second', show: rate, least: 1, lines: { puts: 'puts', deletes: 'deletes', ranges: 'reads', events: 'events to watchers' } },
-  { title: 'How long they take', show: ms, lines: { write_p50_ms: 'half of the writes', write_p99_ms: '99 of 100 writes', sync_p99_ms: 'the disk' } },
+  { title: 'Request rate', show: rate, least: 1, lines: { puts: 'puts', deletes: 'deletes', ranges: 'reads', events: 'watch events' } },
+  { title: 'Latency', show: ms, lines: { write_p50_ms: 'write p50', write_p99_ms: 'write p99', sync_p99_ms: 'fsync p99' } },
   { title: 'Memory', show: size, lines: { memory_bytes: 'in use', memory_limit_bytes: 'limit' } },
-  { title: 'Disk', show: size, lines: { disk_bytes: 'on the disk', data_bytes: 'stored' } },
-  { title: 'Who is connected', show: few, least: 4, lines: { clients: 'clients', watchers: 'watchers', leases: 'leases' } },
-  { title: 'Processors', show: few, least: 0.5, lines: { processors: 'in use' } },
+  { title: 'Disk usage', show: size, lines: { disk_bytes: 'on disk', data_bytes: 'database size' } },
+  { title: 'Clients, watchers and leases', show: few, least: 4, lines: { clients: 'clients', watchers: 'watchers', leases: 'leases' } },
+  { title: 'CPU usage (cores)', show: few, least: 0.5, lines: { processors: 'in use' } },
 ];
 
 /** The charts of all members: one series each, with a line for each member. */
 const ofAll: (Chart & { series: string })[] = [
-  { title: 'Puts a second, by the member that was asked', series: 'puts', show: rate, least: 1 },
-  { title: 'Reads a second', series: 'ranges', show: rate, least: 1 },
-  { title: '99 of 100 writes take at most', series: 'write_p99_ms', show: ms, least: 1 },
-  { title: '99 of 100 syncs of the disk take at most', series: 'sync_p99_ms', show: ms, least: 1 },
+  { title: 'Put requests', series: 'puts', show: rate, least: 1 },
+  { title: 'Read requests', series: 'ranges', show: rate, least: 1 },
+  { title: 'Write latency (p99)', series: 'write_p99_ms', show: ms, least: 1 },
+  { title: 'fsync latency (p99)', series: 'sync_p99_ms', show: ms, least: 1 },
   { title: 'Memory', series: 'memory_bytes', show: size },
-  { title: 'Processors in use', series: 'processors', show: few, least: 0.5 },
+  { title: 'CPU usage (cores)', series: 'processors', show: few, least: 0.5 },
   { title: 'Clients', series: 'clients', show: few, least: 4 },
   { title: 'Watchers', series: 'watchers', show: few, least: 4 },
 ];
@@ -92,18 +92,18 @@ export function Hour({ activity, members, me }: { activity: Activity; members: M
   const missing = (one ? [one] : all).filter((m) => fetched && !m.recorded.unix_ms);
   const { times, plots } = one ? drawOne(one.recorded) : drawAll(all);
   const choice = all.length > 1 && (
-    <div class="choice" role="group" aria-label="Charts of">
+    <div class="choice" role="group" aria-label="Metrics for">
       {[{ id: '', name: 'All members' }, ...all].map((m) => (
         <button type="button" key={m.id} aria-pressed={m.id === (one?.id ?? '')}
           onClick={() => choose(m.id)}>{m.name}</button>))}
     </div>
   );
   return (
-    <Card title="The last hour" wide extra={choice}>
+    <Card title="Metrics (last hour)" wide extra={choice}>
       {missing.length > 0 && <p class="note">
-        No numbers of {missing.map((m) => m.name).join(', ')}: not reached, or an older version.
+        No metrics from {missing.map((m) => m.name).join(', ')}: unreachable, or running an older version.
       </p>}
-      {times.length === 1 && <p class="dim">Charts begin once a member has run for some seconds.</p>}
+      {times.length === 1 && <p class="dim">Collecting the first samples…</p>}
       {times.length > 1 && <div class="plots">{plots.map((p) => (
         <Plot key={p.title} title={p.title} times={times} lines={p.lines} show={p.show} least={p.least} />))}
       </div>}
@@ -126,10 +126,10 @@ export function SinceOpened({ status }: { status: Status }) {
   const times = points.slice(1).map((p) => p.at);
   const writes = points.slice(1).map((p, i) => Math.max(0, (p.revision - points[i].revision) / Math.max(0.1, p.at - points[i].at)));
   return (
-    <Card title="Since this page was opened" wide extra={<span class="dim">{duration(times.at(-1)! - points[0].at)}</span>}>
+    <Card title="Metrics (since page load)" wide extra={<span class="dim">{duration(times.at(-1)! - points[0].at)}</span>}>
       <div class="plots">
-        <Plot title="Changes a second" times={times} lines={[{ name: 'changes', values: writes }]}  show={rate} least={1} />
-        <Plot title="Stored" times={times} lines={[{ name: 'bytes', values: points.slice(1).map((p) => p.stored) }]} show={size} />
+        <Plot title="Write throughput" times={times} lines={[{ name: 'revisions', values: writes }]}  show={rate} least={1} />
+        <Plot title="Database size" times={times} lines={[{ name: 'in use', values: points.slice(1).map((p) => p.stored) }]} show={size} />
       </div>
     </Card>
   );

@@ -23,19 +23,19 @@ function problemsOf(status: Status, members: Member[], alarms: Alarm[], peers: P
   const found: Problem[] = [];
   const name = (id?: string) => members.find((m) => m.ID === id)?.name || 'a member';
   for (const a of alarms) {
-    if (a.alarm === 'NOSPACE') found.push({ urgent: true, text: 'The store is full: puts are refused.', advice: 'Delete keys and compact, or raise --quota-backend-bytes.' });
-    if (a.alarm === 'CORRUPT') found.push({ urgent: true, text: `The data of ${name(a.memberID)} differs from that of the others.`, advice: 'Replace this member. Take a backup of another one first.' });
+    if (a.alarm === 'NOSPACE') found.push({ urgent: true, text: 'NOSPACE alarm: the storage quota is exceeded, and puts are rejected.', advice: 'Delete keys and compact, or raise --quota-backend-bytes.' });
+    if (a.alarm === 'CORRUPT') found.push({ urgent: true, text: `CORRUPT alarm: ${name(a.memberID)} has diverged from the other members.`, advice: 'Back up a healthy member, then replace the corrupt one.' });
   }
   for (const m of members) {
-    if (!m.name) found.push({ text: `A member was added that has never started: ${(m.peerURLs ?? []).join(', ')}.`, advice: 'Start it with --initial-cluster-state=existing, or remove it.' });
+    if (!m.name) found.push({ text: `A member was added but never started: ${(m.peerURLs ?? []).join(', ')}.`, advice: 'Start it with --initial-cluster-state=existing, or remove it.' });
     const peer = peers.find((p) => p.id === m.ID);
     if (peer && !peer.reached && m.name && m.ID !== status.header.member_id) {
-      found.push({ urgent: true, text: `${m.name} does not answer.`, advice: 'See whether it runs, and whether the network lets members reach each other.' });
+      found.push({ urgent: true, text: `${m.name} is unreachable.`, advice: 'Check that it is running and that its peer URLs are reachable.' });
     }
   }
   const quota = Number(status.dbSizeQuota ?? 0);
   if (quota > 0 && Number(status.dbSizeInUse ?? 0) > 0.8 * quota && !alarms.some((a) => a.alarm === 'NOSPACE')) {
-    found.push({ text: 'The store is more than four fifths full.', advice: 'Look at what fills it, or raise --quota-backend-bytes.' });
+    found.push({ text: 'The database uses over 80% of the storage quota.', advice: 'Delete keys and compact, or raise --quota-backend-bytes.' });
   }
   return found;
 }
@@ -61,29 +61,29 @@ export function Cluster() {
       <Trouble error={health.refusal.value} />
       {behind != null && <p class="note" data-test="shadow">
         This is a shadow, at most {duration(Math.ceil(Number(behind) / 1000))} behind its source.
-        It takes no writes.
+        It is read-only.
       </p>}
       <Problems list={problems} members={members.length} sure={activity.data !== null} />
       <dl class="tiles">
         <div><dt>Leader</dt><dd data-test="leader">{leader?.name ?? (Number(status.leader ?? 0) ? 'unknown' : 'none')}</dd><small>term {count(status.raftTerm ?? 0)}</small></div>
-        <div><dt>Revision</dt><dd>{count(status.header.revision ?? 0)}</dd><small>{keys === null ? 'grows with each change' : plural(keys, 'key')}</small></div>
-        <div><dt>Stored</dt><dd>{size(stored)}</dd>{quota > 0 ? <><Bar part={stored / quota} label="Part of the quota" /><small>of a quota of {size(quota)}</small></> : <small>no quota</small>}</div>
-        {free === null ? <div><dt>API</dt><dd>{status.version}</dd><small>as of this version of etcd</small></div>
+        <div><dt>Revision</dt><dd>{count(status.header.revision ?? 0)}</dd><small>{keys === null ? 'increases with each write' : plural(keys, 'key')}</small></div>
+        <div><dt>Database size</dt><dd>{size(stored)}</dd>{quota > 0 ? <><Bar part={stored / quota} label="Quota usage" /><small>of {size(quota)} quota</small></> : <small>no quota</small>}</div>
+        {free === null ? <div><dt>API</dt><dd>{status.version}</dd><small>compatible etcd version</small></div>
           : <div><dt>Free disk space</dt><dd>{size(free)}</dd><small>on member {me?.name}</small></div>}
         {unshipped !== null && <div>
-          <dt>Backups</dt>
+          <dt>Continuous backup</dt>
           <dd>{unshipped < 1 ? 'up to date' : `${duration(unshipped)} behind`}</dd>
-          <small>{unshipped < 1 ? 'writes are in the bucket' : 'later writes are not in the bucket'}</small>
+          <small>{unshipped < 1 ? 'all writes uploaded' : 'newer writes not yet uploaded'}</small>
         </div>}
       </dl>
       <Card title="Members" wide>
         <Table label="Members" rows={members} id={(m) => m.ID} columns={[
           { head: 'Name', by: (m) => m.name ?? '', cell: (m) => <><strong>{m.name || '(not started)'}</strong>{m.ID === status.header.member_id && <span class="dim"> (this member)</span>}</> },
           { head: 'Role', cell: (m) => <Role member={m} leader={leader?.ID} /> },
-          { head: 'State', cell: (m) => <Progress member={m} peer={peers.find((p) => p.id === m.ID)} status={status} /> },
-          { head: 'For clients', cell: (m) => <code>{(m.clientURLs ?? []).join(' ')}</code> },
-          { head: 'For members', cell: (m) => <code>{(m.peerURLs ?? []).join(' ')}</code> },
-          { head: 'Id', cell: (m) => <code class="dim">{BigInt(m.ID).toString(16)}</code> },
+          { head: 'Status', cell: (m) => <Progress member={m} peer={peers.find((p) => p.id === m.ID)} status={status} /> },
+          { head: 'Client URLs', cell: (m) => <code>{(m.clientURLs ?? []).join(' ')}</code> },
+          { head: 'Peer URLs', cell: (m) => <code>{(m.peerURLs ?? []).join(' ')}</code> },
+          { head: 'ID', cell: (m) => <code class="dim">{BigInt(m.ID).toString(16)}</code> },
         ]} />
         {/* `endpoint status --cluster` needs a majority for its list of members. */}
         <Command line={outage.value ? 'detcdctl top --cluster' : 'detcdctl endpoint status --cluster -w table'} />
@@ -98,7 +98,7 @@ function Problems({ list, members, sure }: { list: Problem[]; members: number; s
   if (outage.value?.kind === 'silent') return null; // the banner says so
   if (list.length === 0) {
     if (!health.confirmed.value) return null;
-    return <p class="note good" role="status">{sure ? 'All is well.' : 'There is a leader, and this member knows of no trouble.'}{members === 1 ? ' With one member there is no spare: if it fails, nobody can read or write.' : ''}</p>;
+    return <p class="note good" role="status">{sure ? 'The cluster is healthy.' : 'The cluster has a leader, and this member reports no problems.'}{members === 1 ? ' A single member has no fault tolerance.' : ''}</p>;
   }
   return (
     <ul class="problems" role="status" aria-label="Problems">
@@ -119,17 +119,17 @@ function Progress({ member, peer, status }: { member: Member; peer?: Peer; statu
     const behind = last - Number(status.raftAppliedIndex ?? 0);
     return <>{behind > 1000 ? `${count(behind)} entries to apply` : 'up to date'}</>;
   }
-  if (!peer || outage.value?.kind === 'silent') return <span class="dim">not known here</span>;
-  if (!peer.reached) return <span class="badge bad">does not answer</span>;
+  if (!peer || outage.value?.kind === 'silent') return <span class="dim">unknown</span>;
+  if (!peer.reached) return <span class="badge bad">unreachable</span>;
   const match = Number(peer.match ?? 0);
-  if (outage.value) return <span class="dim">was connected lately</span>;
+  if (outage.value) return <span class="dim">recently connected</span>;
   if (member.ID === status.leader) return <>up to date</>;
-  if (!match) return <>connected <span class="dim">(only the leader knows if it lags)</span></>;
+  if (!match) return <>connected <span class="dim">(see the leader for lag)</span></>;
   return <>{last - match > 1000 ? `${count(last - match)} entries behind` : 'up to date'}</>;
 }
 
 function Written({ name }: { name: Bytes }) {
-  if (name === '') return <span class="dim">all others</span>;
+  if (name === '') return <span class="dim">other keys</span>;
   return name.endsWith('/') ? <a class="key" href={link('keys', { in: name })}>{readable(name)}</a> : <KeyLink name={name} />;
 }
 
@@ -138,13 +138,13 @@ function Busiest({ activity }: { activity: Activity }) {
   if (prefixes.length + users.length === 0) return null;
   return (
     <div class="columns">
-      {prefixes.length > 0 && <Card title="Written most">
-        <Table label="Written most" rows={prefixes} id={(b) => b.name ?? ''} columns={[
-          { head: 'Keys', cell: (b) => <Written name={fromBase64(b.name)} /> }, { head: 'Writes', number: true, cell: (b) => count(b.writes ?? 0) }]} />
+      {prefixes.length > 0 && <Card title="Top prefixes by writes">
+        <Table label="Top prefixes by writes" rows={prefixes} id={(b) => b.name ?? ''} columns={[
+          { head: 'Prefix', cell: (b) => <Written name={fromBase64(b.name)} /> }, { head: 'Writes', number: true, cell: (b) => count(b.writes ?? 0) }]} />
       </Card>}
-      {users.length > 0 && <Card title="Who writes most">
-        <Table label="Who writes most" rows={users} id={(b) => b.name ?? ''} columns={[
-          { head: 'User', cell: (b) => readable(fromBase64(b.name)) || '(nobody has said)' }, { head: 'Writes', number: true, cell: (b) => count(b.writes ?? 0) }]} />
+      {users.length > 0 && <Card title="Top users by writes">
+        <Table label="Top users by writes" rows={users} id={(b) => b.name ?? ''} columns={[
+          { head: 'User', cell: (b) => readable(fromBase64(b.name)) || '(anonymous)' }, { head: 'Writes', number: true, cell: (b) => count(b.writes ?? 0) }]} />
       </Card>}
     </div>
   );

@@ -20,7 +20,7 @@ function rowsOf(before: string, after: string): Row[] | null {
     const tail = i === parts.length - 1 ? 0 : around;
     if (lines.length <= head + tail + 1) { rows.push(...lines.map((text) => ({ sign, text }) as Row)); return; }
     rows.push(...lines.slice(0, head).map((text) => ({ sign, text }) as Row));
-    rows.push({ sign: '…', text: `${lines.length - head - tail} lines are the same` });
+    rows.push({ sign: '…', text: `${lines.length - head - tail} unchanged lines` });
     rows.push(...(tail ? lines.slice(-tail) : []).map((text) => ({ sign, text }) as Row));
   });
   return rows;
@@ -28,11 +28,11 @@ function rowsOf(before: string, after: string): Row[] | null {
 
 export function Difference({ before, after }: { before: string; after: string }) {
   const rows = useMemo(() => rowsOf(before, after), [before, after]);
-  if (before === after) return <p class="dim">Nothing differs.</p>;
-  if (!rows) return <p class="dim">They differ, and are too large to compare here: {before.length} and {after.length} characters.</p>;
+  if (before === after) return <p class="dim">No differences.</p>;
+  if (!rows) return <p class="dim">The values differ, but are too large to diff: {before.length} and {after.length} characters.</p>;
   const lastEnd = before !== '' && after !== '' && before.endsWith('\n') !== after.endsWith('\n');
   return (
-    <pre class="difference" tabIndex={0} aria-label="Differences">
+    <pre class="difference" tabIndex={0} aria-label="Diff">
       {rows.map((r, i) => (
         <div key={i} class={r.sign === '+' ? 'added' : r.sign === '-' ? 'removed' : r.sign === '…' ? 'same' : ''}>
           <span class="sign">{r.sign}</span>
@@ -41,7 +41,7 @@ export function Difference({ before, after }: { before: string; after: string })
         </div>
       ))}
       {lastEnd && <div class="same">
-        <span class="sign" />The last line {after.endsWith('\n') ? 'gets' : 'loses'} its \n.
+        <span class="sign" />Trailing newline {after.endsWith('\n') ? 'added' : 'removed'}.
       </div>}
     </pre>
   );

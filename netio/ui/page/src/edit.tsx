@@ -23,27 +23,27 @@ export function Actions({ name, kv, lease, means, edit, done }: Target & {
   const text = kv ? means?.text ?? null : '';
   const remove = async () => {
     try {
-      if (await writeIfSame(name, kv)) done('Deleted. Its former versions are below.');
-      else setError(new Error('Somebody has changed the key meanwhile, so it was not deleted. Look at it again.'));
+      if (await writeIfSame(name, kv)) done('Key deleted. Earlier versions are listed under History.');
+      else setError(new Error('Not deleted: another client modified this key. Refresh and retry.'));
     } catch (e) { setError(ofWrite(e as Error)); }
     ask(false);
   };
-  const why = kv ? 'Edit the value' : 'Create the key';
+  const why = kv ? 'Edit value' : 'Create key';
   return (
     <>
       {asks && <KubernetesWarning name={name} />}
       <div class="row actions">
         {text !== null
           ? <button type="button" onClick={() => edit({ text, value: kv?.value ?? '', lease, why })}>
-            {kv ? 'Edit' : 'Create it …'}</button>
-          : <span class="dim">{means?.kubernetes ? 'The API server writes this object: change it with kubectl.'
-            : 'These bytes are no text, so they can not be edited here.'}</span>}
-        {kv && !asks && <button type="button" class="danger" onClick={() => ask(true)}>Delete …</button>}
+            {kv ? 'Edit' : 'Create…'}</button>
+          : <span class="dim">{means?.kubernetes ? 'Kubernetes manages this object. Edit it with kubectl.'
+            : 'Binary values cannot be edited here.'}</span>}
+        {kv && !asks && <button type="button" class="danger" onClick={() => ask(true)}>Delete…</button>}
         {asks && <span role="alertdialog" aria-label="Delete this key?">
           Delete this key?{' '}
           <button type="button" class="danger" onClick={remove} disabled={outage.value !== null}>
-            Delete it</button>{' '}
-          <button type="button" onClick={() => ask(false)}>Keep it</button>
+            Delete</button>{' '}
+          <button type="button" onClick={() => ask(false)}>Cancel</button>
         </span>}
       </div>
       <Trouble error={error} />
@@ -54,7 +54,7 @@ export function Actions({ name, kv, lease, means, edit, done }: Target & {
 /** A write that got no answer is not known to have failed. */
 function ofWrite(e: Error): Error {
   if (!(e instanceof Failure) || (e.status !== 0 && e.status < 500)) return e;
-  return new Error(explain(e) + ' The change may still take effect: look at the key again.');
+  return new Error(explain(e) + ' The write may still be applied. Check the key before you retry.');
 }
 
 /** First the text, then what will differ, and only then the write, if nobody else was faster. */
@@ -70,7 +70,7 @@ export function Edit({ name, kv, draft, cancel, done, reload }: Target & {
     section.current?.querySelector('textarea')?.focus();
   }, [review]);
   const broken = editor?.broken(text);
-  const back = editor && <button type="button" onClick={() => setReview(false)}>Back to the text</button>;
+  const back = editor && <button type="button" onClick={() => setReview(false)}>Back to editor</button>;
   const leave = <button type="button" onClick={cancel}>Cancel</button>;
   const value = useMemo(
     () => (editor && review ? encode(editor.stored(text)) : draft.value), [review, draft]);
@@ -84,14 +84,14 @@ export function Edit({ name, kv, draft, cancel, done, reload }: Target & {
         rows={Math.min(24, Math.max(6, text.split('\n').length + 1))} spellcheck={false}
         aria-label="New value" />}
       {broken && <p class="note warn" role="status">
-        <strong>This is not valid JSON any more.</strong> {broken}. It would be stored as it is typed.
+        <strong>Invalid JSON.</strong> {broken}. The value will be saved as typed.
       </p>}
       {review
         ? <Review name={name} kv={kv} value={value} lease={editor && kv ? kv.lease : draft.lease}
           typed={typed} done={done} reload={reload}>{back}{leave}</Review>
         : <div class="row actions">
           <button type="button" class="primary" onClick={() => setReview(true)}
-            disabled={kv?.value === draft.value && text === editor?.shown}>Show the difference</button>
+            disabled={kv?.value === draft.value && text === editor?.shown}>Review changes</button>
           {leave}
         </div>}
     </section>
@@ -120,8 +120,8 @@ function Review({ name, kv, value, lease, typed, done, reload, children }: Targe
   const put = async () => {
     setBusy(true);
     try {
-      if (await writeIfSame(name, kv, to!)) return done('Written. Its former versions are below.');
-      setError(new Error('Somebody else has written this key meanwhile, so yours was not. This is what would differ now.'));
+      if (await writeIfSame(name, kv, to!)) return done('Key saved.');
+      setError(new Error('Not saved: another client modified this key. The diff now compares with the latest value.'));
       reload();
     } catch (e) {
       setError(ofWrite(e as Error));
@@ -133,22 +133,22 @@ function Review({ name, kv, value, lease, typed, done, reload, children }: Targe
   return (
     <>
       {error && <p class="note bad" role="alert">{explain(error)}</p>}
-      {same ? <p class="dim">This is what the key has now.</p>
+      {same ? <p class="dim">The key already has this value.</p>
         : before === value
-          ? <p class="dim">{kv ? 'The value stays as it is.' : 'The key would be there, with an empty value.'}</p>
+          ? <p class="dim">{kv ? 'The value is unchanged.' : 'The key will be created with an empty value.'}</p>
           : shown && <Difference before={shown[0]} after={shown[1]} />}
       {!same && rule.text && <div class={'note' + (rule.warns ? ' warn' : '')} data-test="lease">
         {rule.text}
         {rule.then === 'ask' && <label class="check">
           <input type="checkbox" checked={forGood} onChange={(e) => setForGood(e.currentTarget.checked)} />
-          {' '}Write it without a lease. It then stays until somebody deletes it.
+          {' '}Save without a lease. The key will never expire.
         </label>}
       </div>}
       <Trouble error={left.error} />
       <KubernetesWarning name={name} />
       <div class="row actions">
         <button type="button" class="primary" onClick={put}
-          disabled={busy || same || !to || outage.value !== null}>Write</button>
+          disabled={busy || same || !to || outage.value !== null}>Save</button>
         {children}
       </div>
     </>
@@ -171,29 +171,29 @@ function leaseRule(
   }
   const refuse = (text: string): LeaseRule => ({ then: 'refuse', text, warns: true });
   if (now && inQueue(name, now.lease)) {
-    return refuse('The key is part of a lock or an election now, and must keep its lease.');
+    return refuse('The key belongs to a lock or election, and must keep its lease.');
   }
   if (lease === noLease) {
-    const text = `The key had no lease then. It leaves lease ${leaseName(now!.lease)}, and stays ` +
-      'until somebody deletes it.';
+    const text = 'This version had no lease. The key will be detached from lease ' +
+      `${leaseName(now!.lease)}, and will never expire.`;
     return { then: 'write', text, warns: true };
   }
   const queued = inQueue(name, lease);
   if (queued && value === '') { // those of elections have the candidate's name
-    return refuse('This key was a place in a lock, and is not put back. Its owner has given it ' +
-      'up or lost it, and would never release it: all others would wait.');
+    return refuse('A lock key cannot be restored. Its former owner would never release it, ' +
+      'which would block all other clients.');
   }
-  const its = `The key belonged to lease ${leaseName(lease)}`;
-  if (left === null) return { then: 'refuse', text: `${its}. Asking whether that has ended …` };
+  const its = `The key was attached to lease ${leaseName(lease)}`;
+  if (left === null) return { then: 'refuse', text: `${its}. Checking its TTL…` };
   if (left > 0) {
-    const text = `${its}, and is attached to it again. That lease ends in ${duration(left)}, ` +
+    const text = `${its}, and will be reattached. The lease expires in ${duration(left)}, ` +
       'unless it is renewed.';
     return queued ? { then: 'write', warns: true, text: `${text} If the key is a candidate in ` +
-      'an election, those who come later wait that long.' } : { then: 'write', text };
+      'an election, it blocks later candidates until then.' } : { then: 'write', text };
   }
-  if (now) return refuse(`${its}, which has ended. So the key stays as it is now.`);
-  const ended = `${its}, which has ended, and keys end with their lease.`;
-  return queued ? refuse(`${ended} Without a lease it could block a lock or an election for ever.`)
+  if (now) return refuse(`${its}, which expired or was revoked. This version cannot be restored.`);
+  const ended = `${its}, which expired or was revoked.`;
+  return queued ? refuse(`${ended} Without a lease it could block a lock or election forever.`)
     : { then: 'ask', text: ended, warns: true };
 }
 
@@ -201,11 +201,11 @@ function KubernetesWarning({ name }: { name: Bytes }) {
   if (!name.startsWith('/registry/')) return null;
   return (
     <p class="note warn">
-      <strong>This key belongs to Kubernetes,</strong> whose API server checks nothing that is
-      written here. Stop kube-controller-manager first, and the operators, if more than one object
-      is to come back, or if this one was made anew. Its namespace must be there, and a version with
-      a <code>deletionTimestamp</code> is deleted again. <code>detcdctl restore</code> looks out
-      for such cases, and this page does not: see docs/undo.md.
+      <strong>This write bypasses Kubernetes validation.</strong> Stop kube-controller-manager
+      and any operators before you restore several objects, or one that was recreated. The
+      namespace must exist. A version with a <code>deletionTimestamp</code> will be deleted
+      again. Unlike the web UI, <code>detcdctl restore</code> checks for these cases. See
+      docs/undo.md.
     </p>
   );
 }

@@ -79,20 +79,20 @@ export function Key({ name }: { name: Bytes }) {
     <article class="card" aria-label={'Key ' + readable(name)}>
       <a class="back" href={link('keys')}>← All keys</a>
       <header class="key-head"><h2 class="key"><Parts name={name} /></h2>
-        {newer ? <button type="button" class="primary" onClick={() => next((n) => n + 1)}>{latest.mod ? 'Written' : 'Deleted'} since: show it</button>
+        {newer ? <button type="button" class="primary" onClick={() => next((n) => n + 1)}>Refresh (key {latest.mod ? 'modified' : 'deleted'})</button>
           : <Copy text={readable(name)} what="key" />}
       </header>
       <Trouble error={error} />
-      {data && !kv && <p class="note">There is no such key now. {history.data?.versions.length ? 'Its former versions are below.' : ''}</p>}
+      {data && !kv && <p class="note">Key not found. {history.data?.versions.length ? 'Earlier versions are listed under History.' : ''}</p>}
       {kv && <Facts kv={kv} latest={history.data?.versions[0]} />}
-      {hidden && kv && <div class="note warn"><strong>This is a secret.</strong> It stays hidden until you ask for it. <button type="button" onClick={() => show(true)}>Show the secret</button></div>}
+      {hidden && kv && <div class="note warn"><strong>This is a secret.</strong> Its value is hidden. <button type="button" onClick={() => show(true)}>Reveal secret</button></div>}
       {kv && data?.means && !hidden && !draft && <Value kv={kv} means={data.means} />}
       {data && (kv || history.data) && writable.value && !hidden && !draft && <Actions name={name} kv={kv} lease={lease ?? noLease} means={data.means} edit={setDraft} done={written} />}
       {data && draft && <Edit key={draft.why} name={name} kv={kv} draft={draft} cancel={() => setDraft(null)} done={written} reload={() => next((n) => n + 1)} />}
       {data?.means?.kubernetes && <Managers object={data.means.object} />}
       <Command line={`detcdctl get ${quoted(name)}`} />
       {history.data && <History name={name} kv={kv} first={history.data} hidden={hidden}
-        putBack={writable.value && !hidden ? (v) => setDraft({ text: null, value: v.value, lease: v.lease, why: `Put back what it was at revision ${count(v.mod)}` }) : null} />}
+        putBack={writable.value && !hidden ? (v) => setDraft({ text: null, value: v.value, lease: v.lease, why: `Restore revision ${count(v.mod)}` }) : null} />}
       <Trouble error={history.error} />
     </article>
   );
@@ -110,22 +110,22 @@ function Facts({ kv, latest }: { kv: KeyValue; latest?: Version }) {
   return (
     <dl class="facts">
       <div><dt>Version</dt><dd>{count(kv.version)}</dd></div>
-      <div><dt>Changed at revision</dt><dd data-test="revision">{count(kv.mod)}</dd></div>
-      <div><dt>Created at revision</dt><dd>{count(kv.create)}</dd></div>
-      <div><dt>Size of the value</dt><dd>{size(kv.value.length)}</dd></div>
+      <div><dt>Mod revision</dt><dd data-test="revision">{count(kv.mod)}</dd></div>
+      <div><dt>Create revision</dt><dd>{count(kv.create)}</dd></div>
+      <div><dt>Value size</dt><dd>{size(kv.value.length)}</dd></div>
       {kv.lease !== noLease && <div><dt>Lease</dt><dd><a href={link('leases')}>{leaseName(kv.lease)}</a></dd></div>}
-      {author && <div><dt>Last written</dt><dd><By author={author} /></dd></div>}
+      {author && <div><dt>Last modified</dt><dd><By author={author} /></dd></div>}
     </dl>
   );
 }
 
 function By({ author }: { author: Author | null }) {
-  if (!author) return <span class="dim">writer not known</span>;
+  if (!author) return <span class="dim">unknown author</span>;
   const at = Number(author.unix_ms ?? 0);
   return <>{at > 0 && <time dateTime={new Date(at).toISOString()} title={new Date(at).toLocaleString()}>{ago(at)}</time>} {author.user ? <>by <strong>{author.user}</strong></> : ''}{author.address ? <span class="dim"> from {author.address}</span> : ''}</>;
 }
 
-const formNames: Record<Form, string> = { yaml: 'YAML', json: 'JSON', text: 'Text', hex: 'Bytes' };
+const formNames: Record<Form, string> = { yaml: 'YAML', json: 'JSON', text: 'Text', hex: 'Hex' };
 
 function Value({ kv, means }: { kv: KeyValue; means: Meaning }) {
   const [form, set] = useState<Form | null>(null);
@@ -135,13 +135,13 @@ function Value({ kv, means }: { kv: KeyValue; means: Meaning }) {
   return (
     <section aria-label="Value">
       <div class="row bar-row">
-        <div class="choice" role="group" aria-label="Show as">
+        <div class="choice" role="group" aria-label="Format">
           {means.forms.map((f) => <button type="button" key={f} aria-pressed={f === now} onClick={() => set(f)}>{formNames[f]}</button>)}
         </div>
         <Copy text={text} what="value" />
       </div>
       <pre class="value" tabIndex={0} data-test="value">{text === '' ? <span class="dim">(empty)</span> : text.slice(0, most)}</pre>
-      {text.length > most && <p class="dim">These are the first {count(most)} of {count(text.length)} characters.</p>}
+      {text.length > most && <p class="dim">Showing the first {count(most)} of {count(text.length)} characters.</p>}
     </section>
   );
 }
@@ -150,10 +150,10 @@ function Managers({ object }: { object: unknown }) {
   const list = managers(object);
   if (list.length === 0) return null;
   return (
-    <section aria-label="Who changed it">
-      <h3>Who changed it, by Kubernetes</h3>
+    <section aria-label="Kubernetes field managers">
+      <h3>Kubernetes field managers</h3>
       <ul class="plain">{list.map((m, i) => (
-        <li key={i}><strong>{m.manager || 'somebody'}</strong>{m.subresource ? `, its ${m.subresource}` : ''} <span class="dim">{m.time && <time dateTime={m.time} title={m.time}>{ago(Date.parse(m.time))}</time>}</span></li>
+        <li key={i}><strong>{m.manager || 'unknown'}</strong>{m.subresource ? ` (${m.subresource})` : ''} <span class="dim">{m.time && <time dateTime={m.time} title={m.time}>{ago(Date.parse(m.time))}</time>}</span></li>
       ))}</ul>
     </section>
   );
@@ -172,12 +172,12 @@ function History({ name, kv, first, hidden, putBack }: {
   };
   if (all.length === 0) return null;
   return (
-    <section aria-label="Versions">
-      <h3>Versions</h3>
+    <section aria-label="History">
+      <h3>History</h3>
       <ol class="versions">
         {all.map((v, i) => <Entry key={v.mod} version={v} before={all[i + 1]} hidden={hidden} authors={all.some((a) => a.author)} now={v.mod === kv?.mod} putBack={putBack} />)}
       </ol>
-      {pages.at(-1)!.more ? <button type="button" onClick={more}>Older versions</button>
+      {pages.at(-1)!.more ? <button type="button" onClick={more}>Load older versions</button>
         : all.at(-1)!.version !== 1 && <p class="dim">Older versions were compacted.</p>}
       <Trouble error={error} />
       <Command line={first.authors ? `detcdctl blame ${quoted(name)}` : `detcdctl history ${quoted(name)} --values`} />
@@ -198,10 +198,10 @@ function Entry({ version: v, before, hidden, authors, now, putBack }: {
           <span class="turn" aria-hidden="true">{open ? '▾' : '▸'}</span> Revision {count(v.mod)}
         </button>
         {v.deleted ? <span class="badge bad">deleted</span> : v.version === 1 ? <span class="badge">created</span> : null}
-        {now && <span class="badge accent">now</span>}
+        {now && <span class="badge accent">current</span>}
         {!v.deleted && <span class="dim">{size(v.value.length)}</span>}
         {authors && <span><By author={v.author} /></span>}
-        {putBack && !now && !v.deleted && <button type="button" class="end" onClick={() => putBack(v)}>Put it back …</button>}
+        {putBack && !now && !v.deleted && <button type="button" class="end" onClick={() => putBack(v)}>Restore…</button>}
       </div>
       {open && !hidden && sides && <Difference before={sides[0]} after={sides[1]} />}
     </li>

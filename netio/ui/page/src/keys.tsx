@@ -21,7 +21,7 @@ export function Keys() {
       <div class={'split' + (key !== undefined ? ' chosen' : '')}>
         <div class="card side">
           <form role="search" class="row" onSubmit={submit}>
-            <input type="search" value={search} aria-label="Search for keys" placeholder="Part of a key, or a*pattern" autocomplete="off" spellcheck={false}
+            <input type="search" value={search} aria-label="Search for keys" placeholder="Substring or glob pattern" autocomplete="off" spellcheck={false}
               onInput={(e) => { setSearch(e.currentTarget.value); if (!e.currentTarget.value && find) go(link('keys', { key })); }} />
             <button type="submit">Search</button>
           </form>
@@ -29,7 +29,7 @@ export function Keys() {
         </div>
         <div class="main-pane">
           {key !== undefined ? <Key key={key} name={key} />
-            : <div class="card empty"><p>Choose a key{folder && <> below <code>{readable(folder)}</code></>}, or search for one.</p>{writable.value && <NewKey />}
+            : <div class="card empty"><p>Select a key{folder && <> under <code>{readable(folder)}</code></>}, or search for one.</p>{writable.value && <NewKey />}
               <Command line={`detcdctl get ${quoted(folder ?? '')} --prefix --keys-only --limit 100`} /></div>}
         </div>
       </div>
@@ -41,8 +41,8 @@ function NewKey() {
   const [name, set] = useState('');
   return (
     <form class="row" onSubmit={(e) => { e.preventDefault(); if (name) go(link('keys', { key: encode(name) })); }}>
-      <input value={name} onInput={(e) => set(e.currentTarget.value)} aria-label="Name of a new key" placeholder="Name of a new key" spellcheck={false} />
-      <button type="submit">New key …</button>
+      <input value={name} onInput={(e) => set(e.currentTarget.value)} aria-label="New key name" placeholder="New key name" spellcheck={false} />
+      <button type="submit">New key…</button>
     </form>
   );
 }
@@ -98,7 +98,7 @@ function Tree({ chosen, kind }: { chosen?: Bytes; kind: 'key' | 'folder' }) {
           </div>
         ))}
       </div>
-      <p class="foot"><button type="button" class="quiet" onClick={refresh}>Look again</button></p>
+      <p class="foot"><button type="button" class="quiet" onClick={refresh}>Refresh</button></p>
     </>
   );
 }
@@ -106,10 +106,10 @@ function Tree({ chosen, kind }: { chosen?: Bytes; kind: 'key' | 'folder' }) {
 function Label({ line }: { line: Line }) {
   switch (line.kind) {
     case 'folder': return <><span class="turn" aria-hidden="true">{line.open ? '▾' : '▸'}</span>{readable(line.label)}</>;
-    case 'key': return <>{readable(line.label) || <em>(the folder's own name)</em>}</>;
-    case 'more': return <>Show more …</>;
-    case 'loading': return <span class="dim">looking …</span>;
-    case 'error': return <>{explain(folders.value.get(line.name)?.error ?? new Error('It failed'))} Try again</>;
+    case 'key': return <>{readable(line.label) || <em>(same as prefix)</em>}</>;
+    case 'more': return <>Show more</>;
+    case 'loading': return <span class="dim">Loading…</span>;
+    case 'error': return <>{explain(folders.value.get(line.name)?.error ?? new Error('Request failed.'))} Retry</>;
     case 'empty': return <span class="dim">no keys</span>;
   }
 }
@@ -147,10 +147,10 @@ function Found({ pattern }: { pattern: Bytes }) {
   const hits = [...earlier, ...(data?.hits ?? [])];
   return (
     <>
-      {!data?.only && <label class="check"><input type="checkbox" checked={deleted} onChange={(e) => { setFrom(''); setEarlier([]); setDeleted(e.currentTarget.checked); }} /> also deleted keys</label>}
+      {!data?.only && <label class="check"><input type="checkbox" checked={deleted} onChange={(e) => { setFrom(''); setEarlier([]); setDeleted(e.currentTarget.checked); }} /> Include deleted keys</label>}
       <Trouble error={error} />
-      {!data && !error && <p class="dim">searching …</p>}
-      {data && <p class="dim" role="status">{hits.length === 0 ? 'Nothing found' : `${count(hits.length)} found`}{data.only ? ' among keys that begin so' : ` (${count(data.searched)} keys were looked at)`}{data.next ? ', and there is more to search' : ''}.</p>}
+      {!data && !error && <p class="dim">Searching…</p>}
+      {data && <p class="dim" role="status">{hits.length === 0 ? 'No matches' : `${count(hits.length)} found`}{data.only ? ' (prefix search only)' : ` (${count(data.searched)} keys scanned)`}{data.next ? '. More keys remain' : ''}.</p>}
       {hits.length > 0 && <ul class="tree found">
           {hits.map((h) => (
             <li key={h.key}><a class={'line key' + (place.value.at.key === h.key ? ' on' : '')} href={link('keys', { find: pattern, key: h.key })} title={readable(h.key)}>
@@ -158,7 +158,7 @@ function Found({ pattern }: { pattern: Bytes }) {
             </a></li>
           ))}
       </ul>}
-      {data?.next && <button type="button" onClick={() => { setEarlier(hits); setFrom(data.next); }}>Search on</button>}
+      {data?.next && <button type="button" onClick={() => { setEarlier(hits); setFrom(data.next); }}>Continue search</button>}
       <Command line={data?.only ? `detcdctl get ${quoted(pattern)} --prefix --keys-only` : `detcdctl find -i ${deleted ? '--deleted ' : ''}${quoted(pattern)}`} />
     </>
   );

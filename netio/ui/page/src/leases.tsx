@@ -58,27 +58,27 @@ export function Leases() {
     <>
       <h1>Leases and locks</h1>
       <Trouble error={error ?? queues.error} />
-      {!data && !error && <p class="dim">looking …</p>}
+      {!data && !error && <p class="dim">Loading…</p>}
       {data && !leases && <p class="note">
-        Leases can be listed only with a majority, and none ends without one. These locks were found
+        Without quorum, leases cannot be listed and do not expire. These locks were found
         among {data.partly ? `the first ${count(mostKeys)} of ` : ''}this member's keys.
       </p>}
       {data && <>
         <Card title="Locks and elections" wide>
           <Table label="Locks and elections" rows={queues.data ?? []} id={(q) => q.name}
-            empty={queues.data ? 'Nobody holds a lock or leads an election.' : 'looking …'} columns={[
+            empty={queues.data ? 'No active locks or elections.' : 'Loading…'} columns={[
             { head: 'Name', by: (q) => q.name, cell: (q) => <KeyLink name={q.waiting[0].key} short={q.name.slice(0, -1)} /> },
-            { head: 'Held by', cell: (q) => <Holder kv={q.waiting[0]} /> },
-            { head: 'Since revision', number: true, by: (q) => q.waiting[0].create, cell: (q) => count(q.waiting[0].create) },
-            { head: 'Waiting', by: (q) => q.waiting.length, cell: (q) => q.waiting.length < 2 ? <span class="dim">nobody</span>
+            { head: 'Holder', cell: (q) => <Holder kv={q.waiting[0]} /> },
+            { head: 'Create revision', number: true, by: (q) => q.waiting[0].create, cell: (q) => count(q.waiting[0].create) },
+            { head: 'Waiters', by: (q) => q.waiting.length, cell: (q) => q.waiting.length < 2 ? <span class="dim">none</span>
               : <details><summary>{count(q.waiting.length - 1)}</summary><ol>{q.waiting.slice(1).map((k) => <li key={k.key}><Holder kv={k} /></li>)}</ol></details> },
           ]} />
         </Card>
-        {leases && <Card title="Leases" wide extra={<span class="dim">{plural(leases.inAll, 'lease')}{leases.inAll > most ? `, the first ${most} are shown` : ''}</span>}>
+        {leases && <Card title="Leases" wide extra={<span class="dim">{plural(leases.inAll, 'lease')}{leases.inAll > most ? `, showing the first ${most}` : ''}</span>}>
           <Table label="Leases" rows={leases.found} id={(l) => l.id} columns={[
-            { head: 'Lease', cell: (l) => <code>{leaseName(l.id)}</code> },
-            { head: 'Ends in', number: true, by: (l) => l.left, cell: (l) => duration(l.left) },
-            { head: 'Granted for', number: true, by: (l) => l.granted, cell: (l) => duration(l.granted) },
+            { head: 'Lease ID', cell: (l) => <code>{leaseName(l.id)}</code> },
+            { head: 'Remaining TTL', number: true, by: (l) => l.left, cell: (l) => duration(l.left) },
+            { head: 'Granted TTL', number: true, by: (l) => l.granted, cell: (l) => duration(l.granted) },
             { head: 'Keys', by: (l) => l.keys.length, cell: (l) => l.keys.length === 0 ? <span class="dim">none</span> : l.keys.length === 1 ? <KeyLink name={l.keys[0]} />
               : <details><summary>{plural(l.keys.length, 'key')}</summary><ul class="plain">{l.keys.slice(0, 100).map((k) => <li key={k}><KeyLink name={k} /></li>)}</ul></details> },
           ]} />
@@ -92,7 +92,7 @@ export function Leases() {
 function Holder({ kv }: { kv: KeyValue }) {
   const text = decode(kv.value);
   const lease = kv.lease === noLease
-    ? <span class="badge bad">a key without a lease: it stays until it is deleted</span>
+    ? <span class="badge bad">no lease: never expires</span>
     : <span class="dim">lease {leaseName(kv.lease)}</span>;
   return <>{text ? <strong>{text.length > 80 ? text.slice(0, 80) + '…' : text}</strong> : null} {lease}{text === null && readable(kv.value).slice(0, 20)}</>;
 }

@@ -15,7 +15,7 @@ import { Space } from './space';
 import { link, place, writable } from './state';
 import './style.css';
 
-const views = { cluster: { name: 'Cluster', show: Cluster }, keys: { name: 'Keys', show: Keys }, space: { name: 'Space', show: Space },
+const views = { cluster: { name: 'Cluster', show: Cluster }, keys: { name: 'Keys', show: Keys }, space: { name: 'Storage', show: Space },
   leases: { name: 'Leases and locks', show: Leases }, access: { name: 'Users', show: Access }, changes: { name: 'Changes', show: Changes } };
 type View = keyof typeof views;
 
@@ -33,7 +33,7 @@ function Page() {
   }, [asksForLogin.value, heard.value]);
   return (
     <>
-      <a class="skip" href="#main" onClick={(e) => { e.preventDefault(); main.current?.focus(); }}>Skip to the content</a>
+      <a class="skip" href="#main" onClick={(e) => { e.preventDefault(); main.current?.focus(); }}>Skip to content</a>
       <header class="top">
         <a class="brand" href={link('cluster')}><Mark /> detcd</a>
         <nav aria-label="Views">
@@ -44,7 +44,7 @@ function Page() {
         <div class="who">
           <label class={'switch' + (writable.value ? ' on' : '')}>
             <input type="checkbox" role="switch" checked={writable.value} onChange={(e) => { writable.value = e.currentTarget.checked; }} />
-            <span>Allow changes</span>
+            <span>Allow writes</span>
           </label>
           {user.value && <span class="user">{user.value} {loggedIn.value && <button type="button" class="quiet" onClick={logOut}>Log out</button>}</span>}
         </div>
@@ -52,7 +52,7 @@ function Page() {
       {outage.value && <Banner outage={outage.value} />}
       <main id="main" class={outage.value && !asksForLogin.value ? 'stale' : ''} tabIndex={-1} ref={main}>
         {asksForLogin.value ? <Login /> : heard.value ? <Shown key={view} />
-          : !outage.value && <p class="dim">connecting …</p>}
+          : !outage.value && <p class="dim">Connecting…</p>}
       </main>
       <div class="said" role="status" aria-live="polite">{said.value}</div>
     </>
@@ -81,11 +81,11 @@ function Login() {
   return (
     <form class="card login" onSubmit={enter} aria-label="Log in">
       <h1>Log in</h1>
-      <p class="dim">The cluster wants to know who asks. You will have the rights of this user, and no more.</p>
+      <p class="dim">Authentication is enabled. Your roles determine what you can access.</p>
       <label>User<input name="username" autocomplete="username" value={name} onInput={(e) => setName(e.currentTarget.value)} required /></label>
       <label>Password<input name="password" type="password" autocomplete="current-password" value={password} onInput={(e) => setPassword(e.currentTarget.value)} required /></label>
-      {!isSecureContext && <p class="note warn">This connection is not encrypted: others on the way can read the password.</p>}
-      {error && <p class="note bad" role="alert">{/authentication failed/.test(error.message) ? 'User and password do not match.' : explain(error)}</p>}
+      {!isSecureContext && <p class="note warn">This connection is not encrypted. The password will be sent in plain text.</p>}
+      {error && <p class="note bad" role="alert">{/authentication failed/.test(error.message) ? 'Invalid user name or password.' : explain(error)}</p>}
       <button class="primary" disabled={busy || outage.value !== null}>{busy ? 'Logging in …' : 'Log in'}</button>
     </form>
   );

@@ -48,13 +48,13 @@ export function useAsked<T>(ask: (stop: AbortSignal) => Promise<T>, deps: unknow
 /** What went wrong, in words that say what to do. */
 export function explain(e: Error): string {
   if (!(e instanceof Failure)) return e.message;
-  if (e.denied) return 'You may not see or do this: your roles do not allow it.';
-  if (/database space exceeded/.test(e.message)) return 'The store is full, so nothing was written. Delete keys, or give it more room.';
-  if (/required revision has been compacted/.test(e.message)) return 'This is no longer kept: it was compacted.';
-  if (/CommonName of client/.test(e.message)) return 'Your browser shows a certificate, which this address does not take for a user. Use the page of `detcdctl ui`.';
-  if (e.unreached) return 'The member does not answer.';
-  if (/no leader/.test(e.message)) return 'The cluster has no leader now.';
-  if (/request timed out/.test(e.message)) return 'No majority of the members has answered in time.';
+  if (e.denied) return 'Permission denied. Your roles do not allow this request.';
+  if (/database space exceeded/.test(e.message)) return 'Write rejected: database space exceeded. Delete keys and compact, or raise the storage quota.';
+  if (/required revision has been compacted/.test(e.message)) return 'This revision has been compacted.';
+  if (/CommonName of client/.test(e.message)) return 'The JSON gateway does not support client certificate authentication. Use `detcdctl ui` instead.';
+  if (e.unreached) return 'The member is unreachable.';
+  if (/no leader/.test(e.message)) return 'The cluster has no leader.';
+  if (/request timed out/.test(e.message)) return 'The request timed out waiting for quorum.';
   return e.message[0].toUpperCase() + e.message.slice(1) + (/[.!?]$/.test(e.message) ? '' : '.');
 }
 
@@ -69,7 +69,7 @@ export function Trouble({ error }: { error: Error | null }) {
 export function Command({ line }: { line: string }) {
   return (
     <div class="command">
-      <span class="dim" aria-hidden="true">$</span><code aria-label="The same on the command line">{line}</code><Copy text={line} what="command" />
+      <span class="dim" aria-hidden="true">$</span><code aria-label="Equivalent command">{line}</code><Copy text={line} what="command" />
     </div>
   );
 }
@@ -82,7 +82,7 @@ export function Copy({ text, what }: { text: string; what: string }) {
     set(true);
     setTimeout(() => set(false), 1500);
   };
-  return <button type="button" class="quiet" onClick={copy} aria-label={'Copy the ' + what}>{done ? 'Copied' : 'Copy'}</button>;
+  return <button type="button" class="quiet" onClick={copy} aria-label={'Copy ' + what}>{done ? 'Copied' : 'Copy'}</button>;
 }
 
 export function KeyLink({ name, short }: { name: Bytes; short?: Bytes }) {
@@ -113,7 +113,7 @@ export function Table<T>({ label, rows, columns, id, empty }: {
   const table = createTable<T>(options);
   table.setOptions({ ...options, state: { ...table.initialState, sorting } });
   const heads = table.getHeaderGroups()[0].headers;
-  if (rows.length === 0) return <p class="dim">{empty ?? 'There are none.'}</p>;
+  if (rows.length === 0) return <p class="dim">{empty ?? 'None.'}</p>;
   return (
     <div class="scroll" tabIndex={0} role="region" aria-label={label}>
       <table>

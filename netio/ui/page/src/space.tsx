@@ -43,7 +43,7 @@ export function Space() {
   const { data: found, error, again } = useAsked((stop) => measure(asked, stop), [asked]);
   const [prefix, data] = found ?? [asked, null];
   const [unfolded, unfold] = useState<Bytes | null>(null);
-  if (!data) return <><h1>Space</h1><Trouble error={error} />{!error && <p class="dim">measuring …</p>}</>;
+  if (!data) return <><h1>Storage</h1><Trouble error={error} />{!error && <p class="dim">Loading…</p>}</>;
   const total = part(prefix, data.total);
   const parts = (data.parts ?? []).map((p) => part(fromBase64(p.prefix), p.amount)).sort((a, b) => all(b) - all(a));
   const inAll = Number(data.parts_in_all ?? parts.length);
@@ -52,11 +52,11 @@ export function Space() {
   const recent = Number(data.recent_seconds ?? 0);
   return (
     <>
-      <h1>Space</h1>
-      <Card title="What fills the store" wide extra={<button type="button" class="quiet" onClick={again}>Measure again</button>}>
+      <h1>Storage</h1>
+      <Card title="Storage usage" wide extra={<button type="button" class="quiet" onClick={again}>Refresh</button>}>
         <nav class="crumbs" aria-label="Prefix"><a href={link('space')}>all keys</a>{crumbs(prefix).map((c) => <span key={c}> › <a class="key" href={link('space', { in: c })}>{readable(c.replace(/^.+\/(?=[^/]*\/$)/, ''))}</a></span>)}</nav>
-        <p><strong>{size(all(total))}</strong> in {count(total.keys)} keys: {size(total.live)} of what they are now, {size(total.history)} of what they were.
-          <span class="dim"> These sizes count names and overhead, too.</span></p>
+        <p><strong>{size(all(total))}</strong> in {count(total.keys)} keys: {size(total.live)} live data, {size(total.history)} history.
+          <span class="dim"> Sizes include key names and overhead.</span></p>
         <Map_ parts={listed} rest={Math.max(0, all(total) - shown)} />
         <Command line={`detcdctl du ${prefix ? quoted(prefix) : ''}`.trim()} />
       </Card>
@@ -65,19 +65,19 @@ export function Space() {
           <Table label="By prefix" rows={listed} id={(p) => p.prefix} columns={[
             { head: 'Prefix', by: (p) => p.prefix, cell: (p) => <Deeper part={p} within={prefix} /> },
             { head: 'Keys', number: true, by: (p) => p.keys, cell: (p) => count(p.keys) },
-            { head: 'Now', number: true, by: (p) => p.live, cell: (p) => size(p.live) },
-            { head: 'Older', number: true, by: (p) => p.history, cell: (p) => size(p.history) },
+            { head: 'Live', number: true, by: (p) => p.live, cell: (p) => size(p.live) },
+            { head: 'History', number: true, by: (p) => p.history, cell: (p) => size(p.history) },
             { head: recent ? `Writes in ${duration(recent)}` : 'Writes', number: true, by: (p) => p.writes, cell: (p) => count(p.writes) },
           ]} />
           {inAll > listed.length && <p class="dim">
-            These are the largest {count(listed.length)} of {count(inAll)}.
+            Showing the largest {count(listed.length)} of {count(inAll)}.
             {listed.length < parts.length &&
               <button type="button" class="quiet" onClick={() => unfold(prefix)}>Show more</button>}
           </p>}
         </Card>
         <Card title="Largest keys">
           <Table label="Largest keys" rows={data.largest ?? []} id={(k) => k.key ?? ''} columns={[
-            { head: 'Key', cell: (k) => <KeyLink name={fromBase64(k.key)} /> }, { head: 'With older versions', number: true, cell: (k) => size(Number(k.bytes ?? 0)) }]} />
+            { head: 'Key', cell: (k) => <KeyLink name={fromBase64(k.key)} /> }, { head: 'Size with history', number: true, cell: (k) => size(Number(k.bytes ?? 0)) }]} />
         </Card>
       </div>
     </>
@@ -108,7 +108,7 @@ function Map_({ parts, rest }: { parts: Part[]; rest: number }) {
   const root = hierarchy<Node>({ part: null, bytes: 0, children: fields }).sum((n) => (n.children ? 0 : n.bytes)).sort((a, b) => b.value! - a.value!);
   const leaves = width && fields.length ? treemap<Node>().tile(treemapSquarify).size([width, height]).paddingInner(2).round(true)(root).leaves() : [];
   return (
-    <div class="map" ref={box} style={{ height: height + 'px' }} role="group" aria-label="Map of the space below each prefix; the table below has the same">
+    <div class="map" ref={box} style={{ height: height + 'px' }} role="group" aria-label="Treemap of usage by prefix; the table below has the same data">
       {leaves.map((l, i) => {
         const p = l.data.part;
         const [w, h] = [l.x1 - l.x0, l.y1 - l.y0];

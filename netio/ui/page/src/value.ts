@@ -32,7 +32,7 @@ async function stored(b: Bytes): Promise<Stored> {
     if (!answer.ok) throw new Error(text.trim() || answer.statusText);
     return JSON.parse(text, exact);
   } catch (e) {
-    return { note: `a value of Kubernetes that was not decoded: ${(e as Error).message}`, secret: true };
+    return { note: `a Kubernetes value that could not be decoded: ${(e as Error).message}`, secret: true };
   }
 }
 

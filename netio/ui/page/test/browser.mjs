@@ -61,7 +61,7 @@ async function openForChanges() {
   const page = await open(members.m0);
   await logIn(page, root);
   await heading(page, 'Cluster');
-  await page.getByRole('switch', { name: 'Allow changes' }).click();
+  await page.getByRole('switch', { name: 'Allow writes' }).click();
   return page;
 }
 
@@ -71,39 +71,40 @@ async function openKey(page, key) {
 }
 
 async function write(page) {
-  await button(page, 'Write').click();
+  await button(page, 'Save').click();
   await page.locator('.edit').waitFor({ state: 'detached' });
 }
 
 /** Each view tells of an outage, and shows what the member knows. */
 async function looksWithoutMajority(page) {
-  await page.getByRole('alert').getByText('has reached no majority').waitFor();
+  await page.getByRole('alert').getByText('has had no quorum').waitFor();
   await view(page, 'Cluster');
   await page.getByRole('cell', { name: 'm2' }).first().waitFor();
-  check(await page.getByText('All is well').count() === 0, 'all is said to be well');
+  check(await page.getByText('The cluster is healthy').count() === 0, 'all is said to be well');
   await shows(page.locator('.command'), 'detcdctl top --cluster');
   check(await page.getByText('endpoint status').count() === 0, 'a command is named that needs a majority');
   await view(page, 'Keys');
   await openKey(page, 'app/size');
   await shows(value(page), 'width');
   await page.getByRole('treeitem', { name: 'color' }).waitFor();
-  await page.getByRole('region', { name: 'Versions' }).getByText('created').waitFor();
-  await view(page, 'Space');
+  await page.getByRole('region', { name: 'History' }).getByText('created').waitFor();
+  await view(page, 'Storage');
   await page.getByRole('link', { name: /^app\// }).first().waitFor();
   await view(page, 'Leases and locks');
   await page.getByText('worker').first().waitFor();
   await view(page, 'Users');
-  await page.getByText('can be read only with a majority').waitFor();
+  await page.getByText('users and roles requires quorum').waitFor();
   await view(page, 'Changes');
-  await page.getByText('paused by the outage').waitFor();
+  await page.getByText('paused during the outage').waitFor();
   await page.getByRole('alert').getByText('may be stale').waitFor();
+  await shows(page.getByRole('alert'), 'docs/disaster-recovery.md#recover-from-quorum-loss');
 }
 
 const steps = {
   async 'a user has no more rights than its own'() {
     const page = await open(members.m0);
     await logIn(page, { ...alice, password: 'wrong' });
-    await page.getByText('User and password do not match.').waitFor();
+    await page.getByText('Invalid user name or password.').waitFor();
     await logIn(page, alice);
     await heading(page, 'Cluster');
     await view(page, 'Keys');
@@ -113,7 +114,7 @@ const steps = {
     await shows(value(page), 'blue');
     check(await page.getByRole('treeitem', { name: 'other' }).count() === 0, 'alice sees keys that she may not read');
     await go(page, '#/keys?key=other');
-    await page.getByText('You may not see or do this').first().waitFor();
+    await page.getByText('Your roles do not allow').first().waitFor();
     await view(page, 'Users');
     await page.getByRole('cell', { name: 'alice' }).waitFor();
     await page.reload(); // which does not log out
@@ -133,7 +134,7 @@ const steps = {
     await page.route('**/maintenance/status', (route) => route.fulfill({
       json: { header: { member_id: '1' }, leader: '1', errors: ['memberID:1  alarm:NOSPACE'] } }));
     await logIn(page, root);
-    await page.getByText('The store is full').waitFor();
+    await page.getByText('NOSPACE alarm').waitFor();
     same(calls.filter((url) => url.includes('maintenance/alarm')), []);
     await page.context().close();
   },
@@ -144,8 +145,8 @@ const steps = {
     await heading(page, 'Cluster');
     for (const name of Object.keys(members)) await page.getByRole('cell', { name }).first().waitFor();
     await shows(page.getByRole('figure').filter({ hasText: 'Memory' }), /m0 [\d.]+ MB.*m1 [\d.]+ MB.*m2 [\d.]+ MB/);
-    await page.getByRole('group', { name: 'Charts of' }).getByRole('button', { name: 'm2' }).click();
-    await shows(page.getByRole('figure'), 'on the disk');
+    await page.getByRole('group', { name: 'Metrics for' }).getByRole('button', { name: 'm2' }).click();
+    await shows(page.getByRole('figure'), 'on disk');
     await view(page, 'Keys');
     await page.getByRole('treeitem', { name: 'odd' }).click();
     await shows(value(page), '<img src=x onerror=alert(1)>');
@@ -159,9 +160,9 @@ const steps = {
     await page.getByRole('cell', { name: 'alice' }).waitFor();
     await page.getByLabel('User', { exact: true }).selectOption('alice');
     await page.getByLabel('Key', { exact: true }).fill('app/x');
-    await page.getByText('Yes, by the role').waitFor();
-    if (await page.getByRole('link', { name: 'Space', exact: true }).count()) {
-      await view(page, 'Space');
+    await page.getByText('Allowed by role').waitFor();
+    if (await page.getByRole('link', { name: 'Storage', exact: true }).count()) {
+      await view(page, 'Storage');
       await page.getByRole('link', { name: /^app\// }).first().click();
       await page.getByRole('link', { name: /color/ }).first().waitFor();
     }
@@ -181,20 +182,20 @@ const steps = {
     const edit = async (text) => {
       await page.getByRole('button', { name: 'Edit' }).click();
       await page.getByLabel('New value').fill(text);
-      await page.getByRole('button', { name: 'Show the difference' }).click();
+      await page.getByRole('button', { name: 'Review changes' }).click();
       await shows(page.locator('.difference ins'), text);
     };
     await edit('red');
-    await page.getByRole('button', { name: 'Write', exact: true }).click();
+    await page.getByRole('button', { name: 'Save', exact: true }).click();
     await shows(value(page), 'red');
-    await page.getByRole('button', { name: 'Put it back …' }).first().click();
+    await page.getByRole('button', { name: 'Restore…' }).first().click();
     await shows(page.locator('.difference ins'), 'blue');
-    await page.getByRole('button', { name: 'Write', exact: true }).click();
+    await page.getByRole('button', { name: 'Save', exact: true }).click();
     await shows(value(page), 'blue');
     await edit('green');
     await ask('put', 'app/color', 'gold');
-    await page.getByRole('button', { name: 'Write', exact: true }).click();
-    await page.getByText('Somebody else has written this key meanwhile').waitFor();
+    await page.getByRole('button', { name: 'Save', exact: true }).click();
+    await page.getByText('another client modified this key').waitFor();
     await shows(page.locator('.difference del'), 'gold');
     await page.getByRole('button', { name: 'Cancel' }).click();
     await shows(value(page), 'gold');
@@ -205,56 +206,56 @@ const steps = {
     const page = await openForChanges();
     const putBack = async (key, says) => {
       await openKey(page, key);
-      await button(page, 'Put it back …').first().click();
+      await button(page, 'Restore…').first().click();
       await shows(page.locator('[data-test=lease]'), says);
     };
     const [lives, ends] = [await ask('grant'), await ask('grant')];
     await ask('put', 'services/a', 'here', lives);
     await ask('delete', 'services/a');
-    await putBack('services/a', `lease ${lives}, and is attached to it again`);
+    await putBack('services/a', `lease ${lives}, and will be reattached`);
     await write(page);
     same(await ask('get', 'services/a'), ['here', lives]);
 
     for (const key of ['services/b', 'services/c', 'leaders/' + ends]) await ask('put', key, 'gone', ends);
     await ask('revoke', ends);
     await ask('put', 'services/c', 'other', lives);
-    await putBack('services/b', 'which has ended');
-    check(await button(page, 'Write').isDisabled(), 'a key outlives its lease unasked');
-    await page.getByLabel('Write it without a lease').check();
+    await putBack('services/b', 'expired or was revoked');
+    check(await button(page, 'Save').isDisabled(), 'a key outlives its lease unasked');
+    await page.getByLabel('Save without a lease').check();
     await write(page);
     same(await ask('get', 'services/b'), ['gone', '0']);
 
     const refused = async () => {
-      check(await button(page, 'Write').isDisabled(), 'it can be written');
-      check(await page.getByLabel('Write it without a lease').count() === 0, 'it can be forced');
+      check(await button(page, 'Save').isDisabled(), 'it can be written');
+      check(await page.getByLabel('Save without a lease').count() === 0, 'it can be forced');
     };
-    await putBack('services/c', 'stays as it is');
+    await putBack('services/c', 'This version cannot be restored');
     await refused();
     await putBack('leaders/' + ends, 'could block');
     await refused();
-    await putBack(await ask('lock', 'deploy'), 'a place in a lock'); // its lease lives
+    await putBack(await ask('lock', 'deploy'), 'A lock key cannot be restored'); // its lease lives
     await refused();
     await button(page, 'Cancel').click();
-    await button(page, 'Create it …').click();
-    await button(page, 'Show the difference').click();
-    await shows(page.locator('[data-test=lease]'), 'a place in a lock');
+    await button(page, 'Create…').click();
+    await button(page, 'Review changes').click();
+    await shows(page.locator('[data-test=lease]'), 'A lock key cannot be restored');
     await refused();
 
     // A lease that ends during an edit takes the key with it.
     await openKey(page, 'services/a');
     await button(page, 'Edit').click();
     await page.getByLabel('New value').fill('moved');
-    await button(page, 'Show the difference').click();
+    await button(page, 'Review changes').click();
     await ask('revoke', lives);
-    await button(page, 'Write').click();
-    await shows(page.locator('[data-test=lease]'), 'which has ended');
-    check(await button(page, 'Write').isDisabled(), 'an edit outlives its lease unasked');
+    await button(page, 'Save').click();
+    await shows(page.locator('[data-test=lease]'), 'expired or was revoked');
+    check(await button(page, 'Save').isDisabled(), 'an edit outlives its lease unasked');
 
     await ask('put', '/registry/configmaps/default/a', '1');
     await ask('delete', '/registry/configmaps/default/a');
     await openKey(page, '/registry/configmaps/default/a');
-    await button(page, 'Put it back …').click();
-    await page.getByText('Stop kube-controller-manager first').waitFor();
+    await button(page, 'Restore…').click();
+    await page.getByText('Stop kube-controller-manager').waitFor();
     await page.context().close();
   },
 
@@ -274,9 +275,9 @@ const steps = {
       await button(page, 'Edit').click();
       const editor = page.getByLabel('New value');
       await editor.fill((await editor.inputValue()).replace(what, by));
-      await button(page, 'Show the difference').click();
+      await button(page, 'Review changes').click();
       await page.locator('.difference').waitFor();
-      same(await page.getByText('not valid JSON any more').count(), broken ? 1 : 0);
+      same(await page.getByText('Invalid JSON').count(), broken ? 1 : 0);
       await write(page);
       same(await ask('get', 'texts/' + i), [after, '0']);
     }
@@ -322,7 +323,7 @@ const steps = {
     await logIn(page, root);
     await page.getByText('This is a secret.').waitFor();
     check(!(await page.content()).includes('hunter2'), 'a secret is in the page');
-    await page.getByRole('button', { name: 'Show the secret' }).click();
+    await page.getByRole('button', { name: 'Reveal secret' }).click();
     await shows(value(page), 'hunter2');
     await page.context().close();
   },
@@ -355,9 +356,9 @@ const steps = {
     await ask('kill', first);
     await watching.locator('[data-test=leader]').filter({ hasText: /^m\d$/ }).filter({ hasNotText: first }).waitFor();
     check(await watching.getByRole('heading', { name: 'Log in' }).count() === 0, 'the page has logged out');
-    if (watching !== page) await page.getByText('has not answered').waitFor();
+    if (watching !== page) await page.getByText('has been unreachable').waitFor();
     await ask('start', first);
-    await page.getByText('has not answered').waitFor({ state: 'detached' });
+    await page.getByText('has been unreachable').waitFor({ state: 'detached' });
     await shows(page.locator('[data-test=leader]'), /^m\d$/);
     for (const context of browser.contexts()) await context.close();
   },
@@ -377,21 +378,21 @@ const steps = {
     for (const name of ['m1', 'm2']) await ask('kill', name);
     await page.reload();
     await looksWithoutMajority(page);
-    await page.getByRole('alert').getByText('m1 and m2 do not answer').waitFor();
+    await page.getByRole('alert').getByText('m1 and m2 are unreachable').waitFor();
     await view(limited, 'Keys');
     await limited.getByRole('treeitem', { name: 'app/' }).click();
     await limited.getByRole('treeitem', { name: 'color' }).waitFor();
     await button(limited, 'Log out').click();
-    await limited.getByText('Logging in needs a majority').waitFor();
+    await limited.getByText('Logging in requires quorum').waitFor();
 
     await view(page, 'Users');
     await ask('start', 'm1');
     await page.getByRole('cell', { name: 'alice' }).waitFor();
-    await page.getByText('has reached no majority').waitFor({ state: 'detached' });
+    await page.getByText('has had no quorum').waitFor({ state: 'detached' });
     await ask('pause', 'm0');
-    await page.getByText('Member m0 has not answered').waitFor();
+    await page.getByText('Member m0 has been unreachable').waitFor();
     await ask('resume', 'm0');
-    await page.getByText('has not answered').waitFor({ state: 'detached' });
+    await page.getByText('has been unreachable').waitFor({ state: 'detached' });
     for (const context of browser.contexts()) await context.close();
   },
 };

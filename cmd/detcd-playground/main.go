@@ -45,9 +45,9 @@ func run(args []string, out io.Writer) error {
 
 func replay(args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("detcd-playground replay", flag.ContinueOnError)
-	asJSON := flags.Bool("json", false, "print the whole film")
-	toEnd := flags.Bool("to-end", false, "run to the end of the scene, not to the moment of the address")
-	at := flags.Uint64("at", 0, "the `step` at which the debugger stops that detcd-sim debug has started")
+	asJSON := flags.Bool("json", false, "print all events as JSON")
+	toEnd := flags.Bool("to-end", false, "run to the end of the scene, ignoring the time in the URL")
+	at := flags.Uint64("at", 0, "`step` to break at, under detcd-sim debug")
 	if flags.Parse(args) != nil || flags.NArg() != 1 {
 		return errUsage
 	}

@@ -122,6 +122,8 @@ type Broken struct {
 	Story   string `json:"story"`
 	// Excuse says what was done by hand that no cluster can bear; empty: it is a bug.
 	Excuse string `json:"excuse,omitempty"`
+	// Diverged names the member whose state hash differed from an earlier one at the same index.
+	Diverged string `json:"diverged,omitempty"`
 }
 
 // Reel is a part of a film: the events after those of the reel before it.

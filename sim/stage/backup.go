@@ -47,9 +47,9 @@ func (s *Stage) Restore(member string, file []byte) error {
 			return err
 		}
 	case !bytes.Equal(file, s.restored) || fault.DisksOf(one).Known:
-		return errors.New("a restore begins a new cluster: wipe all members first, and give each the same backup")
+		return errors.New("a restore creates a new cluster: wipe all members, then restore each from the same backup")
 	}
-	s.camera.byHand("mend", member, member+" gets a data directory that is made of the backup.")
+	s.camera.byHand("mend", member, member+" is restored from the backup.")
 	fault.PutDisksBack(one)
 	return nil
 }

@@ -30,9 +30,9 @@ func callText(m proto.Message) string {
 		return fmt.Sprintf("%d deleted, at revision %d", r.GetDeleted(), r.GetHeader().GetRevision())
 	case *pb.TxnResponse:
 		if r.GetSucceeded() {
-			return "the comparison holds"
+			return "compare succeeded"
 		}
-		return "the comparison fails"
+		return "compare failed"
 	case *mvccpb.KeyValue:
 		if len(r.GetValue()) == 0 {
 			return linearizability.Key(r.GetKey())

@@ -33,27 +33,27 @@ const (
 )
 
 var handFaults = []handFault{
-	{"crash", "%s loses its power, and with it what was not synced.", true,
+	{"crash", "%s loses power. Unsynced writes may be lost.", true,
 		func(_ *Stage, s *cluster.Seat) { s.Crash(true) }},
 	{"kill", "The process of %s is killed.", true,
 		func(_ *Stage, s *cluster.Seat) { s.Crash(false) }},
-	{"pause", "%s stands still, and does not notice that time passes.", true,
+	{"pause", "%s is paused.", true,
 		func(_ *Stage, s *cluster.Seat) { s.Host.Pause() }},
-	{"isolate", "%s is cut off from all other members.", false,
+	{"isolate", "%s is partitioned from all other members.", false,
 		func(_ *Stage, s *cluster.Seat) { s.Isolate(true) }},
-	{"slow", "The disk of %s takes twenty times as long.", false,
+	{"slow", "The disk of %s is 20 times slower.", false,
 		func(_ *Stage, s *cluster.Seat) { s.Host.SetSlowness(slowDisk) }},
-	{"full", "The disk of %s is full. Its log has reserved room for a few more writes.", false,
+	{"full", "The disk of %s is full. Its WAL has preallocated space for a few more writes.", false,
 		func(_ *Stage, s *cluster.Seat) {
 			for _, name := range cluster.DiskNames {
 				s.Host.Disk(name).Fill(0)
 			}
 		}},
-	{"flip", "A bit flips in the log on the disk of %s.", true, (*Stage).flip},
+	{"flip", "A bit flips in the WAL of %s.", true, (*Stage).flip},
 	{"wipe", "%s is stopped, and its disk is wiped.", false, (*Stage).wipe},
-	{"clock", "The clock of %s runs half again as fast as the others.", false,
+	{"clock", "The clock of %s runs at 1.5 times normal speed.", false,
 		func(_ *Stage, s *cluster.Seat) { s.Host.SetDrift(fastClock) }},
-	{"flood", "A client floods %s with more writes than it can take.", true,
+	{"flood", "A client overloads %s with writes.", true,
 		func(st *Stage, s *cluster.Seat) {
 			st.endFlood()
 			st.flood = scenario.Pour(st.run, s, stageFloodWork, 0)
@@ -74,11 +74,11 @@ func (s *Stage) Break(name, member string) error {
 	seat, err := s.seat(member)
 	switch {
 	case at < 0:
-		return fmt.Errorf("there is no fault %q: take one of %v", name, HandFaults())
+		return fmt.Errorf("unknown fault %q: use one of %v", name, HandFaults())
 	case err != nil:
 		return err
 	case handFaults[at].running && seat.Process == nil:
-		return fmt.Errorf("%s is down: mend it first", member)
+		return fmt.Errorf("%s is down: restart it first", member)
 	}
 	s.camera.byHand("break", member, fmt.Sprintf(handFaults[at].sentence, member))
 	handFaults[at].strike(s, seat)
@@ -98,7 +98,7 @@ func (s *Stage) Cut(from, to string) error {
 	if a == b {
 		return fmt.Errorf("%s has no link to itself: name two members", from)
 	}
-	s.camera.byHand("break", from, fmt.Sprintf("Messages from %s to %s get lost.", from, to))
+	s.camera.byHand("break", from, fmt.Sprintf("Messages from %s to %s are dropped.", from, to))
 	s.run.World.Net().Block(a.Host, b.Host)
 	return nil
 }
@@ -119,7 +119,7 @@ func (st *Stage) wipe(s *cluster.Seat) {
 	voters := slices.Clone(s.Cluster.Voters())
 	all := len(voters)
 	if len(slices.DeleteFunc(voters, func(o *cluster.Seat) bool { return o.PutBack != nil })) <= all/2 {
-		st.jury.excuse = "No majority of the disks was left. No cluster can bear that: it takes a backup."
+		st.jury.excuse = "This is expected: no quorum of disks survived. Restore from a backup."
 	}
 }
 
@@ -139,7 +139,7 @@ func (s *Stage) Start(member string) error {
 	case seat.Gone:
 		return fmt.Errorf("%s was removed from the cluster: add a new member", member)
 	case s.restored != nil && seat.PutBack != nil:
-		return fmt.Errorf("%s has no data, and its cluster began with a backup: restore or mend it", member)
+		return fmt.Errorf("%s has no data, and its cluster was restored from a backup: restore it too", member)
 	}
 	s.start(seat)
 	return nil
@@ -155,13 +155,13 @@ func (s *Stage) start(seat *cluster.Seat) {
 // Mend ends all that is wrong with a member and its links, and starts it. A wiped member gets its
 // old disk back. Without a name it mends all.
 func (s *Stage) Mend(member string) error {
-	seats, sentence := s.run.Seats, "Everything is mended."
+	seats, sentence := s.run.Seats, "All faults are repaired."
 	if member != "" {
 		one, err := s.seat(member)
 		if err != nil {
 			return err
 		}
-		seats, sentence = []*cluster.Seat{one}, member+" is mended."
+		seats, sentence = []*cluster.Seat{one}, member+" is repaired."
 	}
 	s.camera.byHand("mend", member, sentence)
 	for _, seat := range seats {

@@ -8,6 +8,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/linearizability/watches"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/film"
 )
@@ -46,8 +47,11 @@ func (s *Stage) verdict() film.Verdict {
 	if j.unchecked == 0 {
 		j.Checked = film.TimeOf(s.Now())
 	}
-	if f := s.run.Failure; f != nil {
+	if f := s.run.Failure; f != nil && j.Broken == nil {
 		j.finds(film.TimeOf(f.At), f.Promise, f.Story)
+		if f.Promise == "equal replicas" && len(f.Members) > 0 {
+			j.Broken.Diverged = s.run.NameOf(port.MemberID(f.Members[0]))
+		}
 	}
 	return j.Verdict
 }

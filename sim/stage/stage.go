@@ -64,7 +64,7 @@ func New(p *plan.Plan, stopAt uint64) (*Stage, error) {
 		return nil, err
 	}
 	if c.Members > stageMembersMost {
-		return nil, fmt.Errorf("%d members are too many to show: take 1 to %d", c.Members, stageMembersMost)
+		return nil, fmt.Errorf("%d members are too many to show: use 1 to %d", c.Members, stageMembersMost)
 	}
 	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
 	r := scenario.New(c, nil, false)
@@ -104,7 +104,7 @@ func (s *Stage) Advance(until time.Duration) {
 	for s.over == "" && r.World.Step(min(until, stageLasts)) {
 		s.camera.look()
 		if len(s.camera.events) > filmMost || r.World.Count() > cluster.EventsMost {
-			s.over = "More has happened than the page can keep."
+			s.over = "The run has reached the playground's event limit."
 		}
 	}
 	if s.over == "" && until >= stageLasts {
@@ -152,5 +152,5 @@ func (s *Stage) seat(name string) (*cluster.Seat, error) {
 			return seat, nil
 		}
 	}
-	return nil, fmt.Errorf("there is no member %q: take one of %v", name, s.Members())
+	return nil, fmt.Errorf("unknown member %q: use one of %v", name, s.Members())
 }

@@ -40,9 +40,9 @@ const (
 func (con *console) detcdctl(p *shell.Process, args []string) error {
 	c := &client{console: con, Process: p, flags: shell.NewFlags("detcdctl")}
 	c.flags.StringVarP(&c.look.Format, "write-out", "w", "simple", strings.Join(show.Formats, ", "))
-	c.flags.BoolVar(&c.look.Hex, "hex", false, "show bytes in hexadecimal")
-	c.flags.StringVar(&c.endpoints, "endpoints", p.Variable(EndpointsVariable), "members to ask")
-	c.flags.DurationVar(&c.timeout, "command-timeout", usualTimeout, "how long to wait for an answer")
+	c.flags.BoolVar(&c.look.Hex, "hex", false, "print byte strings as hex")
+	c.flags.StringVar(&c.endpoints, "endpoints", p.Variable(EndpointsVariable), "comma-separated member names")
+	c.flags.DurationVar(&c.timeout, "command-timeout", usualTimeout, "request timeout")
 	name, args, err := c.find(args)
 	if errors.Is(err, pflag.ErrHelp) {
 		return help(p, nil)
@@ -86,14 +86,14 @@ func (c *client) find(args []string) (name string, rest []string, err error) {
 			}
 		}
 		if len(slices.Compact(fitting)) != 1 {
-			return "", nil, fmt.Errorf("the playground has no command %q; help lists what there is", begun)
+			return "", nil, fmt.Errorf("the playground has no command %q; run help for a list", begun)
 		}
 		name, args = fitting[0], args[1:]
 	}
 	return name, args, nil
 }
 
-var errFormat = fmt.Errorf("unsupported output format: take one of %v", show.Formats)
+var errFormat = fmt.Errorf("unsupported output format: use one of %v", show.Formats)
 
 func printAs(p *shell.Process, look show.Options, a show.Answer) error {
 	printer, known := show.New(p.Stdout, look)
@@ -148,7 +148,7 @@ func (c *client) dial(try func(member string, left time.Duration) error) error {
 		all, left := c.all(), time.Duration(0)
 		if c.timeout != 0 {
 			if left = begun + c.timeout - c.stage.Now(); left <= 0 {
-				return fmt.Errorf("%w: no member serves at %s", stage.ErrTimeout, strings.Join(all, ", "))
+				return fmt.Errorf("%w: cannot connect to %s", stage.ErrTimeout, strings.Join(all, ", "))
 			}
 		}
 		err := rpctypes.Error(try(c.member(all[c.favourites[c.name()]%len(all)]), left))

@@ -21,10 +21,10 @@ func memberAdd(c *client) func([]string) error {
 	f := flagsOf[request.MemberAdd](c)
 	return asking(c, func(args []string) (*pb.MemberAddRequest, error) {
 		if f.Wait || f.Promote {
-			return nil, errors.New("the playground has no --wait and --promote: use boot and member promote")
+			return nil, errors.New("the playground does not support --wait or --promote: use boot and member promote")
 		}
 		if len(c.stage.Members()) >= membersMost {
-			return nil, fmt.Errorf("the playground has room for %d members: remove one first", membersMost)
+			return nil, fmt.Errorf("the playground supports at most %d members: remove one first", membersMost)
 		}
 		return f.Request(args)
 	}, func(_ *pb.MemberAddRequest, r *pb.MemberAddResponse) error {
@@ -59,7 +59,7 @@ func moveLeader(c *client) func([]string) error {
 
 // ofEach is a command that asks each endpoint, and shows what those say that answer.
 func ofEach[Row any](c *client, row func(at *client) (Row, error), shown func([]Row) show.Answer) func([]string) error {
-	cluster := c.flags.Bool("cluster", false, "all members, instead of --endpoints")
+	cluster := c.flags.Bool("cluster", false, "use all members instead of --endpoints")
 	return func([]string) (failed error) {
 		if *cluster {
 			c.endpoints = ""
@@ -92,7 +92,7 @@ func endpointStatus(c *client) func([]string) error {
 }
 
 func endpointHashKV(c *client) func([]string) error {
-	revision := c.flags.Int64("rev", 0, "up to which revision (0: the newest)")
+	revision := c.flags.Int64("rev", 0, "maximum revision to hash (default: latest)")
 	return ofEach(c, func(at *client) (show.HashKV, error) {
 		r, err := ask[*pb.HashKVResponse](at, &pb.HashKVRequest{Revision: *revision})
 		return show.HashKV{Endpoint: at.endpoints, HashKV: r}, err

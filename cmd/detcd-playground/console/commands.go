@@ -72,7 +72,7 @@ func del(c *client) func([]string) error {
 }
 
 func txn(c *client) func([]string) error {
-	interactive := c.flags.BoolP("interactive", "i", false, "say what is to be entered")
+	interactive := c.flags.BoolP("interactive", "i", false, "prompt for each part of the transaction")
 	return showing(c, func(args []string) (*pb.TxnRequest, error) {
 		if len(args) > 0 {
 			return nil, errors.New("txn command does not accept argument")

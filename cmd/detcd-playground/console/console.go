@@ -45,24 +45,24 @@ func Install(system *shell.System, stage *stage.Stage) {
 }
 
 // helpText has short lines, as the page's console is narrow.
-const helpText = `detcdctl's commands (its name can be left out):
+const helpText = `Client commands (the detcdctl prefix is optional):
   %s
   --help lists a command's flags.
-  --endpoints=m1 picks a member.
-Backups:
+  --endpoints=m1 selects a member.
+Backup and restore:
   detcdutl snapshot status FILE
   detcdutl snapshot restore FILE --name MEMBER
-Faults:
-  fault KIND MEMBER, with one of these kinds:
+Fault injection:
+  fault KIND MEMBER, where KIND is one of:
   %s
-  fault cut FROM TO
-  boot MEMBER
-  mend [MEMBER]
-The shell:
+  fault cut FROM TO  drop messages one way
+  boot MEMBER        start a stopped member
+  mend [MEMBER]      clear faults and restart
+Shell:
   pipes, files, loops, functions, &, kill, wait,
   echo, printf, cat, grep, cut, seq, sleep
   Ctrl-C interrupts a command.
-  Ctrl-D ends its input.
+  Ctrl-D sends EOF.
 `
 
 func help(p *shell.Process, _ []string) error {

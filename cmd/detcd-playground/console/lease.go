@@ -73,7 +73,7 @@ func elect(c *client) func([]string) error {
 			return err
 		}
 		if f.Listen {
-			return fmt.Errorf("the playground has no --listen: use watch --prefix %s/", f.Name)
+			return fmt.Errorf("the playground does not support --listen: use watch --prefix %s/", f.Name)
 		}
 		return c.hold(f.Name, usualTTL, nil, func(lease int64) proto.Message {
 			return &v3electionpb.CampaignRequest{Name: []byte(f.Name), Lease: lease, Value: []byte(f.Proposal)}

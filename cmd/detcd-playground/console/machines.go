@@ -68,7 +68,7 @@ func (c *console) detcd(p *shell.Process, args []string) error {
 	flags := shell.NewFlags("detcd")
 	m.register(flags)
 	if err := flags.Parse(args); err != nil {
-		return fmt.Errorf("%w: the playground's members take only flags for names and addresses", err)
+		return fmt.Errorf("%w: the playground supports only name, directory and URL flags", err)
 	}
 	member, err := c.machine(&m)
 	if err == nil {
@@ -111,7 +111,7 @@ func (c *console) detcdutl(p *shell.Process, args []string) error {
 		return err
 	}
 	if flags.NArg() != 3 || flags.Arg(0) != "snapshot" || flags.Arg(1) != "status" && flags.Arg(1) != "restore" {
-		return errors.New("the playground has detcdutl snapshot status FILE, and restore FILE --name MEMBER")
+		return errors.New("usage: detcdutl snapshot status FILE, or snapshot restore FILE --name MEMBER")
 	}
 	file, err := p.ReadFile(flags.Arg(2))
 	if err != nil {

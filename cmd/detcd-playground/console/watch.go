@@ -18,7 +18,7 @@ import (
 func watch(c *client) func([]string) error {
 	var r request.Watch
 	r.Flags.Register(c.flags)
-	interactive := c.flags.BoolP("interactive", "i", false, "read what to watch from standard input")
+	interactive := c.flags.BoolP("interactive", "i", false, "read watch requests from standard input")
 	return func(args []string) error {
 		keys := request.WatchKeys{Key: c.Variable("ETCDCTL_WATCH_KEY"), End: c.Variable("ETCDCTL_WATCH_RANGE_END")}
 		if *interactive {

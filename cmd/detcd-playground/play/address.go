@@ -28,17 +28,17 @@ type Address struct {
 func ReadAddress(text string) (a Address, err error) {
 	query, err := url.ParseQuery(text[strings.IndexByte(text, '#')+1:])
 	if err != nil {
-		return a, fmt.Errorf("the address can't be read; copy it again: %w", err)
+		return a, fmt.Errorf("invalid URL; copy it again: %w", err)
 	}
 	if a.Scene, err = SceneNamed(cmp.Or(query.Get("scene"), Opening)); err != nil {
 		return a, err
 	}
 	if query.Has("without") {
-		return a, fmt.Errorf("that is the recording of a build with bugs: apply %v of sim/mutants, and take "+
-			"`without` out of the address", a.Scene.Without)
+		return a, fmt.Errorf("this URL shows a recording of a buggy build: apply %v from sim/mutants, "+
+			"and remove `without` from the URL", a.Scene.Without)
 	}
 	if a.Moment, err = time.ParseDuration(cmp.Or(query.Get("t"), "0") + "s"); err != nil || a.Moment < 0 {
-		return a, fmt.Errorf("t=%s is no moment: it takes seconds since the run began", query.Get("t"))
+		return a, fmt.Errorf("invalid time t=%s: use seconds since the start of the run", query.Get("t"))
 	}
 	if a.Plan, err = sim.ReadPlan(strings.NewReader(query.Get("plan"))); err != nil {
 		return a, err
@@ -48,7 +48,7 @@ func ReadAddress(text string) (a Address, err error) {
 		others = others || !strings.HasPrefix(line, "Seed ") && !strings.HasPrefix(line, "Members ")
 	}
 	if others {
-		return a, errors.New("a plan of the playground sets only Seed and Members: run others with detcd-sim -plan")
+		return a, errors.New("a playground plan can set only Seed and Members: run others with detcd-sim -plan")
 	}
 	return a, nil
 }

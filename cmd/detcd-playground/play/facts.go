@@ -118,7 +118,7 @@ func (n *narrator) of(p *shell.Process, args []string) error {
 	}
 	thing := lastState(n.stage.Reel(0).Events, args[0])
 	if thing == nil {
-		return fmt.Errorf("%s is no member, and has no lease", args[0])
+		return fmt.Errorf("%s is neither a member nor a lease owner", args[0])
 	}
 	field := reflect.ValueOf(thing).FieldByName(args[1])
 	if !field.IsValid() {

@@ -34,9 +34,9 @@ type narrator struct {
 	ended   bool
 }
 
-// Astray ends a scene whose next sentence is not true: another seed, or somebody at the console,
+// offScript ends a scene whose next sentence is not true: another seed, or somebody at the console,
 // has changed the run.
-const Astray = "This run has gone another way than the scene tells. Go on by yourself."
+const offScript = "The run no longer matches the scene's script. Continue on your own."
 
 // storyVariable is set for all that a scene runs.
 const storyVariable = "STORY"
@@ -63,7 +63,7 @@ func (r *Run) narrate(scene *Scene) {
 func (n *narrator) endedBy(command shell.Command) shell.Command {
 	return func(p *shell.Process, args []string) error {
 		if p.Variable(storyVariable) == "" {
-			n.interrupt("You have taken over.")
+			n.interrupt("Scene stopped. You are in control.")
 		}
 		return command(p, args)
 	}
@@ -85,7 +85,7 @@ func (n *narrator) record(class, text string) {
 // abandon ends the scene from within, and says at its terminal why.
 func (n *narrator) abandon(p *shell.Process, why string) error {
 	fmt.Fprintln(p.Stderr, why)
-	n.interrupt(Astray)
+	n.interrupt(offScript)
 	p.Sleep(0) // takes the interrupt, so that no further command runs
 	return shell.Exit(1)
 }
@@ -95,7 +95,7 @@ func (n *narrator) given(p *shell.Process, args []string) error {
 		return errors.New("usage: given COMMAND")
 	}
 	if err := p.Run(args...); err != nil {
-		return n.abandon(p, fmt.Sprintf("This is not so: %s (%v)", strings.Join(args, " "), err))
+		return n.abandon(p, fmt.Sprintf("Precondition failed: %s (%v)", strings.Join(args, " "), err))
 	}
 	n.checked = true
 	return nil
@@ -104,7 +104,7 @@ func (n *narrator) given(p *shell.Process, args []string) error {
 func (n *narrator) say(class string) shell.Command {
 	return func(p *shell.Process, words []string) error {
 		if !n.checked {
-			return n.abandon(p, "No fact was given for: "+strings.Join(words, " "))
+			return n.abandon(p, "Caption has no precondition: "+strings.Join(words, " "))
 		}
 		return n.speak(p, class, words)
 	}

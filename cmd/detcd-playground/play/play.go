@@ -51,7 +51,7 @@ func (r *Run) Add(p *plan.Plan) error {
 	for _, e := range p.Events {
 		switch n := len(r.toType); {
 		case e.What != plan.TypeEvent || !slices.Contains(typists, e.Terminal):
-			return fmt.Errorf("%v: the playground follows only lines that are typed at one of %v", &e, typists)
+			return fmt.Errorf("%v: the playground supports only input to the terminals %v", &e, typists)
 		case e.At < r.stage.Now() || n > 0 && e.At < r.toType[n-1].At:
 			return fmt.Errorf("%v: that time has passed", &e)
 		}

@@ -27,8 +27,8 @@ func must[T any](v T, err error) T {
 
 // endings tell the last sentence of a scene with its protection from the one without.
 var endings = map[string]string{
-	"stale": "bob gets 12", "switch": "there was no election", "overload": "agent is off",
-	"divergence": "has 6 orders, as",
+	"stale": "bob gets 12", "switch": "there was no election", "overload": "agent is disabled",
+	"divergence": "both have 6 orders",
 }
 
 // wholeScene is what a run says up to the end of its scene.
@@ -44,7 +44,7 @@ func TestScenes_EndWell(t *testing.T) {
 		t.Run(s.Name, func(t *testing.T) {
 			text, broken := wholeScene("scene=" + s.Name)
 			fails := strings.Contains(text, "Error") && s.Name != "partition" ||
-				strings.Contains(text, "not found") || strings.Contains(text, Astray)
+				strings.Contains(text, "not found") || strings.Contains(text, offScript)
 			if fails || !strings.Contains(text, endings[s.Name]) || broken != nil || s.Title == "" {
 				t.Errorf("want %q, a title, and no error:\n%s", endings[s.Name], text)
 			}
@@ -59,7 +59,7 @@ func TestScenes_FreeOnesFitEveryCluster(t *testing.T) {
 			const address = "scene=%s&plan=set+Seed+%d%%0Aset+Members+%d&t=8"
 			a := must(ReadAddress(fmt.Sprintf(address, scene, seed, 1+2*(seed%4))))
 			text := film.Transcript(must(Film(a, 0)))
-			if !strings.Contains(text, "## ") || strings.Contains(text, Astray) {
+			if !strings.Contains(text, "## ") || strings.Contains(text, offScript) {
 				t.Errorf("%s, seed %d:\n%s", scene, seed, text)
 			}
 		}
@@ -68,8 +68,8 @@ func TestScenes_FreeOnesFitEveryCluster(t *testing.T) {
 
 func TestScene_DoesNotSayWhatAVisitorMadeUntrue(t *testing.T) {
 	text, _ := wholeScene("scene=partition&plan=4s+type+you+put+--endpoints=m2+door+open")
-	if !strings.Contains(text, "not so: never --ever apply m.: .*door=open") ||
-		!strings.HasSuffix(text, Astray+"\n") {
+	if !strings.Contains(text, "Precondition failed: never --ever apply m.: .*door=open") ||
+		!strings.HasSuffix(text, offScript+"\n") {
 		t.Errorf("the scene does not notice that the door is open:\n%s", text)
 	}
 }
@@ -95,7 +95,7 @@ func TestNarrator_SaysOnlyWhatItHasChecked(t *testing.T) {
 		scene := readScene("test", script+"; end So.; echo after\n")
 		a := Address{Scene: scene, Plan: &plan.Plan{}, Moment: 4 * time.Second}
 		text := film.Transcript(must(Film(a, 0)))
-		astray := strings.HasSuffix(text, Astray+"\n")
+		astray := strings.HasSuffix(text, offScript+"\n")
 		if strings.Contains(text, "## So.\nafter") != said || astray == said {
 			t.Errorf("%s: want it said: %v\n%s", script, said, text)
 		}
@@ -218,14 +218,14 @@ var monkeys = flag.Uint64("monkeys", 12, "how many runs have something drawn tha
 
 func TestAddress_SaysWhatIsWrong(t *testing.T) {
 	for address, want := range map[string]string{
-		"https://example.com/#scene=none": `no scene "none"`,
-		"t=soon":                          "no moment",
+		"https://example.com/#scene=none": `unknown scene "none"`,
+		"t=soon":                          "invalid time",
 		"plan=%zz":                        "copy it again",
-		"plan=set+Members+9":              "take 1 to 7",
+		"plan=set+Members+9":              "use 1 to 7",
 		"plan=set+Members+99999999999":    "64 at most",
 		"plan=set+Node.TickInterval+0s":   "only Seed and Members",
-		"plan=1s+crash":                   "only lines that are typed",
-		"plan=1s+type+story+echo":         "only lines that are typed",
+		"plan=1s+crash":                   "only input to the terminals",
+		"plan=1s+type+story+echo":         "only input to the terminals",
 		"plan=-1s+type+you+echo":          "that time has passed",
 		"scene=switch&without=protection": "apply [651]",
 	} {

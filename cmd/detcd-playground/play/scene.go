@@ -87,5 +87,5 @@ func SceneNamed(name string) (*Scene, error) {
 		}
 		names = append(names, s.Name)
 	}
-	return nil, fmt.Errorf("there is no scene %q: take one of %v", name, names)
+	return nil, fmt.Errorf("unknown scene %q: use one of %v", name, names)
 }

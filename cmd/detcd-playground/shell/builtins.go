@@ -87,7 +87,7 @@ func test(_ *Process, args []string) error {
 		}
 		holds = slices.Contains(comparisons[args[1]], cmp.Compare(a, b))
 	default:
-		return errors.New("test knows -z, -n, =, != and -eq, -ne, -lt, -le, -gt, -ge")
+		return errors.New("test supports only -z, -n, =, != and -eq, -ne, -lt, -le, -gt, -ge")
 	}
 	if !holds {
 		return Exit(1)
@@ -126,7 +126,7 @@ func kill(p *Process, ids []string) error {
 		if at := slices.IndexFunc(running, func(j *job) bool { return strconv.Itoa(j.id) == id }); at >= 0 {
 			running[at].send(signal)
 		} else {
-			unknown = fmt.Errorf("kill: there is no job %s; jobs lists them", id)
+			unknown = fmt.Errorf("kill: no such job %s; run jobs for a list", id)
 		}
 	}
 	p.Sleep(0) // they take it before what follows

@@ -9,7 +9,7 @@ import (
 // bytesMost bounds a file, a variable, and what waits in a pipe.
 const bytesMost = 1 << 20
 
-var errTooLarge = errors.New("more than 1 MiB, which is all that this shell holds")
+var errTooLarge = errors.New("more than 1 MiB, the size limit of this shell")
 
 // pipe is bytes on their way to a command. Writers never wait.
 type pipe struct {

@@ -20,7 +20,7 @@ const (
 	roundTakes = time.Millisecond
 )
 
-var errUnknown = errors.New("this shell has pipes, redirections, if, for, while, until and functions, but not that")
+var errUnknown = errors.New("unsupported syntax: use pipes, redirections, if, for, while, until or functions")
 
 func parse(text string) (*syntax.File, error) {
 	return syntax.NewParser(syntax.Variant(syntax.LangPOSIX)).Parse(strings.NewReader(text), "")
@@ -52,7 +52,7 @@ func (p *Process) Run(args ...string) error {
 	if command := p.Commands[args[0]]; command != nil {
 		return command(&callee, args[1:])
 	}
-	fmt.Fprintf(p.Stderr, "%s: command not found; help lists what there is\n", args[0])
+	fmt.Fprintf(p.Stderr, "%s: command not found; run help for a list\n", args[0])
 	return Exit(127)
 }
 

@@ -87,9 +87,9 @@ func TestShell_SaysWhatIsWrong(t *testing.T) {
 		"f() { f; f; }; f":              "nested too deeply",
 		"while true; do sleep 9 & done": "too many processes",
 		"x=a; for i in $(seq 30); do x=$x$x; done": "more than 1 MiB",
-		"case a in a) ;; esac":                     "but not that",
+		"case a in a) ;; esac":                     "unsupported syntax",
 		"cat none":                                 "none: no such file",
-		"kill 99":                                  "no job 99",
+		"kill 99":                                  "no such job 99",
 	} {
 		if got := typed(script); !strings.Contains(got, want) {
 			t.Errorf("%s\nprints %.200q, want %q", script, got, want)

@@ -85,7 +85,7 @@ type thread struct {
 // threadsMost bounds the threads, against commands that start themselves.
 const threadsMost = 200
 
-var errThreads = errors.New("too many processes: end some with kill $(jobs -p)")
+var errThreads = errors.New("too many processes: stop them with kill $(jobs -p)")
 
 // start runs fn in a new thread of a job; nil: of a new job.
 func (s *System) start(j *job, fn func(*thread)) *thread {

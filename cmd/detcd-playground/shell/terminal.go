@@ -76,7 +76,7 @@ func (t *Terminal) Type(line string) {
 		t.keys.close()
 	default:
 		if _, err := io.WriteString(&t.keys, line+"\n"); err != nil {
-			_, _ = io.WriteString(t.screen.Err, "the line is dropped: "+err.Error()+"\n")
+			_, _ = io.WriteString(t.screen.Err, "input discarded: "+err.Error()+"\n")
 		}
 	}
 }

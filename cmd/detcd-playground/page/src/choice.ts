@@ -3,7 +3,7 @@ import { signal } from '@preact/signals'
 import type { Event } from './film'
 import { play } from './player'
 
-export const panels = ['Clients', 'Member', 'Why', 'Console', 'Replay'] as const
+export const panels = ['Clients', 'Member', 'Trace', 'Console', 'Replay'] as const
 export const panel = signal<(typeof panels)[number]>('Clients')
 export const chosenMember = signal('')
 export const chosenEvent = signal<Event | undefined>(undefined)
@@ -23,6 +23,6 @@ export function chooseMember(name: string) {
 export function explain(e?: Event) {
   play(false)
   chosenEvent.value = e
-  showPanel('Why')
+  showPanel('Trace')
   requestAnimationFrame(() => document.getElementById('panel')?.focus({ preventScroll: true }))
 }

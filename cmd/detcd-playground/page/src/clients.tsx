@@ -9,7 +9,7 @@ export function Clients() {
   const calls = film.track('call').latest(time, 12).reverse()
   return (
     <>
-      <Verdict film={film} time={time} />
+      <Violation film={film} time={time} />
       {leases.length + watches.length > 0 && <h2>Leases, locks and watches</h2>}
       <ul class="holdings">
         {leases.map((l) => (
@@ -17,7 +17,7 @@ export function Clients() {
             <span>
               <b>{l.owner}</b> {l.lock ? l.holds ? 'holds' : 'waits for' : 'has a lease'} <code>{l.lock ?? l.keys?.join(' ')}</code>
             </span>
-            {l.ends ? <meter aria-label="seconds left of the lease" max={l.ttl} value={((l.ends - time) / second).toFixed(1)} />
+            {l.ends ? <meter aria-label="Remaining TTL in seconds" max={l.ttl} value={((l.ends - time) / second).toFixed(1)} />
               : <small>can't expire without a leader</small>}
           </li>
         ))}
@@ -28,25 +28,23 @@ export function Clients() {
           </li>
         ))}
       </ul>
-      <h2>History</h2>
-      {calls.length === 0 && <p class="dim">No client has asked for anything yet.</p>}
+      <h2>Requests</h2>
+      {calls.length === 0 && <p class="dim">No requests yet.</p>}
       <ol class="events">{calls.map((c) => <Call key={c.id} call={c} film={film} time={time} />)}</ol>
     </>
   )
 }
 
 function Heard({ event }: { event?: Event }) {
-  return event ? <small>last heard: {event.text}</small> : null
+  return event ? <small>last event: {event.text}</small> : null
 }
 
-function Verdict({ film, time }: { film: Film; time: number }) {
-  const { broken } = film.verdict
-  if (!broken || broken.at > time) {
-    return <p class="verdict kept"><b>Linearizable.</b> Every answer so far agrees with one order of all requests.</p>
-  }
+function Violation({ film, time }: { film: Film; time: number }) {
+  const broken = film.violation(time)
+  if (!broken) return null
   return (
-    <div class="verdict broken" role="alert">
-      <b>A promise is broken: {broken.promise}.</b> {broken.excuse}
+    <div class="violation">
+      <b>Invariant violated: {broken.promise}.</b> {broken.excuse}
       <pre>{broken.story}</pre>
     </div>
   )
@@ -54,12 +52,12 @@ function Verdict({ film, time }: { film: Film; time: number }) {
 
 /** What has come of a call: a word, and what it means. */
 const marks = {
-  waits: ['waiting', 'The client has no answer yet.'],
-  ok: ['answered', 'The client has its answer, which was not compared with the log.'],
-  right: ['correct', 'The answer was compared with the log, and agrees with it.'],
-  wrong: ['wrong', 'This answer breaks a promise.'],
-  refused: ['refused', 'The request has had no effect.'],
-  unknown: ['outcome unknown', "The client can't know whether its request has had an effect."],
+  waits: ['pending', 'No response yet.'],
+  ok: ['completed', 'The response was not checked against the Raft log.'],
+  right: ['verified', 'The response matches the Raft log.'],
+  wrong: ['incorrect', 'The response violates an invariant.'],
+  refused: ['rejected', 'The request was not applied.'],
+  unknown: ['outcome unknown', 'The request may or may not be applied.'],
 }
 
 function Call({ call, film, time }: { call: Event; film: Film; time: number }) {
@@ -73,7 +71,7 @@ function Call({ call, film, time }: { call: Event; film: Film; time: number }) {
       <button onClick={() => explain(film.track(`answer of ${call.id}`).last(time) ?? call)}>
         <span><b>{call.who}</b> <code>{call.text}</code></span>
         <span class={`mark ${mark}`} title={meaning}>{word}</span>
-        <small>asked {call.to} at {seconds(call.at, 2)} s: {outcome?.text ?? '…'}</small>
+        <small>sent to {call.to} at {seconds(call.at, 2)} s: {outcome?.text ?? '…'}</small>
       </button>
     </li>
   )

@@ -28,7 +28,8 @@ export function Cluster() {
         {clients.map((name) => <Client key={name} name={name} place={places.get(name)!} film={film} time={time} />)}
       </g>
       {[...members].map(([name, m]) =>
-        <Figure key={name} name={name} member={m} place={places.get(name)!} card={card} />)}
+        <Figure key={name} name={name} member={m} place={places.get(name)!} card={card}
+          diverged={film.violation(time)?.diverged === name} />)}
       <g aria-hidden="true">
         {flights.map((e) => <Flight key={e.id} event={e} corners={wayOf(e)} time={time} />)}
       </g>
@@ -70,7 +71,7 @@ function Client({ name, place, film, time }: { name: string; place: Place; film:
   const call = film.track(`call ${name}`).last(time), waits = call && !film.outcome(call, time)
   const lease = film.leases(time).find((l) => l.owner === name)
   const watch = film.watches(time).find((w) => w.who === name)
-  const doing = lease?.lock ? `${lease.holds ? 'holds' : 'wants'} ${lease.lock}`
+  const doing = lease?.lock ? `${lease.holds ? 'holds' : 'awaits'} ${lease.lock}`
     : waits ? call.text! : watch ? `watches ${watch.text}` : ''
   const { w, h } = place, hasIcon = w > 80, left = hasIcon ? 36 - w : 6 - w
   const letters = Math.floor((w - left - 2) / letter)
@@ -85,23 +86,24 @@ function Client({ name, place, film, time }: { name: string; place: Place; film:
   )
 }
 
-interface FigureProps { name: string; member: Member; place: Place; card: Card }
+interface FigureProps { name: string; member: Member; place: Place; card: Card; diverged: boolean }
 
 /** A compact card shows fewer entries, and leaves the indexes to the panel. */
-function Figure({ name, member: m, place, card }: FigureProps) {
+function Figure({ name, member: m, place, card, diverged }: FigureProps) {
   const chosen = panel.value === 'Member' && chosenMember.value === name
   const onKeyDown = (e: KeyboardEvent) => {
     if (e.key !== 'Enter' && e.key !== ' ') return
     e.preventDefault()
     chooseMember(name)
   }
-  const disk = [m.disk, m.unsynced ? `${m.unsynced} B not synced` : ''].filter(Boolean).join(', ')
+  const disk = [m.disk, m.unsynced ? `${m.unsynced} B unsynced` : ''].filter(Boolean).join(', ')
   const { width, height, compact } = card, terms = compact ? m.terms.slice(-5) : m.terms
   const [left, roleAt, letters] = compact ? [10, 44, 16] : [14, 62, 25]
   const [nameY, termY, logY, diskY] = compact ? [23, 41, 48, 94] : [30, 50, 62, 133]
   return (
-    <g class={`member ${standing(m)} ${chosen ? 'chosen' : ''}`} role="button" tabindex={0}
-      aria-label={`${name}, ${standing(m)}, term ${m.term}`} onClick={() => chooseMember(name)} onKeyDown={onKeyDown}
+    <g class={`member ${standing(m)} ${chosen ? 'chosen' : ''} ${diverged ? 'diverged' : ''}`}
+      role="button" tabindex={0} onClick={() => chooseMember(name)} onKeyDown={onKeyDown}
+      aria-label={`${name}, ${standing(m)}, term ${m.term}${diverged ? ', data diverged' : ''}`}
       transform={`${at({ x: place.x - place.w, y: place.y - place.h })} scale(${2 * place.w / width})`}>
       <rect class="card" width={width} height={height} rx="14" />
       <text class="name" x={left} y={nameY}>{name}</text>
@@ -117,12 +119,12 @@ function Figure({ name, member: m, place, card }: FigureProps) {
       </g>
       <g class={`disk ${m.disk ? 'ill' : m.unsynced ? 'busy' : ''}`} transform={at({ x: left, y: diskY })}>
         <path d="M1-10a7 3 0 1 0 14 0a7 3 0 1 0-14 0v10a7 3 0 0 0 14 0v-10" />
-        <text x="22">{short(disk || (m.process === 'down' ? 'at rest' : 'all synced'), letters)}</text>
+        <text x="22">{short(disk || (m.process === 'down' ? 'offline' : 'WAL synced'), letters)}</text>
       </g>
-      {m.waiting! > 3 && (
-        <g class="queue" transform={at({ x: width / 2, y: height })}>
+      {(diverged || m.waiting! > 3) && (
+        <g class="badge" transform={at({ x: width / 2, y: height })}>
           <rect x="-74" y="-9" width="148" height="19" rx="9" />
-          <text y="5">{m.waiting} requests waiting</text>
+          <text y="5">{diverged ? 'data diverged' : `${m.waiting} requests queued`}</text>
         </g>
       )}
     </g>
@@ -147,7 +149,7 @@ function Clock({ member: m, middle }: { member: Member; middle: Point }) {
   const ahead = (m.ahead ?? 0) + now.value * (m.drift ?? 0) / second
   return (
     <g class={`clock ${m.drift ? 'ill' : ''}`} transform={at(middle)}>
-      <title>its clock</title>
+      <title>Local clock</title>
       <circle r="11" />
       <path d="M0 0v-8" transform={`rotate(${Math.round((now.value + ahead) / second * 36) % 360})`} />
       {ahead > second / 10 && <text x="14" y="25">+{seconds(ahead, 1)} s</text>}
@@ -158,15 +160,15 @@ function Clock({ member: m, middle }: { member: Member; middle: Point }) {
 export function Legend() {
   return (
     <p class="legend">
-      Log entries: <span><i class="unsynced" /> not synced</span>{' '}
-      <span><i class="synced" /> on the disk</span> <span><i class="committed" /> committed,</span>
-      {' '}in the colour of their term.{' '}
+      Raft log: <span><i class="unsynced" /> unsynced</span>{' '}
+      <span><i class="synced" /> fsynced</span> <span><i class="committed" /> committed,</span>
+      {' '}colored by term.{' '}
       <span>
         <svg class="clock" viewBox="-13 -13 26 26" aria-hidden="true">
           <circle r="11" /><path d="M0 0l5-6" />
-        </svg> The member's clock.
+        </svg> Local clock.
       </span>{' '}
-      Click anything.
+      Click for details.
     </p>
   )
 }

@@ -1,10 +1,10 @@
 // Terminals of the simulated world. What is typed becomes part of the run's address.
 import { signal, useComputed } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
-import type { Event } from './film'
+import { Output } from './output'
 import { now, run, type } from './player'
 
-const terminals = { you: 'Yours', friend: 'A second one', story: "The scene's" }
+const terminals = { you: 'Terminal 1', friend: 'Terminal 2', story: 'Scene output' }
 const terminal = signal('you')
 const typed: string[] = []
 
@@ -22,8 +22,8 @@ export function Console() {
         <select aria-label="Terminal" value={terminal.value} onChange={(e) => { terminal.value = e.currentTarget.value }}>
           {Object.entries(terminals).map(([name, title]) => <option value={name}>{title}</option>)}
         </select>
-        <select aria-label="Member to ask" disabled={closed || !prompt} onChange={(e) => askMember(e.currentTarget)}>
-          <option value="" hidden>Ask…</option>
+        <select aria-label="Endpoint" disabled={closed || !prompt} onChange={(e) => askMember(e.currentTarget)}>
+          <option value="" hidden>Endpoint…</option>
           {['any', ...members.split(' ')].map((name) => <option>{name}</option>)}
         </select>
         <button disabled={closed} onClick={() => type(terminal.value, '^C')}>Ctrl-C</button>
@@ -41,15 +41,10 @@ function Screen() {
   useEffect(() => { screen.current!.scrollTop = screen.current!.scrollHeight }, [last])
   return (
     <pre ref={screen} role="log" aria-label="Output" tabIndex={0}>
-      {last ? output().latest(last.at, 500).map((e) => <Printed key={e.id} event={e} />)
+      {last ? <Output events={output().latest(last.at, 500)} />
         : terminal.value !== 'story' && <span class="dim">{'Try:\n  put greeting hello\n  get greeting\n  member list\n  help'}</span>}
     </pre>
   )
-}
-
-/** Lines wrap, but not those of a table, which would fall apart. */
-function Printed({ event: e }: { event: Event }) {
-  return <span class={`${e.class} ${/[│─]/.test(e.text!) ? 'table' : ''}`}>{e.text}</span>
 }
 
 function Line({ prompt }: { prompt: string }) {
@@ -75,7 +70,7 @@ function Line({ prompt }: { prompt: string }) {
     <div class="row">
       <code aria-hidden="true">{prompt || '…'}</code>
       <textarea aria-label="Command" rows={1} spellcheck={false} autocapitalize="off" onKeyDown={onKeyDown}
-        placeholder={prompt ? '' : 'A command runs. Ctrl-C ends it.'} />
+        placeholder={prompt ? '' : 'Running. Press Ctrl-C to interrupt.'} />
     </div>
   )
 }

@@ -28,7 +28,7 @@ export interface Event {
 
 export interface Verdict {
   checked: number
-  broken?: { at: number; promise: string; story: string; excuse?: string }
+  broken?: { at: number; promise: string; story: string; excuse?: string; diverged?: string }
 }
 
 export interface Reel { until: number; fingerprint: string; verdict: Verdict; over?: string; events: Event[] }
@@ -124,6 +124,12 @@ export class Film {
     return [...this.clientsSince].filter(([, since]) => since <= time).map(([name]) => name)
   }
 
+  /** The first invariant violation, if it has occurred by a time. */
+  violation(time: number): Verdict['broken'] {
+    const { broken } = this.verdict
+    return broken && broken.at <= time ? broken : undefined
+  }
+
   /** How a call has ended, if it has. */
   outcome(call: Event, time: number): Event | undefined { return this.track(`return of ${call.id}`).last(time) }
 
@@ -144,7 +150,7 @@ export function seconds(time: number, digits = 3): string { return (time / secon
 export function sentence(e: Event): string {
   if (e.kind === 'say' || e.kind === 'fault') return e.text ?? ''
   if (e.kind === 'watch') return `${e.who} watches ${e.text}`
-  if (e.kind === 'return') return `${e.who} gets: ${e.text}`
+  if (e.kind === 'return') return `${e.who} receives: ${e.text}`
   return e.to ? `${e.who} to ${e.to}: ${e.text}${e.lost ? ' (lost)' : ''}` : `${e.who} ${e.text}`
 }
 

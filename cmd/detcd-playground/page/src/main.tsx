@@ -14,12 +14,12 @@ import { onKey, Timeline } from './timeline'
 import { Why } from './why'
 import './style.css'
 
-const contents = { Clients, Member: MemberPanel, Why, Console, Replay }
+const contents = { Clients, Member: MemberPanel, Trace: Why, Console, Replay }
 
 function Panel() {
   const Content = contents[panel.value]
   return (
-    <aside class={panel.value === 'Console' || panel.value === 'Why' ? 'wide' : ''}>
+    <aside class={panel.value === 'Console' || panel.value === 'Trace' ? 'wide' : ''}>
       <nav aria-label="Panels">
         {panels.map((name) => <button aria-pressed={name === panel.value} onClick={() => { panel.value = name }}>{name}</button>)}
       </nav>

@@ -10,15 +10,15 @@ const lacks = (trouble: string) => (m: Member) => !m.disk?.includes(trouble)
 
 /** The names that the command fault has, their buttons, and when they can strike. */
 const faults: [string, string, (m: Member) => boolean][] = [
-  ['crash', 'Cut the power', runs],
-  ['kill', 'Kill the process', runs],
-  ['pause', 'Pause the process', (m) => m.process === 'up'],
-  ['clock', 'Speed up the clock', (m) => !m.drift],
-  ['slow', 'Slow the disk', lacks('slow')],
-  ['full', 'Fill the disk', lacks('full')],
-  ['flip', 'Flip a bit', (m) => runs(m) && lacks('damaged')(m)],
-  ['wipe', 'Wipe the disk', lacks('wiped')],
-  ['isolate', 'Cut all links', () => true],
+  ['crash', 'Power failure', runs],
+  ['kill', 'Kill process', runs],
+  ['pause', 'Pause process', (m) => m.process === 'up'],
+  ['clock', 'Clock drift', (m) => !m.drift],
+  ['slow', 'Slow disk', lacks('slow')],
+  ['full', 'Full disk', lacks('full')],
+  ['flip', 'WAL bit flip', (m) => runs(m) && lacks('damaged')(m)],
+  ['wipe', 'Wipe disk', lacks('wiped')],
+  ['isolate', 'Partition', () => true],
 ]
 
 /** It keeps the focus when it has done its work, as a disabled button would not. */
@@ -37,21 +37,21 @@ export function MemberPanel() {
       <h2 class="large">{name}: {standing(m)}</h2>
       <div class="faults">
         <fieldset class="actions" disabled={run.value.address.without}>
-          <legend>Break it</legend>
+          <legend>Inject a fault</legend>
           {faults.map(([fault, label, can]) => <Act command={`fault ${fault} ${name}`} label={label} can={can(m)} />)}
           {[...members.keys()].filter((to) => to !== name).map((to) =>
-            <Act command={`fault cut ${name} ${to}`} label={`Cut the link to ${to}`} can={!isCut(m, to)} />)}
+            <Act command={`fault cut ${name} ${to}`} label={`Cut link to ${to}`} can={!isCut(m, to)} />)}
         </fieldset>
         <fieldset class="actions" disabled={run.value.address.without}>
-          <legend>Bring it back</legend>
-          <Act command={`boot ${name}`} label="Start it as it is" can={!runs(m)} />
-          <Act command={`mend ${name}`} label={`Mend ${name}`} can />
+          <legend>Recover</legend>
+          <Act command={`boot ${name}`} label="Restart only" can={!runs(m)} />
+          <Act command={`mend ${name}`} label={`Repair ${name}`} can />
         </fieldset>
       </div>
-      <h2>Why it is so</h2>
+      <h2>Raft state</h2>
       <p class="dim">
-        Term {m.term}. Its log ends with entry {m.last}: {m.durable} is synced, {m.commit} committed, {m.applied} applied.
-        {m.snapshot && ` Its last snapshot is of entry ${m.snapshot}.`}
+        Term {m.term}. Last index {m.last}, fsynced {m.durable}, committed {m.commit}, applied {m.applied}.
+        {m.snapshot && ` Snapshot at index ${m.snapshot}.`}
       </p>
       <Events events={last} />
     </>

@@ -15,15 +15,15 @@ export function Command({ title, text }: { title: string; text: string }) {
 
 export function Replay() {
   useEffect(() => play(false), [])
-  if (playing.value) return <p class="dim">Pause, and this shows the address of the moment.</p>
+  if (playing.value) return <p class="dim">Pause to get a link to the current time.</p>
   const { moment, without } = here(), address = writeAddress(here())
   return (
     <>
-      <p>The address holds the seed, all that you did, and this moment. Whoever opens it sees the same.</p>
-      <Command title="Address" text={wholeAddress(here())} />
-      {without ? <><h2>What this build lacks</h2><pre tabIndex={0}>{run.value.patch}</pre></> : (
+      <p>The URL contains the seed, your actions and the current time. It reproduces this run exactly.</p>
+      <Command title="URL" text={wholeAddress(here())} />
+      {without ? <><h2>Patch that removes the safeguard</h2><pre tabIndex={0}>{run.value.patch}</pre></> : (
         <>
-          <Command title="The same natively, in a clone of detcd" text={`go run ./cmd/detcd-playground replay '${address}'`} />
+          <Command title="Replay natively in a detcd checkout" text={`go run ./cmd/detcd-playground replay '${address}'`} />
           <Fingerprint key={address} address={address} moment={moment!} />
         </>
       )}
@@ -39,5 +39,5 @@ function Fingerprint({ address, moment }: { address: string; moment: number }) {
     const timer = setTimeout(() => ask(question).then((r) => setText(r.fingerprint), (e) => setText(e.message)), 150)
     return () => clearTimeout(timer)
   }, [])
-  return <p>It prints the same hash of every message, disk write and answer: <code class="fingerprint">{text}</code></p>
+  return <p>It prints the same fingerprint, a hash of all messages, disk writes and responses: <code class="fingerprint">{text}</code></p>
 }

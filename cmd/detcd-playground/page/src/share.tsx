@@ -19,7 +19,7 @@ export function Share() {
     }
   }
   return (
-    <button class="share" title="Copy the address of this run, at this moment" onClick={copy}>
+    <button class="share" title="Copy a link to this run at the current time" onClick={copy}>
       <span aria-live="polite">{copied ? 'Link copied' : 'Share'}</span>
     </button>
   )

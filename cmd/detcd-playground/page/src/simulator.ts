@@ -12,7 +12,7 @@ function start(): Worker {
   started.onmessage = (m) => waiting.shift()?.(m.data)
   started.onerror = () => {
     worker = undefined
-    for (const answer of waiting.splice(0)) answer('{"error": "The simulator has ended. Load the page again."}')
+    for (const answer of waiting.splice(0)) answer('{"error": "The simulator exited. Reload the page."}')
   }
   return started
 }
@@ -28,6 +28,6 @@ export async function ask(question: Question): Promise<Reel> {
 
 export async function load<T>(name: string): Promise<T> {
   const response = await fetch(`./${encodeURIComponent(name)}.json`)
-  if (!response.ok) throw new Error(`${name}.json can't be loaded (${response.status}).`)
+  if (!response.ok) throw new Error(`${name}.json failed to load (${response.status}).`)
   return response.json()
 }

@@ -10,7 +10,7 @@ import { Share } from './share'
 /** play.Scene says what the fields mean. */
 export interface Scene { name: string; title: string; group: string; report?: string; protection?: string }
 export const scenes = signal<Scene[]>([])
-const groups = { free: 'Your own', lesson: 'How it works', outage: 'Famous outages' }
+const groups = { free: 'Sandbox', lesson: 'How it works', outage: 'Famous outages' }
 
 const project = 'https://github.com/detcd/detcd'
 const skipped = 'detcd-playground-skip'
@@ -56,7 +56,7 @@ export function Header() {
       </select>
       <input type="number" aria-label="Seed" placeholder="Seed" min="0" max="999999999" value={seed}
         onChange={(e) => e.currentTarget.reportValidity() && anew(members, String(+e.currentTarget.value))} />
-      <button class="primary" disabled={without} onClick={() => type('hand', 'mend')}>Mend everything</button>
+      <button class="primary" disabled={without} onClick={() => type('hand', 'mend')}>Repair all</button>
       <Share />
     </header>
   )
@@ -66,14 +66,14 @@ export function Header() {
 function caption(film: Film, time: number): string {
   const said = film.track('say').last(time), news = film.track('news').last(time)
   if (said && (said.class !== 'end' || said === news)) return sentence(said)
-  if (!news) return film.length ? 'The members start, and elect their first leader.' : ''
+  if (!news) return film.length ? 'The members start and elect their first leader.' : ''
   const voters = [...film.members(time).values()].filter((m) => m.role !== 'learner')
   const up = voters.filter((m) => m.process === 'up')
   const [first] = headline(news)
-  const text = news.class === 'leader' ? `A majority has elected ${first.replace(' is ', ' ')}` : first
+  const text = news.class === 'leader' ? `A quorum elected ${first.replace(' is ', ' ')}` : first
   const told = text.replace(/\.?$/, '.')
-  if (up.length <= voters.length / 2) return `${told} No majority is left: writes wait, and so none is lost.`
-  if (!up.some((m) => m.role === 'leader')) return `${told} Nobody leads, so writes wait for an election.`
+  if (up.length <= voters.length / 2) return `${told} Quorum is lost, so no write can commit.`
+  if (!up.some((m) => m.role === 'leader')) return `${told} There is no leader, so writes wait for an election.`
   const refusal = film.track('output hand').last(time)
   return refusal?.class === 'error' && refusal.at > Math.max(news.at, time - 3 * second) ? refusal.text! : told
 }
@@ -81,7 +81,7 @@ function caption(film: Film, time: number): string {
 export function Story() {
   const text = useComputed(() => {
     const film = run.value.shown
-    return film.over && now.value >= film.until ? `${film.over} Go back in time, or choose a scene.` : caption(film, now.value)
+    return film.over && now.value >= film.until ? `${film.over} Rewind, or select a scene.` : caption(film, now.value)
   })
   const ended = useComputed(() => run.value.shown.track('say').last(now.value)?.class === 'end').value
   const news = useComputed(() => run.value.shown.track('news').last(now.value)).value
@@ -90,28 +90,28 @@ export function Story() {
   const next = scenes.value.find((s, i) => i > at && s.group !== 'free')
   const again = (without: boolean) => go({ scene: address.scene, plan: [], without })
   return (
-    <section class={`story ${address.without ? 'recorded' : ''} ${ended ? 'ended' : ''}`} aria-label="What happens">
+    <section class={`story ${address.without ? 'recorded' : ''} ${ended ? 'ended' : ''}`} aria-label="Caption">
       <p class="sentence" aria-live="polite" aria-atomic="true">{text}</p>
       {error.value && <p class="error" role="alert">{error.value}</p>}
       <div class="row">
         {scene && scene.group !== 'free' && !ended &&
-          <button class="primary" aria-disabled={playing.value && !reading.value} onClick={() => play(true)}>Go on</button>}
+          <button class="primary" aria-disabled={playing.value && !reading.value} onClick={() => play(true)}>Continue</button>}
         {ended && news && headline(news)[1] &&
-          <button onClick={() => explain(news)}>Read its whole message</button>}
+          <button onClick={() => explain(news)}>Show full message</button>}
         {scene?.protection && (
           <>
-            <button aria-pressed={!address.without} onClick={() => again(false)}>With the protection</button>
-            <button aria-pressed={!!address.without} onClick={() => again(true)}>Without it</button>
+            <button aria-pressed={!address.without} onClick={() => again(false)}>With safeguard</button>
+            <button aria-pressed={!!address.without} onClick={() => again(true)}>Without safeguard</button>
           </>
         )}
         {ended && next && <button onClick={() => go({ scene: next.name, plan: [] })}>Next: {next.title.split(' (')[0]}</button>}
-        {scene?.report && <a href={scene.report} rel="noreferrer" target="_blank">The incident report</a>}
-        {address.scene === 'opening' && <button class="plain" onClick={skipForGood}>Skip the opening for good</button>}
+        {scene?.report && <a href={scene.report} rel="noreferrer" target="_blank">Postmortem</a>}
+        {address.scene === 'opening' && <button class="plain" onClick={skipForGood}>Always skip the intro</button>}
         {starved.value && <small role="status">Waiting for the simulator…</small>}
       </div>
       {scene?.protection && (
         <p class="note">
-          {address.without ? <><b>A recording, which can't be touched.</b> Its build lacks this</> : 'The protection'}: {scene.protection}.
+          {address.without ? <><b>Read-only recording.</b> Safeguard removed</> : 'Safeguard'}: {scene.protection}.
         </p>
       )}
     </section>

@@ -1,6 +1,7 @@
 // Time as a line that can be dragged.
 import { second, seconds, sentence } from './film'
 import { now, play, playing, rate, run, seek, step } from './player'
+import { Verdict } from './verdict'
 
 const rates = [0.125, 0.25, 0.5, 1, 2, 4, 8, 16]
 
@@ -12,7 +13,7 @@ const buttons = () => [
   playing.value
     ? { key: 'k', label: 'Pause', icon: 'M4 3h3v10H4zM9 3h3v10H9z', press: () => play(false) }
     : { key: 'k', label: 'Play', icon: 'M4 2v12l10-6z', press: () => play(true) },
-  { key: '.', label: 'Step', icon: 'M11 3h2v10h-2zM3 3v10l7-5z', press: () => step(true) },
+  { key: '.', label: 'Step forward', icon: 'M11 3h2v10h-2zM3 3v10l7-5z', press: () => step(true) },
   { key: '-', label: 'Slower', icon: 'M3 7h10v2H3z', press: () => changeRate(-1) },
   { key: '+', label: 'Faster', icon: 'M3 7h4V3h2v4h4v2H9v4H7V9H3z', press: () => changeRate(1) },
 ]
@@ -32,6 +33,7 @@ export function Timeline() {
       ))}
       <span class="rate">{rate.value < 1 ? `1/${1 / rate.value}` : rate.value}×</span>
       <Line />
+      <Verdict />
     </footer>
   )
 }
@@ -46,7 +48,7 @@ function Line() {
           {film.track('news').latest(end, 100).map((e) =>
             <i key={e.id} class={e.class} title={sentence(e)} style={{ left: `${100 * e.at / end}%` }} onClick={() => seek(e.at)} />)}
         </div>
-        <input type="range" aria-label="Time" aria-valuetext={playing.value ? 'plays' : `${seconds(now.value, 2)} seconds`}
+        <input type="range" aria-label="Time" aria-valuetext={playing.value ? 'playing' : `${seconds(now.value, 2)} seconds`}
           max={seconds(end)} step="0.01" value={seconds(now.value)} onInput={(e) => seek(+e.currentTarget.value * second)} />
       </div>
       <span class="now">{seconds(now.value)} s</span>

@@ -34,7 +34,7 @@ export function Why() {
   if (!e || film.event(e.id) !== e) {
     return (
       <>
-        <p class="dim">Choose a message in the picture, or one of these, to see its cause and the code behind it.</p>
+        <p class="dim">Select a message in the diagram, or an event below, to see its causes and source code.</p>
         <Events events={film.track('lively').latest(now.value, 14).filter((e) => e.kind !== 'say').reverse()} />
       </>
     )
@@ -45,13 +45,13 @@ export function Why() {
     <>
       <h2 class="large">{title}</h2>
       {rest && <p>{rest}</p>}
-      <p class="dim">At {seconds(e.at)} s. <button class="plain" onClick={() => explain()}>Choose another event</button></p>
-      <h2>Because</h2>
+      <p class="dim">At {seconds(e.at)} s. <button class="plain" onClick={() => explain()}>Select another event</button></p>
+      <h2>Caused by</h2>
       <Events events={causes} />
-      {!first.cause && <p class="dim">{first.code ? `It began with a timer of ${first.who}.` : 'It began outside the cluster.'}</p>}
+      {!first.cause && <p class="dim">{first.code ? `Triggered by a timer on ${first.who}.` : 'Triggered from outside the cluster.'}</p>}
       {e.code && <Code names={e.code.split(' ')} />}
       {!run.value.address.without &&
-        <Command title="Stop there in a debugger" text={`go run ./cmd/detcd-sim debug -at=${e.step} -address='${address}'`} />}
+        <Command title="Break at this event in a debugger" text={`go run ./cmd/detcd-sim debug -at=${e.step} -address='${address}'`} />}
     </>
   )
 }
@@ -62,13 +62,13 @@ function Code({ names }: { names: string[] }) {
   }, [])
   return (
     <>
-      <h2>The code that did it, and its callers</h2>
+      <h2>Call stack</h2>
       {names.map((name, i) => {
         const source = sources.value?.[name]
         return (
           <details key={name} open={i === 0}>
             <summary><code>{name}</code> {source && <small>{source.file}:{source.line}</small>}</summary>
-            <pre tabIndex={0}>{source?.text ?? (sources.value ? 'Its source could not be loaded.' : 'Loading…')}</pre>
+            <pre tabIndex={0}>{source?.text ?? (sources.value ? 'Failed to load the source.' : 'Loading…')}</pre>
           </details>
         )
       })}

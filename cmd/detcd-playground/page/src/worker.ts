@@ -9,7 +9,7 @@ async function start(page: string) {
     fetch(new URL('simulator.bin', page)),
     import(/* @vite-ignore */ new URL('wasm_exec.js', page).href),
   ])
-  if (!response.ok) throw new Error(`simulator.bin can't be loaded (${response.status})`)
+  if (!response.ok) throw new Error(`simulator.bin failed to load (${response.status})`)
   const program = new Response(response.body!.pipeThrough(new DecompressionStream('gzip')), {
     headers: { 'Content-Type': 'application/wasm' },
   })
@@ -23,9 +23,9 @@ onmessage = async ({ data }: MessageEvent<{ page: string; question: string }>) =
   try {
     await (started ??= start(data.page))
     const answer = detcdAsk(data.question)
-    if (!answer) throw new Error('it has ended')
+    if (!answer) throw new Error('it exited')
     postMessage(answer)
   } catch (error) {
-    postMessage(JSON.stringify({ error: `The simulator does not run: ${error}. Load the page again.` }))
+    postMessage(JSON.stringify({ error: `The simulator failed: ${error}. Reload the page.` }))
   }
 }

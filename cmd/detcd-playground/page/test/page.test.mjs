@@ -77,18 +77,18 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
       await see('.verdict.kept');
       if (!scene.protection) return;
       const { reel } = read(`recorded-${scene.name}`);
-      await hear(() => button('Without it').click(), sentences(reel).at(-1));
-      await see('.note', "can't be touched");
+      await hear(() => button('Without safeguard').click(), sentences(reel).at(-1));
+      await see('.note', 'Read-only recording');
       await see(reel.verdict.broken ? '.verdict.broken' : '.verdict.kept');
-      assert.ok(await button('Mend everything').isDisabled());
+      assert.ok(await button('Repair all').isDisabled());
       await picture(page, `without-${scene.name}`);
-      await hear(() => button('With the protection').click(), said[0]);
+      await hear(() => button('With safeguard').click(), said[0]);
     });
   }
 
   test('ten seeds with faults by hand have the same fingerprints natively', async () => {
-    const faults = ['Cut the power', 'Cut the link to m1', 'Pause the process', 'Speed up the clock', 'Slow the disk',
-      'Fill the disk', 'Flip a bit', 'Wipe the disk', 'Kill the process', 'Cut all links'];
+    const faults = ['Power failure', 'Cut link to m1', 'Pause process', 'Clock drift', 'Slow disk',
+      'Full disk', 'WAL bit flip', 'Wipe disk', 'Kill process', 'Partition'];
     const all = new Set();
     for (const [i, fault] of faults.entries()) {
       const members = [1, 3, 5, 7][i % 4];
@@ -99,12 +99,12 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
       await button(fault).press('Enter');
       await page.getByLabel('Time').fill('10');
       await see('.now', '10.000');
-      await button('Mend everything').press('Enter');
+      await button('Repair all').press('Enter');
       await page.getByLabel('Time').fill('15');
       await see('.now', '15.000');
       await button('Replay').press('Enter');
       await see('.fingerprint', /^[0-9a-f]{16}$/);
-      const reel = natively((await page.getByLabel('The same natively').inputValue()).split("'")[1]);
+      const reel = natively((await page.getByLabel('Replay natively').inputValue()).split("'")[1]);
       assert.equal(await page.locator('.fingerprint').textContent(), reel.fingerprint);
       assert.equal(reel.events.filter((e) => e.kind === 'fault').length, 2);
       const m0 = reel.events.findLast((e) => e.kind === 'state' && e.who === 'm0').member;
@@ -122,8 +122,8 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     await type('detcdctl put greeting "<b>hello"', 'OK');
     await type('watch greeting --rev=1', 'PUT');
     await page.keyboard.press('Control+c');
-    await page.getByLabel('Member to ask').selectOption('m2');
-    await type('endpoint status -w table', '│ m2 ');
+    await page.getByLabel('Endpoint').selectOption('m2');
+    await type('endpoint status -w table', /ENDPOINT\s*m2/);
     await button('Pause').click();
     const shown = async () => [await page.getByRole('log').textContent(), await page.locator('.cluster').innerHTML()];
     const was = await shown(), moment = await page.locator('.now').textContent();
@@ -155,7 +155,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
 
   test('an address that is wrong says so', async () => {
     await page.goto(`${site.address}#scene=free&plan=set+Members+9`);
-    await see('[role=alert]', 'take 1 to 7');
+    await see('[role=alert]', 'use 1 to 7');
   });
 
   test('the opening heals without the simulator, also on a phone, and can be skipped for good', async () => {
@@ -163,28 +163,35 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     await phone.context().route('**/simulator.bin', () => {}); // it never comes
     await phone.goto(site.address);
     await phone.locator('.member.down').waitFor();
-    await phone.getByText('Healed').waitFor();
+    await phone.getByText('Recovered').waitFor();
     console.log(`the opening has healed after ${await phone.evaluate(() => Math.round(performance.now()))} ms`);
     assert.deepEqual(await phone.evaluate(() => [document.body.scrollWidth, document.body.scrollHeight]), [844, 390]);
     await phone.locator('.member').first().tap();
     await picture(phone, 'phone');
-    await phone.getByText('Skip the opening for good').tap();
+    await phone.getByText('Always skip the intro').tap();
     await phone.goto(site.address);
     await phone.waitForFunction(() => document.querySelector('select').value === 'free');
     await phone.close();
   });
 
-  test('the console and the code wrap their lines, and tables stay whole', async () => {
-    const overflows = () => page.locator('#panel pre').first().evaluate((e) => e.scrollWidth > e.clientWidth);
+  test('the console and the code wrap their lines, and tables fit or scroll', async () => {
+    const overflows = (selector = '#panel pre') =>
+      page.locator(selector).first().evaluate((e) => e.scrollWidth > e.clientWidth);
     await go({ scene: 'empty', plan: '3s type you help\n5s type you endpoint status -w table', t: 4 });
     await button('Console').click();
     await see('[role=log]', 'Ctrl-D');
     assert.equal(await overflows(), false);
     await picture(page, 'help');
     await page.getByLabel('Time').fill('6');
-    await see('[role=log]', '│ m2 ');
-    assert.equal(await overflows(), true);
-    await button('Why').click();
+    await see('[role=log] th', 'IS LEADER');
+    const cells = page.locator('tr', { hasText: 'IS LEADER' }).locator('td');
+    assert.deepEqual(await cells.allTextContents(), ['true', 'false', 'false']);
+    assert.deepEqual([await overflows(), await overflows('.table')], [false, false]);
+    await picture(page, 'table');
+    await resize(screens.upright);
+    assert.deepEqual([await overflows(), await overflows('.table')], [false, true]);
+    await resize(screens.desktop);
+    await button('Trace').click();
     await page.locator('#panel li', { hasText: /m. to / }).first().click();
     await see('#panel pre', 'func ');
     assert.equal(await overflows(), false);
@@ -193,7 +200,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
   test("a member's long message is told by its first sentence, and can be read whole", async () => {
     await go({ scene: 'empty', plan: '3s type hand fault wipe m1\n4s type hand boot m1', t: 5 });
     await see('.sentence', /^m1 stops: .* that has taken part\.$/);
-    await button('Read its whole message').click();
+    await button('Show full message').click();
     await see('#panel p', 'member promote ID');
     await picture(page, 'refusal');
   });
@@ -208,7 +215,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     assert.equal(await page.evaluate(() => navigator.clipboard.readText()), address);
     await page.evaluate(() => Object.defineProperty(navigator, 'clipboard', { value: undefined }));
     await page.locator('.share').click();
-    assert.equal(await page.getByLabel('Address').inputValue(), address);
+    assert.equal(await page.getByLabel('URL').inputValue(), address);
   });
 
   test('the first view links to the project', async () => {
@@ -218,6 +225,35 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
 
   const screens = { desktop: [1280, 760], upright: [390, 844], sideways: [844, 390] };
   const resize = ([width, height]) => page.setViewportSize({ width, height });
+
+  test('the verdict is in view with every panel and screen size', async () => {
+    await go({ scene: 'free', t: 6 });
+    for (const [name, size] of Object.entries(screens)) {
+      await resize(size);
+      for (const panel of await page.locator('nav button').all()) {
+        await panel.click();
+        const inView = await page.locator('.verdict.kept').evaluate((e) => {
+          const box = e.getBoundingClientRect();
+          return e.contains(document.elementFromPoint(box.right - 8, box.bottom - 8));
+        });
+        assert.ok(inView, `${name}, ${await panel.textContent()}`);
+      }
+    }
+    await resize(screens.desktop);
+  });
+
+  test('only the member with wrong data is marked, and only after it diverges', async () => {
+    const { reel } = read('recorded-divergence');
+    const crashed = reel.events.find((e) => e.class === 'break').who;
+    await go({ scene: 'divergence', without: 'protection', t: reel.until / 1e6 });
+    await see('.member.diverged', 'data diverged');
+    assert.deepEqual(await page.locator('.diverged .name').allTextContents(), [crashed]);
+    await page.locator('.verdict.broken').click();
+    await see('.violation', reel.verdict.broken.story);
+    await page.getByLabel('Time').fill(String(Math.floor(reel.verdict.broken.at / 1e6)));
+    await see('.verdict.kept');
+    assert.equal(await page.locator('.diverged').count(), 0);
+  });
 
   test('no line passes behind a member or a client', async () => {
     for (const members of [3, 5, 7]) {

@@ -1,4 +1,4 @@
-# title: An empty cluster
+# title: Empty cluster
 # group: free
 given never "(call|watch)( checked)? (alice|bob|carol|operator)"
-end "Nobody uses this cluster but you. Type put greeting hello in the console."
+end "You are the only client. Open the console and run: put greeting hello"

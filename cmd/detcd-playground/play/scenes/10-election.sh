@@ -1,27 +1,27 @@
-# title: An election
+# title: Leader election
 given [ $(leader) = $L ]
 given saw "message heartbeat $L"
-say "$L leads. Ten times a second it tells the others so: the small dots are these heartbeats."
+say "$L is the leader. It sends a heartbeat every 100 ms, shown as a small dot."
 sleep 0.5
 term=$(of $L Term)
 given fault crash $L
-say "$L loses its power. Each follower now waits for one to two seconds, by chance, so that they seldom stand at once."
+say "$L loses power. Each follower has a random election timeout of 1 to 2 seconds, which makes split votes rare."
 N=$(await "message pre-vote")
 sleep 0.008
 given [ $(of $N Term) = $term ]
-say "$N has waited long enough. It first asks whether it would be elected, which changes nothing yet."
+say "$N times out first. It sends a pre-vote request, which does not change the term."
 upon "message vote $N"
 sleep 0.008
 given saw "message yes m. $N: I would vote" "message vote $N"
 given [ $(of $N Term) -gt $term ]
-say "It would. So it begins a new term, writes its own vote to its disk, and asks for the others' votes."
+say "The pre-vote succeeds. $N starts a new term, persists its own vote, and requests votes from its peers."
 upon "role leader"
 given saw "message yes m. $N: you have my vote" "role leader $N"
-say "Two votes of three are a majority: $N leads. Each member has one vote in a term, so a term never has two leaders."
+say "Two of three votes are a quorum, so $N is the leader. Each member votes once per term, so a term never has two leaders."
 sleep 0.4
 mend $L
 upon "disk synced $L"
 sleep 0.2
 given saw "notice start $L" "role follower $L: follows $N"
 given [ $(of $L Term) -gt $term ]
-end "$L is back. It has heard of the higher term, and follows $N."
+end "$L has restarted. It sees the higher term and follows $N."

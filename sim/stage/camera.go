@@ -55,13 +55,13 @@ func newCamera(r *scenario.Run) *camera {
 	})
 	r.On.Failed.Add(func(p *cluster.Process, err error) { c.notice(p.Seat, "stop", "stops: %v", err) })
 	r.On.Installed.Add(func(p *cluster.Process, s node.StateMark) {
-		c.notice(p.Seat, "snapshot", "takes over the leader's snapshot of entry %d", s.Index)
+		c.notice(p.Seat, "snapshot", "installs the leader's snapshot at index %d", s.Index)
 	})
 	r.On.Damaged.Add(func(p *cluster.Process, file string, _ int64, mended bool) {
 		if mended {
-			c.notice(p.Seat, "mended", "has mended the damage from its memory. Nothing is lost")
+			c.notice(p.Seat, "mended", "has repaired the file from memory. No data was lost")
 		} else {
-			c.notice(p.Seat, "damage", "finds a wrong checksum in %s, and begins to mend it", file)
+			c.notice(p.Seat, "damage", "detects a checksum mismatch in %s, and starts a repair", file)
 		}
 	})
 	return c
@@ -133,24 +133,24 @@ func describeMessage(payload []byte) (class, text string) {
 	m := &raftpb.Message{}
 	switch kind := node.MessageKind(payload); {
 	case kind == "forward":
-		return kind, "please propose: " + entryText(node.LogEntry{Data: node.ForwardedBatch(payload)})
+		return kind, "forwarded proposal: " + entryText(node.LogEntry{Data: node.ForwardedBatch(payload)})
 	case kind == "hash":
-		return "heartbeat", "let us compare the hashes of our states"
+		return "heartbeat", "state hash check"
 	case kind != "raft" || proto.Unmarshal(payload[1:], m) != nil:
 		return kind, node.MessageText(payload)
 	}
 	class, text = raftClasses[m.GetType()], story.MessageText(m)
 	switch t, reads := m.GetType(), len(m.GetContext()) > 0; {
 	case t == raftpb.MsgApp && text == "":
-		class, text = "commit", fmt.Sprintf("all up to entry %d is committed", m.GetCommit())
+		class, text = "commit", fmt.Sprintf("commit index is %d", m.GetCommit())
 	case t == raftpb.MsgHeartbeat && reads:
-		class, text = "confirm", "a read waits: do I still lead?"
+		class, text = "confirm", "leadership check for a linearizable read"
 	case t == raftpb.MsgHeartbeat:
-		class, text = "heartbeat", "I am here, and I lead"
+		class, text = "heartbeat", "heartbeat"
 	case t == raftpb.MsgHeartbeatResp && reads:
-		class, text = "yes", "you still lead"
+		class, text = "yes", "leadership confirmed"
 	case t == raftpb.MsgHeartbeatResp:
-		class, text = "heartbeat", "I hear you"
+		class, text = "heartbeat", "heartbeat response"
 	case m.GetReject():
 		class = "no"
 	}
@@ -176,7 +176,7 @@ func (c *camera) writing(p *cluster.Process, first, last uint64, durable bool) {
 	s := p.Seat
 	e, entries := film.Event{Kind: film.Disk, Who: s.Name, Code: c.code()}, story.EntriesText(first, last)
 	if !durable {
-		e.Class, e.Text = "write", "writes "+entries+" to its disk"
+		e.Class, e.Text = "write", "writes "+entries+" to its WAL"
 		c.writes[s] = c.record(e)
 		return
 	}

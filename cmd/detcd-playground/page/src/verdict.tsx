@@ -10,7 +10,7 @@ export function Verdict() {
     <button class={`verdict ${violation ? 'broken' : 'kept'}`} title={meaning}
       onClick={() => showPanel('Clients')}>
       <span aria-live="polite">
-        {violation ? `✗ Violated: ${violation.promise}` : '✓ Linearizable'}
+        {violation ? `✗ Violated: ${violation.promise.split(' (')[0]}` : '✓ Linearizable'}
       </span>
     </button>
   )

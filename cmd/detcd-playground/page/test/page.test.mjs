@@ -199,7 +199,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
 
   test("a member's long message is told by its first sentence, and can be read whole", async () => {
     await go({ scene: 'empty', plan: '3s type hand fault wipe m1\n4s type hand boot m1', t: 5 });
-    await see('.sentence', /^m1 stops: .* that has taken part\.$/);
+    await see('.sentence', /^m1 stops: .* existing member of cluster \w+\.$/);
     await button('Show full message').click();
     await see('#panel p', 'member promote ID');
     await picture(page, 'refusal');

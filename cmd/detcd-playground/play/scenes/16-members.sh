@@ -7,7 +7,7 @@ say "$F has lost its disk. Can it restart with an empty data directory?"
 boot $F
 upon "notice stop $F"
 sleep 0.01
-given saw "notice stop $F: .*its disk is empty"
+given saw "notice stop $F: .*its data directory is empty"
 say "No. It has lost its votes and acknowledged entries, and Raft's safety depends on both. The member must be replaced."
 given as operator member remove $(id_of $F)
 sleep 1

@@ -30,6 +30,8 @@ type fake struct {
 	url      string
 	watch    func(*pb.WatchCreateRequest, pb.Watch_WatchServer) error
 	snapshot func(pb.Maintenance_SnapshotServer) error
+	// voter makes this a learner, which accepts that member's tokens.
+	voter *fake
 
 	mu       sync.Mutex
 	password string // empty: authentication is off
@@ -63,6 +65,9 @@ func (f *fake) setPassword(word string) int {
 }
 
 func (f *fake) admit(ctx context.Context) error {
+	if f.voter != nil {
+		return f.voter.admit(ctx)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.leader = len(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)) > 0
@@ -77,6 +82,9 @@ func (f *fake) admit(ctx context.Context) error {
 
 func (f *fake) Authenticate(_ context.Context, r *pb.AuthenticateRequest) (
 	*pb.AuthenticateResponse, error) {
+	if f.voter != nil {
+		return nil, rpctypes.ErrGRPCNotSupportedForLearner
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch f.logins++; f.password {

@@ -28,6 +28,9 @@ type login struct {
 	// turn is held while last is read or made, so that calls share a login.
 	turn chan struct{}
 	last *session // nil: there was none
+	// others are the remaining endpoints, and next is the one that a learner's login tries first.
+	others []*endpoint
+	next   int
 	// tokens counts the successful logins.
 	tokens atomic.Uint64
 }
@@ -114,7 +117,7 @@ func (l *login) session(ctx context.Context, conn *grpc.ClientConn, refused *ses
 	ctx, cancel := context.WithTimeout(ctx, port.SourcePatience) // that of a watch has no end
 	defer cancel()
 	request := &pb.AuthenticateRequest{Name: l.user, Password: password}
-	r, err := pb.NewAuthClient(conn).Authenticate(requireLeader(ctx), request)
+	r, err := l.authenticate(requireLeader(ctx), conn, request)
 	s := &session{at: time.Now(), token: r.GetToken()}
 	switch {
 	case err == nil:
@@ -127,6 +130,29 @@ func (l *login) session(ctx context.Context, conn *grpc.ClientConn, refused *ses
 	}
 	l.last = s
 	return s, s.denied
+}
+
+// authenticate logs in at another member if this one is a learner. A learner refuses logins, but
+// wants a token for its status. The others take turns, so one that hangs does not block every try.
+func (l *login) authenticate(ctx context.Context, conn *grpc.ClientConn,
+	request *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+	r, err := pb.NewAuthClient(conn).Authenticate(ctx, request)
+	if !says(err, rpctypes.ErrGRPCNotSupportedForLearner) {
+		return r, err
+	}
+	for range l.others {
+		conn, err = l.others[l.next].connection()
+		if err != nil {
+			return nil, err
+		}
+		l.next = (l.next + 1) % len(l.others)
+		r, err = pb.NewAuthClient(conn).Authenticate(ctx, request)
+		if err == nil || ctx.Err() != nil ||
+			says(err, rpctypes.ErrGRPCAuthFailed, rpctypes.ErrGRPCAuthNotEnabled) {
+			break
+		}
+	}
+	return r, err
 }
 
 // readPassword leaves out the end of the line.

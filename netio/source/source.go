@@ -79,6 +79,13 @@ func Open(c Config) (*Source, error) {
 		s.endpoints[url] = &endpoint{address: at, tls: credentials, login: login}
 		secure = secure || at.secure
 	}
+	for url, e := range s.endpoints {
+		for _, other := range c.Endpoints {
+			if other != url {
+				e.login.others = append(e.login.others, s.endpoints[other])
+			}
+		}
+	}
 	if !secure && (c.TLS.CertFile != "" || c.TLS.TrustedCAFile != "") {
 		return nil, errors.New("certificates are configured, but no URL uses TLS: use https://")
 	}
@@ -168,6 +175,10 @@ func methodOf(request proto.Message) (method string, answer proto.Message, leade
 	case *pb.LeaseRevokeRequest:
 		if r.GetID() == 0 { // no lease has this id
 			return pb.Lease_LeaseRevoke_FullMethodName, &pb.LeaseRevokeResponse{}, true
+		}
+	case *pb.AuthenticateRequest:
+		if r.GetName() == "" { // no user has this name
+			return pb.Auth_Authenticate_FullMethodName, &pb.AuthenticateResponse{}, true
 		}
 	case *pb.AuthStatusRequest:
 		return pb.Auth_AuthStatus_FullMethodName, &pb.AuthStatusResponse{}, true

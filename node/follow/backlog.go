@@ -42,20 +42,20 @@ func (l *Leader) readBacklog(endpoint string, done func(error)) {
 		}
 		hash := v.Following().LastHash
 		whole := last > max(1, s.Compacted, v.CompactRevision())
-		read := func() {
-			c.inLane(func() error {
-				if !whole {
-					return nil
-				}
-				return s.checkRevision(last, hash)
-			}, func() {})
+		check := func() error {
+			if !whole {
+				return nil
+			}
+			return s.checkRevision(last, hash)
 		}
-		if f := v.Following(); f.Phase == statemachine.Shadowing {
-			l.copying = s
-			l.proposeUsers(f.Step, s.Auth, func(error) { read() }) // levelUsersIfDue retries
-			return
-		}
-		read()
+		f := *v.Following()
+		c.inLaneThen(check, func() {}, func() {
+			if f.Phase != statemachine.Shadowing {
+				c.next()
+				return
+			}
+			l.proposeUsers(f.Step, s.Auth, func(error) { c.next() }) // levelUsersIfDue retries
+		})
 	})
 }
 

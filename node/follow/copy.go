@@ -120,7 +120,10 @@ func (l *Leader) copySnapshot(endpoint string, done func(error)) {
 }
 
 // inLane has the lane read the file, and goes on.
-func (c *copier) inLane(work func() error, after func()) {
+func (c *copier) inLane(work func() error, after func()) { c.inLaneThen(work, after, c.next) }
+
+// inLaneThen calls after in any case, and next if the work has succeeded.
+func (c *copier) inLaneThen(work func() error, after, next func()) {
 	var err error
 	c.copying = nil // the lane has it
 	c.Lane.Run(func() { err = work() }, func() {
@@ -129,7 +132,7 @@ func (c *copier) inLane(work func() error, after func()) {
 			return
 		}
 		c.copying = c.fetched
-		then(c.done, c.next)(err)
+		then(c.done, next)(err)
 	})
 }
 

@@ -27,6 +27,8 @@ type Fence struct {
 	options Options
 	host    Host
 	proof   *proof // nil outside a promotion
+	// freezing is the last step that was seen in the phase Freezing.
+	freezing uint64
 }
 
 // NewFence returns an idle fence.
@@ -41,11 +43,20 @@ func (f *Fence) Tick() {
 	if !state.Phase.Promoting() {
 		return
 	}
+	if state.Phase == statemachine.Freezing {
+		f.freezing = state.Step
+	}
 	if f.proof == nil {
 		f.proof = &proof{client: newClient(f.options, f.host), now: f.host.Now,
 			pause: f.options.Look / 10, began: state.Promotion.Began, due: f.host.Now()}
 	}
 	f.proof.tick(state)
+}
+
+// neverRaised reports whether the present step has ended a promotion before it could raise the
+// alarm. The state alone can't distinguish that from an abort that is to clear a leftover alarm.
+func (f *Fence) neverRaised(state *statemachine.Following) bool {
+	return !state.Compared && state.Step == f.freezing+1
 }
 
 // End closes the fence's streams and discards its evidence.
@@ -98,6 +109,9 @@ func (p *proof) tick(f *statemachine.Following) {
 	p.verify(p.client, f.Final, func(err error) {
 		p.busy = false
 		p.due = p.now().Add(2 * p.pause)
+		if isDenied(err) { // the shadow had access when it froze the source
+			err = errUsers
+		}
 		if errors.As(err, new(errCancel)) || errors.As(err, new(errApart)) {
 			p.broken = err
 		}

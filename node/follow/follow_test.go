@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"strings"
@@ -49,6 +50,9 @@ type rig struct {
 	// leaderless says that only Status is served. unhashed endpoints fail in a comparison.
 	leaderless bool
 	unhashed   []string
+	// refusal answers every request. snapshot is the source's database; nil: fetching it fails.
+	refusal  error
+	snapshot []byte
 }
 
 const sourceID = 7
@@ -164,6 +168,9 @@ func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, err
 	if _, status := request.(*pb.StatusRequest); r.leaderless && !status {
 		return nil, rpctypes.ErrGRPCNoLeader
 	}
+	if r.refusal != nil {
+		return nil, r.refusal
+	}
 	q, _ := request.(*pb.RangeRequest)
 	if q.GetRangeEnd() != nil && slices.Contains(r.unhashed, endpoint) {
 		return nil, rpctypes.ErrGRPCTimeout
@@ -191,6 +198,11 @@ func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, err
 		return &pb.MemberListResponse{Header: h, Members: members}, nil
 	case *pb.LeaseLeasesRequest:
 		return &pb.LeaseLeasesResponse{Header: h}, nil
+	case *pb.AuthenticateRequest:
+		if r.auth {
+			return nil, rpctypes.ErrGRPCAuthFailed
+		}
+		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	case *pb.AuthStatusRequest:
 		r.entries++
 		return &pb.AuthStatusResponse{Header: h, Enabled: r.auth}, nil
@@ -231,6 +243,10 @@ func (r *rig) Probe(endpoint string, done func(bool)) {
 
 func (r *rig) Snapshot(_ string, done func(port.SourceFile, error)) {
 	r.snapshots++
+	if r.snapshot != nil {
+		r.later(func() { done(memoryFile{bytes.NewReader(r.snapshot)}, nil) })
+		return
+	}
 	r.later(func() { done(nil, errors.New("no space left on device")) })
 }
 

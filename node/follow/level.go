@@ -146,15 +146,31 @@ func (l *Leader) levelUsers(step uint64, done func(error)) {
 	})
 }
 
-// askUsers reports whether the source's users have changed, or that it cannot ask: the request's
-// Raft entry crashes any etcd 3.4 member. It is for promotions only.
+// askUsers reports whether the source's users have changed. If blind, it has only checked whether
+// authentication is enabled: AuthStatus crashes any etcd 3.4 member. It is for promotions only.
 func (c *client) askUsers(endpoint string, done func(error), next func(changed, blind bool)) {
 	if !c.allAtLeast(5) {
-		then(done, func() { next(false, true) })(c.requireVersions())
+		compare := func(enabled bool) { next(enabled != c.state().Users.Enabled, true) }
+		then(done, func() { c.askAuthEnabled(endpoint, done, compare) })(c.requireVersions())
 		return
 	}
 	need(c, endpoint, &pb.AuthStatusRequest{}, done, func(r *pb.AuthStatusResponse) {
 		next(markOf(r.GetEnabled(), r.GetAuthRevision()) != c.state().Users, false)
+	})
+}
+
+// askAuthEnabled tries a login without a name. It always fails, and so adds no Raft entry.
+func (c *client) askAuthEnabled(endpoint string, done func(error), next func(enabled bool)) {
+	ask(c, endpoint, &pb.AuthenticateRequest{}, func(_ *pb.AuthenticateResponse, err error) {
+		switch {
+		case is(err, rpctypes.ErrGRPCAuthNotEnabled):
+			next(false)
+		case err == nil, isDenied(err):
+			next(true)
+		default:
+			c.leave(endpoint)
+			done(err)
+		}
 	})
 }
 

@@ -56,6 +56,10 @@ func (l *Leader) promote(end func(error)) {
 	}
 	switch f.Phase {
 	case statemachine.Thawing:
+		if l.fence.neverRaised(f) { // any alarm is the source's own
+			l.turn(step, statemachine.Shadowing, done)
+			return
+		}
 		l.thaw(step, done)
 	case statemachine.Freezing:
 		l.freeze(step, done)

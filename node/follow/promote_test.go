@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine"
@@ -351,4 +352,75 @@ func TestPromotion_AFailingComparisonDoesNotKeepTheSourceBusy(t *testing.T) {
 		t.Errorf("%d requests for a hash; frozen: %v", hashes, r.listed)
 	}
 	r.wantCancelled("timed out")
+}
+
+func TestPromotion_WaitsForTheLastWriteBeforeTheFreeze(t *testing.T) {
+	r := newRig(t, "a").following()
+	r.asked = func(request proto.Message) {
+		if _, alarm := request.(*pb.AlarmRequest); alarm {
+			r.head = 2
+		}
+	}
+	r.must(promote)
+	r.pass(3 * time.Second)
+	r.want(statemachine.Freezing)
+	r.head--
+	r.create("last")
+	r.pass(time.Second)
+	r.down = true
+	r.wantPromoted()
+	if final := r.state().Final; final != 2 {
+		t.Errorf("promoted at revision %d", final)
+	}
+}
+
+func TestFence_EnablingAuthenticationCancels(t *testing.T) {
+	for _, version := range []string{"3.4.23", "3.7.3"} {
+		for _, refusal := range []error{nil, rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCAuthFailed,
+			rpctypes.ErrGRPCPermissionDenied} {
+			t.Run(version, func(t *testing.T) {
+				r := newRig(t, "a")
+				r.version = version
+				r.snapshot = r.following().database()
+				r.must(promote)
+				r.pass(3 * time.Second)
+				r.want(statemachine.Frozen)
+				r.auth = true
+				r.refusal = refusal
+				r.pass(time.Second)
+				r.down = true
+				r.pass(2 * time.Second)
+				_ = r.confirm() // checked below
+				r.pass(time.Second)
+				r.wantCancelled("users")
+			})
+		}
+	}
+}
+
+func TestThaw_KeepsAnAlarmThatThePromotionCannotHaveRaised(t *testing.T) {
+	for _, name := range []string{"cancelled", "new leader", "stopped"} {
+		for _, version := range []format.Version{format.Shadows, format.FileNames} {
+			r := newRigAt(t, version, "a").following()
+			r.listed = true
+			if name == "stopped" {
+				r.head = 0
+			}
+			r.must(promote)
+			r.pass(100 * time.Millisecond)
+			if name == "new leader" {
+				r.reelect(false)
+			}
+			r.pass(time.Minute)
+			r.want(statemachine.Shadowing)
+			if !r.listed {
+				t.Errorf("%s, format %d: the source's own alarm was cleared", name, version)
+			}
+			r.must(statemachine.Follow{Kind: statemachine.FollowAbort})
+			r.pass(time.Minute)
+			if r.listed {
+				t.Errorf("%s, format %d: a later abort left the alarm", name, version)
+			}
+		}
+	}
 }

@@ -88,6 +88,12 @@ func is(err, target error) bool {
 	return err != nil && strings.HasSuffix(got.Message(), status.Convert(target).Message())
 }
 
+// isDenied reports whether the source has rejected the shadow's credentials, or their absence.
+func isDenied(err error) bool {
+	return is(err, rpctypes.ErrGRPCUserEmpty) || is(err, rpctypes.ErrGRPCAuthFailed) ||
+		is(err, rpctypes.ErrGRPCPermissionDenied)
+}
+
 // ask asks one endpoint. An answer of another cluster is an error.
 func ask[R answer](c *client, endpoint string, request proto.Message, done func(R, error)) {
 	c.source.Ask(endpoint, request, func(m proto.Message, err error) {
@@ -145,8 +151,7 @@ func (l *Leader) look(done func(error)) {
 	endpoint := l.endpoint()
 	failed := func(err error) {
 		// An open watch outlasts a login. But the users that protect its keys could not be copied.
-		if is(err, rpctypes.ErrGRPCUserEmpty) || is(err, rpctypes.ErrGRPCAuthFailed) ||
-			is(err, rpctypes.ErrGRPCPermissionDenied) {
+		if isDenied(err) {
 			l.closeFeed()
 		}
 		done(err)

@@ -16,7 +16,7 @@ type Source interface {
 	// Ask makes one call at one endpoint, and never repeats it. It ends within SourcePatience, but
 	// for HashKV. The request is one of: RangeRequest, StatusRequest, MemberListRequest,
 	// AlarmRequest, HashKVRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, AuthStatusRequest,
-	// and a LeaseRevokeRequest that names no lease.
+	// a LeaseRevokeRequest that names no lease, and an AuthenticateRequest that names no user.
 	Ask(endpoint string, request proto.Message, done func(proto.Message, error))
 	// Watch begins a watch of all keys from a revision on, with fragments.
 	Watch(endpoint string, from int64) Feed

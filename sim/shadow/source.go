@@ -81,6 +81,8 @@ func (s sourcePort) Ask(endpoint string, request proto.Message, done func(proto.
 		pass(s, endpoint, &call.LeaseTimeToLive, r, done)
 	case *pb.AuthStatusRequest:
 		pass(s, endpoint, &call.AuthStatus, r, done)
+	case *pb.AuthenticateRequest:
+		pass(s, endpoint, &call.Authenticate, r, done)
 	case *pb.LeaseRevokeRequest:
 		pass(s, endpoint, &call.LeaseRevoke, r, done)
 	case *pb.AlarmRequest:

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"time"
 
@@ -26,10 +27,12 @@ type dirStore struct {
 	root     string
 	patience time.Duration
 	calls    chan struct{} // an item for each that is under way
+	// histories has the keys of the top-level backup folders that listings have seen.
+	histories sync.Map
 }
 
 func newDirStore(life context.Context, root string, patience time.Duration) *dirStore {
-	return &dirStore{life, root, patience, make(chan struct{}, callsMost)}
+	return &dirStore{life: life, root: root, patience: patience, calls: make(chan struct{}, callsMost)}
 }
 
 func (d *dirStore) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }

@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -26,8 +27,32 @@ type dirListing struct {
 }
 
 func (d *dirStore) list(prefix, after string, visit func(key string, size int64) bool) error {
-	_, err := dirListing{d, prefix, after, visit, firstBatch}.walk("")
-	return err
+	l := dirListing{d, prefix, after, visit, firstBatch}
+	if _, err := l.walk(""); err != nil {
+		return err
+	}
+	return l.checkHistories()
+}
+
+// checkHistories detects a lost mount, which would look like the end of the log: detcd never
+// removes a folder. The loss is reported once, so that backups resume in a directory that was
+// emptied on purpose. It is permanent, as a retry would succeed with nothing.
+func (l dirListing) checkHistories() (lost error) {
+	for key := range l.histories.Range {
+		folder := key.(string)
+		if !l.wanted(folder) {
+			continue
+		}
+		_, err := ask(l.life, l.dirStore, func() (fs.FileInfo, error) { return os.Stat(l.path(folder)) })
+		if errors.Is(err, fs.ErrNotExist) {
+			l.histories.Delete(key)
+			lost = permanent(fmt.Errorf("%s has disappeared; check that its file system is mounted",
+				l.path(folder)))
+		} else if err != nil && lost == nil {
+			return err
+		}
+	}
+	return lost
 }
 
 func (l dirListing) walk(folder string) (more bool, err error) {
@@ -52,6 +77,9 @@ func (l dirListing) walk(folder string) (more bool, err error) {
 
 func (l dirListing) enter(key string) (more bool, err error) {
 	if strings.HasSuffix(key, "/") {
+		if strings.Count(key, "/") == 1 && backupFolder.MatchString(key) {
+			l.histories.Store(key, nil)
+		}
 		return l.walk(key)
 	}
 	stat := func() (fs.FileInfo, error) { return os.Stat(l.path(key)) }
@@ -67,7 +95,8 @@ func (l dirListing) enter(key string) (more bool, err error) {
 func (l dirListing) skip(folder string, cause error) (more bool, err error) {
 	foreign := !strings.HasPrefix(l.prefix, folder) && !backupFolder.MatchString(folder)
 	if errors.Is(cause, fs.ErrNotExist) || foreign && errors.Is(cause, fs.ErrPermission) {
-		return true, nil
+		err = l.checkHistories()
+		return err == nil, err
 	}
 	return false, cause
 }

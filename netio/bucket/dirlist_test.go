@@ -3,6 +3,7 @@ package bucket
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 )
@@ -25,5 +26,34 @@ func TestDirectory_ListsInBatches(t *testing.T) {
 	_, err = l.walk("")
 	if err != nil || !slices.Equal(got, all[10:]) {
 		t.Errorf("%d keys, %v", len(got), err)
+	}
+}
+
+func TestDirectory_ALostMountIsNotAnEmptyLog(t *testing.T) {
+	const log = "0123456789abcdef/log/"
+	for _, when := range []string{"before", "midway"} {
+		for _, mountPoint := range []bool{false, true} {
+			root := filepath.Join(t.TempDir(), "mount")
+			d := open(t, root, Options{}).store.(*dirStore)
+			check(t, os.MkdirAll(d.path(log), 0o700))
+			check(t, os.WriteFile(d.path(log+"1"), nil, 0o600))
+			check(t, os.WriteFile(d.path(log+"2"), nil, 0o600))
+			ignore := func(string, int64) bool { return true }
+			unmount := func(string, int64) bool {
+				check(t, os.Rename(root, root+".gone"))
+				if mountPoint {
+					check(t, os.Mkdir(root, 0o700))
+				}
+				return true
+			}
+			if when == "before" {
+				check(t, d.list("", "", ignore))
+				unmount("", 0)
+			}
+			if d.list(log, "", unmount) == nil {
+				t.Errorf("unmounted %s, mount point %v: the listing succeeds", when, mountPoint)
+			}
+			check(t, d.list(log, "", ignore)) // backups resume in a directory that was emptied
+		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/datadir"
 )
 
@@ -44,12 +45,8 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 			zap.String("path", snapshot))
 		snapshot = ""
 	}
-	if snapshot != "" {
-		if err := clearAbortedBootstrap(c); err != nil {
-			return err
-		}
-	}
-	if !datadir.Vacant(disk.System, c.DataDir) {
+	aborted := snapshot != "" && boot.NeverBootstrapped(disk.System, c.DataDir, c.WALDir)
+	if !aborted && !datadir.Vacant(disk.System, c.DataDir) {
 		return nil
 	}
 	asked := time.Now()
@@ -57,9 +54,12 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 		joined, err := e.join(ctx, c)
 		switch {
 		case joined || err == nil && c.JoinExisting: // there is nobody to ask: the server says so
-			return nil
+			return clearAbortedBootstrap(c, false)
 		case errors.Is(err, errRunning) || c.JoinExisting && (snapshot == "" || time.Since(asked) < lostAfter):
 		case snapshot != "":
+			if err := clearAbortedBootstrap(c, true); err != nil {
+				return err
+			}
 			return restore(snapshot, c)
 		case unreadable == nil && e.snapshots != "" && !hasVerdict(c):
 			c.Logger.Warn("ETCD_DISASTER_RECOVERY found no snapshot db-*; starting without data",

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/embed"
@@ -128,4 +129,65 @@ func TestBegin_RefusesAMissingSnapshotDirectory(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "ETCD_SNAPSHOTS_DIR") {
 		t.Errorf("error %v", err)
 	}
+}
+
+func TestBegin_JoinsAfterAnAbortedBootstrapWithAWALDir(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	c := besideSilentPeer(t, t.TempDir())
+	c.WALDir = t.TempDir()
+	s, err := server.Start(c)
+	check(t, err)
+	check(t, s.Close(ctx))
+	e := &Environment{snapshot: filepath.Join(t.TempDir(), "unread")}
+	if err := e.Begin(ctx, &c); err == nil || !strings.Contains(err.Error(), c.WALDir) {
+		t.Fatalf("without a cluster: %v", err)
+	}
+
+	running := onFreePorts(t, besideSilentPeer(t, t.TempDir()))
+	running.Name = "127" // with the domain below, the pod's host is 127.0.0.1
+	running.InitialCluster = "127=" + running.AdvertisePeerURLs[0].String()
+	_, err = serve(t, running).Put(ctx, "k", "v")
+	check(t, err)
+
+	e.kubernetes = true
+	e.domain = "0.0.1"
+	c = onFreePorts(t, c)
+	c.InitialCluster = running.InitialCluster
+	c.AdvertiseClientURLs = running.AdvertiseClientURLs // pods share one port number
+	c.JoinExisting = true
+	e.snapshots = t.TempDir()
+	check(t, os.WriteFile(filepath.Join(e.snapshots, "db-1"), nil, 0o600))
+	check(t, e.Begin(ctx, &c))
+	for client := serve(t, c); ; time.Sleep(20 * time.Millisecond) {
+		got, err := client.Get(ctx, "k", clientv3.WithSerializable())
+		if err == nil && len(got.Kvs) == 1 {
+			return
+		}
+		check(t, ctx.Err())
+	}
+}
+
+func onFreePorts(t *testing.T, c server.Config) server.Config {
+	for _, urls := range []*[]url.URL{&c.ListenClientURLs, &c.ListenPeerURLs} {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		check(t, err)
+		defer l.Close()
+		*urls = []url.URL{{Scheme: "http", Host: l.Addr().String()}}
+	}
+	c.AdvertiseClientURLs = c.ListenClientURLs
+	c.AdvertisePeerURLs = c.ListenPeerURLs
+	return c
+}
+
+// serve runs a member until the test ends.
+func serve(t *testing.T, c server.Config) *clientv3.Client {
+	s, err := server.Start(c)
+	check(t, err)
+	t.Cleanup(func() { check(t, s.Close(context.Background())) })
+	client, err := clientv3.New(clientv3.Config{Logger: zap.NewNop(),
+		Endpoints: []string{c.ListenClientURLs[0].String()}})
+	check(t, err)
+	t.Cleanup(func() { client.Close() })
+	return client
 }

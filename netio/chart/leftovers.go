@@ -22,7 +22,7 @@ func hasVerdict(c *server.Config) bool {
 
 // clearAbortedBootstrap moves away the empty WAL of a start that never bootstrapped. Taken for
 // data, it would make this member start empty while its peers restore the snapshot.
-func clearAbortedBootstrap(c *server.Config) (err error) {
+func clearAbortedBootstrap(c *server.Config, restoring bool) (err error) {
 	if !boot.NeverBootstrapped(disk.System, c.DataDir, c.WALDir) {
 		return nil
 	}
@@ -34,15 +34,30 @@ func clearAbortedBootstrap(c *server.Config) (err error) {
 	if !boot.NeverBootstrapped(disk.System, c.DataDir, c.WALDir) { // now under the lock
 		return nil
 	}
-	if c.WALDir != "" { // two directories can't be moved atomically
-		return fmt.Errorf("the snapshot can't be restored over the empty WAL of an earlier start: "+
-			"move %s and %s away", c.DataDir, c.WALDir)
+	member := filepath.Join(c.DataDir, datadir.MemberName)
+	if c.WALDir == "" {
+		return moveAside(c, member)
 	}
-	aside, err := os.MkdirTemp(c.DataDir, "unused-")
+	// A restore needs the WAL directory itself gone, which may be a mount point.
+	if restoring || dir.LogPath() == c.WALDir {
+		return fmt.Errorf("the empty WAL of an earlier start is in the way: move %s and %s away",
+			c.DataDir, c.WALDir)
+	}
+	for _, path := range []string{dir.LogPath(), member} {
+		if err := moveAside(c, path); err != nil {
+			return err
+		}
+	}
+	// This copy of FORMAT goes last: after a crash midway, it keeps the member from starting.
+	return disk.System.Remove(filepath.Join(c.DataDir, datadir.FormatName))
+}
+
+// moveAside moves a directory into a new one beside it.
+func moveAside(c *server.Config, path string) error {
+	aside, err := os.MkdirTemp(filepath.Dir(path), "unused-")
 	if err != nil {
 		return err
 	}
 	c.Logger.Info("moving away the empty WAL of an earlier start", zap.String("to", aside))
-	return disk.System.Move(filepath.Join(c.DataDir, datadir.MemberName),
-		filepath.Join(aside, datadir.MemberName))
+	return disk.System.Move(path, filepath.Join(aside, filepath.Base(path)))
 }

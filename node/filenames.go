@@ -69,7 +69,7 @@ func (n *fileNames) ending() bool { return n.failed != nil || n.stopping || n.wr
 
 func (n *fileNames) renamed() {
 	markFilesRenamed.Hit()
-	n.log(port.Info, "renamed the data files called *.log; older builds refuse this directory now")
+	n.log(port.Info, "upgraded the data directory's format; older builds can no longer open it")
 }
 
 // noteTimes appends to the timeline, under the names that the directory allows. It runs in the

@@ -27,7 +27,7 @@ func TestBackup_OfARealMember(t *testing.T) {
 			t.Fatalf("it lists %+v", history)
 		}
 		mentions(t, says(t, "backup list", from), "History "+history.History+": ",
-			"from revision 2 (entry ", "to   revision 7 (entry ", "with 1 base\n",
+			"from revision 2 (entry ", "to   revision 7 (entry ", "with 1 full backup\n",
 			"etcdutl  "+history.History+"/etcd/")
 	})
 	t.Run("verify", func(t *testing.T) {

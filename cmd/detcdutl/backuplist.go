@@ -141,7 +141,7 @@ func (l *listing) write(w io.Writer) {
 				gap.To.Time.Sub(gap.From.Time).Round(time.Second))
 		}
 		fmt.Fprintf(w, "  span     from %v\n           to   %v, with %s\n", s.From, s.To,
-			count(s.Bases, "base"))
+			count(s.Bases, "full backup"))
 	}
 	if b := l.Beyond; b != nil {
 		fmt.Fprintf(w, "  BEYOND   %s that no span leads to, up to %v\n           missing: %s\n",

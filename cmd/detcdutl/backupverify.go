@@ -124,7 +124,7 @@ func tellVerdicts(p *printing, b openBucket, verdicts []verdict) error {
 	var faults []string
 	for _, v := range verdicts {
 		v.write(&text)
-		fmt.Fprintf(&text, "  replay   had the leader's hash at %s\n", count(v.Hashes, "point"))
+		fmt.Fprintf(&text, "  replay   %s passed\n", count(v.Hashes, "hash check"))
 		faults = append(faults, v.faults()...)
 	}
 	if slices.ContainsFunc(verdicts, func(v verdict) bool { return len(v.Bad) > 0 || v.Beyond != nil }) {

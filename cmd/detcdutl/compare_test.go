@@ -114,7 +114,7 @@ func TestBeginningFromAMemberThatLags(t *testing.T) {
 				t.Errorf("with an earlier directory beside it: error %v, printed %s", err, out)
 			}
 			out, err := run(command(copyOf(t, lags))...)
-			if err != nil || !strings.Contains(out, "It was not compared with the data of (no name) (") || !strings.Contains(out, "Writes that only they have are lost") {
+			if err != nil || !strings.Contains(out, "this member's log was not compared with (no name) (") || !strings.Contains(out, "Writes that only they have are lost") {
 				t.Errorf("without a comparison: error %v, printed %s", err, out)
 			}
 			if name == "export" && !strings.Contains(out, ": revision 2.") {

@@ -59,7 +59,7 @@ func TestRecover_SaysWhatItHasDone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{dir + " is the start of cluster ", "It ends at revision 1, with entry ", fmt.Sprintf("is kept in %s/cluster-", dir)} {
+	for _, want := range []string{dir + " now holds the new cluster ", "It ends at revision 1, with entry ", fmt.Sprintf("is kept in %s/cluster-", dir)} {
 		if !strings.Contains(out, want) {
 			t.Errorf("it does not say %q:\n%s", want, out)
 		}
@@ -99,7 +99,7 @@ func TestRestore_MakesADataDirectory(t *testing.T) {
 	s, dir := running(t)
 	made := t.TempDir()
 	out, err := run("restore", "--from", dir, "--data-dir", made, "--to-revision", "1")
-	if err != nil || !strings.Contains(out, made+" is the start of cluster ") || !strings.Contains(out, "It ends at revision 1, ") {
+	if err != nil || !strings.Contains(out, made+" now holds the new cluster ") || !strings.Contains(out, "It ends at revision 1, ") {
 		t.Errorf("printed %s, error %v", out, err)
 	}
 	if _, err := run("restore", "--from", dir, "--data-dir", made, "--to-revision", "1"); err == nil || !strings.Contains(err.Error(), made) {

@@ -72,7 +72,8 @@ func tellRecovered(out io.Writer, how *atrest.Recovery, done *offline.Recovered)
 	if done.Early != nil {
 		fmt.Fprintf(out, "%s.\n", done.Early)
 	}
-	fmt.Fprintf(out, "%s is the start of cluster %x now. Member %x is its only voter.\n", how.DataDir, done.Cluster, uint64(done.Member))
+	fmt.Fprintf(out, "%s now holds the new cluster %x. Member %x is its only voter.\n",
+		how.DataDir, done.Cluster, uint64(done.Member))
 	fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d.\n", done.Revision, done.Index, done.Term)
 	if how.RevisionBump > 0 {
 		tellBumped(out, done.Revision+int64(how.RevisionBump))

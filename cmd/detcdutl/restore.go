@@ -77,7 +77,8 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 			}
 			tellCompared(out, done.Compared, done.Uncompared())
 			tellDropped(out, &done.Dropped)
-			fmt.Fprintf(out, "%s is the start of cluster %x. Member %x is its only voter.\n", how.DataDir, done.Cluster, uint64(done.Member))
+			fmt.Fprintf(out, "%s now holds the new cluster %x. Member %x is its only voter.\n",
+				how.DataDir, done.Cluster, uint64(done.Member))
 			fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d of cluster %x.\n", done.Revision, done.Index, done.Term, done.Before)
 			if how.RevisionBump > 0 {
 				tellBumped(out, done.Revision+int64(how.RevisionBump))
@@ -125,7 +126,7 @@ func parseTime(text string, stderr io.Writer) (time.Time, error) {
 	if err != nil {
 		return t, fmt.Errorf("--to-time %q: %w", text, err)
 	}
-	fmt.Fprintf(stderr, "--to-time %q is %s.\n", text, t.UTC().Format(time.RFC3339Nano))
+	fmt.Fprintf(stderr, "Restoring to %s.\n", t.UTC().Format(time.RFC3339Nano))
 	return t, nil
 }
 

@@ -48,7 +48,9 @@ func verifiedText(dataDir string, v *offline.Verified) string {
 		fmt.Fprintf(&b, "Member %x of cluster %x\n", id.Member, id.Cluster)
 	}
 	if l := v.Log; l != nil {
-		fmt.Fprintf(&b, "Log: ends with entry %d of term %d; segments: %d, and %d older ones for members that lag\n", l.LastIndex, l.LastTerm, len(l.Segments), len(l.History))
+		fmt.Fprintf(&b, "Log: ends with entry %d of term %d; segments: %d, "+
+			"plus %d kept for lagging members\n",
+			l.LastIndex, l.LastTerm, len(l.Segments), len(l.History))
 		if l.TornBytes > 0 {
 			fmt.Fprintf(&b, "     The WAL ends with a torn write of %d bytes. It was never "+
 				"acknowledged, and is discarded at startup\n", l.TornBytes)

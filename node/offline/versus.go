@@ -90,8 +90,8 @@ func Uncompared(members []statemachine.MemberInfo, self uint64, compared []Versu
 	if len(left) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("It was not compared with the data of %s. Writes that only they have are "+
-		"lost. To compare: --compare-with DIR", strings.Join(Named(left), ", "))
+	return fmt.Sprintf("Warning: this member's log was not compared with %s (no --compare-with). "+
+		"Writes that only they have are lost", strings.Join(Named(left), ", "))
 }
 
 // Named are members by name and id.

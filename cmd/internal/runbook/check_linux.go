@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -37,6 +38,11 @@ func (s *Site) finalCheck() error {
 	if len(c) < 3 {
 		return fmt.Errorf("a run must end with at least 3 members, not %d", len(c))
 	}
+	for _, v := range c {
+		if s.bootstraps() && v.Get("ETCD_INITIAL_CLUSTER_STATE") != "existing" {
+			return fmt.Errorf("%v could bootstrap a second cluster after losing its disk", v)
+		}
+	}
 	s.Writer.Resume()
 	s.Writer.Await(10)
 	s.Writer.Pause()
@@ -54,6 +60,22 @@ func (s *Site) finalCheck() error {
 		return fmt.Errorf("with a new member: %w", err)
 	}
 	return nil
+}
+
+// createsCluster matches the commands that give a cluster its first members.
+var createsCluster = regexp.MustCompile(
+	`utl (snapshot restore|restore|recover|export)|CLUSTER_STATE=new|FORCE_NEW_CLUSTER`)
+
+// bootstraps reports whether one of the run's runbooks creates a cluster.
+func (s *Site) bootstraps() bool {
+	for _, r := range s.books {
+		for _, step := range r.steps {
+			if slices.ContainsFunc(step.commands, createsCluster.MatchString) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (s *Site) checkCluster(c Cluster) error {

@@ -3,7 +3,8 @@
 //
 // Every run ends with the same check: there is one cluster, every member has every acknowledged
 // write (less the loss that the runbook states), the hashes are equal, authentication is still on,
-// and a newly added member gets all data.
+// and a newly added member gets all data. A runbook that creates a cluster must leave every member
+// with ETCD_INITIAL_CLUSTER_STATE=existing.
 //
 // # Writing a runbook
 //

@@ -112,6 +112,7 @@ func TestMigrationOfKubeadm(t *testing.T) {
 			for _, node := range m {
 				node.Sh("cp /etc/default/etcd /etc/default/detcd")
 			}
+			s.detcd.Set("ETCD_INITIAL_CLUSTER_STATE=existing")
 			s.detcd.Start()
 		})
 		r.Step(6).Do(func() { s.verify(s.detcd) })

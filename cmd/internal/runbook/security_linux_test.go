@@ -26,6 +26,12 @@ func secureAsDocumented(s *runbook.Site, admin *runbook.Machine) runbook.Cluster
 	for step := 1; step <= 3; step++ {
 		auth.Step(step).On(m[0])
 	}
+
+	m[0].Sh("echo forgotten | detcdctl user passwd root --interactive=false")
+	reset := s.Open("security.md#reset-a-lost-root-password")
+	reset.Fill("PASSWORD", "secret") // the final check logs in with it
+	reset.Step(1).On(admin)
+	reset.Step(2).On(m[0])
 	s.Use(c)
 	s.StartWriter()
 	return c

@@ -31,8 +31,8 @@ func TestBackup_OfARealMember(t *testing.T) {
 			"etcdutl  "+history.History+"/etcd/")
 	})
 	t.Run("verify", func(t *testing.T) {
-		points := count(len(filesOf(t, bucket, "*/log/*")), "point")
-		mentions(t, says(t, "backup verify", from), "hash at "+points, "All objects are in order.\n")
+		points := count(len(filesOf(t, bucket, "*/log/*")), "hash check")
+		mentions(t, says(t, "backup verify", from), " "+points+" passed", "All objects are in order.\n")
 	})
 	t.Run("progress keeps out of the answer", func(t *testing.T) {
 		var out, progress strings.Builder
@@ -61,7 +61,7 @@ func TestBackup_OfARealMember(t *testing.T) {
 		made := vacant(t)
 		at := between.In(time.FixedZone("CET", 3600)).String()
 		mentions(t, says(t, "restore --from", bucket, "--data-dir", made, "--to-time", at),
-			" is "+between.UTC().Format(time.RFC3339Nano))
+			"Restoring to "+between.UTC().Format(time.RFC3339Nano))
 		hasK(t, made, 3, "3")
 	})
 	t.Run("by revision, bumped", func(t *testing.T) {

@@ -141,7 +141,7 @@ func TestBackup_OutlastsAnUnreliableBucket(t *testing.T) {
 	if proxy.MaxInFlight() < 2 {
 		t.Error("nothing was prefetched")
 	}
-	mentions(t, says(t, "backup verify", url), "hash at 299 points", "All objects are in order.")
+	mentions(t, says(t, "backup verify", url), " 299 hash checks passed", "All objects are in order.")
 
 	proxy.SetFaults(func(int, *http.Request) buckettest.Fault { return buckettest.SlowDown })
 	mentions(t, refuses(t, "backup list --retry-timeout 1ms", url), "still unavailable", "SlowDown")

@@ -205,8 +205,8 @@ func (m *askedMembers) connect(one *askedMember) (err error) {
 	if one.client != nil {
 		return nil
 	}
-	c := *m.config
-	c.Endpoints, c.MaxUnaryRetries = []string{one.endpoint}, 1
+	c := diagnostic(m.config, one.endpoint)
+	c.MaxUnaryRetries = 1
 	c.Username, c.Password = "", ""
 	if !m.app.global.debug { // the command tells what fails
 		c.Logger = zap.NewNop()

@@ -65,7 +65,8 @@ func (a *app) config() (*clientv3.Config, error) {
 	if spec.Auth != nil && spec.Auth.Username == g.user {
 		g.password = spec.Auth.Password // a command that connects again does not ask again
 	}
-	return a.configOf(spec)
+	a.dialed, err = a.configOf(spec)
+	return a.dialed, err
 }
 
 func (a *app) configOf(spec *clientv3.ConfigSpec) (*clientv3.Config, error) {

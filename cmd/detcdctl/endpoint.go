@@ -168,10 +168,13 @@ func alarmText(r *clientv3.AlarmResponse) string {
 
 func (a *app) endpointStatus(cmd *cobra.Command, cluster bool) error {
 	var found []show.Status
+	var silent []string
 	err := a.askEach(cmd, cluster, "status", func(ctx context.Context, c *clientv3.Client, endpoint string) error {
 		r, err := c.Status(ctx, endpoint)
 		if err == nil {
 			found = append(found, show.Status{Endpoint: endpoint, Status: (*pb.StatusResponse)(r)})
+		} else if tookTooLong(err) {
+			silent = append(silent, endpoint)
 		}
 		return err
 	})
@@ -183,6 +186,7 @@ func (a *app) endpointStatus(cmd *cobra.Command, cluster bool) error {
 		return printed
 	}
 	if err != nil {
+		a.showStarting(silent)
 		return failure{code: exitError} // all is said
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/mattn/go-isatty"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/term"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
@@ -45,7 +46,8 @@ type app struct {
 
 	global     globalFlags
 	connecting connectErrors
-	printer    *show.Printer // set when a command has read its flags and is about to connect
+	dialed     *clientv3.Config // the last result of config, for diagnosing a failure
+	printer    *show.Printer    // set when a command has read its flags and is about to connect
 }
 
 // run does what args say and returns the exit code.

@@ -142,8 +142,7 @@ func (a *app) connectEach() (*eachServer, error) {
 	s := &eachServer{}
 	var failed error
 	for _, endpoint := range config.Endpoints {
-		one := *config
-		one.Endpoints = []string{endpoint}
+		one := diagnostic(config, endpoint)
 		if !a.global.debug { // the page tells what fails
 			one.Logger = zap.NewNop()
 		}

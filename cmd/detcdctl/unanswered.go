@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // unanswered is why a member has not answered top or report, and what to do.
@@ -38,6 +39,10 @@ func (m *askedMembers) explain(err error, waited time.Duration) *unanswered {
 	u := &unanswered{code: codeOf(err)}
 	reason, broken := brokenConnection(err)
 	switch {
+	case errors.Is(err, inspectpb.ErrStarting):
+		u.why = "it is starting, and cannot authenticate clients without quorum"
+		u.advice = "Start the members that are down."
+		u.noLogin = true
 	case tookTooLong(err):
 		u.why, u.down = fmt.Sprintf("nothing came within %v", waited), true
 		u.advice = "It hangs, is cut off, or has started and waits for a majority. " +
@@ -65,7 +70,7 @@ func (m *askedMembers) explain(err error, waited time.Duration) *unanswered {
 func (m *askedMembers) explainLogin(err error) *unanswered {
 	u := &unanswered{code: codeOf(err), noLogin: true}
 	switch {
-	case errors.Is(err, rpctypes.ErrNoLeader):
+	case errors.Is(err, rpctypes.ErrNoLeader), errors.Is(err, inspectpb.ErrStarting):
 		u.why = "a login needs a majority, and it knows no leader"
 	case tookTooLong(err), errors.Is(err, rpctypes.ErrTimeout):
 		u.why = fmt.Sprintf("a login needs a majority, and none has answered within %v", m.patience)

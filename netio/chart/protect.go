@@ -36,6 +36,7 @@ func (e *Environment) Protector(c *server.Config) *Protector {
 	}
 	p := &Protector{e.password, bufconn.Listen(connectionBuffer), c.Logger}
 	c.ClientListeners = append(c.ClientListeners, p.within)
+	c.ExpectsAuth = true
 	return p
 }
 

@@ -31,6 +31,9 @@ type Member struct {
 	ListenPeerURLs, ListenClientURLs, ListenClientHTTPURLs, ListenMetricsURLs []url.URL
 	// ClientListeners are sockets of the caller's own, or what else makes connections. Clients are served there, too, without TLS. The server closes them.
 	ClientListeners []net.Listener
+	// ExpectsAuth means that the caller enables authentication once the member is ready. Until
+	// then the member does not report its status to anonymous clients.
+	ExpectsAuth bool
 	// These are where others reach this member.
 	AdvertisePeerURLs, AdvertiseClientURLs []url.URL
 	// ReusePort and ReuseAddress set SO_REUSEPORT and SO_REUSEADDR on the listeners.

@@ -5,8 +5,10 @@
 package door
 
 import (
+	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -58,6 +60,10 @@ type Door struct {
 	web      *web.Server
 	// rejections logs TLS handshakes that fail.
 	rejections *tls.Rejections
+	// holds is set by HoldClients. Ready cancels starting, which releases the clients.
+	holds    atomic.Bool
+	starting context.Context
+	started  context.CancelFunc
 
 	mu        sync.Mutex
 	splitters []*listen.Splitter
@@ -76,6 +82,7 @@ func New(c Config, b Backend) (*Door, error) {
 		c.HealthTimeout = 7 * time.Second
 	}
 	d := &Door{log: c.Logger, rejections: tls.NewRejections(logging.NewPort(c.Logger), "client")}
+	d.starting, d.started = context.WithCancel(context.Background())
 	c.ConnContext = web.WithConn
 	d.services = services.New(c.Config, b)
 	var err error
@@ -94,6 +101,9 @@ func New(c Config, b Backend) (*Door, error) {
 // block.
 func (d *Door) Serve(l net.Listener, credentials *tls.Credentials, plain bool, t Traffic) {
 	s := listen.NewSplitter(l, credentials, plain, d.noteRejected)
+	if d.holds.Load() {
+		s.Hold(d.starting, isDiagnostic)
+	}
 	d.mu.Lock()
 	d.splitters = append(d.splitters, s)
 	d.mu.Unlock()
@@ -132,4 +142,5 @@ func (d *Door) Unready() { d.services.Unready() }
 func (d *Door) Ready() {
 	d.web.Ready()
 	d.services.Ready()
+	d.started()
 }

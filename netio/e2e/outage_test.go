@@ -83,3 +83,31 @@ func TestOutage_WithAuthentication(t *testing.T) {
 	toolSays(t, left, "report --cluster --auth-jwt-token="+login.Token,
 		"# Member 3 of 3", "No leader is known", "## The last turns")
 }
+
+// A restart is what operators try first. The member can be inspected, but does not pass for ready.
+func TestOutage_RestartedMember(t *testing.T) {
+	ownFiles(t)
+	t.Parallel()
+	c := startCluster(t, 3)
+	left := endpoints(c.members[:1])
+	toolSays(t, left, "put key value", "OK")
+	for _, m := range c.members {
+		m.kill()
+	}
+	c.members[0].start()
+	toolSays(t, left, "top --cluster", "\n"+c.members[0].name+" ", "serves only diagnostics")
+	toolSays(t, left, "report", "etcd_server_has_leader 0", "## The last turns")
+	eventually(t, "endpoint status", func() error {
+		var stderr strings.Builder
+		status := exec.Command(ourEtcdctl(t), "endpoint", "status", "--command-timeout=500ms",
+			"--endpoints="+left[0])
+		status.Stderr = &stderr
+		out, err := status.Output()
+		if err == nil || len(out) > 0 || !strings.Contains(stderr.String(), "etcdserver: no leader") {
+			return fmt.Errorf("%v, stdout %q, stderr %q", err, out, &stderr)
+		}
+		return nil
+	})
+	c.members[1].start()
+	toolSays(t, left, "get key", "value")
+}

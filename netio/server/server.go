@@ -18,6 +18,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -82,13 +83,14 @@ type Server struct {
 	sockets     *peerSockets    // for other members, until the transport has them
 	peers       *peers
 	door        *door.Door
-	// listeners are not served before the member is ready. Until then their connections queue up in the kernel.
+	// listeners queue connections in the kernel until the member is ready, or awaitJoined opens them.
 	listeners  []listener
 	clientTLS  *tls.Credentials // nil: no listener needs them
 	noting     sync.Mutex       // held while notes are written, or moved, as the member runs
 	closeFiles func() error     // nil: the member takes no turns
 	progress   progress         // of the start
 	joined     chan struct{}    // closed by the member
+	serving    atomic.Bool      // all calls are admitted; set just before ready is closed
 	ready      chan struct{}
 	ctx        context.Context
 	cancel     context.CancelFunc
@@ -292,14 +294,14 @@ func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
 	s.metrics.Show(member)
 	s.recorder = recorder.New(recorder.Source{
 		Member: member, Metrics: s.metrics, Config: c, Descriptors: s.descriptors, Lines: lines,
-		Turns: &s.turns,
+		Turns: &s.turns, Starting: func() bool { return !s.serving.Load() },
 		AskForPage: func(url string, r *http.Request) (*http.Response, error) {
 			return s.peers.AskForPage(url, r)
 		},
 	})
 	gate := call.Gate{
 		Limits: limits, Tokens: tokens, Secrets: secrets.NewPasswords(c.BcryptCost), Memory: s.memory,
-		Astray: s.files.unwritable, Recorder: s.recorder,
+		Astray: s.files.unwritable, Recorder: s.recorder, Admit: s.admit,
 	}
 	s.door, err = door.New(door.Config{
 		Config: services.Config{
@@ -343,14 +345,10 @@ func (s *Server) isReady() bool {
 
 // join lets clients in once the member has joined its cluster, which takes a quorum.
 func (s *Server) join() {
-	select {
-	case <-s.joined:
-	case <-s.ctx.Done():
+	if !s.awaitJoined() || !s.checkHashes() {
 		return
 	}
-	if !s.checkHashes() {
-		return
-	}
+	s.serving.Store(true)
 	s.door.Ready()
 	s.serve(door.All)
 	s.sayPage()
@@ -405,16 +403,11 @@ func (s *Server) serve(t door.Traffic) {
 		if (l.traffic == door.Metrics) != (t == door.Metrics) {
 			continue
 		}
-		within := s.descriptors.Clients
-		if t == door.Metrics {
-			within = s.descriptors.Metrics
-		}
-		var credentials *tls.Credentials
+		s.accept(l)
 		how := "serving client traffic insecurely; this is strongly discouraged!"
 		if l.secure {
-			credentials, how = s.clientTLS, "serving client traffic securely"
+			how = "serving client traffic securely"
 		}
-		s.door.Serve(within.Listener(l.Listener), credentials, l.plain, l.traffic)
 		if t == door.Metrics {
 			how = "serving metrics"
 		}
@@ -423,8 +416,24 @@ func (s *Server) serve(t door.Traffic) {
 			level = zap.DebugLevel // sayReady tells a person all of this in one line
 		}
 		s.log.Log(level, how, zap.String("address", l.Addr().String()))
-		l.served = true
 	}
+}
+
+// accept starts accepting connections on l, unless it does already.
+func (s *Server) accept(l *listener) {
+	if l.served {
+		return
+	}
+	within := s.descriptors.Clients
+	if l.traffic == door.Metrics {
+		within = s.descriptors.Metrics
+	}
+	var credentials *tls.Credentials
+	if l.secure {
+		credentials = s.clientTLS
+	}
+	s.door.Serve(within.Listener(l.Listener), credentials, l.plain, l.traffic)
+	l.served = true
 }
 
 // sayReady logs that clients are served. The words are etcd's, as programs wait for them. To a person it also says where.

@@ -88,6 +88,8 @@ type Gate struct {
 	Log port.Logger
 	// Entered is told of every call as it comes, before anything is decided on it. Nil: nobody is.
 	Entered func(who Caller, method string)
+	// Admit refuses the methods that a starting member does not serve yet. Nil admits all.
+	Admit func(method string) error
 	// Tokens reads and makes what clients prove with who they are. Nil: no client has any.
 	Tokens Tokens
 	// Secrets is needed by the calls that change passwords, check them, and switch authentication on.
@@ -138,6 +140,11 @@ func (g *Gate) enter(who Caller, s *node.Status, method string, touches scope,
 	learners bool) (awaits bool, _ error) {
 	if g.Entered != nil {
 		g.Entered(who, method)
+	}
+	if g.Admit != nil {
+		if err := g.Admit(method); err != nil {
+			return false, err
+		}
 	}
 	if s.Corrupt && touches == scopeData {
 		markCorrupt.Hit()

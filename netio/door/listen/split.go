@@ -40,6 +40,9 @@ type Splitter struct {
 	cancel       context.CancelFunc
 	// closing keeps a handshake from beginning once Close may be waiting for them.
 	closing sync.Mutex
+	// release and exempt are set by Hold.
+	release context.Context
+	exempt  func(io.Reader, bool) bool
 }
 
 // Rejection is a connection that did not get as far as a protocol.
@@ -123,6 +126,9 @@ func (s *Splitter) sort(c net.Conn) {
 	if err == nil {
 		err = c.SetDeadline(time.Time{})
 	}
+	if err == nil && s.holding() {
+		sorted, err = s.hold(sorted, two)
+	}
 	// Whoever takes c from the queue may have answered it before this goroutine runs again. So Close must leave c alone from here on.
 	if !keep() && err == nil {
 		err = net.ErrClosed
@@ -159,7 +165,12 @@ func (s *Splitter) hello(c net.Conn) (secured *tls.Conn, sorted net.Conn, two bo
 			return nil, sorted, two, err
 		}
 	}
-	secured = s.tls.Server(eager(replay(c, first)), protocols...)
+	held := s.holding()
+	offered := protocols
+	if held {
+		offered = heldProtocols
+	}
+	secured = s.tls.Server(eager(replay(c, first)), offered...)
 	if err := secured.HandshakeContext(s.ctx); err != nil {
 		return secured, nil, false, err
 	}
@@ -167,7 +178,9 @@ func (s *Splitter) hello(c net.Conn) (secured *tls.Conn, sorted net.Conn, two bo
 	case "h2":
 		return nil, secured, true, nil
 	case "http/1.1":
-		return nil, secured, false, nil
+		if !held { // otherwise it may be a gRPC client that offered both, and speaks HTTP/2 anyway
+			return nil, secured, false, nil
+		}
 	}
 	sorted, two, err = sniff(secured, nil) // a client that does not name its protocol
 	return nil, sorted, two, err

@@ -93,8 +93,19 @@ func New(c Config, m Checked, g GRPC) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.main, s.metrics = newHTTPServer(main), newHTTPServer(s.newMetrics())
+	s.main, s.metrics = newHTTPServer(s.closeUntilReady(main)), newHTTPServer(s.newMetrics())
 	return s, nil
+}
+
+// closeUntilReady keeps clients from reusing a diagnostic connection for a request that should wait
+// until the member is ready.
+func (s *Server) closeUntilReady(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ProtoMajor == 1 && !s.ready.Load() {
+			w.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // Main and Metrics serve requests that come over HTTP/2: all pages, and those for metrics and health alone.

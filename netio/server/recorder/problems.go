@@ -53,6 +53,8 @@ type condition struct {
 	byHand      bool
 	// names lets problems name clients and the bucket. It is not for reports, which are handed on.
 	names bool
+	// starting means that the member has not joined its cluster since it started.
+	starting bool
 
 	found []*inspectpb.Problem
 }
@@ -65,7 +67,7 @@ func (r *Recorder) condition(hour []point, members []*inspectpb.Peer) *condition
 		now: time.Now(), status: r.of.Driver.Status(), members: members, alarms: v.Alarms(), hour: hour,
 		astray: r.of.Astray() != nil, damaged: r.of.Metrics.Damaged(), certificates: r.of.Certificates(),
 		connections: r.of.Descriptors.MaxClients, byHand: r.of.Config.KeepAlarms,
-		stuck: r.of.Turns.stuck(time.Now()),
+		stuck: r.of.Turns.stuck(time.Now()), starting: r.of.Starting != nil && r.of.Starting(),
 	}
 }
 
@@ -111,6 +113,10 @@ func (c *condition) lookAtCluster() {
 		c.urgent("A majority of the members has to run, and to reach each other: start those that are down, or look at the network. "+
 			"If they are lost, see docs/disaster-recovery.md#recover-from-quorum-loss.",
 			"No leader is known, so nothing can be written.")
+	}
+	if c.starting {
+		c.say("It serves clients once it has joined a quorum.",
+			"This member is starting and serves only diagnostics.")
 	}
 	for _, a := range c.alarms {
 		if a.GetAlarm() != pb.AlarmType_CORRUPT {

@@ -30,6 +30,8 @@ type Source struct {
 	Descriptors *capacity.Descriptors
 	Lines       *logging.Lines // the last ones of the log
 	Turns       *Turns
+	// Starting reports whether the member has yet to join its cluster. Nil means that it has joined.
+	Starting func() bool
 	// AskForPage sends a request to the member at a peer URL.
 	AskForPage func(url string, r *http.Request) (*http.Response, error)
 }
@@ -134,13 +136,16 @@ func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recen
 	now := hour[len(hour)-1]
 	a = &inspectpb.ActivityResponse{Members: r.members()}
 	c := r.condition(hour, a.GetMembers())
-	c.names = true
+	c.names = !c.starting
 	a.Problems = c.problems()
 	recent = hour[0].revision
 	for _, p := range hour {
 		if p.at <= now.at-recentWrites.Milliseconds() {
 			recent = p.revision
 		}
+	}
+	if c.starting {
+		recent = math.MaxInt64 - 1 // name no keys or users: the permissions may be outdated
 	}
 	for len(hour) > 1 && seconds > 0 && hour[0].at <= now.at-min(seconds, 3600)*1000 {
 		hour = hour[1:]

@@ -1,0 +1,55 @@
+package listen
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"time"
+)
+
+// heldBytes bounds what is buffered for a held connection.
+const heldBytes = 32 << 10
+
+// heldProtocols prefers HTTP/1.1 while connections are held. Browsers and probes then send one
+// request per connection, which the first bytes identify.
+var heldProtocols = []string{"http/1.1", "h2"}
+
+// Hold delays connections until release is done, except those for which exempt returns true.
+// exempt may read the beginning of the connection, which is replayed. Call Hold before Serve.
+func (s *Splitter) Hold(release context.Context, exempt func(start io.Reader, http2 bool) bool) {
+	s.release = release
+	s.exempt = exempt
+}
+
+func (s *Splitter) holding() bool { return s.release != nil && s.release.Err() == nil }
+
+// hold returns when c may be served. It keeps reading meanwhile to notice a client that gives up:
+// otherwise retries during a long outage would use up the connection limit.
+func (s *Splitter) hold(c net.Conn, http2 bool) (net.Conn, error) {
+	interrupted := make(chan struct{})
+	stop := context.AfterFunc(s.release, func() {
+		_ = c.SetReadDeadline(time.Now()) // fails only if c is closed, which also ends the read
+		close(interrupted)
+	})
+	var read bytes.Buffer
+	start := io.TeeReader(io.LimitReader(c, heldBytes), &read)
+	pass := s.exempt(start, http2)
+	if !pass {
+		_, _ = io.Copy(io.Discard, start) // until the release, the limit or a disconnect
+		if read.Len() == heldBytes {
+			select {
+			case <-s.release.Done():
+			case <-s.ctx.Done():
+			}
+		}
+	}
+	if !stop() {
+		<-interrupted
+	}
+	if !pass && s.holding() {
+		return nil, errors.New("connection closed before the member was ready")
+	}
+	return replay(c, read.Bytes()), c.SetReadDeadline(time.Time{})
+}

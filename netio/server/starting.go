@@ -1,0 +1,81 @@
+package server
+
+import (
+	"bytes"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/netio/door"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// diagnosticsAfter is how many election timeouts a start may take before the member assumes an
+// outage. A normal election takes up to two.
+const diagnosticsAfter = 3
+
+// awaitJoined waits until the member has joined its cluster, and returns false if the server closes
+// first. If no leader appears, it opens the client listeners for diagnostics meanwhile.
+func (s *Server) awaitJoined() bool {
+	check := time.NewTicker(diagnosticsAfter * s.config.ElectionTimeout)
+	defer check.Stop()
+	for {
+		select {
+		case <-s.joined:
+			return true
+		case <-s.ctx.Done():
+			return false
+		case <-check.C:
+		}
+		if s.driver.Status().Leader != 0 {
+			continue
+		}
+		check.Stop()
+		s.door.HoldClients()
+		for i := range s.listeners {
+			if s.listeners[i].traffic != door.Metrics {
+				s.accept(&s.listeners[i])
+			}
+		}
+		s.log.Info("no leader yet; client URLs serve only diagnostics until the member has joined")
+	}
+}
+
+// admit implements call.Gate.Admit. Until the member has joined and passed the initial corruption
+// check, it allows only calls that report a status. The gate still authenticates those.
+func (s *Server) admit(method string) error {
+	if s.serving.Load() {
+		return nil
+	}
+	switch method {
+	case pb.Maintenance_Status_FullMethodName, pb.Cluster_MemberList_FullMethodName,
+		inspectpb.Inspect_Activity_FullMethodName, inspectpb.Inspect_Report_FullMethodName:
+	default:
+		return inspectpb.ErrStarting
+	}
+	now := s.driver.Status()
+	v := s.driver.View()
+	defer v.Release()
+	if now.Failed != nil || now.Applied < now.Committed || !s.canAuthenticate(v) {
+		return inspectpb.ErrStarting
+	}
+	return nil
+}
+
+// canAuthenticate reports whether callers may be checked against v, which no quorum has confirmed.
+func (s *Server) canAuthenticate(v *statemachine.View) bool {
+	self, _ := v.Member(uint64(s.self))
+	if len(self.ClientURLs) == 0 || v.ClusterVersion() == "" {
+		return false // the member never joined: its state is empty or incomplete
+	}
+	if enabled, _ := v.Auth(); enabled {
+		// Anyone who has the backup can sign tokens with a restored key.
+		return !bytes.HasPrefix(v.TokenKey(), []byte(node.RestoredKeyPrefix))
+	}
+	// Once root exists, the next entry may have enabled authentication. Its commit index need not
+	// have reached this member's WAL.
+	_, hasRoot := v.UserRoles("root")
+	return !hasRoot && !s.config.ExpectsAuth
+}

@@ -107,7 +107,7 @@ func TestHints_OnATerminalOnly(t *testing.T) {
 		a.run([]string{"--endpoints=" + address, "--command-timeout=200ms", "get", "foo"})
 		return stderr.String()
 	}
-	hint := "The last attempt to connect ended with: dial tcp " + address + ": connect: connection refused\nStart the server"
+	hint := address + ": dial tcp " + address + ": connect: connection refused\nStart the server"
 	if out := run(true); !strings.HasPrefix(out, "Error: context deadline exceeded\n"+hint) {
 		t.Errorf("a person is told %q", out)
 	}
@@ -123,14 +123,14 @@ func TestAdvice_ForWhatPeopleRunInto(t *testing.T) {
 		want string
 	}{
 		{rpctypes.ErrCompacted, "--rev"},
-		{rpctypes.ErrNoSpace, "`detcdctl compaction REVISION` makes room"},
-		{rpctypes.ErrNoSpace, "The alarm ends by itself"},
-		{rpctypes.ErrUnhealthy, "Wait a few seconds, and try again"},
+		{rpctypes.ErrNoSpace, "`detcdctl compaction REVISION` frees space"},
+		{rpctypes.ErrNoSpace, "The alarm clears automatically"},
+		{rpctypes.ErrUnhealthy, "Retry in a few seconds"},
 		{rpctypes.ErrUserEmpty, "--user"},
 		{rpctypes.ErrLeaseNotFound, "detcdctl lease list"},
 		{fmt.Errorf("failed to revoke lease (%w)", rpctypes.ErrLeaseNotFound), "detcdctl lease list"},
-		{status.Error(codes.Unimplemented, "unknown service etcdserverpb.KV"), "does not have that call"},
-		{status.Error(codes.Unimplemented, "unknown method Range for service etcdserverpb.KV"), "does not have that call"},
+		{status.Error(codes.Unimplemented, "unknown service etcdserverpb.KV"), "does not support this request"},
+		{status.Error(codes.Unimplemented, "unknown method Range for service etcdserverpb.KV"), "does not support this request"},
 		{status.Error(codes.Unimplemented, "RangeStream does not support custom sort orders"), ""},
 		{io.EOF, ""},
 	} {
@@ -162,10 +162,10 @@ func TestHints_NameWhyNoConnectionCameAbout(t *testing.T) {
 		{"unknown authority", []string{"--endpoints", secure.URL}, "x509: certificate signed by unknown authority", "--cacert"},
 		{"the same, health", []string{"endpoint", "health", "--endpoints", secure.URL}, "x509: certificate signed by unknown authority", "--cacert"},
 		{"plain server", []string{"--endpoints", "https://" + plain}, "first record does not look like a TLS handshake", "use http://"},
-		{"no TLS to a server with TLS", []string{"--endpoints", strings.Replace(secure.URL, "https", "http", 1)}, "error reading server preface", "use https://"},
+		{"no TLS to a server with TLS", []string{"--endpoints", strings.Replace(secure.URL, "https", "http", 1)}, "server preface|broken pipe|reset by peer", "use https://"},
 		// The server's answer may come after the client's next word has met a closed connection.
 		{"no certificate", []string{"--endpoints", asking.URL, "--insecure-skip-tls-verify"}, "certificate required|broken pipe|reset by peer", "--cert"},
-		{"a proxy without gRPC", []string{"--endpoints", secure.URL, "--insecure-skip-tls-verify"}, `404 \(Not Found\)`, "does not pass gRPC on"},
+		{"a proxy without gRPC", []string{"--endpoints", secure.URL, "--insecure-skip-tls-verify"}, `404 \(Not Found\)`, "any proxy forwards gRPC"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a, _, stderr := inProcess("detcdctl")
@@ -177,7 +177,7 @@ func TestHints_NameWhyNoConnectionCameAbout(t *testing.T) {
 			if code := a.run(append(args, "--command-timeout=1s")); code != exitError {
 				t.Errorf("exit %d", code)
 			}
-			if out := stderr.String(); !regexp.MustCompile(c.last).MatchString(out) || !strings.Contains(out, c.hints) || strings.Contains(out, "have a leader") {
+			if out := stderr.String(); !regexp.MustCompile(c.last).MatchString(out) || !strings.Contains(out, c.hints) || strings.Contains(out, "leader") {
 				t.Errorf("a person is told %q; want %q and %q", out, c.last, c.hints)
 			}
 		})
@@ -234,6 +234,24 @@ func TestOptions_ListsGlobalFlags(t *testing.T) {
 	} {
 		if !strings.Contains(stdout.String(), "--"+flag+" ") {
 			t.Errorf("--%s is not shown", flag)
+		}
+	}
+}
+
+func TestMistakenCommands_PointToTheRightOne(t *testing.T) {
+	for _, c := range []struct {
+		command, want string
+		exit          int
+	}{
+		{"undo key", "Did you mean this?\n\trestore", exitError},
+		{"snapshot restore file", "`detcdutl snapshot restore`", exitSuccess},
+		{"snapshot restore file --data-dir=new", "`detcdutl snapshot restore`", exitError},
+		{"snapshot status file", "`detcdutl snapshot status`", exitSuccess},
+	} {
+		a, _, stderr := inProcess("detcdctl")
+		exit := a.run(strings.Fields(c.command))
+		if exit != c.exit || !strings.Contains(stderr.String(), c.want) {
+			t.Errorf("%s: exit %d, stderr %q", c.command, exit, stderr)
 		}
 	}
 }

@@ -185,6 +185,9 @@ func (m *askedMembers) greet(ctx context.Context, one *askedMember) {
 	}
 	if err != nil {
 		one.failed = m.explain(err, m.patience)
+		if why, broken := brokenConnection(err); broken && one.failed.advice == "" {
+			one.failed.advice = m.app.connectionAdvice(ctx, one.endpoint, why)
+		}
 	}
 }
 

@@ -14,17 +14,17 @@ import (
 )
 
 func (a *app) authCommand() *cobra.Command {
-	return parent("auth <subcommand>", "Authentication on and off",
-		doing(a, "enable", "Ask users who they are, from now on", request.AuthEnable,
+	return parent("auth <subcommand>", "Manage authentication",
+		doing(a, "enable", "Enable authentication", request.AuthEnable,
 			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthEnableRequest) (string, error) {
 				return "Authentication Enabled", enableAuth(ctx, c)
 			}),
-		doing(a, "disable", "Let everybody do everything", request.AuthDisable,
+		doing(a, "disable", "Disable authentication", request.AuthDisable,
 			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthDisableRequest) (string, error) {
 				_, err := c.AuthDisable(ctx)
 				return "Authentication Disabled", err
 			}),
-		asking(a, "status", "Say whether authentication is on", request.AuthStatus,
+		asking(a, "status", "Show whether authentication is enabled", request.AuthStatus,
 			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthStatusRequest) (show.Answer, error) {
 				response, err := c.AuthStatus(ctx)
 				return show.AuthStatus((*pb.AuthStatusResponse)(response)), err

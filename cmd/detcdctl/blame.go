@@ -9,27 +9,36 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-const blameHelp = `Show every version of a key that the server still has, the newest first: its revision, when it was written, by whom and from where, and what it changed.
+const blameHelp = `Show each version of a key since the last compaction, newest first: revision, time, user,
+client address and diff. With --prefix, show the changes to all keys with that prefix.
 
-The time is that of the member which took the write. Only root sees addresses. What was written before the cluster could note it is by unknown. See also: history, restore.`
+Times come from the clock of the member that received the write. Only root sees addresses.
+Imported versions have no author, and show "by unknown".
+
+See also: history, restore.`
 
 func (a *app) blameCommand() *cobra.Command {
 	var limit int
+	var prefix bool
 	var view viewFlags
 	c := &cobra.Command{
 		Use:   "blame [options] <key>",
 		Short: "Show who changed a key, when, and how",
 		Long:  blameHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 1 || args[0] == "" {
+			if len(args) != 1 || args[0] == "" && !prefix {
 				return badArgs("blame command needs one argument as key")
 			}
 			if limit < 0 {
-				return badArgs("--limit can't be negative")
+				return badArgs("--limit must not be negative")
+			}
+			if prefix {
+				return a.blamePrefix(cmd, args, limit, view)
 			}
 			var nothing string
 			err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
@@ -44,9 +53,45 @@ func (a *app) blameCommand() *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().IntVar(&limit, "limit", 0, "how many versions at most (0: all)")
+	c.Flags().IntVar(&limit, "limit", 0, "maximum number of versions (0: no limit)")
+	c.Flags().BoolVar(&prefix, "prefix", false, "select all keys with the given prefix")
 	view.register(c.Flags())
 	return c
+}
+
+// blamePrefix reads the history of a range, which includes deleted keys, and then its authors.
+func (a *app) blamePrefix(cmd *cobra.Command, args []string, limit int, view viewFlags) error {
+	keys, err := scanOf(args, &request.RangeFlags{Prefix: true})
+	if err != nil {
+		return err
+	}
+	if err := a.begin(cmd, false); err != nil {
+		return err
+	}
+	keys.timeout = a.global.commandTimeout
+	keys.client, err = a.client()
+	if err != nil {
+		return err
+	}
+	defer keys.client.Close()
+	progress := a.progress(func() string { return "reading the history" })
+	past, err := keys.history(true)
+	progress.stop()
+	if err != nil {
+		return orFailure(err, exitError)
+	}
+	if len(past.Events) == 0 {
+		fmt.Fprint(a.stderr, a.nothingFound(keys, past.CompactRevision))
+	}
+	first := 0
+	if limit > 0 {
+		first = max(0, len(past.Events)-limit)
+	}
+	authors, err := a.authorsOf(keys, past.Events[first:])
+	if err != nil {
+		return orFailure(err, exitError)
+	}
+	return a.print(show.BlameRange(past, first, authors, a.view(view)))
 }
 
 // versionsOf returns the versions of a key. Where there is a limit there may be one more: what the last

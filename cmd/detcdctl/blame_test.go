@@ -53,3 +53,34 @@ func TestBlame(t *testing.T) {
 }
 
 func failing[T any](_ T, err error) error { return err }
+
+func TestAuthorsOfAPrefix(t *testing.T) {
+	address := startRecordingServer(t)
+	u := undoing{t, address, connectAs(t, address, "")}
+	u.do(clientv3.OpPut("p/a", "1"))
+	u.do(clientv3.OpPut("p/b", "2"))
+	u.do(clientv3.OpPut("p/a", "3"), clientv3.OpPut("other", "4"))
+	u.do(clientv3.OpDelete("p/b"))
+	const by = "  TIME from 127.0.0.1\n"
+	const newest = "5 DELETE p/b" + by + "    - 2\n4 PUT p/a" + by + "    - 1\n    + 3\n"
+	for _, c := range [][2]string{
+		{u.ctl("blame", "p/", "--prefix", "--limit=2"), newest},
+		{u.ctl("blame", "p/", "--prefix"),
+			newest + "3 PUT p/b" + by + "    + 2\n2 PUT p/a" + by + "    + 1\n"},
+		{u.ctl("history", "p/b"), "3 PUT p/b\n5 DELETE p/b\n"},
+		{terminalOutput(address, "history", "p/b"), "3 PUT p/b" + by + "5 DELETE p/b" + by},
+	} {
+		if got := stamps.ReplaceAllString(c[0], "TIME"); got != c[1] {
+			t.Errorf("got\n%s\nwant\n%s", got, c[1])
+		}
+	}
+	const more = 2*authorLookups + 1
+	for i := range more {
+		u.do(clientv3.OpPut("p/"+strings.Repeat("x", i), ""))
+	}
+	got := u.ctl("blame", "", "--prefix", "-w", "json")
+	if strings.Count(got, "unix_ms") != 5+more ||
+		!strings.Contains(got, `{"key":"cC9i","mod_revision":5,"deleted":true,"author":`) {
+		t.Errorf("as JSON: %s", got)
+	}
+}

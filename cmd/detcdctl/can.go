@@ -17,9 +17,10 @@ import (
 
 const rootRole = "root" // may do everything
 
-const canHelp = `Say whether a user may read or write a key or range, which roles let it, and what is missing. The exit code is 0 if the user may, and 1 if not.
+const canHelp = `Check whether a user may read or write a key or range, and show which roles grant the
+permission or what is missing. The exit code is 0 if access is allowed, and 1 otherwise.
 
-Users may ask about themselves, root about everybody. put and del with --prev-kv read, too.`
+Only root can check other users. put and del with --prev-kv also need read permission.`
 
 func (a *app) roleCanCommand() *cobra.Command {
 	var f request.RoleCan
@@ -34,7 +35,7 @@ func (a *app) roleCanCommand() *cobra.Command {
 			}
 			q := question{user, p.GetPermType(), spanOf(string(p.GetKey()), string(p.GetRangeEnd()))}
 			if q.keys.empty() {
-				return badArgs("no key lies between %q and %q", p.GetKey(), p.GetRangeEnd())
+				return badArgs("the range from %q to %q is empty", p.GetKey(), p.GetRangeEnd())
 			}
 			return a.roleCan(cmd, q)
 		},
@@ -58,7 +59,9 @@ func (a *app) roleCan(cmd *cobra.Command, q question) error {
 	}
 	if a.terminal {
 		role := append(answer.OtherRoles, "ROLE")[0]
-		fmt.Fprintf(a.stderr, "`%s user grant-role %s %s` gives a user a role, `%s role grant-permission ROLE %s KEY` gives a role more keys.\n",
+		fmt.Fprintf(a.stderr,
+			"Grant a role with `%s user grant-role %s %s`, or extend one with `%s role "+
+				"grant-permission ROLE %s KEY`.\n",
 			a.name, show.Plain(q.user), show.Plain(role), a.name, answer.Permission)
 	}
 	return failure{code: exitError} // all is said

@@ -26,10 +26,11 @@ type checkFlags struct {
 }
 
 func (f *checkFlags) register(fs *pflag.FlagSet, prefix string) {
-	fs.StringVar(&f.load, "load", "s", "how much: s(mall), m(edium), l(arge) or xl(arge)")
-	fs.StringVar(&f.prefix, "prefix", prefix, "what the keys begin with; there must be none yet, and they are deleted afterwards")
-	fs.BoolVar(&f.autoCompact, "auto-compact", false, "compact afterwards")
-	fs.BoolVar(&f.autoDefrag, "auto-defrag", false, "defragment afterwards")
+	fs.StringVar(&f.load, "load", "s", "workload size: s(mall), m(edium), l(arge) or xl(arge)")
+	fs.StringVar(&f.prefix, "prefix", prefix,
+		"prefix of the test keys; it must be unused, and is deleted after the test")
+	fs.BoolVar(&f.autoCompact, "auto-compact", false, "compact after the test")
+	fs.BoolVar(&f.autoDefrag, "auto-defrag", false, "defragment after the test")
 }
 
 // loadSizes are the names of the four loads, small to large.
@@ -60,7 +61,7 @@ func (a *app) checkCommand() *cobra.Command {
 	var perf, scale checkFlags
 	perfCommand := &cobra.Command{
 		Use:   "perf [options]",
-		Short: "See whether the cluster keeps up with a minute of puts",
+		Short: "Check write throughput and latency for 60 seconds",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			size, err := perf.size()
 			if err != nil {
@@ -75,7 +76,7 @@ func (a *app) checkCommand() *cobra.Command {
 	}
 	scaleCommand := &cobra.Command{
 		Use:   "datascale [options]",
-		Short: "See how much memory the first endpoint needs to hold many keys",
+		Short: "Measure the memory usage of the first endpoint with many keys",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			size, err := scale.size()
 			if err != nil {
@@ -90,7 +91,7 @@ func (a *app) checkCommand() *cobra.Command {
 	}
 	perf.register(perfCommand.Flags(), "/etcdctl-check-perf/")
 	scale.register(scaleCommand.Flags(), "/etcdctl-check-datascale/")
-	return parent("check <subcommand>", "See what a cluster can do", perfCommand, scaleCommand)
+	return parent("check <subcommand>", "Check the cluster's performance", perfCommand, scaleCommand)
 }
 
 // loadClients connects, and sees that there are no keys yet where the load's go. The clients, which are as many as it got, are the caller's to

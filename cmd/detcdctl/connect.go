@@ -65,8 +65,7 @@ func (a *app) config() (*clientv3.Config, error) {
 	if spec.Auth != nil && spec.Auth.Username == g.user {
 		g.password = spec.Auth.Password // a command that connects again does not ask again
 	}
-	a.dialed, err = a.configOf(spec)
-	return a.dialed, err
+	return a.configOf(spec)
 }
 
 func (a *app) configOf(spec *clientv3.ConfigSpec) (*clientv3.Config, error) {
@@ -77,7 +76,7 @@ func (a *app) configOf(spec *clientv3.ConfigSpec) (*clientv3.Config, error) {
 	if !a.logs && !a.global.debug {
 		config.Logger = zap.NewNop()
 	}
-	config.DialOptions = append(config.DialOptions, a.connecting.options()...)
+	a.dialed = config
 	return config, nil
 }
 

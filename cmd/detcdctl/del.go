@@ -20,7 +20,7 @@ func (a *app) delCommand() *cobra.Command {
 	var f request.Del
 	c := &cobra.Command{
 		Use:   "del [options] <key> [range_end]",
-		Short: "Delete a key, or the keys from one up to but without another",
+		Short: "Delete a key or the range [key, range_end)",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := f.Request(args)
 			if err != nil {

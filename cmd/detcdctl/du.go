@@ -14,11 +14,11 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-const duHelp = `Show what takes space in the store, or below a prefix, the largest first: bytes in all, bytes of these that are history (older versions and deleted keys), keys, and writes in the last minutes.
+const duHelp = `Show quota usage by prefix, largest first: total bytes, bytes of history (old versions and
+deleted keys, which compaction frees), number of keys, and recent writes.
 
-A line is for all keys that begin so, up to the next separator. History goes with a compaction. The bytes are those that the quota counts.
-
-On a terminal, and without a prefix, it goes down as long as only one line ends with the separator: for Kubernetes, to what is in /registry/.`
+Keys are grouped up to the next separator. On a terminal, and without a prefix, du descends
+while there is only one group, such as /registry/ in Kubernetes.`
 
 func (a *app) duCommand() *cobra.Command {
 	ask := &inspectpb.UsageRequest{}
@@ -27,14 +27,14 @@ func (a *app) duCommand() *cobra.Command {
 	var descend bool
 	c := &cobra.Command{
 		Use:   "du [options] [prefix]",
-		Short: "Show what takes space, by prefix",
+		Short: "Show quota usage by prefix",
 		Long:  duHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return badArgs("du command takes one prefix at most")
+				return badArgs("du command takes at most one prefix")
 			}
 			if ask.Parts < 0 || largest < 0 {
-				return badArgs("--parts and --largest can't be negative")
+				return badArgs("--parts and --largest must not be negative")
 			}
 			if len(args) == 1 {
 				ask.Prefix = []byte(args[0])
@@ -54,11 +54,11 @@ func (a *app) duCommand() *cobra.Command {
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&separator, "separator", "/", "what stands between the parts of a key")
-	fs.Int32Var(&ask.Parts, "parts", 0, "how many lines at most (0: 100)")
-	fs.Int32Var(&largest, "largest", 0, "also show so many of the largest keys")
+	fs.StringVar(&separator, "separator", "/", "separator between the segments of a key")
+	fs.Int32Var(&ask.Parts, "parts", 0, "maximum number of prefixes (0: 100)")
+	fs.Int32Var(&largest, "largest", 0, "also list this many of the largest keys")
 	fs.BoolVar(&descend, "descend", false,
-		"go down while only one line ends with the separator (default: on a terminal, without a prefix)")
+		"descend while there is only one prefix (default: true on a terminal if no prefix is given)")
 	return c
 }
 

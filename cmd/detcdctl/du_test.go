@@ -58,9 +58,9 @@ func TestDuAndFind_OnATerminal(t *testing.T) {
 		command, want string
 	}{
 		{false, "du", "  /\n.*  compact_rev_key\n.*  in all\n"},
-		{true, "du", "  /registry/pods/\n.*  /registry/leases/\n.*  compact_rev_key\n.*  in all\n"},
-		{true, "du --parts=2", "  /registry/leases/\n.*  in all, with 1 that are not shown\n"},
-		{true, "du /", "PREFIX\n.*  /registry/\n.*  in all\n"},
+		{true, "du", "  /registry/pods/\n.*  /registry/leases/\n.*  compact_rev_key\n.*  total\n"},
+		{true, "du --parts=2", "  /registry/leases/\n.*  total, including 1 not shown\n"},
+		{true, "du /", "PREFIX\n.*  /registry/\n.*  total\n"},
 		{false, "du /registry/leases --descend", "PREFIX\n.*  /registry/leases/\n.*  in all\n"},
 		{false, "find pods/*/web-*", "^$"},
 		{true, "find pods/*/web-*", `^No key matches.* try '\*pods/\*/web-\*'`},

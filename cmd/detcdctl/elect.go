@@ -15,7 +15,7 @@ func (a *app) electCommand() *cobra.Command {
 	var f request.Elect
 	c := &cobra.Command{
 		Use:   "elect <election-name> [proposal]",
-		Short: "Lead an election until interrupted, or follow who leads",
+		Short: "Campaign in a leader election, or observe it",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.Arguments(args); err != nil {
 				return err

@@ -20,7 +20,7 @@ func (a *app) endpointCommand() *cobra.Command {
 	var revision int64
 	health := &cobra.Command{
 		Use:   "health",
-		Short: "Say whether each endpoint can serve",
+		Short: "Check the health of each endpoint",
 		RunE:  func(cmd *cobra.Command, _ []string) error { return a.endpointHealth(cmd, cluster) },
 	}
 	status := &cobra.Command{
@@ -32,12 +32,13 @@ func (a *app) endpointCommand() *cobra.Command {
 	}
 	hashKV := &cobra.Command{
 		Use:   "hashkv",
-		Short: "Show a hash over the keys and their history for each endpoint",
+		Short: "Show the hash of the key history of each endpoint",
 		RunE:  func(cmd *cobra.Command, _ []string) error { return a.endpointHashKV(cmd, cluster, revision) },
 	}
-	hashKV.Flags().Int64Var(&revision, "rev", 0, "up to which `revision` (0: the newest)")
-	c := parent("endpoint <subcommand>", "The servers that --endpoints names", health, status, hashKV)
-	c.PersistentFlags().BoolVar(&cluster, "cluster", false, "all members of the cluster, at their client URLs, instead of --endpoints")
+	hashKV.Flags().Int64Var(&revision, "rev", 0, "maximum `revision` to hash (0: latest)")
+	c := parent("endpoint <subcommand>", "Check the health and status of endpoints", health, status, hashKV)
+	c.PersistentFlags().BoolVar(&cluster, "cluster", false,
+		"use all endpoints from the cluster's member list")
 	return c
 }
 

@@ -10,24 +10,25 @@ import (
 var examples = map[string]string{
 	"get": `get greeting                        # the key and its value
 get greeting --print-value-only     # for scripts
-get --prefix users/ --keys-only     # all keys that begin so
+get --prefix users/ --keys-only     # all keys with this prefix
 get --prefix users/ --limit=10 --sort-by=MODIFY --order=DESCEND
 get greeting --rev=7                # as it was at revision 7`,
 	"put": `put greeting hello
 put greeting < file                 # the value comes from a file
 put worker/1 busy --lease=694d77aa9e38260f`,
 	"del": `del greeting
-del --prefix users/ --prev-kv       # show what was there`,
+del --prefix users/ --prev-kv       # print the deleted pairs`,
 	"txn": `txn -i                              # asks for comparisons and requests
 txn < file                          # three parts, with empty lines between them`,
 	"watch": `watch greeting
 watch --prefix users/ --rev=1       # from the beginning, as far as history is kept
 watch greeting -- ./changed.sh      # runs a command for each event`,
-	"compaction":       `compaction 1000`,
-	"blame":            `blame greeting`,
-	"history":          "history greeting --values\nhistory --prefix users/ --deleted   # only what is gone",
-	"find":             "find pods/web                       # all keys with this in their names\nfind 'users/*/mail' --deleted",
-	"restore":          "restore --prefix users/ --revision=1000 --dry-run\nrestore --prefix users/ --revision=1000\nrestore --match='users/*/mail' --to=10m",
+	"compaction": `compaction 1000`,
+	"blame": `blame greeting
+blame --prefix users/ --limit=20`,
+	"history":          "history greeting --values\nhistory --prefix users/ --deleted   # only deleted keys",
+	"find":             "find pods/web                       # all keys with this substring\nfind 'users/*/mail' --deleted",
+	"restore":          "restore --prefix users/ --to-revision=1000 --dry-run\nrestore --prefix users/ --to-revision=1000\nrestore --match='users/*/mail' --to-time=10m",
 	"lease grant":      `lease grant 60                      # a minute`,
 	"lease revoke":     `lease revoke 694d77aa9e38260f`,
 	"lease timetolive": `lease timetolive 694d77aa9e38260f --keys`,
@@ -45,10 +46,10 @@ watch greeting -- ./changed.sh      # runs a command for each event`,
 	"alarm list":         `alarm list`,
 	"alarm disarm":       `alarm disarm`,
 	"defrag":             `defrag --cluster`,
-	"move-leader":        `move-leader 8e9e05c52164694d        # ask the leader: --endpoints`,
+	"move-leader":        `move-leader 8e9e05c52164694d        # --endpoints must include the leader`,
 	"snapshot save":      `snapshot save backup.db`,
 	"du":                 "du                                  # the whole store\ndu /registry/ --largest=10",
-	"top":                "top --cluster                       # < and > sort, q ends it\ntop --cluster -w json               # once, for scripts",
+	"top":                "top --cluster                       # < and > sort, q quits\ntop --cluster -w json               # once, for scripts",
 	"report":             `report --cluster report.txt         # to attach to a bug`,
 	"follow status":      "follow status\nfollow status -w json               # for scripts",
 	"follow promote":     "follow promote                      # says each step, and asks before the last\nfollow promote --force              # the source is gone",
@@ -60,12 +61,12 @@ watch greeting -- ./changed.sh      # runs a command for each event`,
 	"lock": `lock report ./report.sh             # runs a command while it holds the lock
 lock report                         # holds it until Ctrl-C`,
 	"elect": `elect database m1                   # leads until Ctrl-C
-elect database --listen             # shows who leads`,
+elect database --listen             # prints each leader`,
 
 	"auth enable":            `auth enable                         # needs a user root with the role root`,
 	"auth disable":           `auth disable --user=root`,
 	"auth status":            `auth status`,
-	"user add":               "user add app                        # asks for a password\nuser add web.example --no-password  # comes with a certificate of this name",
+	"user add":               "user add app                        # asks for a password\nuser add web.example --no-password  # authenticates by certificate CN",
 	"user delete":            `user delete app`,
 	"user get":               `user get app --detail`,
 	"user list":              `user list`,
@@ -101,7 +102,7 @@ var completions = map[string][]string{
 	"write-out":   {"simple", "json", "fields", "table", "protobuf"},
 	"order":       {"ASCEND", "DESCEND"},
 	"sort-by":     {"KEY", "VERSION", "CREATE", "MODIFY", "VALUE"},
-	"consistency": {"l\tlinearizable", "s\tfrom what the asked server has"},
+	"consistency": {"l\tlinearizable", "s\tserializable"},
 	"load":        {"s\tsmall", "m\tmedium", "l\tlarge", "xl\tvery large"},
 }
 

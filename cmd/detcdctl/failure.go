@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/url"
 	"strings"
-	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -81,18 +78,11 @@ func (a *app) hint(err error) {
 
 // advice is what to try about an error, and what the error leaves out: why no connection came about.
 func (a *app) advice(err error) string {
-	if !tookTooLong(err) {
-		return a.adviceFor(err)
+	_, broken := brokenConnection(err)
+	if a.dialed != nil && (broken || tookTooLong(err) || errors.Is(err, rpctypes.ErrTimeout)) {
+		return a.diagnose()
 	}
-	why := a.connecting.last()
-	if why == "" {
-		return a.adviceFor(err)
-	}
-	said := "The last attempt to connect ended with: " + why + "\n"
-	if advice := connectAdvice(why); advice != "" {
-		return said + advice
-	}
-	return said + "Start the server, or say where it is with --endpoints or ETCDCTL_ENDPOINTS."
+	return a.adviceFor(err)
 }
 
 // unhealthyCluster is how endpoint health ends where an endpoint does not answer.
@@ -103,22 +93,26 @@ func tookTooLong(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded || strings.Contains(err.Error(), unhealthyCluster)
 }
 
-const endsAtOnce = "The server ends the connection at once. It may want TLS (https:// in --endpoints, --cacert), or a certificate (--cert and --key)."
-
 // connectAdvice is what to try when a connection fails with these words.
 func connectAdvice(text string) string {
 	for _, c := range []struct{ words, advice string }{
-		{"first record does not look like a TLS handshake", "The server speaks plain HTTP: use http:// in --endpoints, and no --cacert, --cert or --key."},
-		{"certificate signed by unknown authority", "The server's certificate is not known here: give its CA with --cacert."},
-		{"x509: certificate has expired", "The server's certificate is too old, or the clock of this machine is wrong."},
-		{"x509:", "The server's certificate does not fit the address: use a name that it holds in --endpoints."},
-		{"certificate required", "The server asks for a certificate: give yours with --cert and --key."},
-		{"bad certificate", "The server does not take the certificate that was given with --cert."},
-		{"unknown certificate authority", "The server does not know who signed the certificate that was given with --cert."},
-		{"error reading server preface", "The server may want TLS: use https:// in --endpoints, with --cacert."},
-		{"broken pipe", endsAtOnce},
-		{"connection reset by peer", endsAtOnce},
-		{"unexpected HTTP status code received from server", "What answers there speaks HTTP, but not gRPC: is it another server, or a proxy that does not pass gRPC on? --endpoints says whom to ask."},
+		{"first record does not look like a TLS handshake",
+			dropTLS},
+		{"certificate signed by unknown authority",
+			"The server certificate is signed by an unknown CA: pass the CA certificate with " +
+				"--cacert."},
+		{"x509: certificate has expired",
+			"The server certificate has expired, or this machine's clock is wrong."},
+		{"x509:",
+			"The server certificate is not valid for this address: use one of its SANs in " +
+				"--endpoints."},
+		{"certificate required", "The server requires a client certificate: pass --cert and --key."},
+		{"bad certificate", "The server rejected the client certificate (--cert)."},
+		{"unknown certificate authority",
+			"The server does not trust the CA of the client certificate (--cert)."},
+		{"unexpected HTTP status code received from server",
+			"The endpoint serves HTTP but not gRPC. Check --endpoints, and that any proxy forwards " +
+				"gRPC."},
 	} {
 		if strings.Contains(text, c.words) {
 			return c.advice
@@ -128,42 +122,43 @@ func connectAdvice(text string) string {
 }
 
 func (a *app) adviceFor(err error) string {
-	endpoints := strings.Join(a.global.endpoints, ", ")
 	if advice := connectAdvice(err.Error()); advice != "" {
 		return advice
 	}
 	switch {
 	case errors.Is(err, rpctypes.ErrCompacted):
-		return "That revision is gone. Leave --rev out, or ask for a later one."
+		return "That revision was compacted. Omit --rev, or use a later revision."
 	case errors.Is(err, rpctypes.ErrFutureRev):
-		return "There is no such revision yet."
+		return "That revision does not exist yet."
 	case errors.Is(err, rpctypes.ErrNoSpace):
-		return "The space quota is used up. Delete what is not needed. Then `" + a.name + " compaction REVISION` makes room: `" + a.name + " get / -w fields` tells the present revision.\n" +
-			"The alarm ends by itself then. (Servers of etcd itself also need `" + a.name + " defrag` and `" + a.name + " alarm disarm`.) Or raise --quota-backend-bytes of the servers.\n" +
-			"See docs/maintenance.md#recover-from-nospace."
+		return "The space quota is exceeded. Delete unused keys. Then `" + a.name +
+			" compaction REVISION` frees space; `" + a.name +
+			" get / -w fields` shows the current revision.\nThe alarm clears automatically. (etcd " +
+			"servers also need `" + a.name + " defrag` and `" + a.name +
+			" alarm disarm`.) Or raise --quota-backend-bytes.\nSee " +
+			"docs/maintenance.md#recover-from-nospace."
 	case errors.Is(err, rpctypes.ErrLeaseNotFound):
-		return "The lease has ended, or never was. `" + a.name + " lease list` shows those that there are."
+		return "The lease has expired, was revoked or never existed. `" + a.name +
+			" lease list` shows the active leases."
 	case errors.Is(err, rpctypes.ErrUserEmpty):
-		return "Authentication is on: give --user NAME, and the password when asked."
+		return "Authentication is enabled: pass --user NAME, and enter the password at the prompt."
 	case errors.Is(err, rpctypes.ErrAuthFailed):
-		return "There is no such user, or the password is another. With --user NAME alone it is asked for."
+		return "Wrong user name or password. --user NAME prompts for the password."
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
-		return "`" + a.name + " role can " + a.userName() + " read KEY` explains what a user may read, and likewise write. The rest is for root."
+		return "`" + a.name + " role can " + a.userName() +
+			" read KEY` (or write) explains a user's permissions. Administration requires the root " +
+			"role."
 	case errors.Is(err, rpctypes.ErrRootUserNotExist):
-		return "Somebody must be able to turn authentication off again: `" + a.name + " user add root` first."
+		return "Authentication requires a root user: run `" + a.name + " user add root` first."
 	case errors.Is(err, rpctypes.ErrUnhealthy):
-		return "Wait a few seconds, and try again: the members are changed only while enough of those who vote have been connected for 5 seconds. One that was started\n" +
-			"or promoted a moment ago has not. If it stays like this, `" + a.name + " endpoint health --cluster` shows who is away."
+		return "Retry in a few seconds: membership changes require enough voting members to have " +
+			"been connected for 5 seconds.\nIf the error persists, `" + a.name +
+			" endpoint health --cluster` shows which members are down."
 	case errors.Is(err, rpctypes.ErrNoLeader):
-		return "Fewer than half of the members are in touch. `" + a.name + " top --cluster` shows who is."
+		return "The member has no leader: quorum is lost, or it is partitioned from the others. `" + a.name +
+			" top --cluster` shows which members are down."
 	case unknownCall(err):
-		return "This server does not have that call."
-	case tookTooLong(err):
-		if why := unreachable(a.global.endpoints); why != "" {
-			return why + "\nStart the server, or say where it is with --endpoints or ETCDCTL_ENDPOINTS."
-		}
-		return endpoints + " can be reached but did not answer in time. Does the cluster have a leader (top --cluster)? Does it want\n" +
-			"TLS (https://, --cacert)? --command-timeout waits longer than " + a.global.commandTimeout.String() + "."
+		return "The server does not support this request."
 	}
 	return ""
 }
@@ -183,7 +178,7 @@ func unknownCall(err error) bool {
 }
 
 // lacksOwnCalls is said of a server without the services of detcd.v1.
-const lacksOwnCalls = "this command needs detcd, and the server is etcd, or a proxy of etcd"
+const lacksOwnCalls = "this command needs detcd, but the server is etcd or an etcd proxy"
 
 // errorText is what a command says of its error.
 func errorText(err error) string {
@@ -194,27 +189,3 @@ func errorText(err error) string {
 }
 
 var ownService = string(inspectpb.File_inspect_proto.Package())
-
-// knock is how long the search for a reason may take for each endpoint.
-const knock = 500 * time.Millisecond
-
-// unreachable says which endpoints do not even take a connection, and why: gRPC keeps trying, and so only knows that it took too long.
-func unreachable(endpoints []string) string {
-	var why []string
-	for _, e := range endpoints {
-		address := e
-		if u, err := url.Parse(e); err == nil && u.Host != "" {
-			address = u.Host
-		}
-		if strings.HasPrefix(e, "unix") {
-			continue
-		}
-		c, err := net.DialTimeout("tcp", address, knock)
-		if err != nil {
-			why = append(why, err.Error()+".")
-			continue
-		}
-		c.Close()
-	}
-	return strings.Join(why, "\n")
-}

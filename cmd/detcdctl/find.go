@@ -12,9 +12,10 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-const findHelp = `Find keys by a part of their names. With * and ? in it, which stand for any text and any character, the pattern is a whole name: put it in quotes then.
+const findHelp = `Find keys that contain a substring. A pattern with the wildcards * or ? must match the whole
+key; quote it for the shell. The search runs on the server.
 
-The server searches, and sends only what it finds. See also: history and restore, for keys that are deleted.`
+See also: history and restore, for deleted keys.`
 
 func (a *app) findCommand() *cobra.Command {
 	ask := &inspectpb.FindRequest{}
@@ -22,24 +23,24 @@ func (a *app) findCommand() *cobra.Command {
 	var limit int
 	c := &cobra.Command{
 		Use:   "find [options] <pattern>",
-		Short: "Find keys by a part of their names, also deleted ones",
+		Short: "Find keys by substring or wildcard pattern",
 		Long:  findHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return badArgs("find command needs one argument as pattern")
 			}
 			if limit < 0 {
-				return badArgs("--limit can't be negative")
+				return badArgs("--limit must not be negative")
 			}
 			ask.Pattern, ask.Prefix = args[0], []byte(prefix)
 			return a.find(cmd, ask, limit)
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&prefix, "prefix", "", "only keys that begin with this `prefix`")
-	fs.BoolVar(&ask.Deleted, "deleted", false, "also find deleted keys, as far as their history is kept")
-	fs.BoolVarP(&ask.IgnoreCase, "ignore-case", "i", false, "take capital letters as small ones")
-	fs.IntVar(&limit, "limit", 0, "how many keys at most (0: all)")
+	fs.StringVar(&prefix, "prefix", "", "search only keys with this `prefix`")
+	fs.BoolVar(&ask.Deleted, "deleted", false, "include keys deleted since the last compaction")
+	fs.BoolVarP(&ask.IgnoreCase, "ignore-case", "i", false, "match case-insensitively")
+	fs.IntVar(&limit, "limit", 0, "maximum number of keys (0: no limit)")
 	return c
 }
 
@@ -70,7 +71,8 @@ func whyNotFound(ask *inspectpb.FindRequest) string {
 	wider := "*" + strings.Trim(pattern, "*") + "*"
 	switch {
 	case strings.ContainsAny(pattern, "*?") && len(wider) > len(pattern):
-		return fmt.Sprintf("No key matches. With * or ? in it, the pattern is the whole key: try '%s'.",
+		return fmt.Sprintf("No key matches. A pattern with * or ? must match the whole key: try "+
+			"'%s'.",
 			show.Plain(wider))
 	case !ask.GetDeleted():
 		return "No key matches. --deleted also finds deleted keys."

@@ -169,8 +169,8 @@ func TestFollow_ByForceAndForRootOnly(t *testing.T) {
 	shadow := newCluster(t, serverBinary(t), 1, "--follow="+source.endpoints(),
 		"--follow-user=root", "--follow-password-file="+password).start()
 	shadow.comesTo("follow status --user=root:r", exitSuccess, ready, "the source's is 2")
-	shadow.begin("follow status").ends(exitError, "it wants a user")
-	shadow.begin("follow promote --force --yes --user=app:a").ends(exitError, "for root only")
+	shadow.begin("follow status").ends(exitError, "authentication required")
+	shadow.begin("follow promote --force --yes --user=app:a").ends(exitError, "root role is required")
 
 	const force = "follow promote --user=root:r --force"
 	shadow.begin(force).ends(exitBadArgs, "the source still answers", "--yes")

@@ -14,7 +14,7 @@ func (a *app) getCommand() *cobra.Command {
 	var f request.Get
 	c := &cobra.Command{
 		Use:   "get [options] <key> [range_end]",
-		Short: "Show the value of a key, or the keys of a range and their values",
+		Short: "Get a key or a range of keys",
 		RunE:  func(cmd *cobra.Command, args []string) error { return a.get(cmd, &f, args) },
 	}
 	f.Register(c.Flags())

@@ -30,25 +30,34 @@ type globalFlags struct {
 }
 
 func (g *globalFlags) register(fs *pflag.FlagSet) {
-	fs.StringSliceVar(&g.endpoints, "endpoints", []string{"127.0.0.1:2379"}, "addresses of the servers, separated by commas")
-	fs.DurationVar(&g.dialTimeout, "dial-timeout", 2*time.Second, "how long connecting may take")
-	fs.DurationVar(&g.commandTimeout, "command-timeout", 5*time.Second, "how long a short command may take, apart from connecting")
-	fs.DurationVar(&g.keepAliveTime, "keepalive-time", 2*time.Second, "how long a connection may be silent before the server is pinged")
-	fs.DurationVar(&g.keepAliveTimeout, "keepalive-timeout", 6*time.Second, "how long the answer to a ping may take")
-	fs.IntVar(&g.maxRequestBytes, "max-request-bytes", 0, "largest request in bytes (0: 2 MiB)")
-	fs.IntVar(&g.maxRecvBytes, "max-recv-bytes", 0, "largest answer in bytes (0: 2 GiB)")
+	fs.StringSliceVar(&g.endpoints, "endpoints", []string{"127.0.0.1:2379"},
+		"comma-separated gRPC endpoints")
+	fs.DurationVar(&g.dialTimeout, "dial-timeout", 2*time.Second, "timeout for connecting")
+	fs.DurationVar(&g.commandTimeout, "command-timeout", 5*time.Second,
+		"timeout for short commands, excluding the dial timeout")
+	fs.DurationVar(&g.keepAliveTime, "keepalive-time", 2*time.Second,
+		"idle time before a keepalive ping")
+	fs.DurationVar(&g.keepAliveTimeout, "keepalive-timeout", 6*time.Second,
+		"timeout for a keepalive ping")
+	fs.IntVar(&g.maxRequestBytes, "max-request-bytes", 0,
+		"maximum request size in bytes (0: 2 MiB)")
+	fs.IntVar(&g.maxRecvBytes, "max-recv-bytes", 0, "maximum response size in bytes (0: 2 GiB)")
 	fs.StringVarP(&g.format, "write-out", "w", "simple", "output format ("+strings.Join(show.Formats, ", ")+")")
-	fs.BoolVar(&g.hex, "hex", false, "print bytes, and ids in some formats, in base 16")
-	fs.BoolVar(&g.debug, "debug", false, "log what the client does, to standard error")
+	fs.BoolVar(&g.hex, "hex", false, "print byte strings, and IDs in some formats, in hexadecimal")
+	fs.BoolVar(&g.debug, "debug", false, "enable client debug logging on stderr")
 	fs.BoolVar(&g.insecureTransport, "insecure-transport", true, "allow connections without TLS")
-	fs.BoolVar(&g.insecureSkipVerify, "insecure-skip-tls-verify", false, "do not check the server's certificate (for tests only)")
-	fs.BoolVar(&g.insecureDiscovery, "insecure-discovery", true, "take endpoints without TLS from SRV records")
-	fs.StringVar(&g.cert, "cert", "", "TLS certificate `file` of this client")
-	fs.StringVar(&g.key, "key", "", "TLS key `file` of this client")
-	fs.StringVar(&g.cacert, "cacert", "", "`file` with the CA certificates that servers must be signed by")
-	fs.StringVarP(&g.discoverySRV, "discovery-srv", "d", "", "`domain` whose SRV records name the servers")
-	fs.StringVar(&g.discoverySRVName, "discovery-srv-name", "", "service `name` in those SRV records")
-	fs.StringVar(&g.user, "user", "", "`name[:password]` to authenticate with (without a password it is asked for)")
+	fs.BoolVar(&g.insecureSkipVerify, "insecure-skip-tls-verify", false,
+		"skip server certificate verification (for tests only)")
+	fs.BoolVar(&g.insecureDiscovery, "insecure-discovery", true,
+		"accept endpoints without TLS from SRV records")
+	fs.StringVar(&g.cert, "cert", "", "TLS client certificate `file`")
+	fs.StringVar(&g.key, "key", "", "TLS client key `file`")
+	fs.StringVar(&g.cacert, "cacert", "", "CA bundle `file` for verifying server certificates")
+	fs.StringVarP(&g.discoverySRV, "discovery-srv", "d", "",
+		"`domain` to query for the SRV records of the endpoints")
+	fs.StringVar(&g.discoverySRVName, "discovery-srv-name", "", "service `name` for SRV discovery")
+	fs.StringVar(&g.user, "user", "",
+		"`name[:password]` for authentication (prompts if the password is omitted)")
 	fs.StringVar(&g.password, "password", "", "password of --user")
 	fs.StringVar(&g.token, "auth-jwt-token", "", "JWT `token` to authenticate with, instead of --user and --password")
 }
@@ -81,10 +90,12 @@ func (a *app) fromEnvironment(cmd *cobra.Command) error {
 				log.Warn("unrecognized environment variable", zap.String("environment-variable", name)) // the value may be a password
 			}
 		case flag.Changed:
-			return fail(exitError, "conflicting environment variable %s is shadowed by --%s: unset the one or leave the other out", name, flag.Name)
+			return fail(exitError,
+				"conflicting environment variable %s is shadowed by --%s: unset the variable or omit "+
+					"the flag", name, flag.Name)
 		case value != "":
 			if err := flags.Set(flag.Name, value); err != nil {
-				log.Warn("environment variable has no valid value and is ignored", zap.String("environment-variable", name), zap.Error(err))
+				log.Warn("ignoring environment variable with an invalid value", zap.String("environment-variable", name), zap.Error(err))
 			}
 			flag.Changed = false // it says what the arguments held
 		}
@@ -116,6 +127,7 @@ func (a *app) begin(cmd *cobra.Command, valueOnly bool) error {
 	}
 	printer, ok := show.New(a.stdout, show.Options{
 		Format: a.global.format, Hex: a.global.hex, ValueOnly: valueOnly, Width: a.width,
+		Terminal: a.terminal,
 	})
 	if !ok {
 		return failure{exitBadFeature, errors.New("unsupported output format")}

@@ -18,10 +18,12 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-const historyHelp = `Show every revision of a key or range that the server still has, the oldest first, also of keys that are deleted by now.
+const historyHelp = `List the changes to a key or range, oldest first, including deleted keys.
 
-A line has the revision, PUT or DELETE, and the key. A compaction forgets what happened before its revision, except for the last value of each key that
-there was then. See also: restore.`
+Each line has the revision, PUT or DELETE, and the key. On a terminal it also has the time and
+author, if the server is detcd. Compaction discards earlier changes, but keeps each key's last value.
+
+See also: blame, restore.`
 
 // historyFlags are the flags of history.
 type historyFlags struct {
@@ -34,7 +36,7 @@ func (a *app) historyCommand() *cobra.Command {
 	var f historyFlags
 	c := &cobra.Command{
 		Use:   "history [options] <key> [range_end]",
-		Short: "Show what a key was before, or the keys of a range, also deleted ones",
+		Short: "List the changes to a key or range, including deletions",
 		Long:  historyHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, err := scanOf(args, &f.where)
@@ -49,7 +51,7 @@ func (a *app) historyCommand() *cobra.Command {
 	f.where.Register(fs)
 	f.view.register(fs)
 	fs.BoolVar(&f.values, "values", false, "also show the values")
-	fs.BoolVar(&f.deleted, "deleted", false, "only keys that are deleted now")
+	fs.BoolVar(&f.deleted, "deleted", false, "show only keys that are currently deleted")
 	return c
 }
 
@@ -73,13 +75,21 @@ func (a *app) history(cmd *cobra.Command, keys keyScan, f historyFlags) error {
 	if f.deleted {
 		past.Events = ofDeleted(past.Events)
 	}
-	if err := a.print(show.History(past, f.values, a.view(f.view))); err != nil {
+	var authors show.Authors
+	if a.terminal && (a.printer.Simple() || a.printer.Format() == "table") {
+		authors, err = a.authorsOf(keys, past.Events)
+		if err != nil && !unknownCall(err) { // etcd records no authors
+			fmt.Fprintln(a.stderr, "Warning: failed to get times and authors:", show.Harmless(err.Error()))
+		}
+	}
+	if err := a.print(show.HistoryWithAuthors(past, authors, f.values, a.view(f.view))); err != nil {
 		return err
 	}
 	if !found {
 		fmt.Fprint(a.stderr, a.nothingFound(keys, past.CompactRevision))
 	} else if len(past.Events) == 0 && a.terminal {
-		fmt.Fprintln(a.stderr, "None of these keys is deleted now. Leave out --deleted to see them.")
+		fmt.Fprintln(a.stderr, "None of these keys is currently deleted. Omit --deleted to see "+
+			"them.")
 	}
 	return nil
 }
@@ -94,15 +104,15 @@ func (a *app) nothingFound(keys keyScan, compacted int64) string {
 		below := keys
 		below.end = clientv3.GetPrefixRangeEnd(keys.key)
 		if r, err := below.newest(); err == nil && r.Count > 0 { // the user may lack the right
-			return fmt.Sprintf("Nothing found: there is no key %q, but others begin with it. "+
-				"`%s history --prefix` takes a prefix.\n", keys.key, a.name)
+			return fmt.Sprintf("Nothing found: there is no key %q, but other keys have this prefix. "+
+				"Try `%s history --prefix`.\n", keys.key, a.name)
 		}
 	}
 	reason := "no such key was ever written"
 	if compacted > 0 {
 		reason += fmt.Sprintf(", or it was deleted before the compaction at revision %d", compacted)
 	}
-	return fmt.Sprintf("Nothing found: %s. `%s find '*PART*'` looks for a part of a name.\n",
+	return fmt.Sprintf("Nothing found: %s. `%s find '*PART*'` searches by substring.\n",
 		reason, a.name)
 }
 
@@ -184,7 +194,7 @@ func (s *keyScan) follow(from, to int64, event func(*mvccpb.Event)) error {
 		case r, open := <-responses:
 			switch {
 			case !open:
-				return errors.New("the watch has ended")
+				return errors.New("the watch was closed")
 			case r.CompactRevision != 0:
 				return compactedError{r.CompactRevision}
 			case r.Err() != nil:

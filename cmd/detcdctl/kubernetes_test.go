@@ -73,8 +73,8 @@ func TestKubernetes_DeletedNamespaceComesBack(t *testing.T) {
 	tooLate, commands := recipe(t, n+1), recipe(t, n-1)
 	for want, command := range map[string][]string{
 		fmt.Sprint("The last revision before that is ", n-1): tooLate[1],
-		"Restore its key":              commands[2],
-		"kube-controller-manager runs": {"restore", "--match=/registry/*/shop*", fmt.Sprint("--revision=", n-1)},
+		"Restore its key":                    commands[2],
+		"kube-controller-manager is running": {"restore", "--match=/registry/*/shop*", fmt.Sprint("--revision=", n-1)},
 	} {
 		if code, _, said := u.try(command...); code != exitError || !strings.Contains(said, want) {
 			t.Fatalf("%q: exit %d, %s; want %q", command, code, said, want)

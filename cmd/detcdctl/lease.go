@@ -12,10 +12,10 @@ import (
 )
 
 func (a *app) leaseCommand() *cobra.Command {
-	return parent("lease <subcommand>", "Leases: keys that end with their owner",
-		asking(a, "grant <ttl>", "Make a lease that lasts so many seconds unless it is kept alive",
+	return parent("lease <subcommand>", "Manage leases",
+		asking(a, "grant <ttl>", "Grant a lease with a TTL in seconds",
 			request.LeaseGrant, leaseGrant),
-		asking(a, "revoke <leaseID>", "End a lease and delete its keys",
+		asking(a, "revoke <leaseID>", "Revoke a lease and delete its keys",
 			request.LeaseRevoke, leaseRevoke),
 		a.leaseTimeToLiveCommand(), a.leaseListCommand(), a.leaseKeepAliveCommand())
 }
@@ -40,7 +40,7 @@ func leaseRevoke(ctx context.Context, c *clientv3.Client, r *pb.LeaseRevokeReque
 
 func (a *app) leaseTimeToLiveCommand() *cobra.Command {
 	var f request.LeaseTimeToLive
-	c := asking(a, "timetolive <leaseID> [options]", "Show how long a lease still lasts", f.Request,
+	c := asking(a, "timetolive <leaseID> [options]", "Show the remaining TTL of a lease", f.Request,
 		func(ctx context.Context, c *clientv3.Client, r *pb.LeaseTimeToLiveRequest) (show.Answer, error) {
 			var options []clientv3.LeaseOption
 			if r.GetKeys() {

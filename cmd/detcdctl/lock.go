@@ -20,8 +20,8 @@ func (a *app) lockCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "lock <lockname> [exec-command arg1 arg2 ...]",
 		Short: "Hold a lock until interrupted, or while a command runs",
-		Long: "Hold a lock until interrupted, or while a command runs, which finds ETCD_LOCK_KEY and ETCD_LOCK_REV in its environment. The exit\n" +
-			"code is the command's.",
+		Long: "Hold a lock until interrupted, or while a command runs. The command gets " +
+			"ETCD_LOCK_KEY and\nETCD_LOCK_REV in its environment, and its exit code is returned.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.Arguments(args); err != nil {
 				return err

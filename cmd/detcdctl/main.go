@@ -44,10 +44,9 @@ type app struct {
 	logs           bool                          // the client logs to the process's standard error, as etcdctl's does; with --debug it always does
 	setGRPCLog     func(w io.Writer, debug bool) // nil: gRPC's log stays as it is
 
-	global     globalFlags
-	connecting connectErrors
-	dialed     *clientv3.Config // the last result of config, for diagnosing a failure
-	printer    *show.Printer    // set when a command has read its flags and is about to connect
+	global  globalFlags
+	dialed  *clientv3.Config // of the latest connection, for diagnosing a failure
+	printer *show.Printer    // set when a command has read its flags and is about to connect
 }
 
 // run does what args say and returns the exit code.
@@ -56,7 +55,8 @@ func (a *app) run(args []string) int {
 	root.SetArgs(args)
 	root.SetIn(a.stdin)
 	root.SetErr(a.stderr)
-	err := root.Execute()
+	ran, err := root.ExecuteC()
+	a.pointToDetcdutl(ran, args)
 	if err == nil {
 		return exitSuccess
 	}

@@ -14,13 +14,13 @@ import (
 )
 
 func (a *app) alarmCommand() *cobra.Command {
-	return parent("alarm <subcommand>", "Alarms: what keeps servers from writing",
+	return parent("alarm <subcommand>", "Manage alarms",
 		asking(a, "list", "List all alarms", request.AlarmList,
 			func(ctx context.Context, c *clientv3.Client, _ *pb.AlarmRequest) (show.Answer, error) {
 				response, err := c.AlarmList(ctx)
 				return show.Alarm((*pb.AlarmResponse)(response)), err
 			}),
-		asking(a, "disarm", "End all alarms", request.AlarmDisarm,
+		asking(a, "disarm", "Clear all alarms", request.AlarmDisarm,
 			func(ctx context.Context, c *clientv3.Client, r *pb.AlarmRequest) (show.Answer, error) {
 				all := &clientv3.AlarmMember{MemberID: r.GetMemberID(), Alarm: r.GetAlarm()}
 				response, err := c.AlarmDisarm(ctx, all)
@@ -32,10 +32,11 @@ func (a *app) defragCommand() *cobra.Command {
 	var cluster bool
 	c := &cobra.Command{
 		Use:   "defrag",
-		Short: "Give free space of the servers' storage back",
+		Short: "Release the members' unused disk space",
 		RunE:  func(cmd *cobra.Command, _ []string) error { return a.defrag(cmd, cluster) },
 	}
-	c.Flags().BoolVar(&cluster, "cluster", false, "all members of the cluster, at their client URLs, instead of --endpoints")
+	c.Flags().BoolVar(&cluster, "cluster", false,
+		"use all endpoints from the cluster's member list")
 	return c
 }
 
@@ -79,7 +80,7 @@ func (a *app) defrag(cmd *cobra.Command, cluster bool) error {
 func (a *app) moveLeaderCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "move-leader <transferee-member-id>",
-		Short: "Let another member lead",
+		Short: "Transfer leadership to another member",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := request.MoveLeader(args)
 			if err != nil {
@@ -133,8 +134,9 @@ func (a *app) downgradeCommand() *cobra.Command {
 			return show.Downgrade(name, (*pb.DowngradeResponse)(response)), err
 		})
 	}
-	return parent("downgrade <TARGET_VERSION>", "Prepare the cluster for servers of an earlier version",
-		command("validate <TARGET_VERSION>", "Say whether it can be done", "validate", request.DowngradeValidate),
+	return parent("downgrade <TARGET_VERSION>",
+		"Prepare the cluster for a rollback to an earlier version",
+		command("validate <TARGET_VERSION>", "Check whether a downgrade is possible", "validate", request.DowngradeValidate),
 		command("enable <TARGET_VERSION>", "Begin", "enable", request.DowngradeEnable),
-		command("cancel", "Go back to the version that the servers have", "cancel", request.DowngradeCancel))
+		command("cancel", "Cancel the downgrade", "cancel", request.DowngradeCancel))
 }

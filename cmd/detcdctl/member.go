@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) memberCommand() *cobra.Command {
-	return parent("member <subcommand>", "The members of the cluster",
+	return parent("member <subcommand>", "Manage cluster membership",
 		a.memberAddCommand(), a.memberRemoveCommand(), a.memberUpdateCommand(), a.memberListCommand(), a.memberPromoteCommand())
 }
 
@@ -37,9 +37,10 @@ func (a *app) memberAddCommand() *cobra.Command {
 	var f request.MemberAdd
 	c := &cobra.Command{
 		Use:   "add <memberName> [options]",
-		Short: "Add a member, which is to be started then",
-		Long: "Add a member, which is to be started then, with the variables that are printed. With --wait the command follows it until it serves clients and has\n" +
-			"caught up; --command-timeout, if given, bounds that.",
+		Short: "Add a member",
+		Long: "Add a member, and print the environment variables to start it with. --wait blocks " +
+			"until it\nserves clients and has caught up, or until an explicit --command-timeout " +
+			"expires.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := f.Request(args)
 			if err != nil {
@@ -101,7 +102,7 @@ func (a *app) memberRemoveCommand() *cobra.Command {
 }
 
 func (a *app) memberPromoteCommand() *cobra.Command {
-	return asking(a, "promote <memberID>", "Let a learner vote", request.MemberPromote,
+	return asking(a, "promote <memberID>", "Promote a learner to a voting member", request.MemberPromote,
 		func(ctx context.Context, c *clientv3.Client, q *pb.MemberPromoteRequest) (show.Answer, error) {
 			r, err := c.MemberPromote(ctx, q.GetID())
 			return show.MemberPromote(q.GetID(), (*pb.MemberPromoteResponse)(r)), err
@@ -110,7 +111,7 @@ func (a *app) memberPromoteCommand() *cobra.Command {
 
 func (a *app) memberUpdateCommand() *cobra.Command {
 	var f request.MemberUpdate
-	c := asking(a, "update <memberID> [options]", "Give a member other peer URLs", f.Request,
+	c := asking(a, "update <memberID> [options]", "Update a member's peer URLs", f.Request,
 		func(ctx context.Context, c *clientv3.Client, q *pb.MemberUpdateRequest) (show.Answer, error) {
 			r, err := c.MemberUpdate(ctx, q.GetID(), q.GetPeerURLs())
 			return show.MemberUpdate(q.GetID(), (*pb.MemberUpdateResponse)(r)), err

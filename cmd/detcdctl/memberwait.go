@@ -86,7 +86,7 @@ func (a *app) memberWait(ctx context.Context, id uint64, name string, promote bo
 		case <-time.After(lookPause):
 		case <-ctx.Done():
 			progress.stop()
-			return fail(exitError, "the member was added, but is not ready in time: %s", now.Load())
+			return fail(exitError, "the member was added, but did not become ready in time: %s", now.Load())
 		}
 	}
 }
@@ -118,14 +118,14 @@ func (n *newcomer) look(ctx context.Context) (stage, error) {
 	}
 	cluster := n.status(ctx, n.client.Endpoints())
 	if cluster == nil {
-		return stage{what: "the cluster does not say how long its log is"}, nil
+		return stage{what: "the cluster did not report its Raft index"}, nil
 	}
 	own := n.status(ctx, one.ClientURLs)
 	if own == nil {
-		return stage{what: n.name + " has started, and does not serve clients yet", figures: n.sent(ctx, list.Members, cluster)}, nil
+		return stage{what: n.name + " has started, but does not serve clients yet", figures: n.sent(ctx, list.Members, cluster)}, nil
 	}
 	if own.RaftAppliedIndex*100 < cluster.RaftIndex*readyPercent {
-		return stage{what: n.name + " catches up", figures: fmt.Sprintf(": it has applied %s of %s log entries", humanize.Comma(int64(own.RaftAppliedIndex)), humanize.Comma(int64(cluster.RaftIndex)))}, nil
+		return stage{what: n.name + " is catching up", figures: fmt.Sprintf(": it has applied %s of %s log entries", humanize.Comma(int64(own.RaftAppliedIndex)), humanize.Comma(int64(cluster.RaftIndex)))}, nil
 	}
 	if !one.IsLearner {
 		return stage{ready: true, what: fmt.Sprintf("Member %16x is ready, and votes", n.id)}, nil
@@ -144,7 +144,7 @@ func (n *newcomer) unanswered(err error) (stage, error) {
 		code = known.Code()
 	}
 	if code == codes.Unavailable || tookTooLong(err) {
-		return stage{what: "the cluster does not answer: " + err.Error()}, nil
+		return stage{what: "the cluster is not responding: " + err.Error()}, nil
 	}
 	return stage{}, err
 }

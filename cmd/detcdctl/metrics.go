@@ -115,11 +115,14 @@ func (o openMetrics) answers() (*pb.StatusResponse, *inspectpb.ActivityResponse)
 			a.Series = append(a.Series, &inspectpb.Series{Name: g[0], Values: []float64{value}})
 		}
 	}
+	a.Members = []*inspectpb.Peer{{Id: o.id(), Learner: s.IsLearner, Reached: true}}
 	for _, peer := range o["etcd_network_active_peers"].GetMetric() {
+		id, _ := strconv.ParseUint(label(peer, "Remote"), 16, 64)
+		a.Members = append(a.Members, &inspectpb.Peer{Id: id, Reached: peer.GetGauge().GetValue() != 0})
 		if peer.GetGauge().GetValue() == 0 {
 			a.Problems = append(a.Problems, &inspectpb.Problem{
-				Text:   fmt.Sprintf("Member %s is not reached.", label(peer, "Remote")),
-				Advice: "Start it. If it runs, look at the network, and at the members' logs.",
+				Text:   fmt.Sprintf("Member %s is unreachable.", label(peer, "Remote")),
+				Advice: "Start it. If it is running, check the network and the server logs.",
 			})
 		}
 	}

@@ -31,7 +31,7 @@ func (a *app) makeMirrorCommand() *cobra.Command {
 	var f mirrorFlags
 	c := &cobra.Command{
 		Use:   "make-mirror [options] <destination>",
-		Short: "Copy keys to another cluster and keep the copy up to date",
+		Short: "Mirror keys continuously to another cluster",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) != 1:
@@ -43,11 +43,13 @@ func (a *app) makeMirrorCommand() *cobra.Command {
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&f.prefix, "prefix", "", "copy only keys that begin so")
-	fs.StringVar(&f.destPrefix, "dest-prefix", "", "what takes the place of --prefix in the copy")
-	fs.BoolVar(&f.noDestPrefix, "no-dest-prefix", false, "leave --prefix off in the copy")
-	fs.Int64Var(&f.rev, "rev", 0, "copy only what happens from this `revision` on")
-	fs.UintVar(&f.maxTxnOps, "max-txn-ops", 128, "how many keys a transaction may change at the destination")
+	fs.StringVar(&f.prefix, "prefix", "", "mirror only keys with this prefix")
+	fs.StringVar(&f.destPrefix, "dest-prefix", "",
+		"prefix that replaces --prefix at the destination")
+	fs.BoolVar(&f.noDestPrefix, "no-dest-prefix", false, "strip --prefix at the destination")
+	fs.Int64Var(&f.rev, "rev", 0, "mirror only changes from this `revision` on")
+	fs.UintVar(&f.maxTxnOps, "max-txn-ops", 128,
+		"maximum number of operations per transaction at the destination")
 	fs.StringVar(&f.cert, "dest-cert", "", "TLS certificate `file` for the destination")
 	fs.StringVar(&f.key, "dest-key", "", "TLS key `file` for the destination")
 	fs.StringVar(&f.cacert, "dest-cacert", "", "`file` with the CA certificates for the destination")
@@ -123,7 +125,7 @@ func (m *mirroring) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return errors.New("the watch has ended")
+	return errors.New("the watch was closed")
 }
 
 func (m *mirroring) base(ctx context.Context, syncer mirror.Syncer) error {

@@ -15,9 +15,9 @@ func (a *app) putCommand() *cobra.Command {
 	var f request.Put
 	c := &cobra.Command{
 		Use:   "put [options] <key> <value> (<value> can also be given from stdin)",
-		Short: "Give a key a value",
-		Long: "Give a key a value. A value that is not among the arguments is read from standard input, to its end.\n" +
-			"A key or value that begins with - goes after --, as in: put -- <key> <value>",
+		Short: "Set the value of a key",
+		Long: "Set the value of a key. If the value is omitted, it is read from stdin.\nIf the key " +
+			"or value starts with -, put -- before it: put -- <key> <value>",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := f.Request(args, a.stdin)
 			if err != nil {

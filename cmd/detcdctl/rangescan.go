@@ -28,7 +28,7 @@ type keyScan struct {
 // scanOf is the range that the arguments and flags of a command name.
 func scanOf(args []string, f *request.RangeFlags) (keyScan, error) {
 	if len(args) == 0 || len(args) > 2 {
-		return keyScan{}, badArgs("it needs one argument as key, and takes another one as range_end")
+		return keyScan{}, badArgs("expected a key and an optional range_end")
 	}
 	key, end, err := f.Range(args)
 	return keyScan{key: key, end: end}, err

@@ -22,13 +22,19 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-const reportHelp = `Write what a bug report needs into a file, or to standard output: versions, settings, the state of each member, the last lines of its log, the last turns
-of its event loop, its last hour, and its metrics. With authentication on, only root gets all of it.
+const reportHelp = `Write diagnostics for a bug report to a file or stdout: each member's version, settings,
+status, recent log lines, event loop timings and metrics. With authentication enabled, only root
+gets the full report.
 
-It needs no majority. A member that is silent for 1.5 s counts as down, unless --command-timeout gives it longer.
+It works without quorum. A member counts as down after 1.5 s, unless --command-timeout is set.
 
-There are no keys, values, names of users, addresses or secrets in it. Nothing is taken out: only what is known to be harmless gets in, such as numbers and the
-program's own texts. Members are told by their ids.`
+The report is built from an allowlist. It contains no keys, values, user names, addresses or
+secrets, and identifies members by ID.
+
+A turn is one iteration of the event loop. The report has the last 32 rows of turns, and 32 from
+before each of the last three stalls: 500 ms in which the loop is blocked, or writes wait and
+nothing is applied. Fast turns that apply nothing share a row. LATE is timer delay, the columns
+WRITES to OTHER count inputs, APPLIED counts Raft entries, and WAITING counts pending writes.`
 
 func (a *app) reportCommand() *cobra.Command {
 	var cluster bool
@@ -44,7 +50,8 @@ func (a *app) reportCommand() *cobra.Command {
 			return a.report(cmd, cluster, args)
 		},
 	}
-	c.Flags().BoolVar(&cluster, "cluster", false, "all members of the cluster, at their client URLs, instead of --endpoints")
+	c.Flags().BoolVar(&cluster, "cluster", false,
+		"use all endpoints from the cluster's member list")
 	return c
 }
 
@@ -54,7 +61,7 @@ func (a *app) report(cmd *cobra.Command, cluster bool, path []string) error {
 		return err
 	}
 	defer asked.close()
-	progress := a.progress(func() string { return "asking the members" })
+	progress := a.progress(func() string { return "querying the members" })
 	r, wrong := asked.report()
 	progress.stop()
 	if len(path) == 0 {
@@ -65,12 +72,13 @@ func (a *app) report(cmd *cobra.Command, cluster bool, path []string) error {
 	if err != nil {
 		return err
 	}
+	wrong.Terminal = a.terminal
 	for _, line := range wrong.Troubles(a.width) {
 		fmt.Fprintln(a.stderr, line.Text)
 	}
 	told := func(m show.ReportMember) bool { return len(m.Status) > 0 || m.Metrics != "" }
 	if !slices.ContainsFunc(r.Members, told) {
-		fmt.Fprintln(a.stderr, "No member has answered, so there is nothing of them in the report.")
+		fmt.Fprintln(a.stderr, "No member responded, so the report has no member data.")
 	}
 	if len(path) == 0 {
 		return nil

@@ -47,6 +47,15 @@ func (l *logText) String() string {
 // startMembers starts a cluster of three within the test, which logs each request. It returns where clients reach it.
 func startMembers(t *testing.T) (endpoints []string, log *logText) {
 	t.Helper()
+	servers, log := startServers(t)
+	for _, s := range servers {
+		endpoints = append(endpoints, s.ClientAddr().String())
+	}
+	return endpoints, log
+}
+
+func startServers(t *testing.T) (started []*server.Server, log *logText) {
+	t.Helper()
 	log = &logText{}
 	logger := zap.New(zapcore.NewCore(zapcore.NewJSONEncoder(zap.NewProductionEncoderConfig()), zapcore.AddSync(log), zap.InfoLevel))
 	var peers []url.URL
@@ -55,7 +64,6 @@ func startMembers(t *testing.T) (endpoints []string, log *logText) {
 		peers = append(peers, url.URL{Scheme: "http", Host: processtest.Addresses(t, 1)[0]})
 		cluster = append(cluster, fmt.Sprintf("%s-%d=%s", private, i, peers[i].String()))
 	}
-	var started []*server.Server
 	for i := range 3 {
 		c := server.DefaultConfig()
 		c.Name, c.DataDir, c.Logger = fmt.Sprintf("%s-%d", private, i), filepath.Join(t.TempDir(), private), logger
@@ -76,9 +84,8 @@ func startMembers(t *testing.T) (endpoints []string, log *logText) {
 		case <-time.After(30 * time.Second):
 			t.Fatal("a member does not get ready")
 		}
-		endpoints = append(endpoints, s.ClientAddr().String())
 	}
-	return endpoints, log
+	return started, log
 }
 
 // livelyCluster is one with users, where keys are written, read and refused.
@@ -220,7 +227,7 @@ func TestReport_IsSavedWhereNobodyAnswers(t *testing.T) {
 	a, out, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS="+closed.Addr().String())
 	code := a.run([]string{"report", filepath.Join(t.TempDir(), "report")})
 	if code != exitSuccess || !strings.Contains(out.String(), "Report saved") ||
-		!strings.Contains(said.String(), "No member has answered") {
+		!strings.Contains(said.String(), "No member responded") {
 		t.Errorf("exit %d, %s%s", code, out, said)
 	}
 }

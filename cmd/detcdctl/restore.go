@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -22,18 +23,19 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-const restoreHelp = `Make keys what they were at a revision, or at a time. Keys that were there then come back, keys
-that have come since are deleted. With --match, only keys that fit a pattern, as find takes it.
+const restoreHelp = `Restore keys to their state at a revision or time. Deleted keys are recreated, changed keys
+are reverted, and keys created since then are deleted, unless you pass --keep-new.
 
-First the command shows what changes, as a diff. Then it changes it, by transactions of at most
---max-txn-ops keys. Each of them fails if somebody else has changed one of its keys since the diff
-was made. Then, or after an interruption, restore the same revision again: that does what is left.
+The command prints a diff first. On a terminal it asks before it deletes keys, unless you pass
+--yes. It writes in transactions of up to --max-txn-ops keys. A transaction fails if one of its keys
+changed after the diff. To resume after a failure, restore the same revision again.
 
-A key that belonged to a lease belongs to it again. If that lease has ended, the key stays as it is
-now: it would be gone anyway.
+Keys are reattached to their leases. A key whose lease has expired or was revoked is skipped.
 
-Kubernetes: stop kube-controller-manager first, unless you restore a single object. Each object gets
-a revision of its own, whatever --max-txn-ops says. docs/undo.md has the steps for a namespace.
+Kubernetes: stop kube-controller-manager first, unless you restore a single object. Each object is
+written in its own transaction. See docs/undo.md for restoring a namespace.
+
+--revision and --to are aliases of --to-revision and --to-time. To restore a backup, use detcdutl.
 
 See also: find, history, blame.`
 
@@ -43,7 +45,7 @@ type restoreFlags struct {
 	match, to            string
 	dryRun, keysOnly     bool
 	keepNew, endedLeases bool
-	force                bool
+	force, yes           bool
 	revision             int64
 	maxTxnOps            int
 	view                 viewFlags
@@ -52,9 +54,10 @@ type restoreFlags struct {
 func (a *app) restoreCommand() *cobra.Command {
 	var f restoreFlags
 	c := &cobra.Command{
-		Use:   "restore [options] (<key> [range_end] | --match=<pattern>) (--revision=<revision> | --to=<time>)",
-		Short: "Make a key, or the keys of a range, what they were at a revision or a time",
-		Long:  restoreHelp,
+		Use:        "restore [options] (<key> [range_end] | --match=<pattern>) (--to-revision=<revision> | --to-time=<time>)",
+		Short:      "Undo changes: restore keys to an earlier revision or time",
+		Long:       restoreHelp,
+		SuggestFor: []string{"undo", "undelete", "revert", "rollback"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("match") && f.match == "" { // such as a variable that is not set
 				return badArgs("--match needs a pattern")
@@ -70,15 +73,21 @@ func (a *app) restoreCommand() *cobra.Command {
 	f.where.Register(fs)
 	f.view.register(fs)
 	fs.StringVar(&f.match, "match", "",
-		"only keys that fit this `pattern`: a part of a name, or with * and ? a whole name")
-	fs.Int64Var(&f.revision, "revision", 0, "the `revision` to go back to")
-	fs.StringVar(&f.to, "to", "", "the `time` to go back to: "+parse.TimeForms)
+		"restore only keys that match this `pattern`: a substring, or a whole key with * and ?")
+	fs.Int64Var(&f.revision, "to-revision", 0, "target `revision`")
+	fs.StringVar(&f.to, "to-time", "", "target `time`: "+parse.TimeForms)
+	for alias, name := range map[string]string{"revision": "to-revision", "to": "to-time"} {
+		fs.VarPF(fs.Lookup(name).Value, alias, "", "alias of --"+name).Hidden = true
+	}
+	fs.BoolVar(&f.yes, "yes", false, "delete keys without asking for confirmation")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only show what would change")
 	fs.BoolVar(&f.keysOnly, "keys-only", false, "show keys without their values")
-	fs.BoolVar(&f.keepNew, "keep-new", false, "leave keys alone that were not there at the revision")
-	fs.BoolVar(&f.endedLeases, "ended-leases", false, "also bring back deleted keys whose lease has ended, without a lease")
-	fs.BoolVar(&f.force, "force", false, "write objects of Kubernetes though that may not be safe")
-	fs.IntVar(&f.maxTxnOps, "max-txn-ops", 128, "how many keys a transaction may change: at most what the server's flag of this name says")
+	fs.BoolVar(&f.keepNew, "keep-new", false, "keep keys that were created after the target")
+	fs.BoolVar(&f.endedLeases, "ended-leases", false,
+		"also restore deleted keys whose lease is gone, without a lease")
+	fs.BoolVar(&f.force, "force", false, "skip the Kubernetes safety checks")
+	fs.IntVar(&f.maxTxnOps, "max-txn-ops", 128,
+		"maximum number of keys per transaction; must not exceed the server's --max-txn-ops")
 	return c
 }
 
@@ -114,12 +123,12 @@ func (a *app) newRestoring(f restoreFlags, args []string) (r *restoring, err err
 	case f.maxTxnOps <= 0:
 		return nil, badArgs("--max-txn-ops must be at least 1")
 	case f.to != "" && f.revision != 0:
-		return nil, badArgs("give either --revision or --to")
+		return nil, badArgs("pass either --to-revision or --to-time")
 	case f.to != "":
 		r.moment, err = parseMoment(f.to, time.Now())
 	case f.revision <= 0:
-		return nil, badArgs("--revision says which revision to restore, or --to which time; "+
-			"`%s history` lists the revisions that there are", a.name)
+		return nil, badArgs("--to-revision or --to-time is required; `%s history` lists the "+
+			"revisions", a.name)
 	}
 	return r, err
 }
@@ -153,24 +162,31 @@ func (a *app) restore(cmd *cobra.Command, r *restoring) error {
 	if err := a.guardKubernetes(kube, r); err != nil || r.dryRun {
 		return orFailure(err, exitError)
 	}
+	if err := a.confirmDeletions(r); err != nil {
+		return err
+	}
 	revision, passed, err := a.carryOutAll(r)
 	if err != nil {
 		return err
 	}
 	takeBack := fmt.Sprintf("To take it back, restore revision %d.", r.plan.Now)
-	written := "all keys are written"
+	if a.terminal {
+		takeBack = fmt.Sprintf("To revert, restore with --to-revision=%d.", r.plan.Now)
+	}
+	written := "all keys were written"
 	if len(passed) > 0 {
 		for _, why := range passed {
 			fmt.Fprintln(a.stderr, "Not restored:", why)
 		}
-		written += fmt.Sprintf(" except %d that others have changed", len(passed))
+		written += fmt.Sprintf(" except %d that changed concurrently", len(passed))
 	}
 	if err := kube.stayedStopped(); err != nil {
 		return fail(exitError, "%s, but %w. %s", written, err, takeBack)
 	}
 	if len(passed) > 0 {
-		return fail(exitError, "%s. Leases that are renewed need no restore; for other keys, "+
-			"--revision=%d tries again. Then start kube-controller-manager, if it is stopped. %s",
+		return fail(exitError,
+			"%s. Renewed Leases need no restore; for other keys, retry with --to-revision=%d. Then "+
+				"start kube-controller-manager, if it is stopped. %s",
 			written, r.revision, takeBack)
 	}
 	outcome := "Done"
@@ -184,6 +200,28 @@ func (a *app) restore(cmd *cobra.Command, r *restoring) error {
 		fmt.Fprintln(a.stderr, "Now start kube-controller-manager. If it ran meanwhile, restart it.")
 	}
 	return err
+}
+
+// confirmDeletions asks before keys are deleted: a second restore brings them back, but watchers
+// have acted by then. Scripts are not asked.
+func (a *app) confirmDeletions(r *restoring) error {
+	deleted := 0
+	for _, c := range r.plan.Changes {
+		if c.Then == nil {
+			deleted++
+		}
+	}
+	if deleted == 0 || r.yes || !isTerminal(a.stdin) || !isTerminal(a.stdout) {
+		return nil
+	}
+	fmt.Fprintf(a.stdout, "This deletes %s that did not exist at revision %d. Continue? [y/N] ",
+		english.Plural(deleted, "key", ""), r.revision)
+	line, _ := readLine(a.stdin) // unreadable input means no
+	switch strings.ToLower(strings.TrimSpace(line)) {
+	case "y", "yes":
+		return nil
+	}
+	return fail(exitError, "canceled, nothing was changed; --keep-new restores without deleting")
 }
 
 // planRestore finds the revision, what has to change, and what that means for Kubernetes.
@@ -214,7 +252,7 @@ func (a *app) carryOutAll(r *restoring) (revision int64, passed []error, err err
 	for part := range r.parts() {
 		key := string(part[0].Key())
 		if deletesNamespace(part[0], inUse) {
-			passed = append(passed, fmt.Errorf("%w an object in %q meanwhile", errChanged, key))
+			passed = append(passed, fmt.Errorf("%w an object in %q during the restore", errChanged, key))
 			continue
 		}
 		revision, err = r.carryOut(part)
@@ -224,8 +262,9 @@ func (a *app) carryOutAll(r *restoring) (revision int64, passed []error, err err
 		}
 		if err != nil {
 			// Not "the same command": --to=10m is another time by then.
-			return 0, nil, fail(exitError, "%w (%d of %d keys are done; --revision=%d goes on "+
-				"from here, and --revision=%d takes it back)",
+			return 0, nil, fail(exitError,
+				"%w (%d of %d keys are done; resume with --to-revision=%d, or revert with "+
+					"--to-revision=%d)",
 				err, done, total, r.revision, r.plan.Now)
 		}
 		done += len(part)
@@ -366,7 +405,7 @@ func (r *restoring) parts() iter.Seq[[]show.Change] {
 }
 
 // errChanged begins the error about a key that is not what the plan has found.
-var errChanged = errors.New("somebody else has changed")
+var errChanged = errors.New("another client changed")
 
 // carryOut makes changes in one transaction, if none of the keys has changed since they were compared. It returns the revision of that.
 func (r *restoring) carryOut(changes []show.Change) (revision int64, err error) {
@@ -397,8 +436,8 @@ func (r *restoring) carryOut(changes []show.Change) (revision int64, err error) 
 			is = found[0]
 		}
 		if is.GetModRevision() != c.Now.GetModRevision() {
-			return 0, fmt.Errorf("%w %q meanwhile", errChanged, c.Key())
+			return 0, fmt.Errorf("%w %q during the restore", errChanged, c.Key())
 		}
 	}
-	return 0, fmt.Errorf("%w a key meanwhile", errChanged)
+	return 0, fmt.Errorf("%w a key during the restore", errChanged)
 }

@@ -13,24 +13,25 @@ import (
 
 // whyNothing tells a person the likely reason for a plan without changes.
 func (r *restoring) whyNothing(program string) string {
-	const nothing = "Nothing changes. "
+	const nothing = "Nothing to restore. "
 	switch {
 	case len(r.plan.LeaseEnded) > 0 && !r.endedLeases:
-		return nothing + "--ended-leases brings back deleted keys whose lease has ended."
+		return nothing + "--ended-leases restores deleted keys whose lease is gone."
 	case len(r.plan.LeaseEnded) > 0:
-		return nothing + "The keys marked with ! were written again after their lease had ended."
+		return nothing +
+			"The keys marked with ! were rewritten after their lease expired or was revoked."
 	case r.kept > 0:
-		return nothing + "Keys have come since, but --keep-new leaves them alone."
+		return nothing + "Keys were created after the target, but --keep-new keeps them."
 	case r.keys.end == "" && r.hadKeysBelow():
-		return nothing + "There were keys that begin with this one: add --prefix to restore them."
+		return nothing + "Other keys had this prefix: add --prefix to restore them."
 	case r.compared > 0:
-		return fmt.Sprintf("%sAll is as it was at revision %d. To undo a write, restore a revision "+
-			"before it: `%s history` lists them.", nothing, r.revision, program)
+		return fmt.Sprintf("%sThe keys are the same as at revision %d. To undo a write, restore a "+
+			"revision before it: `%s history` lists them.", nothing, r.revision, program)
 	case r.match == "" && strings.ContainsAny(r.keys.key, "*?"):
-		return nothing + "A key is taken as it is written: give a pattern with --match."
+		return nothing + "Keys are matched literally: pass a pattern with --match."
 	case strings.ContainsAny(r.match, "*?"):
-		return fmt.Sprintf("%sNo key fits, now or at revision %d. With * or ? a pattern must fit the "+
-			"whole name. Try it with `%s find --deleted`.", nothing, r.revision, program)
+		return fmt.Sprintf("%sNo key matches, now or at revision %d. A pattern with * or ? must "+
+			"match the whole key. Test it with `%s find --deleted`.", nothing, r.revision, program)
 	}
 	return fmt.Sprintf("%sThere is no such key, now or at revision %d. To undo a deletion, restore "+
 		"a revision before it: `%s history` lists them.", nothing, r.revision, program)
@@ -53,8 +54,8 @@ func (r *restoring) tooOld(what string) error {
 	oldest := ""
 	var compacted compactedError
 	if errors.As(r.keys.follow(1, 1, func(*mvccpb.Event) {}), &compacted) {
-		oldest = fmt.Sprintf(" The oldest revision left is %d.", compacted.revision)
+		oldest = fmt.Sprintf(" The oldest available revision is %d.", compacted.revision)
 	}
-	return fmt.Errorf("%v: %s is too old.%s For what was before, take a backup, or `detcdutl restore "+
-		"--from DIR` on a member's data directory: see docs/undo.md", rpctypes.ErrCompacted, what, oldest)
+	return fmt.Errorf("%v: %s is too old.%s For earlier data, restore a backup, or run `detcdutl "+
+		"restore --from DIR` on a member's data directory: see docs/undo.md", rpctypes.ErrCompacted, what, oldest)
 }

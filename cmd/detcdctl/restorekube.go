@@ -105,8 +105,8 @@ func (r *restoring) checkKubernetes() (*kubeCheck, error) {
 	return k, nil
 }
 
-const mayNotCheck = "This user may not read the namespaces and Leases of Kubernetes, so nothing is " +
-	"checked. Take another user, or stop kube-controller-manager and add --force."
+const mayNotCheck = "This user may not read Kubernetes namespaces and Leases, so the safety " +
+	"checks cannot run. Use another user, or stop kube-controller-manager and add --force."
 
 func (k *kubeCheck) object(format string, args ...any) {
 	k.objections = append(k.objections, fmt.Sprintf(format, args...))
@@ -232,13 +232,13 @@ func (k *kubeCheck) checkNamespace(c *kubeCluster, key string, revision int64) e
 // were gone then, and Kubernetes would delete the rest again. It finds the last revision before
 // that.
 func (k *kubeCheck) objectToDeletion(key string, namespace *mvccpb.KeyValue, revision int64) error {
-	said := fmt.Sprintf("At revision %d the namespace %q was being deleted already.",
+	said := fmt.Sprintf("At revision %d the namespace %q was already terminating.",
 		revision, path.Base(key))
 	for namespace != nil && isBeingDeleted(namespace.Value) {
 		var err error
 		revision = namespace.ModRevision - 1
 		if namespace, err = k.get(key, revision); errors.Is(err, rpctypes.ErrCompacted) {
-			k.object("%s What was before is compacted. --force restores what was left of it.", said)
+			k.object("%s Earlier revisions are compacted. --force restores the remaining objects.", said)
 			return nil
 		} else if err != nil {
 			return err
@@ -275,7 +275,7 @@ func (k *kubeCheck) checkOrphans(c *kubeCluster, now int64) error {
 		}
 		if _, planned := c.change(key); going[name] && !planned {
 			delete(going, name)
-			k.object("The namespace %q would go, and leave objects such as %q. Delete it with "+
+			k.object("Deleting the namespace %q would orphan objects such as %q. Delete it with "+
 				"kubectl.", name, key)
 		}
 	}
@@ -342,8 +342,7 @@ func (k *kubeCheck) stayedStopped() error {
 	case err != nil:
 		return fmt.Errorf("kube-controller-manager may have run meanwhile (%w). %s", err, advice)
 	case renewed:
-		return errors.New("kube-controller-manager ran meanwhile, and may have made objects of its " +
-			"own. " + advice)
+		return errors.New("kube-controller-manager ran meanwhile, and may have created objects. " + advice)
 	}
 	return nil
 }
@@ -355,20 +354,24 @@ const stopFirst = "Stop kube-controller-manager on all nodes first, and the oper
 // only gets the warnings.
 func (a *app) guardKubernetes(k *kubeCheck, r *restoring) error {
 	if k.needsStop && r.dryRun {
-		fmt.Fprintln(a.stderr, "Warning: These are objects of Kubernetes.", stopFirst)
+		fmt.Fprintln(a.stderr, "Warning: These keys are Kubernetes objects.", stopFirst)
 	} else if k.needsStop && len(k.objections) == 0 {
-		progress := a.progress(func() string { return "making sure that kube-controller-manager is stopped" })
+		progress := a.progress(func() string {
+			return "checking that kube-controller-manager is " +
+				"stopped"
+		})
 		run, err := k.controllersRun()
 		progress.stop()
 		if err != nil {
 			return err
 		}
 		if run {
-			k.object("kube-controller-manager runs, and would work against the restore. %s", stopFirst)
+			k.object("kube-controller-manager is running, and would interfere with the restore. %s", stopFirst)
 		}
 	}
 	if len(k.objections) > 0 && !r.dryRun && !r.force {
-		return fmt.Errorf("nothing was written, as it could leave Kubernetes wrong (see docs/undo.md):\n%s",
+		return fmt.Errorf("nothing was written, because Kubernetes could become inconsistent (see "+
+			"docs/undo.md):\n%s",
 			strings.Join(k.objections, "\n"))
 	}
 	for _, objection := range k.objections {

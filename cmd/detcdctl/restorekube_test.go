@@ -99,12 +99,12 @@ func testRestoreKubeControllers(u undoing) {
 		}
 		return out
 	}
-	try(exitError, "kube-controller-manager runs", 0, restore...)
+	try(exitError, "kube-controller-manager is running", 0, restore...)
 	try(exitSuccess, "Stop kube-controller-manager", 0, append(restore, "--dry-run")...)
 	one := []string{"restore", prefix + "pods/shop/a", restore[3]}
 	try(exitSuccess, "", 1, one...) // as if a client made it
 	u.do(clientv3.OpPut(prefix+"pods/shop/a", anObject+" "))
-	try(exitError, "kube-controller-manager runs", 1, one...) // it would replace one that was made anew
+	try(exitError, "kube-controller-manager is running", 1, one...) // it would replace one that was made anew
 	if out := try(exitSuccess, "restart it", 2, append(restore, "--force")...); strings.Contains(out, "Done") {
 		u.Errorf("over running controllers it says %s", out)
 	}
@@ -183,7 +183,7 @@ func testRestoreKubeNamespace(u undoing) {
 	u.do(clientv3.OpDelete(shop))
 	u.refused("Restore its key", pods...)
 
-	last := fmt.Sprintf("was being deleted already. The last revision before that is %d.", begun-1)
+	last := fmt.Sprintf("was already terminating. The last revision before that is %d.", begun-1)
 	u.refused(last, "restore", shop, late)
 	u.ctl("restore", shop, pods[3])
 	u.refused(last, append(pods[:3:3], late)...)
@@ -192,7 +192,7 @@ func testRestoreKubeNamespace(u undoing) {
 		u.Errorf("the pods are %v", got)
 	}
 	u.ctl("compaction", "--physical", fmt.Sprint(begun))
-	u.refused("What was before is compacted", "restore", shop, late)
+	u.refused("Earlier revisions are compacted", "restore", shop, late)
 }
 
 // A user who can't see whether controllers run is told so. One who restores other keys needs no
@@ -211,7 +211,7 @@ func testRestoreKubeRights(u undoing) {
 		u.ctl(strings.Fields(command)...)
 	}
 	restore[2] = "/registry/pods/shop/*"
-	if code, _, said := u.try(restore...); code != exitError || !strings.Contains(said, "may not read the namespaces") {
+	if code, _, said := u.try(restore...); code != exitError || !strings.Contains(said, "may not read Kubernetes namespaces") {
 		u.Errorf("exit %d, %s", code, said)
 	}
 	u.ctl(append(restore, "--force")...)

@@ -32,7 +32,7 @@ func TestRestore_GetsPastALeaseThatIsRenewed(t *testing.T) {
 	}()
 	code, _, said := u.try("restore", kubeUsualPrefix, "--prefix", revision)
 	if code != exitError ||
-		!strings.Contains(said, "Not restored: somebody else has changed \""+node) {
+		!strings.Contains(said, "Not restored: another client changed \""+node) {
 		t.Errorf("exit %d: %s", code, said)
 	}
 	const pods = kubeUsualPrefix + "pods/shop/"
@@ -47,7 +47,7 @@ func TestRestore_LeavesNoObjectsWithoutTheirNamespace(t *testing.T) {
 	before := u.do(clientv3.OpPut(kubeUsualPrefix+kubeLandmark, anObject))
 	u.do(clientv3.OpPut(shop, anObject), clientv3.OpPut(kubeUsualPrefix+"pods/shop/a", anObject))
 	restore := []string{"restore", shop, fmt.Sprint("--revision=", before)}
-	u.refused(`The namespace "shop" would go`, restore...)
+	u.refused(`the namespace "shop" would orphan`, restore...)
 	u.do(clientv3.OpDelete(kubeUsualPrefix + "pods/shop/a"))
 	u.ctl(restore...)
 	u.expect(shop, map[string]string{}, "without objects")

@@ -16,16 +16,16 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// parseMoment reads --to. The result is a whole second, as versions record no more of their time.
+// parseMoment reads --to-time. The result is a whole second, as versions record no more of their time.
 func parseMoment(text string, now time.Time) (time.Time, error) {
 	moment, err := parse.Time(text, now)
 	switch {
 	case err != nil:
-		return moment, badArgs("--to %q: %v", text, err)
+		return moment, badArgs("--to-time %q: %v", text, err)
 	case moment.Unix() <= 0:
-		return moment, badArgs("--to %q: it takes %s", text, parse.TimeForms)
+		return moment, badArgs("--to-time %q: expected %s", text, parse.TimeForms)
 	case moment.After(now):
-		return moment, badArgs("--to %q is in the future: it is %s now", text, stamp(now))
+		return moment, badArgs("--to-time %q is in the future: it is %s now", text, stamp(now))
 	}
 	return moment.Truncate(time.Second), nil
 }
@@ -62,8 +62,8 @@ func (r *restoring) revisionAt(moment time.Time) (int64, error) {
 	if before == len(events) || events[before].Kv.ModRevision > compacted {
 		written, err := times.ofCompacted(compacted, past.Header.Revision)
 		if err != nil {
-			return 0, fmt.Errorf("can't tell whether the compaction at revision %d has removed %s "+
-				"(%v): give --revision", compacted, stamp(moment), err)
+			return 0, fmt.Errorf("cannot determine whether the compaction at revision %d removed %s "+
+				"(%v): use --to-revision", compacted, stamp(moment), err)
 		}
 		if written.Before(moment) {
 			return compacted, nil
@@ -86,15 +86,15 @@ func writesBefore(moment time.Time, events []*mvccpb.Event,
 		case err != nil:
 			return 0, err
 		case written.IsZero() && before == 0:
-			return 0, fmt.Errorf("revision %d of %q has no time, so it may be from before or after %s: "+
-				"give --revision", e.Kv.ModRevision, e.Kv.Key, stamp(moment))
+			return 0, fmt.Errorf("revision %d of %q has no timestamp, so it may be from before or "+
+				"after %s: use --to-revision", e.Kv.ModRevision, e.Kv.Key, stamp(moment))
 		case written.Before(moment.Add(-clockSkewMax)):
 			return max(before, i+1), nil
 		case written.Before(moment):
 			before = max(before, i+1)
 		case before > 0:
-			return 0, fmt.Errorf("no revision stands for %s: by the members' clocks, revision %d was "+
-				"written before that time, but the earlier revision %d was not: give --revision",
+			return 0, fmt.Errorf("no revision corresponds to %s because of clock skew: revision %d "+
+				"was written before that time, but the earlier revision %d was not: use --to-revision",
 				stamp(moment), events[before-1].Kv.ModRevision, e.Kv.ModRevision)
 		}
 	}
@@ -122,7 +122,8 @@ func (w *writeTimes) of(kv *mvccpb.KeyValue) (time.Time, error) {
 	}
 	past, err := inspectpb.NewInspectClient(w.keys.client.ActiveConnection()).History(ctx, ask)
 	if err != nil && unknownCall(err) {
-		return time.Time{}, errors.New("this server does not record when keys are written: give --revision")
+		return time.Time{}, errors.New("this server does not record write timestamps: use " +
+			"--to-revision")
 	} else if err != nil {
 		return time.Time{}, rpctypes.Error(err)
 	}
@@ -135,7 +136,7 @@ func (w *writeTimes) of(kv *mvccpb.KeyValue) (time.Time, error) {
 	if written, known := w.known[kv.ModRevision]; known {
 		return written, nil
 	}
-	return time.Time{}, errors.New("the history was compacted while it was read: try again")
+	return time.Time{}, errors.New("the history was compacted during the read: retry the command")
 }
 
 // ofCompacted returns when the compacted revision was written, whichever key that was. A deletion
@@ -160,7 +161,7 @@ func (w *writeTimes) ofCompacted(compacted, newest int64) (time.Time, error) {
 		written, err = w.of(kvs[0])
 	}
 	if err == nil && written.IsZero() {
-		err = errors.New("that revision has no time")
+		err = errors.New("that revision has no timestamp")
 	}
 	return written, err
 }

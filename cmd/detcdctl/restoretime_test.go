@@ -98,7 +98,7 @@ func TestRestore_ToATime(t *testing.T) {
 		u.ctl("compaction", "--physical", compacted)
 		u.do(clientv3.OpDelete("app/", clientv3.WithPrefix()))
 		restore(first, atFirst)
-		u.refused("is too old. The oldest revision left is "+compacted, "restore", "old", "--to=1h")
+		u.refused("is too old. The oldest available revision is "+compacted, "restore", "old", "--to=1h")
 	}
 	// Nothing is left of app/a, which was there at the first time.
 	u.ctl("compaction", "--physical", "7")

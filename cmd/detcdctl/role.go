@@ -12,8 +12,8 @@ import (
 )
 
 func (a *app) roleCommand() *cobra.Command {
-	return parent("role <subcommand>", "Roles: what users may do",
-		asking(a, "add <role name>", "Make a role", request.RoleAdd,
+	return parent("role <subcommand>", "Manage roles",
+		asking(a, "add <role name>", "Add a role", request.RoleAdd,
 			func(ctx context.Context, c *clientv3.Client, q *pb.AuthRoleAddRequest) (show.Answer, error) {
 				r, err := c.RoleAdd(ctx, q.GetName())
 				return show.RoleAdd(q.GetName(), (*pb.AuthRoleAddResponse)(r)), err
@@ -23,7 +23,7 @@ func (a *app) roleCommand() *cobra.Command {
 				r, err := c.RoleDelete(ctx, q.GetRole())
 				return show.RoleDelete(q.GetRole(), (*pb.AuthRoleDeleteResponse)(r)), err
 			}),
-		asking(a, "get <role name>", "Show what a role allows", request.RoleGet,
+		asking(a, "get <role name>", "Show a role's permissions", request.RoleGet,
 			func(ctx context.Context, c *clientv3.Client, q *pb.AuthRoleGetRequest) (show.Answer, error) {
 				r, err := c.RoleGet(ctx, q.GetRole())
 				return show.RoleGet(q.GetRole(), (*pb.AuthRoleGetResponse)(r)), err
@@ -39,7 +39,7 @@ func (a *app) roleCommand() *cobra.Command {
 func (a *app) roleGrantCommand() *cobra.Command {
 	var f request.RoleGrant
 	c := asking(a, "grant-permission [options] <role name> <permission type> <key> [endkey]",
-		"Let a role read, write or readwrite a key or range", f.Request,
+		"Grant a role read, write or readwrite permission on a key or range", f.Request,
 		func(ctx context.Context, c *clientv3.Client, q *pb.AuthRoleGrantPermissionRequest) (show.Answer, error) {
 			p := q.GetPerm()
 			r, err := c.RoleGrantPermission(ctx, q.GetName(),
@@ -54,7 +54,7 @@ func (a *app) roleRevokeCommand() *cobra.Command {
 	var f request.RoleRevoke
 	c := &cobra.Command{
 		Use:   "revoke-permission <role name> <key> [endkey]",
-		Short: "Take a key or range from a role",
+		Short: "Revoke a role's permission on a key or range",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q, err := f.Request(args)
 			if err != nil {

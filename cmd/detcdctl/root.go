@@ -26,8 +26,9 @@ var matchPrefixes = sync.OnceFunc(func() { cobra.EnablePrefixMatching = true })
 func (a *app) rootCommand() *cobra.Command {
 	matchPrefixes()
 	root := &cobra.Command{
-		Use:   a.name,
-		Short: "The command line of detcd. All but top, du, find, blame, report and follow also work with etcd.",
+		Use: a.name,
+		Short: "Command-line client for detcd. All commands except top, du, find, blame, report " +
+			"and follow also work with etcd.",
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) { // the arguments are in order: from here on errors are our own to print
 			cmd.SilenceUsage, cmd.Root().SilenceErrors = true, true
 		},
@@ -38,7 +39,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root.Flags().Lookup("help").Hidden = true
 	root.AddGroup(
 		&cobra.Group{ID: groupKV, Title: "Keys and values"},
-		&cobra.Group{ID: groupMaintenance, Title: "Servers and clusters"},
+		&cobra.Group{ID: groupMaintenance, Title: "Cluster maintenance"},
 		&cobra.Group{ID: groupConcurrency, Title: "Locks and elections"},
 		&cobra.Group{ID: groupAuth, Title: "Users and permissions"},
 		&cobra.Group{ID: groupUtility, Title: "Other"},
@@ -58,7 +59,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
 		cmd.SetOut(a.stdout) // not before: what cobra says of wrong arguments is to go to standard error
 		help(cmd, args)
-		fmt.Fprintf(cmd.OutOrStdout(), "Use \"%s options\" for the options that every command takes.\n", a.name)
+		fmt.Fprintf(cmd.OutOrStdout(), "Use \"%s options\" for the global options.\n", a.name)
 	})
 	return root
 }
@@ -92,9 +93,11 @@ func (a *app) versionCommand() *cobra.Command {
 func (a *app) optionsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "options",
-		Short: "Show the options that every command takes",
+		Short: "Show the global options",
 		Run: func(cmd *cobra.Command, _ []string) {
-			fmt.Fprintf(a.stdout, "Every command takes these options; each can also be set by a variable: --dial-timeout is %s.\n\n", envName("dial-timeout"))
+			fmt.Fprintf(a.stdout,
+				"Global options. Each has an environment variable; for example, --dial-timeout is %s.\n"+
+					"\n", envName("dial-timeout"))
 			visible := pflag.NewFlagSet("", pflag.ContinueOnError)
 			cmd.Root().PersistentFlags().VisitAll(func(f *pflag.Flag) {
 				shown := *f
@@ -114,9 +117,10 @@ func (a *app) completionCommand() *cobra.Command {
 		"powershell": func(root *cobra.Command) error { return root.GenPowerShellCompletionWithDesc(a.stdout) },
 	}
 	return &cobra.Command{
-		Use:                   "completion [bash|zsh|fish|powershell]",
-		Short:                 "Write a script that completes commands in a shell",
-		Long:                  fmt.Sprintf("Write a script that completes commands in a shell. For bash:\n\n  source <(%s completion bash)", a.name),
+		Use:   "completion [bash|zsh|fish|powershell]",
+		Short: "Generate a shell completion script",
+		Long: fmt.Sprintf("Generate a shell completion script. For bash:\n\n  "+
+			"source <(%s completion bash)", a.name),
 		DisableFlagsInUseLine: true,
 		ValidArgs:             []string{"bash", "zsh", "fish", "powershell"},
 		Args:                  cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),

@@ -118,7 +118,7 @@ func (s *screen) draw(t *show.Top, sorted int) error {
 	if err != nil || width <= 0 || height <= 0 {
 		width, height = 80, 24
 	}
-	lines := []show.TopLine{{Text: "asking the members"}}
+	lines := []show.TopLine{{Text: "querying the members"}}
 	if len(t.Members) > 0 {
 		lines = t.Lines(width, sorted)
 	}

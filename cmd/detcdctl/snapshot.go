@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -13,9 +14,9 @@ import (
 func (a *app) snapshotCommand() *cobra.Command {
 	save := &cobra.Command{
 		Use:   "save <filename>",
-		Short: "Save all that a server stores to a file",
-		Long: "Save all that a server stores to a file. --endpoints must name one server. There is no time limit unless --command-timeout is\n" +
-			"given.",
+		Short: "Save a snapshot of a member to a file",
+		Long: "Save a snapshot of a member to a file. --endpoints must name exactly one member.\n" +
+			"There is no timeout unless --command-timeout is set.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return badArgs("snapshot save expects one argument <filename>")
@@ -23,7 +24,17 @@ func (a *app) snapshotCommand() *cobra.Command {
 			return a.snapshotSave(cmd, args[0])
 		},
 	}
-	return parent("snapshot <subcommand>", "Backups", save)
+	return parent("snapshot <subcommand>", "Save snapshots (detcdutl restores and inspects them)", save)
+}
+
+// pointToDetcdutl explains the snapshot subcommands that etcdctl had before 3.6. They are not
+// registered, so that abbreviations, stdout and exit codes stay those of etcdctl 3.7.
+func (a *app) pointToDetcdutl(ran *cobra.Command, args []string) {
+	for _, moved := range []string{"restore", "status"} {
+		if ran.Name() == "snapshot" && slices.Contains(args, moved) {
+			fmt.Fprintf(a.stderr, "Nothing was done: use `detcdutl snapshot %s` instead.\n", moved)
+		}
+	}
 }
 
 func (a *app) snapshotSave(cmd *cobra.Command, path string) error {

@@ -74,7 +74,7 @@ func TestReport_OfAMemberThatIsStuck(t *testing.T) {
 		t.Fatalf("exit %d: %s", code, said)
 	}
 	text, err := os.ReadFile(path)
-	for _, want := range []string{"This member handles nothing", "The last turn has not ended"} {
+	for _, want := range []string{"event loop has been blocked", "The last turn has not ended"} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the report lacks %q (error %v):\n%.3000s", want, err, text)
 		}

@@ -17,32 +17,34 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-const topHelp = `Show how the members do: who leads, rates, latencies, what is wrong, and what is written most. On a terminal that goes on until q is pressed; < and > choose
-the column that the members are sorted by. Otherwise it is printed once.
+const topHelp = `Show the cluster's health, each member's throughput and latency, current problems, and the
+busiest keys. On a terminal the display refreshes until you press q; < and > select the sort column.
+Piped output is printed once.
 
-P50 and P99 are how long half and 99 % of the writes take at most, as their clients see it.
-UNSHIPPED, with --backup-to, is the age of the oldest write that is in no backup yet.
+P50 and P99 are write latency, and SYNC P99 is fsync latency. With continuous backup, UNSHIPPED is
+the age of the oldest write that is not backed up.
 
-It needs no majority. A member that is silent for 1.5 s counts as down, unless --command-timeout gives it longer.`
+It works without quorum. A member counts as down after 1.5 s, unless --command-timeout is set.`
 
 func (a *app) topCommand() *cobra.Command {
 	var cluster bool
 	var every time.Duration
 	c := &cobra.Command{
 		Use:   "top [options]",
-		Short: "Show how the members do, live",
+		Short: "Monitor the cluster's health, throughput and latency",
 		Long:  topHelp,
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if every < minTopPause {
-				return badArgs("--interval must be %v at least", minTopPause)
+				return badArgs("--interval must be at least %v", minTopPause)
 			}
 			return a.top(cmd, cluster, every)
 		},
 	}
-	c.Flags().BoolVar(&cluster, "cluster", false, "all members of the cluster, at their client URLs, instead of --endpoints")
+	c.Flags().BoolVar(&cluster, "cluster", false,
+		"use all endpoints from the cluster's member list")
 	c.Flags().Var(parse.DurationFlag(&every, 2*time.Second), "interval",
-		"how often the numbers are renewed")
+		"refresh interval")
 	return c
 }
 
@@ -61,9 +63,12 @@ func (a *app) top(cmd *cobra.Command, cluster bool, every time.Duration) error {
 	if screen := a.screen(); screen != nil && a.printer.Simple() {
 		return asked.live(screen, every)
 	}
-	progress := a.progress(func() string { return "asking the members" })
+	progress := a.progress(func() string { return "querying the members" })
 	all := asked.top()
 	progress.stop()
+	if all.Verdict.Urgent && !a.terminal && a.printer.Simple() {
+		fmt.Fprintln(a.stderr, show.Plain(all.Verdict.Text)) // scripts expect the table first on stdout
+	}
 	if err := a.print(show.TopOnce(all)); err != nil {
 		return err
 	}
@@ -103,6 +108,18 @@ func (m *askedMembers) top() (t show.Top) {
 	slices.SortStableFunc(t.Problems, func(a, b show.TopProblem) int {
 		return -cmp.Compare(urgency(a), urgency(b))
 	})
+	verdict, rest := verdictOf(all, t)
+	t.Verdict = verdict
+	if m.app.terminal && m.app.printer.Simple() {
+		t.Terminal = true
+		t.Problems = rest
+		for i, one := range all {
+			// The verdict has the advice for a plain outage, but not for TLS errors.
+			if verdict.Advice != "" && one.failed != nil && one.failed.down && one.failed.detail == "" {
+				t.Members[i].Advice = ""
+			}
+		}
+	}
 	// All members know of all writes, so one tells.
 	for _, b := range newest.GetPrefixes() {
 		t.Written = append(t.Written, show.TopWritten{Name: b.GetName(), Writes: b.GetWrites()})
@@ -120,7 +137,7 @@ func (m *askedMembers) activityOf(ctx context.Context, one *askedMember) memberA
 		if metrics := m.metricsOf(ctx, one); metrics != nil {
 			told.status, told.activity = metrics.answers()
 			told.activity.Problems = append(told.activity.Problems, &inspectpb.Problem{
-				Text:   fmt.Sprintf("Of this member there is only /metrics: %v.", one.failed),
+				Text:   fmt.Sprintf("Only /metrics is available from this member: %v.", one.failed),
 				Advice: one.failed.advice, Urgent: true,
 			})
 		}
@@ -194,8 +211,9 @@ func problemsOf(all []memberAnswer) (found []show.TopProblem) {
 	}
 	if first != nil && last.ahead-first.ahead > clocksApart {
 		found = append(found, show.TopProblem{
-			Text:   fmt.Sprintf("The clock of %s is %v ahead of that of %s.", last.name(), (last.ahead - first.ahead).Round(time.Second), first.name()),
-			Advice: "Have a time service set them all. Certificates, tokens and log lines go by the clock.",
+			Text: fmt.Sprintf("Clock skew: %s is %v ahead of %s.", last.name(), (last.ahead - first.ahead).Round(time.Second), first.name()),
+			Advice: "Synchronize the clocks with NTP. Certificates, tokens and log timestamps depend " +
+				"on them.",
 		})
 	}
 	return found

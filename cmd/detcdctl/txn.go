@@ -15,18 +15,19 @@ func (a *app) txnCommand() *cobra.Command {
 	var interactive bool
 	c := &cobra.Command{
 		Use:   "txn [options]",
-		Short: "Compare, then do one list of requests or another, all at once",
-		Long: `Read a transaction from standard input: lines of comparisons, an empty line, lines of requests for when all of them hold, an empty line,
-lines of requests for when one does not, an empty line. For example:
+		Short: "Run an atomic transaction",
+		Long: `Read a transaction from stdin. It has three sections, each ending with an empty line:
+comparisons, success requests and failure requests. For example:
 
   mod("key1") > "0"
 
-  put key1 "there was one"
+  put key1 "updated"
 
-  put key1 "there was none"
+  put key1 "created"
   get --prefix key
 
-Comparisons are of value, version (ver), create (c), mod (m) or lease, with = != < or >. Requests are put, get and del with their options.`,
+Compare value, version (ver), create (c), mod (m) or lease with =, !=, < or >.
+Requests are put, get and del, with their options.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 0 {
 				return badArgs("txn command does not accept argument")
@@ -34,7 +35,7 @@ Comparisons are of value, version (ver), create (c), mod (m) or lease, with = !=
 			return a.txn(cmd, interactive)
 		},
 	}
-	c.Flags().BoolVarP(&interactive, "interactive", "i", false, "say what is to be entered")
+	c.Flags().BoolVarP(&interactive, "interactive", "i", false, "prompt for each section")
 	return c
 }
 

@@ -32,19 +32,19 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-const uiHelp = `Serve a page that shows the cluster to a browser on this machine, until Ctrl-C. It asks the servers with the certificates and the user
-of this command. Whoever has the address can do the same, so keep it to yourself.`
+const uiHelp = `Serve the web UI on localhost until interrupted. It uses this command's certificates and user.
+Anyone on this machine who knows the printed URL has the same access, so keep it private.`
 
 func (a *app) uiCommand() *cobra.Command {
 	var port uint16
 	c := &cobra.Command{
 		Use:   "ui [options]",
-		Short: "Show the cluster in a browser",
+		Short: "Serve the web UI on localhost",
 		Long:  uiHelp,
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return a.ui(cmd, port) },
 	}
-	c.Flags().Uint16Var(&port, "port", 0, "where to listen on 127.0.0.1 (0: any free `port`)")
+	c.Flags().Uint16Var(&port, "port", 0, "`port` to listen on at 127.0.0.1 (0: any free port)")
 	return c
 }
 
@@ -75,7 +75,7 @@ func (a *app) ui(cmd *cobra.Command, port uint16) error {
 		return err
 	}
 	if a.terminal {
-		fmt.Fprintln(a.stderr, "Open this address in a browser. Ctrl-C ends it.")
+		fmt.Fprintln(a.stderr, "Open this URL in a browser. Press Ctrl-C to stop.")
 	}
 	server := &http.Server{Handler: page, ReadHeaderTimeout: 10 * time.Second}
 	return failure{exitError, server.Serve(l)}
@@ -118,7 +118,7 @@ func localPage(host, token string, servers grpc.ClientConnInterface) (http.Handl
 		origin := r.Header.Get("Origin")
 		switch {
 		case r.Host != host, origin != "" && origin != "http://"+host, origin == "" && r.Method == http.MethodPost:
-			http.Error(w, "This address serves its own page only.", http.StatusForbidden)
+			http.Error(w, "Cross-origin requests are not allowed.", http.StatusForbidden)
 		case !strings.HasPrefix(r.URL.Path, "/"+token+"/"):
 			http.NotFound(w, r)
 		default:
@@ -184,7 +184,7 @@ func (s *eachServer) note(turn uint32, err error) error {
 	}
 	// A member that ends while it is dialled fails the handshake in any way.
 	if !strings.Contains(why, "x509:") && !strings.Contains(why, "tls:") {
-		why = "it is down, or can't be reached"
+		why = "it is down or unreachable"
 	}
 	return status.Errorf(codes.Unavailable, "%s does not answer: %s", c.Endpoints()[0], why)
 }

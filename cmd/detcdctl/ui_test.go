@@ -87,7 +87,7 @@ func TestUI_GoesOnFromAMemberThatIsGone(t *testing.T) {
 		_, err := pb.NewKVClient(servers).Range(ctx, &pb.RangeRequest{})
 		return err
 	}
-	want := gone + " does not answer: it is down, or can't be reached"
+	want := gone + " does not answer: it is down or unreachable"
 	if got := status.Convert(ask(time.Minute)).Message(); got != want {
 		t.Errorf("the page is told %q", got)
 	}

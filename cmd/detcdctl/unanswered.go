@@ -44,22 +44,22 @@ func (m *askedMembers) explain(err error, waited time.Duration) *unanswered {
 		u.advice = "Start the members that are down."
 		u.noLogin = true
 	case tookTooLong(err):
-		u.why, u.down = fmt.Sprintf("nothing came within %v", waited), true
-		u.advice = "It hangs, is cut off, or has started and waits for a majority. " +
-			"--command-timeout waits longer."
+		u.why, u.down = fmt.Sprintf("timed out after %v", waited), true
+		u.advice = "It is hung, unreachable or still starting. Raise --command-timeout to wait " +
+			"longer."
 	case broken && strings.Contains(reason, "refused"):
-		u.why, u.down = "the connection is refused", true
-		u.advice = "Start it. If it runs, see whether it listens at that address."
+		u.why, u.down = "connection refused", true
+		u.advice = "Start it. If it is running, check its --listen-client-urls."
 	case broken:
 		u.why, u.detail, u.down, u.advice = "no connection", reason, true, connectAdvice(reason)
 	case lostConnection(err):
-		u.why, u.down = "the connection has ended", true
+		u.why, u.down = "connection closed", true
 	case unknownCall(err):
 		u.why, u.advice = lacksOwnCalls, "`"+m.app.name+" endpoint status` works with it."
 	case errors.Is(err, rpctypes.ErrUserEmpty):
-		u.why, u.advice = "it wants a user", m.app.adviceFor(err)
+		u.why, u.advice = "authentication required", m.app.adviceFor(err)
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
-		u.why, u.advice = "that is for root only", "Give --user root."
+		u.why, u.advice = "the root role is required", "Pass --user root."
 	default:
 		u.detail, u.advice = status.Convert(err).Message(), m.app.adviceFor(err)
 	}
@@ -71,14 +71,14 @@ func (m *askedMembers) explainLogin(err error) *unanswered {
 	u := &unanswered{code: codeOf(err), noLogin: true}
 	switch {
 	case errors.Is(err, rpctypes.ErrNoLeader), errors.Is(err, inspectpb.ErrStarting):
-		u.why = "a login needs a majority, and it knows no leader"
+		u.why = "login needs quorum, and there is no leader"
 	case tookTooLong(err), errors.Is(err, rpctypes.ErrTimeout):
-		u.why = fmt.Sprintf("a login needs a majority, and none has answered within %v", m.patience)
+		u.why = fmt.Sprintf("login needs quorum, and timed out after %v", m.patience)
 	default:
 		return m.explain(err, m.patience)
 	}
-	u.advice = "Start the members that are down. A certificate that names a user (--cert, --key) " +
-		"needs no login, nor does a token from before (--auth-jwt-token)."
+	u.advice = "Without quorum, authenticate with a client certificate (--cert, --key) or an " +
+		"existing token (--auth-jwt-token)."
 	return u
 }
 
@@ -106,16 +106,26 @@ func (m *askedMembers) problems() (found []show.TopProblem) {
 	}
 	if down > 0 && voters-down <= voters/2 {
 		found = append(found, show.TopProblem{
-			Text: fmt.Sprintf("No answer from %d of the %d members that vote. "+
-				"If they are down there is no majority, and nothing can be written.", down, voters),
-			Advice: "Start them. If they are lost for good, see docs/disaster-recovery.md#recover-from-quorum-loss.", Urgent: true,
+			Text: fmt.Sprintf("No response from %d of %d voting members. If they are down, quorum is "+
+				"lost and writes fail.", down, voters),
+			Advice: restoreQuorum, Urgent: true,
 		})
+	}
+	for _, one := range m.members {
+		if downgrade := one.status.GetDowngradeInfo(); downgrade.GetEnabled() {
+			found = append(found, show.TopProblem{
+				Text: fmt.Sprintf("A downgrade to %s is enabled, which blocks format upgrades.",
+					downgrade.GetTargetVersion()),
+				Advice: "Once you no longer need a rollback, run `" + m.app.name + " downgrade cancel`.",
+			})
+			break
+		}
 	}
 	there := func(one *askedMember) bool { return one.failed == nil || one.failed.noLogin }
 	if m.unlisted && slices.ContainsFunc(m.members, there) {
 		found = append(found, show.TopProblem{
-			Text:   "No member has told who the others are, so only --endpoints were asked.",
-			Advice: "Name all members there.",
+			Text:   "The member list is unavailable, so only --endpoints were queried.",
+			Advice: "Make sure that --endpoints lists all members.",
 		})
 	}
 	return found

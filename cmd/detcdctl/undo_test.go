@@ -287,10 +287,10 @@ func testRestoreSaysWhyNothingChanges(u undoing) {
 	for args, want := range map[string]string{
 		"app/ --revision=2":           "add --prefix",
 		"app/ --prefix --revision=3":  "To undo a deletion, restore a revision before it",
-		"app/* --revision=2":          "give a pattern with --match",
-		"--match=pp/* --revision=2":   "must fit the whole name",
-		"same --revision=2":           "All is as it was at revision 2",
-		"new --keep-new --revision=2": "--keep-new leaves them alone",
+		"app/* --revision=2":          "pass a pattern with --match",
+		"--match=pp/* --revision=2":   "must match the whole key",
+		"same --revision=2":           "the same as at revision 2",
+		"new --keep-new --revision=2": "--keep-new keeps them",
 	} {
 		words := strings.Fields("restore " + args)
 		a, _, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS="+u.address, "ETCDCTL_COMMAND_TIMEOUT=1m")
@@ -320,14 +320,14 @@ func testRestoreCompacted(u undoing) {
 		u.do(clientv3.OpPut("k", "1"))
 	}
 	u.ctl("compaction", "--physical", "3")
-	u.refused("has been compacted: revision 2 is too old. The oldest revision left is 3. "+
-		"For what was before, take a backup", "restore", "k", "--revision=2")
+	u.refused("has been compacted: revision 2 is too old. The oldest available revision is 3. "+
+		"For earlier data, restore a backup", "restore", "k", "--revision=2")
 }
 
 func TestRestore_WhatItRefuses(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
-		{"restore a", "--revision says"},
-		{"restore --revision=5", "one argument as key"},
+		{"restore a", "--to-time is required"},
+		{"restore --revision=5", "expected a key"},
 		{"restore a --revision=5 --max-txn-ops=0", "at least 1"},
 		{"restore --match=a --from-key --revision=5", "needs a key"},
 		{"restore a b --prefix --revision=5", "too many arguments"},
@@ -335,9 +335,10 @@ func TestRestore_WhatItRefuses(t *testing.T) {
 		{"restore a --revision=5 --to=1m", "either"},
 		{"restore a --to=yesterday", "it takes 10m"},
 		{"restore a --to=5", "it takes 10m"},
-		{"restore a --to=-1m", "in the future"},
+		{"restore a --to=-1m", "that long ago"},
+		{"restore a --to-time=2999-01-01T00:00:00Z", "in the future"},
 		{"restore a --to=2999-01-01T00:00:00Z", "in the future"},
-		{"history a b c", "one argument as key"},
+		{"history a b c", "expected a key"},
 	} {
 		a, _, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS=127.0.0.1:1")
 		if code := a.run(strings.Fields(c.args)); code != exitBadArgs || !strings.Contains(said.String(), c.want) {

@@ -24,12 +24,12 @@ func (a *app) userCommand() *cobra.Command {
 				r, err := c.UserList(ctx)
 				return show.UserList((*pb.AuthUserListResponse)(r)), err
 			}),
-		asking(a, "grant-role <user name> <role name>", "Give a user a role", request.UserGrantRole,
+		asking(a, "grant-role <user name> <role name>", "Grant a role to a user", request.UserGrantRole,
 			func(ctx context.Context, c *clientv3.Client, q *pb.AuthUserGrantRoleRequest) (show.Answer, error) {
 				r, err := c.UserGrantRole(ctx, q.GetUser(), q.GetRole())
 				return show.UserGrantRole(q.GetUser(), q.GetRole(), (*pb.AuthUserGrantRoleResponse)(r)), err
 			}),
-		asking(a, "revoke-role <user name> <role name>", "Take a role from a user", request.UserRevokeRole,
+		asking(a, "revoke-role <user name> <role name>", "Revoke a role from a user", request.UserRevokeRole,
 			func(ctx context.Context, c *clientv3.Client, q *pb.AuthUserRevokeRoleRequest) (show.Answer, error) {
 				r, err := c.UserRevokeRole(ctx, q.GetName(), q.GetRole())
 				return show.UserRevokeRole(q.GetName(), q.GetRole(), (*pb.AuthUserRevokeRoleResponse)(r)), err
@@ -41,7 +41,7 @@ func (a *app) userAddCommand() *cobra.Command {
 	parse := func(args []string) (*pb.AuthUserAddRequest, error) {
 		return f.Request(args, a.newPassword)
 	}
-	c := asking(a, "add <user name or user:password> [options]", "Make a user", parse,
+	c := asking(a, "add <user name or user:password> [options]", "Add a user", parse,
 		func(ctx context.Context, c *clientv3.Client, q *pb.AuthUserAddRequest) (show.Answer, error) {
 			options := (*clientv3.UserAddOptions)(q.GetOptions())
 			r, err := c.UserAddWithOptions(ctx, q.GetName(), q.GetPassword(), options)
@@ -56,7 +56,7 @@ func (a *app) userPasswordCommand() *cobra.Command {
 	parse := func(args []string) (*pb.AuthUserChangePasswordRequest, error) {
 		return f.Request(args, a.newPassword)
 	}
-	c := asking(a, "passwd <user name> [options]", "Give a user another password", parse,
+	c := asking(a, "passwd <user name> [options]", "Change a user's password", parse,
 		func(ctx context.Context, c *clientv3.Client, q *pb.AuthUserChangePasswordRequest) (show.Answer, error) {
 			r, err := c.UserChangePassword(ctx, q.GetName(), q.GetPassword())
 			return show.UserChangePassword((*pb.AuthUserChangePasswordResponse)(r)), err

@@ -13,10 +13,12 @@ type viewFlags struct {
 }
 
 func (f *viewFlags) register(fs *pflag.FlagSet) {
-	fs.BoolVar(&f.Decode, "decode", false, "show JSON and Kubernetes' objects by field, "+
-		"hide secrets, and cut large values (default: true on a terminal)")
-	fs.BoolVar(&f.Secrets, "show-secrets", false, "as --decode, but don't hide secrets")
-	fs.BoolVar(&f.Full, "full", false, "as --decode, but cut nothing, and show managedFields")
+	fs.BoolVar(&f.Decode, "decode", false,
+		"decode JSON and Kubernetes objects, hide secrets and truncate large values (default: "+
+			"true on a terminal)")
+	fs.BoolVar(&f.Secrets, "show-secrets", false, "like --decode, but reveal secrets")
+	fs.BoolVar(&f.Full, "full", false,
+		"like --decode, but without truncation and with managedFields")
 	f.decode = fs.Lookup("decode")
 }
 

@@ -32,11 +32,11 @@ func TestView_OnATerminalOrByAFlag(t *testing.T) {
 	expect(false, "history app/k --full", " n: 2\n", "")
 	expect(true, "blame a/secrets/s", "+ (hidden)\n", "")
 	expect(true, "blame a/secrets/s --show-secrets", "+ hunter2\n", "")
-	expect(true, "history app/k --deleted", "", "None of these keys is deleted")
+	expect(true, "history app/k --deleted", "", "None of these keys is currently deleted")
 	for _, command := range []string{"blame", "history"} {
 		expect(false, command+" nokey", "", "")
 		expect(true, command+" nokey", "", "Nothing found: no such key was ever written.")
-		expect(true, command+" app/", "", "but others begin with it")
+		expect(true, command+" app/", "", "but other keys have this prefix")
 	}
 	u.ctl("compaction", "3")
 	expect(true, "blame nokey", "", "deleted before the compaction at revision 3")

@@ -18,10 +18,11 @@ func (a *app) watchCommand() *cobra.Command {
 	var r request.Watch
 	c := &cobra.Command{
 		Use:   "watch [options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
-		Short: "Show what happens to a key or a range of keys",
-		Long: "Show what happens to a key or a range of keys, or run a command for each event, with ETCD_WATCH_REVISION, _EVENT_TYPE, _KEY and\n" +
-			"_VALUE in its environment. ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END can name the keys. With -i, lines of standard input are\n" +
-			"watches, as on the command line, or the word progress.",
+		Short: "Watch a key or range for changes",
+		Long: "Watch a key or range, and print each event or run a command for it. The command " +
+			"gets\nETCD_WATCH_REVISION, _EVENT_TYPE, _KEY and _VALUE in its environment.\n\n" +
+			"ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END can replace the arguments.\nWith -i, " +
+			"each line of stdin is a watch command or the word progress.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			env := request.WatchKeys{Key: a.variable("ETCDCTL_WATCH_KEY"), End: a.variable("ETCDCTL_WATCH_RANGE_END")}
 			if env.Key == "" && env.End != "" {
@@ -37,7 +38,7 @@ func (a *app) watchCommand() *cobra.Command {
 		},
 	}
 	r.Flags.Register(c.Flags())
-	c.Flags().BoolVarP(&interactive, "interactive", "i", false, "read what to watch from standard input")
+	c.Flags().BoolVarP(&interactive, "interactive", "i", false, "read watch commands from stdin")
 	return c
 }
 

@@ -133,7 +133,7 @@ func TestBucket_DiesAndCatchesUp(t *testing.T) {
 		t.Errorf("the age of what is not shipped has gone from %v s to %v s", before, after)
 	}
 	load.stop()
-	toolSays(t, endpoints(c.members), "top --cluster", "Backups fail", "upload the log")
+	toolSays(t, endpoints(c.members), "top --cluster", "Backups are failing", "upload the log")
 
 	dead.Store(false)
 	awaitShipped(t, m, time.Now())

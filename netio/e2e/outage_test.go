@@ -38,13 +38,13 @@ func TestOutage_TopAndReport(t *testing.T) {
 	killed.kill()
 	hanging.signal(syscall.SIGSTOP)
 	wrong := []string{
-		killed.name + " at http://" + killed.client + " does not answer: the connection is refused",
-		hanging.name + " at http://" + hanging.client + " does not answer: nothing came within 1.5s",
-		"No answer from 2 of the 3 members that vote",
+		killed.name + " at http://" + killed.client + " does not answer: connection refused",
+		hanging.name + " at http://" + hanging.client + " does not answer: timed out after 1.5s",
+		"No response from 2 of 3 voting members",
 	}
 	toolSays(t, all, "top --cluster", append(wrong, "\n"+left.name+" ")...)
 	said := toolSays(t, all, "report --cluster",
-		append(wrong, "No leader is known", "## The last turns", " 4711 ", "# Member 3 of 3")...)
+		append(wrong, "No leader: writes", "## The last turns", " 4711 ", "# Member 3 of 3")...)
 	report, _, _ := strings.Cut(said, " at http://") // the rest is standard error
 	if strings.Contains(report, "private") || strings.Contains(report, "127.0.0.") {
 		t.Errorf("the report has a key or an address:\n%s", report)
@@ -66,7 +66,7 @@ func TestOutage_WithAuthentication(t *testing.T) {
 		out, err := exec.Command(ourEtcdctl(t), command, "--cluster", "--endpoints="+left[0],
 			"--command-timeout=1m").CombinedOutput()
 		// A report is made whoever answers, so that a script that collects reports goes on.
-		if (err == nil) != (command == "report") || !strings.Contains(string(out), "give --user") {
+		if (err == nil) != (command == "report") || !strings.Contains(string(out), "pass --user") {
 			t.Errorf("%s without a user ends with %v, and says:\n%s", command, err, out)
 		}
 	}
@@ -77,11 +77,11 @@ func TestOutage_WithAuthentication(t *testing.T) {
 	for _, m := range c.members[1:] {
 		m.kill()
 	}
-	const why = "a login needs a majority, and it knows no leader"
-	toolSays(t, left, "top --cluster --user=root:pw", why, "follower", "is not reached")
+	const why = "login needs quorum, and there is no leader"
+	toolSays(t, left, "top --cluster --user=root:pw", why, "follower", "Quorum lost: ")
 	toolSays(t, left, "report --cluster --user=root:pw", why, "etcd_server_has_leader 0")
 	toolSays(t, left, "report --cluster --auth-jwt-token="+login.Token,
-		"# Member 3 of 3", "No leader is known", "## The last turns")
+		"# Member 3 of 3", "No leader: writes", "## The last turns")
 }
 
 // A restart is what operators try first. The member can be inspected, but does not pass for ready.
@@ -95,7 +95,8 @@ func TestOutage_RestartedMember(t *testing.T) {
 		m.kill()
 	}
 	c.members[0].start()
-	toolSays(t, left, "top --cluster", "\n"+c.members[0].name+" ", "serves only diagnostics")
+	toolSays(t, left, "top --cluster", "\n"+c.members[0].name+" ", "serves only diagnostics",
+		"Quorum lost: "+c.members[1].name+" and "+c.members[2].name+" are down")
 	toolSays(t, left, "report", "etcd_server_has_leader 0", "## The last turns")
 	eventually(t, "endpoint status", func() error {
 		var stderr strings.Builder

@@ -173,7 +173,7 @@ func TestReport_OfAMemberThatIsStuck(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(fmt.Sprint(r.GetProblems()), "a turn of its event loop") {
+		if !strings.Contains(fmt.Sprint(r.GetProblems()), "event loop has been blocked") {
 			continue
 		}
 		turns := strings.Join(r.GetTurns(), "\n")

@@ -134,7 +134,7 @@ func TestBackups_AFailureIsShown(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := report.String()
-	for _, want := range []string{"Backups fail", "detcd_backup_unshipped_age_seconds", bucketFails,
+	for _, want := range []string{"Backups are failing", "detcd_backup_unshipped_age_seconds", bucketFails,
 		"the bucket (list)", `detcd_backup_failing{cause=\"list\"} 1`,
 		`detcd_backup_failing{cause=\"prune\"} 0`} {
 		if !strings.Contains(text, want) {

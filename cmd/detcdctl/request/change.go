@@ -16,10 +16,10 @@ type Put struct {
 
 // Register adds the flags to a set.
 func (f *Put) Register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.lease, "lease", "0", "the `id` of the lease, in base 16, that the key belongs to")
-	fs.BoolVar(&f.prevKV, "prev-kv", false, "also show the key and value as they were")
-	fs.BoolVar(&f.ignoreValue, "ignore-value", false, "keep the value that the key has")
-	fs.BoolVar(&f.ignoreLease, "ignore-lease", false, "keep the lease that the key has")
+	fs.StringVar(&f.lease, "lease", "0", "hexadecimal `id` of the lease to attach to the key")
+	fs.BoolVar(&f.prevKV, "prev-kv", false, "return the previous key-value pair")
+	fs.BoolVar(&f.ignoreValue, "ignore-value", false, "keep the key's current value")
+	fs.BoolVar(&f.ignoreLease, "ignore-lease", false, "keep the key's current lease")
 }
 
 // Request says what to put; a value that is no argument is all that stdin holds.
@@ -63,8 +63,8 @@ type Del struct {
 // Register adds the flags to a set.
 func (f *Del) Register(fs *pflag.FlagSet) {
 	f.keys.Register(fs)
-	fs.BoolVar(&f.prevKV, "prev-kv", false, "also show the keys and values that there were")
-	fs.BoolVar(&f.MeansRange, "range", false, "the second argument is meant: delete the range at once")
+	fs.BoolVar(&f.prevKV, "prev-kv", false, "return the deleted key-value pairs")
+	fs.BoolVar(&f.MeansRange, "range", false, "delete the range without the warning and delay")
 }
 
 // Request says what to delete.

@@ -23,20 +23,22 @@ type Get struct {
 
 // Register adds the flags to a set.
 func (f *Get) Register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.consistency, "consistency", "l", "l: linearizable; s: serializable, from what the asked server has")
+	fs.StringVar(&f.consistency, "consistency", "l",
+		"l: linearizable; s: serializable (may be stale)")
 	fs.StringVar(&f.order, "order", "", "order of the results: ASCEND or DESCEND")
-	fs.StringVar(&f.sortBy, "sort-by", "", "what to sort by: KEY, VERSION, CREATE, MODIFY or VALUE")
-	fs.Int64Var(&f.limit, "limit", 0, "how many results at most (0: all)")
-	fs.Int64Var(&f.rev, "rev", 0, "the `revision` to read (0: the newest)")
+	fs.StringVar(&f.sortBy, "sort-by", "", "sort target: KEY, VERSION, CREATE, MODIFY or VALUE")
+	fs.Int64Var(&f.limit, "limit", 0, "maximum number of results (0: no limit)")
+	fs.Int64Var(&f.rev, "rev", 0, "`revision` to read (0: latest)")
 	f.keys.Register(fs)
-	fs.BoolVar(&f.keysOnly, "keys-only", false, "keys without their values")
-	fs.BoolVar(&f.CountOnly, "count-only", false, "only how many keys there are (with -w fields)")
-	fs.BoolVar(&f.ValueOnly, "print-value-only", false, "values without their keys (with -w simple)")
-	fs.BoolVar(&f.Stream, "stream", false, "read by a stream of parts, for ranges that are too large for one answer")
-	fs.Int64Var(&f.minCreateRev, "min-create-rev", 0, "leave out keys created before this `revision`")
-	fs.Int64Var(&f.maxCreateRev, "max-create-rev", 0, "leave out keys created after this `revision`")
-	fs.Int64Var(&f.minModRev, "min-mod-rev", 0, "leave out keys last changed before this `revision`")
-	fs.Int64Var(&f.maxModRev, "max-mod-rev", 0, "leave out keys last changed after this `revision`")
+	fs.BoolVar(&f.keysOnly, "keys-only", false, "get only the keys")
+	fs.BoolVar(&f.CountOnly, "count-only", false, "get only the number of keys (with -w fields)")
+	fs.BoolVar(&f.ValueOnly, "print-value-only", false, "print only the values (with -w simple)")
+	fs.BoolVar(&f.Stream, "stream", false,
+		"stream the result in chunks, for ranges too large for one response")
+	fs.Int64Var(&f.minCreateRev, "min-create-rev", 0, "minimum create `revision`")
+	fs.Int64Var(&f.maxCreateRev, "max-create-rev", 0, "maximum create `revision`")
+	fs.Int64Var(&f.minModRev, "min-mod-rev", 0, "minimum modification `revision`")
+	fs.Int64Var(&f.maxModRev, "max-mod-rev", 0, "maximum modification `revision`")
 }
 
 var (

@@ -53,7 +53,7 @@ type LeaseKeepAlive struct {
 
 // Register adds the flags to a set.
 func (f *LeaseKeepAlive) Register(fs *pflag.FlagSet) {
-	fs.BoolVar(&f.Once, "once", false, "renew the lease once and end")
+	fs.BoolVar(&f.Once, "once", false, "renew the lease once and exit")
 }
 
 // Request says which lease to renew.

@@ -12,7 +12,7 @@ type Compaction struct{ physical bool }
 
 // Register adds the flags to a set.
 func (f *Compaction) Register(fs *pflag.FlagSet) {
-	fs.BoolVar(&f.physical, "physical", false, "wait until the old revisions are gone from the disk, too")
+	fs.BoolVar(&f.physical, "physical", false, "wait until old revisions are physically removed")
 }
 
 // Request says up to which revision history is forgotten.

@@ -13,7 +13,8 @@ type MemberList struct{ consistency string }
 
 // Register adds the flags to a set.
 func (f *MemberList) Register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.consistency, "consistency", "l", "l: linearizable; s: serializable, what the asked server knows")
+	fs.StringVar(&f.consistency, "consistency", "l",
+		"l: linearizable; s: serializable (may be stale)")
 }
 
 // Request asks for all members. Arguments are passed over, as by etcdctl.
@@ -37,9 +38,10 @@ type MemberAdd struct {
 // Register adds the flags to a set.
 func (f *MemberAdd) Register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.peerURLs, "peer-urls", "", "the new member's peer `URLs`, separated by commas")
-	fs.BoolVar(&f.learner, "learner", false, "the member only learns at first: it does not vote")
-	fs.BoolVar(&f.Wait, "wait", false, "wait until the member was started, and has caught up")
-	fs.BoolVar(&f.Promote, "promote", false, "add a learner, wait for it, and let it vote then")
+	fs.BoolVar(&f.learner, "learner", false, "add the member as a non-voting learner")
+	fs.BoolVar(&f.Wait, "wait", false, "wait until the member has started and caught up")
+	fs.BoolVar(&f.Promote, "promote", false,
+		"add a learner, wait until it has caught up, and promote it")
 }
 
 // Request says which member to add. Its name is args[0], which the cluster learns only when the

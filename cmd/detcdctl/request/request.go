@@ -75,8 +75,9 @@ type RangeFlags struct{ Prefix, FromKey bool }
 
 // Register adds the flags to a set.
 func (f *RangeFlags) Register(fs *pflag.FlagSet) {
-	fs.BoolVar(&f.Prefix, "prefix", false, "all keys that begin with the given one")
-	fs.BoolVar(&f.FromKey, "from-key", false, "all keys from the given one on, in byte order")
+	fs.BoolVar(&f.Prefix, "prefix", false, "select all keys with the given prefix")
+	fs.BoolVar(&f.FromKey, "from-key", false,
+		"select all keys greater than or equal to the given key")
 }
 
 // Range turns a key, and perhaps the end of a range, into a range of the API: without an end it is

@@ -211,7 +211,7 @@ func TestRequest_SaysWhatIsWrong(t *testing.T) {
 		`role grant-permission r read k l --prefix`:      `128 unexpected endkey argument with --prefix flag`,
 		`role revoke-permission r k l --from-key`:        `128 unexpected endkey argument with --from-key flag`,
 		`role revoke-permission r k --from-key --prefix`: `128 --from-key and --prefix flags are mutually exclusive`,
-		`role can a readwrite k`:                         `128 read or write, not "readwrite"`,
+		`role can a readwrite k`:                         `128 expected read or write, got "readwrite"`,
 		`role can a read`:                                `128 role can command requires user name, read or write, and key [endkey] as its argument`,
 		`member list --consistency=x`:                    `4 unknown consistency flag "x"`,
 		`member add m http://a:1`:                        `128 too many arguments, did you mean --peer-urls=http://a:1`,

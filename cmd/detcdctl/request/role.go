@@ -87,7 +87,7 @@ func (f *RoleCan) Permission(args []string) (user string, p *authpb.Permission, 
 	case "write":
 		p.PermType = authpb.Permission_WRITE
 	default:
-		return "", nil, badArgs("read or write, not %q", args[1])
+		return "", nil, badArgs("expected read or write, got %q", args[1])
 	}
 	key, end, err := f.permitted(args[2:])
 	if err != nil {

@@ -11,7 +11,7 @@ type Lock struct {
 
 // Register adds the flags to a set.
 func (f *Lock) Register(fs *pflag.FlagSet) {
-	fs.IntVar(&f.TTL, "ttl", 10, "after how many `seconds` without contact the lock is given to others")
+	fs.IntVar(&f.TTL, "ttl", 10, "session TTL in `seconds`")
 }
 
 // Arguments fills in the arguments.
@@ -32,7 +32,7 @@ type Elect struct {
 
 // Register adds the flags to a set.
 func (f *Elect) Register(fs *pflag.FlagSet) {
-	fs.BoolVarP(&f.Listen, "listen", "l", false, "only show who leads, and each who leads later")
+	fs.BoolVarP(&f.Listen, "listen", "l", false, "observe the election without campaigning")
 }
 
 // Arguments fills in the arguments.

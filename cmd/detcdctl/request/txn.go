@@ -34,7 +34,8 @@ func ReadTxn(from io.Reader, ask func(what string)) (r *pb.TxnRequest, err error
 	return nil, err
 }
 
-const txnForm = "Compares, success requests and failure requests each end with an empty line, also where there are none."
+const txnForm = "Compares, success requests and failure requests each end with an empty line, " +
+	"even if the section is empty."
 
 // section reads lines up to an empty one. An input that ends before is an error: half a transaction
 // must not be carried out.

@@ -12,7 +12,8 @@ import (
 type AskPassword func(user string, interactive bool) (string, error)
 
 func registerInteractive(fs *pflag.FlagSet, interactive *bool) {
-	fs.BoolVar(interactive, "interactive", true, "ask for the password on the terminal rather than read it from standard input")
+	fs.BoolVar(interactive, "interactive", true,
+		"prompt for the password instead of reading it from stdin")
 }
 
 // UserAdd is the flags of user add.
@@ -25,7 +26,8 @@ type UserAdd struct {
 func (f *UserAdd) Register(fs *pflag.FlagSet) {
 	registerInteractive(fs, &f.interactive)
 	fs.StringVar(&f.password, "new-user-password", "", "the new user's password")
-	fs.BoolVar(&f.noPassword, "no-password", false, "the user has no password: its certificate's common name says who it is")
+	fs.BoolVar(&f.noPassword, "no-password", false,
+		"create a user without a password, for authentication by certificate CN")
 }
 
 // Request says which user to make. A password that no argument has is asked for.
@@ -78,7 +80,7 @@ type UserGet struct {
 
 // Register adds the flags to a set.
 func (f *UserGet) Register(fs *pflag.FlagSet) {
-	fs.BoolVar(&f.Detail, "detail", false, "also show what the roles allow")
+	fs.BoolVar(&f.Detail, "detail", false, "also show the roles' permissions")
 }
 
 // Request says which user is asked about.

@@ -16,10 +16,11 @@ type WatchFlags struct {
 
 // Register adds the flags to a set.
 func (f *WatchFlags) Register(fs *pflag.FlagSet) {
-	fs.Int64Var(&f.rev, "rev", 0, "the `revision` to begin at (0: from now on)")
-	fs.BoolVar(&f.prefix, "prefix", false, "all keys that begin with the given one")
-	fs.BoolVar(&f.prevKV, "prev-kv", false, "also show keys and values as they were")
-	fs.BoolVar(&f.progressNotify, "progress-notify", false, "also show, from time to time, up to which revision there was nothing")
+	fs.Int64Var(&f.rev, "rev", 0, "`revision` to start watching at (0: now)")
+	fs.BoolVar(&f.prefix, "prefix", false, "select all keys with the given prefix")
+	fs.BoolVar(&f.prevKV, "prev-kv", false, "also show the previous key-value pair")
+	fs.BoolVar(&f.progressNotify, "progress-notify", false,
+		"request periodic progress notifications")
 }
 
 // Watch is one watch: of a key or range, and the command to run for each event.

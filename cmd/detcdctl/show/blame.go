@@ -29,15 +29,7 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answe
 				if i+1 < len(r.GetVersions()) {
 					c.Now = valueOf(r.GetVersions()[i+1])
 				}
-				before, after := view.read(key, c.Now), view.read(key, c.Then)
-				added, by := "+", byline(v.GetAuthor())
-				if c.Now == nil && v.GetVersion() > 1 { // the one before is compacted
-					added = " "
-				} else if names := decode.Managers(before.decoded, after.decoded); names != nil {
-					by += " (manager: " + values.excerpt(Plain(strings.Join(names, ", ")), "") + ")"
-				}
-				w.printf("%d %s %s%s\n", v.GetModRevision(), change(v), by, c.lease())
-				values.change(before, after, added)
+				values.blame(key, "", v, c)
 			}
 			values.end()
 		},
@@ -45,15 +37,7 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answe
 			w.value("Revision", form.Revision)
 			w.value("CompactRevision", form.CompactRevision)
 			for _, v := range versions {
-				w.value("Change", change(v))
-				w.value("CreateRevision", v.GetCreateRevision())
-				w.value("ModRevision", v.GetModRevision())
-				w.value("Version", v.GetVersion())
-				w.quoted("Value", v.GetValue())
-				w.lease("Lease", v.GetLease())
-				w.quoted("User", []byte(v.GetAuthor().GetUser()))
-				w.quoted("Address", []byte(v.GetAuthor().GetAddress()))
-				w.value("UnixMs", v.GetAuthor().GetUnixMs())
+				w.version(v)
 			}
 		},
 		table: func() (header []string, rows rows) {
@@ -64,6 +48,31 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answe
 			return []string{"Revision", "Type", "Time", "User", "Address", "Value"}, rows
 		},
 	}
+}
+
+// blame writes a version's heading, with label before the author, and its diff.
+func (w *valueWriter) blame(key []byte, label string, v *inspectpb.KeyVersion, c Change) {
+	before, after := w.read(key, c.Now), w.read(key, c.Then)
+	added, by := "+", byline(v.GetAuthor())
+	if c.Now == nil && v.GetVersion() > 1 { // the one before is compacted
+		added = " "
+	} else if names := decode.Managers(before.decoded, after.decoded); names != nil {
+		by += " (manager: " + w.excerpt(Plain(strings.Join(names, ", ")), "") + ")"
+	}
+	w.printf("%d %s %s%s\n", v.GetModRevision(), change(v), label+by, c.lease())
+	w.change(before, after, added)
+}
+
+func (w *fieldsWriter) version(v *inspectpb.KeyVersion) {
+	w.value("Change", change(v))
+	w.value("CreateRevision", v.GetCreateRevision())
+	w.value("ModRevision", v.GetModRevision())
+	w.value("Version", v.GetVersion())
+	w.quoted("Value", v.GetValue())
+	w.lease("Lease", v.GetLease())
+	w.quoted("User", []byte(v.GetAuthor().GetUser()))
+	w.quoted("Address", []byte(v.GetAuthor().GetAddress()))
+	w.value("UnixMs", v.GetAuthor().GetUnixMs())
 }
 
 // change is the type of the event that has made a version.

@@ -6,16 +6,32 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // History shows what happened to keys, in the order of revisions: the events that a watch from the past would tell.
 func History(r *pb.WatchResponse, values bool, view View) Answer {
+	return HistoryWithAuthors(r, nil, values, view)
+}
+
+// Authors records who wrote each revision, and when.
+type Authors map[int64]*inspectpb.Author
+
+// HistoryWithAuthors is History with times and authors in the simple and table formats, unless
+// authors is nil.
+func HistoryWithAuthors(r *pb.WatchResponse, authors Authors, values bool, view View) Answer {
 	return Answer{
 		message: r,
 		simple: func(w *simpleWriter) {
 			past := pastWriter{valueWriter{simpleWriter: w, View: view}, map[string]*mvccpb.KeyValue{}}
 			for _, e := range r.GetEvents() {
-				w.printf("%d %s %s\n", e.GetKv().GetModRevision(), e.GetType(), w.plain(e.GetKv().GetKey()))
+				revision := e.GetKv().GetModRevision()
+				by := ""
+				if authors != nil {
+					by = "  " + byline(authors[revision])
+				}
+				w.printf("%d %s %s%s\n", revision, e.GetType(), w.plain(e.GetKv().GetKey()), by)
 				if values {
 					past.value(e)
 				}
@@ -32,12 +48,18 @@ func History(r *pb.WatchResponse, values bool, view View) Answer {
 		},
 		table: func() (header []string, rows rows) {
 			header = []string{"Revision", "Type", "Key", "Version", "Lease"}
+			if authors != nil {
+				header = append(header, "Time", "User", "Address")
+			}
 			if values {
 				header = append(header, "Value")
 			}
 			for _, e := range r.GetEvents() {
 				kv := e.GetKv()
 				row := []string{strconv.FormatInt(kv.GetModRevision(), 10), e.GetType().String(), Plain(string(kv.GetKey())), strconv.FormatInt(kv.GetVersion(), 10), leaseName(kv.GetLease())}
+				if authors != nil {
+					row = append(row, signature(authors[kv.GetModRevision()])...)
+				}
 				if values {
 					row = append(row, view.cell(kv.GetKey(), eventValue(e)))
 				}

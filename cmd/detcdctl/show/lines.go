@@ -109,3 +109,11 @@ func headerOnly(h *pb.ResponseHeader) func(*fieldsWriter) {
 func text(format string, args ...any) func(*simpleWriter) {
 	return func(w *simpleWriter) { w.printf(format+"\n", args...) }
 }
+
+// wording picks the text for a terminal, or the one that scripts rely on.
+func (o Options) wording(terminal, piped string) string {
+	if o.Terminal {
+		return terminal
+	}
+	return piped
+}

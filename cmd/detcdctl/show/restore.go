@@ -68,10 +68,13 @@ func Restore(r *Restoration, keysOnly bool, view View) Answer {
 				}
 			}
 			for _, kv := range r.LeaseEnded {
-				w.line("!", w.plain(kv.GetKey()), "stays as it is: lease", leaseName(kv.GetLease()), "has ended")
+				w.line("!", w.plain(kv.GetKey()), w.wording("skipped: lease", "stays as it is: lease"),
+					leaseName(kv.GetLease()), w.wording("expired or was revoked", "has ended"))
 			}
 			values.end()
-			w.printf("From revision %d back to %d. Keys that come back: %d, change: %d, go: %d.\n", r.Now, r.Revision, counts["+"], counts["~"], counts["-"])
+			summary := w.wording("From revision %d back to %d: %d restored, %d updated, %d deleted.\n",
+				"From revision %d back to %d. Keys that come back: %d, change: %d, go: %d.\n")
+			w.printf(summary, r.Now, r.Revision, counts["+"], counts["~"], counts["-"])
 		},
 		fields: func(w *fieldsWriter) {
 			w.header(r.Header)

@@ -48,6 +48,7 @@ type Options struct {
 	Hex       bool   // keys and values as \x00, ids in base 16
 	ValueOnly bool   // simple format: values without their keys
 	Width     int    // of the terminal, in columns; 0: there is none
+	Terminal  bool   // a person reads the output, so its wording may differ from what scripts parse
 }
 
 // Printer writes answers to one writer.

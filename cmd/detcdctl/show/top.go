@@ -23,6 +23,9 @@ type Top struct {
 	// may be behind that.
 	Shadow         bool  `json:"shadow,omitempty"`
 	ShadowBehindMs int64 `json:"shadow_behind_ms,omitempty"`
+	// Verdict sums up the cluster's health. Terminal selects the layout that opens with it.
+	Verdict  TopProblem `json:"-"`
+	Terminal bool       `json:"-"`
 }
 
 // TopMember is what one endpoint says.
@@ -168,18 +171,26 @@ func (t *Top) Lines(width, sorted int) (lines []TopLine) {
 		}
 		lines = append(lines, TopLine{text, kind})
 	}
+	say := Options{Terminal: t.Terminal}.wording
+	if t.Terminal {
+		lines = t.headline(width)
+	}
 	for i, row := range t.table(width, sorted) {
 		add([]TopKind{TopHead, TopPlain}[min(i, 1)], "%s", row)
 	}
 	if t.Shadow {
-		add(TopPlain, "This is a shadow, at most %s behind its source. It takes no writes.",
+		add(TopPlain, say("Read-only shadow, at most %s behind its source.",
+			"This is a shadow, at most %s behind its source. It takes no writes."),
 			lag(t.ShadowBehindMs))
 	}
 	lines = append(lines, t.Troubles(width)...)
 	for _, part := range []struct {
 		head  string
 		names []TopWritten
-	}{{"WRITTEN MOST IN THE LAST MINUTES", t.Written}, {"WHO WROTE MOST", t.Writers}} {
+	}{
+		{say("RECENT WRITES BY KEY", "WRITTEN MOST IN THE LAST MINUTES"), t.Written},
+		{say("RECENT WRITES BY CLIENT", "WHO WROTE MOST"), t.Writers},
+	} {
 		if len(part.names) == 0 {
 			continue
 		}
@@ -196,6 +207,23 @@ func (t *Top) Lines(width, sorted int) (lines []TopLine) {
 	return lines
 }
 
+// headline is the verdict and its advice, wrapped to width.
+func (t *Top) headline(width int) (lines []TopLine) {
+	kind := TopPlain
+	if t.Verdict.Urgent {
+		kind = TopUrgent
+	}
+	for _, line := range wrapped(Plain(t.Verdict.Text), width) {
+		lines = append(lines, TopLine{line, kind})
+	}
+	if t.Verdict.Advice != "" {
+		for _, line := range wrapped(t.Verdict.Advice, width) {
+			lines = append(lines, TopLine{line, TopPlain})
+		}
+	}
+	return append(lines, TopLine{})
+}
+
 // Troubles shows who does not answer, what is wrong, and what to do. Nothing of that is cut off:
 // where a line is wider than width, it goes on in the next one.
 func (t *Top) Troubles(width int) (lines []TopLine) {
@@ -204,6 +232,7 @@ func (t *Top) Troubles(width int) (lines []TopLine) {
 			lines = append(lines, TopLine{indent + line, kind})
 		}
 	}
+	say := Options{Terminal: t.Terminal}.wording
 	silent := slices.DeleteFunc(slices.Clone(t.Members), func(m TopMember) bool {
 		return m.Error == ""
 	})
@@ -212,13 +241,13 @@ func (t *Top) Troubles(width int) (lines []TopLine) {
 		if m.Name != "" {
 			who = Plain(m.Name) + " at " + who
 		}
-		add(TopUrgent, "", who+" does not answer: "+Plain(m.Error))
+		add(TopUrgent, "", who+say(": ", " does not answer: ")+Plain(m.Error))
 		if m.Advice != "" && (i+1 == len(silent) || silent[i+1].Advice != m.Advice) {
 			add(TopPlain, "    ", Plain(strings.ReplaceAll(m.Advice, "\n", " ")))
 		}
 	}
 	if len(t.Problems) > 0 {
-		lines = append(lines, TopLine{}, TopLine{"WHAT IS WRONG", TopHead})
+		lines = append(lines, TopLine{}, TopLine{say("PROBLEMS", "WHAT IS WRONG"), TopHead})
 	}
 	for _, p := range t.Problems {
 		whose, kind := "", TopPlain

@@ -19,11 +19,13 @@ func Usage(r *inspectpb.UsageResponse, largest bool) Answer {
 			}
 			rest := ""
 			if hidden := r.GetPartsInAll() - int64(len(r.GetParts())); hidden > 0 {
-				rest = fmt.Sprintf(", with %d that are not shown", hidden)
+				rest = fmt.Sprintf(w.wording(", including %d not shown",
+					", with %d that are not shown"), hidden)
 			}
-			w.printf(line, append(usageCells(r.GetTotal()), "in all"+rest)...)
+			w.printf(line, append(usageCells(r.GetTotal()), w.wording("total", "in all")+rest)...)
 			if s := r.GetRecentSeconds(); s > 0 {
-				w.printf("Writes are those of the last %d seconds.\n", s)
+				w.printf(w.wording("WRITES covers the last %d seconds.\n",
+					"Writes are those of the last %d seconds.\n"), s)
 			}
 			if largest {
 				w.printf("\nThe largest keys:\n")

@@ -102,17 +102,17 @@ func (c *condition) say(advice, format string, args ...any) {
 
 func (c *condition) lookAtCluster() {
 	if c.status.Failed != nil {
-		c.urgent("Its log says why. What it has acknowledged is safe.", "This member has stopped serving.")
+		c.urgent("Check the server log for the cause. Acknowledged writes are safe.", "This member has stopped serving.")
 	}
 	if c.stuck > stuckFrom {
-		c.urgent("Save what `detcdctl report` tells of it. If it stays like this, start it again.",
-			"This member handles nothing: a turn of its event loop has taken %.0f s so far.",
+		c.urgent("Save the output of `detcdctl report`. If the stall persists, restart the member.",
+			"This member's event loop has been blocked for %.0f s.",
 			c.stuck.Seconds())
 	}
 	if c.status.Leader == 0 && !c.status.ExpectsLeader {
-		c.urgent("A majority of the members has to run, and to reach each other: start those that are down, or look at the network. "+
-			"If they are lost, see docs/disaster-recovery.md#recover-from-quorum-loss.",
-			"No leader is known, so nothing can be written.")
+		c.urgent("An election needs quorum: start the members that are down, or check the network. "+
+			"If they are permanently lost, see docs/disaster-recovery.md#recover-from-quorum-loss.",
+			"No leader: writes and linearizable reads fail.")
 	}
 	if c.starting {
 		c.say("It serves clients once it has joined a quorum.",
@@ -123,24 +123,28 @@ func (c *condition) lookAtCluster() {
 			continue
 		}
 		if a.GetMemberID() == 0 {
-			c.urgent("Start members that are down, as they can decide. Else remove those that you trust least, and then run `detcdctl alarm disarm`. "+
-				"See docs/corruption.md#no-majority.",
-				"Members have different data, and no majority says which is right: all changes are refused.")
+			c.urgent("Start any members that are down to break the tie. Otherwise remove the least "+
+				"trusted members, then run `detcdctl alarm disarm`. See docs/corruption.md#no-majority.",
+				"CORRUPT alarm: the members' data differs and no majority agrees, so writes are "+
+					"rejected.")
 			continue
 		}
-		c.urgent("Test its memory. Then start it again with --repair-from-peers. "+
-			"See docs/disaster-recovery.md#replace-a-member.", "%s has other data than the majority, and serves nobody.", c.nameOf(a.GetMemberID()))
+		c.urgent("Test its RAM, then restart it with --repair-from-peers. See "+
+			"docs/disaster-recovery.md#replace-a-member.",
+			"%s is quarantined: its data differs from the majority.", c.nameOf(a.GetMemberID()))
 	}
 	for _, m := range c.members {
 		if !m.GetReached() {
-			c.say("Start it. If it runs, look at the network, its peer URLs and its certificates: the log of this member says why.",
-				"%s is not reached.", c.nameOf(m.GetId()))
+			c.say("Start it. If it is running, check the network, its peer URLs and its "+
+				"certificates. The server log has the connection error.",
+				"%s is unreachable.", c.nameOf(m.GetId()))
 		} else if m.GetMatch() > 0 && m.GetMatch()+manyEntries < c.status.Committed {
-			c.say("It catches up by itself, unless its disk or the network is too slow.", "%s is %d entries behind.", c.nameOf(m.GetId()), c.status.Committed-m.GetMatch())
+			c.say("If the replication lag persists, check its disk and the network.", "%s is %d entries behind.", c.nameOf(m.GetId()), c.status.Committed-m.GetMatch())
 		}
 	}
 	if behind := c.last(behindEntries); behind > manyEntries {
-		c.say("It catches up by itself, unless it gets too little processor time.", "This member has still to apply %.0f entries.", behind)
+		c.say("If the backlog persists, give the member more CPU.",
+			"This member has an apply backlog of %.0f entries.", behind)
 	}
 	changes := 0.0
 	for _, p := range c.hour {
@@ -150,7 +154,8 @@ func (c *condition) lookAtCluster() {
 		}
 	}
 	if changes > manyLeaders {
-		c.say("Members or their network stop for longer than the election timeout. Look at the processors, the disks and the round trips.",
+		c.say("Members or the network stall for longer than the election timeout. Check CPU load, "+
+			"fsync latency and round-trip times.",
 			"The leader has changed %.0f times within %.0f minutes.", changes, leadersSpan.Minutes())
 	}
 }
@@ -168,44 +173,53 @@ func (c *condition) lookAtSpace() {
 	data, quota := c.last(dataBytes), c.last(quotaBytes)
 	switch {
 	case slices.ContainsFunc(c.alarms, func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_NOSPACE }):
-		advice := "Compact the history, and delete keys that nobody needs; then the alarm ends by itself."
+		advice := "Delete unused keys and compact the history. The alarm then clears automatically."
 		if c.byHand {
-			advice = "Compact the history, and delete keys that nobody needs; then run `detcdctl alarm disarm`."
+			advice = "Delete unused keys and compact the history, then run `detcdctl alarm disarm`."
 		}
-		c.urgent(advice+" If a member is short of memory or disk, its log says how much it lacks. "+
-			"See docs/maintenance.md#recover-from-nospace.", "Nothing new is stored, as space is short: the alarm NOSPACE is up.")
+		c.urgent(advice+" If a member is low on memory or disk space, its server log has the "+
+			"details. See docs/maintenance.md#recover-from-nospace.",
+			"NOSPACE alarm: writes that add data are rejected.")
 	case quota > 0 && data > fullQuota*quota:
-		c.urgent("Compact the history, delete keys, or raise --quota-backend-bytes. Nothing needs to be defragmented.",
-			"The data takes %.0f %% of the quota. Beyond it nothing new is stored.", 100*data/quota)
+		c.urgent("Delete keys, compact the history, or raise --quota-backend-bytes. "+
+			"Defragmentation is not needed.",
+			"The data uses %.0f %% of the quota. At 100 %%, writes that add data are rejected.", 100*data/quota)
 	}
 	if used, limit := c.last(memoryBytes), c.last(memoryLimit); used > fullMemory*limit {
-		c.say("From 90 % on it refuses large reads and new watches. Compact the history, delete keys, or give it more.",
-			"This member needs %.0f %% of the memory that it may take.", 100*used/limit)
+		c.say("At 90 % it rejects large reads and new watches. Delete keys, compact the history, "+
+			"or add memory.",
+			"This member uses %.0f %% of its memory limit.", 100*used/limit)
 	}
 	if free := c.last(diskFree); free < diskCopies*data+diskSpare {
-		c.urgent("It needs room for the next snapshot beside the last one, and for its log. Make room there: a member whose disk is full ends.",
-			"This member has %.0f MiB left on its disk.", free/(1<<20))
+		c.urgent("Free up disk space for two snapshots and the WAL. A member exits if its disk is "+
+			"full.",
+			"This member has %.0f MiB of free disk space.", free/(1<<20))
 	}
 }
 
 func (c *condition) lookAtDisk() {
-	const slow = "Look at the disk, and at who else uses it. Give the log a disk of its own (--wal-dir), or a faster one."
+	const slow = "Check the disk and competing I/O. Put the WAL on a dedicated or faster disk " +
+		"(--wal-dir)."
 	if c.astray {
-		c.urgent("Save the data: `detcdctl snapshot save FILE`. Then put the same directory back, and the member goes on. "+
-			"See docs/corruption.md#missing-files.",
-			"This member takes no more writes, as its files were deleted or moved, or their volume unmounted.")
+		c.urgent("Back up the data with `detcdctl snapshot save FILE`. Then put the same directory "+
+			"back, and the member resumes. See docs/corruption.md#missing-files.",
+			"This member rejects writes: its files were deleted or moved, or their volume was "+
+				"unmounted.")
 	}
 	if c.damaged > 0 {
-		c.urgent("The member writes it anew from its memory. The disk is failing: replace it. "+
-			"See docs/disaster-recovery.md#replace-a-member.", "Damage was found on this member's disk.")
+		c.urgent("The member rewrites corrupt files automatically, but the disk is failing: "+
+			"replace it. See docs/disaster-recovery.md#replace-a-member.",
+			"Corruption was found on this member's disk.")
 	}
 	if c.status.SnapshotOverdue {
-		c.say("Its log says whether room is short, or what else is wrong with the disk.", "This member can't write a snapshot, so its log grows.")
+		c.say("Check free disk space, and the server log for I/O errors.",
+			"This member cannot write a snapshot, so its WAL is growing.")
 	}
 	if c.status.Stalled {
-		c.urgent(slow, "The disk of this member does not finish a write.")
+		c.urgent(slow, "This member's WAL writes are stalled.")
 	} else if took := typical(c.hour, syncP99, 5*time.Minute); took > slowSync {
-		c.say(slow, "Syncs of this member's disk take up to %.0f ms, and each write waits for a majority of the disks.", took)
+		c.say(slow,
+			"This member's fsync latency (p99) is %.0f ms. Every write waits for fsync on a quorum.", took)
 	}
 }
 
@@ -217,11 +231,11 @@ func (c *condition) lookAtCertificates() {
 			continue
 		}
 		p := &inspectpb.Problem{
-			Text:   fmt.Sprintf("The certificate that this member shows to %s ends %s.", port.to, inDays(left)),
-			Advice: "Exchange the files, or those of the authority if that ends first. No restart is needed.", Urgent: left < certificateNow,
+			Text:   fmt.Sprintf("This member's TLS certificate for %s expires %s.", port.to, inDays(left)),
+			Advice: "Rotate the certificate, or the CA if that expires first. No restart is needed.", Urgent: left < certificateNow,
 		}
 		if left < 0 {
-			p.Text = fmt.Sprintf("The certificate that this member shows to %s has ended.", port.to)
+			p.Text = fmt.Sprintf("This member's TLS certificate for %s has expired.", port.to)
 		}
 		c.found = append(c.found, p)
 	}
@@ -245,21 +259,22 @@ func (c *condition) lookAtClients() {
 		if c.names {
 			who = ": " + c.status.Waiting[i].String()
 		}
-		c.say("Others go on. The metric detcd_waiting_seconds says who waits, and for what.",
-			"A client asks for more than this member can do, and waits%s.", who)
+		c.say("Other clients are still served. See the metric detcd_waiting_seconds for details.",
+			"A client is overloading this member and is being throttled%s.", who)
 	}
 	if open := c.last(clientCount); open > fullConnections*float64(c.connections) {
-		c.say("Raise the limit of open files (ulimit -n, or LimitNOFILE of systemd), or see who opens so many.",
-			"Clients have %.0f connections open, and there may be %d.", open, c.connections)
+		c.say("Raise the open file limit (ulimit -n, or systemd's LimitNOFILE), or look for a "+
+			"connection leak.",
+			"%.0f client connections are open; the limit is %d.", open, c.connections)
 	}
 }
 
 func (c *condition) lookAtBackups() {
 	b := c.status.Backup
 	if b.Unshipped > backupsLate { // in the same words at all members, so that top says it once
-		c.urgent("Writes go on. The leader knows why: see `detcdctl top --cluster`, or its log. "+
-			"All members need the same --backup-to.",
-			"Writes of more than %.0f minutes ago are in no backup yet.", backupsLate.Minutes())
+		c.urgent("Writes are not affected. For the cause, see `detcdctl top --cluster` or the "+
+			"leader's server log. All members need the same --backup-to.",
+			"Continuous backup is more than %.0f minutes behind.", backupsLate.Minutes())
 	}
 	if b.Problem == "" {
 		return
@@ -274,24 +289,26 @@ func (c *condition) lookAtBackups() {
 		what = strings.TrimSuffix(b.Problem, ".")
 	}
 	c.say("It retries, and writes are not affected. See docs/backup-restore.md#monitor-backups.",
-		"Backups fail, as this member %s.", what)
+		"Backups are failing: this member %s.", what)
 }
 
 // lookAtShadow names no endpoint, and leaves the reasons to the command that it advises.
 func (c *condition) lookAtShadow() {
 	switch f := c.status.Follow; {
 	case f.Stopped:
-		c.urgent("`detcdctl follow status` says why. To follow again, start all members with empty "+
-			"data directories.", "This shadow has stopped following its source, and has old data.")
+		c.urgent("`detcdctl follow status` shows the cause. To replicate again, restart all "+
+			"members with empty data directories.", "This shadow has stopped following its source, and its data is "+
+			"stale.")
 	case f.Phase.Promoting():
-		c.say("`detcdctl follow status` says what it waits for.",
-			"This shadow is being promoted, and its source may take no writes.")
+		c.say("`detcdctl follow status` shows the pending step.",
+			"This shadow is being promoted, and its source may reject writes.")
 	case f.Phase == statemachine.Copying:
-		c.say("`detcdctl follow status` shows how far it is, and what is in its way.",
+		c.say("`detcdctl follow status` shows the progress and any errors.",
 			"This shadow is still copying its source, and serves no keys.")
 	case f.Behind > shadowLate:
-		c.urgent("`detcdctl follow status` says why. If the source compacts what it lacks, it stops.",
-			"This shadow may lack more than %.0f seconds of its source's writes.", shadowLate.Seconds())
+		c.urgent("`detcdctl follow status` shows the cause. Replication stops if the source "+
+			"compacts the missing revisions.",
+			"This shadow's replication lag may exceed %.0f seconds.", shadowLate.Seconds())
 	}
 }
 

@@ -85,55 +85,55 @@ func TestProblems(t *testing.T) {
 		urgent bool
 		change func(*condition)
 	}{
-		{"No leader is known", true, func(c *condition) { c.status.Leader = 0 }},
+		{"No leader: writes", true, func(c *condition) { c.status.Leader = 0 }},
 		{"stopped serving", true, func(c *condition) { c.status.Failed = node.ErrDiffers }},
-		{"Member m2 is not reached", false, func(c *condition) { c.members[1].Reached = false }},
+		{"Member m2 is unreachable", false, func(c *condition) { c.members[1].Reached = false }},
 		{"Member m2 is 20000 entries behind", false, func(c *condition) { c.members[1].Match = 30_000 }},
-		{"still to apply 20000 entries", false, set(behindEntries, 20_000)},
+		{"apply backlog of 20000 entries", false, set(behindEntries, 20_000)},
 		{"changed 4 times", false, func(c *condition) {
 			c.hour = append([]point{{at: now.Add(-10 * time.Minute).UnixMilli()}}, c.hour...)
 			c.hour[1].values[leaderChanges] = 4
 		}},
-		{"Member m2 has other data", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_CORRUPT}} }},
-		{"no majority says which is right", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{Alarm: pb.AlarmType_CORRUPT}} }},
-		{"Nothing new is stored", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_NOSPACE}} }},
-		{"takes 88 % of the quota", true, set(dataBytes, 0.88*(2<<30))},
-		{"needs 90 % of the memory", false, func(c *condition) { c.hour[0].values[memoryBytes], c.hour[0].values[memoryLimit] = 90, 100 }},
-		{"100 MiB left on its disk", true, set(diskFree, 100<<20)},
+		{"Member m2 is quarantined", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_CORRUPT}} }},
+		{"no majority agrees", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{Alarm: pb.AlarmType_CORRUPT}} }},
+		{"NOSPACE alarm", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_NOSPACE}} }},
+		{"uses 88 % of the quota", true, set(dataBytes, 0.88*(2<<30))},
+		{"uses 90 % of its memory", false, func(c *condition) { c.hour[0].values[memoryBytes], c.hour[0].values[memoryLimit] = 90, 100 }},
+		{"100 MiB of free disk space", true, set(diskFree, 100<<20)},
 		{"files were deleted or moved", true, func(c *condition) { c.astray = true }},
-		{"Damage was found", true, func(c *condition) { c.damaged = 1 }},
-		{"can't write a snapshot", false, func(c *condition) { c.status.SnapshotOverdue = true }},
-		{"does not finish a write", true, func(c *condition) { c.status.Stalled = true }},
-		{"take up to 250 ms", false, func(c *condition) {
+		{"Corruption was found", true, func(c *condition) { c.damaged = 1 }},
+		{"cannot write a snapshot", false, func(c *condition) { c.status.SnapshotOverdue = true }},
+		{"WAL writes are stalled", true, func(c *condition) { c.status.Stalled = true }},
+		{"(p99) is 250 ms", false, func(c *condition) {
 			c.hour[0].values[syncP99] = 250
 			c.hour = slices.Repeat(c.hour, typicalPoints)
 		}},
-		{"to clients ends in 20 days", false, func(c *condition) { c.certificates["client"] = now.Add(20*24*time.Hour + time.Minute) }},
-		{"ends in 1 day.", true, func(c *condition) { c.certificates["peer"] = now.Add(30 * time.Hour) }},
-		{"ends within a day.", true, func(c *condition) { c.certificates["peer"] = now.Add(time.Hour) }},
-		{"has taken 12 s so far", true, func(c *condition) { c.stuck = 12 * time.Second }},
-		{"to members has ended", true, func(c *condition) { c.certificates["peer"] = now.Add(-time.Minute) }},
-		{"and waits: 40 requests from app are queued", false, func(c *condition) {
+		{"for clients expires in 20 days", false, func(c *condition) { c.certificates["client"] = now.Add(20*24*time.Hour + time.Minute) }},
+		{"expires in 1 day.", true, func(c *condition) { c.certificates["peer"] = now.Add(30 * time.Hour) }},
+		{"expires within a day.", true, func(c *condition) { c.certificates["peer"] = now.Add(time.Hour) }},
+		{"blocked for 12 s", true, func(c *condition) { c.stuck = 12 * time.Second }},
+		{"for members has expired", true, func(c *condition) { c.certificates["peer"] = now.Add(-time.Minute) }},
+		{"throttled: 40 requests from app are queued", false, func(c *condition) {
 			c.status.Waiting, c.names = []node.Waiting{{Client: "app", Requests: 40,
 				Oldest: time.Second}}, true
 		}},
-		{"asks for more than this member can do, and waits.", false, func(c *condition) { c.status.Waiting = []node.Waiting{{Client: "app", Refused: 1}} }},
-		{"5 minutes ago are in no backup", true, func(c *condition) {
+		{"is being throttled.", false, func(c *condition) { c.status.Waiting = []node.Waiting{{Client: "app", Refused: 1}} }},
+		{"5 minutes behind", true, func(c *condition) {
 			c.status.Backup.Unshipped = 6 * time.Minute
 		}},
-		{"as this member can't upload to s3://b.", false, func(c *condition) {
+		{"this member can't upload to s3://b.", false, func(c *condition) {
 			c.status.Backup.Problem, c.names = "can't upload to s3://b", true
 		}},
-		{"as this member can't use the bucket.", false, func(c *condition) {
+		{"this member can't use the bucket.", false, func(c *condition) {
 			c.status.Backup.Problem = "can't upload to s3://b"
 		}},
 		{"has stopped following", true, func(c *condition) { c.status.Follow.Stopped = true }},
 		{"is being promoted", false, func(c *condition) { c.status.Follow.Phase = statemachine.Frozen }},
 		{"is still copying", false, func(c *condition) { c.status.Follow.Phase = statemachine.Copying }},
-		{"may lack more than 60 seconds", true, func(c *condition) {
+		{"lag may exceed 60 seconds", true, func(c *condition) {
 			c.status.Follow.Behind = time.Hour
 		}},
-		{"have 900 connections open", false, set(clientCount, 900)},
+		{"900 client connections", false, set(clientCount, 900)},
 	} {
 		c := well(now)
 		one.change(c)

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// authorLookups is the number of concurrent History requests. Each covers only one key.
+const authorLookups = 16
+
+// authorsOf looks up who wrote the revisions of events. It skips revisions that an earlier
+// response covered, so it makes about one request per key.
+func (a *app) authorsOf(keys keyScan, events []*mvccpb.Event) (show.Authors, error) {
+	defer a.progress(func() string { return "reading the authors" }).stop()
+	authors := show.Authors{}
+	batch := map[string]int64{}
+	for i, e := range slices.Backward(events) {
+		key := string(e.Kv.Key)
+		_, known := authors[e.Kv.ModRevision]
+		if !known && batch[key] == 0 {
+			batch[key] = e.Kv.ModRevision
+		}
+		if len(batch) == authorLookups || i == 0 {
+			if err := keys.addAuthors(authors, batch, events[0].Kv.ModRevision); err != nil {
+				return nil, err
+			}
+			clear(batch)
+		}
+	}
+	return authors, nil
+}
+
+// addAuthors adds the authors of each key in newest, from its revision there back to oldest.
+func (s *keyScan) addAuthors(authors show.Authors, newest map[string]int64, oldest int64) error {
+	var mu sync.Mutex
+	var failed error
+	var lookups sync.WaitGroup
+	inspect := inspectpb.NewInspectClient(s.client.ActiveConnection())
+	for key, revision := range newest {
+		lookups.Go(func() {
+			ask := &inspectpb.HistoryRequest{
+				Key: []byte(key), Before: revision + 1, Limit: timesAtOnce, WithoutValues: true,
+			}
+			for more := true; more && ask.Before > oldest; {
+				ctx, cancel := context.WithTimeout(context.Background(), s.timeout)
+				page, err := inspect.History(ctx, ask)
+				cancel()
+				more = page.GetMore()
+				mu.Lock()
+				if err != nil {
+					failed = rpctypes.Error(err)
+				}
+				for _, v := range page.GetVersions() {
+					authors[v.ModRevision] = v.Author
+					ask.Before = v.ModRevision
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	lookups.Wait()
+	return failed
+}

@@ -1,0 +1,73 @@
+package show
+
+import (
+	"slices"
+	"strconv"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// keyedVersion is a version as Blame shows it, plus its key.
+type keyedVersion struct {
+	Key []byte `json:"key"`
+	*inspectpb.KeyVersion
+	diff Change
+}
+
+// BlameRange is Blame for the history of many keys. Events before the index first serve only as
+// the base of diffs.
+func BlameRange(past *pb.WatchResponse, first int, authors Authors, view View) Answer {
+	versions := keyedVersions(past.GetEvents(), authors)[first:]
+	slices.Reverse(versions)
+	return Answer{
+		value: struct {
+			Revision        int64          `json:"revision"`
+			Versions        []keyedVersion `json:"versions,omitempty"`
+			CompactRevision int64          `json:"compact_revision,omitempty"`
+			More            bool           `json:"more,omitempty"`
+		}{past.GetHeader().GetRevision(), versions, past.GetCompactRevision(), first > 0},
+		simple: func(w *simpleWriter) {
+			values := valueWriter{simpleWriter: w, View: view}
+			for _, v := range versions {
+				values.blame(v.Key, w.plain(v.Key)+"  ", v.KeyVersion, v.diff)
+			}
+			values.end()
+		},
+		fields: func(w *fieldsWriter) {
+			w.value("Revision", past.GetHeader().GetRevision())
+			w.value("CompactRevision", past.GetCompactRevision())
+			for _, v := range versions {
+				w.quoted("Key", v.Key)
+				w.version(v.KeyVersion)
+			}
+		},
+		table: func() (header []string, rows rows) {
+			for _, v := range versions {
+				row := []string{strconv.FormatInt(v.ModRevision, 10), change(v.KeyVersion).String(),
+					Plain(string(v.Key))}
+				row = append(row, signature(v.Author)...)
+				rows = append(rows, append(row, view.cell(v.Key, v.diff.Then)))
+			}
+			return []string{"Revision", "Type", "Key", "Time", "User", "Address", "Value"}, rows
+		},
+	}
+}
+
+func keyedVersions(events []*mvccpb.Event, authors Authors) (versions []keyedVersion) {
+	previous := map[string]*mvccpb.KeyValue{}
+	for _, e := range events {
+		kv := e.GetKv()
+		v := &inspectpb.KeyVersion{
+			CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version,
+			Value: kv.Value, Lease: kv.Lease, Deleted: e.GetType() == mvccpb.Event_DELETE,
+			Author: authors[kv.ModRevision],
+		}
+		diff := Change{Now: previous[string(kv.Key)], Then: valueOf(v)}
+		previous[string(kv.Key)] = diff.Then
+		versions = append(versions, keyedVersion{kv.Key, v, diff})
+	}
+	return versions
+}

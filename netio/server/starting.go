@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -19,7 +20,8 @@ const diagnosticsAfter = 3
 // awaitJoined waits until the member has joined its cluster, and returns false if the server closes
 // first. If no leader appears, it opens the client listeners for diagnostics meanwhile.
 func (s *Server) awaitJoined() bool {
-	check := time.NewTicker(diagnosticsAfter * s.config.ElectionTimeout)
+	timeout := cmp.Or(s.config.ElectionTimeout, DefaultConfig().ElectionTimeout)
+	check := time.NewTicker(diagnosticsAfter * timeout)
 	defer check.Stop()
 	for {
 		select {

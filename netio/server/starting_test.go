@@ -237,3 +237,12 @@ func TestStarting_DropsClientsThatGiveUp(t *testing.T) {
 		t.Errorf("want the connection closed without a response, got %q, %v", got, err)
 	}
 }
+
+func TestStarting_DefaultsZeroElectionTimeout(t *testing.T) {
+	c := loopback(t)
+	c.ElectionTimeout = 0
+	put, err := dial(t, start(t, c)).Put(bounded(t), "key", "value")
+	if err != nil || put.Header.Revision != 2 {
+		t.Errorf("put: %v, %v", put, err)
+	}
+}

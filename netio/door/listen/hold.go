@@ -12,6 +12,10 @@ import (
 // heldBytes bounds what is buffered for a held connection.
 const heldBytes = 32 << 10
 
+// heldFullTimeout bounds the wait of a connection that has sent heldBytes. It is no longer read, so
+// a disconnect would go unnoticed.
+const heldFullTimeout = time.Minute
+
 // heldProtocols prefers HTTP/1.1 while connections are held. Browsers and probes then send one
 // request per connection, which the first bytes identify.
 var heldProtocols = []string{"http/1.1", "h2"}
@@ -42,6 +46,7 @@ func (s *Splitter) hold(c net.Conn, http2 bool) (net.Conn, error) {
 			select {
 			case <-s.release.Done():
 			case <-s.ctx.Done():
+			case <-time.After(heldFullTimeout):
 			}
 		}
 	}

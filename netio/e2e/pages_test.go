@@ -124,7 +124,7 @@ func arguments(text string) (args []string) {
 		if w = strings.Trim(w, "[]"); w == "…" || w == "\\" {
 			continue
 		}
-		if w == "N" {
+		if w == "N" || w == "ENTRY" || w == "REVISION" {
 			w = "1"
 		}
 		args = append(args, variable.ReplaceAllString(strings.NewReplacer("'", "", `"`, "").Replace(w), "1"))

@@ -275,7 +275,8 @@ func (on files) placeLog(path, walDir string, l layout) (string, error) {
 			path, ErrWALPlace, dir, before.words(path))
 	case given == outside && !on.Exists(walDir):
 		return "", fmt.Errorf("%s: %w: there is no directory %s; when the member last ran, it "+
-			"was in %s: mount its disk, or set --wal-dir to its new location",
+			"was in %s: mount its disk, or set --wal-dir to its new location. If the WAL is lost, "+
+			"create that directory and start again to see the recovery options",
 			path, ErrWALPlace, walDir, before.words(path))
 	}
 	return dir, nil

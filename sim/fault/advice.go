@@ -40,6 +40,10 @@ var advices = []advice{
 			s.Flags.WALDir = cmp.Or(m.log, s.Flags.WALDir)
 			return m.log != ""
 		}),
+	told("to create a lost --wal-dir", "If the WAL is lost, create that directory",
+		func(s *cluster.Seat, m *mess, _ []string, _ error) bool {
+			return m.lose != nil && s.Host.Tree().MakeDir(s.Flags.WALDir) == nil
+		}),
 	told("to remove a note", `(\S*(?:FORMAT|IDENTITY))\b.*remove (?:it|this file)`,
 		func(s *cluster.Seat, _ *mess, words []string, _ error) bool {
 			return s.Host.Tree().Remove(words[1]) == nil

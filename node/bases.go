@@ -131,6 +131,9 @@ func (b *bases) probe(r *shipRun) {
 	bucket := b.ports.Backup.Bucket
 	name := r.Base.Name()
 	listed := false
+	inGap := r.sent.Index == 0 // no survey runs until the next full backup succeeds
+	uploaded := r.Tip.Index
+	var missing error
 	b.busy = true
 	b.ports.Backup.BaseLane.Run(func() {
 		// The survey reports an error if it lasts.
@@ -138,8 +141,17 @@ func (b *bases) probe(r *shipRun) {
 			listed = true
 			return false
 		})
+		if !listed && inGap {
+			if found, err := archive.TakeSurvey(bucket, r.history); err == nil {
+				missing = checkIntact(found, uploaded)
+			}
+		}
 	}, func() {
 		b.busy = false
+		if missing != nil {
+			r.report(b.core, taskIntact, missing)
+			r.missingUntil = b.now().Add(b.config.Limits.SurveyInterval)
+		}
 		r.probeAt = b.now().Add(b.probeInterval())
 		if !listed {
 			r.surveyAt = b.now()

@@ -159,7 +159,7 @@ func (s *shipper) advance(r *shipRun, now port.Instant) {
 	if r.surveyed && r.Tip.Index > 0 && now >= r.pruneAt {
 		s.bases.prune(r)
 	}
-	if r.surveyed && r.Base.Index > 0 && now >= r.probeAt && now < r.surveyAt {
+	if r.surveyed && r.Base.Index > 0 && now >= r.probeAt && (now < r.surveyAt || r.sent.Index == 0) {
 		s.bases.probe(r)
 	}
 }

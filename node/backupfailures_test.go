@@ -171,3 +171,22 @@ func TestShipper_AnEarlySurveyDoesNotHideAnEmptiedBucket(t *testing.T) {
 	c.run(35 * time.Minute)
 	l.wantFailing("", "")
 }
+
+func TestShipper_AGapDoesNotHideAnEmptiedBucket(t *testing.T) {
+	markGap.Expect(t)
+	c, l := newShippingCluster(t, 1)
+	c.bucket.Trouble.Full = true
+	for range 100 {
+		l.overwrites(10)
+		l.compactsAll()
+	}
+	for _, emptied := range []bool{false, true} {
+		if emptied {
+			c.bucket.Take(c.world.NewBucket())
+		}
+		c.run(3 * time.Minute)
+		if b := l.member.Status().Backup; b.failing[taskIntact] != emptied {
+			t.Errorf("emptied: %t, but the leader reports %q", emptied, b.Problem)
+		}
+	}
+}

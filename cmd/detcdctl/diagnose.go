@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -98,7 +98,7 @@ const dropTLS = "The server does not use TLS: use http:// in --endpoints, withou
 
 // tlsMismatch returns advice if only one of client and server uses TLS. It sends no credentials.
 func (a *app) tlsMismatch(ctx context.Context, endpoint string) string {
-	secure := speaks(ctx, endpoint, answersTLS)
+	secure := speaks(ctx, endpoint, tls.Answers)
 	switch {
 	case secure && !a.usesTLS(endpoint):
 		return "The server requires TLS: use https:// in --endpoints, with --cacert."
@@ -125,12 +125,6 @@ func speaks(ctx context.Context, endpoint string, probe func(net.Conn) bool) boo
 	}
 	defer c.Close()
 	return c.SetDeadline(time.Now().Add(probeTimeout)) == nil && probe(c)
-}
-
-// answersTLS reports whether the server presents a certificate, valid or not.
-func answersTLS(c net.Conn) bool {
-	err := tls.Client(c, &tls.Config{ServerName: "localhost"}).Handshake()
-	return err == nil || errors.As(err, new(*tls.CertificateVerificationError))
 }
 
 func answersHTTP(c net.Conn) bool {

@@ -157,6 +157,7 @@ func fronted(t *testing.T, change func(*Config)) (s *services, address string, d
 	serving.Go(func() { _ = g.Serve(pipe) })
 	server := httptest.NewUnstartedServer(nil)
 	server.Config = d.main
+	d.Ready()
 	server.Start()
 	t.Cleanup(func() {
 		d.End()

@@ -60,7 +60,8 @@ func (p *planCalls) watch(e *plan.Event) {
 			}
 		case len(rec.Told) > 0:
 			w.Stream.cancel(rec, w.Stream.idOf(rec))
-		default:
+		case q.GetWatchId() != 0 && q.GetWatchId() == rec.Request.GetWatchId():
+			// Before the response, the client knows only an id that it has chosen.
 			w.Stream.cancel(rec, q.GetWatchId())
 		}
 	case *pb.WatchProgressRequest:

@@ -18,7 +18,11 @@ func troublesBucket(r *Injector, f *strike) bool {
 	r.Story.Highlight("the backup bucket is unreliable for %v", d)
 	r.Story.Say("bucket faults: %+v", t)
 	r.Bucket.Trouble = t
-	r.After(d, func() { mendBucket(r) })
+	r.After(d, func() {
+		if !r.Healed { // after that, the trouble is a scenario's
+			mendBucket(r)
+		}
+	})
 	return true
 }
 

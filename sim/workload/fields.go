@@ -130,6 +130,8 @@ var fields = map[protoreflect.FullName]how{
 	"detcd.v1.ActivityRequest.seconds":       {by: "sim/actor/inquirer.go"},
 	"detcd.v1.ActivityRequest.others":        {by: "sim/actor/inquirer.go"},
 	"detcd.v1.ShadowCommand.action":          {by: "sim/shadow/operator.go"},
+	"detcd.v1.ShadowCommand.deadline_ms":     {by: "sim/shadow/operator.go"},
+	"detcd.v1.ShadowCommand.stopped_members": {by: "sim/shadow/operator.go"},
 	"detcd.v1.ShadowCommand.step":            {by: "sim/shadow/operator.go"},
 	"detcd.v1.ShadowCommand.bump_revision":   {by: "sim/shadow/operator.go"},
 

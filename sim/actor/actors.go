@@ -18,6 +18,8 @@ type Actors struct {
 	operated    bool // somebody looks after the space
 	// repeats draws when operators ask for what is done already; nil: they never do.
 	repeats *prng.Source
+	// OperatorOnCall has the operator clear alarms although the other clients are quiet.
+	OperatorOnCall bool
 }
 
 // New returns a run's actors. None is there yet.

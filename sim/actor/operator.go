@@ -48,7 +48,7 @@ func CallOperator(r *Actors) {
 // lookWithin has the operator look for alarms before long.
 func (o *operator) lookWithin(most time.Duration) {
 	o.Run.World.After(o.Chance.Duration(most/5, most), world.Client, func() {
-		if o.Run.Quiet {
+		if o.Run.Quiet && !o.actors.OperatorOnCall {
 			o.lookWithin(most)
 			return
 		}
@@ -118,7 +118,7 @@ func (o *operator) remedy(alarms []*pb.AlarmMember) (steps []workload.Request) {
 }
 
 func (o *operator) carryOut(steps []workload.Request) {
-	if len(steps) == 0 || o.Run.Quiet {
+	if len(steps) == 0 || o.Run.Quiet && !o.actors.OperatorOnCall {
 		o.lookWithin(time.Second)
 		return
 	}

@@ -32,6 +32,7 @@ func LosesValue(r *Run) {
 		return
 	}
 	s := r.Present()[0]
+	clearAlarms(r, s)
 	lost := loseValue(s, chance)
 	if lost == nil {
 		return
@@ -73,6 +74,20 @@ func LosesValue(r *Run) {
 		}
 	}
 	fault.MendValues(r.Cluster) // older revisions still lack it
+}
+
+// clearAlarms lets the operator clear an alarm that the workload raised in its last moments.
+func clearAlarms(r *Run, s *cluster.Seat) {
+	cleared := func() bool {
+		v := s.Process.Member.AcquireView()
+		defer v.Release()
+		return len(v.Alarms()) == 0
+	}
+	if !cleared() {
+		r.Actors.OperatorOnCall = true
+		r.Advance(r.World.Now()+client.ServeWithin, cleared)
+		r.Actors.OperatorOnCall = false
+	}
 }
 
 // loseValue damages the newest value of some key, which it returns; nil: no such value is in the files.

@@ -126,9 +126,45 @@ func (r *life) noteDisturbances() {
 		g.hurts = hurts
 		r.disturb(noRoomTicks)
 	case g.lookedAt < slow, len(g.since) > 0 && g.since[0] < slow,
-		status.Installing, status.SnapshotOverdue, r.roots.slow != nil, s.Stopping, s.Removed, r.Failed:
+		status.Installing, status.SnapshotOverdue, r.roots.slow != nil, s.Stopping, s.Removed, r.Failed,
+		r.lacksSpaceToCollect():
 		r.disturb(0)
 	}
+}
+
+// lacksSpaceToCollect reports whether there is garbage, but too little free space to delete any.
+// Deleting a file needs space for a copy of its live values and, if the latest snapshot references
+// the file, for another snapshot.
+func (r *life) lacksSpaceToCollect() bool {
+	const copyOverhead = 64 // the header of the file that receives the copy
+	if !r.Seat.Host.Disk("snap").Bounded() {
+		return false
+	}
+	m := r.marginNow(Stored(r.Process))
+	v := r.Member.AcquireView()
+	defer v.Release()
+	hasGarbage := false
+	files := ValueFiles(r.Seat)
+	for _, f := range files[:max(0, len(files)-1)] { // the last file is still being written
+		var needed int64
+		for _, p := range v.Pieces(f.Number) {
+			needed += int64(p.Bytes)
+		}
+		if 2*needed > f.Bytes {
+			continue
+		}
+		if needed > 0 {
+			needed += copyOverhead
+		}
+		if slices.Contains(m.named, f.Number) {
+			needed += m.snapshot
+		}
+		if needed <= m.room {
+			return false
+		}
+		hasGarbage = true
+	}
+	return hasGarbage
 }
 
 // spaceComesBack holds a member to the bound under load. It looks once a tick.

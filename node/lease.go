@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
@@ -41,6 +43,8 @@ type leaseAsks struct {
 		take(from port.MemberID, r leaseRequest)
 		hold(item leaseItem)
 	}
+	// pacedUntil is the earliest time for another message while half of the window is unanswered.
+	pacedUntil port.Instant
 }
 
 type leaseFlight = flight[leaseItem, LeaseTTL, struct{}]
@@ -95,8 +99,24 @@ func (a *leaseAsks) ask(item leaseItem, done func(LeaseTTL, error)) {
 	}
 }
 
-// gather puts what waits into messages and sends them, as far as there is room.
-func (a *leaseAsks) gather() { a.window.fill(a.now()) }
+var markLeaseAsksPaced = mark.Rare("a follower paces its lease requests, as many are unanswered")
+
+// gather sends the queued requests, as far as the window allows.
+//
+// A leader without a quorum answers nothing, but must still learn of each renewal (see hold). So a
+// follower spreads the second half of its window over two election timeouts, after which such a
+// leader has stepped down.
+func (a *leaseAsks) gather() {
+	size := a.config.Limits.LeaseMessages
+	if a.window.flying > size/2 && a.leader != 0 && !a.leads() && a.window.mayFill() {
+		if a.now() < a.pacedUntil {
+			markLeaseAsksPaced.Hit()
+			return
+		}
+		a.pacedUntil = a.now().Add(4 * a.electionTimeout() / time.Duration(size))
+	}
+	a.window.fill(a.now())
+}
 
 // begin sends every question to the new leader.
 func (a *leaseAsks) begin() {

@@ -66,3 +66,23 @@ func TestLeaseHold_WhereverTheRenewalWaits(t *testing.T) {
 		})
 	}
 }
+
+// A follower forwards more requests than its window holds while the leader has no quorum.
+func TestLeaseHold_BehindManyRequestsAtAFollower(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1).raised()
+	f := c.seat(2)
+	l.apply(grant(7, 3))
+	c.run(3*time.Second - 4*tick)
+	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == l.id }
+	for range 2 * f.member.config.Limits.LeaseMessages {
+		f.turn(func() { f.member.TimeToLive(8, func(LeaseTTL, error) {}) })
+	}
+	o := f.renew(7)
+	c.run(7 * tick)
+	c.lose = nil
+	c.run(2 * time.Second)
+	if o.value != 3 || !l.has(7) {
+		t.Fatalf("TTL %d, error %v; the renewed lease exists: %v", o.value, o.err, l.has(7))
+	}
+}

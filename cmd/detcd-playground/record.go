@@ -12,8 +12,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/detcd/detcd/cmd/detcd-playground/play"
 	"github.com/detcd/detcd/sim/film"
@@ -56,7 +56,7 @@ func recordAll(root string) error {
 	for _, s := range recorded() {
 		r, err := soundRecording(root, s)
 		if err == nil && r.Patch != "" {
-			r.Reel, err = filmWith(root, r.Patch, s)
+			r.Reel, err = filmMutated(root, s)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.Name, err)
@@ -81,15 +81,15 @@ func wholeScene(s *play.Scene) []string {
 // soundRecording is a scene's recording, but with the film of the tree as it is.
 func soundRecording(root string, s *play.Scene) (r recording, err error) {
 	for _, number := range s.Without {
-		paths, _ := filepath.Glob(filepath.Join(root, "sim", "mutants", number+"-*.patch"))
+		paths, _ := filepath.Glob(filepath.Join(root, "sim", "mutants", number+"-*.mutant"))
 		if len(paths) != 1 {
-			return r, fmt.Errorf("sim/mutants has %d patches with the number %s", len(paths), number)
+			return r, fmt.Errorf("sim/mutants has %d mutants with the number %s", len(paths), number)
 		}
-		patch, err := os.ReadFile(paths[0])
+		mutant, err := os.ReadFile(paths[0])
 		if err != nil {
 			return r, err
 		}
-		r.Patch += string(patch[max(0, bytes.Index(patch, []byte("diff --git"))):])
+		r.Patch += string(mutant[bytes.Index(mutant, []byte("\n@@"))+1:]) // without the header
 	}
 	var text bytes.Buffer
 	if err := run(wholeScene(s), &text); err != nil {
@@ -100,39 +100,31 @@ func soundRecording(root string, s *play.Scene) (r recording, err error) {
 	return r, err
 }
 
-var patchedFile = regexp.MustCompile(`(?m)^\+\+\+ b/(\S+)`)
-
-// filmWith films a scene with a build that has a patch. The tree stays as it is: go reads the
-// patched files from elsewhere.
-func filmWith(root, patch string, s *play.Scene) (reel film.Reel, err error) {
+// filmMutated films a scene with a build that has the scene's mutants.
+func filmMutated(root string, s *play.Scene) (reel film.Reel, err error) {
 	dir, err := os.MkdirTemp("", "detcd-record-")
 	if err != nil {
 		return reel, err
 	}
 	defer os.RemoveAll(dir)
-	replaced := map[string]string{}
-	for _, found := range patchedFile.FindAllStringSubmatch(patch, -1) {
-		copied := filepath.Join(dir, found[1])
-		replaced[found[1]] = copied
-		text, err := os.ReadFile(filepath.Join(root, found[1]))
-		if err := errors.Join(err, os.MkdirAll(filepath.Dir(copied), 0o700), os.WriteFile(copied, text, 0o600)); err != nil {
-			return reel, err
-		}
-	}
-	overlay := filepath.Join(dir, "overlay.json")
-	text, err := json.Marshal(map[string]any{"Replace": replaced})
-	if err := errors.Join(err, os.WriteFile(overlay, text, 0o600)); err != nil {
+	only := "-only=^(" + strings.Join(s.Without, "|") + ")-"
+	overlay, err := goRun(root, "./sim/mutants", only, "-overlay="+dir)
+	if err != nil {
 		return reel, err
 	}
-	apply := exec.Command("git", "apply", "--recount")
-	apply.Dir, apply.Stdin, apply.Stderr = dir, bytes.NewBufferString(patch), os.Stderr
-	if err := apply.Run(); err != nil {
-		return reel, fmt.Errorf("git apply: %w", err)
+	args := []string{"-overlay=" + strings.TrimSpace(string(overlay)), "./cmd/detcd-playground"}
+	text, err := goRun(root, append(args, wholeScene(s)...)...)
+	if err != nil {
+		return reel, err
 	}
-	mutant := exec.Command("go", append([]string{"run", "-overlay=" + overlay, "./cmd/detcd-playground"}, wholeScene(s)...)...)
-	mutant.Dir, mutant.Stderr = root, os.Stderr
-	if text, err = mutant.Output(); err == nil {
-		err = json.Unmarshal(text, &reel)
-	}
+	err = json.Unmarshal(text, &reel)
 	return reel, err
+}
+
+// goRun returns the standard output of "go run".
+func goRun(root string, args ...string) ([]byte, error) {
+	cmd := exec.Command("go", append([]string{"run"}, args...)...)
+	cmd.Dir = root
+	cmd.Stderr = os.Stderr
+	return cmd.Output()
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"go/ast"
 	"go/importer"
@@ -15,231 +16,225 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// A mutant that does not apply any more, or does not compile, shows nothing. Whoever changes the code that it changes makes it anew.
-func TestMutants_ApplyAndCompile(t *testing.T) {
+var only = flag.String("only", "", "check only the mutants whose names match this `regexp`")
+
+// loadChosen returns the module's source and the mutants that -only selects.
+func loadChosen(t *testing.T) (*source, []mutant) {
+	t.Helper()
+	src, err := loadSource("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
 	all, err := readMutants(".")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := newCompiler(t, all)
-	for _, m := range all {
-		if err := c.try(t.TempDir(), m); err != nil {
-			t.Errorf("%s: make it anew (HACKING.md, \"Making a mutant\"): %v", m.path, err)
+	wanted := regexp.MustCompile(*only)
+	chosen := slices.DeleteFunc(all, func(m mutant) bool { return !wanted.MatchString(m.name) })
+	if len(chosen) == 0 {
+		t.Fatalf("no mutant matches -only=%s", *only)
+	}
+	return src, chosen
+}
+
+// This test compiles nothing, so it takes seconds even after a large change.
+func TestMutants_Apply(t *testing.T) {
+	src, mutants := loadChosen(t)
+	tests := make(map[string][]string) // by package
+	for _, m := range mutants {
+		if _, err := src.locate(m); err != nil {
+			t.Error(err)
+		}
+		if _, err := os.Stat(filepath.Join(src.root, m.plan)); err != nil {
+			t.Errorf("%s: Plan: %v", m.path, err)
+		}
+		if m.test == nil {
+			continue
+		}
+		// go test passes if -run matches nothing, so the mutant of a moved test would survive.
+		if tests[m.test.pkg] == nil {
+			tests[m.test.pkg] = listTests(t, filepath.Join(src.root, m.test.pkg))
+		}
+		top, _, _ := strings.Cut(m.test.run, "/")
+		if !slices.ContainsFunc(tests[m.test.pkg], regexp.MustCompile(top).MatchString) {
+			t.Errorf("%s: Test: %s has no test that matches %s", m.path, m.test.pkg, top)
 		}
 	}
 }
 
-func TestCompiler_FindsWhatDoesNotCompile(t *testing.T) {
-	const file = "mark/mark.go"
-	m := mutant{files: []string{file}}
-	c := newCompiler(t, []mutant{m})
-	for _, change := range []struct{ old, new, wrong string }{
-		{"package mark", "package mark", ""},
-		{"func New(", "func unused() { x := 1 }\n\nfunc New(", "declared and not used: x"},
-		{"func New(", "func Renamed(", "undefined: mark.New"}, // in the packages that use it
-	} {
-		dir := t.TempDir()
-		if err := c.copy(dir, file); err != nil {
-			t.Fatal(err)
-		}
-		text, err := os.ReadFile(filepath.Join(dir, file))
+var testFunc = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w*)\(`)
+
+func listTests(t *testing.T, dir string) (names []string) {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(filepath.Join(dir, file), []byte(strings.Replace(string(text), change.old, change.new, 1)), 0o600); err != nil {
+		for _, match := range testFunc.FindAllSubmatch(text, -1) {
+			names = append(names, string(match[1]))
+		}
+	}
+	return names
+}
+
+func TestMutants_ApplyAndCompile(t *testing.T) {
+	src, mutants := loadChosen(t)
+	overlays := make([]overlay, len(mutants))
+	for i, m := range mutants {
+		files, err := src.mutate(m)
+		if err != nil {
+			t.Errorf("%s does not apply: %v", m.path, err)
+		}
+		overlays[i] = files
+	}
+	c := newChecker(t, src.root, overlays...)
+	for i, m := range mutants {
+		if err := c.check(overlays[i], m.test); err != nil {
+			t.Errorf("%s does not compile: %v", m.path, err)
+		}
+	}
+}
+
+func TestChecker_FindsTypeErrors(t *testing.T) {
+	src, _ := loadChosen(t)
+	c := newChecker(t, src.root, overlay{"mark/mark.go": ""})
+	for edit, want := range map[string]string{
+		"+ name += strconv.Itoa(1)": "",
+		"+ x := 1":                  "declared and not used: x",
+		"- New\n+ Renamed":          "undefined: mark.New", // in the packages that import it
+	} {
+		files, err := src.mutate(testMutant(t, "@@ mark.New\n"+edit))
+		if err != nil {
 			t.Fatal(err)
 		}
-		if err := c.compile(dir, m); change.wrong == "" && err != nil || change.wrong != "" && (err == nil || !strings.Contains(err.Error(), change.wrong)) {
-			t.Errorf("with %q: error %v, want %q", change.new, err, change.wrong)
+		err = c.check(files, nil)
+		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: got error %v, want %q", edit, err, want)
 		}
 	}
 }
 
-// compiler checks the types of what patches change, in memory. Of all other packages it reads what the Go command has exported. So a mutant takes some
-// milliseconds in place of seconds.
-type compiler struct {
-	tree     string             // its absolute path
-	packages map[string]*listed // by import path
+// checker type-checks mutated packages in memory, and reads all others from export data. So a
+// mutant takes milliseconds instead of seconds.
+type checker struct {
+	root     string
+	packages map[string]*listedPackage // by import path
 	exported types.Importer
-	faces    map[string]string // of packages as they are, by import path
+	apis     map[string]string // of the unmutated packages, by import path
 	set      *token.FileSet
-	parsed   map[string]*ast.File // of the tree, by path
+	parsed   map[string]*ast.File // unmutated files, by path
 }
 
-// listed is a package as go list tells of it.
-type listed struct {
-	ImportPath, Dir, Export    string
-	GoFiles, TestGoFiles       []string
-	Imports, TestImports, Deps []string
-	Standard                   bool
+// listedPackage is a part of the output of go list.
+type listedPackage struct {
+	ImportPath, Dir, Export string
+	GoFiles, TestGoFiles    []string
+	TestImports, Deps       []string
 }
 
-func newCompiler(t *testing.T, mutants []mutant) *compiler {
+// newChecker prepares to check the given overlays.
+func newChecker(t *testing.T, root string, overlays ...overlay) *checker {
 	t.Helper()
-	for _, tool := range []string{"git", "go"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(tool + " is not there")
+	c := &checker{
+		root:     root,
+		packages: make(map[string]*listedPackage),
+		apis:     make(map[string]string),
+		set:      token.NewFileSet(),
+		parsed:   make(map[string]*ast.File),
+	}
+	wanted := []string{"./cmd/detcd-sim"}
+	for _, files := range overlays {
+		for name := range files {
+			wanted = append(wanted, "./"+path.Dir(name))
 		}
 	}
-	tree, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &compiler{tree: tree, packages: make(map[string]*listed), faces: make(map[string]string), set: token.NewFileSet(), parsed: make(map[string]*ast.File)}
-	wanted := []string{"./cmd/detcd-sim"} // what mutants are built for
-	for _, m := range mutants {
-		for _, f := range m.files {
-			wanted = append(wanted, "./"+path.Dir(f))
-		}
-	}
-	changed, err := c.list(wanted)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range changed {
+	for _, p := range c.list(t, wanted) {
 		wanted = append(wanted, p.TestImports...)
 	}
-	all, err := c.list(wanted, "-deps", "-export")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range all {
+	for _, p := range c.list(t, wanted, "-deps", "-export") {
 		c.packages[p.ImportPath] = p
-		if strings.HasPrefix(p.Dir, tree) {
-			for _, name := range append(p.GoFiles, ".") {
-				_, _ = os.Stat(filepath.Join(p.Dir, name)) // go test notes what a test looks at, and runs it again when that has changed
-			}
-		}
 	}
 	c.exported = importer.ForCompiler(c.set, "gc", func(path string) (io.ReadCloser, error) {
 		p := c.packages[path]
 		if p == nil {
-			return nil, fmt.Errorf("go list does not tell of %s", path)
+			return nil, fmt.Errorf("%s is not among the listed dependencies", path)
 		}
 		return os.Open(p.Export)
 	})
 	return c
 }
 
-// list asks the Go command for packages.
-func (c *compiler) list(packages []string, flags ...string) (all []*listed, err error) {
-	slices.Sort(packages)
-	args := append([]string{"list", "-json=ImportPath,Dir,Export,GoFiles,TestGoFiles,Imports,TestImports,Deps,Standard"}, flags...)
-	cmd := exec.Command("go", append(args, slices.Compact(packages)...)...)
-	cmd.Dir, cmd.Stderr = c.tree, os.Stderr
+func (c *checker) list(t *testing.T, packages []string, flags ...string) (all []*listedPackage) {
+	t.Helper()
+	const fields = "-json=ImportPath,Dir,Export,GoFiles,TestGoFiles,TestImports,Deps"
+	packages = slices.Compact(slices.Sorted(slices.Values(packages)))
+	cmd := exec.Command("go", slices.Concat([]string{"list", fields}, flags, packages)...)
+	cmd.Dir = c.root
+	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("go list: %w", err)
+		t.Fatalf("go list: %v", err)
 	}
 	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
-		p := new(listed)
+		p := new(listedPackage)
 		if err := d.Decode(p); err != nil {
-			return nil, err
+			t.Fatal(err)
 		}
 		all = append(all, p)
 	}
-	return all, nil
+	return all
 }
 
-// try applies a mutant's patch to copies of the files that it changes, in dir, and says what is wrong with it.
-func (c *compiler) try(dir string, m mutant) error {
-	patch, err := filepath.Abs(m.path)
-	if err != nil {
-		return err
-	}
-	if err := c.copy(dir, m.files...); err != nil {
-		return err
-	}
-	if err := in(dir, "git", "apply", "--recount", patch); err != nil {
-		return err
-	}
-	return c.compile(dir, m)
-}
-
-func (c *compiler) copy(dir string, files ...string) error {
-	for _, f := range files {
-		data, err := os.ReadFile(filepath.Join(c.tree, f))
-		if err != nil {
-			return err
-		}
-		if err := os.MkdirAll(filepath.Join(dir, path.Dir(f)), 0o700); err != nil {
-			return err
-		}
-		if err := os.WriteFile(filepath.Join(dir, f), data, 0o600); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// compile checks the packages of a mutant's files, which are in dir; and those that import them, where they see a difference.
-func (c *compiler) compile(dir string, m mutant) error {
-	t, others := c.trial(dir, m.files), false
-	if len(t.changed) == 0 {
-		return errors.New("it changes no package")
-	}
-	for _, name := range t.changed {
+// check type-checks the packages that an overlay changes, and their importers if an API changes.
+func (c *checker) check(files overlay, test *testCommand) error {
+	mutated := c.newBuild(files)
+	apiChanged := false
+	for _, name := range mutated.changed {
 		p := c.packages[name]
-		// The tests of a package must compile, too, where they are to catch the mutant. (Not those with tags: the Go command would have to export everything once more.)
-		tested := slices.Contains(m.test, "./"+c.relative(p.Dir)) && !slices.Contains(m.test, "-tags")
-		now, err := t.check(p, tested)
+		// The tests that must catch the mutant have to compile, too. Those with build tags are
+		// skipped, because they would need a second set of export data.
+		withTests := test != nil && test.tags == "" && filepath.Join(c.root, test.pkg) == p.Dir
+		after, err := mutated.check(p, withTests)
 		if err != nil {
 			return err
 		}
-		if c.faces[name] == "" {
-			was, err := c.trial("", m.files).check(p, false)
+		if c.apis[name] == "" {
+			before, err := c.newBuild(nil).check(p, false)
 			if err != nil {
-				return fmt.Errorf("without the patch: %w", err)
+				return fmt.Errorf("without the mutant: %w", err)
 			}
-			c.faces[name] = c.face(was)
+			c.apis[name] = c.api(before)
 		}
-		others = others || c.face(now) != c.faces[name]
+		apiChanged = apiChanged || c.api(after) != c.apis[name]
 	}
-	if !others {
+	if !apiChanged {
 		return nil
 	}
 	for name, p := range c.packages {
-		if !t.concerns(p) {
+		if !mutated.affects(p) {
 			continue
 		}
-		if _, err := t.Import(name); err != nil {
+		if _, err := mutated.Import(name); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// relative is a directory's path within the tree.
-func (c *compiler) relative(dir string) string {
-	return strings.TrimPrefix(filepath.ToSlash(strings.TrimPrefix(dir, c.tree)), "/")
-}
-
-// trial is a tree in which some files differ.
-type trial struct {
-	*compiler
-	dir     string   // has these files
-	changed []string // import paths
-	checked map[string]*types.Package
-}
-
-func (c *compiler) trial(dir string, files []string) *trial {
-	t := &trial{compiler: c, dir: dir, checked: make(map[string]*types.Package)}
-	for name, p := range c.packages {
-		if slices.ContainsFunc(files, func(f string) bool { return !p.Standard && path.Dir(f) == c.relative(p.Dir) }) {
-			t.changed = append(t.changed, name)
-		}
-	}
-	return t
-}
-
-// face is what others can see of a package.
-func (c *compiler) face(p *types.Package) string {
+// api describes the exported declarations of a package.
+func (c *checker) api(p *types.Package) string {
 	var text strings.Builder
 	for _, name := range p.Scope().Names() {
 		o := p.Scope().Lookup(name)
@@ -247,7 +242,7 @@ func (c *compiler) face(p *types.Package) string {
 			continue
 		}
 		fmt.Fprintln(&text, o)
-		if named, is := o.Type().(*types.Named); is {
+		if named, ok := o.Type().(*types.Named); ok {
 			for m := range named.Methods() {
 				if m.Exported() {
 					fmt.Fprintln(&text, m)
@@ -258,54 +253,82 @@ func (c *compiler) face(p *types.Package) string {
 	return text.String()
 }
 
-// concerns says that the package has changed, or rests on one that has.
-func (t *trial) concerns(p *listed) bool {
-	return slices.ContainsFunc(t.changed, func(name string) bool { return name == p.ImportPath || slices.Contains(p.Deps, name) })
+// checkedBuild is the module with one overlay applied.
+type checkedBuild struct {
+	*checker
+	files   overlay
+	changed []string // import paths
+	checked map[string]*types.Package
+}
+
+func (c *checker) newBuild(files overlay) *checkedBuild {
+	b := &checkedBuild{checker: c, files: files, checked: make(map[string]*types.Package)}
+	dirs := make(map[string]bool)
+	for name := range files {
+		dirs[filepath.Join(c.root, path.Dir(name))] = true
+	}
+	for name, p := range c.packages {
+		if dirs[p.Dir] {
+			b.changed = append(b.changed, name)
+		}
+	}
+	return b
+}
+
+// affects reports whether the overlay changes p or one of its dependencies.
+func (b *checkedBuild) affects(p *listedPackage) bool {
+	return slices.ContainsFunc(b.changed, func(name string) bool {
+		return name == p.ImportPath || slices.Contains(p.Deps, name)
+	})
 }
 
 // Import implements types.Importer.
-func (t *trial) Import(name string) (*types.Package, error) {
-	if p := t.packages[name]; p != nil && t.concerns(p) {
-		return t.check(p, false)
+func (b *checkedBuild) Import(name string) (*types.Package, error) {
+	if p := b.packages[name]; p != nil && b.affects(p) {
+		return b.check(p, false)
 	}
-	return t.exported.Import(name)
+	return b.exported.Import(name)
 }
 
-// check checks the types of a package, with the tests within it or without.
-func (t *trial) check(p *listed, tested bool) (*types.Package, error) {
-	if done := t.checked[p.ImportPath]; done != nil {
+func (b *checkedBuild) check(p *listedPackage, withTests bool) (*types.Package, error) {
+	if done := b.checked[p.ImportPath]; done != nil {
 		return done, nil
 	}
-	names := slices.Clone(p.GoFiles)
-	if tested {
-		names = append(names, p.TestGoFiles...)
+	names := p.GoFiles
+	if withTests {
+		names = slices.Concat(names, p.TestGoFiles)
 	}
 	var files []*ast.File
 	for _, name := range names {
-		f, err := t.parse(path.Join(t.relative(p.Dir), name))
+		f, err := b.parse(filepath.Join(p.Dir, name))
 		if err != nil {
 			return nil, err
 		}
 		files = append(files, f)
 	}
-	var wrong []error
-	config := types.Config{Importer: t, Sizes: types.SizesFor("gc", runtime.GOARCH), Error: func(err error) { wrong = append(wrong, err) }}
-	checked, _ := config.Check(p.ImportPath, t.set, files, nil)
-	t.checked[p.ImportPath] = checked
-	return checked, errors.Join(wrong...)
+	var errs []error
+	config := types.Config{
+		Importer: b,
+		Sizes:    types.SizesFor("gc", runtime.GOARCH),
+		Error:    func(err error) { errs = append(errs, err) },
+	}
+	checked, _ := config.Check(p.ImportPath, b.set, files, nil) // errs has all errors
+	b.checked[p.ImportPath] = checked
+	return checked, errors.Join(errs...)
 }
 
-// parse reads a file of the tree: the one that differs, if there is one.
-func (t *trial) parse(name string) (*ast.File, error) {
-	if t.dir != "" {
-		if data, err := os.ReadFile(filepath.Join(t.dir, name)); err == nil {
-			return parser.ParseFile(t.set, name, data, parser.SkipObjectResolution)
-		}
+func (b *checkedBuild) parse(absolute string) (*ast.File, error) {
+	name, err := filepath.Rel(b.root, absolute)
+	if err != nil {
+		return nil, err
 	}
-	if f := t.parsed[name]; f != nil {
+	if text, ok := b.files[filepath.ToSlash(name)]; ok {
+		return parser.ParseFile(b.set, name, text, parser.SkipObjectResolution)
+	}
+	if f := b.parsed[name]; f != nil {
 		return f, nil
 	}
-	f, err := parser.ParseFile(t.set, filepath.Join(t.tree, name), nil, parser.SkipObjectResolution)
-	t.parsed[name] = f
+	f, err := parser.ParseFile(b.set, absolute, nil, parser.SkipObjectResolution)
+	b.parsed[name] = f
 	return f, err
 }

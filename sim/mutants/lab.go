@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +11,7 @@ import (
 
 // lab is where mutants are built and tried.
 type lab struct {
+	source *source
 	dir    string
 	procs  int
 	sound  string          // the simulator's program without a patch
@@ -31,7 +31,7 @@ func (l *lab) judge(m mutant, seeds uint64) (result, error) {
 		r.Caught, r.By = by != "", by
 		return r, err
 	}
-	program, err := l.build(m.path)
+	program, err := l.build(m)
 	if err != nil {
 		return r, err
 	}
@@ -106,18 +106,19 @@ var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: \S+|^(panic|fatal error):
 
 // tryTest runs a test without the patch, when it must pass, and with it. It returns the first test that failed; empty if the mutant was not caught.
 func (l *lab) tryTest(m mutant) (by string, err error) {
-	args := append([]string{"test", "-trimpath", "-count=1"}, m.test...)
-	tree, err := l.plant("")
+	args := append([]string{"test", "-vet=off", "-count=1", "-tags=" + m.test.tags, m.test.pkg,
+		"-run=" + m.test.run, "-timeout=" + m.test.timeout}, m.test.flags...)
+	index, err := l.writeOverlay()
 	if err != nil {
 		return "", err
 	}
-	if err := in(tree, "go", args...); err != nil {
+	if err := goCommand(index, args...); err != nil {
 		return "", fmt.Errorf("the test fails without any mutant: %w", err)
 	}
-	if tree, err = l.plant(m.path); err != nil {
+	if index, err = l.writeOverlay(m); err != nil {
 		return "", err
 	}
-	err = in(tree, "go", args...)
+	err = goCommand(index, args...)
 	if err == nil {
 		return "", nil
 	}
@@ -127,62 +128,34 @@ func (l *lab) tryTest(m mutant) (by string, err error) {
 	return "", fmt.Errorf("no test fails, but there is something else: %w", err)
 }
 
-// build makes the simulator's program from a copy of the tree, with a patch applied if one is given. The directory has another name each time; without
-// its path in what is compiled (-trimpath), Go compiles only what the patch changes.
-func (l *lab) build(patch string) (program string, err error) {
-	tree, err := l.plant(patch)
+// build builds the simulator with the given mutants in effect.
+func (l *lab) build(mutants ...mutant) (program string, err error) {
+	index, err := l.writeOverlay(mutants...)
 	if err != nil {
 		return "", err
 	}
 	program = filepath.Join(l.dir, "sound")
-	if patch != "" {
+	if len(mutants) > 0 {
 		program = filepath.Join(l.dir, "mutant")
 	}
-	return program, in(tree, "go", "build", "-trimpath", "-buildvcs=false", "-pgo=off", "-o", program, "./cmd/detcd-sim")
+	return program, goCommand(index, "build", "-o", program, "./cmd/detcd-sim")
 }
 
-// plant copies the tree, and applies a patch to the copy if one is given.
-func (l *lab) plant(patch string) (tree string, err error) {
-	tree = filepath.Join(l.dir, "tree")
-	if err := os.RemoveAll(tree); err != nil {
+func (l *lab) writeOverlay(mutants ...mutant) (string, error) {
+	files, err := l.source.mutate(mutants...)
+	if err != nil {
 		return "", err
 	}
-	files, err := exec.Command("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard").Output()
-	if err != nil {
-		return "", fmt.Errorf("git ls-files: %w", err)
-	}
-	for _, f := range strings.Split(strings.TrimRight(string(files), "\x00"), "\x00") {
-		data, err := os.ReadFile(f)
-		if errors.Is(err, os.ErrNotExist) {
-			continue // removed, but not committed yet
-		}
-		if err != nil {
-			return "", err
-		}
-		if err := os.MkdirAll(filepath.Join(tree, filepath.Dir(f)), 0o700); err != nil {
-			return "", err
-		}
-		if err := os.WriteFile(filepath.Join(tree, f), data, 0o600); err != nil {
-			return "", err
-		}
-	}
-	if patch != "" {
-		absolute, err := filepath.Abs(patch)
-		if err != nil {
-			return "", err
-		}
-		if err := in(tree, "git", "apply", "--recount", absolute); err != nil {
-			return "", fmt.Errorf("the patch does not apply any more; make it anew: %w", err)
-		}
-	}
-	return tree, nil
+	return files.write(l.source.root, filepath.Join(l.dir, "overlay"))
 }
 
-func in(dir, name string, args ...string) error {
-	cmd := exec.Command(name, args...)
-	cmd.Dir = dir
+// goCommand passes the overlay in GOFLAGS, so that it also applies to programs that a test builds.
+func goCommand(overlay string, args ...string) error {
+	cmd := exec.Command("go", args...)
+	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=true",
+		"GOFLAGS=-trimpath -buildvcs=false -pgo=off '-overlay="+overlay+"'")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, out)
+		return fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, out)
 	}
 	return nil
 }

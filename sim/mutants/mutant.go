@@ -1,42 +1,49 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 )
 
-// mutant is a patch with its head.
+// extension ends the name of a mutant's file.
+const extension = ".mutant"
+
+// mutant is a known bug: a header that describes it, and the edits that reintroduce it.
 type mutant struct {
-	name, path string
-	sum        string // of the patch's bytes
-	subject    string // the head's first paragraph line: where the bug comes from, and what is wrong
-	promise    string // the line "Promise:"
-	needs      string // the line "Needs:"
-	from       uint64
-	twice      bool     // each seed is run twice
-	plan       string   // a file: the plan that shows it; empty: seeds are run
-	test       []string // what go test is given; nil: seeds are run
-	files      []string // that the patch changes
+	name    string // NN-description
+	path    string
+	sum     string // hash of the file, which ties a result to this version of the mutant
+	subject string // the first line of the description
+	edits   []edit
+
+	promise string       // "Promise:", the violated invariant
+	needs   string       // "Needs:", why the failure does not shrink further
+	from    uint64       // "From:", the first seed
+	twice   bool         // "Check: determinism"
+	plan    string       // "Plan:", a file to run instead of seeds
+	test    *testCommand // "Test:", a test to run instead of seeds
 }
 
+// number returns the prefix of the name, which identifies the mutant in the score file.
+func (m mutant) number() string {
+	number, _, _ := strings.Cut(m.name, "-")
+	return number
+}
+
+// readMutants parses all mutants in dir, sorted by name.
 func readMutants(dir string) ([]mutant, error) {
-	paths, err := filepath.Glob(filepath.Join(dir, "*.patch"))
+	paths, err := filepath.Glob(filepath.Join(dir, "*"+extension))
 	if err != nil {
 		return nil, err
 	}
 	if len(paths) == 0 {
-		return nil, errors.New("no mutants: run this in the root of the tree")
+		return nil, errors.New("no mutants found: run this in the repository's root")
 	}
 	var all []mutant
 	for _, path := range paths {
@@ -44,117 +51,105 @@ func readMutants(dir string) ([]mutant, error) {
 		if err != nil {
 			return nil, err
 		}
-		m, err := parseMutant(data)
+		m, err := parseMutant(string(data))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
-		m.path, m.name = path, strings.TrimSuffix(filepath.Base(path), ".patch")
+		m.path = path
+		m.name = strings.TrimSuffix(filepath.Base(path), extension)
+		if len(all) > 0 && all[len(all)-1].number() == m.number() {
+			return nil, fmt.Errorf("%s: another mutant has the number %s", path, m.number())
+		}
 		all = append(all, m)
 	}
 	return all, nil
 }
 
-func parseMutant(patch []byte) (m mutant, err error) {
-	sum := sha256.Sum256(patch)
-	m.sum, m.from = hex.EncodeToString(sum[:8]), 1
-	head, diff, found := bytes.Cut(patch, []byte("\ndiff "))
-	if !found {
-		return m, errors.New("there is no diff")
+func parseMutant(text string) (mutant, error) {
+	sum := sha256.Sum256([]byte(text))
+	m := mutant{sum: hex.EncodeToString(sum[:8]), from: 1}
+	end := strings.Index(text, "\n"+editPrefix) + 1
+	if end == 0 {
+		return m, errors.New(`no edit: want a line such as "@@ Type.method" after the header`)
 	}
-	for line := range strings.Lines(string(diff)) {
-		if file, is := strings.CutPrefix(line, "+++ b/"); is {
-			m.files = append(m.files, strings.TrimSpace(file))
-		}
-	}
-	for line := range strings.Lines(string(head)) {
-		line = strings.TrimSpace(line)
-		key, value, _ := strings.Cut(line, ": ")
-		switch key {
-		case "Promise":
-			m.promise = value
-		case "From":
-			if m.from, err = strconv.ParseUint(value, 10, 64); err != nil {
-				return m, fmt.Errorf("the line From: %w", err)
-			}
-		case "Check":
-			if value != "determinism" {
-				return m, fmt.Errorf("the line Check knows only determinism, not %q", value)
-			}
-			m.twice = true
-		case "Needs":
-			m.needs = value
-		case "Plan":
-			m.plan = value
-		case "Test":
-			m.test = strings.Fields(value)
-		default:
-			if m.subject == "" {
-				m.subject = line
-			}
+	header := text[:end]
+	for line := range strings.Lines(header) {
+		if err := m.parseHeaderLine(strings.TrimSpace(line)); err != nil {
+			return m, err
 		}
 	}
 	if m.subject == "" || m.promise == "" {
-		return m, errors.New("its head does not say what is wrong and which promise that breaks")
+		return m, errors.New(`the header needs a description and a "Promise:" line`)
 	}
-	return m, nil
+	var err error
+	m.edits, err = parseEdits(text[end:], 1+strings.Count(header, "\n"))
+	return m, err
 }
 
-// result is what came of a mutant.
-type result struct {
-	Name, Patch string // Patch is the sum of the patch that was tried
-	Commit      string // of the tree
-	Caught      bool
-	By          string        // the promise whose check failed, or the test
-	Seeds       uint64        // how many were run until one failed, or in vain; 0: a test was run
-	Simulated   time.Duration // in these seeds
-	// Also is the promise that catches the mutant where By is not held. Alone says that none does, in as many seeds as -alone asks for.
-	Also  string
-	Alone bool
-	// Size is how small the failure can be: members, requests and faults, and what else it needs; "?" if no plan shows it. Empty: it was not tried.
-	Size string
-}
-
-func (r result) String() string {
-	switch {
-	case !r.Caught:
-		return fmt.Sprintf("NOT CAUGHT in %d seeds", r.Seeds)
-	case r.Seeds == 0:
-		return "caught by " + r.By
-	}
-	text := fmt.Sprintf("caught after %3d seeds: %s", r.Seeds, r.By)
-	if r.Size != "" {
-		text += ", by " + r.Size
-	}
-	return text
-}
-
-func (r result) appendTo(w io.Writer) error {
-	line, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	_, err = w.Write(append(line, '\n'))
-	return err
-}
-
-// readResults returns the last result of each mutant. A missing file is an empty one.
-func readResults(path string) (map[string]result, error) {
-	all := make(map[string]result)
-	file, err := os.Open(path)
-	if errors.Is(err, os.ErrNotExist) {
-		return all, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	lines := bufio.NewScanner(file)
-	for lines.Scan() {
-		var r result
-		if err := json.Unmarshal(lines.Bytes(), &r); err != nil {
-			return nil, fmt.Errorf("%s: %w; remove the line, or the file", path, err)
+func (m *mutant) parseHeaderLine(line string) error {
+	key, value, _ := strings.Cut(line, ": ")
+	switch key {
+	case "Promise":
+		m.promise = value
+	case "From":
+		from, err := strconv.ParseUint(value, 10, 64)
+		if err != nil {
+			return fmt.Errorf("invalid From line: %w", err)
 		}
-		all[r.Name] = r
+		m.from = from
+	case "Check":
+		if value != "determinism" {
+			return fmt.Errorf("invalid Check line: want determinism, not %q", value)
+		}
+		m.twice = true
+	case "Needs":
+		m.needs = value
+	case "Plan":
+		m.plan = value
+	case "Test":
+		test, err := parseTestCommand(value)
+		if err != nil {
+			return fmt.Errorf("invalid Test line: %w", err)
+		}
+		m.test = test
+	default:
+		if m.subject == "" {
+			m.subject = line
+		}
 	}
-	return all, lines.Err()
+	return nil
+}
+
+// testCommand holds the arguments of go test from a "Test:" line.
+type testCommand struct {
+	pkg     string // such as ./node
+	tags    string
+	run     string
+	timeout string
+	flags   []string // that the test defines itself, such as -schedules=1000
+}
+
+func parseTestCommand(line string) (*testCommand, error) {
+	c := &testCommand{timeout: "10m"}
+	values := map[string]*string{"-tags": &c.tags, "-run": &c.run, "-timeout": &c.timeout}
+	for args := strings.Fields(line); len(args) > 0; args = args[1:] {
+		name, value, joined := strings.Cut(args[0], "=")
+		switch target := values[name]; {
+		case target != nil && joined:
+			*target = value
+		case target != nil && len(args) > 1:
+			args = args[1:]
+			*target = args[0]
+		case strings.HasPrefix(name, "./") && c.pkg == "":
+			c.pkg = name
+		case strings.HasPrefix(name, "-") && joined:
+			c.flags = append(c.flags, args[0])
+		default:
+			return nil, fmt.Errorf("unexpected argument %q", args[0])
+		}
+	}
+	if c.pkg == "" || c.run == "" {
+		return nil, errors.New("want a package and -run, such as ./node -run TestX")
+	}
+	return c, nil
 }

@@ -8,15 +8,15 @@ import (
 )
 
 func TestParseMutant_ReadsTheHead(t *testing.T) {
-	m, err := parseMutant([]byte("Row 7 (etcd 6558): in the order of a map.\nPromise: replica equality.\nFrom: 203\nTest: ./node -run TestX\n\ndiff --git a/x b/x\nPromise: none\n"))
+	m, err := parseMutant("Row 7 (etcd 6558): in the order of a map.\nPromise: replica equality.\nFrom: 203\nTest: ./node -run TestX\n\n@@ f\n+ return\n")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m.subject != "Row 7 (etcd 6558): in the order of a map." || m.promise != "replica equality." || m.from != 203 || strings.Join(m.test, " ") != "./node -run TestX" {
+	if m.subject != "Row 7 (etcd 6558): in the order of a map." || m.promise != "replica equality." || m.from != 203 || m.test.pkg != "./node" || m.test.run != "TestX" {
 		t.Errorf("got %+v", m)
 	}
-	for _, wrong := range []string{"Row 7.\n\ndiff x", "Promise: x\n\ndiff x", "Row 7.\nPromise: x\n", "Row 7.\nPromise: x\nFrom: y\n\ndiff x", "Row 7.\nPromise: x\nCheck: speed\n\ndiff x"} {
-		if m, err := parseMutant([]byte(wrong)); err == nil {
+	for _, wrong := range []string{"Row 7.\n\n@@ f\n+ return", "Promise: x\n\n@@ f\n+ return", "Row 7.\nPromise: x\n", "Row 7.\nPromise: x\nFrom: y\n\n@@ f\n+ return", "Row 7.\nPromise: x\nCheck: speed\n\n@@ f\n+ return"} {
+		if m, err := parseMutant(wrong); err == nil {
 			t.Errorf("%q is taken for %+v", wrong, m)
 		}
 	}

@@ -1,6 +1,5 @@
-// Command mutants puts known bugs back, one at a time, and shows that the simulator catches each. A mutant is a patch in sim/mutants. Its
-// head says where the bug comes from, what is wrong, and which promise it breaks; the rest is a diff against this tree. Each is applied to a copy
-// of the tree. Then seeds are run until one fails. That one must pass without the patch.
+// Command mutants puts known bugs back, one at a time, and shows that the simulator catches each. HACKING.md has the format of
+// a mutant. Each is built with an overlay. Then seeds are run until one fails. That one must pass without the patch.
 //
 // The head may have one of these lines:
 //
@@ -39,6 +38,7 @@ type options struct {
 	anew    bool
 	shrink  bool
 	alone   uint64
+	overlay string
 }
 
 func main() {
@@ -51,6 +51,8 @@ func main() {
 	flag.BoolVar(&o.anew, "anew", false, "try all again, also those that have a result")
 	flag.BoolVar(&o.shrink, "shrink", true, "make the failure that shows a mutant as small as it can be")
 	flag.Uint64Var(&o.alone, "alone", 0, "also run this `number` of seeds without the promise that has caught a mutant, to see whether another one does")
+	flag.StringVar(&o.overlay, "overlay", "",
+		"run nothing; write an overlay with the selected mutants to this `directory`")
 	flag.Parse()
 	if err := run(o); err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
@@ -62,6 +64,9 @@ func run(o options) error {
 	mutants, err := readMutants("sim/mutants")
 	if err != nil {
 		return err
+	}
+	if o.overlay != "" {
+		return exportOverlay(o, mutants)
 	}
 	kept, err := readResults(o.results)
 	if err != nil {
@@ -122,8 +127,12 @@ func try(o options, mutants []mutant, kept map[string]result) (missed int, err e
 	}
 	defer os.RemoveAll(dir)
 	l := &lab{dir: dir, procs: o.procs, alone: o.alone, shrinks: o.shrink, commit: commit}
+	l.source, err = loadSource(".")
+	if err != nil {
+		return 0, err
+	}
 	l.plans = filepath.Join(filepath.Dir(o.results), "shrunk")
-	if l.sound, err = l.build(""); err != nil {
+	if l.sound, err = l.build(); err != nil {
 		return 0, fmt.Errorf("the tree as it is does not build: %w", err)
 	}
 	if err := os.MkdirAll(filepath.Dir(o.results), 0o755); err != nil {
@@ -150,4 +159,27 @@ func try(o options, mutants []mutant, kept map[string]result) (missed int, err e
 	}
 	fmt.Printf("%d mutants, %d not caught; the tree as it is passes the seeds and tests that showed the others\n", len(mutants), missed)
 	return missed, nil
+}
+
+// exportOverlay writes an overlay with all selected mutants in effect, and prints its path.
+func exportOverlay(o options, mutants []mutant) error {
+	wanted, err := regexp.Compile(o.only)
+	if err != nil {
+		return err
+	}
+	src, err := loadSource(".")
+	if err != nil {
+		return err
+	}
+	mutants = slices.DeleteFunc(mutants, func(m mutant) bool { return !wanted.MatchString(m.name) })
+	files, err := src.mutate(mutants...)
+	if err != nil {
+		return err
+	}
+	index, err := files.write(src.root, o.overlay)
+	if err != nil {
+		return err
+	}
+	fmt.Println(index)
+	return nil
 }

@@ -19,6 +19,10 @@ FAST_ALLOC = $(shell GOEXPERIMENT=sizespecializedmalloc $(GO) env GOEXPERIMENT 2
 soak: ## simulate many seeds on all cores (SEEDS=1000); save those with rare coverage in tmp/rare-seeds
 	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run -pgo=auto ./cmd/detcd-sim -seeds=$(SEEDS) -rare=tmp/rare-seeds
 
+fingerprints: ## check that 300 seeds and all plans run as at a commit (BASE=HEAD, SEEDS=300)
+	@$(GO) run ./sim/internal/fingerprints -base=$(or $(BASE),HEAD) \
+		$(if $(filter-out file,$(origin SEEDS)),-seeds=$(SEEDS))
+
 sim-profile: ## regenerate the simulator's PGO profile
 	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run ./cmd/detcd-sim -batch -seeds=400 -profile=cmd/detcd-sim/default.pgo >/dev/null
 
@@ -62,4 +66,4 @@ unit-mutants: ## mutation testing: list small code changes that no unit test not
 	@for p in $(PKG); do nice $(GO) run ./sim/mutants/unit -for=$(FOR) $$p || exit 1; done
 
 FORCE:
-.PHONY: sim sim-test soak sim-profile sim-wasm sim-wasm-test sim-wasm-compare canary mutants unit-mutants FORCE
+.PHONY: sim sim-test soak fingerprints sim-profile sim-wasm sim-wasm-test sim-wasm-compare canary mutants unit-mutants FORCE

@@ -91,10 +91,11 @@ func buildCommit(commit, cache string) (*simulator, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	if _, err := command(".", "git", "archive", "-o", filepath.Join(dir, "tree.tar"), id); err != nil {
+	archive := filepath.Join(dir, "tree.tar")
+	if _, err := command(".", "git", "archive", "-o", archive, id); err != nil {
 		return nil, err
 	}
-	if _, err := command(dir, "tar", "-xf", "tree.tar"); err != nil {
+	if _, err := command(dir, "tar", "-xf", archive); err != nil {
 		return nil, err
 	}
 	if err := build(dir, "detcd-sim"); err != nil {

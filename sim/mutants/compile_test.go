@@ -298,6 +298,12 @@ func (b *checkedBuild) check(p *listedPackage, withTests bool) (*types.Package, 
 	if withTests {
 		names = slices.Concat(names, p.TestGoFiles)
 	}
+	for name := range b.files {
+		dir, base := filepath.Split(filepath.Join(b.root, name))
+		if base == switchFileName && filepath.Clean(dir) == p.Dir {
+			names = append(slices.Clip(names), base)
+		}
+	}
 	var files []*ast.File
 	for _, name := range names {
 		f, err := b.parse(filepath.Join(p.Dir, name))

@@ -60,7 +60,8 @@ func TestMutate_AppliesEdits(t *testing.T) {
 		{"wrapped edit", "@@ Set.grow\n- s.size += n\n- s.size++\n+ s.size = n", "{ s.size = n }"},
 		{"context", "@@ Sum\n+ total--\n  return total", "total-- return total + x"},
 		{"function start", "@@ a.Sum\n+ x++", "int { x++ total :="},
-		{"two edits", "@@ Sum\n- + x\n\n@@ Sum\n- max\n+ min", "min( x, // a comment y, ) return total }"},
+		{"two edits", "@@ Sum\n- + x\n\n@@ Sum\n- max\n+ min",
+			"min( x, // a comment y, ) return total }"},
 		{"type", "@@ Set\n- int\n+ int8", "struct{ size int8 }"},
 		{"new declaration", "@@ a.Sum\n+ var n int\n  func", "var n int func Sum"},
 		{"unused import", "@@ limit\n- math.MaxInt\n+ 1", `import _ "math"`},
@@ -84,7 +85,7 @@ func TestMutate_AppliesEdits(t *testing.T) {
 
 func TestMutate_NamesTheEditThatFails(t *testing.T) {
 	for edits, want := range map[string]string{
-		"@@ Set.shrink\n- n":                   "1-bug.mutant:3: @@ Set.shrink: no such declaration",
+		"@@ Set.shrink\n- n":                   ".mutant:3: @@ Set.shrink: no such declaration",
 		"@@ Sum\n- + x\n@@ a.Sum\n- tot":       ":5: @@ a.Sum: no match in a/a.go:11 for:\n tot",
 		"@@ Set.grow\n- s.size":                "2 matches (a/a.go:9, a/a.go:9)",
 		"@@ Sum\n+ x++":                        "2 matches",
@@ -100,7 +101,7 @@ func TestMutate_NamesTheEditThatFails(t *testing.T) {
 }
 
 func TestParseEdits_RejectsMalformedEdits(t *testing.T) {
-	for _, text := range []string{"@@\n- x", "@@ -1,7 +1,7 @@\n- x", "@@ f\nx", "@@ f\n  x", "@@ f"} {
+	for _, text := range []string{"@@\n- x", "@@ -1 +1 @@\n- x", "@@ f\nx", "@@ f\n  x", "@@ f"} {
 		if edits, err := parseEdits(text, 1); err == nil {
 			t.Errorf("%q is accepted as %+v", text, edits)
 		}

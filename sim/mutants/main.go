@@ -1,19 +1,13 @@
-// Command mutants puts known bugs back, one at a time, and shows that the simulator catches each. HACKING.md has the format of
-// a mutant. Each is built with an overlay. Then seeds are run until one fails. That one must pass without the patch.
+// Command mutants reintroduces known bugs, one at a time, and checks that each is caught: a seed,
+// plan or test must fail with the mutant, and pass without it. Run it in the repository's root.
+// "Making a mutant" in HACKING.md describes the files.
 //
-// The head may have one of these lines:
+// The working tree is never changed: mutants are compiled through an overlay. Those that only edit
+// function bodies share one build, in which an environment variable selects the mutant.
 //
-//	From: N                  the seeds begin with N, where a mutant is caught rarely
-//	Plan: FILE               the plan that shows it, in place of seeds. One that detcd-sim shrink has made stays good when seeds draw something else
-//	Needs: TEXT              why its failure does not shrink to 3 members, 6 requests and 3 faults
-//	Check: determinism       each seed is run twice, and both runs must be equal
-//	Test: ./node -run TestX  what go test is given in place of seeds. It must fail with the patch, and pass without.
-//
-// What came of each mutant is kept in a file (-results), a line of JSON each. A run that was broken off goes on where it stopped; when all have
-// been tried, the next one begins anew. At the end there is a table. -score writes the list beside the patches from that.
-// The plans that failures have shrunk to are in the folder "shrunk" beside the results.
-//
-// The command only starts other programs (go, git, the simulator) and waits for them.
+// Results are appended to a file (-results). A run of all mutants resumes from that file after an
+// interruption, and renames it once it is complete. Minimized plans are written to the directory
+// "shrunk" next to it.
 package main
 
 import (
@@ -23,36 +17,46 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
 )
 
+const mutantsDir = "sim/mutants"
+
+// options holds the command's flags.
 type options struct {
-	seeds   uint64
-	only    string
-	procs   int
-	results string
-	score   string
-	anew    bool
-	shrink  bool
-	alone   uint64
-	overlay string
+	selection
+	seeds     uint64
+	procs     int
+	results   string
+	scoreFile string
+	anew      bool
+	shrink    bool
+	alone     uint64
+	separate  bool
+	overlay   string
 }
 
 func main() {
 	var o options
+	flag.StringVar(&o.only, "only", "", "select mutants whose file names match this `regexp`")
+	flag.StringVar(&o.packages, "package", "",
+		"select mutants that change these `packages`, such as ./node/wal,./statemachine/...")
+	flag.BoolVar(&o.untried, "untried", false, "select mutants that have no result in score.txt")
+	flag.StringVar(&o.shard, "shard", "", "run share `K/N` of the selected mutants; K starts at 1")
 	flag.Uint64Var(&o.seeds, "seeds", 400, "`number` of seeds to try for each mutant")
-	flag.StringVar(&o.only, "only", "", "regular `expression`: which mutants, by the names of their files")
-	flag.IntVar(&o.procs, "procs", runtime.NumCPU(), "`processes` at a time")
-	flag.StringVar(&o.results, "results", "tmp/mutants.jsonl", "`file` to which results are added")
-	flag.StringVar(&o.score, "score", "", "bring this list up to date, from all results that there are; with -only='^$' nothing is run")
-	flag.BoolVar(&o.anew, "anew", false, "try all again, also those that have a result")
-	flag.BoolVar(&o.shrink, "shrink", true, "make the failure that shows a mutant as small as it can be")
-	flag.Uint64Var(&o.alone, "alone", 0, "also run this `number` of seeds without the promise that has caught a mutant, to see whether another one does")
+	flag.IntVar(&o.procs, "procs", runtime.NumCPU(), "`number` of parallel simulator processes")
+	flag.StringVar(&o.results, "results", "tmp/mutants.jsonl", "append the results to this `file`")
+	flag.StringVar(&o.scoreFile, "score", "",
+		"update this score `file` from all results; with -only='^$', run nothing")
+	flag.BoolVar(&o.anew, "anew", false, "do not resume: also run the mutants that have a result")
+	flag.BoolVar(&o.shrink, "shrink", true, "minimize each failure, for up to a minute")
+	flag.Uint64Var(&o.alone, "alone", 0,
+		"run this `number` of seeds without the violated invariant, to see if another one fails")
+	flag.BoolVar(&o.separate, "separate", false, "compile each mutant by itself, which is slow")
 	flag.StringVar(&o.overlay, "overlay", "",
-		"run nothing; write an overlay with the selected mutants to this `directory`")
+		"run nothing; write an overlay with all selected mutants to this `directory`")
 	flag.Parse()
 	if err := run(o); err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
@@ -61,109 +65,7 @@ func main() {
 }
 
 func run(o options) error {
-	mutants, err := readMutants("sim/mutants")
-	if err != nil {
-		return err
-	}
-	if o.overlay != "" {
-		return exportOverlay(o, mutants)
-	}
-	kept, err := readResults(o.results)
-	if err != nil {
-		return err
-	}
-	missed, err := try(o, mutants, kept)
-	if o.score != "" { // also of a run that is broken off
-		err = errors.Join(err, writeScore(o.score, mutants, kept))
-	}
-	if err != nil {
-		return err
-	}
-	if err := writeTable(os.Stdout, mutants, kept); err != nil {
-		return err
-	}
-	if !slices.ContainsFunc(mutants, func(m mutant) bool { return !kept[m.name].covers(m) }) {
-		if err := os.Rename(o.results, o.results+".whole"); err != nil { // the next run begins anew
-			return err
-		}
-	}
-	if missed > 0 {
-		return fmt.Errorf("%d mutants were not caught", missed)
-	}
-	return nil
-}
-
-// covers says whether the result is one of this mutant.
-func (r result) covers(m mutant) bool { return r.Patch == m.sum }
-
-// describe names the tree as it is.
-func describe() (string, error) {
-	commit, err := exec.Command("git", "describe", "--always", "--dirty", "--abbrev=7", "--exclude=*").Output()
-	if err != nil {
-		return "", fmt.Errorf("git describe: %w", err)
-	}
-	return strings.TrimSpace(string(commit)), nil
-}
-
-// try tries the mutants that are asked for, and adds what came of each to kept and to the file of results. It returns how many were not caught.
-func try(o options, mutants []mutant, kept map[string]result) (missed int, err error) {
-	wanted, err := regexp.Compile(o.only)
-	if err != nil {
-		return 0, err
-	}
-	commit, err := describe()
-	if err != nil {
-		return 0, err
-	}
-	mutants = slices.DeleteFunc(slices.Clone(mutants), func(m mutant) bool {
-		return !wanted.MatchString(m.name) || o.only == "" && !o.anew && kept[m.name].covers(m)
-	})
-	if len(mutants) == 0 {
-		return 0, nil
-	}
-	dir, err := os.MkdirTemp("", "detcd-mutants-")
-	if err != nil {
-		return 0, err
-	}
-	defer os.RemoveAll(dir)
-	l := &lab{dir: dir, procs: o.procs, alone: o.alone, shrinks: o.shrink, commit: commit}
-	l.source, err = loadSource(".")
-	if err != nil {
-		return 0, err
-	}
-	l.plans = filepath.Join(filepath.Dir(o.results), "shrunk")
-	if l.sound, err = l.build(); err != nil {
-		return 0, fmt.Errorf("the tree as it is does not build: %w", err)
-	}
-	if err := os.MkdirAll(filepath.Dir(o.results), 0o755); err != nil {
-		return 0, err
-	}
-	file, err := os.OpenFile(o.results, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	for _, m := range mutants {
-		r, err := l.judge(m, o.seeds)
-		if err != nil {
-			return missed, fmt.Errorf("%s: %w", m.name, err)
-		}
-		fmt.Printf("%-72s %s\n", m.name, r)
-		if !r.Caught {
-			missed++
-		}
-		kept[m.name] = r
-		if err := r.appendTo(file); err != nil {
-			return missed, err
-		}
-	}
-	fmt.Printf("%d mutants, %d not caught; the tree as it is passes the seeds and tests that showed the others\n", len(mutants), missed)
-	return missed, nil
-}
-
-// exportOverlay writes an overlay with all selected mutants in effect, and prints its path.
-func exportOverlay(o options, mutants []mutant) error {
-	wanted, err := regexp.Compile(o.only)
+	all, err := readMutants(mutantsDir)
 	if err != nil {
 		return err
 	}
@@ -171,12 +73,109 @@ func exportOverlay(o options, mutants []mutant) error {
 	if err != nil {
 		return err
 	}
-	mutants = slices.DeleteFunc(mutants, func(m mutant) bool { return !wanted.MatchString(m.name) })
+	sc, err := readScore(filepath.Join(mutantsDir, "score.txt"))
+	if err != nil {
+		return err
+	}
+	selected, err := o.filter(all, src, sc)
+	if err != nil {
+		return err
+	}
+	if len(selected) == 0 && o.scoreFile == "" && !o.untried {
+		return errors.New("no mutant is selected")
+	}
+	if o.overlay != "" {
+		return exportOverlay(src, selected, o.overlay)
+	}
+	results, err := readResults(o.results)
+	if err != nil {
+		return err
+	}
+	done := func(m mutant) bool { return results[m.name].covers(m) }
+	pending := selected
+	if o.selection == (selection{}) && !o.anew {
+		pending = slices.DeleteFunc(slices.Clone(selected), done)
+	}
+	errs := []error{runAll(o, src, sc, pending, results)}
+	if o.scoreFile != "" {
+		errs = append(errs, updateScore(o.scoreFile, all, results))
+	}
+	errs = append(errs, writeTable(os.Stdout, selected, results), survivors(selected, results))
+	if !slices.ContainsFunc(all, func(m mutant) bool { return !done(m) }) {
+		errs = append(errs, os.Rename(o.results, o.results+".whole")) // the next run starts over
+	}
+	return errors.Join(errs...)
+}
+
+// runAll runs mutants, and adds their results to the map and the file. An error in one mutant does
+// not stop the others, unless the combined build is at fault.
+func runAll(o options, src *source, sc score, mutants []mutant, results map[string]result) error {
+	if len(mutants) == 0 {
+		return nil
+	}
+	commit, err := exec.Command("git", "describe", "--always", "--dirty", "--abbrev=7",
+		"--exclude=*").Output()
+	if err != nil {
+		return fmt.Errorf("git describe: %w", err)
+	}
+	dir, err := os.MkdirTemp("", "detcd-mutants-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	r, err := newRunner(o, src, sc, mutants, dir)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("%d mutants, %d of them in one build\n", len(mutants), len(r.included))
+	var failed []string
+	for _, m := range mutants {
+		res, err := r.run(m)
+		if r.combined.broken {
+			return fmt.Errorf("the tree or a mutant does not compile: %w", err)
+		}
+		if err != nil {
+			fmt.Printf("%-72s ERROR: %v\n", m.name, err)
+			failed = append(failed, m.number())
+			delete(results, m.name)
+			continue
+		}
+		fmt.Printf("%-72s %s\n", m.name, res)
+		res.Name = m.name
+		res.Sum = m.sum
+		res.Commit = strings.TrimSpace(string(commit))
+		results[m.name] = res
+		if err := appendResult(o.results, res); err != nil {
+			return err
+		}
+	}
+	if len(failed) > 0 {
+		return fmt.Errorf("could not be run: %s", strings.Join(failed, ", "))
+	}
+	return nil
+}
+
+// survivors returns an error that lists the mutants that ran and were not caught.
+func survivors(mutants []mutant, results map[string]result) error {
+	var numbers []string
+	for _, m := range mutants {
+		if r := results[m.name]; r.covers(m) && !r.Caught {
+			numbers = append(numbers, m.number())
+		}
+	}
+	if len(numbers) > 0 {
+		return fmt.Errorf("not caught: %s", strings.Join(numbers, ", "))
+	}
+	return nil
+}
+
+// exportOverlay writes an overlay with all the mutants in effect, and prints its path.
+func exportOverlay(src *source, mutants []mutant, dir string) error {
 	files, err := src.mutate(mutants...)
 	if err != nil {
 		return err
 	}
-	index, err := files.write(src.root, o.overlay)
+	index, err := files.write(src.root, dir)
 	if err != nil {
 		return err
 	}

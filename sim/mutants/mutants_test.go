@@ -3,45 +3,114 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 )
 
-func TestParseMutant_ReadsTheHead(t *testing.T) {
-	m, err := parseMutant("Row 7 (etcd 6558): in the order of a map.\nPromise: replica equality.\nFrom: 203\nTest: ./node -run TestX\n\n@@ f\n+ return\n")
+func TestParseMutant_ReadsTheHeader(t *testing.T) {
+	m, err := parseMutant(`etcd issue 6558: leases expire in map order.
+Promise: replica equality.
+From: 203
+Test: -tags x ./node -run TestX -schedules=5
+
+@@ f
++ return
+`)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m.subject != "Row 7 (etcd 6558): in the order of a map." || m.promise != "replica equality." || m.from != 203 || m.test.pkg != "./node" || m.test.run != "TestX" {
-		t.Errorf("got %+v", m)
+	test := &testCommand{"./node", "x", "TestX", "10m", []string{"-schedules=5"}}
+	if m.subject != "etcd issue 6558: leases expire in map order." ||
+		m.promise != "replica equality." || m.from != 203 || !reflect.DeepEqual(m.test, test) {
+		t.Errorf("got %+v with the test %+v", m, m.test)
 	}
-	for _, wrong := range []string{"Row 7.\n\n@@ f\n+ return", "Promise: x\n\n@@ f\n+ return", "Row 7.\nPromise: x\n", "Row 7.\nPromise: x\nFrom: y\n\n@@ f\n+ return", "Row 7.\nPromise: x\nCheck: speed\n\n@@ f\n+ return"} {
-		if m, err := parseMutant(wrong); err == nil {
-			t.Errorf("%q is taken for %+v", wrong, m)
+}
+
+func TestParseMutant_RejectsMalformedHeaders(t *testing.T) {
+	const edit = "\n@@ f\n+ return\n"
+	for _, text := range []string{
+		"A bug." + edit,
+		"Promise: x" + edit,
+		"A bug.\nPromise: x\n",
+		"A bug.\nPromise: x\nFrom: y" + edit,
+		"A bug.\nPromise: x\nCheck: speed" + edit,
+		"A bug.\nPromise: x\nTest: ./node" + edit,
+		"A bug.\nPromise: x\nTest: ./node -run" + edit,
+	} {
+		if m, err := parseMutant(text); err == nil {
+			t.Errorf("%q is accepted as %+v", text, m)
 		}
 	}
 }
 
-func TestWriteScore_KeepsTheLinesOfOthers(t *testing.T) {
-	mutants := []mutant{{name: "01-a"}, {name: "02-b"}, {name: "03-c"}, {name: "04-d"}, {name: "05-e"}}
-	kept := map[string]result{
+func TestUpdateScore_KeepsWhatWasNotMeasured(t *testing.T) {
+	var mutants []mutant
+	for name := range strings.FieldsSeq("01-a 02-b 03-c 04-d 05-e 06-f 07-g") {
+		mutants = append(mutants, mutant{name: name})
+	}
+	results := map[string]result{
 		"01-a": {Caught: true, By: "leases", Alone: true, Seeds: 3, Size: "3/2/1"},
 		"02-b": {Seeds: 400},
 		"05-e": {Caught: true, By: "the test TestX"},
+		"06-f": {Caught: true, By: "no panic", Seeds: 2},
+		"07-g": {Caught: true, By: "no panic", Seeds: 9},
 	}
+	const before = `01 7 - old
+03 5 - locks
+04 not tried
+06 2 1/0/0 no panic *
+07 2 1/0/0 no panic *
+09 1 - deleted
+`
+	const want = scoreHeader + `01 3 3/2/1 leases *
+02 400 - NOT CAUGHT
+03 5 - locks
+04 not tried
+05 - - TestX
+06 2 1/0/0 no panic *
+07 9 - no panic
+`
 	path := filepath.Join(t.TempDir(), "score.txt")
-	if err := os.WriteFile(path, []byte("01 7 old\n03 5 - locks\n09 1 gone\n"), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(scoreHeader+before), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := writeScore(path, mutants, kept); err != nil {
+	if err := updateScore(path, mutants, results); err != nil {
 		t.Fatal(err)
 	}
-	got, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
+	if got, err := os.ReadFile(path); err != nil || string(got) != want {
+		t.Errorf("got %v\n%s\nwant\n%s", err, got, want)
 	}
-	if want := scoreHead + "01 3 3/2/1 leases *\n02 400 - NOT CAUGHT\n03 5 - locks\n04 not tried\n05 - - TestX\n"; string(got) != want {
-		t.Errorf("the score is\n%s\nwant\n%s", got, want)
+}
+
+func TestSelection_Filter(t *testing.T) {
+	var all []mutant
+	for _, c := range [][2]string{{"1", "a.Sum"}, {"2", "b.Sum"}, {"3", "a.Sum"}, {"4", "gone"}} {
+		all = append(all, mutant{name: c[0], edits: []edit{{decl: c[1], new: "x++"}}})
+	}
+	for sel, want := range map[selection]string{
+		{}:                              "1234",
+		{only: "[23]"}:                  "23",
+		{packages: "./b"}:               "24",
+		{packages: "a/...,b"}:           "1234",
+		{packages: "./c"}:               "error",
+		{untried: true}:                 "134",
+		{shard: "2/2"}:                  "24",
+		{packages: "./a", shard: "1/2"}: "14",
+		{shard: "0/2"}:                  "error",
+		{shard: "3/2"}:                  "error",
+	} {
+		selected, err := sel.filter(all, testSource(t), score{"2": {}})
+		got := ""
+		for _, m := range selected {
+			got += m.name
+		}
+		if err != nil {
+			got = "error"
+		}
+		if got != want {
+			t.Errorf("%+v: got %s (%v), want %s", sel, got, err, want)
+		}
 	}
 }
 
@@ -56,26 +125,19 @@ func TestIsSmall(t *testing.T) {
 	}
 }
 
-// Who reads that a failure stays large wants to know whether that is the bug's nature.
+// A large minimized failure is either inherent in the bug or a weakness of the shrinker.
 func TestMutants_SayWhatALargeFailureNeeds(t *testing.T) {
 	mutants, err := readMutants(".")
 	if err != nil {
 		t.Fatal(err)
 	}
-	score, err := os.ReadFile("score.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	sizes := make(map[string]string)
-	for line := range strings.Lines(string(score)) {
-		if words := strings.Fields(line); len(words) > 3 && words[2] != "-" {
-			sizes[words[0]] = words[2]
-		}
+	sc, err := readScore("score.txt")
+	if err != nil || len(sc) == 0 {
+		t.Fatal("no score:", err)
 	}
 	for _, m := range mutants {
-		number, _, _ := strings.Cut(m.name, "-")
-		if size, known := sizes[number]; known && !isSmall(size) && m.needs == "" {
-			t.Errorf("%s shrinks to %s only: say why in a line \"Needs:\" of its head", m.name, size)
+		if size := sc[m.number()].size; size != "" && !isSmall(size) && m.needs == "" {
+			t.Errorf(`%s shrinks only to %s: explain why in a "Needs:" line`, m.name, size)
 		}
 	}
 }

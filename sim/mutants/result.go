@@ -7,28 +7,42 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"time"
+	"path/filepath"
+	"strings"
+	"text/tabwriter"
 )
 
-// result is what came of a mutant.
+// testPrefix begins result.By if a test caught the mutant.
+const testPrefix = "the test "
+
+// result is the outcome of running a mutant, and a line of the results file.
 type result struct {
-	Name, Patch string // Patch is the sum of the patch that was tried
-	Commit      string // of the tree
-	Caught      bool
-	By          string        // the promise whose check failed, or the test
-	Seeds       uint64        // how many were run until one failed, or in vain; 0: a test was run
-	Simulated   time.Duration // in these seeds
-	// Also is the promise that catches the mutant where By is not held. Alone says that none does, in as many seeds as -alone asks for.
+	Name   string
+	Sum    string // mutant.sum
+	Commit string // of the working tree
+	Caught bool
+	By     string // the violated invariant, or the test
+	// Seeds counts the seeds up to the one that failed, or all if none did. It is 0 for a test or
+	// a plan.
+	Seeds uint64
+	// Also is the invariant that catches the mutant if By is disabled. Alone means that none does.
+	// Both are set only with -alone.
 	Also  string
 	Alone bool
-	// Size is how small the failure can be: members, requests and faults, and what else it needs; "?" if no plan shows it. Empty: it was not tried.
+	// Size describes the minimized failure as members/requests/faults+features. It is "?" if no
+	// plan reproduces the failure, and "" without -shrink.
 	Size string
 }
 
+// covers reports whether r is a result of the current version of m.
+func (r result) covers(m mutant) bool { return r.Sum == m.sum }
+
 func (r result) String() string {
 	switch {
+	case !r.Caught && r.Seeds == 0:
+		return notCaught
 	case !r.Caught:
-		return fmt.Sprintf("NOT CAUGHT in %d seeds", r.Seeds)
+		return fmt.Sprintf("%s in %d seeds", notCaught, r.Seeds)
 	case r.Seeds == 0:
 		return "caught by " + r.By
 	}
@@ -39,16 +53,18 @@ func (r result) String() string {
 	return text
 }
 
-func (r result) appendTo(w io.Writer) error {
-	line, err := json.Marshal(r)
+func appendResult(path string, r result) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
-	_, err = w.Write(append(line, '\n'))
-	return err
+	return errors.Join(json.NewEncoder(file).Encode(r), file.Close())
 }
 
-// readResults returns the last result of each mutant. A missing file is an empty one.
+// readResults returns the last result of each mutant, by name. A missing file has none.
 func readResults(path string) (map[string]result, error) {
 	all := make(map[string]result)
 	file, err := os.Open(path)
@@ -68,4 +84,42 @@ func readResults(path string) (map[string]result, error) {
 		all[r.Name] = r
 	}
 	return all, lines.Err()
+}
+
+// writeTable summarizes the mutants that have a result.
+func writeTable(out io.Writer, mutants []mutant, results map[string]result) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "mutant\tseeds\tmembers\trequests\tfaults\talso needs\tcaught by")
+	var shrunk, small int
+	for _, m := range mutants {
+		r := results[m.name]
+		if !r.covers(m) {
+			continue
+		}
+		seeds := ""
+		if r.Seeds > 0 {
+			seeds = fmt.Sprint(r.Seeds)
+		}
+		by := r.By
+		if !r.Caught {
+			by = notCaught
+		}
+		size, needs, _ := strings.Cut(r.Size, "+")
+		var counts [3]string
+		copy(counts[:], strings.Split(size, "/"))
+		fmt.Fprintln(w, strings.Join(
+			[]string{m.name, seeds, counts[0], counts[1], counts[2], needs, by}, "\t"))
+		if r.Size != "" {
+			shrunk++
+		}
+		if isSmall(r.Size) {
+			small++
+		}
+	}
+	if err := w.Flush(); err != nil || shrunk == 0 {
+		return err
+	}
+	_, err := fmt.Fprintf(out, "%d of %d failures have at most 3 members, 6 requests "+
+		"and 3 faults, and need nothing else\n", small, shrunk)
+	return err
 }

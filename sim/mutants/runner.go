@@ -1,161 +1,194 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 )
 
-// lab is where mutants are built and tried.
-type lab struct {
+// runner builds mutants and checks that they are caught.
+type runner struct {
+	options
 	source *source
-	dir    string
-	procs  int
-	sound  string          // the simulator's program without a patch
-	passed map[uint64]bool // the seeds that it is known to pass
-	commit string
-	alone  uint64 // see options
-	// shrinks: the failures are made as small as they can be.
-	shrinks bool
-	plans   string // the folder in which these are kept
+	dir    string // temporary
+	score  score
+
+	// combined has the mutants named in included. With its switch off it is the baseline, which
+	// must pass each seed, plan and test that catches a mutant.
+	combined *build
+	included map[string]bool
+	passed   map[string]bool // the baseline's runs so far
 }
 
-// judge says what came of a mutant.
-func (l *lab) judge(m mutant, seeds uint64) (result, error) {
-	r := result{Name: m.name, Patch: m.sum, Commit: l.commit}
-	if m.test != nil {
-		by, err := l.tryTest(m)
-		r.Caught, r.By = by != "", by
-		return r, err
+// newRunner prepares to run the mutants. It keeps its builds in dir.
+func newRunner(o options, src *source, sc score, mutants []mutant, dir string) (*runner, error) {
+	if o.separate {
+		mutants = nil
 	}
-	program, err := l.build(m)
+	files, included, err := src.combine(mutants)
 	if err != nil {
-		return r, err
+		return nil, err
+	}
+	combined, err := newBuild(src.root, dir, files)
+	if err != nil {
+		return nil, err
+	}
+	return &runner{
+		options:  o,
+		source:   src,
+		dir:      dir,
+		score:    sc,
+		combined: combined,
+		included: included,
+		passed:   make(map[string]bool),
+	}, nil
+}
+
+// run checks one mutant. A survivor is a result, not an error.
+func (r *runner) run(m mutant) (result, error) {
+	baseline := subject{build: r.combined}
+	if r.included[m.name] {
+		res, err := r.check(m, subject{r.combined, m.number()}, baseline)
+		if !errors.Is(err, errBaselineTest) {
+			return res, err
+		}
+		// The copies of a function can make its arguments escape, which a test that counts
+		// allocations notices even with the switch off.
+		baseline.build, err = newBuild(r.source.root, r.dir, nil)
+		if err != nil {
+			return result{}, err
+		}
+		defer os.RemoveAll(baseline.dir)
+	}
+	files, err := r.source.mutate(m)
+	if err != nil {
+		return result{}, err
+	}
+	own, err := newBuild(r.source.root, r.dir, files)
+	if err != nil {
+		return result{}, err
+	}
+	defer os.RemoveAll(own.dir)
+	return r.check(m, subject{build: own}, baseline)
+}
+
+func (r *runner) check(m mutant, mutated, baseline subject) (result, error) {
+	if m.test != nil {
+		return r.runTest(m.test, mutated, baseline)
+	}
+	baselineSim, err := baseline.simulator()
+	if err != nil {
+		return result{}, err
+	}
+	mutatedSim, err := mutated.simulator()
+	if err != nil {
+		return result{}, err
 	}
 	if m.plan != "" {
-		r.By, err = l.tryPlan(program, m.plan)
-		r.Caught = r.By != ""
-		return r, err
+		return runPlan(m.plan, mutatedSim, baselineSim)
 	}
-	f, err := race(program, m.from, seeds, l.procs, m.twice, "")
-	if err != nil {
-		return r, err
+	return r.runSeeds(m, mutatedSim, baselineSim)
+}
+
+func (r *runner) runSeeds(m mutant, mutated, baseline program) (result, error) {
+	search := seedSearch{program: mutated, procs: r.procs, twice: m.twice}
+	var failed seedFailure
+	var err error
+	// The seed that caught the mutant last time still does, unless the simulation has changed.
+	if n := r.score[m.number()].seeds; n > 1 && n <= r.seeds {
+		failed, err = search.run(m.from+n-1, 1)
 	}
-	r.Caught, r.By, r.Seeds, r.Simulated = f.wrong != "", f.wrong, f.ran, f.simulated
-	if !r.Caught {
-		return r, nil
+	if err == nil && failed.promise == "" {
+		failed, err = search.run(m.from, r.seeds)
 	}
-	if l.shrinks && !m.twice {
-		if r.Size, err = l.size(m, program, m.from+r.Seeds-1); err != nil {
-			return r, err
-		}
+	if err != nil || failed.promise == "" {
+		return result{Seeds: r.seeds}, err
 	}
-	if l.alone > 0 && !m.twice {
-		f, err := race(program, m.from, max(l.alone, r.Seeds), l.procs, false, r.By)
+	res := result{Caught: true, By: failed.promise, Seeds: failed.seed - m.from + 1}
+	if err := r.checkBaseline(baseline, failed.seed, m.twice); err != nil || m.twice {
+		return res, err
+	}
+	if r.shrink {
+		res.Size, err = r.shrinkFailure(m, failed.seed, mutated, baseline)
 		if err != nil {
-			return r, err
+			return res, err
 		}
-		r.Alone, r.Also = f.wrong == "", f.wrong
 	}
-	return r, l.checkSound(m.from+r.Seeds-1, m.twice)
+	if r.alone > 0 {
+		search.without = res.By
+		failed, err = search.run(m.from, max(r.alone, res.Seeds))
+		res.Alone = failed.promise == ""
+		res.Also = failed.promise
+	}
+	return res, err
 }
 
-// brokenPromise is what the simulator says of a plan that fails.
-var brokenPromise = regexp.MustCompile(`(?m)^the plan broke the promise of (.*)$`)
-
-// tryPlan runs the plan that shows a mutant. Without the mutant it must keep all promises. It returns the one that is broken; empty: none is.
-func (l *lab) tryPlan(program, plan string) (by string, err error) {
-	if out, err := exec.Command(l.sound, "-plan="+plan).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%s fails without any mutant: %w\n%s", plan, err, out)
-	}
-	out, err := exec.Command(program, "-plan="+plan).CombinedOutput()
-	if err == nil {
-		return "", nil
-	}
-	found := brokenPromise.FindSubmatch(out)
-	if found == nil {
-		return "", fmt.Errorf("%s: %w\n%s", plan, err, out)
-	}
-	return string(found[1]) + " (a plan)", nil
-}
-
-// checkSound says whether the tree as it is passes the seed that showed a mutant.
-func (l *lab) checkSound(seed uint64, twice bool) error {
-	if l.passed[seed] && !twice {
+// checkBaseline returns an error if a seed also fails without the mutant.
+func (r *runner) checkBaseline(baseline program, seed uint64, twice bool) error {
+	key := fmt.Sprint(seed, twice)
+	if r.passed[key] {
 		return nil
 	}
-	f, err := race(l.sound, seed, 1, 1, twice, "")
+	failed, err := seedSearch{program: baseline, twice: twice}.run(seed, 1)
 	if err != nil {
 		return err
 	}
-	if f.wrong != "" {
-		return fmt.Errorf("seed %d fails without any mutant: %s", seed, f.wrong)
+	if failed.promise != "" {
+		return fmt.Errorf("seed %d fails without any mutant: %s", seed, failed.promise)
 	}
-	if l.passed == nil {
-		l.passed = make(map[uint64]bool)
-	}
-	l.passed[seed] = true
+	r.passed[key] = true
 	return nil
 }
 
-// failedTest is what go test says of a test that fails, or whose code panics in a goroutine of its own.
+// violatedPromise matches the simulator's report of a failed plan.
+var violatedPromise = regexp.MustCompile(`(?m)^the plan broke the promise of (.*)$`)
+
+func runPlan(plan string, mutated, baseline program) (result, error) {
+	if out, err := baseline.command("-plan=" + plan).CombinedOutput(); err != nil {
+		return result{}, fmt.Errorf("%s fails without any mutant: %w\n%s", plan, err, out)
+	}
+	out, err := mutated.command("-plan=" + plan).CombinedOutput()
+	if err == nil {
+		return result{}, nil
+	}
+	found := violatedPromise.FindSubmatch(out)
+	if found == nil {
+		return result{}, fmt.Errorf("%s: %w\n%s", plan, err, out)
+	}
+	return result{Caught: true, By: string(found[1]) + " (a plan)"}, nil
+}
+
+// failedTest matches the report of a test that fails, or that crashes in another goroutine.
 var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: \S+|^(panic|fatal error): .+`)
 
-// tryTest runs a test without the patch, when it must pass, and with it. It returns the first test that failed; empty if the mutant was not caught.
-func (l *lab) tryTest(m mutant) (by string, err error) {
-	args := append([]string{"test", "-vet=off", "-count=1", "-tags=" + m.test.tags, m.test.pkg,
-		"-run=" + m.test.run, "-timeout=" + m.test.timeout}, m.test.flags...)
-	index, err := l.writeOverlay()
+var errBaselineTest = errors.New("the test fails without any mutant")
+
+func (r *runner) runTest(test *testCommand, mutated, baseline subject) (result, error) {
+	args := append([]string{"-test.run=" + test.run, "-test.timeout=" + test.timeout,
+		"-test.failfast"}, test.flags...)
+	if key := fmt.Sprint(*test); !r.passed[key] {
+		binary, err := baseline.testBinary(test)
+		if err != nil {
+			return result{}, err
+		}
+		if out, err := binary.command(args...).CombinedOutput(); err != nil {
+			return result{}, fmt.Errorf("%w: %w\n%s", errBaselineTest, err, out)
+		}
+		r.passed[key] = baseline.build == r.combined
+	}
+	binary, err := mutated.testBinary(test)
 	if err != nil {
-		return "", err
+		return result{}, err
 	}
-	if err := goCommand(index, args...); err != nil {
-		return "", fmt.Errorf("the test fails without any mutant: %w", err)
-	}
-	if index, err = l.writeOverlay(m); err != nil {
-		return "", err
-	}
-	err = goCommand(index, args...)
+	out, err := binary.command(args...).CombinedOutput()
 	if err == nil {
-		return "", nil
+		return result{}, nil
 	}
-	if test := failedTest.FindString(err.Error()); test != "" {
-		return "the test " + strings.TrimPrefix(strings.TrimSpace(test), "--- FAIL: "), nil
+	failure := strings.TrimSpace(string(failedTest.Find(out)))
+	if failure == "" {
+		return result{}, fmt.Errorf("the test binary failed, but no test did: %w\n%s", err, out)
 	}
-	return "", fmt.Errorf("no test fails, but there is something else: %w", err)
-}
-
-// build builds the simulator with the given mutants in effect.
-func (l *lab) build(mutants ...mutant) (program string, err error) {
-	index, err := l.writeOverlay(mutants...)
-	if err != nil {
-		return "", err
-	}
-	program = filepath.Join(l.dir, "sound")
-	if len(mutants) > 0 {
-		program = filepath.Join(l.dir, "mutant")
-	}
-	return program, goCommand(index, "build", "-o", program, "./cmd/detcd-sim")
-}
-
-func (l *lab) writeOverlay(mutants ...mutant) (string, error) {
-	files, err := l.source.mutate(mutants...)
-	if err != nil {
-		return "", err
-	}
-	return files.write(l.source.root, filepath.Join(l.dir, "overlay"))
-}
-
-// goCommand passes the overlay in GOFLAGS, so that it also applies to programs that a test builds.
-func goCommand(overlay string, args ...string) error {
-	cmd := exec.Command("go", args...)
-	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=true",
-		"GOFLAGS=-trimpath -buildvcs=false -pgo=off '-overlay="+overlay+"'")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, out)
-	}
-	return nil
+	return result{Caught: true, By: testPrefix + strings.TrimPrefix(failure, "--- FAIL: ")}, nil
 }

@@ -4,94 +4,98 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
+	"strconv"
 	"strings"
-	"text/tabwriter"
 )
 
-const scoreHead = `What catches each mutant, as "make mutants" has found: its number; how many seeds were run until one failed; how small that failure
-can be, as members/requests/faults and what else it needs (?: no plan shows it; -: not known); the promise whose check failed, or the test. A star: with
-that check left out, as many seeds passed.
+const scoreHeader = `What catches each mutant, as recorded by "make mutants". The columns are:
+- the mutant's number;
+- the seed that fails, counted from the mutant's first seed;
+- the minimized failure, as members/requests/faults+features (?: no plan has it; -: unknown);
+- the violated invariant, or the test. A star means that no other invariant caught the mutant.
 `
 
-// writeScore writes a line for each mutant. One that has no result keeps the line that it has
-// there.
-func writeScore(path string, mutants []mutant, kept map[string]result) error {
-	old, err := os.ReadFile(path)
+const (
+	notCaught = "NOT CAUGHT"
+	notTried  = "not tried"
+)
+
+// score is the content of the score file, by the mutants' numbers. It omits untried mutants.
+type score map[string]scoreLine
+
+type scoreLine struct {
+	seeds uint64 // result.Seeds
+	size  string // result.Size
+	by    string // the invariant, the test, or notCaught
+	alone bool
+}
+
+// readScore reads a score file. A missing file is empty.
+func readScore(path string) (score, error) {
+	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
+		return nil, err
 	}
-	lines := make(map[string]string)
-	for line := range strings.Lines(string(old)) {
-		number, _, _ := strings.Cut(line, " ")
-		lines[number] = line
-	}
-	var b strings.Builder
-	b.WriteString(scoreHead)
-	for _, m := range mutants {
-		number, _, _ := strings.Cut(m.name, "-")
-		if r, ok := kept[m.name]; ok && r.covers(m) {
-			lines[number] = number + " " + r.score() + "\n"
+	s := make(score)
+	for line := range strings.Lines(string(text)) {
+		fields := strings.SplitN(strings.TrimSpace(line), " ", 4)
+		if _, err := strconv.Atoi(fields[0]); err != nil || len(fields) < 4 {
+			continue // the header, or notTried
 		}
-		if lines[number] == "" {
-			lines[number] = number + " not tried\n"
-		}
-		b.WriteString(lines[number])
+		var l scoreLine
+		l.seeds, _ = strconv.ParseUint(fields[1], 10, 64) // "-" is 0
+		l.size = strings.TrimPrefix(fields[2], "-")
+		l.by, l.alone = strings.CutSuffix(fields[3], " *")
+		s[fields[0]] = l
 	}
-	return os.WriteFile(path, []byte(b.String()), 0o644)
+	return s, nil
 }
 
-// writeTable writes what came of the mutants that have a result: how many seeds it took, and how
-// small the failure can be.
-func writeTable(out io.Writer, mutants []mutant, kept map[string]result) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "mutant\tseeds\tmembers\trequests\tfaults\talso needs\tcaught by")
-	shrunk, small := 0, 0
-	for _, m := range mutants {
-		r, tried := kept[m.name]
-		if !tried {
-			continue
-		}
-		seeds := fmt.Sprint(r.Seeds)
-		if r.Seeds == 0 {
-			seeds = ""
-		}
-		by := r.By
-		if !r.Caught {
-			by = "NOT CAUGHT"
-		}
-		size, needs, _ := strings.Cut(r.Size, "+")
-		n := make([]int, 3)
-		if _, err := fmt.Sscanf(size, "%d/%d/%d", &n[0], &n[1], &n[2]); err != nil {
-			fmt.Fprintf(w, "%s\t%s\t%s\t\t\t%s\t%s\n", m.name, seeds, size, needs, by)
-			if size != "" {
-				shrunk++
-			}
-			continue
-		}
-		shrunk++
-		if isSmall(r.Size) {
-			small++
-		}
-		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%s\t%s\n", m.name, seeds, n[0], n[1], n[2], needs, by)
+// record updates the line of a mutant. If the same seed still violates the same invariant, it
+// keeps the columns that a quick run does not measure.
+func (s score) record(number string, r result) {
+	l := scoreLine{r.Seeds, r.Size, strings.TrimPrefix(r.By, testPrefix), r.Alone}
+	if !r.Caught {
+		l.by = notCaught
 	}
-	if err := w.Flush(); err != nil || shrunk == 0 {
-		return err
+	if old := s[number]; old.seeds == l.seeds && old.by == l.by {
+		l.size = cmp.Or(l.size, old.size)
+		l.alone = l.alone || old.alone && r.Also == ""
 	}
-	_, err := fmt.Fprintf(out, "%d of %d failures have at most 3 members, 6 requests and 3 faults, and need nothing else\n", small, shrunk)
-	return err
+	s[number] = l
 }
 
-func (r result) score() string {
-	size := cmp.Or(r.Size, "-")
-	switch {
-	case !r.Caught:
-		return fmt.Sprintf("%d - NOT CAUGHT", r.Seeds)
-	case r.Seeds == 0:
-		return "- - " + strings.TrimPrefix(r.By, "the test ")
-	case r.Alone:
-		return fmt.Sprintf("%d %s %s *", r.Seeds, size, r.By)
+func (l scoreLine) String() string {
+	seeds := "-"
+	if l.seeds > 0 {
+		seeds = fmt.Sprint(l.seeds)
 	}
-	return fmt.Sprintf("%d %s %s", r.Seeds, size, r.By)
+	text := seeds + " " + cmp.Or(l.size, "-") + " " + l.by
+	if l.alone {
+		text += " *"
+	}
+	return text
+}
+
+// updateScore rewrites a score file with a line for each mutant. A mutant without a result keeps
+// its line.
+func updateScore(path string, mutants []mutant, results map[string]result) error {
+	s, err := readScore(path)
+	if err != nil {
+		return err
+	}
+	var text strings.Builder
+	text.WriteString(scoreHeader)
+	for _, m := range mutants {
+		if r, ok := results[m.name]; ok && r.covers(m) {
+			s.record(m.number(), r)
+		}
+		if l, ok := s[m.number()]; ok {
+			fmt.Fprintln(&text, m.number(), l)
+		} else {
+			fmt.Fprintln(&text, m.number(), notTried)
+		}
+	}
+	return os.WriteFile(path, []byte(text.String()), 0o644)
 }

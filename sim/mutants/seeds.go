@@ -1,141 +1,132 @@
 package main
 
 import (
-	"bufio"
-	"cmp"
 	"encoding/json"
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"sync"
 	"time"
 )
 
-// chunkSeeds is how many seeds a process runs: few, as most mutants are caught by one of the first.
-const chunkSeeds = 8
+const (
+	// batchSeeds is the number of seeds per process. It is small because one of the first seeds
+	// catches most mutants.
+	batchSeeds = 8
+	// seedTimeout is the time after which a seed counts as hung, if it had the CPU meanwhile.
+	seedTimeout = time.Minute
+	// starvedTimeout replaces seedTimeout for a process that got little CPU time.
+	starvedTimeout = 15 * time.Minute
+	// crashed stands for the violated invariant if a seed gives no result.
+	crashed = "no panic, no hang"
+)
 
-// seedLimit is how long one seed may take before it counts as hung.
-const seedLimit = time.Minute
-
-// found is what came of running seeds one after the other until one fails.
-type found struct {
-	wrong     string        // the promise that was broken; empty: none
-	ran       uint64        // seeds, up to the first that failed
-	simulated time.Duration // in these
+// seedSearch looks for the first seed that fails.
+type seedSearch struct {
+	program program
+	procs   int
+	twice   bool   // run each seed twice, and compare
+	without string // an invariant to disable
 }
 
-// seedReport is what of the simulator's report on a seed counts here.
-type seedReport struct {
-	Result struct {
-		Seed      uint64
-		Simulated time.Duration
-		Failure   *struct{ Promise string }
-	}
-	Line string
+// seedFailure is a failed seed. Its zero value means that none failed.
+type seedFailure struct {
+	seed    uint64
+	promise string
 }
 
-// race runs n seeds in several processes at a time, and tells of the first that fails, in the order of seeds. The promise without is not held, if one is named.
-func race(program string, from, n uint64, procs int, twice bool, without string) (found, error) {
-	r := &racing{program: program, next: from, end: from + n, twice: twice, without: without, simulated: make(map[uint64]time.Duration)}
-	r.failed = r.end
-	var all sync.WaitGroup
-	for range max(1, procs) {
-		all.Go(r.work)
-	}
-	all.Wait()
-	f := found{wrong: r.wrong, ran: min(r.failed+1, r.end) - from}
-	for seed := from; seed < from+f.ran; seed++ {
-		f.simulated += r.simulated[seed]
-	}
-	return f, r.err
-}
-
-type racing struct {
-	program string
-	twice   bool
-	without string
-
-	mu        sync.Mutex
-	next, end uint64
-	failed    uint64 // the first seed known to fail; end: none
-	wrong     string
-	simulated map[uint64]time.Duration
-	err       error
-}
-
-// chunk takes the next seeds to run. Seeds behind one that has failed are not run any more.
-func (r *racing) chunk() (from, n uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.err != nil || r.next >= r.failed {
-		return 0, 0
-	}
-	from, n = r.next, min(chunkSeeds, r.end-r.next)
-	r.next += n
-	return from, n
-}
-
-func (r *racing) work() {
-	for {
-		from, n := r.chunk()
-		if n == 0 {
-			return
+// run runs n seeds in parallel processes, and returns the lowest one that fails.
+func (s seedSearch) run(from, n uint64) (seedFailure, error) {
+	var (
+		mu       sync.Mutex
+		next     = from
+		end      = from + n // lowered to the first seed that fails
+		first    seedFailure
+		firstErr error
+	)
+	take := func() (from, n uint64) {
+		mu.Lock()
+		defer mu.Unlock()
+		if firstErr != nil || next >= end {
+			return 0, 0
 		}
-		lines, ok := r.run(from, n)
-		if !r.twice || !ok {
-			continue
-		}
-		again, _ := r.run(from, n)
-		for i := range lines {
-			if i >= len(again) || again[i] != lines[i] {
-				r.fails(from+uint64(i), "determinism")
-				break
+		n = min(batchSeeds, end-next)
+		next += n
+		return next - n, n
+	}
+	var workers sync.WaitGroup
+	for range max(1, s.procs) {
+		workers.Go(func() {
+			for from, n := take(); n > 0; from, n = take() {
+				failed, err := s.checkBatch(from, n)
+				mu.Lock()
+				if err != nil {
+					firstErr = err
+				} else if failed.promise != "" && failed.seed < end {
+					first = failed
+					end = failed.seed
+				}
+				mu.Unlock()
 			}
-		}
+		})
 	}
+	workers.Wait()
+	return first, firstErr
 }
 
-// run has a process run seeds, until one fails. ok says that none did.
-func (r *racing) run(from, n uint64) (lines []string, ok bool) {
-	cmd := exec.Command(r.program, "-batch", "-untold", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-without="+r.without)
-	cmd.Dir = filepath.Dir(r.program)
-	pipe, err := cmd.StdoutPipe()
-	if err = cmp.Or(err, cmd.Start()); err != nil {
-		r.mu.Lock()
-		r.err = err
-		r.mu.Unlock()
-		return nil, false
+func (s seedSearch) checkBatch(from, n uint64) (seedFailure, error) {
+	lines, failed, err := s.runBatch(from, n, seedTimeout)
+	if err != nil || failed.promise != "" || !s.twice {
+		return failed, err
 	}
-	stop := func() { _ = cmd.Process.Kill() } // it may have ended just now
-	watchdog := time.AfterFunc(seedLimit, stop)
-	defer watchdog.Stop()
-	reports := json.NewDecoder(bufio.NewReader(pipe))
-	for seed := from; seed < from+n; seed++ {
+	again, _, err := s.runBatch(from, n, seedTimeout)
+	for i := range lines {
+		if i >= len(again) || again[i] != lines[i] {
+			return seedFailure{from + uint64(i), "determinism"}, err
+		}
+	}
+	return seedFailure{}, err
+}
+
+// seedReport is a part of a line that detcd-sim -batch prints.
+type seedReport struct {
+	Result struct{ Failure *struct{ Promise string } }
+	Line   string
+}
+
+// runBatch runs seeds in one process until one fails. It returns the result lines of those that
+// passed.
+func (s seedSearch) runBatch(from, n uint64, timeout time.Duration) ([]string, seedFailure, error) {
+	cmd := s.program.command("-batch", "-untold", "-without="+s.without,
+		fmt.Sprint("-from=", from), fmt.Sprint("-seeds=", n))
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, seedFailure{}, err
+	}
+	if err := cmd.Start(); err != nil {
+		return nil, seedFailure{}, err
+	}
+	kill := func() { _ = cmd.Process.Kill() } // it may have exited already
+	watchdog := time.AfterFunc(timeout, kill)
+	var lines []string
+	var failed seedFailure
+	reports := json.NewDecoder(stdout)
+	for seed := from; seed < from+n && failed.promise == ""; seed++ {
 		var report seedReport
 		if err := reports.Decode(&report); err != nil {
-			r.fails(seed, "no panic, no hang")
-			ok = false
-			break
-		}
-		watchdog.Reset(seedLimit)
-		r.mu.Lock()
-		r.simulated[seed] = report.Result.Simulated
-		r.mu.Unlock()
-		lines = append(lines, report.Line)
-		if ok = report.Result.Failure == nil; !ok {
-			r.fails(seed, report.Result.Failure.Promise)
-			break
+			failed = seedFailure{seed, crashed}
+		} else if report.Result.Failure != nil {
+			failed = seedFailure{seed, report.Result.Failure.Promise}
+		} else {
+			lines = append(lines, report.Line)
+			watchdog.Reset(timeout)
 		}
 	}
-	stop()
-	_ = cmd.Wait() // it was killed, or has said all
-	return lines, ok
-}
-
-func (r *racing) fails(seed uint64, promise string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if seed < r.failed {
-		r.failed, r.wrong = seed, promise
+	timedOut := !watchdog.Stop()
+	kill()
+	_ = cmd.Wait() // the reports have the outcome
+	// On a busy machine a timeout proves no hang, and must not count as a catch.
+	cpu := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	if timedOut && timeout == seedTimeout && cpu < seedTimeout/2 {
+		return s.runBatch(from, n, starvedTimeout)
 	}
+	return lines, failed, nil
 }

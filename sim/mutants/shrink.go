@@ -4,38 +4,37 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
 )
 
-// shrinkWithin is how long a failure may take to shrink.
-const shrinkWithin = time.Minute
+// shrinkTime limits the minimization of one failure.
+const shrinkTime = time.Minute
 
-// planSize finds the size of a plan in its first line: see Plan.Size.
+// planSize matches the size in the first line of a minimized plan.
 var planSize = regexp.MustCompile(`: (\d+) members, (\d+) requests, (\d+) faults(?:, with (.*))?\n`)
 
-// isSmall says whether a size has at most 3 members, 6 requests and 3 faults, and nothing else.
+// isSmall reports whether a size has at most 3 members, 6 requests and 3 faults, and nothing else.
 func isSmall(size string) bool {
 	var members, requests, faults int
 	_, err := fmt.Sscanf(size, "%d/%d/%d\n", &members, &requests, &faults)
 	return err == nil && members <= 3 && requests <= 6 && faults <= 3
 }
 
-// size shrinks the failure of a seed, and says how small it has become. The tree as it is must keep
-// its promises in what is left.
-func (l *lab) size(m mutant, program string, seed uint64) (string, error) {
-	if err := os.MkdirAll(l.plans, 0o755); err != nil {
+// shrinkFailure minimizes the failure of a seed, saves the plan, and returns its size. The size is
+// "?" if no plan fails with the mutant and passes without it.
+func (r *runner) shrinkFailure(m mutant, seed uint64, mutated, baseline program) (string, error) {
+	path := filepath.Join(filepath.Dir(r.results), "shrunk", m.name+".plan")
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return "", err
 	}
-	path := filepath.Join(l.plans, m.name+".plan")
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", err
 	}
-	shrink := exec.Command(program, "shrink", fmt.Sprintf("-seed=%d", seed), "-o="+path,
-		fmt.Sprintf("-procs=%d", l.procs), fmt.Sprintf("-within=%v", shrinkWithin))
+	shrink := mutated.command("shrink", fmt.Sprint("-seed=", seed), "-o="+path,
+		fmt.Sprint("-procs=", r.procs), fmt.Sprint("-within=", shrinkTime))
 	if out, err := shrink.CombinedOutput(); err != nil {
 		fmt.Printf("  %s\n", strings.TrimSpace(string(out)))
 		return "?", nil
@@ -46,15 +45,15 @@ func (l *lab) size(m mutant, program string, seed uint64) (string, error) {
 	}
 	found := planSize.FindSubmatch(text)
 	if found == nil {
-		return "", fmt.Errorf("the plan does not say how large it is: %.100s", text)
+		return "", fmt.Errorf("the plan does not state its size: %.100s", text)
 	}
 	size := fmt.Sprintf("%s/%s/%s", found[1], found[2], found[3])
 	if with := string(found[4]); with != "" {
-		size += "+" + strings.ReplaceAll(strings.ReplaceAll(with, ", ", "+"), " ", "-")
+		size += "+" + strings.NewReplacer(", ", "+", " ", "-").Replace(with)
 	}
-	if out, err := exec.Command(l.sound, "-plan="+path).CombinedOutput(); err != nil {
+	if out, err := baseline.command("-plan=" + path).CombinedOutput(); err != nil {
 		line, _, _ := strings.Cut(string(out), "\n")
-		fmt.Printf("  without the mutant %s fails, too: %s\n", path, line)
+		fmt.Printf("  %s also fails without the mutant: %s\n", path, line)
 		return "?", nil
 	}
 	return size, nil

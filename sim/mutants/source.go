@@ -196,8 +196,7 @@ func (d *declaration) find(e edit) []replacement {
 		if d.fn == nil {
 			return nil
 		}
-		start := d.file.offset(d.fn.Body.Lbrace) + 1
-		return []replacement{{span{start, start}, text + ";", d}}
+		return []replacement{d.insert(d.file.offset(d.fn.Body.Lbrace)+1, text+";")}
 	}
 	var found []replacement
 	for _, at := range findAll(scan(d.file.text[d.start:d.end]), pattern) {

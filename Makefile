@@ -65,8 +65,10 @@ REAL := ./netio/e2e ./cmd/... ./netio/...
 UNIT := $$($(GO) list ./... | grep -v -e /sim$$ -e /bench -e /cmd/ -e /netio/)
 
 # A shared machine may stop a disk or a process for seconds. So a test that fails in a room that meets them is run once more, by itself. Its first
-# failure stays in the output: look into it.
-AGAIN := $(GO) tool gotestsum --format standard-quiet --rerun-fails=1 --rerun-fails-max-failures=5 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race
+# failure stays in the output: look into it. RERUN=0 allows no rerun, as in the nightly workflow.
+RERUN ?= 1
+AGAIN := $(GO) tool gotestsum --format standard-quiet $(if $(filter-out 0,$(RERUN)),--rerun-fails=$(RERUN) \
+	--rerun-fails-max-failures=5 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race)
 
 # `check` has vetted everything. go test would vet again, and for the race detector all dependencies, too.
 VETTED := -vet=off
@@ -108,9 +110,12 @@ AT_REST := '^Test(Recover|Verify|Refusals|RepairFromPeers|RestoreBackup|Runbooks
 PASSIVE := ./statemachine ./node/watch ./node/values
 STARTING = $$(grep -lE 'go func|\.Go\(' $(PASSIVE:%=%/*_test.go) | xargs sed -n 's/^func \(Test[^(]*\)(.*/\1/p' | paste -s -d '|' -)
 
+CONCURRENT := ./netio/driver/... ./netio/transport/... ./netio/door/... ./netio/server/... \
+	./netio/source/... ./netio/bucket/... ./netio/disk/...
+
 race: ## run the concurrent packages under the race detector
 	$(GO) test -race $(VETTED) -timeout 6m -run "^($(STARTING))$$" $(PASSIVE)
-	$(AGAIN) --packages="./netio/driver/... ./netio/transport/... ./netio/door/... ./netio/server/..." -- -race $(VETTED) -timeout 6m -skip $(AT_REST)
+	$(AGAIN) --packages="$(CONCURRENT)" -- -race $(VETTED) -timeout 6m -skip $(AT_REST)
 
 FUZZTIME ?= 30m
 
@@ -118,6 +123,15 @@ fuzz: ## fuzz HTTP/2, gRPC and the value decoder, for FUZZTIME each
 	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./node/http2
 	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./node/rpc
 	$(GO) test -run '^$$' -fuzz FuzzRead -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./decode
+
+# The fuzz tests are found by name, so that a new or moved one needs no entry here.
+fuzz-all: ## run every fuzz test in the repository (FUZZTIME=2m each)
+	@failed=; for test in $$(git grep -o '^func Fuzz[A-Za-z0-9_]*' '*_test.go' | sed 's/func //'); do \
+		echo "$$test"; \
+		$(GO) -C "$$(dirname "$$test")" test $(VETTED) -run '^$$' -fuzz "^$${test#*:}\$$" \
+			-fuzztime $(if $(filter file,$(origin FUZZTIME)),2m,$(FUZZTIME)) -fuzzminimizetime 2s \
+			|| failed="$$failed $$test"; \
+	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
 # Where turns meet other goroutines.
 INTERLEAVED := ./interleave/... ./statemachine ./node/values ./node/serve ./netio/driver ./netio/transport
@@ -154,4 +168,4 @@ include netio/processtest/stock/stock.mk
 clean: ## remove build and test output
 	rm -rf $(BIN) tmp dist/playground
 
-.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e runbooks kube-test race fuzz interleave ui ui-test ui-check clean
+.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e runbooks kube-test race fuzz fuzz-all interleave ui ui-test ui-check clean

@@ -54,3 +54,39 @@ jobs:
         with: {go-version-file: go.mod}
       - uses: mamba-org/setup-micromamba@v2 # installs etcd 3.4
       - run: make runbooks
+  # Each night runs one seventh of the mutants, so a week covers all.
+  mutants:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - run: make mutants MUTANTS="-shard=$(date -u +%u)/7 -shrink=false -alone=0 -seeds=2000"
+  fuzz:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - run: make fuzz-all FUZZTIME=4m
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: fuzz-inputs
+          path: "**/testdata/fuzz"
+  # A flaky test is a bug, so these runs allow no rerun and use no cached result.
+  no-rerun:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with: {fetch-depth: 0}
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - uses: actions/setup-node@v5
+        with: {node-version: 22}
+      - run: go clean -testcache
+      - run: make ui-check # installs the packages that the web UI's tests need
+      - run: make unit race -k RERUN=0

@@ -11,8 +11,9 @@ import (
 	"strings"
 )
 
-// switchVariable is the environment variable that activates a mutant, by its number.
-const switchVariable = "DETCD_MUTANT"
+// switchVariable is the environment variable that activates a mutant, by its number. It must
+// not begin with DETCD_: tests remove such variables from the processes that they start.
+const switchVariable = "ACTIVE_MUTANT"
 
 // switchFileName sorts first, so that the switch is set before any other variable is initialized.
 const switchFileName = "0_mutant_switch.go"

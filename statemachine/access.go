@@ -61,7 +61,7 @@ func accessBy(h *head, t *tables, who Caller) Access {
 		a.err = rpctypes.ErrGRPCUserEmpty
 		return a
 	}
-	u, exists := t.users.get(user{name: who.User})
+	u, exists := t.users.Get(user{name: who.User})
 	switch {
 	case !exists && who.AuthRevision == Certified:
 		a.err = rpctypes.ErrGRPCPermissionDenied
@@ -100,7 +100,7 @@ type right func(*grants) auth.Ranges
 // would be done anew for each user whenever a role changes.
 func reach[K string | []byte](a Access, of right, key K) (end string, holds bool) {
 	for _, name := range a.roles {
-		r, exists := a.tables.roles.get(role{name: name})
+		r, exists := a.tables.roles.Get(role{name: name})
 		if !exists { // as root may be
 			continue
 		}
@@ -156,7 +156,7 @@ func (a Access) SeeLeases() error {
 		return a.err
 	}
 	all := true
-	a.tables.leases.scan(func(l Lease) bool {
+	a.tables.leases.Scan(func(l Lease) bool {
 		all = a.holdsKeys((*grants).reads, l.ID)
 		return all
 	})
@@ -169,7 +169,7 @@ func (a Access) holdsKeys(of right, lease int64) bool {
 	holds := true
 	for next, more := (leaseKey{lease: lease}), true; more && holds; {
 		more = false
-		a.tables.leaseKeys.from(next, func(k leaseKey) bool {
+		a.tables.leaseKeys.Ascend(next, func(k leaseKey) bool {
 			if k.lease == lease {
 				next.key, holds = reach(a, of, k.key)
 				more = next.key != ""

@@ -16,7 +16,7 @@ type alarm struct {
 }
 
 func (m *Machine) alarmRaised(kind pb.AlarmType) (raised bool) {
-	m.alarms.from(alarm{kind: kind}, func(a alarm) bool {
+	m.alarms.Ascend(alarm{kind: kind}, func(a alarm) bool {
 		raised = a.kind == kind
 		return false
 	})
@@ -30,7 +30,7 @@ func (m *Machine) alarm(r *pb.AlarmRequest) *pb.AlarmResponse {
 	one := alarm{kind: r.GetAlarm(), member: r.GetMemberID()}
 	switch r.GetAction() {
 	case pb.AlarmRequest_GET:
-		resp.Alarms = alarmMembers(m.alarms.list(), r.GetAlarm())
+		resp.Alarms = alarmMembers(m.alarms.Rows(), r.GetAlarm())
 	case pb.AlarmRequest_ACTIVATE:
 		if one.kind == pb.AlarmType_NONE {
 			return resp
@@ -38,8 +38,8 @@ func (m *Machine) alarm(r *pb.AlarmRequest) *pb.AlarmResponse {
 		m.raiseAlarm(one, reserveIn(r))
 		resp.Alarms = alarmMembers([]alarm{one}, one.kind)
 	case pb.AlarmRequest_DEACTIVATE:
-		if m.alarms.has(one) {
-			m.alarms.remove(one)
+		if m.alarms.Has(one) {
+			m.alarms.Delete(one)
 			resp.Alarms = alarmMembers([]alarm{one}, one.kind)
 		}
 	}
@@ -58,15 +58,15 @@ func alarmMembers(alarms []alarm, kind pb.AlarmType) (list []*pb.AlarmMember) {
 
 // Corrupt says whether an alarm says that the state of that member is corrupt.
 func (m *Machine) Corrupt(member MemberID) bool {
-	return m.alarms.len() > 0 && m.alarms.has(alarm{kind: pb.AlarmType_CORRUPT, member: member})
+	return m.alarms.Len() > 0 && m.alarms.Has(alarm{kind: pb.AlarmType_CORRUPT, member: member})
 }
 
 // CorruptMembers lists the members whose state is corrupt, as alarms say; 0 stands for the whole cluster.
 func (m *Machine) CorruptMembers() (members []MemberID) {
-	if m.alarms.len() == 0 {
+	if m.alarms.Len() == 0 {
 		return nil
 	}
-	m.alarms.from(alarm{kind: pb.AlarmType_CORRUPT}, func(a alarm) bool {
+	m.alarms.Ascend(alarm{kind: pb.AlarmType_CORRUPT}, func(a alarm) bool {
 		if a.kind == pb.AlarmType_CORRUPT {
 			members = append(members, a.member)
 		}
@@ -85,13 +85,13 @@ func (m *Machine) allCorrupt() bool {
 
 // raiseAlarm raises an alarm, or does what a second raise changes of it.
 func (m *Machine) raiseAlarm(one alarm, reserve int64) {
-	if up, is := m.alarms.get(one); is {
+	if up, is := m.alarms.Get(one); is {
 		one = up
 	}
 	if one.kind == pb.AlarmType_NOSPACE && m.format >= format.Reserve {
 		one.reserve.lend(reserve, m.rev)
 	}
-	m.alarms.put(one)
+	m.alarms.Put(one)
 }
 
 var markNoSpace = mark.Rare("a request is refused at its place in the log, since the alarm for space is up")

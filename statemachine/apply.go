@@ -99,7 +99,7 @@ func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *findings, who Caller, 
 	if r == nil {
 		return nil, errUnknownRequest
 	}
-	if m.alarms.len() > 0 {
+	if m.alarms.Len() > 0 {
 		if err := m.refusedByAlarm(r); err != nil {
 			return nil, err
 		}

@@ -66,7 +66,7 @@ var (
 
 // enableAuth switches authentication on. key is what tokens will be signed with.
 func (m *Machine) enableAuth(key string) error {
-	root, exists := m.users.get(user{name: RootName})
+	root, exists := m.users.Get(user{name: RootName})
 	switch {
 	case m.auth.enabled:
 		markAuthAgain.Hit()
@@ -95,17 +95,17 @@ func (m *Machine) addUser(r *pb.AuthUserAddRequest) error {
 	switch {
 	case u.name == "":
 		return rpctypes.ErrGRPCUserEmpty
-	case m.users.has(u):
+	case m.users.Has(u):
 		return rpctypes.ErrGRPCUserAlreadyExist
 	}
 	u.since = m.authChanged()
-	m.users.put(u)
+	m.users.Put(u)
 	return nil
 }
 
 // userToChange finds a user.
 func (m *Machine) userToChange(name string) (user, error) {
-	u, exists := m.users.get(user{name: name})
+	u, exists := m.users.Get(user{name: name})
 	if !exists {
 		return u, rpctypes.ErrGRPCUserNotFound
 	}
@@ -120,7 +120,7 @@ func (m *Machine) deleteUser(name string) error {
 	if err != nil {
 		return err
 	}
-	m.users.remove(u)
+	m.users.Delete(u)
 	m.authChanged()
 	return nil
 }
@@ -135,7 +135,7 @@ func (m *Machine) changePassword(r *pb.AuthUserChangePasswordRequest) error {
 		u.hash = []byte(r.GetHashedPassword())
 	}
 	u.since = m.authChanged()
-	m.users.put(u)
+	m.users.Put(u)
 	return nil
 }
 
@@ -144,7 +144,7 @@ func (m *Machine) grantRole(name, one string) error {
 	if err != nil {
 		return err
 	}
-	if one != RootName && !m.roles.has(role{name: one}) {
+	if one != RootName && !m.roles.Has(role{name: one}) {
 		return rpctypes.ErrGRPCRoleNotFound
 	}
 	at, has := slices.BinarySearch(u.roles, one)
@@ -153,7 +153,7 @@ func (m *Machine) grantRole(name, one string) error {
 	}
 	u.roles = slices.Insert(slices.Clone(u.roles), at, one)
 	m.authChanged()
-	m.users.put(u)
+	m.users.Put(u)
 	return nil
 }
 
@@ -174,7 +174,7 @@ func (m *Machine) revokeRole(name, one string) error {
 	markRightsLost.HitIf(m.auth.enabled)
 	u.roles = slices.Delete(slices.Clone(u.roles), at, at+1)
 	m.authChanged()
-	m.users.put(u)
+	m.users.Put(u)
 	return nil
 }
 
@@ -182,17 +182,17 @@ func (m *Machine) addRole(name string) error {
 	switch {
 	case name == "":
 		return rpctypes.ErrGRPCRoleEmpty
-	case m.roles.has(role{name: name}):
+	case m.roles.Has(role{name: name}):
 		return rpctypes.ErrGRPCRoleAlreadyExist
 	}
 	m.authChanged()
-	m.roles.put(newRole(name, nil))
+	m.roles.Put(newRole(name, nil))
 	return nil
 }
 
 // roleToChange finds a role.
 func (m *Machine) roleToChange(name string) (role, error) {
-	r, exists := m.roles.get(role{name: name})
+	r, exists := m.roles.Get(role{name: name})
 	if !exists {
 		return r, rpctypes.ErrGRPCRoleNotFound
 	}
@@ -208,12 +208,12 @@ func (m *Machine) deleteRole(name string) error {
 	if err != nil {
 		return err
 	}
-	m.roles.remove(r)
+	m.roles.Delete(r)
 	m.authChanged()
-	for _, u := range m.users.list() {
+	for _, u := range m.users.Rows() {
 		if at, has := slices.BinarySearch(u.roles, name); has {
 			u.roles = slices.Delete(slices.Clone(u.roles), at, at+1)
-			m.users.put(u)
+			m.users.Put(u)
 		}
 	}
 	return nil
@@ -244,7 +244,7 @@ func (m *Machine) grantPermission(name string, perm *authpb.Permission) error {
 		permissions = slices.Insert(permissions, at, p)
 	}
 	m.authChanged()
-	m.roles.put(newRole(r.name, permissions))
+	m.roles.Put(newRole(r.name, permissions))
 	return nil
 }
 
@@ -259,7 +259,7 @@ func (m *Machine) revokePermission(r *pb.AuthRoleRevokePermissionRequest) error 
 	}
 	markRightsLost.HitIf(m.auth.enabled)
 	m.authChanged()
-	m.roles.put(newRole(old.name, slices.Delete(slices.Clone(old.permissions), at, at+1)))
+	m.roles.Put(newRole(old.name, slices.Delete(slices.Clone(old.permissions), at, at+1)))
 	return nil
 }
 

@@ -139,8 +139,8 @@ func (b *Builder) addEvent(c store.Change) error {
 
 func (b *Builder) addRow(item Item) error {
 	for _, t := range b.m.tables.all() {
-		if t.kind() != 0 && t.kind() == item.kind {
-			if !t.load(&decoder{b: item.row[1:]}) {
+		if t.Kind() != 0 && t.Kind() == item.kind {
+			if !t.Load(&decoder{b: item.row[1:]}) {
 				return fmt.Errorf("a row of type %q is malformed or out of order", item.kind)
 			}
 			return nil

@@ -57,12 +57,12 @@ func (t period) append(b []byte) []byte {
 	return binary.AppendVarint(binary.AppendVarint(b, t.main), t.until)
 }
 
-func (d *decoder) contest() contest {
-	return contest{d.string(), d.string(), int(d.uvarint()), period{d.varint(), d.varint()}}
+func decodeContest(d *decoder) contest {
+	return contest{d.Text(), d.Text(), int(d.Uvarint()), period{d.Varint(), d.Varint()}}
 }
 
-func (d *decoder) valueCopy() valueCopy {
-	return valueCopy{d.string(), bytes.Clone(d.bytes()), period{d.varint(), d.varint()}}
+func decodeValueCopy(d *decoder) valueCopy {
+	return valueCopy{d.Text(), bytes.Clone(d.Bytes()), period{d.Varint(), d.Varint()}}
 }
 
 // These decide what an entry does, so they are the same on all members: no options.
@@ -96,7 +96,7 @@ func (m *Machine) putOff(r *pb.InternalRaftRequest, f *findings) {
 	dependencies(r, func(d dependency) {
 		if d.onLong(f.long) {
 			c := contest{string(d.key), string(d.end), f.long, period{m.rev, until}}
-			if old, ok := m.contested.get(c); ok {
+			if old, ok := m.contested.Get(c); ok {
 				c.long, c.until = min(c.long, old.long), max(c.until, old.until)
 			}
 			putNewest(&m.contested, c)
@@ -106,17 +106,17 @@ func (m *Machine) putOff(r *pb.InternalRaftRequest, f *findings) {
 
 // copyIfContested is told of each put, and with main 0 of each deletion.
 func (m *Machine) copyIfContested(key, value []byte, main int64) {
-	if m.contested.len()+m.copies.len() == 0 {
+	if m.contested.Len()+m.copies.Len() == 0 {
 		return
 	}
 	row := valueCopy{key: string(key), period: period{main: main}}
-	if m.copies.remove(row); main == 0 {
+	if m.copies.Delete(row); main == 0 {
 		return
 	}
-	if c, is := m.contested.get(contest{key: row.key}); is && len(value) >= c.long {
+	if c, is := m.contested.Get(contest{key: row.key}); is && len(value) >= c.long {
 		row.until = c.until
 	}
-	m.contested.from(contest{end: "\x00"}, func(c contest) bool {
+	m.contested.Ascend(contest{end: "\x00"}, func(c contest) bool {
 		if len(value) >= c.long && c.key <= row.key && (c.end == "\x00" || row.key < c.end) {
 			row.until = max(row.until, c.until)
 		}
@@ -135,20 +135,20 @@ var markContestsFull = mark.Staged("the oldest contests, or copies of values, ma
 
 // putNewest enters a row, and has the oldest ones make room. One stays, whatever it weighs.
 func putNewest[T lasting](t *table[T], row T) {
-	if t.put(row); t.own.weight <= weightMost {
+	if t.Put(row); t.owner.weight <= weightMost {
 		return
 	}
 	markContestsFull.Hit()
-	rows := t.list()
+	rows := t.Rows()
 	slices.SortStableFunc(rows, func(a, b T) int { return cmp.Compare(a.lasts().main, b.lasts().main) })
-	for ; t.own.weight > weightKept && len(rows) > 1; rows = rows[1:] {
-		t.remove(rows[0])
+	for ; t.owner.weight > weightKept && len(rows) > 1; rows = rows[1:] {
+		t.Delete(rows[0])
 	}
 }
 
 // endContests is told of each new revision.
 func (m *Machine) endContests() {
-	if m.rev%endEvery == 0 && m.contested.len()+m.copies.len() > 0 {
+	if m.rev%endEvery == 0 && m.contested.Len()+m.copies.Len() > 0 {
 		removeOver(&m.contested, m.rev)
 		removeOver(&m.copies, m.rev)
 	}
@@ -158,7 +158,7 @@ var markContestOver = mark.New("a key is contested no more")
 
 func removeOver[T lasting](t *table[T], rev int64) {
 	var over []T
-	t.scan(func(row T) bool {
+	t.Scan(func(row T) bool {
 		if row.lasts().until < rev {
 			over = append(over, row)
 		}
@@ -166,6 +166,6 @@ func removeOver[T lasting](t *table[T], rev int64) {
 	})
 	for _, row := range over {
 		markContestOver.Hit()
-		t.remove(row)
+		t.Delete(row)
 	}
 }

@@ -71,7 +71,7 @@ func FuzzAccess_Cover(f *testing.F) {
 		tables := newTables(new(tally))
 		who := Access{tables: &tables, roles: []string{"0", "1", "2", "gone"}}
 		for i, list := range permissions {
-			tables.roles.put(newRole(who.roles[i], list))
+			tables.roles.Put(newRole(who.roles[i], list))
 		}
 		if got := who.Read([]byte(key), []byte(end)) == nil; got != want {
 			t.Errorf("%+v cover %q: %v; want %v", permissions, asked, got, want)

@@ -104,7 +104,7 @@ func (d *decider) value(v *store.Version) ([]byte, error) {
 			return kept.value, nil
 		}
 	}
-	if c, ok := d.copies.get(valueCopy{key: string(v.Key())}); ok && c.main == v.Main() {
+	if c, ok := d.copies.Get(valueCopy{key: string(v.Key())}); ok && c.main == v.Main() {
 		markByCopy.Hit()
 		return c.value, nil
 	}

@@ -44,9 +44,9 @@ func (h *head) appendDeparting(b []byte) []byte {
 	return b
 }
 
-func (d *decoder) departing() (list []MemberInfo) {
-	for range d.count() {
-		list = append(list, d.member())
+func decodeDeparting(d *decoder) (list []MemberInfo) {
+	for range d.Count() {
+		list = append(list, decodeMember(d))
 	}
 	return list
 }

@@ -36,39 +36,39 @@ type decoder struct {
 	failed bool
 }
 
-func (d *decoder) fail() { d.b, d.failed = nil, true }
+func (d *decoder) Fail() { d.b, d.failed = nil, true }
 
 // err is nil if all of b has been read without a fault.
-func (d *decoder) err() error {
+func (d *decoder) Err() error {
 	if d.failed || len(d.b) > 0 {
 		return errMalformed
 	}
 	return nil
 }
 
-func (d *decoder) uvarint() uint64 {
+func (d *decoder) Uvarint() uint64 {
 	v, n := binary.Uvarint(d.b)
 	if n <= 0 {
-		d.fail()
+		d.Fail()
 		return 0
 	}
 	d.b = d.b[n:]
 	return v
 }
 
-func (d *decoder) varint() int64 {
+func (d *decoder) Varint() int64 {
 	v, n := binary.Varint(d.b)
 	if n <= 0 {
-		d.fail()
+		d.Fail()
 		return 0
 	}
 	d.b = d.b[n:]
 	return v
 }
 
-func (d *decoder) uint64() uint64 {
+func (d *decoder) Uint64() uint64 {
 	if len(d.b) < 8 {
-		d.fail()
+		d.Fail()
 		return 0
 	}
 	v := binary.LittleEndian.Uint64(d.b)
@@ -76,9 +76,9 @@ func (d *decoder) uint64() uint64 {
 	return v
 }
 
-func (d *decoder) byte() byte {
+func (d *decoder) Byte() byte {
 	if len(d.b) == 0 {
-		d.fail()
+		d.Fail()
 		return 0
 	}
 	v := d.b[0]
@@ -86,19 +86,19 @@ func (d *decoder) byte() byte {
 	return v
 }
 
-func (d *decoder) bool() bool {
-	v := d.byte()
+func (d *decoder) Bool() bool {
+	v := d.Byte()
 	if v > 1 {
-		d.fail()
+		d.Fail()
 	}
 	return v == 1
 }
 
 // bytes shares memory with b.
-func (d *decoder) bytes() []byte {
-	n := d.uvarint()
+func (d *decoder) Bytes() []byte {
+	n := d.Uvarint()
 	if n > uint64(len(d.b)) {
-		d.fail()
+		d.Fail()
 		return nil
 	}
 	v := d.b[:n:n]
@@ -106,21 +106,21 @@ func (d *decoder) bytes() []byte {
 	return v
 }
 
-func (d *decoder) string() string { return string(d.bytes()) }
+func (d *decoder) Text() string { return string(d.Bytes()) }
 
 // count reads how many items follow.
-func (d *decoder) count() uint64 {
-	n := d.uvarint()
+func (d *decoder) Count() uint64 {
+	n := d.Uvarint()
 	if n > uint64(len(d.b)) { // each takes a byte at least
-		d.fail()
+		d.Fail()
 		return 0
 	}
 	return n
 }
 
-func (d *decoder) strings() (list []string) {
-	for range d.count() {
-		list = append(list, d.string())
+func (d *decoder) Texts() (list []string) {
+	for range d.Count() {
+		list = append(list, d.Text())
 	}
 	return list
 }
@@ -129,10 +129,10 @@ func (c *MemberChange) append(b []byte) []byte {
 	return binary.AppendUvarint(c.Member.append(append(b, byte(c.Kind))), c.LearnersMax)
 }
 
-func (d *decoder) memberChange() MemberChange {
-	c := MemberChange{Kind: MemberChangeKind(d.byte()), Member: d.member(), LearnersMax: d.uvarint()}
+func decodeMemberChange(d *decoder) MemberChange {
+	c := MemberChange{Kind: MemberChangeKind(d.Byte()), Member: decodeMember(d), LearnersMax: d.Uvarint()}
 	if c.Kind < AddVoter || c.Kind > UpdatePeerURLs {
-		d.fail()
+		d.Fail()
 	}
 	return c
 }

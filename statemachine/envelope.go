@@ -251,8 +251,8 @@ func (o Origin) append(b []byte) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(b, o.Proposer), o.Incarnation), o.Sequence)
 }
 
-func (d *decoder) origin() Origin {
-	return Origin{Proposer: d.uvarint(), Incarnation: d.uvarint(), Sequence: d.uvarint()}
+func decodeOrigin(d *decoder) Origin {
+	return Origin{Proposer: d.Uvarint(), Incarnation: d.Uvarint(), Sequence: d.Uvarint()}
 }
 
 func appendRequests(out []byte, requests []*pb.InternalRaftRequest) []byte {
@@ -293,11 +293,11 @@ func OriginOf(data []byte) Origin {
 	if version < format.Oldest || version > format.Newest {
 		return Origin{}
 	}
-	d := decoder{b: data[1:]}
+	d := &decoder{b: data[1:]}
 	if version.Parts().Envelope != format.Batches {
-		d.byte() // the head
+		d.Byte() // the head
 	}
-	origin := d.origin()
+	origin := decodeOrigin(d)
 	if d.failed {
 		return Origin{}
 	}
@@ -320,11 +320,11 @@ func decode(data []byte, known format.Version, s *Scratch) (*Envelope, error) {
 	case version.Parts().Envelope == format.Batches:
 		return decodeLegacy(data)
 	}
-	d := decoder{b: data[1:]}
-	head := d.byte()
-	e := &Envelope{version: version, Origin: d.origin()}
+	d := &decoder{b: data[1:]}
+	head := d.Byte()
+	e := &Envelope{version: version, Origin: decodeOrigin(d)}
 	if head&flagTrace != 0 {
-		d.take(e.Trace[:])
+		d.Fill(e.Trace[:])
 	}
 	flags := byte(bodyMask | flagTrace | flagCallers)
 	authors := version.Parts().Envelope >= format.Authors
@@ -332,58 +332,58 @@ func decode(data []byte, known format.Version, s *Scratch) (*Envelope, error) {
 		flags |= flagTime
 	}
 	if head&flags&flagTime != 0 {
-		if e.UnixMs = int64(d.uvarint()); e.UnixMs <= 0 {
-			d.fail()
+		if e.UnixMs = int64(d.Uvarint()); e.UnixMs <= 0 {
+			d.Fail()
 		}
 	}
 	if head&flagCallers != 0 {
-		e.Callers = d.callers(authors)
+		e.Callers = decodeCallers(d, authors)
 	}
 	if d.failed || head&^flags != 0 || head&flagTrace != 0 && e.Trace == (TraceID{}) {
 		return nil, fmt.Errorf("statemachine: envelope header: %w", errMalformed)
 	}
 	switch head & bodyMask {
 	case bodyBatch:
-		return e, e.decodeRequests(&d, s)
+		return e, e.decodeRequests(d, s)
 	case bodyChange:
-		c := d.memberChange()
+		c := decodeMemberChange(d)
 		e.Change = &c
 	case bodyRaise:
 		e.Raise = version
 	case bodyNote:
-		if e.Note = d.shipNote(); version < format.Backups {
-			d.fail()
+		if e.Note = decodeShipNote(d); version < format.Backups {
+			d.Fail()
 		}
 	default:
 		return nil, fmt.Errorf("statemachine: envelope body of type %d: %w", head&bodyMask, errMalformed)
 	}
 	// In format version 2 only requests had callers.
-	if d.err() != nil || len(e.Callers) > 0 && (e.Change == nil || version < format.Users) {
+	if d.Err() != nil || len(e.Callers) > 0 && (e.Change == nil || version < format.Users) {
 		return nil, fmt.Errorf("statemachine: envelope body: %w", errMalformed)
 	}
 	return e, e.checkCallers()
 }
 
 // take fills b.
-func (d *decoder) take(b []byte) {
+func (d *decoder) Fill(b []byte) {
 	if len(d.b) < len(b) {
-		d.fail()
+		d.Fail()
 		return
 	}
 	d.b = d.b[copy(b, d.b):]
 }
 
-func (d *decoder) callers(addresses bool) []CallerRun {
-	n := d.uvarint()
+func decodeCallers(d *decoder, addresses bool) []CallerRun {
+	n := d.Uvarint()
 	if n == 0 || n > uint64(len(d.b)) { // each takes a byte at least
-		d.fail()
+		d.Fail()
 		return nil
 	}
 	runs := make([]CallerRun, n)
 	for i := range runs {
-		runs[i] = CallerRun{Requests: d.uvarint(), Caller: Caller{User: d.string(), AuthRevision: d.uvarint()}}
+		runs[i] = CallerRun{Requests: d.Uvarint(), Caller: Caller{User: d.Text(), AuthRevision: d.Uvarint()}}
 		if addresses {
-			runs[i].Address = d.string()
+			runs[i].Address = d.Text()
 		}
 	}
 	return runs
@@ -395,14 +395,14 @@ var requestDecoder = proto.UnmarshalOptions{RecursionLimit: protowire.DefaultRec
 
 // decodeRequests reads the batch that the rest of d is. s may be nil.
 func (e *Envelope) decodeRequests(d *decoder, s *Scratch) error {
-	n := d.uvarint()
+	n := d.Uvarint()
 	if d.failed || n > uint64(len(d.b)) { // each takes a byte at least
 		return fmt.Errorf("statemachine: batch header: %w", errMalformed)
 	}
 	e.Requests = make([]*pb.InternalRaftRequest, n)
 	slab := s.take(len(e.Requests))
 	for i := range e.Requests {
-		body := d.bytes()
+		body := d.Bytes()
 		if d.failed {
 			return fmt.Errorf("statemachine: request %d of %d in a batch: %w", i, n, errMalformed)
 		}
@@ -420,7 +420,7 @@ func (e *Envelope) decodeRequests(d *decoder, s *Scratch) error {
 			return fmt.Errorf("statemachine: request %d of %d in a batch: %w", i, n, err)
 		}
 	}
-	if err := d.err(); err != nil {
+	if err := d.Err(); err != nil {
 		return fmt.Errorf("statemachine: after the requests of a batch: %w", err)
 	}
 	return e.checkCallers()

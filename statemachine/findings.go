@@ -171,23 +171,23 @@ func findingsOf(r *pb.InternalRaftRequest) (*findings, error) {
 		return nil, nil
 	}
 	field := decoder{b: unknown[n:]}
-	d := decoder{b: field.bytes()}
+	d := &decoder{b: field.Bytes()}
 	f := &findings{
-		revision: int64(d.uvarint()), long: int(min(d.uvarint(), noneLong)),
+		revision: int64(d.Uvarint()), long: int(min(d.Uvarint(), noneLong)),
 		runs: map[*pb.Compare][]run{},
 	}
 	dependencies(r, func(on dependency) {
 		if on.compare != nil {
-			for range d.count() {
-				s := run{d.bytes(), verdict(d.byte())}
+			for range d.Count() {
+				s := run{d.Bytes(), verdict(d.Byte())}
 				f.runs[on.compare] = append(f.runs[on.compare], s)
 			}
 		}
 	})
-	for range d.count() {
-		f.kept = append(f.kept, keptValue{key: d.bytes(), main: int64(d.uvarint()), value: d.bytes()})
+	for range d.Count() {
+		f.kept = append(f.kept, keptValue{key: d.Bytes(), main: int64(d.Uvarint()), value: d.Bytes()})
 	}
-	if field.err() != nil || d.err() != nil {
+	if field.Err() != nil || d.Err() != nil {
 		return nil, errUnknownRequest
 	}
 	return f, nil

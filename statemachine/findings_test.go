@@ -116,7 +116,7 @@ func TestContested_ASecondTryCounts(t *testing.T) {
 		for range 2*contestLeast + endEvery {
 			g.put("other", "")
 		}
-		if n := g.m.contested.len() + g.m.copies.len(); n != 0 {
+		if n := g.m.contested.Len() + g.m.copies.Len(); n != 0 {
 			t.Errorf("%d contests are left", n)
 		}
 	}
@@ -132,7 +132,7 @@ func TestContested_IsBoundedAndKeepsNothingThatIsDeleted(t *testing.T) {
 		t.Fatal(result)
 	}
 	copied := func() (sum int) {
-		for _, c := range g.m.copies.list() {
+		for _, c := range g.m.copies.Rows() {
 			sum += len(c.value)
 		}
 		return sum
@@ -140,12 +140,12 @@ func TestContested_IsBoundedAndKeepsNothingThatIsDeleted(t *testing.T) {
 	for i := range 20 {
 		g.put(fmt.Sprint("k", i), "tiny")
 	}
-	if n := g.m.contested.len() + g.m.copies.len(); n != 1 {
+	if n := g.m.contested.Len() + g.m.copies.Len(); n != 1 {
 		t.Errorf("%d rows after puts of short values, want the contest alone", n)
 	}
 	for i := range 20 {
 		g.put(fmt.Sprint("k", i), strings.Repeat("v", size))
-		if n := copied(); n < min(i*size, weightKept-size) || n > weightMost || !g.m.copies.has(valueCopy{key: fmt.Sprint("k", i)}) {
+		if n := copied(); n < min(i*size, weightKept-size) || n > weightMost || !g.m.copies.Has(valueCopy{key: fmt.Sprint("k", i)}) {
 			t.Fatalf("after put %d the copies take %d bytes, or lack the newest", i, n)
 		}
 	}
@@ -212,7 +212,7 @@ func TestContested_TheOldestMakeRoom(t *testing.T) {
 		g.put("kz", "a long value")
 		g.answer(r)
 	}
-	if weight := g.m.contested.own.weight; weight > weightMost || !g.m.contested.has(contest{key: "a"}) {
+	if weight := g.m.contested.owner.weight; weight > weightMost || !g.m.contested.Has(contest{key: "a"}) {
 		t.Errorf("the contests weigh %d, or lack the newest", weight)
 	}
 }

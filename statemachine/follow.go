@@ -34,7 +34,7 @@ var (
 func (v *View) Empty() bool { return isEmpty(&v.head, &v.tables) }
 
 func isEmpty(h *head, t *tables) bool {
-	return h.rev == 1 && h.compacted < 0 && t.leases.len()+t.users.len()+t.roles.len() == 0
+	return h.rev == 1 && h.compacted < 0 && t.leases.Len()+t.users.Len()+t.roles.Len() == 0
 }
 
 // BelongsToSource says whether a request is one that a shadow refuses.
@@ -132,7 +132,7 @@ func (m *Machine) turn(to Phase, revision int64) error {
 	case !slices.Contains(turns[f.Phase], to):
 		return ErrOvertaken
 	case f.Phase == Freezing:
-		if revision != m.rev || m.staged.len() > 0 {
+		if revision != m.rev || m.staged.Len() > 0 {
 			return ErrOvertaken
 		}
 		f.Final = revision
@@ -209,9 +209,9 @@ func (m *Machine) takeOver() {
 // endFollowing leaves nothing half done.
 func (m *Machine) endFollowing() {
 	m.unstage()
-	for _, l := range m.leases.list() {
+	for _, l := range m.leases.Rows() {
 		if l.TTL == 0 {
-			m.leases.put(Lease{ID: l.ID, TTL: UnknownTTL})
+			m.leases.Put(Lease{ID: l.ID, TTL: UnknownTTL})
 		}
 	}
 }
@@ -220,16 +220,16 @@ func (m *Machine) endFollowing() {
 func (m *Machine) levelLeases(leases []Lease) {
 	for _, l := range leases {
 		if l.TTL > 0 {
-			m.leases.put(Lease{ID: l.ID, TTL: l.TTL})
+			m.leases.Put(Lease{ID: l.ID, TTL: l.TTL})
 			continue
 		}
 		used := false
-		m.leaseKeys.from(leaseKey{lease: l.ID}, func(k leaseKey) bool {
+		m.leaseKeys.Ascend(leaseKey{lease: l.ID}, func(k leaseKey) bool {
 			used = k.lease == l.ID
 			return false
 		})
 		if !used {
-			m.leases.remove(l)
+			m.leases.Delete(l)
 		}
 	}
 }
@@ -242,12 +242,12 @@ func (m *Machine) levelUsers(a *ImportedAuth) error {
 		return refusal(err.Error())
 	}
 	for i, u := range users {
-		if old, known := m.users.get(u); known && bytes.Equal(old.hash, u.hash) {
+		if old, known := m.users.Get(u); known && bytes.Equal(old.hash, u.hash) {
 			users[i].since = old.since
 		}
 	}
-	m.users.replace(users)
-	m.roles.replace(roles)
+	m.users.Replace(users)
+	m.roles.Replace(roles)
 	switch m.auth.revision = revision; {
 	case a.Enabled && !m.auth.enabled:
 		m.auth.enabled, m.auth.tokenKey = true, slices.Clone(a.TokenKey)

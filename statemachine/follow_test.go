@@ -120,8 +120,8 @@ func TestFollow_ARevisionInPiecesIsSeenWhole(t *testing.T) {
 	if s.must(piece(1, true, "b")); s.rev != 1 || s.live.Len() != 0 {
 		t.Errorf("a part is seen: revision %d, %d keys", s.rev, s.live.Len())
 	}
-	if s.must(piece(2, false, "c")); s.rev != 2 || s.live.Len() != 3 || s.staged.len() != 0 {
-		t.Errorf("revision %d, %d keys, %d pieces", s.rev, s.live.Len(), s.staged.len())
+	if s.must(piece(2, false, "c")); s.rev != 2 || s.live.Len() != 3 || s.staged.Len() != 0 {
+		t.Errorf("revision %d, %d keys, %d pieces", s.rev, s.live.Len(), s.staged.Len())
 	}
 }
 
@@ -199,8 +199,8 @@ func TestFollow_FormatStays(t *testing.T) {
 func TestFollow_ARestoredShadowIsNone(t *testing.T) {
 	s := goldenShadow(t)
 	s.Disown([]byte("another key"))
-	if l, _ := s.Lease(9); s.following.Phase != NoShadow || s.staged.len() > 0 || l.TTL != UnknownTTL {
-		t.Errorf("%+v, %d pieces, %+v", s.following, s.staged.len(), l)
+	if l, _ := s.Lease(9); s.following.Phase != NoShadow || s.staged.Len() > 0 || l.TTL != UnknownTTL {
+		t.Errorf("%+v, %d pieces, %+v", s.following, s.staged.Len(), l)
 	}
 }
 

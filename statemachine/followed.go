@@ -44,9 +44,9 @@ func (c *Changes) append(b []byte) []byte {
 	return appendFollowed(binary.AppendVarint(b, c.Head), c.List)
 }
 
-func (d *decoder) changes() Changes {
-	return Changes{After: d.varint(), Piece: d.varint(), More: d.bool(), Copied: d.bool(),
-		Compacted: d.varint(), Head: d.varint(), List: d.followed(nil)}
+func decodeChanges(d *decoder) Changes {
+	return Changes{After: d.Varint(), Piece: d.Varint(), More: d.Bool(), Copied: d.Bool(),
+		Compacted: d.Varint(), Head: d.Varint(), List: decodeFollowed(d, nil)}
 }
 
 func appendFollowed(b []byte, list []Followed) []byte {
@@ -66,13 +66,13 @@ func (c *Followed) append(b []byte) []byte {
 	return appendString(binary.AppendVarint(binary.AppendVarint(b, c.Create), c.Lease), c.Value)
 }
 
-func (d *decoder) followed(list []Followed) []Followed {
-	n := d.count()
+func decodeFollowed(d *decoder, list []Followed) []Followed {
+	n := d.Count()
 	list = slices.Grow(list, int(n))
 	for range n {
-		c := Followed{Sub: d.varint()}
-		if c.Key, c.Mod, c.Number = d.bytes(), d.varint(), d.varint(); c.Number != 0 {
-			c.Create, c.Lease, c.Value = d.varint(), d.varint(), d.bytes()
+		c := Followed{Sub: d.Varint()}
+		if c.Key, c.Mod, c.Number = d.Bytes(), d.Varint(), d.Varint(); c.Number != 0 {
+			c.Create, c.Lease, c.Value = d.Varint(), d.Varint(), d.Bytes()
 		}
 		list = append(list, c)
 	}
@@ -100,9 +100,9 @@ func (p piece) append(b []byte) []byte {
 	return appendString(binary.AppendVarint(b, p.number), p.changes)
 }
 
-func (d *decoder) piece() piece { return piece{d.varint(), slices.Clone(d.bytes())} }
+func decodePiece(d *decoder) piece { return piece{d.Varint(), slices.Clone(d.Bytes())} }
 
-func (m *Machine) unstage() { m.staged.replace(nil) }
+func (m *Machine) unstage() { m.staged.Replace(nil) }
 
 var (
 	markStaged   = mark.Rare("a revision comes to a shadow in pieces")
@@ -113,7 +113,7 @@ var (
 // followChanges applies changes. Where they do not go on from the state, the shadow stops.
 func (m *Machine) followChanges(c *Changes) error {
 	f := &m.following
-	if c.After != m.rev || c.Piece != 0 && c.Piece != int64(m.staged.len()) ||
+	if c.After != m.rev || c.Piece != 0 && c.Piece != int64(m.staged.Len()) ||
 		c.Copied && f.Phase != Copying {
 		return ErrOvertaken
 	}
@@ -129,12 +129,12 @@ func (m *Machine) followChanges(c *Changes) error {
 		f.Users = UsersMark{} // they are copied last, and say that a copy is whole
 	}
 	if c.Piece == 0 {
-		markRestaged.HitIf(m.staged.len() > 0)
+		markRestaged.HitIf(m.staged.Len() > 0)
 		m.unstage()
 	}
 	if c.More {
 		markStaged.Hit()
-		m.staged.put(piece{c.Piece, appendFollowed(nil, c.List)})
+		m.staged.Put(piece{c.Piece, appendFollowed(nil, c.List)})
 		return nil
 	}
 	if c.Copied {
@@ -161,11 +161,11 @@ func (m *Machine) followChanges(c *Changes) error {
 
 // withStaged takes the pieces that wait out of the state, and puts them before the last one.
 func (m *Machine) withStaged(last []Followed) (list []Followed) {
-	if m.staged.len() == 0 {
+	if m.staged.Len() == 0 {
 		return last
 	}
-	for _, p := range m.staged.list() {
-		list = (&decoder{b: p.changes}).followed(list)
+	for _, p := range m.staged.Rows() {
+		list = decodeFollowed(&decoder{b: p.changes}, list)
 	}
 	m.unstage()
 	return append(list, last...)
@@ -232,8 +232,8 @@ func (m *Machine) followRevision(list []Followed, of *Changes) {
 			m.sub = c.Sub
 		}
 		if c.Number != 0 {
-			if l := (Lease{ID: c.Lease}); l.ID != 0 && !m.leases.has(l) {
-				m.leases.put(l) // its TTL follows
+			if l := (Lease{ID: c.Lease}); l.ID != 0 && !m.leases.Has(l) {
+				m.leases.Put(l) // its TTL follows
 			}
 			m.putVersion(&c.KeyValue)
 		} else if chain, live := m.live.Get(c.Key); live {

@@ -158,21 +158,21 @@ func (f *Following) append(b []byte) []byte {
 	return binary.AppendUvarint(appendBool(binary.AppendVarint(b, f.Final), f.Forced), f.TermOffset)
 }
 
-func (d *decoder) following() Following {
-	phase := d.phase()
+func decodeFollowing(d *decoder) Following {
+	phase := decodePhase(d)
 	if phase == NoShadow {
 		return Following{}
 	}
-	return Following{Phase: phase, Step: d.uvarint(), Source: d.source(), Stopped: d.string(),
-		Trouble: d.string(), Equal: d.varint(), EqualUnixMs: d.varint(), Compared: d.bool(),
-		Users: d.usersMark(), LastHash: d.uvarint(), Final: d.varint(), Forced: d.bool(),
-		TermOffset: d.uvarint()}
+	return Following{Phase: phase, Step: d.Uvarint(), Source: decodeSource(d), Stopped: d.Text(),
+		Trouble: d.Text(), Equal: d.Varint(), EqualUnixMs: d.Varint(), Compared: d.Bool(),
+		Users: decodeUsersMark(d), LastHash: d.Uvarint(), Final: d.Varint(), Forced: d.Bool(),
+		TermOffset: d.Uvarint()}
 }
 
-func (d *decoder) phase() Phase {
-	p := Phase(d.byte())
+func decodePhase(d *decoder) Phase {
+	p := Phase(d.Byte())
 	if p > Promoted {
-		d.fail()
+		d.Fail()
 		return NoShadow
 	}
 	return p
@@ -188,10 +188,10 @@ func (s *Source) append(b []byte) []byte {
 	return b
 }
 
-func (d *decoder) source() Source {
-	s := Source{Endpoints: d.strings(), ClusterID: d.uvarint(), Term: d.uvarint(), Alarmed: d.bool()}
-	for range d.count() {
-		s.Members = append(s.Members, SourceMember{d.uvarint(), d.string(), d.string()})
+func decodeSource(d *decoder) Source {
+	s := Source{Endpoints: d.Texts(), ClusterID: d.Uvarint(), Term: d.Uvarint(), Alarmed: d.Bool()}
+	for range d.Count() {
+		s.Members = append(s.Members, SourceMember{d.Uvarint(), d.Text(), d.Text()})
 	}
 	return s
 }
@@ -200,4 +200,4 @@ func (u UsersMark) append(b []byte) []byte {
 	return binary.AppendUvarint(appendBool(b, u.Enabled), u.Revision)
 }
 
-func (d *decoder) usersMark() UsersMark { return UsersMark{d.bool(), d.uvarint()} }
+func decodeUsersMark(d *decoder) UsersMark { return UsersMark{d.Bool(), d.Uvarint()} }

@@ -38,11 +38,11 @@ func (p *Promotion) append(b []byte) []byte {
 	return b
 }
 
-func (d *decoder) promotion() Promotion {
-	p := Promotion{Preflight: d.string(), Dissent: d.string(), Began: d.uvarint(),
-		Renewals: d.uvarint(), DeadlineMs: d.varint(), Cancelled: d.string()}
-	for range d.count() {
-		p.Attested = append(p.Attested, d.uvarint())
+func decodePromotion(d *decoder) Promotion {
+	p := Promotion{Preflight: d.Text(), Dissent: d.Text(), Began: d.Uvarint(),
+		Renewals: d.Uvarint(), DeadlineMs: d.Varint(), Cancelled: d.Text()}
+	for range d.Count() {
+		p.Attested = append(p.Attested, d.Uvarint())
 	}
 	return p
 }

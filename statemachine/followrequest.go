@@ -100,16 +100,16 @@ func FollowOf(r *pb.InternalRaftRequest) *Follow {
 		return nil
 	}
 	field := decoder{b: unknown[n:]}
-	d := &decoder{b: field.bytes()}
-	f := &Follow{Kind: FollowKind(d.byte()), Step: d.uvarint(), To: d.phase(), Revision: d.varint(),
-		Text: d.string(), Source: d.source()}
-	for range d.count() {
-		f.Leases = append(f.Leases, d.lease())
+	d := &decoder{b: field.Bytes()}
+	f := &Follow{Kind: FollowKind(d.Byte()), Step: d.Uvarint(), To: decodePhase(d), Revision: d.Varint(),
+		Text: d.Text(), Source: decodeSource(d)}
+	for range d.Count() {
+		f.Leases = append(f.Leases, decodeLease(d))
 	}
-	mark := d.usersMark()
-	f.Auth = ImportedAuth{Enabled: mark.Enabled, Revision: mark.Revision, TokenKey: d.bytes(),
+	mark := decodeUsersMark(d)
+	f.Auth = ImportedAuth{Enabled: mark.Enabled, Revision: mark.Revision, TokenKey: d.Bytes(),
 		Users: readMessages[authpb.User](d), Roles: readMessages[authpb.Role](d)}
-	if f.Changes = d.changes(); d.err() != nil || f.Kind < FollowBegin || f.Kind > FollowPreflight {
+	if f.Changes = decodeChanges(d); d.Err() != nil || f.Kind < FollowBegin || f.Kind > FollowPreflight {
 		return nil
 	}
 	return f
@@ -131,10 +131,10 @@ func readMessages[T any, M interface {
 	*T
 	proto.Message
 }](d *decoder) (list []M) {
-	for range d.count() {
+	for range d.Count() {
 		m := M(new(T))
-		if proto.Unmarshal(d.bytes(), m) != nil {
-			d.fail()
+		if proto.Unmarshal(d.Bytes(), m) != nil {
+			d.Fail()
 		}
 		list = append(list, m)
 	}

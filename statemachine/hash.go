@@ -22,8 +22,8 @@ func (v *View) StateHash() uint64 { return v.head.stateHash(v.content) }
 // other names, and the versions, which depend on the build that has read the backup.
 func (v *View) DataHash() uint64 {
 	content := v.content
-	v.members.scan(func(m MemberInfo) bool {
-		content -= xxhash.Sum64(v.members.of.append(m, []byte{v.members.of.letter}))
+	v.members.Scan(func(m MemberInfo) bool {
+		content -= xxhash.Sum64(v.members.schema.Append(m, []byte{v.members.schema.Kind}))
 		return true
 	})
 	b := binary.LittleEndian.AppendUint64(nil, content)

@@ -75,29 +75,29 @@ func (h *head) appendAuth(b []byte) []byte {
 	return appendString(binary.AppendUvarint(b, h.auth.since), h.auth.tokenKey)
 }
 
-// head reads what follows the format version. It copies what it keeps of the decoder's memory.
-func (d *decoder) head(version format.Version) (h head) {
+// decodeHead reads what follows the format version. It copies what it keeps of the decoder's memory.
+func decodeHead(d *decoder, version format.Version) (h head) {
 	h.format = version
-	h.index, h.term = d.uvarint(), d.uvarint()
-	h.rev, h.compacted = d.varint(), d.varint()
-	h.confState = append([]byte(nil), d.bytes()...)
-	h.clusterVersion = d.string()
-	h.downgrade = Downgrade{Enabled: d.bool(), Target: d.string()}
+	h.index, h.term = d.Uvarint(), d.Uvarint()
+	h.rev, h.compacted = d.Varint(), d.Varint()
+	h.confState = append([]byte(nil), d.Bytes()...)
+	h.clusterVersion = d.Text()
+	h.downgrade = Downgrade{Enabled: d.Bool(), Target: d.Text()}
 	h.auth.revision = 1
 	if version.Parts().State >= format.Users {
-		h.auth = authHead{enabled: d.bool(), revision: d.uvarint(), since: d.uvarint(), tokenKey: append([]byte(nil), d.bytes()...)}
+		h.auth = authHead{enabled: d.Bool(), revision: d.Uvarint(), since: d.Uvarint(), tokenKey: append([]byte(nil), d.Bytes()...)}
 	}
 	if version.Parts().State >= format.Departures {
-		h.departing = d.departing()
+		h.departing = decodeDeparting(d)
 	}
 	if version.Parts().State >= format.Backups {
-		h.shipping = d.shipping()
+		h.shipping = decodeShipping(d)
 	}
 	if version.Parts().State >= format.Shadows {
-		h.following = d.following()
+		h.following = decodeFollowing(d)
 	}
 	if h.storesPromotion() && h.following.Phase.Follows() {
-		h.following.Promotion = d.promotion()
+		h.following.Promotion = decodePromotion(d)
 	}
 	return h
 }

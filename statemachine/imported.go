@@ -147,19 +147,19 @@ func (im *Importer) Build() (*Machine, error) {
 	}
 	m := im.builder.m
 	for _, l := range im.with.Leases {
-		if l.ID == 0 || m.leases.has(l) {
+		if l.ID == 0 || m.leases.Has(l) {
 			return nil, fmt.Errorf("invalid or duplicate lease %x", l.ID)
 		}
-		m.leases.put(l)
+		m.leases.Put(l)
 	}
 	for _, o := range im.with.Members {
-		m.members.put(o)
+		m.members.Put(o)
 	}
 	for _, id := range im.with.Removed {
-		m.removed.put(id)
+		m.removed.Put(id)
 	}
 	for _, a := range im.with.Alarms {
-		m.alarms.put(alarm{kind: a.GetAlarm(), member: a.GetMemberID()})
+		m.alarms.Put(alarm{kind: a.GetAlarm(), member: a.GetMemberID()})
 	}
 	if err := im.addAuth(m); err != nil {
 		return nil, err
@@ -170,8 +170,8 @@ func (im *Importer) Build() (*Machine, error) {
 
 func (im *Importer) addAuth(m *Machine) error {
 	users, roles, err := im.with.Auth.rows(m.auth.revision)
-	m.users.replace(users)
-	m.roles.replace(roles)
+	m.users.Replace(users)
+	m.roles.Replace(roles)
 	return err
 }
 

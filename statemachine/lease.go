@@ -20,7 +20,7 @@ type Lease struct {
 }
 
 // Lease returns a granted lease.
-func (m *Machine) Lease(id int64) (Lease, bool) { return m.leases.get(Lease{ID: id}) }
+func (m *Machine) Lease(id int64) (Lease, bool) { return m.leases.Get(Lease{ID: id}) }
 
 // leaseKey attaches a key to a lease. Ordered by lease, then key, so that a lease's keys come in key order.
 type leaseKey struct {
@@ -33,7 +33,7 @@ func (m *Machine) checkLease(id int64) error {
 	if id == 0 {
 		return nil
 	}
-	if !m.leases.has(Lease{ID: id}) {
+	if !m.leases.Has(Lease{ID: id}) {
 		return rpctypes.ErrGRPCLeaseNotFound
 	}
 	return nil
@@ -42,14 +42,14 @@ func (m *Machine) checkLease(id int64) error {
 // attach notes that key, at the head, belongs to a lease; 0 is none.
 func (m *Machine) attach(id int64, key []byte) {
 	if id != 0 {
-		m.leaseKeys.put(leaseKey{id, string(key)})
+		m.leaseKeys.Put(leaseKey{id, string(key)})
 	}
 }
 
 // detach takes back what attach noted of the key of v.
 func (m *Machine) detach(id int64, v *store.Version) {
 	if id != 0 {
-		m.leaseKeys.remove(leaseKey{id, v.KeyString()})
+		m.leaseKeys.Delete(leaseKey{id, v.KeyString()})
 	}
 }
 
@@ -64,14 +64,14 @@ func (m *Machine) leaseGrant(r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, e
 	case r.GetTTL() > LeaseTTLMax:
 		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
 	}
-	if m.leases.has(Lease{ID: r.GetID()}) {
+	if m.leases.Has(Lease{ID: r.GetID()}) {
 		markLeaseExists.Hit()
 		return nil, rpctypes.ErrGRPCLeaseExist
 	}
 	if err := m.drawLease(); err != nil {
 		return nil, err
 	}
-	m.leases.put(Lease{ID: r.GetID(), TTL: r.GetTTL()})
+	m.leases.Put(Lease{ID: r.GetID(), TTL: r.GetTTL()})
 	return &pb.LeaseGrantResponse{Header: m.header(), ID: r.GetID(), TTL: r.GetTTL()}, nil
 }
 
@@ -83,12 +83,12 @@ var (
 // leaseRevoke ends a lease and deletes its keys, in key order and in one revision.
 func (m *Machine) leaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
 	l := Lease{ID: r.GetID()}
-	if !m.leases.has(l) {
+	if !m.leases.Has(l) {
 		markLeaseEndsTwice.Hit()
 		return nil, rpctypes.ErrGRPCLeaseNotFound
 	}
 	var keys []string
-	m.leaseKeys.from(leaseKey{lease: l.ID}, func(k leaseKey) bool {
+	m.leaseKeys.Ascend(leaseKey{lease: l.ID}, func(k leaseKey) bool {
 		if k.lease != l.ID {
 			return false
 		}
@@ -100,7 +100,7 @@ func (m *Machine) leaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse
 		chain, _ := m.live.Get([]byte(key))
 		m.delete(chain)
 	}
-	m.leases.remove(l)
+	m.leases.Delete(l)
 	m.commit()
 	return &pb.LeaseRevokeResponse{Header: m.header()}, nil
 }
@@ -110,9 +110,9 @@ var markCheckpointLate = mark.Rare("a checkpoint comes for a lease that has ende
 // leaseCheckpoint notes what remains of leases' TTLs. A lease that is gone by now is skipped, as in etcd.
 func (m *Machine) leaseCheckpoint(r *pb.LeaseCheckpointRequest) *pb.LeaseCheckpointResponse {
 	for _, c := range r.GetCheckpoints() {
-		if l, ok := m.leases.get(Lease{ID: c.GetID()}); ok {
+		if l, ok := m.leases.Get(Lease{ID: c.GetID()}); ok {
 			l.Remaining = c.GetRemaining_TTL()
-			m.leases.put(l)
+			m.leases.Put(l)
 		} else {
 			markCheckpointLate.Hit()
 		}

@@ -38,9 +38,9 @@ func (e *Envelope) encodeLegacy() []byte {
 }
 
 func decodeLegacy(data []byte) (*Envelope, error) {
-	d := decoder{b: data[1:]}
-	e := &Envelope{version: format.Batches, Origin: d.origin()}
-	return e, e.decodeRequests(&d, nil)
+	d := &decoder{b: data[1:]}
+	e := &Envelope{version: format.Batches, Origin: decodeOrigin(d)}
+	return e, e.decodeRequests(d, nil)
 }
 
 // isLegacyChange says whether what a configuration change carries is JSON, or nothing.

@@ -57,8 +57,8 @@ func (m *Machine) change(c *MemberChange) Result {
 }
 
 func (m *Machine) checkMember(c MemberChange) error {
-	old, exists := m.members.get(c.Member)
-	if m.removed.has(c.Member.ID) {
+	old, exists := m.members.Get(c.Member)
+	if m.removed.Has(c.Member.ID) {
 		return rpctypes.ErrGRPCMemberNotFound
 	}
 	switch c.Kind {
@@ -95,7 +95,7 @@ func (m *Machine) checkMember(c MemberChange) error {
 
 // peerURLTaken says whether a peer URL of one is also another member's.
 func (m *Machine) peerURLTaken(one MemberInfo) (taken bool) {
-	m.members.scan(func(o MemberInfo) bool {
+	m.members.Scan(func(o MemberInfo) bool {
 		taken = o.ID != one.ID && slices.ContainsFunc(one.PeerURLs, func(u string) bool { return slices.Contains(o.PeerURLs, u) })
 		return !taken
 	})
@@ -103,7 +103,7 @@ func (m *Machine) peerURLTaken(one MemberInfo) (taken bool) {
 }
 
 func (m *Machine) learners() (n uint64) {
-	m.members.scan(func(o MemberInfo) bool {
+	m.members.Scan(func(o MemberInfo) bool {
 		if o.Learner {
 			n++
 		}
@@ -115,18 +115,18 @@ func (m *Machine) learners() (n uint64) {
 // awaited says whether somebody votes who has never proposed anything, as each member does when it starts. Such a one may have no log yet, and it gets one by the word of a
 // majority without it (package node, vouch.go). With two of them there might be none. etcd refuses only some of these changes, and only if it is to be strict.
 func (m *Machine) awaited() (awaited bool) {
-	m.members.scan(func(o MemberInfo) bool {
-		awaited = !o.Learner && !m.sessions.has(session{proposer: o.ID})
+	m.members.Scan(func(o MemberInfo) bool {
+		awaited = !o.Learner && !m.sessions.Has(session{proposer: o.ID})
 		return !awaited
 	})
 	return awaited
 }
 
-func (m *Machine) voters() uint64 { return uint64(m.members.len()) - m.learners() }
+func (m *Machine) voters() uint64 { return uint64(m.members.Len()) - m.learners() }
 
 // setMember makes a change that checkMember has allowed.
 func (m *Machine) setMember(c MemberChange) {
-	one, _ := m.members.get(c.Member)
+	one, _ := m.members.Get(c.Member)
 	switch c.Kind {
 	case AddVoter, AddLearner:
 		one = c.Member
@@ -137,20 +137,20 @@ func (m *Machine) setMember(c MemberChange) {
 	case UpdatePeerURLs:
 		one.PeerURLs = slices.Clone(c.Member.PeerURLs)
 	case Remove:
-		m.members.remove(one)
-		m.sessions.remove(session{proposer: one.ID})
-		m.removed.put(one.ID)
+		m.members.Delete(one)
+		m.sessions.Delete(session{proposer: one.ID})
+		m.removed.Put(one.ID)
 		m.beginDeparture(one)
 		return
 	}
-	m.members.put(one)
+	m.members.Put(one)
 }
 
 func (m *Machine) memberResponse(c MemberChange) proto.Message {
-	list := pbMembers(m.members.list())
+	list := pbMembers(m.members.Rows())
 	switch c.Kind {
 	case AddVoter, AddLearner:
-		one, _ := m.members.get(c.Member)
+		one, _ := m.members.Get(c.Member)
 		return &pb.MemberAddResponse{Header: m.header(), Member: pbMember(one), Members: list}
 	case Promote:
 		return &pb.MemberPromoteResponse{Header: m.header(), Members: list}
@@ -174,14 +174,14 @@ func pbMembers(members []MemberInfo) []*pb.Member {
 
 // publishMember notes what a member says of itself. If there is no such member, it is a farewell.
 func (m *Machine) publishMember(r *membershippb.ClusterMemberAttrSetRequest) {
-	one, ok := m.members.get(MemberInfo{ID: r.GetMember_ID()})
+	one, ok := m.members.Get(MemberInfo{ID: r.GetMember_ID()})
 	if !ok {
 		m.endDeparture(r.GetMember_ID())
 		return
 	}
 	one.Name = r.GetMemberAttributes().GetName()
 	one.ClientURLs = slices.Clone(r.GetMemberAttributes().GetClientUrls())
-	m.members.put(one)
+	m.members.Put(one)
 }
 
 // SetConfState keeps raft's membership, encoded, for snapshots. It is opaque here and not part of the state hash.

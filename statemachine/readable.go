@@ -31,7 +31,7 @@ func (a Access) readable(whole auth.Range) auth.Ranges {
 	}
 	var parts []auth.Range
 	for _, name := range a.roles {
-		r, exists := a.tables.roles.get(role{name: name})
+		r, exists := a.tables.roles.Get(role{name: name})
 		if !exists { // as root may be
 			continue
 		}

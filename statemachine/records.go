@@ -82,9 +82,9 @@ func (r *records) next(b []byte) (int, error) {
 
 // trailer checks the last record, which has these fields, against what has come.
 func (r *records) trailer(record, fields []byte) error {
-	d := decoder{b: fields}
-	count, stateHash, sum := d.uvarint(), d.uint64(), d.uint64()
-	if d.err() != nil {
+	d := &decoder{b: fields}
+	count, stateHash, sum := d.Uvarint(), d.Uint64(), d.Uint64()
+	if d.Err() != nil {
 		return damaged("its trailer can't be read")
 	}
 	_, _ = r.digest.Write(record[:len(record)-trailerHashBytes]) // never fails

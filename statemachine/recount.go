@@ -27,7 +27,7 @@ func (m *Machine) Recount() (sum int64) {
 		count(log.At(i))
 	}
 	for _, t := range m.tables.all() {
-		sum += t.recount()
+		sum += t.Recount()
 	}
 	return sum
 }

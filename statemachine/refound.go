@@ -5,18 +5,18 @@ import "slices"
 // Refound makes the state the beginning of a new cluster with these members, where the old one is lost for good. Keys, leases and all else that clients have stored stay. What is
 // forgotten is who belonged to the old cluster, and which batches its members have proposed: nothing of theirs ever comes to the new one. confState is SetConfState's.
 func (m *Machine) Refound(members []MemberInfo, confState []byte) {
-	for _, s := range m.sessions.list() {
-		m.sessions.remove(s)
+	for _, s := range m.sessions.Rows() {
+		m.sessions.Delete(s)
 	}
-	for _, id := range m.removed.list() {
-		m.removed.remove(id)
+	for _, id := range m.removed.Rows() {
+		m.removed.Delete(id)
 	}
-	for _, o := range m.members.list() {
-		m.members.remove(o)
+	for _, o := range m.members.Rows() {
+		m.members.Delete(o)
 	}
 	for _, o := range members {
 		o.PeerURLs, o.ClientURLs = slices.Clone(o.PeerURLs), slices.Clone(o.ClientURLs)
-		m.members.put(o)
+		m.members.Put(o)
 	}
 	m.departing, m.shipping = nil, Shipping{} // its backups are another history
 	// The old cluster may have called its promotion off since, or carried it through.
@@ -36,8 +36,8 @@ func (m *Machine) Rebase(index, term uint64) {
 // its alarms, the version that it had agreed on, whom it followed, and its key for tokens. tokenKey
 // takes the place of that key, if authentication is on.
 func (m *Machine) Disown(tokenKey []byte) {
-	for _, a := range m.alarms.list() {
-		m.alarms.remove(a)
+	for _, a := range m.alarms.Rows() {
+		m.alarms.Delete(a)
 	}
 	if m.following.Phase.Follows() {
 		m.endFollowing()

@@ -71,14 +71,14 @@ func (r *reserve) append(b []byte) []byte {
 	return b
 }
 
-// reserve reads what is left of a row.
-func (d *decoder) reserve() (r reserve) {
+// decodeReserve reads what is left of a row.
+func decodeReserve(d *decoder) (r reserve) {
 	if len(d.b) == 0 {
 		return r
 	}
-	r = reserve{bytes: d.varint(), grown: d.varint(), older: d.varint(), newer: d.varint(), turn: d.varint()}
+	r = reserve{bytes: d.Varint(), grown: d.Varint(), older: d.Varint(), newer: d.Varint(), turn: d.Varint()}
 	if r.bytes == 0 {
-		d.fail()
+		d.Fail()
 	}
 	return r
 }
@@ -167,10 +167,10 @@ func (t *txnRun) updates(r *pb.TxnRequest, d *draft) bool {
 
 // noSpace calls f with each alarm for space, until it returns false.
 func (t *tables) noSpace(f func(alarm) bool) {
-	if t.alarms.len() == 0 { // as nearly always
+	if t.alarms.Len() == 0 { // as nearly always
 		return
 	}
-	t.alarms.from(alarm{kind: pb.AlarmType_NOSPACE}, func(a alarm) bool { return a.kind == pb.AlarmType_NOSPACE && f(a) })
+	t.alarms.Ascend(alarm{kind: pb.AlarmType_NOSPACE}, func(a alarm) bool { return a.kind == pb.AlarmType_NOSPACE && f(a) })
 }
 
 // refusesAll says whether an alarm for space is up without a reserve.
@@ -211,7 +211,7 @@ func (m *Machine) draw(d *draft, updates bool) error {
 
 // drawPut is draw for a put.
 func (m *Machine) drawPut(r *pb.PutRequest) error {
-	if m.alarms.len() == 0 {
+	if m.alarms.Len() == 0 {
 		return nil
 	}
 	d, rd := &draft{}, m.reader()
@@ -221,7 +221,7 @@ func (m *Machine) drawPut(r *pb.PutRequest) error {
 
 // drawLease is draw for a lease.
 func (m *Machine) drawLease() error {
-	if m.alarms.len() == 0 {
+	if m.alarms.Len() == 0 {
 		return nil
 	}
 	return m.draw(&draft{grown: leaseOverhead}, true)
@@ -229,7 +229,7 @@ func (m *Machine) drawLease() error {
 
 // drawTxn is draw for a transaction that is decided: only the branches count that it takes.
 func (m *Machine) drawTxn(t *txnRun, r *pb.TxnRequest) error {
-	if m.alarms.len() == 0 {
+	if m.alarms.Len() == 0 {
 		return nil
 	}
 	t.next = 0
@@ -254,14 +254,14 @@ func (m *Machine) changeReserves(change func(*reserve)) {
 	})
 	for _, a := range lent {
 		change(&a.reserve)
-		m.alarms.put(a)
+		m.alarms.Put(a)
 	}
 }
 
 // LacksAlarm says whether a member that has no space is to raise the alarm, with a reserve of so many
 // bytes: it is not up, or lets more be stored than that.
 func (v *View) LacksAlarm(member MemberID, reserve int64) bool {
-	a, up := v.alarms.get(alarm{kind: pb.AlarmType_NOSPACE, member: member})
+	a, up := v.alarms.Get(alarm{kind: pb.AlarmType_NOSPACE, member: member})
 	if !up || v.format < format.Reserve {
 		return !up
 	}

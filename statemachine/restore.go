@@ -135,31 +135,31 @@ type layout struct {
 
 // header reads the head of a state, whose first number says how the rest is to be read.
 func (s *layout) header(body []byte) (*head, error) {
-	d := decoder{b: body}
-	version := d.uvarint()
+	d := &decoder{b: body}
+	version := d.Uvarint()
 	switch {
 	case d.failed || version < uint64(format.Oldest) || version > math.MaxUint8:
 		return nil, errMalformed
 	case version > uint64(s.known):
 		return nil, &format.NewerError{What: "the snapshot", Version: format.Version(version), Known: s.known}
 	}
-	h := d.head(format.Version(version))
+	h := decodeHead(d, format.Version(version))
 	s.signed = h.format.Parts().State >= format.Authors
-	return &h, d.err()
+	return &h, d.Err()
 }
 
 // change reads a change as SnapshotReader.item writes it.
 func (s *layout) change(body []byte) (store.Change, error) {
-	d := decoder{b: body}
-	c, err := s.place(&d)
+	d := &decoder{b: body}
+	c, err := s.place(d)
 	c.KV = d.b
 	return c, err
 }
 
 // named reads a change whose value lies in the files of values.
 func (s *layout) named(body []byte) (store.Change, error) {
-	d := decoder{b: body}
-	c, err := s.place(&d)
+	d := &decoder{b: body}
+	c, err := s.place(d)
 	if err != nil {
 		return c, err
 	}
@@ -171,7 +171,7 @@ func (s *layout) named(body []byte) (store.Change, error) {
 
 // place reads what SnapshotReader.place has written.
 func (s *layout) place(d *decoder) (c store.Change, err error) {
-	sub := d.uvarint()
+	sub := d.Uvarint()
 	ok := !d.failed
 	if ok && s.signed {
 		c.Signature, d.b, ok = store.ReadSignature(d.b)

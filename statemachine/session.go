@@ -99,18 +99,18 @@ func (m *Machine) admit(e *Envelope) bool {
 	if o == (Origin{}) {
 		return e.Change != nil && (m.term == foundingTerm || m.format == format.Batches)
 	}
-	if m.members.len() > 0 && !m.members.has(MemberInfo{ID: o.Proposer}) {
+	if m.members.Len() > 0 && !m.members.Has(MemberInfo{ID: o.Proposer}) {
 		markNoMember.Hit()
 		return false
 	}
-	old, known := m.sessions.get(session{proposer: o.Proposer})
+	old, known := m.sessions.Get(session{proposer: o.Proposer})
 	next := sequences{}
 	if known {
 		next = *old.sequences
 	}
 	fresh := next.admit(o.Incarnation, o.Sequence)
 	if fresh || !known {
-		m.sessions.put(session{o.Proposer, &next})
+		m.sessions.Put(session{o.Proposer, &next})
 	}
 	return fresh
 }

@@ -85,19 +85,19 @@ func (s *Shipping) append(b []byte) []byte {
 	return binary.AppendVarint(binary.AppendUvarint(b, s.Written), s.SinceUnixMs)
 }
 
-func (d *decoder) shipping() Shipping {
-	return Shipping{History: d.string(), Shipped: d.uvarint(), Written: d.uvarint(),
-		SinceUnixMs: d.varint()}
+func decodeShipping(d *decoder) Shipping {
+	return Shipping{History: d.Text(), Shipped: d.Uvarint(), Written: d.Uvarint(),
+		SinceUnixMs: d.Varint()}
 }
 
 func (n *ShipNote) append(b []byte) []byte {
 	return appendBool(binary.AppendUvarint(appendString(b, n.History), n.Shipped), n.Ends)
 }
 
-func (d *decoder) shipNote() *ShipNote {
-	n := &ShipNote{History: d.string(), Shipped: d.uvarint(), Ends: d.bool()}
+func decodeShipNote(d *decoder) *ShipNote {
+	n := &ShipNote{History: d.Text(), Shipped: d.Uvarint(), Ends: d.Bool()}
 	if n.History == "" {
-		d.fail()
+		d.Fail()
 	}
 	return n
 }

@@ -10,9 +10,9 @@ import (
 //
 // A machine's table keeps the books of what it holds: each change goes into the machine's tally. A view's table (see freeze) is only read.
 type table[T any] struct {
-	of   *rowType[T]
-	rows rows[T]
-	own  *owner[T] // nil in a view
+	schema *rowType[T]
+	rows   rows[T]
+	owner  *owner[T] // nil in a view
 }
 
 // rows are the tree that a table keeps its rows in. Only newTable names the type of that tree: a
@@ -29,7 +29,7 @@ type rows[T any] interface {
 	Scan(f func(T) bool)
 	Ascend(from T, f func(T) bool)
 	// copied returns a copy in O(1).
-	copied() rows[T]
+	clone() rows[T]
 	// iter is for rows that no longer change: after a deletion, an iterator silently skips a row.
 	iter() rowIterator[T]
 }
@@ -40,11 +40,11 @@ type rowIterator[T any] interface {
 }
 
 // tree is a B-tree as rows.
-type tree[T any] struct{ *btree.BTreeG[T] }
+type btreeRows[T any] struct{ *btree.BTreeG[T] }
 
-func (t tree[T]) copied() rows[T] { return tree[T]{t.Copy()} }
+func (t btreeRows[T]) clone() rows[T] { return btreeRows[T]{t.Copy()} }
 
-func (t tree[T]) iter() rowIterator[T] {
+func (t btreeRows[T]) iter() rowIterator[T] {
 	i := t.Iter()
 	return &i
 }
@@ -53,21 +53,21 @@ func (t tree[T]) iter() rowIterator[T] {
 type rowType[T any] struct {
 	// letter is the kind of the rows' records, in snapshots and in the state hash. No two tables have the same. 0 means that the rows follow
 	// from the keys: they are neither hashed nor written.
-	letter byte
+	Kind byte
 	// before orders rows by their keys. Two rows of which neither is before the other have the same key.
-	before func(a, b T) bool
+	Less func(a, b T) bool
 	// append and read are the row's encoding, which is on disk and in the state hash. Both are nil where letter is 0.
-	append func(row T, b []byte) []byte
-	read   func(d *decoder) T
+	Append func(row T, b []byte) []byte
+	Decode func(d *decoder) T
 	// bytes is what a row counts in View.Sizes. nil: as much as its record, and rowOverhead.
-	bytes func(row T) int64
+	Size func(row T) int64
 	// weight is what a row counts in owner.weight, for a table with a bound of its own. nil: nothing.
-	weight func(row T) int
+	Weight func(row T) int
 }
 
 // owner is what only a machine's table has.
 type owner[T any] struct {
-	sum     *tally
+	totals  *tally
 	frozen  rows[T] // what the last published view has
 	changed bool    // since then
 	scratch []byte
@@ -82,31 +82,31 @@ type tally struct {
 }
 
 func newTable[T any](sum *tally, of rowType[T]) table[T] {
-	rows := btree.NewBTreeGOptions(of.before, btree.Options{Degree: treeDegree, NoLocks: true})
-	return table[T]{of: &of, rows: tree[T]{rows}, own: &owner[T]{sum: sum, changed: true}}
+	rows := btree.NewBTreeGOptions(of.Less, btree.Options{Degree: treeDegree, NoLocks: true})
+	return table[T]{schema: &of, rows: btreeRows[T]{rows}, owner: &owner[T]{totals: sum, changed: true}}
 }
 
-func (t *table[T]) len() int { return t.rows.Len() }
+func (t *table[T]) Len() int { return t.rows.Len() }
 
 // get returns the row with key's key.
-func (t *table[T]) get(key T) (row T, ok bool) { return t.rows.Get(key) }
+func (t *table[T]) Get(key T) (row T, ok bool) { return t.rows.Get(key) }
 
-func (t *table[T]) has(key T) bool {
+func (t *table[T]) Has(key T) bool {
 	_, ok := t.rows.Get(key)
 	return ok
 }
 
 // scan calls f with each row, in order, until f returns false.
-func (t *table[T]) scan(f func(T) bool) { t.rows.Scan(f) }
+func (t *table[T]) Scan(f func(T) bool) { t.rows.Scan(f) }
 
 // from is scan, beginning at the first row that is not before key.
-func (t *table[T]) from(key T, f func(T) bool) { t.rows.Ascend(key, f) }
+func (t *table[T]) Ascend(key T, f func(T) bool) { t.rows.Ascend(key, f) }
 
 // list returns all rows, in order, in memory of its own.
-func (t *table[T]) list() []T { return t.rows.Items() }
+func (t *table[T]) Rows() []T { return t.rows.Items() }
 
 // put enters a row, in place of the one with the same key.
-func (t *table[T]) put(row T) {
+func (t *table[T]) Put(row T) {
 	if old, replaced := t.rows.Set(row); replaced {
 		t.account(old, false)
 	}
@@ -114,7 +114,7 @@ func (t *table[T]) put(row T) {
 }
 
 // remove takes out the row with key's key, if it is there.
-func (t *table[T]) remove(key T) {
+func (t *table[T]) Delete(key T) {
 	if old, ok := t.rows.Delete(key); ok {
 		t.account(old, false)
 	}
@@ -123,31 +123,31 @@ func (t *table[T]) remove(key T) {
 // account keeps the tally.
 func (t *table[T]) account(row T, added bool) {
 	var one tally
-	if t.of.letter != 0 {
-		t.own.scratch = t.of.append(row, append(t.own.scratch[:0], t.of.letter))
-		one.content = xxhash.Sum64(t.own.scratch)
+	if t.schema.Kind != 0 {
+		t.owner.scratch = t.schema.Append(row, append(t.owner.scratch[:0], t.schema.Kind))
+		one.content = xxhash.Sum64(t.owner.scratch)
 	}
-	one.bytes = t.size(row, len(t.own.scratch))
+	one.bytes = t.size(row, len(t.owner.scratch))
 	weight := 0
-	if t.of.weight != nil {
-		weight = t.of.weight(row)
+	if t.schema.Weight != nil {
+		weight = t.schema.Weight(row)
 	}
 	if !added {
 		one, weight = tally{-one.content, -one.bytes}, -weight
 	}
-	t.own.weight += weight
-	t.own.sum.content += one.content
-	t.own.sum.bytes += one.bytes
-	t.own.bytes += one.bytes
-	t.own.changed = true
+	t.owner.weight += weight
+	t.owner.totals.content += one.content
+	t.owner.totals.bytes += one.bytes
+	t.owner.bytes += one.bytes
+	t.owner.changed = true
 }
 
 // size is what a row counts in View.Sizes; record is the length of its record, with the letter.
 func (t *table[T]) size(row T, record int) int64 {
 	switch {
-	case t.of.bytes != nil:
-		return t.of.bytes(row)
-	case t.of.letter == 0:
+	case t.schema.Size != nil:
+		return t.schema.Size(row)
+	case t.schema.Kind == 0:
 		return 0
 	}
 	return int64(record) + rowOverhead
@@ -155,42 +155,42 @@ func (t *table[T]) size(row T, record int) int64 {
 
 // replicated is what all tables have in common, whatever their rows.
 type replicated interface {
-	kind() byte
-	freeze()
-	cursor() rowCursor
-	load(d *decoder) bool
-	recount() int64
+	Kind() byte
+	Freeze()
+	Cursor() rowCursor
+	Load(d *decoder) bool
+	Recount() int64
 }
 
-func (t *table[T]) kind() byte { return t.of.letter }
+func (t *table[T]) Kind() byte { return t.schema.Kind }
 
 // freeze makes a copy of a machine's table a view's.
-func (t *table[T]) freeze() {
-	if t.own.changed {
-		t.own.frozen, t.own.changed = t.rows.copied(), false
+func (t *table[T]) Freeze() {
+	if t.owner.changed {
+		t.owner.frozen, t.owner.changed = t.rows.clone(), false
 	}
-	t.rows, t.own = t.own.frozen, nil
+	t.rows, t.owner = t.owner.frozen, nil
 }
 
 // load enters the row that d holds. It says whether the row could be read and comes after all others.
-func (t *table[T]) load(d *decoder) bool {
-	row := t.of.read(d)
-	if d.err() != nil {
+func (t *table[T]) Load(d *decoder) bool {
+	row := t.schema.Decode(d)
+	if d.Err() != nil {
 		return false
 	}
-	if last, ok := t.rows.Max(); ok && !t.of.before(last, row) {
+	if last, ok := t.rows.Max(); ok && !t.schema.Less(last, row) {
 		return false
 	}
-	t.put(row)
+	t.Put(row)
 	return true
 }
 
 // recount adds up anew what the rows count in View.Sizes.
-func (t *table[T]) recount() (sum int64) {
+func (t *table[T]) Recount() (sum int64) {
 	t.rows.Scan(func(row T) bool {
 		record := 0
-		if t.of.letter != 0 {
-			record = 1 + len(t.of.append(row, nil))
+		if t.schema.Kind != 0 {
+			record = 1 + len(t.schema.Append(row, nil))
 		}
 		sum += t.size(row, record)
 		return true
@@ -201,29 +201,29 @@ func (t *table[T]) recount() (sum int64) {
 // rowCursor goes over a table's rows in order.
 type rowCursor interface {
 	// next appends the record of the next row, its letter first; false at the end.
-	next(b []byte) ([]byte, bool)
+	Next(b []byte) ([]byte, bool)
 }
 
 type tableCursor[T any] struct {
-	of *rowType[T]
-	it rowIterator[T]
+	schema *rowType[T]
+	it     rowIterator[T]
 }
 
-func (t *table[T]) cursor() rowCursor { return &tableCursor[T]{of: t.of, it: t.rows.iter()} }
+func (t *table[T]) Cursor() rowCursor { return &tableCursor[T]{schema: t.schema, it: t.rows.iter()} }
 
-func (c *tableCursor[T]) next(b []byte) ([]byte, bool) {
+func (c *tableCursor[T]) Next(b []byte) ([]byte, bool) {
 	if !c.it.Next() {
 		return b, false
 	}
-	return c.of.append(c.it.Item(), append(b, c.of.letter)), true
+	return c.schema.Append(c.it.Item(), append(b, c.schema.Kind)), true
 }
 
 // replace has these rows take the place of all.
-func (t *table[T]) replace(rows []T) {
-	for _, old := range t.list() {
-		t.remove(old)
+func (t *table[T]) Replace(rows []T) {
+	for _, old := range t.Rows() {
+		t.Delete(old)
 	}
 	for _, row := range rows {
-		t.put(row)
+		t.Put(row)
 	}
 }

@@ -15,7 +15,7 @@ func TestTables_AreAllListedOnce(t *testing.T) {
 	letters := map[byte]bool{0: true, headItem: true, baseItem: true, eventItem: true, trailerRecord: true}
 	for _, one := range set.all() {
 		listed[one] = true
-		if kind := one.kind(); kind != 0 && letters[kind] {
+		if kind := one.Kind(); kind != 0 && letters[kind] {
 			t.Errorf("the letter %q is taken", kind)
 		} else if kind != 0 {
 			letters[kind] = true

@@ -26,74 +26,74 @@ type tables struct {
 func newTables(sum *tally) tables {
 	return tables{
 		leases: newTable(sum, rowType[Lease]{
-			letter: 'L',
-			before: func(a, b Lease) bool { return a.ID < b.ID },
-			append: Lease.append,
-			read:   (*decoder).lease,
-			bytes:  func(Lease) int64 { return leaseOverhead },
+			Kind:   'L',
+			Less:   func(a, b Lease) bool { return a.ID < b.ID },
+			Append: Lease.append,
+			Decode: decodeLease,
+			Size:   func(Lease) int64 { return leaseOverhead },
 		}),
 		leaseKeys: newTable(sum, rowType[leaseKey]{ // which keys a lease has is in the keys' versions
-			before: func(a, b leaseKey) bool { return a.lease < b.lease || a.lease == b.lease && a.key < b.key },
-			bytes:  func(k leaseKey) int64 { return leaseKeyBytes + int64(len(k.key)) },
+			Less: func(a, b leaseKey) bool { return a.lease < b.lease || a.lease == b.lease && a.key < b.key },
+			Size: func(k leaseKey) int64 { return leaseKeyBytes + int64(len(k.key)) },
 		}),
 		sessions: newTable(sum, rowType[session]{
-			letter: 'S',
-			before: func(a, b session) bool { return a.proposer < b.proposer },
-			append: session.append,
-			read:   (*decoder).session,
+			Kind:   'S',
+			Less:   func(a, b session) bool { return a.proposer < b.proposer },
+			Append: session.append,
+			Decode: decodeSession,
 		}),
 		members: newTable(sum, rowType[MemberInfo]{
-			letter: 'M',
-			before: func(a, b MemberInfo) bool { return a.ID < b.ID },
-			append: MemberInfo.append,
-			read:   (*decoder).member,
+			Kind:   'M',
+			Less:   func(a, b MemberInfo) bool { return a.ID < b.ID },
+			Append: MemberInfo.append,
+			Decode: decodeMember,
 		}),
 		removed: newTable(sum, rowType[MemberID]{
-			letter: 'R',
-			before: func(a, b MemberID) bool { return a < b },
-			append: func(id MemberID, b []byte) []byte { return binary.AppendUvarint(b, id) },
-			read:   (*decoder).uvarint,
+			Kind:   'R',
+			Less:   func(a, b MemberID) bool { return a < b },
+			Append: func(id MemberID, b []byte) []byte { return binary.AppendUvarint(b, id) },
+			Decode: (*decoder).Uvarint,
 		}),
 		alarms: newTable(sum, rowType[alarm]{
-			letter: 'A',
-			before: func(a, b alarm) bool { return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.member, b.member)) < 0 },
-			append: alarm.append,
-			read:   (*decoder).alarm,
+			Kind:   'A',
+			Less:   func(a, b alarm) bool { return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.member, b.member)) < 0 },
+			Append: alarm.append,
+			Decode: decodeAlarm,
 		}),
 		users: newTable(sum, rowType[user]{
-			letter: 'U',
-			before: func(a, b user) bool { return a.name < b.name },
-			append: user.append,
-			read:   (*decoder).user,
+			Kind:   'U',
+			Less:   func(a, b user) bool { return a.name < b.name },
+			Append: user.append,
+			Decode: decodeUser,
 		}),
 		roles: newTable(sum, rowType[role]{
-			letter: 'P',
-			before: func(a, b role) bool { return a.name < b.name },
-			append: role.append,
-			read:   (*decoder).role,
+			Kind:   'P',
+			Less:   func(a, b role) bool { return a.name < b.name },
+			Append: role.append,
+			Decode: decodeRole,
 		}),
 		contested: newTable(sum, rowType[contest]{
-			letter: 'C',
-			before: contest.before,
-			append: contest.append,
-			read:   (*decoder).contest,
-			bytes:  func(contest) int64 { return 0 }, // clients have not stored it, and can't delete it
-			weight: contest.weight,
+			Kind:   'C',
+			Less:   contest.before,
+			Append: contest.append,
+			Decode: decodeContest,
+			Size:   func(contest) int64 { return 0 }, // clients have not stored it, and can't delete it
+			Weight: contest.weight,
 		}),
 		copies: newTable(sum, rowType[valueCopy]{
-			letter: 'V',
-			before: valueCopy.before,
-			append: valueCopy.append,
-			read:   (*decoder).valueCopy,
-			bytes:  func(valueCopy) int64 { return 0 },
-			weight: valueCopy.weight,
+			Kind:   'V',
+			Less:   valueCopy.before,
+			Append: valueCopy.append,
+			Decode: decodeValueCopy,
+			Size:   func(valueCopy) int64 { return 0 },
+			Weight: valueCopy.weight,
 		}),
 		staged: newTable(sum, rowType[piece]{
-			letter: 'F',
-			before: func(a, b piece) bool { return a.number < b.number },
-			append: piece.append,
-			read:   (*decoder).piece,
-			bytes:  func(piece) int64 { return 0 },
+			Kind:   'F',
+			Less:   func(a, b piece) bool { return a.number < b.number },
+			Append: piece.append,
+			Decode: decodePiece,
+			Size:   func(piece) int64 { return 0 },
 		}),
 	}
 }
@@ -109,7 +109,9 @@ func (l Lease) append(b []byte) []byte {
 	return binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, l.ID), l.TTL), l.Remaining)
 }
 
-func (d *decoder) lease() Lease { return Lease{ID: d.varint(), TTL: d.varint(), Remaining: d.varint()} }
+func decodeLease(d *decoder) Lease {
+	return Lease{ID: d.Varint(), TTL: d.Varint(), Remaining: d.Varint()}
+}
 
 func (s session) append(b []byte) []byte {
 	b = binary.LittleEndian.AppendUint64(b, s.proposer)
@@ -121,10 +123,10 @@ func (s session) append(b []byte) []byte {
 	return b
 }
 
-func (d *decoder) session() session {
-	s := session{d.uint64(), &sequences{incarnation: d.uint64(), floor: d.uint64()}}
+func decodeSession(d *decoder) session {
+	s := session{d.Uint64(), &sequences{incarnation: d.Uint64(), floor: d.Uint64()}}
 	for i := range s.applied {
-		s.applied[i] = d.uint64()
+		s.applied[i] = d.Uint64()
 	}
 	return s
 }
@@ -134,14 +136,14 @@ func (o MemberInfo) append(b []byte) []byte {
 	return appendBool(appendStrings(appendStrings(b, o.PeerURLs), o.ClientURLs), o.Learner)
 }
 
-func (d *decoder) member() MemberInfo {
-	return MemberInfo{ID: d.uvarint(), Name: d.string(), PeerURLs: d.strings(), ClientURLs: d.strings(), Learner: d.bool()}
+func decodeMember(d *decoder) MemberInfo {
+	return MemberInfo{ID: d.Uvarint(), Name: d.Text(), PeerURLs: d.Texts(), ClientURLs: d.Texts(), Learner: d.Bool()}
 }
 
 func (a alarm) append(b []byte) []byte {
 	return a.reserve.append(binary.AppendUvarint(binary.AppendVarint(b, int64(a.kind)), a.member))
 }
 
-func (d *decoder) alarm() alarm {
-	return alarm{kind: pb.AlarmType(d.varint()), member: d.uvarint(), reserve: d.reserve()}
+func decodeAlarm(d *decoder) alarm {
+	return alarm{kind: pb.AlarmType(d.Varint()), member: d.Uvarint(), reserve: decodeReserve(d)}
 }

@@ -43,8 +43,8 @@ func TraceOf(data []byte) (id TraceID) {
 	if v := Needs(data); v < format.Oldest || v > format.Newest || v.Parts().Envelope == format.Batches || len(data) < 2 || data[1]&flagTrace == 0 {
 		return id
 	}
-	d := decoder{b: data[2:]}
-	d.origin()
-	d.take(id[:])
+	d := &decoder{b: data[2:]}
+	decodeOrigin(d)
+	d.Fill(id[:])
 	return id
 }

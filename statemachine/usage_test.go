@@ -286,7 +286,7 @@ func TestUsage_IsWhatTheQuotaCounts(t *testing.T) {
 	}
 	want := s.m.Recount()
 	for _, t := range s.m.tables.all() {
-		want -= t.recount()
+		want -= t.Recount()
 	}
 	u, _ := s.m.Publish().Usage(Access{free: true}, &UsageQuery{Separator: []byte("/"), Parts: 1, Largest: 1}, nil)
 	if u.Total.bytes() != want || want == 0 {

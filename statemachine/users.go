@@ -74,8 +74,8 @@ func (u user) append(b []byte) []byte {
 	return binary.AppendUvarint(b, u.since)
 }
 
-func (d *decoder) user() user {
-	return user{name: d.string(), hash: slices.Clone(d.bytes()), roles: d.strings(), since: d.uvarint()}
+func decodeUser(d *decoder) user {
+	return user{name: d.Text(), hash: slices.Clone(d.Bytes()), roles: d.Texts(), since: d.Uvarint()}
 }
 
 func (r role) append(b []byte) []byte {
@@ -86,17 +86,17 @@ func (r role) append(b []byte) []byte {
 	return b
 }
 
-func (d *decoder) role() role {
-	name, n := d.string(), d.uvarint()
+func decodeRole(d *decoder) role {
+	name, n := d.Text(), d.Uvarint()
 	if n > uint64(len(d.b)) { // each takes a byte at least
-		d.fail()
+		d.Fail()
 		return role{}
 	}
 	var permissions []permission
 	for range n {
-		p := permission{kind: authpb.Permission_Type(d.byte()), key: d.string(), end: d.string()}
+		p := permission{kind: authpb.Permission_Type(d.Byte()), key: d.Text(), end: d.Text()}
 		if _, known := authpb.Permission_Type_name[int32(p.kind)]; !known {
-			d.fail()
+			d.Fail()
 		}
 		permissions = append(permissions, p)
 	}
@@ -109,8 +109,8 @@ func (v *View) PasswordHashAfter(name string) (hash []byte) {
 		hash = u.hash
 		return len(hash) == 0
 	}
-	if v.users.from(user{name: name}, find); len(hash) == 0 {
-		v.users.scan(find)
+	if v.users.Ascend(user{name: name}, find); len(hash) == 0 {
+		v.users.Scan(find)
 	}
 	return hash
 }

@@ -45,7 +45,7 @@ func (m *Machine) Publish() *View {
 		v.keys.live, v.keys.dead = old.keys.live, old.keys.dead
 	}
 	for _, t := range v.tables.all() {
-		t.freeze()
+		t.Freeze()
 	}
 	m.treesChanged, m.changed = false, false
 	v.pins.Store(1)
@@ -150,22 +150,22 @@ func (v *View) Keys() int { return v.keys.live.Len() }
 func (v *View) EventCount() int64 { return v.log.End() - v.log.Begin() }
 
 // Members are the cluster's members by id.
-func (v *View) Members() []MemberInfo { return v.members.list() }
+func (v *View) Members() []MemberInfo { return v.members.Rows() }
 
 // Member returns one member.
-func (v *View) Member(id MemberID) (MemberInfo, bool) { return v.members.get(MemberInfo{ID: id}) }
+func (v *View) Member(id MemberID) (MemberInfo, bool) { return v.members.Get(MemberInfo{ID: id}) }
 
 // Removed says that a member with this id has been removed; its id is never used again.
-func (v *View) Removed(id MemberID) bool { return v.removed.has(id) }
+func (v *View) Removed(id MemberID) bool { return v.removed.Has(id) }
 
 // RemovedMembers are the ids of all members that have been removed.
-func (v *View) RemovedMembers() []MemberID { return v.removed.list() }
+func (v *View) RemovedMembers() []MemberID { return v.removed.Rows() }
 
 // PBMembers are the members as the Cluster service lists them.
-func (v *View) PBMembers() []*pb.Member { return pbMembers(v.members.list()) }
+func (v *View) PBMembers() []*pb.Member { return pbMembers(v.members.Rows()) }
 
 // Alarms are the raised alarms by type and member.
-func (v *View) Alarms() []*pb.AlarmMember { return alarmMembers(v.alarms.list(), pb.AlarmType_NONE) }
+func (v *View) Alarms() []*pb.AlarmMember { return alarmMembers(v.alarms.Rows(), pb.AlarmType_NONE) }
 
 // ConfState is raft's membership, as the last SetConfState before the view gave it.
 func (v *View) ConfState() []byte { return v.confState }
@@ -177,20 +177,20 @@ func (v *View) ClusterVersion() string { return v.clusterVersion }
 func (v *View) Downgrade() Downgrade { return v.downgrade }
 
 // Lease returns a granted lease.
-func (v *View) Lease(id int64) (Lease, bool) { return v.leases.get(Lease{ID: id}) }
+func (v *View) Lease(id int64) (Lease, bool) { return v.leases.Get(Lease{ID: id}) }
 
 // LeaseCount is the number of granted leases.
-func (v *View) LeaseCount() int { return v.leases.len() }
+func (v *View) LeaseCount() int { return v.leases.Len() }
 
 // Leases calls f with each lease in order of ids until it returns false.
-func (v *View) Leases(f func(Lease) bool) { v.leases.scan(f) }
+func (v *View) Leases(f func(Lease) bool) { v.leases.Scan(f) }
 
 // LeasesFrom calls f with each lease whose id is from or more, in order, until it returns false.
-func (v *View) LeasesFrom(from int64, f func(Lease) bool) { v.leases.from(Lease{ID: from}, f) }
+func (v *View) LeasesFrom(from int64, f func(Lease) bool) { v.leases.Ascend(Lease{ID: from}, f) }
 
 // LeaseKeys are the keys attached to a lease, in order.
 func (v *View) LeaseKeys(id int64) (keys [][]byte) {
-	v.leaseKeys.from(leaseKey{lease: id}, func(k leaseKey) bool {
+	v.leaseKeys.Ascend(leaseKey{lease: id}, func(k leaseKey) bool {
 		if k.lease == id {
 			keys = append(keys, []byte(k.key))
 		}
@@ -207,7 +207,7 @@ func (v *View) TokenKey() []byte { return v.auth.tokenKey }
 
 // Users are the names of all users, in order.
 func (v *View) Users() (names []string) {
-	v.users.scan(func(u user) bool {
+	v.users.Scan(func(u user) bool {
 		names = append(names, u.name)
 		return true
 	})
@@ -216,19 +216,19 @@ func (v *View) Users() (names []string) {
 
 // UserRoles are the roles of a user, in order.
 func (v *View) UserRoles(name string) (roles []string, exists bool) {
-	u, exists := v.users.get(user{name: name})
+	u, exists := v.users.Get(user{name: name})
 	return u.roles, exists
 }
 
 // PasswordHash is a user's, by bcrypt; empty where the user has no password.
 func (v *View) PasswordHash(name string) (hash []byte, exists bool) {
-	u, exists := v.users.get(user{name: name})
+	u, exists := v.users.Get(user{name: name})
 	return u.hash, exists
 }
 
 // Roles are the names of all roles, in order.
 func (v *View) Roles() (names []string) {
-	v.roles.scan(func(r role) bool {
+	v.roles.Scan(func(r role) bool {
 		names = append(names, r.name)
 		return true
 	})
@@ -237,7 +237,7 @@ func (v *View) Roles() (names []string) {
 
 // RolePermissions are what a role may do, by key. That root may do everything is not among them.
 func (v *View) RolePermissions(name string) (permissions []*authpb.Permission, exists bool) {
-	r, exists := v.roles.get(role{name: name})
+	r, exists := v.roles.Get(role{name: name})
 	for _, p := range r.permissions {
 		permissions = append(permissions, &authpb.Permission{PermType: p.kind, Key: []byte(p.key), RangeEnd: []byte(p.end)})
 	}

@@ -69,7 +69,7 @@ func (w *Walk) Next() (Item, bool) {
 func (w *Walk) nextRow() (Item, bool) {
 	for {
 		if w.rows != nil {
-			if row, ok := w.rows.next(w.scratch[:0]); ok {
+			if row, ok := w.rows.Next(w.scratch[:0]); ok {
 				w.scratch = row
 				return Item{kind: row[0], row: row}, true
 			}
@@ -78,8 +78,8 @@ func (w *Walk) nextRow() (Item, bool) {
 		if len(w.tables) == 0 {
 			return Item{}, false
 		}
-		if w.tables[0].kind() != 0 {
-			w.rows = w.tables[0].cursor()
+		if w.tables[0].Kind() != 0 {
+			w.rows = w.tables[0].Cursor()
 		}
 		w.tables = w.tables[1:]
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -140,7 +141,7 @@ func (b *Builder) addEvent(c store.Change) error {
 func (b *Builder) addRow(item Item) error {
 	for _, t := range b.m.tables.all() {
 		if t.Kind() != 0 && t.Kind() == item.kind {
-			if !t.Load(&decoder{b: item.row[1:]}) {
+			if !t.Load(codec.NewDecoder(item.row[1:])) {
 				return fmt.Errorf("a row of type %q is malformed or out of order", item.kind)
 			}
 			return nil

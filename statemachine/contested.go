@@ -9,6 +9,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/statemachine/internal/table"
 )
 
 // A key that is written often would have changed again each time that a request comes with new
@@ -46,22 +48,22 @@ func (c contest) before(o contest) bool {
 func (c valueCopy) before(o valueCopy) bool { return c.key < o.key }
 
 func (c contest) append(b []byte) []byte {
-	return c.period.append(binary.AppendUvarint(appendString(appendString(b, c.key), c.end), uint64(c.long)))
+	return c.period.append(binary.AppendUvarint(codec.AppendString(codec.AppendString(b, c.key), c.end), uint64(c.long)))
 }
 
 func (c valueCopy) append(b []byte) []byte {
-	return c.period.append(appendString(appendString(b, c.key), c.value))
+	return c.period.append(codec.AppendString(codec.AppendString(b, c.key), c.value))
 }
 
 func (t period) append(b []byte) []byte {
 	return binary.AppendVarint(binary.AppendVarint(b, t.main), t.until)
 }
 
-func decodeContest(d *decoder) contest {
+func decodeContest(d *codec.Decoder) contest {
 	return contest{d.Text(), d.Text(), int(d.Uvarint()), period{d.Varint(), d.Varint()}}
 }
 
-func decodeValueCopy(d *decoder) valueCopy {
+func decodeValueCopy(d *codec.Decoder) valueCopy {
 	return valueCopy{d.Text(), bytes.Clone(d.Bytes()), period{d.Varint(), d.Varint()}}
 }
 
@@ -134,14 +136,14 @@ type lasting interface{ lasts() period }
 var markContestsFull = mark.Staged("the oldest contests, or copies of values, make room for newer ones")
 
 // putNewest enters a row, and has the oldest ones make room. One stays, whatever it weighs.
-func putNewest[T lasting](t *table[T], row T) {
-	if t.Put(row); t.owner.weight <= weightMost {
+func putNewest[T lasting](t *table.Table[T], row T) {
+	if t.Put(row); t.Weight() <= weightMost {
 		return
 	}
 	markContestsFull.Hit()
 	rows := t.Rows()
 	slices.SortStableFunc(rows, func(a, b T) int { return cmp.Compare(a.lasts().main, b.lasts().main) })
-	for ; t.owner.weight > weightKept && len(rows) > 1; rows = rows[1:] {
+	for ; t.Weight() > weightKept && len(rows) > 1; rows = rows[1:] {
 		t.Delete(rows[0])
 	}
 }
@@ -156,7 +158,7 @@ func (m *Machine) endContests() {
 
 var markContestOver = mark.New("a key is contested no more")
 
-func removeOver[T lasting](t *table[T], rev int64) {
+func removeOver[T lasting](t *table.Table[T], rev int64) {
 	var over []T
 	t.Scan(func(row T) bool {
 		if row.lasts().until < rev {

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 
 	"github.com/detcd/detcd/statemachine/auth"
+	"github.com/detcd/detcd/statemachine/internal/table"
 )
 
 // Keys and ends of up to two letters of a small alphabet: all that can lie beside, touch, or
@@ -68,7 +69,7 @@ func FuzzAccess_Cover(f *testing.F) {
 		if empty {
 			want = slices.ContainsFunc(granted, func(r auth.Range) bool { return holds(r, asked.Start) })
 		}
-		tables := newTables(new(tally))
+		tables := newTables(new(table.Totals))
 		who := Access{tables: &tables, roles: []string{"0", "1", "2", "gone"}}
 		for i, list := range permissions {
 			tables.roles.Put(newRole(who.roles[i], list))

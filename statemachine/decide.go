@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/internal/table"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -17,7 +18,7 @@ import (
 type decider struct {
 	reader
 	findings *findings
-	copies   *table[valueCopy] // with findings
+	copies   *table.Table[valueCopy] // with findings
 }
 
 // holdAll says whether all compares hold. One that fails decides, also where others can't be told.

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/membershippb"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // A removed member is departing until its farewell is applied: a request that publishes its
@@ -44,7 +45,7 @@ func (h *head) appendDeparting(b []byte) []byte {
 	return b
 }
 
-func decodeDeparting(d *decoder) (list []MemberInfo) {
+func decodeDeparting(d *codec.Decoder) (list []MemberInfo) {
 	for range d.Count() {
 		list = append(list, decodeMember(d))
 	}

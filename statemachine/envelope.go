@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
@@ -189,9 +190,9 @@ func (e *Envelope) Encode(in format.Version) []byte {
 func appendCallers(out []byte, callers []CallerRun, addresses bool) []byte {
 	out = binary.AppendUvarint(out, uint64(len(callers)))
 	for _, c := range callers {
-		out = appendString(binary.AppendUvarint(out, c.Requests), c.User)
+		out = codec.AppendString(binary.AppendUvarint(out, c.Requests), c.User)
 		if out = binary.AppendUvarint(out, c.AuthRevision); addresses {
-			out = appendString(out, c.Address)
+			out = codec.AppendString(out, c.Address)
 		}
 	}
 	return out
@@ -251,7 +252,7 @@ func (o Origin) append(b []byte) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(b, o.Proposer), o.Incarnation), o.Sequence)
 }
 
-func decodeOrigin(d *decoder) Origin {
+func decodeOrigin(d *codec.Decoder) Origin {
 	return Origin{Proposer: d.Uvarint(), Incarnation: d.Uvarint(), Sequence: d.Uvarint()}
 }
 
@@ -293,12 +294,12 @@ func OriginOf(data []byte) Origin {
 	if version < format.Oldest || version > format.Newest {
 		return Origin{}
 	}
-	d := &decoder{b: data[1:]}
+	d := codec.NewDecoder(data[1:])
 	if version.Parts().Envelope != format.Batches {
 		d.Byte() // the head
 	}
 	origin := decodeOrigin(d)
-	if d.failed {
+	if d.Failed() {
 		return Origin{}
 	}
 	return origin
@@ -320,7 +321,7 @@ func decode(data []byte, known format.Version, s *Scratch) (*Envelope, error) {
 	case version.Parts().Envelope == format.Batches:
 		return decodeLegacy(data)
 	}
-	d := &decoder{b: data[1:]}
+	d := codec.NewDecoder(data[1:])
 	head := d.Byte()
 	e := &Envelope{version: version, Origin: decodeOrigin(d)}
 	if head&flagTrace != 0 {
@@ -339,8 +340,8 @@ func decode(data []byte, known format.Version, s *Scratch) (*Envelope, error) {
 	if head&flagCallers != 0 {
 		e.Callers = decodeCallers(d, authors)
 	}
-	if d.failed || head&^flags != 0 || head&flagTrace != 0 && e.Trace == (TraceID{}) {
-		return nil, fmt.Errorf("statemachine: envelope header: %w", errMalformed)
+	if d.Failed() || head&^flags != 0 || head&flagTrace != 0 && e.Trace == (TraceID{}) {
+		return nil, fmt.Errorf("statemachine: envelope header: %w", codec.ErrMalformed)
 	}
 	switch head & bodyMask {
 	case bodyBatch:
@@ -355,27 +356,18 @@ func decode(data []byte, known format.Version, s *Scratch) (*Envelope, error) {
 			d.Fail()
 		}
 	default:
-		return nil, fmt.Errorf("statemachine: envelope body of type %d: %w", head&bodyMask, errMalformed)
+		return nil, fmt.Errorf("statemachine: envelope body of type %d: %w", head&bodyMask, codec.ErrMalformed)
 	}
 	// In format version 2 only requests had callers.
 	if d.Err() != nil || len(e.Callers) > 0 && (e.Change == nil || version < format.Users) {
-		return nil, fmt.Errorf("statemachine: envelope body: %w", errMalformed)
+		return nil, fmt.Errorf("statemachine: envelope body: %w", codec.ErrMalformed)
 	}
 	return e, e.checkCallers()
 }
 
-// take fills b.
-func (d *decoder) Fill(b []byte) {
-	if len(d.b) < len(b) {
-		d.Fail()
-		return
-	}
-	d.b = d.b[copy(b, d.b):]
-}
-
-func decodeCallers(d *decoder, addresses bool) []CallerRun {
+func decodeCallers(d *codec.Decoder, addresses bool) []CallerRun {
 	n := d.Uvarint()
-	if n == 0 || n > uint64(len(d.b)) { // each takes a byte at least
+	if n == 0 || n > uint64(len(d.Rest())) { // each takes a byte at least
 		d.Fail()
 		return nil
 	}
@@ -394,17 +386,17 @@ func decodeCallers(d *decoder, addresses bool) []CallerRun {
 var requestDecoder = proto.UnmarshalOptions{RecursionLimit: protowire.DefaultRecursionLimit + 1}
 
 // decodeRequests reads the batch that the rest of d is. s may be nil.
-func (e *Envelope) decodeRequests(d *decoder, s *Scratch) error {
+func (e *Envelope) decodeRequests(d *codec.Decoder, s *Scratch) error {
 	n := d.Uvarint()
-	if d.failed || n > uint64(len(d.b)) { // each takes a byte at least
-		return fmt.Errorf("statemachine: batch header: %w", errMalformed)
+	if d.Failed() || n > uint64(len(d.Rest())) { // each takes a byte at least
+		return fmt.Errorf("statemachine: batch header: %w", codec.ErrMalformed)
 	}
 	e.Requests = make([]*pb.InternalRaftRequest, n)
 	slab := s.take(len(e.Requests))
 	for i := range e.Requests {
 		body := d.Bytes()
-		if d.failed {
-			return fmt.Errorf("statemachine: request %d of %d in a batch: %w", i, n, errMalformed)
+		if d.Failed() {
+			return fmt.Errorf("statemachine: request %d of %d in a batch: %w", i, n, codec.ErrMalformed)
 		}
 		if e.Requests[i] = decodeUpdate(body); e.Requests[i] != nil {
 			continue
@@ -434,7 +426,7 @@ func (e *Envelope) checkCallers() error {
 	}
 	for _, c := range e.Callers {
 		if c.Requests == 0 || c.Requests > left {
-			return fmt.Errorf("statemachine: the callers of a batch of %d requests: %w", len(e.Requests), errMalformed)
+			return fmt.Errorf("statemachine: the callers of a batch of %d requests: %w", len(e.Requests), codec.ErrMalformed)
 		}
 		left -= c.Requests
 	}

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -152,13 +153,13 @@ func (f *findings) encode(r *pb.InternalRaftRequest) []byte {
 		if on.compare != nil {
 			b = binary.AppendUvarint(b, uint64(len(f.runs[on.compare])))
 			for _, s := range f.runs[on.compare] {
-				b = append(appendString(b, s.from), byte(s.verdict))
+				b = append(codec.AppendString(b, s.from), byte(s.verdict))
 			}
 		}
 	})
 	b = binary.AppendUvarint(b, uint64(len(f.kept)))
 	for _, k := range f.kept {
-		b = appendString(binary.AppendUvarint(appendString(b, k.key), uint64(k.main)), k.value)
+		b = codec.AppendString(binary.AppendUvarint(codec.AppendString(b, k.key), uint64(k.main)), k.value)
 	}
 	return protowire.AppendBytes(protowire.AppendTag(nil, findingsField, protowire.BytesType), b)
 }
@@ -170,8 +171,8 @@ func findingsOf(r *pb.InternalRaftRequest) (*findings, error) {
 	if len(unknown) == 0 || number != findingsField || kind != protowire.BytesType {
 		return nil, nil
 	}
-	field := decoder{b: unknown[n:]}
-	d := &decoder{b: field.Bytes()}
+	field := codec.NewDecoder(unknown[n:])
+	d := codec.NewDecoder(field.Bytes())
 	f := &findings{
 		revision: int64(d.Uvarint()), long: int(min(d.Uvarint(), noneLong)),
 		runs: map[*pb.Compare][]run{},

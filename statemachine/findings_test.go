@@ -212,7 +212,7 @@ func TestContested_TheOldestMakeRoom(t *testing.T) {
 		g.put("kz", "a long value")
 		g.answer(r)
 	}
-	if weight := g.m.contested.owner.weight; weight > weightMost || !g.m.contested.Has(contest{key: "a"}) {
+	if weight := g.m.contested.Weight(); weight > weightMost || !g.m.contested.Has(contest{key: "a"}) {
 		t.Errorf("the contests weigh %d, or lack the newest", weight)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -40,11 +41,11 @@ type Changes struct {
 
 func (c *Changes) append(b []byte) []byte {
 	b = binary.AppendVarint(binary.AppendVarint(b, c.After), c.Piece)
-	b = binary.AppendVarint(appendBool(appendBool(b, c.More), c.Copied), c.Compacted)
+	b = binary.AppendVarint(codec.AppendBool(codec.AppendBool(b, c.More), c.Copied), c.Compacted)
 	return appendFollowed(binary.AppendVarint(b, c.Head), c.List)
 }
 
-func decodeChanges(d *decoder) Changes {
+func decodeChanges(d *codec.Decoder) Changes {
 	return Changes{After: d.Varint(), Piece: d.Varint(), More: d.Bool(), Copied: d.Bool(),
 		Compacted: d.Varint(), Head: d.Varint(), List: decodeFollowed(d, nil)}
 }
@@ -59,14 +60,14 @@ func appendFollowed(b []byte, list []Followed) []byte {
 
 // append leaves out Sub.
 func (c *Followed) append(b []byte) []byte {
-	b = binary.AppendVarint(binary.AppendVarint(appendString(b, c.Key), c.Mod), c.Number)
+	b = binary.AppendVarint(binary.AppendVarint(codec.AppendString(b, c.Key), c.Mod), c.Number)
 	if c.Number == 0 {
 		return b
 	}
-	return appendString(binary.AppendVarint(binary.AppendVarint(b, c.Create), c.Lease), c.Value)
+	return codec.AppendString(binary.AppendVarint(binary.AppendVarint(b, c.Create), c.Lease), c.Value)
 }
 
-func decodeFollowed(d *decoder, list []Followed) []Followed {
+func decodeFollowed(d *codec.Decoder, list []Followed) []Followed {
 	n := d.Count()
 	list = slices.Grow(list, int(n))
 	for range n {
@@ -97,10 +98,10 @@ type piece struct {
 }
 
 func (p piece) append(b []byte) []byte {
-	return appendString(binary.AppendVarint(b, p.number), p.changes)
+	return codec.AppendString(binary.AppendVarint(b, p.number), p.changes)
 }
 
-func decodePiece(d *decoder) piece { return piece{d.Varint(), slices.Clone(d.Bytes())} }
+func decodePiece(d *codec.Decoder) piece { return piece{d.Varint(), slices.Clone(d.Bytes())} }
 
 func (m *Machine) unstage() { m.staged.Replace(nil) }
 
@@ -165,7 +166,7 @@ func (m *Machine) withStaged(last []Followed) (list []Followed) {
 		return last
 	}
 	for _, p := range m.staged.Rows() {
-		list = decodeFollowed(&decoder{b: p.changes}, list)
+		list = decodeFollowed(codec.NewDecoder(p.changes), list)
 	}
 	m.unstage()
 	return append(list, last...)

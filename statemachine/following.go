@@ -8,6 +8,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // Phase is where a shadow stands: node/follow/DESIGN.md. The numbers are on disk.
@@ -152,13 +154,13 @@ func (f *Following) append(b []byte) []byte {
 		return b
 	}
 	b = f.Source.append(binary.AppendUvarint(b, f.Step))
-	b = appendString(appendString(b, f.Stopped), f.Trouble)
-	b = appendBool(binary.AppendVarint(binary.AppendVarint(b, f.Equal), f.EqualUnixMs), f.Compared)
+	b = codec.AppendString(codec.AppendString(b, f.Stopped), f.Trouble)
+	b = codec.AppendBool(binary.AppendVarint(binary.AppendVarint(b, f.Equal), f.EqualUnixMs), f.Compared)
 	b = binary.AppendUvarint(f.Users.append(b), f.LastHash)
-	return binary.AppendUvarint(appendBool(binary.AppendVarint(b, f.Final), f.Forced), f.TermOffset)
+	return binary.AppendUvarint(codec.AppendBool(binary.AppendVarint(b, f.Final), f.Forced), f.TermOffset)
 }
 
-func decodeFollowing(d *decoder) Following {
+func decodeFollowing(d *codec.Decoder) Following {
 	phase := decodePhase(d)
 	if phase == NoShadow {
 		return Following{}
@@ -169,7 +171,7 @@ func decodeFollowing(d *decoder) Following {
 		TermOffset: d.Uvarint()}
 }
 
-func decodePhase(d *decoder) Phase {
+func decodePhase(d *codec.Decoder) Phase {
 	p := Phase(d.Byte())
 	if p > Promoted {
 		d.Fail()
@@ -179,16 +181,16 @@ func decodePhase(d *decoder) Phase {
 }
 
 func (s *Source) append(b []byte) []byte {
-	b = binary.AppendUvarint(appendStrings(b, s.Endpoints), s.ClusterID)
-	b = appendBool(binary.AppendUvarint(b, s.Term), s.Alarmed)
+	b = binary.AppendUvarint(codec.AppendStrings(b, s.Endpoints), s.ClusterID)
+	b = codec.AppendBool(binary.AppendUvarint(b, s.Term), s.Alarmed)
 	b = binary.AppendUvarint(b, uint64(len(s.Members)))
 	for _, m := range s.Members {
-		b = appendString(appendString(binary.AppendUvarint(b, m.ID), m.Name), m.Endpoint)
+		b = codec.AppendString(codec.AppendString(binary.AppendUvarint(b, m.ID), m.Name), m.Endpoint)
 	}
 	return b
 }
 
-func decodeSource(d *decoder) Source {
+func decodeSource(d *codec.Decoder) Source {
 	s := Source{Endpoints: d.Texts(), ClusterID: d.Uvarint(), Term: d.Uvarint(), Alarmed: d.Bool()}
 	for range d.Count() {
 		s.Members = append(s.Members, SourceMember{d.Uvarint(), d.Text(), d.Text()})
@@ -197,7 +199,7 @@ func decodeSource(d *decoder) Source {
 }
 
 func (u UsersMark) append(b []byte) []byte {
-	return binary.AppendUvarint(appendBool(b, u.Enabled), u.Revision)
+	return binary.AppendUvarint(codec.AppendBool(b, u.Enabled), u.Revision)
 }
 
-func decodeUsersMark(d *decoder) UsersMark { return UsersMark{d.Bool(), d.Uvarint()} }
+func decodeUsersMark(d *codec.Decoder) UsersMark { return UsersMark{d.Bool(), d.Uvarint()} }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // Promotion is the preflight result and the operator's requests. It is zero before format version
@@ -28,9 +29,9 @@ type Promotion struct {
 }
 
 func (p *Promotion) append(b []byte) []byte {
-	b = appendString(appendString(b, p.Preflight), p.Dissent)
+	b = codec.AppendString(codec.AppendString(b, p.Preflight), p.Dissent)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, p.Began), p.Renewals)
-	b = appendString(binary.AppendVarint(b, p.DeadlineMs), p.Cancelled)
+	b = codec.AppendString(binary.AppendVarint(b, p.DeadlineMs), p.Cancelled)
 	b = binary.AppendUvarint(b, uint64(len(p.Attested)))
 	for _, id := range p.Attested {
 		b = binary.AppendUvarint(b, id)
@@ -38,7 +39,7 @@ func (p *Promotion) append(b []byte) []byte {
 	return b
 }
 
-func decodePromotion(d *decoder) Promotion {
+func decodePromotion(d *codec.Decoder) Promotion {
 	p := Promotion{Preflight: d.Text(), Dissent: d.Text(), Began: d.Uvarint(),
 		Renewals: d.Uvarint(), DeadlineMs: d.Varint(), Cancelled: d.Text()}
 	for range d.Count() {

@@ -8,6 +8,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // FollowKind is what a Follow does. The numbers are on disk.
@@ -78,12 +80,12 @@ const followField = 9001
 // Request returns what is proposed.
 func (f *Follow) Request() *pb.InternalRaftRequest {
 	b := append(binary.AppendUvarint([]byte{byte(f.Kind)}, f.Step), byte(f.To))
-	b = f.Source.append(appendString(binary.AppendVarint(b, f.Revision), f.Text))
+	b = f.Source.append(codec.AppendString(binary.AppendVarint(b, f.Revision), f.Text))
 	b = binary.AppendUvarint(b, uint64(len(f.Leases)))
 	for _, l := range f.Leases {
 		b = l.append(b)
 	}
-	b = appendString(UsersMark{f.Auth.Enabled, f.Auth.Revision}.append(b), f.Auth.TokenKey)
+	b = codec.AppendString(UsersMark{f.Auth.Enabled, f.Auth.Revision}.append(b), f.Auth.TokenKey)
 	b = f.Changes.append(appendMessages(appendMessages(b, f.Auth.Users), f.Auth.Roles))
 	r := new(pb.InternalRaftRequest)
 	r.ProtoReflect().SetUnknown(
@@ -99,8 +101,8 @@ func FollowOf(r *pb.InternalRaftRequest) *Follow {
 	if n < 0 || number != followField || kind != protowire.BytesType {
 		return nil
 	}
-	field := decoder{b: unknown[n:]}
-	d := &decoder{b: field.Bytes()}
+	field := codec.NewDecoder(unknown[n:])
+	d := codec.NewDecoder(field.Bytes())
 	f := &Follow{Kind: FollowKind(d.Byte()), Step: d.Uvarint(), To: decodePhase(d), Revision: d.Varint(),
 		Text: d.Text(), Source: decodeSource(d)}
 	for range d.Count() {
@@ -122,7 +124,7 @@ func appendMessages[M proto.Message](b []byte, list []M) []byte {
 		if err != nil { // it was decoded, so its strings are UTF-8
 			panic(fmt.Sprintf("statemachine: a user or a role cannot be encoded: %v", err))
 		}
-		b = appendString(b, encoded)
+		b = codec.AppendString(b, encoded)
 	}
 	return b
 }
@@ -130,7 +132,7 @@ func appendMessages[M proto.Message](b []byte, list []M) []byte {
 func readMessages[T any, M interface {
 	*T
 	proto.Message
-}](d *decoder) (list []M) {
+}](d *codec.Decoder) (list []M) {
 	for range d.Count() {
 		m := M(new(T))
 		if proto.Unmarshal(d.Bytes(), m) != nil {

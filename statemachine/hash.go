@@ -13,17 +13,17 @@ import (
 // letter. Where members differ in older versions only, ScanHistoryHash tells.
 
 // StateHash is equal on all machines that applied the same entries. It costs O(1).
-func (m *Machine) StateHash() uint64 { return m.head.stateHash(m.content) }
+func (m *Machine) StateHash() uint64 { return m.head.stateHash(m.content + m.totals.Hash()) }
 
 // StateHash is the machine's as of this view.
-func (v *View) StateHash() uint64 { return v.head.stateHash(v.content) }
+func (v *View) StateHash() uint64 { return v.head.stateHash(v.content + v.totals.Hash()) }
 
 // DataHash is StateHash of what a backup holds. It leaves out the members, whom each may call by
 // other names, and the versions, which depend on the build that has read the backup.
 func (v *View) DataHash() uint64 {
-	content := v.content
+	content := v.content + v.totals.Hash()
 	v.members.Scan(func(m MemberInfo) bool {
-		content -= xxhash.Sum64(v.members.schema.Append(m, []byte{v.members.schema.Kind}))
+		content -= v.members.RowHash(m)
 		return true
 	})
 	b := binary.LittleEndian.AppendUint64(nil, content)

@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // head is what is replicated and is no key and no row of a table: single numbers and names.
@@ -41,8 +42,8 @@ func (h *head) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(h.format))
 	b = binary.AppendUvarint(binary.AppendUvarint(b, h.index), h.term)
 	b = binary.AppendVarint(binary.AppendVarint(b, h.rev), h.compacted)
-	b = appendString(appendString(b, h.confState), h.clusterVersion)
-	b = appendString(appendBool(b, h.downgrade.Enabled), h.downgrade.Target)
+	b = codec.AppendString(codec.AppendString(b, h.confState), h.clusterVersion)
+	b = codec.AppendString(codec.AppendBool(b, h.downgrade.Enabled), h.downgrade.Target)
 	return h.appendFollowing(h.appendShipping(h.appendDeparting(h.appendAuth(b))))
 }
 
@@ -71,12 +72,12 @@ func (h *head) appendAuth(b []byte) []byte {
 	if h.format.Parts().State < format.Users {
 		return b
 	}
-	b = binary.AppendUvarint(appendBool(b, h.auth.enabled), h.auth.revision)
-	return appendString(binary.AppendUvarint(b, h.auth.since), h.auth.tokenKey)
+	b = binary.AppendUvarint(codec.AppendBool(b, h.auth.enabled), h.auth.revision)
+	return codec.AppendString(binary.AppendUvarint(b, h.auth.since), h.auth.tokenKey)
 }
 
 // decodeHead reads what follows the format version. It copies what it keeps of the decoder's memory.
-func decodeHead(d *decoder, version format.Version) (h head) {
+func decodeHead(d *codec.Decoder, version format.Version) (h head) {
 	h.format = version
 	h.index, h.term = d.Uvarint(), d.Uvarint()
 	h.rev, h.compacted = d.Varint(), d.Varint()
@@ -107,8 +108,8 @@ func decodeHead(d *decoder, version format.Version) (h head) {
 func (h *head) stateHash(content uint64) uint64 {
 	b := binary.LittleEndian.AppendUint64(append(make([]byte, 0, 256), 'T'), content)
 	b = binary.AppendVarint(binary.AppendVarint(b, h.rev), h.compacted)
-	b = appendString(b, h.clusterVersion)
-	b = appendString(appendBool(b, h.downgrade.Enabled), h.downgrade.Target)
+	b = codec.AppendString(b, h.clusterVersion)
+	b = codec.AppendString(codec.AppendBool(b, h.downgrade.Enabled), h.downgrade.Target)
 	if h.format.Parts().State != format.Batches {
 		b = append(b, byte(h.format))
 	}

@@ -10,7 +10,6 @@ const (
 	versionOverhead = 32 // the fixed part, and the place in the event log
 	keyOverhead     = 16 // the chain, and the number in a tree
 	leaseOverhead   = 64
-	rowOverhead     = 40 // of a row of any other table
 	leaseKeyBytes   = 40
 )
 
@@ -91,4 +90,10 @@ func (m *Machine) push(chain uint32, f *store.KeyValue) *store.Version {
 	m.sub++
 	m.bytes += versionBytes(v)
 	return v
+}
+
+// tally is kept while the keys change, so that nobody has to add it up.
+type tally struct {
+	content uint64 // sum of the hashes of all keys; see hash.go
+	bytes   int64  // see View.Sizes
 }

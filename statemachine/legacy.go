@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // Format version 1, as detcd 0.1.0 writes and reads it. To be deleted when format.Oldest is 2: then nothing calls what is in this file but the
@@ -38,7 +39,7 @@ func (e *Envelope) encodeLegacy() []byte {
 }
 
 func decodeLegacy(data []byte) (*Envelope, error) {
-	d := &decoder{b: data[1:]}
+	d := codec.NewDecoder(data[1:])
 	e := &Envelope{version: format.Batches, Origin: decodeOrigin(d)}
 	return e, e.decodeRequests(d, nil)
 }

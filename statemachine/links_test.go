@@ -124,8 +124,8 @@ func TestStore_OldRevisionsAreAsTheModelSays(t *testing.T) {
 			look(v)
 			v.Release()
 		}
-		if g.settle(100); g.m.Recount() != g.m.bytes {
-			t.Fatalf("%d bytes are counted, and there are %d", g.m.bytes, g.m.Recount())
+		if g.settle(100); g.m.Recount() != sizeOf(g.m) {
+			t.Fatalf("%d bytes are counted, and there are %d", sizeOf(g.m), g.m.Recount())
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/table"
 	"github.com/detcd/detcd/statemachine/keytree"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -31,8 +32,9 @@ type Machine struct {
 	sub        int64           // changes made so far by the transaction that is running, at revision rev+1
 	signature  store.Signature // of who has asked for it
 	tables
-	tally          // of the keys and of the tables
-	dropped uint64 // see View.Dropped
+	totals  table.Totals // of the tables
+	tally                // of the keys
+	dropped uint64       // see View.Dropped
 
 	published    *View
 	views        uint64  // published so far
@@ -73,7 +75,7 @@ func newMachine() *Machine {
 		store: s, live: keytree.New(s.KeyOf), dead: keytree.New(s.KeyOf), sums: new(atomic.Pointer[usageSums]),
 		pass: compactPass{done: -1}, changed: true, treesChanged: true,
 	}
-	m.tables = newTables(&m.tally)
+	m.tables = newTables(&m.totals)
 	return m
 }
 

@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"encoding/binary"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -9,6 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // MemberInfo is what the log tells of one member of the cluster.
@@ -192,3 +195,15 @@ func (m *Machine) SetConfState(encoded []byte) {
 
 // ConfState is what SetConfState was given last.
 func (m *Machine) ConfState() []byte { return m.confState }
+
+func (c *MemberChange) append(b []byte) []byte {
+	return binary.AppendUvarint(c.Member.append(append(b, byte(c.Kind))), c.LearnersMax)
+}
+
+func decodeMemberChange(d *codec.Decoder) MemberChange {
+	c := MemberChange{Kind: MemberChangeKind(d.Byte()), Member: decodeMember(d), LearnersMax: d.Uvarint()}
+	if c.Kind < AddVoter || c.Kind > UpdatePeerURLs {
+		d.Fail()
+	}
+	return c
+}

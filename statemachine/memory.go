@@ -8,7 +8,7 @@ const treeBytes = 12
 func (m *Machine) Memory() int64 {
 	return m.store.Memory() +
 		int64(m.live.Len()+m.dead.Len())*treeBytes +
-		m.leases.owner.bytes + m.leaseKeys.owner.bytes // the other tables are small
+		m.leases.Bytes() + m.leaseKeys.Bytes() // the other tables are small
 }
 
 // SetBudget changes Outside.Budget. Values that are there already follow at the next compaction.

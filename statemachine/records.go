@@ -5,6 +5,8 @@ import (
 	"io"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // snapshotRecordMax is the size in bytes above which a record can only be damage.
@@ -82,7 +84,7 @@ func (r *records) next(b []byte) (int, error) {
 
 // trailer checks the last record, which has these fields, against what has come.
 func (r *records) trailer(record, fields []byte) error {
-	d := &decoder{b: fields}
+	d := codec.NewDecoder(fields)
 	count, stateHash, sum := d.Uvarint(), d.Uint64(), d.Uint64()
 	if d.Err() != nil {
 		return damaged("its trailer can't be read")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/pbfield"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -72,8 +73,8 @@ func (r *reserve) append(b []byte) []byte {
 }
 
 // decodeReserve reads what is left of a row.
-func decodeReserve(d *decoder) (r reserve) {
-	if len(d.b) == 0 {
+func decodeReserve(d *codec.Decoder) (r reserve) {
+	if len(d.Rest()) == 0 {
 		return r
 	}
 	r = reserve{bytes: d.Varint(), grown: d.Varint(), older: d.Varint(), newer: d.Varint(), turn: d.Varint()}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -135,11 +136,11 @@ type layout struct {
 
 // header reads the head of a state, whose first number says how the rest is to be read.
 func (s *layout) header(body []byte) (*head, error) {
-	d := &decoder{b: body}
+	d := codec.NewDecoder(body)
 	version := d.Uvarint()
 	switch {
-	case d.failed || version < uint64(format.Oldest) || version > math.MaxUint8:
-		return nil, errMalformed
+	case d.Failed() || version < uint64(format.Oldest) || version > math.MaxUint8:
+		return nil, codec.ErrMalformed
 	case version > uint64(s.known):
 		return nil, &format.NewerError{What: "the snapshot", Version: format.Version(version), Known: s.known}
 	}
@@ -150,35 +151,34 @@ func (s *layout) header(body []byte) (*head, error) {
 
 // change reads a change as SnapshotReader.item writes it.
 func (s *layout) change(body []byte) (store.Change, error) {
-	d := &decoder{b: body}
-	c, err := s.place(d)
-	c.KV = d.b
+	c, rest, err := s.place(body)
+	c.KV = rest
 	return c, err
 }
 
 // named reads a change whose value lies in the files of values.
 func (s *layout) named(body []byte) (store.Change, error) {
-	d := &decoder{b: body}
-	c, err := s.place(d)
+	c, rest, err := s.place(body)
 	if err != nil {
 		return c, err
 	}
-	if !c.ReadNamed(d.b) {
-		return c, errMalformed
+	if !c.ReadNamed(rest) {
+		return c, codec.ErrMalformed
 	}
 	return c, nil
 }
 
-// place reads what SnapshotReader.place has written.
-func (s *layout) place(d *decoder) (c store.Change, err error) {
+// place reads what SnapshotReader.place has written, and returns what follows it.
+func (s *layout) place(body []byte) (c store.Change, rest []byte, err error) {
+	d := codec.NewDecoder(body)
 	sub := d.Uvarint()
-	ok := !d.failed
+	rest, ok := d.Rest(), !d.Failed()
 	if ok && s.signed {
-		c.Signature, d.b, ok = store.ReadSignature(d.b)
+		c.Signature, rest, ok = store.ReadSignature(rest)
 	}
 	if !ok || sub >= store.SubsMost {
-		return store.Change{}, errMalformed
+		return store.Change{}, nil, codec.ErrMalformed
 	}
 	c.Sub = int32(sub)
-	return c, nil
+	return c, rest, nil
 }

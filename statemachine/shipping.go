@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // Shipping says how far the backups in a bucket have come. It is replicated, so that each member
@@ -81,20 +82,20 @@ func (m *Machine) noteWritten(unixMs int64) {
 }
 
 func (s *Shipping) append(b []byte) []byte {
-	b = binary.AppendUvarint(appendString(b, s.History), s.Shipped)
+	b = binary.AppendUvarint(codec.AppendString(b, s.History), s.Shipped)
 	return binary.AppendVarint(binary.AppendUvarint(b, s.Written), s.SinceUnixMs)
 }
 
-func decodeShipping(d *decoder) Shipping {
+func decodeShipping(d *codec.Decoder) Shipping {
 	return Shipping{History: d.Text(), Shipped: d.Uvarint(), Written: d.Uvarint(),
 		SinceUnixMs: d.Varint()}
 }
 
 func (n *ShipNote) append(b []byte) []byte {
-	return appendBool(binary.AppendUvarint(appendString(b, n.History), n.Shipped), n.Ends)
+	return codec.AppendBool(binary.AppendUvarint(codec.AppendString(b, n.History), n.Shipped), n.Ends)
 }
 
-func decodeShipNote(d *decoder) *ShipNote {
+func decodeShipNote(d *codec.Decoder) *ShipNote {
 	n := &ShipNote{History: d.Text(), Shipped: d.Uvarint(), Ends: d.Bool()}
 	if n.History == "" {
 		d.Fail()

@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -139,7 +140,7 @@ func (s *SnapshotReader) WriteTo(w io.Writer) (total int64, err error) {
 func (s *SnapshotReader) fill() {
 	s.buf = s.buf[:0]
 	if s.records == 0 {
-		room := min(int64(s.FillBytes), s.view.bytes) + fillSlack
+		room := min(int64(s.FillBytes), s.view.size()) + fillSlack
 		s.buf = append(make([]byte, 0, room), snapshotMagic...)
 	}
 	for s.records == 0 || len(s.buf) < s.FillBytes { // the magic by itself is no refill
@@ -170,7 +171,7 @@ func (s *SnapshotReader) item(item Item) {
 	default:
 		body = append(body[:0], item.row...)
 	}
-	s.buf = appendString(s.buf, body)
+	s.buf = codec.AppendString(s.buf, body)
 	s.scratch = body
 	s.records++
 }

@@ -170,3 +170,6 @@ func valueAt(r *RangeResult, i int) []byte {
 	}
 	return r.KeyValue(i).Value
 }
+
+// sizeOf is the running sum that the machine's next view would report.
+func sizeOf(m *Machine) int64 { return m.bytes + m.totals.Bytes() }

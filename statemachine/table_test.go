@@ -67,13 +67,13 @@ func TestBuilder_MakesWhatAWalkFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	built := &grown{t: t, m: m}
-	if !bytes.Equal(built.snapshot(), g.snapshot()) || m.StateHash() != g.m.StateHash() || m.Recount() != m.bytes || m.bytes != g.m.Recount() {
+	if !bytes.Equal(built.snapshot(), g.snapshot()) || m.StateHash() != g.m.StateHash() || m.Recount() != sizeOf(m) || sizeOf(m) != g.m.Recount() {
 		t.Error("it is another state")
 	}
 	was := historyHash(t, g.m.Published())
 	built.put("a", "changed")
 	built.compact(m.Revision())
-	if historyHash(t, g.m.Published()) != was || g.m.Recount() != g.m.bytes {
+	if historyHash(t, g.m.Published()) != was || g.m.Recount() != sizeOf(g.m) {
 		t.Error("the two states share what changes")
 	}
 }
@@ -153,8 +153,8 @@ func TestTable_KeepsTheBooks(t *testing.T) {
 		if before.ScanStateHash() != hash || after.ScanStateHash() != after.StateHash() || after.StateHash() == hash {
 			t.Errorf("%s: hashes before %x and %x, after %x and %x", name, hash, before.ScanStateHash(), after.StateHash(), after.ScanStateHash())
 		}
-		if g.m.Recount() != g.m.bytes {
-			t.Errorf("%s: %d bytes, %d by recount", name, g.m.bytes, g.m.Recount())
+		if g.m.Recount() != sizeOf(g.m) {
+			t.Errorf("%s: %d bytes, %d by recount", name, sizeOf(g.m), g.m.Recount())
 		}
 		before.Release()
 	}

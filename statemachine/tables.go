@@ -5,74 +5,77 @@ import (
 	"encoding/binary"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/statemachine/internal/table"
 )
 
 // tables are the replicated sets beside the keys. A new set is a field here, its declaration in newTables and its place in all: it is then
 // part of views, of the state hash, of snapshots and of the sizes.
 type tables struct {
-	leases    table[Lease]      // by id
-	leaseKeys table[leaseKey]   // by lease, then key
-	sessions  table[session]    // by proposer
-	members   table[MemberInfo] // by id
-	removed   table[MemberID]
-	alarms    table[alarm]     // by type, then member
-	users     table[user]      // by name
-	roles     table[role]      // by name
-	contested table[contest]   // single keys, then ranges
-	copies    table[valueCopy] // by key
-	staged    table[piece]     // by number
+	leases    table.Table[Lease]      // by id
+	leaseKeys table.Table[leaseKey]   // by lease, then key
+	sessions  table.Table[session]    // by proposer
+	members   table.Table[MemberInfo] // by id
+	removed   table.Table[MemberID]
+	alarms    table.Table[alarm]     // by type, then member
+	users     table.Table[user]      // by name
+	roles     table.Table[role]      // by name
+	contested table.Table[contest]   // single keys, then ranges
+	copies    table.Table[valueCopy] // by key
+	staged    table.Table[piece]     // by number
 }
 
-func newTables(sum *tally) tables {
+func newTables(totals *table.Totals) tables {
 	return tables{
-		leases: newTable(sum, rowType[Lease]{
+		leases: table.New(totals, table.Schema[Lease]{
 			Kind:   'L',
 			Less:   func(a, b Lease) bool { return a.ID < b.ID },
 			Append: Lease.append,
 			Decode: decodeLease,
 			Size:   func(Lease) int64 { return leaseOverhead },
 		}),
-		leaseKeys: newTable(sum, rowType[leaseKey]{ // which keys a lease has is in the keys' versions
+		leaseKeys: table.New(totals, table.Schema[leaseKey]{ // which keys a lease has is in the keys' versions
 			Less: func(a, b leaseKey) bool { return a.lease < b.lease || a.lease == b.lease && a.key < b.key },
 			Size: func(k leaseKey) int64 { return leaseKeyBytes + int64(len(k.key)) },
 		}),
-		sessions: newTable(sum, rowType[session]{
+		sessions: table.New(totals, table.Schema[session]{
 			Kind:   'S',
 			Less:   func(a, b session) bool { return a.proposer < b.proposer },
 			Append: session.append,
 			Decode: decodeSession,
 		}),
-		members: newTable(sum, rowType[MemberInfo]{
+		members: table.New(totals, table.Schema[MemberInfo]{
 			Kind:   'M',
 			Less:   func(a, b MemberInfo) bool { return a.ID < b.ID },
 			Append: MemberInfo.append,
 			Decode: decodeMember,
 		}),
-		removed: newTable(sum, rowType[MemberID]{
+		removed: table.New(totals, table.Schema[MemberID]{
 			Kind:   'R',
 			Less:   func(a, b MemberID) bool { return a < b },
 			Append: func(id MemberID, b []byte) []byte { return binary.AppendUvarint(b, id) },
-			Decode: (*decoder).Uvarint,
+			Decode: (*codec.Decoder).Uvarint,
 		}),
-		alarms: newTable(sum, rowType[alarm]{
+		alarms: table.New(totals, table.Schema[alarm]{
 			Kind:   'A',
 			Less:   func(a, b alarm) bool { return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.member, b.member)) < 0 },
 			Append: alarm.append,
 			Decode: decodeAlarm,
 		}),
-		users: newTable(sum, rowType[user]{
+		users: table.New(totals, table.Schema[user]{
 			Kind:   'U',
 			Less:   func(a, b user) bool { return a.name < b.name },
 			Append: user.append,
 			Decode: decodeUser,
 		}),
-		roles: newTable(sum, rowType[role]{
+		roles: table.New(totals, table.Schema[role]{
 			Kind:   'P',
 			Less:   func(a, b role) bool { return a.name < b.name },
 			Append: role.append,
 			Decode: decodeRole,
 		}),
-		contested: newTable(sum, rowType[contest]{
+		contested: table.New(totals, table.Schema[contest]{
 			Kind:   'C',
 			Less:   contest.before,
 			Append: contest.append,
@@ -80,7 +83,7 @@ func newTables(sum *tally) tables {
 			Size:   func(contest) int64 { return 0 }, // clients have not stored it, and can't delete it
 			Weight: contest.weight,
 		}),
-		copies: newTable(sum, rowType[valueCopy]{
+		copies: table.New(totals, table.Schema[valueCopy]{
 			Kind:   'V',
 			Less:   valueCopy.before,
 			Append: valueCopy.append,
@@ -88,7 +91,7 @@ func newTables(sum *tally) tables {
 			Size:   func(valueCopy) int64 { return 0 },
 			Weight: valueCopy.weight,
 		}),
-		staged: newTable(sum, rowType[piece]{
+		staged: table.New(totals, table.Schema[piece]{
 			Kind:   'F',
 			Less:   func(a, b piece) bool { return a.number < b.number },
 			Append: piece.append,
@@ -99,8 +102,8 @@ func newTables(sum *tally) tables {
 }
 
 // all lists the tables in the order in which snapshots hold them. A new one comes last.
-func (t *tables) all() []replicated {
-	return []replicated{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms,
+func (t *tables) all() []table.Any {
+	return []table.Any{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms,
 		&t.users, &t.roles, &t.contested,
 		&t.copies, &t.staged}
 }
@@ -109,7 +112,7 @@ func (l Lease) append(b []byte) []byte {
 	return binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, l.ID), l.TTL), l.Remaining)
 }
 
-func decodeLease(d *decoder) Lease {
+func decodeLease(d *codec.Decoder) Lease {
 	return Lease{ID: d.Varint(), TTL: d.Varint(), Remaining: d.Varint()}
 }
 
@@ -123,7 +126,7 @@ func (s session) append(b []byte) []byte {
 	return b
 }
 
-func decodeSession(d *decoder) session {
+func decodeSession(d *codec.Decoder) session {
 	s := session{d.Uint64(), &sequences{incarnation: d.Uint64(), floor: d.Uint64()}}
 	for i := range s.applied {
 		s.applied[i] = d.Uint64()
@@ -132,11 +135,11 @@ func decodeSession(d *decoder) session {
 }
 
 func (o MemberInfo) append(b []byte) []byte {
-	b = appendString(binary.AppendUvarint(b, o.ID), o.Name)
-	return appendBool(appendStrings(appendStrings(b, o.PeerURLs), o.ClientURLs), o.Learner)
+	b = codec.AppendString(binary.AppendUvarint(b, o.ID), o.Name)
+	return codec.AppendBool(codec.AppendStrings(codec.AppendStrings(b, o.PeerURLs), o.ClientURLs), o.Learner)
 }
 
-func decodeMember(d *decoder) MemberInfo {
+func decodeMember(d *codec.Decoder) MemberInfo {
 	return MemberInfo{ID: d.Uvarint(), Name: d.Text(), PeerURLs: d.Texts(), ClientURLs: d.Texts(), Learner: d.Bool()}
 }
 
@@ -144,6 +147,6 @@ func (a alarm) append(b []byte) []byte {
 	return a.reserve.append(binary.AppendUvarint(binary.AppendVarint(b, int64(a.kind)), a.member))
 }
 
-func decodeAlarm(d *decoder) alarm {
+func decodeAlarm(d *codec.Decoder) alarm {
 	return alarm{kind: pb.AlarmType(d.Varint()), member: d.Uvarint(), reserve: decodeReserve(d)}
 }

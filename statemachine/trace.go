@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // TraceID is that of the W3C's trace context. It changes nothing: it only lets members tell which trace an entry belongs to.
@@ -43,7 +44,7 @@ func TraceOf(data []byte) (id TraceID) {
 	if v := Needs(data); v < format.Oldest || v > format.Newest || v.Parts().Envelope == format.Batches || len(data) < 2 || data[1]&flagTrace == 0 {
 		return id
 	}
-	d := &decoder{b: data[2:]}
+	d := codec.NewDecoder(data[2:])
 	decodeOrigin(d)
 	d.Fill(id[:])
 	return id

@@ -7,9 +7,6 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// treeDegree is small because every published view makes the next change of a node copy it.
-const treeDegree = 16
-
 // ascend calls f with the chain of each key from key from on, in order, until f returns false.
 func ascend(t *keytree.Tree, from []byte, f func(chain uint32) bool) {
 	it := t.From(from)

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 
 	"github.com/detcd/detcd/statemachine/auth"
+	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // RootName is the name of the user that must exist for authentication to be on, and of the role that may do everything.
@@ -70,25 +71,25 @@ func newRole(name string, permissions []permission) role {
 }
 
 func (u user) append(b []byte) []byte {
-	b = appendStrings(appendString(appendString(b, u.name), u.hash), u.roles)
+	b = codec.AppendStrings(codec.AppendString(codec.AppendString(b, u.name), u.hash), u.roles)
 	return binary.AppendUvarint(b, u.since)
 }
 
-func decodeUser(d *decoder) user {
+func decodeUser(d *codec.Decoder) user {
 	return user{name: d.Text(), hash: slices.Clone(d.Bytes()), roles: d.Texts(), since: d.Uvarint()}
 }
 
 func (r role) append(b []byte) []byte {
-	b = binary.AppendUvarint(appendString(b, r.name), uint64(len(r.permissions)))
+	b = binary.AppendUvarint(codec.AppendString(b, r.name), uint64(len(r.permissions)))
 	for _, p := range r.permissions {
-		b = appendString(appendString(append(b, byte(p.kind)), p.key), p.end)
+		b = codec.AppendString(codec.AppendString(append(b, byte(p.kind)), p.key), p.end)
 	}
 	return b
 }
 
-func decodeRole(d *decoder) role {
+func decodeRole(d *codec.Decoder) role {
 	name, n := d.Text(), d.Uvarint()
-	if n > uint64(len(d.b)) { // each takes a byte at least
+	if n > uint64(len(d.Rest())) { // each takes a byte at least
 		d.Fail()
 		return role{}
 	}

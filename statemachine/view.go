@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/statemachine/internal/table"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -20,6 +21,7 @@ type View struct {
 	keys reader
 	log  store.Log
 	tables
+	totals table.Totals
 	tally
 	dropped uint64
 	// retired is what the store had given up before this view, and not given back yet. The view does
@@ -36,7 +38,7 @@ func (m *Machine) Publish() *View {
 		return old
 	}
 	m.views++
-	v := &View{number: m.views, head: m.head, keys: m.reader(), log: *m.store.Log(), tables: m.tables, tally: m.tally, dropped: m.dropped}
+	v := &View{number: m.views, head: m.head, keys: m.reader(), log: *m.store.Log(), tables: m.tables, totals: m.totals, tally: m.tally, dropped: m.dropped}
 	v.retired, v.sums = m.store.Retired(), m.sums
 	// After a copy, a tree copies each node before it changes it. So a tree that did not change is not copied: the old copy serves.
 	if m.treesChanged {
@@ -137,7 +139,9 @@ func (v *View) TxnIfRoom(r *pb.TxnRequest, room func(bytes int64) error) (*pb.Tx
 
 // Sizes are bytes. total is all that is kept: versions as encoded, keys and leases, with a fixed overhead for each. inUse is the part that does not
 // wait to be used again. Nothing waits here, so the two are equal; what compaction removes is in neither.
-func (v *View) Sizes() (total, inUse int64) { return v.bytes, v.bytes }
+func (v *View) Sizes() (total, inUse int64) { return v.size(), v.size() }
+
+func (v *View) size() int64 { return v.bytes + v.totals.Bytes() }
 
 // Dropped is how many versions of keys compactions have removed since this machine was made. It is
 // no part of the state: members remove them at their own pace.

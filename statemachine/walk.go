@@ -1,6 +1,9 @@
 package statemachine
 
-import "github.com/detcd/detcd/statemachine/store"
+import (
+	"github.com/detcd/detcd/statemachine/internal/table"
+	"github.com/detcd/detcd/statemachine/store"
+)
 
 // Kinds of items of a walk, which are also those of a snapshot's records. The rows of a table have its letter; see tables.go.
 const (
@@ -34,8 +37,8 @@ type Walk struct {
 	stage   byte // the kind of the items that come next; 0: rows
 	base    baseIterator
 	pos     int64
-	tables  []replicated // not begun yet
-	rows    rowCursor
+	tables  []table.Any // not begun yet
+	rows    table.Cursor
 	scratch []byte
 }
 

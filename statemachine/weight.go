@@ -22,7 +22,7 @@ func (v *View) RangeWeight(r *pb.RangeRequest) int64 {
 	if keys == 0 {
 		return 0
 	}
-	return v.bytes / all * keys
+	return v.size() / all * keys
 }
 
 const (

@@ -1,4 +1,4 @@
-package statemachine
+package codec
 
 import (
 	"encoding/binary"
@@ -9,44 +9,44 @@ import (
 // their length before them. A type's append method and the decoder's method for it are its format. The same bytes go into snapshots and into
 // the state hash.
 
-func appendString[S string | []byte](b []byte, s S) []byte {
+func AppendString[S string | []byte](b []byte, s S) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-func appendBool(b []byte, v bool) []byte {
+func AppendBool(b []byte, v bool) []byte {
 	if v {
 		return append(b, 1)
 	}
 	return append(b, 0)
 }
 
-func appendStrings(b []byte, list []string) []byte {
+func AppendStrings(b []byte, list []string) []byte {
 	b = binary.AppendUvarint(b, uint64(len(list)))
 	for _, s := range list {
-		b = appendString(b, s)
+		b = AppendString(b, s)
 	}
 	return b
 }
 
-var errMalformed = errors.New("malformed field")
+var ErrMalformed = errors.New("malformed field")
 
-// decoder reads fields from b. After a first field that can't be read, everything that is read is zero.
-type decoder struct {
+// Decoder reads fields from b. After a first field that can't be read, everything that is read is zero.
+type Decoder struct {
 	b      []byte
 	failed bool
 }
 
-func (d *decoder) Fail() { d.b, d.failed = nil, true }
+func (d *Decoder) Fail() { d.b, d.failed = nil, true }
 
 // err is nil if all of b has been read without a fault.
-func (d *decoder) Err() error {
+func (d *Decoder) Err() error {
 	if d.failed || len(d.b) > 0 {
-		return errMalformed
+		return ErrMalformed
 	}
 	return nil
 }
 
-func (d *decoder) Uvarint() uint64 {
+func (d *Decoder) Uvarint() uint64 {
 	v, n := binary.Uvarint(d.b)
 	if n <= 0 {
 		d.Fail()
@@ -56,7 +56,7 @@ func (d *decoder) Uvarint() uint64 {
 	return v
 }
 
-func (d *decoder) Varint() int64 {
+func (d *Decoder) Varint() int64 {
 	v, n := binary.Varint(d.b)
 	if n <= 0 {
 		d.Fail()
@@ -66,7 +66,7 @@ func (d *decoder) Varint() int64 {
 	return v
 }
 
-func (d *decoder) Uint64() uint64 {
+func (d *Decoder) Uint64() uint64 {
 	if len(d.b) < 8 {
 		d.Fail()
 		return 0
@@ -76,7 +76,7 @@ func (d *decoder) Uint64() uint64 {
 	return v
 }
 
-func (d *decoder) Byte() byte {
+func (d *Decoder) Byte() byte {
 	if len(d.b) == 0 {
 		d.Fail()
 		return 0
@@ -86,7 +86,7 @@ func (d *decoder) Byte() byte {
 	return v
 }
 
-func (d *decoder) Bool() bool {
+func (d *Decoder) Bool() bool {
 	v := d.Byte()
 	if v > 1 {
 		d.Fail()
@@ -95,7 +95,7 @@ func (d *decoder) Bool() bool {
 }
 
 // bytes shares memory with b.
-func (d *decoder) Bytes() []byte {
+func (d *Decoder) Bytes() []byte {
 	n := d.Uvarint()
 	if n > uint64(len(d.b)) {
 		d.Fail()
@@ -106,10 +106,10 @@ func (d *decoder) Bytes() []byte {
 	return v
 }
 
-func (d *decoder) Text() string { return string(d.Bytes()) }
+func (d *Decoder) Text() string { return string(d.Bytes()) }
 
 // count reads how many items follow.
-func (d *decoder) Count() uint64 {
+func (d *Decoder) Count() uint64 {
 	n := d.Uvarint()
 	if n > uint64(len(d.b)) { // each takes a byte at least
 		d.Fail()
@@ -118,21 +118,24 @@ func (d *decoder) Count() uint64 {
 	return n
 }
 
-func (d *decoder) Texts() (list []string) {
+func (d *Decoder) Texts() (list []string) {
 	for range d.Count() {
 		list = append(list, d.Text())
 	}
 	return list
 }
 
-func (c *MemberChange) append(b []byte) []byte {
-	return binary.AppendUvarint(c.Member.append(append(b, byte(c.Kind))), c.LearnersMax)
-}
+func NewDecoder(b []byte) *Decoder { return &Decoder{b: b} }
 
-func decodeMemberChange(d *decoder) MemberChange {
-	c := MemberChange{Kind: MemberChangeKind(d.Byte()), Member: decodeMember(d), LearnersMax: d.Uvarint()}
-	if c.Kind < AddVoter || c.Kind > UpdatePeerURLs {
+func (d *Decoder) Failed() bool { return d.failed }
+
+func (d *Decoder) Rest() []byte { return d.b }
+
+// take fills b.
+func (d *Decoder) Fill(b []byte) {
+	if len(d.b) < len(b) {
 		d.Fail()
+		return
 	}
-	return c
+	d.b = d.b[copy(b, d.b):]
 }

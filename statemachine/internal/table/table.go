@@ -1,161 +1,58 @@
+// Package table implements the ordered, replicated sets that the state machine keeps beside its
+// keys, such as leases, members and users. The package knows no row type: a Schema declares the
+// order, encoding and size of a table's rows.
+//
+// Invariants:
+//   - A row is immutable. An update replaces it with a new row.
+//   - Every change updates the table's Totals, so the state hash and the size are known in O(1).
+//   - A frozen table never changes. Tree nodes are copied on write, so Freeze takes O(1).
+//
+// One goroutine at a time may use a writable table. Any goroutine may read a frozen table.
 package table
 
 import (
 	"github.com/cespare/xxhash/v2"
-	"github.com/tidwall/btree"
 
 	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
-// table is one replicated set beside the keys; tables.go declares all of them. Its rows are ordered by their keys. A row is never changed: a
-// new row takes the place of the old one. Nodes of the tree are copied on write, so a view's copy of a table costs O(1).
-//
-// A machine's table keeps the books of what it holds: each change goes into the machine's tally. A view's table (see freeze) is only read.
-type Table[T any] struct {
-	schema *Schema[T]
-	rows   rows[T]
-	owner  *owner[T] // nil in a view
-}
+// rowOverhead is the default size of a row in addition to its record, in bytes. It approximates
+// the memory that the row takes in the tree.
+const rowOverhead = 40
 
-// rows are the tree that a table keeps its rows in. Only New names the type of that tree: a
-// package that reads of a generic type compiles all its methods anew. If table had the tree as a
-// field, each package that imports this one would compile it for each type of row, which takes
-// seconds every time.
-type rows[T any] interface {
-	Len() int
-	Get(key T) (row T, ok bool)
-	Set(row T) (old T, replaced bool)
-	Delete(key T) (old T, ok bool)
-	Max() (row T, ok bool)
-	Items() []T
-	Scan(f func(T) bool)
-	Ascend(from T, f func(T) bool)
-	// copied returns a copy in O(1).
-	clone() rows[T]
-	// iter is for rows that no longer change: after a deletion, an iterator silently skips a row.
-	iter() rowIterator[T]
-}
-
-type rowIterator[T any] interface {
-	Next() bool
-	Item() T
-}
-
-// tree is a B-tree as rows.
-type btreeRows[T any] struct{ *btree.BTreeG[T] }
-
-func (t btreeRows[T]) clone() rows[T] { return btreeRows[T]{t.Copy()} }
-
-func (t btreeRows[T]) iter() rowIterator[T] {
-	i := t.Iter()
-	return &i
-}
-
-// Schema declares what the rows of a table are.
+// Schema declares the rows of a table.
 type Schema[T any] struct {
-	// letter is the kind of the rows' records, in snapshots and in the state hash. No two tables have the same. 0 means that the rows follow
-	// from the keys: they are neither hashed nor written.
+	// Kind is the first byte of each row's record, in snapshots and in the state hash. It is unique
+	// among all tables. Zero means that the rows are derived from the keys, and are neither hashed
+	// nor stored.
 	Kind byte
-	// before orders rows by their keys. Two rows of which neither is before the other have the same key.
+	// Less orders rows by key. Two rows have the same key if neither is less than the other.
 	Less func(a, b T) bool
-	// append and read are the row's encoding, which is on disk and in the state hash. Both are nil where letter is 0.
+	// Append and Decode define the encoding of a row, which is stored on disk and hashed. Both are
+	// nil if Kind is zero.
 	Append func(row T, b []byte) []byte
 	Decode func(d *codec.Decoder) T
-	// bytes is what a row counts in View.Sizes. nil: as much as its record, and rowOverhead.
+	// Size returns the bytes that a row adds to Totals.Bytes. If it is nil, a row adds the length
+	// of its record plus rowOverhead.
 	Size func(row T) int64
-	// weight is what a row counts in owner.weight, for a table with a bound of its own. nil: nothing.
+	// Weight returns the amount that a row adds to Table.Weight, for a table with a limit of its
+	// own. If it is nil, rows have no weight.
 	Weight func(row T) int
 }
 
-// owner is what only a machine's table has.
-type owner[T any] struct {
-	totals  *Totals
-	frozen  rows[T] // what the last published view has
-	changed bool    // since then
-	scratch []byte
-	bytes   int64 // the table's part of sum
-	weight  int   // of all rows
-}
-
-// tally is kept while the state changes, so that nobody has to add it up.
+// Totals are running sums over the rows of one or more tables. The zero value is ready for use.
 type Totals struct {
-	content uint64 // sum of the hashes of all items; see hash.go
-	bytes   int64  // see View.Sizes
+	hash  uint64
+	bytes int64
 }
 
-func New[T any](sum *Totals, of Schema[T]) Table[T] {
-	rows := btree.NewBTreeGOptions(of.Less, btree.Options{Degree: treeDegree, NoLocks: true})
-	return Table[T]{schema: &of, rows: btreeRows[T]{rows}, owner: &owner[T]{totals: sum, changed: true}}
-}
+// Hash returns the sum of the hashes of all records.
+func (t *Totals) Hash() uint64 { return t.hash }
 
-func (t *Table[T]) Len() int { return t.rows.Len() }
+// Bytes returns the sum of the sizes of all rows.
+func (t *Totals) Bytes() int64 { return t.bytes }
 
-// get returns the row with key's key.
-func (t *Table[T]) Get(key T) (row T, ok bool) { return t.rows.Get(key) }
-
-func (t *Table[T]) Has(key T) bool {
-	_, ok := t.rows.Get(key)
-	return ok
-}
-
-// scan calls f with each row, in order, until f returns false.
-func (t *Table[T]) Scan(f func(T) bool) { t.rows.Scan(f) }
-
-// from is scan, beginning at the first row that is not before key.
-func (t *Table[T]) Ascend(key T, f func(T) bool) { t.rows.Ascend(key, f) }
-
-// list returns all rows, in order, in memory of its own.
-func (t *Table[T]) Rows() []T { return t.rows.Items() }
-
-// put enters a row, in place of the one with the same key.
-func (t *Table[T]) Put(row T) {
-	if old, replaced := t.rows.Set(row); replaced {
-		t.account(old, false)
-	}
-	t.account(row, true)
-}
-
-// remove takes out the row with key's key, if it is there.
-func (t *Table[T]) Delete(key T) {
-	if old, ok := t.rows.Delete(key); ok {
-		t.account(old, false)
-	}
-}
-
-// account keeps the tally.
-func (t *Table[T]) account(row T, added bool) {
-	var one Totals
-	if t.schema.Kind != 0 {
-		t.owner.scratch = t.schema.Append(row, append(t.owner.scratch[:0], t.schema.Kind))
-		one.content = xxhash.Sum64(t.owner.scratch)
-	}
-	one.bytes = t.size(row, len(t.owner.scratch))
-	weight := 0
-	if t.schema.Weight != nil {
-		weight = t.schema.Weight(row)
-	}
-	if !added {
-		one, weight = Totals{-one.content, -one.bytes}, -weight
-	}
-	t.owner.weight += weight
-	t.owner.totals.content += one.content
-	t.owner.totals.bytes += one.bytes
-	t.owner.bytes += one.bytes
-	t.owner.changed = true
-}
-
-// size is what a row counts in View.Sizes; record is the length of its record, with the letter.
-func (t *Table[T]) size(row T, record int) int64 {
-	switch {
-	case t.schema.Size != nil:
-		return t.schema.Size(row)
-	case t.schema.Kind == 0:
-		return 0
-	}
-	return int64(record) + rowOverhead
-}
-
-// replicated is what all tables have in common, whatever their rows.
+// Any is the part of a Table that does not depend on the row type.
 type Any interface {
 	Kind() byte
 	Freeze()
@@ -164,17 +61,96 @@ type Any interface {
 	Recount() int64
 }
 
-func (t *Table[T]) Kind() byte { return t.schema.Kind }
-
-// freeze makes a copy of a machine's table a view's.
-func (t *Table[T]) Freeze() {
-	if t.owner.changed {
-		t.owner.frozen, t.owner.changed = t.rows.clone(), false
-	}
-	t.rows, t.owner = t.owner.frozen, nil
+// Table is a set of rows, ordered by key. A lookup takes a row in which only the key is set.
+type Table[T any] struct {
+	schema *Schema[T]
+	rows   rows[T]
+	writer *writer[T] // nil if the table is frozen
 }
 
-// load enters the row that d holds. It says whether the row could be read and comes after all others.
+// writer is the state that only a writable table has.
+type writer[T any] struct {
+	totals  *Totals
+	frozen  rows[T] // the result of the last Freeze
+	dirty   bool    // a row has changed since the last Freeze
+	scratch []byte
+	bytes   int64 // this table's share of totals.bytes
+	weight  int   // of all rows
+}
+
+// New returns an empty, writable table that accounts for its rows in totals.
+func New[T any](totals *Totals, schema Schema[T]) Table[T] {
+	return Table[T]{
+		schema: &schema,
+		rows:   newRows(schema.Less),
+		writer: &writer[T]{totals: totals, dirty: true},
+	}
+}
+
+// Kind returns Schema.Kind.
+func (t *Table[T]) Kind() byte { return t.schema.Kind }
+
+// Len returns the number of rows.
+func (t *Table[T]) Len() int { return t.rows.Len() }
+
+// Get returns the row with the given key.
+func (t *Table[T]) Get(key T) (row T, ok bool) { return t.rows.Get(key) }
+
+// Has reports whether a row has the given key.
+func (t *Table[T]) Has(key T) bool {
+	_, ok := t.rows.Get(key)
+	return ok
+}
+
+// Scan calls f with each row in order, until f returns false.
+func (t *Table[T]) Scan(f func(T) bool) { t.rows.Scan(f) }
+
+// Ascend is like Scan, but starts at the first row that is not less than key.
+func (t *Table[T]) Ascend(key T, f func(T) bool) { t.rows.Ascend(key, f) }
+
+// Rows returns all rows in order, in a new slice.
+func (t *Table[T]) Rows() []T { return t.rows.Items() }
+
+// RowHash returns the amount that a row adds to Totals.Hash. The table's Kind must not be zero.
+func (t *Table[T]) RowHash(row T) uint64 {
+	return xxhash.Sum64(t.schema.Append(row, []byte{t.schema.Kind}))
+}
+
+// Bytes returns this table's share of Totals.Bytes. The table must be writable.
+func (t *Table[T]) Bytes() int64 { return t.writer.bytes }
+
+// Weight returns the sum of the weights of all rows. The table must be writable.
+func (t *Table[T]) Weight() int { return t.writer.weight }
+
+// Put inserts a row, or replaces the row with the same key.
+func (t *Table[T]) Put(row T) {
+	old, replaced := t.rows.Set(row)
+	if replaced {
+		t.account(old, false)
+	}
+	t.account(row, true)
+}
+
+// Delete removes the row with the given key, if there is one.
+func (t *Table[T]) Delete(key T) {
+	old, ok := t.rows.Delete(key)
+	if ok {
+		t.account(old, false)
+	}
+}
+
+// Replace removes all rows, and inserts the given ones.
+func (t *Table[T]) Replace(rows []T) {
+	for _, old := range t.Rows() {
+		t.Delete(old)
+	}
+	for _, row := range rows {
+		t.Put(row)
+	}
+}
+
+// Load decodes a row and inserts it. It returns false, and changes nothing, if the row is
+// malformed or does not sort after all other rows.
 func (t *Table[T]) Load(d *codec.Decoder) bool {
 	row := t.schema.Decode(d)
 	if d.Err() != nil {
@@ -187,62 +163,62 @@ func (t *Table[T]) Load(d *codec.Decoder) bool {
 	return true
 }
 
-// recount adds up anew what the rows count in View.Sizes.
+// Freeze turns t, which must be a copy of a writable Table value, into a read-only snapshot of the
+// current rows. The original stays writable.
+func (t *Table[T]) Freeze() {
+	if t.writer.dirty {
+		t.writer.frozen = t.rows.clone()
+		t.writer.dirty = false
+	}
+	t.rows = t.writer.frozen
+	t.writer = nil
+}
+
+// Recount computes this table's share of Totals.Bytes from its rows.
 func (t *Table[T]) Recount() (sum int64) {
 	t.rows.Scan(func(row T) bool {
-		record := 0
+		recordLen := 0
 		if t.schema.Kind != 0 {
-			record = 1 + len(t.schema.Append(row, nil))
+			recordLen = 1 + len(t.schema.Append(row, nil))
 		}
-		sum += t.size(row, record)
+		sum += t.size(row, recordLen)
 		return true
 	})
 	return sum
 }
 
-// Cursor goes over a table's rows in order.
-type Cursor interface {
-	// next appends the record of the next row, its letter first; false at the end.
-	Next(b []byte) ([]byte, bool)
-}
-
-type tableCursor[T any] struct {
-	schema *Schema[T]
-	it     rowIterator[T]
-}
-
-func (t *Table[T]) Cursor() Cursor { return &tableCursor[T]{schema: t.schema, it: t.rows.iter()} }
-
-func (c *tableCursor[T]) Next(b []byte) ([]byte, bool) {
-	if !c.it.Next() {
-		return b, false
+// account updates the running sums for a row that was added or removed.
+func (t *Table[T]) account(row T, added bool) {
+	w := t.writer
+	var hash uint64
+	if t.schema.Kind != 0 {
+		w.scratch = t.schema.Append(row, append(w.scratch[:0], t.schema.Kind))
+		hash = xxhash.Sum64(w.scratch)
 	}
-	return c.schema.Append(c.it.Item(), append(b, c.schema.Kind)), true
+	size := t.size(row, len(w.scratch))
+	weight := 0
+	if t.schema.Weight != nil {
+		weight = t.schema.Weight(row)
+	}
+	if !added {
+		hash = -hash
+		size = -size
+		weight = -weight
+	}
+	w.totals.hash += hash
+	w.totals.bytes += size
+	w.bytes += size
+	w.weight += weight
+	w.dirty = true
 }
 
-// replace has these rows take the place of all.
-func (t *Table[T]) Replace(rows []T) {
-	for _, old := range t.Rows() {
-		t.Delete(old)
+// size returns the bytes that a row adds to Totals.Bytes. recordLen includes the kind byte.
+func (t *Table[T]) size(row T, recordLen int) int64 {
+	switch {
+	case t.schema.Size != nil:
+		return t.schema.Size(row)
+	case t.schema.Kind == 0:
+		return 0
 	}
-	for _, row := range rows {
-		t.Put(row)
-	}
-}
-
-// treeDegree is small because every published view makes the next change of a node copy it.
-const treeDegree = 16
-
-const rowOverhead = 40
-
-func (t *Totals) Hash() uint64 { return t.content }
-
-func (t *Totals) Bytes() int64 { return t.bytes }
-
-func (t *Table[T]) Bytes() int64 { return t.owner.bytes }
-
-func (t *Table[T]) Weight() int { return t.owner.weight }
-
-func (t *Table[T]) RowHash(row T) uint64 {
-	return xxhash.Sum64(t.schema.Append(row, []byte{t.schema.Kind}))
+	return int64(recordLen) + rowOverhead
 }

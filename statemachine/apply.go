@@ -51,7 +51,7 @@ func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, wa
 		m.raise(e.Raise)
 		return []Result{{Response: &pb.EmptyResponse{}}}, true
 	case e.Change != nil:
-		if err := m.access(e.callers().next()).Admin(); err != nil {
+		if err := m.access(e.callers().Next()).Admin(); err != nil {
 			return []Result{{Err: err}}, true
 		}
 		return []Result{m.change(e.Change)}, true
@@ -68,7 +68,7 @@ func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, wa
 		if callers.begins {
 			m.sign(e, callers)
 		}
-		resp, err := m.apply(r, e.readAhead[r], callers.next(), want)
+		resp, err := m.apply(r, e.readAhead[r], callers.Next(), want)
 		if err == ErrPutOff {
 			m.wasPutOff = append(m.wasPutOff, i)
 		}
@@ -95,7 +95,7 @@ var markRefusedInLog = mark.Rare("a request is refused at its place in the log, 
 func (m *Machine) access(who Caller) Access { return accessBy(&m.head, &m.tables, who) }
 
 // apply does what one request asks for. If no response is wanted, it may return nil.
-func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *findings, who Caller, want bool) (proto.Message, error) {
+func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *ReadSet, who Caller, want bool) (proto.Message, error) {
 	if r == nil {
 		return nil, errUnknownRequest
 	}
@@ -141,9 +141,9 @@ func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *findings, who Caller, 
 
 // applyDependent applies a request whose effect may depend on values. ahead is what ReadAhead has
 // found for it, or nil.
-func (m *Machine) applyDependent(r *pb.InternalRaftRequest, ahead *findings, want bool) (resp proto.Message, err error) {
+func (m *Machine) applyDependent(r *pb.InternalRaftRequest, ahead *ReadSet, want bool) (resp proto.Message, err error) {
 	d := decider{reader: m.reader(), copies: &m.copies}
-	if d.findings, err = findingsOf(r); err != nil {
+	if d.findings, err = DecodeReadSet(r); err != nil {
 		return nil, err
 	}
 	d.findings = cmp.Or(ahead, d.findings)

@@ -6,7 +6,7 @@ import (
 )
 
 // sign notes who makes what the machine is about to store: the next request of an envelope.
-func (m *Machine) sign(e *Envelope, callers *callerCursor) {
+func (m *Machine) sign(e *Envelope, callers *CallerCursor) {
 	if e.UnixMs == 0 || m.format < format.Authors {
 		m.signature = store.Signature{}
 		return

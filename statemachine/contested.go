@@ -92,12 +92,12 @@ func (c valueCopy) weight() int { return keyWeight + len(c.key) + len(c.value) }
 var markPutOff = mark.New("a request is put off, as a long value has changed since it was read")
 
 // putOff has the keys be contested that a request depends on.
-func (m *Machine) putOff(r *pb.InternalRaftRequest, f *findings) {
+func (m *Machine) putOff(r *pb.InternalRaftRequest, f *ReadSet) {
 	markPutOff.Hit()
-	until := m.rev + min(contestLeast+contestLags*max(0, m.rev-f.revision), contestMost)
-	dependencies(r, func(d dependency) {
-		if d.onLong(f.long) {
-			c := contest{string(d.key), string(d.end), f.long, period{m.rev, until}}
+	until := m.rev + min(contestLeast+contestLags*max(0, m.rev-f.Revision), contestMost)
+	VisitDependencies(r, func(d Dependency) {
+		if d.MayReadLarge(f.LargeSize) {
+			c := contest{string(d.Key), string(d.End), f.LargeSize, period{m.rev, until}}
 			if old, ok := m.contested.Get(c); ok {
 				c.long, c.until = min(c.long, old.long), max(c.until, old.until)
 			}

@@ -17,7 +17,7 @@ import (
 // the spot, and its error is a ValueError.
 type decider struct {
 	reader
-	findings *findings
+	findings *ReadSet
 	copies   *table.Table[valueCopy] // with findings
 }
 
@@ -75,12 +75,12 @@ func (d *decider) passes(c *pb.Compare, v *store.Version) (bool, error) {
 	if c.GetTarget() != pb.Compare_VALUE {
 		return passes(c, v.Fields()), nil
 	}
-	if isEquality(c) && v.ValueSize() != len(c.GetValue()) {
+	if IsEquality(c) && v.ValueSize() != len(c.GetValue()) {
 		return c.GetResult() == pb.Compare_NOT_EQUAL, nil
 	}
-	if found := d.findings.on(c, v); found != notRead {
+	if found := d.findings.Verdict(c, v); found != NotRead {
 		markByFindings.Hit()
-		return found == passing, nil
+		return found == Pass, nil
 	}
 	value, err := d.value(v)
 	return err == nil && passes(c, store.KeyValue{Value: value}), err
@@ -90,7 +90,7 @@ func (d *decider) passes(c *pb.Compare, v *store.Version) (bool, error) {
 // request has written itself is in memory.
 func (d *decider) mayNotRead(v *store.Version) bool {
 	f := d.findings
-	return f != nil && !f.local && v.ValueSize() >= f.long && v.Main() <= d.rev
+	return f != nil && !f.Local && v.ValueSize() >= f.LargeSize && v.Main() <= d.rev
 }
 
 var markByCopy = mark.New("a request is decided by the copy of a contested key's value")
@@ -100,9 +100,9 @@ func (d *decider) value(v *store.Version) ([]byte, error) {
 	if !d.mayNotRead(v) {
 		return d.store.Value(v)
 	}
-	for _, kept := range d.findings.kept {
-		if kept.is(v) {
-			return kept.value, nil
+	for _, kept := range d.findings.Kept {
+		if kept.Matches(v) {
+			return kept.Value, nil
 		}
 	}
 	if c, ok := d.copies.Get(valueCopy{key: string(v.Key())}); ok && c.main == v.Main() {

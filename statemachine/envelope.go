@@ -56,7 +56,7 @@ type Envelope struct {
 	// version is the format version that the envelope was read from.
 	version format.Version
 	// readAhead is what Machine.ReadAhead has found; looked up, never ranged over.
-	readAhead map[*pb.InternalRaftRequest]*findings
+	readAhead map[*pb.InternalRaftRequest]*ReadSet
 }
 
 // Origin identifies a proposal: the member that proposed it, that member's incarnation (it grows with each start) and a
@@ -75,17 +75,17 @@ type CallerRun struct {
 }
 
 // callerCursor goes over the callers of an envelope's requests.
-type callerCursor struct {
+type CallerCursor struct {
 	runs []CallerRun
 	used uint64 // requests of the first run
 	// begins: the next request is not of the caller of the one before.
 	begins bool
 }
 
-func (e *Envelope) callers() *callerCursor { return &callerCursor{runs: e.Callers, begins: true} }
+func (e *Envelope) callers() *CallerCursor { return &CallerCursor{runs: e.Callers, begins: true} }
 
 // next is the caller of the next request.
-func (c *callerCursor) next() Caller {
+func (c *CallerCursor) Next() Caller {
 	c.begins = false
 	if len(c.runs) == 0 {
 		return Caller{}

@@ -29,18 +29,18 @@ type Finder struct {
 	reader   decider // without findings
 	view     *View   // nil in ReadAhead
 	request  *pb.InternalRaftRequest
-	findings findings
+	findings ReadSet
 	bytes    int // about what the findings add to the entry
 	damage   []*ValueError
 
 	// compares and keeps are left to do. Of the first compare, the keys from its key on are left, and
 	// failed versions have failed it so far. It is done when they are enough.
-	compares, keeps []dependency
+	compares, keeps []Dependency
 	failed, enough  int
 	// predict: once the compares are done, keeps is narrowed to the branches that they select.
 	// skipped are the keeps of the other branches.
 	predict bool
-	skipped []dependency
+	skipped []Dependency
 }
 
 // NewFinder begins the findings of a request that was put off so many times. The view must stay pinned
@@ -75,7 +75,7 @@ func (m *Machine) ReadAhead(e *Envelope) (damage []*ValueError) {
 		if _, slow := m.NeedsFindings(r); !slow {
 			continue
 		}
-		if f, _ := findingsOf(r); f != nil && f.long != noneLong {
+		if f, _ := DecodeReadSet(r); f != nil && f.LargeSize != NoLargeValues {
 			continue
 		}
 		enough := 1
@@ -86,9 +86,9 @@ func (m *Machine) ReadAhead(e *Envelope) (damage []*ValueError) {
 		f := rd.find(r, enough)
 		f.Step(math.MaxInt)
 		if e.readAhead == nil {
-			e.readAhead = map[*pb.InternalRaftRequest]*findings{}
+			e.readAhead = map[*pb.InternalRaftRequest]*ReadSet{}
 		}
-		e.readAhead[r] = &findings{revision: rd.rev, long: f.findings.long, runs: f.findings.runs, local: true}
+		e.readAhead[r] = &ReadSet{Revision: rd.rev, LargeSize: f.findings.LargeSize, Runs: f.findings.Runs, Local: true}
 		damage = append(damage, f.damage...)
 	}
 	return damage
@@ -96,13 +96,13 @@ func (m *Machine) ReadAhead(e *Envelope) (damage []*ValueError) {
 
 func (rd *reader) find(r *pb.InternalRaftRequest, enough int) *Finder {
 	f := &Finder{reader: decider{reader: *rd}, request: r, enough: enough}
-	f.findings = findings{revision: rd.rev, long: longFrom(rd.store), runs: map[*pb.Compare][]run{}}
+	f.findings = ReadSet{Revision: rd.rev, LargeSize: longFrom(rd.store), Runs: map[*pb.Compare][]VerdictRun{}}
 	kept := map[string]bool{}
-	dependencies(r, func(d dependency) {
+	VisitDependencies(r, func(d Dependency) {
 		switch {
-		case d.compare == nil && !kept[string(d.key)]:
-			f.keeps, kept[string(d.key)] = append(f.keeps, d), true
-		case d.compare != nil && d.onLong(f.findings.long):
+		case d.Compare == nil && !kept[string(d.Key)]:
+			f.keeps, kept[string(d.Key)] = append(f.keeps, d), true
+		case d.Compare != nil && d.MayReadLarge(f.findings.LargeSize):
 			f.compares = append(f.compares, d)
 		}
 	})
@@ -121,8 +121,8 @@ func (f *Finder) Step(bytes int) (more bool) {
 	}
 	// Kept values are read in one step as far as they fit: finders that wait don't hold them.
 	for ; bytes > 0 && len(f.keeps) > 0; f.keeps = f.keeps[1:] {
-		if read := f.keep(f.keeps[0].key); f.tooLarge() {
-			bytes, f.findings.kept = bytes-read, nil
+		if read := f.keep(f.keeps[0].Key); f.tooLarge() {
+			bytes, f.findings.Kept = bytes-read, nil
 		}
 	}
 	if f.tooLarge() && len(f.skipped) > 0 {
@@ -147,7 +147,7 @@ func (f *Finder) skipUntaken() {
 	all := f.keeps
 	f.keeps = nil
 	for _, keep := range all {
-		if taken[string(keep.key)] {
+		if taken[string(keep.Key)] {
 			f.keeps = append(f.keeps, keep)
 		} else {
 			markUntaken.Hit()
@@ -180,23 +180,23 @@ func (f *Finder) tooLarge() bool { return f.bytes > findingsBytesMost }
 // compare goes on with the first compare, and returns what is left of a step's bytes.
 func (f *Finder) compare(bytes int) int {
 	d, done := &f.compares[0], true
-	f.reader.each(newSpan(d.key, d.end), func(v *store.Version) bool {
+	f.reader.each(newSpan(d.Key, d.End), func(v *store.Version) bool {
 		switch {
 		case f.failed >= f.enough:
-			f.note(d.compare, v, notRead)
+			f.note(d.Compare, v, NotRead)
 			return false
 		case bytes <= 0:
-			d.key, done = v.Key(), false
+			d.Key, done = v.Key(), false
 			return false
 		}
 		bytes -= versionCost + v.ValueSize()
-		switch passes, err := f.reader.passes(d.compare, v); {
+		switch passes, err := f.reader.passes(d.Compare, v); {
 		case !f.read(err):
-			f.note(d.compare, v, notRead)
+			f.note(d.Compare, v, NotRead)
 		case passes:
-			f.note(d.compare, v, passing)
+			f.note(d.Compare, v, Pass)
 		default:
-			f.note(d.compare, v, failing)
+			f.note(d.Compare, v, Fail)
 			f.failed++
 		}
 		return true
@@ -208,13 +208,13 @@ func (f *Finder) compare(bytes int) int {
 }
 
 // note begins a run, unless the last one has the same verdict.
-func (f *Finder) note(c *pb.Compare, v *store.Version, is verdict) {
-	all, last := f.findings.runs[c], passing
+func (f *Finder) note(c *pb.Compare, v *store.Version, is Verdict) {
+	all, last := f.findings.Runs[c], Pass
 	if len(all) > 0 {
-		last = all[len(all)-1].verdict
+		last = all[len(all)-1].Verdict
 	}
 	if is != last {
-		f.findings.runs[c] = append(all, run{v.Key(), is})
+		f.findings.Runs[c] = append(all, VerdictRun{v.Key(), is})
 		f.bytes += len(v.Key()) + 2
 	}
 }
@@ -222,11 +222,11 @@ func (f *Finder) note(c *pb.Compare, v *store.Version, is verdict) {
 // keep returns how many bytes it has read.
 func (f *Finder) keep(key []byte) int {
 	v := f.reader.get(key, f.reader.rev)
-	if v == nil || v.ValueSize() < f.findings.long {
+	if v == nil || v.ValueSize() < f.findings.LargeSize {
 		return 0
 	}
 	if value, err := f.reader.store.Value(v); f.read(err) {
-		f.findings.kept = append(f.findings.kept, keptValue{key, value, v.Main()})
+		f.findings.Kept = append(f.findings.Kept, KeptValue{key, value, v.Main()})
 		f.bytes += len(key) + len(value)
 	}
 	return v.ValueSize()
@@ -252,11 +252,11 @@ func (f *Finder) Request() (*pb.InternalRaftRequest, error) {
 		return nil, f.damage[0]
 	}
 	if f.tooLarge() {
-		f.findings = findings{revision: f.findings.revision, long: noneLong}
+		f.findings = ReadSet{Revision: f.findings.Revision, LargeSize: NoLargeValues}
 	}
 	with := &pb.InternalRaftRequest{Header: r.Header, ID: r.ID, Put: r.Put, Txn: r.Txn}
 	if carried {
-		with.ProtoReflect().SetUnknown(f.findings.encode(r))
+		with.ProtoReflect().SetUnknown(f.findings.Encode(r))
 	}
 	return with, nil
 }

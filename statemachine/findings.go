@@ -28,87 +28,87 @@ import (
 //	varint  number of kept values, and for each: key, varint revision, value
 
 // findingsField is the number of that field, far from etcd's own.
-const findingsField = 9000
+const readSetField = 9000
 
 // noneLong is the size in findings by which no value is long: all members read on the spot.
-const noneLong = math.MaxInt32
+const NoLargeValues = math.MaxInt32
 
 // ErrPutOff is the result of a request that depends on a long value which has changed since its
 // findings were made. It has had no effect, and is to be proposed again with new ones.
 var ErrPutOff = errors.New("statemachine: a value has changed since the proposer read it")
 
 // findings are what a proposer has read for one request.
-type findings struct {
-	revision int64
-	long     int
+type ReadSet struct {
+	Revision  int64
+	LargeSize int
 	// runs are those of each compare, by their keys. Keys before the first one pass.
-	runs map[*pb.Compare][]run // looked up, never ranged over
-	kept []keptValue
+	Runs map[*pb.Compare][]VerdictRun // looked up, never ranged over
+	Kept []KeptValue
 	// local findings are not of the entry, but this member's own: see Machine.ReadAhead.
-	local bool
+	Local bool
 }
 
 // run is a verdict on the versions from a key on, up to the next run.
-type run struct {
-	from []byte
-	verdict
+type VerdictRun struct {
+	Start []byte
+	Verdict
 }
 
-type verdict byte
+type Verdict byte
 
 const (
-	passing verdict = iota
-	failing
-	notRead
+	Pass Verdict = iota
+	Fail
+	NotRead
 )
 
 // on returns the verdict of a compare on a version that exists still.
-func (f *findings) on(c *pb.Compare, v *store.Version) verdict {
-	if f == nil || v.ValueSize() < f.long || v.Main() > f.revision {
-		return notRead
+func (f *ReadSet) Verdict(c *pb.Compare, v *store.Version) Verdict {
+	if f == nil || v.ValueSize() < f.LargeSize || v.Main() > f.Revision {
+		return NotRead
 	}
-	all, key := f.runs[c], v.Key()
-	if i := sort.Search(len(all), func(i int) bool { return bytes.Compare(all[i].from, key) > 0 }); i > 0 {
-		return all[i-1].verdict
+	all, key := f.Runs[c], v.Key()
+	if i := sort.Search(len(all), func(i int) bool { return bytes.Compare(all[i].Start, key) > 0 }); i > 0 {
+		return all[i-1].Verdict
 	}
-	return passing
+	return Pass
 }
 
 // keptValue is the value of a key's version that a put keeps.
-type keptValue struct {
-	key, value []byte
-	main       int64
+type KeptValue struct {
+	Key, Value  []byte
+	ModRevision int64
 }
 
-func (k keptValue) is(v *store.Version) bool {
-	return k.main == v.Main() && bytes.Equal(k.key, v.Key())
+func (k KeptValue) Matches(v *store.Version) bool {
+	return k.ModRevision == v.Main() && bytes.Equal(k.Key, v.Key())
 }
 
 // dependency is where a request depends on values: a compare of them, or a put that keeps one.
-type dependency struct {
-	key, end []byte
-	compare  *pb.Compare // nil: it is a put
+type Dependency struct {
+	Key, End []byte
+	Compare  *pb.Compare // nil: it is a put
 }
 
 // dependencies calls f with each one of a request, whichever branches it will take.
-func dependencies(r *pb.InternalRaftRequest, f func(dependency)) {
+func VisitDependencies(r *pb.InternalRaftRequest, f func(Dependency)) {
 	if r.GetPut().GetIgnoreValue() {
-		f(dependency{key: r.Put.Key})
+		f(Dependency{Key: r.Put.Key})
 	} else if r.GetPut() == nil && r.GetTxn() != nil {
 		txnDependencies(r.Txn, f)
 	}
 }
 
-func txnDependencies(r *pb.TxnRequest, f func(dependency)) {
+func txnDependencies(r *pb.TxnRequest, f func(Dependency)) {
 	for _, c := range r.GetCompare() {
 		if c.GetTarget() == pb.Compare_VALUE {
-			f(dependency{c.Key, c.RangeEnd, c})
+			f(Dependency{c.Key, c.RangeEnd, c})
 		}
 	}
 	for _, ops := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
 			if put := op.GetRequestPut(); put.GetIgnoreValue() {
-				f(dependency{key: put.Key})
+				f(Dependency{Key: put.Key})
 			} else if nested := op.GetRequestTxn(); nested != nil {
 				txnDependencies(nested, f)
 			}
@@ -118,24 +118,24 @@ func txnDependencies(r *pb.TxnRequest, f func(dependency)) {
 
 // onLong says whether a long value may have to be read for it. One that is compared for equality
 // with a short value differs by its size.
-func (d dependency) onLong(long int) bool {
-	return d.compare == nil || !isEquality(d.compare) || len(d.compare.GetValue()) >= long
+func (d Dependency) MayReadLarge(long int) bool {
+	return d.Compare == nil || !IsEquality(d.Compare) || len(d.Compare.GetValue()) >= long
 }
 
-func isEquality(c *pb.Compare) bool {
+func IsEquality(c *pb.Compare) bool {
 	return c.GetResult() == pb.Compare_EQUAL || c.GetResult() == pb.Compare_NOT_EQUAL
 }
 
 // NeedsFindings says whether a request must go through a Finder before it is proposed, and
 // whether that may wait for the disk or take long.
 func (m *Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
-	dependencies(r, func(d dependency) {
-		if !d.onLong(longFrom(m.store)) {
+	VisitDependencies(r, func(d Dependency) {
+		if !d.MayReadLarge(longFrom(m.store)) {
 			return
 		}
 		rd := m.reader()
-		v := rd.get(d.key, rd.rev)
-		needs, slow = true, slow || len(d.end) > 0 || v != nil && !m.store.InMemory(v)
+		v := rd.get(d.Key, rd.rev)
+		needs, slow = true, slow || len(d.End) > 0 || v != nil && !m.store.InMemory(v)
 	})
 	return needs, slow
 }
@@ -147,46 +147,46 @@ func (m *Machine) LacksFindings(r *pb.InternalRaftRequest) bool {
 }
 
 // encode returns the findings of a request as its field.
-func (f *findings) encode(r *pb.InternalRaftRequest) []byte {
-	b := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(f.revision)), uint64(f.long))
-	dependencies(r, func(on dependency) {
-		if on.compare != nil {
-			b = binary.AppendUvarint(b, uint64(len(f.runs[on.compare])))
-			for _, s := range f.runs[on.compare] {
-				b = append(codec.AppendString(b, s.from), byte(s.verdict))
+func (f *ReadSet) Encode(r *pb.InternalRaftRequest) []byte {
+	b := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(f.Revision)), uint64(f.LargeSize))
+	VisitDependencies(r, func(on Dependency) {
+		if on.Compare != nil {
+			b = binary.AppendUvarint(b, uint64(len(f.Runs[on.Compare])))
+			for _, s := range f.Runs[on.Compare] {
+				b = append(codec.AppendString(b, s.Start), byte(s.Verdict))
 			}
 		}
 	})
-	b = binary.AppendUvarint(b, uint64(len(f.kept)))
-	for _, k := range f.kept {
-		b = codec.AppendString(binary.AppendUvarint(codec.AppendString(b, k.key), uint64(k.main)), k.value)
+	b = binary.AppendUvarint(b, uint64(len(f.Kept)))
+	for _, k := range f.Kept {
+		b = codec.AppendString(binary.AppendUvarint(codec.AppendString(b, k.Key), uint64(k.ModRevision)), k.Value)
 	}
-	return protowire.AppendBytes(protowire.AppendTag(nil, findingsField, protowire.BytesType), b)
+	return protowire.AppendBytes(protowire.AppendTag(nil, readSetField, protowire.BytesType), b)
 }
 
 // findingsOf returns nil for a request without any. They share the request's memory.
-func findingsOf(r *pb.InternalRaftRequest) (*findings, error) {
+func DecodeReadSet(r *pb.InternalRaftRequest) (*ReadSet, error) {
 	unknown := r.ProtoReflect().GetUnknown()
 	number, kind, n := protowire.ConsumeTag(unknown)
-	if len(unknown) == 0 || number != findingsField || kind != protowire.BytesType {
+	if len(unknown) == 0 || number != readSetField || kind != protowire.BytesType {
 		return nil, nil
 	}
 	field := codec.NewDecoder(unknown[n:])
 	d := codec.NewDecoder(field.Bytes())
-	f := &findings{
-		revision: int64(d.Uvarint()), long: int(min(d.Uvarint(), noneLong)),
-		runs: map[*pb.Compare][]run{},
+	f := &ReadSet{
+		Revision: int64(d.Uvarint()), LargeSize: int(min(d.Uvarint(), NoLargeValues)),
+		Runs: map[*pb.Compare][]VerdictRun{},
 	}
-	dependencies(r, func(on dependency) {
-		if on.compare != nil {
+	VisitDependencies(r, func(on Dependency) {
+		if on.Compare != nil {
 			for range d.Count() {
-				s := run{d.Bytes(), verdict(d.Byte())}
-				f.runs[on.compare] = append(f.runs[on.compare], s)
+				s := VerdictRun{d.Bytes(), Verdict(d.Byte())}
+				f.Runs[on.Compare] = append(f.Runs[on.Compare], s)
 			}
 		}
 	})
 	for range d.Count() {
-		f.kept = append(f.kept, keptValue{key: d.Bytes(), main: int64(d.Uvarint()), value: d.Bytes()})
+		f.Kept = append(f.Kept, KeptValue{Key: d.Bytes(), ModRevision: int64(d.Uvarint()), Value: d.Bytes()})
 	}
 	if field.Err() != nil || d.Err() != nil {
 		return nil, errUnknownRequest
@@ -195,4 +195,4 @@ func findingsOf(r *pb.InternalRaftRequest) (*findings, error) {
 }
 
 // longFrom is the size in bytes from which on this member calls a value long.
-func longFrom(s *store.Store) int { return cmp.Or(s.LongFrom(), noneLong) }
+func longFrom(s *store.Store) int { return cmp.Or(s.LongFrom(), NoLargeValues) }

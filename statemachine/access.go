@@ -11,31 +11,11 @@ import (
 	"github.com/detcd/detcd/statemachine/auth"
 )
 
-// Caller is on whose behalf a request is made. The zero Caller is a client that has not proved who it is.
-type Caller struct {
-	User string // empty: nobody
-	// AuthRevision is that of users and roles by which the caller has proved who it is, or Certified.
-	AuthRevision uint64
-}
-
 // Certified is the AuthRevision of a caller whose proof does not depend on users and roles, such as a certificate.
 const Certified = math.MaxUint64
 
 // Itself is a member that acts by itself, as when it ends a lease. It may do everything.
 var Itself = Caller{AuthRevision: Certified}
-
-// Sign notes in a request on whose behalf it is made. The note is etcd's: the request's header. Envelopes hold it apart, once for many requests.
-func (c Caller) Sign(r *pb.InternalRaftRequest) {
-	r.Header = nil
-	if c != (Caller{}) {
-		r.Header = &pb.RequestHeader{Username: c.User, AuthRevision: c.AuthRevision}
-	}
-}
-
-// CallerOf reads what Sign has noted.
-func CallerOf(r *pb.InternalRaftRequest) Caller {
-	return Caller{User: r.GetHeader().GetUsername(), AuthRevision: r.GetHeader().GetAuthRevision()}
-}
 
 // Access is what a caller may do by one state. Its errors are etcd's: ErrGRPCUserEmpty for nobody, ErrGRPCInvalidAuthToken where the proof is void, and ErrGRPCPermissionDenied.
 // While authentication is off there are none. It is a value, so that to judge a request takes no memory.

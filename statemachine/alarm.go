@@ -111,16 +111,3 @@ func (m *Machine) refusedByAlarm(r *pb.InternalRaftRequest) error {
 	}
 	return nil
 }
-
-// TxnHasPut says whether a branch of the transaction, or of one nested in it, has a put. When space is out etcd refuses such a transaction, also if the
-// branch with the put would not run.
-func TxnHasPut(r *pb.TxnRequest) bool {
-	for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
-		for _, op := range ops {
-			if op.GetRequestPut() != nil || op.GetRequestTxn() != nil && TxnHasPut(op.GetRequestTxn()) {
-				return true
-			}
-		}
-	}
-	return false
-}

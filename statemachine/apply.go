@@ -12,6 +12,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/entry"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -51,7 +52,7 @@ func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, wa
 		m.raise(e.Raise)
 		return []Result{{Response: &pb.EmptyResponse{}}}, true
 	case e.Change != nil:
-		if err := m.access(e.callers().Next()).Admin(); err != nil {
+		if err := m.access(entry.NewCallerCursor(e).Next()).Admin(); err != nil {
 			return []Result{{Err: err}}, true
 		}
 		return []Result{m.change(e.Change)}, true
@@ -59,16 +60,16 @@ func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, wa
 	if want {
 		results = make([]Result, len(e.Requests))
 	}
-	callers := e.callers()
+	callers := entry.NewCallerCursor(e)
 	for i, r := range e.Requests {
 		if m.rev >= until {
 			markWithinEntry.Hit()
 			break
 		}
-		if callers.begins {
+		if callers.AtRunStart() {
 			m.sign(e, callers)
 		}
-		resp, err := m.apply(r, e.readAhead[r], callers.Next(), want)
+		resp, err := m.apply(r, entry.LocalReadSet(e, r), callers.Next(), want)
 		if err == ErrPutOff {
 			m.wasPutOff = append(m.wasPutOff, i)
 		}
@@ -95,7 +96,7 @@ var markRefusedInLog = mark.Rare("a request is refused at its place in the log, 
 func (m *Machine) access(who Caller) Access { return accessBy(&m.head, &m.tables, who) }
 
 // apply does what one request asks for. If no response is wanted, it may return nil.
-func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *ReadSet, who Caller, want bool) (proto.Message, error) {
+func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *entry.ReadSet, who Caller, want bool) (proto.Message, error) {
 	if r == nil {
 		return nil, errUnknownRequest
 	}
@@ -141,10 +142,10 @@ func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *ReadSet, who Caller, w
 
 // applyDependent applies a request whose effect may depend on values. ahead is what ReadAhead has
 // found for it, or nil.
-func (m *Machine) applyDependent(r *pb.InternalRaftRequest, ahead *ReadSet, want bool) (resp proto.Message, err error) {
+func (m *Machine) applyDependent(r *pb.InternalRaftRequest, ahead *entry.ReadSet, want bool) (resp proto.Message, err error) {
 	d := decider{reader: m.reader(), copies: &m.copies}
-	if d.findings, err = DecodeReadSet(r); err != nil {
-		return nil, err
+	if d.findings, err = entry.DecodeReadSet(r); err != nil {
+		return nil, errUnknownRequest
 	}
 	d.findings = cmp.Or(ahead, d.findings)
 	if r.Put != nil {

@@ -262,12 +262,3 @@ func (m *Machine) revokePermission(r *pb.AuthRoleRevokePermissionRequest) error 
 	m.roles.Put(newRole(old.name, slices.Delete(slices.Clone(old.permissions), at, at+1)))
 	return nil
 }
-
-// IsAuth says that r is about users, roles or tokens.
-func IsAuth(r *pb.InternalRaftRequest) bool {
-	return r.AuthEnable != nil || r.AuthDisable != nil || r.AuthStatus != nil || r.Authenticate != nil ||
-		r.AuthUserAdd != nil || r.AuthUserDelete != nil || r.AuthUserGet != nil || r.AuthUserChangePassword != nil ||
-		r.AuthUserGrantRole != nil || r.AuthUserRevokeRole != nil || r.AuthUserList != nil || r.AuthRoleList != nil ||
-		r.AuthRoleAdd != nil || r.AuthRoleDelete != nil || r.AuthRoleGet != nil ||
-		r.AuthRoleGrantPermission != nil || r.AuthRoleRevokePermission != nil
-}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/statemachine/internal/entry"
 	"github.com/detcd/detcd/statemachine/internal/table"
 )
 
@@ -92,10 +93,10 @@ func (c valueCopy) weight() int { return keyWeight + len(c.key) + len(c.value) }
 var markPutOff = mark.New("a request is put off, as a long value has changed since it was read")
 
 // putOff has the keys be contested that a request depends on.
-func (m *Machine) putOff(r *pb.InternalRaftRequest, f *ReadSet) {
+func (m *Machine) putOff(r *pb.InternalRaftRequest, f *entry.ReadSet) {
 	markPutOff.Hit()
 	until := m.rev + min(contestLeast+contestLags*max(0, m.rev-f.Revision), contestMost)
-	VisitDependencies(r, func(d Dependency) {
+	entry.VisitDependencies(r, func(d entry.Dependency) {
 		if d.MayReadLarge(f.LargeSize) {
 			c := contest{string(d.Key), string(d.End), f.LargeSize, period{m.rev, until}}
 			if old, ok := m.contested.Get(c); ok {

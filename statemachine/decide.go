@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/internal/entry"
 	"github.com/detcd/detcd/statemachine/internal/table"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -17,7 +18,7 @@ import (
 // the spot, and its error is a ValueError.
 type decider struct {
 	reader
-	findings *ReadSet
+	findings *entry.ReadSet
 	copies   *table.Table[valueCopy] // with findings
 }
 
@@ -75,12 +76,12 @@ func (d *decider) passes(c *pb.Compare, v *store.Version) (bool, error) {
 	if c.GetTarget() != pb.Compare_VALUE {
 		return passes(c, v.Fields()), nil
 	}
-	if IsEquality(c) && v.ValueSize() != len(c.GetValue()) {
+	if entry.IsEquality(c) && v.ValueSize() != len(c.GetValue()) {
 		return c.GetResult() == pb.Compare_NOT_EQUAL, nil
 	}
-	if found := d.findings.Verdict(c, v); found != NotRead {
+	if found := d.findings.Verdict(c, v); found != entry.NotRead {
 		markByFindings.Hit()
-		return found == Pass, nil
+		return found == entry.Pass, nil
 	}
 	value, err := d.value(v)
 	return err == nil && passes(c, store.KeyValue{Value: value}), err

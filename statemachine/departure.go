@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/statemachine/internal/entry"
 )
 
 // A removed member is departing until its farewell is applied: a request that publishes its
@@ -40,14 +41,14 @@ func (h *head) appendDeparting(b []byte) []byte {
 	}
 	b = binary.AppendUvarint(b, uint64(len(h.departing)))
 	for _, one := range h.departing {
-		b = one.append(b)
+		b = entry.AppendMember(b, one)
 	}
 	return b
 }
 
 func decodeDeparting(d *codec.Decoder) (list []MemberInfo) {
 	for range d.Count() {
-		list = append(list, decodeMember(d))
+		list = append(list, entry.DecodeMember(d))
 	}
 	return list
 }

@@ -1,11 +1,9 @@
 package statemachine_test
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -96,71 +94,6 @@ func TestEnvelope_DecodeReadsWhatEncodeWrites(t *testing.T) {
 	})
 }
 
-// Time and addresses are there from the format version on that has a place for them. Before, they are
-// dropped, and all else is as it was.
-func TestEnvelope_AuthorsHaveTheirFormat(t *testing.T) {
-	batch := func(unixMs int64, address func(int) string) *statemachine.Envelope {
-		requests := []*pb.InternalRaftRequest{put("a", "1"), put("b", "2"), put("c", "3"), put("d", "4")}
-		statemachine.Caller{User: "ann", AuthRevision: 4}.Sign(requests[0])
-		return statemachine.NewNotedBatch(statemachine.Origin{Proposer: 1, Incarnation: 2, Sequence: 3}, requests, unixMs, address)
-	}
-	noted := batch(1_766_000_000_123, func(i int) string { return []string{"10.0.0.1", "10.0.0.1", "10.0.0.2", "10.0.0.2"}[i] })
-	for v := format.Envelopes; v <= format.Newest; v++ {
-		want := noted
-		if v < format.Authors {
-			want = &statemachine.Envelope{Origin: noted.Origin, Requests: noted.Requests, Callers: slices.Clone(noted.Callers)}
-			for i := range want.Callers {
-				want.Callers[i].Address = ""
-			}
-		}
-		got, err := statemachine.Decode(noted.Encode(v), format.Newest)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if sameEnvelope(t, got, want); got.UnixMs != want.UnixMs {
-			t.Errorf("format version %d: the time is %d", v, got.UnixMs)
-		}
-	}
-	if len(noted.Callers) != 3 || noted.Callers[2] != (statemachine.CallerRun{Requests: 2, Address: "10.0.0.2"}) {
-		t.Errorf("callers: %+v", noted.Callers)
-	}
-	if plain := batch(0, func(int) string { return "" }); len(plain.Callers) != 1 {
-		t.Errorf("callers: %+v", plain.Callers)
-	}
-}
-
-// Format version 1 is what detcd 0.1.0 has written: these bytes are its.
-func TestEnvelope_FormatVersion1IsThatOf0_1_0(t *testing.T) {
-	origin := statemachine.Origin{Proposer: 300, Incarnation: 2, Sequence: 5}
-	batch := &statemachine.Envelope{Origin: origin, Requests: []*pb.InternalRaftRequest{
-		{ID: 9, Put: &pb.PutRequest{Key: []byte("k"), Value: []byte("v"), Lease: 7}}, {Compaction: &pb.CompactionRequest{Revision: 4}},
-	}}
-	const batchHex = "01ac020205020c080922080a016b1201761807043a020804"
-	if got := hex.EncodeToString(batch.Encode(format.Batches)); got != batchHex {
-		t.Errorf("a batch is\n%s, it was\n%s", got, batchHex)
-	}
-	data, err := hex.DecodeString(batchHex)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := statemachine.Decode(data, format.Batches)
-	if err != nil {
-		t.Fatal(err)
-	}
-	sameEnvelope(t, got, batch)
-
-	founder := &statemachine.Envelope{Change: &statemachine.MemberChange{Kind: statemachine.AddVoter, Member: statemachine.MemberInfo{ID: 300, Name: "a", PeerURLs: []string{"http://a:2380"}}}}
-	const founderJSON = `{"id":300,"name":"a","peerURLs":["http://a:2380"]}`
-	if got := string(founder.Encode(format.Batches)); got != founderJSON {
-		t.Errorf("a founder is %s, it was %s", got, founderJSON)
-	}
-	got, err = statemachine.DecodeChange(statemachine.AddVoter, 300, []byte(founderJSON), format.Batches)
-	if err != nil {
-		t.Fatal(err)
-	}
-	sameEnvelope(t, got, founder)
-}
-
 func TestDecode_WhatIsNewerIsSaidToBe(t *testing.T) {
 	e := &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, Raise: format.Envelopes}
 	data := e.Encode(format.Batches) // a raise has its own version
@@ -182,32 +115,6 @@ func TestDecode_WhatIsNewerIsSaidToBe(t *testing.T) {
 	_, err := statemachine.RestoreWith(r, format.Batches, statemachine.Outside{})
 	if !errors.As(err, &newer) || errors.Is(err, statemachine.ErrSnapshot) {
 		t.Errorf("a snapshot: %v", err)
-	}
-}
-
-func TestDecodeChange_BothHalvesMustAgree(t *testing.T) {
-	origin := statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: 1}
-	change := func(kind statemachine.MemberChangeKind, id uint64) *statemachine.Envelope {
-		return &statemachine.Envelope{Origin: origin, Change: &statemachine.MemberChange{Kind: kind, Member: statemachine.MemberInfo{ID: id}}}
-	}
-	for _, c := range []struct {
-		kind   statemachine.MemberChangeKind
-		id     uint64
-		e      *statemachine.Envelope
-		agrees bool
-	}{
-		{statemachine.AddVoter, 2, change(statemachine.AddVoter, 2), true},
-		{statemachine.AddVoter, 2, change(statemachine.Promote, 2), true},
-		{statemachine.AddLearner, 2, change(statemachine.Promote, 2), false},
-		{statemachine.AddVoter, 2, change(statemachine.AddVoter, 3), false},
-		{statemachine.Remove, 2, change(statemachine.AddVoter, 2), false},
-		{statemachine.Remove, 2, &statemachine.Envelope{Origin: origin, Raise: format.Envelopes}, false},
-		{statemachine.Remove, 2, &statemachine.Envelope{Origin: origin}, false},
-	} {
-		_, err := statemachine.DecodeChange(c.kind, c.id, c.e.Encode(format.Envelopes), format.Newest)
-		if c.agrees != (err == nil) || err != nil && !errors.Is(err, statemachine.ErrChangeDisagrees) {
-			t.Errorf("kind %d of %d with %+v: %v", c.kind, c.id, c.e.Change, err)
-		}
 	}
 }
 
@@ -279,37 +186,5 @@ func TestFormat_EachVersionHasItsRow(t *testing.T) {
 	}
 	if r := (format.Range{}).Known(); r != (format.Range{Oldest: format.Batches, Newest: format.Batches}) || !strings.Contains(fmt.Sprint(r), "1") {
 		t.Errorf("who says nothing reads %v", r)
-	}
-}
-
-func benchEnvelope(requests int) *statemachine.Envelope {
-	e := &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1 << 60, Incarnation: 3, Sequence: 70_000}}
-	for i := range requests {
-		e.Requests = append(e.Requests, put(fmt.Sprintf("/bench/%08d", i), strings.Repeat("v", 256)))
-	}
-	return e
-}
-
-// BenchmarkEnvelope writes and reads batches of plain puts, in each format version.
-func BenchmarkEnvelope(b *testing.B) {
-	for _, requests := range []int{1, 100} {
-		for v := format.Oldest; v <= format.Newest; v++ {
-			e := benchEnvelope(requests)
-			data := e.Encode(v)
-			b.Run(fmt.Sprintf("encode/requests=%d/format=%d", requests, v), func(b *testing.B) {
-				b.ReportAllocs()
-				for b.Loop() {
-					e.Encode(v)
-				}
-			})
-			b.Run(fmt.Sprintf("decode/requests=%d/format=%d", requests, v), func(b *testing.B) {
-				b.ReportAllocs()
-				for b.Loop() {
-					if _, err := statemachine.Decode(data, v); err != nil {
-						b.Fatal(err)
-					}
-				}
-			})
-		}
 	}
 }

@@ -1,6 +1,8 @@
 package statemachine
 
 import (
+	"cmp"
+	"errors"
 	"math"
 	"slices"
 
@@ -8,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/entry"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -29,18 +32,18 @@ type Finder struct {
 	reader   decider // without findings
 	view     *View   // nil in ReadAhead
 	request  *pb.InternalRaftRequest
-	findings ReadSet
+	findings entry.ReadSet
 	bytes    int // about what the findings add to the entry
 	damage   []*ValueError
 
 	// compares and keeps are left to do. Of the first compare, the keys from its key on are left, and
 	// failed versions have failed it so far. It is done when they are enough.
-	compares, keeps []Dependency
+	compares, keeps []entry.Dependency
 	failed, enough  int
 	// predict: once the compares are done, keeps is narrowed to the branches that they select.
 	// skipped are the keeps of the other branches.
 	predict bool
-	skipped []Dependency
+	skipped []entry.Dependency
 }
 
 // NewFinder begins the findings of a request that was put off so many times. The view must stay pinned
@@ -75,7 +78,7 @@ func (m *Machine) ReadAhead(e *Envelope) (damage []*ValueError) {
 		if _, slow := m.NeedsFindings(r); !slow {
 			continue
 		}
-		if f, _ := DecodeReadSet(r); f != nil && f.LargeSize != NoLargeValues {
+		if f, _ := entry.DecodeReadSet(r); f != nil && f.LargeSize != entry.NoLargeValues {
 			continue
 		}
 		enough := 1
@@ -85,10 +88,9 @@ func (m *Machine) ReadAhead(e *Envelope) (damage []*ValueError) {
 		rd := m.reader()
 		f := rd.find(r, enough)
 		f.Step(math.MaxInt)
-		if e.readAhead == nil {
-			e.readAhead = map[*pb.InternalRaftRequest]*ReadSet{}
-		}
-		e.readAhead[r] = &ReadSet{Revision: rd.rev, LargeSize: f.findings.LargeSize, Runs: f.findings.Runs, Local: true}
+		entry.SetLocalReadSet(e, r, &entry.ReadSet{
+			Revision: rd.rev, LargeSize: f.findings.LargeSize, Runs: f.findings.Runs, Local: true,
+		})
 		damage = append(damage, f.damage...)
 	}
 	return damage
@@ -96,9 +98,9 @@ func (m *Machine) ReadAhead(e *Envelope) (damage []*ValueError) {
 
 func (rd *reader) find(r *pb.InternalRaftRequest, enough int) *Finder {
 	f := &Finder{reader: decider{reader: *rd}, request: r, enough: enough}
-	f.findings = ReadSet{Revision: rd.rev, LargeSize: longFrom(rd.store), Runs: map[*pb.Compare][]VerdictRun{}}
+	f.findings = entry.ReadSet{Revision: rd.rev, LargeSize: longFrom(rd.store), Runs: map[*pb.Compare][]entry.VerdictRun{}}
 	kept := map[string]bool{}
-	VisitDependencies(r, func(d Dependency) {
+	entry.VisitDependencies(r, func(d entry.Dependency) {
 		switch {
 		case d.Compare == nil && !kept[string(d.Key)]:
 			f.keeps, kept[string(d.Key)] = append(f.keeps, d), true
@@ -183,7 +185,7 @@ func (f *Finder) compare(bytes int) int {
 	f.reader.each(newSpan(d.Key, d.End), func(v *store.Version) bool {
 		switch {
 		case f.failed >= f.enough:
-			f.note(d.Compare, v, NotRead)
+			f.note(d.Compare, v, entry.NotRead)
 			return false
 		case bytes <= 0:
 			d.Key, done = v.Key(), false
@@ -192,11 +194,11 @@ func (f *Finder) compare(bytes int) int {
 		bytes -= versionCost + v.ValueSize()
 		switch passes, err := f.reader.passes(d.Compare, v); {
 		case !f.read(err):
-			f.note(d.Compare, v, NotRead)
+			f.note(d.Compare, v, entry.NotRead)
 		case passes:
-			f.note(d.Compare, v, Pass)
+			f.note(d.Compare, v, entry.Pass)
 		default:
-			f.note(d.Compare, v, Fail)
+			f.note(d.Compare, v, entry.Fail)
 			f.failed++
 		}
 		return true
@@ -208,13 +210,13 @@ func (f *Finder) compare(bytes int) int {
 }
 
 // note begins a run, unless the last one has the same verdict.
-func (f *Finder) note(c *pb.Compare, v *store.Version, is Verdict) {
-	all, last := f.findings.Runs[c], Pass
+func (f *Finder) note(c *pb.Compare, v *store.Version, is entry.Verdict) {
+	all, last := f.findings.Runs[c], entry.Pass
 	if len(all) > 0 {
 		last = all[len(all)-1].Verdict
 	}
 	if is != last {
-		f.findings.Runs[c] = append(all, VerdictRun{v.Key(), is})
+		f.findings.Runs[c] = append(all, entry.VerdictRun{Start: v.Key(), Verdict: is})
 		f.bytes += len(v.Key()) + 2
 	}
 }
@@ -226,7 +228,9 @@ func (f *Finder) keep(key []byte) int {
 		return 0
 	}
 	if value, err := f.reader.store.Value(v); f.read(err) {
-		f.findings.Kept = append(f.findings.Kept, KeptValue{key, value, v.Main()})
+		f.findings.Kept = append(f.findings.Kept, entry.KeptValue{
+			Key: key, Value: value, ModRevision: v.Main(),
+		})
 		f.bytes += len(key) + len(value)
 	}
 	return v.ValueSize()
@@ -252,7 +256,7 @@ func (f *Finder) Request() (*pb.InternalRaftRequest, error) {
 		return nil, f.damage[0]
 	}
 	if f.tooLarge() {
-		f.findings = ReadSet{Revision: f.findings.Revision, LargeSize: NoLargeValues}
+		f.findings = entry.ReadSet{Revision: f.findings.Revision, LargeSize: entry.NoLargeValues}
 	}
 	with := &pb.InternalRaftRequest{Header: r.Header, ID: r.ID, Put: r.Put, Txn: r.Txn}
 	if carried {
@@ -266,3 +270,30 @@ func (f *Finder) decide() bool {
 	d := decider{reader: f.reader.reader, findings: &f.findings, copies: &f.view.copies}
 	return f.request.Put == nil && d.knows(f.request.Txn)
 }
+
+// ErrPutOff is the result of a request that depends on a long value which has changed since its
+// findings were made. It has had no effect, and is to be proposed again with new ones.
+var ErrPutOff = errors.New("statemachine: a value has changed since the proposer read it")
+
+// NeedsFindings says whether a request must go through a Finder before it is proposed, and
+// whether that may wait for the disk or take long.
+func (m *Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
+	entry.VisitDependencies(r, func(d entry.Dependency) {
+		if !d.MayReadLarge(longFrom(m.store)) {
+			return
+		}
+		rd := m.reader()
+		v := rd.get(d.Key, rd.rev)
+		needs, slow = true, slow || len(d.End) > 0 || v != nil && !m.store.InMemory(v)
+	})
+	return needs, slow
+}
+
+// LacksFindings says whether a request needs findings, and has none.
+func (m *Machine) LacksFindings(r *pb.InternalRaftRequest) bool {
+	needs, _ := m.NeedsFindings(r)
+	return needs && len(r.ProtoReflect().GetUnknown()) == 0
+}
+
+// longFrom is the size in bytes from which on this member calls a value long.
+func longFrom(s *store.Store) int { return cmp.Or(s.LongFrom(), entry.NoLargeValues) }

@@ -47,7 +47,7 @@ func (g *filedMachine) answer(r *pb.InternalRaftRequest) (result Result, reads i
 	g.files.writeOut(g.m)
 	g.files.reads = 0
 	index, _ := g.m.Applied()
-	results, _ := g.m.Apply(index+1, 1, NewBatch(Origin{1, 1, index + 1}, []*pb.InternalRaftRequest{r}), true)
+	results, _ := g.m.Apply(index+1, 1, NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}, []*pb.InternalRaftRequest{r}), true)
 	return results[0], g.files.reads
 }
 
@@ -249,7 +249,7 @@ func TestReadAhead_ReadsACompareOnce(t *testing.T) {
 	g.files.writeOut(g.m)
 	index, _ := g.m.Applied()
 	changed := &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k5"), Value: []byte("a long value")}}
-	e := NewBatch(Origin{1, 1, index + 1}, []*pb.InternalRaftRequest{
+	e := NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}, []*pb.InternalRaftRequest{
 		compareAll(pb.Compare_GREATER, "b"), changed, compareAll(pb.Compare_GREATER, "b")})
 	g.files.reads = 0
 	g.m.ReadAhead(e)

@@ -37,12 +37,6 @@ func isEmpty(h *head, t *tables) bool {
 	return h.rev == 1 && h.compacted < 0 && t.leases.Len()+t.users.Len()+t.roles.Len() == 0
 }
 
-// BelongsToSource says whether a request is one that a shadow refuses.
-func BelongsToSource(r *pb.InternalRaftRequest) bool {
-	return r.Put != nil || r.DeleteRange != nil || r.Txn != nil || r.Compaction != nil ||
-		r.LeaseGrant != nil || r.LeaseRevoke != nil || r.LeaseCheckpoint != nil || IsAuth(r)
-}
-
 var markOvertaken = mark.Rare("what a shadow's leader has found out is void, as the phase has changed")
 
 // follow applies a request about a shadow.
@@ -237,7 +231,7 @@ func (m *Machine) levelLeases(leases []Lease) {
 // levelUsers replaces users and roles. Tokens stay valid of those whose passwords are the same.
 func (m *Machine) levelUsers(a *ImportedAuth) error {
 	revision := max(a.Revision, m.auth.revision+1)
-	users, roles, err := a.rows(revision)
+	users, roles, err := authRows(a, revision)
 	if err != nil {
 		return refusal(err.Error())
 	}
@@ -254,6 +248,6 @@ func (m *Machine) levelUsers(a *ImportedAuth) error {
 	case !a.Enabled && m.auth.enabled:
 		m.auth.enabled, m.auth.tokenKey, m.auth.since = false, nil, revision
 	}
-	m.following.Users = UsersMark{a.Enabled, a.Revision}
+	m.following.Users = UsersMark{Enabled: a.Enabled, Revision: a.Revision}
 	return nil
 }

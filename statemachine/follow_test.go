@@ -23,7 +23,7 @@ type shadowed struct {
 
 func newShadowed(t *testing.T, phases ...Phase) *shadowed {
 	s := &shadowed{New(), t}
-	s.Apply(1, 2, &Envelope{Origin: Origin{1, 1, 1}, Raise: format.Shadows}, false)
+	s.Apply(1, 2, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, Raise: format.Shadows}, false)
 	s.must(Follow{Kind: FollowBegin, Source: Source{Endpoints: []string{"http://a"}, Term: 7}})
 	for _, to := range phases {
 		s.must(s.toward(to))
@@ -46,7 +46,7 @@ func (s *shadowed) request(r *pb.InternalRaftRequest) error {
 	s.t.Helper()
 	Itself.Sign(r)
 	index := s.index + 1
-	batch := NewBatch(Origin{1, 1, index}, []*pb.InternalRaftRequest{r})
+	batch := NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: index}, []*pb.InternalRaftRequest{r})
 	e, err := Decode(batch.Encode(format.Shadows), format.Shadows)
 	if err != nil {
 		s.t.Fatal(err)
@@ -174,7 +174,7 @@ func goldenShadow(t *testing.T) *shadowed {
 				Roles: []string{RootName}}}}})
 	s.must(Follow{Kind: FollowSurvey,
 		Source: Source{Endpoints: []string{"http://a"}, ClusterID: 3, Term: 7,
-			Members: []SourceMember{{1, "a", "http://a"}}}})
+			Members: []SourceMember{{ID: 1, Name: "a", Endpoint: "http://a"}}}})
 	s.must(s.toward(Shadowing))
 	s.must(Follow{Kind: FollowEqual, Step: 1, Revision: 8})
 	s.must(Follow{Kind: FollowTrouble, Text: "away"})
@@ -206,7 +206,7 @@ func TestFollow_ARestoredShadowIsNone(t *testing.T) {
 
 func TestFollow_OnlyAnEmptyClusterBegins(t *testing.T) {
 	s := &shadowed{New(), t}
-	s.Apply(1, 2, &Envelope{Origin: Origin{1, 1, 1}, Raise: format.Shadows}, false)
+	s.Apply(1, 2, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, Raise: format.Shadows}, false)
 	_ = s.request(&pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 1, TTL: 5}})
 	if err := s.request((&Follow{Kind: FollowBegin}).Request()); !errors.Is(err, ErrNotEmpty) {
 		t.Error(err)
@@ -244,7 +244,7 @@ func TestFollow_ThePromotionIsStoredFromFormat13(t *testing.T) {
 			t.Errorf("%v has an effect in format 12: %v", &r, err)
 		}
 	}
-	s.Apply(s.index+1, 2, &Envelope{Origin: Origin{1, 1, s.index + 1}, Raise: format.FileNames}, false)
+	s.Apply(s.index+1, 2, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: s.index + 1}, Raise: format.FileNames}, false)
 	s.must(Follow{Kind: FollowEqual, Step: step, Text: "d"})
 	for _, r := range requests {
 		s.must(r)

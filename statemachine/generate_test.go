@@ -139,3 +139,23 @@ func (w world) genRequest(t *rapid.T) *pb.InternalRaftRequest {
 	}
 	return r
 }
+
+type ops = []*pb.RequestOp
+
+func putOp(key string) *pb.RequestOp {
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key)}}}
+}
+
+func deleteOp(key, end string) *pb.RequestOp {
+	r := &pb.DeleteRangeRequest{Key: []byte(key), RangeEnd: []byte(end)}
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}}
+}
+
+func rangeOp(key string) *pb.RequestOp {
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte(key)}}}
+}
+
+func txnOp(success, failure ops) *pb.RequestOp {
+	r := &pb.TxnRequest{Success: success, Failure: failure}
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: r}}
+}

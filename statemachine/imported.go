@@ -30,16 +30,6 @@ type Imported struct {
 	Outside Outside
 }
 
-// ImportedAuth is who may do what. Whoever has proved to the other software who it is must do so again.
-type ImportedAuth struct {
-	Enabled  bool
-	Revision uint64
-	// TokenKey is what tokens will be signed with, where authentication is on. It must be a new one.
-	TokenKey []byte
-	Users    []*authpb.User
-	Roles    []*authpb.Role
-}
-
 // Importer makes a machine of such a state. Versions up to the compacted revision are entered like
 // all others, and compacted as they come. So it takes no more memory than the machine does.
 type Importer struct {
@@ -169,14 +159,14 @@ func (im *Importer) Build() (*Machine, error) {
 }
 
 func (im *Importer) addAuth(m *Machine) error {
-	users, roles, err := im.with.Auth.rows(m.auth.revision)
+	users, roles, err := authRows(&im.with.Auth, m.auth.revision)
 	m.users.Replace(users)
 	m.roles.Replace(roles)
 	return err
 }
 
-// rows returns the users, as made at a revision of authentication, and the roles.
-func (a *ImportedAuth) rows(revision uint64) (users []user, roles []role, _ error) {
+// authRows returns the users, as made at a revision of authentication, and the roles.
+func authRows(a *ImportedAuth, revision uint64) (users []user, roles []role, _ error) {
 	administered := false
 	for _, u := range a.Users {
 		one := user{name: string(u.GetName()), roles: slices.Sorted(slices.Values(u.GetRoles())),

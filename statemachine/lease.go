@@ -11,14 +11,6 @@ import (
 // LeaseTTLMax is the longest TTL that may be granted, in seconds; etcd's limit.
 const LeaseTTLMax = 9_000_000_000
 
-// Lease is one granted lease. When it ends is not known here: its deadline lives on the leader.
-type Lease struct {
-	ID  int64
-	TTL int64 // granted, in seconds
-	// Remaining is the checkpointed rest of the TTL in seconds, from which a new leader goes on; 0 means all of TTL.
-	Remaining int64
-}
-
 // Lease returns a granted lease.
 func (m *Machine) Lease(id int64) (Lease, bool) { return m.leases.Get(Lease{ID: id}) }
 

@@ -12,9 +12,6 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// MemberID is a cluster member's id, as raft knows it. The same as uint64: this package knows nothing of node's types.
-type MemberID = uint64
-
 // Result is the outcome of a request: either Response, which is etcd's response message with only the revision in its header, or Err, which is the
 // error for the client, a gRPC status from rpctypes.
 type Result struct {

@@ -1,7 +1,6 @@
 package statemachine
 
 import (
-	"encoding/binary"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -10,41 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
-
-	"github.com/detcd/detcd/statemachine/internal/codec"
 )
-
-// MemberInfo is what the log tells of one member of the cluster.
-type MemberInfo struct {
-	ID         MemberID
-	Name       string // empty until the member has published itself
-	PeerURLs   []string
-	ClientURLs []string // empty until the member has published itself
-	Learner    bool
-}
-
-// MemberChangeKind is what a MemberChange does.
-type MemberChangeKind uint8
-
-// Kinds of membership changes. The numbers are on disk and on the wire.
-const (
-	AddVoter MemberChangeKind = 1 + iota
-	AddLearner
-	Promote
-	Remove
-	UpdatePeerURLs
-)
-
-// MemberChange is a change of the cluster's membership.
-type MemberChange struct {
-	Kind   MemberChangeKind
-	Member MemberInfo // Promote and Remove need the ID only, UpdatePeerURLs also the PeerURLs
-	// LearnersMax bounds the learners after an AddLearner; 0 is no bound. It is the proposer's limit: a change must mean
-	// the same on every member.
-	LearnersMax uint64
-	// By is on whose behalf it is proposed. It travels in the envelope: one that was decoded has none here.
-	By Caller
-}
 
 // ErrNotEnoughStarted refuses a change of the membership after which too few members could vote. etcd has no code for it.
 var ErrNotEnoughStarted = status.Error(codes.Unknown, "etcdserver: re-configuration failed due to not enough started members")
@@ -195,15 +160,3 @@ func (m *Machine) SetConfState(encoded []byte) {
 
 // ConfState is what SetConfState was given last.
 func (m *Machine) ConfState() []byte { return m.confState }
-
-func (c *MemberChange) append(b []byte) []byte {
-	return binary.AppendUvarint(c.Member.append(append(b, byte(c.Kind))), c.LearnersMax)
-}
-
-func decodeMemberChange(d *codec.Decoder) MemberChange {
-	c := MemberChange{Kind: MemberChangeKind(d.Byte()), Member: decodeMember(d), LearnersMax: d.Uvarint()}
-	if c.Kind < AddVoter || c.Kind > UpdatePeerURLs {
-		d.Fail()
-	}
-	return c
-}

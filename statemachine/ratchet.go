@@ -1,6 +1,9 @@
 package statemachine
 
-import "github.com/detcd/detcd/statemachine/format"
+import (
+	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/entry"
+)
 
 // Format is the cluster's format version. What an entry means depends on it, never on what the software that applies it knows.
 func (m *Machine) Format() format.Version { return m.format }
@@ -14,7 +17,7 @@ func (m *Machine) admitsFormat(e *Envelope) bool {
 	if e.Raise != 0 {
 		return e.Raise > m.format
 	}
-	return e.version <= m.format
+	return entry.VersionOf(e) <= m.format
 }
 
 // raise makes a version the cluster's.

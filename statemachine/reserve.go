@@ -10,6 +10,7 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/statemachine/internal/entry"
 	"github.com/detcd/detcd/statemachine/pbfield"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -286,7 +287,7 @@ func (v *View) Spares(r *pb.InternalRaftRequest) bool {
 	case r.GetPut() != nil:
 		updates = d.update(&v.keys, r.Put)
 	case r.GetTxn() != nil:
-		if comparesValues(r.Txn) {
+		if entry.ComparesValues(r.Txn) {
 			return true
 		}
 		t := txnRun{before: decider{reader: v.keys}}
@@ -297,21 +298,4 @@ func (v *View) Spares(r *pb.InternalRaftRequest) bool {
 		d.grown = leaseOverhead
 	}
 	return updates && v.lends(d)
-}
-
-// comparesValues says whether a transaction, or one nested in it, compares values.
-func comparesValues(r *pb.TxnRequest) bool {
-	for _, c := range r.GetCompare() {
-		if c.GetTarget() == pb.Compare_VALUE {
-			return true
-		}
-	}
-	for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
-		for _, op := range ops {
-			if t := op.GetRequestTxn(); t != nil && comparesValues(t) {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -49,7 +49,8 @@ func TestShipping_FollowsTheNotes(t *testing.T) {
 }
 
 func TestShipping_EncodingStays(t *testing.T) {
-	e := Envelope{Origin: Origin{1, 2, 3}, UnixMs: 4, Note: &ShipNote{"h", 5, true}}
+	e := Envelope{Origin: Origin{Proposer: 1, Incarnation: 2, Sequence: 3}, UnixMs: 4,
+		Note: &ShipNote{History: "h", Shipped: 5, Ends: true}}
 	data := e.Encode(format.Backups)
 	if got := hex.EncodeToString(data); got != "0b440102030401680501" {
 		t.Errorf("a note is written as %s", got)

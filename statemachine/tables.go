@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/statemachine/internal/entry"
 	"github.com/detcd/detcd/statemachine/internal/table"
 )
 
@@ -31,8 +32,8 @@ func newTables(totals *table.Totals) tables {
 		leases: table.New(totals, table.Schema[Lease]{
 			Kind:   'L',
 			Less:   func(a, b Lease) bool { return a.ID < b.ID },
-			Append: Lease.append,
-			Decode: decodeLease,
+			Append: func(l Lease, b []byte) []byte { return entry.AppendLease(b, l) },
+			Decode: entry.DecodeLease,
 			Size:   func(Lease) int64 { return leaseOverhead },
 		}),
 		leaseKeys: table.New(totals, table.Schema[leaseKey]{ // which keys a lease has is in the keys' versions
@@ -48,8 +49,8 @@ func newTables(totals *table.Totals) tables {
 		members: table.New(totals, table.Schema[MemberInfo]{
 			Kind:   'M',
 			Less:   func(a, b MemberInfo) bool { return a.ID < b.ID },
-			Append: MemberInfo.append,
-			Decode: decodeMember,
+			Append: func(m MemberInfo, b []byte) []byte { return entry.AppendMember(b, m) },
+			Decode: entry.DecodeMember,
 		}),
 		removed: table.New(totals, table.Schema[MemberID]{
 			Kind:   'R',
@@ -108,14 +109,6 @@ func (t *tables) all() []table.Any {
 		&t.copies, &t.staged}
 }
 
-func (l Lease) append(b []byte) []byte {
-	return binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, l.ID), l.TTL), l.Remaining)
-}
-
-func decodeLease(d *codec.Decoder) Lease {
-	return Lease{ID: d.Varint(), TTL: d.Varint(), Remaining: d.Varint()}
-}
-
 func (s session) append(b []byte) []byte {
 	b = binary.LittleEndian.AppendUint64(b, s.proposer)
 	b = binary.LittleEndian.AppendUint64(b, s.incarnation)
@@ -132,15 +125,6 @@ func decodeSession(d *codec.Decoder) session {
 		s.applied[i] = d.Uint64()
 	}
 	return s
-}
-
-func (o MemberInfo) append(b []byte) []byte {
-	b = codec.AppendString(binary.AppendUvarint(b, o.ID), o.Name)
-	return codec.AppendBool(codec.AppendStrings(codec.AppendStrings(b, o.PeerURLs), o.ClientURLs), o.Learner)
-}
-
-func decodeMember(d *codec.Decoder) MemberInfo {
-	return MemberInfo{ID: d.Uvarint(), Name: d.Text(), PeerURLs: d.Texts(), ClientURLs: d.Texts(), Learner: d.Bool()}
 }
 
 func (a alarm) append(b []byte) []byte {

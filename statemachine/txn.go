@@ -85,24 +85,6 @@ func (rd *reader) Txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnRe
 	return resp, nil
 }
 
-// IsReadOnly says that no branch of r, nested ones included, can change anything, so that a view can answer it.
-func IsReadOnly(r *pb.TxnRequest) bool {
-	for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
-		for _, op := range ops {
-			switch o := op.GetRequest().(type) {
-			case *pb.RequestOp_RequestRange:
-			case *pb.RequestOp_RequestTxn:
-				if !IsReadOnly(o.RequestTxn) {
-					return false
-				}
-			default:
-				return false
-			}
-		}
-	}
-	return true
-}
-
 // branch returns the operations that the next transaction of the walk chose.
 func (t *txnRun) branch(r *pb.TxnRequest) []*pb.RequestOp {
 	took := t.took[t.next]

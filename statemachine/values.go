@@ -1,39 +1,7 @@
 package statemachine
 
-import "github.com/detcd/detcd/statemachine/store"
-
 // Where a value lies is known to package store alone. What a member needs of it to move values
-// between its memory and its files is here. Package store says more of each name.
-
-type (
-	// Revision orders every change of the keys.
-	Revision = store.Revision
-	// Author is who has made a version of a key, and when.
-	Author = store.Author
-	// Outside says which values a machine keeps outside of its blocks of memory, and where.
-	Outside = store.Outside
-	// ValueFiles are where the values lie that are not in memory.
-	ValueFiles = store.ValueFiles
-	// PackedFiles are ValueFiles that can give out pieces as they are stored.
-	PackedFiles = store.PackedFiles
-	// Piece says where a key-value lies in the files of values.
-	Piece = store.Piece
-	// ValueError is about a value that is not in memory, and can't be read.
-	ValueError = store.ValueError
-	// Unwritten is a key-value that is in memory only.
-	Unwritten = store.Unwritten
-	// Replaced is a key-value that may be stored as the difference from the next newer one.
-	Replaced = store.Replaced
-	// Aging are replaced values that are to leave the memory.
-	Aging = store.Aging
-	// Moving is a piece that is to move to another file.
-	Moving = store.Moving
-	// FileUse is how much of a file of values a machine needs.
-	FileUse = store.FileUse
-)
-
-// AgingAtOnce is how many bytes of history are written in one go.
-const AgingAtOnce = store.AgingAtOnce
+// between its memory and its files is here. Package store says more of each method.
 
 // KeepOutside says where values lie from now on. Those that are there already stay as they are.
 func (m *Machine) KeepOutside(o Outside) { m.store.KeepOutside(o) }

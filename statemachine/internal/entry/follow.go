@@ -1,4 +1,4 @@
-package statemachine
+package entry
 
 import (
 	"encoding/binary"
@@ -80,12 +80,12 @@ const followField = 9001
 // Request returns what is proposed.
 func (f *Follow) Request() *pb.InternalRaftRequest {
 	b := append(binary.AppendUvarint([]byte{byte(f.Kind)}, f.Step), byte(f.To))
-	b = f.Source.append(codec.AppendString(binary.AppendVarint(b, f.Revision), f.Text))
+	b = AppendSource(codec.AppendString(binary.AppendVarint(b, f.Revision), f.Text), &f.Source)
 	b = binary.AppendUvarint(b, uint64(len(f.Leases)))
 	for _, l := range f.Leases {
-		b = l.append(b)
+		b = AppendLease(b, l)
 	}
-	b = codec.AppendString(UsersMark{f.Auth.Enabled, f.Auth.Revision}.append(b), f.Auth.TokenKey)
+	b = codec.AppendString(AppendUsersMark(b, UsersMark{f.Auth.Enabled, f.Auth.Revision}), f.Auth.TokenKey)
 	b = f.Changes.append(appendMessages(appendMessages(b, f.Auth.Users), f.Auth.Roles))
 	r := new(pb.InternalRaftRequest)
 	r.ProtoReflect().SetUnknown(
@@ -103,12 +103,12 @@ func FollowOf(r *pb.InternalRaftRequest) *Follow {
 	}
 	field := codec.NewDecoder(unknown[n:])
 	d := codec.NewDecoder(field.Bytes())
-	f := &Follow{Kind: FollowKind(d.Byte()), Step: d.Uvarint(), To: decodePhase(d), Revision: d.Varint(),
-		Text: d.Text(), Source: decodeSource(d)}
+	f := &Follow{Kind: FollowKind(d.Byte()), Step: d.Uvarint(), To: DecodePhase(d), Revision: d.Varint(),
+		Text: d.Text(), Source: DecodeSource(d)}
 	for range d.Count() {
-		f.Leases = append(f.Leases, decodeLease(d))
+		f.Leases = append(f.Leases, DecodeLease(d))
 	}
-	mark := decodeUsersMark(d)
+	mark := DecodeUsersMark(d)
 	f.Auth = ImportedAuth{Enabled: mark.Enabled, Revision: mark.Revision, TokenKey: d.Bytes(),
 		Users: readMessages[authpb.User](d), Roles: readMessages[authpb.Role](d)}
 	if f.Changes = decodeChanges(d); d.Err() != nil || f.Kind < FollowBegin || f.Kind > FollowPreflight {

@@ -1,4 +1,4 @@
-package statemachine
+package entry
 
 import (
 	"encoding/binary"
@@ -82,7 +82,7 @@ type CallerCursor struct {
 	begins bool
 }
 
-func (e *Envelope) callers() *CallerCursor { return &CallerCursor{runs: e.Callers, begins: true} }
+func NewCallerCursor(e *Envelope) *CallerCursor { return &CallerCursor{runs: e.Callers, begins: true} }
 
 // next is the caller of the next request.
 func (c *CallerCursor) Next() Caller {
@@ -431,4 +431,24 @@ func (e *Envelope) checkCallers() error {
 		left -= c.Requests
 	}
 	return nil
+}
+
+func (c *CallerCursor) AtRunStart() bool { return c.begins }
+
+func (c *CallerCursor) Peek() (user, address string) {
+	if len(c.runs) == 0 {
+		return "", ""
+	}
+	return c.runs[0].User, c.runs[0].Address
+}
+
+func VersionOf(e *Envelope) format.Version { return e.version }
+
+func LocalReadSet(e *Envelope, r *pb.InternalRaftRequest) *ReadSet { return e.readAhead[r] }
+
+func SetLocalReadSet(e *Envelope, r *pb.InternalRaftRequest, rs *ReadSet) {
+	if e.readAhead == nil {
+		e.readAhead = map[*pb.InternalRaftRequest]*ReadSet{}
+	}
+	e.readAhead[r] = rs
 }

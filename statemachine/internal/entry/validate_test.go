@@ -1,12 +1,10 @@
-package statemachine_test
+package entry
 
 import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-
-	"github.com/detcd/detcd/statemachine"
 )
 
 type ops = []*pb.RequestOp
@@ -61,10 +59,10 @@ func TestCheckTxn_OverlappingWrites(t *testing.T) {
 		{"reads of what is written", ops{rangeOp("b"), putOp("b"), rangeOp("b")}, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if got := statemachine.CheckTxn(&pb.TxnRequest{Success: c.ops}, 128); got != c.want {
+			if got := CheckTxn(&pb.TxnRequest{Success: c.ops}, 128); got != c.want {
 				t.Errorf("as success: %v, want %v", got, c.want)
 			}
-			if got := statemachine.CheckTxn(&pb.TxnRequest{Failure: c.ops}, 128); got != c.want {
+			if got := CheckTxn(&pb.TxnRequest{Failure: c.ops}, 128); got != c.want {
 				t.Errorf("as failure: %v, want %v", got, c.want)
 			}
 		})
@@ -75,7 +73,7 @@ func TestCheckTxn_OverlappingWrites(t *testing.T) {
 func TestCheckTxn_ADeletionWithinAnother(t *testing.T) {
 	for _, put := range []string{"a", "b", "c", "d", "l"} {
 		r := &pb.TxnRequest{Success: ops{deleteOp("a", "m"), deleteOp("b", "c"), deleteOp("c", "d"), putOp(put)}}
-		if err := statemachine.CheckTxn(r, 128); err != rpctypes.ErrGRPCDuplicateKey {
+		if err := CheckTxn(r, 128); err != rpctypes.ErrGRPCDuplicateKey {
 			t.Errorf("put of %q: %v", put, err)
 		}
 	}
@@ -105,7 +103,7 @@ func TestCheckTxn_OperationsAndParts(t *testing.T) {
 		{"empty operation", &pb.TxnRequest{Failure: ops{{}}}, rpctypes.ErrGRPCKeyNotFound},
 		{"nil operation", &pb.TxnRequest{Success: ops{nil}}, rpctypes.ErrGRPCKeyNotFound},
 	} {
-		if got := statemachine.CheckTxn(c.r, 3); got != c.want {
+		if got := CheckTxn(c.r, 3); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
@@ -118,16 +116,16 @@ func TestCheck_SingleRequests(t *testing.T) {
 		got  error
 		want error
 	}{
-		{"range", statemachine.CheckRange(&pb.RangeRequest{Key: key}), nil},
-		{"range of no key", statemachine.CheckRange(&pb.RangeRequest{RangeEnd: key}), rpctypes.ErrGRPCEmptyKey},
-		{"unknown order", statemachine.CheckRange(&pb.RangeRequest{Key: key, SortOrder: 3}), rpctypes.ErrGRPCInvalidSortOption},
-		{"unknown target", statemachine.CheckRange(&pb.RangeRequest{Key: key, SortTarget: -1}), rpctypes.ErrGRPCInvalidSortOption},
-		{"put", statemachine.CheckPut(&pb.PutRequest{Key: key, IgnoreValue: true, IgnoreLease: true}), nil},
-		{"put of no key", statemachine.CheckPut(&pb.PutRequest{}), rpctypes.ErrGRPCEmptyKey},
-		{"value given and ignored", statemachine.CheckPut(&pb.PutRequest{Key: key, Value: key, IgnoreValue: true}), rpctypes.ErrGRPCValueProvided},
-		{"lease given and ignored", statemachine.CheckPut(&pb.PutRequest{Key: key, Lease: 1, IgnoreLease: true}), rpctypes.ErrGRPCLeaseProvided},
-		{"delete", statemachine.CheckDeleteRange(&pb.DeleteRangeRequest{Key: key}), nil},
-		{"delete of no key", statemachine.CheckDeleteRange(&pb.DeleteRangeRequest{RangeEnd: []byte{0}}), rpctypes.ErrGRPCEmptyKey},
+		{"range", CheckRange(&pb.RangeRequest{Key: key}), nil},
+		{"range of no key", CheckRange(&pb.RangeRequest{RangeEnd: key}), rpctypes.ErrGRPCEmptyKey},
+		{"unknown order", CheckRange(&pb.RangeRequest{Key: key, SortOrder: 3}), rpctypes.ErrGRPCInvalidSortOption},
+		{"unknown target", CheckRange(&pb.RangeRequest{Key: key, SortTarget: -1}), rpctypes.ErrGRPCInvalidSortOption},
+		{"put", CheckPut(&pb.PutRequest{Key: key, IgnoreValue: true, IgnoreLease: true}), nil},
+		{"put of no key", CheckPut(&pb.PutRequest{}), rpctypes.ErrGRPCEmptyKey},
+		{"value given and ignored", CheckPut(&pb.PutRequest{Key: key, Value: key, IgnoreValue: true}), rpctypes.ErrGRPCValueProvided},
+		{"lease given and ignored", CheckPut(&pb.PutRequest{Key: key, Lease: 1, IgnoreLease: true}), rpctypes.ErrGRPCLeaseProvided},
+		{"delete", CheckDeleteRange(&pb.DeleteRangeRequest{Key: key}), nil},
+		{"delete of no key", CheckDeleteRange(&pb.DeleteRangeRequest{RangeEnd: []byte{0}}), rpctypes.ErrGRPCEmptyKey},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, c.got, c.want)

@@ -1,4 +1,4 @@
-package statemachine
+package entry
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package statemachine
+package entry
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"

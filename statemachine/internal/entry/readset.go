@@ -1,10 +1,8 @@
-package statemachine
+package entry
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
-	"errors"
 	"math"
 	"sort"
 
@@ -32,10 +30,6 @@ const readSetField = 9000
 
 // noneLong is the size in findings by which no value is long: all members read on the spot.
 const NoLargeValues = math.MaxInt32
-
-// ErrPutOff is the result of a request that depends on a long value which has changed since its
-// findings were made. It has had no effect, and is to be proposed again with new ones.
-var ErrPutOff = errors.New("statemachine: a value has changed since the proposer read it")
 
 // findings are what a proposer has read for one request.
 type ReadSet struct {
@@ -126,26 +120,6 @@ func IsEquality(c *pb.Compare) bool {
 	return c.GetResult() == pb.Compare_EQUAL || c.GetResult() == pb.Compare_NOT_EQUAL
 }
 
-// NeedsFindings says whether a request must go through a Finder before it is proposed, and
-// whether that may wait for the disk or take long.
-func (m *Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
-	VisitDependencies(r, func(d Dependency) {
-		if !d.MayReadLarge(longFrom(m.store)) {
-			return
-		}
-		rd := m.reader()
-		v := rd.get(d.Key, rd.rev)
-		needs, slow = true, slow || len(d.End) > 0 || v != nil && !m.store.InMemory(v)
-	})
-	return needs, slow
-}
-
-// LacksFindings says whether a request needs findings, and has none.
-func (m *Machine) LacksFindings(r *pb.InternalRaftRequest) bool {
-	needs, _ := m.NeedsFindings(r)
-	return needs && len(r.ProtoReflect().GetUnknown()) == 0
-}
-
 // encode returns the findings of a request as its field.
 func (f *ReadSet) Encode(r *pb.InternalRaftRequest) []byte {
 	b := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(f.Revision)), uint64(f.LargeSize))
@@ -189,10 +163,7 @@ func DecodeReadSet(r *pb.InternalRaftRequest) (*ReadSet, error) {
 		f.Kept = append(f.Kept, KeptValue{Key: d.Bytes(), ModRevision: int64(d.Uvarint()), Value: d.Bytes()})
 	}
 	if field.Err() != nil || d.Err() != nil {
-		return nil, errUnknownRequest
+		return nil, codec.ErrMalformed
 	}
 	return f, nil
 }
-
-// longFrom is the size in bytes from which on this member calls a value long.
-func longFrom(s *store.Store) int { return cmp.Or(s.LongFrom(), NoLargeValues) }

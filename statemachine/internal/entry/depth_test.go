@@ -1,4 +1,4 @@
-package statemachine_test
+package entry
 
 import (
 	"math"
@@ -7,7 +7,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -31,15 +30,15 @@ func decodesByDefault(t *testing.T, m proto.Message) bool {
 }
 
 func TestCheckTxn_RefusesWhatOlderBuildsCantReadInTheLog(t *testing.T) {
-	deepest := nested(statemachine.MaxTxnDepth, &pb.TxnRequest{Success: ops{putOp("a")}})
-	if err := statemachine.CheckTxn(deepest, math.MaxInt); err != nil {
+	deepest := nested(MaxTxnDepth, &pb.TxnRequest{Success: ops{putOp("a")}})
+	if err := CheckTxn(deepest, math.MaxInt); err != nil {
 		t.Errorf("the deepest transaction is refused: %v", err)
 	}
 	if !decodesByDefault(t, &pb.InternalRaftRequest{Txn: deepest}) {
 		t.Error("older builds can't read the deepest transaction in the log")
 	}
-	deeper := nested(statemachine.MaxTxnDepth+1, &pb.TxnRequest{})
-	if err := statemachine.CheckTxn(deeper, math.MaxInt); err != statemachine.ErrTxnTooDeep {
+	deeper := nested(MaxTxnDepth+1, &pb.TxnRequest{})
+	if err := CheckTxn(deeper, math.MaxInt); err != ErrTxnTooDeep {
 		t.Errorf("one level more: error %v", err)
 	}
 }
@@ -47,14 +46,14 @@ func TestCheckTxn_RefusesWhatOlderBuildsCantReadInTheLog(t *testing.T) {
 // Older builds propose any transaction that protobuf reads as a client's request.
 func TestEnvelope_TheDeepestTxnOfAnOlderBuildIsRead(t *testing.T) {
 	innermost := &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("a")}}}
-	txn := nested(statemachine.MaxTxnDepth+1, innermost)
+	txn := nested(MaxTxnDepth+1, innermost)
 	request := &pb.InternalRaftRequest{Txn: txn}
 	if !decodesByDefault(t, txn) || decodesByDefault(t, request) {
 		t.Fatal("the transaction is not the deepest that a client can send")
 	}
 	for version := format.Oldest; version <= format.Newest; version++ {
-		entry := statemachine.NewBatch(statemachine.Origin{}, []*pb.InternalRaftRequest{request})
-		read, err := statemachine.Decode(entry.Encode(version), format.Newest)
+		entry := NewBatch(Origin{}, []*pb.InternalRaftRequest{request})
+		read, err := Decode(entry.Encode(version), format.Newest)
 		if err != nil {
 			t.Fatalf("format version %d: %v", version, err)
 		}

@@ -1,4 +1,4 @@
-package statemachine
+package entry
 
 import (
 	"bytes"
@@ -109,7 +109,8 @@ func allKnown(messages ...proto.Message) bool {
 
 func namesOnlyKey(r *pb.RangeRequest) bool {
 	return len(r.RangeEnd) == 0 && r.Limit == 0 && r.Revision == 0 && r.SortOrder == 0 &&
-		r.SortTarget == 0 && !r.Serializable && !r.KeysOnly && !r.CountOnly && !hasRevisionFilter(r)
+		r.SortTarget == 0 && !r.Serializable && !r.KeysOnly && !r.CountOnly &&
+		r.MinModRevision == 0 && r.MaxModRevision == 0 && r.MinCreateRevision == 0 && r.MaxCreateRevision == 0
 }
 
 // sizes are those of the encoded messages within the request. read is 0 where there is none.

@@ -10,77 +10,102 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// Followed is a change of one key at the source. Number 0 is a deletion, which has Key and Mod.
-type Followed struct {
-	store.KeyValue
-	// Sub is its place in its revision. Only what is copied has one: events are counted.
-	Sub int64
-}
-
-// Changes are what a shadow takes over in one request: whole revisions, or a piece of a large one.
-// Pieces wait in the state until the last has come. So entries are small, and a revision is seen
-// whole or not at all.
+// Changes are the source's changes that a shadow replicates in one request: whole revisions, or one
+// piece of a large revision. The state machine stages pieces until the last one arrives. This keeps
+// entries small, and a revision still becomes visible atomically.
 type Changes struct {
-	// After is the revision that the state must have, and Piece how many pieces must wait there.
-	// The first piece takes the place of those that a former leader has left.
+	// After is the revision that the state must have, and Piece the number of pieces that must be
+	// staged. Piece 0 discards the pieces that a previous leader staged.
 	After, Piece int64
-	// More says that the last revision goes on in the next piece.
+	// More is set if the last revision continues in the next piece.
 	More bool
-	// Copied says that these are rows of a snapshot, which is compacted up to Compacted. Before that
-	// revision most changes are missing. Head, unless 0, says that the snapshot ends there.
+	// Copied is set if the changes are rows of a snapshot that is compacted to Compacted. Most
+	// changes before that revision are missing. Head, if not 0, is the snapshot's last revision,
+	// and marks its end.
 	Copied          bool
 	Compacted, Head int64
 	List            []Followed
 }
 
 func (c *Changes) append(b []byte) []byte {
-	b = binary.AppendVarint(binary.AppendVarint(b, c.After), c.Piece)
-	b = binary.AppendVarint(codec.AppendBool(codec.AppendBool(b, c.More), c.Copied), c.Compacted)
-	return AppendFollowed(binary.AppendVarint(b, c.Head), c.List)
+	b = binary.AppendVarint(b, c.After)
+	b = binary.AppendVarint(b, c.Piece)
+	b = codec.AppendBool(b, c.More)
+	b = codec.AppendBool(b, c.Copied)
+	b = binary.AppendVarint(b, c.Compacted)
+	b = binary.AppendVarint(b, c.Head)
+	return AppendFollowed(b, c.List)
 }
 
 func decodeChanges(d *codec.Decoder) Changes {
-	return Changes{After: d.Varint(), Piece: d.Varint(), More: d.Bool(), Copied: d.Bool(),
-		Compacted: d.Varint(), Head: d.Varint(), List: DecodeFollowed(d, nil)}
+	return Changes{
+		After:     d.Varint(),
+		Piece:     d.Varint(),
+		More:      d.Bool(),
+		Copied:    d.Bool(),
+		Compacted: d.Varint(),
+		Head:      d.Varint(),
+		List:      DecodeFollowed(d, nil),
+	}
 }
 
+// Followed is a change of one key at the source. A tombstone has Number 0, and only Key and Mod.
+type Followed struct {
+	store.KeyValue
+	// Sub is the sub revision. Only snapshot rows have one; events are numbered in order.
+	Sub int64
+}
+
+// AppendFollowed appends the encoding of list.
 func AppendFollowed(b []byte, list []Followed) []byte {
 	b = binary.AppendUvarint(b, uint64(len(list)))
 	for i := range list {
-		b = list[i].append(binary.AppendVarint(b, list[i].Sub))
+		b = binary.AppendVarint(b, list[i].Sub)
+		b = list[i].appendKeyValue(b)
 	}
 	return b
 }
 
-// append leaves out Sub.
-func (c *Followed) append(b []byte) []byte {
-	b = binary.AppendVarint(binary.AppendVarint(codec.AppendString(b, c.Key), c.Mod), c.Number)
-	if c.Number == 0 {
-		return b
-	}
-	return codec.AppendString(binary.AppendVarint(binary.AppendVarint(b, c.Create), c.Lease), c.Value)
-}
-
+// DecodeFollowed decodes the output of AppendFollowed, and appends the changes to list.
 func DecodeFollowed(d *codec.Decoder, list []Followed) []Followed {
 	n := d.Count()
 	list = slices.Grow(list, int(n))
 	for range n {
 		c := Followed{Sub: d.Varint()}
-		if c.Key, c.Mod, c.Number = d.Bytes(), d.Varint(), d.Varint(); c.Number != 0 {
-			c.Create, c.Lease, c.Value = d.Varint(), d.Varint(), d.Bytes()
+		c.Key = d.Bytes()
+		c.Mod = d.Varint()
+		c.Number = d.Varint()
+		if c.Number != 0 {
+			c.Create = d.Varint()
+			c.Lease = d.Varint()
+			c.Value = d.Bytes()
 		}
 		list = append(list, c)
 	}
 	return list
 }
 
-// ChangesHash goes on with the hash of a revision's changes, from 0. By it a leader sees that the
-// source still has the revision with which the shadow ends.
+// ChangesHash extends the hash of a revision's changes, which starts at 0. A leader uses the hash
+// to verify that the source still has the shadow's last revision.
 func ChangesHash(hash uint64, list []Followed) uint64 {
 	var b []byte
 	for i := range list {
-		b = list[i].append(binary.LittleEndian.AppendUint64(b[:0], hash))
+		b = binary.LittleEndian.AppendUint64(b[:0], hash)
+		b = list[i].appendKeyValue(b)
 		hash = xxhash.Sum64(b)
 	}
 	return hash
+}
+
+// appendKeyValue appends all fields except Sub.
+func (c *Followed) appendKeyValue(b []byte) []byte {
+	b = codec.AppendString(b, c.Key)
+	b = binary.AppendVarint(b, c.Mod)
+	b = binary.AppendVarint(b, c.Number)
+	if c.Number == 0 {
+		return b
+	}
+	b = binary.AppendVarint(b, c.Create)
+	b = binary.AppendVarint(b, c.Lease)
+	return codec.AppendString(b, c.Value)
 }

@@ -2,7 +2,8 @@ package entry
 
 import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-// IsReadOnly says that no branch of r, nested ones included, can change anything, so that a view can answer it.
+// IsReadOnly reports whether no branch of r, including nested ones, can write. A view can serve
+// such a transaction.
 func IsReadOnly(r *pb.TxnRequest) bool {
 	for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
@@ -20,12 +21,13 @@ func IsReadOnly(r *pb.TxnRequest) bool {
 	return true
 }
 
-// TxnHasPut says whether a branch of the transaction, or of one nested in it, has a put. When space is out etcd refuses such a transaction, also if the
-// branch with the put would not run.
+// TxnHasPut reports whether any branch of r, including nested ones, has a put. etcd refuses such a
+// transaction during a NOSPACE alarm, even if the branch with the put would not run.
 func TxnHasPut(r *pb.TxnRequest) bool {
 	for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
-			if op.GetRequestPut() != nil || op.GetRequestTxn() != nil && TxnHasPut(op.GetRequestTxn()) {
+			nested := op.GetRequestTxn()
+			if op.GetRequestPut() != nil || nested != nil && TxnHasPut(nested) {
 				return true
 			}
 		}
@@ -33,7 +35,7 @@ func TxnHasPut(r *pb.TxnRequest) bool {
 	return false
 }
 
-// ComparesValues says whether a transaction, or one nested in it, compares values.
+// ComparesValues reports whether r or a nested transaction has a value compare.
 func ComparesValues(r *pb.TxnRequest) bool {
 	for _, c := range r.GetCompare() {
 		if c.GetTarget() == pb.Compare_VALUE {
@@ -50,16 +52,17 @@ func ComparesValues(r *pb.TxnRequest) bool {
 	return false
 }
 
-// IsAuth says that r is about users, roles or tokens.
+// IsAuth reports whether r concerns users, roles or tokens.
 func IsAuth(r *pb.InternalRaftRequest) bool {
-	return r.AuthEnable != nil || r.AuthDisable != nil || r.AuthStatus != nil || r.Authenticate != nil ||
-		r.AuthUserAdd != nil || r.AuthUserDelete != nil || r.AuthUserGet != nil || r.AuthUserChangePassword != nil ||
-		r.AuthUserGrantRole != nil || r.AuthUserRevokeRole != nil || r.AuthUserList != nil || r.AuthRoleList != nil ||
+	return r.AuthEnable != nil || r.AuthDisable != nil || r.AuthStatus != nil ||
+		r.Authenticate != nil || r.AuthUserAdd != nil || r.AuthUserDelete != nil ||
+		r.AuthUserGet != nil || r.AuthUserChangePassword != nil || r.AuthUserGrantRole != nil ||
+		r.AuthUserRevokeRole != nil || r.AuthUserList != nil || r.AuthRoleList != nil ||
 		r.AuthRoleAdd != nil || r.AuthRoleDelete != nil || r.AuthRoleGet != nil ||
 		r.AuthRoleGrantPermission != nil || r.AuthRoleRevokePermission != nil
 }
 
-// BelongsToSource says whether a request is one that a shadow refuses.
+// BelongsToSource reports whether a shadow refuses r, as only its source may execute it.
 func BelongsToSource(r *pb.InternalRaftRequest) bool {
 	return r.Put != nil || r.DeleteRange != nil || r.Txn != nil || r.Compaction != nil ||
 		r.LeaseGrant != nil || r.LeaseRevoke != nil || r.LeaseCheckpoint != nil || IsAuth(r)

@@ -37,11 +37,15 @@ func sameAsProto(t rapid.TB, body []byte) {
 	}
 }
 
-// Most requests are plain puts. They are read without what protobuf costs: sixty-four of them with a few allocations, whether keys have leases or not.
+// Most requests are plain puts. Decoding 64 of them takes few allocations, with or without leases.
 func TestDecode_PlainPutsAreCheap(t *testing.T) {
 	var bodies [][]byte
 	for i := range 64 {
-		body, err := proto.Marshal(&pb.InternalRaftRequest{ID: uint64(i), Put: &pb.PutRequest{Key: []byte("key"), Value: []byte("value"), Lease: int64(i), PrevKv: i%2 == 0}})
+		body, err := proto.Marshal(&pb.InternalRaftRequest{
+			ID: uint64(i), Put: &pb.PutRequest{
+				Key: []byte("key"), Value: []byte("value"), Lease: int64(i), PrevKv: i%2 == 0,
+			},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +62,11 @@ func TestDecode_PlainPutsAreCheap(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	put := &pb.InternalRaftRequest{ID: 3, Put: &pb.PutRequest{Key: []byte("k"), Value: []byte("v"), Lease: -1, PrevKv: true, IgnoreLease: true}}
+	put := &pb.InternalRaftRequest{
+		ID: 3, Put: &pb.PutRequest{
+			Key: []byte("k"), Value: []byte("v"), Lease: -1, PrevKv: true, IgnoreLease: true,
+		},
+	}
 	body, err := proto.Marshal(put)
 	if err != nil {
 		f.Fatal(err)
@@ -73,7 +81,8 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		again, err := Decode(b.Encode(format.Envelopes), format.Newest)
-		if err != nil || again.Sequence != b.Sequence || again.Incarnation != b.Incarnation || again.Proposer != b.Proposer ||
+		if err != nil || again.Sequence != b.Sequence || again.Incarnation != b.Incarnation ||
+			again.Proposer != b.Proposer ||
 			len(again.Requests) != len(b.Requests) {
 			t.Fatalf("%x: decoded, encoded, decoded: %v, %v", data, again, err)
 		}

@@ -16,19 +16,27 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Time and addresses are there from the format version on that has a place for them. Before, they are
-// dropped, and all else is as it was.
+// The time and the addresses are encoded from format version Authors on. Earlier versions drop
+// them, and keep all other fields.
 func TestEnvelope_AuthorsHaveTheirFormat(t *testing.T) {
 	batch := func(unixMs int64, address func(int) string) *Envelope {
-		requests := []*pb.InternalRaftRequest{put("a", "1"), put("b", "2"), put("c", "3"), put("d", "4")}
+		requests := []*pb.InternalRaftRequest{
+			put("a", "1"), put("b", "2"), put("c", "3"), put("d", "4"),
+		}
 		Caller{User: "ann", AuthRevision: 4}.Sign(requests[0])
-		return NewNotedBatch(Origin{Proposer: 1, Incarnation: 2, Sequence: 3}, requests, unixMs, address)
+		return NewNotedBatch(Origin{Proposer: 1, Incarnation: 2, Sequence: 3}, requests, unixMs,
+			address)
 	}
-	noted := batch(1_766_000_000_123, func(i int) string { return []string{"10.0.0.1", "10.0.0.1", "10.0.0.2", "10.0.0.2"}[i] })
+	noted := batch(1_766_000_000_123, func(i int) string {
+		return []string{"10.0.0.1", "10.0.0.1", "10.0.0.2", "10.0.0.2"}[i]
+	})
 	for v := format.Envelopes; v <= format.Newest; v++ {
 		want := noted
 		if v < format.Authors {
-			want = &Envelope{Origin: noted.Origin, Requests: noted.Requests, Callers: slices.Clone(noted.Callers)}
+			want = &Envelope{
+				Origin: noted.Origin, Requests: noted.Requests,
+				Callers: slices.Clone(noted.Callers),
+			}
 			for i := range want.Callers {
 				want.Callers[i].Address = ""
 			}
@@ -41,7 +49,8 @@ func TestEnvelope_AuthorsHaveTheirFormat(t *testing.T) {
 			t.Errorf("format version %d: the time is %d", v, got.UnixMs)
 		}
 	}
-	if len(noted.Callers) != 3 || noted.Callers[2] != (CallerRun{Requests: 2, Address: "10.0.0.2"}) {
+	if len(noted.Callers) != 3 ||
+		noted.Callers[2] != (CallerRun{Requests: 2, Address: "10.0.0.2"}) {
 		t.Errorf("callers: %+v", noted.Callers)
 	}
 	if plain := batch(0, func(int) string { return "" }); len(plain.Callers) != 1 {
@@ -53,7 +62,8 @@ func TestEnvelope_AuthorsHaveTheirFormat(t *testing.T) {
 func TestEnvelope_FormatVersion1IsThatOf0_1_0(t *testing.T) {
 	origin := Origin{Proposer: 300, Incarnation: 2, Sequence: 5}
 	batch := &Envelope{Origin: origin, Requests: []*pb.InternalRaftRequest{
-		{ID: 9, Put: &pb.PutRequest{Key: []byte("k"), Value: []byte("v"), Lease: 7}}, {Compaction: &pb.CompactionRequest{Revision: 4}},
+		{ID: 9, Put: &pb.PutRequest{Key: []byte("k"), Value: []byte("v"),
+			Lease: 7}}, {Compaction: &pb.CompactionRequest{Revision: 4}},
 	}}
 	const batchHex = "01ac020205020c080922080a016b1201761807043a020804"
 	if got := hex.EncodeToString(batch.Encode(format.Batches)); got != batchHex {
@@ -69,7 +79,13 @@ func TestEnvelope_FormatVersion1IsThatOf0_1_0(t *testing.T) {
 	}
 	sameEnvelope(t, got, batch)
 
-	founder := &Envelope{Change: &MemberChange{Kind: AddVoter, Member: MemberInfo{ID: 300, Name: "a", PeerURLs: []string{"http://a:2380"}}}}
+	founder := &Envelope{
+		Change: &MemberChange{
+			Kind: AddVoter, Member: MemberInfo{
+				ID: 300, Name: "a", PeerURLs: []string{"http://a:2380"},
+			},
+		},
+	}
 	const founderJSON = `{"id":300,"name":"a","peerURLs":["http://a:2380"]}`
 	if got := string(founder.Encode(format.Batches)); got != founderJSON {
 		t.Errorf("a founder is %s, it was %s", got, founderJSON)
@@ -84,7 +100,9 @@ func TestEnvelope_FormatVersion1IsThatOf0_1_0(t *testing.T) {
 func TestDecodeChange_BothHalvesMustAgree(t *testing.T) {
 	origin := Origin{Proposer: 1, Incarnation: 1, Sequence: 1}
 	change := func(kind MemberChangeKind, id uint64) *Envelope {
-		return &Envelope{Origin: origin, Change: &MemberChange{Kind: kind, Member: MemberInfo{ID: id}}}
+		return &Envelope{
+			Origin: origin, Change: &MemberChange{Kind: kind, Member: MemberInfo{ID: id}},
+		}
 	}
 	for _, c := range []struct {
 		kind   MemberChangeKind
@@ -110,7 +128,8 @@ func TestDecodeChange_BothHalvesMustAgree(t *testing.T) {
 func benchEnvelope(requests int) *Envelope {
 	e := &Envelope{Origin: Origin{Proposer: 1 << 60, Incarnation: 3, Sequence: 70_000}}
 	for i := range requests {
-		e.Requests = append(e.Requests, put(fmt.Sprintf("/bench/%08d", i), strings.Repeat("v", 256)))
+		e.Requests = append(e.Requests,
+			put(fmt.Sprintf("/bench/%08d", i), strings.Repeat("v", 256)))
 	}
 	return e
 }
@@ -149,7 +168,8 @@ func sameEnvelope(t rapid.TB, got, want *Envelope) {
 			t.Fatalf("request %d\n got %v\nwant %v", i, got.Requests[i], want.Requests[i])
 		}
 	}
-	if got.Origin != want.Origin || got.Trace != want.Trace || got.Raise != want.Raise || !reflect.DeepEqual(got.Callers, want.Callers) ||
+	if got.Origin != want.Origin || got.Trace != want.Trace || got.Raise != want.Raise ||
+		!reflect.DeepEqual(got.Callers, want.Callers) ||
 		!reflect.DeepEqual(got.Change, want.Change) {
 		t.Fatalf("\n got %+v\nwant %+v", got, want)
 	}

@@ -6,18 +6,23 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
-// Lease is one granted lease. When it ends is not known here: its deadline lives on the leader.
+// Lease is a granted lease. Its deadline is not replicated: only the leader knows it.
 type Lease struct {
 	ID  int64
-	TTL int64 // granted, in seconds
-	// Remaining is the checkpointed rest of the TTL in seconds, from which a new leader goes on; 0 means all of TTL.
+	TTL int64 // as granted, in seconds
+	// Remaining is the checkpointed remaining TTL in seconds, from which a new leader continues.
+	// Zero means the full TTL.
 	Remaining int64
 }
 
+// AppendLease appends the encoding of l.
 func AppendLease(b []byte, l Lease) []byte {
-	return binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, l.ID), l.TTL), l.Remaining)
+	b = binary.AppendVarint(b, l.ID)
+	b = binary.AppendVarint(b, l.TTL)
+	return binary.AppendVarint(b, l.Remaining)
 }
 
+// DecodeLease decodes the output of AppendLease.
 func DecodeLease(d *codec.Decoder) Lease {
 	return Lease{ID: d.Varint(), TTL: d.Varint(), Remaining: d.Varint()}
 }

@@ -8,18 +8,20 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
-// Format version 1, as detcd 0.1.0 writes and reads it. To be deleted when format.Oldest is 2: then nothing calls what is in this file but the
-// functions of envelope.go and change.go that tell the versions apart, and clusters are founded by envelopes.
+// This file implements format version 1, which detcd 0.1.0 reads and writes. Delete it when
+// format.Oldest is 2. Only the version checks in encode.go, decode.go and member.go will then refer
+// to it, and clusters will be bootstrapped with envelopes.
 //
-// The payload of an entry is a batch, which says nothing of callers or traces:
+// The payload of a normal entry is a batch, without callers or a trace:
 //
-//	byte    format, 1
+//	byte    format version, 1
 //	varint  proposer, incarnation, sequence, number of requests
 //	for each request: varint length, etcdserverpb.InternalRaftRequest
 //
-// A change of raft's configuration carries the member in JSON. It has no origin. (0.1.0 makes none but those that found a cluster.)
+// A Raft configuration change carries the member as JSON, and has no origin. detcd 0.1.0 proposes
+// such changes only to bootstrap a cluster.
 
-// legacyMember is what a configuration change carries.
+// legacyMember is the context of a configuration change.
 type legacyMember struct {
 	ID       uint64   `json:"id"`
 	Name     string   `json:"name"`
@@ -28,13 +30,15 @@ type legacyMember struct {
 
 func (e *Envelope) encodeLegacy() []byte {
 	if e.Change != nil {
-		b, err := json.Marshal(legacyMember{ID: e.Change.Member.ID, Name: e.Change.Member.Name, PeerURLs: e.Change.Member.PeerURLs})
+		m := &e.Change.Member
+		b, err := json.Marshal(legacyMember{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs})
 		if err != nil || e.Origin != (Origin{}) {
-			panic(fmt.Sprintf("statemachine: a change of the membership has no origin in format version 1: %+v: %v", e.Origin, err))
+			panic(fmt.Sprintf("statemachine: a change of the membership has no origin in "+
+				"format version 1: %+v: %v", e.Origin, err))
 		}
 		return b
 	}
-	out := append(make([]byte, 0, e.sizeAtMost()), byte(format.Batches))
+	out := append(make([]byte, 0, e.sizeHint()), byte(format.Batches))
 	return appendRequests(e.Origin.append(out), e.Requests)
 }
 
@@ -44,16 +48,20 @@ func decodeLegacy(data []byte) (*Envelope, error) {
 	return e, e.decodeRequests(d, nil)
 }
 
-// isLegacyChange says whether what a configuration change carries is JSON, or nothing.
+// isLegacyChange reports whether the context of a configuration change is JSON or empty.
 func isLegacyChange(context []byte) bool { return len(context) == 0 || context[0] == '{' }
 
-// decodeLegacyChange reads what a configuration change carries beside its kind and the member's id.
+// decodeLegacyChange builds an envelope from the kind, member ID and context of a configuration
+// change.
 func decodeLegacyChange(kind MemberChangeKind, id MemberID, context []byte) (*Envelope, error) {
-	c := legacyMember{}
+	var m legacyMember
 	if len(context) > 0 {
-		if err := json.Unmarshal(context, &c); err != nil {
+		err := json.Unmarshal(context, &m)
+		if err != nil {
 			return nil, fmt.Errorf("statemachine: the member in a configuration change: %w", err)
 		}
 	}
-	return &Envelope{version: format.Batches, Change: &MemberChange{Kind: kind, Member: MemberInfo{ID: id, Name: c.Name, PeerURLs: c.PeerURLs}}}, nil
+	member := MemberInfo{ID: id, Name: m.Name, PeerURLs: m.PeerURLs}
+	change := &MemberChange{Kind: kind, Member: member}
+	return &Envelope{version: format.Batches, Change: change}, nil
 }

@@ -8,9 +8,10 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// Plain puts, of which there are most, are coded by hand: as protobuf has them, without its costs.
+// Most requests are plain puts. This file encodes and decodes them without package proto, which is
+// slower. The wire format is the same.
 
-// putRequest is a request with room for its put: one allocation for both, or for many.
+// putRequest holds a request and its put, so that both, or a slab of them, take one allocation.
 type putRequest struct {
 	request pb.InternalRaftRequest
 	put     pb.PutRequest
@@ -28,22 +29,23 @@ const (
 	putIgnoreLease = 6
 )
 
-// isPlainPut says that r has nothing but a put and an id, the form that is coded by hand.
+// isPlainPut reports whether r has only a put and an ID.
 func isPlainPut(r *pb.InternalRaftRequest) bool {
 	return r.GetPut() != nil && r.Header == nil &&
 		len(r.ProtoReflect().GetUnknown()) == 0 && len(r.Put.ProtoReflect().GetUnknown()) == 0
 }
 
-// appendPut encodes a plain put as proto.Marshal would, with its length before it.
+// appendPut appends a plain put as proto.Marshal would encode it, prefixed with its length.
 func appendPut(out []byte, r *pb.InternalRaftRequest) []byte {
-	size := sizeOfPut(r.Put)
+	size := putSize(r.Put)
 	out = binary.AppendUvarint(out, uint64(pbfield.IntSize(int64(r.ID))+pbfield.MessageSize(size)))
 	out = pbfield.AppendInt(out, requestID, int64(r.ID))
 	return appendPutFields(pbfield.BeginMessage(out, requestPut, size), r.Put)
 }
 
-func sizeOfPut(p *pb.PutRequest) int {
-	size := pbfield.BytesSize(len(p.Key)) + pbfield.BytesSize(len(p.Value)) + pbfield.IntSize(p.Lease)
+func putSize(p *pb.PutRequest) int {
+	size := pbfield.BytesSize(len(p.Key)) + pbfield.BytesSize(len(p.Value))
+	size += pbfield.IntSize(p.Lease)
 	for _, flag := range [...]bool{p.PrevKv, p.IgnoreValue, p.IgnoreLease} {
 		if flag {
 			size += 2
@@ -61,8 +63,9 @@ func appendPutFields(out []byte, p *pb.PutRequest) []byte {
 	return pbfield.AppendBool(out, putIgnoreLease, p.IgnoreLease)
 }
 
-// decode reads a plain put, sharing data's memory. It says false, having changed nothing, for anything else, proto.Unmarshal's
-// to judge: other fields, a repeated put (whose parts merge), malformed bytes.
+// decode decodes a plain put, which then shares data's memory. For any other input it returns false
+// and leaves p unchanged, so that proto.Unmarshal can handle it. That includes other fields,
+// malformed bytes, and a repeated put field, whose occurrences protobuf merges.
 func (p *putRequest) decode(data []byte) bool {
 	var id uint64
 	var put []byte
@@ -77,10 +80,15 @@ func (p *putRequest) decode(data []byte) bool {
 			return false
 		}
 	}
-	if r.Bad || put == nil || !p.decodePut(put) {
+	if r.Bad || put == nil {
 		return false
 	}
-	p.request.ID, p.request.Put = id, &p.put
+	ok := p.decodePut(put)
+	if !ok {
+		return false
+	}
+	p.request.ID = id
+	p.request.Put = &p.put
 	return true
 }
 
@@ -110,6 +118,8 @@ func (p *putRequest) decodePut(data []byte) bool {
 		p.put.Value = value
 	}
 	p.put.Lease = ints[putLease]
-	p.put.PrevKv, p.put.IgnoreValue, p.put.IgnoreLease = ints[putPrevKv] != 0, ints[putIgnoreValue] != 0, ints[putIgnoreLease] != 0
+	p.put.PrevKv = ints[putPrevKv] != 0
+	p.put.IgnoreValue = ints[putIgnoreValue] != 0
+	p.put.IgnoreLease = ints[putIgnoreLease] != 0
 	return true
 }

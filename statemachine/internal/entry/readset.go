@@ -13,157 +13,139 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// What a request does may depend on stored values: it compares them, or a put keeps one. A long
-// value may lie in a file, and be damaged there. So the proposer reads it, and the entry carries what
-// it has found. All members decide by that, and none of them reads the value.
-//
-// Findings travel as a field of the request that etcd's message does not have:
-//
-//	varint  revision that was read
-//	varint  size in bytes from which on a value is long
-//	        for each compare of values, in the order of dependencies: varint number of runs,
-//	        and for each: first key, one byte of verdict
-//	varint  number of kept values, and for each: key, varint revision, value
-
-// findingsField is the number of that field, far from etcd's own.
+// readSetField is the protobuf field number of a read set, far above etcd's own numbers.
 const readSetField = 9000
 
-// noneLong is the size in findings by which no value is long: all members read on the spot.
+// NoLargeValues is the LargeSize of a read set that covers no value. Every member then reads the
+// values itself while it applies the request.
 const NoLargeValues = math.MaxInt32
 
-// findings are what a proposer has read for one request.
+// ReadSet is the result of the proposer's optimistic reads for one request.
+//
+// The effect of a request can depend on stored values: a transaction compares them, or a put with
+// ignore_value keeps one. A large value may be in a value file, and may be corrupt there. So the
+// proposer reads it, and the entry carries the result. All members apply the request from the read
+// set, and none reads the value.
+//
+// A read set travels as an unknown field of the request:
+//
+//	varint  Revision
+//	varint  LargeSize
+//	        for each value compare, in the order of VisitDependencies: varint number of runs,
+//	        and for each run: start key, verdict byte
+//	varint  number of kept values, and for each: key, varint mod revision, value
 type ReadSet struct {
-	Revision  int64
+	// Revision is the revision at which the values were read.
+	Revision int64
+	// LargeSize is the size in bytes from which a value is large.
 	LargeSize int
-	// runs are those of each compare, by their keys. Keys before the first one pass.
-	Runs map[*pb.Compare][]VerdictRun // looked up, never ranged over
+	// Runs holds the verdicts of each compare, in key order. Keys before the first run pass. The
+	// map is never iterated.
+	Runs map[*pb.Compare][]VerdictRun
+	// Kept holds the large values that puts with ignore_value keep.
 	Kept []KeptValue
-	// local findings are not of the entry, but this member's own: see Machine.ReadAhead.
+	// Local is set if the read set is not part of the entry, but this member computed it ahead of
+	// applying the entry.
 	Local bool
 }
 
-// run is a verdict on the versions from a key on, up to the next run.
-type VerdictRun struct {
-	Start []byte
-	Verdict
-}
-
+// Verdict is the result of a compare for one version.
 type Verdict byte
 
+// The verdicts. The values are on disk and on the wire.
 const (
 	Pass Verdict = iota
 	Fail
 	NotRead
 )
 
-// on returns the verdict of a compare on a version that exists still.
-func (f *ReadSet) Verdict(c *pb.Compare, v *store.Version) Verdict {
-	if f == nil || v.ValueSize() < f.LargeSize || v.Main() > f.Revision {
-		return NotRead
-	}
-	all, key := f.Runs[c], v.Key()
-	if i := sort.Search(len(all), func(i int) bool { return bytes.Compare(all[i].Start, key) > 0 }); i > 0 {
-		return all[i-1].Verdict
-	}
-	return Pass
+// VerdictRun is the verdict for all keys from Start to the start of the next run.
+type VerdictRun struct {
+	Start   []byte
+	Verdict Verdict
 }
 
-// keptValue is the value of a key's version that a put keeps.
+// KeptValue is the value of a version that a put with ignore_value keeps.
 type KeptValue struct {
 	Key, Value  []byte
 	ModRevision int64
 }
 
+// Matches reports whether k is the value of v.
 func (k KeptValue) Matches(v *store.Version) bool {
 	return k.ModRevision == v.Main() && bytes.Equal(k.Key, v.Key())
 }
 
-// dependency is where a request depends on values: a compare of them, or a put that keeps one.
-type Dependency struct {
-	Key, End []byte
-	Compare  *pb.Compare // nil: it is a put
-}
-
-// dependencies calls f with each one of a request, whichever branches it will take.
-func VisitDependencies(r *pb.InternalRaftRequest, f func(Dependency)) {
-	if r.GetPut().GetIgnoreValue() {
-		f(Dependency{Key: r.Put.Key})
-	} else if r.GetPut() == nil && r.GetTxn() != nil {
-		txnDependencies(r.Txn, f)
+// Verdict returns the result of c for v, which must be its key's current version. It returns
+// NotRead if rs is nil, the value is small, or v is newer than the read set.
+func (rs *ReadSet) Verdict(c *pb.Compare, v *store.Version) Verdict {
+	if rs == nil || v.ValueSize() < rs.LargeSize || v.Main() > rs.Revision {
+		return NotRead
 	}
+	runs := rs.Runs[c]
+	key := v.Key()
+	next := sort.Search(len(runs), func(i int) bool {
+		return bytes.Compare(runs[i].Start, key) > 0
+	})
+	if next == 0 {
+		return Pass
+	}
+	return runs[next-1].Verdict
 }
 
-func txnDependencies(r *pb.TxnRequest, f func(Dependency)) {
-	for _, c := range r.GetCompare() {
-		if c.GetTarget() == pb.Compare_VALUE {
-			f(Dependency{c.Key, c.RangeEnd, c})
+// Encode returns the read set of r as a protobuf field.
+func (rs *ReadSet) Encode(r *pb.InternalRaftRequest) []byte {
+	b := binary.AppendUvarint(nil, uint64(rs.Revision))
+	b = binary.AppendUvarint(b, uint64(rs.LargeSize))
+	VisitDependencies(r, func(dep Dependency) {
+		if dep.Compare == nil {
+			return
 		}
-	}
-	for _, ops := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
-		for _, op := range ops {
-			if put := op.GetRequestPut(); put.GetIgnoreValue() {
-				f(Dependency{Key: put.Key})
-			} else if nested := op.GetRequestTxn(); nested != nil {
-				txnDependencies(nested, f)
-			}
-		}
-	}
-}
-
-// onLong says whether a long value may have to be read for it. One that is compared for equality
-// with a short value differs by its size.
-func (d Dependency) MayReadLarge(long int) bool {
-	return d.Compare == nil || !IsEquality(d.Compare) || len(d.Compare.GetValue()) >= long
-}
-
-func IsEquality(c *pb.Compare) bool {
-	return c.GetResult() == pb.Compare_EQUAL || c.GetResult() == pb.Compare_NOT_EQUAL
-}
-
-// encode returns the findings of a request as its field.
-func (f *ReadSet) Encode(r *pb.InternalRaftRequest) []byte {
-	b := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(f.Revision)), uint64(f.LargeSize))
-	VisitDependencies(r, func(on Dependency) {
-		if on.Compare != nil {
-			b = binary.AppendUvarint(b, uint64(len(f.Runs[on.Compare])))
-			for _, s := range f.Runs[on.Compare] {
-				b = append(codec.AppendString(b, s.Start), byte(s.Verdict))
-			}
+		b = binary.AppendUvarint(b, uint64(len(rs.Runs[dep.Compare])))
+		for _, run := range rs.Runs[dep.Compare] {
+			b = codec.AppendString(b, run.Start)
+			b = append(b, byte(run.Verdict))
 		}
 	})
-	b = binary.AppendUvarint(b, uint64(len(f.Kept)))
-	for _, k := range f.Kept {
-		b = codec.AppendString(binary.AppendUvarint(codec.AppendString(b, k.Key), uint64(k.ModRevision)), k.Value)
+	b = binary.AppendUvarint(b, uint64(len(rs.Kept)))
+	for _, k := range rs.Kept {
+		b = codec.AppendString(b, k.Key)
+		b = binary.AppendUvarint(b, uint64(k.ModRevision))
+		b = codec.AppendString(b, k.Value)
 	}
 	return protowire.AppendBytes(protowire.AppendTag(nil, readSetField, protowire.BytesType), b)
 }
 
-// findingsOf returns nil for a request without any. They share the request's memory.
+// DecodeReadSet returns the read set that r carries, or nil if it has none. The result shares r's
+// memory. The only error is codec.ErrMalformed.
 func DecodeReadSet(r *pb.InternalRaftRequest) (*ReadSet, error) {
 	unknown := r.ProtoReflect().GetUnknown()
-	number, kind, n := protowire.ConsumeTag(unknown)
-	if len(unknown) == 0 || number != readSetField || kind != protowire.BytesType {
+	number, wireType, n := protowire.ConsumeTag(unknown)
+	if len(unknown) == 0 || number != readSetField || wireType != protowire.BytesType {
 		return nil, nil
 	}
 	field := codec.NewDecoder(unknown[n:])
 	d := codec.NewDecoder(field.Bytes())
-	f := &ReadSet{
-		Revision: int64(d.Uvarint()), LargeSize: int(min(d.Uvarint(), NoLargeValues)),
-		Runs: map[*pb.Compare][]VerdictRun{},
+	rs := &ReadSet{
+		Revision:  int64(d.Uvarint()),
+		LargeSize: int(min(d.Uvarint(), NoLargeValues)),
+		Runs:      map[*pb.Compare][]VerdictRun{},
 	}
-	VisitDependencies(r, func(on Dependency) {
-		if on.Compare != nil {
-			for range d.Count() {
-				s := VerdictRun{d.Bytes(), Verdict(d.Byte())}
-				f.Runs[on.Compare] = append(f.Runs[on.Compare], s)
-			}
+	VisitDependencies(r, func(dep Dependency) {
+		if dep.Compare == nil {
+			return
+		}
+		for range d.Count() {
+			run := VerdictRun{Start: d.Bytes(), Verdict: Verdict(d.Byte())}
+			rs.Runs[dep.Compare] = append(rs.Runs[dep.Compare], run)
 		}
 	})
 	for range d.Count() {
-		f.Kept = append(f.Kept, KeptValue{Key: d.Bytes(), ModRevision: int64(d.Uvarint()), Value: d.Bytes()})
+		kept := KeptValue{Key: d.Bytes(), ModRevision: int64(d.Uvarint()), Value: d.Bytes()}
+		rs.Kept = append(rs.Kept, kept)
 	}
 	if field.Err() != nil || d.Err() != nil {
 		return nil, codec.ErrMalformed
 	}
-	return f, nil
+	return rs, nil
 }

@@ -2,36 +2,38 @@ package entry
 
 import "github.com/detcd/detcd/statemachine/format"
 
-// Scratch decodes envelopes that are needed for a moment only. Their requests take the same memory
-// each time: else they are a seventh of the garbage of a put. The zero value is ready.
+// maxScratchLen is the maximum number of requests that a Scratch keeps memory for.
+const maxScratchLen = 512
+
+// Scratch decodes short-lived envelopes, and reuses the memory of their requests. Without reuse,
+// decoded requests are a seventh of the garbage that a put causes. The zero value is ready for use.
 type Scratch struct {
-	// room is in use up to its length, and zero beyond it.
-	room []putRequest
+	// Invariant: the elements between the length and the capacity are zero.
+	slab []putRequest
 }
 
-// scratchMost is for how many requests of an envelope memory is kept.
-const scratchMost = 512
-
-// Decode is the function Decode. The envelope's requests are void after Forget or the next Decode.
+// Decode is like the function Decode. The envelope's requests are valid until the next call of
+// Decode or Forget.
 func (s *Scratch) Decode(data []byte, known format.Version) (*Envelope, error) {
 	s.Forget()
 	return decode(data, known, s)
 }
 
-// Forget lets go of the data that was decoded last.
+// Forget drops all references to the last decoded entry.
 func (s *Scratch) Forget() {
-	clear(s.room)
-	s.room = s.room[:0]
+	clear(s.slab)
+	s.slab = s.slab[:0]
 }
 
-// take returns room for n requests, or for fewer. A nil Scratch has none.
-func (s *Scratch) take(n int) []putRequest {
+// alloc returns memory for up to n requests. It returns nil if s is nil.
+func (s *Scratch) alloc(n int) []putRequest {
 	if s == nil {
 		return nil
 	}
-	if n = min(n, scratchMost); n > cap(s.room) {
-		s.room = make([]putRequest, 0, min(2*n, scratchMost))
+	n = min(n, maxScratchLen)
+	if n > cap(s.slab) {
+		s.slab = make([]putRequest, 0, min(2*n, maxScratchLen))
 	}
-	s.room = s.room[:n]
-	return s.room
+	s.slab = s.slab[:n]
+	return s.slab
 }

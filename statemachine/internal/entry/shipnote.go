@@ -7,14 +7,14 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
-// ShipNote is what a leader says of the backups. It is a body of an envelope.
+// ShipNote is the leader's report on continuous backup. It is one of the bodies of an envelope.
 type ShipNote struct {
-	// History is the one that the note is about. Where the cluster has none, it begins.
+	// History names the backup history. If the cluster has none, the note starts it.
 	History string
-	// Shipped is the last entry that can be restored; 0: none. The envelope has the time at which
-	// that entry was the last.
+	// Shipped is the index of the last restorable entry, or 0. Envelope.UnixMs is the time at which
+	// that entry was the last one.
 	Shipped uint64
-	// Ends says that the history is over: the log may differ from what was shipped under that name.
+	// Ends closes the history, because the log may differ from the backups under that name.
 	Ends bool
 }
 
@@ -26,7 +26,9 @@ func (n *ShipNote) String() string {
 }
 
 func (n *ShipNote) append(b []byte) []byte {
-	return codec.AppendBool(binary.AppendUvarint(codec.AppendString(b, n.History), n.Shipped), n.Ends)
+	b = codec.AppendString(b, n.History)
+	b = binary.AppendUvarint(b, n.Shipped)
+	return codec.AppendBool(b, n.Ends)
 }
 
 func decodeShipNote(d *codec.Decoder) *ShipNote {

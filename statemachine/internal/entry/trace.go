@@ -10,13 +10,15 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
-// TraceID is that of the W3C's trace context. It changes nothing: it only lets members tell which trace an entry belongs to.
+// TraceID is the trace ID of the W3C trace context. It has no effect on the state. It only lets
+// members attribute an entry to a trace.
 type TraceID [16]byte
 
-// String is as the W3C's headers have it.
+// String formats the ID as in a W3C header.
 func (t TraceID) String() string { return hex.EncodeToString(t[:]) }
 
-// Note notes in a signed request that it belongs to a trace. The envelope takes the note out again. The zero id notes nothing.
+// Note records the trace ID in a request, after Caller.Sign. NewBatch removes it again. Note does
+// nothing for the zero ID.
 func (t TraceID) Note(r *pb.InternalRaftRequest) {
 	if t == (TraceID{}) {
 		return
@@ -24,11 +26,29 @@ func (t TraceID) Note(r *pb.InternalRaftRequest) {
 	if r.Header == nil {
 		r.Header = &pb.RequestHeader{}
 	}
-	r.Header.ID, r.ID = binary.BigEndian.Uint64(t[:8]), binary.BigEndian.Uint64(t[8:])
+	r.Header.ID = binary.BigEndian.Uint64(t[:8])
+	r.ID = binary.BigEndian.Uint64(t[8:])
 }
 
-// takeTrace takes out what Note has noted. A batch belongs to the first trace of its requests.
-func (e *Envelope) takeTrace(r *pb.InternalRaftRequest) {
+// TraceOf reads only the trace ID of an encoded envelope. It returns zero if the envelope has none,
+// or cannot be read.
+func TraceOf(data []byte) (id TraceID) {
+	version := Needs(data)
+	if version < format.Oldest || version > format.Newest {
+		return id
+	}
+	if version.Parts().Envelope == format.Batches || len(data) < 2 || data[1]&flagTrace == 0 {
+		return id
+	}
+	d := codec.NewDecoder(data[2:])
+	decodeOrigin(d)
+	d.Fill(id[:])
+	return id
+}
+
+// extractTrace removes the ID that Note recorded in r. A batch belongs to the trace of its first
+// traced request.
+func (e *Envelope) extractTrace(r *pb.InternalRaftRequest) {
 	if r.Header == nil || r.Header.ID == 0 && r.ID == 0 {
 		return
 	}
@@ -37,15 +57,4 @@ func (e *Envelope) takeTrace(r *pb.InternalRaftRequest) {
 		binary.BigEndian.PutUint64(e.Trace[8:], r.ID)
 	}
 	r.ID = 0
-}
-
-// TraceOf reads the trace of an encoded envelope, and nothing else of it. Zero: there is none, or it can't be read.
-func TraceOf(data []byte) (id TraceID) {
-	if v := Needs(data); v < format.Oldest || v > format.Newest || v.Parts().Envelope == format.Batches || len(data) < 2 || data[1]&flagTrace == 0 {
-		return id
-	}
-	d := codec.NewDecoder(data[2:])
-	decodeOrigin(d)
-	d.Fill(id[:])
-	return id
 }

@@ -10,11 +10,13 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// Nearly all that Kubernetes writes is one kind of transaction: if a key was last changed at this
-// revision, put it; else read it, or do nothing. That is coded by hand, as plain puts are.
+// Nearly every Kubernetes write is the same compare-and-swap transaction, called an update here: if
+// the key has a given mod revision, put it; otherwise get it, or do nothing. Like plain puts,
+// updates are encoded and decoded without package proto.
 
-// update is such a request with room for all its parts: one allocation in the place of some twenty.
-type update struct {
+// updateRequest holds all messages of an update, so that they take one allocation instead of about
+// twenty.
+type updateRequest struct {
 	putRequest
 	txn      pb.TxnRequest
 	compare  pb.Compare
@@ -27,54 +29,74 @@ type update struct {
 	branches [2]*pb.RequestOp
 }
 
-// Field numbers of the messages in it.
+// Field numbers of the messages in an update.
 const (
-	requestTxn                            = 6
-	txnCompare, txnSuccess, txnFailure    = 1, 2, 3
-	compareTarget, compareKey, compareMod = 2, 3, 6
-	opRange, opPut, rangeKey              = 1, 2, 1
+	requestTxn    = 6
+	txnCompare    = 1
+	txnSuccess    = 2
+	txnFailure    = 3
+	compareTarget = 2
+	compareKey    = 3
+	compareMod    = 6
+	opRange       = 1
+	opPut         = 2
+	rangeKey      = 1
 )
 
-// decodeUpdate reads such a request as proto.Marshal writes it, sharing data's memory. It returns
-// nil for anything else, which is proto.Unmarshal's to judge.
+// decodeUpdate decodes an update in the form that proto.Marshal writes. The result shares data's
+// memory. For any other input it returns nil, so that proto.Unmarshal can handle it.
 func decodeUpdate(data []byte) *pb.InternalRaftRequest {
 	compare, rest := firstField(onlyField(data, requestTxn), txnCompare)
 	success, failure := firstField(rest, txnSuccess)
 	put := onlyField(success, opPut)
 	read := onlyField(onlyField(onlyField(failure, txnFailure), opRange), rangeKey)
-	compare, ofMod := bytes.CutPrefix(compare, []byte{compareTarget << 3, byte(pb.Compare_MOD)})
+	compare, isMod := bytes.CutPrefix(compare, []byte{compareTarget << 3, byte(pb.Compare_MOD)})
 	key, compare := firstField(compare, compareKey)
-	compare, withMod := bytes.CutPrefix(compare, []byte{compareMod << 3})
+	compare, hasMod := bytes.CutPrefix(compare, []byte{compareMod << 3})
 	revision, size := protowire.ConsumeVarint(compare)
-	if !ofMod || !withMod || size != len(compare) || len(key) == 0 || put == nil || len(failure) > 0 && len(read) == 0 {
+	if !isMod || !hasMod || size != len(compare) {
 		return nil
 	}
-	u := &update{}
-	if !u.decodePut(put) {
+	if len(key) == 0 || put == nil || len(failure) > 0 && len(read) == 0 {
+		return nil
+	}
+	u := &updateRequest{}
+	ok := u.decodePut(put)
+	if !ok {
 		return nil
 	}
 	u.revision.ModRevision = int64(revision)
-	u.compare.Target, u.compare.Key, u.compare.TargetUnion = pb.Compare_MOD, key, &u.revision
-	u.putOp.RequestPut, u.ops[0].Request = &u.put, &u.putOp
-	u.compares[0], u.branches[0] = &u.compare, &u.ops[0]
-	u.request.Txn, u.txn.Compare, u.txn.Success = &u.txn, u.compares[:], u.branches[:1:1]
+	u.compare.Target = pb.Compare_MOD
+	u.compare.Key = key
+	u.compare.TargetUnion = &u.revision
+	u.putOp.RequestPut = &u.put
+	u.ops[0].Request = &u.putOp
+	u.compares[0] = &u.compare
+	u.branches[0] = &u.ops[0]
+	u.request.Txn = &u.txn
+	u.txn.Compare = u.compares[:]
+	u.txn.Success = u.branches[:1:1]
 	if len(read) > 0 {
-		u.read.Key, u.readOp.RequestRange, u.ops[1].Request = read, &u.read, &u.readOp
-		u.branches[1], u.txn.Failure = &u.ops[1], u.branches[1:]
+		u.read.Key = read
+		u.readOp.RequestRange = &u.read
+		u.ops[1].Request = &u.readOp
+		u.branches[1] = &u.ops[1]
+		u.txn.Failure = u.branches[1:]
 	}
 	return &u.request
 }
 
-// updateFields are all that such a request says.
+// updateFields are the variable parts of an update.
 type updateFields struct {
 	key      []byte
 	revision int64
 	put      *pb.PutRequest
-	read     []byte // the key that is read if the comparison fails; nil: none is
+	read     []byte // the key that the failure branch gets, or nil
 }
 
-// fieldsOfUpdate is false for a request of another form, and for one that says anything more.
-func fieldsOfUpdate(r *pb.InternalRaftRequest) (u updateFields, is bool) {
+// asUpdate returns the fields of an update. It returns false if r has another shape, or sets any
+// other field.
+func asUpdate(r *pb.InternalRaftRequest) (u updateFields, ok bool) {
 	t := r.GetTxn()
 	if t == nil || r.ID != 0 || r.Header != nil {
 		return u, false
@@ -82,23 +104,25 @@ func fieldsOfUpdate(r *pb.InternalRaftRequest) (u updateFields, is bool) {
 	if len(t.Compare) != 1 || len(t.Success) != 1 || len(t.Failure) > 1 {
 		return u, false
 	}
-	c, put := t.Compare[0], t.Success[0].GetRequestPut()
+	c := t.Compare[0]
+	put := t.Success[0].GetRequestPut()
 	revision, _ := c.GetTargetUnion().(*pb.Compare_ModRevision)
-	if revision == nil || put == nil || !allKnown(r, t, c, t.Success[0], put) {
+	if revision == nil || put == nil || !noUnknownFields(r, t, c, t.Success[0], put) {
 		return u, false
 	}
 	u = updateFields{key: c.Key, revision: revision.ModRevision, put: put}
 	if len(t.Failure) == 1 {
 		read := t.Failure[0].GetRequestRange()
-		if u.read = read.GetKey(); len(u.read) == 0 || !namesOnlyKey(read) || !allKnown(t.Failure[0], read) {
+		u.read = read.GetKey()
+		if len(u.read) == 0 || !isPlainGet(read) || !noUnknownFields(t.Failure[0], read) {
 			return u, false
 		}
 	}
 	return u, c.Result == pb.Compare_EQUAL && c.Target == pb.Compare_MOD && len(c.RangeEnd) == 0
 }
 
-// allKnown says that the messages have no fields of a later API.
-func allKnown(messages ...proto.Message) bool {
+// noUnknownFields reports whether the messages are free of fields from a later API version.
+func noUnknownFields(messages ...proto.Message) bool {
 	for _, m := range messages {
 		if len(m.ProtoReflect().GetUnknown()) > 0 {
 			return false
@@ -107,16 +131,18 @@ func allKnown(messages ...proto.Message) bool {
 	return true
 }
 
-func namesOnlyKey(r *pb.RangeRequest) bool {
+func isPlainGet(r *pb.RangeRequest) bool {
 	return len(r.RangeEnd) == 0 && r.Limit == 0 && r.Revision == 0 && r.SortOrder == 0 &&
 		r.SortTarget == 0 && !r.Serializable && !r.KeysOnly && !r.CountOnly &&
-		r.MinModRevision == 0 && r.MaxModRevision == 0 && r.MinCreateRevision == 0 && r.MaxCreateRevision == 0
+		r.MinModRevision == 0 && r.MaxModRevision == 0 &&
+		r.MinCreateRevision == 0 && r.MaxCreateRevision == 0
 }
 
-// sizes are those of the encoded messages within the request. read is 0 where there is none.
+// sizes returns the encoded sizes of the nested messages. read is 0 without a failure branch.
 func (u *updateFields) sizes() (txn, compare, put, read int) {
 	compare = 2 + pbfield.BytesSize(len(u.key)) + 1 + protowire.SizeVarint(uint64(u.revision))
-	put, read = sizeOfPut(u.put), pbfield.BytesSize(len(u.read))
+	put = putSize(u.put)
+	read = pbfield.BytesSize(len(u.read))
 	txn = pbfield.MessageSize(compare) + pbfield.MessageSize(pbfield.MessageSize(put))
 	if read > 0 {
 		txn += pbfield.MessageSize(pbfield.MessageSize(read))
@@ -124,7 +150,7 @@ func (u *updateFields) sizes() (txn, compare, put, read int) {
 	return txn, compare, put, read
 }
 
-// append encodes the request as proto.Marshal would, with its length before it.
+// append appends the update as proto.Marshal would encode it, prefixed with its length.
 func (u *updateFields) append(out []byte) []byte {
 	txn, compare, put, read := u.sizes()
 	out = protowire.AppendVarint(out, uint64(pbfield.MessageSize(txn)))
@@ -134,7 +160,8 @@ func (u *updateFields) append(out []byte) []byte {
 	out = protowire.AppendVarint(append(out, compareMod<<3), uint64(u.revision))
 	out = pbfield.BeginMessage(out, txnSuccess, pbfield.MessageSize(put))
 	out = pbfield.BeginMessage(out, opPut, put)
-	if out = appendPutFields(out, u.put); read == 0 {
+	out = appendPutFields(out, u.put)
+	if read == 0 {
 		return out
 	}
 	out = pbfield.BeginMessage(out, txnFailure, pbfield.MessageSize(read))
@@ -142,8 +169,8 @@ func (u *updateFields) append(out []byte) []byte {
 	return pbfield.AppendBytes(out, rangeKey, u.read)
 }
 
-// firstField returns the bytes of the field that a message begins with, and what follows it. Both
-// are nil where it begins with another one.
+// firstField returns the contents of the first field of a message, and the bytes after it. Both are
+// nil if the first field has another number.
 func firstField(message []byte, number byte) (field, rest []byte) {
 	if len(message) == 0 || message[0] != number<<3|byte(protowire.BytesType) {
 		return nil, nil
@@ -155,7 +182,7 @@ func firstField(message []byte, number byte) (field, rest []byte) {
 	return field[:len(field):len(field)], message[1+size:]
 }
 
-// onlyField is firstField for a message that has no other one.
+// onlyField is like firstField, but returns nil if the message has more fields.
 func onlyField(message []byte, number byte) []byte {
 	if field, rest := firstField(message, number); len(rest) == 0 {
 		return field

@@ -15,13 +15,22 @@ func kubernetesWrites(t testing.TB) (all [][]byte) {
 	key := []byte("k")
 	for _, revision := range []int64{0, 300} {
 		txn := &pb.TxnRequest{
-			Compare: []*pb.Compare{{Key: key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: revision}}},
-			Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: key, Lease: revision}}}},
+			Compare: []*pb.Compare{
+				{Key: key, Target: pb.Compare_MOD,
+					TargetUnion: &pb.Compare_ModRevision{ModRevision: revision}},
+			},
+			Success: []*pb.RequestOp{
+				{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: key,
+					Lease: revision}}},
+			},
 		}
 		if revision > 0 {
-			txn.Failure = []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}}
+			txn.Failure = []*pb.RequestOp{
+				{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}},
+			}
 		}
-		data, err := proto.MarshalOptions{Deterministic: true}.Marshal(&pb.InternalRaftRequest{Txn: txn})
+		r := &pb.InternalRaftRequest{Txn: txn}
+		data, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -30,8 +39,7 @@ func kubernetesWrites(t testing.TB) (all [][]byte) {
 	return all
 }
 
-// readsAsTheLibrary fails where bytes are read by hand, and the library makes something else of
-// them.
+// readsAsTheLibrary fails if decodeUpdate accepts data, and package proto decodes it differently.
 func readsAsTheLibrary(t *testing.T, data []byte) {
 	got, want := decodeUpdate(data), &pb.InternalRaftRequest{}
 	if err := proto.Unmarshal(data, want); got != nil && (err != nil || !proto.Equal(got, want)) {
@@ -57,7 +65,8 @@ func writesAsTheLibrary(t *testing.T, r *pb.InternalRaftRequest) {
 	}
 	got := appendRequest(nil, r)
 	if !bytes.Equal(got, protowire.AppendBytes(nil, want)) || RequestSize(r) != len(want) {
-		t.Fatalf("%v is written as %x of size %d, and by the library as %x", r, got, RequestSize(r), want)
+		t.Fatalf("%v is written as %x of size %d, and by the library as %x", r, got,
+			RequestSize(r), want)
 	}
 }
 
@@ -68,7 +77,7 @@ func TestUpdate_IsWrittenWithEachField(t *testing.T) {
 			r.Txn.Failure[0].GetRequestRange()}
 	}
 	plain := decodeUpdate(kubernetesWrites(t)[1])
-	if _, byHand := fieldsOfUpdate(plain); !byHand {
+	if _, byHand := asUpdate(plain); !byHand {
 		t.Error("an update is left to the library")
 	}
 	for i, part := range parts(plain) {

@@ -8,17 +8,18 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// MaxTxnDepth is how many transactions may lie one within the other, the outermost included. Each
-// takes two levels of protobuf messages. The innermost operation takes one more, and so does the
-// request in the log. All of that must stay within the default limit of protobuf's decoder, which
-// members of older builds read the log with.
+// MaxTxnDepth is the maximum nesting depth of transactions, including the outermost one. Each
+// transaction takes two levels of protobuf messages. The innermost operation takes one more, and so
+// does the request in the log. The total must stay within the default recursion limit of protobuf's
+// decoder, because members of older builds read the log with that limit.
 const MaxTxnDepth = (protowire.DefaultRecursionLimit - 2) / 2
 
-// ErrTxnTooDeep is CheckTxn's answer to a transaction that is deeper than MaxTxnDepth.
+// ErrTxnTooDeep is returned by CheckTxn for a transaction that exceeds MaxTxnDepth.
 var ErrTxnTooDeep = status.Errorf(codes.InvalidArgument,
 	"detcd: transactions are nested too deeply: use at most %d levels", MaxTxnDepth)
 
-// CheckRange says what is wrong with a range request, whatever the state: ErrGRPCEmptyKey or ErrGRPCInvalidSortOption.
+// CheckRange validates a range request. Its errors are ErrGRPCEmptyKey and
+// ErrGRPCInvalidSortOption.
 func CheckRange(r *pb.RangeRequest) error {
 	if len(r.GetKey()) == 0 {
 		return rpctypes.ErrGRPCEmptyKey
@@ -32,7 +33,8 @@ func CheckRange(r *pb.RangeRequest) error {
 	return nil
 }
 
-// CheckPut says what is wrong with a put request, whatever the state: ErrGRPCEmptyKey, ErrGRPCValueProvided or ErrGRPCLeaseProvided.
+// CheckPut validates a put request. Its errors are ErrGRPCEmptyKey, ErrGRPCValueProvided and
+// ErrGRPCLeaseProvided.
 func CheckPut(r *pb.PutRequest) error {
 	switch {
 	case len(r.GetKey()) == 0:
@@ -45,7 +47,7 @@ func CheckPut(r *pb.PutRequest) error {
 	return nil
 }
 
-// CheckDeleteRange says what is wrong with a delete request, whatever the state: ErrGRPCEmptyKey.
+// CheckDeleteRange validates a delete request. Its only error is ErrGRPCEmptyKey.
 func CheckDeleteRange(r *pb.DeleteRangeRequest) error {
 	if len(r.GetKey()) == 0 {
 		return rpctypes.ErrGRPCEmptyKey
@@ -53,9 +55,11 @@ func CheckDeleteRange(r *pb.DeleteRangeRequest) error {
 	return nil
 }
 
-// CheckTxn says what is wrong with a transaction, whatever the state: it has too many operations (ErrGRPCTooManyOps), a part is wrong in itself, or
-// one branch would write a key twice (ErrGRPCDuplicateKey). maxOps bounds the longest list of a transaction together with the longest of the
-// transaction nested in it, and so on. Whatever maxOps is, the depth is bounded (ErrTxnTooDeep).
+// CheckTxn validates a transaction. It fails if there are too many operations (ErrGRPCTooManyOps),
+// if an operation is invalid, or if one branch would write a key twice (ErrGRPCDuplicateKey).
+//
+// maxOps limits the sum, along each path of nested transactions, of each transaction's longest
+// list. The depth is limited independently of maxOps (ErrTxnTooDeep).
 func CheckTxn(r *pb.TxnRequest, maxOps int) error {
 	if err := checkTxnParts(r, maxOps, 1); err != nil {
 		return err
@@ -101,5 +105,5 @@ func checkOp(op *pb.RequestOp, maxOps, depth int) error {
 	case *pb.RequestOp_RequestTxn:
 		return checkTxnParts(op.RequestTxn, maxOps, depth+1)
 	}
-	return rpctypes.ErrGRPCKeyNotFound // an operation that is none; etcd's answer
+	return rpctypes.ErrGRPCKeyNotFound // etcd's error for an empty operation
 }

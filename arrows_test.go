@@ -218,11 +218,12 @@ func TestArrows_TheMemberKnowsNothingAboveIt(t *testing.T) {
 func TestArrows_OnePackageKnowsWhereValuesLie(t *testing.T) {
 	forEachFile(t, func(_, path string, file *ast.File, fset *token.FileSet) {
 		from := filepath.ToSlash(filepath.Dir(path))
+		inMachine := from == "statemachine" || strings.HasPrefix(from, "statemachine/internal/")
 		for _, spec := range file.Imports {
 			switch name, _ := strconv.Unquote(spec.Path.Value); {
-			case name == module+"statemachine/store" && from != "statemachine":
+			case name == module+"statemachine/store" && !inMachine:
 				t.Errorf("%s: %s must not import the store: call a Machine or a View", fset.Position(spec.Pos()), from)
-			case name == "unsafe" && from == "statemachine":
+			case name == "unsafe" && inMachine:
 				t.Errorf("%s: no unsafe here: add a method to statemachine/store", fset.Position(spec.Pos()))
 			}
 		}

@@ -89,7 +89,7 @@ func (m *Machine) raiseAlarm(one alarm, reserve int64) {
 		one = up
 	}
 	if one.kind == pb.AlarmType_NOSPACE && m.format >= format.Reserve {
-		one.reserve.lend(reserve, m.rev)
+		one.reserve.lend(reserve, m.Revision())
 	}
 	m.alarms.Put(one)
 }

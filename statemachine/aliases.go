@@ -5,6 +5,7 @@ import (
 
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/entry"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -194,6 +195,18 @@ func FollowOf(r *pb.InternalRaftRequest) *Follow { return entry.FollowOf(r) }
 
 // ChangesHash extends the hash of a revision's changes, which starts at 0.
 func ChangesHash(hash uint64, list []Followed) uint64 { return entry.ChangesHash(hash, list) }
+
+// Ranges and events.
+type (
+	// RangeResult is the result of a range request. It refers to stored versions without copying.
+	RangeResult = mvcc.RangeResult
+	// Event is one change of one key.
+	Event = mvcc.Event
+	// EventIterator iterates over a view's events in revision order.
+	EventIterator = mvcc.EventIterator
+	// SeekLimits tune View.EventsIn.
+	SeekLimits = mvcc.SeekLimits
+)
 
 // Versions and value files.
 type (

@@ -13,6 +13,7 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/entry"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -62,7 +63,7 @@ func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, wa
 	}
 	callers := entry.NewCallerCursor(e)
 	for i, r := range e.Requests {
-		if m.rev >= until {
+		if m.Revision() >= until {
 			markWithinEntry.Hit()
 			break
 		}
@@ -115,7 +116,7 @@ func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *entry.ReadSet, who Cal
 	case m.following.Phase.Follows() && BelongsToSource(r):
 		return nil, m.following.RefusesWrites()
 	case r.Put != nil && !r.Put.IgnoreValue:
-		return m.applyPut(&decider{reader: m.reader()}, r.Put, want)
+		return m.applyPut(&decider{Reader: m.keys.Reader()}, r.Put, want)
 	case r.Put != nil, r.Txn != nil:
 		return m.applyDependent(r, ahead, want)
 	case r.DeleteRange != nil:
@@ -126,12 +127,11 @@ func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *entry.ReadSet, who Cal
 		if !want {
 			return nil, nil
 		}
-		rd := m.reader()
-		res, err := rd.gather(r.Range)
+		rd := m.keys.Reader()
+		resp, part, err := rd.DeferRange(r.Range)
 		if err != nil {
 			return nil, err
 		}
-		resp, part := answerOf(res)
 		m.answerWith(part)
 		return resp, nil
 	case r.Compaction != nil:
@@ -143,7 +143,7 @@ func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *entry.ReadSet, who Cal
 // applyDependent applies a request whose effect may depend on values. ahead is what ReadAhead has
 // found for it, or nil.
 func (m *Machine) applyDependent(r *pb.InternalRaftRequest, ahead *entry.ReadSet, want bool) (resp proto.Message, err error) {
-	d := decider{reader: m.reader(), copies: &m.copies}
+	d := decider{Reader: m.keys.Reader(), copies: &m.copies}
 	if d.findings, err = entry.DecodeReadSet(r); err != nil {
 		return nil, errUnknownRequest
 	}
@@ -202,7 +202,9 @@ func (m *Machine) applyOther(r *pb.InternalRaftRequest) (proto.Message, error) {
 }
 
 // header is a response's header at the revision that the running transaction has come to.
-func (m *Machine) header() *pb.ResponseHeader { return &pb.ResponseHeader{Revision: m.visibleRev()} }
+func (m *Machine) header() *pb.ResponseHeader {
+	return &pb.ResponseHeader{Revision: m.keys.TxnRevision()}
+}
 
 var (
 	markPutLeaseGone    = mark.New("a put is refused at its place in the log, since its lease has ended")
@@ -218,7 +220,7 @@ func (m *Machine) checkPut(d *decider, r *pb.PutRequest) error {
 	if !r.GetIgnoreValue() && !r.GetIgnoreLease() {
 		return nil
 	}
-	old := d.get(r.GetKey(), d.rev)
+	old := d.Get(r.GetKey())
 	if old == nil {
 		markPutKeepsNothing.Hit()
 		return rpctypes.ErrGRPCKeyNotFound
@@ -237,8 +239,7 @@ var markPutKeepsDeleted = mark.Staged("a put keeps the value or the lease of a k
 func (m *Machine) execPut(d *decider, r *pb.PutRequest, want bool) *pb.PutResponse {
 	value, lease := r.GetValue(), r.GetLease()
 	if r.GetIgnoreValue() || r.GetIgnoreLease() {
-		if chain, ok := m.live.Get(r.GetKey()); ok {
-			old := m.store.Newest(chain)
+		if old := m.keys.Current(r.GetKey()); old != nil {
 			if r.GetIgnoreValue() {
 				var err error // checkPut had the value; only a disk may fail the second time
 				value, err = d.value(old)
@@ -257,39 +258,26 @@ func (m *Machine) execPut(d *decider, r *pb.PutRequest, want bool) *pb.PutRespon
 	}
 	resp := &pb.PutResponse{Header: m.header()}
 	if r.GetPrevKv() && old != nil {
-		m.answerWithFormer([]*store.Version{old}, func(res *RangeResult) { resp.PrevKv = res.KeyValue(0) })
+		m.answerWith(m.keys.DeferPrevKV(resp, old))
 	}
 	return resp
 }
 
 func (m *Machine) execDeleteRange(r *pb.DeleteRangeRequest, want bool) *pb.DeleteRangeResponse {
-	var doomed []uint32 // chains
-	s := newSpan(r.GetKey(), r.GetRangeEnd())
-	if s.point {
-		if chain, ok := m.live.Get(s.from); ok {
-			doomed = append(doomed, chain)
-		}
-	} else {
-		ascend(m.live, s.from, func(chain uint32) bool {
-			if s.past(m.store.KeyOf(chain)) {
-				return false
-			}
-			doomed = append(doomed, chain)
-			return true
-		})
-	}
-	resp := &pb.DeleteRangeResponse{Deleted: int64(len(doomed))}
 	var deleted []*store.Version
-	for _, chain := range doomed {
-		if old := m.delete(chain); want && r.GetPrevKv() {
+	s := mvcc.NewSpan(r.GetKey(), r.GetRangeEnd())
+	n := m.keys.DeleteRange(s, func(old *store.Version) {
+		m.afterDelete(old)
+		if want && r.GetPrevKv() {
 			deleted = append(deleted, old)
 		}
-	}
+	})
 	if !want {
 		return nil
 	}
+	resp := &pb.DeleteRangeResponse{Deleted: n}
 	if len(deleted) > 0 {
-		m.answerWithFormer(deleted, func(res *RangeResult) { resp.PrevKvs = res.keyValues() })
+		m.answerWith(m.keys.DeferPrevKVs(resp, deleted))
 	}
 	resp.Header = m.header()
 	return resp

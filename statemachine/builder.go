@@ -1,21 +1,19 @@
 package statemachine
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 
 	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Builder makes a machine of the items of a walk: of a view's, or of what was read from a snapshot. It checks that each item fits to those before
 // it. Nobody sees the machine before Build returns it.
 type Builder struct {
-	m       *Machine
-	begun   bool     // the head is there
-	lastKey []byte   // of the base
-	last    Revision // of the changes
+	m    *Machine
+	keys *mvcc.Loader // nil until the head is there
 }
 
 // NewBuilder begins a machine, with all values inside.
@@ -36,7 +34,7 @@ func (b *Builder) Add(item Item) error {
 	switch {
 	case item.kind == headItem:
 		return b.addHead(item.head)
-	case !b.begun:
+	case b.keys == nil:
 		return fmt.Errorf("an item of type %q precedes the header", item.kind)
 	case item.kind == baseItem:
 		return b.addBase(item.change)
@@ -48,94 +46,49 @@ func (b *Builder) Add(item Item) error {
 
 // Build returns the machine, with a view published.
 func (b *Builder) Build() (*Machine, error) {
-	if !b.begun {
+	if b.keys == nil {
 		return nil, errors.New("missing header")
 	}
 	b.m.Publish()
 	return b.m, nil
 }
 
-func (b *Builder) addHead(h *head) error {
-	if b.begun {
+func (b *Builder) addHead(h *stateHeader) error {
+	if b.keys != nil {
 		return errors.New("duplicate header")
 	}
 	if h.rev < 1 || h.compacted > h.rev {
 		return fmt.Errorf("invalid header: revision %d, compact revision %d", h.rev, h.compacted)
 	}
-	b.begun = true
-	b.m.head = *h
+	b.m.head = *h.head
 	b.m.raise(h.format)
-	b.m.pass.done = h.compacted
+	b.keys = b.m.keys.Load(h.rev, h.compacted)
 	return nil
 }
 
 // addBase enters a version from before the compacted revision: the only one of its key so far.
 func (b *Builder) addBase(c store.Change) error {
-	f, err := store.CheckKeyValue(c.KV)
+	f, err := b.keys.AddBase(c)
 	if err != nil {
 		return err
 	}
-	m := b.m
-	if f.Number == 0 || f.Mod >= m.compacted || b.last != (Revision{}) || bytes.Compare(f.Key, b.lastKey) <= 0 {
-		return fmt.Errorf("version %d.%d of the base is out of order", f.Mod, c.Sub)
-	}
-	chain := m.store.NewChain()
-	v := m.store.AddBase(chain, &f, c, m.compacted)
-	b.lastKey = v.Key()
-	m.live.Append(b.lastKey, chain)
-	m.bytes += versionBytes(v) + keyOverhead
-	m.content += v.Hash()
-	m.attach(f.Lease, f.Key)
-	return m.store.WriteOut()
+	b.m.attach(f.Lease, f.Key)
+	return b.m.store.WriteOut()
 }
 
 // addEvent enters a change from the compacted revision on.
 func (b *Builder) addEvent(c store.Change) error {
-	f, err := store.CheckKeyValue(c.KV)
+	f, old, err := b.keys.AddEvent(c)
 	if err != nil {
 		return err
 	}
-	m, deletion := b.m, f.Number == 0
-	at := Revision{Main: f.Mod, Sub: int64(c.Sub)}
-	if f.Mod < m.compacted || f.Mod > m.rev || at.Compare(b.last) <= 0 {
-		return fmt.Errorf("change %d.%d is out of order", f.Mod, c.Sub)
+	if old != nil {
+		b.m.detach(old.Fields().Lease, old)
 	}
-	b.last = at
-	chain, exists := m.live.Get(f.Key)
-	was := exists
-	switch {
-	case exists:
-		old := m.store.Newest(chain)
-		m.content -= old.Hash()
-		m.detach(old.Fields().Lease, old)
-	case !deletion:
-		if chain, was = m.dead.Delete(f.Key); !was {
-			chain = m.store.NewChain()
-		}
-	case f.Mod == m.compacted:
-		// What it deleted can't be read any more; the deletion itself can still be watched.
-		chain = m.store.NewChain()
-	default:
-		return fmt.Errorf("change %d.%d deletes a key that does not exist", f.Mod, c.Sub)
+	if f.Number != 0 {
+		b.m.attach(f.Lease, f.Key)
 	}
-	if !was {
-		m.bytes += keyOverhead
-	}
-	v := m.store.AddEvent(chain, &f, c, m.compacted)
-	m.bytes += versionBytes(v)
-	switch {
-	case deletion && exists:
-		m.bury(f.Key, chain)
-	case deletion:
-		m.dead.Insert(f.Key, chain)
-	default:
-		if !exists {
-			m.live.Insert(f.Key, chain)
-		}
-		m.content += v.Hash()
-		m.attach(f.Lease, f.Key)
-	}
-	return m.store.WriteOut()
+	return b.m.store.WriteOut()
 }
 
 func (b *Builder) addRow(item Item) error {

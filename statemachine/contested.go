@@ -95,10 +95,10 @@ var markPutOff = mark.New("a request is put off, as a long value has changed sin
 // putOff has the keys be contested that a request depends on.
 func (m *Machine) putOff(r *pb.InternalRaftRequest, f *entry.ReadSet) {
 	markPutOff.Hit()
-	until := m.rev + min(contestLeast+contestLags*max(0, m.rev-f.Revision), contestMost)
+	until := m.Revision() + min(contestLeast+contestLags*max(0, m.Revision()-f.Revision), contestMost)
 	entry.VisitDependencies(r, func(d entry.Dependency) {
 		if d.MayReadLarge(f.LargeSize) {
-			c := contest{string(d.Key), string(d.End), f.LargeSize, period{m.rev, until}}
+			c := contest{string(d.Key), string(d.End), f.LargeSize, period{m.Revision(), until}}
 			if old, ok := m.contested.Get(c); ok {
 				c.long, c.until = min(c.long, old.long), max(c.until, old.until)
 			}
@@ -151,9 +151,9 @@ func putNewest[T lasting](t *table.Table[T], row T) {
 
 // endContests is told of each new revision.
 func (m *Machine) endContests() {
-	if m.rev%endEvery == 0 && m.contested.Len()+m.copies.Len() > 0 {
-		removeOver(&m.contested, m.rev)
-		removeOver(&m.copies, m.rev)
+	if m.Revision()%endEvery == 0 && m.contested.Len()+m.copies.Len() > 0 {
+		removeOver(&m.contested, m.Revision())
+		removeOver(&m.copies, m.Revision())
 	}
 }
 

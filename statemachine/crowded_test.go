@@ -73,8 +73,7 @@ func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 		t.Errorf("%d keys are left, or others", v.Keys())
 	}
 	for i := range keys {
-		chain, _ := g.m.live.Get([]byte(fmt.Sprint("/k/", i)))
-		kv, err := g.m.store.KeyValue(g.m.store.Newest(chain))
+		kv, err := g.m.store.KeyValue(g.m.keys.Current([]byte(fmt.Sprint("/k/", i))))
 		if err != nil || string(kv.GetValue()) != value {
 			t.Fatalf("key %d has %q: %v", i, kv.GetValue(), err)
 		}
@@ -94,8 +93,8 @@ func TestStore_AReadFollowsAValueThatMoves(t *testing.T) {
 		g.m.Moved(g.m.Publish().Pieces(1), []Piece{{File: 2, Bytes: 1}})
 		return errors.New("the file was removed")
 	}
-	chain, _ := g.m.live.Get([]byte("k"))
-	if kv, err := g.m.store.KeyValue(g.m.store.Newest(chain)); string(kv.GetValue()) != "value" {
+	kv, err := g.m.store.KeyValue(g.m.keys.Current([]byte("k")))
+	if string(kv.GetValue()) != "value" {
 		t.Errorf("the value is %q: %v", kv.GetValue(), err)
 	}
 }

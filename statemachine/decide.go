@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/internal/entry"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/internal/table"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -17,7 +18,7 @@ import (
 // keeps. With findings it reads no long value, and its error is ErrPutOff. Without, it reads them on
 // the spot, and its error is a ValueError.
 type decider struct {
-	reader
+	mvcc.Reader
 	findings *entry.ReadSet
 	copies   *table.Table[valueCopy] // with findings
 }
@@ -38,7 +39,7 @@ func (d *decider) holdAll(cs []*pb.Compare) (holds bool, unknown error) {
 // at a version whose numbers are all zero; a compare of values fails then.
 func (d *decider) holds(c *pb.Compare) (holds bool, unknown error) {
 	found, fails := false, false
-	d.each(newSpan(c.GetKey(), c.GetRangeEnd()), func(v *store.Version) bool {
+	d.Scan(mvcc.NewSpan(c.GetKey(), c.GetRangeEnd()), func(v *store.Version) bool {
 		passes, err := d.passes(c, v)
 		found, fails, unknown = true, !passes && err == nil, cmp.Or(unknown, err)
 		return !fails
@@ -61,7 +62,7 @@ func (d *decider) knows(r *pb.TxnRequest) bool {
 	}
 	return unknown == nil && !slices.ContainsFunc(ops, func(op *pb.RequestOp) bool {
 		if put := op.GetRequestPut(); put.GetIgnoreValue() {
-			if v := d.get(put.Key, d.rev); v != nil {
+			if v := d.Get(put.Key); v != nil {
 				_, err := d.value(v)
 				return err != nil
 			}
@@ -91,7 +92,7 @@ func (d *decider) passes(c *pb.Compare, v *store.Version) (bool, error) {
 // request has written itself is in memory.
 func (d *decider) mayNotRead(v *store.Version) bool {
 	f := d.findings
-	return f != nil && !f.Local && v.ValueSize() >= f.LargeSize && v.Main() <= d.rev
+	return f != nil && !f.Local && v.ValueSize() >= f.LargeSize && v.Main() <= d.Revision()
 }
 
 var markByCopy = mark.New("a request is decided by the copy of a contested key's value")
@@ -99,7 +100,7 @@ var markByCopy = mark.New("a request is decided by the copy of a contested key's
 // value returns a version's value.
 func (d *decider) value(v *store.Version) ([]byte, error) {
 	if !d.mayNotRead(v) {
-		return d.store.Value(v)
+		return d.Value(v)
 	}
 	for _, kept := range d.findings.Kept {
 		if kept.Matches(v) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -121,23 +122,23 @@ func (v *View) Find(a Access, q *FindQuery, goOn GoOn) (f Findings) {
 	var room []byte
 	names := 0
 	for _, r := range a.readable(whole) {
-		var live, dead searchedKeys
-		live.begin(v.keys.store, v.keys.live, r, false)
+		var live, dead mvcc.KeyScanner
+		live.Start(&v.keys.Reader, mvcc.Live, r, false)
 		if q.Deleted {
-			dead.begin(v.keys.store, v.keys.dead, r, false)
+			dead.Start(&v.keys.Reader, mvcc.Deleted, r, false)
 		}
-		for first := firstOf(&live, &dead); first != nil; first = firstOf(&live, &dead) {
+		for first := mvcc.FirstOf(&live, &dead); first != nil; first = mvcc.FirstOf(&live, &dead) {
 			if f.Searched = s.looked; s.ended || len(f.Keys) == q.Limit || names >= foundBytes {
-				f.Next = first.key
+				f.Next = first.Key()
 				return f
 			}
 			s.look()
 			fits := false
-			if fits, room = q.Pattern.fits(first.key, room); !fits {
-				first.next()
+			if fits, room = q.Pattern.fits(first.Key(), room); !fits {
+				first.Next()
 				continue
 			}
-			if found, readable := v.found(first.next()); readable {
+			if found, readable := v.found(first.Next()); readable {
 				f.Keys = append(f.Keys, found)
 				names += len(found.Key)
 			}
@@ -149,10 +150,10 @@ func (v *View) Find(a Access, q *FindQuery, goOn GoOn) (f Findings) {
 
 // found is false for a deleted key of which nothing can be read any more.
 func (v *View) found(newest *store.Version) (Found, bool) {
-	ver, main, deletion := v.keys.store.AsOf(newest, v.rev)
+	ver, main, deletion := v.keys.Visible(newest)
 	f := ver.Fields()
 	if deletion {
-		return Found{Key: f.Key, Mod: main, Deleted: true}, main > v.compacted
+		return Found{Key: f.Key, Mod: main, Deleted: true}, main > v.CompactRevision()
 	}
-	return Found{Key: f.Key, Create: f.Create, Mod: main, Number: f.Number, Bytes: versionBytes(ver) + keyOverhead}, true
+	return Found{Key: f.Key, Create: f.Create, Mod: main, Number: f.Number, Bytes: mvcc.VersionBytes(ver) + mvcc.KeyOverhead}, true
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/entry"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -53,7 +54,7 @@ func (v *View) NewFinder(r *pb.InternalRaftRequest, putOff int) *Finder {
 	for range min(putOff, 4) {
 		enough *= failingGrowth
 	}
-	f := v.keys.find(r, enough)
+	f := newFinder(v.keys.Reader, longFrom(v.store), r, enough)
 	f.view = v
 	f.predict = putOff == 0 && r.Put == nil && len(f.keeps) > 0 && v.format >= format.Findings
 	return f
@@ -85,20 +86,24 @@ func (m *Machine) ReadAhead(e *Envelope) (damage []*ValueError) {
 		if i > 0 {
 			enough = math.MaxInt // the requests before it may remove any that fail
 		}
-		rd := m.reader()
-		f := rd.find(r, enough)
+		f := newFinder(m.keys.Reader(), longFrom(m.store), r, enough)
 		f.Step(math.MaxInt)
 		entry.SetLocalReadSet(e, r, &entry.ReadSet{
-			Revision: rd.rev, LargeSize: f.findings.LargeSize, Runs: f.findings.Runs, Local: true,
+			Revision:  f.findings.Revision,
+			LargeSize: f.findings.LargeSize,
+			Runs:      f.findings.Runs,
+			Local:     true,
 		})
 		damage = append(damage, f.damage...)
 	}
 	return damage
 }
 
-func (rd *reader) find(r *pb.InternalRaftRequest, enough int) *Finder {
-	f := &Finder{reader: decider{reader: *rd}, request: r, enough: enough}
-	f.findings = entry.ReadSet{Revision: rd.rev, LargeSize: longFrom(rd.store), Runs: map[*pb.Compare][]entry.VerdictRun{}}
+func newFinder(rd mvcc.Reader, largeSize int, r *pb.InternalRaftRequest, enough int) *Finder {
+	f := &Finder{reader: decider{Reader: rd}, request: r, enough: enough}
+	f.findings = entry.ReadSet{
+		Revision: rd.Revision(), LargeSize: largeSize, Runs: map[*pb.Compare][]entry.VerdictRun{},
+	}
 	kept := map[string]bool{}
 	entry.VisitDependencies(r, func(d entry.Dependency) {
 		switch {
@@ -143,7 +148,7 @@ var markUntaken = mark.Rare("findings leave out the kept values of a branch that
 // branch after all, it is put off, as for any value that its findings lack. The retry carries all
 // branches, so a compare that keeps changing can't starve it.
 func (f *Finder) skipUntaken() {
-	d := decider{reader: f.reader.reader, findings: &f.findings, copies: &f.view.copies}
+	d := decider{Reader: f.reader.Reader, findings: &f.findings, copies: &f.view.copies}
 	taken := map[string]bool{}
 	d.keptKeys(f.request.Txn, taken)
 	all := f.keeps
@@ -182,7 +187,7 @@ func (f *Finder) tooLarge() bool { return f.bytes > findingsBytesMost }
 // compare goes on with the first compare, and returns what is left of a step's bytes.
 func (f *Finder) compare(bytes int) int {
 	d, done := &f.compares[0], true
-	f.reader.each(newSpan(d.Key, d.End), func(v *store.Version) bool {
+	f.reader.Scan(mvcc.NewSpan(d.Key, d.End), func(v *store.Version) bool {
 		switch {
 		case f.failed >= f.enough:
 			f.note(d.Compare, v, entry.NotRead)
@@ -223,11 +228,11 @@ func (f *Finder) note(c *pb.Compare, v *store.Version, is entry.Verdict) {
 
 // keep returns how many bytes it has read.
 func (f *Finder) keep(key []byte) int {
-	v := f.reader.get(key, f.reader.rev)
+	v := f.reader.Get(key)
 	if v == nil || v.ValueSize() < f.findings.LargeSize {
 		return 0
 	}
-	if value, err := f.reader.store.Value(v); f.read(err) {
+	if value, err := f.reader.Value(v); f.read(err) {
 		f.findings.Kept = append(f.findings.Kept, entry.KeptValue{
 			Key: key, Value: value, ModRevision: v.Main(),
 		})
@@ -267,7 +272,7 @@ func (f *Finder) Request() (*pb.InternalRaftRequest, error) {
 
 // decide says whether the findings are all that the request needs, if nothing changes meanwhile.
 func (f *Finder) decide() bool {
-	d := decider{reader: f.reader.reader, findings: &f.findings, copies: &f.view.copies}
+	d := decider{Reader: f.reader.Reader, findings: &f.findings, copies: &f.view.copies}
 	return f.request.Put == nil && d.knows(f.request.Txn)
 }
 
@@ -282,8 +287,8 @@ func (m *Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
 		if !d.MayReadLarge(longFrom(m.store)) {
 			return
 		}
-		rd := m.reader()
-		v := rd.get(d.Key, rd.rev)
+		rd := m.keys.Reader()
+		v := rd.Get(d.Key)
 		needs, slow = true, slow || len(d.End) > 0 || v != nil && !m.store.InMemory(v)
 	})
 	return needs, slow

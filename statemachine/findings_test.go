@@ -109,8 +109,8 @@ func TestContested_ASecondTryCounts(t *testing.T) {
 		if result, reads := g.answer(r); result.Err != nil || !result.Response.(*pb.TxnResponse).GetSucceeded() || reads > 0 {
 			t.Errorf("%v, error %v, after %d reads", result.Response, result.Err, reads)
 		}
-		rd := g.m.reader()
-		if value, _ := g.m.store.Value(rd.get([]byte("k"), rd.rev)); string(value) != "third value" {
+		rd := g.m.keys.Reader()
+		if value, _ := g.m.store.Value(rd.Get([]byte("k"))); string(value) != "third value" {
 			t.Errorf("k is %q", value)
 		}
 		for range 2*contestLeast + endEvery {

@@ -31,9 +31,9 @@ var (
 )
 
 // Empty says that no client has stored anything.
-func (v *View) Empty() bool { return isEmpty(&v.head, &v.tables) }
+func (v *View) Empty() bool { return isEmpty(v.stateHeader(), &v.tables) }
 
-func isEmpty(h *head, t *tables) bool {
+func isEmpty(h stateHeader, t *tables) bool {
 	return h.rev == 1 && h.compacted < 0 && t.leases.Len()+t.users.Len()+t.roles.Len() == 0
 }
 
@@ -101,7 +101,7 @@ func (m *Machine) beginFollowing(source Source) error {
 	switch {
 	case m.following.Phase != NoShadow:
 		return ErrOvertaken
-	case !isEmpty(&m.head, &m.tables):
+	case !isEmpty(m.stateHeader(), &m.tables):
 		return ErrNotEmpty
 	}
 	m.following = Following{Phase: Copying, Source: source}
@@ -126,7 +126,7 @@ func (m *Machine) turn(to Phase, revision int64) error {
 	case !slices.Contains(turns[f.Phase], to):
 		return ErrOvertaken
 	case f.Phase == Freezing:
-		if revision != m.rev || m.staged.Len() > 0 {
+		if revision != m.Revision() || m.staged.Len() > 0 {
 			return ErrOvertaken
 		}
 		f.Final = revision
@@ -166,7 +166,7 @@ func (m *Machine) command(r *Follow) error {
 	case r.Kind == FollowAbort:
 		f.enter(Thawing)
 	case r.Kind == FollowForce:
-		f.Final, f.Forced = m.rev, true
+		f.Final, f.Forced = m.Revision(), true
 		m.takeOver()
 		m.SkipRevisions(r.Revision)
 	case r.Kind == FollowPromote && !f.Phase.Promoting():

@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
 // shadowed is a machine that follows. After each request it is made anew of its snapshot.
@@ -33,7 +34,7 @@ func newShadowed(t *testing.T, phases ...Phase) *shadowed {
 
 // toward is the request that leads to a phase.
 func (s *shadowed) toward(to Phase) Follow {
-	f := Follow{Kind: FollowTurn, Step: s.following.Step, To: to, Revision: s.rev}
+	f := Follow{Kind: FollowTurn, Step: s.following.Step, To: to, Revision: s.Revision()}
 	if to == Freezing {
 		f.Kind = FollowPromote
 	} else if to == Confirmed {
@@ -69,8 +70,13 @@ func (s *shadowed) must(f Follow) {
 }
 
 func (s *shadowed) changes(c Changes) Follow {
-	c.After = s.rev
+	c.After = s.Revision()
 	return Follow{Kind: FollowChanges, Changes: c}
+}
+
+func (s *shadowed) liveKeys() int {
+	rd := s.keys.Reader()
+	return rd.Len(mvcc.Live)
 }
 
 func followedPut(key string, create, mod, number int64) Followed {
@@ -97,8 +103,8 @@ func TestFollow_WhatDoesNotFitStopsItAndChangesNothing(t *testing.T) {
 		s.must(s.changes(Changes{List: []Followed{followedPut("a", 2, 2, 1)}}))
 		s.must(s.toward(Freezing))
 		s.must(s.changes(Changes{List: list}))
-		if f := s.following; f.Stopped == "" || f.Phase != Thawing || s.rev != 2 || s.live.Len() != 1 {
-			t.Errorf("%s: revision %d with %d keys, %+v", name, s.rev, s.live.Len(), f)
+		if f := s.following; f.Stopped == "" || f.Phase != Thawing || s.Revision() != 2 || s.liveKeys() != 1 {
+			t.Errorf("%s: revision %d with %d keys, %+v", name, s.Revision(), s.liveKeys(), f)
 		}
 		more := s.changes(Changes{List: []Followed{fits}})
 		if err := s.request(more.Request()); !errors.Is(err, ErrOvertaken) {
@@ -117,11 +123,11 @@ func TestFollow_ARevisionInPiecesIsSeenWhole(t *testing.T) {
 	if skips := piece(2, false, "c"); !errors.Is(s.request(skips.Request()), ErrOvertaken) {
 		t.Error("a piece may be left out")
 	}
-	if s.must(piece(1, true, "b")); s.rev != 1 || s.live.Len() != 0 {
-		t.Errorf("a part is seen: revision %d, %d keys", s.rev, s.live.Len())
+	if s.must(piece(1, true, "b")); s.Revision() != 1 || s.liveKeys() != 0 {
+		t.Errorf("a part is seen: revision %d, %d keys", s.Revision(), s.liveKeys())
 	}
-	if s.must(piece(2, false, "c")); s.rev != 2 || s.live.Len() != 3 || s.staged.Len() != 0 {
-		t.Errorf("revision %d, %d keys, %d pieces", s.rev, s.live.Len(), s.staged.Len())
+	if s.must(piece(2, false, "c")); s.Revision() != 2 || s.liveKeys() != 3 || s.staged.Len() != 0 {
+		t.Errorf("revision %d, %d keys, %d pieces", s.Revision(), s.liveKeys(), s.staged.Len())
 	}
 }
 
@@ -133,8 +139,8 @@ func TestFollow_OwnAlarmsRefuseNothingOfTheSource(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if s.must(s.changes(Changes{List: []Followed{followedPut("a", 2, 2, 1)}})); s.rev != 2 {
-		t.Errorf("revision %d", s.rev)
+	if s.must(s.changes(Changes{List: []Followed{followedPut("a", 2, 2, 1)}})); s.Revision() != 2 {
+		t.Errorf("revision %d", s.Revision())
 	}
 }
 

@@ -36,7 +36,7 @@ var (
 // followChanges applies changes. Where they do not go on from the state, the shadow stops.
 func (m *Machine) followChanges(c *Changes) error {
 	f := &m.following
-	if c.After != m.rev || c.Piece != 0 && c.Piece != int64(m.staged.Len()) ||
+	if c.After != m.Revision() || c.Piece != 0 && c.Piece != int64(m.staged.Len()) ||
 		c.Copied && f.Phase != Copying {
 		return ErrOvertaken
 	}
@@ -61,9 +61,9 @@ func (m *Machine) followChanges(c *Changes) error {
 		return nil
 	}
 	if c.Copied {
-		m.signature = store.Signature{} // nobody knows when these were written
+		m.keys.SetAuthor(nil) // nobody knows when these were written
 	}
-	for list := m.withStaged(c.List); len(list) > 0 && m.rev < m.until; {
+	for list := m.withStaged(c.List); len(list) > 0 && m.Revision() < m.until; {
 		n := 1
 		for n < len(list) && list[n].Mod == list[0].Mod {
 			n++
@@ -75,8 +75,8 @@ func (m *Machine) followChanges(c *Changes) error {
 		m.followRevision(list[:n], c)
 		list = list[n:]
 	}
-	if c.Copied && c.Head >= m.rev && c.Head <= m.until {
-		m.rev = c.Head // the last changes may be compacted away
+	if c.Copied && c.Head >= m.Revision() && c.Head <= m.until {
+		m.keys.AdvanceTo(c.Head) // the last changes may be compacted away
 		m.compactCopy(c.Compacted)
 	}
 	return nil
@@ -99,9 +99,9 @@ func (m *Machine) misfit(list []Followed, of *Changes) string {
 	main := list[0].Mod
 	sparse := of.Copied && main <= of.Compacted
 	// A snapshot may have nothing of the revision up to which it is compacted.
-	next := main == m.rev+1 || of.Copied && main > m.rev && main <= of.Compacted+1
+	next := main == m.Revision()+1 || of.Copied && main > m.Revision() && main <= of.Compacted+1
 	if !next {
-		return fmt.Sprintf("after revision %d the source has sent revision %d", m.rev, main)
+		return fmt.Sprintf("after revision %d the source has sent revision %d", m.Revision(), main)
 	}
 	var changed map[string]*Followed // in this revision; looked up, never ranged
 	if len(list) > 1 && slices.ContainsFunc(list, func(c Followed) bool { return c.Number != 0 }) {
@@ -127,8 +127,8 @@ func (m *Machine) before(key []byte, changed map[string]*Followed) (old store.Ke
 	if c := changed[string(key)]; c != nil {
 		return c.KeyValue
 	}
-	if chain, live := m.live.Get(key); live {
-		return m.store.Newest(chain).Fields()
+	if v := m.keys.Current(key); v != nil {
+		return v.Fields()
 	}
 	return old
 }
@@ -146,26 +146,30 @@ func succeeds(c *Followed, old store.KeyValue) bool {
 // followRevision makes a revision of changes that fit.
 func (m *Machine) followRevision(list []Followed, of *Changes) {
 	main := list[0].Mod
-	if m.rev = main - 1; of.Copied {
+	m.keys.AdvanceTo(main - 1)
+	if of.Copied {
 		m.compactCopy(of.Compacted)
 	}
 	for i := range list {
 		c := &list[i]
-		if m.sub = int64(i); of.Copied {
-			m.sub = c.Sub
+		sub := int64(i)
+		if of.Copied {
+			sub = c.Sub
 		}
+		m.keys.SetSubRevision(sub)
 		if c.Number != 0 {
 			if l := (Lease{ID: c.Lease}); l.ID != 0 && !m.leases.Has(l) {
 				m.leases.Put(l) // its TTL follows
 			}
 			m.putVersion(&c.KeyValue)
-		} else if chain, live := m.live.Get(c.Key); live {
-			m.delete(chain)
+		} else if m.keys.Current(c.Key) != nil {
+			m.delete(c.Key)
 		} else if of.Copied && main == of.Compacted {
 			m.deleteUnknown(c.Key)
 		}
 	}
-	m.rev, m.sub, m.following.LastHash = main, 0, ChangesHash(0, list)
+	m.keys.AdvanceTo(main)
+	m.following.LastHash = ChangesHash(0, list)
 	if of.Copied {
 		m.compactCopy(of.Compacted)
 	}
@@ -173,7 +177,7 @@ func (m *Machine) followRevision(list []Followed, of *Changes) {
 
 // compactCopy compacts as the snapshot is, once the state has come so far.
 func (m *Machine) compactCopy(to int64) {
-	if to > m.compacted && to <= m.rev {
+	if to > m.CompactRevision() && to <= m.Revision() {
 		_, _ = m.compact(&pb.CompactionRequest{Revision: to}) // it refuses nothing else
 	}
 }
@@ -184,15 +188,5 @@ var markDeletionCopied = mark.Rare("a shadow copies a deletion whose key is comp
 // more, but a watch may begin there.
 func (m *Machine) deleteUnknown(key []byte) {
 	markDeletionCopied.Hit()
-	m.enliven(&store.KeyValue{Key: key, Mod: m.rev + 1})
-	chain, _ := m.live.Get(key)
-	m.bury(key, chain)
-}
-
-// EachKey calls f with each key that exists, in order.
-func (v *View) EachKey(f func(key []byte)) {
-	v.keys.visit(span{open: true}, v.rev, func(ver *store.Version) bool {
-		f(ver.Key())
-		return true
-	})
+	m.keys.PutTombstone(key)
 }

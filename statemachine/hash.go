@@ -13,21 +13,26 @@ import (
 // letter. Where members differ in older versions only, ScanHistoryHash tells.
 
 // StateHash is equal on all machines that applied the same entries. It costs O(1).
-func (m *Machine) StateHash() uint64 { return m.head.stateHash(m.content + m.totals.Hash()) }
+func (m *Machine) StateHash() uint64 {
+	return m.stateHeader().stateHash(m.keys.Hash() + m.totals.Hash())
+}
 
 // StateHash is the machine's as of this view.
-func (v *View) StateHash() uint64 { return v.head.stateHash(v.content + v.totals.Hash()) }
+func (v *View) StateHash() uint64 {
+	return v.stateHeader().stateHash(v.keys.Hash() + v.totals.Hash())
+}
 
 // DataHash is StateHash of what a backup holds. It leaves out the members, whom each may call by
 // other names, and the versions, which depend on the build that has read the backup.
 func (v *View) DataHash() uint64 {
-	content := v.content + v.totals.Hash()
+	content := v.keys.Hash() + v.totals.Hash()
 	v.members.Scan(func(m MemberInfo) bool {
 		content -= v.members.RowHash(m)
 		return true
 	})
 	b := binary.LittleEndian.AppendUint64(nil, content)
-	return xxhash.Sum64(v.head.appendAuth(binary.AppendVarint(binary.AppendVarint(b, v.rev), v.compacted)))
+	b = binary.AppendVarint(binary.AppendVarint(b, v.Revision()), v.CompactRevision())
+	return xxhash.Sum64(v.head.appendAuth(b))
 }
 
 // ScanStateHash computes StateHash anew from everything stored: they differ if memory or the
@@ -39,17 +44,17 @@ func (v *View) ScanStateHash() uint64 {
 		if item.row != nil {
 			content += xxhash.Sum64(item.row)
 		} else if kv := item.change.KV; kv != nil && v.isNewest(item.change) {
-			whole, _ := v.keys.store.WholeOf(item.change) // without it the hash is another one
+			whole, _ := v.store.WholeOf(item.change) // without it the hash is another one
 			content += xxhash.Sum64(whole)
 		}
 	}
-	return v.head.stateHash(content)
+	return v.stateHeader().stateHash(content)
 }
 
 // isNewest says whether a change has made what its key is at the head.
 func (v *View) isNewest(c store.Change) bool {
 	f := store.ReadKeyValue(c.KV)
-	newest := v.keys.get(f.Key, v.rev)
+	newest := v.keys.Get(f.Key)
 	return newest != nil && newest.Revision() == Revision{Main: f.Mod, Sub: int64(c.Sub)}
 }
 
@@ -61,7 +66,7 @@ func (v *View) ScanHistoryHash() (uint64, error) {
 	walk := v.Walk()
 	for item, ok := walk.Next(); ok; item, ok = walk.Next() {
 		if c := item.change; c.KV != nil {
-			kv, err := v.keys.store.WholeOf(c)
+			kv, err := v.store.WholeOf(c)
 			if err != nil {
 				return 0, err
 			}

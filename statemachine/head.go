@@ -13,8 +13,6 @@ import (
 type head struct {
 	format      format.Version // the cluster's; see ratchet.go
 	index, term uint64         // of the last applied entry; not part of the state hash
-	rev         int64          // the newest main revision
-	compacted   int64          // the oldest revision that can be read; -1 before the first compaction
 
 	confState      []byte // raft's membership, opaque here; not part of the state hash
 	clusterVersion string
@@ -25,6 +23,22 @@ type head struct {
 	departing []MemberInfo
 	shipping  Shipping
 	following Following
+}
+
+// stateHeader is the head together with the revisions, which package mvcc owns. It is the first
+// record of a snapshot, and part of the state hash.
+type stateHeader struct {
+	*head
+	rev       int64 // the newest main revision
+	compacted int64 // the oldest revision that can be read; -1 before the first compaction
+}
+
+func (m *Machine) stateHeader() stateHeader {
+	return stateHeader{head: &m.head, rev: m.Revision(), compacted: m.CompactRevision()}
+}
+
+func (v *View) stateHeader() stateHeader {
+	return stateHeader{head: &v.head, rev: v.Revision(), compacted: v.CompactRevision()}
 }
 
 // authHead is what there is of authentication beside users and roles.
@@ -38,7 +52,7 @@ type authHead struct {
 	tokenKey []byte
 }
 
-func (h *head) append(b []byte) []byte {
+func (h stateHeader) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(h.format))
 	b = binary.AppendUvarint(binary.AppendUvarint(b, h.index), h.term)
 	b = binary.AppendVarint(binary.AppendVarint(b, h.rev), h.compacted)
@@ -77,8 +91,8 @@ func (h *head) appendAuth(b []byte) []byte {
 }
 
 // decodeHead reads what follows the format version. It copies what it keeps of the decoder's memory.
-func decodeHead(d *codec.Decoder, version format.Version) (h head) {
-	h.format = version
+func decodeHead(d *codec.Decoder, version format.Version) (h stateHeader) {
+	h.head = &head{format: version}
 	h.index, h.term = d.Uvarint(), d.Uvarint()
 	h.rev, h.compacted = d.Varint(), d.Varint()
 	h.confState = append([]byte(nil), d.Bytes()...)
@@ -105,7 +119,7 @@ func decodeHead(d *codec.Decoder, version format.Version) (h head) {
 
 // stateHash mixes the sum of the items' hashes with the numbers that are no items. In format version 1, which has no place for it, the version itself
 // does not count.
-func (h *head) stateHash(content uint64) uint64 {
+func (h stateHeader) stateHash(content uint64) uint64 {
 	b := binary.LittleEndian.AppendUint64(append(make([]byte, 0, 256), 'T'), content)
 	b = binary.AppendVarint(binary.AppendVarint(b, h.rev), h.compacted)
 	b = codec.AppendString(b, h.clusterVersion)

@@ -4,7 +4,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
 // Past is one version of a key, or its deletion.
@@ -34,9 +34,9 @@ var markPastCut = mark.New("the history of a key is told in parts")
 // disk; its error is a ValueError.
 func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
 	size := 0
-	for ver := v.keys.lastBefore(q.Key, q.Before); ver != nil; ver = v.keys.store.Before(ver) {
+	for ver := v.keys.LastBefore(q.Key, q.Before); ver != nil; ver = v.keys.Prev(ver) {
 		f := ver.Fields()
-		atCompacted := f.Mod <= v.compacted
+		atCompacted := f.Mod <= v.CompactRevision()
 		if atCompacted && f.Number == 0 { // members forget it at different times
 			break
 		}
@@ -46,14 +46,14 @@ func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
 		} else {
 			size += ver.Size()
 		}
-		size += versionOverhead
+		size += mvcc.VersionOverhead
 		if n := len(found); n > 0 && (n >= q.Most || size > q.Bytes) && f.Mod != found[n-1].ModRevision {
 			markPastCut.Hit()
 			return found, true, nil
 		}
 		one := Past{KeyValue: f.Message(), Deleted: f.Number == 0, Author: ver.Signature().Author()}
 		if !q.KeysOnly && ver.Outside() {
-			if one.KeyValue, err = v.keys.store.KeyValue(ver); err != nil {
+			if one.KeyValue, err = v.keys.KeyValue(ver); err != nil {
 				return nil, false, err
 			}
 		}
@@ -62,28 +62,4 @@ func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
 		}
 	}
 	return found, false, nil
-}
-
-// lastBefore returns the newest version of a key that was made before a revision (0: any) and can still
-// be read, be it a deletion; nil if there is none.
-func (rd *reader) lastBefore(key []byte, before int64) *store.Version {
-	chain, ok := rd.live.Get(key)
-	if !ok {
-		if chain, ok = rd.dead.Get(key); !ok {
-			return nil
-		}
-	}
-	if before <= 0 || before > rd.rev {
-		before = rd.rev + 1 // the machine may have gone on
-	}
-	// No way leads to what was made before the one that is visible at the compacted revision.
-	from := max(before-1, rd.compacted)
-	ver := rd.store.Newest(chain)
-	for ver != nil && ver.Main() > from {
-		ver = rd.store.Towards(ver, from)
-	}
-	if ver == nil || ver.Main() >= before {
-		return nil
-	}
-	return ver
 }

@@ -50,7 +50,7 @@ func NewImporter(with Imported) (*Importer, error) {
 	}
 	im := &Importer{builder: NewBuilderWith(with.Outside), with: with}
 	h := head{
-		format: format.Oldest, index: with.Index, term: with.Term, rev: max(with.Revision, 1), compacted: -1,
+		format: format.Oldest, index: with.Index, term: with.Term,
 		confState: slices.Clone(with.ConfState), clusterVersion: with.ClusterVersion, downgrade: with.Downgrade, auth: authHead{revision: 1},
 	}
 	if with.Auth.Enabled && len(with.Auth.TokenKey) == 0 {
@@ -63,7 +63,8 @@ func NewImporter(with Imported) (*Importer, error) {
 			h.auth.tokenKey = slices.Clone(a.TokenKey)
 		}
 	}
-	return im, im.builder.Add(Item{kind: headItem, head: &h})
+	header := &stateHeader{head: &h, rev: max(with.Revision, 1), compacted: -1}
+	return im, im.builder.Add(Item{kind: headItem, head: header})
 }
 
 // Add enters the next version or deletion, in the order of revisions. Those up to the compacted revision may be more than can be read: they are as a compaction
@@ -81,7 +82,7 @@ func (im *Importer) Add(s Stored) error {
 	}
 	im.last = s.Revision
 	if s.KeyValue == nil && s.Main < im.with.Compacted {
-		if _, exists := im.builder.m.live.Get(s.Key); !exists {
+		if im.builder.m.keys.Current(s.Key) == nil {
 			return nil // a compaction has removed what it deleted, and not yet the deletion
 		}
 	}
@@ -120,11 +121,10 @@ func (s *Stored) change() (store.Change, error) {
 // compact compacts up to a revision, if that is still to be done.
 func (im *Importer) compact(revision int64) {
 	m := im.builder.m
-	if revision <= m.compacted || revision > m.rev {
+	if revision <= m.CompactRevision() || revision > m.Revision() {
 		return
 	}
 	m.compactTo(revision)
-	m.treesChanged = true // a Builder does not note that
 	m.removeCompacted()
 	im.uncompacted = 0
 }
@@ -154,7 +154,7 @@ func (im *Importer) Build() (*Machine, error) {
 	if err := im.addAuth(m); err != nil {
 		return nil, err
 	}
-	m.changed, m.treesChanged = true, true
+	m.changed = true
 	return im.builder.Build()
 }
 

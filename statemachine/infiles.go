@@ -1,14 +1,14 @@
 package statemachine
 
 // HasLarge says whether there may be keys whose values lie outside of the memory, or will.
-func (v *View) HasLarge() bool { return v.keys.store.HasLarge() }
+func (v *View) HasLarge() bool { return v.store.HasLarge() }
 
 // InFile says whether a key's newest value lies in a file, so that reading it may wait for the disk.
 func (v *View) InFile(key []byte) bool {
 	if !v.HasLarge() {
 		return false
 	}
-	newest := v.keys.get(key, v.keys.rev)
+	newest := v.keys.Get(key)
 	return newest != nil && newest.Outside()
 }
 
@@ -17,21 +17,9 @@ func (v *View) InFileAt(key []byte, rev int64) bool {
 	if rev <= 0 {
 		return v.InFile(key)
 	}
-	if v.keys.checkRevision(rev) != nil {
+	if v.keys.CheckRevision(rev) != nil {
 		return false
 	}
-	found := v.keys.get(key, rev)
+	found := v.keys.GetAt(key, rev)
 	return found != nil && found.Outside()
-}
-
-// InFile says whether Load may wait for the disk.
-func (e Event) InFile(prevKV bool) bool {
-	if e.v.Outside() {
-		return true
-	}
-	if !prevKV {
-		return false
-	}
-	old := e.prev()
-	return old != nil && old.Outside()
 }

@@ -89,8 +89,7 @@ func (m *Machine) leaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse
 	})
 	markLeaseKeys.HitIf(len(keys) > 1)
 	for _, key := range keys {
-		chain, _ := m.live.Get([]byte(key))
-		m.delete(chain)
+		m.delete([]byte(key))
 	}
 	m.leases.Delete(l)
 	m.commit()

@@ -25,14 +25,14 @@ func TestStore_FindsAnOldRevisionInFewSteps(t *testing.T) {
 	}
 	look := func(what string, m *Machine) {
 		t.Helper()
-		chain, _ := m.live.Get([]byte("/k"))
+		newest := m.keys.Current([]byte("/k"))
 		most := 0
-		for rev := max(m.compacted, 2); rev <= m.rev; rev += 7 {
-			v, passed := m.store.Seen(m.store.Newest(chain), rev)
+		for rev := max(m.CompactRevision(), 2); rev <= m.Revision(); rev += 7 {
+			v, passed := m.store.Seen(newest, rev)
 			if v == nil || v.Main() != rev {
 				t.Fatalf("%s: revision %d is not found", what, rev)
 			}
-			if newer := int(m.rev - rev); passed > stepsMost(newer) {
+			if newer := int(m.Revision() - rev); passed > stepsMost(newer) {
 				t.Fatalf("%s: %d versions are passed for revision %d, which has %d newer ones; %d are allowed", what, passed, rev, newer, stepsMost(newer))
 			}
 			most = max(most, passed)
@@ -41,7 +41,7 @@ func TestStore_FindsAnOldRevisionInFewSteps(t *testing.T) {
 	}
 	look("at first", g.m)
 	for range 3 {
-		g.compact(g.m.rev - versions/3)
+		g.compact(g.m.Revision() - versions/3)
 		g.settle(1000)
 		look("compacted", g.m)
 		for i := range versions / 3 {
@@ -73,7 +73,7 @@ func TestStore_OldRevisionsAreAsTheModelSays(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					got, exists := "", len(r.versions) > 0
+					got, exists := "", r.Len() > 0
 					if exists {
 						got = string(valueAt(r, 0))
 					}

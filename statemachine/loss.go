@@ -73,13 +73,13 @@ func (v *View) Loss() (l Loss) {
 			l.Compact = max(l.Compact, f.Mod, l.Values[i].Revision.Main+1)
 		}
 		var unread *ValueError
-		if _, err := v.keys.store.WholeOf(c); errors.As(err, &unread) {
+		if _, err := v.store.WholeOf(c); errors.As(err, &unread) {
 			newest[string(f.Key)] = len(l.Values)
 			l.Values = append(l.Values, LostValue{unread, true})
 		}
 	}
 	if len(newest) > 0 {
-		l.Compact = v.rev + 1
+		l.Compact = v.Revision() + 1
 	}
 	slices.SortFunc(l.Values, func(a, b LostValue) int { return a.Revision.Compare(b.Revision) })
 	return l
@@ -92,16 +92,15 @@ func (m *Machine) Drop(l Loss) {
 	if !l.Any() {
 		return
 	}
-	m.signature = store.Signature{}
+	m.keys.SetAuthor(nil)
 	for _, v := range l.Values {
 		if v.Present {
-			chain, _ := m.live.Get(v.Key)
-			m.delete(chain)
+			m.delete(v.Key)
 		}
 	}
 	m.commit()
-	m.rev = max(m.rev, l.Compact)
-	if l.Compact > m.compacted {
+	m.keys.AdvanceTo(max(m.Revision(), l.Compact))
+	if l.Compact > m.CompactRevision() {
 		m.compactTo(l.Compact)
 	}
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/internal/table"
-	"github.com/detcd/detcd/statemachine/keytree"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -24,23 +24,18 @@ type Result struct {
 // Machine is the replicated state and everything needed to change it. See the package comment.
 type Machine struct {
 	head
-	store      *store.Store
-	live, dead *keytree.Tree   // chains by their keys: of those that exist, and of those that are deleted and can still be read
-	sub        int64           // changes made so far by the transaction that is running, at revision rev+1
-	signature  store.Signature // of who has asked for it
+	keys *mvcc.Keyspace
+	// store has the versions of keys. Only keys adds and removes versions; this package reads their
+	// values, and moves them between memory and files.
+	store *store.Store
 	tables
-	totals  table.Totals // of the tables
-	tally                // of the keys
-	dropped uint64       // see View.Dropped
+	totals table.Totals // of the tables
 
-	published    *View
-	views        uint64  // published so far
-	pinned       []*View // oldest first: the published view and those that readers held when last looked at
-	pinnedSwept  int
-	changed      bool // anything, since the last Publish
-	treesChanged bool // live or dead, since the last Publish
+	published   *View
+	pinned      []*View // oldest first: the published view and those that readers held when last looked at
+	pinnedSwept int
+	changed     bool // anything, since the last Publish
 
-	pass compactPass
 	sums *atomic.Pointer[usageSums] // belong to the readers, of all views
 
 	decisions []bool // scratch of transactions
@@ -68,9 +63,11 @@ func New() *Machine {
 func newMachine() *Machine {
 	s := store.New()
 	m := &Machine{
-		head:  head{format: format.Oldest, rev: 1, compacted: -1, auth: authHead{revision: 1}},
-		store: s, live: keytree.New(s.KeyOf), dead: keytree.New(s.KeyOf), sums: new(atomic.Pointer[usageSums]),
-		pass: compactPass{done: -1}, changed: true, treesChanged: true,
+		head:    head{format: format.Oldest, auth: authHead{revision: 1}},
+		keys:    mvcc.New(s),
+		store:   s,
+		changed: true,
+		sums:    new(atomic.Pointer[usageSums]),
 	}
 	m.tables = newTables(&m.totals)
 	return m
@@ -80,10 +77,10 @@ func newMachine() *Machine {
 func (m *Machine) Applied() (index, term uint64) { return m.index, m.term }
 
 // Revision is the main revision of the head.
-func (m *Machine) Revision() int64 { return m.rev }
+func (m *Machine) Revision() int64 { return m.keys.Revision() }
 
 // CompactRevision is the oldest revision that can be read; -1 (as etcd reports it) before the first compaction.
-func (m *Machine) CompactRevision() int64 { return m.compacted }
+func (m *Machine) CompactRevision() int64 { return m.keys.CompactRevision() }
 
 // advance notes that the entry at index is being applied. Entries come one by one, in order. Anything else is a bug of the caller, by which
 // replicas would come to differ.
@@ -93,25 +90,4 @@ func (m *Machine) advance(index, term uint64) {
 	}
 	m.index, m.term = index, term
 	m.changed = true
-}
-
-// reader reads the keys as the running transaction sees them: its own changes included.
-func (m *Machine) reader() reader {
-	return reader{store: m.store, live: m.live, dead: m.dead, rev: m.visibleRev(), compacted: m.compacted}
-}
-
-// visibleRev is the revision of the head, or of the running transaction once it has changed something.
-func (m *Machine) visibleRev() int64 {
-	if m.sub > 0 {
-		return m.rev + 1
-	}
-	return m.rev
-}
-
-// commit ends a transaction: what it changed becomes the next revision, all at once.
-func (m *Machine) commit() {
-	if m.sub > 0 {
-		m.rev, m.sub = m.rev+1, 0
-		m.endContests()
-	}
 }

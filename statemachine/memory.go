@@ -1,13 +1,9 @@
 package statemachine
 
-// treeBytes is about what a key takes in its tree.
-const treeBytes = 12
-
 // Memory is about how many bytes of memory the state takes, in O(1). Values on their way to a file
 // are left out: their number is bounded, whatever the size of the state.
 func (m *Machine) Memory() int64 {
-	return m.store.Memory() +
-		int64(m.live.Len()+m.dead.Len())*treeBytes +
+	return m.keys.Memory() +
 		m.leases.Bytes() + m.leaseKeys.Bytes() // the other tables are small
 }
 

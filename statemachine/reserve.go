@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/internal/entry"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/pbfield"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -125,13 +126,13 @@ type draft struct{ replaced, grown int64 }
 
 // update counts a put. It says false for one that stores something new: a key that does not exist, or a
 // much larger value.
-func (d *draft) update(rd *reader, r *pb.PutRequest) bool {
-	old := rd.get(r.GetKey(), rd.rev)
+func (d *draft) update(rd *mvcc.Reader, r *pb.PutRequest) bool {
+	old := rd.Get(r.GetKey())
 	if old == nil {
 		return false
 	}
 	was := old.Fields() // without a value that lies outside
-	f := store.KeyValue{Key: was.Key, Value: r.GetValue(), Create: was.Create, Mod: rd.rev + 1, Number: was.Number + 1, Lease: r.GetLease()}
+	f := store.KeyValue{Key: was.Key, Value: r.GetValue(), Create: was.Create, Mod: rd.Revision() + 1, Number: was.Number + 1, Lease: r.GetLease()}
 	size, oldSize := 0, old.Size()
 	if r.GetIgnoreLease() {
 		f.Lease = was.Lease
@@ -141,7 +142,7 @@ func (d *draft) update(rd *reader, r *pb.PutRequest) bool {
 		size = oldSize - was.Size()
 	}
 	grown := int64(size+f.Size()-oldSize) + leaseKeySize(&f) - leaseKeySize(&was)
-	d.replaced, d.grown = d.replaced+versionBytes(old), d.grown+grown
+	d.replaced, d.grown = d.replaced+mvcc.VersionBytes(old), d.grown+grown
 	return grown <= updateGrowth
 }
 
@@ -159,7 +160,7 @@ func (t *txnRun) updates(r *pb.TxnRequest, d *draft) bool {
 	for _, op := range t.branch(r) {
 		switch o := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestPut:
-			all = d.update(&t.before.reader, o.RequestPut) && all
+			all = d.update(&t.before.Reader, o.RequestPut) && all
 		case *pb.RequestOp_RequestTxn:
 			all = t.updates(o.RequestTxn, d) && all // the walk has to go on
 		}
@@ -216,7 +217,7 @@ func (m *Machine) drawPut(r *pb.PutRequest) error {
 	if m.alarms.Len() == 0 {
 		return nil
 	}
-	d, rd := &draft{}, m.reader()
+	d, rd := &draft{}, m.keys.Reader()
 	updates := d.update(&rd, r)
 	return m.draw(d, updates)
 }
@@ -242,7 +243,7 @@ func (m *Machine) drawTxn(t *txnRun, r *pb.TxnRequest) error {
 
 // refillReserves gives back what the compaction frees that was just made.
 func (m *Machine) refillReserves() {
-	m.changeReserves(func(r *reserve) { r.refill(m.compacted, m.rev) })
+	m.changeReserves(func(r *reserve) { r.refill(m.CompactRevision(), m.Revision()) })
 }
 
 // changeReserves changes the reserve of each alarm for space that has one.
@@ -285,12 +286,12 @@ func (v *View) Spares(r *pb.InternalRaftRequest) bool {
 	d, updates := &draft{}, true
 	switch {
 	case r.GetPut() != nil:
-		updates = d.update(&v.keys, r.Put)
+		updates = d.update(&v.keys.Reader, r.Put)
 	case r.GetTxn() != nil:
 		if entry.ComparesValues(r.Txn) {
 			return true
 		}
-		t := txnRun{before: decider{reader: v.keys}}
+		t := txnRun{before: decider{Reader: v.keys.Reader}}
 		t.decide(r.Txn)
 		t.next = 0
 		updates = t.updates(r.Txn, d)

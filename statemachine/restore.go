@@ -135,7 +135,7 @@ type layout struct {
 }
 
 // header reads the head of a state, whose first number says how the rest is to be read.
-func (s *layout) header(body []byte) (*head, error) {
+func (s *layout) header(body []byte) (*stateHeader, error) {
 	d := codec.NewDecoder(body)
 	version := d.Uvarint()
 	switch {

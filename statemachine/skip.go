@@ -15,15 +15,15 @@ func (m *Machine) SkipRevisions(n int64) {
 	if m.following.Phase.Follows() {
 		m.stopFollowing("its revision was bumped, and is not the source's any more")
 	}
-	m.rev += n
-	m.compactTo(m.rev)
+	m.keys.AdvanceTo(m.Revision() + n)
+	m.compactTo(m.Revision())
 }
 
 // compactTo compacts without an entry. The revision must be one that can be compacted.
 func (m *Machine) compactTo(revision int64) {
 	if _, err := m.compact(&pb.CompactionRequest{Revision: revision}); err != nil {
 		panic(fmt.Sprintf("statemachine: revision %d can't be compacted, compacted is %d: %v",
-			revision, m.compacted, err))
+			revision, m.CompactRevision(), err))
 	}
 	m.changed = true
 }

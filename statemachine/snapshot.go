@@ -178,7 +178,7 @@ func (s *SnapshotReader) item(item Item) {
 
 // change appends the record of a change, whose kind is the only byte of body.
 func (s *SnapshotReader) change(body []byte, c store.Change) []byte {
-	from, rev := s.view.keys.store, s.view.rev
+	from, rev := s.view.store, s.view.Revision()
 	body = s.place(body, c)
 	if c.Outside() && s.Carry != nil {
 		body[0] += named

@@ -172,4 +172,4 @@ func valueAt(r *RangeResult, i int) []byte {
 }
 
 // sizeOf is the running sum that the machine's next view would report.
-func sizeOf(m *Machine) int64 { return m.bytes + m.totals.Bytes() }
+func sizeOf(m *Machine) int64 { return m.keys.Bytes() + m.totals.Bytes() }

@@ -4,9 +4,9 @@ import (
 	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
 // A transaction is a tree of requests. It is walked three times:
@@ -26,7 +26,7 @@ type txnRun struct {
 	next int
 	// unread is what the answer of a transaction on a view lacks, and weight how much memory that
 	// takes. unread keeps nothing more once that is above room.
-	unread       Unread
+	unread       mvcc.PendingReads
 	weight, room int64
 }
 
@@ -51,18 +51,18 @@ func (m *Machine) txn(before decider, r *pb.TxnRequest, want bool) (*pb.TxnRespo
 	resp := t.exec(r)
 	m.commit()
 	if resp != nil {
-		resp.Header.Revision = m.rev
+		resp.Header.Revision = m.Revision()
 	}
 	return resp, nil
 }
 
-// Txn answers a transaction that only reads; see IsReadOnly. It panics on one that writes. room is
+// txn answers a transaction that only reads; see IsReadOnly. It panics on one that writes. room is
 // told how many bytes the answer takes at most, before any of it is read, and may refuse it.
-func (rd *reader) Txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnResponse, error) {
+func (v *View) txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnResponse, error) {
 	if !IsReadOnly(r) {
 		panic("statemachine: a transaction that writes was asked of a view")
 	}
-	t := txnRun{before: decider{reader: *rd}, want: true, room: unaskedBytes}
+	t := txnRun{before: decider{Reader: v.keys.Reader}, want: true, room: unaskedBytes}
 	if err := t.decide(r); err != nil {
 		return nil, err
 	}
@@ -75,13 +75,13 @@ func (rd *reader) Txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnRe
 		return nil, err
 	}
 	if t.weight > t.room {
-		t.next, t.unread, t.weight, t.room = 0, Unread{}, 0, t.weight
+		t.next, t.unread, t.weight, t.room = 0, mvcc.PendingReads{}, 0, t.weight
 		resp = t.exec(r)
 	}
-	if _, err := t.unread.load(math.MaxInt); err != nil {
+	if _, err := t.unread.Load(math.MaxInt); err != nil {
 		return nil, err
 	}
-	resp.Header.Revision = rd.rev
+	resp.Header.Revision = v.Revision()
 	return resp, nil
 }
 
@@ -123,7 +123,7 @@ func (t *txnRun) checkOps(r *pb.TxnRequest) (err error) {
 	for _, op := range t.branch(r) {
 		switch o := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestRange:
-			err = t.before.checkRevision(o.RequestRange.GetRevision())
+			err = t.before.CheckRevision(o.RequestRange.GetRevision())
 		case *pb.RequestOp_RequestPut:
 			err = t.m.checkPut(&t.before, o.RequestPut)
 		case *pb.RequestOp_RequestTxn:
@@ -133,23 +133,6 @@ func (t *txnRun) checkOps(r *pb.TxnRequest) (err error) {
 		if err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-var markTxnCompacted = mark.Rare("a transaction is refused, as it reads a revision that is compacted")
-
-// checkRevision refuses a range within a transaction by its revision. A negative revision is compared like any other, and refused if it is below the
-// compacted one, which is -1 at first. A range by itself takes a negative revision for the head. Both are etcd's ways.
-func (rd *reader) checkRevision(rev int64) error {
-	switch {
-	case rev == 0:
-		return nil
-	case rev > rd.rev:
-		return rpctypes.ErrGRPCFutureRev
-	case rev < rd.compacted:
-		markTxnCompacted.Hit()
-		return rpctypes.ErrGRPCCompacted
 	}
 	return nil
 }
@@ -198,19 +181,18 @@ func (t *txnRun) execOp(op *pb.RequestOp) *pb.ResponseOp {
 }
 
 func (t *txnRun) execRange(r *pb.RangeRequest) *pb.RangeResponse {
-	rd := t.before.reader
+	rd := t.before.Reader
 	if t.m != nil {
-		rd = t.m.reader() // sees the transaction's own changes
+		rd = t.m.keys.Reader() // sees the transaction's own changes
 	}
-	res, err := rd.gather(r)
+	resp, part, err := rd.DeferRange(r)
 	if err != nil {
 		panic("statemachine: a range that was checked before the transaction failed in it: " + err.Error())
 	}
-	resp, part := answerOf(res)
 	if t.m != nil {
 		t.m.answerWith(part)
-	} else if t.weight += res.messageBytes(); t.weight <= t.room {
-		t.unread.parts = append(t.unread.parts, part)
+	} else if t.weight += part.ResponseBytes(); t.weight <= t.room {
+		t.unread.Add(part)
 	}
 	return resp
 }

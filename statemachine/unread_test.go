@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -34,11 +33,13 @@ func TestUnread_ReadsEachValueOnce(t *testing.T) {
 }
 
 // The steps of a request grow no faster than the values that it touches. The coverage counters count
-// them: no statement of this package or of the store runs more than some times for each value.
+// them: no statement of this package, its internal ones or the store runs more than some times for
+// each value.
 func TestUnread_StepsGrowWithTheValues(t *testing.T) {
 	const stepsMost = 500 * coldValues // to search a list for each takes thousands
 	profile := filepath.Join(t.TempDir(), "steps")
-	test := exec.Command("go", "test", "-vet=off", "-covermode=count", "-coverpkg=.,./store",
+	test := exec.Command("go", "test", "-vet=off", "-covermode=count",
+		"-coverpkg=.,./store,./internal/...",
 		"-coverprofile="+profile, "-run=^TestUnread_ReadsEachValueOnce$")
 	if out, err := test.CombinedOutput(); err != nil {
 		t.Fatalf("%v:\n%s", err, out)
@@ -60,36 +61,5 @@ func TestUnread_StepsGrowWithTheValues(t *testing.T) {
 	}
 	if most < coldValues || most > stepsMost {
 		t.Errorf("%s runs most often: %d times for %d values", where, most, coldValues)
-	}
-}
-
-// Values that differ only behind what a sort keeps of them come out in order, too.
-func TestByValue_SortsMoreThanItKeeps(t *testing.T) {
-	const count, size = 40, 2 * beginningsBytes / 40
-	g := newFiledMachine(t, 1)
-	var values []string
-	for i := range count {
-		value := fmt.Sprint(i%3, strings.Repeat("v", size), i*7%11)
-		values = append(values, value[:len(value)-i%4])
-		g.put(fmt.Sprint("k", i), values[i])
-	}
-	g.files.writeOut(g.m)
-	res, err := g.m.Publish().Range(&pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"),
-		SortTarget: pb.RangeRequest_VALUE, SortOrder: pb.RangeRequest_ASCEND})
-	if err != nil || res.Load() != nil {
-		t.Fatal(err)
-	}
-	slices.Sort(values)
-	for i, kv := range res.keyValues() {
-		if string(kv.Value) != values[i] {
-			t.Fatalf("%s is in place %d", kv.Key, i)
-		}
-	}
-	kept := 0
-	for _, beginning := range newByValue(g.m.store, res.versions).beginnings {
-		kept += len(beginning)
-	}
-	if kept > beginningsBytes {
-		t.Errorf("a sort keeps %d bytes", kept)
 	}
 }

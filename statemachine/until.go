@@ -17,7 +17,7 @@ func (m *Machine) ApplyUntil(revision int64, index, term uint64, e *Envelope) {
 
 // SnapshotRevision reads the beginning of a snapshot, and returns the revision of its state. Only Restore finds out whether the snapshot is intact.
 func SnapshotRevision(r io.Reader, known format.Version) (int64, error) {
-	var h *head
+	var h *stateHeader
 	err := newRecords(func(body []byte) (err error) {
 		if body[0] != headItem {
 			return damaged("it does not begin with a header")

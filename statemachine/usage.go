@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/detcd/detcd/statemachine/auth"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -74,7 +75,7 @@ func (v *View) Usage(a Access, q *UsageQuery, goOn GoOn) (Usage, bool) {
 		s.addRange(r)
 	}
 	if !s.ended {
-		v.sums.Store(&usageSums{v.rev, v.compacted, q.Since, append(s.passed, s.ahead...)})
+		v.sums.Store(&usageSums{v.Revision(), v.CompactRevision(), q.Since, append(s.passed, s.ahead...)})
 	}
 	s.endPart()
 	s.answer.Parts, s.answer.Largest = s.parts.list(), s.largest.list()
@@ -106,13 +107,13 @@ type usageSearch struct {
 // scan looks at all keys of a range.
 func (s *usageSearch) scan(r auth.Range) {
 	v := s.view
-	var live, dead searchedKeys
-	live.begin(v.keys.store, v.keys.live, r, true)
-	dead.begin(v.keys.store, v.keys.dead, r, true)
-	for first := firstOf(&live, &dead); first != nil && !s.ended; first = firstOf(&live, &dead) {
-		key := first.key
+	var live, dead mvcc.KeyScanner
+	live.Start(&v.keys.Reader, mvcc.Live, r, true)
+	dead.Start(&v.keys.Reader, mvcc.Deleted, r, true)
+	for first := mvcc.FirstOf(&live, &dead); first != nil && !s.ended; first = mvcc.FirstOf(&live, &dead) {
+		key := first.Key()
 		s.enter(key)
-		a := s.amountOf(first.next())
+		a := s.amountOf(first.Next())
 		if s.part.add(&a); a.Keys > 0 {
 			s.largest.add(KeySize{key, a.bytes()}, a.bytes())
 		}
@@ -154,12 +155,12 @@ func (s *usageSearch) endPart() {
 // amountOf is what a key takes. It is zero for a deleted one that nobody can read any more.
 func (s *usageSearch) amountOf(newest *store.Version) (a Amount) {
 	s.look()
-	v, main, deletion := s.view.keys.store.AsOf(newest, s.view.rev)
+	v, main, deletion := s.view.keys.Visible(newest)
 	switch {
 	case !deletion:
-		a.Keys, a.Live = 1, versionBytes(v)+keyOverhead
-	case main > s.view.compacted:
-		a.History = versionBytes(v) + keyOverhead
+		a.Keys, a.Live = 1, mvcc.VersionBytes(v)+mvcc.KeyOverhead
+	case main > s.view.CompactRevision():
+		a.History = mvcc.VersionBytes(v) + mvcc.KeyOverhead
 	default:
 		return a
 	}
@@ -172,18 +173,18 @@ func (s *usageSearch) amountOf(newest *store.Version) (a Amount) {
 		}
 		s.look()
 		main = v.Main()
-		a.History += versionBytes(v)
+		a.History += mvcc.VersionBytes(v)
 	}
 	return a
 }
 
 // older returns the version before v, which is of revision main; nil: none can be read.
 func (s *usageSearch) older(v *store.Version, main int64) *store.Version {
-	if main <= s.view.compacted {
+	if main <= s.view.CompactRevision() {
 		return nil
 	}
-	if v = s.view.keys.store.Before(v); v != nil {
-		if main, deletion := v.Made(); main <= s.view.compacted && deletion {
+	if v = s.view.keys.Prev(v); v != nil {
+		if main, deletion := v.Made(); main <= s.view.CompactRevision() && deletion {
 			return nil
 		}
 	}

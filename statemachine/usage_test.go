@@ -13,6 +13,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
 // plainVersion is a version as the plain model of a search knows it.
@@ -100,13 +102,13 @@ func (s *plainStore) usage(q *UsageQuery, may func(string) bool) (u Usage) {
 		versions := s.readable(key)
 		var a Amount
 		for i, v := range versions {
-			bytes := v.bytes + versionOverhead
+			bytes := v.bytes + mvcc.VersionOverhead
 			if v.rev > q.Since {
 				a.Recent++
 			}
 			last := i == len(versions)-1
 			if last {
-				bytes += keyOverhead
+				bytes += mvcc.KeyOverhead
 			}
 			if last && !v.deleted {
 				a.Keys, a.Live = 1, bytes

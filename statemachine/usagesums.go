@@ -6,7 +6,7 @@ import (
 	"sort"
 
 	"github.com/detcd/detcd/statemachine/auth"
-	"github.com/detcd/detcd/statemachine/keytree"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -49,16 +49,16 @@ func (st *stretch) fits(key []byte, size int64, deleted bool) {
 }
 
 // stretchKeys is how many keys a new stretch has. A million keys make some thousand stretches.
-func (v *View) stretchKeys() int { return 2 + (v.keys.live.Len()+v.keys.dead.Len())/4096 }
+func (v *View) stretchKeys() int { return 2 + (v.keys.Len(mvcc.Live)+v.keys.Len(mvcc.Deleted))/4096 }
 
 // sumOf looks at all keys of a range.
 func (s *usageSearch) sumOf(r auth.Range) stretch {
-	sum, rd := stretch{Range: r}, &s.view.keys
-	for _, t := range []*keytree.Tree{rd.live, rd.dead} {
-		var keys searchedKeys
-		for keys.begin(rd.store, t, r, true); keys.key != nil && !s.ended; {
-			for _, v := range keys.fetched() {
-				if t == rd.live && v.Alone() {
+	sum := stretch{Range: r}
+	for _, t := range []mvcc.KeySet{mvcc.Live, mvcc.Deleted} {
+		var keys mvcc.KeyScanner
+		for keys.Start(&s.view.keys.Reader, t, r, true); keys.Key() != nil && !s.ended; {
+			for _, v := range keys.Batch() {
+				if t == mvcc.Live && v.Alone() {
 					s.addAlone(&sum, v)
 				} else if a := s.amountOf(v); a != (Amount{}) {
 					sum.add(&a)
@@ -66,7 +66,7 @@ func (s *usageSearch) sumOf(r auth.Range) stretch {
 					sum.fits(v.Key(), a.bytes(), a.Keys == 0)
 				}
 			}
-			keys.fetch()
+			keys.Fetch()
 		}
 	}
 	return sum
@@ -75,10 +75,10 @@ func (s *usageSearch) sumOf(r auth.Range) stretch {
 // addAlone adds a key that exists and has one version, as most keys do.
 func (s *usageSearch) addAlone(sum *stretch, v *store.Version) {
 	s.look()
-	size := int64(len(v.KV())) + versionOverhead + keyOverhead
+	size := int64(len(v.KV())) + mvcc.VersionOverhead + mvcc.KeyOverhead
 	sum.Keys++
 	sum.Live += size
-	if since := s.query.Since; since < s.view.rev && v.Main() > since {
+	if since := s.query.Since; since < s.view.Revision() && v.Main() > since {
 		sum.Recent++
 	}
 	sum.fits(v.Key(), size, false)
@@ -91,14 +91,14 @@ const usageLag = 32 << 10
 // UsageOutdated says whether the next Usage with that UsageQuery.Since would take long. A member
 // then asks by itself, so that nobody else has to wait.
 func (v *View) UsageOutdated(since int64) bool {
-	if int64(v.keys.live.Len()+v.keys.dead.Len())+v.EventCount() <= usageLag {
+	if int64(v.keys.Len(mvcc.Live)+v.keys.Len(mvcc.Deleted))+v.EventCount() <= usageLag {
 		return false
 	}
 	old := v.sums.Load()
-	if old == nil || old.compacted != v.compacted || old.since != since && old.since < v.compacted {
+	if old == nil || old.compacted != v.CompactRevision() || old.since != since && old.since < v.CompactRevision() {
 		return true
 	}
-	return v.eventsBetween(old.rev, v.rev).len()+v.eventsBetween(old.since, since).len() > usageLag
+	return v.eventsBetween(old.rev, v.Revision()).len()+v.eventsBetween(old.since, since).len() > usageLag
 }
 
 // events are positions in the event log.
@@ -108,27 +108,27 @@ func (e events) len() int64 { return e.to - e.from }
 
 // eventsBetween are those after the lesser of two revisions, up to the greater one.
 func (v *View) eventsBetween(a, b int64) events {
-	a, b = min(a, v.rev), min(b, v.rev)
-	return events{v.log.Find(min(a, b) + 1), v.log.Find(max(a, b) + 1)}
+	a, b = min(a, v.Revision()), min(b, v.Revision())
+	return events{v.keys.LogFind(min(a, b) + 1), v.keys.LogFind(max(a, b) + 1)}
 }
 
 // validSums returns the sums that were left, as they are for this view and this query. It leaves
 // out those that it can't bring up to date.
 func (s *usageSearch) validSums() []stretch {
 	v, since, old := s.view, s.query.Since, s.view.sums.Load()
-	if old == nil || old.rev > v.rev || old.compacted > v.compacted || old.rev < v.compacted {
+	if old == nil || old.rev > v.Revision() || old.compacted > v.CompactRevision() || old.rev < v.CompactRevision() {
 		return nil
 	}
 	// With more events than this, it is quicker to look at all keys.
-	most := (int64(v.keys.live.Len()) + v.EventCount()) / 4
-	written := v.eventsBetween(old.rev, v.rev)
+	most := (int64(v.keys.Len(mvcc.Live)) + v.EventCount()) / 4
+	written := v.eventsBetween(old.rev, v.Revision())
 	if written.len() > most {
 		return nil
 	}
 	aged := v.eventsBetween(min(old.since, old.rev), min(since, old.rev))
-	told := old.since == since || aged.len() <= most && min(old.since, since) >= v.compacted
+	told := old.since == since || aged.len() <= most && min(old.since, since) >= v.CompactRevision()
 	sums := slices.DeleteFunc(slices.Clone(old.stretches), func(one stretch) bool {
-		compacted := v.compacted != old.compacted && one.History != 0
+		compacted := v.CompactRevision() != old.compacted && one.History != 0
 		return compacted || !told && (since < old.since || one.Recent != 0)
 	})
 	if told {
@@ -150,7 +150,7 @@ func (s *usageSearch) validSums() []stretch {
 func (s *usageSearch) eachEvent(sums []stretch, e events, f func(*stretch, *store.Version)) {
 	for pos := e.to - 1; pos >= e.from && !s.ended; pos-- {
 		s.look()
-		v := s.view.log.At(pos)
+		v := s.view.keys.LogAt(pos)
 		key := v.Key()
 		at := sort.Search(len(sums), func(i int) bool { return sums[i].End > string(key) })
 		if at < len(sums) && sums[at].Start <= string(key) {
@@ -165,18 +165,18 @@ func (s *usageSearch) addEvent(st *stretch, v *store.Version) {
 	was := s.older(v, main)
 	if was != nil && was.Deleted() {
 		st.deleted--
-		st.History -= keyOverhead
+		st.History -= mvcc.KeyOverhead
 	} else if was != nil {
 		st.Keys--
-		st.Live -= versionBytes(was) + keyOverhead
-		st.History += versionBytes(was)
+		st.Live -= mvcc.VersionBytes(was) + mvcc.KeyOverhead
+		st.History += mvcc.VersionBytes(was)
 	}
 	if deletion {
 		st.deleted++
-		st.History += versionBytes(v) + keyOverhead
+		st.History += mvcc.VersionBytes(v) + mvcc.KeyOverhead
 	} else {
 		st.Keys++
-		st.Live += versionBytes(v) + keyOverhead
+		st.Live += mvcc.VersionBytes(v) + mvcc.KeyOverhead
 	}
 	if main > s.query.Since {
 		st.Recent++
@@ -229,9 +229,9 @@ func (s *usageSearch) addUnknown(r auth.Range) string {
 		r.End = earlier(r.End, s.ahead[0].Start)
 	}
 	keys, size := &s.view.keys, s.view.stretchKeys()
-	for _, t := range []*keytree.Tree{keys.live, keys.dead} {
-		if chain, there := t.At(t.Rank([]byte(r.Start)) + size); there {
-			r.End = earlier(r.End, string(keys.store.KeyOf(chain)))
+	for _, t := range []mvcc.KeySet{mvcc.Live, mvcc.Deleted} {
+		if key, there := keys.NthKey(t, []byte(r.Start), size); there {
+			r.End = earlier(r.End, string(key))
 		}
 	}
 	if r.End == "" {

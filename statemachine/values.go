@@ -45,7 +45,7 @@ func (m *Machine) Aging(keep, most int64) *Aging { return m.store.Aging(keep, mo
 func (m *Machine) Aged(a *Aging, pieces []Piece) { m.store.Aged(a, pieces) }
 
 // HasAged says whether values have aged out of the memory that were made after the last compaction.
-func (m *Machine) HasAged() bool { return m.store.AgedUpTo() > max(m.compacted, 0) }
+func (m *Machine) HasAged() bool { return m.store.AgedUpTo() > max(m.CompactRevision(), 0) }
 
 // RecountAging adds up anew how many bytes of memory may age. It looks at all versions.
 func (m *Machine) RecountAging() int64 { return m.store.RecountAging() }
@@ -57,7 +57,7 @@ func (m *Machine) Files() []uint32 { return m.store.Files() }
 func (m *Machine) FileUse(number uint32) FileUse { return m.store.FileUse(number) }
 
 // Pieces returns what lies in some files, for Moved. Any goroutine may call it.
-func (v *View) Pieces(files ...uint32) []Moving { return v.keys.store.Pieces(files...) }
+func (v *View) Pieces(files ...uint32) []Moving { return v.store.Pieces(files...) }
 
 // Pieces is View.Pieces for a machine that may have no view yet.
 func (m *Machine) Pieces(files ...uint32) []Moving { return m.store.Pieces(files...) }

@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/internal/table"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -14,20 +15,14 @@ import (
 // View is the whole state as of one applied entry. It never changes. Any goroutine may read it while it is pinned: compaction takes nothing away from
 // a pinned view. What a view returns shares memory with it and must not be changed. Keys and values stay valid after Release.
 type View struct {
-	pins   atomic.Int64
-	number uint64 // views are counted
+	pins atomic.Int64
 
 	head
-	keys reader
-	log  store.Log
+	keys  mvcc.View
+	store *store.Store // for reading values
 	tables
-	totals table.Totals
-	tally
-	dropped uint64
-	// retired is what the store had given up before this view, and not given back yet. The view does
-	// not keep it in place.
-	retired store.Retired
-	sums    *atomic.Pointer[usageSums] // the machine's
+	totals table.Totals               // of the tables
+	sums   *atomic.Pointer[usageSums] // the machine's
 }
 
 // Publish returns a view of everything applied so far. The machine itself keeps it pinned until the next Publish. What it costs does not depend on
@@ -37,19 +32,14 @@ func (m *Machine) Publish() *View {
 	if old != nil && !m.changed {
 		return old
 	}
-	m.views++
-	v := &View{number: m.views, head: m.head, keys: m.reader(), log: *m.store.Log(), tables: m.tables, totals: m.totals, tally: m.tally, dropped: m.dropped}
-	v.retired, v.sums = m.store.Retired(), m.sums
-	// After a copy, a tree copies each node before it changes it. So a tree that did not change is not copied: the old copy serves.
-	if m.treesChanged {
-		v.keys.live, v.keys.dead = m.live.Freeze(), m.dead.Freeze()
-	} else {
-		v.keys.live, v.keys.dead = old.keys.live, old.keys.dead
+	v := &View{
+		head: m.head, keys: m.keys.Publish(), store: m.store, tables: m.tables, totals: m.totals,
+		sums: m.sums,
 	}
 	for _, t := range v.tables.all() {
 		t.Freeze()
 	}
-	m.treesChanged, m.changed = false, false
+	m.changed = false
 	v.pins.Store(1)
 	m.published = v
 	if old != nil {
@@ -118,40 +108,20 @@ func (v *View) Release() {
 func (v *View) Applied() (index, term uint64) { return v.index, v.term }
 
 // Revision is the main revision of the head.
-func (v *View) Revision() int64 { return v.rev }
+func (v *View) Revision() int64 { return v.keys.Revision() }
 
 // CompactRevision is the oldest revision that can be read; -1, as etcd reports it, before the first compaction.
-func (v *View) CompactRevision() int64 { return v.compacted }
-
-// Range answers a range request that CheckRange has passed; its errors are ErrGRPCCompacted and ErrGRPCFutureRev.
-func (v *View) Range(r *pb.RangeRequest) (*RangeResult, error) { return v.keys.Range(r) }
-
-// Txn answers a transaction for which IsReadOnly holds; it panics on another. Errors are as those of Range.
-func (v *View) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	return v.keys.Txn(r, func(int64) error { return nil })
-}
-
-// TxnIfRoom is Txn, but tells room how many bytes the answer takes at most, before any of it is read.
-// An error of room is returned.
-func (v *View) TxnIfRoom(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnResponse, error) {
-	return v.keys.Txn(r, room)
-}
+func (v *View) CompactRevision() int64 { return v.keys.CompactRevision() }
 
 // Sizes are bytes. total is all that is kept: versions as encoded, keys and leases, with a fixed overhead for each. inUse is the part that does not
 // wait to be used again. Nothing waits here, so the two are equal; what compaction removes is in neither.
 func (v *View) Sizes() (total, inUse int64) { return v.size(), v.size() }
 
-func (v *View) size() int64 { return v.bytes + v.totals.Bytes() }
+func (v *View) size() int64 { return v.keys.Bytes() + v.totals.Bytes() }
 
 // Dropped is how many versions of keys compactions have removed since this machine was made. It is
 // no part of the state: members remove them at their own pace.
-func (v *View) Dropped() uint64 { return v.dropped }
-
-// Keys is the number of keys that exist.
-func (v *View) Keys() int { return v.keys.live.Len() }
-
-// EventCount is the number of changes in the event log that can be read.
-func (v *View) EventCount() int64 { return v.log.End() - v.log.Begin() }
+func (v *View) Dropped() uint64 { return v.keys.Dropped() }
 
 // Members are the cluster's members by id.
 func (v *View) Members() []MemberInfo { return v.members.Rows() }

@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/internal/table"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -18,7 +19,7 @@ const (
 // Item is one thing that is replicated, as a Walk finds it and a Builder takes it.
 type Item struct {
 	kind   byte
-	head   *head        // of a headItem
+	head   *stateHeader // of a headItem
 	change store.Change // of a baseItem or an eventItem
 	row    []byte       // of a row: its letter and its encoding
 }
@@ -33,18 +34,20 @@ type Item struct {
 // The order and the items depend on the log alone, not on how far compaction has got in this member's memory. Whoever walks
 // keeps the view pinned.
 type Walk struct {
-	view    *View
-	stage   byte // the kind of the items that come next; 0: rows
-	base    baseIterator
-	pos     int64
-	tables  []table.Any // not begun yet
-	rows    table.Cursor
-	scratch []byte
+	view     *View
+	stage    byte // the kind of the items that come next; 0: rows
+	base     mvcc.BaseIterator
+	pos, end int64       // in the event log
+	tables   []table.Any // not begun yet
+	rows     table.Cursor
+	scratch  []byte
 }
 
 // Walk begins a walk, in O(1).
 func (v *View) Walk() *Walk {
-	return &Walk{view: v, stage: headItem, base: newBaseIterator(v), pos: v.log.Begin(), tables: v.tables.all()}
+	w := &Walk{view: v, stage: headItem, base: v.keys.Base(), tables: v.tables.all()}
+	w.pos, w.end = v.keys.LogBounds()
+	return w
 }
 
 // Next returns the next item; false after the last. A row is valid until the following call.
@@ -52,17 +55,17 @@ func (w *Walk) Next() (Item, bool) {
 	switch w.stage {
 	case headItem:
 		w.stage = baseItem
-		return Item{kind: headItem, head: &w.view.head}, true
+		return Item{kind: headItem, head: new(w.view.stateHeader())}, true
 	case baseItem:
-		if v := w.base.next(); v != nil {
+		if v := w.base.Next(); v != nil {
 			return Item{kind: baseItem, change: v.Change()}, true
 		}
 		w.stage = eventItem
 		fallthrough
 	case eventItem:
-		if w.pos < w.view.log.End() {
+		if w.pos < w.end {
 			w.pos++
-			return Item{kind: eventItem, change: w.view.log.At(w.pos - 1).Change()}, true
+			return Item{kind: eventItem, change: w.view.keys.LogAt(w.pos - 1).Change()}, true
 		}
 		w.stage = 0
 	}
@@ -86,27 +89,4 @@ func (w *Walk) nextRow() (Item, bool) {
 		}
 		w.tables = w.tables[1:]
 	}
-}
-
-// baseIterator walks the versions of the base in the order of keys.
-type baseIterator struct {
-	keys      *merged
-	compacted int64
-}
-
-func newBaseIterator(v *View) baseIterator {
-	return baseIterator{keys: newMerged(&v.keys, nil), compacted: v.compacted}
-}
-
-// next returns nil at the end.
-func (it *baseIterator) next() *store.Version {
-	if it.compacted <= 1 {
-		return nil // nothing was written before that
-	}
-	for chain, ok := it.keys.next(); ok; chain, ok = it.keys.next() {
-		if ver := it.keys.store.At(chain, it.compacted); ver != nil && ver.Main() < it.compacted {
-			return ver
-		}
-	}
-	return nil
 }

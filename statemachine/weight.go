@@ -6,44 +6,18 @@ import (
 	"sort"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
 // RangeWeight is about how many bytes Range looks at to answer r. It is known at once, by the number
 // of keys that there are now and their mean size: so who asks for much can be made to wait first.
 func (v *View) RangeWeight(r *pb.RangeRequest) int64 {
-	s := newSpan(r.GetKey(), r.GetRangeEnd())
-	if s.point || r.GetCountOnly() && r.GetRevision() <= 0 {
-		return 0
-	}
-	keys, all := int64(count(v.keys.live, s)), int64(v.keys.live.Len())
-	if limit := scanLimit(r); limit > 0 {
-		keys = min(keys, limit)
-	}
+	keys := v.keys.ScanCost(r)
 	if keys == 0 {
 		return 0
 	}
-	return v.size() / all * keys
-}
-
-const (
-	// messageOverhead is what a key-value takes as a message, beside its bytes.
-	messageOverhead = 160
-	// listedBytes is what a version takes in a result's list.
-	listedBytes = 8
-)
-
-// messageBytes is how much memory the result takes as a message, at most, and as the list that
-// this is made of. It reads no value.
-func (r *RangeResult) messageBytes() int64 {
-	count, sum := int64(len(r.versions)), int64(r.Size())
-	if limit := r.unordered.GetLimit(); limit > 0 && limit < count {
-		largest := 0
-		for _, v := range r.versions {
-			largest = max(largest, r.encodedSize(v))
-		}
-		count, sum = limit, min(sum, limit*int64(largest))
-	}
-	return sum + count*messageOverhead + int64(len(r.versions))*listedBytes
+	return v.size() / int64(v.Keys()) * keys
 }
 
 // Reach says how many stored values a write may bring into memory: for its answer, or as it keeps
@@ -60,11 +34,11 @@ func Reach(r *pb.InternalRaftRequest) (values int64, ranged bool) {
 func (v *View) Weigh(r *pb.InternalRaftRequest) int64 {
 	own := ownPutsOf(r.Txn)
 	return brought(r, func(one *pb.RangeRequest) int64 {
-		res, err := v.keys.gather(one)
+		size, err := v.keys.ResponseBytes(one)
 		if err != nil {
 			return 0
 		}
-		return res.messageBytes() + own.weigh(one)
+		return size + own.weigh(one)
 	})
 }
 
@@ -84,7 +58,7 @@ func ownPutsOf(r *pb.TxnRequest) (o ownPuts) {
 	o.keys, o.values = make([]int64, len(o.puts)+1), make([]int64, len(o.puts)+1)
 	for i, put := range o.puts {
 		value := int64(len(put.GetValue()))
-		o.keys[i+1] = o.keys[i] + int64(len(put.GetKey())) + messageOverhead
+		o.keys[i+1] = o.keys[i] + int64(len(put.GetKey())) + mvcc.MessageOverhead
 		o.values[i+1], o.largest = o.values[i]+value, max(o.largest, value)
 	}
 	return o
@@ -104,11 +78,12 @@ func (o *ownPuts) add(r *pb.TxnRequest) {
 
 // weigh is how much they add to the answer of a range, at most.
 func (o *ownPuts) weigh(r *pb.RangeRequest) int64 {
-	s := newSpan(r.GetKey(), r.GetRangeEnd())
-	from := sort.Search(len(o.puts), func(i int) bool { return bytes.Compare(o.puts[i].GetKey(), s.from) >= 0 })
+	s := mvcc.NewSpan(r.GetKey(), r.GetRangeEnd())
+	from := sort.Search(len(o.puts), func(i int) bool {
+		return bytes.Compare(o.puts[i].GetKey(), r.GetKey()) >= 0
+	})
 	n := sort.Search(len(o.puts)-from, func(i int) bool {
-		key := o.puts[from+i].GetKey()
-		return s.point && !bytes.Equal(key, s.from) || !s.point && s.past(key)
+		return !s.Contains(o.puts[from+i].GetKey())
 	})
 	if n == 0 || r.GetRevision() > 0 {
 		return 0

@@ -1,4 +1,4 @@
-package statemachine
+package mvcc
 
 import (
 	"cmp"
@@ -30,11 +30,11 @@ var markSearchInVain = mark.Rare("a search for events by their keys is given up 
 func (v *View) EventsIn(key, rangeEnd []byte, from, until int64, l SeekLimits) (EventIterator, error) {
 	all, err := v.Events(from)
 	// The compacted revision may have changed one key several times. The log holds all these changes, the key's chain perhaps only the last.
-	if err != nil || all.Remaining() < int64(cmp.Or(l.EventsMin, 64)) || from == v.keys.compacted {
+	if err != nil || all.Remaining() < int64(cmp.Or(l.EventsMin, 64)) || from == v.compacted {
 		return all, err
 	}
 	budget := int(min(all.Remaining()/seekCost, int64(cmp.Or(l.VersionsMax, 4096))))
-	found, looks, ok := v.keys.changesIn(newSpan(key, rangeEnd), from, min(until, v.keys.rev), budget)
+	found, looks, ok := v.changesIn(NewSpan(key, rangeEnd), from, min(until, v.rev), budget)
 	if ok {
 		return EventIterator{view: v, found: found, end: int64(len(found))}, nil
 	}
@@ -45,7 +45,7 @@ func (v *View) EventsIn(key, rangeEnd []byte, from, until int64, l SeekLimits) (
 
 // changesIn gathers the changes of the keys in s at revisions in [from, until], in their order. looks is how many keys and versions it has looked
 // at. If that would be more than budget, it gives up and returns false.
-func (rd *reader) changesIn(s span, from, until int64, budget int) (found []*store.Version, looks int, ok bool) {
+func (rd *Reader) changesIn(s Span, from, until int64, budget int) (found []*store.Version, looks int, ok bool) {
 	most := budget
 	if !s.point && count(rd.live, s)+count(rd.dead, s) > budget {
 		return nil, 1, false

@@ -1,4 +1,4 @@
-package statemachine
+package mvcc
 
 import (
 	"encoding/binary"
@@ -15,19 +15,16 @@ import (
 //
 // It is the CRC-32C over the name of etcd's table, "key", and then over each row in order: the revision in etcd's form, and the stored
 // key-value. The rows are all changes after the compacted revision, and, from up to that revision, the versions that a read at rev sees.
-func (v *View) HashKV(rev int64) (hash uint32, compactRevision int64, err error) {
-	return v.HashKVBumped(rev, 0)
-}
-
+//
 // HashKVBumped is the HashKV of an etcd whose revision a restore has bumped to a revision that is
 // compacted here; 0: none has. etcdutl leaves an empty row there, which no compaction removes.
-func (v *View) HashKVBumped(rev, bumped int64) (hash uint32, compactRevision int64, err error) {
+func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, err error) {
 	rev = max(rev, 0)
-	if err := v.keys.checkRevision(rev); err != nil {
+	if err := v.CheckRevision(rev); err != nil {
 		return 0, 0, err
 	}
 	if rev == 0 {
-		rev = v.keys.rev
+		rev = v.rev
 	}
 	h := rowHash{crc: crc32.Update(0, castagnoli, []byte("key"))}
 	kept := v.keptAt(rev)
@@ -35,25 +32,25 @@ func (v *View) HashKVBumped(rev, bumped int64) (hash uint32, compactRevision int
 		h.add(kept[0])
 	}
 	if bumped > 0 {
-		h.crc = crc32.Update(h.crc, castagnoli, h.rowKey(Revision{Main: bumped}))
+		h.crc = crc32.Update(h.crc, castagnoli, h.rowKey(store.Revision{Main: bumped}))
 	}
 	for _, ver := range kept {
 		h.add(ver)
 	}
-	for pos := v.log.Find(v.keys.compacted + 1); pos < v.log.End() && v.log.At(pos).Main() <= rev; pos++ {
+	for pos := v.log.Find(v.compacted + 1); pos < v.log.End() && v.log.At(pos).Main() <= rev; pos++ {
 		h.add(v.log.At(pos))
 	}
-	return h.crc, v.keys.compacted, nil
+	return h.crc, v.compacted, nil
 }
 
 // keptAt returns the versions up to the compacted revision that a read at rev sees, in the order of revisions. If such a read sees no key at
 // all, they are those that a read at the compacted revision sees, as in etcd.
 func (v *View) keptAt(rev int64) (kept []*store.Version) {
-	if v.keys.compacted < 0 {
+	if v.compacted < 0 {
 		return nil
 	}
-	compacted, seen := v.keys.compacted, false
-	v.keys.visit(span{open: true}, rev, func(ver *store.Version) bool {
+	compacted, seen := v.compacted, false
+	v.visit(Span{open: true}, rev, func(ver *store.Version) bool {
 		seen = true
 		if ver.Main() <= compacted {
 			kept = append(kept, ver)
@@ -61,7 +58,7 @@ func (v *View) keptAt(rev int64) (kept []*store.Version) {
 		return true
 	})
 	if !seen {
-		v.keys.visit(span{open: true}, compacted, func(ver *store.Version) bool {
+		v.visit(Span{open: true}, compacted, func(ver *store.Version) bool {
 			kept = append(kept, ver)
 			return true
 		})
@@ -93,7 +90,7 @@ func (h *rowHash) add(ver *store.Version) {
 }
 
 // rowKey is a revision in etcd's form.
-func (h *rowHash) rowKey(r Revision) []byte {
+func (h *rowHash) rowKey(r store.Revision) []byte {
 	b := binary.BigEndian.AppendUint64(h.buf[:0], uint64(r.Main))
 	return binary.BigEndian.AppendUint64(append(b, '_'), uint64(r.Sub))
 }

@@ -1,4 +1,4 @@
-package statemachine
+package mvcc
 
 import (
 	"bytes"
@@ -12,13 +12,14 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/auth"
 	"github.com/detcd/detcd/statemachine/keytree"
 	"github.com/detcd/detcd/statemachine/pbfield"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
 // reader answers queries on the keys as of revision rev. The machine makes one over its own trees, which change; a view has one over trees that do not.
-type reader struct {
+type Reader struct {
 	store      *store.Store
 	live, dead *keytree.Tree
 	rev        int64 // the head: what revision 0 means
@@ -58,7 +59,7 @@ var (
 
 // Range answers req; its errors are ErrGRPCCompacted, ErrGRPCFutureRev and, where the order is that
 // of values, a ValueError.
-func (rd *reader) Range(req *pb.RangeRequest) (*RangeResult, error) {
+func (rd *Reader) Range(req *pb.RangeRequest) (*RangeResult, error) {
 	res, err := rd.gather(req)
 	if err == nil {
 		err = res.order()
@@ -70,7 +71,7 @@ func (rd *reader) Range(req *pb.RangeRequest) (*RangeResult, error) {
 }
 
 // gather is Range, but reads no value: it leaves a sort by value to RangeResult.order.
-func (rd *reader) gather(req *pb.RangeRequest) (*RangeResult, error) {
+func (rd *Reader) gather(req *pb.RangeRequest) (*RangeResult, error) {
 	rev := req.GetRevision()
 	switch {
 	case rev > rd.rev:
@@ -83,7 +84,7 @@ func (rd *reader) gather(req *pb.RangeRequest) (*RangeResult, error) {
 	}
 	markRangeAtCompacted.HitIf(rev == rd.compacted)
 	res := &RangeResult{Revision: rd.rev, store: rd.store}
-	s := newSpan(req.GetKey(), req.GetRangeEnd())
+	s := NewSpan(req.GetKey(), req.GetRangeEnd())
 	switch {
 	case s.point:
 		rd.rangeOne(res, s.from, rev)
@@ -137,8 +138,8 @@ func (r *RangeResult) cut(limit int64) {
 	}
 }
 
-func (rd *reader) rangeOne(res *RangeResult, key []byte, rev int64) {
-	if v := rd.get(key, rev); v != nil {
+func (rd *Reader) rangeOne(res *RangeResult, key []byte, rev int64) {
+	if v := rd.GetAt(key, rev); v != nil {
 		res.one[0], res.outside = v, v.Outside()
 		res.versions, res.Count = res.one[:], 1
 	}
@@ -147,7 +148,7 @@ func (rd *reader) rangeOne(res *RangeResult, key []byte, rev int64) {
 var markReadDeleted = mark.Rare("a key is read at a revision before its deletion")
 
 // get returns key's version at rev, or nil where it does not exist.
-func (rd *reader) get(key []byte, rev int64) *store.Version {
+func (rd *Reader) GetAt(key []byte, rev int64) *store.Version {
 	if chain, ok := rd.live.Get(key); ok {
 		return rd.store.At(chain, rev)
 	}
@@ -162,16 +163,16 @@ func (rd *reader) get(key []byte, rev int64) *store.Version {
 }
 
 // each is visit at the head, for a span that may be one key.
-func (rd *reader) each(s span, f func(v *store.Version) bool) {
+func (rd *Reader) Scan(s Span, f func(v *store.Version) bool) {
 	if !s.point {
 		rd.visit(s, rd.rev, f)
-	} else if v := rd.get(s.from, rd.rev); v != nil {
+	} else if v := rd.GetAt(s.from, rd.rev); v != nil {
 		f(v)
 	}
 }
 
 // visit calls f with each version in s at rev, in key order, until f returns false.
-func (rd *reader) visit(s span, rev int64, f func(v *store.Version) bool) {
+func (rd *Reader) visit(s Span, rev int64, f func(v *store.Version) bool) {
 	if rev == rd.rev {
 		rd.store.NewestFrom(rd.live, s.from, func(newest *store.Version) bool {
 			v, _ := rd.store.Seen(newest, rev)
@@ -187,7 +188,7 @@ func (rd *reader) visit(s span, rev int64, f func(v *store.Version) bool) {
 	}
 }
 
-func (rd *reader) countAt(s span, rev int64) (n int64) {
+func (rd *Reader) countAt(s Span, rev int64) (n int64) {
 	if rev == rd.rev {
 		return int64(count(rd.live, s))
 	}
@@ -200,7 +201,7 @@ func (rd *reader) countAt(s span, rev int64) (n int64) {
 const collectedSmall = 4096
 
 // collect gathers up to limit versions (0: all) and counts all of them.
-func (rd *reader) collect(res *RangeResult, s span, rev, limit int64) {
+func (rd *Reader) collect(res *RangeResult, s Span, rev, limit int64) {
 	if limit > 0 && limit <= collectedSmall {
 		res.versions = make([]*store.Version, 0, limit)
 	}
@@ -453,4 +454,149 @@ func (r *RangeResult) EncodedKV(i int) ([]byte, bool) {
 		return nil, false
 	}
 	return r.kv(i), true
+}
+
+var markTxnCompacted = mark.Rare("a transaction is refused, as it reads a revision that is compacted")
+
+// checkRevision refuses a range within a transaction by its revision. A negative revision is compared like any other, and refused if it is below the
+// compacted one, which is -1 at first. A range by itself takes a negative revision for the head. Both are etcd's ways.
+func (rd *Reader) CheckRevision(rev int64) error {
+	switch {
+	case rev == 0:
+		return nil
+	case rev > rd.rev:
+		return rpctypes.ErrGRPCFutureRev
+	case rev < rd.compacted:
+		markTxnCompacted.Hit()
+		return rpctypes.ErrGRPCCompacted
+	}
+	return nil
+}
+
+// lastBefore returns the newest version of a key that was made before a revision (0: any) and can still
+// be read, be it a deletion; nil if there is none.
+func (rd *Reader) LastBefore(key []byte, before int64) *store.Version {
+	chain, ok := rd.live.Get(key)
+	if !ok {
+		if chain, ok = rd.dead.Get(key); !ok {
+			return nil
+		}
+	}
+	if before <= 0 || before > rd.rev {
+		before = rd.rev + 1 // the machine may have gone on
+	}
+	// No way leads to what was made before the one that is visible at the compacted revision.
+	from := max(before-1, rd.compacted)
+	ver := rd.store.Newest(chain)
+	for ver != nil && ver.Main() > from {
+		ver = rd.store.Towards(ver, from)
+	}
+	if ver == nil || ver.Main() >= before {
+		return nil
+	}
+	return ver
+}
+
+// keyValues are the key-values of a result that is loaded.
+func (r *RangeResult) keyValues() []*mvccpb.KeyValue {
+	if len(r.versions) == 0 {
+		return nil
+	}
+	kvs := make([]*mvccpb.KeyValue, len(r.versions))
+	for i := range kvs {
+		kvs[i] = r.KeyValue(i)
+	}
+	return kvs
+}
+
+// atHand says whether order and Load need no disk.
+func (r *RangeResult) atHand() bool {
+	return !r.outside || r.keysOnly && r.unordered == nil ||
+		!slices.ContainsFunc(r.versions, func(v *store.Version) bool { return !r.store.InMemory(v) })
+}
+
+const (
+	// MessageOverhead is what a key-value takes as a message, beside its bytes.
+	MessageOverhead = 160
+	// listedBytes is what a version takes in a result's list.
+	listedBytes = 8
+)
+
+// messageBytes is how much memory the result takes as a message, at most, and as the list that
+// this is made of. It reads no value.
+func (r *RangeResult) messageBytes() int64 {
+	count, sum := int64(len(r.versions)), int64(r.Size())
+	if limit := r.unordered.GetLimit(); limit > 0 && limit < count {
+		largest := 0
+		for _, v := range r.versions {
+			largest = max(largest, r.encodedSize(v))
+		}
+		count, sum = limit, min(sum, limit*int64(largest))
+	}
+	return sum + count*MessageOverhead + int64(len(r.versions))*listedBytes
+}
+
+type KeySet uint8
+
+const (
+	Live KeySet = iota
+	Deleted
+)
+
+func (rd *Reader) tree(set KeySet) *keytree.Tree {
+	if set == Deleted {
+		return rd.dead
+	}
+	return rd.live
+}
+
+func (rd *Reader) Revision() int64 { return rd.rev }
+
+func (rd *Reader) CompactRevision() int64 { return rd.compacted }
+
+func (rd *Reader) Get(key []byte) *store.Version { return rd.GetAt(key, rd.rev) }
+
+func (rd *Reader) Value(v *store.Version) ([]byte, error) { return rd.store.Value(v) }
+
+func (rd *Reader) KeyValue(v *store.Version) (*mvccpb.KeyValue, error) { return rd.store.KeyValue(v) }
+
+func (rd *Reader) Prev(v *store.Version) *store.Version { return rd.store.Before(v) }
+
+func (rd *Reader) Visible(newest *store.Version) (v *store.Version, rev int64, tombstone bool) {
+	return rd.store.AsOf(newest, rd.rev)
+}
+
+func (rd *Reader) Len(set KeySet) int { return rd.tree(set).Len() }
+
+func (rd *Reader) Count(set KeySet, r auth.Range) int {
+	return count(rd.tree(set), Span{from: []byte(r.Start), to: []byte(r.End), open: r.End == ""})
+}
+
+func (rd *Reader) NthKey(set KeySet, start []byte, n int) (key []byte, ok bool) {
+	t := rd.tree(set)
+	chain, ok := t.At(t.Rank(start) + n)
+	if !ok {
+		return nil, false
+	}
+	return rd.store.KeyOf(chain), true
+}
+
+func (rd *Reader) ResponseBytes(req *pb.RangeRequest) (int64, error) {
+	res, err := rd.gather(req)
+	if err != nil {
+		return 0, err
+	}
+	return res.messageBytes(), nil
+}
+
+func (rd *Reader) ScanCost(req *pb.RangeRequest) int64 {
+	s := NewSpan(req.GetKey(), req.GetRangeEnd())
+	if s.point || req.GetCountOnly() && req.GetRevision() <= 0 {
+		return 0
+	}
+	keys := int64(count(rd.live, s))
+	if limit := scanLimit(req); limit > 0 {
+		keys = min(keys, limit)
+	}
+	return keys
 }

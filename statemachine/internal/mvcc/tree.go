@@ -1,4 +1,4 @@
-package statemachine
+package mvcc
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ func ascend(t *keytree.Tree, from []byte, f func(chain uint32) bool) {
 }
 
 // span is a range of keys as the API's key and range_end fields say it.
-type span struct {
+type Span struct {
 	from, to []byte
 	point    bool // only the key from
 	open     bool // no upper end
@@ -23,21 +23,21 @@ type span struct {
 
 // newSpan reads range_end as etcd does. An empty range_end means the one key. A single zero byte means every key from key on. If range_end is not
 // above key, the span is empty.
-func newSpan(key, rangeEnd []byte) span {
+func NewSpan(key, rangeEnd []byte) Span {
 	switch {
 	case len(rangeEnd) == 0:
-		return span{from: key, point: true}
+		return Span{from: key, point: true}
 	case len(rangeEnd) == 1 && rangeEnd[0] == 0:
-		return span{from: key, open: true}
+		return Span{from: key, open: true}
 	}
-	return span{from: key, to: rangeEnd}
+	return Span{from: key, to: rangeEnd}
 }
 
 // past says that key lies beyond the span's upper end.
-func (s span) past(key []byte) bool { return !s.open && bytes.Compare(key, s.to) >= 0 }
+func (s Span) past(key []byte) bool { return !s.open && bytes.Compare(key, s.to) >= 0 }
 
 // count is the number of keys in s, without visiting them.
-func count(t *keytree.Tree, s span) int {
+func count(t *keytree.Tree, s Span) int {
 	if s.point {
 		if _, ok := t.Get(s.from); ok {
 			return 1
@@ -71,7 +71,7 @@ func (a *ahead) advance(s *store.Store) {
 	}
 }
 
-func newMerged(rd *reader, from []byte) *merged {
+func newMerged(rd *Reader, from []byte) *merged {
 	it := &merged{store: rd.store, a: ahead{it: rd.live.From(from)}, b: ahead{it: rd.dead.From(from)}}
 	it.a.advance(it.store)
 	it.b.advance(it.store)
@@ -89,4 +89,13 @@ func (it *merged) next() (chain uint32, ok bool) {
 		from.advance(it.store)
 	}
 	return chain, chain != 0
+}
+
+func AllKeys() Span { return Span{open: true} }
+
+func (s Span) Contains(key []byte) bool {
+	if s.point {
+		return bytes.Equal(key, s.from)
+	}
+	return bytes.Compare(key, s.from) >= 0 && !s.past(key)
 }

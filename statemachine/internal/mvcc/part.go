@@ -1,4 +1,4 @@
-package statemachine
+package mvcc
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,16 +12,16 @@ import (
 // part takes, and the keys that it passes over because they do not exist at r's revision or because r's filters leave them out. Errors are
 // those of Range.
 func (v *View) RangePart(r *pb.RangeRequest, maxBytes int) (*RangeResult, error) {
-	rd := &v.keys
+	rd := &v.Reader
 	rev := max(r.GetRevision(), 0)
-	if err := rd.checkRevision(rev); err != nil {
+	if err := rd.CheckRevision(rev); err != nil {
 		return nil, err
 	}
 	if rev == 0 {
 		rev = rd.rev
 	}
 	res := &RangeResult{Revision: rd.rev, store: rd.store, keysOnly: r.GetKeysOnly()}
-	s := newSpan(r.GetKey(), r.GetRangeEnd())
+	s := NewSpan(r.GetKey(), r.GetRangeEnd())
 	if s.point {
 		rd.rangeOne(res, s.from, rev)
 		res.versions = filter(res.versions, r)

@@ -1,4 +1,4 @@
-package statemachine
+package mvcc
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package statemachine
+package mvcc
 
 import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -52,17 +52,10 @@ func (it *EventIterator) at(pos int64) *store.Version {
 // Events starts at the first change at or after main revision from, which may lie in the future: then there are none.
 // ErrGRPCCompacted says that from lies below the compacted revision; changes exactly at that are still there.
 func (v *View) Events(from int64) (EventIterator, error) {
-	if from < v.keys.compacted {
+	if from < v.compacted {
 		return EventIterator{}, rpctypes.ErrGRPCCompacted
 	}
 	return EventIterator{view: v, pos: v.log.Find(from), end: v.log.End()}, nil
-}
-
-// Changes is Events of all that was applied so far, published or not. The iterator is good until the machine is changed again, and only for the
-// goroutine that calls the machine.
-func (m *Machine) Changes(from int64) (EventIterator, error) {
-	v := &View{keys: m.reader(), log: *m.store.Log()}
-	return v.Events(from)
 }
 
 // Next returns the next event; false at the view's head.
@@ -70,7 +63,7 @@ func (it *EventIterator) Next() (Event, bool) {
 	if it.pos >= it.end {
 		return Event{}, false
 	}
-	e := Event{compacted: it.view.keys.compacted, store: it.view.keys.store, v: it.at(it.pos)}
+	e := Event{compacted: it.view.compacted, store: it.view.store, v: it.at(it.pos)}
 	it.pos++
 	return e, true
 }
@@ -82,13 +75,13 @@ func (it *EventIterator) Remaining() int64 { return it.end - it.pos }
 func (it *EventIterator) Vain() int { return it.vain }
 
 // Revision is the change's place in the order of all.
-func (e Event) Revision() Revision { return e.v.Revision() }
+func (e Event) Revision() store.Revision { return e.v.Revision() }
 
 // Key is the key that changed.
 func (e Event) Key() []byte { return e.v.Key() }
 
 // Author is who has made the change; nil: nobody has noted it.
-func (e Event) Author() *Author { return e.v.Signature().Author() }
+func (e Event) Author() *store.Author { return e.v.Signature().Author() }
 
 // Deleted says that the change removed the key.
 func (e Event) Deleted() bool { return e.v.Deleted() }
@@ -198,4 +191,19 @@ func (e Event) PrevKV() *mvccpb.KeyValue {
 	}
 	f := store.ReadKeyValue(old)
 	return f.Message()
+}
+
+// Skip leaves out the next n events.
+func (it *EventIterator) Skip(n int64) { it.pos = min(it.pos+n, it.end) }
+
+// InFile says whether Load may wait for the disk.
+func (e Event) InFile(prevKV bool) bool {
+	if e.v.Outside() {
+		return true
+	}
+	if !prevKV {
+		return false
+	}
+	old := e.prev()
+	return old != nil && old.Outside()
 }

@@ -1,4 +1,4 @@
-package statemachine
+package mvcc
 
 // A list of Kubernetes' objects takes five times as much memory as its pieces in the files. So a
 // large answer keeps its pieces compressed, and each key-value is unpacked as it is sent. All reads

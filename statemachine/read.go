@@ -1,0 +1,73 @@
+package statemachine
+
+import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/statemachine/store"
+)
+
+// This file has the queries on keys. Packages mvcc and inspect implement and document them.
+
+// Range answers a range request that CheckRange has passed; its errors are ErrGRPCCompacted and ErrGRPCFutureRev.
+func (v *View) Range(r *pb.RangeRequest) (*RangeResult, error) { return v.keys.Range(r) }
+
+// Txn answers a transaction for which IsReadOnly holds; it panics on another. Errors are as those of Range.
+func (v *View) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
+	return v.txn(r, func(int64) error { return nil })
+}
+
+// TxnIfRoom is Txn, but tells room how many bytes the answer takes at most, before any of it is read.
+// An error of room is returned.
+func (v *View) TxnIfRoom(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnResponse, error) {
+	return v.txn(r, room)
+}
+
+// Keys is the number of keys that exist.
+func (v *View) Keys() int { return v.keys.Len(mvcc.Live) }
+
+// EventCount is the number of changes in the event log that can be read.
+func (v *View) EventCount() int64 { return v.keys.EventCount() }
+
+// EachKey calls f with each key that exists, in order.
+func (v *View) EachKey(f func(key []byte)) {
+	v.keys.Scan(mvcc.AllKeys(), func(ver *store.Version) bool {
+		f(ver.Key())
+		return true
+	})
+}
+
+// RangePart returns the beginning of a range in key order, for a caller that reads a large range in
+// parts. It stops at r's limit or at maxBytes, and does not count. Errors are those of Range.
+func (v *View) RangePart(r *pb.RangeRequest, maxBytes int) (*RangeResult, error) {
+	return v.keys.RangePart(r, maxBytes)
+}
+
+// Events iterates over the changes from a revision on, which may be in the future. It returns
+// ErrGRPCCompacted if from is below the compact revision.
+func (v *View) Events(from int64) (EventIterator, error) { return v.keys.Events(from) }
+
+// EventsIn is like Events, for a caller that needs only the changes of a key range up to the
+// revision until. The iterator may return other events too, so the caller must filter them.
+func (v *View) EventsIn(
+	key, rangeEnd []byte, from, until int64, l SeekLimits,
+) (EventIterator, error) {
+	return v.keys.EventsIn(key, rangeEnd, from, until, l)
+}
+
+// Changes is like View.Events, but includes unpublished changes. The iterator is valid until the
+// machine changes, and only on the goroutine that calls the machine.
+func (m *Machine) Changes(from int64) (EventIterator, error) { return m.keys.Events(from) }
+
+// HashKV returns etcd's hash of the keys and their history up to rev; 0 means the current revision.
+// Its errors are ErrGRPCCompacted and ErrGRPCFutureRev. It visits all keys and changes, so do not
+// call it in the event loop.
+func (v *View) HashKV(rev int64) (hash uint32, compactRevision int64, err error) {
+	return v.HashKVBumped(rev, 0)
+}
+
+// HashKVBumped returns the HashKV of an etcd cluster whose restore bumped the revision to bumped,
+// which is compacted here. 0 means no bump.
+func (v *View) HashKVBumped(rev, bumped int64) (hash uint32, compactRevision int64, err error) {
+	return v.keys.HashKV(rev, bumped)
+}

@@ -2,137 +2,124 @@ package mvcc
 
 import (
 	"math"
-	"slices"
 
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// baseIterator walks the versions of the base in the order of keys.
-type BaseIterator struct {
-	keys      *merged
-	compacted int64
+// baseBufferLen is the number of base versions that a Cursor buffers: 32 MiB of pointers. A larger
+// base takes one scan of all keys for each half of that number.
+const baseBufferLen = 4 << 20
+
+// Cursor visits all readable versions and tombstones of a view in revision order: first the base
+// (see BaseIterator), then the event log. Its memory is bounded, whatever the number of keys.
+type Cursor struct {
+	view *View
+	base sortedBase
+	pos  int64 // in the event log
+	// prefetched are the events before pos that are not returned yet. buf backs the slice.
+	prefetched []*store.Version
+	buf        [store.TouchedMost]*store.Version
 }
 
-func (v *View) Base() BaseIterator {
-	return BaseIterator{keys: newMerged(&v.Reader, nil), compacted: v.compacted}
+// Cursor returns a cursor at the oldest version.
+func (v *View) Cursor() Cursor {
+	base := sortedBase{view: v, capacity: baseBufferLen, more: true}
+	return Cursor{view: v, base: base, pos: v.log.Begin()}
 }
 
-// next returns nil at the end.
-func (it *BaseIterator) Next() *store.Version {
-	if it.compacted <= 1 {
-		return nil // nothing was written before that
+// Next returns the next version, or nil after the last one.
+func (c *Cursor) Next() *store.Version {
+	v := c.base.next()
+	if v == nil {
+		v = c.nextEvent()
 	}
-	for chain, ok := it.keys.next(); ok; chain, ok = it.keys.next() {
-		if ver := it.keys.store.At(chain, it.compacted); ver != nil && ver.Main() < it.compacted {
-			return ver
-		}
-	}
-	return nil
-}
-
-// storedRoom is how many versions of the base a StoredCursor knows at a time: 32 MiB of pointers. Where there are more, all keys are looked at again for each half as many.
-const storedRoom = 4 << 20
-
-// nextChange returns nil after the last.
-func (c *Cursor) nextChange() *store.Version {
-	if len(c.ahead) == 0 {
-		c.ahead = c.room[:min(store.TouchedMost, c.view.log.End()-c.pos)]
-		for i := range c.ahead {
-			c.ahead[i] = c.view.log.At(c.pos + int64(i))
-		}
-		store.Touch(c.ahead)
-		if c.pos += int64(len(c.ahead)); len(c.ahead) == 0 {
-			return nil
-		}
-	}
-	v := c.ahead[0]
-	c.ahead = c.ahead[1:]
 	return v
 }
 
-// baseByRevision visits the base of a view in the order of revisions. The trees have the order of keys. So it goes over all of them, keeps the next few, and goes over them again.
-type baseByRevision struct {
-	view  *View
-	room  int              // of known
-	known []*store.Version // in order
-	at    int              // the next one of known
-	more  bool             // there may be others after known
-	seen  store.Revision   // all up to here were known before
+// Rewind returns to the oldest version. This may be cheaper than a new cursor.
+func (c *Cursor) Rewind() {
+	c.base.rewind()
+	c.pos = c.view.log.Begin()
+	c.prefetched = nil
 }
 
-func (b *baseByRevision) rewind() {
-	b.at = 0
-	if b.seen != (store.Revision{}) {
-		b.known, b.more, b.seen = b.known[:0], true, store.Revision{}
-	}
-}
-
-// next returns nil at the end.
-func (b *baseByRevision) next() *store.Version {
-	if b.at == len(b.known) && b.more {
-		if b.at > 0 {
-			b.seen = b.known[b.at-1].Revision()
+func (c *Cursor) nextEvent() *store.Version {
+	if len(c.prefetched) == 0 {
+		c.prefetched = c.buf[:min(store.TouchedMost, c.view.log.End()-c.pos)]
+		for i := range c.prefetched {
+			c.prefetched[i] = c.view.log.At(c.pos + int64(i))
 		}
-		b.look()
+		store.Touch(c.prefetched)
+		c.pos += int64(len(c.prefetched))
+		if len(c.prefetched) == 0 {
+			return nil
+		}
 	}
-	if b.at == len(b.known) {
+	v := c.prefetched[0]
+	c.prefetched = c.prefetched[1:]
+	return v
+}
+
+// sortedBase visits the base in revision order. The trees are in key order, so it scans all keys,
+// buffers the oldest versions that it has not returned yet, and repeats.
+type sortedBase struct {
+	view     *View
+	capacity int              // the maximum length of buf
+	buf      []*store.Version // in revision order
+	pos      int              // in buf
+	more     bool             // there may be versions after buf
+	done     store.Revision   // versions up to this revision were in earlier buffers
+}
+
+func (b *sortedBase) rewind() {
+	b.pos = 0
+	if b.done != (store.Revision{}) {
+		b.buf = b.buf[:0]
+		b.more = true
+		b.done = store.Revision{}
+	}
+}
+
+// next returns the next version, or nil after the last one.
+func (b *sortedBase) next() *store.Version {
+	if b.pos == len(b.buf) && b.more {
+		if b.pos > 0 {
+			b.done = b.buf[b.pos-1].Revision()
+		}
+		b.refill()
+	}
+	if b.pos == len(b.buf) {
 		return nil
 	}
-	b.at++
-	return b.known[b.at-1]
+	b.pos++
+	return b.buf[b.pos-1]
 }
 
-// look finds the versions that come after those seen: all of them, or as many as there is room for.
-func (b *baseByRevision) look() {
-	b.known, b.at, b.more = b.known[:0], 0, false
+// refill buffers the oldest versions after b.done, as many as fit.
+func (b *sortedBase) refill() {
+	b.buf = b.buf[:0]
+	b.pos = 0
+	b.more = false
 	if b.view.compacted <= 1 {
-		return // nothing was written before that
+		return // no write precedes revision 1
 	}
-	end := store.Revision{Main: math.MaxInt64} // what comes from here on is for another time
-	keys := b.view.Base()
-	for v := keys.Next(); v != nil; v = keys.Next() {
+	end := store.Revision{Main: math.MaxInt64} // versions from end on are left to a later refill
+	it := b.view.Base()
+	for v := it.Next(); v != nil; v = it.Next() {
 		switch at := v.Revision(); {
-		case at.Compare(b.seen) <= 0:
+		case at.Compare(b.done) <= 0:
 			continue
 		case at.Compare(end) >= 0:
 			b.more = true
 			continue
 		}
-		b.known = append(b.known, v)
-		if len(b.known) == b.room {
-			b.sort()
-			end = b.known[b.room/2].Revision()
-			b.known, b.more = b.known[:b.room/2], true
+		b.buf = append(b.buf, v)
+		if len(b.buf) == b.capacity {
+			sortByRevision(b.buf)
+			end = b.buf[b.capacity/2].Revision()
+			b.buf = b.buf[:b.capacity/2]
+			b.more = true
 		}
 	}
-	b.sort()
-}
-
-func (b *baseByRevision) sort() {
-	slices.SortFunc(b.known, func(a, o *store.Version) int { return a.Revision().Compare(o.Revision()) })
-}
-
-type Cursor struct {
-	view *View
-	base baseByRevision
-	pos  int64
-	// ahead are the changes before pos that were looked up, and not visited yet. They lie in room.
-	ahead []*store.Version
-	room  [store.TouchedMost]*store.Version
-}
-
-func (v *View) Cursor() Cursor {
-	return Cursor{view: v, base: baseByRevision{view: v, room: storedRoom, more: true}, pos: v.log.Begin()}
-}
-
-func (c *Cursor) Rewind() {
-	c.base.rewind()
-	c.pos, c.ahead = c.view.log.Begin(), nil
-}
-
-func (c *Cursor) Next() *store.Version {
-	if v := c.base.next(); v != nil {
-		return v
-	}
-	return c.nextChange()
+	sortByRevision(b.buf)
 }

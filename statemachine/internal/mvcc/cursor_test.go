@@ -31,7 +31,7 @@ func TestCursor_WithASmallBuffer(t *testing.T) {
 	v := ks.Publish()
 	for _, capacity := range []int{2, 3, 7, 78, 79, 80, 1000} {
 		c := v.Cursor()
-		c.base.room = capacity
+		c.base.capacity = capacity
 		for range 3 { // also after a rewind
 			var got []store.Revision
 			for ver := c.Next(); ver != nil; ver = c.Next() {

@@ -1,56 +1,50 @@
 package mvcc
 
 import (
-	"go.etcd.io/etcd/api/v3/mvccpb"
+	"cmp"
+	"slices"
+
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/keytree"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// Event is one change of one key, as the event log holds it. The zero Event is none.
-type Event struct {
-	v         *store.Version
-	store     *store.Store
-	compacted int64
-	brought   *broughtKVs // nil for most: streams hold very many events
-	// loadedPrev is prev as Load has found it. At the next look its value may have left the memory.
-	loadedPrev *store.Version
+const (
+	// seekCost is the cost of visiting one key or version in a search by key, in units of one event
+	// of a log scan. Keys are scattered in memory, and the results must be sorted.
+	seekCost = 8
+
+	defaultEventsMin   = 64
+	defaultVersionsMax = 4096
+)
+
+var markSeekAbandoned = mark.Rare(
+	"a search for events by their keys is given up for a walk over the log")
+
+// SeekLimits bound a search for events by key. Zero means the default. The limits affect the cost,
+// but never which events of the range are found.
+type SeekLimits struct {
+	// EventsMin is the number of events below which the log is always scanned, because a search by
+	// key would not pay off. The default is 64.
+	EventsMin int
+	// VersionsMax is the maximum number of versions that a search collects. Callers consume events
+	// in steps, so most of a larger result would be wasted. The default is 4,096.
+	VersionsMax int
 }
 
-// broughtKVs are an event's two key-values, as far as they lie outside of the blocks and Load has brought
-// them.
-type broughtKVs struct{ kv, before []byte }
-
-// bring keeps a key-value that lies outside.
-func (e *Event) bring(v *store.Version, keep func(*broughtKVs, []byte)) error {
-	kv, err := e.store.Whole(v)
-	if err == nil {
-		if e.brought == nil {
-			e.brought = &broughtKVs{}
-		}
-		keep(e.brought, kv)
-	}
-	return err
-}
-
-// EventIterator walks a view's events in revision order.
+// EventIterator iterates over a view's events in revision order.
 type EventIterator struct {
 	view     *View
-	found    []*store.Version // those to walk; nil: the log, from pos to end
+	found    []*store.Version // the result of a search by key; if nil, positions refer to the log
 	pos, end int64
-	vain     int // see Vain
+	wasted   int // see Vain
 }
 
-func (it *EventIterator) at(pos int64) *store.Version {
-	if it.found != nil {
-		return it.found[pos]
-	}
-	return it.view.log.At(pos)
-}
-
-// Events starts at the first change at or after main revision from, which may lie in the future: then there are none.
-// ErrGRPCCompacted says that from lies below the compacted revision; changes exactly at that are still there.
+// Events iterates over the changes from a main revision on. There are none if the revision is in
+// the future. It returns ErrGRPCCompacted if from is below the compact revision; the changes of the
+// compact revision itself are still available.
 func (v *View) Events(from int64) (EventIterator, error) {
 	if from < v.compacted {
 		return EventIterator{}, rpctypes.ErrGRPCCompacted
@@ -58,7 +52,33 @@ func (v *View) Events(from int64) (EventIterator, error) {
 	return EventIterator{view: v, pos: v.log.Find(from), end: v.log.End()}, nil
 }
 
-// Next returns the next event; false at the view's head.
+// EventsIn is like Events, for a caller that needs only the changes of a key range up to the
+// revision until. key and rangeEnd are as in the API. It searches by key if that is cheaper than
+// scanning the log. Otherwise the iterator also returns events of other keys and later revisions,
+// so the caller must filter them.
+func (v *View) EventsIn(
+	key, rangeEnd []byte, from, until int64, l SeekLimits,
+) (EventIterator, error) {
+	all, err := v.Events(from)
+	if err != nil || all.Remaining() < int64(cmp.Or(l.EventsMin, defaultEventsMin)) {
+		return all, err
+	}
+	// The compact revision may have changed a key several times. The log has all of these changes,
+	// but the key's chain may have only the last one.
+	if from == v.compacted {
+		return all, nil
+	}
+	budget := int(min(all.Remaining()/seekCost, int64(cmp.Or(l.VersionsMax, defaultVersionsMax))))
+	found, visited, ok := v.seekEvents(NewSpan(key, rangeEnd), from, min(until, v.rev), budget)
+	if ok {
+		return EventIterator{view: v, found: found, end: int64(len(found))}, nil
+	}
+	markSeekAbandoned.Hit()
+	all.wasted = visited
+	return all, nil
+}
+
+// Next returns the next event, or false after the last one.
 func (it *EventIterator) Next() (Event, bool) {
 	if it.pos >= it.end {
 		return Event{}, false
@@ -68,142 +88,63 @@ func (it *EventIterator) Next() (Event, bool) {
 	return e, true
 }
 
-// Remaining is the number of events that Next has yet to return.
-func (it *EventIterator) Remaining() int64 { return it.end - it.pos }
-
-// Vain is how many keys and versions EventsIn looked at before it gave up its search by key; 0 if it did not give up.
-func (it *EventIterator) Vain() int { return it.vain }
-
-// Revision is the change's place in the order of all.
-func (e Event) Revision() store.Revision { return e.v.Revision() }
-
-// Key is the key that changed.
-func (e Event) Key() []byte { return e.v.Key() }
-
-// Author is who has made the change; nil: nobody has noted it.
-func (e Event) Author() *store.Author { return e.v.Signature().Author() }
-
-// Deleted says that the change removed the key.
-func (e Event) Deleted() bool { return e.v.Deleted() }
-
-// Created says that the change made the key.
-func (e Event) Created() bool { return e.v.Fields().Number == 1 }
-
-// Sizes are those of EncodedKV and, with prevKV, of EncodedPrevKV, in bytes. They need no Load.
-func (e Event) Sizes(prevKV bool) (kv, prev int) {
-	kv = e.v.Size()
-	if prevKV { // to look for it takes longer than all else
-		if old := e.prev(); old != nil {
-			prev = old.Size()
-		}
-	}
-	return kv, prev
-}
-
-// Load brings the values that are not in memory, with prevKV also that of EncodedPrevKV. The view
-// that the event is of must still be pinned, and the methods that return values need this call
-// before. It may wait for the disk; its error is a ValueError.
-func (e *Event) Load(prevKV bool) (err error) {
-	if e.v.Outside() {
-		if err = e.bring(e.v, func(b *broughtKVs, kv []byte) { b.kv = kv }); err != nil {
-			return err
-		}
-	}
-	if !prevKV {
-		return nil
-	}
-	e.loadedPrev = e.prev()
-	if old := e.loadedPrev; old != nil && old.Outside() {
-		err = e.bring(old, func(b *broughtKVs, kv []byte) { b.before = kv })
-	}
-	return err
-}
-
-// Unload gives up what Load has brought.
-func (e *Event) Unload() {
-	if e.brought != nil {
-		e.brought = nil
-	}
-}
-
-// EncodedKV is the event's kv, an encoded mvccpb.KeyValue; of a deletion the key and mod_revision only.
-func (e Event) EncodedKV() []byte {
-	if !e.v.Outside() {
-		return e.v.KV()
-	}
-	return e.brought.have().kv
-}
-
-// have is for who needs what Load brings.
-func (b *broughtKVs) have() *broughtKVs {
-	if b == nil {
-		panic("statemachine: a value is asked for that was not loaded")
-	}
-	return b
-}
-
-// KeyValue is the event's kv.
-func (e Event) KeyValue() *mvccpb.KeyValue {
-	f := store.ReadKeyValue(e.EncodedKV())
-	return f.Message()
-}
-
-var markPrevWithin = mark.Rare("an event's previous value is asked for, and its transaction has changed the key twice")
-
-// prev is the key's version at the revision before the event's. What another change of the same transaction made does not count. There is none for
-// an event that creates the key, even if the same transaction deleted it before. There is none if that revision is compacted, even if
-// the version is still in memory.
-func (e Event) prev() *store.Version {
-	if e.loadedPrev != nil {
-		return e.loadedPrev
-	}
-	main := e.v.Main()
-	if main <= e.compacted || e.Created() {
-		return nil
-	}
-	old := e.store.Before(e.v)
-	for old != nil && old.Main() == main {
-		markPrevWithin.Hit()
-		old = e.store.Before(old)
-	}
-	if old == nil || old.Deleted() {
-		return nil
-	}
-	return old
-}
-
-// EncodedPrevKV is what a watcher is told as prev_kv, encoded. It is nil if the key did not exist then, or if that is compacted.
-func (e Event) EncodedPrevKV() []byte {
-	switch old := e.prev(); {
-	case old == nil:
-		return nil
-	case !old.Outside():
-		return old.KV()
-	}
-	return e.brought.have().before
-}
-
-// PrevKV is EncodedPrevKV as a message.
-func (e Event) PrevKV() *mvccpb.KeyValue {
-	old := e.EncodedPrevKV()
-	if old == nil {
-		return nil
-	}
-	f := store.ReadKeyValue(old)
-	return f.Message()
-}
-
-// Skip leaves out the next n events.
+// Skip skips the next n events.
 func (it *EventIterator) Skip(n int64) { it.pos = min(it.pos+n, it.end) }
 
-// InFile says whether Load may wait for the disk.
-func (e Event) InFile(prevKV bool) bool {
-	if e.v.Outside() {
-		return true
+// Remaining returns the number of events that Next has yet to return.
+func (it *EventIterator) Remaining() int64 { return it.end - it.pos }
+
+// Vain returns the number of keys and versions that EventsIn visited before it abandoned its search
+// by key, or 0 if it did not abandon one.
+func (it *EventIterator) Vain() int { return it.wasted }
+
+func (it *EventIterator) at(pos int64) *store.Version {
+	if it.found != nil {
+		return it.found[pos]
 	}
-	if !prevKV {
-		return false
+	return it.view.log.At(pos)
+}
+
+// seekEvents returns the changes of the keys in s at revisions in [from, until], in revision order.
+// visited is the number of keys and versions that it has visited. If that would exceed budget, it
+// gives up and returns false.
+func (rd *Reader) seekEvents(
+	s Span, from, until int64, budget int,
+) (found []*store.Version, visited int, ok bool) {
+	if !s.point && count(rd.live, s)+count(rd.dead, s) > budget {
+		return nil, 1, false
 	}
-	old := e.prev()
-	return old != nil && old.Outside()
+	visitChain := func(chain uint32) bool {
+		visited++
+		for v := rd.store.Newest(chain); v != nil && v.Main() >= from; v = rd.store.Before(v) {
+			visited++
+			if visited > budget {
+				return false
+			}
+			if v.Main() <= until {
+				found = append(found, v)
+			}
+		}
+		return visited <= budget
+	}
+	for _, t := range [...]*keytree.Tree{rd.live, rd.dead} {
+		if !s.point {
+			ascend(t, s.start, func(chain uint32) bool {
+				return !s.endsBefore(rd.store.KeyOf(chain)) && visitChain(chain)
+			})
+		} else if chain, exists := t.Get(s.start); exists {
+			visitChain(chain)
+		}
+		if visited > budget {
+			return nil, budget, false
+		}
+	}
+	sortByRevision(found)
+	return found, visited, true
+}
+
+func sortByRevision(versions []*store.Version) {
+	slices.SortFunc(versions, func(a, b *store.Version) int {
+		return a.Revision().Compare(b.Revision())
+	})
 }

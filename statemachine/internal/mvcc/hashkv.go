@@ -3,21 +3,26 @@ package mvcc
 import (
 	"encoding/binary"
 	"hash/crc32"
-	"slices"
 
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// HashKV is etcd's hash of the keys at revision rev (0: the head), with their changes since the compacted revision. It is equal on members that have
-// the same history and the same compacted revision, and on an etcd with that history. How much of what was compacted is still in memory
-// does not matter. Its errors are ErrGRPCCompacted and ErrGRPCFutureRev. It visits all keys and changes, and keeps a word for each key that did not
-// change since the compaction: call it outside of the member's turns.
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// HashKV returns etcd's hash of the keys at rev (0 means the current revision), and of their
+// changes since the compact revision. Members with the same history and compact revision have the
+// same hash, and so has etcd. The progress of the compaction sweep does not affect it. Its errors
+// are ErrGRPCCompacted and ErrGRPCFutureRev.
 //
-// It is the CRC-32C over the name of etcd's table, "key", and then over each row in order: the revision in etcd's form, and the stored
-// key-value. The rows are all changes after the compacted revision, and, from up to that revision, the versions that a read at rev sees.
+// The hash is the CRC-32C of "key", the name of etcd's bucket, followed by each row in order: the
+// revision in etcd's encoding, and the stored key-value. The rows are the versions up to the
+// compact revision that a read at rev sees, and all later changes up to rev.
 //
-// HashKVBumped is the HashKV of an etcd whose revision a restore has bumped to a revision that is
-// compacted here; 0: none has. etcdutl leaves an empty row there, which no compaction removes.
+// bumped, if not 0, is a revision to which a restore has bumped an etcd cluster, and which is
+// compacted here. etcdutl writes an empty row at that revision, and no compaction removes it.
+//
+// HashKV visits all keys and changes, and allocates a word for each key that has not changed since
+// the compaction. Do not call it in the event loop.
 func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, err error) {
 	rev = max(rev, 0)
 	if err := v.CheckRevision(rev); err != nil {
@@ -26,7 +31,7 @@ func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, er
 	if rev == 0 {
 		rev = v.rev
 	}
-	h := rowHash{crc: crc32.Update(0, castagnoli, []byte("key"))}
+	h := rowHasher{crc: crc32.Update(0, castagnoli, []byte("key"))}
 	kept := v.keptAt(rev)
 	for ; len(kept) > 0 && kept[0].Main() < bumped; kept = kept[1:] {
 		h.add(kept[0])
@@ -37,60 +42,63 @@ func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, er
 	for _, ver := range kept {
 		h.add(ver)
 	}
-	for pos := v.log.Find(v.compacted + 1); pos < v.log.End() && v.log.At(pos).Main() <= rev; pos++ {
-		h.add(v.log.At(pos))
+	for pos := v.log.Find(v.compacted + 1); pos < v.log.End(); pos++ {
+		ver := v.log.At(pos)
+		if ver.Main() > rev {
+			break
+		}
+		h.add(ver)
 	}
 	return h.crc, v.compacted, nil
 }
 
-// keptAt returns the versions up to the compacted revision that a read at rev sees, in the order of revisions. If such a read sees no key at
-// all, they are those that a read at the compacted revision sees, as in etcd.
+// keptAt returns the versions up to the compact revision that a read at rev sees, in revision
+// order. If that read sees no key at all, it returns those that a read at the compact revision
+// sees, as etcd does.
 func (v *View) keptAt(rev int64) (kept []*store.Version) {
 	if v.compacted < 0 {
 		return nil
 	}
-	compacted, seen := v.compacted, false
-	v.visit(Span{open: true}, rev, func(ver *store.Version) bool {
-		seen = true
-		if ver.Main() <= compacted {
+	anyKey := false
+	v.scanAt(AllKeys(), rev, func(ver *store.Version) bool {
+		anyKey = true
+		if ver.Main() <= v.compacted {
 			kept = append(kept, ver)
 		}
 		return true
 	})
-	if !seen {
-		v.visit(Span{open: true}, compacted, func(ver *store.Version) bool {
+	if !anyKey {
+		v.scanAt(AllKeys(), v.compacted, func(ver *store.Version) bool {
 			kept = append(kept, ver)
 			return true
 		})
 	}
-	slices.SortFunc(kept, func(a, b *store.Version) int { return a.Revision().Compare(b.Revision()) })
+	sortByRevision(kept)
 	return kept
 }
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-// rowHash hashes changes as rows of etcd's table of keys.
-type rowHash struct {
+// rowHasher hashes versions as rows of etcd's key bucket.
+type rowHasher struct {
 	crc uint32
 	buf []byte
 }
 
-// add hashes one row. The row's key is the revision: two numbers, and a mark if the row is a deletion. Of a deletion etcd stores only the key that was
-// deleted.
-func (h *rowHash) add(ver *store.Version) {
-	b := h.rowKey(ver.Revision())
-	if ver.Deleted() {
-		row := store.KeyValue{Key: ver.Key()}
+// add hashes one row. The row's key is the revision, followed by 't' for a tombstone. The value of
+// a tombstone has only the deleted key.
+func (h *rowHasher) add(v *store.Version) {
+	b := h.rowKey(v.Revision())
+	if v.Deleted() {
+		row := store.KeyValue{Key: v.Key()}
 		b = row.Append(append(b, 't'))
 		h.crc = crc32.Update(h.crc, castagnoli, b)
 	} else {
-		h.crc = ver.UpdateCRC(crc32.Update(h.crc, castagnoli, b))
+		h.crc = v.UpdateCRC(crc32.Update(h.crc, castagnoli, b))
 	}
 	h.buf = b
 }
 
-// rowKey is a revision in etcd's form.
-func (h *rowHash) rowKey(r store.Revision) []byte {
+// rowKey returns a revision in etcd's encoding.
+func (h *rowHasher) rowKey(r store.Revision) []byte {
 	b := binary.BigEndian.AppendUint64(h.buf[:0], uint64(r.Main))
 	return binary.BigEndian.AppendUint64(append(b, '_'), uint64(r.Sub))
 }

@@ -156,12 +156,12 @@ func (ks *Keyspace) Delete(key []byte) (prev *store.Version) {
 func (ks *Keyspace) DeleteRange(s Span, deleted func(prev *store.Version)) int64 {
 	var chains []uint32
 	if s.point {
-		if chain, ok := ks.live.Get(s.from); ok {
+		if chain, ok := ks.live.Get(s.start); ok {
 			chains = append(chains, chain)
 		}
 	} else {
-		ascend(ks.live, s.from, func(chain uint32) bool {
-			if s.past(ks.store.KeyOf(chain)) {
+		ascend(ks.live, s.start, func(chain uint32) bool {
+			if s.endsBefore(ks.store.KeyOf(chain)) {
 				return false
 			}
 			chains = append(chains, chain)

@@ -18,7 +18,7 @@ type PendingRead struct {
 // DeferRange is like Range, but reads no value. It returns the response without its key-values, and
 // the read that adds them.
 func (rd *Reader) DeferRange(req *pb.RangeRequest) (*pb.RangeResponse, PendingRead, error) {
-	res, err := rd.gather(req)
+	res, err := rd.selectVersions(req)
 	if err != nil {
 		return nil, PendingRead{}, err
 	}
@@ -54,7 +54,7 @@ func (ks *Keyspace) DeferPrevKVs(resp *pb.DeleteRangeResponse, prev []*store.Ver
 func (p PendingRead) ResponseBytes() int64 { return p.result.messageBytes() }
 
 func (p PendingRead) load() error {
-	err := p.result.order()
+	err := p.result.sortByValue()
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (q *PendingReads) Add(p PendingRead) { q.queue = append(q.queue, p) }
 // LoadOrAdd completes a read now if all its values are in memory. It queues the read if they are
 // not, or if it fails.
 func (q *PendingReads) LoadOrAdd(p PendingRead) {
-	if p.result.atHand() {
+	if p.result.inMemory() {
 		err := p.load()
 		if err == nil {
 			return

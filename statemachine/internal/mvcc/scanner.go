@@ -8,66 +8,69 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// searchedKeys goes over the keys of a range in one of a view's trees. The memory of the next ones is
-// fetched together: see store/touch.go.
+// KeyScanner visits the keys of a range in one KeySet, in key order. It prefetches versions in
+// batches; see store/touch.go. The zero value is an exhausted scanner.
 type KeyScanner struct {
-	store  *store.Store
-	it     keytree.Iterator
-	left   int  // keys that are not in newest yet
-	older  bool // older versions will be looked at, too
-	newest [store.SearchedMost]*store.Version
-	at, n  int
-	// key is that of the next one; nil: there is none.
-	key []byte
+	store     *store.Store
+	it        keytree.Iterator
+	remaining int  // keys that are not fetched yet
+	history   bool // also prefetch the previous versions
+	batch     [store.SearchedMost]*store.Version
+	pos, n    int    // batch[pos:n] is not consumed yet
+	key       []byte // of batch[pos], or nil at the end
 }
 
-func (s *KeyScanner) Start(rd *Reader, set KeySet, r auth.Range, older bool) {
-	st, t := rd.store, rd.tree(set)
-	from, to := t.Rank([]byte(r.Start)), t.Len()
-	if r.End != "" {
-		to = t.Rank([]byte(r.End))
-	}
-	*s = KeyScanner{store: st, left: max(0, to-from), older: older}
-	if s.left > 0 {
-		s.it = t.From([]byte(r.Start))
-		if s.left > store.SearchedMost {
+// Start positions the scanner at the first key in r. Set history if the caller will also visit
+// older versions.
+func (s *KeyScanner) Start(rd *Reader, set KeySet, r auth.Range, history bool) {
+	*s = KeyScanner{store: rd.store, remaining: rd.Count(set, r), history: history}
+	if s.remaining > 0 {
+		s.it = rd.tree(set).From([]byte(r.Start))
+		if s.remaining > store.SearchedMost {
 			s.it.Ahead()
 		}
 		s.Fetch()
 	}
 }
 
-// fetch goes on with the next keys.
-func (s *KeyScanner) Fetch() {
-	if s.left == 0 {
-		s.key = nil
-		return
-	}
-	var chains [store.SearchedMost]uint32
-	s.at, s.n = 0, s.it.Some(chains[:min(s.left, store.SearchedMost)])
-	s.left -= s.n
-	s.store.NewestOf(chains[:s.n], &s.newest)
-	s.key = s.newest[0].Key()
-	if s.older {
-		s.store.TouchBefore(s.newest[:s.n])
-	}
-}
+// Key returns the next key without advancing, or nil at the end.
+func (s *KeyScanner) Key() []byte { return s.key }
 
-// fetched are the newest versions of the next keys, one at least. Who takes them all calls fetch.
-func (s *KeyScanner) Batch() []*store.Version { return s.newest[s.at:s.n] }
-
-// next returns the newest version of the next key, which there must be. It may be newer than the view.
+// Next returns the newest version of the next key, which must exist, and advances. The version may
+// be newer than the reader; see Reader.Visible.
 func (s *KeyScanner) Next() *store.Version {
-	v := s.newest[s.at]
-	if s.at++; s.at < s.n {
-		s.key = s.newest[s.at].Key()
+	v := s.batch[s.pos]
+	s.pos++
+	if s.pos < s.n {
+		s.key = s.batch[s.pos].Key()
 	} else {
 		s.Fetch()
 	}
 	return v
 }
 
-// firstOf returns the one of two whose next key comes first; nil: there are no more.
+// Batch returns the newest versions of the next keys, at least one, without advancing. Call Fetch
+// after consuming all of them.
+func (s *KeyScanner) Batch() []*store.Version { return s.batch[s.pos:s.n] }
+
+// Fetch advances to the next batch.
+func (s *KeyScanner) Fetch() {
+	if s.remaining == 0 {
+		s.key = nil
+		return
+	}
+	var chains [store.SearchedMost]uint32
+	s.pos = 0
+	s.n = s.it.Some(chains[:min(s.remaining, store.SearchedMost)])
+	s.remaining -= s.n
+	s.store.NewestOf(chains[:s.n], &s.batch)
+	s.key = s.batch[0].Key()
+	if s.history {
+		s.store.TouchBefore(s.batch[:s.n])
+	}
+}
+
+// FirstOf returns the scanner whose next key sorts first, or nil if both are exhausted.
 func FirstOf(a, b *KeyScanner) *KeyScanner {
 	switch {
 	case a.key == nil && b.key == nil:
@@ -77,5 +80,3 @@ func FirstOf(a, b *KeyScanner) *KeyScanner {
 	}
 	return b
 }
-
-func (s *KeyScanner) Key() []byte { return s.key }

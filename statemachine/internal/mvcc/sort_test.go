@@ -32,7 +32,7 @@ func (f *memoryFile) flush(s *store.Store) {
 
 // Values are sorted correctly even if they differ only after the prefixes that a sort keeps.
 func TestRange_SortsValuesWithEqualPrefixes(t *testing.T) {
-	const count, size = 40, 2 * beginningsBytes / 40
+	const count, size = 40, 2 * prefixBudget / 40
 	var file memoryFile
 	s := store.New()
 	s.KeepOutside(store.Outside{From: 1, Files: &file, Filed: true})
@@ -62,10 +62,10 @@ func TestRange_SortsValuesWithEqualPrefixes(t *testing.T) {
 		}
 	}
 	kept := 0
-	for _, prefix := range newByValue(s, res.versions).beginnings {
+	for _, prefix := range newValueComparer(s, res.versions).prefixes {
 		kept += len(prefix)
 	}
-	if kept == 0 || kept > beginningsBytes {
+	if kept == 0 || kept > prefixBudget {
 		t.Errorf("the sort keeps %d bytes", kept)
 	}
 }

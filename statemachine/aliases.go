@@ -5,6 +5,7 @@ import (
 
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/entry"
+	"github.com/detcd/detcd/statemachine/internal/inspect"
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -207,6 +208,39 @@ type (
 	// SeekLimits tune View.EventsIn.
 	SeekLimits = mvcc.SeekLimits
 )
+
+// Queries of the Inspect service.
+type (
+	// GoOn is called periodically during a search, and cancels it by returning false. It may block.
+	GoOn = inspect.GoOn
+	// Pattern matches keys by a substring or a glob.
+	Pattern = inspect.Pattern
+	// FindQuery is the request of View.Find.
+	FindQuery = inspect.FindQuery
+	// Findings is the result of View.Find.
+	Findings = inspect.Findings
+	// Found is a key that View.Find matched.
+	Found = inspect.Found
+	// PastQuery is the request of View.Past.
+	PastQuery = inspect.PastQuery
+	// Past is one version of a key, or its tombstone.
+	Past = inspect.Past
+	// UsageQuery is the request of View.Usage.
+	UsageQuery = inspect.UsageQuery
+	// Usage is the result of View.Usage.
+	Usage = inspect.Usage
+	// UsagePart is the size of the keys with a common prefix.
+	UsagePart = inspect.UsagePart
+	// Amount is the size of a set of keys.
+	Amount = inspect.Amount
+	// KeySize is the size of a live key, including its history.
+	KeySize = inspect.KeySize
+)
+
+// NewPattern compiles a pattern. If text contains * or ?, it is a glob for the whole key.
+func NewPattern(text string, ignoreCase bool) Pattern {
+	return inspect.NewPattern(text, ignoreCase)
+}
 
 // Versions and value files.
 type (

@@ -5,8 +5,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/internal/inspect"
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/internal/table"
 	"github.com/detcd/detcd/statemachine/store"
@@ -36,7 +36,7 @@ type Machine struct {
 	pinnedSwept int
 	changed     bool // anything, since the last Publish
 
-	sums *atomic.Pointer[usageSums] // belong to the readers, of all views
+	usage *inspect.UsageCache // belong to the readers, of all views
 
 	decisions []bool // scratch of transactions
 	unread    Unread // of the running request's answer
@@ -67,7 +67,7 @@ func newMachine() *Machine {
 		keys:    mvcc.New(s),
 		store:   s,
 		changed: true,
-		sums:    new(atomic.Pointer[usageSums]),
+		usage:   new(inspect.UsageCache),
 	}
 	m.tables = newTables(&m.totals)
 	return m

@@ -3,6 +3,7 @@ package statemachine
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/statemachine/internal/inspect"
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -71,3 +72,30 @@ func (v *View) HashKV(rev int64) (hash uint32, compactRevision int64, err error)
 func (v *View) HashKVBumped(rev, bumped int64) (hash uint32, compactRevision int64, err error) {
 	return v.keys.HashKV(rev, bumped)
 }
+
+// Past returns the readable versions of a key, newest first, and whether there are older ones. It
+// may wait for the disk; its error is a ValueError.
+func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
+	return inspect.History(&v.keys, q)
+}
+
+// Find searches the keys that the caller may read. It visits at least one key.
+func (v *View) Find(a Access, q *FindQuery, goOn GoOn) Findings {
+	return inspect.Find(&v.keys, a.readable, q, goOn)
+}
+
+// Usage sums the sizes of the keys under a prefix that the caller may read. It returns false if
+// goOn cancelled it. The first call visits all versions, and later calls only the changes.
+func (v *View) Usage(a Access, q *UsageQuery, goOn GoOn) (Usage, bool) {
+	return v.usage.Usage(&v.keys, a.readable, q, goOn)
+}
+
+// UsageOutdated reports whether the next Usage with this UsageQuery.Since would be slow. A member
+// then calls Usage in the background, so that no client has to wait.
+func (v *View) UsageOutdated(since int64) bool { return v.usage.Outdated(&v.keys, since) }
+
+// CountUsage computes Usage.Total of all keys without the cache, for the simulator.
+func (v *View) CountUsage(since int64) Amount { return inspect.CountUsage(&v.keys, since) }
+
+// SearchWeight estimates the bytes of memory that Find or Usage reads under a prefix.
+func (v *View) SearchWeight(prefix []byte) int64 { return inspect.SearchWeight(&v.keys, prefix) }

@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/statemachine/internal/inspect"
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/internal/table"
 	"github.com/detcd/detcd/statemachine/store"
@@ -21,8 +22,8 @@ type View struct {
 	keys  mvcc.View
 	store *store.Store // for reading values
 	tables
-	totals table.Totals               // of the tables
-	sums   *atomic.Pointer[usageSums] // the machine's
+	totals table.Totals        // of the tables
+	usage  *inspect.UsageCache // the machine's
 }
 
 // Publish returns a view of everything applied so far. The machine itself keeps it pinned until the next Publish. What it costs does not depend on
@@ -34,7 +35,7 @@ func (m *Machine) Publish() *View {
 	}
 	v := &View{
 		head: m.head, keys: m.keys.Publish(), store: m.store, tables: m.tables, totals: m.totals,
-		sums: m.sums,
+		usage: m.usage,
 	}
 	for _, t := range v.tables.all() {
 		t.Freeze()

@@ -1,6 +1,11 @@
-package statemachine
+package inspect
 
-import "github.com/detcd/detcd/statemachine/internal/mvcc"
+import (
+	"bytes"
+
+	"github.com/detcd/detcd/statemachine/auth"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
+)
 
 // A search looks at all keys of a range, and answers with little. It may take long, so it asks whoever
 // wants the answer, again and again, whether it is to go on. It knows no time itself.
@@ -34,10 +39,26 @@ func (s *searching) ask() {
 
 // SearchWeight is about how many bytes of memory a search below a prefix looks at: some of each key,
 // and nothing of the values.
-func (v *View) SearchWeight(prefix []byte) int64 {
+func SearchWeight(v *mvcc.View, prefix []byte) int64 {
 	r := rangeOfPrefix(prefix)
-	return int64(v.keys.Count(mvcc.Live, r)+v.keys.Count(mvcc.Deleted, r)) * searchedBytes
+	return int64(v.Count(mvcc.Live, r)+v.Count(mvcc.Deleted, r)) * searchedBytes
 }
 
 // searchedBytes is what is looked at for a key: two lines of the processor's cache.
 const searchedBytes = 128
+
+// rangeOfPrefix is the range of all keys that begin so.
+func rangeOfPrefix(prefix []byte) auth.Range {
+	end := prefix
+	for len(end) > 0 && end[len(end)-1] == 0xff { // not TrimRight, which reads UTF-8
+		end = end[:len(end)-1]
+	}
+	if len(end) == 0 {
+		return auth.Range{Start: string(prefix)}
+	}
+	end = bytes.Clone(end)
+	end[len(end)-1]++
+	return auth.Range{Start: string(prefix), End: string(end)}
+}
+
+type Filter func(auth.Range) auth.Ranges

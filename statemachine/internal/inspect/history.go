@@ -1,10 +1,11 @@
-package statemachine
+package inspect
 
 import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Past is one version of a key, or its deletion.
@@ -12,7 +13,7 @@ type Past struct {
 	// KeyValue has of a deletion only the key and the revision. It shares the stored bytes.
 	*mvccpb.KeyValue
 	Deleted bool
-	Author  *Author // nil: nobody has noted it
+	Author  *store.Author // nil: nobody has noted it
 }
 
 // PastQuery asks for versions of a key.
@@ -32,9 +33,9 @@ var markPastCut = mark.New("the history of a key is told in parts")
 // Past returns the versions of a key that can still be read, newest first, and whether there are older
 // ones. These are all since the compacted revision, and what there was at that. It may wait for the
 // disk; its error is a ValueError.
-func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
+func History(v *mvcc.View, q PastQuery) (found []Past, more bool, err error) {
 	size := 0
-	for ver := v.keys.LastBefore(q.Key, q.Before); ver != nil; ver = v.keys.Prev(ver) {
+	for ver := v.LastBefore(q.Key, q.Before); ver != nil; ver = v.Prev(ver) {
 		f := ver.Fields()
 		atCompacted := f.Mod <= v.CompactRevision()
 		if atCompacted && f.Number == 0 { // members forget it at different times
@@ -53,7 +54,7 @@ func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
 		}
 		one := Past{KeyValue: f.Message(), Deleted: f.Number == 0, Author: ver.Signature().Author()}
 		if !q.KeysOnly && ver.Outside() {
-			if one.KeyValue, err = v.keys.KeyValue(ver); err != nil {
+			if one.KeyValue, err = v.KeyValue(ver); err != nil {
 				return nil, false, err
 			}
 		}

@@ -1,10 +1,11 @@
-package statemachine
+package inspect
 
 import (
 	"bytes"
 	"slices"
 	"sort"
 
+	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/statemachine/auth"
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
@@ -49,14 +50,14 @@ func (st *stretch) fits(key []byte, size int64, deleted bool) {
 }
 
 // stretchKeys is how many keys a new stretch has. A million keys make some thousand stretches.
-func (v *View) stretchKeys() int { return 2 + (v.keys.Len(mvcc.Live)+v.keys.Len(mvcc.Deleted))/4096 }
+func stretchKeys(v *mvcc.View) int { return 2 + (v.Len(mvcc.Live)+v.Len(mvcc.Deleted))/4096 }
 
 // sumOf looks at all keys of a range.
 func (s *usageSearch) sumOf(r auth.Range) stretch {
 	sum := stretch{Range: r}
 	for _, t := range []mvcc.KeySet{mvcc.Live, mvcc.Deleted} {
 		var keys mvcc.KeyScanner
-		for keys.Start(&s.view.keys.Reader, t, r, true); keys.Key() != nil && !s.ended; {
+		for keys.Start(&s.view.Reader, t, r, true); keys.Key() != nil && !s.ended; {
 			for _, v := range keys.Batch() {
 				if t == mvcc.Live && v.Alone() {
 					s.addAlone(&sum, v)
@@ -90,15 +91,15 @@ const usageLag = 32 << 10
 
 // UsageOutdated says whether the next Usage with that UsageQuery.Since would take long. A member
 // then asks by itself, so that nobody else has to wait.
-func (v *View) UsageOutdated(since int64) bool {
-	if int64(v.keys.Len(mvcc.Live)+v.keys.Len(mvcc.Deleted))+v.EventCount() <= usageLag {
+func (c *UsageCache) Outdated(v *mvcc.View, since int64) bool {
+	if int64(v.Len(mvcc.Live)+v.Len(mvcc.Deleted))+v.EventCount() <= usageLag {
 		return false
 	}
-	old := v.sums.Load()
+	old := c.sums.Load()
 	if old == nil || old.compacted != v.CompactRevision() || old.since != since && old.since < v.CompactRevision() {
 		return true
 	}
-	return v.eventsBetween(old.rev, v.Revision()).len()+v.eventsBetween(old.since, since).len() > usageLag
+	return eventsBetween(v, old.rev, v.Revision()).len()+eventsBetween(v, old.since, since).len() > usageLag
 }
 
 // events are positions in the event log.
@@ -107,25 +108,25 @@ type events struct{ from, to int64 }
 func (e events) len() int64 { return e.to - e.from }
 
 // eventsBetween are those after the lesser of two revisions, up to the greater one.
-func (v *View) eventsBetween(a, b int64) events {
+func eventsBetween(v *mvcc.View, a, b int64) events {
 	a, b = min(a, v.Revision()), min(b, v.Revision())
-	return events{v.keys.LogFind(min(a, b) + 1), v.keys.LogFind(max(a, b) + 1)}
+	return events{v.LogFind(min(a, b) + 1), v.LogFind(max(a, b) + 1)}
 }
 
 // validSums returns the sums that were left, as they are for this view and this query. It leaves
 // out those that it can't bring up to date.
 func (s *usageSearch) validSums() []stretch {
-	v, since, old := s.view, s.query.Since, s.view.sums.Load()
+	v, since, old := s.view, s.query.Since, s.cache.sums.Load()
 	if old == nil || old.rev > v.Revision() || old.compacted > v.CompactRevision() || old.rev < v.CompactRevision() {
 		return nil
 	}
 	// With more events than this, it is quicker to look at all keys.
-	most := (int64(v.keys.Len(mvcc.Live)) + v.EventCount()) / 4
-	written := v.eventsBetween(old.rev, v.Revision())
+	most := (int64(v.Len(mvcc.Live)) + v.EventCount()) / 4
+	written := eventsBetween(v, old.rev, v.Revision())
 	if written.len() > most {
 		return nil
 	}
-	aged := v.eventsBetween(min(old.since, old.rev), min(since, old.rev))
+	aged := eventsBetween(v, min(old.since, old.rev), min(since, old.rev))
 	told := old.since == since || aged.len() <= most && min(old.since, since) >= v.CompactRevision()
 	sums := slices.DeleteFunc(slices.Clone(old.stretches), func(one stretch) bool {
 		compacted := v.CompactRevision() != old.compacted && one.History != 0
@@ -140,9 +141,9 @@ func (s *usageSearch) validSums() []stretch {
 			}
 		})
 	}
-	s.replaced = make(map[Revision]bool)
+	s.replaced = make(map[store.Revision]bool)
 	s.eachEvent(sums, written, s.addEvent)
-	long := 4 * int64(v.stretchKeys()) // such a one is summed up again, in parts
+	long := 4 * int64(stretchKeys(v)) // such a one is summed up again, in parts
 	return slices.DeleteFunc(sums, func(one stretch) bool { return one.Keys+one.deleted > long })
 }
 
@@ -150,7 +151,7 @@ func (s *usageSearch) validSums() []stretch {
 func (s *usageSearch) eachEvent(sums []stretch, e events, f func(*stretch, *store.Version)) {
 	for pos := e.to - 1; pos >= e.from && !s.ended; pos-- {
 		s.look()
-		v := s.view.keys.LogAt(pos)
+		v := s.view.LogAt(pos)
 		key := v.Key()
 		at := sort.Search(len(sums), func(i int) bool { return sums[i].End > string(key) })
 		if at < len(sums) && sums[at].Start <= string(key) {
@@ -228,7 +229,7 @@ func (s *usageSearch) addUnknown(r auth.Range) string {
 	if len(s.ahead) > 0 {
 		r.End = earlier(r.End, s.ahead[0].Start)
 	}
-	keys, size := &s.view.keys, s.view.stretchKeys()
+	keys, size := s.view, stretchKeys(s.view)
 	for _, t := range []mvcc.KeySet{mvcc.Live, mvcc.Deleted} {
 		if key, there := keys.NthKey(t, []byte(r.Start), size); there {
 			r.End = earlier(r.End, string(key))
@@ -284,3 +285,5 @@ func earlier(end, other string) string {
 	}
 	return min(end, other)
 }
+
+type UsageCache struct{ sums atomic.Pointer[usageSums] }

@@ -1,4 +1,4 @@
-package statemachine
+package inspect
 
 import (
 	"bytes"
@@ -115,17 +115,17 @@ type Found struct {
 const foundBytes = 1 << 20
 
 // Find searches for keys that the caller may read. It looks at one at least.
-func (v *View) Find(a Access, q *FindQuery, goOn GoOn) (f Findings) {
+func Find(v *mvcc.View, readable Filter, q *FindQuery, goOn GoOn) (f Findings) {
 	s := searching{goOn: goOn}
 	whole := rangeOfPrefix(q.Prefix)
 	whole.Start = max(whole.Start, string(q.From))
 	var room []byte
 	names := 0
-	for _, r := range a.readable(whole) {
+	for _, r := range readable(whole) {
 		var live, dead mvcc.KeyScanner
-		live.Start(&v.keys.Reader, mvcc.Live, r, false)
+		live.Start(&v.Reader, mvcc.Live, r, false)
 		if q.Deleted {
-			dead.Start(&v.keys.Reader, mvcc.Deleted, r, false)
+			dead.Start(&v.Reader, mvcc.Deleted, r, false)
 		}
 		for first := mvcc.FirstOf(&live, &dead); first != nil; first = mvcc.FirstOf(&live, &dead) {
 			if f.Searched = s.looked; s.ended || len(f.Keys) == q.Limit || names >= foundBytes {
@@ -138,7 +138,7 @@ func (v *View) Find(a Access, q *FindQuery, goOn GoOn) (f Findings) {
 				first.Next()
 				continue
 			}
-			if found, readable := v.found(first.Next()); readable {
+			if found, readable := found(v, first.Next()); readable {
 				f.Keys = append(f.Keys, found)
 				names += len(found.Key)
 			}
@@ -149,8 +149,8 @@ func (v *View) Find(a Access, q *FindQuery, goOn GoOn) (f Findings) {
 }
 
 // found is false for a deleted key of which nothing can be read any more.
-func (v *View) found(newest *store.Version) (Found, bool) {
-	ver, main, deletion := v.keys.Visible(newest)
+func found(v *mvcc.View, newest *store.Version) (Found, bool) {
+	ver, main, deletion := v.Visible(newest)
 	f := ver.Fields()
 	if deletion {
 		return Found{Key: f.Key, Mod: main, Deleted: true}, main > v.CompactRevision()

@@ -1,4 +1,4 @@
-package statemachine
+package inspect
 
 import (
 	"bytes"
@@ -66,16 +66,16 @@ type KeySize struct {
 //
 // The first question looks at each of them, later ones at what has changed (usagesums.go). Sums
 // that each write keeps up to date would cost a put a part of what it takes now.
-func (v *View) Usage(a Access, q *UsageQuery, goOn GoOn) (Usage, bool) {
-	s := usageSearch{searching: searching{goOn: goOn}, view: v, query: q}
+func (c *UsageCache) Usage(v *mvcc.View, readable Filter, q *UsageQuery, goOn GoOn) (Usage, bool) {
+	s := usageSearch{searching: searching{goOn: goOn}, cache: c, view: v, query: q}
 	s.parts.most, s.largest.most = q.Parts, q.Largest
 	s.ahead = s.validSums()
 	s.passed = make([]stretch, 0, len(s.ahead))
-	for _, r := range a.readable(rangeOfPrefix(q.Prefix)) {
+	for _, r := range readable(rangeOfPrefix(q.Prefix)) {
 		s.addRange(r)
 	}
 	if !s.ended {
-		v.sums.Store(&usageSums{v.Revision(), v.CompactRevision(), q.Since, append(s.passed, s.ahead...)})
+		c.sums.Store(&usageSums{v.Revision(), v.CompactRevision(), q.Since, append(s.passed, s.ahead...)})
 	}
 	s.endPart()
 	s.answer.Parts, s.answer.Largest = s.parts.list(), s.largest.list()
@@ -83,7 +83,7 @@ func (v *View) Usage(a Access, q *UsageQuery, goOn GoOn) (Usage, bool) {
 }
 
 // CountUsage is Usage.Total of all keys, without any sum that was kept. It is for the simulator.
-func (v *View) CountUsage(since int64) Amount {
+func CountUsage(v *mvcc.View, since int64) Amount {
 	s := usageSearch{view: v, query: &UsageQuery{Since: since}}
 	return s.sumOf(auth.Range{}).Amount
 }
@@ -91,7 +91,8 @@ func (v *View) CountUsage(since int64) Amount {
 // usageSearch adds up, one part after the other, as the keys have that order.
 type usageSearch struct {
 	searching
-	view    *View
+	cache   *UsageCache
+	view    *mvcc.View
 	query   *UsageQuery
 	answer  Usage
 	parts   top[UsagePart]
@@ -101,15 +102,15 @@ type usageSearch struct {
 	// passed and ahead are the stretches with a sum, before and after where the search stands.
 	passed, ahead []stretch
 	// replaced are versions of which a newer one was seen in the event log. Looked up, never ranged.
-	replaced map[Revision]bool
+	replaced map[store.Revision]bool
 }
 
 // scan looks at all keys of a range.
 func (s *usageSearch) scan(r auth.Range) {
 	v := s.view
 	var live, dead mvcc.KeyScanner
-	live.Start(&v.keys.Reader, mvcc.Live, r, true)
-	dead.Start(&v.keys.Reader, mvcc.Deleted, r, true)
+	live.Start(&v.Reader, mvcc.Live, r, true)
+	dead.Start(&v.Reader, mvcc.Deleted, r, true)
 	for first := mvcc.FirstOf(&live, &dead); first != nil && !s.ended; first = mvcc.FirstOf(&live, &dead) {
 		key := first.Key()
 		s.enter(key)
@@ -155,7 +156,7 @@ func (s *usageSearch) endPart() {
 // amountOf is what a key takes. It is zero for a deleted one that nobody can read any more.
 func (s *usageSearch) amountOf(newest *store.Version) (a Amount) {
 	s.look()
-	v, main, deletion := s.view.keys.Visible(newest)
+	v, main, deletion := s.view.Visible(newest)
 	switch {
 	case !deletion:
 		a.Keys, a.Live = 1, mvcc.VersionBytes(v)+mvcc.KeyOverhead
@@ -183,7 +184,7 @@ func (s *usageSearch) older(v *store.Version, main int64) *store.Version {
 	if main <= s.view.CompactRevision() {
 		return nil
 	}
-	if v = s.view.keys.Prev(v); v != nil {
+	if v = s.view.Prev(v); v != nil {
 		if main, deletion := v.Made(); main <= s.view.CompactRevision() && deletion {
 			return nil
 		}

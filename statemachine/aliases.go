@@ -212,19 +212,19 @@ type (
 // Queries of the Inspect service.
 type (
 	// GoOn is called periodically during a search, and cancels it by returning false. It may block.
-	GoOn = inspect.GoOn
+	GoOn = inspect.ContinueFunc
 	// Pattern matches keys by a substring or a glob.
 	Pattern = inspect.Pattern
 	// FindQuery is the request of View.Find.
 	FindQuery = inspect.FindQuery
 	// Findings is the result of View.Find.
-	Findings = inspect.Findings
+	Findings = inspect.FindResult
 	// Found is a key that View.Find matched.
-	Found = inspect.Found
+	Found = inspect.Match
 	// PastQuery is the request of View.Past.
-	PastQuery = inspect.PastQuery
+	PastQuery = inspect.HistoryQuery
 	// Past is one version of a key, or its tombstone.
-	Past = inspect.Past
+	Past = inspect.HistoryEntry
 	// UsageQuery is the request of View.Usage.
 	UsageQuery = inspect.UsageQuery
 	// Usage is the result of View.Usage.

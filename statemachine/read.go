@@ -98,4 +98,4 @@ func (v *View) UsageOutdated(since int64) bool { return v.usage.Outdated(&v.keys
 func (v *View) CountUsage(since int64) Amount { return inspect.CountUsage(&v.keys, since) }
 
 // SearchWeight estimates the bytes of memory that Find or Usage reads under a prefix.
-func (v *View) SearchWeight(prefix []byte) int64 { return inspect.SearchWeight(&v.keys, prefix) }
+func (v *View) SearchWeight(prefix []byte) int64 { return inspect.SearchCost(&v.keys, prefix) }

@@ -8,59 +8,66 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// Past is one version of a key, or its deletion.
-type Past struct {
-	// KeyValue has of a deletion only the key and the revision. It shares the stored bytes.
-	*mvccpb.KeyValue
-	Deleted bool
-	Author  *store.Author // nil: nobody has noted it
-}
+var markHistoryPaged = mark.New("the history of a key is told in parts")
 
-// PastQuery asks for versions of a key.
-type PastQuery struct {
+// HistoryQuery is the request of History.
+type HistoryQuery struct {
 	Key []byte
-	// Before is the revision that all of them were made before; 0: any.
+	// Before selects the versions written before this revision. 0 selects all.
 	Before int64
-	// Most bounds how many there are, and Bytes about how much they take. There is one at least, and
-	// all that one transaction has made come together.
+	// Most limits the number of versions, and Bytes their approximate size. A result has at least
+	// one version if any exists, and never splits the versions of one transaction.
 	Most, Bytes int
-	// KeysOnly leaves the values out.
+	// KeysOnly omits the values.
 	KeysOnly bool
 }
 
-var markPastCut = mark.New("the history of a key is told in parts")
+// HistoryEntry is one version of a key, or a tombstone.
+type HistoryEntry struct {
+	// KeyValue shares the stored bytes. A tombstone has only the key and the mod revision.
+	*mvccpb.KeyValue
+	Deleted bool
+	Author  *store.Author // nil if none was recorded
+}
 
-// Past returns the versions of a key that can still be read, newest first, and whether there are older
-// ones. These are all since the compacted revision, and what there was at that. It may wait for the
-// disk; its error is a ValueError.
-func History(v *mvcc.View, q PastQuery) (found []Past, more bool, err error) {
+// History returns the readable versions of a key, newest first, and whether there are older ones.
+// The readable versions are those after the compact revision, and the one that is visible at it.
+// History may wait for the disk. Its error is a store.ValueError.
+func History(v *mvcc.View, q HistoryQuery) (entries []HistoryEntry, more bool, err error) {
 	size := 0
 	for ver := v.LastBefore(q.Key, q.Before); ver != nil; ver = v.Prev(ver) {
-		f := ver.Fields()
-		atCompacted := f.Mod <= v.CompactRevision()
-		if atCompacted && f.Number == 0 { // members forget it at different times
+		kv := ver.Fields()
+		oldest := kv.Mod <= v.CompactRevision()
+		if oldest && kv.Number == 0 { // members remove this tombstone at different times
 			break
 		}
 		if q.KeysOnly {
-			f.Value = nil
-			size += f.Size()
+			kv.Value = nil
+			size += kv.Size()
 		} else {
 			size += ver.Size()
 		}
 		size += mvcc.VersionOverhead
-		if n := len(found); n > 0 && (n >= q.Most || size > q.Bytes) && f.Mod != found[n-1].ModRevision {
-			markPastCut.Hit()
-			return found, true, nil
+		n := len(entries)
+		if n > 0 && (n >= q.Most || size > q.Bytes) && kv.Mod != entries[n-1].ModRevision {
+			markHistoryPaged.Hit()
+			return entries, true, nil
 		}
-		one := Past{KeyValue: f.Message(), Deleted: f.Number == 0, Author: ver.Signature().Author()}
+		e := HistoryEntry{
+			KeyValue: kv.Message(),
+			Deleted:  kv.Number == 0,
+			Author:   ver.Signature().Author(),
+		}
 		if !q.KeysOnly && ver.Outside() {
-			if one.KeyValue, err = v.KeyValue(ver); err != nil {
+			e.KeyValue, err = v.KeyValue(ver)
+			if err != nil {
 				return nil, false, err
 			}
 		}
-		if found = append(found, one); atCompacted {
+		entries = append(entries, e)
+		if oldest {
 			break
 		}
 	}
-	return found, false, nil
+	return entries, false, nil
 }

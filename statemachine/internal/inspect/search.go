@@ -7,50 +7,54 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
-// A search looks at all keys of a range, and answers with little. It may take long, so it asks whoever
-// wants the answer, again and again, whether it is to go on. It knows no time itself.
+const (
+	// checkInterval is the number of keys and versions that a search visits between two calls of
+	// its ContinueFunc. That takes tens of microseconds.
+	checkInterval = 1 << 10
+	// bytesPerKey is the memory that a search reads for one key: two CPU cache lines.
+	bytesPerKey = 128
+)
 
-// GoOn is asked each searchStep keys and versions. It may wait, and has the search end by false. Nil
-// never does.
-type GoOn func() bool
+// ContinueFunc is called periodically during a search. It may block, and cancels the search by
+// returning false. A nil ContinueFunc never cancels.
+type ContinueFunc func() bool
 
-// searchStep takes some ten microseconds.
-const searchStep = 1 << 10
+// Filter returns the parts of a range that the caller may read. A search skips the other parts,
+// which is cheaper than checking each key.
+type Filter func(auth.Range) auth.Ranges
 
-// searching is what all searches have.
-type searching struct {
-	goOn   GoOn
-	looked int64
-	ended  bool // by goOn
+// SearchCost estimates the bytes of memory that Find or Usage reads under a prefix. They read a
+// little of each key, and no value.
+func SearchCost(v *mvcc.View, prefix []byte) int64 {
+	r := prefixRange(prefix)
+	return int64(v.Count(mvcc.Live, r)+v.Count(mvcc.Deleted, r)) * bytesPerKey
 }
 
-// look counts a key or a version.
-func (s *searching) look() {
-	if s.looked++; s.looked%searchStep == 0 {
-		s.ask()
+// progress counts the work of a search, and tracks its cancellation.
+type progress struct {
+	proceed   ContinueFunc
+	visited   int64
+	cancelled bool
+}
+
+// visit counts one key or version.
+func (p *progress) visit() {
+	p.visited++
+	if p.visited%checkInterval == 0 {
+		p.checkCancelled()
 	}
 }
 
-func (s *searching) ask() {
-	if s.goOn != nil && !s.ended {
-		s.ended = !s.goOn()
+func (p *progress) checkCancelled() {
+	if p.proceed != nil && !p.cancelled {
+		p.cancelled = !p.proceed()
 	}
 }
 
-// SearchWeight is about how many bytes of memory a search below a prefix looks at: some of each key,
-// and nothing of the values.
-func SearchWeight(v *mvcc.View, prefix []byte) int64 {
-	r := rangeOfPrefix(prefix)
-	return int64(v.Count(mvcc.Live, r)+v.Count(mvcc.Deleted, r)) * searchedBytes
-}
-
-// searchedBytes is what is looked at for a key: two lines of the processor's cache.
-const searchedBytes = 128
-
-// rangeOfPrefix is the range of all keys that begin so.
-func rangeOfPrefix(prefix []byte) auth.Range {
+// prefixRange returns the range of all keys with a prefix.
+func prefixRange(prefix []byte) auth.Range {
 	end := prefix
-	for len(end) > 0 && end[len(end)-1] == 0xff { // not TrimRight, which reads UTF-8
+	for len(end) > 0 && end[len(end)-1] == 0xff { // not bytes.TrimRight, which decodes UTF-8
 		end = end[:len(end)-1]
 	}
 	if len(end) == 0 {
@@ -60,5 +64,3 @@ func rangeOfPrefix(prefix []byte) auth.Range {
 	end[len(end)-1]++
 	return auth.Range{Start: string(prefix), End: string(end)}
 }
-
-type Filter func(auth.Range) auth.Ranges

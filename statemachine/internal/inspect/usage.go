@@ -2,45 +2,58 @@ package inspect
 
 import (
 	"bytes"
-	"cmp"
-	"slices"
 
 	"github.com/detcd/detcd/statemachine/auth"
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// UsageQuery asks what takes space below a prefix.
+// UsageQuery is the request of UsageCache.Usage.
 type UsageQuery struct {
 	Prefix []byte
-	// Separator stands between the parts of a key.
+	// Separator separates the path components of a key.
 	Separator []byte
-	// Parts and Largest are how many of each the answer has at most.
+	// Parts and Largest limit the lengths of Usage.Parts and Usage.Largest.
 	Parts, Largest int
-	// Since is the revision after which writes are recent.
+	// Since is the revision after which a write counts as recent.
 	Since int64
 }
 
-// Usage is the answer: what the keys take that the caller may read. Bytes are those of View.Sizes. What
-// a compaction has made unreadable is in none, however much of it is still in memory.
+// Usage is the storage used by the readable keys under a prefix. Sizes are in bytes, as the quota
+// counts them. They exclude versions that a compaction has hidden, even if these are still in
+// memory.
 type Usage struct {
 	Total Amount
-	// Parts are by what stands after the prefix, up to the separator and with it. The largest are first.
+	// Parts groups the keys by their next path component after the prefix, including the separator.
+	// The largest part is first.
 	Parts      []UsagePart
 	PartsInAll int64
 	Largest    []KeySize
 }
 
-// Amount is what keys take.
+// UsagePart is the size of all keys with a prefix, or of a single key. For a single key, Prefix
+// does not end with the separator, or equals UsageQuery.Prefix.
+type UsagePart struct {
+	Prefix []byte
+	Amount
+}
+
+// KeySize is the size of a live key, including its older versions.
+type KeySize struct {
+	Key   []byte
+	Bytes int64
+}
+
+// Amount is the size of a set of keys.
 type Amount struct {
 	Keys int64
-	// Live is of the newest versions, History of older ones and of deleted keys.
+	// Live is the size of the current versions. History is that of older versions and deleted keys.
 	Live, History int64
-	// Recent is how many of the versions are of after UsageQuery.Since.
+	// Recent is the number of versions written after UsageQuery.Since.
 	Recent int64
 }
 
-func (a *Amount) bytes() int64 { return a.Live + a.History }
+func (a *Amount) total() int64 { return a.Live + a.History }
 
 func (a *Amount) add(b *Amount) {
 	a.Keys += b.Keys
@@ -49,182 +62,247 @@ func (a *Amount) add(b *Amount) {
 	a.Recent += b.Recent
 }
 
-// UsagePart is what all keys take that begin so, or a single key: then the prefix does not end with the
-// separator, or is the one that was asked for.
-type UsagePart struct {
-	Prefix []byte
-	Amount
-}
-
-// KeySize is a key that exists, and what it takes with its older versions.
-type KeySize struct {
-	Key   []byte
-	Bytes int64
-}
-
-// Usage adds up all versions below the prefix. It is false where goOn has ended that.
-//
-// The first question looks at each of them, later ones at what has changed (usagesums.go). Sums
-// that each write keeps up to date would cost a put a part of what it takes now.
-func (c *UsageCache) Usage(v *mvcc.View, readable Filter, q *UsageQuery, goOn GoOn) (Usage, bool) {
-	s := usageSearch{searching: searching{goOn: goOn}, cache: c, view: v, query: q}
-	s.parts.most, s.largest.most = q.Parts, q.Largest
-	s.ahead = s.validSums()
-	s.passed = make([]stretch, 0, len(s.ahead))
-	for _, r := range readable(rangeOfPrefix(q.Prefix)) {
+// Usage sums all versions of the readable keys under a prefix. It returns false if proceed
+// cancelled it.
+func (c *UsageCache) Usage(
+	v *mvcc.View, readable Filter, q *UsageQuery, proceed ContinueFunc,
+) (Usage, bool) {
+	s := usageScan{progress: progress{proceed: proceed}, cache: c, view: v, query: q}
+	s.parts.limit = q.Parts
+	s.largest.limit = q.Largest
+	s.ahead = s.cachedSegments()
+	s.behind = make([]segment, 0, len(s.ahead))
+	for _, r := range readable(prefixRange(q.Prefix)) {
 		s.addRange(r)
 	}
-	if !s.ended {
-		c.sums.Store(&usageSums{v.Revision(), v.CompactRevision(), q.Since, append(s.passed, s.ahead...)})
+	if !s.cancelled {
+		c.sums.Store(&segmentSums{
+			rev:       v.Revision(),
+			compacted: v.CompactRevision(),
+			since:     q.Since,
+			segments:  append(s.behind, s.ahead...),
+		})
 	}
-	s.endPart()
-	s.answer.Parts, s.answer.Largest = s.parts.list(), s.largest.list()
-	return s.answer, !s.ended
+	s.finishPart()
+	s.result.Parts = s.parts.list()
+	s.result.Largest = s.largest.list()
+	return s.result, !s.cancelled
 }
 
-// CountUsage is Usage.Total of all keys, without any sum that was kept. It is for the simulator.
+// CountUsage computes Usage.Total of all keys without a cache, for the simulator's checks.
 func CountUsage(v *mvcc.View, since int64) Amount {
-	s := usageSearch{view: v, query: &UsageQuery{Since: since}}
-	return s.sumOf(auth.Range{}).Amount
+	s := usageScan{view: v, query: &UsageQuery{Since: since}}
+	return s.sumSegment(auth.Range{}).Amount
 }
 
-// usageSearch adds up, one part after the other, as the keys have that order.
-type usageSearch struct {
-	searching
+// usageScan is one usage query in progress. It visits keys in order, so it sums one part at a time.
+type usageScan struct {
+	progress
 	cache   *UsageCache
 	view    *mvcc.View
 	query   *UsageQuery
-	answer  Usage
-	parts   top[UsagePart]
-	largest top[KeySize]
-	part    UsagePart
-	single  bool // the part is a key, and not what begins so
-	// passed and ahead are the stretches with a sum, before and after where the search stands.
-	passed, ahead []stretch
-	// replaced are versions of which a newer one was seen in the event log. Looked up, never ranged.
-	replaced map[store.Revision]bool
+	result  Usage
+	parts   topN[UsagePart]
+	largest topN[KeySize]
+	part    UsagePart // the current part
+	leaf    bool      // the current part is a single key, not a prefix
+	// behind and ahead are the cached segments before and after the scan's position.
+	behind, ahead []segment
+	// superseded holds the versions for which the event log had a newer one. It is never iterated.
+	superseded map[store.Revision]bool
 }
 
-// scan looks at all keys of a range.
-func (s *usageSearch) scan(r auth.Range) {
-	v := s.view
+// addRange adds the keys of a range, from cached segments where possible. Ranges must be added in
+// key order.
+func (s *usageScan) addRange(r auth.Range) {
+	for !s.cancelled {
+		for len(s.ahead) > 0 && s.ahead[0].End <= r.Start {
+			s.behind = append(s.behind, s.ahead[0])
+			s.ahead = s.ahead[1:]
+		}
+		var end string
+		if len(s.ahead) > 0 && s.ahead[0].Start <= r.Start {
+			end = s.addCached(r, &s.ahead[0])
+		} else {
+			end = s.addUncached(r)
+		}
+		if end == r.End {
+			return
+		}
+		r.Start = end
+	}
+}
+
+// addCached adds the beginning of r, which is within seg. It returns the end of the added range.
+func (s *usageScan) addCached(r auth.Range, seg *segment) string {
+	r.End = minEnd(r.End, seg.End)
+	if r == seg.Range {
+		added := s.addSegment(seg)
+		if added {
+			return r.End
+		}
+		if seg.loose {
+			*seg = s.sumSegment(r) // tighten the bounds, so that the next query may skip the keys
+		}
+	}
+	s.addKeys(r)
+	return r.End
+}
+
+// addUncached adds the beginning of r, and caches its sum. It returns the end of the added range.
+func (s *usageScan) addUncached(r auth.Range) string {
+	if len(s.ahead) > 0 {
+		r.End = minEnd(r.End, s.ahead[0].Start)
+	}
+	size := segmentKeys(s.view)
+	for _, set := range []mvcc.KeySet{mvcc.Live, mvcc.Deleted} {
+		if key, ok := s.view.NthKey(set, []byte(r.Start), size); ok {
+			r.End = minEnd(r.End, string(key))
+		}
+	}
+	if r.End == "" {
+		s.addKeys(r)
+		return r.End
+	}
+	visited := s.visited
+	seg := s.sumSegment(r)
+	// Small segments are not cached, so the number of segments never grows much.
+	if s.visited-visited > int64(size/4) {
+		s.behind = append(s.behind, seg)
+	}
+	return s.addCached(r, &seg)
+}
+
+// addSegment adds a segment without visiting its keys. It returns false if the result may have to
+// name one of them, or if they belong to several parts that are not single keys.
+func (s *usageScan) addSegment(seg *segment) bool {
+	s.visit()
+	switch {
+	case seg.Amount == Amount{}:
+		return true
+	case seg.maxLive > s.largest.threshold:
+		return false
+	}
+	s.enterPart([]byte(seg.Start))
+	inOnePart := !s.leaf && bytes.HasPrefix([]byte(seg.End), s.part.Prefix)
+	switch {
+	case inOnePart:
+		s.part.add(&seg.Amount)
+	case s.onlyLeaves(seg) && max(seg.maxLive, seg.maxDeleted) <= s.parts.threshold:
+		s.finishPart()
+		s.result.Total.add(&seg.Amount)
+		s.result.PartsInAll += seg.Keys + seg.deleted
+	default:
+		return false
+	}
+	return true
+}
+
+// onlyLeaves reports whether each key of a segment is a part of its own.
+func (s *usageScan) onlyLeaves(seg *segment) bool {
+	return string(s.query.Separator) == string(defaultSeparator) && seg.depth <= len(s.query.Prefix)
+}
+
+// addKeys adds a range by visiting all its keys.
+func (s *usageScan) addKeys(r auth.Range) {
 	var live, dead mvcc.KeyScanner
-	live.Start(&v.Reader, mvcc.Live, r, true)
-	dead.Start(&v.Reader, mvcc.Deleted, r, true)
-	for first := mvcc.FirstOf(&live, &dead); first != nil && !s.ended; first = mvcc.FirstOf(&live, &dead) {
-		key := first.Key()
-		s.enter(key)
-		a := s.amountOf(first.Next())
-		if s.part.add(&a); a.Keys > 0 {
-			s.largest.add(KeySize{key, a.bytes()}, a.bytes())
+	live.Start(&s.view.Reader, mvcc.Live, r, true)
+	dead.Start(&s.view.Reader, mvcc.Deleted, r, true)
+	for !s.cancelled {
+		keys := mvcc.FirstOf(&live, &dead)
+		if keys == nil {
+			return
+		}
+		key := keys.Key()
+		s.enterPart(key)
+		a := s.amountOf(keys.Next())
+		s.part.add(&a)
+		if a.Keys > 0 {
+			s.largest.add(KeySize{Key: key, Bytes: a.total()}, a.total())
 		}
 	}
 }
 
-// holds says whether a key belongs to the part under way.
-func (s *usageSearch) holds(key []byte) bool {
-	if s.single {
+// inPart reports whether a key belongs to the current part.
+func (s *usageScan) inPart(key []byte) bool {
+	if s.leaf {
 		return bytes.Equal(key, s.part.Prefix)
 	}
 	return s.part.Prefix != nil && bytes.HasPrefix(key, s.part.Prefix)
 }
 
-// enter makes the part of a key the one under way.
-func (s *usageSearch) enter(key []byte) {
-	if s.holds(key) {
+// enterPart makes the part of a key the current one.
+func (s *usageScan) enterPart(key []byte) {
+	if s.inPart(key) {
 		return
 	}
-	s.endPart()
-	after := len(s.query.Prefix)
-	end := bytes.Index(key[after:], s.query.Separator)
-	if s.single = end < 0; !s.single {
-		key = key[:after+end+len(s.query.Separator)]
+	s.finishPart()
+	start := len(s.query.Prefix)
+	i := bytes.Index(key[start:], s.query.Separator)
+	s.leaf = i < 0
+	if !s.leaf {
+		key = key[:start+i+len(s.query.Separator)]
 	}
 	s.part = UsagePart{Prefix: key}
 }
 
-func (s *usageSearch) endPart() {
-	if s.part.Amount == (Amount{}) { // none yet, or deleted keys that nobody can read any more
+// finishPart adds the current part to the result.
+func (s *usageScan) finishPart() {
+	if s.part.Amount == (Amount{}) { // no part yet, or only deleted keys that are unreadable
 		return
 	}
-	s.answer.Total.add(&s.part.Amount)
-	s.answer.PartsInAll++
-	s.parts.add(s.part, s.part.bytes())
+	s.result.Total.add(&s.part.Amount)
+	s.result.PartsInAll++
+	s.parts.add(s.part, s.part.total())
 	s.part.Amount = Amount{}
 }
 
-// amountOf is what a key takes. It is zero for a deleted one that nobody can read any more.
-func (s *usageSearch) amountOf(newest *store.Version) (a Amount) {
-	s.look()
-	v, main, deletion := s.view.Visible(newest)
+// amountOf returns the size of a key. It is zero for a deleted key without any readable version.
+func (s *usageScan) amountOf(newest *store.Version) (a Amount) {
+	s.visit()
+	v, rev, tombstone := s.view.Visible(newest)
 	switch {
-	case !deletion:
-		a.Keys, a.Live = 1, mvcc.VersionBytes(v)+mvcc.KeyOverhead
-	case main > s.view.CompactRevision():
+	case !tombstone:
+		a.Keys = 1
+		a.Live = mvcc.VersionBytes(v) + mvcc.KeyOverhead
+	case rev > s.view.CompactRevision():
 		a.History = mvcc.VersionBytes(v) + mvcc.KeyOverhead
 	default:
 		return a
 	}
-	for !s.ended {
-		if main > s.query.Since {
+	for !s.cancelled {
+		if rev > s.query.Since {
 			a.Recent++
 		}
-		if v = s.older(v, main); v == nil {
+		v = s.prevReadable(v, rev)
+		if v == nil {
 			break
 		}
-		s.look()
-		main = v.Main()
+		s.visit()
+		rev = v.Main()
 		a.History += mvcc.VersionBytes(v)
 	}
 	return a
 }
 
-// older returns the version before v, which is of revision main; nil: none can be read.
-func (s *usageSearch) older(v *store.Version, main int64) *store.Version {
-	if main <= s.view.CompactRevision() {
+// prevReadable returns the readable version before v, or nil. rev is v's main revision.
+func (s *usageScan) prevReadable(v *store.Version, rev int64) *store.Version {
+	if rev <= s.view.CompactRevision() {
 		return nil
 	}
-	if v = s.view.Prev(v); v != nil {
-		if main, deletion := v.Made(); main <= s.view.CompactRevision() && deletion {
+	prev := s.view.Prev(v)
+	if prev != nil {
+		if rev, tombstone := prev.Made(); rev <= s.view.CompactRevision() && tombstone {
 			return nil
 		}
 	}
-	return v
+	return prev
 }
 
-// top keeps the largest items; of equal ones those that came first.
-type top[T any] struct {
-	most  int
-	items []sized[T]
-	least int64 // what is not larger than this is not among them
-}
-
-type sized[T any] struct {
-	item T
-	size int64
-}
-
-func (t *top[T]) add(item T, size int64) {
-	if size <= t.least {
-		return
+// minEnd returns the lower of two range ends. An empty first argument means no bound.
+func minEnd(end, other string) string {
+	if end == "" {
+		return other
 	}
-	if t.items = append(t.items, sized[T]{item, size}); len(t.items) >= 2*t.most {
-		t.cut()
-	}
-}
-
-func (t *top[T]) cut() {
-	slices.SortStableFunc(t.items, func(a, b sized[T]) int { return cmp.Compare(b.size, a.size) })
-	if len(t.items) >= t.most {
-		t.items = t.items[:t.most]
-		t.least = t.items[t.most-1].size
-	}
-}
-
-func (t *top[T]) list() (items []T) {
-	t.cut()
-	for _, i := range t.items {
-		items = append(items, i.item)
-	}
-	return items
+	return min(end, other)
 }

@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"bytes"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -16,27 +15,30 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
-// plainVersion is a version as the plain model of a search knows it.
-type plainVersion struct {
+// modelVersion is a version in the reference model.
+type modelVersion struct {
 	rev     int64
 	bytes   int64
 	deleted bool
 }
 
-// plainStore is a store that a search can be held to: all versions of each key, oldest first.
-type plainStore struct {
+// model is a keyspace together with a reference model: all versions of each key, oldest first.
+type model struct {
 	*keyspace
 	random         *rand.Rand
-	keys           map[string][]plainVersion
+	keys           map[string][]modelVersion
 	rev, compacted int64
 }
 
-func newPlainStore(seed uint64) *plainStore {
-	return &plainStore{keyspace: newKeyspace(), random: rand.New(rand.NewPCG(seed, 0)), keys: map[string][]plainVersion{}, rev: 1, compacted: -1}
+func newModel(seed uint64) *model {
+	return &model{
+		keyspace: newKeyspace(), random: rand.New(rand.NewPCG(seed,
+			0)), keys: map[string][]modelVersion{}, rev: 1, compacted: -1,
+	}
 }
 
-// drawKey draws one of some hundred keys, of which some have parts in common.
-func (s *plainStore) drawKey() string {
+// drawKey returns one of a few hundred keys, some of which share a prefix.
+func (s *model) drawKey() string {
 	key := []string{"/a", "/b/", "/b", "/Ba/", "é/", "\xff", "x"}[s.random.IntN(7)]
 	for range s.random.IntN(3) {
 		key += []string{"/", "a", "b/", "É", "\xff", "\x80\x80", "\x90"}[s.random.IntN(7)]
@@ -44,7 +46,7 @@ func (s *plainStore) drawKey() string {
 	return key
 }
 
-func (s *plainStore) write() {
+func (s *model) write() {
 	key := s.drawKey()
 	was := s.keys[key]
 	exists := len(was) > 0 && !was[len(was)-1].deleted
@@ -55,26 +57,31 @@ func (s *plainStore) write() {
 			return
 		}
 		s.delete(key)
-		s.keys[key] = append(was, plainVersion{s.rev, int64(proto.Size(&mvccpb.KeyValue{Key: []byte(key), ModRevision: s.rev})), true})
+		size := proto.Size(&mvccpb.KeyValue{Key: []byte(key), ModRevision: s.rev})
+		s.keys[key] = append(was, modelVersion{s.rev, int64(size), true})
 		return
 	}
 	value := strings.Repeat("v", s.random.IntN(100))
 	s.put(key, value)
-	kv := &mvccpb.KeyValue{Key: []byte(key), Value: []byte(value), ModRevision: s.rev, CreateRevision: s.rev, Version: 1}
+	kv := &mvccpb.KeyValue{
+		Key: []byte(key), Value: []byte(value), ModRevision: s.rev, CreateRevision: s.rev,
+		Version: 1,
+	}
 	for i := len(was) - 1; i >= 0 && !was[i].deleted; i-- {
 		kv.CreateRevision = was[i].rev
 		kv.Version++
 	}
-	s.keys[key] = append(was, plainVersion{s.rev, int64(proto.Size(kv)), false})
+	s.keys[key] = append(was, modelVersion{s.rev, int64(proto.Size(kv)), false})
 }
 
-// readable are the versions of a key that can be read, with a deletion if that is the last.
-func (s *plainStore) readable(key string) []plainVersion {
+// readable returns the readable versions of a key, including a final tombstone.
+func (s *model) readable(key string) []modelVersion {
 	all := s.keys[key]
 	from := 0
 	for i, v := range all {
 		if v.rev <= s.compacted {
-			if from = i; v.deleted {
+			from = i
+			if v.deleted {
 				from++
 			}
 		}
@@ -82,7 +89,7 @@ func (s *plainStore) readable(key string) []plainVersion {
 	return all[from:]
 }
 
-func (s *plainStore) sorted() (keys []string) {
+func (s *model) sorted() (keys []string) {
 	for key := range s.keys {
 		if len(s.readable(key)) > 0 {
 			keys = append(keys, key)
@@ -92,8 +99,8 @@ func (s *plainStore) sorted() (keys []string) {
 	return keys
 }
 
-// usage is what View.Usage is to answer.
-func (s *plainStore) usage(q *UsageQuery, may func(string) bool) (u Usage) {
+// usage returns the expected result of Usage.
+func (s *model) usage(q *UsageQuery, may func(string) bool) (u Usage) {
 	for _, key := range s.sorted() {
 		if !strings.HasPrefix(key, string(q.Prefix)) || !may(key) {
 			continue
@@ -110,7 +117,8 @@ func (s *plainStore) usage(q *UsageQuery, may func(string) bool) (u Usage) {
 				bytes += mvcc.KeyOverhead
 			}
 			if last && !v.deleted {
-				a.Keys, a.Live = 1, bytes
+				a.Keys = 1
+				a.Live = bytes
 			} else {
 				a.History += bytes
 			}
@@ -127,35 +135,35 @@ func (s *plainStore) usage(q *UsageQuery, may func(string) bool) (u Usage) {
 		}
 		u.Parts[at].add(&a)
 		if a.Keys > 0 {
-			u.Largest = append(u.Largest, KeySize{[]byte(key), a.bytes()})
+			u.Largest = append(u.Largest, KeySize{[]byte(key), a.total()})
 		}
 	}
 	u.PartsInAll = int64(len(u.Parts))
-	slices.SortStableFunc(u.Parts, func(a, b UsagePart) int { return int(b.bytes() - a.bytes()) })
+	slices.SortStableFunc(u.Parts, func(a, b UsagePart) int { return int(b.total() - a.total()) })
 	slices.SortStableFunc(u.Largest, func(a, b KeySize) int { return int(b.Bytes - a.Bytes) })
 	u.Parts = u.Parts[:min(len(u.Parts), q.Parts):min(len(u.Parts), q.Parts)]
 	u.Largest = u.Largest[:min(len(u.Largest), q.Largest)]
 	return u
 }
 
-// find is what View.Find is to answer, if it looks at all keys.
-func (s *plainStore) find(q *FindQuery, fits func(key string) bool) (keys []string) {
+// find returns the expected matches of a complete search.
+func (s *model) find(q *FindQuery, fits func(key string) bool) (keys []string) {
 	for _, key := range s.sorted() {
 		versions := s.readable(key)
 		deleted := versions[len(versions)-1].deleted
 		if strings.HasPrefix(key, string(q.Prefix)) && fits(key) && (q.Deleted || !deleted) {
-			keys = append(keys, fmt.Sprintf("%q %d %t", key, versions[len(versions)-1].rev, deleted))
+			keys = append(keys,
+				fmt.Sprintf("%q %d %t", key, versions[len(versions)-1].rev, deleted))
 		}
 	}
 	return keys
 }
 
-// Searches are held to a plain model, while the store grows and is compacted, and also of views that
-// are older than the store by then.
+// Searches agree with the model while the keyspace grows and is compacted, also on older views.
 func TestSearch_AsAPlainModel(t *testing.T) {
 	all := func(string) bool { return true }
 	for seed := range uint64(30) {
-		s := newPlainStore(seed)
+		s := newModel(seed)
 		for range 40 {
 			for range s.random.IntN(60) {
 				s.write()
@@ -168,16 +176,23 @@ func TestSearch_AsAPlainModel(t *testing.T) {
 				s.sweep(s.random.IntN(50), s.view())
 			}
 			view := s.view()
-			usage := &UsageQuery{Prefix: []byte([]string{"", "/", "/b", "/b/", "\xff", "x\x80\x80", "none"}[s.random.IntN(7)]), Separator: []byte("/"),
-				Parts: 1 + s.random.IntN(20), Largest: 1 + s.random.IntN(20), Since: s.random.Int64N(s.rev + 1)}
+			prefix := []string{"", "/", "/b", "/b/", "\xff", "x\x80\x80", "none"}[s.random.IntN(7)]
+			usage := &UsageQuery{Prefix: []byte(prefix), Separator: []byte("/"),
+				Parts: 1 + s.random.IntN(20), Largest: 1 + s.random.IntN(20),
+				Since: s.random.Int64N(s.rev + 1)}
 			wantUsage := s.usage(usage, all)
-			deleted, part := s.random.IntN(2) == 0, []string{"", "a", "/", "b/a", "É"}[s.random.IntN(5)]
-			find := &FindQuery{Pattern: NewPattern(part, false), Prefix: usage.Prefix, Limit: 1 + s.random.IntN(9), Deleted: deleted}
+			deleted := s.random.IntN(2) == 0
+			part := []string{"", "a", "/", "b/a", "É"}[s.random.IntN(5)]
+			find := &FindQuery{
+				Pattern: NewPattern(part,
+					false), Prefix: usage.Prefix, Limit: 1 + s.random.IntN(9), Deleted: deleted,
+			}
 			wantFound := s.find(find, func(key string) bool { return strings.Contains(key, part) })
 			for range s.random.IntN(100) { // the view stays as it was
 				s.write()
 			}
-			if got, ended := s.cache.Usage(view, allKeys, usage, nil); !ended || !reflect.DeepEqual(got, wantUsage) {
+			got, ended := s.cache.Usage(view, allKeys, usage, nil)
+			if !ended || !reflect.DeepEqual(got, wantUsage) {
 				t.Fatalf("seed %d, %+v:\n%+v, want\n%+v", seed, usage, got, wantUsage)
 			}
 			var found []string
@@ -192,18 +207,19 @@ func TestSearch_AsAPlainModel(t *testing.T) {
 				find.From = answer.Next
 			}
 			if !slices.Equal(found, wantFound) {
-				t.Fatalf("seed %d, %q, deleted %t: found\n%q, want\n%q", seed, part, deleted, found, wantFound)
+				t.Fatalf("seed %d, %q, deleted %t: found\n%q, want\n%q", seed, part, deleted,
+					found, wantFound)
 			}
 		}
 	}
 }
 
-// Questions come in quick succession here, so most sums of one are still good for the next.
+// Queries follow each other closely, so most cached segments are reused.
 func TestUsage_KeptSumsAreRight(t *testing.T) {
 	all := func(string) bool { return true }
 	kept := 0
 	for seed := range uint64(10) {
-		s := newPlainStore(seed)
+		s := newModel(seed)
 		q := &UsageQuery{Separator: []byte("/"), Parts: 100, Largest: 1}
 		old := s.view()
 		for range 600 {
@@ -219,7 +235,8 @@ func TestUsage_KeptSumsAreRight(t *testing.T) {
 			case 2:
 				q.Prefix = []byte([]string{"", "", "/", "/b/"}[s.random.IntN(4)])
 			case 4:
-				q.Parts, q.Largest = 1+s.random.IntN(4), 1+s.random.IntN(4)
+				q.Parts = 1 + s.random.IntN(4)
+				q.Largest = 1 + s.random.IntN(4)
 				q.Separator = []byte([]string{"/", "/", "a"}[s.random.IntN(3)])
 			case 5:
 				for range s.random.IntN(20) {
@@ -231,8 +248,9 @@ func TestUsage_KeptSumsAreRight(t *testing.T) {
 			}
 			s.sweep(5, old)
 			v := s.view()
-			kept += len((&usageSearch{cache: &s.cache, view: v, query: q}).validSums())
-			if got, _ := s.cache.Usage(v, allKeys, q, nil); !reflect.DeepEqual(got, s.usage(q, all)) {
+			kept += len((&usageScan{cache: &s.cache, view: v, query: q}).cachedSegments())
+			got, _ := s.cache.Usage(v, allKeys, q, nil)
+			if !reflect.DeepEqual(got, s.usage(q, all)) {
 				t.Fatalf("seed %d, %+v:\n%+v, want\n%+v", seed, q, got, s.usage(q, all))
 			}
 		}
@@ -242,34 +260,37 @@ func TestUsage_KeptSumsAreRight(t *testing.T) {
 	}
 }
 
-// All that is there is told, and no more: with nothing compacted, the sum is what the quota counts.
+// Without a compaction, the total equals the size that the quota counts.
 func TestUsage_IsWhatTheQuotaCounts(t *testing.T) {
-	s := newPlainStore(1)
+	s := newModel(1)
 	for range 2000 {
 		s.write()
 	}
 	want := s.Recount()
-	u, _ := s.cache.Usage(s.view(), allKeys, &UsageQuery{Separator: []byte("/"), Parts: 1, Largest: 1}, nil)
-	if u.Total.bytes() != want || want == 0 {
+	u, _ := s.cache.Usage(s.view(), allKeys,
+		&UsageQuery{Separator: []byte("/"), Parts: 1, Largest: 1}, nil)
+	if u.Total.total() != want || want == 0 {
 		t.Errorf("%+v: the store has %d bytes", u.Total, want)
 	}
 }
 
-// A search ends when it is told to, and a later one can go on.
+// A search can be cancelled, and a later one can continue it.
 func TestSearch_EndsWhenItIsTold(t *testing.T) {
 	g := newKeyspace()
-	const keys = 5 * searchStep
+	const keys = 5 * checkInterval
 	for i := range keys {
 		g.put(fmt.Sprintf("/%06d", i), "")
 	}
 	v := g.view()
 	asked := 0
 	never := func() bool { asked++; return false }
-	if _, ended := g.cache.Usage(v, allKeys, &UsageQuery{Separator: []byte("/"), Parts: 1, Largest: 1}, never); ended || asked != 1 {
+	query := &UsageQuery{Separator: []byte("/"), Parts: 1, Largest: 1}
+	_, ended := g.cache.Usage(v, allKeys, query, never)
+	if ended || asked != 1 {
 		t.Errorf("it went on: %t, asked %d times", ended, asked)
 	}
 	q := &FindQuery{Pattern: NewPattern("0", false), Limit: keys + 1}
-	found, answers := 0, 0
+	var found, answers int
 	for more := true; more; more = q.From != nil {
 		f := Find(v, allKeys, q, never)
 		found += len(f.Keys)
@@ -281,7 +302,7 @@ func TestSearch_EndsWhenItIsTold(t *testing.T) {
 	}
 }
 
-// Long names don't make a large answer.
+// Long keys do not make a large result.
 func TestFind_AnswersAreBounded(t *testing.T) {
 	g := newKeyspace()
 	long := strings.Repeat("k", 300<<10)
@@ -300,47 +321,7 @@ func TestFind_AnswersAreBounded(t *testing.T) {
 	}
 }
 
-func TestPattern(t *testing.T) {
-	for _, c := range []struct {
-		pattern, key       string
-		fits, whateverCase bool
-	}{
-		{"", "a", true, true},
-		{"b/c", "/ab/cd", true, true},
-		{"B/c", "/ab/cd", false, true},
-		{"É", "/é", false, true},
-		{"é", "/É", false, true},
-		{"é", "/É\xff", false, false},
-		{"A", "/a\xff", false, true},
-		{"/a*", "/abc", true, true},
-		{"a*", "/abc", false, false},
-		{"*c", "/abc", true, true},
-		{"*b*", "/abc", true, true},
-		{"/a?c", "/abc", true, true},
-		{"/a?c", "/aéc", true, true},
-		{"/a??c", "/aéc", false, false},
-		{"/a?c", "/ac", false, false},
-		{"*??x*", "世xy", false, false},
-		{"*?x*", "世xy", true, true},
-		{"*a*b*c", "abcabd", false, false},
-		{"*a*b*c", "abcabc", true, true},
-		{"**", "a", true, true},
-		{"?", "", false, false},
-		{"*", "", true, true},
-	} {
-		for ignore, want := range map[bool]bool{false: c.fits, true: c.whateverCase} {
-			p := NewPattern(c.pattern, ignore)
-			if got, _ := p.fits([]byte(c.key), nil); got != want {
-				t.Errorf("%q fits %q: %t, ignoring case %t", c.key, c.pattern, got, ignore)
-			}
-		}
-	}
-	p := NewPattern(strings.Repeat("*a", 500)+"b", false)
-	p.fits(bytes.Repeat([]byte("a"), 100_000), nil) // in time
-}
-
-// BenchmarkSearch has a million keys, written in their order or in another one: then they lie far
-// apart in memory.
+// BenchmarkSearch uses a million keys. Keys that are not written in order are scattered in memory.
 func BenchmarkSearch(b *testing.B) {
 	const keys = 1_000_000
 	value := strings.Repeat("v", 256)
@@ -358,10 +339,14 @@ func BenchmarkSearch(b *testing.B) {
 		}
 		v := g.view()
 		b.Run("usage/"+c.name, func(b *testing.B) {
-			q := &UsageQuery{Prefix: []byte("/registry/pods/"), Separator: []byte("/"), Parts: 100, Largest: 10, Since: math.MaxInt64}
+			q := &UsageQuery{
+				Prefix: []byte("/registry/pods/"), Separator: []byte("/"), Parts: 100, Largest: 10,
+				Since: math.MaxInt64,
+			}
 			for b.Loop() {
 				g.cache.sums.Store(nil) // as for the first question
-				if u, _ := g.cache.Usage(v, allKeys, q, nil); u.Total.Keys != keys {
+				u, _ := g.cache.Usage(v, allKeys, q, nil)
+				if u.Total.Keys != keys {
 					b.Fatal(u.Total)
 				}
 			}

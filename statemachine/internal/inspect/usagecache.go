@@ -11,279 +11,205 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// A question about sizes leaves the sums of stretches of keys behind. The next one brings them up
-// to date by the event log, and looks only at keys that may be among the largest. Writes do nothing
-// for that.
+const (
+	// defaultSeparator is the separator whose positions the segments track.
+	defaultSeparator = '/'
+	// maxUsageLag is the number of keys and versions that a query may have to visit before the
+	// cache counts as outdated. Visiting that many takes a few milliseconds.
+	maxUsageLag = 32 << 10
+)
 
-// usageSums are the sums that were left last. They never change; any reader may replace them.
-type usageSums struct {
-	rev, compacted, since int64
-	stretches             []stretch // in order, and apart
+// UsageCache holds the sums of key segments that the last usage query computed. The first query
+// visits all versions. A later query updates the sums from the event log, and visits only the keys
+// that may be among the largest. Maintaining the sums on each write would instead slow down puts.
+//
+// One cache serves all views of a keyspace. It is safe for concurrent use, and the zero value is
+// ready for use.
+type UsageCache struct {
+	sums atomic.Pointer[segmentSums]
 }
 
-// stretch is the sum of a range of keys.
-type stretch struct {
+// segmentSums is the immutable content of a cache. Any query may replace it.
+type segmentSums struct {
+	rev, compacted, since int64
+	segments              []segment // sorted and disjoint
+}
+
+// segment is the sum of a range of keys.
+type segment struct {
 	auth.Range
 	Amount
-	deleted int64 // how many of its keys are deleted, and can still be read
-	// No key that exists takes more than largest, and no deleted one more than largestDeleted.
-	// Unless loose is set, one takes as much.
-	largest, largestDeleted int64
-	loose                   bool
-	// depth is the length from which on no key has a usualSeparator.
+	deleted int64 // the number of deleted keys that are readable
+	// maxLive and maxDeleted are upper bounds of the size of a live and of a deleted key. They are
+	// tight unless loose is set.
+	maxLive, maxDeleted int64
+	loose               bool
+	// depth is the offset from which on no key contains defaultSeparator.
 	depth int
 }
 
-// usualSeparator is the one for which the sums know where keys have it.
-const usualSeparator = '/'
-
-// fits widens the bounds of the stretch, so that they hold for a key of that size.
-func (st *stretch) fits(key []byte, size int64, deleted bool) {
-	if deleted {
-		st.largestDeleted = max(st.largestDeleted, size)
-	} else {
-		st.largest = max(st.largest, size)
+// Outdated reports whether the next Usage with this UsageQuery.Since would be slow.
+func (c *UsageCache) Outdated(v *mvcc.View, since int64) bool {
+	if int64(v.Len(mvcc.Live)+v.Len(mvcc.Deleted))+v.EventCount() <= maxUsageLag {
+		return false
 	}
-	if st.depth < len(key) && bytes.IndexByte(key[st.depth:], usualSeparator) >= 0 {
-		st.depth = bytes.LastIndexByte(key, usualSeparator) + 1
+	old := c.sums.Load()
+	compacted := v.CompactRevision()
+	if old == nil || old.compacted != compacted || old.since != since && old.since < compacted {
+		return true
+	}
+	written := eventsBetween(v, old.rev, v.Revision())
+	return written.len()+eventsBetween(v, old.since, since).len() > maxUsageLag
+}
+
+// include widens the segment's bounds, so that they hold for a key of the given size.
+func (seg *segment) include(key []byte, size int64, deleted bool) {
+	if deleted {
+		seg.maxDeleted = max(seg.maxDeleted, size)
+	} else {
+		seg.maxLive = max(seg.maxLive, size)
+	}
+	if seg.depth < len(key) && bytes.IndexByte(key[seg.depth:], defaultSeparator) >= 0 {
+		seg.depth = bytes.LastIndexByte(key, defaultSeparator) + 1
 	}
 }
 
-// stretchKeys is how many keys a new stretch has. A million keys make some thousand stretches.
-func stretchKeys(v *mvcc.View) int { return 2 + (v.Len(mvcc.Live)+v.Len(mvcc.Deleted))/4096 }
+// segmentKeys returns the number of keys in a new segment. A million keys make a few thousand
+// segments.
+func segmentKeys(v *mvcc.View) int { return 2 + (v.Len(mvcc.Live)+v.Len(mvcc.Deleted))/4096 }
 
-// sumOf looks at all keys of a range.
-func (s *usageSearch) sumOf(r auth.Range) stretch {
-	sum := stretch{Range: r}
-	for _, t := range []mvcc.KeySet{mvcc.Live, mvcc.Deleted} {
+// sumSegment computes a segment by visiting all keys of a range.
+func (s *usageScan) sumSegment(r auth.Range) segment {
+	seg := segment{Range: r}
+	for _, set := range []mvcc.KeySet{mvcc.Live, mvcc.Deleted} {
 		var keys mvcc.KeyScanner
-		for keys.Start(&s.view.Reader, t, r, true); keys.Key() != nil && !s.ended; {
+		keys.Start(&s.view.Reader, set, r, true)
+		for keys.Key() != nil && !s.cancelled {
 			for _, v := range keys.Batch() {
-				if t == mvcc.Live && v.Alone() {
-					s.addAlone(&sum, v)
-				} else if a := s.amountOf(v); a != (Amount{}) {
-					sum.add(&a)
-					sum.deleted += 1 - a.Keys
-					sum.fits(v.Key(), a.bytes(), a.Keys == 0)
+				if set == mvcc.Live && v.Alone() {
+					s.sumSingleVersion(&seg, v)
+					continue
+				}
+				a := s.amountOf(v)
+				if a != (Amount{}) {
+					seg.add(&a)
+					seg.deleted += 1 - a.Keys
+					seg.include(v.Key(), a.total(), a.Keys == 0)
 				}
 			}
 			keys.Fetch()
 		}
 	}
-	return sum
+	return seg
 }
 
-// addAlone adds a key that exists and has one version, as most keys do.
-func (s *usageSearch) addAlone(sum *stretch, v *store.Version) {
-	s.look()
+// sumSingleVersion is the fast path for a live key with one version, which is the common case.
+func (s *usageScan) sumSingleVersion(seg *segment, v *store.Version) {
+	s.visit()
 	size := int64(len(v.KV())) + mvcc.VersionOverhead + mvcc.KeyOverhead
-	sum.Keys++
-	sum.Live += size
+	seg.Keys++
+	seg.Live += size
 	if since := s.query.Since; since < s.view.Revision() && v.Main() > since {
-		sum.Recent++
+		seg.Recent++
 	}
-	sum.fits(v.Key(), size, false)
+	seg.include(v.Key(), size, false)
 }
 
-// usageLag is how many keys and versions a question may have to look at before its sums count as
-// outdated. That takes some milliseconds.
-const usageLag = 32 << 10
-
-// UsageOutdated says whether the next Usage with that UsageQuery.Since would take long. A member
-// then asks by itself, so that nobody else has to wait.
-func (c *UsageCache) Outdated(v *mvcc.View, since int64) bool {
-	if int64(v.Len(mvcc.Live)+v.Len(mvcc.Deleted))+v.EventCount() <= usageLag {
-		return false
-	}
-	old := c.sums.Load()
-	if old == nil || old.compacted != v.CompactRevision() || old.since != since && old.since < v.CompactRevision() {
-		return true
-	}
-	return eventsBetween(v, old.rev, v.Revision()).len()+eventsBetween(v, old.since, since).len() > usageLag
-}
-
-// events are positions in the event log.
-type events struct{ from, to int64 }
-
-func (e events) len() int64 { return e.to - e.from }
-
-// eventsBetween are those after the lesser of two revisions, up to the greater one.
-func eventsBetween(v *mvcc.View, a, b int64) events {
-	a, b = min(a, v.Revision()), min(b, v.Revision())
-	return events{v.LogFind(min(a, b) + 1), v.LogFind(max(a, b) + 1)}
-}
-
-// validSums returns the sums that were left, as they are for this view and this query. It leaves
-// out those that it can't bring up to date.
-func (s *usageSearch) validSums() []stretch {
-	v, since, old := s.view, s.query.Since, s.cache.sums.Load()
-	if old == nil || old.rev > v.Revision() || old.compacted > v.CompactRevision() || old.rev < v.CompactRevision() {
+// cachedSegments returns the cached segments, updated for this view and query. It drops the
+// segments that it cannot update.
+func (s *usageScan) cachedSegments() []segment {
+	v := s.view
+	since := s.query.Since
+	compacted := v.CompactRevision()
+	old := s.cache.sums.Load()
+	if old == nil || old.rev > v.Revision() || old.compacted > compacted || old.rev < compacted {
 		return nil
 	}
-	// With more events than this, it is quicker to look at all keys.
-	most := (int64(v.Len(mvcc.Live)) + v.EventCount()) / 4
+	// With more events than this, visiting all keys is faster.
+	maxEvents := (int64(v.Len(mvcc.Live)) + v.EventCount()) / 4
 	written := eventsBetween(v, old.rev, v.Revision())
-	if written.len() > most {
+	if written.len() > maxEvents {
 		return nil
 	}
-	aged := eventsBetween(v, min(old.since, old.rev), min(since, old.rev))
-	told := old.since == since || aged.len() <= most && min(old.since, since) >= v.CompactRevision()
-	sums := slices.DeleteFunc(slices.Clone(old.stretches), func(one stretch) bool {
-		compacted := v.CompactRevision() != old.compacted && one.History != 0
-		return compacted || !told && (since < old.since || one.Recent != 0)
+	// These events became recent, or ceased to be, because Since has moved.
+	shifted := eventsBetween(v, min(old.since, old.rev), min(since, old.rev))
+	canShift := old.since == since ||
+		shifted.len() <= maxEvents && min(old.since, since) >= compacted
+	segments := slices.DeleteFunc(slices.Clone(old.segments), func(seg segment) bool {
+		lostHistory := compacted != old.compacted && seg.History != 0
+		return lostHistory || !canShift && (since < old.since || seg.Recent != 0)
 	})
-	if told {
-		s.eachEvent(sums, aged, func(st *stretch, _ *store.Version) {
+	if canShift {
+		s.visitEvents(segments, shifted, func(seg *segment, _ *store.Version) {
 			if since > old.since {
-				st.Recent--
+				seg.Recent--
 			} else {
-				st.Recent++
+				seg.Recent++
 			}
 		})
 	}
-	s.replaced = make(map[store.Revision]bool)
-	s.eachEvent(sums, written, s.addEvent)
-	long := 4 * int64(stretchKeys(v)) // such a one is summed up again, in parts
-	return slices.DeleteFunc(sums, func(one stretch) bool { return one.Keys+one.deleted > long })
+	s.superseded = make(map[store.Revision]bool)
+	s.visitEvents(segments, written, s.applyEvent)
+	// Drop oversized segments. The scan sums their keys again, as several segments.
+	maxKeys := 4 * int64(segmentKeys(v))
+	return slices.DeleteFunc(segments, func(seg segment) bool {
+		return seg.Keys+seg.deleted > maxKeys
+	})
 }
 
-// eachEvent calls f with those of the events whose key lies in one of the stretches, newest first.
-func (s *usageSearch) eachEvent(sums []stretch, e events, f func(*stretch, *store.Version)) {
-	for pos := e.to - 1; pos >= e.from && !s.ended; pos-- {
-		s.look()
+// visitEvents calls f, newest first, with each event whose key is in one of the segments.
+func (s *usageScan) visitEvents(segments []segment, r logRange, f func(*segment, *store.Version)) {
+	for pos := r.end - 1; pos >= r.begin && !s.cancelled; pos-- {
+		s.visit()
 		v := s.view.LogAt(pos)
 		key := v.Key()
-		at := sort.Search(len(sums), func(i int) bool { return sums[i].End > string(key) })
-		if at < len(sums) && sums[at].Start <= string(key) {
-			f(&sums[at], v)
+		i := sort.Search(len(segments), func(i int) bool { return segments[i].End > string(key) })
+		if i < len(segments) && segments[i].Start <= string(key) {
+			f(&segments[i], v)
 		}
 	}
 }
 
-// addEvent changes a sum by a new version: what was the key's newest one is history now.
-func (s *usageSearch) addEvent(st *stretch, v *store.Version) {
-	main, deletion := v.Made()
-	was := s.older(v, main)
-	if was != nil && was.Deleted() {
-		st.deleted--
-		st.History -= mvcc.KeyOverhead
-	} else if was != nil {
-		st.Keys--
-		st.Live -= mvcc.VersionBytes(was) + mvcc.KeyOverhead
-		st.History += mvcc.VersionBytes(was)
+// applyEvent updates a segment for a new version. The key's previous version becomes history.
+func (s *usageScan) applyEvent(seg *segment, v *store.Version) {
+	rev, tombstone := v.Made()
+	prev := s.prevReadable(v, rev)
+	if prev != nil && prev.Deleted() {
+		seg.deleted--
+		seg.History -= mvcc.KeyOverhead
+	} else if prev != nil {
+		seg.Keys--
+		seg.Live -= mvcc.VersionBytes(prev) + mvcc.KeyOverhead
+		seg.History += mvcc.VersionBytes(prev)
 	}
-	if deletion {
-		st.deleted++
-		st.History += mvcc.VersionBytes(v) + mvcc.KeyOverhead
+	if tombstone {
+		seg.deleted++
+		seg.History += mvcc.VersionBytes(v) + mvcc.KeyOverhead
 	} else {
-		st.Keys++
-		st.Live += mvcc.VersionBytes(v) + mvcc.KeyOverhead
+		seg.Keys++
+		seg.Live += mvcc.VersionBytes(v) + mvcc.KeyOverhead
 	}
-	if main > s.query.Since {
-		st.Recent++
+	if rev > s.query.Since {
+		seg.Recent++
 	}
-	st.loose = st.loose || deletion || was != nil && was.Deleted()
-	if was != nil {
-		s.replaced[was.Revision()] = true
+	seg.loose = seg.loose || tombstone || prev != nil && prev.Deleted()
+	if prev != nil {
+		s.superseded[prev.Revision()] = true
 	}
-	if !s.replaced[v.Revision()] {
+	if !s.superseded[v.Revision()] {
 		a := s.amountOf(v)
-		st.fits(v.Key(), a.bytes(), deletion)
+		seg.include(v.Key(), a.total(), tombstone)
 	}
 }
 
-// addRange adds the keys of a range, by their sums where it can. Ranges must come in order.
-func (s *usageSearch) addRange(r auth.Range) {
-	for !s.ended {
-		for len(s.ahead) > 0 && s.ahead[0].End <= r.Start {
-			s.passed, s.ahead = append(s.passed, s.ahead[0]), s.ahead[1:]
-		}
-		var end string
-		if len(s.ahead) > 0 && s.ahead[0].Start <= r.Start {
-			end = s.addKnown(r, &s.ahead[0])
-		} else {
-			end = s.addUnknown(r)
-		}
-		if r.Start = end; end == r.End {
-			return
-		}
-	}
-}
+// logRange is the range [begin, end) of positions in the event log.
+type logRange struct{ begin, end int64 }
 
-// addKnown adds the beginning of a range, which lies in a stretch. It returns where that ends.
-func (s *usageSearch) addKnown(r auth.Range, known *stretch) string {
-	if r.End = earlier(r.End, known.End); r == known.Range {
-		if s.addSum(known) {
-			return r.End
-		}
-		if known.loose {
-			*known = s.sumOf(r) // so that the next question may do without its keys
-		}
-	}
-	s.scan(r)
-	return r.End
-}
+func (r logRange) len() int64 { return r.end - r.begin }
 
-// addUnknown adds the beginning of a range, and keeps its sum. It returns where that ends.
-func (s *usageSearch) addUnknown(r auth.Range) string {
-	if len(s.ahead) > 0 {
-		r.End = earlier(r.End, s.ahead[0].Start)
-	}
-	keys, size := s.view, stretchKeys(s.view)
-	for _, t := range []mvcc.KeySet{mvcc.Live, mvcc.Deleted} {
-		if key, there := keys.NthKey(t, []byte(r.Start), size); there {
-			r.End = earlier(r.End, string(key))
-		}
-	}
-	if r.End == "" {
-		s.scan(r)
-		return r.End
-	}
-	looked := s.looked
-	sum := s.sumOf(r)
-	if s.looked-looked > int64(size/4) { // so there are never many more than at first
-		s.passed = append(s.passed, sum)
-	}
-	return s.addKnown(r, &sum)
+// eventsBetween returns the events after the lower of two revisions, up to the higher one.
+func eventsBetween(v *mvcc.View, a, b int64) logRange {
+	a = min(a, v.Revision())
+	b = min(b, v.Revision())
+	return logRange{begin: v.LogFind(min(a, b) + 1), end: v.LogFind(max(a, b) + 1)}
 }
-
-// addSum adds a stretch without a look at its keys. It is false where the answer may name one of
-// them, or where they belong to several parts that are no single keys.
-func (s *usageSearch) addSum(st *stretch) bool {
-	s.look()
-	switch {
-	case st.Amount == Amount{}:
-	case st.largest > s.largest.least:
-		return false
-	case s.inOnePart(st.Range):
-		s.part.add(&st.Amount)
-	case s.allSingle(st) && max(st.largest, st.largestDeleted) <= s.parts.least:
-		s.endPart()
-		s.answer.Total.add(&st.Amount)
-		s.answer.PartsInAll += st.Keys + st.deleted
-	default:
-		return false
-	}
-	return true
-}
-
-// inOnePart says whether all keys of a range belong to one part, and makes that the part under way.
-func (s *usageSearch) inOnePart(r auth.Range) bool {
-	s.enter([]byte(r.Start))
-	return !s.single && bytes.HasPrefix([]byte(r.End), s.part.Prefix)
-}
-
-// allSingle says that each key of a stretch is a part of its own.
-func (s *usageSearch) allSingle(st *stretch) bool {
-	return string(s.query.Separator) == string(usualSeparator) && st.depth <= len(s.query.Prefix)
-}
-
-// earlier is the lesser of two ends of ranges; the first may be empty, for none.
-func earlier(end, other string) string {
-	if end == "" {
-		return other
-	}
-	return min(end, other)
-}
-
-type UsageCache struct{ sums atomic.Pointer[usageSums] }

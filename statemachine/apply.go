@@ -282,3 +282,21 @@ func (m *Machine) execDeleteRange(r *pb.DeleteRangeRequest, want bool) *pb.Delet
 	resp.Header = m.header()
 	return resp
 }
+
+var markWithinEntry = mark.Rare("a state is wound back to a revision in the midst of an entry")
+
+// ApplyUntil is Apply for a state that is to end at a revision. Requests of the envelope that come after it are left out. It needs Revision() <= revision.
+func (m *Machine) ApplyUntil(revision int64, index, term uint64, e *Envelope) {
+	m.applyEnvelope(revision, index, term, e, false)
+}
+
+// sign notes who makes what the machine is about to store: the next request of an envelope.
+func (m *Machine) sign(e *Envelope, callers *entry.CallerCursor) {
+	if e.UnixMs == 0 || m.format < format.Authors {
+		m.keys.SetAuthor(nil)
+		return
+	}
+	a := Author{UnixMs: e.UnixMs}
+	a.User, a.Address = callers.Peek()
+	m.keys.SetAuthor(&a)
+}

@@ -1,6 +1,11 @@
 package statemachine
 
-import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+import (
+	"fmt"
+	"math"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
 
 // compact makes revisions below the requested one unreadable, at once. CompactStep removes what they held, later. Each member does that at its own
 // pace: no reader can tell how far it is.
@@ -43,4 +48,37 @@ func (m *Machine) removable() int64 {
 		low = min(low, v.CompactRevision())
 	}
 	return low
+}
+
+// compactTo compacts without an entry. The revision must be one that can be compacted.
+func (m *Machine) compactTo(revision int64) {
+	if _, err := m.compact(&pb.CompactionRequest{Revision: revision}); err != nil {
+		panic(fmt.Sprintf("statemachine: revision %d can't be compacted, compacted is %d: %v",
+			revision, m.CompactRevision(), err))
+	}
+	m.changed = true
+}
+
+// Shrink does at once what a running member does in steps and in lanes: it removes what is compacted,
+// and has Outside.Write take the values that are too many. It is for a machine that a tool applies
+// entries to. Views of before it must not be used any more. Its error is that of the write,
+// or of Outside.Fits.
+func (m *Machine) Shrink() error {
+	if m.Compacting() {
+		m.removeCompacted()
+	}
+	if err := m.store.WriteOut(); err != nil {
+		return err
+	}
+	return m.fits()
+}
+
+// removeCompacted removes all that is compacted, where nobody waits.
+func (m *Machine) removeCompacted() {
+	for range 2 { // the second time gives back what the first has retired
+		m.Publish() // the view before it holds on to all
+		for m.CompactStep(math.MaxInt) {
+			continue
+		}
+	}
 }

@@ -114,3 +114,33 @@ func (m *Machine) admit(e *Envelope) bool {
 	}
 	return fresh
 }
+
+// SessionWindow is how many of a proposer's newest batches are told apart. An older batch counts as applied already. So a proposer keeps the
+// sequences of all batches that it waits for within so many.
+const SessionWindow = sessionWindow
+
+// Seen says whether the batch of that sequence was applied, or is given up on.
+func (m *Machine) Seen(proposer MemberID, incarnation, sequence uint64) bool {
+	s, known := m.sessions.Get(session{proposer: proposer})
+	return known && s.seen(incarnation, sequence)
+}
+
+// SeenBeyond says whether a later batch of the proposer's was applied, of this run or of a later one.
+func (m *Machine) SeenBeyond(proposer MemberID, incarnation, sequence uint64) bool {
+	s, known := m.sessions.Get(session{proposer: proposer})
+	return known && s.beyond(incarnation, sequence)
+}
+
+// HasProposed says whether a batch of that proposer was ever applied.
+func (m *Machine) HasProposed(proposer MemberID) bool {
+	return m.sessions.Has(session{proposer: proposer})
+}
+
+// LastIncarnation is the newest run of a proposer of which a batch was applied; 0: none.
+func (m *Machine) LastIncarnation(proposer MemberID) uint64 {
+	s, known := m.sessions.Get(session{proposer: proposer})
+	if !known {
+		return 0
+	}
+	return s.incarnation
+}

@@ -67,3 +67,40 @@ func (m *Machine) Moved(pieces []Moving, to []Piece) { m.store.Moved(pieces, to)
 
 // Unread takes notice of a piece that could not be moved, as it can't be read.
 func (m *Machine) Unread(p Moving, err error) { m.store.Unread(p, err) }
+
+// HasLarge says whether there may be keys whose values lie outside of the memory, or will.
+func (v *View) HasLarge() bool { return v.store.HasLarge() }
+
+// InFile says whether a key's newest value lies in a file, so that reading it may wait for the disk.
+func (v *View) InFile(key []byte) bool {
+	if !v.HasLarge() {
+		return false
+	}
+	newest := v.keys.Get(key)
+	return newest != nil && newest.Outside()
+}
+
+// InFileAt is InFile for the value at a revision; 0 or less: the newest.
+func (v *View) InFileAt(key []byte, rev int64) bool {
+	if rev <= 0 {
+		return v.InFile(key)
+	}
+	if v.keys.CheckRevision(rev) != nil {
+		return false
+	}
+	found := v.keys.GetAt(key, rev)
+	return found != nil && found.Outside()
+}
+
+// Memory is about how many bytes of memory the state takes, in O(1). Values on their way to a file
+// are left out: their number is bounded, whatever the size of the state.
+func (m *Machine) Memory() int64 {
+	return m.keys.Memory() +
+		m.leases.Bytes() + m.leaseKeys.Bytes() // the other tables are small
+}
+
+// SetBudget changes Outside.Budget. Values that are there already follow at the next compaction.
+func (m *Machine) SetBudget(bytes int64) { m.store.SetBudget(bytes) }
+
+// fits asks Outside.Fits.
+func (m *Machine) fits() error { return m.store.Fits(m.Memory) }

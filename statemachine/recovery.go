@@ -48,3 +48,16 @@ func (m *Machine) Disown(tokenKey []byte) {
 	}
 	m.clusterVersion, m.downgrade, m.changed = "", Downgrade{}, true
 }
+
+// SkipRevisions has the state go on that many revisions later, as the beginning of a new cluster. All before is compacted. So clients that remember revisions of what came after this state find none of
+// them again, and are told to start over. Keys keep the revisions that they have.
+func (m *Machine) SkipRevisions(n int64) {
+	if n <= 0 {
+		return
+	}
+	if m.following.Phase.Follows() {
+		m.stopFollowing("its revision was bumped, and is not the source's any more")
+	}
+	m.keys.AdvanceTo(m.Revision() + n)
+	m.compactTo(m.Revision())
+}

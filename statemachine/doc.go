@@ -1,11 +1,12 @@
 // Package statemachine is what the replicated log means: etcd's key-value store with its revisions,
 // transactions and compaction, leases, alarms, users and roles, cluster members, and the record of
-// which proposals were applied already. DESIGN.md shows how the parts fit, and how keys are kept.
+// which proposals were applied already. DESIGN.md describes the packages and files.
 //
 // A Machine is a pure function of the log. What an entry does depends on the entries before it and on nothing else: no time, no
 // randomness, no order of a map. Two machines that applied the same entries have the same StateHash and write the same snapshot.
 //
 // Others do the rest:
+//   - the packages under internal implement log entries, tables, MVCC and searches;
 //   - statemachine/store keeps the versions of keys, and knows where their values lie;
 //   - node sees to agreement and durability, and proposes the alarm of a full store;
 //   - node/call calls the Check functions here before it proposes: they need no state;

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// This file is what requests about a shadow do, but for the changes of keys (followed.go).
+// This file applies requests to a shadow, except for changes of keys (followchanges.go).
 
 func refusal(text string) error { return status.Error(codes.FailedPrecondition, "detcd: "+text) }
 

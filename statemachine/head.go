@@ -11,14 +11,14 @@ import (
 
 // head is what is replicated and is no key and no row of a table: single numbers and names.
 type head struct {
-	format      format.Version // the cluster's; see ratchet.go
+	format      format.Version // the cluster's; see version.go
 	index, term uint64         // of the last applied entry; not part of the state hash
 
 	confState      []byte // raft's membership, opaque here; not part of the state hash
 	clusterVersion string
 	downgrade      Downgrade
 	auth           authHead
-	// departing are the removed members without a farewell: see departure.go. The list is never
+	// departing are the removed members without a farewell: see members.go. The list is never
 	// changed in place. It is not part of the state hash, as older snapshots lack it.
 	departing []MemberInfo
 	shipping  Shipping

@@ -21,7 +21,7 @@ import (
 //	   from format version 9 on: the number of departing members, and each of them;
 //	   from format version 11 on: the history of backups, and how far it is shipped (shipping.go);
 //	   from format version 12 on: how the cluster follows another one (following.go)
-//	   from format version 13 on, while it follows: its promotion (followpromotion.go)
+//	   from format version 13 on, while it follows: its promotion (following.go)
 //	B  a version from before the compacted revision, visible at it: sub, encoded key-value; in key order
 //	E  a change from the compacted revision on: sub, encoded key-value (of a deletion: key and revision); in order
 //	      From format version 8 on the author's signature (store/author.go) stands before each encoded key-value
@@ -34,7 +34,7 @@ import (
 //	A  alarm; by type and member. From format version 7 on also its reserve, if it has one (reserve.go)
 //	U  user; by name
 //	P  role, with its permissions; by name
-//	C  contested key or range, from format version 10 on (contested.go)
+//	C  contested key or range, from format version 10 on (hotkeys.go)
 //	V  copy of a contested key's value; by key
 //	F  piece of a revision that a shadow has not got whole, from format version 12 on; in order
 //	T  number of records before this one, state hash, xxhash64 of all bytes before this record's hash field

@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/statemachine/auth"
 )
 
-// The calls of the Auth service. What changes users and roles goes through the log, and its errors are the state machine's (statemachine/authchange.go). What asks for them is answered
+// The calls of the Auth service. What changes users and roles goes through the log, and its errors are the state machine's (statemachine/auth.go). What asks for them is answered
 // from a linearized view.
 
 // AuthStatus says whether authentication is on (Auth.AuthStatus). Everybody may ask.

@@ -16,7 +16,8 @@ type Version uint8
 // The versions. Each says what it allows.
 const (
 	// Batches is what detcd 0.1.0 writes and reads. An entry is a batch of requests, or a change of raft's configuration that names a founding
-	// member in JSON. All of it is in statemachine/legacy.go, which goes when no build has to read this version any more.
+	// member in JSON. All of it is in statemachine/internal/entry/legacy.go, which goes when no
+	// build has to read this version any more.
 	Batches Version = 1 + iota
 	// Envelopes has everything that is proposed in one envelope: with its origin, whoever asked for it, a trace, and a body that is a batch, a
 	// change of the membership or an act of administration. The state holds the format version itself.
@@ -64,7 +65,7 @@ const (
 
 // Parts are the formats that belong to a version. Each has the number of the version that brought it.
 type Parts struct {
-	Envelope Version // statemachine: envelope.go, and legacy.go for 1; an entry of the log begins with this number
+	Envelope Version // package entry (legacy.go for 1); a log entry begins with this number
 	State    Version // statemachine: snapshot.go; the stream that a snapshot holds
 }
 

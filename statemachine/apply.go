@@ -97,7 +97,9 @@ var markRefusedInLog = mark.Rare("a request is refused at its place in the log, 
 func (m *Machine) access(who Caller) Access { return accessBy(&m.head, &m.tables, who) }
 
 // apply does what one request asks for. If no response is wanted, it may return nil.
-func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *entry.ReadSet, who Caller, want bool) (proto.Message, error) {
+func (m *Machine) apply(
+	r *pb.InternalRaftRequest, ahead *entry.ReadSet, who Caller, want bool,
+) (proto.Message, error) {
 	if r == nil {
 		return nil, errUnknownRequest
 	}
@@ -142,7 +144,9 @@ func (m *Machine) apply(r *pb.InternalRaftRequest, ahead *entry.ReadSet, who Cal
 
 // applyDependent applies a request whose effect may depend on values. ahead is what ReadAhead has
 // found for it, or nil.
-func (m *Machine) applyDependent(r *pb.InternalRaftRequest, ahead *entry.ReadSet, want bool) (resp proto.Message, err error) {
+func (m *Machine) applyDependent(
+	r *pb.InternalRaftRequest, ahead *entry.ReadSet, want bool,
+) (resp proto.Message, err error) {
 	d := decider{Reader: m.keys.Reader(), copies: &m.copies}
 	if d.findings, err = entry.DecodeReadSet(r); err != nil {
 		return nil, errUnknownRequest

@@ -122,7 +122,8 @@ func (v *View) PasswordHashAfter(name string) (hash []byte) {
 	return hash
 }
 
-// The rest of this file changes users, roles, and whether authentication is on. Answers and revisions are etcd's.
+// The rest of this file changes users, roles, and whether authentication is on.
+// Responses and revisions are etcd's.
 
 var markAuthTooEarly = mark.Staged("a user or a role is to be changed before the cluster's format version has a place for them")
 

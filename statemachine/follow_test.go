@@ -24,7 +24,8 @@ type shadowed struct {
 
 func newShadowed(t *testing.T, phases ...Phase) *shadowed {
 	s := &shadowed{New(), t}
-	s.Apply(1, 2, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, Raise: format.Shadows}, false)
+	s.Apply(1, 2, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: 1},
+		Raise: format.Shadows}, false)
 	s.must(Follow{Kind: FollowBegin, Source: Source{Endpoints: []string{"http://a"}, Term: 7}})
 	for _, to := range phases {
 		s.must(s.toward(to))
@@ -47,7 +48,8 @@ func (s *shadowed) request(r *pb.InternalRaftRequest) error {
 	s.t.Helper()
 	Itself.Sign(r)
 	index := s.index + 1
-	batch := NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: index}, []*pb.InternalRaftRequest{r})
+	batch := NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: index},
+		[]*pb.InternalRaftRequest{r})
 	e, err := Decode(batch.Encode(format.Shadows), format.Shadows)
 	if err != nil {
 		s.t.Fatal(err)
@@ -103,7 +105,8 @@ func TestFollow_WhatDoesNotFitStopsItAndChangesNothing(t *testing.T) {
 		s.must(s.changes(Changes{List: []Followed{followedPut("a", 2, 2, 1)}}))
 		s.must(s.toward(Freezing))
 		s.must(s.changes(Changes{List: list}))
-		if f := s.following; f.Stopped == "" || f.Phase != Thawing || s.Revision() != 2 || s.liveKeys() != 1 {
+		if f := s.following; f.Stopped == "" || f.Phase != Thawing ||
+			s.Revision() != 2 || s.liveKeys() != 1 {
 			t.Errorf("%s: revision %d with %d keys, %+v", name, s.Revision(), s.liveKeys(), f)
 		}
 		more := s.changes(Changes{List: []Followed{fits}})
@@ -205,14 +208,16 @@ func TestFollow_FormatStays(t *testing.T) {
 func TestFollow_ARestoredShadowIsNone(t *testing.T) {
 	s := goldenShadow(t)
 	s.Disown([]byte("another key"))
-	if l, _ := s.Lease(9); s.following.Phase != NoShadow || s.staged.Len() > 0 || l.TTL != UnknownTTL {
+	if l, _ := s.Lease(9); s.following.Phase != NoShadow || s.staged.Len() > 0 ||
+		l.TTL != UnknownTTL {
 		t.Errorf("%+v, %d pieces, %+v", s.following, s.staged.Len(), l)
 	}
 }
 
 func TestFollow_OnlyAnEmptyClusterBegins(t *testing.T) {
 	s := &shadowed{New(), t}
-	s.Apply(1, 2, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, Raise: format.Shadows}, false)
+	s.Apply(1, 2, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: 1},
+		Raise: format.Shadows}, false)
 	_ = s.request(&pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 1, TTL: 5}})
 	if err := s.request((&Follow{Kind: FollowBegin}).Request()); !errors.Is(err, ErrNotEmpty) {
 		t.Error(err)
@@ -250,7 +255,8 @@ func TestFollow_ThePromotionIsStoredFromFormat13(t *testing.T) {
 			t.Errorf("%v has an effect in format 12: %v", &r, err)
 		}
 	}
-	s.Apply(s.index+1, 2, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: s.index + 1}, Raise: format.FileNames}, false)
+	origin := Origin{Proposer: 1, Incarnation: 1, Sequence: s.index + 1}
+	s.Apply(s.index+1, 2, &Envelope{Origin: origin, Raise: format.FileNames}, false)
 	s.must(Follow{Kind: FollowEqual, Step: step, Text: "d"})
 	for _, r := range requests {
 		s.must(r)

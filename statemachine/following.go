@@ -79,9 +79,11 @@ func (f *Following) append(b []byte) []byte {
 	}
 	b = entry.AppendSource(binary.AppendUvarint(b, f.Step), &f.Source)
 	b = codec.AppendString(codec.AppendString(b, f.Stopped), f.Trouble)
-	b = codec.AppendBool(binary.AppendVarint(binary.AppendVarint(b, f.Equal), f.EqualUnixMs), f.Compared)
+	b = binary.AppendVarint(binary.AppendVarint(b, f.Equal), f.EqualUnixMs)
+	b = codec.AppendBool(b, f.Compared)
 	b = binary.AppendUvarint(entry.AppendUsersMark(b, f.Users), f.LastHash)
-	return binary.AppendUvarint(codec.AppendBool(binary.AppendVarint(b, f.Final), f.Forced), f.TermOffset)
+	b = codec.AppendBool(binary.AppendVarint(b, f.Final), f.Forced)
+	return binary.AppendUvarint(b, f.TermOffset)
 }
 
 func decodeFollowing(d *codec.Decoder) Following {
@@ -89,10 +91,10 @@ func decodeFollowing(d *codec.Decoder) Following {
 	if phase == NoShadow {
 		return Following{}
 	}
-	return Following{Phase: phase, Step: d.Uvarint(), Source: entry.DecodeSource(d), Stopped: d.Text(),
-		Trouble: d.Text(), Equal: d.Varint(), EqualUnixMs: d.Varint(), Compared: d.Bool(),
-		Users: entry.DecodeUsersMark(d), LastHash: d.Uvarint(), Final: d.Varint(), Forced: d.Bool(),
-		TermOffset: d.Uvarint()}
+	return Following{Phase: phase, Step: d.Uvarint(), Source: entry.DecodeSource(d),
+		Stopped: d.Text(), Trouble: d.Text(), Equal: d.Varint(), EqualUnixMs: d.Varint(),
+		Compared: d.Bool(), Users: entry.DecodeUsersMark(d), LastHash: d.Uvarint(),
+		Final: d.Varint(), Forced: d.Bool(), TermOffset: d.Uvarint()}
 }
 
 // Promotion is the preflight result and the operator's requests. It is zero before format version

@@ -90,7 +90,7 @@ func (h *head) appendAuth(b []byte) []byte {
 	return codec.AppendString(binary.AppendUvarint(b, h.auth.since), h.auth.tokenKey)
 }
 
-// decodeHead reads what follows the format version. It copies what it keeps of the decoder's memory.
+// decodeHead reads what follows the format version. It keeps none of the decoder's memory.
 func decodeHead(d *codec.Decoder, version format.Version) (h stateHeader) {
 	h.head = &head{format: version}
 	h.index, h.term = d.Uvarint(), d.Uvarint()
@@ -100,7 +100,8 @@ func decodeHead(d *codec.Decoder, version format.Version) (h stateHeader) {
 	h.downgrade = Downgrade{Enabled: d.Bool(), Target: d.Text()}
 	h.auth.revision = 1
 	if version.Parts().State >= format.Users {
-		h.auth = authHead{enabled: d.Bool(), revision: d.Uvarint(), since: d.Uvarint(), tokenKey: append([]byte(nil), d.Bytes()...)}
+		h.auth = authHead{enabled: d.Bool(), revision: d.Uvarint(), since: d.Uvarint(),
+			tokenKey: append([]byte(nil), d.Bytes()...)}
 	}
 	if version.Parts().State >= format.Departures {
 		h.departing = decodeDeparting(d)

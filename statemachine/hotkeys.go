@@ -49,7 +49,8 @@ func (c contest) before(o contest) bool {
 func (c valueCopy) before(o valueCopy) bool { return c.key < o.key }
 
 func (c contest) append(b []byte) []byte {
-	return c.period.append(binary.AppendUvarint(codec.AppendString(codec.AppendString(b, c.key), c.end), uint64(c.long)))
+	b = codec.AppendString(codec.AppendString(b, c.key), c.end)
+	return c.period.append(binary.AppendUvarint(b, uint64(c.long)))
 }
 
 func (c valueCopy) append(b []byte) []byte {
@@ -95,7 +96,8 @@ var markPutOff = mark.New("a request is put off, as a long value has changed sin
 // putOff has the keys be contested that a request depends on.
 func (m *Machine) putOff(r *pb.InternalRaftRequest, f *entry.ReadSet) {
 	markPutOff.Hit()
-	until := m.Revision() + min(contestLeast+contestLags*max(0, m.Revision()-f.Revision), contestMost)
+	lag := max(0, m.Revision()-f.Revision)
+	until := m.Revision() + min(contestLeast+contestLags*lag, contestMost)
 	entry.VisitDependencies(r, func(d entry.Dependency) {
 		if d.MayReadLarge(f.LargeSize) {
 			c := contest{string(d.Key), string(d.End), f.LargeSize, period{m.Revision(), until}}

@@ -32,7 +32,7 @@ type Machine struct {
 	totals table.Totals // of the tables
 
 	published   *View
-	pinned      []*View // oldest first: the published view and those that readers held when last looked at
+	pinned      []*View // oldest first: the published view, and those in use at the last sweep
 	pinnedSwept int
 	changed     bool // anything, since the last Publish
 

@@ -176,7 +176,9 @@ func (m *Machine) RemovedMembers() []MemberID { return m.removed.Rows() }
 func (m *Machine) Removed(id MemberID) bool { return m.removed.Has(id) }
 
 // Member returns one member.
-func (m *Machine) Member(id MemberID) (MemberInfo, bool) { return m.members.Get(MemberInfo{ID: id}) }
+func (m *Machine) Member(id MemberID) (MemberInfo, bool) {
+	return m.members.Get(MemberInfo{ID: id})
+}
 
 // Voters is how many members vote.
 func (m *Machine) Voters() int { return int(m.voters()) }

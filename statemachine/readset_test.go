@@ -48,7 +48,8 @@ func (g *filedMachine) answer(r *pb.InternalRaftRequest) (result Result, reads i
 	g.files.writeOut(g.m)
 	g.files.reads = 0
 	index, _ := g.m.Applied()
-	results, _ := g.m.Apply(index+1, 1, NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}, []*pb.InternalRaftRequest{r}), true)
+	origin := Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}
+	results, _ := g.m.Apply(index+1, 1, NewBatch(origin, []*pb.InternalRaftRequest{r}), true)
 	return results[0], g.files.reads
 }
 
@@ -146,7 +147,8 @@ func TestContested_IsBoundedAndKeepsNothingThatIsDeleted(t *testing.T) {
 	}
 	for i := range 20 {
 		g.put(fmt.Sprint("k", i), strings.Repeat("v", size))
-		if n := copied(); n < min(i*size, weightKept-size) || n > weightMost || !g.m.copies.Has(valueCopy{key: fmt.Sprint("k", i)}) {
+		if n := copied(); n < min(i*size, weightKept-size) || n > weightMost ||
+			!g.m.copies.Has(valueCopy{key: fmt.Sprint("k", i)}) {
 			t.Fatalf("after put %d the copies take %d bytes, or lack the newest", i, n)
 		}
 	}
@@ -213,7 +215,8 @@ func TestContested_TheOldestMakeRoom(t *testing.T) {
 		g.put("kz", "a long value")
 		g.answer(r)
 	}
-	if weight := g.m.contested.Weight(); weight > weightMost || !g.m.contested.Has(contest{key: "a"}) {
+	if weight := g.m.contested.Weight(); weight > weightMost ||
+		!g.m.contested.Has(contest{key: "a"}) {
 		t.Errorf("the contests weigh %d, or lack the newest", weight)
 	}
 }
@@ -250,7 +253,8 @@ func TestReadAhead_ReadsACompareOnce(t *testing.T) {
 	g.files.writeOut(g.m)
 	index, _ := g.m.Applied()
 	changed := &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k5"), Value: []byte("a long value")}}
-	e := NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}, []*pb.InternalRaftRequest{
+	origin := Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}
+	e := NewBatch(origin, []*pb.InternalRaftRequest{
 		compareAll(pb.Compare_GREATER, "b"), changed, compareAll(pb.Compare_GREATER, "b")})
 	g.files.reads = 0
 	g.m.ReadAhead(e)

@@ -79,7 +79,8 @@ func decodeReserve(d *codec.Decoder) (r reserve) {
 	if len(d.Rest()) == 0 {
 		return r
 	}
-	r = reserve{bytes: d.Varint(), grown: d.Varint(), older: d.Varint(), newer: d.Varint(), turn: d.Varint()}
+	r = reserve{bytes: d.Varint(), grown: d.Varint(), older: d.Varint(), newer: d.Varint(),
+		turn: d.Varint()}
 	if r.bytes == 0 {
 		d.Fail()
 	}
@@ -132,7 +133,8 @@ func (d *draft) update(rd *mvcc.Reader, r *pb.PutRequest) bool {
 		return false
 	}
 	was := old.Fields() // without a value that lies outside
-	f := store.KeyValue{Key: was.Key, Value: r.GetValue(), Create: was.Create, Mod: rd.Revision() + 1, Number: was.Number + 1, Lease: r.GetLease()}
+	f := store.KeyValue{Key: was.Key, Value: r.GetValue(), Create: was.Create,
+		Mod: rd.Revision() + 1, Number: was.Number + 1, Lease: r.GetLease()}
 	size, oldSize := 0, old.Size()
 	if r.GetIgnoreLease() {
 		f.Lease = was.Lease
@@ -173,7 +175,9 @@ func (t *tables) noSpace(f func(alarm) bool) {
 	if t.alarms.Len() == 0 { // as nearly always
 		return
 	}
-	t.alarms.Ascend(alarm{kind: pb.AlarmType_NOSPACE}, func(a alarm) bool { return a.kind == pb.AlarmType_NOSPACE && f(a) })
+	t.alarms.Ascend(alarm{kind: pb.AlarmType_NOSPACE}, func(a alarm) bool {
+		return a.kind == pb.AlarmType_NOSPACE && f(a)
+	})
 }
 
 // refusesAll says whether an alarm for space is up without a reserve.

@@ -67,7 +67,8 @@ func TestBuilder_MakesWhatAWalkFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	built := &grown{t: t, m: m}
-	if !bytes.Equal(built.snapshot(), g.snapshot()) || m.StateHash() != g.m.StateHash() || m.Recount() != sizeOf(m) || sizeOf(m) != g.m.Recount() {
+	if !bytes.Equal(built.snapshot(), g.snapshot()) || m.StateHash() != g.m.StateHash() ||
+		m.Recount() != sizeOf(m) || sizeOf(m) != g.m.Recount() {
 		t.Error("it is another state")
 	}
 	was := historyHash(t, g.m.Published())

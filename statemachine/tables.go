@@ -36,8 +36,10 @@ func newTables(totals *table.Totals) tables {
 			Decode: entry.DecodeLease,
 			Size:   func(Lease) int64 { return leaseOverhead },
 		}),
-		leaseKeys: table.New(totals, table.Schema[leaseKey]{ // which keys a lease has is in the keys' versions
-			Less: func(a, b leaseKey) bool { return a.lease < b.lease || a.lease == b.lease && a.key < b.key },
+		leaseKeys: table.New(totals, table.Schema[leaseKey]{ // derived from the keys' versions
+			Less: func(a, b leaseKey) bool {
+				return a.lease < b.lease || a.lease == b.lease && a.key < b.key
+			},
 			Size: func(k leaseKey) int64 { return leaseKeyBytes + int64(len(k.key)) },
 		}),
 		sessions: table.New(totals, table.Schema[session]{
@@ -59,8 +61,10 @@ func newTables(totals *table.Totals) tables {
 			Decode: (*codec.Decoder).Uvarint,
 		}),
 		alarms: table.New(totals, table.Schema[alarm]{
-			Kind:   'A',
-			Less:   func(a, b alarm) bool { return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.member, b.member)) < 0 },
+			Kind: 'A',
+			Less: func(a, b alarm) bool {
+				return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.member, b.member)) < 0
+			},
 			Append: alarm.append,
 			Decode: decodeAlarm,
 		}),
@@ -81,7 +85,7 @@ func newTables(totals *table.Totals) tables {
 			Less:   contest.before,
 			Append: contest.append,
 			Decode: decodeContest,
-			Size:   func(contest) int64 { return 0 }, // clients have not stored it, and can't delete it
+			Size:   func(contest) int64 { return 0 }, // clients can't store or delete it
 			Weight: contest.weight,
 		}),
 		copies: table.New(totals, table.Schema[valueCopy]{

@@ -140,7 +140,9 @@ func (v *View) RemovedMembers() []MemberID { return v.removed.Rows() }
 func (v *View) PBMembers() []*pb.Member { return pbMembers(v.members.Rows()) }
 
 // Alarms are the raised alarms by type and member.
-func (v *View) Alarms() []*pb.AlarmMember { return alarmMembers(v.alarms.Rows(), pb.AlarmType_NONE) }
+func (v *View) Alarms() []*pb.AlarmMember {
+	return alarmMembers(v.alarms.Rows(), pb.AlarmType_NONE)
+}
 
 // ConfState is raft's membership, as the last SetConfState before the view gave it.
 func (v *View) ConfState() []byte { return v.confState }

@@ -41,7 +41,8 @@ func kubernetesWrites(t testing.TB) (all [][]byte) {
 
 // readsAsTheLibrary fails if decodeUpdate accepts data, and package proto decodes it differently.
 func readsAsTheLibrary(t *testing.T, data []byte) {
-	got, want := decodeUpdate(data), &pb.InternalRaftRequest{}
+	got := decodeUpdate(data)
+	want := &pb.InternalRaftRequest{}
 	if err := proto.Unmarshal(data, want); got != nil && (err != nil || !proto.Equal(got, want)) {
 		t.Fatalf("%x is read as %v, and by the library as %v (%v)", data, got, want, err)
 	}
@@ -83,7 +84,8 @@ func TestUpdate_IsWrittenWithEachField(t *testing.T) {
 	for i, part := range parts(plain) {
 		fields := part.ProtoReflect().Descriptor().Fields()
 		for n := range fields.Len() {
-			r, field := proto.CloneOf(plain), fields.Get(n)
+			r := proto.CloneOf(plain)
+			field := fields.Get(n)
 			m := parts(r)[i].ProtoReflect()
 			switch field.Kind() {
 			case protoreflect.MessageKind:

@@ -29,7 +29,7 @@ var (
 func (p *proposals) weed(f *batchFlight) bool {
 	abandoned := func(r proposed) bool { return r.ask.abandoned() }
 	switch {
-	case !slices.ContainsFunc(f.requests, abandoned):
+	case !slices.ContainsFunc(f.Requests(), abandoned):
 		return true
 	case f.load.left:
 		markHeld.Hit()
@@ -39,18 +39,18 @@ func (p *proposals) weed(f *batchFlight) bool {
 	markAbandoned.Hit()
 	f.load = parcel{}
 	p.window.giveUpSome(f, abandoned, ErrNotProposed)
-	return !f.over
+	return !f.Done()
 }
 
 // repack lets the held batches go on of which no copy can be applied any more.
 func (p *proposals) repack() {
 	_, applied := p.machine.Applied()
 	for f := range p.window.landed {
-		if f.load.until >= applied || p.machine.Seen(uint64(p.config.ID), p.incarnation, f.number) {
+		if f.load.until >= applied || p.machine.Seen(uint64(p.config.ID), p.incarnation, f.Number()) {
 			continue
 		}
-		if p.window.room(f.class) {
-			markRepacked.HitIf(slices.ContainsFunc(f.requests, func(r proposed) bool { return !r.ask.abandoned() }))
+		if p.window.room(f.Class()) {
+			markRepacked.HitIf(slices.ContainsFunc(f.Requests(), func(r proposed) bool { return !r.ask.abandoned() }))
 			p.window.relaunch(p.now(), f)
 		}
 	}

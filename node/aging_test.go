@@ -43,16 +43,16 @@ func TestAging_ACompactionBringsASnapshot(t *testing.T) {
 	const due = 256 << 10
 	c := newCluster(t, 1, func(c *Config) { c.Limits.HistoryBytes, c.SnapshotBytes = 1, due })
 	s := c.leader()
-	for i := 0; i < 3*due/1000 || s.member.snapshots.bytesSince > 0; i++ {
+	for i := 0; i < 3*due/1000 || s.member.storage.Stats().AppliedBytes > 0; i++ {
 		s.apply(putValue("k", strings.Repeat("v", 1000)))
 	}
 	c.run(time.Second)
-	before := s.member.writer.marked
+	before := s.member.writer.Snapshot()
 	if before.bytes >= due {
 		t.Fatalf("the snapshot has %d bytes, and should name its values", before.bytes)
 	}
 	s.apply(compact(s.member.machine.Revision(), false))
-	if c.run(time.Second); s.member.writer.marked.index == before.index {
+	if c.run(time.Second); s.member.writer.Snapshot().index == before.index {
 		t.Error("a compaction brings no snapshot")
 	}
 }

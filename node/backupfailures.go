@@ -4,13 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // A task is a part of continuous backup that can fail independently of the others.
@@ -106,29 +104,4 @@ func checkIntact(found archive.Survey, uploaded uint64) error {
 		return errors.New("all full backups " + advice)
 	}
 	return fmt.Errorf("objects after entry %d %s", found.Tip.Index, advice)
-}
-
-// formatObstacle returns what keeps the cluster's format version too old for backups, or nil if
-// it is about to be raised.
-func (v *versions) formatObstacle() error {
-	var reasons []string
-	for _, m := range v.machine.Members() {
-		id := port.MemberID(m.ID)
-		said, greeted := v.greeted[id]
-		switch {
-		case id == v.config.ID:
-		case greeted && said.Reads.Known().Newest < format.Backups:
-			reasons = append(reasons, fmt.Sprintf("upgrade member %x", m.ID))
-		case v.ports.Network.ConnectedFor(id) == 0 && !v.bootstrapping(m.ID):
-			reasons = append(reasons, fmt.Sprintf("start or remove member %x", m.ID))
-		}
-	}
-	if v.machine.Downgrade().Enabled {
-		reasons = slices.Insert(reasons, 0, "run `detcdctl downgrade cancel`")
-	}
-	if len(reasons) == 0 {
-		return nil
-	}
-	return fmt.Errorf("they need format version %d, and the cluster is held at %d: %s",
-		format.Backups, v.machine.Format(), strings.Join(reasons, ", and "))
 }

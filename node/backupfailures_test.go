@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -173,7 +174,7 @@ func TestShipper_AnEarlySurveyDoesNotHideAnEmptiedBucket(t *testing.T) {
 }
 
 func TestShipper_AGapDoesNotHideAnEmptiedBucket(t *testing.T) {
-	markGap.Expect(t)
+	mark.Named("entries leave the log before they are shipped: a new base follows").Expect(t)
 	c, l := newShippingCluster(t, 1)
 	c.bucket.Trouble.Full = true
 	for range 100 {

@@ -13,6 +13,8 @@ import (
 // bases is the part of the shipper that has the second lane: it uploads whole states, and prunes.
 type bases struct {
 	*core
+	ports      *shipperPorts
+	lowOnSpace func() bool
 	// busy says that the lane has work, or is about to.
 	busy bool
 	held *stateContent // nil: no state is held
@@ -68,7 +70,7 @@ func (b *bases) watch() {
 	if quota := b.config.AlarmQuota; quota > 0 {
 		most = min(most, (quota-b.held.size)/2)
 	}
-	if grown > most || b.short {
+	if grown > most || b.lowOnSpace() {
 		markBaseGivenUp.HitIf(b.giveUp())
 	}
 }
@@ -171,7 +173,7 @@ func (b *bases) prune(r *shipRun) {
 	}
 	bucket := &removalRecorder{Bucket: b.ports.Backup.Bucket}
 	history := r.history
-	now, keep := time.UnixMilli(b.unixMs()), b.config.BackupKeep
+	now, keep := time.UnixMilli(b.ports.unixMs()), b.config.BackupKeep
 	var removed int
 	var err error
 	b.busy = true

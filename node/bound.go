@@ -17,37 +17,37 @@ var errTermOver = errors.New("node: the term changed while the proposal was pend
 // errOutrun is the answer to the end of a lease that somebody else has ended first.
 var errOutrun = errors.New("node: an earlier Raft log entry already revokes this lease")
 
-// proposeBound proposes a request that only the leader of the present term may make: what it says is true by that leader's clock, as
+// ProposeInTerm proposes a request that only the leader of the present term may make: what it says is true by that leader's clock, as
 // long as it leads. It goes into the log in this very term, or never: it is not forwarded, and not sent again after a change. done is
 // called as Propose's; an error means that the request was not seen to be applied, though an entry that is in the log may yet be.
 // Bound requests go before others, in batches of their own.
-func (p *proposals) proposeBound(request *pb.InternalRaftRequest, done func(Applied, error)) {
+func (p *proposals) ProposeInTerm(request *pb.InternalRaftRequest, done func(Applied, error)) {
 	statemachine.Itself.Sign(request)
-	p.wanted = true
+	p.RequestTurn()
 	bound := newProposal(Rank{}, request)
 	bound.term = p.term
 	p.window.addForTerm(p.now(), bound, proto.Size(request), done)
 }
 
-// proposeBoundPair is proposeBound for two requests that must be in one entry. They are signed
+// ProposePairInTerm is ProposeInTerm for two requests that must be in one entry. They are signed
 // already. done is told what came of the first.
-func (p *proposals) proposeBoundPair(first, second *pb.InternalRaftRequest, done func(Applied, error)) {
-	p.wanted = true
+func (p *proposals) ProposePairInTerm(first, second *pb.InternalRaftRequest, done func(Applied, error)) {
+	p.RequestTurn()
 	a, b := newProposal(Rank{}, first), newProposal(Rank{}, second)
 	a.term, b.term, b.tied = p.term, p.term, true
 	p.window.addForTerm(p.now(), a, proto.Size(first), done)
 	p.window.addForTerm(p.now(), b, proto.Size(second), func(Applied, error) {})
 }
 
-// proposeRaise is proposeBound for a raise of the cluster's format version.
-func (p *proposals) proposeRaise(to format.Version, done func(Applied, error)) {
-	p.wanted = true
+// ProposeFormat is ProposeInTerm for a raise of the cluster's format version.
+func (p *proposals) ProposeFormat(to format.Version, done func(Applied, error)) {
+	p.RequestTurn()
 	p.window.addForTerm(p.now(), proposal{raise: to, term: p.term}, 0, done)
 }
 
-// proposeNote is proposeBound for a note of shipping, and the time that goes with it.
-func (p *proposals) proposeNote(n *statemachine.ShipNote, unixMs int64, done func(Applied, error)) {
-	p.wanted = true
+// ProposeBackupNote is ProposeInTerm for a note of shipping, and the time that goes with it.
+func (p *proposals) ProposeBackupNote(n *statemachine.ShipNote, unixMs int64, done func(Applied, error)) {
+	p.RequestTurn()
 	note := &statemachine.Envelope{Note: n, UnixMs: unixMs}
 	p.window.addForTerm(p.now(), proposal{note: note, term: p.term}, 0, done)
 }
@@ -62,13 +62,13 @@ var markEndOutrun = mark.Staged("a leader finds a lease's time over, and somebod
 // sendBound proposes a bound batch once, if its term is still this leader's, and gives it up otherwise.
 func (p *proposals) sendBound(f *batchFlight) bool {
 	leads := p.leadsFor(f.load.term)
-	if leads && !p.stillEnd(endsLeases(f.load.envelope.Requests)) {
+	if leads && !p.hooks.StillExpired(endsLeases(f.load.envelope.Requests)) {
 		// It has waited for room, and meanwhile somebody else has ended its lease. By now the id may be that of another lease, which has all its time left.
 		markEndOutrun.Hit()
 		p.window.giveUp(f, errOutrun)
 		return false
 	}
-	if leads && p.trimCheckpoints(f.load.envelope.Requests) {
+	if leads && p.hooks.TrimCheckpoints(f.load.envelope.Requests) {
 		f.load.encoded = f.load.envelope.Encode(p.machine.Format()) // it has not left yet
 	}
 	if leads && p.relays.add(f.load.envelope, f.load.encoded) {

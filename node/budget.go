@@ -6,13 +6,14 @@ import "github.com/detcd/detcd/node/port"
 // the member's container.
 type budget struct {
 	*core
+	ports *storagePorts
 	idle
-	views *views
+	values *valueFiles
 }
 
 func (b *budget) tick(port.Instant) {
 	if b.ports.Budget != nil {
-		b.views.outside.Budget = b.ports.Budget()
-		b.views.machine.SetBudget(b.views.outside.Budget)
+		b.values.outside.Budget = b.ports.Budget()
+		b.values.machine.SetBudget(b.values.outside.Budget)
 	}
 }

@@ -76,7 +76,7 @@ func (c *catchUps) applied(uint64) {
 			}
 			r = &pastReader{to: port.MemberID(id), reader: wal.NewEntryReader(c.writer.log), next: pr.Next}
 			c.begun++
-			c.ports.Observer.CatchingUp(r.to, false)
+			c.writer.ports.Observer.CatchingUp(r.to, false)
 			c.log(port.Info, "catching up a follower from the WAL", "to", r.to, "from-index", pr.Next, "last-index", c.entries.last())
 		}
 		r.move(&pr, c.entries.floor)
@@ -133,7 +133,7 @@ func (c *catchUps) readOn(r *pastReader) {
 	reader, known := r.reader, slices.Clone(c.entries.terms)
 	var es []*raftpb.Entry
 	var err error
-	c.ports.HistoryLane.Run(func() { es, err = reader.Read(lo, last, limit, known.of) }, func() {
+	c.writer.ports.HistoryLane.Run(func() { es, err = reader.Read(lo, last, limit, known.of) }, func() {
 		r.reading = false
 		if c.failed != nil || c.reader(r.to) != r || r.next != lo {
 			markReadForNobody.Hit()

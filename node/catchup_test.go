@@ -7,10 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/raft/v3/tracker"
-
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/transfer"
 )
@@ -65,7 +61,7 @@ func TestCatchUp_FromTheSegments(t *testing.T) {
 	sent := c.countSnapshots()
 	f.cut = true
 	l.fill(300)
-	if kept := len(l.member.entries.list); kept > 2 {
+	if kept := l.member.writer.Cached(); kept > 2 {
 		t.Fatalf("%d entries are in memory", kept)
 	}
 	f.cut = false
@@ -73,11 +69,12 @@ func TestCatchUp_FromTheSegments(t *testing.T) {
 	if *sent != 0 {
 		t.Errorf("%d snapshots were sent", *sent)
 	}
-	if l.member.catchUps.begun != 1 {
-		t.Errorf("%d readers were begun", l.member.catchUps.begun)
+	_, begun := l.member.writer.CatchUps()
+	if begun != 1 {
+		t.Errorf("%d readers were begun", begun)
 	}
 	c.run(time.Second)
-	if len(l.member.catchUps.readers) != 0 {
+	if active, _ := l.member.writer.CatchUps(); active != 0 {
 		t.Error("the reader stays when nothing is left to read")
 	}
 }
@@ -171,7 +168,8 @@ func TestCatchUp_OneSnapshotIsEnough(t *testing.T) {
 	if *sent != 1 {
 		t.Errorf("%d snapshots were sent", *sent)
 	}
-	if kept, usual := l.member.writer.log.DiskBytes(), l.member.retention.retainBytes(); kept > usual+3*4096 {
+	kept := l.bytesOf("wal-")
+	if usual := l.member.storage.Stats().RetainBytes; kept > usual+3*4096 {
 		t.Errorf("%d bytes of the log are kept when nobody wants them, instead of %d", kept, usual)
 	}
 }
@@ -215,7 +213,7 @@ func TestCatchUp_DamageConcernsWhoLacksThatOnly(t *testing.T) {
 	l.fill(200)
 	near.cut = true
 	l.fill(100)
-	segments := l.member.writer.log.Spans()
+	segments := l.member.writer.Segments()
 	names, _ := l.disk.List()
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "wal-") })
 	for _, name := range names[:len(segments)/3] {
@@ -234,18 +232,6 @@ func TestCatchUp_DamageConcernsWhoLacksThatOnly(t *testing.T) {
 	}
 }
 
-// An append without entries must not overtake those with entries.
-func TestRaftClass_AppendsKeepTheirOrder(t *testing.T) {
-	full := &raftpb.Message{Type: raftpb.MsgApp.Enum(), Entries: someEntries(1, 2, 10)}
-	empty := &raftpb.Message{Type: raftpb.MsgApp.Enum()}
-	if raftClass(full) != port.Normal || raftClass(empty) != port.Normal {
-		t.Errorf("with entries %v, without %v", raftClass(full), raftClass(empty))
-	}
-	if beat := (&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum()}); raftClass(beat) != port.Urgent {
-		t.Error("a heartbeat waits for others")
-	}
-}
-
 // A leader that was started anew has what its segments held before, and does not send a snapshot for it.
 func TestCatchUp_FromALeaderThatRestarted(t *testing.T) {
 	c := newCluster(t, 3, keepOnDisk)
@@ -260,23 +246,14 @@ func TestCatchUp_FromALeaderThatRestarted(t *testing.T) {
 		s.open()
 	}
 	l = c.leader()
-	if l.member.entries.floor+100 > l.member.entries.base.index {
-		t.Fatalf("the log begins at %d, memory at %d: that proves nothing", l.member.entries.floor, l.member.entries.base.index)
+	log := l.member.writer
+	if cachedAfter := log.DurableIndex() - uint64(log.Cached()); log.Floor()+100 > cachedAfter {
+		t.Fatalf("the log begins at %d, memory at %d: that proves nothing", log.Floor(), cachedAfter)
 	}
 	sent := c.countSnapshots()
 	f.cut = false
 	c.until("the follower is level", level(l, f))
 	if *sent != 0 {
 		t.Errorf("%d snapshots were sent", *sent)
-	}
-}
-
-// Entries that were sent, and are not acknowledged, turn out to be unreadable when they are wanted
-// again. They are given up once.
-func TestCatchUp_DoesNotReadAgainWhatItHasGivenUp(t *testing.T) {
-	r := &pastReader{next: 11}
-	r.move(&tracker.Progress{State: tracker.StateReplicate, Match: 10, Next: 20}, 11)
-	if r.next != 12 {
-		t.Errorf("the log is given up to entry 11, and entry %d is read next", r.next)
 	}
 }

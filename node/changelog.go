@@ -6,7 +6,6 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
@@ -137,32 +136,12 @@ func (r *relays) proposeChange(w *waitingChange) bool {
 	return taken
 }
 
-// ChangeEntry is the entry that a change of the members travels in; encoded is its envelope.
-func ChangeEntry(c *statemachine.MemberChange, encoded []byte) *raftpb.Entry {
-	data, err := proto.Marshal(&raftpb.ConfChange{Type: raftChange(c.RaftKind()).Enum(), NodeId: new(c.Member.ID), Context: encoded})
-	if err != nil {
-		panic("node: a configuration change can't be encoded: " + err.Error())
-	}
-	return &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Data: data}
-}
-
 // changeApplied notes that an envelope is applied. The next change goes into the log in the next turn: raft learns of this one only after this call.
 func (r *relays) changeApplied(e *statemachine.Envelope) {
 	if c := &r.changes; e.Origin == c.logged && e.Change != nil {
 		c.logged = statemachine.Origin{}
-		r.wanted = r.wanted || len(c.waiting) > 0
+		if len(c.waiting) > 0 {
+			r.RequestTurn()
+		}
 	}
-}
-
-// raftChange is the reverse of changeKind.
-func raftChange(kind statemachine.MemberChangeKind) raftpb.ConfChangeType {
-	switch kind {
-	case statemachine.AddLearner:
-		return raftpb.ConfChangeAddLearnerNode
-	case statemachine.Remove:
-		return raftpb.ConfChangeRemoveNode
-	case statemachine.UpdatePeerURLs:
-		return raftpb.ConfChangeUpdateNode
-	}
-	return raftpb.ConfChangeAddNode
 }

@@ -22,9 +22,12 @@ import (
 // learner keeps up that is to be promoted: only the leader knows. What is refused here was never proposed.
 type changes struct {
 	*core
+	ports  *membershipPorts
 	window *window[memberChange, Applied, struct{}]
 	// propose is proposals.proposeChange.
-	propose func(c memberChange, done func(Applied, error))
+	propose func(*statemachine.MemberChange, Patience, func(Applied, error))
+	// expectRemoval keeps a member from holding up the format upgrade that its removal waits for.
+	expectRemoval func(port.MemberID)
 	// knows is acquaintance.knows.
 	knows func(id port.MemberID) bool
 	// chosen counts the ids that this run has made.
@@ -38,8 +41,17 @@ type memberChange struct {
 
 type changeFlight = flight[memberChange, Applied, struct{}]
 
-func newChanges(c *core, p *proposals, knows func(port.MemberID) bool) *changes {
-	ch := &changes{core: c, propose: p.proposeChange, knows: knows}
+// newChanges returns the queue of the membership changes that clients request here.
+func newChanges(
+	c *core, ports *membershipPorts, p Proposer, a *acquaintance, expectRemoval func(port.MemberID),
+) *changes {
+	ch := &changes{
+		core:          c,
+		ports:         ports,
+		propose:       p.ProposeChange,
+		expectRemoval: expectRemoval,
+		knows:         a.knows,
+	}
 	ch.window = newWindow(windowOptions{
 		underWay: maxPendingChanges,
 		timeout:  c.config.RequestTimeout,
@@ -48,14 +60,6 @@ func newChanges(c *core, p *proposals, knows func(port.MemberID) bool) *changes 
 	}, ch, c.later)
 	return ch
 }
-
-// maxPendingChanges is how many changes may wait in a member. Nobody makes as many by hand.
-const maxPendingChanges = 64
-
-// ChangeMembers asks for a change of the cluster's members. A new member needs no id: it is given one here.
-// done is called in a later turn, as Propose's. An error with Applied.Index zero means that the outcome is unknown,
-// unless CertainlyNotApplied says otherwise.
-func (m *Member) ChangeMembers(c Change, done func(Applied, error)) { m.changes.ask(c, done) }
 
 // Change is a change of the members as somebody asks for it.
 type Change struct {
@@ -73,7 +77,7 @@ func (ch *changes) ask(asked Change, done func(Applied, error)) {
 	case ch.stopping || ch.failed != nil:
 		refuse(ErrElsewhere)
 		return
-	case ch.window.count >= maxPendingChanges:
+	case ch.window.Len() >= maxPendingChanges:
 		refuse(rpctypes.ErrGRPCRequestTooManyRequests)
 		return
 	}
@@ -89,7 +93,7 @@ func (ch *changes) ask(asked Change, done func(Applied, error)) {
 	if c.Member.ID == 0 && (c.Kind == statemachine.AddVoter || c.Kind == statemachine.AddLearner) {
 		c.Member.ID = ch.newID(c.Member.PeerURLs)
 	}
-	ch.wanted = true
+	ch.RequestTurn()
 	ch.window.add(ch.now(), Rank{}, memberChange{&c, asked.Patience}, 0, done)
 }
 
@@ -110,6 +114,9 @@ func (ch *changes) newID(urls []string) uint64 {
 		}
 	}
 }
+
+// Pending counts the changes that are not proposed yet.
+func (ch *changes) Pending() int { return ch.window.Len() }
 
 // gather has what waits go on.
 func (ch *changes) gather() { ch.window.fill(ch.now()) }
@@ -133,7 +140,7 @@ var markChangeEarly = mark.New("a change of the members waits for the cluster's 
 
 // send implements carrier: it proposes a change that may go on, or asks the leader about it.
 func (ch *changes) send(f *changeFlight) bool {
-	c := f.requests[0].ask
+	c := f.Requests()[0].ask
 	switch {
 	case ch.machine.Format() < format.Envelopes:
 		markChangeEarly.Hit()
@@ -147,7 +154,7 @@ func (ch *changes) send(f *changeFlight) bool {
 	case ch.leader == 0:
 		return false
 	case !ch.leads():
-		ch.ports.Network.Send(ch.leader, port.Normal, readyQuestion{incarnation: ch.incarnation, number: f.number, member: c.Member.ID}.encode())
+		ch.ports.Network.Send(ch.leader, port.Normal, readyQuestion{incarnation: ch.incarnation, number: f.Number(), member: c.Member.ID}.encode())
 		return true
 	}
 	ready, known := ch.ready(c.Member.ID)
@@ -161,7 +168,7 @@ func (ch *changes) send(f *changeFlight) bool {
 // does not wait for the member to be removed. It is repeated at each tick. The message is a
 // readyQuestion with incarnation 0, which no run has: an older leader's answer matches no request.
 func (ch *changes) announceRemoval(member uint64) {
-	ch.leaving = port.MemberID(member)
+	ch.expectRemoval(port.MemberID(member))
 	if ch.leader != 0 && !ch.leads() {
 		ch.ports.Network.Send(ch.leader, port.Normal, readyQuestion{member: member}.encode())
 	}
@@ -170,7 +177,7 @@ func (ch *changes) announceRemoval(member uint64) {
 // goOn makes a proposal of a change.
 func (ch *changes) goOn(f *changeFlight) {
 	for _, w := range ch.window.take(f) {
-		ch.propose(w.ask, w.done)
+		ch.propose(w.ask.MemberChange, w.ask.patience, w.done)
 	}
 }
 
@@ -215,7 +222,7 @@ func (ch *changes) asked(from port.MemberID, payload []byte) error {
 		return err
 	}
 	if q.incarnation == 0 { // see announceRemoval
-		ch.leaving = port.MemberID(q.member)
+		ch.expectRemoval(port.MemberID(q.member))
 		return nil
 	}
 	if ready, known := ch.ready(q.member); known && !ch.stopping {

@@ -229,8 +229,30 @@ func (p process) EndTurn() {
 
 // turn runs do as one of the member's turns, now.
 func (s *seat) turn(do func()) {
+	s.c.rewire()
 	do()
 	process{s.member, s}.EndTurn()
+}
+
+// rewire hands the ports that a test has replaced on to the members' layers.
+func (c *cluster) rewire() {
+	for _, s := range c.seats {
+		if s.member != nil {
+			s.member.layers = splitPorts(&s.member.ports)
+		}
+	}
+}
+
+// fixedVerdict stands in for the member's own measurement of memory and disk.
+type fixedVerdict struct{ space, memory bool }
+
+func (v fixedVerdict) LowOnSpace() bool  { return v.space }
+func (v fixedVerdict) LowOnMemory() bool { return v.memory }
+
+// damagedValues counts the values that the member wants from its peers.
+func (s *seat) damagedValues() int {
+	damaged, _ := s.member.mending.Outstanding()
+	return damaged
 }
 
 // stall has the work that the member's lanes begin from now on take so much longer.
@@ -244,6 +266,7 @@ func (c *cluster) now() time.Duration { return c.world.Now() }
 
 // run lets time pass.
 func (c *cluster) run(d time.Duration) {
+	c.rewire()
 	for until := c.now() + d; c.world.Step(until); {
 	}
 }
@@ -251,6 +274,7 @@ func (c *cluster) run(d time.Duration) {
 // until lets time pass until something is so, for a minute at most.
 func (c *cluster) until(what string, so func() bool) {
 	c.t.Helper()
+	c.rewire()
 	for end := c.now() + time.Minute; !so(); {
 		if !c.world.Step(end) {
 			c.t.Fatalf("in a minute, this did not come true: %s", what)
@@ -271,7 +295,7 @@ func (c *cluster) elect(id port.MemberID) *seat {
 
 // leads says that the member leads and keeps the deadlines of leases.
 func (s *seat) leads() bool {
-	return s.member != nil && s.member.role == Leader && s.member.leases.lessor != nil
+	return s.member != nil && s.member.role == Leader && s.member.leases.Active()
 }
 
 // leader waits for a leader that is not cut off, and returns it.
@@ -344,7 +368,7 @@ func (s *seat) has(id int64) bool {
 }
 
 func (s *seat) lease(id int64) (statemachine.Lease, bool) {
-	return s.member.served.Load().view.Lease(id)
+	return s.member.views.Published().Lease(id)
 }
 
 func grant(id, ttl int64) *pb.InternalRaftRequest {

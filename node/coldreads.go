@@ -16,9 +16,11 @@ import (
 // One step of a read runs at a time, in a lane, and clients take turns.
 type coldReads struct {
 	*core
-	window  *window[*coldRead, struct{}, struct{}]
-	views   *views
-	mending *mending
+	window *window[*coldRead, struct{}, struct{}]
+	views  *views
+	ports  *requestPorts
+	// await is Hooks.AwaitValue.
+	await func(*statemachine.ValueError, func())
 	// steps counts those that the lane has finished.
 	steps uint64
 }
@@ -51,8 +53,8 @@ type coldFlight = flight[*coldRead, struct{}, struct{}]
 // errNotRead ends a read that has taken too long, or that nobody waits for.
 var errNotRead = errors.New("node: timed out reading values")
 
-func newColdReads(c *core, v *views, m *mending) *coldReads {
-	r := &coldReads{core: c, views: v, mending: m}
+func newColdReads(c *core, ports *requestPorts, v *views, await func(*statemachine.ValueError, func())) *coldReads {
+	r := &coldReads{core: c, ports: ports, views: v, await: await}
 	r.window = newWindow(windowOptions{
 		underWay: 1, requests: c.config.MaxPendingRequests, bytes: c.config.MaxPendingBytes,
 		timeout: c.config.RequestTimeout,
@@ -116,7 +118,7 @@ var markAnswerLate = mark.Staged("the answer of a write takes longer to read tha
 
 func (r *coldReads) add(one *coldRead, bytes int, done func(error)) {
 	before := r.steps
-	r.wanted = true
+	r.RequestTurn()
 	r.window.add(r.now(), one.rank, one, bytes, func(_ struct{}, err error) {
 		// A write that has taken effect is answered however long that takes, unless the disk hangs.
 		if err == errNotRead && !one.findings && one.awaited == nil && one.wanted() && r.steps > before {
@@ -140,8 +142,8 @@ var markColdRead = mark.New("a write waits for values that are not in memory")
 // send implements carrier: it has the lane read. The lane has a pin of its own, as the read may be
 // given up before it ends.
 func (r *coldReads) send(f *coldFlight) bool {
-	one := f.requests[0].ask
-	if !one.wanted() || r.window.late(r.now(), f.requests[0]) {
+	one := f.Requests()[0].ask
+	if !one.wanted() || r.window.late(r.now(), f.Requests()[0]) {
 		r.window.giveUp(f, errNotRead)
 		return false
 	}
@@ -155,7 +157,7 @@ func (r *coldReads) send(f *coldFlight) bool {
 	var err error
 	r.ports.ValueLane.Run(func() { more, err = one.step(view) }, func() {
 		r.steps++
-		if view.Release(); !f.over {
+		if view.Release(); !f.Done() {
 			r.stepped(f, more, err)
 		}
 	})
@@ -167,7 +169,7 @@ var markColdDamaged = mark.Rare("a write waits for a value that is damaged on th
 // stepped answers a read, or has it go on: after the others that wait, or when other members have
 // been asked for a value.
 func (r *coldReads) stepped(f *coldFlight, more bool, err error) {
-	w, one := f.requests[0], f.requests[0].ask
+	w, one := f.Requests()[0], f.Requests()[0].ask
 	switch damaged, _ := err.(*statemachine.ValueError); {
 	case more:
 		r.window.take(f)
@@ -181,8 +183,8 @@ func (r *coldReads) stepped(f *coldFlight, more bool, err error) {
 			one.unpin()
 		}
 		r.window.land(f)
-		r.mending.await(damaged, func() {
-			if !f.over {
+		r.await(damaged, func() {
+			if !f.Done() {
 				r.window.relaunch(r.now(), f)
 			}
 		})

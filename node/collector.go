@@ -29,13 +29,15 @@ import (
 // of it waiting, and it needs no write of a client.
 type collector struct {
 	*core
+	ports *storagePorts
 	idle
-	machine   *writableMachine // is told where its values have moved
-	values    *valueFiles
-	past      *past
-	retention *retention
-	snapshots *snapshots
-	transfers *transfers
+	machine    *writableMachine // is told where its values have moved
+	values     *valueFiles
+	past       *past
+	retention  *retention
+	snapshots  *snapshots
+	transfers  *transfers
+	lowOnSpace func() bool
 	// former are this member's states of before it took over a received one.
 	former []*statemachine.Machine
 	// ticks are left until the next look.
@@ -327,7 +329,7 @@ func (c *collector) roomLacked() int64 {
 	if room := c.transfers.takeLack(); room > 0 {
 		return room + c.past.roomWanted()
 	}
-	if c.short {
+	if c.lowOnSpace() {
 		return c.past.roomWanted()
 	}
 	return 0

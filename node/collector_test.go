@@ -53,7 +53,7 @@ func (s *seat) putLarge(round, n int) {
 // save has the member take a snapshot.
 func (s *seat) save() {
 	s.c.run(time.Second)
-	s.turn(s.member.snapshots.renew)
+	s.turn(s.member.storage.RenewSnapshot)
 	s.c.run(time.Second)
 }
 
@@ -72,7 +72,7 @@ func (s *seat) checkSnapshots() {
 		s.c.t.Fatal(err)
 	}
 	for _, one := range all {
-		mark, outside := wal.SnapshotMark{Index: one.Index, Term: one.Term}, statemachine.Outside{Files: s.member.values.files}
+		mark, outside := wal.SnapshotMark{Index: one.Index, Term: one.Term}, statemachine.Outside{Files: s.member.storage.ValueFiles()}
 		machine, _, err := snapshot.LoadWith(s.disk, mark, format.Newest, outside)
 		if err == nil {
 			_, err = machine.Published().ScanHistoryHash()
@@ -92,7 +92,7 @@ func TestCollector_GivesRoomBackAtRest(t *testing.T) {
 	}{
 		{"all is deleted", 200, 0, func(*seat) {}},
 		{"the member is killed", 200, 0, (*seat).reopened},
-		{"a snapshot comes before the values are given up", 200, 0, func(s *seat) { s.turn(s.member.snapshots.renew) }},
+		{"a snapshot comes before the values are given up", 200, 0, func(s *seat) { s.turn(s.member.storage.RenewSnapshot) }},
 		{"a little is left in the open file", 12, 2, func(*seat) {}},
 		{"the disk has less room than the log would like", 200, 0, func(s *seat) { s.disk.Spare = 10_000 }},
 		{"so, and a snapshot is due by the log", 200, 0, func(s *seat) { s.disk.Spare, s.member.config.SnapshotEntries = 10_000, 1 }},
@@ -239,7 +239,7 @@ func TestCollector_HasThePastGiveWay(t *testing.T) {
 	s.churn(4)
 	c.run(10 * time.Second)
 	first := s.names("values-")[0]
-	s.disk.Spare, s.member.short = 1, true
+	s.disk.Spare, s.member.space = 1, fixedVerdict{space: true}
 	if c.run(5 * time.Second); len(s.names("snap-")) != 1 || slices.Contains(s.names("values-"), first) {
 		t.Errorf("there are %q", s.names(""))
 	}

@@ -31,7 +31,7 @@ func (s *seat) findDamage() {
 	if _, err := s.member.machine.Published().CheckValues(0, math.MaxInt64); err == nil {
 		s.c.t.Fatal("no value is damaged")
 	}
-	s.c.until("the value is wanted", func() bool { return len(s.member.mending.wanted) == 1 })
+	s.c.until("the value is wanted", func() bool { return s.damagedValues() == 1 })
 }
 
 // compactHot gives "hot" so many versions that links pass over them, and removes all but the last.
@@ -62,7 +62,7 @@ func TestMending_AsksForACompactedVersion(t *testing.T) {
 	c.until("both say that it is gone", func() bool { return len(gone) == 2 })
 	c.lose = nil
 	c.until("it has caught up", level(l, s))
-	c.until("it wants the value no more", func() bool { return len(s.member.mending.wanted) == 0 })
+	c.until("it wants the value no more", func() bool { return s.damagedValues() == 0 })
 }
 
 // A member that is alone has lost a value. The key is put again, as its log advises, and compacted.
@@ -74,7 +74,7 @@ func TestMending_EndsWhenTheVersionIsCompacted(t *testing.T) {
 		s.apply(put("other", 0))
 	}
 	c.run(time.Second)
-	if n := len(s.member.mending.wanted); n != 0 || s.failed != nil {
+	if n := s.damagedValues(); n != 0 || s.failed != nil {
 		t.Errorf("%d values are wanted, error %v", n, s.failed)
 	}
 }

@@ -34,10 +34,10 @@ func (c *compactions) applied(uint64) {
 	}
 	if c.machine.CompactStep(c.config.Limits.CompactEvents) {
 		c.resting = true
-		c.ports.Clock.After(c.config.Limits.CompactPause, func() { c.resting = false })
+		c.Clock().After(c.config.Limits.CompactPause, func() { c.resting = false })
 	}
 	if c.machine.Unpublished() {
-		c.views.unpublished = true
+		c.views.Invalidate()
 		c.views.publish()
 	}
 	// In etcd's words, which tests and scripts wait for, also after a restart in the middle of a

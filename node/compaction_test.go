@@ -119,7 +119,7 @@ func TestMember_AWatchIsAttachedInATurnThatHasApplied(t *testing.T) {
 		f.member.Receive(l.id, told)
 		old := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), From: new(uint64(l.id)), To: new(uint64(f.id)), Term: new(uint64(1)),
 			Snapshot: &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(1)), Term: new(uint64(1)), ConfState: f.member.confState}}}
-		f.member.transfers.Arrived(&transfer.Offer{From: l.id, Message: old}, &transfer.Arrived{Machine: statemachine.New()}, func(bool) {})
+		f.member.storage.Transfers().Arrived(&transfer.Offer{From: l.id, Message: old}, &transfer.Arrived{Machine: statemachine.New()}, func(bool) {})
 		f.member.Watch().Attach(watch.NewInterest([]byte("c"), nil, func() { heard++ }), 4)
 	})
 	if applied, _ := f.member.machine.Applied(); applied <= before {
@@ -156,7 +156,7 @@ func TestMember_SaysThatACompactionIsFinished(t *testing.T) {
 		t.Errorf("told with everything below %d removed, not %d", l.member.CompactedTo(), revision)
 	}
 	c.leader().apply(put("a", 0))
-	c.until("another turn", func() bool { return !l.member.compactions.resting })
+	c.until("another turn", func() bool { return !l.member.storage.Stats().Compacting })
 	if n := told(); n != 1 {
 		t.Errorf("told %d times of one compaction", n)
 	}

@@ -11,25 +11,6 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// History says how much history a leader keeps. What is older it compacts by itself. At most one of the two is set; none: nothing is compacted by itself.
-type History struct {
-	// Time keeps what could be read so long ago (etcd's mode periodic).
-	Time time.Duration
-	// Revisions keeps that many revisions before the newest one (etcd's mode revision).
-	Revisions int64
-}
-
-// check refuses what can't work.
-func (h *History) check() error {
-	switch {
-	case h.Time < 0 || h.Revisions < 0:
-		return errors.New("node: auto-compaction retention must not be negative")
-	case h.Time > 0 && h.Revisions > 0:
-		return errors.New("node: auto-compaction must be either periodic or by revision, not both")
-	}
-	return nil
-}
-
 // compactor is the duty to compact history by the clock. Only the leader does it, on etcd's schedule:
 //
 //   - By time: a first compaction as soon as the member has run for History.Time, and then one in each History.Time, or in each hour if that is shorter. A tenth of that
@@ -48,6 +29,11 @@ type compactor struct {
 	last  port.Instant
 	begun bool // last is set
 	asked bool // a compaction is on its way
+}
+
+// newCompactor returns the auto-compaction task.
+func newCompactor(c *core, p Proposer) *compactor {
+	return &compactor{core: c, propose: p.ProposeInTerm}
 }
 
 // revisionNote is a revision that was this member's newest one at a time.

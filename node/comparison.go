@@ -32,8 +32,9 @@ var ErrDiffers = errors.New("the state of this member is corrupt")
 // Before the cluster's format version is Comparison, there may be members who don't know these messages, and an alarm would stop everybody. So nothing is compared.
 type comparisons struct {
 	*core
+	ports *integrityPorts
 	idle
-	// propose is proposals.proposeBound: an entry of the present term, or none.
+	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
 	propose func(request *pb.InternalRaftRequest, done func(Applied, error))
 
 	points *pointHashes
@@ -54,6 +55,14 @@ type comparisons struct {
 	// proposing: an alarm is on its way into the log.
 	proposing bool
 }
+
+// newComparisons returns the task that compares the members' hashes.
+func newComparisons(c *core, ports *integrityPorts, p Proposer, points *pointHashes) *comparisons {
+	return &comparisons{core: c, ports: ports, propose: p.ProposeInTerm, points: points}
+}
+
+// Invalidate causes another comparison even if no entry was applied since the last one.
+func (c *comparisons) Invalidate() { c.level = 0 }
 
 // comparison is one round of questions.
 type comparison struct {

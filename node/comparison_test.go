@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -85,7 +86,7 @@ func TestComparison_NamesTheMinority(t *testing.T) {
 
 // Two members can't know which of them is right: then neither changes anything, until somebody has decided.
 func TestComparison_WithoutAMajorityTheClusterRefusesChanges(t *testing.T) {
-	markUndecided.Expect(t)
+	mark.Named("the members' states differ, and no majority says which is right").Expect(t)
 	c := compared(t, 2)
 	l := c.elect(1)
 	c.mishear(2)
@@ -117,7 +118,7 @@ func TestComparison_FindsAMemberThatLags(t *testing.T) {
 
 // The alarm for a member ends when that one was removed for good.
 func TestComparison_TheAlarmEndsWithTheMember(t *testing.T) {
-	markAlarmOutlived.Expect(t)
+	mark.Named("the alarm for corruption ends, as the member that it names was replaced").Expect(t)
 	c := compared(t, 3)
 	l := c.elect(1)
 	l.apply(&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 3, Alarm: pb.AlarmType_CORRUPT}})

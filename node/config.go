@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -22,7 +20,7 @@ type Peer struct {
 }
 
 // others are the members that this one was told of at its start.
-func (c *Config) others() []Peer {
+func initialPeers(c *Config) []Peer {
 	if len(c.Bootstrap) > 0 {
 		return c.Bootstrap
 	}
@@ -205,167 +203,27 @@ func (c *Config) Identity() wal.Identity {
 	return wal.Identity{Cluster: c.ClusterID, Member: uint64(c.ID)}
 }
 
-// Ports are the doors of a member to the outside. All are required, except HistoryLane, ScrubLane, ValueLane, Observer, and those from FreeMemory on.
-type Ports struct {
-	Clock   port.Clock
-	Network port.Network
-	// WALDisk holds the log, SnapshotDisk the snapshots and how far the log reaches; they may be one and the same.
-	WALDisk, SnapshotDisk port.Disk
-	// WALLane runs the log's writes, SnapshotLane the reading and writing of snapshots, ReachLane the syncs of the file that says how far the
-	// log reaches, HistoryLane the reading of old entries of the log, and of the state, for followers (nil: SnapshotLane does that too),
-	// ScrubLane the reading of everything to compare its checksums (nil: HistoryLane does that too),
-	// ValueLane the reading of values that a write waits for (nil: HistoryLane does that too).
-	WALLane, SnapshotLane, ReachLane, HistoryLane, ScrubLane, ValueLane port.Lane
-	Logger                                                              port.Logger
-	Observer                                                            Observer
-	// RaiseDirFormat is datadir.Dir.RaiseFormat. It blocks. Nil: files keep their names.
-	RaiseDirFormat func() error
-	// FreeMemory gives memory that the process does not use back to the system, in its own time. It does not block. Nil: there is nothing to give back.
-	FreeMemory func()
-	// Joined is called once, in a turn, when the member may serve clients (joining.go). Nil: the
-	// member does not publish itself, and claims no vote.
-	Joined func()
-	// Serves says whether clients have been let in since, which may take further checks. Until then
-	// the member claims no vote. Nil: they are let in at once.
-	Serves func() bool
-	// TokenKey makes a key for tokens that nobody can guess (tokenkeys.go). Nil: as leader, this
-	// member leaves the key of a restored cluster as it is, and nobody joins.
-	TokenKey func() string
-	// Space is what the member finds out with whether it has room (shortage.go). Nil: it always has.
-	Space *SpacePorts
-	// LogFits and StateFits are told during a start how many bytes of memory the log after the snapshot
-	// takes so far, and then the state. An error of theirs refuses the start. Nil: all fits.
-	LogFits, StateFits func(bytes int64) error
-	// BothFit is told in the snapshots' lane how many bytes of memory the member's state and one that
-	// it is being sent take together. After an error that one is given up for now. Nil: all fits.
-	BothFit func(bytes int64) error
-	// Budget says what Limits.StoreBytes is now. It does not block. Nil: that does not change.
-	Budget func() int64
-	// Scratch makes a temporary file, which goes when it is closed. Tools that read a member's disks
-	// keep there the values that they have no memory for. Nil: these stay in memory.
-	Scratch func() (port.File, error)
-	// Calendar says when versions of keys are written, and with Config.RetainLog when entries are applied. Nil: nothing is noted of
-	// when things happened, and nothing goes for its age.
-	Calendar port.Calendar
-	// Backup has the member ship its log to a bucket while it leads (shipper.go). Nil: it does not.
-	Backup *BackupPorts
-	// Follow makes an empty cluster the shadow of another one (shadow.go). Nil: it is none.
-	Follow *FollowPorts
+// Retained says how much of the past a member's disks keep. Where both are set, the past ends at what comes first.
+type Retained struct {
+	For   time.Duration // 0: its age does not matter
+	Bytes int64         // of the log, of snapshots, and of files of values that only they keep; 0: their size does not matter
 }
 
-// SpacePorts measure the room that a member has. The lane and the limit are required.
-type SpacePorts struct {
-	Lane port.Lane // measures the disks
-	// Apart says that the log has a disk of its own.
-	Apart bool
-	// MemoryLimit says how much memory the process may take now. It does not block.
-	MemoryLimit func() space.Limit
+// History says how much history a leader keeps. What is older it compacts by itself. At most one of the two is set; none: nothing is compacted by itself.
+type History struct {
+	// Time keeps what could be read so long ago (etcd's mode periodic).
+	Time time.Duration
+	// Revisions keeps that many revisions before the newest one (etcd's mode revision).
+	Revisions int64
 }
 
-// Role is what a member is in its cluster.
-type Role uint8
-
-// Roles, in raft's terms.
-const (
-	Follower Role = iota
-	Candidate
-	Leader
-)
-
-func (r Role) String() string {
-	return [...]string{"follower", "candidate", "leader"}[r]
+// check refuses what can't work.
+func (h *History) check() error {
+	switch {
+	case h.Time < 0 || h.Revisions < 0:
+		return errors.New("node: auto-compaction retention must not be negative")
+	case h.Time > 0 && h.Revisions > 0:
+		return errors.New("node: auto-compaction must be either periodic or by revision, not both")
+	}
+	return nil
 }
-
-// LogEntry is an entry of the log.
-type LogEntry struct {
-	Index, Term uint64
-	Data        []byte // empty for raft's own entries
-}
-
-// StateMark names a state: the entry that was applied last, and the state hash. Members that applied the same entries have the same marks.
-type StateMark struct{ Index, Hash uint64 }
-
-// Configuration is who the members are after an entry of the log, as the state has it and as raft has it. The two say the same.
-type Configuration struct {
-	Index            uint64
-	Members          []statemachine.MemberInfo
-	Voters, Learners []uint64
-}
-
-// Standing is what a member knows of its term.
-type Standing struct {
-	Term   uint64
-	Leader port.MemberID // 0: none known
-	Role   Role
-}
-
-// Observer is told what a member does: the simulator's checkers and the metrics listen here. Calls are made within turns, except where a
-// member is being opened; they must not call the member.
-type Observer interface {
-	// Writing is told of the entries from first to last when a write of them to the log begins, and again when they are durable.
-	Writing(first, last uint64, durable bool)
-	// Committed is told of each entry of the log when it is about to be applied, in order.
-	Committed(e LogEntry)
-	// PutOff is told in between of the places of that entry's requests that have done nothing, and
-	// will come again: see statemachine.ErrPutOff.
-	PutOff(index uint64, places []int)
-	// Applied is told of the state once the entry is applied.
-	Applied(s StateMark)
-	// RoleChanged is told of each change of the member's standing.
-	RoleChanged(s Standing)
-	// Installed is told of the state with which a snapshot from another member replaced this member's.
-	Installed(s StateMark)
-	// Reconfigured is told who the members are once a change of them is applied, or has come with a snapshot: this member's own, from which it starts, or another's.
-	Reconfigured(c Configuration)
-	// CatchingUp is told when this leader begins to send a follower what memory no longer holds of the log: a snapshot, or old entries.
-	CatchingUp(follower port.MemberID, snapshot bool)
-	// SnapshotSent is told of the end of a snapshot's transfer: the follower has it, or the transfer was given up.
-	SnapshotSent(follower port.MemberID, there bool)
-	// Cleaned is told of files of values when what is needed of them has been copied to another one.
-	Cleaned(files []uint32)
-	// Damaged is told of damage that was found on the disk while the member runs. Mended: the member has written anew what was damaged in that file.
-	Damaged(file string, offset int64, mended bool)
-	// Failed is told once, when the member can't go on: a disk that failed, ErrRemoved, ErrBootstrapped, ErrDataLost, ErrDiffers or ErrUndecided. It does nothing any more from then on.
-	Failed(err error)
-}
-
-// Ignore is an Observer that ignores all it is told. Embed it to observe only some things.
-type Ignore struct{}
-
-var _ Observer = Ignore{}
-
-// Writing implements Observer.
-func (Ignore) Writing(uint64, uint64, bool) {}
-
-// Committed implements Observer.
-func (Ignore) Committed(LogEntry) {}
-
-// PutOff implements Observer.
-func (Ignore) PutOff(uint64, []int) {}
-
-// Applied implements Observer.
-func (Ignore) Applied(StateMark) {}
-
-// RoleChanged implements Observer.
-func (Ignore) RoleChanged(Standing) {}
-
-// Installed implements Observer.
-func (Ignore) Installed(StateMark) {}
-
-// Reconfigured implements Observer.
-func (Ignore) Reconfigured(Configuration) {}
-
-// CatchingUp implements Observer.
-func (Ignore) CatchingUp(port.MemberID, bool) {}
-
-// SnapshotSent implements Observer.
-func (Ignore) SnapshotSent(port.MemberID, bool) {}
-
-// Cleaned implements Observer.
-func (Ignore) Cleaned([]uint32) {}
-
-// Damaged implements Observer.
-func (Ignore) Damaged(string, int64, bool) {}
-
-// Failed implements Observer.
-func (Ignore) Failed(error) {}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -9,17 +10,19 @@ import (
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/readonly"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // core is what all parts of a member share: who it is, its ports, raft and the state machine, what it knows of its term, and the turn that
 // runs. A part keeps a pointer to it. It does not know the other parts; the member, which does, sequences them.
 type core struct {
 	config Config
-	ports  Ports
+	clock  port.Clock
+	logger port.Logger
+	// follows reports that the member was started as part of a shadow cluster.
+	follows bool
 	// incarnation tells this run of the member from its earlier ones; it is durable in the log.
 	incarnation uint64
-	// logCheck is what leaders' messages have shown about the log with which this run started.
-	logCheck logCheck
 
 	// raft and machine are for reading. What changes them is in writable.go.
 	raft      readonly.Raft
@@ -29,18 +32,10 @@ type core struct {
 	standing
 	turn
 
-	// leaving is a member whose removal was requested here or announced by a follower, and waits for the cluster's format version; 0: none.
-	leaving port.MemberID
-
-	// short says that the member is not known to have room to store more: an alarm for space stays.
-	// crowded says that a start may not have enough memory for the state and the present log: the
-	// next snapshot comes early. The duty shortage sets both.
-	short, crowded bool
-
 	stopping bool
 	failed   error // why the member can't go on; nil while it can
 	// halted has all that waits answered when the member can't go on.
-	halted func()
+	halted func(error)
 }
 
 // standing is where a member stands in its cluster, as raft said last.
@@ -65,7 +60,7 @@ type turn struct {
 // now is the time of this turn.
 func (c *core) now() port.Instant {
 	if !c.turn.begun {
-		c.turn.now, c.turn.begun = c.ports.Clock.Now(), true
+		c.turn.now, c.turn.begun = c.clock.Now(), true
 	}
 	return c.turn.now
 }
@@ -73,7 +68,7 @@ func (c *core) now() port.Instant {
 // later has f called at the end of the turn, when its state is published.
 func (c *core) later(f func()) { c.outcomes = append(c.outcomes, f) }
 
-func (c *core) log(level port.Level, msg string, kv ...any) { c.ports.Logger.Log(level, msg, kv...) }
+func (c *core) log(level port.Level, msg string, kv ...any) { c.logger.Log(level, msg, kv...) }
 
 func (c *core) electionTimeout() time.Duration {
 	return time.Duration(c.config.ElectionTicks) * c.config.TickInterval
@@ -121,6 +116,76 @@ func (c *core) fail(err error) {
 // halt is the end of a member that can't go on.
 func (c *core) halt(err error) {
 	c.failed = err
-	c.halted()
-	c.ports.Observer.Failed(err)
+	c.halted(err)
 }
+
+// Config returns the member's configuration, with its defaults set. Callers must not modify it.
+func (c *core) Config() *Config { return &c.config }
+
+// Incarnation returns the number of this run of the member. It is durable in the WAL.
+func (c *core) Incarnation() uint64 { return c.incarnation }
+
+// Raft returns read-only access to Raft.
+func (c *core) Raft() readonly.Raft { return c.raft }
+
+// Machine returns read-only access to the state machine.
+func (c *core) Machine() readonly.Machine { return c.machine }
+
+// ConfState returns the voters and learners as of the last applied entry.
+func (c *core) ConfState() *raftpb.ConfState { return c.confState }
+
+// Term returns the term as of Raft's last Ready.
+func (c *core) Term() uint64 { return c.term }
+
+// Leader returns the leader as of Raft's last Ready, or 0 if none is known.
+func (c *core) Leader() port.MemberID { return c.leader }
+
+// Role returns this member's role as of Raft's last Ready.
+func (c *core) Role() Role { return c.role }
+
+// LeaderLostAt returns when the last known leader was lost.
+func (c *core) LeaderLostAt() port.Instant { return c.leaderLostAt }
+
+// Stopping reports whether a graceful stop has begun.
+func (c *core) Stopping() bool { return c.stopping }
+
+// Err returns the error that halted the member, or nil.
+func (c *core) Err() error { return c.failed }
+
+// Logger returns the server log.
+func (c *core) Logger() port.Logger { return c.logger }
+
+// Clock returns the member's clock. Within a turn, use Now for the time.
+func (c *core) Clock() port.Clock { return c.clock }
+
+// RequestTurn schedules another turn right after this one, for work that was queued too late.
+func (c *core) RequestTurn() { c.wanted = true }
+
+// TurnRequested reports whether RequestTurn was called since the end of this turn began.
+func (c *core) TurnRequested() bool { return c.wanted }
+
+// awaitsShadow says that the cluster is to follow another one, and has yet to begin. Nothing may
+// change its keys until then.
+func (c *core) awaitsShadow() bool {
+	return c.follows && c.machine.Phase() == statemachine.NoShadow
+}
+
+// broken ends the process: an invariant does not hold.
+func (c *core) broken(format string, args ...any) {
+	panic(fmt.Sprintf("node: member %x, term %d: %s", uint64(c.config.ID), c.term,
+		fmt.Sprintf(format, args...)))
+}
+
+func isPowerOfTwo(n int) bool { return n > 0 && n&(n-1) == 0 }
+
+// roomOf is how much room a disk has; -1: it can't tell.
+func roomOf(d volume) int64 {
+	room, err := d.Room()
+	if err != nil {
+		return -1
+	}
+	return room
+}
+
+// volume is a disk that can report its free bytes.
+type volume interface{ Room() (int64, error) }

@@ -58,7 +58,7 @@ const (
 // looks at each tick: what it costs does not depend on how many turns there are.
 type crowd struct {
 	*core
-	stall    *stall
+	writer   *writer
 	refusals []refusal
 	told     []Waiting // is replaced, never changed
 }
@@ -71,8 +71,6 @@ type refusal struct {
 }
 
 const (
-	// crowdFrom is how many requests of a client are many.
-	crowdFrom = 32
 	// crowdTold is how many clients the member tells of at most.
 	crowdTold = 8
 	// refusedFor is how long a refusal is told of.
@@ -144,8 +142,21 @@ func (c *crowd) cause(w *Waiting) Cause {
 		return ForRoom
 	case c.leader == 0:
 		return ForLeader
-	case c.stall.stalled():
+	case c.writer.Stalled():
 		return ForDisk
 	}
 	return ForLog
 }
+
+// newCrowd returns the tracker of a member's queued requests.
+func newCrowd(c *core, w *writer) *crowd { return &crowd{core: c, writer: w} }
+
+// Update recomputes the waiting clients. Call it once a tick.
+func (c *crowd) Update(p *proposals, r *reads) {
+	if c.any(p.window.Len(), r.window.Len()) {
+		c.tick(p.window.tally, r.window.tally)
+	}
+}
+
+// Clients returns the result of the last Update. Callers must not modify it.
+func (c *crowd) Clients() []Waiting { return c.told }

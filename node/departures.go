@@ -28,11 +28,16 @@ import (
 type departures struct {
 	*core
 	idle
-	// propose is proposals.proposeBound: an entry of the present term, or none.
+	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
 	propose func(request *pb.InternalRaftRequest, done func(Applied, error))
 	gone    func(port.MemberID) // nothing is heard of it any more, and the network is to be told
 
 	list []*departure
+}
+
+// newDepartures returns the task that releases removed members. gone is called for each.
+func newDepartures(c *core, p Proposer, gone func(port.MemberID)) *departures {
+	return &departures{core: c, propose: p.ProposeInTerm, gone: gone}
 }
 
 type departure struct {

@@ -25,13 +25,6 @@ type applier interface {
 	applied(index uint64)
 }
 
-// Appliers are found by their method. With this list, a misspelt one does not compile.
-var _ = [...]applier{
-	(*leaseLeader)(nil), (*catchUps)(nil), (*offers)(nil), (*transfers)(nil), (*pointHashes)(nil),
-	(*compactions)(nil), (*collector)(nil), (*snapshots)(nil), (*valueFiles)(nil), (*removed)(nil),
-	(*shortage)(nil), (*joining)(nil), (*tokenKeys)(nil), (*sourceReads)(nil),
-}
-
 // idle does nothing. A duty that embeds it writes only the methods that it needs.
 type idle struct{}
 
@@ -40,77 +33,3 @@ var _ duty = idle{}
 func (idle) begin(uint64)      {}
 func (idle) tick(port.Instant) {}
 func (idle) end()              {}
-
-// duties are a member's, in their order.
-type duties []duty
-
-func (l duties) begin(term uint64) {
-	for _, d := range l {
-		d.begin(term)
-	}
-}
-
-func (l duties) tick(now port.Instant) {
-	for _, d := range l {
-		d.tick(now)
-	}
-}
-
-// appliers returns those that are such, in their order.
-func (l duties) appliers() (some []applier) {
-	for _, d := range l {
-		if a, is := d.(applier); is {
-			some = append(some, a)
-		}
-	}
-	return some
-}
-
-func (l duties) end() {
-	for _, d := range l {
-		d.end()
-	}
-}
-
-// listDuties lists the member's duties. A new duty is a file of its own, a field of Member, and a line here. The order matters where a line says so.
-func (m *Member) listDuties() duties {
-	return duties{
-		&m.leases,
-		&m.heartbeats,
-		&m.catchUps,
-		&m.offers,
-		&m.transfers,
-		&m.points,
-		&m.compactions, // after offers: a view that is in use holds on to what is to be removed
-		&m.past,
-		&m.shipper,
-		&m.shadow,
-		&m.sourceReads,
-		&m.retention, // after transfers, which may have given up followers that the log is kept for
-		&m.collector, // before snapshots: else it would never come between two of them
-		&m.snapshots,
-		&m.values,
-		&m.mending,
-		&m.standstill,
-		&m.stop,
-		&m.removed,
-		&m.departures,
-		&m.hints,
-		&m.handOvers,
-		&m.versions,
-		&m.stall,
-		&m.promotions,
-		&m.compactor,
-		&m.relief,
-		&m.shortage,
-		&m.joining,
-		&m.tokenKeys,
-		&m.budget,
-		&m.fileNames,
-		&m.scrubs,
-		&m.valueScrubs,
-		&m.comparisons,
-		&m.leaderless,
-		&m.lately,
-	}
-}

@@ -16,7 +16,7 @@ import (
 // the log's segments, and past brings them. A follower that wants entries from below the floor gets a snapshot of the present state.
 type entries struct {
 	hardState *raftpb.HardState
-	confState *raftpb.ConfState
+	confState func() *raftpb.ConfState
 	// base is the index and term of the entry before list[0]; the entry itself is not in memory.
 	base struct{ index, term uint64 }
 	// floor is the index of the entry before the first that the segments have. Invariant: floor <= base.index.
@@ -40,7 +40,7 @@ func entryBytes(e *raftpb.Entry) int64 { return int64(len(e.GetData())) + 64 }
 
 // InitialState implements raft.Storage.
 func (s *entries) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
-	return s.hardState, s.confState, nil
+	return s.hardState, s.confState(), nil
 }
 
 // Entries implements raft.Storage.

@@ -4,7 +4,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
 )
 
 // A cluster that is restored with its old flags has its old ids, as with etcd. So the network does
@@ -14,23 +13,6 @@ import (
 // So each history has terms of its own, its era. A founded cluster is in era 0. The era of a
 // restored one follows from the hash of its data. Raft carries it to all who join. members.md, "A
 // cluster that is restored", has the rest.
-
-const (
-	// eraTerms is how many terms an era has: an election each second for 30 years.
-	eraTerms = 1_000_000_000
-	// eraMax keeps terms below 2^53, so that readers of JSON get them exactly.
-	eraMax = 999_999
-)
-
-func eraOf(term uint64) uint64 { return term / eraTerms }
-
-// RestoredEntryTerm is the term of the entry that a restored state is as of. It is higher than that
-// of the entries that found an empty cluster. So a member that is started with an empty disk by
-// mistake founds nothing, and is let in by a leader.
-const RestoredEntryTerm = firstTerm + 1
-
-// FirstTermOf is the term in which a cluster begins with a state.
-func FirstTermOf(state *statemachine.View) uint64 { return (1 + state.DataHash()%eraMax) * eraTerms }
 
 // eras keeps a member from taking part in another history than its own.
 type eras struct {
@@ -58,7 +40,7 @@ func (e *eras) refuses(from port.MemberID, msg *raftpb.Message) bool {
 		return false // a question to the leader has no term
 	}
 	own := e.raft.BasicStatus().GetTerm()
-	if eraOf(msg.GetTerm()) == eraOf(own) || e.writer.lastTerm <= firstTerm {
+	if eraOf(msg.GetTerm()) == eraOf(own) || e.writer.LastTerm() <= firstTerm {
 		delete(e.apart, from)
 		return false
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -23,7 +22,7 @@ func (s *seat) EndsNoBase()            { s.member.ports.Backup.Bucket = baseless
 func (s *seat) EndsBases()             { s.member.ports.Backup.Bucket = s.c.bucket }
 
 // Strays changes the state without an entry, as a fault of memory would.
-func (s *seat) Strays() { s.member.views.machine.SkipRevisions(1) }
+func (s *seat) Strays() { s.member.machine.SkipRevisions(1) }
 
 type skewedBy struct {
 	port.Calendar
@@ -42,4 +41,4 @@ func (b baseless) Put(name string, write func(io.Writer) error) (int64, error) {
 }
 
 // OwesBase makes a base due.
-func (s *seat) OwesBase() { s.member.shipper.run.Base = archive.Object{} }
+func (s *seat) OwesBase() { s.member.shipper.RequestFullBackup() }

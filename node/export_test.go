@@ -80,6 +80,6 @@ func (s *seat) Change(kind statemachine.MemberChangeKind, id port.MemberID) (com
 
 // RenewSnapshot has the member write its snapshot anew, and waits for that.
 func (s *seat) RenewSnapshot() {
-	s.turn(s.member.snapshots.renew)
-	s.c.until("it has saved", func() bool { return !s.member.snapshots.saving() })
+	s.turn(s.member.storage.RenewSnapshot)
+	s.c.until("it has saved", func() bool { return !s.member.storage.Saving() })
 }

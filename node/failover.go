@@ -32,13 +32,6 @@ var (
 	markGoneAgain  = mark.Rare("a leader's process ends soon after another one's")
 )
 
-// Gone takes notice that another member's process has ended, as far as the network can tell.
-func (m *Member) Gone(peer port.MemberID) {
-	if m.failed == nil && m.newborn == nil && !m.stopping {
-		m.failover.gone(peer)
-	}
-}
-
 func (f *failover) gone(peer port.MemberID) {
 	s := f.raft.BasicStatus()
 	if s.RaftState != raft.StateFollower || s.Lead != uint64(peer) {
@@ -65,7 +58,7 @@ func (f *failover) gone(peer port.MemberID) {
 	}
 	// Half a heartbeat for each: long enough for the others to notice the same, and for a candidate to have their word before the next one stands. Where the first can't be
 	// elected, as its log lacks something, the second can.
-	f.ports.Clock.After(f.config.TickInterval*time.Duration(place+1)/2, func() { f.stand(s.GetTerm()) })
+	f.Clock().After(f.config.TickInterval*time.Duration(place+1)/2, func() { f.stand(s.GetTerm()) })
 }
 
 // place is this member's among the voters that are left, from 0; negative: it does not vote. Everybody finds the same order, so no two stand at the same moment, as they might
@@ -91,9 +84,17 @@ func (f *failover) stand(term uint64) {
 	case f.spoken:
 		markSpoken.Hit()
 		f.spoken = false
-		f.ports.Clock.After(f.config.TickInterval, func() { f.stand(term) })
+		f.Clock().After(f.config.TickInterval, func() { f.stand(term) })
 	default:
 		markSuccession.Hit()
-		f.raft.campaign(f.ports.Logger)
+		f.raft.campaign(f.Logger())
 	}
 }
+
+// newFailover returns the fast failover of a member. handleReady processes Raft's Ready at once.
+func newFailover(c *core, raft *writableRaft, handleReady func()) *failover {
+	return &failover{core: c, raft: raft, handleReady: handleReady}
+}
+
+// PreVoteGranted records that this member has granted another candidate's pre-vote.
+func (f *failover) PreVoteGranted() { f.spoken = true }

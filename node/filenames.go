@@ -14,6 +14,7 @@ import (
 // crash the next start finds it raised (Config.NewFileNames), and renames the rest.
 type fileNames struct {
 	*core
+	ports *storagePorts
 	idle
 	writer *writer
 
@@ -60,12 +61,12 @@ func (n *fileNames) tick(now port.Instant) {
 			n.begun = false
 			n.retryAt = n.now().Add(renameRetry)
 		default:
-			n.writer.onLog("rename the WAL segments", n.writer.log.Rename, n.renamed)
+			n.writer.RenameSegments(n.renamed)
 		}
 	})
 }
 
-func (n *fileNames) ending() bool { return n.failed != nil || n.stopping || n.writer.closed }
+func (n *fileNames) ending() bool { return n.failed != nil || n.stopping || n.writer.Closed() }
 
 func (n *fileNames) renamed() {
 	markFilesRenamed.Hit()

@@ -64,7 +64,7 @@ var markUnfound = mark.Staged("the format version was raised while a request wit
 // without findings, if the cluster has a newer one by now.
 func (p *proposals) sendBackUnfound(f *batchFlight) {
 	lacks := func(r proposed) bool { return p.machine.LacksFindings(r.ask.request) }
-	if p.machine.Format() >= format.Findings && slices.ContainsFunc(f.requests, lacks) {
+	if p.machine.Format() >= format.Findings && slices.ContainsFunc(f.Requests(), lacks) {
 		markUnfound.Hit()
 		p.window.giveUpSome(f, lacks, statemachine.ErrPutOff)
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -35,7 +36,7 @@ func withColdValue(t *testing.T, members int, known format.Version) (*cluster, *
 	l.apply(putValue("cold", longValue))
 	c.run(time.Second)
 	for _, s := range c.seats {
-		s.turn(s.member.snapshots.renew)
+		s.turn(s.member.storage.RenewSnapshot)
 	}
 	c.run(time.Second)
 	return c, l
@@ -164,7 +165,7 @@ func TestFindings_AHotKeyStarvesNobody(t *testing.T) {
 
 // A request waits for a leader without findings, and the format version is raised meanwhile.
 func TestFindings_AreMadeAnewAfterARaise(t *testing.T) {
-	markUnfound.Expect(t)
+	mark.Named("the format version was raised while a request without findings waited").Expect(t)
 	c, l := withColdValue(t, 3, format.Findings-1)
 	for _, s := range c.seats {
 		s.known = format.Newest
@@ -236,9 +237,9 @@ func TestColdReads_AnAnswerInTheTurnOfAnInstall(t *testing.T) {
 	}
 	l.outpace()
 	f.cut = false
-	c.until("a snapshot comes", f.member.transfers.receiver.Installing)
+	c.until("a snapshot comes", f.member.storage.Transfers().Installing)
 	log := f.hang(&f.member.ports.WALLane)
-	f.turn(func() { f.member.writer.write(true) }) // a slow write: what follows shares the next
+	f.turn(func() { f.member.writer.whenWritten(func() {}) }) // a slow write: what follows shares the next
 	c.until("raft has taken it", f.member.writer.installing)
 	for _, s := range c.seats {
 		s.member.config.SnapshotEntries, s.member.config.CatchUpEntries, s.member.config.CatchUpBytes = 0, 1000, 1<<20
@@ -336,7 +337,7 @@ func TestColdReads_LongFindingsHoldUpNobody(t *testing.T) {
 
 // A write that has taken effect is answered, however long its values take, while the disk works.
 func TestColdReads_ASlowAnswerIsNotThrownAway(t *testing.T) {
-	markAnswerLate.Expect(t)
+	mark.Named("the answer of a write takes longer to read than a request may wait").Expect(t)
 	c, s := withColdValue(t, 1, format.Newest)
 	const values = 8
 	all := new(pb.TxnRequest)

@@ -21,14 +21,16 @@ type handOvers struct {
 	start func(to port.MemberID)
 }
 
+// newHandOvers returns the task that serves requests for a leadership transfer.
+func newHandOvers(c *core, raft *writableRaft) *handOvers {
+	return &handOvers{core: c, start: raft.handOver}
+}
+
 type handOver struct {
 	to       port.MemberID
 	deadline port.Instant
 	done     func(error)
 }
-
-// HandOver has a chosen member lead. Only the leader can do that. done is called in this turn or a later one: without an error once the other one leads.
-func (m *Member) HandOver(to port.MemberID, done func(error)) { m.handOvers.ask(to, done) }
 
 func (h *handOvers) ask(to port.MemberID, done func(error)) {
 	answer := func(err error) { h.later(func() { done(err) }) }
@@ -47,7 +49,7 @@ func (h *handOvers) ask(to port.MemberID, done func(error)) {
 		// Raft gives up after an election timeout. The other one may be elected just then, and this member hears of it a little later.
 		h.list = append(h.list, handOver{to, h.now().Add(2 * h.electionTimeout()), done})
 		h.start(to)
-		h.wanted = true
+		h.RequestTurn()
 	}
 }
 

@@ -20,3 +20,9 @@ func (h *heartbeats) tick(now port.Instant) {
 	}
 	h.last = now
 }
+
+// newHeartbeats returns the task that counts late heartbeats.
+func newHeartbeats(c *core) *heartbeats { return &heartbeats{core: c} }
+
+// Late counts the heartbeats that left more than two intervals after the previous ones.
+func (h *heartbeats) Late() uint64 { return h.late }

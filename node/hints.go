@@ -24,10 +24,16 @@ type hints struct {
 	*core
 	idle
 	raft     *writableRaft // is told what is committed
-	entries  *entries
+	writer   *writer
 	versions *versions
+	ports    *peerPorts
 	// ledAt is when the leader was last heard. Raft lets a learner keep a silent one for ever.
 	ledAt port.Instant
+}
+
+// newHints returns the task that spreads the commit index while there is no leader.
+func newHints(c *core, ports *peerPorts, raft *writableRaft, w *writer, v *versions) *hints {
+	return &hints{core: c, ports: ports, raft: raft, writer: w, versions: v}
 }
 
 // hint names an entry that is committed.
@@ -107,9 +113,9 @@ func (h *hints) receive(from port.MemberID, payload []byte) error {
 		return err
 	}
 	s := h.raft.BasicStatus()
-	term, err := h.entries.Term(told.index)
+	term, err := h.writer.Storage().Term(told.index)
 	if s.RaftState == raft.StateLeader || err != nil || term != told.term ||
-		h.entries.changes(s.GetCommit(), told.index) == 0 {
+		h.writer.ConfChanges(s.GetCommit(), told.index) == 0 {
 		return nil
 	}
 	if eraOf(told.senderTerm) > eraOf(s.GetTerm()) {

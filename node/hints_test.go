@@ -26,13 +26,13 @@ func TestHints_OfARemovedMemberThatWasRestarted(t *testing.T) {
 		c := newCluster(t, 4, config)
 		one, four := c.elect(1).raised(), c.seat(4)
 		c.run(time.Second)
-		removal := one.member.writer.lastIndex + 1
+		removal := one.member.writer.LastIndex() + 1
 		c.lose = func(from, to port.MemberID, p []byte) bool {
 			return (to == 2 || to == 3) && (from == 4 || appendsBeyond(p, removal) || raftIn(p).GetCommit() >= removal)
 		}
 		one.change(statemachine.Remove, 4)
 		one.propose(put("a", 0))
-		c.until("4 has applied its removal", func() bool { return four.member.removed.gone })
+		c.until("4 has applied its removal", func() bool { return four.member.removed.Retired() })
 		one.kill()
 		c.run(time.Second)
 		four.reopened()
@@ -47,7 +47,7 @@ func TestHints_OfAVoterWithAShortLog(t *testing.T) {
 		c := newCluster(t, 4, config)
 		one, two := c.elect(1).raised(), c.seat(2)
 		c.run(time.Second)
-		removal := one.member.writer.lastIndex + 1
+		removal := one.member.writer.LastIndex() + 1
 		c.lose = func(_, to port.MemberID, p []byte) bool {
 			if to == 2 {
 				return appendsBeyond(p, removal)
@@ -71,7 +71,7 @@ func TestHints_ToAPromotedMember(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	one := c.elect(1).raised()
 	one.addLearner()
-	promotion := one.member.writer.lastIndex + 1
+	promotion := one.member.writer.LastIndex() + 1
 	c.lose = func(_, to port.MemberID, p []byte) bool {
 		if to == 4 {
 			return raftIn(p).GetCommit() >= promotion
@@ -93,7 +93,7 @@ func TestDepartures_OutliveARestart(t *testing.T) {
 		c := newCluster(t, 4, config)
 		one, four := c.elect(1).raised(), c.seat(4)
 		c.run(time.Second)
-		removal := one.member.writer.lastIndex + 1
+		removal := one.member.writer.LastIndex() + 1
 		c.lose = func(from, _ port.MemberID, p []byte) bool {
 			return from == 1 && (raftIn(p).GetCommit() >= removal || p[0] == kindCommitted)
 		}
@@ -130,7 +130,7 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 	one.propose(put("a", 0))
 	one.change(statemachine.Remove, 4)
 	c.run(20 * hop)
-	removal := hint{index: five.member.writer.lastIndex, term: five.member.writer.lastTerm}
+	removal := hint{index: five.member.writer.LastIndex(), term: five.member.writer.LastTerm()}
 	one.kill()
 
 	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 5 || isRaft(p, raftpb.MsgApp) }
@@ -150,7 +150,7 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 	c.run(20 * hop)
 	c.campaign(one)
 	four := c.seat(4)
-	c.until("4 is removed", func() bool { return four.member.removed.gone })
+	c.until("4 is removed", func() bool { return four.member.removed.Retired() })
 	four.turn(func() { four.member.hints.tick(four.member.now()) })
 	// As if 4 had applied nothing beyond its removal yet.
 	five.turn(func() { five.member.Receive(4, removal.encode()) })
@@ -178,7 +178,7 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	one.propose(put("by-1", 0))
 	one.change(statemachine.Remove, 4)
 	c.run(20 * hop)
-	removal := hint{index: five.member.writer.lastIndex, term: five.member.writer.lastTerm}
+	removal := hint{index: five.member.writer.LastIndex(), term: five.member.writer.LastTerm()}
 	one.kill()
 
 	// 3 and 4 elect 2. Its entries reach 5 only, whose disk hangs.
@@ -188,7 +188,7 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	c.until("2 leads", func() bool { return two.member.role == Leader })
 	two.propose(put("by-2", 0))
 	c.until("5 has these entries", func() bool {
-		return five.member.writer.lastIndex == removal.index && five.member.writer.lastTerm > removal.term
+		return five.member.writer.LastIndex() == removal.index && five.member.writer.LastTerm() > removal.term
 	})
 	two.kill()
 
@@ -198,7 +198,7 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	c.campaign(one) // it learns the term
 	c.run(20 * hop)
 	c.campaign(one)
-	c.until("4 is removed", func() bool { return c.seat(4).member.removed.gone })
+	c.until("4 is removed", func() bool { return c.seat(4).member.removed.Retired() })
 	five.turn(func() { five.member.Receive(4, removal.encode()) })
 	log.release()
 	c.run(tick)
@@ -215,7 +215,7 @@ func TestHints_OfALearner(t *testing.T) {
 	one := c.elect(1).raised()
 	five := one.addLearner()
 	c.seat(4).kill()
-	removal := one.member.writer.lastIndex + 1
+	removal := one.member.writer.LastIndex() + 1
 	c.lose = func(from, to port.MemberID, p []byte) bool {
 		return from == 1 && to != 5 && raftIn(p).GetCommit() >= removal
 	}
@@ -258,7 +258,7 @@ func TestMembers_ARemovedMemberStaysWhileAVoterHasNotBegun(t *testing.T) {
 	c.until("3 is added", add.come)
 	c.run(time.Second + tick/10)
 	o := one.change(statemachine.Remove, 1)
-	c.until("1 has applied it", func() bool { return one.member.removed.gone })
+	c.until("1 has applied it", func() bool { return one.member.removed.Retired() })
 	c.run(20 * time.Millisecond)
 	two.kill()
 	c.run(3 * time.Second)
@@ -281,7 +281,7 @@ func TestHints_BeforeTheFormatVersionIsRaised(t *testing.T) {
 	c.run(time.Second)
 	five := one.addLearner()
 	c.seat(4).kill()
-	removal := one.member.writer.lastIndex + 1
+	removal := one.member.writer.LastIndex() + 1
 	c.lose = func(from, to port.MemberID, p []byte) bool {
 		return from == 1 && to != 5 && raftIn(p).GetCommit() >= removal
 	}

@@ -16,7 +16,7 @@ func (m *Member) installs(msg *raftpb.Message) func() {
 		return nil
 	}
 	meta := msg.GetSnapshot().GetMetadata()
-	a := m.transfers.take(meta.GetIndex(), meta.GetTerm())
+	a := m.storage.Transfers().take(meta.GetIndex(), meta.GetTerm())
 	m.versions.noteSnapshot(a.Machine.Format(), meta.GetIndex())
 	return func() { m.install(a) }
 }
@@ -31,18 +31,11 @@ var (
 // install puts the state of a received snapshot, to which the log now points, in the place of the present one.
 func (m *Member) install(a *transfer.Arrived) {
 	markInstallCompacting.HitIf(m.machine.CompactedTo() < m.machine.CompactRevision())
-	markInstallReading.HitIf(m.reads.window.count > 0)
-	markInstallProposing.HitIf(m.proposals.window.count > 0)
-	markInstallWatched.HitIf(m.hub.Stats().Interests > 0)
-	m.values.assertFilesAreKept(a.Machine)
-	m.collector.succeeded()
-	m.setMachine(a.Machine)
-	m.unpublished, m.replaced = true, true
+	markInstallReading.HitIf(m.reads.Pending() > 0)
+	markInstallProposing.HitIf(m.proposals.Pending() > 0)
+	markInstallWatched.HitIf(m.Watch().Stats().Interests > 0)
+	m.storage.Install(a)
 	m.assertRaftHasTheMembers()
-	m.entries.reset(a.Mark.Index, a.Mark.Term)
-	m.entries.confState = m.confState
-	m.writer.marked = savedSnapshot{a.Mark.Index, a.Mark.Term, a.Bytes}
-	m.snapshots.replaced(a.Files)
 	m.peersChanged = true
 	m.versions.tell()
 	if m.proposals.seenBeyond() {

@@ -18,11 +18,11 @@ func TestInstall_IsConfirmedWhenTheLogRecordsIt(t *testing.T) {
 	f.cut = true
 	l.outpace()
 	f.cut = false
-	c.until("a snapshot comes", f.member.transfers.receiver.Installing)
+	c.until("a snapshot comes", f.member.storage.Transfers().Installing)
 	f.hang(&f.member.ports.WALLane)
 	c.until("raft has taken it", f.member.writer.installing)
 	c.run(2 * transfer.GiveUpTicks * tick)
-	if !l.member.transfers.sender.Sending() {
+	if !l.member.storage.Transfers().Sender().Sending() {
 		t.Error("the leader takes the snapshot for done")
 	}
 	f.reopened()
@@ -44,7 +44,7 @@ func TestInstall_KeepsTheFilesOfTheReceivedState(t *testing.T) {
 	l.outpace()
 	reader := f.member.AcquireView() // as a backup has, so nothing is removed until it ends
 	f.cut = false
-	c.until("a snapshot comes", f.member.transfers.receiver.Installing)
+	c.until("a snapshot comes", f.member.storage.Transfers().Installing)
 	log := f.hang(&f.member.ports.WALLane)
 	c.until("raft has taken it", f.member.writer.installing)
 	l.outpace()

@@ -19,6 +19,7 @@ import (
 // Its methods block, and are for the snapshots' lane.
 type intake struct {
 	*core
+	ports    *storagePorts
 	mark     wal.SnapshotMark
 	files    *values.Files
 	restorer *statemachine.Restorer
@@ -73,7 +74,7 @@ func (in *intake) Finish() (*transfer.Arrived, error) {
 	content := in.config.Limits.SnapshotOf(machine.Published())
 	defer content.Close() // it never fails
 	content.Naming = machine.Filed()
-	size, err := WriteSnapshot(&in.config, in.ports.SnapshotDisk, in.mark, content, in.files)
+	size, err := WriteSnapshot(in.Config(), in.ports.SnapshotDisk, in.mark, content, in.files)
 	if err != nil {
 		return nil, err
 	}

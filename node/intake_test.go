@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/statemachine"
@@ -165,7 +166,7 @@ func TestIntake_StoresTheStreamWhereFilesAreNotAllowed(t *testing.T) {
 	l, f := lagging(t, format.MemberDir)
 	f.cut = false
 	l.c.until("the follower is level", level(l, f))
-	r, err := snapshot.Open(f.disk, f.member.writer.marked.index, f.member.writer.marked.term)
+	r, err := snapshot.Open(f.disk, f.member.writer.Snapshot().index, f.member.writer.Snapshot().term)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,7 +227,7 @@ func TestOpen_ACrashLoopDoesNotFillTheDisk(t *testing.T) {
 }
 
 func TestOpen_NeedsNoRoomForValues(t *testing.T) {
-	markStartWithoutRoom.Expect(t)
+	mark.Named("a start finds no room for values, and keeps them in memory").Expect(t)
 	s := withWholeSnapshot(t, format.Newest)
 	s.valuesMost = 50_000
 	s.open()
@@ -255,13 +256,15 @@ func TestValueFiles_NoRoomInASyncEndsTheMember(t *testing.T) {
 func TestIntake_HasWhatIsLeftOfTheBudget(t *testing.T) {
 	const keys, size = 3000, 90
 	l, f := laggingAfter(t, format.Newest, func(f *seat) {
+		f.c.config.Limits.SmallFrom = size
+		f.kill()
+		f.open()
 		for i := range keys {
 			f.propose(putValue(fmt.Sprint("small", i), incompressible(i, size)))
 			f.c.run(hop)
 		}
 	})
 	memory := f.member.machine.Memory()
-	f.member.views.outside.SmallFrom = size
 	f.member.ports.Budget = func() int64 { return memory * 5 / 4 }
 	f.c.run(time.Second)
 	f.cut = false

@@ -20,6 +20,7 @@ import (
 // make (tokenKeys). Once it has joined, a learner asks for its vote if Config.ClaimVote says so.
 type joining struct {
 	*core
+	ports *membershipPorts
 	idle
 	propose func(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error))
 	change  func(c Change, done func(Applied, error))
@@ -28,6 +29,15 @@ type joining struct {
 	published, joined, votes bool
 	claims, pause            int // how often the vote was asked for; ticks until the next time
 }
+
+// newJoining returns the task that makes a member ready for clients.
+func newJoining(c *core, ports *membershipPorts, p Proposer, ch *changes) *joining {
+	return &joining{core: c, ports: ports, propose: p.Propose, change: ch.ask}
+}
+
+// Published reports whether the member has published itself in this run, so that its state is
+// recent.
+func (j *joining) Published() bool { return j.published }
 
 // claimTicks is the pause between two claims of a vote. The leader refuses while a learner lags.
 const claimTicks = 5
@@ -75,7 +85,8 @@ func (j *joining) publish() {
 			j.log(port.Warn, "failed to publish local member to cluster",
 				"local-member-id", j.config.ID, "error", err)
 		default:
-			j.asked, j.published, j.wanted = false, true, true
+			j.asked, j.published = false, true
+			j.RequestTurn()
 			j.log(port.Info, "published local member to cluster",
 				"local-member-id", j.config.ID, "client-urls", j.config.ClientURLs)
 		}

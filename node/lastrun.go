@@ -38,25 +38,25 @@ func decodeLastRun(b []byte) (lastRun, error) {
 }
 
 // sendLastRun is called before a Raft message leaves.
-func (m *Member) sendLastRun(msg *raftpb.Message) {
+func (p *proposals) sendLastRun(msg *raftpb.Message) {
 	switch msg.GetType() {
 	case raftpb.MsgPreVote, raftpb.MsgPreVoteResp, raftpb.MsgVote, raftpb.MsgVoteResp:
 	default:
 		return
 	}
 	to := port.MemberID(msg.GetTo())
-	r := lastRun{term: m.term, incarnation: m.lastIncarnationOf(msg.GetTo())}
-	if r.incarnation != 0 && m.versions.shared(to, format.FileNames) {
-		m.ports.Network.Send(to, raftClass(msg), r.encode())
+	r := lastRun{term: p.term, incarnation: p.lastIncarnationOf(msg.GetTo())}
+	if r.incarnation != 0 && p.hooks.PeerSupports(to, format.FileNames) {
+		p.ports.Network.Send(to, raftClass(msg), r.encode())
 	}
 }
 
 // lastIncarnationOf includes unapplied entries, as the commit index lags after a restart. They are
 // proof too: a member fsyncs its incarnation before it proposes.
-func (m *Member) lastIncarnationOf(member uint64) uint64 {
-	last := m.machine.LastIncarnation(member)
-	applied, _ := m.machine.Applied()
-	for _, e := range m.entries.after(applied) {
+func (p *proposals) lastIncarnationOf(member uint64) uint64 {
+	last := p.machine.LastIncarnation(member)
+	applied, _ := p.machine.Applied()
+	for _, e := range p.writer.EntriesAfter(applied) {
 		if e.GetType() != raftpb.EntryNormal {
 			continue
 		}

@@ -7,14 +7,15 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/readonly"
 	"github.com/detcd/detcd/statemachine"
 )
 
 // What a revision is recent by lies back for five minutes, once the member runs for so long.
 func TestLately_IsOfSomeMinutesAgo(t *testing.T) {
 	m := statemachine.New()
-	l := lately{core: &core{machine: readonly.MachineOf(m)}}
+	env := NewOwner(Config{}, nil, nil, false, nil)
+	env.SetMachine(m)
+	l := lately{core: &env.core}
 	var revisions []int64 // of each second
 	for second := range 1000 {
 		l.tick(port.Instant(0).Add(time.Duration(second) * time.Second))

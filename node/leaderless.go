@@ -27,12 +27,8 @@ var (
 	markLeaderLate = mark.New("a call that requires a leader is refused after it has waited for one")
 )
 
-// AwaitLeader waits until this member knows of a leader. done is called at the end of this turn or
-// in a later one: with ErrGRPCNoLeader where there has been no leader for an election timeout.
-func (m *Member) AwaitLeader(done func(error)) { m.leaderless.await(done) }
-
 func (l *leaderless) await(done func(error)) {
-	l.wanted = true
+	l.RequestTurn()
 	switch {
 	case l.stopping || l.failed != nil:
 		l.later(func() { done(ErrStopped) })
@@ -81,3 +77,6 @@ func (l *leaderless) answer(err error) {
 		l.later(func() { done(err) })
 	}
 }
+
+// newLeaderless returns the task that holds calls until there is a leader.
+func newLeaderless(c *core) *leaderless { return &leaderless{core: c} }

@@ -6,8 +6,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/lessor"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // LeaseTTL is what the leader knows of a lease's time.
@@ -37,28 +37,42 @@ const (
 // by one; it is sent again until it is answered, or takes too long.
 type leaseAsks struct {
 	*core
+	ports  *leasePorts
 	window *window[leaseItem, LeaseTTL, struct{}]
 	// own answers when this member leads.
-	own interface {
-		take(from port.MemberID, r leaseRequest)
-		hold(item leaseItem)
-	}
+	own *leaseLeader
 	// pacedUntil is the earliest time for another message while half of the window is unanswered.
 	pacedUntil port.Instant
 }
 
 type leaseFlight = flight[leaseItem, LeaseTTL, struct{}]
 
-const (
-	// maxLeaseAsks is how many questions a message has at most. It is the same on all members, since others refuse a longer one: no option.
-	maxLeaseAsks = 1024
-	// leaseWindow is how far, in sequence numbers, a member's questions may overtake each other: the leader remembers what it answered
-	// within it. It is the same on all members: no option.
-	leaseWindow = 256
-)
+// leasePorts are the ports of the lease layer.
+type leasePorts struct {
+	Network port.Network
+}
 
-func newLeaseAsks(c *core, own *leaseLeader) *leaseAsks {
-	a := &leaseAsks{core: c, own: own}
+// leaseHooks are the calls that the lease layer makes to the request layer.
+type leaseHooks struct {
+	// Linearize confirms with a quorum that this member still leads.
+	Linearize func(rank Rank, done func(*statemachine.View, error))
+	// ProposalsQueued reports that earlier term-scoped proposals are not batched yet.
+	ProposalsQueued func() bool
+	// Revoking reports that an unapplied entry of this leader revokes a lease. Its expiry must
+	// wait, as the id may belong to a new lease by then.
+	Revoking func(lease int64) bool
+}
+
+// newLeases returns both sides of the lease protocol in one member.
+func newLeases(c *core, ports *leasePorts, p Proposer, hooks leaseHooks) (*leaseAsks, *leaseLeader) {
+	l := &leaseLeader{core: c, ports: ports, proposer: p, hooks: hooks}
+	l.own = newLeaseAsks(c, ports, l)
+	l.forget()
+	return l.own, l
+}
+
+func newLeaseAsks(c *core, ports *leasePorts, own *leaseLeader) *leaseAsks {
+	a := &leaseAsks{core: c, ports: ports, own: own}
 	a.window = newWindow(windowOptions{
 		underWay: c.config.Limits.LeaseMessages,
 		span:     uint64(c.config.Limits.LeaseSpan),
@@ -70,28 +84,22 @@ func newLeaseAsks(c *core, own *leaseLeader) *leaseAsks {
 	return a
 }
 
-// Renew gives a lease its full TTL again. done is called in a later turn with the TTL in seconds, 0 if there is no such lease (it has
-// ended or is about to), or with an error, and then the outcome is unknown. The leader answers, wherever this is called, once a quorum has
-// confirmed that it still led after the call.
-func (m *Member) Renew(id int64, done func(ttl int64, err error)) {
-	m.asks.ask(leaseItem{opRenew, id}, func(t LeaseTTL, err error) { done(t.Granted, err) })
+// Renew asks the leader to restart a lease's TTL. done gets 0 if the lease does not exist.
+func (a *leaseAsks) Renew(id int64, done func(ttl int64, err error)) {
+	a.ask(leaseItem{opRenew, id}, func(t LeaseTTL, err error) { done(t.Granted, err) })
 }
 
-// TimeToLive asks for a lease's TTL and what is left of it. done is called in a later turn. The answer comes from the leader, as Renew's.
-func (m *Member) TimeToLive(id int64, done func(t LeaseTTL, err error)) {
-	m.asks.ask(leaseItem{opTime, id}, done)
+// TimeToLive asks the leader for a lease's granted and remaining TTL.
+func (a *leaseAsks) TimeToLive(id int64, done func(LeaseTTL, error)) {
+	a.ask(leaseItem{opTime, id}, done)
 }
-
-// LeaseEnds lists when leases end, in no order that means anything, where this member keeps that: as leader. It takes time by the number of leases; call it within
-// a turn.
-func (m *Member) LeaseEnds() []lessor.End { return m.leases.ends() }
 
 func (a *leaseAsks) ask(item leaseItem, done func(LeaseTTL, error)) {
-	a.wanted = true
+	a.RequestTurn()
 	switch {
 	case a.stopping || a.failed != nil:
 		a.later(func() { done(LeaseTTL{}, ErrStopped) })
-	case a.window.count >= a.config.MaxPendingLeaseAsks:
+	case a.window.Len() >= a.config.MaxPendingLeaseAsks:
 		a.later(func() { done(LeaseTTL{}, rpctypes.ErrGRPCRequestTooManyRequests) })
 	default:
 		a.own.hold(item) // without a quorum the window fills up, and the renewal waits there
@@ -108,7 +116,7 @@ var markLeaseAsksPaced = mark.Rare("a follower paces its lease requests, as many
 // leader has stepped down.
 func (a *leaseAsks) gather() {
 	size := a.config.Limits.LeaseMessages
-	if a.window.flying > size/2 && a.leader != 0 && !a.leads() && a.window.mayFill() {
+	if a.window.InFlight() > size/2 && a.leader != 0 && !a.leads() && a.window.mayFill() {
 		if a.now() < a.pacedUntil {
 			markLeaseAsksPaced.Hit()
 			return
@@ -133,7 +141,7 @@ func (a *leaseAsks) stop() { a.window.stopWith(ErrStopped) }
 
 // joins implements carrier.
 func (a *leaseAsks) joins(f *leaseFlight, _ *waiter[leaseItem, LeaseTTL]) bool {
-	return len(f.requests) < a.config.Limits.LeaseAsksPerMessage
+	return len(f.Requests()) < a.config.Limits.LeaseAsksPerMessage
 }
 
 // send implements carrier: it passes questions to the leader, which may be this member; without one they wait for it.
@@ -141,10 +149,10 @@ func (a *leaseAsks) send(f *leaseFlight) bool {
 	if a.leader == 0 {
 		return false
 	}
-	r := leaseRequest{term: a.term, incarnation: a.incarnation, sequence: f.number, floor: a.window.oldest()}
-	r.items = make([]leaseItem, len(f.requests))
-	for i := range f.requests {
-		r.items[i] = f.requests[i].ask
+	r := leaseRequest{term: a.term, incarnation: a.incarnation, sequence: f.Number(), floor: a.window.oldest()}
+	r.items = make([]leaseItem, len(f.Requests()))
+	for i := range f.Requests() {
+		r.items[i] = f.Requests()[i].ask
 	}
 	if a.leads() {
 		a.own.take(a.config.ID, r)
@@ -182,7 +190,7 @@ var markLeaseAnswerLate = mark.New("an answer about leases comes late or twice")
 // answer answers the questions of one message.
 func (a *leaseAsks) answer(sequence uint64, times []LeaseTTL) {
 	f := a.window.find(sequence)
-	if f == nil || len(times) != len(f.requests) {
+	if f == nil || len(times) != len(f.Requests()) {
 		markLeaseAnswerLate.Hit()
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -66,7 +67,12 @@ func TestLease_ABoundRequestOfAnotherTermIsDropped(t *testing.T) {
 	l.apply(grant(7, 60))
 	o := &outcome[Applied]{}
 	l.turn(func() {
-		l.member.proposals.window.addForTerm(l.member.now(), proposal{request: revoke(7), term: l.member.term - 1}, 0, o.is(c))
+		standing := l.member.Status().Standing
+		former := standing
+		former.Term--
+		l.member.SetStanding(former)
+		l.member.proposals.ProposeInTerm(revoke(7), o.is(c))
+		l.member.SetStanding(standing)
 	})
 	c.run(time.Second)
 	if !errors.Is(o.err, errTermOver) || !l.has(7) {
@@ -172,7 +178,7 @@ func TestLease_ANewLeaseIsNotEndedForTheOldOne(t *testing.T) {
 
 // The same, where the old lease's end was about to be proposed already, and waited for room in the log.
 func TestLease_ANewLeaseIsNotEndedByAnEndThatWaited(t *testing.T) {
-	markEndOutrun.Expect(t)
+	mark.Named("a leader finds a lease's time over, and somebody else ends the lease while that waits to be proposed").Expect(t)
 	c := newCluster(t, 3, func(cfg *Config) { cfg.Limits.BatchesUnderWay = 2 })
 	l := c.elect(1)
 	l.apply(grant(7, 2))
@@ -353,13 +359,7 @@ func TestLease_RenewalTakesBackACheckpointOnItsWay(t *testing.T) {
 	c.until("the format version is raised", func() bool { return l.member.machine.Format() == format.Newest })
 	l.apply(grant(7, 10))
 	c.lose = func(from, _ port.MemberID, payload []byte) bool { return from == 1 && isAppend(payload) }
-	c.until("a checkpoint is proposed", func() bool {
-		bound := false
-		for f := range l.member.proposals.window.underWay {
-			bound = f.class == ofTerm
-		}
-		return bound
-	})
+	c.until("a checkpoint is proposed", func() bool { return l.member.proposals.Pending() > 0 })
 	o := l.renew(7)
 	c.run(500 * time.Millisecond)
 	if o.come() {
@@ -445,7 +445,7 @@ func TestLease_LostMessagesAreSentAgain(t *testing.T) {
 	if o.value != 60 || lost[kindLease] != 1 || lost[kindLeaseAnswer] != 1 {
 		t.Errorf("TTL %d, error %v, lost %v", o.value, o.err, lost)
 	}
-	if n := l.member.leases.counts.Renewed; n != 1 {
+	if n := l.member.leases.Counts().Renewed; n != 1 {
 		t.Errorf("renewed %d times", n)
 	}
 }
@@ -509,8 +509,8 @@ func TestLease_ManyEndInOrderAndWithoutHaste(t *testing.T) {
 			l.member.Propose(Rank{}, grant(i+1, 2), func(Applied, error) {})
 		}
 	})
-	c.until("they are granted", func() bool { return l.member.leases.counts.Granted == n })
-	c.until("they ended", func() bool { return l.member.served.Load().view.LeaseCount() == 0 })
+	c.until("they are granted", func() bool { return l.member.leases.Counts().Granted == n })
+	c.until("they ended", func() bool { return l.member.views.Published().LeaseCount() == 0 })
 	next, largest := int64(1), 0
 	for _, e := range l.entries {
 		if e.batch == nil {

@@ -14,9 +14,10 @@ func TestLeaseIDs_AreUnlikeThoseOfOtherRuns(t *testing.T) {
 		member            port.MemberID
 		incarnation, life uint64
 	}{{1, 1, 10}, {1, 1, 11}, {1, 2, 10}, {2, 1, 10}} {
-		c := &core{incarnation: run.incarnation}
+		c := NewOwner(Config{}, nil, nil, false, nil)
+		c.SetIncarnation(run.incarnation)
 		c.config.ID, c.config.Life = run.member, run.life
-		ids := leaseIDs{core: c}
+		ids := leaseIDs{core: &c.core}
 		for range 1000 {
 			id := ids.next()
 			if id <= 0 || seen[id] {

@@ -16,28 +16,25 @@ import (
 // proposes is proposed in another (see bound).
 type leaseLeader struct {
 	*core
-	// bound is the log, for what only the leader of this term may say.
-	bound interface {
-		proposeBound(request *pb.InternalRaftRequest, done func(Applied, error))
-		boundWait() bool
-	}
-	// proof shows that this member still leads.
-	proof interface {
-		linearize(rank Rank, done func(*statemachine.View, error))
-	}
+	ports    *leasePorts
+	proposer Proposer
+	hooks    leaseHooks
 	// own are this member's own questions.
-	own interface {
-		answer(sequence uint64, times []LeaseTTL)
-		askAgain(sequence uint64)
-	}
-	// ending says whether a request that ends a lease is in this leader's log and not applied yet. The lease's expiry waits for it: by
-	// then the id may be that of another lease, which must not be ended for the deadline of the old one.
-	ending func(lease int64) bool
+	own    *leaseAsks
 	counts LeaseCounts
 	leaseTerm
 }
 
 var _ duty = (*leaseLeader)(nil)
+
+// Counts returns what has happened to leases in this run.
+func (l *leaseLeader) Counts() LeaseCounts { return l.counts }
+
+// Active reports whether this member keeps the leases' deadlines.
+func (l *leaseLeader) Active() bool { return l.lessor != nil }
+
+// Clearing reports whether a renewal waits for its checkpoint to be reset.
+func (l *leaseLeader) Clearing() bool { return len(l.clearing) > 0 }
 
 // leaseTerm is what a leader knows about leases in its term.
 type leaseTerm struct {
@@ -109,7 +106,9 @@ func (l *leaseLeader) applied(uint64) {
 		view := l.machine.Published()
 		l.lessor.Load(l.now(), l.electionTimeout(), view.LeaseCount(), view.Leases)
 	}
-	l.wanted = l.wanted || len(l.queue) > 0
+	if len(l.queue) > 0 {
+		l.RequestTurn()
+	}
 	for _, w := range l.queue {
 		l.holdAll(w)
 	}
@@ -132,7 +131,7 @@ func (l *leaseLeader) holdAll(w *leaseWork) {
 // stillEnd says whether these leases, whose end this leader is about to propose, are there still, and nobody else is ending them.
 func (l *leaseLeader) stillEnd(leases []int64) bool {
 	for _, id := range leases {
-		if l.lessor == nil || !l.lessor.Ending(id) || l.ending(id) {
+		if l.lessor == nil || !l.lessor.Ending(id) || l.hooks.Revoking(id) {
 			return false
 		}
 	}
@@ -150,7 +149,7 @@ func (l *leaseLeader) trimCheckpoints(requests []*pb.InternalRaftRequest) (trimm
 	outrun := func(c *pb.LeaseCheckpoint) bool {
 		// A lease that was granted since has no checkpoint: tick makes none while these wait.
 		gone := l.lessor == nil || l.lessor.Noted(c.GetID()) == 0
-		return c.GetRemaining_TTL() > 0 && (gone || l.ending(c.GetID()))
+		return c.GetRemaining_TTL() > 0 && (gone || l.hooks.Revoking(c.GetID()))
 	}
 	for _, r := range requests {
 		if all := r.GetLeaseCheckpoint(); slices.ContainsFunc(all.GetCheckpoints(), outrun) {
@@ -297,7 +296,7 @@ func (l *leaseLeader) prove() {
 	}
 	work, term := l.queue, l.term
 	l.queue = nil
-	l.proof.linearize(itself, func(v *statemachine.View, err error) {
+	l.hooks.Linearize(itself, func(v *statemachine.View, err error) {
 		if v != nil {
 			v.Release()
 		}
@@ -353,7 +352,7 @@ func (l *leaseLeader) answerItem(s leaseSlot) {
 func (l *leaseLeader) maybeClear(id int64) {
 	if token := l.lessor.Clearing(id); token != 0 {
 		l.toClear = append(l.toClear, clearance{id, token})
-		l.wanted = true
+		l.RequestTurn()
 	}
 }
 
@@ -374,7 +373,7 @@ func (l *leaseLeader) clear() {
 		for i, c := range part {
 			request.Checkpoints[i] = &pb.LeaseCheckpoint{ID: c.id}
 		}
-		l.bound.proposeBound(&pb.InternalRaftRequest{LeaseCheckpoint: request}, func(_ Applied, err error) {
+		l.proposer.ProposeInTerm(&pb.InternalRaftRequest{LeaseCheckpoint: request}, func(_ Applied, err error) {
 			if l.lessor != of {
 				markClearOther.Hit()
 				return // of another term
@@ -433,7 +432,7 @@ func (l *leaseLeader) forgetWork(w *leaseWork) {
 
 // tick proposes what the time makes due: the end of leases, and checkpoints.
 func (l *leaseLeader) tick(now port.Instant) {
-	if l.lessor == nil || l.stopping || !l.leadsFor(l.term) || l.bound.boundWait() {
+	if l.lessor == nil || l.stopping || !l.leadsFor(l.term) || l.hooks.ProposalsQueued() {
 		return
 	}
 	again := l.again
@@ -441,9 +440,9 @@ func (l *leaseLeader) tick(now port.Instant) {
 	for _, id := range again {
 		l.answerCleared(id)
 	}
-	for _, id := range l.lessor.Expired(now, l.config.Limits.ExpiriesPerTick, l.ending) {
+	for _, id := range l.lessor.Expired(now, l.config.Limits.ExpiriesPerTick, l.hooks.Revoking) {
 		request := &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: id}}
-		l.bound.proposeBound(request, func(_ Applied, err error) {
+		l.proposer.ProposeInTerm(request, func(_ Applied, err error) {
 			if err == nil {
 				l.counts.Expired++
 			}
@@ -458,7 +457,7 @@ func (l *leaseLeader) tick(now port.Instant) {
 			request.Checkpoints[i] = &pb.LeaseCheckpoint{ID: c.ID, Remaining_TTL: c.Remaining}
 		}
 		due = due[n:]
-		l.bound.proposeBound(&pb.InternalRaftRequest{LeaseCheckpoint: request}, func(_ Applied, err error) {
+		l.proposer.ProposeInTerm(&pb.InternalRaftRequest{LeaseCheckpoint: request}, func(_ Applied, err error) {
 			if err == nil && l.lessor == of {
 				l.assertNoted(request)
 			}

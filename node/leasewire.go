@@ -3,6 +3,8 @@ package node
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"strings"
 )
 
 // leaseItem is one question about a lease, as it travels.
@@ -107,4 +109,36 @@ func decodeLeaseAnswer(b []byte) (leaseReply, error) {
 		b = b[leaseTimeBytes:]
 	}
 	return r, nil
+}
+
+func (r *leaseRequest) text() string {
+	texts := make([]string, len(r.items))
+	for i, item := range r.items {
+		texts[i] = fmt.Sprintf("renew lease %x", item.id)
+		if item.op == opTime {
+			texts[i] = fmt.Sprintf("how much is left of lease %x?", item.id)
+		}
+	}
+	return fmt.Sprintf("question %d.%d: %s", r.incarnation, r.sequence, strings.Join(texts, "; "))
+}
+
+func (r *leaseReply) text() string {
+	texts := make([]string, len(r.times))
+	for i, t := range r.times {
+		texts[i] = "there is none"
+		if t.Found {
+			texts[i] = fmt.Sprintf("granted for %d s, %d s left (0 where it is renewed)", t.Granted, t.Remaining)
+		}
+	}
+	return fmt.Sprintf("to question %d.%d: %s", r.incarnation, r.sequence, strings.Join(texts, "; "))
+}
+
+// describeLease renders a lease request or response for traces.
+func describeLease(payload []byte) (string, error) {
+	if payload[0] == kindLease {
+		r, err := decodeLeaseRequest(payload)
+		return r.text(), err
+	}
+	r, err := decodeLeaseAnswer(payload)
+	return r.text(), err
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -212,7 +211,10 @@ func (l *Limits) SnapshotOf(view *statemachine.View) *statemachine.SnapshotReade
 	return r
 }
 
-// snapshotFiles says how files of snapshots are written.
-func (l *Limits) snapshotFiles() snapshot.Options {
-	return snapshot.Options{BlockBytes: l.SnapshotBlockBytes, SyncBytes: l.SnapshotSyncBytes}
-}
+const (
+	// maxLeaseAsks is how many questions a message has at most. It is the same on all members, since others refuse a longer one: no option.
+	maxLeaseAsks = 1024
+	// leaseWindow is how far, in sequence numbers, a member's questions may overtake each other: the leader remembers what it answered
+	// within it. It is the same on all members: no option.
+	leaseWindow = 256
+)

@@ -24,8 +24,8 @@ func TestMember_TellsItsHubOfNewViews(t *testing.T) {
 	i := watch.NewInterest([]byte("a"), nil, func() { woken++ })
 	other := watch.NewInterest([]byte("z"), nil, func() {})
 	f.turn(func() {
-		f.member.Watch().Attach(i, f.member.served.Load().view.Revision()+1)
-		f.member.Watch().Attach(other, f.member.served.Load().view.Revision()+1)
+		f.member.Watch().Attach(i, f.member.views.Published().Revision()+1)
+		f.member.Watch().Attach(other, f.member.views.Published().Revision()+1)
 	})
 	c.run(time.Second)
 	if _, marked := i.Take(); marked || woken > 0 {
@@ -44,10 +44,10 @@ func TestMember_TellsItsHubOfNewViews(t *testing.T) {
 	c.run(AwaitedTicks * tick)
 	l.apply(put("a", 0))
 	c.run(time.Second)
-	installed := f.member.writer.marked.index
+	installed := f.member.writer.Snapshot().index
 	f.cut = false
 	c.until("the member has caught up", func() bool { return f.member.machine.Revision() == l.member.machine.Revision() })
-	if f.member.writer.marked.index == installed {
+	if f.member.writer.Snapshot().index == installed {
 		t.Fatal("it caught up without a snapshot")
 	}
 	if from, marked := i.Take(); from < 4 || from > 5 || !marked || woken != 2 {
@@ -96,7 +96,7 @@ func TestMember_ACompactionInABatchMarksOnlyWhomTheBatchConcerns(t *testing.T) {
 	c.until("the batch is applied", last.come)
 	c.run(time.Second)
 	for i, s := range c.seats {
-		if v := s.member.served.Load().view; v.Revision() != 7 || v.CompactRevision() != 6 {
+		if v := s.member.views.Published(); v.Revision() != 7 || v.CompactRevision() != 6 {
 			t.Fatalf("member %d is at revision %d, compacted %d", s.id, v.Revision(), v.CompactRevision())
 		}
 		for name, w := range map[string]struct {
@@ -174,7 +174,7 @@ func TestMember_DismissedItDoesNotSayThatRequestsHadNoEffect(t *testing.T) {
 	leader, gone := c.elect(1), c.seat(2)
 	c.lose = func(from, to port.MemberID, _ []byte) bool { return to == gone.id }
 	asked := gone.propose(put("a", 0))
-	c.until("the others have applied it", func() bool { return leader.member.served.Load().view.Revision() == 2 })
+	c.until("the others have applied it", func() bool { return leader.member.views.Published().Revision() == 2 })
 	gone.turn(func() { gone.member.Dismissed(3) })
 	c.until("it is answered", asked.come)
 	if !errors.Is(asked.err, ErrStopped) {
@@ -197,7 +197,7 @@ func TestMember_ProposalsOutliveALeader(t *testing.T) {
 	}
 	c.run(5 * time.Second)
 	for _, s := range c.seats {
-		r, err := s.member.served.Load().view.Range(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("c")})
+		r, err := s.member.views.Published().Range(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("c")})
 		if err != nil {
 			t.Fatal(err)
 		}

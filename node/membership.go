@@ -7,31 +7,16 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
-	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // ClusterVersion is the cluster version that this software's members set: the minor version of the etcd API that they serve. What is
 // applied depends on it, never on the software a member happens to run.
 const ClusterVersion = "3.7.0"
-
-// bootstrapPeers are the founding members in the order of their ids, so that every member's log begins alike. They are written in the oldest format
-// version: other founders may be of an older build.
-func bootstrapPeers(members []Peer) []raft.Peer {
-	peers := make([]raft.Peer, 0, len(members))
-	for _, p := range sortedPeers(members) {
-		e := statemachine.Envelope{Change: &statemachine.MemberChange{Kind: statemachine.AddVoter,
-			Member: statemachine.MemberInfo{ID: uint64(p.ID), Name: p.Name, PeerURLs: p.PeerURLs}}}
-		peers = append(peers, raft.Peer{ID: uint64(p.ID), Context: e.Encode(format.Oldest)})
-	}
-	return peers
-}
 
 // applyConfChange applies a change of the cluster's members.
 func (m *Member) applyConfChange(e *raftpb.Entry) {
@@ -45,11 +30,11 @@ func (m *Member) applyConfChange(e *raftpb.Entry) {
 	if m.failed != nil {
 		return
 	}
-	m.configure()
+	m.views.configure()
 	m.configureRaft(cc)
 	m.peersChanged = true
 	m.tellConfiguration(e.GetIndex())
-	if e.GetIndex() > m.entries.hardState.GetCommit() { // not what a start applies again
+	if e.GetIndex() > m.writer.InitialHardState().GetCommit() { // not what a start applies again
 		m.departures.follow()
 		// After a crash this member might wait for the vote of one that is removed and gone, and
 		// there might be no leader to tell it again.
@@ -62,29 +47,6 @@ func (m *Member) configureRaft(cc *raftpb.ConfChange) {
 	m.assertStateIsWhole() // raft may ask for a snapshot within this call
 	m.raft.ApplyConfChange(cc)
 	m.assertRaftHasTheMembers()
-}
-
-// configurationOf is raft's configuration of these members. The state's members are its one source.
-// What a snapshot or the log says of it is written for older builds and for etcd, and not read.
-func configurationOf(members []statemachine.MemberInfo) *raftpb.ConfState {
-	cs := &raftpb.ConfState{}
-	for _, m := range members {
-		if m.Learner {
-			cs.Learners = append(cs.Learners, m.ID)
-		} else {
-			cs.Voters = append(cs.Voters, m.ID)
-		}
-	}
-	return cs
-}
-
-// raftConfiguration asks raft whom it counts.
-func (c *core) raftConfiguration() *raftpb.ConfState {
-	var members []statemachine.MemberInfo
-	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		members = append(members, statemachine.MemberInfo{ID: id, Learner: pr.IsLearner})
-	})
-	return configurationOf(members)
 }
 
 func (m *Member) tellConfiguration(index uint64) {
@@ -129,30 +91,6 @@ func (m *Member) answerChange(e *statemachine.Envelope, index uint64, results []
 	m.writer.whenCommitted(index, give)
 }
 
-// changeKind is what the state machine calls a change of raft's configuration.
-func changeKind(t raftpb.ConfChangeType) statemachine.MemberChangeKind {
-	switch t {
-	case raftpb.ConfChangeAddNode:
-		return statemachine.AddVoter
-	case raftpb.ConfChangeAddLearnerNode:
-		return statemachine.AddLearner
-	case raftpb.ConfChangeRemoveNode:
-		return statemachine.Remove
-	case raftpb.ConfChangeUpdateNode:
-		return statemachine.UpdatePeerURLs
-	}
-	return 0
-}
-
-// EncodeConfState is raft's configuration as a state keeps it.
-func EncodeConfState(cs *raftpb.ConfState) []byte {
-	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(cs)
-	if err != nil {
-		panic("node: configuration can't be encoded: " + err.Error())
-	}
-	return b
-}
-
 // tellPeers tells the network who the members are, if that has changed.
 func (m *Member) tellPeers() {
 	if m.peersChanged {
@@ -179,7 +117,7 @@ func (m *Member) setPeers() {
 	}
 	applied, _ := m.machine.Applied()
 	if _, member := m.machine.Member(uint64(m.config.ID)); !member || applied < uint64(len(m.config.Bootstrap)) {
-		for _, p := range sortedPeers(m.config.others()) {
+		for _, p := range sortedPeers(initialPeers(m.Config())) {
 			add(port.Peer{ID: p.ID, URLs: p.PeerURLs})
 		}
 	}

@@ -22,13 +22,13 @@ import (
 // queue again.
 type mending struct {
 	*core
+	ports *integrityPorts
 	idle
-	machine   *writableMachine // is given the values that were damaged
-	entries   *entries
-	views     *views
-	snapshots *snapshots
-	scrubs    *valueScrubs
-	mended    func() // all that was wanted is there again
+	machine *writableMachine // is given the values that were damaged
+	writer  *writer
+	views   *views
+	storage *storage
+	scrubs  *valueScrubs
 	// found are values that could not be read, and that no turn has seen yet, as a stack. Any
 	// goroutine adds to it.
 	found atomic.Pointer[unread]
@@ -55,6 +55,28 @@ type mending struct {
 	counts struct{ damaged, mended, lost int }
 	// renew: the last snapshot names places that are damaged. So another one is due when all has come.
 	renew bool
+}
+
+// newMending returns the task that repairs damaged values.
+func newMending(
+	c *core, ports *integrityPorts, w *writer, v *views, machine *writableMachine, store *storage,
+) *mending {
+	m := &mending{core: c, ports: ports, writer: w, views: v, machine: machine, storage: store}
+	m.scrubs = &valueScrubs{core: c, ports: ports, views: v, storage: store, mending: m}
+	return m
+}
+
+// ScrubTask returns the task that reads all values to find damage.
+func (m *mending) ScrubTask() duty { return m.scrubs }
+
+// Outstanding counts the damaged values, and those of them that no peer has supplied when asked.
+func (m *mending) Outstanding() (damaged, lost int) {
+	for _, w := range m.known {
+		if w.stage != unwanted && w.vain > 0 {
+			lost++
+		}
+	}
+	return len(m.wanted), lost
 }
 
 type unread struct {
@@ -134,11 +156,6 @@ func (m *mending) notice() {
 		m.want(v, askAgain)
 	}
 }
-
-// AwaitValue calls done when a value that can't be read from this member's disk is there again, or when
-// no member has it. It also waits for all other damage that is known by now. So who has met many
-// damaged values, and has gone on reading after the first, reads only once more.
-func (m *Member) AwaitValue(v *statemachine.ValueError, done func()) { m.mending.await(v, done) }
 
 func (m *mending) await(v *statemachine.ValueError, done func()) {
 	if m.failed != nil || m.stopping {
@@ -238,7 +255,7 @@ func (m *mending) lost(v *statemachine.ValueError) bool {
 func (m *mending) silent(v *statemachine.ValueError) []port.MemberID {
 	w := m.wanted[v.Revision]
 	return slices.DeleteFunc(m.others(), func(id port.MemberID) bool {
-		return w == nil || slices.Contains(w.without, id) || m.entries.removes(id, m.raft.BasicStatus().GetCommit())
+		return w == nil || slices.Contains(w.without, id) || m.writer.Removes(id, m.raft.BasicStatus().GetCommit())
 	})
 }
 
@@ -460,15 +477,15 @@ func (m *mending) conclude() {
 			"damaged", c.damaged, "mended", c.mended, "lost", c.lost)
 	}
 	if m.counts.mended > 0 {
-		m.mended()
+		m.storage.Transfers().Sender().Mended()
 	}
 	m.counts.damaged, m.counts.mended, m.counts.lost = 0, 0, 0
 	if len(m.wanted) == 0 {
 		m.wanted, m.known = nil, nil // they may have been large
 	}
-	if m.renew && !m.snapshots.saving() {
-		m.snapshots.renew()
-		m.renew = !m.snapshots.saving()
+	if m.renew && !m.storage.Saving() {
+		m.storage.RenewSnapshot()
+		m.renew = !m.storage.Saving()
 	}
 }
 

@@ -25,7 +25,7 @@ func (c *cluster) filled(n int) {
 	l.apply(putValue("small", ""))
 	c.run(time.Second)
 	for _, s := range c.seats {
-		s.turn(s.member.snapshots.renew)
+		s.turn(s.member.storage.RenewSnapshot)
 	}
 	c.run(time.Second)
 }

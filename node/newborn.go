@@ -6,12 +6,14 @@ import (
 	"maps"
 	"slices"
 
+	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // ErrBootstrapped is what a founding member fails with whose disk is empty though another member knows it: its data was lost, or is elsewhere.
@@ -27,9 +29,10 @@ var ErrBootstrapped = errors.New("has already been bootstrapped")
 //   - else goes on where a leader vouches for it, or the one other voter of a cluster of two.
 type newborn struct {
 	*core
+	ports  *membershipPorts
 	writer *writer
 	// alive is called when the log has begun: this member is no newborn any more.
-	alive func(*raftpb.HardState)
+	alive func(incarnation uint64)
 	// told is the newest answer of each other founding member to a question of this run.
 	told map[port.MemberID]heardAnswer
 	// written: somebody has told of entries beyond those that found the cluster. Once that is so, only a leader can let this member in.
@@ -49,17 +52,14 @@ type heardAnswer struct {
 	at port.Instant
 }
 
-// firstTerm is raft's term of the entries that found a cluster. All later entries, and all elections, have higher terms.
-const firstTerm = 1
-
 // newbornWarnTimeouts is after how many election timeouts a newborn first says what it waits for; it says so again after twice that time, and so on.
 const newbornWarnTimeouts = 5
 
 // newNewborn makes a newborn. It begins to ask at the end of its first turn.
-func newNewborn(c *core, w *writer, alive func(*raftpb.HardState)) *newborn {
-	n := &newborn{core: c, writer: w, alive: alive, told: make(map[port.MemberID]heardAnswer)}
+func newNewborn(c *core, ports *membershipPorts, w *writer, alive func(incarnation uint64)) *newborn {
+	n := &newborn{core: c, ports: ports, writer: w, alive: alive, told: make(map[port.MemberID]heardAnswer)}
 	n.log(port.Info, "the data directory is empty: asking peers whether the cluster is already "+
-		"bootstrapped", "members", len(n.config.others()))
+		"bootstrapped", "members", len(initialPeers(n.Config())))
 	return n
 }
 
@@ -83,11 +83,9 @@ func (n *newborn) tick() {
 	if every := newbornWarnTimeouts * n.config.ElectionTicks; n.ticks%every == 0 && isPowerOfTwo(n.ticks/every) {
 		waiting := "the data directory is empty, and it is not clear yet whether this " +
 			"member is new: waiting " + n.awaitedAnswer()
-		n.log(port.Warn, waiting, "answers", len(n.told), "members", len(n.config.others()))
+		n.log(port.Warn, waiting, "answers", len(n.told), "members", len(initialPeers(n.Config())))
 	}
 }
-
-func isPowerOfTwo(n int) bool { return n > 0 && n&(n-1) == 0 }
 
 // awaitedAnswer says what a newborn waits for.
 func (n *newborn) awaitedAnswer() string {
@@ -103,11 +101,11 @@ func (n *newborn) joins() bool { return len(n.config.Bootstrap) == 0 }
 
 // askAll asks all other members that this one was told of, or has heard of. One that joins is told of them at its first start only.
 func (n *newborn) askAll() {
-	for _, p := range sortedPeers(n.config.others()) {
+	for _, p := range sortedPeers(initialPeers(n.Config())) {
 		n.ask(p.ID)
 	}
 	for _, id := range slices.Sorted(maps.Keys(n.told)) { // it may lead by now
-		if !slices.ContainsFunc(n.config.others(), func(p Peer) bool { return p.ID == id }) {
+		if !slices.ContainsFunc(initialPeers(n.Config()), func(p Peer) bool { return p.ID == id }) {
 			n.ask(id)
 		}
 	}
@@ -229,16 +227,13 @@ func (n *newborn) begin(term, vouched uint64) {
 		markVoteForgotten.Hit()
 		hs.Vote = new(uint64(n.config.ID))
 	}
-	batch := wal.Batch{Entries: entries}
+	// A number that no earlier life of this member can have reached, should it have forgotten any: what of theirs is still under way is
+	// not taken for this one's.
+	var incarnation uint64
 	if vouched > n.incarnation {
-		// A number that no earlier life of this member can have reached, should it have forgotten any: what of theirs is still under way is
-		// not taken for this one's.
-		batch.Incarnation = vouched
-		n.incarnation = vouched
+		incarnation = vouched
 	}
-	n.writer.hardState = hs
-	n.writer.note(entries)
-	n.writer.queue = append(n.writer.queue, appendRequest{batch: batch, done: func() { n.alive(hs) }})
+	n.writer.Bootstrap(hs, entries, incarnation, func() { n.alive(max(incarnation, n.incarnation)) })
 }
 
 // foundingEntries are the first entries of the log, the same on every founding member: the changes that make the members those of the cluster.
@@ -253,4 +248,16 @@ func foundingEntries(members []Peer) ([]*raftpb.Entry, error) {
 		entries[i] = &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Term: new(uint64(firstTerm)), Index: new(uint64(i + 1)), Data: data}
 	}
 	return entries, nil
+}
+
+// bootstrapPeers are the founding members in the order of their ids, so that every member's log begins alike. They are written in the oldest format
+// version: other founders may be of an older build.
+func bootstrapPeers(members []Peer) []raft.Peer {
+	peers := make([]raft.Peer, 0, len(members))
+	for _, p := range sortedPeers(members) {
+		e := statemachine.Envelope{Change: &statemachine.MemberChange{Kind: statemachine.AddVoter,
+			Member: statemachine.MemberInfo{ID: uint64(p.ID), Name: p.Name, PeerURLs: p.PeerURLs}}}
+		peers = append(peers, raft.Peer{ID: uint64(p.ID), Context: e.Encode(format.Oldest)})
+	}
+	return peers
 }

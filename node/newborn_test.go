@@ -11,12 +11,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 )
 
 // holds says whether the member's published state has a key.
 func (s *seat) holds(key string) bool {
-	r, err := s.member.served.Load().view.Range(&pb.RangeRequest{Key: []byte(key)})
+	r, err := s.member.views.Published().Range(&pb.RangeRequest{Key: []byte(key)})
 	return err == nil && r.Response().GetCount() == 1
 }
 
@@ -197,7 +198,7 @@ func TestNewborn_AWipedMemberThatIsForgottenIsLetIn(t *testing.T) {
 	if wiped.failed != nil {
 		t.Fatal(wiped.failed)
 	}
-	hs := wiped.member.entries.hardState
+	hs := wiped.member.writer.InitialHardState()
 	if hs.GetTerm() <= firstTerm || hs.GetVote() != 5 {
 		t.Errorf("it began in term %d with a vote for %x: it must have none left to give in that term", hs.GetTerm(), hs.GetVote())
 	}
@@ -223,7 +224,7 @@ func TestVouch_ByAnEntryThatWasCommittedAfterTheQuestion(t *testing.T) {
 		return !appends && from == 1 && to != 2 && isAppend(payload)
 	}
 	appends = false
-	last := l.member.writer.lastIndex
+	last := l.member.writer.LastIndex()
 	ask := func(life uint64) { l.turn(func() { l.member.Receive(5, newbornQuestion{life: life}.encode()) }) }
 	ask(7)
 	c.run(300 * time.Millisecond)
@@ -265,7 +266,7 @@ func TestNewborn_IsSilentUntilItIsDecided(t *testing.T) {
 	c.run(30 * time.Second)
 	c.elect(2)
 	c.run(30 * time.Second)
-	if !late.newlyBorn() || late.member.writer.log.Syncs() > 2 {
+	if !late.newlyBorn() || late.member.writer.Writes() > 1 {
 		t.Errorf("it was decided, or written, without an answer")
 	}
 	c.lose = nil
@@ -366,7 +367,7 @@ func TestDecide_FoundsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
 			t.Errorf("of %d members, with the answers %+v: founds the cluster: %v", x.size, x.answers, founded)
 		}
 		if x.founds {
-			if hs := s.member.entries.hardState; len(x.answers) > 0 && slices.Contains(x.answers, candidate) && (hs.GetTerm() != 5 || hs.GetVote() != 1) {
+			if hs := s.member.writer.InitialHardState(); len(x.answers) > 0 && slices.Contains(x.answers, candidate) && (hs.GetTerm() != 5 || hs.GetVote() != 1) {
 				t.Errorf("with the answers %+v it begins in term %d, with a vote for %d", x.answers, hs.GetTerm(), hs.GetVote())
 			}
 		}
@@ -381,18 +382,18 @@ func TestMember_EndsWhereLogsDoNotFitTogether(t *testing.T) {
 	}
 	for name, x := range map[string]func(c *cluster, l, f *seat) *seat{
 		"a heartbeat commits what was never here": func(c *cluster, l, f *seat) *seat {
-			markLogTooShort.Expect(c.t)
+			mark.Named("a leader knows that a member has acknowledged more than it has").Expect(c.t)
 			send(c, f, &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(l.id)), Term: new(l.member.term), Commit: new(uint64(1000))})
 			return f
 		},
 		"a follower is ahead of its leader": func(c *cluster, l, f *seat) *seat {
-			markLeaderTooShort.Expect(c.t)
+			mark.Named("a member acknowledges entries beyond the leader's log").Expect(c.t)
 			send(c, l, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(uint64(f.id)), Term: new(l.member.term), Index: new(uint64(1000))})
 			return l
 		},
 		"raft gives up": func(c *cluster, l, f *seat) *seat {
-			markRaftPanic.Expect(c.t)
-			at := f.member.writer.lastIndex
+			mark.Named("raft panics on a message, since data was lost").Expect(c.t)
+			at := f.member.writer.LastIndex()
 			for i := range uint64(2) { // the second one replaces what the first one has committed
 				send(c, f, &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(uint64(l.id)), Term: new(l.member.term), Index: new(at + i), LogTerm: new(l.member.term),
 					Commit: new(at + 5), Entries: []*raftpb.Entry{{Index: new(at + 1), Term: new(l.member.term - i)}}})
@@ -435,32 +436,4 @@ func TestMember_DropsAHeartbeatAnswerThatIsTooShort(t *testing.T) {
 			Context: []byte{1, 2, 3}}))
 	})
 	l.apply(put("a", 0))
-}
-
-func TestNewbornMessages_AreReadBack(t *testing.T) {
-	q := newbornQuestion{life: 1<<63 + 7}
-	if got, err := decodeNewbornQuestion(q.encode()); err != nil || got != q {
-		t.Errorf("%+v becomes %+v, %v", q, got, err)
-	}
-	for _, a := range []newbornAnswer{{}, {life: 1, knows: true, term: 2}, {life: 1 << 60, written: true, term: 1 << 50, vouched: 1 << 40}} {
-		if got, err := decodeNewbornAnswer(a.encode()); err != nil || got != a {
-			t.Errorf("%+v becomes %+v, %v", a, got, err)
-		}
-		if _, err := decodeNewbornAnswer(a.encode()[:newbornAnswerBytes-1]); err == nil {
-			t.Error("a message that ends early is believed")
-		}
-	}
-}
-
-func FuzzNewbornMessages(f *testing.F) {
-	f.Add(newbornQuestion{life: 1}.encode())
-	f.Add(newbornAnswer{life: 1, knows: true, written: true, term: 2, vouched: 3}.encode())
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if q, err := decodeNewbornQuestion(b); err == nil && len(b) == newbornQuestionBytes && b[0] == kindNewborn && string(q.encode()) != string(b) {
-			t.Errorf("% x is read as %+v", b, q)
-		}
-		if a, err := decodeNewbornAnswer(b); err == nil && len(b) == newbornAnswerBytes && b[0] == kindNewbornAnswer && b[9] < 4 && string(a.encode()) != string(b) {
-			t.Errorf("% x is read as %+v", b, a)
-		}
-	})
 }

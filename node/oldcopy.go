@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"fmt"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -21,7 +19,7 @@ func (p *proposals) foreign(b *statemachine.Envelope, term uint64, encoded []byt
 	if b.Proposer != uint64(p.config.ID) || b.Incarnation < p.incarnation {
 		return false
 	}
-	if b.Incarnation > p.incarnation || b.Sequence > p.window.newest {
+	if b.Incarnation > p.incarnation || b.Sequence > p.window.LastNumber() {
 		return true
 	}
 	f := p.window.unanswered(b.Sequence)
@@ -30,7 +28,7 @@ func (p *proposals) foreign(b *statemachine.Envelope, term uint64, encoded []byt
 
 // seenBeyond says whether the state has batches of this run, or of a later one, that this run has not proposed.
 func (p *proposals) seenBeyond() bool {
-	return p.machine.SeenBeyond(uint64(p.config.ID), p.incarnation, p.window.newest)
+	return p.machine.SeenBeyond(uint64(p.config.ID), p.incarnation, p.window.LastNumber())
 }
 
 var markOldCopy = mark.Rare("a member finds out that its data is an old copy, by a request that it has not made")
@@ -39,31 +37,5 @@ var markOldCopy = mark.Rare("a member finds out that its data is an old copy, by
 func (p *proposals) endAsOldCopy(seen string) {
 	markOldCopy.Hit()
 	p.halt(fmt.Errorf("%w: %s that it has not made in this run (incarnation %d, up to number %d): its data directory is an old copy. %s", ErrStaleData, seen,
-		p.incarnation, p.window.newest, staleDataAdvice))
-}
-
-// logCheck keeps an old copy from proposing before a heartbeat exposes it. Its request would carry
-// the incarnation that the right data directory uses next, which would then be refused as stale.
-type logCheck uint8
-
-const (
-	logUnchecked logCheck = iota
-	logSuspect            // the leader assumed a longer log: the member lags, or is an old copy
-	logAccepted           // a heartbeat has not contradicted the log
-)
-
-// checkLog updates logCheck from a Raft message that has not exposed the member.
-func (p *peers) checkLog(msg *raftpb.Message) {
-	if p.logCheck == logAccepted || msg.GetTerm() < p.term {
-		return
-	}
-	switch msg.GetType() {
-	case raftpb.MsgHeartbeat:
-		p.logCheck = logAccepted
-	case raftpb.MsgApp:
-		p.logCheck = logUnchecked
-		if msg.GetIndex() > p.writer.lastIndex {
-			p.logCheck = logSuspect
-		}
-	}
+		p.incarnation, p.window.LastNumber(), staleDataAdvice))
 }

@@ -5,9 +5,7 @@ import (
 	"fmt"
 
 	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/readonly"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -37,28 +35,24 @@ func Open(config Config, ports Ports) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := m.values.open(); err != nil {
+	if err := m.storage.Open(); err != nil {
 		return nil, errors.Join(err, found.Close())
 	}
-	m.views.outside = OutsideOf(&config.Limits, m.values.files)
-	m.views.outside.Damaged = m.mending.damaged
 	recovered := found.Recovered()
-	m.views.outside.Fits = ports.StateFits
 	if err := m.recover(recovered); err != nil {
-		return nil, errors.Join(err, m.values.files.Undo(), found.Close())
+		return nil, errors.Join(err, m.storage.Undo(), found.Close())
 	}
-	m.views.outside.Fits = nil
 	// All fits. Only now anything on the disks is changed.
-	if err := m.beginLog(found, recovered); err != nil {
+	if err := m.writer.Open(found); err != nil {
 		return nil, errors.Join(err, m.CloseFiles())
 	}
-	m.values.files.KeepOpen()
-	m.publish()
+	if err := m.storage.Start(); err != nil {
+		return nil, errors.Join(err, m.writer.Abort(), m.CloseFiles())
+	}
+	m.views.publish()
 	applied, _ := m.machine.Applied()
 	m.comparisons.note(StateMark{Index: applied, Hash: m.machine.StateHash()})
-	m.versions.tell()
-	m.versions.note(recovered.Entries)
-	m.versions.replayed = m.versions.logged
+	m.versions.Recover(recovered.Entries)
 	m.setPeers()
 	if recovered.Snapshot != nil {
 		m.tellConfiguration(recovered.Snapshot.Index)
@@ -67,81 +61,46 @@ func Open(config Config, ports Ports) (*Member, error) {
 		m.later(func() { m.proposals.endAsOldCopy("its snapshot has requests of this member") })
 	}
 	if m.newborn == nil && m.alone() {
-		m.ports.Clock.After(0, func() { // clients would wait for the first tick
-			if m.failed == nil && !m.writer.closed {
+		m.Clock().After(0, func() { // clients would wait for the first tick
+			if m.failed == nil && !m.writer.Closed() {
 				m.campaignAlone()
 			}
 		})
 	}
-	m.ports.Clock.After(config.TickInterval, m.tick)
+	m.Clock().After(config.TickInterval, m.tick)
 	return m, nil
-}
-
-// beginLog makes the log that was read the one to write to, and removes what it does not need.
-func (m *Member) beginLog(found *wal.Found, r *wal.Recovered) error {
-	log, err := found.Begin()
-	if err != nil {
-		return fmt.Errorf("open the WAL: %w", err)
-	}
-	m.writer.log, m.writer.hardState, m.writer.durable, m.writer.unsettled = log, r.HardState, r.HardState, true
-	if err := m.writer.openReach(log); err != nil {
-		return errors.Join(err, log.Close())
-	}
-	if err := m.fileNames.open(); err != nil {
-		return errors.Join(err, m.writer.reach.file.Close(), log.Close())
-	}
-	if err := m.snapshots.sweep(); err != nil {
-		return errors.Join(fmt.Errorf("remove old snapshots: %w", err), m.writer.reach.file.Close(), log.Close())
-	}
-	return nil
 }
 
 // recover rebuilds the state from a snapshot and hands the log after it to raft.
 func (m *Member) recover(r *wal.Recovered) error {
-	m.incarnation = r.Incarnation
-	m.setMachine(statemachine.New())
-	m.entries.hardState, m.entries.past, m.entries.snapshot = r.HardState, m.catchUps.past, m.offers.offer
-	if r.Snapshot != nil {
-		if err := m.snapshots.load(*r.Snapshot); err != nil {
-			return fmt.Errorf("load the snapshot: %w", m.config.ExplainOutdated(err))
-		}
-		m.entries.reset(r.Snapshot.Index, r.Snapshot.Term)
-		m.entries.reachBack(r.History)
+	m.SetIncarnation(r.Incarnation)
+	from, err := m.storage.Load(r.Snapshot, m.ports.StateFits)
+	if err != nil {
+		return fmt.Errorf("load the snapshot: %w", m.config.ExplainOutdated(err))
 	}
 	if err := errors.Join(CheckRecovered(r, m.machine.Machine), m.config.CheckReadable(r.Entries)); err != nil {
 		return err
 	}
-	m.entries.append(r.Entries)
-	m.entries.confState = m.confState
-	applied, _ := m.machine.Applied()
-	// A commit index may be written late, but what a snapshot holds was committed.
-	if hs := m.entries.hardState; hs != nil && hs.GetCommit() < applied {
-		m.entries.hardState = &raftpb.HardState{Term: new(hs.GetTerm()), Vote: new(hs.GetVote()), Commit: new(applied)}
-	}
-	m.writer.lastIndex, m.writer.lastTerm = m.entries.last(), m.entries.base.term
-	m.writer.note(r.Entries)
-	if err := m.startRaft(m.entries); err != nil {
+	m.writer.Recover(r, from)
+	if err := m.startRaft(); err != nil {
 		return err
 	}
 	if r.Empty {
-		if err := m.bootstrap(); err != nil {
-			return err
-		}
+		return m.bootstrap()
 	}
-	m.term = m.raft.BasicStatus().GetTerm()
 	return nil
 }
 
 // startRaft has raft begin from what the log holds. Each member bounds its own proposals
 // (MaxPendingBytes). Raft's bound is far above that: what raft drops, its proposer sends again an
 // election timeout later only.
-func (m *Member) startRaft(storage raft.Storage) error {
+func (m *Member) startRaft() error {
 	applied, _ := m.machine.Applied()
 	rn, err := raft.NewRawNode(&raft.Config{
 		ID:                        uint64(m.config.ID),
 		ElectionTick:              m.config.ElectionTicks,
 		HeartbeatTick:             heartbeatTicks,
-		Storage:                   storage,
+		Storage:                   m.writer.Storage(),
 		Applied:                   applied,
 		AsyncStorageWrites:        true,
 		MaxSizePerMsg:             uint64(m.config.Limits.AppendBytes),
@@ -152,14 +111,15 @@ func (m *Member) startRaft(storage raft.Storage) error {
 		CheckQuorum:               true,
 		PreVote:                   !m.config.DisablePreVote,
 		ReadOnlyOption:            raft.ReadOnlySafe,
-		Logger:                    newRaftLogger(m.ports.Logger),
+		Logger:                    newRaftLogger(m.Logger()),
 		DisableProposalForwarding: true,
 		StepDownOnRemoval:         true,
 	})
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	m.raft.RawNode, m.core.raft = rn, readonly.RaftOf(rn)
+	m.raft.RawNode = rn
+	m.SetRaft(rn)
 	return nil
 }
 
@@ -179,23 +139,29 @@ func CheckRecovered(r *wal.Recovered, machine *statemachine.Machine) error {
 // asks the others first, and so does a member that joins a running cluster.
 func (m *Member) bootstrap() error {
 	if len(m.config.Bootstrap) != 1 {
-		m.newborn = newNewborn(&m.core, &m.writer, m.comeAlive)
+		m.newborn = newNewborn(&m.Owner.core, &m.layers.membership, m.writer, m.comeAlive)
 		return nil
 	}
 	if err := m.raft.Bootstrap(bootstrapPeers(m.config.Bootstrap)); err != nil {
 		return fmt.Errorf("bootstrap raft: %w", err)
 	}
+	m.SetStanding(Standing{Term: m.raft.BasicStatus().GetTerm()})
 	return nil
 }
 
 // comeAlive ends the time as a newborn: the log has begun.
-func (m *Member) comeAlive(hs *raftpb.HardState) {
+func (m *Member) comeAlive(incarnation uint64) {
 	m.newborn = nil
-	m.entries.hardState = hs
-	if err := m.startRaft(m.entries); err != nil {
+	m.SetIncarnation(incarnation)
+	if err := m.startRaft(); err != nil {
 		m.fail(err)
 		return
 	}
-	m.term = hs.GetTerm()
-	m.wanted = true
+	m.RequestTurn()
+}
+
+// ReadLog reads and verifies a member's WAL. It changes nothing on either disk.
+func ReadLog(config Config, ports Ports) (*wal.Found, error) {
+	disks := logPorts{WALDisk: ports.WALDisk, SnapshotDisk: ports.SnapshotDisk}
+	return readLog(&config, &disks, ports.LogFits)
 }

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -54,7 +55,7 @@ func TestTransfer_ALateRefusalAsksForNoSecondSnapshot(t *testing.T) {
 // The same for an acknowledgement of old entries that the network has held back. That of the
 // snapshot gets lost.
 func TestTransfer_ALateAcknowledgementAsksForNoSecondSnapshot(t *testing.T) {
-	markAckOutdated.Expect(t)
+	mark.Named("a follower's acknowledgement of entries comes after it got the snapshot that holds them").Expect(t)
 	c := newCluster(t, 3, keepLittle)
 	l, f := c.elect(1), c.seat(3)
 	var late []byte

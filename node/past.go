@@ -14,12 +14,6 @@ import (
 	"github.com/detcd/detcd/node/values"
 )
 
-// Retained says how much of the past a member's disks keep. Where both are set, the past ends at what comes first.
-type Retained struct {
-	For   time.Duration // 0: its age does not matter
-	Bytes int64         // of the log, of snapshots, and of files of values that only they keep; 0: their size does not matter
-}
-
 // past keeps what it takes to wind the state back (see offline/moment.go): old snapshots, the log after the oldest of them, and notes of when entries were applied. With
 // Config.RetainLog unset it keeps the newest snapshot alone.
 //
@@ -27,6 +21,7 @@ type Retained struct {
 // is short of room, the past goes first.
 type past struct {
 	*core
+	ports *storagePorts
 	idle
 	writer    *writer
 	fileNames *fileNames
@@ -92,7 +87,7 @@ func (p *past) open(found []values.File) error {
 		files = append(files, f.Number)
 	}
 	newest := *p.newest()
-	if p.saved = nil; p.writer.log.Spans()[0].Before == 0 {
+	if p.saved = nil; p.writer.Segments()[0].Before == 0 {
 		p.saved = []savedThen{{}}
 	}
 	for _, i := range all {
@@ -141,7 +136,7 @@ func (p *past) rewritten(bytes int64, files []uint32) {
 // mayName is for a snapshot whose writing has failed. Where it was to take the newest one's place,
 // nobody knows which of the two is there.
 func (p *past) mayName(index uint64, files []uint32) {
-	if index == p.writer.marked.index {
+	if index == p.writer.Snapshot().index {
 		s := p.newest()
 		s.files = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.files, files))))
 	}
@@ -184,7 +179,7 @@ func (p *past) before(index uint64) (older savedSnapshot) {
 
 // keeps says whether a snapshot is kept that is not the newest.
 func (p *past) keeps(index uint64) bool {
-	return index > 0 && p.before(index+1).index == index && index != p.writer.marked.index
+	return index > 0 && p.before(index+1).index == index && index != p.writer.Snapshot().index
 }
 
 // beginWithLog notes that the past begins with the log, where there is no snapshot yet.
@@ -205,7 +200,7 @@ func (p *past) oldest() int {
 	if !p.on() || len(p.saved) < 2 {
 		return max(0, len(p.saved)-1)
 	}
-	want, date, spans, unused := p.config.RetainLog, p.date(), p.writer.log.Spans(), p.unused()
+	want, date, spans, unused := p.config.RetainLog, p.date(), p.writer.Segments(), p.unused()
 	i, span, bytes := len(p.saved)-1, len(spans), int64(0)
 	// grow counts a snapshot, its files, and the segments that have entries after it.
 	grow := func(s *savedThen) {
@@ -283,7 +278,7 @@ var markPastGivesWay = mark.Rare("a snapshot of the past gives way to a new one,
 // roomWanted is the room in bytes to which the past and the old log give way: ample for the next
 // snapshot and the segments to come.
 func (p *past) roomWanted() int64 {
-	return p.writer.marked.bytes + p.writer.marked.bytes/4 + 2*p.config.SegmentBytes
+	return p.writer.Snapshot().bytes + p.writer.Snapshot().bytes/4 + 2*p.config.SegmentBytes
 }
 
 // room returns what makes room for so many bytes, and what to call in a turn after that. It removes

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/detcd/detcd/mark"
@@ -23,6 +22,7 @@ type PointHash struct {
 // is no such view, as it came in one turn with what it compacts to, or with another one.
 type pointHashes struct {
 	*core
+	ports *integrityPorts
 	idle
 	views *views
 	// before is pinned, and as of before the last compaction that was applied in this turn; nil: there was none.
@@ -34,6 +34,14 @@ type pointHashes struct {
 	// known are in the order of revisions. The slice is never changed in place: others hold it.
 	known []PointHash
 }
+
+// newPointHashes returns the task that hashes the history at each compaction.
+func newPointHashes(c *core, ports *integrityPorts, v *views) *pointHashes {
+	return &pointHashes{core: c, ports: ports, views: v}
+}
+
+// Known returns the remembered hashes by ascending revision. Callers must not modify them.
+func (p *pointHashes) Known() []PointHash { return p.known }
 
 // pointsKnown is how many hashes are remembered, as by etcd.
 const pointsKnown = 10
@@ -116,13 +124,4 @@ func (p *pointHashes) end() {
 		}
 	}
 	p.before, p.next = nil, nil
-}
-
-// PointHash returns what a member remembers of a revision to which the history was compacted.
-func (s *Status) PointHash(revision int64) (h PointHash, known bool) {
-	i, known := slices.BinarySearchFunc(s.Points, revision, func(h PointHash, r int64) int { return cmp.Compare(h.Revision, r) })
-	if known {
-		h = s.Points[i]
-	}
-	return h, known
 }

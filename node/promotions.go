@@ -13,10 +13,16 @@ import (
 // itself, which it does when it serves clients. One learner is promoted at a time. A cluster with one member more bears the loss of as many members as before, or of one more.
 type promotions struct {
 	*core
+	ports *membershipPorts
 	idle
 	change func(c Change, done func(Applied, error))
 	paces  map[uint64]*pace // of the learners that are connected; looked up, never ranged over
 	asked  bool             // a promotion is under way
+}
+
+// newPromotions returns the task that promotes learners.
+func newPromotions(c *core, ports *membershipPorts, ch *changes) *promotions {
+	return &promotions{core: c, ports: ports, change: ch.ask}
 }
 
 // pace is how a learner keeps up.

@@ -9,36 +9,12 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
-
-// Applied is the answer to a proposal that was applied.
-type Applied struct {
-	// Response is the request's answer; its header holds the revision only. Nil when the request was refused.
-	Response proto.Message
-	// Index is the log index at which the request was applied, and Position its place within that entry. Index zero: the request
-	// was not seen to be applied, and the error says why.
-	Index    uint64
-	Position uint32
-	// Term is the member's term when it answers.
-	Term uint64
-}
-
-// ErrStopped is the answer to requests that are under way when a member stops: their outcome is unknown.
-var ErrStopped = rpctypes.ErrGRPCStopped
-
-// ErrNotProposed is the answer to a request that found no leader as long as a member waits for one: it has not left this member, and never will. The words are
-// etcd's in that case. Its clients make such a request again while their own time lasts, which is safe for this one only.
-var ErrNotProposed = status.Error(codes.DeadlineExceeded, "context deadline exceeded")
-
-// ErrElsewhere is the answer to a write that this member can't put into the log any more, as it stops or was removed from the cluster. It certainly had no effect. The words
-// are the ones after which etcd's clients make also a write again, at another member.
-var ErrElsewhere = status.Error(codes.Unavailable, "there is no connection available")
 
 // CertainlyNotApplied says of an error of Propose or ChangeMembers, with Applied.Index zero, that the request had no effect and never will.
 func CertainlyNotApplied(err error) bool {
@@ -56,17 +32,15 @@ func CertainlyNotApplied(err error) bool {
 // leader, again and again until it sees it applied, or one of its callers has gone (abandoned.go).
 type proposals struct {
 	*core
-	window   *window[proposal, Applied, parcel]
-	relays   *relays
-	leaseIDs leaseIDs
-	// stillEnd says whether the time of all these leases is still over, so that this leader may end them.
-	stillEnd    func(leases []int64) bool
-	compactions *compactions
-	early       early
-	crowd       *crowd
-	coldReads   *coldReads
-	// trimCheckpoints is leaseLeader.trimCheckpoints.
-	trimCheckpoints func([]*pb.InternalRaftRequest) (trimmed bool)
+	window    *window[proposal, Applied, parcel]
+	relays    *relays
+	leaseIDs  leaseIDs
+	ports     *requestPorts
+	hooks     *requestHooks
+	writer    *writer
+	early     early
+	crowd     *crowd
+	coldReads *coldReads
 	// anySent: a batch of this run may be in some log.
 	anySent bool
 }
@@ -81,7 +55,7 @@ type proposal struct {
 	change   *statemachine.MemberChange // of the members; nil: none
 	raise    format.Version             // of the cluster's format version; 0: none
 	note     *statemachine.Envelope     // of shipping, without an origin yet; nil: none
-	// term is the only one in which it may be put into the log; 0: any. See proposeBound.
+	// term is the only one in which it may be put into the log; 0: any. See ProposeInTerm.
 	term uint64
 	tied bool // it goes into the batch of the one before it, however full that is
 }
@@ -112,8 +86,22 @@ type (
 	proposed    = waiter[proposal, Applied]
 )
 
-func newProposals(c *core, r *relays, compactions *compactions, crowd *crowd, cold *coldReads) *proposals {
-	p := &proposals{core: c, relays: r, leaseIDs: leaseIDs{core: c}, compactions: compactions, crowd: crowd, coldReads: cold}
+var _ Proposer = (*proposals)(nil)
+
+// newProposals returns the write path of a member.
+func newProposals(
+	c *core, ports *requestPorts, hooks *requestHooks, w *writer, v *views, r *relays, crowd *crowd,
+) *proposals {
+	p := &proposals{
+		core:      c,
+		ports:     ports,
+		hooks:     hooks,
+		writer:    w,
+		relays:    r,
+		leaseIDs:  leaseIDs{core: c},
+		crowd:     crowd,
+		coldReads: newColdReads(c, ports, v, hooks.AwaitValue),
+	}
 	p.window = newWindow(windowOptions{
 		underWay: c.config.Limits.BatchesUnderWay,
 		span:     uint64(c.config.Limits.BatchesUnderWay),
@@ -128,16 +116,9 @@ func newProposals(c *core, r *relays, compactions *compactions, crowd *crowd, co
 	return p
 }
 
-// Propose asks for a request to be put into the log and applied. done is called in a later turn: with Applied.Index set, and the
-// request's own error if it was refused there; or with an error alone, and then the outcome is unknown unless CertainlyNotApplied.
-// Where a LeaseGrant leaves the choice of the id to the server, it is made here. The request belongs to the member from this call on.
-func (m *Member) Propose(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error)) {
-	m.proposals.propose(rank, request, done)
-}
-
 var markProposalsFull = mark.Rare("a request is refused, as too many wait")
 
-func (p *proposals) propose(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error)) {
+func (p *proposals) Propose(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error)) {
 	if needs, _ := p.machine.NeedsFindings(request); needs {
 		(&dependent{proposals: p, rank: rank, request: request, start: p.now(), done: done}).try()
 		return
@@ -161,7 +142,7 @@ func (p *proposals) enqueue(rank Rank, request *pb.InternalRaftRequest, done fun
 		p.later(func() { done(Applied{}, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
-	p.wanted = true
+	p.RequestTurn()
 	if p.tooEarly(request) {
 		p.early.add(p.now(), rank, request, size, done)
 		return
@@ -169,10 +150,10 @@ func (p *proposals) enqueue(rank Rank, request *pb.InternalRaftRequest, done fun
 	p.window.add(p.now(), rank, newProposal(rank, request), size, done)
 }
 
-// proposeChange is propose for a change of the members. The cluster's format version must have a place for it.
-func (p *proposals) proposeChange(c memberChange, done func(Applied, error)) {
-	p.wanted = true
-	p.window.add(p.now(), itself, proposal{change: c.MemberChange, patience: c.patience}, 0, done)
+// ProposeChange is propose for a change of the members. The cluster's format version must have a place for it.
+func (p *proposals) ProposeChange(c *statemachine.MemberChange, patience Patience, done func(Applied, error)) {
+	p.RequestTurn()
+	p.window.add(p.now(), itself, proposal{change: c, patience: patience}, 0, done)
 }
 
 // alone says whether it is the only one of its envelope.
@@ -183,7 +164,7 @@ func (p *proposals) gather() {
 	p.release()
 	p.repack() // first: it is older than all that waits, and would never find room
 	if p.window.fill(p.now()) {
-		p.wanted = true
+		p.RequestTurn()
 	}
 }
 
@@ -218,10 +199,10 @@ var markRetired = mark.Rare("requests wait in a member as it applies its own rem
 // retire answers what waits in a member that has applied its own removal. Nothing that it has proposed has an effect after that, and what had one before is answered. But a
 // change of the members may wait for the disk with its answer (answerChange).
 func (p *proposals) retire() {
-	markRetired.HitIf(p.window.count > 0)
+	markRetired.HitIf(p.window.Len() > 0)
 	p.answerEarly(len(p.early.list), ErrElsewhere)
 	p.window.stop(func(f *batchFlight) error {
-		if f != nil && f.requests[0].ask.change != nil {
+		if f != nil && f.Requests()[0].ask.change != nil {
 			return nil
 		}
 		return ErrElsewhere
@@ -230,21 +211,21 @@ func (p *proposals) retire() {
 
 // joins implements carrier: a batch is bounded by its requests and its bytes.
 func (p *proposals) joins(f *batchFlight, r *proposed) bool {
-	first := &f.requests[0].ask
-	full := len(f.requests) >= p.config.MaxBatchRequests || f.bytes+r.bytes > p.config.MaxBatchBytes
+	first := &f.Requests()[0].ask
+	full := len(f.Requests()) >= p.config.MaxBatchRequests || f.Bytes()+r.bytes > p.config.MaxBatchBytes
 	return r.ask.tied || !full && !first.alone() && !r.ask.alone() && first.term == r.ask.term
 }
 
 // send implements carrier: it proposes a batch if this member leads, else passes it to the leader; without a leader it waits for one.
 func (p *proposals) send(f *batchFlight) bool {
-	if f.class != ofTerm && p.logCheck == logSuspect && !p.leads() {
+	if f.Class() != ofTerm && p.hooks.LogSuspect() && !p.leads() {
 		return false
 	}
-	if f.class != ofTerm && (p.leader == 0 || !p.weed(f)) {
+	if f.Class() != ofTerm && (p.leader == 0 || !p.weed(f)) {
 		return false
 	}
 	if f.load.envelope == nil {
-		if p.sendBackUnfound(f); f.over {
+		if p.sendBackUnfound(f); f.Done() {
 			return false
 		}
 		p.pack(f)
@@ -252,7 +233,7 @@ func (p *proposals) send(f *batchFlight) bool {
 	p.anySent = true
 	until := p.term
 	switch {
-	case f.class == ofTerm:
+	case f.Class() == ofTerm:
 		return p.sendBound(f)
 	case p.leads():
 		if !p.relays.add(f.load.envelope, f.load.encoded) {
@@ -276,7 +257,7 @@ const urgentBytes = 64 << 10
 
 // wayOf says which messages a batch overtakes on its way to the leader.
 func wayOf(f *batchFlight) port.Class {
-	if f.class == urgent && f.bytes <= urgentBytes {
+	if f.Class() == urgent && f.Bytes() <= urgentBytes {
 		return port.Urgent
 	}
 	return port.Normal
@@ -284,9 +265,9 @@ func wayOf(f *batchFlight) port.Class {
 
 // pack makes the envelope of a flight.
 func (p *proposals) pack(f *batchFlight) {
-	o := statemachine.Origin{Proposer: uint64(p.config.ID), Incarnation: p.incarnation, Sequence: f.number}
+	o := statemachine.Origin{Proposer: uint64(p.config.ID), Incarnation: p.incarnation, Sequence: f.Number()}
 	var e *statemachine.Envelope
-	switch first := &f.requests[0].ask; {
+	switch first := &f.Requests()[0].ask; {
 	case first.raise != 0:
 		e = &statemachine.Envelope{Origin: o, Raise: first.raise}
 	case first.note != nil:
@@ -295,13 +276,13 @@ func (p *proposals) pack(f *batchFlight) {
 	case first.change != nil:
 		e = statemachine.NewChange(o, first.change, p.machine.Format())
 	default:
-		requests := make([]*pb.InternalRaftRequest, len(f.requests))
-		for i := range f.requests {
-			requests[i] = f.requests[i].ask.signed()
+		requests := make([]*pb.InternalRaftRequest, len(f.Requests()))
+		for i := range f.Requests() {
+			requests[i] = f.Requests()[i].ask.signed()
 		}
 		e = p.batch(o, f, requests)
 	}
-	f.load = parcel{envelope: e, encoded: e.Encode(p.machine.Format()), term: f.requests[0].ask.term}
+	f.load = parcel{envelope: e, encoded: e.Encode(p.machine.Format()), term: f.Requests()[0].ask.term}
 }
 
 // batch is the envelope of a flight's requests. Where the cluster's format version has a place for it, it
@@ -310,7 +291,7 @@ func (p *proposals) batch(o statemachine.Origin, f *batchFlight, requests []*pb.
 	if p.machine.Format() < format.Authors || p.ports.Calendar == nil {
 		return statemachine.NewBatch(o, requests)
 	}
-	return statemachine.NewNotedBatch(o, requests, p.ports.Calendar.Date().UnixMilli(), func(i int) string { return f.requests[i].ask.address })
+	return statemachine.NewNotedBatch(o, requests, p.ports.Calendar.Date().UnixMilli(), func(i int) string { return f.Requests()[i].ask.address })
 }
 
 // mayBeLost implements carrier: what a leader has put into its own log is not lost on the way there.
@@ -343,13 +324,15 @@ func (p *proposals) answer(sequence, index uint64, results []statemachine.Result
 	answer := func(i int) Applied {
 		return Applied{Response: results[i].Response, Index: index, Position: uint32(i), Term: term}
 	}
-	for i := range f.requests {
+	for i := range f.Requests() {
 		if results[i].Unread != nil {
-			p.complete(f.requests[i], results[i].Unread, answer(i))
+			p.complete(f.Requests()[i], results[i].Unread, answer(i))
 		}
 	}
 	waiters := p.window.take(f)
-	p.wanted = p.wanted || p.window.waits() // there is room for them now
+	if !p.TurnRequested() && p.window.waits() {
+		p.RequestTurn() // there is room for them now
+	}
 	p.later(func() {
 		for i := range waiters {
 			done, a, err := waiters[i].done, answer(i), results[i].Err
@@ -357,7 +340,7 @@ func (p *proposals) answer(sequence, index uint64, results []statemachine.Result
 				continue
 			}
 			if c := waiters[i].ask.request.GetCompaction(); c.GetPhysical() && err == nil {
-				p.compactions.await(c.GetRevision(), func() { done(a, err) })
+				p.hooks.AwaitCompaction(c.GetRevision(), func() { done(a, err) })
 				continue
 			}
 			done(a, err)
@@ -368,7 +351,7 @@ func (p *proposals) answer(sequence, index uint64, results []statemachine.Result
 // complete answers a request when the values of its answer are read. If that takes too long, its
 // caller is told no more than after any other timeout.
 func (p *proposals) complete(w proposed, unread *statemachine.Unread, a Applied) {
-	rank := Rank{Client: w.line.client, Patience: w.ask.patience}
+	rank := Rank{Client: w.Client(), Patience: w.ask.patience}
 	p.coldReads.complete(rank, unread, func(err error) {
 		if lost, is := err.(*statemachine.ValueError); is {
 			header := a.Response.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader()
@@ -407,9 +390,24 @@ var markAnswerInSnapshot = mark.Rare("a received snapshot holds a batch whose an
 func (p *proposals) reconcile() {
 	removed := p.machine.Removed(uint64(p.config.ID))
 	for f := range p.window.all {
-		if removed || p.machine.Seen(uint64(p.config.ID), p.incarnation, f.number) {
+		if removed || p.machine.Seen(uint64(p.config.ID), p.incarnation, f.Number()) {
 			markAnswerInSnapshot.Hit()
 			p.window.giveUp(f, rpctypes.ErrGRPCTimeout)
 		}
 	}
 }
+
+// Pending counts the unanswered proposals of this member.
+func (p *proposals) Pending() int { return p.window.Len() + len(p.early.list) }
+
+// Failures counts the proposals whose outcome was not seen in time.
+func (p *proposals) Failures() uint64 { return p.window.Failures() }
+
+// StartValueReads starts the next disk read that a write waits for.
+func (p *proposals) StartValueReads() { p.coldReads.gather() }
+
+// TickValueReads times out the disk reads that writes wait for.
+func (p *proposals) TickValueReads() { p.coldReads.window.tick(p.now()) }
+
+// CanFlush reports whether Flush would send a batch.
+func (p *proposals) CanFlush() bool { return p.window.mayFill() }

@@ -31,13 +31,13 @@ type reach struct {
 	at   wal.Reach
 }
 
-// ReadLog reads the log, and holds it to what is known of it otherwise. Nothing on either disk is changed.
-func ReadLog(config Config, ports Ports) (*wal.Found, error) {
+// readLog reads the log, and holds it to what is known of it otherwise. Nothing on either disk is changed.
+func readLog(config *Config, ports *logPorts, fits func(bytes int64) error) (*wal.Found, error) {
 	known, err := wal.ReadReach(ports.SnapshotDisk)
 	if err != nil {
 		return nil, fmt.Errorf("open the WAL: %w", err)
 	}
-	found, err := wal.Read(ports.WALDisk, config.Identity(), wal.Options{SegmentBytes: config.SegmentBytes, Reach: known, Fits: ports.LogFits,
+	found, err := wal.Read(ports.WALDisk, config.Identity(), wal.Options{SegmentBytes: config.SegmentBytes, Reach: known, Fits: fits,
 		ReadBytes: int64(config.Limits.LogReadBytes), ScanBytes: int64(config.Limits.LogScanBytes),
 		NewNames: config.NewFileNames})
 	if err != nil {
@@ -50,7 +50,7 @@ func ReadLog(config Config, ports Ports) (*wal.Found, error) {
 }
 
 // checkLives refuses to begin anew for a member that has lived: what it has acknowledged, and whom it voted for, is in the log that is missing.
-func checkLives(config Config, disk port.Disk, r *wal.Recovered, known *wal.Reach) error {
+func checkLives(config *Config, disk port.Disk, r *wal.Recovered, known *wal.Reach) error {
 	if !r.None {
 		return nil
 	}

@@ -121,8 +121,8 @@ func TestMember_AtRestIsProtected(t *testing.T) {
 		}
 		c.run(2 * time.Second)
 		for _, s := range c.seats {
-			if w := &s.member.writer; w.durable != w.hardState {
-				t.Errorf("%d members: at rest, member %d has yet to write %v", members, s.id, w.hardState)
+			if commit := s.member.CommitIndex(); s.member.writer.DurableHardState().GetCommit() != commit {
+				t.Errorf("%d members: at rest, member %d has yet to write commit %d", members, s.id, commit)
 			}
 			s.kill()
 			var entry wal.Record
@@ -162,7 +162,7 @@ func TestMember_SyncsTheReachUnderLoad(t *testing.T) {
 		for end := c.now() + 100*time.Millisecond; c.now() < end; {
 			l.apply(put("k", 0))
 		}
-		writes = append(writes, l.member.writer.log.Reach().Batch)
+		writes = append(writes, l.member.writer.Watermark().Batch)
 	}
 	synced, err := wal.ReadReach(l.disk.Durable())
 	if err != nil {
@@ -173,31 +173,6 @@ func TestMember_SyncsTheReachUnderLoad(t *testing.T) {
 	}
 	if synced.Batch == writes[len(writes)-1] {
 		t.Error("each write is followed by a second sync")
-	}
-}
-
-// Whatever becomes of the next write: the newest note can be read, the one that is durable, and the one that is about to be.
-func TestReach_ANoteIsWrittenOverNoneThatIsNeeded(t *testing.T) {
-	needed := func(k *reach) map[int]string {
-		slots := map[int]string{k.slot: "written last", k.durable: "synced last"}
-		if k.syncing {
-			slots[k.synced] = "being synced"
-		}
-		return slots
-	}
-	for slot := range wal.ReachSlots {
-		for durable := range wal.ReachSlots {
-			for synced := range wal.ReachSlots {
-				for _, syncing := range []bool{false, true} {
-					k := &reach{slot: slot, durable: durable, synced: synced, syncing: syncing}
-					kept := needed(k)
-					next := k.next()
-					if what, taken := kept[next]; taken || next != k.slot {
-						t.Errorf("the next note goes into slot %d, which was %s (%v), and %d is taken for written", next, what, kept, k.slot)
-					}
-				}
-			}
-		}
 	}
 }
 

@@ -20,7 +20,8 @@ type reads struct {
 	askRaft func(context []byte) // for the index of a round
 	window  *window[local, *statemachine.View, round]
 	views   *views
-	stall   *stall
+	ports   *requestPorts
+	writer  *writer
 	crowd   *crowd
 	// atSource takes the reads that a shadow can't answer by itself.
 	atSource func(done func(*statemachine.View, error))
@@ -35,8 +36,20 @@ type round struct{ index uint64 } // once it is confirmed
 
 type readRound = flight[local, *statemachine.View, round]
 
-func newReads(c *core, askRaft func(context []byte), v *views, s *stall, crowd *crowd) *reads {
-	r := &reads{core: c, askRaft: askRaft, views: v, stall: s, crowd: crowd}
+// newReads returns the linearizable read path of a member.
+func newReads(
+	c *core, ports *requestPorts, hooks *requestHooks, raft *writableRaft, w *writer, v *views,
+	crowd *crowd,
+) *reads {
+	r := &reads{
+		core:     c,
+		ports:    ports,
+		askRaft:  raft.readIndex,
+		views:    v,
+		writer:   w,
+		crowd:    crowd,
+		atSource: hooks.ReadAtSource,
+	}
 	retry := time.Duration(c.config.Limits.ReadRetryTicks) * c.config.TickInterval
 	r.window = newWindow(windowOptions{
 		underWay:    c.config.Limits.ReadRounds,
@@ -52,16 +65,6 @@ func newReads(c *core, askRaft func(context []byte), v *views, s *stall, crowd *
 	return r
 }
 
-// Linearize asks for a view of the state that holds everything which was acknowledged before this call, by any member. done is
-// called in a later turn, with a pinned view that it must release, or with an error.
-func (m *Member) Linearize(rank Rank, done func(*statemachine.View, error)) {
-	if m.stopping || m.failed != nil {
-		m.later(func() { done(nil, ErrStopped) })
-		return
-	}
-	m.reads.linearize(rank, done)
-}
-
 func (r *reads) linearize(rank Rank, done func(*statemachine.View, error)) {
 	if v, ok := r.views.TryLinearize(); ok {
 		r.later(func() { done(v, nil) })
@@ -72,7 +75,7 @@ func (r *reads) linearize(rank Rank, done func(*statemachine.View, error)) {
 		r.later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
-	r.wanted = true
+	r.RequestTurn()
 	r.window.add(r.now(), rank, local(rank.Local), 0, done)
 }
 
@@ -107,7 +110,7 @@ func (r *reads) send(f *readRound) bool {
 	context := make([]byte, 0, contextBytes)
 	context = binary.LittleEndian.AppendUint64(context, uint64(r.config.ID))
 	context = binary.LittleEndian.AppendUint64(context, r.incarnation)
-	context = binary.LittleEndian.AppendUint64(context, f.number)
+	context = binary.LittleEndian.AppendUint64(context, f.Number())
 	r.askRaft(context)
 	return true
 }
@@ -173,7 +176,7 @@ func (r *reads) serve() {
 	for f := range r.window.landed {
 		if f.load.index > applied {
 			markRoundWaits.Hit()
-			if r.stall.stalled() {
+			if r.writer.Stalled() {
 				// Nothing is applied before it is on this disk. Another member can answer the client.
 				markRoundStalled.Hit()
 				r.window.giveUp(f, rpctypes.ErrGRPCTimeout)
@@ -212,3 +215,15 @@ func (r *reads) passOn(all []waiter[local, *statemachine.View]) (own []waiter[lo
 	}
 	return own
 }
+
+// Pending counts the unanswered reads.
+func (r *reads) Pending() int { return r.window.Len() }
+
+// Retries counts the ReadIndex requests that the leader did not answer in time.
+func (r *reads) Retries() uint64 { return r.window.Retries() }
+
+// Failures counts the reads that were given up.
+func (r *reads) Failures() uint64 { return r.window.Failures() }
+
+// CanFlush reports whether Flush would send a ReadIndex request.
+func (r *reads) CanFlush() bool { return r.window.mayFill() }

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -141,7 +142,7 @@ func TestRead_ThatWaitsForRoomIsAskedAsSoonAsThereIsSome(t *testing.T) {
 // A sole voter forgets in a crash that a promotion is committed, and leads at once. The promoted
 // member asks it for a read before it knows again how far the log was committed.
 func TestRead_ASoleVoterAnswersNobodyFromAnOldCommitIndex(t *testing.T) {
-	markAskedTooEarly.Expect(t)
+	mark.Named("a sole voter is asked to confirm a read before an entry of its term is applied").Expect(t)
 	c := newCluster(t, 1, nil)
 	one := c.elect(1).raised()
 	two := one.addLearner()
@@ -149,7 +150,7 @@ func TestRead_ASoleVoterAnswersNobodyFromAnOldCommitIndex(t *testing.T) {
 	one.propose(put("before", 0))
 	one.change(statemachine.Promote, 2)
 	c.run(2 * hop)
-	promotion := one.member.writer.lastIndex
+	promotion := one.member.writer.LastIndex()
 	c.lose = func(from, _ port.MemberID, p []byte) bool { return from == 1 && appendsBeyond(p, promotion) }
 	written := one.apply(put("a", 0)).Index
 	c.until("2 votes", func() bool { return !two.member.Status().Learner })

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // handleReady takes from raft all that it has ready, and does it.
@@ -35,7 +37,7 @@ func (m *Member) handleReady() {
 // Hub.Attach, take what is published for all that was applied.
 func (m *Member) handleReadyWithin() {
 	m.handleReady()
-	m.publish()
+	m.views.publish()
 }
 
 var markVotesHeld = mark.New("a candidate waits for its own vote to be durable before it asks for others")
@@ -100,25 +102,16 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 		m.raft.step(msg)
 	default:
 		if msg.GetType() == raftpb.MsgSnap {
-			m.transfers.start(msg)
+			m.storage.Transfers().start(msg)
 			return
 		}
 		if msg.GetType() == raftpb.MsgPreVoteResp && !msg.GetReject() {
-			m.failover.spoken = true
+			m.failover.PreVoteGranted()
 		}
-		m.assertDurable(msg)
-		m.sendLastRun(msg)
+		m.writer.assertDurable(msg)
+		m.proposals.sendLastRun(msg)
 		m.ports.Network.Send(port.MemberID(msg.GetTo()), raftClass(msg), encodeRaft(msg))
 	}
-}
-
-// catchUpBytes is how much of the applied entries stays in memory for followers. Where there are none, the machine alone holds what was put, but for a little that a first follower
-// would ask for.
-func (m *Member) catchUpBytes() int64 {
-	if m.alone() {
-		return m.config.CatchUpBytes / 16
-	}
-	return m.config.CatchUpBytes
 }
 
 // deliver passes on the answers that waited for a write or an apply to be done.
@@ -149,18 +142,16 @@ func (m *Member) noteRole() {
 	if role == m.role && leader == m.leader && term == m.term {
 		return
 	}
-	if m.leader != 0 && leader != m.leader {
-		m.leaderLostAt = m.now()
-	}
 	changed := leader != m.leader || term != m.term
 	if m.role == Leader && role != Leader {
-		markDeposedReads.HitIf(m.reads.window.count > 0)
-		markDeposedBatches.HitIf(len(m.relays.inLog) > 0)
-		markDeposedLeases.HitIf(len(m.leases.clearing) > 0)
-		markDeposedSending.HitIf(m.transfers.sender.Sending())
+		markDeposedReads.HitIf(m.reads.Pending() > 0)
+		markDeposedBatches.HitIf(m.relays.Unapplied() > 0)
+		markDeposedLeases.HitIf(m.leases.Clearing())
+		markDeposedSending.HitIf(m.storage.Transfers().Sender().Sending())
 	}
-	m.role, m.leader, m.term = role, leader, term
-	m.ports.Observer.RoleChanged(Standing{Term: term, Leader: leader, Role: role})
+	standing := Standing{Term: term, Leader: leader, Role: role}
+	m.SetStanding(standing)
+	m.ports.Observer.RoleChanged(standing)
 	if changed {
 		// What this member did as leader is over.
 		m.relays.begin()
@@ -176,7 +167,7 @@ func (m *Member) noteRole() {
 func (m *Member) applyEntries(entries []*raftpb.Entry, responses []*raftpb.Message) {
 	for i, e := range entries {
 		if !m.apply(e) {
-			m.standstill.entries, m.standstill.responses = entries[i:], responses
+			m.standstill.Hold(entries[i:], responses)
 			return
 		}
 		if m.failed != nil {
@@ -184,7 +175,7 @@ func (m *Member) applyEntries(entries []*raftpb.Entry, responses []*raftpb.Messa
 		}
 	}
 	applied, _ := m.machine.Applied()
-	m.entries.trim(applied, m.config.CatchUpEntries, m.catchUpBytes()) // most followers should have those that go
+	m.writer.Trim(applied)
 	m.deliver(responses)
 }
 
@@ -211,11 +202,11 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	if m.failed != nil {
 		return true
 	}
-	m.unpublished = true
+	m.views.Invalidate()
 	state := StateMark{Index: index, Hash: m.machine.StateHash()}
 	m.ports.Observer.Applied(state)
 	m.comparisons.note(state)
-	m.snapshots.noteApplied(entryBytes(e))
+	m.storage.EntryApplied(e)
 	return true
 }
 
@@ -260,7 +251,7 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 		m.ports.Observer.PutOff(index, places)
 	}
 	if m.machine.Following().Forced != forced {
-		m.replaced = true // watchers may have seen revisions of the source that are lost
+		m.views.ResetWatchers() // watchers may have seen revisions of the source that are lost
 	}
 	m.relays.applied(e.Envelope)
 	if e.Raise != 0 && fresh {
@@ -272,4 +263,13 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 	if e.own && fresh {
 		m.proposals.answer(e.Sequence, index, results)
 	}
+}
+
+// unreadable ends the member at a committed entry that it can't read: it is of a later format version. Any other reason is a bug.
+func (m *Member) unreadable(index, term uint64, err error) {
+	var newer *format.NewerError
+	if !errors.As(err, &newer) {
+		panic(fmt.Sprintf("node: committed entry %d of term %d can't be read: %v", index, term, err))
+	}
+	m.halt(outdatedError(m.Config(), fmt.Sprintf("entry %d", index), newer.Version))
 }

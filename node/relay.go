@@ -28,9 +28,22 @@ type relays struct {
 	scratch statemachine.Scratch
 }
 
-func newRelays(c *core, writable *writableRaft, knows func(port.MemberID) bool) relays {
-	return relays{core: c, raft: writable, knows: knows, inLog: make(map[statemachine.Origin][]int64), ending: make(map[int64]int)}
+// newRelays returns the leader's side of the write path.
+func newRelays(c *core, hooks *requestHooks, writable *writableRaft) *relays {
+	return &relays{
+		core:   c,
+		raft:   writable,
+		knows:  hooks.HasStarted,
+		inLog:  make(map[statemachine.Origin][]int64),
+		ending: make(map[int64]int),
+	}
 }
+
+// Unapplied counts the batches that this leader has appended and not yet applied.
+func (r *relays) Unapplied() int { return len(r.inLog) }
+
+// QueuedChanges counts the membership changes that wait to enter this leader's log.
+func (r *relays) QueuedChanges() int { return len(r.changes.waiting) }
 
 // begin forgets what this member did as leader of another term.
 func (r *relays) begin() {

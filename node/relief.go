@@ -20,13 +20,19 @@ import (
 type relief struct {
 	*core
 	idle
-	propose func(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error))
+	lowOnSpace func() bool
+	propose    func(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error))
 	// roomy counts for each alarm for space the ticks in a row in which there was room.
 	roomy map[port.MemberID]int
 	asked bool // the end of an alarm is on its way
 	// silent counts the ticks in a row in which a member was not heard of. With each check of its quorum raft
 	// forgets who was, so a single tick says nothing.
 	silent map[port.MemberID]int
+}
+
+// newRelief returns the task that clears the NOSPACE alarm.
+func newRelief(c *core, p Proposer, lowOnSpace func() bool) *relief {
+	return &relief{core: c, propose: p.Propose, lowOnSpace: lowOnSpace}
 }
 
 // roomyTimeouts is for how many election timeouts there must be room. A large put is refused while
@@ -52,7 +58,7 @@ func (r *relief) tick(port.Instant) {
 		return
 	}
 	view := r.machine.Published()
-	if stored, _ := view.Sizes(); r.short || !Roomy(stored, quota) {
+	if stored, _ := view.Sizes(); r.lowOnSpace() || !Roomy(stored, quota) {
 		clear(r.silent)
 		clear(r.roomy)
 		return

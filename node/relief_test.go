@@ -67,7 +67,7 @@ func TestRelief_TheLeaderLeavesItToMembersThatAreThere(t *testing.T) {
 	c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 10_000 })
 	l := c.leader()
 	f := c.seat(l.id%3 + 1)
-	f.member.short = true
+	f.member.space = fixedVerdict{space: true}
 	l.apply(raise(f.id))
 	if c.run(10 * time.Second); len(l.alarms()) != 1 {
 		t.Errorf("the alarms are %v, and a member that is there has no room", l.alarms())
@@ -78,12 +78,12 @@ func TestRelief_TheLeaderLeavesItToMembersThatAreThere(t *testing.T) {
 func TestRelief_TheAlarmStaysWhileTheMemberIsShortOfSpace(t *testing.T) {
 	c := newCluster(t, 1, func(c *Config) { c.AlarmQuota = 10_000 })
 	l := c.leader()
-	l.member.short = true
+	l.member.space = fixedVerdict{space: true}
 	l.apply(raise(l.id))
 	if c.run(5 * time.Second); len(l.alarms()) != 1 {
 		t.Fatalf("the alarms are %v, and there is no room", l.alarms())
 	}
-	l.member.short = false
+	l.member.space = fixedVerdict{space: false}
 	if c.run(5 * time.Second); len(l.alarms()) != 0 {
 		t.Errorf("the alarms are %v, and there is room", l.alarms())
 	}

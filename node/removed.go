@@ -35,6 +35,14 @@ type removed struct {
 	owed []func()
 }
 
+// newRemoved returns the task that stops a removed member. retire sends its clients elsewhere.
+func newRemoved(c *core, a *acquaintance, retire func()) *removed {
+	return &removed{core: c, knows: a.knows, retire: retire}
+}
+
+// Retired reports whether the member has applied its own removal.
+func (r *removed) Retired() bool { return r.gone }
+
 func (r *removed) applied(index uint64) {
 	if r.gone || r.failed != nil || index == r.looked {
 		return
@@ -45,7 +53,7 @@ func (r *removed) applied(index uint64) {
 	r.gone = true
 	r.log(port.Warn, "this member has been removed from the cluster; it will stop")
 	r.retire()
-	r.wanted = true
+	r.RequestTurn()
 }
 
 // owe has an answer be given when the member ends.
@@ -85,13 +93,4 @@ func (r *removed) leave() {
 	}
 	r.owed = nil
 	r.halt(ErrRemoved)
-}
-
-// Dismissed tells the member that another one knows of its removal. The word of one is enough, as no member's id is ever used again.
-func (m *Member) Dismissed(by port.MemberID) {
-	if m.failed != nil || m.writer.closing {
-		return
-	}
-	m.log(port.Warn, "this member has been removed from its cluster", "by", by)
-	m.removed.leave()
 }

@@ -30,9 +30,8 @@ const (
 type retention struct {
 	*core
 	idle
-	entries *entries
-	writer  *writer
-	past    *past
+	writer *writer
+	past   *past
 	// awaited returns the indexes of the snapshots after which followers will want the log.
 	awaited func() []uint64
 	// unshipped returns the index after which the log is wanted for the backups; 0: it is not.
@@ -49,25 +48,24 @@ func (r *retention) tick(port.Instant) { r.release() }
 // retainBytes is what the log keeps for followers in any case. A snapshot on the disk only names the
 // values that lie in files, and a follower is sent these, too.
 func (r *retention) retainBytes() int64 {
-	return max(r.config.RetainBytes, r.writer.marked.bytes+r.machine.ValuesInFiles())
+	return max(r.config.RetainBytes, r.writer.Snapshot().bytes+r.machine.ValuesInFiles())
 }
 
 var markReleaseWaits = mark.New("more of the log can go while segments are being removed")
 
 // release lets go of the oldest part of the log that nobody should need. It looks once a tick, and when a snapshot is new.
 func (r *retention) release() {
-	log := r.writer.log
 	r.noteReleased()
 	r.tendFollowers()
 	keep := r.keepAfter()
-	spans := log.Spans()
+	spans := r.writer.Segments()
 	n := spansBefore(spans, keep)
 	if n == 0 || r.releasing {
 		markReleaseWaits.HitIf(n > 0)
 		r.spare = r.spare && (n > 0 || r.pending())
 		return
 	}
-	r.entries.forget(spans[n].Before)
+	r.writer.Forget(spans[n].Before)
 	r.spare = r.spare && r.pending()
 	if keep = min(keep, r.past.keepAfter()); spansBefore(spans, keep) == 0 {
 		return // followers don't need it, but whoever winds the state back does
@@ -77,13 +75,9 @@ func (r *retention) release() {
 
 // remove removes the segments that hold no entry after an index, one at a time: what is to be written meanwhile does not wait for all of them.
 func (r *retention) remove(what string, index uint64) {
-	log, more := r.writer.log, false
 	r.releasing = true
-	r.writer.onLog(what, func() (err error) {
-		more, err = log.ReleaseOldest(index)
-		return err
-	}, func() {
-		if r.releasing = false; more && !r.writer.closing {
+	r.writer.ReleaseOldest(what, index, func(more bool) {
+		if r.releasing = false; more && !r.writer.Closing() {
 			r.remove(what, index)
 		}
 	})
@@ -104,19 +98,19 @@ func (r *retention) drop(index uint64) {
 	if r.releasing {
 		return
 	}
-	r.entries.forget(index)
+	r.writer.Forget(index)
 	r.remove("remove damaged WAL segments", index)
 }
 
 // keepAfter returns the index after which all entries are kept.
 func (r *retention) keepAfter() uint64 {
 	usual := r.retainBytes()
-	needed := min(r.writer.marked.index, r.backupsAfter(usual))
+	needed := min(r.writer.Snapshot().index, r.backupsAfter(usual))
 	if r.spare {
 		return min(r.wantedAfter(), needed)
 	}
 	keep := r.beginsBefore(usual)
-	if wanted := r.entries.last() - min(r.entries.last(), r.config.CatchUpEntries); wanted < keep {
+	if wanted := r.writer.DurableIndex() - min(r.writer.DurableIndex(), r.config.CatchUpEntries); wanted < keep {
 		keep = max(wanted, r.beginsBefore(retainEntriesTimes*usual))
 	}
 	if wanted := r.wantedAfter(); wanted < keep {
@@ -138,7 +132,7 @@ func (r *retention) backupsAfter(usual int64) uint64 {
 
 // beginsBefore returns the index after which the log's full segments hold that many bytes, or a little more; 0 if all hold less.
 func (r *retention) beginsBefore(bytes int64) uint64 {
-	spans := r.writer.log.Spans()
+	spans := r.writer.Segments()
 	for n := len(spans) - 1; n >= 0; n-- {
 		if bytes <= 0 {
 			return spans[n].Before
@@ -187,7 +181,7 @@ func (r *retention) tendFollowers() {
 		}
 		f := follower{id: port.MemberID(id), match: pr.Match, since: r.now()}
 		for _, old := range r.followers {
-			if old.id == f.id && old.match == f.match && f.match < r.entries.last() {
+			if old.id == f.id && old.match == f.match && f.match < r.writer.DurableIndex() {
 				f.since = old.since
 			}
 		}
@@ -197,10 +191,9 @@ func (r *retention) tendFollowers() {
 }
 
 // noteReleased learns which segments the log has given up of itself, for want of room.
-func (r *retention) noteReleased() { r.entries.forget(r.writer.log.Spans()[0].Before) }
+func (r *retention) noteReleased() { r.writer.Forget(r.writer.Segments()[0].Before) }
 
 // makeRoom has the log give up what only followers may want, until its disk has so much room.
 func (r *retention) makeRoom(bytes int64) {
-	log := r.writer.log
-	r.writer.onLog("free disk space for a snapshot", func() error { return log.MakeRoom(bytes) }, r.noteReleased)
+	r.writer.MakeRoom(bytes, r.noteReleased)
 }

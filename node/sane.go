@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -10,30 +9,41 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// ErrDataLost is what a member fails with when a message shows that logs do not fit together: entries that were acknowledged are missing, here or
-// in the log that this member leads with. Raft takes for granted that this can't be, and would panic or go on with the wrong log.
-var ErrDataLost = errors.New("acknowledged data is missing")
-
-// ErrStaleData is the case of ErrDataLost that proves this member's own disk stale: it lacks what
-// the member itself has acknowledged or proposed. Other cases can hit a member whose disk is sound.
-var ErrStaleData = fmt.Errorf("%w", ErrDataLost)
-
 // peers is how raft hears other members: what they send is held against what this member knows of its log before raft is stepped with it.
 type peers struct {
 	*core
 	raft   *writableRaft // is stepped with what they send
 	writer *writer
-	eras   *eras
-	still  func() bool // see standstill
-	// swamped says that the member can take no more entries now; see valueFiles.
-	swamped func() bool
-	// outdated says of a message that it is better not heard; see transfers.
-	outdated func(from port.MemberID, msg *raftpb.Message) bool
-	// answered says of a follower's read round that raft is not needed for it; see reads.
-	answered func(from port.MemberID, question *raftpb.Message) bool
-	// handleReady does at once what raft has ready.
-	handleReady func()
+	eras   eras
+	hooks  peerHooks
+	// logCheck is what leaders' messages have shown about the log with which this run started.
+	logCheck logCheck
 }
+
+// peerHooks are the calls that an Inbox makes to other layers.
+type peerHooks struct {
+	// Paused reports that Raft must not be stepped for now.
+	Paused func() bool
+	// Backpressure reports that the member can take no more entries for now.
+	Backpressure func() bool
+	// Obsolete reports that a snapshot transfer has made a follower's response obsolete.
+	Obsolete func(from port.MemberID, msg *raftpb.Message) bool
+	// AnswerReadIndex answers a follower's MsgReadIndex without Raft, and reports whether it did.
+	AnswerReadIndex func(from port.MemberID, request *raftpb.Message) bool
+	// HandleReady processes Raft's Ready at once.
+	HandleReady func()
+}
+
+// newPeers returns the filter between the network and Raft.
+func newPeers(c *core, raft *writableRaft, w *writer, hooks peerHooks) *peers {
+	return &peers{core: c, raft: raft, writer: w, eras: eras{core: c, writer: w}, hooks: hooks}
+}
+
+// OtherHistory reports whether a member was recently heard from another history.
+func (p *peers) OtherHistory(id port.MemberID) bool { return p.eras.isApart(id) }
+
+// LogSuspect reports that a leader assumed a longer log: the member lags, or is an old copy.
+func (p *peers) LogSuspect() bool { return p.logCheck == logSuspect }
 
 var markAskedTooEarly = mark.Staged("a sole voter is asked to confirm a read before an entry of its term is applied")
 
@@ -58,12 +68,12 @@ func (p *peers) receive(from port.MemberID, encoded []byte) error {
 			return fmt.Errorf("%v with a context of %d bytes", msg.GetType(), n)
 		}
 	case raftpb.MsgApp:
-		if len(msg.GetEntries()) > 0 && p.swamped() {
+		if len(msg.GetEntries()) > 0 && p.hooks.Backpressure() {
 			markSwamped.Hit()
 			return nil // lost: the leader sends them again
 		}
 	case raftpb.MsgReadIndex:
-		if p.answered(from, msg) {
+		if p.hooks.AnswerReadIndex(from, msg) {
 			return nil
 		}
 		if p.soleVoter() && !p.appliedOwnTerm() {
@@ -71,7 +81,7 @@ func (p *peers) receive(from port.MemberID, encoded []byte) error {
 			return nil // raft would answer at once: see reads.mayAsk. It is asked again
 		}
 	}
-	if p.outdated(from, msg) {
+	if p.hooks.Obsolete(from, msg) {
 		return nil
 	}
 	return p.stepPeer(from, msg)
@@ -81,7 +91,7 @@ var markRaftPanic = mark.Staged("raft panics on a message, since data was lost")
 
 // stepPeer steps raft with a message of another member, unless that shows that data was lost: then the member ends.
 func (p *peers) stepPeer(from port.MemberID, msg *raftpb.Message) (err error) {
-	if p.failed != nil || p.still() || p.eras.refuses(from, msg) || p.contradicts(from, msg) {
+	if p.failed != nil || p.hooks.Paused() || p.eras.refuses(from, msg) || p.contradicts(from, msg) {
 		return nil
 	}
 	defer func() {
@@ -105,10 +115,6 @@ const dataLostAdvice = "Some member runs on an old copy of its data, or has lost
 	"delete any data directory: it may hold writes that the others lack. Stop all members, and " +
 	"put the right data directory back on that one (docs/disaster-recovery.md#stale-data-directory)"
 
-const staleDataAdvice = "If the files it last ran with still exist, put the right data directory " +
-	"back in place of this one. Otherwise move this one and its --wal-dir away, and start with " +
-	"--repair-from-peers (see docs/disaster-recovery.md#replace-a-member)"
-
 var (
 	markLogTooShort    = mark.Staged("a leader knows that a member has acknowledged more than it has")
 	markLeaderTooShort = mark.Staged("a member acknowledges entries beyond the leader's log")
@@ -120,11 +126,11 @@ func (p *peers) contradicts(from port.MemberID, msg *raftpb.Message) bool {
 	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetCommit()):
 		markLogTooShort.Hit()
 		p.halt(fmt.Errorf("%w: leader %x (term %d) knows that this member had acknowledged the log up to entry %d at least, but its log ends with entry %d. %s",
-			ErrStaleData, uint64(from), msg.GetTerm(), msg.GetCommit(), p.writer.lastIndex, staleDataAdvice))
+			ErrStaleData, uint64(from), msg.GetTerm(), msg.GetCommit(), p.writer.LastIndex(), staleDataAdvice))
 	case msg.GetType() == raftpb.MsgAppResp && !msg.GetReject() && p.role == Leader && msg.GetTerm() == p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetIndex()):
 		markLeaderTooShort.Hit()
 		p.halt(fmt.Errorf("%w: member %x (term %d) has the log up to entry %d, but this member, which leads, has it only up to entry %d: the data of this member, or of "+
-			"the majority that has elected it, is not what it was. %s", ErrDataLost, uint64(from), msg.GetTerm(), msg.GetIndex(), p.writer.lastIndex, dataLostAdvice))
+			"the majority that has elected it, is not what it was. %s", ErrDataLost, uint64(from), msg.GetTerm(), msg.GetIndex(), p.writer.LastIndex(), dataLostAdvice))
 	default:
 		p.checkLog(msg)
 		return false
@@ -134,9 +140,35 @@ func (p *peers) contradicts(from port.MemberID, msg *raftpb.Message) bool {
 
 // endsBefore says whether this member's log ends before an entry. Raft may have entries that it has not handed over yet: they are taken in first.
 func (p *peers) endsBefore(index uint64) bool {
-	if index <= p.writer.lastIndex {
+	if index <= p.writer.LastIndex() {
 		return false
 	}
-	p.handleReady()
-	return p.failed == nil && index > p.writer.lastIndex
+	p.hooks.HandleReady()
+	return p.failed == nil && index > p.writer.LastIndex()
+}
+
+// logCheck keeps an old copy from proposing before a heartbeat exposes it. Its request would carry
+// the incarnation that the right data directory uses next, which would then be refused as stale.
+type logCheck uint8
+
+const (
+	logUnchecked logCheck = iota
+	logSuspect            // the leader assumed a longer log: the member lags, or is an old copy
+	logAccepted           // a heartbeat has not contradicted the log
+)
+
+// checkLog updates logCheck from a Raft message that has not exposed the member.
+func (p *peers) checkLog(msg *raftpb.Message) {
+	if p.logCheck == logAccepted || msg.GetTerm() < p.term {
+		return
+	}
+	switch msg.GetType() {
+	case raftpb.MsgHeartbeat:
+		p.logCheck = logAccepted
+	case raftpb.MsgApp:
+		p.logCheck = logUnchecked
+		if msg.GetIndex() > p.writer.LastIndex() {
+			p.logCheck = logSuspect
+		}
+	}
 }

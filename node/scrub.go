@@ -22,10 +22,10 @@ import (
 // Large values are on the disk only, and have a scrub of their own (valuescrub.go).
 type scrubs struct {
 	*core
+	ports *integrityPorts
 	idle
-	writer    *writer
-	snapshots *snapshots
-	retention *retention
+	writer  *writer
+	storage *storage
 
 	// begun: next is set. next is when to read on, or to go on mending.
 	begun bool
@@ -47,6 +47,17 @@ type scrubs struct {
 	sizesAt port.Instant
 }
 
+// newScrubs returns the task that verifies the WAL and the snapshots.
+func newScrubs(c *core, ports *integrityPorts, w *writer, store *storage) *scrubs {
+	return &scrubs{core: c, ports: ports, writer: w, storage: store}
+}
+
+// Passes counts the completed passes over all files.
+func (s *scrubs) Passes() uint64 { return s.passes }
+
+// Repairing reports that damage was found and is not repaired yet.
+func (s *scrubs) Repairing() bool { return s.damage != nil }
+
 // checkSizesEvery bounds how long a deleted or truncated closed segment goes unnoticed.
 const checkSizesEvery = 2 * time.Second
 
@@ -57,11 +68,11 @@ func (s *scrubs) tick(now port.Instant) {
 	}
 	if !s.begun {
 		s.begun, s.next = true, now.Add(s.config.ScrubInterval) // a start has just read what it needs
-		s.segments = wal.NewScrubber(s.writer.log)
+		s.segments = s.writer.NewScrubber()
 		s.snapshot = snapshot.NewScrubber(s.ports.SnapshotDisk, 0, 0)
 	}
 	switch {
-	case s.damage == nil && now >= s.sizesAt && len(s.writer.log.Spans()) > 1:
+	case s.damage == nil && now >= s.sizesAt && len(s.writer.Segments()) > 1:
 		s.checkSizes()
 	case now < s.next:
 	case s.damage != nil:
@@ -89,7 +100,7 @@ func (s *scrubs) checkSizes() {
 // readOn reads a little in the background.
 func (s *scrubs) readOn() {
 	s.reading = true
-	segments, snap, end, limit := s.segments, s.snapshot, s.writer.reach.at, int64(s.config.Limits.ScrubBytes)
+	segments, snap, end, limit := s.segments, s.snapshot, s.writer.Watermark(), int64(s.config.Limits.ScrubBytes)
 	atSnapshot := s.atSnapshot
 	var done bool
 	var err error
@@ -116,9 +127,9 @@ func (s *scrubs) readOn() {
 
 // turnPage goes on to the snapshot when the log is read, and then to those that are kept for the past.
 func (s *scrubs) turnPage() {
-	next := s.writer.marked
+	next := s.writer.Snapshot()
 	if s.atSnapshot {
-		next = s.snapshots.past.before(s.marked.index)
+		next = s.storage.SnapshotBefore(s.marked.index)
 	}
 	if next.index > 0 {
 		s.marked, s.atSnapshot = next, true
@@ -148,10 +159,11 @@ func (s *scrubs) found(err error) {
 	if !errors.As(err, &damage) {
 		panic("node: a scrub fails without a place: " + err.Error())
 	}
-	if s.inSnapshot(damage) && s.marked != s.writer.marked && !s.snapshots.past.keeps(s.marked.index) {
+	if s.inSnapshot(damage) && s.marked != s.writer.Snapshot() && !s.storage.RetainsOld(s.marked.index) {
 		return // a newer one has taken its place meanwhile
 	}
-	s.damage, s.snapshots.rewritten = damage, 0
+	s.damage = damage
+	s.storage.ForgetRewrite()
 	s.core.log(port.Error, "data on this member's disk is damaged; rewriting it from memory", "file", damage.File, "offset", damage.Offset, "reason", damage.Reason)
 	s.ports.Observer.Damaged(damage.File, damage.Offset, false)
 	s.mend()
@@ -181,22 +193,21 @@ func (s *scrubs) mend() {
 
 // mendSnapshot has another snapshot take the damaged one's place. One that is kept for the past goes.
 func (s *scrubs) mendSnapshot() (mended bool) {
-	if s.snapshots.past.keeps(s.marked.index) {
-		s.snapshots.forget(s.marked.index)
+	if s.storage.RetainsOld(s.marked.index) {
+		s.storage.DropSnapshots(s.marked.index)
 		return false
 	}
-	if s.marked != s.writer.marked || s.snapshots.rewritten == s.marked.index {
+	if s.marked != s.writer.Snapshot() || s.storage.Rewritten(s.marked.index) {
 		return true
 	}
 	markScrubSnapshot.Hit()
-	s.snapshots.past.damaged = s.marked.index
-	s.snapshots.renew()
+	s.storage.ReplaceSnapshot(s.marked.index)
 	return false
 }
 
 // mendLog has the log do without the damaged segment, and without those before it.
 func (s *scrubs) mendLog() (mended bool) {
-	before, last, gone := s.writer.log.Behind(s.damage.File)
+	before, last, gone := s.writer.Behind(s.damage.File)
 	applied, _ := s.machine.Applied()
 	switch {
 	case gone:
@@ -204,15 +215,15 @@ func (s *scrubs) mendLog() (mended bool) {
 	case s.rotating:
 	case last:
 		s.rotating = true
-		s.writer.onLog("start a new WAL segment", s.writer.log.Rotate, func() {
+		s.writer.Rotate(func() {
 			s.rotating, s.next = false, s.now().Add(s.electionTimeout()) // it may come to nothing, for want of room
 		})
-	case before <= s.writer.marked.index:
+	case before <= s.writer.Snapshot().index:
 		markScrubHistory.Hit()
-		s.retention.drop(before)
+		s.storage.DropSegments(before)
 	case before <= applied:
 		markScrubNeeded.Hit()
-		s.snapshots.renew()
+		s.storage.RenewSnapshot()
 	}
 	return false
 }

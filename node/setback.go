@@ -85,15 +85,6 @@ func leastRoom(d port.Disk, last int64) error {
 	return nil
 }
 
-// roomOf is how much room a disk has; -1: it can't tell.
-func roomOf(d port.Disk) int64 {
-	room, err := d.Room()
-	if err != nil {
-		return -1
-	}
-	return room
-}
-
 const (
 	// spareParts: a snapshot leaves the log this part of a segment, so that the log can go on in a
 	// smaller one.
@@ -111,7 +102,7 @@ func oneDisk(a, b int64) bool { return a >= 0 && b >= 0 && max(a-b, b-a) <= care
 // snapshot may be all that it takes to make room.
 type careful struct {
 	content        io.Reader
-	log, snapshots port.Disk
+	log, snapshots volume
 	spare          int64
 	read, looked   int64
 	begun, shared  bool

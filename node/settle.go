@@ -52,7 +52,7 @@ func (s *start) leavesMuch(machine *writableMachine) bool {
 func (v *valueFiles) settle(applied uint64) (begun bool) {
 	s := &v.start
 	if s.last == 0 {
-		s.last = v.writer.lastIndex
+		s.last = v.writer.LastIndex()
 	}
 	if applied < s.last || v.busy || v.stopping || v.failed != nil {
 		return false

@@ -49,8 +49,9 @@ var ErrFollowFlag = errors.New("the --follow setting does not match this cluster
 // in package follow.
 type shadow struct {
 	*core
+	ports   *shadowPorts
 	views   *views
-	joining *joining
+	joining startup
 	propose func(*pb.InternalRaftRequest, func(Applied, error))
 
 	leader *follow.Leader // nil unless this member leads a shadow
@@ -59,6 +60,27 @@ type shadow struct {
 	// told is the phase and the reason for a stop that were last logged.
 	told        statemachine.Phase
 	toldStopped bool
+}
+
+// shadowPorts are the ports of a shadow.
+type shadowPorts struct {
+	// Follow is nil unless the member was started as part of a shadow cluster.
+	Follow   *FollowPorts
+	Calendar port.Calendar
+	TokenKey func() string
+}
+
+// startup is how far the member has come in joining its own cluster.
+type startup interface {
+	// Published reports that the member has committed an entry in this run.
+	Published() bool
+	// pending reports that the member does not serve clients yet.
+	pending() bool
+}
+
+// newShadow returns the task that replicates the source cluster.
+func newShadow(c *core, ports *shadowPorts, v *views, p Proposer, j startup) *shadow {
+	return &shadow{core: c, ports: ports, views: v, propose: p.ProposeInTerm, joining: j}
 }
 
 func (s *shadow) begin(uint64) { s.endTerm() }
@@ -83,7 +105,7 @@ func (s *shadow) tick(port.Instant) {
 		return
 	}
 	// Until then the state may be an old one.
-	if s.joining.published {
+	if s.joining.Published() {
 		s.tell()
 		if err := s.misfit(); err != nil {
 			s.halt(err)
@@ -93,7 +115,7 @@ func (s *shadow) tick(port.Instant) {
 	if s.fence == nil && s.ports.Follow != nil && phase.Follows() {
 		s.fence = follow.NewFence(s.wiring())
 	}
-	if s.fence != nil && s.joining.published {
+	if s.fence != nil && s.joining.Published() {
 		s.fence.Tick()
 	}
 	switch {
@@ -146,17 +168,11 @@ func (s *shadow) wiring() (follow.Options, follow.Host) {
 			Endpoints: ports.Endpoints, Look: limits.FollowInterval, PieceBytes: limits.FollowBytes,
 			Compare: cmp.Or(s.config.FollowCompare, 10*time.Minute), Backlog: limits.FollowBacklog,
 		}, follow.Host{
-			Source: ports.Source, Lane: ports.Lane, Logger: s.ports.Logger, TokenKey: s.ports.TokenKey,
-			Now: s.now, UnixMs: s.unixMs, Acquire: s.views.AcquireView, Fence: s.fence,
+			Source: ports.Source, Lane: ports.Lane, Logger: s.Logger(), TokenKey: s.ports.TokenKey,
+			Now: s.now, UnixMs: func() int64 { return s.ports.Calendar.Date().UnixMilli() }, Acquire: s.views.AcquireView, Fence: s.fence,
 			View: func() *statemachine.View { return s.machine.Published() },
 			Propose: func(r *statemachine.Follow, done func(error)) {
 				s.propose(r.Request(), func(_ Applied, err error) { done(err) })
 			},
 		}
-}
-
-// awaitsShadow says that the cluster is to follow another one, and has yet to begin. Nothing may
-// change its keys until then.
-func (c *core) awaitsShadow() bool {
-	return c.ports.Follow != nil && c.machine.Phase() == statemachine.NoShadow
 }

@@ -40,11 +40,12 @@ type BackupStatus struct {
 // ships. The others keep the log that is not shipped, and tell how old it is.
 type shipper struct {
 	*core
-	views    *views
-	entries  *entries
-	writer   *writer
-	versions *versions
-	propose  func(*statemachine.ShipNote, int64, func(Applied, error))
+	ports  *shipperPorts
+	views  *views
+	writer *writer
+	// formatObstacle explains why the format version stays too old for backups.
+	formatObstacle func() error
+	propose        func(*statemachine.ShipNote, int64, func(Applied, error))
 
 	run   *shipRun // nil unless this member leads a cluster that has a history
 	bases bases
@@ -61,6 +62,46 @@ type shipper struct {
 	shipped uint64
 	ticked  bool
 }
+
+// shipperPorts are the ports of continuous backup.
+type shipperPorts struct {
+	// Backup is nil if the member makes no backups.
+	Backup   *BackupPorts
+	Calendar port.Calendar
+}
+
+// shipperHooks are what continuous backup asks other layers.
+type shipperHooks struct {
+	// FormatObstacle explains why the format version stays too old for backups, or returns nil.
+	FormatObstacle func() error
+	// LowOnSpace reports that the member is not known to have space for more data.
+	LowOnSpace func() bool
+}
+
+// newShipper returns the continuous backup task.
+func newShipper(
+	c *core, ports *shipperPorts, hooks shipperHooks, w *writer, v *views, p Proposer,
+) *shipper {
+	return &shipper{
+		core:           c,
+		ports:          ports,
+		views:          v,
+		writer:         w,
+		formatObstacle: hooks.FormatObstacle,
+		propose:        p.ProposeBackupNote,
+		bases:          bases{core: c, ports: ports, lowOnSpace: hooks.LowOnSpace},
+	}
+}
+
+// RequestFullBackup makes a full backup due at a leader that is uploading.
+func (s *shipper) RequestFullBackup() {
+	if s.run != nil {
+		s.run.Base = archive.Object{}
+	}
+}
+
+// Activity reports whether the log worker is busy, and whether a full backup pins a view.
+func (s *shipper) Activity() (logBusy, pinsView bool) { return s.busy, s.bases.held != nil }
 
 // shipRun is what one leader knows of one history in one term.
 type shipRun struct {
@@ -115,19 +156,19 @@ func (s *shipper) tick(now port.Instant) {
 		return
 	}
 	if s.machine.Format() < format.Backups {
-		s.blocked.report(s.core, taskFormat, s.versions.formatObstacle())
+		s.blocked.report(s.core, taskFormat, s.formatObstacle())
 		return
 	}
 	s.blocked.report(s.core, taskFormat, nil)
 	if state.History == "" {
 		if s.run = nil; !s.noting {
-			s.note(statemachine.ShipNote{History: s.ports.Backup.NewHistory()}, s.unixMs())
+			s.note(statemachine.ShipNote{History: s.ports.Backup.NewHistory()}, s.ports.unixMs())
 		}
 		return
 	}
 	if s.run == nil || s.run.history != state.History {
-		s.run = &shipRun{history: state.History, reader: wal.NewEntryReader(s.writer.log),
-			offered: s.entries.terms.lastBegan() - 1,
+		s.run = &shipRun{history: state.History, reader: s.writer.NewEntryReader(),
+			offered: s.writer.LastTermStart() - 1,
 			shipAt:  now, surveyAt: now, baseAt: now, etcdAt: now, pruneAt: now}
 	}
 	s.advance(s.run, now)
@@ -136,7 +177,7 @@ func (s *shipper) tick(now port.Instant) {
 // advance begins what is due.
 func (s *shipper) advance(r *shipRun, now port.Instant) {
 	if r.forked {
-		s.note(statemachine.ShipNote{History: r.history, Ends: true}, s.unixMs())
+		s.note(statemachine.ShipNote{History: r.history, Ends: true}, s.ports.unixMs())
 		return
 	}
 	// A note would make the next leader trust entries for which this one still owes a base.
@@ -144,7 +185,7 @@ func (s *shipper) advance(r *shipRun, now port.Instant) {
 	if r.surveyed && !owesBase && r.Tip.Index != s.machine.Shipping().Shipped {
 		at := r.Tip.UnixMs
 		if r.Tip.Index == 0 {
-			at = s.unixMs()
+			at = s.ports.unixMs()
 		}
 		s.note(statemachine.ShipNote{History: r.history, Shipped: r.Tip.Index}, at)
 	}
@@ -164,7 +205,7 @@ func (s *shipper) advance(r *shipRun, now port.Instant) {
 	}
 }
 
-func (c *core) unixMs() int64 { return c.ports.Calendar.Date().UnixMilli() }
+func (p *shipperPorts) unixMs() int64 { return p.Calendar.Date().UnixMilli() }
 
 // note proposes a note, unless one is on its way. What comes to nothing is due again.
 func (s *shipper) note(n statemachine.ShipNote, unixMs int64) {
@@ -238,13 +279,13 @@ func (r *shipRun) take(c *core, found archive.Survey) {
 // ship uploads the entries up to the published state, and then that state if a base is due. Where
 // the log does not lead on from the backups, it begins with the base.
 func (s *shipper) ship(r *shipRun, now port.Instant) {
-	if r.sent.Index > 0 && r.sent.Index < s.writer.log.Spans()[0].Before {
+	if r.sent.Index > 0 && r.sent.Index < s.writer.Segments()[0].Before {
 		s.lose(r, wal.ErrGone)
 	}
 	view := s.views.AcquireView()
 	defer view.Release()
 	index, _ := view.Applied()
-	at := archive.Point{Index: index, Revision: view.Revision(), UnixMs: s.unixMs()}
+	at := archive.Point{Index: index, Revision: view.Revision(), UnixMs: s.ports.unixMs()}
 	kind, due := s.bases.due(r, at, view.Shipping().Written)
 	switch {
 	case r.sent.Index == 0 || r.sent.Index >= index:
@@ -270,10 +311,10 @@ const readTries = 3
 func (s *shipper) uploadLog(r *shipRun, to archive.Point, stateHash uint64, held bool) {
 	from := r.sent
 	o := archive.Object{History: r.history, Kind: archive.Log, First: from.Index + 1, Point: to}
-	content := logContent{object: o, stateHash: stateHash, disk: s.ports.WALDisk,
+	content := logContent{object: o, stateHash: stateHash, log: s.writer,
 		readBytes: int64(s.config.Limits.ReadBackChunks * s.config.ChunkBytes)}
-	if from.Index >= s.entries.floor {
-		content.reader, content.terms = r.reader, s.entries.terms.from(from.Index)
+	if from.Index >= s.writer.Floor() {
+		content.reader, content.terms = r.reader, s.writer.TermsFrom(from.Index)
 	}
 	markReread.HitIf(content.reader == nil)
 	bucket := s.ports.Backup.Bucket
@@ -332,11 +373,11 @@ func (s *shipper) status() (b BackupStatus) {
 	if b.History = state.History; b.History == "" || state.Behind() {
 		// The state's time outlasts a restart. This member's own serves where that has none, or
 		// where the clock that gave it was ahead.
-		waited := s.unixMs() - state.SinceUnixMs
+		waited := s.ports.unixMs() - state.SinceUnixMs
 		if state.SinceUnixMs > 0 && waited >= 0 {
 			b.Unshipped = time.Duration(waited) * time.Millisecond
 		} else {
-			b.Unshipped = s.ports.Clock.Now().Sub(s.level)
+			b.Unshipped = s.Clock().Now().Sub(s.level)
 		}
 	}
 	if s.run != nil {

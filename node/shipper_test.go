@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -93,14 +94,14 @@ func TestShipper_KeepsTheLogThroughAShortOutage(t *testing.T) {
 }
 
 func TestShipper_ADeadBucketFillsNoDisk(t *testing.T) {
-	markGap.Expect(t)
+	mark.Named("entries leave the log before they are shipped: a new base follows").Expect(t)
 	c, l := newShippingCluster(t, 1)
 	c.bucket.Trouble.Away = true
 	for range 100 {
 		l.overwrites(10)
 		l.compactsAll()
 		var bytes int64
-		for _, span := range l.member.writer.log.Spans() {
+		for _, span := range l.member.writer.Segments() {
 			bytes += span.Bytes
 		}
 		if most := 6 * c.config.RetainBytes; bytes > most {
@@ -114,7 +115,7 @@ func TestShipper_ADeadBucketFillsNoDisk(t *testing.T) {
 
 // A start does not know the terms of entries from before its snapshot.
 func TestShipper_ARestartMakesNoGap(t *testing.T) {
-	markReread.Expect(t)
+	mark.Named("entries are shipped from before what raft knows of the log").Expect(t)
 	c, l := newShippingCluster(t, 1)
 	c.bucket.Trouble.Away = true
 	for range 3 {
@@ -161,7 +162,7 @@ func TestShipper_NoticesThatTheBucketWasEmptied(t *testing.T) {
 
 // The disk of a machine is put back from an image. Its next entries are others than those shipped.
 func TestShipper_AnOldCopyBeginsANewHistory(t *testing.T) {
-	markForked.Expect(t)
+	mark.Named("a leader finds entries in the bucket that its log has not had").Expect(t)
 	c, l := newShippingCluster(t, 1)
 	old := l.disk.Clone()
 	l.overwrites(10)
@@ -177,20 +178,28 @@ func TestShipper_AnOldCopyBeginsANewHistory(t *testing.T) {
 }
 
 func TestShipper_ASlowUploadKeepsNoCompactedVersions(t *testing.T) {
-	markBaseGivenUp.Expect(t)
+	mark.Named("an upload is given up, as its state keeps too much from going").Expect(t)
 	c, l := newShippingCluster(t, 1)
 	c.run(time.Minute)
 	c.bucket.Take(c.world.NewBucket())
-	c.until("the bucket is looked at", func() bool { return l.member.shipper.busy })
+	c.until("the bucket is looked at", func() bool {
+		busy, _ := l.member.shipper.Activity()
+		return busy
+	})
 	c.bucket.Trouble = world.BucketTrouble{Slow: time.Hour}
-	c.until("a base is on its way", func() bool { return l.member.shipper.bases.held != nil })
+	c.until("a base is on its way", l.pinsBackup)
 	for range 50 {
 		l.overwrites(10)
 		l.compactsAll()
 		c.run(100 * time.Millisecond)
 	}
 	if size, _ := l.member.Sizes(); size > 2*c.config.RetainBytes ||
-		l.member.shipper.bases.held == nil {
-		t.Errorf("the state takes %d bytes, while %v is on its way", size, l.member.shipper.bases.held)
+		!l.pinsBackup() {
+		t.Errorf("the state takes %d bytes, a full backup is in progress: %v", size, l.pinsBackup())
 	}
+}
+
+func (s *seat) pinsBackup() bool {
+	_, pins := s.member.shipper.Activity()
+	return pins
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"errors"
 	"math"
 	"time"
 
@@ -21,11 +20,13 @@ import (
 type shortage struct {
 	*core
 	idle
-	views     *views
-	writer    *writer
-	snapshots *snapshots
-	joining   *joining
-	propose   func(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error))
+	ports  *quotaPorts
+	writer *writer
+	hooks  quotaHooks
+	// short reports that the member is not known to have space for more data. crowded reports that
+	// a restart may lack the memory to replay the WAL.
+	short, crowded bool
+	propose        func(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error))
 
 	why string // what the member is short of; empty: nothing, as far as it knows
 	// disks are as they were last measured, when the newest snapshot was that of this index.
@@ -36,15 +37,60 @@ type shortage struct {
 	asked               bool // the alarm is on its way
 }
 
+// quotaPorts are the ports of the quota layer.
+type quotaPorts struct {
+	// SnapshotDisk is only measured.
+	SnapshotDisk port.Disk
+	// Space is nil if the member never runs short.
+	Space *SpacePorts
+}
+
+// quotaHooks are what the space monitor asks other layers.
+type quotaHooks struct {
+	// Joining reports that the member's state may still be far behind.
+	Joining func() bool
+	// StateMemory estimates the memory of the state machine, in bytes.
+	StateMemory func() int64
+	// ReplayBytes returns how many bytes of entries a restart would apply.
+	ReplayBytes func() int64
+}
+
+// walUsage is the part of raftlog.Log that measures its disk.
+type walUsage interface {
+	volume
+	DiskUsage() (total, last int64)
+}
+
+// newShortage returns the task that raises the NOSPACE alarm.
+func newShortage(c *core, ports *quotaPorts, w *writer, p Proposer, hooks quotaHooks) *shortage {
+	return &shortage{
+		core:    c,
+		ports:   ports,
+		writer:  w,
+		hooks:   hooks,
+		propose: p.Propose,
+		short:   ports.Space != nil, // until it is measured
+	}
+}
+
+// LowOnSpace reports that the member is not known to have space for more data.
+func (s *shortage) LowOnSpace() bool { return s.short }
+
+// LowOnMemory reports that a restart may lack the memory to replay the WAL.
+func (s *shortage) LowOnMemory() bool { return s.crowded }
+
+// Reason describes the shortage that was measured last, or is empty.
+func (s *shortage) Reason() string { return s.why }
+
 // judgeEvery is the time between two looks at the state, and measureEvery between two at the disks.
 const judgeEvery, measureEvery = 100 * time.Millisecond, time.Second
 
 func (s *shortage) applied(uint64) {
-	if s.ports.Space == nil || s.joining.pending() || s.stopping || s.now() < s.judgeAt {
+	if s.ports.Space == nil || s.hooks.Joining() || s.stopping || s.now() < s.judgeAt {
 		return
 	}
 	s.judgeAt = s.now().Add(judgeEvery)
-	current := s.measured && s.index == s.writer.marked.index
+	current := s.measured && s.index == s.writer.Snapshot().index
 	if !s.measuring && (!current || s.now() >= s.measureAt) {
 		s.measure()
 	} else if current { // also while a disk hangs
@@ -54,21 +100,21 @@ func (s *shortage) applied(uint64) {
 
 // measure looks at the disks in the lane, and then judges.
 func (s *shortage) measure() {
-	log, snapshots, index := s.ports.WALDisk, s.ports.SnapshotDisk, s.writer.marked.index
+	log, snapshots, index := s.writer, s.ports.SnapshotDisk, s.writer.Snapshot().index
 	var disks space.Disks
 	s.measuring = true
 	s.ports.Space.Lane.Run(func() { disks = measureDisks(log, snapshots) }, func() {
 		disks.Apart = s.ports.Space.Apart
 		s.disks, s.index, s.measureAt = disks, index, s.now().Add(measureEvery)
 		s.measured, s.measuring = true, false
-		if !s.stopping && s.failed == nil && index == s.writer.marked.index {
+		if !s.stopping && s.failed == nil && index == s.writer.Snapshot().index {
 			s.judge()
 		}
 	})
 }
 
 // measureDisks blocks. What can't be read takes no room, and a disk that can't tell has enough.
-func measureDisks(log, snapshots port.Disk) space.Disks {
+func measureDisks(log walUsage, snapshots port.Disk) space.Disks {
 	d := space.Disks{DataFree: roomOf(snapshots), LogFree: roomOf(log)}
 	for _, free := range []*int64{&d.DataFree, &d.LogFree} {
 		if *free < 0 || *free > math.MaxInt64/2 { // sums must not overflow
@@ -80,22 +126,15 @@ func measureDisks(log, snapshots port.Disk) space.Disks {
 		d.Older, d.Snapshot = d.Older+d.Snapshot, one.Bytes
 	}
 	d.DataFree += snapshot.Unfinished(snapshots) // the next snapshot is asked for in full
-	names, _ := log.List()
-	for _, name := range names {
-		if f, err := log.Open(name); err == nil { // else it was removed meanwhile
-			if size, err := f.Size(); errors.Join(err, f.Close()) == nil {
-				d.Log, d.Segment = d.Log+size, size
-			}
-		}
-	}
+	d.Log, d.Segment = log.DiskUsage()
 	return d
 }
 
 func (s *shortage) judge() {
 	v, limit := s.machine.Published(), s.ports.Space.MemoryLimit()
 	use := space.Use{
-		Keys: int64(v.Keys()), Memory: s.views.machine.Memory(), Snapshot: s.disks.Snapshot,
-		Log: s.snapshots.toReplay(), Reserve: s.disks.Reserve(limit),
+		Keys: int64(v.Keys()), Memory: s.hooks.StateMemory(), Snapshot: s.disks.Snapshot,
+		Log: s.hooks.ReplayBytes(), Reserve: s.disks.Reserve(limit),
 	}
 	use.Stored, _ = v.Sizes()
 	was := s.why != ""
@@ -123,4 +162,13 @@ func (s *shortage) raise(v *statemachine.View, reserve int64) {
 				"alarm: new data is rejected until space is freed", "short-of", why)
 		}
 	})
+}
+
+// SpacePorts measure the room that a member has. The lane and the limit are required.
+type SpacePorts struct {
+	Lane port.Lane // measures the disks
+	// Apart says that the log has a disk of its own.
+	Apart bool
+	// MemoryLimit says how much memory the process may take now. It does not block.
+	MemoryLimit func() space.Limit
 }

@@ -12,6 +12,7 @@ import (
 // snapshots are this member's own, on its disk: they let the log be shortened and a restart be quick.
 type snapshots struct {
 	*core
+	ports *storagePorts
 	idle
 	views     *views
 	writer    *writer
@@ -20,6 +21,8 @@ type snapshots struct {
 	values    *valueFiles
 	// receiving says whether another member's snapshot is on its way here: then none is taken.
 	receiving func() bool
+	// lowOnMemory reports that a restart may lack the memory to replay the WAL.
+	lowOnMemory func() bool
 	// bytesSince and entriesSince are what was applied since the last snapshot began. What a start applies again is counted too: a member that
 	// ends before a snapshot is due, time and again, takes one all the same, and its log does not grow without end.
 	bytesSince   int64
@@ -51,7 +54,7 @@ type snapshots struct {
 
 // load makes the snapshot at mark the state.
 func (s *snapshots) load(mark wal.SnapshotMark) error {
-	machine, size, err := snapshot.LoadWith(s.ports.SnapshotDisk, mark, s.config.KnownFormat, atStart(s.views.outside))
+	machine, size, err := snapshot.LoadWith(s.ports.SnapshotDisk, mark, s.config.KnownFormat, atStart(s.values.outside))
 	if err != nil {
 		return err
 	}
@@ -60,22 +63,21 @@ func (s *snapshots) load(mark wal.SnapshotMark) error {
 	} else if again {
 		return s.load(mark)
 	}
-	s.views.setMachine(machine)
-	s.writer.marked = savedSnapshot{mark.Index, mark.Term, size}
+	s.views.setMachine(machine, s.values.outside)
 	// The newest files were written just now, of values that the snapshot has whole.
 	all := machine.Files()
 	named, _ := slices.BinarySearch(all, machine.LastNamedFile()+1)
-	s.beginWith(all[:named])
+	s.beginWith(savedSnapshot{mark.Index, mark.Term, size}, all[:named])
 	s.whole = s.whole || named < len(all)
 	return nil
 }
 
 // beginWith takes notice that the state is that of the newest snapshot, which names these files.
-func (s *snapshots) beginWith(files []uint32) {
+func (s *snapshots) beginWith(saved savedSnapshot, files []uint32) {
 	s.bytesSince, s.entriesSince, s.bytesAtTick = 0, 0, 0
 	s.compacted, s.outside = s.machine.CompactRevision(), s.machine.ValuesOutside()
 	s.whole = !s.values.fit()
-	s.past.add(s.writer.marked, files)
+	s.past.add(saved, files)
 }
 
 // sweep removes what the log does not point at: older snapshots, and ones that were not finished.
@@ -135,14 +137,14 @@ func (s *snapshots) tick(port.Instant) {
 func (s *snapshots) rests() bool { return s.calmTicks >= restTicks }
 
 // expectedBytes is about what the next snapshot takes, unless the state has grown much.
-func (s *snapshots) expectedBytes() int64 { return min(s.writer.marked.bytes, s.storedBytes()) }
+func (s *snapshots) expectedBytes() int64 { return min(s.writer.Snapshot().bytes, s.storedBytes()) }
 
 // roomNeeded is the room on the disk that the next snapshot needs, if nothing or all of the log
 // since the last one adds to it. That includes what it leaves to a log on the same disk (see
 // careful). What it returns is given the room that there is, and blocks.
 func (s *snapshots) roomNeeded() func(room int64) (least, most int64) {
-	log, spare := s.ports.WALDisk, s.writer.log.SegmentBytes()/spareParts
-	least, most := s.expectedBytes(), min(s.writer.marked.bytes+s.bytesSince, s.storedBytes())
+	log, spare := s.writer, s.writer.SegmentBytes()/spareParts
+	least, most := s.expectedBytes(), min(s.writer.Snapshot().bytes+s.bytesSince, s.storedBytes())
 	return func(room int64) (int64, int64) {
 		if !oneDisk(roomOf(log), room) {
 			return least, most
@@ -160,10 +162,10 @@ var (
 // snapshot has. Three things make one due earlier, as it costs little then, or saves much: rest, a compaction, and
 // little memory.
 func (s *snapshots) due() bool {
-	grown := max(s.dueBytes(), s.writer.marked.bytes)
+	grown := max(s.dueBytes(), s.writer.Snapshot().bytes)
 	if size, _ := s.machine.Published().Sizes(); s.machine.ValuesOutside() > size/2 {
 		// Most of the state is in files of values, which a snapshot does not repeat.
-		grown = min(grown, max(s.dueBytes()/quickPart, smallPart*s.writer.marked.bytes))
+		grown = min(grown, max(s.dueBytes()/quickPart, smallPart*s.writer.Snapshot().bytes))
 	}
 	if s.asked || s.bytesSince >= grown || s.config.SnapshotEntries > 0 && s.entriesSince >= s.config.SnapshotEntries || s.crowded(grown) {
 		return true
@@ -181,7 +183,7 @@ func (s *snapshots) compactedSince() bool {
 
 // shrunk says whether a compaction has removed much of what the last snapshot has, and the memory for that is free.
 func (s *snapshots) shrunk() bool {
-	had := s.writer.marked.bytes + s.outside
+	had := s.writer.Snapshot().bytes + s.outside
 	if !s.compactedSince() || had < s.dueBytes() {
 		return false
 	}
@@ -193,7 +195,7 @@ var markSnapshotCrowded = mark.Rare("a snapshot is taken early, as a start may n
 
 // crowded says whether a start may not have enough memory for the log after the last snapshot.
 func (s *snapshots) crowded(grown int64) bool {
-	is := s.bytesSince >= grown/earlyPart && s.core.crowded
+	is := s.bytesSince >= grown/earlyPart && s.lowOnMemory()
 	markSnapshotCrowded.HitIf(is)
 	return is
 }
@@ -230,7 +232,7 @@ func (s *snapshots) renew() {
 // dueBytes is what the log has to grow by for a snapshot. On a disk that has no room for segments of the usual size, a snapshot comes sooner,
 // so that the log stays within a few of the smaller ones.
 func (s *snapshots) dueBytes() int64 {
-	if segment := s.writer.log.SegmentBytes(); segment < s.config.SegmentBytes {
+	if segment := s.writer.SegmentBytes(); segment < s.config.SegmentBytes {
 		return min(s.config.SnapshotBytes, 2*segment)
 	}
 	return s.config.SnapshotBytes
@@ -242,7 +244,7 @@ func (s *snapshots) take(again bool) {
 	s.asked, s.bytesBefore = false, s.bytesSince
 	view := s.views.AcquireView()
 	index, term := view.Applied()
-	if index < s.writer.marked.index || index == s.writer.marked.index && !again || term == 0 {
+	if index < s.writer.Snapshot().index || index == s.writer.Snapshot().index && !again || term == 0 {
 		view.Release()
 		return
 	}
@@ -253,14 +255,14 @@ func (s *snapshots) take(again bool) {
 	reader := s.config.Limits.SnapshotOf(view) // pins the view itself
 	reader.Naming = s.values.allowed()
 	view.Release()
-	id, disk, options := s.config.Identity(), s.ports.SnapshotDisk, s.config.Limits.snapshotFiles()
+	id, disk, options := s.config.Identity(), s.ports.SnapshotDisk, snapshotFiles(&s.config.Limits)
 	makeRoom, madeRoom := s.past.room(s.past.roomWanted())
-	content := &careful{content: named{reader, s.values.files}, log: s.ports.WALDisk, snapshots: disk, spare: s.writer.log.SegmentBytes() / spareParts}
+	content := &careful{content: named{reader, s.values.files}, log: s.writer, snapshots: disk, spare: s.writer.SegmentBytes() / spareParts}
 	files := s.values.files
 	var size, room int64
 	var err, broken error
 	last := s.expectedBytes()
-	options.Expected = s.writer.marked.bytes
+	options.Expected = s.writer.Snapshot().bytes
 	file := snapshot.NewWriter(disk, id, mark, content, options)
 	s.file = file
 	begun := false
@@ -329,14 +331,15 @@ func (s *snapshots) abort() error {
 // mark makes the log record a durable snapshot that names these files, and then lets go of what it
 // replaces.
 func (s *snapshots) mark(mark wal.SnapshotMark, size int64, files []uint32) {
-	if again := &s.writer.marked; mark.Index == again.index && mark.Term == again.term {
-		s.busy, s.rewritten, again.bytes = false, mark.Index, size
+	if again := s.writer.Snapshot(); mark.Index == again.index && mark.Term == again.term {
+		s.busy, s.rewritten = false, mark.Index
+		s.writer.SnapshotRewritten(size)
 		s.past.rewritten(size, files)
 		return
 	}
-	if mark.Index <= s.writer.marked.index {
+	if mark.Index <= s.writer.Snapshot().index {
 		// None is begun while one is received, and both are written in one lane.
-		s.broken("an own snapshot of entry %d comes after one of entry %d", mark.Index, s.writer.marked.index)
+		s.broken("an own snapshot of entry %d comes after one of entry %d", mark.Index, s.writer.Snapshot().index)
 	}
 	s.writer.mark(mark, size, func() {
 		s.busy = false
@@ -349,9 +352,14 @@ func (s *snapshots) mark(mark wal.SnapshotMark, size int64, files []uint32) {
 // replaced takes notice of another member's snapshot, to which the log points now. It names these
 // files.
 func (s *snapshots) replaced(files []uint32) {
-	s.beginWith(files)
+	s.beginWith(s.writer.Snapshot(), files)
 	s.retention.release()
 }
 
 // forget has a snapshot go that is kept for the past and damaged, and all before it.
 func (s *snapshots) forget(index uint64) { s.past.damaged = max(s.past.damaged, index) }
+
+// snapshotFiles says how files of snapshots are written.
+func snapshotFiles(l *Limits) snapshot.Options {
+	return snapshot.Options{BlockBytes: l.SnapshotBlockBytes, SyncBytes: l.SnapshotSyncBytes}
+}

@@ -47,7 +47,7 @@ func TestSnapshot_ComesAfterACompactionThatRemovesMost(t *testing.T) {
 	if l.member.Status().SnapshotIndex == before {
 		t.Fatal("a compaction brings no snapshot")
 	}
-	if bytes := l.member.writer.marked.bytes; bytes > due/8 {
+	if bytes := l.member.writer.Snapshot().bytes; bytes > due/8 {
 		t.Errorf("it has %d bytes for one key", bytes)
 	}
 	// One is enough.
@@ -83,11 +83,11 @@ func TestSnapshot_ComesEarlyWhereMemoryIsShort(t *testing.T) {
 			l.apply(put("k"+strings.Repeat("x", 1000), 0))
 		}
 	}
-	if fill(); l.member.snapshots.pending() || l.member.Status().SnapshotIndex != 0 {
+	if fill(); l.member.storage.Saving() || l.member.Status().SnapshotIndex != 0 {
 		t.Fatal("a snapshot, though none is due")
 	}
-	l.member.crowded = true
-	if fill(); !l.member.snapshots.pending() && l.member.Status().SnapshotIndex == 0 {
+	l.member.space = fixedVerdict{memory: true}
+	if fill(); !l.member.storage.Saving() && l.member.Status().SnapshotIndex == 0 {
 		t.Error("no snapshot")
 	}
 }
@@ -100,10 +100,10 @@ func TestSnapshot_AStopEndsTheRemovalOfOldSegments(t *testing.T) {
 		c.SnapshotEntries = 300
 	})
 	s := c.leader()
-	for !s.member.retention.releasing {
+	for !s.member.storage.Stats().Releasing {
 		s.fill(1)
 	}
-	if n := len(s.member.writer.log.Spans()); n < 4 {
+	if n := len(s.member.writer.Segments()); n < 4 {
 		t.Fatalf("there are only %d segments", n)
 	}
 	stopped := false

@@ -61,7 +61,7 @@ func (s *seat) beginSlowSnapshot() {
 	slow := &slowSnapshots{Disk: ports.SnapshotDisk, clock: ports.Clock}
 	ports.SnapshotDisk = slow
 	ports.SnapshotLane = slow
-	s.turn(s.member.snapshots.renew)
+	s.turn(s.member.storage.RenewSnapshot)
 }
 
 // inSlowSnapshots returns a cluster whose members have all begun a snapshot of about 10 s.
@@ -92,7 +92,7 @@ func TestSnapshotSteps_WritesGoOnWhileAllMembersSnapshot(t *testing.T) {
 		c.run(tick)
 	}
 	for _, s := range c.seats {
-		if !s.member.snapshots.saving() {
+		if !s.member.storage.Saving() {
 			t.Fatalf("the puts have waited for the snapshot of member %d", s.id)
 		}
 	}
@@ -149,7 +149,7 @@ func TestSnapshotSteps_ReplayNeedsNoAgedValue(t *testing.T) {
 		swap.Txn.Success[0].GetRequestPut().Key = []byte(key(i))
 		s.apply(swap)
 	}
-	if !s.member.snapshots.saving() {
+	if !s.member.storage.Saving() {
 		t.Fatal("the snapshot has ended before the values were replaced")
 	}
 	c.run(15 * time.Second)

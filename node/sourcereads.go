@@ -26,9 +26,10 @@ import (
 // tell how far behind the member is.
 type sourceReads struct {
 	*core
+	ports *shadowPorts
 	idle
 	views     *views
-	joining   *joining
+	joining   startup
 	linearize func(rank Rank, done func(*statemachine.View, error))
 
 	waiting []sourceRead // oldest first
@@ -46,6 +47,15 @@ type sourceReads struct {
 	met   uint64
 	metAt port.Instant
 	begun bool // metAt is set
+}
+
+// newSourceReads returns the linearizable read path of a shadow. linearize reads in its own
+// cluster.
+func newSourceReads(
+	c *core, ports *shadowPorts, v *views, j startup,
+	linearize func(Rank, func(*statemachine.View, error)),
+) *sourceReads {
+	return &sourceReads{core: c, ports: ports, views: v, joining: j, linearize: linearize}
 }
 
 type sourceRead struct {
@@ -163,7 +173,8 @@ func (r *sourceReads) confirm(answer sourceAnswer) {
 			return
 		}
 		v.Release()
-		r.askAt, r.wanted = r.now().Add(r.config.Limits.FollowInterval), true
+		r.askAt = r.now().Add(r.config.Limits.FollowInterval)
+		r.RequestTurn()
 		if len(r.answers) == answersMost {
 			r.answers = slices.Delete(r.answers, answersMost-1, answersMost)
 		}
@@ -179,7 +190,7 @@ func (r *sourceReads) status() FollowStatus {
 	s := FollowStatus{Phase: f.Phase, Stopped: f.Stopped != "", TermOffset: f.TermOffset}
 	if f.Phase.Follows() && r.begun {
 		s.SourceRevision, s.Problem = r.head, r.problem
-		s.Behind = r.ports.Clock.Now().Sub(r.metAt)
+		s.Behind = r.Clock().Now().Sub(r.metAt)
 	}
 	return s
 }

@@ -35,6 +35,19 @@ type standstill struct {
 	ticks     int                        // since it began, or since a value came last
 }
 
+// newStandstill returns the task that pauses a member. apply resumes the application of entries.
+func newStandstill(
+	c *core, repair *mending, apply func([]*raftpb.Entry, []*raftpb.Message),
+) *standstill {
+	return &standstill{core: c, mending: repair, apply: apply}
+}
+
+// Hold pauses the member after MustWait, with the entries and responses that remain.
+func (s *standstill) Hold(entries []*raftpb.Entry, responses []*raftpb.Message) {
+	s.entries = entries
+	s.responses = responses
+}
+
 // on says whether the member stands still.
 func (s *standstill) on() bool { return s.entries != nil }
 

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -21,7 +22,7 @@ import (
 // Member 3 stands still while the others change the members and go on. Raft must not get ahead of
 // its state meanwhile.
 func TestStandstill_EndsWhenTheValueComes(t *testing.T) {
-	markStandstill.Expect(t)
+	mark.Named("a member stands still, as an entry without findings depends on a damaged value").Expect(t)
 	c, l := withColdValue(t, 3, format.Authors)
 	f := c.seat(3)
 	spoilCold(f)
@@ -121,14 +122,14 @@ func TestStandstill_AChangeWaitsForRaft(t *testing.T) {
 	c.seat(2).propose(keepValue("cold"))
 	l.change(statemachine.Remove, 4)
 	c.run(20 * hop)
-	before := l.member.writer.lastIndex
+	before := l.member.writer.LastIndex()
 	log.release()
 	c.until("the leader stands still", l.member.standstill.on)
 	c.run(3 * tick)
 	c.lose = nil
 	c.until("it goes on", func() bool { return !l.member.standstill.on() })
 	c.run(hop)
-	if grown := l.member.writer.lastIndex - before; grown > 2 {
+	if grown := l.member.writer.LastIndex() - before; grown > 2 {
 		t.Errorf("the log has grown by %d entries", grown)
 	}
 }
@@ -141,7 +142,7 @@ func TestStandstill_AMemberThatIsBehindHasNotGoneOn(t *testing.T) {
 	l.apply(putValue("cold", incompressible(7, 600)))
 	c.run(time.Second)
 	for _, s := range c.seats[:2] {
-		s.turn(s.member.snapshots.renew)
+		s.turn(s.member.storage.RenewSnapshot)
 	}
 	c.run(time.Second)
 	l.apply(keepValue("cold"))
@@ -205,7 +206,7 @@ func TestStandstill_DamageIsFoundBehindWhatTheBatchDeletes(t *testing.T) {
 		l.member.Propose(Rank{}, &pb.InternalRaftRequest{DeleteRange: failing}, func(Applied, error) {})
 		job[0]()
 		job[1]()
-		l.member.giveOutcomes() // as when both wait for room, or for a leader
+		l.member.Owner.EndTurn(func() {}) // as when both wait for room, or for a leader
 	})
 	c.until("answered", o.come)
 	c.run(10 * time.Second)

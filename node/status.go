@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -71,6 +72,7 @@ type Status struct {
 func (m *Member) Status() Status {
 	applied, _ := m.machine.Applied()
 	pinned, oldest := m.machine.PinnedViews()
+	snapshotsFailed, overdue := m.storage.SnapshotFailures()
 	return Status{
 		ID:               m.config.ID,
 		ClusterID:        m.config.ClusterID,
@@ -79,28 +81,28 @@ func (m *Member) Status() Status {
 		Learner:          slices.Contains(m.confState.GetLearners(), uint64(m.config.ID)),
 		Committed:        m.raft.BasicStatus().GetCommit(),
 		Applied:          applied,
-		PendingProposals: m.proposals.window.count + len(m.proposals.early.list) + m.changes.window.count + len(m.relays.changes.waiting),
-		PendingReads:     m.reads.window.count,
-		Waiting:          m.crowd.told,
-		ProposalsFailed:  m.proposals.window.failed,
+		PendingProposals: m.proposals.Pending() + m.changes.Pending() + m.relays.QueuedChanges(),
+		PendingReads:     m.reads.Pending(),
+		Waiting:          m.crowd.Clients(),
+		ProposalsFailed:  m.proposals.Failures(),
 		Corrupt:          m.machine.Corrupt(uint64(m.config.ID)) || errors.Is(m.failed, ErrDiffers),
-		Points:           m.points.known,
+		Points:           m.points.Known(),
 		Lately:           m.lately.told,
 		Backup:           m.shipper.status(),
 		Follow:           m.sourceReads.status(),
 		Format:           m.machine.Format(),
-		SlowReads:        m.reads.window.retried,
-		ReadsFailed:      m.reads.window.failed,
-		LateHeartbeats:   m.heartbeats.late,
-		Stalled:          m.stall.stalled(),
-		Short:            m.shortage.why != "",
-		Installing:       m.transfers.receiver.Installing(),
-		Leases:           m.leases.counts,
+		SlowReads:        m.reads.Retries(),
+		ReadsFailed:      m.reads.Failures(),
+		LateHeartbeats:   m.heartbeats.Late(),
+		Stalled:          m.writer.Stalled(),
+		Short:            m.shortage.Reason() != "",
+		Installing:       m.storage.Transfers().Installing(),
+		Leases:           m.leases.Counts(),
 		LeasesHeld:       m.leases.held(),
 		LeaseAnswers:     m.leases.remembered(),
-		SnapshotIndex:    m.writer.marked.index,
-		SnapshotsFailed:  m.snapshots.failures,
-		SnapshotOverdue:  m.snapshots.setback.pause > 0,
+		SnapshotIndex:    m.writer.Snapshot().index,
+		SnapshotsFailed:  snapshotsFailed,
+		SnapshotOverdue:  overdue,
 		Memory:           m.machine.Memory(),
 		PinnedViews:      pinned,
 		OldestView:       oldest,
@@ -110,3 +112,12 @@ func (m *Member) Status() Status {
 
 // ShownTerm is the term that clients are shown. After a promotion it lies above the source's.
 func (s *Status) ShownTerm() uint64 { return s.Term + s.Follow.TermOffset }
+
+// PointHash returns what a member remembers of a revision to which the history was compacted.
+func (s *Status) PointHash(revision int64) (h PointHash, known bool) {
+	i, known := slices.BinarySearchFunc(s.Points, revision, func(h PointHash, r int64) int { return cmp.Compare(h.Revision, r) })
+	if known {
+		h = s.Points[i]
+	}
+	return h, known
+}

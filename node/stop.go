@@ -9,6 +9,7 @@ import (
 type stop struct {
 	*core
 	idle
+	owner    *Owner
 	writer   *writer
 	handOver func(to port.MemberID)
 	// shutDown answers what waits, and closes the log.
@@ -22,7 +23,8 @@ func (s *stop) ask(done func()) {
 	if s.stopping {
 		return
 	}
-	s.stopping, s.done = true, done
+	s.owner.BeginStop()
+	s.done = done
 	if s.failed != nil {
 		s.later(s.closed)
 		return
@@ -40,7 +42,7 @@ var markHandOverFailed = mark.Rare("a leader that stops can't hand leadership ov
 
 // tick goes on with a stop once leadership is handed over, or that took too long.
 func (s *stop) tick(now port.Instant) {
-	if s.stopping && !s.writer.closing && (s.role != Leader || now >= s.deadline) {
+	if s.stopping && !s.writer.Closing() && (s.role != Leader || now >= s.deadline) {
 		markHandOverFailed.HitIf(s.role == Leader)
 		s.shutDown()
 	}

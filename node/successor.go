@@ -2,9 +2,12 @@ package node
 
 import (
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // successor is the member that is best placed to lead next, of those that have the log durable up to an entry at least. 0: there is none, or this member does not lead.
@@ -33,4 +36,19 @@ func (c *core) durableTo(member port.MemberID) (index uint64) {
 		}
 	})
 	return index
+}
+
+// raftHardState is what raft takes to be on the disk once all that it has handed over is written.
+func (c *core) raftHardState() wal.HardState {
+	s := c.raft.BasicStatus()
+	return wal.HardState{Term: s.GetTerm(), Vote: s.GetVote(), Commit: s.GetCommit()}
+}
+
+// raftConfiguration asks raft whom it counts.
+func (c *core) raftConfiguration() *raftpb.ConfState {
+	var members []statemachine.MemberInfo
+	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		members = append(members, statemachine.MemberInfo{ID: id, Learner: pr.IsLearner})
+	})
+	return configurationOf(members)
 }

@@ -1,10 +1,6 @@
 package node
 
-import (
-	"slices"
-
-	"github.com/detcd/detcd/node/wal"
-)
+import "github.com/detcd/detcd/node/wal"
 
 // Tail is the end of a member's log, for those who show it.
 type Tail struct {
@@ -18,43 +14,21 @@ type Tail struct {
 
 // Tail returns the end of the log. Call it within a turn.
 func (m *Member) Tail() Tail {
-	t := Tail{Last: m.writer.lastIndex, Durable: min(m.writer.lastIndex, m.entries.last())}
+	t := Tail{Last: m.writer.LastIndex(), Durable: min(m.writer.LastIndex(), m.writer.DurableIndex())}
 	shown := uint64(len(t.Terms))
 	for back := range min(shown, t.Last) {
 		t.Terms[shown-1-back] = m.TermOf(t.Last - back)
 	}
-	for _, requests := range [][]appendRequest{m.writer.underWay, m.writer.queue} {
-		for i := range requests {
-			for _, e := range requests[i].batch.Entries {
-				t.Durable = min(t.Durable, e.GetIndex()-1)
-				t.UnsyncedBytes += len(e.GetData())
-			}
-		}
+	for e := range m.writer.Unsynced {
+		t.Durable = min(t.Durable, e.GetIndex()-1)
+		t.UnsyncedBytes += len(e.GetData())
 	}
 	return t
 }
 
 // TermOf returns the term of an entry in raft's log, durable or not; 0 where the log does not have
 // it. Call it after a turn.
-func (m *Member) TermOf(index uint64) uint64 {
-	if index > m.writer.lastIndex {
-		return 0
-	}
-	for _, requests := range [][]appendRequest{m.writer.queue, m.writer.underWay} {
-		for _, r := range slices.Backward(requests) {
-			if es := r.batch.Entries; len(es) > 0 && index >= es[0].GetIndex() {
-				return es[index-es[0].GetIndex()].GetTerm()
-			}
-			if s := r.batch.Snapshot; r.install != nil && index == s.Index {
-				return s.Term
-			} else if r.install != nil {
-				return 0
-			}
-		}
-	}
-	term, _ := m.entries.Term(index) // 0 with an error
-	return term
-}
+func (m *Member) TermOf(index uint64) uint64 { return m.writer.TermOf(index) }
 
 // Progress is where raft stands in a member, for who checks it.
 type Progress struct {
@@ -72,7 +46,7 @@ func (m *Member) CommitIndex() uint64 { return m.raftHardState().Commit }
 
 // Progress asks raft. Call it after a turn, or after Open: then it says what the disk has.
 func (m *Member) Progress() Progress {
-	p := Progress{HardState: m.raftHardState(), Last: m.writer.lastIndex, Departing: len(m.machine.Departing())}
-	p.OpenChanges = m.entries.changes(m.writer.durable.GetCommit(), p.Last)
+	p := Progress{HardState: m.raftHardState(), Last: m.writer.LastIndex(), Departing: len(m.machine.Departing())}
+	p.OpenChanges = m.writer.ConfChanges(m.writer.DurableHardState().GetCommit(), p.Last)
 	return p
 }

@@ -10,12 +10,11 @@ var markTidied = mark.New("a member gives back what it can spare")
 //   - The log before it goes, but for what followers lack that are being brought level. One that misses something afterwards may need a snapshot.
 //   - Memory that is not in use goes back to the system.
 func (m *Member) Tidy() {
-	if m.failed != nil || m.writer.closing || m.newborn != nil {
+	if m.failed != nil || m.writer.Closing() || m.newborn != nil {
 		return
 	}
 	markTidied.Hit()
-	m.snapshots.asked, m.retention.spare = true, true
-	m.snapshots.setback.until = 0 // whoever asks may have made room
+	m.storage.Defragment()
 	if m.ports.FreeMemory != nil {
 		m.ports.FreeMemory()
 	}

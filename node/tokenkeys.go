@@ -30,11 +30,17 @@ func hasRestoredKey(v *statemachine.View) bool {
 // applied all that was in its log.
 type tokenKeys struct {
 	*core
+	ports *membershipPorts
 	idle
 	propose func(first, second *pb.InternalRaftRequest, done func(Applied, error))
 	writer  *writer
 	looked  uint64 // the last term in which this member, as leader, has looked at the key
 	again   uint64 // it looks again when this entry is applied; 0: it does not
+}
+
+// newTokenKeys returns the task that replaces a restored token signing key.
+func newTokenKeys(c *core, ports *membershipPorts, w *writer, p Proposer) *tokenKeys {
+	return &tokenKeys{core: c, ports: ports, writer: w, propose: p.ProposePairInTerm}
 }
 
 func (k *tokenKeys) begin(uint64) { k.again = 0 }
@@ -81,7 +87,7 @@ func (k *tokenKeys) replace(revision uint64) {
 			// The entry may be in the log, and then nobody tells what comes of it.
 			if k.leadsFor(term) {
 				markKeyGivenUp.Hit()
-				k.again = k.writer.lastIndex
+				k.again = k.writer.LastIndex()
 			}
 		case hasRestoredKey(k.machine.Published()) && k.failed == nil:
 			k.halt(fmt.Errorf("the restored cluster failed to enable authentication with a new "+

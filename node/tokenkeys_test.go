@@ -8,13 +8,17 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine"
 )
 
 // newRestored is a cluster with a restored key for tokens, at which its leader is about to look.
 // Each request has an entry of its own there. keys counts the keys that were made.
-func newRestored(t *testing.T) (c *cluster, l *seat, keys *int) {
-	c = newCluster(t, 3, func(c *Config) { c.MaxBatchRequests = 1 })
+func newRestored(t *testing.T, timeout time.Duration) (c *cluster, l *seat, keys *int) {
+	c = newCluster(t, 3, func(c *Config) {
+		c.MaxBatchRequests = 1
+		c.RequestTimeout = timeout
+	})
 	l, keys = c.leader().raised(), new(int)
 	const root = statemachine.RootName
 	l.apply(&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: root}})
@@ -32,15 +36,16 @@ func (s *seat) tokenKey() string { return string(s.member.machine.Published().To
 
 // Raft drops the first try, as the leader hands over to a member that does not answer.
 func TestTokenKeys_NobodyJoinsBeforeOneEntryHasReplacedTheKey(t *testing.T) {
-	c, l, keys := newRestored(t)
+	c, l, keys := newRestored(t, 0)
 	f, away := c.seat(l.id%3+1), c.seat((l.id+1)%3+1)
-	l.member.tokenKeys.looked = l.member.term
+	newKey := l.member.ports.TokenKey
+	l.member.ports.TokenKey = nil
 	joined := f.join()
 	if c.run(time.Second); *joined != 0 {
 		t.Fatal("a member has joined with the restored key")
 	}
 	before := l.member.Status().Applied
-	away.cut, l.member.tokenKeys.looked = true, 0
+	away.cut, l.member.ports.TokenKey = true, newKey
 	l.turn(func() { l.member.raft.TransferLeader(uint64(away.id)) })
 	c.until("it has joined", func() bool { return *joined > 0 })
 	if entries := l.member.Status().Applied - before; f.tokenKey() != "new" || entries != 1 || *keys < 2 {
@@ -49,7 +54,7 @@ func TestTokenKeys_NobodyJoinsBeforeOneEntryHasReplacedTheKey(t *testing.T) {
 }
 
 func TestTokenKeys_ALateOneDoesNotSwitchAuthenticationOn(t *testing.T) {
-	c, old, keys := newRestored(t)
+	c, old, keys := newRestored(t, 0)
 	old.cut = true
 	l := c.leader()
 	c.until("the key is replaced", func() bool { return l.tokenKey() == "new" })
@@ -65,8 +70,7 @@ func TestTokenKeys_ALateOneDoesNotSwitchAuthenticationOn(t *testing.T) {
 
 // Others may have applied the entry, and serve.
 func TestTokenKeys_AnEntryInTheLogIsNotProposedAgain(t *testing.T) {
-	c, l, keys := newRestored(t)
-	l.member.proposals.window.options.timeout = hop
+	c, l, keys := newRestored(t, 100*time.Millisecond)
 	l.hang(&l.member.ports.WALLane)
 	if c.run(500 * time.Millisecond); *keys != 1 || l.member.Status().ProposalsFailed == 0 {
 		t.Errorf("%d keys were made, and %d requests given up", *keys, l.member.Status().ProposalsFailed)
@@ -75,12 +79,10 @@ func TestTokenKeys_AnEntryInTheLogIsNotProposedAgain(t *testing.T) {
 
 // Nobody hears of the refusal, as the proposal was given up before.
 func TestTokenKeys_AnEntryThatIsRefusedLateIsProposedAgain(t *testing.T) {
-	markKeyGivenUp.Expect(t)
-	c, l, keys := newRestored(t)
-	l.member.proposals.window.options.timeout = hop
-	l.member.tokenKeys.looked = l.member.term
+	mark.Named("a leader gives up its proposal of a new key for tokens").Expect(t)
+	c, l, keys := newRestored(t, 100*time.Millisecond)
 	l.stall(300 * time.Millisecond)
-	l.turn(func() { l.member.tokenKeys.replace(0) })
+	l.proposeStaleKey()
 	c.until("the key is replaced", func() bool { return l.tokenKey() == "new" })
 	if c.run(5 * time.Second); *keys != 2 || l.failed != nil {
 		t.Errorf("%d keys were made, and the member has ended with %v", *keys, l.failed)
@@ -89,16 +91,43 @@ func TestTokenKeys_AnEntryThatIsRefusedLateIsProposedAgain(t *testing.T) {
 
 func TestTokenKeys_ARefusalEndsTheMemberUnlessTheKeyWasReplaced(t *testing.T) {
 	for _, replaced := range []bool{false, true} {
-		c, l, _ := newRestored(t)
-		if !replaced {
-			l.member.tokenKeys.looked = l.member.term
-		}
-		c.run(time.Second)
+		c, l, _ := newRestored(t, 0)
 		l.member.ports.TokenKey = func() string { return "late" }
-		l.turn(func() { l.member.tokenKeys.replace(0) })
+		if replaced { // another member's proposal comes first
+			off := &pb.InternalRaftRequest{AuthDisable: &pb.AuthDisableRequest{}}
+			on := &pb.InternalRaftRequest{
+				AuthEnable:   &pb.AuthEnableRequest{},
+				Authenticate: &pb.InternalAuthenticateRequest{SimpleToken: "first"},
+			}
+			statemachine.Itself.Sign(off)
+			statemachine.Itself.Sign(on)
+			l.member.proposals.ProposePairInTerm(off, on, func(Applied, error) {})
+		}
+		l.proposeStaleKey()
 		c.run(time.Second)
 		if errors.Is(l.failed, rpctypes.ErrGRPCInvalidAuthToken) == replaced || l.tokenKey() == "late" {
 			t.Errorf("replaced %v: the member ends with %v, and has the key %q", replaced, l.failed, l.tokenKey())
 		}
 	}
+}
+
+// proposeStaleKey makes the leader propose a new key with an outdated auth revision, once.
+func (s *seat) proposeStaleKey() {
+	m := s.member
+	stale := &staleProposer{Proposer: m.proposals}
+	*m.tokenKeys = *newTokenKeys(&m.Owner.core, &m.layers.membership, m.writer, stale)
+	s.turn(func() {})
+}
+
+type staleProposer struct {
+	Proposer
+	used bool
+}
+
+func (p *staleProposer) ProposePairInTerm(off, on *pb.InternalRaftRequest, done func(Applied, error)) {
+	if !p.used {
+		p.used = true
+		statemachine.Caller{User: statemachine.RootName}.Sign(off)
+	}
+	p.Proposer.ProposePairInTerm(off, on, done)
 }

@@ -21,11 +21,12 @@ import (
 // transfers connect raft with the transfer of snapshots (package transfer): raft says which follower needs one and decides on one that has arrived.
 type transfers struct {
 	*core
-	views    *views
-	offers   *offers
-	writer   *writer
-	values   *valueFiles
-	versions *versions
+	ports  *storagePorts
+	offers *offers
+	writer *writer
+	values *valueFiles
+	// newestOf is Hooks.PeerFormat.
+	newestOf func(port.MemberID) format.Version
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
 	// taken is the snapshot that the receiver has begun with last. Its values go to the file
@@ -53,14 +54,14 @@ var (
 
 // open makes sender and receiver.
 func (t *transfers) open() {
-	c := &t.config
+	c := t.Config()
 	// HistoryLane has nothing else to do than to read for followers, a few MB at a time. In
 	// SnapshotLane a follower would wait behind snapshots and values, and in ScrubLane until
 	// all keys are hashed.
-	t.sender = transfer.NewSender(t, transfer.SenderOptions{ChunkBytes: c.ChunkBytes, TickInterval: c.TickInterval, Logger: t.ports.Logger,
+	t.sender = transfer.NewSender(t, transfer.SenderOptions{ChunkBytes: c.ChunkBytes, TickInterval: c.TickInterval, Logger: t.Logger(),
 		Lane: t.ports.HistoryLane, Window: c.Limits.ChunksUnderWay, RetryTicks: c.Limits.ChunkRetryTicks, Begun: c.Limits.NumberedFrom})
 	t.receiver = transfer.NewReceiver(t, transfer.ReceiverOptions{Member: c.ID, TickInterval: c.TickInterval,
-		Lane: t.ports.SnapshotLane, Logger: t.ports.Logger})
+		Lane: t.ports.SnapshotLane, Logger: t.Logger()})
 }
 
 // begin ends what this member sends when it leads no more.
@@ -101,7 +102,7 @@ func (t *transfers) start(msg *raftpb.Message) {
 // cluster has files before its format version says so, and can't raise that while a member is away.
 func (t *transfers) mayFile(follower port.MemberID) bool {
 	return t.machine.Format() >= format.ValueFiles ||
-		t.values.allowed() && t.versions.greeted[follower].Reads.Known().Newest >= format.ValueFiles
+		t.values.allowed() && t.newestOf(follower) >= format.ValueFiles
 }
 
 // awaited are the indexes of the snapshots after which followers will want the log.
@@ -187,9 +188,9 @@ func (t *transfers) Busy() bool { return t.saving() }
 // Begin implements transfer.Follower.
 func (t *transfers) Begin(o *transfer.Offer) transfer.Intake {
 	t.taken, t.addsTo = snapshot.Info{Index: o.Mark.Index, Term: o.Mark.Term}, t.values.newest()
-	t.views.outside.Filed = t.views.outside.Filed || o.Filed
-	outside := beside(t.views.machine.Memory(), t.views.outside, t.ports.BothFit)
-	return &intake{core: t.core, mark: o.Mark, files: t.values.files,
+	t.values.outside.Filed = t.values.outside.Filed || o.Filed
+	outside := beside(t.values.machine.Memory(), t.values.outside, t.ports.BothFit)
+	return &intake{core: t.core, ports: t.ports, mark: o.Mark, files: t.values.files,
 		restorer: statemachine.NewRestorer(t.config.KnownFormat, outside)}
 }
 
@@ -248,3 +249,14 @@ func (t *transfers) Fail(err error) {
 	}
 	t.fail(err)
 }
+
+// HandleChunk takes a part of the leader's snapshot.
+func (t *transfers) HandleChunk(from port.MemberID, payload []byte) error {
+	return t.receiver.HandleChunk(from, payload)
+}
+
+// Installing reports whether a snapshot is being received or installed.
+func (t *transfers) Installing() bool { return t.receiver.Installing() }
+
+// Sender returns the leader's side of the transfers.
+func (t *transfers) Sender() *transfer.Sender { return t.sender }

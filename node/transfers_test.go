@@ -72,7 +72,7 @@ func TestTransfers_AfterAReadThatFailed(t *testing.T) {
 	l.outpace()
 	unreadable := io.NopCloser(iotest.ErrReader(errors.New("a disk of glass")))
 	l.turn(func() {
-		l.member.transfers.sender.Start(f.id, 0, transfer.Snapshot{Index: 1, State: unreadable})
+		l.member.storage.Transfers().Sender().Start(f.id, 0, transfer.Snapshot{Index: 1, State: unreadable})
 	})
 	c.run(2 * work)
 	sent := c.countSnapshots()

@@ -30,16 +30,18 @@ var endOfTurn = []func(*Member){
 	func(m *Member) { m.writer.start() },
 	// After raft: the view holds all that was applied. Answers are given only when this is done, so
 	// whoever has one finds its effect in the view.
-	func(m *Member) { m.publish() },
+	func(m *Member) { m.views.publish() },
 	// After publish: findings are made of the newest state.
-	func(m *Member) { m.coldReads.gather() },
+	func(m *Member) { m.proposals.StartValueReads() },
 	// After publish: a read gets the published view, which must have reached the read's index.
 	func(m *Member) { m.reads.serve() },
 	// After all that answers requests: they have made room for others, and no message may come that
 	// begins another turn.
 	func(m *Member) {
-		m.wanted = m.wanted || m.reads.window.mayFill() || m.proposals.window.mayFill() ||
-			m.relays.changeIsDue()
+		if !m.TurnRequested() &&
+			(m.reads.CanFlush() || m.proposals.CanFlush() || m.relays.changeIsDue()) {
+			m.RequestTurn()
+		}
 	},
 	// After publish: duties work with the published state. Last: clients' work goes first.
 	func(m *Member) {
@@ -55,57 +57,37 @@ var atTick = []func(*Member){
 	(*Member).tickRaft,
 	func(m *Member) { m.proposals.tick() },
 	func(m *Member) { m.changes.tick() },
-	func(m *Member) { m.coldReads.window.tick(m.now()) },
+	func(m *Member) { m.proposals.TickValueReads() },
 	func(m *Member) { m.reads.tick() },
 	func(m *Member) { m.asks.tick() },
-	func(m *Member) {
-		if writes, reads := m.proposals.window, m.reads.window; m.crowd.any(writes.count, reads.count) {
-			m.crowd.tick(writes.tally, reads.tally)
-		}
-	},
+	func(m *Member) { m.crowd.Update(m.proposals, m.reads) },
 	func(m *Member) { m.duties.tick(m.now()) },
 	func(m *Member) { m.writer.settle() },
 }
 
 // EndTurn does the work that the calls of this turn have made necessary: messages leave, the log is written, committed entries are
 // applied, answers are given. The driver calls it once after each batch of calls.
-func (m *Member) EndTurn() {
-	m.wanted = false
-	switch {
-	case m.failed != nil:
-	case m.newborn != nil:
-		m.newborn.endTurn()
-	default:
-		for _, step := range endOfTurn {
-			if step(m); m.failed != nil {
-				break
-			}
-		}
-	}
-	m.giveOutcomes()
-	if m.wanted && m.failed == nil {
-		m.ports.Clock.After(0, func() {}) // a turn at once
-	}
-	m.turn.begun = false
-}
+func (m *Member) EndTurn() { m.Owner.EndTurn(m.turnSteps) }
 
-// giveOutcomes gives the answers of this turn. An answer may lead to further ones.
-func (m *Member) giveOutcomes() {
-	for len(m.outcomes) > 0 {
-		outcomes := m.outcomes
-		m.outcomes = nil
-		for _, f := range outcomes {
-			f()
+func (m *Member) runTurnSteps() {
+	if m.newborn != nil {
+		m.newborn.endTurn()
+		return
+	}
+	for _, step := range endOfTurn {
+		step(m)
+		if m.failed != nil {
+			return
 		}
 	}
 }
 
 // tick is raft's unit of time passing.
 func (m *Member) tick() {
-	if m.failed != nil || m.writer.closed {
+	if m.failed != nil || m.writer.Closed() {
 		return
 	}
-	m.ports.Clock.After(m.config.TickInterval, m.nextTick)
+	m.Clock().After(m.config.TickInterval, m.nextTick)
 	for _, step := range atTick {
 		step(m)
 	}
@@ -126,5 +108,5 @@ func (m *Member) campaignAlone() {
 	if m.leader != 0 || m.role != Follower || !m.soleVoter() || m.stopping {
 		return
 	}
-	m.raft.campaign(m.ports.Logger)
+	m.raft.campaign(m.Logger())
 }

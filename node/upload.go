@@ -10,7 +10,6 @@ import (
 	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/backup"
-	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -24,9 +23,9 @@ type logContent struct {
 	// reader goes on where it has stopped, but needs the entries' terms. It is nil where raft has
 	// forgotten these, as after a restart: then the segments on the disk are read from their start.
 	reader    *wal.EntryReader
-	terms     terms
+	terms     func(index uint64) uint64
 	readBytes int64
-	disk      port.Disk
+	log       *writer
 }
 
 // unreadError says that entries can't be had from the log. It is no fault of the bucket.
@@ -55,10 +54,10 @@ func (c *logContent) write(to io.Writer) error {
 // read tells visit the entries until that returns an error.
 func (c *logContent) read(visit func(*raftpb.Entry) error) error {
 	if c.reader == nil {
-		return wal.Replay(c.disk, c.object.First-1, visit)
+		return c.log.Replay(c.object.First-1, visit)
 	}
 	for next := c.object.First; ; {
-		entries, err := c.reader.Read(next, c.object.Index, c.readBytes, c.terms.of)
+		entries, err := c.reader.Read(next, c.object.Index, c.readBytes, c.terms)
 		for i := 0; err == nil && i < len(entries); i++ {
 			err = visit(entries[i])
 		}

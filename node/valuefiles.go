@@ -27,10 +27,13 @@ import (
 // All writing is done in the snapshots' lane.
 type valueFiles struct {
 	*core
+	ports *storagePorts
 	idle
 	machine *writableMachine // is told where its values are
 	writer  *writer
 	files   *values.Files
+	// outside tells a state machine where to keep its large values.
+	outside statemachine.Outside
 	// saving says whether a snapshot is being written.
 	saving func() bool
 	// busy: values are being written, to the file addsTo or to newer ones.
@@ -48,7 +51,7 @@ type valueFiles struct {
 
 // open finds the files. It blocks.
 func (v *valueFiles) open() (err error) {
-	v.files, err = OpenValues(v.config, v.ports.SnapshotDisk)
+	v.files, err = OpenValues(*v.Config(), v.ports.SnapshotDisk)
 	return err
 }
 
@@ -289,7 +292,7 @@ func (v *valueFiles) differ() {
 
 // WriteSnapshot writes a snapshot that may name values in files, and returns its size. It blocks.
 func WriteSnapshot(c *Config, disk port.Disk, mark wal.SnapshotMark, content io.Reader, files *values.Files) (int64, error) {
-	return snapshot.Write(disk, c.Identity(), mark, named{content, files}, c.Limits.snapshotFiles())
+	return snapshot.Write(disk, c.Identity(), mark, named{content, files}, snapshotFiles(&c.Limits))
 }
 
 // named is the content of a snapshot that names values. Before it ends, these are made durable.
@@ -308,8 +311,11 @@ func (n named) Read(p []byte) (int, error) {
 	return read, err
 }
 
-// CloseFiles closes the files of values, and discards an unfinished snapshot. It comes after all lanes
-// have ended. Who still reads a value then gets an error.
-func (m *Member) CloseFiles() error {
-	return errors.Join(m.snapshots.abort(), m.values.files.Close())
+// assertFilesAreKept is called with the state whose files are looked after from now on.
+func (v *valueFiles) assertFilesAreKept(machine *statemachine.Machine) {
+	for _, number := range machine.Files() {
+		if !v.files.Reaches(number, machine.FileUse(number).End) {
+			v.broken("a received state needs %s, which is gone", values.Name(number))
+		}
+	}
 }

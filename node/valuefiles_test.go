@@ -75,7 +75,7 @@ func TestMending_IsDurable(t *testing.T) {
 		l.apply(putValue(fmt.Sprint("k", i), strings.Repeat(fmt.Sprint("value ", i, " "), 100)))
 	}
 	c.until("all has left the memory, and the snapshot names it", func() bool {
-		return s.member.machine.ValuesInMemory() == 0 && !s.member.snapshots.saving() && s.member.writer.marked.index > 30
+		return s.member.machine.ValuesInMemory() == 0 && !s.member.storage.Saving() && s.member.writer.Snapshot().index > 30
 	})
 	damaged := s.spoil(1)
 	s.member.machine.Published().CheckValues(0, 1<<30)
@@ -134,7 +134,10 @@ func TestMending_AsksThoseWhoAreBack(t *testing.T) {
 	}
 	read := func() { s.member.machine.Published().CheckValues(0, 1<<30) }
 	read()
-	c.until("nobody has it", func() bool { return len(s.member.mending.known) == 1 && s.member.mending.known[0].vain > 0 })
+	c.until("nobody has it", func() bool {
+		damaged, lost := s.member.mending.Outstanding()
+		return damaged == 1 && lost == 1
+	})
 	c.run(time.Second)
 	for _, o := range c.seats {
 		o.cut = false
@@ -161,9 +164,9 @@ func TestRetention_CountsValuesInFiles(t *testing.T) {
 		stored += int64(len(value))
 	}
 	c.until("all has left the memory, and the snapshot names it", func() bool {
-		return l.member.machine.ValuesInMemory() == 0 && !l.member.snapshots.saving() && l.member.writer.marked.index > 30
+		return l.member.machine.ValuesInMemory() == 0 && !l.member.storage.Saving() && l.member.writer.Snapshot().index > 30
 	})
-	if kept := l.member.retention.retainBytes(); kept < stored {
+	if kept := l.member.storage.Stats().RetainBytes; kept < stored {
 		t.Errorf("the log keeps %d bytes for followers, and the state has %d", kept, stored)
 	}
 }
@@ -197,7 +200,7 @@ func TestOpen_ARefusalLeavesNoFilesOfValues(t *testing.T) {
 	for i := range 30 {
 		l.apply(putValue(fmt.Sprint("k", i), strings.Repeat(fmt.Sprint("value ", i, " "), 100)))
 	}
-	c.until("there is a snapshot", func() bool { return len(l.names("snap-")) > 0 && !l.member.snapshots.saving() })
+	c.until("there is a snapshot", func() bool { return len(l.names("snap-")) > 0 && !l.member.storage.Saving() })
 	snap := l.names("snap-")[0]
 	l.kill()
 	content := l.disk.Content(snap)

@@ -12,9 +12,10 @@ import (
 // follow each other until one finds nothing new.
 type valueScrubs struct {
 	*core
+	ports *integrityPorts
 	idle
 	views   *views
-	values  *valueFiles
+	storage *storage
 	mending *mending
 	// suspects: damage was found since the last quick pass began.
 	suspects bool
@@ -53,9 +54,9 @@ var markFilesLack = mark.Rare("a member starts with a file of values that is cut
 
 // lacksFiles says whether a file of values is missing, or ends before a value that is needed.
 func (s *valueScrubs) lacksFiles() bool {
-	machine := s.values.machine
+	machine := s.mending.machine
 	for _, number := range machine.Files() {
-		if use := machine.FileUse(number); use.Bytes > 0 && !s.values.files.Reaches(number, use.End) {
+		if use := machine.FileUse(number); use.Bytes > 0 && !s.storage.ValueFiles().Reaches(number, use.End) {
 			markFilesLack.Hit()
 			return true
 		}
@@ -65,7 +66,7 @@ func (s *valueScrubs) lacksFiles() bool {
 
 // readOn reads some values in the background.
 func (s *valueScrubs) readOn() {
-	view, files, slot, bytes := s.views.AcquireView(), s.values.files, s.slot, int64(s.config.Limits.ScrubBytes)
+	view, files, slot, bytes := s.views.AcquireView(), s.storage.ValueFiles(), s.slot, int64(s.config.Limits.ScrubBytes)
 	if s.quick {
 		bytes *= quickScrub
 	}

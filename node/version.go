@@ -1,8 +1,9 @@
 package node
 
 import (
-	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -31,7 +32,10 @@ import (
 type versions struct {
 	idle
 	*core
-	raise func(to format.Version, done func(Applied, error))
+	ports *peerPorts
+	// leaving is a member whose removal waits for the format version, or 0.
+	leaving port.MemberID
+	raise   func(to format.Version, done func(Applied, error))
 
 	// greeted is what each member said last, in this run of this member. Looked up, never ranged over.
 	greeted map[port.MemberID]port.Formats
@@ -50,6 +54,26 @@ type versions struct {
 	heldUntil port.Instant
 	// told is what the network was told last.
 	told port.Formats
+}
+
+// newVersions returns the task that upgrades the cluster's format version.
+func newVersions(c *core, ports *peerPorts, p Proposer) *versions {
+	return &versions{core: c, ports: ports, raise: p.ProposeFormat}
+}
+
+// Recover looks at the entries that a start has read, and announces the formats to the network.
+func (v *versions) Recover(entries []*raftpb.Entry) {
+	v.tell()
+	v.note(entries)
+	v.replayed = v.logged
+}
+
+// ExpectRemoval keeps a member that is about to be removed from holding up an upgrade.
+func (v *versions) ExpectRemoval(id port.MemberID) { v.leaving = id }
+
+// NewestOf returns the newest format version that a peer has announced.
+func (v *versions) NewestOf(id port.MemberID) format.Version {
+	return v.greeted[id].Reads.Known().Newest
 }
 
 // begin forgets what was asked for as leader of another term. If that has come into the log, it is known from there.
@@ -203,60 +227,39 @@ func (v *versions) raised() {
 	v.tell()
 }
 
-// Greeted takes what another member says of format versions. The network tells of it before anything else that comes from that member's run.
-func (m *Member) Greeted(from port.MemberID, f port.Formats) {
-	if m.failed != nil || m.writer.closing {
-		return
-	}
-	m.comparisons.level = 0 // that run may have begun with another state
-	v := &m.versions
+// Handshake records the format versions of a peer, and halts the member if it is too old for them.
+func (v *versions) Handshake(from port.MemberID, f port.Formats) {
 	if v.greeted == nil {
 		v.greeted = make(map[port.MemberID]port.Formats)
 	}
 	v.greeted[from] = f
-	if f.Needs > m.config.KnownFormat {
-		m.halt(m.config.outdatedError(fmt.Sprintf("the data from member %x",
+	if f.Needs > v.config.KnownFormat {
+		v.halt(outdatedError(v.Config(), fmt.Sprintf("the data from member %x",
 			uint64(from)), f.Needs))
 	}
 }
 
-// ErrOutdated is what errors.Is finds where a member can't go on because its build does not read the format version that its cluster has come to. Nothing on
-// its disks is wrong.
-var ErrOutdated = errors.New("this build is too old for the cluster")
-
-// outdatedError says which format version was found, and what to do.
-func (c *Config) outdatedError(what string, version format.Version) error {
-	return fmt.Errorf("%w: %s has format version %d, but this build reads up to version %d. The "+
-		"cluster has upgraded to that version, or is about to, because all members supported it, "+
-		"and it cannot be downgraded. Start a newer build of detcd on this data directory; the "+
-		"data is intact (see docs/upgrading.md#roll-back)",
-		ErrOutdated, what, version, c.KnownFormat)
-}
-
-// unreadable ends the member at a committed entry that it can't read: it is of a later format version. Any other reason is a bug.
-func (m *Member) unreadable(index, term uint64, err error) {
-	var newer *format.NewerError
-	if !errors.As(err, &newer) {
-		panic(fmt.Sprintf("node: committed entry %d of term %d can't be read: %v", index, term, err))
-	}
-	m.halt(m.config.outdatedError(fmt.Sprintf("entry %d", index), newer.Version))
-}
-
-// CheckReadable refuses a log with entries of a version that this build does not read. Nothing was changed on the disk yet.
-func (c *Config) CheckReadable(entries []*raftpb.Entry) error {
-	for _, e := range entries {
-		if n := statemachine.Needs(e.GetData()); e.GetType() == raftpb.EntryNormal && n > c.KnownFormat {
-			return c.outdatedError(fmt.Sprintf("WAL entry %d", e.GetIndex()), n)
+// formatObstacle returns what keeps the cluster's format version too old for backups, or nil if
+// it is about to be raised.
+func (v *versions) formatObstacle() error {
+	var reasons []string
+	for _, m := range v.machine.Members() {
+		id := port.MemberID(m.ID)
+		said, greeted := v.greeted[id]
+		switch {
+		case id == v.config.ID:
+		case greeted && said.Reads.Known().Newest < format.Backups:
+			reasons = append(reasons, fmt.Sprintf("upgrade member %x", m.ID))
+		case v.ports.Network.ConnectedFor(id) == 0 && !v.bootstrapping(m.ID):
+			reasons = append(reasons, fmt.Sprintf("start or remove member %x", m.ID))
 		}
 	}
-	return nil
-}
-
-// ExplainOutdated makes the error of reading a snapshot that of this package, if all that is wrong is its version.
-func (c *Config) ExplainOutdated(err error) error {
-	var newer *format.NewerError
-	if errors.As(err, &newer) {
-		return c.outdatedError("the snapshot", newer.Version)
+	if v.machine.Downgrade().Enabled {
+		reasons = slices.Insert(reasons, 0, "run `detcdctl downgrade cancel`")
 	}
-	return err
+	if len(reasons) == 0 {
+		return nil
+	}
+	return fmt.Errorf("they need format version %d, and the cluster is held at %d: %s",
+		format.Backups, v.machine.Format(), strings.Join(reasons, ", and "))
 }

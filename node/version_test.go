@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -49,9 +50,9 @@ func TestVersions_ARaiseThatASnapshotReplacesIsForgotten(t *testing.T) {
 	c.run(time.Second)
 	five.kill() // else it would rightly end: 2 has the raise yet
 	two.cut = false
-	last := c.leader().member.writer.lastIndex
+	last := c.leader().member.writer.LastIndex()
 	c.until("2 has caught up", func() bool { applied, _ := two.member.machine.Applied(); return applied >= last })
-	if two.member.writer.marked.index < 30 {
+	if two.member.writer.Snapshot().index < 30 {
 		t.Fatal("2 was sent no snapshot")
 	}
 	if two.formats.Needs != format.Batches {
@@ -88,7 +89,7 @@ func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 	three.kill()
 	three.known = format.Envelopes
 	three.open()
-	dropped := func() uint64 { return one.member.proposals.window.failed }
+	dropped := func() uint64 { return one.member.proposals.Failures() }
 	c.until("a raise is dropped", func() bool { return dropped() > 0 })
 	if handed == 0 || one.member.role != Leader {
 		t.Fatalf("handed over %d times, %v", handed, one.member.role)
@@ -145,7 +146,7 @@ func TestVersions_AMemberThatNeverStartedDoesNotHoldTheOldestFormat(t *testing.T
 }
 
 func TestVersions_AMemberThatHasRunHoldsTheOldestFormatUntilItIsRemoved(t *testing.T) {
-	markLeavingLeftOut.Expect(t)
+	mark.Named("a member that is away does not hold the format version up, as it is to be removed").Expect(t)
 	l := upgradedWithoutThree(t, true)
 	if got := l.member.machine.Format(); got != format.Oldest {
 		t.Fatalf("raised to %d while a member of the oldest build is down", got)

@@ -1,8 +1,9 @@
 package node
 
 import (
+	"fmt"
+
 	"github.com/detcd/detcd/interleave/atomic"
-	"github.com/detcd/detcd/node/readonly"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -10,6 +11,7 @@ import (
 // views is what a member shows of its state: the published view, which any goroutine may read, and the hub of those who watch it change.
 type views struct {
 	*core
+	owner   *Owner
 	machine *writableMachine // published here, and replaced by a received one
 	hub     watch.Hub
 	// compacting is told before each compaction that was not refused.
@@ -20,8 +22,14 @@ type views struct {
 	unpublished bool
 	// replaced: a received snapshot took the machine's place since the view was made.
 	replaced bool
-	// outside says where the machine has its large values.
-	outside statemachine.Outside
+}
+
+// newViews returns the views of a member without a state. beforeCompaction is called before each
+// compaction that will take effect.
+func newViews(owner *Owner, machine *writableMachine, beforeCompaction func()) *views {
+	s := &views{core: &owner.core, owner: owner, machine: machine, compacting: beforeCompaction}
+	s.hub.AttachEvents = s.config.Limits.AttachEvents
+	return s
 }
 
 type served struct {
@@ -30,10 +38,11 @@ type served struct {
 }
 
 // setMachine makes a state this member's.
-func (s *views) setMachine(machine *statemachine.Machine) {
-	s.machine.Machine, s.core.machine = machine, readonly.MachineOf(machine)
+func (s *views) setMachine(machine *statemachine.Machine, outside statemachine.Outside) {
+	s.machine.Machine = machine
+	s.owner.SetMachine(machine)
 	s.configure()
-	machine.KeepOutside(s.outside)
+	machine.KeepOutside(outside)
 	machine.BeforeCompaction(func() {
 		s.lookAhead()
 		if s.served.Load() != nil && !s.replaced {
@@ -44,7 +53,7 @@ func (s *views) setMachine(machine *statemachine.Machine) {
 
 // configure derives raft's configuration from the state's members.
 func (s *views) configure() {
-	s.confState = configurationOf(s.machine.Members())
+	s.owner.SetConfState(configurationOf(s.machine.Members()))
 	s.machine.SetConfState(EncodeConfState(s.confState))
 }
 
@@ -123,9 +132,25 @@ func (s *views) Sizes() (published, stored int64) {
 	return published, s.machine.Recount()
 }
 
-// History is how many bytes of memory history takes whose values could leave it, counted anew. It
-// walks the whole state: it is for the simulator. Call it after a turn.
-func (s *views) History() int64 { return s.machine.RecountAging() }
+// writableMachine is the member's state machine, with the methods that apply entries, compact and
+// repair values. A received snapshot replaces what it holds: see views.setMachine.
+type writableMachine struct{ *statemachine.Machine }
 
-// CompactedTo is the revision below which nothing is stored any more; -1 before the first compaction. Call it within a turn, or after one.
-func (s *views) CompactedTo() int64 { return s.machine.CompactedTo() }
+// Invalidate records that the state machine has changed, so that Publish creates a new view.
+func (s *views) Invalidate() { s.unpublished = true }
+
+// ResetWatchers records that the next view does not continue the history that watchers have seen.
+func (s *views) ResetWatchers() { s.replaced = true }
+
+// CheckPublished returns an error if an applied entry is not published yet.
+func (s *views) CheckPublished() error {
+	applied, _ := s.machine.Applied()
+	published, _ := s.Published().Applied()
+	if published != applied && !s.replaced && s.failed == nil {
+		return fmt.Errorf("a call has applied entry %d, and entry %d is published", applied, published)
+	}
+	return nil
+}
+
+// Published returns the view that readers get now, without pinning it. Call it within a turn.
+func (s *views) Published() *statemachine.View { return s.served.Load().view }

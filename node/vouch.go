@@ -13,13 +13,19 @@ import (
 // acquaintance is what this member knows of others' pasts, for newborns who ask.
 type acquaintance struct {
 	*core
+	ports  *membershipPorts
 	writer *writer
-	// propose is proposals.proposeBound: an entry of the present term, or none.
+	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
 	propose func(request *pb.InternalRaftRequest, done func(Applied, error))
 	// heard are the members that have sent anything but questions of newborns in this run: they had a log then. Looked up, never ranged over.
 	heard map[port.MemberID]bool
 	// vouching are the newborns that this leader vouches for. Looked up, never ranged over.
 	vouching map[port.MemberID]*voucher
+}
+
+// newAcquaintance returns the component that answers uninitialized members.
+func newAcquaintance(c *core, ports *membershipPorts, w *writer, p Proposer) *acquaintance {
+	return &acquaintance{core: c, ports: ports, writer: w, propose: p.ProposeInTerm}
 }
 
 // voucher is an entry of a leader's own term that it has proposed after a newborn had asked. Once that is committed, a majority that the
@@ -59,11 +65,11 @@ func (a *acquaintance) answer(from port.MemberID, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	reply := newbornAnswer{life: q.life, knows: a.knows(from), written: a.writer.lastTerm > firstTerm, term: a.raft.BasicStatus().GetTerm()}
+	reply := newbornAnswer{life: q.life, knows: a.knows(from), written: a.writer.LastTerm() > firstTerm, term: a.raft.BasicStatus().GetTerm()}
 	switch {
 	case reply.knows || a.stopping || a.machine.Removed(uint64(from)): // one that was removed is told so by the network
 	case a.paired(from):
-		reply.vouched = a.writer.lastIndex + 1
+		reply.vouched = a.writer.LastIndex() + 1
 	case a.role == Leader:
 		if v := a.vouch(from, q.life); v != 0 {
 			reply.vouched, reply.term = v, a.term
@@ -86,7 +92,7 @@ func (a *acquaintance) paired(newborn port.MemberID) bool {
 		return false
 	}
 	applied, _ := a.machine.Applied()
-	if a.writer.entries.changes(applied, math.MaxUint64) > 0 {
+	if a.writer.ConfChanges(applied, math.MaxUint64) > 0 {
 		return false
 	}
 	markPaired.Hit()

@@ -139,6 +139,8 @@ const (
 	// urgentMost is how many urgent requests of one client go first. One that makes more at a time
 	// mends nothing; the others take turns with everybody's.
 	urgentMost = 32
+	// crowdFrom is how many requests of a client are many.
+	crowdFrom = 32
 	// fewCost is what few requests cost together at most: some tens of small ones.
 	fewCost = 64 << 10
 )
@@ -651,3 +653,36 @@ func (w *window[Q, A, L]) sweep() {
 	}
 	w.ended = 0
 }
+
+// Len returns the number of unanswered requests, queued or in flight.
+func (w *window[Q, A, L]) Len() int { return w.count }
+
+// InFlight returns the number of batches that wait for a response.
+func (w *window[Q, A, L]) InFlight() int { return w.flying }
+
+// LastNumber returns the highest batch number assigned so far.
+func (w *window[Q, A, L]) LastNumber() uint64 { return w.newest }
+
+// Failures counts the requests that were given up, except by Stop.
+func (w *window[Q, A, L]) Failures() uint64 { return w.failed }
+
+// Retries counts how often Tick has resent a batch, or tried to.
+func (w *window[Q, A, L]) Retries() uint64 { return w.retried }
+
+// Number identifies the batch. With Options.Renumber, it is that of the last send, or 0 before.
+func (f *flight[Q, A, L]) Number() uint64 { return f.number }
+
+// Requests returns the batch's requests, oldest first.
+func (f *flight[Q, A, L]) Requests() []waiter[Q, A] { return f.requests }
+
+// Class returns the priority class of the first request.
+func (f *flight[Q, A, L]) Class() class { return f.class }
+
+// Bytes returns the size of the requests that the batch began with.
+func (f *flight[Q, A, L]) Bytes() int { return f.bytes }
+
+// Done reports whether the batch's requests have been answered.
+func (f *flight[Q, A, L]) Done() bool { return f.over }
+
+// Client returns the client that the request is charged to.
+func (r *waiter[Q, A]) Client() string { return r.line.client }

@@ -8,17 +8,12 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
 )
 
 // The core lets each part read raft and the state machine, and change neither (package readonly). A
 // part that has to change one of them lists it in its struct: as a whole with one of the two types
 // below, or as a function where it needs one thing only. The part's own field hides the core's, so
 // "raft" and "machine" mean the same in all parts.
-
-// writableMachine is the member's state machine, with the methods that apply entries, compact and
-// repair values. A received snapshot replaces what it holds: see views.setMachine.
-type writableMachine struct{ *statemachine.Machine }
 
 // writableRaft is the member's raft, with the methods that step it. A newborn's is made anew when its
 // log has begun: see Member.startRaft.

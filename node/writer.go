@@ -20,9 +20,12 @@ import (
 // write of its own: nobody waits for it.
 type writer struct {
 	*core
-	entries *entries
-	log     *wal.Log // touched by the lane only, once the member is open
-	reach   reach
+	ports    *logPorts
+	entries  *entries
+	catchUps catchUps
+	stall    stall
+	log      *wal.Log // touched by the lane only, once the member is open
+	reach    reach
 	// marked is the newest snapshot that the log points at: a restart begins from it.
 	marked savedSnapshot
 	// deliver passes on raft's answers, once what they speak of is durable.
@@ -61,12 +64,6 @@ type appendRequest struct {
 	install func()
 	// done, if not nil, is called when the batch is durable and the answers have left.
 	done func()
-}
-
-// savedSnapshot is a snapshot on this member's disk.
-type savedSnapshot struct {
-	index, term uint64
-	bytes       int64
 }
 
 // add takes one MsgStorageAppend. install is what to do with the snapshot that it holds, nil if there is none.
@@ -280,4 +277,42 @@ func (w *writer) onLog(what string, work func() error, done func()) {
 		}
 		done()
 	})
+}
+
+// assertHardState holds the log after a write to the hard state that raft had when the write began.
+func (w *writer) assertHardState(has, owed wal.HardState) {
+	if has.Term < owed.Term || has.Term == owed.Term && has.Vote != owed.Vote || has.Commit < owed.Commit {
+		w.broken("a write leaves the log with the hard state %+v, and raft had handed over %+v", has, owed)
+	}
+}
+
+// assertLastEntry holds the writer's last entry to raft's, which a MsgStorageAppend names.
+func (w *writer) assertLastEntry(msg *raftpb.Message) {
+	for _, r := range msg.GetResponses() {
+		named := r.GetType() == raftpb.MsgStorageAppendResp && r.GetIndex() != 0
+		if named && (r.GetIndex() != w.lastIndex || r.GetLogTerm() != w.lastTerm) {
+			w.broken("the writer's log ends with entry %d of term %d, and raft's with %d of term %d",
+				w.lastIndex, w.lastTerm, r.GetIndex(), r.GetLogTerm())
+		}
+	}
+}
+
+// assertDurable holds a vote or an acknowledgement that is about to leave to what is durable. One
+// of an earlier term is overruled by the later term on the disk.
+func (w *writer) assertDurable(msg *raftpb.Message) {
+	durable, kept := w.durable, false
+	switch kind := msg.GetType(); {
+	case kind == raftpb.MsgVote:
+		kept = durable.GetVote() == msg.GetFrom()
+	case kind == raftpb.MsgVoteResp && !msg.GetReject():
+		kept = durable.GetVote() == msg.GetTo()
+	case kind == raftpb.MsgAppResp && !msg.GetReject():
+		kept = w.entries.last() >= msg.GetIndex()
+	default:
+		return
+	}
+	if durable.GetTerm() < msg.GetTerm() || durable.GetTerm() == msg.GetTerm() && !kept {
+		w.broken("%v of term %d for entry %d leaves for %x; durable are %v and the entries up to %d",
+			msg.GetType(), msg.GetTerm(), msg.GetIndex(), msg.GetTo(), durable, w.entries.last())
+	}
 }

@@ -79,3 +79,7 @@ func (m Machine) SeenBeyond(proposer statemachine.MemberID, incarnation, sequenc
 func (m Machine) Seen(proposer statemachine.MemberID, incarnation, sequence uint64) bool {
 	return m.of.Seen(proposer, incarnation, sequence)
 }
+
+func (m Machine) LastIncarnation(proposer statemachine.MemberID) uint64 {
+	return m.of.LastIncarnation(proposer)
+}

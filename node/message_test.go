@@ -1,0 +1,21 @@
+package node
+
+import (
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/port"
+)
+
+// An append without entries must not overtake those with entries.
+func TestRaftClass_AppendsKeepTheirOrder(t *testing.T) {
+	full := &raftpb.Message{Type: raftpb.MsgApp.Enum(), Entries: someEntries(1, 2, 10)}
+	empty := &raftpb.Message{Type: raftpb.MsgApp.Enum()}
+	if raftClass(full) != port.Normal || raftClass(empty) != port.Normal {
+		t.Errorf("with entries %v, without %v", raftClass(full), raftClass(empty))
+	}
+	if beat := (&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum()}); raftClass(beat) != port.Urgent {
+		t.Error("a heartbeat waits for others")
+	}
+}

@@ -44,14 +44,14 @@ func (p *proposals) weed(f *batchFlight) bool {
 
 // repack lets the held batches go on of which no copy can be applied any more.
 func (p *proposals) repack() {
-	_, applied := p.machine.Applied()
+	_, applied := p.env.Machine().Applied()
 	for f := range p.window.landed {
-		if f.load.until >= applied || p.machine.Seen(uint64(p.config.ID), p.incarnation, f.Number()) {
+		if f.load.until >= applied || p.env.Machine().Seen(uint64(p.env.ID()), p.env.Incarnation(), f.Number()) {
 			continue
 		}
 		if p.window.room(f.Class()) {
 			markRepacked.HitIf(slices.ContainsFunc(f.Requests(), func(r proposed) bool { return !r.ask.abandoned() }))
-			p.window.relaunch(p.now(), f)
+			p.window.relaunch(p.env.now(), f)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func TestAbandoned_IsDroppedWhileThereIsNoLeader(t *testing.T) {
 	c.elect(1)
 	f, who := c.seat(2).raised(), &caller{}
 	f.cut = true
-	c.until("it knows of no leader", func() bool { return f.member.leader == 0 })
+	c.until("it knows of no leader", func() bool { return f.member.env.Leader() == 0 })
 	givenUp, wanted := f.proposeFor(who)
 	who.gone, f.cut = true, false
 	onlyWanted(t, f, givenUp, wanted)

@@ -23,7 +23,7 @@ func (v *valueFiles) age() {
 	if !v.ready() || v.saving() {
 		return
 	}
-	keep := v.config.Limits.HistoryBytes
+	keep := v.env.Config().Limits.HistoryBytes
 	if v.machine.HasAged() {
 		keep /= agedPart
 	}

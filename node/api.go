@@ -58,8 +58,8 @@ func (m *Member) Propose(rank Rank, request *pb.InternalRaftRequest, done func(A
 // Linearize asks for a view of the state that holds everything which was acknowledged before this call, by any member. done is
 // called in a later turn, with a pinned view that it must release, or with an error.
 func (m *Member) Linearize(rank Rank, done func(*statemachine.View, error)) {
-	if m.stopping || m.failed != nil {
-		m.later(func() { done(nil, ErrStopped) })
+	if m.env.Stopping() || m.env.Err() != nil {
+		m.env.later(func() { done(nil, ErrStopped) })
 		return
 	}
 	m.reads.linearize(rank, done)

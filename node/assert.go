@@ -15,7 +15,7 @@ import (
 // when it is stepped, and the state is replaced only when the log records the snapshot.
 func (m *Member) assertNoSnapshotWaits(index uint64) {
 	if m.writer.installing() {
-		m.broken("entry %d is applied while a snapshot that raft has taken waits for the log", index)
+		m.env.broken("entry %d is applied while a snapshot that raft has taken waits for the log", index)
 	}
 }
 
@@ -23,14 +23,14 @@ func (m *Member) assertNoSnapshotWaits(index uint64) {
 // configuration that the state holds for snapshots must be that of its members by then.
 func (m *Member) assertStateIsWhole() {
 	if members := m.machine.Members(); !bytes.Equal(m.machine.ConfState(), EncodeConfState(configurationOf(members))) {
-		m.broken("raft is called while the state has the members %v, and another configuration", members)
+		m.env.broken("raft is called while the state has the members %v, and another configuration", members)
 	}
 }
 
 // assertRaftHasTheMembers holds raft's configuration to the state's members.
 func (m *Member) assertRaftHasTheMembers() {
-	if has, want := m.raftConfiguration(), configurationOf(m.machine.Members()); !proto.Equal(has, want) {
-		m.broken("raft's configuration is {%v}, and the state's members are {%v}", has, want)
+	if has, want := m.env.raftConfiguration(), configurationOf(m.machine.Members()); !proto.Equal(has, want) {
+		m.env.broken("raft's configuration is {%v}, and the state's members are {%v}", has, want)
 	}
 }
 

@@ -61,11 +61,11 @@ func TestShipper_ReportsEachFailureWhileItLasts(t *testing.T) {
 			c, l := newShippingCluster(t, 1)
 			c.run(time.Minute)
 			l.member.ports.Backup.Bucket = &denying{Bucket: c.bucket, what: what}
-			l.member.config.Limits.SurveyInterval = time.Hour
-			l.member.config.Limits.BaseInterval = time.Second
+			l.member.env.Config().Limits.SurveyInterval = time.Hour
+			l.member.env.Config().Limits.BaseInterval = time.Second
 			l.overwrites(1)
 			c.run(30 * time.Second)
-			l.member.config.BackupKeep = time.Second
+			l.member.env.Config().BackupKeep = time.Second
 			c.run(time.Minute)
 			l.ships()
 			l.wantFailing(cause, "access denied")
@@ -78,7 +78,7 @@ func TestShipper_ReportsEachFailureWhileItLasts(t *testing.T) {
 
 func TestShipper_RepairsAndReportsAnEmptiedBucketBetweenSurveys(t *testing.T) {
 	c, l := newShippingCluster(t, 1)
-	l.member.config.Limits.SurveyInterval = time.Hour
+	l.member.env.Config().Limits.SurveyInterval = time.Hour
 	c.run(time.Minute)
 	c.bucket.Take(c.world.NewBucket())
 	l.overwrites(3)
@@ -92,7 +92,7 @@ func TestShipper_RepairsAndReportsAnEmptiedBucketBetweenSurveys(t *testing.T) {
 
 func TestShipper_BacksOffWhenTheFirstBaseFails(t *testing.T) {
 	c, l := newShippingCluster(t, 1)
-	l.member.config.Limits.SurveyInterval = time.Hour
+	l.member.env.Config().Limits.SurveyInterval = time.Hour
 	bucket := &denying{Bucket: c.bucket, what: "/base/"}
 	l.member.ports.Backup.Bucket = bucket
 	c.bucket.Take(c.world.NewBucket())
@@ -161,7 +161,7 @@ func (f *failingList) List(prefix, after string, visit func(string, int64) bool)
 // The failed probe brings the next survey forward, which finds the repaired backups.
 func TestShipper_AnEarlySurveyDoesNotHideAnEmptiedBucket(t *testing.T) {
 	c, l := newShippingCluster(t, 1)
-	l.member.config.Limits.SurveyInterval = time.Hour
+	l.member.env.Config().Limits.SurveyInterval = time.Hour
 	c.run(time.Minute)
 	c.bucket.Take(c.world.NewBucket())
 	c.run(2 * time.Minute)

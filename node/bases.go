@@ -12,7 +12,7 @@ import (
 
 // bases is the part of the shipper that has the second lane: it uploads whole states, and prunes.
 type bases struct {
-	*core
+	env        *core
 	ports      *shipperPorts
 	lowOnSpace func() bool
 	// busy says that the lane has work, or is about to.
@@ -23,13 +23,13 @@ type bases struct {
 // due says which state is to be uploaded at a point, if any. written is the last entry that is
 // worth it: an idle cluster uploads nothing.
 func (b *bases) due(r *shipRun, at archive.Point, written uint64) (archive.Kind, bool) {
-	limits := &b.config.Limits
+	limits := &b.env.Config().Limits
 	outdated := func(o archive.Object) bool {
 		age := at.Time().Sub(o.Time()).Abs() // a clock may have been far ahead
 		return o.Index == 0 || o.Index < written && age >= limits.BaseInterval
 	}
 	grown := r.Base.Index < written && r.LogStored >= max(r.Base.Stored, limits.BaseAfterBytes)
-	switch now := b.now(); {
+	switch now := b.env.now(); {
 	case b.busy:
 	case now >= r.baseAt && (r.needsBase() || grown || outdated(r.Base)):
 		return archive.Base, true
@@ -45,7 +45,7 @@ func (r *shipRun) needsBase() bool { return r.sent.Index == 0 || r.Base.Index <=
 // hold pins a state. upload or drop must follow.
 func (b *bases) hold(kind archive.Kind, view *statemachine.View, at archive.Point) {
 	o := archive.Object{History: view.Shipping().History, Kind: kind, Point: at}
-	b.busy, b.held = true, newStateContent(o, view, &b.config.Limits)
+	b.busy, b.held = true, newStateContent(o, view, &b.env.Config().Limits)
 }
 
 // drop lets go of the state. The lane must not be reading it.
@@ -62,12 +62,12 @@ var markBaseGivenUp = mark.Staged("an upload is given up, as its state keeps too
 // watch gives up a state that keeps compacted versions in memory, before they could fill it or the
 // quota. A slow bucket would else stop writes.
 func (b *bases) watch() {
-	if b.held == nil || b.machine.CompactRevision() <= b.held.compacted {
+	if b.held == nil || b.env.Machine().CompactRevision() <= b.held.compacted {
 		return
 	}
-	size, _ := b.machine.Published().Sizes()
-	grown, most := size-b.held.size, max(b.config.RetainBytes, b.held.size/4)
-	if quota := b.config.AlarmQuota; quota > 0 {
+	size, _ := b.env.Machine().Published().Sizes()
+	grown, most := size-b.held.size, max(b.env.Config().RetainBytes, b.held.size/4)
+	if quota := b.env.Config().AlarmQuota; quota > 0 {
 		most = min(most, (quota-b.held.size)/2)
 	}
 	if grown > most || b.lowOnSpace() {
@@ -81,17 +81,17 @@ const retryTimes = 2
 
 // retryAt returns when to retry a failed upload of a state.
 func (b *bases) retryAt(r *shipRun, t task, began port.Instant) port.Instant {
-	limit := b.config.Limits.SurveyInterval
+	limit := b.env.Config().Limits.SurveyInterval
 	if t == taskBase && r.needsBase() {
 		limit = min(limit, b.probeInterval())
 	}
-	pause := r.backoff(t, b.config.Limits.ShipInterval, limit)
-	return b.now().Add(max(pause, retryTimes*b.now().Sub(began)))
+	pause := r.backoff(t, b.env.Config().Limits.ShipInterval, limit)
+	return b.env.now().Add(max(pause, retryTimes*b.env.now().Sub(began)))
 }
 
 // upload uploads the state that is held.
 func (b *bases) upload(r *shipRun) {
-	content, bucket, began := b.held, b.ports.Backup.Bucket, b.now()
+	content, bucket, began := b.held, b.ports.Backup.Bucket, b.env.now()
 	o, logBefore, afterGap := content.object, r.LogStored, r.sent.Index == 0
 	if r.offered = max(r.offered, o.Index); afterGap {
 		r.sent, r.unread = o.Point, 0 // the log goes on from here meanwhile
@@ -101,16 +101,16 @@ func (b *bases) upload(r *shipRun) {
 		func() {
 			b.drop()
 			switch {
-			case o.Kind == archive.Etcd && r.report(b.core, taskEtcd, err):
+			case o.Kind == archive.Etcd && r.report(b.env, taskEtcd, err):
 				r.Etcd = o
 			case o.Kind == archive.Etcd:
 				r.etcdAt = b.retryAt(r, taskEtcd, began)
-			case r.report(b.core, taskBase, err):
-				b.log(port.Info, "uploaded a full backup", "object", o.Name(), "bytes", o.Stored)
+			case r.report(b.env, taskBase, err):
+				b.env.log(port.Info, "uploaded a full backup", "object", o.Name(), "bytes", o.Stored)
 				r.Base, r.LogStored = o, r.LogStored-logBefore
 				if afterGap { // what was sent since leads on from it, unless there is another gap
 					r.Tip = cmp.Or(r.sent, o.Point)
-					r.report(b.core, taskLog, nil) // the entries that failed are not tried again
+					r.report(b.env, taskLog, nil) // the entries that failed are not tried again
 				}
 			case afterGap:
 				r.sent = archive.Point{}
@@ -122,7 +122,7 @@ func (b *bases) upload(r *shipRun) {
 }
 
 // probeInterval is a minute by default.
-func (b *bases) probeInterval() time.Duration { return 12 * b.config.Limits.ShipInterval }
+func (b *bases) probeInterval() time.Duration { return 12 * b.env.Config().Limits.ShipInterval }
 
 // probe requests a survey unless the newest base is still listed. Uploads to an emptied bucket
 // succeed but restore nothing, and a survey costs too many requests to run this often.
@@ -151,12 +151,12 @@ func (b *bases) probe(r *shipRun) {
 	}, func() {
 		b.busy = false
 		if missing != nil {
-			r.report(b.core, taskIntact, missing)
-			r.missingUntil = b.now().Add(b.config.Limits.SurveyInterval)
+			r.report(b.env, taskIntact, missing)
+			r.missingUntil = b.env.now().Add(b.env.Config().Limits.SurveyInterval)
 		}
-		r.probeAt = b.now().Add(b.probeInterval())
+		r.probeAt = b.env.now().Add(b.probeInterval())
 		if !listed {
-			r.surveyAt = b.now()
+			r.surveyAt = b.env.now()
 		}
 	})
 }
@@ -168,12 +168,12 @@ var markPruned = mark.Rare("old backups are removed")
 
 // prune removes what is older than Config.BackupKeep.
 func (b *bases) prune(r *shipRun) {
-	if b.busy || b.config.BackupKeep == 0 {
+	if b.busy || b.env.Config().BackupKeep == 0 {
 		return
 	}
 	bucket := &removalRecorder{Bucket: b.ports.Backup.Bucket}
 	history := r.history
-	now, keep := time.UnixMilli(b.ports.unixMs()), b.config.BackupKeep
+	now, keep := time.UnixMilli(b.ports.unixMs()), b.env.Config().BackupKeep
 	var removed int
 	var err error
 	b.busy = true
@@ -182,16 +182,16 @@ func (b *bases) prune(r *shipRun) {
 	}, func() {
 		markPruned.HitIf(removed > 0)
 		if removed > 0 {
-			b.log(port.Info, "pruned backups older than --backup-keep", "retention", keep.String(),
+			b.env.log(port.Info, "pruned backups older than --backup-keep", "retention", keep.String(),
 				"objects", removed, "first", bucket.first, "last", bucket.last)
 		}
-		pause := b.config.Limits.SurveyInterval
-		if !r.report(b.core, taskPrune, err) {
-			pause = r.backoff(taskPrune, b.config.Limits.ShipInterval, pause)
+		pause := b.env.Config().Limits.SurveyInterval
+		if !r.report(b.env, taskPrune, err) {
+			pause = r.backoff(taskPrune, b.env.Config().Limits.ShipInterval, pause)
 		} else if removed == pruneObjects {
-			pause = b.config.Limits.ShipInterval
+			pause = b.env.Config().Limits.ShipInterval
 		}
-		b.busy, r.pruneAt = false, b.now().Add(pause)
+		b.busy, r.pruneAt = false, b.env.now().Add(pause)
 	})
 }
 

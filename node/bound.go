@@ -23,33 +23,33 @@ var errOutrun = errors.New("node: an earlier Raft log entry already revokes this
 // Bound requests go before others, in batches of their own.
 func (p *proposals) ProposeInTerm(request *pb.InternalRaftRequest, done func(Applied, error)) {
 	statemachine.Itself.Sign(request)
-	p.RequestTurn()
+	p.env.RequestTurn()
 	bound := newProposal(Rank{}, request)
-	bound.term = p.term
-	p.window.addForTerm(p.now(), bound, proto.Size(request), done)
+	bound.term = p.env.Term()
+	p.window.addForTerm(p.env.now(), bound, proto.Size(request), done)
 }
 
 // ProposePairInTerm is ProposeInTerm for two requests that must be in one entry. They are signed
 // already. done is told what came of the first.
 func (p *proposals) ProposePairInTerm(first, second *pb.InternalRaftRequest, done func(Applied, error)) {
-	p.RequestTurn()
+	p.env.RequestTurn()
 	a, b := newProposal(Rank{}, first), newProposal(Rank{}, second)
-	a.term, b.term, b.tied = p.term, p.term, true
-	p.window.addForTerm(p.now(), a, proto.Size(first), done)
-	p.window.addForTerm(p.now(), b, proto.Size(second), func(Applied, error) {})
+	a.term, b.term, b.tied = p.env.Term(), p.env.Term(), true
+	p.window.addForTerm(p.env.now(), a, proto.Size(first), done)
+	p.window.addForTerm(p.env.now(), b, proto.Size(second), func(Applied, error) {})
 }
 
 // ProposeFormat is ProposeInTerm for a raise of the cluster's format version.
 func (p *proposals) ProposeFormat(to format.Version, done func(Applied, error)) {
-	p.RequestTurn()
-	p.window.addForTerm(p.now(), proposal{raise: to, term: p.term}, 0, done)
+	p.env.RequestTurn()
+	p.window.addForTerm(p.env.now(), proposal{raise: to, term: p.env.Term()}, 0, done)
 }
 
 // ProposeBackupNote is ProposeInTerm for a note of shipping, and the time that goes with it.
 func (p *proposals) ProposeBackupNote(n *statemachine.ShipNote, unixMs int64, done func(Applied, error)) {
-	p.RequestTurn()
+	p.env.RequestTurn()
 	note := &statemachine.Envelope{Note: n, UnixMs: unixMs}
-	p.window.addForTerm(p.now(), proposal{note: note, term: p.term}, 0, done)
+	p.window.addForTerm(p.env.now(), proposal{note: note, term: p.env.Term()}, 0, done)
 }
 
 // boundWait says whether bound requests are in no batch yet.
@@ -61,7 +61,7 @@ var markEndOutrun = mark.Staged("a leader finds a lease's time over, and somebod
 
 // sendBound proposes a bound batch once, if its term is still this leader's, and gives it up otherwise.
 func (p *proposals) sendBound(f *batchFlight) bool {
-	leads := p.leadsFor(f.load.term)
+	leads := p.env.leadsFor(f.load.term)
 	if leads && !p.hooks.StillExpired(endsLeases(f.load.envelope.Requests)) {
 		// It has waited for room, and meanwhile somebody else has ended its lease. By now the id may be that of another lease, which has all its time left.
 		markEndOutrun.Hit()
@@ -69,7 +69,7 @@ func (p *proposals) sendBound(f *batchFlight) bool {
 		return false
 	}
 	if leads && p.hooks.TrimCheckpoints(f.load.envelope.Requests) {
-		f.load.encoded = f.load.envelope.Encode(p.machine.Format()) // it has not left yet
+		f.load.encoded = f.load.envelope.Encode(p.env.Machine().Format()) // it has not left yet
 	}
 	if leads && p.relays.add(f.load.envelope, f.load.encoded) {
 		f.load.left, f.load.since = true, f.load.term

@@ -5,7 +5,7 @@ import "github.com/detcd/detcd/node/port"
 // budget is the duty to tell the state how much memory it may take. That changes with the limit of
 // the member's container.
 type budget struct {
-	*core
+	env   *core
 	ports *storagePorts
 	idle
 	values *valueFiles

@@ -16,7 +16,7 @@ import (
 // sending, as always: it probes where the logs part, keeps messages under way and moves on with the answers. It only finds that the
 // storage has nothing for it at times; then a reader fetches what comes next, off the turns, and raft is asked to look again.
 type catchUps struct {
-	*core
+	env *core
 	idle
 	raft    *writableRaft // is asked to look again
 	entries *entries
@@ -56,7 +56,7 @@ var markSeveralLag = mark.Rare("two followers are sent old entries of the log at
 
 // applied reads on for the followers that lag.
 func (c *catchUps) applied(uint64) {
-	if c.role != Leader || c.stopping {
+	if c.env.Role() != Leader || c.env.Stopping() {
 		c.readers, c.missed = nil, false
 		return
 	}
@@ -66,7 +66,7 @@ func (c *catchUps) applied(uint64) {
 	c.missed = false
 	var readers []*pastReader
 	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if port.MemberID(id) == c.config.ID || pr.State == tracker.StateSnapshot || pr.Next <= c.entries.floor || pr.Next > c.entries.base.index {
+		if port.MemberID(id) == c.env.ID() || pr.State == tracker.StateSnapshot || pr.Next <= c.entries.floor || pr.Next > c.entries.base.index {
 			return
 		}
 		r := c.reader(port.MemberID(id))
@@ -77,7 +77,7 @@ func (c *catchUps) applied(uint64) {
 			r = &pastReader{to: port.MemberID(id), reader: wal.NewEntryReader(c.writer.log), next: pr.Next}
 			c.begun++
 			c.writer.ports.Observer.CatchingUp(r.to, false)
-			c.log(port.Info, "catching up a follower from the WAL", "to", r.to, "from-index", pr.Next, "last-index", c.entries.last())
+			c.env.log(port.Info, "catching up a follower from the WAL", "to", r.to, "from-index", pr.Next, "last-index", c.entries.last())
 		}
 		r.move(&pr, c.entries.floor)
 		readers = append(readers, r)
@@ -124,18 +124,18 @@ var markReadForNobody = mark.New("old entries are read back for a follower that 
 
 // readOn has a lane read more, if there is room for it.
 func (c *catchUps) readOn(r *pastReader) {
-	window := int64(c.config.Limits.ReadAheadChunks * c.config.ChunkBytes)
+	window := int64(c.env.Config().Limits.ReadAheadChunks * c.env.Config().ChunkBytes)
 	if r.reading || r.next > c.entries.base.index || r.bytes > window/2 {
 		return
 	}
 	r.reading = true
-	lo, last, limit := r.next, c.entries.base.index, int64(c.config.Limits.ReadBackChunks*c.config.ChunkBytes)
+	lo, last, limit := r.next, c.entries.base.index, int64(c.env.Config().Limits.ReadBackChunks*c.env.Config().ChunkBytes)
 	reader, known := r.reader, slices.Clone(c.entries.terms)
 	var es []*raftpb.Entry
 	var err error
 	c.writer.ports.HistoryLane.Run(func() { es, err = reader.Read(lo, last, limit, known.of) }, func() {
 		r.reading = false
-		if c.failed != nil || c.reader(r.to) != r || r.next != lo {
+		if c.env.Err() != nil || c.reader(r.to) != r || r.next != lo {
 			markReadForNobody.Hit()
 			return
 		}
@@ -159,7 +159,7 @@ func (c *catchUps) lose(r *pastReader, err error) {
 	markPastLost.Hit()
 	c.entries.forget(c.writer.log.Spans()[0].Before)
 	c.entries.forget(r.next)
-	c.log(port.Warn, "failed to read entries from the WAL; a follower that needs them receives a "+
+	c.env.log(port.Warn, "failed to read entries from the WAL; a follower that needs them receives a "+
 		"snapshot instead",
 		"to", r.to, "from-index", r.next, "error", err)
 }
@@ -172,7 +172,7 @@ func (c *catchUps) nudge(to port.MemberID) {
 		if !ok {
 			return
 		}
-		c.raft.step(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(uint64(to)), To: new(uint64(c.config.ID))})
+		c.raft.step(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(uint64(to)), To: new(uint64(c.env.ID()))})
 		if after, _ := c.sendable(to); after == before {
 			return
 		}

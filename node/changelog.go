@@ -51,7 +51,7 @@ func (r *relays) addChange(e *statemachine.Envelope, encoded []byte) bool {
 	if len(c.waiting) >= maxPendingChanges {
 		return false
 	}
-	c.waiting = append(c.waiting, &waitingChange{e, encoded, r.now()})
+	c.waiting = append(c.waiting, &waitingChange{e, encoded, r.env.now()})
 	r.changeNext()
 	return true
 }
@@ -65,17 +65,17 @@ var (
 // changeNext puts the change that has waited longest into the log, if none is under way.
 func (r *relays) changeNext() {
 	c := &r.changes
-	for len(c.waiting) > 0 && r.now().Sub(c.waiting[0].came) > r.config.RequestTimeout {
+	for len(c.waiting) > 0 && r.env.now().Sub(c.waiting[0].came) > r.env.Config().RequestTimeout {
 		c.waiting = c.waiting[1:] // its caller has given up, and may have decided otherwise
 	}
 	if len(c.waiting) == 0 {
 		return
 	}
-	c.early = !r.appliedOwnTerm()
+	c.early = !r.env.appliedOwnTerm()
 	// Raft may count fewer entries as applied than the state has: it is told of a whole message's.
-	applied, _ := r.machine.Applied()
+	applied, _ := r.env.Machine().Applied()
 	underWay := c.logged != (statemachine.Origin{}) || r.raft.BasicStatus().Applied < applied
-	if underWay || !r.leadsFor(r.term) || c.early {
+	if underWay || !r.env.leadsFor(r.env.Term()) || c.early {
 		markChangeWaits.Hit()
 		return
 	}
@@ -94,29 +94,29 @@ func (r *relays) changeNext() {
 // changeIsDue says whether a change has waited for an entry of this leader's term, which is now
 // applied.
 func (r *relays) changeIsDue() bool {
-	return r.changes.early && len(r.changes.waiting) > 0 && r.appliedOwnTerm()
+	return r.changes.early && len(r.changes.waiting) > 0 && r.env.appliedOwnTerm()
 }
 
 // awaitsOther says whether this leader and one more member vote, and that one has yet to begin. Nothing can be committed without it. It is let in only as long as the log has no
 // change that is not applied (acquaintance.paired), so a change in the log would keep it out for ever.
 func (r *relays) awaitsOther() bool {
-	voters := r.confState.GetVoters()
-	return len(voters) == 2 && slices.ContainsFunc(voters, func(id uint64) bool { return id != uint64(r.config.ID) && !r.knows(port.MemberID(id)) })
+	voters := r.env.ConfState().GetVoters()
+	return len(voters) == 2 && slices.ContainsFunc(voters, func(id uint64) bool { return id != uint64(r.env.ID()) && !r.knows(port.MemberID(id)) })
 }
 
 // removesLeader says whether a change would remove this leader, which then has somebody else lead first. So the cluster is not without a leader for an election
 // timeout, and whoever leads when the change is applied stays to tell the others that it is. It is tried once: where nobody can take over, the change goes on.
 func (r *relays) removesLeader(c *statemachine.MemberChange) bool {
-	if c.Kind != statemachine.Remove || c.Member.ID != uint64(r.config.ID) || r.changes.handedOver {
+	if c.Kind != statemachine.Remove || c.Member.ID != uint64(r.env.ID()) || r.changes.handedOver {
 		return false
 	}
 	r.changes.handedOver = true
-	to := r.successor(0)
+	to := r.env.successor(0)
 	if to == 0 {
 		return false
 	}
 	markChangeHandOver.Hit()
-	r.log(port.Info, "transferring leadership before this member is removed", "to", to)
+	r.env.log(port.Info, "transferring leadership before this member is removed", "to", to)
 	r.raft.handOver(to)
 	return true
 }
@@ -126,9 +126,9 @@ var markChangeRefused = mark.Rare("raft does not take a change of the members")
 // proposeChange puts a change into the log. It reports whether it is there.
 func (r *relays) proposeChange(w *waitingChange) bool {
 	entries := []*raftpb.Entry{ChangeEntry(w.envelope.Change, w.encoded)}
-	err := r.raft.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(uint64(r.config.ID)), Entries: entries})
+	err := r.raft.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(uint64(r.env.ID())), Entries: entries})
 	if err != nil && !errors.Is(err, raft.ErrProposalDropped) {
-		r.log(port.Warn, "raft rejected a membership change", "error", err)
+		r.env.log(port.Warn, "raft rejected a membership change", "error", err)
 	}
 	// Raft puts an empty entry into this list where it does not take the change.
 	taken := err == nil && entries[0].GetType() == raftpb.EntryConfChange
@@ -141,7 +141,7 @@ func (r *relays) changeApplied(e *statemachine.Envelope) {
 	if c := &r.changes; e.Origin == c.logged && e.Change != nil {
 		c.logged = statemachine.Origin{}
 		if len(c.waiting) > 0 {
-			r.RequestTurn()
+			r.env.RequestTurn()
 		}
 	}
 }

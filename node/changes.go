@@ -21,7 +21,7 @@ import (
 // It waits for two things. The cluster's format version must have a place for it, which a new cluster reaches before it serves. And the leader must say that a
 // learner keeps up that is to be promoted: only the leader knows. What is refused here was never proposed.
 type changes struct {
-	*core
+	env    *core
 	ports  *membershipPorts
 	window *window[memberChange, Applied, struct{}]
 	// propose is proposals.proposeChange.
@@ -46,7 +46,7 @@ func newChanges(
 	c *core, ports *membershipPorts, p Proposer, a *acquaintance, expectRemoval func(port.MemberID),
 ) *changes {
 	ch := &changes{
-		core:          c,
+		env:           c,
 		ports:         ports,
 		propose:       p.ProposeChange,
 		expectRemoval: expectRemoval,
@@ -54,7 +54,7 @@ func newChanges(
 	}
 	ch.window = newWindow(windowOptions{
 		underWay: maxPendingChanges,
-		timeout:  c.config.RequestTimeout,
+		timeout:  c.Config().RequestTimeout,
 		retry:    c.electionTimeout(),
 		renumber: true, // what a leader said of a learner some time ago says nothing now
 	}, ch, c.later)
@@ -72,9 +72,9 @@ type Change struct {
 
 func (ch *changes) ask(asked Change, done func(Applied, error)) {
 	c := asked.MemberChange
-	refuse := func(err error) { ch.later(func() { done(Applied{}, err) }) }
+	refuse := func(err error) { ch.env.later(func() { done(Applied{}, err) }) }
 	switch {
-	case ch.stopping || ch.failed != nil:
+	case ch.env.Stopping() || ch.env.Err() != nil:
 		refuse(ErrElsewhere)
 		return
 	case ch.window.Len() >= maxPendingChanges:
@@ -86,15 +86,15 @@ func (ch *changes) ask(asked Change, done func(Applied, error)) {
 		err = ch.endangers(&c)
 	}
 	if err != nil {
-		ch.log(port.Warn, "rejected a membership change", "kind", int(c.Kind), "member", port.MemberID(c.Member.ID), "error", err)
+		ch.env.log(port.Warn, "rejected a membership change", "kind", int(c.Kind), "member", port.MemberID(c.Member.ID), "error", err)
 		refuse(err)
 		return
 	}
 	if c.Member.ID == 0 && (c.Kind == statemachine.AddVoter || c.Kind == statemachine.AddLearner) {
 		c.Member.ID = ch.newID(c.Member.PeerURLs)
 	}
-	ch.RequestTurn()
-	ch.window.add(ch.now(), Rank{}, memberChange{&c, asked.Patience}, 0, done)
+	ch.env.RequestTurn()
+	ch.window.add(ch.env.now(), Rank{}, memberChange{&c, asked.Patience}, 0, done)
 }
 
 // newID makes the id of a new member, as etcd does of a hash of its peer URLs. Where etcd adds the time, this adds whose change it is: two members never get
@@ -106,7 +106,7 @@ func (ch *changes) newID(urls []string) uint64 {
 		for _, u := range slices.Sorted(slices.Values(urls)) {
 			h.Write([]byte(u))
 		}
-		for _, v := range [...]uint64{uint64(ch.config.ID), ch.incarnation, ch.chosen} {
+		for _, v := range [...]uint64{uint64(ch.env.ID()), ch.env.Incarnation(), ch.chosen} {
 			h.Write(binary.BigEndian.AppendUint64(nil, v))
 		}
 		if id := binary.BigEndian.Uint64(h.Sum(nil)); id != 0 {
@@ -119,16 +119,16 @@ func (ch *changes) newID(urls []string) uint64 {
 func (ch *changes) Pending() int { return ch.window.Len() }
 
 // gather has what waits go on.
-func (ch *changes) gather() { ch.window.fill(ch.now()) }
+func (ch *changes) gather() { ch.window.fill(ch.env.now()) }
 
 // begin asks a new leader.
 func (ch *changes) begin() {
-	if ch.leader != 0 {
-		ch.window.sendAll(ch.now())
+	if ch.env.Leader() != 0 {
+		ch.window.sendAll(ch.env.now())
 	}
 }
 
-func (ch *changes) tick() { ch.window.tick(ch.now()) }
+func (ch *changes) tick() { ch.window.tick(ch.env.now()) }
 
 // stop answers everything that waits. Nothing of it was proposed.
 func (ch *changes) stop() { ch.window.stopWith(ErrElsewhere) }
@@ -142,7 +142,7 @@ var markChangeEarly = mark.New("a change of the members waits for the cluster's 
 func (ch *changes) send(f *changeFlight) bool {
 	c := f.Requests()[0].ask
 	switch {
-	case ch.machine.Format() < format.Envelopes:
+	case ch.env.Machine().Format() < format.Envelopes:
 		markChangeEarly.Hit()
 		if c.Kind == statemachine.Remove {
 			ch.announceRemoval(c.Member.ID)
@@ -151,10 +151,10 @@ func (ch *changes) send(f *changeFlight) bool {
 	case c.Kind != statemachine.Promote:
 		ch.goOn(f)
 		return true
-	case ch.leader == 0:
+	case ch.env.Leader() == 0:
 		return false
-	case !ch.leads():
-		ch.ports.Network.Send(ch.leader, port.Normal, readyQuestion{incarnation: ch.incarnation, number: f.Number(), member: c.Member.ID}.encode())
+	case !ch.env.leads():
+		ch.ports.Network.Send(ch.env.Leader(), port.Normal, readyQuestion{incarnation: ch.env.Incarnation(), number: f.Number(), member: c.Member.ID}.encode())
 		return true
 	}
 	ready, known := ch.ready(c.Member.ID)
@@ -169,8 +169,8 @@ func (ch *changes) send(f *changeFlight) bool {
 // readyQuestion with incarnation 0, which no run has: an older leader's answer matches no request.
 func (ch *changes) announceRemoval(member uint64) {
 	ch.expectRemoval(port.MemberID(member))
-	if ch.leader != 0 && !ch.leads() {
-		ch.ports.Network.Send(ch.leader, port.Normal, readyQuestion{member: member}.encode())
+	if ch.env.Leader() != 0 && !ch.env.leads() {
+		ch.ports.Network.Send(ch.env.Leader(), port.Normal, readyQuestion{member: member}.encode())
 	}
 }
 
@@ -190,7 +190,7 @@ func (ch *changes) decide(f *changeFlight, ready bool) {
 }
 
 // mayBeLost implements carrier.
-func (ch *changes) mayBeLost() bool { return !ch.leads() }
+func (ch *changes) mayBeLost() bool { return !ch.env.leads() }
 
 // tooLate implements carrier. Nothing was proposed.
 func (ch *changes) tooLate(port.Instant, *changeFlight) error { return ErrNotProposed }
@@ -202,12 +202,12 @@ const readyPercent = 90
 // ready says whether a member that is to be promoted has kept up. Whoever is not in the configuration, or votes already, counts as ready: the log says what is wrong
 // there. known is false where this member can't tell: it does not lead, or does not know yet what its predecessor has done.
 func (ch *changes) ready(id uint64) (ready, known bool) {
-	if !ch.leadsFor(ch.term) || !ch.appliedOwnTerm() {
+	if !ch.env.leadsFor(ch.env.Term()) || !ch.env.appliedOwnTerm() {
 		return false, false
 	}
 	ready = true
-	last, _ := ch.machine.Applied()
-	ch.raft.WithProgress(func(member uint64, _ raft.ProgressType, pr tracker.Progress) {
+	last, _ := ch.env.Machine().Applied()
+	ch.env.Raft().WithProgress(func(member uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if member == id && pr.IsLearner {
 			ready = pr.Match*100 >= last*readyPercent
 		}
@@ -225,7 +225,7 @@ func (ch *changes) asked(from port.MemberID, payload []byte) error {
 		ch.expectRemoval(port.MemberID(q.member))
 		return nil
 	}
-	if ready, known := ch.ready(q.member); known && !ch.stopping {
+	if ready, known := ch.ready(q.member); known && !ch.env.Stopping() {
 		ch.ports.Network.Send(from, port.Normal, readyAnswer{incarnation: q.incarnation, number: q.number, ready: ready}.encode())
 	}
 	return nil
@@ -240,7 +240,7 @@ func (ch *changes) answered(payload []byte) error {
 		return err
 	}
 	f := ch.window.find(a.number)
-	if a.incarnation != ch.incarnation || f == nil {
+	if a.incarnation != ch.env.Incarnation() || f == nil {
 		markReadyLate.Hit()
 		return nil
 	}

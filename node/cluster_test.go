@@ -214,7 +214,7 @@ type process struct {
 
 // Receive implements world.Process.
 func (p process) Receive(from port.MemberID, payload []byte) {
-	if !p.seat.cut && p.failed == nil {
+	if !p.seat.cut && p.env.Err() == nil {
 		p.Member.Receive(from, payload)
 	}
 }
@@ -295,7 +295,7 @@ func (c *cluster) elect(id port.MemberID) *seat {
 
 // leads says that the member leads and keeps the deadlines of leases.
 func (s *seat) leads() bool {
-	return s.member != nil && s.member.role == Leader && s.member.leases.Active()
+	return s.member != nil && s.member.env.Role() == Leader && s.member.leases.Active()
 }
 
 // leader waits for a leader that is not cut off, and returns it.

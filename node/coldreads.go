@@ -15,7 +15,7 @@ import (
 // its effect depends on; after it is applied, what its answer names. Only that write waits for them.
 // One step of a read runs at a time, in a lane, and clients take turns.
 type coldReads struct {
-	*core
+	env    *core
 	window *window[*coldRead, struct{}, struct{}]
 	views  *views
 	ports  *requestPorts
@@ -54,10 +54,10 @@ type coldFlight = flight[*coldRead, struct{}, struct{}]
 var errNotRead = errors.New("node: timed out reading values")
 
 func newColdReads(c *core, ports *requestPorts, v *views, await func(*statemachine.ValueError, func())) *coldReads {
-	r := &coldReads{core: c, ports: ports, views: v, await: await}
+	r := &coldReads{env: c, ports: ports, views: v, await: await}
 	r.window = newWindow(windowOptions{
-		underWay: 1, requests: c.config.MaxPendingRequests, bytes: c.config.MaxPendingBytes,
-		timeout: c.config.RequestTimeout,
+		underWay: 1, requests: c.Config().MaxPendingRequests, bytes: c.Config().MaxPendingBytes,
+		timeout: c.Config().RequestTimeout,
 	}, r, c.later)
 	return r
 }
@@ -67,12 +67,12 @@ func newColdReads(c *core, ports *requestPorts, v *views, await func(*statemachi
 func (r *coldReads) find(rank Rank, request *pb.InternalRaftRequest, putOff int, done func(*pb.InternalRaftRequest, error)) {
 	size := statemachine.RequestSize(request)
 	if !rank.Owed && !r.window.admits(rank, size) {
-		r.later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
+		r.env.later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
 	var finder *statemachine.Finder
 	var found *pb.InternalRaftRequest
-	bytes := r.config.Limits.ColdReadBytes
+	bytes := r.env.Config().Limits.ColdReadBytes
 	step := func(v *statemachine.View) (more bool, err error) {
 		if finder == nil {
 			finder = v.NewFinder(request, putOff)
@@ -101,9 +101,9 @@ func (r *coldReads) find(rank Rank, request *pb.InternalRaftRequest, putOff int,
 // machine's view of before keeps the values, whatever is compacted meanwhile. Readers may still get
 // a view of another machine, in the turn that installs a snapshot.
 func (r *coldReads) complete(rank Rank, unread *statemachine.Unread, done func(error)) {
-	view := r.machine.Published()
+	view := r.env.Machine().Published()
 	view.Acquire() // the machine has it pinned, so this can't fail
-	bytes := r.config.Limits.ColdReadBytes
+	bytes := r.env.Config().Limits.ColdReadBytes
 	step := func(v *statemachine.View) (bool, error) { return unread.Load(v, bytes) }
 	rank.Client += " (answers)" // a line of their own: they don't wait behind the client's findings
 	r.add(&coldRead{step: step, view: view, rank: rank}, 0, func(err error) {
@@ -118,8 +118,8 @@ var markAnswerLate = mark.Staged("the answer of a write takes longer to read tha
 
 func (r *coldReads) add(one *coldRead, bytes int, done func(error)) {
 	before := r.steps
-	r.RequestTurn()
-	r.window.add(r.now(), one.rank, one, bytes, func(_ struct{}, err error) {
+	r.env.RequestTurn()
+	r.window.add(r.env.now(), one.rank, one, bytes, func(_ struct{}, err error) {
 		// A write that has taken effect is answered however long that takes, unless the disk hangs.
 		if err == errNotRead && !one.findings && one.awaited == nil && one.wanted() && r.steps > before {
 			markAnswerLate.Hit()
@@ -132,7 +132,7 @@ func (r *coldReads) add(one *coldRead, bytes int, done func(error)) {
 }
 
 // gather begins the next read.
-func (r *coldReads) gather() { r.window.fill(r.now()) }
+func (r *coldReads) gather() { r.window.fill(r.env.now()) }
 
 // joins implements carrier: each read goes by itself.
 func (r *coldReads) joins(*coldFlight, *waiter[*coldRead, struct{}]) bool { return false }
@@ -143,7 +143,7 @@ var markColdRead = mark.New("a write waits for values that are not in memory")
 // given up before it ends.
 func (r *coldReads) send(f *coldFlight) bool {
 	one := f.Requests()[0].ask
-	if !one.wanted() || r.window.late(r.now(), f.Requests()[0]) {
+	if !one.wanted() || r.window.late(r.env.now(), f.Requests()[0]) {
 		r.window.giveUp(f, errNotRead)
 		return false
 	}
@@ -176,7 +176,7 @@ func (r *coldReads) stepped(f *coldFlight, more bool, err error) {
 		r.window.add(w.start, one.rank, one, w.bytes, w.done)
 	case damaged == nil || damaged.Repeats(one.awaited):
 		r.window.take(f)
-		r.later(func() { w.done(struct{}{}, err) })
+		r.env.later(func() { w.done(struct{}{}, err) })
 	default:
 		markColdDamaged.Hit()
 		if one.awaited = damaged; one.findings {
@@ -185,7 +185,7 @@ func (r *coldReads) stepped(f *coldFlight, more bool, err error) {
 		r.window.land(f)
 		r.await(damaged, func() {
 			if !f.Done() {
-				r.window.relaunch(r.now(), f)
+				r.window.relaunch(r.env.now(), f)
 			}
 		})
 	}

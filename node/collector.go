@@ -28,7 +28,7 @@ import (
 // Each look does a bounded part of each kind of work, in the snapshots' lane. So no load keeps any
 // of it waiting, and it needs no write of a client.
 type collector struct {
-	*core
+	env   *core
 	ports *storagePorts
 	idle
 	machine    *writableMachine // is told where its values have moved
@@ -74,7 +74,7 @@ func (c *collector) tick(port.Instant) { c.ticks = max(0, c.ticks-1) }
 // applied looks, if it is time. Nobody knows yet what a snapshot names that is being written. But
 // there is a turn between any two, and in that the collector goes first.
 func (c *collector) applied(uint64) {
-	if c.ticks > 0 && !c.past.stale || c.working > 0 || c.stopping || c.snapshots.saving() {
+	if c.ticks > 0 && !c.past.stale || c.working > 0 || c.env.Stopping() || c.snapshots.saving() {
 		return
 	}
 	c.ticks = collectEvery
@@ -140,7 +140,7 @@ func (c *collector) worthASnapshot(cleaning bool) int64 {
 }
 
 func (c *collector) fileBytes() int64 {
-	return int64(cmp.Or(c.config.Limits.ValueFileBytes, values.DefaultFileBytes))
+	return int64(cmp.Or(c.env.Config().Limits.ValueFileBytes, values.DefaultFileBytes))
 }
 
 // littleBytes is how much garbage a member at rest puts up with.
@@ -150,7 +150,7 @@ func (c *collector) littleBytes() int64 { return max(c.fileBytes()/restingPart, 
 func (c *collector) run(work, done func()) {
 	c.working++
 	c.ports.SnapshotLane.Run(work, func() {
-		if c.working--; c.failed == nil {
+		if c.working--; c.env.Err() == nil {
 			done()
 		}
 	})
@@ -174,7 +174,7 @@ func (c *collector) remove(gone []uint32) {
 	}, func() {
 		if c.unremoved = err != nil; c.unremoved {
 			c.ticks = collectAgain
-			c.log(port.Warn, "failed to remove old snapshots or value files; will retry: check "+
+			c.env.log(port.Warn, "failed to remove old snapshots or value files; will retry: check "+
 				"the disk", "error", err)
 		}
 	})
@@ -190,7 +190,7 @@ type sparseFile struct {
 // toClean returns those of some files that may be cleaned now. One that is still filling waits for
 // rest: what is new often goes soon.
 func (c *collector) toClean(sparse []values.File) (from []sparseFile) {
-	c.stuck = slices.DeleteFunc(c.stuck, func(s stuckFile) bool { return c.now() >= s.until })
+	c.stuck = slices.DeleteFunc(c.stuck, func(s stuckFile) bool { return c.env.now() >= s.until })
 	newest := c.values.newest()
 	for _, f := range sparse {
 		use := c.machine.FileUse(f.Number).Bytes
@@ -261,7 +261,7 @@ func (c *collector) clean(sparse []sparseFile, held bool) {
 		for _, u := range moved.unread {
 			markValuesStuck.Hit()
 			machine.Unread(u.Moving, u.err)
-			c.stuck = append(c.stuck, stuckFile{u.File, c.now().Add(askRarely * c.config.TickInterval)})
+			c.stuck = append(c.stuck, stuckFile{u.File, c.env.now().Add(askRarely * c.env.Config().TickInterval)})
 		}
 		c.stuck = slices.Compact(c.stuck)
 		c.goOn()
@@ -309,12 +309,12 @@ var markPastRead = mark.Rare("a snapshot of the past is read for the files that 
 // read finds out which files a snapshot of the past names. A start does not wait for that.
 func (c *collector) read(old savedSnapshot) {
 	markPastRead.Hit()
-	disk, known := c.ports.SnapshotDisk, c.config.KnownFormat
+	disk, known := c.ports.SnapshotDisk, c.env.Config().KnownFormat
 	var files []uint32
 	var err error
 	c.run(func() { files, err = snapshot.Files(disk, old.index, old.term, known) }, func() {
 		if err != nil {
-			c.log(port.Warn, "failed to read an old snapshot; value files that it may reference "+
+			c.env.log(port.Warn, "failed to read an old snapshot; value files that it may reference "+
 				"are kept until it is removed: check the disk",
 				"snapshot-index", old.index, "error", err)
 		}
@@ -340,7 +340,7 @@ func (c *collector) roomLacked() int64 {
 func (c *collector) giveWay(room int64) {
 	makeRoom, madeRoom := c.past.room(room)
 	c.run(func() { _ = makeRoom() }, func() { // what stays of a failed removal, remove tells of
-		if madeRoom(); len(c.past.saved) < 2 && !c.stopping {
+		if madeRoom(); len(c.past.saved) < 2 && !c.env.Stopping() {
 			c.retention.makeRoom(room)
 		}
 	})

@@ -95,7 +95,7 @@ func TestCollector_GivesRoomBackAtRest(t *testing.T) {
 		{"a snapshot comes before the values are given up", 200, 0, func(s *seat) { s.turn(s.member.storage.RenewSnapshot) }},
 		{"a little is left in the open file", 12, 2, func(*seat) {}},
 		{"the disk has less room than the log would like", 200, 0, func(s *seat) { s.disk.Spare = 10_000 }},
-		{"so, and a snapshot is due by the log", 200, 0, func(s *seat) { s.disk.Spare, s.member.config.SnapshotEntries = 10_000, 1 }},
+		{"so, and a snapshot is due by the log", 200, 0, func(s *seat) { s.disk.Spare, s.member.env.Config().SnapshotEntries = 10_000, 1 }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := newCluster(t, 1, smallFiles)

@@ -9,7 +9,7 @@ import (
 
 // compactions is the physical part of compactions: what they made unreachable is removed in steps, beside other work.
 type compactions struct {
-	*core
+	env *core
 	idle
 	machine *writableMachine // what is unreachable is removed from it
 	views   *views
@@ -32,9 +32,9 @@ func (c *compactions) applied(uint64) {
 	if c.resting {
 		return
 	}
-	if c.machine.CompactStep(c.config.Limits.CompactEvents) {
+	if c.machine.CompactStep(c.env.Config().Limits.CompactEvents) {
 		c.resting = true
-		c.Clock().After(c.config.Limits.CompactPause, func() { c.resting = false })
+		c.env.Clock().After(c.env.Config().Limits.CompactPause, func() { c.resting = false })
 	}
 	if c.machine.Unpublished() {
 		c.views.Invalidate()
@@ -44,7 +44,7 @@ func (c *compactions) applied(uint64) {
 	// compaction.
 	if done := c.machine.CompactedTo(); done > c.told && done == c.machine.CompactRevision() {
 		c.told = done
-		c.log(port.Info, "finished scheduled compaction", "compact-revision", done)
+		c.env.log(port.Info, "finished scheduled compaction", "compact-revision", done)
 	}
 	c.answerRemoved(func(w *removalWait) bool { return c.machine.CompactedTo() >= w.revision })
 }
@@ -69,8 +69,8 @@ func (c *compactions) tick(port.Instant) {
 		c.waiting[i].ticks++
 	}
 	c.answerRemoved(func(w *removalWait) bool {
-		markRemovalGivenUp.HitIf(w.ticks > c.config.Limits.RemovalTicks)
-		return w.ticks > c.config.Limits.RemovalTicks
+		markRemovalGivenUp.HitIf(w.ticks > c.env.Config().Limits.RemovalTicks)
+		return w.ticks > c.env.Config().Limits.RemovalTicks
 	})
 }
 
@@ -87,7 +87,7 @@ func (c *compactions) answerRemoved(due func(*removalWait) bool) {
 	}
 	for i := range c.waiting {
 		if w := &c.waiting[i]; due(w) {
-			c.later(w.answer)
+			c.env.later(w.answer)
 		}
 	}
 	c.waiting = slices.DeleteFunc(c.waiting, func(w removalWait) bool { return due(&w) })

@@ -22,7 +22,7 @@ func compact(revision int64, physical bool) *pb.InternalRaftRequest {
 func fill(s *seat) (revision int64) {
 	s.c.t.Helper()
 	var last *outcome[Applied]
-	for range 3 * s.member.config.Limits.CompactEvents {
+	for range 3 * s.member.env.Config().Limits.CompactEvents {
 		last = s.propose(put("a", 0))
 	}
 	s.c.until("all is applied", last.come)
@@ -118,7 +118,7 @@ func TestMember_AWatchIsAttachedInATurnThatHasApplied(t *testing.T) {
 	f.turn(func() {
 		f.member.Receive(l.id, told)
 		old := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), From: new(uint64(l.id)), To: new(uint64(f.id)), Term: new(uint64(1)),
-			Snapshot: &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(1)), Term: new(uint64(1)), ConfState: f.member.confState}}}
+			Snapshot: &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(1)), Term: new(uint64(1)), ConfState: f.member.env.ConfState()}}}
 		f.member.storage.Transfers().Arrived(&transfer.Offer{From: l.id, Message: old}, &transfer.Arrived{Machine: statemachine.New()}, func(bool) {})
 		f.member.Watch().Attach(watch.NewInterest([]byte("c"), nil, func() { heard++ }), 4)
 	})

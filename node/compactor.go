@@ -20,7 +20,7 @@ import (
 // Every member notes revisions, so that a new leader knows how old they are. One that lags notes lower ones, and keeps more than it has to. Time is by the member's clock: where a
 // machine was suspended, more is kept, too.
 type compactor struct {
-	*core
+	env *core
 	idle
 	propose func(request *pb.InternalRaftRequest, done func(Applied, error))
 	// notes are the revisions of this member in the past, oldest first. The first one is the newest that is old enough to compact to, if one is.
@@ -33,7 +33,7 @@ type compactor struct {
 
 // newCompactor returns the auto-compaction task.
 func newCompactor(c *core, p Proposer) *compactor {
-	return &compactor{core: c, propose: p.ProposeInTerm}
+	return &compactor{env: c, propose: p.ProposeInTerm}
 }
 
 // revisionNote is a revision that was this member's newest one at a time.
@@ -46,22 +46,22 @@ func (c *compactor) tick(now port.Instant) {
 	if !c.begun {
 		c.last, c.begun = now, true
 	}
-	switch h := &c.config.History; {
+	switch h := &c.env.Config().History; {
 	case h.Time > 0:
 		c.byTime(now, h.Time)
-	case h.Revisions > 0 && now.Sub(c.last) >= c.config.Limits.CompactionCheck:
+	case h.Revisions > 0 && now.Sub(c.last) >= c.env.Config().Limits.CompactionCheck:
 		c.last = now
-		c.compact(c.machine.Revision()-h.Revisions, func() {})
+		c.compact(c.env.Machine().Revision()-h.Revisions, func() {})
 	}
 }
 
 // byTime notes the revision, and compacts if the interval is over. What fails is tried again with the next note.
 func (c *compactor) byTime(now port.Instant, keep time.Duration) {
-	interval := min(keep, c.config.Limits.CompactionInterval)
+	interval := min(keep, c.env.Config().Limits.CompactionInterval)
 	if n := len(c.notes); n > 0 && now.Sub(c.notes[n-1].at) < interval/10 {
 		return
 	}
-	c.notes = append(c.notes, revisionNote{now, c.machine.Revision()})
+	c.notes = append(c.notes, revisionNote{now, c.env.Machine().Revision()})
 	for len(c.notes) > 1 && now.Sub(c.notes[1].at) >= keep {
 		c.notes = c.notes[1:]
 	}
@@ -77,8 +77,8 @@ var (
 
 // compact has the leader compact to a revision, unless that has been done. done is called when the compaction is applied.
 func (c *compactor) compact(to int64, done func()) {
-	if !c.leads() || c.asked || c.stopping || c.failed != nil || !c.appliedOwnTerm() ||
-		c.awaitsShadow() || c.machine.Phase().Follows() || to <= max(0, c.machine.CompactRevision()) {
+	if !c.env.leads() || c.asked || c.env.Stopping() || c.env.Err() != nil || !c.env.appliedOwnTerm() ||
+		c.env.awaitsShadow() || c.env.Machine().Phase().Follows() || to <= max(0, c.env.Machine().CompactRevision()) {
 		return
 	}
 	c.asked = true
@@ -86,11 +86,11 @@ func (c *compactor) compact(to int64, done func()) {
 		c.asked = false
 		if err != nil && !errors.Is(err, rpctypes.ErrGRPCCompacted) { // somebody else may have compacted further
 			markCompactionFails.Hit()
-			c.log(port.Warn, "auto-compaction failed; will retry", "revision", to, "error", err)
+			c.env.log(port.Warn, "auto-compaction failed; will retry", "revision", to, "error", err)
 			return
 		}
 		markCompactsByItself.Hit()
-		c.log(port.Info, "completed auto-compaction", "revision", to)
+		c.env.log(port.Info, "completed auto-compaction", "revision", to)
 		done()
 	})
 }

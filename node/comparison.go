@@ -31,7 +31,7 @@ var ErrDiffers = errors.New("the state of this member is corrupt")
 //
 // Before the cluster's format version is Comparison, there may be members who don't know these messages, and an alarm would stop everybody. So nothing is compared.
 type comparisons struct {
-	*core
+	env   *core
 	ports *integrityPorts
 	idle
 	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
@@ -58,7 +58,7 @@ type comparisons struct {
 
 // newComparisons returns the task that compares the members' hashes.
 func newComparisons(c *core, ports *integrityPorts, p Proposer, points *pointHashes) *comparisons {
-	return &comparisons{core: c, ports: ports, propose: p.ProposeInTerm, points: points}
+	return &comparisons{env: c, ports: ports, propose: p.ProposeInTerm, points: points}
 }
 
 // Invalidate causes another comparison even if no entry was applied since the last one.
@@ -136,7 +136,7 @@ func (c *comparisons) receive(from port.MemberID, payload []byte) error {
 	}
 	switch w.what {
 	case hashAsked:
-		if applied, _ := c.machine.Applied(); applied < w.index {
+		if applied, _ := c.env.Machine().Applied(); applied < w.index {
 			c.asker, c.awaited = from, w.index
 			return nil
 		}
@@ -162,7 +162,7 @@ func (c *comparisons) answerPoint(to port.MemberID, revision uint64) {
 	w := hashWord{what: hashUnknown | ofPoint, index: revision}
 	if hash, known := c.points.at(revision); known {
 		w.what, w.hash = hashIs|ofPoint, hash
-	} else if c.points.hashing || c.machine.CompactRevision() < int64(revision) {
+	} else if c.points.hashing || c.env.Machine().CompactRevision() < int64(revision) {
 		return
 	}
 	c.ports.Network.Send(to, port.Urgent, w.encode())
@@ -179,7 +179,7 @@ func (c *comparisons) answer(to port.MemberID, index uint64) {
 
 // giveUp ends a member whose state is not what it should be.
 func (c *comparisons) giveUp(point bool, index, own, right uint64) {
-	c.halt(fmt.Errorf("%w: at %s %d its hash is %016x, and a majority of the members has %016x", ErrDiffers, placeWord(point), index, own, right))
+	c.env.halt(fmt.Errorf("%w: at %s %d its hash is %016x, and a majority of the members has %016x", ErrDiffers, placeWord(point), index, own, right))
 }
 
 // placeWord says what an index counts.
@@ -196,9 +196,9 @@ func (c *comparisons) begin(uint64) { c.round, c.proposing = nil, false }
 // tick has the leader ask, and ask again.
 func (c *comparisons) tick(now port.Instant) {
 	if c.next == 0 {
-		c.next = now.Add(c.config.CompareInterval)
+		c.next = now.Add(c.env.Config().CompareInterval)
 	}
-	if !c.leads() || c.stopping || c.failed != nil || !c.appliedOwnTerm() || c.machine.Format() < format.Comparison {
+	if !c.env.leads() || c.env.Stopping() || c.env.Err() != nil || !c.env.appliedOwnTerm() || c.env.Machine().Format() < format.Comparison {
 		return
 	}
 	c.clear()
@@ -207,12 +207,12 @@ func (c *comparisons) tick(now port.Instant) {
 		if now >= c.next {
 			c.ask(now)
 		}
-		if c.round == nil && c.config.CompareHistory > 0 && now >= c.nextPoint {
+		if c.round == nil && c.env.Config().CompareHistory > 0 && now >= c.nextPoint {
 			c.askPoint(now)
 		}
 		return
 	}
-	if now.Sub(r.sent) >= c.electionTimeout() {
+	if now.Sub(r.sent) >= c.env.electionTimeout() {
 		c.send(now)
 	}
 	c.judge() // somebody who has not answered may have gone
@@ -220,11 +220,11 @@ func (c *comparisons) tick(now port.Instant) {
 
 // ask begins a round, unless nothing has happened since all were found equal.
 func (c *comparisons) ask(now port.Instant) {
-	index, _ := c.machine.Applied()
+	index, _ := c.env.Machine().Applied()
 	if index == c.level {
 		return
 	}
-	c.compare(now, false, index, c.machine.StateHash())
+	c.compare(now, false, index, c.env.Machine().StateHash())
 }
 
 // askPoint begins a round about the last compaction that this member remembers, unless all were found equal there.
@@ -241,7 +241,7 @@ func (c *comparisons) askPoint(now port.Instant) {
 
 // compare begins a round.
 func (c *comparisons) compare(now port.Instant, point bool, index, own uint64) {
-	c.round = &comparison{point: point, index: index, begun: now, said: map[uint64]uint64{uint64(c.config.ID): own}, without: map[uint64]bool{}, accused: map[uint64]bool{}}
+	c.round = &comparison{point: point, index: index, begun: now, said: map[uint64]uint64{uint64(c.env.ID()): own}, without: map[uint64]bool{}, accused: map[uint64]bool{}}
 	c.send(now)
 	c.judge()
 }
@@ -266,7 +266,7 @@ func (c *comparisons) send(now port.Instant) {
 
 // everybody are the members of the configuration, voters first.
 func (c *comparisons) everybody() []uint64 {
-	return slices.Concat(c.confState.GetVoters(), c.confState.GetLearners())
+	return slices.Concat(c.env.ConfState().GetVoters(), c.env.ConfState().GetLearners())
 }
 
 // hear takes an answer.
@@ -302,7 +302,7 @@ func (c *comparisons) judge() {
 			equal++
 		case decided && !r.accused[id]:
 			r.accused[id] = true
-			if c.accuse(id, hash, right); c.failed != nil {
+			if c.accuse(id, hash, right); c.env.Err() != nil {
 				return
 			}
 		}
@@ -314,41 +314,41 @@ func (c *comparisons) judge() {
 	default:
 		c.level = r.index
 	}
-	patience := comparisonIntervals * c.config.CompareInterval
+	patience := comparisonIntervals * c.env.Config().CompareInterval
 	if r.point {
-		patience = c.config.CompareInterval // it is asked about again
+		patience = c.env.Config().CompareInterval // it is asked about again
 	}
-	if now := c.now(); !waiting || now.Sub(r.begun) >= patience+c.electionTimeout() {
+	if now := c.env.now(); !waiting || now.Sub(r.begun) >= patience+c.env.electionTimeout() {
 		if !decided {
 			c.undecided()
 		}
 		if c.round = nil; r.point {
-			c.nextPoint = now.Add(c.config.CompareHistory)
+			c.nextPoint = now.Add(c.env.Config().CompareHistory)
 		} else {
-			c.next = now.Add(c.config.CompareInterval)
+			c.next = now.Add(c.env.Config().CompareInterval)
 		}
 	}
 }
 
 // undecided looks at a round that has found no majority. That is nothing as long as some voters have not answered, unless the others differ already.
 func (c *comparisons) undecided() {
-	r, voters := c.round, c.confState.GetVoters()
+	r, voters := c.round, c.env.ConfState().GetVoters()
 	answers, differ := 0, false
 	for _, id := range voters {
 		if hash, said := r.said[id]; said {
 			answers++
-			differ = differ || hash != r.said[uint64(c.config.ID)]
+			differ = differ || hash != r.said[uint64(c.env.ID())]
 		}
 	}
 	switch {
 	case !differ:
 	case answers < len(voters):
-		c.core.log(port.Error, "state hashes of members differ, and the members needed for a "+
+		c.env.log(port.Error, "state hashes of members differ, and the members needed for a "+
 			"majority are not responding: start them",
 			"index", r.index, "answers", answers, "voters", len(voters))
 	default:
 		markUndecided.Hit()
-		c.core.log(port.Error, "state hashes of members differ, and no majority agrees: the "+
+		c.env.log(port.Error, "state hashes of members differ, and no majority agrees: the "+
 			"cluster rejects writes. Remove the members that you trust least, then clear the "+
 			"alarm (`detcdctl alarm disarm`). See docs/corruption.md#no-majority",
 			"index", r.index, "voters", len(voters))
@@ -358,7 +358,7 @@ func (c *comparisons) undecided() {
 
 // majority returns the hash that more than half of all voters have.
 func (c *comparisons) majority() (right uint64, decided bool) {
-	voters := c.confState.GetVoters()
+	voters := c.env.ConfState().GetVoters()
 	for _, one := range voters {
 		hash, said := c.round.said[one]
 		have := 0
@@ -378,10 +378,10 @@ func (c *comparisons) majority() (right uint64, decided bool) {
 func (c *comparisons) accuse(id, hash, right uint64) {
 	markDiffers.Hit()
 	r := c.round
-	c.core.log(port.Error, "a member's state hash differs from the majority's; that member will "+
+	c.env.log(port.Error, "a member's state hash differs from the majority's; that member will "+
 		"exit and must be replaced", "member", port.MemberID(id),
 		placeWord(r.point), r.index, "hash", fmt.Sprintf("%016x", hash), "right-hash", fmt.Sprintf("%016x", right))
-	if id != uint64(c.config.ID) {
+	if id != uint64(c.env.ID()) {
 		c.ports.Network.Send(port.MemberID(id), port.Urgent, r.word(hashRight, right).encode())
 		c.raise(id, func() {})
 		return
@@ -391,7 +391,7 @@ func (c *comparisons) accuse(id, hash, right uint64) {
 
 // raise raises the alarm for a member; 0: for all. done is called when that is so, or has failed.
 func (c *comparisons) raise(id uint64, done func()) {
-	if c.machine.Corrupt(id) {
+	if c.env.Machine().Corrupt(id) {
 		done()
 		return
 	}
@@ -409,8 +409,8 @@ func (c *comparisons) clear() {
 	if c.proposing {
 		return
 	}
-	for _, id := range c.machine.CorruptMembers() {
-		if id != 0 && c.machine.Removed(id) {
+	for _, id := range c.env.Machine().CorruptMembers() {
+		if id != 0 && c.env.Machine().Removed(id) {
 			markAlarmOutlived.Hit()
 			c.proposing = true
 			c.alarm(pb.AlarmRequest_DEACTIVATE, id, func() { c.proposing = false })

@@ -165,7 +165,7 @@ func TestComparison_OfTheHistory(t *testing.T) {
 	for _, wrong := range []port.MemberID{1, 3} {
 		c := compared(t, 3)
 		for _, s := range c.seats {
-			s.member.config.CompareInterval, s.member.config.CompareHistory = time.Hour, time.Second
+			s.member.env.Config().CompareInterval, s.member.env.Config().CompareHistory = time.Hour, time.Second
 		}
 		l := c.elect(2)
 		c.run(2 * time.Second)

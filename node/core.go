@@ -189,3 +189,6 @@ func roomOf(d volume) int64 {
 
 // volume is a disk that can report its free bytes.
 type volume interface{ Room() (int64, error) }
+
+// ID returns this member's id.
+func (c *core) ID() port.MemberID { return c.config.ID }

@@ -57,7 +57,7 @@ const (
 // crowd tells which clients have many requests waiting in this member, and which are refused some. It
 // looks at each tick: what it costs does not depend on how many turns there are.
 type crowd struct {
-	*core
+	env      *core
 	writer   *writer
 	refusals []refusal
 	told     []Waiting // is replaced, never changed
@@ -88,7 +88,7 @@ func (c *crowd) refuse(rank Rank) {
 		c.refusals = append(c.refusals, refusal{client: rank.Client})
 	}
 	c.refusals[i].times++
-	c.refusals[i].last = c.now()
+	c.refusals[i].last = c.env.now()
 }
 
 // any says whether tick has something to tell or to take back, where so many requests wait. Mostly
@@ -99,7 +99,7 @@ func (c *crowd) any(writes, reads int) bool {
 
 // tick looks who waits. Each of tallies tells of a client's requests in one place.
 func (c *crowd) tick(tallies ...func(tell func(client string, requests int, oldest port.Instant))) {
-	now := c.now()
+	now := c.env.now()
 	c.refusals = slices.DeleteFunc(c.refusals, func(r refusal) bool { return now.Sub(r.last) >= refusedFor })
 	var all []Waiting
 	for _, tally := range tallies {
@@ -140,7 +140,7 @@ func (c *crowd) cause(w *Waiting) Cause {
 	switch {
 	case w.Refused > 0:
 		return ForRoom
-	case c.leader == 0:
+	case c.env.Leader() == 0:
 		return ForLeader
 	case c.writer.Stalled():
 		return ForDisk
@@ -149,7 +149,7 @@ func (c *crowd) cause(w *Waiting) Cause {
 }
 
 // newCrowd returns the tracker of a member's queued requests.
-func newCrowd(c *core, w *writer) *crowd { return &crowd{core: c, writer: w} }
+func newCrowd(c *core, w *writer) *crowd { return &crowd{env: c, writer: w} }
 
 // Update recomputes the waiting clients. Call it once a tick.
 func (c *crowd) Update(p *proposals, r *reads) {

@@ -26,7 +26,7 @@ import (
 // some ticks at least, so that they get the word that their removal is committed. After that the
 // network tells them that they are removed.
 type departures struct {
-	*core
+	env *core
 	idle
 	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
 	propose func(request *pb.InternalRaftRequest, done func(Applied, error))
@@ -37,7 +37,7 @@ type departures struct {
 
 // newDepartures returns the task that releases removed members. gone is called for each.
 func newDepartures(c *core, p Proposer, gone func(port.MemberID)) *departures {
-	return &departures{core: c, propose: p.ProposeInTerm, gone: gone}
+	return &departures{env: c, propose: p.ProposeInTerm, gone: gone}
 }
 
 type departure struct {
@@ -53,8 +53,8 @@ const departureTicks = 10
 
 // follow takes in the departures that the state has and the list lacks.
 func (d *departures) follow() {
-	for _, m := range d.machine.Departing() {
-		if id := port.MemberID(m.ID); id != d.config.ID && d.find(id) == nil {
+	for _, m := range d.env.Machine().Departing() {
+		if id := port.MemberID(m.ID); id != d.env.ID() && d.find(id) == nil {
 			d.list = append(d.list, &departure{peer: port.Peer{ID: id, URLs: m.PeerURLs}})
 		}
 	}
@@ -62,7 +62,7 @@ func (d *departures) follow() {
 
 // open says whether a member has had no farewell yet.
 func (d *departures) open(one *departure) bool {
-	return slices.ContainsFunc(d.machine.Departing(), func(m statemachine.MemberInfo) bool {
+	return slices.ContainsFunc(d.env.Machine().Departing(), func(m statemachine.MemberInfo) bool {
 		return port.MemberID(m.ID) == one.peer.ID
 	})
 }
@@ -85,7 +85,7 @@ func (d *departures) find(id port.MemberID) *departure {
 }
 
 func (d *departures) tick(port.Instant) {
-	if len(d.list) == 0 || d.stopping || d.failed != nil {
+	if len(d.list) == 0 || d.env.Stopping() || d.env.Err() != nil {
 		return
 	}
 	d.list = slices.DeleteFunc(d.list, func(one *departure) bool {
@@ -105,10 +105,10 @@ var markFarewellFailed = mark.Rare("a leader's farewell to a removed member does
 
 // bid has the leader bid a removed member farewell.
 func (d *departures) bid(one *departure) {
-	if !d.open(one) || one.asked == d.term || !d.leadsFor(d.term) || !d.appliedOwnTerm() {
+	if !d.open(one) || one.asked == d.env.Term() || !d.env.leadsFor(d.env.Term()) || !d.env.appliedOwnTerm() {
 		return
 	}
-	one.asked = d.term
+	one.asked = d.env.Term()
 	d.propose(statemachine.Farewell(uint64(one.peer.ID)), func(_ Applied, err error) {
 		if err != nil {
 			markFarewellFailed.Hit()

@@ -36,14 +36,14 @@ var markAuthEarly = mark.Rare("a change of users or roles waits for the cluster'
 
 // tooEarly says whether a request must wait for the format version.
 func (p *proposals) tooEarly(request *pb.InternalRaftRequest) bool {
-	early := p.machine.Format() < format.Users && statemachine.IsAuth(request)
+	early := p.env.Machine().Format() < format.Users && statemachine.IsAuth(request)
 	markAuthEarly.HitIf(early)
 	return early
 }
 
 // release lets them go on once the format version is there.
 func (p *proposals) release() {
-	if len(p.early.list) == 0 || p.machine.Format() < format.Users {
+	if len(p.early.list) == 0 || p.env.Machine().Format() < format.Users {
 		return
 	}
 	for _, one := range p.early.list {
@@ -55,7 +55,7 @@ func (p *proposals) release() {
 // giveUpEarly answers those that have waited for as long as any request does.
 func (p *proposals) giveUpEarly() {
 	late := 0
-	for late < len(p.early.list) && p.now().Sub(p.early.list[late].start) >= p.config.RequestTimeout {
+	for late < len(p.early.list) && p.env.now().Sub(p.early.list[late].start) >= p.env.Config().RequestTimeout {
 		late++
 	}
 	p.answerEarly(late, errOlderBuilds)
@@ -64,7 +64,7 @@ func (p *proposals) giveUpEarly() {
 // answerEarly answers the first n.
 func (p *proposals) answerEarly(n int, err error) {
 	for _, one := range p.early.list[:n] {
-		p.later(func() { one.done(Applied{}, err) })
+		p.env.later(func() { one.done(Applied{}, err) })
 	}
 	p.early.list = p.early.list[n:]
 }

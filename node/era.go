@@ -16,7 +16,7 @@ import (
 
 // eras keeps a member from taking part in another history than its own.
 type eras struct {
-	*core
+	env    *core
 	writer *writer
 	// apart has the members that were last heard from another era. Looked up, never ranged over.
 	apart map[port.MemberID]stranger
@@ -39,7 +39,7 @@ func (e *eras) refuses(from port.MemberID, msg *raftpb.Message) bool {
 	if msg.GetTerm() == 0 {
 		return false // a question to the leader has no term
 	}
-	own := e.raft.BasicStatus().GetTerm()
+	own := e.env.Raft().BasicStatus().GetTerm()
 	if eraOf(msg.GetTerm()) == eraOf(own) || e.writer.LastTerm() <= firstTerm {
 		delete(e.apart, from)
 		return false
@@ -48,9 +48,9 @@ func (e *eras) refuses(from port.MemberID, msg *raftpb.Message) bool {
 		e.apart = make(map[port.MemberID]stranger)
 	}
 	n := e.apart[from].messages + 1
-	e.apart[from] = stranger{n, e.now()}
+	e.apart[from] = stranger{n, e.env.now()}
 	if n >= apartMessagesMin && isPowerOfTwo(n) { // ever more seldom
-		e.log(port.Error, "rejecting a peer with a different history: only one of the two "+
+		e.env.log(port.Error, "rejecting a peer with a different history: only one of the two "+
 			"members was restored from a backup, or they were restored from different backups. "+
 			"To restore the cluster, stop all members, and restore each from the same backup, "+
 			"with the same version of detcdutl. To keep the majority's data, start the diverged "+
@@ -69,5 +69,5 @@ const apartTimeouts = 4
 // its state differs, though it is not corrupt.
 func (e *eras) isApart(id port.MemberID) bool {
 	s, ok := e.apart[id]
-	return ok && e.now().Sub(s.heard) < apartTimeouts*e.electionTimeout()
+	return ok && e.env.now().Sub(s.heard) < apartTimeouts*e.env.electionTimeout()
 }

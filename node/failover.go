@@ -16,7 +16,7 @@ import (
 // after the other, until there is a leader. The network may be wrong, and nothing is lost then: a majority elects a leader, and a leader asks a majority before a
 // linearized read. The old leader then goes on with its next heartbeat, as the followers that still hear it refuse the vote.
 type failover struct {
-	*core
+	env  *core
 	raft *writableRaft // forgets its leader, and campaigns
 	// next is when this member may believe such a word again. A network that is wrong again and again can't cause more elections than election timeouts do.
 	next port.Instant
@@ -37,15 +37,15 @@ func (f *failover) gone(peer port.MemberID) {
 	if s.RaftState != raft.StateFollower || s.Lead != uint64(peer) {
 		return
 	}
-	if now := f.now(); now < f.next {
+	if now := f.env.now(); now < f.next {
 		markGoneAgain.Hit()
 		return
 	} else {
-		f.next = now.Add(f.electionTimeout())
+		f.next = now.Add(f.env.electionTimeout())
 	}
-	f.log(port.Info, "the leader's process exited; an election will start soon", "leader", peer, "term", s.GetTerm())
+	f.env.log(port.Info, "the leader's process exited; an election will start soon", "leader", peer, "term", s.GetTerm())
 	if err := f.raft.ForgetLeader(); err != nil {
-		f.log(port.Warn, "raft refused to forget the leader", "error", err)
+		f.env.log(port.Warn, "raft refused to forget the leader", "error", err)
 		return
 	}
 	f.spoken = false
@@ -53,26 +53,26 @@ func (f *failover) gone(peer port.MemberID) {
 	if place < 0 {
 		return // a learner: it forgets the leader, as it may be asked for its vote, but does not stand
 	}
-	if f.config.DisablePreVote {
+	if f.env.Config().DisablePreVote {
 		place *= 2 // a candidate writes its own vote down before it asks for others', and they are not to stand meanwhile
 	}
 	// Half a heartbeat for each: long enough for the others to notice the same, and for a candidate to have their word before the next one stands. Where the first can't be
 	// elected, as its log lacks something, the second can.
-	f.Clock().After(f.config.TickInterval*time.Duration(place+1)/2, func() { f.stand(s.GetTerm()) })
+	f.env.Clock().After(f.env.Config().TickInterval*time.Duration(place+1)/2, func() { f.stand(s.GetTerm()) })
 }
 
 // place is this member's among the voters that are left, from 0; negative: it does not vote. Everybody finds the same order, so no two stand at the same moment, as they might
 // by chance, and then divide the votes.
 func (f *failover) place(gone port.MemberID) int {
-	voters := slices.DeleteFunc(slices.Clone(f.confState.GetVoters()), func(id uint64) bool { return id == uint64(gone) })
+	voters := slices.DeleteFunc(slices.Clone(f.env.ConfState().GetVoters()), func(id uint64) bool { return id == uint64(gone) })
 	slices.Sort(voters)
-	return slices.Index(voters, uint64(f.config.ID))
+	return slices.Index(voters, uint64(f.env.ID()))
 }
 
 // stand has this member stand for election, unless there is a leader or a new term by now. Where it has said that it would vote for another one, that one gets the time that
 // an election takes first: two who stand at once divide the votes.
 func (f *failover) stand(term uint64) {
-	if f.failed != nil || f.stopping {
+	if f.env.Err() != nil || f.env.Stopping() {
 		return
 	}
 	f.handleReady() // the same turn may have brought the question
@@ -84,16 +84,16 @@ func (f *failover) stand(term uint64) {
 	case f.spoken:
 		markSpoken.Hit()
 		f.spoken = false
-		f.Clock().After(f.config.TickInterval, func() { f.stand(term) })
+		f.env.Clock().After(f.env.Config().TickInterval, func() { f.stand(term) })
 	default:
 		markSuccession.Hit()
-		f.raft.campaign(f.Logger())
+		f.raft.campaign(f.env.Logger())
 	}
 }
 
 // newFailover returns the fast failover of a member. handleReady processes Raft's Ready at once.
 func newFailover(c *core, raft *writableRaft, handleReady func()) *failover {
-	return &failover{core: c, raft: raft, handleReady: handleReady}
+	return &failover{env: c, raft: raft, handleReady: handleReady}
 }
 
 // PreVoteGranted records that this member has granted another candidate's pre-vote.

@@ -13,7 +13,7 @@ import (
 // out a rollback to a build that needs those names. The directory's format is raised first. After a
 // crash the next start finds it raised (Config.NewFileNames), and renames the rest.
 type fileNames struct {
-	*core
+	env   *core
 	ports *storagePorts
 	idle
 	writer *writer
@@ -32,17 +32,17 @@ var markFilesRenamed = mark.New("a running member renames its WAL segments")
 
 // open finishes an interrupted renaming of the timeline. The WAL does that itself. It blocks.
 func (n *fileNames) open() error {
-	if !n.config.NewFileNames {
+	if !n.env.Config().NewFileNames {
 		return nil
 	}
 	return timeline.Rename(n.ports.SnapshotDisk)
 }
 
 func (n *fileNames) tick(now port.Instant) {
-	if n.config.NewFileNames || n.ports.RaiseDirFormat == nil || n.begun || now < n.retryAt {
+	if n.env.Config().NewFileNames || n.ports.RaiseDirFormat == nil || n.begun || now < n.retryAt {
 		return
 	}
-	if n.machine.Format() < format.FileNames || n.ending() {
+	if n.env.Machine().Format() < format.FileNames || n.ending() {
 		return
 	}
 	n.begun = true
@@ -57,26 +57,26 @@ func (n *fileNames) tick(now port.Instant) {
 		switch {
 		case n.ending():
 		case err != nil:
-			n.log(port.Warn, "failed to rename the data files called *.log; will retry", "error", err)
+			n.env.log(port.Warn, "failed to rename the data files called *.log; will retry", "error", err)
 			n.begun = false
-			n.retryAt = n.now().Add(renameRetry)
+			n.retryAt = n.env.now().Add(renameRetry)
 		default:
 			n.writer.RenameSegments(n.renamed)
 		}
 	})
 }
 
-func (n *fileNames) ending() bool { return n.failed != nil || n.stopping || n.writer.Closed() }
+func (n *fileNames) ending() bool { return n.env.Err() != nil || n.env.Stopping() || n.writer.Closed() }
 
 func (n *fileNames) renamed() {
 	markFilesRenamed.Hit()
-	n.log(port.Info, "upgraded the data directory's format; older builds can no longer open it")
+	n.env.log(port.Info, "upgraded the data directory's format; older builds can no longer open it")
 }
 
 // noteTimes appends to the timeline, under the names that the directory allows. It runs in the
 // ReachLane.
 func (n *fileNames) noteTimes(disk port.Disk, chapter uint64, marks []timeline.Mark) error {
-	if n.config.NewFileNames || n.raised {
+	if n.env.Config().NewFileNames || n.raised {
 		return timeline.NoteRenamed(disk, chapter, marks)
 	}
 	return timeline.Note(disk, chapter, marks)

@@ -27,11 +27,11 @@ type dependent struct {
 // try makes the findings: at once if that is quick, else in a lane.
 func (d *dependent) try() {
 	p := d.proposals
-	if _, slow := p.machine.NeedsFindings(d.request); slow || p.machine.Unpublished() {
+	if _, slow := p.env.Machine().NeedsFindings(d.request); slow || p.env.Machine().Unpublished() {
 		p.coldReads.find(d.rank, d.request, d.putOff, d.found)
 		return
 	}
-	finder := p.machine.Published().NewFinder(d.request, d.putOff)
+	finder := p.env.Machine().Published().NewFinder(d.request, d.putOff)
 	for finder.Step(math.MaxInt) {
 	}
 	d.found(finder.Request())
@@ -39,7 +39,7 @@ func (d *dependent) try() {
 
 func (d *dependent) found(request *pb.InternalRaftRequest, err error) {
 	if err != nil {
-		d.proposals.later(func() { d.done(Applied{}, err) })
+		d.proposals.env.later(func() { d.done(Applied{}, err) })
 		return
 	}
 	d.proposals.enqueue(d.rank, request, d.applied)
@@ -50,7 +50,7 @@ func (d *dependent) applied(a Applied, err error) {
 	switch {
 	case err != statemachine.ErrPutOff:
 		d.done(a, err)
-	case p.now().Sub(d.start) >= p.config.RequestTimeout:
+	case p.env.now().Sub(d.start) >= p.env.Config().RequestTimeout:
 		d.done(Applied{}, ErrNotProposed)
 	default:
 		d.putOff++
@@ -63,8 +63,8 @@ var markUnfound = mark.Staged("the format version was raised while a request wit
 // sendBackUnfound has those requests of a flight try again that were made for a format version
 // without findings, if the cluster has a newer one by now.
 func (p *proposals) sendBackUnfound(f *batchFlight) {
-	lacks := func(r proposed) bool { return p.machine.LacksFindings(r.ask.request) }
-	if p.machine.Format() >= format.Findings && slices.ContainsFunc(f.Requests(), lacks) {
+	lacks := func(r proposed) bool { return p.env.Machine().LacksFindings(r.ask.request) }
+	if p.env.Machine().Format() >= format.Findings && slices.ContainsFunc(f.Requests(), lacks) {
 		markUnfound.Hit()
 		p.window.giveUpSome(f, lacks, statemachine.ErrPutOff)
 	}

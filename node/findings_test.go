@@ -242,7 +242,7 @@ func TestColdReads_AnAnswerInTheTurnOfAnInstall(t *testing.T) {
 	f.turn(func() { f.member.writer.whenWritten(func() {}) }) // a slow write: what follows shares the next
 	c.until("raft has taken it", f.member.writer.installing)
 	for _, s := range c.seats {
-		s.member.config.SnapshotEntries, s.member.config.CatchUpEntries, s.member.config.CatchUpBytes = 0, 1000, 1<<20
+		s.member.env.Config().SnapshotEntries, s.member.env.Config().CatchUpEntries, s.member.env.Config().CatchUpBytes = 0, 1000, 1<<20
 	}
 	l = c.elect(2) // it does not wait for the install, and sends entries
 	reading := f.hang(&f.member.ports.ValueLane)
@@ -254,7 +254,7 @@ func TestColdReads_AnAnswerInTheTurnOfAnInstall(t *testing.T) {
 	log.release()
 	c.until("3 is level", level(l, f))
 	c.run(200 * time.Millisecond)
-	f.member.config.Limits.ValueMemory = 1 << 20 // the next value would take the slot
+	f.member.env.Config().Limits.ValueMemory = 1 << 20 // the next value would take the slot
 	l.apply(putValue("secret", fmt.Sprintf("%0200s", "of another key")))
 	c.until("3 is level", level(l, f))
 	reading.release()
@@ -347,18 +347,18 @@ func TestColdReads_ASlowAnswerIsNotThrownAway(t *testing.T) {
 		all.Success = append(all.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: one}})
 	}
 	c.run(time.Second)
-	s.member.config.Limits.ColdReadBytes = 1
-	reading, began := s.hang(&s.member.ports.ValueLane), s.member.now()
+	s.member.env.Config().Limits.ColdReadBytes = 1
+	reading, began := s.hang(&s.member.ports.ValueLane), s.member.env.now()
 	o := s.propose(&pb.InternalRaftRequest{Txn: all})
 	for range 4 * values {
-		if c.run(s.member.config.RequestTimeout / 3); o.come() {
+		if c.run(s.member.env.Config().RequestTimeout / 3); o.come() {
 			break
 		}
 		reading.release()
 		reading = s.hang(&s.member.ports.ValueLane)
 	}
 	r, _ := o.value.Response.(*pb.TxnResponse)
-	if took := s.member.now().Sub(began); len(r.GetResponses()) != values || took < 2*s.member.config.RequestTimeout {
+	if took := s.member.env.now().Sub(began); len(r.GetResponses()) != values || took < 2*s.member.env.Config().RequestTimeout {
 		t.Errorf("%d values after %v, error %v", len(r.GetResponses()), took, o.err)
 	}
 	reading.release()

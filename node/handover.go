@@ -15,7 +15,7 @@ var errHandOverLate = status.Error(codes.Unknown, "etcdserver: request timed out
 
 // handOvers are the requests that this leader make way for a chosen member.
 type handOvers struct {
-	*core
+	env  *core
 	list []handOver
 	// start has raft begin to hand leadership over.
 	start func(to port.MemberID)
@@ -23,7 +23,7 @@ type handOvers struct {
 
 // newHandOvers returns the task that serves requests for a leadership transfer.
 func newHandOvers(c *core, raft *writableRaft) *handOvers {
-	return &handOvers{core: c, start: raft.handOver}
+	return &handOvers{env: c, start: raft.handOver}
 }
 
 type handOver struct {
@@ -33,28 +33,30 @@ type handOver struct {
 }
 
 func (h *handOvers) ask(to port.MemberID, done func(error)) {
-	answer := func(err error) { h.later(func() { done(err) }) }
-	member, known := h.machine.Member(uint64(to))
+	answer := func(err error) { h.env.later(func() { done(err) }) }
+	member, known := h.env.Machine().Member(uint64(to))
 	switch {
-	case h.stopping || h.failed != nil:
+	case h.env.Stopping() || h.env.Err() != nil:
 		answer(ErrStopped)
-	case !h.leads():
+	case !h.env.leads():
 		answer(rpctypes.ErrGRPCNotLeader)
 	case !known || member.Learner:
 		answer(rpctypes.ErrGRPCBadLeaderTransferee)
-	case to == h.config.ID:
+	case to == h.env.ID():
 		answer(nil)
 	default:
-		h.log(port.Info, "leadership transfer starting", "to", to)
+		h.env.log(port.Info, "leadership transfer starting", "to", to)
 		// Raft gives up after an election timeout. The other one may be elected just then, and this member hears of it a little later.
-		h.list = append(h.list, handOver{to, h.now().Add(2 * h.electionTimeout()), done})
+		h.list = append(h.list, handOver{to, h.env.now().Add(2 * h.env.electionTimeout()), done})
 		h.start(to)
-		h.RequestTurn()
+		h.env.RequestTurn()
 	}
 }
 
 // begin answers those whose member leads now.
-func (h *handOvers) begin(uint64) { h.answer(func(o handOver) bool { return o.to == h.leader }, nil) }
+func (h *handOvers) begin(uint64) {
+	h.answer(func(o handOver) bool { return o.to == h.env.Leader() }, nil)
+}
 
 // tick gives up what took too long.
 func (h *handOvers) tick(now port.Instant) {
@@ -67,7 +69,7 @@ func (h *handOvers) answer(which func(handOver) bool, err error) {
 	h.list = slices.DeleteFunc(h.list, func(o handOver) bool {
 		over := which(o)
 		if over {
-			h.later(func() { o.done(err) })
+			h.env.later(func() { o.done(err) })
 		}
 		return over
 	})

@@ -21,7 +21,7 @@ import (
 // So a member without a leader tells the others, each tick, which entry it has applied last. The
 // longest log has that entry, and its member then knows of every change that anybody knows of.
 type hints struct {
-	*core
+	env *core
 	idle
 	raft     *writableRaft // is told what is committed
 	writer   *writer
@@ -33,7 +33,7 @@ type hints struct {
 
 // newHints returns the task that spreads the commit index while there is no leader.
 func newHints(c *core, ports *peerPorts, raft *writableRaft, w *writer, v *versions) *hints {
-	return &hints{core: c, ports: ports, raft: raft, writer: w, versions: v}
+	return &hints{env: c, ports: ports, raft: raft, writer: w, versions: v}
 }
 
 // hint names an entry that is committed.
@@ -73,27 +73,27 @@ func decodeHint(b []byte) (hint, error) {
 
 // heard takes notice of a message of raft.
 func (h *hints) heard(from port.MemberID) {
-	if from == h.leader {
-		h.ledAt = h.now()
+	if from == h.env.Leader() {
+		h.ledAt = h.env.now()
 	}
 }
 
 // begin implements duty.
-func (h *hints) begin(uint64) { h.ledAt = h.now() }
+func (h *hints) begin(uint64) { h.ledAt = h.env.now() }
 
 // tick tells the others. A removed member does so in any case: it never finds out that a leader is
 // gone, and it looks for somebody who tells it to go. Older builds expect a hint of no other.
 func (h *hints) tick(now port.Instant) {
-	silent := !h.leads() && now.Sub(h.ledAt) > 2*h.electionTimeout()
-	leaderless := (h.leader == 0 || silent) && h.config.KnownFormat >= format.Departures
-	removed := h.machine.Removed(uint64(h.config.ID))
-	index, term := h.machine.Applied()
-	if h.stopping || h.failed != nil || !leaderless && !removed || term <= firstTerm {
+	silent := !h.env.leads() && now.Sub(h.ledAt) > 2*h.env.electionTimeout()
+	leaderless := (h.env.Leader() == 0 || silent) && h.env.Config().KnownFormat >= format.Departures
+	removed := h.env.Machine().Removed(uint64(h.env.ID()))
+	index, term := h.env.Machine().Applied()
+	if h.env.Stopping() || h.env.Err() != nil || !leaderless && !removed || term <= firstTerm {
 		return
 	}
-	for _, m := range h.machine.Members() {
+	for _, m := range h.env.Machine().Members() {
 		id := port.MemberID(m.ID)
-		if id == h.config.ID || !removed && !h.versions.shared(id, format.Departures) {
+		if id == h.env.ID() || !removed && !h.versions.shared(id, format.Departures) {
 			continue
 		}
 		committed := hint{index: index, term: term}
@@ -126,7 +126,7 @@ func (h *hints) receive(from port.MemberID, payload []byte) error {
 	// append and no heartbeat, so that it compares the entry with its own log: a write may be under
 	// way that replaces what the disk has there.
 	if err := h.raft.Step(&raftpb.Message{
-		Type: raftpb.MsgApp.Enum(), From: new(uint64(from)), To: new(uint64(h.config.ID)),
+		Type: raftpb.MsgApp.Enum(), From: new(uint64(from)), To: new(uint64(h.env.ID())),
 		Term:  new(max(s.GetTerm(), told.senderTerm)),
 		Index: &told.index, LogTerm: &told.term, Commit: &told.index,
 	}); err != nil {

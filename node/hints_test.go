@@ -135,7 +135,7 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 
 	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 5 || isRaft(p, raftpb.MsgApp) }
 	c.campaign(two)
-	c.until("2 leads", func() bool { return two.member.role == Leader })
+	c.until("2 leads", func() bool { return two.member.env.Role() == Leader })
 
 	isolated := func(id port.MemberID) bool { return id == 2 || id == 5 }
 	c.lose = func(from, to port.MemberID, p []byte) bool {
@@ -151,11 +151,11 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 	c.campaign(one)
 	four := c.seat(4)
 	c.until("4 is removed", func() bool { return four.member.removed.Retired() })
-	four.turn(func() { four.member.hints.tick(four.member.now()) })
+	four.turn(func() { four.member.hints.tick(four.member.env.now()) })
 	// As if 4 had applied nothing beyond its removal yet.
 	five.turn(func() { five.member.Receive(4, removal.encode()) })
 	c.run(20 * hop)
-	if !five.member.machine.Removed(4) || two.member.role != Leader {
+	if !five.member.machine.Removed(4) || two.member.env.Role() != Leader {
 		t.Fatal("not the schedule")
 	}
 
@@ -185,7 +185,7 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	log := five.hang(&five.member.ports.WALLane)
 	c.lose = func(from, to port.MemberID, p []byte) bool { return from == 2 && to != 5 && isRaft(p, raftpb.MsgApp) }
 	c.campaign(two)
-	c.until("2 leads", func() bool { return two.member.role == Leader })
+	c.until("2 leads", func() bool { return two.member.env.Role() == Leader })
 	two.propose(put("by-2", 0))
 	c.until("5 has these entries", func() bool {
 		return five.member.writer.LastIndex() == removal.index && five.member.writer.LastTerm() > removal.term

@@ -47,5 +47,5 @@ func (m *Member) install(a *transfer.Arrived) {
 	state := StateMark{Index: a.Mark.Index, Hash: m.machine.StateHash()}
 	m.ports.Observer.Installed(state)
 	m.comparisons.note(state)
-	m.log(port.Info, "installed snapshot", "snapshot-index", a.Mark.Index, "bytes", a.Bytes)
+	m.env.log(port.Info, "installed snapshot", "snapshot-index", a.Mark.Index, "bytes", a.Bytes)
 }

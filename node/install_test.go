@@ -54,7 +54,7 @@ func TestInstall_KeepsTheFilesOfTheReceivedState(t *testing.T) {
 	// A snapshot of its own names the files. Then a compaction empties them.
 	l.fill(20)
 	c.run(time.Second)
-	f.member.config.SnapshotEntries = 0
+	f.member.env.Config().SnapshotEntries = 0
 	l.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("large"), RangeEnd: []byte("largf")}})
 	l.apply(compact(l.member.machine.Revision(), false))
 	reader.Release()

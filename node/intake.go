@@ -18,7 +18,7 @@ import (
 // An intake that is given up leaves files that nothing leads to, which the collector removes.
 // Its methods block, and are for the snapshots' lane.
 type intake struct {
-	*core
+	env      *core
 	ports    *storagePorts
 	mark     wal.SnapshotMark
 	files    *values.Files
@@ -71,10 +71,10 @@ func (in *intake) Finish() (*transfer.Arrived, error) {
 	if err != nil {
 		return nil, err
 	}
-	content := in.config.Limits.SnapshotOf(machine.Published())
+	content := in.env.Config().Limits.SnapshotOf(machine.Published())
 	defer content.Close() // it never fails
 	content.Naming = machine.Filed()
-	size, err := WriteSnapshot(in.Config(), in.ports.SnapshotDisk, in.mark, content, in.files)
+	size, err := WriteSnapshot(in.env.Config(), in.ports.SnapshotDisk, in.mark, content, in.files)
 	if err != nil {
 		return nil, err
 	}

@@ -102,7 +102,7 @@ func TestIntake_HasThePastGiveWay(t *testing.T) {
 		},
 	} {
 		l, f := laggingAfter(t, format.Newest, func(f *seat) {
-			f.member.config.RetainLog = Retained{For: time.Hour}
+			f.member.env.Config().RetainLog = Retained{For: time.Hour}
 			before(f)
 		})
 		f.cut, f.size = false, f.bytesOf("")+50_000
@@ -117,7 +117,7 @@ func TestIntake_OfARestoredStateHasFiles(t *testing.T) {
 	for _, s := range c.seats[:2] {
 		s.restoreLarge()
 		s.open()
-		s.member.config.KnownFormat = format.Oldest
+		s.member.env.Config().KnownFormat = format.Oldest
 	}
 	l, f := c.leader(), c.seat(3)
 	c.lose = func(_, to port.MemberID, payload []byte) bool {

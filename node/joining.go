@@ -19,7 +19,7 @@ import (
 // version, by which clients decide what they can do, and for a key for tokens that nobody else can
 // make (tokenKeys). Once it has joined, a learner asks for its vote if Config.ClaimVote says so.
 type joining struct {
-	*core
+	env   *core
 	ports *membershipPorts
 	idle
 	propose func(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error))
@@ -32,7 +32,7 @@ type joining struct {
 
 // newJoining returns the task that makes a member ready for clients.
 func newJoining(c *core, ports *membershipPorts, p Proposer, ch *changes) *joining {
-	return &joining{core: c, ports: ports, propose: p.Propose, change: ch.ask}
+	return &joining{env: c, ports: ports, propose: p.Propose, change: ch.ask}
 }
 
 // Published reports whether the member has published itself in this run, so that its state is
@@ -57,10 +57,10 @@ func (j *joining) applied(uint64) {
 	if !j.published || j.joined {
 		return
 	}
-	if v := j.machine.Published(); v.ClusterVersion() != "" && !hasRestoredKey(v) &&
-		!j.awaitsShadow() {
+	if v := j.env.Machine().Published(); v.ClusterVersion() != "" && !hasRestoredKey(v) &&
+		!j.env.awaitsShadow() {
 		j.joined = true
-		j.later(j.ports.Joined)
+		j.env.later(j.ports.Joined)
 	}
 }
 
@@ -71,8 +71,8 @@ func (j *joining) publish() {
 		return
 	}
 	request := &pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
-		Member_ID:        uint64(j.config.ID),
-		MemberAttributes: &membershippb.Attributes{Name: j.config.Name, ClientUrls: j.config.ClientURLs},
+		Member_ID:        uint64(j.env.ID()),
+		MemberAttributes: &membershippb.Attributes{Name: j.env.Config().Name, ClientUrls: j.env.Config().ClientURLs},
 	}}
 	statemachine.Itself.Sign(request)
 	j.asked = true
@@ -82,13 +82,13 @@ func (j *joining) publish() {
 		case err != nil:
 			markPublishesAgain.Hit()
 			j.asked = false
-			j.log(port.Warn, "failed to publish local member to cluster",
-				"local-member-id", j.config.ID, "error", err)
+			j.env.log(port.Warn, "failed to publish local member to cluster",
+				"local-member-id", j.env.ID(), "error", err)
 		default:
 			j.asked, j.published = false, true
-			j.RequestTurn()
-			j.log(port.Info, "published local member to cluster",
-				"local-member-id", j.config.ID, "client-urls", j.config.ClientURLs)
+			j.env.RequestTurn()
+			j.env.log(port.Info, "published local member to cluster",
+				"local-member-id", j.env.ID(), "client-urls", j.env.Config().ClientURLs)
 		}
 	})
 }
@@ -96,20 +96,20 @@ func (j *joining) publish() {
 var markClaimsAgain = mark.Rare("a repaired member asks for its vote, and does not get it yet")
 
 func (j *joining) claimVote() {
-	if !j.config.ClaimVote || !j.joined || j.votes || j.asked || j.stopping || j.failed != nil {
+	if !j.env.Config().ClaimVote || !j.joined || j.votes || j.asked || j.env.Stopping() || j.env.Err() != nil {
 		return
 	}
 	if j.pause--; j.pause > 0 || j.ports.Serves != nil && !j.ports.Serves() {
 		return
 	}
-	self := statemachine.MemberInfo{ID: uint64(j.config.ID)}
+	self := statemachine.MemberInfo{ID: uint64(j.env.ID())}
 	claim := statemachine.MemberChange{Kind: statemachine.Promote, Member: self, By: statemachine.Itself}
 	j.asked, j.claims, j.pause = true, j.claims+1, claimTicks
-	j.change(Change{MemberChange: claim, Strict: j.config.StrictReconfig}, func(_ Applied, err error) {
+	j.change(Change{MemberChange: claim, Strict: j.env.Config().StrictReconfig}, func(_ Applied, err error) {
 		j.asked, j.votes = false, err == nil || errors.Is(err, rpctypes.ErrGRPCMemberNotLearner)
 		markClaimsAgain.HitIf(!j.votes)
 		if !j.votes && j.claims&(j.claims-1) == 0 { // ever more seldom
-			j.log(port.Info, "this member was repaired, and is not a voting member yet",
+			j.env.log(port.Info, "this member was repaired, and is not a voting member yet",
 				"error", err)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 // join has the member join, and returns how often it says that it has.
 func (s *seat) join() *int {
 	times := new(int)
-	s.member.config.Name, s.member.config.ClientURLs = "moved", []string{"http://elsewhere"}
+	s.member.env.Config().Name, s.member.env.Config().ClientURLs = "moved", []string{"http://elsewhere"}
 	s.member.ports.Joined = func() { *times++ }
 	return times
 }
@@ -44,7 +44,7 @@ func TestJoining_ALearnerClaimsItsVoteUntilItHasIt(t *testing.T) {
 		t.Fatalf("joined %d times, and the voters are %v", *joined, l.voters())
 	}
 	serves := false
-	learner.member.config.ClaimVote, learner.member.ports.Serves = true, func() bool { return serves }
+	learner.member.env.Config().ClaimVote, learner.member.ports.Serves = true, func() bool { return serves }
 	if c.run(5 * time.Second); len(l.voters()) != 3 {
 		t.Fatal("it votes, and may yet fail the check of its keys")
 	}

@@ -45,7 +45,7 @@ func (p *proposals) sendLastRun(msg *raftpb.Message) {
 		return
 	}
 	to := port.MemberID(msg.GetTo())
-	r := lastRun{term: p.term, incarnation: p.lastIncarnationOf(msg.GetTo())}
+	r := lastRun{term: p.env.Term(), incarnation: p.lastIncarnationOf(msg.GetTo())}
 	if r.incarnation != 0 && p.hooks.PeerSupports(to, format.FileNames) {
 		p.ports.Network.Send(to, raftClass(msg), r.encode())
 	}
@@ -54,8 +54,8 @@ func (p *proposals) sendLastRun(msg *raftpb.Message) {
 // lastIncarnationOf includes unapplied entries, as the commit index lags after a restart. They are
 // proof too: a member fsyncs its incarnation before it proposes.
 func (p *proposals) lastIncarnationOf(member uint64) uint64 {
-	last := p.machine.LastIncarnation(member)
-	applied, _ := p.machine.Applied()
+	last := p.env.Machine().LastIncarnation(member)
+	applied, _ := p.env.Machine().Applied()
 	for _, e := range p.writer.EntriesAfter(applied) {
 		if e.GetType() != raftpb.EntryNormal {
 			continue
@@ -70,10 +70,10 @@ func (p *proposals) lastIncarnationOf(member uint64) uint64 {
 // receiveLastRun stops the member if a peer has a request that this disk can't account for.
 func (p *proposals) receiveLastRun(from port.MemberID, payload []byte) error {
 	r, err := decodeLastRun(payload)
-	if err != nil || eraOf(r.term) != eraOf(p.term) {
+	if err != nil || eraOf(r.term) != eraOf(p.env.Term()) {
 		return err
 	}
-	if r.incarnation > p.incarnation || r.incarnation == p.incarnation && !p.anySent {
+	if r.incarnation > p.env.Incarnation() || r.incarnation == p.env.Incarnation() && !p.anySent {
 		p.endAsOldCopy(fmt.Sprintf("member %x has a request of this member (incarnation %d)",
 			uint64(from), r.incarnation))
 	}

@@ -20,7 +20,7 @@ const (
 
 // lately notes the revision now and then, so that it is known once somebody asks what is written much.
 type lately struct {
-	*core
+	env *core
 	idle
 	notes []latelyNote // oldest first
 	told  Lately
@@ -38,6 +38,6 @@ func (l *lately) tick(now port.Instant) {
 	if len(l.notes) > latelyNotes {
 		l.notes = slices.Delete(l.notes, 0, 1)
 	}
-	l.notes = append(l.notes, latelyNote{l.machine.Revision(), now})
+	l.notes = append(l.notes, latelyNote{l.env.Machine().Revision(), now})
 	l.told = Lately{l.notes[0].revision, now.Sub(l.notes[0].at)}
 }

@@ -15,7 +15,7 @@ func TestLately_IsOfSomeMinutesAgo(t *testing.T) {
 	m := statemachine.New()
 	env := NewOwner(Config{}, nil, nil, false, nil)
 	env.SetMachine(m)
-	l := lately{core: &env.core}
+	l := lately{env: &env.core}
 	var revisions []int64 // of each second
 	for second := range 1000 {
 		l.tick(port.Instant(0).Add(time.Duration(second) * time.Second))

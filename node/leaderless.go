@@ -15,7 +15,7 @@ import (
 // over. So a call waits, and is refused only when there has been no leader for an election timeout.
 // After a start that time counts from the first tick.
 type leaderless struct {
-	*core
+	env     *core
 	started port.Instant // the first tick
 	ticked  bool         // started is set
 	tooLong bool         // there has been no leader for an election timeout
@@ -28,27 +28,27 @@ var (
 )
 
 func (l *leaderless) await(done func(error)) {
-	l.RequestTurn()
+	l.env.RequestTurn()
 	switch {
-	case l.stopping || l.failed != nil:
-		l.later(func() { done(ErrStopped) })
-	case l.leader != 0:
-		l.later(func() { done(nil) })
+	case l.env.Stopping() || l.env.Err() != nil:
+		l.env.later(func() { done(ErrStopped) })
+	case l.env.Leader() != 0:
+		l.env.later(func() { done(nil) })
 	case l.tooLong:
-		l.later(func() { done(rpctypes.ErrGRPCNoLeader) })
-	case len(l.waiting) >= l.config.MaxPendingRequests:
-		l.later(func() { done(rpctypes.ErrGRPCRequestTooManyRequests) })
+		l.env.later(func() { done(rpctypes.ErrGRPCNoLeader) })
+	case len(l.waiting) >= l.env.Config().MaxPendingRequests:
+		l.env.later(func() { done(rpctypes.ErrGRPCRequestTooManyRequests) })
 	default:
 		l.waiting = append(l.waiting, done)
 	}
 }
 
 // expected says whether there is no leader, and has not been for less than an election timeout.
-func (l *leaderless) expected() bool { return l.leader == 0 && !l.tooLong }
+func (l *leaderless) expected() bool { return l.env.Leader() == 0 && !l.tooLong }
 
 // begin implements duty.
 func (l *leaderless) begin(uint64) {
-	if l.leader != 0 {
+	if l.env.Leader() != 0 {
 		l.tooLong = false
 		markLeaderCame.HitIf(len(l.waiting) > 0)
 		l.answer(nil)
@@ -60,7 +60,7 @@ func (l *leaderless) tick(now port.Instant) {
 	if !l.ticked {
 		l.started, l.ticked = now, true
 	}
-	if l.leader == 0 && now.Sub(max(l.started, l.leaderLostAt)) >= l.electionTimeout() {
+	if l.env.Leader() == 0 && now.Sub(max(l.started, l.env.LeaderLostAt())) >= l.env.electionTimeout() {
 		l.tooLong = true
 		markLeaderLate.HitIf(len(l.waiting) > 0)
 		l.answer(rpctypes.ErrGRPCNoLeader)
@@ -74,9 +74,9 @@ func (l *leaderless) answer(err error) {
 	waiting := l.waiting
 	l.waiting = nil
 	for _, done := range waiting {
-		l.later(func() { done(err) })
+		l.env.later(func() { done(err) })
 	}
 }
 
 // newLeaderless returns the task that holds calls until there is a leader.
-func newLeaderless(c *core) *leaderless { return &leaderless{core: c} }
+func newLeaderless(c *core) *leaderless { return &leaderless{env: c} }

@@ -19,7 +19,7 @@ func TestLeaderless_WhatIsAnswered(t *testing.T) {
 		s.cut = true
 	}
 	s := c.seat(2)
-	c.until("member 2 knows no leader", func() bool { return s.member.leader == 0 })
+	c.until("member 2 knows no leader", func() bool { return s.member.env.Leader() == 0 })
 	revision := s.member.machine.Revision()
 	proposed, renewed, left := s.propose(put("a", 0)), s.renew(7), &outcome[LeaseTTL]{}
 	read := &outcome[*statemachine.View]{}
@@ -98,10 +98,10 @@ func TestLeaderless_AwaitLeader(t *testing.T) {
 	for _, s := range c.seats {
 		s.cut = true
 	}
-	c.until("member 2 knows no leader", func() bool { return s.member.leader == 0 })
+	c.until("member 2 knows no leader", func() bool { return s.member.env.Leader() == 0 })
 	lost, refused := c.now(), await()
 	c.until("the wait ends", refused.come)
-	timeout, tick := s.member.electionTimeout(), s.member.config.TickInterval
+	timeout, tick := s.member.env.electionTimeout(), s.member.env.Config().TickInterval
 	if took := (c.now() - lost); !errors.Is(refused.err, rpctypes.ErrGRPCNoLeader) || took < timeout-tick || took > timeout+tick {
 		t.Errorf("without a leader: %v after %v, want it after %v", refused.err, took, timeout)
 	}
@@ -128,7 +128,7 @@ func TestHeartbeats_LateOnesAreCounted(t *testing.T) {
 		t.Errorf("%d late heartbeats of a leader that nothing held up", n)
 	}
 	s.host.Pause()
-	c.run(5 * s.member.config.TickInterval)
+	c.run(5 * s.member.env.Config().TickInterval)
 	s.host.Resume()
 	c.run(time.Second)
 	if n := s.member.Status().LateHeartbeats; n != 1 {

@@ -36,7 +36,7 @@ const (
 // leaseAsks are this member's questions on their way to the leader. Those that come in one turn travel as one message, and are answered
 // by one; it is sent again until it is answered, or takes too long.
 type leaseAsks struct {
-	*core
+	env    *core
 	ports  *leasePorts
 	window *window[leaseItem, LeaseTTL, struct{}]
 	// own answers when this member leads.
@@ -65,19 +65,19 @@ type leaseHooks struct {
 
 // newLeases returns both sides of the lease protocol in one member.
 func newLeases(c *core, ports *leasePorts, p Proposer, hooks leaseHooks) (*leaseAsks, *leaseLeader) {
-	l := &leaseLeader{core: c, ports: ports, proposer: p, hooks: hooks}
+	l := &leaseLeader{env: c, ports: ports, proposer: p, hooks: hooks}
 	l.own = newLeaseAsks(c, ports, l)
 	l.forget()
 	return l.own, l
 }
 
 func newLeaseAsks(c *core, ports *leasePorts, own *leaseLeader) *leaseAsks {
-	a := &leaseAsks{core: c, ports: ports, own: own}
+	a := &leaseAsks{env: c, ports: ports, own: own}
 	a.window = newWindow(windowOptions{
-		underWay: c.config.Limits.LeaseMessages,
-		span:     uint64(c.config.Limits.LeaseSpan),
-		begun:    c.config.Limits.NumberedFrom,
-		timeout:  c.config.RequestTimeout,
+		underWay: c.Config().Limits.LeaseMessages,
+		span:     uint64(c.Config().Limits.LeaseSpan),
+		begun:    c.Config().Limits.NumberedFrom,
+		timeout:  c.Config().RequestTimeout,
 		retry:    c.electionTimeout(),
 		doubling: true,
 	}, a, c.later)
@@ -95,15 +95,15 @@ func (a *leaseAsks) TimeToLive(id int64, done func(LeaseTTL, error)) {
 }
 
 func (a *leaseAsks) ask(item leaseItem, done func(LeaseTTL, error)) {
-	a.RequestTurn()
+	a.env.RequestTurn()
 	switch {
-	case a.stopping || a.failed != nil:
-		a.later(func() { done(LeaseTTL{}, ErrStopped) })
-	case a.window.Len() >= a.config.MaxPendingLeaseAsks:
-		a.later(func() { done(LeaseTTL{}, rpctypes.ErrGRPCRequestTooManyRequests) })
+	case a.env.Stopping() || a.env.Err() != nil:
+		a.env.later(func() { done(LeaseTTL{}, ErrStopped) })
+	case a.window.Len() >= a.env.Config().MaxPendingLeaseAsks:
+		a.env.later(func() { done(LeaseTTL{}, rpctypes.ErrGRPCRequestTooManyRequests) })
 	default:
 		a.own.hold(item) // without a quorum the window fills up, and the renewal waits there
-		a.window.add(a.now(), Rank{}, item, 0, done)
+		a.window.add(a.env.now(), Rank{}, item, 0, done)
 	}
 }
 
@@ -115,59 +115,59 @@ var markLeaseAsksPaced = mark.Rare("a follower paces its lease requests, as many
 // follower spreads the second half of its window over two election timeouts, after which such a
 // leader has stepped down.
 func (a *leaseAsks) gather() {
-	size := a.config.Limits.LeaseMessages
-	if a.window.InFlight() > size/2 && a.leader != 0 && !a.leads() && a.window.mayFill() {
-		if a.now() < a.pacedUntil {
+	size := a.env.Config().Limits.LeaseMessages
+	if a.window.InFlight() > size/2 && a.env.Leader() != 0 && !a.env.leads() && a.window.mayFill() {
+		if a.env.now() < a.pacedUntil {
 			markLeaseAsksPaced.Hit()
 			return
 		}
-		a.pacedUntil = a.now().Add(4 * a.electionTimeout() / time.Duration(size))
+		a.pacedUntil = a.env.now().Add(4 * a.env.electionTimeout() / time.Duration(size))
 	}
-	a.window.fill(a.now())
+	a.window.fill(a.env.now())
 }
 
 // begin sends every question to the new leader.
 func (a *leaseAsks) begin() {
-	if a.leader != 0 {
-		a.window.sendAll(a.now())
+	if a.env.Leader() != 0 {
+		a.window.sendAll(a.env.now())
 	}
 }
 
 // tick sends again what may have been lost, and gives up what took too long.
-func (a *leaseAsks) tick() { a.window.tick(a.now()) }
+func (a *leaseAsks) tick() { a.window.tick(a.env.now()) }
 
 // stop answers everything that waits.
 func (a *leaseAsks) stop() { a.window.stopWith(ErrStopped) }
 
 // joins implements carrier.
 func (a *leaseAsks) joins(f *leaseFlight, _ *waiter[leaseItem, LeaseTTL]) bool {
-	return len(f.Requests()) < a.config.Limits.LeaseAsksPerMessage
+	return len(f.Requests()) < a.env.Config().Limits.LeaseAsksPerMessage
 }
 
 // send implements carrier: it passes questions to the leader, which may be this member; without one they wait for it.
 func (a *leaseAsks) send(f *leaseFlight) bool {
-	if a.leader == 0 {
+	if a.env.Leader() == 0 {
 		return false
 	}
-	r := leaseRequest{term: a.term, incarnation: a.incarnation, sequence: f.Number(), floor: a.window.oldest()}
+	r := leaseRequest{term: a.env.Term(), incarnation: a.env.Incarnation(), sequence: f.Number(), floor: a.window.oldest()}
 	r.items = make([]leaseItem, len(f.Requests()))
 	for i := range f.Requests() {
 		r.items[i] = f.Requests()[i].ask
 	}
-	if a.leads() {
-		a.own.take(a.config.ID, r)
+	if a.env.leads() {
+		a.own.take(a.env.ID(), r)
 	} else {
-		a.ports.Network.Send(a.leader, port.Normal, r.encode())
+		a.ports.Network.Send(a.env.Leader(), port.Normal, r.encode())
 	}
 	return true
 }
 
 // mayBeLost implements carrier: what a leader asks itself is not lost.
-func (a *leaseAsks) mayBeLost() bool { return !a.leads() }
+func (a *leaseAsks) mayBeLost() bool { return !a.env.leads() }
 
 // tooLate implements carrier: it is etcd's word for a question about a lease that took too long.
 func (a *leaseAsks) tooLate(port.Instant, *leaseFlight) error {
-	if a.leader == 0 {
+	if a.env.Leader() == 0 {
 		return rpctypes.ErrGRPCNoLeader
 	}
 	return rpctypes.ErrGRPCTimeout
@@ -179,7 +179,7 @@ func (a *leaseAsks) receive(payload []byte) error {
 	if err != nil {
 		return err
 	}
-	if r.incarnation == a.incarnation {
+	if r.incarnation == a.env.Incarnation() {
 		a.answer(r.sequence, r.times)
 	}
 	return nil
@@ -195,7 +195,7 @@ func (a *leaseAsks) answer(sequence uint64, times []LeaseTTL) {
 		return
 	}
 	waiters := a.window.take(f)
-	a.later(func() {
+	a.env.later(func() {
 		for i := range waiters {
 			waiters[i].done(times[i], nil)
 		}

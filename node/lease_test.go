@@ -70,9 +70,9 @@ func TestLease_ABoundRequestOfAnotherTermIsDropped(t *testing.T) {
 		standing := l.member.Status().Standing
 		former := standing
 		former.Term--
-		l.member.SetStanding(former)
+		l.member.env.SetStanding(former)
 		l.member.proposals.ProposeInTerm(revoke(7), o.is(c))
-		l.member.SetStanding(standing)
+		l.member.env.SetStanding(standing)
 	})
 	c.run(time.Second)
 	if !errors.Is(o.err, errTermOver) || !l.has(7) {

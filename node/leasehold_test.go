@@ -75,7 +75,7 @@ func TestLeaseHold_BehindManyRequestsAtAFollower(t *testing.T) {
 	l.apply(grant(7, 3))
 	c.run(3*time.Second - 4*tick)
 	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == l.id }
-	for range 2 * f.member.config.Limits.LeaseMessages {
+	for range 2 * f.member.env.Config().Limits.LeaseMessages {
 		f.turn(func() { f.member.TimeToLive(8, func(LeaseTTL, error) {}) })
 	}
 	o := f.renew(7)

@@ -8,7 +8,7 @@ import (
 
 // leaseIDs are the ids of leases whose clients leave the choice to the server.
 type leaseIDs struct {
-	*core
+	env    *core
 	chosen uint64
 }
 
@@ -17,10 +17,10 @@ type leaseIDs struct {
 func (l *leaseIDs) next() int64 {
 	const step = 0x9e3779b97f4a7c15 // 2^64 over the golden ratio: spreads the ids
 	var seed [24]byte
-	binary.LittleEndian.PutUint64(seed[:], uint64(l.config.ID))
-	binary.LittleEndian.PutUint64(seed[8:], l.incarnation)
+	binary.LittleEndian.PutUint64(seed[:], uint64(l.env.ID()))
+	binary.LittleEndian.PutUint64(seed[8:], l.env.Incarnation())
 	// A member whose data is an old copy lives a part of its life twice, with one incarnation.
-	binary.LittleEndian.PutUint64(seed[16:], l.config.Life)
+	binary.LittleEndian.PutUint64(seed[16:], l.env.Config().Life)
 	base := xxhash.Sum64(seed[:])
 	for {
 		l.chosen++

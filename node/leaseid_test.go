@@ -16,8 +16,8 @@ func TestLeaseIDs_AreUnlikeThoseOfOtherRuns(t *testing.T) {
 	}{{1, 1, 10}, {1, 1, 11}, {1, 2, 10}, {2, 1, 10}} {
 		c := NewOwner(Config{}, nil, nil, false, nil)
 		c.SetIncarnation(run.incarnation)
-		c.config.ID, c.config.Life = run.member, run.life
-		ids := leaseIDs{core: &c.core}
+		c.Config().ID, c.Config().Life = run.member, run.life
+		ids := leaseIDs{env: &c.core}
 		for range 1000 {
 			id := ids.next()
 			if id <= 0 || seen[id] {

@@ -15,7 +15,7 @@ import (
 // what remains of the long-lived, and answers questions. What it knows is of one term: nothing of that outlives the term, and nothing that it
 // proposes is proposed in another (see bound).
 type leaseLeader struct {
-	*core
+	env      *core
 	ports    *leasePorts
 	proposer Proposer
 	hooks    leaseHooks
@@ -97,17 +97,17 @@ func (l *leaseLeader) forget() {
 // applied begins to keep deadlines when this member leads and knows all that former leaders did. Leases get an election timeout more
 // than what was left of them: for that long there may have been nobody to renew them.
 func (l *leaseLeader) applied(uint64) {
-	follows := l.machine.Phase().Follows()
-	if l.lessor != nil && l.resting == follows || l.role != Leader || !l.appliedOwnTerm() {
+	follows := l.env.Machine().Phase().Follows()
+	if l.lessor != nil && l.resting == follows || l.env.Role() != Leader || !l.env.appliedOwnTerm() {
 		return
 	}
-	l.lessor = lessor.New(lessor.Options{CheckpointInterval: l.config.LeaseCheckpointInterval, Retry: l.electionTimeout()})
+	l.lessor = lessor.New(lessor.Options{CheckpointInterval: l.env.Config().LeaseCheckpointInterval, Retry: l.env.electionTimeout()})
 	if l.resting = follows; !follows {
-		view := l.machine.Published()
-		l.lessor.Load(l.now(), l.electionTimeout(), view.LeaseCount(), view.Leases)
+		view := l.env.Machine().Published()
+		l.lessor.Load(l.env.now(), l.env.electionTimeout(), view.LeaseCount(), view.Leases)
 	}
 	if len(l.queue) > 0 {
-		l.RequestTurn()
+		l.env.RequestTurn()
 	}
 	for _, w := range l.queue {
 		l.holdAll(w)
@@ -118,7 +118,7 @@ func (l *leaseLeader) applied(uint64) {
 // quorum and the expiry does not, so a short quorum loss would otherwise expire the lease.
 func (l *leaseLeader) hold(item leaseItem) {
 	if l.lessor != nil && item.op == opRenew {
-		l.lessor.Hold(l.now(), item.id)
+		l.lessor.Hold(l.env.now(), item.id)
 	}
 }
 
@@ -167,10 +167,10 @@ func (l *leaseLeader) trimCheckpoints(requests []*pb.InternalRaftRequest) (trimm
 // logs of older builds have others.
 func (l *leaseLeader) assertNoted(request *pb.LeaseCheckpointRequest) {
 	for _, c := range request.GetCheckpoints() {
-		held, _ := l.machine.Lease(c.GetID())
+		held, _ := l.env.Machine().Lease(c.GetID())
 		noted := l.lessor.Noted(c.GetID())
 		if held.Remaining > 0 && (noted <= 0 || noted > held.Remaining || held.Remaining >= held.TTL) {
-			l.broken("lease %x of %d s has a checkpoint of %d s, and the leader has noted %d s",
+			l.env.broken("lease %x of %d s has a checkpoint of %d s, and the leader has noted %d s",
 				held.ID, held.TTL, held.Remaining, noted)
 		}
 	}
@@ -213,7 +213,7 @@ func (l *leaseLeader) note(requests []*pb.InternalRaftRequest, results []statema
 		case r.GetLeaseGrant() != nil:
 			l.counts.Granted++
 			if l.lessor != nil {
-				l.lessor.Add(l.now(), r.GetLeaseGrant().GetID(), r.GetLeaseGrant().GetTTL())
+				l.lessor.Add(l.env.now(), r.GetLeaseGrant().GetID(), r.GetLeaseGrant().GetTTL())
 			}
 		case r.GetLeaseRevoke() != nil:
 			l.counts.Revoked++
@@ -252,7 +252,7 @@ var (
 
 // take queues questions, unless they are of the past, for another leader, or here already.
 func (l *leaseLeader) take(from port.MemberID, r leaseRequest) {
-	if l.role != Leader || r.term != l.term || l.stopping {
+	if l.env.Role() != Leader || r.term != l.env.Term() || l.env.Stopping() {
 		markLeaseAskedElse.Hit()
 		return // sent again, to whoever leads then
 	}
@@ -291,16 +291,16 @@ var (
 // prove begins to answer what was asked: once a round of reads that begins now is confirmed, this member is known to have led after
 // all these questions were asked. (A leader that may be deposed must not acknowledge a renewal: its successor knows nothing of it.)
 func (l *leaseLeader) prove() {
-	if l.lessor == nil || len(l.queue) == 0 || l.stopping {
+	if l.lessor == nil || len(l.queue) == 0 || l.env.Stopping() {
 		return
 	}
-	work, term := l.queue, l.term
+	work, term := l.queue, l.env.Term()
 	l.queue = nil
 	l.hooks.Linearize(itself, func(v *statemachine.View, err error) {
 		if v != nil {
 			v.Release()
 		}
-		if l.lessor == nil || l.term != term || !l.leadsFor(term) {
+		if l.lessor == nil || l.env.Term() != term || !l.env.leadsFor(term) {
 			markProofLate.Hit()
 			return // asked again of the next leader
 		}
@@ -319,9 +319,9 @@ func (l *leaseLeader) prove() {
 
 // answerItem answers one question, if it can be at once. The member is proved to lead.
 func (l *leaseLeader) answerItem(s leaseSlot) {
-	item, now := s.work.items[s.at], l.now()
+	item, now := s.work.items[s.at], l.env.now()
 	if l.resting { // no time passes; the gate refuses renewals
-		held, found := l.machine.Lease(item.id)
+		held, found := l.env.Machine().Lease(item.id)
 		if item.op == opRenew {
 			held, found = statemachine.Lease{}, false
 		}
@@ -352,7 +352,7 @@ func (l *leaseLeader) answerItem(s leaseSlot) {
 func (l *leaseLeader) maybeClear(id int64) {
 	if token := l.lessor.Clearing(id); token != 0 {
 		l.toClear = append(l.toClear, clearance{id, token})
-		l.RequestTurn()
+		l.env.RequestTurn()
 	}
 }
 
@@ -366,7 +366,7 @@ var (
 func (l *leaseLeader) clear() {
 	of := l.lessor
 	for len(l.toClear) > 0 {
-		n := min(len(l.toClear), l.config.Limits.CheckpointsPerRequest)
+		n := min(len(l.toClear), l.env.Config().Limits.CheckpointsPerRequest)
 		part := l.toClear[:n:n]
 		l.toClear = l.toClear[n:]
 		request := &pb.LeaseCheckpointRequest{Checkpoints: make([]*pb.LeaseCheckpoint, n)}
@@ -379,7 +379,7 @@ func (l *leaseLeader) clear() {
 				return // of another term
 			}
 			for _, c := range part {
-				of.Cleared(l.now(), c.id, c.token, err == nil)
+				of.Cleared(l.env.now(), c.id, c.token, err == nil)
 				if err != nil {
 					// Raft may take no proposals for a while, as when leadership is handed over.
 					markClearFailed.Hit()
@@ -412,7 +412,7 @@ func (l *leaseLeader) answerSlot(s leaseSlot, t LeaseTTL) {
 }
 
 func (l *leaseLeader) send(w *leaseWork) {
-	if w.from == l.config.ID {
+	if w.from == l.env.ID() {
 		l.own.answer(w.sequence, w.times)
 		return
 	}
@@ -425,14 +425,14 @@ func (l *leaseLeader) forgetWork(w *leaseWork) {
 	if a := l.askers[w.from]; a != nil && a.work[w.sequence] == w {
 		delete(a.work, w.sequence)
 	}
-	if w.from == l.config.ID {
+	if w.from == l.env.ID() {
 		l.own.askAgain(w.sequence)
 	}
 }
 
 // tick proposes what the time makes due: the end of leases, and checkpoints.
 func (l *leaseLeader) tick(now port.Instant) {
-	if l.lessor == nil || l.stopping || !l.leadsFor(l.term) || l.hooks.ProposalsQueued() {
+	if l.lessor == nil || l.env.Stopping() || !l.env.leadsFor(l.env.Term()) || l.hooks.ProposalsQueued() {
 		return
 	}
 	again := l.again
@@ -440,7 +440,7 @@ func (l *leaseLeader) tick(now port.Instant) {
 	for _, id := range again {
 		l.answerCleared(id)
 	}
-	for _, id := range l.lessor.Expired(now, l.config.Limits.ExpiriesPerTick, l.hooks.Revoking) {
+	for _, id := range l.lessor.Expired(now, l.env.Config().Limits.ExpiriesPerTick, l.hooks.Revoking) {
 		request := &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: id}}
 		l.proposer.ProposeInTerm(request, func(_ Applied, err error) {
 			if err == nil {
@@ -449,9 +449,9 @@ func (l *leaseLeader) tick(now port.Instant) {
 		})
 	}
 	of := l.lessor
-	due := l.lessor.Checkpoints(now, l.config.Limits.CheckpointsPerTick)
+	due := l.lessor.Checkpoints(now, l.env.Config().Limits.CheckpointsPerTick)
 	for len(due) > 0 {
-		n := min(len(due), l.config.Limits.CheckpointsPerRequest)
+		n := min(len(due), l.env.Config().Limits.CheckpointsPerRequest)
 		request := &pb.LeaseCheckpointRequest{Checkpoints: make([]*pb.LeaseCheckpoint, n)}
 		for i, c := range due[:n] {
 			request.Checkpoints[i] = &pb.LeaseCheckpoint{ID: c.ID, Remaining_TTL: c.Remaining}

@@ -43,8 +43,8 @@ func TestLimits_ALogThatNobodyCanCommitStopsGrowing(t *testing.T) {
 		}
 		c.run(2 * time.Second)
 	}
-	if n := l.member.writer.LastIndex() - committed; l.member.role != Leader || n < most/2 || n > most {
-		t.Errorf("the member is a %v, with %d entries that are not committed, want up to %d", l.member.role, n, most)
+	if n := l.member.writer.LastIndex() - committed; l.member.env.Role() != Leader || n < most/2 || n > most {
+		t.Errorf("the member is a %v, with %d entries that are not committed, want up to %d", l.member.env.Role(), n, most)
 	}
 	c.lose = nil
 	l.apply(put("a", 0))

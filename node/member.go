@@ -10,7 +10,7 @@ import (
 // Member is one member of the cluster. See the package comment for who may call it and when. It knows its parts and sequences them. What a part
 // does is in the part's file; DESIGN.md says how they fit together.
 type Member struct {
-	*Owner
+	env    *Owner
 	ports  Ports
 	layers layerPorts
 	// Components that may change Raft or the state machine get a pointer to these.
@@ -82,11 +82,11 @@ func (m *Member) departed(id port.MemberID) {
 
 // Receive takes a message from another member. Messages that make no sense are dropped.
 func (m *Member) Receive(from port.MemberID, payload []byte) {
-	if m.failed != nil || m.writer.Closing() || len(payload) == 0 {
+	if m.env.Err() != nil || m.writer.Closing() || len(payload) == 0 {
 		return
 	}
 	if err := m.receive(from, payload); err != nil {
-		m.log(port.Warn, "dropped a message from a peer", "from", from, "kind", MessageKind(payload), "error", err)
+		m.env.log(port.Warn, "dropped a message from a peer", "from", from, "kind", MessageKind(payload), "error", err)
 	}
 }
 
@@ -179,14 +179,14 @@ func (m *Member) stopAll() {
 
 // Gone takes notice that another member's process has ended, as far as the network can tell.
 func (m *Member) Gone(peer port.MemberID) {
-	if m.failed == nil && m.newborn == nil && !m.stopping {
+	if m.env.Err() == nil && m.newborn == nil && !m.env.Stopping() {
 		m.failover.gone(peer)
 	}
 }
 
 // Greeted takes what another member says of format versions. The network tells of it before anything else that comes from that member's run.
 func (m *Member) Greeted(from port.MemberID, f port.Formats) {
-	if m.failed != nil || m.writer.Closing() {
+	if m.env.Err() != nil || m.writer.Closing() {
 		return
 	}
 	m.comparisons.Invalidate() // that run may have begun with another state
@@ -195,9 +195,9 @@ func (m *Member) Greeted(from port.MemberID, f port.Formats) {
 
 // Dismissed tells the member that another one knows of its removal. The word of one is enough, as no member's id is ever used again.
 func (m *Member) Dismissed(by port.MemberID) {
-	if m.failed != nil || m.writer.Closing() {
+	if m.env.Err() != nil || m.writer.Closing() {
 		return
 	}
-	m.log(port.Warn, "this member has been removed from its cluster", "by", by)
+	m.env.log(port.Warn, "this member has been removed from its cluster", "by", by)
 	m.removed.leave()
 }

@@ -27,7 +27,7 @@ func (m *Member) applyConfChange(e *raftpb.Entry) {
 	if !m.applyChange(e, cc) {
 		cc = &raftpb.ConfChange{} // raft is told of every such entry, and of node 0 where nothing changes
 	}
-	if m.failed != nil {
+	if m.env.Err() != nil {
 		return
 	}
 	m.views.configure()
@@ -50,7 +50,7 @@ func (m *Member) configureRaft(cc *raftpb.ConfChange) {
 }
 
 func (m *Member) tellConfiguration(index uint64) {
-	cs := m.raftConfiguration()
+	cs := m.env.raftConfiguration()
 	m.ports.Observer.Reconfigured(Configuration{Index: index, Members: m.machine.Members(),
 		Voters: cs.GetVoters(), Learners: cs.GetLearners()})
 }
@@ -58,7 +58,7 @@ func (m *Member) tellConfiguration(index uint64) {
 // applyChange applies the envelope of a configuration change. It reports whether that has changed anything.
 func (m *Member) applyChange(e *raftpb.Entry, cc *raftpb.ConfChange) bool {
 	index, term := e.GetIndex(), e.GetTerm()
-	envelope, err := statemachine.DecodeChange(changeKind(cc.GetType()), cc.GetNodeId(), cc.GetContext(), m.config.KnownFormat)
+	envelope, err := statemachine.DecodeChange(changeKind(cc.GetType()), cc.GetNodeId(), cc.GetContext(), m.env.Config().KnownFormat)
 	switch {
 	case errors.Is(err, statemachine.ErrChangeDisagrees):
 		// Raft would do one thing, and the state another. It has no effect, on any member.
@@ -74,7 +74,7 @@ func (m *Member) applyChange(e *raftpb.Entry, cc *raftpb.ConfChange) bool {
 	}
 	results, fresh := m.machine.Apply(index, term, envelope, true)
 	m.relays.applied(envelope)
-	if fresh && envelope.Proposer == uint64(m.config.ID) && envelope.Incarnation == m.incarnation {
+	if fresh && envelope.Proposer == uint64(m.env.ID()) && envelope.Incarnation == m.env.Incarnation() {
 		m.answerChange(envelope, index, results)
 	}
 	return fresh && results[0].Err == nil
@@ -84,7 +84,7 @@ func (m *Member) applyChange(e *raftpb.Entry, cc *raftpb.ConfChange) bool {
 // in a crash, and the operator has acted on the answer meanwhile: of two members, the removed one is gone for good, and the other one would wait for its vote.
 func (m *Member) answerChange(e *statemachine.Envelope, index uint64, results []statemachine.Result) {
 	give := func() { m.proposals.answer(e.Sequence, index, results) }
-	if m.machine.Removed(uint64(m.config.ID)) {
+	if m.machine.Removed(uint64(m.env.ID())) {
 		m.removed.owe(give)
 		return
 	}
@@ -105,7 +105,7 @@ func (m *Member) setPeers() {
 	m.departures.follow()
 	var peers []port.Peer
 	add := func(p port.Peer) {
-		if p.ID != m.config.ID && !slices.ContainsFunc(peers, func(o port.Peer) bool { return o.ID == p.ID }) {
+		if p.ID != m.env.ID() && !slices.ContainsFunc(peers, func(o port.Peer) bool { return o.ID == p.ID }) {
 			peers = append(peers, p)
 		}
 	}
@@ -116,8 +116,8 @@ func (m *Member) setPeers() {
 		add(m.departures.peer(port.MemberID(id)))
 	}
 	applied, _ := m.machine.Applied()
-	if _, member := m.machine.Member(uint64(m.config.ID)); !member || applied < uint64(len(m.config.Bootstrap)) {
-		for _, p := range sortedPeers(initialPeers(m.Config())) {
+	if _, member := m.machine.Member(uint64(m.env.ID())); !member || applied < uint64(len(m.env.Config().Bootstrap)) {
+		for _, p := range sortedPeers(initialPeers(m.env.Config())) {
 			add(port.Peer{ID: p.ID, URLs: p.PeerURLs})
 		}
 	}
@@ -126,13 +126,13 @@ func (m *Member) setPeers() {
 
 // decideVersion has the leader set the cluster version, once, as soon as it can: members wait for it before they serve clients.
 func (m *Member) decideVersion() {
-	if m.role != Leader || m.stopping || m.versionAsked || m.machine.ClusterVersion() != "" {
+	if m.env.Role() != Leader || m.env.Stopping() || m.versionAsked || m.machine.ClusterVersion() != "" {
 		return
 	}
-	if _, term := m.machine.Applied(); term != m.term {
+	if _, term := m.machine.Applied(); term != m.env.Term() {
 		return
 	}
-	if m.versions.raiseIfDue(m.now()) {
+	if m.versions.raiseIfDue(m.env.now()) {
 		return // the format comes first, so that clients never meet a new cluster in an old one
 	}
 	m.versionAsked = true

@@ -21,7 +21,7 @@ import (
 // are asked for at a time. A value that no member sends is given up for a while, and then joins the
 // queue again.
 type mending struct {
-	*core
+	env   *core
 	ports *integrityPorts
 	idle
 	machine *writableMachine // is given the values that were damaged
@@ -61,8 +61,8 @@ type mending struct {
 func newMending(
 	c *core, ports *integrityPorts, w *writer, v *views, machine *writableMachine, store *storage,
 ) *mending {
-	m := &mending{core: c, ports: ports, writer: w, views: v, machine: machine, storage: store}
-	m.scrubs = &valueScrubs{core: c, ports: ports, views: v, storage: store, mending: m}
+	m := &mending{env: c, ports: ports, writer: w, views: v, machine: machine, storage: store}
+	m.scrubs = &valueScrubs{env: c, ports: ports, views: v, storage: store, mending: m}
 	return m
 }
 
@@ -158,7 +158,7 @@ func (m *mending) notice() {
 }
 
 func (m *mending) await(v *statemachine.ValueError, done func()) {
-	if m.failed != nil || m.stopping {
+	if m.env.Err() != nil || m.env.Stopping() {
 		done()
 		return
 	}
@@ -199,13 +199,13 @@ func (m *mending) want(v *statemachine.ValueError, ticks int) *wanted {
 
 // retry asks again for a value that was given up so many ticks ago: whoever was away may be back.
 func (m *mending) retry(w *wanted, ticks int) {
-	if w.stage == givenUp && m.now() >= m.after(w.since, ticks) {
+	if w.stage == givenUp && m.env.now() >= m.after(w.since, ticks) {
 		m.enqueue(w)
 	}
 }
 
 func (m *mending) after(since port.Instant, ticks int) port.Instant {
-	return since.Add(time.Duration(ticks) * m.config.TickInterval)
+	return since.Add(time.Duration(ticks) * m.env.Config().TickInterval)
 }
 
 func (m *mending) enqueue(w *wanted) {
@@ -221,7 +221,7 @@ func (m *mending) move(w *wanted, to wantedStage) {
 		m.asked = slices.DeleteFunc(m.asked, func(o *wanted) bool { return o == w })
 	}
 	if w.stage != to {
-		w.stage, w.since = to, m.now()
+		w.stage, w.since = to, m.env.now()
 	}
 	switch to {
 	case asked:
@@ -234,7 +234,7 @@ func (m *mending) move(w *wanted, to wantedStage) {
 // tell counts a value, and names the first few in the log.
 func (m *mending) tell(count *int, level port.Level, msg string, w *wanted, more ...any) {
 	if *count++; *count <= valueLines {
-		m.log(level, msg, append([]any{"key", string(w.Key), "revision", w.Revision.Main}, more...)...)
+		m.env.log(level, msg, append([]any{"key", string(w.Key), "revision", w.Revision.Main}, more...)...)
 	}
 }
 
@@ -255,7 +255,7 @@ func (m *mending) lost(v *statemachine.ValueError) bool {
 func (m *mending) silent(v *statemachine.ValueError) []port.MemberID {
 	w := m.wanted[v.Revision]
 	return slices.DeleteFunc(m.others(), func(id port.MemberID) bool {
-		return w == nil || slices.Contains(w.without, id) || m.writer.Removes(id, m.raft.BasicStatus().GetCommit())
+		return w == nil || slices.Contains(w.without, id) || m.writer.Removes(id, m.env.Raft().BasicStatus().GetCommit())
 	})
 }
 
@@ -271,7 +271,7 @@ func (m *mending) goneOn(v *statemachine.ValueError) bool {
 
 func (m *mending) others() (ids []port.MemberID) {
 	for _, o := range m.machine.Members() {
-		if id := port.MemberID(o.ID); id != m.config.ID {
+		if id := port.MemberID(o.ID); id != m.env.ID() {
 			ids = append(ids, id)
 		}
 	}
@@ -283,7 +283,7 @@ func (m *mending) busy() bool { return len(m.queue) >= 4*askedMost }
 
 // tick asks for what is wanted.
 func (m *mending) tick(now port.Instant) {
-	if m.failed != nil || m.stopping {
+	if m.env.Err() != nil || m.env.Stopping() {
 		return
 	}
 	m.notice()
@@ -327,7 +327,7 @@ var markMendingWaits = mark.Rare("no more damaged values are asked for until tho
 
 // goOn asks for the next values, and ends the waits that are over.
 func (m *mending) goOn() {
-	fit := m.machine.ValuesInMemory() <= int64(m.config.Limits.ValueMemory)
+	fit := m.machine.ValuesInMemory() <= int64(m.env.Config().Limits.ValueMemory)
 	if m.unwritten > 0 && (fit || len(m.machine.UnwrittenUpTo(m.lastValue, 1)) == 0) {
 		m.unwritten = 0
 	}
@@ -351,7 +351,7 @@ func (m *mending) goOn() {
 // hasRoom says whether there is memory for one more value, beside those that are on their way and
 // those that have come.
 func (m *mending) hasRoom(next *wanted) bool {
-	most, taken := m.config.Limits.MendBytes, m.unwritten
+	most, taken := m.env.Config().Limits.MendBytes, m.unwritten
 	for _, w := range m.asked {
 		taken += w.bytes
 	}
@@ -362,7 +362,7 @@ func (m *mending) hasRoom(next *wanted) bool {
 // none of the values that have come.
 func (m *mending) firstOpen() uint64 {
 	first := m.tickets + 1
-	if len(m.queue) > 0 && (len(m.asked) > 0 || m.now() < m.mendedAt.Add(valuesPause)) {
+	if len(m.queue) > 0 && (len(m.asked) > 0 || m.env.now() < m.mendedAt.Add(valuesPause)) {
 		first = m.queue[0].ticket
 	}
 	for _, w := range m.asked {
@@ -384,7 +384,7 @@ func (m *mending) ask(w *wanted) {
 		return
 	}
 	w.of = left[(max(0, slices.Index(left, m.helper))+w.timeouts)%len(left)]
-	w.until = m.after(m.now(), askTicks)
+	w.until = m.after(m.env.now(), askTicks)
 	m.move(w, asked)
 	m.ports.Network.Send(w.of, port.Normal, valueMessage{what: valueAsked, at: w.Revision, key: w.Key}.encode())
 }
@@ -419,7 +419,7 @@ func (m *mending) receive(from port.MemberID, payload []byte) error {
 	if m.heard == nil {
 		m.heard = map[port.MemberID]port.Instant{}
 	}
-	m.heard[from] = m.now()
+	m.heard[from] = m.env.now()
 	m.away = slices.DeleteFunc(m.away, func(id port.MemberID) bool { return id == from })
 	w := m.wanted[v.at]
 	if w == nil {
@@ -441,7 +441,7 @@ func (m *mending) bearWith(id port.MemberID, answered *wanted) {
 	if i := slices.Index(m.asked, answered); i >= 0 {
 		for _, w := range m.asked[i+1:] {
 			if w.of == id {
-				w.until = m.after(m.now(), askTicks)
+				w.until = m.after(m.env.now(), askTicks)
 			}
 		}
 	}
@@ -451,7 +451,7 @@ func (m *mending) bearWith(id port.MemberID, answered *wanted) {
 func (m *mending) took(w *wanted, from port.MemberID) {
 	m.move(w, unwanted)
 	m.helper, m.renew = from, true
-	m.unwritten, m.lastValue, m.mendedAt = m.unwritten+w.bytes, m.machine.LastValue(), m.now()
+	m.unwritten, m.lastValue, m.mendedAt = m.unwritten+w.bytes, m.machine.LastValue(), m.env.now()
 	m.tell(&m.counts.mended, port.Info, "repaired a damaged value on this member's disk", w, "from", from)
 	m.observe(w, true)
 }
@@ -472,7 +472,7 @@ func (m *mending) refusal(w *wanted, from port.MemberID, gone bool) {
 // conclude ends a case of damage: all of it is found, and mended or given up.
 func (m *mending) conclude() {
 	if c := m.counts; max(c.damaged, c.mended, c.lost) > valueLines {
-		m.log(port.Error, "more values are damaged on this member's disk than were logged; "+
+		m.env.log(port.Error, "more values are damaged on this member's disk than were logged; "+
 			"detcdutl verify lists the lost ones",
 			"damaged", c.damaged, "mended", c.mended, "lost", c.lost)
 	}

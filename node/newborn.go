@@ -28,7 +28,7 @@ var ErrBootstrapped = errors.New("has already been bootstrapped")
 //   - founds the cluster with the others where so many never heard of an election that there can't have been a leader (one that joins never does);
 //   - else goes on where a leader vouches for it, or the one other voter of a cluster of two.
 type newborn struct {
-	*core
+	env    *core
 	ports  *membershipPorts
 	writer *writer
 	// alive is called when the log has begun: this member is no newborn any more.
@@ -57,9 +57,9 @@ const newbornWarnTimeouts = 5
 
 // newNewborn makes a newborn. It begins to ask at the end of its first turn.
 func newNewborn(c *core, ports *membershipPorts, w *writer, alive func(incarnation uint64)) *newborn {
-	n := &newborn{core: c, ports: ports, writer: w, alive: alive, told: make(map[port.MemberID]heardAnswer)}
-	n.log(port.Info, "the data directory is empty: asking peers whether the cluster is already "+
-		"bootstrapped", "members", len(initialPeers(n.Config())))
+	n := &newborn{env: c, ports: ports, writer: w, alive: alive, told: make(map[port.MemberID]heardAnswer)}
+	n.env.log(port.Info, "the data directory is empty: asking peers whether the cluster is already "+
+		"bootstrapped", "members", len(initialPeers(n.env.Config())))
 	return n
 }
 
@@ -80,10 +80,10 @@ func (n *newborn) tick() {
 		return
 	}
 	n.askAll()
-	if every := newbornWarnTimeouts * n.config.ElectionTicks; n.ticks%every == 0 && isPowerOfTwo(n.ticks/every) {
+	if every := newbornWarnTimeouts * n.env.Config().ElectionTicks; n.ticks%every == 0 && isPowerOfTwo(n.ticks/every) {
 		waiting := "the data directory is empty, and it is not clear yet whether this " +
 			"member is new: waiting " + n.awaitedAnswer()
-		n.log(port.Warn, waiting, "answers", len(n.told), "members", len(initialPeers(n.Config())))
+		n.env.log(port.Warn, waiting, "answers", len(n.told), "members", len(initialPeers(n.env.Config())))
 	}
 }
 
@@ -97,23 +97,23 @@ func (n *newborn) awaitedAnswer() string {
 }
 
 // joins says whether this member was added to a cluster that others have founded.
-func (n *newborn) joins() bool { return len(n.config.Bootstrap) == 0 }
+func (n *newborn) joins() bool { return len(n.env.Config().Bootstrap) == 0 }
 
 // askAll asks all other members that this one was told of, or has heard of. One that joins is told of them at its first start only.
 func (n *newborn) askAll() {
-	for _, p := range sortedPeers(initialPeers(n.Config())) {
+	for _, p := range sortedPeers(initialPeers(n.env.Config())) {
 		n.ask(p.ID)
 	}
 	for _, id := range slices.Sorted(maps.Keys(n.told)) { // it may lead by now
-		if !slices.ContainsFunc(initialPeers(n.Config()), func(p Peer) bool { return p.ID == id }) {
+		if !slices.ContainsFunc(initialPeers(n.env.Config()), func(p Peer) bool { return p.ID == id }) {
 			n.ask(id)
 		}
 	}
 }
 
 func (n *newborn) ask(id port.MemberID) {
-	if id != n.config.ID {
-		n.ports.Network.Send(id, port.Urgent, newbornQuestion{life: n.config.Life}.encode())
+	if id != n.env.ID() {
+		n.ports.Network.Send(id, port.Urgent, newbornQuestion{life: n.env.Config().Life}.encode())
 	}
 }
 
@@ -132,7 +132,7 @@ func (n *newborn) hear(from port.MemberID, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	if n.deciding || a.life != n.config.Life {
+	if n.deciding || a.life != n.env.Config().Life {
 		markNewbornLate.Hit()
 		return nil // late, or to a question of an earlier run
 	}
@@ -141,29 +141,29 @@ func (n *newborn) hear(from port.MemberID, payload []byte) error {
 		n.refuse(from)
 		return nil
 	case a.vouched != 0:
-		n.log(port.Info, "the cluster is already bootstrapped, and has not seen this member "+
+		n.env.log(port.Info, "the cluster is already bootstrapped, and has not seen this member "+
 			"before: joining it", "leader", from, "term", a.term, "entry", a.vouched)
 		n.begin(a.term, a.vouched)
 		return nil
 	}
 	if _, told := n.told[from]; !told && a.written {
-		n.log(port.Info, "the cluster is already bootstrapped: waiting for its leader",
+		n.env.log(port.Info, "the cluster is already bootstrapped: waiting for its leader",
 			"told-by", from)
 	}
-	n.told[from], n.written = heardAnswer{a, n.now()}, n.written || a.written
+	n.told[from], n.written = heardAnswer{a, n.env.now()}, n.written || a.written
 	return nil
 }
 
 // refuse ends a member whose data was lost.
 func (n *newborn) refuse(by port.MemberID) {
-	n.halt(fmt.Errorf("member %x %w: its data directory is empty, but member %x knows it as an "+
+	n.env.halt(fmt.Errorf("member %x %w: its data directory is empty, but member %x knows it as an "+
 		"existing member of cluster %x. Put its data directory back (check the mount, --data-dir "+
 		"and --wal-dir) and restart it. If the data is lost, start it with --repair-from-peers, "+
 		"or replace it manually: `detcdctl member remove %x`, then `detcdctl member add NAME "+
 		"--learner --peer-urls=URL`, start it with an empty data directory and "+
 		"--initial-cluster-state=existing, and `detcdctl member promote ID` "+
 		"(see docs/disaster-recovery.md#replace-a-member)",
-		uint64(n.config.ID), ErrBootstrapped, uint64(by), n.config.ClusterID, uint64(n.config.ID)))
+		uint64(n.env.ID()), ErrBootstrapped, uint64(by), n.env.Config().ClusterID, uint64(n.env.ID())))
 }
 
 var (
@@ -173,17 +173,17 @@ var (
 
 // decide founds the cluster if it is certain enough that there is none.
 func (n *newborn) decide() {
-	if n.deciding || n.written || n.stopping || n.joins() {
+	if n.deciding || n.written || n.env.Stopping() || n.joins() {
 		return
 	}
-	size := len(n.config.Bootstrap)
+	size := len(n.env.Config().Bootstrap)
 	majority := size/2 + 1
 	answered, untouched, term := 1, 1, uint64(firstTerm)
-	for _, a := range n.config.Bootstrap {
+	for _, a := range n.env.Config().Bootstrap {
 		told, ok := n.told[a.ID]
 		term = max(term, told.term)
 		// A member that has fallen silent may have got its data back since it answered.
-		if !ok || n.now().Sub(told.at) >= n.electionTimeout() {
+		if !ok || n.env.now().Sub(told.at) >= n.env.electionTimeout() {
 			continue
 		}
 		answered++
@@ -198,14 +198,14 @@ func (n *newborn) decide() {
 		return
 	}
 	if n.enough == 0 {
-		n.enough = n.now()
+		n.enough = n.env.now()
 	}
 	// The others get some time: whoever is not there when the cluster is founded is let in by a leader, which takes longer.
-	if answered < size && n.now().Sub(n.enough) < n.electionTimeout() {
+	if answered < size && n.env.now().Sub(n.enough) < n.env.electionTimeout() {
 		return
 	}
 	markFoundedWithout.HitIf(answered < size)
-	n.log(port.Info, "no peer knows of an existing cluster: bootstrapping a new one", "answers", answered, "members", size)
+	n.env.log(port.Info, "no peer knows of an existing cluster: bootstrapping a new one", "answers", answered, "members", size)
 	n.begin(term, 0)
 }
 
@@ -217,23 +217,23 @@ var markVoteForgotten = mark.Rare("a newborn begins in a term in which its forme
 // starts again with a short log.
 func (n *newborn) begin(term, vouched uint64) {
 	n.deciding = true
-	entries, err := foundingEntries(n.config.Bootstrap)
+	entries, err := foundingEntries(n.env.Config().Bootstrap)
 	if err != nil {
-		n.halt(err)
+		n.env.halt(err)
 		return
 	}
 	hs := &raftpb.HardState{Term: &term, Vote: new(uint64), Commit: new(uint64(len(entries)))}
 	if term > firstTerm {
 		markVoteForgotten.Hit()
-		hs.Vote = new(uint64(n.config.ID))
+		hs.Vote = new(uint64(n.env.ID()))
 	}
 	// A number that no earlier life of this member can have reached, should it have forgotten any: what of theirs is still under way is
 	// not taken for this one's.
 	var incarnation uint64
-	if vouched > n.incarnation {
+	if vouched > n.env.Incarnation() {
 		incarnation = vouched
 	}
-	n.writer.Bootstrap(hs, entries, incarnation, func() { n.alive(max(incarnation, n.incarnation)) })
+	n.writer.Bootstrap(hs, entries, incarnation, func() { n.alive(max(incarnation, n.env.Incarnation())) })
 }
 
 // foundingEntries are the first entries of the log, the same on every founding member: the changes that make the members those of the cluster.

@@ -76,7 +76,7 @@ func TestNewborn_ALateMemberJoins(t *testing.T) {
 		late := c.seat(3)
 		late.open()
 		c.until("the late member has it all", func() bool { return late.holds("9") })
-		if inc := late.member.incarnation; inc < 10 {
+		if inc := late.member.env.Incarnation(); inc < 10 {
 			t.Errorf("its incarnation is %d, which an earlier life may have had", inc)
 		}
 		l.kill()
@@ -156,8 +156,8 @@ func TestNewborn_AWipedMemberAndALaggardElectNobody(t *testing.T) {
 		laggard.open()
 		wiped.open()
 		c.run(time.Minute)
-		if wiped.failed != nil || !wiped.newlyBorn() || laggard.member.leader != 0 {
-			t.Fatalf("the laggard's leader is %d, the wiped member failed with %v", laggard.member.leader, wiped.failed)
+		if wiped.failed != nil || !wiped.newlyBorn() || laggard.member.env.Leader() != 0 {
+			t.Fatalf("the laggard's leader is %d, the wiped member failed with %v", laggard.member.env.Leader(), wiped.failed)
 		}
 		l.open()
 		c.until("what was acknowledged is there", func() bool { return laggard.holds("9") })
@@ -229,8 +229,8 @@ func TestVouch_ByAnEntryThatWasCommittedAfterTheQuestion(t *testing.T) {
 	ask(7)
 	c.run(300 * time.Millisecond)
 	ask(7)
-	if l.member.role != Leader || len(vouched) > 0 {
-		t.Fatalf("role %v; without a majority it vouches by %d", l.member.role, vouched)
+	if l.member.env.Role() != Leader || len(vouched) > 0 {
+		t.Fatalf("role %v; without a majority it vouches by %d", l.member.env.Role(), vouched)
 	}
 	appends = true
 	c.until("it vouches", func() bool { return len(vouched) > 0 })
@@ -308,7 +308,7 @@ func TestNewborn_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
 func (s *seat) isAnswered(first port.MemberID, answers ...newbornAnswer) {
 	for range 30 {
 		for i, a := range answers {
-			a.life = s.member.config.Life
+			a.life = s.member.env.Config().Life
 			s.turn(func() { s.member.Receive(first+port.MemberID(i), a.encode()) })
 		}
 		s.c.run(100 * time.Millisecond)
@@ -383,20 +383,20 @@ func TestMember_EndsWhereLogsDoNotFitTogether(t *testing.T) {
 	for name, x := range map[string]func(c *cluster, l, f *seat) *seat{
 		"a heartbeat commits what was never here": func(c *cluster, l, f *seat) *seat {
 			mark.Named("a leader knows that a member has acknowledged more than it has").Expect(c.t)
-			send(c, f, &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(l.id)), Term: new(l.member.term), Commit: new(uint64(1000))})
+			send(c, f, &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(l.id)), Term: new(l.member.env.Term()), Commit: new(uint64(1000))})
 			return f
 		},
 		"a follower is ahead of its leader": func(c *cluster, l, f *seat) *seat {
 			mark.Named("a member acknowledges entries beyond the leader's log").Expect(c.t)
-			send(c, l, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(uint64(f.id)), Term: new(l.member.term), Index: new(uint64(1000))})
+			send(c, l, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(uint64(f.id)), Term: new(l.member.env.Term()), Index: new(uint64(1000))})
 			return l
 		},
 		"raft gives up": func(c *cluster, l, f *seat) *seat {
 			mark.Named("raft panics on a message, since data was lost").Expect(c.t)
 			at := f.member.writer.LastIndex()
 			for i := range uint64(2) { // the second one replaces what the first one has committed
-				send(c, f, &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(uint64(l.id)), Term: new(l.member.term), Index: new(at + i), LogTerm: new(l.member.term),
-					Commit: new(at + 5), Entries: []*raftpb.Entry{{Index: new(at + 1), Term: new(l.member.term - i)}}})
+				send(c, f, &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(uint64(l.id)), Term: new(l.member.env.Term()), Index: new(at + i), LogTerm: new(l.member.env.Term()),
+					Commit: new(at + 5), Entries: []*raftpb.Entry{{Index: new(at + 1), Term: new(l.member.env.Term() - i)}}})
 			}
 			return f
 		},
@@ -432,7 +432,7 @@ func TestMember_DropsAHeartbeatAnswerThatIsTooShort(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1)
 	l.turn(func() {
-		l.member.Receive(2, encodeRaft(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: new(l.member.term),
+		l.member.Receive(2, encodeRaft(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: new(l.member.env.Term()),
 			Context: []byte{1, 2, 3}}))
 	})
 	l.apply(put("a", 0))

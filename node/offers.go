@@ -13,7 +13,7 @@ import (
 
 // offers are the snapshots that raft may have sent to followers: of the present state.
 type offers struct {
-	*core
+	env *core
 	idle
 	views *views
 	// view is the one that raft was offered in this turn; nil: none. It is kept until the turn's end, as raft's message to that follower comes in the same turn.

@@ -16,10 +16,10 @@ import (
 // foreign says of an envelope in an entry of that term that it names this run of this member, or a later one, but is not what this run has proposed. Two
 // runs may ask for the same with the same number: then the term tells them apart, as all have started again since the former.
 func (p *proposals) foreign(b *statemachine.Envelope, term uint64, encoded []byte) bool {
-	if b.Proposer != uint64(p.config.ID) || b.Incarnation < p.incarnation {
+	if b.Proposer != uint64(p.env.ID()) || b.Incarnation < p.env.Incarnation() {
 		return false
 	}
-	if b.Incarnation > p.incarnation || b.Sequence > p.window.LastNumber() {
+	if b.Incarnation > p.env.Incarnation() || b.Sequence > p.window.LastNumber() {
 		return true
 	}
 	f := p.window.unanswered(b.Sequence)
@@ -28,7 +28,7 @@ func (p *proposals) foreign(b *statemachine.Envelope, term uint64, encoded []byt
 
 // seenBeyond says whether the state has batches of this run, or of a later one, that this run has not proposed.
 func (p *proposals) seenBeyond() bool {
-	return p.machine.SeenBeyond(uint64(p.config.ID), p.incarnation, p.window.LastNumber())
+	return p.env.Machine().SeenBeyond(uint64(p.env.ID()), p.env.Incarnation(), p.window.LastNumber())
 }
 
 var markOldCopy = mark.Rare("a member finds out that its data is an old copy, by a request that it has not made")
@@ -36,6 +36,6 @@ var markOldCopy = mark.Rare("a member finds out that its data is an old copy, by
 // endAsOldCopy ends the member, whose data is not its newest.
 func (p *proposals) endAsOldCopy(seen string) {
 	markOldCopy.Hit()
-	p.halt(fmt.Errorf("%w: %s that it has not made in this run (incarnation %d, up to number %d): its data directory is an old copy. %s", ErrStaleData, seen,
-		p.incarnation, p.window.LastNumber(), staleDataAdvice))
+	p.env.halt(fmt.Errorf("%w: %s that it has not made in this run (incarnation %d, up to number %d): its data directory is an old copy. %s", ErrStaleData, seen,
+		p.env.Incarnation(), p.window.LastNumber(), staleDataAdvice))
 }

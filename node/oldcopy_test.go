@@ -36,7 +36,7 @@ func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 			old := s.disk.Clone()
 			s.open()
 			for range x.lost {
-				c.until("it knows the leader", func() bool { return s.member.leader != 0 })
+				c.until("it knows the leader", func() bool { return s.member.env.Leader() != 0 })
 				s.cut = true
 				o := s.propose(put("lost", 0))
 				c.until("the request is given up", o.come)

@@ -58,27 +58,27 @@ func Open(config Config, ports Ports) (*Member, error) {
 		m.tellConfiguration(recovered.Snapshot.Index)
 	}
 	if m.proposals.seenBeyond() {
-		m.later(func() { m.proposals.endAsOldCopy("its snapshot has requests of this member") })
+		m.env.later(func() { m.proposals.endAsOldCopy("its snapshot has requests of this member") })
 	}
-	if m.newborn == nil && m.alone() {
-		m.Clock().After(0, func() { // clients would wait for the first tick
-			if m.failed == nil && !m.writer.Closed() {
+	if m.newborn == nil && m.env.alone() {
+		m.env.Clock().After(0, func() { // clients would wait for the first tick
+			if m.env.Err() == nil && !m.writer.Closed() {
 				m.campaignAlone()
 			}
 		})
 	}
-	m.Clock().After(config.TickInterval, m.tick)
+	m.env.Clock().After(config.TickInterval, m.tick)
 	return m, nil
 }
 
 // recover rebuilds the state from a snapshot and hands the log after it to raft.
 func (m *Member) recover(r *wal.Recovered) error {
-	m.SetIncarnation(r.Incarnation)
+	m.env.SetIncarnation(r.Incarnation)
 	from, err := m.storage.Load(r.Snapshot, m.ports.StateFits)
 	if err != nil {
-		return fmt.Errorf("load the snapshot: %w", m.config.ExplainOutdated(err))
+		return fmt.Errorf("load the snapshot: %w", m.env.Config().ExplainOutdated(err))
 	}
-	if err := errors.Join(CheckRecovered(r, m.machine.Machine), m.config.CheckReadable(r.Entries)); err != nil {
+	if err := errors.Join(CheckRecovered(r, m.machine.Machine), m.env.Config().CheckReadable(r.Entries)); err != nil {
 		return err
 	}
 	m.writer.Recover(r, from)
@@ -97,21 +97,21 @@ func (m *Member) recover(r *wal.Recovered) error {
 func (m *Member) startRaft() error {
 	applied, _ := m.machine.Applied()
 	rn, err := raft.NewRawNode(&raft.Config{
-		ID:                        uint64(m.config.ID),
-		ElectionTick:              m.config.ElectionTicks,
+		ID:                        uint64(m.env.ID()),
+		ElectionTick:              m.env.Config().ElectionTicks,
 		HeartbeatTick:             heartbeatTicks,
 		Storage:                   m.writer.Storage(),
 		Applied:                   applied,
 		AsyncStorageWrites:        true,
-		MaxSizePerMsg:             uint64(m.config.Limits.AppendBytes),
-		MaxCommittedSizePerReady:  uint64(m.config.Limits.ApplyBytes),
-		MaxUncommittedEntriesSize: uint64(m.config.Limits.UncommittedBytes),
-		MaxInflightMsgs:           m.config.Limits.AppendsUnderWay,
-		MaxInflightBytes:          uint64(m.config.Limits.AppendsUnderWayBytes),
+		MaxSizePerMsg:             uint64(m.env.Config().Limits.AppendBytes),
+		MaxCommittedSizePerReady:  uint64(m.env.Config().Limits.ApplyBytes),
+		MaxUncommittedEntriesSize: uint64(m.env.Config().Limits.UncommittedBytes),
+		MaxInflightMsgs:           m.env.Config().Limits.AppendsUnderWay,
+		MaxInflightBytes:          uint64(m.env.Config().Limits.AppendsUnderWayBytes),
 		CheckQuorum:               true,
-		PreVote:                   !m.config.DisablePreVote,
+		PreVote:                   !m.env.Config().DisablePreVote,
 		ReadOnlyOption:            raft.ReadOnlySafe,
-		Logger:                    newRaftLogger(m.Logger()),
+		Logger:                    newRaftLogger(m.env.Logger()),
 		DisableProposalForwarding: true,
 		StepDownOnRemoval:         true,
 	})
@@ -119,7 +119,7 @@ func (m *Member) startRaft() error {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	m.raft.RawNode = rn
-	m.SetRaft(rn)
+	m.env.SetRaft(rn)
 	return nil
 }
 
@@ -138,26 +138,26 @@ func CheckRecovered(r *wal.Recovered, machine *statemachine.Machine) error {
 // bootstrap makes the configuration changes that found a static cluster the first entries of the log, alike on every member. Who is not alone
 // asks the others first, and so does a member that joins a running cluster.
 func (m *Member) bootstrap() error {
-	if len(m.config.Bootstrap) != 1 {
-		m.newborn = newNewborn(&m.Owner.core, &m.layers.membership, m.writer, m.comeAlive)
+	if len(m.env.Config().Bootstrap) != 1 {
+		m.newborn = newNewborn(&m.env.core, &m.layers.membership, m.writer, m.comeAlive)
 		return nil
 	}
-	if err := m.raft.Bootstrap(bootstrapPeers(m.config.Bootstrap)); err != nil {
+	if err := m.raft.Bootstrap(bootstrapPeers(m.env.Config().Bootstrap)); err != nil {
 		return fmt.Errorf("bootstrap raft: %w", err)
 	}
-	m.SetStanding(Standing{Term: m.raft.BasicStatus().GetTerm()})
+	m.env.SetStanding(Standing{Term: m.raft.BasicStatus().GetTerm()})
 	return nil
 }
 
 // comeAlive ends the time as a newborn: the log has begun.
 func (m *Member) comeAlive(incarnation uint64) {
 	m.newborn = nil
-	m.SetIncarnation(incarnation)
+	m.env.SetIncarnation(incarnation)
 	if err := m.startRaft(); err != nil {
-		m.fail(err)
+		m.env.fail(err)
 		return
 	}
-	m.RequestTurn()
+	m.env.RequestTurn()
 }
 
 // ReadLog reads and verifies a member's WAL. It changes nothing on either disk.

@@ -20,7 +20,7 @@ import (
 // A snapshot goes once the next one is old enough to begin with. So the past is a little longer than was asked for, by what the log grows between two snapshots. Where the disk
 // is short of room, the past goes first.
 type past struct {
-	*core
+	env   *core
 	ports *storagePorts
 	idle
 	writer    *writer
@@ -63,7 +63,7 @@ const (
 	writeNotesEvery = time.Second
 )
 
-func (p *past) on() bool { return p.config.RetainLog != Retained{} }
+func (p *past) on() bool { return p.env.Config().RetainLog != Retained{} }
 
 func (p *past) date() (date time.Time) {
 	if p.ports.Calendar != nil {
@@ -106,7 +106,7 @@ func (p *past) open(found []values.File) error {
 func (p *past) takenAt(index uint64) time.Time {
 	began, ok, err := timeline.Began(p.ports.SnapshotDisk, index)
 	if err != nil { // it counts as taken now, and stays a little longer
-		p.log(port.Warn, "failed to read the creation time of an old snapshot; retaining it as "+
+		p.env.log(port.Warn, "failed to read the creation time of an old snapshot; retaining it as "+
 			"if it were new", "snapshot-index", index, "error", err)
 	} else if ok {
 		return began.At
@@ -200,7 +200,7 @@ func (p *past) oldest() int {
 	if !p.on() || len(p.saved) < 2 {
 		return max(0, len(p.saved)-1)
 	}
-	want, date, spans, unused := p.config.RetainLog, p.date(), p.writer.Segments(), p.unused()
+	want, date, spans, unused := p.env.Config().RetainLog, p.date(), p.writer.Segments(), p.unused()
 	i, span, bytes := len(p.saved)-1, len(spans), int64(0)
 	// grow counts a snapshot, its files, and the segments that have entries after it.
 	grow := func(s *savedThen) {
@@ -278,7 +278,7 @@ var markPastGivesWay = mark.Rare("a snapshot of the past gives way to a new one,
 // roomWanted is the room in bytes to which the past and the old log give way: ample for the next
 // snapshot and the segments to come.
 func (p *past) roomWanted() int64 {
-	return p.writer.Snapshot().bytes + p.writer.Snapshot().bytes/4 + 2*p.config.SegmentBytes
+	return p.writer.Snapshot().bytes + p.writer.Snapshot().bytes/4 + 2*p.env.Config().SegmentBytes
 }
 
 // room returns what makes room for so many bytes, and what to call in a turn after that. It removes
@@ -314,10 +314,10 @@ func (p *past) room(need int64) (remove func() error, removed func()) {
 
 // tick notes the last applied entry, and what time it is.
 func (p *past) tick(now port.Instant) {
-	if !p.on() || p.ports.Calendar == nil || p.stopping || p.failed != nil {
+	if !p.on() || p.ports.Calendar == nil || p.env.Stopping() || p.env.Err() != nil {
 		return
 	}
-	if index, _ := p.machine.Applied(); index != p.noted && now.Sub(p.notedAt) >= noteEvery {
+	if index, _ := p.env.Machine().Applied(); index != p.noted && now.Sub(p.notedAt) >= noteEvery {
 		p.noted, p.notedAt = index, now
 		p.notes = append(p.notes, timeline.Mark{Index: index, At: p.date()})
 	}
@@ -330,8 +330,8 @@ func (p *past) tick(now port.Instant) {
 	var err error
 	p.ports.ReachLane.Run(func() { err = p.fileNames.noteTimes(disk, chapter, notes) }, func() {
 		p.busy = false
-		if err != nil && p.failed == nil {
-			p.log(port.Warn, "failed to record when entries were applied; this period can be "+
+		if err != nil && p.env.Err() == nil {
+			p.env.log(port.Warn, "failed to record when entries were applied; this period can be "+
 				"restored by revision, but not by time", "entry", notes[0].Index, "error", err)
 		}
 	})

@@ -21,7 +21,7 @@ type PointHash struct {
 // A hash takes a walk over all that is stored. That is done in the background, from a view of before the compaction, which keeps what is compacted for a moment longer. A compaction is left out where there
 // is no such view, as it came in one turn with what it compacts to, or with another one.
 type pointHashes struct {
-	*core
+	env   *core
 	ports *integrityPorts
 	idle
 	views *views
@@ -37,7 +37,7 @@ type pointHashes struct {
 
 // newPointHashes returns the task that hashes the history at each compaction.
 func newPointHashes(c *core, ports *integrityPorts, v *views) *pointHashes {
-	return &pointHashes{core: c, ports: ports, views: v}
+	return &pointHashes{env: c, ports: ports, views: v}
 }
 
 // Known returns the remembered hashes by ascending revision. Callers must not modify them.
@@ -50,7 +50,7 @@ const pointsKnown = 10
 func (p *pointHashes) hold() {
 	p.settle()
 	v := p.views.AcquireView()
-	if v.CompactRevision() != p.machine.CompactRevision() {
+	if v.CompactRevision() != p.env.Machine().CompactRevision() {
 		v.Release()
 		return
 	}
@@ -65,11 +65,11 @@ var markPointPassed = mark.Rare("a compaction is not hashed, as the next one has
 
 // settle has the compaction hashed that was applied last.
 func (p *pointHashes) settle() {
-	v, to := p.before, p.machine.CompactRevision()
+	v, to := p.before, p.env.Machine().CompactRevision()
 	if p.before = nil; v == nil {
 		return
 	}
-	if v.Revision() < to || to <= 0 || p.stopping || p.failed != nil {
+	if v.Revision() < to || to <= 0 || p.env.Stopping() || p.env.Err() != nil {
 		v.Release() // this very turn has made the revision to which it compacts
 		return
 	}

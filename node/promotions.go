@@ -12,7 +12,7 @@ import (
 // A learner keeps up while it has what this leader had applied an election timeout ago. It must do so for Config.HealthyAfter, be connected for that long, and have published
 // itself, which it does when it serves clients. One learner is promoted at a time. A cluster with one member more bears the loss of as many members as before, or of one more.
 type promotions struct {
-	*core
+	env   *core
 	ports *membershipPorts
 	idle
 	change func(c Change, done func(Applied, error))
@@ -22,7 +22,7 @@ type promotions struct {
 
 // newPromotions returns the task that promotes learners.
 func newPromotions(c *core, ports *membershipPorts, ch *changes) *promotions {
-	return &promotions{core: c, ports: ports, change: ch.ask}
+	return &promotions{env: c, ports: ports, change: ch.ask}
 }
 
 // pace is how a learner keeps up.
@@ -38,10 +38,10 @@ func (p *promotions) begin(uint64) { clear(p.paces) }
 var markPromotes = mark.New("a leader promotes a learner that has kept up for a while")
 
 func (p *promotions) tick(port.Instant) {
-	if !p.config.PromoteLearners || !p.leads() || p.asked || p.stopping || p.failed != nil || !p.appliedOwnTerm() {
+	if !p.env.Config().PromoteLearners || !p.env.leads() || p.asked || p.env.Stopping() || p.env.Err() != nil || !p.env.appliedOwnTerm() {
 		return
 	}
-	for _, m := range p.machine.Members() {
+	for _, m := range p.env.Machine().Members() {
 		if m.Learner && p.keptUp(&m) {
 			p.promote(m.ID)
 			return
@@ -53,11 +53,11 @@ var markFallsBehind = mark.Staged("a learner that kept up falls behind, and is n
 
 // keptUp looks at a learner, once a tick. It says whether the learner has kept up for long enough.
 func (p *promotions) keptUp(m *statemachine.MemberInfo) bool {
-	if m.Name == "" || p.ports.Network.ConnectedFor(port.MemberID(m.ID)) <= p.config.HealthyAfter {
+	if m.Name == "" || p.ports.Network.ConnectedFor(port.MemberID(m.ID)) <= p.env.Config().HealthyAfter {
 		delete(p.paces, m.ID)
 		return false
 	}
-	applied, _ := p.machine.Applied()
+	applied, _ := p.env.Machine().Applied()
 	one := p.paces[m.ID]
 	if one == nil {
 		if p.paces == nil {
@@ -69,10 +69,10 @@ func (p *promotions) keptUp(m *statemachine.MemberInfo) bool {
 	one.ticks++
 	one.age++
 	switch {
-	case p.durableTo(port.MemberID(m.ID)) >= one.goal:
+	case p.env.durableTo(port.MemberID(m.ID)) >= one.goal:
 		one.goal, one.age = applied, 0
-		return one.ticks >= int(p.config.HealthyAfter/p.config.TickInterval)
-	case one.age >= p.config.ElectionTicks:
+		return one.ticks >= int(p.env.Config().HealthyAfter/p.env.Config().TickInterval)
+	case one.age >= p.env.Config().ElectionTicks:
 		markFallsBehind.HitIf(one.ticks > one.age)
 		*one = pace{goal: applied}
 	}
@@ -81,14 +81,14 @@ func (p *promotions) keptUp(m *statemachine.MemberInfo) bool {
 
 func (p *promotions) promote(id uint64) {
 	markPromotes.Hit()
-	p.log(port.Info, "promoting a learner that is in sync with the leader", "learner", port.MemberID(id), "while", p.config.HealthyAfter)
+	p.env.log(port.Info, "promoting a learner that is in sync with the leader", "learner", port.MemberID(id), "while", p.env.Config().HealthyAfter)
 	p.asked = true
 	delete(p.paces, id) // if nothing comes of it, the learner has to keep up for as long again
 	promotion := statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: id}, By: statemachine.Itself}
 	p.change(Change{MemberChange: promotion, Strict: true}, func(_ Applied, err error) {
 		p.asked = false
 		if err != nil {
-			p.log(port.Warn, "failed to promote a learner that is in sync with the leader", "learner", port.MemberID(id), "error", err)
+			p.env.log(port.Warn, "failed to promote a learner that is in sync with the leader", "learner", port.MemberID(id), "error", err)
 		}
 	})
 }

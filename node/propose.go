@@ -31,7 +31,7 @@ func CertainlyNotApplied(err error) bool {
 // is paid once for all of them. A leader puts the batch into its log, a follower sends it to the
 // leader, again and again until it sees it applied, or one of its callers has gone (abandoned.go).
 type proposals struct {
-	*core
+	env       *core
 	window    *window[proposal, Applied, parcel]
 	relays    *relays
 	leaseIDs  leaseIDs
@@ -93,23 +93,23 @@ func newProposals(
 	c *core, ports *requestPorts, hooks *requestHooks, w *writer, v *views, r *relays, crowd *crowd,
 ) *proposals {
 	p := &proposals{
-		core:      c,
+		env:       c,
 		ports:     ports,
 		hooks:     hooks,
 		writer:    w,
 		relays:    r,
-		leaseIDs:  leaseIDs{core: c},
+		leaseIDs:  leaseIDs{env: c},
 		crowd:     crowd,
 		coldReads: newColdReads(c, ports, v, hooks.AwaitValue),
 	}
 	p.window = newWindow(windowOptions{
-		underWay: c.config.Limits.BatchesUnderWay,
-		span:     uint64(c.config.Limits.BatchesUnderWay),
-		begun:    c.config.Limits.NumberedFrom,
-		cost:     c.config.Limits.ProposedBytes,
-		requests: c.config.MaxPendingRequests,
-		bytes:    c.config.MaxPendingBytes,
-		timeout:  c.config.RequestTimeout,
+		underWay: c.Config().Limits.BatchesUnderWay,
+		span:     uint64(c.Config().Limits.BatchesUnderWay),
+		begun:    c.Config().Limits.NumberedFrom,
+		cost:     c.Config().Limits.ProposedBytes,
+		requests: c.Config().MaxPendingRequests,
+		bytes:    c.Config().MaxPendingBytes,
+		timeout:  c.Config().RequestTimeout,
 		retry:    c.electionTimeout(),
 		doubling: true,
 	}, p, c.later)
@@ -119,8 +119,8 @@ func newProposals(
 var markProposalsFull = mark.Rare("a request is refused, as too many wait")
 
 func (p *proposals) Propose(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error)) {
-	if needs, _ := p.machine.NeedsFindings(request); needs {
-		(&dependent{proposals: p, rank: rank, request: request, start: p.now(), done: done}).try()
+	if needs, _ := p.env.Machine().NeedsFindings(request); needs {
+		(&dependent{proposals: p, rank: rank, request: request, start: p.env.now(), done: done}).try()
 		return
 	}
 	p.enqueue(rank, request, done)
@@ -128,32 +128,32 @@ func (p *proposals) Propose(rank Rank, request *pb.InternalRaftRequest, done fun
 
 // enqueue has a request wait for its batch.
 func (p *proposals) enqueue(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error)) {
-	if p.stopping || p.failed != nil {
-		p.later(func() { done(Applied{}, ErrElsewhere) })
+	if p.env.Stopping() || p.env.Err() != nil {
+		p.env.later(func() { done(Applied{}, ErrElsewhere) })
 		return
 	}
 	if g := request.GetLeaseGrant(); g != nil && g.GetID() == 0 {
 		g.ID = p.leaseIDs.next()
 	}
 	size := statemachine.RequestSize(request)
-	if !rank.Owed && (!p.window.admits(rank, size) || len(p.early.list) >= p.config.MaxPendingRequests) {
+	if !rank.Owed && (!p.window.admits(rank, size) || len(p.early.list) >= p.env.Config().MaxPendingRequests) {
 		markProposalsFull.Hit()
 		p.crowd.refuse(rank)
-		p.later(func() { done(Applied{}, rpctypes.ErrGRPCRequestTooManyRequests) })
+		p.env.later(func() { done(Applied{}, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
-	p.RequestTurn()
+	p.env.RequestTurn()
 	if p.tooEarly(request) {
-		p.early.add(p.now(), rank, request, size, done)
+		p.early.add(p.env.now(), rank, request, size, done)
 		return
 	}
-	p.window.add(p.now(), rank, newProposal(rank, request), size, done)
+	p.window.add(p.env.now(), rank, newProposal(rank, request), size, done)
 }
 
 // ProposeChange is propose for a change of the members. The cluster's format version must have a place for it.
 func (p *proposals) ProposeChange(c *statemachine.MemberChange, patience Patience, done func(Applied, error)) {
-	p.RequestTurn()
-	p.window.add(p.now(), itself, proposal{change: c, patience: patience}, 0, done)
+	p.env.RequestTurn()
+	p.window.add(p.env.now(), itself, proposal{change: c, patience: patience}, 0, done)
 }
 
 // alone says whether it is the only one of its envelope.
@@ -163,23 +163,23 @@ func (p *proposal) alone() bool { return p.request == nil }
 func (p *proposals) gather() {
 	p.release()
 	p.repack() // first: it is older than all that waits, and would never find room
-	if p.window.fill(p.now()) {
-		p.RequestTurn()
+	if p.window.fill(p.env.now()) {
+		p.env.RequestTurn()
 	}
 }
 
 // begin lets what waits for a leader go on, and gives up what was bound to another term.
 func (p *proposals) begin() {
 	p.window.giveUpOfTerm(errTermOver)
-	if p.leader != 0 {
-		p.window.sendAll(p.now())
+	if p.env.Leader() != 0 {
+		p.window.sendAll(p.env.now())
 	}
 }
 
 // tick sends again what may have been lost, and gives up what took too long.
 func (p *proposals) tick() {
 	p.giveUpEarly()
-	p.window.tick(p.now())
+	p.window.tick(p.env.now())
 }
 
 // stop answers everything that waits.
@@ -212,16 +212,16 @@ func (p *proposals) retire() {
 // joins implements carrier: a batch is bounded by its requests and its bytes.
 func (p *proposals) joins(f *batchFlight, r *proposed) bool {
 	first := &f.Requests()[0].ask
-	full := len(f.Requests()) >= p.config.MaxBatchRequests || f.Bytes()+r.bytes > p.config.MaxBatchBytes
+	full := len(f.Requests()) >= p.env.Config().MaxBatchRequests || f.Bytes()+r.bytes > p.env.Config().MaxBatchBytes
 	return r.ask.tied || !full && !first.alone() && !r.ask.alone() && first.term == r.ask.term
 }
 
 // send implements carrier: it proposes a batch if this member leads, else passes it to the leader; without a leader it waits for one.
 func (p *proposals) send(f *batchFlight) bool {
-	if f.Class() != ofTerm && p.hooks.LogSuspect() && !p.leads() {
+	if f.Class() != ofTerm && p.hooks.LogSuspect() && !p.env.leads() {
 		return false
 	}
-	if f.Class() != ofTerm && (p.leader == 0 || !p.weed(f)) {
+	if f.Class() != ofTerm && (p.env.Leader() == 0 || !p.weed(f)) {
 		return false
 	}
 	if f.load.envelope == nil {
@@ -231,22 +231,22 @@ func (p *proposals) send(f *batchFlight) bool {
 		p.pack(f)
 	}
 	p.anySent = true
-	until := p.term
+	until := p.env.Term()
 	switch {
 	case f.Class() == ofTerm:
 		return p.sendBound(f)
-	case p.leads():
+	case p.env.leads():
 		if !p.relays.add(f.load.envelope, f.load.encoded) {
 			return false
 		}
-	case p.machine.Format() >= format.Departures:
-		p.ports.Network.Send(p.leader, wayOf(f), forward{p.term, f.load.encoded}.encode())
+	case p.env.Machine().Format() >= format.Departures:
+		p.ports.Network.Send(p.env.Leader(), wayOf(f), forward{p.env.Term(), f.load.encoded}.encode())
 	default:
 		until = math.MaxUint64 // the message may come late, to a leader of any term
-		p.ports.Network.Send(p.leader, wayOf(f), forward{batch: f.load.encoded}.encode())
+		p.ports.Network.Send(p.env.Leader(), wayOf(f), forward{batch: f.load.encoded}.encode())
 	}
 	if !f.load.left {
-		f.load.left, f.load.since = true, p.term
+		f.load.left, f.load.since = true, p.env.Term()
 	}
 	f.load.until = max(f.load.until, until)
 	return true
@@ -265,7 +265,7 @@ func wayOf(f *batchFlight) port.Class {
 
 // pack makes the envelope of a flight.
 func (p *proposals) pack(f *batchFlight) {
-	o := statemachine.Origin{Proposer: uint64(p.config.ID), Incarnation: p.incarnation, Sequence: f.Number()}
+	o := statemachine.Origin{Proposer: uint64(p.env.ID()), Incarnation: p.env.Incarnation(), Sequence: f.Number()}
 	var e *statemachine.Envelope
 	switch first := &f.Requests()[0].ask; {
 	case first.raise != 0:
@@ -274,7 +274,7 @@ func (p *proposals) pack(f *batchFlight) {
 		e = first.note
 		e.Origin = o
 	case first.change != nil:
-		e = statemachine.NewChange(o, first.change, p.machine.Format())
+		e = statemachine.NewChange(o, first.change, p.env.Machine().Format())
 	default:
 		requests := make([]*pb.InternalRaftRequest, len(f.Requests()))
 		for i := range f.Requests() {
@@ -282,20 +282,20 @@ func (p *proposals) pack(f *batchFlight) {
 		}
 		e = p.batch(o, f, requests)
 	}
-	f.load = parcel{envelope: e, encoded: e.Encode(p.machine.Format()), term: f.Requests()[0].ask.term}
+	f.load = parcel{envelope: e, encoded: e.Encode(p.env.Machine().Format()), term: f.Requests()[0].ask.term}
 }
 
 // batch is the envelope of a flight's requests. Where the cluster's format version has a place for it, it
 // also says when they were made and where, for people.
 func (p *proposals) batch(o statemachine.Origin, f *batchFlight, requests []*pb.InternalRaftRequest) *statemachine.Envelope {
-	if p.machine.Format() < format.Authors || p.ports.Calendar == nil {
+	if p.env.Machine().Format() < format.Authors || p.ports.Calendar == nil {
 		return statemachine.NewBatch(o, requests)
 	}
 	return statemachine.NewNotedBatch(o, requests, p.ports.Calendar.Date().UnixMilli(), func(i int) string { return f.Requests()[i].ask.address })
 }
 
 // mayBeLost implements carrier: what a leader has put into its own log is not lost on the way there.
-func (p *proposals) mayBeLost() bool { return !p.leads() }
+func (p *proposals) mayBeLost() bool { return !p.env.leads() }
 
 var markNeverLeft = mark.New("a request is given up that has never left its member")
 
@@ -305,7 +305,7 @@ func (p *proposals) tooLate(start port.Instant, f *batchFlight) error {
 	case f == nil || !f.load.left:
 		markNeverLeft.Hit()
 		return ErrNotProposed
-	case p.leader == 0 || p.leaderLostAt >= start:
+	case p.env.Leader() == 0 || p.env.LeaderLostAt() >= start:
 		return rpctypes.ErrGRPCTimeoutDueToLeaderFail
 	}
 	return rpctypes.ErrGRPCTimeout
@@ -320,7 +320,7 @@ func (p *proposals) answer(sequence, index uint64, results []statemachine.Result
 		markAppliedLate.Hit()
 		return
 	}
-	term := p.term
+	term := p.env.Term()
 	answer := func(i int) Applied {
 		return Applied{Response: results[i].Response, Index: index, Position: uint32(i), Term: term}
 	}
@@ -330,10 +330,10 @@ func (p *proposals) answer(sequence, index uint64, results []statemachine.Result
 		}
 	}
 	waiters := p.window.take(f)
-	if !p.TurnRequested() && p.window.waits() {
-		p.RequestTurn() // there is room for them now
+	if !p.env.TurnRequested() && p.window.waits() {
+		p.env.RequestTurn() // there is room for them now
 	}
-	p.later(func() {
+	p.env.later(func() {
 		for i := range waiters {
 			done, a, err := waiters[i].done, answer(i), results[i].Err
 			if results[i].Unread != nil {
@@ -388,9 +388,9 @@ var markAnswerInSnapshot = mark.Rare("a received snapshot holds a batch whose an
 // reconcile gives up the own batches that a snapshot from another member already holds: they were applied, but what they answered is not
 // known here. Of a removed member the snapshot doesn't say what it holds.
 func (p *proposals) reconcile() {
-	removed := p.machine.Removed(uint64(p.config.ID))
+	removed := p.env.Machine().Removed(uint64(p.env.ID()))
 	for f := range p.window.all {
-		if removed || p.machine.Seen(uint64(p.config.ID), p.incarnation, f.Number()) {
+		if removed || p.env.Machine().Seen(uint64(p.env.ID()), p.env.Incarnation(), f.Number()) {
 			markAnswerInSnapshot.Hit()
 			p.window.giveUp(f, rpctypes.ErrGRPCTimeout)
 		}
@@ -407,7 +407,7 @@ func (p *proposals) Failures() uint64 { return p.window.Failures() }
 func (p *proposals) StartValueReads() { p.coldReads.gather() }
 
 // TickValueReads times out the disk reads that writes wait for.
-func (p *proposals) TickValueReads() { p.coldReads.window.tick(p.now()) }
+func (p *proposals) TickValueReads() { p.coldReads.window.tick(p.env.now()) }
 
 // CanFlush reports whether Flush would send a batch.
 func (p *proposals) CanFlush() bool { return p.window.mayFill() }

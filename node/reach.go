@@ -98,7 +98,7 @@ func (k *reach) next() int {
 func (w *writer) noteReach(at wal.Reach, marked, settled bool) {
 	k := &w.reach
 	k.unsynced = true
-	if marked || settled || at.Seq != k.at.Seq || w.now().Sub(k.last) >= w.config.Limits.ReachSyncWithin {
+	if marked || settled || at.Seq != k.at.Seq || w.env.now().Sub(k.last) >= w.env.Config().Limits.ReachSyncWithin {
 		k.wanted = true
 	}
 	k.at = at
@@ -111,21 +111,21 @@ var markReachWaits = mark.New("the note of how far the log reaches is to be sync
 func (w *writer) syncReach() {
 	k := &w.reach
 	markReachWaits.HitIf(k.wanted && (k.syncing || w.busy))
-	if !k.wanted || k.syncing || w.busy || w.closed || w.failed != nil {
+	if !k.wanted || k.syncing || w.busy || w.closed || w.env.Err() != nil {
 		return
 	}
 	k.wanted = false
 	if !k.unsynced {
 		return
 	}
-	k.unsynced, k.syncing, k.last = false, true, w.now()
+	k.unsynced, k.syncing, k.last = false, true, w.env.now()
 	k.synced = k.slot
 	file := k.file
 	var err error
 	w.ports.ReachLane.Run(func() { err = file.Sync() }, func() {
 		k.syncing = false
 		if err != nil {
-			w.fail(err)
+			w.env.fail(err)
 			return
 		}
 		k.durable = k.synced

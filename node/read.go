@@ -16,7 +16,7 @@ import (
 // at an index that was committed when a quorum still followed the leader, after the read began. Reads that wait together are one round. A round
 // that is confirmed has landed, and waits for the state machine to reach its index.
 type reads struct {
-	*core
+	env     *core
 	askRaft func(context []byte) // for the index of a round
 	window  *window[local, *statemachine.View, round]
 	views   *views
@@ -42,7 +42,7 @@ func newReads(
 	crowd *crowd,
 ) *reads {
 	r := &reads{
-		core:     c,
+		env:      c,
 		ports:    ports,
 		askRaft:  raft.readIndex,
 		views:    v,
@@ -50,16 +50,16 @@ func newReads(
 		crowd:    crowd,
 		atSource: hooks.ReadAtSource,
 	}
-	retry := time.Duration(c.config.Limits.ReadRetryTicks) * c.config.TickInterval
+	retry := time.Duration(c.Config().Limits.ReadRetryTicks) * c.Config().TickInterval
 	r.window = newWindow(windowOptions{
-		underWay:    c.config.Limits.ReadRounds,
+		underWay:    c.Config().Limits.ReadRounds,
 		mixed:       true,
-		requests:    c.config.MaxPendingRequests,
-		timeout:     c.config.RequestTimeout,
+		requests:    c.Config().MaxPendingRequests,
+		timeout:     c.Config().RequestTimeout,
 		alone:       true,
 		retry:       retry,
 		retryUnsent: retry,
-		begun:       c.config.Limits.NumberedFrom,
+		begun:       c.Config().Limits.NumberedFrom,
 		renumber:    true, // a late answer to an earlier asking never counts for a later one
 	}, r, c.later)
 	return r
@@ -67,30 +67,30 @@ func newReads(
 
 func (r *reads) linearize(rank Rank, done func(*statemachine.View, error)) {
 	if v, ok := r.views.TryLinearize(); ok {
-		r.later(func() { done(v, nil) })
+		r.env.later(func() { done(v, nil) })
 		return
 	}
 	if !rank.Owed && !r.window.admits(rank, 0) {
 		r.crowd.refuse(rank)
-		r.later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
+		r.env.later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
-	r.RequestTurn()
-	r.window.add(r.now(), rank, local(rank.Local), 0, done)
+	r.env.RequestTurn()
+	r.window.add(r.env.now(), rank, local(rank.Local), 0, done)
 }
 
 // ask begins a round for all reads that wait.
-func (r *reads) ask() { r.window.fill(r.now()) }
+func (r *reads) ask() { r.window.fill(r.env.now()) }
 
 // begin asks for all rounds anew: there is another leader.
 func (r *reads) begin() {
-	if r.leader != 0 {
-		r.window.sendAll(r.now())
+	if r.env.Leader() != 0 {
+		r.window.sendAll(r.env.now())
 	}
 }
 
 // tick asks again where no answer came, and gives up what took too long.
-func (r *reads) tick() { r.window.tick(r.now()) }
+func (r *reads) tick() { r.window.tick(r.env.now()) }
 
 // stop answers everything that waits.
 func (r *reads) stop() { r.window.stopWith(ErrStopped) }
@@ -103,13 +103,13 @@ var markReadTooEarly = mark.New("a new leader is asked to read before an entry o
 // send implements carrier: it asks raft.
 func (r *reads) send(f *readRound) bool {
 	if !r.mayAsk() {
-		markReadTooEarly.HitIf(r.leads())
+		markReadTooEarly.HitIf(r.env.leads())
 		r.postponed = true
 		return false
 	}
 	context := make([]byte, 0, contextBytes)
-	context = binary.LittleEndian.AppendUint64(context, uint64(r.config.ID))
-	context = binary.LittleEndian.AppendUint64(context, r.incarnation)
+	context = binary.LittleEndian.AppendUint64(context, uint64(r.env.ID()))
+	context = binary.LittleEndian.AppendUint64(context, r.env.Incarnation())
 	context = binary.LittleEndian.AppendUint64(context, f.Number())
 	r.askRaft(context)
 	return true
@@ -120,8 +120,8 @@ const contextBytes = 3 * 8
 
 // find returns the round that a context names, nil if it is none of this run that is under way.
 func (r *reads) find(context []byte) *readRound {
-	if len(context) != contextBytes || binary.LittleEndian.Uint64(context) != uint64(r.config.ID) ||
-		binary.LittleEndian.Uint64(context[8:]) != r.incarnation {
+	if len(context) != contextBytes || binary.LittleEndian.Uint64(context) != uint64(r.env.ID()) ||
+		binary.LittleEndian.Uint64(context[8:]) != r.env.Incarnation() {
 		return nil
 	}
 	return r.window.find(binary.LittleEndian.Uint64(context[16:]))
@@ -137,17 +137,17 @@ func (r *reads) tooLate(port.Instant, *readRound) error { return rpctypes.ErrGRP
 // entry of its own term first: before that it does not know how far the log was committed. Raft sees to that, except where the
 // leader is the only voter: then it answers with whatever commit index was on the disk, which may be older than what was acknowledged.
 func (r *reads) mayAsk() bool {
-	if !r.leads() {
-		return r.leader != 0
+	if !r.env.leads() {
+		return r.env.Leader() != 0
 	}
-	return r.appliedOwnTerm()
+	return r.env.appliedOwnTerm()
 }
 
 // askPostponed asks for the rounds that could not be asked for before.
 func (r *reads) askPostponed() {
 	if r.postponed && r.mayAsk() {
 		r.postponed = false
-		r.window.sendUnsent(r.now())
+		r.window.sendUnsent(r.env.now())
 	}
 }
 
@@ -172,7 +172,7 @@ var (
 
 // serve answers the confirmed rounds that the published state has reached.
 func (r *reads) serve() {
-	applied, _ := r.machine.Applied()
+	applied, _ := r.env.Machine().Applied()
 	for f := range r.window.landed {
 		if f.load.index > applied {
 			markRoundWaits.Hit()
@@ -184,7 +184,7 @@ func (r *reads) serve() {
 			continue
 		}
 		readers := r.window.take(f)
-		if r.machine.Phase().Follows() {
+		if r.env.Machine().Phase().Follows() {
 			if readers = r.passOn(readers); len(readers) == 0 {
 				continue
 			}
@@ -194,7 +194,7 @@ func (r *reads) serve() {
 		for range readers[1:] {
 			v.Acquire()
 		}
-		r.later(func() {
+		r.env.later(func() {
 			for i := range readers {
 				readers[i].done(v, nil)
 			}

@@ -112,10 +112,10 @@ func TestRead_AtAFollowerWaitsUntilANewLeaderKnowsWhatIsCommitted(t *testing.T) 
 	}
 	follower := c.seat(2)
 	c.until("there is a new leader", func() bool {
-		if follower.member.role == Leader {
+		if follower.member.env.Role() == Leader {
 			follower = c.seat(3)
 		}
-		return follower.member.leader > 1 && follower.member.role == Follower
+		return follower.member.env.Leader() > 1 && follower.member.env.Role() == Follower
 	})
 	o := follower.read()
 	c.run(10 * work)

@@ -20,16 +20,16 @@ var markReadByPair = mark.New("a leader answers a follower's read at once, as bo
 // answerAtOnce answers a follower's question for the index of a read round, if that needs no other
 // member. Else it says false.
 func (r *reads) answerAtOnce(from port.MemberID, question *raftpb.Message) bool {
-	if !r.leadsFor(r.term) || !r.majorityWith(from) {
+	if !r.env.leadsFor(r.env.Term()) || !r.majorityWith(from) {
 		return false
 	}
-	if !r.appliedOwnTerm() {
+	if !r.env.appliedOwnTerm() {
 		return false // it may not know yet how far the log was committed
 	}
 	markReadByPair.Hit()
 	answer := &raftpb.Message{
 		Type: raftpb.MsgReadIndexResp.Enum(), To: question.From, From: question.To,
-		Term: new(r.term), Index: new(r.raft.BasicStatus().GetCommit()), Entries: question.Entries,
+		Term: new(r.env.Term()), Index: new(r.env.Raft().BasicStatus().GetCommit()), Entries: question.Entries,
 	}
 	r.ports.Network.Send(from, raftClass(answer), encodeRaft(answer))
 	return true
@@ -37,9 +37,9 @@ func (r *reads) answerAtOnce(from port.MemberID, question *raftpb.Message) bool 
 
 // majorityWith says whether this member and another one are a majority of the voters.
 func (r *reads) majorityWith(other port.MemberID) bool {
-	voters := r.confState.GetVoters()
-	if len(voters) > 3 || len(r.confState.GetVotersOutgoing()) > 0 {
+	voters := r.env.ConfState().GetVoters()
+	if len(voters) > 3 || len(r.env.ConfState().GetVotersOutgoing()) > 0 {
 		return false
 	}
-	return slices.Contains(voters, uint64(r.config.ID)) && slices.Contains(voters, uint64(other))
+	return slices.Contains(voters, uint64(r.env.ID())) && slices.Contains(voters, uint64(other))
 }

@@ -16,7 +16,7 @@ import (
 
 // handleReady takes from raft all that it has ready, and does it.
 func (m *Member) handleReady() {
-	for m.failed == nil && !m.standstill.on() && m.raft.HasReady() {
+	for m.env.Err() == nil && !m.standstill.on() && m.raft.HasReady() {
 		rd := m.raft.Ready()
 		if rd.SoftState != nil || !raft.IsEmptyHardState(rd.HardState) {
 			m.noteRole()
@@ -25,7 +25,7 @@ func (m *Member) handleReady() {
 			m.reads.confirm(rd.ReadStates)
 		}
 		for _, msg := range releasePreVotes(holdVoteRequests(rd.Messages)) {
-			if m.dispatch(msg); m.failed != nil {
+			if m.dispatch(msg); m.env.Err() != nil {
 				return
 			}
 		}
@@ -98,7 +98,7 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 		m.writer.add(msg, install)
 	case raft.LocalApplyThread:
 		m.applyEntries(msg.GetEntries(), msg.GetResponses())
-	case uint64(m.config.ID):
+	case uint64(m.env.ID()):
 		m.raft.step(msg)
 	default:
 		if msg.GetType() == raftpb.MsgSnap {
@@ -139,18 +139,18 @@ func (m *Member) noteRole() {
 		role = Candidate
 	}
 	leader, term := port.MemberID(s.Lead), s.GetTerm()
-	if role == m.role && leader == m.leader && term == m.term {
+	if role == m.env.Role() && leader == m.env.Leader() && term == m.env.Term() {
 		return
 	}
-	changed := leader != m.leader || term != m.term
-	if m.role == Leader && role != Leader {
+	changed := leader != m.env.Leader() || term != m.env.Term()
+	if m.env.Role() == Leader && role != Leader {
 		markDeposedReads.HitIf(m.reads.Pending() > 0)
 		markDeposedBatches.HitIf(m.relays.Unapplied() > 0)
 		markDeposedLeases.HitIf(m.leases.Clearing())
 		markDeposedSending.HitIf(m.storage.Transfers().Sender().Sending())
 	}
 	standing := Standing{Term: term, Leader: leader, Role: role}
-	m.SetStanding(standing)
+	m.env.SetStanding(standing)
 	m.ports.Observer.RoleChanged(standing)
 	if changed {
 		// What this member did as leader is over.
@@ -170,7 +170,7 @@ func (m *Member) applyEntries(entries []*raftpb.Entry, responses []*raftpb.Messa
 			m.standstill.Hold(entries[i:], responses)
 			return
 		}
-		if m.failed != nil {
+		if m.env.Err() != nil {
 			return
 		}
 	}
@@ -199,7 +199,7 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	default:
 		m.applyEnvelope(index, term, data, p)
 	}
-	if m.failed != nil {
+	if m.env.Err() != nil {
 		return true
 	}
 	m.views.Invalidate()
@@ -219,8 +219,8 @@ type decodedEntry struct {
 }
 
 func (m *Member) decodeProposed(data []byte) (p decodedEntry) {
-	if p.Envelope, p.err = m.scratch.Decode(data, m.config.KnownFormat); p.err == nil {
-		p.own = p.Proposer == uint64(m.config.ID) && p.Incarnation == m.incarnation
+	if p.Envelope, p.err = m.scratch.Decode(data, m.env.Config().KnownFormat); p.err == nil {
+		p.own = p.Proposer == uint64(m.env.ID()) && p.Incarnation == m.env.Incarnation()
 		p.leases = concernsLeases(p.Requests)
 		p.want = p.own || p.leases
 	}
@@ -271,5 +271,5 @@ func (m *Member) unreadable(index, term uint64, err error) {
 	if !errors.As(err, &newer) {
 		panic(fmt.Sprintf("node: committed entry %d of term %d can't be read: %v", index, term, err))
 	}
-	m.halt(outdatedError(m.Config(), fmt.Sprintf("entry %d", index), newer.Version))
+	m.env.halt(outdatedError(m.env.Config(), fmt.Sprintf("entry %d", index), newer.Version))
 }

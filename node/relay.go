@@ -14,7 +14,7 @@ import (
 // relays are the batches, of any member, that this member as leader of its term has put into its log and not applied yet. A batch that is
 // forwarded again meanwhile is not appended again. (Should one be, it is not applied again.)
 type relays struct {
-	*core
+	env  *core
 	raft *writableRaft // batches and changes of the members go into its log
 	// inLog has these batches, each with the leases that it ends.
 	inLog map[statemachine.Origin][]int64 // looked up, never ranged over
@@ -31,7 +31,7 @@ type relays struct {
 // newRelays returns the leader's side of the write path.
 func newRelays(c *core, hooks *requestHooks, writable *writableRaft) *relays {
 	return &relays{
-		core:   c,
+		env:    c,
 		raft:   writable,
 		knows:  hooks.HasStarted,
 		inLog:  make(map[statemachine.Origin][]int64),
@@ -60,14 +60,14 @@ func (r *relays) forwarded(from port.MemberID, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	if !r.leads() || r.stopping || f.term != 0 && f.term != r.term {
+	if !r.env.leads() || r.env.Stopping() || f.term != 0 && f.term != r.env.Term() {
 		markForwardedLate.Hit()
 		return nil // the follower sends it again, to whoever leads then
 	}
-	e, err := r.scratch.Decode(f.batch, r.config.KnownFormat)
+	e, err := r.scratch.Decode(f.batch, r.env.Config().KnownFormat)
 	defer r.scratch.Forget()
 	if err != nil || e.Proposer != uint64(from) {
-		r.log(port.Warn, "dropped a malformed forwarded request", "from", from, "error", err)
+		r.env.log(port.Warn, "dropped a malformed forwarded request", "from", from, "error", err)
 		return nil
 	}
 	r.add(e, f.batch)
@@ -92,7 +92,7 @@ func (r *relays) add(e *statemachine.Envelope, encoded []byte) bool {
 		markProposalDropped.Hit()
 		// Dropped: raft hands leadership over, has heard of another leader in this very turn, or has too much that is not committed. It is sent again later.
 		if !errors.Is(err, raft.ErrProposalDropped) {
-			r.log(port.Warn, "raft refused a proposal", "error", err)
+			r.env.log(port.Warn, "raft refused a proposal", "error", err)
 		}
 		return false
 	}

@@ -18,7 +18,7 @@ import (
 // A member raises the alarm in its own name, by its own quota, and so it ends only its own. For all others the leader does it, by the leader's quota: for members that are away or were
 // removed, and for those of a former cluster of which this one was made. An alarm that names no member was raised by a person, who ends it, too.
 type relief struct {
-	*core
+	env *core
 	idle
 	lowOnSpace func() bool
 	propose    func(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error))
@@ -32,7 +32,7 @@ type relief struct {
 
 // newRelief returns the task that clears the NOSPACE alarm.
 func newRelief(c *core, p Proposer, lowOnSpace func() bool) *relief {
-	return &relief{core: c, propose: p.Propose, lowOnSpace: lowOnSpace}
+	return &relief{env: c, propose: p.Propose, lowOnSpace: lowOnSpace}
 }
 
 // roomyTimeouts is for how many election timeouts there must be room. A large put is refused while
@@ -52,12 +52,12 @@ var (
 )
 
 func (r *relief) tick(port.Instant) {
-	quota := r.config.AlarmQuota
-	if quota <= 0 || r.asked || r.stopping || r.failed != nil {
+	quota := r.env.Config().AlarmQuota
+	if quota <= 0 || r.asked || r.env.Stopping() || r.env.Err() != nil {
 		clear(r.silent)
 		return
 	}
-	view := r.machine.Published()
+	view := r.env.Machine().Published()
 	if stored, _ := view.Sizes(); r.lowOnSpace() || !Roomy(stored, quota) {
 		clear(r.silent)
 		clear(r.roomy)
@@ -74,7 +74,7 @@ func (r *relief) tick(port.Instant) {
 		whose := port.MemberID(a.GetMemberID())
 		raised = append(raised, whose)
 		r.roomy[whose]++
-		if r.concerns(view, whose) && r.roomy[whose] > roomyTimeouts*r.config.ElectionTicks {
+		if r.concerns(view, whose) && r.roomy[whose] > roomyTimeouts*r.env.Config().ElectionTicks {
 			r.relieve(a)
 			return
 		}
@@ -86,10 +86,10 @@ func (r *relief) tick(port.Instant) {
 
 // concerns says whether this member is to end another one's alarm, or its own.
 func (r *relief) concerns(view *statemachine.View, whose port.MemberID) bool {
-	if whose == r.config.ID {
+	if whose == r.env.ID() {
 		return true
 	}
-	if whose == 0 || !r.leads() || !r.appliedOwnTerm() {
+	if whose == 0 || !r.env.leads() || !r.env.appliedOwnTerm() {
 		delete(r.silent, whose)
 		return false
 	}
@@ -102,7 +102,7 @@ func (r *relief) concerns(view *statemachine.View, whose port.MemberID) bool {
 // away says, as leader, whether a member was not heard of for as long as an election takes.
 func (r *relief) away(id port.MemberID) bool {
 	heard := false
-	r.raft.WithProgress(func(of uint64, _ raft.ProgressType, pr tracker.Progress) {
+	r.env.Raft().WithProgress(func(of uint64, _ raft.ProgressType, pr tracker.Progress) {
 		heard = heard || port.MemberID(of) == id && pr.RecentActive
 	})
 	if heard {
@@ -113,7 +113,7 @@ func (r *relief) away(id port.MemberID) bool {
 		r.silent = map[port.MemberID]int{}
 	}
 	r.silent[id]++
-	return r.silent[id] > r.config.ElectionTicks
+	return r.silent[id] > r.env.Config().ElectionTicks
 }
 
 func (r *relief) relieve(a *pb.AlarmMember) {
@@ -128,6 +128,6 @@ func (r *relief) relieve(a *pb.AlarmMember) {
 		}
 		markRelieved.Hit()
 		delete(r.roomy, port.MemberID(a.GetMemberID())) // it may be raised again before the next tick
-		r.log(port.Info, "space is available again: cleared the NOSPACE alarm", "member", port.MemberID(a.GetMemberID()), "quota", r.config.AlarmQuota)
+		r.env.log(port.Info, "space is available again: cleared the NOSPACE alarm", "member", port.MemberID(a.GetMemberID()), "quota", r.env.Config().AlarmQuota)
 	})
 }

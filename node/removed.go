@@ -22,7 +22,7 @@ var ErrRemoved = errors.New("node: this member has been removed from the cluster
 //
 // Meanwhile it has no part in the cluster as far as clients go: it sends them elsewhere.
 type removed struct {
-	*core
+	env *core
 	idle
 	// knows is acquaintance.knows.
 	knows func(port.MemberID) bool
@@ -37,23 +37,23 @@ type removed struct {
 
 // newRemoved returns the task that stops a removed member. retire sends its clients elsewhere.
 func newRemoved(c *core, a *acquaintance, retire func()) *removed {
-	return &removed{core: c, knows: a.knows, retire: retire}
+	return &removed{env: c, knows: a.knows, retire: retire}
 }
 
 // Retired reports whether the member has applied its own removal.
 func (r *removed) Retired() bool { return r.gone }
 
 func (r *removed) applied(index uint64) {
-	if r.gone || r.failed != nil || index == r.looked {
+	if r.gone || r.env.Err() != nil || index == r.looked {
 		return
 	}
-	if r.looked = index; !r.machine.Removed(uint64(r.config.ID)) {
+	if r.looked = index; !r.env.Machine().Removed(uint64(r.env.ID())) {
 		return
 	}
 	r.gone = true
-	r.log(port.Warn, "this member has been removed from the cluster; it will stop")
+	r.env.log(port.Warn, "this member has been removed from the cluster; it will stop")
 	r.retire()
-	r.RequestTurn()
+	r.env.RequestTurn()
 }
 
 // owe has an answer be given when the member ends.
@@ -62,17 +62,17 @@ func (r *removed) owe(answer func()) { r.owed = append(r.owed, answer) }
 var markStaysRemoved = mark.Rare("a removed member stays for longer, as those who are left may need its vote")
 
 func (r *removed) tick(port.Instant) {
-	if !r.gone || r.stopping || r.failed != nil {
+	if !r.gone || r.env.Stopping() || r.env.Err() != nil {
 		return
 	}
 	r.ticks++
-	if late := r.ticks >= r.config.ElectionTicks; late && r.needless() {
+	if late := r.ticks >= r.env.Config().ElectionTicks; late && r.needless() {
 		r.leave()
 		return
 	} else if late {
 		markStaysRemoved.Hit()
-		if every := newbornWarnTimeouts * r.config.ElectionTicks; r.ticks%every == 0 && isPowerOfTwo(r.ticks/every) {
-			r.log(port.Warn, "this member has been removed, and is waiting for the remaining "+
+		if every := newbornWarnTimeouts * r.env.Config().ElectionTicks; r.ticks%every == 0 && isPowerOfTwo(r.ticks/every) {
+			r.env.log(port.Warn, "this member has been removed, and is waiting for the remaining "+
 				"members to learn of it; check that they are running and reachable")
 		}
 	}
@@ -81,7 +81,7 @@ func (r *removed) tick(port.Instant) {
 // needless says whether those who are left can elect a leader, also if they don't know of the removal.
 // A voter that has not begun gives no vote.
 func (r *removed) needless() bool {
-	voters := r.confState.GetVoters()
+	voters := r.env.ConfState().GetVoters()
 	return len(voters)%2 == 0 &&
 		!slices.ContainsFunc(voters, func(id uint64) bool { return !r.knows(port.MemberID(id)) })
 }
@@ -92,5 +92,5 @@ func (r *removed) leave() {
 		answer()
 	}
 	r.owed = nil
-	r.halt(ErrRemoved)
+	r.env.halt(ErrRemoved)
 }

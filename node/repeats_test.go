@@ -35,7 +35,7 @@ func TestRepeats_ALostAcknowledgementIsGivenAgain(t *testing.T) {
 		return true
 	}
 	index := leader.apply(put("a", 0)).Index
-	c.run(leader.member.config.TickInterval + 10*work)
+	c.run(leader.member.env.Config().TickInterval + 10*work)
 	if match := leader.member.raft.Status().Progress[3].Match; lost != 1 || match < index {
 		t.Errorf("%d lost; later the leader knows of entry %d, want %d", lost, match, index)
 	}

@@ -28,7 +28,7 @@ const (
 
 // retention is how much of the log stays.
 type retention struct {
-	*core
+	env *core
 	idle
 	writer *writer
 	past   *past
@@ -48,7 +48,7 @@ func (r *retention) tick(port.Instant) { r.release() }
 // retainBytes is what the log keeps for followers in any case. A snapshot on the disk only names the
 // values that lie in files, and a follower is sent these, too.
 func (r *retention) retainBytes() int64 {
-	return max(r.config.RetainBytes, r.writer.Snapshot().bytes+r.machine.ValuesInFiles())
+	return max(r.env.Config().RetainBytes, r.writer.Snapshot().bytes+r.env.Machine().ValuesInFiles())
 }
 
 var markReleaseWaits = mark.New("more of the log can go while segments are being removed")
@@ -110,7 +110,7 @@ func (r *retention) keepAfter() uint64 {
 		return min(r.wantedAfter(), needed)
 	}
 	keep := r.beginsBefore(usual)
-	if wanted := r.writer.DurableIndex() - min(r.writer.DurableIndex(), r.config.CatchUpEntries); wanted < keep {
+	if wanted := r.writer.DurableIndex() - min(r.writer.DurableIndex(), r.env.Config().CatchUpEntries); wanted < keep {
 		keep = max(wanted, r.beginsBefore(retainEntriesTimes*usual))
 	}
 	if wanted := r.wantedAfter(); wanted < keep {
@@ -153,7 +153,7 @@ func (r *retention) wantedAfter() uint64 {
 	}
 	for _, f := range r.followers {
 		// One that does not come on is not waited for.
-		if r.now().Sub(f.since) < AwaitedTicks*r.config.TickInterval {
+		if r.env.now().Sub(f.since) < AwaitedTicks*r.env.Config().TickInterval {
 			least = min(least, f.match)
 		}
 	}
@@ -170,16 +170,16 @@ type follower struct {
 
 // tendFollowers notes how the followers come on. One that is level counts as coming on.
 func (r *retention) tendFollowers() {
-	if r.role != Leader {
+	if r.env.Role() != Leader {
 		r.followers = nil
 		return
 	}
 	followers := make([]follower, 0, len(r.followers))
-	r.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if port.MemberID(id) == r.config.ID || pr.State == tracker.StateSnapshot {
+	r.env.Raft().WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		if port.MemberID(id) == r.env.ID() || pr.State == tracker.StateSnapshot {
 			return
 		}
-		f := follower{id: port.MemberID(id), match: pr.Match, since: r.now()}
+		f := follower{id: port.MemberID(id), match: pr.Match, since: r.env.now()}
 		for _, old := range r.followers {
 			if old.id == f.id && old.match == f.match && f.match < r.writer.DurableIndex() {
 				f.since = old.since

@@ -11,7 +11,7 @@ import (
 
 // peers is how raft hears other members: what they send is held against what this member knows of its log before raft is stepped with it.
 type peers struct {
-	*core
+	env    *core
 	raft   *writableRaft // is stepped with what they send
 	writer *writer
 	eras   eras
@@ -36,7 +36,7 @@ type peerHooks struct {
 
 // newPeers returns the filter between the network and Raft.
 func newPeers(c *core, raft *writableRaft, w *writer, hooks peerHooks) *peers {
-	return &peers{core: c, raft: raft, writer: w, eras: eras{core: c, writer: w}, hooks: hooks}
+	return &peers{env: c, raft: raft, writer: w, eras: eras{env: c, writer: w}, hooks: hooks}
 }
 
 // OtherHistory reports whether a member was recently heard from another history.
@@ -55,7 +55,7 @@ func (p *peers) receive(from port.MemberID, encoded []byte) error {
 	if err != nil {
 		return err
 	}
-	if msg.GetFrom() != uint64(from) || msg.GetTo() != uint64(p.config.ID) {
+	if msg.GetFrom() != uint64(from) || msg.GetTo() != uint64(p.env.ID()) {
 		return fmt.Errorf("misrouted message from %x to %x", msg.GetFrom(), msg.GetTo())
 	}
 	switch msg.GetType() {
@@ -76,7 +76,7 @@ func (p *peers) receive(from port.MemberID, encoded []byte) error {
 		if p.hooks.AnswerReadIndex(from, msg) {
 			return nil
 		}
-		if p.soleVoter() && !p.appliedOwnTerm() {
+		if p.env.soleVoter() && !p.env.appliedOwnTerm() {
 			markAskedTooEarly.Hit()
 			return nil // raft would answer at once: see reads.mayAsk. It is asked again
 		}
@@ -91,7 +91,7 @@ var markRaftPanic = mark.Staged("raft panics on a message, since data was lost")
 
 // stepPeer steps raft with a message of another member, unless that shows that data was lost: then the member ends.
 func (p *peers) stepPeer(from port.MemberID, msg *raftpb.Message) (err error) {
-	if p.failed != nil || p.hooks.Paused() || p.eras.refuses(from, msg) || p.contradicts(from, msg) {
+	if p.env.Err() != nil || p.hooks.Paused() || p.eras.refuses(from, msg) || p.contradicts(from, msg) {
 		return nil
 	}
 	defer func() {
@@ -105,7 +105,7 @@ func (p *peers) stepPeer(from port.MemberID, msg *raftpb.Message) (err error) {
 		}
 		markRaftPanic.Hit()
 		// Raft can't be used any more, and is not: this member has ended.
-		p.halt(fmt.Errorf("%w: raft can't go on with the %v that member %x has sent (term %d, entry %d, commit %d): %s. %s", ErrDataLost, msg.GetType(), uint64(from),
+		p.env.halt(fmt.Errorf("%w: raft can't go on with the %v that member %x has sent (term %d, entry %d, commit %d): %s. %s", ErrDataLost, msg.GetType(), uint64(from),
 			msg.GetTerm(), msg.GetIndex(), msg.GetCommit(), string(said), dataLostAdvice))
 	}()
 	return p.raft.Step(msg)
@@ -125,11 +125,11 @@ func (p *peers) contradicts(from port.MemberID, msg *raftpb.Message) bool {
 	switch {
 	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetCommit()):
 		markLogTooShort.Hit()
-		p.halt(fmt.Errorf("%w: leader %x (term %d) knows that this member had acknowledged the log up to entry %d at least, but its log ends with entry %d. %s",
+		p.env.halt(fmt.Errorf("%w: leader %x (term %d) knows that this member had acknowledged the log up to entry %d at least, but its log ends with entry %d. %s",
 			ErrStaleData, uint64(from), msg.GetTerm(), msg.GetCommit(), p.writer.LastIndex(), staleDataAdvice))
-	case msg.GetType() == raftpb.MsgAppResp && !msg.GetReject() && p.role == Leader && msg.GetTerm() == p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetIndex()):
+	case msg.GetType() == raftpb.MsgAppResp && !msg.GetReject() && p.env.Role() == Leader && msg.GetTerm() == p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetIndex()):
 		markLeaderTooShort.Hit()
-		p.halt(fmt.Errorf("%w: member %x (term %d) has the log up to entry %d, but this member, which leads, has it only up to entry %d: the data of this member, or of "+
+		p.env.halt(fmt.Errorf("%w: member %x (term %d) has the log up to entry %d, but this member, which leads, has it only up to entry %d: the data of this member, or of "+
 			"the majority that has elected it, is not what it was. %s", ErrDataLost, uint64(from), msg.GetTerm(), msg.GetIndex(), p.writer.LastIndex(), dataLostAdvice))
 	default:
 		p.checkLog(msg)
@@ -144,7 +144,7 @@ func (p *peers) endsBefore(index uint64) bool {
 		return false
 	}
 	p.hooks.HandleReady()
-	return p.failed == nil && index > p.writer.LastIndex()
+	return p.env.Err() == nil && index > p.writer.LastIndex()
 }
 
 // logCheck keeps an old copy from proposing before a heartbeat exposes it. Its request would carry
@@ -159,7 +159,7 @@ const (
 
 // checkLog updates logCheck from a Raft message that has not exposed the member.
 func (p *peers) checkLog(msg *raftpb.Message) {
-	if p.logCheck == logAccepted || msg.GetTerm() < p.term {
+	if p.logCheck == logAccepted || msg.GetTerm() < p.env.Term() {
 		return
 	}
 	switch msg.GetType() {

@@ -21,7 +21,7 @@ import (
 // Should the member end before that is done, its next start finds the damage, refuses, and says what to do.
 // Large values are on the disk only, and have a scrub of their own (valuescrub.go).
 type scrubs struct {
-	*core
+	env   *core
 	ports *integrityPorts
 	idle
 	writer  *writer
@@ -49,7 +49,7 @@ type scrubs struct {
 
 // newScrubs returns the task that verifies the WAL and the snapshots.
 func newScrubs(c *core, ports *integrityPorts, w *writer, store *storage) *scrubs {
-	return &scrubs{core: c, ports: ports, writer: w, storage: store}
+	return &scrubs{env: c, ports: ports, writer: w, storage: store}
 }
 
 // Passes counts the completed passes over all files.
@@ -63,11 +63,11 @@ const checkSizesEvery = 2 * time.Second
 
 // tick reads on, or goes on mending.
 func (s *scrubs) tick(now port.Instant) {
-	if index, _ := s.machine.Applied(); index == 0 || s.failed != nil || s.stopping || s.reading {
+	if index, _ := s.env.Machine().Applied(); index == 0 || s.env.Err() != nil || s.env.Stopping() || s.reading {
 		return
 	}
 	if !s.begun {
-		s.begun, s.next = true, now.Add(s.config.ScrubInterval) // a start has just read what it needs
+		s.begun, s.next = true, now.Add(s.env.Config().ScrubInterval) // a start has just read what it needs
 		s.segments = s.writer.NewScrubber()
 		s.snapshot = snapshot.NewScrubber(s.ports.SnapshotDisk, 0, 0)
 	}
@@ -88,9 +88,9 @@ func (s *scrubs) checkSizes() {
 	var err error
 	s.ports.ScrubLane.Run(func() { err = s.segments.CheckSizes() }, func() {
 		s.reading = false
-		s.sizesAt = s.now().Add(max(checkSizesEvery, s.electionTimeout())) // leave ticks for readOn
-		if err != nil && s.failed == nil && !s.stopping {
-			s.next = s.now()
+		s.sizesAt = s.env.now().Add(max(checkSizesEvery, s.env.electionTimeout())) // leave ticks for readOn
+		if err != nil && s.env.Err() == nil && !s.env.Stopping() {
+			s.next = s.env.now()
 			s.rewind()
 			s.found(err)
 		}
@@ -100,7 +100,7 @@ func (s *scrubs) checkSizes() {
 // readOn reads a little in the background.
 func (s *scrubs) readOn() {
 	s.reading = true
-	segments, snap, end, limit := s.segments, s.snapshot, s.writer.Watermark(), int64(s.config.Limits.ScrubBytes)
+	segments, snap, end, limit := s.segments, s.snapshot, s.writer.Watermark(), int64(s.env.Config().Limits.ScrubBytes)
 	atSnapshot := s.atSnapshot
 	var done bool
 	var err error
@@ -111,8 +111,8 @@ func (s *scrubs) readOn() {
 			done, err = segments.Next(end, limit)
 		}
 	}, func() {
-		s.reading, s.next = false, s.now().Add(s.config.Limits.ScrubPause)
-		if s.failed != nil || s.stopping {
+		s.reading, s.next = false, s.env.now().Add(s.env.Config().Limits.ScrubPause)
+		if s.env.Err() != nil || s.env.Stopping() {
 			return
 		}
 		switch {
@@ -138,7 +138,7 @@ func (s *scrubs) turnPage() {
 	}
 	s.rewind()
 	s.passes++
-	s.next = s.now().Add(s.config.ScrubInterval)
+	s.next = s.env.now().Add(s.env.Config().ScrubInterval)
 }
 
 // rewind has the log be read next, from its beginning.
@@ -164,7 +164,7 @@ func (s *scrubs) found(err error) {
 	}
 	s.damage = damage
 	s.storage.ForgetRewrite()
-	s.core.log(port.Error, "data on this member's disk is damaged; rewriting it from memory", "file", damage.File, "offset", damage.Offset, "reason", damage.Reason)
+	s.env.log(port.Error, "data on this member's disk is damaged; rewriting it from memory", "file", damage.File, "offset", damage.Offset, "reason", damage.Reason)
 	s.ports.Observer.Damaged(damage.File, damage.Offset, false)
 	s.mend()
 }
@@ -185,7 +185,7 @@ func (s *scrubs) mend() {
 	if !mended {
 		return
 	}
-	s.core.log(port.Info, "the damaged data on this member's disk was rewritten or is no longer "+
+	s.env.log(port.Info, "the damaged data on this member's disk was rewritten or is no longer "+
 		"needed; nothing is lost", "file", s.damage.File)
 	s.ports.Observer.Damaged(s.damage.File, s.damage.Offset, true)
 	s.damage = nil
@@ -208,7 +208,7 @@ func (s *scrubs) mendSnapshot() (mended bool) {
 // mendLog has the log do without the damaged segment, and without those before it.
 func (s *scrubs) mendLog() (mended bool) {
 	before, last, gone := s.writer.Behind(s.damage.File)
-	applied, _ := s.machine.Applied()
+	applied, _ := s.env.Machine().Applied()
 	switch {
 	case gone:
 		return true
@@ -216,7 +216,7 @@ func (s *scrubs) mendLog() (mended bool) {
 	case last:
 		s.rotating = true
 		s.writer.Rotate(func() {
-			s.rotating, s.next = false, s.now().Add(s.electionTimeout()) // it may come to nothing, for want of room
+			s.rotating, s.next = false, s.env.now().Add(s.env.electionTimeout()) // it may come to nothing, for want of room
 		})
 	case before <= s.writer.Snapshot().index:
 		markScrubHistory.Hit()

@@ -33,7 +33,7 @@ func (b *setback) holds(now port.Instant, stored func() int64) bool {
 
 // storedBytes is about what a snapshot takes.
 func (s *snapshots) storedBytes() int64 {
-	bytes, _ := s.machine.Published().Sizes()
+	bytes, _ := s.env.Machine().Published().Sizes()
 	return bytes
 }
 
@@ -56,10 +56,10 @@ func (s *snapshots) putOff(before snapshots, room int64, err error) {
 		most = setbackFull
 	}
 	b.pause = min(max(setbackLeast, 2*b.pause), most)
-	b.until, b.bytes = s.now().Add(b.pause), s.storedBytes()
+	b.until, b.bytes = s.env.now().Add(b.pause), s.storedBytes()
 	if !errors.Is(err, port.ErrNoSpace) {
 		markSnapshotFails.Hit()
-		s.log(port.Warn, "failed to write a snapshot; the member keeps running, and its WAL "+
+		s.env.log(port.Warn, "failed to write a snapshot; the member keeps running, and its WAL "+
 			"grows until a snapshot succeeds: check the disk", "next-try-in", b.pause, "error", err)
 		return
 	}
@@ -68,7 +68,7 @@ func (s *snapshots) putOff(before snapshots, room int64, err error) {
 	if room >= 0 {
 		about = append(about, "free-mb", megabytes(room))
 	}
-	s.log(port.Warn, "not enough disk space for a snapshot; the member keeps running, and its "+
+	s.env.log(port.Warn, "not enough disk space for a snapshot; the member keeps running, and its "+
 		"WAL grows until a snapshot succeeds: free disk space, or delete keys, compact and "+
 		"defragment", about...)
 }

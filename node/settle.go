@@ -54,14 +54,14 @@ func (v *valueFiles) settle(applied uint64) (begun bool) {
 	if s.last == 0 {
 		s.last = v.writer.LastIndex()
 	}
-	if applied < s.last || v.busy || v.stopping || v.failed != nil {
+	if applied < s.last || v.busy || v.env.Stopping() || v.env.Err() != nil {
 		return false
 	}
 	if s.values == 0 {
 		s.values = v.machine.LastValue()
 	}
-	if memory := int64(v.config.Limits.ValueMemory); v.allowed() && v.machine.ValuesInMemory() > memory/valuesFew {
-		if v.now() < v.tryAt {
+	if memory := int64(v.env.Config().Limits.ValueMemory); v.allowed() && v.machine.ValuesInMemory() > memory/valuesFew {
+		if v.env.now() < v.tryAt {
 			return false
 		}
 		if found := v.machine.UnwrittenUpTo(s.values, max(memory, valuesAtOnce)); len(found) > 0 {

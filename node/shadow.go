@@ -48,7 +48,7 @@ var ErrFollowFlag = errors.New("the --follow setting does not match this cluster
 // shadow is the duty to follow another cluster: follow/DESIGN.md. The leader's work is
 // in package follow.
 type shadow struct {
-	*core
+	env     *core
 	ports   *shadowPorts
 	views   *views
 	joining startup
@@ -80,7 +80,7 @@ type startup interface {
 
 // newShadow returns the task that replicates the source cluster.
 func newShadow(c *core, ports *shadowPorts, v *views, p Proposer, j startup) *shadow {
-	return &shadow{core: c, ports: ports, views: v, propose: p.ProposeInTerm, joining: j}
+	return &shadow{env: c, ports: ports, views: v, propose: p.ProposeInTerm, joining: j}
 }
 
 func (s *shadow) begin(uint64) { s.endTerm() }
@@ -100,15 +100,15 @@ func (s *shadow) endTerm() {
 }
 
 func (s *shadow) tick(port.Instant) {
-	phase := s.machine.Phase()
-	if s.ports.Follow == nil && !phase.Follows() || s.stopping || s.failed != nil {
+	phase := s.env.Machine().Phase()
+	if s.ports.Follow == nil && !phase.Follows() || s.env.Stopping() || s.env.Err() != nil {
 		return
 	}
 	// Until then the state may be an old one.
 	if s.joining.Published() {
 		s.tell()
 		if err := s.misfit(); err != nil {
-			s.halt(err)
+			s.env.halt(err)
 			return
 		}
 	}
@@ -119,8 +119,8 @@ func (s *shadow) tick(port.Instant) {
 		s.fence.Tick()
 	}
 	switch {
-	case s.ports.Follow == nil || !s.leads() || !s.appliedOwnTerm():
-	case phase == statemachine.NoShadow && !s.asked && s.machine.Format() >= format.Shadows:
+	case s.ports.Follow == nil || !s.env.leads() || !s.env.appliedOwnTerm():
+	case phase == statemachine.NoShadow && !s.asked && s.env.Machine().Format() >= format.Shadows:
 		s.asked = true
 		first := statemachine.Follow{Kind: statemachine.FollowBegin}
 		first.Source.Endpoints = s.ports.Follow.Endpoints
@@ -135,7 +135,7 @@ func (s *shadow) tick(port.Instant) {
 
 // misfit refuses a member that would let clients take its cluster for what it is not.
 func (s *shadow) misfit() error {
-	switch v := s.machine.Published(); {
+	switch v := s.env.Machine().Published(); {
 	case s.ports.Follow == nil:
 		return fmt.Errorf("%w: it is a shadow. Start this member with --follow=%s; to stop "+
 			"following, run `detcdctl follow promote`",
@@ -149,28 +149,28 @@ func (s *shadow) misfit() error {
 
 // tell logs what has changed.
 func (s *shadow) tell() {
-	f := s.machine.Following()
+	f := s.env.Machine().Following()
 	if f.Phase != s.told {
 		s.told = f.Phase
-		s.log(port.Info, "shadow phase changed", "phase", f.Phase, "revision",
-			s.machine.Revision())
+		s.env.log(port.Info, "shadow phase changed", "phase", f.Phase, "revision",
+			s.env.Machine().Revision())
 	}
 	if f.Stopped != "" && !s.toldStopped {
 		s.toldStopped = true
-		s.log(port.Error, "the shadow has stopped following, and keeps its data. To follow "+
+		s.env.log(port.Error, "the shadow has stopped following, and keeps its data. To follow "+
 			"again, start all its members with empty data directories", "why", f.Stopped)
 	}
 }
 
 func (s *shadow) wiring() (follow.Options, follow.Host) {
-	ports, limits := s.ports.Follow, &s.config.Limits
+	ports, limits := s.ports.Follow, &s.env.Config().Limits
 	return follow.Options{
 			Endpoints: ports.Endpoints, Look: limits.FollowInterval, PieceBytes: limits.FollowBytes,
-			Compare: cmp.Or(s.config.FollowCompare, 10*time.Minute), Backlog: limits.FollowBacklog,
+			Compare: cmp.Or(s.env.Config().FollowCompare, 10*time.Minute), Backlog: limits.FollowBacklog,
 		}, follow.Host{
-			Source: ports.Source, Lane: ports.Lane, Logger: s.Logger(), TokenKey: s.ports.TokenKey,
-			Now: s.now, UnixMs: func() int64 { return s.ports.Calendar.Date().UnixMilli() }, Acquire: s.views.AcquireView, Fence: s.fence,
-			View: func() *statemachine.View { return s.machine.Published() },
+			Source: ports.Source, Lane: ports.Lane, Logger: s.env.Logger(), TokenKey: s.ports.TokenKey,
+			Now: s.env.now, UnixMs: func() int64 { return s.ports.Calendar.Date().UnixMilli() }, Acquire: s.views.AcquireView, Fence: s.fence,
+			View: func() *statemachine.View { return s.env.Machine().Published() },
 			Propose: func(r *statemachine.Follow, done func(error)) {
 				s.propose(r.Request(), func(_ Applied, err error) { done(err) })
 			},

@@ -39,7 +39,7 @@ type BackupStatus struct {
 // shipper is the duty to ship committed entries to a bucket: see archive/DESIGN.md. The leader
 // ships. The others keep the log that is not shipped, and tell how old it is.
 type shipper struct {
-	*core
+	env    *core
 	ports  *shipperPorts
 	views  *views
 	writer *writer
@@ -83,13 +83,13 @@ func newShipper(
 	c *core, ports *shipperPorts, hooks shipperHooks, w *writer, v *views, p Proposer,
 ) *shipper {
 	return &shipper{
-		core:           c,
+		env:            c,
 		ports:          ports,
 		views:          v,
 		writer:         w,
 		formatObstacle: hooks.FormatObstacle,
 		propose:        p.ProposeBackupNote,
-		bases:          bases{core: c, ports: ports, lowOnSpace: hooks.LowOnSpace},
+		bases:          bases{env: c, ports: ports, lowOnSpace: hooks.LowOnSpace},
 	}
 }
 
@@ -145,21 +145,21 @@ func (s *shipper) tick(now port.Instant) {
 	if s.ports.Backup == nil {
 		return
 	}
-	state := s.machine.Shipping()
+	state := s.env.Machine().Shipping()
 	if !s.ticked || state.History != "" && !state.Behind() || state.Shipped > s.shipped {
 		s.level, s.ticked = now, true
 	}
 	s.shipped = state.Shipped
 	s.bases.watch()
-	if !s.leads() || !s.appliedOwnTerm() || s.stopping || s.failed != nil ||
-		s.machine.Phase() == statemachine.Copying {
+	if !s.env.leads() || !s.env.appliedOwnTerm() || s.env.Stopping() || s.env.Err() != nil ||
+		s.env.Machine().Phase() == statemachine.Copying {
 		return
 	}
-	if s.machine.Format() < format.Backups {
-		s.blocked.report(s.core, taskFormat, s.formatObstacle())
+	if s.env.Machine().Format() < format.Backups {
+		s.blocked.report(s.env, taskFormat, s.formatObstacle())
 		return
 	}
-	s.blocked.report(s.core, taskFormat, nil)
+	s.blocked.report(s.env, taskFormat, nil)
 	if state.History == "" {
 		if s.run = nil; !s.noting {
 			s.note(statemachine.ShipNote{History: s.ports.Backup.NewHistory()}, s.ports.unixMs())
@@ -182,7 +182,7 @@ func (s *shipper) advance(r *shipRun, now port.Instant) {
 	}
 	// A note would make the next leader trust entries for which this one still owes a base.
 	owesBase := r.Base.Index > 0 && r.Base.Index <= r.unnoted
-	if r.surveyed && !owesBase && r.Tip.Index != s.machine.Shipping().Shipped {
+	if r.surveyed && !owesBase && r.Tip.Index != s.env.Machine().Shipping().Shipped {
 		at := r.Tip.UnixMs
 		if r.Tip.Index == 0 {
 			at = s.ports.unixMs()
@@ -230,37 +230,37 @@ func (s *shipper) survey(r *shipRun) {
 	s.busy = true
 	s.ports.Backup.LogLane.Run(func() { found, err = archive.TakeSurvey(bucket, history) }, func() {
 		// From now: a list that takes long to fail must leave the log its turn.
-		s.busy, r.surveyAt = false, s.now().Add(s.config.Limits.ShipInterval)
-		if s.run != r || !r.report(s.core, taskSurvey, err) {
+		s.busy, r.surveyAt = false, s.env.now().Add(s.env.Config().Limits.ShipInterval)
+		if s.run != r || !r.report(s.env, taskSurvey, err) {
 			return
 		}
 		// Either there is a later leader, and no note of this one is committed any more, or a
 		// cluster was started from copies of the disks.
 		if r.forked = found.Highest > r.offered; r.forked {
 			markForked.Hit()
-			s.log(port.Warn, "the bucket has entries that are not in this leader's Raft log; if "+
+			s.env.log(port.Warn, "the bucket has entries that are not in this leader's Raft log; if "+
 				"it is still the leader, backups continue as a new history", "history", history)
 			return
 		}
-		if !r.surveyed && found.Tip.Index > s.machine.Shipping().Shipped {
+		if !r.surveyed && found.Tip.Index > s.env.Machine().Shipping().Shipped {
 			r.unnoted = found.Tip.Index
 		}
 		// The uploads that follow repair the newest state, not the past. So the problem stays for
 		// a survey interval, long enough for an alert, even if the next survey comes early.
 		uploaded := r.Tip.Index
 		if !r.surveyed {
-			uploaded = s.machine.Shipping().Shipped
+			uploaded = s.env.Machine().Shipping().Shipped
 		}
 		if missing := checkIntact(found, uploaded); missing != nil {
-			r.report(s.core, taskIntact, missing)
-			r.baseAt = s.now()
-			r.missingUntil = s.now().Add(s.config.Limits.SurveyInterval)
-		} else if s.now() >= r.missingUntil {
-			r.report(s.core, taskIntact, nil)
+			r.report(s.env, taskIntact, missing)
+			r.baseAt = s.env.now()
+			r.missingUntil = s.env.now().Add(s.env.Config().Limits.SurveyInterval)
+		} else if s.env.now() >= r.missingUntil {
+			r.report(s.env, taskIntact, nil)
 		}
-		r.take(s.core, found)
-		r.probeAt = s.now().Add(s.bases.probeInterval())
-		r.surveyAt = s.now().Add(s.config.Limits.SurveyInterval)
+		r.take(s.env, found)
+		r.probeAt = s.env.now().Add(s.bases.probeInterval())
+		r.surveyAt = s.env.now().Add(s.env.Config().Limits.SurveyInterval)
 	})
 }
 
@@ -297,7 +297,7 @@ func (s *shipper) ship(r *shipRun, now port.Instant) {
 		if due {
 			s.bases.hold(kind, view, at)
 		}
-		r.shipAt = now.Add(s.config.Limits.ShipInterval)
+		r.shipAt = now.Add(s.env.Config().Limits.ShipInterval)
 		s.uploadLog(r, at, view.StateHash(), due)
 	}
 }
@@ -312,7 +312,7 @@ func (s *shipper) uploadLog(r *shipRun, to archive.Point, stateHash uint64, held
 	from := r.sent
 	o := archive.Object{History: r.history, Kind: archive.Log, First: from.Index + 1, Point: to}
 	content := logContent{object: o, stateHash: stateHash, log: s.writer,
-		readBytes: int64(s.config.Limits.ReadBackChunks * s.config.ChunkBytes)}
+		readBytes: int64(s.env.Config().Limits.ReadBackChunks * s.env.Config().ChunkBytes)}
 	if from.Index >= s.writer.Floor() {
 		content.reader, content.terms = r.reader, s.writer.TermsFrom(from.Index)
 	}
@@ -329,7 +329,7 @@ func (s *shipper) uploadLog(r *shipRun, to archive.Point, stateHash uint64, held
 			if r.unread++; r.unread >= readTries || errors.Is(unread.error, wal.ErrGone) {
 				s.lose(r, unread.error)
 			}
-		case r.report(s.core, taskLog, err):
+		case r.report(s.env, taskLog, err):
 			r.unread = 0
 			if r.sent, r.LogStored = to, r.LogStored+o.Stored; r.Tip == from {
 				r.Tip = to
@@ -348,10 +348,10 @@ func (s *shipper) uploadLog(r *shipRun, to archive.Point, stateHash uint64, held
 // lose gives up the entries after those that were sent. The gap shows in the names of the objects.
 func (s *shipper) lose(r *shipRun, why error) {
 	markGap.Hit()
-	s.log(port.Warn, "the backups have a gap: entries were purged from the WAL before they were "+
+	s.env.log(port.Warn, "the backups have a gap: entries were purged from the WAL before they were "+
 		"uploaded. A new full backup follows; `detcdutl backup list` shows what can be restored",
 		"after-revision", r.sent.Revision, "after-entry", r.sent.Index, "error", why)
-	r.sent, r.shipAt, r.baseAt = archive.Point{}, s.now(), s.now()
+	r.sent, r.shipAt, r.baseAt = archive.Point{}, s.env.now(), s.env.now()
 }
 
 // unshipped returns the index after which the log is wanted for the backups; 0: it is not.
@@ -362,14 +362,14 @@ func (s *shipper) unshipped() uint64 {
 	case s.run != nil && s.run.surveyed:
 		return s.run.sent.Index
 	}
-	return s.machine.Shipping().Shipped
+	return s.env.Machine().Shipping().Shipped
 }
 
 func (s *shipper) status() (b BackupStatus) {
 	if b.On = s.ports.Backup != nil; !b.On || !s.ticked {
 		return b
 	}
-	state := s.machine.Shipping()
+	state := s.env.Machine().Shipping()
 	if b.History = state.History; b.History == "" || state.Behind() {
 		// The state's time outlasts a restart. This member's own serves where that has none, or
 		// where the clock that gave it was ahead.
@@ -377,7 +377,7 @@ func (s *shipper) status() (b BackupStatus) {
 		if state.SinceUnixMs > 0 && waited >= 0 {
 			b.Unshipped = time.Duration(waited) * time.Millisecond
 		} else {
-			b.Unshipped = s.Clock().Now().Sub(s.level)
+			b.Unshipped = s.env.Clock().Now().Sub(s.level)
 		}
 	}
 	if s.run != nil {

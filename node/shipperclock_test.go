@@ -25,7 +25,7 @@ func TestShipper_AFollowerWhoseClockLagsRaisesNoAlert(t *testing.T) {
 func TestShipper_AClockThatWasAheadStopsNoPruning(t *testing.T) {
 	for _, ahead := range []time.Duration{0, 365 * 24 * time.Hour} {
 		c, l := newShippingCluster(t, 1)
-		l.member.config.Limits.BaseInterval, l.member.config.BackupKeep = time.Minute, 2*time.Minute
+		l.member.env.Config().Limits.BaseInterval, l.member.env.Config().BackupKeep = time.Minute, 2*time.Minute
 		l.Skew(ahead)
 		for range 20 {
 			l.overwrites(1)

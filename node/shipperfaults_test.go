@@ -85,7 +85,7 @@ func (unlisted) List(string, string, func(string, int64) bool) error {
 
 // slowsDown has each piece of work in the log's lane take longer than the interval.
 func (s *seat) slowsDown() {
-	takes := 2 * s.member.config.Limits.ShipInterval
+	takes := 2 * s.member.env.Config().Limits.ShipInterval
 	s.member.ports.Backup.LogLane = s.host.LaneApart("slow", takes, takes)
 }
 
@@ -102,18 +102,18 @@ func TestShipper_AListThatHangsKeepsNothingFromBeingShipped(t *testing.T) {
 // A bucket that is full, and slow to say so, gets room only by pruning.
 func TestShipper_PrunesWhileUploadsAreSlow(t *testing.T) {
 	c, l := newShippingCluster(t, 1)
-	l.member.config.Limits.BaseAfterBytes = 1
+	l.member.env.Config().Limits.BaseAfterBytes = 1
 	first := c.survey().Base
 	l.overwrites(10)
 	c.until("there is another base", func() bool { return c.survey().Base != first })
 	c.run(time.Minute)
-	l.member.config.Limits.SurveyInterval = time.Hour
+	l.member.env.Config().Limits.SurveyInterval = time.Hour
 	c.run(time.Minute)
 	l.slowsDown()
 	c.bucket.Trouble.Full = true
 	l.overwrites(1)
 	c.run(time.Second)
-	l.member.config.BackupKeep = time.Second
+	l.member.env.Config().BackupKeep = time.Second
 	c.until("the first base is gone", func() bool {
 		_, err := c.bucket.Get(first.Name())
 		return errors.Is(err, port.ErrNotExist)
@@ -160,7 +160,7 @@ func TestShipper_AClockThatWasAheadStopsNoDailyFile(t *testing.T) {
 	c.bucket.Set(ahead.Name(), nil)
 	ahead.UnixMs += (365 * 24 * time.Hour).Milliseconds()
 	c.bucket.Set(ahead.Name(), []byte("x"))
-	l.member.config.Limits.BaseInterval = time.Minute
+	l.member.env.Config().Limits.BaseInterval = time.Minute
 	c.run(time.Minute)
 	l.overwrites(1)
 	c.until("there is another file", func() bool { return c.survey().Etcd.Index > ahead.Index })
@@ -198,7 +198,7 @@ func TestShipper_TellsNoProblemThatIsOver(t *testing.T) {
 	t.Run("a lost answer", func(t *testing.T) {
 		c, l := newShippingCluster(t, 1)
 		c.run(time.Minute)
-		l.member.config.Limits.BaseInterval = 10 * time.Minute
+		l.member.env.Config().Limits.BaseInterval = 10 * time.Minute
 		l.overwrites(1)
 		c.run(2 * time.Minute)
 		l.member.ports.Backup.Bucket = unanswered{c.bucket}

@@ -18,7 +18,7 @@ import (
 // raise the alarm for space if there is not. Ports.Space switches it on. The duty relief ends
 // the alarm.
 type shortage struct {
-	*core
+	env *core
 	idle
 	ports  *quotaPorts
 	writer *writer
@@ -64,7 +64,7 @@ type walUsage interface {
 // newShortage returns the task that raises the NOSPACE alarm.
 func newShortage(c *core, ports *quotaPorts, w *writer, p Proposer, hooks quotaHooks) *shortage {
 	return &shortage{
-		core:    c,
+		env:     c,
 		ports:   ports,
 		writer:  w,
 		hooks:   hooks,
@@ -86,12 +86,12 @@ func (s *shortage) Reason() string { return s.why }
 const judgeEvery, measureEvery = 100 * time.Millisecond, time.Second
 
 func (s *shortage) applied(uint64) {
-	if s.ports.Space == nil || s.hooks.Joining() || s.stopping || s.now() < s.judgeAt {
+	if s.ports.Space == nil || s.hooks.Joining() || s.env.Stopping() || s.env.now() < s.judgeAt {
 		return
 	}
-	s.judgeAt = s.now().Add(judgeEvery)
+	s.judgeAt = s.env.now().Add(judgeEvery)
 	current := s.measured && s.index == s.writer.Snapshot().index
-	if !s.measuring && (!current || s.now() >= s.measureAt) {
+	if !s.measuring && (!current || s.env.now() >= s.measureAt) {
 		s.measure()
 	} else if current { // also while a disk hangs
 		s.judge()
@@ -105,9 +105,9 @@ func (s *shortage) measure() {
 	s.measuring = true
 	s.ports.Space.Lane.Run(func() { disks = measureDisks(log, snapshots) }, func() {
 		disks.Apart = s.ports.Space.Apart
-		s.disks, s.index, s.measureAt = disks, index, s.now().Add(measureEvery)
+		s.disks, s.index, s.measureAt = disks, index, s.env.now().Add(measureEvery)
 		s.measured, s.measuring = true, false
-		if !s.stopping && s.failed == nil && index == s.writer.Snapshot().index {
+		if !s.env.Stopping() && s.env.Err() == nil && index == s.writer.Snapshot().index {
 			s.judge()
 		}
 	})
@@ -131,7 +131,7 @@ func measureDisks(log walUsage, snapshots port.Disk) space.Disks {
 }
 
 func (s *shortage) judge() {
-	v, limit := s.machine.Published(), s.ports.Space.MemoryLimit()
+	v, limit := s.env.Machine().Published(), s.ports.Space.MemoryLimit()
 	use := space.Use{
 		Keys: int64(v.Keys()), Memory: s.hooks.StateMemory(), Snapshot: s.disks.Snapshot,
 		Log: s.hooks.ReplayBytes(), Reserve: s.disks.Reserve(limit),
@@ -140,7 +140,7 @@ func (s *shortage) judge() {
 	was := s.why != ""
 	s.why = cmp.Or(limit.Shortage(&use, was), s.disks.Shortage(&use, was))
 	s.short, s.crowded = s.why != "", limit.Crowded(&use)
-	if s.short && !s.asked && v.LacksAlarm(uint64(s.config.ID), use.Reserve) {
+	if s.short && !s.asked && v.LacksAlarm(uint64(s.env.ID()), use.Reserve) {
 		s.raise(v, use.Reserve)
 	}
 }
@@ -150,15 +150,15 @@ var markShortAlarm = mark.Rare("a member that is short of memory or disk raises 
 // raise has the whole cluster store nothing new, and so many bytes of updates at most.
 func (s *shortage) raise(v *statemachine.View, reserve int64) {
 	markShortAlarm.Hit()
-	self, why := uint64(s.config.ID), s.why
+	self, why := uint64(s.env.ID()), s.why
 	first := v.LacksAlarm(self, math.MaxInt64)
 	s.asked = true
 	s.propose(itself, statemachine.RaiseNoSpace(self, v.Format(), reserve), func(_ Applied, err error) {
 		if s.asked = false; err != nil {
-			s.log(port.Warn, "this member is low on memory or disk space, and rejects new data; "+
+			s.env.log(port.Warn, "this member is low on memory or disk space, and rejects new data; "+
 				"failed to raise the NOSPACE alarm", "short-of", why, "error", err)
 		} else if first {
-			s.log(port.Warn, "this member is low on memory or disk space, and raised the NOSPACE "+
+			s.env.log(port.Warn, "this member is low on memory or disk space, and raised the NOSPACE "+
 				"alarm: new data is rejected until space is freed", "short-of", why)
 		}
 	})

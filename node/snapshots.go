@@ -11,7 +11,7 @@ import (
 
 // snapshots are this member's own, on its disk: they let the log be shortened and a restart be quick.
 type snapshots struct {
-	*core
+	env   *core
 	ports *storagePorts
 	idle
 	views     *views
@@ -54,7 +54,7 @@ type snapshots struct {
 
 // load makes the snapshot at mark the state.
 func (s *snapshots) load(mark wal.SnapshotMark) error {
-	machine, size, err := snapshot.LoadWith(s.ports.SnapshotDisk, mark, s.config.KnownFormat, atStart(s.values.outside))
+	machine, size, err := snapshot.LoadWith(s.ports.SnapshotDisk, mark, s.env.Config().KnownFormat, atStart(s.values.outside))
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (s *snapshots) load(mark wal.SnapshotMark) error {
 // beginWith takes notice that the state is that of the newest snapshot, which names these files.
 func (s *snapshots) beginWith(saved savedSnapshot, files []uint32) {
 	s.bytesSince, s.entriesSince, s.bytesAtTick = 0, 0, 0
-	s.compacted, s.outside = s.machine.CompactRevision(), s.machine.ValuesOutside()
+	s.compacted, s.outside = s.env.Machine().CompactRevision(), s.env.Machine().ValuesOutside()
 	s.whole = !s.values.fit()
 	s.past.add(saved, files)
 }
@@ -163,11 +163,11 @@ var (
 // little memory.
 func (s *snapshots) due() bool {
 	grown := max(s.dueBytes(), s.writer.Snapshot().bytes)
-	if size, _ := s.machine.Published().Sizes(); s.machine.ValuesOutside() > size/2 {
+	if size, _ := s.env.Machine().Published().Sizes(); s.env.Machine().ValuesOutside() > size/2 {
 		// Most of the state is in files of values, which a snapshot does not repeat.
 		grown = min(grown, max(s.dueBytes()/quickPart, smallPart*s.writer.Snapshot().bytes))
 	}
-	if s.asked || s.bytesSince >= grown || s.config.SnapshotEntries > 0 && s.entriesSince >= s.config.SnapshotEntries || s.crowded(grown) {
+	if s.asked || s.bytesSince >= grown || s.env.Config().SnapshotEntries > 0 && s.entriesSince >= s.env.Config().SnapshotEntries || s.crowded(grown) {
 		return true
 	}
 	atRest, shrunk := s.rests() && s.bytesSince >= grown/earlyPart, s.shrunk()
@@ -178,7 +178,7 @@ func (s *snapshots) due() bool {
 
 // compactedSince says whether a compaction has ended since the last snapshot.
 func (s *snapshots) compactedSince() bool {
-	return s.machine.CompactRevision() > s.compacted && !s.machine.Compacting()
+	return s.env.Machine().CompactRevision() > s.compacted && !s.env.Machine().Compacting()
 }
 
 // shrunk says whether a compaction has removed much of what the last snapshot has, and the memory for that is free.
@@ -187,7 +187,7 @@ func (s *snapshots) shrunk() bool {
 	if !s.compactedSince() || had < s.dueBytes() {
 		return false
 	}
-	size, _ := s.machine.Published().Sizes()
+	size, _ := s.env.Machine().Published().Sizes()
 	return size <= had*shrunkPercent/100
 }
 
@@ -211,7 +211,7 @@ func (s *snapshots) applied(uint64) {
 		markSnapshotWhole.Hit()
 		s.renew()
 	}
-	if s.busy || s.stopping || s.setback.holds(s.now(), s.storedBytes) || !s.due() {
+	if s.busy || s.env.Stopping() || s.setback.holds(s.env.now(), s.storedBytes) || !s.due() {
 		return
 	}
 	if s.receiving() {
@@ -224,7 +224,7 @@ func (s *snapshots) applied(uint64) {
 // renew takes a snapshot of the present state now, whether one is due or not, as soon as nothing else is being done with snapshots. If nothing was applied since the last one, the same is
 // written anew in its place.
 func (s *snapshots) renew() {
-	if !s.busy && !s.stopping && !s.receiving() && !s.setback.holds(s.now(), s.storedBytes) {
+	if !s.busy && !s.env.Stopping() && !s.receiving() && !s.setback.holds(s.env.now(), s.storedBytes) {
 		s.take(true)
 	}
 }
@@ -232,10 +232,10 @@ func (s *snapshots) renew() {
 // dueBytes is what the log has to grow by for a snapshot. On a disk that has no room for segments of the usual size, a snapshot comes sooner,
 // so that the log stays within a few of the smaller ones.
 func (s *snapshots) dueBytes() int64 {
-	if segment := s.writer.SegmentBytes(); segment < s.config.SegmentBytes {
-		return min(s.config.SnapshotBytes, 2*segment)
+	if segment := s.writer.SegmentBytes(); segment < s.env.Config().SegmentBytes {
+		return min(s.env.Config().SnapshotBytes, 2*segment)
 	}
-	return s.config.SnapshotBytes
+	return s.env.Config().SnapshotBytes
 }
 
 // take streams the published state to the disk, in the background. again says that the last snapshot may be written anew.
@@ -249,13 +249,13 @@ func (s *snapshots) take(again bool) {
 		return
 	}
 	s.busy, s.bytesSince, s.entriesSince, s.bytesAtTick, s.compacted = true, 0, 0, 0, view.CompactRevision()
-	s.outside, s.whole = s.machine.ValuesOutside(), s.whole && !(s.values.allowed() && s.values.fit())
+	s.outside, s.whole = s.env.Machine().ValuesOutside(), s.whole && !(s.values.allowed() && s.values.fit())
 	s.retention.makeRoom(s.past.roomWanted())
 	mark := wal.SnapshotMark{Index: index, Term: term, ConfState: view.ConfState()}
-	reader := s.config.Limits.SnapshotOf(view) // pins the view itself
+	reader := s.env.Config().Limits.SnapshotOf(view) // pins the view itself
 	reader.Naming = s.values.allowed()
 	view.Release()
-	id, disk, options := s.config.Identity(), s.ports.SnapshotDisk, snapshotFiles(&s.config.Limits)
+	id, disk, options := s.env.Config().Identity(), s.ports.SnapshotDisk, snapshotFiles(&s.env.Config().Limits)
 	makeRoom, madeRoom := s.past.room(s.past.roomWanted())
 	content := &careful{content: named{reader, s.values.files}, log: s.writer, snapshots: disk, spare: s.writer.SegmentBytes() / spareParts}
 	files := s.values.files
@@ -284,12 +284,12 @@ func (s *snapshots) take(again bool) {
 	}, func() {
 		_ = reader.Close() // never fails
 		madeRoom()
-		if s.failed != nil {
+		if s.env.Err() != nil {
 			return
 		}
 		s.file = nil
 		if broken != nil {
-			s.fail(broken)
+			s.env.fail(broken)
 			return
 		}
 		if err != nil {
@@ -298,7 +298,7 @@ func (s *snapshots) take(again bool) {
 			return
 		}
 		s.setback = setback{}
-		s.log(port.Info, "saved snapshot", "snapshot-index", index, "bytes", size)
+		s.env.log(port.Info, "saved snapshot", "snapshot-index", index, "bytes", size)
 		s.mark(mark, size, reader.Files())
 	})
 }
@@ -311,7 +311,7 @@ var markValuesBetweenSteps = mark.Rare("values are written between two steps of 
 func (s *snapshots) inSteps(step func() (more bool), done func()) {
 	var more bool
 	s.ports.SnapshotLane.Run(func() { more = step() }, func() {
-		if !more || s.failed != nil {
+		if !more || s.env.Err() != nil {
 			done()
 			return
 		}
@@ -339,7 +339,7 @@ func (s *snapshots) mark(mark wal.SnapshotMark, size int64, files []uint32) {
 	}
 	if mark.Index <= s.writer.Snapshot().index {
 		// None is begun while one is received, and both are written in one lane.
-		s.broken("an own snapshot of entry %d comes after one of entry %d", mark.Index, s.writer.Snapshot().index)
+		s.env.broken("an own snapshot of entry %d comes after one of entry %d", mark.Index, s.writer.Snapshot().index)
 	}
 	s.writer.mark(mark, size, func() {
 		s.busy = false

@@ -25,7 +25,7 @@ import (
 // Reads that wait together share a question. One is also asked now and then without any read, to
 // tell how far behind the member is.
 type sourceReads struct {
-	*core
+	env   *core
 	ports *shadowPorts
 	idle
 	views     *views
@@ -55,7 +55,7 @@ func newSourceReads(
 	c *core, ports *shadowPorts, v *views, j startup,
 	linearize func(Rank, func(*statemachine.View, error)),
 ) *sourceReads {
-	return &sourceReads{core: c, ports: ports, views: v, joining: j, linearize: linearize}
+	return &sourceReads{env: c, ports: ports, views: v, joining: j, linearize: linearize}
 }
 
 type sourceRead struct {
@@ -75,16 +75,16 @@ const answersMost = 256
 
 // add takes a read that has found this cluster to be a shadow.
 func (r *sourceReads) add(done func(*statemachine.View, error)) {
-	if len(r.waiting) >= r.config.MaxPendingRequests {
-		r.later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
+	if len(r.waiting) >= r.env.Config().MaxPendingRequests {
+		r.env.later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
-	r.waiting = append(r.waiting, sourceRead{r.asked + 1, r.now(), done})
+	r.waiting = append(r.waiting, sourceRead{r.asked + 1, r.env.now(), done})
 }
 
 func (r *sourceReads) tick(now port.Instant) {
 	late := 0
-	for late < len(r.waiting) && now.Sub(r.waiting[late].since) >= r.config.RequestTimeout {
+	for late < len(r.waiting) && now.Sub(r.waiting[late].since) >= r.env.Config().RequestTimeout {
 		late++
 	}
 	r.refuse(late, rpctypes.ErrGRPCTimeout)
@@ -95,7 +95,7 @@ func (r *sourceReads) end() { r.refuse(len(r.waiting), ErrStopped) }
 // refuse answers the first n reads.
 func (r *sourceReads) refuse(n int, err error) {
 	for _, one := range r.waiting[:n] {
-		r.later(func() { one.done(nil, err) })
+		r.env.later(func() { one.done(nil, err) })
 	}
 	r.waiting = r.waiting[n:]
 }
@@ -107,9 +107,9 @@ func (r *sourceReads) applied(uint64) {
 		return
 	}
 	if !r.begun {
-		r.begun, r.metAt, r.askAt = true, r.now(), r.now()
+		r.begun, r.metAt, r.askAt = true, r.env.now(), r.env.now()
 	}
-	switch f := r.machine.Published().Following(); {
+	switch f := r.env.Machine().Published().Following(); {
 	case !f.Phase.Follows():
 		markReadPromoted.HitIf(len(r.waiting) > 0)
 		for _, one := range r.waiting {
@@ -119,7 +119,7 @@ func (r *sourceReads) applied(uint64) {
 	case f.Stopped != "":
 		r.refuse(len(r.waiting), status.Error(codes.FailedPrecondition, "detcd: this shadow has "+
 			"stopped following; its data is stale, and it serves only serializable reads: "+f.Stopped))
-	case r.ports.Follow != nil && !r.stopping:
+	case r.ports.Follow != nil && !r.env.Stopping():
 		r.serve()
 		r.ask()
 	}
@@ -127,37 +127,37 @@ func (r *sourceReads) applied(uint64) {
 
 // serve answers the reads whose revision has come.
 func (r *sourceReads) serve() {
-	for len(r.answers) > 0 && r.answers[0].revision <= r.machine.Revision() {
+	for len(r.answers) > 0 && r.answers[0].revision <= r.env.Machine().Revision() {
 		r.met, r.metAt, r.answers = r.answers[0].question, r.answers[0].at, r.answers[1:]
 	}
 	for len(r.waiting) > 0 && r.waiting[0].question <= r.met {
 		done, v := r.waiting[0].done, r.views.AcquireView()
 		r.waiting = r.waiting[1:]
-		r.later(func() { done(v, nil) })
+		r.env.later(func() { done(v, nil) })
 	}
 }
 
 // ask asks the source, if that is due.
 func (r *sourceReads) ask() {
 	wanted := len(r.waiting) > 0 && r.waiting[len(r.waiting)-1].question > r.asked
-	if r.asking || r.now() < r.askAt && (!wanted || r.problem != "") {
+	if r.asking || r.env.now() < r.askAt && (!wanted || r.problem != "") {
 		return
 	}
 	if !wanted && r.joining.pending() {
 		return // the state may be one from before a promotion, and the endpoints somebody else's
 	}
 	r.asked, r.asking = r.asked+1, true
-	ports, had := r.ports.Follow, r.machine.Revision()
-	answer, endpoint := sourceAnswer{question: r.asked, at: r.now()}, ports.Endpoints[r.at]
+	ports, had := r.ports.Follow, r.env.Machine().Revision()
+	answer, endpoint := sourceAnswer{question: r.asked, at: r.env.now()}, ports.Endpoints[r.at]
 	ports.Source.Ask(endpoint, follow.HeadRequest(), func(m proto.Message, err error) {
 		response, _ := m.(*pb.RangeResponse)
 		if err == nil {
-			err = follow.CheckHead(response.GetHeader(), r.machine.Published().Following(), had)
+			err = follow.CheckHead(response.GetHeader(), r.env.Machine().Published().Following(), had)
 		}
 		if err != nil {
 			r.at = (r.at + 1) % len(ports.Endpoints)
 			r.asking, r.problem = false, endpoint+": "+err.Error()
-			r.askAt = r.now().Add(r.config.Limits.FollowInterval / 10)
+			r.askAt = r.env.now().Add(r.env.Config().Limits.FollowInterval / 10)
 			return
 		}
 		answer.revision = response.GetHeader().GetRevision()
@@ -169,12 +169,12 @@ func (r *sourceReads) ask() {
 // confirm counts an answer, once this member has all that its own cluster has done since.
 func (r *sourceReads) confirm(answer sourceAnswer) {
 	r.linearize(itself, func(v *statemachine.View, err error) {
-		if r.asking, r.askAt = false, r.now(); err != nil {
+		if r.asking, r.askAt = false, r.env.now(); err != nil {
 			return
 		}
 		v.Release()
-		r.askAt = r.now().Add(r.config.Limits.FollowInterval)
-		r.RequestTurn()
+		r.askAt = r.env.now().Add(r.env.Config().Limits.FollowInterval)
+		r.env.RequestTurn()
 		if len(r.answers) == answersMost {
 			r.answers = slices.Delete(r.answers, answersMost-1, answersMost)
 		}
@@ -183,14 +183,14 @@ func (r *sourceReads) confirm(answer sourceAnswer) {
 }
 
 func (r *sourceReads) status() FollowStatus {
-	if r.machine.Phase() == statemachine.NoShadow {
+	if r.env.Machine().Phase() == statemachine.NoShadow {
 		return FollowStatus{}
 	}
-	f := r.machine.Following()
+	f := r.env.Machine().Following()
 	s := FollowStatus{Phase: f.Phase, Stopped: f.Stopped != "", TermOffset: f.TermOffset}
 	if f.Phase.Follows() && r.begun {
 		s.SourceRevision, s.Problem = r.head, r.problem
-		s.Behind = r.Clock().Now().Sub(r.metAt)
+		s.Behind = r.env.Clock().Now().Sub(r.metAt)
 	}
 	return s
 }

@@ -12,7 +12,7 @@ import (
 //
 // It does so only to a member that has entries durable which this one has not. Where all disks are slow, there is none, and nothing is won by another leader.
 type stall struct {
-	*core
+	env *core
 	idle
 	writer   *writer
 	handOver func(to port.MemberID)
@@ -26,32 +26,32 @@ var (
 )
 
 // stalled says whether the disk has not finished a write within an election timeout.
-func (s *stall) stalled() bool { return s.ticks >= s.config.ElectionTicks }
+func (s *stall) stalled() bool { return s.ticks >= s.env.Config().ElectionTicks }
 
 func (s *stall) tick(port.Instant) {
 	if !s.writer.busy || s.writer.writes != s.write {
 		if s.stalled() {
-			s.log(port.Info, "WAL writes resumed", "after", s.lasts())
+			s.env.log(port.Info, "WAL writes resumed", "after", s.lasts())
 		}
 		s.write, s.ticks = s.writer.writes, 0
 		return
 	}
 	s.ticks++
-	if s.ticks%s.config.ElectionTicks != 0 {
+	if s.ticks%s.env.Config().ElectionTicks != 0 {
 		return
 	}
-	s.log(port.Warn, "WAL write is stalled; check the disk", "since", s.lasts())
-	if s.role != Leader || s.stopping {
+	s.env.log(port.Warn, "WAL write is stalled; check the disk", "since", s.lasts())
+	if s.env.Role() != Leader || s.env.Stopping() {
 		return
 	}
-	to := s.successor(s.durableTo(s.config.ID) + 1)
+	to := s.env.successor(s.env.durableTo(s.env.ID()) + 1)
 	if to == 0 {
 		markAllStalled.Hit()
 		return
 	}
 	markStalledLeader.Hit()
-	s.log(port.Warn, "transferring leadership because a WAL write is stalled", "to", to)
+	s.env.log(port.Warn, "transferring leadership because a WAL write is stalled", "to", to)
 	s.handOver(to)
 }
 
-func (s *stall) lasts() time.Duration { return time.Duration(s.ticks) * s.config.TickInterval }
+func (s *stall) lasts() time.Duration { return time.Duration(s.ticks) * s.env.Config().TickInterval }

@@ -23,7 +23,7 @@ var ErrUndecided = errors.New("an entry of the log depends on a value that is lo
 // hands over nothing. To the others it is down for a moment. Queued WAL writes still finish, so that
 // the member can stop; they may advance a leader's commit index.
 type standstill struct {
-	*core
+	env *core
 	idle
 	mending *mending
 	// apply is Member.applyEntries.
@@ -39,7 +39,7 @@ type standstill struct {
 func newStandstill(
 	c *core, repair *mending, apply func([]*raftpb.Entry, []*raftpb.Message),
 ) *standstill {
-	return &standstill{core: c, mending: repair, apply: apply}
+	return &standstill{env: c, mending: repair, apply: apply}
 }
 
 // Hold pauses the member after MustWait, with the entries and responses that remain.
@@ -69,14 +69,14 @@ func (s *standstill) begins(e *statemachine.Envelope) bool {
 	if s.ticks = 0; overdue {
 		return false
 	}
-	s.damage = slices.DeleteFunc(s.machine.ReadAhead(e), s.mending.lost)
+	s.damage = slices.DeleteFunc(s.env.Machine().ReadAhead(e), s.mending.lost)
 	markStandstill.HitIf(len(s.damage) > 0)
 	return len(s.damage) > 0
 }
 
 // tick goes on when each value has come or is lost, or when it is of no use to wait any longer.
 func (s *standstill) tick(port.Instant) {
-	if !s.on() || s.failed != nil || s.stopping {
+	if !s.on() || s.env.Err() != nil || s.env.Stopping() {
 		return
 	}
 	before := len(s.damage)
@@ -97,7 +97,7 @@ func (s *standstill) tick(port.Instant) {
 func (s *standstill) giveUp(lost *statemachine.ValueError, revision int64) {
 	if s.mending.goneOn(lost) {
 		// Another member has the state that follows, so only this one is to be repaired.
-		s.halt(fmt.Errorf("%w: %w, and the others have gone on: %w", ErrDiffers, ErrUndecided, lost))
+		s.env.halt(fmt.Errorf("%w: %w, and the others have gone on: %w", ErrDiffers, ErrUndecided, lost))
 		return
 	}
 	first := ""
@@ -105,7 +105,7 @@ func (s *standstill) giveUp(lost *statemachine.ValueError, revision int64) {
 		first = fmt.Sprintf("Members %v did not respond, and may have it: if possible, start one "+
 			"of them, then restart this member. ", silent)
 	}
-	s.halt(fmt.Errorf("%w: %w. %sThe state up to revision %d is known. To create a new cluster "+
+	s.env.halt(fmt.Errorf("%w: %w. %sThe state up to revision %d is known. To create a new cluster "+
 		"from it: `detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision %[4]d "+
 		"--drop-lost-keys` (see docs/disaster-recovery.md#salvage-a-damaged-member)",
 		ErrUndecided, lost, first, revision))

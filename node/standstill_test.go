@@ -38,8 +38,8 @@ func TestStandstill_EndsWhenTheValueComes(t *testing.T) {
 	}
 	c.lose = nil
 	c.until("3 is level", level(l, f))
-	if !f.holds("won") || !slices.Equal(f.member.raftConfiguration().GetLearners(), []uint64{4}) {
-		t.Errorf("won: %v; raft's configuration: %v", f.holds("won"), f.member.raftConfiguration())
+	if !f.holds("won") || !slices.Equal(f.member.env.raftConfiguration().GetLearners(), []uint64{4}) {
+		t.Errorf("won: %v; raft's configuration: %v", f.holds("won"), f.member.env.raftConfiguration())
 	}
 }
 
@@ -206,7 +206,7 @@ func TestStandstill_DamageIsFoundBehindWhatTheBatchDeletes(t *testing.T) {
 		l.member.Propose(Rank{}, &pb.InternalRaftRequest{DeleteRange: failing}, func(Applied, error) {})
 		job[0]()
 		job[1]()
-		l.member.Owner.EndTurn(func() {}) // as when both wait for room, or for a leader
+		l.member.env.EndTurn(func() {}) // as when both wait for room, or for a leader
 	})
 	c.until("answered", o.come)
 	c.run(10 * time.Second)

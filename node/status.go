@@ -74,18 +74,18 @@ func (m *Member) Status() Status {
 	pinned, oldest := m.machine.PinnedViews()
 	snapshotsFailed, overdue := m.storage.SnapshotFailures()
 	return Status{
-		ID:               m.config.ID,
-		ClusterID:        m.config.ClusterID,
-		Standing:         Standing{Term: m.term, Leader: m.leader, Role: m.role},
+		ID:               m.env.ID(),
+		ClusterID:        m.env.Config().ClusterID,
+		Standing:         Standing{Term: m.env.Term(), Leader: m.env.Leader(), Role: m.env.Role()},
 		ExpectsLeader:    m.leaderless.expected(),
-		Learner:          slices.Contains(m.confState.GetLearners(), uint64(m.config.ID)),
+		Learner:          slices.Contains(m.env.ConfState().GetLearners(), uint64(m.env.ID())),
 		Committed:        m.raft.BasicStatus().GetCommit(),
 		Applied:          applied,
 		PendingProposals: m.proposals.Pending() + m.changes.Pending() + m.relays.QueuedChanges(),
 		PendingReads:     m.reads.Pending(),
 		Waiting:          m.crowd.Clients(),
 		ProposalsFailed:  m.proposals.Failures(),
-		Corrupt:          m.machine.Corrupt(uint64(m.config.ID)) || errors.Is(m.failed, ErrDiffers),
+		Corrupt:          m.machine.Corrupt(uint64(m.env.ID())) || errors.Is(m.env.Err(), ErrDiffers),
 		Points:           m.points.Known(),
 		Lately:           m.lately.told,
 		Backup:           m.shipper.status(),
@@ -106,7 +106,7 @@ func (m *Member) Status() Status {
 		Memory:           m.machine.Memory(),
 		PinnedViews:      pinned,
 		OldestView:       oldest,
-		Failed:           m.failed,
+		Failed:           m.env.Err(),
 	}
 }
 

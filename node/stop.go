@@ -7,7 +7,7 @@ import (
 
 // stop is the member's end in good order: a leader hands leadership over if someone can take it, requests under way are answered, the log is closed.
 type stop struct {
-	*core
+	env *core
 	idle
 	owner    *Owner
 	writer   *writer
@@ -20,18 +20,18 @@ type stop struct {
 
 // ask begins a stop. done is called when the log is closed.
 func (s *stop) ask(done func()) {
-	if s.stopping {
+	if s.env.Stopping() {
 		return
 	}
 	s.owner.BeginStop()
 	s.done = done
-	if s.failed != nil {
-		s.later(s.closed)
+	if s.env.Err() != nil {
+		s.env.later(s.closed)
 		return
 	}
-	s.deadline = s.now().Add(s.electionTimeout())
-	if to := s.successor(0); to != 0 {
-		s.log(port.Info, "transferring leadership", "to", to)
+	s.deadline = s.env.now().Add(s.env.electionTimeout())
+	if to := s.env.successor(0); to != 0 {
+		s.env.log(port.Info, "transferring leadership", "to", to)
 		s.handOver(to)
 		return
 	}
@@ -42,8 +42,8 @@ var markHandOverFailed = mark.Rare("a leader that stops can't hand leadership ov
 
 // tick goes on with a stop once leadership is handed over, or that took too long.
 func (s *stop) tick(now port.Instant) {
-	if s.stopping && !s.writer.Closing() && (s.role != Leader || now >= s.deadline) {
-		markHandOverFailed.HitIf(s.role == Leader)
+	if s.env.Stopping() && !s.writer.Closing() && (s.env.Role() != Leader || now >= s.deadline) {
+		markHandOverFailed.HitIf(s.env.Role() == Leader)
 		s.shutDown()
 	}
 }

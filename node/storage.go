@@ -72,9 +72,9 @@ func newStorage(
 	machine *writableMachine,
 ) *storage {
 	s := &storage{views: v, damaged: hooks.ValueDamaged}
-	s.offers = offers{core: c, views: v}
+	s.offers = offers{env: c, views: v}
 	s.transfers = transfers{
-		core:        c,
+		env:         c,
 		ports:       ports,
 		offers:      &s.offers,
 		writer:      w,
@@ -86,11 +86,11 @@ func newStorage(
 		report:      raft.reportSnapshot,
 	}
 	s.transfers.open()
-	s.compactions = compactions{core: c, machine: machine, views: v}
-	s.fileNames = fileNames{core: c, ports: ports, writer: w}
-	s.past = past{core: c, ports: ports, writer: w, fileNames: &s.fileNames, unused: s.values.unused}
+	s.compactions = compactions{env: c, machine: machine, views: v}
+	s.fileNames = fileNames{env: c, ports: ports, writer: w}
+	s.past = past{env: c, ports: ports, writer: w, fileNames: &s.fileNames, unused: s.values.unused}
 	s.retention = retention{
-		core:      c,
+		env:       c,
 		writer:    w,
 		past:      &s.past,
 		awaited:   s.transfers.awaited,
@@ -98,14 +98,14 @@ func newStorage(
 		unshipped: hooks.BackedUp,
 	}
 	s.values = valueFiles{
-		core:    c,
+		env:     c,
 		ports:   ports,
 		machine: machine,
 		writer:  w,
 		saving:  s.snapshots.writing,
 	}
 	s.collector = collector{
-		core:       c,
+		env:        c,
 		ports:      ports,
 		machine:    machine,
 		values:     &s.values,
@@ -116,7 +116,7 @@ func newStorage(
 		lowOnSpace: hooks.LowOnSpace,
 	}
 	s.snapshots = snapshots{
-		core:        c,
+		env:         c,
 		ports:       ports,
 		views:       v,
 		writer:      w,
@@ -126,7 +126,7 @@ func newStorage(
 		receiving:   s.transfers.receiver.Expecting,
 		lowOnMemory: hooks.LowOnMemory,
 	}
-	s.budget = budget{core: c, ports: ports, values: &s.values}
+	s.budget = budget{env: c, ports: ports, values: &s.values}
 	return s
 }
 
@@ -157,7 +157,7 @@ func (s *storage) Open() error {
 	if err := s.values.open(); err != nil {
 		return err
 	}
-	s.values.outside = OutsideOf(&s.values.config.Limits, s.values.files)
+	s.values.outside = OutsideOf(&s.values.env.Config().Limits, s.values.files)
 	s.values.outside.Damaged = s.damaged
 	return nil
 }

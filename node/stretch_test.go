@@ -66,7 +66,7 @@ func TestMending_GivesUpManyValuesAsSoonAsFew(t *testing.T) {
 		t.Errorf("it has waited for %v", took)
 	}
 	c.seat(3).cut = false
-	c.run(askAgain * s.member.config.TickInterval)
+	c.run(askAgain * s.member.env.Config().TickInterval)
 	if s.awaitAll(); len(s.unreadable(stretch)) > 0 {
 		t.Error("the member that has the values is back, and they can't be read")
 	}
@@ -92,7 +92,7 @@ func TestMending_TakesBoundedMemory(t *testing.T) {
 	c := stretched(t, 2)
 	s := c.seat(2)
 	const most = 10_000
-	s.member.config.Limits.MendBytes = most
+	s.member.env.Config().Limits.MendBytes = most
 	lane := s.hang(&s.member.ports.SnapshotLane)
 	s.awaitAll()
 	if bytes := s.member.machine.ValuesInMemory(); bytes < most/2 || bytes > most {

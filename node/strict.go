@@ -18,7 +18,7 @@ import (
 func (ch *changes) endangers(c *statemachine.MemberChange) error {
 	voters, started, connected := 0, 0, 0
 	var one statemachine.MemberInfo
-	for _, m := range ch.machine.Members() {
+	for _, m := range ch.env.Machine().Members() {
 		if m.ID == c.Member.ID {
 			one = m
 		}
@@ -29,7 +29,7 @@ func (ch *changes) endangers(c *statemachine.MemberChange) error {
 		if m.Name != "" {
 			started++
 		}
-		if ch.reaches(m.ID, ch.config.HealthyAfter) {
+		if ch.reaches(m.ID, ch.env.Config().HealthyAfter) {
 			connected++
 		}
 	}
@@ -67,7 +67,7 @@ func (ch *changes) endangers(c *statemachine.MemberChange) error {
 
 // reaches says whether this member has been connected to another one, or to itself, for some time.
 func (ch *changes) reaches(id uint64, longer time.Duration) bool {
-	return port.MemberID(id) == ch.config.ID || ch.ports.Network.ConnectedFor(port.MemberID(id)) > longer
+	return port.MemberID(id) == ch.env.ID() || ch.ports.Network.ConnectedFor(port.MemberID(id)) > longer
 }
 
 var markStrands = mark.Rare("a removal is refused, as those who have begun would be no majority")
@@ -76,8 +76,8 @@ var markStrands = mark.Rare("a removal is refused, as those who have begun would
 // would be no majority. In etcd the others need only be started then. Here a leader has to let them
 // in, and none could ever be elected. Of two voters, one lets the other in.
 func (ch *changes) strandsNewborns(c *statemachine.MemberChange) error {
-	begun := func(id uint64) bool { return port.MemberID(id) == ch.config.ID || ch.knows(port.MemberID(id)) }
-	voters := ch.confState.GetVoters()
+	begun := func(id uint64) bool { return port.MemberID(id) == ch.env.ID() || ch.knows(port.MemberID(id)) }
+	voters := ch.env.ConfState().GetVoters()
 	if c.Kind != statemachine.Remove || !slices.Contains(voters, c.Member.ID) || !begun(c.Member.ID) {
 		return nil
 	}

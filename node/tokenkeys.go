@@ -29,7 +29,7 @@ func hasRestoredKey(v *statemachine.View) bool {
 // applied all entries of former terms, for its own term alone, and again only when it has
 // applied all that was in its log.
 type tokenKeys struct {
-	*core
+	env   *core
 	ports *membershipPorts
 	idle
 	propose func(first, second *pb.InternalRaftRequest, done func(Applied, error))
@@ -40,23 +40,23 @@ type tokenKeys struct {
 
 // newTokenKeys returns the task that replaces a restored token signing key.
 func newTokenKeys(c *core, ports *membershipPorts, w *writer, p Proposer) *tokenKeys {
-	return &tokenKeys{core: c, ports: ports, writer: w, propose: p.ProposePairInTerm}
+	return &tokenKeys{env: c, ports: ports, writer: w, propose: p.ProposePairInTerm}
 }
 
 func (k *tokenKeys) begin(uint64) { k.again = 0 }
 
 func (k *tokenKeys) tick(port.Instant) {
-	if applied, _ := k.machine.Applied(); k.again != 0 && applied >= k.again {
+	if applied, _ := k.env.Machine().Applied(); k.again != 0 && applied >= k.again {
 		k.looked, k.again = 0, 0
 	}
 }
 
 func (k *tokenKeys) applied(uint64) {
-	if k.ports.TokenKey == nil || k.looked == k.term || !k.leads() || !k.appliedOwnTerm() || k.stopping {
+	if k.ports.TokenKey == nil || k.looked == k.env.Term() || !k.env.leads() || !k.env.appliedOwnTerm() || k.env.Stopping() {
 		return
 	}
-	k.looked = k.term
-	if v := k.machine.Published(); hasRestoredKey(v) {
+	k.looked = k.env.Term()
+	if v := k.env.Machine().Published(); hasRestoredKey(v) {
 		_, revision := v.Auth()
 		k.replace(revision)
 	}
@@ -78,19 +78,19 @@ func (k *tokenKeys) replace(revision uint64) {
 	}
 	statemachine.Caller{User: statemachine.RootName, AuthRevision: revision}.Sign(off)
 	statemachine.Itself.Sign(on)
-	term := k.term
+	term := k.env.Term()
 	k.propose(off, on, func(a Applied, err error) {
 		switch {
 		case err == nil:
 			markKeyReplaced.Hit()
 		case a.Index == 0:
 			// The entry may be in the log, and then nobody tells what comes of it.
-			if k.leadsFor(term) {
+			if k.env.leadsFor(term) {
 				markKeyGivenUp.Hit()
 				k.again = k.writer.LastIndex()
 			}
-		case hasRestoredKey(k.machine.Published()) && k.failed == nil:
-			k.halt(fmt.Errorf("the restored cluster failed to enable authentication with a new "+
+		case hasRestoredKey(k.env.Machine().Published()) && k.env.Err() == nil:
+			k.env.halt(fmt.Errorf("the restored cluster failed to enable authentication with a new "+
 				"token signing key: %w. Nothing was served. Restore the backup again", err))
 		}
 	})

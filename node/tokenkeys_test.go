@@ -115,7 +115,7 @@ func TestTokenKeys_ARefusalEndsTheMemberUnlessTheKeyWasReplaced(t *testing.T) {
 func (s *seat) proposeStaleKey() {
 	m := s.member
 	stale := &staleProposer{Proposer: m.proposals}
-	*m.tokenKeys = *newTokenKeys(&m.Owner.core, &m.layers.membership, m.writer, stale)
+	*m.tokenKeys = *newTokenKeys(&m.env.core, &m.layers.membership, m.writer, stale)
 	s.turn(func() {})
 }
 

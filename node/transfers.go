@@ -20,7 +20,7 @@ import (
 
 // transfers connect raft with the transfer of snapshots (package transfer): raft says which follower needs one and decides on one that has arrived.
 type transfers struct {
-	*core
+	env    *core
 	ports  *storagePorts
 	offers *offers
 	writer *writer
@@ -54,19 +54,19 @@ var (
 
 // open makes sender and receiver.
 func (t *transfers) open() {
-	c := t.Config()
+	c := t.env.Config()
 	// HistoryLane has nothing else to do than to read for followers, a few MB at a time. In
 	// SnapshotLane a follower would wait behind snapshots and values, and in ScrubLane until
 	// all keys are hashed.
-	t.sender = transfer.NewSender(t, transfer.SenderOptions{ChunkBytes: c.ChunkBytes, TickInterval: c.TickInterval, Logger: t.Logger(),
+	t.sender = transfer.NewSender(t, transfer.SenderOptions{ChunkBytes: c.ChunkBytes, TickInterval: c.TickInterval, Logger: t.env.Logger(),
 		Lane: t.ports.HistoryLane, Window: c.Limits.ChunksUnderWay, RetryTicks: c.Limits.ChunkRetryTicks, Begun: c.Limits.NumberedFrom})
 	t.receiver = transfer.NewReceiver(t, transfer.ReceiverOptions{Member: c.ID, TickInterval: c.TickInterval,
-		Lane: t.ports.SnapshotLane, Logger: t.Logger()})
+		Lane: t.ports.SnapshotLane, Logger: t.env.Logger()})
 }
 
 // begin ends what this member sends when it leads no more.
 func (t *transfers) begin(uint64) {
-	if t.role != Leader {
+	if t.env.Role() != Leader {
 		t.sender.Stop()
 	}
 }
@@ -94,14 +94,14 @@ func (t *transfers) start(msg *raftpb.Message) {
 		panic("node: snapshot message can't be encoded: " + err.Error())
 	}
 	t.ports.Observer.CatchingUp(to, true)
-	t.sender.Start(to, t.incarnation, transfer.Snapshot{Index: index, Message: encoded,
-		State: t.config.Limits.SnapshotOf(view), Compress: t.mayFile(to)})
+	t.sender.Start(to, t.env.Incarnation(), transfer.Snapshot{Index: index, Message: encoded,
+		State: t.env.Config().Limits.SnapshotOf(view), Compress: t.mayFile(to)})
 }
 
 // mayFile says whether a follower may keep the values of this member's state in files. A restored
 // cluster has files before its format version says so, and can't raise that while a member is away.
 func (t *transfers) mayFile(follower port.MemberID) bool {
-	return t.machine.Format() >= format.ValueFiles ||
+	return t.env.Machine().Format() >= format.ValueFiles ||
 		t.values.allowed() && t.newestOf(follower) >= format.ValueFiles
 }
 
@@ -109,7 +109,7 @@ func (t *transfers) mayFile(follower port.MemberID) bool {
 func (t *transfers) awaited() []uint64 {
 	return t.sender.Awaited(func() map[port.MemberID]uint64 {
 		match := make(map[port.MemberID]uint64)
-		t.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		t.env.Raft().WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 			match[port.MemberID(id)] = pr.Match
 		})
 		return match
@@ -147,7 +147,7 @@ func (t *transfers) take(index, term uint64) *transfer.Arrived {
 }
 
 // Now implements transfer.Leader and transfer.Follower.
-func (t *transfers) Now() port.Instant { return t.now() }
+func (t *transfers) Now() port.Instant { return t.env.now() }
 
 // Send implements transfer.Leader and transfer.Follower.
 func (t *transfers) Send(to port.MemberID, class port.Class, payload []byte) {
@@ -171,11 +171,11 @@ var (
 
 // Judge implements transfer.Follower.
 func (t *transfers) Judge(o *transfer.Offer) (transfer.Verdict, error) {
-	if o.Message.GetTerm() < t.term {
+	if o.Message.GetTerm() < t.env.Term() {
 		markOfferStale.Hit()
 		return transfer.Stale, nil
 	}
-	if applied, _ := t.machine.Applied(); o.Mark.Index <= applied {
+	if applied, _ := t.env.Machine().Applied(); o.Mark.Index <= applied {
 		markOfferNeedless.Hit()
 		return transfer.Needless, t.stepPeer(o.From, o.Message) // raft answers with where this member is
 	}
@@ -190,8 +190,8 @@ func (t *transfers) Begin(o *transfer.Offer) transfer.Intake {
 	t.taken, t.addsTo = snapshot.Info{Index: o.Mark.Index, Term: o.Mark.Term}, t.values.newest()
 	t.values.outside.Filed = t.values.outside.Filed || o.Filed
 	outside := beside(t.values.machine.Memory(), t.values.outside, t.ports.BothFit)
-	return &intake{core: t.core, ports: t.ports, mark: o.Mark, files: t.values.files,
-		restorer: statemachine.NewRestorer(t.config.KnownFormat, outside)}
+	return &intake{env: t.env, ports: t.ports, mark: o.Mark, files: t.values.files,
+		restorer: statemachine.NewRestorer(t.env.Config().KnownFormat, outside)}
 }
 
 // NoRoom implements transfer.Follower. Nobody knows how much the state takes before it is all here.
@@ -227,27 +227,27 @@ func (t *transfers) Arrived(o *transfer.Offer, a *transfer.Arrived, settled func
 	o.Message.Snapshot.Metadata.ConfState = configurationOf(a.Machine.Members())
 	t.arrived = a
 	if err := t.stepPeer(o.From, o.Message); err != nil {
-		t.log(port.Warn, "raft refused a snapshot", "from", o.From, "error", err)
+		t.env.log(port.Warn, "raft refused a snapshot", "from", o.From, "error", err)
 	}
 	t.handleReady()
 	markArrivedForNothing.HitIf(t.arrived != nil)
 	t.arrived = nil
-	if t.failed == nil {
-		there := t.raft.BasicStatus().GetCommit() >= o.Mark.Index
+	if t.env.Err() == nil {
+		there := t.env.Raft().BasicStatus().GetCommit() >= o.Mark.Index
 		t.writer.whenWritten(func() { settled(there) })
 	}
 }
 
 // Failed implements transfer.Follower.
-func (t *transfers) Failed() bool { return t.failed != nil }
+func (t *transfers) Failed() bool { return t.env.Err() != nil }
 
 // Fail implements transfer.Follower.
 func (t *transfers) Fail(err error) {
-	if outdated := t.config.ExplainOutdated(err); errors.Is(outdated, ErrOutdated) {
-		t.halt(outdated)
+	if outdated := t.env.Config().ExplainOutdated(err); errors.Is(outdated, ErrOutdated) {
+		t.env.halt(outdated)
 		return
 	}
-	t.fail(err)
+	t.env.fail(err)
 }
 
 // HandleChunk takes a part of the leader's snapshot.

@@ -38,9 +38,9 @@ var endOfTurn = []func(*Member){
 	// After all that answers requests: they have made room for others, and no message may come that
 	// begins another turn.
 	func(m *Member) {
-		if !m.TurnRequested() &&
+		if !m.env.TurnRequested() &&
 			(m.reads.CanFlush() || m.proposals.CanFlush() || m.relays.changeIsDue()) {
-			m.RequestTurn()
+			m.env.RequestTurn()
 		}
 	},
 	// After publish: duties work with the published state. Last: clients' work goes first.
@@ -61,13 +61,13 @@ var atTick = []func(*Member){
 	func(m *Member) { m.reads.tick() },
 	func(m *Member) { m.asks.tick() },
 	func(m *Member) { m.crowd.Update(m.proposals, m.reads) },
-	func(m *Member) { m.duties.tick(m.now()) },
+	func(m *Member) { m.duties.tick(m.env.now()) },
 	func(m *Member) { m.writer.settle() },
 }
 
 // EndTurn does the work that the calls of this turn have made necessary: messages leave, the log is written, committed entries are
 // applied, answers are given. The driver calls it once after each batch of calls.
-func (m *Member) EndTurn() { m.Owner.EndTurn(m.turnSteps) }
+func (m *Member) EndTurn() { m.env.EndTurn(m.turnSteps) }
 
 func (m *Member) runTurnSteps() {
 	if m.newborn != nil {
@@ -76,7 +76,7 @@ func (m *Member) runTurnSteps() {
 	}
 	for _, step := range endOfTurn {
 		step(m)
-		if m.failed != nil {
+		if m.env.Err() != nil {
 			return
 		}
 	}
@@ -84,10 +84,10 @@ func (m *Member) runTurnSteps() {
 
 // tick is raft's unit of time passing.
 func (m *Member) tick() {
-	if m.failed != nil || m.writer.Closed() {
+	if m.env.Err() != nil || m.writer.Closed() {
 		return
 	}
-	m.Clock().After(m.config.TickInterval, m.nextTick)
+	m.env.Clock().After(m.env.Config().TickInterval, m.nextTick)
 	for _, step := range atTick {
 		step(m)
 	}
@@ -105,8 +105,8 @@ func (m *Member) tickRaft() {
 
 // campaignAlone has a sole voter lead at once: there is nobody to wait for.
 func (m *Member) campaignAlone() {
-	if m.leader != 0 || m.role != Follower || !m.soleVoter() || m.stopping {
+	if m.env.Leader() != 0 || m.env.Role() != Follower || !m.env.soleVoter() || m.env.Stopping() {
 		return
 	}
-	m.raft.campaign(m.Logger())
+	m.raft.campaign(m.env.Logger())
 }

@@ -26,7 +26,7 @@ import (
 //
 // All writing is done in the snapshots' lane.
 type valueFiles struct {
-	*core
+	env   *core
 	ports *storagePorts
 	idle
 	machine *writableMachine // is told where its values are
@@ -51,7 +51,7 @@ type valueFiles struct {
 
 // open finds the files. It blocks.
 func (v *valueFiles) open() (err error) {
-	v.files, err = OpenValues(*v.Config(), v.ports.SnapshotDisk)
+	v.files, err = OpenValues(*v.env.Config(), v.ports.SnapshotDisk)
 	return err
 }
 
@@ -106,19 +106,19 @@ func (v *valueFiles) allowed() bool { return v.machine.Filed() }
 
 // fit says whether no more values are in memory than may be.
 func (v *valueFiles) fit() bool {
-	return v.machine.ValuesInMemory() <= int64(v.config.Limits.ValueMemory)
+	return v.machine.ValuesInMemory() <= int64(v.env.Config().Limits.ValueMemory)
 }
 
 // swamped says that values come faster than the disk takes them, as for a member that catches up
 // from the log. Without room on the disk nothing is written, and the log has to go on.
 func (v *valueFiles) swamped() bool {
-	l := &v.config.Limits
+	l := &v.env.Config().Limits
 	return v.busy && v.machine.ValuesInMemory() > int64(l.ValueMemory)+int64(l.SwampedBytes)
 }
 
 // applied moves values out as soon as there are too many in memory.
 func (v *valueFiles) applied(index uint64) {
-	memory := int64(v.config.Limits.ValueMemory)
+	memory := int64(v.env.Config().Limits.ValueMemory)
 	if !v.start.over && v.settle(index) {
 		return
 	}
@@ -135,7 +135,7 @@ func (v *valueFiles) moveOld(now port.Instant) (begun bool) {
 	}
 	v.lookAt = now.Add(valuesStay)
 	var found []statemachine.Unwritten
-	if v.machine.ValuesInMemory() > int64(v.config.Limits.ValueMemory)/valuesFew {
+	if v.machine.ValuesInMemory() > int64(v.env.Config().Limits.ValueMemory)/valuesFew {
 		found = v.machine.UnwrittenUpTo(v.last, valuesAtOnce)
 	}
 	v.last = v.machine.LastValue()
@@ -148,7 +148,7 @@ func (v *valueFiles) moveOld(now port.Instant) (begun bool) {
 func (v *valueFiles) ready() bool { return !v.busy && v.mayWrite() }
 
 func (v *valueFiles) mayWrite() bool {
-	return !v.stopping && v.failed == nil && v.now() >= v.tryAt && v.allowed()
+	return !v.env.Stopping() && v.env.Err() == nil && v.env.now() >= v.tryAt && v.allowed()
 }
 
 // tick does what there is time for: one thing at a time.
@@ -177,7 +177,7 @@ var markValuesHurry = mark.Rare("values come faster than they can be compressed"
 
 // moveOut writes values that are in memory.
 func (v *valueFiles) moveOut(found []statemachine.Unwritten) {
-	plain := v.machine.ValuesInMemory() > hurry*int64(v.config.Limits.ValueMemory)
+	plain := v.machine.ValuesInMemory() > hurry*int64(v.env.Config().Limits.ValueMemory)
 	markValuesHurry.HitIf(plain)
 	machine, files := v.machine, v.files
 	var pieces []statemachine.Piece
@@ -196,7 +196,7 @@ func (v *valueFiles) moveOut(found []statemachine.Unwritten) {
 // giveBack has the process give back what many values have taken. By itself Go would wait until as much
 // is in use again.
 func (v *valueFiles) giveBack() {
-	memory := int64(v.config.Limits.ValueMemory)
+	memory := int64(v.env.Config().Limits.ValueMemory)
 	many := v.moved >= freeAfter*memory && v.fit()
 	if v.ports.FreeMemory != nil && (many || v.start.leavesMuch(v.machine)) {
 		v.moved = 0
@@ -221,12 +221,12 @@ func (v *valueFiles) job(what string, write func() error, done func()) (work, en
 	var err error
 	return func() { err = write() }, func() {
 		switch {
-		case v.failed != nil:
+		case v.env.Err() != nil:
 		case errors.Is(err, port.ErrNoSpace):
-			v.tryAt = v.now().Add(valuesPause)
-			v.log(port.Warn, "not enough disk space to move values out of memory; free disk space", "error", err)
+			v.tryAt = v.env.now().Add(valuesPause)
+			v.env.log(port.Warn, "not enough disk space to move values out of memory; free disk space", "error", err)
 		case err != nil:
-			v.fail(fmt.Errorf("%s: %w", what, err))
+			v.env.fail(fmt.Errorf("%s: %w", what, err))
 		case machine == v.machine.Machine: // else a received state has come: what was written is of no use
 			done()
 		}
@@ -315,7 +315,7 @@ func (n named) Read(p []byte) (int, error) {
 func (v *valueFiles) assertFilesAreKept(machine *statemachine.Machine) {
 	for _, number := range machine.Files() {
 		if !v.files.Reaches(number, machine.FileUse(number).End) {
-			v.broken("a received state needs %s, which is gone", values.Name(number))
+			v.env.broken("a received state needs %s, which is gone", values.Name(number))
 		}
 	}
 }

@@ -46,7 +46,7 @@ func decodeValueMessage(b []byte) (v valueMessage, err error) {
 func (m *mending) answer(to port.MemberID, v valueMessage) {
 	view := m.views.AcquireView()
 	behind := view.Revision() < v.at.Main
-	if behind && m.leader != 0 {
+	if behind && m.env.Leader() != 0 {
 		view.Release()
 		return
 	}
@@ -57,7 +57,7 @@ func (m *mending) answer(to port.MemberID, v valueMessage) {
 		if v.kv == nil && err == nil && !behind {
 			v.what = valueGone
 		}
-		if m.failed == nil && !m.stopping {
+		if m.env.Err() == nil && !m.env.Stopping() {
 			m.ports.Network.Send(to, port.Normal, v.encode())
 		}
 	})

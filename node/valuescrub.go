@@ -11,7 +11,7 @@ import (
 // Damage seldom comes alone. So when some is found, a quick pass begins at once, and such passes
 // follow each other until one finds nothing new.
 type valueScrubs struct {
-	*core
+	env   *core
 	ports *integrityPorts
 	idle
 	views   *views
@@ -34,11 +34,11 @@ var markQuickScrub = mark.Rare("all values are read at once, as one is damaged")
 
 // tick reads on.
 func (s *valueScrubs) tick(now port.Instant) {
-	if index, _ := s.machine.Applied(); index == 0 || s.failed != nil || s.stopping || s.reading {
+	if index, _ := s.env.Machine().Applied(); index == 0 || s.env.Err() != nil || s.env.Stopping() || s.reading {
 		return
 	}
 	if !s.begun {
-		s.begun, s.next = true, now.Add(s.config.ScrubInterval)
+		s.begun, s.next = true, now.Add(s.env.Config().ScrubInterval)
 		s.suspects = s.lacksFiles() || s.suspects
 	}
 	if s.suspects && !s.quick {
@@ -66,7 +66,7 @@ func (s *valueScrubs) lacksFiles() bool {
 
 // readOn reads some values in the background.
 func (s *valueScrubs) readOn() {
-	view, files, slot, bytes := s.views.AcquireView(), s.storage.ValueFiles(), s.slot, int64(s.config.Limits.ScrubBytes)
+	view, files, slot, bytes := s.views.AcquireView(), s.storage.ValueFiles(), s.slot, int64(s.env.Config().Limits.ScrubBytes)
 	if s.quick {
 		bytes *= quickScrub
 	}
@@ -81,18 +81,18 @@ func (s *valueScrubs) readOn() {
 	}, func() {
 		view.Release()
 		for _, file := range rescued {
-			s.log(port.Error, "a value file was deleted by another process; restored it from the "+
+			s.env.log(port.Error, "a value file was deleted by another process; restored it from the "+
 				"open file descriptor", "file", file)
 		}
 		if err != nil {
-			s.log(port.Error, "failed to verify that all value files exist; save a snapshot "+
+			s.env.log(port.Error, "failed to verify that all value files exist; save a snapshot "+
 				"before you stop the member", "error", err)
 		}
 		switch s.reading, s.slot = false, slot; {
 		case slot == 0:
-			s.quick, s.next = false, s.now().Add(s.config.ScrubInterval)
+			s.quick, s.next = false, s.env.now().Add(s.env.Config().ScrubInterval)
 		case !s.quick:
-			s.next = s.now().Add(s.config.Limits.ScrubPause)
+			s.next = s.env.now().Add(s.env.Config().Limits.ScrubPause)
 		}
 	})
 }

@@ -31,7 +31,7 @@ import (
 // While the operator has a downgrade enabled, nothing is raised: a raise can't be taken back.
 type versions struct {
 	idle
-	*core
+	env   *core
 	ports *peerPorts
 	// leaving is a member whose removal waits for the format version, or 0.
 	leaving port.MemberID
@@ -58,7 +58,7 @@ type versions struct {
 
 // newVersions returns the task that upgrades the cluster's format version.
 func newVersions(c *core, ports *peerPorts, p Proposer) *versions {
-	return &versions{core: c, ports: ports, raise: p.ProposeFormat}
+	return &versions{env: c, ports: ports, raise: p.ProposeFormat}
 }
 
 // Recover looks at the entries that a start has read, and announces the formats to the network.
@@ -88,10 +88,10 @@ var markRaiseHeld = mark.Rare("the format version is not looked at, since a down
 
 // tick has the leader ask for a newer version, if all can read it.
 func (v *versions) tick(now port.Instant) {
-	if v.machine.Format() < v.config.KnownFormat {
+	if v.env.Machine().Format() < v.env.Config().KnownFormat {
 		was := v.members
-		if v.members = len(v.machine.Members()); v.members < was {
-			v.heldUntil = now.Add(v.config.RequestTimeout)
+		if v.members = len(v.env.Machine().Members()); v.members < was {
+			v.heldUntil = now.Add(v.env.Config().RequestTimeout)
 		}
 	}
 	v.raiseIfDue(now)
@@ -100,18 +100,18 @@ func (v *versions) tick(now port.Instant) {
 // raiseIfDue has the leader propose the newest version that all members read. It reports whether a
 // raise is outstanding.
 func (v *versions) raiseIfDue(now port.Instant) bool {
-	if !v.leads() || v.stopping || v.failed != nil || !v.appliedOwnTerm() {
+	if !v.env.leads() || v.env.Stopping() || v.env.Err() != nil || !v.env.appliedOwnTerm() {
 		return false
 	}
-	if v.machine.Downgrade().Enabled && v.machine.ClusterVersion() != "" {
+	if v.env.Machine().Downgrade().Enabled && v.env.Machine().ClusterVersion() != "" {
 		markRaiseHeld.Hit()
 		return false
 	}
-	if v.machine.Format() >= v.config.KnownFormat {
+	if v.env.Machine().Format() >= v.env.Config().KnownFormat {
 		return false // as nearly always
 	}
 	to := v.readByAll()
-	if to <= v.machine.Format() {
+	if to <= v.env.Machine().Format() {
 		return false
 	}
 	if now < v.heldUntil || v.asked != 0 {
@@ -119,12 +119,12 @@ func (v *versions) raiseIfDue(now port.Instant) bool {
 	}
 	v.asked = to
 	v.tell() // before the proposal leaves
-	v.log(port.Info, "all members support a newer format version: raising the cluster's format "+
-		"version", "from", int(v.machine.Format()), "to", int(to))
+	v.env.log(port.Info, "all members support a newer format version: raising the cluster's format "+
+		"version", "from", int(v.env.Machine().Format()), "to", int(to))
 	v.raise(to, func(_ Applied, err error) {
 		if err != nil {
 			markRaiseFailed.Hit()
-			v.heldUntil = max(v.heldUntil, v.now().Add(v.config.TickInterval)) // no retry in each turn
+			v.heldUntil = max(v.heldUntil, v.env.now().Add(v.env.Config().TickInterval)) // no retry in each turn
 		}
 		v.asked = 0 // all may come to read a still newer one while this leader leads
 		v.tell()    // if it is in the log, that is known from there
@@ -136,17 +136,17 @@ func (v *versions) raiseIfDue(now port.Instant) bool {
 // need not wait for it. No member serves before the cluster version is set. Builds before format 13
 // set it without a raise, and stay in the oldest format while a member has never started.
 func (v *versions) bootstrapping(member uint64) bool {
-	return v.machine.ClusterVersion() == "" ||
-		v.machine.Format() == format.Oldest && !v.machine.HasProposed(member)
+	return v.env.Machine().ClusterVersion() == "" ||
+		v.env.Machine().Format() == format.Oldest && !v.env.Machine().HasProposed(member)
 }
 
 var markLeavingLeftOut = mark.Staged("a member that is away does not hold the format version up, as it is to be removed")
 
 // readByAll is the newest version that all members of the configuration read; 0 where one of them was not heard of lately.
 func (v *versions) readByAll() format.Version {
-	to := v.config.KnownFormat
-	v.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if port.MemberID(id) == v.config.ID {
+	to := v.env.Config().KnownFormat
+	v.env.Raft().WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		if port.MemberID(id) == v.env.ID() {
 			return
 		}
 		said, greeted := v.greeted[port.MemberID(id)]
@@ -171,7 +171,7 @@ func (v *versions) readByAll() format.Version {
 // messages that came with it. A peer counts as current until its handshake says otherwise.
 func (v *versions) shared(peer port.MemberID, version format.Version) bool {
 	said, greeted := v.greeted[peer]
-	return v.config.KnownFormat >= version && (!greeted || said.Reads.Reads(version))
+	return v.env.Config().KnownFormat >= version && (!greeted || said.Reads.Reads(version))
 }
 
 var markRaiseReplaced = mark.Rare("a raise of the format version is written over by another leader's entries")
@@ -190,7 +190,7 @@ func (v *versions) note(entries []*raftpb.Entry) {
 		if e.GetType() != raftpb.EntryNormal {
 			continue // a raise comes before anything else of its version
 		}
-		if n := statemachine.Needs(e.GetData()); n > max(v.machine.Format(), v.logged) {
+		if n := statemachine.Needs(e.GetData()); n > max(v.env.Machine().Format(), v.logged) {
 			v.logged, v.loggedAt = n, e.GetIndex()
 		}
 	}
@@ -202,7 +202,7 @@ var markRaiseInSnapshot = mark.Rare("a member learns of a newer format version f
 // noteSnapshot looks at a snapshot that takes the place of the whole log.
 func (v *versions) noteSnapshot(version format.Version, index uint64) {
 	v.logged, v.loggedAt = 0, 0
-	if version > v.machine.Format() {
+	if version > v.env.Machine().Format() {
 		markRaiseInSnapshot.Hit()
 		v.logged, v.loggedAt = version, index
 	}
@@ -211,7 +211,7 @@ func (v *versions) noteSnapshot(version format.Version, index uint64) {
 
 // tell tells the network what this member reads, and what it may send.
 func (v *versions) tell() {
-	f := port.Formats{Reads: format.Range{Oldest: format.Oldest, Newest: v.config.KnownFormat}, Needs: max(v.machine.Format(), v.logged, v.asked)}
+	f := port.Formats{Reads: format.Range{Oldest: format.Oldest, Newest: v.env.Config().KnownFormat}, Needs: max(v.env.Machine().Format(), v.logged, v.asked)}
 	if f != v.told {
 		v.told = f
 		v.ports.Network.SetFormats(f)
@@ -220,8 +220,8 @@ func (v *versions) tell() {
 
 // raised notes that the cluster's version has grown.
 func (v *versions) raised() {
-	if to := v.machine.Format(); to > v.replayed {
-		v.log(port.Info, "the cluster's format version was raised; builds of detcd that do not "+
+	if to := v.env.Machine().Format(); to > v.replayed {
+		v.env.log(port.Info, "the cluster's format version was raised; builds of detcd that do not "+
 			"support it can no longer join", "to", int(to))
 	}
 	v.tell()
@@ -233,8 +233,8 @@ func (v *versions) Handshake(from port.MemberID, f port.Formats) {
 		v.greeted = make(map[port.MemberID]port.Formats)
 	}
 	v.greeted[from] = f
-	if f.Needs > v.config.KnownFormat {
-		v.halt(outdatedError(v.Config(), fmt.Sprintf("the data from member %x",
+	if f.Needs > v.env.Config().KnownFormat {
+		v.env.halt(outdatedError(v.env.Config(), fmt.Sprintf("the data from member %x",
 			uint64(from)), f.Needs))
 	}
 }
@@ -243,23 +243,23 @@ func (v *versions) Handshake(from port.MemberID, f port.Formats) {
 // it is about to be raised.
 func (v *versions) formatObstacle() error {
 	var reasons []string
-	for _, m := range v.machine.Members() {
+	for _, m := range v.env.Machine().Members() {
 		id := port.MemberID(m.ID)
 		said, greeted := v.greeted[id]
 		switch {
-		case id == v.config.ID:
+		case id == v.env.ID():
 		case greeted && said.Reads.Known().Newest < format.Backups:
 			reasons = append(reasons, fmt.Sprintf("upgrade member %x", m.ID))
 		case v.ports.Network.ConnectedFor(id) == 0 && !v.bootstrapping(m.ID):
 			reasons = append(reasons, fmt.Sprintf("start or remove member %x", m.ID))
 		}
 	}
-	if v.machine.Downgrade().Enabled {
+	if v.env.Machine().Downgrade().Enabled {
 		reasons = slices.Insert(reasons, 0, "run `detcdctl downgrade cancel`")
 	}
 	if len(reasons) == 0 {
 		return nil
 	}
 	return fmt.Errorf("they need format version %d, and the cluster is held at %d: %s",
-		format.Backups, v.machine.Format(), strings.Join(reasons, ", and "))
+		format.Backups, v.env.Machine().Format(), strings.Join(reasons, ", and "))
 }

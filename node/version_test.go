@@ -91,8 +91,8 @@ func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 	three.open()
 	dropped := func() uint64 { return one.member.proposals.Failures() }
 	c.until("a raise is dropped", func() bool { return dropped() > 0 })
-	if handed == 0 || one.member.role != Leader {
-		t.Fatalf("handed over %d times, %v", handed, one.member.role)
+	if handed == 0 || one.member.env.Role() != Leader {
+		t.Fatalf("handed over %d times, %v", handed, one.member.env.Role())
 	}
 	if one.formats.Needs != format.Batches {
 		t.Errorf("the leader needs format version %d, and all that it has is of version %d", one.formats.Needs, one.member.machine.Format())

@@ -10,7 +10,7 @@ import (
 
 // views is what a member shows of its state: the published view, which any goroutine may read, and the hub of those who watch it change.
 type views struct {
-	*core
+	env     *core
 	owner   *Owner
 	machine *writableMachine // published here, and replaced by a received one
 	hub     watch.Hub
@@ -27,8 +27,8 @@ type views struct {
 // newViews returns the views of a member without a state. beforeCompaction is called before each
 // compaction that will take effect.
 func newViews(owner *Owner, machine *writableMachine, beforeCompaction func()) *views {
-	s := &views{core: &owner.core, owner: owner, machine: machine, compacting: beforeCompaction}
-	s.hub.AttachEvents = s.config.Limits.AttachEvents
+	s := &views{env: &owner.core, owner: owner, machine: machine, compacting: beforeCompaction}
+	s.hub.AttachEvents = s.env.Config().Limits.AttachEvents
 	return s
 }
 
@@ -54,7 +54,7 @@ func (s *views) setMachine(machine *statemachine.Machine, outside statemachine.O
 // configure derives raft's configuration from the state's members.
 func (s *views) configure() {
 	s.owner.SetConfState(configurationOf(s.machine.Members()))
-	s.machine.SetConfState(EncodeConfState(s.confState))
+	s.machine.SetConfState(EncodeConfState(s.env.ConfState()))
 }
 
 // publish makes a view of all that was applied what readers get from now on.
@@ -81,11 +81,11 @@ func (s *views) publish() {
 // can take part only after this one has applied the change that lets it in, and from then on this is false.
 // That holds for a learner, too. It may have applied, and shown, what waits here for values from the disk.
 func (s *views) answersAlone() bool {
-	if s.role != Leader || s.failed != nil || s.stopping || !s.alone() ||
+	if s.env.Role() != Leader || s.env.Err() != nil || s.env.Stopping() || !s.env.alone() ||
 		s.machine.Following().Phase.Follows() {
 		return false
 	}
-	return s.appliedOwnTerm()
+	return s.env.appliedOwnTerm()
 }
 
 // lookAhead has the hub look at what this turn has applied so far, before a compaction hides it. The compaction may be in the same batch, or
@@ -146,7 +146,7 @@ func (s *views) ResetWatchers() { s.replaced = true }
 func (s *views) CheckPublished() error {
 	applied, _ := s.machine.Applied()
 	published, _ := s.Published().Applied()
-	if published != applied && !s.replaced && s.failed == nil {
+	if published != applied && !s.replaced && s.env.Err() == nil {
 		return fmt.Errorf("a call has applied entry %d, and entry %d is published", applied, published)
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 
 // acquaintance is what this member knows of others' pasts, for newborns who ask.
 type acquaintance struct {
-	*core
+	env    *core
 	ports  *membershipPorts
 	writer *writer
 	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
@@ -25,7 +25,7 @@ type acquaintance struct {
 
 // newAcquaintance returns the component that answers uninitialized members.
 func newAcquaintance(c *core, ports *membershipPorts, w *writer, p Proposer) *acquaintance {
-	return &acquaintance{core: c, ports: ports, writer: w, propose: p.ProposeInTerm}
+	return &acquaintance{env: c, ports: ports, writer: w, propose: p.ProposeInTerm}
 }
 
 // voucher is an entry of a leader's own term that it has proposed after a newborn had asked. Once that is committed, a majority that the
@@ -48,10 +48,10 @@ func (a *acquaintance) note(from port.MemberID) {
 // knows says whether a member has taken part in this cluster before, as far as this one can tell: it was heard of in this run, or has made
 // requests, or has published where clients find it.
 func (a *acquaintance) knows(id port.MemberID) bool {
-	if a.heard[id] || a.machine.HasProposed(uint64(id)) {
+	if a.heard[id] || a.env.Machine().HasProposed(uint64(id)) {
 		return true
 	}
-	for _, p := range a.machine.Members() {
+	for _, p := range a.env.Machine().Members() {
 		if p.ID == uint64(id) {
 			return len(p.ClientURLs) > 0
 		}
@@ -65,14 +65,14 @@ func (a *acquaintance) answer(from port.MemberID, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	reply := newbornAnswer{life: q.life, knows: a.knows(from), written: a.writer.LastTerm() > firstTerm, term: a.raft.BasicStatus().GetTerm()}
+	reply := newbornAnswer{life: q.life, knows: a.knows(from), written: a.writer.LastTerm() > firstTerm, term: a.env.Raft().BasicStatus().GetTerm()}
 	switch {
-	case reply.knows || a.stopping || a.machine.Removed(uint64(from)): // one that was removed is told so by the network
+	case reply.knows || a.env.Stopping() || a.env.Machine().Removed(uint64(from)): // one that was removed is told so by the network
 	case a.paired(from):
 		reply.vouched = a.writer.LastIndex() + 1
-	case a.role == Leader:
+	case a.env.Role() == Leader:
 		if v := a.vouch(from, q.life); v != 0 {
-			reply.vouched, reply.term = v, a.term
+			reply.vouched, reply.term = v, a.env.Term()
 		}
 	}
 	a.ports.Network.Send(from, port.Urgent, reply.encode())
@@ -87,11 +87,11 @@ var markPaired = mark.Rare("the one other voter of a cluster of two lets a newbo
 //
 // In larger clusters those who have a log are a majority, once all of them are there: no voter is added while another one has yet to begin (statemachine.Machine).
 func (a *acquaintance) paired(newborn port.MemberID) bool {
-	voters := a.confState.GetVoters()
-	if len(voters) != 2 || !slices.Contains(voters, uint64(newborn)) || !slices.Contains(voters, uint64(a.config.ID)) {
+	voters := a.env.ConfState().GetVoters()
+	if len(voters) != 2 || !slices.Contains(voters, uint64(newborn)) || !slices.Contains(voters, uint64(a.env.ID())) {
 		return false
 	}
-	applied, _ := a.machine.Applied()
+	applied, _ := a.env.Machine().Applied()
 	if a.writer.ConfChanges(applied, math.MaxUint64) > 0 {
 		return false
 	}
@@ -108,22 +108,22 @@ var (
 // is. The newborn takes part in nothing before it is told, so the majority that the entry is on does without it.
 func (a *acquaintance) vouch(id port.MemberID, life uint64) uint64 {
 	v := a.vouching[id]
-	if v != nil && v.life == life && v.term == a.term {
+	if v != nil && v.life == life && v.term == a.env.Term() {
 		return v.index
 	}
 	markVouchAgain.HitIf(v != nil)
-	v = &voucher{life: life, term: a.term}
+	v = &voucher{life: life, term: a.env.Term()}
 	if a.vouching == nil {
 		a.vouching = make(map[port.MemberID]*voucher)
 	}
 	a.vouching[id] = v
-	a.log(port.Info, "admitting an initial member that has an empty data directory and is not "+
+	a.env.log(port.Info, "admitting an initial member that has an empty data directory and is not "+
 		"known to have participated", "member", id)
 	// The request changes nothing; it is there to be an entry of this term, of which it is known when it is applied.
 	a.propose(&pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}, func(applied Applied, _ error) {
 		switch {
 		case a.vouching[id] != v:
-		case applied.Index == 0 || a.role != Leader || a.term != v.term:
+		case applied.Index == 0 || a.env.Role() != Leader || a.env.Term() != v.term:
 			markVouchFailed.Hit()
 			delete(a.vouching, id) // it asks again
 		case !a.knows(id):

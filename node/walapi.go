@@ -34,15 +34,15 @@ type logHooks struct {
 // newWriter returns an empty Log. Recover and Open must follow.
 func newWriter(c *core, ports *logPorts, raft *writableRaft, hooks logHooks) *writer {
 	w := &writer{
-		core:       c,
+		env:        c,
 		ports:      ports,
 		deliver:    hooks.Deliver,
 		still:      hooks.Paused,
 		whenClosed: hooks.Closed,
 	}
 	w.entries = &entries{confState: c.ConfState, past: w.catchUps.past, snapshot: hooks.Snapshot}
-	w.catchUps = catchUps{core: c, raft: raft, entries: w.entries, writer: w}
-	w.stall = stall{core: c, writer: w, handOver: raft.handOver}
+	w.catchUps = catchUps{env: c, raft: raft, entries: w.entries, writer: w}
+	w.stall = stall{env: c, writer: w, handOver: raft.handOver}
 	return w
 }
 
@@ -123,11 +123,11 @@ func (w *writer) Closed() bool { return w.closed }
 
 // Trim evicts applied entries from memory, except for those that lagging followers may need.
 func (w *writer) Trim(applied uint64) {
-	keep := w.config.CatchUpBytes
-	if w.alone() {
+	keep := w.env.Config().CatchUpBytes
+	if w.env.alone() {
 		keep /= 16 // enough for a first follower
 	}
-	w.entries.trim(applied, w.config.CatchUpEntries, keep)
+	w.entries.trim(applied, w.env.Config().CatchUpEntries, keep)
 }
 
 // CatchUpTask returns the task that reads old entries for lagging followers.

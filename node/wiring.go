@@ -72,9 +72,9 @@ func splitPorts(p *Ports) layerPorts {
 // so that it finds that layer when it is called.
 func newMember(config Config, ports Ports) *Member {
 	m := &Member{ports: ports, layers: splitPorts(&ports)}
-	m.Owner = NewOwner(config, ports.Clock, ports.Logger, ports.Follow != nil, m.stopServing)
-	c := &m.Owner.core
-	m.views = newViews(m.Owner, &m.machine, func() { m.points.hold() })
+	m.env = NewOwner(config, ports.Clock, ports.Logger, ports.Follow != nil, m.stopServing)
+	c := &m.env.core
+	m.views = newViews(m.env, &m.machine, func() { m.points.hold() })
 	m.writer = newWriter(c, &m.layers.log, &m.raft, logHooks{
 		Deliver:  m.deliver,
 		Paused:   m.paused,
@@ -86,8 +86,8 @@ func newMember(config Config, ports Ports) *Member {
 	m.wireStorage(c)
 	m.wireMembership(c)
 	m.wireServices(c)
-	m.stop = stop{core: c, owner: m.Owner, writer: m.writer, handOver: m.raft.handOver, shutDown: m.shutDown}
-	m.lately = lately{core: c}
+	m.stop = stop{env: c, owner: m.env, writer: m.writer, handOver: m.raft.handOver, shutDown: m.shutDown}
+	m.lately = lately{env: c}
 	m.duties = m.listDuties()
 	m.appliers = m.duties.appliers()
 	m.nextTick = m.tick

@@ -19,7 +19,7 @@ import (
 // for granted that it is on the disk with whatever follows. A commit index that moves causes no
 // write of its own: nobody waits for it.
 type writer struct {
-	*core
+	env      *core
 	ports    *logPorts
 	entries  *entries
 	catchUps catchUps
@@ -113,7 +113,7 @@ func (w *writer) installing() bool {
 // start begins a write of all that waits, unless one is under way.
 func (w *writer) start() {
 	switch {
-	case w.busy || w.closed || w.failed != nil:
+	case w.busy || w.closed || w.env.Err() != nil:
 	case len(w.queue) == 0:
 		w.maybeClose()
 	default:
@@ -139,7 +139,7 @@ func (w *writer) write(settle bool) {
 	}
 	var owed wal.HardState
 	if !settle && !w.still() { // at a tick or in a standstill, raft may hold back a newer one
-		owed = w.raftHardState()
+		owed = w.env.raftHardState()
 	}
 	w.underWay = requests
 	w.tellWriting(requests, false)
@@ -158,15 +158,15 @@ func (w *writer) write(settle bool) {
 		}
 	}, func() {
 		w.busy = false
-		if w.failed != nil {
+		if w.env.Err() != nil {
 			return
 		}
 		if err != nil {
-			w.fail(err)
+			w.env.fail(err)
 			return
 		}
 		w.assertHardState(has, owed)
-		w.durable, w.wroteAt = hardState, w.now()
+		w.durable, w.wroteAt = hardState, w.env.now()
 		w.noteReach(at, marked, settle)
 		clear(batches)
 		w.batches = batches[:0]
@@ -228,7 +228,7 @@ func (w *writer) written(requests []appendRequest) {
 		r := &requests[i]
 		markWriteShared.HitIf(r.batch.Snapshot != nil && len(requests) > 1)
 		if r.install != nil {
-			if r.install(); w.failed != nil {
+			if r.install(); w.env.Err() != nil {
 				return
 			}
 		}
@@ -243,8 +243,8 @@ func (w *writer) written(requests []appendRequest) {
 // settle writes what nothing waits for when the member is at rest, and marks the log as synced up to its end, in the log and beside it, so that
 // damage to it is told from a torn tail.
 func (w *writer) settle() {
-	rests := !w.busy && len(w.queue) == 0 && w.now().Sub(w.wroteAt) >= w.config.Limits.SettleAfter
-	if !rests || !w.unsettled || w.closed || w.failed != nil {
+	rests := !w.busy && len(w.queue) == 0 && w.env.now().Sub(w.wroteAt) >= w.env.Config().Limits.SettleAfter
+	if !rests || !w.unsettled || w.closed || w.env.Err() != nil {
 		return
 	}
 	w.unsettled = false
@@ -268,11 +268,11 @@ func (w *writer) maybeClose() {
 func (w *writer) onLog(what string, work func() error, done func()) {
 	var err error
 	w.ports.WALLane.Run(func() { err = work() }, func() {
-		if w.failed != nil {
+		if w.env.Err() != nil {
 			return
 		}
 		if err != nil {
-			w.fail(fmt.Errorf("%s: %w", what, err))
+			w.env.fail(fmt.Errorf("%s: %w", what, err))
 			return
 		}
 		done()
@@ -282,7 +282,7 @@ func (w *writer) onLog(what string, work func() error, done func()) {
 // assertHardState holds the log after a write to the hard state that raft had when the write began.
 func (w *writer) assertHardState(has, owed wal.HardState) {
 	if has.Term < owed.Term || has.Term == owed.Term && has.Vote != owed.Vote || has.Commit < owed.Commit {
-		w.broken("a write leaves the log with the hard state %+v, and raft had handed over %+v", has, owed)
+		w.env.broken("a write leaves the log with the hard state %+v, and raft had handed over %+v", has, owed)
 	}
 }
 
@@ -291,7 +291,7 @@ func (w *writer) assertLastEntry(msg *raftpb.Message) {
 	for _, r := range msg.GetResponses() {
 		named := r.GetType() == raftpb.MsgStorageAppendResp && r.GetIndex() != 0
 		if named && (r.GetIndex() != w.lastIndex || r.GetLogTerm() != w.lastTerm) {
-			w.broken("the writer's log ends with entry %d of term %d, and raft's with %d of term %d",
+			w.env.broken("the writer's log ends with entry %d of term %d, and raft's with %d of term %d",
 				w.lastIndex, w.lastTerm, r.GetIndex(), r.GetLogTerm())
 		}
 	}
@@ -312,7 +312,7 @@ func (w *writer) assertDurable(msg *raftpb.Message) {
 		return
 	}
 	if durable.GetTerm() < msg.GetTerm() || durable.GetTerm() == msg.GetTerm() && !kept {
-		w.broken("%v of term %d for entry %d leaves for %x; durable are %v and the entries up to %d",
+		w.env.broken("%v of term %d for entry %d leaves for %x; durable are %v and the entries up to %d",
 			msg.GetType(), msg.GetTerm(), msg.GetIndex(), msg.GetTo(), durable, w.entries.last())
 	}
 }

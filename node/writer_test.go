@@ -64,9 +64,9 @@ func TestWriter_ATermFromAHeartbeatIsKept(t *testing.T) {
 		}
 		return from != 5 // so that the commit index does not move
 	}
-	old := five.member.term
+	old := five.member.env.Term()
 	one.turn(func() { one.member.raft.handOver(2) })
-	c.until("5 has heard the term", func() bool { return five.member.term > old })
+	c.until("5 has heard the term", func() bool { return five.member.env.Term() > old })
 	four.cut = false
 	four.turn(func() { four.member.raft.campaign(four) })
 	c.run(5 * hop)
@@ -74,8 +74,8 @@ func TestWriter_ATermFromAHeartbeatIsKept(t *testing.T) {
 	c.until("5 acknowledges", func() bool { return acknowledged > old })
 	five.kill()
 	five.open()
-	if five.member.term < acknowledged {
-		t.Errorf("5 has acknowledged in term %d, and starts in term %d", acknowledged, five.member.term)
+	if five.member.env.Term() < acknowledged {
+		t.Errorf("5 has acknowledged in term %d, and starts in term %d", acknowledged, five.member.env.Term())
 	}
 }
 

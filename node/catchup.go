@@ -172,7 +172,7 @@ func (c *catchUps) nudge(to port.MemberID) {
 		if !ok {
 			return
 		}
-		c.raft.step(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(uint64(to)), To: new(uint64(c.env.ID()))})
+		c.raft.stepLocal(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(uint64(to)), To: new(uint64(c.env.ID()))})
 		if after, _ := c.sendable(to); after == before {
 			return
 		}

@@ -60,6 +60,8 @@ const (
 	// collectEvery is the number of ticks between two looks where there is nothing to do, and
 	// collectAgain after a removal that has failed.
 	collectEvery, collectAgain = 10, 100
+	// stuckTicks is how long a file with a damaged value is left alone, while peers supply it.
+	stuckTicks = 600
 	// restingPart is the part of a full file that is worth some work where the member is at rest.
 	restingPart = 16
 	// garbageLeast is more than a file's header, which each new file would have again.
@@ -261,7 +263,7 @@ func (c *collector) clean(sparse []sparseFile, held bool) {
 		for _, u := range moved.unread {
 			markValuesStuck.Hit()
 			machine.Unread(u.Moving, u.err)
-			c.stuck = append(c.stuck, stuckFile{u.File, c.env.now().Add(askRarely * c.env.Config().TickInterval)})
+			c.stuck = append(c.stuck, stuckFile{u.File, c.env.now().Add(stuckTicks * c.env.Config().TickInterval)})
 		}
 		c.stuck = slices.Compact(c.stuck)
 		c.goOn()

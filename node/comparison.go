@@ -190,8 +190,8 @@ func placeWord(point bool) string {
 	return "entry"
 }
 
-// begin forgets what was asked for as leader of another term.
-func (c *comparisons) begin(uint64) { c.round, c.proposing = nil, false }
+// beginTerm forgets what was asked for as leader of another term.
+func (c *comparisons) beginTerm(uint64) { c.round, c.proposing = nil, false }
 
 // tick has the leader ask, and ask again.
 func (c *comparisons) tick(now port.Instant) {

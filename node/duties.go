@@ -5,9 +5,9 @@ import "github.com/detcd/detcd/node/port"
 // duties are a member's, in their order.
 type duties []duty
 
-func (l duties) begin(term uint64) {
+func (l duties) beginTerm(term uint64) {
 	for _, d := range l {
-		d.begin(term)
+		d.beginTerm(term)
 	}
 }
 

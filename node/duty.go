@@ -8,9 +8,9 @@ import "github.com/detcd/detcd/node/port"
 //
 // A newborn's duties get ticks only: there is no state yet.
 type duty interface {
-	// begin tells of a new term, or of another leader in the same term. What was done for the former one is over. core.leads says
+	// beginTerm tells of a new term, or of another leader in the same term. What was done for the former one is over. core.leads says
 	// whether this member leads now.
-	begin(term uint64)
+	beginTerm(term uint64)
 	// tick tells that Config.TickInterval has passed.
 	tick(now port.Instant)
 	// end tells that the member stops, or can't go on: whoever waits is answered, and what is held is given back. Ticks may follow.
@@ -30,6 +30,6 @@ type idle struct{}
 
 var _ duty = idle{}
 
-func (idle) begin(uint64)      {}
+func (idle) beginTerm(uint64)      {}
 func (idle) tick(port.Instant) {}
 func (idle) end()              {}

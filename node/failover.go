@@ -87,7 +87,7 @@ func (f *failover) stand(term uint64) {
 		f.env.Clock().After(f.env.Config().TickInterval, func() { f.stand(term) })
 	default:
 		markSuccession.Hit()
-		f.raft.campaign(f.env.Logger())
+		f.raft.startElection(f.env.Logger())
 	}
 }
 

@@ -53,8 +53,8 @@ func (h *handOvers) ask(to port.MemberID, done func(error)) {
 	}
 }
 
-// begin answers those whose member leads now.
-func (h *handOvers) begin(uint64) {
+// beginTerm answers those whose member leads now.
+func (h *handOvers) beginTerm(uint64) {
 	h.answer(func(o handOver) bool { return o.to == h.env.Leader() }, nil)
 }
 

@@ -78,8 +78,8 @@ func (h *hints) heard(from port.MemberID) {
 	}
 }
 
-// begin implements duty.
-func (h *hints) begin(uint64) { h.ledAt = h.env.now() }
+// beginTerm implements duty.
+func (h *hints) beginTerm(uint64) { h.ledAt = h.env.now() }
 
 // tick tells the others. A removed member does so in any case: it never finds out that a leader is
 // gone, and it looks for somebody who tells it to go. Older builds expect a hint of no other.

@@ -117,7 +117,7 @@ func (c *cluster) campaign(s *seat) {
 	for _, o := range []*seat{c.seat(3), c.seat(4), s} {
 		o.turn(func() { _ = o.member.raft.ForgetLeader() })
 	}
-	s.turn(func() { s.member.raft.campaign(s) })
+	s.turn(func() { s.member.raft.startElection(s) })
 }
 
 // Member 5 learns by a hint of a commit in a later term. If it stayed in its own term, it would

@@ -45,8 +45,8 @@ const claimTicks = 5
 // pending says that the member has yet to join. Until then its state may be far behind.
 func (j *joining) pending() bool { return j.ports.Joined != nil && !j.joined }
 
-// begin spares a start the wait for its first tick.
-func (j *joining) begin(uint64) { j.publish() }
+// beginTerm spares a start the wait for its first tick.
+func (j *joining) beginTerm(uint64) { j.publish() }
 
 func (j *joining) tick(port.Instant) {
 	j.publish()

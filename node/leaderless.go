@@ -46,8 +46,8 @@ func (l *leaderless) await(done func(error)) {
 // expected says whether there is no leader, and has not been for less than an election timeout.
 func (l *leaderless) expected() bool { return l.env.Leader() == 0 && !l.tooLong }
 
-// begin implements duty.
-func (l *leaderless) begin(uint64) {
+// beginTerm implements duty.
+func (l *leaderless) beginTerm(uint64) {
 	if l.env.Leader() != 0 {
 		l.tooLong = false
 		markLeaderCame.HitIf(len(l.waiting) > 0)

@@ -84,8 +84,8 @@ type leaseSlot struct {
 	at   int
 }
 
-// begin drops what was known in another term, or under another leader.
-func (l *leaseLeader) begin(uint64) { l.forget() }
+// beginTerm drops what was known in another term, or under another leader.
+func (l *leaseLeader) beginTerm(uint64) { l.forget() }
 
 // end implements duty.
 func (l *leaseLeader) end() { l.forget() }

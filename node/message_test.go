@@ -10,7 +10,7 @@ import (
 
 // An append without entries must not overtake those with entries.
 func TestRaftClass_AppendsKeepTheirOrder(t *testing.T) {
-	full := &raftpb.Message{Type: raftpb.MsgApp.Enum(), Entries: someEntries(1, 2, 10)}
+	full := &raftpb.Message{Type: raftpb.MsgApp.Enum(), Entries: []*raftpb.Entry{{}}}
 	empty := &raftpb.Message{Type: raftpb.MsgApp.Enum()}
 	if raftClass(full) != port.Normal || raftClass(empty) != port.Normal {
 		t.Errorf("with entries %v, without %v", raftClass(full), raftClass(empty))

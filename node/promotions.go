@@ -32,8 +32,8 @@ type pace struct {
 	age   int    // ticks since this leader had applied that one
 }
 
-// begin forgets what was seen as leader of another term.
-func (p *promotions) begin(uint64) { clear(p.paces) }
+// beginTerm forgets what was seen as leader of another term.
+func (p *promotions) beginTerm(uint64) { clear(p.paces) }
 
 var markPromotes = mark.New("a leader promotes a learner that has kept up for a while")
 

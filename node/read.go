@@ -44,7 +44,7 @@ func newReads(
 	r := &reads{
 		env:      c,
 		ports:    ports,
-		askRaft:  raft.readIndex,
+		askRaft:  raft.requestReadIndex,
 		views:    v,
 		writer:   w,
 		crowd:    crowd,

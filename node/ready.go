@@ -99,7 +99,7 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 	case raft.LocalApplyThread:
 		m.applyEntries(msg.GetEntries(), msg.GetResponses())
 	case uint64(m.env.ID()):
-		m.raft.step(msg)
+		m.raft.stepLocal(msg)
 	default:
 		if msg.GetType() == raftpb.MsgSnap {
 			m.storage.Transfers().start(msg)
@@ -157,7 +157,7 @@ func (m *Member) noteRole() {
 		m.relays.begin()
 		m.proposals.begin()
 		m.changes.begin()
-		m.duties.begin(term)
+		m.duties.beginTerm(term)
 		m.reads.begin()
 		m.asks.begin() // after the duties: a new leader's are ready for its own questions
 	}

@@ -83,7 +83,7 @@ func newShadow(c *core, ports *shadowPorts, v *views, p Proposer, j startup) *sh
 	return &shadow{env: c, ports: ports, views: v, propose: p.ProposeInTerm, joining: j}
 }
 
-func (s *shadow) begin(uint64) { s.endTerm() }
+func (s *shadow) beginTerm(uint64) { s.endTerm() }
 
 func (s *shadow) end() {
 	s.endTerm()

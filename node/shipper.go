@@ -131,7 +131,7 @@ type shipRun struct {
 	taskFailures
 }
 
-func (s *shipper) begin(uint64) {
+func (s *shipper) beginTerm(uint64) {
 	s.run = nil
 	s.blocked = taskFailures{}
 }

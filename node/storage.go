@@ -83,7 +83,7 @@ func newStorage(
 		saving:      s.snapshots.saving,
 		stepPeer:    hooks.StepPeer,
 		handleReady: hooks.HandleReady,
-		report:      raft.reportSnapshot,
+		report:      raft.snapshotSent,
 	}
 	s.transfers.open()
 	s.compactions = compactions{env: c, machine: machine, views: v}

@@ -43,7 +43,7 @@ func newTokenKeys(c *core, ports *membershipPorts, w *writer, p Proposer) *token
 	return &tokenKeys{env: c, ports: ports, writer: w, propose: p.ProposePairInTerm}
 }
 
-func (k *tokenKeys) begin(uint64) { k.again = 0 }
+func (k *tokenKeys) beginTerm(uint64) { k.again = 0 }
 
 func (k *tokenKeys) tick(port.Instant) {
 	if applied, _ := k.env.Machine().Applied(); k.again != 0 && applied >= k.again {

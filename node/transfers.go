@@ -64,8 +64,8 @@ func (t *transfers) open() {
 		Lane: t.ports.SnapshotLane, Logger: t.env.Logger()})
 }
 
-// begin ends what this member sends when it leads no more.
-func (t *transfers) begin(uint64) {
+// beginTerm ends what this member sends when it leads no more.
+func (t *transfers) beginTerm(uint64) {
 	if t.env.Role() != Leader {
 		t.sender.Stop()
 	}

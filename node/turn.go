@@ -108,5 +108,5 @@ func (m *Member) campaignAlone() {
 	if m.env.Leader() != 0 || m.env.Role() != Follower || !m.env.soleVoter() || m.env.Stopping() {
 		return
 	}
-	m.raft.campaign(m.env.Logger())
+	m.raft.startElection(m.env.Logger())
 }

@@ -76,8 +76,8 @@ func (v *versions) NewestOf(id port.MemberID) format.Version {
 	return v.greeted[id].Reads.Known().Newest
 }
 
-// begin forgets what was asked for as leader of another term. If that has come into the log, it is known from there.
-func (v *versions) begin(uint64) {
+// beginTerm forgets what was asked for as leader of another term. If that has come into the log, it is known from there.
+func (v *versions) beginTerm(uint64) {
 	v.asked = 0
 	v.tell()
 }

@@ -19,16 +19,16 @@ import (
 // log has begun: see Member.startRaft.
 type writableRaft struct{ *raft.RawNode }
 
-// step steps raft with a message of this member's own. Raft refuses those of a member that was
+// stepLocal steps raft with a message of this member's own. Raft refuses those of a member that was
 // removed meanwhile.
-func (r *writableRaft) step(msg *raftpb.Message) {
+func (r *writableRaft) stepLocal(msg *raftpb.Message) {
 	if err := r.Step(msg); err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) {
 		panic(fmt.Sprintf("node: raft refuses its own %v: %v", msg.GetType(), err))
 	}
 }
 
-// campaign has this member stand for election.
-func (r *writableRaft) campaign(logger port.Logger) {
+// startElection has this member stand for election.
+func (r *writableRaft) startElection(logger port.Logger) {
 	if err := r.Campaign(); err != nil {
 		logger.Log(port.Warn, "raft refused to campaign", "error", err)
 	}
@@ -37,10 +37,10 @@ func (r *writableRaft) campaign(logger port.Logger) {
 // handOver has raft begin to hand leadership over.
 func (r *writableRaft) handOver(to port.MemberID) { r.TransferLeader(uint64(to)) }
 
-// readIndex has raft find out how far a linearizable read has to see. Its answer names the context.
-func (r *writableRaft) readIndex(context []byte) { r.ReadIndex(context) }
+// requestReadIndex has raft find out how far a linearizable read has to see. Its answer names the context.
+func (r *writableRaft) requestReadIndex(context []byte) { r.ReadIndex(context) }
 
-// reportSnapshot tells raft how the way of a snapshot has ended.
-func (r *writableRaft) reportSnapshot(to port.MemberID, status raft.SnapshotStatus) {
+// snapshotSent tells raft how the way of a snapshot has ended.
+func (r *writableRaft) snapshotSent(to port.MemberID, status raft.SnapshotStatus) {
 	r.ReportSnapshot(uint64(to), status)
 }

@@ -68,7 +68,7 @@ func TestWriter_ATermFromAHeartbeatIsKept(t *testing.T) {
 	one.turn(func() { one.member.raft.handOver(2) })
 	c.until("5 has heard the term", func() bool { return five.member.env.Term() > old })
 	four.cut = false
-	four.turn(func() { four.member.raft.campaign(four) })
+	four.turn(func() { four.member.raft.startElection(four) })
 	c.run(5 * hop)
 	appends = true
 	c.until("5 acknowledges", func() bool { return acknowledged > old })

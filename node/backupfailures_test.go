@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/membershippb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/shipper"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -186,7 +187,7 @@ func TestShipper_AGapDoesNotHideAnEmptiedBucket(t *testing.T) {
 			c.bucket.Take(c.world.NewBucket())
 		}
 		c.run(3 * time.Minute)
-		if b := l.member.Status().Backup; b.failing[taskIntact] != emptied {
+		if b := l.member.Status().Backup; b.Failing[shipper.TaskIntact] != emptied {
 			t.Errorf("emptied: %t, but the leader reports %q", emptied, b.Problem)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/transfer"
 )
@@ -35,7 +36,7 @@ func level(a, b *seat) func() bool {
 func (c *cluster) countSnapshots() *int {
 	n, seen := 0, map[uint64]bool{}
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if payload[0] == kindChunk {
+		if payload[0] == wire.KindChunk {
 			if stream, err := transfer.Stream(payload); err == nil && !seen[stream] {
 				seen[stream] = true
 				n++
@@ -89,7 +90,7 @@ func TestCatchUp_OverALossyNetwork(t *testing.T) {
 	f.cut = false
 	n := 0
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
-		if payload[0] == kindChunk {
+		if payload[0] == wire.KindChunk {
 			t.Fatal("a snapshot is sent")
 		}
 		n++

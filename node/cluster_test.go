@@ -13,6 +13,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/internal/request"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
@@ -469,7 +471,7 @@ func (s *seat) Failed(err error) { s.failed = err }
 // revokes returns the committed entries, as this member saw them, that end a lease.
 func (s *seat) revokes(id int64) (found []entry) {
 	for _, e := range s.entries {
-		if e.batch != nil && slices.Contains(endsLeases(e.batch.Requests), id) {
+		if e.batch != nil && slices.Contains(request.EndsLeases(e.batch.Requests), id) {
 			found = append(found, e)
 		}
 	}
@@ -479,5 +481,5 @@ func (s *seat) revokes(id int64) (found []entry) {
 // isAppend says that a message brings entries of the log.
 func isAppend(payload []byte) bool {
 	msg := &raftpb.Message{}
-	return payload[0] == kindRaft && proto.Unmarshal(payload[1:], msg) == nil && len(msg.GetEntries()) > 0
+	return payload[0] == wire.KindRaft && proto.Unmarshal(payload[1:], msg) == nil && len(msg.GetEntries()) > 0
 }

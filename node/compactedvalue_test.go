@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/internal/integrity"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -53,7 +55,7 @@ func TestMending_AsksForACompactedVersion(t *testing.T) {
 	s.findDamage()
 	gone := map[port.MemberID]bool{}
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
-		if payload[0] == kindValue && payload[1] == valueGone {
+		if payload[0] == wire.KindValue && payload[1] == integrity.ValueGone {
 			gone[from] = true
 		}
 		return to == s.id && isAppend(payload)

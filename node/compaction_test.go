@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/transfer"
 	"github.com/detcd/detcd/node/watch"
@@ -104,7 +105,7 @@ func TestMember_AWatchIsAttachedInATurnThatHasApplied(t *testing.T) {
 	var told []byte
 	c.lose = func(_, to port.MemberID, payload []byte) bool {
 		msg := &raftpb.Message{}
-		if to != f.id || payload[0] != kindRaft || proto.Unmarshal(payload[1:], msg) != nil || msg.GetCommit() <= before {
+		if to != f.id || payload[0] != wire.KindRaft || proto.Unmarshal(payload[1:], msg) != nil || msg.GetCommit() <= before {
 			return false
 		}
 		told = payload

@@ -11,6 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/integrity"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -30,7 +32,7 @@ func compared(t *testing.T, n int) *cluster {
 // mishear has a follower take the value of a put for another one, after all checksums were looked at: a fault of its memory.
 func (c *cluster) mishear(followers ...port.MemberID) {
 	c.lose = func(_, to port.MemberID, payload []byte) bool {
-		if at := bytes.Index(payload, []byte("misheard")); at >= 0 && payload[0] == kindRaft && slices.Contains(followers, to) {
+		if at := bytes.Index(payload, []byte("misheard")); at >= 0 && payload[0] == wire.KindRaft && slices.Contains(followers, to) {
 			payload[at] = 'M'
 		}
 		return false
@@ -109,7 +111,7 @@ func TestComparison_FindsAMemberThatLags(t *testing.T) {
 	c.mishear(3)
 	s.host.Pause()
 	l.apply(put("misheard", 0))
-	for i := range 2 * pastHashes {
+	for i := range 2 * integrity.PastHashes {
 		l.apply(put(fmt.Sprint("k", i%10), 0))
 	}
 	s.host.Resume()
@@ -135,7 +137,7 @@ func TestComparison_IsSilentAtRest(t *testing.T) {
 	c := compared(t, 3)
 	c.run(10 * time.Second)
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if payload[0] == kindHash {
+		if payload[0] == wire.KindHash {
 			t.Error("a member asks, or answers")
 		}
 		return false
@@ -151,7 +153,7 @@ func TestComparison_WaitsForTheFormatVersion(t *testing.T) {
 		s.open()
 	}
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if payload[0] == kindHash {
+		if payload[0] == wire.KindHash {
 			t.Error("a member is asked for a hash that may not know the question")
 		}
 		return false

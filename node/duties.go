@@ -1,26 +1,29 @@
 package node
 
-import "github.com/detcd/detcd/node/port"
+import (
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/port"
+)
 
 // duties are a member's, in their order.
-type duties []duty
+type duties []core.Duty
 
 func (l duties) beginTerm(term uint64) {
 	for _, d := range l {
-		d.beginTerm(term)
+		d.BeginTerm(term)
 	}
 }
 
 func (l duties) tick(now port.Instant) {
 	for _, d := range l {
-		d.tick(now)
+		d.Tick(now)
 	}
 }
 
 // appliers returns those that are such, in their order.
-func (l duties) appliers() (some []applier) {
+func (l duties) appliers() (some []core.Applier) {
 	for _, d := range l {
-		if a, is := d.(applier); is {
+		if a, is := d.(core.Applier); is {
 			some = append(some, a)
 		}
 	}
@@ -29,7 +32,7 @@ func (l duties) appliers() (some []applier) {
 
 func (l duties) end() {
 	for _, d := range l {
-		d.end()
+		d.End()
 	}
 }
 

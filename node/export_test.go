@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/internal/storage"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
@@ -21,7 +22,7 @@ type (
 	Seat    = seat
 )
 
-const NoteEvery, WriteNotesEvery = noteEvery, writeNotesEvery
+const NoteEvery, WriteNotesEvery = storage.NoteEvery, storage.WriteNotesEvery
 
 var (
 	NewCluster, NewSeats              = newCluster, newSeats

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -102,7 +103,7 @@ func TestFindings_ALostValueStopsNobody(t *testing.T) {
 func TestFindings_OnlyTheProposerNeedsTheValue(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Newest)
 	spoilCold(c.seats[1:]...)
-	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == kindValue }
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindValue }
 	l.apply(putIf(pb.Compare_EQUAL))
 	l.apply(keepValue("cold"))
 	c.run(time.Second)
@@ -239,8 +240,8 @@ func TestColdReads_AnAnswerInTheTurnOfAnInstall(t *testing.T) {
 	f.cut = false
 	c.until("a snapshot comes", f.member.storage.Transfers().Installing)
 	log := f.hang(&f.member.ports.WALLane)
-	f.turn(func() { f.member.writer.whenWritten(func() {}) }) // a slow write: what follows shares the next
-	c.until("raft has taken it", f.member.writer.installing)
+	f.turn(func() { f.member.writer.WhenWritten(func() {}) }) // a slow write: what follows shares the next
+	c.until("raft has taken it", f.member.writer.Installing)
 	for _, s := range c.seats {
 		s.member.env.Config().SnapshotEntries, s.member.env.Config().CatchUpEntries, s.member.env.Config().CatchUpBytes = 0, 1000, 1<<20
 	}
@@ -268,7 +269,7 @@ func TestColdReads_AnAnswerInTheTurnOfAnInstall(t *testing.T) {
 func TestColdReads_ALostAnswerSaysThatTheWriteWasApplied(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Newest)
 	spoilCold(l)
-	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == kindValue }
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindValue }
 	o := l.propose(takeCold())
 	c.until("it is answered", o.come)
 	told := status.Convert(o.err)
@@ -348,7 +349,7 @@ func TestColdReads_ASlowAnswerIsNotThrownAway(t *testing.T) {
 	}
 	c.run(time.Second)
 	s.member.env.Config().Limits.ColdReadBytes = 1
-	reading, began := s.hang(&s.member.ports.ValueLane), s.member.env.now()
+	reading, began := s.hang(&s.member.ports.ValueLane), s.member.env.Now()
 	o := s.propose(&pb.InternalRaftRequest{Txn: all})
 	for range 4 * values {
 		if c.run(s.member.env.Config().RequestTimeout / 3); o.come() {
@@ -358,7 +359,7 @@ func TestColdReads_ASlowAnswerIsNotThrownAway(t *testing.T) {
 		reading = s.hang(&s.member.ports.ValueLane)
 	}
 	r, _ := o.value.Response.(*pb.TxnResponse)
-	if took := s.member.env.now().Sub(began); len(r.GetResponses()) != values || took < 2*s.member.env.Config().RequestTimeout {
+	if took := s.member.env.Now().Sub(began); len(r.GetResponses()) != values || took < 2*s.member.env.Config().RequestTimeout {
 		t.Errorf("%d values after %v, error %v", len(r.GetResponses()), took, o.err)
 	}
 	reading.release()

@@ -7,6 +7,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/node/internal/peer"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -95,7 +97,7 @@ func TestDepartures_OutliveARestart(t *testing.T) {
 		c.run(time.Second)
 		removal := one.member.writer.LastIndex() + 1
 		c.lose = func(from, _ port.MemberID, p []byte) bool {
-			return from == 1 && (raftIn(p).GetCommit() >= removal || p[0] == kindCommitted)
+			return from == 1 && (raftIn(p).GetCommit() >= removal || p[0] == wire.KindCommitted)
 		}
 		one.changed(statemachine.Remove, 4)
 		c.run(tick)
@@ -117,7 +119,7 @@ func (c *cluster) campaign(s *seat) {
 	for _, o := range []*seat{c.seat(3), c.seat(4), s} {
 		o.turn(func() { _ = o.member.raft.ForgetLeader() })
 	}
-	s.turn(func() { s.member.raft.startElection(s) })
+	s.turn(func() { s.member.raft.StartElection(s) })
 }
 
 // Member 5 learns by a hint of a commit in a later term. If it stayed in its own term, it would
@@ -130,7 +132,7 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 	one.propose(put("a", 0))
 	one.change(statemachine.Remove, 4)
 	c.run(20 * hop)
-	removal := hint{index: five.member.writer.LastIndex(), term: five.member.writer.LastTerm()}
+	removal := peer.Hint{Index: five.member.writer.LastIndex(), Term: five.member.writer.LastTerm()}
 	one.kill()
 
 	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 5 || isRaft(p, raftpb.MsgApp) }
@@ -139,9 +141,9 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 
 	isolated := func(id port.MemberID) bool { return id == 2 || id == 5 }
 	c.lose = func(from, to port.MemberID, p []byte) bool {
-		if from == 4 && p[0] == kindCommitted {
-			sent, _ := decodeHint(p)
-			removal.senderTerm = sent.senderTerm
+		if from == 4 && p[0] == wire.KindCommitted {
+			sent, _ := peer.DecodeHint(p)
+			removal.SenderTerm = sent.SenderTerm
 		}
 		return isolated(from) || isolated(to)
 	}
@@ -151,9 +153,9 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 	c.campaign(one)
 	four := c.seat(4)
 	c.until("4 is removed", func() bool { return four.member.removed.Retired() })
-	four.turn(func() { four.member.hints.tick(four.member.env.now()) })
+	four.turn(func() { four.member.hints.Tick(four.member.env.Now()) })
 	// As if 4 had applied nothing beyond its removal yet.
-	five.turn(func() { five.member.Receive(4, removal.encode()) })
+	five.turn(func() { five.member.Receive(4, removal.Encode()) })
 	c.run(20 * hop)
 	if !five.member.machine.Removed(4) || two.member.env.Role() != Leader {
 		t.Fatal("not the schedule")
@@ -178,7 +180,7 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	one.propose(put("by-1", 0))
 	one.change(statemachine.Remove, 4)
 	c.run(20 * hop)
-	removal := hint{index: five.member.writer.LastIndex(), term: five.member.writer.LastTerm()}
+	removal := peer.Hint{Index: five.member.writer.LastIndex(), Term: five.member.writer.LastTerm()}
 	one.kill()
 
 	// 3 and 4 elect 2. Its entries reach 5 only, whose disk hangs.
@@ -188,7 +190,7 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	c.until("2 leads", func() bool { return two.member.env.Role() == Leader })
 	two.propose(put("by-2", 0))
 	c.until("5 has these entries", func() bool {
-		return five.member.writer.LastIndex() == removal.index && five.member.writer.LastTerm() > removal.term
+		return five.member.writer.LastIndex() == removal.Index && five.member.writer.LastTerm() > removal.Term
 	})
 	two.kill()
 
@@ -199,7 +201,7 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	c.run(20 * hop)
 	c.campaign(one)
 	c.until("4 is removed", func() bool { return c.seat(4).member.removed.Retired() })
-	five.turn(func() { five.member.Receive(4, removal.encode()) })
+	five.turn(func() { five.member.Receive(4, removal.Encode()) })
 	log.release()
 	c.run(tick)
 	c.lose = nil

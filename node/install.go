@@ -16,8 +16,8 @@ func (m *Member) installs(msg *raftpb.Message) func() {
 		return nil
 	}
 	meta := msg.GetSnapshot().GetMetadata()
-	a := m.storage.Transfers().take(meta.GetIndex(), meta.GetTerm())
-	m.versions.noteSnapshot(a.Machine.Format(), meta.GetIndex())
+	a := m.storage.Transfers().Take(meta.GetIndex(), meta.GetTerm())
+	m.versions.NoteSnapshot(a.Machine.Format(), meta.GetIndex())
 	return func() { m.install(a) }
 }
 
@@ -37,15 +37,15 @@ func (m *Member) install(a *transfer.Arrived) {
 	m.storage.Install(a)
 	m.assertRaftHasTheMembers()
 	m.peersChanged = true
-	m.versions.tell()
-	if m.proposals.seenBeyond() {
-		m.proposals.endAsOldCopy(fmt.Sprintf("the snapshot of entry %d has requests of this member", a.Mark.Index))
+	m.versions.Tell()
+	if m.proposals.SeenBeyond() {
+		m.proposals.EndAsOldCopy(fmt.Sprintf("the snapshot of entry %d has requests of this member", a.Mark.Index))
 		return
 	}
-	m.proposals.reconcile()
+	m.proposals.Reconcile()
 	m.tellConfiguration(a.Mark.Index)
 	state := StateMark{Index: a.Mark.Index, Hash: m.machine.StateHash()}
 	m.ports.Observer.Installed(state)
-	m.comparisons.note(state)
-	m.env.log(port.Info, "installed snapshot", "snapshot-index", a.Mark.Index, "bytes", a.Bytes)
+	m.comparisons.Note(state)
+	m.env.Log(port.Info, "installed snapshot", "snapshot-index", a.Mark.Index, "bytes", a.Bytes)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -20,8 +21,8 @@ const (
 
 // lately notes the revision now and then, so that it is known once somebody asks what is written much.
 type lately struct {
-	env *core
-	idle
+	env *core.Core
+	core.Idle
 	notes []latelyNote // oldest first
 	told  Lately
 }
@@ -31,7 +32,7 @@ type latelyNote struct {
 	at       port.Instant
 }
 
-func (l *lately) tick(now port.Instant) {
+func (l *lately) Tick(now port.Instant) {
 	if last := len(l.notes) - 1; last >= 0 && now.Sub(l.notes[last].at) < latelyEvery {
 		return
 	}

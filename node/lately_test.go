@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -13,12 +14,12 @@ import (
 // What a revision is recent by lies back for five minutes, once the member runs for so long.
 func TestLately_IsOfSomeMinutesAgo(t *testing.T) {
 	m := statemachine.New()
-	env := NewOwner(Config{}, nil, nil, false, nil)
+	env := core.NewOwner(Config{}, nil, nil, false, nil)
 	env.SetMachine(m)
-	l := lately{env: &env.core}
+	l := lately{env: &env.Core}
 	var revisions []int64 // of each second
 	for second := range 1000 {
-		l.tick(port.Instant(0).Add(time.Duration(second) * time.Second))
+		l.Tick(port.Instant(0).Add(time.Duration(second) * time.Second))
 		revisions = append(revisions, m.Revision())
 		back := l.told.For
 		if want := time.Duration(min(second/10*10, 300)) * time.Second; back != want {

@@ -101,7 +101,7 @@ func TestLeaderless_AwaitLeader(t *testing.T) {
 	c.until("member 2 knows no leader", func() bool { return s.member.env.Leader() == 0 })
 	lost, refused := c.now(), await()
 	c.until("the wait ends", refused.come)
-	timeout, tick := s.member.env.electionTimeout(), s.member.env.Config().TickInterval
+	timeout, tick := s.member.env.ElectionTimeout(), s.member.env.Config().TickInterval
 	if took := (c.now() - lost); !errors.Is(refused.err, rpctypes.ErrGRPCNoLeader) || took < timeout-tick || took > timeout+tick {
 		t.Errorf("without a leader: %v after %v, want it after %v", refused.err, took, timeout)
 	}

@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -111,7 +112,7 @@ func TestLease_AllMayBeRenewedAtOnce(t *testing.T) {
 	l := c.elect(1)
 	l.apply(grant(7, 60))
 	renewed := &outcome[int64]{}
-	const n = 3 * defaultMaxPendingRequests
+	const n = 3 * core.DefaultMaxPendingRequests
 	l.turn(func() {
 		for range n {
 			l.member.Renew(7, renewed.is(c))

@@ -11,12 +11,16 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/lease"
+	"github.com/detcd/detcd/node/internal/request"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-const tick = defaultTickInterval
+const tick = core.DefaultTickInterval
 
 // since returns the time that has passed.
 func (c *cluster) since(i time.Duration) time.Duration { return c.now() - i }
@@ -46,7 +50,7 @@ func TestLease_QuestionsOutliveALeadersTerm(t *testing.T) {
 	l.apply(grant(7, 60))
 	c.lose = func(from, _ port.MemberID, payload []byte) bool {
 		msg := &raftpb.Message{}
-		return from != 1 && payload[0] == kindRaft && proto.Unmarshal(payload[1:], msg) == nil &&
+		return from != 1 && payload[0] == wire.KindRaft && proto.Unmarshal(payload[1:], msg) == nil &&
 			(msg.GetType() == raftpb.MsgPreVote || msg.GetType() == raftpb.MsgVote)
 	}
 	l.cut = true
@@ -75,7 +79,7 @@ func TestLease_ABoundRequestOfAnotherTermIsDropped(t *testing.T) {
 		l.member.env.SetStanding(standing)
 	})
 	c.run(time.Second)
-	if !errors.Is(o.err, errTermOver) || !l.has(7) {
+	if !errors.Is(o.err, request.ErrTermOver) || !l.has(7) {
 		t.Errorf("answered %d times, error %v; the lease lives: %v", o.times, o.err, l.has(7))
 	}
 }
@@ -87,7 +91,7 @@ func TestLease_ExpiryIsBoundToItsTerm(t *testing.T) {
 	forwards := 0
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
 		if MessageKind(payload) == "forward" {
-			if b, err := statemachine.Decode(payload[1:], format.Newest); err == nil && len(endsLeases(b.Requests)) > 0 {
+			if b, err := statemachine.Decode(payload[1:], format.Newest); err == nil && len(request.EndsLeases(b.Requests)) > 0 {
 				forwards++
 			}
 		}
@@ -126,7 +130,7 @@ func TestLease_AnEndThatIsLostIsMadeAnewByTheNextLeader(t *testing.T) {
 	old := c.elect(1)
 	old.apply(grant(7, 2))
 	c.lose = func(from, _ port.MemberID, payload []byte) bool { return from == 1 && isAppend(payload) }
-	c.until("the end is proposed", func() bool { return old.member.relays.ends(7) })
+	c.until("the end is proposed", func() bool { return old.member.relays.Ends(7) })
 	if o := old.renew(7); true {
 		c.until("a lease that is ending is not renewed", o.come)
 		if o.value != 0 || o.err != nil {
@@ -188,9 +192,9 @@ func TestLease_ANewLeaseIsNotEndedByAnEndThatWaited(t *testing.T) {
 		l.propose(put("a", 0))
 		c.run(10 * time.Millisecond)
 	}
-	c.until("the end waits for room", l.member.proposals.boundWait)
+	c.until("the end waits for room", l.member.proposals.BoundWait)
 	first, second := c.seat(2).propose(revoke(7)), c.seat(2).propose(grant(7, 30))
-	c.until("the leader has the client's requests in its log", func() bool { return l.member.relays.ends(7) })
+	c.until("the leader has the client's requests in its log", func() bool { return l.member.relays.Ends(7) })
 	c.lose = nil
 	c.until("both are applied", func() bool { return first.come() && second.come() })
 	if first.err != nil || second.err != nil {
@@ -228,7 +232,7 @@ func TestLease_ANewLeaseGetsNoCheckpointOfTheOldOne(t *testing.T) {
 				l.propose(put("a", 0))
 				l.propose(put("b", 0))
 			}
-			if c.run(4 * tick); l.member.proposals.boundWait() != one.waits {
+			if c.run(4 * tick); l.member.proposals.BoundWait() != one.waits {
 				t.Fatalf("the checkpoint waits: %v", !one.waits)
 			}
 			c.lose = nil
@@ -379,10 +383,10 @@ func TestLease_RepeatedAndLateMessages(t *testing.T) {
 	l.apply(grant(7, 30))
 	var questions, answers [][]byte
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
-		if payload[0] == kindLease {
+		if payload[0] == wire.KindLease {
 			questions = append(questions, payload)
 		}
-		if payload[0] == kindLeaseAnswer {
+		if payload[0] == wire.KindLeaseAnswer {
 			answers = append(answers, payload)
 		}
 		return false
@@ -413,9 +417,9 @@ func TestLease_RepeatedAndLateMessages(t *testing.T) {
 	c.deliver(2, 1, questions[0])
 	c.deliver(1, 2, answers[0])
 	// Nor does a question for another term count.
-	late, _ := decodeLeaseRequest(questions[len(questions)-1])
-	late.term, late.sequence = late.term-1, late.sequence+1
-	c.deliver(2, 1, late.encode())
+	late, _ := lease.DecodeLeaseRequest(questions[len(questions)-1])
+	late.Term, late.Sequence = late.Term-1, late.Sequence+1
+	c.deliver(2, 1, late.Encode())
 	c.run(100 * time.Millisecond)
 	if at := l.timeToLive(7); at.Remaining > 26 || len(answers) != n {
 		t.Errorf("messages of the past: %+v, %d answers more", at, len(answers)-n)
@@ -434,7 +438,7 @@ func TestLease_LostMessagesAreSentAgain(t *testing.T) {
 	l.apply(grant(7, 60))
 	lost := map[byte]int{}
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if k := payload[0]; (k == kindLease || k == kindLeaseAnswer) && lost[k] == 0 {
+		if k := payload[0]; (k == wire.KindLease || k == wire.KindLeaseAnswer) && lost[k] == 0 {
 			lost[k]++
 			return true
 		}
@@ -442,7 +446,7 @@ func TestLease_LostMessagesAreSentAgain(t *testing.T) {
 	}
 	o := c.seat(2).renew(7)
 	c.until("the renewal is answered", o.come)
-	if o.value != 60 || lost[kindLease] != 1 || lost[kindLeaseAnswer] != 1 {
+	if o.value != 60 || lost[wire.KindLease] != 1 || lost[wire.KindLeaseAnswer] != 1 {
 		t.Errorf("TTL %d, error %v, lost %v", o.value, o.err, lost)
 	}
 	if n := l.member.leases.Counts().Renewed; n != 1 {
@@ -516,7 +520,7 @@ func TestLease_ManyEndInOrderAndWithoutHaste(t *testing.T) {
 		if e.batch == nil {
 			continue
 		}
-		ends := endsLeases(e.batch.Requests)
+		ends := request.EndsLeases(e.batch.Requests)
 		largest = max(largest, len(ends))
 		for _, id := range ends {
 			if id != next {

@@ -3,6 +3,19 @@ package node
 import (
 	"fmt"
 
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/integrity"
+	"github.com/detcd/detcd/node/internal/lease"
+	"github.com/detcd/detcd/node/internal/membership"
+	"github.com/detcd/detcd/node/internal/peer"
+	"github.com/detcd/detcd/node/internal/quota"
+	"github.com/detcd/detcd/node/internal/raftlog"
+	"github.com/detcd/detcd/node/internal/request"
+	"github.com/detcd/detcd/node/internal/shadow"
+	"github.com/detcd/detcd/node/internal/shipper"
+	"github.com/detcd/detcd/node/internal/state"
+	"github.com/detcd/detcd/node/internal/storage"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -10,63 +23,63 @@ import (
 // Member is one member of the cluster. See the package comment for who may call it and when. It knows its parts and sequences them. What a part
 // does is in the part's file; DESIGN.md says how they fit together.
 type Member struct {
-	env    *Owner
+	env    *core.Owner
 	ports  Ports
 	layers layerPorts
 	// Components that may change Raft or the state machine get a pointer to these.
-	raft    writableRaft
-	machine writableMachine
+	raft    core.WritableRaft
+	machine state.WritableMachine
 	scratch statemachine.Scratch // for the entry that is being applied
 
-	views   *views
-	writer  *writer
-	storage *storage
+	views   *state.Views
+	writer  *raftlog.Writer
+	storage *storage.Storage
 
-	relays    *relays
-	proposals *proposals
-	reads     *reads
-	crowd     *crowd
+	relays    *request.Relays
+	proposals *request.Proposals
+	reads     *request.Reads
+	crowd     *request.Crowd
 
-	peers      *peers
-	versions   *versions
-	hints      *hints
-	failover   *failover
-	handOvers  *handOvers
-	heartbeats *heartbeats
-	leaderless *leaderless
+	peers      *peer.Peers
+	versions   *peer.Versions
+	hints      *peer.Hints
+	failover   *peer.Failover
+	handOvers  *peer.HandOvers
+	heartbeats *peer.Heartbeats
+	leaderless *peer.Leaderless
 
-	scrubs      *scrubs
-	mending     *mending
-	standstill  *standstill
-	comparisons *comparisons
-	points      *pointHashes
+	scrubs      *integrity.Scrubs
+	mending     *integrity.Mending
+	standstill  *integrity.Standstill
+	comparisons *integrity.Comparisons
+	points      *integrity.PointHashes
 
-	newborn      *newborn // nil once the log is initialized
-	acquaintance *acquaintance
-	changes      *changes
-	removed      *removed
-	departures   *departures
-	promotions   *promotions
-	joining      *joining
-	tokenKeys    *tokenKeys
+	newborn      *membership.Newborn // nil once the log is initialized
+	acquaintance *membership.Acquaintance
+	changes      *membership.Changes
+	removed      *membership.Removed
+	departures   *membership.Departures
+	promotions   *membership.Promotions
+	joining      *membership.Joining
+	tokenKeys    *membership.TokenKeys
 
-	asks   *leaseAsks
-	leases *leaseLeader
+	asks   *lease.LeaseAsks
+	leases *lease.LeaseLeader
 
-	shortage  *shortage
+	shortage  *quota.Shortage
 	space     spaceVerdict // the shortage, as other layers see it
-	relief    *relief
-	compactor *compactor
+	relief    *quota.Relief
+	compactor *quota.Compactor
 
-	shipper     *shipper
-	shadow      *shadow
-	sourceReads *sourceReads
+	shipper     *shipper.Shipper
+	shadow      *shadow.Shadow
+	sourceReads *shadow.SourceReads
 
 	stop   stop
 	lately lately
 
 	duties   duties
-	appliers []applier // among the duties
+	appliers []core.Applier // among the duties
 	// nextTick and turnSteps are method values, bound once to save an allocation per call.
 	nextTick, turnSteps func()
 
@@ -77,7 +90,7 @@ type Member struct {
 // departed takes notice that nothing is heard of a removed member any more.
 func (m *Member) departed(id port.MemberID) {
 	m.peersChanged = true
-	m.leases.departed(id)
+	m.leases.Departed(id)
 }
 
 // Receive takes a message from another member. Messages that make no sense are dropped.
@@ -86,7 +99,7 @@ func (m *Member) Receive(from port.MemberID, payload []byte) {
 		return
 	}
 	if err := m.receive(from, payload); err != nil {
-		m.env.log(port.Warn, "dropped a message from a peer", "from", from, "kind", MessageKind(payload), "error", err)
+		m.env.Log(port.Warn, "dropped a message from a peer", "from", from, "kind", MessageKind(payload), "error", err)
 	}
 }
 
@@ -94,50 +107,50 @@ func (m *Member) Receive(from port.MemberID, payload []byte) {
 func (m *Member) receive(from port.MemberID, payload []byte) error {
 	kind, newborn := payload[0], m.newborn
 	switch {
-	case kind == kindNewborn:
+	case kind == wire.KindNewborn:
 		if newborn != nil {
-			newborn.heardFrom(from)
+			newborn.HeardFrom(from)
 		}
-		return m.acquaintance.answer(from, payload)
-	case kind == kindNewbornAnswer && newborn != nil:
-		return newborn.hear(from, payload)
-	case kind == kindNewbornAnswer:
+		return m.acquaintance.Answer(from, payload)
+	case kind == wire.KindNewbornAnswer && newborn != nil:
+		return newborn.Hear(from, payload)
+	case kind == wire.KindNewbornAnswer:
 		return nil // late
 	}
-	m.acquaintance.note(from)
+	m.acquaintance.Note(from)
 	if newborn != nil {
-		newborn.heardFrom(from)
+		newborn.HeardFrom(from)
 		return nil // lost: it will be sent again
 	}
-	if kind != kindRaft && m.peers.OtherHistory(from) || m.standstill.drops(kind) {
+	if kind != wire.KindRaft && m.peers.OtherHistory(from) || m.standstill.Drops(kind) {
 		return nil
 	}
 	switch kind {
-	case kindRaft:
-		m.hints.heard(from)
-		return m.peers.receive(from, payload[1:])
-	case kindForward, kindForwardIn:
-		return m.relays.forwarded(from, payload)
-	case kindChunk:
+	case wire.KindRaft:
+		m.hints.Heard(from)
+		return m.peers.Receive(from, payload[1:])
+	case wire.KindForward, wire.KindForwardIn:
+		return m.relays.Forwarded(from, payload)
+	case wire.KindChunk:
 		return m.storage.Transfers().HandleChunk(from, payload)
-	case kindChunkAck:
+	case wire.KindChunkAck:
 		return m.storage.Transfers().Sender().HandleAck(from, payload)
-	case kindLease:
-		return m.leases.receive(from, payload)
-	case kindLeaseAnswer:
-		return m.asks.receive(payload)
-	case kindReady:
-		return m.changes.asked(from, payload)
-	case kindReadyAnswer:
-		return m.changes.answered(payload)
-	case kindCommitted:
-		return m.hints.receive(from, payload)
-	case kindLastRun:
-		return m.proposals.receiveLastRun(from, payload)
-	case kindHash:
-		return m.comparisons.receive(from, payload)
-	case kindValue:
-		return m.mending.receive(from, payload)
+	case wire.KindLease:
+		return m.leases.Receive(from, payload)
+	case wire.KindLeaseAnswer:
+		return m.asks.Receive(payload)
+	case wire.KindReady:
+		return m.changes.Asked(from, payload)
+	case wire.KindReadyAnswer:
+		return m.changes.Answered(payload)
+	case wire.KindCommitted:
+		return m.hints.Receive(from, payload)
+	case wire.KindLastRun:
+		return m.proposals.ReceiveLastRun(from, payload)
+	case wire.KindHash:
+		return m.comparisons.Receive(from, payload)
+	case wire.KindValue:
+		return m.mending.Receive(from, payload)
 	}
 	return fmt.Errorf("unknown message type %d", kind)
 }
@@ -156,31 +169,31 @@ func (m *Member) shutDown() {
 // stopServing answers all that waits: this member can't go on.
 func (m *Member) stopServing(err error) {
 	m.stopAll()
-	m.views.publish()
+	m.views.Publish()
 	m.ports.Observer.Failed(err)
 }
 
 // retire sends clients to other members: this one was removed. It still votes for a while.
 func (m *Member) retire() {
-	m.changes.stop()
-	m.proposals.retire()
-	m.reads.stop()
-	m.asks.stop()
+	m.changes.Stop()
+	m.proposals.Retire()
+	m.reads.Stop()
+	m.asks.Stop()
 }
 
 // stopAll answers all that waits.
 func (m *Member) stopAll() {
-	m.changes.stop()
-	m.proposals.stop()
-	m.reads.stop()
-	m.asks.stop()
+	m.changes.Stop()
+	m.proposals.Stop()
+	m.reads.Stop()
+	m.asks.Stop()
 	m.duties.end()
 }
 
 // Gone takes notice that another member's process has ended, as far as the network can tell.
 func (m *Member) Gone(peer port.MemberID) {
 	if m.env.Err() == nil && m.newborn == nil && !m.env.Stopping() {
-		m.failover.gone(peer)
+		m.failover.Gone(peer)
 	}
 }
 
@@ -198,6 +211,6 @@ func (m *Member) Dismissed(by port.MemberID) {
 	if m.env.Err() != nil || m.writer.Closing() {
 		return
 	}
-	m.env.log(port.Warn, "this member has been removed from its cluster", "by", by)
-	m.removed.leave()
+	m.env.Log(port.Warn, "this member has been removed from its cluster", "by", by)
+	m.removed.Leave()
 }

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -30,15 +31,15 @@ func (m *Member) applyConfChange(e *raftpb.Entry) {
 	if m.env.Err() != nil {
 		return
 	}
-	m.views.configure()
+	m.views.Configure()
 	m.configureRaft(cc)
 	m.peersChanged = true
 	m.tellConfiguration(e.GetIndex())
 	if e.GetIndex() > m.writer.InitialHardState().GetCommit() { // not what a start applies again
-		m.departures.follow()
+		m.departures.Follow()
 		// After a crash this member might wait for the vote of one that is removed and gone, and
 		// there might be no leader to tell it again.
-		m.writer.whenCommitted(e.GetIndex(), func() {})
+		m.writer.WhenCommitted(e.GetIndex(), func() {})
 	}
 }
 
@@ -50,7 +51,7 @@ func (m *Member) configureRaft(cc *raftpb.ConfChange) {
 }
 
 func (m *Member) tellConfiguration(index uint64) {
-	cs := m.env.raftConfiguration()
+	cs := m.env.RaftConfiguration()
 	m.ports.Observer.Reconfigured(Configuration{Index: index, Members: m.machine.Members(),
 		Voters: cs.GetVoters(), Learners: cs.GetLearners()})
 }
@@ -58,7 +59,7 @@ func (m *Member) tellConfiguration(index uint64) {
 // applyChange applies the envelope of a configuration change. It reports whether that has changed anything.
 func (m *Member) applyChange(e *raftpb.Entry, cc *raftpb.ConfChange) bool {
 	index, term := e.GetIndex(), e.GetTerm()
-	envelope, err := statemachine.DecodeChange(changeKind(cc.GetType()), cc.GetNodeId(), cc.GetContext(), m.env.Config().KnownFormat)
+	envelope, err := statemachine.DecodeChange(core.ChangeKind(cc.GetType()), cc.GetNodeId(), cc.GetContext(), m.env.Config().KnownFormat)
 	switch {
 	case errors.Is(err, statemachine.ErrChangeDisagrees):
 		// Raft would do one thing, and the state another. It has no effect, on any member.
@@ -68,12 +69,12 @@ func (m *Member) applyChange(e *raftpb.Entry, cc *raftpb.ConfChange) bool {
 		m.unreadable(index, term, err)
 		return false
 	}
-	if m.proposals.foreign(envelope, term, cc.GetContext()) {
-		m.proposals.endAsOldCopy(fmt.Sprintf("entry %d is a change of the members by this one (incarnation %d, number %d)", index, envelope.Incarnation, envelope.Sequence))
+	if m.proposals.Foreign(envelope, term, cc.GetContext()) {
+		m.proposals.EndAsOldCopy(fmt.Sprintf("entry %d is a change of the members by this one (incarnation %d, number %d)", index, envelope.Incarnation, envelope.Sequence))
 		return false
 	}
 	results, fresh := m.machine.Apply(index, term, envelope, true)
-	m.relays.applied(envelope)
+	m.relays.Applied(envelope)
 	if fresh && envelope.Proposer == uint64(m.env.ID()) && envelope.Incarnation == m.env.Incarnation() {
 		m.answerChange(envelope, index, results)
 	}
@@ -83,12 +84,12 @@ func (m *Member) applyChange(e *raftpb.Entry, cc *raftpb.ConfChange) bool {
 // answerChange answers whoever has asked this member for a change. The answer leaves once the disk says that the change is committed. Else the member could forget that
 // in a crash, and the operator has acted on the answer meanwhile: of two members, the removed one is gone for good, and the other one would wait for its vote.
 func (m *Member) answerChange(e *statemachine.Envelope, index uint64, results []statemachine.Result) {
-	give := func() { m.proposals.answer(e.Sequence, index, results) }
+	give := func() { m.proposals.Answer(e.Sequence, index, results) }
 	if m.machine.Removed(uint64(m.env.ID())) {
-		m.removed.owe(give)
+		m.removed.Owe(give)
 		return
 	}
-	m.writer.whenCommitted(index, give)
+	m.writer.WhenCommitted(index, give)
 }
 
 // tellPeers tells the network who the members are, if that has changed.
@@ -102,7 +103,7 @@ func (m *Member) tellPeers() {
 // members, too: the founders of its cluster, or those whom it joins.
 func (m *Member) setPeers() {
 	m.peersChanged = false
-	m.departures.follow()
+	m.departures.Follow()
 	var peers []port.Peer
 	add := func(p port.Peer) {
 		if p.ID != m.env.ID() && !slices.ContainsFunc(peers, func(o port.Peer) bool { return o.ID == p.ID }) {
@@ -113,11 +114,11 @@ func (m *Member) setPeers() {
 		add(port.Peer{ID: port.MemberID(p.ID), URLs: p.PeerURLs})
 	}
 	for _, id := range m.machine.RemovedMembers() {
-		add(m.departures.peer(port.MemberID(id)))
+		add(m.departures.Peer(port.MemberID(id)))
 	}
 	applied, _ := m.machine.Applied()
 	if _, member := m.machine.Member(uint64(m.env.ID())); !member || applied < uint64(len(m.env.Config().Bootstrap)) {
-		for _, p := range sortedPeers(initialPeers(m.env.Config())) {
+		for _, p := range core.SortedPeers(core.InitialPeers(m.env.Config())) {
 			add(port.Peer{ID: p.ID, URLs: p.PeerURLs})
 		}
 	}
@@ -132,13 +133,13 @@ func (m *Member) decideVersion() {
 	if _, term := m.machine.Applied(); term != m.env.Term() {
 		return
 	}
-	if m.versions.raiseIfDue(m.env.now()) {
+	if m.versions.RaiseIfDue(m.env.Now()) {
 		return // the format comes first, so that clients never meet a new cluster in an old one
 	}
 	m.versionAsked = true
 	request := &pb.InternalRaftRequest{ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: ClusterVersion}}
 	statemachine.Itself.Sign(request)
-	m.Propose(itself, request, func(_ Applied, err error) {
+	m.Propose(core.Itself, request, func(_ Applied, err error) {
 		if err != nil {
 			m.versionAsked = false
 		}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/integrity"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/statemachine"
@@ -134,11 +136,11 @@ func TestScrub_WritesADeletedFileAnew(t *testing.T) {
 func TestMending_AsksAgainSoonAfterSilence(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Newest)
 	spoilCold(l)
-	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == kindValue }
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindValue }
 	o := l.propose(keepValue("cold"))
 	c.until("the value is given up", o.come)
 	c.lose = nil
-	if c.run(2 * askAgain * tick); o.err == nil || len(l.mended) != 1 {
+	if c.run(2 * integrity.AskAgain * tick); o.err == nil || len(l.mended) != 1 {
 		t.Errorf("error %v; %d values are mended", o.err, len(l.mended))
 	}
 }

@@ -12,6 +12,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/membership"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -199,7 +202,7 @@ func TestNewborn_AWipedMemberThatIsForgottenIsLetIn(t *testing.T) {
 		t.Fatal(wiped.failed)
 	}
 	hs := wiped.member.writer.InitialHardState()
-	if hs.GetTerm() <= firstTerm || hs.GetVote() != 5 {
+	if hs.GetTerm() <= core.FirstTerm || hs.GetVote() != 5 {
 		t.Errorf("it began in term %d with a vote for %x: it must have none left to give in that term", hs.GetTerm(), hs.GetVote())
 	}
 }
@@ -217,15 +220,17 @@ func TestVouch_ByAnEntryThatWasCommittedAfterTheQuestion(t *testing.T) {
 	var vouched []uint64
 	appends := true
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
-		if a, err := decodeNewbornAnswer(payload); to == 5 && payload[0] == kindNewbornAnswer && err == nil && a.vouched != 0 {
-			vouched = append(vouched, a.vouched)
+		if a, err := membership.DecodeNewbornAnswer(payload); to == 5 && payload[0] == wire.KindNewbornAnswer && err == nil && a.Vouched != 0 {
+			vouched = append(vouched, a.Vouched)
 		}
 		// All but one follower get no entries: the leader and that one are no majority.
 		return !appends && from == 1 && to != 2 && isAppend(payload)
 	}
 	appends = false
 	last := l.member.writer.LastIndex()
-	ask := func(life uint64) { l.turn(func() { l.member.Receive(5, newbornQuestion{life: life}.encode()) }) }
+	ask := func(life uint64) {
+		l.turn(func() { l.member.Receive(5, membership.NewbornQuestion{Life: life}.Encode()) })
+	}
 	ask(7)
 	c.run(300 * time.Millisecond)
 	ask(7)
@@ -257,10 +262,10 @@ func TestNewborn_IsSilentUntilItIsDecided(t *testing.T) {
 	late := c.seat(3)
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
 		kind := payload[0]
-		if from == 3 && kind != kindNewborn && kind != kindNewbornAnswer {
+		if from == 3 && kind != wire.KindNewborn && kind != wire.KindNewbornAnswer {
 			t.Errorf("a newborn sends a message of kind %s", MessageKind(payload))
 		}
-		return to == 3 && kind == kindNewbornAnswer // nobody answers
+		return to == 3 && kind == wire.KindNewbornAnswer // nobody answers
 	}
 	late.open()
 	c.run(30 * time.Second)
@@ -277,7 +282,7 @@ func TestNewborn_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
 	c := newSeats(t, 3, nil)
 	var answers []func()
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
-		if payload[0] == kindNewbornAnswer && to == 3 {
+		if payload[0] == wire.KindNewbornAnswer && to == 3 {
 			p := slices.Clone(payload)
 			answers = append(answers, func() { c.deliver(from, to, p) })
 		}
@@ -305,11 +310,11 @@ func TestNewborn_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
 }
 
 // isAnswered has members, from first on, answer a newborn again and again for three seconds.
-func (s *seat) isAnswered(first port.MemberID, answers ...newbornAnswer) {
+func (s *seat) isAnswered(first port.MemberID, answers ...membership.NewbornAnswer) {
 	for range 30 {
 		for i, a := range answers {
-			a.life = s.member.env.Config().Life
-			s.turn(func() { s.member.Receive(first+port.MemberID(i), a.encode()) })
+			a.Life = s.member.env.Config().Life
+			s.turn(func() { s.member.Receive(first+port.MemberID(i), a.Encode()) })
 		}
 		s.c.run(100 * time.Millisecond)
 	}
@@ -319,42 +324,42 @@ func (s *seat) isAnswered(first port.MemberID, answers ...newbornAnswer) {
 func TestDecide_OldAnswersDoNotCount(t *testing.T) {
 	s := newSeats(t, 5, nil).seat(1)
 	s.open()
-	s.isAnswered(2, newbornAnswer{})
-	if s.isAnswered(3, newbornAnswer{}); !s.newlyBorn() {
+	s.isAnswered(2, membership.NewbornAnswer{})
+	if s.isAnswered(3, membership.NewbornAnswer{}); !s.newlyBorn() {
 		t.Fatal("it founds the cluster, though never more than two of five were empty")
 	}
-	if s.isAnswered(2, newbornAnswer{}, newbornAnswer{}); s.newlyBorn() {
+	if s.isAnswered(2, membership.NewbornAnswer{}, membership.NewbornAnswer{}); s.newlyBorn() {
 		t.Error("three of five do not found the cluster")
 	}
 }
 
 func TestDecide_FoundsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
-	fresh, candidate, lives := newbornAnswer{}, newbornAnswer{term: 5}, newbornAnswer{term: 5, written: true}
+	fresh, candidate, lives := membership.NewbornAnswer{}, membership.NewbornAnswer{Term: 5}, membership.NewbornAnswer{Term: 5, Written: true}
 	for _, x := range []struct {
 		size    int
-		answers []newbornAnswer
+		answers []membership.NewbornAnswer
 		founds  bool // after a while
 	}{
 		{2, nil, false},
-		{2, []newbornAnswer{fresh}, true},
-		{2, []newbornAnswer{candidate}, true},
-		{2, []newbornAnswer{lives}, false},
+		{2, []membership.NewbornAnswer{fresh}, true},
+		{2, []membership.NewbornAnswer{candidate}, true},
+		{2, []membership.NewbornAnswer{lives}, false},
 		{3, nil, false},
-		{3, []newbornAnswer{fresh}, true},
-		{3, []newbornAnswer{fresh, fresh}, true},
-		{3, []newbornAnswer{candidate}, false},
-		{3, []newbornAnswer{candidate, fresh}, true},
-		{3, []newbornAnswer{candidate, candidate}, false},
-		{3, []newbornAnswer{fresh, lives}, false},
-		{4, []newbornAnswer{fresh}, false},
-		{4, []newbornAnswer{fresh, candidate}, true},
-		{4, []newbornAnswer{candidate, candidate}, false},
-		{4, []newbornAnswer{fresh, fresh}, true},
-		{5, []newbornAnswer{fresh}, false},
-		{5, []newbornAnswer{fresh, fresh}, true},
-		{5, []newbornAnswer{fresh, fresh, candidate, candidate}, true},
-		{5, []newbornAnswer{fresh, candidate, candidate}, false},
-		{5, []newbornAnswer{fresh, fresh, fresh, lives}, false},
+		{3, []membership.NewbornAnswer{fresh}, true},
+		{3, []membership.NewbornAnswer{fresh, fresh}, true},
+		{3, []membership.NewbornAnswer{candidate}, false},
+		{3, []membership.NewbornAnswer{candidate, fresh}, true},
+		{3, []membership.NewbornAnswer{candidate, candidate}, false},
+		{3, []membership.NewbornAnswer{fresh, lives}, false},
+		{4, []membership.NewbornAnswer{fresh}, false},
+		{4, []membership.NewbornAnswer{fresh, candidate}, true},
+		{4, []membership.NewbornAnswer{candidate, candidate}, false},
+		{4, []membership.NewbornAnswer{fresh, fresh}, true},
+		{5, []membership.NewbornAnswer{fresh}, false},
+		{5, []membership.NewbornAnswer{fresh, fresh}, true},
+		{5, []membership.NewbornAnswer{fresh, fresh, candidate, candidate}, true},
+		{5, []membership.NewbornAnswer{fresh, candidate, candidate}, false},
+		{5, []membership.NewbornAnswer{fresh, fresh, fresh, lives}, false},
 	} {
 		c := newSeats(t, x.size, nil)
 		s := c.seat(1)
@@ -378,7 +383,7 @@ func TestDecide_FoundsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
 func TestMember_EndsWhereLogsDoNotFitTogether(t *testing.T) {
 	send := func(c *cluster, to *seat, msg *raftpb.Message) {
 		msg.To = new(uint64(to.id))
-		to.turn(func() { to.member.Receive(port.MemberID(msg.GetFrom()), encodeRaft(msg)) })
+		to.turn(func() { to.member.Receive(port.MemberID(msg.GetFrom()), wire.EncodeRaft(msg)) })
 	}
 	for name, x := range map[string]func(c *cluster, l, f *seat) *seat{
 		"a heartbeat commits what was never here": func(c *cluster, l, f *seat) *seat {
@@ -432,7 +437,7 @@ func TestMember_DropsAHeartbeatAnswerThatIsTooShort(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1)
 	l.turn(func() {
-		l.member.Receive(2, encodeRaft(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: new(l.member.env.Term()),
+		l.member.Receive(2, wire.EncodeRaft(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: new(l.member.env.Term()),
 			Context: []byte{1, 2, 3}}))
 	})
 	l.apply(put("a", 0))

@@ -6,6 +6,9 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/membership"
+	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -49,18 +52,18 @@ func Open(config Config, ports Ports) (*Member, error) {
 	if err := m.storage.Start(); err != nil {
 		return nil, errors.Join(err, m.writer.Abort(), m.CloseFiles())
 	}
-	m.views.publish()
+	m.views.Publish()
 	applied, _ := m.machine.Applied()
-	m.comparisons.note(StateMark{Index: applied, Hash: m.machine.StateHash()})
+	m.comparisons.Note(StateMark{Index: applied, Hash: m.machine.StateHash()})
 	m.versions.Recover(recovered.Entries)
 	m.setPeers()
 	if recovered.Snapshot != nil {
 		m.tellConfiguration(recovered.Snapshot.Index)
 	}
-	if m.proposals.seenBeyond() {
-		m.env.later(func() { m.proposals.endAsOldCopy("its snapshot has requests of this member") })
+	if m.proposals.SeenBeyond() {
+		m.env.Later(func() { m.proposals.EndAsOldCopy("its snapshot has requests of this member") })
 	}
-	if m.newborn == nil && m.env.alone() {
+	if m.newborn == nil && m.env.Alone() {
 		m.env.Clock().After(0, func() { // clients would wait for the first tick
 			if m.env.Err() == nil && !m.writer.Closed() {
 				m.campaignAlone()
@@ -99,7 +102,7 @@ func (m *Member) startRaft() error {
 	rn, err := raft.NewRawNode(&raft.Config{
 		ID:                        uint64(m.env.ID()),
 		ElectionTick:              m.env.Config().ElectionTicks,
-		HeartbeatTick:             heartbeatTicks,
+		HeartbeatTick:             core.HeartbeatTicks,
 		Storage:                   m.writer.Storage(),
 		Applied:                   applied,
 		AsyncStorageWrites:        true,
@@ -111,7 +114,7 @@ func (m *Member) startRaft() error {
 		CheckQuorum:               true,
 		PreVote:                   !m.env.Config().DisablePreVote,
 		ReadOnlyOption:            raft.ReadOnlySafe,
-		Logger:                    newRaftLogger(m.env.Logger()),
+		Logger:                    core.NewRaftLogger(m.env.Logger()),
 		DisableProposalForwarding: true,
 		StepDownOnRemoval:         true,
 	})
@@ -139,10 +142,10 @@ func CheckRecovered(r *wal.Recovered, machine *statemachine.Machine) error {
 // asks the others first, and so does a member that joins a running cluster.
 func (m *Member) bootstrap() error {
 	if len(m.env.Config().Bootstrap) != 1 {
-		m.newborn = newNewborn(&m.env.core, &m.layers.membership, m.writer, m.comeAlive)
+		m.newborn = membership.NewNewborn(&m.env.Core, &m.layers.membership, m.writer, m.comeAlive)
 		return nil
 	}
-	if err := m.raft.Bootstrap(bootstrapPeers(m.env.Config().Bootstrap)); err != nil {
+	if err := m.raft.Bootstrap(membership.BootstrapPeers(m.env.Config().Bootstrap)); err != nil {
 		return fmt.Errorf("bootstrap raft: %w", err)
 	}
 	m.env.SetStanding(Standing{Term: m.raft.BasicStatus().GetTerm()})
@@ -154,7 +157,7 @@ func (m *Member) comeAlive(incarnation uint64) {
 	m.newborn = nil
 	m.env.SetIncarnation(incarnation)
 	if err := m.startRaft(); err != nil {
-		m.env.fail(err)
+		m.env.Fail(err)
 		return
 	}
 	m.env.RequestTurn()
@@ -162,6 +165,6 @@ func (m *Member) comeAlive(incarnation uint64) {
 
 // ReadLog reads and verifies a member's WAL. It changes nothing on either disk.
 func ReadLog(config Config, ports Ports) (*wal.Found, error) {
-	disks := logPorts{WALDisk: ports.WALDisk, SnapshotDisk: ports.SnapshotDisk}
-	return readLog(&config, &disks, ports.LogFits)
+	disks := raftlog.LogPorts{WALDisk: ports.WALDisk, SnapshotDisk: ports.SnapshotDisk}
+	return raftlog.ReadLog(&config, &disks, ports.LogFits)
 }

@@ -3,6 +3,8 @@ package node
 import (
 	"fmt"
 	"testing"
+
+	"github.com/detcd/detcd/node/internal/integrity"
 )
 
 // Each member remembers what the last ten revisions hashed to before the history was compacted to them, and holds no view for that any longer than it takes.
@@ -10,7 +12,7 @@ func TestPointHashes_TheLastTenAreRemembered(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.leader()
 	var want []PointHash
-	for i := range pointsKnown + 2 {
+	for i := range integrity.PointsKnown + 2 {
 		l.apply(put(fmt.Sprint("k", i%5), 0))
 		l.apply(put("other", 0))
 		at := l.member.machine.Revision() - 1

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -28,10 +29,10 @@ func (s *seat) read() *outcome[uint64] {
 }
 
 func isRaft(payload []byte, kind raftpb.MessageType) bool {
-	if payload[0] != kindRaft {
+	if payload[0] != wire.KindRaft {
 		return false
 	}
-	msg, err := decodeRaft(payload[1:])
+	msg, err := wire.DecodeRaft(payload[1:])
 	return err == nil && msg.GetType() == kind
 }
 
@@ -81,12 +82,12 @@ func TestRead_TakesNoAnswerOfAFormerLeader(t *testing.T) {
 	c.run(10 * work)
 
 	// The round was asked for anew. The old leader answers that, too, in its old term.
-	answer, _ := decodeRaft(kept[1:])
+	answer, _ := wire.DecodeRaft(kept[1:])
 	c.lose = func(from, _ port.MemberID, payload []byte) bool {
 		if isRaft(payload, raftpb.MsgReadIndex) {
-			question, _ := decodeRaft(payload[1:])
+			question, _ := wire.DecodeRaft(payload[1:])
 			answer.Entries, kept = question.Entries, nil
-			c.deliver(1, 2, encodeRaft(answer))
+			c.deliver(1, 2, wire.EncodeRaft(answer))
 			return true
 		}
 		return false

@@ -9,6 +9,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/lease"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -16,20 +19,20 @@ import (
 
 // handleReady takes from raft all that it has ready, and does it.
 func (m *Member) handleReady() {
-	for m.env.Err() == nil && !m.standstill.on() && m.raft.HasReady() {
+	for m.env.Err() == nil && !m.standstill.On() && m.raft.HasReady() {
 		rd := m.raft.Ready()
 		if rd.SoftState != nil || !raft.IsEmptyHardState(rd.HardState) {
 			m.noteRole()
 		}
 		if len(rd.ReadStates) > 0 {
-			m.reads.confirm(rd.ReadStates)
+			m.reads.Confirm(rd.ReadStates)
 		}
 		for _, msg := range releasePreVotes(holdVoteRequests(rd.Messages)) {
 			if m.dispatch(msg); m.env.Err() != nil {
 				return
 			}
 		}
-		m.reads.askPostponed()
+		m.reads.AskPostponed()
 	}
 }
 
@@ -37,7 +40,7 @@ func (m *Member) handleReady() {
 // Hub.Attach, take what is published for all that was applied.
 func (m *Member) handleReadyWithin() {
 	m.handleReady()
-	m.views.publish()
+	m.views.Publish()
 }
 
 var markVotesHeld = mark.New("a candidate waits for its own vote to be durable before it asks for others")
@@ -94,23 +97,23 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 	switch msg.GetTo() {
 	case raft.LocalAppendThread:
 		install := m.installs(msg)
-		m.versions.note(msg.GetEntries()) // after the snapshot: the message's entries follow it
-		m.writer.add(msg, install)
+		m.versions.Note(msg.GetEntries()) // after the snapshot: the message's entries follow it
+		m.writer.Add(msg, install)
 	case raft.LocalApplyThread:
 		m.applyEntries(msg.GetEntries(), msg.GetResponses())
 	case uint64(m.env.ID()):
-		m.raft.stepLocal(msg)
+		m.raft.StepLocal(msg)
 	default:
 		if msg.GetType() == raftpb.MsgSnap {
-			m.storage.Transfers().start(msg)
+			m.storage.Transfers().Start(msg)
 			return
 		}
 		if msg.GetType() == raftpb.MsgPreVoteResp && !msg.GetReject() {
 			m.failover.PreVoteGranted()
 		}
-		m.writer.assertDurable(msg)
-		m.proposals.sendLastRun(msg)
-		m.ports.Network.Send(port.MemberID(msg.GetTo()), raftClass(msg), encodeRaft(msg))
+		m.writer.AssertDurable(msg)
+		m.proposals.SendLastRun(msg)
+		m.ports.Network.Send(port.MemberID(msg.GetTo()), wire.RaftClass(msg), wire.EncodeRaft(msg))
 	}
 }
 
@@ -154,12 +157,12 @@ func (m *Member) noteRole() {
 	m.ports.Observer.RoleChanged(standing)
 	if changed {
 		// What this member did as leader is over.
-		m.relays.begin()
-		m.proposals.begin()
-		m.changes.begin()
+		m.relays.Begin()
+		m.proposals.Begin()
+		m.changes.Begin()
 		m.duties.beginTerm(term)
-		m.reads.begin()
-		m.asks.begin() // after the duties: a new leader's are ready for its own questions
+		m.reads.Begin()
+		m.asks.Begin() // after the duties: a new leader's are ready for its own questions
 	}
 }
 
@@ -185,7 +188,7 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	var p decodedEntry
 	if e.GetType() == raftpb.EntryNormal && len(data) > 0 {
 		defer m.scratch.Forget()
-		if p = m.decodeProposed(data); p.err == nil && m.standstill.begins(p.Envelope) {
+		if p = m.decodeProposed(data); p.err == nil && m.standstill.Begins(p.Envelope) {
 			return false
 		}
 	}
@@ -205,7 +208,7 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	m.views.Invalidate()
 	state := StateMark{Index: index, Hash: m.machine.StateHash()}
 	m.ports.Observer.Applied(state)
-	m.comparisons.note(state)
+	m.comparisons.Note(state)
 	m.storage.EntryApplied(e)
 	return true
 }
@@ -221,7 +224,7 @@ type decodedEntry struct {
 func (m *Member) decodeProposed(data []byte) (p decodedEntry) {
 	if p.Envelope, p.err = m.scratch.Decode(data, m.env.Config().KnownFormat); p.err == nil {
 		p.own = p.Proposer == uint64(m.env.ID()) && p.Incarnation == m.env.Incarnation()
-		p.leases = concernsLeases(p.Requests)
+		p.leases = lease.ConcernsLeases(p.Requests)
 		p.want = p.own || p.leases
 	}
 	return p
@@ -233,8 +236,8 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 		m.unreadable(index, term, e.err)
 		return
 	}
-	if m.proposals.foreign(e.Envelope, term, data) {
-		m.proposals.endAsOldCopy(fmt.Sprintf("entry %d is a request of this member (incarnation %d, number %d)", index, e.Incarnation, e.Sequence))
+	if m.proposals.Foreign(e.Envelope, term, data) {
+		m.proposals.EndAsOldCopy(fmt.Sprintf("entry %d is a request of this member (incarnation %d, number %d)", index, e.Incarnation, e.Sequence))
 		return
 	}
 	if e.Change != nil { // such a change is raft's too, and this entry is none of raft's
@@ -244,7 +247,7 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 	before, forced := m.machine.Revision(), m.machine.Following().Forced
 	results, fresh := m.machine.Apply(index, term, e.Envelope, e.want)
 	if err := m.machine.Undecided(); err != nil {
-		m.standstill.giveUp(err.(*statemachine.ValueError), before)
+		m.standstill.GiveUp(err.(*statemachine.ValueError), before)
 		return
 	}
 	if places := m.machine.PutOff(); len(places) > 0 {
@@ -253,15 +256,15 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 	if m.machine.Following().Forced != forced {
 		m.views.ResetWatchers() // watchers may have seen revisions of the source that are lost
 	}
-	m.relays.applied(e.Envelope)
+	m.relays.Applied(e.Envelope)
 	if e.Raise != 0 && fresh {
-		m.versions.raised()
+		m.versions.Raised()
 	}
 	if e.leases && fresh {
-		m.leases.note(e.Requests, results)
+		m.leases.Note(e.Requests, results)
 	}
 	if e.own && fresh {
-		m.proposals.answer(e.Sequence, index, results)
+		m.proposals.Answer(e.Sequence, index, results)
 	}
 }
 
@@ -271,5 +274,5 @@ func (m *Member) unreadable(index, term uint64, err error) {
 	if !errors.As(err, &newer) {
 		panic(fmt.Sprintf("node: committed entry %d of term %d can't be read: %v", index, term, err))
 	}
-	m.env.halt(outdatedError(m.env.Config(), fmt.Sprintf("entry %d", index), newer.Version))
+	m.env.Halt(core.OutdatedError(m.env.Config(), fmt.Sprintf("entry %d", index), newer.Version))
 }

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -17,7 +18,7 @@ func TestPeers_AMessageForAnotherMemberIsDropped(t *testing.T) {
 	c.run(time.Second)
 	// It asks a follower to be elected at once.
 	handOver := func(from, to port.MemberID) []byte {
-		return encodeRaft(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: new(uint64(from)), To: new(uint64(to)), Term: new(l.member.env.Term())})
+		return wire.EncodeRaft(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: new(uint64(from)), To: new(uint64(to)), Term: new(l.member.env.Term())})
 	}
 	for name, message := range map[string][]byte{"for another": handOver(1, 2), "of another": handOver(2, 3)} {
 		f.turn(func() { f.member.Receive(1, message) })

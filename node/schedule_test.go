@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -56,10 +57,10 @@ func (s *seat) raised() *seat {
 
 // raftIn is raft's message in a payload; nil: it is of another kind.
 func raftIn(payload []byte) *raftpb.Message {
-	if payload[0] != kindRaft {
+	if payload[0] != wire.KindRaft {
 		return nil
 	}
-	msg, _ := decodeRaft(payload[1:])
+	msg, _ := wire.DecodeRaft(payload[1:])
 	return msg
 }
 

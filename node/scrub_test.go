@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/internal/integrity"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -120,7 +121,7 @@ func TestScrub_RepairsALostClosedSegmentPromptly(t *testing.T) {
 				want := s.member.machine.Revision()
 				file := s.names("wal-")[segment]
 				harm(s, file)
-				c.run(2 * checkSizesEvery)
+				c.run(2 * integrity.CheckSizesEvery)
 				if !slices.Equal(s.mended, []string{file}) {
 					t.Fatalf("found %q, repaired %q", s.damaged, s.mended)
 				}

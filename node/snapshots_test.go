@@ -47,7 +47,7 @@ func TestSnapshot_ComesAfterACompactionThatRemovesMost(t *testing.T) {
 	if l.member.Status().SnapshotIndex == before {
 		t.Fatal("a compaction brings no snapshot")
 	}
-	if bytes := l.member.writer.Snapshot().bytes; bytes > due/8 {
+	if bytes := l.member.writer.Snapshot().Bytes; bytes > due/8 {
 		t.Errorf("it has %d bytes for one key", bytes)
 	}
 	// One is enough.

@@ -12,6 +12,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/integrity"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -26,9 +28,9 @@ func TestStandstill_EndsWhenTheValueComes(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Authors)
 	f := c.seat(3)
 	spoilCold(f)
-	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 3 && p[0] == kindValue }
+	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 3 && p[0] == wire.KindValue }
 	l.apply(putIf(pb.Compare_EQUAL))
-	c.until("3 stands still", f.member.standstill.on)
+	c.until("3 stands still", f.member.standstill.On)
 	before := f.member.raft.BasicStatus()
 	l.changed(statemachine.AddLearner, 4)
 	l.fill(50)
@@ -38,8 +40,8 @@ func TestStandstill_EndsWhenTheValueComes(t *testing.T) {
 	}
 	c.lose = nil
 	c.until("3 is level", level(l, f))
-	if !f.holds("won") || !slices.Equal(f.member.env.raftConfiguration().GetLearners(), []uint64{4}) {
-		t.Errorf("won: %v; raft's configuration: %v", f.holds("won"), f.member.env.raftConfiguration())
+	if !f.holds("won") || !slices.Equal(f.member.env.RaftConfiguration().GetLearners(), []uint64{4}) {
+		t.Errorf("won: %v; raft's configuration: %v", f.holds("won"), f.member.env.RaftConfiguration())
 	}
 }
 
@@ -115,7 +117,7 @@ func TestStandstill_EndsWhereOthersHaveRemovedTheValue(t *testing.T) {
 func TestStandstill_AChangeWaitsForRaft(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Authors)
 	spoilCold(l)
-	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == kindValue }
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindValue }
 	log := l.hang(&l.member.ports.WALLane)
 	l.propose(put("a", 0))
 	l.change(statemachine.AddLearner, 4)
@@ -124,10 +126,10 @@ func TestStandstill_AChangeWaitsForRaft(t *testing.T) {
 	c.run(20 * hop)
 	before := l.member.writer.LastIndex()
 	log.release()
-	c.until("the leader stands still", l.member.standstill.on)
+	c.until("the leader stands still", l.member.standstill.On)
 	c.run(3 * tick)
 	c.lose = nil
-	c.until("it goes on", func() bool { return !l.member.standstill.on() })
+	c.until("it goes on", func() bool { return !l.member.standstill.On() })
 	c.run(hop)
 	if grown := l.member.writer.LastIndex() - before; grown > 2 {
 		t.Errorf("the log has grown by %d entries", grown)
@@ -175,7 +177,7 @@ func TestStandstill_EndsWhereAMemberStaysSilent(t *testing.T) {
 	for _, s := range c.seats[:2] {
 		s.reopened()
 	}
-	c.run(2 * standstillTicks * tick)
+	c.run(2 * integrity.StandstillTicks * tick)
 	for _, s := range c.seats[:2] {
 		if !errors.Is(s.failed, ErrUndecided) || !strings.Contains(s.failed.Error(), "[3] did not respond") {
 			t.Fatalf("member %v has ended with %v", s.id, s.failed)
@@ -228,7 +230,7 @@ func TestStandstill_OwnWriteAdvancesTheCommitIndex(t *testing.T) {
 	c.lose = nil
 	first := l.propose(put("under way", 0))
 	second := l.propose(put("queued", 0))
-	c.until("the leader stands still", l.member.standstill.on)
+	c.until("the leader stands still", l.member.standstill.On)
 	before := l.member.machine.Revision()
 	log.release()
 	c.run(time.Second)
@@ -248,14 +250,14 @@ func TestStandstill_AForwardedRenewalHoldsItsLease(t *testing.T) {
 	l.apply(grant(7, 3))
 	c.run(3*time.Second - 4*tick)
 	spoilCold(l)
-	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == kindValue }
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindValue }
 	f := c.seat(2)
 	f.propose(putIf(pb.Compare_EQUAL))
-	c.until("the leader stands still", l.member.standstill.on)
+	c.until("the leader stands still", l.member.standstill.On)
 	o := f.renew(7)
 	c.run(5 * tick)
-	if o.come() || !l.member.standstill.on() {
-		t.Fatalf("answered: %v; standstill: %v", o.come(), l.member.standstill.on())
+	if o.come() || !l.member.standstill.On() {
+		t.Fatalf("answered: %v; standstill: %v", o.come(), l.member.standstill.On())
 	}
 	c.lose = nil
 	c.run(2 * time.Second)

@@ -2,15 +2,17 @@ package node
 
 import (
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/port"
 )
 
 // stop is the member's end in good order: a leader hands leadership over if someone can take it, requests under way are answered, the log is closed.
 type stop struct {
-	env *core
-	idle
-	owner    *Owner
-	writer   *writer
+	env *core.Core
+	core.Idle
+	owner    *core.Owner
+	writer   *raftlog.Writer
 	handOver func(to port.MemberID)
 	// shutDown answers what waits, and closes the log.
 	shutDown func()
@@ -26,12 +28,12 @@ func (s *stop) ask(done func()) {
 	s.owner.BeginStop()
 	s.done = done
 	if s.env.Err() != nil {
-		s.env.later(s.closed)
+		s.env.Later(s.closed)
 		return
 	}
-	s.deadline = s.env.now().Add(s.env.electionTimeout())
-	if to := s.env.successor(0); to != 0 {
-		s.env.log(port.Info, "transferring leadership", "to", to)
+	s.deadline = s.env.Now().Add(s.env.ElectionTimeout())
+	if to := s.env.Successor(0); to != 0 {
+		s.env.Log(port.Info, "transferring leadership", "to", to)
 		s.handOver(to)
 		return
 	}
@@ -40,8 +42,8 @@ func (s *stop) ask(done func()) {
 
 var markHandOverFailed = mark.Rare("a leader that stops can't hand leadership over in time")
 
-// tick goes on with a stop once leadership is handed over, or that took too long.
-func (s *stop) tick(now port.Instant) {
+// Tick goes on with a stop once leadership is handed over, or that took too long.
+func (s *stop) Tick(now port.Instant) {
 	if s.env.Stopping() && !s.writer.Closing() && (s.env.Role() != Leader || now >= s.deadline) {
 		markHandOverFailed.HitIf(s.env.Role() == Leader)
 		s.shutDown()

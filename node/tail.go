@@ -42,11 +42,11 @@ type Progress struct {
 }
 
 // CommitIndex returns raft's commit index. Call it after a turn.
-func (m *Member) CommitIndex() uint64 { return m.env.raftHardState().Commit }
+func (m *Member) CommitIndex() uint64 { return m.env.RaftHardState().Commit }
 
 // Progress asks raft. Call it after a turn, or after Open: then it says what the disk has.
 func (m *Member) Progress() Progress {
-	p := Progress{HardState: m.env.raftHardState(), Last: m.writer.LastIndex(), Departing: len(m.machine.Departing())}
+	p := Progress{HardState: m.env.RaftHardState(), Last: m.writer.LastIndex(), Departing: len(m.machine.Departing())}
 	p.OpenChanges = m.writer.ConfChanges(m.writer.DurableHardState().GetCommit(), p.Last)
 	return p
 }

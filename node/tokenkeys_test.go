@@ -9,6 +9,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/membership"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -115,12 +117,12 @@ func TestTokenKeys_ARefusalEndsTheMemberUnlessTheKeyWasReplaced(t *testing.T) {
 func (s *seat) proposeStaleKey() {
 	m := s.member
 	stale := &staleProposer{Proposer: m.proposals}
-	*m.tokenKeys = *newTokenKeys(&m.env.core, &m.layers.membership, m.writer, stale)
+	*m.tokenKeys = *membership.NewTokenKeys(&m.env.Core, &m.layers.membership, m.writer, stale)
 	s.turn(func() {})
 }
 
 type staleProposer struct {
-	Proposer
+	core.Proposer
 	used bool
 }
 

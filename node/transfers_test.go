@@ -12,6 +12,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/transfer"
 	"github.com/detcd/detcd/statemachine"
@@ -43,7 +44,7 @@ func TestTransfers_AnOlderBuildIsSentAPlainStream(t *testing.T) {
 		l.outpace()
 		sent := 0
 		c.lose = func(_, _ port.MemberID, payload []byte) bool {
-			if payload[0] != kindChunk {
+			if payload[0] != wire.KindChunk {
 				return false
 			}
 			compressed, err := transfer.Compressed(payload)

@@ -4,19 +4,19 @@ package node
 // end of its own (newborn.endTurn).
 var endOfTurn = []func(*Member){
 	// Before the proposals: its checkpoints go into this turn's batches.
-	func(m *Member) { m.leases.clear() },
+	func(m *Member) { m.leases.Clear() },
 	// Before the proposals: a change of the members that may go on is proposed in this turn.
-	func(m *Member) { m.relays.changeNext(); m.changes.gather() },
+	func(m *Member) { m.relays.ChangeNext(); m.changes.Gather() },
 	// Before raft: one Ready then takes all requests of the turn. After it they would wait for the
 	// next turn, which nobody has asked for.
-	func(m *Member) { m.proposals.gather() },
+	func(m *Member) { m.proposals.Gather() },
 	// Before leases.prove: a leader's own questions are proved in the same round as the others'.
-	func(m *Member) { m.asks.gather() },
+	func(m *Member) { m.asks.Gather() },
 	// Before the reads: the proof is a read, and joins this turn's round.
-	func(m *Member) { m.leases.prove() },
+	func(m *Member) { m.leases.Prove() },
 	// Before raft, which sends the question on. After all that reads in this turn: one round serves
 	// it.
-	func(m *Member) { m.reads.ask() },
+	func(m *Member) { m.reads.Ask() },
 	// In the middle: what stands before gives raft work, what stands after carries out what raft has
 	// decided. Raft's messages leave and committed entries are applied here.
 	(*Member).handleReady,
@@ -27,19 +27,19 @@ var endOfTurn = []func(*Member){
 	(*Member).tellPeers,
 	// After raft: all entries of the turn share one write. Before the rest: the disk works while this
 	// member goes on.
-	func(m *Member) { m.writer.start() },
+	func(m *Member) { m.writer.Start() },
 	// After raft: the view holds all that was applied. Answers are given only when this is done, so
 	// whoever has one finds its effect in the view.
-	func(m *Member) { m.views.publish() },
+	func(m *Member) { m.views.Publish() },
 	// After publish: findings are made of the newest state.
 	func(m *Member) { m.proposals.StartValueReads() },
 	// After publish: a read gets the published view, which must have reached the read's index.
-	func(m *Member) { m.reads.serve() },
+	func(m *Member) { m.reads.Serve() },
 	// After all that answers requests: they have made room for others, and no message may come that
 	// begins another turn.
 	func(m *Member) {
 		if !m.env.TurnRequested() &&
-			(m.reads.CanFlush() || m.proposals.CanFlush() || m.relays.changeIsDue()) {
+			(m.reads.CanFlush() || m.proposals.CanFlush() || m.relays.ChangeIsDue()) {
 			m.env.RequestTurn()
 		}
 	},
@@ -47,7 +47,7 @@ var endOfTurn = []func(*Member){
 	func(m *Member) {
 		index, _ := m.machine.Applied()
 		for _, d := range m.appliers {
-			d.applied(index)
+			d.Applied(index)
 		}
 	},
 }
@@ -55,14 +55,14 @@ var endOfTurn = []func(*Member){
 // atTick are the steps of a tick. They may stand in any order.
 var atTick = []func(*Member){
 	(*Member).tickRaft,
-	func(m *Member) { m.proposals.tick() },
-	func(m *Member) { m.changes.tick() },
+	func(m *Member) { m.proposals.Tick() },
+	func(m *Member) { m.changes.Tick() },
 	func(m *Member) { m.proposals.TickValueReads() },
-	func(m *Member) { m.reads.tick() },
-	func(m *Member) { m.asks.tick() },
+	func(m *Member) { m.reads.Tick() },
+	func(m *Member) { m.asks.Tick() },
 	func(m *Member) { m.crowd.Update(m.proposals, m.reads) },
-	func(m *Member) { m.duties.tick(m.env.now()) },
-	func(m *Member) { m.writer.settle() },
+	func(m *Member) { m.duties.tick(m.env.Now()) },
+	func(m *Member) { m.writer.Settle() },
 }
 
 // EndTurn does the work that the calls of this turn have made necessary: messages leave, the log is written, committed entries are
@@ -71,7 +71,7 @@ func (m *Member) EndTurn() { m.env.EndTurn(m.turnSteps) }
 
 func (m *Member) runTurnSteps() {
 	if m.newborn != nil {
-		m.newborn.endTurn()
+		m.newborn.EndTurn()
 		return
 	}
 	for _, step := range endOfTurn {
@@ -96,8 +96,8 @@ func (m *Member) tick() {
 // tickRaft has raft count the time, or a newborn, for which there is no raft to do that yet.
 func (m *Member) tickRaft() {
 	if m.newborn != nil {
-		m.newborn.tick()
-	} else if !m.standstill.on() {
+		m.newborn.Tick()
+	} else if !m.standstill.On() {
 		m.raft.Tick()
 	}
 	m.campaignAlone()
@@ -105,8 +105,8 @@ func (m *Member) tickRaft() {
 
 // campaignAlone has a sole voter lead at once: there is nobody to wait for.
 func (m *Member) campaignAlone() {
-	if m.env.Leader() != 0 || m.env.Role() != Follower || !m.env.soleVoter() || m.env.Stopping() {
+	if m.env.Leader() != 0 || m.env.Role() != Follower || !m.env.SoleVoter() || m.env.Stopping() {
 		return
 	}
-	m.raft.startElection(m.env.Logger())
+	m.raft.StartElection(m.env.Logger())
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/internal/storage"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -75,7 +76,7 @@ func TestMending_IsDurable(t *testing.T) {
 		l.apply(putValue(fmt.Sprint("k", i), strings.Repeat(fmt.Sprint("value ", i, " "), 100)))
 	}
 	c.until("all has left the memory, and the snapshot names it", func() bool {
-		return s.member.machine.ValuesInMemory() == 0 && !s.member.storage.Saving() && s.member.writer.Snapshot().index > 30
+		return s.member.machine.ValuesInMemory() == 0 && !s.member.storage.Saving() && s.member.writer.Snapshot().Index > 30
 	})
 	damaged := s.spoil(1)
 	s.member.machine.Published().CheckValues(0, 1<<30)
@@ -164,7 +165,7 @@ func TestRetention_CountsValuesInFiles(t *testing.T) {
 		stored += int64(len(value))
 	}
 	c.until("all has left the memory, and the snapshot names it", func() bool {
-		return l.member.machine.ValuesInMemory() == 0 && !l.member.storage.Saving() && l.member.writer.Snapshot().index > 30
+		return l.member.machine.ValuesInMemory() == 0 && !l.member.storage.Saving() && l.member.writer.Snapshot().Index > 30
 	})
 	if kept := l.member.storage.Stats().RetainBytes; kept < stored {
 		t.Errorf("the log keeps %d bytes for followers, and the state has %d", kept, stored)
@@ -227,11 +228,11 @@ func TestValueFiles_AStartLeavesNothingInMemory(t *testing.T) {
 	s.reopened()
 	left := int64(-1) // as memory was given back last
 	s.member.ports.FreeMemory = func() { left = s.member.machine.ValuesInMemory() }
-	if c.run(valuesStay / 2); left != 0 {
-		t.Errorf("%v after the start, %d bytes of values are in memory", valuesStay/2, left)
+	if c.run(storage.ValuesStay / 2); left != 0 {
+		t.Errorf("%v after the start, %d bytes of values are in memory", storage.ValuesStay/2, left)
 	}
 	s.apply(putValue("new", strings.Repeat("value", 10_000)))
-	if c.run(valuesStay / 4); s.member.machine.ValuesInMemory() == 0 {
+	if c.run(storage.ValuesStay / 4); s.member.machine.ValuesInMemory() == 0 {
 		t.Error("what comes later leaves the memory as soon")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -52,7 +53,7 @@ func TestVersions_ARaiseThatASnapshotReplacesIsForgotten(t *testing.T) {
 	two.cut = false
 	last := c.leader().member.writer.LastIndex()
 	c.until("2 has caught up", func() bool { applied, _ := two.member.machine.Applied(); return applied >= last })
-	if two.member.writer.Snapshot().index < 30 {
+	if two.member.writer.Snapshot().Index < 30 {
 		t.Fatal("2 was sent no snapshot")
 	}
 	if two.formats.Needs != format.Batches {
@@ -79,7 +80,7 @@ func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 	handed := 0
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
 		msg := &raftpb.Message{}
-		lost := payload[0] == kindRaft && proto.Unmarshal(payload[1:], msg) == nil && msg.GetType() == raftpb.MsgTimeoutNow
+		lost := payload[0] == wire.KindRaft && proto.Unmarshal(payload[1:], msg) == nil && msg.GetType() == raftpb.MsgTimeoutNow
 		if lost {
 			handed++
 		}

@@ -16,7 +16,7 @@ func TestViews_ASoleVoterAnswersAtOnceUntilItFails(t *testing.T) {
 		t.Fatal("a sole voter that leads can't answer a read at once")
 	}
 	v.Release()
-	l.turn(func() { l.member.env.fail(errors.New("the disk is broken")) })
+	l.turn(func() { l.member.env.Fail(errors.New("the disk is broken")) })
 	if _, ok := l.member.TryLinearize(); ok {
 		t.Error("a member that can't go on answers reads as if it led")
 	}

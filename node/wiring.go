@@ -4,6 +4,18 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/integrity"
+	"github.com/detcd/detcd/node/internal/lease"
+	"github.com/detcd/detcd/node/internal/membership"
+	"github.com/detcd/detcd/node/internal/peer"
+	"github.com/detcd/detcd/node/internal/quota"
+	"github.com/detcd/detcd/node/internal/raftlog"
+	"github.com/detcd/detcd/node/internal/request"
+	"github.com/detcd/detcd/node/internal/shadow"
+	"github.com/detcd/detcd/node/internal/shipper"
+	"github.com/detcd/detcd/node/internal/state"
+	"github.com/detcd/detcd/node/internal/storage"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -11,21 +23,21 @@ import (
 
 // layerPorts are the subsets of Ports that the layers get.
 type layerPorts struct {
-	log        logPorts
-	request    requestPorts
-	peer       peerPorts
-	storage    storagePorts
-	integrity  integrityPorts
-	membership membershipPorts
-	lease      leasePorts
-	quota      quotaPorts
-	shipper    shipperPorts
-	shadow     shadowPorts
+	log        raftlog.LogPorts
+	request    request.RequestPorts
+	peer       peer.PeerPorts
+	storage    storage.StoragePorts
+	integrity  integrity.IntegrityPorts
+	membership membership.MembershipPorts
+	lease      lease.LeasePorts
+	quota      quota.QuotaPorts
+	shipper    shipper.ShipperPorts
+	shadow     shadow.ShadowPorts
 }
 
 func splitPorts(p *Ports) layerPorts {
 	return layerPorts{
-		log: logPorts{
+		log: raftlog.LogPorts{
 			WALDisk:      p.WALDisk,
 			SnapshotDisk: p.SnapshotDisk,
 			WALLane:      p.WALLane,
@@ -33,9 +45,9 @@ func splitPorts(p *Ports) layerPorts {
 			HistoryLane:  p.HistoryLane,
 			Observer:     p.Observer,
 		},
-		request: requestPorts{Network: p.Network, ValueLane: p.ValueLane, Calendar: p.Calendar},
-		peer:    peerPorts{Network: p.Network},
-		storage: storagePorts{
+		request: request.RequestPorts{Network: p.Network, ValueLane: p.ValueLane, Calendar: p.Calendar},
+		peer:    peer.PeerPorts{Network: p.Network},
+		storage: storage.StoragePorts{
 			Network:        p.Network,
 			Observer:       p.Observer,
 			SnapshotDisk:   p.SnapshotDisk,
@@ -48,23 +60,23 @@ func splitPorts(p *Ports) layerPorts {
 			BothFit:        p.BothFit,
 			Budget:         p.Budget,
 		},
-		integrity: integrityPorts{
+		integrity: integrity.IntegrityPorts{
 			Network:      p.Network,
 			Observer:     p.Observer,
 			SnapshotDisk: p.SnapshotDisk,
 			ScrubLane:    p.ScrubLane,
 			HistoryLane:  p.HistoryLane,
 		},
-		membership: membershipPorts{
+		membership: membership.MembershipPorts{
 			Network:  p.Network,
 			Joined:   p.Joined,
 			Serves:   p.Serves,
 			TokenKey: p.TokenKey,
 		},
-		lease:   leasePorts{Network: p.Network},
-		quota:   quotaPorts{SnapshotDisk: p.SnapshotDisk, Space: p.Space},
-		shipper: shipperPorts{Backup: p.Backup, Calendar: p.Calendar},
-		shadow:  shadowPorts{Follow: p.Follow, Calendar: p.Calendar, TokenKey: p.TokenKey},
+		lease:   lease.LeasePorts{Network: p.Network},
+		quota:   quota.QuotaPorts{SnapshotDisk: p.SnapshotDisk, Space: p.Space},
+		shipper: shipper.ShipperPorts{Backup: p.Backup, Calendar: p.Calendar},
+		shadow:  shadow.ShadowPorts{Follow: p.Follow, Calendar: p.Calendar, TokenKey: p.TokenKey},
 	}
 }
 
@@ -72,10 +84,10 @@ func splitPorts(p *Ports) layerPorts {
 // so that it finds that layer when it is called.
 func newMember(config Config, ports Ports) *Member {
 	m := &Member{ports: ports, layers: splitPorts(&ports)}
-	m.env = NewOwner(config, ports.Clock, ports.Logger, ports.Follow != nil, m.stopServing)
-	c := &m.env.core
-	m.views = newViews(m.env, &m.machine, func() { m.points.hold() })
-	m.writer = newWriter(c, &m.layers.log, &m.raft, logHooks{
+	m.env = core.NewOwner(config, ports.Clock, ports.Logger, ports.Follow != nil, m.stopServing)
+	c := &m.env.Core
+	m.views = state.NewViews(m.env, &m.machine, func() { m.points.Hold() })
+	m.writer = raftlog.NewWriter(c, &m.layers.log, &m.raft, raftlog.LogHooks{
 		Deliver:  m.deliver,
 		Paused:   m.paused,
 		Snapshot: func() (*raftpb.Snapshot, error) { return m.storage.OfferSnapshot() },
@@ -86,7 +98,7 @@ func newMember(config Config, ports Ports) *Member {
 	m.wireStorage(c)
 	m.wireMembership(c)
 	m.wireServices(c)
-	m.stop = stop{env: c, owner: m.env, writer: m.writer, handOver: m.raft.handOver, shutDown: m.shutDown}
+	m.stop = stop{env: c, owner: m.env, writer: m.writer, handOver: m.raft.HandOver, shutDown: m.shutDown}
 	m.lately = lately{env: c}
 	m.duties = m.listDuties()
 	m.appliers = m.duties.appliers()
@@ -95,108 +107,108 @@ func newMember(config Config, ports Ports) *Member {
 	return m
 }
 
-func (m *Member) paused() bool { return m.standstill.on() }
+func (m *Member) paused() bool { return m.standstill.On() }
 
 func (m *Member) lowOnSpace() bool { return m.space.LowOnSpace() }
 
-func (m *Member) wireRequests(c *core) {
+func (m *Member) wireRequests(c *core.Core) {
 	ports := &m.layers.request
-	hooks := &requestHooks{
-		HasStarted: func(id port.MemberID) bool { return m.acquaintance.knows(id) },
+	hooks := &request.RequestHooks{
+		HasStarted: func(id port.MemberID) bool { return m.acquaintance.Knows(id) },
 		PeerSupports: func(id port.MemberID, v format.Version) bool {
-			return m.versions.shared(id, v)
+			return m.versions.Shared(id, v)
 		},
 		LogSuspect:   func() bool { return m.peers.LogSuspect() },
-		StillExpired: func(leases []int64) bool { return m.leases.stillEnd(leases) },
+		StillExpired: func(leases []int64) bool { return m.leases.StillEnd(leases) },
 		TrimCheckpoints: func(requests []*pb.InternalRaftRequest) bool {
-			return m.leases.trimCheckpoints(requests)
+			return m.leases.TrimCheckpoints(requests)
 		},
 		AwaitCompaction: func(rev int64, done func()) { m.storage.AwaitCompaction(rev, done) },
 		AwaitValue:      m.AwaitValue,
-		ReadAtSource:    func(done func(*statemachine.View, error)) { m.sourceReads.add(done) },
+		ReadAtSource:    func(done func(*statemachine.View, error)) { m.sourceReads.Add(done) },
 	}
-	m.crowd = newCrowd(c, m.writer)
-	m.relays = newRelays(c, hooks, &m.raft)
-	m.proposals = newProposals(c, ports, hooks, m.writer, m.views, m.relays, m.crowd)
-	m.reads = newReads(c, ports, hooks, &m.raft, m.writer, m.views, m.crowd)
+	m.crowd = request.NewCrowd(c, m.writer)
+	m.relays = request.NewRelays(c, hooks, &m.raft)
+	m.proposals = request.NewProposals(c, ports, hooks, m.writer, m.views, m.relays, m.crowd)
+	m.reads = request.NewReads(c, ports, hooks, &m.raft, m.writer, m.views, m.crowd)
 }
 
-func (m *Member) wirePeers(c *core) {
+func (m *Member) wirePeers(c *core.Core) {
 	ports := &m.layers.peer
-	m.peers = newPeers(c, &m.raft, m.writer, peerHooks{
+	m.peers = peer.NewPeers(c, &m.raft, m.writer, peer.PeerHooks{
 		Paused:       m.paused,
 		Backpressure: func() bool { return m.storage.Backpressure() },
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
-			return m.storage.Transfers().outdated(from, msg)
+			return m.storage.Transfers().Outdated(from, msg)
 		},
-		AnswerReadIndex: m.reads.answerAtOnce,
+		AnswerReadIndex: m.reads.AnswerAtOnce,
 		HandleReady:     m.handleReadyWithin,
 	})
-	m.versions = newVersions(c, ports, m.proposals)
-	m.hints = newHints(c, ports, &m.raft, m.writer, m.versions)
-	m.failover = newFailover(c, &m.raft, m.handleReadyWithin)
-	m.handOvers = newHandOvers(c, &m.raft)
-	m.heartbeats = newHeartbeats(c)
-	m.leaderless = newLeaderless(c)
+	m.versions = peer.NewVersions(c, ports, m.proposals)
+	m.hints = peer.NewHints(c, ports, &m.raft, m.writer, m.versions)
+	m.failover = peer.NewFailover(c, &m.raft, m.handleReadyWithin)
+	m.handOvers = peer.NewHandOvers(c, &m.raft)
+	m.heartbeats = peer.NewHeartbeats(c)
+	m.leaderless = peer.NewLeaderless(c)
 }
 
 // wireStorage builds the storage layer, and the integrity layer that verifies it.
-func (m *Member) wireStorage(c *core) {
-	hooks := storageHooks{
-		StepPeer:     m.peers.stepPeer,
+func (m *Member) wireStorage(c *core.Core) {
+	hooks := storage.StorageHooks{
+		StepPeer:     m.peers.StepPeer,
 		HandleReady:  m.handleReadyWithin,
 		PeerFormat:   m.versions.NewestOf,
-		BackedUp:     func() uint64 { return m.shipper.unshipped() },
+		BackedUp:     func() uint64 { return m.shipper.Unshipped() },
 		LowOnSpace:   m.lowOnSpace,
 		LowOnMemory:  func() bool { return m.space.LowOnMemory() },
-		ValueDamaged: func(v *statemachine.ValueError) { m.mending.damaged(v) },
+		ValueDamaged: func(v *statemachine.ValueError) { m.mending.Damaged(v) },
 	}
-	m.storage = newStorage(c, &m.layers.storage, hooks, &m.raft, m.writer, m.views, &m.machine)
+	m.storage = storage.NewStorage(c, &m.layers.storage, hooks, &m.raft, m.writer, m.views, &m.machine)
 
 	ports := &m.layers.integrity
-	m.scrubs = newScrubs(c, ports, m.writer, m.storage)
-	m.mending = newMending(c, ports, m.writer, m.views, &m.machine, m.storage)
-	m.standstill = newStandstill(c, m.mending, func(e []*raftpb.Entry, r []*raftpb.Message) {
+	m.scrubs = integrity.NewScrubs(c, ports, m.writer, m.storage)
+	m.mending = integrity.NewMending(c, ports, m.writer, m.views, &m.machine, m.storage)
+	m.standstill = integrity.NewStandstill(c, m.mending, func(e []*raftpb.Entry, r []*raftpb.Message) {
 		m.applyEntries(e, r)
-		m.views.publish() // in the middle of a turn: see handleReadyWithin
+		m.views.Publish() // in the middle of a turn: see handleReadyWithin
 	})
-	m.points = newPointHashes(c, ports, m.views)
-	m.comparisons = newComparisons(c, ports, m.proposals, m.points)
+	m.points = integrity.NewPointHashes(c, ports, m.views)
+	m.comparisons = integrity.NewComparisons(c, ports, m.proposals, m.points)
 }
 
-func (m *Member) wireMembership(c *core) {
+func (m *Member) wireMembership(c *core.Core) {
 	ports := &m.layers.membership
-	m.acquaintance = newAcquaintance(c, ports, m.writer, m.proposals)
-	m.changes = newChanges(c, ports, m.proposals, m.acquaintance, m.versions.ExpectRemoval)
-	m.removed = newRemoved(c, m.acquaintance, m.retire)
-	m.departures = newDepartures(c, m.proposals, m.departed)
-	m.promotions = newPromotions(c, ports, m.changes)
-	m.joining = newJoining(c, ports, m.proposals, m.changes)
-	m.tokenKeys = newTokenKeys(c, ports, m.writer, m.proposals)
+	m.acquaintance = membership.NewAcquaintance(c, ports, m.writer, m.proposals)
+	m.changes = membership.NewChanges(c, ports, m.proposals, m.acquaintance, m.versions.ExpectRemoval)
+	m.removed = membership.NewRemoved(c, m.acquaintance, m.retire)
+	m.departures = membership.NewDepartures(c, m.proposals, m.departed)
+	m.promotions = membership.NewPromotions(c, ports, m.changes)
+	m.joining = membership.NewJoining(c, ports, m.proposals, m.changes)
+	m.tokenKeys = membership.NewTokenKeys(c, ports, m.writer, m.proposals)
 }
 
 // wireServices builds the top layers: leases, quotas, backups and the shadow.
-func (m *Member) wireServices(c *core) {
-	m.asks, m.leases = newLeases(c, &m.layers.lease, m.proposals, leaseHooks{
-		Linearize:       m.reads.linearize,
-		ProposalsQueued: m.proposals.boundWait,
-		Revoking:        m.relays.ends,
+func (m *Member) wireServices(c *core.Core) {
+	m.asks, m.leases = lease.NewLeases(c, &m.layers.lease, m.proposals, lease.LeaseHooks{
+		Linearize:       m.reads.Linearize,
+		ProposalsQueued: m.proposals.BoundWait,
+		Revoking:        m.relays.Ends,
 	})
 
-	m.shortage = newShortage(c, &m.layers.quota, m.writer, m.proposals, quotaHooks{
-		Joining:     m.joining.pending,
+	m.shortage = quota.NewShortage(c, &m.layers.quota, m.writer, m.proposals, quota.QuotaHooks{
+		Joining:     m.joining.Pending,
 		StateMemory: func() int64 { return m.machine.Memory() },
 		ReplayBytes: m.storage.ReplayBytes,
 	})
 	m.space = m.shortage
-	m.relief = newRelief(c, m.proposals, m.lowOnSpace)
-	m.compactor = newCompactor(c, m.proposals)
+	m.relief = quota.NewRelief(c, m.proposals, m.lowOnSpace)
+	m.compactor = quota.NewCompactor(c, m.proposals)
 
-	hooks := shipperHooks{FormatObstacle: m.versions.formatObstacle, LowOnSpace: m.lowOnSpace}
-	m.shipper = newShipper(c, &m.layers.shipper, hooks, m.writer, m.views, m.proposals)
+	hooks := shipper.ShipperHooks{FormatObstacle: m.versions.FormatObstacle, LowOnSpace: m.lowOnSpace}
+	m.shipper = shipper.NewShipper(c, &m.layers.shipper, hooks, m.writer, m.views, m.proposals)
 
-	m.shadow = newShadow(c, &m.layers.shadow, m.views, m.proposals, m.joining)
-	m.sourceReads = newSourceReads(c, &m.layers.shadow, m.views, m.joining, m.Linearize)
+	m.shadow = shadow.NewShadow(c, &m.layers.shadow, m.views, m.proposals, m.joining)
+	m.sourceReads = shadow.NewSourceReads(c, &m.layers.shadow, m.views, m.joining, m.Linearize)
 }
 
 // spaceVerdict is what the quota layer has concluded about memory and disk.

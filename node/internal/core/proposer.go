@@ -1,0 +1,41 @@
+package core
+
+import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// Proposer appends to the Raft log on behalf of a component. Each done is called once, at the end
+// of this turn or a later one. With Applied.Index zero, the outcome is unknown.
+type Proposer interface {
+	// Propose proposes a request at any member. It is retried across leader changes.
+	Propose(rank Rank, request *pb.InternalRaftRequest, done func(Applied, error))
+	// ProposeChange is Propose for a membership change.
+	ProposeChange(c *statemachine.MemberChange, patience Patience, done func(Applied, error))
+	// ProposeInTerm proposes a request at the leader. It enters the log in this term, or never.
+	ProposeInTerm(request *pb.InternalRaftRequest, done func(Applied, error))
+	// ProposePairInTerm is ProposeInTerm for two signed requests that must share an entry.
+	ProposePairInTerm(first, second *pb.InternalRaftRequest, done func(Applied, error))
+	// ProposeFormat is ProposeInTerm for an upgrade of the cluster's format version.
+	ProposeFormat(to format.Version, done func(Applied, error))
+	// ProposeBackupNote is ProposeInTerm for the progress of the continuous backup.
+	ProposeBackupNote(n *statemachine.ShipNote, unixMs int64, done func(Applied, error))
+}
+
+// Applied is the answer to a proposal that was applied.
+type Applied struct {
+	// Response is the request's answer; its header holds the revision only. Nil when the request was refused.
+	Response proto.Message
+	// Index is the log index at which the request was applied, and Position its place within that entry. Index zero: the request
+	// was not seen to be applied, and the error says why.
+	Index    uint64
+	Position uint32
+	// Term is the member's term when it answers.
+	Term uint64
+}
+
+// MaxPendingChanges is how many changes may wait in a member. Nobody makes as many by hand.
+const MaxPendingChanges = 64

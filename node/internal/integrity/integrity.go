@@ -1,0 +1,16 @@
+package integrity
+
+import (
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/port"
+)
+
+// IntegrityPorts are the ports of the integrity layer.
+type IntegrityPorts struct {
+	Network  port.Network
+	Observer core.Observer
+	// SnapshotDisk is only read.
+	SnapshotDisk port.Disk
+	// ScrubLane verifies checksums and hashes the history. HistoryLane reads values for peers.
+	ScrubLane, HistoryLane port.Lane
+}

@@ -1,0 +1,147 @@
+package lease
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/wire"
+)
+
+// leaseItem is one question about a lease, as it travels.
+type leaseItem struct {
+	op leaseOp
+	id int64
+}
+
+// leaseRequest is what a member asks of the leader about leases: one message's content.
+type leaseRequest struct {
+	// Term is that of the leader it is meant for: another one ignores it, so that a message that was long under way renews nothing.
+	Term        uint64
+	incarnation uint64 // the asking member's
+	Sequence    uint64 // of the message, from 1 in each incarnation
+	// floor: the asking member waits for no answer to an earlier one.
+	floor uint64
+	items []leaseItem
+}
+
+// leaseReply is the leader's answer to a leaseRequest.
+type leaseReply struct {
+	incarnation, sequence uint64
+	// times answer the items in their order. A lease that was renewed has Granted set only.
+	times []LeaseTTL
+}
+
+const (
+	leaseRequestHead = 1 + 4*8
+	leaseItemBytes   = 1 + 8
+	leaseReplyHead   = 1 + 2*8
+	leaseTimeBytes   = 1 + 2*8
+)
+
+var errLeaseItems = errors.New("truncated lease message")
+
+func (r *leaseRequest) Encode() []byte {
+	b := append(make([]byte, 0, leaseRequestHead+len(r.items)*leaseItemBytes), wire.KindLease)
+	for _, v := range [...]uint64{r.Term, r.incarnation, r.Sequence, r.floor} {
+		b = binary.LittleEndian.AppendUint64(b, v)
+	}
+	for _, i := range r.items {
+		b = binary.LittleEndian.AppendUint64(append(b, byte(i.op)), uint64(i.id))
+	}
+	return b
+}
+
+func DecodeLeaseRequest(b []byte) (leaseRequest, error) {
+	if len(b) < leaseRequestHead {
+		return leaseRequest{}, wire.ErrShortMessage
+	}
+	u := func(i int) uint64 { return binary.LittleEndian.Uint64(b[1+8*i:]) }
+	r := leaseRequest{Term: u(0), incarnation: u(1), Sequence: u(2), floor: u(3)}
+	b = b[leaseRequestHead:]
+	if len(b)%leaseItemBytes != 0 || len(b) > core.MaxLeaseAsks*leaseItemBytes {
+		return leaseRequest{}, errLeaseItems
+	}
+	r.items = make([]leaseItem, len(b)/leaseItemBytes)
+	for i := range r.items {
+		r.items[i] = leaseItem{op: leaseOp(b[0]), id: int64(binary.LittleEndian.Uint64(b[1:]))}
+		if r.items[i].op > opTime {
+			return leaseRequest{}, errLeaseItems
+		}
+		b = b[leaseItemBytes:]
+	}
+	return r, nil
+}
+
+func (r *leaseReply) encode() []byte {
+	b := append(make([]byte, 0, leaseReplyHead+len(r.times)*leaseTimeBytes), wire.KindLeaseAnswer)
+	b = binary.LittleEndian.AppendUint64(b, r.incarnation)
+	b = binary.LittleEndian.AppendUint64(b, r.sequence)
+	for _, t := range r.times {
+		found := byte(0)
+		if t.Found {
+			found = 1
+		}
+		b = binary.LittleEndian.AppendUint64(append(b, found), uint64(t.Granted))
+		b = binary.LittleEndian.AppendUint64(b, uint64(t.Remaining))
+	}
+	return b
+}
+
+func decodeLeaseAnswer(b []byte) (leaseReply, error) {
+	if len(b) < leaseReplyHead {
+		return leaseReply{}, wire.ErrShortMessage
+	}
+	r := leaseReply{incarnation: binary.LittleEndian.Uint64(b[1:]), sequence: binary.LittleEndian.Uint64(b[9:])}
+	b = b[leaseReplyHead:]
+	if len(b)%leaseTimeBytes != 0 || len(b) > core.MaxLeaseAsks*leaseTimeBytes {
+		return leaseReply{}, errLeaseItems
+	}
+	r.times = make([]LeaseTTL, len(b)/leaseTimeBytes)
+	for i := range r.times {
+		if b[0] > 1 {
+			return leaseReply{}, errLeaseItems
+		}
+		r.times[i] = LeaseTTL{
+			Found:     b[0] == 1,
+			Granted:   int64(binary.LittleEndian.Uint64(b[1:])),
+			Remaining: int64(binary.LittleEndian.Uint64(b[9:])),
+		}
+		b = b[leaseTimeBytes:]
+	}
+	return r, nil
+}
+
+func (r *leaseRequest) text() string {
+	texts := make([]string, len(r.items))
+	for i, item := range r.items {
+		texts[i] = fmt.Sprintf("renew lease %x", item.id)
+		if item.op == opTime {
+			texts[i] = fmt.Sprintf("how much is left of lease %x?", item.id)
+		}
+	}
+	return fmt.Sprintf("question %d.%d: %s", r.incarnation, r.Sequence, strings.Join(texts, "; "))
+}
+
+func (r *leaseReply) text() string {
+	texts := make([]string, len(r.times))
+	for i, t := range r.times {
+		texts[i] = "there is none"
+		if t.Found {
+			texts[i] = fmt.Sprintf("granted for %d s, %d s left (0 where it is renewed)", t.Granted, t.Remaining)
+		}
+	}
+	return fmt.Sprintf("to question %d.%d: %s", r.incarnation, r.sequence, strings.Join(texts, "; "))
+}
+
+// DescribeLease renders a lease request or response for traces.
+func DescribeLease(payload []byte) (string, error) {
+	if payload[0] == wire.KindLease {
+		r, err := DecodeLeaseRequest(payload)
+		return r.text(), err
+	}
+	r, err := decodeLeaseAnswer(payload)
+	return r.text(), err
+}

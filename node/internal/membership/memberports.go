@@ -1,0 +1,11 @@
+package membership
+
+import "github.com/detcd/detcd/node/port"
+
+// MembershipPorts are the ports of the membership layer. The functions may be nil; see node.Ports.
+type MembershipPorts struct {
+	Network  port.Network
+	Joined   func()
+	Serves   func() bool
+	TokenKey func() string
+}

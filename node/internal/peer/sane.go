@@ -1,0 +1,177 @@
+package peer
+
+import (
+	"fmt"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/raftlog"
+	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/port"
+)
+
+// Peers is how raft hears other members: what they send is held against what this member knows of its log before raft is stepped with it.
+type Peers struct {
+	env    *core.Core
+	raft   *core.WritableRaft // is stepped with what they send
+	writer *raftlog.Writer
+	eras   eras
+	hooks  PeerHooks
+	// logCheck is what leaders' messages have shown about the log with which this run started.
+	logCheck logCheck
+}
+
+// PeerHooks are the calls that an Inbox makes to other layers.
+type PeerHooks struct {
+	// Paused reports that Raft must not be stepped for now.
+	Paused func() bool
+	// Backpressure reports that the member can take no more entries for now.
+	Backpressure func() bool
+	// Obsolete reports that a snapshot transfer has made a follower's response obsolete.
+	Obsolete func(from port.MemberID, msg *raftpb.Message) bool
+	// AnswerReadIndex answers a follower's MsgReadIndex without Raft, and reports whether it did.
+	AnswerReadIndex func(from port.MemberID, request *raftpb.Message) bool
+	// HandleReady processes Raft's Ready at once.
+	HandleReady func()
+}
+
+// NewPeers returns the filter between the network and Raft.
+func NewPeers(c *core.Core, raft *core.WritableRaft, w *raftlog.Writer, hooks PeerHooks) *Peers {
+	return &Peers{env: c, raft: raft, writer: w, eras: eras{env: c, writer: w}, hooks: hooks}
+}
+
+// OtherHistory reports whether a member was recently heard from another history.
+func (p *Peers) OtherHistory(id port.MemberID) bool { return p.eras.isApart(id) }
+
+// LogSuspect reports that a leader assumed a longer log: the member lags, or is an old copy.
+func (p *Peers) LogSuspect() bool { return p.logCheck == logSuspect }
+
+var markAskedTooEarly = mark.Staged("a sole voter is asked to confirm a read before an entry of its term is applied")
+
+var markSwamped = mark.Rare("a follower takes no entries, as their values come faster than they leave its memory")
+
+// Receive steps raft with another member's message.
+func (p *Peers) Receive(from port.MemberID, encoded []byte) error {
+	msg, err := wire.DecodeRaft(encoded)
+	if err != nil {
+		return err
+	}
+	if msg.GetFrom() != uint64(from) || msg.GetTo() != uint64(p.env.ID()) {
+		return fmt.Errorf("misrouted message from %x to %x", msg.GetFrom(), msg.GetTo())
+	}
+	switch msg.GetType() {
+	case raftpb.MsgSnap, raftpb.MsgProp:
+		// Snapshots come in chunks, proposals as forwarded batches.
+		return fmt.Errorf("unexpected message type %v", msg.GetType())
+	case raftpb.MsgHeartbeatResp:
+		// Raft reads a number there, without a look at the length.
+		if n := len(msg.GetContext()); n != 0 && n < 8 {
+			return fmt.Errorf("%v with a context of %d bytes", msg.GetType(), n)
+		}
+	case raftpb.MsgApp:
+		if len(msg.GetEntries()) > 0 && p.hooks.Backpressure() {
+			markSwamped.Hit()
+			return nil // lost: the leader sends them again
+		}
+	case raftpb.MsgReadIndex:
+		if p.hooks.AnswerReadIndex(from, msg) {
+			return nil
+		}
+		if p.env.SoleVoter() && !p.env.AppliedOwnTerm() {
+			markAskedTooEarly.Hit()
+			return nil // raft would answer at once: see reads.mayAsk. It is asked again
+		}
+	}
+	if p.hooks.Obsolete(from, msg) {
+		return nil
+	}
+	return p.StepPeer(from, msg)
+}
+
+var markRaftPanic = mark.Staged("raft panics on a message, since data was lost")
+
+// StepPeer steps raft with a message of another member, unless that shows that data was lost: then the member ends.
+func (p *Peers) StepPeer(from port.MemberID, msg *raftpb.Message) (err error) {
+	if p.env.Err() != nil || p.hooks.Paused() || p.eras.refuses(from, msg) || p.contradicts(from, msg) {
+		return nil
+	}
+	defer func() {
+		cause := recover()
+		if cause == nil {
+			return
+		}
+		said, ok := cause.(core.RaftPanic)
+		if !ok {
+			panic(cause)
+		}
+		markRaftPanic.Hit()
+		// Raft can't be used any more, and is not: this member has ended.
+		p.env.Halt(fmt.Errorf("%w: raft can't go on with the %v that member %x has sent (term %d, entry %d, commit %d): %s. %s", core.ErrDataLost, msg.GetType(), uint64(from),
+			msg.GetTerm(), msg.GetIndex(), msg.GetCommit(), string(said), dataLostAdvice))
+	}()
+	return p.raft.Step(msg)
+}
+
+const dataLostAdvice = "Some member runs on an old copy of its data, or has lost it. Do not " +
+	"delete any data directory: it may hold writes that the others lack. Stop all members, and " +
+	"put the right data directory back on that one (docs/disaster-recovery.md#stale-data-directory)"
+
+var (
+	markLogTooShort    = mark.Staged("a leader knows that a member has acknowledged more than it has")
+	markLeaderTooShort = mark.Staged("a member acknowledges entries beyond the leader's log")
+)
+
+// contradicts says whether a message tells that entries are missing that were acknowledged, and ends the member then.
+func (p *Peers) contradicts(from port.MemberID, msg *raftpb.Message) bool {
+	switch {
+	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetCommit()):
+		markLogTooShort.Hit()
+		p.env.Halt(fmt.Errorf("%w: leader %x (term %d) knows that this member had acknowledged the log up to entry %d at least, but its log ends with entry %d. %s",
+			core.ErrStaleData, uint64(from), msg.GetTerm(), msg.GetCommit(), p.writer.LastIndex(), core.StaleDataAdvice))
+	case msg.GetType() == raftpb.MsgAppResp && !msg.GetReject() && p.env.Role() == core.Leader && msg.GetTerm() == p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetIndex()):
+		markLeaderTooShort.Hit()
+		p.env.Halt(fmt.Errorf("%w: member %x (term %d) has the log up to entry %d, but this member, which leads, has it only up to entry %d: the data of this member, or of "+
+			"the majority that has elected it, is not what it was. %s", core.ErrDataLost, uint64(from), msg.GetTerm(), msg.GetIndex(), p.writer.LastIndex(), dataLostAdvice))
+	default:
+		p.checkLog(msg)
+		return false
+	}
+	return true
+}
+
+// endsBefore says whether this member's log ends before an entry. Raft may have entries that it has not handed over yet: they are taken in first.
+func (p *Peers) endsBefore(index uint64) bool {
+	if index <= p.writer.LastIndex() {
+		return false
+	}
+	p.hooks.HandleReady()
+	return p.env.Err() == nil && index > p.writer.LastIndex()
+}
+
+// logCheck keeps an old copy from proposing before a heartbeat exposes it. Its request would carry
+// the incarnation that the right data directory uses next, which would then be refused as stale.
+type logCheck uint8
+
+const (
+	logUnchecked logCheck = iota
+	logSuspect            // the leader assumed a longer log: the member lags, or is an old copy
+	logAccepted           // a heartbeat has not contradicted the log
+)
+
+// checkLog updates logCheck from a Raft message that has not exposed the member.
+func (p *Peers) checkLog(msg *raftpb.Message) {
+	if p.logCheck == logAccepted || msg.GetTerm() < p.env.Term() {
+		return
+	}
+	switch msg.GetType() {
+	case raftpb.MsgHeartbeat:
+		p.logCheck = logAccepted
+	case raftpb.MsgApp:
+		p.logCheck = logUnchecked
+		if msg.GetIndex() > p.writer.LastIndex() {
+			p.logCheck = logSuspect
+		}
+	}
+}

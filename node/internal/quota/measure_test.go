@@ -1,0 +1,24 @@
+package quota
+
+import (
+	"testing"
+
+	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// Files that are being given back make the two differ, and a snapshot takes room as it is written.
+func TestShortage_IsNotMisledByWorkOnTheDisk(t *testing.T) {
+	log, snapshots := emptyWAL{world.NewDisk()}, world.NewDisk()
+	snapshots.Spare = 0
+	snapshots.Fill(1 << 20)
+	before := measureDisks(log, snapshots)
+	snapshots.Put(snapshot.Name(9, 2)+".tmp", make([]byte, 900<<10))
+	if during := measureDisks(log, snapshots); during != before || during.Apart {
+		t.Errorf("at rest %+v, and now %+v", before, during)
+	}
+}
+
+type emptyWAL struct{ *world.Disk }
+
+func (emptyWAL) DiskUsage() (total, last int64) { return 0, 0 }

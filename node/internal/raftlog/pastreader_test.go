@@ -1,0 +1,17 @@
+package raftlog
+
+import (
+	"testing"
+
+	"go.etcd.io/raft/v3/tracker"
+)
+
+// Entries that were sent, and are not acknowledged, turn out to be unreadable when they are wanted
+// again. They are given up once.
+func TestCatchUp_DoesNotReadAgainWhatItHasGivenUp(t *testing.T) {
+	r := &pastReader{next: 11}
+	r.move(&tracker.Progress{State: tracker.StateReplicate, Match: 10, Next: 20}, 11)
+	if r.next != 12 {
+		t.Errorf("the log is given up to entry 11, and entry %d is read next", r.next)
+	}
+}

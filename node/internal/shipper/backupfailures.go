@@ -1,0 +1,108 @@
+package shipper
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/port"
+)
+
+// A task is a part of continuous backup that can fail independently of the others.
+type task int
+
+const (
+	taskSurvey task = iota
+	taskLog
+	taskBase
+	taskEtcd
+	taskPrune
+	taskFormat
+	TaskIntact
+	taskCount
+)
+
+// tasks has the metric label of each task, and the words that follow "can't" in its problem.
+var tasks = [taskCount]struct{ cause, action string }{
+	taskSurvey: {"list", "list the backups"},
+	taskLog:    {"log", "upload the log"},
+	taskBase:   {"full_backup", "upload a full backup"},
+	taskEtcd:   {"etcd_snapshot", "upload the snapshot file for etcdutl"},
+	taskPrune:  {"prune", "prune old backups"},
+	taskFormat: {"format_held", "start backups"},
+	TaskIntact: {"objects_missing", "find all uploaded backups"},
+}
+
+// Causes yields every possible cause of a Problem as a metric label, and whether it applies now.
+func (b BackupStatus) Causes() iter.Seq2[string, bool] {
+	return func(yield func(string, bool) bool) {
+		for t, failing := range b.Failing {
+			if !yield(tasks[t].cause, failing) {
+				return
+			}
+		}
+	}
+}
+
+// taskFailures has the last error of each task, and how often in a row it has failed.
+type taskFailures struct {
+	problems [taskCount]string
+	streak   [taskCount]int
+}
+
+// report records the result of a task, and logs changes. It returns whether the task succeeded.
+func (f *taskFailures) report(c *core.Core, t task, err error) (ok bool) {
+	if err == nil {
+		if f.streak[t] > 0 {
+			c.Log(port.Info, "the backup bucket is accessible again", "task", tasks[t].action)
+		}
+		f.problems[t] = ""
+		f.streak[t] = 0
+		return true
+	}
+	if f.streak[t] == 0 {
+		c.Log(port.Warn, "backups fail and will be retried; writes are not affected",
+			"task", tasks[t].action, "error", err)
+	}
+	f.problems[t] = "can't " + tasks[t].action + ": " + err.Error()
+	f.streak[t]++
+	return false
+}
+
+// backoff is the pause after a failure. It starts short, so that a single error raises no alert.
+func (f *taskFailures) backoff(t task, first, limit time.Duration) time.Duration {
+	pause := first
+	for i := 1; i < f.streak[t] && pause < limit; i++ {
+		pause = min(2*pause, limit)
+	}
+	return pause
+}
+
+// describe fills in the failures of a status.
+func (f *taskFailures) describe(b *BackupStatus) {
+	var problems []string
+	for t, problem := range f.problems {
+		if problem != "" {
+			b.Failing[t] = true
+			problems = append(problems, problem)
+		}
+	}
+	b.Problem = strings.Join(problems, "; ")
+}
+
+// checkIntact returns an error if the bucket no longer restores an entry that it once did.
+func checkIntact(found archive.Survey, uploaded uint64) error {
+	const advice = "were deleted from the bucket, and earlier restore points may be lost: " +
+		"check its lifecycle rules"
+	switch {
+	case found.Tip.Index >= uploaded:
+		return nil
+	case found.Base.Index == 0:
+		return errors.New("all full backups " + advice)
+	}
+	return fmt.Errorf("objects after entry %d %s", found.Tip.Index, advice)
+}

@@ -1,0 +1,297 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/raftlog"
+	"github.com/detcd/detcd/node/internal/state"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/transfer"
+	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// StoragePorts are the ports of the storage layer. Those from Calendar on may be nil.
+type StoragePorts struct {
+	Network  port.Network
+	Observer core.Observer
+	// SnapshotDisk holds snapshots, value files and the timeline.
+	SnapshotDisk port.Disk
+	// SnapshotLane writes and deletes snapshots and value files, ReachLane writes the timeline,
+	// and HistoryLane reads the state for followers.
+	SnapshotLane, ReachLane, HistoryLane port.Lane
+
+	Calendar       port.Calendar
+	RaiseDirFormat func() error
+	FreeMemory     func()
+	BothFit        func(bytes int64) error
+	Budget         func() int64
+}
+
+// StorageHooks are the calls that Storage makes to other layers.
+type StorageHooks struct {
+	// StepPeer steps Raft with a peer's message.
+	StepPeer func(from port.MemberID, msg *raftpb.Message) error
+	// HandleReady processes Raft's Ready at once.
+	HandleReady func()
+	// PeerFormat returns the newest format version that a peer reads.
+	PeerFormat func(port.MemberID) format.Version
+	// BackedUp returns the index after which continuous backup needs the WAL, or 0.
+	BackedUp func() uint64
+	// LowOnSpace reports that the member is not known to have space for more data.
+	LowOnSpace func() bool
+	// LowOnMemory reports that a restart may lack the memory to replay the WAL.
+	LowOnMemory func() bool
+	// ValueDamaged reports a value that cannot be read. Any goroutine may call it.
+	ValueDamaged func(*statemachine.ValueError)
+}
+
+// Storage owns a member's snapshots and value files, and decides how much of the WAL stays. Its
+// parts depend on each other in cycles, so other layers see only this type.
+type Storage struct {
+	views       *state.Views
+	damaged     func(*statemachine.ValueError)
+	offers      offers
+	transfers   transfers
+	compactions compactions
+	past        past
+	retention   retention
+	collector   collector
+	snapshots   snapshots
+	values      valueFiles
+	budget      budget
+	fileNames   fileNames
+}
+
+// NewStorage returns a member's storage. Open must follow.
+func NewStorage(
+	c *core.Core, ports *StoragePorts, hooks StorageHooks, raft *core.WritableRaft, w *raftlog.Writer, v *state.Views,
+	machine *state.WritableMachine,
+) *Storage {
+	s := &Storage{views: v, damaged: hooks.ValueDamaged}
+	s.offers = offers{env: c, views: v}
+	s.transfers = transfers{
+		env:         c,
+		ports:       ports,
+		offers:      &s.offers,
+		writer:      w,
+		values:      &s.values,
+		newestOf:    hooks.PeerFormat,
+		saving:      s.snapshots.saving,
+		stepPeer:    hooks.StepPeer,
+		handleReady: hooks.HandleReady,
+		report:      raft.SnapshotSent,
+	}
+	s.transfers.open()
+	s.compactions = compactions{env: c, machine: machine, views: v}
+	s.fileNames = fileNames{env: c, ports: ports, writer: w}
+	s.past = past{env: c, ports: ports, writer: w, fileNames: &s.fileNames, unused: s.values.unused}
+	s.retention = retention{
+		env:       c,
+		writer:    w,
+		past:      &s.past,
+		awaited:   s.transfers.awaited,
+		pending:   s.snapshots.pending,
+		unshipped: hooks.BackedUp,
+	}
+	s.values = valueFiles{
+		env:     c,
+		ports:   ports,
+		machine: machine,
+		writer:  w,
+		saving:  s.snapshots.writing,
+	}
+	s.collector = collector{
+		env:        c,
+		ports:      ports,
+		machine:    machine,
+		values:     &s.values,
+		past:       &s.past,
+		retention:  &s.retention,
+		snapshots:  &s.snapshots,
+		transfers:  &s.transfers,
+		lowOnSpace: hooks.LowOnSpace,
+	}
+	s.snapshots = snapshots{
+		env:         c,
+		ports:       ports,
+		views:       v,
+		writer:      w,
+		retention:   &s.retention,
+		past:        &s.past,
+		values:      &s.values,
+		receiving:   s.transfers.receiver.Expecting,
+		lowOnMemory: hooks.LowOnMemory,
+	}
+	s.budget = budget{env: c, ports: ports, values: &s.values}
+	return s
+}
+
+// storageTasks are the background tasks of Storage. The event loop decides their order.
+type storageTasks struct {
+	Offers, Transfers, Compactions, Collector, Snapshots, Values core.Applier
+	Past, Retention, Budget, FileNames                           core.Duty
+}
+
+// Tasks returns the background tasks.
+func (s *Storage) Tasks() storageTasks {
+	return storageTasks{
+		Offers:      &s.offers,
+		Transfers:   &s.transfers,
+		Compactions: &s.compactions,
+		Collector:   &s.collector,
+		Snapshots:   &s.snapshots,
+		Values:      &s.values,
+		Past:        &s.past,
+		Retention:   &s.retention,
+		Budget:      &s.budget,
+		FileNames:   &s.fileNames,
+	}
+}
+
+// Open opens the value files. It blocks.
+func (s *Storage) Open() error {
+	if err := s.values.open(); err != nil {
+		return err
+	}
+	s.values.outside = OutsideOf(&s.values.env.Config().Limits, s.values.files)
+	s.values.outside.Damaged = s.damaged
+	return nil
+}
+
+// Load makes the snapshot at mark the member's state, or an empty state if mark is nil. fits may
+// refuse a state that takes too much memory. Load blocks.
+func (s *Storage) Load(mark *wal.SnapshotMark, fits func(int64) error) (core.SavedSnapshot, error) {
+	s.values.outside.Fits = fits
+	defer func() { s.values.outside.Fits = nil }()
+	s.views.SetMachine(statemachine.New(), s.values.outside)
+	if mark == nil {
+		return core.SavedSnapshot{}, nil
+	}
+	if err := s.snapshots.load(*mark); err != nil {
+		return core.SavedSnapshot{}, err
+	}
+	return s.past.newest().SavedSnapshot, nil
+}
+
+// Undo deletes what Load has written, and closes the files, after a start was refused. It blocks.
+func (s *Storage) Undo() error { return s.values.files.Undo() }
+
+// Start deletes the files that the opened WAL does not reference. It blocks.
+func (s *Storage) Start() error {
+	if err := s.fileNames.open(); err != nil {
+		return err
+	}
+	if err := s.snapshots.sweep(); err != nil {
+		return fmt.Errorf("remove old snapshots: %w", err)
+	}
+	s.values.files.KeepOpen()
+	return nil
+}
+
+// Close closes the value files and discards an unfinished snapshot. All lanes must have ended.
+func (s *Storage) Close() error { return errors.Join(s.snapshots.abort(), s.values.files.Close()) }
+
+// Transfers returns the snapshot transfers to and from peers.
+func (s *Storage) Transfers() *transfers { return &s.transfers }
+
+// OfferSnapshot implements raft.Storage.Snapshot.
+func (s *Storage) OfferSnapshot() (*raftpb.Snapshot, error) { return s.offers.offer() }
+
+// Install makes a received snapshot, which the WAL has recorded, the member's state.
+func (s *Storage) Install(a *transfer.Arrived) {
+	s.values.assertFilesAreKept(a.Machine)
+	s.collector.succeeded()
+	s.views.SetMachine(a.Machine, s.values.outside)
+	s.views.Invalidate()
+	s.views.ResetWatchers()
+	s.snapshots.writer.InstallSnapshot(core.SavedSnapshot{a.Mark.Index, a.Mark.Term, a.Bytes})
+	s.snapshots.replaced(a.Files)
+}
+
+// EntryApplied counts an entry towards the next snapshot.
+func (s *Storage) EntryApplied(e *raftpb.Entry) { s.snapshots.noteApplied(raftlog.EntryBytes(e)) }
+
+// Backpressure reports that values arrive faster than the disk takes them.
+func (s *Storage) Backpressure() bool { return s.values.swamped() }
+
+// AwaitCompaction calls done once an applied compaction has freed its memory.
+func (s *Storage) AwaitCompaction(revision int64, done func()) {
+	s.compactions.await(revision, done)
+}
+
+// Defragment requests a snapshot, and then releases the WAL that no follower needs now.
+func (s *Storage) Defragment() {
+	s.snapshots.asked = true
+	s.retention.spare = true
+	s.snapshots.setback.until = 0 // the operator may have freed space
+}
+
+// RenewSnapshot takes a snapshot even if none is due, unless one is in progress or backed off.
+func (s *Storage) RenewSnapshot() { s.snapshots.renew() }
+
+// Saving reports whether a snapshot is being written or recorded.
+func (s *Storage) Saving() bool { return s.snapshots.saving() }
+
+// ReplayBytes returns how many bytes of entries a restart would apply.
+func (s *Storage) ReplayBytes() int64 { return s.snapshots.toReplay() }
+
+// SnapshotFailures counts the snapshots that could not be written. overdue reports that the last
+// attempt failed.
+func (s *Storage) SnapshotFailures() (total uint64, overdue bool) {
+	return s.snapshots.failures, s.snapshots.setback.pause > 0
+}
+
+// ValueFiles returns the value files, for reading and verification.
+func (s *Storage) ValueFiles() *values.Files { return s.values.files }
+
+// SnapshotBefore returns the newest retained snapshot before index, or zero.
+func (s *Storage) SnapshotBefore(index uint64) core.SavedSnapshot { return s.past.before(index) }
+
+// RetainsOld reports whether the snapshot at index is retained, and is not the latest.
+func (s *Storage) RetainsOld(index uint64) bool { return s.past.keeps(index) }
+
+// DropSnapshots gives up a damaged old snapshot, and all before it.
+func (s *Storage) DropSnapshots(index uint64) { s.snapshots.forget(index) }
+
+// ReplaceSnapshot takes a snapshot in place of the latest one, which is damaged.
+func (s *Storage) ReplaceSnapshot(index uint64) {
+	s.past.damaged = index
+	s.snapshots.renew()
+}
+
+// Rewritten reports whether the snapshot at index was rewritten since ForgetRewrite.
+func (s *Storage) Rewritten(index uint64) bool { return s.snapshots.rewritten == index }
+
+// ForgetRewrite is called when damage is found: earlier rewrites have not repaired it.
+func (s *Storage) ForgetRewrite() { s.snapshots.rewritten = 0 }
+
+// DropSegments deletes the damaged WAL up to index, which the latest snapshot must cover.
+func (s *Storage) DropSegments(index uint64) { s.retention.drop(index) }
+
+// storageStats describe the background work of Storage.
+type storageStats struct {
+	// RetainBytes is how much of the WAL stays for followers.
+	RetainBytes int64
+	// AppliedBytes were applied since the last snapshot began.
+	AppliedBytes int64
+	// Compacting, Releasing and Defragmenting report work in progress.
+	Compacting, Releasing, Defragmenting bool
+}
+
+// Stats returns the state of the background work.
+func (s *Storage) Stats() storageStats {
+	return storageStats{
+		RetainBytes:   s.retention.retainBytes(),
+		AppliedBytes:  s.snapshots.bytesSince,
+		Compacting:    s.compactions.resting,
+		Releasing:     s.retention.releasing,
+		Defragmenting: s.retention.spare || s.snapshots.pending(),
+	}
+}

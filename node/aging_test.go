@@ -25,7 +25,7 @@ func TestAging_OfShortAndLongHistory(t *testing.T) {
 	if putUpTo(100); len(s.names("values-")) > 0 {
 		t.Errorf("%d bytes of history are too many for the memory", s.member.History())
 	}
-	if putUpTo(400); s.member.History() > most/storage.AgedPart || s.member.History() == 0 {
+	if putUpTo(400); s.member.History() > most/storage.HistoryKeepDivisor || s.member.History() == 0 {
 		t.Errorf("history takes %d bytes of memory", s.member.History())
 	}
 	s.reopened()
@@ -48,12 +48,12 @@ func TestAging_ACompactionBringsASnapshot(t *testing.T) {
 		s.apply(putValue("k", strings.Repeat("v", 1000)))
 	}
 	c.run(time.Second)
-	before := s.member.writer.Snapshot()
+	before := s.member.log.Snapshot()
 	if before.Bytes >= due {
 		t.Fatalf("the snapshot has %d bytes, and should name its values", before.Bytes)
 	}
 	s.apply(compact(s.member.machine.Revision(), false))
-	if c.run(time.Second); s.member.writer.Snapshot().Index == before.Index {
+	if c.run(time.Second); s.member.log.Snapshot().Index == before.Index {
 		t.Error("a compaction brings no snapshot")
 	}
 }

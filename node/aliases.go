@@ -103,9 +103,9 @@ type PointHash = integrity.PointHash
 
 var ErrUndecided = integrity.ErrUndecided
 
-type LeaseTTL = lease.LeaseTTL
+type LeaseTTL = lease.TTL
 
-type LeaseCounts = lease.LeaseCounts
+type LeaseCounts = lease.Counts
 
 type Change = membership.Change
 
@@ -116,7 +116,7 @@ var ErrRemoved = membership.ErrRemoved
 const RestoredKeyPrefix = membership.RestoredKeyPrefix
 
 func Roomy(stored, limit int64) bool {
-	return quota.Roomy(stored, limit)
+	return quota.BelowQuota(stored, limit)
 }
 
 type SpacePorts = quota.SpacePorts

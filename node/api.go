@@ -36,17 +36,17 @@ func (m *Member) CompactedTo() int64 { return m.machine.CompactedTo() }
 // ended or is about to), or with an error, and then the outcome is unknown. The leader answers, wherever this is called, once a quorum has
 // confirmed that it still led after the call.
 func (m *Member) Renew(id int64, done func(ttl int64, err error)) {
-	m.asks.Renew(id, done)
+	m.leaseClient.Renew(id, done)
 }
 
 // TimeToLive asks for a lease's TTL and what is left of it. done is called in a later turn. The answer comes from the leader, as Renew's.
 func (m *Member) TimeToLive(id int64, done func(t LeaseTTL, err error)) {
-	m.asks.TimeToLive(id, done)
+	m.leaseClient.TimeToLive(id, done)
 }
 
 // LeaseEnds lists when leases end, in no order that means anything, where this member keeps that: as leader. It takes time by the number of leases; call it within
 // a turn.
-func (m *Member) LeaseEnds() []lessor.End { return m.leases.Ends() }
+func (m *Member) LeaseEnds() []lessor.End { return m.leaseLeader.Deadlines() }
 
 // Propose asks for a request to be put into the log and applied. done is called in a later turn: with Applied.Index set, and the
 // request's own error if it was refused there; or with an error alone, and then the outcome is unknown unless CertainlyNotApplied.
@@ -68,19 +68,19 @@ func (m *Member) Linearize(rank Rank, done func(*statemachine.View, error)) {
 // ChangeMembers asks for a change of the cluster's members. A new member needs no id: it is given one here.
 // done is called in a later turn, as Propose's. An error with Applied.Index zero means that the outcome is unknown,
 // unless CertainlyNotApplied says otherwise.
-func (m *Member) ChangeMembers(c Change, done func(Applied, error)) { m.changes.Ask(c, done) }
+func (m *Member) ChangeMembers(c Change, done func(Applied, error)) { m.changes.Request(c, done) }
 
 // HandOver has a chosen member lead. Only the leader can do that. done is called in this turn or a later one: without an error once the other one leads.
-func (m *Member) HandOver(to port.MemberID, done func(error)) { m.handOvers.Ask(to, done) }
+func (m *Member) HandOver(to port.MemberID, done func(error)) { m.leaderTransfers.Request(to, done) }
 
 // AwaitLeader waits until this member knows of a leader. done is called at the end of this turn or
 // in a later one: with ErrGRPCNoLeader where there has been no leader for an election timeout.
-func (m *Member) AwaitLeader(done func(error)) { m.leaderless.Await(done) }
+func (m *Member) AwaitLeader(done func(error)) { m.leaderWait.Await(done) }
 
 // AwaitValue calls done when a value that can't be read from this member's disk is there again, or when
 // no member has it. It also waits for all other damage that is known by now. So who has met many
 // damaged values, and has gone on reading after the first, reads only once more.
-func (m *Member) AwaitValue(v *statemachine.ValueError, done func()) { m.mending.Await(v, done) }
+func (m *Member) AwaitValue(v *statemachine.ValueError, done func()) { m.valueRepair.Await(v, done) }
 
 // CloseFiles closes the files of values, and discards an unfinished snapshot. It comes after all lanes
 // have ended. Who still reads a value then gets an error.

@@ -16,23 +16,23 @@ import (
 // assertNoSnapshotWaits is called before an entry is applied. Raft takes a snapshot's configuration
 // when it is stepped, and the state is replaced only when the log records the snapshot.
 func (m *Member) assertNoSnapshotWaits(index uint64) {
-	if m.writer.Installing() {
-		m.env.Broken("entry %d is applied while a snapshot that raft has taken waits for the log", index)
+	if m.log.Installing() {
+		m.env.Panicf("entry %d is applied while a snapshot that raft has taken waits for the log", index)
 	}
 }
 
 // assertStateIsWhole is called before raft may ask for a snapshot in the midst of an entry. The
 // configuration that the state holds for snapshots must be that of its members by then.
 func (m *Member) assertStateIsWhole() {
-	if members := m.machine.Members(); !bytes.Equal(m.machine.ConfState(), EncodeConfState(core.ConfigurationOf(members))) {
-		m.env.Broken("raft is called while the state has the members %v, and another configuration", members)
+	if members := m.machine.Members(); !bytes.Equal(m.machine.ConfState(), EncodeConfState(core.ConfStateOf(members))) {
+		m.env.Panicf("raft is called while the state has the members %v, and another configuration", members)
 	}
 }
 
 // assertRaftHasTheMembers holds raft's configuration to the state's members.
 func (m *Member) assertRaftHasTheMembers() {
-	if has, want := m.env.RaftConfiguration(), core.ConfigurationOf(m.machine.Members()); !proto.Equal(has, want) {
-		m.env.Broken("raft's configuration is {%v}, and the state's members are {%v}", has, want)
+	if has, want := m.env.RaftConfState(), core.ConfStateOf(m.machine.Members()); !proto.Equal(has, want) {
+		m.env.Panicf("raft's configuration is {%v}, and the state's members are {%v}", has, want)
 	}
 }
 

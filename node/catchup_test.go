@@ -62,7 +62,7 @@ func TestCatchUp_FromTheSegments(t *testing.T) {
 	sent := c.countSnapshots()
 	f.cut = true
 	l.fill(300)
-	if kept := l.member.writer.Cached(); kept > 2 {
+	if kept := l.member.log.Cached(); kept > 2 {
 		t.Fatalf("%d entries are in memory", kept)
 	}
 	f.cut = false
@@ -70,12 +70,12 @@ func TestCatchUp_FromTheSegments(t *testing.T) {
 	if *sent != 0 {
 		t.Errorf("%d snapshots were sent", *sent)
 	}
-	_, begun := l.member.writer.CatchUps()
+	_, begun := l.member.log.CatchUps()
 	if begun != 1 {
 		t.Errorf("%d readers were begun", begun)
 	}
 	c.run(time.Second)
-	if active, _ := l.member.writer.CatchUps(); active != 0 {
+	if active, _ := l.member.log.CatchUps(); active != 0 {
 		t.Error("the reader stays when nothing is left to read")
 	}
 }
@@ -214,7 +214,7 @@ func TestCatchUp_DamageConcernsWhoLacksThatOnly(t *testing.T) {
 	l.fill(200)
 	near.cut = true
 	l.fill(100)
-	segments := l.member.writer.Segments()
+	segments := l.member.log.Segments()
 	names, _ := l.disk.List()
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "wal-") })
 	for _, name := range names[:len(segments)/3] {
@@ -247,7 +247,7 @@ func TestCatchUp_FromALeaderThatRestarted(t *testing.T) {
 		s.open()
 	}
 	l = c.leader()
-	log := l.member.writer
+	log := l.member.log
 	if cachedAfter := log.DurableIndex() - uint64(log.Cached()); log.Floor()+100 > cachedAfter {
 		t.Fatalf("the log begins at %d, memory at %d: that proves nothing", log.Floor(), cachedAfter)
 	}

@@ -253,7 +253,7 @@ func (v fixedVerdict) LowOnMemory() bool { return v.memory }
 
 // damagedValues counts the values that the member wants from its peers.
 func (s *seat) damagedValues() int {
-	damaged, _ := s.member.mending.Outstanding()
+	damaged, _ := s.member.valueRepair.Outstanding()
 	return damaged
 }
 
@@ -297,7 +297,7 @@ func (c *cluster) elect(id port.MemberID) *seat {
 
 // leads says that the member leads and keeps the deadlines of leases.
 func (s *seat) leads() bool {
-	return s.member != nil && s.member.env.Role() == Leader && s.member.leases.Active()
+	return s.member != nil && s.member.env.Role() == Leader && s.member.leaseLeader.Active()
 }
 
 // leader waits for a leader that is not cut off, and returns it.
@@ -471,7 +471,7 @@ func (s *seat) Failed(err error) { s.failed = err }
 // revokes returns the committed entries, as this member saw them, that end a lease.
 func (s *seat) revokes(id int64) (found []entry) {
 	for _, e := range s.entries {
-		if e.batch != nil && slices.Contains(request.EndsLeases(e.batch.Requests), id) {
+		if e.batch != nil && slices.Contains(request.RevokedLeases(e.batch.Requests), id) {
 			found = append(found, e)
 		}
 	}

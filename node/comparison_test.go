@@ -111,7 +111,7 @@ func TestComparison_FindsAMemberThatLags(t *testing.T) {
 	c.mishear(3)
 	s.host.Pause()
 	l.apply(put("misheard", 0))
-	for i := range 2 * integrity.PastHashes {
+	for i := range 2 * integrity.HashRingSize {
 		l.apply(put(fmt.Sprint("k", i%10), 0))
 	}
 	s.host.Resume()

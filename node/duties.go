@@ -5,23 +5,23 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// duties are a member's, in their order.
-type duties []core.Duty
+// tasks are a member's, in their order.
+type tasks []core.Task
 
-func (l duties) beginTerm(term uint64) {
+func (l tasks) beginTerm(term uint64) {
 	for _, d := range l {
 		d.BeginTerm(term)
 	}
 }
 
-func (l duties) tick(now port.Instant) {
+func (l tasks) tick(now port.Instant) {
 	for _, d := range l {
 		d.Tick(now)
 	}
 }
 
 // appliers returns those that are such, in their order.
-func (l duties) appliers() (some []core.Applier) {
+func (l tasks) appliers() (some []core.Applier) {
 	for _, d := range l {
 		if a, is := d.(core.Applier); is {
 			some = append(some, a)
@@ -30,22 +30,22 @@ func (l duties) appliers() (some []core.Applier) {
 	return some
 }
 
-func (l duties) end() {
+func (l tasks) stop() {
 	for _, d := range l {
-		d.End()
+		d.Stop()
 	}
 }
 
-// listDuties lists the member's duties. A new duty is a file of its own, a field of Member, and a line here. The order matters where a line says so.
-func (m *Member) listDuties() duties {
+// listTasks lists the member's duties. A new duty is a file of its own, a field of Member, and a line here. The order matters where a line says so.
+func (m *Member) listTasks() tasks {
 	store := m.storage.Tasks()
-	return duties{
-		m.leases,
+	return tasks{
+		m.leaseLeader,
 		m.heartbeats,
-		m.writer.CatchUpTask(),
+		m.log.CatchUpTask(),
 		store.Offers,
 		store.Transfers,
-		m.points,
+		m.compactionHashes,
 		store.Compactions, // after offers: a view that is in use holds on to what is to be removed
 		store.Past,
 		m.shipper,
@@ -55,27 +55,27 @@ func (m *Member) listDuties() duties {
 		store.Collector, // before snapshots: else it would never come between two of them
 		store.Snapshots,
 		store.Values,
-		m.mending,
-		m.standstill,
-		&m.stop,
-		m.removed,
+		m.valueRepair,
+		m.pause,
+		&m.shutdown,
+		m.removal,
 		m.departures,
 		m.hints,
-		m.handOvers,
-		m.versions,
-		m.writer.StallTask(),
+		m.leaderTransfers,
+		m.formats,
+		m.log.StallTask(),
 		m.promotions,
-		m.compactor,
-		m.relief,
-		m.shortage,
-		m.joining,
+		m.autoCompactor,
+		m.alarmClearer,
+		m.spaceMonitor,
+		m.startup,
 		m.tokenKeys,
 		store.Budget,
 		store.FileNames,
-		m.scrubs,
-		m.mending.ScrubTask(),
-		m.comparisons,
-		m.leaderless,
-		&m.lately,
+		m.scrubber,
+		m.valueRepair.ScrubTask(),
+		m.hashCheck,
+		m.leaderWait,
+		&m.revisions,
 	}
 }

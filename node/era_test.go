@@ -134,7 +134,7 @@ func TestEras_TwoHistoriesAreNotMixed(t *testing.T) {
 				c.until("the third has caught up", func() bool { return odd.tellK() == l.tellK() })
 				c.run(time.Minute)
 				for _, s := range majority {
-					if s.member.peers.OtherHistory(odd.id) {
+					if s.member.inbox.OtherHistory(odd.id) {
 						t.Errorf("member %v still drops what the third says", s.id)
 					}
 				}

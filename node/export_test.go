@@ -22,7 +22,7 @@ type (
 	Seat    = seat
 )
 
-const NoteEvery, WriteNotesEvery = storage.NoteEvery, storage.WriteNotesEvery
+const NoteEvery, WriteNotesEvery = storage.TimelineInterval, storage.TimelineFlushInterval
 
 var (
 	NewCluster, NewSeats              = newCluster, newSeats

@@ -33,7 +33,7 @@ func TestFailover_ABusyDiskHoldsUpNoWord(t *testing.T) {
 	second.stall(2 * tick)
 	c.seat(1).propose(put("a", 0))
 	c.until("the entry is on its way to the second one's disk", func() bool {
-		return second.member.writer.Busy()
+		return second.member.log.Busy()
 	})
 	second.stall(0)
 	c.seat(1).kill()

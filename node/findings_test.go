@@ -240,8 +240,8 @@ func TestColdReads_AnAnswerInTheTurnOfAnInstall(t *testing.T) {
 	f.cut = false
 	c.until("a snapshot comes", f.member.storage.Transfers().Installing)
 	log := f.hang(&f.member.ports.WALLane)
-	f.turn(func() { f.member.writer.WhenWritten(func() {}) }) // a slow write: what follows shares the next
-	c.until("raft has taken it", f.member.writer.Installing)
+	f.turn(func() { f.member.log.AfterSync(func() {}) }) // a slow write: what follows shares the next
+	c.until("raft has taken it", f.member.log.Installing)
 	for _, s := range c.seats {
 		s.member.env.Config().SnapshotEntries, s.member.env.Config().CatchUpEntries, s.member.env.Config().CatchUpBytes = 0, 1000, 1<<20
 	}

@@ -28,13 +28,13 @@ func TestHints_OfARemovedMemberThatWasRestarted(t *testing.T) {
 		c := newCluster(t, 4, config)
 		one, four := c.elect(1).raised(), c.seat(4)
 		c.run(time.Second)
-		removal := one.member.writer.LastIndex() + 1
+		removal := one.member.log.LastIndex() + 1
 		c.lose = func(from, to port.MemberID, p []byte) bool {
 			return (to == 2 || to == 3) && (from == 4 || appendsBeyond(p, removal) || raftIn(p).GetCommit() >= removal)
 		}
 		one.change(statemachine.Remove, 4)
 		one.propose(put("a", 0))
-		c.until("4 has applied its removal", func() bool { return four.member.removed.Retired() })
+		c.until("4 has applied its removal", func() bool { return four.member.removal.Retired() })
 		one.kill()
 		c.run(time.Second)
 		four.reopened()
@@ -49,7 +49,7 @@ func TestHints_OfAVoterWithAShortLog(t *testing.T) {
 		c := newCluster(t, 4, config)
 		one, two := c.elect(1).raised(), c.seat(2)
 		c.run(time.Second)
-		removal := one.member.writer.LastIndex() + 1
+		removal := one.member.log.LastIndex() + 1
 		c.lose = func(_, to port.MemberID, p []byte) bool {
 			if to == 2 {
 				return appendsBeyond(p, removal)
@@ -73,7 +73,7 @@ func TestHints_ToAPromotedMember(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	one := c.elect(1).raised()
 	one.addLearner()
-	promotion := one.member.writer.LastIndex() + 1
+	promotion := one.member.log.LastIndex() + 1
 	c.lose = func(_, to port.MemberID, p []byte) bool {
 		if to == 4 {
 			return raftIn(p).GetCommit() >= promotion
@@ -95,9 +95,9 @@ func TestDepartures_OutliveARestart(t *testing.T) {
 		c := newCluster(t, 4, config)
 		one, four := c.elect(1).raised(), c.seat(4)
 		c.run(time.Second)
-		removal := one.member.writer.LastIndex() + 1
+		removal := one.member.log.LastIndex() + 1
 		c.lose = func(from, _ port.MemberID, p []byte) bool {
-			return from == 1 && (raftIn(p).GetCommit() >= removal || p[0] == wire.KindCommitted)
+			return from == 1 && (raftIn(p).GetCommit() >= removal || p[0] == wire.KindCommitHint)
 		}
 		one.changed(statemachine.Remove, 4)
 		c.run(tick)
@@ -132,7 +132,7 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 	one.propose(put("a", 0))
 	one.change(statemachine.Remove, 4)
 	c.run(20 * hop)
-	removal := peer.Hint{Index: five.member.writer.LastIndex(), Term: five.member.writer.LastTerm()}
+	removal := peer.CommitHint{Index: five.member.log.LastIndex(), Term: five.member.log.LastTerm()}
 	one.kill()
 
 	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 5 || isRaft(p, raftpb.MsgApp) }
@@ -141,8 +141,8 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 
 	isolated := func(id port.MemberID) bool { return id == 2 || id == 5 }
 	c.lose = func(from, to port.MemberID, p []byte) bool {
-		if from == 4 && p[0] == wire.KindCommitted {
-			sent, _ := peer.DecodeHint(p)
+		if from == 4 && p[0] == wire.KindCommitHint {
+			sent, _ := peer.DecodeCommitHint(p)
 			removal.SenderTerm = sent.SenderTerm
 		}
 		return isolated(from) || isolated(to)
@@ -152,7 +152,7 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 	c.run(20 * hop)
 	c.campaign(one)
 	four := c.seat(4)
-	c.until("4 is removed", func() bool { return four.member.removed.Retired() })
+	c.until("4 is removed", func() bool { return four.member.removal.Retired() })
 	four.turn(func() { four.member.hints.Tick(four.member.env.Now()) })
 	// As if 4 had applied nothing beyond its removal yet.
 	five.turn(func() { five.member.Receive(4, removal.Encode()) })
@@ -180,7 +180,7 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	one.propose(put("by-1", 0))
 	one.change(statemachine.Remove, 4)
 	c.run(20 * hop)
-	removal := peer.Hint{Index: five.member.writer.LastIndex(), Term: five.member.writer.LastTerm()}
+	removal := peer.CommitHint{Index: five.member.log.LastIndex(), Term: five.member.log.LastTerm()}
 	one.kill()
 
 	// 3 and 4 elect 2. Its entries reach 5 only, whose disk hangs.
@@ -190,7 +190,7 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	c.until("2 leads", func() bool { return two.member.env.Role() == Leader })
 	two.propose(put("by-2", 0))
 	c.until("5 has these entries", func() bool {
-		return five.member.writer.LastIndex() == removal.Index && five.member.writer.LastTerm() > removal.Term
+		return five.member.log.LastIndex() == removal.Index && five.member.log.LastTerm() > removal.Term
 	})
 	two.kill()
 
@@ -200,7 +200,7 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	c.campaign(one) // it learns the term
 	c.run(20 * hop)
 	c.campaign(one)
-	c.until("4 is removed", func() bool { return c.seat(4).member.removed.Retired() })
+	c.until("4 is removed", func() bool { return c.seat(4).member.removal.Retired() })
 	five.turn(func() { five.member.Receive(4, removal.Encode()) })
 	log.release()
 	c.run(tick)
@@ -217,7 +217,7 @@ func TestHints_OfALearner(t *testing.T) {
 	one := c.elect(1).raised()
 	five := one.addLearner()
 	c.seat(4).kill()
-	removal := one.member.writer.LastIndex() + 1
+	removal := one.member.log.LastIndex() + 1
 	c.lose = func(from, to port.MemberID, p []byte) bool {
 		return from == 1 && to != 5 && raftIn(p).GetCommit() >= removal
 	}
@@ -260,7 +260,7 @@ func TestMembers_ARemovedMemberStaysWhileAVoterHasNotBegun(t *testing.T) {
 	c.until("3 is added", add.come)
 	c.run(time.Second + tick/10)
 	o := one.change(statemachine.Remove, 1)
-	c.until("1 has applied it", func() bool { return one.member.removed.Retired() })
+	c.until("1 has applied it", func() bool { return one.member.removal.Retired() })
 	c.run(20 * time.Millisecond)
 	two.kill()
 	c.run(3 * time.Second)
@@ -283,7 +283,7 @@ func TestHints_BeforeTheFormatVersionIsRaised(t *testing.T) {
 	c.run(time.Second)
 	five := one.addLearner()
 	c.seat(4).kill()
-	removal := one.member.writer.LastIndex() + 1
+	removal := one.member.log.LastIndex() + 1
 	c.lose = func(from, to port.MemberID, p []byte) bool {
 		return from == 1 && to != 5 && raftIn(p).GetCommit() >= removal
 	}

@@ -17,7 +17,7 @@ func (m *Member) installs(msg *raftpb.Message) func() {
 	}
 	meta := msg.GetSnapshot().GetMetadata()
 	a := m.storage.Transfers().Take(meta.GetIndex(), meta.GetTerm())
-	m.versions.NoteSnapshot(a.Machine.Format(), meta.GetIndex())
+	m.formats.NoteSnapshot(a.Machine.Format(), meta.GetIndex())
 	return func() { m.install(a) }
 }
 
@@ -37,15 +37,15 @@ func (m *Member) install(a *transfer.Arrived) {
 	m.storage.Install(a)
 	m.assertRaftHasTheMembers()
 	m.peersChanged = true
-	m.versions.Tell()
-	if m.proposals.SeenBeyond() {
-		m.proposals.EndAsOldCopy(fmt.Sprintf("the snapshot of entry %d has requests of this member", a.Mark.Index))
+	m.formats.Announce()
+	if m.proposals.StateHasOtherRun() {
+		m.proposals.HaltAsStale(fmt.Sprintf("the snapshot of entry %d has requests of this member", a.Mark.Index))
 		return
 	}
-	m.proposals.Reconcile()
+	m.proposals.SnapshotInstalled()
 	m.tellConfiguration(a.Mark.Index)
 	state := StateMark{Index: a.Mark.Index, Hash: m.machine.StateHash()}
 	m.ports.Observer.Installed(state)
-	m.comparisons.Note(state)
+	m.hashCheck.Record(state)
 	m.env.Log(port.Info, "installed snapshot", "snapshot-index", a.Mark.Index, "bytes", a.Bytes)
 }

@@ -20,7 +20,7 @@ func TestInstall_IsConfirmedWhenTheLogRecordsIt(t *testing.T) {
 	f.cut = false
 	c.until("a snapshot comes", f.member.storage.Transfers().Installing)
 	f.hang(&f.member.ports.WALLane)
-	c.until("raft has taken it", f.member.writer.Installing)
+	c.until("raft has taken it", f.member.log.Installing)
 	c.run(2 * transfer.GiveUpTicks * tick)
 	if !l.member.storage.Transfers().Sender().Sending() {
 		t.Error("the leader takes the snapshot for done")
@@ -46,7 +46,7 @@ func TestInstall_KeepsTheFilesOfTheReceivedState(t *testing.T) {
 	f.cut = false
 	c.until("a snapshot comes", f.member.storage.Transfers().Installing)
 	log := f.hang(&f.member.ports.WALLane)
-	c.until("raft has taken it", f.member.writer.Installing)
+	c.until("raft has taken it", f.member.log.Installing)
 	l.outpace()
 	log.release()
 	c.until("3 is level", level(l, f))

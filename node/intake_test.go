@@ -166,7 +166,7 @@ func TestIntake_StoresTheStreamWhereFilesAreNotAllowed(t *testing.T) {
 	l, f := lagging(t, format.MemberDir)
 	f.cut = false
 	l.c.until("the follower is level", level(l, f))
-	r, err := snapshot.Open(f.disk, f.member.writer.Snapshot().Index, f.member.writer.Snapshot().Term)
+	r, err := snapshot.Open(f.disk, f.member.log.Snapshot().Index, f.member.log.Snapshot().Term)
 	if err != nil {
 		t.Fatal(err)
 	}

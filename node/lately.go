@@ -19,10 +19,10 @@ const (
 	latelyNotes = 30 // five minutes
 )
 
-// lately notes the revision now and then, so that it is known once somebody asks what is written much.
-type lately struct {
-	env *core.Core
-	core.Idle
+// revisionSampler notes the revision now and then, so that it is known once somebody asks what is written much.
+type revisionSampler struct {
+	env *core.Env
+	core.NopTask
 	notes []latelyNote // oldest first
 	told  Lately
 }
@@ -32,7 +32,7 @@ type latelyNote struct {
 	at       port.Instant
 }
 
-func (l *lately) Tick(now port.Instant) {
+func (l *revisionSampler) Tick(now port.Instant) {
 	if last := len(l.notes) - 1; last >= 0 && now.Sub(l.notes[last].at) < latelyEvery {
 		return
 	}

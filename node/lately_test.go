@@ -16,7 +16,7 @@ func TestLately_IsOfSomeMinutesAgo(t *testing.T) {
 	m := statemachine.New()
 	env := core.NewOwner(Config{}, nil, nil, false, nil)
 	env.SetMachine(m)
-	l := lately{env: &env.Core}
+	l := revisionSampler{env: &env.Env}
 	var revisions []int64 // of each second
 	for second := range 1000 {
 		l.Tick(port.Instant(0).Add(time.Duration(second) * time.Second))

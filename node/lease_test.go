@@ -79,7 +79,7 @@ func TestLease_ABoundRequestOfAnotherTermIsDropped(t *testing.T) {
 		l.member.env.SetStanding(standing)
 	})
 	c.run(time.Second)
-	if !errors.Is(o.err, request.ErrTermOver) || !l.has(7) {
+	if !errors.Is(o.err, request.ErrTermChanged) || !l.has(7) {
 		t.Errorf("answered %d times, error %v; the lease lives: %v", o.times, o.err, l.has(7))
 	}
 }
@@ -91,7 +91,7 @@ func TestLease_ExpiryIsBoundToItsTerm(t *testing.T) {
 	forwards := 0
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
 		if MessageKind(payload) == "forward" {
-			if b, err := statemachine.Decode(payload[1:], format.Newest); err == nil && len(request.EndsLeases(b.Requests)) > 0 {
+			if b, err := statemachine.Decode(payload[1:], format.Newest); err == nil && len(request.RevokedLeases(b.Requests)) > 0 {
 				forwards++
 			}
 		}
@@ -130,7 +130,7 @@ func TestLease_AnEndThatIsLostIsMadeAnewByTheNextLeader(t *testing.T) {
 	old := c.elect(1)
 	old.apply(grant(7, 2))
 	c.lose = func(from, _ port.MemberID, payload []byte) bool { return from == 1 && isAppend(payload) }
-	c.until("the end is proposed", func() bool { return old.member.relays.Ends(7) })
+	c.until("the end is proposed", func() bool { return old.member.appender.Revoking(7) })
 	if o := old.renew(7); true {
 		c.until("a lease that is ending is not renewed", o.come)
 		if o.value != 0 || o.err != nil {
@@ -192,9 +192,9 @@ func TestLease_ANewLeaseIsNotEndedByAnEndThatWaited(t *testing.T) {
 		l.propose(put("a", 0))
 		c.run(10 * time.Millisecond)
 	}
-	c.until("the end waits for room", l.member.proposals.BoundWait)
+	c.until("the end waits for room", l.member.proposals.QueuedInTerm)
 	first, second := c.seat(2).propose(revoke(7)), c.seat(2).propose(grant(7, 30))
-	c.until("the leader has the client's requests in its log", func() bool { return l.member.relays.Ends(7) })
+	c.until("the leader has the client's requests in its log", func() bool { return l.member.appender.Revoking(7) })
 	c.lose = nil
 	c.until("both are applied", func() bool { return first.come() && second.come() })
 	if first.err != nil || second.err != nil {
@@ -232,7 +232,7 @@ func TestLease_ANewLeaseGetsNoCheckpointOfTheOldOne(t *testing.T) {
 				l.propose(put("a", 0))
 				l.propose(put("b", 0))
 			}
-			if c.run(4 * tick); l.member.proposals.BoundWait() != one.waits {
+			if c.run(4 * tick); l.member.proposals.QueuedInTerm() != one.waits {
 				t.Fatalf("the checkpoint waits: %v", !one.waits)
 			}
 			c.lose = nil
@@ -386,7 +386,7 @@ func TestLease_RepeatedAndLateMessages(t *testing.T) {
 		if payload[0] == wire.KindLease {
 			questions = append(questions, payload)
 		}
-		if payload[0] == wire.KindLeaseAnswer {
+		if payload[0] == wire.KindLeaseResp {
 			answers = append(answers, payload)
 		}
 		return false
@@ -417,7 +417,7 @@ func TestLease_RepeatedAndLateMessages(t *testing.T) {
 	c.deliver(2, 1, questions[0])
 	c.deliver(1, 2, answers[0])
 	// Nor does a question for another term count.
-	late, _ := lease.DecodeLeaseRequest(questions[len(questions)-1])
+	late, _ := lease.DecodeRequest(questions[len(questions)-1])
 	late.Term, late.Sequence = late.Term-1, late.Sequence+1
 	c.deliver(2, 1, late.Encode())
 	c.run(100 * time.Millisecond)
@@ -438,7 +438,7 @@ func TestLease_LostMessagesAreSentAgain(t *testing.T) {
 	l.apply(grant(7, 60))
 	lost := map[byte]int{}
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if k := payload[0]; (k == wire.KindLease || k == wire.KindLeaseAnswer) && lost[k] == 0 {
+		if k := payload[0]; (k == wire.KindLease || k == wire.KindLeaseResp) && lost[k] == 0 {
 			lost[k]++
 			return true
 		}
@@ -446,10 +446,10 @@ func TestLease_LostMessagesAreSentAgain(t *testing.T) {
 	}
 	o := c.seat(2).renew(7)
 	c.until("the renewal is answered", o.come)
-	if o.value != 60 || lost[wire.KindLease] != 1 || lost[wire.KindLeaseAnswer] != 1 {
+	if o.value != 60 || lost[wire.KindLease] != 1 || lost[wire.KindLeaseResp] != 1 {
 		t.Errorf("TTL %d, error %v, lost %v", o.value, o.err, lost)
 	}
-	if n := l.member.leases.Counts().Renewed; n != 1 {
+	if n := l.member.leaseLeader.Counts().Renewed; n != 1 {
 		t.Errorf("renewed %d times", n)
 	}
 }
@@ -513,14 +513,14 @@ func TestLease_ManyEndInOrderAndWithoutHaste(t *testing.T) {
 			l.member.Propose(Rank{}, grant(i+1, 2), func(Applied, error) {})
 		}
 	})
-	c.until("they are granted", func() bool { return l.member.leases.Counts().Granted == n })
+	c.until("they are granted", func() bool { return l.member.leaseLeader.Counts().Granted == n })
 	c.until("they ended", func() bool { return l.member.views.Published().LeaseCount() == 0 })
 	next, largest := int64(1), 0
 	for _, e := range l.entries {
 		if e.batch == nil {
 			continue
 		}
-		ends := request.EndsLeases(e.batch.Requests)
+		ends := request.RevokedLeases(e.batch.Requests)
 		largest = max(largest, len(ends))
 		for _, id := range ends {
 			if id != next {

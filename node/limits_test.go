@@ -36,14 +36,14 @@ func TestLimits_ALogThatNobodyCanCommitStopsGrowing(t *testing.T) {
 	l := c.elect(1)
 	c.run(time.Second)
 	c.lose = func(_, _ port.MemberID, payload []byte) bool { return isAppend(payload) }
-	committed := l.member.writer.LastIndex()
+	committed := l.member.log.LastIndex()
 	for range 20 {
 		for range 10 {
 			l.propose(put(value, 0))
 		}
 		c.run(2 * time.Second)
 	}
-	if n := l.member.writer.LastIndex() - committed; l.member.env.Role() != Leader || n < most/2 || n > most {
+	if n := l.member.log.LastIndex() - committed; l.member.env.Role() != Leader || n < most/2 || n > most {
 		t.Errorf("the member is a %v, with %d entries that are not committed, want up to %d", l.member.env.Role(), n, most)
 	}
 	c.lose = nil

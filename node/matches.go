@@ -10,7 +10,7 @@ import (
 // Matches says up to which entry each member has the log durable. Only the leader knows: for others
 // it is nil. Call it within a turn.
 func (m *Member) Matches() map[port.MemberID]uint64 {
-	if !m.env.Leads() {
+	if !m.env.IsLeader() {
 		return nil
 	}
 	all := map[port.MemberID]uint64{}

@@ -27,58 +27,58 @@ type Member struct {
 	ports  Ports
 	layers layerPorts
 	// Components that may change Raft or the state machine get a pointer to these.
-	raft    core.WritableRaft
-	machine state.WritableMachine
+	raft    core.RawNode
+	machine state.Machine
 	scratch statemachine.Scratch // for the entry that is being applied
 
 	views   *state.Views
-	writer  *raftlog.Writer
+	log     *raftlog.Log
 	storage *storage.Storage
 
-	relays    *request.Relays
+	appender  *request.Appender
 	proposals *request.Proposals
 	reads     *request.Reads
-	crowd     *request.Crowd
+	backlog   *request.Backlog
 
-	peers      *peer.Peers
-	versions   *peer.Versions
-	hints      *peer.Hints
-	failover   *peer.Failover
-	handOvers  *peer.HandOvers
-	heartbeats *peer.Heartbeats
-	leaderless *peer.Leaderless
+	inbox           *peer.Inbox
+	formats         *peer.Formats
+	hints           *peer.CommitHints
+	failover        *peer.Failover
+	leaderTransfers *peer.LeaderTransfers
+	heartbeats      *peer.Heartbeats
+	leaderWait      *peer.LeaderWait
 
-	scrubs      *integrity.Scrubs
-	mending     *integrity.Mending
-	standstill  *integrity.Standstill
-	comparisons *integrity.Comparisons
-	points      *integrity.PointHashes
+	scrubber         *integrity.Scrubber
+	valueRepair      *integrity.ValueRepair
+	pause            *integrity.Pause
+	hashCheck        *integrity.HashCheck
+	compactionHashes *integrity.CompactionHashes
 
-	newborn      *membership.Newborn // nil once the log is initialized
-	acquaintance *membership.Acquaintance
-	changes      *membership.Changes
-	removed      *membership.Removed
-	departures   *membership.Departures
-	promotions   *membership.Promotions
-	joining      *membership.Joining
-	tokenKeys    *membership.TokenKeys
+	bootstrap  *membership.Bootstrap // nil once the log is initialized
+	admission  *membership.Admission
+	changes    *membership.Changes
+	removal    *membership.Removal
+	departures *membership.Departures
+	promotions *membership.Promotions
+	startup    *membership.Startup
+	tokenKeys  *membership.TokenKeys
 
-	asks   *lease.LeaseAsks
-	leases *lease.LeaseLeader
+	leaseClient *lease.Client
+	leaseLeader *lease.Leader
 
-	shortage  *quota.Shortage
-	space     spaceVerdict // the shortage, as other layers see it
-	relief    *quota.Relief
-	compactor *quota.Compactor
+	spaceMonitor  *quota.SpaceMonitor
+	space         spaceVerdict // the shortage, as other layers see it
+	alarmClearer  *quota.AlarmClearer
+	autoCompactor *quota.AutoCompactor
 
 	shipper     *shipper.Shipper
 	shadow      *shadow.Shadow
 	sourceReads *shadow.SourceReads
 
-	stop   stop
-	lately lately
+	shutdown  shutdown
+	revisions revisionSampler
 
-	duties   duties
+	tasks    tasks
 	appliers []core.Applier // among the duties
 	// nextTick and turnSteps are method values, bound once to save an allocation per call.
 	nextTick, turnSteps func()
@@ -90,12 +90,12 @@ type Member struct {
 // departed takes notice that nothing is heard of a removed member any more.
 func (m *Member) departed(id port.MemberID) {
 	m.peersChanged = true
-	m.leases.Departed(id)
+	m.leaseLeader.ForgetMember(id)
 }
 
 // Receive takes a message from another member. Messages that make no sense are dropped.
 func (m *Member) Receive(from port.MemberID, payload []byte) {
-	if m.env.Err() != nil || m.writer.Closing() || len(payload) == 0 {
+	if m.env.Err() != nil || m.log.Closing() || len(payload) == 0 {
 		return
 	}
 	if err := m.receive(from, payload); err != nil {
@@ -105,52 +105,52 @@ func (m *Member) Receive(from port.MemberID, payload []byte) {
 
 // receive handles a message by its kind.
 func (m *Member) receive(from port.MemberID, payload []byte) error {
-	kind, newborn := payload[0], m.newborn
+	kind, newborn := payload[0], m.bootstrap
 	switch {
-	case kind == wire.KindNewborn:
+	case kind == wire.KindProbe:
 		if newborn != nil {
 			newborn.HeardFrom(from)
 		}
-		return m.acquaintance.Answer(from, payload)
-	case kind == wire.KindNewbornAnswer && newborn != nil:
-		return newborn.Hear(from, payload)
-	case kind == wire.KindNewbornAnswer:
+		return m.admission.ReceiveProbe(from, payload)
+	case kind == wire.KindProbeResp && newborn != nil:
+		return newborn.ReceiveProbeResp(from, payload)
+	case kind == wire.KindProbeResp:
 		return nil // late
 	}
-	m.acquaintance.Note(from)
+	m.admission.HeardFrom(from)
 	if newborn != nil {
 		newborn.HeardFrom(from)
 		return nil // lost: it will be sent again
 	}
-	if kind != wire.KindRaft && m.peers.OtherHistory(from) || m.standstill.Drops(kind) {
+	if kind != wire.KindRaft && m.inbox.OtherHistory(from) || m.pause.Drops(kind) {
 		return nil
 	}
 	switch kind {
 	case wire.KindRaft:
-		m.hints.Heard(from)
-		return m.peers.Receive(from, payload[1:])
+		m.hints.HeardFrom(from)
+		return m.inbox.Receive(from, payload[1:])
 	case wire.KindForward, wire.KindForwardIn:
-		return m.relays.Forwarded(from, payload)
+		return m.appender.Receive(from, payload)
 	case wire.KindChunk:
 		return m.storage.Transfers().HandleChunk(from, payload)
 	case wire.KindChunkAck:
 		return m.storage.Transfers().Sender().HandleAck(from, payload)
 	case wire.KindLease:
-		return m.leases.Receive(from, payload)
-	case wire.KindLeaseAnswer:
-		return m.asks.Receive(payload)
-	case wire.KindReady:
-		return m.changes.Asked(from, payload)
-	case wire.KindReadyAnswer:
-		return m.changes.Answered(payload)
-	case wire.KindCommitted:
+		return m.leaseLeader.Receive(from, payload)
+	case wire.KindLeaseResp:
+		return m.leaseClient.Receive(payload)
+	case wire.KindLearnerCheck:
+		return m.changes.ReceiveLearnerCheck(from, payload)
+	case wire.KindLearnerCheckResp:
+		return m.changes.ReceiveLearnerCheckResp(payload)
+	case wire.KindCommitHint:
 		return m.hints.Receive(from, payload)
 	case wire.KindLastRun:
 		return m.proposals.ReceiveLastRun(from, payload)
 	case wire.KindHash:
-		return m.comparisons.Receive(from, payload)
+		return m.hashCheck.Receive(from, payload)
 	case wire.KindValue:
-		return m.mending.Receive(from, payload)
+		return m.valueRepair.Receive(from, payload)
 	}
 	return fmt.Errorf("unknown message type %d", kind)
 }
@@ -158,12 +158,12 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 // Stop ends the member's part in the cluster in good order: a leader hands leadership over if someone can take it, requests under way are
 // answered with ErrStopped, the log is closed. done is called then, within about an election timeout. The member does nothing more
 // after it.
-func (m *Member) Stop(done func()) { m.stop.ask(done) }
+func (m *Member) Stop(done func()) { m.shutdown.ask(done) }
 
 // shutDown answers what waits and closes the log.
 func (m *Member) shutDown() {
 	m.stopAll()
-	m.writer.Close()
+	m.log.Close()
 }
 
 // stopServing answers all that waits: this member can't go on.
@@ -178,7 +178,7 @@ func (m *Member) retire() {
 	m.changes.Stop()
 	m.proposals.Retire()
 	m.reads.Stop()
-	m.asks.Stop()
+	m.leaseClient.Stop()
 }
 
 // stopAll answers all that waits.
@@ -186,31 +186,31 @@ func (m *Member) stopAll() {
 	m.changes.Stop()
 	m.proposals.Stop()
 	m.reads.Stop()
-	m.asks.Stop()
-	m.duties.end()
+	m.leaseClient.Stop()
+	m.tasks.stop()
 }
 
 // Gone takes notice that another member's process has ended, as far as the network can tell.
 func (m *Member) Gone(peer port.MemberID) {
-	if m.env.Err() == nil && m.newborn == nil && !m.env.Stopping() {
-		m.failover.Gone(peer)
+	if m.env.Err() == nil && m.bootstrap == nil && !m.env.Stopping() {
+		m.failover.PeerExited(peer)
 	}
 }
 
 // Greeted takes what another member says of format versions. The network tells of it before anything else that comes from that member's run.
 func (m *Member) Greeted(from port.MemberID, f port.Formats) {
-	if m.env.Err() != nil || m.writer.Closing() {
+	if m.env.Err() != nil || m.log.Closing() {
 		return
 	}
-	m.comparisons.Invalidate() // that run may have begun with another state
-	m.versions.Handshake(from, f)
+	m.hashCheck.Invalidate() // that run may have begun with another state
+	m.formats.Handshake(from, f)
 }
 
 // Dismissed tells the member that another one knows of its removal. The word of one is enough, as no member's id is ever used again.
 func (m *Member) Dismissed(by port.MemberID) {
-	if m.env.Err() != nil || m.writer.Closing() {
+	if m.env.Err() != nil || m.log.Closing() {
 		return
 	}
 	m.env.Log(port.Warn, "this member has been removed from its cluster", "by", by)
-	m.removed.Leave()
+	m.removal.Exit()
 }

@@ -44,10 +44,10 @@ func TestMember_TellsItsHubOfNewViews(t *testing.T) {
 	c.run(AwaitedTicks * tick)
 	l.apply(put("a", 0))
 	c.run(time.Second)
-	installed := f.member.writer.Snapshot().Index
+	installed := f.member.log.Snapshot().Index
 	f.cut = false
 	c.until("the member has caught up", func() bool { return f.member.machine.Revision() == l.member.machine.Revision() })
-	if f.member.writer.Snapshot().Index == installed {
+	if f.member.log.Snapshot().Index == installed {
 		t.Fatal("it caught up without a snapshot")
 	}
 	if from, marked := i.Take(); from < 4 || from > 5 || !marked || woken != 2 {

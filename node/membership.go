@@ -31,15 +31,15 @@ func (m *Member) applyConfChange(e *raftpb.Entry) {
 	if m.env.Err() != nil {
 		return
 	}
-	m.views.Configure()
+	m.views.UpdateConfState()
 	m.configureRaft(cc)
 	m.peersChanged = true
 	m.tellConfiguration(e.GetIndex())
-	if e.GetIndex() > m.writer.InitialHardState().GetCommit() { // not what a start applies again
-		m.departures.Follow()
+	if e.GetIndex() > m.log.InitialHardState().GetCommit() { // not what a start applies again
+		m.departures.Sync()
 		// After a crash this member might wait for the vote of one that is removed and gone, and
 		// there might be no leader to tell it again.
-		m.writer.WhenCommitted(e.GetIndex(), func() {})
+		m.log.AfterCommitSync(e.GetIndex(), func() {})
 	}
 }
 
@@ -51,7 +51,7 @@ func (m *Member) configureRaft(cc *raftpb.ConfChange) {
 }
 
 func (m *Member) tellConfiguration(index uint64) {
-	cs := m.env.RaftConfiguration()
+	cs := m.env.RaftConfState()
 	m.ports.Observer.Reconfigured(Configuration{Index: index, Members: m.machine.Members(),
 		Voters: cs.GetVoters(), Learners: cs.GetLearners()})
 }
@@ -69,12 +69,12 @@ func (m *Member) applyChange(e *raftpb.Entry, cc *raftpb.ConfChange) bool {
 		m.unreadable(index, term, err)
 		return false
 	}
-	if m.proposals.Foreign(envelope, term, cc.GetContext()) {
-		m.proposals.EndAsOldCopy(fmt.Sprintf("entry %d is a change of the members by this one (incarnation %d, number %d)", index, envelope.Incarnation, envelope.Sequence))
+	if m.proposals.FromOtherRun(envelope, term, cc.GetContext()) {
+		m.proposals.HaltAsStale(fmt.Sprintf("entry %d is a change of the members by this one (incarnation %d, number %d)", index, envelope.Incarnation, envelope.Sequence))
 		return false
 	}
 	results, fresh := m.machine.Apply(index, term, envelope, true)
-	m.relays.Applied(envelope)
+	m.appender.EntryApplied(envelope)
 	if fresh && envelope.Proposer == uint64(m.env.ID()) && envelope.Incarnation == m.env.Incarnation() {
 		m.answerChange(envelope, index, results)
 	}
@@ -84,12 +84,12 @@ func (m *Member) applyChange(e *raftpb.Entry, cc *raftpb.ConfChange) bool {
 // answerChange answers whoever has asked this member for a change. The answer leaves once the disk says that the change is committed. Else the member could forget that
 // in a crash, and the operator has acted on the answer meanwhile: of two members, the removed one is gone for good, and the other one would wait for its vote.
 func (m *Member) answerChange(e *statemachine.Envelope, index uint64, results []statemachine.Result) {
-	give := func() { m.proposals.Answer(e.Sequence, index, results) }
+	give := func() { m.proposals.Respond(e.Sequence, index, results) }
 	if m.machine.Removed(uint64(m.env.ID())) {
-		m.removed.Owe(give)
+		m.removal.OnExit(give)
 		return
 	}
-	m.writer.WhenCommitted(index, give)
+	m.log.AfterCommitSync(index, give)
 }
 
 // tellPeers tells the network who the members are, if that has changed.
@@ -103,7 +103,7 @@ func (m *Member) tellPeers() {
 // members, too: the founders of its cluster, or those whom it joins.
 func (m *Member) setPeers() {
 	m.peersChanged = false
-	m.departures.Follow()
+	m.departures.Sync()
 	var peers []port.Peer
 	add := func(p port.Peer) {
 		if p.ID != m.env.ID() && !slices.ContainsFunc(peers, func(o port.Peer) bool { return o.ID == p.ID }) {
@@ -133,13 +133,13 @@ func (m *Member) decideVersion() {
 	if _, term := m.machine.Applied(); term != m.env.Term() {
 		return
 	}
-	if m.versions.RaiseIfDue(m.env.Now()) {
+	if m.formats.MaybeUpgrade(m.env.Now()) {
 		return // the format comes first, so that clients never meet a new cluster in an old one
 	}
 	m.versionAsked = true
 	request := &pb.InternalRaftRequest{ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: ClusterVersion}}
 	statemachine.Itself.Sign(request)
-	m.Propose(core.Itself, request, func(_ Applied, err error) {
+	m.Propose(core.InternalRank, request, func(_ Applied, err error) {
 		if err != nil {
 			m.versionAsked = false
 		}

@@ -11,13 +11,13 @@ func MessageText(payload []byte) string {
 	kind := MessageKind(payload)
 	switch kind {
 	case "lease", "lease-answer":
-		if text, err := lease.DescribeLease(payload); err == nil {
+		if text, err := lease.Describe(payload); err == nil {
 			return text
 		}
 	case "newborn":
 		return "my disk is empty: does the cluster live, and does it know me?"
 	case "newborn-answer":
-		if text, err := membership.DescribeProbeResponse(payload); err == nil {
+		if text, err := membership.DescribeProbeResp(payload); err == nil {
 			return text
 		}
 	}

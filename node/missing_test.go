@@ -140,7 +140,7 @@ func TestMending_AsksAgainSoonAfterSilence(t *testing.T) {
 	o := l.propose(keepValue("cold"))
 	c.until("the value is given up", o.come)
 	c.lose = nil
-	if c.run(2 * integrity.AskAgain * tick); o.err == nil || len(l.mended) != 1 {
+	if c.run(2 * integrity.RetryTicks * tick); o.err == nil || len(l.mended) != 1 {
 		t.Errorf("error %v; %d values are mended", o.err, len(l.mended))
 	}
 }

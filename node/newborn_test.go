@@ -25,7 +25,7 @@ func (s *seat) holds(key string) bool {
 }
 
 // newlyBorn says that it is not decided yet how the member's log begins.
-func (s *seat) newlyBorn() bool { return s.member.newborn != nil }
+func (s *seat) newlyBorn() bool { return s.member.bootstrap != nil }
 
 func TestNewborn_AWipedMemberThatIsKnownIsRefused(t *testing.T) {
 	for _, cut := range []bool{false, true} {
@@ -201,7 +201,7 @@ func TestNewborn_AWipedMemberThatIsForgottenIsLetIn(t *testing.T) {
 	if wiped.failed != nil {
 		t.Fatal(wiped.failed)
 	}
-	hs := wiped.member.writer.InitialHardState()
+	hs := wiped.member.log.InitialHardState()
 	if hs.GetTerm() <= core.FirstTerm || hs.GetVote() != 5 {
 		t.Errorf("it began in term %d with a vote for %x: it must have none left to give in that term", hs.GetTerm(), hs.GetVote())
 	}
@@ -220,16 +220,16 @@ func TestVouch_ByAnEntryThatWasCommittedAfterTheQuestion(t *testing.T) {
 	var vouched []uint64
 	appends := true
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
-		if a, err := membership.DecodeNewbornAnswer(payload); to == 5 && payload[0] == wire.KindNewbornAnswer && err == nil && a.Vouched != 0 {
-			vouched = append(vouched, a.Vouched)
+		if a, err := membership.DecodeProbeResp(payload); to == 5 && payload[0] == wire.KindProbeResp && err == nil && a.AdmittedAt != 0 {
+			vouched = append(vouched, a.AdmittedAt)
 		}
 		// All but one follower get no entries: the leader and that one are no majority.
 		return !appends && from == 1 && to != 2 && isAppend(payload)
 	}
 	appends = false
-	last := l.member.writer.LastIndex()
+	last := l.member.log.LastIndex()
 	ask := func(life uint64) {
-		l.turn(func() { l.member.Receive(5, membership.NewbornQuestion{Life: life}.Encode()) })
+		l.turn(func() { l.member.Receive(5, membership.Probe{Life: life}.Encode()) })
 	}
 	ask(7)
 	c.run(300 * time.Millisecond)
@@ -262,16 +262,16 @@ func TestNewborn_IsSilentUntilItIsDecided(t *testing.T) {
 	late := c.seat(3)
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
 		kind := payload[0]
-		if from == 3 && kind != wire.KindNewborn && kind != wire.KindNewbornAnswer {
+		if from == 3 && kind != wire.KindProbe && kind != wire.KindProbeResp {
 			t.Errorf("a newborn sends a message of kind %s", MessageKind(payload))
 		}
-		return to == 3 && kind == wire.KindNewbornAnswer // nobody answers
+		return to == 3 && kind == wire.KindProbeResp // nobody answers
 	}
 	late.open()
 	c.run(30 * time.Second)
 	c.elect(2)
 	c.run(30 * time.Second)
-	if !late.newlyBorn() || late.member.writer.Writes() > 1 {
+	if !late.newlyBorn() || late.member.log.Writes() > 1 {
 		t.Errorf("it was decided, or written, without an answer")
 	}
 	c.lose = nil
@@ -282,7 +282,7 @@ func TestNewborn_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
 	c := newSeats(t, 3, nil)
 	var answers []func()
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
-		if payload[0] == wire.KindNewbornAnswer && to == 3 {
+		if payload[0] == wire.KindProbeResp && to == 3 {
 			p := slices.Clone(payload)
 			answers = append(answers, func() { c.deliver(from, to, p) })
 		}
@@ -310,7 +310,7 @@ func TestNewborn_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
 }
 
 // isAnswered has members, from first on, answer a newborn again and again for three seconds.
-func (s *seat) isAnswered(first port.MemberID, answers ...membership.NewbornAnswer) {
+func (s *seat) isAnswered(first port.MemberID, answers ...membership.ProbeResp) {
 	for range 30 {
 		for i, a := range answers {
 			a.Life = s.member.env.Config().Life
@@ -324,42 +324,42 @@ func (s *seat) isAnswered(first port.MemberID, answers ...membership.NewbornAnsw
 func TestDecide_OldAnswersDoNotCount(t *testing.T) {
 	s := newSeats(t, 5, nil).seat(1)
 	s.open()
-	s.isAnswered(2, membership.NewbornAnswer{})
-	if s.isAnswered(3, membership.NewbornAnswer{}); !s.newlyBorn() {
+	s.isAnswered(2, membership.ProbeResp{})
+	if s.isAnswered(3, membership.ProbeResp{}); !s.newlyBorn() {
 		t.Fatal("it founds the cluster, though never more than two of five were empty")
 	}
-	if s.isAnswered(2, membership.NewbornAnswer{}, membership.NewbornAnswer{}); s.newlyBorn() {
+	if s.isAnswered(2, membership.ProbeResp{}, membership.ProbeResp{}); s.newlyBorn() {
 		t.Error("three of five do not found the cluster")
 	}
 }
 
 func TestDecide_FoundsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
-	fresh, candidate, lives := membership.NewbornAnswer{}, membership.NewbornAnswer{Term: 5}, membership.NewbornAnswer{Term: 5, Written: true}
+	fresh, candidate, lives := membership.ProbeResp{}, membership.ProbeResp{Term: 5}, membership.ProbeResp{Term: 5, Bootstrapped: true}
 	for _, x := range []struct {
 		size    int
-		answers []membership.NewbornAnswer
+		answers []membership.ProbeResp
 		founds  bool // after a while
 	}{
 		{2, nil, false},
-		{2, []membership.NewbornAnswer{fresh}, true},
-		{2, []membership.NewbornAnswer{candidate}, true},
-		{2, []membership.NewbornAnswer{lives}, false},
+		{2, []membership.ProbeResp{fresh}, true},
+		{2, []membership.ProbeResp{candidate}, true},
+		{2, []membership.ProbeResp{lives}, false},
 		{3, nil, false},
-		{3, []membership.NewbornAnswer{fresh}, true},
-		{3, []membership.NewbornAnswer{fresh, fresh}, true},
-		{3, []membership.NewbornAnswer{candidate}, false},
-		{3, []membership.NewbornAnswer{candidate, fresh}, true},
-		{3, []membership.NewbornAnswer{candidate, candidate}, false},
-		{3, []membership.NewbornAnswer{fresh, lives}, false},
-		{4, []membership.NewbornAnswer{fresh}, false},
-		{4, []membership.NewbornAnswer{fresh, candidate}, true},
-		{4, []membership.NewbornAnswer{candidate, candidate}, false},
-		{4, []membership.NewbornAnswer{fresh, fresh}, true},
-		{5, []membership.NewbornAnswer{fresh}, false},
-		{5, []membership.NewbornAnswer{fresh, fresh}, true},
-		{5, []membership.NewbornAnswer{fresh, fresh, candidate, candidate}, true},
-		{5, []membership.NewbornAnswer{fresh, candidate, candidate}, false},
-		{5, []membership.NewbornAnswer{fresh, fresh, fresh, lives}, false},
+		{3, []membership.ProbeResp{fresh}, true},
+		{3, []membership.ProbeResp{fresh, fresh}, true},
+		{3, []membership.ProbeResp{candidate}, false},
+		{3, []membership.ProbeResp{candidate, fresh}, true},
+		{3, []membership.ProbeResp{candidate, candidate}, false},
+		{3, []membership.ProbeResp{fresh, lives}, false},
+		{4, []membership.ProbeResp{fresh}, false},
+		{4, []membership.ProbeResp{fresh, candidate}, true},
+		{4, []membership.ProbeResp{candidate, candidate}, false},
+		{4, []membership.ProbeResp{fresh, fresh}, true},
+		{5, []membership.ProbeResp{fresh}, false},
+		{5, []membership.ProbeResp{fresh, fresh}, true},
+		{5, []membership.ProbeResp{fresh, fresh, candidate, candidate}, true},
+		{5, []membership.ProbeResp{fresh, candidate, candidate}, false},
+		{5, []membership.ProbeResp{fresh, fresh, fresh, lives}, false},
 	} {
 		c := newSeats(t, x.size, nil)
 		s := c.seat(1)
@@ -372,7 +372,7 @@ func TestDecide_FoundsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
 			t.Errorf("of %d members, with the answers %+v: founds the cluster: %v", x.size, x.answers, founded)
 		}
 		if x.founds {
-			if hs := s.member.writer.InitialHardState(); len(x.answers) > 0 && slices.Contains(x.answers, candidate) && (hs.GetTerm() != 5 || hs.GetVote() != 1) {
+			if hs := s.member.log.InitialHardState(); len(x.answers) > 0 && slices.Contains(x.answers, candidate) && (hs.GetTerm() != 5 || hs.GetVote() != 1) {
 				t.Errorf("with the answers %+v it begins in term %d, with a vote for %d", x.answers, hs.GetTerm(), hs.GetVote())
 			}
 		}
@@ -398,7 +398,7 @@ func TestMember_EndsWhereLogsDoNotFitTogether(t *testing.T) {
 		},
 		"raft gives up": func(c *cluster, l, f *seat) *seat {
 			mark.Named("raft panics on a message, since data was lost").Expect(c.t)
-			at := f.member.writer.LastIndex()
+			at := f.member.log.LastIndex()
 			for i := range uint64(2) { // the second one replaces what the first one has committed
 				send(c, f, &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(uint64(l.id)), Term: new(l.member.env.Term()), Index: new(at + i), LogTerm: new(l.member.env.Term()),
 					Commit: new(at + 5), Entries: []*raftpb.Entry{{Index: new(at + 1), Term: new(l.member.env.Term() - i)}}})

@@ -46,26 +46,26 @@ func Open(config Config, ports Ports) (*Member, error) {
 		return nil, errors.Join(err, m.storage.Undo(), found.Close())
 	}
 	// All fits. Only now anything on the disks is changed.
-	if err := m.writer.Open(found); err != nil {
+	if err := m.log.Open(found); err != nil {
 		return nil, errors.Join(err, m.CloseFiles())
 	}
 	if err := m.storage.Start(); err != nil {
-		return nil, errors.Join(err, m.writer.Abort(), m.CloseFiles())
+		return nil, errors.Join(err, m.log.Abort(), m.CloseFiles())
 	}
 	m.views.Publish()
 	applied, _ := m.machine.Applied()
-	m.comparisons.Note(StateMark{Index: applied, Hash: m.machine.StateHash()})
-	m.versions.Recover(recovered.Entries)
+	m.hashCheck.Record(StateMark{Index: applied, Hash: m.machine.StateHash()})
+	m.formats.Recover(recovered.Entries)
 	m.setPeers()
 	if recovered.Snapshot != nil {
 		m.tellConfiguration(recovered.Snapshot.Index)
 	}
-	if m.proposals.SeenBeyond() {
-		m.env.Later(func() { m.proposals.EndAsOldCopy("its snapshot has requests of this member") })
+	if m.proposals.StateHasOtherRun() {
+		m.env.Later(func() { m.proposals.HaltAsStale("its snapshot has requests of this member") })
 	}
-	if m.newborn == nil && m.env.Alone() {
+	if m.bootstrap == nil && m.env.Alone() {
 		m.env.Clock().After(0, func() { // clients would wait for the first tick
-			if m.env.Err() == nil && !m.writer.Closed() {
+			if m.env.Err() == nil && !m.log.Closed() {
 				m.campaignAlone()
 			}
 		})
@@ -84,12 +84,12 @@ func (m *Member) recover(r *wal.Recovered) error {
 	if err := errors.Join(CheckRecovered(r, m.machine.Machine), m.env.Config().CheckReadable(r.Entries)); err != nil {
 		return err
 	}
-	m.writer.Recover(r, from)
+	m.log.Recover(r, from)
 	if err := m.startRaft(); err != nil {
 		return err
 	}
 	if r.Empty {
-		return m.bootstrap()
+		return m.initLog()
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func (m *Member) startRaft() error {
 		ID:                        uint64(m.env.ID()),
 		ElectionTick:              m.env.Config().ElectionTicks,
 		HeartbeatTick:             core.HeartbeatTicks,
-		Storage:                   m.writer.Storage(),
+		Storage:                   m.log.Storage(),
 		Applied:                   applied,
 		AsyncStorageWrites:        true,
 		MaxSizePerMsg:             uint64(m.env.Config().Limits.AppendBytes),
@@ -138,11 +138,11 @@ func CheckRecovered(r *wal.Recovered, machine *statemachine.Machine) error {
 	return nil
 }
 
-// bootstrap makes the configuration changes that found a static cluster the first entries of the log, alike on every member. Who is not alone
+// initLog makes the configuration changes that found a static cluster the first entries of the log, alike on every member. Who is not alone
 // asks the others first, and so does a member that joins a running cluster.
-func (m *Member) bootstrap() error {
+func (m *Member) initLog() error {
 	if len(m.env.Config().Bootstrap) != 1 {
-		m.newborn = membership.NewNewborn(&m.env.Core, &m.layers.membership, m.writer, m.comeAlive)
+		m.bootstrap = membership.NewBootstrap(&m.env.Env, &m.layers.membership, m.log, m.logInitialized)
 		return nil
 	}
 	if err := m.raft.Bootstrap(membership.BootstrapPeers(m.env.Config().Bootstrap)); err != nil {
@@ -152,9 +152,9 @@ func (m *Member) bootstrap() error {
 	return nil
 }
 
-// comeAlive ends the time as a newborn: the log has begun.
-func (m *Member) comeAlive(incarnation uint64) {
-	m.newborn = nil
+// logInitialized ends the time as a newborn: the log has begun.
+func (m *Member) logInitialized(incarnation uint64) {
+	m.bootstrap = nil
 	m.env.SetIncarnation(incarnation)
 	if err := m.startRaft(); err != nil {
 		m.env.Fail(err)
@@ -165,6 +165,6 @@ func (m *Member) comeAlive(incarnation uint64) {
 
 // ReadLog reads and verifies a member's WAL. It changes nothing on either disk.
 func ReadLog(config Config, ports Ports) (*wal.Found, error) {
-	disks := raftlog.LogPorts{WALDisk: ports.WALDisk, SnapshotDisk: ports.SnapshotDisk}
-	return raftlog.ReadLog(&config, &disks, ports.LogFits)
+	disks := raftlog.Ports{WALDisk: ports.WALDisk, SnapshotDisk: ports.SnapshotDisk}
+	return raftlog.Read(&config, &disks, ports.LogFits)
 }

@@ -55,8 +55,8 @@ func TestPast_IsNotForFollowers(t *testing.T) {
 		l.apply(putValue("k", strings.Repeat("v", 100)+fmt.Sprint(i)))
 	}
 	c.run(3 * time.Second)
-	first, _ := l.member.writer.Storage().FirstIndex()
-	if begins := l.member.writer.Segments()[0].Before; begins != 0 || first < 50 {
+	first, _ := l.member.log.Storage().FirstIndex()
+	if begins := l.member.log.Segments()[0].Before; begins != 0 || first < 50 {
 		t.Errorf("the log begins after entry %d, and followers are sent entries from %d on", begins, first)
 	}
 }

@@ -12,7 +12,7 @@ func TestPointHashes_TheLastTenAreRemembered(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.leader()
 	var want []PointHash
-	for i := range integrity.PointsKnown + 2 {
+	for i := range integrity.MaxCompactionHashes + 2 {
 		l.apply(put(fmt.Sprint("k", i%5), 0))
 		l.apply(put("other", 0))
 		at := l.member.machine.Revision() - 1

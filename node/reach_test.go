@@ -121,7 +121,7 @@ func TestMember_AtRestIsProtected(t *testing.T) {
 		}
 		c.run(2 * time.Second)
 		for _, s := range c.seats {
-			if commit := s.member.CommitIndex(); s.member.writer.DurableHardState().GetCommit() != commit {
+			if commit := s.member.CommitIndex(); s.member.log.DurableHardState().GetCommit() != commit {
 				t.Errorf("%d members: at rest, member %d has yet to write commit %d", members, s.id, commit)
 			}
 			s.kill()
@@ -162,7 +162,7 @@ func TestMember_SyncsTheReachUnderLoad(t *testing.T) {
 		for end := c.now() + 100*time.Millisecond; c.now() < end; {
 			l.apply(put("k", 0))
 		}
-		writes = append(writes, l.member.writer.Watermark().Batch)
+		writes = append(writes, l.member.log.Watermark().Batch)
 	}
 	synced, err := wal.ReadReach(l.disk.Durable())
 	if err != nil {

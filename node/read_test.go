@@ -151,7 +151,7 @@ func TestRead_ASoleVoterAnswersNobodyFromAnOldCommitIndex(t *testing.T) {
 	one.propose(put("before", 0))
 	one.change(statemachine.Promote, 2)
 	c.run(2 * hop)
-	promotion := one.member.writer.LastIndex()
+	promotion := one.member.log.LastIndex()
 	c.lose = func(from, _ port.MemberID, p []byte) bool { return from == 1 && appendsBeyond(p, promotion) }
 	written := one.apply(put("a", 0)).Index
 	c.until("2 votes", func() bool { return !two.member.Status().Learner })

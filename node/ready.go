@@ -19,7 +19,7 @@ import (
 
 // handleReady takes from raft all that it has ready, and does it.
 func (m *Member) handleReady() {
-	for m.env.Err() == nil && !m.standstill.On() && m.raft.HasReady() {
+	for m.env.Err() == nil && !m.pause.Active() && m.raft.HasReady() {
 		rd := m.raft.Ready()
 		if rd.SoftState != nil || !raft.IsEmptyHardState(rd.HardState) {
 			m.noteRole()
@@ -32,7 +32,7 @@ func (m *Member) handleReady() {
 				return
 			}
 		}
-		m.reads.AskPostponed()
+		m.reads.SendPostponed()
 	}
 }
 
@@ -97,8 +97,8 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 	switch msg.GetTo() {
 	case raft.LocalAppendThread:
 		install := m.installs(msg)
-		m.versions.Note(msg.GetEntries()) // after the snapshot: the message's entries follow it
-		m.writer.Add(msg, install)
+		m.formats.NoteEntries(msg.GetEntries()) // after the snapshot: the message's entries follow it
+		m.log.Append(msg, install)
 	case raft.LocalApplyThread:
 		m.applyEntries(msg.GetEntries(), msg.GetResponses())
 	case uint64(m.env.ID()):
@@ -111,7 +111,7 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 		if msg.GetType() == raftpb.MsgPreVoteResp && !msg.GetReject() {
 			m.failover.PreVoteGranted()
 		}
-		m.writer.AssertDurable(msg)
+		m.log.AssertDurable(msg)
 		m.proposals.SendLastRun(msg)
 		m.ports.Network.Send(port.MemberID(msg.GetTo()), wire.RaftClass(msg), wire.EncodeRaft(msg))
 	}
@@ -148,8 +148,8 @@ func (m *Member) noteRole() {
 	changed := leader != m.env.Leader() || term != m.env.Term()
 	if m.env.Role() == Leader && role != Leader {
 		markDeposedReads.HitIf(m.reads.Pending() > 0)
-		markDeposedBatches.HitIf(m.relays.Unapplied() > 0)
-		markDeposedLeases.HitIf(m.leases.Clearing())
+		markDeposedBatches.HitIf(m.appender.Unapplied() > 0)
+		markDeposedLeases.HitIf(m.leaseLeader.ResettingCheckpoint())
 		markDeposedSending.HitIf(m.storage.Transfers().Sender().Sending())
 	}
 	standing := Standing{Term: term, Leader: leader, Role: role}
@@ -157,12 +157,12 @@ func (m *Member) noteRole() {
 	m.ports.Observer.RoleChanged(standing)
 	if changed {
 		// What this member did as leader is over.
-		m.relays.Begin()
-		m.proposals.Begin()
-		m.changes.Begin()
-		m.duties.beginTerm(term)
-		m.reads.Begin()
-		m.asks.Begin() // after the duties: a new leader's are ready for its own questions
+		m.appender.BeginTerm()
+		m.proposals.BeginTerm()
+		m.changes.BeginTerm()
+		m.tasks.beginTerm(term)
+		m.reads.BeginTerm()
+		m.leaseClient.BeginTerm() // after the duties: a new leader's are ready for its own questions
 	}
 }
 
@@ -170,7 +170,7 @@ func (m *Member) noteRole() {
 func (m *Member) applyEntries(entries []*raftpb.Entry, responses []*raftpb.Message) {
 	for i, e := range entries {
 		if !m.apply(e) {
-			m.standstill.Hold(entries[i:], responses)
+			m.pause.Hold(entries[i:], responses)
 			return
 		}
 		if m.env.Err() != nil {
@@ -178,7 +178,7 @@ func (m *Member) applyEntries(entries []*raftpb.Entry, responses []*raftpb.Messa
 		}
 	}
 	applied, _ := m.machine.Applied()
-	m.writer.Trim(applied)
+	m.log.Trim(applied)
 	m.deliver(responses)
 }
 
@@ -188,7 +188,7 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	var p decodedEntry
 	if e.GetType() == raftpb.EntryNormal && len(data) > 0 {
 		defer m.scratch.Forget()
-		if p = m.decodeProposed(data); p.err == nil && m.standstill.Begins(p.Envelope) {
+		if p = m.decodeProposed(data); p.err == nil && m.pause.MustWait(p.Envelope) {
 			return false
 		}
 	}
@@ -208,7 +208,7 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	m.views.Invalidate()
 	state := StateMark{Index: index, Hash: m.machine.StateHash()}
 	m.ports.Observer.Applied(state)
-	m.comparisons.Note(state)
+	m.hashCheck.Record(state)
 	m.storage.EntryApplied(e)
 	return true
 }
@@ -224,7 +224,7 @@ type decodedEntry struct {
 func (m *Member) decodeProposed(data []byte) (p decodedEntry) {
 	if p.Envelope, p.err = m.scratch.Decode(data, m.env.Config().KnownFormat); p.err == nil {
 		p.own = p.Proposer == uint64(m.env.ID()) && p.Incarnation == m.env.Incarnation()
-		p.leases = lease.ConcernsLeases(p.Requests)
+		p.leases = lease.Affects(p.Requests)
 		p.want = p.own || p.leases
 	}
 	return p
@@ -236,8 +236,8 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 		m.unreadable(index, term, e.err)
 		return
 	}
-	if m.proposals.Foreign(e.Envelope, term, data) {
-		m.proposals.EndAsOldCopy(fmt.Sprintf("entry %d is a request of this member (incarnation %d, number %d)", index, e.Incarnation, e.Sequence))
+	if m.proposals.FromOtherRun(e.Envelope, term, data) {
+		m.proposals.HaltAsStale(fmt.Sprintf("entry %d is a request of this member (incarnation %d, number %d)", index, e.Incarnation, e.Sequence))
 		return
 	}
 	if e.Change != nil { // such a change is raft's too, and this entry is none of raft's
@@ -247,7 +247,7 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 	before, forced := m.machine.Revision(), m.machine.Following().Forced
 	results, fresh := m.machine.Apply(index, term, e.Envelope, e.want)
 	if err := m.machine.Undecided(); err != nil {
-		m.standstill.GiveUp(err.(*statemachine.ValueError), before)
+		m.pause.Halt(err.(*statemachine.ValueError), before)
 		return
 	}
 	if places := m.machine.PutOff(); len(places) > 0 {
@@ -256,15 +256,15 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 	if m.machine.Following().Forced != forced {
 		m.views.ResetWatchers() // watchers may have seen revisions of the source that are lost
 	}
-	m.relays.Applied(e.Envelope)
+	m.appender.EntryApplied(e.Envelope)
 	if e.Raise != 0 && fresh {
-		m.versions.Raised()
+		m.formats.Upgraded()
 	}
 	if e.leases && fresh {
-		m.leases.Note(e.Requests, results)
+		m.leaseLeader.BatchApplied(e.Requests, results)
 	}
 	if e.own && fresh {
-		m.proposals.Answer(e.Sequence, index, results)
+		m.proposals.Respond(e.Sequence, index, results)
 	}
 }
 

@@ -14,10 +14,10 @@ func TestRepeats_ASlowFollowerWritesOnceForAnEntry(t *testing.T) {
 	leader, slow := c.elect(1), c.seat(3)
 	c.run(time.Second)
 	slow.stall(2 * work) // it hears of the commit while it writes the entry
-	before := slow.member.writer.Writes()
+	before := slow.member.log.Writes()
 	leader.apply(put("a", 0))
 	c.run(10 * work)
-	if n := slow.member.writer.Writes() - before; n != 1 {
+	if n := slow.member.log.Writes() - before; n != 1 {
 		t.Errorf("%d writes, want 1", n)
 	}
 }

@@ -55,13 +55,13 @@ func TestScrub_MendsWhatItFinds(t *testing.T) {
 				c := scrubbed(t, 3)
 				s := c.seat(2)
 				c.run(5 * time.Second)
-				if len(s.damaged) > 0 || s.member.scrubs.Passes() == 0 {
-					t.Fatalf("before anything is wrong, %d passes have found %q", s.member.scrubs.Passes(), s.damaged)
+				if len(s.damaged) > 0 || s.member.scrubber.Passes() == 0 {
+					t.Fatalf("before anything is wrong, %d passes have found %q", s.member.scrubber.Passes(), s.damaged)
 				}
 				damaged := test.pick(s)
 				s.flip(damaged)
 				mended := func() bool { // a busy member may have taken another snapshot before it has seen the damage
-					return !s.member.scrubs.Repairing() && (slices.Contains(s.mended, damaged) || busy && !slices.Contains(s.names(damaged), damaged))
+					return !s.member.scrubber.Repairing() && (slices.Contains(s.mended, damaged) || busy && !slices.Contains(s.names(damaged), damaged))
 				}
 				for i := 0; busy && i < 100 && !mended(); i++ {
 					c.leader().apply(put(fmt.Sprint("more", i), 0))
@@ -121,7 +121,7 @@ func TestScrub_RepairsALostClosedSegmentPromptly(t *testing.T) {
 				want := s.member.machine.Revision()
 				file := s.names("wal-")[segment]
 				harm(s, file)
-				c.run(2 * integrity.CheckSizesEvery)
+				c.run(2 * integrity.SizeCheckInterval)
 				if !slices.Equal(s.mended, []string{file}) {
 					t.Fatalf("found %q, repaired %q", s.damaged, s.mended)
 				}

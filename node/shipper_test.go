@@ -101,7 +101,7 @@ func TestShipper_ADeadBucketFillsNoDisk(t *testing.T) {
 		l.overwrites(10)
 		l.compactsAll()
 		var bytes int64
-		for _, span := range l.member.writer.Segments() {
+		for _, span := range l.member.log.Segments() {
 			bytes += span.Bytes
 		}
 		if most := 6 * c.config.RetainBytes; bytes > most {

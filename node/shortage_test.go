@@ -20,7 +20,7 @@ func TestShortage_RaisesTheAlarmUntilThereIsRoom(t *testing.T) {
 	}{{1 << 30, 1 << 30, ""}, {20_000, 1 << 30, "memory"}, {1 << 30, 1, "disk"}, {1 << 30, 1 << 30, ""}} {
 		limit.Bytes, f.size = step.memory, f.bytesOf("")+step.disk
 		c.run(6 * time.Second)
-		what, _, _ := strings.Cut(f.member.shortage.Reason(), ":")
+		what, _, _ := strings.Cut(f.member.spaceMonitor.Reason(), ":")
 		short := step.want != ""
 		if what != step.want || f.member.Status().Short != short || (len(l.alarms()) == 1) != short {
 			t.Errorf("%+v: short of %q, and the alarms are %v", step, what, l.alarms())

@@ -47,7 +47,7 @@ func TestSnapshot_ComesAfterACompactionThatRemovesMost(t *testing.T) {
 	if l.member.Status().SnapshotIndex == before {
 		t.Fatal("a compaction brings no snapshot")
 	}
-	if bytes := l.member.writer.Snapshot().Bytes; bytes > due/8 {
+	if bytes := l.member.log.Snapshot().Bytes; bytes > due/8 {
 		t.Errorf("it has %d bytes for one key", bytes)
 	}
 	// One is enough.
@@ -103,7 +103,7 @@ func TestSnapshot_AStopEndsTheRemovalOfOldSegments(t *testing.T) {
 	for !s.member.storage.Stats().Releasing {
 		s.fill(1)
 	}
-	if n := len(s.member.writer.Segments()); n < 4 {
+	if n := len(s.member.log.Segments()); n < 4 {
 		t.Fatalf("there are only %d segments", n)
 	}
 	stopped := false

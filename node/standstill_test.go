@@ -30,7 +30,7 @@ func TestStandstill_EndsWhenTheValueComes(t *testing.T) {
 	spoilCold(f)
 	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 3 && p[0] == wire.KindValue }
 	l.apply(putIf(pb.Compare_EQUAL))
-	c.until("3 stands still", f.member.standstill.On)
+	c.until("3 stands still", f.member.pause.Active)
 	before := f.member.raft.BasicStatus()
 	l.changed(statemachine.AddLearner, 4)
 	l.fill(50)
@@ -40,8 +40,8 @@ func TestStandstill_EndsWhenTheValueComes(t *testing.T) {
 	}
 	c.lose = nil
 	c.until("3 is level", level(l, f))
-	if !f.holds("won") || !slices.Equal(f.member.env.RaftConfiguration().GetLearners(), []uint64{4}) {
-		t.Errorf("won: %v; raft's configuration: %v", f.holds("won"), f.member.env.RaftConfiguration())
+	if !f.holds("won") || !slices.Equal(f.member.env.RaftConfState().GetLearners(), []uint64{4}) {
+		t.Errorf("won: %v; raft's configuration: %v", f.holds("won"), f.member.env.RaftConfState())
 	}
 }
 
@@ -124,14 +124,14 @@ func TestStandstill_AChangeWaitsForRaft(t *testing.T) {
 	c.seat(2).propose(keepValue("cold"))
 	l.change(statemachine.Remove, 4)
 	c.run(20 * hop)
-	before := l.member.writer.LastIndex()
+	before := l.member.log.LastIndex()
 	log.release()
-	c.until("the leader stands still", l.member.standstill.On)
+	c.until("the leader stands still", l.member.pause.Active)
 	c.run(3 * tick)
 	c.lose = nil
-	c.until("it goes on", func() bool { return !l.member.standstill.On() })
+	c.until("it goes on", func() bool { return !l.member.pause.Active() })
 	c.run(hop)
-	if grown := l.member.writer.LastIndex() - before; grown > 2 {
+	if grown := l.member.log.LastIndex() - before; grown > 2 {
 		t.Errorf("the log has grown by %d entries", grown)
 	}
 }
@@ -177,7 +177,7 @@ func TestStandstill_EndsWhereAMemberStaysSilent(t *testing.T) {
 	for _, s := range c.seats[:2] {
 		s.reopened()
 	}
-	c.run(2 * integrity.StandstillTicks * tick)
+	c.run(2 * integrity.MaxPauseTicks * tick)
 	for _, s := range c.seats[:2] {
 		if !errors.Is(s.failed, ErrUndecided) || !strings.Contains(s.failed.Error(), "[3] did not respond") {
 			t.Fatalf("member %v has ended with %v", s.id, s.failed)
@@ -230,7 +230,7 @@ func TestStandstill_OwnWriteAdvancesTheCommitIndex(t *testing.T) {
 	c.lose = nil
 	first := l.propose(put("under way", 0))
 	second := l.propose(put("queued", 0))
-	c.until("the leader stands still", l.member.standstill.On)
+	c.until("the leader stands still", l.member.pause.Active)
 	before := l.member.machine.Revision()
 	log.release()
 	c.run(time.Second)
@@ -253,11 +253,11 @@ func TestStandstill_AForwardedRenewalHoldsItsLease(t *testing.T) {
 	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindValue }
 	f := c.seat(2)
 	f.propose(putIf(pb.Compare_EQUAL))
-	c.until("the leader stands still", l.member.standstill.On)
+	c.until("the leader stands still", l.member.pause.Active)
 	o := f.renew(7)
 	c.run(5 * tick)
-	if o.come() || !l.member.standstill.On() {
-		t.Fatalf("answered: %v; standstill: %v", o.come(), l.member.standstill.On())
+	if o.come() || !l.member.pause.Active() {
+		t.Fatalf("answered: %v; standstill: %v", o.come(), l.member.pause.Active())
 	}
 	c.lose = nil
 	c.run(2 * time.Second)

@@ -7,12 +7,12 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// stop is the member's end in good order: a leader hands leadership over if someone can take it, requests under way are answered, the log is closed.
-type stop struct {
-	env *core.Core
-	core.Idle
+// shutdown is the member's end in good order: a leader hands leadership over if someone can take it, requests under way are answered, the log is closed.
+type shutdown struct {
+	env *core.Env
+	core.NopTask
 	owner    *core.Owner
-	writer   *raftlog.Writer
+	writer   *raftlog.Log
 	handOver func(to port.MemberID)
 	// shutDown answers what waits, and closes the log.
 	shutDown func()
@@ -21,7 +21,7 @@ type stop struct {
 }
 
 // ask begins a stop. done is called when the log is closed.
-func (s *stop) ask(done func()) {
+func (s *shutdown) ask(done func()) {
 	if s.env.Stopping() {
 		return
 	}
@@ -43,7 +43,7 @@ func (s *stop) ask(done func()) {
 var markHandOverFailed = mark.Rare("a leader that stops can't hand leadership over in time")
 
 // Tick goes on with a stop once leadership is handed over, or that took too long.
-func (s *stop) Tick(now port.Instant) {
+func (s *shutdown) Tick(now port.Instant) {
 	if s.env.Stopping() && !s.writer.Closing() && (s.env.Role() != Leader || now >= s.deadline) {
 		markHandOverFailed.HitIf(s.env.Role() == Leader)
 		s.shutDown()
@@ -51,7 +51,7 @@ func (s *stop) Tick(now port.Instant) {
 }
 
 // closed tells whoever asked for the stop that it is done.
-func (s *stop) closed() {
+func (s *shutdown) closed() {
 	if s.done != nil {
 		s.done()
 		s.done = nil

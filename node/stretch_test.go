@@ -52,7 +52,7 @@ func TestMending_AReaderWaitsOnceForAllThatItHasMet(t *testing.T) {
 		if got := s.unreadable(stretch); len(got) > 0 {
 			t.Errorf("without member %d, %d values can't be read", away, len(got))
 		}
-		if n := len(s.lines[port.Error]); n > integrity.ValueLines+1 {
+		if n := len(s.lines[port.Error]); n > integrity.MaxLoggedValues+1 {
 			t.Errorf("%d errors are logged", n)
 		}
 	}
@@ -67,7 +67,7 @@ func TestMending_GivesUpManyValuesAsSoonAsFew(t *testing.T) {
 		t.Errorf("it has waited for %v", took)
 	}
 	c.seat(3).cut = false
-	c.run(integrity.AskAgain * s.member.env.Config().TickInterval)
+	c.run(integrity.RetryTicks * s.member.env.Config().TickInterval)
 	if s.awaitAll(); len(s.unreadable(stretch)) > 0 {
 		t.Error("the member that has the values is back, and they can't be read")
 	}

@@ -14,12 +14,12 @@ type Tail struct {
 
 // Tail returns the end of the log. Call it within a turn.
 func (m *Member) Tail() Tail {
-	t := Tail{Last: m.writer.LastIndex(), Durable: min(m.writer.LastIndex(), m.writer.DurableIndex())}
+	t := Tail{Last: m.log.LastIndex(), Durable: min(m.log.LastIndex(), m.log.DurableIndex())}
 	shown := uint64(len(t.Terms))
 	for back := range min(shown, t.Last) {
 		t.Terms[shown-1-back] = m.TermOf(t.Last - back)
 	}
-	for e := range m.writer.Unsynced {
+	for e := range m.log.Unsynced {
 		t.Durable = min(t.Durable, e.GetIndex()-1)
 		t.UnsyncedBytes += len(e.GetData())
 	}
@@ -28,7 +28,7 @@ func (m *Member) Tail() Tail {
 
 // TermOf returns the term of an entry in raft's log, durable or not; 0 where the log does not have
 // it. Call it after a turn.
-func (m *Member) TermOf(index uint64) uint64 { return m.writer.TermOf(index) }
+func (m *Member) TermOf(index uint64) uint64 { return m.log.TermOf(index) }
 
 // Progress is where raft stands in a member, for who checks it.
 type Progress struct {
@@ -46,7 +46,7 @@ func (m *Member) CommitIndex() uint64 { return m.env.RaftHardState().Commit }
 
 // Progress asks raft. Call it after a turn, or after Open: then it says what the disk has.
 func (m *Member) Progress() Progress {
-	p := Progress{HardState: m.env.RaftHardState(), Last: m.writer.LastIndex(), Departing: len(m.machine.Departing())}
-	p.OpenChanges = m.writer.ConfChanges(m.writer.DurableHardState().GetCommit(), p.Last)
+	p := Progress{HardState: m.env.RaftHardState(), Last: m.log.LastIndex(), Departing: len(m.machine.Departing())}
+	p.OpenChanges = m.log.ConfChanges(m.log.DurableHardState().GetCommit(), p.Last)
 	return p
 }

@@ -10,7 +10,7 @@ var markTidied = mark.New("a member gives back what it can spare")
 //   - The log before it goes, but for what followers lack that are being brought level. One that misses something afterwards may need a snapshot.
 //   - Memory that is not in use goes back to the system.
 func (m *Member) Tidy() {
-	if m.env.Err() != nil || m.writer.Closing() || m.newborn != nil {
+	if m.env.Err() != nil || m.log.Closing() || m.bootstrap != nil {
 		return
 	}
 	markTidied.Hit()

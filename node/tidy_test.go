@@ -17,14 +17,14 @@ func TestTidy_TakesANewSnapshotAndDropsTheLogBeforeIt(t *testing.T) {
 		l.apply(put(fmt.Sprint("k", i, strings.Repeat("x", 1000)), 0))
 	}
 	c.run(time.Second)
-	before, segments := l.member.Status().SnapshotIndex, len(l.member.writer.Segments())
+	before, segments := l.member.Status().SnapshotIndex, len(l.member.log.Segments())
 	applied, _ := l.member.machine.Applied()
 	l.turn(l.member.Tidy)
 	c.run(time.Second)
 	if now := l.member.Status().SnapshotIndex; now < applied || now <= before {
 		t.Errorf("the snapshot is of entry %d, as that of %d was before, and %d was applied", now, before, applied)
 	}
-	if now := len(l.member.writer.Segments()); segments < 4 || now > 2 {
+	if now := len(l.member.log.Segments()); segments < 4 || now > 2 {
 		t.Errorf("the log had %d segments, and has %d", segments, now)
 	}
 	if l.member.storage.Stats().Defragmenting {
@@ -35,7 +35,7 @@ func TestTidy_TakesANewSnapshotAndDropsTheLogBeforeIt(t *testing.T) {
 		l.apply(put(fmt.Sprint("l", i, strings.Repeat("x", 1000)), 0))
 	}
 	c.run(time.Second)
-	if now := len(l.member.writer.Segments()); now < 3 {
+	if now := len(l.member.log.Segments()); now < 3 {
 		t.Errorf("the log has %d segments after more was written", now)
 	}
 	if freed != 1 {

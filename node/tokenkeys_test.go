@@ -117,7 +117,7 @@ func TestTokenKeys_ARefusalEndsTheMemberUnlessTheKeyWasReplaced(t *testing.T) {
 func (s *seat) proposeStaleKey() {
 	m := s.member
 	stale := &staleProposer{Proposer: m.proposals}
-	*m.tokenKeys = *membership.NewTokenKeys(&m.env.Core, &m.layers.membership, m.writer, stale)
+	*m.tokenKeys = *membership.NewTokenKeys(&m.env.Env, &m.layers.membership, m.log, stale)
 	s.turn(func() {})
 }
 

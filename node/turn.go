@@ -4,19 +4,19 @@ package node
 // end of its own (newborn.endTurn).
 var endOfTurn = []func(*Member){
 	// Before the proposals: its checkpoints go into this turn's batches.
-	func(m *Member) { m.leases.Clear() },
+	func(m *Member) { m.leaseLeader.ResetCheckpoints() },
 	// Before the proposals: a change of the members that may go on is proposed in this turn.
-	func(m *Member) { m.relays.ChangeNext(); m.changes.Gather() },
+	func(m *Member) { m.appender.AppendNextConfChange(); m.changes.Flush() },
 	// Before raft: one Ready then takes all requests of the turn. After it they would wait for the
 	// next turn, which nobody has asked for.
-	func(m *Member) { m.proposals.Gather() },
+	func(m *Member) { m.proposals.Flush() },
 	// Before leases.prove: a leader's own questions are proved in the same round as the others'.
-	func(m *Member) { m.asks.Gather() },
+	func(m *Member) { m.leaseClient.Flush() },
 	// Before the reads: the proof is a read, and joins this turn's round.
-	func(m *Member) { m.leases.Prove() },
+	func(m *Member) { m.leaseLeader.ConfirmLeadership() },
 	// Before raft, which sends the question on. After all that reads in this turn: one round serves
 	// it.
-	func(m *Member) { m.reads.Ask() },
+	func(m *Member) { m.reads.Flush() },
 	// In the middle: what stands before gives raft work, what stands after carries out what raft has
 	// decided. Raft's messages leave and committed entries are applied here.
 	(*Member).handleReady,
@@ -27,7 +27,7 @@ var endOfTurn = []func(*Member){
 	(*Member).tellPeers,
 	// After raft: all entries of the turn share one write. Before the rest: the disk works while this
 	// member goes on.
-	func(m *Member) { m.writer.Start() },
+	func(m *Member) { m.log.Flush() },
 	// After raft: the view holds all that was applied. Answers are given only when this is done, so
 	// whoever has one finds its effect in the view.
 	func(m *Member) { m.views.Publish() },
@@ -39,7 +39,7 @@ var endOfTurn = []func(*Member){
 	// begins another turn.
 	func(m *Member) {
 		if !m.env.TurnRequested() &&
-			(m.reads.CanFlush() || m.proposals.CanFlush() || m.relays.ChangeIsDue()) {
+			(m.reads.CanFlush() || m.proposals.CanFlush() || m.appender.ConfChangeDue()) {
 			m.env.RequestTurn()
 		}
 	},
@@ -47,7 +47,7 @@ var endOfTurn = []func(*Member){
 	func(m *Member) {
 		index, _ := m.machine.Applied()
 		for _, d := range m.appliers {
-			d.Applied(index)
+			d.AfterApply(index)
 		}
 	},
 }
@@ -59,10 +59,10 @@ var atTick = []func(*Member){
 	func(m *Member) { m.changes.Tick() },
 	func(m *Member) { m.proposals.TickValueReads() },
 	func(m *Member) { m.reads.Tick() },
-	func(m *Member) { m.asks.Tick() },
-	func(m *Member) { m.crowd.Update(m.proposals, m.reads) },
-	func(m *Member) { m.duties.tick(m.env.Now()) },
-	func(m *Member) { m.writer.Settle() },
+	func(m *Member) { m.leaseClient.Tick() },
+	func(m *Member) { m.backlog.Update(m.proposals, m.reads) },
+	func(m *Member) { m.tasks.tick(m.env.Now()) },
+	func(m *Member) { m.log.Settle() },
 }
 
 // EndTurn does the work that the calls of this turn have made necessary: messages leave, the log is written, committed entries are
@@ -70,8 +70,8 @@ var atTick = []func(*Member){
 func (m *Member) EndTurn() { m.env.EndTurn(m.turnSteps) }
 
 func (m *Member) runTurnSteps() {
-	if m.newborn != nil {
-		m.newborn.EndTurn()
+	if m.bootstrap != nil {
+		m.bootstrap.EndTurn()
 		return
 	}
 	for _, step := range endOfTurn {
@@ -84,7 +84,7 @@ func (m *Member) runTurnSteps() {
 
 // tick is raft's unit of time passing.
 func (m *Member) tick() {
-	if m.env.Err() != nil || m.writer.Closed() {
+	if m.env.Err() != nil || m.log.Closed() {
 		return
 	}
 	m.env.Clock().After(m.env.Config().TickInterval, m.nextTick)
@@ -95,9 +95,9 @@ func (m *Member) tick() {
 
 // tickRaft has raft count the time, or a newborn, for which there is no raft to do that yet.
 func (m *Member) tickRaft() {
-	if m.newborn != nil {
-		m.newborn.Tick()
-	} else if !m.standstill.On() {
+	if m.bootstrap != nil {
+		m.bootstrap.Tick()
+	} else if !m.pause.Active() {
 		m.raft.Tick()
 	}
 	m.campaignAlone()

@@ -76,7 +76,7 @@ func TestMending_IsDurable(t *testing.T) {
 		l.apply(putValue(fmt.Sprint("k", i), strings.Repeat(fmt.Sprint("value ", i, " "), 100)))
 	}
 	c.until("all has left the memory, and the snapshot names it", func() bool {
-		return s.member.machine.ValuesInMemory() == 0 && !s.member.storage.Saving() && s.member.writer.Snapshot().Index > 30
+		return s.member.machine.ValuesInMemory() == 0 && !s.member.storage.Saving() && s.member.log.Snapshot().Index > 30
 	})
 	damaged := s.spoil(1)
 	s.member.machine.Published().CheckValues(0, 1<<30)
@@ -136,7 +136,7 @@ func TestMending_AsksThoseWhoAreBack(t *testing.T) {
 	read := func() { s.member.machine.Published().CheckValues(0, 1<<30) }
 	read()
 	c.until("nobody has it", func() bool {
-		damaged, lost := s.member.mending.Outstanding()
+		damaged, lost := s.member.valueRepair.Outstanding()
 		return damaged == 1 && lost == 1
 	})
 	c.run(time.Second)
@@ -165,7 +165,7 @@ func TestRetention_CountsValuesInFiles(t *testing.T) {
 		stored += int64(len(value))
 	}
 	c.until("all has left the memory, and the snapshot names it", func() bool {
-		return l.member.machine.ValuesInMemory() == 0 && !l.member.storage.Saving() && l.member.writer.Snapshot().Index > 30
+		return l.member.machine.ValuesInMemory() == 0 && !l.member.storage.Saving() && l.member.log.Snapshot().Index > 30
 	})
 	if kept := l.member.storage.Stats().RetainBytes; kept < stored {
 		t.Errorf("the log keeps %d bytes for followers, and the state has %d", kept, stored)
@@ -228,11 +228,11 @@ func TestValueFiles_AStartLeavesNothingInMemory(t *testing.T) {
 	s.reopened()
 	left := int64(-1) // as memory was given back last
 	s.member.ports.FreeMemory = func() { left = s.member.machine.ValuesInMemory() }
-	if c.run(storage.ValuesStay / 2); left != 0 {
-		t.Errorf("%v after the start, %d bytes of values are in memory", storage.ValuesStay/2, left)
+	if c.run(storage.ValueResidency / 2); left != 0 {
+		t.Errorf("%v after the start, %d bytes of values are in memory", storage.ValueResidency/2, left)
 	}
 	s.apply(putValue("new", strings.Repeat("value", 10_000)))
-	if c.run(storage.ValuesStay / 4); s.member.machine.ValuesInMemory() == 0 {
+	if c.run(storage.ValueResidency / 4); s.member.machine.ValuesInMemory() == 0 {
 		t.Error("what comes later leaves the memory as soon")
 	}
 }

@@ -51,9 +51,9 @@ func TestVersions_ARaiseThatASnapshotReplacesIsForgotten(t *testing.T) {
 	c.run(time.Second)
 	five.kill() // else it would rightly end: 2 has the raise yet
 	two.cut = false
-	last := c.leader().member.writer.LastIndex()
+	last := c.leader().member.log.LastIndex()
 	c.until("2 has caught up", func() bool { applied, _ := two.member.machine.Applied(); return applied >= last })
-	if two.member.writer.Snapshot().Index < 30 {
+	if two.member.log.Snapshot().Index < 30 {
 		t.Fatal("2 was sent no snapshot")
 	}
 	if two.formats.Needs != format.Batches {

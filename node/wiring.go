@@ -23,21 +23,21 @@ import (
 
 // layerPorts are the subsets of Ports that the layers get.
 type layerPorts struct {
-	log        raftlog.LogPorts
-	request    request.RequestPorts
-	peer       peer.PeerPorts
-	storage    storage.StoragePorts
-	integrity  integrity.IntegrityPorts
-	membership membership.MembershipPorts
-	lease      lease.LeasePorts
-	quota      quota.QuotaPorts
-	shipper    shipper.ShipperPorts
-	shadow     shadow.ShadowPorts
+	log        raftlog.Ports
+	request    request.Ports
+	peer       peer.Ports
+	storage    storage.Ports
+	integrity  integrity.Ports
+	membership membership.Ports
+	lease      lease.Ports
+	quota      quota.Ports
+	shipper    shipper.Ports
+	shadow     shadow.Ports
 }
 
 func splitPorts(p *Ports) layerPorts {
 	return layerPorts{
-		log: raftlog.LogPorts{
+		log: raftlog.Ports{
 			WALDisk:      p.WALDisk,
 			SnapshotDisk: p.SnapshotDisk,
 			WALLane:      p.WALLane,
@@ -45,9 +45,9 @@ func splitPorts(p *Ports) layerPorts {
 			HistoryLane:  p.HistoryLane,
 			Observer:     p.Observer,
 		},
-		request: request.RequestPorts{Network: p.Network, ValueLane: p.ValueLane, Calendar: p.Calendar},
-		peer:    peer.PeerPorts{Network: p.Network},
-		storage: storage.StoragePorts{
+		request: request.Ports{Network: p.Network, ValueLane: p.ValueLane, Calendar: p.Calendar},
+		peer:    peer.Ports{Network: p.Network},
+		storage: storage.Ports{
 			Network:        p.Network,
 			Observer:       p.Observer,
 			SnapshotDisk:   p.SnapshotDisk,
@@ -60,23 +60,23 @@ func splitPorts(p *Ports) layerPorts {
 			BothFit:        p.BothFit,
 			Budget:         p.Budget,
 		},
-		integrity: integrity.IntegrityPorts{
+		integrity: integrity.Ports{
 			Network:      p.Network,
 			Observer:     p.Observer,
 			SnapshotDisk: p.SnapshotDisk,
 			ScrubLane:    p.ScrubLane,
 			HistoryLane:  p.HistoryLane,
 		},
-		membership: membership.MembershipPorts{
+		membership: membership.Ports{
 			Network:  p.Network,
 			Joined:   p.Joined,
 			Serves:   p.Serves,
 			TokenKey: p.TokenKey,
 		},
-		lease:   lease.LeasePorts{Network: p.Network},
-		quota:   quota.QuotaPorts{SnapshotDisk: p.SnapshotDisk, Space: p.Space},
-		shipper: shipper.ShipperPorts{Backup: p.Backup, Calendar: p.Calendar},
-		shadow:  shadow.ShadowPorts{Follow: p.Follow, Calendar: p.Calendar, TokenKey: p.TokenKey},
+		lease:   lease.Ports{Network: p.Network},
+		quota:   quota.Ports{SnapshotDisk: p.SnapshotDisk, Space: p.Space},
+		shipper: shipper.Ports{Backup: p.Backup, Calendar: p.Calendar},
+		shadow:  shadow.Ports{Follow: p.Follow, Calendar: p.Calendar, TokenKey: p.TokenKey},
 	}
 }
 
@@ -85,130 +85,130 @@ func splitPorts(p *Ports) layerPorts {
 func newMember(config Config, ports Ports) *Member {
 	m := &Member{ports: ports, layers: splitPorts(&ports)}
 	m.env = core.NewOwner(config, ports.Clock, ports.Logger, ports.Follow != nil, m.stopServing)
-	c := &m.env.Core
-	m.views = state.NewViews(m.env, &m.machine, func() { m.points.Hold() })
-	m.writer = raftlog.NewWriter(c, &m.layers.log, &m.raft, raftlog.LogHooks{
+	c := &m.env.Env
+	m.views = state.New(m.env, &m.machine, func() { m.compactionHashes.BeforeCompaction() })
+	m.log = raftlog.New(c, &m.layers.log, &m.raft, raftlog.Hooks{
 		Deliver:  m.deliver,
 		Paused:   m.paused,
 		Snapshot: func() (*raftpb.Snapshot, error) { return m.storage.OfferSnapshot() },
-		Closed:   m.stop.closed,
+		Closed:   m.shutdown.closed,
 	})
 	m.wireRequests(c)
 	m.wirePeers(c)
 	m.wireStorage(c)
 	m.wireMembership(c)
 	m.wireServices(c)
-	m.stop = stop{env: c, owner: m.env, writer: m.writer, handOver: m.raft.HandOver, shutDown: m.shutDown}
-	m.lately = lately{env: c}
-	m.duties = m.listDuties()
-	m.appliers = m.duties.appliers()
+	m.shutdown = shutdown{env: c, owner: m.env, writer: m.log, handOver: m.raft.TransferLeadership, shutDown: m.shutDown}
+	m.revisions = revisionSampler{env: c}
+	m.tasks = m.listTasks()
+	m.appliers = m.tasks.appliers()
 	m.nextTick = m.tick
 	m.turnSteps = m.runTurnSteps
 	return m
 }
 
-func (m *Member) paused() bool { return m.standstill.On() }
+func (m *Member) paused() bool { return m.pause.Active() }
 
 func (m *Member) lowOnSpace() bool { return m.space.LowOnSpace() }
 
-func (m *Member) wireRequests(c *core.Core) {
+func (m *Member) wireRequests(c *core.Env) {
 	ports := &m.layers.request
-	hooks := &request.RequestHooks{
-		HasStarted: func(id port.MemberID) bool { return m.acquaintance.Knows(id) },
+	hooks := &request.Hooks{
+		HasStarted: func(id port.MemberID) bool { return m.admission.HasStarted(id) },
 		PeerSupports: func(id port.MemberID, v format.Version) bool {
-			return m.versions.Shared(id, v)
+			return m.formats.PeerSupports(id, v)
 		},
-		LogSuspect:   func() bool { return m.peers.LogSuspect() },
-		StillExpired: func(leases []int64) bool { return m.leases.StillEnd(leases) },
+		LogSuspect:   func() bool { return m.inbox.LogSuspect() },
+		StillExpired: func(leases []int64) bool { return m.leaseLeader.StillExpired(leases) },
 		TrimCheckpoints: func(requests []*pb.InternalRaftRequest) bool {
-			return m.leases.TrimCheckpoints(requests)
+			return m.leaseLeader.TrimCheckpoints(requests)
 		},
 		AwaitCompaction: func(rev int64, done func()) { m.storage.AwaitCompaction(rev, done) },
 		AwaitValue:      m.AwaitValue,
 		ReadAtSource:    func(done func(*statemachine.View, error)) { m.sourceReads.Add(done) },
 	}
-	m.crowd = request.NewCrowd(c, m.writer)
-	m.relays = request.NewRelays(c, hooks, &m.raft)
-	m.proposals = request.NewProposals(c, ports, hooks, m.writer, m.views, m.relays, m.crowd)
-	m.reads = request.NewReads(c, ports, hooks, &m.raft, m.writer, m.views, m.crowd)
+	m.backlog = request.NewBacklog(c, m.log)
+	m.appender = request.NewAppender(c, hooks, &m.raft)
+	m.proposals = request.NewProposals(c, ports, hooks, m.log, m.views, m.appender, m.backlog)
+	m.reads = request.NewReads(c, ports, hooks, &m.raft, m.log, m.views, m.backlog)
 }
 
-func (m *Member) wirePeers(c *core.Core) {
+func (m *Member) wirePeers(c *core.Env) {
 	ports := &m.layers.peer
-	m.peers = peer.NewPeers(c, &m.raft, m.writer, peer.PeerHooks{
+	m.inbox = peer.NewInbox(c, &m.raft, m.log, peer.Hooks{
 		Paused:       m.paused,
 		Backpressure: func() bool { return m.storage.Backpressure() },
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
-			return m.storage.Transfers().Outdated(from, msg)
+			return m.storage.Transfers().Obsolete(from, msg)
 		},
-		AnswerReadIndex: m.reads.AnswerAtOnce,
+		AnswerReadIndex: m.reads.AnswerReadIndex,
 		HandleReady:     m.handleReadyWithin,
 	})
-	m.versions = peer.NewVersions(c, ports, m.proposals)
-	m.hints = peer.NewHints(c, ports, &m.raft, m.writer, m.versions)
+	m.formats = peer.NewFormats(c, ports, m.proposals)
+	m.hints = peer.NewCommitHints(c, ports, &m.raft, m.log, m.formats)
 	m.failover = peer.NewFailover(c, &m.raft, m.handleReadyWithin)
-	m.handOvers = peer.NewHandOvers(c, &m.raft)
+	m.leaderTransfers = peer.NewLeaderTransfers(c, &m.raft)
 	m.heartbeats = peer.NewHeartbeats(c)
-	m.leaderless = peer.NewLeaderless(c)
+	m.leaderWait = peer.NewLeaderWait(c)
 }
 
 // wireStorage builds the storage layer, and the integrity layer that verifies it.
-func (m *Member) wireStorage(c *core.Core) {
-	hooks := storage.StorageHooks{
-		StepPeer:     m.peers.StepPeer,
+func (m *Member) wireStorage(c *core.Env) {
+	hooks := storage.Hooks{
+		StepPeer:     m.inbox.Step,
 		HandleReady:  m.handleReadyWithin,
-		PeerFormat:   m.versions.NewestOf,
-		BackedUp:     func() uint64 { return m.shipper.Unshipped() },
+		PeerFormat:   m.formats.NewestOf,
+		BackedUp:     func() uint64 { return m.shipper.NeedsAfter() },
 		LowOnSpace:   m.lowOnSpace,
 		LowOnMemory:  func() bool { return m.space.LowOnMemory() },
-		ValueDamaged: func(v *statemachine.ValueError) { m.mending.Damaged(v) },
+		ValueDamaged: func(v *statemachine.ValueError) { m.valueRepair.ReportDamage(v) },
 	}
-	m.storage = storage.NewStorage(c, &m.layers.storage, hooks, &m.raft, m.writer, m.views, &m.machine)
+	m.storage = storage.New(c, &m.layers.storage, hooks, &m.raft, m.log, m.views, &m.machine)
 
 	ports := &m.layers.integrity
-	m.scrubs = integrity.NewScrubs(c, ports, m.writer, m.storage)
-	m.mending = integrity.NewMending(c, ports, m.writer, m.views, &m.machine, m.storage)
-	m.standstill = integrity.NewStandstill(c, m.mending, func(e []*raftpb.Entry, r []*raftpb.Message) {
+	m.scrubber = integrity.NewScrubber(c, ports, m.log, m.storage)
+	m.valueRepair = integrity.NewValueRepair(c, ports, m.log, m.views, &m.machine, m.storage)
+	m.pause = integrity.NewPause(c, m.valueRepair, func(e []*raftpb.Entry, r []*raftpb.Message) {
 		m.applyEntries(e, r)
 		m.views.Publish() // in the middle of a turn: see handleReadyWithin
 	})
-	m.points = integrity.NewPointHashes(c, ports, m.views)
-	m.comparisons = integrity.NewComparisons(c, ports, m.proposals, m.points)
+	m.compactionHashes = integrity.NewCompactionHashes(c, ports, m.views)
+	m.hashCheck = integrity.NewHashCheck(c, ports, m.proposals, m.compactionHashes)
 }
 
-func (m *Member) wireMembership(c *core.Core) {
+func (m *Member) wireMembership(c *core.Env) {
 	ports := &m.layers.membership
-	m.acquaintance = membership.NewAcquaintance(c, ports, m.writer, m.proposals)
-	m.changes = membership.NewChanges(c, ports, m.proposals, m.acquaintance, m.versions.ExpectRemoval)
-	m.removed = membership.NewRemoved(c, m.acquaintance, m.retire)
+	m.admission = membership.NewAdmission(c, ports, m.log, m.proposals)
+	m.changes = membership.NewChanges(c, ports, m.proposals, m.admission, m.formats.ExpectRemoval)
+	m.removal = membership.NewRemoval(c, m.admission, m.retire)
 	m.departures = membership.NewDepartures(c, m.proposals, m.departed)
 	m.promotions = membership.NewPromotions(c, ports, m.changes)
-	m.joining = membership.NewJoining(c, ports, m.proposals, m.changes)
-	m.tokenKeys = membership.NewTokenKeys(c, ports, m.writer, m.proposals)
+	m.startup = membership.NewStartup(c, ports, m.proposals, m.changes)
+	m.tokenKeys = membership.NewTokenKeys(c, ports, m.log, m.proposals)
 }
 
 // wireServices builds the top layers: leases, quotas, backups and the shadow.
-func (m *Member) wireServices(c *core.Core) {
-	m.asks, m.leases = lease.NewLeases(c, &m.layers.lease, m.proposals, lease.LeaseHooks{
+func (m *Member) wireServices(c *core.Env) {
+	m.leaseClient, m.leaseLeader = lease.New(c, &m.layers.lease, m.proposals, lease.Hooks{
 		Linearize:       m.reads.Linearize,
-		ProposalsQueued: m.proposals.BoundWait,
-		Revoking:        m.relays.Ends,
+		ProposalsQueued: m.proposals.QueuedInTerm,
+		Revoking:        m.appender.Revoking,
 	})
 
-	m.shortage = quota.NewShortage(c, &m.layers.quota, m.writer, m.proposals, quota.QuotaHooks{
-		Joining:     m.joining.Pending,
+	m.spaceMonitor = quota.NewSpaceMonitor(c, &m.layers.quota, m.log, m.proposals, quota.Hooks{
+		Joining:     m.startup.Pending,
 		StateMemory: func() int64 { return m.machine.Memory() },
 		ReplayBytes: m.storage.ReplayBytes,
 	})
-	m.space = m.shortage
-	m.relief = quota.NewRelief(c, m.proposals, m.lowOnSpace)
-	m.compactor = quota.NewCompactor(c, m.proposals)
+	m.space = m.spaceMonitor
+	m.alarmClearer = quota.NewAlarmClearer(c, m.proposals, m.lowOnSpace)
+	m.autoCompactor = quota.NewAutoCompactor(c, m.proposals)
 
-	hooks := shipper.ShipperHooks{FormatObstacle: m.versions.FormatObstacle, LowOnSpace: m.lowOnSpace}
-	m.shipper = shipper.NewShipper(c, &m.layers.shipper, hooks, m.writer, m.views, m.proposals)
+	hooks := shipper.Hooks{FormatObstacle: m.formats.FormatObstacle, LowOnSpace: m.lowOnSpace}
+	m.shipper = shipper.New(c, &m.layers.shipper, hooks, m.log, m.views, m.proposals)
 
-	m.shadow = shadow.NewShadow(c, &m.layers.shadow, m.views, m.proposals, m.joining)
-	m.sourceReads = shadow.NewSourceReads(c, &m.layers.shadow, m.views, m.joining, m.Linearize)
+	m.shadow = shadow.New(c, &m.layers.shadow, m.views, m.proposals, m.startup)
+	m.sourceReads = shadow.NewSourceReads(c, &m.layers.shadow, m.views, m.startup, m.Linearize)
 }
 
 // spaceVerdict is what the quota layer has concluded about memory and disk.

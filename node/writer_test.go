@@ -65,7 +65,7 @@ func TestWriter_ATermFromAHeartbeatIsKept(t *testing.T) {
 		return from != 5 // so that the commit index does not move
 	}
 	old := five.member.env.Term()
-	one.turn(func() { one.member.raft.HandOver(2) })
+	one.turn(func() { one.member.raft.TransferLeadership(2) })
 	c.until("5 has heard the term", func() bool { return five.member.env.Term() > old })
 	four.cut = false
 	four.turn(func() { four.member.raft.StartElection(four) })

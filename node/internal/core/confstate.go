@@ -7,9 +7,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// ConfigurationOf is raft's configuration of these members. The state's members are its one source.
+// ConfStateOf is raft's configuration of these members. The state's members are its one source.
 // What a snapshot or the log says of it is written for older builds and for etcd, and not read.
-func ConfigurationOf(members []statemachine.MemberInfo) *raftpb.ConfState {
+func ConfStateOf(members []statemachine.MemberInfo) *raftpb.ConfState {
 	cs := &raftpb.ConfState{}
 	for _, m := range members {
 		if m.Learner {

@@ -13,9 +13,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Core is what all parts of a member share: who it is, its ports, raft and the state machine, what it knows of its term, and the turn that
+// Env is what all parts of a member share: who it is, its ports, raft and the state machine, what it knows of its term, and the turn that
 // runs. A part keeps a pointer to it. It does not know the other parts; the member, which does, sequences them.
-type Core struct {
+type Env struct {
 	config Config
 	clock  port.Clock
 	logger port.Logger
@@ -58,7 +58,7 @@ type turn struct {
 }
 
 // Now is the time of this turn.
-func (c *Core) Now() port.Instant {
+func (c *Env) Now() port.Instant {
 	if !c.turn.begun {
 		c.turn.now, c.turn.begun = c.clock.Now(), true
 	}
@@ -66,41 +66,41 @@ func (c *Core) Now() port.Instant {
 }
 
 // Later has f called at the end of the turn, when its state is published.
-func (c *Core) Later(f func()) { c.outcomes = append(c.outcomes, f) }
+func (c *Env) Later(f func()) { c.outcomes = append(c.outcomes, f) }
 
-func (c *Core) Log(level port.Level, msg string, kv ...any) { c.logger.Log(level, msg, kv...) }
+func (c *Env) Log(level port.Level, msg string, kv ...any) { c.logger.Log(level, msg, kv...) }
 
-func (c *Core) ElectionTimeout() time.Duration {
+func (c *Env) ElectionTimeout() time.Duration {
 	return time.Duration(c.config.ElectionTicks) * c.config.TickInterval
 }
 
-// Leads says whether this member leads, as raft said last.
-func (c *Core) Leads() bool { return c.leader == c.config.ID }
+// IsLeader says whether this member leads, as raft said last.
+func (c *Env) IsLeader() bool { return c.leader == c.config.ID }
 
-// LeadsFor says whether this member leads in that term as far as raft, which may have heard of another leader in this very turn, knows.
-func (c *Core) LeadsFor(term uint64) bool {
+// IsLeaderIn says whether this member leads in that term as far as raft, which may have heard of another leader in this very turn, knows.
+func (c *Env) IsLeaderIn(term uint64) bool {
 	s := c.raft.BasicStatus()
 	return s.RaftState == raft.StateLeader && s.GetTerm() == term
 }
 
 // AppliedOwnTerm says whether an entry of the present term is applied. A leader of which that is true has applied all that former leaders had
 // committed.
-func (c *Core) AppliedOwnTerm() bool {
+func (c *Env) AppliedOwnTerm() bool {
 	_, term := c.machine.Applied()
 	return term == c.term
 }
 
 // SoleVoter says whether nobody but this member votes.
-func (c *Core) SoleVoter() bool {
+func (c *Env) SoleVoter() bool {
 	cs := c.confState
 	return len(cs.GetVoters()) == 1 && cs.GetVoters()[0] == uint64(c.config.ID) && len(cs.GetVotersOutgoing()) == 0
 }
 
 // Alone says whether there is no other member, not even one that learns.
-func (c *Core) Alone() bool { return c.SoleVoter() && len(c.confState.GetLearners()) == 0 }
+func (c *Env) Alone() bool { return c.SoleVoter() && len(c.confState.GetLearners()) == 0 }
 
 // Fail stops the member for good: what its disk holds is no longer known.
-func (c *Core) Fail(err error) {
+func (c *Env) Fail(err error) {
 	if c.failed != nil {
 		return
 	}
@@ -114,72 +114,72 @@ func (c *Core) Fail(err error) {
 }
 
 // Halt is the end of a member that can't go on.
-func (c *Core) Halt(err error) {
+func (c *Env) Halt(err error) {
 	c.failed = err
 	c.halted(err)
 }
 
 // Config returns the member's configuration, with its defaults set. Callers must not modify it.
-func (c *Core) Config() *Config { return &c.config }
+func (c *Env) Config() *Config { return &c.config }
 
 // Incarnation returns the number of this run of the member. It is durable in the WAL.
-func (c *Core) Incarnation() uint64 { return c.incarnation }
+func (c *Env) Incarnation() uint64 { return c.incarnation }
 
 // Raft returns read-only access to Raft.
-func (c *Core) Raft() readonly.Raft { return c.raft }
+func (c *Env) Raft() readonly.Raft { return c.raft }
 
 // Machine returns read-only access to the state machine.
-func (c *Core) Machine() readonly.Machine { return c.machine }
+func (c *Env) Machine() readonly.Machine { return c.machine }
 
 // ConfState returns the voters and learners as of the last applied entry.
-func (c *Core) ConfState() *raftpb.ConfState { return c.confState }
+func (c *Env) ConfState() *raftpb.ConfState { return c.confState }
 
 // Term returns the term as of Raft's last Ready.
-func (c *Core) Term() uint64 { return c.term }
+func (c *Env) Term() uint64 { return c.term }
 
 // Leader returns the leader as of Raft's last Ready, or 0 if none is known.
-func (c *Core) Leader() port.MemberID { return c.leader }
+func (c *Env) Leader() port.MemberID { return c.leader }
 
 // Role returns this member's role as of Raft's last Ready.
-func (c *Core) Role() Role { return c.role }
+func (c *Env) Role() Role { return c.role }
 
 // LeaderLostAt returns when the last known leader was lost.
-func (c *Core) LeaderLostAt() port.Instant { return c.leaderLostAt }
+func (c *Env) LeaderLostAt() port.Instant { return c.leaderLostAt }
 
 // Stopping reports whether a graceful stop has begun.
-func (c *Core) Stopping() bool { return c.stopping }
+func (c *Env) Stopping() bool { return c.stopping }
 
 // Err returns the error that halted the member, or nil.
-func (c *Core) Err() error { return c.failed }
+func (c *Env) Err() error { return c.failed }
 
 // Logger returns the server log.
-func (c *Core) Logger() port.Logger { return c.logger }
+func (c *Env) Logger() port.Logger { return c.logger }
 
 // Clock returns the member's clock. Within a turn, use Now for the time.
-func (c *Core) Clock() port.Clock { return c.clock }
+func (c *Env) Clock() port.Clock { return c.clock }
 
 // RequestTurn schedules another turn right after this one, for work that was queued too late.
-func (c *Core) RequestTurn() { c.wanted = true }
+func (c *Env) RequestTurn() { c.wanted = true }
 
 // TurnRequested reports whether RequestTurn was called since the end of this turn began.
-func (c *Core) TurnRequested() bool { return c.wanted }
+func (c *Env) TurnRequested() bool { return c.wanted }
 
-// AwaitsShadow says that the cluster is to follow another one, and has yet to begin. Nothing may
+// ShadowPending says that the cluster is to follow another one, and has yet to begin. Nothing may
 // change its keys until then.
-func (c *Core) AwaitsShadow() bool {
+func (c *Env) ShadowPending() bool {
 	return c.follows && c.machine.Phase() == statemachine.NoShadow
 }
 
-// Broken ends the process: an invariant does not hold.
-func (c *Core) Broken(format string, args ...any) {
+// Panicf ends the process: an invariant does not hold.
+func (c *Env) Panicf(format string, args ...any) {
 	panic(fmt.Sprintf("node: member %x, term %d: %s", uint64(c.config.ID), c.term,
 		fmt.Sprintf(format, args...)))
 }
 
 func IsPowerOfTwo(n int) bool { return n > 0 && n&(n-1) == 0 }
 
-// RoomOf is how much room a disk has; -1: it can't tell.
-func RoomOf(d Volume) int64 {
+// FreeBytes is how much room a disk has; -1: it can't tell.
+func FreeBytes(d Volume) int64 {
 	room, err := d.Room()
 	if err != nil {
 		return -1
@@ -191,4 +191,4 @@ func RoomOf(d Volume) int64 {
 type Volume interface{ Room() (int64, error) }
 
 // ID returns this member's id.
-func (c *Core) ID() port.MemberID { return c.config.ID }
+func (c *Env) ID() port.MemberID { return c.config.ID }

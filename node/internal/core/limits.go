@@ -152,7 +152,7 @@ func (l *Limits) complete() error {
 	defaulted(&l.ReadRounds, 8)
 	defaulted(&l.ReadRetryTicks, 5)
 	defaulted(&l.LeaseMessages, 64)
-	defaulted(&l.LeaseAsksPerMessage, MaxLeaseAsks)
+	defaulted(&l.LeaseAsksPerMessage, MaxLeaseOps)
 	defaulted(&l.LeaseSpan, LeaseWindow)
 	defaulted(&l.ExpiriesPerTick, 512)
 	defaulted(&l.CheckpointsPerTick, 5000)
@@ -194,10 +194,10 @@ func (l *Limits) check() error {
 			"message size of %d", l.AppendsUnderWayBytes, l.AppendBytes)
 	case l.BatchesUnderWay > statemachine.SessionWindow/2:
 		return fmt.Errorf("node: %d in-flight batches exceed the deduplication limit of %d", l.BatchesUnderWay, statemachine.SessionWindow/2)
-	case l.LeaseAsksPerMessage > MaxLeaseAsks || l.LeaseSpan > LeaseWindow:
+	case l.LeaseAsksPerMessage > MaxLeaseOps || l.LeaseSpan > LeaseWindow:
 		return fmt.Errorf("node: lease messages with %d requests, %d apart, exceed the peers' "+
 			"limits of %d and %d", l.LeaseAsksPerMessage, l.LeaseSpan,
-			MaxLeaseAsks, LeaseWindow)
+			MaxLeaseOps, LeaseWindow)
 	}
 	return nil
 }
@@ -212,8 +212,8 @@ func (l *Limits) SnapshotOf(view *statemachine.View) *statemachine.SnapshotReade
 }
 
 const (
-	// MaxLeaseAsks is how many questions a message has at most. It is the same on all members, since others refuse a longer one: no option.
-	MaxLeaseAsks = 1024
+	// MaxLeaseOps is how many questions a message has at most. It is the same on all members, since others refuse a longer one: no option.
+	MaxLeaseOps = 1024
 	// LeaseWindow is how far, in sequence numbers, a member's questions may overtake each other: the leader remembers what it answered
 	// within it. It is the same on all members: no option.
 	LeaseWindow = 256

@@ -11,14 +11,14 @@ import (
 
 // Owner is the event loop's handle on an Env. Components get only the Env, so they cannot change
 // the member's term, role or phase.
-type Owner struct{ Core }
+type Owner struct{ Env }
 
 // NewOwner returns the Env of a member that starts. follows is set in a shadow cluster. halted is
 // called once, when the member halts.
 func NewOwner(
 	config Config, clock port.Clock, logger port.Logger, follows bool, halted func(error),
 ) *Owner {
-	return &Owner{Core{
+	return &Owner{Env{
 		config:  config,
 		clock:   clock,
 		logger:  logger,

@@ -25,5 +25,5 @@ type Patience interface {
 	Ended() error
 }
 
-// Itself is the rank of what a member asks for by itself.
-var Itself = Rank{First: true, Owed: true, Local: true}
+// InternalRank is the rank of what a member asks for by itself.
+var InternalRank = Rank{First: true, Owed: true, Local: true}

@@ -11,7 +11,7 @@ import (
 )
 
 // Successor is the member that is best placed to lead next, of those that have the log durable up to an entry at least. 0: there is none, or this member does not lead.
-func (c *Core) Successor(least uint64) port.MemberID {
+func (c *Env) Successor(least uint64) port.MemberID {
 	if c.role != Leader {
 		return 0
 	}
@@ -28,8 +28,8 @@ func (c *Core) Successor(least uint64) port.MemberID {
 	return best
 }
 
-// DurableTo is up to where a member has the log durable, as the leader knows. This member leads.
-func (c *Core) DurableTo(member port.MemberID) (index uint64) {
+// MatchIndex is up to where a member has the log durable, as the leader knows. This member leads.
+func (c *Env) MatchIndex(member port.MemberID) (index uint64) {
 	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if port.MemberID(id) == member {
 			index = pr.Match
@@ -39,16 +39,16 @@ func (c *Core) DurableTo(member port.MemberID) (index uint64) {
 }
 
 // RaftHardState is what raft takes to be on the disk once all that it has handed over is written.
-func (c *Core) RaftHardState() wal.HardState {
+func (c *Env) RaftHardState() wal.HardState {
 	s := c.raft.BasicStatus()
 	return wal.HardState{Term: s.GetTerm(), Vote: s.GetVote(), Commit: s.GetCommit()}
 }
 
-// RaftConfiguration asks raft whom it counts.
-func (c *Core) RaftConfiguration() *raftpb.ConfState {
+// RaftConfState asks raft whom it counts.
+func (c *Env) RaftConfState() *raftpb.ConfState {
 	var members []statemachine.MemberInfo
 	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		members = append(members, statemachine.MemberInfo{ID: id, Learner: pr.IsLearner})
 	})
-	return ConfigurationOf(members)
+	return ConfStateOf(members)
 }

@@ -15,32 +15,32 @@ import (
 // below, or as a function where it needs one thing only. The part's own field hides the core's, so
 // "raft" and "machine" mean the same in all parts.
 
-// WritableRaft is the member's raft, with the methods that step it. A newborn's is made anew when its
+// RawNode is the member's raft, with the methods that step it. A newborn's is made anew when its
 // log has begun: see Member.startRaft.
-type WritableRaft struct{ *raft.RawNode }
+type RawNode struct{ *raft.RawNode }
 
 // StepLocal steps raft with a message of this member's own. Raft refuses those of a member that was
 // removed meanwhile.
-func (r *WritableRaft) StepLocal(msg *raftpb.Message) {
+func (r *RawNode) StepLocal(msg *raftpb.Message) {
 	if err := r.Step(msg); err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) {
 		panic(fmt.Sprintf("node: raft refuses its own %v: %v", msg.GetType(), err))
 	}
 }
 
 // StartElection has this member stand for election.
-func (r *WritableRaft) StartElection(logger port.Logger) {
+func (r *RawNode) StartElection(logger port.Logger) {
 	if err := r.Campaign(); err != nil {
 		logger.Log(port.Warn, "raft refused to campaign", "error", err)
 	}
 }
 
-// HandOver has raft begin to hand leadership over.
-func (r *WritableRaft) HandOver(to port.MemberID) { r.TransferLeader(uint64(to)) }
+// TransferLeadership has raft begin to hand leadership over.
+func (r *RawNode) TransferLeadership(to port.MemberID) { r.TransferLeader(uint64(to)) }
 
 // RequestReadIndex has raft find out how far a linearizable read has to see. Its answer names the context.
-func (r *WritableRaft) RequestReadIndex(context []byte) { r.ReadIndex(context) }
+func (r *RawNode) RequestReadIndex(context []byte) { r.ReadIndex(context) }
 
 // SnapshotSent tells raft how the way of a snapshot has ended.
-func (r *WritableRaft) SnapshotSent(to port.MemberID, status raft.SnapshotStatus) {
+func (r *RawNode) SnapshotSent(to port.MemberID, status raft.SnapshotStatus) {
 	r.ReportSnapshot(uint64(to), status)
 }

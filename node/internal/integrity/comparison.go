@@ -19,7 +19,7 @@ import (
 // trusted.
 var ErrDiffers = errors.New("the state of this member is corrupt")
 
-// Comparisons have the members compare their states, all the time. Members that have applied the same entries have the same state hash (statemachine.Machine.StateHash), which costs nothing
+// HashCheck have the members compare their states, all the time. Members that have applied the same entries have the same state hash (statemachine.Machine.StateHash), which costs nothing
 // to know. Every member keeps the hashes of the last entries that it has applied. They are not in the log, as that would wake the disks of a cluster at rest.
 //
 // Now and then the leader asks all others for the hash at one entry. Who has not come to that entry answers when it does. The hash that a majority of the voters has is right. For each
@@ -32,17 +32,17 @@ var ErrDiffers = errors.New("the state of this member is corrupt")
 // differ, and what has gone bad in memory since it was stored.
 //
 // Before the cluster's format version is Comparison, there may be members who don't know these messages, and an alarm would stop everybody. So nothing is compared.
-type Comparisons struct {
-	env   *core.Core
-	ports *IntegrityPorts
-	core.Idle
+type HashCheck struct {
+	env   *core.Env
+	ports *Ports
+	core.NopTask
 	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
 	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
 
-	points *PointHashes
+	points *CompactionHashes
 
 	// past are the state hashes of the last entries applied here, each at its index modulo their number.
-	past [PastHashes]core.StateMark
+	past [HashRingSize]core.StateMark
 	// asker wants to know the hash at the entry awaited, which is not applied here yet; 0: nobody.
 	asker   port.MemberID
 	awaited uint64
@@ -58,13 +58,13 @@ type Comparisons struct {
 	proposing bool
 }
 
-// NewComparisons returns the task that compares the members' hashes.
-func NewComparisons(c *core.Core, ports *IntegrityPorts, p core.Proposer, points *PointHashes) *Comparisons {
-	return &Comparisons{env: c, ports: ports, propose: p.ProposeInTerm, points: points}
+// NewHashCheck returns the task that compares the members' hashes.
+func NewHashCheck(c *core.Env, ports *Ports, p core.Proposer, points *CompactionHashes) *HashCheck {
+	return &HashCheck{env: c, ports: ports, propose: p.ProposeInTerm, points: points}
 }
 
 // Invalidate causes another comparison even if no entry was applied since the last one.
-func (c *Comparisons) Invalidate() { c.level = 0 }
+func (c *HashCheck) Invalidate() { c.level = 0 }
 
 // comparison is one round of questions.
 type comparison struct {
@@ -79,8 +79,8 @@ type comparison struct {
 }
 
 const (
-	// PastHashes is how many hashes a member remembers: enough for as long as a question takes to come.
-	PastHashes = 1024
+	// HashRingSize is how many hashes a member remembers: enough for as long as a question takes to come.
+	HashRingSize = 1024
 	// comparisonIntervals is after how many intervals a leader waits no more for a member that has not come to the entry in question.
 	comparisonIntervals = 10
 )
@@ -116,22 +116,22 @@ func decodeHashWord(b []byte) (hashWord, error) {
 	return hashWord{what: b[1], index: binary.LittleEndian.Uint64(b[2:]), hash: binary.LittleEndian.Uint64(b[10:])}, nil
 }
 
-// Note remembers the state hash at the entry that was just applied, or at which the state begins.
-func (c *Comparisons) Note(m core.StateMark) {
-	c.past[m.Index%PastHashes] = m
+// Record remembers the state hash at the entry that was just applied, or at which the state begins.
+func (c *HashCheck) Record(m core.StateMark) {
+	c.past[m.Index%HashRingSize] = m
 	if c.asker != 0 && m.Index >= c.awaited {
 		c.answer(c.asker, c.awaited)
 	}
 }
 
 // at returns the state hash that this member had at an entry, if it still knows it.
-func (c *Comparisons) at(index uint64) (hash uint64, known bool) {
-	m := c.past[index%PastHashes]
+func (c *HashCheck) at(index uint64) (hash uint64, known bool) {
+	m := c.past[index%HashRingSize]
 	return m.Hash, index > 0 && m.Index == index
 }
 
 // Receive takes a message about hashes.
-func (c *Comparisons) Receive(from port.MemberID, payload []byte) error {
+func (c *HashCheck) Receive(from port.MemberID, payload []byte) error {
 	w, err := decodeHashWord(payload)
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func (c *Comparisons) Receive(from port.MemberID, payload []byte) error {
 }
 
 // answerPoint says what this member remembers of a compaction. While it may yet come to know, it is silent, and is asked again.
-func (c *Comparisons) answerPoint(to port.MemberID, revision uint64) {
+func (c *HashCheck) answerPoint(to port.MemberID, revision uint64) {
 	w := hashWord{what: hashUnknown | ofPoint, index: revision}
 	if hash, known := c.points.at(revision); known {
 		w.what, w.hash = hashIs|ofPoint, hash
@@ -170,7 +170,7 @@ func (c *Comparisons) answerPoint(to port.MemberID, revision uint64) {
 	c.ports.Network.Send(to, port.Urgent, w.encode())
 }
 
-func (c *Comparisons) answer(to port.MemberID, index uint64) {
+func (c *HashCheck) answer(to port.MemberID, index uint64) {
 	c.asker = 0
 	w := hashWord{what: hashUnknown, index: index}
 	if hash, known := c.at(index); known {
@@ -180,7 +180,7 @@ func (c *Comparisons) answer(to port.MemberID, index uint64) {
 }
 
 // giveUp ends a member whose state is not what it should be.
-func (c *Comparisons) giveUp(point bool, index, own, right uint64) {
+func (c *HashCheck) giveUp(point bool, index, own, right uint64) {
 	c.env.Halt(fmt.Errorf("%w: at %s %d its hash is %016x, and a majority of the members has %016x", ErrDiffers, placeWord(point), index, own, right))
 }
 
@@ -193,14 +193,14 @@ func placeWord(point bool) string {
 }
 
 // BeginTerm forgets what was asked for as leader of another term.
-func (c *Comparisons) BeginTerm(uint64) { c.round, c.proposing = nil, false }
+func (c *HashCheck) BeginTerm(uint64) { c.round, c.proposing = nil, false }
 
 // Tick has the leader ask, and ask again.
-func (c *Comparisons) Tick(now port.Instant) {
+func (c *HashCheck) Tick(now port.Instant) {
 	if c.next == 0 {
 		c.next = now.Add(c.env.Config().CompareInterval)
 	}
-	if !c.env.Leads() || c.env.Stopping() || c.env.Err() != nil || !c.env.AppliedOwnTerm() || c.env.Machine().Format() < format.Comparison {
+	if !c.env.IsLeader() || c.env.Stopping() || c.env.Err() != nil || !c.env.AppliedOwnTerm() || c.env.Machine().Format() < format.Comparison {
 		return
 	}
 	c.clear()
@@ -221,7 +221,7 @@ func (c *Comparisons) Tick(now port.Instant) {
 }
 
 // ask begins a round, unless nothing has happened since all were found equal.
-func (c *Comparisons) ask(now port.Instant) {
+func (c *HashCheck) ask(now port.Instant) {
 	index, _ := c.env.Machine().Applied()
 	if index == c.level {
 		return
@@ -230,7 +230,7 @@ func (c *Comparisons) ask(now port.Instant) {
 }
 
 // askPoint begins a round about the last compaction that this member remembers, unless all were found equal there.
-func (c *Comparisons) askPoint(now port.Instant) {
+func (c *HashCheck) askPoint(now port.Instant) {
 	if len(c.points.known) == 0 {
 		return
 	}
@@ -242,7 +242,7 @@ func (c *Comparisons) askPoint(now port.Instant) {
 }
 
 // compare begins a round.
-func (c *Comparisons) compare(now port.Instant, point bool, index, own uint64) {
+func (c *HashCheck) compare(now port.Instant, point bool, index, own uint64) {
 	c.round = &comparison{point: point, index: index, begun: now, said: map[uint64]uint64{uint64(c.env.ID()): own}, without: map[uint64]bool{}, accused: map[uint64]bool{}}
 	c.send(now)
 	c.judge()
@@ -257,7 +257,7 @@ func (r *comparison) word(what byte, hash uint64) hashWord {
 }
 
 // send asks those who have not answered.
-func (c *Comparisons) send(now port.Instant) {
+func (c *HashCheck) send(now port.Instant) {
 	c.round.sent = now
 	for _, id := range c.everybody() {
 		if _, said := c.round.said[id]; !said && !c.round.without[id] {
@@ -267,12 +267,12 @@ func (c *Comparisons) send(now port.Instant) {
 }
 
 // everybody are the members of the configuration, voters first.
-func (c *Comparisons) everybody() []uint64 {
+func (c *HashCheck) everybody() []uint64 {
 	return slices.Concat(c.env.ConfState().GetVoters(), c.env.ConfState().GetLearners())
 }
 
 // hear takes an answer.
-func (c *Comparisons) hear(from uint64, w hashWord) {
+func (c *HashCheck) hear(from uint64, w hashWord) {
 	r := c.round
 	if r == nil || r.index != w.index || r.point != (w.what&ofPoint != 0) || !slices.Contains(c.everybody(), from) {
 		return // late
@@ -291,7 +291,7 @@ var (
 )
 
 // judge looks at what was answered so far.
-func (c *Comparisons) judge() {
+func (c *HashCheck) judge() {
 	r, all := c.round, c.everybody()
 	right, decided := c.majority()
 	equal, waiting := 0, false
@@ -333,7 +333,7 @@ func (c *Comparisons) judge() {
 }
 
 // undecided looks at a round that has found no majority. That is nothing as long as some voters have not answered, unless the others differ already.
-func (c *Comparisons) undecided() {
+func (c *HashCheck) undecided() {
 	r, voters := c.round, c.env.ConfState().GetVoters()
 	answers, differ := 0, false
 	for _, id := range voters {
@@ -359,7 +359,7 @@ func (c *Comparisons) undecided() {
 }
 
 // majority returns the hash that more than half of all voters have.
-func (c *Comparisons) majority() (right uint64, decided bool) {
+func (c *HashCheck) majority() (right uint64, decided bool) {
 	voters := c.env.ConfState().GetVoters()
 	for _, one := range voters {
 		hash, said := c.round.said[one]
@@ -377,7 +377,7 @@ func (c *Comparisons) majority() (right uint64, decided bool) {
 }
 
 // accuse names a member whose state is not that of the majority, and has it end.
-func (c *Comparisons) accuse(id, hash, right uint64) {
+func (c *HashCheck) accuse(id, hash, right uint64) {
 	markDiffers.Hit()
 	r := c.round
 	c.env.Log(port.Error, "a member's state hash differs from the majority's; that member will "+
@@ -392,7 +392,7 @@ func (c *Comparisons) accuse(id, hash, right uint64) {
 }
 
 // raise raises the alarm for a member; 0: for all. done is called when that is so, or has failed.
-func (c *Comparisons) raise(id uint64, done func()) {
+func (c *HashCheck) raise(id uint64, done func()) {
 	if c.env.Machine().Corrupt(id) {
 		done()
 		return
@@ -400,14 +400,14 @@ func (c *Comparisons) raise(id uint64, done func()) {
 	c.alarm(pb.AlarmRequest_ACTIVATE, id, done)
 }
 
-func (c *Comparisons) alarm(action pb.AlarmRequest_AlarmAction, id uint64, done func()) {
+func (c *HashCheck) alarm(action pb.AlarmRequest_AlarmAction, id uint64, done func()) {
 	c.propose(&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: action, MemberID: id, Alarm: pb.AlarmType_CORRUPT}}, func(core.Applied, error) { done() })
 }
 
 var markAlarmOutlived = mark.Staged("the alarm for corruption ends, as the member that it names was replaced")
 
 // clear ends the alarms for members that are none any more.
-func (c *Comparisons) clear() {
+func (c *HashCheck) clear() {
 	if c.proposing {
 		return
 	}

@@ -5,8 +5,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// IntegrityPorts are the ports of the integrity layer.
-type IntegrityPorts struct {
+// Ports are the ports of the integrity layer.
+type Ports struct {
 	Network  port.Network
 	Observer core.Observer
 	// SnapshotDisk is only read.

@@ -17,19 +17,19 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Mending gets values from other members that are damaged on this member's disk. Who reads a value
+// ValueRepair gets values from other members that are damaged on this member's disk. Who reads a value
 // finds out; a scrub reads those that nobody reads. Members that have a version of a key have the same
 // value with it, and this one knows its checksum.
 //
 // Disks lose whole stretches, so any number of values may be wanted. They wait in a queue, and a few
 // are asked for at a time. A value that no member sends is given up for a while, and then joins the
 // queue again.
-type Mending struct {
-	env   *core.Core
-	ports *IntegrityPorts
-	core.Idle
-	machine *state.WritableMachine // is given the values that were damaged
-	writer  *raftlog.Writer
+type ValueRepair struct {
+	env   *core.Env
+	ports *Ports
+	core.NopTask
+	machine *state.Machine // is given the values that were damaged
+	writer  *raftlog.Log
 	views   *state.Views
 	storage *storage.Storage
 	scrubs  *valueScrubs
@@ -61,20 +61,20 @@ type Mending struct {
 	renew bool
 }
 
-// NewMending returns the task that repairs damaged values.
-func NewMending(
-	c *core.Core, ports *IntegrityPorts, w *raftlog.Writer, v *state.Views, machine *state.WritableMachine, store *storage.Storage,
-) *Mending {
-	m := &Mending{env: c, ports: ports, writer: w, views: v, machine: machine, storage: store}
+// NewValueRepair returns the task that repairs damaged values.
+func NewValueRepair(
+	c *core.Env, ports *Ports, w *raftlog.Log, v *state.Views, machine *state.Machine, store *storage.Storage,
+) *ValueRepair {
+	m := &ValueRepair{env: c, ports: ports, writer: w, views: v, machine: machine, storage: store}
 	m.scrubs = &valueScrubs{env: c, ports: ports, views: v, storage: store, mending: m}
 	return m
 }
 
 // ScrubTask returns the task that reads all values to find damage.
-func (m *Mending) ScrubTask() core.Duty { return m.scrubs }
+func (m *ValueRepair) ScrubTask() core.Task { return m.scrubs }
 
 // Outstanding counts the damaged values, and those of them that no peer has supplied when asked.
-func (m *Mending) Outstanding() (damaged, lost int) {
+func (m *ValueRepair) Outstanding() (damaged, lost int) {
 	for _, w := range m.known {
 		if w.stage != unwanted && w.vain > 0 {
 			lost++
@@ -129,16 +129,16 @@ const (
 	// askTicks is after how many ticks another member is asked. A value that was given up is asked for
 	// again after that if an entry waits for it, after askAgain if it is read. Else it waits
 	// askAgain longer each time, up to askRarely.
-	askTicks, AskAgain, askRarely = 5, 50, 600
+	askTicks, RetryTicks, askRarely = 5, 50, 600
 	// roundsAsked is how often a member is asked that does not answer.
 	roundsAsked = 3
-	// ValueLines is how many values the log names in one case of damage: so many that are damaged, so
+	// MaxLoggedValues is how many values the log names in one case of damage: so many that are damaged, so
 	// many that are mended, and so many that are lost.
-	ValueLines = 100
+	MaxLoggedValues = 100
 )
 
-// Damaged takes notice of a value that can't be read. Any goroutine may call it.
-func (m *Mending) Damaged(v *statemachine.ValueError) {
+// ReportDamage takes notice of a value that can't be read. Any goroutine may call it.
+func (m *ValueRepair) ReportDamage(v *statemachine.ValueError) {
 	if errors.Is(v, values.ErrClosed) {
 		return
 	}
@@ -151,23 +151,23 @@ func (m *Mending) Damaged(v *statemachine.ValueError) {
 }
 
 // notice wants what readers have found, in their order.
-func (m *Mending) notice() {
+func (m *ValueRepair) notice() {
 	var found []*statemachine.ValueError
 	for v := m.found.Swap(nil); v != nil; v = v.below {
 		found = append(found, v.ValueError)
 	}
 	for _, v := range slices.Backward(found) {
-		m.want(v, AskAgain)
+		m.want(v, RetryTicks)
 	}
 }
 
-func (m *Mending) Await(v *statemachine.ValueError, done func()) {
+func (m *ValueRepair) Await(v *statemachine.ValueError, done func()) {
 	if m.env.Err() != nil || m.env.Stopping() {
 		done()
 		return
 	}
 	m.notice()
-	if w := m.want(v, AskAgain); w != nil && w.stage == givenUp {
+	if w := m.want(v, RetryTicks); w != nil && w.stage == givenUp {
 		done()
 		return
 	}
@@ -179,7 +179,7 @@ var markValueDamaged = mark.Rare("a value is damaged on a disk, and others are a
 
 // want has a value asked for, unless it was given up within so many ticks. It returns nil if the
 // value is there by now.
-func (m *Mending) want(v *statemachine.ValueError, ticks int) *wanted {
+func (m *ValueRepair) want(v *statemachine.ValueError, ticks int) *wanted {
 	if w := m.wanted[v.Revision]; w != nil {
 		m.retry(w, ticks)
 		return w
@@ -202,17 +202,17 @@ func (m *Mending) want(v *statemachine.ValueError, ticks int) *wanted {
 }
 
 // retry asks again for a value that was given up so many ticks ago: whoever was away may be back.
-func (m *Mending) retry(w *wanted, ticks int) {
+func (m *ValueRepair) retry(w *wanted, ticks int) {
 	if w.stage == givenUp && m.env.Now() >= m.after(w.since, ticks) {
 		m.enqueue(w)
 	}
 }
 
-func (m *Mending) after(since port.Instant, ticks int) port.Instant {
+func (m *ValueRepair) after(since port.Instant, ticks int) port.Instant {
 	return since.Add(time.Duration(ticks) * m.env.Config().TickInterval)
 }
 
-func (m *Mending) enqueue(w *wanted) {
+func (m *ValueRepair) enqueue(w *wanted) {
 	m.tickets++
 	w.ticket, w.timeouts, w.refused = m.tickets, 0, nil
 	m.move(w, queued)
@@ -220,7 +220,7 @@ func (m *Mending) enqueue(w *wanted) {
 }
 
 // move takes a value to another stage.
-func (m *Mending) move(w *wanted, to wantedStage) {
+func (m *ValueRepair) move(w *wanted, to wantedStage) {
 	if w.stage == asked {
 		m.asked = slices.DeleteFunc(m.asked, func(o *wanted) bool { return o == w })
 	}
@@ -236,13 +236,13 @@ func (m *Mending) move(w *wanted, to wantedStage) {
 }
 
 // tell counts a value, and names the first few in the log.
-func (m *Mending) tell(count *int, level port.Level, msg string, w *wanted, more ...any) {
-	if *count++; *count <= ValueLines {
+func (m *ValueRepair) tell(count *int, level port.Level, msg string, w *wanted, more ...any) {
+	if *count++; *count <= MaxLoggedValues {
 		m.env.Log(level, msg, append([]any{"key", string(w.Key), "revision", w.Revision.Main}, more...)...)
 	}
 }
 
-func (m *Mending) observe(w *wanted, mended bool) {
+func (m *ValueRepair) observe(w *wanted, mended bool) {
 	if damage := (*wal.CorruptError)(nil); errors.As(w, &damage) {
 		m.ports.Observer.Damaged(damage.File, damage.Offset, mended)
 	}
@@ -250,13 +250,13 @@ func (m *Mending) observe(w *wanted, mended bool) {
 
 // lost says whether no member can tell a value: each of the others has said so. Who waits for that
 // calls it at each tick, and so has them asked again and again.
-func (m *Mending) lost(v *statemachine.ValueError) bool {
+func (m *ValueRepair) lost(v *statemachine.ValueError) bool {
 	return m.want(v, askTicks) != nil && len(m.silent(v)) == 0
 }
 
 // silent are the members that have not said yet whether they have a wanted value. One that the
 // cluster has removed since will never tell.
-func (m *Mending) silent(v *statemachine.ValueError) []port.MemberID {
+func (m *ValueRepair) silent(v *statemachine.ValueError) []port.MemberID {
 	w := m.wanted[v.Revision]
 	return slices.DeleteFunc(m.others(), func(id port.MemberID) bool {
 		return w == nil || slices.Contains(w.without, id) || m.writer.Removes(id, m.env.Raft().BasicStatus().GetCommit())
@@ -264,16 +264,16 @@ func (m *Mending) silent(v *statemachine.ValueError) []port.MemberID {
 }
 
 // asksFor says whether a value is wanted still.
-func (m *Mending) asksFor(v *statemachine.ValueError) bool { return m.wanted[v.Revision] != nil }
+func (m *ValueRepair) asksFor(v *statemachine.ValueError) bool { return m.wanted[v.Revision] != nil }
 
 // goneOn says whether another member has compacted a value away: then it has applied all that depends
 // on it.
-func (m *Mending) goneOn(v *statemachine.ValueError) bool {
+func (m *ValueRepair) goneOn(v *statemachine.ValueError) bool {
 	w := m.wanted[v.Revision]
 	return w != nil && w.gone
 }
 
-func (m *Mending) others() (ids []port.MemberID) {
+func (m *ValueRepair) others() (ids []port.MemberID) {
 	for _, o := range m.machine.Members() {
 		if id := port.MemberID(o.ID); id != m.env.ID() {
 			ids = append(ids, id)
@@ -283,10 +283,10 @@ func (m *Mending) others() (ids []port.MemberID) {
 }
 
 // busy says whether so much is wanted that nobody should look for more. Readers would wait behind it.
-func (m *Mending) busy() bool { return len(m.queue) >= 4*askedMost }
+func (m *ValueRepair) busy() bool { return len(m.queue) >= 4*askedMost }
 
 // Tick asks for what is wanted.
-func (m *Mending) Tick(now port.Instant) {
+func (m *ValueRepair) Tick(now port.Instant) {
 	if m.env.Err() != nil || m.env.Stopping() {
 		return
 	}
@@ -306,7 +306,7 @@ func (m *Mending) Tick(now port.Instant) {
 
 // lookAfter looks at a few of the known values. It forgets those that were compacted, and tries
 // again for those that were given up long ago.
-func (m *Mending) lookAfter() {
+func (m *ValueRepair) lookAfter() {
 	for range min(len(m.known), askedMost) {
 		w := m.known[0]
 		m.known[0], m.known = nil, m.known[1:]
@@ -314,13 +314,13 @@ func (m *Mending) lookAfter() {
 			continue
 		}
 		if m.known = append(m.known, w); !m.busy() {
-			m.retry(w, min(w.vain*AskAgain, askRarely))
+			m.retry(w, min(w.vain*RetryTicks, askRarely))
 		}
 	}
 }
 
 // stillLacks forgets a value that is not needed any more.
-func (m *Mending) stillLacks(w *wanted) bool {
+func (m *ValueRepair) stillLacks(w *wanted) bool {
 	if m.machine.Lacks(w.Key, w.Revision) == 0 {
 		m.move(w, unwanted)
 	}
@@ -330,7 +330,7 @@ func (m *Mending) stillLacks(w *wanted) bool {
 var markMendingWaits = mark.Rare("no more damaged values are asked for until those that have come are in a file")
 
 // goOn asks for the next values, and ends the waits that are over.
-func (m *Mending) goOn() {
+func (m *ValueRepair) goOn() {
 	fit := m.machine.ValuesInMemory() <= int64(m.env.Config().Limits.ValueMemory)
 	if m.unwritten > 0 && (fit || len(m.machine.UnwrittenUpTo(m.lastValue, 1)) == 0) {
 		m.unwritten = 0
@@ -354,7 +354,7 @@ func (m *Mending) goOn() {
 
 // hasRoom says whether there is memory for one more value, beside those that are on their way and
 // those that have come.
-func (m *Mending) hasRoom(next *wanted) bool {
+func (m *ValueRepair) hasRoom(next *wanted) bool {
 	most, taken := m.env.Config().Limits.MendBytes, m.unwritten
 	for _, w := range m.asked {
 		taken += w.bytes
@@ -364,9 +364,9 @@ func (m *Mending) hasRoom(next *wanted) bool {
 
 // firstOpen is the lowest ticket that is worth waiting for. The queue is not, while the disk takes
 // none of the values that have come.
-func (m *Mending) firstOpen() uint64 {
+func (m *ValueRepair) firstOpen() uint64 {
 	first := m.tickets + 1
-	if len(m.queue) > 0 && (len(m.asked) > 0 || m.env.Now() < m.mendedAt.Add(storage.ValuesPause)) {
+	if len(m.queue) > 0 && (len(m.asked) > 0 || m.env.Now() < m.mendedAt.Add(storage.NoSpaceBackoff)) {
 		first = m.queue[0].ticket
 	}
 	for _, w := range m.asked {
@@ -376,7 +376,7 @@ func (m *Mending) firstOpen() uint64 {
 }
 
 // ask asks the next member that may have a value.
-func (m *Mending) ask(w *wanted) {
+func (m *ValueRepair) ask(w *wanted) {
 	if !m.stillLacks(w) {
 		return
 	}
@@ -396,7 +396,7 @@ func (m *Mending) ask(w *wanted) {
 var markValueLost = mark.Rare("a value is damaged on a disk, and no other member has it")
 
 // giveUp ends a round of questions in which some members have not answered, and the others said no.
-func (m *Mending) giveUp(w *wanted, silent []port.MemberID) {
+func (m *ValueRepair) giveUp(w *wanted, silent []port.MemberID) {
 	for _, id := range silent {
 		if m.heard[id] < w.since { // else it is only behind, and may have other values
 			m.away = append(m.away, id)
@@ -411,7 +411,7 @@ func (m *Mending) giveUp(w *wanted, silent []port.MemberID) {
 }
 
 // Receive takes a message about a value.
-func (m *Mending) Receive(from port.MemberID, payload []byte) error {
+func (m *ValueRepair) Receive(from port.MemberID, payload []byte) error {
 	v, err := decodeValueMessage(payload)
 	if err != nil {
 		return err
@@ -441,7 +441,7 @@ func (m *Mending) Receive(from port.MemberID, payload []byte) error {
 
 // bearWith gives a member more time for the questions after one that it has answered. It answers
 // them in their order, and the network or its disk may be slow.
-func (m *Mending) bearWith(id port.MemberID, answered *wanted) {
+func (m *ValueRepair) bearWith(id port.MemberID, answered *wanted) {
 	if i := slices.Index(m.asked, answered); i >= 0 {
 		for _, w := range m.asked[i+1:] {
 			if w.of == id {
@@ -452,7 +452,7 @@ func (m *Mending) bearWith(id port.MemberID, answered *wanted) {
 }
 
 // took notes a value that is in memory again.
-func (m *Mending) took(w *wanted, from port.MemberID) {
+func (m *ValueRepair) took(w *wanted, from port.MemberID) {
 	m.move(w, unwanted)
 	m.helper, m.renew = from, true
 	m.unwritten, m.lastValue, m.mendedAt = m.unwritten+w.bytes, m.machine.LastValue(), m.env.Now()
@@ -461,7 +461,7 @@ func (m *Mending) took(w *wanted, from port.MemberID) {
 }
 
 // refusal notes that a member can't help.
-func (m *Mending) refusal(w *wanted, from port.MemberID, gone bool) {
+func (m *ValueRepair) refusal(w *wanted, from port.MemberID, gone bool) {
 	if !slices.Contains(w.without, from) {
 		w.without = append(w.without, from)
 	}
@@ -474,8 +474,8 @@ func (m *Mending) refusal(w *wanted, from port.MemberID, gone bool) {
 }
 
 // conclude ends a case of damage: all of it is found, and mended or given up.
-func (m *Mending) conclude() {
-	if c := m.counts; max(c.damaged, c.mended, c.lost) > ValueLines {
+func (m *ValueRepair) conclude() {
+	if c := m.counts; max(c.damaged, c.mended, c.lost) > MaxLoggedValues {
 		m.env.Log(port.Error, "more values are damaged on this member's disk than were logged; "+
 			"detcdutl verify lists the lost ones",
 			"damaged", c.damaged, "mended", c.mended, "lost", c.lost)
@@ -493,8 +493,8 @@ func (m *Mending) conclude() {
 	}
 }
 
-// End answers who waits.
-func (m *Mending) End() {
+// Stop answers who waits.
+func (m *ValueRepair) Stop() {
 	waits := m.waits
 	m.wanted, m.known, m.queue, m.asked, m.waits = nil, nil, nil, nil, nil
 	for _, w := range waits {

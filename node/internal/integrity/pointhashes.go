@@ -17,15 +17,15 @@ type PointHash struct {
 	Hash      uint32
 }
 
-// PointHashes remembers the hashes of the last revisions to which the history was compacted, as etcd's members do. So whoever compares members by such a revision is answered also where a member is a
+// CompactionHashes remembers the hashes of the last revisions to which the history was compacted, as etcd's members do. So whoever compares members by such a revision is answered also where a member is a
 // compaction ahead. A member remembers them for as long as it runs.
 //
 // A hash takes a walk over all that is stored. That is done in the background, from a view of before the compaction, which keeps what is compacted for a moment longer. A compaction is left out where there
 // is no such view, as it came in one turn with what it compacts to, or with another one.
-type PointHashes struct {
-	env   *core.Core
-	ports *IntegrityPorts
-	core.Idle
+type CompactionHashes struct {
+	env   *core.Env
+	ports *Ports
+	core.NopTask
 	views *state.Views
 	// before is pinned, and as of before the last compaction that was applied in this turn; nil: there was none.
 	before *statemachine.View
@@ -37,19 +37,19 @@ type PointHashes struct {
 	known []PointHash
 }
 
-// NewPointHashes returns the task that hashes the history at each compaction.
-func NewPointHashes(c *core.Core, ports *IntegrityPorts, v *state.Views) *PointHashes {
-	return &PointHashes{env: c, ports: ports, views: v}
+// NewCompactionHashes returns the task that hashes the history at each compaction.
+func NewCompactionHashes(c *core.Env, ports *Ports, v *state.Views) *CompactionHashes {
+	return &CompactionHashes{env: c, ports: ports, views: v}
 }
 
 // Known returns the remembered hashes by ascending revision. Callers must not modify them.
-func (p *PointHashes) Known() []PointHash { return p.known }
+func (p *CompactionHashes) Known() []PointHash { return p.known }
 
-// PointsKnown is how many hashes are remembered, as by etcd.
-const PointsKnown = 10
+// MaxCompactionHashes is how many hashes are remembered, as by etcd.
+const MaxCompactionHashes = 10
 
-// Hold is called before each compaction. The published view is as of the turn before. Where this turn has compacted already, the second compaction is left out.
-func (p *PointHashes) Hold() {
+// BeforeCompaction is called before each compaction. The published view is as of the turn before. Where this turn has compacted already, the second compaction is left out.
+func (p *CompactionHashes) BeforeCompaction() {
 	p.settle()
 	v := p.views.AcquireView()
 	if v.CompactRevision() != p.env.Machine().CompactRevision() {
@@ -59,14 +59,14 @@ func (p *PointHashes) Hold() {
 	p.before = v
 }
 
-// Applied looks at the last compaction of the turn. The machine is still the one that applied it:
+// AfterApply looks at the last compaction of the turn. The machine is still the one that applied it:
 // nothing is applied from when raft takes a snapshot until a later turn installs it.
-func (p *PointHashes) Applied(uint64) { p.settle() }
+func (p *CompactionHashes) AfterApply(uint64) { p.settle() }
 
 var markPointPassed = mark.Rare("a compaction is not hashed, as the next one has come")
 
 // settle has the compaction hashed that was applied last.
-func (p *PointHashes) settle() {
+func (p *CompactionHashes) settle() {
 	v, to := p.before, p.env.Machine().CompactRevision()
 	if p.before = nil; v == nil {
 		return
@@ -86,7 +86,7 @@ func (p *PointHashes) settle() {
 	p.next, p.nextTo = v, to
 }
 
-func (p *PointHashes) hash(v *statemachine.View, to int64) {
+func (p *CompactionHashes) hash(v *statemachine.View, to int64) {
 	p.hashing = true
 	h := PointHash{Revision: to}
 	var err error
@@ -104,7 +104,7 @@ func (p *PointHashes) hash(v *statemachine.View, to int64) {
 }
 
 // at is what the members compare of a revision to which the history was compacted: its hash, and how far the history was compacted before.
-func (p *PointHashes) at(revision uint64) (hash uint64, known bool) {
+func (p *CompactionHashes) at(revision uint64) (hash uint64, known bool) {
 	for _, h := range p.known {
 		if uint64(h.Revision) == revision {
 			return uint64(uint32(h.Compacted))<<32 | uint64(h.Hash), true
@@ -113,13 +113,13 @@ func (p *PointHashes) at(revision uint64) (hash uint64, known bool) {
 	return 0, false
 }
 
-func (p *PointHashes) remember(h PointHash) {
+func (p *CompactionHashes) remember(h PointHash) {
 	known := append(slices.Clone(p.known), h)
-	p.known = known[max(0, len(known)-PointsKnown):]
+	p.known = known[max(0, len(known)-MaxCompactionHashes):]
 }
 
-// End gives back what waits. What is being hashed is given back when that is done.
-func (p *PointHashes) End() {
+// Stop gives back what waits. What is being hashed is given back when that is done.
+func (p *CompactionHashes) Stop() {
 	for _, v := range []*statemachine.View{p.before, p.next} {
 		if v != nil {
 			v.Release()

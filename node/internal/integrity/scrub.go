@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Scrubs read the log's segments and the snapshot again, at a trickle, and compare their checksums. So damage at rest is found before a start, or a member that lags, needs what is there.
+// Scrubber read the log's segments and the snapshot again, at a trickle, and compare their checksums. So damage at rest is found before a start, or a member that lags, needs what is there.
 //
 // All of it is still in this member's memory while it runs. So the member mends what it finds damaged, from there:
 //
@@ -23,11 +23,11 @@ import (
 //
 // Should the member end before that is done, its next start finds the damage, refuses, and says what to do.
 // Large values are on the disk only, and have a scrub of their own (valuescrub.go).
-type Scrubs struct {
-	env   *core.Core
-	ports *IntegrityPorts
-	core.Idle
-	writer  *raftlog.Writer
+type Scrubber struct {
+	env   *core.Env
+	ports *Ports
+	core.NopTask
+	writer  *raftlog.Log
 	storage *storage.Storage
 
 	// begun: next is set. next is when to read on, or to go on mending.
@@ -50,22 +50,22 @@ type Scrubs struct {
 	sizesAt port.Instant
 }
 
-// NewScrubs returns the task that verifies the WAL and the snapshots.
-func NewScrubs(c *core.Core, ports *IntegrityPorts, w *raftlog.Writer, store *storage.Storage) *Scrubs {
-	return &Scrubs{env: c, ports: ports, writer: w, storage: store}
+// NewScrubber returns the task that verifies the WAL and the snapshots.
+func NewScrubber(c *core.Env, ports *Ports, w *raftlog.Log, store *storage.Storage) *Scrubber {
+	return &Scrubber{env: c, ports: ports, writer: w, storage: store}
 }
 
 // Passes counts the completed passes over all files.
-func (s *Scrubs) Passes() uint64 { return s.passes }
+func (s *Scrubber) Passes() uint64 { return s.passes }
 
 // Repairing reports that damage was found and is not repaired yet.
-func (s *Scrubs) Repairing() bool { return s.damage != nil }
+func (s *Scrubber) Repairing() bool { return s.damage != nil }
 
-// CheckSizesEvery bounds how long a deleted or truncated closed segment goes unnoticed.
-const CheckSizesEvery = 2 * time.Second
+// SizeCheckInterval bounds how long a deleted or truncated closed segment goes unnoticed.
+const SizeCheckInterval = 2 * time.Second
 
 // Tick reads on, or goes on mending.
-func (s *Scrubs) Tick(now port.Instant) {
+func (s *Scrubber) Tick(now port.Instant) {
 	if index, _ := s.env.Machine().Applied(); index == 0 || s.env.Err() != nil || s.env.Stopping() || s.reading {
 		return
 	}
@@ -86,12 +86,12 @@ func (s *Scrubs) Tick(now port.Instant) {
 }
 
 // checkSizes looks for closed segments that another process has deleted or truncated.
-func (s *Scrubs) checkSizes() {
+func (s *Scrubber) checkSizes() {
 	s.reading = true
 	var err error
 	s.ports.ScrubLane.Run(func() { err = s.segments.CheckSizes() }, func() {
 		s.reading = false
-		s.sizesAt = s.env.Now().Add(max(CheckSizesEvery, s.env.ElectionTimeout())) // leave ticks for readOn
+		s.sizesAt = s.env.Now().Add(max(SizeCheckInterval, s.env.ElectionTimeout())) // leave ticks for readOn
 		if err != nil && s.env.Err() == nil && !s.env.Stopping() {
 			s.next = s.env.Now()
 			s.rewind()
@@ -101,7 +101,7 @@ func (s *Scrubs) checkSizes() {
 }
 
 // readOn reads a little in the background.
-func (s *Scrubs) readOn() {
+func (s *Scrubber) readOn() {
 	s.reading = true
 	segments, snap, end, limit := s.segments, s.snapshot, s.writer.Watermark(), int64(s.env.Config().Limits.ScrubBytes)
 	atSnapshot := s.atSnapshot
@@ -129,7 +129,7 @@ func (s *Scrubs) readOn() {
 }
 
 // turnPage goes on to the snapshot when the log is read, and then to those that are kept for the past.
-func (s *Scrubs) turnPage() {
+func (s *Scrubber) turnPage() {
 	next := s.writer.Snapshot()
 	if s.atSnapshot {
 		next = s.storage.SnapshotBefore(s.marked.Index)
@@ -145,7 +145,7 @@ func (s *Scrubs) turnPage() {
 }
 
 // rewind has the log be read next, from its beginning.
-func (s *Scrubs) rewind() {
+func (s *Scrubber) rewind() {
 	s.segments.Again()
 	s.atSnapshot = false
 }
@@ -157,7 +157,7 @@ var (
 )
 
 // found takes notice of damage.
-func (s *Scrubs) found(err error) {
+func (s *Scrubber) found(err error) {
 	var damage *wal.CorruptError
 	if !errors.As(err, &damage) {
 		panic("node: a scrub fails without a place: " + err.Error())
@@ -173,12 +173,12 @@ func (s *Scrubs) found(err error) {
 }
 
 // inSnapshot says whether the damage is in the snapshot that this pass has read.
-func (s *Scrubs) inSnapshot(damage *wal.CorruptError) bool {
+func (s *Scrubber) inSnapshot(damage *wal.CorruptError) bool {
 	return s.marked.Index > 0 && damage.File == snapshot.Name(s.marked.Index, s.marked.Term)
 }
 
 // mend does what can be done now, and is called again at each tick until all is.
-func (s *Scrubs) mend() {
+func (s *Scrubber) mend() {
 	mended := false
 	if s.inSnapshot(s.damage) {
 		mended = s.mendSnapshot()
@@ -195,7 +195,7 @@ func (s *Scrubs) mend() {
 }
 
 // mendSnapshot has another snapshot take the damaged one's place. One that is kept for the past goes.
-func (s *Scrubs) mendSnapshot() (mended bool) {
+func (s *Scrubber) mendSnapshot() (mended bool) {
 	if s.storage.RetainsOld(s.marked.Index) {
 		s.storage.DropSnapshots(s.marked.Index)
 		return false
@@ -209,7 +209,7 @@ func (s *Scrubs) mendSnapshot() (mended bool) {
 }
 
 // mendLog has the log do without the damaged segment, and without those before it.
-func (s *Scrubs) mendLog() (mended bool) {
+func (s *Scrubber) mendLog() (mended bool) {
 	before, last, gone := s.writer.Behind(s.damage.File)
 	applied, _ := s.env.Machine().Applied()
 	switch {

@@ -18,16 +18,16 @@ import (
 // no member can read. It does not guess what the entry did. Its data is as it was.
 var ErrUndecided = errors.New("an entry of the log depends on a value that is lost")
 
-// Standstill holds a member while other members are asked for values that its next entry depends on.
+// Pause holds a member while other members are asked for values that its next entry depends on.
 //
 // That takes an entry without findings, as formats before 10 have them, and a damaged disk. It is so
 // rare that the member simply takes no part meanwhile: raft gets no peer message and no tick, and
 // hands over nothing. To the others it is down for a moment. Queued WAL writes still finish, so that
 // the member can stop; they may advance a leader's commit index.
-type Standstill struct {
-	env *core.Core
-	core.Idle
-	mending *Mending
+type Pause struct {
+	env *core.Env
+	core.NopTask
+	mending *ValueRepair
 	// apply is Member.applyEntries.
 	apply func(entries []*raftpb.Entry, responses []*raftpb.Message)
 
@@ -37,37 +37,37 @@ type Standstill struct {
 	ticks     int                        // since it began, or since a value came last
 }
 
-// NewStandstill returns the task that pauses a member. apply resumes the application of entries.
-func NewStandstill(
-	c *core.Core, repair *Mending, apply func([]*raftpb.Entry, []*raftpb.Message),
-) *Standstill {
-	return &Standstill{env: c, mending: repair, apply: apply}
+// NewPause returns the task that pauses a member. apply resumes the application of entries.
+func NewPause(
+	c *core.Env, repair *ValueRepair, apply func([]*raftpb.Entry, []*raftpb.Message),
+) *Pause {
+	return &Pause{env: c, mending: repair, apply: apply}
 }
 
 // Hold pauses the member after MustWait, with the entries and responses that remain.
-func (s *Standstill) Hold(entries []*raftpb.Entry, responses []*raftpb.Message) {
+func (s *Pause) Hold(entries []*raftpb.Entry, responses []*raftpb.Message) {
 	s.entries = entries
 	s.responses = responses
 }
 
-// On says whether the member stands still.
-func (s *Standstill) On() bool { return s.entries != nil }
+// Active says whether the member stands still.
+func (s *Pause) Active() bool { return s.entries != nil }
 
 // Drops says whether a peer's message is ignored. Renewals are not, because leases go on expiring.
-func (s *Standstill) Drops(kind byte) bool {
-	return s.On() && kind != wire.KindValue && kind != wire.KindLease
+func (s *Pause) Drops(kind byte) bool {
+	return s.Active() && kind != wire.KindValue && kind != wire.KindLease
 }
 
 var markStandstill = mark.Staged("a member stands still, as an entry without findings depends on a damaged value")
 
-// StandstillTicks is how long a member stands still while no value comes. Those that have not
+// MaxPauseTicks is how long a member stands still while no value comes. Those that have not
 // answered by then may be gone for good, and nobody can remove them meanwhile.
-const StandstillTicks = 600
+const MaxPauseTicks = 600
 
-// Begins says whether an envelope has to wait. Where nobody has a value, or nobody has sent it in
+// MustWait says whether an envelope has to wait. Where nobody has a value, or nobody has sent it in
 // time, it goes on: the branches that are taken may not need it.
-func (s *Standstill) Begins(e *statemachine.Envelope) bool {
-	overdue := s.ticks >= StandstillTicks
+func (s *Pause) MustWait(e *statemachine.Envelope) bool {
+	overdue := s.ticks >= MaxPauseTicks
 	if s.ticks = 0; overdue {
 		return false
 	}
@@ -77,8 +77,8 @@ func (s *Standstill) Begins(e *statemachine.Envelope) bool {
 }
 
 // Tick goes on when each value has come or is lost, or when it is of no use to wait any longer.
-func (s *Standstill) Tick(port.Instant) {
-	if !s.On() || s.env.Err() != nil || s.env.Stopping() {
+func (s *Pause) Tick(port.Instant) {
+	if !s.Active() || s.env.Err() != nil || s.env.Stopping() {
 		return
 	}
 	before := len(s.damage)
@@ -88,15 +88,15 @@ func (s *Standstill) Tick(port.Instant) {
 	if s.ticks++; len(s.damage) < before {
 		s.ticks = 0
 	}
-	if len(s.damage) == 0 || s.ticks >= StandstillTicks {
+	if len(s.damage) == 0 || s.ticks >= MaxPauseTicks {
 		entries, responses := s.entries, s.responses
 		s.damage, s.entries, s.responses = nil, nil, nil
 		s.apply(entries, responses)
 	}
 }
 
-// GiveUp ends the member after an entry that has needed a lost value. Up to a revision all is known.
-func (s *Standstill) GiveUp(lost *statemachine.ValueError, revision int64) {
+// Halt ends the member after an entry that has needed a lost value. Up to a revision all is known.
+func (s *Pause) Halt(lost *statemachine.ValueError, revision int64) {
 	if s.mending.goneOn(lost) {
 		// Another member has the state that follows, so only this one is to be repaired.
 		s.env.Halt(fmt.Errorf("%w: %w, and the others have gone on: %w", ErrDiffers, ErrUndecided, lost))

@@ -44,7 +44,7 @@ func decodeValueMessage(b []byte) (v valueMessage, err error) {
 
 // answer sends a value to a member that lacks it, or says that it is not here. Who has not come to its
 // revision yet is silent, as long as it has a leader that brings it there.
-func (m *Mending) answer(to port.MemberID, v valueMessage) {
+func (m *ValueRepair) answer(to port.MemberID, v valueMessage) {
 	view := m.views.AcquireView()
 	behind := view.Revision() < v.at.Main
 	if behind && m.env.Leader() != 0 {

@@ -14,12 +14,12 @@ import (
 // Damage seldom comes alone. So when some is found, a quick pass begins at once, and such passes
 // follow each other until one finds nothing new.
 type valueScrubs struct {
-	env   *core.Core
-	ports *IntegrityPorts
-	core.Idle
+	env   *core.Env
+	ports *Ports
+	core.NopTask
 	views   *state.Views
 	storage *storage.Storage
-	mending *Mending
+	mending *ValueRepair
 	// suspects: damage was found since the last quick pass began.
 	suspects bool
 	// begun: next is set. next is when to read on.

@@ -12,15 +12,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// LeaseTTL is what the leader knows of a lease's time.
-type LeaseTTL struct {
+// TTL is what the leader knows of a lease's time.
+type TTL struct {
 	Granted   int64 // seconds
 	Remaining int64 // seconds, rounded down, never negative; 0 also while the lease is ending
 	Found     bool  // there is such a lease
 }
 
-// LeaseCounts counts what happened to leases since this member was opened.
-type LeaseCounts struct {
+// Counts counts what happened to leases since this member was opened.
+type Counts struct {
 	// Granted and Revoked were applied here; expired leases are revoked, too.
 	Granted, Revoked uint64
 	// Renewed and Expired were so by this member as leader.
@@ -35,27 +35,27 @@ const (
 	opTime
 )
 
-// LeaseAsks are this member's questions on their way to the leader. Those that come in one turn travel as one message, and are answered
+// Client are this member's questions on their way to the leader. Those that come in one turn travel as one message, and are answered
 // by one; it is sent again until it is answered, or takes too long.
-type LeaseAsks struct {
-	env    *core.Core
-	ports  *LeasePorts
-	window *window.Window[leaseItem, LeaseTTL, struct{}]
+type Client struct {
+	env    *core.Env
+	ports  *Ports
+	window *window.Window[leaseItem, TTL, struct{}]
 	// own answers when this member leads.
-	own *LeaseLeader
+	own *Leader
 	// pacedUntil is the earliest time for another message while half of the window is unanswered.
 	pacedUntil port.Instant
 }
 
-type leaseFlight = window.Flight[leaseItem, LeaseTTL, struct{}]
+type leaseFlight = window.Batch[leaseItem, TTL, struct{}]
 
-// LeasePorts are the ports of the lease layer.
-type LeasePorts struct {
+// Ports are the ports of the lease layer.
+type Ports struct {
 	Network port.Network
 }
 
-// LeaseHooks are the calls that the lease layer makes to the request layer.
-type LeaseHooks struct {
+// Hooks are the calls that the lease layer makes to the request layer.
+type Hooks struct {
 	// Linearize confirms with a quorum that this member still leads.
 	Linearize func(rank core.Rank, done func(*statemachine.View, error))
 	// ProposalsQueued reports that earlier term-scoped proposals are not batched yet.
@@ -65,44 +65,44 @@ type LeaseHooks struct {
 	Revoking func(lease int64) bool
 }
 
-// NewLeases returns both sides of the lease protocol in one member.
-func NewLeases(c *core.Core, ports *LeasePorts, p core.Proposer, hooks LeaseHooks) (*LeaseAsks, *LeaseLeader) {
-	l := &LeaseLeader{env: c, ports: ports, proposer: p, hooks: hooks}
+// New returns both sides of the lease protocol in one member.
+func New(c *core.Env, ports *Ports, p core.Proposer, hooks Hooks) (*Client, *Leader) {
+	l := &Leader{env: c, ports: ports, proposer: p, hooks: hooks}
 	l.own = newLeaseAsks(c, ports, l)
 	l.forget()
 	return l.own, l
 }
 
-func newLeaseAsks(c *core.Core, ports *LeasePorts, own *LeaseLeader) *LeaseAsks {
-	a := &LeaseAsks{env: c, ports: ports, own: own}
-	a.window = window.NewWindow(window.WindowOptions{
-		UnderWay: c.Config().Limits.LeaseMessages,
-		Span:     uint64(c.Config().Limits.LeaseSpan),
-		Begun:    c.Config().Limits.NumberedFrom,
-		Timeout:  c.Config().RequestTimeout,
-		Retry:    c.ElectionTimeout(),
-		Doubling: true,
+func newLeaseAsks(c *core.Env, ports *Ports, own *Leader) *Client {
+	a := &Client{env: c, ports: ports, own: own}
+	a.window = window.New(window.Options{
+		MaxInFlight:  c.Config().Limits.LeaseMessages,
+		MaxSpan:      uint64(c.Config().Limits.LeaseSpan),
+		NumberedFrom: c.Config().Limits.NumberedFrom,
+		Timeout:      c.Config().RequestTimeout,
+		Retry:        c.ElectionTimeout(),
+		Backoff:      true,
 	}, a, c.Later)
 	return a
 }
 
 // Renew asks the leader to restart a lease's TTL. done gets 0 if the lease does not exist.
-func (a *LeaseAsks) Renew(id int64, done func(ttl int64, err error)) {
-	a.ask(leaseItem{opRenew, id}, func(t LeaseTTL, err error) { done(t.Granted, err) })
+func (a *Client) Renew(id int64, done func(ttl int64, err error)) {
+	a.ask(leaseItem{opRenew, id}, func(t TTL, err error) { done(t.Granted, err) })
 }
 
 // TimeToLive asks the leader for a lease's granted and remaining TTL.
-func (a *LeaseAsks) TimeToLive(id int64, done func(LeaseTTL, error)) {
+func (a *Client) TimeToLive(id int64, done func(TTL, error)) {
 	a.ask(leaseItem{opTime, id}, done)
 }
 
-func (a *LeaseAsks) ask(item leaseItem, done func(LeaseTTL, error)) {
+func (a *Client) ask(item leaseItem, done func(TTL, error)) {
 	a.env.RequestTurn()
 	switch {
 	case a.env.Stopping() || a.env.Err() != nil:
-		a.env.Later(func() { done(LeaseTTL{}, core.ErrStopped) })
+		a.env.Later(func() { done(TTL{}, core.ErrStopped) })
 	case a.window.Len() >= a.env.Config().MaxPendingLeaseAsks:
-		a.env.Later(func() { done(LeaseTTL{}, rpctypes.ErrGRPCRequestTooManyRequests) })
+		a.env.Later(func() { done(TTL{}, rpctypes.ErrGRPCRequestTooManyRequests) })
 	default:
 		a.own.hold(item) // without a quorum the window fills up, and the renewal waits there
 		a.window.Add(a.env.Now(), core.Rank{}, item, 0, done)
@@ -111,52 +111,52 @@ func (a *LeaseAsks) ask(item leaseItem, done func(LeaseTTL, error)) {
 
 var markLeaseAsksPaced = mark.Rare("a follower paces its lease requests, as many are unanswered")
 
-// Gather sends the queued requests, as far as the window allows.
+// Flush sends the queued requests, as far as the window allows.
 //
 // A leader without a quorum answers nothing, but must still learn of each renewal (see hold). So a
 // follower spreads the second half of its window over two election timeouts, after which such a
 // leader has stepped down.
-func (a *LeaseAsks) Gather() {
+func (a *Client) Flush() {
 	size := a.env.Config().Limits.LeaseMessages
-	if a.window.InFlight() > size/2 && a.env.Leader() != 0 && !a.env.Leads() && a.window.MayFill() {
+	if a.window.InFlight() > size/2 && a.env.Leader() != 0 && !a.env.IsLeader() && a.window.CanFlush() {
 		if a.env.Now() < a.pacedUntil {
 			markLeaseAsksPaced.Hit()
 			return
 		}
 		a.pacedUntil = a.env.Now().Add(4 * a.env.ElectionTimeout() / time.Duration(size))
 	}
-	a.window.Fill(a.env.Now())
+	a.window.Flush(a.env.Now())
 }
 
-// Begin sends every question to the new leader.
-func (a *LeaseAsks) Begin() {
+// BeginTerm sends every question to the new leader.
+func (a *Client) BeginTerm() {
 	if a.env.Leader() != 0 {
-		a.window.SendAll(a.env.Now())
+		a.window.ResendAll(a.env.Now())
 	}
 }
 
 // Tick sends again what may have been lost, and gives up what took too long.
-func (a *LeaseAsks) Tick() { a.window.Tick(a.env.Now()) }
+func (a *Client) Tick() { a.window.Tick(a.env.Now()) }
 
 // Stop answers everything that waits.
-func (a *LeaseAsks) Stop() { a.window.StopWith(core.ErrStopped) }
+func (a *Client) Stop() { a.window.StopWith(core.ErrStopped) }
 
-// Joins implements carrier.
-func (a *LeaseAsks) Joins(f *leaseFlight, _ *window.Waiter[leaseItem, LeaseTTL]) bool {
+// CanJoin implements carrier.
+func (a *Client) CanJoin(f *leaseFlight, _ *window.Request[leaseItem, TTL]) bool {
 	return len(f.Requests()) < a.env.Config().Limits.LeaseAsksPerMessage
 }
 
 // Send implements carrier: it passes questions to the leader, which may be this member; without one they wait for it.
-func (a *LeaseAsks) Send(f *leaseFlight) bool {
+func (a *Client) Send(f *leaseFlight) bool {
 	if a.env.Leader() == 0 {
 		return false
 	}
 	r := leaseRequest{Term: a.env.Term(), incarnation: a.env.Incarnation(), Sequence: f.Number(), floor: a.window.Oldest()}
 	r.items = make([]leaseItem, len(f.Requests()))
 	for i := range f.Requests() {
-		r.items[i] = f.Requests()[i].Ask
+		r.items[i] = f.Requests()[i].Payload
 	}
-	if a.env.Leads() {
+	if a.env.IsLeader() {
 		a.own.take(a.env.ID(), r)
 	} else {
 		a.ports.Network.Send(a.env.Leader(), port.Normal, r.Encode())
@@ -165,10 +165,10 @@ func (a *LeaseAsks) Send(f *leaseFlight) bool {
 }
 
 // MayBeLost implements carrier: what a leader asks itself is not lost.
-func (a *LeaseAsks) MayBeLost() bool { return !a.env.Leads() }
+func (a *Client) MayBeLost() bool { return !a.env.IsLeader() }
 
-// TooLate implements carrier: it is etcd's word for a question about a lease that took too long.
-func (a *LeaseAsks) TooLate(port.Instant, *leaseFlight) error {
+// TimeoutError implements carrier: it is etcd's word for a question about a lease that took too long.
+func (a *Client) TimeoutError(port.Instant, *leaseFlight) error {
 	if a.env.Leader() == 0 {
 		return rpctypes.ErrGRPCNoLeader
 	}
@@ -176,7 +176,7 @@ func (a *LeaseAsks) TooLate(port.Instant, *leaseFlight) error {
 }
 
 // Receive takes what the leader answered over the network. Repeated and late answers find nothing that waits for them.
-func (a *LeaseAsks) Receive(payload []byte) error {
+func (a *Client) Receive(payload []byte) error {
 	r, err := decodeLeaseAnswer(payload)
 	if err != nil {
 		return err
@@ -190,13 +190,13 @@ func (a *LeaseAsks) Receive(payload []byte) error {
 var markLeaseAnswerLate = mark.New("an answer about leases comes late or twice")
 
 // answer answers the questions of one message.
-func (a *LeaseAsks) answer(sequence uint64, times []LeaseTTL) {
+func (a *Client) answer(sequence uint64, times []TTL) {
 	f := a.window.Find(sequence)
 	if f == nil || len(times) != len(f.Requests()) {
 		markLeaseAnswerLate.Hit()
 		return
 	}
-	waiters := a.window.Take(f)
+	waiters := a.window.Finish(f)
 	a.env.Later(func() {
 		for i := range waiters {
 			waiters[i].Done(times[i], nil)
@@ -205,8 +205,8 @@ func (a *LeaseAsks) answer(sequence uint64, times []LeaseTTL) {
 }
 
 // askAgain has the questions of a message be asked again: this member, as leader, could not answer them.
-func (a *LeaseAsks) askAgain(sequence uint64) {
+func (a *Client) askAgain(sequence uint64) {
 	if f := a.window.Find(sequence); f != nil {
-		a.window.Unsend(f)
+		a.window.MarkUnsent(f)
 	}
 }

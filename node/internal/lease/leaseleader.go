@@ -12,30 +12,30 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// LeaseLeader is the duty of a leader towards leases: it keeps their deadlines by its clock, proposes the end of those that pass it, writes down
+// Leader is the duty of a leader towards leases: it keeps their deadlines by its clock, proposes the end of those that pass it, writes down
 // what remains of the long-lived, and answers questions. What it knows is of one term: nothing of that outlives the term, and nothing that it
 // proposes is proposed in another (see bound).
-type LeaseLeader struct {
-	env      *core.Core
-	ports    *LeasePorts
+type Leader struct {
+	env      *core.Env
+	ports    *Ports
 	proposer core.Proposer
-	hooks    LeaseHooks
+	hooks    Hooks
 	// own are this member's own questions.
-	own    *LeaseAsks
-	counts LeaseCounts
+	own    *Client
+	counts Counts
 	leaseTerm
 }
 
-var _ core.Duty = (*LeaseLeader)(nil)
+var _ core.Task = (*Leader)(nil)
 
 // Counts returns what has happened to leases in this run.
-func (l *LeaseLeader) Counts() LeaseCounts { return l.counts }
+func (l *Leader) Counts() Counts { return l.counts }
 
 // Active reports whether this member keeps the leases' deadlines.
-func (l *LeaseLeader) Active() bool { return l.lessor != nil }
+func (l *Leader) Active() bool { return l.lessor != nil }
 
-// Clearing reports whether a renewal waits for its checkpoint to be reset.
-func (l *LeaseLeader) Clearing() bool { return len(l.clearing) > 0 }
+// ResettingCheckpoint reports whether a renewal waits for its checkpoint to be reset.
+func (l *Leader) ResettingCheckpoint() bool { return len(l.clearing) > 0 }
 
 // leaseTerm is what a leader knows about leases in its term.
 type leaseTerm struct {
@@ -75,7 +75,7 @@ type leaseWork struct {
 	from                  port.MemberID
 	incarnation, sequence uint64
 	items                 []leaseItem
-	times                 []LeaseTTL
+	times                 []TTL
 	left                  int // questions without an answer
 }
 
@@ -86,18 +86,18 @@ type leaseSlot struct {
 }
 
 // BeginTerm drops what was known in another term, or under another leader.
-func (l *LeaseLeader) BeginTerm(uint64) { l.forget() }
+func (l *Leader) BeginTerm(uint64) { l.forget() }
 
-// End implements duty.
-func (l *LeaseLeader) End() { l.forget() }
+// Stop implements duty.
+func (l *Leader) Stop() { l.forget() }
 
-func (l *LeaseLeader) forget() {
+func (l *Leader) forget() {
 	l.leaseTerm = leaseTerm{askers: make(map[port.MemberID]*leaseAsker), clearing: make(map[int64][]leaseSlot)}
 }
 
-// Applied begins to keep deadlines when this member leads and knows all that former leaders did. Leases get an election timeout more
+// AfterApply begins to keep deadlines when this member leads and knows all that former leaders did. Leases get an election timeout more
 // than what was left of them: for that long there may have been nobody to renew them.
-func (l *LeaseLeader) Applied(uint64) {
+func (l *Leader) AfterApply(uint64) {
 	follows := l.env.Machine().Phase().Follows()
 	if l.lessor != nil && l.resting == follows || l.env.Role() != core.Leader || !l.env.AppliedOwnTerm() {
 		return
@@ -117,20 +117,20 @@ func (l *LeaseLeader) Applied(uint64) {
 
 // hold keeps a lease alive from the moment its renewal reaches the leader. The response waits for a
 // quorum and the expiry does not, so a short quorum loss would otherwise expire the lease.
-func (l *LeaseLeader) hold(item leaseItem) {
+func (l *Leader) hold(item leaseItem) {
 	if l.lessor != nil && item.op == opRenew {
 		l.lessor.Hold(l.env.Now(), item.id)
 	}
 }
 
-func (l *LeaseLeader) holdAll(w *leaseWork) {
+func (l *Leader) holdAll(w *leaseWork) {
 	for _, item := range w.items {
 		l.hold(item)
 	}
 }
 
-// StillEnd says whether these leases, whose end this leader is about to propose, are there still, and nobody else is ending them.
-func (l *LeaseLeader) StillEnd(leases []int64) bool {
+// StillExpired says whether these leases, whose end this leader is about to propose, are there still, and nobody else is ending them.
+func (l *Leader) StillExpired(leases []int64) bool {
 	for _, id := range leases {
 		if l.lessor == nil || !l.lessor.Ending(id) || l.hooks.Revoking(id) {
 			return false
@@ -146,7 +146,7 @@ var markCheckpointOutrun = mark.Rare("a lease ends while its checkpoint is about
 // id alone, and that may be another lease's by then. It reports whether it took any out.
 //
 // A checkpoint of 0 stays: it gives any lease its own TTL.
-func (l *LeaseLeader) TrimCheckpoints(requests []*pb.InternalRaftRequest) (trimmed bool) {
+func (l *Leader) TrimCheckpoints(requests []*pb.InternalRaftRequest) (trimmed bool) {
 	outrun := func(c *pb.LeaseCheckpoint) bool {
 		// A lease that was granted since has no checkpoint: tick makes none while these wait.
 		gone := l.lessor == nil || l.lessor.Noted(c.GetID()) == 0
@@ -166,46 +166,46 @@ func (l *LeaseLeader) TrimCheckpoints(requests []*pb.InternalRaftRequest) (trimm
 // Invariant: the lessor knows of each checkpoint in the state, so a renewal takes it back. And a
 // checkpoint is less than its lease's TTL. Only the leader that made a checkpoint can demand this:
 // logs of older builds have others.
-func (l *LeaseLeader) assertNoted(request *pb.LeaseCheckpointRequest) {
+func (l *Leader) assertNoted(request *pb.LeaseCheckpointRequest) {
 	for _, c := range request.GetCheckpoints() {
 		held, _ := l.env.Machine().Lease(c.GetID())
 		noted := l.lessor.Noted(c.GetID())
 		if held.Remaining > 0 && (noted <= 0 || noted > held.Remaining || held.Remaining >= held.TTL) {
-			l.env.Broken("lease %x of %d s has a checkpoint of %d s, and the leader has noted %d s",
+			l.env.Panicf("lease %x of %d s has a checkpoint of %d s, and the leader has noted %d s",
 				held.ID, held.TTL, held.Remaining, noted)
 		}
 	}
 }
 
-// Held is how many leases' deadlines are kept here.
-func (l *LeaseLeader) Held() int {
+// Len is how many leases' deadlines are kept here.
+func (l *Leader) Len() int {
 	if l.lessor == nil {
 		return 0
 	}
 	return l.lessor.Len()
 }
 
-// Departed forgets what a member asked that is none any more.
-func (l *LeaseLeader) Departed(id port.MemberID) { delete(l.askers, id) }
+// ForgetMember forgets what a member asked that is none any more.
+func (l *Leader) ForgetMember(id port.MemberID) { delete(l.askers, id) }
 
-// Remembered is how many messages with questions are kept here, with their answers.
-func (l *LeaseLeader) Remembered() (n int) {
+// CachedResponses is how many messages with questions are kept here, with their answers.
+func (l *Leader) CachedResponses() (n int) {
 	for _, a := range l.askers {
 		n += len(a.work)
 	}
 	return n
 }
 
-// Ends lists the deadlines that are kept here.
-func (l *LeaseLeader) Ends() []lessor.End {
+// Deadlines lists the deadlines that are kept here.
+func (l *Leader) Deadlines() []lessor.End {
 	if l.lessor == nil {
 		return nil
 	}
 	return l.lessor.Ends()
 }
 
-// Note follows what the requests of an applied batch did to leases.
-func (l *LeaseLeader) Note(requests []*pb.InternalRaftRequest, results []statemachine.Result) {
+// BatchApplied follows what the requests of an applied batch did to leases.
+func (l *Leader) BatchApplied(requests []*pb.InternalRaftRequest, results []statemachine.Result) {
 	for i, r := range requests {
 		if results[i].Err != nil {
 			continue
@@ -225,8 +225,8 @@ func (l *LeaseLeader) Note(requests []*pb.InternalRaftRequest, results []statema
 	}
 }
 
-// ConcernsLeases says whether what came of a batch is to be known for the sake of leases.
-func ConcernsLeases(requests []*pb.InternalRaftRequest) bool {
+// Affects says whether what came of a batch is to be known for the sake of leases.
+func Affects(requests []*pb.InternalRaftRequest) bool {
 	for _, r := range requests {
 		if r.GetLeaseGrant() != nil || r.GetLeaseRevoke() != nil {
 			return true
@@ -236,8 +236,8 @@ func ConcernsLeases(requests []*pb.InternalRaftRequest) bool {
 }
 
 // Receive takes another member's questions.
-func (l *LeaseLeader) Receive(from port.MemberID, payload []byte) error {
-	r, err := DecodeLeaseRequest(payload)
+func (l *Leader) Receive(from port.MemberID, payload []byte) error {
+	r, err := DecodeRequest(payload)
 	if err != nil {
 		return err
 	}
@@ -252,7 +252,7 @@ var (
 )
 
 // take queues questions, unless they are of the past, for another leader, or here already.
-func (l *LeaseLeader) take(from port.MemberID, r leaseRequest) {
+func (l *Leader) take(from port.MemberID, r leaseRequest) {
 	if l.env.Role() != core.Leader || r.Term != l.env.Term() || l.env.Stopping() {
 		markLeaseAskedElse.Hit()
 		return // sent again, to whoever leads then
@@ -274,7 +274,7 @@ func (l *LeaseLeader) take(from port.MemberID, r leaseRequest) {
 	switch {
 	case w == nil:
 		w = &leaseWork{from: from, incarnation: r.incarnation, sequence: r.Sequence, items: r.items, left: len(r.items)}
-		w.times = make([]LeaseTTL, len(r.items))
+		w.times = make([]TTL, len(r.items))
 		a.work[r.Sequence] = w
 		l.queue = append(l.queue, w)
 		l.holdAll(w)
@@ -289,19 +289,19 @@ var (
 	markProofFailed = mark.Rare("a leader can't prove in time that it leads, to renew leases")
 )
 
-// Prove begins to answer what was asked: once a round of reads that begins now is confirmed, this member is known to have led after
+// ConfirmLeadership begins to answer what was asked: once a round of reads that begins now is confirmed, this member is known to have led after
 // all these questions were asked. (A leader that may be deposed must not acknowledge a renewal: its successor knows nothing of it.)
-func (l *LeaseLeader) Prove() {
+func (l *Leader) ConfirmLeadership() {
 	if l.lessor == nil || len(l.queue) == 0 || l.env.Stopping() {
 		return
 	}
 	work, term := l.queue, l.env.Term()
 	l.queue = nil
-	l.hooks.Linearize(core.Itself, func(v *statemachine.View, err error) {
+	l.hooks.Linearize(core.InternalRank, func(v *statemachine.View, err error) {
 		if v != nil {
 			v.Release()
 		}
-		if l.lessor == nil || l.env.Term() != term || !l.env.LeadsFor(term) {
+		if l.lessor == nil || l.env.Term() != term || !l.env.IsLeaderIn(term) {
 			markProofLate.Hit()
 			return // asked again of the next leader
 		}
@@ -319,28 +319,28 @@ func (l *LeaseLeader) Prove() {
 }
 
 // answerItem answers one question, if it can be at once. The member is proved to lead.
-func (l *LeaseLeader) answerItem(s leaseSlot) {
+func (l *Leader) answerItem(s leaseSlot) {
 	item, now := s.work.items[s.at], l.env.Now()
 	if l.resting { // no time passes; the gate refuses renewals
 		held, found := l.env.Machine().Lease(item.id)
 		if item.op == opRenew {
 			held, found = statemachine.Lease{}, false
 		}
-		l.answerSlot(s, LeaseTTL{Granted: held.TTL, Remaining: held.TTL, Found: found})
+		l.answerSlot(s, TTL{Granted: held.TTL, Remaining: held.TTL, Found: found})
 		return
 	}
 	if item.op == opTime {
 		granted, remaining, found := l.lessor.Time(now, item.id)
-		l.answerSlot(s, LeaseTTL{Granted: granted, Remaining: remaining, Found: found})
+		l.answerSlot(s, TTL{Granted: granted, Remaining: remaining, Found: found})
 		return
 	}
 	ttl, renewal := l.lessor.Renew(now, item.id)
 	switch renewal {
 	case lessor.Unknown:
-		l.answerSlot(s, LeaseTTL{})
+		l.answerSlot(s, TTL{})
 	case lessor.Renewed:
 		l.counts.Renewed++
-		l.answerSlot(s, LeaseTTL{Granted: ttl, Found: true})
+		l.answerSlot(s, TTL{Granted: ttl, Found: true})
 	case lessor.Clear:
 		// A leader after this one would go on from the checkpoint: it has to be undone before the client is told that it has the full
 		// TTL.
@@ -350,7 +350,7 @@ func (l *LeaseLeader) answerItem(s leaseSlot) {
 }
 
 // maybeClear has a checkpoint of 0 proposed, which means the full TTL, unless one is on its way.
-func (l *LeaseLeader) maybeClear(id int64) {
+func (l *Leader) maybeClear(id int64) {
 	if token := l.lessor.Clearing(id); token != 0 {
 		l.toClear = append(l.toClear, clearance{id, token})
 		l.env.RequestTurn()
@@ -362,9 +362,9 @@ var (
 	markClearFailed = mark.Rare("raft does not take the request that takes a checkpoint back")
 )
 
-// Clear proposes the checkpoints of 0 that came up since the last turn, many in one request: where all leases are renewed at once,
+// ResetCheckpoints proposes the checkpoints of 0 that came up since the last turn, many in one request: where all leases are renewed at once,
 // they take no room from what clients propose.
-func (l *LeaseLeader) Clear() {
+func (l *Leader) ResetCheckpoints() {
 	of := l.lessor
 	for len(l.toClear) > 0 {
 		n := min(len(l.toClear), l.env.Config().Limits.CheckpointsPerRequest)
@@ -395,7 +395,7 @@ func (l *LeaseLeader) Clear() {
 }
 
 // answerCleared goes on with the questions that waited for a checkpoint of 0.
-func (l *LeaseLeader) answerCleared(id int64) {
+func (l *Leader) answerCleared(id int64) {
 	slots := l.clearing[id]
 	delete(l.clearing, id)
 	for _, s := range slots {
@@ -403,7 +403,7 @@ func (l *LeaseLeader) answerCleared(id int64) {
 	}
 }
 
-func (l *LeaseLeader) answerSlot(s leaseSlot, t LeaseTTL) {
+func (l *Leader) answerSlot(s leaseSlot, t TTL) {
 	w := s.work
 	w.times[s.at] = t
 	if w.left--; w.left == 0 {
@@ -412,7 +412,7 @@ func (l *LeaseLeader) answerSlot(s leaseSlot, t LeaseTTL) {
 	}
 }
 
-func (l *LeaseLeader) send(w *leaseWork) {
+func (l *Leader) send(w *leaseWork) {
 	if w.from == l.env.ID() {
 		l.own.answer(w.sequence, w.times)
 		return
@@ -422,7 +422,7 @@ func (l *LeaseLeader) send(w *leaseWork) {
 }
 
 // forgetWork lets questions be asked again: this leader could not prove itself in time.
-func (l *LeaseLeader) forgetWork(w *leaseWork) {
+func (l *Leader) forgetWork(w *leaseWork) {
 	if a := l.askers[w.from]; a != nil && a.work[w.sequence] == w {
 		delete(a.work, w.sequence)
 	}
@@ -432,8 +432,8 @@ func (l *LeaseLeader) forgetWork(w *leaseWork) {
 }
 
 // Tick proposes what the time makes due: the end of leases, and checkpoints.
-func (l *LeaseLeader) Tick(now port.Instant) {
-	if l.lessor == nil || l.env.Stopping() || !l.env.LeadsFor(l.env.Term()) || l.hooks.ProposalsQueued() {
+func (l *Leader) Tick(now port.Instant) {
+	if l.lessor == nil || l.env.Stopping() || !l.env.IsLeaderIn(l.env.Term()) || l.hooks.ProposalsQueued() {
 		return
 	}
 	again := l.again

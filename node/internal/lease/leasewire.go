@@ -31,7 +31,7 @@ type leaseRequest struct {
 type leaseReply struct {
 	incarnation, sequence uint64
 	// times answer the items in their order. A lease that was renewed has Granted set only.
-	times []LeaseTTL
+	times []TTL
 }
 
 const (
@@ -54,14 +54,14 @@ func (r *leaseRequest) Encode() []byte {
 	return b
 }
 
-func DecodeLeaseRequest(b []byte) (leaseRequest, error) {
+func DecodeRequest(b []byte) (leaseRequest, error) {
 	if len(b) < leaseRequestHead {
 		return leaseRequest{}, wire.ErrShortMessage
 	}
 	u := func(i int) uint64 { return binary.LittleEndian.Uint64(b[1+8*i:]) }
 	r := leaseRequest{Term: u(0), incarnation: u(1), Sequence: u(2), floor: u(3)}
 	b = b[leaseRequestHead:]
-	if len(b)%leaseItemBytes != 0 || len(b) > core.MaxLeaseAsks*leaseItemBytes {
+	if len(b)%leaseItemBytes != 0 || len(b) > core.MaxLeaseOps*leaseItemBytes {
 		return leaseRequest{}, errLeaseItems
 	}
 	r.items = make([]leaseItem, len(b)/leaseItemBytes)
@@ -76,7 +76,7 @@ func DecodeLeaseRequest(b []byte) (leaseRequest, error) {
 }
 
 func (r *leaseReply) encode() []byte {
-	b := append(make([]byte, 0, leaseReplyHead+len(r.times)*leaseTimeBytes), wire.KindLeaseAnswer)
+	b := append(make([]byte, 0, leaseReplyHead+len(r.times)*leaseTimeBytes), wire.KindLeaseResp)
 	b = binary.LittleEndian.AppendUint64(b, r.incarnation)
 	b = binary.LittleEndian.AppendUint64(b, r.sequence)
 	for _, t := range r.times {
@@ -96,15 +96,15 @@ func decodeLeaseAnswer(b []byte) (leaseReply, error) {
 	}
 	r := leaseReply{incarnation: binary.LittleEndian.Uint64(b[1:]), sequence: binary.LittleEndian.Uint64(b[9:])}
 	b = b[leaseReplyHead:]
-	if len(b)%leaseTimeBytes != 0 || len(b) > core.MaxLeaseAsks*leaseTimeBytes {
+	if len(b)%leaseTimeBytes != 0 || len(b) > core.MaxLeaseOps*leaseTimeBytes {
 		return leaseReply{}, errLeaseItems
 	}
-	r.times = make([]LeaseTTL, len(b)/leaseTimeBytes)
+	r.times = make([]TTL, len(b)/leaseTimeBytes)
 	for i := range r.times {
 		if b[0] > 1 {
 			return leaseReply{}, errLeaseItems
 		}
-		r.times[i] = LeaseTTL{
+		r.times[i] = TTL{
 			Found:     b[0] == 1,
 			Granted:   int64(binary.LittleEndian.Uint64(b[1:])),
 			Remaining: int64(binary.LittleEndian.Uint64(b[9:])),
@@ -136,10 +136,10 @@ func (r *leaseReply) text() string {
 	return fmt.Sprintf("to question %d.%d: %s", r.incarnation, r.sequence, strings.Join(texts, "; "))
 }
 
-// DescribeLease renders a lease request or response for traces.
-func DescribeLease(payload []byte) (string, error) {
+// Describe renders a lease request or response for traces.
+func Describe(payload []byte) (string, error) {
 	if payload[0] == wire.KindLease {
-		r, err := DecodeLeaseRequest(payload)
+		r, err := DecodeRequest(payload)
 		return r.text(), err
 	}
 	r, err := decodeLeaseAnswer(payload)

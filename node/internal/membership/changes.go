@@ -23,8 +23,8 @@ import (
 // It waits for two things. The cluster's format version must have a place for it, which a new cluster reaches before it serves. And the leader must say that a
 // learner keeps up that is to be promoted: only the leader knows. What is refused here was never proposed.
 type Changes struct {
-	env    *core.Core
-	ports  *MembershipPorts
+	env    *core.Env
+	ports  *Ports
 	window *window.Window[memberChange, core.Applied, struct{}]
 	// propose is proposals.proposeChange.
 	propose func(*statemachine.MemberChange, core.Patience, func(core.Applied, error))
@@ -41,24 +41,24 @@ type memberChange struct {
 	patience core.Patience
 }
 
-type changeFlight = window.Flight[memberChange, core.Applied, struct{}]
+type changeFlight = window.Batch[memberChange, core.Applied, struct{}]
 
 // NewChanges returns the queue of the membership changes that clients request here.
 func NewChanges(
-	c *core.Core, ports *MembershipPorts, p core.Proposer, a *Acquaintance, expectRemoval func(port.MemberID),
+	c *core.Env, ports *Ports, p core.Proposer, a *Admission, expectRemoval func(port.MemberID),
 ) *Changes {
 	ch := &Changes{
 		env:           c,
 		ports:         ports,
 		propose:       p.ProposeChange,
 		expectRemoval: expectRemoval,
-		knows:         a.Knows,
+		knows:         a.HasStarted,
 	}
-	ch.window = window.NewWindow(window.WindowOptions{
-		UnderWay: core.MaxPendingChanges,
-		Timeout:  c.Config().RequestTimeout,
-		Retry:    c.ElectionTimeout(),
-		Renumber: true, // what a leader said of a learner some time ago says nothing now
+	ch.window = window.New(window.Options{
+		MaxInFlight: core.MaxPendingChanges,
+		Timeout:     c.Config().RequestTimeout,
+		Retry:       c.ElectionTimeout(),
+		Renumber:    true, // what a leader said of a learner some time ago says nothing now
 	}, ch, c.Later)
 	return ch
 }
@@ -72,7 +72,7 @@ type Change struct {
 	Patience core.Patience
 }
 
-func (ch *Changes) Ask(asked Change, done func(core.Applied, error)) {
+func (ch *Changes) Request(asked Change, done func(core.Applied, error)) {
 	c := asked.MemberChange
 	refuse := func(err error) { ch.env.Later(func() { done(core.Applied{}, err) }) }
 	switch {
@@ -120,13 +120,13 @@ func (ch *Changes) newID(urls []string) uint64 {
 // Pending counts the changes that are not proposed yet.
 func (ch *Changes) Pending() int { return ch.window.Len() }
 
-// Gather has what waits go on.
-func (ch *Changes) Gather() { ch.window.Fill(ch.env.Now()) }
+// Flush has what waits go on.
+func (ch *Changes) Flush() { ch.window.Flush(ch.env.Now()) }
 
-// Begin asks a new leader.
-func (ch *Changes) Begin() {
+// BeginTerm asks a new leader.
+func (ch *Changes) BeginTerm() {
 	if ch.env.Leader() != 0 {
-		ch.window.SendAll(ch.env.Now())
+		ch.window.ResendAll(ch.env.Now())
 	}
 }
 
@@ -135,8 +135,8 @@ func (ch *Changes) Tick() { ch.window.Tick(ch.env.Now()) }
 // Stop answers everything that waits. Nothing of it was proposed.
 func (ch *Changes) Stop() { ch.window.StopWith(core.ErrElsewhere) }
 
-// Joins implements carrier: each change goes by itself.
-func (ch *Changes) Joins(*changeFlight, *window.Waiter[memberChange, core.Applied]) bool {
+// CanJoin implements carrier: each change goes by itself.
+func (ch *Changes) CanJoin(*changeFlight, *window.Request[memberChange, core.Applied]) bool {
 	return false
 }
 
@@ -144,7 +144,7 @@ var markChangeEarly = mark.New("a change of the members waits for the cluster's 
 
 // Send implements carrier: it proposes a change that may go on, or asks the leader about it.
 func (ch *Changes) Send(f *changeFlight) bool {
-	c := f.Requests()[0].Ask
+	c := f.Requests()[0].Payload
 	switch {
 	case ch.env.Machine().Format() < format.Envelopes:
 		markChangeEarly.Hit()
@@ -157,7 +157,7 @@ func (ch *Changes) Send(f *changeFlight) bool {
 		return true
 	case ch.env.Leader() == 0:
 		return false
-	case !ch.env.Leads():
+	case !ch.env.IsLeader():
 		ch.ports.Network.Send(ch.env.Leader(), port.Normal, readyQuestion{incarnation: ch.env.Incarnation(), number: f.Number(), member: c.Member.ID}.encode())
 		return true
 	}
@@ -173,15 +173,15 @@ func (ch *Changes) Send(f *changeFlight) bool {
 // readyQuestion with incarnation 0, which no run has: an older leader's answer matches no request.
 func (ch *Changes) announceRemoval(member uint64) {
 	ch.expectRemoval(port.MemberID(member))
-	if ch.env.Leader() != 0 && !ch.env.Leads() {
+	if ch.env.Leader() != 0 && !ch.env.IsLeader() {
 		ch.ports.Network.Send(ch.env.Leader(), port.Normal, readyQuestion{member: member}.encode())
 	}
 }
 
 // goOn makes a proposal of a change.
 func (ch *Changes) goOn(f *changeFlight) {
-	for _, w := range ch.window.Take(f) {
-		ch.propose(w.Ask.MemberChange, w.Ask.patience, w.Done)
+	for _, w := range ch.window.Finish(f) {
+		ch.propose(w.Payload.MemberChange, w.Payload.patience, w.Done)
 	}
 }
 
@@ -189,15 +189,15 @@ func (ch *Changes) decide(f *changeFlight, ready bool) {
 	if ready {
 		ch.goOn(f)
 	} else {
-		ch.window.GiveUp(f, rpctypes.ErrGRPCLearnerNotReady)
+		ch.window.Fail(f, rpctypes.ErrGRPCLearnerNotReady)
 	}
 }
 
 // MayBeLost implements carrier.
-func (ch *Changes) MayBeLost() bool { return !ch.env.Leads() }
+func (ch *Changes) MayBeLost() bool { return !ch.env.IsLeader() }
 
-// TooLate implements carrier. Nothing was proposed.
-func (ch *Changes) TooLate(port.Instant, *changeFlight) error { return core.ErrNotProposed }
+// TimeoutError implements carrier. Nothing was proposed.
+func (ch *Changes) TimeoutError(port.Instant, *changeFlight) error { return core.ErrNotProposed }
 
 // readyPercent is how much of the leader's log a learner must have before it may vote: as with etcd. What it lacks then comes within moments; with less, the cluster might
 // wait for it in the middle of its work.
@@ -206,7 +206,7 @@ const readyPercent = 90
 // ready says whether a member that is to be promoted has kept up. Whoever is not in the configuration, or votes already, counts as ready: the log says what is wrong
 // there. known is false where this member can't tell: it does not lead, or does not know yet what its predecessor has done.
 func (ch *Changes) ready(id uint64) (ready, known bool) {
-	if !ch.env.LeadsFor(ch.env.Term()) || !ch.env.AppliedOwnTerm() {
+	if !ch.env.IsLeaderIn(ch.env.Term()) || !ch.env.AppliedOwnTerm() {
 		return false, false
 	}
 	ready = true
@@ -219,8 +219,8 @@ func (ch *Changes) ready(id uint64) (ready, known bool) {
 	return ready, true
 }
 
-// Asked answers another member's question about a learner. A leader that does not know yet does not answer: it is asked again.
-func (ch *Changes) Asked(from port.MemberID, payload []byte) error {
+// ReceiveLearnerCheck answers another member's question about a learner. A leader that does not know yet does not answer: it is asked again.
+func (ch *Changes) ReceiveLearnerCheck(from port.MemberID, payload []byte) error {
 	q, err := decodeReadyQuestion(payload)
 	if err != nil {
 		return err
@@ -237,8 +237,8 @@ func (ch *Changes) Asked(from port.MemberID, payload []byte) error {
 
 var markReadyLate = mark.Rare("a leader's word about a learner comes late or twice")
 
-// Answered takes the leader's word about a learner.
-func (ch *Changes) Answered(payload []byte) error {
+// ReceiveLearnerCheckResp takes the leader's word about a learner.
+func (ch *Changes) ReceiveLearnerCheckResp(payload []byte) error {
 	a, err := decodeReadyAnswer(payload)
 	if err != nil {
 		return err

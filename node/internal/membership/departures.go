@@ -27,8 +27,8 @@ import (
 // some ticks at least, so that they get the word that their removal is committed. After that the
 // network tells them that they are removed.
 type Departures struct {
-	env *core.Core
-	core.Idle
+	env *core.Env
+	core.NopTask
 	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
 	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
 	gone    func(port.MemberID) // nothing is heard of it any more, and the network is to be told
@@ -37,7 +37,7 @@ type Departures struct {
 }
 
 // NewDepartures returns the task that releases removed members. gone is called for each.
-func NewDepartures(c *core.Core, p core.Proposer, gone func(port.MemberID)) *Departures {
+func NewDepartures(c *core.Env, p core.Proposer, gone func(port.MemberID)) *Departures {
 	return &Departures{env: c, propose: p.ProposeInTerm, gone: gone}
 }
 
@@ -52,8 +52,8 @@ type departure struct {
 // machine some hundred milliseconds are not enough for that.
 const departureTicks = 10
 
-// Follow takes in the departures that the state has and the list lacks.
-func (d *Departures) Follow() {
+// Sync takes in the departures that the state has and the list lacks.
+func (d *Departures) Sync() {
 	for _, m := range d.env.Machine().Departing() {
 		if id := port.MemberID(m.ID); id != d.env.ID() && d.find(id) == nil {
 			d.list = append(d.list, &departure{peer: port.Peer{ID: id, URLs: m.PeerURLs}})
@@ -106,7 +106,7 @@ var markFarewellFailed = mark.Rare("a leader's farewell to a removed member does
 
 // bid has the leader bid a removed member farewell.
 func (d *Departures) bid(one *departure) {
-	if !d.open(one) || one.asked == d.env.Term() || !d.env.LeadsFor(d.env.Term()) || !d.env.AppliedOwnTerm() {
+	if !d.open(one) || one.asked == d.env.Term() || !d.env.IsLeaderIn(d.env.Term()) || !d.env.AppliedOwnTerm() {
 		return
 	}
 	one.asked = d.env.Term()

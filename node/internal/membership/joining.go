@@ -13,16 +13,16 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Joining is the duty to make a member ready for clients, once in each run. Ports.Joined switches
+// Startup is the duty to make a member ready for clients, once in each run. Ports.Joined switches
 // it on, and is told of its end.
 //
 // The member publishes its name and client URLs, which takes a quorum. It waits for the cluster
 // version, by which clients decide what they can do, and for a key for tokens that nobody else can
 // make (tokenKeys). Once it has joined, a learner asks for its vote if Config.ClaimVote says so.
-type Joining struct {
-	env   *core.Core
-	ports *MembershipPorts
-	core.Idle
+type Startup struct {
+	env   *core.Env
+	ports *Ports
+	core.NopTask
 	propose func(rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error))
 	change  func(c Change, done func(core.Applied, error))
 	asked   bool // a request is under way
@@ -31,35 +31,35 @@ type Joining struct {
 	claims, pause            int // how often the vote was asked for; ticks until the next time
 }
 
-// NewJoining returns the task that makes a member ready for clients.
-func NewJoining(c *core.Core, ports *MembershipPorts, p core.Proposer, ch *Changes) *Joining {
-	return &Joining{env: c, ports: ports, propose: p.Propose, change: ch.Ask}
+// NewStartup returns the task that makes a member ready for clients.
+func NewStartup(c *core.Env, ports *Ports, p core.Proposer, ch *Changes) *Startup {
+	return &Startup{env: c, ports: ports, propose: p.Propose, change: ch.Request}
 }
 
 // Published reports whether the member has published itself in this run, so that its state is
 // recent.
-func (j *Joining) Published() bool { return j.published }
+func (j *Startup) Published() bool { return j.published }
 
 // claimTicks is the pause between two claims of a vote. The leader refuses while a learner lags.
 const claimTicks = 5
 
 // Pending says that the member has yet to join. Until then its state may be far behind.
-func (j *Joining) Pending() bool { return j.ports.Joined != nil && !j.joined }
+func (j *Startup) Pending() bool { return j.ports.Joined != nil && !j.joined }
 
 // BeginTerm spares a start the wait for its first tick.
-func (j *Joining) BeginTerm(uint64) { j.publish() }
+func (j *Startup) BeginTerm(uint64) { j.publish() }
 
-func (j *Joining) Tick(port.Instant) {
+func (j *Startup) Tick(port.Instant) {
 	j.publish()
 	j.claimVote()
 }
 
-func (j *Joining) Applied(uint64) {
+func (j *Startup) AfterApply(uint64) {
 	if !j.published || j.joined {
 		return
 	}
 	if v := j.env.Machine().Published(); v.ClusterVersion() != "" && !hasRestoredKey(v) &&
-		!j.env.AwaitsShadow() {
+		!j.env.ShadowPending() {
 		j.joined = true
 		j.env.Later(j.ports.Joined)
 	}
@@ -67,7 +67,7 @@ func (j *Joining) Applied(uint64) {
 
 var markPublishesAgain = mark.Rare("a member's name and URLs are not published, or nobody knows")
 
-func (j *Joining) publish() {
+func (j *Startup) publish() {
 	if !j.Pending() || j.published || j.asked {
 		return
 	}
@@ -77,7 +77,7 @@ func (j *Joining) publish() {
 	}}
 	statemachine.Itself.Sign(request)
 	j.asked = true
-	j.propose(core.Itself, request, func(_ core.Applied, err error) {
+	j.propose(core.InternalRank, request, func(_ core.Applied, err error) {
 		switch {
 		case errors.Is(err, core.ErrStopped), errors.Is(err, core.ErrElsewhere): // it is not asked for again
 		case err != nil:
@@ -96,7 +96,7 @@ func (j *Joining) publish() {
 
 var markClaimsAgain = mark.Rare("a repaired member asks for its vote, and does not get it yet")
 
-func (j *Joining) claimVote() {
+func (j *Startup) claimVote() {
 	if !j.env.Config().ClaimVote || !j.joined || j.votes || j.asked || j.env.Stopping() || j.env.Err() != nil {
 		return
 	}

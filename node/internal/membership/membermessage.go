@@ -7,57 +7,57 @@ import (
 	"github.com/detcd/detcd/node/internal/wire"
 )
 
-// NewbornQuestion is what a member with an empty disk asks the other founding members. life tells its run from any other of this member.
-type NewbornQuestion struct{ Life uint64 }
+// Probe is what a member with an empty disk asks the other founding members. life tells its run from any other of this member.
+type Probe struct{ Life uint64 }
 
 const newbornQuestionBytes = 1 + 8
 
-func (q NewbornQuestion) Encode() []byte {
-	return binary.LittleEndian.AppendUint64(append(make([]byte, 0, newbornQuestionBytes), wire.KindNewborn), q.Life)
+func (q Probe) Encode() []byte {
+	return binary.LittleEndian.AppendUint64(append(make([]byte, 0, newbornQuestionBytes), wire.KindProbe), q.Life)
 }
 
-func decodeNewbornQuestion(b []byte) (NewbornQuestion, error) {
+func decodeNewbornQuestion(b []byte) (Probe, error) {
 	if len(b) < newbornQuestionBytes {
-		return NewbornQuestion{}, wire.ErrShortMessage
+		return Probe{}, wire.ErrShortMessage
 	}
-	return NewbornQuestion{Life: binary.LittleEndian.Uint64(b[1:])}, nil
+	return Probe{Life: binary.LittleEndian.Uint64(b[1:])}, nil
 }
 
-// NewbornAnswer is what it is told.
-type NewbornAnswer struct {
+// ProbeResp is what it is told.
+type ProbeResp struct {
 	Life uint64
 	// knows: the one who answers knows that the one who asks has taken part in this cluster.
 	knows bool
 	// written: the one who answers has entries beyond those that found the cluster.
-	Written bool
+	Bootstrapped bool
 	// Term is the highest that the one who answers knows of; where it vouches, the one in which it leads.
 	Term uint64
-	// Vouched is the index of the entry by which a leader vouches for the one who asks; 0: it does not.
-	Vouched uint64
+	// AdmittedAt is the index of the entry by which a leader vouches for the one who asks; 0: it does not.
+	AdmittedAt uint64
 }
 
 const newbornAnswerBytes = 1 + 8 + 1 + 8 + 8
 
-func (a NewbornAnswer) Encode() []byte {
-	b := append(make([]byte, 0, newbornAnswerBytes), wire.KindNewbornAnswer)
+func (a ProbeResp) Encode() []byte {
+	b := append(make([]byte, 0, newbornAnswerBytes), wire.KindProbeResp)
 	b = binary.LittleEndian.AppendUint64(b, a.Life)
 	flags := byte(0)
 	if a.knows {
 		flags |= 1
 	}
-	if a.Written {
+	if a.Bootstrapped {
 		flags |= 2
 	}
 	b = binary.LittleEndian.AppendUint64(append(b, flags), a.Term)
-	return binary.LittleEndian.AppendUint64(b, a.Vouched)
+	return binary.LittleEndian.AppendUint64(b, a.AdmittedAt)
 }
 
-func DecodeNewbornAnswer(b []byte) (NewbornAnswer, error) {
+func DecodeProbeResp(b []byte) (ProbeResp, error) {
 	if len(b) < newbornAnswerBytes {
-		return NewbornAnswer{}, wire.ErrShortMessage
+		return ProbeResp{}, wire.ErrShortMessage
 	}
-	return NewbornAnswer{Life: binary.LittleEndian.Uint64(b[1:]), knows: b[9]&1 != 0, Written: b[9]&2 != 0,
-		Term: binary.LittleEndian.Uint64(b[10:]), Vouched: binary.LittleEndian.Uint64(b[18:])}, nil
+	return ProbeResp{Life: binary.LittleEndian.Uint64(b[1:]), knows: b[9]&1 != 0, Bootstrapped: b[9]&2 != 0,
+		Term: binary.LittleEndian.Uint64(b[10:]), AdmittedAt: binary.LittleEndian.Uint64(b[18:])}, nil
 }
 
 // readyQuestion asks the leader whether a learner keeps up.
@@ -66,7 +66,7 @@ type readyQuestion struct{ incarnation, number, member uint64 }
 const readyQuestionBytes = 1 + 3*8
 
 func (q readyQuestion) encode() []byte {
-	b := append(make([]byte, 0, readyQuestionBytes), wire.KindReady)
+	b := append(make([]byte, 0, readyQuestionBytes), wire.KindLearnerCheck)
 	for _, v := range [...]uint64{q.incarnation, q.number, q.member} {
 		b = binary.LittleEndian.AppendUint64(b, v)
 	}
@@ -90,7 +90,7 @@ type readyAnswer struct {
 const readyAnswerBytes = 1 + 2*8 + 1
 
 func (a readyAnswer) encode() []byte {
-	b := append(make([]byte, 0, readyAnswerBytes), wire.KindReadyAnswer)
+	b := append(make([]byte, 0, readyAnswerBytes), wire.KindLearnerCheckResp)
 	b = binary.LittleEndian.AppendUint64(b, a.incarnation)
 	b = binary.LittleEndian.AppendUint64(b, a.number)
 	if a.ready {
@@ -106,16 +106,16 @@ func decodeReadyAnswer(b []byte) (readyAnswer, error) {
 	return readyAnswer{incarnation: binary.LittleEndian.Uint64(b[1:]), number: binary.LittleEndian.Uint64(b[9:]), ready: b[17] == 1}, nil
 }
 
-func (a *NewbornAnswer) text() string {
-	text := fmt.Sprintf("I know you: %v; the cluster lives: %v; the newest term is %d", a.knows, a.Written, a.Term)
-	if a.Vouched != 0 {
-		text += fmt.Sprintf("; I lead, and vouch for you in entry %d", a.Vouched)
+func (a *ProbeResp) text() string {
+	text := fmt.Sprintf("I know you: %v; the cluster lives: %v; the newest term is %d", a.knows, a.Bootstrapped, a.Term)
+	if a.AdmittedAt != 0 {
+		text += fmt.Sprintf("; I lead, and vouch for you in entry %d", a.AdmittedAt)
 	}
 	return text
 }
 
-// DescribeProbeResponse renders a response to an uninitialized member for traces.
-func DescribeProbeResponse(payload []byte) (string, error) {
-	a, err := DecodeNewbornAnswer(payload)
+// DescribeProbeResp renders a response to an uninitialized member for traces.
+func DescribeProbeResp(payload []byte) (string, error) {
+	a, err := DecodeProbeResp(payload)
 	return a.text(), err
 }

@@ -7,28 +7,28 @@ import (
 )
 
 func TestNewbornMessages_AreReadBack(t *testing.T) {
-	q := NewbornQuestion{Life: 1<<63 + 7}
+	q := Probe{Life: 1<<63 + 7}
 	if got, err := decodeNewbornQuestion(q.Encode()); err != nil || got != q {
 		t.Errorf("%+v becomes %+v, %v", q, got, err)
 	}
-	for _, a := range []NewbornAnswer{{}, {Life: 1, knows: true, Term: 2}, {Life: 1 << 60, Written: true, Term: 1 << 50, Vouched: 1 << 40}} {
-		if got, err := DecodeNewbornAnswer(a.Encode()); err != nil || got != a {
+	for _, a := range []ProbeResp{{}, {Life: 1, knows: true, Term: 2}, {Life: 1 << 60, Bootstrapped: true, Term: 1 << 50, AdmittedAt: 1 << 40}} {
+		if got, err := DecodeProbeResp(a.Encode()); err != nil || got != a {
 			t.Errorf("%+v becomes %+v, %v", a, got, err)
 		}
-		if _, err := DecodeNewbornAnswer(a.Encode()[:newbornAnswerBytes-1]); err == nil {
+		if _, err := DecodeProbeResp(a.Encode()[:newbornAnswerBytes-1]); err == nil {
 			t.Error("a message that ends early is believed")
 		}
 	}
 }
 
 func FuzzNewbornMessages(f *testing.F) {
-	f.Add(NewbornQuestion{Life: 1}.Encode())
-	f.Add(NewbornAnswer{Life: 1, knows: true, Written: true, Term: 2, Vouched: 3}.Encode())
+	f.Add(Probe{Life: 1}.Encode())
+	f.Add(ProbeResp{Life: 1, knows: true, Bootstrapped: true, Term: 2, AdmittedAt: 3}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if q, err := decodeNewbornQuestion(b); err == nil && len(b) == newbornQuestionBytes && b[0] == wire.KindNewborn && string(q.Encode()) != string(b) {
+		if q, err := decodeNewbornQuestion(b); err == nil && len(b) == newbornQuestionBytes && b[0] == wire.KindProbe && string(q.Encode()) != string(b) {
 			t.Errorf("% x is read as %+v", b, q)
 		}
-		if a, err := DecodeNewbornAnswer(b); err == nil && len(b) == newbornAnswerBytes && b[0] == wire.KindNewbornAnswer && b[9] < 4 && string(a.Encode()) != string(b) {
+		if a, err := DecodeProbeResp(b); err == nil && len(b) == newbornAnswerBytes && b[0] == wire.KindProbeResp && b[9] < 4 && string(a.Encode()) != string(b) {
 			t.Errorf("% x is read as %+v", b, a)
 		}
 	})

@@ -22,17 +22,17 @@ import (
 // It has acknowledged writes and given votes that it can't remember, so it must not take part as if it were new.
 var ErrBootstrapped = errors.New("has already been bootstrapped")
 
-// Newborn is a member of a cluster of several that found its disk empty: a founding one, or one that was added later and joins. It can't know whether it starts for the first time, or has
+// Bootstrap is a member of a cluster of several that found its disk empty: a founding one, or one that was added later and joins. It can't know whether it starts for the first time, or has
 // lost what it once promised. So it has no part in the cluster, writes no entry and answers nothing of raft's, until it is decided how its log
 // begins (members.md, "A member with an empty disk"). It asks all other members that it was told of, again and again, and
 //
 //   - ends where one of them knows it;
 //   - founds the cluster with the others where so many never heard of an election that there can't have been a leader (one that joins never does);
 //   - else goes on where a leader vouches for it, or the one other voter of a cluster of two.
-type Newborn struct {
-	env    *core.Core
-	ports  *MembershipPorts
-	writer *raftlog.Writer
+type Bootstrap struct {
+	env    *core.Env
+	ports  *Ports
+	writer *raftlog.Log
 	// alive is called when the log has begun: this member is no newborn any more.
 	alive func(incarnation uint64)
 	// told is the newest answer of each other founding member to a question of this run.
@@ -50,33 +50,33 @@ type Newborn struct {
 
 // heardAnswer is an answer, and when it came.
 type heardAnswer struct {
-	NewbornAnswer
+	ProbeResp
 	at port.Instant
 }
 
 // newbornWarnTimeouts is after how many election timeouts a newborn first says what it waits for; it says so again after twice that time, and so on.
 const newbornWarnTimeouts = 5
 
-// NewNewborn makes a newborn. It begins to ask at the end of its first turn.
-func NewNewborn(c *core.Core, ports *MembershipPorts, w *raftlog.Writer, alive func(incarnation uint64)) *Newborn {
-	n := &Newborn{env: c, ports: ports, writer: w, alive: alive, told: make(map[port.MemberID]heardAnswer)}
+// NewBootstrap makes a newborn. It begins to ask at the end of its first turn.
+func NewBootstrap(c *core.Env, ports *Ports, w *raftlog.Log, alive func(incarnation uint64)) *Bootstrap {
+	n := &Bootstrap{env: c, ports: ports, writer: w, alive: alive, told: make(map[port.MemberID]heardAnswer)}
 	n.env.Log(port.Info, "the data directory is empty: asking peers whether the cluster is already "+
 		"bootstrapped", "members", len(core.InitialPeers(n.env.Config())))
 	return n
 }
 
 // EndTurn is the end of a newborn's turn.
-func (n *Newborn) EndTurn() {
+func (n *Bootstrap) EndTurn() {
 	if !n.asked {
 		n.asked = true
 		n.askAll()
 	}
 	n.decide()
-	n.writer.Start()
+	n.writer.Flush()
 }
 
 // Tick asks again.
-func (n *Newborn) Tick() {
+func (n *Bootstrap) Tick() {
 	n.ticks++
 	if n.deciding {
 		return
@@ -90,7 +90,7 @@ func (n *Newborn) Tick() {
 }
 
 // awaitedAnswer says what a newborn waits for.
-func (n *Newborn) awaitedAnswer() string {
+func (n *Bootstrap) awaitedAnswer() string {
 	if n.written || n.joins() {
 		return "for the leader of the existing cluster to admit it; check that the cluster has " +
 			"quorum"
@@ -99,10 +99,10 @@ func (n *Newborn) awaitedAnswer() string {
 }
 
 // joins says whether this member was added to a cluster that others have founded.
-func (n *Newborn) joins() bool { return len(n.env.Config().Bootstrap) == 0 }
+func (n *Bootstrap) joins() bool { return len(n.env.Config().Bootstrap) == 0 }
 
 // askAll asks all other members that this one was told of, or has heard of. One that joins is told of them at its first start only.
-func (n *Newborn) askAll() {
+func (n *Bootstrap) askAll() {
 	for _, p := range core.SortedPeers(core.InitialPeers(n.env.Config())) {
 		n.ask(p.ID)
 	}
@@ -113,14 +113,14 @@ func (n *Newborn) askAll() {
 	}
 }
 
-func (n *Newborn) ask(id port.MemberID) {
+func (n *Bootstrap) ask(id port.MemberID) {
 	if id != n.env.ID() {
-		n.ports.Network.Send(id, port.Urgent, NewbornQuestion{Life: n.env.Config().Life}.Encode())
+		n.ports.Network.Send(id, port.Urgent, Probe{Life: n.env.Config().Life}.Encode())
 	}
 }
 
 // HeardFrom asks a member that was just heard of: it is there to answer. It may be one that this member was not told of.
-func (n *Newborn) HeardFrom(other port.MemberID) {
+func (n *Bootstrap) HeardFrom(other port.MemberID) {
 	if _, told := n.told[other]; !told && !n.deciding {
 		n.ask(other)
 	}
@@ -128,9 +128,9 @@ func (n *Newborn) HeardFrom(other port.MemberID) {
 
 var markNewbornLate = mark.New("an answer comes to a newborn that has decided, or to a question of its former run")
 
-// Hear takes what another founding member says.
-func (n *Newborn) Hear(from port.MemberID, payload []byte) error {
-	a, err := DecodeNewbornAnswer(payload)
+// ReceiveProbeResp takes what another founding member says.
+func (n *Bootstrap) ReceiveProbeResp(from port.MemberID, payload []byte) error {
+	a, err := DecodeProbeResp(payload)
 	if err != nil {
 		return err
 	}
@@ -142,22 +142,22 @@ func (n *Newborn) Hear(from port.MemberID, payload []byte) error {
 	case a.knows:
 		n.refuse(from)
 		return nil
-	case a.Vouched != 0:
+	case a.AdmittedAt != 0:
 		n.env.Log(port.Info, "the cluster is already bootstrapped, and has not seen this member "+
-			"before: joining it", "leader", from, "term", a.Term, "entry", a.Vouched)
-		n.begin(a.Term, a.Vouched)
+			"before: joining it", "leader", from, "term", a.Term, "entry", a.AdmittedAt)
+		n.begin(a.Term, a.AdmittedAt)
 		return nil
 	}
-	if _, told := n.told[from]; !told && a.Written {
+	if _, told := n.told[from]; !told && a.Bootstrapped {
 		n.env.Log(port.Info, "the cluster is already bootstrapped: waiting for its leader",
 			"told-by", from)
 	}
-	n.told[from], n.written = heardAnswer{a, n.env.Now()}, n.written || a.Written
+	n.told[from], n.written = heardAnswer{a, n.env.Now()}, n.written || a.Bootstrapped
 	return nil
 }
 
 // refuse ends a member whose data was lost.
-func (n *Newborn) refuse(by port.MemberID) {
+func (n *Bootstrap) refuse(by port.MemberID) {
 	n.env.Halt(fmt.Errorf("member %x %w: its data directory is empty, but member %x knows it as an "+
 		"existing member of cluster %x. Put its data directory back (check the mount, --data-dir "+
 		"and --wal-dir) and restart it. If the data is lost, start it with --repair-from-peers, "+
@@ -174,7 +174,7 @@ var (
 )
 
 // decide founds the cluster if it is certain enough that there is none.
-func (n *Newborn) decide() {
+func (n *Bootstrap) decide() {
 	if n.deciding || n.written || n.env.Stopping() || n.joins() {
 		return
 	}
@@ -217,7 +217,7 @@ var markVoteForgotten = mark.Rare("a newborn begins in a term in which its forme
 // vouched is the index of the entry by which a leader vouches for it; 0: it founds the cluster. The log of a member that joins begins without entries: it gets
 // all of them from the leader. From then on it is as any member that
 // starts again with a short log.
-func (n *Newborn) begin(term, vouched uint64) {
+func (n *Bootstrap) begin(term, vouched uint64) {
 	n.deciding = true
 	entries, err := foundingEntries(n.env.Config().Bootstrap)
 	if err != nil {

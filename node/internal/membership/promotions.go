@@ -13,17 +13,17 @@ import (
 // A learner keeps up while it has what this leader had applied an election timeout ago. It must do so for Config.HealthyAfter, be connected for that long, and have published
 // itself, which it does when it serves clients. One learner is promoted at a time. A cluster with one member more bears the loss of as many members as before, or of one more.
 type Promotions struct {
-	env   *core.Core
-	ports *MembershipPorts
-	core.Idle
+	env   *core.Env
+	ports *Ports
+	core.NopTask
 	change func(c Change, done func(core.Applied, error))
 	paces  map[uint64]*pace // of the learners that are connected; looked up, never ranged over
 	asked  bool             // a promotion is under way
 }
 
 // NewPromotions returns the task that promotes learners.
-func NewPromotions(c *core.Core, ports *MembershipPorts, ch *Changes) *Promotions {
-	return &Promotions{env: c, ports: ports, change: ch.Ask}
+func NewPromotions(c *core.Env, ports *Ports, ch *Changes) *Promotions {
+	return &Promotions{env: c, ports: ports, change: ch.Request}
 }
 
 // pace is how a learner keeps up.
@@ -39,7 +39,7 @@ func (p *Promotions) BeginTerm(uint64) { clear(p.paces) }
 var markPromotes = mark.New("a leader promotes a learner that has kept up for a while")
 
 func (p *Promotions) Tick(port.Instant) {
-	if !p.env.Config().PromoteLearners || !p.env.Leads() || p.asked || p.env.Stopping() || p.env.Err() != nil || !p.env.AppliedOwnTerm() {
+	if !p.env.Config().PromoteLearners || !p.env.IsLeader() || p.asked || p.env.Stopping() || p.env.Err() != nil || !p.env.AppliedOwnTerm() {
 		return
 	}
 	for _, m := range p.env.Machine().Members() {
@@ -70,7 +70,7 @@ func (p *Promotions) keptUp(m *statemachine.MemberInfo) bool {
 	one.ticks++
 	one.age++
 	switch {
-	case p.env.DurableTo(port.MemberID(m.ID)) >= one.goal:
+	case p.env.MatchIndex(port.MemberID(m.ID)) >= one.goal:
 		one.goal, one.age = applied, 0
 		return one.ticks >= int(p.env.Config().HealthyAfter/p.env.Config().TickInterval)
 	case one.age >= p.env.Config().ElectionTicks:

@@ -12,7 +12,7 @@ import (
 // ErrRemoved is what a member fails with when the cluster has removed it. Its id is never used again: it can come back as a new member only.
 var ErrRemoved = errors.New("node: this member has been removed from the cluster")
 
-// Removed ends a member that has been removed. There are two ways to learn of it.
+// Removal ends a member that has been removed. There are two ways to learn of it.
 //
 // Another member says so (Dismissed): then this one ends at once. It may have been down, or cut off, when it was removed, and every other member may have been started
 // anew since: they know it from the replicated state. They say so once this one is needed no more (departures).
@@ -22,9 +22,9 @@ var ErrRemoved = errors.New("node: this member has been removed from the cluster
 // and 3 were needed before. So it stays until somebody tells it to go, and tells the others that its removal is committed (hints). Where an even number is left, any majority of these is one of the members before, too, and it goes soon.
 //
 // Meanwhile it has no part in the cluster as far as clients go: it sends them elsewhere.
-type Removed struct {
-	env *core.Core
-	core.Idle
+type Removal struct {
+	env *core.Env
+	core.NopTask
 	// knows is acquaintance.knows.
 	knows func(port.MemberID) bool
 	// retire sends clients elsewhere.
@@ -36,15 +36,15 @@ type Removed struct {
 	owed []func()
 }
 
-// NewRemoved returns the task that stops a removed member. retire sends its clients elsewhere.
-func NewRemoved(c *core.Core, a *Acquaintance, retire func()) *Removed {
-	return &Removed{env: c, knows: a.Knows, retire: retire}
+// NewRemoval returns the task that stops a removed member. retire sends its clients elsewhere.
+func NewRemoval(c *core.Env, a *Admission, retire func()) *Removal {
+	return &Removal{env: c, knows: a.HasStarted, retire: retire}
 }
 
 // Retired reports whether the member has applied its own removal.
-func (r *Removed) Retired() bool { return r.gone }
+func (r *Removal) Retired() bool { return r.gone }
 
-func (r *Removed) Applied(index uint64) {
+func (r *Removal) AfterApply(index uint64) {
 	if r.gone || r.env.Err() != nil || index == r.looked {
 		return
 	}
@@ -57,18 +57,18 @@ func (r *Removed) Applied(index uint64) {
 	r.env.RequestTurn()
 }
 
-// Owe has an answer be given when the member ends.
-func (r *Removed) Owe(answer func()) { r.owed = append(r.owed, answer) }
+// OnExit has an answer be given when the member ends.
+func (r *Removal) OnExit(answer func()) { r.owed = append(r.owed, answer) }
 
 var markStaysRemoved = mark.Rare("a removed member stays for longer, as those who are left may need its vote")
 
-func (r *Removed) Tick(port.Instant) {
+func (r *Removal) Tick(port.Instant) {
 	if !r.gone || r.env.Stopping() || r.env.Err() != nil {
 		return
 	}
 	r.ticks++
 	if late := r.ticks >= r.env.Config().ElectionTicks; late && r.needless() {
-		r.Leave()
+		r.Exit()
 		return
 	} else if late {
 		markStaysRemoved.Hit()
@@ -81,14 +81,14 @@ func (r *Removed) Tick(port.Instant) {
 
 // needless says whether those who are left can elect a leader, also if they don't know of the removal.
 // A voter that has not begun gives no vote.
-func (r *Removed) needless() bool {
+func (r *Removal) needless() bool {
 	voters := r.env.ConfState().GetVoters()
 	return len(voters)%2 == 0 &&
 		!slices.ContainsFunc(voters, func(id uint64) bool { return !r.knows(port.MemberID(id)) })
 }
 
-// Leave ends the member.
-func (r *Removed) Leave() {
+// Exit ends the member.
+func (r *Removal) Exit() {
 	for _, answer := range r.owed {
 		answer()
 	}

@@ -31,17 +31,17 @@ func hasRestoredKey(v *statemachine.View) bool {
 // applied all entries of former terms, for its own term alone, and again only when it has
 // applied all that was in its log.
 type TokenKeys struct {
-	env   *core.Core
-	ports *MembershipPorts
-	core.Idle
+	env   *core.Env
+	ports *Ports
+	core.NopTask
 	propose func(first, second *pb.InternalRaftRequest, done func(core.Applied, error))
-	writer  *raftlog.Writer
+	writer  *raftlog.Log
 	looked  uint64 // the last term in which this member, as leader, has looked at the key
 	again   uint64 // it looks again when this entry is applied; 0: it does not
 }
 
 // NewTokenKeys returns the task that replaces a restored token signing key.
-func NewTokenKeys(c *core.Core, ports *MembershipPorts, w *raftlog.Writer, p core.Proposer) *TokenKeys {
+func NewTokenKeys(c *core.Env, ports *Ports, w *raftlog.Log, p core.Proposer) *TokenKeys {
 	return &TokenKeys{env: c, ports: ports, writer: w, propose: p.ProposePairInTerm}
 }
 
@@ -53,8 +53,8 @@ func (k *TokenKeys) Tick(port.Instant) {
 	}
 }
 
-func (k *TokenKeys) Applied(uint64) {
-	if k.ports.TokenKey == nil || k.looked == k.env.Term() || !k.env.Leads() || !k.env.AppliedOwnTerm() || k.env.Stopping() {
+func (k *TokenKeys) AfterApply(uint64) {
+	if k.ports.TokenKey == nil || k.looked == k.env.Term() || !k.env.IsLeader() || !k.env.AppliedOwnTerm() || k.env.Stopping() {
 		return
 	}
 	k.looked = k.env.Term()
@@ -87,7 +87,7 @@ func (k *TokenKeys) replace(revision uint64) {
 			markKeyReplaced.Hit()
 		case a.Index == 0:
 			// The entry may be in the log, and then nobody tells what comes of it.
-			if k.env.LeadsFor(term) {
+			if k.env.IsLeaderIn(term) {
 				markKeyGivenUp.Hit()
 				k.again = k.writer.LastIndex()
 			}

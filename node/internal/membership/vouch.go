@@ -12,11 +12,11 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Acquaintance is what this member knows of others' pasts, for newborns who ask.
-type Acquaintance struct {
-	env    *core.Core
-	ports  *MembershipPorts
-	writer *raftlog.Writer
+// Admission is what this member knows of others' pasts, for newborns who ask.
+type Admission struct {
+	env    *core.Env
+	ports  *Ports
+	writer *raftlog.Log
 	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
 	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
 	// heard are the members that have sent anything but questions of newborns in this run: they had a log then. Looked up, never ranged over.
@@ -25,9 +25,9 @@ type Acquaintance struct {
 	vouching map[port.MemberID]*voucher
 }
 
-// NewAcquaintance returns the component that answers uninitialized members.
-func NewAcquaintance(c *core.Core, ports *MembershipPorts, w *raftlog.Writer, p core.Proposer) *Acquaintance {
-	return &Acquaintance{env: c, ports: ports, writer: w, propose: p.ProposeInTerm}
+// NewAdmission returns the component that answers uninitialized members.
+func NewAdmission(c *core.Env, ports *Ports, w *raftlog.Log, p core.Proposer) *Admission {
+	return &Admission{env: c, ports: ports, writer: w, propose: p.ProposeInTerm}
 }
 
 // voucher is an entry of a leader's own term that it has proposed after a newborn had asked. Once that is committed, a majority that the
@@ -37,8 +37,8 @@ type voucher struct {
 	index      uint64 // of the entry, once it is applied; 0: not yet
 }
 
-// Note remembers that a member has a log.
-func (a *Acquaintance) Note(from port.MemberID) {
+// HeardFrom remembers that a member has a log.
+func (a *Admission) HeardFrom(from port.MemberID) {
 	if !a.heard[from] {
 		if a.heard == nil {
 			a.heard = make(map[port.MemberID]bool)
@@ -47,9 +47,9 @@ func (a *Acquaintance) Note(from port.MemberID) {
 	}
 }
 
-// Knows says whether a member has taken part in this cluster before, as far as this one can tell: it was heard of in this run, or has made
+// HasStarted says whether a member has taken part in this cluster before, as far as this one can tell: it was heard of in this run, or has made
 // requests, or has published where clients find it.
-func (a *Acquaintance) Knows(id port.MemberID) bool {
+func (a *Admission) HasStarted(id port.MemberID) bool {
 	if a.heard[id] || a.env.Machine().HasProposed(uint64(id)) {
 		return true
 	}
@@ -61,20 +61,20 @@ func (a *Acquaintance) Knows(id port.MemberID) bool {
 	return false
 }
 
-// Answer answers a member whose disk is empty.
-func (a *Acquaintance) Answer(from port.MemberID, payload []byte) error {
+// ReceiveProbe answers a member whose disk is empty.
+func (a *Admission) ReceiveProbe(from port.MemberID, payload []byte) error {
 	q, err := decodeNewbornQuestion(payload)
 	if err != nil {
 		return err
 	}
-	reply := NewbornAnswer{Life: q.Life, knows: a.Knows(from), Written: a.writer.LastTerm() > core.FirstTerm, Term: a.env.Raft().BasicStatus().GetTerm()}
+	reply := ProbeResp{Life: q.Life, knows: a.HasStarted(from), Bootstrapped: a.writer.LastTerm() > core.FirstTerm, Term: a.env.Raft().BasicStatus().GetTerm()}
 	switch {
 	case reply.knows || a.env.Stopping() || a.env.Machine().Removed(uint64(from)): // one that was removed is told so by the network
 	case a.paired(from):
-		reply.Vouched = a.writer.LastIndex() + 1
+		reply.AdmittedAt = a.writer.LastIndex() + 1
 	case a.env.Role() == core.Leader:
 		if v := a.vouch(from, q.Life); v != 0 {
-			reply.Vouched, reply.Term = v, a.env.Term()
+			reply.AdmittedAt, reply.Term = v, a.env.Term()
 		}
 	}
 	a.ports.Network.Send(from, port.Urgent, reply.Encode())
@@ -88,7 +88,7 @@ var markPaired = mark.Rare("the one other voter of a cluster of two lets a newbo
 // that this member has not applied. It would be in this member's log, as it took both of them, too.
 //
 // In larger clusters those who have a log are a majority, once all of them are there: no voter is added while another one has yet to begin (statemachine.Machine).
-func (a *Acquaintance) paired(newborn port.MemberID) bool {
+func (a *Admission) paired(newborn port.MemberID) bool {
 	voters := a.env.ConfState().GetVoters()
 	if len(voters) != 2 || !slices.Contains(voters, uint64(newborn)) || !slices.Contains(voters, uint64(a.env.ID())) {
 		return false
@@ -108,7 +108,7 @@ var (
 
 // vouch returns the index of the entry by which this leader vouches for a newborn; 0: it is not committed yet, and the newborn is told when it
 // is. The newborn takes part in nothing before it is told, so the majority that the entry is on does without it.
-func (a *Acquaintance) vouch(id port.MemberID, life uint64) uint64 {
+func (a *Admission) vouch(id port.MemberID, life uint64) uint64 {
 	v := a.vouching[id]
 	if v != nil && v.life == life && v.term == a.env.Term() {
 		return v.index
@@ -128,9 +128,9 @@ func (a *Acquaintance) vouch(id port.MemberID, life uint64) uint64 {
 		case applied.Index == 0 || a.env.Role() != core.Leader || a.env.Term() != v.term:
 			markVouchFailed.Hit()
 			delete(a.vouching, id) // it asks again
-		case !a.Knows(id):
+		case !a.HasStarted(id):
 			v.index = applied.Index
-			a.ports.Network.Send(id, port.Urgent, NewbornAnswer{Life: life, Written: true, Term: v.term, Vouched: v.index}.Encode())
+			a.ports.Network.Send(id, port.Urgent, ProbeResp{Life: life, Bootstrapped: true, Term: v.term, AdmittedAt: v.index}.Encode())
 		}
 	})
 	return 0

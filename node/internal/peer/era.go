@@ -18,8 +18,8 @@ import (
 
 // eras keeps a member from taking part in another history than its own.
 type eras struct {
-	env    *core.Core
-	writer *raftlog.Writer
+	env    *core.Env
+	writer *raftlog.Log
 	// apart has the members that were last heard from another era. Looked up, never ranged over.
 	apart map[port.MemberID]stranger
 }

@@ -17,8 +17,8 @@ import (
 // after the other, until there is a leader. The network may be wrong, and nothing is lost then: a majority elects a leader, and a leader asks a majority before a
 // linearized read. The old leader then goes on with its next heartbeat, as the followers that still hear it refuse the vote.
 type Failover struct {
-	env  *core.Core
-	raft *core.WritableRaft // forgets its leader, and campaigns
+	env  *core.Env
+	raft *core.RawNode // forgets its leader, and campaigns
 	// next is when this member may believe such a word again. A network that is wrong again and again can't cause more elections than election timeouts do.
 	next port.Instant
 	// spoken: since its leader has gone, or since it has waited for that, this member has said of another one that it would vote for it.
@@ -33,7 +33,7 @@ var (
 	markGoneAgain  = mark.Rare("a leader's process ends soon after another one's")
 )
 
-func (f *Failover) Gone(peer port.MemberID) {
+func (f *Failover) PeerExited(peer port.MemberID) {
 	s := f.raft.BasicStatus()
 	if s.RaftState != raft.StateFollower || s.Lead != uint64(peer) {
 		return
@@ -93,7 +93,7 @@ func (f *Failover) stand(term uint64) {
 }
 
 // NewFailover returns the fast failover of a member. handleReady processes Raft's Ready at once.
-func NewFailover(c *core.Core, raft *core.WritableRaft, handleReady func()) *Failover {
+func NewFailover(c *core.Env, raft *core.RawNode, handleReady func()) *Failover {
 	return &Failover{env: c, raft: raft, handleReady: handleReady}
 }
 

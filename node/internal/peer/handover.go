@@ -14,17 +14,17 @@ import (
 // errHandOverLate is etcd's word for a leader that did not come to be replaced.
 var errHandOverLate = status.Error(codes.Unknown, "etcdserver: request timed out, leader transfer took too long")
 
-// HandOvers are the requests that this leader make way for a chosen member.
-type HandOvers struct {
-	env  *core.Core
+// LeaderTransfers are the requests that this leader make way for a chosen member.
+type LeaderTransfers struct {
+	env  *core.Env
 	list []handOver
 	// start has raft begin to hand leadership over.
 	start func(to port.MemberID)
 }
 
-// NewHandOvers returns the task that serves requests for a leadership transfer.
-func NewHandOvers(c *core.Core, raft *core.WritableRaft) *HandOvers {
-	return &HandOvers{env: c, start: raft.HandOver}
+// NewLeaderTransfers returns the task that serves requests for a leadership transfer.
+func NewLeaderTransfers(c *core.Env, raft *core.RawNode) *LeaderTransfers {
+	return &LeaderTransfers{env: c, start: raft.TransferLeadership}
 }
 
 type handOver struct {
@@ -33,13 +33,13 @@ type handOver struct {
 	done     func(error)
 }
 
-func (h *HandOvers) Ask(to port.MemberID, done func(error)) {
+func (h *LeaderTransfers) Request(to port.MemberID, done func(error)) {
 	answer := func(err error) { h.env.Later(func() { done(err) }) }
 	member, known := h.env.Machine().Member(uint64(to))
 	switch {
 	case h.env.Stopping() || h.env.Err() != nil:
 		answer(core.ErrStopped)
-	case !h.env.Leads():
+	case !h.env.IsLeader():
 		answer(rpctypes.ErrGRPCNotLeader)
 	case !known || member.Learner:
 		answer(rpctypes.ErrGRPCBadLeaderTransferee)
@@ -55,18 +55,18 @@ func (h *HandOvers) Ask(to port.MemberID, done func(error)) {
 }
 
 // BeginTerm answers those whose member leads now.
-func (h *HandOvers) BeginTerm(uint64) {
+func (h *LeaderTransfers) BeginTerm(uint64) {
 	h.answer(func(o handOver) bool { return o.to == h.env.Leader() }, nil)
 }
 
 // Tick gives up what took too long.
-func (h *HandOvers) Tick(now port.Instant) {
+func (h *LeaderTransfers) Tick(now port.Instant) {
 	h.answer(func(o handOver) bool { return now >= o.deadline }, errHandOverLate)
 }
 
-func (h *HandOvers) End() { h.answer(func(handOver) bool { return true }, core.ErrStopped) }
+func (h *LeaderTransfers) Stop() { h.answer(func(handOver) bool { return true }, core.ErrStopped) }
 
-func (h *HandOvers) answer(which func(handOver) bool, err error) {
+func (h *LeaderTransfers) answer(which func(handOver) bool, err error) {
 	h.list = slices.DeleteFunc(h.list, func(o handOver) bool {
 		over := which(o)
 		if over {

@@ -7,8 +7,8 @@ import (
 
 // Heartbeats counts late ones. A leader sends one round of heartbeats a tick. Late ones let followers think of an election.
 type Heartbeats struct {
-	env *core.Core
-	core.Idle
+	env *core.Env
+	core.NopTask
 	last port.Instant // when the last round left; 0: this member did not lead then
 	late uint64       // see Status.LateHeartbeats
 }
@@ -25,7 +25,7 @@ func (h *Heartbeats) Tick(now port.Instant) {
 }
 
 // NewHeartbeats returns the task that counts late heartbeats.
-func NewHeartbeats(c *core.Core) *Heartbeats { return &Heartbeats{env: c} }
+func NewHeartbeats(c *core.Env) *Heartbeats { return &Heartbeats{env: c} }
 
 // Late counts the heartbeats that left more than two intervals after the previous ones.
 func (h *Heartbeats) Late() uint64 { return h.late }

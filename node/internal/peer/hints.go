@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Hints spread what is committed where there is no leader to do that.
+// CommitHints spread what is committed where there is no leader to do that.
 //
 // Raft takes a change of the members up when it is applied, and only a leader tells what is
 // committed. So when a leader dies within a change, those who are left may count different voters,
@@ -23,24 +23,24 @@ import (
 //
 // So a member without a leader tells the others, each tick, which entry it has applied last. The
 // longest log has that entry, and its member then knows of every change that anybody knows of.
-type Hints struct {
-	env *core.Core
-	core.Idle
-	raft     *core.WritableRaft // is told what is committed
-	writer   *raftlog.Writer
-	versions *Versions
-	ports    *PeerPorts
+type CommitHints struct {
+	env *core.Env
+	core.NopTask
+	raft     *core.RawNode // is told what is committed
+	writer   *raftlog.Log
+	versions *Formats
+	ports    *Ports
 	// ledAt is when the leader was last heard. Raft lets a learner keep a silent one for ever.
 	ledAt port.Instant
 }
 
-// NewHints returns the task that spreads the commit index while there is no leader.
-func NewHints(c *core.Core, ports *PeerPorts, raft *core.WritableRaft, w *raftlog.Writer, v *Versions) *Hints {
-	return &Hints{env: c, ports: ports, raft: raft, writer: w, versions: v}
+// NewCommitHints returns the task that spreads the commit index while there is no leader.
+func NewCommitHints(c *core.Env, ports *Ports, raft *core.RawNode, w *raftlog.Log, v *Formats) *CommitHints {
+	return &CommitHints{env: c, ports: ports, raft: raft, writer: w, versions: v}
 }
 
-// Hint names an entry that is committed.
-type Hint struct {
+// CommitHint names an entry that is committed.
+type CommitHint struct {
 	Index, Term uint64
 	// SenderTerm is the sender's current term, so at least the term that committed the entry. Raft
 	// assumes that a member knows of no commit from a term after its own: it would acknowledge the
@@ -53,8 +53,8 @@ const (
 	hintBytes       = legacyHintBytes + 8
 )
 
-func (h Hint) Encode() []byte {
-	b := append(make([]byte, 0, hintBytes), wire.KindCommitted)
+func (h CommitHint) Encode() []byte {
+	b := append(make([]byte, 0, hintBytes), wire.KindCommitHint)
 	b = binary.LittleEndian.AppendUint64(b, h.Index)
 	b = binary.LittleEndian.AppendUint64(b, h.Term)
 	if h.SenderTerm == 0 {
@@ -63,31 +63,31 @@ func (h Hint) Encode() []byte {
 	return binary.LittleEndian.AppendUint64(b, h.SenderTerm)
 }
 
-func DecodeHint(b []byte) (Hint, error) {
+func DecodeCommitHint(b []byte) (CommitHint, error) {
 	if len(b) != hintBytes && len(b) != legacyHintBytes {
-		return Hint{}, wire.ErrShortMessage
+		return CommitHint{}, wire.ErrShortMessage
 	}
-	h := Hint{Index: binary.LittleEndian.Uint64(b[1:]), Term: binary.LittleEndian.Uint64(b[9:])}
+	h := CommitHint{Index: binary.LittleEndian.Uint64(b[1:]), Term: binary.LittleEndian.Uint64(b[9:])}
 	if len(b) == hintBytes {
 		h.SenderTerm = binary.LittleEndian.Uint64(b[legacyHintBytes:])
 	}
 	return h, nil
 }
 
-// Heard takes notice of a message of raft.
-func (h *Hints) Heard(from port.MemberID) {
+// HeardFrom takes notice of a message of raft.
+func (h *CommitHints) HeardFrom(from port.MemberID) {
 	if from == h.env.Leader() {
 		h.ledAt = h.env.Now()
 	}
 }
 
 // BeginTerm implements duty.
-func (h *Hints) BeginTerm(uint64) { h.ledAt = h.env.Now() }
+func (h *CommitHints) BeginTerm(uint64) { h.ledAt = h.env.Now() }
 
 // Tick tells the others. A removed member does so in any case: it never finds out that a leader is
 // gone, and it looks for somebody who tells it to go. Older builds expect a hint of no other.
-func (h *Hints) Tick(now port.Instant) {
-	silent := !h.env.Leads() && now.Sub(h.ledAt) > 2*h.env.ElectionTimeout()
+func (h *CommitHints) Tick(now port.Instant) {
+	silent := !h.env.IsLeader() && now.Sub(h.ledAt) > 2*h.env.ElectionTimeout()
 	leaderless := (h.env.Leader() == 0 || silent) && h.env.Config().KnownFormat >= format.Departures
 	removed := h.env.Machine().Removed(uint64(h.env.ID()))
 	index, term := h.env.Machine().Applied()
@@ -96,11 +96,11 @@ func (h *Hints) Tick(now port.Instant) {
 	}
 	for _, m := range h.env.Machine().Members() {
 		id := port.MemberID(m.ID)
-		if id == h.env.ID() || !removed && !h.versions.Shared(id, format.Departures) {
+		if id == h.env.ID() || !removed && !h.versions.PeerSupports(id, format.Departures) {
 			continue
 		}
-		committed := Hint{Index: index, Term: term}
-		if h.versions.Shared(id, format.FileNames) {
+		committed := CommitHint{Index: index, Term: term}
+		if h.versions.PeerSupports(id, format.FileNames) {
 			committed.SenderTerm = h.raft.BasicStatus().GetTerm()
 		}
 		h.ports.Network.Send(id, port.Urgent, committed.Encode())
@@ -110,8 +110,8 @@ func (h *Hints) Tick(now port.Instant) {
 var markHintTaken = mark.Rare("a member learns from one that does not lead that a change of the members is committed")
 
 // Receive takes a hint that commits a change of the members. Others would only put elections off.
-func (h *Hints) Receive(from port.MemberID, payload []byte) error {
-	told, err := DecodeHint(payload)
+func (h *CommitHints) Receive(from port.MemberID, payload []byte) error {
+	told, err := DecodeCommitHint(payload)
 	if err != nil {
 		return err
 	}

@@ -8,15 +8,15 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Leaderless keeps the calls of clients that require a leader while there is none.
+// LeaderWait keeps the calls of clients that require a leader while there is none.
 //
 // etcd refuses such a call where its member knows of no leader. But an etcd member names a leader
 // that has died until an election timeout has passed, so its clients hardly ever see that. This one
 // forgets it within milliseconds (failover), which is just when the clients of the dead member come
 // over. So a call waits, and is refused only when there has been no leader for an election timeout.
 // After a start that time counts from the first tick.
-type Leaderless struct {
-	env     *core.Core
+type LeaderWait struct {
+	env     *core.Env
 	started port.Instant // the first tick
 	ticked  bool         // started is set
 	tooLong bool         // there has been no leader for an election timeout
@@ -28,7 +28,7 @@ var (
 	markLeaderLate = mark.New("a call that requires a leader is refused after it has waited for one")
 )
 
-func (l *Leaderless) Await(done func(error)) {
+func (l *LeaderWait) Await(done func(error)) {
 	l.env.RequestTurn()
 	switch {
 	case l.env.Stopping() || l.env.Err() != nil:
@@ -45,10 +45,10 @@ func (l *Leaderless) Await(done func(error)) {
 }
 
 // Expected says whether there is no leader, and has not been for less than an election timeout.
-func (l *Leaderless) Expected() bool { return l.env.Leader() == 0 && !l.tooLong }
+func (l *LeaderWait) Expected() bool { return l.env.Leader() == 0 && !l.tooLong }
 
 // BeginTerm implements duty.
-func (l *Leaderless) BeginTerm(uint64) {
+func (l *LeaderWait) BeginTerm(uint64) {
 	if l.env.Leader() != 0 {
 		l.tooLong = false
 		markLeaderCame.HitIf(len(l.waiting) > 0)
@@ -57,7 +57,7 @@ func (l *Leaderless) BeginTerm(uint64) {
 }
 
 // Tick implements duty.
-func (l *Leaderless) Tick(now port.Instant) {
+func (l *LeaderWait) Tick(now port.Instant) {
 	if !l.ticked {
 		l.started, l.ticked = now, true
 	}
@@ -68,10 +68,10 @@ func (l *Leaderless) Tick(now port.Instant) {
 	}
 }
 
-// End implements duty.
-func (l *Leaderless) End() { l.answer(core.ErrStopped) }
+// Stop implements duty.
+func (l *LeaderWait) Stop() { l.answer(core.ErrStopped) }
 
-func (l *Leaderless) answer(err error) {
+func (l *LeaderWait) answer(err error) {
 	waiting := l.waiting
 	l.waiting = nil
 	for _, done := range waiting {
@@ -79,5 +79,5 @@ func (l *Leaderless) answer(err error) {
 	}
 }
 
-// NewLeaderless returns the task that holds calls until there is a leader.
-func NewLeaderless(c *core.Core) *Leaderless { return &Leaderless{env: c} }
+// NewLeaderWait returns the task that holds calls until there is a leader.
+func NewLeaderWait(c *core.Env) *LeaderWait { return &LeaderWait{env: c} }

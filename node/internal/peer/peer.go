@@ -2,7 +2,7 @@ package peer
 
 import "github.com/detcd/detcd/node/port"
 
-// PeerPorts are the ports of the peer layer.
-type PeerPorts struct {
+// Ports are the ports of the peer layer.
+type Ports struct {
 	Network port.Network
 }

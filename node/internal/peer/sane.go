@@ -12,19 +12,19 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Peers is how raft hears other members: what they send is held against what this member knows of its log before raft is stepped with it.
-type Peers struct {
-	env    *core.Core
-	raft   *core.WritableRaft // is stepped with what they send
-	writer *raftlog.Writer
+// Inbox is how raft hears other members: what they send is held against what this member knows of its log before raft is stepped with it.
+type Inbox struct {
+	env    *core.Env
+	raft   *core.RawNode // is stepped with what they send
+	writer *raftlog.Log
 	eras   eras
-	hooks  PeerHooks
+	hooks  Hooks
 	// logCheck is what leaders' messages have shown about the log with which this run started.
 	logCheck logCheck
 }
 
-// PeerHooks are the calls that an Inbox makes to other layers.
-type PeerHooks struct {
+// Hooks are the calls that an Inbox makes to other layers.
+type Hooks struct {
 	// Paused reports that Raft must not be stepped for now.
 	Paused func() bool
 	// Backpressure reports that the member can take no more entries for now.
@@ -37,23 +37,23 @@ type PeerHooks struct {
 	HandleReady func()
 }
 
-// NewPeers returns the filter between the network and Raft.
-func NewPeers(c *core.Core, raft *core.WritableRaft, w *raftlog.Writer, hooks PeerHooks) *Peers {
-	return &Peers{env: c, raft: raft, writer: w, eras: eras{env: c, writer: w}, hooks: hooks}
+// NewInbox returns the filter between the network and Raft.
+func NewInbox(c *core.Env, raft *core.RawNode, w *raftlog.Log, hooks Hooks) *Inbox {
+	return &Inbox{env: c, raft: raft, writer: w, eras: eras{env: c, writer: w}, hooks: hooks}
 }
 
 // OtherHistory reports whether a member was recently heard from another history.
-func (p *Peers) OtherHistory(id port.MemberID) bool { return p.eras.isApart(id) }
+func (p *Inbox) OtherHistory(id port.MemberID) bool { return p.eras.isApart(id) }
 
 // LogSuspect reports that a leader assumed a longer log: the member lags, or is an old copy.
-func (p *Peers) LogSuspect() bool { return p.logCheck == logSuspect }
+func (p *Inbox) LogSuspect() bool { return p.logCheck == logSuspect }
 
 var markAskedTooEarly = mark.Staged("a sole voter is asked to confirm a read before an entry of its term is applied")
 
 var markSwamped = mark.Rare("a follower takes no entries, as their values come faster than they leave its memory")
 
 // Receive steps raft with another member's message.
-func (p *Peers) Receive(from port.MemberID, encoded []byte) error {
+func (p *Inbox) Receive(from port.MemberID, encoded []byte) error {
 	msg, err := wire.DecodeRaft(encoded)
 	if err != nil {
 		return err
@@ -87,13 +87,13 @@ func (p *Peers) Receive(from port.MemberID, encoded []byte) error {
 	if p.hooks.Obsolete(from, msg) {
 		return nil
 	}
-	return p.StepPeer(from, msg)
+	return p.Step(from, msg)
 }
 
 var markRaftPanic = mark.Staged("raft panics on a message, since data was lost")
 
-// StepPeer steps raft with a message of another member, unless that shows that data was lost: then the member ends.
-func (p *Peers) StepPeer(from port.MemberID, msg *raftpb.Message) (err error) {
+// Step steps raft with a message of another member, unless that shows that data was lost: then the member ends.
+func (p *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 	if p.env.Err() != nil || p.hooks.Paused() || p.eras.refuses(from, msg) || p.contradicts(from, msg) {
 		return nil
 	}
@@ -124,7 +124,7 @@ var (
 )
 
 // contradicts says whether a message tells that entries are missing that were acknowledged, and ends the member then.
-func (p *Peers) contradicts(from port.MemberID, msg *raftpb.Message) bool {
+func (p *Inbox) contradicts(from port.MemberID, msg *raftpb.Message) bool {
 	switch {
 	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetCommit()):
 		markLogTooShort.Hit()
@@ -142,7 +142,7 @@ func (p *Peers) contradicts(from port.MemberID, msg *raftpb.Message) bool {
 }
 
 // endsBefore says whether this member's log ends before an entry. Raft may have entries that it has not handed over yet: they are taken in first.
-func (p *Peers) endsBefore(index uint64) bool {
+func (p *Inbox) endsBefore(index uint64) bool {
 	if index <= p.writer.LastIndex() {
 		return false
 	}
@@ -161,7 +161,7 @@ const (
 )
 
 // checkLog updates logCheck from a Raft message that has not exposed the member.
-func (p *Peers) checkLog(msg *raftpb.Message) {
+func (p *Inbox) checkLog(msg *raftpb.Message) {
 	if p.logCheck == logAccepted || msg.GetTerm() < p.env.Term() {
 		return
 	}

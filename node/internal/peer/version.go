@@ -16,7 +16,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Versions is the duty to have the cluster's format version raised (see package format), and to see to it that no member is sent what it can't read.
+// Formats is the duty to have the cluster's format version raised (see package format), and to see to it that no member is sent what it can't read.
 //
 // Members say in their greetings which versions they read. A leader proposes to raise the version as soon as every member of the configuration has said
 // that it reads the next one, and is there. One that is away holds the raise up: nobody knows with which build it comes back. The proposal is bound to the
@@ -30,10 +30,10 @@ import (
 // any member serves, and does not wait for members that are down: see bootstrapping.
 //
 // While the operator has a downgrade enabled, nothing is raised: a raise can't be taken back.
-type Versions struct {
-	core.Idle
-	env   *core.Core
-	ports *PeerPorts
+type Formats struct {
+	core.NopTask
+	env   *core.Env
+	ports *Ports
 	// leaving is a member whose removal waits for the format version, or 0.
 	leaving port.MemberID
 	raise   func(to format.Version, done func(core.Applied, error))
@@ -57,30 +57,30 @@ type Versions struct {
 	told port.Formats
 }
 
-// NewVersions returns the task that upgrades the cluster's format version.
-func NewVersions(c *core.Core, ports *PeerPorts, p core.Proposer) *Versions {
-	return &Versions{env: c, ports: ports, raise: p.ProposeFormat}
+// NewFormats returns the task that upgrades the cluster's format version.
+func NewFormats(c *core.Env, ports *Ports, p core.Proposer) *Formats {
+	return &Formats{env: c, ports: ports, raise: p.ProposeFormat}
 }
 
 // Recover looks at the entries that a start has read, and announces the formats to the network.
-func (v *Versions) Recover(entries []*raftpb.Entry) {
-	v.Tell()
-	v.Note(entries)
+func (v *Formats) Recover(entries []*raftpb.Entry) {
+	v.Announce()
+	v.NoteEntries(entries)
 	v.replayed = v.logged
 }
 
 // ExpectRemoval keeps a member that is about to be removed from holding up an upgrade.
-func (v *Versions) ExpectRemoval(id port.MemberID) { v.leaving = id }
+func (v *Formats) ExpectRemoval(id port.MemberID) { v.leaving = id }
 
 // NewestOf returns the newest format version that a peer has announced.
-func (v *Versions) NewestOf(id port.MemberID) format.Version {
+func (v *Formats) NewestOf(id port.MemberID) format.Version {
 	return v.greeted[id].Reads.Known().Newest
 }
 
 // BeginTerm forgets what was asked for as leader of another term. If that has come into the log, it is known from there.
-func (v *Versions) BeginTerm(uint64) {
+func (v *Formats) BeginTerm(uint64) {
 	v.asked = 0
-	v.Tell()
+	v.Announce()
 }
 
 var markRaiseFailed = mark.Rare("a leader's raise of the format version comes to nothing, or nobody knows")
@@ -88,20 +88,20 @@ var markRaiseFailed = mark.Rare("a leader's raise of the format version comes to
 var markRaiseHeld = mark.Rare("the format version is not looked at, since a downgrade is enabled")
 
 // Tick has the leader ask for a newer version, if all can read it.
-func (v *Versions) Tick(now port.Instant) {
+func (v *Formats) Tick(now port.Instant) {
 	if v.env.Machine().Format() < v.env.Config().KnownFormat {
 		was := v.members
 		if v.members = len(v.env.Machine().Members()); v.members < was {
 			v.heldUntil = now.Add(v.env.Config().RequestTimeout)
 		}
 	}
-	v.RaiseIfDue(now)
+	v.MaybeUpgrade(now)
 }
 
-// RaiseIfDue has the leader propose the newest version that all members read. It reports whether a
+// MaybeUpgrade has the leader propose the newest version that all members read. It reports whether a
 // raise is outstanding.
-func (v *Versions) RaiseIfDue(now port.Instant) bool {
-	if !v.env.Leads() || v.env.Stopping() || v.env.Err() != nil || !v.env.AppliedOwnTerm() {
+func (v *Formats) MaybeUpgrade(now port.Instant) bool {
+	if !v.env.IsLeader() || v.env.Stopping() || v.env.Err() != nil || !v.env.AppliedOwnTerm() {
 		return false
 	}
 	if v.env.Machine().Downgrade().Enabled && v.env.Machine().ClusterVersion() != "" {
@@ -119,7 +119,7 @@ func (v *Versions) RaiseIfDue(now port.Instant) bool {
 		return true
 	}
 	v.asked = to
-	v.Tell() // before the proposal leaves
+	v.Announce() // before the proposal leaves
 	v.env.Log(port.Info, "all members support a newer format version: raising the cluster's format "+
 		"version", "from", int(v.env.Machine().Format()), "to", int(to))
 	v.raise(to, func(_ core.Applied, err error) {
@@ -127,8 +127,8 @@ func (v *Versions) RaiseIfDue(now port.Instant) bool {
 			markRaiseFailed.Hit()
 			v.heldUntil = max(v.heldUntil, v.env.Now().Add(v.env.Config().TickInterval)) // no retry in each turn
 		}
-		v.asked = 0 // all may come to read a still newer one while this leader leads
-		v.Tell()    // if it is in the log, that is known from there
+		v.asked = 0  // all may come to read a still newer one while this leader leads
+		v.Announce() // if it is in the log, that is known from there
 	})
 	return true
 }
@@ -136,7 +136,7 @@ func (v *Versions) RaiseIfDue(now port.Instant) bool {
 // bootstrapping reports that a member has never served in this cluster, so that the first raise
 // need not wait for it. No member serves before the cluster version is set. Builds before format 13
 // set it without a raise, and stay in the oldest format while a member has never started.
-func (v *Versions) bootstrapping(member uint64) bool {
+func (v *Formats) bootstrapping(member uint64) bool {
 	return v.env.Machine().ClusterVersion() == "" ||
 		v.env.Machine().Format() == format.Oldest && !v.env.Machine().HasProposed(member)
 }
@@ -144,7 +144,7 @@ func (v *Versions) bootstrapping(member uint64) bool {
 var markLeavingLeftOut = mark.Staged("a member that is away does not hold the format version up, as it is to be removed")
 
 // readByAll is the newest version that all members of the configuration read; 0 where one of them was not heard of lately.
-func (v *Versions) readByAll() format.Version {
+func (v *Formats) readByAll() format.Version {
 	to := v.env.Config().KnownFormat
 	v.env.Raft().WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if port.MemberID(id) == v.env.ID() {
@@ -168,17 +168,17 @@ func (v *Versions) readByAll() format.Version {
 	return to
 }
 
-// Shared reports whether both this build and a peer's read a version, and so understand the
+// PeerSupports reports whether both this build and a peer's read a version, and so understand the
 // messages that came with it. A peer counts as current until its handshake says otherwise.
-func (v *Versions) Shared(peer port.MemberID, version format.Version) bool {
+func (v *Formats) PeerSupports(peer port.MemberID, version format.Version) bool {
 	said, greeted := v.greeted[peer]
 	return v.env.Config().KnownFormat >= version && (!greeted || said.Reads.Reads(version))
 }
 
 var markRaiseReplaced = mark.Rare("a raise of the format version is written over by another leader's entries")
 
-// Note looks at entries that come into the log.
-func (v *Versions) Note(entries []*raftpb.Entry) {
+// NoteEntries looks at entries that come into the log.
+func (v *Formats) NoteEntries(entries []*raftpb.Entry) {
 	if len(entries) == 0 {
 		return
 	}
@@ -195,23 +195,23 @@ func (v *Versions) Note(entries []*raftpb.Entry) {
 			v.logged, v.loggedAt = n, e.GetIndex()
 		}
 	}
-	v.Tell()
+	v.Announce()
 }
 
 var markRaiseInSnapshot = mark.Rare("a member learns of a newer format version from a snapshot")
 
 // NoteSnapshot looks at a snapshot that takes the place of the whole log.
-func (v *Versions) NoteSnapshot(version format.Version, index uint64) {
+func (v *Formats) NoteSnapshot(version format.Version, index uint64) {
 	v.logged, v.loggedAt = 0, 0
 	if version > v.env.Machine().Format() {
 		markRaiseInSnapshot.Hit()
 		v.logged, v.loggedAt = version, index
 	}
-	v.Tell()
+	v.Announce()
 }
 
-// Tell tells the network what this member reads, and what it may send.
-func (v *Versions) Tell() {
+// Announce tells the network what this member reads, and what it may send.
+func (v *Formats) Announce() {
 	f := port.Formats{Reads: format.Range{Oldest: format.Oldest, Newest: v.env.Config().KnownFormat}, Needs: max(v.env.Machine().Format(), v.logged, v.asked)}
 	if f != v.told {
 		v.told = f
@@ -219,17 +219,17 @@ func (v *Versions) Tell() {
 	}
 }
 
-// Raised notes that the cluster's version has grown.
-func (v *Versions) Raised() {
+// Upgraded notes that the cluster's version has grown.
+func (v *Formats) Upgraded() {
 	if to := v.env.Machine().Format(); to > v.replayed {
 		v.env.Log(port.Info, "the cluster's format version was raised; builds of detcd that do not "+
 			"support it can no longer join", "to", int(to))
 	}
-	v.Tell()
+	v.Announce()
 }
 
 // Handshake records the format versions of a peer, and halts the member if it is too old for them.
-func (v *Versions) Handshake(from port.MemberID, f port.Formats) {
+func (v *Formats) Handshake(from port.MemberID, f port.Formats) {
 	if v.greeted == nil {
 		v.greeted = make(map[port.MemberID]port.Formats)
 	}
@@ -242,7 +242,7 @@ func (v *Versions) Handshake(from port.MemberID, f port.Formats) {
 
 // FormatObstacle returns what keeps the cluster's format version too old for backups, or nil if
 // it is about to be raised.
-func (v *Versions) FormatObstacle() error {
+func (v *Formats) FormatObstacle() error {
 	var reasons []string
 	for _, m := range v.env.Machine().Members() {
 		id := port.MemberID(m.ID)

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Compactor is the duty to compact history by the clock. Only the leader does it, on etcd's schedule:
+// AutoCompactor is the duty to compact history by the clock. Only the leader does it, on etcd's schedule:
 //
 //   - By time: a first compaction as soon as the member has run for History.Time, and then one in each History.Time, or in each hour if that is shorter. A tenth of that
 //     interval is the step in which the member notes its revision. It compacts to the newest revision that it had noted at least History.Time before.
@@ -20,9 +20,9 @@ import (
 //
 // Every member notes revisions, so that a new leader knows how old they are. One that lags notes lower ones, and keeps more than it has to. Time is by the member's clock: where a
 // machine was suspended, more is kept, too.
-type Compactor struct {
-	env *core.Core
-	core.Idle
+type AutoCompactor struct {
+	env *core.Env
+	core.NopTask
 	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
 	// notes are the revisions of this member in the past, oldest first. The first one is the newest that is old enough to compact to, if one is.
 	notes []revisionNote
@@ -32,9 +32,9 @@ type Compactor struct {
 	asked bool // a compaction is on its way
 }
 
-// NewCompactor returns the auto-compaction task.
-func NewCompactor(c *core.Core, p core.Proposer) *Compactor {
-	return &Compactor{env: c, propose: p.ProposeInTerm}
+// NewAutoCompactor returns the auto-compaction task.
+func NewAutoCompactor(c *core.Env, p core.Proposer) *AutoCompactor {
+	return &AutoCompactor{env: c, propose: p.ProposeInTerm}
 }
 
 // revisionNote is a revision that was this member's newest one at a time.
@@ -43,7 +43,7 @@ type revisionNote struct {
 	revision int64
 }
 
-func (c *Compactor) Tick(now port.Instant) {
+func (c *AutoCompactor) Tick(now port.Instant) {
 	if !c.begun {
 		c.last, c.begun = now, true
 	}
@@ -57,7 +57,7 @@ func (c *Compactor) Tick(now port.Instant) {
 }
 
 // byTime notes the revision, and compacts if the interval is over. What fails is tried again with the next note.
-func (c *Compactor) byTime(now port.Instant, keep time.Duration) {
+func (c *AutoCompactor) byTime(now port.Instant, keep time.Duration) {
 	interval := min(keep, c.env.Config().Limits.CompactionInterval)
 	if n := len(c.notes); n > 0 && now.Sub(c.notes[n-1].at) < interval/10 {
 		return
@@ -77,9 +77,9 @@ var (
 )
 
 // compact has the leader compact to a revision, unless that has been done. done is called when the compaction is applied.
-func (c *Compactor) compact(to int64, done func()) {
-	if !c.env.Leads() || c.asked || c.env.Stopping() || c.env.Err() != nil || !c.env.AppliedOwnTerm() ||
-		c.env.AwaitsShadow() || c.env.Machine().Phase().Follows() || to <= max(0, c.env.Machine().CompactRevision()) {
+func (c *AutoCompactor) compact(to int64, done func()) {
+	if !c.env.IsLeader() || c.asked || c.env.Stopping() || c.env.Err() != nil || !c.env.AppliedOwnTerm() ||
+		c.env.ShadowPending() || c.env.Machine().Phase().Follows() || to <= max(0, c.env.Machine().CompactRevision()) {
 		return
 	}
 	c.asked = true

@@ -14,13 +14,13 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Relief is the duty to end the alarm for space once there is room again, as after a compaction. An operator need not do it (etcd-io/etcd 9992).
+// AlarmClearer is the duty to end the alarm for space once there is room again, as after a compaction. An operator need not do it (etcd-io/etcd 9992).
 //
 // A member raises the alarm in its own name, by its own quota, and so it ends only its own. For all others the leader does it, by the leader's quota: for members that are away or were
 // removed, and for those of a former cluster of which this one was made. An alarm that names no member was raised by a person, who ends it, too.
-type Relief struct {
-	env *core.Core
-	core.Idle
+type AlarmClearer struct {
+	env *core.Env
+	core.NopTask
 	lowOnSpace func() bool
 	propose    func(rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error))
 	// roomy counts for each alarm for space the ticks in a row in which there was room.
@@ -31,9 +31,9 @@ type Relief struct {
 	silent map[port.MemberID]int
 }
 
-// NewRelief returns the task that clears the NOSPACE alarm.
-func NewRelief(c *core.Core, p core.Proposer, lowOnSpace func() bool) *Relief {
-	return &Relief{env: c, propose: p.Propose, lowOnSpace: lowOnSpace}
+// NewAlarmClearer returns the task that clears the NOSPACE alarm.
+func NewAlarmClearer(c *core.Env, p core.Proposer, lowOnSpace func() bool) *AlarmClearer {
+	return &AlarmClearer{env: c, propose: p.Propose, lowOnSpace: lowOnSpace}
 }
 
 // roomyTimeouts is for how many election timeouts there must be room. A large put is refused while
@@ -43,8 +43,8 @@ const roomyTimeouts = 3
 // spare is how many bytes below the quota there must be room: else the next request would raise the alarm again.
 func spare(quota int64) int64 { return min(quota/16, 2<<20) }
 
-// Roomy says whether there is room again, under a quota that was used up.
-func Roomy(stored, quota int64) bool { return stored < quota-spare(quota) }
+// BelowQuota says whether there is room again, under a quota that was used up.
+func BelowQuota(stored, quota int64) bool { return stored < quota-spare(quota) }
 
 var (
 	markRelieved      = mark.New("the alarm for space ends by itself, as there is room again")
@@ -52,14 +52,14 @@ var (
 	markReliefFails   = mark.Rare("the end of an alarm comes to nothing, or nobody knows")
 )
 
-func (r *Relief) Tick(port.Instant) {
+func (r *AlarmClearer) Tick(port.Instant) {
 	quota := r.env.Config().AlarmQuota
 	if quota <= 0 || r.asked || r.env.Stopping() || r.env.Err() != nil {
 		clear(r.silent)
 		return
 	}
 	view := r.env.Machine().Published()
-	if stored, _ := view.Sizes(); r.lowOnSpace() || !Roomy(stored, quota) {
+	if stored, _ := view.Sizes(); r.lowOnSpace() || !BelowQuota(stored, quota) {
 		clear(r.silent)
 		clear(r.roomy)
 		return
@@ -86,11 +86,11 @@ func (r *Relief) Tick(port.Instant) {
 }
 
 // concerns says whether this member is to end another one's alarm, or its own.
-func (r *Relief) concerns(view *statemachine.View, whose port.MemberID) bool {
+func (r *AlarmClearer) concerns(view *statemachine.View, whose port.MemberID) bool {
 	if whose == r.env.ID() {
 		return true
 	}
-	if whose == 0 || !r.env.Leads() || !r.env.AppliedOwnTerm() {
+	if whose == 0 || !r.env.IsLeader() || !r.env.AppliedOwnTerm() {
 		delete(r.silent, whose)
 		return false
 	}
@@ -101,7 +101,7 @@ func (r *Relief) concerns(view *statemachine.View, whose port.MemberID) bool {
 }
 
 // away says, as leader, whether a member was not heard of for as long as an election takes.
-func (r *Relief) away(id port.MemberID) bool {
+func (r *AlarmClearer) away(id port.MemberID) bool {
 	heard := false
 	r.env.Raft().WithProgress(func(of uint64, _ raft.ProgressType, pr tracker.Progress) {
 		heard = heard || port.MemberID(of) == id && pr.RecentActive
@@ -117,11 +117,11 @@ func (r *Relief) away(id port.MemberID) bool {
 	return r.silent[id] > r.env.Config().ElectionTicks
 }
 
-func (r *Relief) relieve(a *pb.AlarmMember) {
+func (r *AlarmClearer) relieve(a *pb.AlarmMember) {
 	r.asked = true
 	request := &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.GetMemberID(), Alarm: a.GetAlarm()}}
 	statemachine.Itself.Sign(request)
-	r.propose(core.Itself, request, func(_ core.Applied, err error) {
+	r.propose(core.InternalRank, request, func(_ core.Applied, err error) {
 		r.asked = false
 		if err != nil {
 			markReliefFails.Hit()

@@ -16,15 +16,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Shortage is the duty to find out whether there is room to store more (package space), and to
+// SpaceMonitor is the duty to find out whether there is room to store more (package space), and to
 // raise the alarm for space if there is not. Ports.Space switches it on. The duty relief ends
 // the alarm.
-type Shortage struct {
-	env *core.Core
-	core.Idle
-	ports  *QuotaPorts
-	writer *raftlog.Writer
-	hooks  QuotaHooks
+type SpaceMonitor struct {
+	env *core.Env
+	core.NopTask
+	ports  *Ports
+	writer *raftlog.Log
+	hooks  Hooks
 	// short reports that the member is not known to have space for more data. crowded reports that
 	// a restart may lack the memory to replay the WAL.
 	short, crowded bool
@@ -39,16 +39,16 @@ type Shortage struct {
 	asked               bool // the alarm is on its way
 }
 
-// QuotaPorts are the ports of the quota layer.
-type QuotaPorts struct {
+// Ports are the ports of the quota layer.
+type Ports struct {
 	// SnapshotDisk is only measured.
 	SnapshotDisk port.Disk
 	// Space is nil if the member never runs short.
 	Space *SpacePorts
 }
 
-// QuotaHooks are what the space monitor asks other layers.
-type QuotaHooks struct {
+// Hooks are what the space monitor asks other layers.
+type Hooks struct {
 	// Joining reports that the member's state may still be far behind.
 	Joining func() bool
 	// StateMemory estimates the memory of the state machine, in bytes.
@@ -63,9 +63,9 @@ type walUsage interface {
 	DiskUsage() (total, last int64)
 }
 
-// NewShortage returns the task that raises the NOSPACE alarm.
-func NewShortage(c *core.Core, ports *QuotaPorts, w *raftlog.Writer, p core.Proposer, hooks QuotaHooks) *Shortage {
-	return &Shortage{
+// NewSpaceMonitor returns the task that raises the NOSPACE alarm.
+func NewSpaceMonitor(c *core.Env, ports *Ports, w *raftlog.Log, p core.Proposer, hooks Hooks) *SpaceMonitor {
+	return &SpaceMonitor{
 		env:     c,
 		ports:   ports,
 		writer:  w,
@@ -76,18 +76,18 @@ func NewShortage(c *core.Core, ports *QuotaPorts, w *raftlog.Writer, p core.Prop
 }
 
 // LowOnSpace reports that the member is not known to have space for more data.
-func (s *Shortage) LowOnSpace() bool { return s.short }
+func (s *SpaceMonitor) LowOnSpace() bool { return s.short }
 
 // LowOnMemory reports that a restart may lack the memory to replay the WAL.
-func (s *Shortage) LowOnMemory() bool { return s.crowded }
+func (s *SpaceMonitor) LowOnMemory() bool { return s.crowded }
 
 // Reason describes the shortage that was measured last, or is empty.
-func (s *Shortage) Reason() string { return s.why }
+func (s *SpaceMonitor) Reason() string { return s.why }
 
 // judgeEvery is the time between two looks at the state, and measureEvery between two at the disks.
 const judgeEvery, measureEvery = 100 * time.Millisecond, time.Second
 
-func (s *Shortage) Applied(uint64) {
+func (s *SpaceMonitor) AfterApply(uint64) {
 	if s.ports.Space == nil || s.hooks.Joining() || s.env.Stopping() || s.env.Now() < s.judgeAt {
 		return
 	}
@@ -101,7 +101,7 @@ func (s *Shortage) Applied(uint64) {
 }
 
 // measure looks at the disks in the lane, and then judges.
-func (s *Shortage) measure() {
+func (s *SpaceMonitor) measure() {
 	log, snapshots, index := s.writer, s.ports.SnapshotDisk, s.writer.Snapshot().Index
 	var disks space.Disks
 	s.measuring = true
@@ -117,7 +117,7 @@ func (s *Shortage) measure() {
 
 // measureDisks blocks. What can't be read takes no room, and a disk that can't tell has enough.
 func measureDisks(log walUsage, snapshots port.Disk) space.Disks {
-	d := space.Disks{DataFree: core.RoomOf(snapshots), LogFree: core.RoomOf(log)}
+	d := space.Disks{DataFree: core.FreeBytes(snapshots), LogFree: core.FreeBytes(log)}
 	for _, free := range []*int64{&d.DataFree, &d.LogFree} {
 		if *free < 0 || *free > math.MaxInt64/2 { // sums must not overflow
 			*free = math.MaxInt64 / 2
@@ -132,7 +132,7 @@ func measureDisks(log walUsage, snapshots port.Disk) space.Disks {
 	return d
 }
 
-func (s *Shortage) judge() {
+func (s *SpaceMonitor) judge() {
 	v, limit := s.env.Machine().Published(), s.ports.Space.MemoryLimit()
 	use := space.Use{
 		Keys: int64(v.Keys()), Memory: s.hooks.StateMemory(), Snapshot: s.disks.Snapshot,
@@ -150,12 +150,12 @@ func (s *Shortage) judge() {
 var markShortAlarm = mark.Rare("a member that is short of memory or disk raises the alarm for space")
 
 // raise has the whole cluster store nothing new, and so many bytes of updates at most.
-func (s *Shortage) raise(v *statemachine.View, reserve int64) {
+func (s *SpaceMonitor) raise(v *statemachine.View, reserve int64) {
 	markShortAlarm.Hit()
 	self, why := uint64(s.env.ID()), s.why
 	first := v.LacksAlarm(self, math.MaxInt64)
 	s.asked = true
-	s.propose(core.Itself, statemachine.RaiseNoSpace(self, v.Format(), reserve), func(_ core.Applied, err error) {
+	s.propose(core.InternalRank, statemachine.RaiseNoSpace(self, v.Format(), reserve), func(_ core.Applied, err error) {
 		if s.asked = false; err != nil {
 			s.env.Log(port.Warn, "this member is low on memory or disk space, and rejects new data; "+
 				"failed to raise the NOSPACE alarm", "short-of", why, "error", err)

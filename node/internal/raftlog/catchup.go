@@ -17,11 +17,11 @@ import (
 // sending, as always: it probes where the logs part, keeps messages under way and moves on with the answers. It only finds that the
 // storage has nothing for it at times; then a reader fetches what comes next, off the turns, and raft is asked to look again.
 type catchUps struct {
-	env *core.Core
-	core.Idle
-	raft    *core.WritableRaft // is asked to look again
+	env *core.Env
+	core.NopTask
+	raft    *core.RawNode // is asked to look again
 	entries *entries
-	writer  *Writer
+	writer  *Log
 	// readers are those of the followers that lag, in the order of their ids.
 	readers []*pastReader
 	// missed: raft wanted entries that are not in memory and were not read yet.
@@ -55,8 +55,8 @@ func (c *catchUps) past(lo, hi, maxSize uint64) []*raftpb.Entry {
 
 var markSeveralLag = mark.Rare("two followers are sent old entries of the log at a time")
 
-// Applied reads on for the followers that lag.
-func (c *catchUps) Applied(uint64) {
+// AfterApply reads on for the followers that lag.
+func (c *catchUps) AfterApply(uint64) {
 	if c.env.Role() != core.Leader || c.env.Stopping() {
 		c.readers, c.missed = nil, false
 		return

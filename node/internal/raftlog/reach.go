@@ -32,8 +32,8 @@ type reach struct {
 	at   wal.Reach
 }
 
-// ReadLog reads the log, and holds it to what is known of it otherwise. Nothing on either disk is changed.
-func ReadLog(config *core.Config, ports *LogPorts, fits func(bytes int64) error) (*wal.Found, error) {
+// Read reads the log, and holds it to what is known of it otherwise. Nothing on either disk is changed.
+func Read(config *core.Config, ports *Ports, fits func(bytes int64) error) (*wal.Found, error) {
 	known, err := wal.ReadReach(ports.SnapshotDisk)
 	if err != nil {
 		return nil, fmt.Errorf("open the WAL: %w", err)
@@ -74,7 +74,7 @@ func checkLives(config *core.Config, disk port.Disk, r *wal.Recovered, known *wa
 }
 
 // openReach has the file say how far the log reaches, which was just opened.
-func (w *Writer) openReach(log *wal.Log) error {
+func (w *Log) openReach(log *wal.Log) error {
 	at := log.Reach()
 	f, durable, err := wal.OpenReach(w.ports.SnapshotDisk, at)
 	if err != nil {
@@ -96,7 +96,7 @@ func (k *reach) next() int {
 }
 
 // noteReach takes notice of a write of the log that is done: at is how far it reaches now.
-func (w *Writer) noteReach(at wal.Reach, marked, settled bool) {
+func (w *Log) noteReach(at wal.Reach, marked, settled bool) {
 	k := &w.reach
 	k.unsynced = true
 	if marked || settled || at.Seq != k.at.Seq || w.env.Now().Sub(k.last) >= w.env.Config().Limits.ReachSyncWithin {
@@ -109,7 +109,7 @@ func (w *Writer) noteReach(at wal.Reach, marked, settled bool) {
 var markReachWaits = mark.New("the note of how far the log reaches is to be synced while the log is being written, or while a sync is under way")
 
 // syncReach begins the sync that is wanted, unless it has to wait. Writes go on in another slot.
-func (w *Writer) syncReach() {
+func (w *Log) syncReach() {
 	k := &w.reach
 	markReachWaits.HitIf(k.wanted && (k.syncing || w.busy))
 	if !k.wanted || k.syncing || w.busy || w.closed || w.env.Err() != nil {

@@ -13,9 +13,9 @@ import (
 //
 // It does so only to a member that has entries durable which this one has not. Where all disks are slow, there is none, and nothing is won by another leader.
 type stall struct {
-	env *core.Core
-	core.Idle
-	writer   *Writer
+	env *core.Env
+	core.NopTask
+	writer   *Log
 	handOver func(to port.MemberID)
 	write    uint64 // the write that was under way at the last tick
 	ticks    int    // for which it has been. Ticks, and not the time: a member that was paused has seen only one
@@ -45,7 +45,7 @@ func (s *stall) Tick(port.Instant) {
 	if s.env.Role() != core.Leader || s.env.Stopping() {
 		return
 	}
-	to := s.env.Successor(s.env.DurableTo(s.env.ID()) + 1)
+	to := s.env.Successor(s.env.MatchIndex(s.env.ID()) + 1)
 	if to == 0 {
 		markAllStalled.Hit()
 		return

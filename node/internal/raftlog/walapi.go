@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// LogPorts are the disks and workers of a Log.
-type LogPorts struct {
+// Ports are the disks and workers of a Log.
+type Ports struct {
 	// WALDisk holds the segments, SnapshotDisk the durable watermark.
 	WALDisk, SnapshotDisk port.Disk
 	// WALLane writes the WAL, ReachLane syncs the watermark, HistoryLane reads old entries.
@@ -20,8 +20,8 @@ type LogPorts struct {
 	Observer                        core.Observer
 }
 
-// LogHooks are the calls that a Log makes to the layers above it.
-type LogHooks struct {
+// Hooks are the calls that a Log makes to the layers above it.
+type Hooks struct {
 	// Deliver passes on Raft's responses once what they acknowledge is durable.
 	Deliver func([]*raftpb.Message)
 	// Paused reports that the event loop takes no Ready from Raft for now.
@@ -32,9 +32,9 @@ type LogHooks struct {
 	Closed func()
 }
 
-// NewWriter returns an empty Log. Recover and Open must follow.
-func NewWriter(c *core.Core, ports *LogPorts, raft *core.WritableRaft, hooks LogHooks) *Writer {
-	w := &Writer{
+// New returns an empty Log. Recover and Open must follow.
+func New(c *core.Env, ports *Ports, raft *core.RawNode, hooks Hooks) *Log {
+	w := &Log{
 		env:        c,
 		ports:      ports,
 		deliver:    hooks.Deliver,
@@ -43,12 +43,12 @@ func NewWriter(c *core.Core, ports *LogPorts, raft *core.WritableRaft, hooks Log
 	}
 	w.entries = &entries{confState: c.ConfState, past: w.catchUps.past, snapshot: hooks.Snapshot}
 	w.catchUps = catchUps{env: c, raft: raft, entries: w.entries, writer: w}
-	w.stall = stall{env: c, writer: w, handOver: raft.HandOver}
+	w.stall = stall{env: c, writer: w, handOver: raft.TransferLeadership}
 	return w
 }
 
 // Recover loads what a start has read. from is the snapshot that the entries follow, or zero.
-func (w *Writer) Recover(r *wal.Recovered, from core.SavedSnapshot) {
+func (w *Log) Recover(r *wal.Recovered, from core.SavedSnapshot) {
 	w.entries.hardState = r.HardState
 	if r.Snapshot != nil {
 		w.InstallSnapshot(from)
@@ -69,7 +69,7 @@ func (w *Writer) Recover(r *wal.Recovered, from core.SavedSnapshot) {
 }
 
 // Open opens the recovered WAL for writing. It blocks.
-func (w *Writer) Open(found *wal.Found) error {
+func (w *Log) Open(found *wal.Found) error {
 	recovered := found.Recovered()
 	log, err := found.Begin()
 	if err != nil {
@@ -86,11 +86,11 @@ func (w *Writer) Open(found *wal.Found) error {
 }
 
 // Abort closes the files after a start has failed. It blocks.
-func (w *Writer) Abort() error { return errors.Join(w.reach.file.Close(), w.log.Close()) }
+func (w *Log) Abort() error { return errors.Join(w.reach.file.Close(), w.log.Close()) }
 
 // Bootstrap writes the first entries and hard state of an empty log, and calls done when they are
 // durable. A nonzero incarnation replaces the WAL's.
-func (w *Writer) Bootstrap(
+func (w *Log) Bootstrap(
 	hs *raftpb.HardState, entries []*raftpb.Entry, incarnation uint64, done func(),
 ) {
 	w.hardState = hs
@@ -105,25 +105,25 @@ func (w *Writer) Bootstrap(
 }
 
 // InstallSnapshot replaces all entries by a snapshot that the WAL has recorded.
-func (w *Writer) InstallSnapshot(s core.SavedSnapshot) {
+func (w *Log) InstallSnapshot(s core.SavedSnapshot) {
 	w.entries.reset(s.Index, s.Term)
 	w.marked = s
 }
 
 // SnapshotRewritten records the size of the latest snapshot after it was rewritten in place.
-func (w *Writer) SnapshotRewritten(bytes int64) { w.marked.Bytes = bytes }
+func (w *Log) SnapshotRewritten(bytes int64) { w.marked.Bytes = bytes }
 
 // Close makes a later Flush close the WAL, once all queued writes are durable.
-func (w *Writer) Close() { w.closing = true }
+func (w *Log) Close() { w.closing = true }
 
 // Closing reports whether Close was called.
-func (w *Writer) Closing() bool { return w.closing }
+func (w *Log) Closing() bool { return w.closing }
 
 // Closed reports whether the WAL takes no more writes.
-func (w *Writer) Closed() bool { return w.closed }
+func (w *Log) Closed() bool { return w.closed }
 
 // Trim evicts applied entries from memory, except for those that lagging followers may need.
-func (w *Writer) Trim(applied uint64) {
+func (w *Log) Trim(applied uint64) {
 	keep := w.env.Config().CatchUpBytes
 	if w.env.Alone() {
 		keep /= 16 // enough for a first follower
@@ -132,7 +132,7 @@ func (w *Writer) Trim(applied uint64) {
 }
 
 // CatchUpTask returns the task that reads old entries for lagging followers.
-func (w *Writer) CatchUpTask() core.Applier { return &w.catchUps }
+func (w *Log) CatchUpTask() core.Applier { return &w.catchUps }
 
 // StallTask returns the task that detects a stalled disk.
-func (w *Writer) StallTask() core.Duty { return &w.stall }
+func (w *Log) StallTask() core.Task { return &w.stall }

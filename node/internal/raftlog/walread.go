@@ -11,52 +11,52 @@ import (
 )
 
 // Storage returns Raft's view of the durable entries.
-func (w *Writer) Storage() raft.Storage { return w.entries }
+func (w *Log) Storage() raft.Storage { return w.entries }
 
 // LastIndex returns the index of the last entry that Raft has handed over, durable or not.
-func (w *Writer) LastIndex() uint64 { return w.lastIndex }
+func (w *Log) LastIndex() uint64 { return w.lastIndex }
 
 // LastTerm returns the term of the entry at LastIndex.
-func (w *Writer) LastTerm() uint64 { return w.lastTerm }
+func (w *Log) LastTerm() uint64 { return w.lastTerm }
 
 // DurableIndex returns the index of the last entry whose write has finished.
-func (w *Writer) DurableIndex() uint64 { return w.entries.last() }
+func (w *Log) DurableIndex() uint64 { return w.entries.last() }
 
 // DurableHardState returns the last hard state whose write has finished.
-func (w *Writer) DurableHardState() *raftpb.HardState { return w.durable }
+func (w *Log) DurableHardState() *raftpb.HardState { return w.durable }
 
 // InitialHardState returns the hard state that Raft was started with.
-func (w *Writer) InitialHardState() *raftpb.HardState { return w.entries.hardState }
+func (w *Log) InitialHardState() *raftpb.HardState { return w.entries.hardState }
 
 // Snapshot returns the latest snapshot that the WAL records. A restart begins from it.
-func (w *Writer) Snapshot() core.SavedSnapshot { return w.marked }
+func (w *Log) Snapshot() core.SavedSnapshot { return w.marked }
 
 // Floor returns the index after which all entries can be read, from memory or from the WAL.
-func (w *Writer) Floor() uint64 { return w.entries.floor }
+func (w *Log) Floor() uint64 { return w.entries.floor }
 
 // LastTermStart returns the first known index of the last durable term.
-func (w *Writer) LastTermStart() uint64 { return w.entries.terms.lastBegan() }
+func (w *Log) LastTermStart() uint64 { return w.entries.terms.lastBegan() }
 
 // TermsFrom returns a lookup of the terms of the durable entries from index on. It is a copy, so
 // a worker may call it.
-func (w *Writer) TermsFrom(index uint64) func(index uint64) uint64 {
+func (w *Log) TermsFrom(index uint64) func(index uint64) uint64 {
 	return w.entries.terms.from(index).of
 }
 
 // EntriesAfter returns the durable entries in memory that follow index.
-func (w *Writer) EntriesAfter(index uint64) []*raftpb.Entry { return w.entries.after(index) }
+func (w *Log) EntriesAfter(index uint64) []*raftpb.Entry { return w.entries.after(index) }
 
 // ConfChanges counts the membership changes in memory in the range (after, last].
-func (w *Writer) ConfChanges(after, last uint64) int { return w.entries.changes(after, last) }
+func (w *Log) ConfChanges(after, last uint64) int { return w.entries.changes(after, last) }
 
 // Removes reports whether an entry in memory, up to last, requests the removal of a member.
-func (w *Writer) Removes(id port.MemberID, last uint64) bool { return w.entries.removes(id, last) }
+func (w *Log) Removes(id port.MemberID, last uint64) bool { return w.entries.removes(id, last) }
 
 // Stalled reports whether a write has been in flight for an election timeout.
-func (w *Writer) Stalled() bool { return w.stall.stalled() }
+func (w *Log) Stalled() bool { return w.stall.stalled() }
 
 // Unsynced yields the entries that are being written or queued, in order.
-func (w *Writer) Unsynced(yield func(*raftpb.Entry) bool) {
+func (w *Log) Unsynced(yield func(*raftpb.Entry) bool) {
 	for _, requests := range [][]appendRequest{w.underWay, w.queue} {
 		for i := range requests {
 			for _, e := range requests[i].batch.Entries {
@@ -70,7 +70,7 @@ func (w *Writer) Unsynced(yield func(*raftpb.Entry) bool) {
 
 // TermOf returns the term of an entry in raft's log, durable or not; 0 where the log does not have
 // it. Call it after a turn.
-func (w *Writer) TermOf(index uint64) uint64 {
+func (w *Log) TermOf(index uint64) uint64 {
 	if index > w.lastIndex {
 		return 0
 	}
@@ -91,15 +91,15 @@ func (w *Writer) TermOf(index uint64) uint64 {
 }
 
 // Busy reports whether a write is in flight.
-func (w *Writer) Busy() bool { return w.busy }
+func (w *Log) Busy() bool { return w.busy }
 
 // Writes counts the writes that have begun.
-func (w *Writer) Writes() uint64 { return w.writes }
+func (w *Log) Writes() uint64 { return w.writes }
 
 // Cached returns the number of entries in memory.
-func (w *Writer) Cached() int { return len(w.entries.list) }
+func (w *Log) Cached() int { return len(w.entries.list) }
 
 // CatchUps returns how many followers are being caught up from the WAL, and how many ever were.
-func (w *Writer) CatchUps() (active int, total uint64) {
+func (w *Log) CatchUps() (active int, total uint64) {
 	return len(w.catchUps.readers), w.catchUps.begun
 }

@@ -9,33 +9,33 @@ import (
 )
 
 // Segments describes the WAL's files, oldest first.
-func (w *Writer) Segments() []wal.Span { return w.log.Spans() }
+func (w *Log) Segments() []wal.Span { return w.log.Spans() }
 
 // SegmentBytes returns the size of a new segment, which shrinks on a nearly full disk.
-func (w *Writer) SegmentBytes() int64 { return w.log.SegmentBytes() }
+func (w *Log) SegmentBytes() int64 { return w.log.SegmentBytes() }
 
 // Behind is wal.Log.Behind.
-func (w *Writer) Behind(file string) (before uint64, last, gone bool) { return w.log.Behind(file) }
+func (w *Log) Behind(file string) (before uint64, last, gone bool) { return w.log.Behind(file) }
 
 // Watermark returns how far the WAL was durable after the last write.
-func (w *Writer) Watermark() wal.Reach { return w.reach.at }
+func (w *Log) Watermark() wal.Reach { return w.reach.at }
 
 // NewScrubber returns a reader that verifies the segments, for use by a worker.
-func (w *Writer) NewScrubber() *wal.Scrubber { return wal.NewScrubber(w.log) }
+func (w *Log) NewScrubber() *wal.Scrubber { return wal.NewScrubber(w.log) }
 
 // NewEntryReader returns a reader of old entries, for use by a worker.
-func (w *Writer) NewEntryReader() *wal.EntryReader { return wal.NewEntryReader(w.log) }
+func (w *Log) NewEntryReader() *wal.EntryReader { return wal.NewEntryReader(w.log) }
 
 // Replay is wal.Replay on this WAL. It blocks.
-func (w *Writer) Replay(after uint64, visit func(*raftpb.Entry) error) error {
+func (w *Log) Replay(after uint64, visit func(*raftpb.Entry) error) error {
 	return wal.Replay(w.ports.WALDisk, after, visit)
 }
 
 // Room returns the free bytes of the WAL's disk. It blocks.
-func (w *Writer) Room() (int64, error) { return w.ports.WALDisk.Room() }
+func (w *Log) Room() (int64, error) { return w.ports.WALDisk.Room() }
 
 // DiskUsage returns the size of all files on the WAL's disk, and of the last one. It blocks.
-func (w *Writer) DiskUsage() (total, last int64) {
+func (w *Log) DiskUsage() (total, last int64) {
 	disk := w.ports.WALDisk
 	names, _ := disk.List() // what cannot be read counts as empty
 	for _, name := range names {
@@ -52,13 +52,13 @@ func (w *Writer) DiskUsage() (total, last int64) {
 	return total, last
 }
 
-// Forget stops serving the entries up to index from the WAL. A follower that needs them gets a
+// Compact stops serving the entries up to index from the WAL. A follower that needs them gets a
 // snapshot.
-func (w *Writer) Forget(index uint64) { w.entries.forget(index) }
+func (w *Log) Compact(index uint64) { w.entries.forget(index) }
 
 // ReleaseOldest deletes the oldest segment if it has no entry after index. done learns whether
 // another one can be deleted. what names the operation in an error, which halts the member.
-func (w *Writer) ReleaseOldest(what string, index uint64, done func(more bool)) {
+func (w *Log) ReleaseOldest(what string, index uint64, done func(more bool)) {
 	var more bool
 	w.onLog(what, func() (err error) {
 		more, err = w.log.ReleaseOldest(index)
@@ -67,14 +67,14 @@ func (w *Writer) ReleaseOldest(what string, index uint64, done func(more bool)) 
 }
 
 // MakeRoom deletes segments that a restart does not need, until the disk has so many free bytes.
-func (w *Writer) MakeRoom(bytes int64, done func()) {
+func (w *Log) MakeRoom(bytes int64, done func()) {
 	w.onLog("free disk space for a snapshot", func() error { return w.log.MakeRoom(bytes) }, done)
 }
 
 // Rotate starts a new segment, if the disk has space for it.
-func (w *Writer) Rotate(done func()) { w.onLog("start a new WAL segment", w.log.Rotate, done) }
+func (w *Log) Rotate(done func()) { w.onLog("start a new WAL segment", w.log.Rotate, done) }
 
 // RenameSegments gives the segments the names of the current directory format.
-func (w *Writer) RenameSegments(done func()) {
+func (w *Log) RenameSegments(done func()) {
 	w.onLog("rename the WAL segments", w.log.Rename, done)
 }

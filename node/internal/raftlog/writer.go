@@ -13,15 +13,15 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Writer is the way of raft's storage messages into the log. One write is under way at a time; all that comes meanwhile shares the
+// Log is the way of raft's storage messages into the log. One write is under way at a time; all that comes meanwhile shares the
 // next one, and its sync. Answers that depend on a write leave when it is durable.
 //
 // Each write ends with the newest hard state. Raft hands one over only when it changes, and takes
 // for granted that it is on the disk with whatever follows. A commit index that moves causes no
 // write of its own: nobody waits for it.
-type Writer struct {
-	env      *core.Core
-	ports    *LogPorts
+type Log struct {
+	env      *core.Env
+	ports    *Ports
 	entries  *entries
 	catchUps catchUps
 	stall    stall
@@ -67,8 +67,8 @@ type appendRequest struct {
 	done func()
 }
 
-// Add takes one MsgStorageAppend. install is what to do with the snapshot that it holds, nil if there is none.
-func (w *Writer) Add(msg *raftpb.Message, install func()) {
+// Append takes one MsgStorageAppend. install is what to do with the snapshot that it holds, nil if there is none.
+func (w *Log) Append(msg *raftpb.Message, install func()) {
 	r := appendRequest{install: install}
 	if msg.Term != nil {
 		w.hardState = &raftpb.HardState{Term: msg.Term, Vote: msg.Vote, Commit: msg.Commit}
@@ -92,7 +92,7 @@ func (w *Writer) Add(msg *raftpb.Message, install func()) {
 }
 
 // note takes in which entry is the last of the log once these are in it.
-func (w *Writer) note(entries []*raftpb.Entry) {
+func (w *Log) note(entries []*raftpb.Entry) {
 	if n := len(entries); n > 0 {
 		w.lastIndex, w.lastTerm = entries[n-1].GetIndex(), entries[n-1].GetTerm()
 	}
@@ -100,19 +100,19 @@ func (w *Writer) note(entries []*raftpb.Entry) {
 
 // idle says that all that matters of what was given to the writer is durable: entries, snapshots, and the term and vote in which the
 // member speaks, even where nothing else waits for these.
-func (w *Writer) idle() bool {
+func (w *Log) idle() bool {
 	return !w.busy && len(w.queue) == 0 &&
 		w.hardState.GetTerm() == w.durable.GetTerm() && w.hardState.GetVote() == w.durable.GetVote()
 }
 
 // Installing says whether a received snapshot waits for the log to record it.
-func (w *Writer) Installing() bool {
+func (w *Log) Installing() bool {
 	installs := func(r appendRequest) bool { return r.install != nil }
 	return slices.ContainsFunc(w.underWay, installs) || slices.ContainsFunc(w.queue, installs)
 }
 
-// Start begins a write of all that waits, unless one is under way.
-func (w *Writer) Start() {
+// Flush begins a write of all that waits, unless one is under way.
+func (w *Log) Flush() {
 	switch {
 	case w.busy || w.closed || w.env.Err() != nil:
 	case len(w.queue) == 0:
@@ -124,7 +124,7 @@ func (w *Writer) Start() {
 }
 
 // write begins a write of all that waits. With settle, the log is then marked as synced up to its end.
-func (w *Writer) write(settle bool) {
+func (w *Log) write(settle bool) {
 	requests := w.queue
 	w.queue, w.spare, w.busy = w.spare, nil, true
 	w.writes++
@@ -178,7 +178,7 @@ func (w *Writer) write(settle bool) {
 }
 
 // tellWriting tells the observer of the entries in these requests. Later ones may replace earlier ones.
-func (w *Writer) tellWriting(requests []appendRequest, durable bool) {
+func (w *Log) tellWriting(requests []appendRequest, durable bool) {
 	var first, last uint64
 	for i := range requests {
 		if entries := requests[i].batch.Entries; len(entries) > 0 {
@@ -193,8 +193,8 @@ func (w *Writer) tellWriting(requests []appendRequest, durable bool) {
 	}
 }
 
-// Mark makes the log record a durable snapshot, and then calls done.
-func (w *Writer) Mark(mark wal.SnapshotMark, size int64, done func()) {
+// RecordSnapshot makes the log record a durable snapshot, and then calls done.
+func (w *Log) RecordSnapshot(mark wal.SnapshotMark, size int64, done func()) {
 	w.queue = append(w.queue, appendRequest{
 		batch: wal.Batch{Snapshot: &mark},
 		done: func() {
@@ -206,23 +206,23 @@ func (w *Writer) Mark(mark wal.SnapshotMark, size int64, done func()) {
 	})
 }
 
-// WhenCommitted calls done once the disk says that the log is committed up to an entry that is being applied, at once if it does so already. Nobody else would wait for
+// AfterCommitSync calls done once the disk says that the log is committed up to an entry that is being applied, at once if it does so already. Nobody else would wait for
 // that: a start learns it from the leader.
-func (w *Writer) WhenCommitted(index uint64, done func()) {
+func (w *Log) AfterCommitSync(index uint64, done func()) {
 	if w.durable.GetCommit() >= index {
 		done()
 		return
 	}
-	w.WhenWritten(done)
+	w.AfterSync(done)
 }
 
-// WhenWritten calls done once all is durable that raft has handed over so far.
-func (w *Writer) WhenWritten(done func()) { w.queue = append(w.queue, appendRequest{done: done}) }
+// AfterSync calls done once all is durable that raft has handed over so far.
+func (w *Log) AfterSync(done func()) { w.queue = append(w.queue, appendRequest{done: done}) }
 
 var markWriteShared = mark.New("entries and a snapshot's mark share a write of the log")
 
 // written goes on with what waited for these requests to be durable, in their order.
-func (w *Writer) written(requests []appendRequest) {
+func (w *Log) written(requests []appendRequest) {
 	w.underWay = nil
 	w.tellWriting(requests, true)
 	for i := range requests {
@@ -243,7 +243,7 @@ func (w *Writer) written(requests []appendRequest) {
 
 // Settle writes what nothing waits for when the member is at rest, and marks the log as synced up to its end, in the log and beside it, so that
 // damage to it is told from a torn tail.
-func (w *Writer) Settle() {
+func (w *Log) Settle() {
 	rests := !w.busy && len(w.queue) == 0 && w.env.Now().Sub(w.wroteAt) >= w.env.Config().Limits.SettleAfter
 	if !rests || !w.unsettled || w.closed || w.env.Err() != nil {
 		return
@@ -253,7 +253,7 @@ func (w *Writer) Settle() {
 }
 
 // maybeClose closes the log when the member stops and nothing is left to write.
-func (w *Writer) maybeClose() {
+func (w *Log) maybeClose() {
 	if !w.closing || w.busy || w.closed {
 		return
 	}
@@ -266,7 +266,7 @@ func (w *Writer) maybeClose() {
 }
 
 // onLog has the log's lane do something, and then calls done in a turn. An error ends the member.
-func (w *Writer) onLog(what string, work func() error, done func()) {
+func (w *Log) onLog(what string, work func() error, done func()) {
 	var err error
 	w.ports.WALLane.Run(func() { err = work() }, func() {
 		if w.env.Err() != nil {
@@ -281,18 +281,18 @@ func (w *Writer) onLog(what string, work func() error, done func()) {
 }
 
 // assertHardState holds the log after a write to the hard state that raft had when the write began.
-func (w *Writer) assertHardState(has, owed wal.HardState) {
+func (w *Log) assertHardState(has, owed wal.HardState) {
 	if has.Term < owed.Term || has.Term == owed.Term && has.Vote != owed.Vote || has.Commit < owed.Commit {
-		w.env.Broken("a write leaves the log with the hard state %+v, and raft had handed over %+v", has, owed)
+		w.env.Panicf("a write leaves the log with the hard state %+v, and raft had handed over %+v", has, owed)
 	}
 }
 
 // assertLastEntry holds the writer's last entry to raft's, which a MsgStorageAppend names.
-func (w *Writer) assertLastEntry(msg *raftpb.Message) {
+func (w *Log) assertLastEntry(msg *raftpb.Message) {
 	for _, r := range msg.GetResponses() {
 		named := r.GetType() == raftpb.MsgStorageAppendResp && r.GetIndex() != 0
 		if named && (r.GetIndex() != w.lastIndex || r.GetLogTerm() != w.lastTerm) {
-			w.env.Broken("the writer's log ends with entry %d of term %d, and raft's with %d of term %d",
+			w.env.Panicf("the writer's log ends with entry %d of term %d, and raft's with %d of term %d",
 				w.lastIndex, w.lastTerm, r.GetIndex(), r.GetLogTerm())
 		}
 	}
@@ -300,7 +300,7 @@ func (w *Writer) assertLastEntry(msg *raftpb.Message) {
 
 // AssertDurable holds a vote or an acknowledgement that is about to leave to what is durable. One
 // of an earlier term is overruled by the later term on the disk.
-func (w *Writer) AssertDurable(msg *raftpb.Message) {
+func (w *Log) AssertDurable(msg *raftpb.Message) {
 	durable, kept := w.durable, false
 	switch kind := msg.GetType(); {
 	case kind == raftpb.MsgVote:
@@ -313,7 +313,7 @@ func (w *Writer) AssertDurable(msg *raftpb.Message) {
 		return
 	}
 	if durable.GetTerm() < msg.GetTerm() || durable.GetTerm() == msg.GetTerm() && !kept {
-		w.env.Broken("%v of term %d for entry %d leaves for %x; durable are %v and the entries up to %d",
+		w.env.Panicf("%v of term %d for entry %d leaves for %x; durable are %v and the entries up to %d",
 			msg.GetType(), msg.GetTerm(), msg.GetIndex(), msg.GetTo(), durable, w.entries.last())
 	}
 }

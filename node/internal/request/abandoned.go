@@ -28,31 +28,31 @@ var (
 // weed deals with the abandoned requests of a flight that is about to be sent. It says whether there
 // is anything to send.
 func (p *Proposals) weed(f *batchFlight) bool {
-	abandoned := func(r proposed) bool { return r.Ask.abandoned() }
+	abandoned := func(r proposed) bool { return r.Payload.abandoned() }
 	switch {
 	case !slices.ContainsFunc(f.Requests(), abandoned):
 		return true
-	case f.Load.left:
+	case f.State.left:
 		markHeld.Hit()
-		p.window.Land(f)
+		p.window.Park(f)
 		return false
 	}
 	markAbandoned.Hit()
-	f.Load = parcel{}
-	p.window.GiveUpSome(f, abandoned, core.ErrNotProposed)
+	f.State = parcel{}
+	p.window.FailSome(f, abandoned, core.ErrNotProposed)
 	return !f.Done()
 }
 
 // repack lets the held batches go on of which no copy can be applied any more.
 func (p *Proposals) repack() {
 	_, applied := p.env.Machine().Applied()
-	for f := range p.window.Landed {
-		if f.Load.until >= applied || p.env.Machine().Seen(uint64(p.env.ID()), p.env.Incarnation(), f.Number()) {
+	for f := range p.window.Parked {
+		if f.State.until >= applied || p.env.Machine().Seen(uint64(p.env.ID()), p.env.Incarnation(), f.Number()) {
 			continue
 		}
-		if p.window.Room(f.Class()) {
-			markRepacked.HitIf(slices.ContainsFunc(f.Requests(), func(r proposed) bool { return !r.Ask.abandoned() }))
-			p.window.Relaunch(p.env.Now(), f)
+		if p.window.HasCapacity(f.Class()) {
+			markRepacked.HitIf(slices.ContainsFunc(f.Requests(), func(r proposed) bool { return !r.Payload.abandoned() }))
+			p.window.Resubmit(p.env.Now(), f)
 		}
 	}
 }

@@ -42,7 +42,7 @@ type waitingChange struct {
 }
 
 // addChange takes an envelope with a change. It reports whether this leader has it: in the log, or waiting to go there.
-func (r *Relays) addChange(e *statemachine.Envelope, encoded []byte) bool {
+func (r *Appender) addChange(e *statemachine.Envelope, encoded []byte) bool {
 	c := &r.changes
 	same := func(w *waitingChange) bool { return w.envelope.Origin == e.Origin }
 	if slices.ContainsFunc(c.waiting, same) {
@@ -53,7 +53,7 @@ func (r *Relays) addChange(e *statemachine.Envelope, encoded []byte) bool {
 		return false
 	}
 	c.waiting = append(c.waiting, &waitingChange{e, encoded, r.env.Now()})
-	r.ChangeNext()
+	r.AppendNextConfChange()
 	return true
 }
 
@@ -63,8 +63,8 @@ var (
 	markChangeHandOver = mark.Rare("a leader that is to be removed hands leadership over first")
 )
 
-// ChangeNext puts the change that has waited longest into the log, if none is under way.
-func (r *Relays) ChangeNext() {
+// AppendNextConfChange puts the change that has waited longest into the log, if none is under way.
+func (r *Appender) AppendNextConfChange() {
 	c := &r.changes
 	for len(c.waiting) > 0 && r.env.Now().Sub(c.waiting[0].came) > r.env.Config().RequestTimeout {
 		c.waiting = c.waiting[1:] // its caller has given up, and may have decided otherwise
@@ -76,7 +76,7 @@ func (r *Relays) ChangeNext() {
 	// Raft may count fewer entries as applied than the state has: it is told of a whole message's.
 	applied, _ := r.env.Machine().Applied()
 	underWay := c.logged != (statemachine.Origin{}) || r.raft.BasicStatus().Applied < applied
-	if underWay || !r.env.LeadsFor(r.env.Term()) || c.early {
+	if underWay || !r.env.IsLeaderIn(r.env.Term()) || c.early {
 		markChangeWaits.Hit()
 		return
 	}
@@ -92,22 +92,22 @@ func (r *Relays) ChangeNext() {
 	r.inLog[c.logged] = nil
 }
 
-// ChangeIsDue says whether a change has waited for an entry of this leader's term, which is now
+// ConfChangeDue says whether a change has waited for an entry of this leader's term, which is now
 // applied.
-func (r *Relays) ChangeIsDue() bool {
+func (r *Appender) ConfChangeDue() bool {
 	return r.changes.early && len(r.changes.waiting) > 0 && r.env.AppliedOwnTerm()
 }
 
 // awaitsOther says whether this leader and one more member vote, and that one has yet to begin. Nothing can be committed without it. It is let in only as long as the log has no
 // change that is not applied (acquaintance.paired), so a change in the log would keep it out for ever.
-func (r *Relays) awaitsOther() bool {
+func (r *Appender) awaitsOther() bool {
 	voters := r.env.ConfState().GetVoters()
 	return len(voters) == 2 && slices.ContainsFunc(voters, func(id uint64) bool { return id != uint64(r.env.ID()) && !r.knows(port.MemberID(id)) })
 }
 
 // removesLeader says whether a change would remove this leader, which then has somebody else lead first. So the cluster is not without a leader for an election
 // timeout, and whoever leads when the change is applied stays to tell the others that it is. It is tried once: where nobody can take over, the change goes on.
-func (r *Relays) removesLeader(c *statemachine.MemberChange) bool {
+func (r *Appender) removesLeader(c *statemachine.MemberChange) bool {
 	if c.Kind != statemachine.Remove || c.Member.ID != uint64(r.env.ID()) || r.changes.handedOver {
 		return false
 	}
@@ -118,14 +118,14 @@ func (r *Relays) removesLeader(c *statemachine.MemberChange) bool {
 	}
 	markChangeHandOver.Hit()
 	r.env.Log(port.Info, "transferring leadership before this member is removed", "to", to)
-	r.raft.HandOver(to)
+	r.raft.TransferLeadership(to)
 	return true
 }
 
 var markChangeRefused = mark.Rare("raft does not take a change of the members")
 
 // proposeChange puts a change into the log. It reports whether it is there.
-func (r *Relays) proposeChange(w *waitingChange) bool {
+func (r *Appender) proposeChange(w *waitingChange) bool {
 	entries := []*raftpb.Entry{core.ChangeEntry(w.envelope.Change, w.encoded)}
 	err := r.raft.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(uint64(r.env.ID())), Entries: entries})
 	if err != nil && !errors.Is(err, raft.ErrProposalDropped) {
@@ -138,7 +138,7 @@ func (r *Relays) proposeChange(w *waitingChange) bool {
 }
 
 // changeApplied notes that an envelope is applied. The next change goes into the log in the next turn: raft learns of this one only after this call.
-func (r *Relays) changeApplied(e *statemachine.Envelope) {
+func (r *Appender) changeApplied(e *statemachine.Envelope) {
 	if c := &r.changes; e.Origin == c.logged && e.Change != nil {
 		c.logged = statemachine.Origin{}
 		if len(c.waiting) > 0 {

@@ -18,10 +18,10 @@ import (
 // its effect depends on; after it is applied, what its answer names. Only that write waits for them.
 // One step of a read runs at a time, in a lane, and clients take turns.
 type coldReads struct {
-	env    *core.Core
+	env    *core.Env
 	window *window.Window[*coldRead, struct{}, struct{}]
 	views  *state.Views
-	ports  *RequestPorts
+	ports  *Ports
 	// await is Hooks.AwaitValue.
 	await func(*statemachine.ValueError, func())
 	// steps counts those that the lane has finished.
@@ -51,15 +51,15 @@ func (one *coldRead) wanted() bool {
 	return one.rank.Patience == nil || one.rank.Patience.Ended() == nil
 }
 
-type coldFlight = window.Flight[*coldRead, struct{}, struct{}]
+type coldFlight = window.Batch[*coldRead, struct{}, struct{}]
 
 // errNotRead ends a read that has taken too long, or that nobody waits for.
 var errNotRead = errors.New("node: timed out reading values")
 
-func newColdReads(c *core.Core, ports *RequestPorts, v *state.Views, await func(*statemachine.ValueError, func())) *coldReads {
+func newColdReads(c *core.Env, ports *Ports, v *state.Views, await func(*statemachine.ValueError, func())) *coldReads {
 	r := &coldReads{env: c, ports: ports, views: v, await: await}
-	r.window = window.NewWindow(window.WindowOptions{
-		UnderWay: 1, Requests: c.Config().MaxPendingRequests, Bytes: c.Config().MaxPendingBytes,
+	r.window = window.New(window.Options{
+		MaxInFlight: 1, MaxRequests: c.Config().MaxPendingRequests, MaxBytes: c.Config().MaxPendingBytes,
 		Timeout: c.Config().RequestTimeout,
 	}, r, c.Later)
 	return r
@@ -135,19 +135,19 @@ func (r *coldReads) add(one *coldRead, bytes int, done func(error)) {
 }
 
 // gather begins the next read.
-func (r *coldReads) gather() { r.window.Fill(r.env.Now()) }
+func (r *coldReads) gather() { r.window.Flush(r.env.Now()) }
 
-// Joins implements carrier: each read goes by itself.
-func (r *coldReads) Joins(*coldFlight, *window.Waiter[*coldRead, struct{}]) bool { return false }
+// CanJoin implements carrier: each read goes by itself.
+func (r *coldReads) CanJoin(*coldFlight, *window.Request[*coldRead, struct{}]) bool { return false }
 
 var markColdRead = mark.New("a write waits for values that are not in memory")
 
 // Send implements carrier: it has the lane read. The lane has a pin of its own, as the read may be
 // given up before it ends.
 func (r *coldReads) Send(f *coldFlight) bool {
-	one := f.Requests()[0].Ask
-	if !one.wanted() || r.window.Late(r.env.Now(), f.Requests()[0]) {
-		r.window.GiveUp(f, errNotRead)
+	one := f.Requests()[0].Payload
+	if !one.wanted() || r.window.Expired(r.env.Now(), f.Requests()[0]) {
+		r.window.Fail(f, errNotRead)
 		return false
 	}
 	markColdRead.Hit()
@@ -172,23 +172,23 @@ var markColdDamaged = mark.Rare("a write waits for a value that is damaged on th
 // stepped answers a read, or has it go on: after the others that wait, or when other members have
 // been asked for a value.
 func (r *coldReads) stepped(f *coldFlight, more bool, err error) {
-	w, one := f.Requests()[0], f.Requests()[0].Ask
+	w, one := f.Requests()[0], f.Requests()[0].Payload
 	switch damaged, _ := err.(*statemachine.ValueError); {
 	case more:
-		r.window.Take(f)
+		r.window.Finish(f)
 		r.window.Add(w.Start, one.rank, one, w.Bytes, w.Done)
 	case damaged == nil || damaged.Repeats(one.awaited):
-		r.window.Take(f)
+		r.window.Finish(f)
 		r.env.Later(func() { w.Done(struct{}{}, err) })
 	default:
 		markColdDamaged.Hit()
 		if one.awaited = damaged; one.findings {
 			one.unpin()
 		}
-		r.window.Land(f)
+		r.window.Park(f)
 		r.await(damaged, func() {
 			if !f.Done() {
-				r.window.Relaunch(r.env.Now(), f)
+				r.window.Resubmit(r.env.Now(), f)
 			}
 		})
 	}
@@ -197,5 +197,5 @@ func (r *coldReads) stepped(f *coldFlight, more bool, err error) {
 // MayBeLost implements carrier.
 func (r *coldReads) MayBeLost() bool { return false }
 
-// TooLate implements carrier.
-func (r *coldReads) TooLate(port.Instant, *coldFlight) error { return errNotRead }
+// TimeoutError implements carrier.
+func (r *coldReads) TimeoutError(port.Instant, *coldFlight) error { return errNotRead }

@@ -57,11 +57,11 @@ const (
 	ForLog    Cause = "log"    // others' requests and its own go first
 )
 
-// Crowd tells which clients have many requests waiting in this member, and which are refused some. It
+// Backlog tells which clients have many requests waiting in this member, and which are refused some. It
 // looks at each tick: what it costs does not depend on how many turns there are.
-type Crowd struct {
-	env      *core.Core
-	writer   *raftlog.Writer
+type Backlog struct {
+	env      *core.Env
+	writer   *raftlog.Log
 	refusals []refusal
 	told     []Waiting // is replaced, never changed
 }
@@ -81,7 +81,7 @@ const (
 )
 
 // refuse notes that a request is refused, as its client has too many waiting.
-func (c *Crowd) refuse(rank core.Rank) {
+func (c *Backlog) refuse(rank core.Rank) {
 	i := slices.IndexFunc(c.refusals, func(r refusal) bool { return r.client == rank.Client })
 	if i < 0 {
 		if len(c.refusals) == 2*crowdTold {
@@ -96,12 +96,12 @@ func (c *Crowd) refuse(rank core.Rank) {
 
 // any says whether tick has something to tell or to take back, where so many requests wait. Mostly
 // it has not.
-func (c *Crowd) any(writes, reads int) bool {
-	return max(writes, reads) >= window.CrowdFrom || len(c.refusals) > 0 || c.told != nil
+func (c *Backlog) any(writes, reads int) bool {
+	return max(writes, reads) >= window.BacklogThreshold || len(c.refusals) > 0 || c.told != nil
 }
 
 // tick looks who waits. Each of tallies tells of a client's requests in one place.
-func (c *Crowd) tick(tallies ...func(tell func(client string, requests int, oldest port.Instant))) {
+func (c *Backlog) tick(tallies ...func(tell func(client string, requests int, oldest port.Instant))) {
 	now := c.env.Now()
 	c.refusals = slices.DeleteFunc(c.refusals, func(r refusal) bool { return now.Sub(r.last) >= refusedFor })
 	var all []Waiting
@@ -113,7 +113,7 @@ func (c *Crowd) tick(tallies ...func(tell func(client string, requests int, olde
 	for _, r := range c.refusals {
 		all = append(all, Waiting{Client: r.client, Refused: r.times})
 	}
-	all = slices.DeleteFunc(merged(all), func(w Waiting) bool { return w.Requests < window.CrowdFrom && w.Refused == 0 })
+	all = slices.DeleteFunc(merged(all), func(w Waiting) bool { return w.Requests < window.BacklogThreshold && w.Refused == 0 })
 	slices.SortStableFunc(all, func(a, b Waiting) int { return cmp.Compare(b.Requests, a.Requests) })
 	if all = all[:min(len(all), crowdTold)]; len(all) == 0 {
 		c.told = nil
@@ -139,7 +139,7 @@ func merged(all []Waiting) (one []Waiting) {
 	return one
 }
 
-func (c *Crowd) cause(w *Waiting) Cause {
+func (c *Backlog) cause(w *Waiting) Cause {
 	switch {
 	case w.Refused > 0:
 		return ForRoom
@@ -151,15 +151,15 @@ func (c *Crowd) cause(w *Waiting) Cause {
 	return ForLog
 }
 
-// NewCrowd returns the tracker of a member's queued requests.
-func NewCrowd(c *core.Core, w *raftlog.Writer) *Crowd { return &Crowd{env: c, writer: w} }
+// NewBacklog returns the tracker of a member's queued requests.
+func NewBacklog(c *core.Env, w *raftlog.Log) *Backlog { return &Backlog{env: c, writer: w} }
 
 // Update recomputes the waiting clients. Call it once a tick.
-func (c *Crowd) Update(p *Proposals, r *Reads) {
+func (c *Backlog) Update(p *Proposals, r *Reads) {
 	if c.any(p.window.Len(), r.window.Len()) {
 		c.tick(p.window.Tally, r.window.Tally)
 	}
 }
 
 // Clients returns the result of the last Update. Callers must not modify it.
-func (c *Crowd) Clients() []Waiting { return c.told }
+func (c *Backlog) Clients() []Waiting { return c.told }

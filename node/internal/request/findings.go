@@ -64,9 +64,9 @@ var markUnfound = mark.Staged("the format version was raised while a request wit
 // sendBackUnfound has those requests of a flight try again that were made for a format version
 // without findings, if the cluster has a newer one by now.
 func (p *Proposals) sendBackUnfound(f *batchFlight) {
-	lacks := func(r proposed) bool { return p.env.Machine().LacksFindings(r.Ask.request) }
+	lacks := func(r proposed) bool { return p.env.Machine().LacksFindings(r.Payload.request) }
 	if p.env.Machine().Format() >= format.Findings && slices.ContainsFunc(f.Requests(), lacks) {
 		markUnfound.Hit()
-		p.window.GiveUpSome(f, lacks, statemachine.ErrPutOff)
+		p.window.FailSome(f, lacks, statemachine.ErrPutOff)
 	}
 }

@@ -76,7 +76,7 @@ func (p *Proposals) ReceiveLastRun(from port.MemberID, payload []byte) error {
 		return err
 	}
 	if r.incarnation > p.env.Incarnation() || r.incarnation == p.env.Incarnation() && !p.anySent {
-		p.EndAsOldCopy(fmt.Sprintf("member %x has a request of this member (incarnation %d)",
+		p.HaltAsStale(fmt.Sprintf("member %x has a request of this member (incarnation %d)",
 			uint64(from), r.incarnation))
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 
 // leaseIDs are the ids of leases whose clients leave the choice to the server.
 type leaseIDs struct {
-	env    *core.Core
+	env    *core.Env
 	chosen uint64
 }
 

@@ -18,7 +18,7 @@ func TestLeaseIDs_AreUnlikeThoseOfOtherRuns(t *testing.T) {
 		c := core.NewOwner(core.Config{}, nil, nil, false, nil)
 		c.SetIncarnation(run.incarnation)
 		c.Config().ID, c.Config().Life = run.member, run.life
-		ids := leaseIDs{env: &c.Core}
+		ids := leaseIDs{env: &c.Env}
 		for range 1000 {
 			id := ids.next()
 			if id <= 0 || seen[id] {

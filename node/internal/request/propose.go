@@ -35,15 +35,15 @@ func CertainlyNotApplied(err error) bool {
 // is paid once for all of them. A leader puts the batch into its log, a follower sends it to the
 // leader, again and again until it sees it applied, or one of its callers has gone (abandoned.go).
 type Proposals struct {
-	env       *core.Core
+	env       *core.Env
 	window    *window.Window[proposal, core.Applied, parcel]
-	relays    *Relays
+	relays    *Appender
 	leaseIDs  leaseIDs
-	ports     *RequestPorts
-	hooks     *RequestHooks
-	writer    *raftlog.Writer
+	ports     *Ports
+	hooks     *Hooks
+	writer    *raftlog.Log
 	early     early
-	crowd     *Crowd
+	crowd     *Backlog
 	coldReads *coldReads
 	// anySent: a batch of this run may be in some log.
 	anySent bool
@@ -86,15 +86,15 @@ type parcel struct {
 }
 
 type (
-	batchFlight = window.Flight[proposal, core.Applied, parcel]
-	proposed    = window.Waiter[proposal, core.Applied]
+	batchFlight = window.Batch[proposal, core.Applied, parcel]
+	proposed    = window.Request[proposal, core.Applied]
 )
 
 var _ core.Proposer = (*Proposals)(nil)
 
 // NewProposals returns the write path of a member.
 func NewProposals(
-	c *core.Core, ports *RequestPorts, hooks *RequestHooks, w *raftlog.Writer, v *state.Views, r *Relays, crowd *Crowd,
+	c *core.Env, ports *Ports, hooks *Hooks, w *raftlog.Log, v *state.Views, r *Appender, crowd *Backlog,
 ) *Proposals {
 	p := &Proposals{
 		env:       c,
@@ -106,16 +106,16 @@ func NewProposals(
 		crowd:     crowd,
 		coldReads: newColdReads(c, ports, v, hooks.AwaitValue),
 	}
-	p.window = window.NewWindow(window.WindowOptions{
-		UnderWay: c.Config().Limits.BatchesUnderWay,
-		Span:     uint64(c.Config().Limits.BatchesUnderWay),
-		Begun:    c.Config().Limits.NumberedFrom,
-		Cost:     c.Config().Limits.ProposedBytes,
-		Requests: c.Config().MaxPendingRequests,
-		Bytes:    c.Config().MaxPendingBytes,
-		Timeout:  c.Config().RequestTimeout,
-		Retry:    c.ElectionTimeout(),
-		Doubling: true,
+	p.window = window.New(window.Options{
+		MaxInFlight:  c.Config().Limits.BatchesUnderWay,
+		MaxSpan:      uint64(c.Config().Limits.BatchesUnderWay),
+		NumberedFrom: c.Config().Limits.NumberedFrom,
+		MaxCost:      c.Config().Limits.ProposedBytes,
+		MaxRequests:  c.Config().MaxPendingRequests,
+		MaxBytes:     c.Config().MaxPendingBytes,
+		Timeout:      c.Config().RequestTimeout,
+		Retry:        c.ElectionTimeout(),
+		Backoff:      true,
 	}, p, c.Later)
 	return p
 }
@@ -157,26 +157,26 @@ func (p *Proposals) enqueue(rank core.Rank, request *pb.InternalRaftRequest, don
 // ProposeChange is propose for a change of the members. The cluster's format version must have a place for it.
 func (p *Proposals) ProposeChange(c *statemachine.MemberChange, patience core.Patience, done func(core.Applied, error)) {
 	p.env.RequestTurn()
-	p.window.Add(p.env.Now(), core.Itself, proposal{change: c, patience: patience}, 0, done)
+	p.window.Add(p.env.Now(), core.InternalRank, proposal{change: c, patience: patience}, 0, done)
 }
 
 // alone says whether it is the only one of its envelope.
 func (p *proposal) alone() bool { return p.request == nil }
 
-// Gather puts what waits into batches and sends them, as far as there is room.
-func (p *Proposals) Gather() {
+// Flush puts what waits into batches and sends them, as far as there is room.
+func (p *Proposals) Flush() {
 	p.release()
 	p.repack() // first: it is older than all that waits, and would never find room
-	if p.window.Fill(p.env.Now()) {
+	if p.window.Flush(p.env.Now()) {
 		p.env.RequestTurn()
 	}
 }
 
-// Begin lets what waits for a leader go on, and gives up what was bound to another term.
-func (p *Proposals) Begin() {
-	p.window.GiveUpOfTerm(ErrTermOver)
+// BeginTerm lets what waits for a leader go on, and gives up what was bound to another term.
+func (p *Proposals) BeginTerm() {
+	p.window.FailInTerm(ErrTermChanged)
 	if p.env.Leader() != 0 {
-		p.window.SendAll(p.env.Now())
+		p.window.ResendAll(p.env.Now())
 	}
 }
 
@@ -191,7 +191,7 @@ func (p *Proposals) Stop() {
 	p.coldReads.window.StopWith(core.ErrStopped)
 	p.answerEarly(len(p.early.list), core.ErrElsewhere)
 	p.window.Stop(func(f *batchFlight) error {
-		if f == nil || !f.Load.left {
+		if f == nil || !f.State.left {
 			return core.ErrElsewhere
 		}
 		return core.ErrStopped
@@ -206,29 +206,29 @@ func (p *Proposals) Retire() {
 	markRetired.HitIf(p.window.Len() > 0)
 	p.answerEarly(len(p.early.list), core.ErrElsewhere)
 	p.window.Stop(func(f *batchFlight) error {
-		if f != nil && f.Requests()[0].Ask.change != nil {
+		if f != nil && f.Requests()[0].Payload.change != nil {
 			return nil
 		}
 		return core.ErrElsewhere
 	})
 }
 
-// Joins implements carrier: a batch is bounded by its requests and its bytes.
-func (p *Proposals) Joins(f *batchFlight, r *proposed) bool {
-	first := &f.Requests()[0].Ask
+// CanJoin implements carrier: a batch is bounded by its requests and its bytes.
+func (p *Proposals) CanJoin(f *batchFlight, r *proposed) bool {
+	first := &f.Requests()[0].Payload
 	full := len(f.Requests()) >= p.env.Config().MaxBatchRequests || f.Bytes()+r.Bytes > p.env.Config().MaxBatchBytes
-	return r.Ask.tied || !full && !first.alone() && !r.Ask.alone() && first.term == r.Ask.term
+	return r.Payload.tied || !full && !first.alone() && !r.Payload.alone() && first.term == r.Payload.term
 }
 
 // Send implements carrier: it proposes a batch if this member leads, else passes it to the leader; without a leader it waits for one.
 func (p *Proposals) Send(f *batchFlight) bool {
-	if f.Class() != window.OfTerm && p.hooks.LogSuspect() && !p.env.Leads() {
+	if f.Class() != window.InTerm && p.hooks.LogSuspect() && !p.env.IsLeader() {
 		return false
 	}
-	if f.Class() != window.OfTerm && (p.env.Leader() == 0 || !p.weed(f)) {
+	if f.Class() != window.InTerm && (p.env.Leader() == 0 || !p.weed(f)) {
 		return false
 	}
-	if f.Load.envelope == nil {
+	if f.State.envelope == nil {
 		if p.sendBackUnfound(f); f.Done() {
 			return false
 		}
@@ -237,22 +237,22 @@ func (p *Proposals) Send(f *batchFlight) bool {
 	p.anySent = true
 	until := p.env.Term()
 	switch {
-	case f.Class() == window.OfTerm:
+	case f.Class() == window.InTerm:
 		return p.sendBound(f)
-	case p.env.Leads():
-		if !p.relays.add(f.Load.envelope, f.Load.encoded) {
+	case p.env.IsLeader():
+		if !p.relays.add(f.State.envelope, f.State.encoded) {
 			return false
 		}
 	case p.env.Machine().Format() >= format.Departures:
-		p.ports.Network.Send(p.env.Leader(), wayOf(f), forward{p.env.Term(), f.Load.encoded}.encode())
+		p.ports.Network.Send(p.env.Leader(), wayOf(f), forward{p.env.Term(), f.State.encoded}.encode())
 	default:
 		until = math.MaxUint64 // the message may come late, to a leader of any term
-		p.ports.Network.Send(p.env.Leader(), wayOf(f), forward{batch: f.Load.encoded}.encode())
+		p.ports.Network.Send(p.env.Leader(), wayOf(f), forward{batch: f.State.encoded}.encode())
 	}
-	if !f.Load.left {
-		f.Load.left, f.Load.since = true, p.env.Term()
+	if !f.State.left {
+		f.State.left, f.State.since = true, p.env.Term()
 	}
-	f.Load.until = max(f.Load.until, until)
+	f.State.until = max(f.State.until, until)
 	return true
 }
 
@@ -271,7 +271,7 @@ func wayOf(f *batchFlight) port.Class {
 func (p *Proposals) pack(f *batchFlight) {
 	o := statemachine.Origin{Proposer: uint64(p.env.ID()), Incarnation: p.env.Incarnation(), Sequence: f.Number()}
 	var e *statemachine.Envelope
-	switch first := &f.Requests()[0].Ask; {
+	switch first := &f.Requests()[0].Payload; {
 	case first.raise != 0:
 		e = &statemachine.Envelope{Origin: o, Raise: first.raise}
 	case first.note != nil:
@@ -282,11 +282,11 @@ func (p *Proposals) pack(f *batchFlight) {
 	default:
 		requests := make([]*pb.InternalRaftRequest, len(f.Requests()))
 		for i := range f.Requests() {
-			requests[i] = f.Requests()[i].Ask.signed()
+			requests[i] = f.Requests()[i].Payload.signed()
 		}
 		e = p.batch(o, f, requests)
 	}
-	f.Load = parcel{envelope: e, encoded: e.Encode(p.env.Machine().Format()), term: f.Requests()[0].Ask.term}
+	f.State = parcel{envelope: e, encoded: e.Encode(p.env.Machine().Format()), term: f.Requests()[0].Payload.term}
 }
 
 // batch is the envelope of a flight's requests. Where the cluster's format version has a place for it, it
@@ -295,18 +295,18 @@ func (p *Proposals) batch(o statemachine.Origin, f *batchFlight, requests []*pb.
 	if p.env.Machine().Format() < format.Authors || p.ports.Calendar == nil {
 		return statemachine.NewBatch(o, requests)
 	}
-	return statemachine.NewNotedBatch(o, requests, p.ports.Calendar.Date().UnixMilli(), func(i int) string { return f.Requests()[i].Ask.address })
+	return statemachine.NewNotedBatch(o, requests, p.ports.Calendar.Date().UnixMilli(), func(i int) string { return f.Requests()[i].Payload.address })
 }
 
 // MayBeLost implements carrier: what a leader has put into its own log is not lost on the way there.
-func (p *Proposals) MayBeLost() bool { return !p.env.Leads() }
+func (p *Proposals) MayBeLost() bool { return !p.env.IsLeader() }
 
 var markNeverLeft = mark.New("a request is given up that has never left its member")
 
-// TooLate implements carrier: what never left this member certainly was not applied.
-func (p *Proposals) TooLate(start port.Instant, f *batchFlight) error {
+// TimeoutError implements carrier: what never left this member certainly was not applied.
+func (p *Proposals) TimeoutError(start port.Instant, f *batchFlight) error {
 	switch {
-	case f == nil || !f.Load.left:
+	case f == nil || !f.State.left:
 		markNeverLeft.Hit()
 		return core.ErrNotProposed
 	case p.env.Leader() == 0 || p.env.LeaderLostAt() >= start:
@@ -317,9 +317,9 @@ func (p *Proposals) TooLate(start port.Instant, f *batchFlight) error {
 
 var markAppliedLate = mark.New("a batch is applied whose requests were given up before")
 
-// Answer answers an own batch that was applied at index.
-func (p *Proposals) Answer(sequence, index uint64, results []statemachine.Result) {
-	f := p.window.Unanswered(sequence)
+// Respond answers an own batch that was applied at index.
+func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Result) {
+	f := p.window.FindAny(sequence)
 	if f == nil {
 		markAppliedLate.Hit()
 		return
@@ -333,8 +333,8 @@ func (p *Proposals) Answer(sequence, index uint64, results []statemachine.Result
 			p.complete(f.Requests()[i], results[i].Unread, answer(i))
 		}
 	}
-	waiters := p.window.Take(f)
-	if !p.env.TurnRequested() && p.window.Waits() {
+	waiters := p.window.Finish(f)
+	if !p.env.TurnRequested() && p.window.Queued() {
 		p.env.RequestTurn() // there is room for them now
 	}
 	p.env.Later(func() {
@@ -343,7 +343,7 @@ func (p *Proposals) Answer(sequence, index uint64, results []statemachine.Result
 			if results[i].Unread != nil {
 				continue
 			}
-			if c := waiters[i].Ask.request.GetCompaction(); c.GetPhysical() && err == nil {
+			if c := waiters[i].Payload.request.GetCompaction(); c.GetPhysical() && err == nil {
 				p.hooks.AwaitCompaction(c.GetRevision(), func() { done(a, err) })
 				continue
 			}
@@ -355,7 +355,7 @@ func (p *Proposals) Answer(sequence, index uint64, results []statemachine.Result
 // complete answers a request when the values of its answer are read. If that takes too long, its
 // caller is told no more than after any other timeout.
 func (p *Proposals) complete(w proposed, unread *statemachine.Unread, a core.Applied) {
-	rank := core.Rank{Client: w.Client(), Patience: w.Ask.patience}
+	rank := core.Rank{Client: w.Client(), Patience: w.Payload.patience}
 	p.coldReads.complete(rank, unread, func(err error) {
 		if lost, is := err.(*statemachine.ValueError); is {
 			header := a.Response.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader()
@@ -389,14 +389,14 @@ func (e *lostAnswer) GRPCStatus() *status.Status {
 
 var markAnswerInSnapshot = mark.Rare("a received snapshot holds a batch whose answer is waited for")
 
-// Reconcile gives up the own batches that a snapshot from another member already holds: they were applied, but what they answered is not
+// SnapshotInstalled gives up the own batches that a snapshot from another member already holds: they were applied, but what they answered is not
 // known here. Of a removed member the snapshot doesn't say what it holds.
-func (p *Proposals) Reconcile() {
+func (p *Proposals) SnapshotInstalled() {
 	removed := p.env.Machine().Removed(uint64(p.env.ID()))
 	for f := range p.window.All {
 		if removed || p.env.Machine().Seen(uint64(p.env.ID()), p.env.Incarnation(), f.Number()) {
 			markAnswerInSnapshot.Hit()
-			p.window.GiveUp(f, rpctypes.ErrGRPCTimeout)
+			p.window.Fail(f, rpctypes.ErrGRPCTimeout)
 		}
 	}
 }
@@ -414,4 +414,4 @@ func (p *Proposals) StartValueReads() { p.coldReads.gather() }
 func (p *Proposals) TickValueReads() { p.coldReads.window.Tick(p.env.Now()) }
 
 // CanFlush reports whether Flush would send a batch.
-func (p *Proposals) CanFlush() bool { return p.window.MayFill() }
+func (p *Proposals) CanFlush() bool { return p.window.CanFlush() }

@@ -20,13 +20,13 @@ import (
 // at an index that was committed when a quorum still followed the leader, after the read began. Reads that wait together are one round. A round
 // that is confirmed has landed, and waits for the state machine to reach its index.
 type Reads struct {
-	env     *core.Core
+	env     *core.Env
 	askRaft func(context []byte) // for the index of a round
 	window  *window.Window[local, *statemachine.View, round]
 	views   *state.Views
-	ports   *RequestPorts
-	writer  *raftlog.Writer
-	crowd   *Crowd
+	ports   *Ports
+	writer  *raftlog.Log
+	crowd   *Backlog
 	// atSource takes the reads that a shadow can't answer by itself.
 	atSource func(done func(*statemachine.View, error))
 	// postponed says that a round could not be asked for yet (see mayAsk).
@@ -38,12 +38,12 @@ type local bool
 
 type round struct{ index uint64 } // once it is confirmed
 
-type readRound = window.Flight[local, *statemachine.View, round]
+type readRound = window.Batch[local, *statemachine.View, round]
 
 // NewReads returns the linearizable read path of a member.
 func NewReads(
-	c *core.Core, ports *RequestPorts, hooks *RequestHooks, raft *core.WritableRaft, w *raftlog.Writer, v *state.Views,
-	crowd *Crowd,
+	c *core.Env, ports *Ports, hooks *Hooks, raft *core.RawNode, w *raftlog.Log, v *state.Views,
+	crowd *Backlog,
 ) *Reads {
 	r := &Reads{
 		env:      c,
@@ -55,16 +55,16 @@ func NewReads(
 		atSource: hooks.ReadAtSource,
 	}
 	retry := time.Duration(c.Config().Limits.ReadRetryTicks) * c.Config().TickInterval
-	r.window = window.NewWindow(window.WindowOptions{
-		UnderWay:    c.Config().Limits.ReadRounds,
-		Mixed:       true,
-		Requests:    c.Config().MaxPendingRequests,
-		Timeout:     c.Config().RequestTimeout,
-		Alone:       true,
-		Retry:       retry,
-		RetryUnsent: retry,
-		Begun:       c.Config().Limits.NumberedFrom,
-		Renumber:    true, // a late answer to an earlier asking never counts for a later one
+	r.window = window.New(window.Options{
+		MaxInFlight:        c.Config().Limits.ReadRounds,
+		MixClasses:         true,
+		MaxRequests:        c.Config().MaxPendingRequests,
+		Timeout:            c.Config().RequestTimeout,
+		ExpireIndividually: true,
+		Retry:              retry,
+		RetryUnsent:        retry,
+		NumberedFrom:       c.Config().Limits.NumberedFrom,
+		Renumber:           true, // a late answer to an earlier asking never counts for a later one
 	}, r, c.Later)
 	return r
 }
@@ -83,13 +83,13 @@ func (r *Reads) Linearize(rank core.Rank, done func(*statemachine.View, error)) 
 	r.window.Add(r.env.Now(), rank, local(rank.Local), 0, done)
 }
 
-// Ask begins a round for all reads that wait.
-func (r *Reads) Ask() { r.window.Fill(r.env.Now()) }
+// Flush begins a round for all reads that wait.
+func (r *Reads) Flush() { r.window.Flush(r.env.Now()) }
 
-// Begin asks for all rounds anew: there is another leader.
-func (r *Reads) Begin() {
+// BeginTerm asks for all rounds anew: there is another leader.
+func (r *Reads) BeginTerm() {
 	if r.env.Leader() != 0 {
-		r.window.SendAll(r.env.Now())
+		r.window.ResendAll(r.env.Now())
 	}
 }
 
@@ -99,15 +99,15 @@ func (r *Reads) Tick() { r.window.Tick(r.env.Now()) }
 // Stop answers everything that waits.
 func (r *Reads) Stop() { r.window.StopWith(core.ErrStopped) }
 
-// Joins implements carrier: a round is for all that wait.
-func (r *Reads) Joins(*readRound, *window.Waiter[local, *statemachine.View]) bool { return true }
+// CanJoin implements carrier: a round is for all that wait.
+func (r *Reads) CanJoin(*readRound, *window.Request[local, *statemachine.View]) bool { return true }
 
 var markReadTooEarly = mark.New("a new leader is asked to read before an entry of its term is applied")
 
 // Send implements carrier: it asks raft.
 func (r *Reads) Send(f *readRound) bool {
 	if !r.mayAsk() {
-		markReadTooEarly.HitIf(r.env.Leads())
+		markReadTooEarly.HitIf(r.env.IsLeader())
 		r.postponed = true
 		return false
 	}
@@ -134,21 +134,21 @@ func (r *Reads) find(context []byte) *readRound {
 // MayBeLost implements carrier: also a leader asks the others.
 func (r *Reads) MayBeLost() bool { return true }
 
-// TooLate implements carrier.
-func (r *Reads) TooLate(port.Instant, *readRound) error { return rpctypes.ErrGRPCTimeout }
+// TimeoutError implements carrier.
+func (r *Reads) TimeoutError(port.Instant, *readRound) error { return rpctypes.ErrGRPCTimeout }
 
 // mayAsk says whether the answer to a question asked now can be trusted, and whether there is someone to ask. A leader has to apply an
 // entry of its own term first: before that it does not know how far the log was committed. Raft sees to that, except where the
 // leader is the only voter: then it answers with whatever commit index was on the disk, which may be older than what was acknowledged.
 func (r *Reads) mayAsk() bool {
-	if !r.env.Leads() {
+	if !r.env.IsLeader() {
 		return r.env.Leader() != 0
 	}
 	return r.env.AppliedOwnTerm()
 }
 
-// AskPostponed asks for the rounds that could not be asked for before.
-func (r *Reads) AskPostponed() {
+// SendPostponed asks for the rounds that could not be asked for before.
+func (r *Reads) SendPostponed() {
 	if r.postponed && r.mayAsk() {
 		r.postponed = false
 		r.window.SendUnsent(r.env.Now())
@@ -161,8 +161,8 @@ var markRoundLate = mark.New("a read round is confirmed that was given up, or as
 func (r *Reads) Confirm(states []raft.ReadState) {
 	for _, s := range states {
 		if f := r.find(s.RequestCtx); f != nil {
-			f.Load.index = s.Index
-			r.window.Land(f)
+			f.State.index = s.Index
+			r.window.Park(f)
 		} else {
 			markRoundLate.Hit()
 		}
@@ -177,17 +177,17 @@ var (
 // Serve answers the confirmed rounds that the published state has reached.
 func (r *Reads) Serve() {
 	applied, _ := r.env.Machine().Applied()
-	for f := range r.window.Landed {
-		if f.Load.index > applied {
+	for f := range r.window.Parked {
+		if f.State.index > applied {
 			markRoundWaits.Hit()
 			if r.writer.Stalled() {
 				// Nothing is applied before it is on this disk. Another member can answer the client.
 				markRoundStalled.Hit()
-				r.window.GiveUp(f, rpctypes.ErrGRPCTimeout)
+				r.window.Fail(f, rpctypes.ErrGRPCTimeout)
 			}
 			continue
 		}
-		readers := r.window.Take(f)
+		readers := r.window.Finish(f)
 		if r.env.Machine().Phase().Follows() {
 			if readers = r.passOn(readers); len(readers) == 0 {
 				continue
@@ -208,10 +208,10 @@ func (r *Reads) Serve() {
 
 // passOn has the source asked for the reads of a shadow, and returns those that need not wait for
 // it.
-func (r *Reads) passOn(all []window.Waiter[local, *statemachine.View]) (own []window.Waiter[local,
+func (r *Reads) passOn(all []window.Request[local, *statemachine.View]) (own []window.Request[local,
 	*statemachine.View]) {
 	for _, one := range all {
-		if one.Ask {
+		if one.Payload {
 			own = append(own, one)
 		} else {
 			r.atSource(one.Done)
@@ -230,4 +230,4 @@ func (r *Reads) Retries() uint64 { return r.window.Retries() }
 func (r *Reads) Failures() uint64 { return r.window.Failures() }
 
 // CanFlush reports whether Flush would send a ReadIndex request.
-func (r *Reads) CanFlush() bool { return r.window.MayFill() }
+func (r *Reads) CanFlush() bool { return r.window.CanFlush() }

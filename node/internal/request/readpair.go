@@ -18,10 +18,10 @@ import (
 
 var markReadByPair = mark.New("a leader answers a follower's read at once, as both are a majority")
 
-// AnswerAtOnce answers a follower's question for the index of a read round, if that needs no other
+// AnswerReadIndex answers a follower's question for the index of a read round, if that needs no other
 // member. Else it says false.
-func (r *Reads) AnswerAtOnce(from port.MemberID, question *raftpb.Message) bool {
-	if !r.env.LeadsFor(r.env.Term()) || !r.majorityWith(from) {
+func (r *Reads) AnswerReadIndex(from port.MemberID, question *raftpb.Message) bool {
+	if !r.env.IsLeaderIn(r.env.Term()) || !r.majorityWith(from) {
 		return false
 	}
 	if !r.env.AppliedOwnTerm() {

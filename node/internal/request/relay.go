@@ -12,11 +12,11 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Relays are the batches, of any member, that this member as leader of its term has put into its log and not applied yet. A batch that is
+// Appender are the batches, of any member, that this member as leader of its term has put into its log and not applied yet. A batch that is
 // forwarded again meanwhile is not appended again. (Should one be, it is not applied again.)
-type Relays struct {
-	env  *core.Core
-	raft *core.WritableRaft // batches and changes of the members go into its log
+type Appender struct {
+	env  *core.Env
+	raft *core.RawNode // batches and changes of the members go into its log
 	// inLog has these batches, each with the leases that it ends.
 	inLog map[statemachine.Origin][]int64 // looked up, never ranged over
 	// ending counts, for each lease, the requests in these batches that end it.
@@ -29,9 +29,9 @@ type Relays struct {
 	scratch statemachine.Scratch
 }
 
-// NewRelays returns the leader's side of the write path.
-func NewRelays(c *core.Core, hooks *RequestHooks, writable *core.WritableRaft) *Relays {
-	return &Relays{
+// NewAppender returns the leader's side of the write path.
+func NewAppender(c *core.Env, hooks *Hooks, writable *core.RawNode) *Appender {
+	return &Appender{
 		env:    c,
 		raft:   writable,
 		knows:  hooks.HasStarted,
@@ -41,13 +41,13 @@ func NewRelays(c *core.Core, hooks *RequestHooks, writable *core.WritableRaft) *
 }
 
 // Unapplied counts the batches that this leader has appended and not yet applied.
-func (r *Relays) Unapplied() int { return len(r.inLog) }
+func (r *Appender) Unapplied() int { return len(r.inLog) }
 
 // QueuedChanges counts the membership changes that wait to enter this leader's log.
-func (r *Relays) QueuedChanges() int { return len(r.changes.waiting) }
+func (r *Appender) QueuedChanges() int { return len(r.changes.waiting) }
 
-// Begin forgets what this member did as leader of another term.
-func (r *Relays) Begin() {
+// BeginTerm forgets what this member did as leader of another term.
+func (r *Appender) BeginTerm() {
 	clear(r.inLog)
 	clear(r.ending)
 	r.changes = changeLog{}
@@ -55,13 +55,13 @@ func (r *Relays) Begin() {
 
 var markForwardedLate = mark.New("a batch is sent to a member that leads no more")
 
-// Forwarded takes another member's batch.
-func (r *Relays) Forwarded(from port.MemberID, payload []byte) error {
+// Receive takes another member's batch.
+func (r *Appender) Receive(from port.MemberID, payload []byte) error {
 	f, err := decodeForward(payload)
 	if err != nil {
 		return err
 	}
-	if !r.env.Leads() || r.env.Stopping() || f.term != 0 && f.term != r.env.Term() {
+	if !r.env.IsLeader() || r.env.Stopping() || f.term != 0 && f.term != r.env.Term() {
 		markForwardedLate.Hit()
 		return nil // the follower sends it again, to whoever leads then
 	}
@@ -81,7 +81,7 @@ var (
 )
 
 // add appends an encoded batch to the log of this leader, unless it is there already. It reports whether it is there.
-func (r *Relays) add(e *statemachine.Envelope, encoded []byte) bool {
+func (r *Appender) add(e *statemachine.Envelope, encoded []byte) bool {
 	if _, ok := r.inLog[e.Origin]; ok {
 		markForwardedTwice.Hit()
 		return true
@@ -97,7 +97,7 @@ func (r *Relays) add(e *statemachine.Envelope, encoded []byte) bool {
 		}
 		return false
 	}
-	ends := EndsLeases(e.Requests)
+	ends := RevokedLeases(e.Requests)
 	for _, id := range ends {
 		r.ending[id]++
 	}
@@ -105,8 +105,8 @@ func (r *Relays) add(e *statemachine.Envelope, encoded []byte) bool {
 	return true
 }
 
-// Applied notes that a batch is applied.
-func (r *Relays) Applied(e *statemachine.Envelope) {
+// EntryApplied notes that a batch is applied.
+func (r *Appender) EntryApplied(e *statemachine.Envelope) {
 	for _, id := range r.inLog[e.Origin] {
 		if r.ending[id]--; r.ending[id] == 0 {
 			delete(r.ending, id)
@@ -116,11 +116,11 @@ func (r *Relays) Applied(e *statemachine.Envelope) {
 	r.changeApplied(e)
 }
 
-// Ends says whether a request that ends a lease is in this leader's log and not applied yet.
-func (r *Relays) Ends(lease int64) bool { return r.ending[lease] > 0 }
+// Revoking says whether a request that ends a lease is in this leader's log and not applied yet.
+func (r *Appender) Revoking(lease int64) bool { return r.ending[lease] > 0 }
 
-// EndsLeases lists the leases that a batch ends, unless it is refused.
-func EndsLeases(requests []*pb.InternalRaftRequest) (ids []int64) {
+// RevokedLeases lists the leases that a batch ends, unless it is refused.
+func RevokedLeases(requests []*pb.InternalRaftRequest) (ids []int64) {
 	for _, r := range requests {
 		if r.GetLeaseRevoke() != nil {
 			ids = append(ids, r.GetLeaseRevoke().GetID())

@@ -8,8 +8,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// RequestPorts are the ports of the request layer.
-type RequestPorts struct {
+// Ports are the ports of the request layer.
+type Ports struct {
 	Network port.Network
 	// ValueLane reads the values that a write waits for.
 	ValueLane port.Lane
@@ -17,8 +17,8 @@ type RequestPorts struct {
 	Calendar port.Calendar
 }
 
-// RequestHooks are the calls that the request layer makes to other layers.
-type RequestHooks struct {
+// Hooks are the calls that the request layer makes to other layers.
+type Hooks struct {
 	// HasStarted reports whether a member is known to have had a log.
 	HasStarted func(id port.MemberID) bool
 	// PeerSupports reports whether this build and a peer's both read a format version.

@@ -50,8 +50,8 @@ var ErrFollowFlag = errors.New("the --follow setting does not match this cluster
 // Shadow is the duty to follow another cluster: follow/DESIGN.md. The leader's work is
 // in package follow.
 type Shadow struct {
-	env     *core.Core
-	ports   *ShadowPorts
+	env     *core.Env
+	ports   *Ports
 	views   *state.Views
 	joining startup
 	propose func(*pb.InternalRaftRequest, func(core.Applied, error))
@@ -64,8 +64,8 @@ type Shadow struct {
 	toldStopped bool
 }
 
-// ShadowPorts are the ports of a shadow.
-type ShadowPorts struct {
+// Ports are the ports of a shadow.
+type Ports struct {
 	// Follow is nil unless the member was started as part of a shadow cluster.
 	Follow   *FollowPorts
 	Calendar port.Calendar
@@ -80,14 +80,14 @@ type startup interface {
 	Pending() bool
 }
 
-// NewShadow returns the task that replicates the source cluster.
-func NewShadow(c *core.Core, ports *ShadowPorts, v *state.Views, p core.Proposer, j startup) *Shadow {
+// New returns the task that replicates the source cluster.
+func New(c *core.Env, ports *Ports, v *state.Views, p core.Proposer, j startup) *Shadow {
 	return &Shadow{env: c, ports: ports, views: v, propose: p.ProposeInTerm, joining: j}
 }
 
 func (s *Shadow) BeginTerm(uint64) { s.endTerm() }
 
-func (s *Shadow) End() {
+func (s *Shadow) Stop() {
 	s.endTerm()
 	if s.fence != nil {
 		s.fence.End()
@@ -121,7 +121,7 @@ func (s *Shadow) Tick(port.Instant) {
 		s.fence.Tick()
 	}
 	switch {
-	case s.ports.Follow == nil || !s.env.Leads() || !s.env.AppliedOwnTerm():
+	case s.ports.Follow == nil || !s.env.IsLeader() || !s.env.AppliedOwnTerm():
 	case phase == statemachine.NoShadow && !s.asked && s.env.Machine().Format() >= format.Shadows:
 		s.asked = true
 		first := statemachine.Follow{Kind: statemachine.FollowBegin}

@@ -27,9 +27,9 @@ import (
 // Reads that wait together share a question. One is also asked now and then without any read, to
 // tell how far behind the member is.
 type SourceReads struct {
-	env   *core.Core
-	ports *ShadowPorts
-	core.Idle
+	env   *core.Env
+	ports *Ports
+	core.NopTask
 	views     *state.Views
 	joining   startup
 	linearize func(rank core.Rank, done func(*statemachine.View, error))
@@ -54,7 +54,7 @@ type SourceReads struct {
 // NewSourceReads returns the linearizable read path of a shadow. linearize reads in its own
 // cluster.
 func NewSourceReads(
-	c *core.Core, ports *ShadowPorts, v *state.Views, j startup,
+	c *core.Env, ports *Ports, v *state.Views, j startup,
 	linearize func(core.Rank, func(*statemachine.View, error)),
 ) *SourceReads {
 	return &SourceReads{env: c, ports: ports, views: v, joining: j, linearize: linearize}
@@ -92,7 +92,7 @@ func (r *SourceReads) Tick(now port.Instant) {
 	r.refuse(late, rpctypes.ErrGRPCTimeout)
 }
 
-func (r *SourceReads) End() { r.refuse(len(r.waiting), core.ErrStopped) }
+func (r *SourceReads) Stop() { r.refuse(len(r.waiting), core.ErrStopped) }
 
 // refuse answers the first n reads.
 func (r *SourceReads) refuse(n int, err error) {
@@ -104,7 +104,7 @@ func (r *SourceReads) refuse(n int, err error) {
 
 var markReadPromoted = mark.Rare("a read waits for the source while its shadow is promoted")
 
-func (r *SourceReads) Applied(uint64) {
+func (r *SourceReads) AfterApply(uint64) {
 	if r.ports.Follow == nil && len(r.waiting) == 0 {
 		return
 	}
@@ -115,7 +115,7 @@ func (r *SourceReads) Applied(uint64) {
 	case !f.Phase.Follows():
 		markReadPromoted.HitIf(len(r.waiting) > 0)
 		for _, one := range r.waiting {
-			r.linearize(core.Itself, one.done)
+			r.linearize(core.InternalRank, one.done)
 		}
 		r.waiting, r.answers = nil, nil
 	case f.Stopped != "":
@@ -170,7 +170,7 @@ func (r *SourceReads) ask() {
 
 // confirm counts an answer, once this member has all that its own cluster has done since.
 func (r *SourceReads) confirm(answer sourceAnswer) {
-	r.linearize(core.Itself, func(v *statemachine.View, err error) {
+	r.linearize(core.InternalRank, func(v *statemachine.View, err error) {
 		if r.asking, r.askAt = false, r.env.Now(); err != nil {
 			return
 		}

@@ -55,7 +55,7 @@ type taskFailures struct {
 }
 
 // report records the result of a task, and logs changes. It returns whether the task succeeded.
-func (f *taskFailures) report(c *core.Core, t task, err error) (ok bool) {
+func (f *taskFailures) report(c *core.Env, t task, err error) (ok bool) {
 	if err == nil {
 		if f.streak[t] > 0 {
 			c.Log(port.Info, "the backup bucket is accessible again", "task", tasks[t].action)

@@ -13,8 +13,8 @@ import (
 
 // bases is the part of the shipper that has the second lane: it uploads whole states, and prunes.
 type bases struct {
-	env        *core.Core
-	ports      *ShipperPorts
+	env        *core.Env
+	ports      *Ports
 	lowOnSpace func() bool
 	// busy says that the lane has work, or is about to.
 	busy bool

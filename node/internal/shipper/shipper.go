@@ -42,10 +42,10 @@ type BackupStatus struct {
 // Shipper is the duty to ship committed entries to a bucket: see archive/DESIGN.md. The leader
 // ships. The others keep the log that is not shipped, and tell how old it is.
 type Shipper struct {
-	env    *core.Core
-	ports  *ShipperPorts
+	env    *core.Env
+	ports  *Ports
 	views  *state.Views
-	writer *raftlog.Writer
+	writer *raftlog.Log
 	// formatObstacle explains why the format version stays too old for backups.
 	formatObstacle func() error
 	propose        func(*statemachine.ShipNote, int64, func(core.Applied, error))
@@ -66,24 +66,24 @@ type Shipper struct {
 	ticked  bool
 }
 
-// ShipperPorts are the ports of continuous backup.
-type ShipperPorts struct {
+// Ports are the ports of continuous backup.
+type Ports struct {
 	// Backup is nil if the member makes no backups.
 	Backup   *BackupPorts
 	Calendar port.Calendar
 }
 
-// ShipperHooks are what continuous backup asks other layers.
-type ShipperHooks struct {
+// Hooks are what continuous backup asks other layers.
+type Hooks struct {
 	// FormatObstacle explains why the format version stays too old for backups, or returns nil.
 	FormatObstacle func() error
 	// LowOnSpace reports that the member is not known to have space for more data.
 	LowOnSpace func() bool
 }
 
-// NewShipper returns the continuous backup task.
-func NewShipper(
-	c *core.Core, ports *ShipperPorts, hooks ShipperHooks, w *raftlog.Writer, v *state.Views, p core.Proposer,
+// New returns the continuous backup task.
+func New(
+	c *core.Env, ports *Ports, hooks Hooks, w *raftlog.Log, v *state.Views, p core.Proposer,
 ) *Shipper {
 	return &Shipper{
 		env:            c,
@@ -139,7 +139,7 @@ func (s *Shipper) BeginTerm(uint64) {
 	s.blocked = taskFailures{}
 }
 
-func (s *Shipper) End() {
+func (s *Shipper) Stop() {
 	s.run = nil
 	s.bases.giveUp()
 }
@@ -154,7 +154,7 @@ func (s *Shipper) Tick(now port.Instant) {
 	}
 	s.shipped = state.Shipped
 	s.bases.watch()
-	if !s.env.Leads() || !s.env.AppliedOwnTerm() || s.env.Stopping() || s.env.Err() != nil ||
+	if !s.env.IsLeader() || !s.env.AppliedOwnTerm() || s.env.Stopping() || s.env.Err() != nil ||
 		s.env.Machine().Phase() == statemachine.Copying {
 		return
 	}
@@ -208,7 +208,7 @@ func (s *Shipper) advance(r *shipRun, now port.Instant) {
 	}
 }
 
-func (p *ShipperPorts) unixMs() int64 { return p.Calendar.Date().UnixMilli() }
+func (p *Ports) unixMs() int64 { return p.Calendar.Date().UnixMilli() }
 
 // note proposes a note, unless one is on its way. What comes to nothing is due again.
 func (s *Shipper) note(n statemachine.ShipNote, unixMs int64) {
@@ -269,7 +269,7 @@ func (s *Shipper) survey(r *shipRun) {
 
 // take goes on from what a survey has found. That may be an upload whose answer was lost: it is
 // not tried again, so its problem ends here.
-func (r *shipRun) take(c *core.Core, found archive.Survey) {
+func (r *shipRun) take(c *core.Env, found archive.Survey) {
 	for t, arrived := range [...]bool{taskLog: found.Tip.Index > r.Tip.Index,
 		taskBase: found.Base.Index > r.Base.Index, taskEtcd: found.Etcd.Index > r.Etcd.Index} {
 		if arrived {
@@ -357,8 +357,8 @@ func (s *Shipper) lose(r *shipRun, why error) {
 	r.sent, r.shipAt, r.baseAt = archive.Point{}, s.env.Now(), s.env.Now()
 }
 
-// Unshipped returns the index after which the log is wanted for the backups; 0: it is not.
-func (s *Shipper) Unshipped() uint64 {
+// NeedsAfter returns the index after which the log is wanted for the backups; 0: it is not.
+func (s *Shipper) NeedsAfter() uint64 {
 	switch {
 	case s.ports.Backup == nil:
 		return 0

@@ -27,7 +27,7 @@ type logContent struct {
 	reader    *wal.EntryReader
 	terms     func(index uint64) uint64
 	readBytes int64
-	log       *raftlog.Writer
+	log       *raftlog.Log
 }
 
 // unreadError says that entries can't be had from the log. It is no fault of the bucket.

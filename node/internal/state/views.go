@@ -11,9 +11,9 @@ import (
 
 // Views is what a member shows of its state: the published view, which any goroutine may read, and the hub of those who watch it change.
 type Views struct {
-	env     *core.Core
+	env     *core.Env
 	owner   *core.Owner
-	machine *WritableMachine // published here, and replaced by a received one
+	machine *Machine // published here, and replaced by a received one
 	hub     watch.Hub
 	// compacting is told before each compaction that was not refused.
 	compacting func()
@@ -25,10 +25,10 @@ type Views struct {
 	replaced bool
 }
 
-// NewViews returns the views of a member without a state. beforeCompaction is called before each
+// New returns the views of a member without a state. beforeCompaction is called before each
 // compaction that will take effect.
-func NewViews(owner *core.Owner, machine *WritableMachine, beforeCompaction func()) *Views {
-	s := &Views{env: &owner.Core, owner: owner, machine: machine, compacting: beforeCompaction}
+func New(owner *core.Owner, machine *Machine, beforeCompaction func()) *Views {
+	s := &Views{env: &owner.Env, owner: owner, machine: machine, compacting: beforeCompaction}
 	s.hub.AttachEvents = s.env.Config().Limits.AttachEvents
 	return s
 }
@@ -42,7 +42,7 @@ type served struct {
 func (s *Views) SetMachine(machine *statemachine.Machine, outside statemachine.Outside) {
 	s.machine.Machine = machine
 	s.owner.SetMachine(machine)
-	s.Configure()
+	s.UpdateConfState()
 	machine.KeepOutside(outside)
 	machine.BeforeCompaction(func() {
 		s.lookAhead()
@@ -52,9 +52,9 @@ func (s *Views) SetMachine(machine *statemachine.Machine, outside statemachine.O
 	})
 }
 
-// Configure derives raft's configuration from the state's members.
-func (s *Views) Configure() {
-	s.owner.SetConfState(core.ConfigurationOf(s.machine.Members()))
+// UpdateConfState derives raft's configuration from the state's members.
+func (s *Views) UpdateConfState() {
+	s.owner.SetConfState(core.ConfStateOf(s.machine.Members()))
 	s.machine.SetConfState(core.EncodeConfState(s.env.ConfState()))
 }
 
@@ -133,9 +133,9 @@ func (s *Views) Sizes() (published, stored int64) {
 	return published, s.machine.Recount()
 }
 
-// WritableMachine is the member's state machine, with the methods that apply entries, compact and
+// Machine is the member's state machine, with the methods that apply entries, compact and
 // repair values. A received snapshot replaces what it holds: see views.setMachine.
-type WritableMachine struct{ *statemachine.Machine }
+type Machine struct{ *statemachine.Machine }
 
 // Invalidate records that the state machine has changed, so that Publish creates a new view.
 func (s *Views) Invalidate() { s.unpublished = true }

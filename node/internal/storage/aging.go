@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// AgedPart is the part of Limits.HistoryBytes that stays of a longer history. A short one stays
+	// HistoryKeepDivisor is the part of Limits.HistoryBytes that stays of a longer history. A short one stays
 	// whole, so that a small cluster's disk rests. Who reads a long one needs the disk in any case.
-	AgedPart = 4
+	HistoryKeepDivisor = 4
 	// builtPart is the part of Limits.StoreBytes that history may take while a snapshot is read.
 	// Where there is memory, it is quicker to write it when the member serves.
 	builtPart = 4
@@ -25,7 +25,7 @@ func (v *valueFiles) age() {
 	}
 	keep := v.env.Config().Limits.HistoryBytes
 	if v.machine.HasAged() {
-		keep /= AgedPart
+		keep /= HistoryKeepDivisor
 	}
 	found := v.machine.Aging(keep, statemachine.AgingAtOnce)
 	if found == nil {

@@ -8,9 +8,9 @@ import (
 // budget is the duty to tell the state how much memory it may take. That changes with the limit of
 // the member's container.
 type budget struct {
-	env   *core.Core
-	ports *StoragePorts
-	core.Idle
+	env   *core.Env
+	ports *Ports
+	core.NopTask
 	values *valueFiles
 }
 

@@ -30,15 +30,15 @@ import (
 // Each look does a bounded part of each kind of work, in the snapshots' lane. So no load keeps any
 // of it waiting, and it needs no write of a client.
 type collector struct {
-	env   *core.Core
-	ports *StoragePorts
-	core.Idle
-	machine    *state.WritableMachine // is told where its values have moved
+	env   *core.Env
+	ports *Ports
+	core.NopTask
+	machine    *state.Machine // is told where its values have moved
 	values     *valueFiles
 	past       *past
 	retention  *retention
 	snapshots  *snapshots
-	transfers  *transfers
+	transfers  *Transfers
 	lowOnSpace func() bool
 	// former are this member's states of before it took over a received one.
 	former []*statemachine.Machine
@@ -75,9 +75,9 @@ func (c *collector) succeeded() { c.former = append(c.former, c.machine.Machine)
 
 func (c *collector) Tick(port.Instant) { c.ticks = max(0, c.ticks-1) }
 
-// Applied looks, if it is time. Nobody knows yet what a snapshot names that is being written. But
+// AfterApply looks, if it is time. Nobody knows yet what a snapshot names that is being written. But
 // there is a turn between any two, and in that the collector goes first.
-func (c *collector) Applied(uint64) {
+func (c *collector) AfterApply(uint64) {
 	if c.ticks > 0 && !c.past.stale || c.working > 0 || c.env.Stopping() || c.snapshots.saving() {
 		return
 	}
@@ -243,7 +243,7 @@ func (c *collector) clean(sparse []sparseFile, held bool) {
 	var from []uint32
 	var moved moved
 	c.run(c.values.job("move values to another file", func() (err error) {
-		room = core.RoomOf(disk)
+		room = core.FreeBytes(disk)
 		if least, reserve = needed(room); held {
 			reserve = max(reserve, ample)
 		}

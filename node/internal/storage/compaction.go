@@ -11,9 +11,9 @@ import (
 
 // compactions is the physical part of compactions: what they made unreachable is removed in steps, beside other work.
 type compactions struct {
-	env *core.Core
-	core.Idle
-	machine *state.WritableMachine // what is unreachable is removed from it
+	env *core.Env
+	core.NopTask
+	machine *state.Machine // what is unreachable is removed from it
 	views   *state.Views
 	resting bool // a step was made a moment ago
 	waiting []removalWait
@@ -28,9 +28,9 @@ type removalWait struct {
 	ticks    int // since nothing more can be removed
 }
 
-// Applied goes on with the removal. Where more is left, a turn of its own follows soon. What it has removed changes the sizes, so that
+// AfterApply goes on with the removal. Where more is left, a turn of its own follows soon. What it has removed changes the sizes, so that
 // a view that knows them is published in the same turn.
-func (c *compactions) Applied(uint64) {
+func (c *compactions) AfterApply(uint64) {
 	if c.resting {
 		return
 	}
@@ -76,8 +76,8 @@ func (c *compactions) Tick(port.Instant) {
 	})
 }
 
-// End answers all that wait: their compactions are in the log, and the rest is nobody's concern any more.
-func (c *compactions) End() {
+// Stop answers all that wait: their compactions are in the log, and the rest is nobody's concern any more.
+func (c *compactions) Stop() {
 	c.ended = true
 	c.answerRemoved(func(*removalWait) bool { return true })
 }

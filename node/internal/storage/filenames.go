@@ -15,10 +15,10 @@ import (
 // out a rollback to a build that needs those names. The directory's format is raised first. After a
 // crash the next start finds it raised (Config.NewFileNames), and renames the rest.
 type fileNames struct {
-	env   *core.Core
-	ports *StoragePorts
-	core.Idle
-	writer *raftlog.Writer
+	env   *core.Env
+	ports *Ports
+	core.NopTask
+	writer *raftlog.Log
 
 	begun   bool
 	retryAt port.Instant

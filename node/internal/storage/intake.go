@@ -19,8 +19,8 @@ import (
 // An intake that is given up leaves files that nothing leads to, which the collector removes.
 // Its methods block, and are for the snapshots' lane.
 type intake struct {
-	env      *core.Core
-	ports    *StoragePorts
+	env      *core.Env
+	ports    *Ports
 	mark     wal.SnapshotMark
 	files    *values.Files
 	restorer *statemachine.Restorer
@@ -52,7 +52,7 @@ func beside(other int64, o statemachine.Outside, fit func(int64) error) statemac
 func (in *intake) Write(p []byte) (int, error) {
 	if !in.begun {
 		// The values of two states do not share a file: one of the states will go as a whole.
-		in.begun, in.room = true, core.RoomOf(in.ports.SnapshotDisk)
+		in.begun, in.room = true, core.FreeBytes(in.ports.SnapshotDisk)
 		if err := in.files.Rotate(); err != nil {
 			return 0, err
 		}

@@ -15,15 +15,15 @@ import (
 
 // offers are the snapshots that raft may have sent to followers: of the present state.
 type offers struct {
-	env *core.Core
-	core.Idle
+	env *core.Env
+	core.NopTask
 	views *state.Views
 	// view is the one that raft was offered in this turn; nil: none. It is kept until the turn's end, as raft's message to that follower comes in the same turn.
 	view *statemachine.View
 }
 
-// Applied gives the view back.
-func (o *offers) Applied(uint64) {
+// AfterApply gives the view back.
+func (o *offers) AfterApply(uint64) {
 	if o.view != nil {
 		o.view.Release()
 		o.view = nil

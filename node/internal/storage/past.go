@@ -22,10 +22,10 @@ import (
 // A snapshot goes once the next one is old enough to begin with. So the past is a little longer than was asked for, by what the log grows between two snapshots. Where the disk
 // is short of room, the past goes first.
 type past struct {
-	env   *core.Core
-	ports *StoragePorts
-	core.Idle
-	writer    *raftlog.Writer
+	env   *core.Env
+	ports *Ports
+	core.NopTask
+	writer    *raftlog.Log
 	fileNames *fileNames
 	// unused returns the files of values that the present state does not need.
 	unused func() []values.File
@@ -61,8 +61,8 @@ func (s *savedThen) names(file uint32) bool {
 // The last applied entry is noted each noteEvery, if there is a new one. A state can be wound back to a time with that precision. The notes are written each writeNotesEvery: a crash
 // loses no more.
 const (
-	NoteEvery       = 200 * time.Millisecond
-	WriteNotesEvery = time.Second
+	TimelineInterval      = 200 * time.Millisecond
+	TimelineFlushInterval = time.Second
 )
 
 func (p *past) on() bool { return p.env.Config().RetainLog != core.Retained{} }
@@ -319,7 +319,7 @@ func (p *past) Tick(now port.Instant) {
 	if !p.on() || p.ports.Calendar == nil || p.env.Stopping() || p.env.Err() != nil {
 		return
 	}
-	if index, _ := p.env.Machine().Applied(); index != p.noted && now.Sub(p.notedAt) >= NoteEvery {
+	if index, _ := p.env.Machine().Applied(); index != p.noted && now.Sub(p.notedAt) >= TimelineInterval {
 		p.noted, p.notedAt = index, now
 		p.notes = append(p.notes, timeline.Mark{Index: index, At: p.date()})
 	}
@@ -328,7 +328,7 @@ func (p *past) Tick(now port.Instant) {
 	}
 	p.beginWithLog()
 	disk, chapter, notes := p.ports.SnapshotDisk, p.saved[len(p.saved)-1].Index, p.notes
-	p.notes, p.writeAt, p.busy = nil, now.Add(WriteNotesEvery), true
+	p.notes, p.writeAt, p.busy = nil, now.Add(TimelineFlushInterval), true
 	var err error
 	p.ports.ReachLane.Run(func() { err = p.fileNames.noteTimes(disk, chapter, notes) }, func() {
 		p.busy = false

@@ -30,9 +30,9 @@ const (
 
 // retention is how much of the log stays.
 type retention struct {
-	env *core.Core
-	core.Idle
-	writer *raftlog.Writer
+	env *core.Env
+	core.NopTask
+	writer *raftlog.Log
 	past   *past
 	// awaited returns the indexes of the snapshots after which followers will want the log.
 	awaited func() []uint64
@@ -67,7 +67,7 @@ func (r *retention) release() {
 		r.spare = r.spare && (n > 0 || r.pending())
 		return
 	}
-	r.writer.Forget(spans[n].Before)
+	r.writer.Compact(spans[n].Before)
 	r.spare = r.spare && r.pending()
 	if keep = min(keep, r.past.keepAfter()); spansBefore(spans, keep) == 0 {
 		return // followers don't need it, but whoever winds the state back does
@@ -100,7 +100,7 @@ func (r *retention) drop(index uint64) {
 	if r.releasing {
 		return
 	}
-	r.writer.Forget(index)
+	r.writer.Compact(index)
 	r.remove("remove damaged WAL segments", index)
 }
 
@@ -193,7 +193,7 @@ func (r *retention) tendFollowers() {
 }
 
 // noteReleased learns which segments the log has given up of itself, for want of room.
-func (r *retention) noteReleased() { r.writer.Forget(r.writer.Segments()[0].Before) }
+func (r *retention) noteReleased() { r.writer.Compact(r.writer.Segments()[0].Before) }
 
 // makeRoom has the log give up what only followers may want, until its disk has so much room.
 func (r *retention) makeRoom(bytes int64) {

@@ -80,7 +80,7 @@ func megabytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 // leastRoom refuses to begin where a disk has not even room for half of what a snapshot is expected
 // to take.
 func leastRoom(d port.Disk, last int64) error {
-	if room := core.RoomOf(d); room >= 0 && room < last/2 {
+	if room := core.FreeBytes(d); room >= 0 && room < last/2 {
 		return fmt.Errorf("%d MB are left: %w", room>>20, port.ErrNoSpace)
 	}
 	return nil
@@ -112,13 +112,13 @@ type careful struct {
 func (c *careful) Read(p []byte) (int, error) {
 	if !c.begun {
 		c.begun = true
-		log := core.RoomOf(c.log)
-		c.shared = oneDisk(log, core.RoomOf(c.snapshots))
+		log := core.FreeBytes(c.log)
+		c.shared = oneDisk(log, core.FreeBytes(c.snapshots))
 		c.spare = min(c.spare, log/2)
 	}
 	if c.shared && c.read >= c.looked {
 		c.looked = c.read + min(carefulBytes, c.spare)
-		if room := core.RoomOf(c.log); room >= 0 && room < c.spare {
+		if room := core.FreeBytes(c.log); room >= 0 && room < c.spare {
 			return 0, fmt.Errorf("%d MB are left, and the WAL needs them: %w", room>>20, port.ErrNoSpace)
 		}
 	}

@@ -44,7 +44,7 @@ func ifRoom[T any](write func(T) ([]statemachine.Piece, error)) func(T) ([]state
 // leavesMuch says whether a start under way leaves much more in memory than the member needs: most of
 // the state is in files. Else memory is better kept. It will be wanted again, and to give back what
 // lies between the small values would break up their large pages.
-func (s *start) leavesMuch(machine *state.WritableMachine) bool {
+func (s *start) leavesMuch(machine *state.Machine) bool {
 	size, _ := machine.Published().Sizes()
 	return !s.over && machine.ValuesOutside() > size/2
 }

@@ -14,11 +14,11 @@ import (
 
 // snapshots are this member's own, on its disk: they let the log be shortened and a restart be quick.
 type snapshots struct {
-	env   *core.Core
-	ports *StoragePorts
-	core.Idle
+	env   *core.Env
+	ports *Ports
+	core.NopTask
 	views     *state.Views
-	writer    *raftlog.Writer
+	writer    *raftlog.Log
 	retention *retention
 	past      *past
 	values    *valueFiles
@@ -149,7 +149,7 @@ func (s *snapshots) roomNeeded() func(room int64) (least, most int64) {
 	log, spare := s.writer, s.writer.SegmentBytes()/spareParts
 	least, most := s.expectedBytes(), min(s.writer.Snapshot().Bytes+s.bytesSince, s.storedBytes())
 	return func(room int64) (int64, int64) {
-		if !oneDisk(core.RoomOf(log), room) {
+		if !oneDisk(core.FreeBytes(log), room) {
 			return least, most
 		}
 		return least + min(least, spare), most + min(most, spare)
@@ -208,8 +208,8 @@ var (
 	markSnapshotWhole = mark.New("a snapshot is due, as the last one has values whole that lie in files by now")
 )
 
-// Applied takes a snapshot when the log has grown enough.
-func (s *snapshots) Applied(uint64) {
+// AfterApply takes a snapshot when the log has grown enough.
+func (s *snapshots) AfterApply(uint64) {
 	if s.whole && s.values.allowed() && s.values.fit() {
 		markSnapshotWhole.Hit()
 		s.renew()
@@ -281,7 +281,7 @@ func (s *snapshots) take(again bool) {
 			size, err = file.Step()
 		}
 		if err != nil {
-			room, broken = core.RoomOf(disk), files.Broken()
+			room, broken = core.FreeBytes(disk), files.Broken()
 		}
 		return size == 0 && err == nil
 	}, func() {
@@ -342,9 +342,9 @@ func (s *snapshots) mark(mark wal.SnapshotMark, size int64, files []uint32) {
 	}
 	if mark.Index <= s.writer.Snapshot().Index {
 		// None is begun while one is received, and both are written in one lane.
-		s.env.Broken("an own snapshot of entry %d comes after one of entry %d", mark.Index, s.writer.Snapshot().Index)
+		s.env.Panicf("an own snapshot of entry %d comes after one of entry %d", mark.Index, s.writer.Snapshot().Index)
 	}
-	s.writer.Mark(mark, size, func() {
+	s.writer.RecordSnapshot(mark, size, func() {
 		s.busy = false
 		s.past.add(core.SavedSnapshot{mark.Index, mark.Term, size}, files)
 		s.retention.release()

@@ -17,8 +17,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// StoragePorts are the ports of the storage layer. Those from Calendar on may be nil.
-type StoragePorts struct {
+// Ports are the ports of the storage layer. Those from Calendar on may be nil.
+type Ports struct {
 	Network  port.Network
 	Observer core.Observer
 	// SnapshotDisk holds snapshots, value files and the timeline.
@@ -34,8 +34,8 @@ type StoragePorts struct {
 	Budget         func() int64
 }
 
-// StorageHooks are the calls that Storage makes to other layers.
-type StorageHooks struct {
+// Hooks are the calls that Storage makes to other layers.
+type Hooks struct {
 	// StepPeer steps Raft with a peer's message.
 	StepPeer func(from port.MemberID, msg *raftpb.Message) error
 	// HandleReady processes Raft's Ready at once.
@@ -58,7 +58,7 @@ type Storage struct {
 	views       *state.Views
 	damaged     func(*statemachine.ValueError)
 	offers      offers
-	transfers   transfers
+	transfers   Transfers
 	compactions compactions
 	past        past
 	retention   retention
@@ -69,14 +69,14 @@ type Storage struct {
 	fileNames   fileNames
 }
 
-// NewStorage returns a member's storage. Open must follow.
-func NewStorage(
-	c *core.Core, ports *StoragePorts, hooks StorageHooks, raft *core.WritableRaft, w *raftlog.Writer, v *state.Views,
-	machine *state.WritableMachine,
+// New returns a member's storage. Open must follow.
+func New(
+	c *core.Env, ports *Ports, hooks Hooks, raft *core.RawNode, w *raftlog.Log, v *state.Views,
+	machine *state.Machine,
 ) *Storage {
 	s := &Storage{views: v, damaged: hooks.ValueDamaged}
 	s.offers = offers{env: c, views: v}
-	s.transfers = transfers{
+	s.transfers = Transfers{
 		env:         c,
 		ports:       ports,
 		offers:      &s.offers,
@@ -133,15 +133,15 @@ func NewStorage(
 	return s
 }
 
-// storageTasks are the background tasks of Storage. The event loop decides their order.
-type storageTasks struct {
+// Tasks are the background tasks of Storage. The event loop decides their order.
+type Tasks struct {
 	Offers, Transfers, Compactions, Collector, Snapshots, Values core.Applier
-	Past, Retention, Budget, FileNames                           core.Duty
+	Past, Retention, Budget, FileNames                           core.Task
 }
 
 // Tasks returns the background tasks.
-func (s *Storage) Tasks() storageTasks {
-	return storageTasks{
+func (s *Storage) Tasks() Tasks {
+	return Tasks{
 		Offers:      &s.offers,
 		Transfers:   &s.transfers,
 		Compactions: &s.compactions,
@@ -199,7 +199,7 @@ func (s *Storage) Start() error {
 func (s *Storage) Close() error { return errors.Join(s.snapshots.abort(), s.values.files.Close()) }
 
 // Transfers returns the snapshot transfers to and from peers.
-func (s *Storage) Transfers() *transfers { return &s.transfers }
+func (s *Storage) Transfers() *Transfers { return &s.transfers }
 
 // OfferSnapshot implements raft.Storage.Snapshot.
 func (s *Storage) OfferSnapshot() (*raftpb.Snapshot, error) { return s.offers.offer() }
@@ -275,8 +275,8 @@ func (s *Storage) ForgetRewrite() { s.snapshots.rewritten = 0 }
 // DropSegments deletes the damaged WAL up to index, which the latest snapshot must cover.
 func (s *Storage) DropSegments(index uint64) { s.retention.drop(index) }
 
-// storageStats describe the background work of Storage.
-type storageStats struct {
+// Stats describe the background work of Storage.
+type Stats struct {
 	// RetainBytes is how much of the WAL stays for followers.
 	RetainBytes int64
 	// AppliedBytes were applied since the last snapshot began.
@@ -286,8 +286,8 @@ type storageStats struct {
 }
 
 // Stats returns the state of the background work.
-func (s *Storage) Stats() storageStats {
-	return storageStats{
+func (s *Storage) Stats() Stats {
+	return Stats{
 		RetainBytes:   s.retention.retainBytes(),
 		AppliedBytes:  s.snapshots.bytesSince,
 		Compacting:    s.compactions.resting,

@@ -20,12 +20,12 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// transfers connect raft with the transfer of snapshots (package transfer): raft says which follower needs one and decides on one that has arrived.
-type transfers struct {
-	env    *core.Core
-	ports  *StoragePorts
+// Transfers connect raft with the transfer of snapshots (package transfer): raft says which follower needs one and decides on one that has arrived.
+type Transfers struct {
+	env    *core.Env
+	ports  *Ports
 	offers *offers
-	writer *raftlog.Writer
+	writer *raftlog.Log
 	values *valueFiles
 	// newestOf is Hooks.PeerFormat.
 	newestOf func(port.MemberID) format.Version
@@ -50,12 +50,12 @@ type transfers struct {
 }
 
 var (
-	_ transfer.Leader   = (*transfers)(nil)
-	_ transfer.Follower = (*transfers)(nil)
+	_ transfer.Leader   = (*Transfers)(nil)
+	_ transfer.Follower = (*Transfers)(nil)
 )
 
 // open makes sender and receiver.
-func (t *transfers) open() {
+func (t *Transfers) open() {
 	c := t.env.Config()
 	// HistoryLane has nothing else to do than to read for followers, a few MB at a time. In
 	// SnapshotLane a follower would wait behind snapshots and values, and in ScrubLane until
@@ -67,24 +67,24 @@ func (t *transfers) open() {
 }
 
 // BeginTerm ends what this member sends when it leads no more.
-func (t *transfers) BeginTerm(uint64) {
+func (t *Transfers) BeginTerm(uint64) {
 	if t.env.Role() != core.Leader {
 		t.sender.Stop()
 	}
 }
 
-func (t *transfers) Tick(port.Instant) {
+func (t *Transfers) Tick(port.Instant) {
 	t.sender.Tick()
 	t.receiver.Tick()
 }
 
-// Applied goes on with what had to wait for an own snapshot.
-func (t *transfers) Applied(uint64) { t.receiver.Resume() }
+// AfterApply goes on with what had to wait for an own snapshot.
+func (t *Transfers) AfterApply(uint64) { t.receiver.Resume() }
 
-func (t *transfers) End() { t.sender.Stop() }
+func (t *Transfers) Stop() { t.sender.Stop() }
 
 // Start begins to send the snapshot that raft wants a follower to have. Raft was offered it in this turn.
-func (t *transfers) Start(msg *raftpb.Message) {
+func (t *Transfers) Start(msg *raftpb.Message) {
 	to, index := port.MemberID(msg.GetTo()), msg.GetSnapshot().GetMetadata().GetIndex()
 	view := t.offers.of(index)
 	if view == nil || t.sender.Paused() {
@@ -102,13 +102,13 @@ func (t *transfers) Start(msg *raftpb.Message) {
 
 // mayFile says whether a follower may keep the values of this member's state in files. A restored
 // cluster has files before its format version says so, and can't raise that while a member is away.
-func (t *transfers) mayFile(follower port.MemberID) bool {
+func (t *Transfers) mayFile(follower port.MemberID) bool {
 	return t.env.Machine().Format() >= format.ValueFiles ||
 		t.values.allowed() && t.newestOf(follower) >= format.ValueFiles
 }
 
 // awaited are the indexes of the snapshots after which followers will want the log.
-func (t *transfers) awaited() []uint64 {
+func (t *Transfers) awaited() []uint64 {
 	return t.sender.Awaited(func() map[port.MemberID]uint64 {
 		match := make(map[port.MemberID]uint64)
 		t.env.Raft().WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
@@ -122,10 +122,10 @@ var markRefusalOutdated = mark.Rare("a follower's refusal of entries comes after
 
 var markAckOutdated = mark.Staged("a follower's acknowledgement of entries comes after it got the snapshot that holds them")
 
-// Outdated says whether a follower's answer to entries is older than the snapshot that it has
+// Obsolete says whether a follower's answer to entries is older than the snapshot that it has
 // confirmed since. Raft can't tell: it would go back to these entries, and send another snapshot.
 // (Raft takes any message for lost that it is not told of.)
-func (t *transfers) Outdated(from port.MemberID, msg *raftpb.Message) bool {
+func (t *Transfers) Obsolete(from port.MemberID, msg *raftpb.Message) bool {
 	if msg.GetType() != raftpb.MsgAppResp {
 		return false
 	}
@@ -139,7 +139,7 @@ func (t *transfers) Outdated(from port.MemberID, msg *raftpb.Message) bool {
 }
 
 // Take returns the snapshot that raft has decided to install.
-func (t *transfers) Take(index, term uint64) *transfer.Arrived {
+func (t *Transfers) Take(index, term uint64) *transfer.Arrived {
 	a := t.arrived
 	if a == nil || a.Mark.Index != index || a.Mark.Term != term {
 		panic(fmt.Sprintf("node: raft installs a snapshot of entry %d (term %d) that did not arrive", index, term))
@@ -149,15 +149,15 @@ func (t *transfers) Take(index, term uint64) *transfer.Arrived {
 }
 
 // Now implements transfer.Leader and transfer.Follower.
-func (t *transfers) Now() port.Instant { return t.env.Now() }
+func (t *Transfers) Now() port.Instant { return t.env.Now() }
 
 // Send implements transfer.Leader and transfer.Follower.
-func (t *transfers) Send(to port.MemberID, class port.Class, payload []byte) {
+func (t *Transfers) Send(to port.MemberID, class port.Class, payload []byte) {
 	t.ports.Network.Send(to, class, payload)
 }
 
 // Sent implements transfer.Leader.
-func (t *transfers) Sent(to port.MemberID, there bool) {
+func (t *Transfers) Sent(to port.MemberID, there bool) {
 	t.ports.Observer.SnapshotSent(to, there)
 	status := raft.SnapshotFailure
 	if there {
@@ -172,7 +172,7 @@ var (
 )
 
 // Judge implements transfer.Follower.
-func (t *transfers) Judge(o *transfer.Offer) (transfer.Verdict, error) {
+func (t *Transfers) Judge(o *transfer.Offer) (transfer.Verdict, error) {
 	if o.Message.GetTerm() < t.env.Term() {
 		markOfferStale.Hit()
 		return transfer.Stale, nil
@@ -185,10 +185,10 @@ func (t *transfers) Judge(o *transfer.Offer) (transfer.Verdict, error) {
 }
 
 // Busy implements transfer.Follower.
-func (t *transfers) Busy() bool { return t.saving() }
+func (t *Transfers) Busy() bool { return t.saving() }
 
 // Begin implements transfer.Follower.
-func (t *transfers) Begin(o *transfer.Offer) transfer.Intake {
+func (t *Transfers) Begin(o *transfer.Offer) transfer.Intake {
 	t.taken, t.addsTo = snapshot.Info{Index: o.Mark.Index, Term: o.Mark.Term}, t.values.newest()
 	t.values.outside.Filed = t.values.outside.Filed || o.Filed
 	outside := beside(t.values.machine.Memory(), t.values.outside, t.ports.BothFit)
@@ -198,23 +198,23 @@ func (t *transfers) Begin(o *transfer.Offer) transfer.Intake {
 
 // NoRoom implements transfer.Follower. Nobody knows how much the state takes before it is all here.
 // So each try is to find twice the room of the last one, and the past loses little more than it must.
-func (t *transfers) NoRoom(of transfer.Intake) {
+func (t *Transfers) NoRoom(of transfer.Intake) {
 	t.lack = 2 * min(max(1, of.(*intake).room), math.MaxInt64/4)
 }
 
 // takeLack returns lack, once.
-func (t *transfers) takeLack() (bytes int64) {
+func (t *Transfers) takeLack() (bytes int64) {
 	bytes, t.lack = t.lack, 0
 	return bytes
 }
 
 // mayAddTo says whether a file may have values of a state that is on its way in.
-func (t *transfers) mayAddTo(number uint32) bool {
+func (t *Transfers) mayAddTo(number uint32) bool {
 	return t.receiver.Installing() && number >= t.addsTo
 }
 
 // arriving is the snapshot of that state, which may be on the disk by now; empty: there is none.
-func (t *transfers) arriving() []snapshot.Info {
+func (t *Transfers) arriving() []snapshot.Info {
 	if !t.receiver.Installing() {
 		return nil
 	}
@@ -224,9 +224,9 @@ func (t *transfers) arriving() []snapshot.Info {
 var markArrivedForNothing = mark.Rare("a snapshot is received whole, and raft has no use for it any more")
 
 // Arrived implements transfer.Follower: raft decides on the snapshot.
-func (t *transfers) Arrived(o *transfer.Offer, a *transfer.Arrived, settled func(there bool)) {
+func (t *Transfers) Arrived(o *transfer.Offer, a *transfer.Arrived, settled func(there bool)) {
 	// A leader of an older build may name another configuration than the state's.
-	o.Message.Snapshot.Metadata.ConfState = core.ConfigurationOf(a.Machine.Members())
+	o.Message.Snapshot.Metadata.ConfState = core.ConfStateOf(a.Machine.Members())
 	t.arrived = a
 	if err := t.stepPeer(o.From, o.Message); err != nil {
 		t.env.Log(port.Warn, "raft refused a snapshot", "from", o.From, "error", err)
@@ -236,15 +236,15 @@ func (t *transfers) Arrived(o *transfer.Offer, a *transfer.Arrived, settled func
 	t.arrived = nil
 	if t.env.Err() == nil {
 		there := t.env.Raft().BasicStatus().GetCommit() >= o.Mark.Index
-		t.writer.WhenWritten(func() { settled(there) })
+		t.writer.AfterSync(func() { settled(there) })
 	}
 }
 
 // Failed implements transfer.Follower.
-func (t *transfers) Failed() bool { return t.env.Err() != nil }
+func (t *Transfers) Failed() bool { return t.env.Err() != nil }
 
 // Fail implements transfer.Follower.
-func (t *transfers) Fail(err error) {
+func (t *Transfers) Fail(err error) {
 	if outdated := t.env.Config().ExplainOutdated(err); errors.Is(outdated, core.ErrOutdated) {
 		t.env.Halt(outdated)
 		return
@@ -253,12 +253,12 @@ func (t *transfers) Fail(err error) {
 }
 
 // HandleChunk takes a part of the leader's snapshot.
-func (t *transfers) HandleChunk(from port.MemberID, payload []byte) error {
+func (t *Transfers) HandleChunk(from port.MemberID, payload []byte) error {
 	return t.receiver.HandleChunk(from, payload)
 }
 
 // Installing reports whether a snapshot is being received or installed.
-func (t *transfers) Installing() bool { return t.receiver.Installing() }
+func (t *Transfers) Installing() bool { return t.receiver.Installing() }
 
 // Sender returns the leader's side of the transfers.
-func (t *transfers) Sender() *transfer.Sender { return t.sender }
+func (t *Transfers) Sender() *transfer.Sender { return t.sender }

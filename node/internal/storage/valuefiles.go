@@ -29,11 +29,11 @@ import (
 //
 // All writing is done in the snapshots' lane.
 type valueFiles struct {
-	env   *core.Core
-	ports *StoragePorts
-	core.Idle
-	machine *state.WritableMachine // is told where its values are
-	writer  *raftlog.Writer
+	env   *core.Env
+	ports *Ports
+	core.NopTask
+	machine *state.Machine // is told where its values are
+	writer  *raftlog.Log
 	files   *values.Files
 	// outside tells a state machine where to keep its large values.
 	outside statemachine.Outside
@@ -119,8 +119,8 @@ func (v *valueFiles) swamped() bool {
 	return v.busy && v.machine.ValuesInMemory() > int64(l.ValueMemory)+int64(l.SwampedBytes)
 }
 
-// Applied moves values out as soon as there are too many in memory.
-func (v *valueFiles) Applied(index uint64) {
+// AfterApply moves values out as soon as there are too many in memory.
+func (v *valueFiles) AfterApply(index uint64) {
 	memory := int64(v.env.Config().Limits.ValueMemory)
 	if !v.start.over && v.settle(index) {
 		return
@@ -136,7 +136,7 @@ func (v *valueFiles) moveOld(now port.Instant) (begun bool) {
 	if now < v.lookAt {
 		return false
 	}
-	v.lookAt = now.Add(ValuesStay)
+	v.lookAt = now.Add(ValueResidency)
 	var found []statemachine.Unwritten
 	if v.machine.ValuesInMemory() > int64(v.env.Config().Limits.ValueMemory)/valuesFew {
 		found = v.machine.UnwrittenUpTo(v.last, valuesAtOnce)
@@ -164,16 +164,16 @@ func (v *valueFiles) Tick(now port.Instant) {
 const (
 	// valuesAtOnce is how many bytes of values are written in one go. Snapshots wait meanwhile.
 	valuesAtOnce = 4 << 20
-	// ValuesStay is for how long a value stays in memory at least, unless there are many. Where all
+	// ValueResidency is for how long a value stays in memory at least, unless there are many. Where all
 	// together are less than this part of what may be there, they stay: a small cluster's disk rests.
-	ValuesStay = 2 * time.Second
-	valuesFew  = 32
+	ValueResidency = 2 * time.Second
+	valuesFew      = 32
 	// hurry is how many times ValueMemory there must be for no time to be spent on compression.
 	hurry = 4
 	// freeAfter is how many times ValueMemory must have left the memory until that is given back.
 	freeAfter = 4
-	// ValuesPause is how long nothing is written after there was no room.
-	ValuesPause = 10 * time.Second
+	// NoSpaceBackoff is how long nothing is written after there was no room.
+	NoSpaceBackoff = 10 * time.Second
 )
 
 var markValuesHurry = mark.Rare("values come faster than they can be compressed")
@@ -226,7 +226,7 @@ func (v *valueFiles) job(what string, write func() error, done func()) (work, en
 		switch {
 		case v.env.Err() != nil:
 		case errors.Is(err, port.ErrNoSpace):
-			v.tryAt = v.env.Now().Add(ValuesPause)
+			v.tryAt = v.env.Now().Add(NoSpaceBackoff)
 			v.env.Log(port.Warn, "not enough disk space to move values out of memory; free disk space", "error", err)
 		case err != nil:
 			v.env.Fail(fmt.Errorf("%s: %w", what, err))
@@ -318,7 +318,7 @@ func (n named) Read(p []byte) (int, error) {
 func (v *valueFiles) assertFilesAreKept(machine *statemachine.Machine) {
 	for _, number := range machine.Files() {
 		if !v.files.Reaches(number, machine.FileUse(number).End) {
-			v.env.Broken("a received state needs %s, which is gone", values.Name(number))
+			v.env.Panicf("a received state needs %s, which is gone", values.Name(number))
 		}
 	}
 }

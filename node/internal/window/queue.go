@@ -28,7 +28,7 @@ type line[Q, A any] struct {
 	home   *queue[Q, A]
 	next   *line[Q, A] // in the queue's list
 	// waiting are the requests that are in no flight yet, from head on.
-	waiting []Waiter[Q, A]
+	waiting []Request[Q, A]
 	head    int
 	credit  int // what it may still take before it is another one's turn
 
@@ -50,7 +50,7 @@ const (
 	spareRoomMost = 64
 )
 
-func (r *Waiter[Q, A]) cost() int { return r.Bytes + requestCost }
+func (r *Request[Q, A]) cost() int { return r.Bytes + requestCost }
 
 // lineOf returns the line of a client.
 func (q *queue[Q, A]) lineOf(client string) *line[Q, A] {
@@ -94,7 +94,7 @@ func (l *line[Q, A]) release() {
 }
 
 // add has a request wait in its line.
-func (q *queue[Q, A]) add(r Waiter[Q, A]) {
+func (q *queue[Q, A]) add(r Request[Q, A]) {
 	l := r.line
 	if l.head > 0 && len(l.waiting) == cap(l.waiting) && l.head >= len(l.waiting)/2 {
 		n := copy(l.waiting, l.waiting[l.head:])
@@ -126,7 +126,7 @@ func (q *queue[Q, A]) unlink() {
 }
 
 // next returns the request whose turn it is, nil if none waits. It stays until pop.
-func (q *queue[Q, A]) next() *Waiter[Q, A] {
+func (q *queue[Q, A]) next() *Request[Q, A] {
 	if q.front == nil {
 		return nil
 	}
@@ -143,10 +143,10 @@ func (q *queue[Q, A]) next() *Waiter[Q, A] {
 }
 
 // pop takes the request off that next has returned.
-func (q *queue[Q, A]) pop() Waiter[Q, A] {
+func (q *queue[Q, A]) pop() Request[Q, A] {
 	l := q.front
 	r := l.waiting[l.head]
-	l.waiting[l.head] = Waiter[Q, A]{}
+	l.waiting[l.head] = Request[Q, A]{}
 	l.head++
 	cost := r.cost()
 	l.credit = max(0, l.credit-cost)
@@ -167,7 +167,7 @@ func (l *line[Q, A]) empty() {
 }
 
 // cut takes the requests off that have waited since start or before, all clients' together.
-func (q *queue[Q, A]) cut(start port.Instant) (late []Waiter[Q, A]) {
+func (q *queue[Q, A]) cut(start port.Instant) (late []Request[Q, A]) {
 	l := q.front
 	q.front, q.back = nil, nil
 	for l != nil {
@@ -190,4 +190,4 @@ func (q *queue[Q, A]) cut(start port.Instant) (late []Waiter[Q, A]) {
 }
 
 // all takes all requests off.
-func (q *queue[Q, A]) all() []Waiter[Q, A] { return q.cut(math.MaxInt64) }
+func (q *queue[Q, A]) all() []Request[Q, A] { return q.cut(math.MaxInt64) }

@@ -14,7 +14,7 @@ func (o *owner) asked(rank core.Rank, ask, bytes int) {
 }
 
 func TestWindow_ClientsTakeTurns(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 1})
+	o := newOwner(Options{MaxInFlight: 1})
 	o.most = 8
 	for ask := range 100 {
 		o.asked(core.Rank{Client: "floods"}, ask, 4<<10)
@@ -35,7 +35,7 @@ func TestWindow_ClientsTakeTurns(t *testing.T) {
 
 // A client that asks for large things waits for itself, however large they are.
 func TestWindow_TurnsCountBytes(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 1})
+	o := newOwner(Options{MaxInFlight: 1})
 	o.most = 12
 	o.asked(core.Rank{Client: "large"}, 0, 1<<20)
 	o.end()
@@ -52,15 +52,15 @@ func TestWindow_TurnsCountBytes(t *testing.T) {
 
 // What is under way is bounded by what it costs. The rest waits where clients take turns.
 func TestWindow_WhatIsUnderWayIsBounded(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 100, Cost: 100 * requestCost})
+	o := newOwner(Options{MaxInFlight: 100, MaxCost: 100 * requestCost})
 	o.most = 20
 	for ask := range 200 {
 		o.asked(core.Rank{Client: "floods"}, ask, 0)
 	}
-	if !o.Fill(o.now) || len(o.flights) != 3 {
+	if !o.Flush(o.now) || len(o.flights) != 3 {
 		t.Fatalf("%d flights leave in the first turn, want half of what has room, and word that more has", len(o.flights))
 	}
-	if o.Fill(o.now) || len(o.flights) != 4 {
+	if o.Flush(o.now) || len(o.flights) != 4 {
 		t.Fatalf("%d flights are under way, want as many as leave less room than a quarter", len(o.flights))
 	}
 	o.asked(core.Rank{Client: "mends", First: true}, 200, 0)
@@ -71,7 +71,7 @@ func TestWindow_WhatIsUnderWayIsBounded(t *testing.T) {
 }
 
 func TestWindow_WhoFloodsIsRefusedAndNobodyElse(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 1, Requests: 1000, Bytes: 1 << 20})
+	o := newOwner(Options{MaxInFlight: 1, MaxRequests: 1000, MaxBytes: 1 << 20})
 	ask := 0
 	fill := func(client string, bytes int) (n int) {
 		for ; o.Admits(core.Rank{Client: client}, bytes); n++ {
@@ -103,7 +103,7 @@ func TestWindow_WhoFloodsIsRefusedAndNobodyElse(t *testing.T) {
 		t.Errorf("%d requests, %d bytes and %d lines are left", o.count, o.bytes, len(o.queues[usual].lines))
 	}
 
-	o = newOwner(WindowOptions{UnderWay: 1, Requests: 1000, Bytes: 1 << 20})
+	o = newOwner(Options{MaxInFlight: 1, MaxRequests: 1000, MaxBytes: 1 << 20})
 	if n := fill("first", 64<<10); n != 13 {
 		t.Errorf("one client has %d requests of 64 KiB waiting, want four fifths of 1 MiB", n)
 	}

@@ -20,13 +20,13 @@ import (
 //
 // Concurrency: a window belongs to its owner's turns. It calls no request's done itself: it has that done later, at the end of the turn.
 
-// Waiter is a request: a question Q that waits for an answer A.
-type Waiter[Q, A any] struct {
-	Ask   Q
-	Bytes int          // what it counts for in window.bytes
-	Start port.Instant // when it came
-	Done  func(A, error)
-	line  *line[Q, A] // whose it is
+// Request is a request: a question Q that waits for an answer A.
+type Request[Q, A any] struct {
+	Payload Q
+	Bytes   int          // what it counts for in window.bytes
+	Start   port.Instant // when it came
+	Done    func(A, error)
+	line    *line[Q, A] // whose it is
 }
 
 // class says which requests go before which.
@@ -34,20 +34,20 @@ type class uint8
 
 const (
 	Urgent  class = iota // Rank.First
-	OfTerm               // by addForTerm
+	InTerm               // by addForTerm
 	usual                // all others
 	classes = iota
 )
 
-// Flight is requests that travel together. L is what its owner keeps with it.
-type Flight[Q, A, L any] struct {
+// Batch is requests that travel together. L is what its owner keeps with it.
+type Batch[Q, A, L any] struct {
 	// number is not that of any other flight. With windowOptions.renumber it is that of the last sending, and 0 while nothing was sent.
 	number   uint64
-	requests []Waiter[Q, A]
+	requests []Request[Q, A]
 	class    class // of the first request
 	bytes    int   // of all requests that it began with
 	cost     int   // of these; see waiter.cost
-	Load     L
+	State    L
 
 	sent   bool         // to whoever is to answer now
 	landed bool         // see land
@@ -56,60 +56,60 @@ type Flight[Q, A, L any] struct {
 	wait   time.Duration
 }
 
-// Carrier is the owner of a window, who knows what travels and how.
-type Carrier[Q, A, L any] interface {
-	// Joins says whether one more request may travel with those that a flight has already.
-	Joins(f *Flight[Q, A, L], r *Waiter[Q, A]) bool
+// Sender is the owner of a window, who knows what travels and how.
+type Sender[Q, A, L any] interface {
+	// CanJoin says whether one more request may travel with those that a flight has already.
+	CanJoin(f *Batch[Q, A, L], r *Request[Q, A]) bool
 	// Send sends a flight. False means that nothing has left, since there is nobody to send it to; it is called again later. send may also take
 	// the flight or give it up, and then what it returns does not matter.
-	Send(f *Flight[Q, A, L]) bool
+	Send(f *Batch[Q, A, L]) bool
 	// MayBeLost says whether something that was sent can be lost on its way, or its answer. Where not, nothing is sent twice to the same.
 	MayBeLost() bool
-	// TooLate is the error for requests that came at start and have waited too long. f is nil where they never got into a flight.
-	TooLate(start port.Instant, f *Flight[Q, A, L]) error
+	// TimeoutError is the error for requests that came at start and have waited too long. f is nil where they never got into a flight.
+	TimeoutError(start port.Instant, f *Batch[Q, A, L]) error
 }
 
-// WindowOptions are the rules of a window.
-type WindowOptions struct {
-	// UnderWay is how many flights may be without an answer. Requests that come meanwhile share the next ones.
-	UnderWay int
-	// Span bounds how far the numbers of flights under way are apart: less than this. 0: no bound.
-	Span uint64
-	// Cost bounds what the requests under way cost together. What is more waits here, where clients take
+// Options are the rules of a window.
+type Options struct {
+	// MaxInFlight is how many flights may be without an answer. Requests that come meanwhile share the next ones.
+	MaxInFlight int
+	// MaxSpan bounds how far the numbers of flights under way are apart: less than this. 0: no bound.
+	MaxSpan uint64
+	// MaxCost bounds what the requests under way cost together. What is more waits here, where clients take
 	// turns: further on, each would wait for all that went before it. It holds for the usual ones. 0: no
 	// bound.
-	Cost int
-	// Mixed lets requests of all classes travel together, always. See together.
-	Mixed bool
-	// Requests and bytes bound what has no answer. See admits. 0: no bound.
-	Requests, Bytes int
+	MaxCost int
+	// MixClasses lets requests of all classes travel together, always. See together.
+	MixClasses bool
+	// MaxRequests and bytes bound what has no answer. See admits. 0: no bound.
+	MaxRequests, MaxBytes int
 	// Timeout is how long a request waits for its answer.
 	Timeout time.Duration
-	// Alone has each request time out by itself. Else those of a flight do so together, with the oldest.
-	Alone bool
+	// ExpireIndividually has each request time out by itself. Else those of a flight do so together, with the oldest.
+	ExpireIndividually bool
 	// Retry is after what time a flight without an answer is sent again, and doubling has each such time be twice the one before.
-	Retry    time.Duration
-	Doubling bool
+	Retry   time.Duration
+	Backoff bool
 	// RetryUnsent is after what time a flight that could not be sent is tried again. 0: at the next tick.
 	RetryUnsent time.Duration
-	// Begun is the number of the flight before the first.
-	Begun int
+	// NumberedFrom is the number of the flight before the first.
+	NumberedFrom int
 	// Renumber gives a flight another number each time it is sent, for owners to whom a late answer to an earlier sending says nothing.
 	Renumber bool
 }
 
 // Window keeps the requests of one owner. Make one with newWindow.
 type Window[Q, A, L any] struct {
-	options WindowOptions
-	carrier Carrier[Q, A, L]
+	options Options
+	carrier Sender[Q, A, L]
 	later   func(func())
 
 	// queues has the requests that are in no flight yet, by class.
 	queues [classes]queue[Q, A]
 	// filling are those of the flight that is being made. It is empty otherwise.
-	filling []Waiter[Q, A]
+	filling []Request[Q, A]
 	// flights are the flights that are not over, oldest first, and those that ended while looping says that somebody walks over the list.
-	flights []*Flight[Q, A, L]
+	flights []*Batch[Q, A, L]
 	looping int
 	ended   int // flights in the list that are over
 
@@ -127,9 +127,9 @@ type Window[Q, A, L any] struct {
 	retried uint64 // how often tick has sent a flight again, or tried to
 }
 
-// NewWindow returns an empty window. later has a function called at the end of the turn.
-func NewWindow[Q, A, L any](options WindowOptions, carrier Carrier[Q, A, L], later func(func())) *Window[Q, A, L] {
-	return &Window[Q, A, L]{options: options, carrier: carrier, later: later, newest: uint64(options.Begun)}
+// New returns an empty window. later has a function called at the end of the turn.
+func New[Q, A, L any](options Options, carrier Sender[Q, A, L], later func(func())) *Window[Q, A, L] {
+	return &Window[Q, A, L]{options: options, carrier: carrier, later: later, newest: uint64(options.NumberedFrom)}
 }
 
 const (
@@ -140,8 +140,8 @@ const (
 	// urgentMost is how many urgent requests of one client go first. One that makes more at a time
 	// mends nothing; the others take turns with everybody's.
 	urgentMost = 32
-	// CrowdFrom is how many requests of a client are many.
-	CrowdFrom = 32
+	// BacklogThreshold is how many requests of a client are many.
+	BacklogThreshold = 32
 	// fewCost is what few requests cost together at most: some tens of small ones.
 	fewCost = 64 << 10
 )
@@ -149,14 +149,14 @@ const (
 // Admits says whether one more request of a client may wait. What is urgent may, however many others do.
 func (w *Window[Q, A, L]) Admits(rank core.Rank, bytes int) bool {
 	o := &w.options
-	if o.Requests == 0 || w.classOf(rank) == Urgent {
+	if o.MaxRequests == 0 || w.classOf(rank) == Urgent {
 		return true
 	}
 	l := w.queues[usual].lineOf(rank.Client)
-	if w.count >= o.Requests || l.count >= shareOfFree*(o.Requests-w.count) {
+	if w.count >= o.MaxRequests || l.count >= shareOfFree*(o.MaxRequests-w.count) {
 		return false
 	}
-	return o.Bytes == 0 || l.count == 0 && w.bytes < o.Bytes || l.bytes+bytes <= shareOfFree*(o.Bytes-w.bytes)
+	return o.MaxBytes == 0 || l.count == 0 && w.bytes < o.MaxBytes || l.bytes+bytes <= shareOfFree*(o.MaxBytes-w.bytes)
 }
 
 // classOf is the class of a client's next request.
@@ -169,16 +169,16 @@ func (w *Window[Q, A, L]) classOf(rank core.Rank) class {
 
 // Add has a request wait. done is called once, at the end of this turn or a later one.
 func (w *Window[Q, A, L]) Add(now port.Instant, rank core.Rank, ask Q, bytes int, done func(A, error)) {
-	w.enqueue(w.classOf(rank), rank.Client, Waiter[Q, A]{Ask: ask, Bytes: bytes, Start: now, Done: done})
+	w.enqueue(w.classOf(rank), rank.Client, Request[Q, A]{Payload: ask, Bytes: bytes, Start: now, Done: done})
 }
 
-// AddForTerm is add for a request of the member's own that this term alone has a place for: see
+// AddInTerm is add for a request of the member's own that this term alone has a place for: see
 // giveUpOfTerm. It goes before the usual ones.
-func (w *Window[Q, A, L]) AddForTerm(now port.Instant, ask Q, bytes int, done func(A, error)) {
-	w.enqueue(OfTerm, "", Waiter[Q, A]{Ask: ask, Bytes: bytes, Start: now, Done: done})
+func (w *Window[Q, A, L]) AddInTerm(now port.Instant, ask Q, bytes int, done func(A, error)) {
+	w.enqueue(InTerm, "", Request[Q, A]{Payload: ask, Bytes: bytes, Start: now, Done: done})
 }
 
-func (w *Window[Q, A, L]) enqueue(c class, client string, r Waiter[Q, A]) {
+func (w *Window[Q, A, L]) enqueue(c class, client string, r Request[Q, A]) {
 	q := &w.queues[c]
 	r.line = q.lineOf(client)
 	r.line.count++
@@ -186,29 +186,29 @@ func (w *Window[Q, A, L]) enqueue(c class, client string, r Waiter[Q, A]) {
 	w.count++
 	w.bytes += r.Bytes
 	if w.stopped != nil {
-		w.refuse([]Waiter[Q, A]{r}, w.stopped)
+		w.refuse([]Request[Q, A]{r}, w.stopped)
 		return
 	}
 	q.add(r)
 }
 
-// OfTermWait says whether a request that came by addForTerm is in no flight yet.
-func (w *Window[Q, A, L]) OfTermWait() bool { return w.queues[OfTerm].front != nil }
+// QueuedInTerm says whether a request that came by addForTerm is in no flight yet.
+func (w *Window[Q, A, L]) QueuedInTerm() bool { return w.queues[InTerm].front != nil }
 
-// Waits says whether a request is in no flight yet.
-func (w *Window[Q, A, L]) Waits() bool {
+// Queued says whether a request is in no flight yet.
+func (w *Window[Q, A, L]) Queued() bool {
 	r, _ := w.next()
 	return r != nil
 }
 
-// MayFill says whether fill would begin a flight.
-func (w *Window[Q, A, L]) MayFill() bool {
+// CanFlush says whether fill would begin a flight.
+func (w *Window[Q, A, L]) CanFlush() bool {
 	r, c := w.next()
-	return r != nil && w.Room(c)
+	return r != nil && w.HasCapacity(c)
 }
 
 // next returns the request that goes next, and its class; nil if none waits.
-func (w *Window[Q, A, L]) next() (*Waiter[Q, A], class) {
+func (w *Window[Q, A, L]) next() (*Request[Q, A], class) {
 	if w.count == 0 { // as in most turns
 		return nil, 0
 	}
@@ -235,23 +235,23 @@ var (
 	markOvertakes = mark.Rare("an urgent request goes before others that wait for room")
 )
 
-// Fill puts what waits into flights and sends them, as far as there is room. It reports whether there is
+// Flush puts what waits into flights and sends them, as far as there is room. It reports whether there is
 // room for more in another turn: of the usual requests, one turn takes half as many as may be under way.
 // So the disk writes one half while the other one is applied.
-func (w *Window[Q, A, L]) Fill(now port.Instant) (more bool) {
+func (w *Window[Q, A, L]) Flush(now port.Instant) (more bool) {
 	for begun := 0; ; {
 		r, c := w.next()
 		if r == nil {
 			return false
 		}
-		if !w.Room(c) {
+		if !w.HasCapacity(c) {
 			markNoRoom.Hit()
 			return false
 		}
-		if c == usual && w.options.Cost > 0 && begun > 0 && begun >= w.options.Cost/2 {
+		if c == usual && w.options.MaxCost > 0 && begun > 0 && begun >= w.options.MaxCost/2 {
 			return true
 		}
-		markOvertakes.HitIf(c == Urgent && !w.Room(usual) && w.queues[usual].front != nil)
+		markOvertakes.HitIf(c == Urgent && !w.HasCapacity(usual) && w.queues[usual].front != nil)
 		f := w.load(r, c)
 		if c == usual {
 			begun += f.cost
@@ -261,12 +261,12 @@ func (w *Window[Q, A, L]) Fill(now port.Instant) (more bool) {
 }
 
 // load takes the requests off their queues that the next flight has, from r on.
-func (w *Window[Q, A, L]) load(r *Waiter[Q, A], c class) *Flight[Q, A, L] {
-	f := &Flight[Q, A, L]{class: c, requests: w.filling}
+func (w *Window[Q, A, L]) load(r *Request[Q, A], c class) *Batch[Q, A, L] {
+	f := &Batch[Q, A, L]{class: c, requests: w.filling}
 	mixed := w.together(c)
 	joins := func(of class) bool {
-		small := w.options.Cost == 0 || c != usual || f.cost+r.cost() <= w.options.Cost/2
-		return small && (of == c || mixed && of != OfTerm) && w.carrier.Joins(f, r)
+		small := w.options.MaxCost == 0 || c != usual || f.cost+r.cost() <= w.options.MaxCost/2
+		return small && (of == c || mixed && of != InTerm) && w.carrier.CanJoin(f, r)
 	}
 	for of := c; r != nil && (len(f.requests) == 0 || joins(of)); r, of = w.next() {
 		f.bytes += r.Bytes
@@ -285,10 +285,10 @@ func (w *Window[Q, A, L]) load(r *Waiter[Q, A], c class) *Flight[Q, A, L] {
 // together says whether requests of other classes may travel with those of class c. What is urgent takes
 // others along where it loses nothing by that, as there are few.
 func (w *Window[Q, A, L]) together(c class) bool {
-	return w.options.Mixed || c == Urgent && w.cost+w.queues[Urgent].cost+w.queues[usual].cost <= fewCost
+	return w.options.MixClasses || c == Urgent && w.cost+w.queues[Urgent].cost+w.queues[usual].cost <= fewCost
 }
 
-func (w *Window[Q, A, L]) launch(now port.Instant, f *Flight[Q, A, L]) {
+func (w *Window[Q, A, L]) launch(now port.Instant, f *Batch[Q, A, L]) {
 	if !w.options.Renumber {
 		w.newest++
 		f.number = w.newest
@@ -299,9 +299,9 @@ func (w *Window[Q, A, L]) launch(now port.Instant, f *Flight[Q, A, L]) {
 	w.send(now, f)
 }
 
-// Room says whether one more flight may be under way. The others leave some room for what is urgent.
-func (w *Window[Q, A, L]) Room(c class) bool {
-	underWay, span := w.options.UnderWay, w.options.Span
+// HasCapacity says whether one more flight may be under way. The others leave some room for what is urgent.
+func (w *Window[Q, A, L]) HasCapacity(c class) bool {
+	underWay, span := w.options.MaxInFlight, w.options.MaxSpan
 	if c == Urgent {
 		underWay, span = underWay+(underWay+1)/2, span+(span+1)/2
 	}
@@ -310,12 +310,12 @@ func (w *Window[Q, A, L]) Room(c class) bool {
 	}
 	// A flight leaves once there is room for all that waits, or for a quarter of what may be under way:
 	// else each answer would be followed by a small one.
-	most := w.options.Cost
+	most := w.options.MaxCost
 	return c < usual || most == 0 || w.cost == 0 || w.cost+min(w.queues[usual].cost, most/4) <= most
 }
 
 // send sends a flight, or notes that it could not be sent.
-func (w *Window[Q, A, L]) send(now port.Instant, f *Flight[Q, A, L]) {
+func (w *Window[Q, A, L]) send(now port.Instant, f *Batch[Q, A, L]) {
 	f.tried = now
 	if w.options.Renumber {
 		f.number = w.newest + 1
@@ -335,8 +335,8 @@ func (w *Window[Q, A, L]) send(now port.Instant, f *Flight[Q, A, L]) {
 	w.sweep()
 }
 
-// SendAll sends every flight under way anew: there is somebody else to send it to.
-func (w *Window[Q, A, L]) SendAll(now port.Instant) {
+// ResendAll sends every flight under way anew: there is somebody else to send it to.
+func (w *Window[Q, A, L]) ResendAll(now port.Instant) {
 	for f := range w.underWay {
 		f.sent, f.wait = false, 0
 		w.send(now, f)
@@ -352,21 +352,21 @@ func (w *Window[Q, A, L]) SendUnsent(now port.Instant) {
 	}
 }
 
-// Unsend has a flight be sent again at the next tick: what was sent counts for nothing.
-func (w *Window[Q, A, L]) Unsend(f *Flight[Q, A, L]) { f.sent = false }
+// MarkUnsent has a flight be sent again at the next tick: what was sent counts for nothing.
+func (w *Window[Q, A, L]) MarkUnsent(f *Batch[Q, A, L]) { f.sent = false }
 
 // underWay walks over the flights that wait for an answer from elsewhere, oldest first. Flights may end meanwhile.
-func (w *Window[Q, A, L]) underWay(yield func(*Flight[Q, A, L]) bool) {
-	w.All(func(f *Flight[Q, A, L]) bool { return f.landed || yield(f) })
+func (w *Window[Q, A, L]) underWay(yield func(*Batch[Q, A, L]) bool) {
+	w.All(func(f *Batch[Q, A, L]) bool { return f.landed || yield(f) })
 }
 
-// Landed walks over the flights that have landed, oldest first. Flights may end meanwhile.
-func (w *Window[Q, A, L]) Landed(yield func(*Flight[Q, A, L]) bool) {
-	w.All(func(f *Flight[Q, A, L]) bool { return !f.landed || yield(f) })
+// Parked walks over the flights that have landed, oldest first. Flights may end meanwhile.
+func (w *Window[Q, A, L]) Parked(yield func(*Batch[Q, A, L]) bool) {
+	w.All(func(f *Batch[Q, A, L]) bool { return !f.landed || yield(f) })
 }
 
 // All walks over both.
-func (w *Window[Q, A, L]) All(yield func(*Flight[Q, A, L]) bool) {
+func (w *Window[Q, A, L]) All(yield func(*Batch[Q, A, L]) bool) {
 	w.looping++
 	for _, f := range w.flights {
 		if !f.over && !yield(f) {
@@ -378,15 +378,15 @@ func (w *Window[Q, A, L]) All(yield func(*Flight[Q, A, L]) bool) {
 }
 
 // Find returns the flight under way that has a number, nil if there is none.
-func (w *Window[Q, A, L]) Find(number uint64) *Flight[Q, A, L] {
-	if f := w.Unanswered(number); f != nil && !f.landed {
+func (w *Window[Q, A, L]) Find(number uint64) *Batch[Q, A, L] {
+	if f := w.FindAny(number); f != nil && !f.landed {
 		return f
 	}
 	return nil
 }
 
-// Unanswered is find for flights that have landed, too. None has the number 0.
-func (w *Window[Q, A, L]) Unanswered(number uint64) *Flight[Q, A, L] {
+// FindAny is find for flights that have landed, too. None has the number 0.
+func (w *Window[Q, A, L]) FindAny(number uint64) *Batch[Q, A, L] {
 	if number == 0 {
 		return nil
 	}
@@ -398,9 +398,9 @@ func (w *Window[Q, A, L]) Unanswered(number uint64) *Flight[Q, A, L] {
 	return nil
 }
 
-// Land notes that a flight waits for something here before its requests can be answered. It is not
+// Park notes that a flight waits for something here before its requests can be answered. It is not
 // sent again and makes room for another; its requests still time out.
-func (w *Window[Q, A, L]) Land(f *Flight[Q, A, L]) {
+func (w *Window[Q, A, L]) Park(f *Batch[Q, A, L]) {
 	if f.landed || f.over {
 		panic(fmt.Sprintf("node: flight %d lands, but landed: %v, over: %v", f.number, f.landed, f.over))
 	}
@@ -408,21 +408,21 @@ func (w *Window[Q, A, L]) Land(f *Flight[Q, A, L]) {
 	w.lighten(f)
 }
 
-// Relaunch sends the requests of a flight as a new one.
-func (w *Window[Q, A, L]) Relaunch(now port.Instant, f *Flight[Q, A, L]) {
-	next := &Flight[Q, A, L]{requests: f.requests, class: f.class, bytes: f.bytes, cost: f.cost}
+// Resubmit sends the requests of a flight as a new one.
+func (w *Window[Q, A, L]) Resubmit(now port.Instant, f *Batch[Q, A, L]) {
+	next := &Batch[Q, A, L]{requests: f.requests, class: f.class, bytes: f.bytes, cost: f.cost}
 	w.end(f)
 	w.launch(now, next)
 }
 
 // lighten notes that a flight is under way no more.
-func (w *Window[Q, A, L]) lighten(f *Flight[Q, A, L]) {
+func (w *Window[Q, A, L]) lighten(f *Batch[Q, A, L]) {
 	w.flying--
 	w.cost -= f.cost
 }
 
-// Take ends a flight. The caller answers its requests.
-func (w *Window[Q, A, L]) Take(f *Flight[Q, A, L]) []Waiter[Q, A] {
+// Finish ends a flight. The caller answers its requests.
+func (w *Window[Q, A, L]) Finish(f *Batch[Q, A, L]) []Request[Q, A] {
 	requests := f.requests
 	w.uncount(requests)
 	w.end(f)
@@ -430,38 +430,38 @@ func (w *Window[Q, A, L]) Take(f *Flight[Q, A, L]) []Waiter[Q, A] {
 	return requests
 }
 
-// GiveUp ends a flight with an error.
-func (w *Window[Q, A, L]) GiveUp(f *Flight[Q, A, L], err error) {
-	w.fail(f.requests, err)
+// Fail ends a flight with an error.
+func (w *Window[Q, A, L]) Fail(f *Batch[Q, A, L], err error) {
+	w.failRequests(f.requests, err)
 	w.end(f)
 	w.sweep()
 }
 
-// GiveUpSome ends some of a flight's requests with an error, and the flight if none is left.
-func (w *Window[Q, A, L]) GiveUpSome(f *Flight[Q, A, L], some func(Waiter[Q, A]) bool, err error) {
-	var out []Waiter[Q, A]
-	f.requests = slices.DeleteFunc(f.requests, func(r Waiter[Q, A]) bool {
+// FailSome ends some of a flight's requests with an error, and the flight if none is left.
+func (w *Window[Q, A, L]) FailSome(f *Batch[Q, A, L], some func(Request[Q, A]) bool, err error) {
+	var out []Request[Q, A]
+	f.requests = slices.DeleteFunc(f.requests, func(r Request[Q, A]) bool {
 		is := some(r)
 		if is {
 			out = append(out, r)
 		}
 		return is
 	})
-	w.fail(out, err)
+	w.failRequests(out, err)
 	if len(f.requests) == 0 {
 		w.end(f)
 		w.sweep()
 	}
 }
 
-// GiveUpOfTerm ends all that came by addForTerm with an error.
-func (w *Window[Q, A, L]) GiveUpOfTerm(err error) {
+// FailInTerm ends all that came by addForTerm with an error.
+func (w *Window[Q, A, L]) FailInTerm(err error) {
 	for f := range w.underWay {
-		if f.class == OfTerm {
-			w.GiveUp(f, err)
+		if f.class == InTerm {
+			w.Fail(f, err)
 		}
 	}
-	w.fail(w.queues[OfTerm].all(), err)
+	w.failRequests(w.queues[InTerm].all(), err)
 }
 
 // Tick gives up what took too long, and sends again what may have been lost or could not be sent.
@@ -472,7 +472,7 @@ func (w *Window[Q, A, L]) Tick(now port.Instant) {
 	}
 	for c := range w.queues {
 		if late := w.queues[c].cut(now.Add(-w.options.Timeout)); len(late) > 0 {
-			w.fail(late, w.carrier.TooLate(late[0].Start, nil))
+			w.failRequests(late, w.carrier.TimeoutError(late[0].Start, nil))
 		}
 	}
 	for _, f := range w.flights {
@@ -487,7 +487,7 @@ func (w *Window[Q, A, L]) Tick(now port.Instant) {
 }
 
 // due says whether a flight is to be sent again.
-func (w *Window[Q, A, L]) due(now port.Instant, f *Flight[Q, A, L]) bool {
+func (w *Window[Q, A, L]) due(now port.Instant, f *Batch[Q, A, L]) bool {
 	if !f.sent {
 		return now.Sub(f.tried) >= w.options.RetryUnsent
 	}
@@ -495,8 +495,8 @@ func (w *Window[Q, A, L]) due(now port.Instant, f *Flight[Q, A, L]) bool {
 }
 
 // nextWait is how long a flight that is sent again waits from then on.
-func (w *Window[Q, A, L]) nextWait(f *Flight[Q, A, L]) time.Duration {
-	if f.sent && w.options.Doubling {
+func (w *Window[Q, A, L]) nextWait(f *Batch[Q, A, L]) time.Duration {
+	if f.sent && w.options.Backoff {
 		return 2 * f.wait
 	}
 	return f.wait
@@ -508,13 +508,13 @@ var (
 )
 
 // expire gives up what took too long of a flight.
-func (w *Window[Q, A, L]) expire(now port.Instant, f *Flight[Q, A, L]) {
-	if f.over || !w.Late(now, f.requests[0]) {
+func (w *Window[Q, A, L]) expire(now port.Instant, f *Batch[Q, A, L]) {
+	if f.over || !w.Expired(now, f.requests[0]) {
 		return
 	}
 	markLandedLate.HitIf(f.landed)
-	if !w.options.Alone {
-		w.GiveUp(f, w.carrier.TooLate(f.requests[0].Start, f))
+	if !w.options.ExpireIndividually {
+		w.Fail(f, w.carrier.TimeoutError(f.requests[0].Start, f))
 		return
 	}
 	if f.requests = w.expireFrom(now, f.requests, f); len(f.requests) == 0 {
@@ -525,13 +525,13 @@ func (w *Window[Q, A, L]) expire(now port.Instant, f *Flight[Q, A, L]) {
 }
 
 // expireFrom gives up the first of a list that took too long, and returns the rest. Lists are in the order in which requests came.
-func (w *Window[Q, A, L]) expireFrom(now port.Instant, list []Waiter[Q, A], f *Flight[Q, A, L]) []Waiter[Q, A] {
+func (w *Window[Q, A, L]) expireFrom(now port.Instant, list []Request[Q, A], f *Batch[Q, A, L]) []Request[Q, A] {
 	n := 0
-	for n < len(list) && w.Late(now, list[n]) {
+	for n < len(list) && w.Expired(now, list[n]) {
 		n++
 	}
 	if n > 0 {
-		w.fail(list[:n:n], w.carrier.TooLate(list[0].Start, f))
+		w.failRequests(list[:n:n], w.carrier.TimeoutError(list[0].Start, f))
 	}
 	if n == len(list) {
 		return nil
@@ -539,18 +539,18 @@ func (w *Window[Q, A, L]) expireFrom(now port.Instant, list []Waiter[Q, A], f *F
 	return list[n:]
 }
 
-func (w *Window[Q, A, L]) Late(now port.Instant, r Waiter[Q, A]) bool {
+func (w *Window[Q, A, L]) Expired(now port.Instant, r Request[Q, A]) bool {
 	return now.Sub(r.Start) >= w.options.Timeout
 }
 
 // Tally tells how many requests of each client have no answer, and when the oldest of them came. It looks
 // only where there are many altogether.
 func (w *Window[Q, A, L]) Tally(tell func(client string, requests int, oldest port.Instant)) {
-	if w.count < CrowdFrom {
+	if w.count < BacklogThreshold {
 		return
 	}
 	w.tallies++
-	see := func(r *Waiter[Q, A]) {
+	see := func(r *Request[Q, A]) {
 		if l := r.line; l.tallied != w.tallies {
 			l.tallied = w.tallies
 			tell(l.client, l.count, r.Start)
@@ -570,7 +570,7 @@ func (w *Window[Q, A, L]) Tally(tell func(client string, requests int, oldest po
 
 // Stop answers all requests with an error, also those that come later. why says which: for those of a flight, or, with nil, for those that are in none. A flight for which it
 // says nil goes on.
-func (w *Window[Q, A, L]) Stop(why func(*Flight[Q, A, L]) error) {
+func (w *Window[Q, A, L]) Stop(why func(*Batch[Q, A, L]) error) {
 	w.looping++
 	for _, f := range w.flights {
 		if f.over {
@@ -591,17 +591,17 @@ func (w *Window[Q, A, L]) Stop(why func(*Flight[Q, A, L]) error) {
 
 // StopWith is stop with one error for all.
 func (w *Window[Q, A, L]) StopWith(err error) {
-	w.Stop(func(*Flight[Q, A, L]) error { return err })
+	w.Stop(func(*Batch[Q, A, L]) error { return err })
 }
 
-// fail answers requests with an error, which counts.
-func (w *Window[Q, A, L]) fail(requests []Waiter[Q, A], err error) {
+// failRequests answers requests with an error, which counts.
+func (w *Window[Q, A, L]) failRequests(requests []Request[Q, A], err error) {
 	w.failed += uint64(len(requests))
 	w.refuse(requests, err)
 }
 
 // refuse answers requests with an error.
-func (w *Window[Q, A, L]) refuse(requests []Waiter[Q, A], err error) {
+func (w *Window[Q, A, L]) refuse(requests []Request[Q, A], err error) {
 	if len(requests) == 0 {
 		return
 	}
@@ -614,7 +614,7 @@ func (w *Window[Q, A, L]) refuse(requests []Waiter[Q, A], err error) {
 	})
 }
 
-func (w *Window[Q, A, L]) uncount(requests []Waiter[Q, A]) {
+func (w *Window[Q, A, L]) uncount(requests []Request[Q, A]) {
 	w.count -= len(requests)
 	for i := range requests {
 		l, bytes := requests[i].line, requests[i].Bytes
@@ -627,7 +627,7 @@ func (w *Window[Q, A, L]) uncount(requests []Waiter[Q, A]) {
 }
 
 // end notes that a flight's requests are answered. The list still has it, until sweep.
-func (w *Window[Q, A, L]) end(f *Flight[Q, A, L]) {
+func (w *Window[Q, A, L]) end(f *Batch[Q, A, L]) {
 	if f.over {
 		panic(fmt.Sprintf("node: flight %d ends twice", f.number))
 	}
@@ -650,7 +650,7 @@ func (w *Window[Q, A, L]) sweep() {
 	}
 	w.flights = w.flights[n:]
 	if w.ended > n {
-		w.flights = slices.DeleteFunc(w.flights, func(f *Flight[Q, A, L]) bool { return f.over })
+		w.flights = slices.DeleteFunc(w.flights, func(f *Batch[Q, A, L]) bool { return f.over })
 	}
 	w.ended = 0
 }
@@ -671,19 +671,19 @@ func (w *Window[Q, A, L]) Failures() uint64 { return w.failed }
 func (w *Window[Q, A, L]) Retries() uint64 { return w.retried }
 
 // Number identifies the batch. With Options.Renumber, it is that of the last send, or 0 before.
-func (f *Flight[Q, A, L]) Number() uint64 { return f.number }
+func (f *Batch[Q, A, L]) Number() uint64 { return f.number }
 
 // Requests returns the batch's requests, oldest first.
-func (f *Flight[Q, A, L]) Requests() []Waiter[Q, A] { return f.requests }
+func (f *Batch[Q, A, L]) Requests() []Request[Q, A] { return f.requests }
 
 // Class returns the priority class of the first request.
-func (f *Flight[Q, A, L]) Class() class { return f.class }
+func (f *Batch[Q, A, L]) Class() class { return f.class }
 
 // Bytes returns the size of the requests that the batch began with.
-func (f *Flight[Q, A, L]) Bytes() int { return f.bytes }
+func (f *Batch[Q, A, L]) Bytes() int { return f.bytes }
 
 // Done reports whether the batch's requests have been answered.
-func (f *Flight[Q, A, L]) Done() bool { return f.over }
+func (f *Batch[Q, A, L]) Done() bool { return f.over }
 
 // Client returns the client that the request is charged to.
-func (r *Waiter[Q, A]) Client() string { return r.line.client }
+func (r *Request[Q, A]) Client() string { return r.line.client }

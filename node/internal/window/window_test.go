@@ -21,7 +21,7 @@ var (
 
 type (
 	testWindow = Window[int, string, int]
-	testFlight = Flight[int, string, int]
+	testFlight = Batch[int, string, int]
 )
 
 // owner is a carrier that notes what it is to send, as "number:questions".
@@ -37,16 +37,16 @@ type owner struct {
 	told   map[int][]string // by question: the answers and errors
 }
 
-func newOwner(options WindowOptions) *owner {
+func newOwner(options Options) *owner {
 	o := &owner{told: make(map[int][]string)}
 	if options.Timeout == 0 {
 		options.Timeout = time.Minute
 	}
-	o.testWindow = NewWindow[int, string, int](options, o, func(f func()) { o.later = append(o.later, f) })
+	o.testWindow = New[int, string, int](options, o, func(f func()) { o.later = append(o.later, f) })
 	return o
 }
 
-func (o *owner) Joins(f *testFlight, _ *Waiter[int, string]) bool {
+func (o *owner) CanJoin(f *testFlight, _ *Request[int, string]) bool {
 	return o.most == 0 || len(f.requests) < o.most
 }
 
@@ -58,13 +58,13 @@ func (o *owner) Send(f *testFlight) bool {
 		return false
 	}
 	o.sent = append(o.sent, fmt.Sprintf("%d:%v", f.number, asks(f)))
-	f.Load++
+	f.State++
 	return true
 }
 
 func (o *owner) MayBeLost() bool { return !o.safe }
 
-func (o *owner) TooLate(_ port.Instant, f *testFlight) error {
+func (o *owner) TimeoutError(_ port.Instant, f *testFlight) error {
 	if f == nil {
 		return errWaiting
 	}
@@ -73,7 +73,7 @@ func (o *owner) TooLate(_ port.Instant, f *testFlight) error {
 
 func asks(f *testFlight) (all []int) {
 	for _, r := range f.requests {
-		all = append(all, r.Ask)
+		all = append(all, r.Payload)
 	}
 	return all
 }
@@ -95,13 +95,13 @@ func (o *owner) add(asks ...int) {
 
 func (o *owner) addForTerm(asks ...int) {
 	for _, ask := range asks {
-		o.testWindow.AddForTerm(o.now, ask, ask, o.hear(ask))
+		o.testWindow.AddInTerm(o.now, ask, ask, o.hear(ask))
 	}
 }
 
 // end ends a turn.
 func (o *owner) end() {
-	o.Fill(o.now)
+	o.Flush(o.now)
 	for _, f := range o.later {
 		f()
 	}
@@ -117,7 +117,7 @@ func (o *owner) pass(d time.Duration) {
 
 // answer answers a flight.
 func (o *owner) answer(f *testFlight) {
-	for _, r := range o.testWindow.Take(f) {
+	for _, r := range o.testWindow.Finish(f) {
 		r.Done("answered", nil)
 	}
 }
@@ -138,7 +138,7 @@ func (o *owner) wantTold(t *testing.T, ask int, want ...string) {
 }
 
 func TestWindow_WhatWaitsTogetherTravelsTogether(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 2})
+	o := newOwner(Options{MaxInFlight: 2})
 	o.add(1, 2)
 	o.end()
 	o.most = 2
@@ -160,7 +160,7 @@ func TestWindow_WhatWaitsTogetherTravelsTogether(t *testing.T) {
 
 // One flight without an answer does not let the others' numbers run away from it.
 func TestWindow_NumbersUnderWayAreCloseTogether(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 10, Span: 4})
+	o := newOwner(Options{MaxInFlight: 10, MaxSpan: 4})
 	for ask := range 9 {
 		o.add(ask)
 		o.end()
@@ -179,7 +179,7 @@ func TestWindow_NumbersUnderWayAreCloseTogether(t *testing.T) {
 }
 
 func TestWindow_WhatMayBeLostIsSentAgain(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 2, Retry: time.Second, Doubling: true})
+	o := newOwner(Options{MaxInFlight: 2, Retry: time.Second, Backoff: true})
 	o.add(1)
 	o.end()
 	o.safe = true
@@ -193,7 +193,7 @@ func TestWindow_WhatMayBeLostIsSentAgain(t *testing.T) {
 	o.wantSent(t, "1:[1]")
 	o.pass(3 * time.Second)
 	o.wantSent(t)
-	o.SendAll(o.now) // to somebody else: the waits begin anew
+	o.ResendAll(o.now) // to somebody else: the waits begin anew
 	o.pass(time.Second)
 	o.wantSent(t, "1:[1]", "1:[1]")
 	if o.retried != 3 {
@@ -202,7 +202,7 @@ func TestWindow_WhatMayBeLostIsSentAgain(t *testing.T) {
 }
 
 func TestWindow_WhatCannotBeSentIsTriedAgain(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 2, Retry: time.Hour})
+	o := newOwner(Options{MaxInFlight: 2, Retry: time.Hour})
 	o.mute = true
 	o.add(1)
 	o.end()
@@ -212,11 +212,11 @@ func TestWindow_WhatCannotBeSentIsTriedAgain(t *testing.T) {
 	o.pass(0)
 	o.pass(0)
 	o.wantSent(t, "1:[1]")
-	o.Unsend(o.Find(1))
+	o.MarkUnsent(o.Find(1))
 	o.pass(0)
 	o.wantSent(t, "1:[1]")
 
-	o = newOwner(WindowOptions{UnderWay: 2, Retry: time.Hour, RetryUnsent: time.Second})
+	o = newOwner(Options{MaxInFlight: 2, Retry: time.Hour, RetryUnsent: time.Second})
 	o.mute = true
 	o.add(1)
 	o.end()
@@ -229,7 +229,7 @@ func TestWindow_WhatCannotBeSentIsTriedAgain(t *testing.T) {
 }
 
 func TestWindow_EachSendingHasANumberOfItsOwn(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 2, Retry: time.Second, Renumber: true})
+	o := newOwner(Options{MaxInFlight: 2, Retry: time.Second, Renumber: true})
 	o.add(1)
 	o.end()
 	o.mute = true
@@ -248,17 +248,17 @@ func TestWindow_EachSendingHasANumberOfItsOwn(t *testing.T) {
 
 // Number 0 is that of no sending, so no answer finds a flight by it.
 func TestWindow_WhatWasNotSentHasNoNumber(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 1, Renumber: true})
+	o := newOwner(Options{MaxInFlight: 1, Renumber: true})
 	o.mute = true
 	o.testWindow.Add(o.now, core.Rank{}, 1, 0, func(string, error) {})
-	o.Fill(o.now)
+	o.Flush(o.now)
 	if f := o.Find(0); f != nil {
 		t.Errorf("found %v", asks(f))
 	}
 }
 
 func TestWindow_AFlightTimesOutWithItsOldest(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 1, Timeout: 10 * time.Second})
+	o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second})
 	o.add(1)
 	o.now = o.now.Add(5 * time.Second)
 	o.add(2)
@@ -280,7 +280,7 @@ func TestWindow_AFlightTimesOutWithItsOldest(t *testing.T) {
 }
 
 func TestWindow_RequestsTimeOutAlone(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 1, Timeout: 10 * time.Second, Alone: true})
+	o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second, ExpireIndividually: true})
 	o.add(1)
 	o.now = o.now.Add(5 * time.Second)
 	o.add(2)
@@ -292,7 +292,7 @@ func TestWindow_RequestsTimeOutAlone(t *testing.T) {
 	o.pass(4999 * time.Millisecond)
 	o.wantTold(t, 2)
 	o.wantTold(t, 3)
-	o.Land(o.Find(1))
+	o.Park(o.Find(1))
 	o.pass(time.Millisecond)
 	o.wantTold(t, 2, "too late") // landed, and late all the same
 	o.wantTold(t, 3, "too late, and never in a flight")
@@ -302,15 +302,15 @@ func TestWindow_RequestsTimeOutAlone(t *testing.T) {
 }
 
 func TestWindow_WhatHasLandedMakesRoom(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 1, Retry: time.Second})
+	o := newOwner(Options{MaxInFlight: 1, Retry: time.Second})
 	o.add(1)
 	o.end()
 	o.add(2)
-	o.Land(o.Find(1))
+	o.Park(o.Find(1))
 	o.pass(time.Second)
-	o.SendAll(o.now)
+	o.ResendAll(o.now)
 	o.wantSent(t, "1:[1]", "2:[2]", "2:[2]")
-	for f := range o.Landed {
+	for f := range o.Parked {
 		o.answer(f)
 	}
 	o.wantTold(t, 1, "answered")
@@ -320,7 +320,7 @@ func TestWindow_WhatHasLandedMakesRoom(t *testing.T) {
 }
 
 func TestWindow_FirstGoesBeforeTheOthers(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 3})
+	o := newOwner(Options{MaxInFlight: 3})
 	o.add(1)
 	o.addForTerm(2, 3)
 	o.end()
@@ -329,22 +329,22 @@ func TestWindow_FirstGoesBeforeTheOthers(t *testing.T) {
 	o.end()
 	o.addForTerm(5)
 	o.end()
-	if !o.OfTermWait() {
+	if !o.QueuedInTerm() {
 		t.Error("nothing waits, though there is no room")
 	}
-	o.GiveUpOfTerm(errOver)
+	o.FailInTerm(errOver)
 	o.end()
 	o.wantTold(t, 1)
 	for _, ask := range []int{2, 3, 4, 5} {
 		o.wantTold(t, ask, "over")
 	}
-	if o.count != 1 || o.OfTermWait() {
+	if o.count != 1 || o.QueuedInTerm() {
 		t.Errorf("%d are left, want one", o.count)
 	}
 }
 
 func TestWindow_FirstTimesOutToo(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 1, Timeout: 10 * time.Second, Retry: time.Hour})
+	o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second, Retry: time.Hour})
 	o.now = o.now.Add(time.Second)
 	o.add(1)
 	o.end()
@@ -357,10 +357,10 @@ func TestWindow_FirstTimesOutToo(t *testing.T) {
 }
 
 func TestWindow_AfterStopNothingStays(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 2})
+	o := newOwner(Options{MaxInFlight: 2})
 	o.add(1)
 	o.end()
-	o.Land(o.Find(1))
+	o.Park(o.Find(1))
 	o.add(2)
 	o.end()
 	o.add(3)
@@ -380,7 +380,7 @@ func TestWindow_AfterStopNothingStays(t *testing.T) {
 
 // A leader that answers itself does so while the question is being sent.
 func TestWindow_AFlightMayEndWhileItIsSent(t *testing.T) {
-	o := newOwner(WindowOptions{UnderWay: 4, Retry: time.Second})
+	o := newOwner(Options{MaxInFlight: 4, Retry: time.Second})
 	o.add(1)
 	o.end()
 	o.add(2)
@@ -394,10 +394,10 @@ func TestWindow_AFlightMayEndWhileItIsSent(t *testing.T) {
 			o.answer(o.Find(1))
 			o.answer(o.Find(2))
 		case 4:
-			o.GiveUp(f, errOver)
+			o.Fail(f, errOver)
 		}
 	}
-	o.SendAll(o.now)
+	o.ResendAll(o.now)
 	o.add(4)
 	o.end()
 	o.wantSent(t, "1:[]", "3:[3]", "4:[]")
@@ -414,12 +414,12 @@ func TestWindow_Property(t *testing.T) {
 	for seed := range uint64(400) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		chance := func(percent int) bool { return r.IntN(100) < percent }
-		options := WindowOptions{
-			UnderWay: 1 + r.IntN(6), Timeout: 10 * time.Second, Alone: chance(50), Retry: time.Second,
-			Doubling: chance(50), RetryUnsent: time.Duration(r.IntN(2)) * time.Second, Renumber: chance(50),
+		options := Options{
+			MaxInFlight: 1 + r.IntN(6), Timeout: 10 * time.Second, ExpireIndividually: chance(50), Retry: time.Second,
+			Backoff: chance(50), RetryUnsent: time.Duration(r.IntN(2)) * time.Second, Renumber: chance(50),
 		}
 		if !options.Renumber {
-			options.Span = uint64(2 + r.IntN(8))
+			options.MaxSpan = uint64(2 + r.IntN(8))
 		}
 		o := newOwner(options)
 		o.most = r.IntN(4)
@@ -432,7 +432,7 @@ func TestWindow_Property(t *testing.T) {
 			case chance(10):
 				o.answer(f)
 			case chance(10):
-				o.GiveUp(f, errOver)
+				o.Fail(f, errOver)
 			}
 			o.mute = chance(20)
 			used[f.number] = used[f.number] || !o.mute
@@ -462,10 +462,10 @@ func TestWindow_Property(t *testing.T) {
 				highest = max(highest, f.number)
 			}
 			// What goes first has half as much room again.
-			if o.count != asked-told || underWay > options.UnderWay+(options.UnderWay+1)/2 || o.newest < newest ||
-				options.Span > 0 && highest-lowest >= options.Span+(options.Span+1)/2 {
+			if o.count != asked-told || underWay > options.MaxInFlight+(options.MaxInFlight+1)/2 || o.newest < newest ||
+				options.MaxSpan > 0 && highest-lowest >= options.MaxSpan+(options.MaxSpan+1)/2 {
 				t.Fatalf("seed %d: %d of %d are told and %d left; %d flights (%d) from %d to %d; the newest was %d and is %d", seed, told, asked,
-					o.count, underWay, options.UnderWay, lowest, highest, newest, o.newest)
+					o.count, underWay, options.MaxInFlight, lowest, highest, newest, o.newest)
 			}
 			newest = o.newest
 		}
@@ -486,25 +486,25 @@ func TestWindow_Property(t *testing.T) {
 				}
 			case 5:
 				if f != nil {
-					o.GiveUp(f, errOver)
+					o.Fail(f, errOver)
 				}
 			case 6:
 				if f != nil {
-					o.Land(f)
+					o.Park(f)
 				}
 			case 7:
-				for f := range o.Landed {
+				for f := range o.Parked {
 					if chance(50) {
 						o.answer(f)
 					}
 				}
 			case 8:
-				o.SendAll(o.now)
+				o.ResendAll(o.now)
 			case 9:
 				o.SendUnsent(o.now)
 			case 10:
 				if chance(10) {
-					o.GiveUpOfTerm(errOver)
+					o.FailInTerm(errOver)
 				}
 			case 11:
 				o.safe = chance(50)

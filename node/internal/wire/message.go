@@ -30,21 +30,21 @@ import (
 //
 // Numbers are little-endian.
 const (
-	KindRaft          byte = 1
-	KindForward       byte = 2
-	KindChunk              = transfer.KindChunk
-	KindChunkAck           = transfer.KindAck
-	KindLease         byte = 5
-	KindLeaseAnswer   byte = 6
-	KindNewborn       byte = 7
-	KindNewbornAnswer byte = 8
-	KindReady         byte = 9
-	KindReadyAnswer   byte = 10
-	KindCommitted     byte = 11
-	KindHash          byte = 12
-	KindValue         byte = 13
-	KindForwardIn     byte = 14
-	KindLastRun       byte = 15
+	KindRaft             byte = 1
+	KindForward          byte = 2
+	KindChunk                 = transfer.KindChunk
+	KindChunkAck              = transfer.KindAck
+	KindLease            byte = 5
+	KindLeaseResp        byte = 6
+	KindProbe            byte = 7
+	KindProbeResp        byte = 8
+	KindLearnerCheck     byte = 9
+	KindLearnerCheckResp byte = 10
+	KindCommitHint       byte = 11
+	KindHash             byte = 12
+	KindValue            byte = 13
+	KindForwardIn        byte = 14
+	KindLastRun          byte = 15
 )
 
 // MessageKind names the kind of an encoded message, for traces.
@@ -63,17 +63,17 @@ func MessageKind(payload []byte) string {
 		return "chunk-ack"
 	case KindLease:
 		return "lease"
-	case KindLeaseAnswer:
+	case KindLeaseResp:
 		return "lease-answer"
-	case KindNewborn:
+	case KindProbe:
 		return "newborn"
-	case KindNewbornAnswer:
+	case KindProbeResp:
 		return "newborn-answer"
-	case KindReady:
+	case KindLearnerCheck:
 		return "ready"
-	case KindReadyAnswer:
+	case KindLearnerCheckResp:
 		return "ready-answer"
-	case KindCommitted:
+	case KindCommitHint:
 		return "committed"
 	case KindLastRun:
 		return "last-run"

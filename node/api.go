@@ -3,6 +3,7 @@ package node
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/lessor"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/watch"
@@ -86,4 +87,22 @@ func (m *Member) AwaitValue(v *statemachine.ValueError, done func()) { m.valueRe
 // have ended. Who still reads a value then gets an error.
 func (m *Member) CloseFiles() error {
 	return m.storage.Close()
+}
+
+var markTidied = mark.New("a member gives back what it can spare")
+
+// Tidy has the member give back what it can spare, as somebody asks for a defragmentation. Nothing is fragmented, so nobody waits: it goes on beside other work.
+//
+//   - A new snapshot takes the place of the old one, which may hold much that was deleted or compacted since.
+//   - The log before it goes, but for what followers lack that are being brought level. One that misses something afterwards may need a snapshot.
+//   - Memory that is not in use goes back to the system.
+func (m *Member) Tidy() {
+	if m.env.Err() != nil || m.log.Closing() || m.bootstrap != nil {
+		return
+	}
+	markTidied.Hit()
+	m.storage.Defragment()
+	if m.ports.FreeMemory != nil {
+		m.ports.FreeMemory()
+	}
 }

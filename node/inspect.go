@@ -1,6 +1,12 @@
 package node
 
-import "github.com/detcd/detcd/node/wal"
+import (
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+)
 
 // Tail is the end of a member's log, for those who show it.
 type Tail struct {
@@ -49,4 +55,17 @@ func (m *Member) Progress() Progress {
 	p := Progress{HardState: m.env.RaftHardState(), Last: m.log.LastIndex(), Departing: len(m.machine.Departing())}
 	p.OpenChanges = m.log.ConfChanges(m.log.DurableHardState().GetCommit(), p.Last)
 	return p
+}
+
+// Matches says up to which entry each member has the log durable. Only the leader knows: for others
+// it is nil. Call it within a turn.
+func (m *Member) Matches() map[port.MemberID]uint64 {
+	if !m.env.IsLeader() {
+		return nil
+	}
+	all := map[port.MemberID]uint64{}
+	m.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		all[port.MemberID(id)] = pr.Match
+	})
+	return all
 }

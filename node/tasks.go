@@ -2,10 +2,15 @@ package node
 
 import (
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/integrity"
+	"github.com/detcd/detcd/node/internal/lease"
+	"github.com/detcd/detcd/node/internal/membership"
+	"github.com/detcd/detcd/node/internal/quota"
+	"github.com/detcd/detcd/node/internal/shadow"
 	"github.com/detcd/detcd/node/port"
 )
 
-// tasks are a member's, in their order.
+// tasks are a member's background tasks, in the order in which they run.
 type tasks []core.Task
 
 func (l tasks) beginTerm(term uint64) {
@@ -20,7 +25,7 @@ func (l tasks) tick(now port.Instant) {
 	}
 }
 
-// appliers returns those that are such, in their order.
+// appliers returns the tasks that have work in each turn.
 func (l tasks) appliers() (some []core.Applier) {
 	for _, d := range l {
 		if a, is := d.(core.Applier); is {
@@ -36,7 +41,7 @@ func (l tasks) stop() {
 	}
 }
 
-// listTasks lists the member's duties. A new duty is a file of its own, a field of Member, and a line here. The order matters where a line says so.
+// listTasks orders the background tasks. The order matters only where a comment says so.
 func (m *Member) listTasks() tasks {
 	store := m.storage.Tasks()
 	return tasks{
@@ -78,4 +83,15 @@ func (m *Member) listTasks() tasks {
 		m.leaderWait,
 		&m.revisions,
 	}
+}
+
+// Appliers are found by their method. With this list, a misspelt one does not compile.
+var _ = [...]core.Applier{
+	(*lease.Leader)(nil),
+	(*integrity.CompactionHashes)(nil),
+	(*membership.Removal)(nil),
+	(*membership.Startup)(nil),
+	(*membership.TokenKeys)(nil),
+	(*quota.SpaceMonitor)(nil),
+	(*shadow.SourceReads)(nil),
 }

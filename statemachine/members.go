@@ -184,7 +184,7 @@ func (m *Machine) Member(id MemberID) (MemberInfo, bool) {
 func (m *Machine) Voters() int { return int(m.voters()) }
 
 // A removed member is departing until its farewell is applied: a request that publishes its
-// attributes, and changes nothing else. Until then its vote may be needed (node/departures.go). That
+// attributes, and changes nothing else. Until then its vote may be needed (node/internal/membership/departures.go). That
 // is part of the state, so that a member knows it from a snapshot as it does from the log.
 
 // Departing returns the members that are departing, in the order of their removals. The caller must

@@ -119,7 +119,7 @@ func TestQuarantine_TellsAndServesNobody(t *testing.T) {
 	}
 }
 
-// wrongHash is the message that ends a member whose state hash at an entry is another one: see node/message.go.
+// wrongHash is the message that ends a member whose state hash at an entry is another one: see node/internal/wire/kind.go.
 func wrongHash(entry uint64) []byte {
 	var kind byte
 	for node.MessageKind([]byte{kind}) != "hash" {

@@ -1,5 +1,5 @@
 // Package archive is the format of backups in a bucket: what the objects are called, what they
-// hold, which moments they lead to, and which of them may go. Members write it (node/shipper.go),
+// hold, which moments they lead to, and which of them may go. Members write it (node/internal/shipper/shipper.go),
 // and tools read it (node/offline). It is a released format: what is written stays readable.
 //
 //	HISTORY/base/INDEX-rREVISION-TIME         a state: statemachine's snapshot, with all values

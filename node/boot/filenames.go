@@ -10,7 +10,7 @@ import (
 )
 
 // The new directory of a new cluster has the file names of format.FileNames from the start. Any
-// other directory waits for its cluster (node/filenames.go), so that a member that joins during a
+// other directory waits for its cluster (node/internal/storage/filenames.go), so that a member that joins during a
 // rolling upgrade can be rolled back with the others.
 
 // chooseFileNames tells a member which names its files have, and how to change that.

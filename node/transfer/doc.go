@@ -17,7 +17,7 @@
 // format.ValueFiles reads that. A stream is compressed only where its sender may have files of
 // values. So the flag tells the receiver that it may have them, too.
 //
-// What raft makes of a snapshot, and when one is sent, is left to the member (node/transfers.go).
+// What raft makes of a snapshot, and when one is sent, is left to the member (node/internal/storage/transfers.go).
 //
 // The messages, numbers little-endian:
 //

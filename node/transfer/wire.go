@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// Kinds of the messages of this package, among all kinds of messages between members (node/message.go).
+// Kinds of the messages of this package, among all kinds of messages between members (node/internal/wire/kind.go).
 const (
 	KindChunk byte = 3
 	KindAck   byte = 4

@@ -40,7 +40,7 @@ type echo struct {
 }
 
 // numbered says of each kind of question, and of its answer, which bytes are its number: see
-// node/message.go and node/transfer/wire.go. A newborn has only one question.
+// node/internal/wire/kind.go and node/transfer/wire.go. A newborn has only one question.
 var numbered = map[string]struct {
 	question string
 	from, to int
@@ -62,7 +62,7 @@ func numberOf(payload []byte) (kind, number string, asks bool) {
 	if m == nil {
 		return "", "", false
 	}
-	context := m.GetEntries()[0].GetData() // see node/read.go
+	context := m.GetEntries()[0].GetData() // see node/internal/request/reads.go
 	return "read", string(context[len(context)-8:]), m.GetType() == raftpb.MsgReadIndex
 }
 

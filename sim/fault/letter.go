@@ -33,7 +33,7 @@ func (l letter) send()               { l.sealed.Send() }
 // isFor says whether a message is for the member of a seat.
 func (l letter) isFor(s *cluster.Seat) bool { return l.GetTo() == uint64(s.Peer.ID) }
 
-// encodeRaft writes one of raft's messages as members do (node/message.go).
+// encodeRaft writes one of raft's messages as members do (node/internal/wire/kind.go).
 func encodeRaft(m *raftpb.Message) []byte {
 	const kind = 1
 	b, err := proto.MarshalOptions{}.MarshalAppend([]byte{kind}, m)

@@ -38,7 +38,7 @@ const (
 	// Authors has who wrote each version of a key, from where and when, in entries and in the state.
 	Authors
 	// Departures has the state say which removed members may still be needed for a vote. A batch is
-	// sent to the leader of one term. Builds that read it give hints (node/hints.go), and know their own
+	// sent to the leader of one term. Builds that read it give hints (node/internal/peer/hints.go), and know their own
 	// member/snap/db (node/datadir/etcdaway.go). Entries are as before.
 	Departures
 	// Findings has an entry carry what its proposer has read of long values, and the state hold the

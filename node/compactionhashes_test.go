@@ -22,7 +22,7 @@ func TestPointHashes_TheLastTenAreRemembered(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want = append(want, PointHash{at, compacted, hash})
+		want = append(want, PointHash{Revision: at, Compacted: compacted, Hash: hash})
 		l.apply(compact(at, false))
 		c.until("all have hashed it", func() bool {
 			for _, s := range c.seats {

@@ -1,36 +1,14 @@
 package core
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine/format"
 )
-
-// Peer is a member of a cluster that is being started for the first time.
-type Peer struct {
-	ID       port.MemberID
-	Name     string
-	PeerURLs []string
-}
-
-// others are the members that this one was told of at its start.
-func InitialPeers(c *Config) []Peer {
-	if len(c.Bootstrap) > 0 {
-		return c.Bootstrap
-	}
-	return c.Joins
-}
-
-// SortedPeers returns the peers in the order of their ids.
-func SortedPeers(peers []Peer) []Peer {
-	return slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return cmp.Compare(a.ID, b.ID) })
-}
 
 // Config is what a member is told about itself. Zero values of the optional fields mean the default.
 type Config struct {
@@ -148,12 +126,6 @@ const (
 	HeartbeatTicks = 1
 )
 
-func defaulted[T int | int64 | uint64 | time.Duration | format.Version](v *T, d T) {
-	if *v == 0 {
-		*v = d
-	}
-}
-
 // WithDefaults returns the configuration with its optional fields set, or says what is wrong with it. Limits that only other packages know stay zero.
 func (c Config) WithDefaults() (Config, error) {
 	if c.ID == 0 || c.ClusterID == 0 {
@@ -226,4 +198,10 @@ func (h *History) check() error {
 		return errors.New("node: auto-compaction must be either periodic or by revision, not both")
 	}
 	return nil
+}
+
+func defaulted[T int | int64 | uint64 | time.Duration | format.Version](v *T, d T) {
+	if *v == 0 {
+		*v = d
+	}
 }

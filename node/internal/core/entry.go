@@ -23,3 +23,40 @@ func DecodeEntry(e *raftpb.Entry, known format.Version) (envelope *statemachine.
 	}
 	return envelope, err
 }
+
+// ChangeEntry is the entry that a change of the members travels in; encoded is its envelope.
+func ChangeEntry(c *statemachine.MemberChange, encoded []byte) *raftpb.Entry {
+	data, err := proto.Marshal(&raftpb.ConfChange{Type: raftChange(c.RaftKind()).Enum(), NodeId: new(c.Member.ID), Context: encoded})
+	if err != nil {
+		panic("node: a configuration change can't be encoded: " + err.Error())
+	}
+	return &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Data: data}
+}
+
+// ChangeKind is what the state machine calls a change of raft's configuration.
+func ChangeKind(t raftpb.ConfChangeType) statemachine.MemberChangeKind {
+	switch t {
+	case raftpb.ConfChangeAddNode:
+		return statemachine.AddVoter
+	case raftpb.ConfChangeAddLearnerNode:
+		return statemachine.AddLearner
+	case raftpb.ConfChangeRemoveNode:
+		return statemachine.Remove
+	case raftpb.ConfChangeUpdateNode:
+		return statemachine.UpdatePeerURLs
+	}
+	return 0
+}
+
+// raftChange is the reverse of changeKind.
+func raftChange(kind statemachine.MemberChangeKind) raftpb.ConfChangeType {
+	switch kind {
+	case statemachine.AddLearner:
+		return raftpb.ConfChangeAddLearnerNode
+	case statemachine.Remove:
+		return raftpb.ConfChangeRemoveNode
+	case statemachine.UpdatePeerURLs:
+		return raftpb.ConfChangeUpdateNode
+	}
+	return raftpb.ConfChangeAddNode
+}

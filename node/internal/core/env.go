@@ -57,22 +57,54 @@ type turn struct {
 	wanted bool
 }
 
-// Now is the time of this turn.
-func (c *Env) Now() port.Instant {
-	if !c.turn.begun {
-		c.turn.now, c.turn.begun = c.clock.Now(), true
-	}
-	return c.turn.now
-}
+// ID returns this member's id.
+func (c *Env) ID() port.MemberID { return c.config.ID }
 
-// Later has f called at the end of the turn, when its state is published.
-func (c *Env) Later(f func()) { c.outcomes = append(c.outcomes, f) }
-
-func (c *Env) Log(level port.Level, msg string, kv ...any) { c.logger.Log(level, msg, kv...) }
+// Config returns the member's configuration, with its defaults set. Callers must not modify it.
+func (c *Env) Config() *Config { return &c.config }
 
 func (c *Env) ElectionTimeout() time.Duration {
 	return time.Duration(c.config.ElectionTicks) * c.config.TickInterval
 }
+
+// Incarnation returns the number of this run of the member. It is durable in the WAL.
+func (c *Env) Incarnation() uint64 { return c.incarnation }
+
+// Raft returns read-only access to Raft.
+func (c *Env) Raft() readonly.Raft { return c.raft }
+
+// Machine returns read-only access to the state machine.
+func (c *Env) Machine() readonly.Machine { return c.machine }
+
+// ConfState returns the voters and learners as of the last applied entry.
+func (c *Env) ConfState() *raftpb.ConfState { return c.confState }
+
+// SoleVoter says whether nobody but this member votes.
+func (c *Env) SoleVoter() bool {
+	cs := c.confState
+	return len(cs.GetVoters()) == 1 && cs.GetVoters()[0] == uint64(c.config.ID) && len(cs.GetVotersOutgoing()) == 0
+}
+
+// Alone says whether there is no other member, not even one that learns.
+func (c *Env) Alone() bool { return c.SoleVoter() && len(c.confState.GetLearners()) == 0 }
+
+// ShadowPending says that the cluster is to follow another one, and has yet to begin. Nothing may
+// change its keys until then.
+func (c *Env) ShadowPending() bool {
+	return c.follows && c.machine.Phase() == statemachine.NoShadow
+}
+
+// Term returns the term as of Raft's last Ready.
+func (c *Env) Term() uint64 { return c.term }
+
+// Leader returns the leader as of Raft's last Ready, or 0 if none is known.
+func (c *Env) Leader() port.MemberID { return c.leader }
+
+// Role returns this member's role as of Raft's last Ready.
+func (c *Env) Role() Role { return c.role }
+
+// LeaderLostAt returns when the last known leader was lost.
+func (c *Env) LeaderLostAt() port.Instant { return c.leaderLostAt }
 
 // IsLeader says whether this member leads, as raft said last.
 func (c *Env) IsLeader() bool { return c.leader == c.config.ID }
@@ -90,14 +122,31 @@ func (c *Env) AppliedOwnTerm() bool {
 	return term == c.term
 }
 
-// SoleVoter says whether nobody but this member votes.
-func (c *Env) SoleVoter() bool {
-	cs := c.confState
-	return len(cs.GetVoters()) == 1 && cs.GetVoters()[0] == uint64(c.config.ID) && len(cs.GetVotersOutgoing()) == 0
+// Clock returns the member's clock. Within a turn, use Now for the time.
+func (c *Env) Clock() port.Clock { return c.clock }
+
+// Now is the time of this turn.
+func (c *Env) Now() port.Instant {
+	if !c.turn.begun {
+		c.turn.now, c.turn.begun = c.clock.Now(), true
+	}
+	return c.turn.now
 }
 
-// Alone says whether there is no other member, not even one that learns.
-func (c *Env) Alone() bool { return c.SoleVoter() && len(c.confState.GetLearners()) == 0 }
+// Later has f called at the end of the turn, when its state is published.
+func (c *Env) Later(f func()) { c.outcomes = append(c.outcomes, f) }
+
+// RequestTurn schedules another turn right after this one, for work that was queued too late.
+func (c *Env) RequestTurn() { c.wanted = true }
+
+// TurnRequested reports whether RequestTurn was called since the end of this turn began.
+func (c *Env) TurnRequested() bool { return c.wanted }
+
+// Stopping reports whether a graceful stop has begun.
+func (c *Env) Stopping() bool { return c.stopping }
+
+// Err returns the error that halted the member, or nil.
+func (c *Env) Err() error { return c.failed }
 
 // Fail stops the member for good: what its disk holds is no longer known.
 func (c *Env) Fail(err error) {
@@ -119,76 +168,8 @@ func (c *Env) Halt(err error) {
 	c.halted(err)
 }
 
-// Config returns the member's configuration, with its defaults set. Callers must not modify it.
-func (c *Env) Config() *Config { return &c.config }
-
-// Incarnation returns the number of this run of the member. It is durable in the WAL.
-func (c *Env) Incarnation() uint64 { return c.incarnation }
-
-// Raft returns read-only access to Raft.
-func (c *Env) Raft() readonly.Raft { return c.raft }
-
-// Machine returns read-only access to the state machine.
-func (c *Env) Machine() readonly.Machine { return c.machine }
-
-// ConfState returns the voters and learners as of the last applied entry.
-func (c *Env) ConfState() *raftpb.ConfState { return c.confState }
-
-// Term returns the term as of Raft's last Ready.
-func (c *Env) Term() uint64 { return c.term }
-
-// Leader returns the leader as of Raft's last Ready, or 0 if none is known.
-func (c *Env) Leader() port.MemberID { return c.leader }
-
-// Role returns this member's role as of Raft's last Ready.
-func (c *Env) Role() Role { return c.role }
-
-// LeaderLostAt returns when the last known leader was lost.
-func (c *Env) LeaderLostAt() port.Instant { return c.leaderLostAt }
-
-// Stopping reports whether a graceful stop has begun.
-func (c *Env) Stopping() bool { return c.stopping }
-
-// Err returns the error that halted the member, or nil.
-func (c *Env) Err() error { return c.failed }
-
-// Logger returns the server log.
-func (c *Env) Logger() port.Logger { return c.logger }
-
-// Clock returns the member's clock. Within a turn, use Now for the time.
-func (c *Env) Clock() port.Clock { return c.clock }
-
-// RequestTurn schedules another turn right after this one, for work that was queued too late.
-func (c *Env) RequestTurn() { c.wanted = true }
-
-// TurnRequested reports whether RequestTurn was called since the end of this turn began.
-func (c *Env) TurnRequested() bool { return c.wanted }
-
-// ShadowPending says that the cluster is to follow another one, and has yet to begin. Nothing may
-// change its keys until then.
-func (c *Env) ShadowPending() bool {
-	return c.follows && c.machine.Phase() == statemachine.NoShadow
-}
-
 // Panicf ends the process: an invariant does not hold.
 func (c *Env) Panicf(format string, args ...any) {
 	panic(fmt.Sprintf("node: member %x, term %d: %s", uint64(c.config.ID), c.term,
 		fmt.Sprintf(format, args...)))
 }
-
-func IsPowerOfTwo(n int) bool { return n > 0 && n&(n-1) == 0 }
-
-// FreeBytes is how much room a disk has; -1: it can't tell.
-func FreeBytes(d Volume) int64 {
-	room, err := d.Room()
-	if err != nil {
-		return -1
-	}
-	return room
-}
-
-// Volume is a disk that can report its free bytes.
-type Volume interface{ Room() (int64, error) }
-
-// ID returns this member's id.
-func (c *Env) ID() port.MemberID { return c.config.ID }

@@ -8,6 +8,17 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
+const (
+	// MaxLeaseOps is how many questions a message has at most. It is the same on all members, since others refuse a longer one: no option.
+	MaxLeaseOps = 1024
+	// LeaseWindow is how far, in sequence numbers, a member's questions may overtake each other: the leader remembers what it answered
+	// within it. It is the same on all members: no option.
+	LeaseWindow = 256
+)
+
+// MaxPendingChanges is how many changes may wait in a member. Nobody makes as many by hand.
+const MaxPendingChanges = 64
+
 // Limits bound how much a member does at a time, and how long it waits until it does more. Zero means the default, which production always has: nobody
 // has to know these figures to run a cluster. The simulator draws them down to very small ones. So a short run sees what a member does where something
 // is full, or comes in several pieces.
@@ -129,6 +140,15 @@ type Limits struct {
 	BaseAfterBytes int64
 }
 
+// SnapshotOf begins a snapshot of a view.
+func (l *Limits) SnapshotOf(view *statemachine.View) *statemachine.SnapshotReader {
+	r := view.Snapshot()
+	if l.SnapshotFillBytes > 0 {
+		r.FillBytes = l.SnapshotFillBytes
+	}
+	return r
+}
+
 // complete sets the limits that are zero, but for those that other packages set, or says what can't work.
 func (l *Limits) complete() error {
 	if least := min(l.AppendBytes, l.AppendsUnderWay, l.AppendsUnderWayBytes, l.UncommittedBytes, l.ApplyBytes, l.BatchesUnderWay, l.ProposedBytes, l.ReadRounds, l.ReadRetryTicks,
@@ -201,20 +221,3 @@ func (l *Limits) check() error {
 	}
 	return nil
 }
-
-// SnapshotOf begins a snapshot of a view.
-func (l *Limits) SnapshotOf(view *statemachine.View) *statemachine.SnapshotReader {
-	r := view.Snapshot()
-	if l.SnapshotFillBytes > 0 {
-		r.FillBytes = l.SnapshotFillBytes
-	}
-	return r
-}
-
-const (
-	// MaxLeaseOps is how many questions a message has at most. It is the same on all members, since others refuse a longer one: no option.
-	MaxLeaseOps = 1024
-	// LeaseWindow is how far, in sequence numbers, a member's questions may overtake each other: the leader remembers what it answered
-	// within it. It is the same on all members: no option.
-	LeaseWindow = 256
-)

@@ -5,20 +5,6 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Role is what a member is in its cluster.
-type Role uint8
-
-// Roles, in raft's terms.
-const (
-	Follower Role = iota
-	Candidate
-	Leader
-)
-
-func (r Role) String() string {
-	return [...]string{"follower", "candidate", "leader"}[r]
-}
-
 // LogEntry is an entry of the log.
 type LogEntry struct {
 	Index, Term uint64
@@ -33,13 +19,6 @@ type Configuration struct {
 	Index            uint64
 	Members          []statemachine.MemberInfo
 	Voters, Learners []uint64
-}
-
-// Standing is what a member knows of its term.
-type Standing struct {
-	Term   uint64
-	Leader port.MemberID // 0: none known
-	Role   Role
 }
 
 // Observer is told what a member does: the simulator's checkers and the metrics listen here. Calls are made within turns, except where a
@@ -112,9 +91,3 @@ func (Ignore) Damaged(string, int64, bool) {}
 
 // Failed implements Observer.
 func (Ignore) Failed(error) {}
-
-// SavedSnapshot is a snapshot on this member's disk.
-type SavedSnapshot struct {
-	Index, Term uint64
-	Bytes       int64
-}

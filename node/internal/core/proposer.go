@@ -36,6 +36,3 @@ type Applied struct {
 	// Term is the member's term when it answers.
 	Term uint64
 }
-
-// MaxPendingChanges is how many changes may wait in a member. Nobody makes as many by hand.
-const MaxPendingChanges = 64

@@ -26,23 +26,8 @@ func NewRaftLogger(log port.Logger) *raftLogger {
 	return &raftLogger{log: log, said: make(map[string]uint64)}
 }
 
-// pass logs a line unless it was said before and its turn has not come.
-func (l *raftLogger) pass(level port.Level, line string) {
-	if len(l.said) >= raftLinesKept {
-		clear(l.said)
-	}
-	n := l.said[line] + 1
-	l.said[line] = n
-	switch {
-	case n&(n-1) != 0:
-		return
-	case n > 1:
-		line = fmt.Sprintf("%s (%d times so far)", line, n)
-	}
-	l.log.Log(level, line)
-}
-
 func (l *raftLogger) Debug(...any)          {}
+
 func (l *raftLogger) Debugf(string, ...any) {}
 
 func (l *raftLogger) Info(v ...any) { l.pass(port.Info, fmt.Sprint(v...)) }
@@ -62,15 +47,36 @@ func (l *raftLogger) Infof(f string, v ...any) {
 }
 
 func (l *raftLogger) Warning(v ...any)            { l.pass(port.Warn, fmt.Sprint(v...)) }
+
 func (l *raftLogger) Warningf(f string, v ...any) { l.pass(port.Warn, fmt.Sprintf(f, v...)) }
 
 func (l *raftLogger) Error(v ...any)            { l.pass(port.Warn, fmt.Sprint(v...)) }
+
 func (l *raftLogger) Errorf(f string, v ...any) { l.pass(port.Warn, fmt.Sprintf(f, v...)) }
 
 func (l *raftLogger) Fatal(v ...any)            { panic(RaftPanic(fmt.Sprint(v...))) }
+
 func (l *raftLogger) Fatalf(f string, v ...any) { panic(RaftPanic(fmt.Sprintf(f, v...))) }
+
 func (l *raftLogger) Panic(v ...any)            { panic(RaftPanic(fmt.Sprint(v...))) }
+
 func (l *raftLogger) Panicf(f string, v ...any) { panic(RaftPanic(fmt.Sprintf(f, v...))) }
+
+// pass logs a line unless it was said before and its turn has not come.
+func (l *raftLogger) pass(level port.Level, line string) {
+	if len(l.said) >= raftLinesKept {
+		clear(l.said)
+	}
+	n := l.said[line] + 1
+	l.said[line] = n
+	switch {
+	case n&(n-1) != 0:
+		return
+	case n > 1:
+		line = fmt.Sprintf("%s (%d times so far)", line, n)
+	}
+	l.log.Log(level, line)
+}
 
 // RaftPanic is what raft says where it gives up.
 type RaftPanic string

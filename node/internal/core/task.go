@@ -31,5 +31,7 @@ type NopTask struct{}
 var _ Task = NopTask{}
 
 func (NopTask) BeginTerm(uint64)  {}
+
 func (NopTask) Tick(port.Instant) {}
+
 func (NopTask) Stop()             {}

@@ -6,7 +6,6 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -28,45 +27,11 @@ func (w *Log) DurableHardState() *raftpb.HardState { return w.durable }
 // InitialHardState returns the hard state that Raft was started with.
 func (w *Log) InitialHardState() *raftpb.HardState { return w.entries.hardState }
 
-// Snapshot returns the latest snapshot that the WAL records. A restart begins from it.
-func (w *Log) Snapshot() core.SavedSnapshot { return w.marked }
-
 // Floor returns the index after which all entries can be read, from memory or from the WAL.
 func (w *Log) Floor() uint64 { return w.entries.floor }
 
 // LastTermStart returns the first known index of the last durable term.
 func (w *Log) LastTermStart() uint64 { return w.entries.terms.lastBegan() }
-
-// TermsFrom returns a lookup of the terms of the durable entries from index on. It is a copy, so
-// a worker may call it.
-func (w *Log) TermsFrom(index uint64) func(index uint64) uint64 {
-	return w.entries.terms.from(index).of
-}
-
-// EntriesAfter returns the durable entries in memory that follow index.
-func (w *Log) EntriesAfter(index uint64) []*raftpb.Entry { return w.entries.after(index) }
-
-// ConfChanges counts the membership changes in memory in the range (after, last].
-func (w *Log) ConfChanges(after, last uint64) int { return w.entries.changes(after, last) }
-
-// Removes reports whether an entry in memory, up to last, requests the removal of a member.
-func (w *Log) Removes(id port.MemberID, last uint64) bool { return w.entries.removes(id, last) }
-
-// Stalled reports whether a write has been in flight for an election timeout.
-func (w *Log) Stalled() bool { return w.stall.stalled() }
-
-// Unsynced yields the entries that are being written or queued, in order.
-func (w *Log) Unsynced(yield func(*raftpb.Entry) bool) {
-	for _, requests := range [][]appendRequest{w.underWay, w.queue} {
-		for i := range requests {
-			for _, e := range requests[i].batch.Entries {
-				if !yield(e) {
-					return
-				}
-			}
-		}
-	}
-}
 
 // TermOf returns the term of an entry in raft's log, durable or not; 0 where the log does not have
 // it. Call it after a turn.
@@ -90,16 +55,33 @@ func (w *Log) TermOf(index uint64) uint64 {
 	return term
 }
 
-// Busy reports whether a write is in flight.
-func (w *Log) Busy() bool { return w.busy }
+// TermsFrom returns a lookup of the terms of the durable entries from index on. It is a copy, so
+// a worker may call it.
+func (w *Log) TermsFrom(index uint64) func(index uint64) uint64 {
+	return w.entries.terms.from(index).of
+}
 
-// Writes counts the writes that have begun.
-func (w *Log) Writes() uint64 { return w.writes }
+// EntriesAfter returns the durable entries in memory that follow index.
+func (w *Log) EntriesAfter(index uint64) []*raftpb.Entry { return w.entries.after(index) }
+
+// Unsynced yields the entries that are being written or queued, in order.
+func (w *Log) Unsynced(yield func(*raftpb.Entry) bool) {
+	for _, requests := range [][]appendRequest{w.underWay, w.queue} {
+		for i := range requests {
+			for _, e := range requests[i].batch.Entries {
+				if !yield(e) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// ConfChanges counts the membership changes in memory in the range (after, last].
+func (w *Log) ConfChanges(after, last uint64) int { return w.entries.changes(after, last) }
+
+// Removes reports whether an entry in memory, up to last, requests the removal of a member.
+func (w *Log) Removes(id port.MemberID, last uint64) bool { return w.entries.removes(id, last) }
 
 // Cached returns the number of entries in memory.
 func (w *Log) Cached() int { return len(w.entries.list) }
-
-// CatchUps returns how many followers are being caught up from the WAL, and how many ever were.
-func (w *Log) CatchUps() (active int, total uint64) {
-	return len(w.catchUps.readers), w.catchUps.begun
-}

@@ -30,27 +30,12 @@ type catchUps struct {
 	begun uint64
 }
 
-// pastReader reads ahead of what one follower is sent.
-type pastReader struct {
-	to     port.MemberID
-	reader *wal.EntryReader // touched by the lane only
-	// entries are those read that the follower is not known to have. What was sent stays until it is acknowledged: so the window bounds
-	// what is under way to the follower, and raft can go back.
-	entries []*raftpb.Entry
-	bytes   int64
-	next    uint64 // index of the entry to read next
-	reading bool
-}
+// CatchUpTask returns the task that reads old entries for lagging followers.
+func (w *Log) CatchUpTask() core.Applier { return &w.catchUps }
 
-// past implements entries.past.
-func (c *catchUps) past(lo, hi, maxSize uint64) []*raftpb.Entry {
-	for _, r := range c.readers {
-		if first := r.next - uint64(len(r.entries)); first <= lo && lo < r.next {
-			return firstOf(r.entries[lo-first:min(hi, r.next)-first], maxSize)
-		}
-	}
-	c.missed = true
-	return nil
+// CatchUps returns how many followers are being caught up from the WAL, and how many ever were.
+func (w *Log) CatchUps() (active int, total uint64) {
+	return len(w.catchUps.readers), w.catchUps.begun
 }
 
 var markSeveralLag = mark.Rare("two followers are sent old entries of the log at a time")
@@ -90,6 +75,17 @@ func (c *catchUps) AfterApply(uint64) {
 	}
 }
 
+// past implements entries.past.
+func (c *catchUps) past(lo, hi, maxSize uint64) []*raftpb.Entry {
+	for _, r := range c.readers {
+		if first := r.next - uint64(len(r.entries)); first <= lo && lo < r.next {
+			return firstOf(r.entries[lo-first:min(hi, r.next)-first], maxSize)
+		}
+	}
+	c.missed = true
+	return nil
+}
+
 // reader returns the reader for a follower, nil if it has none.
 func (c *catchUps) reader(to port.MemberID) *pastReader {
 	for _, r := range c.readers {
@@ -98,27 +94,6 @@ func (c *catchUps) reader(to port.MemberID) *pastReader {
 		}
 	}
 	return nil
-}
-
-var markReaderMoved = mark.New("raft goes elsewhere in the log while old entries are read back for a follower")
-
-// move drops what the follower has, and goes elsewhere when raft does.
-func (r *pastReader) move(pr *tracker.Progress, floor uint64) {
-	from := max(pr.Match, floor) + 1 // what is given up is not read again
-	if pr.State == tracker.StateProbe {
-		from = pr.Next
-	}
-	if first := r.next - uint64(len(r.entries)); from < first || from > r.next {
-		markReaderMoved.Hit()
-		r.entries, r.bytes, r.next = nil, 0, from
-		return
-	}
-	n := 0
-	for n < len(r.entries) && r.entries[n].GetIndex() < from {
-		r.bytes -= EntryBytes(r.entries[n])
-		n++
-	}
-	r.entries = r.entries[n:]
 }
 
 var markReadForNobody = mark.New("old entries are read back for a follower that does not want them any more")
@@ -189,4 +164,37 @@ func (c *catchUps) sendable(to port.MemberID) (next uint64, ok bool) {
 		}
 	})
 	return next, ok
+}
+
+// pastReader reads ahead of what one follower is sent.
+type pastReader struct {
+	to     port.MemberID
+	reader *wal.EntryReader // touched by the lane only
+	// entries are those read that the follower is not known to have. What was sent stays until it is acknowledged: so the window bounds
+	// what is under way to the follower, and raft can go back.
+	entries []*raftpb.Entry
+	bytes   int64
+	next    uint64 // index of the entry to read next
+	reading bool
+}
+
+var markReaderMoved = mark.New("raft goes elsewhere in the log while old entries are read back for a follower")
+
+// move drops what the follower has, and goes elsewhere when raft does.
+func (r *pastReader) move(pr *tracker.Progress, floor uint64) {
+	from := max(pr.Match, floor) + 1 // what is given up is not read again
+	if pr.State == tracker.StateProbe {
+		from = pr.Next
+	}
+	if first := r.next - uint64(len(r.entries)); from < first || from > r.next {
+		markReaderMoved.Hit()
+		r.entries, r.bytes, r.next = nil, 0, from
+		return
+	}
+	n := 0
+	for n < len(r.entries) && r.entries[n].GetIndex() < from {
+		r.bytes -= EntryBytes(r.entries[n])
+		n++
+	}
+	r.entries = r.entries[n:]
 }

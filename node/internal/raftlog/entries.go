@@ -38,6 +38,15 @@ var _ raft.Storage = (*entries)(nil)
 
 func EntryBytes(e *raftpb.Entry) int64 { return int64(len(e.GetData())) + 64 }
 
+// Trim evicts applied entries from memory, except for those that lagging followers may need.
+func (w *Log) Trim(applied uint64) {
+	keep := w.env.Config().CatchUpBytes
+	if w.env.Alone() {
+		keep /= 16 // enough for a first follower
+	}
+	w.entries.trim(applied, w.env.Config().CatchUpEntries, keep)
+}
+
 // InitialState implements raft.Storage.
 func (s *entries) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 	return s.hardState, s.confState(), nil
@@ -55,19 +64,6 @@ func (s *entries) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 		return s.past(lo, min(hi, s.base.index+1), maxSize), nil
 	}
 	return firstOf(s.list[lo-s.base.index-1:hi-s.base.index-1], maxSize), nil
-}
-
-// firstOf returns the first entries of a part, at least one, and not more than maxSize bytes otherwise.
-func firstOf(part []*raftpb.Entry, maxSize uint64) []*raftpb.Entry {
-	var size uint64
-	for i, e := range part {
-		size += uint64(EntryBytes(e))
-		if i > 0 && size > maxSize {
-			part = part[:i]
-			break
-		}
-	}
-	return part[:len(part):len(part)]
 }
 
 // Term implements raft.Storage.
@@ -196,4 +192,17 @@ func (s *entries) changes(after, last uint64) (n int) {
 // after returns the entries in memory that follow an index.
 func (s *entries) after(index uint64) []*raftpb.Entry {
 	return s.list[min(max(index, s.base.index), s.last())-s.base.index:]
+}
+
+// firstOf returns the first entries of a part, at least one, and not more than maxSize bytes otherwise.
+func firstOf(part []*raftpb.Entry, maxSize uint64) []*raftpb.Entry {
+	var size uint64
+	for i, e := range part {
+		size += uint64(EntryBytes(e))
+		if i > 0 && size > maxSize {
+			part = part[:i]
+			break
+		}
+	}
+	return part[:len(part):len(part)]
 }

@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"errors"
-	"fmt"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -32,6 +31,51 @@ type Hooks struct {
 	Closed func()
 }
 
+// Log is the way of raft's storage messages into the log. One write is under way at a time; all that comes meanwhile shares the
+// next one, and its sync. Answers that depend on a write leave when it is durable.
+//
+// Each write ends with the newest hard state. Raft hands one over only when it changes, and takes
+// for granted that it is on the disk with whatever follows. A commit index that moves causes no
+// write of its own: nobody waits for it.
+type Log struct {
+	env      *core.Env
+	ports    *Ports
+	entries  *entries
+	catchUps catchUps
+	stall    stall
+	log      *wal.Log // touched by the lane only, once the member is open
+	reach    reach
+	// marked is the newest snapshot that the log points at: a restart begins from it.
+	marked core.SavedSnapshot
+	// deliver passes on raft's answers, once what they speak of is durable.
+	deliver func([]*raftpb.Message)
+	// still reports a standstill: finished writes step raft, but no Ready is taken from it.
+	still   func() bool
+	repeats repeats
+	// queue waits for the write under way.
+	queue, underWay []appendRequest
+	busy            bool
+	// spare and batches are the memory of the last write, for the next one.
+	spare   []appendRequest
+	batches []wal.Batch
+	// writes counts those that have begun.
+	writes uint64
+	// hardState is the newest that raft has handed over. Invariant: nothing in it is ahead of the
+	// entries that were handed over.
+	hardState *raftpb.HardState
+	// durable is the newest one whose write is done.
+	durable *raftpb.HardState
+	// lastIndex and lastTerm are those of the last entry that was put into the queue, or is in the log.
+	lastIndex, lastTerm uint64
+	// unsettled: there was a write since the log was last marked as settled; wroteAt is when the last one was done.
+	unsettled bool
+	wroteAt   port.Instant
+	// closing: the log is closed as soon as nothing is left to write, and whenClosed is called then.
+	closing    bool
+	whenClosed func()
+	closed     bool
+}
+
 // New returns an empty Log. Recover and Open must follow.
 func New(c *core.Env, ports *Ports, raft *core.RawNode, hooks Hooks) *Log {
 	w := &Log{
@@ -47,72 +91,6 @@ func New(c *core.Env, ports *Ports, raft *core.RawNode, hooks Hooks) *Log {
 	return w
 }
 
-// Recover loads what a start has read. from is the snapshot that the entries follow, or zero.
-func (w *Log) Recover(r *wal.Recovered, from core.SavedSnapshot) {
-	w.entries.hardState = r.HardState
-	if r.Snapshot != nil {
-		w.InstallSnapshot(from)
-		w.entries.reachBack(r.History)
-	}
-	w.entries.append(r.Entries)
-	// The commit index is persisted lazily, but a snapshot holds only committed entries.
-	if hs := r.HardState; hs != nil && hs.GetCommit() < from.Index {
-		w.entries.hardState = &raftpb.HardState{
-			Term:   new(hs.GetTerm()),
-			Vote:   new(hs.GetVote()),
-			Commit: new(from.Index),
-		}
-	}
-	w.lastIndex = w.entries.last()
-	w.lastTerm = w.entries.base.term
-	w.note(r.Entries)
-}
-
-// Open opens the recovered WAL for writing. It blocks.
-func (w *Log) Open(found *wal.Found) error {
-	recovered := found.Recovered()
-	log, err := found.Begin()
-	if err != nil {
-		return fmt.Errorf("open the WAL: %w", err)
-	}
-	w.log = log
-	w.hardState = recovered.HardState
-	w.durable = recovered.HardState
-	w.unsettled = true
-	if err := w.openReach(log); err != nil {
-		return errors.Join(err, log.Close())
-	}
-	return nil
-}
-
-// Abort closes the files after a start has failed. It blocks.
-func (w *Log) Abort() error { return errors.Join(w.reach.file.Close(), w.log.Close()) }
-
-// Bootstrap writes the first entries and hard state of an empty log, and calls done when they are
-// durable. A nonzero incarnation replaces the WAL's.
-func (w *Log) Bootstrap(
-	hs *raftpb.HardState, entries []*raftpb.Entry, incarnation uint64, done func(),
-) {
-	w.hardState = hs
-	w.note(entries)
-	w.queue = append(w.queue, appendRequest{
-		batch: wal.Batch{Entries: entries, Incarnation: incarnation},
-		done: func() {
-			w.entries.hardState = hs
-			done()
-		},
-	})
-}
-
-// InstallSnapshot replaces all entries by a snapshot that the WAL has recorded.
-func (w *Log) InstallSnapshot(s core.SavedSnapshot) {
-	w.entries.reset(s.Index, s.Term)
-	w.marked = s
-}
-
-// SnapshotRewritten records the size of the latest snapshot after it was rewritten in place.
-func (w *Log) SnapshotRewritten(bytes int64) { w.marked.Bytes = bytes }
-
 // Close makes a later Flush close the WAL, once all queued writes are durable.
 func (w *Log) Close() { w.closing = true }
 
@@ -122,17 +100,15 @@ func (w *Log) Closing() bool { return w.closing }
 // Closed reports whether the WAL takes no more writes.
 func (w *Log) Closed() bool { return w.closed }
 
-// Trim evicts applied entries from memory, except for those that lagging followers may need.
-func (w *Log) Trim(applied uint64) {
-	keep := w.env.Config().CatchUpBytes
-	if w.env.Alone() {
-		keep /= 16 // enough for a first follower
+// maybeClose closes the log when the member stops and nothing is left to write.
+func (w *Log) maybeClose() {
+	if !w.closing || w.busy || w.closed {
+		return
 	}
-	w.entries.trim(applied, w.env.Config().CatchUpEntries, keep)
+	w.closed = true
+	log, file := w.log, w.reach.file
+	w.ports.WALLane.Run(func() { _ = log.Close() }, func() {
+		// Errors matter no more: all was synced that was acknowledged.
+		w.ports.ReachLane.Run(func() { _ = errors.Join(file.Sync(), file.Close()) }, w.whenClosed)
+	})
 }
-
-// CatchUpTask returns the task that reads old entries for lagging followers.
-func (w *Log) CatchUpTask() core.Applier { return &w.catchUps }
-
-// StallTask returns the task that detects a stalled disk.
-func (w *Log) StallTask() core.Task { return &w.stall }

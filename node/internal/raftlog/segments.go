@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"errors"
+	"fmt"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -16,9 +17,6 @@ func (w *Log) SegmentBytes() int64 { return w.log.SegmentBytes() }
 
 // Behind is wal.Log.Behind.
 func (w *Log) Behind(file string) (before uint64, last, gone bool) { return w.log.Behind(file) }
-
-// Watermark returns how far the WAL was durable after the last write.
-func (w *Log) Watermark() wal.Reach { return w.reach.at }
 
 // NewScrubber returns a reader that verifies the segments, for use by a worker.
 func (w *Log) NewScrubber() *wal.Scrubber { return wal.NewScrubber(w.log) }
@@ -77,4 +75,19 @@ func (w *Log) Rotate(done func()) { w.onLog("start a new WAL segment", w.log.Rot
 // RenameSegments gives the segments the names of the current directory format.
 func (w *Log) RenameSegments(done func()) {
 	w.onLog("rename the WAL segments", w.log.Rename, done)
+}
+
+// onLog has the log's lane do something, and then calls done in a turn. An error ends the member.
+func (w *Log) onLog(what string, work func() error, done func()) {
+	var err error
+	w.ports.WALLane.Run(func() { err = work() }, func() {
+		if w.env.Err() != nil {
+			return
+		}
+		if err != nil {
+			w.env.Fail(fmt.Errorf("%s: %w", what, err))
+			return
+		}
+		done()
+	})
 }

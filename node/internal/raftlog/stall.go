@@ -21,13 +21,16 @@ type stall struct {
 	ticks    int    // for which it has been. Ticks, and not the time: a member that was paused has seen only one
 }
 
+// StallTask returns the task that detects a stalled disk.
+func (w *Log) StallTask() core.Task { return &w.stall }
+
+// Stalled reports whether a write has been in flight for an election timeout.
+func (w *Log) Stalled() bool { return w.stall.stalled() }
+
 var (
 	markStalledLeader = mark.Rare("a leader whose disk stalls hands leadership over")
 	markAllStalled    = mark.Rare("a leader's disk stalls, and nobody has more of the log on a disk")
 )
-
-// stalled says whether the disk has not finished a write within an election timeout.
-func (s *stall) stalled() bool { return s.ticks >= s.env.Config().ElectionTicks }
 
 func (s *stall) Tick(port.Instant) {
 	if !s.writer.busy || s.writer.writes != s.write {
@@ -54,5 +57,8 @@ func (s *stall) Tick(port.Instant) {
 	s.env.Log(port.Warn, "transferring leadership because a WAL write is stalled", "to", to)
 	s.handOver(to)
 }
+
+// stalled says whether the disk has not finished a write within an election timeout.
+func (s *stall) stalled() bool { return s.ticks >= s.env.Config().ElectionTicks }
 
 func (s *stall) lasts() time.Duration { return time.Duration(s.ticks) * s.env.Config().TickInterval }

@@ -6,6 +6,19 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
+const (
+	// requestCost is what a request costs beside its bytes, in bytes: the work that a small one takes in
+	// all members is that of writing so many.
+	requestCost = 2 << 10
+	// turnCost is what a client takes in a turn.
+	turnCost = 16 << 10
+	// linesSpare is how many lines without requests a queue keeps for use again, and lineRoomMost for
+	// how many requests a line has room that is empty.
+	linesSpare, lineRoomMost = 16, 4096
+	// spareRoomMost is what such a line that is kept for another client has room for.
+	spareRoomMost = 64
+)
+
 // queue keeps requests that wait, each client's in a line of its own. Clients take turns by what their
 // requests cost (deficit round robin; Shreedhar and Varghese, 1995): who asks for much waits behind
 // itself, and who asks for little waits for one turn of each other client at most. Requests of one
@@ -21,36 +34,6 @@ type queue[Q, A any] struct {
 
 	cost int // of all requests that wait; see waiter.cost
 }
-
-// line is what one client has asked for and has no answer to.
-type line[Q, A any] struct {
-	client string
-	home   *queue[Q, A]
-	next   *line[Q, A] // in the queue's list
-	// waiting are the requests that are in no flight yet, from head on.
-	waiting []Request[Q, A]
-	head    int
-	credit  int // what it may still take before it is another one's turn
-
-	// Also those in flights:
-	count, bytes int
-	tallied      uint64 // see window.tally
-}
-
-const (
-	// requestCost is what a request costs beside its bytes, in bytes: the work that a small one takes in
-	// all members is that of writing so many.
-	requestCost = 2 << 10
-	// turnCost is what a client takes in a turn.
-	turnCost = 16 << 10
-	// linesSpare is how many lines without requests a queue keeps for use again, and lineRoomMost for
-	// how many requests a line has room that is empty.
-	linesSpare, lineRoomMost = 16, 4096
-	// spareRoomMost is what such a line that is kept for another client has room for.
-	spareRoomMost = 64
-)
-
-func (r *Request[Q, A]) cost() int { return r.Bytes + requestCost }
 
 // lineOf returns the line of a client.
 func (q *queue[Q, A]) lineOf(client string) *line[Q, A] {
@@ -77,22 +60,6 @@ func (q *queue[Q, A]) lineOf(client string) *line[Q, A] {
 	return l
 }
 
-// release gives a line back for which no answer is to come.
-func (l *line[Q, A]) release() {
-	q := l.home
-	if l.count > 0 || l == q.latest {
-		return
-	}
-	delete(q.lines, l.client)
-	if len(q.spare) < linesSpare {
-		l.client = ""
-		if cap(l.waiting) > spareRoomMost {
-			l.waiting = nil
-		}
-		q.spare = append(q.spare, l)
-	}
-}
-
 // add has a request wait in its line.
 func (q *queue[Q, A]) add(r Request[Q, A]) {
 	l := r.line
@@ -106,23 +73,6 @@ func (q *queue[Q, A]) add(r Request[Q, A]) {
 		q.link(l)
 	}
 	q.cost += r.cost()
-}
-
-// link puts a line at the end of the list.
-func (q *queue[Q, A]) link(l *line[Q, A]) {
-	if l.next = nil; q.back == nil {
-		q.front = l
-	} else {
-		q.back.next = l
-	}
-	q.back = l
-}
-
-// unlink takes the first line off the list.
-func (q *queue[Q, A]) unlink() {
-	if q.front = q.front.next; q.front == nil {
-		q.back = nil
-	}
 }
 
 // next returns the request whose turn it is, nil if none waits. It stays until pop.
@@ -158,14 +108,6 @@ func (q *queue[Q, A]) pop() Request[Q, A] {
 	return r
 }
 
-// empty notes that no request waits in a line any more.
-func (l *line[Q, A]) empty() {
-	l.waiting, l.head = l.waiting[:0], 0
-	if cap(l.waiting) > lineRoomMost {
-		l.waiting = nil
-	}
-}
-
 // cut takes the requests off that have waited since start or before, all clients' together.
 func (q *queue[Q, A]) cut(start port.Instant) (late []Request[Q, A]) {
 	l := q.front
@@ -191,3 +133,59 @@ func (q *queue[Q, A]) cut(start port.Instant) (late []Request[Q, A]) {
 
 // all takes all requests off.
 func (q *queue[Q, A]) all() []Request[Q, A] { return q.cut(math.MaxInt64) }
+
+// link puts a line at the end of the list.
+func (q *queue[Q, A]) link(l *line[Q, A]) {
+	if l.next = nil; q.back == nil {
+		q.front = l
+	} else {
+		q.back.next = l
+	}
+	q.back = l
+}
+
+// unlink takes the first line off the list.
+func (q *queue[Q, A]) unlink() {
+	if q.front = q.front.next; q.front == nil {
+		q.back = nil
+	}
+}
+
+// line is what one client has asked for and has no answer to.
+type line[Q, A any] struct {
+	client string
+	home   *queue[Q, A]
+	next   *line[Q, A] // in the queue's list
+	// waiting are the requests that are in no flight yet, from head on.
+	waiting []Request[Q, A]
+	head    int
+	credit  int // what it may still take before it is another one's turn
+
+	// Also those in flights:
+	count, bytes int
+	tallied      uint64 // see window.tally
+}
+
+// release gives a line back for which no answer is to come.
+func (l *line[Q, A]) release() {
+	q := l.home
+	if l.count > 0 || l == q.latest {
+		return
+	}
+	delete(q.lines, l.client)
+	if len(q.spare) < linesSpare {
+		l.client = ""
+		if cap(l.waiting) > spareRoomMost {
+			l.waiting = nil
+		}
+		q.spare = append(q.spare, l)
+	}
+}
+
+// empty notes that no request waits in a line any more.
+func (l *line[Q, A]) empty() {
+	l.waiting, l.head = l.waiting[:0], 0
+	if cap(l.waiting) > lineRoomMost {
+		l.waiting = nil
+	}
+}

@@ -47,6 +47,8 @@ const (
 	KindLastRun          byte = 15
 )
 
+var ErrShortMessage = errors.New("message is too short for its type")
+
 // MessageKind names the kind of an encoded message, for traces.
 func MessageKind(payload []byte) string {
 	if len(payload) == 0 {
@@ -93,5 +95,3 @@ func RaftClass(m *raftpb.Message) port.Class {
 	}
 	return port.Urgent
 }
-
-var ErrShortMessage = errors.New("message is too short for its type")

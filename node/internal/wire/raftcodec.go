@@ -64,6 +64,15 @@ func EncodeRaft(m *raftpb.Message) []byte {
 	return appendNumber(b, msgVote, m.Vote)
 }
 
+// DecodeRaft reads what encodeRaft has written, but for the first byte. It keeps no reference to b.
+func DecodeRaft(b []byte) (*raftpb.Message, error) {
+	if m := decodeUsual(b); m != nil {
+		return m, nil
+	}
+	m := &raftpb.Message{}
+	return m, proto.Unmarshal(b, m)
+}
+
 func encodeRare(m *raftpb.Message) []byte {
 	b := make([]byte, 1, 1+proto.Size(m))
 	b[0] = KindRaft
@@ -120,15 +129,6 @@ type heard struct {
 	kind                                                       raftpb.MessageType
 	reject                                                     bool
 	to, from, term, logTerm, index, commit, rejectHint, ballot uint64
-}
-
-// DecodeRaft reads what encodeRaft has written, but for the first byte. It keeps no reference to b.
-func DecodeRaft(b []byte) (*raftpb.Message, error) {
-	if m := decodeUsual(b); m != nil {
-		return m, nil
-	}
-	m := &raftpb.Message{}
-	return m, proto.Unmarshal(b, m)
 }
 
 // decodeUsual returns nil for a message that has anything unusual, or is damaged.

@@ -1,0 +1,115 @@
+package raftlog
+
+import (
+	"errors"
+	"fmt"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/wal"
+)
+
+// ErrLogMissing is what errors.Is finds in the error of Open when the member has lived, but the disk of its log holds none. Both disks are
+// as they were.
+var ErrLogMissing = errors.New("the WAL of this member is missing")
+
+// Read reads the log, and holds it to what is known of it otherwise. Nothing on either disk is changed.
+func Read(config *core.Config, ports *Ports, fits func(bytes int64) error) (*wal.Found, error) {
+	known, err := wal.ReadReach(ports.SnapshotDisk)
+	if err != nil {
+		return nil, fmt.Errorf("open the WAL: %w", err)
+	}
+	found, err := wal.Read(ports.WALDisk, config.Identity(), wal.Options{SegmentBytes: config.SegmentBytes, Reach: known, Fits: fits,
+		ReadBytes: int64(config.Limits.LogReadBytes), ScanBytes: int64(config.Limits.LogScanBytes),
+		NewNames: config.NewFileNames})
+	if err != nil {
+		return nil, fmt.Errorf("open the WAL: %w", err)
+	}
+	if err := checkLives(config, ports.SnapshotDisk, found.Recovered(), known); err != nil {
+		return nil, errors.Join(err, found.Close())
+	}
+	return found, nil
+}
+
+// Recover loads what a start has read. from is the snapshot that the entries follow, or zero.
+func (w *Log) Recover(r *wal.Recovered, from core.SavedSnapshot) {
+	w.entries.hardState = r.HardState
+	if r.Snapshot != nil {
+		w.InstallSnapshot(from)
+		w.entries.reachBack(r.History)
+	}
+	w.entries.append(r.Entries)
+	// The commit index is persisted lazily, but a snapshot holds only committed entries.
+	if hs := r.HardState; hs != nil && hs.GetCommit() < from.Index {
+		w.entries.hardState = &raftpb.HardState{
+			Term:   new(hs.GetTerm()),
+			Vote:   new(hs.GetVote()),
+			Commit: new(from.Index),
+		}
+	}
+	w.lastIndex = w.entries.last()
+	w.lastTerm = w.entries.base.term
+	w.note(r.Entries)
+}
+
+// Open opens the recovered WAL for writing. It blocks.
+func (w *Log) Open(found *wal.Found) error {
+	recovered := found.Recovered()
+	log, err := found.Begin()
+	if err != nil {
+		return fmt.Errorf("open the WAL: %w", err)
+	}
+	w.log = log
+	w.hardState = recovered.HardState
+	w.durable = recovered.HardState
+	w.unsettled = true
+	if err := w.openReach(log); err != nil {
+		return errors.Join(err, log.Close())
+	}
+	return nil
+}
+
+// Abort closes the files after a start has failed. It blocks.
+func (w *Log) Abort() error { return errors.Join(w.reach.file.Close(), w.log.Close()) }
+
+// Bootstrap writes the first entries and hard state of an empty log, and calls done when they are
+// durable. A nonzero incarnation replaces the WAL's.
+func (w *Log) Bootstrap(
+	hs *raftpb.HardState, entries []*raftpb.Entry, incarnation uint64, done func(),
+) {
+	w.hardState = hs
+	w.note(entries)
+	w.queue = append(w.queue, appendRequest{
+		batch: wal.Batch{Entries: entries, Incarnation: incarnation},
+		done: func() {
+			w.entries.hardState = hs
+			done()
+		},
+	})
+}
+
+// checkLives refuses to begin anew for a member that has lived: what it has acknowledged, and whom it voted for, is in the log that is missing.
+func checkLives(config *core.Config, disk port.Disk, r *wal.Recovered, known *wal.Reach) error {
+	if !r.None {
+		return nil
+	}
+	if known != nil && known.Seq > 0 {
+		return fmt.Errorf("%w: no segment found, although it was written up to entry %d (segment "+
+			"%d, incarnation %d)", ErrLogMissing,
+			known.Last, known.Seq, known.Incarnation)
+	}
+	snapshots, err := snapshot.List(disk)
+	if err != nil {
+		return err
+	}
+	if n := len(snapshots); n > 0 {
+		return fmt.Errorf("%w: no segment found, although snapshot %s exists", ErrLogMissing, snapshots[n-1].Name)
+	}
+	if config.Lived {
+		return fmt.Errorf("%w: no segment found, although the member was started before", ErrLogMissing)
+	}
+	return nil
+}

@@ -10,123 +10,143 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Config is what a member is told about itself. Zero values of the optional fields mean the default.
+// Config is the configuration of a member. The zero value of an optional field selects its default.
 type Config struct {
-	// ID and ClusterID name the member and its cluster; both are required (see MemberIDFor and ClusterIDFor).
-	ID        port.MemberID
+	// ID identifies the member. It is required. See MemberIDFor.
+	ID port.MemberID
+	// ClusterID identifies the cluster. It is required. See ClusterIDFor.
 	ClusterID uint64
-	// Bootstrap lists all members of a new cluster, this one included. It is used only when the disk is empty. None: this member was added to a running cluster.
+	// Bootstrap lists all members of a new cluster, including this one. It is used only if the disk
+	// is empty. An empty list means that this member was added to a running cluster.
 	Bootstrap []Peer
-	// Joins lists other members of that running cluster. It is used until this member's own state says who they are, and need not be complete: those who know this member
-	// look for it, too.
+	// Joins lists other members of that running cluster. It is used until this member's own state
+	// contains the membership. It may be incomplete, since peers also connect to this member.
 	Joins []Peer
-	// Life tells this run of the member from all others of the same id, those whose data was lost included: a number drawn at random, by whoever
-	// opens the member. It lets a member with an empty disk tell answers to its own questions from those to an earlier run.
+	// Life is a random number, drawn by the caller of Open. It distinguishes this process from all
+	// others with the same ID, including those whose data was lost. A member with an empty disk
+	// uses it to ignore responses that were meant for an earlier process.
 	Life uint64
-	// Lived says that the member is known to have run before, apart from what its disks say: then it does not begin with an empty one.
+	// Lived is set if the member is known to have run before, whatever its disks contain. It then
+	// refuses to start with an empty WAL.
 	Lived bool
-	// NewFileNames says that the data directory's format is raised already (filenames.go).
+	// NewFileNames is set if the data directory was already upgraded to the current file names.
 	NewFileNames bool
-	// Name and ClientURLs are what the member publishes of itself: see Ports.Joined.
+	// Name and ClientURLs are the attributes that the member publishes. See Ports.Joined.
 	Name       string
 	ClientURLs []string
-	// ClaimVote has a learner that has joined ask for its promotion, as it has replaced a voter.
-	// StrictReconfig is Change.Strict for that.
-	ClaimVote, StrictReconfig bool
+	// ClaimVote makes a learner that has replaced a voter request its promotion after it joins.
+	ClaimVote bool
+	// StrictReconfig is the value of Change.Strict for that promotion.
+	StrictReconfig bool
 
-	// TickInterval is raft's unit of time and the interval of heartbeats (default 100 ms).
+	// TickInterval is Raft's unit of time, and the heartbeat interval (default 100 ms).
 	TickInterval time.Duration
-	// ElectionTicks is how many ticks without a leader start an election (default 10); the draw is between once and twice that.
+	// ElectionTicks is the election timeout in ticks (default 10). The randomized timeout lies
+	// between this value and twice this value.
 	ElectionTicks int
-	// DisablePreVote turns the pre-vote phase of elections off (etcd's --pre-vote=false).
+	// DisablePreVote turns off the pre-vote phase of elections (etcd's --pre-vote=false).
 	DisablePreVote bool
 
-	// SnapshotBytes is how many bytes of log since the last snapshot start a new one, if that snapshot was not larger
-	// (default 64 MiB).
+	// SnapshotBytes is the growth of the WAL that triggers a snapshot (default 64 MiB). If the
+	// previous snapshot is larger, its size applies instead.
 	SnapshotBytes int64
-	// SnapshotEntries, if not zero, also starts a snapshot after that many log entries.
+	// SnapshotEntries, if not zero, also triggers a snapshot after this many entries.
 	SnapshotEntries uint64
-	// CatchUpEntries and CatchUpBytes bound the applied entries kept in memory for followers that lag (defaults 5,000 and 16 MiB). The
-	// log on the disk keeps more; a follower behind that is sent a snapshot.
+	// CatchUpEntries and CatchUpBytes limit the applied entries that stay in memory for lagging
+	// followers (defaults 5,000 and 16 MiB). The WAL keeps more. A follower that is behind the WAL
+	// receives a snapshot.
 	CatchUpEntries uint64
 	CatchUpBytes   int64
-	// RetainBytes is how much of the log the disk keeps at least for followers that lag, if the state is not larger (default 64 MiB); and
-	// it keeps CatchUpEntries entries, within reason. See retention.go.
+	// RetainBytes is the minimum of WAL that is kept for lagging followers, unless the state is
+	// larger (default 64 MiB). The WAL also keeps CatchUpEntries entries, up to a size limit.
 	RetainBytes int64
-	// RetainLog is how much of the past the disks keep, so that the cluster's state can be wound back (default: none). See past.go.
+	// RetainLog is how much old WAL and how many old snapshots are kept, so that an earlier state
+	// can be restored (default: none).
 	RetainLog Retained
-	// BackupKeep is how far back the backups in Ports.Backup reach; 0: nothing is ever removed.
+	// BackupKeep is the retention period of the backups in Ports.Backup. Zero keeps them forever.
 	BackupKeep time.Duration
-	// FollowCompare is the time between two comparisons of a shadow's hash with its source's
+	// FollowCompare is the interval at which a shadow compares its hash with that of its source
 	// (default 10 min).
 	FollowCompare time.Duration
-	// SegmentBytes is the size of a file of the log (default 64 MiB).
+	// SegmentBytes is the size of a WAL segment (default 64 MiB).
 	SegmentBytes int64
 
-	// MaxPendingRequests and MaxPendingBytes bound the proposals that wait in this member (defaults
-	// 25,000 and 320 MiB). One client may have four fifths of that waiting (see shareOfFree). Who
-	// has more is refused with ErrTooManyRequests. As many linearizable reads may wait.
+	// MaxPendingRequests and MaxPendingBytes limit the proposals that are pending in this member
+	// (defaults 25,000 and 320 MiB). One client may use four fifths of that. Its further requests
+	// fail with ErrTooManyRequests. The same number of linearizable reads may be pending.
 	MaxPendingRequests int
 	MaxPendingBytes    int
-	// MaxPendingLeaseAsks bounds the renewals of leases, and other questions about them, that wait in this member (default 1,048,576); more
-	// are refused likewise. They are small, and a cluster's clients may come with all of theirs at once, as when they find it again.
+	// MaxPendingLeaseAsks limits the pending lease renewals and other lease queries in the same way
+	// (default 1,048,576). They are small, and all clients may send theirs at once, for example
+	// when they reconnect.
 	MaxPendingLeaseAsks int
-	// MaxBatchRequests and MaxBatchBytes bound one log entry (defaults 1,024 and 1 MiB); a single larger request still travels alone.
+	// MaxBatchRequests and MaxBatchBytes limit one log entry (defaults 1,024 and 1 MiB). A larger
+	// request gets an entry of its own.
 	MaxBatchRequests int
 	MaxBatchBytes    int
-	// RequestTimeout is how long a proposal or linearizable read may take before its outcome is called unknown (default 5 s and
-	// twice the election timeout, as etcd).
+	// RequestTimeout is the time after which a proposal or a linearizable read fails with an
+	// unknown outcome (default 5 s plus twice the election timeout, as in etcd).
 	RequestTimeout time.Duration
-	// HealthyAfter is for how long another member must have been connected to count as being there, where a change of the members is judged (default 5 s, as with etcd).
+	// HealthyAfter is how long a peer must have been connected to count as healthy when a
+	// membership change is checked (default 5 s, as in etcd).
 	HealthyAfter time.Duration
-	// PromoteLearners has this member, while it leads, let learners vote that have kept up for HealthyAfter.
+	// PromoteLearners makes this member, as leader, promote learners that have been caught up for
+	// HealthyAfter.
 	PromoteLearners bool
-	// LeaseCheckpointInterval is how much of a lease's time passes without a renewal until what remains is written into the log, so that the
-	// next leader goes on from there (default 5 minutes).
+	// LeaseCheckpointInterval is the time without a renewal after which the remaining TTL of a
+	// lease is logged, so that the next leader continues from it (default 5 min).
 	LeaseCheckpointInterval time.Duration
-	// History is how much history this member keeps while it leads; the zero value is all.
+	// History configures the auto-compaction that this member runs as leader. The zero value keeps
+	// all revisions.
 	History History
-	// AlarmQuota has this member end the alarm for space that it has raised, once there is room again under so many bytes (call.Limits.QuotaBytes). 0 or less: a person ends it.
+	// AlarmQuota makes this member clear its own NOSPACE alarm once usage is safely below this many
+	// bytes (call.Limits.QuotaBytes). If it is not positive, an operator must clear the alarm.
 	AlarmQuota int64
-	// KnownFormat is the newest format version that this member reads (default: all that this build knows). Tests have members of older builds with it.
+	// KnownFormat is the newest format version that this member reads (default: the newest of this
+	// build). Tests use it to simulate older builds.
 	KnownFormat format.Version
-	// ChunkBytes is the size of a piece of a snapshot on its way to another member (default 256 KiB).
+	// ChunkBytes is the chunk size of a snapshot transfer (default 256 KiB).
 	ChunkBytes int
-	// CompareInterval is the pause between two comparisons of the members' states (default 10 s).
+	// CompareInterval is the pause between two checks of the members' state hashes (default 10 s).
 	CompareInterval time.Duration
-	// CompareHistory, unless 0, has the leader also compare the members' history, at the last compaction: once in so long at most.
+	// CompareHistory, if not zero, makes the leader also compare the members' hashes at the last
+	// compaction. It is the minimum interval between two such checks.
 	CompareHistory time.Duration
-	// ScrubInterval is how long the disks rest after all checksums on them were compared, until that begins again (default 1 hour).
+	// ScrubInterval is the pause between two passes that verify all checksums on the disks
+	// (default 1 h).
 	ScrubInterval time.Duration
-	// Limits bound what the member does at a time.
+	// Limits bound how much work the member does at a time.
 	Limits Limits
 }
 
 const (
-	DefaultTickInterval       = 100 * time.Millisecond
-	defaultElectionTicks      = 10
-	defaultSnapshotBytes      = 64 << 20
-	defaultCatchUpEntries     = 5000
-	defaultCatchUpBytes       = 16 << 20
-	defaultRetainBytes        = 64 << 20
-	defaultSegmentBytes       = 64 << 20
+	// DefaultTickInterval is the default of Config.TickInterval.
+	DefaultTickInterval = 100 * time.Millisecond
+	// DefaultMaxPendingRequests is the default of Config.MaxPendingRequests.
 	DefaultMaxPendingRequests = 25000
-	defaultMaxPendingBytes    = 320 << 20
-	defaultMaxPendingAsks     = 1 << 20
-	defaultMaxBatchRequests   = 1024
-	defaultMaxBatchBytes      = 1 << 20
-	defaultRequestTimeout     = 5 * time.Second
-	defaultChunkBytes         = 256 << 10
-	defaultLeaseCheckpoint    = 5 * time.Minute
-	defaultHealthyAfter       = 5 * time.Second
-	defaultScrubInterval      = time.Hour
-	defaultCompareInterval    = 10 * time.Second
-
-	// heartbeatTicks: a heartbeat each tick, so that TickInterval is etcd's heartbeat interval.
+	// HeartbeatTicks is 1, so that Config.TickInterval equals etcd's heartbeat interval.
 	HeartbeatTicks = 1
+
+	defaultElectionTicks    = 10
+	defaultSnapshotBytes    = 64 << 20
+	defaultCatchUpEntries   = 5000
+	defaultCatchUpBytes     = 16 << 20
+	defaultRetainBytes      = 64 << 20
+	defaultSegmentBytes     = 64 << 20
+	defaultMaxPendingBytes  = 320 << 20
+	defaultMaxPendingAsks   = 1 << 20
+	defaultMaxBatchRequests = 1024
+	defaultMaxBatchBytes    = 1 << 20
+	defaultRequestTimeout   = 5 * time.Second
+	defaultChunkBytes       = 256 << 10
+	defaultLeaseCheckpoint  = 5 * time.Minute
+	defaultHealthyAfter     = 5 * time.Second
+	defaultScrubInterval    = time.Hour
+	defaultCompareInterval  = 10 * time.Second
 )
 
-// WithDefaults returns the configuration with its optional fields set, or says what is wrong with it. Limits that only other packages know stay zero.
+// WithDefaults returns the configuration with its defaults set, or an error if it is invalid.
+// Fields whose defaults belong to other packages stay zero.
 func (c Config) WithDefaults() (Config, error) {
 	if c.ID == 0 || c.ClusterID == 0 {
 		return c, errors.New("node: member id and cluster id must not be zero")
@@ -149,9 +169,11 @@ func (c Config) WithDefaults() (Config, error) {
 	defaulted(&c.HealthyAfter, defaultHealthyAfter)
 	defaulted(&c.ScrubInterval, defaultScrubInterval)
 	defaulted(&c.CompareInterval, defaultCompareInterval)
-	defaulted(&c.RequestTimeout, defaultRequestTimeout+2*time.Duration(c.ElectionTicks)*c.TickInterval)
+	defaulted(&c.RequestTimeout,
+		defaultRequestTimeout+2*time.Duration(c.ElectionTicks)*c.TickInterval)
 	if c.ElectionTicks <= HeartbeatTicks {
-		return c, fmt.Errorf("node: the election timeout is %d heartbeat intervals; it must be more than %d", c.ElectionTicks, HeartbeatTicks)
+		return c, fmt.Errorf("node: the election timeout is %d heartbeat intervals; it must be "+
+			"more than %d", c.ElectionTicks, HeartbeatTicks)
 	}
 	if c.LeaseCheckpointInterval < 0 {
 		return c, fmt.Errorf("node: invalid lease checkpoint interval %v",
@@ -164,32 +186,34 @@ func (c Config) WithDefaults() (Config, error) {
 		return c, fmt.Errorf("node: snapshot chunk size %d or batch size %d is too large for a "+
 			"message; both are limited to %d bytes", c.ChunkBytes, c.MaxBatchBytes, most)
 	}
-	if err := errors.Join(c.History.check(), c.Limits.complete()); err != nil {
-		return c, err
-	}
-	return c, nil
+	err := errors.Join(c.History.check(), c.Limits.complete())
+	return c, err
 }
 
-// Identity is whose files the member takes for its own.
+// Identity returns the cluster id and member id that this member's files must carry.
 func (c *Config) Identity() wal.Identity {
 	return wal.Identity{Cluster: c.ClusterID, Member: uint64(c.ID)}
 }
 
-// Retained says how much of the past a member's disks keep. Where both are set, the past ends at what comes first.
+// Retained limits the old WAL segments and snapshots that a member keeps. If both fields are set,
+// the stricter one applies.
 type Retained struct {
-	For   time.Duration // 0: its age does not matter
-	Bytes int64         // of the log, of snapshots, and of files of values that only they keep; 0: their size does not matter
+	// For is the retention period. Zero means no limit by age.
+	For time.Duration
+	// Bytes limits the total size of the WAL, the snapshots, and the value files that only these
+	// refer to. Zero means no limit by size.
+	Bytes int64
 }
 
-// History says how much history a leader keeps. What is older it compacts by itself. At most one of the two is set; none: nothing is compacted by itself.
+// History configures auto-compaction. At most one field may be set. The zero value disables it.
 type History struct {
-	// Time keeps what could be read so long ago (etcd's mode periodic).
+	// Time keeps the revisions that were readable this long ago (etcd's mode periodic).
 	Time time.Duration
-	// Revisions keeps that many revisions before the newest one (etcd's mode revision).
+	// Revisions keeps this many revisions before the current one (etcd's mode revision).
 	Revisions int64
 }
 
-// check refuses what can't work.
+// check returns an error if h is invalid.
 func (h *History) check() error {
 	switch {
 	case h.Time < 0 || h.Revisions < 0:
@@ -200,6 +224,7 @@ func (h *History) check() error {
 	return nil
 }
 
+// defaulted sets *v to d if it is zero.
 func defaulted[T int | int64 | uint64 | time.Duration | format.Version](v *T, d T) {
 	if *v == 0 {
 		*v = d

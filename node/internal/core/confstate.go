@@ -7,8 +7,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// ConfStateOf is raft's configuration of these members. The state's members are its one source.
-// What a snapshot or the log says of it is written for older builds and for etcd, and not read.
+// ConfStateOf returns the Raft configuration for a list of members. The state machine's member list
+// is the only source of that configuration. The copies in snapshots and in the WAL are written for
+// older builds and for etcd, and are not read.
 func ConfStateOf(members []statemachine.MemberInfo) *raftpb.ConfState {
 	cs := &raftpb.ConfState{}
 	for _, m := range members {
@@ -21,7 +22,7 @@ func ConfStateOf(members []statemachine.MemberInfo) *raftpb.ConfState {
 	return cs
 }
 
-// EncodeConfState is raft's configuration as a state keeps it.
+// EncodeConfState returns the deterministic encoding of cs that the state machine stores.
 func EncodeConfState(cs *raftpb.ConfState) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(cs)
 	if err != nil {

@@ -1,6 +1,6 @@
 package core
 
-// SavedSnapshot is a snapshot on this member's disk.
+// SavedSnapshot describes a snapshot on this member's disk.
 type SavedSnapshot struct {
 	Index, Term uint64
 	Bytes       int64
@@ -9,7 +9,7 @@ type SavedSnapshot struct {
 // Volume is a disk that can report its free bytes.
 type Volume interface{ Room() (int64, error) }
 
-// FreeBytes is how much room a disk has; -1: it can't tell.
+// FreeBytes returns the free bytes of a disk, or -1 if they are unknown.
 func FreeBytes(d Volume) int64 {
 	room, err := d.Room()
 	if err != nil {

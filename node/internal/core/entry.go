@@ -8,32 +8,42 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// DecodeEntry returns what an entry of the log proposes; nil for one that has no effect, such as raft writes at the beginning of a term. known is the newest format version that is read.
-func DecodeEntry(e *raftpb.Entry, known format.Version) (envelope *statemachine.Envelope, err error) {
+// DecodeEntry returns the proposal in a log entry. It returns nil for an entry without effect, such
+// as the empty entry that starts a term. known is the newest format version to accept.
+func DecodeEntry(
+	e *raftpb.Entry, known format.Version,
+) (envelope *statemachine.Envelope, err error) {
 	if e.GetType() != raftpb.EntryNormal {
 		cc := &raftpb.ConfChange{}
-		if err = proto.Unmarshal(e.GetData(), cc); err == nil {
-			envelope, err = statemachine.DecodeChange(ChangeKind(cc.GetType()), cc.GetNodeId(), cc.GetContext(), known)
+		err = proto.Unmarshal(e.GetData(), cc)
+		if err == nil {
+			envelope, err = statemachine.DecodeChange(
+				ChangeKind(cc.GetType()), cc.GetNodeId(), cc.GetContext(), known)
 		}
 	} else if len(e.GetData()) > 0 {
 		envelope, err = statemachine.Decode(e.GetData(), known)
 		if err == nil && envelope.Change != nil {
-			envelope = nil // such a change is raft's too, and this entry is none of raft's
+			// A membership change is valid only in a ConfChange entry, which Raft applies too.
+			envelope = nil
 		}
 	}
 	return envelope, err
 }
 
-// ChangeEntry is the entry that a change of the members travels in; encoded is its envelope.
+// ChangeEntry returns the ConfChange entry for a membership change. encoded is its envelope.
 func ChangeEntry(c *statemachine.MemberChange, encoded []byte) *raftpb.Entry {
-	data, err := proto.Marshal(&raftpb.ConfChange{Type: raftChange(c.RaftKind()).Enum(), NodeId: new(c.Member.ID), Context: encoded})
+	data, err := proto.Marshal(&raftpb.ConfChange{
+		Type:    raftChange(c.RaftKind()).Enum(),
+		NodeId:  new(c.Member.ID),
+		Context: encoded,
+	})
 	if err != nil {
 		panic("node: a configuration change can't be encoded: " + err.Error())
 	}
 	return &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Data: data}
 }
 
-// ChangeKind is what the state machine calls a change of raft's configuration.
+// ChangeKind maps a ConfChange type to the state machine's kind of change, or to 0 if it has none.
 func ChangeKind(t raftpb.ConfChangeType) statemachine.MemberChangeKind {
 	switch t {
 	case raftpb.ConfChangeAddNode:
@@ -48,7 +58,7 @@ func ChangeKind(t raftpb.ConfChangeType) statemachine.MemberChangeKind {
 	return 0
 }
 
-// raftChange is the reverse of changeKind.
+// raftChange is the inverse of ChangeKind.
 func raftChange(kind statemachine.MemberChangeKind) raftpb.ConfChangeType {
 	switch kind {
 	case statemachine.AddLearner:

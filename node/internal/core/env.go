@@ -13,18 +13,18 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Env is what all parts of a member share: who it is, its ports, raft and the state machine, what it knows of its term, and the turn that
-// runs. A part keeps a pointer to it. It does not know the other parts; the member, which does, sequences them.
+// Env is the state that all components of a member share: the configuration, clock and logger, Raft
+// and the state machine, the term and role, and the current turn. Each component keeps a pointer to
+// it. See NewOwner.
 type Env struct {
 	config Config
 	clock  port.Clock
 	logger port.Logger
-	// follows reports that the member was started as part of a shadow cluster.
+	// follows is set if the member was started as part of a shadow cluster.
 	follows bool
-	// incarnation tells this run of the member from its earlier ones; it is durable in the log.
+	// incarnation counts the starts of this member. It is durable in the WAL.
 	incarnation uint64
 
-	// raft and machine are for reading. What changes them is in writable.go.
 	raft      readonly.Raft
 	machine   readonly.Machine
 	confState *raftpb.ConfState
@@ -33,27 +33,29 @@ type Env struct {
 	turn
 
 	stopping bool
-	failed   error // why the member can't go on; nil while it can
-	// halted has all that waits answered when the member can't go on.
+	// failed is the error that halted the member, or nil.
+	failed error
+	// halted is called by Halt. It fails all pending requests.
 	halted func(error)
 }
 
-// standing is where a member stands in its cluster, as raft said last.
+// standing is the member's term, leader and role as of Raft's last Ready.
 type standing struct {
 	term   uint64
-	leader port.MemberID // 0: none known
+	leader port.MemberID // 0 if none is known
 	role   Role
 	// leaderLostAt is when the last known leader was lost.
 	leaderLostAt port.Instant
 }
 
-// turn is what belongs to the turn that runs.
+// turn is the state of the current iteration of the event loop.
 type turn struct {
-	now   port.Instant // the time of this turn, once it was asked for
-	begun bool         // now is set
-	// outcomes are called when the turn's state is published.
+	// now caches the clock. It is valid if begun is set.
+	now   port.Instant
+	begun bool
+	// outcomes are the callbacks that Later has queued.
 	outcomes []func()
-	// wanted: something was asked for since the turn's end began, which takes another turn.
+	// wanted is set if RequestTurn was called since the end of this turn began.
 	wanted bool
 }
 
@@ -63,6 +65,7 @@ func (c *Env) ID() port.MemberID { return c.config.ID }
 // Config returns the member's configuration, with its defaults set. Callers must not modify it.
 func (c *Env) Config() *Config { return &c.config }
 
+// ElectionTimeout returns the election timeout before randomization.
 func (c *Env) ElectionTimeout() time.Duration {
 	return time.Duration(c.config.ElectionTicks) * c.config.TickInterval
 }
@@ -79,17 +82,18 @@ func (c *Env) Machine() readonly.Machine { return c.machine }
 // ConfState returns the voters and learners as of the last applied entry.
 func (c *Env) ConfState() *raftpb.ConfState { return c.confState }
 
-// SoleVoter says whether nobody but this member votes.
+// SoleVoter reports whether this member is the only voter.
 func (c *Env) SoleVoter() bool {
 	cs := c.confState
-	return len(cs.GetVoters()) == 1 && cs.GetVoters()[0] == uint64(c.config.ID) && len(cs.GetVotersOutgoing()) == 0
+	return len(cs.GetVoters()) == 1 && cs.GetVoters()[0] == uint64(c.config.ID) &&
+		len(cs.GetVotersOutgoing()) == 0
 }
 
-// Alone says whether there is no other member, not even one that learns.
+// Alone reports whether this member is the only voter, and there are no learners.
 func (c *Env) Alone() bool { return c.SoleVoter() && len(c.confState.GetLearners()) == 0 }
 
-// ShadowPending says that the cluster is to follow another one, and has yet to begin. Nothing may
-// change its keys until then.
+// ShadowPending reports whether the cluster is configured as a shadow, but has not begun to copy
+// its source. Its keys must not change until then.
 func (c *Env) ShadowPending() bool {
 	return c.follows && c.machine.Phase() == statemachine.NoShadow
 }
@@ -106,17 +110,18 @@ func (c *Env) Role() Role { return c.role }
 // LeaderLostAt returns when the last known leader was lost.
 func (c *Env) LeaderLostAt() port.Instant { return c.leaderLostAt }
 
-// IsLeader says whether this member leads, as raft said last.
+// IsLeader reports whether this member is the leader as of Raft's last Ready.
 func (c *Env) IsLeader() bool { return c.leader == c.config.ID }
 
-// IsLeaderIn says whether this member leads in that term as far as raft, which may have heard of another leader in this very turn, knows.
+// IsLeaderIn reports whether this member is the leader in the given term. Unlike IsLeader it
+// queries Raft, which may have learned of another leader in this turn.
 func (c *Env) IsLeaderIn(term uint64) bool {
 	s := c.raft.BasicStatus()
 	return s.RaftState == raft.StateLeader && s.GetTerm() == term
 }
 
-// AppliedOwnTerm says whether an entry of the present term is applied. A leader of which that is true has applied all that former leaders had
-// committed.
+// AppliedOwnTerm reports whether an entry of the current term is applied. If so, a leader has
+// applied all entries that earlier leaders committed.
 func (c *Env) AppliedOwnTerm() bool {
 	_, term := c.machine.Applied()
 	return term == c.term
@@ -125,15 +130,16 @@ func (c *Env) AppliedOwnTerm() bool {
 // Clock returns the member's clock. Within a turn, use Now for the time.
 func (c *Env) Clock() port.Clock { return c.clock }
 
-// Now is the time of this turn.
+// Now returns the time of the current turn. Only the first call in a turn reads the clock.
 func (c *Env) Now() port.Instant {
 	if !c.turn.begun {
-		c.turn.now, c.turn.begun = c.clock.Now(), true
+		c.turn.now = c.clock.Now()
+		c.turn.begun = true
 	}
 	return c.turn.now
 }
 
-// Later has f called at the end of the turn, when its state is published.
+// Later queues f to run at the end of the turn, after the turn's state is published.
 func (c *Env) Later(f func()) { c.outcomes = append(c.outcomes, f) }
 
 // RequestTurn schedules another turn right after this one, for work that was queued too late.
@@ -148,7 +154,8 @@ func (c *Env) Stopping() bool { return c.stopping }
 // Err returns the error that halted the member, or nil.
 func (c *Env) Err() error { return c.failed }
 
-// Fail stops the member for good: what its disk holds is no longer known.
+// Fail logs a disk error and halts the member, since the disk's contents are now unknown. It does
+// nothing if the member has already halted.
 func (c *Env) Fail(err error) {
 	if c.failed != nil {
 		return
@@ -162,13 +169,13 @@ func (c *Env) Fail(err error) {
 	c.Halt(err)
 }
 
-// Halt is the end of a member that can't go on.
+// Halt stops the member permanently, and fails its pending requests. err must not be nil.
 func (c *Env) Halt(err error) {
 	c.failed = err
 	c.halted(err)
 }
 
-// Panicf ends the process: an invariant does not hold.
+// Panicf reports a violated invariant. The message includes the member's id and term.
 func (c *Env) Panicf(format string, args ...any) {
 	panic(fmt.Sprintf("node: member %x, term %d: %s", uint64(c.config.ID), c.term,
 		fmt.Sprintf(format, args...)))

@@ -2,22 +2,28 @@ package core
 
 import "github.com/detcd/detcd/statemachine"
 
-// FirstTerm is raft's term of the entries that found a cluster. All later entries, and all elections, have higher terms.
+// FirstTerm is the term of the entries that bootstrap a cluster. All later entries, and all
+// elections, have higher terms.
 const FirstTerm = 1
 
-// RestoredEntryTerm is the term of the entry that a restored state is as of. It is higher than that
-// of the entries that found an empty cluster. So a member that is started with an empty disk by
-// mistake founds nothing, and is let in by a leader.
+// RestoredEntryTerm is the term of the last entry of a restored state. It is higher than FirstTerm.
+// So a member that is started with an empty disk by mistake does not bootstrap a cluster, but is
+// admitted by a leader.
 const RestoredEntryTerm = FirstTerm + 1
 
 const (
-	// eraTerms is how many terms an era has: an election each second for 30 years.
+	// eraTerms is the number of terms in an era: one election per second for 30 years.
 	eraTerms = 1_000_000_000
-	// eraMax keeps terms below 2^53, so that readers of JSON get them exactly.
+	// eraMax keeps terms below 2^53, so that JSON parsers read them exactly.
 	eraMax = 999_999
 )
 
+// EraOf returns the era of a term. An era is the range of terms that one history of a cluster uses,
+// so that Raft never confuses the entries of two histories. A bootstrapped cluster is in era 0.
 func EraOf(term uint64) uint64 { return term / eraTerms }
 
-// FirstTermOf is the term in which a cluster begins with a state.
-func FirstTermOf(state *statemachine.View) uint64 { return (1 + state.DataHash()%eraMax) * eraTerms }
+// FirstTermOf returns the first term of a cluster that is restored from state. Its era follows from
+// the hash of the data.
+func FirstTermOf(state *statemachine.View) uint64 {
+	return (1 + state.DataHash()%eraMax) * eraTerms
+}

@@ -8,8 +8,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// MemberIDFor derives the id of a member of a static cluster as etcd does: the first eight bytes of the SHA-1 of its sorted
-// peer URLs followed by the cluster's token.
+// MemberIDFor derives the id of a member of a static cluster as etcd does: the first eight bytes of
+// the SHA-1 of its sorted peer URLs, followed by the cluster token.
 func MemberIDFor(peerURLs []string, token string) port.MemberID {
 	urls := slices.Sorted(slices.Values(peerURLs))
 	h := sha1.New()
@@ -20,7 +20,8 @@ func MemberIDFor(peerURLs []string, token string) port.MemberID {
 	return port.MemberID(binary.BigEndian.Uint64(h.Sum(nil)))
 }
 
-// ClusterIDFor derives the id of a static cluster as etcd does: the first eight bytes of the SHA-1 of its members' sorted ids.
+// ClusterIDFor derives the id of a static cluster as etcd does: the first eight bytes of the SHA-1
+// of its sorted member ids.
 func ClusterIDFor(members []port.MemberID) uint64 {
 	h := sha1.New()
 	for _, id := range slices.Sorted(slices.Values(members)) {

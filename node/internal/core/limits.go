@@ -8,139 +8,183 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
+// These limits are constants, since they must be equal on all members.
 const (
-	// MaxLeaseOps is how many questions a message has at most. It is the same on all members, since others refuse a longer one: no option.
+	// MaxLeaseOps is the maximum number of operations in a lease message. Peers reject more.
 	MaxLeaseOps = 1024
-	// LeaseWindow is how far, in sequence numbers, a member's questions may overtake each other: the leader remembers what it answered
-	// within it. It is the same on all members: no option.
+	// LeaseWindow is how far, in sequence numbers, a member's lease messages may be reordered. The
+	// leader remembers its responses within this window.
 	LeaseWindow = 256
 )
 
-// MaxPendingChanges is how many changes may wait in a member. Nobody makes as many by hand.
+// MaxPendingChanges limits the membership changes that are pending in a member. It is far more than
+// an operator makes by hand.
 const MaxPendingChanges = 64
 
-// Limits bound how much a member does at a time, and how long it waits until it does more. Zero means the default, which production always has: nobody
-// has to know these figures to run a cluster. The simulator draws them down to very small ones. So a short run sees what a member does where something
-// is full, or comes in several pieces.
+// Limits bound how much work a member does at a time, and how long it pauses in between. Zero
+// selects the default. Production always uses the defaults, so operators need not know these
+// values. The simulator draws very small ones, so that a short run reaches full queues and split
+// transfers.
 //
-// Members of one cluster may have different limits: none of them changes what an entry of the log means, or what other members take. What has to be equal
-// on all members is a constant beside the code that needs it (statemachine.SessionWindow, leaseWindow, maxLeaseAsks, transfer.GiveUpTicks).
+// The members of a cluster may have different limits. No limit changes the meaning of a log entry,
+// or what a peer accepts. Values that must be equal on all members are constants, such as
+// statemachine.SessionWindow and transfer.GiveUpTicks.
 type Limits struct {
-	// AppendBytes bounds the entries in one append message to a follower (default 1 MiB); a larger entry travels alone. AppendsUnderWay is how many such
-	// messages may be unanswered (default 512). AppendsUnderWayBytes bounds what these hold (default 32 MiB): less than the network keeps waiting for
-	// a peer, since of more it drops some, and raft has to go back for that.
-	AppendBytes, AppendsUnderWay, AppendsUnderWayBytes int
-	// UncommittedBytes bounds the entries in a leader's log that are not committed (default 1 GiB): beyond it the leader takes no proposals. Three members
-	// together have less waiting. So it is reached where a majority hears the leader, but can't write: there the log would grow for as long as clients try.
+	// AppendBytes limits the entries in one MsgApp (default 1 MiB). A larger entry is sent alone.
+	AppendBytes int
+	// AppendsUnderWay limits the MsgApps in flight to one follower (default 512).
+	AppendsUnderWay int
+	// AppendsUnderWayBytes limits their total size (default 32 MiB). It is less than the network
+	// buffers for a peer. Beyond that the network drops messages, and Raft must resend them.
+	AppendsUnderWayBytes int
+	// UncommittedBytes limits the uncommitted entries in a leader's log (default 1 GiB). Beyond it
+	// the leader drops proposals. The pending proposals of three members stay below the default. So
+	// it is reached only if a quorum answers heartbeats but cannot write, where the log would
+	// otherwise grow for as long as clients retry.
 	UncommittedBytes int
-	// ApplyBytes bounds the entries that are applied between two looks at everything else (default 16 MiB).
+	// ApplyBytes limits the committed entries in one Ready (default 16 MiB).
 	ApplyBytes int
-	// BatchesUnderWay is how many batches of this member's requests may be on their way to the log, and how far their numbers are apart (default and
-	// most statemachine.SessionWindow/2). It stays below the window in which the state machine tells batches apart. So no batch that is still under way
-	// is ever taken for an old one.
+	// BatchesUnderWay limits this member's in-flight proposal batches, and the span of their
+	// sequence numbers (default and maximum statemachine.SessionWindow/2). It stays below the
+	// deduplication window, so that an in-flight batch is never mistaken for a duplicate.
 	BatchesUnderWay int
-	// ProposedBytes bounds what these batches cost together, in bytes, each request some more than
-	// it has (default 8 MiB; see requestCost). What is more waits in the member, where clients take
-	// turns. A disk writes so much within some hundredths of a second.
+	// ProposedBytes limits the total cost of these batches (default 8 MiB). A request costs its
+	// size plus a fixed overhead. Further requests are queued in the member, where clients are
+	// served round-robin. A disk writes the default amount in some tens of milliseconds.
 	ProposedBytes int
 
-	// NumberedFrom is how many batches, rounds of reads, messages about leases and streams of
-	// snapshots count as begun before the first one of this run of the member (default 0).
+	// NumberedFrom is the initial value of the counters that number batches, ReadIndex requests,
+	// lease messages and snapshot streams in this process (default 0).
 	NumberedFrom int
 
-	// ReadRounds is how many rounds of linearizable reads are under way at a time (default 8); reads that come meanwhile share the next.
-	// ReadRetryTicks is after how many ticks a round that was not answered is asked again (default 5).
-	ReadRounds, ReadRetryTicks int
+	// ReadRounds limits the ReadIndex requests in flight (default 8). Reads that arrive meanwhile
+	// share the next one.
+	ReadRounds int
+	// ReadRetryTicks is the time after which an unanswered ReadIndex request is retried (default
+	// 5).
+	ReadRetryTicks int
 
-	// LeaseMessages is how many messages with questions about leases may be unanswered (default 64), and LeaseAsksPerMessage how many questions are in
-	// one (default and most maxLeaseAsks). LeaseSpan bounds how far the numbers of these messages are apart (default and most leaseWindow).
-	LeaseMessages, LeaseAsksPerMessage, LeaseSpan int
-	// ExpiriesPerTick bounds how many leases end in one tick (default 512): a leader that finds many expired still has time for others.
+	// LeaseMessages limits the lease messages in flight (default 64).
+	LeaseMessages int
+	// LeaseAsksPerMessage limits the operations in one lease message (default and maximum 1,024).
+	LeaseAsksPerMessage int
+	// LeaseSpan limits the span of these messages' sequence numbers (default and maximum 256).
+	LeaseSpan int
+	// ExpiriesPerTick limits the leases that expire in one tick (default 512), so that a leader
+	// with many expired leases still serves other requests.
 	ExpiriesPerTick int
-	// CheckpointsPerTick bounds how many leases' rests are written down in one tick (default 5,000), and CheckpointsPerRequest how many by one
-	// request (default 1,000).
-	CheckpointsPerTick, CheckpointsPerRequest int
+	// CheckpointsPerTick limits the lease checkpoints in one tick (default 5,000).
+	CheckpointsPerTick int
+	// CheckpointsPerRequest limits the lease checkpoints in one request (default 1,000).
+	CheckpointsPerRequest int
 
-	// CompactEvents is how many events a step of a compaction looks at (default 2,000), and CompactPause how long other work comes first between two
-	// steps (default 1 ms).
+	// CompactEvents is the number of events that one step of a compaction sweep visits (default
+	// 2,000).
 	CompactEvents int
-	CompactPause  time.Duration
-	// CompactionInterval is the longest time between two compactions that a leader makes by itself where it keeps history by time (default 1 h), and CompactionCheck the time
-	// between two where it keeps a number of revisions (default 5 min). Both are etcd's.
-	CompactionInterval, CompactionCheck time.Duration
-	// RemovalTicks is how many ticks a physical compaction waits where views in use hold on to what it would remove (default 10). Those of a snapshot that
-	// is written or sent may do so for minutes.
+	// CompactPause is the pause between two such steps (default 1 ms).
+	CompactPause time.Duration
+	// CompactionInterval is the maximum interval of periodic auto-compaction (default 1 h, as in
+	// etcd).
+	CompactionInterval time.Duration
+	// CompactionCheck is the interval of auto-compaction by revision (default 5 min, as in etcd).
+	CompactionCheck time.Duration
+	// RemovalTicks is how long a physical compaction waits for views that pin the data it would
+	// remove (default 10). The view of a snapshot that is being written or sent may be pinned for
+	// minutes.
 	RemovalTicks int
 
-	// ReadBackChunks is how much of the log on the disk is read at once for a follower that lags (default 16), and ReadAheadChunks how much is in memory
-	// for it that it does not have yet (default 64). Both count pieces of Config.ChunkBytes.
-	ReadBackChunks, ReadAheadChunks int
-	// LogReadBytes is how much of the log a start reads at once (default 1 MiB), and LogScanBytes how much behind its end (default 64 KiB). See wal.Options.
-	LogReadBytes, LogScanBytes int
-	// ReachSyncWithin is how old the durable note gets that says how far the log reaches, while the log is written to (default 1 s). It bounds what damage
-	// to the log a loss of power can hide (see package wal). SettleAfter is how long nothing was written until the member is at rest (default 500 ms).
-	// With less, a client that puts now and then would cost two more syncs each time.
-	ReachSyncWithin, SettleAfter time.Duration
+	// ReadBackChunks limits one WAL read for a lagging follower, in units of Config.ChunkBytes
+	// (default 16).
+	ReadBackChunks int
+	// ReadAheadChunks limits the entries that are buffered for that follower and not yet
+	// acknowledged, in the same unit (default 64).
+	ReadAheadChunks int
+	// LogReadBytes is the size of one WAL read at startup (default 1 MiB). See wal.Options.
+	LogReadBytes int
+	// LogScanBytes is the size of one read beyond the end of the WAL (default 64 KiB).
+	LogScanBytes int
+	// ReachSyncWithin is the interval at which the durable watermark is synced while the WAL is
+	// being written (default 1 s). It bounds the WAL damage that a power loss can hide. See package
+	// wal.
+	ReachSyncWithin time.Duration
+	// SettleAfter is the time without a write after which the WAL counts as idle (default 500 ms).
+	// With less, each occasional put would cost two more syncs.
+	SettleAfter time.Duration
 
-	// SnapshotFillBytes is about how much of a snapshot is made at once (default 16 KiB). SnapshotBlockBytes is the size of a block of its file
-	// (default and most 256 KiB), and SnapshotSyncBytes how much is written between two syncs (default 1 MiB). See snapshot.Options.
-	SnapshotFillBytes, SnapshotBlockBytes, SnapshotSyncBytes int
-	// ChunksUnderWay is how many pieces of a snapshot may be unanswered on their way to a follower (default 16), and ChunkRetryTicks after how many
-	// ticks without progress they are sent again (default 5). See transfer.SenderOptions.
-	ChunksUnderWay, ChunkRetryTicks int
+	// SnapshotFillBytes is roughly how much of a snapshot is encoded at a time (default 16 KiB).
+	SnapshotFillBytes int
+	// SnapshotBlockBytes is the block size of a snapshot file (default and maximum 256 KiB). See
+	// snapshot.Options.
+	SnapshotBlockBytes int
+	// SnapshotSyncBytes is how much of a snapshot is written between two syncs (default 1 MiB).
+	SnapshotSyncBytes int
+	// ChunksUnderWay limits the snapshot chunks in flight to a follower (default 16). See
+	// transfer.SenderOptions.
+	ChunksUnderWay int
+	// ChunkRetryTicks is the time without progress after which they are resent (default 5).
+	ChunkRetryTicks int
 
-	// ValuesFrom is the size in bytes from which on a value leaves the memory for a file (default: more than 1 KiB),
-	// and ValueMemory how many bytes of such values stay, the newest (default 8 MiB). ValueFileBytes is
-	// how large a file grows (default 64 MiB).
-	ValuesFrom, ValueMemory, ValueFileBytes int
-	// SwampedBytes is by how much values may pass ValueMemory while they are being written (default
-	// 40 MiB). Beyond that a follower takes no entries.
+	// ValuesFrom is the minimum size of a value that moves from memory to a value file (default:
+	// more than 1 KiB).
+	ValuesFrom int
+	// ValueMemory is how many bytes of the newest such values stay in memory (default 8 MiB).
+	ValueMemory int
+	// ValueFileBytes is the size to which a value file grows (default 64 MiB).
+	ValueFileBytes int
+	// SwampedBytes is how far values may exceed ValueMemory while they are being written (default
+	// 40 MiB). Beyond that, a follower applies backpressure and accepts no entries.
 	SwampedBytes int
-	// StoreBytes is how much memory keys, small values and their history may take (default: any). As
-	// long as they take more, values from SmallFrom bytes on leave the memory, too (default 256 bytes:
-	// what stays in memory of a value that has left takes some 110).
+	// StoreBytes is the memory budget for keys, small values and their history (default:
+	// unlimited). While it is exceeded, values of at least SmallFrom bytes also move to files.
 	StoreBytes int64
-	SmallFrom  int
-	// HistoryBytes is how much memory replaced versions may take with their values (default 32
-	// MiB). Of older ones, values from HistoryFrom bytes on leave the memory (default 128 bytes:
-	// some 50 stay in their place). See aging.go.
+	// SmallFrom defaults to 256. A value in a file still takes about 110 bytes of memory.
+	SmallFrom int
+	// HistoryBytes is the memory budget for superseded versions and their values (default 32 MiB).
+	// Beyond it, the oldest values of at least HistoryFrom bytes move to files.
 	HistoryBytes int64
-	HistoryFrom  int
+	// HistoryFrom defaults to 128. Such a value in a file still takes about 50 bytes of memory.
+	HistoryFrom int
 
-	// ScrubBytes is about how much is read at once to compare checksums (default 256 KiB), and ScrubPause the least time between two such reads (default 100 ms).
+	// ScrubBytes is roughly the size of one read of the scrubber (default 256 KiB).
 	ScrubBytes int
+	// ScrubPause is the minimum pause between two such reads (default 100 ms).
 	ScrubPause time.Duration
-	// MendBytes bounds the values that other members send for damaged ones, until these are in a file
-	// again (default 4 MiB). One value is always asked for.
+	// MendBytes limits the values that were fetched from peers for a repair, and are not yet in a
+	// file (default 4 MiB). One value may always be requested.
 	MendBytes int
-	// ColdReadBytes is about how much is read for the findings or the answer of one write before others
-	// have their turn (default 1 MiB).
+	// ColdReadBytes is roughly how much is read from value files for one write's read set or
+	// response before other writes are served (default 1 MiB).
 	ColdReadBytes int
 
-	// AttachEvents is how many events the hub looks at, at most, for a watch that begins in the past (default 4,096). See watch.Hub.
+	// AttachEvents limits the events that are scanned for a watch that starts at a past revision
+	// (default 4,096). See watch.Hub.
 	AttachEvents int
 
-	// ShipInterval is the least time between two uploads of the log (default 5 s), SurveyInterval
-	// that between two looks at what the bucket holds, and between two prunings (default 1 h).
-	ShipInterval, SurveyInterval time.Duration
+	// ShipInterval is the minimum interval between two uploads of log entries (default 5 s).
+	ShipInterval time.Duration
+	// SurveyInterval is the minimum interval at which the bucket is listed and pruned (default 1
+	// h).
+	SurveyInterval time.Duration
 
-	// FollowInterval is the time between two questions of a shadow for its source's revision (default
-	// 1 s); package follow takes its other times from it. FollowBytes is about how large an entry
-	// with the source's changes is at most (default 1 MiB).
+	// FollowInterval is the interval at which a shadow polls its source's revision (default 1 s).
+	// Package follow derives its other intervals from it.
 	FollowInterval time.Duration
-	FollowBytes    int
+	// FollowBytes is roughly the maximum size of an entry with the source's changes (default 1
+	// MiB).
+	FollowBytes int
 	// FollowBacklog is how many missed revisions a shadow reads by a watch rather than from a
 	// snapshot (default 10,000).
 	FollowBacklog int
 
-	// BaseInterval is the age at which a base, and the file for etcdutl, is followed by the next if
-	// anything was written (default 24 h). A base also comes once the log after the last one is as
-	// large as that, and has BaseAfterBytes at least (default 1 MiB).
-	BaseInterval   time.Duration
+	// BaseInterval is the age at which a full backup, and the file for etcdutl, is followed by a
+	// new one if anything was written (default 24 h).
+	BaseInterval time.Duration
+	// BaseAfterBytes is the minimum log size that triggers a full backup earlier (default 1 MiB).
+	// The log since the last full backup must also be as large as that backup.
 	BaseAfterBytes int64
 }
 
-// SnapshotOf begins a snapshot of a view.
+// SnapshotOf returns a reader that encodes view as a snapshot, SnapshotFillBytes at a time.
 func (l *Limits) SnapshotOf(view *statemachine.View) *statemachine.SnapshotReader {
 	r := view.Snapshot()
 	if l.SnapshotFillBytes > 0 {
@@ -149,17 +193,24 @@ func (l *Limits) SnapshotOf(view *statemachine.View) *statemachine.SnapshotReade
 	return r
 }
 
-// complete sets the limits that are zero, but for those that other packages set, or says what can't work.
+// complete sets the defaults, except those that belong to other packages. It returns an error if
+// the limits are invalid.
 func (l *Limits) complete() error {
-	if least := min(l.AppendBytes, l.AppendsUnderWay, l.AppendsUnderWayBytes, l.UncommittedBytes, l.ApplyBytes, l.BatchesUnderWay, l.ProposedBytes, l.ReadRounds, l.ReadRetryTicks,
-		l.LeaseMessages, l.LeaseAsksPerMessage, l.LeaseSpan, l.ExpiriesPerTick, l.CheckpointsPerTick, l.CheckpointsPerRequest, l.CompactEvents,
-		l.RemovalTicks, l.ReadBackChunks, l.ReadAheadChunks, l.LogReadBytes, l.LogScanBytes, l.SnapshotFillBytes, l.SnapshotBlockBytes,
-		l.SnapshotSyncBytes, l.ChunksUnderWay, l.ChunkRetryTicks, l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom, l.NumberedFrom,
-		l.HistoryFrom, l.MendBytes, l.ColdReadBytes, l.SwampedBytes); least < 0 ||
+	least := min(
+		l.AppendBytes, l.AppendsUnderWay, l.AppendsUnderWayBytes, l.UncommittedBytes, l.ApplyBytes,
+		l.BatchesUnderWay, l.ProposedBytes, l.ReadRounds, l.ReadRetryTicks, l.LeaseMessages,
+		l.LeaseAsksPerMessage, l.LeaseSpan, l.ExpiriesPerTick, l.CheckpointsPerTick,
+		l.CheckpointsPerRequest, l.CompactEvents, l.RemovalTicks, l.ReadBackChunks,
+		l.ReadAheadChunks, l.LogReadBytes, l.LogScanBytes, l.SnapshotFillBytes,
+		l.SnapshotBlockBytes, l.SnapshotSyncBytes, l.ChunksUnderWay, l.ChunkRetryTicks,
+		l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom,
+		l.NumberedFrom, l.HistoryFrom, l.MendBytes, l.ColdReadBytes, l.SwampedBytes)
+	if least < 0 ||
 		min(l.StoreBytes, l.HistoryBytes, l.BaseAfterBytes) < 0 ||
 		min(l.ShipInterval, l.SurveyInterval, l.BaseInterval, l.FollowInterval) < 0 ||
 		min(l.FollowBytes, l.FollowBacklog) < 0 ||
-		min(l.CompactPause, l.CompactionInterval, l.CompactionCheck, l.ReachSyncWithin, l.SettleAfter, l.ScrubPause) < 0 {
+		min(l.CompactPause, l.CompactionInterval, l.CompactionCheck) < 0 ||
+		min(l.ReachSyncWithin, l.SettleAfter, l.ScrubPause) < 0 {
 		return errors.New("node: limits must not be negative")
 	}
 	defaulted(&l.AppendBytes, 1<<20)
@@ -206,18 +257,18 @@ func (l *Limits) complete() error {
 	return l.check()
 }
 
-// check refuses combinations that can't work.
+// check returns an error if the limits contradict each other or exceed a fixed maximum.
 func (l *Limits) check() error {
 	switch {
 	case l.AppendsUnderWayBytes < l.AppendBytes:
 		return fmt.Errorf("node: the limit of %d in-flight bytes per follower is below the "+
 			"message size of %d", l.AppendsUnderWayBytes, l.AppendBytes)
 	case l.BatchesUnderWay > statemachine.SessionWindow/2:
-		return fmt.Errorf("node: %d in-flight batches exceed the deduplication limit of %d", l.BatchesUnderWay, statemachine.SessionWindow/2)
+		return fmt.Errorf("node: %d in-flight batches exceed the deduplication limit of %d",
+			l.BatchesUnderWay, statemachine.SessionWindow/2)
 	case l.LeaseAsksPerMessage > MaxLeaseOps || l.LeaseSpan > LeaseWindow:
 		return fmt.Errorf("node: lease messages with %d requests, %d apart, exceed the peers' "+
-			"limits of %d and %d", l.LeaseAsksPerMessage, l.LeaseSpan,
-			MaxLeaseOps, LeaseWindow)
+			"limits of %d and %d", l.LeaseAsksPerMessage, l.LeaseSpan, MaxLeaseOps, LeaseWindow)
 	}
 	return nil
 }

@@ -5,53 +5,60 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// LogEntry is an entry of the log.
+// LogEntry is an entry of the Raft log.
 type LogEntry struct {
 	Index, Term uint64
-	Data        []byte // empty for raft's own entries
+	Data        []byte // empty for Raft's own entries
 }
 
-// StateMark names a state: the entry that was applied last, and the state hash. Members that applied the same entries have the same marks.
+// StateMark identifies a state by its applied index and its hash. Members that have applied the
+// same entries have equal marks.
 type StateMark struct{ Index, Hash uint64 }
 
-// Configuration is who the members are after an entry of the log, as the state has it and as raft has it. The two say the same.
+// Configuration is the membership after the entry at Index. Members comes from the state machine,
+// Voters and Learners from Raft. The two must agree.
 type Configuration struct {
 	Index            uint64
 	Members          []statemachine.MemberInfo
 	Voters, Learners []uint64
 }
 
-// Observer is told what a member does: the simulator's checkers and the metrics listen here. Calls are made within turns, except where a
-// member is being opened; they must not call the member.
+// Observer receives a member's events, for metrics and for the simulator's checkers. Its methods
+// are called on the event loop, or while the member is being opened. They must not call the member.
 type Observer interface {
-	// Writing is told of the entries from first to last when a write of them to the log begins, and again when they are durable.
+	// Writing is called when a WAL write of the entries first to last begins, and again when they
+	// are durable.
 	Writing(first, last uint64, durable bool)
-	// Committed is told of each entry of the log when it is about to be applied, in order.
+	// Committed is called for each entry, in log order, before it is applied.
 	Committed(e LogEntry)
-	// PutOff is told in between of the places of that entry's requests that have done nothing, and
-	// will come again: see statemachine.ErrPutOff.
+	// PutOff is called between Committed and Applied with the positions of the entry's requests
+	// that had a conflict. They had no effect, and will be retried. See statemachine.ErrPutOff.
 	PutOff(index uint64, places []int)
-	// Applied is told of the state once the entry is applied.
+	// Applied is called after each entry is applied.
 	Applied(s StateMark)
-	// RoleChanged is told of each change of the member's standing.
+	// RoleChanged is called when the term, the leader or the role changes.
 	RoleChanged(s Standing)
-	// Installed is told of the state with which a snapshot from another member replaced this member's.
+	// Installed is called when a snapshot from a peer has replaced this member's state.
 	Installed(s StateMark)
-	// Reconfigured is told who the members are once a change of them is applied, or has come with a snapshot: this member's own, from which it starts, or another's.
+	// Reconfigured is called after a membership change is applied, and after a snapshot is loaded
+	// at startup or installed from a peer.
 	Reconfigured(c Configuration)
-	// CatchingUp is told when this leader begins to send a follower what memory no longer holds of the log: a snapshot, or old entries.
+	// CatchingUp is called when this leader begins to send a snapshot, or entries from the WAL, to
+	// a follower that is behind the entries in memory.
 	CatchingUp(follower port.MemberID, snapshot bool)
-	// SnapshotSent is told of the end of a snapshot's transfer: the follower has it, or the transfer was given up.
+	// SnapshotSent is called when a snapshot transfer has succeeded or was abandoned.
 	SnapshotSent(follower port.MemberID, there bool)
-	// Cleaned is told of files of values when what is needed of them has been copied to another one.
+	// Cleaned is called after the live values of these value files were copied to another file.
 	Cleaned(files []uint32)
-	// Damaged is told of damage that was found on the disk while the member runs. Mended: the member has written anew what was damaged in that file.
+	// Damaged is called when the running member finds corruption in a file. mended is set if the
+	// member has rewritten the corrupt data.
 	Damaged(file string, offset int64, mended bool)
-	// Failed is told once, when the member can't go on: a disk that failed, ErrRemoved, ErrBootstrapped, ErrDataLost, ErrDiffers or ErrUndecided. It does nothing any more from then on.
+	// Failed is called once, when the member halts. err is a disk error, or for example ErrRemoved,
+	// ErrBootstrapped, ErrDataLost, ErrDiffers or ErrUndecided. The member does nothing afterwards.
 	Failed(err error)
 }
 
-// Ignore is an Observer that ignores all it is told. Embed it to observe only some things.
+// Ignore is an Observer that does nothing. Embed it to observe only some events.
 type Ignore struct{}
 
 var _ Observer = Ignore{}

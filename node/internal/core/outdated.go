@@ -10,11 +10,11 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// ErrOutdated is what errors.Is finds where a member can't go on because its build does not read the format version that its cluster has come to. Nothing on
-// its disks is wrong.
+// ErrOutdated is wrapped by the error of a member whose build cannot read the cluster's format
+// version. The member's disks are intact.
 var ErrOutdated = errors.New("this build is too old for the cluster")
 
-// OutdatedError says which format version was found, and what to do.
+// OutdatedError returns an ErrOutdated that names the unreadable data, its version and the remedy.
 func OutdatedError(c *Config, what string, version format.Version) error {
 	return fmt.Errorf("%w: %s has format version %d, but this build reads up to version %d. The "+
 		"cluster has upgraded to that version, or is about to, because all members supported it, "+
@@ -23,17 +23,20 @@ func OutdatedError(c *Config, what string, version format.Version) error {
 		ErrOutdated, what, version, c.KnownFormat)
 }
 
-// CheckReadable refuses a log with entries of a version that this build does not read. Nothing was changed on the disk yet.
+// CheckReadable returns an ErrOutdated if an entry needs a newer format version than KnownFormat.
+// A member calls it at startup, before it changes anything on disk.
 func (c *Config) CheckReadable(entries []*raftpb.Entry) error {
 	for _, e := range entries {
-		if n := statemachine.Needs(e.GetData()); e.GetType() == raftpb.EntryNormal && n > c.KnownFormat {
+		n := statemachine.Needs(e.GetData())
+		if e.GetType() == raftpb.EntryNormal && n > c.KnownFormat {
 			return OutdatedError(c, fmt.Sprintf("WAL entry %d", e.GetIndex()), n)
 		}
 	}
 	return nil
 }
 
-// ExplainOutdated makes the error of reading a snapshot that of this package, if all that is wrong is its version.
+// ExplainOutdated converts an error from reading a snapshot to an ErrOutdated, if the cause is the
+// snapshot's format version. It returns other errors unchanged.
 func (c *Config) ExplainOutdated(err error) error {
 	var newer *format.NewerError
 	if errors.As(err, &newer) {

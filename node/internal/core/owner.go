@@ -13,8 +13,8 @@ import (
 // the member's term, role or phase.
 type Owner struct{ Env }
 
-// NewOwner returns the Env of a member that starts. follows is set in a shadow cluster. halted is
-// called once, when the member halts.
+// NewOwner returns the Owner of a new Env. follows is set in a shadow cluster. halted is called
+// when the member halts.
 func NewOwner(
 	config Config, clock port.Clock, logger port.Logger, follows bool, halted func(error),
 ) *Owner {

@@ -7,14 +7,14 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Peer is a member of a cluster that is being started for the first time.
+// Peer describes a member in the initial configuration of a cluster.
 type Peer struct {
 	ID       port.MemberID
 	Name     string
 	PeerURLs []string
 }
 
-// others are the members that this one was told of at its start.
+// InitialPeers returns the members that this member was configured with at startup.
 func InitialPeers(c *Config) []Peer {
 	if len(c.Bootstrap) > 0 {
 		return c.Bootstrap
@@ -22,7 +22,9 @@ func InitialPeers(c *Config) []Peer {
 	return c.Joins
 }
 
-// SortedPeers returns the peers in the order of their ids.
+// SortedPeers returns a copy of peers, sorted by id.
 func SortedPeers(peers []Peer) []Peer {
-	return slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return cmp.Compare(a.ID, b.ID) })
+	return slices.SortedFunc(slices.Values(peers), func(a, b Peer) int {
+		return cmp.Compare(a.ID, b.ID)
+	})
 }

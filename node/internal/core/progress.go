@@ -10,7 +10,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Successor is the member that is best placed to lead next, of those that have the log durable up to an entry at least. 0: there is none, or this member does not lead.
+// Successor returns the best target for a leadership transfer: the recently active voter with the
+// highest match index, which must be at least least. The lower id wins a tie. It returns 0 if there
+// is none, or if this member is not the leader.
 func (c *Env) Successor(least uint64) port.MemberID {
 	if c.role != Leader {
 		return 0
@@ -18,17 +20,20 @@ func (c *Env) Successor(least uint64) port.MemberID {
 	var best port.MemberID
 	var bestMatch uint64
 	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if port.MemberID(id) == c.config.ID || pr.IsLearner || !pr.RecentActive || pr.Match < least {
+		if port.MemberID(id) == c.config.ID || pr.IsLearner || !pr.RecentActive ||
+			pr.Match < least {
 			return
 		}
 		if pr.Match > bestMatch || pr.Match == bestMatch && port.MemberID(id) < best {
-			best, bestMatch = port.MemberID(id), pr.Match
+			best = port.MemberID(id)
+			bestMatch = pr.Match
 		}
 	})
 	return best
 }
 
-// MatchIndex is up to where a member has the log durable, as the leader knows. This member leads.
+// MatchIndex returns the last index that a member is known to have durably. It is valid only on the
+// leader.
 func (c *Env) MatchIndex(member port.MemberID) (index uint64) {
 	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if port.MemberID(id) == member {
@@ -38,13 +43,14 @@ func (c *Env) MatchIndex(member port.MemberID) (index uint64) {
 	return index
 }
 
-// RaftHardState is what raft takes to be on the disk once all that it has handed over is written.
+// RaftHardState returns Raft's current hard state. Raft assumes that it is durable once all storage
+// messages so far are written.
 func (c *Env) RaftHardState() wal.HardState {
 	s := c.raft.BasicStatus()
 	return wal.HardState{Term: s.GetTerm(), Vote: s.GetVote(), Commit: s.GetCommit()}
 }
 
-// RaftConfState asks raft whom it counts.
+// RaftConfState returns the voters and learners that Raft tracks.
 func (c *Env) RaftConfState() *raftpb.ConfState {
 	var members []statemachine.MemberInfo
 	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {

@@ -25,14 +25,15 @@ type Proposer interface {
 	ProposeBackupNote(n *statemachine.ShipNote, unixMs int64, done func(Applied, error))
 }
 
-// Applied is the answer to a proposal that was applied.
+// Applied is the result of a proposal.
 type Applied struct {
-	// Response is the request's answer; its header holds the revision only. Nil when the request was refused.
+	// Response is the request's response. Its header holds only the revision. It is nil if the
+	// request was rejected.
 	Response proto.Message
-	// Index is the log index at which the request was applied, and Position its place within that entry. Index zero: the request
-	// was not seen to be applied, and the error says why.
+	// Index is the entry that contained the request, and Position its position in that entry. If
+	// Index is zero, the request was not seen to be applied, and the error gives the reason.
 	Index    uint64
 	Position uint32
-	// Term is the member's term when it answers.
+	// Term is the member's term at the time of the response.
 	Term uint64
 }

@@ -9,35 +9,38 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// raftLinesKept is how many different lines a raftLogger remembers, to know them when they are said again.
+// raftLinesKept is the number of distinct lines that a raftLogger counts before it starts over.
 const raftLinesKept = 256
 
-// raftLogger passes raft's own lines on to the member's log. Debug lines are dropped before they cost anything. A member without a quorum
-// asks for pre-votes in the same words, several lines a second, for as long as that lasts: a line is passed on the first, second,
-// fourth, eighth… time, with the count. In an election that gets anywhere the term is another, and with it the lines.
+// raftLogger writes Raft's log lines to the server log. It drops debug lines without formatting
+// them.
+//
+// A member without a quorum logs the same pre-vote lines several times per second. So a line is
+// written only at its first, second, fourth, eighth, ... occurrence, with the count. An election
+// that makes progress changes the term, and thus produces new lines.
 type raftLogger struct {
 	log  port.Logger
-	said map[string]uint64 // how often each line was said; never ranged over
+	said map[string]uint64 // occurrences of each line; never ranged over
 }
 
 var _ raft.Logger = (*raftLogger)(nil)
 
+// NewRaftLogger returns a raft.Logger that writes to log. Its Fatal and Panic methods panic with a
+// RaftPanic.
 func NewRaftLogger(log port.Logger) *raftLogger {
 	return &raftLogger{log: log, said: make(map[string]uint64)}
 }
 
 func (l *raftLogger) Debug(...any)          {}
-
 func (l *raftLogger) Debugf(string, ...any) {}
 
 func (l *raftLogger) Info(v ...any) { l.pass(port.Info, fmt.Sprint(v...)) }
 
-// Infof passes on what a person may want to know.
 func (l *raftLogger) Infof(f string, v ...any) {
 	if log, may := l.log.(port.MutedLogger); may && log.Muted() {
 		return
 	}
-	// An ordinary thing where writes are asynchronous, and too frequent to format its numbers.
+	// This line is normal with asynchronous storage writes, and too frequent to format.
 	const usual = "missing from unstable log; ignoring"
 	if strings.HasSuffix(f, usual) {
 		l.pass(port.Debug, "an entry is "+usual)
@@ -47,22 +50,17 @@ func (l *raftLogger) Infof(f string, v ...any) {
 }
 
 func (l *raftLogger) Warning(v ...any)            { l.pass(port.Warn, fmt.Sprint(v...)) }
-
 func (l *raftLogger) Warningf(f string, v ...any) { l.pass(port.Warn, fmt.Sprintf(f, v...)) }
 
 func (l *raftLogger) Error(v ...any)            { l.pass(port.Warn, fmt.Sprint(v...)) }
-
 func (l *raftLogger) Errorf(f string, v ...any) { l.pass(port.Warn, fmt.Sprintf(f, v...)) }
 
 func (l *raftLogger) Fatal(v ...any)            { panic(RaftPanic(fmt.Sprint(v...))) }
-
 func (l *raftLogger) Fatalf(f string, v ...any) { panic(RaftPanic(fmt.Sprintf(f, v...))) }
-
 func (l *raftLogger) Panic(v ...any)            { panic(RaftPanic(fmt.Sprint(v...))) }
-
 func (l *raftLogger) Panicf(f string, v ...any) { panic(RaftPanic(fmt.Sprintf(f, v...))) }
 
-// pass logs a line unless it was said before and its turn has not come.
+// pass counts a line, and logs it if the count is a power of two.
 func (l *raftLogger) pass(level port.Level, line string) {
 	if len(l.said) >= raftLinesKept {
 		clear(l.said)
@@ -78,8 +76,8 @@ func (l *raftLogger) pass(level port.Level, line string) {
 	l.log.Log(level, line)
 }
 
-// RaftPanic is what raft says where it gives up.
+// RaftPanic is the value with which Raft's logger panics. It holds Raft's message.
 type RaftPanic string
 
-// Error says what raft said.
+// Error implements error.
 func (p RaftPanic) Error() string { return "raft: " + string(p) }

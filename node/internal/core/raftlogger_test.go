@@ -14,7 +14,8 @@ func (k *keptLines) Log(level port.Level, message string, _ ...any) {
 	*k = append(*k, fmt.Sprint(level, " ", message))
 }
 
-// What a member without a quorum says again and again is written down ever more rarely, with the count; what is new always.
+// A repeated line is logged with exponential backoff, and with its count. A new line is always
+// logged.
 func TestRaftLogger_RepeatedLinesAreThinned(t *testing.T) {
 	var kept keptLines
 	l := NewRaftLogger(&kept)
@@ -42,7 +43,7 @@ func TestRaftLogger_RepeatedLinesAreThinned(t *testing.T) {
 	}
 }
 
-// The memory of lines is bounded, and forgetting never hides a line.
+// The table of counts is bounded, and clearing it never suppresses a line.
 func TestRaftLogger_MemoryIsBounded(t *testing.T) {
 	var kept keptLines
 	l := NewRaftLogger(&kept)

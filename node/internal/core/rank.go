@@ -1,29 +1,34 @@
 package core
 
-// Rank says where a request stands among those that wait in a member.
+// Rank determines how a request is admitted and scheduled among a member's pending requests.
 type Rank struct {
-	// Client is whom it is charged to: a user, the name in a certificate, or an address. Clients take
-	// turns. Empty: the member itself, or somebody of whom nothing is known.
+	// Client is the account that the request is charged to: a user, the name in a certificate, or
+	// an address. Clients are served round-robin. It is empty for the member itself, and for an
+	// unknown client.
 	Client string
-	// Address is where the client is. It is noted beside what it writes; empty: it is the member itself.
+	// Address is the client's network address, which is recorded with its writes. It is empty for
+	// the member itself.
 	Address string
-	// First says that it goes before all that do not: it mends a cluster, or asks how that is.
+	// First gives priority to a request that repairs the cluster or queries its health.
 	First bool
-	// Owed says that it ends what an earlier request has begun, such as one that gives a place in a lock's
-	// queue back, or the read for a watch's progress. It is not refused for the number of requests
-	// that wait: there is one of them at most for each call that was let in.
+	// Owed marks a request that completes an earlier one, such as the removal of a waiter from a
+	// lock's queue, or the read for a watch's progress. It is exempt from the limit on pending
+	// requests, since each admitted call makes at most one.
 	Owed bool
-	// Local says of a linearizable read that it is not about keys: a shadow does not ask its source.
+	// Local marks a linearizable read that does not concern keys. A shadow serves it without
+	// querying its source.
 	Local bool
-	// Patience says whether the caller still waits; nil: it always does. See abandoned.go.
+	// Patience reports whether the caller still waits. If it is nil, the caller never gives up.
 	Patience Patience
 }
 
-// Patience is a caller's. A member asks for it in its turns, until it has answered.
+// Patience tells a member whether the caller of a request has given up. The member polls it on the
+// event loop until it has responded.
 type Patience interface {
-	// Ended is nil until the caller has gone, or its deadline has passed. It does not wait.
+	// Ended returns nil until the caller has cancelled or its deadline has passed. It does not
+	// block.
 	Ended() error
 }
 
-// InternalRank is the rank of what a member asks for by itself.
+// InternalRank is the Rank of the member's own requests.
 var InternalRank = Rank{First: true, Owed: true, Local: true}

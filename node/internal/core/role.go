@@ -2,23 +2,24 @@ package core
 
 import "github.com/detcd/detcd/node/port"
 
-// Role is what a member is in its cluster.
+// Role is a member's Raft role.
 type Role uint8
 
-// Roles, in raft's terms.
+// The roles. A pre-candidate counts as a Candidate.
 const (
 	Follower Role = iota
 	Candidate
 	Leader
 )
 
+// String returns the role's name in lower case.
 func (r Role) String() string {
 	return [...]string{"follower", "candidate", "leader"}[r]
 }
 
-// Standing is what a member knows of its term.
+// Standing is a member's term, with the leader that it knows and its own role in that term.
 type Standing struct {
 	Term   uint64
-	Leader port.MemberID // 0: none known
+	Leader port.MemberID // 0 if none is known
 	Role   Role
 }

@@ -2,36 +2,38 @@ package core
 
 import "github.com/detcd/detcd/node/port"
 
-// A duty is what a member does beyond answering those who ask: keep leases, take snapshots, remove what compactions left, and so on. The
-// member goes through all its duties, in the order of its list (see listDuties). A duty has a file and a type of its own. The type holds the core and
-// the few other parts that it needs.
-//
-// A newborn's duties get ticks only: there is no state yet.
+// Task is a background task of a member, such as lease expiry, snapshots or the compaction sweep.
+// The member calls its tasks in a fixed order. The tasks of an uninitialized member get only ticks,
+// since there is no state yet.
 type Task interface {
-	// BeginTerm tells of a new term, or of another leader in the same term. What was done for the former one is over. core.leads says
-	// whether this member leads now.
+	// BeginTerm is called when the term or the leader changes. Work for the previous leadership is
+	// obsolete. Env.IsLeader reports whether this member now leads.
 	BeginTerm(term uint64)
-	// Tick tells that Config.TickInterval has passed.
+	// Tick is called once per Config.TickInterval.
 	Tick(now port.Instant)
-	// Stop tells that the member stops, or can't go on: whoever waits is answered, and what is held is given back. Ticks may follow.
+	// Stop is called when the member stops or halts. The task must respond to its waiters and
+	// release its resources. Ticks may follow.
 	Stop()
 }
 
-// An applier is a duty with work in each turn. There are few: a turn goes through these alone.
+// Applier is a Task that has work in every turn. A turn visits only these tasks, so keep them few.
 type Applier interface {
 	Task
-	// AfterApply is called near the end of each turn: the published state holds all entries up to
-	// index. The index may be that of the turn before.
+	// AfterApply is called near the end of each turn. The published view contains all entries up to
+	// index, which may be the same as in the previous turn.
 	AfterApply(index uint64)
 }
 
-// NopTask does nothing. A duty that embeds it writes only the methods that it needs.
+// NopTask is a Task that does nothing. Embed it to implement only some methods.
 type NopTask struct{}
 
 var _ Task = NopTask{}
 
-func (NopTask) BeginTerm(uint64)  {}
+// BeginTerm implements Task.
+func (NopTask) BeginTerm(uint64) {}
 
+// Tick implements Task.
 func (NopTask) Tick(port.Instant) {}
 
-func (NopTask) Stop()             {}
+// Stop implements Task.
+func (NopTask) Stop() {}

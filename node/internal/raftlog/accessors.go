@@ -21,10 +21,11 @@ func (w *Log) LastTerm() uint64 { return w.lastTerm }
 // DurableIndex returns the index of the last entry whose write has finished.
 func (w *Log) DurableIndex() uint64 { return w.entries.last() }
 
-// DurableHardState returns the last hard state whose write has finished.
+// DurableHardState returns the last hard state whose write has finished. Callers must not modify
+// it.
 func (w *Log) DurableHardState() *raftpb.HardState { return w.durable }
 
-// InitialHardState returns the hard state that Raft was started with.
+// InitialHardState returns the hard state that Raft was started with. Callers must not modify it.
 func (w *Log) InitialHardState() *raftpb.HardState { return w.entries.hardState }
 
 // Floor returns the index after which all entries can be read, from memory or from the WAL.
@@ -33,8 +34,8 @@ func (w *Log) Floor() uint64 { return w.entries.floor }
 // LastTermStart returns the first known index of the last durable term.
 func (w *Log) LastTermStart() uint64 { return w.entries.terms.lastBegan() }
 
-// TermOf returns the term of an entry in raft's log, durable or not; 0 where the log does not have
-// it. Call it after a turn.
+// TermOf returns the term of an entry, durable or not. It returns 0 if the log does not contain the
+// entry. Call it after a turn.
 func (w *Log) TermOf(index uint64) uint64 {
 	if index > w.lastIndex {
 		return 0

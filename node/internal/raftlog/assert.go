@@ -6,10 +6,11 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// AssertDurable holds a vote or an acknowledgement that is about to leave to what is durable. One
-// of an earlier term is overruled by the later term on the disk.
+// AssertDurable panics if an outgoing vote request, vote or acknowledgement is not backed by
+// durable state. A message of an earlier term passes, since the durable term supersedes it.
 func (w *Log) AssertDurable(msg *raftpb.Message) {
-	durable, kept := w.durable, false
+	durable := w.durable
+	kept := false
 	switch kind := msg.GetType(); {
 	case kind == raftpb.MsgVote:
 		kept = durable.GetVote() == msg.GetFrom()
@@ -21,25 +22,29 @@ func (w *Log) AssertDurable(msg *raftpb.Message) {
 		return
 	}
 	if durable.GetTerm() < msg.GetTerm() || durable.GetTerm() == msg.GetTerm() && !kept {
-		w.env.Panicf("%v of term %d for entry %d leaves for %x; durable are %v and the entries up to %d",
-			msg.GetType(), msg.GetTerm(), msg.GetIndex(), msg.GetTo(), durable, w.entries.last())
+		w.env.Panicf("%v of term %d for entry %d leaves for %x; durable are %v and the "+
+			"entries up to %d", msg.GetType(), msg.GetTerm(), msg.GetIndex(), msg.GetTo(), durable,
+			w.entries.last())
 	}
 }
 
-// assertHardState holds the log after a write to the hard state that raft had when the write began.
+// assertHardState panics if the WAL's hard state after a write is behind the one that Raft had when
+// the write began.
 func (w *Log) assertHardState(has, owed wal.HardState) {
-	if has.Term < owed.Term || has.Term == owed.Term && has.Vote != owed.Vote || has.Commit < owed.Commit {
-		w.env.Panicf("a write leaves the log with the hard state %+v, and raft had handed over %+v", has, owed)
+	if has.Term < owed.Term || has.Term == owed.Term && has.Vote != owed.Vote ||
+		has.Commit < owed.Commit {
+		w.env.Panicf("a write leaves the log with the hard state %+v, and raft had handed "+
+			"over %+v", has, owed)
 	}
 }
 
-// assertLastEntry holds the writer's last entry to raft's, which a MsgStorageAppend names.
+// assertLastEntry panics if a MsgStorageAppend names another last entry than this log's.
 func (w *Log) assertLastEntry(msg *raftpb.Message) {
 	for _, r := range msg.GetResponses() {
 		named := r.GetType() == raftpb.MsgStorageAppendResp && r.GetIndex() != 0
 		if named && (r.GetIndex() != w.lastIndex || r.GetLogTerm() != w.lastTerm) {
-			w.env.Panicf("the writer's log ends with entry %d of term %d, and raft's with %d of term %d",
-				w.lastIndex, w.lastTerm, r.GetIndex(), r.GetLogTerm())
+			w.env.Panicf("the writer's log ends with entry %d of term %d, and raft's with %d "+
+				"of term %d", w.lastIndex, w.lastTerm, r.GetIndex(), r.GetLogTerm())
 		}
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// Entries that were sent, and are not acknowledged, turn out to be unreadable when they are wanted
-// again. They are given up once.
+// An entry that was sent but not acknowledged is unreadable when it is needed again. Once the floor
+// has passed it, it is not read again.
 func TestCatchUp_DoesNotReadAgainWhatItHasGivenUp(t *testing.T) {
 	r := &pastReader{next: 11}
 	r.move(&tracker.Progress{State: tracker.StateReplicate, Match: 10, Next: 20}, 11)

@@ -8,27 +8,31 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// repeats leaves out answers that say nothing new. When only the commit index has moved, raft
-// acknowledges the end of its log once more, to the leader and to itself. That is two of the eight
-// messages of a put, and one more sync where a write is still under way.
+// repeats drops redundant responses. When only the commit index has advanced, Raft acknowledges the
+// end of its log again, to the leader and to itself. These are two of the eight messages of a put,
+// and they cost another fsync if a write is still in flight.
 //
-// The first acknowledgement may be lost. Then the leader asks again after the next heartbeat, with
-// the same commit index, and gets its answer.
+// If the first acknowledgement is lost, the leader probes again after the next heartbeat. That
+// probe has the same commit index, so its response is not dropped.
 type repeats struct {
-	// last is the newest hard state, and acknowledged the last entry that was acknowledged to a
-	// leader in its term, or will be once it is durable.
-	last         struct{ term, vote uint64 }
+	// last is the term and vote of the newest hard state.
+	last struct{ term, vote uint64 }
+	// acknowledged is the last index that was acknowledged to the leader of that term, or will be
+	// once it is durable.
 	acknowledged uint64
 }
 
 var markRepeatLeftOut = mark.New("an acknowledgement is not repeated for a new commit index")
 
-// without returns the answers of a MsgStorageAppend that are needed. It must see each such message.
+// without returns the responses of a MsgStorageAppend, except for the redundant ones. It must be
+// called for every such message.
 func (r *repeats) without(msg *raftpb.Message) []*raftpb.Message {
-	// Raft sets the term where any part of the hard state has changed.
+	// Raft sets the term if any part of the hard state has changed.
 	onlyCommit := msg.Term != nil && len(msg.GetEntries()) == 0 && msg.GetSnapshot() == nil
 	if msg.Term != nil && (msg.GetTerm() != r.last.term || msg.GetVote() != r.last.vote) {
-		r.last.term, r.last.vote, r.acknowledged = msg.GetTerm(), msg.GetVote(), 0
+		r.last.term = msg.GetTerm()
+		r.last.vote = msg.GetVote()
+		r.acknowledged = 0
 		onlyCommit = false
 	}
 	return slices.DeleteFunc(msg.GetResponses(), func(answer *raftpb.Message) bool {

@@ -12,30 +12,36 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// entries is raft's Storage: the durable part of the log. The newest entries are in memory; those before, down to the floor, are only in
-// the log's segments, and past brings them. A follower that wants entries from below the floor gets a snapshot of the present state.
+// entries implements raft.Storage with the durable part of the log. The newest entries are in
+// memory. Older ones, down to the floor, are only in the WAL. A follower that needs entries up to
+// the floor gets a snapshot of the current state.
 type entries struct {
 	hardState *raftpb.HardState
 	confState func() *raftpb.ConfState
-	// base is the index and term of the entry before list[0]; the entry itself is not in memory.
+	// base is the index and term of the entry before list[0]. That entry is not in memory.
 	base struct{ index, term uint64 }
-	// floor is the index of the entry before the first that the segments have. Invariant: floor <= base.index.
+	// floor is the index before the first entry that can be read from the WAL.
+	//
+	// Invariant: floor <= base.index.
 	floor uint64
-	// terms are those of the entries from floor on, floor's included.
+	// terms has the terms of the entries from floor on, inclusive.
 	terms terms
 	// Invariant: list[i].Index == base.index + 1 + i.
-	list  []*raftpb.Entry
+	list []*raftpb.Entry
+	// bytes is the total EntryBytes of list.
 	bytes int64
-	// trimmed is how many bytes of entries list's memory still holds before its first.
+	// trimmed is the size of the trimmed entries that the array behind list still references.
 	trimmed int64
-	// past returns entries from lo on, before hi, that are in the segments only: none where they have to be read first. Raft asks again.
+	// past returns entries in [lo, hi) that are only in the WAL. It returns none if they must be
+	// read first, and Raft asks again later.
 	past func(lo, hi, maxSize uint64) []*raftpb.Entry
-	// snapshot says what a snapshot of the present state would be.
+	// snapshot describes a snapshot of the current state.
 	snapshot func() (*raftpb.Snapshot, error)
 }
 
 var _ raft.Storage = (*entries)(nil)
 
+// EntryBytes returns the size that an entry counts for: its data plus a fixed overhead.
 func EntryBytes(e *raftpb.Entry) int64 { return int64(len(e.GetData())) + 64 }
 
 // Trim evicts applied entries from memory, except for those that lagging followers may need.
@@ -92,10 +98,11 @@ func (s *entries) Snapshot() (*raftpb.Snapshot, error) { return s.snapshot() }
 
 func (s *entries) last() uint64 { return s.base.index + uint64(len(s.list)) }
 
-var markWrittenOver = mark.New("entries that were not committed are written over by another leader's")
+var markWrittenOver = mark.New("entries that were not committed are written over by " +
+	"another leader's")
 
-// append adds durable entries, replacing what was there from the first of them on. They never
-// begin before what is in memory: only applied entries leave it, and raft replaces none of those.
+// append adds durable entries, and replaces any existing ones from their first index on. That index
+// is always above base, since only applied entries are trimmed, and Raft never replaces those.
 func (s *entries) append(es []*raftpb.Entry) {
 	if len(es) == 0 {
 		return
@@ -111,8 +118,9 @@ func (s *entries) append(es []*raftpb.Entry) {
 		for _, e := range s.list[keep:] {
 			s.bytes -= EntryBytes(e)
 		}
-		// A copy: raft may still hold slices of the replaced part.
-		s.list, s.trimmed = append([]*raftpb.Entry(nil), s.list[:keep]...), 0
+		// Copy, since Raft may still hold slices of the replaced entries.
+		s.list = append([]*raftpb.Entry(nil), s.list[:keep]...)
+		s.trimmed = 0
 	}
 	s.terms = s.terms.before(first)
 	for _, e := range es {
@@ -122,31 +130,40 @@ func (s *entries) append(es []*raftpb.Entry) {
 	s.list = append(s.list, es...)
 }
 
-// reset forgets all entries: a snapshot at index and term stands in their place.
+// reset replaces all entries by a snapshot at index and term.
 func (s *entries) reset(index, term uint64) {
-	s.base.index, s.base.term, s.floor = index, term, index
+	s.base.index = index
+	s.base.term = term
+	s.floor = index
 	s.terms = terms{{index, term}}
-	s.list, s.bytes, s.trimmed = nil, 0, 0
+	s.list = nil
+	s.bytes = 0
+	s.trimmed = 0
 }
 
-// reachBack notes that the segments have the entries after index too, all of the term of base.
+// reachBack lowers the floor to index. The WAL must contain the entries after index, all with the
+// term of base.
 func (s *entries) reachBack(index uint64) {
 	if index < s.floor {
-		s.floor, s.terms[0].first = index, index
+		s.floor = index
+		s.terms[0].first = index
 	}
 }
 
-// forget notes that the segments have no entry up to index any more.
+// forget raises the floor to index, but not above base.
 func (s *entries) forget(index uint64) {
-	if index = min(index, s.base.index); index > s.floor {
-		s.floor, s.terms = index, s.terms.from(index)
+	index = min(index, s.base.index)
+	if index > s.floor {
+		s.floor = index
+		s.terms = s.terms.from(index)
 	}
 }
 
-var markTrimmedByBytes = mark.New("entries leave the memory for their size, though fewer are kept than followers may want")
+var markTrimmedByBytes = mark.New("entries leave the memory for their size, though fewer are " +
+	"kept than followers may want")
 
-// trim drops entries up to and including applied from memory, all but the newest maxEntries of them, and of these too if they pass
-// maxBytes.
+// trim evicts applied entries from memory. It keeps the newest maxEntries of them, or fewer if the
+// entries in memory would exceed maxBytes.
 func (s *entries) trim(applied, maxEntries uint64, maxBytes int64) {
 	n := 0
 	for ; n < len(s.list); n++ {
@@ -161,25 +178,28 @@ func (s *entries) trim(applied, maxEntries uint64, maxBytes int64) {
 	if n == 0 {
 		return
 	}
-	s.base.index, s.base.term = s.list[n-1].GetIndex(), s.list[n-1].GetTerm()
+	s.base.index = s.list[n-1].GetIndex()
+	s.base.term = s.list[n-1].GetTerm()
 	s.list = s.list[n:]
-	// The memory of the others goes with a copy of the rest now and then. It is not cleared: messages of raft that are still to be dealt
-	// with in this turn share it.
+	// An occasional copy frees the trimmed entries. They must not be cleared in place, since Raft
+	// messages that are still pending in this turn share the array.
 	if s.trimmed >= s.bytes {
-		s.list, s.trimmed = slices.Clone(s.list), 0
+		s.list = slices.Clone(s.list)
+		s.trimmed = 0
 	}
 }
 
-// removes says whether an entry in memory, up to the one at last, asks for a member's removal.
+// removes reports whether an entry in memory, up to last, requests the removal of a member.
 func (s *entries) removes(id port.MemberID, last uint64) bool {
 	return slices.ContainsFunc(s.list, func(e *raftpb.Entry) bool {
 		cc := &raftpb.ConfChange{}
-		return e.GetType() == raftpb.EntryConfChange && e.GetIndex() <= last && proto.Unmarshal(e.GetData(), cc) == nil &&
+		return e.GetType() == raftpb.EntryConfChange && e.GetIndex() <= last &&
+			proto.Unmarshal(e.GetData(), cc) == nil &&
 			cc.GetType() == raftpb.ConfChangeRemoveNode && cc.GetNodeId() == uint64(id)
 	})
 }
 
-// changes counts the changes of the members that are in memory after one entry, and up to another.
+// changes counts the membership changes in memory in the range (after, last].
 func (s *entries) changes(after, last uint64) (n int) {
 	for i := max(after, s.base.index); i < min(last, s.last()); i++ {
 		if s.list[i-s.base.index].GetType() != raftpb.EntryNormal {
@@ -189,12 +209,12 @@ func (s *entries) changes(after, last uint64) (n int) {
 	return n
 }
 
-// after returns the entries in memory that follow an index.
+// after returns the entries in memory that follow index.
 func (s *entries) after(index uint64) []*raftpb.Entry {
 	return s.list[min(max(index, s.base.index), s.last())-s.base.index:]
 }
 
-// firstOf returns the first entries of a part, at least one, and not more than maxSize bytes otherwise.
+// firstOf returns the longest prefix that fits into maxSize bytes, but at least one entry.
 func firstOf(part []*raftpb.Entry, maxSize uint64) []*raftpb.Entry {
 	var size uint64
 	for i, e := range part {

@@ -8,12 +8,16 @@ import (
 
 func someEntries(from, to uint64, bytes int) (es []*raftpb.Entry) {
 	for i := from; i <= to; i++ {
-		es = append(es, &raftpb.Entry{Index: new(i), Term: new(uint64(1)), Data: make([]byte, bytes)})
+		es = append(es, &raftpb.Entry{
+			Index: new(i),
+			Term:  new(uint64(1)),
+			Data:  make([]byte, bytes),
+		})
 	}
 	return es
 }
 
-// Raft's messages share the memory of entries, and some are dealt with after a trim in the same turn.
+// Raft messages share the array of entries, and some are handled after a trim in the same turn.
 func TestEntries_TrimLeavesWhatOthersHold(t *testing.T) {
 	s := &entries{}
 	s.append(someEntries(1, 10, 100))
@@ -42,7 +46,8 @@ func TestEntries_TrimLetsMemoryGo(t *testing.T) {
 			t.Fatalf("%d entries are kept after %d", kept, i)
 		}
 		if s.trimmed > s.bytes {
-			t.Fatalf("the memory of %d bytes is held beside %d bytes of entries", s.trimmed, s.bytes)
+			t.Fatalf("the memory of %d bytes is held beside %d bytes of entries",
+				s.trimmed, s.bytes)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Ports are the disks and workers of a Log.
+// Ports are the disks, workers and observer of a Log.
 type Ports struct {
 	// WALDisk holds the segments, SnapshotDisk the durable watermark.
 	WALDisk, SnapshotDisk port.Disk
@@ -31,46 +31,50 @@ type Hooks struct {
 	Closed func()
 }
 
-// Log is the way of raft's storage messages into the log. One write is under way at a time; all that comes meanwhile shares the
-// next one, and its sync. Answers that depend on a write leave when it is durable.
-//
-// Each write ends with the newest hard state. Raft hands one over only when it changes, and takes
-// for granted that it is on the disk with whatever follows. A commit index that moves causes no
-// write of its own: nobody waits for it.
+// Log is a member's Raft log. It queues Raft's storage messages, writes them to the WAL in groups,
+// and delivers their responses once they are durable. The package comment lists its invariants.
 type Log struct {
 	env      *core.Env
 	ports    *Ports
 	entries  *entries
 	catchUps catchUps
 	stall    stall
-	log      *wal.Log // touched by the lane only, once the member is open
-	reach    reach
-	// marked is the newest snapshot that the log points at: a restart begins from it.
+	// log is written only on the WAL lane, once the member is open.
+	log   *wal.Log
+	reach reach
+	// marked is the latest snapshot that the WAL records. A restart begins from it.
 	marked core.SavedSnapshot
-	// deliver passes on raft's answers, once what they speak of is durable.
+	// deliver is Hooks.Deliver.
 	deliver func([]*raftpb.Message)
-	// still reports a standstill: finished writes step raft, but no Ready is taken from it.
+	// still is Hooks.Paused. During a pause, finished writes continue to step Raft.
 	still   func() bool
 	repeats repeats
-	// queue waits for the write under way.
+
+	// queue holds the requests for the next write, and underWay those of the write in flight.
 	queue, underWay []appendRequest
-	busy            bool
-	// spare and batches are the memory of the last write, for the next one.
+	// busy is set while a write is in flight.
+	busy bool
+	// spare and batches are the buffers of the last write, kept for reuse.
 	spare   []appendRequest
 	batches []wal.Batch
-	// writes counts those that have begun.
+	// writes counts the writes that have begun.
 	writes uint64
-	// hardState is the newest that raft has handed over. Invariant: nothing in it is ahead of the
-	// entries that were handed over.
+
+	// hardState is the newest hard state that Raft has handed over. Raft does so only when it
+	// changes, and assumes that it becomes durable with all later entries.
+	//
+	// Invariant: hardState is not ahead of the entries that Raft has handed over.
 	hardState *raftpb.HardState
-	// durable is the newest one whose write is done.
+	// durable is the newest hard state whose write has finished.
 	durable *raftpb.HardState
-	// lastIndex and lastTerm are those of the last entry that was put into the queue, or is in the log.
+	// lastIndex and lastTerm identify the last entry, whether it is queued or written.
 	lastIndex, lastTerm uint64
-	// unsettled: there was a write since the log was last marked as settled; wroteAt is when the last one was done.
+
+	// unsettled is set if there was a write since Settle last marked the WAL.
 	unsettled bool
-	wroteAt   port.Instant
-	// closing: the log is closed as soon as nothing is left to write, and whenClosed is called then.
+	// wroteAt is when the last write finished.
+	wroteAt port.Instant
+	// closing is set by Close. Once the queue is empty, closed is set and the files are closed.
 	closing    bool
 	whenClosed func()
 	closed     bool
@@ -85,7 +89,11 @@ func New(c *core.Env, ports *Ports, raft *core.RawNode, hooks Hooks) *Log {
 		still:      hooks.Paused,
 		whenClosed: hooks.Closed,
 	}
-	w.entries = &entries{confState: c.ConfState, past: w.catchUps.past, snapshot: hooks.Snapshot}
+	w.entries = &entries{
+		confState: c.ConfState,
+		past:      w.catchUps.past,
+		snapshot:  hooks.Snapshot,
+	}
 	w.catchUps = catchUps{env: c, raft: raft, entries: w.entries, writer: w}
 	w.stall = stall{env: c, writer: w, handOver: raft.TransferLeadership}
 	return w
@@ -100,15 +108,16 @@ func (w *Log) Closing() bool { return w.closing }
 // Closed reports whether the WAL takes no more writes.
 func (w *Log) Closed() bool { return w.closed }
 
-// maybeClose closes the log when the member stops and nothing is left to write.
+// maybeClose closes the files if Close was called. The queue must be empty.
 func (w *Log) maybeClose() {
 	if !w.closing || w.busy || w.closed {
 		return
 	}
 	w.closed = true
-	log, file := w.log, w.reach.file
+	log := w.log
+	file := w.reach.file
 	w.ports.WALLane.Run(func() { _ = log.Close() }, func() {
-		// Errors matter no more: all was synced that was acknowledged.
+		// Errors no longer matter, since every acknowledged write is synced.
 		w.ports.ReachLane.Run(func() { _ = errors.Join(file.Sync(), file.Close()) }, w.whenClosed)
 	})
 }

@@ -12,19 +12,25 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// ErrLogMissing is what errors.Is finds in the error of Open when the member has lived, but the disk of its log holds none. Both disks are
-// as they were.
+// ErrLogMissing is wrapped by the error of Read if the member has run before, but its WAL has no
+// segments. Nothing on disk was changed.
 var ErrLogMissing = errors.New("the WAL of this member is missing")
 
-// Read reads the log, and holds it to what is known of it otherwise. Nothing on either disk is changed.
+// Read reads the WAL, and checks it against the durable watermark and the other evidence of earlier
+// runs. fits is wal.Options.Fits. Read blocks, and changes nothing on disk.
 func Read(config *core.Config, ports *Ports, fits func(bytes int64) error) (*wal.Found, error) {
 	known, err := wal.ReadReach(ports.SnapshotDisk)
 	if err != nil {
 		return nil, fmt.Errorf("open the WAL: %w", err)
 	}
-	found, err := wal.Read(ports.WALDisk, config.Identity(), wal.Options{SegmentBytes: config.SegmentBytes, Reach: known, Fits: fits,
-		ReadBytes: int64(config.Limits.LogReadBytes), ScanBytes: int64(config.Limits.LogScanBytes),
-		NewNames: config.NewFileNames})
+	found, err := wal.Read(ports.WALDisk, config.Identity(), wal.Options{
+		SegmentBytes: config.SegmentBytes,
+		Reach:        known,
+		Fits:         fits,
+		ReadBytes:    int64(config.Limits.LogReadBytes),
+		ScanBytes:    int64(config.Limits.LogScanBytes),
+		NewNames:     config.NewFileNames,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("open the WAL: %w", err)
 	}
@@ -34,7 +40,8 @@ func Read(config *core.Config, ports *Ports, fits func(bytes int64) error) (*wal
 	return found, nil
 }
 
-// Recover loads what a start has read. from is the snapshot that the entries follow, or zero.
+// Recover loads the result of Read into memory. from is the snapshot that the entries follow, or
+// zero.
 func (w *Log) Recover(r *wal.Recovered, from core.SavedSnapshot) {
 	w.entries.hardState = r.HardState
 	if r.Snapshot != nil {
@@ -75,7 +82,7 @@ func (w *Log) Open(found *wal.Found) error {
 // Abort closes the files after a start has failed. It blocks.
 func (w *Log) Abort() error { return errors.Join(w.reach.file.Close(), w.log.Close()) }
 
-// Bootstrap writes the first entries and hard state of an empty log, and calls done when they are
+// Bootstrap queues the first entries and hard state of an empty log, and calls done when they are
 // durable. A nonzero incarnation replaces the WAL's.
 func (w *Log) Bootstrap(
 	hs *raftpb.HardState, entries []*raftpb.Entry, incarnation uint64, done func(),
@@ -91,25 +98,27 @@ func (w *Log) Bootstrap(
 	})
 }
 
-// checkLives refuses to begin anew for a member that has lived: what it has acknowledged, and whom it voted for, is in the log that is missing.
+// checkLives returns ErrLogMissing if there is no WAL although the member has run before. It must
+// not start empty, since it would forget its votes and the entries that it acknowledged.
 func checkLives(config *core.Config, disk port.Disk, r *wal.Recovered, known *wal.Reach) error {
 	if !r.None {
 		return nil
 	}
 	if known != nil && known.Seq > 0 {
 		return fmt.Errorf("%w: no segment found, although it was written up to entry %d (segment "+
-			"%d, incarnation %d)", ErrLogMissing,
-			known.Last, known.Seq, known.Incarnation)
+			"%d, incarnation %d)", ErrLogMissing, known.Last, known.Seq, known.Incarnation)
 	}
 	snapshots, err := snapshot.List(disk)
 	if err != nil {
 		return err
 	}
 	if n := len(snapshots); n > 0 {
-		return fmt.Errorf("%w: no segment found, although snapshot %s exists", ErrLogMissing, snapshots[n-1].Name)
+		return fmt.Errorf("%w: no segment found, although snapshot %s exists",
+			ErrLogMissing, snapshots[n-1].Name)
 	}
 	if config.Lived {
-		return fmt.Errorf("%w: no segment found, although the member was started before", ErrLogMissing)
+		return fmt.Errorf("%w: no segment found, although the member was started before",
+			ErrLogMissing)
 	}
 	return nil
 }

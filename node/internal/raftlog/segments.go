@@ -15,7 +15,8 @@ func (w *Log) Segments() []wal.Span { return w.log.Spans() }
 // SegmentBytes returns the size of a new segment, which shrinks on a nearly full disk.
 func (w *Log) SegmentBytes() int64 { return w.log.SegmentBytes() }
 
-// Behind is wal.Log.Behind.
+// Behind returns the index before the first entry of the segment that follows file. last is set if
+// file is the newest segment, and gone if it was deleted.
 func (w *Log) Behind(file string) (before uint64, last, gone bool) { return w.log.Behind(file) }
 
 // NewScrubber returns a reader that verifies the segments, for use by a worker.
@@ -24,7 +25,7 @@ func (w *Log) NewScrubber() *wal.Scrubber { return wal.NewScrubber(w.log) }
 // NewEntryReader returns a reader of old entries, for use by a worker.
 func (w *Log) NewEntryReader() *wal.EntryReader { return wal.NewEntryReader(w.log) }
 
-// Replay is wal.Replay on this WAL. It blocks.
+// Replay calls visit for each entry in the WAL after an index. See wal.Replay. It blocks.
 func (w *Log) Replay(after uint64, visit func(*raftpb.Entry) error) error {
 	return wal.Replay(w.ports.WALDisk, after, visit)
 }
@@ -35,7 +36,7 @@ func (w *Log) Room() (int64, error) { return w.ports.WALDisk.Room() }
 // DiskUsage returns the size of all files on the WAL's disk, and of the last one. It blocks.
 func (w *Log) DiskUsage() (total, last int64) {
 	disk := w.ports.WALDisk
-	names, _ := disk.List() // what cannot be read counts as empty
+	names, _ := disk.List() // an unreadable directory counts as empty
 	for _, name := range names {
 		f, err := disk.Open(name)
 		if err != nil {
@@ -64,7 +65,8 @@ func (w *Log) ReleaseOldest(what string, index uint64, done func(more bool)) {
 	}, func() { done(more) })
 }
 
-// MakeRoom deletes segments that a restart does not need, until the disk has so many free bytes.
+// MakeRoom deletes segments that a restart does not need, until the disk has this many free bytes
+// or no such segment is left.
 func (w *Log) MakeRoom(bytes int64, done func()) {
 	w.onLog("free disk space for a snapshot", func() error { return w.log.MakeRoom(bytes) }, done)
 }
@@ -77,7 +79,7 @@ func (w *Log) RenameSegments(done func()) {
 	w.onLog("rename the WAL segments", w.log.Rename, done)
 }
 
-// onLog has the log's lane do something, and then calls done in a turn. An error ends the member.
+// onLog runs work on the WAL lane, and then done on the event loop. An error halts the member.
 func (w *Log) onLog(what string, work func() error, done func()) {
 	var err error
 	w.ports.WALLane.Run(func() { err = work() }, func() {

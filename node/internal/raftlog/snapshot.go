@@ -10,20 +10,21 @@ import (
 // Snapshot returns the latest snapshot that the WAL records. A restart begins from it.
 func (w *Log) Snapshot() core.SavedSnapshot { return w.marked }
 
-// RecordSnapshot makes the log record a durable snapshot, and then calls done.
+// RecordSnapshot queues the WAL record of a snapshot, whose file must be durable. It calls done
+// when the record is durable too.
 func (w *Log) RecordSnapshot(mark wal.SnapshotMark, size int64, done func()) {
 	w.queue = append(w.queue, appendRequest{
 		batch: wal.Batch{Snapshot: &mark},
 		done: func() {
 			if mark.Index > w.marked.Index {
-				w.marked = core.SavedSnapshot{mark.Index, mark.Term, size}
+				w.marked = core.SavedSnapshot{Index: mark.Index, Term: mark.Term, Bytes: size}
 			}
 			done()
 		},
 	})
 }
 
-// Installing says whether a received snapshot waits for the log to record it.
+// Installing reports whether a received snapshot waits for the WAL to record it.
 func (w *Log) Installing() bool {
 	installs := func(r appendRequest) bool { return r.install != nil }
 	return slices.ContainsFunc(w.underWay, installs) || slices.ContainsFunc(w.queue, installs)

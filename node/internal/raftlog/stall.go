@@ -8,17 +8,22 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// stall notices a disk that has not finished a write of the log within an election timeout. Such a leader still sends heartbeats, and the others commit without it, so nobody
-// would elect another one. But it applies nothing, and answers nobody. So it hands leadership over.
+// stall is the task that detects a WAL write that takes longer than an election timeout. A leader
+// with such a disk still sends heartbeats, and its followers commit without it, so no election
+// starts. But it applies no entries and answers no clients. It therefore transfers leadership.
 //
-// It does so only to a member that has entries durable which this one has not. Where all disks are slow, there is none, and nothing is won by another leader.
+// The target must have durable entries that this member lacks. If all disks are slow, there is no
+// such member, and a new leader would not help.
 type stall struct {
-	env *core.Env
 	core.NopTask
+	env      *core.Env
 	writer   *Log
 	handOver func(to port.MemberID)
-	write    uint64 // the write that was under way at the last tick
-	ticks    int    // for which it has been. Ticks, and not the time: a member that was paused has seen only one
+	// write is the number of the write that was in flight at the last tick.
+	write uint64
+	// ticks is how long that write has been in flight. It counts ticks rather than time, so that a
+	// pause of the whole process counts as one tick.
+	ticks int
 }
 
 // StallTask returns the task that detects a stalled disk.
@@ -29,15 +34,18 @@ func (w *Log) Stalled() bool { return w.stall.stalled() }
 
 var (
 	markStalledLeader = mark.Rare("a leader whose disk stalls hands leadership over")
-	markAllStalled    = mark.Rare("a leader's disk stalls, and nobody has more of the log on a disk")
+	markAllStalled    = mark.Rare("a leader's disk stalls, and nobody has more of the log on " +
+		"a disk")
 )
 
+// Tick implements core.Task.
 func (s *stall) Tick(port.Instant) {
 	if !s.writer.busy || s.writer.writes != s.write {
 		if s.stalled() {
 			s.env.Log(port.Info, "WAL writes resumed", "after", s.lasts())
 		}
-		s.write, s.ticks = s.writer.writes, 0
+		s.write = s.writer.writes
+		s.ticks = 0
 		return
 	}
 	s.ticks++
@@ -58,7 +66,10 @@ func (s *stall) Tick(port.Instant) {
 	s.handOver(to)
 }
 
-// stalled says whether the disk has not finished a write within an election timeout.
+// stalled reports whether a write has been in flight for an election timeout.
 func (s *stall) stalled() bool { return s.ticks >= s.env.Config().ElectionTicks }
 
-func (s *stall) lasts() time.Duration { return time.Duration(s.ticks) * s.env.Config().TickInterval }
+// lasts returns how long the write has been in flight.
+func (s *stall) lasts() time.Duration {
+	return time.Duration(s.ticks) * s.env.Config().TickInterval
+}

@@ -2,12 +2,13 @@ package raftlog
 
 import "slices"
 
-// terms says which terms the entries of a log have. Each element holds from its first index up to the next one's.
+// terms is a run-length encoding of the terms of a log's entries. Each run extends from its first
+// index to the start of the next run.
 type terms []termRun
 
 type termRun struct{ first, term uint64 }
 
-// of returns the term of the entry at index; 0 before the first that is known.
+// of returns the term of the entry at index, or 0 if index is before the first run.
 func (t terms) of(index uint64) uint64 {
 	for i := len(t) - 1; i >= 0; i-- {
 		if t[i].first <= index {
@@ -17,7 +18,7 @@ func (t terms) of(index uint64) uint64 {
 	return 0
 }
 
-// add notes the term of the entry after the last one.
+// add records the term of the entry after the last one.
 func (t terms) add(index, term uint64) terms {
 	if n := len(t); n > 0 && t[n-1].term == term {
 		return t
@@ -25,7 +26,7 @@ func (t terms) add(index, term uint64) terms {
 	return append(t, termRun{index, term})
 }
 
-// before forgets the entries from index on.
+// before returns the runs that start before index.
 func (t terms) before(index uint64) terms {
 	n := len(t)
 	for n > 0 && t[n-1].first >= index {
@@ -34,7 +35,7 @@ func (t terms) before(index uint64) terms {
 	return t[:n]
 }
 
-// from forgets the entries before index. The result shares nothing with t.
+// from returns a copy without the runs that end before index.
 func (t terms) from(index uint64) terms {
 	n := 0
 	for n+1 < len(t) && t[n+1].first <= index {
@@ -43,5 +44,5 @@ func (t terms) from(index uint64) terms {
 	return slices.Clone(t[n:])
 }
 
-// lastBegan is the first entry of the last term, or the first of it that is known.
+// lastBegan returns the first known index of the last term.
 func (t terms) lastBegan() uint64 { return t[len(t)-1].first }

@@ -8,24 +8,26 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// reach keeps the file that says how far the log is durable, on the disk of the snapshots. The log's lane writes to it after each write of
-// the log, without a sync; a lane of its own syncs it now and then, so that no answer waits for that.
+// reach maintains the durable watermark: a file on the snapshot disk that records how far the WAL
+// is durable. The WAL lane updates it after each WAL write, without a sync. Another lane syncs it
+// periodically, so that no response waits for that.
 type reach struct {
 	file *wal.ReachFile
-	// slot is where the log's lane wrote last, durable the one that was synced last, synced the one that is being synced, while syncing. None of
-	// them is written to next: each can be read whatever becomes of that write.
+	// slot was written last, and durable was synced last. While syncing is set, synced is the slot
+	// that is being synced. The next write uses none of these, so they survive if it is torn.
 	slot, durable, synced int
 	syncing               bool
-	// wanted: a sync is to begin as soon as none is under way, and no write.
+	// wanted is set if a sync should start as soon as no sync and no WAL write is in flight.
 	wanted bool
-	// unsynced: something was written since the last sync began.
+	// unsynced is set if a slot was written since the last sync began.
 	unsynced bool
-	// last is when the last sync began, at how far the log is durable, as of the last write.
+	// last is when the last sync began.
 	last port.Instant
-	at   wal.Reach
+	// at is how far the WAL is durable, as of the last write.
+	at wal.Reach
 }
 
-// next returns the slot for the next write of the log's lane, and takes it for written.
+// next returns the slot for the next write, and records it as the slot written last.
 func (k *reach) next() int {
 	for slot := range wal.ReachSlots {
 		if slot != k.slot && slot != k.durable && !(k.syncing && slot == k.synced) {
@@ -39,7 +41,7 @@ func (k *reach) next() int {
 // Watermark returns how far the WAL was durable after the last write.
 func (w *Log) Watermark() wal.Reach { return w.reach.at }
 
-// openReach has the file say how far the log reaches, which was just opened.
+// openReach opens the watermark file, and records the end of the WAL that was just opened.
 func (w *Log) openReach(log *wal.Log) error {
 	at := log.Reach()
 	f, durable, err := wal.OpenReach(w.ports.SnapshotDisk, at)
@@ -50,20 +52,24 @@ func (w *Log) openReach(log *wal.Log) error {
 	return nil
 }
 
-// noteReach takes notice of a write of the log that is done: at is how far it reaches now.
+// noteReach records the watermark after a WAL write. It requests a sync if the write recorded a
+// snapshot, settled the WAL or started a segment, or if the last sync is too old.
 func (w *Log) noteReach(at wal.Reach, marked, settled bool) {
 	k := &w.reach
 	k.unsynced = true
-	if marked || settled || at.Seq != k.at.Seq || w.env.Now().Sub(k.last) >= w.env.Config().Limits.ReachSyncWithin {
+	if marked || settled || at.Seq != k.at.Seq ||
+		w.env.Now().Sub(k.last) >= w.env.Config().Limits.ReachSyncWithin {
 		k.wanted = true
 	}
 	k.at = at
 	w.syncReach()
 }
 
-var markReachWaits = mark.New("the note of how far the log reaches is to be synced while the log is being written, or while a sync is under way")
+var markReachWaits = mark.New("the note of how far the log reaches is to be synced while " +
+	"the log is being written, or while a sync is under way")
 
-// syncReach begins the sync that is wanted, unless it has to wait. Writes go on in another slot.
+// syncReach starts the requested sync, unless a sync or a WAL write is in flight. Later writes use
+// other slots.
 func (w *Log) syncReach() {
 	k := &w.reach
 	markReachWaits.HitIf(k.wanted && (k.syncing || w.busy))
@@ -74,7 +80,9 @@ func (w *Log) syncReach() {
 	if !k.unsynced {
 		return
 	}
-	k.unsynced, k.syncing, k.last = false, true, w.env.Now()
+	k.unsynced = false
+	k.syncing = true
+	k.last = w.env.Now()
 	k.synced = k.slot
 	file := k.file
 	var err error

@@ -6,7 +6,7 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Whatever becomes of the next write: the newest note can be read, the one that is durable, and the one that is about to be.
+// A torn write must spare the newest slot, the durable slot, and the slot that is being synced.
 func TestReach_ANoteIsWrittenOverNoneThatIsNeeded(t *testing.T) {
 	needed := func(k *reach) map[int]string {
 		slots := map[int]string{k.slot: "written last", k.durable: "synced last"}
@@ -23,7 +23,8 @@ func TestReach_ANoteIsWrittenOverNoneThatIsNeeded(t *testing.T) {
 					kept := needed(k)
 					next := k.next()
 					if what, taken := kept[next]; taken || next != k.slot {
-						t.Errorf("the next note goes into slot %d, which was %s (%v), and %d is taken for written", next, what, kept, k.slot)
+						t.Errorf("next slot is %d, which was %s (%v); recorded slot is %d",
+							next, what, kept, k.slot)
 					}
 				}
 			}

@@ -10,44 +10,53 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
+// appendRequest is a queued write, with the actions that wait until it is durable.
 type appendRequest struct {
 	batch     wal.Batch // without a hard state
 	responses []*raftpb.Message
-	// install, if not nil, is called when the batch is durable, before the answers leave: it puts a received state in the present one's place.
+	// install, if not nil, replaces the state by a received snapshot. It is called when the batch
+	// is durable, before the responses are delivered.
 	install func()
-	// done, if not nil, is called when the batch is durable and the answers have left.
+	// done, if not nil, is called after the responses are delivered.
 	done func()
 }
 
-// Append takes one MsgStorageAppend. install is what to do with the snapshot that it holds, nil if there is none.
+// Append queues a MsgStorageAppend for the next Flush. If the message has a snapshot, install is
+// called once the WAL records it. Otherwise install must be nil. A message that needs no write is
+// answered at once.
 func (w *Log) Append(msg *raftpb.Message, install func()) {
 	r := appendRequest{install: install}
 	if msg.Term != nil {
 		w.hardState = &raftpb.HardState{Term: msg.Term, Vote: msg.Vote, Commit: msg.Commit}
 	}
 	if meta := msg.GetSnapshot().GetMetadata(); meta != nil {
-		r.batch.Snapshot = &wal.SnapshotMark{Index: meta.GetIndex(), Term: meta.GetTerm(),
-			ConfState: core.EncodeConfState(meta.GetConfState())}
-		w.lastIndex, w.lastTerm = meta.GetIndex(), meta.GetTerm()
+		r.batch.Snapshot = &wal.SnapshotMark{
+			Index:     meta.GetIndex(),
+			Term:      meta.GetTerm(),
+			ConfState: core.EncodeConfState(meta.GetConfState()),
+		}
+		w.lastIndex = meta.GetIndex()
+		w.lastTerm = meta.GetTerm()
 	}
-	r.batch.Entries = msg.GetEntries() // they follow the snapshot
+	r.batch.Entries = msg.GetEntries() // the entries follow the snapshot
 	w.note(r.batch.Entries)
 	w.assertLastEntry(msg)
 	r.responses = w.repeats.without(msg)
 	if len(r.batch.Entries) == 0 && r.batch.Snapshot == nil && (len(r.responses) == 0 || w.idle()) {
-		// What the answers speak of is durable already. A refusal, or an acknowledgement that the
-		// leader asks for again, would else cost a sync.
+		// Everything that the responses depend on is already durable. Queueing a rejection, or a
+		// repeated acknowledgement, would cost an fsync.
 		w.deliver(r.responses)
 		return
 	}
 	w.queue = append(w.queue, r)
 }
 
-// AfterSync calls done once all is durable that raft has handed over so far.
+// AfterSync calls done once everything that Raft has handed over so far is fsynced.
 func (w *Log) AfterSync(done func()) { w.queue = append(w.queue, appendRequest{done: done}) }
 
-// AfterCommitSync calls done once the disk says that the log is committed up to an entry that is being applied, at once if it does so already. Nobody else would wait for
-// that: a start learns it from the leader.
+// AfterCommitSync calls done once the durable commit index has reached index, at once if it already
+// has. The entry at index must be one that is being applied. Nothing else waits for the commit
+// index, since a restarted member learns it from the leader.
 func (w *Log) AfterCommitSync(index uint64, done func()) {
 	if w.durable.GetCommit() >= index {
 		done()
@@ -56,7 +65,8 @@ func (w *Log) AfterCommitSync(index uint64, done func()) {
 	w.AfterSync(done)
 }
 
-// Flush begins a write of all that waits, unless one is under way.
+// Flush starts a write of all queued requests, unless a write is in flight. After Close, it closes
+// the WAL if the queue is empty.
 func (w *Log) Flush() {
 	switch {
 	case w.busy || w.closed || w.env.Err() != nil:
@@ -68,10 +78,12 @@ func (w *Log) Flush() {
 	}
 }
 
-// Settle writes what nothing waits for when the member is at rest, and marks the log as synced up to its end, in the log and beside it, so that
-// damage to it is told from a torn tail.
+// Settle acts once the WAL has been idle for Limits.SettleAfter. It writes the pending commit
+// index, and marks the WAL as synced up to its end, both in the WAL and in the watermark. Recovery
+// can then distinguish later corruption from a torn write.
 func (w *Log) Settle() {
-	rests := !w.busy && len(w.queue) == 0 && w.env.Now().Sub(w.wroteAt) >= w.env.Config().Limits.SettleAfter
+	rests := !w.busy && len(w.queue) == 0 &&
+		w.env.Now().Sub(w.wroteAt) >= w.env.Config().Limits.SettleAfter
 	if !rests || !w.unsettled || w.closed || w.env.Err() != nil {
 		return
 	}
@@ -85,24 +97,29 @@ func (w *Log) Busy() bool { return w.busy }
 // Writes counts the writes that have begun.
 func (w *Log) Writes() uint64 { return w.writes }
 
-// note takes in which entry is the last of the log once these are in it.
+// note records the last of entries as the end of the log.
 func (w *Log) note(entries []*raftpb.Entry) {
 	if n := len(entries); n > 0 {
-		w.lastIndex, w.lastTerm = entries[n-1].GetIndex(), entries[n-1].GetTerm()
+		w.lastIndex = entries[n-1].GetIndex()
+		w.lastTerm = entries[n-1].GetTerm()
 	}
 }
 
-// idle says that all that matters of what was given to the writer is durable: entries, snapshots, and the term and vote in which the
-// member speaks, even where nothing else waits for these.
+// idle reports whether all entries and snapshots so far are durable, as well as the current term
+// and vote. These two count even if no queued request waits for them. The commit index does not.
 func (w *Log) idle() bool {
 	return !w.busy && len(w.queue) == 0 &&
-		w.hardState.GetTerm() == w.durable.GetTerm() && w.hardState.GetVote() == w.durable.GetVote()
+		w.hardState.GetTerm() == w.durable.GetTerm() &&
+		w.hardState.GetVote() == w.durable.GetVote()
 }
 
-// write begins a write of all that waits. With settle, the log is then marked as synced up to its end.
+// write starts a write of all queued requests, followed by the hard state if that has changed. If
+// settle is set, it also marks the WAL as synced up to its end.
 func (w *Log) write(settle bool) {
 	requests := w.queue
-	w.queue, w.spare, w.busy = w.spare, nil, true
+	w.queue = w.spare
+	w.spare = nil
+	w.busy = true
 	w.writes++
 	batches := slices.Grow(w.batches, len(requests)+1)[:len(requests)]
 	marked := false
@@ -115,12 +132,15 @@ func (w *Log) write(settle bool) {
 		batches = append(batches, wal.Batch{HardState: hardState})
 	}
 	var owed wal.HardState
-	if !settle && !w.still() { // at a tick or in a standstill, raft may hold back a newer one
+	// During a tick or a pause, Raft may have a newer hard state that it has not handed over.
+	if !settle && !w.still() {
 		owed = w.env.RaftHardState()
 	}
 	w.underWay = requests
 	w.tellWriting(requests, false)
-	log, file, slot := w.log, w.reach.file, w.reach.next()
+	log := w.log
+	file := w.reach.file
+	slot := w.reach.next()
 	var err error
 	var at wal.Reach
 	var has wal.HardState
@@ -130,7 +150,8 @@ func (w *Log) write(settle bool) {
 			err = log.Settle()
 		}
 		if err == nil {
-			at, has = log.Reach(), log.HardState()
+			at = log.Reach()
+			has = log.HardState()
 			err = file.Put(slot, at)
 		}
 	}, func() {
@@ -143,7 +164,8 @@ func (w *Log) write(settle bool) {
 			return
 		}
 		w.assertHardState(has, owed)
-		w.durable, w.wroteAt = hardState, w.env.Now()
+		w.durable = hardState
+		w.wroteAt = w.env.Now()
 		w.noteReach(at, marked, settle)
 		clear(batches)
 		w.batches = batches[:0]
@@ -155,7 +177,7 @@ func (w *Log) write(settle bool) {
 
 var markWriteShared = mark.New("entries and a snapshot's mark share a write of the log")
 
-// written goes on with what waited for these requests to be durable, in their order.
+// written completes durable requests in order.
 func (w *Log) written(requests []appendRequest) {
 	w.underWay = nil
 	w.tellWriting(requests, true)
@@ -163,7 +185,8 @@ func (w *Log) written(requests []appendRequest) {
 		r := &requests[i]
 		markWriteShared.HitIf(r.batch.Snapshot != nil && len(requests) > 1)
 		if r.install != nil {
-			if r.install(); w.env.Err() != nil {
+			r.install()
+			if w.env.Err() != nil {
 				return
 			}
 		}
@@ -175,7 +198,8 @@ func (w *Log) written(requests []appendRequest) {
 	}
 }
 
-// tellWriting tells the observer of the entries in these requests. Later ones may replace earlier ones.
+// tellWriting reports the range of entries in requests to the observer. A later request may
+// overwrite the entries of an earlier one.
 func (w *Log) tellWriting(requests []appendRequest, durable bool) {
 	var first, last uint64
 	for i := range requests {

@@ -2,6 +2,6 @@
 
 package state
 
-// canaryStaleReads is true only in builds with the tag canary: linearizable reads are then answered from whatever this member knows. Such a
-// build exists to be caught: a simulator run that passes with it checks nothing.
+// canaryStaleReads is true only with the build tag canary. Linearizable reads are then served from
+// the local state without any check. This deliberate bug tests the simulator, which must catch it.
 const canaryStaleReads = false

@@ -2,5 +2,5 @@
 
 package state
 
-// canaryStaleReads: see the file without the tag.
+// canaryStaleReads is documented in canary_off.go.
 const canaryStaleReads = true

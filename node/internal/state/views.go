@@ -9,26 +9,29 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Machine is the member's state machine, with the methods that apply entries, compact and
-// repair values. A received snapshot replaces what it holds: see views.setMachine.
+// Machine is the writable handle on the member's state machine, which applies entries, compacts and
+// repairs values. Components share one Machine, since Views.SetMachine replaces its content when a
+// snapshot is installed.
 type Machine struct{ *statemachine.Machine }
 
-// Views is what a member shows of its state: the published view, which any goroutine may read, and the hub of those who watch it change.
+// Views publishes a member's state. It holds the current view, which any goroutine may read, and
+// the watch hub.
 type Views struct {
 	env     *core.Env
 	owner   *core.Owner
-	machine *Machine // published here, and replaced by a received one
+	machine *Machine
 	hub     watch.Hub
-	// compacting is told before each compaction that was not refused.
+	// compacting is called before each compaction that will take effect.
 	compacting func()
-	// served is what any goroutine may read: the newest view, and whether it may be served as linearizable at once.
+	// served is the only field that other goroutines read.
 	served atomic.Pointer[served]
-	// unpublished: the machine was changed since the view was made.
+	// unpublished is set if the state machine has changed since the last view.
 	unpublished bool
-	// replaced: a received snapshot took the machine's place since the view was made.
+	// replaced is set if the state was replaced since the last view, for example by a snapshot.
 	replaced bool
 }
 
+// served is the newest view, and whether it is linearizable without a ReadIndex request.
 type served struct {
 	view  *statemachine.View
 	local bool
@@ -37,12 +40,17 @@ type served struct {
 // New returns the views of a member without a state. beforeCompaction is called before each
 // compaction that will take effect.
 func New(owner *core.Owner, machine *Machine, beforeCompaction func()) *Views {
-	s := &Views{env: &owner.Env, owner: owner, machine: machine, compacting: beforeCompaction}
+	s := &Views{
+		env:        &owner.Env,
+		owner:      owner,
+		machine:    machine,
+		compacting: beforeCompaction,
+	}
 	s.hub.AttachEvents = s.env.Config().Limits.AttachEvents
 	return s
 }
 
-// SetMachine makes a state this member's.
+// SetMachine makes machine this member's state. outside stores its large values.
 func (s *Views) SetMachine(machine *statemachine.Machine, outside statemachine.Outside) {
 	s.machine.Machine = machine
 	s.owner.SetMachine(machine)
@@ -56,7 +64,7 @@ func (s *Views) SetMachine(machine *statemachine.Machine, outside statemachine.O
 	})
 }
 
-// UpdateConfState derives raft's configuration from the state's members.
+// UpdateConfState derives the ConfState from the state machine's member list.
 func (s *Views) UpdateConfState() {
 	s.owner.SetConfState(core.ConfStateOf(s.machine.Members()))
 	s.machine.SetConfState(core.EncodeConfState(s.env.ConfState()))
@@ -68,9 +76,11 @@ func (s *Views) Invalidate() { s.unpublished = true }
 // ResetWatchers records that the next view does not continue the history that watchers have seen.
 func (s *Views) ResetWatchers() { s.replaced = true }
 
-// Publish makes a view of all that was applied what readers get from now on.
+// Publish makes all applied entries visible, first to readers and then to watchers. It does nothing
+// while the outcome of an entry is undecided.
 func (s *Views) Publish() {
-	old, local := s.served.Load(), s.answersAlone()
+	old := s.served.Load()
+	local := s.answersAlone()
 	if old != nil && !s.unpublished && old.local == local || s.machine.Undecided() != nil {
 		return
 	}
@@ -90,9 +100,9 @@ func (s *Views) Publish() {
 // Published returns the view that readers get now, without pinning it. Call it within a turn.
 func (s *Views) Published() *statemachine.View { return s.served.Load().view }
 
-// TryLinearize does what Linearize does if this member can tell at once: one that is alone, leads, and has
-// applied an entry of its term, has applied whatever was acknowledged. The view is pinned; the caller
-// releases it. Any goroutine may call it.
+// TryLinearize returns a linearizable view, if that needs no ReadIndex request. A leader that is
+// the only member, and has applied an entry of its term, has applied every acknowledged write. The
+// view is pinned, and the caller must release it. Any goroutine may call TryLinearize.
 func (s *Views) TryLinearize() (*statemachine.View, bool) {
 	for {
 		now := s.served.Load()
@@ -105,8 +115,8 @@ func (s *Views) TryLinearize() (*statemachine.View, bool) {
 	}
 }
 
-// AcquireView returns a pinned view of the newest state that this member knows of, which may be old. The caller releases it. Any
-// goroutine may call it.
+// AcquireView returns this member's newest view, which may be stale. The view is pinned, and the
+// caller must release it. Any goroutine may call AcquireView.
 func (s *Views) AcquireView() *statemachine.View {
 	for {
 		if v := s.served.Load().view; v.Acquire() {
@@ -115,11 +125,11 @@ func (s *Views) AcquireView() *statemachine.View {
 	}
 }
 
-// Watch returns the hub that knows who waits for which events. It belongs to the member's turns.
+// Watch returns the watch hub. It must be used only on the event loop.
 func (s *Views) Watch() *watch.Hub { return &s.hub }
 
-// Sizes are the bytes that the published view says are stored, and those that are, counted anew. It walks the whole state: it is for the
-// simulator. Call it after a turn.
+// Sizes returns the stored bytes according to the published view, and according to a recount. It
+// scans the whole state, and is meant for the simulator. Call it after a turn.
 func (s *Views) Sizes() (published, stored int64) {
 	published, _ = s.served.Load().view.Sizes()
 	return published, s.machine.Recount()
@@ -130,15 +140,19 @@ func (s *Views) CheckPublished() error {
 	applied, _ := s.machine.Applied()
 	published, _ := s.Published().Applied()
 	if published != applied && !s.replaced && s.env.Err() == nil {
-		return fmt.Errorf("a call has applied entry %d, and entry %d is published", applied, published)
+		return fmt.Errorf("a call has applied entry %d, and entry %d is published",
+			applied, published)
 	}
 	return nil
 }
 
-// answersAlone says whether the published view is linearizable by itself: this member is the only one and
-// leads, and an entry of its term is applied, so whatever anybody has seen is applied, too. Another member
-// can take part only after this one has applied the change that lets it in, and from then on this is false.
-// That holds for a learner, too. It may have applied, and shown, what waits here for values from the disk.
+// answersAlone reports whether the published view is linearizable without a ReadIndex request. That
+// holds if this member is the only one, leads, and has applied an entry of its term: it has then
+// applied every write that a client has seen. Another member can take part only after this one has
+// applied the change that adds it, and from then on the result is false.
+//
+// A learner counts as another member. It may have applied and served an entry that still waits here
+// for values from the disk.
 func (s *Views) answersAlone() bool {
 	if s.env.Role() != core.Leader || s.env.Err() != nil || s.env.Stopping() || !s.env.Alone() ||
 		s.machine.Following().Phase.Follows() {
@@ -147,9 +161,10 @@ func (s *Views) answersAlone() bool {
 	return s.env.AppliedOwnTerm()
 }
 
-// lookAhead has the hub look at what this turn has applied so far, before a compaction hides it. The compaction may be in the same batch, or
-// one of many that a follower catches up with. Watches that nothing of it concerns would else end with the others: nobody could tell them
-// apart later.
+// lookAhead shows the hub the events that this turn has applied so far, before a compaction removes
+// them. The compaction may be in the same batch, or one of many that a follower applies to catch
+// up. Without this step, the hub could not tell which watchers the removed events concern, and
+// would cancel the unaffected ones too.
 func (s *Views) lookAhead() {
 	if s.served.Load() != nil && !s.replaced {
 		s.hub.Look(s.machine.Changes, s.machine.Revision())

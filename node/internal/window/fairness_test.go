@@ -8,7 +8,7 @@ import (
 	"github.com/detcd/detcd/node/internal/core"
 )
 
-// asked has a client ask for something, which counts for so many bytes.
+// asked adds a request with the given rank and size.
 func (o *owner) asked(rank core.Rank, ask, bytes int) {
 	o.testWindow.Add(o.now, rank, ask, bytes, o.hear(ask))
 }
@@ -26,14 +26,14 @@ func TestWindow_ClientsTakeTurns(t *testing.T) {
 	o.asked(core.Rank{Client: "third"}, 103, 10)
 	o.answer(o.Find(1))
 	o.end()
-	// Who floods has had its turn.
+	// The flooding client has used up its quantum.
 	o.wantSent(t, "1:[0 1 2 3 4 5 6 7]", "2:[100 101 102 103 8 9 10 11]")
 	o.answer(o.Find(2))
 	o.end()
 	o.wantSent(t, "3:[12 13 14 15 16 17 18 19]")
 }
 
-// A client that asks for large things waits for itself, however large they are.
+// A client with large requests delays only itself, however large they are.
 func TestWindow_TurnsCountBytes(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 1})
 	o.most = 12
@@ -50,23 +50,27 @@ func TestWindow_TurnsCountBytes(t *testing.T) {
 	o.wantSent(t, "1:[0]", "2:[5 6 7 8 9 10 11 12 13 14 1 2]")
 }
 
-// What is under way is bounded by what it costs. The rest waits where clients take turns.
+// MaxCost limits the batches in flight. The other requests stay in the fair queue.
 func TestWindow_WhatIsUnderWayIsBounded(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 100, MaxCost: 100 * requestCost})
 	o.most = 20
 	for ask := range 200 {
 		o.asked(core.Rank{Client: "floods"}, ask, 0)
 	}
-	if !o.Flush(o.now) || len(o.flights) != 3 {
-		t.Fatalf("%d flights leave in the first turn, want half of what has room, and word that more has", len(o.flights))
+	more := o.Flush(o.now)
+	if !more || len(o.flights) != 3 {
+		t.Fatalf("%d batches are sent in the first turn, want half the capacity, and more=true",
+			len(o.flights))
 	}
-	if o.Flush(o.now) || len(o.flights) != 4 {
-		t.Fatalf("%d flights are under way, want as many as leave less room than a quarter", len(o.flights))
+	more = o.Flush(o.now)
+	if more || len(o.flights) != 4 {
+		t.Fatalf("%d batches are in flight, want less than a quarter of the capacity free",
+			len(o.flights))
 	}
 	o.asked(core.Rank{Client: "mends", First: true}, 200, 0)
 	o.end()
 	if f := o.Find(5); f == nil || !slices.Equal(asks(f), []int{200}) {
-		t.Fatal("what is urgent waits for the others")
+		t.Fatal("the urgent request waits for the others")
 	}
 }
 
@@ -90,17 +94,18 @@ func TestWindow_WhoFloodsIsRefusedAndNobodyElse(t *testing.T) {
 	}
 	for range urgentMost {
 		if !o.Admits(core.Rank{Client: "first", First: true}, 1) {
-			t.Fatal("what mends is refused, as others wait")
+			t.Fatal("an urgent request is rejected because of the backlog")
 		}
 		o.asked(core.Rank{Client: "first", First: true}, ask, 1)
 		ask++
 	}
 	if o.Admits(core.Rank{Client: "first", First: true}, 1) {
-		t.Error("a client may flood with what mends")
+		t.Error("a client may flood with urgent requests")
 	}
 	o.StopWith(errStopped)
 	if o.count != 0 || o.bytes != 0 || len(o.queues[usual].lines) > 1 {
-		t.Errorf("%d requests, %d bytes and %d lines are left", o.count, o.bytes, len(o.queues[usual].lines))
+		t.Errorf("%d requests, %d bytes and %d clients are left",
+			o.count, o.bytes, len(o.queues[usual].lines))
 	}
 
 	o = newOwner(Options{MaxInFlight: 1, MaxRequests: 1000, MaxBytes: 1 << 20})

@@ -5,17 +5,18 @@ import (
 	"slices"
 )
 
-// Park notes that a flight waits for something here before its requests can be answered. It is not
-// sent again and makes room for another; its requests still time out.
+// Park records that a batch now waits for a local event before its requests can be answered. The
+// batch is not resent, and no longer counts as in flight. Its requests still time out.
 func (w *Window[Q, A, L]) Park(f *Batch[Q, A, L]) {
 	if f.landed || f.over {
-		panic(fmt.Sprintf("node: flight %d lands, but landed: %v, over: %v", f.number, f.landed, f.over))
+		panic(fmt.Sprintf("node: flight %d lands, but landed: %v, over: %v",
+			f.number, f.landed, f.over))
 	}
 	f.landed = true
 	w.lighten(f)
 }
 
-// Finish ends a flight. The caller answers its requests.
+// Finish ends a batch and returns its requests. The caller must answer them.
 func (w *Window[Q, A, L]) Finish(f *Batch[Q, A, L]) []Request[Q, A] {
 	requests := f.requests
 	w.uncount(requests)
@@ -24,14 +25,14 @@ func (w *Window[Q, A, L]) Finish(f *Batch[Q, A, L]) []Request[Q, A] {
 	return requests
 }
 
-// Fail ends a flight with an error.
+// Fail ends a batch, and answers its requests with err.
 func (w *Window[Q, A, L]) Fail(f *Batch[Q, A, L], err error) {
 	w.failRequests(f.requests, err)
 	w.end(f)
 	w.sweep()
 }
 
-// FailSome ends some of a flight's requests with an error, and the flight if none is left.
+// FailSome answers the matching requests of a batch with err. It ends the batch if none is left.
 func (w *Window[Q, A, L]) FailSome(f *Batch[Q, A, L], some func(Request[Q, A]) bool, err error) {
 	var out []Request[Q, A]
 	f.requests = slices.DeleteFunc(f.requests, func(r Request[Q, A]) bool {
@@ -48,7 +49,7 @@ func (w *Window[Q, A, L]) FailSome(f *Batch[Q, A, L], some func(Request[Q, A]) b
 	}
 }
 
-// FailInTerm ends all that came by addForTerm with an error.
+// FailInTerm answers the requests from AddInTerm with err, unless their batch is parked.
 func (w *Window[Q, A, L]) FailInTerm(err error) {
 	for f := range w.underWay {
 		if f.class == InTerm {
@@ -58,8 +59,8 @@ func (w *Window[Q, A, L]) FailInTerm(err error) {
 	w.failRequests(w.queues[InTerm].all(), err)
 }
 
-// Stop answers all requests with an error, also those that come later. why says which: for those of a flight, or, with nil, for those that are in none. A flight for which it
-// says nil goes on.
+// Stop answers all present and future requests with an error. why returns the error for a batch, or
+// nil to let that batch continue. why(nil) is the error for queued and future requests.
 func (w *Window[Q, A, L]) Stop(why func(*Batch[Q, A, L]) error) {
 	w.looping++
 	for _, f := range w.flights {
@@ -79,18 +80,18 @@ func (w *Window[Q, A, L]) Stop(why func(*Batch[Q, A, L]) error) {
 	}
 }
 
-// StopWith is stop with one error for all.
+// StopWith is Stop with the same error for all requests.
 func (w *Window[Q, A, L]) StopWith(err error) {
 	w.Stop(func(*Batch[Q, A, L]) error { return err })
 }
 
-// failRequests answers requests with an error, which counts.
+// failRequests answers requests with err, and counts them in Failures.
 func (w *Window[Q, A, L]) failRequests(requests []Request[Q, A], err error) {
 	w.failed += uint64(len(requests))
 	w.refuse(requests, err)
 }
 
-// refuse answers requests with an error.
+// refuse removes requests from the counts, and answers them with err at the end of the turn.
 func (w *Window[Q, A, L]) refuse(requests []Request[Q, A], err error) {
 	if len(requests) == 0 {
 		return
@@ -104,19 +105,22 @@ func (w *Window[Q, A, L]) refuse(requests []Request[Q, A], err error) {
 	})
 }
 
+// uncount removes requests from the counts of the window and of their clients.
 func (w *Window[Q, A, L]) uncount(requests []Request[Q, A]) {
 	w.count -= len(requests)
 	for i := range requests {
-		l, bytes := requests[i].line, requests[i].Bytes
+		l := requests[i].line
+		bytes := requests[i].Bytes
 		w.bytes -= bytes
 		l.bytes -= bytes
-		if l.count--; l.count == 0 {
+		l.count--
+		if l.count == 0 {
 			l.release()
 		}
 	}
 }
 
-// end notes that a flight's requests are answered. The list still has it, until sweep.
+// end marks a batch as finished. It stays in the list until the next sweep.
 func (w *Window[Q, A, L]) end(f *Batch[Q, A, L]) {
 	if f.over {
 		panic(fmt.Sprintf("node: flight %d ends twice", f.number))
@@ -124,17 +128,19 @@ func (w *Window[Q, A, L]) end(f *Batch[Q, A, L]) {
 	if !f.landed {
 		w.lighten(f)
 	}
-	f.over, f.requests = true, nil
+	f.over = true
+	f.requests = nil
 	w.ended++
 }
 
-// lighten notes that a flight is under way no more.
+// lighten frees the capacity of a batch that is no longer in flight.
 func (w *Window[Q, A, L]) lighten(f *Batch[Q, A, L]) {
 	w.flying--
 	w.cost -= f.cost
 }
 
-// sweep takes the flights that are over out of the list, unless somebody walks over it. Most flights end in the order of the list.
+// sweep removes finished batches from the list, unless an iteration is in progress. Most batches
+// finish in list order.
 func (w *Window[Q, A, L]) sweep() {
 	if w.looping > 0 || w.ended == 0 {
 		return

@@ -6,44 +6,52 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Sender is the owner of a window, who knows what travels and how.
+// Sender is implemented by the owner of a Window. It packs and sends batches.
 type Sender[Q, A, L any] interface {
-	// CanJoin says whether one more request may travel with those that a flight has already.
+	// CanJoin reports whether a request fits into a batch that is not empty.
 	CanJoin(f *Batch[Q, A, L], r *Request[Q, A]) bool
-	// Send sends a flight. False means that nothing has left, since there is nobody to send it to; it is called again later. send may also take
-	// the flight or give it up, and then what it returns does not matter.
+	// Send sends a batch. It returns false if there is no recipient, and is then called again
+	// later. It may finish or fail the batch, in which case its result does not matter.
 	Send(f *Batch[Q, A, L]) bool
-	// MayBeLost says whether something that was sent can be lost on its way, or its answer. Where not, nothing is sent twice to the same.
+	// MayBeLost reports whether a batch or its response can be lost in transit. If not, no batch is
+	// sent twice to the same recipient.
 	MayBeLost() bool
-	// TimeoutError is the error for requests that came at start and have waited too long. f is nil where they never got into a flight.
+	// TimeoutError returns the error for requests that arrived at start and have timed out. The
+	// batch is nil if they were still queued.
 	TimeoutError(start port.Instant, f *Batch[Q, A, L]) error
 }
 
-// Options are the rules of a window.
+// Options configure a Window.
 type Options struct {
-	// MaxInFlight is how many flights may be without an answer. Requests that come meanwhile share the next ones.
+	// MaxInFlight limits the batches in flight. Requests that arrive meanwhile share the next
+	// batches.
 	MaxInFlight int
-	// MaxSpan bounds how far the numbers of flights under way are apart: less than this. 0: no bound.
+	// MaxSpan limits the numbers of the batches in flight: they differ by less than this. Zero
+	// means no limit.
 	MaxSpan uint64
-	// MaxCost bounds what the requests under way cost together. What is more waits here, where clients take
-	// turns: further on, each would wait for all that went before it. It holds for the usual ones. 0: no
-	// bound.
+	// MaxCost limits the total cost of the batches in flight. Further requests stay queued here,
+	// where clients are served round-robin. Downstream, each would wait for all earlier requests.
+	// Urgent and InTerm requests are exempt. Zero means no limit.
 	MaxCost int
-	// MixClasses lets requests of all classes travel together, always. See together.
+	// MixClasses lets normal requests always join a batch of a higher class.
 	MixClasses bool
-	// MaxRequests and bytes bound what has no answer. See admits. 0: no bound.
+	// MaxRequests and MaxBytes limit the unanswered requests. Zero means no limit. See Admits.
 	MaxRequests, MaxBytes int
-	// Timeout is how long a request waits for its answer.
+	// Timeout is how long a request waits for its response.
 	Timeout time.Duration
-	// ExpireIndividually has each request time out by itself. Else those of a flight do so together, with the oldest.
+	// ExpireIndividually makes each request time out on its own. Otherwise a whole batch times out
+	// with its first request.
 	ExpireIndividually bool
-	// Retry is after what time a flight without an answer is sent again, and doubling has each such time be twice the one before.
-	Retry   time.Duration
+	// Retry is the time after which a batch without a response is resent.
+	Retry time.Duration
+	// Backoff doubles that time after each retry.
 	Backoff bool
-	// RetryUnsent is after what time a flight that could not be sent is tried again. 0: at the next tick.
+	// RetryUnsent is the time after which a batch that could not be sent is tried again. Zero means
+	// at the next tick.
 	RetryUnsent time.Duration
-	// NumberedFrom is the number of the flight before the first.
+	// NumberedFrom is the number before that of the first batch.
 	NumberedFrom int
-	// Renumber gives a flight another number each time it is sent, for owners to whom a late answer to an earlier sending says nothing.
+	// Renumber gives a batch a new number each time it is sent. It is for owners that must ignore a
+	// late response to an earlier attempt.
 	Renumber bool
 }

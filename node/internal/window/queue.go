@@ -7,35 +7,38 @@ import (
 )
 
 const (
-	// requestCost is what a request costs beside its bytes, in bytes: the work that a small one takes in
-	// all members is that of writing so many.
+	// requestCost is the fixed cost of a request, in bytes. A small request causes about as much
+	// work in the cluster as writing this many bytes.
 	requestCost = 2 << 10
-	// turnCost is what a client takes in a turn.
+	// turnCost is the cost that a client may dequeue in one round.
 	turnCost = 16 << 10
-	// linesSpare is how many lines without requests a queue keeps for use again, and lineRoomMost for
-	// how many requests a line has room that is empty.
-	linesSpare, lineRoomMost = 16, 4096
-	// spareRoomMost is what such a line that is kept for another client has room for.
+	// linesSpare is the maximum length of the list of spare elements.
+	linesSpare = 16
+	// lineRoomMost is the maximum capacity, in requests, that an empty buffer keeps.
+	lineRoomMost = 4096
+	// spareRoomMost is the maximum capacity, in requests, that a spare element keeps.
 	spareRoomMost = 64
 )
 
-// queue keeps requests that wait, each client's in a line of its own. Clients take turns by what their
-// requests cost (deficit round robin; Shreedhar and Varghese, 1995): who asks for much waits behind
-// itself, and who asks for little waits for one turn of each other client at most. Requests of one
-// client stay in their order.
+// queue holds the requests of one class that are not in a batch yet. Each client has its own FIFO,
+// and clients are served by deficit round robin on the cost of their requests (Shreedhar and
+// Varghese, 1995). So a heavy client delays mostly itself, and a light client waits for at most one
+// quantum of each other client.
 type queue[Q, A any] struct {
-	// lines are those of all clients that have an answer to come, by client, and perhaps latest.
-	lines map[string]*line[Q, A] // looked up, never ranged over
-	// latest is the line of the request that came last: mostly the next one's, too.
+	// lines has an element for each client with unanswered requests, and possibly for the most
+	// recent client. It is never ranged over.
+	lines map[string]*line[Q, A]
+	// latest caches the last lookup, since consecutive requests usually have the same client.
 	latest *line[Q, A]
-	// front and back are the ends of the list of lines in which requests wait, in the order of turns.
+	// front and back are the ends of the round-robin list of clients with queued requests.
 	front, back *line[Q, A]
-	spare       []*line[Q, A]
+	// spare holds released elements for reuse.
+	spare []*line[Q, A]
 
-	cost int // of all requests that wait; see waiter.cost
+	cost int // total of the queued requests; see Request.cost
 }
 
-// lineOf returns the line of a client.
+// lineOf returns the state of a client, and creates it if necessary.
 func (q *queue[Q, A]) lineOf(client string) *line[Q, A] {
 	before := q.latest
 	if before != nil && before.client == client {
@@ -44,14 +47,16 @@ func (q *queue[Q, A]) lineOf(client string) *line[Q, A] {
 	l := q.lines[client]
 	if l == nil {
 		if last := len(q.spare) - 1; last >= 0 {
-			l, q.spare = q.spare[last], q.spare[:last]
+			l = q.spare[last]
+			q.spare = q.spare[:last]
 		} else {
 			l = &line[Q, A]{home: q}
 		}
 		if q.lines == nil {
 			q.lines = make(map[string]*line[Q, A])
 		}
-		l.client, q.lines[client] = client, l
+		l.client = client
+		q.lines[client] = l
 	}
 	q.latest = l
 	if before != nil {
@@ -60,22 +65,24 @@ func (q *queue[Q, A]) lineOf(client string) *line[Q, A] {
 	return l
 }
 
-// add has a request wait in its line.
+// add appends a request to its client's FIFO.
 func (q *queue[Q, A]) add(r Request[Q, A]) {
 	l := r.line
 	if l.head > 0 && len(l.waiting) == cap(l.waiting) && l.head >= len(l.waiting)/2 {
 		n := copy(l.waiting, l.waiting[l.head:])
 		clear(l.waiting[n:])
-		l.waiting, l.head = l.waiting[:n], 0
+		l.waiting = l.waiting[:n]
+		l.head = 0
 	}
-	if l.waiting = append(l.waiting, r); len(l.waiting) == l.head+1 {
+	l.waiting = append(l.waiting, r)
+	if len(l.waiting) == l.head+1 {
 		l.credit = turnCost
 		q.link(l)
 	}
 	q.cost += r.cost()
 }
 
-// next returns the request whose turn it is, nil if none waits. It stays until pop.
+// next returns the request to serve next without removing it, or nil if the queue is empty.
 func (q *queue[Q, A]) next() *Request[Q, A] {
 	if q.front == nil {
 		return nil
@@ -92,7 +99,7 @@ func (q *queue[Q, A]) next() *Request[Q, A] {
 	}
 }
 
-// pop takes the request off that next has returned.
+// pop removes the request that was just returned as the next one.
 func (q *queue[Q, A]) pop() Request[Q, A] {
 	l := q.front
 	r := l.waiting[l.head]
@@ -108,10 +115,11 @@ func (q *queue[Q, A]) pop() Request[Q, A] {
 	return r
 }
 
-// cut takes the requests off that have waited since start or before, all clients' together.
+// cut removes and returns the requests of all clients that arrived at or before start.
 func (q *queue[Q, A]) cut(start port.Instant) (late []Request[Q, A]) {
 	l := q.front
-	q.front, q.back = nil, nil
+	q.front = nil
+	q.back = nil
 	for l != nil {
 		next := l.next
 		n := l.head
@@ -121,7 +129,8 @@ func (q *queue[Q, A]) cut(start port.Instant) (late []Request[Q, A]) {
 		}
 		late = append(late, l.waiting[l.head:n]...)
 		clear(l.waiting[l.head:n])
-		if l.head = n; n == len(l.waiting) {
+		l.head = n
+		if n == len(l.waiting) {
 			l.empty()
 		} else {
 			q.link(l)
@@ -131,12 +140,13 @@ func (q *queue[Q, A]) cut(start port.Instant) (late []Request[Q, A]) {
 	return late
 }
 
-// all takes all requests off.
+// all removes and returns all requests.
 func (q *queue[Q, A]) all() []Request[Q, A] { return q.cut(math.MaxInt64) }
 
-// link puts a line at the end of the list.
+// link appends a client to the round-robin list.
 func (q *queue[Q, A]) link(l *line[Q, A]) {
-	if l.next = nil; q.back == nil {
+	l.next = nil
+	if q.back == nil {
 		q.front = l
 	} else {
 		q.back.next = l
@@ -144,29 +154,30 @@ func (q *queue[Q, A]) link(l *line[Q, A]) {
 	q.back = l
 }
 
-// unlink takes the first line off the list.
+// unlink removes the first client from the round-robin list.
 func (q *queue[Q, A]) unlink() {
-	if q.front = q.front.next; q.front == nil {
+	q.front = q.front.next
+	if q.front == nil {
 		q.back = nil
 	}
 }
 
-// line is what one client has asked for and has no answer to.
+// line tracks the unanswered requests of one client.
 type line[Q, A any] struct {
 	client string
 	home   *queue[Q, A]
-	next   *line[Q, A] // in the queue's list
-	// waiting are the requests that are in no flight yet, from head on.
+	next   *line[Q, A] // in the round-robin list
+	// waiting[head:] are the requests that are not in a batch yet.
 	waiting []Request[Q, A]
 	head    int
-	credit  int // what it may still take before it is another one's turn
+	credit  int // cost that the client may still dequeue in this round
 
-	// Also those in flights:
+	// count and bytes cover all unanswered requests, including those in batches.
 	count, bytes int
-	tallied      uint64 // see window.tally
+	tallied      uint64 // the last call of Window.Tally that reported this client
 }
 
-// release gives a line back for which no answer is to come.
+// release removes a client from its queue, unless it has unanswered requests or is cached.
 func (l *line[Q, A]) release() {
 	q := l.home
 	if l.count > 0 || l == q.latest {
@@ -182,9 +193,10 @@ func (l *line[Q, A]) release() {
 	}
 }
 
-// empty notes that no request waits in a line any more.
+// empty resets a FIFO that has no queued requests left.
 func (l *line[Q, A]) empty() {
-	l.waiting, l.head = l.waiting[:0], 0
+	l.waiting = l.waiting[:0]
+	l.head = 0
 	if cap(l.waiting) > lineRoomMost {
 		l.waiting = nil
 	}

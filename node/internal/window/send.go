@@ -12,9 +12,9 @@ var (
 	markOvertakes = mark.Rare("an urgent request goes before others that wait for room")
 )
 
-// Flush puts what waits into flights and sends them, as far as there is room. It reports whether there is
-// room for more in another turn: of the usual requests, one turn takes half as many as may be under way.
-// So the disk writes one half while the other one is applied.
+// Flush packs queued requests into batches and sends them, as far as the limits allow. One call
+// takes about half of MaxCost in normal requests, so that the disk writes one half while the other
+// is applied. It reports whether it stopped for that reason, and should be called in another turn.
 func (w *Window[Q, A, L]) Flush(now port.Instant) (more bool) {
 	for begun := 0; ; {
 		r, c := w.next()
@@ -37,36 +37,42 @@ func (w *Window[Q, A, L]) Flush(now port.Instant) (more bool) {
 	}
 }
 
-// CanFlush says whether fill would begin a flight.
+// CanFlush reports whether Flush would start a batch.
 func (w *Window[Q, A, L]) CanFlush() bool {
 	r, c := w.next()
 	return r != nil && w.HasCapacity(c)
 }
 
-// HasCapacity says whether one more flight may be under way. The others leave some room for what is urgent.
+// HasCapacity reports whether another batch of class c may be in flight. Urgent batches may exceed
+// MaxInFlight and MaxSpan by half.
 func (w *Window[Q, A, L]) HasCapacity(c class) bool {
-	underWay, span := w.options.MaxInFlight, w.options.MaxSpan
+	underWay := w.options.MaxInFlight
+	span := w.options.MaxSpan
 	if c == Urgent {
-		underWay, span = underWay+(underWay+1)/2, span+(span+1)/2
+		underWay = underWay + (underWay+1)/2
+		span = span + (span+1)/2
 	}
 	if w.flying >= underWay || span > 0 && w.newest+1-w.Oldest() >= span {
 		return false
 	}
-	// A flight leaves once there is room for all that waits, or for a quarter of what may be under way:
-	// else each answer would be followed by a small one.
+	// Wait until all queued requests fit, or a quarter of MaxCost. Otherwise each response would
+	// release one small batch.
 	most := w.options.MaxCost
-	return c < usual || most == 0 || w.cost == 0 || w.cost+min(w.queues[usual].cost, most/4) <= most
+	return c < usual || most == 0 || w.cost == 0 ||
+		w.cost+min(w.queues[usual].cost, most/4) <= most
 }
 
-// ResendAll sends every flight under way anew: there is somebody else to send it to.
+// ResendAll resends all batches in flight, and resets their backoff. Call it when the recipient
+// changes.
 func (w *Window[Q, A, L]) ResendAll(now port.Instant) {
 	for f := range w.underWay {
-		f.sent, f.wait = false, 0
+		f.sent = false
+		f.wait = 0
 		w.send(now, f)
 	}
 }
 
-// SendUnsent tries to send what could not be sent before.
+// SendUnsent retries the batches that could not be sent.
 func (w *Window[Q, A, L]) SendUnsent(now port.Instant) {
 	for f := range w.underWay {
 		if !f.sent {
@@ -75,19 +81,24 @@ func (w *Window[Q, A, L]) SendUnsent(now port.Instant) {
 	}
 }
 
-// MarkUnsent has a flight be sent again at the next tick: what was sent counts for nothing.
+// MarkUnsent treats a batch as never sent, so that Tick sends it again.
 func (w *Window[Q, A, L]) MarkUnsent(f *Batch[Q, A, L]) { f.sent = false }
 
-// Resubmit sends the requests of a flight as a new one.
+// Resubmit ends a batch, and sends its requests as a new one.
 func (w *Window[Q, A, L]) Resubmit(now port.Instant, f *Batch[Q, A, L]) {
-	next := &Batch[Q, A, L]{requests: f.requests, class: f.class, bytes: f.bytes, cost: f.cost}
+	next := &Batch[Q, A, L]{
+		requests: f.requests,
+		class:    f.class,
+		bytes:    f.bytes,
+		cost:     f.cost,
+	}
 	w.end(f)
 	w.launch(now, next)
 }
 
-// next returns the request that goes next, and its class; nil if none waits.
+// next returns the request to batch next and its class, or nil if none is queued.
 func (w *Window[Q, A, L]) next() (*Request[Q, A], class) {
-	if w.count == 0 { // as in most turns
+	if w.count == 0 { // the common case
 		return nil, 0
 	}
 	for c := range w.queues {
@@ -98,7 +109,7 @@ func (w *Window[Q, A, L]) next() (*Request[Q, A], class) {
 	return nil, 0
 }
 
-// load takes the requests off their queues that the next flight has, from r on.
+// load dequeues the requests of the next batch, starting with r of class c.
 func (w *Window[Q, A, L]) load(r *Request[Q, A], c class) *Batch[Q, A, L] {
 	f := &Batch[Q, A, L]{class: c, requests: w.filling}
 	mixed := w.together(c)
@@ -114,18 +125,21 @@ func (w *Window[Q, A, L]) load(r *Request[Q, A], c class) *Batch[Q, A, L] {
 	all := f.requests
 	f.requests = slices.Clone(all)
 	clear(all)
-	if w.filling = all[:0]; cap(all) > lineRoomMost {
+	w.filling = all[:0]
+	if cap(all) > lineRoomMost {
 		w.filling = nil
 	}
 	return f
 }
 
-// together says whether requests of other classes may travel with those of class c. What is urgent takes
-// others along where it loses nothing by that, as there are few.
+// together reports whether requests of other classes may join a batch of class c. Without
+// MixClasses, they join only an Urgent batch, and only if they are too few to delay it.
 func (w *Window[Q, A, L]) together(c class) bool {
-	return w.options.MixClasses || c == Urgent && w.cost+w.queues[Urgent].cost+w.queues[usual].cost <= fewCost
+	return w.options.MixClasses ||
+		c == Urgent && w.cost+w.queues[Urgent].cost+w.queues[usual].cost <= fewCost
 }
 
+// launch adds a new batch to the window, and sends it.
 func (w *Window[Q, A, L]) launch(now port.Instant, f *Batch[Q, A, L]) {
 	if !w.options.Renumber {
 		w.newest++
@@ -137,7 +151,7 @@ func (w *Window[Q, A, L]) launch(now port.Instant, f *Batch[Q, A, L]) {
 	w.send(now, f)
 }
 
-// send sends a flight, or notes that it could not be sent.
+// send sends a batch, or records that it could not be sent.
 func (w *Window[Q, A, L]) send(now port.Instant, f *Batch[Q, A, L]) {
 	f.tried = now
 	if w.options.Renumber {

@@ -7,14 +7,16 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Tick gives up what took too long, and sends again what may have been lost or could not be sent.
+// Tick fails the requests that have timed out. It then resends the batches that may have been lost,
+// or could not be sent.
 func (w *Window[Q, A, L]) Tick(now port.Instant) {
 	w.looping++
 	for _, f := range w.flights {
 		w.expire(now, f)
 	}
 	for c := range w.queues {
-		if late := w.queues[c].cut(now.Add(-w.options.Timeout)); len(late) > 0 {
+		late := w.queues[c].cut(now.Add(-w.options.Timeout))
+		if len(late) > 0 {
 			w.failRequests(late, w.carrier.TimeoutError(late[0].Start, nil))
 		}
 	}
@@ -29,11 +31,12 @@ func (w *Window[Q, A, L]) Tick(now port.Instant) {
 	w.sweep()
 }
 
+// Expired reports whether a request has timed out.
 func (w *Window[Q, A, L]) Expired(now port.Instant, r Request[Q, A]) bool {
 	return now.Sub(r.Start) >= w.options.Timeout
 }
 
-// due says whether a flight is to be sent again.
+// due reports whether it is time to resend a batch.
 func (w *Window[Q, A, L]) due(now port.Instant, f *Batch[Q, A, L]) bool {
 	if !f.sent {
 		return now.Sub(f.tried) >= w.options.RetryUnsent
@@ -41,7 +44,7 @@ func (w *Window[Q, A, L]) due(now port.Instant, f *Batch[Q, A, L]) bool {
 	return now.Sub(f.tried) >= f.wait && w.carrier.MayBeLost()
 }
 
-// nextWait is how long a flight that is sent again waits from then on.
+// nextWait returns a batch's retry interval after the next attempt.
 func (w *Window[Q, A, L]) nextWait(f *Batch[Q, A, L]) time.Duration {
 	if f.sent && w.options.Backoff {
 		return 2 * f.wait
@@ -50,11 +53,13 @@ func (w *Window[Q, A, L]) nextWait(f *Batch[Q, A, L]) time.Duration {
 }
 
 var (
-	markPartlyLate = mark.Rare("of the requests that travel together only some have waited too long")
-	markLandedLate = mark.Rare("a request times out whose answer is there, and waits for the state to reach it")
+	markPartlyLate = mark.Rare("of the requests that travel together only some have " +
+		"waited too long")
+	markLandedLate = mark.Rare("a request times out whose answer is there, and waits for the " +
+		"state to reach it")
 )
 
-// expire gives up what took too long of a flight.
+// expire fails the requests of a batch that have timed out.
 func (w *Window[Q, A, L]) expire(now port.Instant, f *Batch[Q, A, L]) {
 	if f.over || !w.Expired(now, f.requests[0]) {
 		return
@@ -64,15 +69,19 @@ func (w *Window[Q, A, L]) expire(now port.Instant, f *Batch[Q, A, L]) {
 		w.Fail(f, w.carrier.TimeoutError(f.requests[0].Start, f))
 		return
 	}
-	if f.requests = w.expireFrom(now, f.requests, f); len(f.requests) == 0 {
+	f.requests = w.expireFrom(now, f.requests, f)
+	if len(f.requests) == 0 {
 		w.end(f)
 	} else {
 		markPartlyLate.Hit()
 	}
 }
 
-// expireFrom gives up the first of a list that took too long, and returns the rest. Lists are in the order in which requests came.
-func (w *Window[Q, A, L]) expireFrom(now port.Instant, list []Request[Q, A], f *Batch[Q, A, L]) []Request[Q, A] {
+// expireFrom fails the leading requests of list that have timed out, and returns the rest. It
+// assumes that list is in the order of arrival.
+func (w *Window[Q, A, L]) expireFrom(
+	now port.Instant, list []Request[Q, A], f *Batch[Q, A, L],
+) []Request[Q, A] {
 	n := 0
 	for n < len(list) && w.Expired(now, list[n]) {
 		n++

@@ -6,54 +6,66 @@ import (
 )
 
 const (
-	// shareOfFree is how many times as much a client may have waiting as there is still room for. So one
-	// that floods leaves a fifth to others, two leave a ninth, and whoever comes next is let in (the
-	// dynamic threshold of switches with shared memory; Choudhury and Hahne, 1998).
+	// shareOfFree limits a client's unanswered requests to this multiple of the free capacity. One
+	// flooding client thus leaves a fifth to others, two leave a ninth, and a new client is still
+	// admitted. This is the dynamic threshold of shared-memory switches (Choudhury and Hahne,
+	// 1998).
 	shareOfFree = 4
-	// urgentMost is how many urgent requests of one client go first. One that makes more at a time
-	// mends nothing; the others take turns with everybody's.
+	// urgentMost is how many requests of one client can be Urgent at a time. A repair needs no
+	// more, so further requests get no priority.
 	urgentMost = 32
-	// BacklogThreshold is how many requests of a client are many.
+	// BacklogThreshold is the number of unanswered requests that counts as a backlog.
 	BacklogThreshold = 32
-	// fewCost is what few requests cost together at most: some tens of small ones.
+	// fewCost is the highest total cost at which other requests may join an Urgent batch. It
+	// amounts to some tens of small requests.
 	fewCost = 64 << 10
 )
 
-// Window keeps the requests of one owner. Make one with newWindow.
+// Window holds the unanswered requests of one owner. Q is the type of a payload, A that of a
+// response, and L that of the owner's state in each batch. Create it with New.
 type Window[Q, A, L any] struct {
 	options Options
 	carrier Sender[Q, A, L]
 	later   func(func())
 
-	// queues has the requests that are in no flight yet, by class.
+	// queues holds the requests that are not in a batch yet, by class.
 	queues [classes]queue[Q, A]
-	// filling are those of the flight that is being made. It is empty otherwise.
+	// filling is a buffer for the batch that is being built. It is empty otherwise.
 	filling []Request[Q, A]
-	// flights are the flights that are not over, oldest first, and those that ended while looping says that somebody walks over the list.
+	// flights lists the unfinished batches, oldest first. A batch that finishes during an iteration
+	// stays in the list until the iteration ends.
 	flights []*Batch[Q, A, L]
+	// looping counts the iterations and sends in progress.
 	looping int
-	ended   int // flights in the list that are over
+	// ended counts the finished batches that are still in the list.
+	ended int
 
-	flying  int   // flights that are neither over nor landed
-	cost    int   // of these
-	stopped error // why no request is taken any more
-	tallies uint64
+	flying  int    // batches that are neither finished nor parked
+	cost    int    // total of these batches
+	stopped error  // if not nil, new requests fail with it
+	tallies uint64 // calls of Tally that have scanned the requests
 
-	// For the owner to read:
-
-	count   int    // requests that are not answered, waiting or in flights
-	bytes   int    // what these count for together
-	newest  uint64 // the highest number that was given so far
-	failed  uint64 // requests that were given up, but for those that stop has answered
-	retried uint64 // how often tick has sent a flight again, or tried to
+	count   int    // unanswered requests, queued or in batches
+	bytes   int    // total size of these requests
+	newest  uint64 // see LastNumber
+	failed  uint64 // see Failures
+	retried uint64 // see Retries
 }
 
-// New returns an empty window. later has a function called at the end of the turn.
-func New[Q, A, L any](options Options, carrier Sender[Q, A, L], later func(func())) *Window[Q, A, L] {
-	return &Window[Q, A, L]{options: options, carrier: carrier, later: later, newest: uint64(options.NumberedFrom)}
+// New returns an empty Window. later must run its argument at the end of the turn.
+func New[Q, A, L any](
+	options Options, carrier Sender[Q, A, L], later func(func()),
+) *Window[Q, A, L] {
+	return &Window[Q, A, L]{
+		options: options,
+		carrier: carrier,
+		later:   later,
+		newest:  uint64(options.NumberedFrom),
+	}
 }
 
-// Admits says whether one more request of a client may wait. What is urgent may, however many others do.
+// Admits reports whether a client may add a request of the given size. An Urgent request is always
+// admitted.
 func (w *Window[Q, A, L]) Admits(rank core.Rank, bytes int) bool {
 	o := &w.options
 	if o.MaxRequests == 0 || w.classOf(rank) == Urgent {
@@ -63,27 +75,32 @@ func (w *Window[Q, A, L]) Admits(rank core.Rank, bytes int) bool {
 	if w.count >= o.MaxRequests || l.count >= shareOfFree*(o.MaxRequests-w.count) {
 		return false
 	}
-	return o.MaxBytes == 0 || l.count == 0 && w.bytes < o.MaxBytes || l.bytes+bytes <= shareOfFree*(o.MaxBytes-w.bytes)
+	return o.MaxBytes == 0 || l.count == 0 && w.bytes < o.MaxBytes ||
+		l.bytes+bytes <= shareOfFree*(o.MaxBytes-w.bytes)
 }
 
-// Add has a request wait. done is called once, at the end of this turn or a later one.
-func (w *Window[Q, A, L]) Add(now port.Instant, rank core.Rank, ask Q, bytes int, done func(A, error)) {
-	w.enqueue(w.classOf(rank), rank.Client, Request[Q, A]{Payload: ask, Bytes: bytes, Start: now, Done: done})
+// Add queues a request. done is called once, at the end of this turn or a later one.
+func (w *Window[Q, A, L]) Add(
+	now port.Instant, rank core.Rank, ask Q, bytes int, done func(A, error),
+) {
+	r := Request[Q, A]{Payload: ask, Bytes: bytes, Start: now, Done: done}
+	w.enqueue(w.classOf(rank), rank.Client, r)
 }
 
-// AddInTerm is add for a request of the member's own that this term alone has a place for: see
-// giveUpOfTerm. It goes before the usual ones.
+// AddInTerm is Add for a request of the member itself that is valid only in the current term. It
+// goes before normal requests. See FailInTerm.
 func (w *Window[Q, A, L]) AddInTerm(now port.Instant, ask Q, bytes int, done func(A, error)) {
-	w.enqueue(InTerm, "", Request[Q, A]{Payload: ask, Bytes: bytes, Start: now, Done: done})
+	r := Request[Q, A]{Payload: ask, Bytes: bytes, Start: now, Done: done}
+	w.enqueue(InTerm, "", r)
 }
 
-// Queued says whether a request is in no flight yet.
+// Queued reports whether any request is not in a batch yet.
 func (w *Window[Q, A, L]) Queued() bool {
 	r, _ := w.next()
 	return r != nil
 }
 
-// QueuedInTerm says whether a request that came by addForTerm is in no flight yet.
+// QueuedInTerm reports whether a request from AddInTerm is not in a batch yet.
 func (w *Window[Q, A, L]) QueuedInTerm() bool { return w.queues[InTerm].front != nil }
 
 // Len returns the number of unanswered requests, queued or in flight.
@@ -92,7 +109,7 @@ func (w *Window[Q, A, L]) Len() int { return w.count }
 // InFlight returns the number of batches that wait for a response.
 func (w *Window[Q, A, L]) InFlight() int { return w.flying }
 
-// Oldest is the number of the oldest flight that is under way; the one that comes next where there is none.
+// Oldest returns the number of the oldest batch in flight, or the next number if there is none.
 func (w *Window[Q, A, L]) Oldest() uint64 {
 	for _, f := range w.flights {
 		if !f.over && !f.landed {
@@ -111,7 +128,7 @@ func (w *Window[Q, A, L]) Failures() uint64 { return w.failed }
 // Retries counts how often Tick has resent a batch, or tried to.
 func (w *Window[Q, A, L]) Retries() uint64 { return w.retried }
 
-// Find returns the flight under way that has a number, nil if there is none.
+// Find returns the batch in flight with the given number, or nil.
 func (w *Window[Q, A, L]) Find(number uint64) *Batch[Q, A, L] {
 	if f := w.FindAny(number); f != nil && !f.landed {
 		return f
@@ -119,7 +136,7 @@ func (w *Window[Q, A, L]) Find(number uint64) *Batch[Q, A, L] {
 	return nil
 }
 
-// FindAny is find for flights that have landed, too. None has the number 0.
+// FindAny is like Find, but includes parked batches. The number 0 matches no batch.
 func (w *Window[Q, A, L]) FindAny(number uint64) *Batch[Q, A, L] {
 	if number == 0 {
 		return nil
@@ -132,7 +149,8 @@ func (w *Window[Q, A, L]) FindAny(number uint64) *Batch[Q, A, L] {
 	return nil
 }
 
-// All walks over both.
+// All yields the batches that are in flight or parked, oldest first. Batches may finish during the
+// iteration.
 func (w *Window[Q, A, L]) All(yield func(*Batch[Q, A, L]) bool) {
 	w.looping++
 	for _, f := range w.flights {
@@ -144,13 +162,13 @@ func (w *Window[Q, A, L]) All(yield func(*Batch[Q, A, L]) bool) {
 	w.sweep()
 }
 
-// Parked walks over the flights that have landed, oldest first. Flights may end meanwhile.
+// Parked yields the parked batches, oldest first. Batches may finish during the iteration.
 func (w *Window[Q, A, L]) Parked(yield func(*Batch[Q, A, L]) bool) {
 	w.All(func(f *Batch[Q, A, L]) bool { return !f.landed || yield(f) })
 }
 
-// Tally tells how many requests of each client have no answer, and when the oldest of them came. It looks
-// only where there are many altogether.
+// Tally reports, for each client and class, the number of unanswered requests and the arrival time
+// of the oldest. It reports nothing while the total is below BacklogThreshold.
 func (w *Window[Q, A, L]) Tally(tell func(client string, requests int, oldest port.Instant)) {
 	if w.count < BacklogThreshold {
 		return
@@ -174,12 +192,12 @@ func (w *Window[Q, A, L]) Tally(tell func(client string, requests int, oldest po
 	}
 }
 
-// underWay walks over the flights that wait for an answer from elsewhere, oldest first. Flights may end meanwhile.
+// underWay yields the batches in flight, oldest first. Batches may finish during the iteration.
 func (w *Window[Q, A, L]) underWay(yield func(*Batch[Q, A, L]) bool) {
 	w.All(func(f *Batch[Q, A, L]) bool { return f.landed || yield(f) })
 }
 
-// classOf is the class of a client's next request.
+// classOf returns the class of a client's next request.
 func (w *Window[Q, A, L]) classOf(rank core.Rank) class {
 	if rank.First && w.queues[Urgent].lineOf(rank.Client).count < urgentMost {
 		return Urgent

@@ -14,7 +14,7 @@ import (
 
 var (
 	errLate    = errors.New("too late")
-	errWaiting = errors.New("too late, and never in a flight")
+	errWaiting = errors.New("too late, and never in a batch")
 	errOver    = errors.New("over")
 	errStopped = errors.New("stopped")
 )
@@ -24,17 +24,17 @@ type (
 	testFlight = Batch[int, string, int]
 )
 
-// owner is a carrier that notes what it is to send, as "number:questions".
+// owner is a Sender that records each batch that it sends as "number:payloads".
 type owner struct {
 	*testWindow
 	now    port.Instant
 	later  []func()
-	most   int // requests in a flight; 0: all
+	most   int // requests per batch; 0 means no limit
 	mute   bool
 	safe   bool // nothing can be lost
 	during func(f *testFlight)
 	sent   []string
-	told   map[int][]string // by question: the answers and errors
+	told   map[int][]string // responses and errors, by payload
 }
 
 func newOwner(options Options) *owner {
@@ -42,7 +42,9 @@ func newOwner(options Options) *owner {
 	if options.Timeout == 0 {
 		options.Timeout = time.Minute
 	}
-	o.testWindow = New[int, string, int](options, o, func(f func()) { o.later = append(o.later, f) })
+	o.testWindow = New[int, string, int](options, o, func(f func()) {
+		o.later = append(o.later, f)
+	})
 	return o
 }
 
@@ -108,14 +110,14 @@ func (o *owner) end() {
 	o.later = nil
 }
 
-// pass has time pass, and a tick and a turn come after it.
+// pass advances the clock, ticks, and ends the turn.
 func (o *owner) pass(d time.Duration) {
 	o.now = o.now.Add(d)
 	o.Tick(o.now)
 	o.end()
 }
 
-// answer answers a flight.
+// answer finishes a batch, and answers its requests.
 func (o *owner) answer(f *testFlight) {
 	for _, r := range o.testWindow.Finish(f) {
 		r.Done("answered", nil)
@@ -154,11 +156,12 @@ func TestWindow_WhatWaitsTogetherTravelsTogether(t *testing.T) {
 	o.wantTold(t, 2, "answered")
 	o.wantTold(t, 3)
 	if o.count != 3 || o.bytes != 12 || o.Find(1) != nil || o.Oldest() != 2 || o.newest != 3 {
-		t.Errorf("%d requests of %d bytes in the flights %d to %d", o.count, o.bytes, o.Oldest(), o.newest)
+		t.Errorf("%d requests of %d bytes in the batches %d to %d",
+			o.count, o.bytes, o.Oldest(), o.newest)
 	}
 }
 
-// One flight without an answer does not let the others' numbers run away from it.
+// One unanswered batch limits how far the numbers of later batches advance.
 func TestWindow_NumbersUnderWayAreCloseTogether(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 10, MaxSpan: 4})
 	for ask := range 9 {
@@ -169,12 +172,12 @@ func TestWindow_NumbersUnderWayAreCloseTogether(t *testing.T) {
 		}
 	}
 	if o.Oldest() != 1 || o.newest != 4 {
-		t.Errorf("flights %d to %d, want 1 to 4", o.Oldest(), o.newest)
+		t.Errorf("batches %d to %d, want 1 to 4", o.Oldest(), o.newest)
 	}
 	o.answer(o.Find(1))
 	o.end()
 	if o.Oldest() != 5 || o.newest != 5 {
-		t.Errorf("flights %d to %d, want the fifth alone", o.Oldest(), o.newest)
+		t.Errorf("batches %d to %d, want the fifth alone", o.Oldest(), o.newest)
 	}
 }
 
@@ -193,7 +196,7 @@ func TestWindow_WhatMayBeLostIsSentAgain(t *testing.T) {
 	o.wantSent(t, "1:[1]")
 	o.pass(3 * time.Second)
 	o.wantSent(t)
-	o.ResendAll(o.now) // to somebody else: the waits begin anew
+	o.ResendAll(o.now) // a new recipient resets the backoff
 	o.pass(time.Second)
 	o.wantSent(t, "1:[1]", "1:[1]")
 	if o.retried != 3 {
@@ -236,7 +239,7 @@ func TestWindow_EachSendingHasANumberOfItsOwn(t *testing.T) {
 	o.add(2)
 	o.end()
 	if o.newest != 1 || o.Find(2) != nil {
-		t.Errorf("%d numbers were given, want 1: the second flight was not sent", o.newest)
+		t.Errorf("%d numbers were given, want 1: the second batch was not sent", o.newest)
 	}
 	o.mute = false
 	o.pass(time.Second)
@@ -246,7 +249,7 @@ func TestWindow_EachSendingHasANumberOfItsOwn(t *testing.T) {
 	}
 }
 
-// Number 0 is that of no sending, so no answer finds a flight by it.
+// An unsent batch has the number 0, which no response matches.
 func TestWindow_WhatWasNotSentHasNoNumber(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 1, Renumber: true})
 	o.mute = true
@@ -294,8 +297,8 @@ func TestWindow_RequestsTimeOutAlone(t *testing.T) {
 	o.wantTold(t, 3)
 	o.Park(o.Find(1))
 	o.pass(time.Millisecond)
-	o.wantTold(t, 2, "too late") // landed, and late all the same
-	o.wantTold(t, 3, "too late, and never in a flight")
+	o.wantTold(t, 2, "too late") // a parked batch still times out
+	o.wantTold(t, 3, "too late, and never in a batch")
 	if o.failed != 3 || o.count != 0 {
 		t.Errorf("%d failed, %d are left", o.failed, o.count)
 	}
@@ -353,7 +356,7 @@ func TestWindow_FirstTimesOutToo(t *testing.T) {
 	o.wantTold(t, 2)
 	o.pass(time.Millisecond)
 	o.wantTold(t, 1, "too late")
-	o.wantTold(t, 2, "too late, and never in a flight")
+	o.wantTold(t, 2, "too late, and never in a batch")
 }
 
 func TestWindow_AfterStopNothingStays(t *testing.T) {
@@ -374,11 +377,12 @@ func TestWindow_AfterStopNothingStays(t *testing.T) {
 		o.wantTold(t, ask, "stopped")
 	}
 	if o.count != 0 || o.bytes != 0 || o.failed != 0 || len(o.flights) != 0 {
-		t.Errorf("%d are left with %d bytes in %d flights, %d failed", o.count, o.bytes, len(o.flights), o.failed)
+		t.Errorf("%d are left with %d bytes in %d batches, %d failed",
+			o.count, o.bytes, len(o.flights), o.failed)
 	}
 }
 
-// A leader that answers itself does so while the question is being sent.
+// A leader answers its own requests from within Send.
 func TestWindow_AFlightMayEndWhileItIsSent(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 4, Retry: time.Second})
 	o.add(1)
@@ -405,25 +409,32 @@ func TestWindow_AFlightMayEndWhileItIsSent(t *testing.T) {
 	o.wantTold(t, 2, "answered")
 	o.wantTold(t, 4, "over")
 	if len(o.flights) != 1 || o.count != 1 {
-		t.Errorf("%d requests in %d flights are left, want the third", o.count, len(o.flights))
+		t.Errorf("%d requests in %d batches are left, want the third", o.count, len(o.flights))
 	}
 }
 
-// Whatever happens in whatever order: each request is answered once, no more is under way than may be, and numbers grow.
+// In any order of operations, each request is answered once, the limits hold, and numbers increase.
 func TestWindow_Property(t *testing.T) {
 	for seed := range uint64(400) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		chance := func(percent int) bool { return r.IntN(100) < percent }
 		options := Options{
-			MaxInFlight: 1 + r.IntN(6), Timeout: 10 * time.Second, ExpireIndividually: chance(50), Retry: time.Second,
-			Backoff: chance(50), RetryUnsent: time.Duration(r.IntN(2)) * time.Second, Renumber: chance(50),
+			MaxInFlight:        1 + r.IntN(6),
+			Timeout:            10 * time.Second,
+			ExpireIndividually: chance(50),
+			Retry:              time.Second,
+			Backoff:            chance(50),
+			RetryUnsent:        time.Duration(r.IntN(2)) * time.Second,
+			Renumber:           chance(50),
 		}
 		if !options.Renumber {
 			options.MaxSpan = uint64(2 + r.IntN(8))
 		}
 		o := newOwner(options)
 		o.most = r.IntN(4)
-		asked, newest, used := 0, uint64(0), make(map[uint64]bool)
+		asked := 0
+		newest := uint64(0)
+		used := make(map[uint64]bool)
 		o.during = func(f *testFlight) {
 			if f.number == 0 || options.Renumber && used[f.number] {
 				t.Fatalf("seed %d: number %d is used again", seed, f.number)
@@ -449,11 +460,14 @@ func TestWindow_Property(t *testing.T) {
 			t.Helper()
 			told := 0
 			for ask, words := range o.told {
-				if told++; len(words) != 1 {
+				told++
+				if len(words) != 1 {
 					t.Fatalf("seed %d: request %d was told %q", seed, ask, words)
 				}
 			}
-			underWay, lowest, highest := 0, uint64(0), uint64(0)
+			underWay := 0
+			lowest := uint64(0)
+			highest := uint64(0)
 			for f := range o.underWay {
 				underWay++
 				if lowest == 0 {
@@ -461,11 +475,13 @@ func TestWindow_Property(t *testing.T) {
 				}
 				highest = max(highest, f.number)
 			}
-			// What goes first has half as much room again.
-			if o.count != asked-told || underWay > options.MaxInFlight+(options.MaxInFlight+1)/2 || o.newest < newest ||
+			// Urgent batches may exceed the limits by half.
+			if o.count != asked-told || o.newest < newest ||
+				underWay > options.MaxInFlight+(options.MaxInFlight+1)/2 ||
 				options.MaxSpan > 0 && highest-lowest >= options.MaxSpan+(options.MaxSpan+1)/2 {
-				t.Fatalf("seed %d: %d of %d are told and %d left; %d flights (%d) from %d to %d; the newest was %d and is %d", seed, told, asked,
-					o.count, underWay, options.MaxInFlight, lowest, highest, newest, o.newest)
+				t.Fatalf("seed %d: %d of %d are told and %d left; %d batches (%d) from %d to %d; "+
+					"the newest was %d and is %d", seed, told, asked, o.count, underWay,
+					options.MaxInFlight, lowest, highest, newest, o.newest)
 			}
 			newest = o.newest
 		}
@@ -521,7 +537,8 @@ func TestWindow_Property(t *testing.T) {
 		o.end()
 		check()
 		if o.count != 0 || o.bytes != 0 || len(o.flights) != 0 {
-			t.Fatalf("seed %d: %d requests, %d bytes and %d flights are left", seed, o.count, o.bytes, len(o.flights))
+			t.Fatalf("seed %d: %d requests, %d bytes and %d batches are left",
+				seed, o.count, o.bytes, len(o.flights))
 		}
 	}
 }

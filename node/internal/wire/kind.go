@@ -9,47 +9,47 @@ import (
 	"github.com/detcd/detcd/node/transfer"
 )
 
-// A message between members is one byte that says its kind, and the rest:
-//
-//	kindRaft      a raftpb.Message, encoded
-//	kindForward   a statemachine.Envelope, encoded: what a follower has for the leader to propose
-//	kindForwardIn term uint64 | the same, for the leader of that term only; from format version 9 on
-//	kindChunk, kindChunkAck  a piece of a snapshot, and the answer: see package transfer
-//	kindLease     term uint64 | incarnation uint64 | sequence uint64 | floor uint64 | for each question: what uint8 | lease uint64
-//	kindLeaseAnswer  incarnation uint64 | sequence uint64 | for each answer: found uint8 | granted uint64 | remaining uint64
-//	kindNewborn      life uint64: a founding member with an empty disk asks whether the cluster lives, and knows it
-//	kindReady        incarnation uint64 | number uint64 | member uint64: does this learner keep up?
-//	                 With incarnation 0: this member's removal waits for the format version
-//	kindReadyAnswer  incarnation uint64 | number uint64 | ready uint8
-//	kindCommitted    index uint64 | term uint64 | sender's term uint64, between builds that read
-//	                 format 13: this entry is committed (hints.go)
-//	kindLastRun      term uint64 | incarnation uint64: the receiver's last known run (lastrun.go)
-//	kindHash         what uint8 | index uint64 | hash uint64: about the state hash at an entry (comparison.go)
-//	kindValue     what uint8 | revision uint64 | sub uint64 | length uint64 | key | key-value: about a value that is damaged on a disk (valuemessage.go)
-//	kindNewbornAnswer  life uint64 | flags uint8 (1: knows, 2: written) | term uint64 | vouched uint64
-//
-// Numbers are little-endian.
+// The kinds of messages. The package comment has their layouts.
 const (
-	KindRaft             byte = 1
-	KindForward          byte = 2
-	KindChunk                 = transfer.KindChunk
-	KindChunkAck              = transfer.KindAck
-	KindLease            byte = 5
-	KindLeaseResp        byte = 6
-	KindProbe            byte = 7
-	KindProbeResp        byte = 8
-	KindLearnerCheck     byte = 9
+	// KindRaft is a Raft message.
+	KindRaft byte = 1
+	// KindForward is a batch that a follower asks the leader to propose.
+	KindForward byte = 2
+	// KindChunk is a chunk of a snapshot.
+	KindChunk = transfer.KindChunk
+	// KindChunkAck is the response to KindChunk.
+	KindChunkAck = transfer.KindAck
+	// KindLease carries lease renewals and TTL queries to the leader.
+	KindLease byte = 5
+	// KindLeaseResp is the response to KindLease.
+	KindLeaseResp byte = 6
+	// KindProbe is sent by an uninitialized member. It asks whether the cluster is already
+	// bootstrapped, and whether the sender has taken part in it.
+	KindProbe byte = 7
+	// KindProbeResp is the response to KindProbe.
+	KindProbeResp byte = 8
+	// KindLearnerCheck asks whether a learner is caught up. With incarnation 0, it announces
+	// instead that a member's removal waits for a format version upgrade.
+	KindLearnerCheck byte = 9
+	// KindLearnerCheckResp is the response to KindLearnerCheck.
 	KindLearnerCheckResp byte = 10
-	KindCommitHint       byte = 11
-	KindHash             byte = 12
-	KindValue            byte = 13
-	KindForwardIn        byte = 14
-	KindLastRun          byte = 15
+	// KindCommitHint reports that an entry is committed. It includes the sender's term only between
+	// builds that read format version 13.
+	KindCommitHint byte = 11
+	// KindHash concerns the state hash at an entry.
+	KindHash byte = 12
+	// KindValue requests or returns a value that is corrupt on a member's disk.
+	KindValue byte = 13
+	// KindForwardIn is KindForward for the leader of one term only. It needs format version 9.
+	KindForwardIn byte = 14
+	// KindLastRun reports the receiver's last incarnation that the sender knows.
+	KindLastRun byte = 15
 )
 
+// ErrShortMessage is returned by the decoders of messages for a truncated payload.
 var ErrShortMessage = errors.New("message is too short for its type")
 
-// MessageKind names the kind of an encoded message, for traces.
+// MessageKind returns the name of an encoded message's kind, for traces.
 func MessageKind(payload []byte) string {
 	if len(payload) == 0 {
 		return "empty"
@@ -87,8 +87,9 @@ func MessageKind(payload []byte) string {
 	return "unknown"
 }
 
-// RaftClass says which messages overtake others: appends are Normal, with or without entries; all else only carries numbers and is Urgent.
-// An append without entries that overtook those before it would be refused, and raft would send all of them again.
+// RaftClass returns the network priority of a Raft message. A MsgApp is Normal. All other messages
+// are small, and Urgent. An empty MsgApp is Normal too: if it overtook earlier ones, the follower
+// would reject it, and Raft would resend them all.
 func RaftClass(m *raftpb.Message) port.Class {
 	if m.GetType() == raftpb.MsgApp {
 		return port.Normal

@@ -8,7 +8,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// An append without entries must not overtake those with entries.
+// An empty MsgApp must not overtake one with entries.
 func TestRaftClass_AppendsKeepTheirOrder(t *testing.T) {
 	full := &raftpb.Message{Type: raftpb.MsgApp.Enum(), Entries: []*raftpb.Entry{{}}}
 	empty := &raftpb.Message{Type: raftpb.MsgApp.Enum()}

@@ -8,26 +8,45 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// Raft's messages are a good part of all that a member does. So they are written and read by hand, as the protobuf library would do it, to the byte. What is rare is left to the library:
-// snapshots, answers within a message, and what a later build may send.
-
-// The fields of raftpb.Message and raftpb.Entry.
+// The field numbers of raftpb.Message.
 const (
-	msgType, msgTo, msgFrom, msgTerm, msgLogTerm, msgIndex, msgEntries = 1, 2, 3, 4, 5, 6, 7
-	msgCommit, msgReject, msgRejectHint, msgContext, msgVote           = 8, 10, 11, 12, 13
-
-	entryType, entryTerm, entryIndex, entryData = 1, 2, 3, 4
+	msgType       = 1
+	msgTo         = 2
+	msgFrom       = 3
+	msgTerm       = 4
+	msgLogTerm    = 5
+	msgIndex      = 6
+	msgEntries    = 7
+	msgCommit     = 8
+	msgReject     = 10
+	msgRejectHint = 11
+	msgContext    = 12
+	msgVote       = 13
 )
 
-// Each number of a field is below 16. So its tag takes one byte.
+// The field numbers of raftpb.Entry.
+const (
+	entryType  = 1
+	entryTerm  = 2
+	entryIndex = 3
+	entryData  = 4
+)
+
+// tagBytes is the size of a tag. All field numbers are below 16.
 const tagBytes = 1
 
+// EncodeRaft returns a KindRaft message.
+//
+// Raft messages take a large share of a member's CPU time, so the common ones are encoded and
+// decoded by hand. The protobuf library handles the rare cases: snapshots, nested responses, and
+// fields of later builds.
 func EncodeRaft(m *raftpb.Message) []byte {
 	if m.Snapshot != nil || len(m.Responses) > 0 {
 		return encodeRare(m)
 	}
-	size := 1 + sizeOfNumber(m.To) + sizeOfNumber(m.From) + sizeOfNumber(m.Term) + sizeOfNumber(m.LogTerm) + sizeOfNumber(m.Index) +
-		sizeOfNumber(m.Commit) + sizeOfNumber(m.RejectHint) + sizeOfNumber(m.Vote)
+	size := 1 + sizeOfNumber(m.To) + sizeOfNumber(m.From) + sizeOfNumber(m.Term) +
+		sizeOfNumber(m.LogTerm) + sizeOfNumber(m.Index) + sizeOfNumber(m.Commit) +
+		sizeOfNumber(m.RejectHint) + sizeOfNumber(m.Vote)
 	if m.Type != nil {
 		size += tagBytes + protowire.SizeVarint(uint64(*m.Type))
 	}
@@ -64,7 +83,7 @@ func EncodeRaft(m *raftpb.Message) []byte {
 	return appendNumber(b, msgVote, m.Vote)
 }
 
-// DecodeRaft reads what encodeRaft has written, but for the first byte. It keeps no reference to b.
+// DecodeRaft decodes the output of EncodeRaft without its first byte. It keeps no reference to b.
 func DecodeRaft(b []byte) (*raftpb.Message, error) {
 	if m := decodeUsual(b); m != nil {
 		return m, nil
@@ -73,6 +92,7 @@ func DecodeRaft(b []byte) (*raftpb.Message, error) {
 	return m, proto.Unmarshal(b, m)
 }
 
+// encodeRare encodes m with the protobuf library.
 func encodeRare(m *raftpb.Message) []byte {
 	b := make([]byte, 1, 1+proto.Size(m))
 	b[0] = KindRaft
@@ -90,12 +110,13 @@ func sizeOfNumber(v *uint64) int {
 	return tagBytes + protowire.SizeVarint(*v)
 }
 
-// appendNumber writes a zero, too: the fields of raft's messages are optional ones.
+// appendNumber appends a varint field, unless v is nil. It appends a zero too, since the fields of
+// raftpb have explicit presence.
 func appendNumber(b []byte, field byte, v *uint64) []byte {
 	if v == nil {
 		return b
 	}
-	if *v < 0x80 { // as most are
+	if *v < 0x80 { // the common case
 		return append(b, field<<3, byte(*v))
 	}
 	return protowire.AppendVarint(append(b, field<<3), *v)
@@ -123,7 +144,8 @@ func appendEntry(b []byte, e *raftpb.Entry) []byte {
 	return b
 }
 
-// heard is a message with the numbers that it points to, so that it takes one piece of memory.
+// heard is a message together with the scalars that its fields point to, so that decoding needs one
+// allocation.
 type heard struct {
 	message                                                    raftpb.Message
 	kind                                                       raftpb.MessageType
@@ -131,7 +153,8 @@ type heard struct {
 	to, from, term, logTerm, index, commit, rejectHint, ballot uint64
 }
 
-// decodeUsual returns nil for a message that has anything unusual, or is damaged.
+// decodeUsual decodes a common message. It returns nil if b is malformed, or needs the protobuf
+// library.
 func decodeUsual(b []byte) *raftpb.Message {
 	h := &heard{}
 	m := &h.message
@@ -145,15 +168,20 @@ func decodeUsual(b []byte) *raftpb.Message {
 			h.kind = raftpb.MessageType(n)
 			m.Type = &h.kind
 		case pbfield.Int | msgTo:
-			h.to, m.To = n, &h.to
+			h.to = n
+			m.To = &h.to
 		case pbfield.Int | msgFrom:
-			h.from, m.From = n, &h.from
+			h.from = n
+			m.From = &h.from
 		case pbfield.Int | msgTerm:
-			h.term, m.Term = n, &h.term
+			h.term = n
+			m.Term = &h.term
 		case pbfield.Int | msgLogTerm:
-			h.logTerm, m.LogTerm = n, &h.logTerm
+			h.logTerm = n
+			m.LogTerm = &h.logTerm
 		case pbfield.Int | msgIndex:
-			h.index, m.Index = n, &h.index
+			h.index = n
+			m.Index = &h.index
 		case pbfield.Bytes | msgEntries:
 			e := decodeEntry(r.Bytes)
 			if e == nil {
@@ -161,15 +189,19 @@ func decodeUsual(b []byte) *raftpb.Message {
 			}
 			m.Entries = append(m.Entries, e)
 		case pbfield.Int | msgCommit:
-			h.commit, m.Commit = n, &h.commit
+			h.commit = n
+			m.Commit = &h.commit
 		case pbfield.Int | msgReject:
-			h.reject, m.Reject = protowire.DecodeBool(n), &h.reject
+			h.reject = protowire.DecodeBool(n)
+			m.Reject = &h.reject
 		case pbfield.Int | msgRejectHint:
-			h.rejectHint, m.RejectHint = n, &h.rejectHint
+			h.rejectHint = n
+			m.RejectHint = &h.rejectHint
 		case pbfield.Bytes | msgContext:
 			m.Context = append([]byte{}, r.Bytes...)
 		case pbfield.Int | msgVote:
-			h.ballot, m.Vote = n, &h.ballot
+			h.ballot = n
+			m.Vote = &h.ballot
 		default:
 			return nil
 		}
@@ -180,13 +212,14 @@ func decodeUsual(b []byte) *raftpb.Message {
 	return m
 }
 
-// heardEntry is to an entry what heard is to a message.
+// heardEntry is an entry together with the scalars that its fields point to.
 type heardEntry struct {
 	entry       raftpb.Entry
 	term, index uint64
 	kind        raftpb.EntryType
 }
 
+// decodeEntry decodes an entry. It returns nil if b is malformed, or needs the protobuf library.
 func decodeEntry(b []byte) *raftpb.Entry {
 	h := &heardEntry{}
 	e := &h.entry
@@ -200,9 +233,11 @@ func decodeEntry(b []byte) *raftpb.Entry {
 			h.kind = raftpb.EntryType(n)
 			e.Type = &h.kind
 		case pbfield.Int | entryTerm:
-			h.term, e.Term = n, &h.term
+			h.term = n
+			e.Term = &h.term
 		case pbfield.Int | entryIndex:
-			h.index, e.Index = n, &h.index
+			h.index = n
+			e.Index = &h.index
 		case pbfield.Bytes | entryData:
 			e.Data = append([]byte{}, r.Bytes...)
 		default:

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// asLibrary is how the protobuf library writes a message.
+// asLibrary encodes a message with the protobuf library.
 func asLibrary(t testing.TB, m *raftpb.Message) []byte {
 	t.Helper()
 	b, err := proto.Marshal(m)
@@ -34,7 +34,17 @@ func TestRaftMessagesAreWrittenAsTheLibraryDoes(t *testing.T) {
 		return bytes.Repeat([]byte{byte(chance.Uint32())}, chance.IntN(3)*chance.IntN(100))
 	}
 	for range 5000 {
-		m := &raftpb.Message{To: number(), From: number(), Term: number(), LogTerm: number(), Index: number(), Commit: number(), Vote: number(), RejectHint: number(), Context: some()}
+		m := &raftpb.Message{
+			To:         number(),
+			From:       number(),
+			Term:       number(),
+			LogTerm:    number(),
+			Index:      number(),
+			Commit:     number(),
+			Vote:       number(),
+			RejectHint: number(),
+			Context:    some(),
+		}
 		if chance.IntN(9) > 0 {
 			m.Type = raftpb.MessageType(chance.IntN(24)).Enum()
 		}
@@ -64,23 +74,27 @@ func TestRaftMessagesAreWrittenAsTheLibraryDoes(t *testing.T) {
 	}
 }
 
-// Whatever comes is read as the library reads it, or refused as the library refuses it.
+// DecodeRaft accepts, rejects and decodes any input as the protobuf library does.
 func FuzzRaftMessagesAreReadAsTheLibraryDoes(f *testing.F) {
 	for _, m := range []*raftpb.Message{
 		{},
-		{Type: raftpb.MsgApp.Enum(), To: new(uint64(1)), Entries: []*raftpb.Entry{{Term: new(uint64(1) << 63), Data: []byte("data")}, {}}},
+		{
+			Type:    raftpb.MsgApp.Enum(),
+			To:      new(uint64(1)),
+			Entries: []*raftpb.Entry{{Term: new(uint64(1) << 63), Data: []byte("data")}, {}},
+		},
 		{Type: raftpb.MessageType(99).Enum(), Context: []byte{}, Reject: new(true)},
 		{Entries: []*raftpb.Entry{{Type: raftpb.EntryType(9).Enum()}}},
 	} {
 		f.Add(asLibrary(f, m)[1:])
 	}
-	f.Add([]byte{0x10, 1, 0x10, 2})                                // a field twice
-	f.Add([]byte{0x12, 1, 0})                                      // a number as bytes
-	f.Add([]byte{0x90, 0, 1})                                      // a tag that is longer than it need be
-	f.Add([]byte{0x78, 1, 0x08, 2})                                // a field that nobody knows
-	f.Add([]byte{0x50, 2})                                         // a truth beyond 1
-	f.Add([]byte{0x10})                                            // the end comes too early
-	f.Add(append([]byte{0x10}, bytes.Repeat([]byte{0xff}, 10)...)) // a number without an end
+	f.Add([]byte{0x10, 1, 0x10, 2})                                // a repeated field
+	f.Add([]byte{0x12, 1, 0})                                      // a wrong wire type
+	f.Add([]byte{0x90, 0, 1})                                      // an overlong tag
+	f.Add([]byte{0x78, 1, 0x08, 2})                                // an unknown field
+	f.Add([]byte{0x50, 2})                                         // a bool above 1
+	f.Add([]byte{0x10})                                            // a truncated field
+	f.Add(append([]byte{0x10}, bytes.Repeat([]byte{0xff}, 10)...)) // an unterminated varint
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var want raftpb.Message
 		refused := proto.Unmarshal(b, &want)

@@ -127,22 +127,22 @@ const (
 	// HeartbeatTicks is 1, so that Config.TickInterval equals etcd's heartbeat interval.
 	HeartbeatTicks = 1
 
-	defaultElectionTicks    = 10
-	defaultSnapshotBytes    = 64 << 20
-	defaultCatchUpEntries   = 5000
-	defaultCatchUpBytes     = 16 << 20
-	defaultRetainBytes      = 64 << 20
-	defaultSegmentBytes     = 64 << 20
-	defaultMaxPendingBytes  = 320 << 20
-	defaultMaxPendingAsks   = 1 << 20
-	defaultMaxBatchRequests = 1024
-	defaultMaxBatchBytes    = 1 << 20
-	defaultRequestTimeout   = 5 * time.Second
-	defaultChunkBytes       = 256 << 10
-	defaultLeaseCheckpoint  = 5 * time.Minute
-	defaultHealthyAfter     = 5 * time.Second
-	defaultScrubInterval    = time.Hour
-	defaultCompareInterval  = 10 * time.Second
+	defaultElectionTicks      = 10
+	defaultSnapshotBytes      = 64 << 20
+	defaultCatchUpEntries     = 5000
+	defaultCatchUpBytes       = 16 << 20
+	defaultRetainBytes        = 64 << 20
+	defaultSegmentBytes       = 64 << 20
+	defaultMaxPendingBytes    = 320 << 20
+	defaultMaxPendingLeaseOps = 1 << 20
+	defaultMaxBatchRequests   = 1024
+	defaultMaxBatchBytes      = 1 << 20
+	defaultRequestTimeout     = 5 * time.Second
+	defaultChunkBytes         = 256 << 10
+	defaultLeaseCheckpoint    = 5 * time.Minute
+	defaultHealthyAfter       = 5 * time.Second
+	defaultScrubInterval      = time.Hour
+	defaultCompareInterval    = 10 * time.Second
 )
 
 // WithDefaults returns the configuration with its defaults set, or an error if it is invalid.
@@ -151,25 +151,25 @@ func (c Config) WithDefaults() (Config, error) {
 	if c.ID == 0 || c.ClusterID == 0 {
 		return c, errors.New("node: member id and cluster id must not be zero")
 	}
-	defaulted(&c.TickInterval, DefaultTickInterval)
-	defaulted(&c.ElectionTicks, defaultElectionTicks)
-	defaulted(&c.SnapshotBytes, defaultSnapshotBytes)
-	defaulted(&c.CatchUpEntries, defaultCatchUpEntries)
-	defaulted(&c.CatchUpBytes, defaultCatchUpBytes)
-	defaulted(&c.RetainBytes, defaultRetainBytes)
-	defaulted(&c.SegmentBytes, defaultSegmentBytes)
-	defaulted(&c.MaxPendingRequests, DefaultMaxPendingRequests)
-	defaulted(&c.MaxPendingBytes, defaultMaxPendingBytes)
-	defaulted(&c.MaxPendingLeaseAsks, defaultMaxPendingAsks)
-	defaulted(&c.MaxBatchRequests, defaultMaxBatchRequests)
-	defaulted(&c.MaxBatchBytes, defaultMaxBatchBytes)
-	defaulted(&c.KnownFormat, format.Newest)
-	defaulted(&c.ChunkBytes, defaultChunkBytes)
-	defaulted(&c.LeaseCheckpointInterval, defaultLeaseCheckpoint)
-	defaulted(&c.HealthyAfter, defaultHealthyAfter)
-	defaulted(&c.ScrubInterval, defaultScrubInterval)
-	defaulted(&c.CompareInterval, defaultCompareInterval)
-	defaulted(&c.RequestTimeout,
+	setDefault(&c.TickInterval, DefaultTickInterval)
+	setDefault(&c.ElectionTicks, defaultElectionTicks)
+	setDefault(&c.SnapshotBytes, defaultSnapshotBytes)
+	setDefault(&c.CatchUpEntries, defaultCatchUpEntries)
+	setDefault(&c.CatchUpBytes, defaultCatchUpBytes)
+	setDefault(&c.RetainBytes, defaultRetainBytes)
+	setDefault(&c.SegmentBytes, defaultSegmentBytes)
+	setDefault(&c.MaxPendingRequests, DefaultMaxPendingRequests)
+	setDefault(&c.MaxPendingBytes, defaultMaxPendingBytes)
+	setDefault(&c.MaxPendingLeaseAsks, defaultMaxPendingLeaseOps)
+	setDefault(&c.MaxBatchRequests, defaultMaxBatchRequests)
+	setDefault(&c.MaxBatchBytes, defaultMaxBatchBytes)
+	setDefault(&c.KnownFormat, format.Newest)
+	setDefault(&c.ChunkBytes, defaultChunkBytes)
+	setDefault(&c.LeaseCheckpointInterval, defaultLeaseCheckpoint)
+	setDefault(&c.HealthyAfter, defaultHealthyAfter)
+	setDefault(&c.ScrubInterval, defaultScrubInterval)
+	setDefault(&c.CompareInterval, defaultCompareInterval)
+	setDefault(&c.RequestTimeout,
 		defaultRequestTimeout+2*time.Duration(c.ElectionTicks)*c.TickInterval)
 	if c.ElectionTicks <= HeartbeatTicks {
 		return c, fmt.Errorf("node: the election timeout is %d heartbeat intervals; it must be "+
@@ -182,11 +182,11 @@ func (c Config) WithDefaults() (Config, error) {
 	if c.BackupKeep < 0 {
 		return c, fmt.Errorf("node: invalid backup retention %v", c.BackupKeep)
 	}
-	if most := port.MaxMessageBytes / 2; max(c.ChunkBytes, c.MaxBatchBytes) > most {
+	if limit := port.MaxMessageBytes / 2; max(c.ChunkBytes, c.MaxBatchBytes) > limit {
 		return c, fmt.Errorf("node: snapshot chunk size %d or batch size %d is too large for a "+
-			"message; both are limited to %d bytes", c.ChunkBytes, c.MaxBatchBytes, most)
+			"message; both are limited to %d bytes", c.ChunkBytes, c.MaxBatchBytes, limit)
 	}
-	err := errors.Join(c.History.check(), c.Limits.complete())
+	err := errors.Join(c.History.validate(), c.Limits.setDefaults())
 	return c, err
 }
 
@@ -213,8 +213,8 @@ type History struct {
 	Revisions int64
 }
 
-// check returns an error if h is invalid.
-func (h *History) check() error {
+// validate returns an error if h is invalid.
+func (h *History) validate() error {
 	switch {
 	case h.Time < 0 || h.Revisions < 0:
 		return errors.New("node: auto-compaction retention must not be negative")
@@ -224,8 +224,8 @@ func (h *History) check() error {
 	return nil
 }
 
-// defaulted sets *v to d if it is zero.
-func defaulted[T int | int64 | uint64 | time.Duration | format.Version](v *T, d T) {
+// setDefault sets *v to d if it is zero.
+func setDefault[T int | int64 | uint64 | time.Duration | format.Version](v *T, d T) {
 	if *v == 0 {
 		*v = d
 	}

@@ -11,9 +11,9 @@ type Volume interface{ Room() (int64, error) }
 
 // FreeBytes returns the free bytes of a disk, or -1 if they are unknown.
 func FreeBytes(d Volume) int64 {
-	room, err := d.Room()
+	free, err := d.Room()
 	if err != nil {
 		return -1
 	}
-	return room
+	return free
 }

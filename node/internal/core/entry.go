@@ -33,7 +33,7 @@ func DecodeEntry(
 // ChangeEntry returns the ConfChange entry for a membership change. encoded is its envelope.
 func ChangeEntry(c *statemachine.MemberChange, encoded []byte) *raftpb.Entry {
 	data, err := proto.Marshal(&raftpb.ConfChange{
-		Type:    raftChange(c.RaftKind()).Enum(),
+		Type:    confChangeType(c.RaftKind()).Enum(),
 		NodeId:  new(c.Member.ID),
 		Context: encoded,
 	})
@@ -58,8 +58,8 @@ func ChangeKind(t raftpb.ConfChangeType) statemachine.MemberChangeKind {
 	return 0
 }
 
-// raftChange is the inverse of ChangeKind.
-func raftChange(kind statemachine.MemberChangeKind) raftpb.ConfChangeType {
+// confChangeType is the inverse of ChangeKind.
+func confChangeType(kind statemachine.MemberChangeKind) raftpb.ConfChangeType {
 	switch kind {
 	case statemachine.AddLearner:
 		return raftpb.ConfChangeAddLearnerNode

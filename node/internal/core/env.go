@@ -20,8 +20,8 @@ type Env struct {
 	config Config
 	clock  port.Clock
 	logger port.Logger
-	// follows is set if the member was started as part of a shadow cluster.
-	follows bool
+	// shadow is set if the member was started as part of a shadow cluster.
+	shadow bool
 	// incarnation counts the starts of this member. It is durable in the WAL.
 	incarnation uint64
 
@@ -33,10 +33,10 @@ type Env struct {
 	turn
 
 	stopping bool
-	// failed is the error that halted the member, or nil.
-	failed error
-	// halted is called by Halt. It fails all pending requests.
-	halted func(error)
+	// err is the error that halted the member, or nil.
+	err error
+	// onHalt is called by Halt. It fails all pending requests.
+	onHalt func(error)
 }
 
 // standing is the member's term, leader and role as of Raft's last Ready.
@@ -50,133 +50,133 @@ type standing struct {
 
 // turn is the state of the current iteration of the event loop.
 type turn struct {
-	// now caches the clock. It is valid if begun is set.
-	now   port.Instant
-	begun bool
-	// outcomes are the callbacks that Later has queued.
-	outcomes []func()
-	// wanted is set if RequestTurn was called since the end of this turn began.
-	wanted bool
+	// now caches the clock. It is valid if nowValid is set.
+	now      port.Instant
+	nowValid bool
+	// callbacks are the functions that Later has queued.
+	callbacks []func()
+	// turnRequested is set if RequestTurn was called since the end of this turn began.
+	turnRequested bool
 }
 
 // ID returns this member's id.
-func (c *Env) ID() port.MemberID { return c.config.ID }
+func (e *Env) ID() port.MemberID { return e.config.ID }
 
 // Config returns the member's configuration, with its defaults set. Callers must not modify it.
-func (c *Env) Config() *Config { return &c.config }
+func (e *Env) Config() *Config { return &e.config }
 
 // ElectionTimeout returns the election timeout before randomization.
-func (c *Env) ElectionTimeout() time.Duration {
-	return time.Duration(c.config.ElectionTicks) * c.config.TickInterval
+func (e *Env) ElectionTimeout() time.Duration {
+	return time.Duration(e.config.ElectionTicks) * e.config.TickInterval
 }
 
 // Incarnation returns the number of this run of the member. It is durable in the WAL.
-func (c *Env) Incarnation() uint64 { return c.incarnation }
+func (e *Env) Incarnation() uint64 { return e.incarnation }
 
 // Raft returns read-only access to Raft.
-func (c *Env) Raft() readonly.Raft { return c.raft }
+func (e *Env) Raft() readonly.Raft { return e.raft }
 
 // Machine returns read-only access to the state machine.
-func (c *Env) Machine() readonly.Machine { return c.machine }
+func (e *Env) Machine() readonly.Machine { return e.machine }
 
 // ConfState returns the voters and learners as of the last applied entry.
-func (c *Env) ConfState() *raftpb.ConfState { return c.confState }
+func (e *Env) ConfState() *raftpb.ConfState { return e.confState }
 
 // SoleVoter reports whether this member is the only voter.
-func (c *Env) SoleVoter() bool {
-	cs := c.confState
-	return len(cs.GetVoters()) == 1 && cs.GetVoters()[0] == uint64(c.config.ID) &&
+func (e *Env) SoleVoter() bool {
+	cs := e.confState
+	return len(cs.GetVoters()) == 1 && cs.GetVoters()[0] == uint64(e.config.ID) &&
 		len(cs.GetVotersOutgoing()) == 0
 }
 
 // Alone reports whether this member is the only voter, and there are no learners.
-func (c *Env) Alone() bool { return c.SoleVoter() && len(c.confState.GetLearners()) == 0 }
+func (e *Env) Alone() bool { return e.SoleVoter() && len(e.confState.GetLearners()) == 0 }
 
 // ShadowPending reports whether the cluster is configured as a shadow, but has not begun to copy
 // its source. Its keys must not change until then.
-func (c *Env) ShadowPending() bool {
-	return c.follows && c.machine.Phase() == statemachine.NoShadow
+func (e *Env) ShadowPending() bool {
+	return e.shadow && e.machine.Phase() == statemachine.NoShadow
 }
 
 // Term returns the term as of Raft's last Ready.
-func (c *Env) Term() uint64 { return c.term }
+func (e *Env) Term() uint64 { return e.term }
 
 // Leader returns the leader as of Raft's last Ready, or 0 if none is known.
-func (c *Env) Leader() port.MemberID { return c.leader }
+func (e *Env) Leader() port.MemberID { return e.leader }
 
 // Role returns this member's role as of Raft's last Ready.
-func (c *Env) Role() Role { return c.role }
+func (e *Env) Role() Role { return e.role }
 
 // LeaderLostAt returns when the last known leader was lost.
-func (c *Env) LeaderLostAt() port.Instant { return c.leaderLostAt }
+func (e *Env) LeaderLostAt() port.Instant { return e.leaderLostAt }
 
 // IsLeader reports whether this member is the leader as of Raft's last Ready.
-func (c *Env) IsLeader() bool { return c.leader == c.config.ID }
+func (e *Env) IsLeader() bool { return e.leader == e.config.ID }
 
 // IsLeaderIn reports whether this member is the leader in the given term. Unlike IsLeader it
 // queries Raft, which may have learned of another leader in this turn.
-func (c *Env) IsLeaderIn(term uint64) bool {
-	s := c.raft.BasicStatus()
+func (e *Env) IsLeaderIn(term uint64) bool {
+	s := e.raft.BasicStatus()
 	return s.RaftState == raft.StateLeader && s.GetTerm() == term
 }
 
 // AppliedOwnTerm reports whether an entry of the current term is applied. If so, a leader has
 // applied all entries that earlier leaders committed.
-func (c *Env) AppliedOwnTerm() bool {
-	_, term := c.machine.Applied()
-	return term == c.term
+func (e *Env) AppliedOwnTerm() bool {
+	_, term := e.machine.Applied()
+	return term == e.term
 }
 
 // Clock returns the member's clock. Within a turn, use Now for the time.
-func (c *Env) Clock() port.Clock { return c.clock }
+func (e *Env) Clock() port.Clock { return e.clock }
 
 // Now returns the time of the current turn. Only the first call in a turn reads the clock.
-func (c *Env) Now() port.Instant {
-	if !c.turn.begun {
-		c.turn.now = c.clock.Now()
-		c.turn.begun = true
+func (e *Env) Now() port.Instant {
+	if !e.turn.nowValid {
+		e.turn.now = e.clock.Now()
+		e.turn.nowValid = true
 	}
-	return c.turn.now
+	return e.turn.now
 }
 
 // Later queues f to run at the end of the turn, after the turn's state is published.
-func (c *Env) Later(f func()) { c.outcomes = append(c.outcomes, f) }
+func (e *Env) Later(f func()) { e.callbacks = append(e.callbacks, f) }
 
 // RequestTurn schedules another turn right after this one, for work that was queued too late.
-func (c *Env) RequestTurn() { c.wanted = true }
+func (e *Env) RequestTurn() { e.turnRequested = true }
 
 // TurnRequested reports whether RequestTurn was called since the end of this turn began.
-func (c *Env) TurnRequested() bool { return c.wanted }
+func (e *Env) TurnRequested() bool { return e.turnRequested }
 
 // Stopping reports whether a graceful stop has begun.
-func (c *Env) Stopping() bool { return c.stopping }
+func (e *Env) Stopping() bool { return e.stopping }
 
 // Err returns the error that halted the member, or nil.
-func (c *Env) Err() error { return c.failed }
+func (e *Env) Err() error { return e.err }
 
 // Fail logs a disk error and halts the member, since the disk's contents are now unknown. It does
 // nothing if the member has already halted.
-func (c *Env) Fail(err error) {
-	if c.failed != nil {
+func (e *Env) Fail(err error) {
+	if e.err != nil {
 		return
 	}
-	what := "stopping the member: its disk failed; repair the disk and restart the member"
+	msg := "stopping the member: its disk failed; repair the disk and restart the member"
 	if errors.Is(err, port.ErrNoSpace) {
-		what = "stopping the member: its disk is full; free disk space and restart the member. " +
+		msg = "stopping the member: its disk is full; free disk space and restart the member. " +
 			"No acknowledged write is lost"
 	}
-	c.Log(port.Error, what, "error", err)
-	c.Halt(err)
+	e.Log(port.Error, msg, "error", err)
+	e.Halt(err)
 }
 
 // Halt stops the member permanently, and fails its pending requests. err must not be nil.
-func (c *Env) Halt(err error) {
-	c.failed = err
-	c.halted(err)
+func (e *Env) Halt(err error) {
+	e.err = err
+	e.onHalt(err)
 }
 
 // Panicf reports a violated invariant. The message includes the member's id and term.
-func (c *Env) Panicf(format string, args ...any) {
-	panic(fmt.Sprintf("node: member %x, term %d: %s", uint64(c.config.ID), c.term,
+func (e *Env) Panicf(format string, args ...any) {
+	panic(fmt.Sprintf("node: member %x, term %d: %s", uint64(e.config.ID), e.term,
 		fmt.Sprintf(format, args...)))
 }

@@ -193,9 +193,9 @@ func (l *Limits) SnapshotOf(view *statemachine.View) *statemachine.SnapshotReade
 	return r
 }
 
-// complete sets the defaults, except those that belong to other packages. It returns an error if
+// setDefaults sets the defaults, except those that belong to other packages. It returns an error if
 // the limits are invalid.
-func (l *Limits) complete() error {
+func (l *Limits) setDefaults() error {
 	least := min(
 		l.AppendBytes, l.AppendsUnderWay, l.AppendsUnderWayBytes, l.UncommittedBytes, l.ApplyBytes,
 		l.BatchesUnderWay, l.ProposedBytes, l.ReadRounds, l.ReadRetryTicks, l.LeaseMessages,
@@ -213,52 +213,52 @@ func (l *Limits) complete() error {
 		min(l.ReachSyncWithin, l.SettleAfter, l.ScrubPause) < 0 {
 		return errors.New("node: limits must not be negative")
 	}
-	defaulted(&l.AppendBytes, 1<<20)
-	defaulted(&l.AppendsUnderWay, 512)
-	defaulted(&l.AppendsUnderWayBytes, 32<<20)
-	defaulted(&l.UncommittedBytes, 1<<30)
-	defaulted(&l.ApplyBytes, 16<<20)
-	defaulted(&l.BatchesUnderWay, statemachine.SessionWindow/2)
-	defaulted(&l.ProposedBytes, 8<<20)
-	defaulted(&l.ReadRounds, 8)
-	defaulted(&l.ReadRetryTicks, 5)
-	defaulted(&l.LeaseMessages, 64)
-	defaulted(&l.LeaseAsksPerMessage, MaxLeaseOps)
-	defaulted(&l.LeaseSpan, LeaseWindow)
-	defaulted(&l.ExpiriesPerTick, 512)
-	defaulted(&l.CheckpointsPerTick, 5000)
-	defaulted(&l.CheckpointsPerRequest, 1000)
-	defaulted(&l.CompactEvents, 2000)
-	defaulted(&l.CompactPause, time.Millisecond)
-	defaulted(&l.CompactionInterval, time.Hour)
-	defaulted(&l.CompactionCheck, 5*time.Minute)
-	defaulted(&l.RemovalTicks, 10)
-	defaulted(&l.ReadBackChunks, 16)
-	defaulted(&l.ReadAheadChunks, 64)
-	defaulted(&l.ReachSyncWithin, time.Second)
-	defaulted(&l.SettleAfter, 500*time.Millisecond)
-	defaulted(&l.ValuesFrom, 1<<10+1)
-	defaulted(&l.ValueMemory, 8<<20)
-	defaulted(&l.SwampedBytes, 40<<20)
-	defaulted(&l.SmallFrom, 256)
-	defaulted(&l.ShipInterval, 5*time.Second)
-	defaulted(&l.SurveyInterval, time.Hour)
-	defaulted(&l.FollowInterval, time.Second)
-	defaulted(&l.FollowBytes, 1<<20)
-	defaulted(&l.FollowBacklog, 10_000)
-	defaulted(&l.BaseInterval, 24*time.Hour)
-	defaulted(&l.BaseAfterBytes, 1<<20)
-	defaulted(&l.HistoryBytes, 32<<20)
-	defaulted(&l.HistoryFrom, 128)
-	defaulted(&l.MendBytes, 4<<20)
-	defaulted(&l.ColdReadBytes, 1<<20)
-	defaulted(&l.ScrubBytes, 256<<10)
-	defaulted(&l.ScrubPause, 100*time.Millisecond)
-	return l.check()
+	setDefault(&l.AppendBytes, 1<<20)
+	setDefault(&l.AppendsUnderWay, 512)
+	setDefault(&l.AppendsUnderWayBytes, 32<<20)
+	setDefault(&l.UncommittedBytes, 1<<30)
+	setDefault(&l.ApplyBytes, 16<<20)
+	setDefault(&l.BatchesUnderWay, statemachine.SessionWindow/2)
+	setDefault(&l.ProposedBytes, 8<<20)
+	setDefault(&l.ReadRounds, 8)
+	setDefault(&l.ReadRetryTicks, 5)
+	setDefault(&l.LeaseMessages, 64)
+	setDefault(&l.LeaseAsksPerMessage, MaxLeaseOps)
+	setDefault(&l.LeaseSpan, LeaseWindow)
+	setDefault(&l.ExpiriesPerTick, 512)
+	setDefault(&l.CheckpointsPerTick, 5000)
+	setDefault(&l.CheckpointsPerRequest, 1000)
+	setDefault(&l.CompactEvents, 2000)
+	setDefault(&l.CompactPause, time.Millisecond)
+	setDefault(&l.CompactionInterval, time.Hour)
+	setDefault(&l.CompactionCheck, 5*time.Minute)
+	setDefault(&l.RemovalTicks, 10)
+	setDefault(&l.ReadBackChunks, 16)
+	setDefault(&l.ReadAheadChunks, 64)
+	setDefault(&l.ReachSyncWithin, time.Second)
+	setDefault(&l.SettleAfter, 500*time.Millisecond)
+	setDefault(&l.ValuesFrom, 1<<10+1)
+	setDefault(&l.ValueMemory, 8<<20)
+	setDefault(&l.SwampedBytes, 40<<20)
+	setDefault(&l.SmallFrom, 256)
+	setDefault(&l.ShipInterval, 5*time.Second)
+	setDefault(&l.SurveyInterval, time.Hour)
+	setDefault(&l.FollowInterval, time.Second)
+	setDefault(&l.FollowBytes, 1<<20)
+	setDefault(&l.FollowBacklog, 10_000)
+	setDefault(&l.BaseInterval, 24*time.Hour)
+	setDefault(&l.BaseAfterBytes, 1<<20)
+	setDefault(&l.HistoryBytes, 32<<20)
+	setDefault(&l.HistoryFrom, 128)
+	setDefault(&l.MendBytes, 4<<20)
+	setDefault(&l.ColdReadBytes, 1<<20)
+	setDefault(&l.ScrubBytes, 256<<10)
+	setDefault(&l.ScrubPause, 100*time.Millisecond)
+	return l.validate()
 }
 
-// check returns an error if the limits contradict each other or exceed a fixed maximum.
-func (l *Limits) check() error {
+// validate returns an error if the limits contradict each other or exceed a fixed maximum.
+func (l *Limits) validate() error {
 	switch {
 	case l.AppendsUnderWayBytes < l.AppendBytes:
 		return fmt.Errorf("node: the limit of %d in-flight bytes per follower is below the "+

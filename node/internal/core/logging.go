@@ -3,10 +3,10 @@ package core
 import "github.com/detcd/detcd/node/port"
 
 // Logger returns the server log.
-func (c *Env) Logger() port.Logger { return c.logger }
+func (e *Env) Logger() port.Logger { return e.logger }
 
 // Log writes a message with key-value pairs to the server log.
-func (c *Env) Log(level port.Level, msg string, kv ...any) { c.logger.Log(level, msg, kv...) }
+func (e *Env) Log(level port.Level, msg string, kv ...any) { e.logger.Log(level, msg, kv...) }
 
 // IsPowerOfTwo reports whether n is a power of two. Components use it to log a recurring condition
 // with exponential backoff.

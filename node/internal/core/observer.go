@@ -33,7 +33,7 @@ type Observer interface {
 	Committed(e LogEntry)
 	// PutOff is called between Committed and Applied with the positions of the entry's requests
 	// that had a conflict. They had no effect, and will be retried. See statemachine.ErrPutOff.
-	PutOff(index uint64, places []int)
+	PutOff(index uint64, positions []int)
 	// Applied is called after each entry is applied.
 	Applied(s StateMark)
 	// RoleChanged is called when the term, the leader or the role changes.
@@ -47,12 +47,12 @@ type Observer interface {
 	// a follower that is behind the entries in memory.
 	CatchingUp(follower port.MemberID, snapshot bool)
 	// SnapshotSent is called when a snapshot transfer has succeeded or was abandoned.
-	SnapshotSent(follower port.MemberID, there bool)
+	SnapshotSent(follower port.MemberID, succeeded bool)
 	// Cleaned is called after the live values of these value files were copied to another file.
 	Cleaned(files []uint32)
-	// Damaged is called when the running member finds corruption in a file. mended is set if the
+	// Damaged is called when the running member finds corruption in a file. repaired is set if the
 	// member has rewritten the corrupt data.
-	Damaged(file string, offset int64, mended bool)
+	Damaged(file string, offset int64, repaired bool)
 	// Failed is called once, when the member halts. err is a disk error, or for example ErrRemoved,
 	// ErrBootstrapped, ErrDataLost, ErrDiffers or ErrUndecided. The member does nothing afterwards.
 	Failed(err error)

@@ -13,17 +13,17 @@ import (
 // the member's term, role or phase.
 type Owner struct{ Env }
 
-// NewOwner returns the Owner of a new Env. follows is set in a shadow cluster. halted is called
+// NewOwner returns the Owner of a new Env. shadow is set in a shadow cluster. onHalt is called
 // when the member halts.
 func NewOwner(
-	config Config, clock port.Clock, logger port.Logger, follows bool, halted func(error),
+	config Config, clock port.Clock, logger port.Logger, shadow bool, onHalt func(error),
 ) *Owner {
 	return &Owner{Env{
-		config:  config,
-		clock:   clock,
-		logger:  logger,
-		follows: follows,
-		halted:  halted,
+		config: config,
+		clock:  clock,
+		logger: logger,
+		shadow: shadow,
+		onHalt: onHalt,
 	}}
 }
 
@@ -58,19 +58,19 @@ func (o *Owner) BeginStop() { o.stopping = true }
 // EndTurn runs the steps that end a turn, then the callbacks queued by Later, which may queue
 // further ones.
 func (o *Owner) EndTurn(steps func()) {
-	o.wanted = false
-	if o.failed == nil {
+	o.turnRequested = false
+	if o.err == nil {
 		steps()
 	}
-	for len(o.outcomes) > 0 {
-		outcomes := o.outcomes
-		o.outcomes = nil
-		for _, f := range outcomes {
+	for len(o.callbacks) > 0 {
+		callbacks := o.callbacks
+		o.callbacks = nil
+		for _, f := range callbacks {
 			f()
 		}
 	}
-	if o.wanted && o.failed == nil {
+	if o.turnRequested && o.err == nil {
 		o.clock.After(0, func() {}) // the timer causes a turn
 	}
-	o.turn.begun = false
+	o.turn.nowValid = false
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// raftLinesKept is the number of distinct lines that a raftLogger counts before it starts over.
-const raftLinesKept = 256
+// maxCountedLines is the number of distinct lines that a raftLogger counts before it starts over.
+const maxCountedLines = 256
 
 // raftLogger writes Raft's log lines to the server log. It drops debug lines without formatting
 // them.
@@ -19,8 +19,8 @@ const raftLinesKept = 256
 // written only at its first, second, fourth, eighth, ... occurrence, with the count. An election
 // that makes progress changes the term, and thus produces new lines.
 type raftLogger struct {
-	log  port.Logger
-	said map[string]uint64 // occurrences of each line; never ranged over
+	log    port.Logger
+	counts map[string]uint64 // occurrences of each line; never ranged over
 }
 
 var _ raft.Logger = (*raftLogger)(nil)
@@ -28,45 +28,45 @@ var _ raft.Logger = (*raftLogger)(nil)
 // NewRaftLogger returns a raft.Logger that writes to log. Its Fatal and Panic methods panic with a
 // RaftPanic.
 func NewRaftLogger(log port.Logger) *raftLogger {
-	return &raftLogger{log: log, said: make(map[string]uint64)}
+	return &raftLogger{log: log, counts: make(map[string]uint64)}
 }
 
 func (l *raftLogger) Debug(...any)          {}
 func (l *raftLogger) Debugf(string, ...any) {}
 
-func (l *raftLogger) Info(v ...any) { l.pass(port.Info, fmt.Sprint(v...)) }
+func (l *raftLogger) Info(v ...any) { l.write(port.Info, fmt.Sprint(v...)) }
 
 func (l *raftLogger) Infof(f string, v ...any) {
-	if log, may := l.log.(port.MutedLogger); may && log.Muted() {
+	if log, ok := l.log.(port.MutedLogger); ok && log.Muted() {
 		return
 	}
 	// This line is normal with asynchronous storage writes, and too frequent to format.
-	const usual = "missing from unstable log; ignoring"
-	if strings.HasSuffix(f, usual) {
-		l.pass(port.Debug, "an entry is "+usual)
+	const frequent = "missing from unstable log; ignoring"
+	if strings.HasSuffix(f, frequent) {
+		l.write(port.Debug, "an entry is "+frequent)
 		return
 	}
-	l.pass(port.Info, fmt.Sprintf(f, v...))
+	l.write(port.Info, fmt.Sprintf(f, v...))
 }
 
-func (l *raftLogger) Warning(v ...any)            { l.pass(port.Warn, fmt.Sprint(v...)) }
-func (l *raftLogger) Warningf(f string, v ...any) { l.pass(port.Warn, fmt.Sprintf(f, v...)) }
+func (l *raftLogger) Warning(v ...any)            { l.write(port.Warn, fmt.Sprint(v...)) }
+func (l *raftLogger) Warningf(f string, v ...any) { l.write(port.Warn, fmt.Sprintf(f, v...)) }
 
-func (l *raftLogger) Error(v ...any)            { l.pass(port.Warn, fmt.Sprint(v...)) }
-func (l *raftLogger) Errorf(f string, v ...any) { l.pass(port.Warn, fmt.Sprintf(f, v...)) }
+func (l *raftLogger) Error(v ...any)            { l.write(port.Warn, fmt.Sprint(v...)) }
+func (l *raftLogger) Errorf(f string, v ...any) { l.write(port.Warn, fmt.Sprintf(f, v...)) }
 
 func (l *raftLogger) Fatal(v ...any)            { panic(RaftPanic(fmt.Sprint(v...))) }
 func (l *raftLogger) Fatalf(f string, v ...any) { panic(RaftPanic(fmt.Sprintf(f, v...))) }
 func (l *raftLogger) Panic(v ...any)            { panic(RaftPanic(fmt.Sprint(v...))) }
 func (l *raftLogger) Panicf(f string, v ...any) { panic(RaftPanic(fmt.Sprintf(f, v...))) }
 
-// pass counts a line, and logs it if the count is a power of two.
-func (l *raftLogger) pass(level port.Level, line string) {
-	if len(l.said) >= raftLinesKept {
-		clear(l.said)
+// write counts a line, and logs it if the count is a power of two.
+func (l *raftLogger) write(level port.Level, line string) {
+	if len(l.counts) >= maxCountedLines {
+		clear(l.counts)
 	}
-	n := l.said[line] + 1
-	l.said[line] = n
+	n := l.counts[line] + 1
+	l.counts[line] = n
 	switch {
 	case n&(n-1) != 0:
 		return

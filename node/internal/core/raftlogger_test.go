@@ -8,17 +8,17 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-type keptLines []string
+type recordingLogger []string
 
-func (k *keptLines) Log(level port.Level, message string, _ ...any) {
-	*k = append(*k, fmt.Sprint(level, " ", message))
+func (r *recordingLogger) Log(level port.Level, message string, _ ...any) {
+	*r = append(*r, fmt.Sprint(level, " ", message))
 }
 
 // A repeated line is logged with exponential backoff, and with its count. A new line is always
 // logged.
-func TestRaftLogger_RepeatedLinesAreThinned(t *testing.T) {
-	var kept keptLines
-	l := NewRaftLogger(&kept)
+func TestRaftLogger_RepeatedLinesBackOff(t *testing.T) {
+	var got recordingLogger
+	l := NewRaftLogger(&got)
 	for i := range 1000 {
 		l.Infof("%x became pre-candidate at term %d", 10, 7)
 		if i == 500 {
@@ -26,7 +26,7 @@ func TestRaftLogger_RepeatedLinesAreThinned(t *testing.T) {
 			l.Warningf("a warning")
 		}
 	}
-	var want keptLines
+	var want recordingLogger
 	for n := 1; n <= 512; n *= 2 {
 		line := "a became pre-candidate at term 7"
 		if n > 1 {
@@ -38,22 +38,22 @@ func TestRaftLogger_RepeatedLinesAreThinned(t *testing.T) {
 		}
 		want.Log(port.Info, line)
 	}
-	if !slices.Equal(kept, want) {
-		t.Errorf("kept %q, want %q", kept, want)
+	if !slices.Equal(got, want) {
+		t.Errorf("kept %q, want %q", got, want)
 	}
 }
 
 // The table of counts is bounded, and clearing it never suppresses a line.
 func TestRaftLogger_MemoryIsBounded(t *testing.T) {
-	var kept keptLines
-	l := NewRaftLogger(&kept)
-	for i := range 10 * raftLinesKept {
+	var got recordingLogger
+	l := NewRaftLogger(&got)
+	for i := range 10 * maxCountedLines {
 		l.Infof("line %d", i)
-		if len(l.said) > raftLinesKept {
-			t.Fatalf("remembers %d lines, more than %d", len(l.said), raftLinesKept)
+		if len(l.counts) > maxCountedLines {
+			t.Fatalf("remembers %d lines, more than %d", len(l.counts), maxCountedLines)
 		}
 	}
-	if len(kept) != 10*raftLinesKept {
-		t.Errorf("%d of %d different lines were passed on", len(kept), 10*raftLinesKept)
+	if len(got) != 10*maxCountedLines {
+		t.Errorf("%d of %d different lines were passed on", len(got), 10*maxCountedLines)
 	}
 }

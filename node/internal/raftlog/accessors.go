@@ -10,37 +10,37 @@ import (
 )
 
 // Storage returns Raft's view of the durable entries.
-func (w *Log) Storage() raft.Storage { return w.entries }
+func (l *Log) Storage() raft.Storage { return l.entries }
 
 // LastIndex returns the index of the last entry that Raft has handed over, durable or not.
-func (w *Log) LastIndex() uint64 { return w.lastIndex }
+func (l *Log) LastIndex() uint64 { return l.lastIndex }
 
 // LastTerm returns the term of the entry at LastIndex.
-func (w *Log) LastTerm() uint64 { return w.lastTerm }
+func (l *Log) LastTerm() uint64 { return l.lastTerm }
 
 // DurableIndex returns the index of the last entry whose write has finished.
-func (w *Log) DurableIndex() uint64 { return w.entries.last() }
+func (l *Log) DurableIndex() uint64 { return l.entries.last() }
 
 // DurableHardState returns the last hard state whose write has finished. Callers must not modify
 // it.
-func (w *Log) DurableHardState() *raftpb.HardState { return w.durable }
+func (l *Log) DurableHardState() *raftpb.HardState { return l.durable }
 
 // InitialHardState returns the hard state that Raft was started with. Callers must not modify it.
-func (w *Log) InitialHardState() *raftpb.HardState { return w.entries.hardState }
+func (l *Log) InitialHardState() *raftpb.HardState { return l.entries.hardState }
 
 // Floor returns the index after which all entries can be read, from memory or from the WAL.
-func (w *Log) Floor() uint64 { return w.entries.floor }
+func (l *Log) Floor() uint64 { return l.entries.floor }
 
 // LastTermStart returns the first known index of the last durable term.
-func (w *Log) LastTermStart() uint64 { return w.entries.terms.lastBegan() }
+func (l *Log) LastTermStart() uint64 { return l.entries.terms.lastStart() }
 
 // TermOf returns the term of an entry, durable or not. It returns 0 if the log does not contain the
 // entry. Call it after a turn.
-func (w *Log) TermOf(index uint64) uint64 {
-	if index > w.lastIndex {
+func (l *Log) TermOf(index uint64) uint64 {
+	if index > l.lastIndex {
 		return 0
 	}
-	for _, requests := range [][]appendRequest{w.queue, w.underWay} {
+	for _, requests := range [][]appendRequest{l.queue, l.inFlight} {
 		for _, r := range slices.Backward(requests) {
 			if es := r.batch.Entries; len(es) > 0 && index >= es[0].GetIndex() {
 				return es[index-es[0].GetIndex()].GetTerm()
@@ -52,22 +52,22 @@ func (w *Log) TermOf(index uint64) uint64 {
 			}
 		}
 	}
-	term, _ := w.entries.Term(index) // 0 with an error
+	term, _ := l.entries.Term(index) // 0 with an error
 	return term
 }
 
 // TermsFrom returns a lookup of the terms of the durable entries from index on. It is a copy, so
 // a worker may call it.
-func (w *Log) TermsFrom(index uint64) func(index uint64) uint64 {
-	return w.entries.terms.from(index).of
+func (l *Log) TermsFrom(index uint64) func(index uint64) uint64 {
+	return l.entries.terms.from(index).of
 }
 
 // EntriesAfter returns the durable entries in memory that follow index.
-func (w *Log) EntriesAfter(index uint64) []*raftpb.Entry { return w.entries.after(index) }
+func (l *Log) EntriesAfter(index uint64) []*raftpb.Entry { return l.entries.after(index) }
 
 // Unsynced yields the entries that are being written or queued, in order.
-func (w *Log) Unsynced(yield func(*raftpb.Entry) bool) {
-	for _, requests := range [][]appendRequest{w.underWay, w.queue} {
+func (l *Log) Unsynced(yield func(*raftpb.Entry) bool) {
+	for _, requests := range [][]appendRequest{l.inFlight, l.queue} {
 		for i := range requests {
 			for _, e := range requests[i].batch.Entries {
 				if !yield(e) {
@@ -79,10 +79,10 @@ func (w *Log) Unsynced(yield func(*raftpb.Entry) bool) {
 }
 
 // ConfChanges counts the membership changes in memory in the range (after, last].
-func (w *Log) ConfChanges(after, last uint64) int { return w.entries.changes(after, last) }
+func (l *Log) ConfChanges(after, last uint64) int { return l.entries.confChanges(after, last) }
 
 // Removes reports whether an entry in memory, up to last, requests the removal of a member.
-func (w *Log) Removes(id port.MemberID, last uint64) bool { return w.entries.removes(id, last) }
+func (l *Log) Removes(id port.MemberID, last uint64) bool { return l.entries.removes(id, last) }
 
 // Cached returns the number of entries in memory.
-func (w *Log) Cached() int { return len(w.entries.list) }
+func (l *Log) Cached() int { return len(l.entries.cache) }

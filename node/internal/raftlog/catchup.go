@@ -13,37 +13,37 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// catchUps is the task that reads entries from the WAL for followers that are behind the entries in
+// catchUpTask reads entries from the WAL for followers that are behind the entries in
 // memory. Raft still does the replication: it probes, limits the messages in flight and tracks
 // progress. If Raft asks for entries that are not read yet, the storage returns none. A worker then
 // reads them, and Raft is prompted to ask again.
-type catchUps struct {
+type catchUpTask struct {
 	core.NopTask
 	env     *core.Env
 	raft    *core.RawNode
-	entries *entries
-	writer  *Log
+	entries *entryStore
+	log     *Log
 	// readers has an element for each lagging follower, sorted by id.
-	readers []*pastReader
+	readers []*followerReader
 	// missed is set if Raft has asked for entries that are neither in memory nor read yet.
 	missed bool
-	// begun counts the catch-ups since the member was opened.
-	begun uint64
+	// started counts the catch-ups since the member was opened.
+	started uint64
 }
 
 // CatchUpTask returns the task that reads old entries for lagging followers.
-func (w *Log) CatchUpTask() core.Applier { return &w.catchUps }
+func (l *Log) CatchUpTask() core.Applier { return &l.catchUps }
 
 // CatchUps returns how many followers are being caught up from the WAL, and how many ever were.
-func (w *Log) CatchUps() (active int, total uint64) {
-	return len(w.catchUps.readers), w.catchUps.begun
+func (l *Log) CatchUps() (active int, total uint64) {
+	return len(l.catchUps.readers), l.catchUps.started
 }
 
-var markSeveralLag = mark.Rare("two followers are sent old entries of the log at a time")
+var markSeveralCatchUps = mark.Rare("two followers are sent old entries of the log at a time")
 
 // AfterApply implements core.Applier. It keeps a reader for each lagging follower, and starts their
 // reads.
-func (c *catchUps) AfterApply(uint64) {
+func (c *catchUpTask) AfterApply(uint64) {
 	if c.env.Role() != core.Leader || c.env.Stopping() {
 		c.readers = nil
 		c.missed = false
@@ -53,7 +53,7 @@ func (c *catchUps) AfterApply(uint64) {
 		return
 	}
 	c.missed = false
-	var readers []*pastReader
+	var readers []*followerReader
 	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if port.MemberID(id) == c.env.ID() || pr.State == tracker.StateSnapshot ||
 			pr.Next <= c.entries.floor || pr.Next > c.entries.base.index {
@@ -64,32 +64,32 @@ func (c *catchUps) AfterApply(uint64) {
 			if !pr.RecentActive {
 				return
 			}
-			r = &pastReader{
+			r = &followerReader{
 				to:     port.MemberID(id),
-				reader: wal.NewEntryReader(c.writer.log),
+				reader: wal.NewEntryReader(c.log.wal),
 				next:   pr.Next,
 			}
-			c.begun++
-			c.writer.ports.Observer.CatchingUp(r.to, false)
+			c.started++
+			c.log.ports.Observer.CatchingUp(r.to, false)
 			c.env.Log(port.Info, "catching up a follower from the WAL",
 				"to", r.to, "from-index", pr.Next, "last-index", c.entries.last())
 		}
-		r.move(&pr, c.entries.floor)
+		r.seek(&pr, c.entries.floor)
 		readers = append(readers, r)
 	})
-	markSeveralLag.HitIf(len(readers) > 1)
+	markSeveralCatchUps.HitIf(len(readers) > 1)
 	c.readers = readers
 	for _, r := range readers {
-		c.readOn(r)
+		c.maybeRead(r)
 	}
 }
 
-// past returns entries in [lo, hi) that are already read, up to maxSize bytes. If there are none,
-// it records the miss for AfterApply.
-func (c *catchUps) past(lo, hi, maxSize uint64) []*raftpb.Entry {
+// buffered returns entries in [lo, hi) that are already read, up to maxSize bytes. If there are
+// none, it records the miss for AfterApply.
+func (c *catchUpTask) buffered(lo, hi, maxSize uint64) []*raftpb.Entry {
 	for _, r := range c.readers {
 		if first := r.next - uint64(len(r.entries)); first <= lo && lo < r.next {
-			return firstOf(r.entries[lo-first:min(hi, r.next)-first], maxSize)
+			return limitSize(r.entries[lo-first:min(hi, r.next)-first], maxSize)
 		}
 	}
 	c.missed = true
@@ -97,7 +97,7 @@ func (c *catchUps) past(lo, hi, maxSize uint64) []*raftpb.Entry {
 }
 
 // reader returns a follower's reader, or nil.
-func (c *catchUps) reader(to port.MemberID) *pastReader {
+func (c *catchUpTask) reader(to port.MemberID) *followerReader {
 	for _, r := range c.readers {
 		if r.to == to {
 			return r
@@ -106,13 +106,13 @@ func (c *catchUps) reader(to port.MemberID) *pastReader {
 	return nil
 }
 
-var markReadForNobody = mark.New("old entries are read back for a follower that does not " +
+var markReadDiscarded = mark.New("old entries are read back for a follower that does not " +
 	"want them any more")
 
-// readOn starts the next read on a worker, if the buffer is at most half full.
-func (c *catchUps) readOn(r *pastReader) {
-	window := int64(c.env.Config().Limits.ReadAheadChunks * c.env.Config().ChunkBytes)
-	if r.reading || r.next > c.entries.base.index || r.bytes > window/2 {
+// maybeRead starts the next read on a worker, if the buffer is at most half full.
+func (c *catchUpTask) maybeRead(r *followerReader) {
+	readAhead := int64(c.env.Config().Limits.ReadAheadChunks * c.env.Config().ChunkBytes)
+	if r.reading || r.next > c.entries.base.index || r.bytes > readAhead/2 {
 		return
 	}
 	r.reading = true
@@ -120,19 +120,19 @@ func (c *catchUps) readOn(r *pastReader) {
 	last := c.entries.base.index
 	limit := int64(c.env.Config().Limits.ReadBackChunks * c.env.Config().ChunkBytes)
 	reader := r.reader
-	known := slices.Clone(c.entries.terms)
+	terms := slices.Clone(c.entries.terms)
 	var es []*raftpb.Entry
 	var err error
-	c.writer.ports.HistoryLane.Run(func() {
-		es, err = reader.Read(lo, last, limit, known.of)
+	c.log.ports.HistoryLane.Run(func() {
+		es, err = reader.Read(lo, last, limit, terms.of)
 	}, func() {
 		r.reading = false
 		if c.env.Err() != nil || c.reader(r.to) != r || r.next != lo {
-			markReadForNobody.Hit()
+			markReadDiscarded.Hit()
 			return
 		}
 		if err != nil {
-			c.lose(r, err)
+			c.handleReadError(r, err)
 			return
 		}
 		for _, e := range es {
@@ -140,27 +140,27 @@ func (c *catchUps) readOn(r *pastReader) {
 		}
 		r.entries = append(r.entries, es...)
 		r.next = lo + uint64(len(es))
-		c.nudge(r.to)
+		c.triggerSend(r.to)
 	})
 }
 
-var markPastLost = mark.Rare("old entries can't be read back: the follower gets a snapshot")
+var markReadFailed = mark.Rare("old entries can't be read back: the follower gets a snapshot")
 
-// lose raises the floor past an unreadable entry. A follower that needs this entry or an earlier
-// one gets a snapshot. Later entries stay available to followers that are further ahead, or are
-// receiving a snapshot.
-func (c *catchUps) lose(r *pastReader, err error) {
-	markPastLost.Hit()
-	c.entries.forget(c.writer.log.Spans()[0].Before)
-	c.entries.forget(r.next)
+// handleReadError raises the floor past an unreadable entry. A follower that needs this entry or an
+// earlier one gets a snapshot. Later entries stay available to followers that are further ahead, or
+// are receiving a snapshot.
+func (c *catchUpTask) handleReadError(r *followerReader, err error) {
+	markReadFailed.Hit()
+	c.entries.raiseFloor(c.log.wal.Spans()[0].Before)
+	c.entries.raiseFloor(r.next)
 	c.env.Log(port.Warn, "failed to read entries from the WAL; a follower that needs them "+
 		"receives a snapshot instead", "to", r.to, "from-index", r.next, "error", err)
 }
 
-// nudge prompts Raft to send the entries that are now read, by stepping heartbeat responses from
-// the follower. It does so only if the follower was recently active, so Raft is not misled about
-// that.
-func (c *catchUps) nudge(to port.MemberID) {
+// triggerSend prompts Raft to send the entries that are now read, by stepping heartbeat responses
+// from the follower. It does so only if the follower was recently active, so Raft is not misled
+// about that.
+func (c *catchUpTask) triggerSend(to port.MemberID) {
 	for {
 		before, ok := c.sendable(to)
 		if !ok {
@@ -179,7 +179,7 @@ func (c *catchUps) nudge(to port.MemberID) {
 
 // sendable returns a follower's next index, and whether that entry is in its reader's buffer and
 // may be sent now.
-func (c *catchUps) sendable(to port.MemberID) (next uint64, ok bool) {
+func (c *catchUpTask) sendable(to port.MemberID) (next uint64, ok bool) {
 	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if port.MemberID(id) == to {
 			r := c.reader(to)
@@ -191,8 +191,8 @@ func (c *catchUps) sendable(to port.MemberID) (next uint64, ok bool) {
 	return next, ok
 }
 
-// pastReader reads ahead in the WAL for one follower.
-type pastReader struct {
+// followerReader reads ahead in the WAL for one follower.
+type followerReader struct {
 	to     port.MemberID
 	reader *wal.EntryReader // used only on the history lane
 	// entries are read, and not yet acknowledged by the follower. Sent entries stay, so that Raft
@@ -206,9 +206,9 @@ type pastReader struct {
 var markReaderMoved = mark.New("raft goes elsewhere in the log while old entries are read back " +
 	"for a follower")
 
-// move drops the entries that the follower has acknowledged. If Raft now needs entries outside the
+// seek drops the entries that the follower has acknowledged. If Raft now needs entries outside the
 // buffer, the reader restarts there.
-func (r *pastReader) move(pr *tracker.Progress, floor uint64) {
+func (r *followerReader) seek(pr *tracker.Progress, floor uint64) {
 	from := max(pr.Match, floor) + 1 // entries up to the floor are not read again
 	if pr.State == tracker.StateProbe {
 		from = pr.Next

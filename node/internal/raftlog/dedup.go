@@ -8,46 +8,46 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// repeats drops redundant responses. When only the commit index has advanced, Raft acknowledges the
-// end of its log again, to the leader and to itself. These are two of the eight messages of a put,
-// and they cost another fsync if a write is still in flight.
+// responseDedup drops redundant responses. When only the commit index has advanced, Raft
+// acknowledges the end of its log again, to the leader and to itself. These are two of the eight
+// messages of a put, and they cost another fsync if a write is still in flight.
 //
 // If the first acknowledgement is lost, the leader probes again after the next heartbeat. That
 // probe has the same commit index, so its response is not dropped.
-type repeats struct {
+type responseDedup struct {
 	// last is the term and vote of the newest hard state.
 	last struct{ term, vote uint64 }
-	// acknowledged is the last index that was acknowledged to the leader of that term, or will be
+	// acked is the last index that was acknowledged to the leader of that term, or will be
 	// once it is durable.
-	acknowledged uint64
+	acked uint64
 }
 
-var markRepeatLeftOut = mark.New("an acknowledgement is not repeated for a new commit index")
+var markDuplicateAckDropped = mark.New("an acknowledgement is not repeated for a new commit index")
 
-// without returns the responses of a MsgStorageAppend, except for the redundant ones. It must be
+// filter returns the responses of a MsgStorageAppend, except for the redundant ones. It must be
 // called for every such message.
-func (r *repeats) without(msg *raftpb.Message) []*raftpb.Message {
+func (d *responseDedup) filter(msg *raftpb.Message) []*raftpb.Message {
 	// Raft sets the term if any part of the hard state has changed.
 	onlyCommit := msg.Term != nil && len(msg.GetEntries()) == 0 && msg.GetSnapshot() == nil
-	if msg.Term != nil && (msg.GetTerm() != r.last.term || msg.GetVote() != r.last.vote) {
-		r.last.term = msg.GetTerm()
-		r.last.vote = msg.GetVote()
-		r.acknowledged = 0
+	if msg.Term != nil && (msg.GetTerm() != d.last.term || msg.GetVote() != d.last.vote) {
+		d.last.term = msg.GetTerm()
+		d.last.vote = msg.GetVote()
+		d.acked = 0
 		onlyCommit = false
 	}
-	return slices.DeleteFunc(msg.GetResponses(), func(answer *raftpb.Message) bool {
+	return slices.DeleteFunc(msg.GetResponses(), func(resp *raftpb.Message) bool {
 		switch {
-		case answer.GetType() == raftpb.MsgStorageAppendResp:
+		case resp.GetType() == raftpb.MsgStorageAppendResp:
 			return onlyCommit
-		case answer.GetType() != raftpb.MsgAppResp || answer.GetReject():
+		case resp.GetType() != raftpb.MsgAppResp || resp.GetReject():
 			return false
-		case answer.GetTerm() != r.last.term:
+		case resp.GetTerm() != d.last.term:
 			return false
-		case onlyCommit && answer.GetIndex() == r.acknowledged:
-			markRepeatLeftOut.Hit()
+		case onlyCommit && resp.GetIndex() == d.acked:
+			markDuplicateAckDropped.Hit()
 			return true
 		}
-		r.acknowledged = answer.GetIndex()
+		d.acked = resp.GetIndex()
 		return false
 	})
 }

@@ -12,54 +12,54 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// entries implements raft.Storage with the durable part of the log. The newest entries are in
+// entryStore implements raft.Storage with the durable part of the log. The newest entries are in
 // memory. Older ones, down to the floor, are only in the WAL. A follower that needs entries up to
 // the floor gets a snapshot of the current state.
-type entries struct {
+type entryStore struct {
 	hardState *raftpb.HardState
 	confState func() *raftpb.ConfState
-	// base is the index and term of the entry before list[0]. That entry is not in memory.
+	// base is the index and term of the entry before cache[0]. That entry is not in memory.
 	base struct{ index, term uint64 }
 	// floor is the index before the first entry that can be read from the WAL.
 	//
 	// Invariant: floor <= base.index.
 	floor uint64
 	// terms has the terms of the entries from floor on, inclusive.
-	terms terms
-	// Invariant: list[i].Index == base.index + 1 + i.
-	list []*raftpb.Entry
-	// bytes is the total EntryBytes of list.
+	terms termRuns
+	// Invariant: cache[i].Index == base.index + 1 + i.
+	cache []*raftpb.Entry
+	// bytes is the total EntryBytes of cache.
 	bytes int64
-	// trimmed is the size of the trimmed entries that the array behind list still references.
+	// trimmed is the size of the trimmed entries that the array behind cache still references.
 	trimmed int64
-	// past returns entries in [lo, hi) that are only in the WAL. It returns none if they must be
+	// readOld returns entries in [lo, hi) that are only in the WAL. It returns none if they must be
 	// read first, and Raft asks again later.
-	past func(lo, hi, maxSize uint64) []*raftpb.Entry
+	readOld func(lo, hi, maxSize uint64) []*raftpb.Entry
 	// snapshot describes a snapshot of the current state.
 	snapshot func() (*raftpb.Snapshot, error)
 }
 
-var _ raft.Storage = (*entries)(nil)
+var _ raft.Storage = (*entryStore)(nil)
 
 // EntryBytes returns the size that an entry counts for: its data plus a fixed overhead.
 func EntryBytes(e *raftpb.Entry) int64 { return int64(len(e.GetData())) + 64 }
 
 // Trim evicts applied entries from memory, except for those that lagging followers may need.
-func (w *Log) Trim(applied uint64) {
-	keep := w.env.Config().CatchUpBytes
-	if w.env.Alone() {
+func (l *Log) Trim(applied uint64) {
+	keep := l.env.Config().CatchUpBytes
+	if l.env.Alone() {
 		keep /= 16 // enough for a first follower
 	}
-	w.entries.trim(applied, w.env.Config().CatchUpEntries, keep)
+	l.entries.trim(applied, l.env.Config().CatchUpEntries, keep)
 }
 
 // InitialState implements raft.Storage.
-func (s *entries) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
+func (s *entryStore) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 	return s.hardState, s.confState(), nil
 }
 
 // Entries implements raft.Storage.
-func (s *entries) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
+func (s *entryStore) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	if lo <= s.floor {
 		return nil, raft.ErrCompacted
 	}
@@ -67,13 +67,13 @@ func (s *entries) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 		return nil, raft.ErrUnavailable
 	}
 	if lo <= s.base.index {
-		return s.past(lo, min(hi, s.base.index+1), maxSize), nil
+		return s.readOld(lo, min(hi, s.base.index+1), maxSize), nil
 	}
-	return firstOf(s.list[lo-s.base.index-1:hi-s.base.index-1], maxSize), nil
+	return limitSize(s.cache[lo-s.base.index-1:hi-s.base.index-1], maxSize), nil
 }
 
 // Term implements raft.Storage.
-func (s *entries) Term(i uint64) (uint64, error) {
+func (s *entryStore) Term(i uint64) (uint64, error) {
 	switch {
 	case i == s.base.index:
 		return s.base.term, nil
@@ -84,26 +84,26 @@ func (s *entries) Term(i uint64) (uint64, error) {
 	case i > s.last():
 		return 0, raft.ErrUnavailable
 	}
-	return s.list[i-s.base.index-1].GetTerm(), nil
+	return s.cache[i-s.base.index-1].GetTerm(), nil
 }
 
 // LastIndex implements raft.Storage.
-func (s *entries) LastIndex() (uint64, error) { return s.last(), nil }
+func (s *entryStore) LastIndex() (uint64, error) { return s.last(), nil }
 
 // FirstIndex implements raft.Storage.
-func (s *entries) FirstIndex() (uint64, error) { return s.floor + 1, nil }
+func (s *entryStore) FirstIndex() (uint64, error) { return s.floor + 1, nil }
 
 // Snapshot implements raft.Storage.
-func (s *entries) Snapshot() (*raftpb.Snapshot, error) { return s.snapshot() }
+func (s *entryStore) Snapshot() (*raftpb.Snapshot, error) { return s.snapshot() }
 
-func (s *entries) last() uint64 { return s.base.index + uint64(len(s.list)) }
+func (s *entryStore) last() uint64 { return s.base.index + uint64(len(s.cache)) }
 
-var markWrittenOver = mark.New("entries that were not committed are written over by " +
+var markOverwritten = mark.New("entries that were not committed are written over by " +
 	"another leader's")
 
 // append adds durable entries, and replaces any existing ones from their first index on. That index
 // is always above base, since only applied entries are trimmed, and Raft never replaces those.
-func (s *entries) append(es []*raftpb.Entry) {
+func (s *entryStore) append(es []*raftpb.Entry) {
 	if len(es) == 0 {
 		return
 	}
@@ -113,13 +113,13 @@ func (s *entries) append(es []*raftpb.Entry) {
 			first, s.base.index+1, s.last()))
 	}
 	if first <= s.last() {
-		markWrittenOver.Hit()
+		markOverwritten.Hit()
 		keep := first - s.base.index - 1
-		for _, e := range s.list[keep:] {
+		for _, e := range s.cache[keep:] {
 			s.bytes -= EntryBytes(e)
 		}
 		// Copy, since Raft may still hold slices of the replaced entries.
-		s.list = append([]*raftpb.Entry(nil), s.list[:keep]...)
+		s.cache = append([]*raftpb.Entry(nil), s.cache[:keep]...)
 		s.trimmed = 0
 	}
 	s.terms = s.terms.before(first)
@@ -127,31 +127,31 @@ func (s *entries) append(es []*raftpb.Entry) {
 		s.bytes += EntryBytes(e)
 		s.terms = s.terms.add(e.GetIndex(), e.GetTerm())
 	}
-	s.list = append(s.list, es...)
+	s.cache = append(s.cache, es...)
 }
 
 // reset replaces all entries by a snapshot at index and term.
-func (s *entries) reset(index, term uint64) {
+func (s *entryStore) reset(index, term uint64) {
 	s.base.index = index
 	s.base.term = term
 	s.floor = index
-	s.terms = terms{{index, term}}
-	s.list = nil
+	s.terms = termRuns{{index, term}}
+	s.cache = nil
 	s.bytes = 0
 	s.trimmed = 0
 }
 
-// reachBack lowers the floor to index. The WAL must contain the entries after index, all with the
+// lowerFloor lowers the floor to index. The WAL must contain the entries after index, all with the
 // term of base.
-func (s *entries) reachBack(index uint64) {
+func (s *entryStore) lowerFloor(index uint64) {
 	if index < s.floor {
 		s.floor = index
 		s.terms[0].first = index
 	}
 }
 
-// forget raises the floor to index, but not above base.
-func (s *entries) forget(index uint64) {
+// raiseFloor raises the floor to index, but not above base.
+func (s *entryStore) raiseFloor(index uint64) {
 	index = min(index, s.base.index)
 	if index > s.floor {
 		s.floor = index
@@ -164,34 +164,34 @@ var markTrimmedByBytes = mark.New("entries leave the memory for their size, thou
 
 // trim evicts applied entries from memory. It keeps the newest maxEntries of them, or fewer if the
 // entries in memory would exceed maxBytes.
-func (s *entries) trim(applied, maxEntries uint64, maxBytes int64) {
+func (s *entryStore) trim(applied, maxEntries uint64, maxBytes int64) {
 	n := 0
-	for ; n < len(s.list); n++ {
+	for ; n < len(s.cache); n++ {
 		index := s.base.index + 1 + uint64(n)
 		if index > applied || s.bytes <= maxBytes && applied-index < maxEntries {
 			break
 		}
 		markTrimmedByBytes.HitIf(applied-index < maxEntries)
-		s.bytes -= EntryBytes(s.list[n])
-		s.trimmed += EntryBytes(s.list[n])
+		s.bytes -= EntryBytes(s.cache[n])
+		s.trimmed += EntryBytes(s.cache[n])
 	}
 	if n == 0 {
 		return
 	}
-	s.base.index = s.list[n-1].GetIndex()
-	s.base.term = s.list[n-1].GetTerm()
-	s.list = s.list[n:]
+	s.base.index = s.cache[n-1].GetIndex()
+	s.base.term = s.cache[n-1].GetTerm()
+	s.cache = s.cache[n:]
 	// An occasional copy frees the trimmed entries. They must not be cleared in place, since Raft
 	// messages that are still pending in this turn share the array.
 	if s.trimmed >= s.bytes {
-		s.list = slices.Clone(s.list)
+		s.cache = slices.Clone(s.cache)
 		s.trimmed = 0
 	}
 }
 
 // removes reports whether an entry in memory, up to last, requests the removal of a member.
-func (s *entries) removes(id port.MemberID, last uint64) bool {
-	return slices.ContainsFunc(s.list, func(e *raftpb.Entry) bool {
+func (s *entryStore) removes(id port.MemberID, last uint64) bool {
+	return slices.ContainsFunc(s.cache, func(e *raftpb.Entry) bool {
 		cc := &raftpb.ConfChange{}
 		return e.GetType() == raftpb.EntryConfChange && e.GetIndex() <= last &&
 			proto.Unmarshal(e.GetData(), cc) == nil &&
@@ -199,10 +199,10 @@ func (s *entries) removes(id port.MemberID, last uint64) bool {
 	})
 }
 
-// changes counts the membership changes in memory in the range (after, last].
-func (s *entries) changes(after, last uint64) (n int) {
+// confChanges counts the membership changes in memory in the range (after, last].
+func (s *entryStore) confChanges(after, last uint64) (n int) {
 	for i := max(after, s.base.index); i < min(last, s.last()); i++ {
-		if s.list[i-s.base.index].GetType() != raftpb.EntryNormal {
+		if s.cache[i-s.base.index].GetType() != raftpb.EntryNormal {
 			n++
 		}
 	}
@@ -210,19 +210,19 @@ func (s *entries) changes(after, last uint64) (n int) {
 }
 
 // after returns the entries in memory that follow index.
-func (s *entries) after(index uint64) []*raftpb.Entry {
-	return s.list[min(max(index, s.base.index), s.last())-s.base.index:]
+func (s *entryStore) after(index uint64) []*raftpb.Entry {
+	return s.cache[min(max(index, s.base.index), s.last())-s.base.index:]
 }
 
-// firstOf returns the longest prefix that fits into maxSize bytes, but at least one entry.
-func firstOf(part []*raftpb.Entry, maxSize uint64) []*raftpb.Entry {
+// limitSize returns the longest prefix that fits into maxSize bytes, but at least one entry.
+func limitSize(es []*raftpb.Entry, maxSize uint64) []*raftpb.Entry {
 	var size uint64
-	for i, e := range part {
+	for i, e := range es {
 		size += uint64(EntryBytes(e))
 		if i > 0 && size > maxSize {
-			part = part[:i]
+			es = es[:i]
 			break
 		}
 	}
-	return part[:len(part):len(part)]
+	return es[:len(es):len(es)]
 }

@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-func someEntries(from, to uint64, bytes int) (es []*raftpb.Entry) {
+func makeEntries(from, to uint64, bytes int) (es []*raftpb.Entry) {
 	for i := from; i <= to; i++ {
 		es = append(es, &raftpb.Entry{
 			Index: new(i),
@@ -18,9 +18,9 @@ func someEntries(from, to uint64, bytes int) (es []*raftpb.Entry) {
 }
 
 // Raft messages share the array of entries, and some are handled after a trim in the same turn.
-func TestEntries_TrimLeavesWhatOthersHold(t *testing.T) {
-	s := &entries{}
-	s.append(someEntries(1, 10, 100))
+func TestEntryStore_TrimKeepsSharedSlices(t *testing.T) {
+	s := &entryStore{}
+	s.append(makeEntries(1, 10, 100))
 	held, err := s.Entries(1, 11, 1<<20)
 	if err != nil {
 		t.Fatal(err)
@@ -36,13 +36,13 @@ func TestEntries_TrimLeavesWhatOthersHold(t *testing.T) {
 	}
 }
 
-func TestEntries_TrimLetsMemoryGo(t *testing.T) {
-	s := &entries{}
+func TestEntryStore_TrimFreesMemory(t *testing.T) {
+	s := &entryStore{}
 	const size = 1 << 10
 	for i := uint64(1); i <= 10_000; i++ {
-		s.append(someEntries(i, i, size))
+		s.append(makeEntries(i, i, size))
 		s.trim(i, 100, 1<<30)
-		if kept := len(s.list); kept > 100 || i > 100 && kept < 100 {
+		if kept := len(s.cache); kept > 100 || i > 100 && kept < 100 {
 			t.Fatalf("%d entries are kept after %d", kept, i)
 		}
 		if s.trimmed > s.bytes {

@@ -36,22 +36,22 @@ type Hooks struct {
 type Log struct {
 	env      *core.Env
 	ports    *Ports
-	entries  *entries
-	catchUps catchUps
-	stall    stall
-	// log is written only on the WAL lane, once the member is open.
-	log   *wal.Log
-	reach reach
-	// marked is the latest snapshot that the WAL records. A restart begins from it.
-	marked core.SavedSnapshot
+	entries  *entryStore
+	catchUps catchUpTask
+	stall    stallTask
+	// wal is written only on the WAL lane, once the member is open.
+	wal       *wal.Log
+	watermark watermark
+	// snapshot is the latest snapshot that the WAL records. A restart begins from it.
+	snapshot core.SavedSnapshot
 	// deliver is Hooks.Deliver.
 	deliver func([]*raftpb.Message)
-	// still is Hooks.Paused. During a pause, finished writes continue to step Raft.
-	still   func() bool
-	repeats repeats
+	// paused is Hooks.Paused. During a pause, finished writes continue to step Raft.
+	paused func() bool
+	dedup  responseDedup
 
-	// queue holds the requests for the next write, and underWay those of the write in flight.
-	queue, underWay []appendRequest
+	// queue holds the requests for the next write, and inFlight those of the write in flight.
+	queue, inFlight []appendRequest
 	// busy is set while a write is in flight.
 	busy bool
 	// spare and batches are the buffers of the last write, kept for reuse.
@@ -72,52 +72,52 @@ type Log struct {
 
 	// unsettled is set if there was a write since Settle last marked the WAL.
 	unsettled bool
-	// wroteAt is when the last write finished.
-	wroteAt port.Instant
+	// lastWriteAt is when the last write finished.
+	lastWriteAt port.Instant
 	// closing is set by Close. Once the queue is empty, closed is set and the files are closed.
-	closing    bool
-	whenClosed func()
-	closed     bool
+	closing  bool
+	onClosed func()
+	closed   bool
 }
 
 // New returns an empty Log. Recover and Open must follow.
-func New(c *core.Env, ports *Ports, raft *core.RawNode, hooks Hooks) *Log {
-	w := &Log{
-		env:        c,
-		ports:      ports,
-		deliver:    hooks.Deliver,
-		still:      hooks.Paused,
-		whenClosed: hooks.Closed,
+func New(env *core.Env, ports *Ports, raft *core.RawNode, hooks Hooks) *Log {
+	l := &Log{
+		env:      env,
+		ports:    ports,
+		deliver:  hooks.Deliver,
+		paused:   hooks.Paused,
+		onClosed: hooks.Closed,
 	}
-	w.entries = &entries{
-		confState: c.ConfState,
-		past:      w.catchUps.past,
+	l.entries = &entryStore{
+		confState: env.ConfState,
+		readOld:   l.catchUps.buffered,
 		snapshot:  hooks.Snapshot,
 	}
-	w.catchUps = catchUps{env: c, raft: raft, entries: w.entries, writer: w}
-	w.stall = stall{env: c, writer: w, handOver: raft.TransferLeadership}
-	return w
+	l.catchUps = catchUpTask{env: env, raft: raft, entries: l.entries, log: l}
+	l.stall = stallTask{env: env, log: l, transferLeadership: raft.TransferLeadership}
+	return l
 }
 
 // Close makes a later Flush close the WAL, once all queued writes are durable.
-func (w *Log) Close() { w.closing = true }
+func (l *Log) Close() { l.closing = true }
 
 // Closing reports whether Close was called.
-func (w *Log) Closing() bool { return w.closing }
+func (l *Log) Closing() bool { return l.closing }
 
 // Closed reports whether the WAL takes no more writes.
-func (w *Log) Closed() bool { return w.closed }
+func (l *Log) Closed() bool { return l.closed }
 
 // maybeClose closes the files if Close was called. The queue must be empty.
-func (w *Log) maybeClose() {
-	if !w.closing || w.busy || w.closed {
+func (l *Log) maybeClose() {
+	if !l.closing || l.busy || l.closed {
 		return
 	}
-	w.closed = true
-	log := w.log
-	file := w.reach.file
-	w.ports.WALLane.Run(func() { _ = log.Close() }, func() {
+	l.closed = true
+	log := l.wal
+	file := l.watermark.file
+	l.ports.WALLane.Run(func() { _ = log.Close() }, func() {
 		// Errors no longer matter, since every acknowledged write is synced.
-		w.ports.ReachLane.Run(func() { _ = errors.Join(file.Sync(), file.Close()) }, w.whenClosed)
+		l.ports.ReachLane.Run(func() { _ = errors.Join(file.Sync(), file.Close()) }, l.onClosed)
 	})
 }

@@ -34,7 +34,7 @@ func Read(config *core.Config, ports *Ports, fits func(bytes int64) error) (*wal
 	if err != nil {
 		return nil, fmt.Errorf("open the WAL: %w", err)
 	}
-	if err := checkLives(config, ports.SnapshotDisk, found.Recovered(), known); err != nil {
+	if err := checkMissingWAL(config, ports.SnapshotDisk, found.Recovered(), known); err != nil {
 		return nil, errors.Join(err, found.Close())
 	}
 	return found, nil
@@ -42,65 +42,67 @@ func Read(config *core.Config, ports *Ports, fits func(bytes int64) error) (*wal
 
 // Recover loads the result of Read into memory. from is the snapshot that the entries follow, or
 // zero.
-func (w *Log) Recover(r *wal.Recovered, from core.SavedSnapshot) {
-	w.entries.hardState = r.HardState
+func (l *Log) Recover(r *wal.Recovered, from core.SavedSnapshot) {
+	l.entries.hardState = r.HardState
 	if r.Snapshot != nil {
-		w.InstallSnapshot(from)
-		w.entries.reachBack(r.History)
+		l.InstallSnapshot(from)
+		l.entries.lowerFloor(r.History)
 	}
-	w.entries.append(r.Entries)
+	l.entries.append(r.Entries)
 	// The commit index is persisted lazily, but a snapshot holds only committed entries.
 	if hs := r.HardState; hs != nil && hs.GetCommit() < from.Index {
-		w.entries.hardState = &raftpb.HardState{
+		l.entries.hardState = &raftpb.HardState{
 			Term:   new(hs.GetTerm()),
 			Vote:   new(hs.GetVote()),
 			Commit: new(from.Index),
 		}
 	}
-	w.lastIndex = w.entries.last()
-	w.lastTerm = w.entries.base.term
-	w.note(r.Entries)
+	l.lastIndex = l.entries.last()
+	l.lastTerm = l.entries.base.term
+	l.advanceLast(r.Entries)
 }
 
 // Open opens the recovered WAL for writing. It blocks.
-func (w *Log) Open(found *wal.Found) error {
+func (l *Log) Open(found *wal.Found) error {
 	recovered := found.Recovered()
 	log, err := found.Begin()
 	if err != nil {
 		return fmt.Errorf("open the WAL: %w", err)
 	}
-	w.log = log
-	w.hardState = recovered.HardState
-	w.durable = recovered.HardState
-	w.unsettled = true
-	if err := w.openReach(log); err != nil {
+	l.wal = log
+	l.hardState = recovered.HardState
+	l.durable = recovered.HardState
+	l.unsettled = true
+	if err := l.openWatermark(log); err != nil {
 		return errors.Join(err, log.Close())
 	}
 	return nil
 }
 
 // Abort closes the files after a start has failed. It blocks.
-func (w *Log) Abort() error { return errors.Join(w.reach.file.Close(), w.log.Close()) }
+func (l *Log) Abort() error { return errors.Join(l.watermark.file.Close(), l.wal.Close()) }
 
 // Bootstrap queues the first entries and hard state of an empty log, and calls done when they are
 // durable. A nonzero incarnation replaces the WAL's.
-func (w *Log) Bootstrap(
+func (l *Log) Bootstrap(
 	hs *raftpb.HardState, entries []*raftpb.Entry, incarnation uint64, done func(),
 ) {
-	w.hardState = hs
-	w.note(entries)
-	w.queue = append(w.queue, appendRequest{
+	l.hardState = hs
+	l.advanceLast(entries)
+	l.queue = append(l.queue, appendRequest{
 		batch: wal.Batch{Entries: entries, Incarnation: incarnation},
 		done: func() {
-			w.entries.hardState = hs
+			l.entries.hardState = hs
 			done()
 		},
 	})
 }
 
-// checkLives returns ErrLogMissing if there is no WAL although the member has run before. It must
-// not start empty, since it would forget its votes and the entries that it acknowledged.
-func checkLives(config *core.Config, disk port.Disk, r *wal.Recovered, known *wal.Reach) error {
+// checkMissingWAL returns ErrLogMissing if there is no WAL although the member has run before. It
+// must not start empty, since it would forget its votes and the entries that it acknowledged.
+func checkMissingWAL(
+	config *core.Config, disk port.Disk, r *wal.Recovered, known *wal.Reach,
+) error {
 	if !r.None {
 		return nil
 	}

@@ -8,17 +8,17 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// stall is the task that detects a WAL write that takes longer than an election timeout. A leader
+// stallTask detects a WAL write that takes longer than an election timeout. A leader
 // with such a disk still sends heartbeats, and its followers commit without it, so no election
 // starts. But it applies no entries and answers no clients. It therefore transfers leadership.
 //
 // The target must have durable entries that this member lacks. If all disks are slow, there is no
 // such member, and a new leader would not help.
-type stall struct {
+type stallTask struct {
 	core.NopTask
-	env      *core.Env
-	writer   *Log
-	handOver func(to port.MemberID)
+	env                *core.Env
+	log                *Log
+	transferLeadership func(to port.MemberID)
 	// write is the number of the write that was in flight at the last tick.
 	write uint64
 	// ticks is how long that write has been in flight. It counts ticks rather than time, so that a
@@ -27,10 +27,10 @@ type stall struct {
 }
 
 // StallTask returns the task that detects a stalled disk.
-func (w *Log) StallTask() core.Task { return &w.stall }
+func (l *Log) StallTask() core.Task { return &l.stall }
 
 // Stalled reports whether a write has been in flight for an election timeout.
-func (w *Log) Stalled() bool { return w.stall.stalled() }
+func (l *Log) Stalled() bool { return l.stall.stalled() }
 
 var (
 	markStalledLeader = mark.Rare("a leader whose disk stalls hands leadership over")
@@ -39,12 +39,12 @@ var (
 )
 
 // Tick implements core.Task.
-func (s *stall) Tick(port.Instant) {
-	if !s.writer.busy || s.writer.writes != s.write {
+func (s *stallTask) Tick(port.Instant) {
+	if !s.log.busy || s.log.writes != s.write {
 		if s.stalled() {
-			s.env.Log(port.Info, "WAL writes resumed", "after", s.lasts())
+			s.env.Log(port.Info, "WAL writes resumed", "after", s.duration())
 		}
-		s.write = s.writer.writes
+		s.write = s.log.writes
 		s.ticks = 0
 		return
 	}
@@ -52,7 +52,7 @@ func (s *stall) Tick(port.Instant) {
 	if s.ticks%s.env.Config().ElectionTicks != 0 {
 		return
 	}
-	s.env.Log(port.Warn, "WAL write is stalled; check the disk", "since", s.lasts())
+	s.env.Log(port.Warn, "WAL write is stalled; check the disk", "since", s.duration())
 	if s.env.Role() != core.Leader || s.env.Stopping() {
 		return
 	}
@@ -63,13 +63,13 @@ func (s *stall) Tick(port.Instant) {
 	}
 	markStalledLeader.Hit()
 	s.env.Log(port.Warn, "transferring leadership because a WAL write is stalled", "to", to)
-	s.handOver(to)
+	s.transferLeadership(to)
 }
 
 // stalled reports whether a write has been in flight for an election timeout.
-func (s *stall) stalled() bool { return s.ticks >= s.env.Config().ElectionTicks }
+func (s *stallTask) stalled() bool { return s.ticks >= s.env.Config().ElectionTicks }
 
-// lasts returns how long the write has been in flight.
-func (s *stall) lasts() time.Duration {
+// duration returns how long the write has been in flight.
+func (s *stallTask) duration() time.Duration {
 	return time.Duration(s.ticks) * s.env.Config().TickInterval
 }

@@ -2,14 +2,14 @@ package raftlog
 
 import "slices"
 
-// terms is a run-length encoding of the terms of a log's entries. Each run extends from its first
-// index to the start of the next run.
-type terms []termRun
+// termRuns is a run-length encoding of the terms of a log's entries. Each run extends from its
+// first index to the start of the next run.
+type termRuns []termRun
 
 type termRun struct{ first, term uint64 }
 
 // of returns the term of the entry at index, or 0 if index is before the first run.
-func (t terms) of(index uint64) uint64 {
+func (t termRuns) of(index uint64) uint64 {
 	for i := len(t) - 1; i >= 0; i-- {
 		if t[i].first <= index {
 			return t[i].term
@@ -19,7 +19,7 @@ func (t terms) of(index uint64) uint64 {
 }
 
 // add records the term of the entry after the last one.
-func (t terms) add(index, term uint64) terms {
+func (t termRuns) add(index, term uint64) termRuns {
 	if n := len(t); n > 0 && t[n-1].term == term {
 		return t
 	}
@@ -27,7 +27,7 @@ func (t terms) add(index, term uint64) terms {
 }
 
 // before returns the runs that start before index.
-func (t terms) before(index uint64) terms {
+func (t termRuns) before(index uint64) termRuns {
 	n := len(t)
 	for n > 0 && t[n-1].first >= index {
 		n--
@@ -36,7 +36,7 @@ func (t terms) before(index uint64) terms {
 }
 
 // from returns a copy without the runs that end before index.
-func (t terms) from(index uint64) terms {
+func (t termRuns) from(index uint64) termRuns {
 	n := 0
 	for n+1 < len(t) && t[n+1].first <= index {
 		n++
@@ -44,5 +44,5 @@ func (t terms) from(index uint64) terms {
 	return slices.Clone(t[n:])
 }
 
-// lastBegan returns the first known index of the last term.
-func (t terms) lastBegan() uint64 { return t[len(t)-1].first }
+// lastStart returns the first known index of the last term.
+func (t termRuns) lastStart() uint64 { return t[len(t)-1].first }

@@ -8,91 +8,92 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// reach maintains the durable watermark: a file on the snapshot disk that records how far the WAL
-// is durable. The WAL lane updates it after each WAL write, without a sync. Another lane syncs it
-// periodically, so that no response waits for that.
-type reach struct {
+// watermark maintains the durable watermark: a file on the snapshot disk that records how far the
+// WAL is durable. The WAL lane updates it after each WAL write, without a sync. Another lane syncs
+// it periodically, so that no response waits for that.
+type watermark struct {
 	file *wal.ReachFile
-	// slot was written last, and durable was synced last. While syncing is set, synced is the slot
-	// that is being synced. The next write uses none of these, so they survive if it is torn.
-	slot, durable, synced int
-	syncing               bool
-	// wanted is set if a sync should start as soon as no sync and no WAL write is in flight.
-	wanted bool
-	// unsynced is set if a slot was written since the last sync began.
-	unsynced bool
-	// last is when the last sync began.
-	last port.Instant
+	// written is the slot that was written last, and durable the one that was synced last.
+	// syncingSlot is being synced while syncing is set. The next write uses none of these, so they
+	// survive if it is torn.
+	written, durable, syncingSlot int
+	syncing                       bool
+	// syncRequested is set if a sync should start as soon as no sync and no WAL write is in flight.
+	syncRequested bool
+	// dirty is set if a slot was written since the last sync began.
+	dirty bool
+	// lastSyncAt is when the last sync began.
+	lastSyncAt port.Instant
 	// at is how far the WAL is durable, as of the last write.
 	at wal.Reach
 }
 
-// next returns the slot for the next write, and records it as the slot written last.
-func (k *reach) next() int {
+// nextSlot returns the slot for the next write, and records it as the slot written last.
+func (wm *watermark) nextSlot() int {
 	for slot := range wal.ReachSlots {
-		if slot != k.slot && slot != k.durable && !(k.syncing && slot == k.synced) {
-			k.slot = slot
+		if slot != wm.written && slot != wm.durable && !(wm.syncing && slot == wm.syncingSlot) {
+			wm.written = slot
 			break
 		}
 	}
-	return k.slot
+	return wm.written
 }
 
 // Watermark returns how far the WAL was durable after the last write.
-func (w *Log) Watermark() wal.Reach { return w.reach.at }
+func (l *Log) Watermark() wal.Reach { return l.watermark.at }
 
-// openReach opens the watermark file, and records the end of the WAL that was just opened.
-func (w *Log) openReach(log *wal.Log) error {
+// openWatermark opens the watermark file, and records the end of the WAL that was just opened.
+func (l *Log) openWatermark(log *wal.Log) error {
 	at := log.Reach()
-	f, durable, err := wal.OpenReach(w.ports.SnapshotDisk, at)
+	f, durable, err := wal.OpenReach(l.ports.SnapshotDisk, at)
 	if err != nil {
 		return fmt.Errorf("record the WAL's durable watermark: %w", err)
 	}
-	w.reach = reach{file: f, durable: durable, slot: durable, at: at}
+	l.watermark = watermark{file: f, durable: durable, written: durable, at: at}
 	return nil
 }
 
-// noteReach records the watermark after a WAL write. It requests a sync if the write recorded a
-// snapshot, settled the WAL or started a segment, or if the last sync is too old.
-func (w *Log) noteReach(at wal.Reach, marked, settled bool) {
-	k := &w.reach
-	k.unsynced = true
-	if marked || settled || at.Seq != k.at.Seq ||
-		w.env.Now().Sub(k.last) >= w.env.Config().Limits.ReachSyncWithin {
-		k.wanted = true
+// advanceWatermark records the watermark after a WAL write. It requests a sync if the write
+// recorded a snapshot, settled the WAL or started a segment, or if the last sync is too old.
+func (l *Log) advanceWatermark(at wal.Reach, hasSnapshot, settled bool) {
+	wm := &l.watermark
+	wm.dirty = true
+	if hasSnapshot || settled || at.Seq != wm.at.Seq ||
+		l.env.Now().Sub(wm.lastSyncAt) >= l.env.Config().Limits.ReachSyncWithin {
+		wm.syncRequested = true
 	}
-	k.at = at
-	w.syncReach()
+	wm.at = at
+	l.maybeSyncWatermark()
 }
 
-var markReachWaits = mark.New("the note of how far the log reaches is to be synced while " +
+var markWatermarkSyncWaits = mark.New("the note of how far the log reaches is to be synced while " +
 	"the log is being written, or while a sync is under way")
 
-// syncReach starts the requested sync, unless a sync or a WAL write is in flight. Later writes use
-// other slots.
-func (w *Log) syncReach() {
-	k := &w.reach
-	markReachWaits.HitIf(k.wanted && (k.syncing || w.busy))
-	if !k.wanted || k.syncing || w.busy || w.closed || w.env.Err() != nil {
+// maybeSyncWatermark starts the requested sync, unless a sync or a WAL write is in flight. Later
+// writes use other slots.
+func (l *Log) maybeSyncWatermark() {
+	wm := &l.watermark
+	markWatermarkSyncWaits.HitIf(wm.syncRequested && (wm.syncing || l.busy))
+	if !wm.syncRequested || wm.syncing || l.busy || l.closed || l.env.Err() != nil {
 		return
 	}
-	k.wanted = false
-	if !k.unsynced {
+	wm.syncRequested = false
+	if !wm.dirty {
 		return
 	}
-	k.unsynced = false
-	k.syncing = true
-	k.last = w.env.Now()
-	k.synced = k.slot
-	file := k.file
+	wm.dirty = false
+	wm.syncing = true
+	wm.lastSyncAt = l.env.Now()
+	wm.syncingSlot = wm.written
+	file := wm.file
 	var err error
-	w.ports.ReachLane.Run(func() { err = file.Sync() }, func() {
-		k.syncing = false
+	l.ports.ReachLane.Run(func() { err = file.Sync() }, func() {
+		wm.syncing = false
 		if err != nil {
-			w.env.Fail(err)
+			l.env.Fail(err)
 			return
 		}
-		k.durable = k.synced
-		w.syncReach()
+		wm.durable = wm.syncingSlot
+		l.maybeSyncWatermark()
 	})
 }

@@ -7,11 +7,11 @@ import (
 )
 
 // A torn write must spare the newest slot, the durable slot, and the slot that is being synced.
-func TestReach_ANoteIsWrittenOverNoneThatIsNeeded(t *testing.T) {
-	needed := func(k *reach) map[int]string {
-		slots := map[int]string{k.slot: "written last", k.durable: "synced last"}
-		if k.syncing {
-			slots[k.synced] = "being synced"
+func TestWatermark_NextSlotSparesNeededSlots(t *testing.T) {
+	needed := func(wm *watermark) map[int]string {
+		slots := map[int]string{wm.written: "written last", wm.durable: "synced last"}
+		if wm.syncing {
+			slots[wm.syncingSlot] = "being synced"
 		}
 		return slots
 	}
@@ -19,12 +19,17 @@ func TestReach_ANoteIsWrittenOverNoneThatIsNeeded(t *testing.T) {
 		for durable := range wal.ReachSlots {
 			for synced := range wal.ReachSlots {
 				for _, syncing := range []bool{false, true} {
-					k := &reach{slot: slot, durable: durable, synced: synced, syncing: syncing}
-					kept := needed(k)
-					next := k.next()
-					if what, taken := kept[next]; taken || next != k.slot {
+					wm := &watermark{
+						written:     slot,
+						durable:     durable,
+						syncingSlot: synced,
+						syncing:     syncing,
+					}
+					kept := needed(wm)
+					next := wm.nextSlot()
+					if what, taken := kept[next]; taken || next != wm.written {
 						t.Errorf("next slot is %d, which was %s (%v); recorded slot is %d",
-							next, what, kept, k.slot)
+							next, what, kept, wm.written)
 					}
 				}
 			}

@@ -21,152 +21,152 @@ type Views struct {
 	owner   *core.Owner
 	machine *Machine
 	hub     watch.Hub
-	// compacting is called before each compaction that will take effect.
-	compacting func()
-	// served is the only field that other goroutines read.
-	served atomic.Pointer[served]
-	// unpublished is set if the state machine has changed since the last view.
-	unpublished bool
+	// beforeCompaction is called before each compaction that will take effect.
+	beforeCompaction func()
+	// current is the only field that other goroutines read.
+	current atomic.Pointer[publishedView]
+	// dirty is set if the state machine has changed since the last view.
+	dirty bool
 	// replaced is set if the state was replaced since the last view, for example by a snapshot.
 	replaced bool
 }
 
-// served is the newest view, and whether it is linearizable without a ReadIndex request.
-type served struct {
-	view  *statemachine.View
-	local bool
+// publishedView is the newest view, and whether it is linearizable without a ReadIndex request.
+type publishedView struct {
+	view         *statemachine.View
+	linearizable bool
 }
 
 // New returns the views of a member without a state. beforeCompaction is called before each
 // compaction that will take effect.
 func New(owner *core.Owner, machine *Machine, beforeCompaction func()) *Views {
-	s := &Views{
-		env:        &owner.Env,
-		owner:      owner,
-		machine:    machine,
-		compacting: beforeCompaction,
+	v := &Views{
+		env:              &owner.Env,
+		owner:            owner,
+		machine:          machine,
+		beforeCompaction: beforeCompaction,
 	}
-	s.hub.AttachEvents = s.env.Config().Limits.AttachEvents
-	return s
+	v.hub.AttachEvents = v.env.Config().Limits.AttachEvents
+	return v
 }
 
 // SetMachine makes machine this member's state. outside stores its large values.
-func (s *Views) SetMachine(machine *statemachine.Machine, outside statemachine.Outside) {
-	s.machine.Machine = machine
-	s.owner.SetMachine(machine)
-	s.UpdateConfState()
+func (v *Views) SetMachine(machine *statemachine.Machine, outside statemachine.Outside) {
+	v.machine.Machine = machine
+	v.owner.SetMachine(machine)
+	v.UpdateConfState()
 	machine.KeepOutside(outside)
 	machine.BeforeCompaction(func() {
-		s.lookAhead()
-		if s.served.Load() != nil && !s.replaced {
-			s.compacting()
+		v.scanBeforeCompaction()
+		if v.current.Load() != nil && !v.replaced {
+			v.beforeCompaction()
 		}
 	})
 }
 
 // UpdateConfState derives the ConfState from the state machine's member list.
-func (s *Views) UpdateConfState() {
-	s.owner.SetConfState(core.ConfStateOf(s.machine.Members()))
-	s.machine.SetConfState(core.EncodeConfState(s.env.ConfState()))
+func (v *Views) UpdateConfState() {
+	v.owner.SetConfState(core.ConfStateOf(v.machine.Members()))
+	v.machine.SetConfState(core.EncodeConfState(v.env.ConfState()))
 }
 
 // Invalidate records that the state machine has changed, so that Publish creates a new view.
-func (s *Views) Invalidate() { s.unpublished = true }
+func (v *Views) Invalidate() { v.dirty = true }
 
 // ResetWatchers records that the next view does not continue the history that watchers have seen.
-func (s *Views) ResetWatchers() { s.replaced = true }
+func (v *Views) ResetWatchers() { v.replaced = true }
 
 // Publish makes all applied entries visible, first to readers and then to watchers. It does nothing
 // while the outcome of an entry is undecided.
-func (s *Views) Publish() {
-	old := s.served.Load()
-	local := s.answersAlone()
-	if old != nil && !s.unpublished && old.local == local || s.machine.Undecided() != nil {
+func (v *Views) Publish() {
+	old := v.current.Load()
+	linearizable := v.locallyLinearizable()
+	if old != nil && !v.dirty && old.linearizable == linearizable || v.machine.Undecided() != nil {
 		return
 	}
-	next := &served{local: local}
-	if old != nil && !s.unpublished {
+	next := &publishedView{linearizable: linearizable}
+	if old != nil && !v.dirty {
 		next.view = old.view
-		s.served.Store(next)
+		v.current.Store(next)
 		return
 	}
-	next.view = s.machine.Publish()
-	s.unpublished = false
-	s.served.Store(next)
-	s.hub.Publish(next.view, old == nil || s.replaced)
-	s.replaced = false
+	next.view = v.machine.Publish()
+	v.dirty = false
+	v.current.Store(next)
+	v.hub.Publish(next.view, old == nil || v.replaced)
+	v.replaced = false
 }
 
 // Published returns the view that readers get now, without pinning it. Call it within a turn.
-func (s *Views) Published() *statemachine.View { return s.served.Load().view }
+func (v *Views) Published() *statemachine.View { return v.current.Load().view }
 
 // TryLinearize returns a linearizable view, if that needs no ReadIndex request. A leader that is
 // the only member, and has applied an entry of its term, has applied every acknowledged write. The
 // view is pinned, and the caller must release it. Any goroutine may call TryLinearize.
-func (s *Views) TryLinearize() (*statemachine.View, bool) {
+func (v *Views) TryLinearize() (*statemachine.View, bool) {
 	for {
-		now := s.served.Load()
-		if !now.local && !canaryStaleReads {
+		current := v.current.Load()
+		if !current.linearizable && !canaryStaleReads {
 			return nil, false
 		}
-		if now.view.Acquire() {
-			return now.view, true
+		if current.view.Acquire() {
+			return current.view, true
 		}
 	}
 }
 
 // AcquireView returns this member's newest view, which may be stale. The view is pinned, and the
 // caller must release it. Any goroutine may call AcquireView.
-func (s *Views) AcquireView() *statemachine.View {
+func (v *Views) AcquireView() *statemachine.View {
 	for {
-		if v := s.served.Load().view; v.Acquire() {
-			return v
+		if view := v.current.Load().view; view.Acquire() {
+			return view
 		}
 	}
 }
 
 // Watch returns the watch hub. It must be used only on the event loop.
-func (s *Views) Watch() *watch.Hub { return &s.hub }
+func (v *Views) Watch() *watch.Hub { return &v.hub }
 
 // Sizes returns the stored bytes according to the published view, and according to a recount. It
 // scans the whole state, and is meant for the simulator. Call it after a turn.
-func (s *Views) Sizes() (published, stored int64) {
-	published, _ = s.served.Load().view.Sizes()
-	return published, s.machine.Recount()
+func (v *Views) Sizes() (published, stored int64) {
+	published, _ = v.current.Load().view.Sizes()
+	return published, v.machine.Recount()
 }
 
 // CheckPublished returns an error if an applied entry is not published yet.
-func (s *Views) CheckPublished() error {
-	applied, _ := s.machine.Applied()
-	published, _ := s.Published().Applied()
-	if published != applied && !s.replaced && s.env.Err() == nil {
+func (v *Views) CheckPublished() error {
+	applied, _ := v.machine.Applied()
+	published, _ := v.Published().Applied()
+	if published != applied && !v.replaced && v.env.Err() == nil {
 		return fmt.Errorf("a call has applied entry %d, and entry %d is published",
 			applied, published)
 	}
 	return nil
 }
 
-// answersAlone reports whether the published view is linearizable without a ReadIndex request. That
-// holds if this member is the only one, leads, and has applied an entry of its term: it has then
-// applied every write that a client has seen. Another member can take part only after this one has
-// applied the change that adds it, and from then on the result is false.
+// locallyLinearizable reports whether the published view is linearizable without a ReadIndex
+// request. That holds if this member is the only one, leads, and has applied an entry of its term:
+// it has then applied every write that a client has seen. Another member can take part only after
+// this one has applied the change that adds it, and from then on the result is false.
 //
 // A learner counts as another member. It may have applied and served an entry that still waits here
 // for values from the disk.
-func (s *Views) answersAlone() bool {
-	if s.env.Role() != core.Leader || s.env.Err() != nil || s.env.Stopping() || !s.env.Alone() ||
-		s.machine.Following().Phase.Follows() {
+func (v *Views) locallyLinearizable() bool {
+	if v.env.Role() != core.Leader || v.env.Err() != nil || v.env.Stopping() || !v.env.Alone() ||
+		v.machine.Following().Phase.Follows() {
 		return false
 	}
-	return s.env.AppliedOwnTerm()
+	return v.env.AppliedOwnTerm()
 }
 
-// lookAhead shows the hub the events that this turn has applied so far, before a compaction removes
-// them. The compaction may be in the same batch, or one of many that a follower applies to catch
-// up. Without this step, the hub could not tell which watchers the removed events concern, and
-// would cancel the unaffected ones too.
-func (s *Views) lookAhead() {
-	if s.served.Load() != nil && !s.replaced {
-		s.hub.Look(s.machine.Changes, s.machine.Revision())
+// scanBeforeCompaction shows the hub the events that this turn has applied so far, before a
+// compaction removes them. The compaction may be in the same batch, or one of many that a follower
+// applies to catch up. Without this step, the hub could not tell which watchers the removed events
+// concern, and would cancel the unaffected ones too.
+func (v *Views) scanBeforeCompaction() {
+	if v.current.Load() != nil && !v.replaced {
+		v.hub.Look(v.machine.Changes, v.machine.Revision())
 	}
 }

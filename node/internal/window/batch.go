@@ -14,10 +14,10 @@ const (
 	Urgent class = iota
 	// InTerm is the class of requests from AddInTerm.
 	InTerm
-	// usual is the class of all other requests.
-	usual
+	// normal is the class of all other requests.
+	normal
 
-	classes = iota
+	numClasses = iota
 )
 
 // Request is a payload of type Q that waits for a response of type A.
@@ -30,16 +30,16 @@ type Request[Q, A any] struct {
 	// Done receives the response or an error. It must be called exactly once.
 	Done func(A, error)
 
-	line *line[Q, A] // of the client that the request is charged to
+	client *clientQueue[Q, A] // of the client that the request is charged to
 }
 
 // Client returns the client that the request is charged to.
-func (r *Request[Q, A]) Client() string { return r.line.client }
+func (r *Request[Q, A]) Client() string { return r.client.name }
 
 func (r *Request[Q, A]) cost() int { return r.Bytes + requestCost }
 
 // Batch is a group of requests that are sent together.
-type Batch[Q, A, L any] struct {
+type Batch[Q, A, S any] struct {
 	// number is unique in the window. See Number.
 	number   uint64
 	requests []Request[Q, A]
@@ -47,26 +47,26 @@ type Batch[Q, A, L any] struct {
 	bytes    int   // of the requests that the batch began with
 	cost     int   // of the same requests; see Request.cost
 	// State belongs to the owner of the window.
-	State L
+	State S
 
-	sent   bool          // to the current recipient
-	landed bool          // see Window.Park
-	over   bool          // the requests are answered
-	tried  port.Instant  // time of the last attempt to send
-	wait   time.Duration // current retry interval
+	sent        bool          // to the current recipient
+	parked      bool          // see Window.Park
+	finished    bool          // the requests are answered
+	lastAttempt port.Instant  // time of the last attempt to send
+	retryAfter  time.Duration // current retry interval
 }
 
 // Number identifies the batch. With Options.Renumber, it is that of the last send, or 0 before.
-func (f *Batch[Q, A, L]) Number() uint64 { return f.number }
+func (b *Batch[Q, A, S]) Number() uint64 { return b.number }
 
 // Requests returns the batch's requests, in the order in which they were dequeued.
-func (f *Batch[Q, A, L]) Requests() []Request[Q, A] { return f.requests }
+func (b *Batch[Q, A, S]) Requests() []Request[Q, A] { return b.requests }
 
 // Class returns the priority class of the first request.
-func (f *Batch[Q, A, L]) Class() class { return f.class }
+func (b *Batch[Q, A, S]) Class() class { return b.class }
 
 // Bytes returns the size of the requests that the batch began with.
-func (f *Batch[Q, A, L]) Bytes() int { return f.bytes }
+func (b *Batch[Q, A, S]) Bytes() int { return b.bytes }
 
 // Done reports whether the batch's requests have been answered.
-func (f *Batch[Q, A, L]) Done() bool { return f.over }
+func (b *Batch[Q, A, S]) Done() bool { return b.finished }

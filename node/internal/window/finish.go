@@ -7,92 +7,92 @@ import (
 
 // Park records that a batch now waits for a local event before its requests can be answered. The
 // batch is not resent, and no longer counts as in flight. Its requests still time out.
-func (w *Window[Q, A, L]) Park(f *Batch[Q, A, L]) {
-	if f.landed || f.over {
+func (w *Window[Q, A, S]) Park(b *Batch[Q, A, S]) {
+	if b.parked || b.finished {
 		panic(fmt.Sprintf("node: flight %d lands, but landed: %v, over: %v",
-			f.number, f.landed, f.over))
+			b.number, b.parked, b.finished))
 	}
-	f.landed = true
-	w.lighten(f)
+	b.parked = true
+	w.releaseCapacity(b)
 }
 
 // Finish ends a batch and returns its requests. The caller must answer them.
-func (w *Window[Q, A, L]) Finish(f *Batch[Q, A, L]) []Request[Q, A] {
-	requests := f.requests
+func (w *Window[Q, A, S]) Finish(b *Batch[Q, A, S]) []Request[Q, A] {
+	requests := b.requests
 	w.uncount(requests)
-	w.end(f)
+	w.end(b)
 	w.sweep()
 	return requests
 }
 
 // Fail ends a batch, and answers its requests with err.
-func (w *Window[Q, A, L]) Fail(f *Batch[Q, A, L], err error) {
-	w.failRequests(f.requests, err)
-	w.end(f)
+func (w *Window[Q, A, S]) Fail(b *Batch[Q, A, S], err error) {
+	w.failRequests(b.requests, err)
+	w.end(b)
 	w.sweep()
 }
 
 // FailSome answers the matching requests of a batch with err. It ends the batch if none is left.
-func (w *Window[Q, A, L]) FailSome(f *Batch[Q, A, L], some func(Request[Q, A]) bool, err error) {
+func (w *Window[Q, A, S]) FailSome(b *Batch[Q, A, S], match func(Request[Q, A]) bool, err error) {
 	var out []Request[Q, A]
-	f.requests = slices.DeleteFunc(f.requests, func(r Request[Q, A]) bool {
-		is := some(r)
-		if is {
+	b.requests = slices.DeleteFunc(b.requests, func(r Request[Q, A]) bool {
+		matches := match(r)
+		if matches {
 			out = append(out, r)
 		}
-		return is
+		return matches
 	})
 	w.failRequests(out, err)
-	if len(f.requests) == 0 {
-		w.end(f)
+	if len(b.requests) == 0 {
+		w.end(b)
 		w.sweep()
 	}
 }
 
 // FailInTerm answers the requests from AddInTerm with err, unless their batch is parked.
-func (w *Window[Q, A, L]) FailInTerm(err error) {
-	for f := range w.underWay {
-		if f.class == InTerm {
-			w.Fail(f, err)
+func (w *Window[Q, A, S]) FailInTerm(err error) {
+	for b := range w.inFlightBatches {
+		if b.class == InTerm {
+			w.Fail(b, err)
 		}
 	}
-	w.failRequests(w.queues[InTerm].all(), err)
+	w.failRequests(w.queues[InTerm].drain(), err)
 }
 
-// Stop answers all present and future requests with an error. why returns the error for a batch, or
-// nil to let that batch continue. why(nil) is the error for queued and future requests.
-func (w *Window[Q, A, L]) Stop(why func(*Batch[Q, A, L]) error) {
-	w.looping++
-	for _, f := range w.flights {
-		if f.over {
+// Stop answers all present and future requests with an error. errFor returns the error for a batch,
+// or nil to let that batch continue. errFor(nil) is the error for queued and future requests.
+func (w *Window[Q, A, S]) Stop(errFor func(*Batch[Q, A, S]) error) {
+	w.iterating++
+	for _, b := range w.batches {
+		if b.finished {
 			continue
 		}
-		if err := why(f); err != nil {
-			w.refuse(f.requests, err)
-			w.end(f)
+		if err := errFor(b); err != nil {
+			w.reject(b.requests, err)
+			w.end(b)
 		}
 	}
-	w.looping--
+	w.iterating--
 	w.sweep()
-	w.stopped = why(nil)
+	w.stopErr = errFor(nil)
 	for c := range w.queues {
-		w.refuse(w.queues[c].all(), w.stopped)
+		w.reject(w.queues[c].drain(), w.stopErr)
 	}
 }
 
 // StopWith is Stop with the same error for all requests.
-func (w *Window[Q, A, L]) StopWith(err error) {
-	w.Stop(func(*Batch[Q, A, L]) error { return err })
+func (w *Window[Q, A, S]) StopWith(err error) {
+	w.Stop(func(*Batch[Q, A, S]) error { return err })
 }
 
 // failRequests answers requests with err, and counts them in Failures.
-func (w *Window[Q, A, L]) failRequests(requests []Request[Q, A], err error) {
-	w.failed += uint64(len(requests))
-	w.refuse(requests, err)
+func (w *Window[Q, A, S]) failRequests(requests []Request[Q, A], err error) {
+	w.failures += uint64(len(requests))
+	w.reject(requests, err)
 }
 
-// refuse removes requests from the counts, and answers them with err at the end of the turn.
-func (w *Window[Q, A, L]) refuse(requests []Request[Q, A], err error) {
+// reject removes requests from the counts, and answers them with err at the end of the turn.
+func (w *Window[Q, A, S]) reject(requests []Request[Q, A], err error) {
 	if len(requests) == 0 {
 		return
 	}
@@ -106,53 +106,53 @@ func (w *Window[Q, A, L]) refuse(requests []Request[Q, A], err error) {
 }
 
 // uncount removes requests from the counts of the window and of their clients.
-func (w *Window[Q, A, L]) uncount(requests []Request[Q, A]) {
+func (w *Window[Q, A, S]) uncount(requests []Request[Q, A]) {
 	w.count -= len(requests)
 	for i := range requests {
-		l := requests[i].line
+		cq := requests[i].client
 		bytes := requests[i].Bytes
 		w.bytes -= bytes
-		l.bytes -= bytes
-		l.count--
-		if l.count == 0 {
-			l.release()
+		cq.bytes -= bytes
+		cq.count--
+		if cq.count == 0 {
+			cq.release()
 		}
 	}
 }
 
 // end marks a batch as finished. It stays in the list until the next sweep.
-func (w *Window[Q, A, L]) end(f *Batch[Q, A, L]) {
-	if f.over {
-		panic(fmt.Sprintf("node: flight %d ends twice", f.number))
+func (w *Window[Q, A, S]) end(b *Batch[Q, A, S]) {
+	if b.finished {
+		panic(fmt.Sprintf("node: flight %d ends twice", b.number))
 	}
-	if !f.landed {
-		w.lighten(f)
+	if !b.parked {
+		w.releaseCapacity(b)
 	}
-	f.over = true
-	f.requests = nil
-	w.ended++
+	b.finished = true
+	b.requests = nil
+	w.unswept++
 }
 
-// lighten frees the capacity of a batch that is no longer in flight.
-func (w *Window[Q, A, L]) lighten(f *Batch[Q, A, L]) {
-	w.flying--
-	w.cost -= f.cost
+// releaseCapacity frees the capacity of a batch that is no longer in flight.
+func (w *Window[Q, A, S]) releaseCapacity(b *Batch[Q, A, S]) {
+	w.inFlight--
+	w.inFlightCost -= b.cost
 }
 
 // sweep removes finished batches from the list, unless an iteration is in progress. Most batches
 // finish in list order.
-func (w *Window[Q, A, L]) sweep() {
-	if w.looping > 0 || w.ended == 0 {
+func (w *Window[Q, A, S]) sweep() {
+	if w.iterating > 0 || w.unswept == 0 {
 		return
 	}
 	n := 0
-	for n < len(w.flights) && w.flights[n].over {
-		w.flights[n] = nil
+	for n < len(w.batches) && w.batches[n].finished {
+		w.batches[n] = nil
 		n++
 	}
-	w.flights = w.flights[n:]
-	if w.ended > n {
-		w.flights = slices.DeleteFunc(w.flights, func(f *Batch[Q, A, L]) bool { return f.over })
+	w.batches = w.batches[n:]
+	if w.unswept > n {
+		w.batches = slices.DeleteFunc(w.batches, func(b *Batch[Q, A, S]) bool { return b.finished })
 	}
-	w.ended = 0
+	w.unswept = 0
 }

@@ -7,18 +7,18 @@ import (
 )
 
 // Sender is implemented by the owner of a Window. It packs and sends batches.
-type Sender[Q, A, L any] interface {
+type Sender[Q, A, S any] interface {
 	// CanJoin reports whether a request fits into a batch that is not empty.
-	CanJoin(f *Batch[Q, A, L], r *Request[Q, A]) bool
+	CanJoin(b *Batch[Q, A, S], r *Request[Q, A]) bool
 	// Send sends a batch. It returns false if there is no recipient, and is then called again
 	// later. It may finish or fail the batch, in which case its result does not matter.
-	Send(f *Batch[Q, A, L]) bool
+	Send(b *Batch[Q, A, S]) bool
 	// MayBeLost reports whether a batch or its response can be lost in transit. If not, no batch is
 	// sent twice to the same recipient.
 	MayBeLost() bool
 	// TimeoutError returns the error for requests that arrived at start and have timed out. The
 	// batch is nil if they were still queued.
-	TimeoutError(start port.Instant, f *Batch[Q, A, L]) error
+	TimeoutError(start port.Instant, b *Batch[Q, A, S]) error
 }
 
 // Options configure a Window.

@@ -10,167 +10,167 @@ const (
 	// requestCost is the fixed cost of a request, in bytes. A small request causes about as much
 	// work in the cluster as writing this many bytes.
 	requestCost = 2 << 10
-	// turnCost is the cost that a client may dequeue in one round.
-	turnCost = 16 << 10
-	// linesSpare is the maximum length of the list of spare elements.
-	linesSpare = 16
-	// lineRoomMost is the maximum capacity, in requests, that an empty buffer keeps.
-	lineRoomMost = 4096
-	// spareRoomMost is the maximum capacity, in requests, that a spare element keeps.
-	spareRoomMost = 64
+	// quantum is the cost that a client may dequeue in one round.
+	quantum = 16 << 10
+	// maxSpareClients limits the released clientQueues that are kept for reuse.
+	maxSpareClients = 16
+	// maxIdleCap is the maximum capacity, in requests, that an empty buffer keeps.
+	maxIdleCap = 4096
+	// maxSpareCap is the maximum capacity, in requests, that a spare clientQueue keeps.
+	maxSpareCap = 64
 )
 
-// queue holds the requests of one class that are not in a batch yet. Each client has its own FIFO,
-// and clients are served by deficit round robin on the cost of their requests (Shreedhar and
+// fairQueue holds the requests of one class that are not in a batch yet. Each client has its own
+// FIFO, and clients are served by deficit round robin on the cost of their requests (Shreedhar and
 // Varghese, 1995). So a heavy client delays mostly itself, and a light client waits for at most one
 // quantum of each other client.
-type queue[Q, A any] struct {
-	// lines has an element for each client with unanswered requests, and possibly for the most
+type fairQueue[Q, A any] struct {
+	// clients has an element for each client with unanswered requests, and possibly for the most
 	// recent client. It is never ranged over.
-	lines map[string]*line[Q, A]
+	clients map[string]*clientQueue[Q, A]
 	// latest caches the last lookup, since consecutive requests usually have the same client.
-	latest *line[Q, A]
+	latest *clientQueue[Q, A]
 	// front and back are the ends of the round-robin list of clients with queued requests.
-	front, back *line[Q, A]
-	// spare holds released elements for reuse.
-	spare []*line[Q, A]
+	front, back *clientQueue[Q, A]
+	// spare holds released clientQueues for reuse.
+	spare []*clientQueue[Q, A]
 
 	cost int // total of the queued requests; see Request.cost
 }
 
-// lineOf returns the state of a client, and creates it if necessary.
-func (q *queue[Q, A]) lineOf(client string) *line[Q, A] {
-	before := q.latest
-	if before != nil && before.client == client {
-		return before
+// clientOf returns the state of a client, and creates it if necessary.
+func (q *fairQueue[Q, A]) clientOf(client string) *clientQueue[Q, A] {
+	prev := q.latest
+	if prev != nil && prev.name == client {
+		return prev
 	}
-	l := q.lines[client]
-	if l == nil {
+	cq := q.clients[client]
+	if cq == nil {
 		if last := len(q.spare) - 1; last >= 0 {
-			l = q.spare[last]
+			cq = q.spare[last]
 			q.spare = q.spare[:last]
 		} else {
-			l = &line[Q, A]{home: q}
+			cq = &clientQueue[Q, A]{parent: q}
 		}
-		if q.lines == nil {
-			q.lines = make(map[string]*line[Q, A])
+		if q.clients == nil {
+			q.clients = make(map[string]*clientQueue[Q, A])
 		}
-		l.client = client
-		q.lines[client] = l
+		cq.name = client
+		q.clients[client] = cq
 	}
-	q.latest = l
-	if before != nil {
-		before.release()
+	q.latest = cq
+	if prev != nil {
+		prev.release()
 	}
-	return l
+	return cq
 }
 
-// add appends a request to its client's FIFO.
-func (q *queue[Q, A]) add(r Request[Q, A]) {
-	l := r.line
-	if l.head > 0 && len(l.waiting) == cap(l.waiting) && l.head >= len(l.waiting)/2 {
-		n := copy(l.waiting, l.waiting[l.head:])
-		clear(l.waiting[n:])
-		l.waiting = l.waiting[:n]
-		l.head = 0
+// push appends a request to its client's FIFO.
+func (q *fairQueue[Q, A]) push(r Request[Q, A]) {
+	cq := r.client
+	if cq.head > 0 && len(cq.queued) == cap(cq.queued) && cq.head >= len(cq.queued)/2 {
+		n := copy(cq.queued, cq.queued[cq.head:])
+		clear(cq.queued[n:])
+		cq.queued = cq.queued[:n]
+		cq.head = 0
 	}
-	l.waiting = append(l.waiting, r)
-	if len(l.waiting) == l.head+1 {
-		l.credit = turnCost
-		q.link(l)
+	cq.queued = append(cq.queued, r)
+	if len(cq.queued) == cq.head+1 {
+		cq.deficit = quantum
+		q.link(cq)
 	}
 	q.cost += r.cost()
 }
 
-// next returns the request to serve next without removing it, or nil if the queue is empty.
-func (q *queue[Q, A]) next() *Request[Q, A] {
+// peek returns the request to serve next without removing it, or nil if the queue is empty.
+func (q *fairQueue[Q, A]) peek() *Request[Q, A] {
 	if q.front == nil {
 		return nil
 	}
 	for {
-		l := q.front
-		r := &l.waiting[l.head]
-		if l.next == nil || l.credit >= r.cost() {
+		cq := q.front
+		r := &cq.queued[cq.head]
+		if cq.next == nil || cq.deficit >= r.cost() {
 			return r
 		}
-		l.credit += turnCost
+		cq.deficit += quantum
 		q.unlink()
-		q.link(l)
+		q.link(cq)
 	}
 }
 
 // pop removes the request that was just returned as the next one.
-func (q *queue[Q, A]) pop() Request[Q, A] {
-	l := q.front
-	r := l.waiting[l.head]
-	l.waiting[l.head] = Request[Q, A]{}
-	l.head++
+func (q *fairQueue[Q, A]) pop() Request[Q, A] {
+	cq := q.front
+	r := cq.queued[cq.head]
+	cq.queued[cq.head] = Request[Q, A]{}
+	cq.head++
 	cost := r.cost()
-	l.credit = max(0, l.credit-cost)
+	cq.deficit = max(0, cq.deficit-cost)
 	q.cost -= cost
-	if l.head == len(l.waiting) {
-		l.empty()
+	if cq.head == len(cq.queued) {
+		cq.reset()
 		q.unlink()
 	}
 	return r
 }
 
-// cut removes and returns the requests of all clients that arrived at or before start.
-func (q *queue[Q, A]) cut(start port.Instant) (late []Request[Q, A]) {
-	l := q.front
+// removeUpTo removes and returns the requests of all clients that arrived at or before start.
+func (q *fairQueue[Q, A]) removeUpTo(start port.Instant) (expired []Request[Q, A]) {
+	cq := q.front
 	q.front = nil
 	q.back = nil
-	for l != nil {
-		next := l.next
-		n := l.head
-		for n < len(l.waiting) && l.waiting[n].Start <= start {
-			q.cost -= l.waiting[n].cost()
+	for cq != nil {
+		next := cq.next
+		n := cq.head
+		for n < len(cq.queued) && cq.queued[n].Start <= start {
+			q.cost -= cq.queued[n].cost()
 			n++
 		}
-		late = append(late, l.waiting[l.head:n]...)
-		clear(l.waiting[l.head:n])
-		l.head = n
-		if n == len(l.waiting) {
-			l.empty()
+		expired = append(expired, cq.queued[cq.head:n]...)
+		clear(cq.queued[cq.head:n])
+		cq.head = n
+		if n == len(cq.queued) {
+			cq.reset()
 		} else {
-			q.link(l)
+			q.link(cq)
 		}
-		l = next
+		cq = next
 	}
-	return late
+	return expired
 }
 
-// all removes and returns all requests.
-func (q *queue[Q, A]) all() []Request[Q, A] { return q.cut(math.MaxInt64) }
+// drain removes and returns all requests.
+func (q *fairQueue[Q, A]) drain() []Request[Q, A] { return q.removeUpTo(math.MaxInt64) }
 
 // link appends a client to the round-robin list.
-func (q *queue[Q, A]) link(l *line[Q, A]) {
-	l.next = nil
+func (q *fairQueue[Q, A]) link(cq *clientQueue[Q, A]) {
+	cq.next = nil
 	if q.back == nil {
-		q.front = l
+		q.front = cq
 	} else {
-		q.back.next = l
+		q.back.next = cq
 	}
-	q.back = l
+	q.back = cq
 }
 
 // unlink removes the first client from the round-robin list.
-func (q *queue[Q, A]) unlink() {
+func (q *fairQueue[Q, A]) unlink() {
 	q.front = q.front.next
 	if q.front == nil {
 		q.back = nil
 	}
 }
 
-// line tracks the unanswered requests of one client.
-type line[Q, A any] struct {
-	client string
-	home   *queue[Q, A]
-	next   *line[Q, A] // in the round-robin list
-	// waiting[head:] are the requests that are not in a batch yet.
-	waiting []Request[Q, A]
+// clientQueue tracks the unanswered requests of one client.
+type clientQueue[Q, A any] struct {
+	name   string
+	parent *fairQueue[Q, A]
+	next   *clientQueue[Q, A] // in the round-robin list
+	// queued[head:] are the requests that are not in a batch yet.
+	queued  []Request[Q, A]
 	head    int
-	credit  int // cost that the client may still dequeue in this round
+	deficit int // cost that the client may still dequeue in this round
 
 	// count and bytes cover all unanswered requests, including those in batches.
 	count, bytes int
@@ -178,26 +178,26 @@ type line[Q, A any] struct {
 }
 
 // release removes a client from its queue, unless it has unanswered requests or is cached.
-func (l *line[Q, A]) release() {
-	q := l.home
-	if l.count > 0 || l == q.latest {
+func (cq *clientQueue[Q, A]) release() {
+	q := cq.parent
+	if cq.count > 0 || cq == q.latest {
 		return
 	}
-	delete(q.lines, l.client)
-	if len(q.spare) < linesSpare {
-		l.client = ""
-		if cap(l.waiting) > spareRoomMost {
-			l.waiting = nil
+	delete(q.clients, cq.name)
+	if len(q.spare) < maxSpareClients {
+		cq.name = ""
+		if cap(cq.queued) > maxSpareCap {
+			cq.queued = nil
 		}
-		q.spare = append(q.spare, l)
+		q.spare = append(q.spare, cq)
 	}
 }
 
-// empty resets a FIFO that has no queued requests left.
-func (l *line[Q, A]) empty() {
-	l.waiting = l.waiting[:0]
-	l.head = 0
-	if cap(l.waiting) > lineRoomMost {
-		l.waiting = nil
+// reset rewinds a FIFO that has no queued requests left.
+func (cq *clientQueue[Q, A]) reset() {
+	cq.queued = cq.queued[:0]
+	cq.head = 0
+	if cap(cq.queued) > maxIdleCap {
+		cq.queued = nil
 	}
 }

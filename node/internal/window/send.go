@@ -8,166 +8,167 @@ import (
 )
 
 var (
-	markNoRoom    = mark.Rare("requests wait, since as many flights are under way as may be")
-	markOvertakes = mark.Rare("an urgent request goes before others that wait for room")
+	markWindowFull      = mark.Rare("requests wait, since as many flights are under way as may be")
+	markUrgentOvertakes = mark.Rare("an urgent request goes before others that wait for room")
 )
 
 // Flush packs queued requests into batches and sends them, as far as the limits allow. One call
 // takes about half of MaxCost in normal requests, so that the disk writes one half while the other
 // is applied. It reports whether it stopped for that reason, and should be called in another turn.
-func (w *Window[Q, A, L]) Flush(now port.Instant) (more bool) {
-	for begun := 0; ; {
-		r, c := w.next()
+func (w *Window[Q, A, S]) Flush(now port.Instant) (more bool) {
+	for taken := 0; ; {
+		r, c := w.peek()
 		if r == nil {
 			return false
 		}
 		if !w.HasCapacity(c) {
-			markNoRoom.Hit()
+			markWindowFull.Hit()
 			return false
 		}
-		if c == usual && w.options.MaxCost > 0 && begun > 0 && begun >= w.options.MaxCost/2 {
+		if c == normal && w.options.MaxCost > 0 && taken > 0 && taken >= w.options.MaxCost/2 {
 			return true
 		}
-		markOvertakes.HitIf(c == Urgent && !w.HasCapacity(usual) && w.queues[usual].front != nil)
-		f := w.load(r, c)
-		if c == usual {
-			begun += f.cost
+		markUrgentOvertakes.HitIf(c == Urgent && !w.HasCapacity(normal) &&
+			w.queues[normal].front != nil)
+		b := w.buildBatch(r, c)
+		if c == normal {
+			taken += b.cost
 		}
-		w.launch(now, f)
+		w.start(now, b)
 	}
 }
 
 // CanFlush reports whether Flush would start a batch.
-func (w *Window[Q, A, L]) CanFlush() bool {
-	r, c := w.next()
+func (w *Window[Q, A, S]) CanFlush() bool {
+	r, c := w.peek()
 	return r != nil && w.HasCapacity(c)
 }
 
 // HasCapacity reports whether another batch of class c may be in flight. Urgent batches may exceed
 // MaxInFlight and MaxSpan by half.
-func (w *Window[Q, A, L]) HasCapacity(c class) bool {
-	underWay := w.options.MaxInFlight
+func (w *Window[Q, A, S]) HasCapacity(c class) bool {
+	inFlight := w.options.MaxInFlight
 	span := w.options.MaxSpan
 	if c == Urgent {
-		underWay = underWay + (underWay+1)/2
-		span = span + (span+1)/2
+		inFlight += (inFlight + 1) / 2
+		span += (span + 1) / 2
 	}
-	if w.flying >= underWay || span > 0 && w.newest+1-w.Oldest() >= span {
+	if w.inFlight >= inFlight || span > 0 && w.lastNumber+1-w.Oldest() >= span {
 		return false
 	}
 	// Wait until all queued requests fit, or a quarter of MaxCost. Otherwise each response would
 	// release one small batch.
-	most := w.options.MaxCost
-	return c < usual || most == 0 || w.cost == 0 ||
-		w.cost+min(w.queues[usual].cost, most/4) <= most
+	maxCost := w.options.MaxCost
+	return c < normal || maxCost == 0 || w.inFlightCost == 0 ||
+		w.inFlightCost+min(w.queues[normal].cost, maxCost/4) <= maxCost
 }
 
 // ResendAll resends all batches in flight, and resets their backoff. Call it when the recipient
 // changes.
-func (w *Window[Q, A, L]) ResendAll(now port.Instant) {
-	for f := range w.underWay {
-		f.sent = false
-		f.wait = 0
-		w.send(now, f)
+func (w *Window[Q, A, S]) ResendAll(now port.Instant) {
+	for b := range w.inFlightBatches {
+		b.sent = false
+		b.retryAfter = 0
+		w.send(now, b)
 	}
 }
 
 // SendUnsent retries the batches that could not be sent.
-func (w *Window[Q, A, L]) SendUnsent(now port.Instant) {
-	for f := range w.underWay {
-		if !f.sent {
-			w.send(now, f)
+func (w *Window[Q, A, S]) SendUnsent(now port.Instant) {
+	for b := range w.inFlightBatches {
+		if !b.sent {
+			w.send(now, b)
 		}
 	}
 }
 
 // MarkUnsent treats a batch as never sent, so that Tick sends it again.
-func (w *Window[Q, A, L]) MarkUnsent(f *Batch[Q, A, L]) { f.sent = false }
+func (w *Window[Q, A, S]) MarkUnsent(b *Batch[Q, A, S]) { b.sent = false }
 
 // Resubmit ends a batch, and sends its requests as a new one.
-func (w *Window[Q, A, L]) Resubmit(now port.Instant, f *Batch[Q, A, L]) {
-	next := &Batch[Q, A, L]{
-		requests: f.requests,
-		class:    f.class,
-		bytes:    f.bytes,
-		cost:     f.cost,
+func (w *Window[Q, A, S]) Resubmit(now port.Instant, b *Batch[Q, A, S]) {
+	next := &Batch[Q, A, S]{
+		requests: b.requests,
+		class:    b.class,
+		bytes:    b.bytes,
+		cost:     b.cost,
 	}
-	w.end(f)
-	w.launch(now, next)
+	w.end(b)
+	w.start(now, next)
 }
 
-// next returns the request to batch next and its class, or nil if none is queued.
-func (w *Window[Q, A, L]) next() (*Request[Q, A], class) {
+// peek returns the request to batch next and its class, or nil if none is queued.
+func (w *Window[Q, A, S]) peek() (*Request[Q, A], class) {
 	if w.count == 0 { // the common case
 		return nil, 0
 	}
 	for c := range w.queues {
-		if r := w.queues[c].next(); r != nil {
+		if r := w.queues[c].peek(); r != nil {
 			return r, class(c)
 		}
 	}
 	return nil, 0
 }
 
-// load dequeues the requests of the next batch, starting with r of class c.
-func (w *Window[Q, A, L]) load(r *Request[Q, A], c class) *Batch[Q, A, L] {
-	f := &Batch[Q, A, L]{class: c, requests: w.filling}
-	mixed := w.together(c)
+// buildBatch dequeues the requests of the next batch, starting with r of class c.
+func (w *Window[Q, A, S]) buildBatch(r *Request[Q, A], c class) *Batch[Q, A, S] {
+	b := &Batch[Q, A, S]{class: c, requests: w.scratch}
+	mixed := w.mayMix(c)
 	joins := func(of class) bool {
-		small := w.options.MaxCost == 0 || c != usual || f.cost+r.cost() <= w.options.MaxCost/2
-		return small && (of == c || mixed && of != InTerm) && w.carrier.CanJoin(f, r)
+		small := w.options.MaxCost == 0 || c != normal || b.cost+r.cost() <= w.options.MaxCost/2
+		return small && (of == c || mixed && of != InTerm) && w.sender.CanJoin(b, r)
 	}
-	for of := c; r != nil && (len(f.requests) == 0 || joins(of)); r, of = w.next() {
-		f.bytes += r.Bytes
-		f.cost += r.cost()
-		f.requests = append(f.requests, w.queues[of].pop())
+	for of := c; r != nil && (len(b.requests) == 0 || joins(of)); r, of = w.peek() {
+		b.bytes += r.Bytes
+		b.cost += r.cost()
+		b.requests = append(b.requests, w.queues[of].pop())
 	}
-	all := f.requests
-	f.requests = slices.Clone(all)
+	all := b.requests
+	b.requests = slices.Clone(all)
 	clear(all)
-	w.filling = all[:0]
-	if cap(all) > lineRoomMost {
-		w.filling = nil
+	w.scratch = all[:0]
+	if cap(all) > maxIdleCap {
+		w.scratch = nil
 	}
-	return f
+	return b
 }
 
-// together reports whether requests of other classes may join a batch of class c. Without
+// mayMix reports whether requests of other classes may join a batch of class c. Without
 // MixClasses, they join only an Urgent batch, and only if they are too few to delay it.
-func (w *Window[Q, A, L]) together(c class) bool {
+func (w *Window[Q, A, S]) mayMix(c class) bool {
 	return w.options.MixClasses ||
-		c == Urgent && w.cost+w.queues[Urgent].cost+w.queues[usual].cost <= fewCost
+		c == Urgent && w.inFlightCost+w.queues[Urgent].cost+w.queues[normal].cost <= maxMixedCost
 }
 
-// launch adds a new batch to the window, and sends it.
-func (w *Window[Q, A, L]) launch(now port.Instant, f *Batch[Q, A, L]) {
+// start adds a new batch to the window, and sends it.
+func (w *Window[Q, A, S]) start(now port.Instant, b *Batch[Q, A, S]) {
 	if !w.options.Renumber {
-		w.newest++
-		f.number = w.newest
+		w.lastNumber++
+		b.number = w.lastNumber
 	}
-	w.flights = append(w.flights, f)
-	w.flying++
-	w.cost += f.cost
-	w.send(now, f)
+	w.batches = append(w.batches, b)
+	w.inFlight++
+	w.inFlightCost += b.cost
+	w.send(now, b)
 }
 
 // send sends a batch, or records that it could not be sent.
-func (w *Window[Q, A, L]) send(now port.Instant, f *Batch[Q, A, L]) {
-	f.tried = now
+func (w *Window[Q, A, S]) send(now port.Instant, b *Batch[Q, A, S]) {
+	b.lastAttempt = now
 	if w.options.Renumber {
-		f.number = w.newest + 1
+		b.number = w.lastNumber + 1
 	}
-	w.looping++
-	f.sent = w.carrier.Send(f)
-	w.looping--
+	w.iterating++
+	b.sent = w.sender.Send(b)
+	w.iterating--
 	switch {
-	case f.sent:
-		w.newest = max(w.newest, f.number)
-		if f.wait == 0 {
-			f.wait = w.options.Retry
+	case b.sent:
+		w.lastNumber = max(w.lastNumber, b.number)
+		if b.retryAfter == 0 {
+			b.retryAfter = w.options.Retry
 		}
 	case w.options.Renumber:
-		f.number = 0
+		b.number = 0
 	}
 	w.sweep()
 }

@@ -6,144 +6,144 @@ import (
 )
 
 const (
-	// shareOfFree limits a client's unanswered requests to this multiple of the free capacity. One
-	// flooding client thus leaves a fifth to others, two leave a ninth, and a new client is still
-	// admitted. This is the dynamic threshold of shared-memory switches (Choudhury and Hahne,
+	// freeShareFactor limits a client's unanswered requests to this multiple of the free capacity.
+	// One flooding client thus leaves a fifth to others, two leave a ninth, and a new client is
+	// still admitted. This is the dynamic threshold of shared-memory switches (Choudhury and Hahne,
 	// 1998).
-	shareOfFree = 4
-	// urgentMost is how many requests of one client can be Urgent at a time. A repair needs no
-	// more, so further requests get no priority.
-	urgentMost = 32
+	freeShareFactor = 4
+	// maxUrgentPerClient is how many requests of one client can be Urgent at a time. A repair needs
+	// no more, so further requests get no priority.
+	maxUrgentPerClient = 32
 	// BacklogThreshold is the number of unanswered requests that counts as a backlog.
 	BacklogThreshold = 32
-	// fewCost is the highest total cost at which other requests may join an Urgent batch. It
+	// maxMixedCost is the highest total cost at which other requests may join an Urgent batch. It
 	// amounts to some tens of small requests.
-	fewCost = 64 << 10
+	maxMixedCost = 64 << 10
 )
 
 // Window holds the unanswered requests of one owner. Q is the type of a payload, A that of a
-// response, and L that of the owner's state in each batch. Create it with New.
-type Window[Q, A, L any] struct {
+// response, and S that of the owner's state in each batch. Create it with New.
+type Window[Q, A, S any] struct {
 	options Options
-	carrier Sender[Q, A, L]
+	sender  Sender[Q, A, S]
 	later   func(func())
 
 	// queues holds the requests that are not in a batch yet, by class.
-	queues [classes]queue[Q, A]
-	// filling is a buffer for the batch that is being built. It is empty otherwise.
-	filling []Request[Q, A]
-	// flights lists the unfinished batches, oldest first. A batch that finishes during an iteration
+	queues [numClasses]fairQueue[Q, A]
+	// scratch is a buffer for the batch that is being built. It is empty otherwise.
+	scratch []Request[Q, A]
+	// batches lists the unfinished batches, oldest first. A batch that finishes during an iteration
 	// stays in the list until the iteration ends.
-	flights []*Batch[Q, A, L]
-	// looping counts the iterations and sends in progress.
-	looping int
-	// ended counts the finished batches that are still in the list.
-	ended int
+	batches []*Batch[Q, A, S]
+	// iterating counts the iterations and sends in progress.
+	iterating int
+	// unswept counts the finished batches that are still in the list.
+	unswept int
 
-	flying  int    // batches that are neither finished nor parked
-	cost    int    // total of these batches
-	stopped error  // if not nil, new requests fail with it
-	tallies uint64 // calls of Tally that have scanned the requests
+	inFlight     int    // batches that are neither finished nor parked
+	inFlightCost int    // total of these batches
+	stopErr      error  // if not nil, new requests fail with it
+	tallies      uint64 // calls of Tally that have scanned the requests
 
-	count   int    // unanswered requests, queued or in batches
-	bytes   int    // total size of these requests
-	newest  uint64 // see LastNumber
-	failed  uint64 // see Failures
-	retried uint64 // see Retries
+	count      int    // unanswered requests, queued or in batches
+	bytes      int    // total size of these requests
+	lastNumber uint64 // see LastNumber
+	failures   uint64 // see Failures
+	retries    uint64 // see Retries
 }
 
 // New returns an empty Window. later must run its argument at the end of the turn.
-func New[Q, A, L any](
-	options Options, carrier Sender[Q, A, L], later func(func()),
-) *Window[Q, A, L] {
-	return &Window[Q, A, L]{
-		options: options,
-		carrier: carrier,
-		later:   later,
-		newest:  uint64(options.NumberedFrom),
+func New[Q, A, S any](
+	options Options, sender Sender[Q, A, S], later func(func()),
+) *Window[Q, A, S] {
+	return &Window[Q, A, S]{
+		options:    options,
+		sender:     sender,
+		later:      later,
+		lastNumber: uint64(options.NumberedFrom),
 	}
 }
 
 // Admits reports whether a client may add a request of the given size. An Urgent request is always
 // admitted.
-func (w *Window[Q, A, L]) Admits(rank core.Rank, bytes int) bool {
+func (w *Window[Q, A, S]) Admits(rank core.Rank, bytes int) bool {
 	o := &w.options
 	if o.MaxRequests == 0 || w.classOf(rank) == Urgent {
 		return true
 	}
-	l := w.queues[usual].lineOf(rank.Client)
-	if w.count >= o.MaxRequests || l.count >= shareOfFree*(o.MaxRequests-w.count) {
+	cq := w.queues[normal].clientOf(rank.Client)
+	if w.count >= o.MaxRequests || cq.count >= freeShareFactor*(o.MaxRequests-w.count) {
 		return false
 	}
-	return o.MaxBytes == 0 || l.count == 0 && w.bytes < o.MaxBytes ||
-		l.bytes+bytes <= shareOfFree*(o.MaxBytes-w.bytes)
+	return o.MaxBytes == 0 || cq.count == 0 && w.bytes < o.MaxBytes ||
+		cq.bytes+bytes <= freeShareFactor*(o.MaxBytes-w.bytes)
 }
 
 // Add queues a request. done is called once, at the end of this turn or a later one.
-func (w *Window[Q, A, L]) Add(
-	now port.Instant, rank core.Rank, ask Q, bytes int, done func(A, error),
+func (w *Window[Q, A, S]) Add(
+	now port.Instant, rank core.Rank, payload Q, bytes int, done func(A, error),
 ) {
-	r := Request[Q, A]{Payload: ask, Bytes: bytes, Start: now, Done: done}
+	r := Request[Q, A]{Payload: payload, Bytes: bytes, Start: now, Done: done}
 	w.enqueue(w.classOf(rank), rank.Client, r)
 }
 
 // AddInTerm is Add for a request of the member itself that is valid only in the current term. It
 // goes before normal requests. See FailInTerm.
-func (w *Window[Q, A, L]) AddInTerm(now port.Instant, ask Q, bytes int, done func(A, error)) {
-	r := Request[Q, A]{Payload: ask, Bytes: bytes, Start: now, Done: done}
+func (w *Window[Q, A, S]) AddInTerm(now port.Instant, payload Q, bytes int, done func(A, error)) {
+	r := Request[Q, A]{Payload: payload, Bytes: bytes, Start: now, Done: done}
 	w.enqueue(InTerm, "", r)
 }
 
 // Queued reports whether any request is not in a batch yet.
-func (w *Window[Q, A, L]) Queued() bool {
-	r, _ := w.next()
+func (w *Window[Q, A, S]) Queued() bool {
+	r, _ := w.peek()
 	return r != nil
 }
 
 // QueuedInTerm reports whether a request from AddInTerm is not in a batch yet.
-func (w *Window[Q, A, L]) QueuedInTerm() bool { return w.queues[InTerm].front != nil }
+func (w *Window[Q, A, S]) QueuedInTerm() bool { return w.queues[InTerm].front != nil }
 
 // Len returns the number of unanswered requests, queued or in flight.
-func (w *Window[Q, A, L]) Len() int { return w.count }
+func (w *Window[Q, A, S]) Len() int { return w.count }
 
 // InFlight returns the number of batches that wait for a response.
-func (w *Window[Q, A, L]) InFlight() int { return w.flying }
+func (w *Window[Q, A, S]) InFlight() int { return w.inFlight }
 
 // Oldest returns the number of the oldest batch in flight, or the next number if there is none.
-func (w *Window[Q, A, L]) Oldest() uint64 {
-	for _, f := range w.flights {
-		if !f.over && !f.landed {
-			return f.number
+func (w *Window[Q, A, S]) Oldest() uint64 {
+	for _, b := range w.batches {
+		if !b.finished && !b.parked {
+			return b.number
 		}
 	}
-	return w.newest + 1
+	return w.lastNumber + 1
 }
 
 // LastNumber returns the highest batch number assigned so far.
-func (w *Window[Q, A, L]) LastNumber() uint64 { return w.newest }
+func (w *Window[Q, A, S]) LastNumber() uint64 { return w.lastNumber }
 
 // Failures counts the requests that were given up, except by Stop.
-func (w *Window[Q, A, L]) Failures() uint64 { return w.failed }
+func (w *Window[Q, A, S]) Failures() uint64 { return w.failures }
 
 // Retries counts how often Tick has resent a batch, or tried to.
-func (w *Window[Q, A, L]) Retries() uint64 { return w.retried }
+func (w *Window[Q, A, S]) Retries() uint64 { return w.retries }
 
 // Find returns the batch in flight with the given number, or nil.
-func (w *Window[Q, A, L]) Find(number uint64) *Batch[Q, A, L] {
-	if f := w.FindAny(number); f != nil && !f.landed {
-		return f
+func (w *Window[Q, A, S]) Find(number uint64) *Batch[Q, A, S] {
+	if b := w.FindAny(number); b != nil && !b.parked {
+		return b
 	}
 	return nil
 }
 
 // FindAny is like Find, but includes parked batches. The number 0 matches no batch.
-func (w *Window[Q, A, L]) FindAny(number uint64) *Batch[Q, A, L] {
+func (w *Window[Q, A, S]) FindAny(number uint64) *Batch[Q, A, S] {
 	if number == 0 {
 		return nil
 	}
-	for _, f := range w.flights {
-		if f.number == number && !f.over {
-			return f
+	for _, b := range w.batches {
+		if b.number == number && !b.finished {
+			return b
 		}
 	}
 	return nil
@@ -151,70 +151,71 @@ func (w *Window[Q, A, L]) FindAny(number uint64) *Batch[Q, A, L] {
 
 // All yields the batches that are in flight or parked, oldest first. Batches may finish during the
 // iteration.
-func (w *Window[Q, A, L]) All(yield func(*Batch[Q, A, L]) bool) {
-	w.looping++
-	for _, f := range w.flights {
-		if !f.over && !yield(f) {
+func (w *Window[Q, A, S]) All(yield func(*Batch[Q, A, S]) bool) {
+	w.iterating++
+	for _, b := range w.batches {
+		if !b.finished && !yield(b) {
 			break
 		}
 	}
-	w.looping--
+	w.iterating--
 	w.sweep()
 }
 
 // Parked yields the parked batches, oldest first. Batches may finish during the iteration.
-func (w *Window[Q, A, L]) Parked(yield func(*Batch[Q, A, L]) bool) {
-	w.All(func(f *Batch[Q, A, L]) bool { return !f.landed || yield(f) })
+func (w *Window[Q, A, S]) Parked(yield func(*Batch[Q, A, S]) bool) {
+	w.All(func(b *Batch[Q, A, S]) bool { return !b.parked || yield(b) })
 }
 
 // Tally reports, for each client and class, the number of unanswered requests and the arrival time
 // of the oldest. It reports nothing while the total is below BacklogThreshold.
-func (w *Window[Q, A, L]) Tally(tell func(client string, requests int, oldest port.Instant)) {
+func (w *Window[Q, A, S]) Tally(report func(client string, requests int, oldest port.Instant)) {
 	if w.count < BacklogThreshold {
 		return
 	}
 	w.tallies++
-	see := func(r *Request[Q, A]) {
-		if l := r.line; l.tallied != w.tallies {
-			l.tallied = w.tallies
-			tell(l.client, l.count, r.Start)
+	visit := func(r *Request[Q, A]) {
+		if cq := r.client; cq.tallied != w.tallies {
+			cq.tallied = w.tallies
+			report(cq.name, cq.count, r.Start)
 		}
 	}
-	for _, f := range w.flights {
-		for i := range f.requests {
-			see(&f.requests[i])
+	for _, b := range w.batches {
+		for i := range b.requests {
+			visit(&b.requests[i])
 		}
 	}
 	for c := range w.queues {
-		for l := w.queues[c].front; l != nil; l = l.next {
-			see(&l.waiting[l.head])
+		for cq := w.queues[c].front; cq != nil; cq = cq.next {
+			visit(&cq.queued[cq.head])
 		}
 	}
 }
 
-// underWay yields the batches in flight, oldest first. Batches may finish during the iteration.
-func (w *Window[Q, A, L]) underWay(yield func(*Batch[Q, A, L]) bool) {
-	w.All(func(f *Batch[Q, A, L]) bool { return f.landed || yield(f) })
+// inFlightBatches yields the batches in flight, oldest first. Batches may finish during the
+// iteration.
+func (w *Window[Q, A, S]) inFlightBatches(yield func(*Batch[Q, A, S]) bool) {
+	w.All(func(b *Batch[Q, A, S]) bool { return b.parked || yield(b) })
 }
 
 // classOf returns the class of a client's next request.
-func (w *Window[Q, A, L]) classOf(rank core.Rank) class {
-	if rank.First && w.queues[Urgent].lineOf(rank.Client).count < urgentMost {
+func (w *Window[Q, A, S]) classOf(rank core.Rank) class {
+	if rank.First && w.queues[Urgent].clientOf(rank.Client).count < maxUrgentPerClient {
 		return Urgent
 	}
-	return usual
+	return normal
 }
 
-func (w *Window[Q, A, L]) enqueue(c class, client string, r Request[Q, A]) {
+func (w *Window[Q, A, S]) enqueue(c class, client string, r Request[Q, A]) {
 	q := &w.queues[c]
-	r.line = q.lineOf(client)
-	r.line.count++
-	r.line.bytes += r.Bytes
+	r.client = q.clientOf(client)
+	r.client.count++
+	r.client.bytes += r.Bytes
 	w.count++
 	w.bytes += r.Bytes
-	if w.stopped != nil {
-		w.refuse([]Request[Q, A]{r}, w.stopped)
+	if w.stopErr != nil {
+		w.reject([]Request[Q, A]{r}, w.stopErr)
 		return
 	}
-	q.add(r)
+	q.push(r)
 }

@@ -13,32 +13,32 @@ import (
 )
 
 var (
-	errLate    = errors.New("too late")
-	errWaiting = errors.New("too late, and never in a batch")
-	errOver    = errors.New("over")
-	errStopped = errors.New("stopped")
+	errBatchTimeout = errors.New("too late")
+	errQueueTimeout = errors.New("too late, and never in a batch")
+	errFailed       = errors.New("over")
+	errStopped      = errors.New("stopped")
 )
 
 type (
 	testWindow = Window[int, string, int]
-	testFlight = Batch[int, string, int]
+	testBatch  = Batch[int, string, int]
 )
 
 // owner is a Sender that records each batch that it sends as "number:payloads".
 type owner struct {
 	*testWindow
-	now    port.Instant
-	later  []func()
-	most   int // requests per batch; 0 means no limit
-	mute   bool
-	safe   bool // nothing can be lost
-	during func(f *testFlight)
-	sent   []string
-	told   map[int][]string // responses and errors, by payload
+	now         port.Instant
+	later       []func()
+	maxBatch    int // requests per batch; 0 means no limit
+	noRecipient bool
+	reliable    bool // nothing can be lost
+	onSend      func(b *testBatch)
+	sent        []string
+	results     map[int][]string // responses and errors, by payload
 }
 
 func newOwner(options Options) *owner {
-	o := &owner{told: make(map[int][]string)}
+	o := &owner{results: make(map[int][]string)}
 	if options.Timeout == 0 {
 		options.Timeout = time.Minute
 	}
@@ -48,61 +48,61 @@ func newOwner(options Options) *owner {
 	return o
 }
 
-func (o *owner) CanJoin(f *testFlight, _ *Request[int, string]) bool {
-	return o.most == 0 || len(f.requests) < o.most
+func (o *owner) CanJoin(b *testBatch, _ *Request[int, string]) bool {
+	return o.maxBatch == 0 || len(b.requests) < o.maxBatch
 }
 
-func (o *owner) Send(f *testFlight) bool {
-	if o.during != nil {
-		o.during(f)
+func (o *owner) Send(b *testBatch) bool {
+	if o.onSend != nil {
+		o.onSend(b)
 	}
-	if o.mute {
+	if o.noRecipient {
 		return false
 	}
-	o.sent = append(o.sent, fmt.Sprintf("%d:%v", f.number, asks(f)))
-	f.State++
+	o.sent = append(o.sent, fmt.Sprintf("%d:%v", b.number, payloads(b)))
+	b.State++
 	return true
 }
 
-func (o *owner) MayBeLost() bool { return !o.safe }
+func (o *owner) MayBeLost() bool { return !o.reliable }
 
-func (o *owner) TimeoutError(_ port.Instant, f *testFlight) error {
-	if f == nil {
-		return errWaiting
+func (o *owner) TimeoutError(_ port.Instant, b *testBatch) error {
+	if b == nil {
+		return errQueueTimeout
 	}
-	return errLate
+	return errBatchTimeout
 }
 
-func asks(f *testFlight) (all []int) {
-	for _, r := range f.requests {
+func payloads(b *testBatch) (all []int) {
+	for _, r := range b.requests {
 		all = append(all, r.Payload)
 	}
 	return all
 }
 
-func (o *owner) hear(ask int) func(string, error) {
+func (o *owner) recorder(payload int) func(string, error) {
 	return func(answer string, err error) {
 		if err != nil {
 			answer = err.Error()
 		}
-		o.told[ask] = append(o.told[ask], answer)
+		o.results[payload] = append(o.results[payload], answer)
 	}
 }
 
-func (o *owner) add(asks ...int) {
-	for _, ask := range asks {
-		o.testWindow.Add(o.now, core.Rank{}, ask, ask, o.hear(ask))
+func (o *owner) add(values ...int) {
+	for _, payload := range values {
+		o.testWindow.Add(o.now, core.Rank{}, payload, payload, o.recorder(payload))
 	}
 }
 
-func (o *owner) addForTerm(asks ...int) {
-	for _, ask := range asks {
-		o.testWindow.AddInTerm(o.now, ask, ask, o.hear(ask))
+func (o *owner) addInTerm(values ...int) {
+	for _, payload := range values {
+		o.testWindow.AddInTerm(o.now, payload, payload, o.recorder(payload))
 	}
 }
 
-// end ends a turn.
-func (o *owner) end() {
+// endTurn ends a turn.
+func (o *owner) endTurn() {
 	o.Flush(o.now)
 	for _, f := range o.later {
 		f()
@@ -110,16 +110,16 @@ func (o *owner) end() {
 	o.later = nil
 }
 
-// pass advances the clock, ticks, and ends the turn.
-func (o *owner) pass(d time.Duration) {
+// advance advances the clock, ticks, and ends the turn.
+func (o *owner) advance(d time.Duration) {
 	o.now = o.now.Add(d)
 	o.Tick(o.now)
-	o.end()
+	o.endTurn()
 }
 
 // answer finishes a batch, and answers its requests.
-func (o *owner) answer(f *testFlight) {
-	for _, r := range o.testWindow.Finish(f) {
+func (o *owner) answer(b *testBatch) {
+	for _, r := range o.testWindow.Finish(b) {
 		r.Done("answered", nil)
 	}
 }
@@ -132,117 +132,117 @@ func (o *owner) wantSent(t *testing.T, want ...string) {
 	o.sent = nil
 }
 
-func (o *owner) wantTold(t *testing.T, ask int, want ...string) {
+func (o *owner) wantResults(t *testing.T, payload int, want ...string) {
 	t.Helper()
-	if !slices.Equal(o.told[ask], want) {
-		t.Errorf("request %d was told %q, want %q", ask, o.told[ask], want)
+	if !slices.Equal(o.results[payload], want) {
+		t.Errorf("request %d was told %q, want %q", payload, o.results[payload], want)
 	}
 }
 
-func TestWindow_WhatWaitsTogetherTravelsTogether(t *testing.T) {
+func TestWindow_BatchesQueuedRequests(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 2})
 	o.add(1, 2)
-	o.end()
-	o.most = 2
+	o.endTurn()
+	o.maxBatch = 2
 	o.add(3, 4, 5)
-	o.end()
+	o.endTurn()
 	o.wantSent(t, "1:[1 2]", "2:[3 4]")
 	if o.count != 5 || o.bytes != 15 {
 		t.Errorf("%d requests of %d bytes, want 5 of 15", o.count, o.bytes)
 	}
 	o.answer(o.Find(1))
-	o.end()
+	o.endTurn()
 	o.wantSent(t, "3:[5]")
-	o.wantTold(t, 2, "answered")
-	o.wantTold(t, 3)
-	if o.count != 3 || o.bytes != 12 || o.Find(1) != nil || o.Oldest() != 2 || o.newest != 3 {
+	o.wantResults(t, 2, "answered")
+	o.wantResults(t, 3)
+	if o.count != 3 || o.bytes != 12 || o.Find(1) != nil || o.Oldest() != 2 || o.lastNumber != 3 {
 		t.Errorf("%d requests of %d bytes in the batches %d to %d",
-			o.count, o.bytes, o.Oldest(), o.newest)
+			o.count, o.bytes, o.Oldest(), o.lastNumber)
 	}
 }
 
 // One unanswered batch limits how far the numbers of later batches advance.
-func TestWindow_NumbersUnderWayAreCloseTogether(t *testing.T) {
+func TestWindow_MaxSpan(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 10, MaxSpan: 4})
-	for ask := range 9 {
-		o.add(ask)
-		o.end()
-		if f := o.Find(uint64(ask + 1)); ask > 0 && f != nil {
-			o.answer(f)
+	for payload := range 9 {
+		o.add(payload)
+		o.endTurn()
+		if b := o.Find(uint64(payload + 1)); payload > 0 && b != nil {
+			o.answer(b)
 		}
 	}
-	if o.Oldest() != 1 || o.newest != 4 {
-		t.Errorf("batches %d to %d, want 1 to 4", o.Oldest(), o.newest)
+	if o.Oldest() != 1 || o.lastNumber != 4 {
+		t.Errorf("batches %d to %d, want 1 to 4", o.Oldest(), o.lastNumber)
 	}
 	o.answer(o.Find(1))
-	o.end()
-	if o.Oldest() != 5 || o.newest != 5 {
-		t.Errorf("batches %d to %d, want the fifth alone", o.Oldest(), o.newest)
+	o.endTurn()
+	if o.Oldest() != 5 || o.lastNumber != 5 {
+		t.Errorf("batches %d to %d, want the fifth alone", o.Oldest(), o.lastNumber)
 	}
 }
 
-func TestWindow_WhatMayBeLostIsSentAgain(t *testing.T) {
+func TestWindow_RetriesWithBackoff(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 2, Retry: time.Second, Backoff: true})
 	o.add(1)
-	o.end()
-	o.safe = true
-	o.pass(5 * time.Second)
+	o.endTurn()
+	o.reliable = true
+	o.advance(5 * time.Second)
 	o.wantSent(t, "1:[1]")
-	o.safe = false
-	o.pass(0)
-	o.pass(time.Second)
+	o.reliable = false
+	o.advance(0)
+	o.advance(time.Second)
 	o.wantSent(t, "1:[1]")
-	o.pass(time.Second)
+	o.advance(time.Second)
 	o.wantSent(t, "1:[1]")
-	o.pass(3 * time.Second)
+	o.advance(3 * time.Second)
 	o.wantSent(t)
 	o.ResendAll(o.now) // a new recipient resets the backoff
-	o.pass(time.Second)
+	o.advance(time.Second)
 	o.wantSent(t, "1:[1]", "1:[1]")
-	if o.retried != 3 {
-		t.Errorf("tried again %d times, want 3", o.retried)
+	if o.retries != 3 {
+		t.Errorf("tried again %d times, want 3", o.retries)
 	}
 }
 
-func TestWindow_WhatCannotBeSentIsTriedAgain(t *testing.T) {
+func TestWindow_RetriesUnsentBatch(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 2, Retry: time.Hour})
-	o.mute = true
+	o.noRecipient = true
 	o.add(1)
-	o.end()
-	o.pass(0)
+	o.endTurn()
+	o.advance(0)
 	o.wantSent(t)
-	o.mute = false
-	o.pass(0)
-	o.pass(0)
+	o.noRecipient = false
+	o.advance(0)
+	o.advance(0)
 	o.wantSent(t, "1:[1]")
 	o.MarkUnsent(o.Find(1))
-	o.pass(0)
+	o.advance(0)
 	o.wantSent(t, "1:[1]")
 
 	o = newOwner(Options{MaxInFlight: 2, Retry: time.Hour, RetryUnsent: time.Second})
-	o.mute = true
+	o.noRecipient = true
 	o.add(1)
-	o.end()
-	o.mute = false
-	o.pass(999 * time.Millisecond)
+	o.endTurn()
+	o.noRecipient = false
+	o.advance(999 * time.Millisecond)
 	o.wantSent(t)
 	o.SendUnsent(o.now)
 	o.SendUnsent(o.now)
 	o.wantSent(t, "1:[1]")
 }
 
-func TestWindow_EachSendingHasANumberOfItsOwn(t *testing.T) {
+func TestWindow_Renumber(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 2, Retry: time.Second, Renumber: true})
 	o.add(1)
-	o.end()
-	o.mute = true
+	o.endTurn()
+	o.noRecipient = true
 	o.add(2)
-	o.end()
-	if o.newest != 1 || o.Find(2) != nil {
-		t.Errorf("%d numbers were given, want 1: the second batch was not sent", o.newest)
+	o.endTurn()
+	if o.lastNumber != 1 || o.Find(2) != nil {
+		t.Errorf("%d numbers were given, want 1: the second batch was not sent", o.lastNumber)
 	}
-	o.mute = false
-	o.pass(time.Second)
+	o.noRecipient = false
+	o.advance(time.Second)
 	o.wantSent(t, "1:[1]", "2:[1]", "3:[2]")
 	if o.Find(1) != nil {
 		t.Error("the number of an earlier sending still stands for something")
@@ -250,166 +250,166 @@ func TestWindow_EachSendingHasANumberOfItsOwn(t *testing.T) {
 }
 
 // An unsent batch has the number 0, which no response matches.
-func TestWindow_WhatWasNotSentHasNoNumber(t *testing.T) {
+func TestWindow_UnsentBatchHasNoNumber(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 1, Renumber: true})
-	o.mute = true
+	o.noRecipient = true
 	o.testWindow.Add(o.now, core.Rank{}, 1, 0, func(string, error) {})
 	o.Flush(o.now)
-	if f := o.Find(0); f != nil {
-		t.Errorf("found %v", asks(f))
+	if b := o.Find(0); b != nil {
+		t.Errorf("found %v", payloads(b))
 	}
 }
 
-func TestWindow_AFlightTimesOutWithItsOldest(t *testing.T) {
+func TestWindow_BatchExpiresWithFirstRequest(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second})
 	o.add(1)
 	o.now = o.now.Add(5 * time.Second)
 	o.add(2)
-	o.end()
+	o.endTurn()
 	o.add(3)
 	o.now = o.now.Add(time.Second)
 	o.add(4)
-	o.mute = true
-	o.pass(4 * time.Second)
-	o.wantTold(t, 1, "too late")
-	o.wantTold(t, 2, "too late")
-	o.wantTold(t, 3)
-	o.pass(5 * time.Second)
-	o.wantTold(t, 3, "too late")
-	o.wantTold(t, 4, "too late")
-	if o.failed != 4 || o.count != 0 || o.bytes != 0 {
-		t.Errorf("%d failed, %d are left with %d bytes", o.failed, o.count, o.bytes)
+	o.noRecipient = true
+	o.advance(4 * time.Second)
+	o.wantResults(t, 1, "too late")
+	o.wantResults(t, 2, "too late")
+	o.wantResults(t, 3)
+	o.advance(5 * time.Second)
+	o.wantResults(t, 3, "too late")
+	o.wantResults(t, 4, "too late")
+	if o.failures != 4 || o.count != 0 || o.bytes != 0 {
+		t.Errorf("%d failed, %d are left with %d bytes", o.failures, o.count, o.bytes)
 	}
 }
 
-func TestWindow_RequestsTimeOutAlone(t *testing.T) {
+func TestWindow_ExpireIndividually(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second, ExpireIndividually: true})
 	o.add(1)
 	o.now = o.now.Add(5 * time.Second)
 	o.add(2)
-	o.end()
+	o.endTurn()
 	o.add(3)
-	o.pass(5 * time.Second)
-	o.wantTold(t, 1, "too late")
-	o.wantTold(t, 2)
-	o.pass(4999 * time.Millisecond)
-	o.wantTold(t, 2)
-	o.wantTold(t, 3)
+	o.advance(5 * time.Second)
+	o.wantResults(t, 1, "too late")
+	o.wantResults(t, 2)
+	o.advance(4999 * time.Millisecond)
+	o.wantResults(t, 2)
+	o.wantResults(t, 3)
 	o.Park(o.Find(1))
-	o.pass(time.Millisecond)
-	o.wantTold(t, 2, "too late") // a parked batch still times out
-	o.wantTold(t, 3, "too late, and never in a batch")
-	if o.failed != 3 || o.count != 0 {
-		t.Errorf("%d failed, %d are left", o.failed, o.count)
+	o.advance(time.Millisecond)
+	o.wantResults(t, 2, "too late") // a parked batch still times out
+	o.wantResults(t, 3, "too late, and never in a batch")
+	if o.failures != 3 || o.count != 0 {
+		t.Errorf("%d failed, %d are left", o.failures, o.count)
 	}
 }
 
-func TestWindow_WhatHasLandedMakesRoom(t *testing.T) {
+func TestWindow_ParkFreesCapacity(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 1, Retry: time.Second})
 	o.add(1)
-	o.end()
+	o.endTurn()
 	o.add(2)
 	o.Park(o.Find(1))
-	o.pass(time.Second)
+	o.advance(time.Second)
 	o.ResendAll(o.now)
 	o.wantSent(t, "1:[1]", "2:[2]", "2:[2]")
-	for f := range o.Parked {
-		o.answer(f)
+	for b := range o.Parked {
+		o.answer(b)
 	}
-	o.wantTold(t, 1, "answered")
+	o.wantResults(t, 1, "answered")
 	if o.count != 1 || o.Find(2) == nil {
 		t.Errorf("%d requests are left, want one, under way", o.count)
 	}
 }
 
-func TestWindow_FirstGoesBeforeTheOthers(t *testing.T) {
+func TestWindow_InTermHasPriority(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 3})
 	o.add(1)
-	o.addForTerm(2, 3)
-	o.end()
+	o.addInTerm(2, 3)
+	o.endTurn()
 	o.wantSent(t, "1:[2 3]", "2:[1]")
-	o.addForTerm(4)
-	o.end()
-	o.addForTerm(5)
-	o.end()
+	o.addInTerm(4)
+	o.endTurn()
+	o.addInTerm(5)
+	o.endTurn()
 	if !o.QueuedInTerm() {
 		t.Error("nothing waits, though there is no room")
 	}
-	o.FailInTerm(errOver)
-	o.end()
-	o.wantTold(t, 1)
-	for _, ask := range []int{2, 3, 4, 5} {
-		o.wantTold(t, ask, "over")
+	o.FailInTerm(errFailed)
+	o.endTurn()
+	o.wantResults(t, 1)
+	for _, payload := range []int{2, 3, 4, 5} {
+		o.wantResults(t, payload, "over")
 	}
 	if o.count != 1 || o.QueuedInTerm() {
 		t.Errorf("%d are left, want one", o.count)
 	}
 }
 
-func TestWindow_FirstTimesOutToo(t *testing.T) {
+func TestWindow_InTermExpires(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second, Retry: time.Hour})
 	o.now = o.now.Add(time.Second)
 	o.add(1)
-	o.end()
-	o.addForTerm(2)
-	o.pass(9999 * time.Millisecond)
-	o.wantTold(t, 2)
-	o.pass(time.Millisecond)
-	o.wantTold(t, 1, "too late")
-	o.wantTold(t, 2, "too late, and never in a batch")
+	o.endTurn()
+	o.addInTerm(2)
+	o.advance(9999 * time.Millisecond)
+	o.wantResults(t, 2)
+	o.advance(time.Millisecond)
+	o.wantResults(t, 1, "too late")
+	o.wantResults(t, 2, "too late, and never in a batch")
 }
 
-func TestWindow_AfterStopNothingStays(t *testing.T) {
+func TestWindow_StopAnswersAllRequests(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 2})
 	o.add(1)
-	o.end()
+	o.endTurn()
 	o.Park(o.Find(1))
 	o.add(2)
-	o.end()
+	o.endTurn()
 	o.add(3)
-	o.addForTerm(4)
+	o.addInTerm(4)
 	o.StopWith(errStopped)
 	o.add(5)
-	o.addForTerm(6)
-	o.wantTold(t, 5) // not before the turn ends
-	o.end()
-	for ask := 1; ask <= 6; ask++ {
-		o.wantTold(t, ask, "stopped")
+	o.addInTerm(6)
+	o.wantResults(t, 5) // not before the turn ends
+	o.endTurn()
+	for payload := 1; payload <= 6; payload++ {
+		o.wantResults(t, payload, "stopped")
 	}
-	if o.count != 0 || o.bytes != 0 || o.failed != 0 || len(o.flights) != 0 {
+	if o.count != 0 || o.bytes != 0 || o.failures != 0 || len(o.batches) != 0 {
 		t.Errorf("%d are left with %d bytes in %d batches, %d failed",
-			o.count, o.bytes, len(o.flights), o.failed)
+			o.count, o.bytes, len(o.batches), o.failures)
 	}
 }
 
 // A leader answers its own requests from within Send.
-func TestWindow_AFlightMayEndWhileItIsSent(t *testing.T) {
+func TestWindow_BatchMayFinishDuringSend(t *testing.T) {
 	o := newOwner(Options{MaxInFlight: 4, Retry: time.Second})
 	o.add(1)
-	o.end()
+	o.endTurn()
 	o.add(2)
-	o.end()
+	o.endTurn()
 	o.add(3)
-	o.end()
+	o.endTurn()
 	o.sent = nil
-	o.during = func(f *testFlight) {
-		switch f.number {
+	o.onSend = func(b *testBatch) {
+		switch b.number {
 		case 1:
 			o.answer(o.Find(1))
 			o.answer(o.Find(2))
 		case 4:
-			o.Fail(f, errOver)
+			o.Fail(b, errFailed)
 		}
 	}
 	o.ResendAll(o.now)
 	o.add(4)
-	o.end()
+	o.endTurn()
 	o.wantSent(t, "1:[]", "3:[3]", "4:[]")
-	o.wantTold(t, 1, "answered")
-	o.wantTold(t, 2, "answered")
-	o.wantTold(t, 4, "over")
-	if len(o.flights) != 1 || o.count != 1 {
-		t.Errorf("%d requests in %d batches are left, want the third", o.count, len(o.flights))
+	o.wantResults(t, 1, "answered")
+	o.wantResults(t, 2, "answered")
+	o.wantResults(t, 4, "over")
+	if len(o.batches) != 1 || o.count != 1 {
+		t.Errorf("%d requests in %d batches are left, want the third", o.count, len(o.batches))
 	}
 }
 
@@ -431,87 +431,87 @@ func TestWindow_Property(t *testing.T) {
 			options.MaxSpan = uint64(2 + r.IntN(8))
 		}
 		o := newOwner(options)
-		o.most = r.IntN(4)
-		asked := 0
-		newest := uint64(0)
+		o.maxBatch = r.IntN(4)
+		added := 0
+		last := uint64(0)
 		used := make(map[uint64]bool)
-		o.during = func(f *testFlight) {
-			if f.number == 0 || options.Renumber && used[f.number] {
-				t.Fatalf("seed %d: number %d is used again", seed, f.number)
+		o.onSend = func(b *testBatch) {
+			if b.number == 0 || options.Renumber && used[b.number] {
+				t.Fatalf("seed %d: number %d is used again", seed, b.number)
 			}
 			switch {
 			case chance(10):
-				o.answer(f)
+				o.answer(b)
 			case chance(10):
-				o.Fail(f, errOver)
+				o.Fail(b, errFailed)
 			}
-			o.mute = chance(20)
-			used[f.number] = used[f.number] || !o.mute
+			o.noRecipient = chance(20)
+			used[b.number] = used[b.number] || !o.noRecipient
 		}
-		some := func() (f *testFlight) {
-			for g := range o.underWay {
-				if f == nil || chance(30) {
-					f = g
+		some := func() (b *testBatch) {
+			for g := range o.inFlightBatches {
+				if b == nil || chance(30) {
+					b = g
 				}
 			}
-			return f
+			return b
 		}
 		check := func() {
 			t.Helper()
-			told := 0
-			for ask, words := range o.told {
-				told++
-				if len(words) != 1 {
-					t.Fatalf("seed %d: request %d was told %q", seed, ask, words)
+			answered := 0
+			for payload, results := range o.results {
+				answered++
+				if len(results) != 1 {
+					t.Fatalf("seed %d: request %d was told %q", seed, payload, results)
 				}
 			}
-			underWay := 0
+			inFlight := 0
 			lowest := uint64(0)
 			highest := uint64(0)
-			for f := range o.underWay {
-				underWay++
+			for b := range o.inFlightBatches {
+				inFlight++
 				if lowest == 0 {
-					lowest = f.number
+					lowest = b.number
 				}
-				highest = max(highest, f.number)
+				highest = max(highest, b.number)
 			}
 			// Urgent batches may exceed the limits by half.
-			if o.count != asked-told || o.newest < newest ||
-				underWay > options.MaxInFlight+(options.MaxInFlight+1)/2 ||
+			if o.count != added-answered || o.lastNumber < last ||
+				inFlight > options.MaxInFlight+(options.MaxInFlight+1)/2 ||
 				options.MaxSpan > 0 && highest-lowest >= options.MaxSpan+(options.MaxSpan+1)/2 {
 				t.Fatalf("seed %d: %d of %d are told and %d left; %d batches (%d) from %d to %d; "+
-					"the newest was %d and is %d", seed, told, asked, o.count, underWay,
-					options.MaxInFlight, lowest, highest, newest, o.newest)
+					"the newest was %d and is %d", seed, answered, added, o.count, inFlight,
+					options.MaxInFlight, lowest, highest, last, o.lastNumber)
 			}
-			newest = o.newest
+			last = o.lastNumber
 		}
 		step := func() {
-			f := some()
+			b := some()
 			switch r.IntN(12) {
 			case 0, 1, 2:
 				for range 1 + r.IntN(5) {
-					asked++
-					o.add(asked)
+					added++
+					o.add(added)
 				}
 			case 3:
-				asked++
-				o.addForTerm(asked)
+				added++
+				o.addInTerm(added)
 			case 4:
-				if f != nil {
-					o.answer(f)
+				if b != nil {
+					o.answer(b)
 				}
 			case 5:
-				if f != nil {
-					o.Fail(f, errOver)
+				if b != nil {
+					o.Fail(b, errFailed)
 				}
 			case 6:
-				if f != nil {
-					o.Park(f)
+				if b != nil {
+					o.Park(b)
 				}
 			case 7:
-				for f := range o.Parked {
+				for b := range o.Parked {
 					if chance(50) {
-						o.answer(f)
+						o.answer(b)
 					}
 				}
 			case 8:
@@ -520,25 +520,25 @@ func TestWindow_Property(t *testing.T) {
 				o.SendUnsent(o.now)
 			case 10:
 				if chance(10) {
-					o.FailInTerm(errOver)
+					o.FailInTerm(errFailed)
 				}
 			case 11:
-				o.safe = chance(50)
+				o.reliable = chance(50)
 			}
 		}
 		for range 300 {
 			step()
 			if chance(50) {
-				o.pass(time.Duration(r.IntN(3)) * time.Second)
+				o.advance(time.Duration(r.IntN(3)) * time.Second)
 				check()
 			}
 		}
 		o.StopWith(errStopped)
-		o.end()
+		o.endTurn()
 		check()
-		if o.count != 0 || o.bytes != 0 || len(o.flights) != 0 {
+		if o.count != 0 || o.bytes != 0 || len(o.batches) != 0 {
 			t.Fatalf("seed %d: %d requests, %d bytes and %d batches are left",
-				seed, o.count, o.bytes, len(o.flights))
+				seed, o.count, o.bytes, len(o.batches))
 		}
 	}
 }

@@ -42,11 +42,11 @@ const tagBytes = 1
 // fields of later builds.
 func EncodeRaft(m *raftpb.Message) []byte {
 	if m.Snapshot != nil || len(m.Responses) > 0 {
-		return encodeRare(m)
+		return encodeSlow(m)
 	}
-	size := 1 + sizeOfNumber(m.To) + sizeOfNumber(m.From) + sizeOfNumber(m.Term) +
-		sizeOfNumber(m.LogTerm) + sizeOfNumber(m.Index) + sizeOfNumber(m.Commit) +
-		sizeOfNumber(m.RejectHint) + sizeOfNumber(m.Vote)
+	size := 1 + varintFieldSize(m.To) + varintFieldSize(m.From) + varintFieldSize(m.Term) +
+		varintFieldSize(m.LogTerm) + varintFieldSize(m.Index) + varintFieldSize(m.Commit) +
+		varintFieldSize(m.RejectHint) + varintFieldSize(m.Vote)
 	if m.Type != nil {
 		size += tagBytes + protowire.SizeVarint(uint64(*m.Type))
 	}
@@ -57,43 +57,43 @@ func EncodeRaft(m *raftpb.Message) []byte {
 		size += pbfield.MessageSize(len(m.Context))
 	}
 	for _, e := range m.Entries {
-		size += pbfield.MessageSize(sizeOfEntry(e))
+		size += pbfield.MessageSize(entrySize(e))
 	}
 
 	b := append(make([]byte, 0, size), KindRaft)
 	if m.Type != nil {
-		b = appendNumber(b, msgType, new(uint64(*m.Type)))
+		b = appendVarintField(b, msgType, new(uint64(*m.Type)))
 	}
-	b = appendNumber(b, msgTo, m.To)
-	b = appendNumber(b, msgFrom, m.From)
-	b = appendNumber(b, msgTerm, m.Term)
-	b = appendNumber(b, msgLogTerm, m.LogTerm)
-	b = appendNumber(b, msgIndex, m.Index)
+	b = appendVarintField(b, msgTo, m.To)
+	b = appendVarintField(b, msgFrom, m.From)
+	b = appendVarintField(b, msgTerm, m.Term)
+	b = appendVarintField(b, msgLogTerm, m.LogTerm)
+	b = appendVarintField(b, msgIndex, m.Index)
 	for _, e := range m.Entries {
-		b = appendEntry(pbfield.BeginMessage(b, msgEntries, sizeOfEntry(e)), e)
+		b = appendEntry(pbfield.BeginMessage(b, msgEntries, entrySize(e)), e)
 	}
-	b = appendNumber(b, msgCommit, m.Commit)
+	b = appendVarintField(b, msgCommit, m.Commit)
 	if m.Reject != nil {
-		b = appendNumber(b, msgReject, new(protowire.EncodeBool(*m.Reject)))
+		b = appendVarintField(b, msgReject, new(protowire.EncodeBool(*m.Reject)))
 	}
-	b = appendNumber(b, msgRejectHint, m.RejectHint)
+	b = appendVarintField(b, msgRejectHint, m.RejectHint)
 	if m.Context != nil {
 		b = pbfield.AppendMessage(b, msgContext, m.Context)
 	}
-	return appendNumber(b, msgVote, m.Vote)
+	return appendVarintField(b, msgVote, m.Vote)
 }
 
 // DecodeRaft decodes the output of EncodeRaft without its first byte. It keeps no reference to b.
 func DecodeRaft(b []byte) (*raftpb.Message, error) {
-	if m := decodeUsual(b); m != nil {
+	if m := decodeFast(b); m != nil {
 		return m, nil
 	}
 	m := &raftpb.Message{}
 	return m, proto.Unmarshal(b, m)
 }
 
-// encodeRare encodes m with the protobuf library.
-func encodeRare(m *raftpb.Message) []byte {
+// encodeSlow encodes m with the protobuf library.
+func encodeSlow(m *raftpb.Message) []byte {
 	b := make([]byte, 1, 1+proto.Size(m))
 	b[0] = KindRaft
 	b, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, m)
@@ -103,16 +103,16 @@ func encodeRare(m *raftpb.Message) []byte {
 	return b
 }
 
-func sizeOfNumber(v *uint64) int {
+func varintFieldSize(v *uint64) int {
 	if v == nil {
 		return 0
 	}
 	return tagBytes + protowire.SizeVarint(*v)
 }
 
-// appendNumber appends a varint field, unless v is nil. It appends a zero too, since the fields of
-// raftpb have explicit presence.
-func appendNumber(b []byte, field byte, v *uint64) []byte {
+// appendVarintField appends a varint field, unless v is nil. It appends a zero too, since the
+// fields of raftpb have explicit presence.
+func appendVarintField(b []byte, field byte, v *uint64) []byte {
 	if v == nil {
 		return b
 	}
@@ -122,8 +122,8 @@ func appendNumber(b []byte, field byte, v *uint64) []byte {
 	return protowire.AppendVarint(append(b, field<<3), *v)
 }
 
-func sizeOfEntry(e *raftpb.Entry) int {
-	size := sizeOfNumber(e.Term) + sizeOfNumber(e.Index)
+func entrySize(e *raftpb.Entry) int {
+	size := varintFieldSize(e.Term) + varintFieldSize(e.Index)
 	if e.Type != nil {
 		size += tagBytes + protowire.SizeVarint(uint64(*e.Type))
 	}
@@ -135,29 +135,29 @@ func sizeOfEntry(e *raftpb.Entry) int {
 
 func appendEntry(b []byte, e *raftpb.Entry) []byte {
 	if e.Type != nil {
-		b = appendNumber(b, entryType, new(uint64(*e.Type)))
+		b = appendVarintField(b, entryType, new(uint64(*e.Type)))
 	}
-	b = appendNumber(appendNumber(b, entryTerm, e.Term), entryIndex, e.Index)
+	b = appendVarintField(appendVarintField(b, entryTerm, e.Term), entryIndex, e.Index)
 	if e.Data != nil {
 		b = pbfield.AppendMessage(b, entryData, e.Data)
 	}
 	return b
 }
 
-// heard is a message together with the scalars that its fields point to, so that decoding needs one
-// allocation.
-type heard struct {
-	message                                                    raftpb.Message
-	kind                                                       raftpb.MessageType
-	reject                                                     bool
-	to, from, term, logTerm, index, commit, rejectHint, ballot uint64
+// messageAlloc is a message together with the scalars that its fields point to, so that decoding
+// needs one allocation.
+type messageAlloc struct {
+	message                                                  raftpb.Message
+	typ                                                      raftpb.MessageType
+	reject                                                   bool
+	to, from, term, logTerm, index, commit, rejectHint, vote uint64
 }
 
-// decodeUsual decodes a common message. It returns nil if b is malformed, or needs the protobuf
+// decodeFast decodes a common message. It returns nil if b is malformed, or needs the protobuf
 // library.
-func decodeUsual(b []byte) *raftpb.Message {
-	h := &heard{}
-	m := &h.message
+func decodeFast(b []byte) *raftpb.Message {
+	a := &messageAlloc{}
+	m := &a.message
 	r := pbfield.Read(b)
 	for r.Next() {
 		switch n := uint64(r.Int); r.Field {
@@ -165,23 +165,23 @@ func decodeUsual(b []byte) *raftpb.Message {
 			if n > uint64(raftpb.MsgForgetLeader) {
 				return nil
 			}
-			h.kind = raftpb.MessageType(n)
-			m.Type = &h.kind
+			a.typ = raftpb.MessageType(n)
+			m.Type = &a.typ
 		case pbfield.Int | msgTo:
-			h.to = n
-			m.To = &h.to
+			a.to = n
+			m.To = &a.to
 		case pbfield.Int | msgFrom:
-			h.from = n
-			m.From = &h.from
+			a.from = n
+			m.From = &a.from
 		case pbfield.Int | msgTerm:
-			h.term = n
-			m.Term = &h.term
+			a.term = n
+			m.Term = &a.term
 		case pbfield.Int | msgLogTerm:
-			h.logTerm = n
-			m.LogTerm = &h.logTerm
+			a.logTerm = n
+			m.LogTerm = &a.logTerm
 		case pbfield.Int | msgIndex:
-			h.index = n
-			m.Index = &h.index
+			a.index = n
+			m.Index = &a.index
 		case pbfield.Bytes | msgEntries:
 			e := decodeEntry(r.Bytes)
 			if e == nil {
@@ -189,19 +189,19 @@ func decodeUsual(b []byte) *raftpb.Message {
 			}
 			m.Entries = append(m.Entries, e)
 		case pbfield.Int | msgCommit:
-			h.commit = n
-			m.Commit = &h.commit
+			a.commit = n
+			m.Commit = &a.commit
 		case pbfield.Int | msgReject:
-			h.reject = protowire.DecodeBool(n)
-			m.Reject = &h.reject
+			a.reject = protowire.DecodeBool(n)
+			m.Reject = &a.reject
 		case pbfield.Int | msgRejectHint:
-			h.rejectHint = n
-			m.RejectHint = &h.rejectHint
+			a.rejectHint = n
+			m.RejectHint = &a.rejectHint
 		case pbfield.Bytes | msgContext:
 			m.Context = append([]byte{}, r.Bytes...)
 		case pbfield.Int | msgVote:
-			h.ballot = n
-			m.Vote = &h.ballot
+			a.vote = n
+			m.Vote = &a.vote
 		default:
 			return nil
 		}
@@ -212,17 +212,17 @@ func decodeUsual(b []byte) *raftpb.Message {
 	return m
 }
 
-// heardEntry is an entry together with the scalars that its fields point to.
-type heardEntry struct {
+// entryAlloc is an entry together with the scalars that its fields point to.
+type entryAlloc struct {
 	entry       raftpb.Entry
 	term, index uint64
-	kind        raftpb.EntryType
+	typ         raftpb.EntryType
 }
 
 // decodeEntry decodes an entry. It returns nil if b is malformed, or needs the protobuf library.
 func decodeEntry(b []byte) *raftpb.Entry {
-	h := &heardEntry{}
-	e := &h.entry
+	a := &entryAlloc{}
+	e := &a.entry
 	r := pbfield.Read(b)
 	for r.Next() {
 		switch n := uint64(r.Int); r.Field {
@@ -230,14 +230,14 @@ func decodeEntry(b []byte) *raftpb.Entry {
 			if n > uint64(raftpb.EntryConfChangeV2) {
 				return nil
 			}
-			h.kind = raftpb.EntryType(n)
-			e.Type = &h.kind
+			a.typ = raftpb.EntryType(n)
+			e.Type = &a.typ
 		case pbfield.Int | entryTerm:
-			h.term = n
-			e.Term = &h.term
+			a.term = n
+			e.Term = &a.term
 		case pbfield.Int | entryIndex:
-			h.index = n
-			e.Index = &h.index
+			a.index = n
+			e.Index = &a.index
 		case pbfield.Bytes | entryData:
 			e.Data = append([]byte{}, r.Bytes...)
 		default:

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// asLibrary encodes a message with the protobuf library.
-func asLibrary(t testing.TB, m *raftpb.Message) []byte {
+// encodeWithLibrary encodes a message with the protobuf library.
+func encodeWithLibrary(t testing.TB, m *raftpb.Message) []byte {
 	t.Helper()
 	b, err := proto.Marshal(m)
 	if err != nil {
@@ -19,19 +19,19 @@ func asLibrary(t testing.TB, m *raftpb.Message) []byte {
 	return append([]byte{KindRaft}, b...)
 }
 
-func TestRaftMessagesAreWrittenAsTheLibraryDoes(t *testing.T) {
-	chance := rand.New(rand.NewPCG(1, 2))
+func TestEncodeRaft_MatchesProtobuf(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
 	number := func() *uint64 {
-		if chance.IntN(3) == 0 {
+		if rng.IntN(3) == 0 {
 			return nil
 		}
-		return new(chance.Uint64() >> chance.IntN(65))
+		return new(rng.Uint64() >> rng.IntN(65))
 	}
-	some := func() []byte {
-		if chance.IntN(3) == 0 {
+	data := func() []byte {
+		if rng.IntN(3) == 0 {
 			return nil
 		}
-		return bytes.Repeat([]byte{byte(chance.Uint32())}, chance.IntN(3)*chance.IntN(100))
+		return bytes.Repeat([]byte{byte(rng.Uint32())}, rng.IntN(3)*rng.IntN(100))
 	}
 	for range 5000 {
 		m := &raftpb.Message{
@@ -43,29 +43,29 @@ func TestRaftMessagesAreWrittenAsTheLibraryDoes(t *testing.T) {
 			Commit:     number(),
 			Vote:       number(),
 			RejectHint: number(),
-			Context:    some(),
+			Context:    data(),
 		}
-		if chance.IntN(9) > 0 {
-			m.Type = raftpb.MessageType(chance.IntN(24)).Enum()
+		if rng.IntN(9) > 0 {
+			m.Type = raftpb.MessageType(rng.IntN(24)).Enum()
 		}
-		if chance.IntN(2) > 0 {
-			m.Reject = new(chance.IntN(2) > 0)
+		if rng.IntN(2) > 0 {
+			m.Reject = new(rng.IntN(2) > 0)
 		}
-		for range chance.IntN(3) {
-			e := &raftpb.Entry{Term: number(), Index: number(), Data: some()}
-			if chance.IntN(2) > 0 {
-				e.Type = raftpb.EntryType(chance.IntN(3)).Enum()
+		for range rng.IntN(3) {
+			e := &raftpb.Entry{Term: number(), Index: number(), Data: data()}
+			if rng.IntN(2) > 0 {
+				e.Type = raftpb.EntryType(rng.IntN(3)).Enum()
 			}
 			m.Entries = append(m.Entries, e)
 		}
-		switch chance.IntN(20) {
+		switch rng.IntN(20) {
 		case 0:
-			m.Snapshot = &raftpb.Snapshot{Data: some()}
+			m.Snapshot = &raftpb.Snapshot{Data: data()}
 		case 1:
 			m.Responses = []*raftpb.Message{{To: number()}}
 		}
 		b := EncodeRaft(m)
-		if want := asLibrary(t, m); !bytes.Equal(b, want) {
+		if want := encodeWithLibrary(t, m); !bytes.Equal(b, want) {
 			t.Fatalf("%v\nis written as %x\nwant          %x", m, b, want)
 		}
 		if got, err := DecodeRaft(b[1:]); err != nil || !proto.Equal(got, m) {
@@ -75,7 +75,7 @@ func TestRaftMessagesAreWrittenAsTheLibraryDoes(t *testing.T) {
 }
 
 // DecodeRaft accepts, rejects and decodes any input as the protobuf library does.
-func FuzzRaftMessagesAreReadAsTheLibraryDoes(f *testing.F) {
+func FuzzDecodeRaft(f *testing.F) {
 	for _, m := range []*raftpb.Message{
 		{},
 		{
@@ -86,7 +86,7 @@ func FuzzRaftMessagesAreReadAsTheLibraryDoes(f *testing.F) {
 		{Type: raftpb.MessageType(99).Enum(), Context: []byte{}, Reject: new(true)},
 		{Entries: []*raftpb.Entry{{Type: raftpb.EntryType(9).Enum()}}},
 	} {
-		f.Add(asLibrary(f, m)[1:])
+		f.Add(encodeWithLibrary(f, m)[1:])
 	}
 	f.Add([]byte{0x10, 1, 0x10, 2})                                // a repeated field
 	f.Add([]byte{0x12, 1, 0})                                      // a wrong wire type
@@ -97,10 +97,10 @@ func FuzzRaftMessagesAreReadAsTheLibraryDoes(f *testing.F) {
 	f.Add(append([]byte{0x10}, bytes.Repeat([]byte{0xff}, 10)...)) // an unterminated varint
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var want raftpb.Message
-		refused := proto.Unmarshal(b, &want)
+		wantErr := proto.Unmarshal(b, &want)
 		got, err := DecodeRaft(b)
-		if (err == nil) != (refused == nil) {
-			t.Fatalf("%x: %v, the library says %v", b, err, refused)
+		if (err == nil) != (wantErr == nil) {
+			t.Fatalf("%x: %v, the library says %v", b, err, wantErr)
 		}
 		if err == nil && !proto.Equal(got, &want) {
 			t.Fatalf("%x is read as %v, want %v", b, got, &want)

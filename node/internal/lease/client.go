@@ -12,42 +12,26 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// TTL is what the leader knows of a lease's time.
-type TTL struct {
-	Granted   int64 // seconds
-	Remaining int64 // seconds, rounded down, never negative; 0 also while the lease is ending
-	Found     bool  // there is such a lease
-}
-
-// Counts counts what happened to leases since this member was opened.
-type Counts struct {
-	// Granted and Revoked were applied here; expired leases are revoked, too.
-	Granted, Revoked uint64
-	// Renewed and Expired were so by this member as leader.
-	Renewed, Expired uint64
-}
-
-// leaseOp is what is asked of the leader about a lease.
-type leaseOp uint8
-
-const (
-	opRenew leaseOp = iota
-	opTime
+var (
+	markLeaseAsksPaced  = mark.Rare("a follower paces its lease requests, as many are unanswered")
+	markLeaseAnswerLate = mark.New("an answer about leases comes late or twice")
 )
 
-// Client are this member's questions on their way to the leader. Those that come in one turn travel as one message, and are answered
-// by one; it is sent again until it is answered, or takes too long.
-type Client struct {
-	env    *core.Env
-	ports  *Ports
-	window *window.Window[leaseItem, TTL, struct{}]
-	// own answers when this member leads.
-	own *Leader
-	// pacedUntil is the earliest time for another message while half of the window is unanswered.
-	pacedUntil port.Instant
+// TTL is the leader's view of a lease's time to live.
+type TTL struct {
+	Granted   int64 // seconds
+	Remaining int64 // seconds, rounded down and never negative; 0 while the lease is expiring
+	Found     bool  // the lease exists
 }
 
-type leaseFlight = window.Batch[leaseItem, TTL, struct{}]
+// Counts counts lease events since this member was opened.
+type Counts struct {
+	// Granted and Revoked count the requests that this member has applied. Revoked includes
+	// expired leases.
+	Granted, Revoked uint64
+	// Renewed and Expired count the leases that this member has renewed and expired as leader.
+	Renewed, Expired uint64
+}
 
 // Ports are the ports of the lease layer.
 type Ports struct {
@@ -73,6 +57,20 @@ func New(c *core.Env, ports *Ports, p core.Proposer, hooks Hooks) (*Client, *Lea
 	return l.own, l
 }
 
+// Client sends this member's renewals and TTL queries to the leader. The operations of one turn
+// share one request and one response. A request is retried until it gets a response or times out.
+type Client struct {
+	env    *core.Env
+	ports  *Ports
+	window *window.Window[leaseItem, TTL, struct{}]
+	// own handles the requests while this member is the leader.
+	own *Leader
+	// pacedUntil is the earliest time for another request while half of the window is in flight.
+	pacedUntil port.Instant
+}
+
+type leaseFlight = window.Batch[leaseItem, TTL, struct{}]
+
 func newLeaseAsks(c *core.Env, ports *Ports, own *Leader) *Client {
 	a := &Client{env: c, ports: ports, own: own}
 	a.window = window.New(window.Options{
@@ -96,29 +94,15 @@ func (a *Client) TimeToLive(id int64, done func(TTL, error)) {
 	a.ask(leaseItem{opTime, id}, done)
 }
 
-func (a *Client) ask(item leaseItem, done func(TTL, error)) {
-	a.env.RequestTurn()
-	switch {
-	case a.env.Stopping() || a.env.Err() != nil:
-		a.env.Later(func() { done(TTL{}, core.ErrStopped) })
-	case a.window.Len() >= a.env.Config().MaxPendingLeaseAsks:
-		a.env.Later(func() { done(TTL{}, rpctypes.ErrGRPCRequestTooManyRequests) })
-	default:
-		a.own.hold(item) // without a quorum the window fills up, and the renewal waits there
-		a.window.Add(a.env.Now(), core.Rank{}, item, 0, done)
-	}
-}
-
-var markLeaseAsksPaced = mark.Rare("a follower paces its lease requests, as many are unanswered")
-
-// Flush sends the queued requests, as far as the window allows.
+// Flush sends the queued operations, as far as the window allows.
 //
-// A leader without a quorum answers nothing, but must still learn of each renewal (see hold). So a
-// follower spreads the second half of its window over two election timeouts, after which such a
-// leader has stepped down.
+// A leader without a quorum sends no responses, but must still learn of each renewal to postpone
+// the expiry. So a follower spreads the second half of its window over two election timeouts, after
+// which such a leader has stepped down.
 func (a *Client) Flush() {
 	size := a.env.Config().Limits.LeaseMessages
-	if a.window.InFlight() > size/2 && a.env.Leader() != 0 && !a.env.IsLeader() && a.window.CanFlush() {
+	following := a.env.Leader() != 0 && !a.env.IsLeader()
+	if a.window.InFlight() > size/2 && following && a.window.CanFlush() {
 		if a.env.Now() < a.pacedUntil {
 			markLeaseAsksPaced.Hit()
 			return
@@ -128,54 +112,20 @@ func (a *Client) Flush() {
 	a.window.Flush(a.env.Now())
 }
 
-// BeginTerm sends every question to the new leader.
+// BeginTerm sends all requests in flight to the new leader.
 func (a *Client) BeginTerm() {
 	if a.env.Leader() != 0 {
 		a.window.ResendAll(a.env.Now())
 	}
 }
 
-// Tick sends again what may have been lost, and gives up what took too long.
+// Tick times out operations, and resends the requests that may have been lost.
 func (a *Client) Tick() { a.window.Tick(a.env.Now()) }
 
-// Stop answers everything that waits.
+// Stop fails all pending operations.
 func (a *Client) Stop() { a.window.StopWith(core.ErrStopped) }
 
-// CanJoin implements carrier.
-func (a *Client) CanJoin(f *leaseFlight, _ *window.Request[leaseItem, TTL]) bool {
-	return len(f.Requests()) < a.env.Config().Limits.LeaseAsksPerMessage
-}
-
-// Send implements carrier: it passes questions to the leader, which may be this member; without one they wait for it.
-func (a *Client) Send(f *leaseFlight) bool {
-	if a.env.Leader() == 0 {
-		return false
-	}
-	r := leaseRequest{Term: a.env.Term(), incarnation: a.env.Incarnation(), Sequence: f.Number(), floor: a.window.Oldest()}
-	r.items = make([]leaseItem, len(f.Requests()))
-	for i := range f.Requests() {
-		r.items[i] = f.Requests()[i].Payload
-	}
-	if a.env.IsLeader() {
-		a.own.take(a.env.ID(), r)
-	} else {
-		a.ports.Network.Send(a.env.Leader(), port.Normal, r.Encode())
-	}
-	return true
-}
-
-// MayBeLost implements carrier: what a leader asks itself is not lost.
-func (a *Client) MayBeLost() bool { return !a.env.IsLeader() }
-
-// TimeoutError implements carrier: it is etcd's word for a question about a lease that took too long.
-func (a *Client) TimeoutError(port.Instant, *leaseFlight) error {
-	if a.env.Leader() == 0 {
-		return rpctypes.ErrGRPCNoLeader
-	}
-	return rpctypes.ErrGRPCTimeout
-}
-
-// Receive takes what the leader answered over the network. Repeated and late answers find nothing that waits for them.
+// Receive handles a response from the leader. It ignores duplicate and late responses.
 func (a *Client) Receive(payload []byte) error {
 	r, err := decodeLeaseAnswer(payload)
 	if err != nil {
@@ -187,9 +137,63 @@ func (a *Client) Receive(payload []byte) error {
 	return nil
 }
 
-var markLeaseAnswerLate = mark.New("an answer about leases comes late or twice")
+// CanJoin implements window.Sender. It limits the operations in one request.
+func (a *Client) CanJoin(f *leaseFlight, _ *window.Request[leaseItem, TTL]) bool {
+	return len(f.Requests()) < a.env.Config().Limits.LeaseAsksPerMessage
+}
 
-// answer answers the questions of one message.
+// Send implements window.Sender. It sends the batch to the leader, which may be this member. The
+// batch waits while there is no leader.
+func (a *Client) Send(f *leaseFlight) bool {
+	if a.env.Leader() == 0 {
+		return false
+	}
+	r := leaseRequest{
+		Term:        a.env.Term(),
+		incarnation: a.env.Incarnation(),
+		Sequence:    f.Number(),
+		floor:       a.window.Oldest(),
+		items:       make([]leaseItem, len(f.Requests())),
+	}
+	for i := range f.Requests() {
+		r.items[i] = f.Requests()[i].Payload
+	}
+	if a.env.IsLeader() {
+		a.own.take(a.env.ID(), r)
+	} else {
+		a.ports.Network.Send(a.env.Leader(), port.Normal, r.Encode())
+	}
+	return true
+}
+
+// MayBeLost implements window.Sender. A leader's request to itself is not lost.
+func (a *Client) MayBeLost() bool { return !a.env.IsLeader() }
+
+// TimeoutError implements window.Sender. It returns etcd's error for a lease operation that timed
+// out.
+func (a *Client) TimeoutError(port.Instant, *leaseFlight) error {
+	if a.env.Leader() == 0 {
+		return rpctypes.ErrGRPCNoLeader
+	}
+	return rpctypes.ErrGRPCTimeout
+}
+
+// ask queues an operation for the next request, or rejects it.
+func (a *Client) ask(item leaseItem, done func(TTL, error)) {
+	a.env.RequestTurn()
+	switch {
+	case a.env.Stopping() || a.env.Err() != nil:
+		a.env.Later(func() { done(TTL{}, core.ErrStopped) })
+	case a.window.Len() >= a.env.Config().MaxPendingLeaseAsks:
+		a.env.Later(func() { done(TTL{}, rpctypes.ErrGRPCRequestTooManyRequests) })
+	default:
+		// On a leader without a quorum, the window fills up and the renewal stays queued.
+		a.own.hold(item)
+		a.window.Add(a.env.Now(), core.Rank{}, item, 0, done)
+	}
+}
+
+// answer completes the operations of one request.
 func (a *Client) answer(sequence uint64, times []TTL) {
 	f := a.window.Find(sequence)
 	if f == nil || len(times) != len(f.Requests()) {
@@ -204,7 +208,7 @@ func (a *Client) answer(sequence uint64, times []TTL) {
 	})
 }
 
-// askAgain has the questions of a message be asked again: this member, as leader, could not answer them.
+// askAgain resends a request at the next tick, because this member could not serve it as leader.
 func (a *Client) askAgain(sequence uint64) {
 	if f := a.window.Find(sequence); f != nil {
 		a.window.MarkUnsent(f)

@@ -8,38 +8,47 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// A cluster that is restored with its old flags has its old ids, as with etcd. So the network does
-// not keep it apart from members that were not restored, or from another backup. Nor does raft: it
-// takes two logs for the same if they have an entry of the same index and term.
+// A cluster that is restored with its old flags keeps its old ids, as in etcd. So the network does
+// not separate it from members that were not restored, or that were restored from another backup.
+// Neither does Raft: it assumes that two logs match if they have an entry with the same index and
+// term.
 //
-// So each history has terms of its own, its era. A founded cluster is in era 0. The era of a
-// restored one follows from the hash of its data. Raft carries it to all who join. members.md, "A
-// cluster that is restored", has the rest.
+// Each history therefore has its own range of terms, its era. A bootstrapped cluster is in era 0.
+// The era of a restored cluster is derived from the hash of its data. Raft carries it to every
+// member that joins. See "A cluster that is restored" in node/members.md.
 
-// eras keeps a member from taking part in another history than its own.
+const (
+	// apartMessagesMin is the number of messages after which a peer of another era is logged. A
+	// member that an older build has restored sends a few before it learns the era.
+	apartMessagesMin = 4
+	// apartTimeouts is the number of election timeouts for which a peer counts as being in another
+	// era after its last message. A peer that stays there campaigns or sends heartbeats more often
+	// than that. A peer that was restored again becomes a follower, and may stay silent.
+	apartTimeouts = 4
+)
+
+// eras keeps a member from taking part in a history other than its own.
 type eras struct {
 	env    *core.Env
 	writer *raftlog.Log
-	// apart has the members that were last heard from another era. Looked up, never ranged over.
-	apart map[port.MemberID]stranger
+	// apart has the peers whose last message came from another era.
+	apart map[port.MemberID]stranger // looked up, never ranged over
 }
 
-// stranger is a member of another era.
+// stranger is a peer in another era.
 type stranger struct {
-	messages int          // of raft, in a row
-	heard    port.Instant // when the last one came
+	messages int          // consecutive Raft messages from another era
+	heard    port.Instant // when the last one arrived
 }
 
-// apartMessagesMin is after how many messages a member of an earlier era is reported. One
-// that an older build has restored sends a few before it has heard of the era.
-const apartMessagesMin = 4
-
-// refuses says whether raft must not get a message: it would take this member, which has a history,
-// into a later era. Messages of earlier eras do no harm, as their terms are lower. Raft answers them,
-// and so a member that an older build has restored comes to this era.
+// refuses records the era of a message, and reports whether the message must be dropped because it
+// would move this member, which has a history, to a later era.
+//
+// Messages of earlier eras are harmless, because their terms are lower. Raft responds to them,
+// which moves a member that an older build has restored to this era.
 func (e *eras) refuses(from port.MemberID, msg *raftpb.Message) bool {
 	if msg.GetTerm() == 0 {
-		return false // a question to the leader has no term
+		return false // a request that is forwarded to the leader has no term
 	}
 	own := e.env.Raft().BasicStatus().GetTerm()
 	if core.EraOf(msg.GetTerm()) == core.EraOf(own) || e.writer.LastTerm() <= core.FirstTerm {
@@ -51,24 +60,21 @@ func (e *eras) refuses(from port.MemberID, msg *raftpb.Message) bool {
 	}
 	n := e.apart[from].messages + 1
 	e.apart[from] = stranger{n, e.env.Now()}
-	if n >= apartMessagesMin && core.IsPowerOfTwo(n) { // ever more seldom
+	if n >= apartMessagesMin && core.IsPowerOfTwo(n) { // log with exponential backoff
 		e.env.Log(port.Error, "rejecting a peer with a different history: only one of the two "+
 			"members was restored from a backup, or they were restored from different backups. "+
 			"To restore the cluster, stop all members, and restore each from the same backup, "+
 			"with the same version of detcdutl. To keep the majority's data, start the diverged "+
 			"member with an empty data directory and --repair-from-peers (see "+
 			"docs/disaster-recovery.md#replace-a-member)",
-			"member", from, "its-term", msg.GetTerm(), "own-term", own, "this-member-was-restored", core.EraOf(own) > 0)
+			"member", from, "its-term", msg.GetTerm(), "own-term", own,
+			"this-member-was-restored", core.EraOf(own) > 0)
 	}
 	return msg.GetTerm() > own
 }
 
-// apartTimeouts is for how many election timeouts a member counts as one of another era. One that
-// still is asks for votes more often, or leads. One that was restored again follows in silence.
-const apartTimeouts = 4
-
-// isApart says whether a member was lately heard from another era. Then nothing that it says counts:
-// its state differs, though it is not corrupt.
+// isApart reports whether a peer has recently sent a message from another era. Its other messages
+// must then be ignored: its state differs from this member's without being corrupt.
 func (e *eras) isApart(id port.MemberID) bool {
 	s, ok := e.apart[id]
 	return ok && e.env.Now().Sub(s.heard) < apartTimeouts*e.env.ElectionTimeout()

@@ -5,14 +5,19 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Heartbeats counts late ones. A leader sends one round of heartbeats a tick. Late ones let followers think of an election.
+// Heartbeats is the task that counts a leader's late heartbeats. A leader sends one round of
+// heartbeats per tick. Late rounds may cause followers to start an election.
 type Heartbeats struct {
-	env *core.Env
 	core.NopTask
-	last port.Instant // when the last round left; 0: this member did not lead then
-	late uint64       // see Status.LateHeartbeats
+	env  *core.Env
+	last port.Instant // the time of the last tick, or 0 if this member did not lead then
+	late uint64
 }
 
+// NewHeartbeats returns the task that counts late heartbeats.
+func NewHeartbeats(c *core.Env) *Heartbeats { return &Heartbeats{env: c} }
+
+// Tick implements core.Task.
 func (h *Heartbeats) Tick(now port.Instant) {
 	if h.env.Role() != core.Leader {
 		h.last = 0
@@ -24,8 +29,5 @@ func (h *Heartbeats) Tick(now port.Instant) {
 	h.last = now
 }
 
-// NewHeartbeats returns the task that counts late heartbeats.
-func NewHeartbeats(c *core.Env) *Heartbeats { return &Heartbeats{env: c} }
-
-// Late counts the heartbeats that left more than two intervals after the previous ones.
+// Late counts the heartbeats that were sent more than two intervals after the previous ones.
 func (h *Heartbeats) Late() uint64 { return h.late }

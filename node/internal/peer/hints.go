@@ -14,78 +14,51 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// CommitHints spread what is committed where there is no leader to do that.
+var markHintTaken = mark.Rare("a member learns from one that does not lead that a change of the " +
+	"members is committed")
+
+// CommitHints is the task that spreads the commit index while there is no leader.
 //
-// Raft takes a change of the members up when it is applied, and only a leader tells what is
-// committed. So when a leader dies within a change, those who are left may count different voters,
-// and the one with the longest log may be the one that does not stand for election: it thinks that
-// it is a learner still, or it alone knows that it is removed. Then nobody is ever elected.
+// A membership change takes effect in Raft when it is applied, and only a leader sends the commit
+// index. So if the leader crashes during a change, the remaining members may disagree about the
+// voters. The member with the longest log may then never campaign: it still considers itself a
+// learner, or it alone knows that it was removed. No leader would ever be elected.
 //
-// So a member without a leader tells the others, each tick, which entry it has applied last. The
-// longest log has that entry, and its member then knows of every change that anybody knows of.
+// A member without a leader therefore sends its last applied entry to the others in every tick. The
+// longest log contains that entry, so its member learns of every change that any member has
+// applied.
 type CommitHints struct {
-	env *core.Env
 	core.NopTask
-	raft     *core.RawNode // is told what is committed
+	env      *core.Env
+	raft     *core.RawNode
 	writer   *raftlog.Log
 	versions *Formats
 	ports    *Ports
-	// ledAt is when the leader was last heard. Raft lets a learner keep a silent one for ever.
+	// ledAt is when the leader was last heard from. Raft never makes a learner forget a silent one.
 	ledAt port.Instant
 }
 
 // NewCommitHints returns the task that spreads the commit index while there is no leader.
-func NewCommitHints(c *core.Env, ports *Ports, raft *core.RawNode, w *raftlog.Log, v *Formats) *CommitHints {
+func NewCommitHints(
+	c *core.Env, ports *Ports, raft *core.RawNode, w *raftlog.Log, v *Formats,
+) *CommitHints {
 	return &CommitHints{env: c, ports: ports, raft: raft, writer: w, versions: v}
 }
 
-// CommitHint names an entry that is committed.
-type CommitHint struct {
-	Index, Term uint64
-	// SenderTerm is the sender's current term, so at least the term that committed the entry. Raft
-	// assumes that a member knows of no commit from a term after its own: it would acknowledge the
-	// entry to a deposed leader that lacks it. 0 from and to builds before format 13.
-	SenderTerm uint64
-}
-
-const (
-	legacyHintBytes = 1 + 2*8
-	hintBytes       = legacyHintBytes + 8
-)
-
-func (h CommitHint) Encode() []byte {
-	b := append(make([]byte, 0, hintBytes), wire.KindCommitHint)
-	b = binary.LittleEndian.AppendUint64(b, h.Index)
-	b = binary.LittleEndian.AppendUint64(b, h.Term)
-	if h.SenderTerm == 0 {
-		return b
-	}
-	return binary.LittleEndian.AppendUint64(b, h.SenderTerm)
-}
-
-func DecodeCommitHint(b []byte) (CommitHint, error) {
-	if len(b) != hintBytes && len(b) != legacyHintBytes {
-		return CommitHint{}, wire.ErrShortMessage
-	}
-	h := CommitHint{Index: binary.LittleEndian.Uint64(b[1:]), Term: binary.LittleEndian.Uint64(b[9:])}
-	if len(b) == hintBytes {
-		h.SenderTerm = binary.LittleEndian.Uint64(b[legacyHintBytes:])
-	}
-	return h, nil
-}
-
-// HeardFrom takes notice of a message of raft.
+// HeardFrom records that a Raft message has arrived from a peer.
 func (h *CommitHints) HeardFrom(from port.MemberID) {
 	if from == h.env.Leader() {
 		h.ledAt = h.env.Now()
 	}
 }
 
-// BeginTerm implements duty.
+// BeginTerm implements core.Task.
 func (h *CommitHints) BeginTerm(uint64) { h.ledAt = h.env.Now() }
 
-// Tick tells the others. A removed member does so in any case: it never finds out that a leader is
-// gone, and it looks for somebody who tells it to go. Older builds expect a hint of no other.
+// Tick implements core.Task. It sends hints if there is no leader.
+//
+// A removed member always sends them. It never notices that the leader is gone, and it needs to
+// reach a peer that tells it to exit. Older builds expect hints only from removed members.
 func (h *CommitHints) Tick(now port.Instant) {
 	silent := !h.env.IsLeader() && now.Sub(h.ledAt) > 2*h.env.ElectionTimeout()
 	leaderless := (h.env.Leader() == 0 || silent) && h.env.Config().KnownFormat >= format.Departures
@@ -107,9 +80,8 @@ func (h *CommitHints) Tick(now port.Instant) {
 	}
 }
 
-var markHintTaken = mark.Rare("a member learns from one that does not lead that a change of the members is committed")
-
-// Receive takes a hint that commits a change of the members. Others would only put elections off.
+// Receive passes a hint to Raft if it commits a membership change. Other hints are ignored, because
+// they would only delay elections.
 func (h *CommitHints) Receive(from port.MemberID, payload []byte) error {
 	told, err := DecodeCommitHint(payload)
 	if err != nil {
@@ -125,15 +97,61 @@ func (h *CommitHints) Receive(from port.MemberID, payload []byte) error {
 		return nil // from another history
 	}
 	markHintTaken.Hit()
-	// Raft takes a commit index from a leader only, and is to forget that one at once. It gets an
-	// append and no heartbeat, so that it compares the entry with its own log: a write may be under
-	// way that replaces what the disk has there.
-	if err := h.raft.Step(&raftpb.Message{
-		Type: raftpb.MsgApp.Enum(), From: new(uint64(from)), To: new(uint64(h.env.ID())),
-		Term:  new(max(s.GetTerm(), told.SenderTerm)),
-		Index: &told.Index, LogTerm: &told.Term, Commit: &told.Index,
-	}); err != nil {
+	// Raft accepts a commit index only from a leader. So the sender poses as one, and is forgotten
+	// at once. The message is a MsgApp, not a heartbeat, so that Raft matches the entry against its
+	// own log: a write in flight may replace the entry that is on disk.
+	msg := &raftpb.Message{
+		Type:    raftpb.MsgApp.Enum(),
+		From:    new(uint64(from)),
+		To:      new(uint64(h.env.ID())),
+		Term:    new(max(s.GetTerm(), told.SenderTerm)),
+		Index:   &told.Index,
+		LogTerm: &told.Term,
+		Commit:  &told.Index,
+	}
+	if err := h.raft.Step(msg); err != nil {
 		return err
 	}
 	return h.raft.ForgetLeader()
+}
+
+const (
+	legacyHintBytes = 1 + 2*8 // without SenderTerm
+	hintBytes       = legacyHintBytes + 8
+)
+
+// CommitHint is the message that names a committed entry.
+type CommitHint struct {
+	// Index and Term identify the entry.
+	Index, Term uint64
+	// SenderTerm is the sender's current term, so at least the term that committed the entry. Raft
+	// assumes that a member knows of no commit from a term after its own: it would acknowledge the
+	// entry to a deposed leader that lacks it. It is 0 from and to builds before format 13.
+	SenderTerm uint64
+}
+
+// DecodeCommitHint decodes a message of wire.KindCommitHint.
+func DecodeCommitHint(b []byte) (CommitHint, error) {
+	if len(b) != hintBytes && len(b) != legacyHintBytes {
+		return CommitHint{}, wire.ErrShortMessage
+	}
+	h := CommitHint{
+		Index: binary.LittleEndian.Uint64(b[1:]),
+		Term:  binary.LittleEndian.Uint64(b[9:]),
+	}
+	if len(b) == hintBytes {
+		h.SenderTerm = binary.LittleEndian.Uint64(b[legacyHintBytes:])
+	}
+	return h, nil
+}
+
+// Encode returns the message, including its kind. It omits a SenderTerm of 0.
+func (h CommitHint) Encode() []byte {
+	b := append(make([]byte, 0, hintBytes), wire.KindCommitHint)
+	b = binary.LittleEndian.AppendUint64(b, h.Index)
+	b = binary.LittleEndian.AppendUint64(b, h.Term)
+	if h.SenderTerm == 0 {
+		return b
+	}
+	return binary.LittleEndian.AppendUint64(b, h.SenderTerm)
 }

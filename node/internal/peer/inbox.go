@@ -12,10 +12,26 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Inbox is how raft hears other members: what they send is held against what this member knows of its log before raft is stepped with it.
+const dataLostAdvice = "Some member runs on an old copy of its data, or has lost it. Do not " +
+	"delete any data directory: it may hold writes that the others lack. Stop all members, and " +
+	"put the right data directory back on that one (docs/disaster-recovery.md#stale-data-directory)"
+
+var (
+	markAskedTooEarly = mark.Staged("a sole voter is asked to confirm a read before an entry of " +
+		"its term is applied")
+	markSwamped = mark.Rare("a follower takes no entries, as their values come faster than they " +
+		"leave its memory")
+	markRaftPanic   = mark.Staged("raft panics on a message, since data was lost")
+	markLogTooShort = mark.Staged("a leader knows that a member has acknowledged more than it " +
+		"has")
+	markLeaderTooShort = mark.Staged("a member acknowledges entries beyond the leader's log")
+)
+
+// Inbox passes the messages of peers to Raft. It first validates each message, and checks it
+// against this member's log.
 type Inbox struct {
 	env    *core.Env
-	raft   *core.RawNode // is stepped with what they send
+	raft   *core.RawNode
 	writer *raftlog.Log
 	eras   eras
 	hooks  Hooks
@@ -37,22 +53,35 @@ type Hooks struct {
 	HandleReady func()
 }
 
+// logCheck keeps a member on an old copy of its data from proposing before a heartbeat exposes it.
+// Its request would carry the incarnation that the right data directory uses next, and that
+// directory would then be refused as stale.
+type logCheck uint8
+
+const (
+	logUnchecked logCheck = iota
+	logSuspect            // the leader assumed a longer log: the member lags, or is an old copy
+	logAccepted           // a heartbeat has not contradicted the log
+)
+
 // NewInbox returns the filter between the network and Raft.
 func NewInbox(c *core.Env, raft *core.RawNode, w *raftlog.Log, hooks Hooks) *Inbox {
-	return &Inbox{env: c, raft: raft, writer: w, eras: eras{env: c, writer: w}, hooks: hooks}
+	return &Inbox{
+		env:    c,
+		raft:   raft,
+		writer: w,
+		eras:   eras{env: c, writer: w},
+		hooks:  hooks,
+	}
 }
 
-// OtherHistory reports whether a member was recently heard from another history.
+// OtherHistory reports whether a peer has recently sent a Raft message from another history.
 func (p *Inbox) OtherHistory(id port.MemberID) bool { return p.eras.isApart(id) }
 
 // LogSuspect reports that a leader assumed a longer log: the member lags, or is an old copy.
 func (p *Inbox) LogSuspect() bool { return p.logCheck == logSuspect }
 
-var markAskedTooEarly = mark.Staged("a sole voter is asked to confirm a read before an entry of its term is applied")
-
-var markSwamped = mark.Rare("a follower takes no entries, as their values come faster than they leave its memory")
-
-// Receive steps raft with another member's message.
+// Receive decodes and validates a Raft message from a peer, and passes it to Step.
 func (p *Inbox) Receive(from port.MemberID, encoded []byte) error {
 	msg, err := wire.DecodeRaft(encoded)
 	if err != nil {
@@ -63,25 +92,27 @@ func (p *Inbox) Receive(from port.MemberID, encoded []byte) error {
 	}
 	switch msg.GetType() {
 	case raftpb.MsgSnap, raftpb.MsgProp:
-		// Snapshots come in chunks, proposals as forwarded batches.
+		// Snapshots arrive in chunks, and proposals as forwarded batches.
 		return fmt.Errorf("unexpected message type %v", msg.GetType())
 	case raftpb.MsgHeartbeatResp:
-		// Raft reads a number there, without a look at the length.
+		// Raft decodes a uint64 from the context without checking its length.
 		if n := len(msg.GetContext()); n != 0 && n < 8 {
 			return fmt.Errorf("%v with a context of %d bytes", msg.GetType(), n)
 		}
 	case raftpb.MsgApp:
 		if len(msg.GetEntries()) > 0 && p.hooks.Backpressure() {
 			markSwamped.Hit()
-			return nil // lost: the leader sends them again
+			return nil // the leader resends the entries
 		}
 	case raftpb.MsgReadIndex:
-		if p.hooks.AnswerReadIndex(from, msg) {
+		answered := p.hooks.AnswerReadIndex(from, msg)
+		if answered {
 			return nil
 		}
 		if p.env.SoleVoter() && !p.env.AppliedOwnTerm() {
+			// Raft would respond at once, with a commit index that may be stale. The peer retries.
 			markAskedTooEarly.Hit()
-			return nil // raft would answer at once: see reads.mayAsk. It is asked again
+			return nil
 		}
 	}
 	if p.hooks.Obsolete(from, msg) {
@@ -90,11 +121,18 @@ func (p *Inbox) Receive(from port.MemberID, encoded []byte) error {
 	return p.Step(from, msg)
 }
 
-var markRaftPanic = mark.Staged("raft panics on a message, since data was lost")
-
-// Step steps raft with a message of another member, unless that shows that data was lost: then the member ends.
+// Step steps Raft with a message from a peer. If the message shows that acknowledged data was lost,
+// the member halts instead.
 func (p *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
-	if p.env.Err() != nil || p.hooks.Paused() || p.eras.refuses(from, msg) || p.contradicts(from, msg) {
+	if p.env.Err() != nil || p.hooks.Paused() {
+		return nil
+	}
+	rejected := p.eras.refuses(from, msg)
+	if rejected {
+		return nil
+	}
+	halted := p.contradicts(from, msg)
+	if halted {
 		return nil
 	}
 	defer func() {
@@ -107,41 +145,48 @@ func (p *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 			panic(cause)
 		}
 		markRaftPanic.Hit()
-		// Raft can't be used any more, and is not: this member has ended.
-		p.env.Halt(fmt.Errorf("%w: raft can't go on with the %v that member %x has sent (term %d, entry %d, commit %d): %s. %s", core.ErrDataLost, msg.GetType(), uint64(from),
+		// Raft is unusable after a panic. A halted member never calls it again.
+		p.env.Halt(fmt.Errorf("%w: raft can't go on with the %v that member %x has sent "+
+			"(term %d, entry %d, commit %d): %s. %s",
+			core.ErrDataLost, msg.GetType(), uint64(from),
 			msg.GetTerm(), msg.GetIndex(), msg.GetCommit(), string(said), dataLostAdvice))
 	}()
 	return p.raft.Step(msg)
 }
 
-const dataLostAdvice = "Some member runs on an old copy of its data, or has lost it. Do not " +
-	"delete any data directory: it may hold writes that the others lack. Stop all members, and " +
-	"put the right data directory back on that one (docs/disaster-recovery.md#stale-data-directory)"
-
-var (
-	markLogTooShort    = mark.Staged("a leader knows that a member has acknowledged more than it has")
-	markLeaderTooShort = mark.Staged("a member acknowledges entries beyond the leader's log")
-)
-
-// contradicts says whether a message tells that entries are missing that were acknowledged, and ends the member then.
+// contradicts halts the member if a message proves that acknowledged entries are missing from its
+// log. It reports whether it did.
 func (p *Inbox) contradicts(from port.MemberID, msg *raftpb.Message) bool {
 	switch {
-	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetCommit()):
-		markLogTooShort.Hit()
-		p.env.Halt(fmt.Errorf("%w: leader %x (term %d) knows that this member had acknowledged the log up to entry %d at least, but its log ends with entry %d. %s",
-			core.ErrStaleData, uint64(from), msg.GetTerm(), msg.GetCommit(), p.writer.LastIndex(), core.StaleDataAdvice))
-	case msg.GetType() == raftpb.MsgAppResp && !msg.GetReject() && p.env.Role() == core.Leader && msg.GetTerm() == p.raft.BasicStatus().GetTerm() && p.endsBefore(msg.GetIndex()):
-		markLeaderTooShort.Hit()
-		p.env.Halt(fmt.Errorf("%w: member %x (term %d) has the log up to entry %d, but this member, which leads, has it only up to entry %d: the data of this member, or of "+
-			"the majority that has elected it, is not what it was. %s", core.ErrDataLost, uint64(from), msg.GetTerm(), msg.GetIndex(), p.writer.LastIndex(), dataLostAdvice))
-	default:
-		p.checkLog(msg)
-		return false
+	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= p.raft.BasicStatus().GetTerm():
+		missing := p.endsBefore(msg.GetCommit())
+		if missing {
+			markLogTooShort.Hit()
+			p.env.Halt(fmt.Errorf("%w: leader %x (term %d) knows that this member had "+
+				"acknowledged the log up to entry %d at least, but its log ends with entry %d. %s",
+				core.ErrStaleData, uint64(from), msg.GetTerm(),
+				msg.GetCommit(), p.writer.LastIndex(), core.StaleDataAdvice))
+			return true
+		}
+	case msg.GetType() == raftpb.MsgAppResp && !msg.GetReject() &&
+		p.env.Role() == core.Leader && msg.GetTerm() == p.raft.BasicStatus().GetTerm():
+		missing := p.endsBefore(msg.GetIndex())
+		if missing {
+			markLeaderTooShort.Hit()
+			p.env.Halt(fmt.Errorf("%w: member %x (term %d) has the log up to entry %d, but this "+
+				"member, which leads, has it only up to entry %d: the data of this member, or of "+
+				"the majority that has elected it, is not what it was. %s",
+				core.ErrDataLost, uint64(from), msg.GetTerm(),
+				msg.GetIndex(), p.writer.LastIndex(), dataLostAdvice))
+			return true
+		}
 	}
-	return true
+	p.checkLog(msg)
+	return false
 }
 
-// endsBefore says whether this member's log ends before an entry. Raft may have entries that it has not handed over yet: they are taken in first.
+// endsBefore reports whether this member's log ends before index. Raft may hold entries that it has
+// not returned in a Ready yet, so the Ready is handled before the log counts as too short.
 func (p *Inbox) endsBefore(index uint64) bool {
 	if index <= p.writer.LastIndex() {
 		return false
@@ -150,17 +195,7 @@ func (p *Inbox) endsBefore(index uint64) bool {
 	return p.env.Err() == nil && index > p.writer.LastIndex()
 }
 
-// logCheck keeps an old copy from proposing before a heartbeat exposes it. Its request would carry
-// the incarnation that the right data directory uses next, which would then be refused as stale.
-type logCheck uint8
-
-const (
-	logUnchecked logCheck = iota
-	logSuspect            // the leader assumed a longer log: the member lags, or is an old copy
-	logAccepted           // a heartbeat has not contradicted the log
-)
-
-// checkLog updates logCheck from a Raft message that has not exposed the member.
+// checkLog updates logCheck from a Raft message that has not exposed the member as an old copy.
 func (p *Inbox) checkLog(msg *raftpb.Message) {
 	if p.logCheck == logAccepted || msg.GetTerm() < p.env.Term() {
 		return

@@ -8,26 +8,32 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// LeaderWait keeps the calls of clients that require a leader while there is none.
+var (
+	markLeaderCame = mark.New("a call that requires a leader waits until there is one")
+	markLeaderLate = mark.New("a call that requires a leader is refused after it has waited for " +
+		"one")
+)
+
+// LeaderWait holds the calls that require a leader while there is none.
 //
-// etcd refuses such a call where its member knows of no leader. But an etcd member names a leader
-// that has died until an election timeout has passed, so its clients hardly ever see that. This one
-// forgets it within milliseconds (failover), which is just when the clients of the dead member come
-// over. So a call waits, and is refused only when there has been no leader for an election timeout.
-// After a start that time counts from the first tick.
+// etcd rejects such a call if the member knows no leader. Its clients rarely see that error,
+// because an etcd member keeps naming a dead leader for an election timeout. With Failover, a
+// member forgets the leader within milliseconds, just when that leader's clients reconnect to it.
+// So a call waits, and is rejected only when there has been no leader for an election timeout.
+// After startup, that time counts from the first tick.
 type LeaderWait struct {
 	env     *core.Env
-	started port.Instant // the first tick
+	started port.Instant // the time of the first tick
 	ticked  bool         // started is set
 	tooLong bool         // there has been no leader for an election timeout
 	waiting []func(error)
 }
 
-var (
-	markLeaderCame = mark.New("a call that requires a leader waits until there is one")
-	markLeaderLate = mark.New("a call that requires a leader is refused after it has waited for one")
-)
+// NewLeaderWait returns the task that holds calls until there is a leader.
+func NewLeaderWait(c *core.Env) *LeaderWait { return &LeaderWait{env: c} }
 
+// Await calls done, at the end of this turn or a later one, once a leader is known. done gets
+// ErrGRPCNoLeader if there has been no leader for an election timeout.
 func (l *LeaderWait) Await(done func(error)) {
 	l.env.RequestTurn()
 	switch {
@@ -44,10 +50,11 @@ func (l *LeaderWait) Await(done func(error)) {
 	}
 }
 
-// Expected says whether there is no leader, and has not been for less than an election timeout.
+// Expected reports whether the member has been without a leader for less than an election timeout.
+// It is false if there is a leader.
 func (l *LeaderWait) Expected() bool { return l.env.Leader() == 0 && !l.tooLong }
 
-// BeginTerm implements duty.
+// BeginTerm implements core.Task. It releases the waiting calls if there is a leader.
 func (l *LeaderWait) BeginTerm(uint64) {
 	if l.env.Leader() != 0 {
 		l.tooLong = false
@@ -56,21 +63,24 @@ func (l *LeaderWait) BeginTerm(uint64) {
 	}
 }
 
-// Tick implements duty.
+// Tick implements core.Task. It rejects the waiting calls after an election timeout.
 func (l *LeaderWait) Tick(now port.Instant) {
 	if !l.ticked {
-		l.started, l.ticked = now, true
+		l.started = now
+		l.ticked = true
 	}
-	if l.env.Leader() == 0 && now.Sub(max(l.started, l.env.LeaderLostAt())) >= l.env.ElectionTimeout() {
+	since := max(l.started, l.env.LeaderLostAt())
+	if l.env.Leader() == 0 && now.Sub(since) >= l.env.ElectionTimeout() {
 		l.tooLong = true
 		markLeaderLate.HitIf(len(l.waiting) > 0)
 		l.answer(rpctypes.ErrGRPCNoLeader)
 	}
 }
 
-// Stop implements duty.
+// Stop implements core.Task. It fails the waiting calls.
 func (l *LeaderWait) Stop() { l.answer(core.ErrStopped) }
 
+// answer completes all waiting calls with err.
 func (l *LeaderWait) answer(err error) {
 	waiting := l.waiting
 	l.waiting = nil
@@ -78,6 +88,3 @@ func (l *LeaderWait) answer(err error) {
 		l.env.Later(func() { done(err) })
 	}
 }
-
-// NewLeaderWait returns the task that holds calls until there is a leader.
-func NewLeaderWait(c *core.Env) *LeaderWait { return &LeaderWait{env: c} }

@@ -7,26 +7,32 @@ import (
 	"github.com/detcd/detcd/node/internal/core"
 )
 
-// A request is abandoned when its caller has gone, or its deadline has passed. Its outcome is unknown
-// to the caller, who may go on to write the same key elsewhere. So it is never sent again: it would
-// come back seconds later, over the newer write. etcd drops such a request, too.
+// A request is abandoned when its caller has disconnected or its deadline has passed. The caller
+// does not know the outcome, and may write the same key again through another member. An abandoned
+// request is therefore never sent again: it could overwrite the newer write seconds later. etcd
+// drops such a request, too.
 //
-// A batch has many callers. While no copy of it has left, abandoned requests are just taken out.
-// After that it must stay as it is, under its number, for as long as a copy could be applied: else a
-// request would be applied twice, or be given another one's answer. So it is held: not sent, and
-// answered if it is applied. Each copy is for the leader of one term. Once an entry of a later term
-// is applied none can be any more, and the requests that are still wanted go on in a new batch.
-
-func (p *proposal) abandoned() bool { return p.patience != nil && p.patience.Ended() != nil }
+// A batch has many callers. Until the batch is sent, abandoned requests are simply removed from it.
+// Afterwards it must keep its content and its sequence number for as long as a copy can be applied.
+// Otherwise a request could be applied twice, or get the response to another request. So the batch
+// is parked: it is not sent again, but its callers get their responses if it is applied.
+//
+// Each copy is addressed to the leader of one term. Once an entry of a later term is applied, no
+// copy can be applied any more, and the remaining requests move to a new batch.
 
 var (
-	markAbandoned = mark.New("a request is dropped, as its caller has gone and no copy of it can be applied")
-	markHeld      = mark.New("a batch is not sent again, as one of its callers has gone")
-	markRepacked  = mark.Rare("the requests of a held batch that are still wanted go on in a new one")
+	markAbandoned = mark.New("a request is dropped, as its caller has gone and no copy of it " +
+		"can be applied")
+	markHeld     = mark.New("a batch is not sent again, as one of its callers has gone")
+	markRepacked = mark.Rare("the requests of a held batch that are still wanted go on in a " +
+		"new one")
 )
 
-// weed deals with the abandoned requests of a flight that is about to be sent. It says whether there
-// is anything to send.
+// abandoned reports whether the caller has stopped waiting.
+func (p *proposal) abandoned() bool { return p.patience != nil && p.patience.Ended() != nil }
+
+// weed removes the abandoned requests from a batch that is about to be sent, or parks the batch if
+// it was sent before. It reports whether there is anything to send.
 func (p *Proposals) weed(f *batchFlight) bool {
 	abandoned := func(r proposed) bool { return r.Payload.abandoned() }
 	switch {
@@ -43,15 +49,17 @@ func (p *Proposals) weed(f *batchFlight) bool {
 	return !f.Done()
 }
 
-// repack lets the held batches go on of which no copy can be applied any more.
+// repack resubmits the parked batches of which no copy can be applied any more.
 func (p *Proposals) repack() {
 	_, applied := p.env.Machine().Applied()
+	wanted := func(r proposed) bool { return !r.Payload.abandoned() }
 	for f := range p.window.Parked {
-		if f.State.until >= applied || p.env.Machine().Seen(uint64(p.env.ID()), p.env.Incarnation(), f.Number()) {
+		if f.State.until >= applied ||
+			p.env.Machine().Seen(uint64(p.env.ID()), p.env.Incarnation(), f.Number()) {
 			continue
 		}
 		if p.window.HasCapacity(f.Class()) {
-			markRepacked.HitIf(slices.ContainsFunc(f.Requests(), func(r proposed) bool { return !r.Payload.abandoned() }))
+			markRepacked.HitIf(slices.ContainsFunc(f.Requests(), wanted))
 			p.window.Resubmit(p.env.Now(), f)
 		}
 	}

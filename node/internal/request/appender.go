@@ -12,20 +12,28 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Appender are the batches, of any member, that this member as leader of its term has put into its log and not applied yet. A batch that is
-// forwarded again meanwhile is not appended again. (Should one be, it is not applied again.)
+var (
+	markForwardedLate   = mark.New("a batch is sent to a member that leads no more")
+	markForwardedTwice  = mark.New("a batch comes to the leader again, and is in its log already")
+	markProposalDropped = mark.Rare("raft drops a proposal, mostly as it hands leadership over")
+)
+
+// Appender appends the batches of all members to the leader's Raft log. It tracks each batch until
+// it is applied, so that a retry is not appended again. This only saves log space: the state
+// machine would not apply a duplicate.
 type Appender struct {
 	env  *core.Env
-	raft *core.RawNode // batches and changes of the members go into its log
-	// inLog has these batches, each with the leases that it ends.
+	raft *core.RawNode
+	// inLog has the batches that were appended in this term and are not applied yet, each with the
+	// leases that it revokes.
 	inLog map[statemachine.Origin][]int64 // looked up, never ranged over
-	// ending counts, for each lease, the requests in these batches that end it.
+	// ending counts, for each lease, the requests in these batches that revoke it.
 	ending map[int64]int // looked up, never ranged over
-	// changes go into the log one at a time; see changelog.go.
+	// changes holds the membership changes, which enter the log one at a time.
 	changes changeLog
-	// knows is acquaintance.knows.
+	// knows is Hooks.HasStarted.
 	knows func(id port.MemberID) bool
-	// scratch is for a forwarded batch, which is only looked at here.
+	// scratch is reused to decode forwarded batches, which are only inspected here.
 	scratch statemachine.Scratch
 }
 
@@ -46,16 +54,14 @@ func (r *Appender) Unapplied() int { return len(r.inLog) }
 // QueuedChanges counts the membership changes that wait to enter this leader's log.
 func (r *Appender) QueuedChanges() int { return len(r.changes.waiting) }
 
-// BeginTerm forgets what this member did as leader of another term.
+// BeginTerm discards the state of the previous term.
 func (r *Appender) BeginTerm() {
 	clear(r.inLog)
 	clear(r.ending)
 	r.changes = changeLog{}
 }
 
-var markForwardedLate = mark.New("a batch is sent to a member that leads no more")
-
-// Receive takes another member's batch.
+// Receive handles a batch that a follower has forwarded.
 func (r *Appender) Receive(from port.MemberID, payload []byte) error {
 	f, err := decodeForward(payload)
 	if err != nil {
@@ -63,7 +69,7 @@ func (r *Appender) Receive(from port.MemberID, payload []byte) error {
 	}
 	if !r.env.IsLeader() || r.env.Stopping() || f.term != 0 && f.term != r.env.Term() {
 		markForwardedLate.Hit()
-		return nil // the follower sends it again, to whoever leads then
+		return nil // the follower retries with the next leader
 	}
 	e, err := r.scratch.Decode(f.batch, r.env.Config().KnownFormat)
 	defer r.scratch.Forget()
@@ -75,12 +81,23 @@ func (r *Appender) Receive(from port.MemberID, payload []byte) error {
 	return nil
 }
 
-var (
-	markForwardedTwice  = mark.New("a batch comes to the leader again, and is in its log already")
-	markProposalDropped = mark.Rare("raft drops a proposal, mostly as it hands leadership over")
-)
+// EntryApplied stops tracking a batch that has been applied.
+func (r *Appender) EntryApplied(e *statemachine.Envelope) {
+	for _, id := range r.inLog[e.Origin] {
+		r.ending[id]--
+		if r.ending[id] == 0 {
+			delete(r.ending, id)
+		}
+	}
+	delete(r.inLog, e.Origin)
+	r.changeApplied(e)
+}
 
-// add appends an encoded batch to the log of this leader, unless it is there already. It reports whether it is there.
+// Revoking reports whether an unapplied batch of this leader revokes the lease.
+func (r *Appender) Revoking(lease int64) bool { return r.ending[lease] > 0 }
+
+// add appends an encoded batch to the leader's log, unless it is a duplicate. It reports whether
+// the leader now has the batch.
 func (r *Appender) add(e *statemachine.Envelope, encoded []byte) bool {
 	if _, ok := r.inLog[e.Origin]; ok {
 		markForwardedTwice.Hit()
@@ -91,7 +108,8 @@ func (r *Appender) add(e *statemachine.Envelope, encoded []byte) bool {
 	}
 	if err := r.raft.Propose(encoded); err != nil {
 		markProposalDropped.Hit()
-		// Dropped: raft hands leadership over, has heard of another leader in this very turn, or has too much that is not committed. It is sent again later.
+		// Raft drops a proposal during a leadership transfer, if it has learned of another leader
+		// in this turn, or if too many entries are uncommitted. The proposer retries.
 		if !errors.Is(err, raft.ErrProposalDropped) {
 			r.env.Log(port.Warn, "raft refused a proposal", "error", err)
 		}
@@ -105,21 +123,7 @@ func (r *Appender) add(e *statemachine.Envelope, encoded []byte) bool {
 	return true
 }
 
-// EntryApplied notes that a batch is applied.
-func (r *Appender) EntryApplied(e *statemachine.Envelope) {
-	for _, id := range r.inLog[e.Origin] {
-		if r.ending[id]--; r.ending[id] == 0 {
-			delete(r.ending, id)
-		}
-	}
-	delete(r.inLog, e.Origin)
-	r.changeApplied(e)
-}
-
-// Revoking says whether a request that ends a lease is in this leader's log and not applied yet.
-func (r *Appender) Revoking(lease int64) bool { return r.ending[lease] > 0 }
-
-// RevokedLeases lists the leases that a batch ends, unless it is refused.
+// RevokedLeases returns the leases that the requests revoke if they succeed.
 func RevokedLeases(requests []*pb.InternalRaftRequest) (ids []int64) {
 	for _, r := range requests {
 		if r.GetLeaseRevoke() != nil {

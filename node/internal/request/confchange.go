@@ -13,35 +13,91 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// This file is how changes of the members come into a leader's log: one at a time.
+// A leader appends membership changes to its log one at a time.
 //
-// Two configurations that follow each other have a member in common in any two of their majorities, as they differ by one member. Those further apart need not. So raft
-// takes no change while one may be in the log that is not applied, and says nothing: it writes an empty entry in the place of the change. Here a change waits for
-// its turn.
+// Consecutive configurations differ by one member, so any two of their quorums intersect. That does
+// not hold for configurations that are further apart. Raft therefore accepts no change while its
+// log may have an unapplied one. It returns no error, but appends an empty entry instead. So
+// changes are queued here until Raft will accept them.
 //
-// A new leader waits, too, until an entry of its own term is applied. Raft itself does not ask for that where its log had nothing left to apply. But then another
-// member may have a change of an earlier term in its log, and may be elected with it, while this leader makes another change: two majorities without a common member.
-// (etcd-io/raft 456; Ongaro's note of 2015 on changes of one member at a time.)
+// A new leader also waits until it has applied an entry of its own term. Raft does not require that
+// if its log has no unapplied entries. But another member may have a change of an earlier term in
+// its log, and may be elected with it while this leader makes a different change. The two quorums
+// need not intersect. See etcd-io/raft 456, and Ongaro's note of 2015 on single-server membership
+// changes.
 
-// changeLog is a leader's changes that are not applied yet.
+var (
+	markChangeWaits = mark.New("a change of the members waits for the one before it, or for an " +
+		"entry of the leader's term")
+	markChangeLone = mark.Rare("a change of the members waits for the second of two voters, " +
+		"which has not started yet")
+	markChangeHandOver = mark.Rare("a leader that is to be removed hands leadership over first")
+	markChangeRefused  = mark.Rare("raft does not take a change of the members")
+)
+
+// changeLog holds a leader's unapplied membership changes.
 type changeLog struct {
-	// logged is the origin of the one that is in the log; zero: none.
+	// logged is the origin of the change that is in the log, or zero.
 	logged statemachine.Origin
-	// waiting come after it, in the order in which they came.
+	// waiting are the changes that are not in the log yet, oldest first.
 	waiting []*waitingChange
-	// handedOver: this leader was to be removed, and has asked another member to lead first.
+	// handedOver is set once this leader has tried to transfer leadership before its own removal.
 	handedOver bool
-	// early: the next change has found no entry of this leader's term applied.
+	// early is set while the next change waits for an entry of the leader's term to be applied.
 	early bool
 }
 
+// waitingChange is a membership change that is not in the log yet.
 type waitingChange struct {
 	envelope *statemachine.Envelope
 	encoded  []byte
 	came     port.Instant
 }
 
-// addChange takes an envelope with a change. It reports whether this leader has it: in the log, or waiting to go there.
+// AppendNextConfChange appends the oldest queued membership change to the log, if that is safe now.
+func (r *Appender) AppendNextConfChange() {
+	c := &r.changes
+	for len(c.waiting) > 0 && r.env.Now().Sub(c.waiting[0].came) > r.env.Config().RequestTimeout {
+		c.waiting = c.waiting[1:] // its caller has timed out, and may no longer want the change
+	}
+	if len(c.waiting) == 0 {
+		return
+	}
+	c.early = !r.env.AppliedOwnTerm()
+	// Raft's applied index may lag behind the state machine's. It advances only when all entries of
+	// a MsgStorageApply are applied.
+	applied, _ := r.env.Machine().Applied()
+	underWay := c.logged != (statemachine.Origin{}) || r.raft.BasicStatus().Applied < applied
+	if underWay || !r.env.IsLeaderIn(r.env.Term()) || c.early {
+		markChangeWaits.Hit()
+		return
+	}
+	if r.awaitsOther() {
+		markChangeLone.Hit()
+		return
+	}
+	next := c.waiting[0]
+	transferring := r.removesLeader(next.envelope.Change)
+	if transferring {
+		return // retried in a later turn
+	}
+	appended := r.proposeChange(next)
+	if !appended {
+		return // retried in a later turn
+	}
+	c.logged = next.envelope.Origin
+	c.waiting = c.waiting[1:]
+	r.inLog[c.logged] = nil
+}
+
+// ConfChangeDue reports whether a membership change has waited for an entry of this leader's term,
+// and that entry is now applied.
+func (r *Appender) ConfChangeDue() bool {
+	return r.changes.early && len(r.changes.waiting) > 0 && r.env.AppliedOwnTerm()
+}
+
+// addChange queues an envelope with a membership change. It reports whether the leader now has the
+// change, in its log or in the queue.
 func (r *Appender) addChange(e *statemachine.Envelope, encoded []byte) bool {
 	c := &r.changes
 	same := func(w *waitingChange) bool { return w.envelope.Origin == e.Origin }
@@ -57,56 +113,20 @@ func (r *Appender) addChange(e *statemachine.Envelope, encoded []byte) bool {
 	return true
 }
 
-var (
-	markChangeWaits    = mark.New("a change of the members waits for the one before it, or for an entry of the leader's term")
-	markChangeLone     = mark.Rare("a change of the members waits for the second of two voters, which has not started yet")
-	markChangeHandOver = mark.Rare("a leader that is to be removed hands leadership over first")
-)
-
-// AppendNextConfChange puts the change that has waited longest into the log, if none is under way.
-func (r *Appender) AppendNextConfChange() {
-	c := &r.changes
-	for len(c.waiting) > 0 && r.env.Now().Sub(c.waiting[0].came) > r.env.Config().RequestTimeout {
-		c.waiting = c.waiting[1:] // its caller has given up, and may have decided otherwise
-	}
-	if len(c.waiting) == 0 {
-		return
-	}
-	c.early = !r.env.AppliedOwnTerm()
-	// Raft may count fewer entries as applied than the state has: it is told of a whole message's.
-	applied, _ := r.env.Machine().Applied()
-	underWay := c.logged != (statemachine.Origin{}) || r.raft.BasicStatus().Applied < applied
-	if underWay || !r.env.IsLeaderIn(r.env.Term()) || c.early {
-		markChangeWaits.Hit()
-		return
-	}
-	if r.awaitsOther() {
-		markChangeLone.Hit()
-		return
-	}
-	next := c.waiting[0]
-	if r.removesLeader(next.envelope.Change) || !r.proposeChange(next) {
-		return // it is tried again in a later turn
-	}
-	c.logged, c.waiting = next.envelope.Origin, c.waiting[1:]
-	r.inLog[c.logged] = nil
-}
-
-// ConfChangeDue says whether a change has waited for an entry of this leader's term, which is now
-// applied.
-func (r *Appender) ConfChangeDue() bool {
-	return r.changes.early && len(r.changes.waiting) > 0 && r.env.AppliedOwnTerm()
-}
-
-// awaitsOther says whether this leader and one more member vote, and that one has yet to begin. Nothing can be committed without it. It is let in only as long as the log has no
-// change that is not applied (acquaintance.paired), so a change in the log would keep it out for ever.
+// awaitsOther reports whether there are two voters, and the other one has never started. Nothing
+// can be committed without that voter. It is admitted only while the log has no unapplied
+// membership change (see membership.Admission), so appending one would lock it out forever.
 func (r *Appender) awaitsOther() bool {
 	voters := r.env.ConfState().GetVoters()
-	return len(voters) == 2 && slices.ContainsFunc(voters, func(id uint64) bool { return id != uint64(r.env.ID()) && !r.knows(port.MemberID(id)) })
+	return len(voters) == 2 && slices.ContainsFunc(voters, func(id uint64) bool {
+		return id != uint64(r.env.ID()) && !r.knows(port.MemberID(id))
+	})
 }
 
-// removesLeader says whether a change would remove this leader, which then has somebody else lead first. So the cluster is not without a leader for an election
-// timeout, and whoever leads when the change is applied stays to tell the others that it is. It is tried once: where nobody can take over, the change goes on.
+// removesLeader starts a leadership transfer if the change removes this leader, and reports whether
+// it did. The transfer spares the cluster an election timeout without a leader. Also, the leader
+// that applies the change then stays to send the commit index to the others. The transfer is tried
+// only once. If no member can take over, the change proceeds.
 func (r *Appender) removesLeader(c *statemachine.MemberChange) bool {
 	if c.Kind != statemachine.Remove || c.Member.ID != uint64(r.env.ID()) || r.changes.handedOver {
 		return false
@@ -122,22 +142,25 @@ func (r *Appender) removesLeader(c *statemachine.MemberChange) bool {
 	return true
 }
 
-var markChangeRefused = mark.Rare("raft does not take a change of the members")
-
-// proposeChange puts a change into the log. It reports whether it is there.
+// proposeChange proposes a membership change to Raft, and reports whether Raft appended it.
 func (r *Appender) proposeChange(w *waitingChange) bool {
 	entries := []*raftpb.Entry{core.ChangeEntry(w.envelope.Change, w.encoded)}
-	err := r.raft.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(uint64(r.env.ID())), Entries: entries})
+	err := r.raft.Step(&raftpb.Message{
+		Type:    raftpb.MsgProp.Enum(),
+		From:    new(uint64(r.env.ID())),
+		Entries: entries,
+	})
 	if err != nil && !errors.Is(err, raft.ErrProposalDropped) {
 		r.env.Log(port.Warn, "raft rejected a membership change", "error", err)
 	}
-	// Raft puts an empty entry into this list where it does not take the change.
+	// If Raft refuses the change, it replaces the entry in this slice with an empty one.
 	taken := err == nil && entries[0].GetType() == raftpb.EntryConfChange
 	markChangeRefused.HitIf(!taken)
 	return taken
 }
 
-// changeApplied notes that an envelope is applied. The next change goes into the log in the next turn: raft learns of this one only after this call.
+// changeApplied unblocks the queue if e is the change in the log. The next change is appended in
+// the next turn, because Raft learns that this one is applied only after this call.
 func (r *Appender) changeApplied(e *statemachine.Envelope) {
 	if c := &r.changes; e.Origin == c.logged && e.Change != nil {
 		c.logged = statemachine.Origin{}

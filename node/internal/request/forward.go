@@ -6,18 +6,28 @@ import (
 	"github.com/detcd/detcd/node/internal/wire"
 )
 
-// forward is a batch on its way to the leader of a term; 0: of any.
+// forward is the message in which a follower sends a batch to the leader.
 type forward struct {
-	term  uint64
+	term  uint64 // only the leader of this term may append the batch; 0: any leader
 	batch []byte
+}
+
+// ForwardedBatch returns the encoded batch in a message of the kind "forward", or nil if the
+// message is too short. It is for observers, such as the simulator.
+func ForwardedBatch(payload []byte) []byte {
+	f, _ := decodeForward(payload)
+	return f.batch
 }
 
 func (f forward) encode() []byte {
 	b := make([]byte, 0, 1+8+len(f.batch))
 	if f.term == 0 {
-		return append(append(b, wire.KindForward), f.batch...)
+		b = append(b, wire.KindForward)
+	} else {
+		b = append(b, wire.KindForwardIn)
+		b = binary.LittleEndian.AppendUint64(b, f.term)
 	}
-	return append(binary.LittleEndian.AppendUint64(append(b, wire.KindForwardIn), f.term), f.batch...)
+	return append(b, f.batch...)
 }
 
 func decodeForward(b []byte) (forward, error) {
@@ -27,11 +37,5 @@ func decodeForward(b []byte) (forward, error) {
 	case len(b) < 1+8:
 		return forward{}, wire.ErrShortMessage
 	}
-	return forward{binary.LittleEndian.Uint64(b[1:]), b[1+8:]}, nil
-}
-
-// ForwardedBatch returns the encoded batch in a message of the kind "forward", for who looks on.
-func ForwardedBatch(payload []byte) []byte {
-	f, _ := decodeForward(payload) // none, if the message is too short
-	return f.batch
+	return forward{term: binary.LittleEndian.Uint64(b[1:]), batch: b[1+8:]}, nil
 }

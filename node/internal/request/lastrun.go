@@ -13,33 +13,21 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// A member on an old copy of its data recognizes that when it applies a request from a run it has
-// forgotten (oldcopy.go). By then it may have elected a lagging peer, whose log then outranks the
-// one with the acknowledged writes. So each election message is preceded by the same evidence: the
-// receiver's last run that appears in the sender's log. Like any message it can be lost.
-
-// lastRun is that evidence.
-type lastRun struct {
-	term        uint64 // the sender's, which identifies its era
-	incarnation uint64 // the receiver's
-}
+// A member on an old copy of its data detects that when it applies a request from a run that it has
+// forgotten (see stale.go). By then it may have elected a lagging peer, whose log then outranks the
+// log with the acknowledged writes. So each election message is preceded by the same evidence: the
+// receiver's last incarnation that appears in the sender's log. Like any message, it can be lost.
 
 const lastRunBytes = 1 + 2*8
 
-func (r lastRun) encode() []byte {
-	b := append(make([]byte, 0, lastRunBytes), wire.KindLastRun)
-	b = binary.LittleEndian.AppendUint64(b, r.term)
-	return binary.LittleEndian.AppendUint64(b, r.incarnation)
+// lastRun is the message that carries this evidence.
+type lastRun struct {
+	term        uint64 // the sender's term, which identifies its era
+	incarnation uint64 // the receiver's last incarnation in the sender's log
 }
 
-func decodeLastRun(b []byte) (lastRun, error) {
-	if len(b) != lastRunBytes {
-		return lastRun{}, wire.ErrShortMessage
-	}
-	return lastRun{binary.LittleEndian.Uint64(b[1:]), binary.LittleEndian.Uint64(b[9:])}, nil
-}
-
-// SendLastRun is called before a Raft message leaves.
+// SendLastRun must be called before a Raft message is sent. For an election message, it sends the
+// receiver's last known incarnation first.
 func (p *Proposals) SendLastRun(msg *raftpb.Message) {
 	switch msg.GetType() {
 	case raftpb.MsgPreVote, raftpb.MsgPreVoteResp, raftpb.MsgVote, raftpb.MsgVoteResp:
@@ -53,8 +41,23 @@ func (p *Proposals) SendLastRun(msg *raftpb.Message) {
 	}
 }
 
-// lastIncarnationOf includes unapplied entries, as the commit index lags after a restart. They are
-// proof too: a member fsyncs its incarnation before it proposes.
+// ReceiveLastRun halts the member if a peer has a request of it that its data directory cannot
+// account for.
+func (p *Proposals) ReceiveLastRun(from port.MemberID, payload []byte) error {
+	r, err := decodeLastRun(payload)
+	if err != nil || core.EraOf(r.term) != core.EraOf(p.env.Term()) {
+		return err
+	}
+	if r.incarnation > p.env.Incarnation() || r.incarnation == p.env.Incarnation() && !p.anySent {
+		p.HaltAsStale(fmt.Sprintf("member %x has a request of this member (incarnation %d)",
+			uint64(from), r.incarnation))
+	}
+	return nil
+}
+
+// lastIncarnationOf returns the highest incarnation of a member in the state or the log. It
+// includes unapplied entries, because the commit index lags after a restart. They are proof too: a
+// member fsyncs its incarnation before it proposes.
 func (p *Proposals) lastIncarnationOf(member uint64) uint64 {
 	last := p.env.Machine().LastIncarnation(member)
 	applied, _ := p.env.Machine().Applied()
@@ -69,15 +72,18 @@ func (p *Proposals) lastIncarnationOf(member uint64) uint64 {
 	return last
 }
 
-// ReceiveLastRun stops the member if a peer has a request that this disk can't account for.
-func (p *Proposals) ReceiveLastRun(from port.MemberID, payload []byte) error {
-	r, err := decodeLastRun(payload)
-	if err != nil || core.EraOf(r.term) != core.EraOf(p.env.Term()) {
-		return err
+func (r lastRun) encode() []byte {
+	b := append(make([]byte, 0, lastRunBytes), wire.KindLastRun)
+	b = binary.LittleEndian.AppendUint64(b, r.term)
+	return binary.LittleEndian.AppendUint64(b, r.incarnation)
+}
+
+func decodeLastRun(b []byte) (lastRun, error) {
+	if len(b) != lastRunBytes {
+		return lastRun{}, wire.ErrShortMessage
 	}
-	if r.incarnation > p.env.Incarnation() || r.incarnation == p.env.Incarnation() && !p.anySent {
-		p.HaltAsStale(fmt.Sprintf("member %x has a request of this member (incarnation %d)",
-			uint64(from), r.incarnation))
-	}
-	return nil
+	return lastRun{
+		term:        binary.LittleEndian.Uint64(b[1:]),
+		incarnation: binary.LittleEndian.Uint64(b[9:]),
+	}, nil
 }

@@ -8,20 +8,20 @@ import (
 	"github.com/detcd/detcd/node/internal/core"
 )
 
-// leaseIDs are the ids of leases whose clients leave the choice to the server.
+// leaseIDs generates the ids of leases whose clients let the server choose.
 type leaseIDs struct {
 	env    *core.Env
-	chosen uint64
+	chosen uint64 // the number of ids generated in this run
 }
 
-// next picks an id: positive, and unlike those of this and other members, in this and former runs. Within a run they never repeat, as the
-// step is odd; between runs the starting points are far apart.
+// next returns a new positive id. Ids never repeat within a run, because the step is odd. Other
+// runs, of this or another member, start from distant points of the sequence.
 func (l *leaseIDs) next() int64 {
-	const step = 0x9e3779b97f4a7c15 // 2^64 over the golden ratio: spreads the ids
+	const step = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio, which spreads the ids
 	var seed [24]byte
 	binary.LittleEndian.PutUint64(seed[:], uint64(l.env.ID()))
 	binary.LittleEndian.PutUint64(seed[8:], l.env.Incarnation())
-	// A member whose data is an old copy lives a part of its life twice, with one incarnation.
+	// The incarnation is not enough: a member on an old copy of its data reuses one.
 	binary.LittleEndian.PutUint64(seed[16:], l.env.Config().Life)
 	base := xxhash.Sum64(seed[:])
 	for {

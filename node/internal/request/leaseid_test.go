@@ -7,8 +7,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// A member whose data is an old copy lives a part of its life twice, with one incarnation. It must
-// not choose the ids of that time again, or else grants are refused as duplicates.
+// A member on an old copy of its data reuses an incarnation. It must not generate the lease ids of
+// that incarnation again, or grants would be rejected as duplicates.
 func TestLeaseIDs_AreUnlikeThoseOfOtherRuns(t *testing.T) {
 	seen := map[int64]bool{}
 	for _, run := range []struct {
@@ -17,7 +17,8 @@ func TestLeaseIDs_AreUnlikeThoseOfOtherRuns(t *testing.T) {
 	}{{1, 1, 10}, {1, 1, 11}, {1, 2, 10}, {2, 1, 10}} {
 		c := core.NewOwner(core.Config{}, nil, nil, false, nil)
 		c.SetIncarnation(run.incarnation)
-		c.Config().ID, c.Config().Life = run.member, run.life
+		c.Config().ID = run.member
+		c.Config().Life = run.life
 		ids := leaseIDs{env: &c.Env}
 		for range 1000 {
 			id := ids.next()

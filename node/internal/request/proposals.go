@@ -20,20 +20,23 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// CertainlyNotApplied says of an error of Propose or ChangeMembers, with Applied.Index zero, that the request had no effect and never will.
-func CertainlyNotApplied(err error) bool {
-	for _, certain := range [...]error{rpctypes.ErrGRPCRequestTooManyRequests, core.ErrNotProposed, core.ErrElsewhere, errOlderBuilds, rpctypes.ErrGRPCUnhealthy, rpctypes.ErrGRPCLearnerNotReady, statemachine.ErrNotEnoughStarted} {
-		if errors.Is(err, certain) {
-			return true
-		}
-	}
-	return false
-}
+// urgentBytes is the maximum size of a batch that overtakes other messages to the leader.
+const urgentBytes = 64 << 10
 
-// Proposals are this member's own requests on their way to the log. Requests of one turn become one
-// batch. So what an entry costs (raft, the log, messages, the look whether it was applied already)
-// is paid once for all of them. A leader puts the batch into its log, a follower sends it to the
-// leader, again and again until it sees it applied, or one of its callers has gone (abandoned.go).
+var (
+	markProposalsFull = mark.Rare("a request is refused, as too many wait")
+	markNeverLeft     = mark.New("a request is given up that has never left its member")
+	markAppliedLate   = mark.New("a batch is applied whose requests were given up before")
+	markRetired       = mark.Rare("requests wait in a member as it applies its own removal: they " +
+		"never have an effect")
+	markAnswerInSnapshot = mark.Rare("a received snapshot holds a batch whose answer is waited for")
+)
+
+// Proposals takes this member's own requests to the Raft log. The requests of one turn form one
+// batch, so they share the costs of an entry: Raft, the WAL, messages and deduplication.
+//
+// A leader appends the batch to its log. A follower forwards it to the leader, and retries until
+// the batch is applied or one of its callers gives up (see abandoned.go).
 type Proposals struct {
 	env       *core.Env
 	window    *window.Window[proposal, core.Applied, parcel]
@@ -45,44 +48,37 @@ type Proposals struct {
 	early     early
 	crowd     *Backlog
 	coldReads *coldReads
-	// anySent: a batch of this run may be in some log.
+	// anySent is set once a batch of this run may be in some member's log.
 	anySent bool
 }
 
+var _ core.Proposer = (*Proposals)(nil)
+
+// proposal is one item to propose. Exactly one of request, change, raise and note is set.
 type proposal struct {
-	request *pb.InternalRaftRequest // nil: there is a change, a raise or a note
-	header  *pb.RequestHeader       // the request's, as it came
-	trace   uint64                  // likewise, its ID
-	address string                  // of the client; see Rank
-	// patience is the caller's; nil: the request is the member's own.
+	request *pb.InternalRaftRequest
+	header  *pb.RequestHeader // the request's original header
+	trace   uint64            // the request's original ID
+	address string            // the client's address, as in core.Rank
+	// patience reports whether the caller still waits. It is nil for the member's own requests.
 	patience core.Patience
-	change   *statemachine.MemberChange // of the members; nil: none
-	raise    format.Version             // of the cluster's format version; 0: none
-	note     *statemachine.Envelope     // of shipping, without an origin yet; nil: none
-	// term is the only one in which it may be put into the log; 0: any. See ProposeInTerm.
+	change   *statemachine.MemberChange // a membership change
+	raise    format.Version             // an upgrade of the cluster's format version
+	note     *statemachine.Envelope     // the progress of the backup, still without an origin
+	// term is the only term in which the proposal may enter the log; 0: any. See ProposeInTerm.
 	term uint64
-	tied bool // it goes into the batch of the one before it, however full that is
+	// tied puts the proposal into the batch of the preceding one, even if that batch is full.
+	tied bool
 }
 
-func newProposal(rank core.Rank, r *pb.InternalRaftRequest) proposal {
-	return proposal{request: r, header: r.Header, trace: r.ID, address: rank.Address, patience: rank.Patience}
-}
-
-// signed returns the request as it came. A batch takes out what it says of its caller and its trace,
-// and it may go into a second one.
-func (p *proposal) signed() *pb.InternalRaftRequest {
-	p.request.Header, p.request.ID = p.header, p.trace
-	return p.request
-}
-
-// parcel is the envelope of a flight: encoded once, however often it is sent.
+// parcel is the state of a batch. Its envelope is encoded once, however often it is sent.
 type parcel struct {
 	envelope *statemachine.Envelope
 	encoded  []byte
-	term     uint64 // as proposal.term, which its requests have in common
-	left     bool   // sent to any leader: it may be in the log one day
-	since    uint64 // the term in which it was first sent to one; no entry of an earlier term has it
-	until    uint64 // the last term whose leader may put it into the log
+	term     uint64 // proposal.term, which is the same for all requests of the batch
+	left     bool   // the batch was sent to a leader, so it may enter the log
+	since    uint64 // the term in which it was first sent; no entry of an earlier term contains it
+	until    uint64 // the last term whose leader may append it
 }
 
 type (
@@ -90,11 +86,10 @@ type (
 	proposed    = window.Request[proposal, core.Applied]
 )
 
-var _ core.Proposer = (*Proposals)(nil)
-
 // NewProposals returns the write path of a member.
 func NewProposals(
-	c *core.Env, ports *Ports, hooks *Hooks, w *raftlog.Log, v *state.Views, r *Appender, crowd *Backlog,
+	c *core.Env, ports *Ports, hooks *Hooks, w *raftlog.Log, v *state.Views,
+	r *Appender, crowd *Backlog,
 ) *Proposals {
 	p := &Proposals{
 		env:       c,
@@ -120,59 +115,45 @@ func NewProposals(
 	return p
 }
 
-var markProposalsFull = mark.Rare("a request is refused, as too many wait")
-
-func (p *Proposals) Propose(rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error)) {
+// Propose proposes a request, and takes ownership of it. A LeaseGrant without an id gets one here.
+//
+// done is called once, at the end of this turn or a later one. If Applied.Index is set, the request
+// was applied, and the error is its result. Otherwise the outcome is unknown, unless
+// CertainlyNotApplied reports true for the error.
+func (p *Proposals) Propose(
+	rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error),
+) {
 	if needs, _ := p.env.Machine().NeedsFindings(request); needs {
-		(&dependent{proposals: p, rank: rank, request: request, start: p.env.Now(), done: done}).try()
+		d := &dependent{proposals: p, rank: rank, request: request, start: p.env.Now(), done: done}
+		d.try()
 		return
 	}
 	p.enqueue(rank, request, done)
 }
 
-// enqueue has a request wait for its batch.
-func (p *Proposals) enqueue(rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error)) {
-	if p.env.Stopping() || p.env.Err() != nil {
-		p.env.Later(func() { done(core.Applied{}, core.ErrElsewhere) })
-		return
-	}
-	if g := request.GetLeaseGrant(); g != nil && g.GetID() == 0 {
-		g.ID = p.leaseIDs.next()
-	}
-	size := statemachine.RequestSize(request)
-	if !rank.Owed && (!p.window.Admits(rank, size) || len(p.early.list) >= p.env.Config().MaxPendingRequests) {
-		markProposalsFull.Hit()
-		p.crowd.refuse(rank)
-		p.env.Later(func() { done(core.Applied{}, rpctypes.ErrGRPCRequestTooManyRequests) })
-		return
-	}
-	p.env.RequestTurn()
-	if p.tooEarly(request) {
-		p.early.add(p.env.Now(), rank, request, size, done)
-		return
-	}
-	p.window.Add(p.env.Now(), rank, newProposal(rank, request), size, done)
-}
-
-// ProposeChange is propose for a change of the members. The cluster's format version must have a place for it.
-func (p *Proposals) ProposeChange(c *statemachine.MemberChange, patience core.Patience, done func(core.Applied, error)) {
+// ProposeChange is Propose for a membership change. The cluster's format version must support it.
+func (p *Proposals) ProposeChange(
+	c *statemachine.MemberChange, patience core.Patience, done func(core.Applied, error),
+) {
 	p.env.RequestTurn()
 	p.window.Add(p.env.Now(), core.InternalRank, proposal{change: c, patience: patience}, 0, done)
 }
 
-// alone says whether it is the only one of its envelope.
-func (p *proposal) alone() bool { return p.request == nil }
-
-// Flush puts what waits into batches and sends them, as far as there is room.
+// Flush batches the queued requests and sends them, as far as the window allows.
 func (p *Proposals) Flush() {
 	p.release()
-	p.repack() // first: it is older than all that waits, and would never find room
-	if p.window.Flush(p.env.Now()) {
+	// Parked batches go first. They are older than all queued requests, and would otherwise starve.
+	p.repack()
+	more := p.window.Flush(p.env.Now())
+	if more {
 		p.env.RequestTurn()
 	}
 }
 
-// BeginTerm lets what waits for a leader go on, and gives up what was bound to another term.
+// CanFlush reports whether Flush would send a batch.
+func (p *Proposals) CanFlush() bool { return p.window.CanFlush() }
+
+// BeginTerm fails the term-scoped proposals, and sends the other batches to the new leader.
 func (p *Proposals) BeginTerm() {
 	p.window.FailInTerm(ErrTermChanged)
 	if p.env.Leader() != 0 {
@@ -180,13 +161,13 @@ func (p *Proposals) BeginTerm() {
 	}
 }
 
-// Tick sends again what may have been lost, and gives up what took too long.
+// Tick times out requests, and resends the batches that may have been lost.
 func (p *Proposals) Tick() {
 	p.giveUpEarly()
 	p.window.Tick(p.env.Now())
 }
 
-// Stop answers everything that waits.
+// Stop fails all pending requests, and all later ones.
 func (p *Proposals) Stop() {
 	p.coldReads.window.StopWith(core.ErrStopped)
 	p.answerEarly(len(p.early.list), core.ErrElsewhere)
@@ -198,10 +179,10 @@ func (p *Proposals) Stop() {
 	})
 }
 
-var markRetired = mark.Rare("requests wait in a member as it applies its own removal: they never have an effect")
-
-// Retire answers what waits in a member that has applied its own removal. Nothing that it has proposed has an effect after that, and what had one before is answered. But a
-// change of the members may wait for the disk with its answer (answerChange).
+// Retire fails the pending requests of a member that has applied its own removal. They certainly
+// have no effect: its earlier batches have had their responses, and later ones are not applied.
+// Membership changes are exempt, because the response to an applied change is delayed until its
+// commit index is durable, or until the removed member exits.
 func (p *Proposals) Retire() {
 	markRetired.HitIf(p.window.Len() > 0)
 	p.answerEarly(len(p.early.list), core.ErrElsewhere)
@@ -213,111 +194,7 @@ func (p *Proposals) Retire() {
 	})
 }
 
-// CanJoin implements carrier: a batch is bounded by its requests and its bytes.
-func (p *Proposals) CanJoin(f *batchFlight, r *proposed) bool {
-	first := &f.Requests()[0].Payload
-	full := len(f.Requests()) >= p.env.Config().MaxBatchRequests || f.Bytes()+r.Bytes > p.env.Config().MaxBatchBytes
-	return r.Payload.tied || !full && !first.alone() && !r.Payload.alone() && first.term == r.Payload.term
-}
-
-// Send implements carrier: it proposes a batch if this member leads, else passes it to the leader; without a leader it waits for one.
-func (p *Proposals) Send(f *batchFlight) bool {
-	if f.Class() != window.InTerm && p.hooks.LogSuspect() && !p.env.IsLeader() {
-		return false
-	}
-	if f.Class() != window.InTerm && (p.env.Leader() == 0 || !p.weed(f)) {
-		return false
-	}
-	if f.State.envelope == nil {
-		if p.sendBackUnfound(f); f.Done() {
-			return false
-		}
-		p.pack(f)
-	}
-	p.anySent = true
-	until := p.env.Term()
-	switch {
-	case f.Class() == window.InTerm:
-		return p.sendBound(f)
-	case p.env.IsLeader():
-		if !p.relays.add(f.State.envelope, f.State.encoded) {
-			return false
-		}
-	case p.env.Machine().Format() >= format.Departures:
-		p.ports.Network.Send(p.env.Leader(), wayOf(f), forward{p.env.Term(), f.State.encoded}.encode())
-	default:
-		until = math.MaxUint64 // the message may come late, to a leader of any term
-		p.ports.Network.Send(p.env.Leader(), wayOf(f), forward{batch: f.State.encoded}.encode())
-	}
-	if !f.State.left {
-		f.State.left, f.State.since = true, p.env.Term()
-	}
-	f.State.until = max(f.State.until, until)
-	return true
-}
-
-// urgentBytes is how large a batch is at most that overtakes others on its way to the leader.
-const urgentBytes = 64 << 10
-
-// wayOf says which messages a batch overtakes on its way to the leader.
-func wayOf(f *batchFlight) port.Class {
-	if f.Class() == window.Urgent && f.Bytes() <= urgentBytes {
-		return port.Urgent
-	}
-	return port.Normal
-}
-
-// pack makes the envelope of a flight.
-func (p *Proposals) pack(f *batchFlight) {
-	o := statemachine.Origin{Proposer: uint64(p.env.ID()), Incarnation: p.env.Incarnation(), Sequence: f.Number()}
-	var e *statemachine.Envelope
-	switch first := &f.Requests()[0].Payload; {
-	case first.raise != 0:
-		e = &statemachine.Envelope{Origin: o, Raise: first.raise}
-	case first.note != nil:
-		e = first.note
-		e.Origin = o
-	case first.change != nil:
-		e = statemachine.NewChange(o, first.change, p.env.Machine().Format())
-	default:
-		requests := make([]*pb.InternalRaftRequest, len(f.Requests()))
-		for i := range f.Requests() {
-			requests[i] = f.Requests()[i].Payload.signed()
-		}
-		e = p.batch(o, f, requests)
-	}
-	f.State = parcel{envelope: e, encoded: e.Encode(p.env.Machine().Format()), term: f.Requests()[0].Payload.term}
-}
-
-// batch is the envelope of a flight's requests. Where the cluster's format version has a place for it, it
-// also says when they were made and where, for people.
-func (p *Proposals) batch(o statemachine.Origin, f *batchFlight, requests []*pb.InternalRaftRequest) *statemachine.Envelope {
-	if p.env.Machine().Format() < format.Authors || p.ports.Calendar == nil {
-		return statemachine.NewBatch(o, requests)
-	}
-	return statemachine.NewNotedBatch(o, requests, p.ports.Calendar.Date().UnixMilli(), func(i int) string { return f.Requests()[i].Payload.address })
-}
-
-// MayBeLost implements carrier: what a leader has put into its own log is not lost on the way there.
-func (p *Proposals) MayBeLost() bool { return !p.env.IsLeader() }
-
-var markNeverLeft = mark.New("a request is given up that has never left its member")
-
-// TimeoutError implements carrier: what never left this member certainly was not applied.
-func (p *Proposals) TimeoutError(start port.Instant, f *batchFlight) error {
-	switch {
-	case f == nil || !f.State.left:
-		markNeverLeft.Hit()
-		return core.ErrNotProposed
-	case p.env.Leader() == 0 || p.env.LeaderLostAt() >= start:
-		return rpctypes.ErrGRPCTimeoutDueToLeaderFail
-	}
-	return rpctypes.ErrGRPCTimeout
-}
-
-var markAppliedLate = mark.New("a batch is applied whose requests were given up before")
-
-// Respond answers an own batch that was applied at index.
+// Respond delivers the results of this member's batch that was applied at index.
 func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Result) {
 	f := p.window.FindAny(sequence)
 	if f == nil {
@@ -326,7 +203,12 @@ func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Resul
 	}
 	term := p.env.Term()
 	answer := func(i int) core.Applied {
-		return core.Applied{Response: results[i].Response, Index: index, Position: uint32(i), Term: term}
+		return core.Applied{
+			Response: results[i].Response,
+			Index:    index,
+			Position: uint32(i),
+			Term:     term,
+		}
 	}
 	for i := range f.Requests() {
 		if results[i].Unread != nil {
@@ -335,13 +217,15 @@ func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Resul
 	}
 	waiters := p.window.Finish(f)
 	if !p.env.TurnRequested() && p.window.Queued() {
-		p.env.RequestTurn() // there is room for them now
+		p.env.RequestTurn() // the window now has capacity for the queued requests
 	}
 	p.env.Later(func() {
 		for i := range waiters {
-			done, a, err := waiters[i].Done, answer(i), results[i].Err
+			done := waiters[i].Done
+			a := answer(i)
+			err := results[i].Err
 			if results[i].Unread != nil {
-				continue
+				continue // responds when its values are read
 			}
 			if c := waiters[i].Payload.request.GetCompaction(); c.GetPhysical() && err == nil {
 				p.hooks.AwaitCompaction(c.GetRevision(), func() { done(a, err) })
@@ -352,45 +236,9 @@ func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Resul
 	})
 }
 
-// complete answers a request when the values of its answer are read. If that takes too long, its
-// caller is told no more than after any other timeout.
-func (p *Proposals) complete(w proposed, unread *statemachine.Unread, a core.Applied) {
-	rank := core.Rank{Client: w.Client(), Patience: w.Payload.patience}
-	p.coldReads.complete(rank, unread, func(err error) {
-		if lost, is := err.(*statemachine.ValueError); is {
-			header := a.Response.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader()
-			err = &lostAnswer{header.GetRevision(), lost}
-		}
-		if err != nil {
-			a = core.Applied{}
-		}
-		w.Done(a, err)
-	})
-}
-
-// lostAnswer is the error of a write that was applied, and whose answer has a value that is lost.
-type lostAnswer struct {
-	revision int64
-	value    *statemachine.ValueError
-}
-
-func (e *lostAnswer) Error() string {
-	return fmt.Sprintf("the write was applied at revision %d, do not retry it; only its response "+
-		"is lost: %v",
-		e.revision, e.value)
-}
-
-func (e *lostAnswer) Unwrap() error { return e.value }
-
-// GRPCStatus has a code after which no client makes a request again by itself.
-func (e *lostAnswer) GRPCStatus() *status.Status {
-	return status.New(codes.DataLoss, "detcd: "+e.Error())
-}
-
-var markAnswerInSnapshot = mark.Rare("a received snapshot holds a batch whose answer is waited for")
-
-// SnapshotInstalled gives up the own batches that a snapshot from another member already holds: they were applied, but what they answered is not
-// known here. Of a removed member the snapshot doesn't say what it holds.
+// SnapshotInstalled fails this member's batches that a received snapshot already contains. They
+// were applied, but their results are unknown. A snapshot keeps no record of a removed member's
+// batches, so all of them fail.
 func (p *Proposals) SnapshotInstalled() {
 	removed := p.env.Machine().Removed(uint64(p.env.ID()))
 	for f := range p.window.All {
@@ -413,5 +261,219 @@ func (p *Proposals) StartValueReads() { p.coldReads.gather() }
 // TickValueReads times out the disk reads that writes wait for.
 func (p *Proposals) TickValueReads() { p.coldReads.window.Tick(p.env.Now()) }
 
-// CanFlush reports whether Flush would send a batch.
-func (p *Proposals) CanFlush() bool { return p.window.CanFlush() }
+// CanJoin implements window.Sender. A batch is limited in requests and in bytes.
+func (p *Proposals) CanJoin(f *batchFlight, r *proposed) bool {
+	first := &f.Requests()[0].Payload
+	full := len(f.Requests()) >= p.env.Config().MaxBatchRequests ||
+		f.Bytes()+r.Bytes > p.env.Config().MaxBatchBytes
+	return r.Payload.tied ||
+		!full && !first.alone() && !r.Payload.alone() && first.term == r.Payload.term
+}
+
+// Send implements window.Sender. A leader appends the batch to its log, and a follower forwards it.
+// The batch waits while there is no leader, or while a follower's data may be an old copy.
+func (p *Proposals) Send(f *batchFlight) bool {
+	if f.Class() != window.InTerm {
+		if p.hooks.LogSuspect() && !p.env.IsLeader() || p.env.Leader() == 0 {
+			return false
+		}
+		sendable := p.weed(f)
+		if !sendable {
+			return false
+		}
+	}
+	if f.State.envelope == nil {
+		p.sendBackUnfound(f)
+		if f.Done() {
+			return false
+		}
+		p.pack(f)
+	}
+	p.anySent = true
+	until := p.env.Term()
+	switch {
+	case f.Class() == window.InTerm:
+		return p.sendBound(f)
+	case p.env.IsLeader():
+		appended := p.relays.add(f.State.envelope, f.State.encoded)
+		if !appended {
+			return false
+		}
+	case p.env.Machine().Format() >= format.Departures:
+		msg := forward{term: p.env.Term(), batch: f.State.encoded}
+		p.ports.Network.Send(p.env.Leader(), wayOf(f), msg.encode())
+	default:
+		until = math.MaxUint64 // a delayed message may reach the leader of any later term
+		msg := forward{batch: f.State.encoded}
+		p.ports.Network.Send(p.env.Leader(), wayOf(f), msg.encode())
+	}
+	if !f.State.left {
+		f.State.left = true
+		f.State.since = p.env.Term()
+	}
+	f.State.until = max(f.State.until, until)
+	return true
+}
+
+// MayBeLost implements window.Sender. A batch that a leader appends to its own log is not lost.
+func (p *Proposals) MayBeLost() bool { return !p.env.IsLeader() }
+
+// TimeoutError implements window.Sender. A request that was never sent was certainly not applied.
+func (p *Proposals) TimeoutError(start port.Instant, f *batchFlight) error {
+	switch {
+	case f == nil || !f.State.left:
+		markNeverLeft.Hit()
+		return core.ErrNotProposed
+	case p.env.Leader() == 0 || p.env.LeaderLostAt() >= start:
+		return rpctypes.ErrGRPCTimeoutDueToLeaderFail
+	}
+	return rpctypes.ErrGRPCTimeout
+}
+
+// enqueue queues a request for the next batch, or rejects it.
+func (p *Proposals) enqueue(
+	rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error),
+) {
+	if p.env.Stopping() || p.env.Err() != nil {
+		p.env.Later(func() { done(core.Applied{}, core.ErrElsewhere) })
+		return
+	}
+	if g := request.GetLeaseGrant(); g != nil && g.GetID() == 0 {
+		g.ID = p.leaseIDs.next()
+	}
+	size := statemachine.RequestSize(request)
+	if !rank.Owed &&
+		(!p.window.Admits(rank, size) || len(p.early.list) >= p.env.Config().MaxPendingRequests) {
+		markProposalsFull.Hit()
+		p.crowd.refuse(rank)
+		p.env.Later(func() { done(core.Applied{}, rpctypes.ErrGRPCRequestTooManyRequests) })
+		return
+	}
+	p.env.RequestTurn()
+	if p.tooEarly(request) {
+		p.early.add(p.env.Now(), rank, request, size, done)
+		return
+	}
+	p.window.Add(p.env.Now(), rank, newProposal(rank, request), size, done)
+}
+
+// pack builds and encodes the envelope of a batch.
+func (p *Proposals) pack(f *batchFlight) {
+	o := statemachine.Origin{
+		Proposer:    uint64(p.env.ID()),
+		Incarnation: p.env.Incarnation(),
+		Sequence:    f.Number(),
+	}
+	var e *statemachine.Envelope
+	first := &f.Requests()[0].Payload
+	switch {
+	case first.raise != 0:
+		e = &statemachine.Envelope{Origin: o, Raise: first.raise}
+	case first.note != nil:
+		e = first.note
+		e.Origin = o
+	case first.change != nil:
+		e = statemachine.NewChange(o, first.change, p.env.Machine().Format())
+	default:
+		requests := make([]*pb.InternalRaftRequest, len(f.Requests()))
+		for i := range f.Requests() {
+			requests[i] = f.Requests()[i].Payload.signed()
+		}
+		e = p.batch(o, f, requests)
+	}
+	f.State = parcel{envelope: e, encoded: e.Encode(p.env.Machine().Format()), term: first.term}
+}
+
+// batch returns the envelope for a batch of requests. If the cluster's format version allows, the
+// envelope also records the time and the clients' addresses, for operators.
+func (p *Proposals) batch(
+	o statemachine.Origin, f *batchFlight, requests []*pb.InternalRaftRequest,
+) *statemachine.Envelope {
+	if p.env.Machine().Format() < format.Authors || p.ports.Calendar == nil {
+		return statemachine.NewBatch(o, requests)
+	}
+	address := func(i int) string { return f.Requests()[i].Payload.address }
+	return statemachine.NewNotedBatch(o, requests, p.ports.Calendar.Date().UnixMilli(), address)
+}
+
+// complete responds to an applied request once the values of its response are read from disk. If
+// the read times out, the caller gets an ordinary timeout error.
+func (p *Proposals) complete(w proposed, unread *statemachine.Unread, a core.Applied) {
+	rank := core.Rank{Client: w.Client(), Patience: w.Payload.patience}
+	p.coldReads.complete(rank, unread, func(err error) {
+		if lost, is := err.(*statemachine.ValueError); is {
+			header := a.Response.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader()
+			err = &lostAnswer{header.GetRevision(), lost}
+		}
+		if err != nil {
+			a = core.Applied{}
+		}
+		w.Done(a, err)
+	})
+}
+
+func newProposal(rank core.Rank, r *pb.InternalRaftRequest) proposal {
+	return proposal{
+		request:  r,
+		header:   r.Header,
+		trace:    r.ID,
+		address:  rank.Address,
+		patience: rank.Patience,
+	}
+}
+
+// signed restores the request's header and ID, and returns the request. Building an envelope strips
+// both from the request, which may later move to a second batch.
+func (p *proposal) signed() *pb.InternalRaftRequest {
+	p.request.Header = p.header
+	p.request.ID = p.trace
+	return p.request
+}
+
+// alone reports whether the proposal needs an envelope of its own.
+func (p *proposal) alone() bool { return p.request == nil }
+
+// wayOf returns the network priority with which a batch is forwarded.
+func wayOf(f *batchFlight) port.Class {
+	if f.Class() == window.Urgent && f.Bytes() <= urgentBytes {
+		return port.Urgent
+	}
+	return port.Normal
+}
+
+// CertainlyNotApplied reports whether a request that failed with err, and with Applied.Index zero,
+// has had no effect and never will. It covers the errors of proposals and of membership changes.
+func CertainlyNotApplied(err error) bool {
+	for _, certain := range [...]error{
+		rpctypes.ErrGRPCRequestTooManyRequests,
+		core.ErrNotProposed,
+		core.ErrElsewhere,
+		errOlderBuilds,
+		rpctypes.ErrGRPCUnhealthy,
+		rpctypes.ErrGRPCLearnerNotReady,
+		statemachine.ErrNotEnoughStarted,
+	} {
+		if errors.Is(err, certain) {
+			return true
+		}
+	}
+	return false
+}
+
+// lostAnswer is the error of a write that was applied, but whose response needs a lost value.
+type lostAnswer struct {
+	revision int64
+	value    *statemachine.ValueError
+}
+
+func (e *lostAnswer) Error() string {
+	return fmt.Sprintf("the write was applied at revision %d, do not retry it; only its response "+
+		"is lost: %v", e.revision, e.value)
+}
+
+func (e *lostAnswer) Unwrap() error { return e.value }
+
+// GRPCStatus returns a code that no client retries automatically.
+func (e *lostAnswer) GRPCStatus() *status.Status {
+	return status.New(codes.DataLoss, "detcd: "+e.Error())
+}

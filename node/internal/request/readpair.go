@@ -10,33 +10,37 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// A leader may answer a read round once a majority was in its term after the round had begun: then
-// no later leader was elected before it. Raft finds that out by a round of heartbeats. But the
-// follower that asks is a witness, too: its raft drops an answer of an older term. So where that
-// follower and the leader are a majority, as in a cluster of three, no heartbeat is needed. The
-// read takes one round trip and two messages, in place of two and six.
+// A leader may confirm a read once a quorum has been in its term after the read began. That proves
+// that no later leader was elected before the read. Raft establishes it with a round of heartbeats.
+// But the requesting follower counts towards the quorum too, because its Raft drops a response of
+// an older term. So no heartbeats are needed if the leader and that follower form a quorum, as in a
+// cluster of three. The read then takes one round trip and two messages, instead of two and six.
 
 var markReadByPair = mark.New("a leader answers a follower's read at once, as both are a majority")
 
-// AnswerReadIndex answers a follower's question for the index of a read round, if that needs no other
-// member. Else it says false.
+// AnswerReadIndex responds to a follower's MsgReadIndex if no third member is needed to confirm the
+// read. It reports whether it did.
 func (r *Reads) AnswerReadIndex(from port.MemberID, question *raftpb.Message) bool {
 	if !r.env.IsLeaderIn(r.env.Term()) || !r.majorityWith(from) {
 		return false
 	}
 	if !r.env.AppliedOwnTerm() {
-		return false // it may not know yet how far the log was committed
+		return false // the commit index may still be stale
 	}
 	markReadByPair.Hit()
 	answer := &raftpb.Message{
-		Type: raftpb.MsgReadIndexResp.Enum(), To: question.From, From: question.To,
-		Term: new(r.env.Term()), Index: new(r.env.Raft().BasicStatus().GetCommit()), Entries: question.Entries,
+		Type:    raftpb.MsgReadIndexResp.Enum(),
+		To:      question.From,
+		From:    question.To,
+		Term:    new(r.env.Term()),
+		Index:   new(r.env.Raft().BasicStatus().GetCommit()),
+		Entries: question.Entries,
 	}
 	r.ports.Network.Send(from, wire.RaftClass(answer), wire.EncodeRaft(answer))
 	return true
 }
 
-// majorityWith says whether this member and another one are a majority of the voters.
+// majorityWith reports whether this member and another one form a quorum.
 func (r *Reads) majorityWith(other port.MemberID) bool {
 	voters := r.env.ConfState().GetVoters()
 	if len(voters) > 3 || len(r.env.ConfState().GetVotersOutgoing()) > 0 {

@@ -16,34 +16,54 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Reads are the linearizable reads under way, by raft's ReadIndex (thesis, section 6.4): a read may be answered from the state
-// at an index that was committed when a quorum still followed the leader, after the read began. Reads that wait together are one round. A round
-// that is confirmed has landed, and waits for the state machine to reach its index.
+// contextBytes is the size of a ReadIndex context: member id, incarnation and batch number.
+const contextBytes = 3 * 8
+
+var (
+	markReadTooEarly = mark.New("a new leader is asked to read before an entry of its term is " +
+		"applied")
+	markRoundLate    = mark.New("a read round is confirmed that was given up, or asked anew")
+	markRoundWaits   = mark.New("a read round is confirmed, and its index is not applied yet")
+	markRoundStalled = mark.Rare("a read is given up at once, as the disk of the log stalls")
+)
+
+// Reads serves linearizable reads with Raft's ReadIndex (Raft thesis, section 6.4). The read index
+// is the commit index of a leader that a quorum has confirmed after the read began. The read may be
+// served from any state that has applied that index.
+//
+// Reads that wait together form a batch, which shares one ReadIndex request. A confirmed batch is
+// parked in the window until the state machine reaches its index.
 type Reads struct {
 	env     *core.Env
-	askRaft func(context []byte) // for the index of a round
+	askRaft func(context []byte) // passes a ReadIndex request to Raft
 	window  *window.Window[local, *statemachine.View, round]
 	views   *state.Views
 	ports   *Ports
 	writer  *raftlog.Log
 	crowd   *Backlog
-	// atSource takes the reads that a shadow can't answer by itself.
+	// atSource is Hooks.ReadAtSource.
 	atSource func(done func(*statemachine.View, error))
-	// postponed says that a round could not be asked for yet (see mayAsk).
+	// postponed is set while a batch waits for mayAsk to become true.
 	postponed bool
 }
 
-// local is a read's Rank.Local.
+// local is the Rank.Local of a read.
 type local bool
 
-type round struct{ index uint64 } // once it is confirmed
+// round is the state of a batch of reads.
+type round struct {
+	index uint64 // the read index, once it is confirmed
+}
 
-type readRound = window.Batch[local, *statemachine.View, round]
+type (
+	readRound   = window.Batch[local, *statemachine.View, round]
+	pendingRead = window.Request[local, *statemachine.View]
+)
 
 // NewReads returns the linearizable read path of a member.
 func NewReads(
-	c *core.Env, ports *Ports, hooks *Hooks, raft *core.RawNode, w *raftlog.Log, v *state.Views,
-	crowd *Backlog,
+	c *core.Env, ports *Ports, hooks *Hooks, raft *core.RawNode, w *raftlog.Log,
+	v *state.Views, crowd *Backlog,
 ) *Reads {
 	r := &Reads{
 		env:      c,
@@ -64,11 +84,14 @@ func NewReads(
 		Retry:              retry,
 		RetryUnsent:        retry,
 		NumberedFrom:       c.Config().Limits.NumberedFrom,
-		Renumber:           true, // a late answer to an earlier asking never counts for a later one
+		Renumber:           true, // a late response must not confirm a retry
 	}, r, c.Later)
 	return r
 }
 
+// Linearize requests a view that contains every write acknowledged before this call, by any member.
+// done is called at the end of this turn or a later one. It gets an error, or a pinned view that it
+// must release.
 func (r *Reads) Linearize(rank core.Rank, done func(*statemachine.View, error)) {
 	if v, ok := r.views.TryLinearize(); ok {
 		r.env.Later(func() { done(v, nil) })
@@ -83,28 +106,94 @@ func (r *Reads) Linearize(rank core.Rank, done func(*statemachine.View, error)) 
 	r.window.Add(r.env.Now(), rank, local(rank.Local), 0, done)
 }
 
-// Flush begins a round for all reads that wait.
+// Flush sends one ReadIndex request for all queued reads, if the window allows.
 func (r *Reads) Flush() { r.window.Flush(r.env.Now()) }
 
-// BeginTerm asks for all rounds anew: there is another leader.
+// CanFlush reports whether Flush would send a ReadIndex request.
+func (r *Reads) CanFlush() bool { return r.window.CanFlush() }
+
+// BeginTerm sends all unconfirmed ReadIndex requests to the new leader.
 func (r *Reads) BeginTerm() {
 	if r.env.Leader() != 0 {
 		r.window.ResendAll(r.env.Now())
 	}
 }
 
-// Tick asks again where no answer came, and gives up what took too long.
+// Tick times out reads, and retries the ReadIndex requests that got no response.
 func (r *Reads) Tick() { r.window.Tick(r.env.Now()) }
 
-// Stop answers everything that waits.
+// Stop fails all pending reads.
 func (r *Reads) Stop() { r.window.StopWith(core.ErrStopped) }
 
-// CanJoin implements carrier: a round is for all that wait.
-func (r *Reads) CanJoin(*readRound, *window.Request[local, *statemachine.View]) bool { return true }
+// SendPostponed sends the ReadIndex requests that had to wait for a leader, or for this leader to
+// apply an entry of its term.
+func (r *Reads) SendPostponed() {
+	if r.postponed && r.mayAsk() {
+		r.postponed = false
+		r.window.SendUnsent(r.env.Now())
+	}
+}
 
-var markReadTooEarly = mark.New("a new leader is asked to read before an entry of its term is applied")
+// Confirm records the read indexes from a Ready. Serve responds once they are applied.
+func (r *Reads) Confirm(states []raft.ReadState) {
+	for _, s := range states {
+		if f := r.find(s.RequestCtx); f != nil {
+			f.State.index = s.Index
+			r.window.Park(f)
+		} else {
+			markRoundLate.Hit()
+		}
+	}
+}
 
-// Send implements carrier: it asks raft.
+// Serve responds to the confirmed reads whose index is applied. The applied state must have been
+// published.
+func (r *Reads) Serve() {
+	applied, _ := r.env.Machine().Applied()
+	for f := range r.window.Parked {
+		if f.State.index > applied {
+			markRoundWaits.Hit()
+			if r.writer.Stalled() {
+				// An entry is applied only after it is on this member's disk. Fail now, so that the
+				// client can try another member.
+				markRoundStalled.Hit()
+				r.window.Fail(f, rpctypes.ErrGRPCTimeout)
+			}
+			continue
+		}
+		readers := r.window.Finish(f)
+		if r.env.Machine().Phase().Follows() {
+			readers = r.passOn(readers)
+			if len(readers) == 0 {
+				continue
+			}
+		}
+		// The newest view is at least as new as the read index. Each reader releases one pin.
+		v := r.views.AcquireView()
+		for range readers[1:] {
+			v.Acquire()
+		}
+		r.env.Later(func() {
+			for i := range readers {
+				readers[i].Done(v, nil)
+			}
+		})
+	}
+}
+
+// Pending counts the unanswered reads.
+func (r *Reads) Pending() int { return r.window.Len() }
+
+// Retries counts the ReadIndex requests that the leader did not answer in time.
+func (r *Reads) Retries() uint64 { return r.window.Retries() }
+
+// Failures counts the reads that were given up.
+func (r *Reads) Failures() uint64 { return r.window.Failures() }
+
+// CanJoin implements window.Sender. All queued reads share one ReadIndex request.
+func (r *Reads) CanJoin(*readRound, *pendingRead) bool { return true }
+
+// Send implements window.Sender. It passes the batch's ReadIndex request to Raft.
 func (r *Reads) Send(f *readRound) bool {
 	if !r.mayAsk() {
 		markReadTooEarly.HitIf(r.env.IsLeader())
@@ -119,27 +208,27 @@ func (r *Reads) Send(f *readRound) bool {
 	return true
 }
 
-// contextBytes is the size of a round's context: the member that asks, its incarnation, the round's number.
-const contextBytes = 3 * 8
+// MayBeLost implements window.Sender. Even a leader depends on messages to confirm a read.
+func (r *Reads) MayBeLost() bool { return true }
 
-// find returns the round that a context names, nil if it is none of this run that is under way.
+// TimeoutError implements window.Sender.
+func (r *Reads) TimeoutError(port.Instant, *readRound) error { return rpctypes.ErrGRPCTimeout }
+
+// find returns the unconfirmed batch of this run that a ReadIndex context names, or nil.
 func (r *Reads) find(context []byte) *readRound {
-	if len(context) != contextBytes || binary.LittleEndian.Uint64(context) != uint64(r.env.ID()) ||
+	if len(context) != contextBytes ||
+		binary.LittleEndian.Uint64(context) != uint64(r.env.ID()) ||
 		binary.LittleEndian.Uint64(context[8:]) != r.env.Incarnation() {
 		return nil
 	}
 	return r.window.Find(binary.LittleEndian.Uint64(context[16:]))
 }
 
-// MayBeLost implements carrier: also a leader asks the others.
-func (r *Reads) MayBeLost() bool { return true }
-
-// TimeoutError implements carrier.
-func (r *Reads) TimeoutError(port.Instant, *readRound) error { return rpctypes.ErrGRPCTimeout }
-
-// mayAsk says whether the answer to a question asked now can be trusted, and whether there is someone to ask. A leader has to apply an
-// entry of its own term first: before that it does not know how far the log was committed. Raft sees to that, except where the
-// leader is the only voter: then it answers with whatever commit index was on the disk, which may be older than what was acknowledged.
+// mayAsk reports whether there is a leader whose read index can be trusted.
+//
+// A leader knows the commit index only after it has applied an entry of its own term. Raft waits
+// for that, unless the leader is the only voter. Then Raft responds with the commit index that it
+// read from disk, which may be older than an acknowledged write.
 func (r *Reads) mayAsk() bool {
 	if !r.env.IsLeader() {
 		return r.env.Leader() != 0
@@ -147,69 +236,9 @@ func (r *Reads) mayAsk() bool {
 	return r.env.AppliedOwnTerm()
 }
 
-// SendPostponed asks for the rounds that could not be asked for before.
-func (r *Reads) SendPostponed() {
-	if r.postponed && r.mayAsk() {
-		r.postponed = false
-		r.window.SendUnsent(r.env.Now())
-	}
-}
-
-var markRoundLate = mark.New("a read round is confirmed that was given up, or asked anew")
-
-// Confirm takes raft's answers: these rounds may be served once their index is applied.
-func (r *Reads) Confirm(states []raft.ReadState) {
-	for _, s := range states {
-		if f := r.find(s.RequestCtx); f != nil {
-			f.State.index = s.Index
-			r.window.Park(f)
-		} else {
-			markRoundLate.Hit()
-		}
-	}
-}
-
-var (
-	markRoundWaits   = mark.New("a read round is confirmed, and its index is not applied yet")
-	markRoundStalled = mark.Rare("a read is given up at once, as the disk of the log stalls")
-)
-
-// Serve answers the confirmed rounds that the published state has reached.
-func (r *Reads) Serve() {
-	applied, _ := r.env.Machine().Applied()
-	for f := range r.window.Parked {
-		if f.State.index > applied {
-			markRoundWaits.Hit()
-			if r.writer.Stalled() {
-				// Nothing is applied before it is on this disk. Another member can answer the client.
-				markRoundStalled.Hit()
-				r.window.Fail(f, rpctypes.ErrGRPCTimeout)
-			}
-			continue
-		}
-		readers := r.window.Finish(f)
-		if r.env.Machine().Phase().Follows() {
-			if readers = r.passOn(readers); len(readers) == 0 {
-				continue
-			}
-		}
-		// The newest view: at least as new as the index asked for. Each reader releases it.
-		v := r.views.AcquireView()
-		for range readers[1:] {
-			v.Acquire()
-		}
-		r.env.Later(func() {
-			for i := range readers {
-				readers[i].Done(v, nil)
-			}
-		})
-	}
-}
-
-// passOn has the source asked for the reads of a shadow, and returns those that need not wait for
-// it.
-func (r *Reads) passOn(all []window.Request[local, *statemachine.View]) (own []window.Request[local,
-	*statemachine.View]) {
+// passOn hands over the reads that a shadow must confirm with its source cluster. It returns the
+// local reads, which need no such confirmation.
+func (r *Reads) passOn(all []pendingRead) (own []pendingRead) {
 	for _, one := range all {
 		if one.Payload {
 			own = append(own, one)
@@ -219,15 +248,3 @@ func (r *Reads) passOn(all []window.Request[local, *statemachine.View]) (own []w
 	}
 	return own
 }
-
-// Pending counts the unanswered reads.
-func (r *Reads) Pending() int { return r.window.Len() }
-
-// Retries counts the ReadIndex requests that the leader did not answer in time.
-func (r *Reads) Retries() uint64 { return r.window.Retries() }
-
-// Failures counts the reads that were given up.
-func (r *Reads) Failures() uint64 { return r.window.Failures() }
-
-// CanFlush reports whether Flush would send a ReadIndex request.
-func (r *Reads) CanFlush() bool { return r.window.CanFlush() }

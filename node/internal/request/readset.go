@@ -13,19 +13,23 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// dependent is a request whose effect depends on long values. This member reads them, and proposes
-// the request with its findings (statemachine/findings.go). Where one has changed before the entry is
-// applied, the request is put off, and all begins again. Its caller sees nothing of that.
+var markUnfound = mark.Staged("the format version was raised while a request without findings " +
+	"waited")
+
+// dependent is a request whose effect depends on large values. This member reads the values, and
+// proposes the request together with its read set (see statemachine.Finder). If a value changes
+// before the entry is applied, the request conflicts and is retried with a new read set. The caller
+// does not see the retries.
 type dependent struct {
 	proposals *Proposals
 	rank      core.Rank
-	request   *pb.InternalRaftRequest // as it came: each try proposes a copy
+	request   *pb.InternalRaftRequest // the original; each attempt proposes a copy
 	start     port.Instant
 	done      func(core.Applied, error)
-	putOff    int // times
+	putOff    int // the number of attempts that ended in a conflict
 }
 
-// try makes the findings: at once if that is quick, else in a lane.
+// try builds the read set: in the event loop if that is cheap, and otherwise in a lane.
 func (d *dependent) try() {
 	p := d.proposals
 	if _, slow := p.env.Machine().NeedsFindings(d.request); slow || p.env.Machine().Unpublished() {
@@ -38,6 +42,7 @@ func (d *dependent) try() {
 	d.found(finder.Request())
 }
 
+// found proposes the copy of the request that carries the read set.
 func (d *dependent) found(request *pb.InternalRaftRequest, err error) {
 	if err != nil {
 		d.proposals.env.Later(func() { d.done(core.Applied{}, err) })
@@ -46,6 +51,7 @@ func (d *dependent) found(request *pb.InternalRaftRequest, err error) {
 	d.proposals.enqueue(d.rank, request, d.applied)
 }
 
+// applied responds to the caller, or retries after a conflict until the request times out.
 func (d *dependent) applied(a core.Applied, err error) {
 	p := d.proposals
 	switch {
@@ -59,10 +65,8 @@ func (d *dependent) applied(a core.Applied, err error) {
 	}
 }
 
-var markUnfound = mark.Staged("the format version was raised while a request without findings waited")
-
-// sendBackUnfound has those requests of a flight try again that were made for a format version
-// without findings, if the cluster has a newer one by now.
+// sendBackUnfound takes requests out of a batch if they lack a read set, because the format version
+// was upgraded while they were queued. They fail with a conflict, and so are retried with one.
 func (p *Proposals) sendBackUnfound(f *batchFlight) {
 	lacks := func(r proposed) bool { return p.env.Machine().LacksFindings(r.Payload.request) }
 	if p.env.Machine().Format() >= format.Findings && slices.ContainsFunc(f.Requests(), lacks) {

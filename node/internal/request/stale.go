@@ -9,13 +9,21 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// A member whose data was put back from an old copy lives a part of its life twice: its incarnation, and the numbers of its requests, are those of
-// the run that came after the copy. What that run has proposed may be in the log of the others still. It must not be taken for what this run has
-// proposed: a client would be told that its request was applied, where it was another one. A leader that was there all the time finds such a
-// member out (see contradicts). Where all have started again, the member itself does.
+// A member that starts on an old copy of its data directory reuses the incarnation and the sequence
+// numbers of the run that followed the copy. The batches of that run may still be in the logs of
+// the other members. They must not be mistaken for batches of this run: a client would get the
+// result of a different request.
+//
+// A leader that has stayed up exposes such a member with its heartbeats (see peer.Inbox). If all
+// members have restarted, the member must detect the old copy itself.
 
-// FromOtherRun says of an envelope in an entry of that term that it names this run of this member, or a later one, but is not what this run has proposed. Two
-// runs may ask for the same with the same number: then the term tells them apart, as all have started again since the former.
+var markOldCopy = mark.Rare("a member finds out that its data is an old copy, by a request that " +
+	"it has not made")
+
+// FromOtherRun reports whether an envelope, from an entry of the given term, names this or a later
+// incarnation of this member although this run has not proposed it. Two runs may propose the same
+// bytes with the same sequence number. The term then tells them apart, because all members have
+// restarted since the earlier run.
 func (p *Proposals) FromOtherRun(b *statemachine.Envelope, term uint64, encoded []byte) bool {
 	if b.Proposer != uint64(p.env.ID()) || b.Incarnation < p.env.Incarnation() {
 		return false
@@ -24,19 +32,24 @@ func (p *Proposals) FromOtherRun(b *statemachine.Envelope, term uint64, encoded 
 		return true
 	}
 	f := p.window.FindAny(b.Sequence)
-	return f != nil && (!f.State.left || term < f.State.since || !bytes.Equal(f.State.encoded, encoded))
+	if f == nil {
+		return false
+	}
+	return !f.State.left || term < f.State.since || !bytes.Equal(f.State.encoded, encoded)
 }
 
-// StateHasOtherRun says whether the state has batches of this run, or of a later one, that this run has not proposed.
+// StateHasOtherRun reports whether the state machine has applied a batch of this or a later
+// incarnation that this run has not proposed.
 func (p *Proposals) StateHasOtherRun() bool {
-	return p.env.Machine().SeenBeyond(uint64(p.env.ID()), p.env.Incarnation(), p.window.LastNumber())
+	id := uint64(p.env.ID())
+	return p.env.Machine().SeenBeyond(id, p.env.Incarnation(), p.window.LastNumber())
 }
 
-var markOldCopy = mark.Rare("a member finds out that its data is an old copy, by a request that it has not made")
-
-// HaltAsStale ends the member, whose data is not its newest.
+// HaltAsStale halts the member because its data directory is an old copy. seen describes the
+// request that proves it, and becomes part of the error.
 func (p *Proposals) HaltAsStale(seen string) {
 	markOldCopy.Hit()
-	p.env.Halt(fmt.Errorf("%w: %s that it has not made in this run (incarnation %d, up to number %d): its data directory is an old copy. %s", core.ErrStaleData, seen,
-		p.env.Incarnation(), p.window.LastNumber(), core.StaleDataAdvice))
+	p.env.Halt(fmt.Errorf("%w: %s that it has not made in this run (incarnation %d, up to number "+
+		"%d): its data directory is an old copy. %s",
+		core.ErrStaleData, seen, p.env.Incarnation(), p.window.LastNumber(), core.StaleDataAdvice))
 }

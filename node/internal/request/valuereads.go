@@ -14,9 +14,21 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// coldReads read values from the files for this member's own writes: before one is proposed, what
-// its effect depends on; after it is applied, what its answer names. Only that write waits for them.
-// One step of a read runs at a time, in a lane, and clients take turns.
+// errNotRead fails a value read that has timed out, or whose caller has given up.
+var errNotRead = errors.New("node: timed out reading values")
+
+var (
+	markColdRead    = mark.New("a write waits for values that are not in memory")
+	markColdDamaged = mark.Rare("a write waits for a value that is damaged on this member's disk")
+	markAnswerLate  = mark.Staged("the answer of a write takes longer to read than a request may " +
+		"wait")
+)
+
+// coldReads reads values from value files for this member's own writes. A write may need them for
+// its read set before it is proposed, and for its response after it is applied. Only that write
+// waits for the disk.
+//
+// A read proceeds in steps. One step runs at a time, in a lane, and clients are served round-robin.
 type coldReads struct {
 	env    *core.Env
 	window *window.Window[*coldRead, struct{}, struct{}]
@@ -24,50 +36,82 @@ type coldReads struct {
 	ports  *Ports
 	// await is Hooks.AwaitValue.
 	await func(*statemachine.ValueError, func())
-	// steps counts those that the lane has finished.
+	// steps counts the steps that the lane has finished.
 	steps uint64
 }
 
-// coldRead is one piece of such work.
+// coldRead is the read of one read set or one response.
 type coldRead struct {
-	// step may wait for the disk. Its error is a ValueError; the next step begins anew then.
+	// step runs in the lane, and may block on the disk. Its error is a *statemachine.ValueError.
+	// After an error, the next step starts over.
 	step func(*statemachine.View) (more bool, err error)
-	// view is pinned until the read is over. Findings take the newest one each time they begin.
-	view     *statemachine.View
+	// view is pinned until the read ends. A read set takes the newest view whenever it starts over.
+	view *statemachine.View
+	// findings is set if the read builds a read set.
 	findings bool
 	rank     core.Rank
-	// awaited is the damaged value that other members were asked for last.
+	// awaited is the damaged value that was last requested from the other members.
 	awaited *statemachine.ValueError
-}
-
-func (one *coldRead) unpin() {
-	if one.view != nil {
-		one.view.Release()
-		one.view = nil
-	}
-}
-
-func (one *coldRead) wanted() bool {
-	return one.rank.Patience == nil || one.rank.Patience.Ended() == nil
 }
 
 type coldFlight = window.Batch[*coldRead, struct{}, struct{}]
 
-// errNotRead ends a read that has taken too long, or that nobody waits for.
-var errNotRead = errors.New("node: timed out reading values")
-
-func newColdReads(c *core.Env, ports *Ports, v *state.Views, await func(*statemachine.ValueError, func())) *coldReads {
+func newColdReads(
+	c *core.Env, ports *Ports, v *state.Views, await func(*statemachine.ValueError, func()),
+) *coldReads {
 	r := &coldReads{env: c, ports: ports, views: v, await: await}
 	r.window = window.New(window.Options{
-		MaxInFlight: 1, MaxRequests: c.Config().MaxPendingRequests, MaxBytes: c.Config().MaxPendingBytes,
-		Timeout: c.Config().RequestTimeout,
+		MaxInFlight: 1,
+		MaxRequests: c.Config().MaxPendingRequests,
+		MaxBytes:    c.Config().MaxPendingBytes,
+		Timeout:     c.Config().RequestTimeout,
 	}, r, c.Later)
 	return r
 }
 
-// find reads what a request depends on that was put off so many times. done gets the request to
-// propose, or an error after which it certainly has no effect.
-func (r *coldReads) find(rank core.Rank, request *pb.InternalRaftRequest, putOff int, done func(*pb.InternalRaftRequest, error)) {
+// CanJoin implements window.Sender. Reads are not batched.
+func (r *coldReads) CanJoin(*coldFlight, *window.Request[*coldRead, struct{}]) bool {
+	return false
+}
+
+// Send implements window.Sender. It runs the read's next step in the lane. The step has its own pin
+// on the view, because the read may time out before the step ends.
+func (r *coldReads) Send(f *coldFlight) bool {
+	one := f.Requests()[0].Payload
+	if !one.wanted() || r.window.Expired(r.env.Now(), f.Requests()[0]) {
+		r.window.Fail(f, errNotRead)
+		return false
+	}
+	markColdRead.Hit()
+	if one.view == nil {
+		one.view = r.views.AcquireView()
+	}
+	view := one.view
+	view.Acquire() // cannot fail: the view is already pinned
+	var more bool
+	var err error
+	r.ports.ValueLane.Run(func() { more, err = one.step(view) }, func() {
+		r.steps++
+		view.Release()
+		if !f.Done() {
+			r.stepped(f, more, err)
+		}
+	})
+	return true
+}
+
+// MayBeLost implements window.Sender.
+func (r *coldReads) MayBeLost() bool { return false }
+
+// TimeoutError implements window.Sender.
+func (r *coldReads) TimeoutError(port.Instant, *coldFlight) error { return errNotRead }
+
+// find builds the read set of a request that has had the given number of conflicts. done gets the
+// request to propose, or an error after which the request certainly has no effect.
+func (r *coldReads) find(
+	rank core.Rank, request *pb.InternalRaftRequest, putOff int,
+	done func(*pb.InternalRaftRequest, error),
+) {
 	size := statemachine.RequestSize(request)
 	if !rank.Owed && !r.window.Admits(rank, size) {
 		r.env.Later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
@@ -80,7 +124,8 @@ func (r *coldReads) find(rank core.Rank, request *pb.InternalRaftRequest, putOff
 		if finder == nil {
 			finder = v.NewFinder(request, putOff)
 		}
-		if more = finder.Step(bytes); !more {
+		more = finder.Step(bytes)
+		if !more {
 			found, err = finder.Request()
 			finder = nil
 		}
@@ -100,15 +145,17 @@ func (r *coldReads) find(rank core.Rank, request *pb.InternalRaftRequest, putOff
 	})
 }
 
-// complete reads what an answer lacks. It is called before the entry's effect is published: the
-// machine's view of before keeps the values, whatever is compacted meanwhile. Readers may still get
-// a view of another machine, in the turn that installs a snapshot.
+// complete reads the values that a response lacks. It must be called before the entry's effect is
+// published. It pins the state machine's previous view, which keeps the values through any
+// compaction. The view that readers get will not do: in a turn that installs a snapshot, it may
+// belong to the replaced state machine.
 func (r *coldReads) complete(rank core.Rank, unread *statemachine.Unread, done func(error)) {
 	view := r.env.Machine().Published()
-	view.Acquire() // the machine has it pinned, so this can't fail
+	view.Acquire() // cannot fail: the state machine holds a pin
 	bytes := r.env.Config().Limits.ColdReadBytes
 	step := func(v *statemachine.View) (bool, error) { return unread.Load(v, bytes) }
-	rank.Client += " (answers)" // a line of their own: they don't wait behind the client's findings
+	// Responses get a queue of their own, so that they do not wait behind the client's read sets.
+	rank.Client += " (answers)"
 	r.add(&coldRead{step: step, view: view, rank: rank}, 0, func(err error) {
 		if err == errNotRead {
 			err = rpctypes.ErrGRPCTimeout
@@ -117,14 +164,14 @@ func (r *coldReads) complete(rank core.Rank, unread *statemachine.Unread, done f
 	})
 }
 
-var markAnswerLate = mark.Staged("the answer of a write takes longer to read than a request may wait")
-
+// add queues a read, and unpins its view when it ends.
 func (r *coldReads) add(one *coldRead, bytes int, done func(error)) {
 	before := r.steps
 	r.env.RequestTurn()
 	r.window.Add(r.env.Now(), one.rank, one, bytes, func(_ struct{}, err error) {
-		// A write that has taken effect is answered however long that takes, unless the disk hangs.
-		if err == errNotRead && !one.findings && one.awaited == nil && one.wanted() && r.steps > before {
+		// An applied write gets its response however long that takes, unless the disk hangs.
+		progress := r.steps > before
+		if err == errNotRead && !one.findings && one.awaited == nil && one.wanted() && progress {
 			markAnswerLate.Hit()
 			r.add(one, bytes, done)
 			return
@@ -134,46 +181,16 @@ func (r *coldReads) add(one *coldRead, bytes int, done func(error)) {
 	})
 }
 
-// gather begins the next read.
+// gather starts the next read.
 func (r *coldReads) gather() { r.window.Flush(r.env.Now()) }
 
-// CanJoin implements carrier: each read goes by itself.
-func (r *coldReads) CanJoin(*coldFlight, *window.Request[*coldRead, struct{}]) bool { return false }
-
-var markColdRead = mark.New("a write waits for values that are not in memory")
-
-// Send implements carrier: it has the lane read. The lane has a pin of its own, as the read may be
-// given up before it ends.
-func (r *coldReads) Send(f *coldFlight) bool {
-	one := f.Requests()[0].Payload
-	if !one.wanted() || r.window.Expired(r.env.Now(), f.Requests()[0]) {
-		r.window.Fail(f, errNotRead)
-		return false
-	}
-	markColdRead.Hit()
-	if one.view == nil {
-		one.view = r.views.AcquireView()
-	}
-	view := one.view
-	view.Acquire() // it is pinned already, so this can't fail
-	var more bool
-	var err error
-	r.ports.ValueLane.Run(func() { more, err = one.step(view) }, func() {
-		r.steps++
-		if view.Release(); !f.Done() {
-			r.stepped(f, more, err)
-		}
-	})
-	return true
-}
-
-var markColdDamaged = mark.Rare("a write waits for a value that is damaged on this member's disk")
-
-// stepped answers a read, or has it go on: after the others that wait, or when other members have
-// been asked for a value.
+// stepped handles the result of a step. An unfinished read goes to the back of the queue. A read
+// that has met a damaged value is parked until the value is repaired or given up.
 func (r *coldReads) stepped(f *coldFlight, more bool, err error) {
-	w, one := f.Requests()[0], f.Requests()[0].Payload
-	switch damaged, _ := err.(*statemachine.ValueError); {
+	w := f.Requests()[0]
+	one := w.Payload
+	damaged, _ := err.(*statemachine.ValueError)
+	switch {
 	case more:
 		r.window.Finish(f)
 		r.window.Add(w.Start, one.rank, one, w.Bytes, w.Done)
@@ -182,7 +199,8 @@ func (r *coldReads) stepped(f *coldFlight, more bool, err error) {
 		r.env.Later(func() { w.Done(struct{}{}, err) })
 	default:
 		markColdDamaged.Hit()
-		if one.awaited = damaged; one.findings {
+		one.awaited = damaged
+		if one.findings {
 			one.unpin()
 		}
 		r.window.Park(f)
@@ -194,8 +212,14 @@ func (r *coldReads) stepped(f *coldFlight, more bool, err error) {
 	}
 }
 
-// MayBeLost implements carrier.
-func (r *coldReads) MayBeLost() bool { return false }
+func (one *coldRead) unpin() {
+	if one.view != nil {
+		one.view.Release()
+		one.view = nil
+	}
+}
 
-// TimeoutError implements carrier.
-func (r *coldReads) TimeoutError(port.Instant, *coldFlight) error { return errNotRead }
+// wanted reports whether the caller still waits.
+func (one *coldRead) wanted() bool {
+	return one.rank.Patience == nil || one.rank.Patience.Ended() == nil
+}

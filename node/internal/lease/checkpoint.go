@@ -10,10 +10,10 @@ import (
 )
 
 var (
-	markCheckpointOutrun = mark.Rare("a lease ends while its checkpoint is about to be proposed")
-	markClearOther       = mark.Rare("a checkpoint is taken back, and its leader has been " +
-		"deposed meanwhile")
-	markClearFailed = mark.Rare("raft does not take the request that takes a checkpoint back")
+	markCheckpointTrimmed = mark.Rare("a lease ends while its checkpoint is about to be proposed")
+	markResetAfterTerm    = mark.Rare(
+		"a checkpoint is taken back, and its leader has been deposed meanwhile")
+	markResetFailed = mark.Rare("raft does not take the request that takes a checkpoint back")
 )
 
 // TrimCheckpoints removes checkpoints from requests that this leader is about to append, if their
@@ -22,16 +22,16 @@ var (
 //
 // A checkpoint of 0 stays, because it gives any lease its own full TTL.
 func (l *Leader) TrimCheckpoints(requests []*pb.InternalRaftRequest) (trimmed bool) {
-	outrun := func(c *pb.LeaseCheckpoint) bool {
+	obsolete := func(c *pb.LeaseCheckpoint) bool {
 		// A lease that was granted in the meantime has no checkpoint, because Tick makes none while
 		// these are queued.
-		gone := l.lessor == nil || l.lessor.Noted(c.GetID()) == 0
-		return c.GetRemaining_TTL() > 0 && (gone || l.hooks.Revoking(c.GetID()))
+		revoked := l.lessor == nil || l.lessor.Noted(c.GetID()) == 0
+		return c.GetRemaining_TTL() > 0 && (revoked || l.hooks.Revoking(c.GetID()))
 	}
 	for _, r := range requests {
-		if all := r.GetLeaseCheckpoint(); slices.ContainsFunc(all.GetCheckpoints(), outrun) {
-			markCheckpointOutrun.Hit()
-			all.Checkpoints = slices.DeleteFunc(all.Checkpoints, outrun)
+		if all := r.GetLeaseCheckpoint(); slices.ContainsFunc(all.GetCheckpoints(), obsolete) {
+			markCheckpointTrimmed.Hit()
+			all.Checkpoints = slices.DeleteFunc(all.Checkpoints, obsolete)
 			trimmed = true
 		}
 	}
@@ -41,70 +41,71 @@ func (l *Leader) TrimCheckpoints(requests []*pb.InternalRaftRequest) (trimmed bo
 // ResetCheckpoints proposes the checkpoints of 0 that renewals have required since the last turn.
 // Many share one request, so that a renewal of all leases does not crowd out clients' proposals.
 func (l *Leader) ResetCheckpoints() {
-	of := l.lessor
-	for len(l.toClear) > 0 {
-		n := min(len(l.toClear), l.env.Config().Limits.CheckpointsPerRequest)
-		part := l.toClear[:n:n]
-		l.toClear = l.toClear[n:]
-		request := &pb.LeaseCheckpointRequest{Checkpoints: make([]*pb.LeaseCheckpoint, n)}
-		for i, c := range part {
-			request.Checkpoints[i] = &pb.LeaseCheckpoint{ID: c.id}
+	termLessor := l.lessor
+	for len(l.queuedResets) > 0 {
+		n := min(len(l.queuedResets), l.env.Config().Limits.CheckpointsPerRequest)
+		resets := l.queuedResets[:n:n]
+		l.queuedResets = l.queuedResets[n:]
+		req := &pb.LeaseCheckpointRequest{Checkpoints: make([]*pb.LeaseCheckpoint, n)}
+		for i, c := range resets {
+			req.Checkpoints[i] = &pb.LeaseCheckpoint{ID: c.id}
 		}
-		proposal := &pb.InternalRaftRequest{LeaseCheckpoint: request}
+		proposal := &pb.InternalRaftRequest{LeaseCheckpoint: req}
 		l.proposer.ProposeInTerm(proposal, func(_ core.Applied, err error) {
-			if l.lessor != of {
-				markClearOther.Hit()
+			if l.lessor != termLessor {
+				markResetAfterTerm.Hit()
 				return // the term has ended
 			}
-			for _, c := range part {
-				of.Cleared(l.env.Now(), c.id, c.token, err == nil)
+			for _, c := range resets {
+				termLessor.Cleared(l.env.Now(), c.id, c.token, err == nil)
 				if err != nil {
 					// Raft may drop proposals for a while, as during a leadership transfer.
-					markClearFailed.Hit()
-					l.again = append(l.again, c.id)
+					markResetFailed.Hit()
+					l.failedResets = append(l.failedResets, c.id)
 				} else {
-					l.answerCleared(c.id)
+					l.resumeRenewals(c.id)
 				}
 			}
 		})
 	}
-	l.toClear = nil
+	l.queuedResets = nil
 }
 
 // ResettingCheckpoint reports whether a renewal waits for its checkpoint to be reset.
-func (l *Leader) ResettingCheckpoint() bool { return len(l.clearing) > 0 }
+func (l *Leader) ResettingCheckpoint() bool { return len(l.awaitingReset) > 0 }
 
-// maybeClear queues a reset of the lease's checkpoint, unless one is already pending.
-func (l *Leader) maybeClear(id int64) {
+// maybeQueueReset queues a reset of the lease's checkpoint, unless one is already pending.
+func (l *Leader) maybeQueueReset(id int64) {
 	token := l.lessor.Clearing(id)
 	if token != 0 {
-		l.toClear = append(l.toClear, clearance{id, token})
+		l.queuedResets = append(l.queuedResets, checkpointReset{id, token})
 		l.env.RequestTurn()
 	}
 }
 
-// answerCleared resumes the renewals that have waited for a reset of the lease's checkpoint.
-func (l *Leader) answerCleared(id int64) {
-	slots := l.clearing[id]
-	delete(l.clearing, id)
+// resumeRenewals continues the renewals that have waited for a reset of the lease's checkpoint.
+func (l *Leader) resumeRenewals(id int64) {
+	slots := l.awaitingReset[id]
+	delete(l.awaitingReset, id)
 	for _, s := range slots {
-		l.answerItem(s)
+		l.execute(s)
 	}
 }
 
-// assertNoted checks the leases of a checkpoint request that was proposed and applied in this term.
+// assertCheckpoints checks the leases of a checkpoint request that was proposed and applied in this
+// term.
 //
 // Invariant: the lessor knows of each checkpoint in the state, so that a renewal resets it, and a
 // checkpoint is less than its lease's TTL. Only the leader that made a checkpoint can assert this,
 // because the logs of older builds violate it.
-func (l *Leader) assertNoted(request *pb.LeaseCheckpointRequest) {
-	for _, c := range request.GetCheckpoints() {
-		held, _ := l.env.Machine().Lease(c.GetID())
+func (l *Leader) assertCheckpoints(req *pb.LeaseCheckpointRequest) {
+	for _, c := range req.GetCheckpoints() {
+		lease, _ := l.env.Machine().Lease(c.GetID())
 		noted := l.lessor.Noted(c.GetID())
-		if held.Remaining > 0 &&
-			(noted <= 0 || noted > held.Remaining || held.Remaining >= held.TTL) {
+		if lease.Remaining > 0 &&
+			(noted <= 0 || noted > lease.Remaining || lease.Remaining >= lease.TTL) {
 			l.env.Panicf("lease %x of %d s has a checkpoint of %d s, and the leader has noted %d s",
-				held.ID, held.TTL, held.Remaining, noted)
+				lease.ID, lease.TTL, lease.Remaining, noted)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 )
 
 var (
-	markLeaseAsksPaced  = mark.Rare("a follower paces its lease requests, as many are unanswered")
-	markLeaseAnswerLate = mark.New("an answer about leases comes late or twice")
+	markRequestsPaced = mark.Rare("a follower paces its lease requests, as many are unanswered")
+	markResponseLate  = mark.New("an answer about leases comes late or twice")
 )
 
 // TTL is the leader's view of a lease's time to live.
@@ -50,11 +50,11 @@ type Hooks struct {
 }
 
 // New returns both sides of the lease protocol in one member.
-func New(c *core.Env, ports *Ports, p core.Proposer, hooks Hooks) (*Client, *Leader) {
-	l := &Leader{env: c, ports: ports, proposer: p, hooks: hooks}
-	l.own = newLeaseAsks(c, ports, l)
-	l.forget()
-	return l.own, l
+func New(env *core.Env, ports *Ports, p core.Proposer, hooks Hooks) (*Client, *Leader) {
+	l := &Leader{env: env, ports: ports, proposer: p, hooks: hooks}
+	l.client = newClient(env, ports, l)
+	l.resetTerm()
+	return l.client, l
 }
 
 // Client sends this member's renewals and TTL queries to the leader. The operations of one turn
@@ -62,36 +62,36 @@ func New(c *core.Env, ports *Ports, p core.Proposer, hooks Hooks) (*Client, *Lea
 type Client struct {
 	env    *core.Env
 	ports  *Ports
-	window *window.Window[leaseItem, TTL, struct{}]
-	// own handles the requests while this member is the leader.
-	own *Leader
+	window *window.Window[operation, TTL, struct{}]
+	// leader handles the requests while this member is the leader.
+	leader *Leader
 	// pacedUntil is the earliest time for another request while half of the window is in flight.
 	pacedUntil port.Instant
 }
 
-type leaseFlight = window.Batch[leaseItem, TTL, struct{}]
+type batch = window.Batch[operation, TTL, struct{}]
 
-func newLeaseAsks(c *core.Env, ports *Ports, own *Leader) *Client {
-	a := &Client{env: c, ports: ports, own: own}
-	a.window = window.New(window.Options{
-		MaxInFlight:  c.Config().Limits.LeaseMessages,
-		MaxSpan:      uint64(c.Config().Limits.LeaseSpan),
-		NumberedFrom: c.Config().Limits.NumberedFrom,
-		Timeout:      c.Config().RequestTimeout,
-		Retry:        c.ElectionTimeout(),
+func newClient(env *core.Env, ports *Ports, leader *Leader) *Client {
+	c := &Client{env: env, ports: ports, leader: leader}
+	c.window = window.New(window.Options{
+		MaxInFlight:  env.Config().Limits.LeaseMessages,
+		MaxSpan:      uint64(env.Config().Limits.LeaseSpan),
+		NumberedFrom: env.Config().Limits.NumberedFrom,
+		Timeout:      env.Config().RequestTimeout,
+		Retry:        env.ElectionTimeout(),
 		Backoff:      true,
-	}, a, c.Later)
-	return a
+	}, c, env.Later)
+	return c
 }
 
 // Renew asks the leader to restart a lease's TTL. done gets 0 if the lease does not exist.
-func (a *Client) Renew(id int64, done func(ttl int64, err error)) {
-	a.ask(leaseItem{opRenew, id}, func(t TTL, err error) { done(t.Granted, err) })
+func (c *Client) Renew(id int64, done func(ttl int64, err error)) {
+	c.enqueue(operation{opRenew, id}, func(t TTL, err error) { done(t.Granted, err) })
 }
 
 // TimeToLive asks the leader for a lease's granted and remaining TTL.
-func (a *Client) TimeToLive(id int64, done func(TTL, error)) {
-	a.ask(leaseItem{opTime, id}, done)
+func (c *Client) TimeToLive(id int64, done func(TTL, error)) {
+	c.enqueue(operation{opTimeToLive, id}, done)
 }
 
 // Flush sends the queued operations, as far as the window allows.
@@ -99,118 +99,118 @@ func (a *Client) TimeToLive(id int64, done func(TTL, error)) {
 // A leader without a quorum sends no responses, but must still learn of each renewal to postpone
 // the expiry. So a follower spreads the second half of its window over two election timeouts, after
 // which such a leader has stepped down.
-func (a *Client) Flush() {
-	size := a.env.Config().Limits.LeaseMessages
-	following := a.env.Leader() != 0 && !a.env.IsLeader()
-	if a.window.InFlight() > size/2 && following && a.window.CanFlush() {
-		if a.env.Now() < a.pacedUntil {
-			markLeaseAsksPaced.Hit()
+func (c *Client) Flush() {
+	size := c.env.Config().Limits.LeaseMessages
+	following := c.env.Leader() != 0 && !c.env.IsLeader()
+	if c.window.InFlight() > size/2 && following && c.window.CanFlush() {
+		if c.env.Now() < c.pacedUntil {
+			markRequestsPaced.Hit()
 			return
 		}
-		a.pacedUntil = a.env.Now().Add(4 * a.env.ElectionTimeout() / time.Duration(size))
+		c.pacedUntil = c.env.Now().Add(4 * c.env.ElectionTimeout() / time.Duration(size))
 	}
-	a.window.Flush(a.env.Now())
+	c.window.Flush(c.env.Now())
 }
 
 // BeginTerm sends all requests in flight to the new leader.
-func (a *Client) BeginTerm() {
-	if a.env.Leader() != 0 {
-		a.window.ResendAll(a.env.Now())
+func (c *Client) BeginTerm() {
+	if c.env.Leader() != 0 {
+		c.window.ResendAll(c.env.Now())
 	}
 }
 
 // Tick times out operations, and resends the requests that may have been lost.
-func (a *Client) Tick() { a.window.Tick(a.env.Now()) }
+func (c *Client) Tick() { c.window.Tick(c.env.Now()) }
 
 // Stop fails all pending operations.
-func (a *Client) Stop() { a.window.StopWith(core.ErrStopped) }
+func (c *Client) Stop() { c.window.StopWith(core.ErrStopped) }
 
 // Receive handles a response from the leader. It ignores duplicate and late responses.
-func (a *Client) Receive(payload []byte) error {
-	r, err := decodeLeaseAnswer(payload)
+func (c *Client) Receive(payload []byte) error {
+	r, err := decodeResponse(payload)
 	if err != nil {
 		return err
 	}
-	if r.incarnation == a.env.Incarnation() {
-		a.answer(r.sequence, r.times)
+	if r.incarnation == c.env.Incarnation() {
+		c.complete(r.sequence, r.results)
 	}
 	return nil
 }
 
 // CanJoin implements window.Sender. It limits the operations in one request.
-func (a *Client) CanJoin(f *leaseFlight, _ *window.Request[leaseItem, TTL]) bool {
-	return len(f.Requests()) < a.env.Config().Limits.LeaseAsksPerMessage
+func (c *Client) CanJoin(b *batch, _ *window.Request[operation, TTL]) bool {
+	return len(b.Requests()) < c.env.Config().Limits.LeaseAsksPerMessage
 }
 
 // Send implements window.Sender. It sends the batch to the leader, which may be this member. The
 // batch waits while there is no leader.
-func (a *Client) Send(f *leaseFlight) bool {
-	if a.env.Leader() == 0 {
+func (c *Client) Send(b *batch) bool {
+	if c.env.Leader() == 0 {
 		return false
 	}
-	r := leaseRequest{
-		Term:        a.env.Term(),
-		incarnation: a.env.Incarnation(),
-		Sequence:    f.Number(),
-		floor:       a.window.Oldest(),
-		items:       make([]leaseItem, len(f.Requests())),
+	r := request{
+		Term:        c.env.Term(),
+		incarnation: c.env.Incarnation(),
+		Sequence:    b.Number(),
+		floor:       c.window.Oldest(),
+		ops:         make([]operation, len(b.Requests())),
 	}
-	for i := range f.Requests() {
-		r.items[i] = f.Requests()[i].Payload
+	for i := range b.Requests() {
+		r.ops[i] = b.Requests()[i].Payload
 	}
-	if a.env.IsLeader() {
-		a.own.take(a.env.ID(), r)
+	if c.env.IsLeader() {
+		c.leader.handleRequest(c.env.ID(), r)
 	} else {
-		a.ports.Network.Send(a.env.Leader(), port.Normal, r.Encode())
+		c.ports.Network.Send(c.env.Leader(), port.Normal, r.Encode())
 	}
 	return true
 }
 
 // MayBeLost implements window.Sender. A leader's request to itself is not lost.
-func (a *Client) MayBeLost() bool { return !a.env.IsLeader() }
+func (c *Client) MayBeLost() bool { return !c.env.IsLeader() }
 
 // TimeoutError implements window.Sender. It returns etcd's error for a lease operation that timed
 // out.
-func (a *Client) TimeoutError(port.Instant, *leaseFlight) error {
-	if a.env.Leader() == 0 {
+func (c *Client) TimeoutError(port.Instant, *batch) error {
+	if c.env.Leader() == 0 {
 		return rpctypes.ErrGRPCNoLeader
 	}
 	return rpctypes.ErrGRPCTimeout
 }
 
-// ask queues an operation for the next request, or rejects it.
-func (a *Client) ask(item leaseItem, done func(TTL, error)) {
-	a.env.RequestTurn()
+// enqueue queues an operation for the next request, or rejects it.
+func (c *Client) enqueue(op operation, done func(TTL, error)) {
+	c.env.RequestTurn()
 	switch {
-	case a.env.Stopping() || a.env.Err() != nil:
-		a.env.Later(func() { done(TTL{}, core.ErrStopped) })
-	case a.window.Len() >= a.env.Config().MaxPendingLeaseAsks:
-		a.env.Later(func() { done(TTL{}, rpctypes.ErrGRPCRequestTooManyRequests) })
+	case c.env.Stopping() || c.env.Err() != nil:
+		c.env.Later(func() { done(TTL{}, core.ErrStopped) })
+	case c.window.Len() >= c.env.Config().MaxPendingLeaseAsks:
+		c.env.Later(func() { done(TTL{}, rpctypes.ErrGRPCRequestTooManyRequests) })
 	default:
 		// On a leader without a quorum, the window fills up and the renewal stays queued.
-		a.own.hold(item)
-		a.window.Add(a.env.Now(), core.Rank{}, item, 0, done)
+		c.leader.hold(op)
+		c.window.Add(c.env.Now(), core.Rank{}, op, 0, done)
 	}
 }
 
-// answer completes the operations of one request.
-func (a *Client) answer(sequence uint64, times []TTL) {
-	f := a.window.Find(sequence)
-	if f == nil || len(times) != len(f.Requests()) {
-		markLeaseAnswerLate.Hit()
+// complete delivers the results of one request to its callers.
+func (c *Client) complete(sequence uint64, results []TTL) {
+	b := c.window.Find(sequence)
+	if b == nil || len(results) != len(b.Requests()) {
+		markResponseLate.Hit()
 		return
 	}
-	waiters := a.window.Finish(f)
-	a.env.Later(func() {
-		for i := range waiters {
-			waiters[i].Done(times[i], nil)
+	requests := c.window.Finish(b)
+	c.env.Later(func() {
+		for i := range requests {
+			requests[i].Done(results[i], nil)
 		}
 	})
 }
 
-// askAgain resends a request at the next tick, because this member could not serve it as leader.
-func (a *Client) askAgain(sequence uint64) {
-	if f := a.window.Find(sequence); f != nil {
-		a.window.MarkUnsent(f)
+// retry resends a request at the next tick, because this member could not serve it as leader.
+func (c *Client) retry(sequence uint64) {
+	if b := c.window.Find(sequence); b != nil {
+		c.window.MarkUnsent(b)
 	}
 }

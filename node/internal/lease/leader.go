@@ -11,15 +11,15 @@ import (
 )
 
 var (
-	markLeaseAskedTwice = mark.New("a question about leases comes again after it was answered: " +
-		"the answer was lost")
-	markLeaseAskedOld = mark.Rare("a question about leases comes of a member's former life, or " +
-		"of one that it has given up")
-	markLeaseAskedElse = mark.New("a question about leases comes to a member that leads no more, " +
-		"or not in that term")
-	markProofLate = mark.New("a leader is deposed while it proves that it leads, to renew " +
-		"leases")
-	markProofFailed = mark.Rare("a leader can't prove in time that it leads, to renew leases")
+	markDuplicateRequest = mark.New(
+		"a question about leases comes again after it was answered: the answer was lost")
+	markObsoleteRequest = mark.Rare(
+		"a question about leases comes of a member's former life, or of one that it has given up")
+	markWrongLeader = mark.New(
+		"a question about leases comes to a member that leads no more, or not in that term")
+	markDeposed = mark.New(
+		"a leader is deposed while it proves that it leads, to renew leases")
+	markConfirmFailed = mark.Rare("a leader can't prove in time that it leads, to renew leases")
 )
 
 // Leader is the leader's side of the lease protocol. It keeps the leases' deadlines by its own
@@ -32,63 +32,63 @@ type Leader struct {
 	ports    *Ports
 	proposer core.Proposer
 	hooks    Hooks
-	// own is this member's Client, which gets its responses without the network.
-	own    *Client
+	// client is this member's Client, which gets its responses without the network.
+	client *Client
 	counts Counts
-	leaseTerm
+	termState
 }
 
 var _ core.Task = (*Leader)(nil)
 
-// leaseTerm is the state that a Leader discards at the end of a term.
-type leaseTerm struct {
+// termState is the state that a Leader discards at the end of a term.
+type termState struct {
 	// lessor holds the deadlines. It is nil until the leader has applied an entry of its term. By
 	// then, it has applied every entry of earlier leaders that will ever be committed.
 	lessor *lessor.Lessor
-	// resting is set if the lessor is empty because the leases belong to a shadow's source cluster.
-	resting bool
+	// shadow is set if the lessor is empty because the leases belong to a shadow's source cluster.
+	shadow bool
 	// queue has the requests that wait for the next ConfirmLeadership.
-	queue []*leaseWork
-	// askers has the members that have sent a request in this term.
-	askers map[port.MemberID]*leaseAsker // looked up and counted; nothing depends on its order
-	// clearing has, by lease, the renewals that wait for a checkpoint reset to be applied.
-	clearing map[int64][]leaseSlot // looked up, never ranged over
-	// toClear has the resets for the next ResetCheckpoints to propose.
-	toClear []clearance
-	// again has the leases whose reset has failed. The next tick retries their renewals.
-	again []int64
+	queue []*call
+	// sessions has the members that have sent a request in this term.
+	sessions map[port.MemberID]*session // looked up and counted; nothing depends on its order
+	// awaitingReset has, by lease, the renewals that wait for a checkpoint reset to be applied.
+	awaitingReset map[int64][]slot // looked up, never ranged over
+	// queuedResets has the resets for the next ResetCheckpoints to propose.
+	queuedResets []checkpointReset
+	// failedResets has the leases whose reset has failed. The next tick retries their renewals.
+	failedResets []int64
 }
 
-// clearance is a checkpoint of 0, which gives a lease its full TTL.
-type clearance struct {
+// checkpointReset is a checkpoint of 0, which gives a lease its full TTL.
+type checkpointReset struct {
 	id    int64
 	token uint64 // from Lessor.Clearing
 }
 
-// leaseAsker deduplicates the requests of one member. A retransmitted request gets the same
+// session deduplicates the requests of one member. A retransmitted request gets the same
 // response, and renews nothing.
-type leaseAsker struct {
+type session struct {
 	incarnation uint64
 	// floor is the lowest sequence number that the member still waits for.
 	floor uint64
-	// work has the pending and the answered requests from floor on, by sequence number.
-	work map[uint64]*leaseWork
+	// calls has the pending and the answered requests from floor on, by sequence number.
+	calls map[uint64]*call
 }
 
-// leaseWork is a request that the leader has accepted, and its response.
-type leaseWork struct {
+// call is a request that the leader has accepted, and its response.
+type call struct {
 	from        port.MemberID
 	incarnation uint64
 	sequence    uint64
-	items       []leaseItem
-	times       []TTL
-	left        int // the number of operations without a result
+	ops         []operation
+	results     []TTL
+	pending     int // the number of operations without a result
 }
 
-// leaseSlot identifies one operation of a request.
-type leaseSlot struct {
-	work *leaseWork
-	at   int
+// slot identifies one operation of a request.
+type slot struct {
+	call  *call
+	index int
 }
 
 // Counts returns the lease events of this run.
@@ -115,27 +115,27 @@ func (l *Leader) Deadlines() []lessor.End {
 
 // CachedResponses counts the requests that are kept, with their responses, for deduplication.
 func (l *Leader) CachedResponses() (n int) {
-	for _, a := range l.askers {
-		n += len(a.work)
+	for _, s := range l.sessions {
+		n += len(s.calls)
 	}
 	return n
 }
 
 // ForgetMember discards the cached responses of a removed member.
-func (l *Leader) ForgetMember(id port.MemberID) { delete(l.askers, id) }
+func (l *Leader) ForgetMember(id port.MemberID) { delete(l.sessions, id) }
 
 // BeginTerm implements core.Task. It discards the state of the previous term or leader.
-func (l *Leader) BeginTerm(uint64) { l.forget() }
+func (l *Leader) BeginTerm(uint64) { l.resetTerm() }
 
 // Stop implements core.Task.
-func (l *Leader) Stop() { l.forget() }
+func (l *Leader) Stop() { l.resetTerm() }
 
 // AfterApply implements core.Applier. It loads the deadlines once this member leads and has applied
 // an entry of its term. Each lease is extended by an election timeout, because there may have been
 // no leader to renew it for that long.
 func (l *Leader) AfterApply(uint64) {
 	follows := l.env.Machine().Phase().Follows()
-	loaded := l.lessor != nil && l.resting == follows
+	loaded := l.lessor != nil && l.shadow == follows
 	if loaded || l.env.Role() != core.Leader || !l.env.AppliedOwnTerm() {
 		return
 	}
@@ -143,7 +143,7 @@ func (l *Leader) AfterApply(uint64) {
 		CheckpointInterval: l.env.Config().LeaseCheckpointInterval,
 		Retry:              l.env.ElectionTimeout(),
 	})
-	l.resting = follows
+	l.shadow = follows
 	if !follows {
 		view := l.env.Machine().Published()
 		l.lessor.Load(l.env.Now(), l.env.ElectionTimeout(), view.LeaseCount(), view.Leases)
@@ -151,8 +151,8 @@ func (l *Leader) AfterApply(uint64) {
 	if len(l.queue) > 0 {
 		l.env.RequestTurn()
 	}
-	for _, w := range l.queue {
-		l.holdAll(w)
+	for _, c := range l.queue {
+		l.holdAll(c)
 	}
 }
 
@@ -162,33 +162,33 @@ func (l *Leader) Tick(now port.Instant) {
 		l.hooks.ProposalsQueued() {
 		return
 	}
-	again := l.again
-	l.again = nil
-	for _, id := range again {
-		l.answerCleared(id)
+	failed := l.failedResets
+	l.failedResets = nil
+	for _, id := range failed {
+		l.resumeRenewals(id)
 	}
 	expired := l.lessor.Expired(now, l.env.Config().Limits.ExpiriesPerTick, l.hooks.Revoking)
 	for _, id := range expired {
-		request := &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: id}}
-		l.proposer.ProposeInTerm(request, func(_ core.Applied, err error) {
+		req := &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: id}}
+		l.proposer.ProposeInTerm(req, func(_ core.Applied, err error) {
 			if err == nil {
 				l.counts.Expired++
 			}
 		})
 	}
-	of := l.lessor
+	termLessor := l.lessor
 	due := l.lessor.Checkpoints(now, l.env.Config().Limits.CheckpointsPerTick)
 	for len(due) > 0 {
 		n := min(len(due), l.env.Config().Limits.CheckpointsPerRequest)
-		request := &pb.LeaseCheckpointRequest{Checkpoints: make([]*pb.LeaseCheckpoint, n)}
+		req := &pb.LeaseCheckpointRequest{Checkpoints: make([]*pb.LeaseCheckpoint, n)}
 		for i, c := range due[:n] {
-			request.Checkpoints[i] = &pb.LeaseCheckpoint{ID: c.ID, Remaining_TTL: c.Remaining}
+			req.Checkpoints[i] = &pb.LeaseCheckpoint{ID: c.ID, Remaining_TTL: c.Remaining}
 		}
 		due = due[n:]
-		proposal := &pb.InternalRaftRequest{LeaseCheckpoint: request}
+		proposal := &pb.InternalRaftRequest{LeaseCheckpoint: req}
 		l.proposer.ProposeInTerm(proposal, func(_ core.Applied, err error) {
-			if err == nil && l.lessor == of {
-				l.assertNoted(request)
+			if err == nil && l.lessor == termLessor {
+				l.assertCheckpoints(req)
 			}
 		})
 	}
@@ -243,7 +243,7 @@ func (l *Leader) Receive(from port.MemberID, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	l.take(from, r)
+	l.handleRequest(from, r)
 	return nil
 }
 
@@ -254,7 +254,7 @@ func (l *Leader) ConfirmLeadership() {
 	if l.lessor == nil || len(l.queue) == 0 || l.env.Stopping() {
 		return
 	}
-	work := l.queue
+	calls := l.queue
 	term := l.env.Term()
 	l.queue = nil
 	l.hooks.Linearize(core.InternalRank, func(v *statemachine.View, err error) {
@@ -262,146 +262,146 @@ func (l *Leader) ConfirmLeadership() {
 			v.Release()
 		}
 		if l.lessor == nil || l.env.Term() != term || !l.env.IsLeaderIn(term) {
-			markProofLate.Hit()
+			markDeposed.Hit()
 			return // the clients retry with the next leader
 		}
-		for _, w := range work {
+		for _, c := range calls {
 			if err != nil {
-				markProofFailed.Hit()
-				l.forgetWork(w)
+				markConfirmFailed.Hit()
+				l.dropCall(c)
 				continue
 			}
-			for i := range w.items {
-				l.answerItem(leaseSlot{w, i})
+			for i := range c.ops {
+				l.execute(slot{c, i})
 			}
 		}
 	})
 }
 
-func (l *Leader) forget() {
-	l.leaseTerm = leaseTerm{
-		askers:   make(map[port.MemberID]*leaseAsker),
-		clearing: make(map[int64][]leaseSlot),
+func (l *Leader) resetTerm() {
+	l.termState = termState{
+		sessions:      make(map[port.MemberID]*session),
+		awaitingReset: make(map[int64][]slot),
 	}
 }
 
-// take queues a request, unless it is for another leader, obsolete or a duplicate.
-func (l *Leader) take(from port.MemberID, r leaseRequest) {
+// handleRequest queues a request, unless it is for another leader, obsolete or a duplicate.
+func (l *Leader) handleRequest(from port.MemberID, r request) {
 	if l.env.Role() != core.Leader || r.Term != l.env.Term() || l.env.Stopping() {
-		markLeaseAskedElse.Hit()
+		markWrongLeader.Hit()
 		return // the client retries with the next leader
 	}
-	a := l.askers[from]
-	if a == nil || a.incarnation < r.incarnation {
-		a = &leaseAsker{incarnation: r.incarnation, work: make(map[uint64]*leaseWork)}
-		l.askers[from] = a
+	s := l.sessions[from]
+	if s == nil || s.incarnation < r.incarnation {
+		s = &session{incarnation: r.incarnation, calls: make(map[uint64]*call)}
+		l.sessions[from] = s
 	}
-	if r.incarnation < a.incarnation ||
-		r.Sequence < a.floor || r.Sequence >= r.floor+core.LeaseWindow {
-		markLeaseAskedOld.Hit()
+	if r.incarnation < s.incarnation ||
+		r.Sequence < s.floor || r.Sequence >= r.floor+core.LeaseWindow {
+		markObsoleteRequest.Hit()
 		return
 	}
-	for ; a.floor < r.floor && len(a.work) > 0; a.floor++ {
-		delete(a.work, a.floor)
+	for ; s.floor < r.floor && len(s.calls) > 0; s.floor++ {
+		delete(s.calls, s.floor)
 	}
-	a.floor = max(a.floor, r.floor)
-	w := a.work[r.Sequence]
+	s.floor = max(s.floor, r.floor)
+	c := s.calls[r.Sequence]
 	switch {
-	case w == nil:
-		w = &leaseWork{
+	case c == nil:
+		c = &call{
 			from:        from,
 			incarnation: r.incarnation,
 			sequence:    r.Sequence,
-			items:       r.items,
-			times:       make([]TTL, len(r.items)),
-			left:        len(r.items),
+			ops:         r.ops,
+			results:     make([]TTL, len(r.ops)),
+			pending:     len(r.ops),
 		}
-		a.work[r.Sequence] = w
-		l.queue = append(l.queue, w)
-		l.holdAll(w)
-	case w.left == 0:
-		markLeaseAskedTwice.Hit()
-		l.send(w) // the response was lost
+		s.calls[r.Sequence] = c
+		l.queue = append(l.queue, c)
+		l.holdAll(c)
+	case c.pending == 0:
+		markDuplicateRequest.Hit()
+		l.respond(c) // the response was lost
 	}
 }
 
 // hold keeps a lease alive from the moment its renewal reaches the leader. The response waits for a
 // quorum and the expiry does not, so a short quorum loss would otherwise expire the lease.
-func (l *Leader) hold(item leaseItem) {
-	if l.lessor != nil && item.op == opRenew {
-		l.lessor.Hold(l.env.Now(), item.id)
+func (l *Leader) hold(op operation) {
+	if l.lessor != nil && op.typ == opRenew {
+		l.lessor.Hold(l.env.Now(), op.id)
 	}
 }
 
-func (l *Leader) holdAll(w *leaseWork) {
-	for _, item := range w.items {
-		l.hold(item)
+func (l *Leader) holdAll(c *call) {
+	for _, op := range c.ops {
+		l.hold(op)
 	}
 }
 
-// answerItem executes one operation, after leadership has been confirmed. A renewal may first have
+// execute performs one operation, after leadership has been confirmed. A renewal may first have
 // to wait for a checkpoint reset.
-func (l *Leader) answerItem(s leaseSlot) {
-	item := s.work.items[s.at]
+func (l *Leader) execute(s slot) {
+	op := s.call.ops[s.index]
 	now := l.env.Now()
-	if l.resting {
+	if l.shadow {
 		// Leases do not age in a shadow, and its API rejects renewals before they get here.
-		held, found := l.env.Machine().Lease(item.id)
-		if item.op == opRenew {
-			held = statemachine.Lease{}
+		lease, found := l.env.Machine().Lease(op.id)
+		if op.typ == opRenew {
+			lease = statemachine.Lease{}
 			found = false
 		}
-		l.answerSlot(s, TTL{Granted: held.TTL, Remaining: held.TTL, Found: found})
+		l.setResult(s, TTL{Granted: lease.TTL, Remaining: lease.TTL, Found: found})
 		return
 	}
-	if item.op == opTime {
-		granted, remaining, found := l.lessor.Time(now, item.id)
-		l.answerSlot(s, TTL{Granted: granted, Remaining: remaining, Found: found})
+	if op.typ == opTimeToLive {
+		granted, remaining, found := l.lessor.Time(now, op.id)
+		l.setResult(s, TTL{Granted: granted, Remaining: remaining, Found: found})
 		return
 	}
-	ttl, renewal := l.lessor.Renew(now, item.id)
+	ttl, renewal := l.lessor.Renew(now, op.id)
 	switch renewal {
 	case lessor.Unknown:
-		l.answerSlot(s, TTL{})
+		l.setResult(s, TTL{})
 	case lessor.Renewed:
 		l.counts.Renewed++
-		l.answerSlot(s, TTL{Granted: ttl, Found: true})
+		l.setResult(s, TTL{Granted: ttl, Found: true})
 	case lessor.Clear:
 		// The next leader would resume from the checkpoint. So the checkpoint must be reset before
 		// the client is promised the full TTL.
-		l.clearing[item.id] = append(l.clearing[item.id], s)
-		l.maybeClear(item.id)
+		l.awaitingReset[op.id] = append(l.awaitingReset[op.id], s)
+		l.maybeQueueReset(op.id)
 	}
 }
 
-// answerSlot records the result of an operation, and responds once its request is complete.
-func (l *Leader) answerSlot(s leaseSlot, t TTL) {
-	w := s.work
-	w.times[s.at] = t
-	w.left--
-	if w.left == 0 {
-		w.items = nil // only the response is cached
-		l.send(w)
+// setResult records the result of an operation, and responds once its request is complete.
+func (l *Leader) setResult(s slot, t TTL) {
+	c := s.call
+	c.results[s.index] = t
+	c.pending--
+	if c.pending == 0 {
+		c.ops = nil // only the response is cached
+		l.respond(c)
 	}
 }
 
-// send delivers the response to a request.
-func (l *Leader) send(w *leaseWork) {
-	if w.from == l.env.ID() {
-		l.own.answer(w.sequence, w.times)
+// respond delivers the response to a request.
+func (l *Leader) respond(c *call) {
+	if c.from == l.env.ID() {
+		l.client.complete(c.sequence, c.results)
 		return
 	}
-	reply := leaseReply{incarnation: w.incarnation, sequence: w.sequence, times: w.times}
-	l.ports.Network.Send(w.from, port.Normal, reply.encode())
+	resp := response{incarnation: c.incarnation, sequence: c.sequence, results: c.results}
+	l.ports.Network.Send(c.from, port.Normal, resp.encode())
 }
 
-// forgetWork discards a request for which leadership could not be confirmed in time, so that its
+// dropCall discards a request for which leadership could not be confirmed in time, so that its
 // retry is not taken for a duplicate.
-func (l *Leader) forgetWork(w *leaseWork) {
-	if a := l.askers[w.from]; a != nil && a.work[w.sequence] == w {
-		delete(a.work, w.sequence)
+func (l *Leader) dropCall(c *call) {
+	if s := l.sessions[c.from]; s != nil && s.calls[c.sequence] == c {
+		delete(s.calls, c.sequence)
 	}
-	if w.from == l.env.ID() {
-		l.own.askAgain(w.sequence)
+	if c.from == l.env.ID() {
+		l.client.retry(c.sequence)
 	}
 }

@@ -17,31 +17,31 @@ import (
 //	response: kind uint8 | incarnation uint64 | sequence uint64
 //	          and for each operation: found uint8 | granted uint64 | remaining uint64
 const (
-	leaseRequestHead = 1 + 4*8
-	leaseItemBytes   = 1 + 8
-	leaseReplyHead   = 1 + 2*8
-	leaseTimeBytes   = 1 + 2*8
+	requestHeaderBytes  = 1 + 4*8
+	operationBytes      = 1 + 8
+	responseHeaderBytes = 1 + 2*8
+	resultBytes         = 1 + 2*8
 )
 
-// errLeaseItems is returned for a message whose operations or results are malformed.
-var errLeaseItems = errors.New("truncated lease message")
+// errMalformed is returned for a message whose operations or results are malformed.
+var errMalformed = errors.New("truncated lease message")
 
-// leaseOp is the type of an operation.
-type leaseOp uint8
+// opType is the type of an operation.
+type opType uint8
 
 const (
-	opRenew leaseOp = iota
-	opTime
+	opRenew opType = iota
+	opTimeToLive
 )
 
-// leaseItem is one renewal or TTL query.
-type leaseItem struct {
-	op leaseOp
-	id int64
+// operation is one renewal or TTL query.
+type operation struct {
+	typ opType
+	id  int64
 }
 
-// leaseRequest is a batch of operations that a Client sends to the leader.
-type leaseRequest struct {
+// request is a batch of operations that a Client sends to the leader.
+type request struct {
 	// Term is the term of the addressed leader. Other leaders ignore the request, so that a delayed
 	// message renews nothing.
 	Term        uint64
@@ -50,93 +50,93 @@ type leaseRequest struct {
 	Sequence uint64
 	// floor is the lowest sequence number that the sender still waits for.
 	floor uint64
-	items []leaseItem
+	ops   []operation
 }
 
 // DecodeRequest decodes a message of wire.KindLease.
-func DecodeRequest(b []byte) (leaseRequest, error) {
-	if len(b) < leaseRequestHead {
-		return leaseRequest{}, wire.ErrShortMessage
+func DecodeRequest(b []byte) (request, error) {
+	if len(b) < requestHeaderBytes {
+		return request{}, wire.ErrShortMessage
 	}
 	u := func(i int) uint64 { return binary.LittleEndian.Uint64(b[1+8*i:]) }
-	r := leaseRequest{Term: u(0), incarnation: u(1), Sequence: u(2), floor: u(3)}
-	b = b[leaseRequestHead:]
-	if len(b)%leaseItemBytes != 0 || len(b) > core.MaxLeaseOps*leaseItemBytes {
-		return leaseRequest{}, errLeaseItems
+	r := request{Term: u(0), incarnation: u(1), Sequence: u(2), floor: u(3)}
+	b = b[requestHeaderBytes:]
+	if len(b)%operationBytes != 0 || len(b) > core.MaxLeaseOps*operationBytes {
+		return request{}, errMalformed
 	}
-	r.items = make([]leaseItem, len(b)/leaseItemBytes)
-	for i := range r.items {
-		r.items[i] = leaseItem{op: leaseOp(b[0]), id: int64(binary.LittleEndian.Uint64(b[1:]))}
-		if r.items[i].op > opTime {
-			return leaseRequest{}, errLeaseItems
+	r.ops = make([]operation, len(b)/operationBytes)
+	for i := range r.ops {
+		r.ops[i] = operation{typ: opType(b[0]), id: int64(binary.LittleEndian.Uint64(b[1:]))}
+		if r.ops[i].typ > opTimeToLive {
+			return request{}, errMalformed
 		}
-		b = b[leaseItemBytes:]
+		b = b[operationBytes:]
 	}
 	return r, nil
 }
 
 // Encode returns the message, including its kind.
-func (r *leaseRequest) Encode() []byte {
-	b := append(make([]byte, 0, leaseRequestHead+len(r.items)*leaseItemBytes), wire.KindLease)
+func (r *request) Encode() []byte {
+	b := append(make([]byte, 0, requestHeaderBytes+len(r.ops)*operationBytes), wire.KindLease)
 	for _, v := range [...]uint64{r.Term, r.incarnation, r.Sequence, r.floor} {
 		b = binary.LittleEndian.AppendUint64(b, v)
 	}
-	for _, i := range r.items {
-		b = binary.LittleEndian.AppendUint64(append(b, byte(i.op)), uint64(i.id))
+	for _, op := range r.ops {
+		b = binary.LittleEndian.AppendUint64(append(b, byte(op.typ)), uint64(op.id))
 	}
 	return b
 }
 
-func (r *leaseRequest) text() string {
-	texts := make([]string, len(r.items))
-	for i, item := range r.items {
-		texts[i] = fmt.Sprintf("renew lease %x", item.id)
-		if item.op == opTime {
-			texts[i] = fmt.Sprintf("how much is left of lease %x?", item.id)
+func (r *request) text() string {
+	texts := make([]string, len(r.ops))
+	for i, op := range r.ops {
+		texts[i] = fmt.Sprintf("renew lease %x", op.id)
+		if op.typ == opTimeToLive {
+			texts[i] = fmt.Sprintf("how much is left of lease %x?", op.id)
 		}
 	}
 	return fmt.Sprintf("question %d.%d: %s", r.incarnation, r.Sequence, strings.Join(texts, "; "))
 }
 
-// leaseReply is the leader's response to a request.
-type leaseReply struct {
+// response is the leader's response to a request.
+type response struct {
 	incarnation, sequence uint64 // of the request
-	// times has one result for each operation, in order. A renewal leaves Remaining 0.
-	times []TTL
+	// results has one result for each operation, in order. A renewal leaves Remaining 0.
+	results []TTL
 }
 
-func decodeLeaseAnswer(b []byte) (leaseReply, error) {
-	if len(b) < leaseReplyHead {
-		return leaseReply{}, wire.ErrShortMessage
+func decodeResponse(b []byte) (response, error) {
+	if len(b) < responseHeaderBytes {
+		return response{}, wire.ErrShortMessage
 	}
-	r := leaseReply{
+	r := response{
 		incarnation: binary.LittleEndian.Uint64(b[1:]),
 		sequence:    binary.LittleEndian.Uint64(b[9:]),
 	}
-	b = b[leaseReplyHead:]
-	if len(b)%leaseTimeBytes != 0 || len(b) > core.MaxLeaseOps*leaseTimeBytes {
-		return leaseReply{}, errLeaseItems
+	b = b[responseHeaderBytes:]
+	if len(b)%resultBytes != 0 || len(b) > core.MaxLeaseOps*resultBytes {
+		return response{}, errMalformed
 	}
-	r.times = make([]TTL, len(b)/leaseTimeBytes)
-	for i := range r.times {
+	r.results = make([]TTL, len(b)/resultBytes)
+	for i := range r.results {
 		if b[0] > 1 {
-			return leaseReply{}, errLeaseItems
+			return response{}, errMalformed
 		}
-		r.times[i] = TTL{
+		r.results[i] = TTL{
 			Found:     b[0] == 1,
 			Granted:   int64(binary.LittleEndian.Uint64(b[1:])),
 			Remaining: int64(binary.LittleEndian.Uint64(b[9:])),
 		}
-		b = b[leaseTimeBytes:]
+		b = b[resultBytes:]
 	}
 	return r, nil
 }
 
-func (r *leaseReply) encode() []byte {
-	b := append(make([]byte, 0, leaseReplyHead+len(r.times)*leaseTimeBytes), wire.KindLeaseResp)
+func (r *response) encode() []byte {
+	b := append(make([]byte, 0, responseHeaderBytes+len(r.results)*resultBytes), wire.KindLeaseResp)
 	b = binary.LittleEndian.AppendUint64(b, r.incarnation)
 	b = binary.LittleEndian.AppendUint64(b, r.sequence)
-	for _, t := range r.times {
+	for _, t := range r.results {
 		found := byte(0)
 		if t.Found {
 			found = 1
@@ -147,9 +147,9 @@ func (r *leaseReply) encode() []byte {
 	return b
 }
 
-func (r *leaseReply) text() string {
-	texts := make([]string, len(r.times))
-	for i, t := range r.times {
+func (r *response) text() string {
+	texts := make([]string, len(r.results))
+	for i, t := range r.results {
 		texts[i] = "there is none"
 		if t.Found {
 			texts[i] = fmt.Sprintf("granted for %d s, %d s left (0 where it is renewed)",
@@ -166,6 +166,6 @@ func Describe(payload []byte) (string, error) {
 		r, err := DecodeRequest(payload)
 		return r.text(), err
 	}
-	r, err := decodeLeaseAnswer(payload)
+	r, err := decodeResponse(payload)
 	return r.text(), err
 }

@@ -8,52 +8,52 @@ import (
 	"github.com/detcd/detcd/node/internal/wire"
 )
 
-func TestLeaseWire_ReadsWhatItWrites(t *testing.T) {
-	r := leaseRequest{
+func TestMessages_RoundTrip(t *testing.T) {
+	req := request{
 		Term:        3,
 		incarnation: 1 << 40,
 		Sequence:    7,
 		floor:       5,
-		items:       []leaseItem{{opRenew, 1}, {opTime, -1}},
+		ops:         []operation{{opRenew, 1}, {opTimeToLive, -1}},
 	}
-	if got, err := DecodeRequest(r.Encode()); err != nil || !reflect.DeepEqual(got, r) {
-		t.Errorf("%+v became %+v, error %v", r, got, err)
+	if got, err := DecodeRequest(req.Encode()); err != nil || !reflect.DeepEqual(got, req) {
+		t.Errorf("%+v became %+v, error %v", req, got, err)
 	}
-	a := leaseReply{
+	resp := response{
 		incarnation: 4,
 		sequence:    9,
-		times:       []TTL{{Granted: 10, Remaining: 3, Found: true}, {}},
+		results:     []TTL{{Granted: 10, Remaining: 3, Found: true}, {}},
 	}
-	if got, err := decodeLeaseAnswer(a.encode()); err != nil || !reflect.DeepEqual(got, a) {
-		t.Errorf("%+v became %+v, error %v", a, got, err)
+	if got, err := decodeResponse(resp.encode()); err != nil || !reflect.DeepEqual(got, resp) {
+		t.Errorf("%+v became %+v, error %v", resp, got, err)
 	}
 }
 
-func FuzzLeaseWire(f *testing.F) {
-	r := leaseRequest{
+func FuzzMessages(f *testing.F) {
+	req := request{
 		Term:        3,
 		incarnation: 1,
 		Sequence:    7,
 		floor:       5,
-		items:       []leaseItem{{opRenew, 1}, {opTime, 2}},
+		ops:         []operation{{opRenew, 1}, {opTimeToLive, 2}},
 	}
-	a := leaseReply{
+	resp := response{
 		incarnation: 4,
 		sequence:    9,
-		times:       []TTL{{Granted: 10, Remaining: 3, Found: true}},
+		results:     []TTL{{Granted: 10, Remaining: 3, Found: true}},
 	}
-	f.Add(r.Encode())
-	f.Add(a.encode())
+	f.Add(req.Encode())
+	f.Add(resp.encode())
 	f.Add([]byte{wire.KindLease})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) == 0 {
 			return
 		}
-		if r, err := DecodeRequest(b); err == nil && !bytes.Equal(r.Encode()[1:], b[1:]) {
-			t.Errorf("%x became %+v", b, r)
+		if req, err := DecodeRequest(b); err == nil && !bytes.Equal(req.Encode()[1:], b[1:]) {
+			t.Errorf("%x became %+v", b, req)
 		}
-		if a, err := decodeLeaseAnswer(b); err == nil && !bytes.Equal(a.encode()[1:], b[1:]) {
-			t.Errorf("%x became %+v", b, a)
+		if resp, err := decodeResponse(b); err == nil && !bytes.Equal(resp.encode()[1:], b[1:]) {
+			t.Errorf("%x became %+v", b, resp)
 		}
 	})
 }

@@ -18,50 +18,50 @@ import (
 // member that joins. See "A cluster that is restored" in node/members.md.
 
 const (
-	// apartMessagesMin is the number of messages after which a peer of another era is logged. A
+	// foreignMessagesMin is the number of messages after which a peer of another era is logged. A
 	// member that an older build has restored sends a few before it learns the era.
-	apartMessagesMin = 4
-	// apartTimeouts is the number of election timeouts for which a peer counts as being in another
-	// era after its last message. A peer that stays there campaigns or sends heartbeats more often
-	// than that. A peer that was restored again becomes a follower, and may stay silent.
-	apartTimeouts = 4
+	foreignMessagesMin = 4
+	// foreignTimeouts is the number of election timeouts for which a peer counts as being in
+	// another era after its last message. A peer that stays there campaigns or sends heartbeats
+	// more often than that. A peer that was restored again becomes a follower, and may stay silent.
+	foreignTimeouts = 4
 )
 
-// eras keeps a member from taking part in a history other than its own.
-type eras struct {
-	env    *core.Env
-	writer *raftlog.Log
-	// apart has the peers whose last message came from another era.
-	apart map[port.MemberID]stranger // looked up, never ranged over
+// eraFilter keeps a member from taking part in a history other than its own.
+type eraFilter struct {
+	env *core.Env
+	log *raftlog.Log
+	// foreign has the peers whose last message came from another era.
+	foreign map[port.MemberID]foreignPeer // looked up, never ranged over
 }
 
-// stranger is a peer in another era.
-type stranger struct {
-	messages int          // consecutive Raft messages from another era
-	heard    port.Instant // when the last one arrived
+// foreignPeer is a peer in another era.
+type foreignPeer struct {
+	messages  int          // consecutive Raft messages from another era
+	lastHeard port.Instant // when the last one arrived
 }
 
-// refuses records the era of a message, and reports whether the message must be dropped because it
+// reject records the era of a message, and reports whether the message must be dropped because it
 // would move this member, which has a history, to a later era.
 //
 // Messages of earlier eras are harmless, because their terms are lower. Raft responds to them,
 // which moves a member that an older build has restored to this era.
-func (e *eras) refuses(from port.MemberID, msg *raftpb.Message) bool {
+func (f *eraFilter) reject(from port.MemberID, msg *raftpb.Message) bool {
 	if msg.GetTerm() == 0 {
 		return false // a request that is forwarded to the leader has no term
 	}
-	own := e.env.Raft().BasicStatus().GetTerm()
-	if core.EraOf(msg.GetTerm()) == core.EraOf(own) || e.writer.LastTerm() <= core.FirstTerm {
-		delete(e.apart, from)
+	own := f.env.Raft().BasicStatus().GetTerm()
+	if core.EraOf(msg.GetTerm()) == core.EraOf(own) || f.log.LastTerm() <= core.FirstTerm {
+		delete(f.foreign, from)
 		return false
 	}
-	if e.apart == nil {
-		e.apart = make(map[port.MemberID]stranger)
+	if f.foreign == nil {
+		f.foreign = make(map[port.MemberID]foreignPeer)
 	}
-	n := e.apart[from].messages + 1
-	e.apart[from] = stranger{n, e.env.Now()}
-	if n >= apartMessagesMin && core.IsPowerOfTwo(n) { // log with exponential backoff
-		e.env.Log(port.Error, "rejecting a peer with a different history: only one of the two "+
+	n := f.foreign[from].messages + 1
+	f.foreign[from] = foreignPeer{n, f.env.Now()}
+	if n >= foreignMessagesMin && core.IsPowerOfTwo(n) { // log with exponential backoff
+		f.env.Log(port.Error, "rejecting a peer with a different history: only one of the two "+
 			"members was restored from a backup, or they were restored from different backups. "+
 			"To restore the cluster, stop all members, and restore each from the same backup, "+
 			"with the same version of detcdutl. To keep the majority's data, start the diverged "+
@@ -73,9 +73,9 @@ func (e *eras) refuses(from port.MemberID, msg *raftpb.Message) bool {
 	return msg.GetTerm() > own
 }
 
-// isApart reports whether a peer has recently sent a message from another era. Its other messages
+// isForeign reports whether a peer has recently sent a message from another era. Its other messages
 // must then be ignored: its state differs from this member's without being corrupt.
-func (e *eras) isApart(id port.MemberID) bool {
-	s, ok := e.apart[id]
-	return ok && e.env.Now().Sub(s.heard) < apartTimeouts*e.env.ElectionTimeout()
+func (f *eraFilter) isForeign(id port.MemberID) bool {
+	p, ok := f.foreign[id]
+	return ok && f.env.Now().Sub(p.lastHeard) < foreignTimeouts*f.env.ElectionTimeout()
 }

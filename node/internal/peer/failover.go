@@ -12,13 +12,13 @@ import (
 )
 
 var (
-	markSuccession = mark.New("a follower stands for election soon after its leader's process " +
-		"has ended")
-	markForgotten = mark.Rare("a leader that was taken for dead is heard again before anybody " +
-		"stands for election")
-	markSpoken = mark.Rare("a member does not stand for election yet, as it has said whom it " +
-		"would vote for")
-	markGoneAgain = mark.Rare("a leader's process ends soon after another one's")
+	markFastCampaign = mark.New(
+		"a follower stands for election soon after its leader's process has ended")
+	markLeaderReturned = mark.Rare(
+		"a leader that was taken for dead is heard again before anybody stands for election")
+	markCampaignPostponed = mark.Rare(
+		"a member does not stand for election yet, as it has said whom it would vote for")
+	markExitIgnored = mark.Rare("a leader's process ends soon after another one's")
 )
 
 // Failover elects a new leader soon after the leader's process exits, instead of an election
@@ -34,18 +34,18 @@ var (
 type Failover struct {
 	env  *core.Env
 	raft *core.RawNode
-	// next is the earliest time at which another report is believed. So repeated false reports
-	// cause no more elections than election timeouts would.
-	next port.Instant
-	// spoken is set if this member has granted a pre-vote since the leader exited, or since it last
-	// postponed its campaign.
-	spoken      bool
-	handleReady func()
+	// ignoreUntil is the earliest time at which another report is believed. So repeated false
+	// reports cause no more elections than election timeouts would.
+	ignoreUntil port.Instant
+	// grantedPreVote is set if this member has granted a pre-vote since the leader exited, or since
+	// it last postponed its campaign.
+	grantedPreVote bool
+	handleReady    func()
 }
 
 // NewFailover returns the fast failover of a member. handleReady processes Raft's Ready at once.
-func NewFailover(c *core.Env, raft *core.RawNode, handleReady func()) *Failover {
-	return &Failover{env: c, raft: raft, handleReady: handleReady}
+func NewFailover(env *core.Env, raft *core.RawNode, handleReady func()) *Failover {
+	return &Failover{env: env, raft: raft, handleReady: handleReady}
 }
 
 // PeerExited handles the network's report that a peer's process has exited. If the peer is the
@@ -56,50 +56,50 @@ func (f *Failover) PeerExited(peer port.MemberID) {
 		return
 	}
 	now := f.env.Now()
-	if now < f.next {
-		markGoneAgain.Hit()
+	if now < f.ignoreUntil {
+		markExitIgnored.Hit()
 		return
 	}
-	f.next = now.Add(f.env.ElectionTimeout())
+	f.ignoreUntil = now.Add(f.env.ElectionTimeout())
 	f.env.Log(port.Info, "the leader's process exited; an election will start soon",
 		"leader", peer, "term", s.GetTerm())
 	if err := f.raft.ForgetLeader(); err != nil {
 		f.env.Log(port.Warn, "raft refused to forget the leader", "error", err)
 		return
 	}
-	f.spoken = false
-	place := f.place(peer)
-	if place < 0 {
+	f.grantedPreVote = false
+	position := f.position(peer)
+	if position < 0 {
 		// A learner does not campaign. It forgets the leader because it may be asked for its vote.
 		return
 	}
 	if f.env.Config().DisablePreVote {
 		// A candidate fsyncs its own vote before it requests votes. The others must wait for that.
-		place *= 2
+		position *= 2
 	}
 	// Campaigns are half a heartbeat interval apart. That is enough for the others to notice the
 	// exit, and for a candidate to get their responses before the next one starts. If the first
 	// candidate loses because its log is behind, the second can win.
-	delay := f.env.Config().TickInterval * time.Duration(place+1) / 2
-	f.env.Clock().After(delay, func() { f.stand(s.GetTerm()) })
+	delay := f.env.Config().TickInterval * time.Duration(position+1) / 2
+	f.env.Clock().After(delay, func() { f.maybeCampaign(s.GetTerm()) })
 }
 
 // PreVoteGranted records that this member has granted another candidate's pre-vote.
-func (f *Failover) PreVoteGranted() { f.spoken = true }
+func (f *Failover) PreVoteGranted() { f.grantedPreVote = true }
 
-// place returns this member's position among the remaining voters, or -1 if it is not a voter. All
-// members compute the same order. Unlike random timeouts, that never lets two of them campaign at
-// the same moment and split the vote.
-func (f *Failover) place(gone port.MemberID) int {
+// position returns this member's position among the remaining voters, or -1 if it is not a voter.
+// All members compute the same order. Unlike random timeouts, that never lets two of them campaign
+// at the same moment and split the vote.
+func (f *Failover) position(exited port.MemberID) int {
 	voters := slices.Clone(f.env.ConfState().GetVoters())
-	voters = slices.DeleteFunc(voters, func(id uint64) bool { return id == uint64(gone) })
+	voters = slices.DeleteFunc(voters, func(id uint64) bool { return id == uint64(exited) })
 	slices.Sort(voters)
 	return slices.Index(voters, uint64(f.env.ID()))
 }
 
-// stand starts an election, unless there is a leader or a new term by now. If this member has
-// granted a pre-vote, it first gives that candidate time to finish, to avoid a split vote.
-func (f *Failover) stand(term uint64) {
+// maybeCampaign starts an election, unless there is a leader or a new term by now. If this member
+// has granted a pre-vote, it first gives that candidate time to finish, to avoid a split vote.
+func (f *Failover) maybeCampaign(term uint64) {
 	if f.env.Err() != nil || f.env.Stopping() {
 		return
 	}
@@ -108,13 +108,13 @@ func (f *Failover) stand(term uint64) {
 	switch {
 	case s.GetTerm() != term || s.RaftState != raft.StateFollower:
 	case s.Lead != 0:
-		markForgotten.Hit()
-	case f.spoken:
-		markSpoken.Hit()
-		f.spoken = false
-		f.env.Clock().After(f.env.Config().TickInterval, func() { f.stand(term) })
+		markLeaderReturned.Hit()
+	case f.grantedPreVote:
+		markCampaignPostponed.Hit()
+		f.grantedPreVote = false
+		f.env.Clock().After(f.env.Config().TickInterval, func() { f.maybeCampaign(term) })
 	default:
-		markSuccession.Hit()
+		markFastCampaign.Hit()
 		f.raft.StartElection(f.env.Logger())
 	}
 }

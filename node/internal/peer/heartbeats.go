@@ -15,7 +15,7 @@ type Heartbeats struct {
 }
 
 // NewHeartbeats returns the task that counts late heartbeats.
-func NewHeartbeats(c *core.Env) *Heartbeats { return &Heartbeats{env: c} }
+func NewHeartbeats(env *core.Env) *Heartbeats { return &Heartbeats{env: env} }
 
 // Tick implements core.Task.
 func (h *Heartbeats) Tick(now port.Instant) {

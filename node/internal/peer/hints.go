@@ -14,8 +14,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-var markHintTaken = mark.Rare("a member learns from one that does not lead that a change of the " +
-	"members is committed")
+var markHintAccepted = mark.Rare(
+	"a member learns from one that does not lead that a change of the members is committed")
 
 // CommitHints is the task that spreads the commit index while there is no leader.
 //
@@ -29,38 +29,39 @@ var markHintTaken = mark.Rare("a member learns from one that does not lead that 
 // applied.
 type CommitHints struct {
 	core.NopTask
-	env      *core.Env
-	raft     *core.RawNode
-	writer   *raftlog.Log
-	versions *Formats
-	ports    *Ports
-	// ledAt is when the leader was last heard from. Raft never makes a learner forget a silent one.
-	ledAt port.Instant
+	env     *core.Env
+	raft    *core.RawNode
+	log     *raftlog.Log
+	formats *Formats
+	ports   *Ports
+	// leaderHeardAt is when the leader was last heard from. Raft never makes a learner forget a
+	// silent one.
+	leaderHeardAt port.Instant
 }
 
 // NewCommitHints returns the task that spreads the commit index while there is no leader.
 func NewCommitHints(
-	c *core.Env, ports *Ports, raft *core.RawNode, w *raftlog.Log, v *Formats,
+	env *core.Env, ports *Ports, raft *core.RawNode, log *raftlog.Log, formats *Formats,
 ) *CommitHints {
-	return &CommitHints{env: c, ports: ports, raft: raft, writer: w, versions: v}
+	return &CommitHints{env: env, ports: ports, raft: raft, log: log, formats: formats}
 }
 
 // HeardFrom records that a Raft message has arrived from a peer.
 func (h *CommitHints) HeardFrom(from port.MemberID) {
 	if from == h.env.Leader() {
-		h.ledAt = h.env.Now()
+		h.leaderHeardAt = h.env.Now()
 	}
 }
 
 // BeginTerm implements core.Task.
-func (h *CommitHints) BeginTerm(uint64) { h.ledAt = h.env.Now() }
+func (h *CommitHints) BeginTerm(uint64) { h.leaderHeardAt = h.env.Now() }
 
 // Tick implements core.Task. It sends hints if there is no leader.
 //
 // A removed member always sends them. It never notices that the leader is gone, and it needs to
 // reach a peer that tells it to exit. Older builds expect hints only from removed members.
 func (h *CommitHints) Tick(now port.Instant) {
-	silent := !h.env.IsLeader() && now.Sub(h.ledAt) > 2*h.env.ElectionTimeout()
+	silent := !h.env.IsLeader() && now.Sub(h.leaderHeardAt) > 2*h.env.ElectionTimeout()
 	leaderless := (h.env.Leader() == 0 || silent) && h.env.Config().KnownFormat >= format.Departures
 	removed := h.env.Machine().Removed(uint64(h.env.ID()))
 	index, term := h.env.Machine().Applied()
@@ -69,34 +70,34 @@ func (h *CommitHints) Tick(now port.Instant) {
 	}
 	for _, m := range h.env.Machine().Members() {
 		id := port.MemberID(m.ID)
-		if id == h.env.ID() || !removed && !h.versions.PeerSupports(id, format.Departures) {
+		if id == h.env.ID() || !removed && !h.formats.PeerSupports(id, format.Departures) {
 			continue
 		}
-		committed := CommitHint{Index: index, Term: term}
-		if h.versions.PeerSupports(id, format.FileNames) {
-			committed.SenderTerm = h.raft.BasicStatus().GetTerm()
+		hint := CommitHint{Index: index, Term: term}
+		if h.formats.PeerSupports(id, format.FileNames) {
+			hint.SenderTerm = h.raft.BasicStatus().GetTerm()
 		}
-		h.ports.Network.Send(id, port.Urgent, committed.Encode())
+		h.ports.Network.Send(id, port.Urgent, hint.Encode())
 	}
 }
 
 // Receive passes a hint to Raft if it commits a membership change. Other hints are ignored, because
 // they would only delay elections.
 func (h *CommitHints) Receive(from port.MemberID, payload []byte) error {
-	told, err := DecodeCommitHint(payload)
+	hint, err := DecodeCommitHint(payload)
 	if err != nil {
 		return err
 	}
 	s := h.raft.BasicStatus()
-	term, err := h.writer.Storage().Term(told.Index)
-	if s.RaftState == raft.StateLeader || err != nil || term != told.Term ||
-		h.writer.ConfChanges(s.GetCommit(), told.Index) == 0 {
+	term, err := h.log.Storage().Term(hint.Index)
+	if s.RaftState == raft.StateLeader || err != nil || term != hint.Term ||
+		h.log.ConfChanges(s.GetCommit(), hint.Index) == 0 {
 		return nil
 	}
-	if core.EraOf(told.SenderTerm) > core.EraOf(s.GetTerm()) {
+	if core.EraOf(hint.SenderTerm) > core.EraOf(s.GetTerm()) {
 		return nil // from another history
 	}
-	markHintTaken.Hit()
+	markHintAccepted.Hit()
 	// Raft accepts a commit index only from a leader. So the sender poses as one, and is forgotten
 	// at once. The message is a MsgApp, not a heartbeat, so that Raft matches the entry against its
 	// own log: a write in flight may replace the entry that is on disk.
@@ -104,10 +105,10 @@ func (h *CommitHints) Receive(from port.MemberID, payload []byte) error {
 		Type:    raftpb.MsgApp.Enum(),
 		From:    new(uint64(from)),
 		To:      new(uint64(h.env.ID())),
-		Term:    new(max(s.GetTerm(), told.SenderTerm)),
-		Index:   &told.Index,
-		LogTerm: &told.Term,
-		Commit:  &told.Index,
+		Term:    new(max(s.GetTerm(), hint.SenderTerm)),
+		Index:   &hint.Index,
+		LogTerm: &hint.Term,
+		Commit:  &hint.Index,
 	}
 	if err := h.raft.Step(msg); err != nil {
 		return err

@@ -17,24 +17,24 @@ const dataLostAdvice = "Some member runs on an old copy of its data, or has lost
 	"put the right data directory back on that one (docs/disaster-recovery.md#stale-data-directory)"
 
 var (
-	markAskedTooEarly = mark.Staged("a sole voter is asked to confirm a read before an entry of " +
-		"its term is applied")
-	markSwamped = mark.Rare("a follower takes no entries, as their values come faster than they " +
-		"leave its memory")
+	markReadIndexTooEarly = mark.Staged(
+		"a sole voter is asked to confirm a read before an entry of its term is applied")
+	markBackpressure = mark.Rare(
+		"a follower takes no entries, as their values come faster than they leave its memory")
 	markRaftPanic   = mark.Staged("raft panics on a message, since data was lost")
-	markLogTooShort = mark.Staged("a leader knows that a member has acknowledged more than it " +
-		"has")
+	markLogTooShort = mark.Staged(
+		"a leader knows that a member has acknowledged more than it has")
 	markLeaderTooShort = mark.Staged("a member acknowledges entries beyond the leader's log")
 )
 
 // Inbox passes the messages of peers to Raft. It first validates each message, and checks it
 // against this member's log.
 type Inbox struct {
-	env    *core.Env
-	raft   *core.RawNode
-	writer *raftlog.Log
-	eras   eras
-	hooks  Hooks
+	env   *core.Env
+	raft  *core.RawNode
+	log   *raftlog.Log
+	eras  eraFilter
+	hooks Hooks
 	// logCheck is what leaders' messages have shown about the log with which this run started.
 	logCheck logCheck
 }
@@ -65,29 +65,29 @@ const (
 )
 
 // NewInbox returns the filter between the network and Raft.
-func NewInbox(c *core.Env, raft *core.RawNode, w *raftlog.Log, hooks Hooks) *Inbox {
+func NewInbox(env *core.Env, raft *core.RawNode, log *raftlog.Log, hooks Hooks) *Inbox {
 	return &Inbox{
-		env:    c,
-		raft:   raft,
-		writer: w,
-		eras:   eras{env: c, writer: w},
-		hooks:  hooks,
+		env:   env,
+		raft:  raft,
+		log:   log,
+		eras:  eraFilter{env: env, log: log},
+		hooks: hooks,
 	}
 }
 
 // OtherHistory reports whether a peer has recently sent a Raft message from another history.
-func (p *Inbox) OtherHistory(id port.MemberID) bool { return p.eras.isApart(id) }
+func (in *Inbox) OtherHistory(id port.MemberID) bool { return in.eras.isForeign(id) }
 
 // LogSuspect reports that a leader assumed a longer log: the member lags, or is an old copy.
-func (p *Inbox) LogSuspect() bool { return p.logCheck == logSuspect }
+func (in *Inbox) LogSuspect() bool { return in.logCheck == logSuspect }
 
 // Receive decodes and validates a Raft message from a peer, and passes it to Step.
-func (p *Inbox) Receive(from port.MemberID, encoded []byte) error {
+func (in *Inbox) Receive(from port.MemberID, encoded []byte) error {
 	msg, err := wire.DecodeRaft(encoded)
 	if err != nil {
 		return err
 	}
-	if msg.GetFrom() != uint64(from) || msg.GetTo() != uint64(p.env.ID()) {
+	if msg.GetFrom() != uint64(from) || msg.GetTo() != uint64(in.env.ID()) {
 		return fmt.Errorf("misrouted message from %x to %x", msg.GetFrom(), msg.GetTo())
 	}
 	switch msg.GetType() {
@@ -100,38 +100,38 @@ func (p *Inbox) Receive(from port.MemberID, encoded []byte) error {
 			return fmt.Errorf("%v with a context of %d bytes", msg.GetType(), n)
 		}
 	case raftpb.MsgApp:
-		if len(msg.GetEntries()) > 0 && p.hooks.Backpressure() {
-			markSwamped.Hit()
+		if len(msg.GetEntries()) > 0 && in.hooks.Backpressure() {
+			markBackpressure.Hit()
 			return nil // the leader resends the entries
 		}
 	case raftpb.MsgReadIndex:
-		answered := p.hooks.AnswerReadIndex(from, msg)
+		answered := in.hooks.AnswerReadIndex(from, msg)
 		if answered {
 			return nil
 		}
-		if p.env.SoleVoter() && !p.env.AppliedOwnTerm() {
+		if in.env.SoleVoter() && !in.env.AppliedOwnTerm() {
 			// Raft would respond at once, with a commit index that may be stale. The peer retries.
-			markAskedTooEarly.Hit()
+			markReadIndexTooEarly.Hit()
 			return nil
 		}
 	}
-	if p.hooks.Obsolete(from, msg) {
+	if in.hooks.Obsolete(from, msg) {
 		return nil
 	}
-	return p.Step(from, msg)
+	return in.Step(from, msg)
 }
 
 // Step steps Raft with a message from a peer. If the message shows that acknowledged data was lost,
 // the member halts instead.
-func (p *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
-	if p.env.Err() != nil || p.hooks.Paused() {
+func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
+	if in.env.Err() != nil || in.hooks.Paused() {
 		return nil
 	}
-	rejected := p.eras.refuses(from, msg)
+	rejected := in.eras.reject(from, msg)
 	if rejected {
 		return nil
 	}
-	halted := p.contradicts(from, msg)
+	halted := in.haltIfDataLost(from, msg)
 	if halted {
 		return nil
 	}
@@ -140,73 +140,73 @@ func (p *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 		if cause == nil {
 			return
 		}
-		said, ok := cause.(core.RaftPanic)
+		raftPanic, ok := cause.(core.RaftPanic)
 		if !ok {
 			panic(cause)
 		}
 		markRaftPanic.Hit()
 		// Raft is unusable after a panic. A halted member never calls it again.
-		p.env.Halt(fmt.Errorf("%w: raft can't go on with the %v that member %x has sent "+
+		in.env.Halt(fmt.Errorf("%w: raft can't go on with the %v that member %x has sent "+
 			"(term %d, entry %d, commit %d): %s. %s",
 			core.ErrDataLost, msg.GetType(), uint64(from),
-			msg.GetTerm(), msg.GetIndex(), msg.GetCommit(), string(said), dataLostAdvice))
+			msg.GetTerm(), msg.GetIndex(), msg.GetCommit(), string(raftPanic), dataLostAdvice))
 	}()
-	return p.raft.Step(msg)
+	return in.raft.Step(msg)
 }
 
-// contradicts halts the member if a message proves that acknowledged entries are missing from its
-// log. It reports whether it did.
-func (p *Inbox) contradicts(from port.MemberID, msg *raftpb.Message) bool {
+// haltIfDataLost halts the member if a message proves that acknowledged entries are missing from
+// its log. It reports whether it did.
+func (in *Inbox) haltIfDataLost(from port.MemberID, msg *raftpb.Message) bool {
 	switch {
-	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= p.raft.BasicStatus().GetTerm():
-		missing := p.endsBefore(msg.GetCommit())
+	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= in.raft.BasicStatus().GetTerm():
+		missing := in.logEndsBefore(msg.GetCommit())
 		if missing {
 			markLogTooShort.Hit()
-			p.env.Halt(fmt.Errorf("%w: leader %x (term %d) knows that this member had "+
+			in.env.Halt(fmt.Errorf("%w: leader %x (term %d) knows that this member had "+
 				"acknowledged the log up to entry %d at least, but its log ends with entry %d. %s",
 				core.ErrStaleData, uint64(from), msg.GetTerm(),
-				msg.GetCommit(), p.writer.LastIndex(), core.StaleDataAdvice))
+				msg.GetCommit(), in.log.LastIndex(), core.StaleDataAdvice))
 			return true
 		}
 	case msg.GetType() == raftpb.MsgAppResp && !msg.GetReject() &&
-		p.env.Role() == core.Leader && msg.GetTerm() == p.raft.BasicStatus().GetTerm():
-		missing := p.endsBefore(msg.GetIndex())
+		in.env.Role() == core.Leader && msg.GetTerm() == in.raft.BasicStatus().GetTerm():
+		missing := in.logEndsBefore(msg.GetIndex())
 		if missing {
 			markLeaderTooShort.Hit()
-			p.env.Halt(fmt.Errorf("%w: member %x (term %d) has the log up to entry %d, but this "+
+			in.env.Halt(fmt.Errorf("%w: member %x (term %d) has the log up to entry %d, but this "+
 				"member, which leads, has it only up to entry %d: the data of this member, or of "+
 				"the majority that has elected it, is not what it was. %s",
 				core.ErrDataLost, uint64(from), msg.GetTerm(),
-				msg.GetIndex(), p.writer.LastIndex(), dataLostAdvice))
+				msg.GetIndex(), in.log.LastIndex(), dataLostAdvice))
 			return true
 		}
 	}
-	p.checkLog(msg)
+	in.checkLog(msg)
 	return false
 }
 
-// endsBefore reports whether this member's log ends before index. Raft may hold entries that it has
-// not returned in a Ready yet, so the Ready is handled before the log counts as too short.
-func (p *Inbox) endsBefore(index uint64) bool {
-	if index <= p.writer.LastIndex() {
+// logEndsBefore reports whether this member's log ends before index. Raft may hold entries that it
+// has not returned in a Ready yet, so the Ready is handled before the log counts as too short.
+func (in *Inbox) logEndsBefore(index uint64) bool {
+	if index <= in.log.LastIndex() {
 		return false
 	}
-	p.hooks.HandleReady()
-	return p.env.Err() == nil && index > p.writer.LastIndex()
+	in.hooks.HandleReady()
+	return in.env.Err() == nil && index > in.log.LastIndex()
 }
 
 // checkLog updates logCheck from a Raft message that has not exposed the member as an old copy.
-func (p *Inbox) checkLog(msg *raftpb.Message) {
-	if p.logCheck == logAccepted || msg.GetTerm() < p.env.Term() {
+func (in *Inbox) checkLog(msg *raftpb.Message) {
+	if in.logCheck == logAccepted || msg.GetTerm() < in.env.Term() {
 		return
 	}
 	switch msg.GetType() {
 	case raftpb.MsgHeartbeat:
-		p.logCheck = logAccepted
+		in.logCheck = logAccepted
 	case raftpb.MsgApp:
-		p.logCheck = logUnchecked
-		if msg.GetIndex() > p.writer.LastIndex() {
-			p.logCheck = logSuspect
+		in.logCheck = logUnchecked
+		if msg.GetIndex() > in.log.LastIndex() {
+			in.logCheck = logSuspect
 		}
 	}
 }

@@ -9,9 +9,9 @@ import (
 )
 
 var (
-	markLeaderCame = mark.New("a call that requires a leader waits until there is one")
-	markLeaderLate = mark.New("a call that requires a leader is refused after it has waited for " +
-		"one")
+	markLeaderFound   = mark.New("a call that requires a leader waits until there is one")
+	markLeaderTimeout = mark.New(
+		"a call that requires a leader is refused after it has waited for one")
 )
 
 // LeaderWait holds the calls that require a leader while there is none.
@@ -22,69 +22,69 @@ var (
 // So a call waits, and is rejected only when there has been no leader for an election timeout.
 // After startup, that time counts from the first tick.
 type LeaderWait struct {
-	env     *core.Env
-	started port.Instant // the time of the first tick
-	ticked  bool         // started is set
-	tooLong bool         // there has been no leader for an election timeout
-	waiting []func(error)
+	env      *core.Env
+	started  port.Instant // the time of the first tick
+	ticked   bool         // started is set
+	timedOut bool         // there has been no leader for an election timeout
+	waiting  []func(error)
 }
 
 // NewLeaderWait returns the task that holds calls until there is a leader.
-func NewLeaderWait(c *core.Env) *LeaderWait { return &LeaderWait{env: c} }
+func NewLeaderWait(env *core.Env) *LeaderWait { return &LeaderWait{env: env} }
 
 // Await calls done, at the end of this turn or a later one, once a leader is known. done gets
 // ErrGRPCNoLeader if there has been no leader for an election timeout.
-func (l *LeaderWait) Await(done func(error)) {
-	l.env.RequestTurn()
+func (w *LeaderWait) Await(done func(error)) {
+	w.env.RequestTurn()
 	switch {
-	case l.env.Stopping() || l.env.Err() != nil:
-		l.env.Later(func() { done(core.ErrStopped) })
-	case l.env.Leader() != 0:
-		l.env.Later(func() { done(nil) })
-	case l.tooLong:
-		l.env.Later(func() { done(rpctypes.ErrGRPCNoLeader) })
-	case len(l.waiting) >= l.env.Config().MaxPendingRequests:
-		l.env.Later(func() { done(rpctypes.ErrGRPCRequestTooManyRequests) })
+	case w.env.Stopping() || w.env.Err() != nil:
+		w.env.Later(func() { done(core.ErrStopped) })
+	case w.env.Leader() != 0:
+		w.env.Later(func() { done(nil) })
+	case w.timedOut:
+		w.env.Later(func() { done(rpctypes.ErrGRPCNoLeader) })
+	case len(w.waiting) >= w.env.Config().MaxPendingRequests:
+		w.env.Later(func() { done(rpctypes.ErrGRPCRequestTooManyRequests) })
 	default:
-		l.waiting = append(l.waiting, done)
+		w.waiting = append(w.waiting, done)
 	}
 }
 
 // Expected reports whether the member has been without a leader for less than an election timeout.
 // It is false if there is a leader.
-func (l *LeaderWait) Expected() bool { return l.env.Leader() == 0 && !l.tooLong }
+func (w *LeaderWait) Expected() bool { return w.env.Leader() == 0 && !w.timedOut }
 
 // BeginTerm implements core.Task. It releases the waiting calls if there is a leader.
-func (l *LeaderWait) BeginTerm(uint64) {
-	if l.env.Leader() != 0 {
-		l.tooLong = false
-		markLeaderCame.HitIf(len(l.waiting) > 0)
-		l.answer(nil)
+func (w *LeaderWait) BeginTerm(uint64) {
+	if w.env.Leader() != 0 {
+		w.timedOut = false
+		markLeaderFound.HitIf(len(w.waiting) > 0)
+		w.complete(nil)
 	}
 }
 
 // Tick implements core.Task. It rejects the waiting calls after an election timeout.
-func (l *LeaderWait) Tick(now port.Instant) {
-	if !l.ticked {
-		l.started = now
-		l.ticked = true
+func (w *LeaderWait) Tick(now port.Instant) {
+	if !w.ticked {
+		w.started = now
+		w.ticked = true
 	}
-	since := max(l.started, l.env.LeaderLostAt())
-	if l.env.Leader() == 0 && now.Sub(since) >= l.env.ElectionTimeout() {
-		l.tooLong = true
-		markLeaderLate.HitIf(len(l.waiting) > 0)
-		l.answer(rpctypes.ErrGRPCNoLeader)
+	since := max(w.started, w.env.LeaderLostAt())
+	if w.env.Leader() == 0 && now.Sub(since) >= w.env.ElectionTimeout() {
+		w.timedOut = true
+		markLeaderTimeout.HitIf(len(w.waiting) > 0)
+		w.complete(rpctypes.ErrGRPCNoLeader)
 	}
 }
 
 // Stop implements core.Task. It fails the waiting calls.
-func (l *LeaderWait) Stop() { l.answer(core.ErrStopped) }
+func (w *LeaderWait) Stop() { w.complete(core.ErrStopped) }
 
-// answer completes all waiting calls with err.
-func (l *LeaderWait) answer(err error) {
-	waiting := l.waiting
-	l.waiting = nil
+// complete responds to all waiting calls with err.
+func (w *LeaderWait) complete(err error) {
+	waiting := w.waiting
+	w.waiting = nil
 	for _, done := range waiting {
-		l.env.Later(func() { done(err) })
+		w.env.Later(func() { done(err) })
 	}
 }

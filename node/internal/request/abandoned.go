@@ -21,46 +21,46 @@ import (
 // copy can be applied any more, and the remaining requests move to a new batch.
 
 var (
-	markAbandoned = mark.New("a request is dropped, as its caller has gone and no copy of it " +
-		"can be applied")
-	markHeld     = mark.New("a batch is not sent again, as one of its callers has gone")
-	markRepacked = mark.Rare("the requests of a held batch that are still wanted go on in a " +
-		"new one")
+	markAbandoned = mark.New(
+		"a request is dropped, as its caller has gone and no copy of it can be applied")
+	markParked      = mark.New("a batch is not sent again, as one of its callers has gone")
+	markResubmitted = mark.Rare(
+		"the requests of a held batch that are still wanted go on in a new one")
 )
 
 // abandoned reports whether the caller has stopped waiting.
 func (p *proposal) abandoned() bool { return p.patience != nil && p.patience.Ended() != nil }
 
-// weed removes the abandoned requests from a batch that is about to be sent, or parks the batch if
-// it was sent before. It reports whether there is anything to send.
-func (p *Proposals) weed(f *batchFlight) bool {
-	abandoned := func(r proposed) bool { return r.Payload.abandoned() }
+// dropAbandoned removes the abandoned requests from a batch that is about to be sent, or parks the
+// batch if it was sent before. It reports whether there is anything to send.
+func (p *Proposals) dropAbandoned(b *proposalBatch) bool {
+	abandoned := func(r pendingProposal) bool { return r.Payload.abandoned() }
 	switch {
-	case !slices.ContainsFunc(f.Requests(), abandoned):
+	case !slices.ContainsFunc(b.Requests(), abandoned):
 		return true
-	case f.State.left:
-		markHeld.Hit()
-		p.window.Park(f)
+	case b.State.sent:
+		markParked.Hit()
+		p.window.Park(b)
 		return false
 	}
 	markAbandoned.Hit()
-	f.State = parcel{}
-	p.window.FailSome(f, abandoned, core.ErrNotProposed)
-	return !f.Done()
+	b.State = batchState{}
+	p.window.FailSome(b, abandoned, core.ErrNotProposed)
+	return !b.Done()
 }
 
-// repack resubmits the parked batches of which no copy can be applied any more.
-func (p *Proposals) repack() {
-	_, applied := p.env.Machine().Applied()
-	wanted := func(r proposed) bool { return !r.Payload.abandoned() }
-	for f := range p.window.Parked {
-		if f.State.until >= applied ||
-			p.env.Machine().Seen(uint64(p.env.ID()), p.env.Incarnation(), f.Number()) {
+// resubmitParked resubmits the parked batches of which no copy can be applied any more.
+func (p *Proposals) resubmitParked() {
+	_, appliedTerm := p.env.Machine().Applied()
+	wanted := func(r pendingProposal) bool { return !r.Payload.abandoned() }
+	for b := range p.window.Parked {
+		if b.State.lastTerm >= appliedTerm ||
+			p.env.Machine().Seen(uint64(p.env.ID()), p.env.Incarnation(), b.Number()) {
 			continue
 		}
-		if p.window.HasCapacity(f.Class()) {
-			markRepacked.HitIf(slices.ContainsFunc(f.Requests(), wanted))
-			p.window.Resubmit(p.env.Now(), f)
+		if p.window.HasCapacity(b.Class()) {
+			markResubmitted.HitIf(slices.ContainsFunc(b.Requests(), wanted))
+			p.window.Resubmit(p.env.Now(), b)
 		}
 	}
 }

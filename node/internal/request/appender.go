@@ -24,102 +24,102 @@ var (
 type Appender struct {
 	env  *core.Env
 	raft *core.RawNode
-	// inLog has the batches that were appended in this term and are not applied yet, each with the
-	// leases that it revokes.
-	inLog map[statemachine.Origin][]int64 // looked up, never ranged over
-	// ending counts, for each lease, the requests in these batches that revoke it.
-	ending map[int64]int // looked up, never ranged over
-	// changes holds the membership changes, which enter the log one at a time.
-	changes changeLog
-	// knows is Hooks.HasStarted.
-	knows func(id port.MemberID) bool
+	// unapplied has the batches that were appended in this term and are not applied yet, each with
+	// the leases that it revokes.
+	unapplied map[statemachine.Origin][]int64 // looked up, never ranged over
+	// revoking counts, for each lease, the requests in these batches that revoke it.
+	revoking map[int64]int // looked up, never ranged over
+	// confChanges holds the membership changes, which enter the log one at a time.
+	confChanges confChangeQueue
+	// hasStarted is Hooks.HasStarted.
+	hasStarted func(id port.MemberID) bool
 	// scratch is reused to decode forwarded batches, which are only inspected here.
 	scratch statemachine.Scratch
 }
 
 // NewAppender returns the leader's side of the write path.
-func NewAppender(c *core.Env, hooks *Hooks, writable *core.RawNode) *Appender {
+func NewAppender(env *core.Env, hooks *Hooks, raft *core.RawNode) *Appender {
 	return &Appender{
-		env:    c,
-		raft:   writable,
-		knows:  hooks.HasStarted,
-		inLog:  make(map[statemachine.Origin][]int64),
-		ending: make(map[int64]int),
+		env:        env,
+		raft:       raft,
+		hasStarted: hooks.HasStarted,
+		unapplied:  make(map[statemachine.Origin][]int64),
+		revoking:   make(map[int64]int),
 	}
 }
 
 // Unapplied counts the batches that this leader has appended and not yet applied.
-func (r *Appender) Unapplied() int { return len(r.inLog) }
+func (a *Appender) Unapplied() int { return len(a.unapplied) }
 
 // QueuedChanges counts the membership changes that wait to enter this leader's log.
-func (r *Appender) QueuedChanges() int { return len(r.changes.waiting) }
+func (a *Appender) QueuedChanges() int { return len(a.confChanges.queued) }
 
 // BeginTerm discards the state of the previous term.
-func (r *Appender) BeginTerm() {
-	clear(r.inLog)
-	clear(r.ending)
-	r.changes = changeLog{}
+func (a *Appender) BeginTerm() {
+	clear(a.unapplied)
+	clear(a.revoking)
+	a.confChanges = confChangeQueue{}
 }
 
 // Receive handles a batch that a follower has forwarded.
-func (r *Appender) Receive(from port.MemberID, payload []byte) error {
-	f, err := decodeForward(payload)
+func (a *Appender) Receive(from port.MemberID, payload []byte) error {
+	msg, err := decodeForward(payload)
 	if err != nil {
 		return err
 	}
-	if !r.env.IsLeader() || r.env.Stopping() || f.term != 0 && f.term != r.env.Term() {
+	if !a.env.IsLeader() || a.env.Stopping() || msg.term != 0 && msg.term != a.env.Term() {
 		markForwardedLate.Hit()
 		return nil // the follower retries with the next leader
 	}
-	e, err := r.scratch.Decode(f.batch, r.env.Config().KnownFormat)
-	defer r.scratch.Forget()
+	e, err := a.scratch.Decode(msg.batch, a.env.Config().KnownFormat)
+	defer a.scratch.Forget()
 	if err != nil || e.Proposer != uint64(from) {
-		r.env.Log(port.Warn, "dropped a malformed forwarded request", "from", from, "error", err)
+		a.env.Log(port.Warn, "dropped a malformed forwarded request", "from", from, "error", err)
 		return nil
 	}
-	r.add(e, f.batch)
+	a.appendBatch(e, msg.batch)
 	return nil
 }
 
 // EntryApplied stops tracking a batch that has been applied.
-func (r *Appender) EntryApplied(e *statemachine.Envelope) {
-	for _, id := range r.inLog[e.Origin] {
-		r.ending[id]--
-		if r.ending[id] == 0 {
-			delete(r.ending, id)
+func (a *Appender) EntryApplied(e *statemachine.Envelope) {
+	for _, id := range a.unapplied[e.Origin] {
+		a.revoking[id]--
+		if a.revoking[id] == 0 {
+			delete(a.revoking, id)
 		}
 	}
-	delete(r.inLog, e.Origin)
-	r.changeApplied(e)
+	delete(a.unapplied, e.Origin)
+	a.confChangeApplied(e)
 }
 
 // Revoking reports whether an unapplied batch of this leader revokes the lease.
-func (r *Appender) Revoking(lease int64) bool { return r.ending[lease] > 0 }
+func (a *Appender) Revoking(lease int64) bool { return a.revoking[lease] > 0 }
 
-// add appends an encoded batch to the leader's log, unless it is a duplicate. It reports whether
-// the leader now has the batch.
-func (r *Appender) add(e *statemachine.Envelope, encoded []byte) bool {
-	if _, ok := r.inLog[e.Origin]; ok {
+// appendBatch appends an encoded batch to the leader's log, unless it is a duplicate. It reports
+// whether the leader now has the batch.
+func (a *Appender) appendBatch(e *statemachine.Envelope, encoded []byte) bool {
+	if _, ok := a.unapplied[e.Origin]; ok {
 		markForwardedTwice.Hit()
 		return true
 	}
 	if e.Change != nil {
-		return r.addChange(e, encoded)
+		return a.queueConfChange(e, encoded)
 	}
-	if err := r.raft.Propose(encoded); err != nil {
+	if err := a.raft.Propose(encoded); err != nil {
 		markProposalDropped.Hit()
 		// Raft drops a proposal during a leadership transfer, if it has learned of another leader
 		// in this turn, or if too many entries are uncommitted. The proposer retries.
 		if !errors.Is(err, raft.ErrProposalDropped) {
-			r.env.Log(port.Warn, "raft refused a proposal", "error", err)
+			a.env.Log(port.Warn, "raft refused a proposal", "error", err)
 		}
 		return false
 	}
-	ends := RevokedLeases(e.Requests)
-	for _, id := range ends {
-		r.ending[id]++
+	revoked := RevokedLeases(e.Requests)
+	for _, id := range revoked {
+		a.revoking[id]++
 	}
-	r.inLog[e.Origin] = ends
+	a.unapplied[e.Origin] = revoked
 	return true
 }
 

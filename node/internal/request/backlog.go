@@ -15,10 +15,10 @@ import (
 const (
 	// longWait is the wait from which a request deserves an operator's attention.
 	longWait = time.Second
-	// crowdTold is the maximum number of clients that a Backlog reports.
-	crowdTold = 8
-	// refusedFor is how long a client is reported after its last rejected request.
-	refusedFor = 5 * time.Second
+	// maxReportedClients is the maximum number of clients that a Backlog reports.
+	maxReportedClients = 8
+	// rejectionTTL is how long a client is reported after its last rejected request.
+	rejectionTTL = 5 * time.Second
 )
 
 // Waiting describes the pending requests of one client at a member.
@@ -38,18 +38,18 @@ func (w *Waiting) Overloaded() bool {
 
 // String describes the client's backlog for an operator.
 func (w *Waiting) String() string {
-	whose := "a client"
+	client := "a client"
 	if w.Client != "" {
-		whose = w.Client
+		client = w.Client
 	}
-	refused := fmt.Sprintf("%d were rejected because the queue was full", w.Refused)
+	rejected := fmt.Sprintf("%d were rejected because the queue was full", w.Refused)
 	if w.Requests == 0 {
-		return "of the requests from " + whose + " " + refused
+		return "of the requests from " + client + " " + rejected
 	}
 	text := fmt.Sprintf("%d requests from %s are queued, the oldest for %.1f s",
-		w.Requests, whose, w.Oldest.Seconds())
+		w.Requests, client, w.Oldest.Seconds())
 	if w.Refused > 0 {
-		text += ", and " + refused
+		text += ", and " + rejected
 	}
 	return text
 }
@@ -68,57 +68,58 @@ const (
 // Backlog reports the clients that have many pending requests, or whose requests are rejected. It
 // is updated once a tick, so its cost does not depend on the number of turns.
 type Backlog struct {
-	env      *core.Env
-	writer   *raftlog.Log
-	refusals []refusal
-	told     []Waiting // replaced, never modified
+	env        *core.Env
+	log        *raftlog.Log
+	rejections []rejection
+	clients    []Waiting // replaced, never modified
 }
 
-// refusal counts the recently rejected requests of one client.
-type refusal struct {
+// rejection counts the recently rejected requests of one client.
+type rejection struct {
 	client string
-	times  int
+	count  int
 	last   port.Instant
 }
 
 // NewBacklog returns the tracker of a member's queued requests.
-func NewBacklog(c *core.Env, w *raftlog.Log) *Backlog { return &Backlog{env: c, writer: w} }
+func NewBacklog(env *core.Env, log *raftlog.Log) *Backlog { return &Backlog{env: env, log: log} }
 
 // Update recomputes the waiting clients. Call it once a tick.
-func (c *Backlog) Update(p *Proposals, r *Reads) {
-	if c.any(p.window.Len(), r.window.Len()) {
-		c.tick(p.window.Tally, r.window.Tally)
+func (b *Backlog) Update(p *Proposals, r *Reads) {
+	if b.needsRebuild(p.window.Len(), r.window.Len()) {
+		b.rebuild(p.window.Tally, r.window.Tally)
 	}
 }
 
 // Clients returns the result of the last Update. Callers must not modify it.
-func (c *Backlog) Clients() []Waiting { return c.told }
+func (b *Backlog) Clients() []Waiting { return b.clients }
 
-// refuse records that a request was rejected because its client has too many pending.
-func (c *Backlog) refuse(rank core.Rank) {
-	i := slices.IndexFunc(c.refusals, func(r refusal) bool { return r.client == rank.Client })
+// recordRejection records that a request was rejected because its client has too many pending.
+func (b *Backlog) recordRejection(rank core.Rank) {
+	i := slices.IndexFunc(b.rejections, func(r rejection) bool { return r.client == rank.Client })
 	if i < 0 {
-		if len(c.refusals) == 2*crowdTold {
+		if len(b.rejections) == 2*maxReportedClients {
 			return // there are enough other clients to report
 		}
-		i = len(c.refusals)
-		c.refusals = append(c.refusals, refusal{client: rank.Client})
+		i = len(b.rejections)
+		b.rejections = append(b.rejections, rejection{client: rank.Client})
 	}
-	c.refusals[i].times++
-	c.refusals[i].last = c.env.Now()
+	b.rejections[i].count++
+	b.rejections[i].last = b.env.Now()
 }
 
-// any reports whether there may be a client to report or to stop reporting, given the numbers of
-// pending writes and reads. Usually there is none.
-func (c *Backlog) any(writes, reads int) bool {
-	return max(writes, reads) >= window.BacklogThreshold || len(c.refusals) > 0 || c.told != nil
+// needsRebuild reports whether there may be a client to report or to stop reporting, given the
+// numbers of pending writes and reads. Usually there is none.
+func (b *Backlog) needsRebuild(writes, reads int) bool {
+	return max(writes, reads) >= window.BacklogThreshold ||
+		len(b.rejections) > 0 || b.clients != nil
 }
 
-// tick rebuilds the report. Each tally visits the clients of one window.
-func (c *Backlog) tick(tallies ...func(func(client string, requests int, oldest port.Instant))) {
-	now := c.env.Now()
-	c.refusals = slices.DeleteFunc(c.refusals, func(r refusal) bool {
-		return now.Sub(r.last) >= refusedFor
+// rebuild recomputes the report. Each tally visits the clients of one window.
+func (b *Backlog) rebuild(tallies ...func(func(client string, requests int, oldest port.Instant))) {
+	now := b.env.Now()
+	b.rejections = slices.DeleteFunc(b.rejections, func(r rejection) bool {
+		return now.Sub(r.last) >= rejectionTTL
 	})
 	var all []Waiting
 	for _, tally := range tallies {
@@ -126,50 +127,50 @@ func (c *Backlog) tick(tallies ...func(func(client string, requests int, oldest 
 			all = append(all, Waiting{Client: client, Requests: requests, Oldest: now.Sub(oldest)})
 		})
 	}
-	for _, r := range c.refusals {
-		all = append(all, Waiting{Client: r.client, Refused: r.times})
+	for _, r := range b.rejections {
+		all = append(all, Waiting{Client: r.client, Refused: r.count})
 	}
-	all = slices.DeleteFunc(merged(all), func(w Waiting) bool {
+	all = slices.DeleteFunc(mergeByClient(all), func(w Waiting) bool {
 		return w.Requests < window.BacklogThreshold && w.Refused == 0
 	})
-	slices.SortStableFunc(all, func(a, b Waiting) int {
-		return cmp.Compare(b.Requests, a.Requests)
+	slices.SortStableFunc(all, func(x, y Waiting) int {
+		return cmp.Compare(y.Requests, x.Requests)
 	})
-	all = all[:min(len(all), crowdTold)]
+	all = all[:min(len(all), maxReportedClients)]
 	if len(all) == 0 {
-		c.told = nil
+		b.clients = nil
 		return
 	}
 	for i := range all {
-		all[i].For = c.cause(&all[i])
+		all[i].For = b.cause(&all[i])
 	}
-	c.told = slices.Clone(all)
+	b.clients = slices.Clone(all)
 }
 
-func (c *Backlog) cause(w *Waiting) Cause {
+func (b *Backlog) cause(w *Waiting) Cause {
 	switch {
 	case w.Refused > 0:
 		return ForRoom
-	case c.env.Leader() == 0:
+	case b.env.Leader() == 0:
 		return ForLeader
-	case c.writer.Stalled():
+	case b.log.Stalled():
 		return ForDisk
 	}
 	return ForLog
 }
 
-// merged combines the entries of each client into one. It sorts all in place.
-func merged(all []Waiting) (one []Waiting) {
+// mergeByClient combines the entries of each client into one. It sorts all in place.
+func mergeByClient(all []Waiting) (merged []Waiting) {
 	slices.SortStableFunc(all, func(a, b Waiting) int { return cmp.Compare(a.Client, b.Client) })
 	for _, w := range all {
-		if n := len(one); n > 0 && one[n-1].Client == w.Client {
-			last := &one[n-1]
+		if n := len(merged); n > 0 && merged[n-1].Client == w.Client {
+			last := &merged[n-1]
 			last.Requests += w.Requests
 			last.Refused += w.Refused
 			last.Oldest = max(last.Oldest, w.Oldest)
 			continue
 		}
-		one = append(one, w)
+		merged = append(merged, w)
 	}
-	return one
+	return merged
 }

@@ -16,14 +16,14 @@ import (
 // changed, or that Raft dropped.
 var ErrTermChanged = errors.New("node: the term changed while the proposal was pending")
 
-// errOutrun fails the expiry of a lease that another request has revoked first.
-var errOutrun = errors.New("node: an earlier Raft log entry already revokes this lease")
+// errAlreadyRevoked fails the expiry of a lease that another request has revoked first.
+var errAlreadyRevoked = errors.New("node: an earlier Raft log entry already revokes this lease")
 
 var (
-	markBoundDropped = mark.Rare("a proposal that only this term's leader may make finds the " +
+	markInTermDropped = mark.Rare("a proposal that only this term's leader may make finds the " +
 		"term over, or raft does not take it")
-	markEndOutrun = mark.Staged("a leader finds a lease's time over, and somebody else ends the " +
-		"lease while that waits to be proposed")
+	markAlreadyRevoked = mark.Staged("a leader finds a lease's time over, and somebody else ends " +
+		"the lease while that waits to be proposed")
 )
 
 // ProposeInTerm proposes a term-scoped request: one that is valid only while this member leads, for
@@ -36,9 +36,9 @@ var (
 func (p *Proposals) ProposeInTerm(request *pb.InternalRaftRequest, done func(core.Applied, error)) {
 	statemachine.Itself.Sign(request)
 	p.env.RequestTurn()
-	bound := newProposal(core.Rank{}, request)
-	bound.term = p.env.Term()
-	p.window.AddInTerm(p.env.Now(), bound, proto.Size(request), done)
+	prop := newProposal(core.Rank{}, request)
+	prop.term = p.env.Term()
+	p.window.AddInTerm(p.env.Now(), prop, proto.Size(request), done)
 }
 
 // ProposePairInTerm is ProposeInTerm for two requests that must share an entry. Both must already
@@ -51,7 +51,7 @@ func (p *Proposals) ProposePairInTerm(
 	a.term = p.env.Term()
 	b := newProposal(core.Rank{}, second)
 	b.term = p.env.Term()
-	b.tied = true
+	b.paired = true
 	p.window.AddInTerm(p.env.Now(), a, proto.Size(first), done)
 	p.window.AddInTerm(p.env.Now(), b, proto.Size(second), func(core.Applied, error) {})
 }
@@ -59,7 +59,7 @@ func (p *Proposals) ProposePairInTerm(
 // ProposeFormat is ProposeInTerm for an upgrade of the cluster's format version.
 func (p *Proposals) ProposeFormat(to format.Version, done func(core.Applied, error)) {
 	p.env.RequestTurn()
-	p.window.AddInTerm(p.env.Now(), proposal{raise: to, term: p.env.Term()}, 0, done)
+	p.window.AddInTerm(p.env.Now(), proposal{upgrade: to, term: p.env.Term()}, 0, done)
 }
 
 // ProposeBackupNote is ProposeInTerm for the progress of the continuous backup, with its timestamp.
@@ -74,31 +74,31 @@ func (p *Proposals) ProposeBackupNote(
 // QueuedInTerm reports whether a term-scoped request is not in a batch yet.
 func (p *Proposals) QueuedInTerm() bool { return p.window.QueuedInTerm() }
 
-// sendBound appends a term-scoped batch to the log, and reports whether it did. There is only one
+// sendInTerm appends a term-scoped batch to the log, and reports whether it did. There is only one
 // attempt: the batch fails if this member no longer leads in its term, or if Raft drops it.
-func (p *Proposals) sendBound(f *batchFlight) bool {
-	leads := p.env.IsLeaderIn(f.State.term)
-	if leads && !p.hooks.StillExpired(RevokedLeases(f.State.envelope.Requests)) {
+func (p *Proposals) sendInTerm(b *proposalBatch) bool {
+	leads := p.env.IsLeaderIn(b.State.term)
+	if leads && !p.hooks.StillExpired(RevokedLeases(b.State.envelope.Requests)) {
 		// Another request revoked the lease while its expiry was queued. The id may now belong to a
 		// new lease, which has its full TTL.
-		markEndOutrun.Hit()
-		p.window.Fail(f, errOutrun)
+		markAlreadyRevoked.Hit()
+		p.window.Fail(b, errAlreadyRevoked)
 		return false
 	}
 	if leads {
-		trimmed := p.hooks.TrimCheckpoints(f.State.envelope.Requests)
+		trimmed := p.hooks.TrimCheckpoints(b.State.envelope.Requests)
 		if trimmed {
 			// The batch has not been sent yet, so it may still change.
-			f.State.encoded = f.State.envelope.Encode(p.env.Machine().Format())
+			b.State.encoded = b.State.envelope.Encode(p.env.Machine().Format())
 		}
-		appended := p.relays.add(f.State.envelope, f.State.encoded)
+		appended := p.appender.appendBatch(b.State.envelope, b.State.encoded)
 		if appended {
-			f.State.left = true
-			f.State.since = f.State.term
+			b.State.sent = true
+			b.State.firstTerm = b.State.term
 			return true
 		}
 	}
-	markBoundDropped.Hit()
-	p.window.Fail(f, ErrTermChanged)
+	markInTermDropped.Hit()
+	p.window.Fail(b, ErrTermChanged)
 	return false
 }

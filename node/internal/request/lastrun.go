@@ -61,7 +61,7 @@ func (p *Proposals) ReceiveLastRun(from port.MemberID, payload []byte) error {
 func (p *Proposals) lastIncarnationOf(member uint64) uint64 {
 	last := p.env.Machine().LastIncarnation(member)
 	applied, _ := p.env.Machine().Applied()
-	for _, e := range p.writer.EntriesAfter(applied) {
+	for _, e := range p.log.EntriesAfter(applied) {
 		if e.GetType() != raftpb.EntryNormal {
 			continue
 		}

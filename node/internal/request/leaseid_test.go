@@ -9,17 +9,17 @@ import (
 
 // A member on an old copy of its data reuses an incarnation. It must not generate the lease ids of
 // that incarnation again, or grants would be rejected as duplicates.
-func TestLeaseIDs_AreUnlikeThoseOfOtherRuns(t *testing.T) {
+func TestLeaseIDGenerator_IsUniqueAcrossRuns(t *testing.T) {
 	seen := map[int64]bool{}
 	for _, run := range []struct {
 		member            port.MemberID
 		incarnation, life uint64
 	}{{1, 1, 10}, {1, 1, 11}, {1, 2, 10}, {2, 1, 10}} {
-		c := core.NewOwner(core.Config{}, nil, nil, false, nil)
-		c.SetIncarnation(run.incarnation)
-		c.Config().ID = run.member
-		c.Config().Life = run.life
-		ids := leaseIDs{env: &c.Env}
+		owner := core.NewOwner(core.Config{}, nil, nil, false, nil)
+		owner.SetIncarnation(run.incarnation)
+		owner.Config().ID = run.member
+		owner.Config().Life = run.life
+		ids := leaseIDGenerator{env: &owner.Env}
 		for range 1000 {
 			id := ids.next()
 			if id <= 0 || seen[id] {

@@ -20,16 +20,17 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// urgentBytes is the maximum size of a batch that overtakes other messages to the leader.
-const urgentBytes = 64 << 10
+// maxUrgentBytes is the maximum size of a batch that overtakes other messages to the leader.
+const maxUrgentBytes = 64 << 10
 
 var (
 	markProposalsFull = mark.Rare("a request is refused, as too many wait")
-	markNeverLeft     = mark.New("a request is given up that has never left its member")
+	markNeverSent     = mark.New("a request is given up that has never left its member")
 	markAppliedLate   = mark.New("a batch is applied whose requests were given up before")
-	markRetired       = mark.Rare("requests wait in a member as it applies its own removal: they " +
-		"never have an effect")
-	markAnswerInSnapshot = mark.Rare("a received snapshot holds a batch whose answer is waited for")
+	markRetired       = mark.Rare(
+		"requests wait in a member as it applies its own removal: they never have an effect")
+	markAppliedInSnapshot = mark.Rare(
+		"a received snapshot holds a batch whose answer is waited for")
 )
 
 // Proposals takes this member's own requests to the Raft log. The requests of one turn form one
@@ -38,80 +39,80 @@ var (
 // A leader appends the batch to its log. A follower forwards it to the leader, and retries until
 // the batch is applied or one of its callers gives up (see abandoned.go).
 type Proposals struct {
-	env       *core.Env
-	window    *window.Window[proposal, core.Applied, parcel]
-	relays    *Appender
-	leaseIDs  leaseIDs
-	ports     *Ports
-	hooks     *Hooks
-	writer    *raftlog.Log
-	early     early
-	crowd     *Backlog
-	coldReads *coldReads
+	env        *core.Env
+	window     *window.Window[proposal, core.Applied, batchState]
+	appender   *Appender
+	leaseIDs   leaseIDGenerator
+	ports      *Ports
+	hooks      *Hooks
+	log        *raftlog.Log
+	deferred   early
+	backlog    *Backlog
+	valueReads *valueReads
 	// anySent is set once a batch of this run may be in some member's log.
 	anySent bool
 }
 
 var _ core.Proposer = (*Proposals)(nil)
 
-// proposal is one item to propose. Exactly one of request, change, raise and note is set.
+// proposal is one item to propose. Exactly one of request, change, upgrade and note is set.
 type proposal struct {
 	request *pb.InternalRaftRequest
 	header  *pb.RequestHeader // the request's original header
-	trace   uint64            // the request's original ID
+	traceID uint64            // the request's original ID
 	address string            // the client's address, as in core.Rank
 	// patience reports whether the caller still waits. It is nil for the member's own requests.
 	patience core.Patience
 	change   *statemachine.MemberChange // a membership change
-	raise    format.Version             // an upgrade of the cluster's format version
+	upgrade  format.Version             // an upgrade of the cluster's format version
 	note     *statemachine.Envelope     // the progress of the backup, still without an origin
 	// term is the only term in which the proposal may enter the log; 0: any. See ProposeInTerm.
 	term uint64
-	// tied puts the proposal into the batch of the preceding one, even if that batch is full.
-	tied bool
+	// paired puts the proposal into the batch of the preceding one, even if that batch is full.
+	paired bool
 }
 
-// parcel is the state of a batch. Its envelope is encoded once, however often it is sent.
-type parcel struct {
-	envelope *statemachine.Envelope
-	encoded  []byte
-	term     uint64 // proposal.term, which is the same for all requests of the batch
-	left     bool   // the batch was sent to a leader, so it may enter the log
-	since    uint64 // the term in which it was first sent; no entry of an earlier term contains it
-	until    uint64 // the last term whose leader may append it
+// batchState is the state of a batch. Its envelope is encoded once, however often it is sent.
+type batchState struct {
+	envelope  *statemachine.Envelope
+	encoded   []byte
+	term      uint64 // proposal.term, which is the same for all requests of the batch
+	sent      bool   // the batch was sent to a leader, so it may enter the log
+	firstTerm uint64 // the term in which it was first sent; no entry of an earlier term contains it
+	lastTerm  uint64 // the last term whose leader may append it
 }
 
 type (
-	batchFlight = window.Batch[proposal, core.Applied, parcel]
-	proposed    = window.Request[proposal, core.Applied]
+	proposalBatch   = window.Batch[proposal, core.Applied, batchState]
+	pendingProposal = window.Request[proposal, core.Applied]
 )
 
 // NewProposals returns the write path of a member.
 func NewProposals(
-	c *core.Env, ports *Ports, hooks *Hooks, w *raftlog.Log, v *state.Views,
-	r *Appender, crowd *Backlog,
+	env *core.Env, ports *Ports, hooks *Hooks, log *raftlog.Log, views *state.Views,
+	appender *Appender, backlog *Backlog,
 ) *Proposals {
 	p := &Proposals{
-		env:       c,
-		ports:     ports,
-		hooks:     hooks,
-		writer:    w,
-		relays:    r,
-		leaseIDs:  leaseIDs{env: c},
-		crowd:     crowd,
-		coldReads: newColdReads(c, ports, v, hooks.AwaitValue),
+		env:        env,
+		ports:      ports,
+		hooks:      hooks,
+		log:        log,
+		appender:   appender,
+		leaseIDs:   leaseIDGenerator{env: env},
+		backlog:    backlog,
+		valueReads: newValueReads(env, ports, views, hooks.AwaitValue),
 	}
 	p.window = window.New(window.Options{
-		MaxInFlight:  c.Config().Limits.BatchesUnderWay,
-		MaxSpan:      uint64(c.Config().Limits.BatchesUnderWay),
-		NumberedFrom: c.Config().Limits.NumberedFrom,
-		MaxCost:      c.Config().Limits.ProposedBytes,
-		MaxRequests:  c.Config().MaxPendingRequests,
-		MaxBytes:     c.Config().MaxPendingBytes,
-		Timeout:      c.Config().RequestTimeout,
-		Retry:        c.ElectionTimeout(),
+		MaxInFlight:  env.Config().Limits.BatchesUnderWay,
+		MaxSpan:      uint64(env.Config().Limits.BatchesUnderWay),
+		NumberedFrom: env.Config().Limits.NumberedFrom,
+		MaxCost:      env.Config().Limits.ProposedBytes,
+		MaxRequests:  env.Config().MaxPendingRequests,
+		MaxBytes:     env.Config().MaxPendingBytes,
+		Timeout:      env.Config().RequestTimeout,
+		Retry:        env.ElectionTimeout(),
 		Backoff:      true,
-	}, p, c.Later)
+	}, p, env.Later)
 	return p
 }
 
@@ -124,8 +125,14 @@ func (p *Proposals) Propose(
 	rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error),
 ) {
 	if needs, _ := p.env.Machine().NeedsFindings(request); needs {
-		d := &dependent{proposals: p, rank: rank, request: request, start: p.env.Now(), done: done}
-		d.try()
+		r := &optimisticRequest{
+			proposals: p,
+			rank:      rank,
+			request:   request,
+			start:     p.env.Now(),
+			done:      done,
+		}
+		r.attempt()
 		return
 	}
 	p.enqueue(rank, request, done)
@@ -141,9 +148,9 @@ func (p *Proposals) ProposeChange(
 
 // Flush batches the queued requests and sends them, as far as the window allows.
 func (p *Proposals) Flush() {
-	p.release()
+	p.releaseDeferred()
 	// Parked batches go first. They are older than all queued requests, and would otherwise starve.
-	p.repack()
+	p.resubmitParked()
 	more := p.window.Flush(p.env.Now())
 	if more {
 		p.env.RequestTurn()
@@ -163,16 +170,16 @@ func (p *Proposals) BeginTerm() {
 
 // Tick times out requests, and resends the batches that may have been lost.
 func (p *Proposals) Tick() {
-	p.giveUpEarly()
+	p.expireDeferred()
 	p.window.Tick(p.env.Now())
 }
 
 // Stop fails all pending requests, and all later ones.
 func (p *Proposals) Stop() {
-	p.coldReads.window.StopWith(core.ErrStopped)
-	p.answerEarly(len(p.early.list), core.ErrElsewhere)
-	p.window.Stop(func(f *batchFlight) error {
-		if f == nil || !f.State.left {
+	p.valueReads.window.StopWith(core.ErrStopped)
+	p.failDeferred(len(p.deferred.list), core.ErrElsewhere)
+	p.window.Stop(func(b *proposalBatch) error {
+		if b == nil || !b.State.sent {
 			return core.ErrElsewhere
 		}
 		return core.ErrStopped
@@ -185,9 +192,9 @@ func (p *Proposals) Stop() {
 // commit index is durable, or until the removed member exits.
 func (p *Proposals) Retire() {
 	markRetired.HitIf(p.window.Len() > 0)
-	p.answerEarly(len(p.early.list), core.ErrElsewhere)
-	p.window.Stop(func(f *batchFlight) error {
-		if f != nil && f.Requests()[0].Payload.change != nil {
+	p.failDeferred(len(p.deferred.list), core.ErrElsewhere)
+	p.window.Stop(func(b *proposalBatch) error {
+		if b != nil && b.Requests()[0].Payload.change != nil {
 			return nil
 		}
 		return core.ErrElsewhere
@@ -196,13 +203,13 @@ func (p *Proposals) Retire() {
 
 // Respond delivers the results of this member's batch that was applied at index.
 func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Result) {
-	f := p.window.FindAny(sequence)
-	if f == nil {
+	b := p.window.FindAny(sequence)
+	if b == nil {
 		markAppliedLate.Hit()
 		return
 	}
 	term := p.env.Term()
-	answer := func(i int) core.Applied {
+	applied := func(i int) core.Applied {
 		return core.Applied{
 			Response: results[i].Response,
 			Index:    index,
@@ -210,24 +217,24 @@ func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Resul
 			Term:     term,
 		}
 	}
-	for i := range f.Requests() {
+	for i := range b.Requests() {
 		if results[i].Unread != nil {
-			p.complete(f.Requests()[i], results[i].Unread, answer(i))
+			p.respondAfterRead(b.Requests()[i], results[i].Unread, applied(i))
 		}
 	}
-	waiters := p.window.Finish(f)
+	requests := p.window.Finish(b)
 	if !p.env.TurnRequested() && p.window.Queued() {
 		p.env.RequestTurn() // the window now has capacity for the queued requests
 	}
 	p.env.Later(func() {
-		for i := range waiters {
-			done := waiters[i].Done
-			a := answer(i)
+		for i := range requests {
+			done := requests[i].Done
+			a := applied(i)
 			err := results[i].Err
 			if results[i].Unread != nil {
 				continue // responds when its values are read
 			}
-			if c := waiters[i].Payload.request.GetCompaction(); c.GetPhysical() && err == nil {
+			if c := requests[i].Payload.request.GetCompaction(); c.GetPhysical() && err == nil {
 				p.hooks.AwaitCompaction(c.GetRevision(), func() { done(a, err) })
 				continue
 			}
@@ -241,77 +248,77 @@ func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Resul
 // batches, so all of them fail.
 func (p *Proposals) SnapshotInstalled() {
 	removed := p.env.Machine().Removed(uint64(p.env.ID()))
-	for f := range p.window.All {
-		if removed || p.env.Machine().Seen(uint64(p.env.ID()), p.env.Incarnation(), f.Number()) {
-			markAnswerInSnapshot.Hit()
-			p.window.Fail(f, rpctypes.ErrGRPCTimeout)
+	for b := range p.window.All {
+		if removed || p.env.Machine().Seen(uint64(p.env.ID()), p.env.Incarnation(), b.Number()) {
+			markAppliedInSnapshot.Hit()
+			p.window.Fail(b, rpctypes.ErrGRPCTimeout)
 		}
 	}
 }
 
 // Pending counts the unanswered proposals of this member.
-func (p *Proposals) Pending() int { return p.window.Len() + len(p.early.list) }
+func (p *Proposals) Pending() int { return p.window.Len() + len(p.deferred.list) }
 
 // Failures counts the proposals whose outcome was not seen in time.
 func (p *Proposals) Failures() uint64 { return p.window.Failures() }
 
 // StartValueReads starts the next disk read that a write waits for.
-func (p *Proposals) StartValueReads() { p.coldReads.gather() }
+func (p *Proposals) StartValueReads() { p.valueReads.flush() }
 
 // TickValueReads times out the disk reads that writes wait for.
-func (p *Proposals) TickValueReads() { p.coldReads.window.Tick(p.env.Now()) }
+func (p *Proposals) TickValueReads() { p.valueReads.window.Tick(p.env.Now()) }
 
 // CanJoin implements window.Sender. A batch is limited in requests and in bytes.
-func (p *Proposals) CanJoin(f *batchFlight, r *proposed) bool {
-	first := &f.Requests()[0].Payload
-	full := len(f.Requests()) >= p.env.Config().MaxBatchRequests ||
-		f.Bytes()+r.Bytes > p.env.Config().MaxBatchBytes
-	return r.Payload.tied ||
+func (p *Proposals) CanJoin(b *proposalBatch, r *pendingProposal) bool {
+	first := &b.Requests()[0].Payload
+	full := len(b.Requests()) >= p.env.Config().MaxBatchRequests ||
+		b.Bytes()+r.Bytes > p.env.Config().MaxBatchBytes
+	return r.Payload.paired ||
 		!full && !first.alone() && !r.Payload.alone() && first.term == r.Payload.term
 }
 
 // Send implements window.Sender. A leader appends the batch to its log, and a follower forwards it.
 // The batch waits while there is no leader, or while a follower's data may be an old copy.
-func (p *Proposals) Send(f *batchFlight) bool {
-	if f.Class() != window.InTerm {
+func (p *Proposals) Send(b *proposalBatch) bool {
+	if b.Class() != window.InTerm {
 		if p.hooks.LogSuspect() && !p.env.IsLeader() || p.env.Leader() == 0 {
 			return false
 		}
-		sendable := p.weed(f)
+		sendable := p.dropAbandoned(b)
 		if !sendable {
 			return false
 		}
 	}
-	if f.State.envelope == nil {
-		p.sendBackUnfound(f)
-		if f.Done() {
+	if b.State.envelope == nil {
+		p.retryMissingReadSets(b)
+		if b.Done() {
 			return false
 		}
-		p.pack(f)
+		p.encodeBatch(b)
 	}
 	p.anySent = true
-	until := p.env.Term()
+	lastTerm := p.env.Term()
 	switch {
-	case f.Class() == window.InTerm:
-		return p.sendBound(f)
+	case b.Class() == window.InTerm:
+		return p.sendInTerm(b)
 	case p.env.IsLeader():
-		appended := p.relays.add(f.State.envelope, f.State.encoded)
+		appended := p.appender.appendBatch(b.State.envelope, b.State.encoded)
 		if !appended {
 			return false
 		}
 	case p.env.Machine().Format() >= format.Departures:
-		msg := forward{term: p.env.Term(), batch: f.State.encoded}
-		p.ports.Network.Send(p.env.Leader(), wayOf(f), msg.encode())
+		msg := forward{term: p.env.Term(), batch: b.State.encoded}
+		p.ports.Network.Send(p.env.Leader(), networkClass(b), msg.encode())
 	default:
-		until = math.MaxUint64 // a delayed message may reach the leader of any later term
-		msg := forward{batch: f.State.encoded}
-		p.ports.Network.Send(p.env.Leader(), wayOf(f), msg.encode())
+		lastTerm = math.MaxUint64 // a delayed message may reach the leader of any later term
+		msg := forward{batch: b.State.encoded}
+		p.ports.Network.Send(p.env.Leader(), networkClass(b), msg.encode())
 	}
-	if !f.State.left {
-		f.State.left = true
-		f.State.since = p.env.Term()
+	if !b.State.sent {
+		b.State.sent = true
+		b.State.firstTerm = p.env.Term()
 	}
-	f.State.until = max(f.State.until, until)
+	b.State.lastTerm = max(b.State.lastTerm, lastTerm)
 	return true
 }
 
@@ -319,10 +326,10 @@ func (p *Proposals) Send(f *batchFlight) bool {
 func (p *Proposals) MayBeLost() bool { return !p.env.IsLeader() }
 
 // TimeoutError implements window.Sender. A request that was never sent was certainly not applied.
-func (p *Proposals) TimeoutError(start port.Instant, f *batchFlight) error {
+func (p *Proposals) TimeoutError(start port.Instant, b *proposalBatch) error {
 	switch {
-	case f == nil || !f.State.left:
-		markNeverLeft.Hit()
+	case b == nil || !b.State.sent:
+		markNeverSent.Hit()
 		return core.ErrNotProposed
 	case p.env.Leader() == 0 || p.env.LeaderLostAt() >= start:
 		return rpctypes.ErrGRPCTimeoutDueToLeaderFail
@@ -342,73 +349,75 @@ func (p *Proposals) enqueue(
 		g.ID = p.leaseIDs.next()
 	}
 	size := statemachine.RequestSize(request)
-	if !rank.Owed &&
-		(!p.window.Admits(rank, size) || len(p.early.list) >= p.env.Config().MaxPendingRequests) {
+	if !rank.Owed && (!p.window.Admits(rank, size) ||
+		len(p.deferred.list) >= p.env.Config().MaxPendingRequests) {
 		markProposalsFull.Hit()
-		p.crowd.refuse(rank)
+		p.backlog.recordRejection(rank)
 		p.env.Later(func() { done(core.Applied{}, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
 	p.env.RequestTurn()
-	if p.tooEarly(request) {
-		p.early.add(p.env.Now(), rank, request, size, done)
+	if p.mustDefer(request) {
+		p.deferred.add(p.env.Now(), rank, request, size, done)
 		return
 	}
 	p.window.Add(p.env.Now(), rank, newProposal(rank, request), size, done)
 }
 
-// pack builds and encodes the envelope of a batch.
-func (p *Proposals) pack(f *batchFlight) {
+// encodeBatch builds and encodes the envelope of a batch.
+func (p *Proposals) encodeBatch(b *proposalBatch) {
 	o := statemachine.Origin{
 		Proposer:    uint64(p.env.ID()),
 		Incarnation: p.env.Incarnation(),
-		Sequence:    f.Number(),
+		Sequence:    b.Number(),
 	}
 	var e *statemachine.Envelope
-	first := &f.Requests()[0].Payload
+	first := &b.Requests()[0].Payload
 	switch {
-	case first.raise != 0:
-		e = &statemachine.Envelope{Origin: o, Raise: first.raise}
+	case first.upgrade != 0:
+		e = &statemachine.Envelope{Origin: o, Raise: first.upgrade}
 	case first.note != nil:
 		e = first.note
 		e.Origin = o
 	case first.change != nil:
 		e = statemachine.NewChange(o, first.change, p.env.Machine().Format())
 	default:
-		requests := make([]*pb.InternalRaftRequest, len(f.Requests()))
-		for i := range f.Requests() {
-			requests[i] = f.Requests()[i].Payload.signed()
+		requests := make([]*pb.InternalRaftRequest, len(b.Requests()))
+		for i := range b.Requests() {
+			requests[i] = b.Requests()[i].Payload.restoredRequest()
 		}
-		e = p.batch(o, f, requests)
+		e = p.newEnvelope(o, b, requests)
 	}
-	f.State = parcel{envelope: e, encoded: e.Encode(p.env.Machine().Format()), term: first.term}
+	b.State = batchState{envelope: e, encoded: e.Encode(p.env.Machine().Format()), term: first.term}
 }
 
-// batch returns the envelope for a batch of requests. If the cluster's format version allows, the
-// envelope also records the time and the clients' addresses, for operators.
-func (p *Proposals) batch(
-	o statemachine.Origin, f *batchFlight, requests []*pb.InternalRaftRequest,
+// newEnvelope returns the envelope for a batch of requests. If the cluster's format version allows,
+// the envelope also records the time and the clients' addresses, for operators.
+func (p *Proposals) newEnvelope(
+	o statemachine.Origin, b *proposalBatch, requests []*pb.InternalRaftRequest,
 ) *statemachine.Envelope {
 	if p.env.Machine().Format() < format.Authors || p.ports.Calendar == nil {
 		return statemachine.NewBatch(o, requests)
 	}
-	address := func(i int) string { return f.Requests()[i].Payload.address }
+	address := func(i int) string { return b.Requests()[i].Payload.address }
 	return statemachine.NewNotedBatch(o, requests, p.ports.Calendar.Date().UnixMilli(), address)
 }
 
-// complete responds to an applied request once the values of its response are read from disk. If
-// the read times out, the caller gets an ordinary timeout error.
-func (p *Proposals) complete(w proposed, unread *statemachine.Unread, a core.Applied) {
-	rank := core.Rank{Client: w.Client(), Patience: w.Payload.patience}
-	p.coldReads.complete(rank, unread, func(err error) {
-		if lost, is := err.(*statemachine.ValueError); is {
+// respondAfterRead responds to an applied request once the values of its response are read from
+// disk. If the read times out, the caller gets an ordinary timeout error.
+func (p *Proposals) respondAfterRead(
+	r pendingProposal, unread *statemachine.Unread, a core.Applied,
+) {
+	rank := core.Rank{Client: r.Client(), Patience: r.Payload.patience}
+	p.valueReads.loadResponse(rank, unread, func(err error) {
+		if lost, ok := err.(*statemachine.ValueError); ok {
 			header := a.Response.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader()
-			err = &lostAnswer{header.GetRevision(), lost}
+			err = &lostResponseError{header.GetRevision(), lost}
 		}
 		if err != nil {
 			a = core.Applied{}
 		}
-		w.Done(a, err)
+		r.Done(a, err)
 	})
 }
 
@@ -416,26 +425,26 @@ func newProposal(rank core.Rank, r *pb.InternalRaftRequest) proposal {
 	return proposal{
 		request:  r,
 		header:   r.Header,
-		trace:    r.ID,
+		traceID:  r.ID,
 		address:  rank.Address,
 		patience: rank.Patience,
 	}
 }
 
-// signed restores the request's header and ID, and returns the request. Building an envelope strips
-// both from the request, which may later move to a second batch.
-func (p *proposal) signed() *pb.InternalRaftRequest {
+// restoredRequest restores the request's header and ID, and returns the request. Building an
+// envelope strips both from the request, which may later move to a second batch.
+func (p *proposal) restoredRequest() *pb.InternalRaftRequest {
 	p.request.Header = p.header
-	p.request.ID = p.trace
+	p.request.ID = p.traceID
 	return p.request
 }
 
 // alone reports whether the proposal needs an envelope of its own.
 func (p *proposal) alone() bool { return p.request == nil }
 
-// wayOf returns the network priority with which a batch is forwarded.
-func wayOf(f *batchFlight) port.Class {
-	if f.Class() == window.Urgent && f.Bytes() <= urgentBytes {
+// networkClass returns the network priority with which a batch is forwarded.
+func networkClass(b *proposalBatch) port.Class {
+	if b.Class() == window.Urgent && b.Bytes() <= maxUrgentBytes {
 		return port.Urgent
 	}
 	return port.Normal
@@ -448,7 +457,7 @@ func CertainlyNotApplied(err error) bool {
 		rpctypes.ErrGRPCRequestTooManyRequests,
 		core.ErrNotProposed,
 		core.ErrElsewhere,
-		errOlderBuilds,
+		errAuthUnsupported,
 		rpctypes.ErrGRPCUnhealthy,
 		rpctypes.ErrGRPCLearnerNotReady,
 		statemachine.ErrNotEnoughStarted,
@@ -460,20 +469,21 @@ func CertainlyNotApplied(err error) bool {
 	return false
 }
 
-// lostAnswer is the error of a write that was applied, but whose response needs a lost value.
-type lostAnswer struct {
+// lostResponseError is the error of a write that was applied, but whose response needs a lost
+// value.
+type lostResponseError struct {
 	revision int64
 	value    *statemachine.ValueError
 }
 
-func (e *lostAnswer) Error() string {
+func (e *lostResponseError) Error() string {
 	return fmt.Sprintf("the write was applied at revision %d, do not retry it; only its response "+
 		"is lost: %v", e.revision, e.value)
 }
 
-func (e *lostAnswer) Unwrap() error { return e.value }
+func (e *lostResponseError) Unwrap() error { return e.value }
 
 // GRPCStatus returns a code that no client retries automatically.
-func (e *lostAnswer) GRPCStatus() *status.Status {
+func (e *lostResponseError) GRPCStatus() *status.Status {
 	return status.New(codes.DataLoss, "detcd: "+e.Error())
 }

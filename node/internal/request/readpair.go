@@ -16,32 +16,33 @@ import (
 // an older term. So no heartbeats are needed if the leader and that follower form a quorum, as in a
 // cluster of three. The read then takes one round trip and two messages, instead of two and six.
 
-var markReadByPair = mark.New("a leader answers a follower's read at once, as both are a majority")
+var markReadWithoutHeartbeats = mark.New(
+	"a leader answers a follower's read at once, as both are a majority")
 
 // AnswerReadIndex responds to a follower's MsgReadIndex if no third member is needed to confirm the
 // read. It reports whether it did.
-func (r *Reads) AnswerReadIndex(from port.MemberID, question *raftpb.Message) bool {
-	if !r.env.IsLeaderIn(r.env.Term()) || !r.majorityWith(from) {
+func (r *Reads) AnswerReadIndex(from port.MemberID, req *raftpb.Message) bool {
+	if !r.env.IsLeaderIn(r.env.Term()) || !r.quorumWith(from) {
 		return false
 	}
 	if !r.env.AppliedOwnTerm() {
 		return false // the commit index may still be stale
 	}
-	markReadByPair.Hit()
-	answer := &raftpb.Message{
+	markReadWithoutHeartbeats.Hit()
+	resp := &raftpb.Message{
 		Type:    raftpb.MsgReadIndexResp.Enum(),
-		To:      question.From,
-		From:    question.To,
+		To:      req.From,
+		From:    req.To,
 		Term:    new(r.env.Term()),
 		Index:   new(r.env.Raft().BasicStatus().GetCommit()),
-		Entries: question.Entries,
+		Entries: req.Entries,
 	}
-	r.ports.Network.Send(from, wire.RaftClass(answer), wire.EncodeRaft(answer))
+	r.ports.Network.Send(from, wire.RaftClass(resp), wire.EncodeRaft(resp))
 	return true
 }
 
-// majorityWith reports whether this member and another one form a quorum.
-func (r *Reads) majorityWith(other port.MemberID) bool {
+// quorumWith reports whether this member and another one form a quorum.
+func (r *Reads) quorumWith(other port.MemberID) bool {
 	voters := r.env.ConfState().GetVoters()
 	if len(voters) > 3 || len(r.env.ConfState().GetVotersOutgoing()) > 0 {
 		return false

@@ -20,11 +20,11 @@ import (
 const contextBytes = 3 * 8
 
 var (
-	markReadTooEarly = mark.New("a new leader is asked to read before an entry of its term is " +
-		"applied")
-	markRoundLate    = mark.New("a read round is confirmed that was given up, or asked anew")
-	markRoundWaits   = mark.New("a read round is confirmed, and its index is not applied yet")
-	markRoundStalled = mark.Rare("a read is given up at once, as the disk of the log stalls")
+	markReadTooEarly = mark.New(
+		"a new leader is asked to read before an entry of its term is applied")
+	markReadIndexLate      = mark.New("a read round is confirmed that was given up, or asked anew")
+	markReadIndexUnapplied = mark.New("a read round is confirmed, and its index is not applied yet")
+	markReadStalled        = mark.Rare("a read is given up at once, as the disk of the log stalls")
 )
 
 // Reads serves linearizable reads with Raft's ReadIndex (Raft thesis, section 6.4). The read index
@@ -34,58 +34,58 @@ var (
 // Reads that wait together form a batch, which shares one ReadIndex request. A confirmed batch is
 // parked in the window until the state machine reaches its index.
 type Reads struct {
-	env     *core.Env
-	askRaft func(context []byte) // passes a ReadIndex request to Raft
-	window  *window.Window[local, *statemachine.View, round]
-	views   *state.Views
-	ports   *Ports
-	writer  *raftlog.Log
-	crowd   *Backlog
-	// atSource is Hooks.ReadAtSource.
-	atSource func(done func(*statemachine.View, error))
-	// postponed is set while a batch waits for mayAsk to become true.
+	env              *core.Env
+	requestReadIndex func(context []byte) // passes a ReadIndex request to Raft
+	window           *window.Window[localRead, *statemachine.View, readBatchState]
+	views            *state.Views
+	ports            *Ports
+	log              *raftlog.Log
+	backlog          *Backlog
+	// readAtSource is Hooks.ReadAtSource.
+	readAtSource func(done func(*statemachine.View, error))
+	// postponed is set while a batch waits for canRequestIndex to become true.
 	postponed bool
 }
 
-// local is the Rank.Local of a read.
-type local bool
+// localRead is the Rank.Local of a read.
+type localRead bool
 
-// round is the state of a batch of reads.
-type round struct {
+// readBatchState is the state of a batch of reads.
+type readBatchState struct {
 	index uint64 // the read index, once it is confirmed
 }
 
 type (
-	readRound   = window.Batch[local, *statemachine.View, round]
-	pendingRead = window.Request[local, *statemachine.View]
+	readBatch   = window.Batch[localRead, *statemachine.View, readBatchState]
+	pendingRead = window.Request[localRead, *statemachine.View]
 )
 
 // NewReads returns the linearizable read path of a member.
 func NewReads(
-	c *core.Env, ports *Ports, hooks *Hooks, raft *core.RawNode, w *raftlog.Log,
-	v *state.Views, crowd *Backlog,
+	env *core.Env, ports *Ports, hooks *Hooks, raft *core.RawNode, log *raftlog.Log,
+	views *state.Views, backlog *Backlog,
 ) *Reads {
 	r := &Reads{
-		env:      c,
-		ports:    ports,
-		askRaft:  raft.RequestReadIndex,
-		views:    v,
-		writer:   w,
-		crowd:    crowd,
-		atSource: hooks.ReadAtSource,
+		env:              env,
+		ports:            ports,
+		requestReadIndex: raft.RequestReadIndex,
+		views:            views,
+		log:              log,
+		backlog:          backlog,
+		readAtSource:     hooks.ReadAtSource,
 	}
-	retry := time.Duration(c.Config().Limits.ReadRetryTicks) * c.Config().TickInterval
+	retry := time.Duration(env.Config().Limits.ReadRetryTicks) * env.Config().TickInterval
 	r.window = window.New(window.Options{
-		MaxInFlight:        c.Config().Limits.ReadRounds,
+		MaxInFlight:        env.Config().Limits.ReadRounds,
 		MixClasses:         true,
-		MaxRequests:        c.Config().MaxPendingRequests,
-		Timeout:            c.Config().RequestTimeout,
+		MaxRequests:        env.Config().MaxPendingRequests,
+		Timeout:            env.Config().RequestTimeout,
 		ExpireIndividually: true,
 		Retry:              retry,
 		RetryUnsent:        retry,
-		NumberedFrom:       c.Config().Limits.NumberedFrom,
+		NumberedFrom:       env.Config().Limits.NumberedFrom,
 		Renumber:           true, // a late response must not confirm a retry
-	}, r, c.Later)
+	}, r, env.Later)
 	return r
 }
 
@@ -98,12 +98,12 @@ func (r *Reads) Linearize(rank core.Rank, done func(*statemachine.View, error)) 
 		return
 	}
 	if !rank.Owed && !r.window.Admits(rank, 0) {
-		r.crowd.refuse(rank)
+		r.backlog.recordRejection(rank)
 		r.env.Later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
 	r.env.RequestTurn()
-	r.window.Add(r.env.Now(), rank, local(rank.Local), 0, done)
+	r.window.Add(r.env.Now(), rank, localRead(rank.Local), 0, done)
 }
 
 // Flush sends one ReadIndex request for all queued reads, if the window allows.
@@ -128,7 +128,7 @@ func (r *Reads) Stop() { r.window.StopWith(core.ErrStopped) }
 // SendPostponed sends the ReadIndex requests that had to wait for a leader, or for this leader to
 // apply an entry of its term.
 func (r *Reads) SendPostponed() {
-	if r.postponed && r.mayAsk() {
+	if r.postponed && r.canRequestIndex() {
 		r.postponed = false
 		r.window.SendUnsent(r.env.Now())
 	}
@@ -137,11 +137,11 @@ func (r *Reads) SendPostponed() {
 // Confirm records the read indexes from a Ready. Serve responds once they are applied.
 func (r *Reads) Confirm(states []raft.ReadState) {
 	for _, s := range states {
-		if f := r.find(s.RequestCtx); f != nil {
-			f.State.index = s.Index
-			r.window.Park(f)
+		if b := r.findBatch(s.RequestCtx); b != nil {
+			b.State.index = s.Index
+			r.window.Park(b)
 		} else {
-			markRoundLate.Hit()
+			markReadIndexLate.Hit()
 		}
 	}
 }
@@ -150,20 +150,20 @@ func (r *Reads) Confirm(states []raft.ReadState) {
 // published.
 func (r *Reads) Serve() {
 	applied, _ := r.env.Machine().Applied()
-	for f := range r.window.Parked {
-		if f.State.index > applied {
-			markRoundWaits.Hit()
-			if r.writer.Stalled() {
+	for b := range r.window.Parked {
+		if b.State.index > applied {
+			markReadIndexUnapplied.Hit()
+			if r.log.Stalled() {
 				// An entry is applied only after it is on this member's disk. Fail now, so that the
 				// client can try another member.
-				markRoundStalled.Hit()
-				r.window.Fail(f, rpctypes.ErrGRPCTimeout)
+				markReadStalled.Hit()
+				r.window.Fail(b, rpctypes.ErrGRPCTimeout)
 			}
 			continue
 		}
-		readers := r.window.Finish(f)
+		readers := r.window.Finish(b)
 		if r.env.Machine().Phase().Follows() {
-			readers = r.passOn(readers)
+			readers = r.forwardToSource(readers)
 			if len(readers) == 0 {
 				continue
 			}
@@ -191,11 +191,11 @@ func (r *Reads) Retries() uint64 { return r.window.Retries() }
 func (r *Reads) Failures() uint64 { return r.window.Failures() }
 
 // CanJoin implements window.Sender. All queued reads share one ReadIndex request.
-func (r *Reads) CanJoin(*readRound, *pendingRead) bool { return true }
+func (r *Reads) CanJoin(*readBatch, *pendingRead) bool { return true }
 
 // Send implements window.Sender. It passes the batch's ReadIndex request to Raft.
-func (r *Reads) Send(f *readRound) bool {
-	if !r.mayAsk() {
+func (r *Reads) Send(b *readBatch) bool {
+	if !r.canRequestIndex() {
 		markReadTooEarly.HitIf(r.env.IsLeader())
 		r.postponed = true
 		return false
@@ -203,8 +203,8 @@ func (r *Reads) Send(f *readRound) bool {
 	context := make([]byte, 0, contextBytes)
 	context = binary.LittleEndian.AppendUint64(context, uint64(r.env.ID()))
 	context = binary.LittleEndian.AppendUint64(context, r.env.Incarnation())
-	context = binary.LittleEndian.AppendUint64(context, f.Number())
-	r.askRaft(context)
+	context = binary.LittleEndian.AppendUint64(context, b.Number())
+	r.requestReadIndex(context)
 	return true
 }
 
@@ -212,10 +212,10 @@ func (r *Reads) Send(f *readRound) bool {
 func (r *Reads) MayBeLost() bool { return true }
 
 // TimeoutError implements window.Sender.
-func (r *Reads) TimeoutError(port.Instant, *readRound) error { return rpctypes.ErrGRPCTimeout }
+func (r *Reads) TimeoutError(port.Instant, *readBatch) error { return rpctypes.ErrGRPCTimeout }
 
-// find returns the unconfirmed batch of this run that a ReadIndex context names, or nil.
-func (r *Reads) find(context []byte) *readRound {
+// findBatch returns the unconfirmed batch of this run that a ReadIndex context names, or nil.
+func (r *Reads) findBatch(context []byte) *readBatch {
 	if len(context) != contextBytes ||
 		binary.LittleEndian.Uint64(context) != uint64(r.env.ID()) ||
 		binary.LittleEndian.Uint64(context[8:]) != r.env.Incarnation() {
@@ -224,27 +224,27 @@ func (r *Reads) find(context []byte) *readRound {
 	return r.window.Find(binary.LittleEndian.Uint64(context[16:]))
 }
 
-// mayAsk reports whether there is a leader whose read index can be trusted.
+// canRequestIndex reports whether there is a leader whose read index can be trusted.
 //
 // A leader knows the commit index only after it has applied an entry of its own term. Raft waits
 // for that, unless the leader is the only voter. Then Raft responds with the commit index that it
 // read from disk, which may be older than an acknowledged write.
-func (r *Reads) mayAsk() bool {
+func (r *Reads) canRequestIndex() bool {
 	if !r.env.IsLeader() {
 		return r.env.Leader() != 0
 	}
 	return r.env.AppliedOwnTerm()
 }
 
-// passOn hands over the reads that a shadow must confirm with its source cluster. It returns the
-// local reads, which need no such confirmation.
-func (r *Reads) passOn(all []pendingRead) (own []pendingRead) {
-	for _, one := range all {
-		if one.Payload {
-			own = append(own, one)
+// forwardToSource hands over the reads that a shadow must confirm with its source cluster. It
+// returns the local reads, which need no such confirmation.
+func (r *Reads) forwardToSource(all []pendingRead) (local []pendingRead) {
+	for _, read := range all {
+		if read.Payload {
+			local = append(local, read)
 		} else {
-			r.atSource(one.Done)
+			r.readAtSource(read.Done)
 		}
 	}
-	return own
+	return local
 }

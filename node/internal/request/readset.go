@@ -13,64 +13,67 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-var markUnfound = mark.Staged("the format version was raised while a request without findings " +
-	"waited")
+var markReadSetMissing = mark.Staged(
+	"the format version was raised while a request without findings waited")
 
-// dependent is a request whose effect depends on large values. This member reads the values, and
-// proposes the request together with its read set (see statemachine.Finder). If a value changes
-// before the entry is applied, the request conflicts and is retried with a new read set. The caller
-// does not see the retries.
-type dependent struct {
+// optimisticRequest is a request whose effect depends on large values. This member reads the
+// values, and proposes the request together with its read set (see statemachine.Finder). If a value
+// changes before the entry is applied, the request conflicts and is retried with a new read set.
+// The caller does not see the retries.
+type optimisticRequest struct {
 	proposals *Proposals
 	rank      core.Rank
 	request   *pb.InternalRaftRequest // the original; each attempt proposes a copy
 	start     port.Instant
 	done      func(core.Applied, error)
-	putOff    int // the number of attempts that ended in a conflict
+	conflicts int // the number of attempts that ended in a conflict
 }
 
-// try builds the read set: in the event loop if that is cheap, and otherwise in a lane.
-func (d *dependent) try() {
-	p := d.proposals
-	if _, slow := p.env.Machine().NeedsFindings(d.request); slow || p.env.Machine().Unpublished() {
-		p.coldReads.find(d.rank, d.request, d.putOff, d.found)
+// attempt builds the read set: in the event loop if that is cheap, and otherwise in a lane.
+func (r *optimisticRequest) attempt() {
+	p := r.proposals
+	if _, slow := p.env.Machine().NeedsFindings(r.request); slow || p.env.Machine().Unpublished() {
+		p.valueReads.buildReadSet(r.rank, r.request, r.conflicts, r.propose)
 		return
 	}
-	finder := p.env.Machine().Published().NewFinder(d.request, d.putOff)
+	finder := p.env.Machine().Published().NewFinder(r.request, r.conflicts)
 	for finder.Step(math.MaxInt) {
 	}
-	d.found(finder.Request())
+	r.propose(finder.Request())
 }
 
-// found proposes the copy of the request that carries the read set.
-func (d *dependent) found(request *pb.InternalRaftRequest, err error) {
+// propose queues the copy of the request that carries the read set.
+func (r *optimisticRequest) propose(request *pb.InternalRaftRequest, err error) {
 	if err != nil {
-		d.proposals.env.Later(func() { d.done(core.Applied{}, err) })
+		r.proposals.env.Later(func() { r.done(core.Applied{}, err) })
 		return
 	}
-	d.proposals.enqueue(d.rank, request, d.applied)
+	r.proposals.enqueue(r.rank, request, r.handleResult)
 }
 
-// applied responds to the caller, or retries after a conflict until the request times out.
-func (d *dependent) applied(a core.Applied, err error) {
-	p := d.proposals
+// handleResult responds to the caller, or retries after a conflict until the request times out.
+func (r *optimisticRequest) handleResult(a core.Applied, err error) {
+	p := r.proposals
 	switch {
 	case err != statemachine.ErrPutOff:
-		d.done(a, err)
-	case p.env.Now().Sub(d.start) >= p.env.Config().RequestTimeout:
-		d.done(core.Applied{}, core.ErrNotProposed)
+		r.done(a, err)
+	case p.env.Now().Sub(r.start) >= p.env.Config().RequestTimeout:
+		r.done(core.Applied{}, core.ErrNotProposed)
 	default:
-		d.putOff++
-		d.try()
+		r.conflicts++
+		r.attempt()
 	}
 }
 
-// sendBackUnfound takes requests out of a batch if they lack a read set, because the format version
-// was upgraded while they were queued. They fail with a conflict, and so are retried with one.
-func (p *Proposals) sendBackUnfound(f *batchFlight) {
-	lacks := func(r proposed) bool { return p.env.Machine().LacksFindings(r.Payload.request) }
-	if p.env.Machine().Format() >= format.Findings && slices.ContainsFunc(f.Requests(), lacks) {
-		markUnfound.Hit()
-		p.window.FailSome(f, lacks, statemachine.ErrPutOff)
+// retryMissingReadSets takes requests out of a batch if they lack a read set, because the format
+// version was upgraded while they were queued. They fail with a conflict, and so are retried with
+// one.
+func (p *Proposals) retryMissingReadSets(b *proposalBatch) {
+	lacks := func(r pendingProposal) bool {
+		return p.env.Machine().LacksFindings(r.Payload.request)
+	}
+	if p.env.Machine().Format() >= format.Findings && slices.ContainsFunc(b.Requests(), lacks) {
+		markReadSetMissing.Hit()
+		p.window.FailSome(b, lacks, statemachine.ErrPutOff)
 	}
 }

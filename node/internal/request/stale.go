@@ -17,25 +17,25 @@ import (
 // A leader that has stayed up exposes such a member with its heartbeats (see peer.Inbox). If all
 // members have restarted, the member must detect the old copy itself.
 
-var markOldCopy = mark.Rare("a member finds out that its data is an old copy, by a request that " +
-	"it has not made")
+var markOldCopy = mark.Rare(
+	"a member finds out that its data is an old copy, by a request that it has not made")
 
 // FromOtherRun reports whether an envelope, from an entry of the given term, names this or a later
 // incarnation of this member although this run has not proposed it. Two runs may propose the same
 // bytes with the same sequence number. The term then tells them apart, because all members have
 // restarted since the earlier run.
-func (p *Proposals) FromOtherRun(b *statemachine.Envelope, term uint64, encoded []byte) bool {
-	if b.Proposer != uint64(p.env.ID()) || b.Incarnation < p.env.Incarnation() {
+func (p *Proposals) FromOtherRun(e *statemachine.Envelope, term uint64, encoded []byte) bool {
+	if e.Proposer != uint64(p.env.ID()) || e.Incarnation < p.env.Incarnation() {
 		return false
 	}
-	if b.Incarnation > p.env.Incarnation() || b.Sequence > p.window.LastNumber() {
+	if e.Incarnation > p.env.Incarnation() || e.Sequence > p.window.LastNumber() {
 		return true
 	}
-	f := p.window.FindAny(b.Sequence)
-	if f == nil {
+	b := p.window.FindAny(e.Sequence)
+	if b == nil {
 		return false
 	}
-	return !f.State.left || term < f.State.since || !bytes.Equal(f.State.encoded, encoded)
+	return !b.State.sent || term < b.State.firstTerm || !bytes.Equal(b.State.encoded, encoded)
 }
 
 // StateHasOtherRun reports whether the state machine has applied a batch of this or a later

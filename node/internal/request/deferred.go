@@ -19,27 +19,15 @@ var errAuthUnsupported = status.Error(codes.FailedPrecondition, "detcd: users an
 var markAuthDeferred = mark.Rare(
 	"a change of users or roles waits for the cluster's format version")
 
-// early holds changes of users and roles that the cluster's format version does not support yet.
-// They wait instead of failing, because the last member may just have been upgraded. They wait
+// deferredRequest is a change of users or roles that the cluster's format version does not support
+// yet. It waits instead of failing, because the last member may just have been upgraded. It waits
 // outside the window, because a batch that cannot be sent blocks the batches behind it.
-type early struct {
-	list []deferredRequest // oldest first
-}
-
-// deferredRequest is a request that waits for the format version.
 type deferredRequest struct {
 	rank    core.Rank
 	request *pb.InternalRaftRequest
 	bytes   int
 	start   port.Instant
 	done    func(core.Applied, error)
-}
-
-func (e *early) add(
-	now port.Instant, rank core.Rank, r *pb.InternalRaftRequest, bytes int,
-	done func(core.Applied, error),
-) {
-	e.list = append(e.list, deferredRequest{rank, r, bytes, now, done})
 }
 
 // mustDefer reports whether a request must wait for a newer format version.
@@ -51,20 +39,20 @@ func (p *Proposals) mustDefer(request *pb.InternalRaftRequest) bool {
 
 // releaseDeferred moves the deferred requests to the window once the format version supports them.
 func (p *Proposals) releaseDeferred() {
-	if len(p.deferred.list) == 0 || p.env.Machine().Format() < format.Users {
+	if len(p.deferred) == 0 || p.env.Machine().Format() < format.Users {
 		return
 	}
-	for _, d := range p.deferred.list {
+	for _, d := range p.deferred {
 		p.window.Add(d.start, d.rank, newProposal(d.rank, d.request), d.bytes, d.done)
 	}
-	p.deferred.list = nil
+	p.deferred = nil
 }
 
 // expireDeferred fails the deferred requests that have reached the request timeout.
 func (p *Proposals) expireDeferred() {
 	n := 0
-	for n < len(p.deferred.list) &&
-		p.env.Now().Sub(p.deferred.list[n].start) >= p.env.Config().RequestTimeout {
+	for n < len(p.deferred) &&
+		p.env.Now().Sub(p.deferred[n].start) >= p.env.Config().RequestTimeout {
 		n++
 	}
 	p.failDeferred(n, errAuthUnsupported)
@@ -72,8 +60,8 @@ func (p *Proposals) expireDeferred() {
 
 // failDeferred fails the n oldest deferred requests.
 func (p *Proposals) failDeferred(n int, err error) {
-	for _, d := range p.deferred.list[:n] {
+	for _, d := range p.deferred[:n] {
 		p.env.Later(func() { d.done(core.Applied{}, err) })
 	}
-	p.deferred.list = p.deferred.list[n:]
+	p.deferred = p.deferred[n:]
 }

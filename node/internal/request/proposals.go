@@ -46,7 +46,7 @@ type Proposals struct {
 	ports      *Ports
 	hooks      *Hooks
 	log        *raftlog.Log
-	deferred   early
+	deferred   []deferredRequest // oldest first
 	backlog    *Backlog
 	valueReads *valueReads
 	// anySent is set once a batch of this run may be in some member's log.
@@ -177,7 +177,7 @@ func (p *Proposals) Tick() {
 // Stop fails all pending requests, and all later ones.
 func (p *Proposals) Stop() {
 	p.valueReads.window.StopWith(core.ErrStopped)
-	p.failDeferred(len(p.deferred.list), core.ErrElsewhere)
+	p.failDeferred(len(p.deferred), core.ErrElsewhere)
 	p.window.Stop(func(b *proposalBatch) error {
 		if b == nil || !b.State.sent {
 			return core.ErrElsewhere
@@ -192,7 +192,7 @@ func (p *Proposals) Stop() {
 // commit index is durable, or until the removed member exits.
 func (p *Proposals) Retire() {
 	markRetired.HitIf(p.window.Len() > 0)
-	p.failDeferred(len(p.deferred.list), core.ErrElsewhere)
+	p.failDeferred(len(p.deferred), core.ErrElsewhere)
 	p.window.Stop(func(b *proposalBatch) error {
 		if b != nil && b.Requests()[0].Payload.change != nil {
 			return nil
@@ -257,13 +257,13 @@ func (p *Proposals) SnapshotInstalled() {
 }
 
 // Pending counts the unanswered proposals of this member.
-func (p *Proposals) Pending() int { return p.window.Len() + len(p.deferred.list) }
+func (p *Proposals) Pending() int { return p.window.Len() + len(p.deferred) }
 
 // Failures counts the proposals whose outcome was not seen in time.
 func (p *Proposals) Failures() uint64 { return p.window.Failures() }
 
 // StartValueReads starts the next disk read that a write waits for.
-func (p *Proposals) StartValueReads() { p.valueReads.flush() }
+func (p *Proposals) StartValueReads() { p.valueReads.window.Flush(p.env.Now()) }
 
 // TickValueReads times out the disk reads that writes wait for.
 func (p *Proposals) TickValueReads() { p.valueReads.window.Tick(p.env.Now()) }
@@ -350,7 +350,7 @@ func (p *Proposals) enqueue(
 	}
 	size := statemachine.RequestSize(request)
 	if !rank.Owed && (!p.window.Admits(rank, size) ||
-		len(p.deferred.list) >= p.env.Config().MaxPendingRequests) {
+		len(p.deferred) >= p.env.Config().MaxPendingRequests) {
 		markProposalsFull.Hit()
 		p.backlog.recordRejection(rank)
 		p.env.Later(func() { done(core.Applied{}, rpctypes.ErrGRPCRequestTooManyRequests) })
@@ -358,7 +358,13 @@ func (p *Proposals) enqueue(
 	}
 	p.env.RequestTurn()
 	if p.mustDefer(request) {
-		p.deferred.add(p.env.Now(), rank, request, size, done)
+		p.deferred = append(p.deferred, deferredRequest{
+			rank:    rank,
+			request: request,
+			bytes:   size,
+			start:   p.env.Now(),
+			done:    done,
+		})
 		return
 	}
 	p.window.Add(p.env.Now(), rank, newProposal(rank, request), size, done)

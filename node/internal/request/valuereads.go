@@ -185,9 +185,6 @@ func (r *valueReads) add(read *valueRead, bytes int, done func(error)) {
 	})
 }
 
-// flush starts the next read.
-func (r *valueReads) flush() { r.window.Flush(r.env.Now()) }
-
 // handleStep handles the result of a step. An unfinished read goes to the back of the queue. A read
 // that has met a damaged value is parked until the value is repaired or given up.
 func (r *valueReads) handleStep(b *valueReadBatch, more bool, err error) {

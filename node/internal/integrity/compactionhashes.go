@@ -9,31 +9,40 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// PointHash is etcd's hash (statemachine.View.HashKV) of what there was at a revision, just before the history was compacted to it.
+// MaxCompactionHashes is the number of hashes that a member keeps, as in etcd.
+const MaxCompactionHashes = 10
+
+// PointHash is etcd's hash (statemachine.View.HashKV) of the store at a revision, taken just before
+// the history was compacted to that revision.
 type PointHash struct {
 	Revision int64
-	// Compacted is how far the history was compacted until then; -1: not at all.
+	// Compacted is the revision of the previous compaction, or -1 if there was none.
 	Compacted int64
 	Hash      uint32
 }
 
-// CompactionHashes remembers the hashes of the last revisions to which the history was compacted, as etcd's members do. So whoever compares members by such a revision is answered also where a member is a
-// compaction ahead. A member remembers them for as long as it runs.
+// CompactionHashes keeps the hashes of the latest compaction revisions, as etcd does. A member can
+// thus report its hash at such a revision even if it has compacted again since. The hashes do not
+// survive a restart.
 //
-// A hash takes a walk over all that is stored. That is done in the background, from a view of before the compaction, which keeps what is compacted for a moment longer. A compaction is left out where there
-// is no such view, as it came in one turn with what it compacts to, or with another one.
+// A hash scans the whole store. The scan runs on a lane and reads a view from before the
+// compaction, which pins the compacted versions a little longer. A compaction is skipped if there
+// is no such view: if it is applied in the same turn as its revision, or as an earlier compaction.
 type CompactionHashes struct {
+	core.NopTask
 	env   *core.Env
 	ports *Ports
-	core.NopTask
 	views *state.Views
-	// before is pinned, and as of before the last compaction that was applied in this turn; nil: there was none.
+
+	// before is a pinned view from before the last compaction of this turn, or nil.
 	before *statemachine.View
-	// hashing: one view is being hashed. next is the one that comes then; nil: none. Where compactions come faster than they are hashed, some are left out.
+	// hashing is set while the lane hashes a view.
 	hashing bool
-	next    *statemachine.View
-	nextTo  int64
-	// known are in the order of revisions. The slice is never changed in place: others hold it.
+	// next is the view to hash afterwards, at revision nextTo, or nil. A later compaction replaces
+	// it, so some are skipped if compactions outpace the lane.
+	next   *statemachine.View
+	nextTo int64
+	// known is sorted by revision. It is never modified in place, as callers of Known retain it.
 	known []PointHash
 }
 
@@ -42,13 +51,11 @@ func NewCompactionHashes(c *core.Env, ports *Ports, v *state.Views) *CompactionH
 	return &CompactionHashes{env: c, ports: ports, views: v}
 }
 
-// Known returns the remembered hashes by ascending revision. Callers must not modify them.
+// Known returns the recorded hashes by ascending revision. Callers must not modify them.
 func (p *CompactionHashes) Known() []PointHash { return p.known }
 
-// MaxCompactionHashes is how many hashes are remembered, as by etcd.
-const MaxCompactionHashes = 10
-
-// BeforeCompaction is called before each compaction. The published view is as of the turn before. Where this turn has compacted already, the second compaction is left out.
+// BeforeCompaction pins the published view, which is that of the previous turn. It must be called
+// before each compaction is applied. A second compaction in the same turn is skipped.
 func (p *CompactionHashes) BeforeCompaction() {
 	p.settle()
 	v := p.views.AcquireView()
@@ -59,20 +66,33 @@ func (p *CompactionHashes) BeforeCompaction() {
 	p.before = v
 }
 
-// AfterApply looks at the last compaction of the turn. The machine is still the one that applied it:
-// nothing is applied from when raft takes a snapshot until a later turn installs it.
+// AfterApply handles the last compaction of the turn. The state machine is still the one that
+// applied it: once Raft accepts a snapshot, nothing is applied until a later turn installs it.
 func (p *CompactionHashes) AfterApply(uint64) { p.settle() }
+
+// Stop releases the waiting views. A view that is being hashed is released when the lane is done.
+func (p *CompactionHashes) Stop() {
+	for _, v := range []*statemachine.View{p.before, p.next} {
+		if v != nil {
+			v.Release()
+		}
+	}
+	p.before = nil
+	p.next = nil
+}
 
 var markPointPassed = mark.Rare("a compaction is not hashed, as the next one has come")
 
-// settle has the compaction hashed that was applied last.
+// settle starts or queues the hash of the compaction that was applied last, if there is one.
 func (p *CompactionHashes) settle() {
-	v, to := p.before, p.env.Machine().CompactRevision()
-	if p.before = nil; v == nil {
+	v := p.before
+	to := p.env.Machine().CompactRevision()
+	p.before = nil
+	if v == nil {
 		return
 	}
 	if v.Revision() < to || to <= 0 || p.env.Stopping() || p.env.Err() != nil {
-		v.Release() // this very turn has made the revision to which it compacts
+		v.Release() // for example, the compaction's revision was created in this turn
 		return
 	}
 	if !p.hashing {
@@ -83,9 +103,11 @@ func (p *CompactionHashes) settle() {
 		markPointPassed.Hit()
 		p.next.Release()
 	}
-	p.next, p.nextTo = v, to
+	p.next = v
+	p.nextTo = to
 }
 
+// hash hashes v at a revision on the lane, releases v, and continues with the queued view.
 func (p *CompactionHashes) hash(v *statemachine.View, to int64) {
 	p.hashing = true
 	h := PointHash{Revision: to}
@@ -103,7 +125,13 @@ func (p *CompactionHashes) hash(v *statemachine.View, to int64) {
 	})
 }
 
-// at is what the members compare of a revision to which the history was compacted: its hash, and how far the history was compacted before.
+func (p *CompactionHashes) remember(h PointHash) {
+	known := append(slices.Clone(p.known), h)
+	p.known = known[max(0, len(known)-MaxCompactionHashes):]
+}
+
+// at returns the number that members compare for a compaction revision. It combines the hash with
+// the revision of the previous compaction.
 func (p *CompactionHashes) at(revision uint64) (hash uint64, known bool) {
 	for _, h := range p.known {
 		if uint64(h.Revision) == revision {
@@ -111,19 +139,4 @@ func (p *CompactionHashes) at(revision uint64) (hash uint64, known bool) {
 		}
 	}
 	return 0, false
-}
-
-func (p *CompactionHashes) remember(h PointHash) {
-	known := append(slices.Clone(p.known), h)
-	p.known = known[max(0, len(known)-MaxCompactionHashes):]
-}
-
-// Stop gives back what waits. What is being hashed is given back when that is done.
-func (p *CompactionHashes) Stop() {
-	for _, v := range []*statemachine.View{p.before, p.next} {
-		if v != nil {
-			v.Release()
-		}
-	}
-	p.before, p.next = nil, nil
 }

@@ -15,108 +15,75 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// ErrDiffers is what a member fails with when a majority has another state than it has itself, as of the same entry: a fault of its memory, its disk or this code. What it says can't be
-// trusted.
+// ErrDiffers halts a member whose state differs from the majority's at the same entry. The cause is
+// faulty memory, a faulty disk or a bug, so the member's responses cannot be trusted.
 var ErrDiffers = errors.New("the state of this member is corrupt")
 
-// HashCheck have the members compare their states, all the time. Members that have applied the same entries have the same state hash (statemachine.Machine.StateHash), which costs nothing
-// to know. Every member keeps the hashes of the last entries that it has applied. They are not in the log, as that would wake the disks of a cluster at rest.
+const (
+	// HashRingSize is the number of state hashes that a member keeps. It covers the entries that
+	// are applied while a request is in transit.
+	HashRingSize = 1024
+	// comparisonIntervals is how long the leader waits for a member that has not applied the
+	// requested entry, in units of Config.CompareInterval.
+	comparisonIntervals = 10
+)
+
+// HashCheck periodically compares the members' states. Members that have applied the same entries
+// have the same statemachine.Machine.StateHash, which is free to read. Each member keeps the hashes
+// of its latest entries. They are not written to the Raft log, so that an idle cluster does no I/O.
 //
-// Now and then the leader asks all others for the hash at one entry. Who has not come to that entry answers when it does. The hash that a majority of the voters has is right. For each
-// member that has another one the leader raises the alarm for corruption, and tells that member. It may be the leader itself. Whoever is told looks at its own hash once more, and ends. Its data stays.
+// In each round the leader requests the hash at one entry from all peers. A peer responds once it
+// has applied that entry. The hash of a majority of the voters is correct. For each member with a
+// different hash, possibly itself, the leader raises the CORRUPT alarm and notifies the member.
+// That member checks its own hash again and exits. Its data is kept.
 //
-// Where all voters have answered and no hash has a majority, as with two members, nobody knows who is right. Then the alarm names nobody, and the whole cluster refuses to change anything, as
-// etcd's does.
+// If all voters respond and no hash has a majority, as in a cluster of two, the correct state is
+// unknown. The alarm then names no member, and the whole cluster rejects writes, as etcd does.
 //
-// With Config.CompareHistory the leader also compares what the members remember of their last compactions (pointHashes). That takes a walk over all that is stored, so it also finds older versions that
-// differ, and what has gone bad in memory since it was stored.
+// With Config.CompareHistory the leader also compares the CompactionHashes. These scan the whole
+// store, so they also detect differences in old versions, and data that was corrupted in memory.
 //
-// Before the cluster's format version is Comparison, there may be members who don't know these messages, and an alarm would stop everybody. So nothing is compared.
+// Nothing is compared before format.Comparison: older members may not know the messages, and an
+// alarm would stop all of them.
 type HashCheck struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
-	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
+	env    *core.Env
+	ports  *Ports
+	points *CompactionHashes
+	// propose is core.Proposer.ProposeInTerm.
 	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
 
-	points *CompactionHashes
-
-	// past are the state hashes of the last entries applied here, each at its index modulo their number.
+	// past holds the state hashes of the latest applied entries, by index modulo HashRingSize.
 	past [HashRingSize]core.StateMark
-	// asker wants to know the hash at the entry awaited, which is not applied here yet; 0: nobody.
+	// asker, unless 0, waits for the hash at awaited, which is not applied yet.
 	asker   port.MemberID
 	awaited uint64
 
-	// round is what this leader asks for now; nil: nothing. next is when the next one begins, and level the last entry at which all members were found equal.
+	// round is the leader's current round, or nil.
 	round *comparison
-	next  port.Instant
+	// next is when the next round on state hashes is due.
+	next port.Instant
+	// level is the last entry at which all members had the same hash.
 	level uint64
-	// nextPoint and levelPoint are the same for the history: levelPoint is a revision.
-	nextPoint  port.Instant
+	// nextPoint is when the next round on compaction hashes is due.
+	nextPoint port.Instant
+	// levelPoint is the last compaction revision at which all members had the same hash.
 	levelPoint uint64
-	// proposing: an alarm is on its way into the log.
+	// proposing is set while a proposal to clear an alarm is in flight.
 	proposing bool
 }
 
 // NewHashCheck returns the task that compares the members' hashes.
-func NewHashCheck(c *core.Env, ports *Ports, p core.Proposer, points *CompactionHashes) *HashCheck {
+func NewHashCheck(
+	c *core.Env, ports *Ports, p core.Proposer, points *CompactionHashes,
+) *HashCheck {
 	return &HashCheck{env: c, ports: ports, propose: p.ProposeInTerm, points: points}
 }
 
 // Invalidate causes another comparison even if no entry was applied since the last one.
 func (c *HashCheck) Invalidate() { c.level = 0 }
 
-// comparison is one round of questions.
-type comparison struct {
-	// point says that this is about the history: index is a revision to which it was compacted then.
-	point       bool
-	index       uint64
-	begun, sent port.Instant
-	// said are the hashes at that entry. Looked up, never ranged over.
-	said map[uint64]uint64
-	// without have answered that they don't know theirs any more, and accused are known to have a wrong one. Looked up, never ranged over.
-	without, accused map[uint64]bool
-}
-
-const (
-	// HashRingSize is how many hashes a member remembers: enough for as long as a question takes to come.
-	HashRingSize = 1024
-	// comparisonIntervals is after how many intervals a leader waits no more for a member that has not come to the entry in question.
-	comparisonIntervals = 10
-)
-
-// What a message about hashes says.
-const (
-	hashAsked   byte = iota // what is your hash at this entry?
-	hashIs                  // it is this one
-	hashUnknown             // I don't have it any more
-	hashRight               // a majority has this one, and yours is another
-
-	// ofPoint is added to each of these where the index is a revision to which the history was compacted. Builds that do not know it don't answer.
-	ofPoint = 1 << 7
-)
-
-// hashWord is a message about the state hash at an entry.
-type hashWord struct {
-	what        byte
-	index, hash uint64
-}
-
-const hashWordBytes = 1 + 1 + 2*8
-
-func (w hashWord) encode() []byte {
-	b := append(make([]byte, 0, hashWordBytes), wire.KindHash, w.what)
-	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, w.index), w.hash)
-}
-
-func decodeHashWord(b []byte) (hashWord, error) {
-	if len(b) < hashWordBytes {
-		return hashWord{}, wire.ErrShortMessage
-	}
-	return hashWord{what: b[1], index: binary.LittleEndian.Uint64(b[2:]), hash: binary.LittleEndian.Uint64(b[10:])}, nil
-}
-
-// Record remembers the state hash at the entry that was just applied, or at which the state begins.
+// Record stores the state hash at the entry that was just applied, or at which a state was loaded.
 func (c *HashCheck) Record(m core.StateMark) {
 	c.past[m.Index%HashRingSize] = m
 	if c.asker != 0 && m.Index >= c.awaited {
@@ -124,13 +91,7 @@ func (c *HashCheck) Record(m core.StateMark) {
 	}
 }
 
-// at returns the state hash that this member had at an entry, if it still knows it.
-func (c *HashCheck) at(index uint64) (hash uint64, known bool) {
-	m := c.past[index%HashRingSize]
-	return m.Hash, index > 0 && m.Index == index
-}
-
-// Receive takes a message about hashes.
+// Receive handles a message of kind wire.KindHash.
 func (c *HashCheck) Receive(from port.MemberID, payload []byte) error {
 	w, err := decodeHashWord(payload)
 	if err != nil {
@@ -139,7 +100,8 @@ func (c *HashCheck) Receive(from port.MemberID, payload []byte) error {
 	switch w.what {
 	case hashAsked:
 		if applied, _ := c.env.Machine().Applied(); applied < w.index {
-			c.asker, c.awaited = from, w.index
+			c.asker = from
+			c.awaited = w.index
 			return nil
 		}
 		c.answer(from, w.index)
@@ -159,48 +121,19 @@ func (c *HashCheck) Receive(from port.MemberID, payload []byte) error {
 	return nil
 }
 
-// answerPoint says what this member remembers of a compaction. While it may yet come to know, it is silent, and is asked again.
-func (c *HashCheck) answerPoint(to port.MemberID, revision uint64) {
-	w := hashWord{what: hashUnknown | ofPoint, index: revision}
-	if hash, known := c.points.at(revision); known {
-		w.what, w.hash = hashIs|ofPoint, hash
-	} else if c.points.hashing || c.env.Machine().CompactRevision() < int64(revision) {
-		return
-	}
-	c.ports.Network.Send(to, port.Urgent, w.encode())
+// BeginTerm abandons the round and the proposal of the previous term.
+func (c *HashCheck) BeginTerm(uint64) {
+	c.round = nil
+	c.proposing = false
 }
 
-func (c *HashCheck) answer(to port.MemberID, index uint64) {
-	c.asker = 0
-	w := hashWord{what: hashUnknown, index: index}
-	if hash, known := c.at(index); known {
-		w.what, w.hash = hashIs, hash
-	}
-	c.ports.Network.Send(to, port.Urgent, w.encode())
-}
-
-// giveUp ends a member whose state is not what it should be.
-func (c *HashCheck) giveUp(point bool, index, own, right uint64) {
-	c.env.Halt(fmt.Errorf("%w: at %s %d its hash is %016x, and a majority of the members has %016x", ErrDiffers, placeWord(point), index, own, right))
-}
-
-// placeWord says what an index counts.
-func placeWord(point bool) string {
-	if point {
-		return "revision"
-	}
-	return "entry"
-}
-
-// BeginTerm forgets what was asked for as leader of another term.
-func (c *HashCheck) BeginTerm(uint64) { c.round, c.proposing = nil, false }
-
-// Tick has the leader ask, and ask again.
+// Tick makes the leader start a round that is due, or resend the requests of the current one.
 func (c *HashCheck) Tick(now port.Instant) {
 	if c.next == 0 {
 		c.next = now.Add(c.env.Config().CompareInterval)
 	}
-	if !c.env.IsLeader() || c.env.Stopping() || c.env.Err() != nil || !c.env.AppliedOwnTerm() || c.env.Machine().Format() < format.Comparison {
+	if !c.env.IsLeader() || c.env.Stopping() || c.env.Err() != nil || !c.env.AppliedOwnTerm() ||
+		c.env.Machine().Format() < format.Comparison {
 		return
 	}
 	c.clear()
@@ -217,10 +150,46 @@ func (c *HashCheck) Tick(now port.Instant) {
 	if now.Sub(r.sent) >= c.env.ElectionTimeout() {
 		c.send(now)
 	}
-	c.judge() // somebody who has not answered may have gone
+	c.judge() // a member that has not responded may have disconnected
 }
 
-// ask begins a round, unless nothing has happened since all were found equal.
+// at returns this member's state hash at an entry, if the ring still holds it.
+func (c *HashCheck) at(index uint64) (hash uint64, known bool) {
+	m := c.past[index%HashRingSize]
+	return m.Hash, index > 0 && m.Index == index
+}
+
+// answer sends the state hash at an applied entry.
+func (c *HashCheck) answer(to port.MemberID, index uint64) {
+	c.asker = 0
+	w := hashWord{what: hashUnknown, index: index}
+	if hash, known := c.at(index); known {
+		w.what = hashIs
+		w.hash = hash
+	}
+	c.ports.Network.Send(to, port.Urgent, w.encode())
+}
+
+// answerPoint sends the hash of a compaction. It sends nothing if the hash may still be computed;
+// the leader then retries.
+func (c *HashCheck) answerPoint(to port.MemberID, revision uint64) {
+	w := hashWord{what: hashUnknown | ofPoint, index: revision}
+	if hash, known := c.points.at(revision); known {
+		w.what = hashIs | ofPoint
+		w.hash = hash
+	} else if c.points.hashing || c.env.Machine().CompactRevision() < int64(revision) {
+		return
+	}
+	c.ports.Network.Send(to, port.Urgent, w.encode())
+}
+
+// giveUp halts this member, whose hash differs from the majority's.
+func (c *HashCheck) giveUp(point bool, index, own, right uint64) {
+	c.env.Halt(fmt.Errorf("%w: at %s %d its hash is %016x, and a majority of the members has %016x",
+		ErrDiffers, placeWord(point), index, own, right))
+}
+
+// ask starts a round at the last applied entry, unless that entry is already verified.
 func (c *HashCheck) ask(now port.Instant) {
 	index, _ := c.env.Machine().Applied()
 	if index == c.level {
@@ -229,7 +198,7 @@ func (c *HashCheck) ask(now port.Instant) {
 	c.compare(now, false, index, c.env.Machine().StateHash())
 }
 
-// askPoint begins a round about the last compaction that this member remembers, unless all were found equal there.
+// askPoint starts a round at the last hashed compaction, unless it is already verified.
 func (c *HashCheck) askPoint(now port.Instant) {
 	if len(c.points.known) == 0 {
 		return
@@ -241,41 +210,42 @@ func (c *HashCheck) askPoint(now port.Instant) {
 	}
 }
 
-// compare begins a round.
+// compare starts a round. own is the leader's hash.
 func (c *HashCheck) compare(now port.Instant, point bool, index, own uint64) {
-	c.round = &comparison{point: point, index: index, begun: now, said: map[uint64]uint64{uint64(c.env.ID()): own}, without: map[uint64]bool{}, accused: map[uint64]bool{}}
+	c.round = &comparison{
+		point:   point,
+		index:   index,
+		begun:   now,
+		said:    map[uint64]uint64{uint64(c.env.ID()): own},
+		without: map[uint64]bool{},
+		accused: map[uint64]bool{},
+	}
 	c.send(now)
 	c.judge()
 }
 
-// word is a message of a round.
-func (r *comparison) word(what byte, hash uint64) hashWord {
-	if r.point {
-		what |= ofPoint
-	}
-	return hashWord{what: what, index: r.index, hash: hash}
-}
-
-// send asks those who have not answered.
+// send sends the round's request to each member that has not responded.
 func (c *HashCheck) send(now port.Instant) {
 	c.round.sent = now
 	for _, id := range c.everybody() {
 		if _, said := c.round.said[id]; !said && !c.round.without[id] {
-			c.ports.Network.Send(port.MemberID(id), port.Urgent, c.round.word(hashAsked, 0).encode())
+			request := c.round.word(hashAsked, 0)
+			c.ports.Network.Send(port.MemberID(id), port.Urgent, request.encode())
 		}
 	}
 }
 
-// everybody are the members of the configuration, voters first.
+// everybody returns the voters, followed by the learners.
 func (c *HashCheck) everybody() []uint64 {
 	return slices.Concat(c.env.ConfState().GetVoters(), c.env.ConfState().GetLearners())
 }
 
-// hear takes an answer.
+// hear records a response in the current round.
 func (c *HashCheck) hear(from uint64, w hashWord) {
 	r := c.round
-	if r == nil || r.index != w.index || r.point != (w.what&ofPoint != 0) || !slices.Contains(c.everybody(), from) {
-		return // late
+	if r == nil || r.index != w.index || r.point != (w.what&ofPoint != 0) ||
+		!slices.Contains(c.everybody(), from) {
+		return // stale
 	}
 	if w.what&^ofPoint == hashIs {
 		r.said[from] = w.hash
@@ -290,21 +260,26 @@ var (
 	markUndecided = mark.Staged("the members' states differ, and no majority says which is right")
 )
 
-// judge looks at what was answered so far.
+// judge compares the responses so far. It ends the round once all connected members have
+// responded, or on a timeout.
 func (c *HashCheck) judge() {
-	r, all := c.round, c.everybody()
+	r := c.round
+	all := c.everybody()
 	right, decided := c.majority()
-	equal, waiting := 0, false
+	equal := 0
+	waiting := false
 	for _, id := range all {
 		hash, said := r.said[id]
 		switch {
 		case !said:
-			waiting = waiting || !r.without[id] && c.ports.Network.ConnectedFor(port.MemberID(id)) > 0
+			waiting = waiting ||
+				!r.without[id] && c.ports.Network.ConnectedFor(port.MemberID(id)) > 0
 		case decided && hash == right:
 			equal++
 		case decided && !r.accused[id]:
 			r.accused[id] = true
-			if c.accuse(id, hash, right); c.env.Err() != nil {
+			c.accuse(id, hash, right)
+			if c.env.Err() != nil {
 				return
 			}
 		}
@@ -318,13 +293,15 @@ func (c *HashCheck) judge() {
 	}
 	patience := comparisonIntervals * c.env.Config().CompareInterval
 	if r.point {
-		patience = c.env.Config().CompareInterval // it is asked about again
+		patience = c.env.Config().CompareInterval // a later round checks the revision again
 	}
-	if now := c.env.Now(); !waiting || now.Sub(r.begun) >= patience+c.env.ElectionTimeout() {
+	now := c.env.Now()
+	if !waiting || now.Sub(r.begun) >= patience+c.env.ElectionTimeout() {
 		if !decided {
 			c.undecided()
 		}
-		if c.round = nil; r.point {
+		c.round = nil
+		if r.point {
 			c.nextPoint = now.Add(c.env.Config().CompareHistory)
 		} else {
 			c.next = now.Add(c.env.Config().CompareInterval)
@@ -332,10 +309,31 @@ func (c *HashCheck) judge() {
 	}
 }
 
-// undecided looks at a round that has found no majority. That is nothing as long as some voters have not answered, unless the others differ already.
+// majority returns the hash that more than half of the voters have reported, if there is one.
+func (c *HashCheck) majority() (right uint64, decided bool) {
+	voters := c.env.ConfState().GetVoters()
+	for _, one := range voters {
+		hash, said := c.round.said[one]
+		have := 0
+		for _, id := range voters {
+			if other, there := c.round.said[id]; there && other == hash {
+				have++
+			}
+		}
+		if said && 2*have > len(voters) {
+			return hash, true
+		}
+	}
+	return 0, false
+}
+
+// undecided handles a round that ends without a majority. It logs an error if the reported hashes
+// differ, and also raises the alarm if all voters have responded.
 func (c *HashCheck) undecided() {
-	r, voters := c.round, c.env.ConfState().GetVoters()
-	answers, differ := 0, false
+	r := c.round
+	voters := c.env.ConfState().GetVoters()
+	answers := 0
+	differ := false
 	for _, id := range voters {
 		if hash, said := r.said[id]; said {
 			answers++
@@ -358,40 +356,24 @@ func (c *HashCheck) undecided() {
 	}
 }
 
-// majority returns the hash that more than half of all voters have.
-func (c *HashCheck) majority() (right uint64, decided bool) {
-	voters := c.env.ConfState().GetVoters()
-	for _, one := range voters {
-		hash, said := c.round.said[one]
-		have := 0
-		for _, id := range voters {
-			if other, there := c.round.said[id]; there && other == hash {
-				have++
-			}
-		}
-		if said && 2*have > len(voters) {
-			return hash, true
-		}
-	}
-	return 0, false
-}
-
-// accuse names a member whose state is not that of the majority, and has it end.
+// accuse raises the alarm for a member whose hash differs from the majority's, and makes it exit.
 func (c *HashCheck) accuse(id, hash, right uint64) {
 	markDiffers.Hit()
 	r := c.round
 	c.env.Log(port.Error, "a member's state hash differs from the majority's; that member will "+
-		"exit and must be replaced", "member", port.MemberID(id),
-		placeWord(r.point), r.index, "hash", fmt.Sprintf("%016x", hash), "right-hash", fmt.Sprintf("%016x", right))
+		"exit and must be replaced", "member", port.MemberID(id), placeWord(r.point), r.index,
+		"hash", fmt.Sprintf("%016x", hash), "right-hash", fmt.Sprintf("%016x", right))
 	if id != uint64(c.env.ID()) {
-		c.ports.Network.Send(port.MemberID(id), port.Urgent, r.word(hashRight, right).encode())
+		mismatch := r.word(hashRight, right)
+		c.ports.Network.Send(port.MemberID(id), port.Urgent, mismatch.encode())
 		c.raise(id, func() {})
 		return
 	}
 	c.raise(id, func() { c.giveUp(r.point, r.index, hash, right) })
 }
 
-// raise raises the alarm for a member; 0: for all. done is called when that is so, or has failed.
+// raise raises the CORRUPT alarm for a member, or for the whole cluster if id is 0. It calls done
+// once the alarm is active or the proposal has failed.
 func (c *HashCheck) raise(id uint64, done func()) {
 	if c.env.Machine().Corrupt(id) {
 		done()
@@ -400,13 +382,10 @@ func (c *HashCheck) raise(id uint64, done func()) {
 	c.alarm(pb.AlarmRequest_ACTIVATE, id, done)
 }
 
-func (c *HashCheck) alarm(action pb.AlarmRequest_AlarmAction, id uint64, done func()) {
-	c.propose(&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: action, MemberID: id, Alarm: pb.AlarmType_CORRUPT}}, func(core.Applied, error) { done() })
-}
+var markAlarmOutlived = mark.Staged(
+	"the alarm for corruption ends, as the member that it names was replaced")
 
-var markAlarmOutlived = mark.Staged("the alarm for corruption ends, as the member that it names was replaced")
-
-// clear ends the alarms for members that are none any more.
+// clear clears the CORRUPT alarms of removed members, one at a time.
 func (c *HashCheck) clear() {
 	if c.proposing {
 		return
@@ -419,4 +398,81 @@ func (c *HashCheck) clear() {
 			return
 		}
 	}
+}
+
+func (c *HashCheck) alarm(action pb.AlarmRequest_AlarmAction, id uint64, done func()) {
+	request := &pb.InternalRaftRequest{
+		Alarm: &pb.AlarmRequest{Action: action, MemberID: id, Alarm: pb.AlarmType_CORRUPT},
+	}
+	c.propose(request, func(core.Applied, error) { done() })
+}
+
+// comparison is one round of hash requests. Its maps are keyed by member id, and never iterated.
+type comparison struct {
+	// point is set if the round compares compaction hashes. index is then a revision.
+	point bool
+	index uint64
+	begun port.Instant
+	sent  port.Instant
+	// said holds the reported hashes.
+	said map[uint64]uint64
+	// without holds the members that no longer have the hash.
+	without map[uint64]bool
+	// accused holds the members whose hash was found to be wrong.
+	accused map[uint64]bool
+}
+
+// word returns a message for this round.
+func (r *comparison) word(what byte, hash uint64) hashWord {
+	if r.point {
+		what |= ofPoint
+	}
+	return hashWord{what: what, index: r.index, hash: hash}
+}
+
+// placeWord names the unit of a round's index, for logs and errors.
+func placeWord(point bool) string {
+	if point {
+		return "revision"
+	}
+	return "entry"
+}
+
+// The operations of a hashWord.
+const (
+	hashAsked   byte = iota // requests the hash at index
+	hashIs                  // reports the hash
+	hashUnknown             // reports that the sender no longer has the hash
+	hashRight               // carries the majority's hash, which differs from the receiver's
+
+	// ofPoint is set in an operation if index is a compaction revision. Builds that do not know
+	// the flag do not respond.
+	ofPoint = 1 << 7
+)
+
+// hashWord is a peer message of the hash check. Numbers are little-endian:
+//
+//	wire.KindHash (1) | operation (1) | index (8) | hash (8)
+type hashWord struct {
+	what        byte
+	index, hash uint64
+}
+
+const hashWordBytes = 1 + 1 + 2*8
+
+func (w hashWord) encode() []byte {
+	b := append(make([]byte, 0, hashWordBytes), wire.KindHash, w.what)
+	b = binary.LittleEndian.AppendUint64(b, w.index)
+	return binary.LittleEndian.AppendUint64(b, w.hash)
+}
+
+func decodeHashWord(b []byte) (hashWord, error) {
+	if len(b) < hashWordBytes {
+		return hashWord{}, wire.ErrShortMessage
+	}
+	return hashWord{
+		what:  b[1],
+		index: binary.LittleEndian.Uint64(b[2:]),
+		hash:  binary.LittleEndian.Uint64(b[10:]),
+	}, nil
 }

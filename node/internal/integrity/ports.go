@@ -11,6 +11,8 @@ type Ports struct {
 	Observer core.Observer
 	// SnapshotDisk is only read.
 	SnapshotDisk port.Disk
-	// ScrubLane verifies checksums and hashes the history. HistoryLane reads values for peers.
-	ScrubLane, HistoryLane port.Lane
+	// ScrubLane verifies checksums and hashes the history.
+	ScrubLane port.Lane
+	// HistoryLane reads values for peers.
+	HistoryLane port.Lane
 }

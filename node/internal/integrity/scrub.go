@@ -13,41 +13,49 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Scrubber read the log's segments and the snapshot again, at a trickle, and compare their checksums. So damage at rest is found before a start, or a member that lags, needs what is there.
+// SizeCheckInterval bounds how long a deleted or truncated closed segment goes unnoticed.
+const SizeCheckInterval = 2 * time.Second
+
+// Scrubber slowly rereads the WAL segments and the snapshots, and verifies their checksums. It
+// finds damage at rest before a restart or a lagging follower needs the data.
 //
-// All of it is still in this member's memory while it runs. So the member mends what it finds damaged, from there:
+// A running member still has its state in memory, so it can repair what the scrubber finds:
 //
-//   - a snapshot: by a new one;
-//   - a segment that only followers may want: it goes, and who wants it is sent the state;
-//   - a segment that the next start needs: the log goes on in a new segment, and as soon as a snapshot holds all that came before that, the damaged segment goes, too.
+//   - A damaged snapshot is replaced by a new one.
+//   - A segment that only followers may need is deleted. They receive a snapshot instead.
+//   - If a restart needs the segment, the WAL is rotated. The segment is deleted once a snapshot
+//     covers all entries before the new segment.
 //
-// Should the member end before that is done, its next start finds the damage, refuses, and says what to do.
-// Large values are on the disk only, and have a scrub of their own (valuescrub.go).
+// If the member exits before the repair is complete, it detects the damage at startup, refuses to
+// start, and reports what to do. Large values are on disk only; see valueScrubs.
 type Scrubber struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
+	env     *core.Env
+	ports   *Ports
 	writer  *raftlog.Log
 	storage *storage.Storage
 
-	// begun: next is set. next is when to read on, or to go on mending.
+	// begun is set by the first tick that finds an applied entry.
 	begun bool
-	next  port.Instant
-	// segments and snapshot are what a pass reads, one after the other. The
-	// lane touches them while reading. marked is which snapshot; atSnapshot: the log has been read.
-	segments   *wal.Scrubber
-	snapshot   *snapshot.Scrubber
-	marked     core.SavedSnapshot
-	atSnapshot bool
-	reading    bool
-	// damage is what was found and is not mended; nil: nothing.
-	damage *wal.CorruptError
-	// rotating: the log is about to go on in a new segment.
-	rotating bool
-	// passes counts those that have come to their end.
-	passes uint64
+	// next is when the next read or repair step is due.
+	next port.Instant
 	// sizesAt is when to check the sizes of the closed segments.
 	sizesAt port.Instant
+
+	// A pass reads the segments, then the snapshots. The lane owns both while reading is set.
+	segments *wal.Scrubber
+	snapshot *snapshot.Scrubber
+	reading  bool
+	// atSnapshot is set once the pass has finished the WAL.
+	atSnapshot bool
+	// marked is the snapshot that is being read, or was read last.
+	marked core.SavedSnapshot
+	passes uint64
+
+	// damage is the damage that is being repaired, or nil.
+	damage *wal.CorruptError
+	// rotating is set while a WAL rotation is pending.
+	rotating bool
 }
 
 // NewScrubber returns the task that verifies the WAL and the snapshots.
@@ -58,19 +66,18 @@ func NewScrubber(c *core.Env, ports *Ports, w *raftlog.Log, store *storage.Stora
 // Passes counts the completed passes over all files.
 func (s *Scrubber) Passes() uint64 { return s.passes }
 
-// Repairing reports that damage was found and is not repaired yet.
+// Repairing reports whether damage was found and is not repaired yet.
 func (s *Scrubber) Repairing() bool { return s.damage != nil }
 
-// SizeCheckInterval bounds how long a deleted or truncated closed segment goes unnoticed.
-const SizeCheckInterval = 2 * time.Second
-
-// Tick reads on, or goes on mending.
+// Tick starts the size check, repair step or read that is due.
 func (s *Scrubber) Tick(now port.Instant) {
-	if index, _ := s.env.Machine().Applied(); index == 0 || s.env.Err() != nil || s.env.Stopping() || s.reading {
+	index, _ := s.env.Machine().Applied()
+	if index == 0 || s.env.Err() != nil || s.env.Stopping() || s.reading {
 		return
 	}
 	if !s.begun {
-		s.begun, s.next = true, now.Add(s.env.Config().ScrubInterval) // a start has just read what it needs
+		s.begun = true
+		s.next = now.Add(s.env.Config().ScrubInterval) // startup has just read the files it needs
 		s.segments = s.writer.NewScrubber()
 		s.snapshot = snapshot.NewScrubber(s.ports.SnapshotDisk, 0, 0)
 	}
@@ -91,7 +98,8 @@ func (s *Scrubber) checkSizes() {
 	var err error
 	s.ports.ScrubLane.Run(func() { err = s.segments.CheckSizes() }, func() {
 		s.reading = false
-		s.sizesAt = s.env.Now().Add(max(SizeCheckInterval, s.env.ElectionTimeout())) // leave ticks for readOn
+		// With long ticks, the election timeout leaves some of them for readOn.
+		s.sizesAt = s.env.Now().Add(max(SizeCheckInterval, s.env.ElectionTimeout()))
 		if err != nil && s.env.Err() == nil && !s.env.Stopping() {
 			s.next = s.env.Now()
 			s.rewind()
@@ -100,10 +108,13 @@ func (s *Scrubber) checkSizes() {
 	})
 }
 
-// readOn reads a little in the background.
+// readOn verifies the next Limits.ScrubBytes on the lane.
 func (s *Scrubber) readOn() {
 	s.reading = true
-	segments, snap, end, limit := s.segments, s.snapshot, s.writer.Watermark(), int64(s.env.Config().Limits.ScrubBytes)
+	segments := s.segments
+	snap := s.snapshot
+	end := s.writer.Watermark()
+	limit := int64(s.env.Config().Limits.ScrubBytes)
 	atSnapshot := s.atSnapshot
 	var done bool
 	var err error
@@ -114,13 +125,14 @@ func (s *Scrubber) readOn() {
 			done, err = segments.Next(end, limit)
 		}
 	}, func() {
-		s.reading, s.next = false, s.env.Now().Add(s.env.Config().Limits.ScrubPause)
+		s.reading = false
+		s.next = s.env.Now().Add(s.env.Config().Limits.ScrubPause)
 		if s.env.Err() != nil || s.env.Stopping() {
 			return
 		}
 		switch {
 		case err != nil:
-			s.rewind() // once that is mended, all is read again
+			s.rewind() // the pass restarts after the repair
 			s.found(err)
 		case done:
 			s.turnPage()
@@ -128,14 +140,16 @@ func (s *Scrubber) readOn() {
 	})
 }
 
-// turnPage goes on to the snapshot when the log is read, and then to those that are kept for the past.
+// turnPage moves from the WAL to the latest snapshot, and then to each older retained snapshot.
+// After the oldest one it ends the pass.
 func (s *Scrubber) turnPage() {
 	next := s.writer.Snapshot()
 	if s.atSnapshot {
 		next = s.storage.SnapshotBefore(s.marked.Index)
 	}
 	if next.Index > 0 {
-		s.marked, s.atSnapshot = next, true
+		s.marked = next
+		s.atSnapshot = true
 		s.snapshot.Again(next.Index, next.Term)
 		return
 	}
@@ -144,7 +158,7 @@ func (s *Scrubber) turnPage() {
 	s.next = s.env.Now().Add(s.env.Config().ScrubInterval)
 }
 
-// rewind has the log be read next, from its beginning.
+// rewind makes the next read start at the beginning of the WAL.
 func (s *Scrubber) rewind() {
 	s.segments.Again()
 	s.atSnapshot = false
@@ -152,32 +166,36 @@ func (s *Scrubber) rewind() {
 
 var (
 	markScrubSnapshot = mark.Rare("a running member finds its snapshot damaged")
-	markScrubHistory  = mark.Rare("a running member finds a segment of its log damaged that only followers may want")
-	markScrubNeeded   = mark.Rare("a running member finds a segment of its log damaged that its next start needs")
+	markScrubHistory  = mark.Rare(
+		"a running member finds a segment of its log damaged that only followers may want")
+	markScrubNeeded = mark.Rare(
+		"a running member finds a segment of its log damaged that its next start needs")
 )
 
-// found takes notice of damage.
+// found reports damage and starts its repair. err must wrap a wal.CorruptError.
 func (s *Scrubber) found(err error) {
 	var damage *wal.CorruptError
 	if !errors.As(err, &damage) {
 		panic("node: a scrub fails without a place: " + err.Error())
 	}
-	if s.inSnapshot(damage) && s.marked != s.writer.Snapshot() && !s.storage.RetainsOld(s.marked.Index) {
-		return // a newer one has taken its place meanwhile
+	if s.inSnapshot(damage) && s.marked != s.writer.Snapshot() &&
+		!s.storage.RetainsOld(s.marked.Index) {
+		return // a newer snapshot has replaced it
 	}
 	s.damage = damage
 	s.storage.ForgetRewrite()
-	s.env.Log(port.Error, "data on this member's disk is damaged; rewriting it from memory", "file", damage.File, "offset", damage.Offset, "reason", damage.Reason)
+	s.env.Log(port.Error, "data on this member's disk is damaged; rewriting it from memory",
+		"file", damage.File, "offset", damage.Offset, "reason", damage.Reason)
 	s.ports.Observer.Damaged(damage.File, damage.Offset, false)
 	s.mend()
 }
 
-// inSnapshot says whether the damage is in the snapshot that this pass has read.
+// inSnapshot reports whether the damage is in the snapshot that was read last.
 func (s *Scrubber) inSnapshot(damage *wal.CorruptError) bool {
 	return s.marked.Index > 0 && damage.File == snapshot.Name(s.marked.Index, s.marked.Term)
 }
 
-// mend does what can be done now, and is called again at each tick until all is.
+// mend takes the next step of the repair. Tick calls it until the repair is complete.
 func (s *Scrubber) mend() {
 	mended := false
 	if s.inSnapshot(s.damage) {
@@ -194,7 +212,7 @@ func (s *Scrubber) mend() {
 	s.damage = nil
 }
 
-// mendSnapshot has another snapshot take the damaged one's place. One that is kept for the past goes.
+// mendSnapshot replaces the damaged snapshot if it is the latest, and deletes it otherwise.
 func (s *Scrubber) mendSnapshot() (mended bool) {
 	if s.storage.RetainsOld(s.marked.Index) {
 		s.storage.DropSnapshots(s.marked.Index)
@@ -208,7 +226,7 @@ func (s *Scrubber) mendSnapshot() (mended bool) {
 	return false
 }
 
-// mendLog has the log do without the damaged segment, and without those before it.
+// mendLog takes the next step towards deleting the damaged segment and all segments before it.
 func (s *Scrubber) mendLog() (mended bool) {
 	before, last, gone := s.writer.Behind(s.damage.File)
 	applied, _ := s.env.Machine().Applied()
@@ -219,7 +237,9 @@ func (s *Scrubber) mendLog() (mended bool) {
 	case last:
 		s.rotating = true
 		s.writer.Rotate(func() {
-			s.rotating, s.next = false, s.env.Now().Add(s.env.ElectionTimeout()) // it may come to nothing, for want of room
+			s.rotating = false
+			// The rotation may have failed for lack of space, so do not retry at once.
+			s.next = s.env.Now().Add(s.env.ElectionTimeout())
 		})
 	case before <= s.writer.Snapshot().Index:
 		markScrubHistory.Hit()

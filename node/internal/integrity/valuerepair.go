@@ -17,55 +17,129 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// ValueRepair gets values from other members that are damaged on this member's disk. Who reads a value
-// finds out; a scrub reads those that nobody reads. Members that have a version of a key have the same
-// value with it, and this one knows its checksum.
+const (
+	// askedMost bounds the requests in flight. Limits.MendBytes bounds their total size.
+	askedMost = 64
+	// askTicks is the timeout of a request, after which the next peer is tried. It is also the
+	// retry delay of a failed value that blocks an entry.
+	askTicks = 5
+	// RetryTicks is the retry delay of a failed value that is read again. For a value that is not
+	// read, the delay grows by RetryTicks with each failure.
+	RetryTicks = 50
+	// askRarely bounds that delay.
+	askRarely = 600
+	// roundsAsked is the number of requests that a silent peer gets in one attempt.
+	roundsAsked = 3
+	// MaxLoggedValues bounds the values that the server log names in one incident. It applies to
+	// damaged, repaired and lost values separately.
+	MaxLoggedValues = 100
+)
+
+// ValueRepair fetches values that are damaged on this member's disk from its peers. Any read of a
+// value detects damage, and a scrub reads the values that clients do not. A version of a key has
+// the same value on all members, and this member knows its checksum.
 //
-// Disks lose whole stretches, so any number of values may be wanted. They wait in a queue, and a few
-// are asked for at a time. A value that no member sends is given up for a while, and then joins the
-// queue again.
+// Disks lose whole extents, so any number of values may be damaged. They wait in a queue, and a few
+// are requested at a time. If no peer supplies a value, the attempt fails, and the value is queued
+// again after a delay.
 type ValueRepair struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
-	machine *state.Machine // is given the values that were damaged
+	env     *core.Env
+	ports   *Ports
+	machine *state.Machine // receives the repaired values
 	writer  *raftlog.Log
 	views   *state.Views
 	storage *storage.Storage
 	scrubs  *valueScrubs
-	// found are values that could not be read, and that no turn has seen yet, as a stack. Any
-	// goroutine adds to it.
+
+	// found is a stack of the reports that the event loop has not seen. Any goroutine pushes to it.
 	found atomic.Pointer[unread]
-	// wanted are all values that are known to be damaged; looked up, never ranged. known has them,
-	// too, and some that are wanted no more: each tick looks after the first few.
+	// wanted holds all values that are known to be damaged. It is never iterated.
 	wanted map[statemachine.Revision]*wanted
-	known  []*wanted
-	// queue has those that are yet to be asked for, and asked those that a member is to send, in the
-	// order of the questions. tickets counts those that have joined the queue.
-	queue, asked []*wanted
-	tickets      uint64
-	waits        []valueWait // oldest first
-	// helper has sent a value last, and is asked first. away are members that don't answer; they are
-	// not waited for again until the queue is empty. heard is when each has answered last.
+	// known lists the same values, and some resolved ones. Each tick checks the first few.
+	known []*wanted
+	// queue holds the values that are not requested yet.
+	queue []*wanted
+	// asked holds the requested values, in the order of the requests.
+	asked []*wanted
+	// tickets counts the insertions into the queue.
+	tickets uint64
+	waits   []valueWait // oldest first
+
+	// helper is the peer that supplied the last value. It is tried first.
 	helper port.MemberID
-	away   []port.MemberID
-	heard  map[port.MemberID]port.Instant // looked up, never ranged
-	// unwritten is how many bytes of mended values may still be in memory. The newest of them is
-	// lastValue (Machine.LastValue), and came at mendedAt.
+	// away lists the peers that do not respond. They are skipped until the queue is empty.
+	away []port.MemberID
+	// heard is the time of each peer's last response. It is never iterated.
+	heard map[port.MemberID]port.Instant
+
+	// unwritten is the size in bytes of the repaired values that may still be in memory only.
 	unwritten int
+	// lastValue is Machine.LastValue as of the last repair, which was at mendedAt.
 	lastValue uint64
 	mendedAt  port.Instant
-	// counts are of the present case of damage.
+
+	// counts covers the current incident.
 	counts struct{ damaged, mended, lost int }
-	// renew: the last snapshot names places that are damaged. So another one is due when all has come.
+	// renew is set if the latest snapshot refers to damaged addresses. A new snapshot is then due
+	// at the end of the incident.
 	renew bool
+}
+
+// unread is a node in the stack of damage reports.
+type unread struct {
+	*statemachine.ValueError
+	below *unread
+}
+
+// wanted tracks the repair of one value.
+type wanted struct {
+	*statemachine.ValueError
+	bytes  int
+	stage  wantedStage
+	since  port.Instant // when it entered its state
+	ticket uint64       // its position in the queue
+
+	// The current attempt.
+	of       port.MemberID   // the receiver of the request in flight
+	until    port.Instant    // when that request times out
+	timeouts int             // requests that got no response
+	refused  []port.MemberID // peers that lack the value
+
+	// All attempts.
+	without []port.MemberID // peers that lack the value
+	gone    bool            // one of them has compacted it
+	vain    int             // failed attempts
+}
+
+type wantedStage uint8
+
+const (
+	queued   wantedStage = iota // waits in the queue
+	asked                       // a request is in flight
+	givenUp                     // no peer has supplied it; waits for a retry
+	unwanted                    // repaired or compacted
+)
+
+// valueWait is a call of Await. It ends when all values up to ticket are resolved or have failed.
+type valueWait struct {
+	ticket uint64
+	done   func()
 }
 
 // NewValueRepair returns the task that repairs damaged values.
 func NewValueRepair(
-	c *core.Env, ports *Ports, w *raftlog.Log, v *state.Views, machine *state.Machine, store *storage.Storage,
+	c *core.Env, ports *Ports, w *raftlog.Log, v *state.Views, machine *state.Machine,
+	store *storage.Storage,
 ) *ValueRepair {
-	m := &ValueRepair{env: c, ports: ports, writer: w, views: v, machine: machine, storage: store}
+	m := &ValueRepair{
+		env:     c,
+		ports:   ports,
+		writer:  w,
+		views:   v,
+		machine: machine,
+		storage: store,
+	}
 	m.scrubs = &valueScrubs{env: c, ports: ports, views: v, storage: store, mending: m}
 	return m
 }
@@ -83,91 +157,30 @@ func (m *ValueRepair) Outstanding() (damaged, lost int) {
 	return len(m.wanted), lost
 }
 
-type unread struct {
-	*statemachine.ValueError
-	below *unread
-}
-
-// wanted is a value that is damaged here.
-type wanted struct {
-	*statemachine.ValueError
-	bytes  int
-	stage  wantedStage
-	since  port.Instant // when it came to its stage
-	ticket uint64       // its place in the queue
-	// Of this round of questions: who is asked now, and until when; how many questions had no answer;
-	// who has said no.
-	of       port.MemberID
-	until    port.Instant
-	timeouts int
-	refused  []port.MemberID
-	// Of all rounds: who has said no; whether one of them has removed that version; how often it was
-	// given up.
-	without []port.MemberID
-	gone    bool
-	vain    int
-}
-
-type wantedStage uint8
-
-const (
-	queued wantedStage = iota
-	asked
-	givenUp
-	unwanted
-)
-
-// valueWait ends when all values up to a ticket are there or given up.
-type valueWait struct {
-	ticket uint64
-	done   func()
-}
-
-const (
-	// askedMost is how many values are asked for at a time, if they are small: see Limits.MendBytes.
-	askedMost = 64
-	// askTicks is after how many ticks another member is asked. A value that was given up is asked for
-	// again after that if an entry waits for it, after askAgain if it is read. Else it waits
-	// askAgain longer each time, up to askRarely.
-	askTicks, RetryTicks, askRarely = 5, 50, 600
-	// roundsAsked is how often a member is asked that does not answer.
-	roundsAsked = 3
-	// MaxLoggedValues is how many values the log names in one case of damage: so many that are damaged, so
-	// many that are mended, and so many that are lost.
-	MaxLoggedValues = 100
-)
-
-// ReportDamage takes notice of a value that can't be read. Any goroutine may call it.
+// ReportDamage reports a value that cannot be read. Any goroutine may call it.
 func (m *ValueRepair) ReportDamage(v *statemachine.ValueError) {
 	if errors.Is(v, values.ErrClosed) {
 		return
 	}
 	top := &unread{ValueError: v}
 	for {
-		if top.below = m.found.Load(); m.found.CompareAndSwap(top.below, top) {
+		top.below = m.found.Load()
+		if m.found.CompareAndSwap(top.below, top) {
 			return
 		}
 	}
 }
 
-// notice wants what readers have found, in their order.
-func (m *ValueRepair) notice() {
-	var found []*statemachine.ValueError
-	for v := m.found.Swap(nil); v != nil; v = v.below {
-		found = append(found, v.ValueError)
-	}
-	for _, v := range slices.Backward(found) {
-		m.want(v, RetryTicks)
-	}
-}
-
+// Await calls done once v is repaired, or no peer has supplied it. It also waits for all other
+// damage that is known by now. done may be called before Await returns.
 func (m *ValueRepair) Await(v *statemachine.ValueError, done func()) {
 	if m.env.Err() != nil || m.env.Stopping() {
 		done()
 		return
 	}
 	m.notice()
-	if w := m.want(v, RetryTicks); w != nil && w.stage == givenUp {
+	w := m.want(v, RetryTicks)
+	if w != nil && w.stage == givenUp {
 		done()
 		return
 	}
@@ -175,242 +188,7 @@ func (m *ValueRepair) Await(v *statemachine.ValueError, done func()) {
 	m.goOn()
 }
 
-var markValueDamaged = mark.Rare("a value is damaged on a disk, and others are asked for it")
-
-// want has a value asked for, unless it was given up within so many ticks. It returns nil if the
-// value is there by now.
-func (m *ValueRepair) want(v *statemachine.ValueError, ticks int) *wanted {
-	if w := m.wanted[v.Revision]; w != nil {
-		m.retry(w, ticks)
-		return w
-	}
-	w := &wanted{ValueError: v, bytes: m.machine.Lacks(v.Key, v.Revision)}
-	if w.bytes == 0 {
-		return nil
-	}
-	markValueDamaged.Hit()
-	if m.wanted == nil {
-		m.wanted = map[statemachine.Revision]*wanted{}
-	}
-	m.wanted[v.Revision], m.known = w, append(m.known, w)
-	m.enqueue(w)
-	m.scrubs.suspects = true
-	m.tell(&m.counts.damaged, port.Error, "a value on this member's disk is damaged; fetching it "+
-		"from peers", w, "error", v.Err)
-	m.observe(w, false)
-	return w
-}
-
-// retry asks again for a value that was given up so many ticks ago: whoever was away may be back.
-func (m *ValueRepair) retry(w *wanted, ticks int) {
-	if w.stage == givenUp && m.env.Now() >= m.after(w.since, ticks) {
-		m.enqueue(w)
-	}
-}
-
-func (m *ValueRepair) after(since port.Instant, ticks int) port.Instant {
-	return since.Add(time.Duration(ticks) * m.env.Config().TickInterval)
-}
-
-func (m *ValueRepair) enqueue(w *wanted) {
-	m.tickets++
-	w.ticket, w.timeouts, w.refused = m.tickets, 0, nil
-	m.move(w, queued)
-	m.queue = append(m.queue, w)
-}
-
-// move takes a value to another stage.
-func (m *ValueRepair) move(w *wanted, to wantedStage) {
-	if w.stage == asked {
-		m.asked = slices.DeleteFunc(m.asked, func(o *wanted) bool { return o == w })
-	}
-	if w.stage != to {
-		w.stage, w.since = to, m.env.Now()
-	}
-	switch to {
-	case asked:
-		m.asked = append(m.asked, w)
-	case unwanted:
-		delete(m.wanted, w.Revision)
-	}
-}
-
-// tell counts a value, and names the first few in the log.
-func (m *ValueRepair) tell(count *int, level port.Level, msg string, w *wanted, more ...any) {
-	if *count++; *count <= MaxLoggedValues {
-		m.env.Log(level, msg, append([]any{"key", string(w.Key), "revision", w.Revision.Main}, more...)...)
-	}
-}
-
-func (m *ValueRepair) observe(w *wanted, mended bool) {
-	if damage := (*wal.CorruptError)(nil); errors.As(w, &damage) {
-		m.ports.Observer.Damaged(damage.File, damage.Offset, mended)
-	}
-}
-
-// lost says whether no member can tell a value: each of the others has said so. Who waits for that
-// calls it at each tick, and so has them asked again and again.
-func (m *ValueRepair) lost(v *statemachine.ValueError) bool {
-	return m.want(v, askTicks) != nil && len(m.silent(v)) == 0
-}
-
-// silent are the members that have not said yet whether they have a wanted value. One that the
-// cluster has removed since will never tell.
-func (m *ValueRepair) silent(v *statemachine.ValueError) []port.MemberID {
-	w := m.wanted[v.Revision]
-	return slices.DeleteFunc(m.others(), func(id port.MemberID) bool {
-		return w == nil || slices.Contains(w.without, id) || m.writer.Removes(id, m.env.Raft().BasicStatus().GetCommit())
-	})
-}
-
-// asksFor says whether a value is wanted still.
-func (m *ValueRepair) asksFor(v *statemachine.ValueError) bool { return m.wanted[v.Revision] != nil }
-
-// goneOn says whether another member has compacted a value away: then it has applied all that depends
-// on it.
-func (m *ValueRepair) goneOn(v *statemachine.ValueError) bool {
-	w := m.wanted[v.Revision]
-	return w != nil && w.gone
-}
-
-func (m *ValueRepair) others() (ids []port.MemberID) {
-	for _, o := range m.machine.Members() {
-		if id := port.MemberID(o.ID); id != m.env.ID() {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
-// busy says whether so much is wanted that nobody should look for more. Readers would wait behind it.
-func (m *ValueRepair) busy() bool { return len(m.queue) >= 4*askedMost }
-
-// Tick asks for what is wanted.
-func (m *ValueRepair) Tick(now port.Instant) {
-	if m.env.Err() != nil || m.env.Stopping() {
-		return
-	}
-	m.notice()
-	m.lookAfter()
-	for _, w := range slices.Clone(m.asked) {
-		if now >= w.until {
-			w.timeouts++
-			m.ask(w)
-		}
-	}
-	m.goOn()
-	if len(m.queue)+len(m.asked) == 0 && !m.scrubs.suspects {
-		m.conclude()
-	}
-}
-
-// lookAfter looks at a few of the known values. It forgets those that were compacted, and tries
-// again for those that were given up long ago.
-func (m *ValueRepair) lookAfter() {
-	for range min(len(m.known), askedMost) {
-		w := m.known[0]
-		m.known[0], m.known = nil, m.known[1:]
-		if w.stage == unwanted || !m.stillLacks(w) {
-			continue
-		}
-		if m.known = append(m.known, w); !m.busy() {
-			m.retry(w, min(w.vain*RetryTicks, askRarely))
-		}
-	}
-}
-
-// stillLacks forgets a value that is not needed any more.
-func (m *ValueRepair) stillLacks(w *wanted) bool {
-	if m.machine.Lacks(w.Key, w.Revision) == 0 {
-		m.move(w, unwanted)
-	}
-	return w.stage != unwanted
-}
-
-var markMendingWaits = mark.Rare("no more damaged values are asked for until those that have come are in a file")
-
-// goOn asks for the next values, and ends the waits that are over.
-func (m *ValueRepair) goOn() {
-	fit := m.machine.ValuesInMemory() <= int64(m.env.Config().Limits.ValueMemory)
-	if m.unwritten > 0 && (fit || len(m.machine.UnwrittenUpTo(m.lastValue, 1)) == 0) {
-		m.unwritten = 0
-	}
-	for len(m.queue) > 0 && (m.queue[0].stage != queued || m.hasRoom(m.queue[0])) {
-		w := m.queue[0]
-		if m.queue[0], m.queue = nil, m.queue[1:]; w.stage == queued {
-			m.ask(w)
-		}
-	}
-	if len(m.queue)+len(m.asked) == 0 {
-		m.away = nil
-	}
-	markMendingWaits.HitIf(len(m.queue) > 0 && len(m.asked) == 0)
-	for len(m.waits) > 0 && m.waits[0].ticket < m.firstOpen() {
-		done := m.waits[0].done
-		m.waits[0], m.waits = valueWait{}, m.waits[1:]
-		done()
-	}
-}
-
-// hasRoom says whether there is memory for one more value, beside those that are on their way and
-// those that have come.
-func (m *ValueRepair) hasRoom(next *wanted) bool {
-	most, taken := m.env.Config().Limits.MendBytes, m.unwritten
-	for _, w := range m.asked {
-		taken += w.bytes
-	}
-	return taken == 0 || len(m.asked) < askedMost && taken+next.bytes <= most
-}
-
-// firstOpen is the lowest ticket that is worth waiting for. The queue is not, while the disk takes
-// none of the values that have come.
-func (m *ValueRepair) firstOpen() uint64 {
-	first := m.tickets + 1
-	if len(m.queue) > 0 && (len(m.asked) > 0 || m.env.Now() < m.mendedAt.Add(storage.NoSpaceBackoff)) {
-		first = m.queue[0].ticket
-	}
-	for _, w := range m.asked {
-		first = min(first, w.ticket)
-	}
-	return first
-}
-
-// ask asks the next member that may have a value.
-func (m *ValueRepair) ask(w *wanted) {
-	if !m.stillLacks(w) {
-		return
-	}
-	left := slices.DeleteFunc(m.others(), func(id port.MemberID) bool {
-		return slices.Contains(w.refused, id) || slices.Contains(m.away, id)
-	})
-	if w.timeouts >= roundsAsked*len(left) {
-		m.giveUp(w, left)
-		return
-	}
-	w.of = left[(max(0, slices.Index(left, m.helper))+w.timeouts)%len(left)]
-	w.until = m.after(m.env.Now(), askTicks)
-	m.move(w, asked)
-	m.ports.Network.Send(w.of, port.Normal, valueMessage{what: valueAsked, at: w.Revision, key: w.Key}.encode())
-}
-
-var markValueLost = mark.Rare("a value is damaged on a disk, and no other member has it")
-
-// giveUp ends a round of questions in which some members have not answered, and the others said no.
-func (m *ValueRepair) giveUp(w *wanted, silent []port.MemberID) {
-	for _, id := range silent {
-		if m.heard[id] < w.since { // else it is only behind, and may have other values
-			m.away = append(m.away, id)
-		}
-	}
-	m.move(w, givenUp)
-	if w.vain++; w.vain == 1 {
-		markValueLost.Hit()
-		m.tell(&m.counts.lost, port.Error, "no peer has an intact copy of a value that is "+
-			"damaged on this member's disk; put the key again", w)
-	}
-}
-
-// Receive takes a message about a value.
+// Receive handles a message of kind wire.KindValue.
 func (m *ValueRepair) Receive(from port.MemberID, payload []byte) error {
 	v, err := decodeValueMessage(payload)
 	if err != nil {
@@ -430,7 +208,8 @@ func (m *ValueRepair) Receive(from port.MemberID, payload []byte) error {
 		return nil
 	}
 	m.bearWith(from, w)
-	if len(v.kv) > 0 && m.machine.Mend(w.Key, w.Revision, v.kv) {
+	repaired := len(v.kv) > 0 && m.machine.Mend(w.Key, w.Revision, v.kv)
+	if repaired {
 		m.took(w, from)
 	} else {
 		m.refusal(w, from, v.what == ValueGone)
@@ -439,8 +218,312 @@ func (m *ValueRepair) Receive(from port.MemberID, payload []byte) error {
 	return nil
 }
 
-// bearWith gives a member more time for the questions after one that it has answered. It answers
-// them in their order, and the network or its disk may be slow.
+// Tick queues newly reported values, retries requests that have timed out, and sends new ones.
+func (m *ValueRepair) Tick(now port.Instant) {
+	if m.env.Err() != nil || m.env.Stopping() {
+		return
+	}
+	m.notice()
+	m.lookAfter()
+	for _, w := range slices.Clone(m.asked) {
+		if now >= w.until {
+			w.timeouts++
+			m.ask(w)
+		}
+	}
+	m.goOn()
+	if len(m.queue)+len(m.asked) == 0 && !m.scrubs.suspects {
+		m.conclude()
+	}
+}
+
+// Stop abandons all repairs, and ends all calls of Await.
+func (m *ValueRepair) Stop() {
+	waits := m.waits
+	m.wanted = nil
+	m.known = nil
+	m.queue = nil
+	m.asked = nil
+	m.waits = nil
+	for _, w := range waits {
+		w.done()
+	}
+}
+
+// notice queues the values from ReportDamage, in the order of the reports.
+func (m *ValueRepair) notice() {
+	var found []*statemachine.ValueError
+	for v := m.found.Swap(nil); v != nil; v = v.below {
+		found = append(found, v.ValueError)
+	}
+	for _, v := range slices.Backward(found) {
+		m.want(v, RetryTicks)
+	}
+}
+
+var markValueDamaged = mark.Rare("a value is damaged on a disk, and others are asked for it")
+
+// want queues a value, unless its repair is in progress or failed less than ticks ago. It returns
+// nil if the value needs no repair any more.
+func (m *ValueRepair) want(v *statemachine.ValueError, ticks int) *wanted {
+	if w := m.wanted[v.Revision]; w != nil {
+		m.retry(w, ticks)
+		return w
+	}
+	w := &wanted{ValueError: v, bytes: m.machine.Lacks(v.Key, v.Revision)}
+	if w.bytes == 0 {
+		return nil
+	}
+	markValueDamaged.Hit()
+	if m.wanted == nil {
+		m.wanted = map[statemachine.Revision]*wanted{}
+	}
+	m.wanted[v.Revision] = w
+	m.known = append(m.known, w)
+	m.enqueue(w)
+	m.scrubs.suspects = true
+	m.tell(&m.counts.damaged, port.Error,
+		"a value on this member's disk is damaged; fetching it from peers", w, "error", v.Err)
+	m.observe(w, false)
+	return w
+}
+
+// retry queues a value again if it failed at least ticks ago. A peer that was down may be back.
+func (m *ValueRepair) retry(w *wanted, ticks int) {
+	if w.stage == givenUp && m.env.Now() >= m.after(w.since, ticks) {
+		m.enqueue(w)
+	}
+}
+
+func (m *ValueRepair) after(since port.Instant, ticks int) port.Instant {
+	return since.Add(time.Duration(ticks) * m.env.Config().TickInterval)
+}
+
+// enqueue begins a new attempt.
+func (m *ValueRepair) enqueue(w *wanted) {
+	m.tickets++
+	w.ticket = m.tickets
+	w.timeouts = 0
+	w.refused = nil
+	m.move(w, queued)
+	m.queue = append(m.queue, w)
+}
+
+// move changes the state of a value, and updates the collections that depend on the state.
+func (m *ValueRepair) move(w *wanted, to wantedStage) {
+	if w.stage == asked {
+		m.asked = slices.DeleteFunc(m.asked, func(o *wanted) bool { return o == w })
+	}
+	if w.stage != to {
+		w.stage = to
+		w.since = m.env.Now()
+	}
+	switch to {
+	case asked:
+		m.asked = append(m.asked, w)
+	case unwanted:
+		delete(m.wanted, w.Revision)
+	}
+}
+
+// tell increments count, and logs the value unless count exceeds MaxLoggedValues.
+func (m *ValueRepair) tell(count *int, level port.Level, msg string, w *wanted, more ...any) {
+	*count++
+	if *count <= MaxLoggedValues {
+		fields := append([]any{"key", string(w.Key), "revision", w.Revision.Main}, more...)
+		m.env.Log(level, msg, fields...)
+	}
+}
+
+// observe reports the file and offset of a value to the observer, if its error has them.
+func (m *ValueRepair) observe(w *wanted, mended bool) {
+	var damage *wal.CorruptError
+	if errors.As(w, &damage) {
+		m.ports.Observer.Damaged(damage.File, damage.Offset, mended)
+	}
+}
+
+// lost reports whether every peer has responded that it lacks the value. It also queues the value,
+// so a caller that polls it at each tick keeps the requests going.
+func (m *ValueRepair) lost(v *statemachine.ValueError) bool {
+	return m.want(v, askTicks) != nil && len(m.silent(v)) == 0
+}
+
+// silent returns the peers that have not responded about a damaged value. It omits peers whose
+// removal is committed, as they never will.
+func (m *ValueRepair) silent(v *statemachine.ValueError) []port.MemberID {
+	w := m.wanted[v.Revision]
+	return slices.DeleteFunc(m.others(), func(id port.MemberID) bool {
+		return w == nil || slices.Contains(w.without, id) ||
+			m.writer.Removes(id, m.env.Raft().BasicStatus().GetCommit())
+	})
+}
+
+// asksFor reports whether a value still needs repair.
+func (m *ValueRepair) asksFor(v *statemachine.ValueError) bool {
+	return m.wanted[v.Revision] != nil
+}
+
+// goneOn reports whether a peer has compacted a value. That peer has applied all entries that
+// depend on the value.
+func (m *ValueRepair) goneOn(v *statemachine.ValueError) bool {
+	w := m.wanted[v.Revision]
+	return w != nil && w.gone
+}
+
+func (m *ValueRepair) others() (ids []port.MemberID) {
+	for _, o := range m.machine.Members() {
+		if id := port.MemberID(o.ID); id != m.env.ID() {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// busy reports whether the queue is too long for background work to add to it. Client reads would
+// wait behind that work.
+func (m *ValueRepair) busy() bool { return len(m.queue) >= 4*askedMost }
+
+// lookAfter checks the next few tracked values. It drops those that are resolved or compacted, and
+// retries failed ones whose delay has passed.
+func (m *ValueRepair) lookAfter() {
+	for range min(len(m.known), askedMost) {
+		w := m.known[0]
+		m.known[0] = nil
+		m.known = m.known[1:]
+		if w.stage == unwanted || !m.stillLacks(w) {
+			continue
+		}
+		m.known = append(m.known, w)
+		if !m.busy() {
+			m.retry(w, min(w.vain*RetryTicks, askRarely))
+		}
+	}
+}
+
+// stillLacks reports whether a value still needs repair, and marks it as resolved if not.
+func (m *ValueRepair) stillLacks(w *wanted) bool {
+	if m.machine.Lacks(w.Key, w.Revision) == 0 {
+		m.move(w, unwanted)
+	}
+	return w.stage != unwanted
+}
+
+var markMendingWaits = mark.Rare(
+	"no more damaged values are asked for until those that have come are in a file")
+
+// goOn requests as many queued values as the limits allow, and ends the waits that are over.
+func (m *ValueRepair) goOn() {
+	fit := m.machine.ValuesInMemory() <= int64(m.env.Config().Limits.ValueMemory)
+	if m.unwritten > 0 && (fit || len(m.machine.UnwrittenUpTo(m.lastValue, 1)) == 0) {
+		m.unwritten = 0
+	}
+	for len(m.queue) > 0 && (m.queue[0].stage != queued || m.hasRoom(m.queue[0])) {
+		w := m.queue[0]
+		m.queue[0] = nil
+		m.queue = m.queue[1:]
+		if w.stage == queued {
+			m.ask(w)
+		}
+	}
+	if len(m.queue)+len(m.asked) == 0 {
+		m.away = nil
+	}
+	markMendingWaits.HitIf(len(m.queue) > 0 && len(m.asked) == 0)
+	for len(m.waits) > 0 && m.waits[0].ticket < m.firstOpen() {
+		done := m.waits[0].done
+		m.waits[0] = valueWait{}
+		m.waits = m.waits[1:]
+		done()
+	}
+}
+
+// hasRoom reports whether next fits in memory, beside the values that are in flight or unwritten.
+func (m *ValueRepair) hasRoom(next *wanted) bool {
+	most := m.env.Config().Limits.MendBytes
+	taken := m.unwritten
+	for _, w := range m.asked {
+		taken += w.bytes
+	}
+	return taken == 0 || len(m.asked) < askedMost && taken+next.bytes <= most
+}
+
+// firstOpen returns the lowest ticket that is worth waiting for. Queued values do not count while
+// the queue is stalled because repaired values cannot be written to disk.
+func (m *ValueRepair) firstOpen() uint64 {
+	first := m.tickets + 1
+	if len(m.queue) > 0 &&
+		(len(m.asked) > 0 || m.env.Now() < m.mendedAt.Add(storage.NoSpaceBackoff)) {
+		first = m.queue[0].ticket
+	}
+	for _, w := range m.asked {
+		first = min(first, w.ticket)
+	}
+	return first
+}
+
+// ask requests a value from the next peer that may have it. The attempt fails if none is left.
+func (m *ValueRepair) ask(w *wanted) {
+	if !m.stillLacks(w) {
+		return
+	}
+	left := slices.DeleteFunc(m.others(), func(id port.MemberID) bool {
+		return slices.Contains(w.refused, id) || slices.Contains(m.away, id)
+	})
+	if w.timeouts >= roundsAsked*len(left) {
+		m.giveUp(w, left)
+		return
+	}
+	first := max(0, slices.Index(left, m.helper))
+	w.of = left[(first+w.timeouts)%len(left)]
+	w.until = m.after(m.env.Now(), askTicks)
+	m.move(w, asked)
+	request := valueMessage{what: valueAsked, at: w.Revision, key: w.Key}
+	m.ports.Network.Send(w.of, port.Normal, request.encode())
+}
+
+var markValueLost = mark.Rare("a value is damaged on a disk, and no other member has it")
+
+// giveUp ends an attempt in which the silent peers did not respond, and the rest lack the value.
+func (m *ValueRepair) giveUp(w *wanted, silent []port.MemberID) {
+	for _, id := range silent {
+		if m.heard[id] < w.since { // otherwise the peer only lags, and may have other values
+			m.away = append(m.away, id)
+		}
+	}
+	m.move(w, givenUp)
+	w.vain++
+	if w.vain == 1 {
+		markValueLost.Hit()
+		m.tell(&m.counts.lost, port.Error, "no peer has an intact copy of a value that is "+
+			"damaged on this member's disk; put the key again", w)
+	}
+}
+
+// answer sends a requested value, or reports that this member lacks it. A member that has not
+// applied the revision does not respond while it has a leader, as it will catch up.
+func (m *ValueRepair) answer(to port.MemberID, v valueMessage) {
+	view := m.views.AcquireView()
+	behind := view.Revision() < v.at.Main
+	if behind && m.env.Leader() != 0 {
+		view.Release()
+		return
+	}
+	v.what = valueIs
+	var err error
+	m.ports.HistoryLane.Run(func() { v.kv, err = view.ValueAt(v.key, v.at) }, func() {
+		view.Release()
+		if v.kv == nil && err == nil && !behind {
+			v.what = ValueGone
+		}
+		if m.env.Err() == nil && !m.env.Stopping() {
+			m.ports.Network.Send(to, port.Normal, v.encode())
+		}
+	})
+}
+
+// bearWith gives a peer more time for the requests that follow the one it has answered. A peer
+// responds in order, and its disk or the network may be slow.
 func (m *ValueRepair) bearWith(id port.MemberID, answered *wanted) {
 	if i := slices.Index(m.asked, answered); i >= 0 {
 		for _, w := range m.asked[i+1:] {
@@ -451,29 +534,36 @@ func (m *ValueRepair) bearWith(id port.MemberID, answered *wanted) {
 	}
 }
 
-// took notes a value that is in memory again.
+// took records that a value is in memory again.
 func (m *ValueRepair) took(w *wanted, from port.MemberID) {
 	m.move(w, unwanted)
-	m.helper, m.renew = from, true
-	m.unwritten, m.lastValue, m.mendedAt = m.unwritten+w.bytes, m.machine.LastValue(), m.env.Now()
-	m.tell(&m.counts.mended, port.Info, "repaired a damaged value on this member's disk", w, "from", from)
+	m.helper = from
+	m.renew = true
+	m.unwritten += w.bytes
+	m.lastValue = m.machine.LastValue()
+	m.mendedAt = m.env.Now()
+	m.tell(&m.counts.mended, port.Info, "repaired a damaged value on this member's disk", w,
+		"from", from)
 	m.observe(w, true)
 }
 
-// refusal notes that a member can't help.
+// refusal records that a peer lacks a value. It tries the next peer if this one was awaited.
 func (m *ValueRepair) refusal(w *wanted, from port.MemberID, gone bool) {
 	if !slices.Contains(w.without, from) {
 		w.without = append(w.without, from)
 	}
-	if w.gone = w.gone || gone; w.stage != asked || slices.Contains(w.refused, from) {
+	w.gone = w.gone || gone
+	if w.stage != asked || slices.Contains(w.refused, from) {
 		return
 	}
-	if w.refused, w.timeouts = append(w.refused, from), 0; from == w.of {
+	w.refused = append(w.refused, from)
+	w.timeouts = 0
+	if from == w.of {
 		m.ask(w)
 	}
 }
 
-// conclude ends a case of damage: all of it is found, and mended or given up.
+// conclude ends an incident: all damage is found, and each value is resolved or has failed.
 func (m *ValueRepair) conclude() {
 	if c := m.counts; max(c.damaged, c.mended, c.lost) > MaxLoggedValues {
 		m.env.Log(port.Error, "more values are damaged on this member's disk than were logged; "+
@@ -483,21 +573,16 @@ func (m *ValueRepair) conclude() {
 	if m.counts.mended > 0 {
 		m.storage.Transfers().Sender().Mended()
 	}
-	m.counts.damaged, m.counts.mended, m.counts.lost = 0, 0, 0
+	m.counts.damaged = 0
+	m.counts.mended = 0
+	m.counts.lost = 0
 	if len(m.wanted) == 0 {
-		m.wanted, m.known = nil, nil // they may have been large
+		// Free both, as they may have grown large.
+		m.wanted = nil
+		m.known = nil
 	}
 	if m.renew && !m.storage.Saving() {
 		m.storage.RenewSnapshot()
 		m.renew = !m.storage.Saving()
-	}
-}
-
-// Stop answers who waits.
-func (m *ValueRepair) Stop() {
-	waits := m.waits
-	m.wanted, m.known, m.queue, m.asked, m.waits = nil, nil, nil, nil, nil
-	for _, w := range waits {
-		w.done()
 	}
 }

@@ -8,45 +8,53 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// valueScrubs read all values that lie in files again, as scrubs do with the log and the snapshots.
-// Whoever reads a damaged value has it mended (mending.go), so reading is all that there is to do.
+// quickScrub multiplies Limits.ScrubBytes in a fast pass, which reads 40 MiB/s by default.
+const quickScrub = 16
+
+// valueScrubs rereads all values in the value files, as Scrubber does for the WAL and snapshots.
+// It only has to read them: every failed read is reported to ValueRepair.
 //
-// Damage seldom comes alone. So when some is found, a quick pass begins at once, and such passes
-// follow each other until one finds nothing new.
+// Damage tends to be clustered. So any new damage starts a fast pass at once, and fast passes
+// repeat until one finds nothing new.
 type valueScrubs struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
+	env     *core.Env
+	ports   *Ports
 	views   *state.Views
 	storage *storage.Storage
 	mending *ValueRepair
-	// suspects: damage was found since the last quick pass began.
-	suspects bool
-	// begun: next is set. next is when to read on.
-	begun bool
-	next  port.Instant
-	// slot is where the pass goes on; 0: there is none.
-	slot           uint32
-	quick, reading bool
-}
 
-// quickScrub is how many times as much a quick pass reads at once: 40 MiB a second by default.
-const quickScrub = 16
+	// suspects is set if damage was found since the last fast pass began.
+	suspects bool
+	// begun is set by the first tick that finds an applied entry.
+	begun bool
+	// next is when the next read is due.
+	next port.Instant
+	// slot is where the pass continues, or 0 between passes.
+	slot    uint32
+	quick   bool // this is a fast pass
+	reading bool // a read is on the lane
+}
 
 var markQuickScrub = mark.Rare("all values are read at once, as one is damaged")
 
-// Tick reads on.
+// Tick starts the next read if it is due.
 func (s *valueScrubs) Tick(now port.Instant) {
-	if index, _ := s.env.Machine().Applied(); index == 0 || s.env.Err() != nil || s.env.Stopping() || s.reading {
+	index, _ := s.env.Machine().Applied()
+	if index == 0 || s.env.Err() != nil || s.env.Stopping() || s.reading {
 		return
 	}
 	if !s.begun {
-		s.begun, s.next = true, now.Add(s.env.Config().ScrubInterval)
+		s.begun = true
+		s.next = now.Add(s.env.Config().ScrubInterval)
 		s.suspects = s.lacksFiles() || s.suspects
 	}
 	if s.suspects && !s.quick {
 		markQuickScrub.Hit()
-		s.suspects, s.quick, s.slot, s.next = false, true, 0, now
+		s.suspects = false
+		s.quick = true
+		s.slot = 0
+		s.next = now
 	}
 	if now >= s.next && !s.mending.busy() {
 		s.readOn()
@@ -55,11 +63,12 @@ func (s *valueScrubs) Tick(now port.Instant) {
 
 var markFilesLack = mark.Rare("a member starts with a file of values that is cut or missing")
 
-// lacksFiles says whether a file of values is missing, or ends before a value that is needed.
+// lacksFiles reports whether a value file is missing, or ends before a live value.
 func (s *valueScrubs) lacksFiles() bool {
 	machine := s.mending.machine
 	for _, number := range machine.Files() {
-		if use := machine.FileUse(number); use.Bytes > 0 && !s.storage.ValueFiles().Reaches(number, use.End) {
+		use := machine.FileUse(number)
+		if use.Bytes > 0 && !s.storage.ValueFiles().Reaches(number, use.End) {
 			markFilesLack.Hit()
 			return true
 		}
@@ -67,9 +76,12 @@ func (s *valueScrubs) lacksFiles() bool {
 	return false
 }
 
-// readOn reads some values in the background.
+// readOn verifies the next values on the lane. A pass first restores deleted files that are open.
 func (s *valueScrubs) readOn() {
-	view, files, slot, bytes := s.views.AcquireView(), s.storage.ValueFiles(), s.slot, int64(s.env.Config().Limits.ScrubBytes)
+	view := s.views.AcquireView()
+	files := s.storage.ValueFiles()
+	slot := s.slot
+	bytes := int64(s.env.Config().Limits.ScrubBytes)
 	if s.quick {
 		bytes *= quickScrub
 	}
@@ -80,20 +92,23 @@ func (s *valueScrubs) readOn() {
 		if slot == 0 {
 			rescued, err = files.Rescue()
 		}
-		slot, _ = view.CheckValues(slot, bytes) // whoever mends is told
+		slot, _ = view.CheckValues(slot, bytes) // errors reach ValueRepair.ReportDamage
 	}, func() {
 		view.Release()
 		for _, file := range rescued {
-			s.env.Log(port.Error, "a value file was deleted by another process; restored it from the "+
-				"open file descriptor", "file", file)
+			s.env.Log(port.Error, "a value file was deleted by another process; restored it from "+
+				"the open file descriptor", "file", file)
 		}
 		if err != nil {
 			s.env.Log(port.Error, "failed to verify that all value files exist; save a snapshot "+
 				"before you stop the member", "error", err)
 		}
-		switch s.reading, s.slot = false, slot; {
+		s.reading = false
+		s.slot = slot
+		switch {
 		case slot == 0:
-			s.quick, s.next = false, s.env.Now().Add(s.env.Config().ScrubInterval)
+			s.quick = false
+			s.next = s.env.Now().Add(s.env.Config().ScrubInterval)
 		case !s.quick:
 			s.next = s.env.Now().Add(s.env.Config().Limits.ScrubPause)
 		}

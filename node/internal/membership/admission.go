@@ -12,32 +12,37 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Admission is what this member knows of others' pasts, for newborns who ask.
+// Admission responds to the probes of uninitialized members. It tracks which members have
+// participated in the cluster, and admits those that have not.
 type Admission struct {
 	env    *core.Env
 	ports  *Ports
 	writer *raftlog.Log
-	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
+	// propose is core.Proposer.ProposeInTerm.
 	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
-	// heard are the members that have sent anything but questions of newborns in this run: they had a log then. Looked up, never ranged over.
+
+	// heard holds the members that have sent a message in this run, other than a probe or its
+	// response. They had a log at that time. It is never iterated.
 	heard map[port.MemberID]bool
-	// vouching are the newborns that this leader vouches for. Looked up, never ranged over.
+	// vouching holds the admission entry of each member that this leader admits. It is never
+	// iterated.
 	vouching map[port.MemberID]*voucher
 }
 
-// NewAdmission returns the component that answers uninitialized members.
+// voucher is an entry that a leader proposes in its own term, after it has received a probe. It is
+// committed by a quorum without the uninitialized member, so every later leader has it.
+type voucher struct {
+	life  uint64 // Probe.Life
+	term  uint64
+	index uint64 // 0 until the entry is applied
+}
+
+// NewAdmission returns the component that responds to uninitialized members.
 func NewAdmission(c *core.Env, ports *Ports, w *raftlog.Log, p core.Proposer) *Admission {
 	return &Admission{env: c, ports: ports, writer: w, propose: p.ProposeInTerm}
 }
 
-// voucher is an entry of a leader's own term that it has proposed after a newborn had asked. Once that is committed, a majority that the
-// newborn is not part of has it, and whoever is elected from now on.
-type voucher struct {
-	life, term uint64
-	index      uint64 // of the entry, once it is applied; 0: not yet
-}
-
-// HeardFrom remembers that a member has a log.
+// HeardFrom records that a member has a log.
 func (a *Admission) HeardFrom(from port.MemberID) {
 	if !a.heard[from] {
 		if a.heard == nil {
@@ -47,8 +52,8 @@ func (a *Admission) HeardFrom(from port.MemberID) {
 	}
 }
 
-// HasStarted says whether a member has taken part in this cluster before, as far as this one can tell: it was heard of in this run, or has made
-// requests, or has published where clients find it.
+// HasStarted reports whether a member is known to have participated in this cluster: it has sent a
+// message in this run, has proposed a request, or has published its client URLs.
 func (a *Admission) HasStarted(id port.MemberID) bool {
 	if a.heard[id] || a.env.Machine().HasProposed(uint64(id)) {
 		return true
@@ -61,20 +66,28 @@ func (a *Admission) HasStarted(id port.MemberID) bool {
 	return false
 }
 
-// ReceiveProbe answers a member whose disk is empty.
+// ReceiveProbe responds to the probe of an uninitialized member.
 func (a *Admission) ReceiveProbe(from port.MemberID, payload []byte) error {
 	q, err := decodeNewbornQuestion(payload)
 	if err != nil {
 		return err
 	}
-	reply := ProbeResp{Life: q.Life, knows: a.HasStarted(from), Bootstrapped: a.writer.LastTerm() > core.FirstTerm, Term: a.env.Raft().BasicStatus().GetTerm()}
+	reply := ProbeResp{
+		Life:         q.Life,
+		knows:        a.HasStarted(from),
+		Bootstrapped: a.writer.LastTerm() > core.FirstTerm,
+		Term:         a.env.Raft().BasicStatus().GetTerm(),
+	}
 	switch {
-	case reply.knows || a.env.Stopping() || a.env.Machine().Removed(uint64(from)): // one that was removed is told so by the network
+	case reply.knows || a.env.Stopping() || a.env.Machine().Removed(uint64(from)):
+		// Not admitted. A removed member learns of its removal from the transport.
 	case a.paired(from):
 		reply.AdmittedAt = a.writer.LastIndex() + 1
 	case a.env.Role() == core.Leader:
-		if v := a.vouch(from, q.Life); v != 0 {
-			reply.AdmittedAt, reply.Term = v, a.env.Term()
+		index := a.vouch(from, q.Life)
+		if index != 0 {
+			reply.AdmittedAt = index
+			reply.Term = a.env.Term()
 		}
 	}
 	a.ports.Network.Send(from, port.Urgent, reply.Encode())
@@ -83,14 +96,17 @@ func (a *Admission) ReceiveProbe(from port.MemberID, payload []byte) error {
 
 var markPaired = mark.Rare("the one other voter of a cluster of two lets a newborn in")
 
-// paired says whether this member and the newborn are all that vote. Then no entry can be committed without the newborn, so no leader could vouch for it. Nor is there a
-// need: whatever the newborn may have forgotten took both of them, and this member remembers it. That is so as long as no change of the members was committed
-// that this member has not applied. It would be in this member's log, as it took both of them, too.
+// paired reports whether this member and the uninitialized one are the only voters. No admission
+// entry can be committed then, but none is needed: every quorum included this member, so it has
+// all that the other may have lost. This holds unless a membership change is committed but not
+// applied here. Such a change needed both voters too, so it would be in this member's log.
 //
-// In larger clusters those who have a log are a majority, once all of them are there: no voter is added while another one has yet to begin (statemachine.Machine).
+// In a larger cluster the initialized members form a quorum once they are all up, because
+// statemachine.Machine adds no voter while another has not started.
 func (a *Admission) paired(newborn port.MemberID) bool {
 	voters := a.env.ConfState().GetVoters()
-	if len(voters) != 2 || !slices.Contains(voters, uint64(newborn)) || !slices.Contains(voters, uint64(a.env.ID())) {
+	if len(voters) != 2 || !slices.Contains(voters, uint64(newborn)) ||
+		!slices.Contains(voters, uint64(a.env.ID())) {
 		return false
 	}
 	applied, _ := a.env.Machine().Applied()
@@ -103,11 +119,13 @@ func (a *Admission) paired(newborn port.MemberID) bool {
 
 var (
 	markVouchFailed = mark.Rare("a leader can't vouch for a newborn, since its term ends meanwhile")
-	markVouchAgain  = mark.Rare("a newborn asks again that was started anew, or of a new term's leader")
+	markVouchAgain  = mark.Rare(
+		"a newborn asks again that was started anew, or of a new term's leader")
 )
 
-// vouch returns the index of the entry by which this leader vouches for a newborn; 0: it is not committed yet, and the newborn is told when it
-// is. The newborn takes part in nothing before it is told, so the majority that the entry is on does without it.
+// vouch returns the index of a member's admission entry, and proposes the entry if necessary. It
+// returns 0 until the entry is applied, at which point the member is notified. The member does not
+// participate before that, so it is not part of the quorum that commits the entry.
 func (a *Admission) vouch(id port.MemberID, life uint64) uint64 {
 	v := a.vouching[id]
 	if v != nil && v.life == life && v.term == a.env.Term() {
@@ -121,16 +139,18 @@ func (a *Admission) vouch(id port.MemberID, life uint64) uint64 {
 	a.vouching[id] = v
 	a.env.Log(port.Info, "admitting an initial member that has an empty data directory and is not "+
 		"known to have participated", "member", id)
-	// The request changes nothing; it is there to be an entry of this term, of which it is known when it is applied.
-	a.propose(&pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}, func(applied core.Applied, _ error) {
+	// An empty checkpoint changes nothing. It only yields an entry of this term, and a callback.
+	noop := &pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}
+	a.propose(noop, func(applied core.Applied, _ error) {
 		switch {
 		case a.vouching[id] != v:
 		case applied.Index == 0 || a.env.Role() != core.Leader || a.env.Term() != v.term:
 			markVouchFailed.Hit()
-			delete(a.vouching, id) // it asks again
+			delete(a.vouching, id) // the member probes again
 		case !a.HasStarted(id):
 			v.index = applied.Index
-			a.ports.Network.Send(id, port.Urgent, ProbeResp{Life: life, Bootstrapped: true, Term: v.term, AdmittedAt: v.index}.Encode())
+			reply := ProbeResp{Life: life, Bootstrapped: true, Term: v.term, AdmittedAt: v.index}
+			a.ports.Network.Send(id, port.Urgent, reply.Encode())
 		}
 	})
 	return 0

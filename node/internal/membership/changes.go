@@ -17,30 +17,49 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Changes are the changes of the cluster's members that clients ask this member for. Each waits here until it may go on, and then it is a proposal like any
-// other (propose.go): it goes into the log once, whoever leads, and its answer says what the log made of it.
+// readyPercent is the share of the leader's log that a learner needs for a promotion, as in etcd.
+// The rest arrives quickly. With less, commits might have to wait for the new voter.
+const readyPercent = 90
+
+// Change is a request for a membership change.
+type Change struct {
+	statemachine.MemberChange
+	// Strict rejects the change if the available members might not form a quorum after it.
+	Strict bool
+	// Patience is as in Rank.
+	Patience core.Patience
+}
+
+// Changes queues the membership changes that are requested at this member. A change waits here for
+// two conditions:
 //
-// It waits for two things. The cluster's format version must have a place for it, which a new cluster reaches before it serves. And the leader must say that a
-// learner keeps up that is to be promoted: only the leader knows. What is refused here was never proposed.
+//   - The cluster's format version supports it. A new cluster reaches that before it serves.
+//   - For a promotion, the leader confirms that the learner has caught up. Only the leader knows.
+//
+// The change then becomes an ordinary proposal: it takes effect at most once, even across leader
+// changes, and its response is the result of applying it. A change that is rejected here was never
+// proposed.
 type Changes struct {
 	env    *core.Env
 	ports  *Ports
 	window *window.Window[memberChange, core.Applied, struct{}]
-	// propose is proposals.proposeChange.
+	// propose is core.Proposer.ProposeChange.
 	propose func(*statemachine.MemberChange, core.Patience, func(core.Applied, error))
 	// expectRemoval keeps a member from holding up the format upgrade that its removal waits for.
 	expectRemoval func(port.MemberID)
-	// knows is acquaintance.knows.
+	// knows is Admission.HasStarted.
 	knows func(id port.MemberID) bool
-	// chosen counts the ids that this run has made.
+	// chosen counts the member ids generated in this run.
 	chosen uint64
 }
 
+// memberChange is a change that waits in the window.
 type memberChange struct {
 	*statemachine.MemberChange
 	patience core.Patience
 }
 
+// changeFlight always holds exactly one change.
 type changeFlight = window.Batch[memberChange, core.Applied, struct{}]
 
 // NewChanges returns the queue of the membership changes that clients request here.
@@ -58,20 +77,13 @@ func NewChanges(
 		MaxInFlight: core.MaxPendingChanges,
 		Timeout:     c.Config().RequestTimeout,
 		Retry:       c.ElectionTimeout(),
-		Renumber:    true, // what a leader said of a learner some time ago says nothing now
+		Renumber:    true, // the response to an earlier learner check is stale
 	}, ch, c.Later)
 	return ch
 }
 
-// Change is a change of the members as somebody asks for it.
-type Change struct {
-	statemachine.MemberChange
-	// Strict refuses a change after which the members that are there might be no majority.
-	Strict bool
-	// Patience is that of Rank.
-	Patience core.Patience
-}
-
+// Request validates and queues a change. It generates an id for a new member that has none. done is
+// called at the end of this turn or a later one.
 func (ch *Changes) Request(asked Change, done func(core.Applied, error)) {
 	c := asked.MemberChange
 	refuse := func(err error) { ch.env.Later(func() { done(core.Applied{}, err) }) }
@@ -88,7 +100,8 @@ func (ch *Changes) Request(asked Change, done func(core.Applied, error)) {
 		err = ch.endangers(&c)
 	}
 	if err != nil {
-		ch.env.Log(port.Warn, "rejected a membership change", "kind", int(c.Kind), "member", port.MemberID(c.Member.ID), "error", err)
+		ch.env.Log(port.Warn, "rejected a membership change",
+			"kind", int(c.Kind), "member", port.MemberID(c.Member.ID), "error", err)
 		refuse(err)
 		return
 	}
@@ -99,8 +112,107 @@ func (ch *Changes) Request(asked Change, done func(core.Applied, error)) {
 	ch.window.Add(ch.env.Now(), core.Rank{}, memberChange{&c, asked.Patience}, 0, done)
 }
 
-// newID makes the id of a new member, as etcd does of a hash of its peer URLs. Where etcd adds the time, this adds whose change it is: two members never get
-// the same id, also where one comes after the other at the same URL. What the others know of the former one is then never taken for the new one's.
+// Pending counts the changes that are not proposed yet.
+func (ch *Changes) Pending() int { return ch.window.Len() }
+
+// Flush proposes the queued changes, or starts their learner checks.
+func (ch *Changes) Flush() { ch.window.Flush(ch.env.Now()) }
+
+// BeginTerm retries the waiting changes once a new leader is known.
+func (ch *Changes) BeginTerm() {
+	if ch.env.Leader() != 0 {
+		ch.window.ResendAll(ch.env.Now())
+	}
+}
+
+// Tick retries the waiting changes, and fails those that have timed out.
+func (ch *Changes) Tick() { ch.window.Tick(ch.env.Now()) }
+
+// Stop fails all waiting changes. None of them was proposed.
+func (ch *Changes) Stop() { ch.window.StopWith(core.ErrElsewhere) }
+
+// CanJoin implements window.Sender. Changes are never batched.
+func (ch *Changes) CanJoin(*changeFlight, *window.Request[memberChange, core.Applied]) bool {
+	return false
+}
+
+var markChangeEarly = mark.New("a change of the members waits for the cluster's format version")
+
+// Send implements window.Sender. It proposes a change that is ready, or sends a learner check.
+func (ch *Changes) Send(f *changeFlight) bool {
+	c := f.Requests()[0].Payload
+	switch {
+	case ch.env.Machine().Format() < format.Envelopes:
+		markChangeEarly.Hit()
+		if c.Kind == statemachine.Remove {
+			ch.announceRemoval(c.Member.ID)
+		}
+		return false
+	case c.Kind != statemachine.Promote:
+		ch.goOn(f)
+		return true
+	case ch.env.Leader() == 0:
+		return false
+	case !ch.env.IsLeader():
+		q := readyQuestion{
+			incarnation: ch.env.Incarnation(),
+			number:      f.Number(),
+			member:      c.Member.ID,
+		}
+		ch.ports.Network.Send(ch.env.Leader(), port.Normal, q.encode())
+		return true
+	}
+	ready, known := ch.ready(c.Member.ID)
+	if known {
+		ch.decide(f, ready)
+	}
+	return known
+}
+
+// MayBeLost implements window.Sender.
+func (ch *Changes) MayBeLost() bool { return !ch.env.IsLeader() }
+
+// TimeoutError implements window.Sender. A change that times out here was never proposed.
+func (ch *Changes) TimeoutError(port.Instant, *changeFlight) error { return core.ErrNotProposed }
+
+// ReceiveLearnerCheck tells a peer whether a learner has caught up. A member that cannot tell does
+// not respond, and the peer retries.
+func (ch *Changes) ReceiveLearnerCheck(from port.MemberID, payload []byte) error {
+	q, err := decodeReadyQuestion(payload)
+	if err != nil {
+		return err
+	}
+	if q.incarnation == 0 { // see announceRemoval
+		ch.expectRemoval(port.MemberID(q.member))
+		return nil
+	}
+	if ready, known := ch.ready(q.member); known && !ch.env.Stopping() {
+		a := readyAnswer{incarnation: q.incarnation, number: q.number, ready: ready}
+		ch.ports.Network.Send(from, port.Normal, a.encode())
+	}
+	return nil
+}
+
+var markReadyLate = mark.Rare("a leader's word about a learner comes late or twice")
+
+// ReceiveLearnerCheckResp handles the leader's response to a learner check.
+func (ch *Changes) ReceiveLearnerCheckResp(payload []byte) error {
+	a, err := decodeReadyAnswer(payload)
+	if err != nil {
+		return err
+	}
+	f := ch.window.Find(a.number)
+	if a.incarnation != ch.env.Incarnation() || f == nil {
+		markReadyLate.Hit()
+		return nil
+	}
+	ch.decide(f, a.ready)
+	return nil
+}
+
+// newID generates the id of a new member from a hash of its peer URLs, as etcd does. Where etcd
+// adds the time, newID adds this member's id, its incarnation and a counter. So two members never
+// share an id, even at the same URL, and peers never mistake a member for its predecessor.
 func (ch *Changes) newID(urls []string) uint64 {
 	for {
 		ch.chosen++
@@ -117,60 +229,9 @@ func (ch *Changes) newID(urls []string) uint64 {
 	}
 }
 
-// Pending counts the changes that are not proposed yet.
-func (ch *Changes) Pending() int { return ch.window.Len() }
-
-// Flush has what waits go on.
-func (ch *Changes) Flush() { ch.window.Flush(ch.env.Now()) }
-
-// BeginTerm asks a new leader.
-func (ch *Changes) BeginTerm() {
-	if ch.env.Leader() != 0 {
-		ch.window.ResendAll(ch.env.Now())
-	}
-}
-
-func (ch *Changes) Tick() { ch.window.Tick(ch.env.Now()) }
-
-// Stop answers everything that waits. Nothing of it was proposed.
-func (ch *Changes) Stop() { ch.window.StopWith(core.ErrElsewhere) }
-
-// CanJoin implements carrier: each change goes by itself.
-func (ch *Changes) CanJoin(*changeFlight, *window.Request[memberChange, core.Applied]) bool {
-	return false
-}
-
-var markChangeEarly = mark.New("a change of the members waits for the cluster's format version")
-
-// Send implements carrier: it proposes a change that may go on, or asks the leader about it.
-func (ch *Changes) Send(f *changeFlight) bool {
-	c := f.Requests()[0].Payload
-	switch {
-	case ch.env.Machine().Format() < format.Envelopes:
-		markChangeEarly.Hit()
-		if c.Kind == statemachine.Remove {
-			ch.announceRemoval(c.Member.ID)
-		}
-		return false
-	case c.Kind != statemachine.Promote:
-		ch.goOn(f)
-		return true
-	case ch.env.Leader() == 0:
-		return false
-	case !ch.env.IsLeader():
-		ch.ports.Network.Send(ch.env.Leader(), port.Normal, readyQuestion{incarnation: ch.env.Incarnation(), number: f.Number(), member: c.Member.ID}.encode())
-		return true
-	}
-	ready, known := ch.ready(c.Member.ID)
-	if known {
-		ch.decide(f, ready)
-	}
-	return known
-}
-
-// announceRemoval tells the leader that a removal waits for the format version, so that the raise
+// announceRemoval tells the leader that a removal waits for the format version, so that the upgrade
 // does not wait for the member to be removed. It is repeated at each tick. The message is a
-// readyQuestion with incarnation 0, which no run has: an older leader's answer matches no request.
+// readyQuestion with incarnation 0, which no run has: an older leader's response is ignored.
 func (ch *Changes) announceRemoval(member uint64) {
 	ch.expectRemoval(port.MemberID(member))
 	if ch.env.Leader() != 0 && !ch.env.IsLeader() {
@@ -178,13 +239,7 @@ func (ch *Changes) announceRemoval(member uint64) {
 	}
 }
 
-// goOn makes a proposal of a change.
-func (ch *Changes) goOn(f *changeFlight) {
-	for _, w := range ch.window.Finish(f) {
-		ch.propose(w.Payload.MemberChange, w.Payload.patience, w.Done)
-	}
-}
-
+// decide proposes a promotion if the learner is ready, and rejects it otherwise.
 func (ch *Changes) decide(f *changeFlight, ready bool) {
 	if ready {
 		ch.goOn(f)
@@ -193,18 +248,16 @@ func (ch *Changes) decide(f *changeFlight, ready bool) {
 	}
 }
 
-// MayBeLost implements carrier.
-func (ch *Changes) MayBeLost() bool { return !ch.env.IsLeader() }
+// goOn takes a change out of the window and proposes it.
+func (ch *Changes) goOn(f *changeFlight) {
+	for _, w := range ch.window.Finish(f) {
+		ch.propose(w.Payload.MemberChange, w.Payload.patience, w.Done)
+	}
+}
 
-// TimeoutError implements carrier. Nothing was proposed.
-func (ch *Changes) TimeoutError(port.Instant, *changeFlight) error { return core.ErrNotProposed }
-
-// readyPercent is how much of the leader's log a learner must have before it may vote: as with etcd. What it lacks then comes within moments; with less, the cluster might
-// wait for it in the middle of its work.
-const readyPercent = 90
-
-// ready says whether a member that is to be promoted has kept up. Whoever is not in the configuration, or votes already, counts as ready: the log says what is wrong
-// there. known is false where this member can't tell: it does not lead, or does not know yet what its predecessor has done.
+// ready reports whether a learner has caught up. A voter or an unknown id counts as ready: the
+// state machine rejects that promotion. known is false if this member is not the leader, or has not
+// applied an entry of its own term.
 func (ch *Changes) ready(id uint64) (ready, known bool) {
 	if !ch.env.IsLeaderIn(ch.env.Term()) || !ch.env.AppliedOwnTerm() {
 		return false, false
@@ -217,37 +270,4 @@ func (ch *Changes) ready(id uint64) (ready, known bool) {
 		}
 	})
 	return ready, true
-}
-
-// ReceiveLearnerCheck answers another member's question about a learner. A leader that does not know yet does not answer: it is asked again.
-func (ch *Changes) ReceiveLearnerCheck(from port.MemberID, payload []byte) error {
-	q, err := decodeReadyQuestion(payload)
-	if err != nil {
-		return err
-	}
-	if q.incarnation == 0 { // see announceRemoval
-		ch.expectRemoval(port.MemberID(q.member))
-		return nil
-	}
-	if ready, known := ch.ready(q.member); known && !ch.env.Stopping() {
-		ch.ports.Network.Send(from, port.Normal, readyAnswer{incarnation: q.incarnation, number: q.number, ready: ready}.encode())
-	}
-	return nil
-}
-
-var markReadyLate = mark.Rare("a leader's word about a learner comes late or twice")
-
-// ReceiveLearnerCheckResp takes the leader's word about a learner.
-func (ch *Changes) ReceiveLearnerCheckResp(payload []byte) error {
-	a, err := decodeReadyAnswer(payload)
-	if err != nil {
-		return err
-	}
-	f := ch.window.Find(a.number)
-	if a.incarnation != ch.env.Incarnation() || f == nil {
-		markReadyLate.Hit()
-		return nil
-	}
-	ch.decide(f, a.ready)
-	return nil
 }

@@ -11,48 +11,48 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Departures are the members that were removed a moment ago. They are told of it, and go, when they
-// are needed no more.
+// departureTicks is the minimum time for which a removed member stays connected. If it is dismissed
+// before it applies its removal, it cannot report the outcome of its pending requests. On a busy
+// machine, a few hundred milliseconds are not enough to apply it.
+const departureTicks = 10
+
+// Departures tracks recently removed members, and dismisses each once its vote is not needed.
 //
-// A removed member's vote may be needed for as long as others do not know that the removal is
-// committed: to them it is still a member. Say that one of four is removed. If it goes, and the
-// leader dies, two are left. They would be enough as two of three. But if neither knows of the
-// removal, they need three of four.
+// A member that does not know that a removal is committed still counts the removed member. Suppose
+// one of four voters is removed and exits, and then the leader crashes. The two that remain are a
+// quorum of three. But if neither knows of the removal, they need three votes of four.
 //
-// So a leader that has applied a removal proposes one more entry, a farewell. Whoever has that entry
-// on its disk has written with it that the removal is committed. Once the farewell is committed, a
-// majority of those who are left knows, and one of them is in every majority.
+// So after it applies a removal, the leader proposes one more entry, the farewell. A member that
+// persists the farewell also persists a commit index that covers the removal. Once the farewell is
+// committed, a quorum of the remaining members knows of the removal, and intersects every quorum.
 //
-// The state says who has had no farewell yet. The network keeps its connections to these, and for
-// some ticks at least, so that they get the word that their removal is committed. After that the
-// network tells them that they are removed.
+// The replicated state lists the members whose farewell is pending. The transport stays connected
+// to them, for departureTicks at least, so that they learn that their removal is committed. After
+// that, the transport tells them that they are removed.
 type Departures struct {
-	env *core.Env
 	core.NopTask
-	// propose is proposals.ProposeInTerm: an entry of the present term, or none.
+	env *core.Env
+	// propose is core.Proposer.ProposeInTerm.
 	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
-	gone    func(port.MemberID) // nothing is heard of it any more, and the network is to be told
+	// gone is called when a member is dismissed. The transport must then be updated.
+	gone func(port.MemberID)
 
 	list []*departure
 }
 
-// NewDepartures returns the task that releases removed members. gone is called for each.
+// departure is a removed member that is not dismissed yet.
+type departure struct {
+	peer  port.Peer
+	ticks int
+	asked uint64 // the term in which this member proposed the farewell, or 0
+}
+
+// NewDepartures returns the task that dismisses removed members. gone is called for each.
 func NewDepartures(c *core.Env, p core.Proposer, gone func(port.MemberID)) *Departures {
 	return &Departures{env: c, propose: p.ProposeInTerm, gone: gone}
 }
 
-type departure struct {
-	peer  port.Peer
-	ticks int
-	asked uint64 // the term in which this leader has proposed the farewell; 0: it has not
-}
-
-// departureTicks is for how long a removed member is kept up with at least. One that is told of its
-// removal before it has applied it can't say what came of the requests that wait in it. On a busy
-// machine some hundred milliseconds are not enough for that.
-const departureTicks = 10
-
-// Sync takes in the departures that the state has and the list lacks.
+// Sync starts to track the departing members of the replicated state that are not tracked yet.
 func (d *Departures) Sync() {
 	for _, m := range d.env.Machine().Departing() {
 		if id := port.MemberID(m.ID); id != d.env.ID() && d.find(id) == nil {
@@ -61,14 +61,7 @@ func (d *Departures) Sync() {
 	}
 }
 
-// open says whether a member has had no farewell yet.
-func (d *Departures) open(one *departure) bool {
-	return slices.ContainsFunc(d.env.Machine().Departing(), func(m statemachine.MemberInfo) bool {
-		return port.MemberID(m.ID) == one.peer.ID
-	})
-}
-
-// Peer is what the network is to know of a removed member.
+// Peer describes a removed member for the transport. It is an ordinary peer until it is dismissed.
 func (d *Departures) Peer(id port.MemberID) port.Peer {
 	if one := d.find(id); one != nil {
 		return one.peer
@@ -76,15 +69,7 @@ func (d *Departures) Peer(id port.MemberID) port.Peer {
 	return port.Peer{ID: id, Removed: true}
 }
 
-func (d *Departures) find(id port.MemberID) *departure {
-	for _, one := range d.list {
-		if one.peer.ID == id {
-			return one
-		}
-	}
-	return nil
-}
-
+// Tick dismisses the members that are no longer needed, and proposes the pending farewells.
 func (d *Departures) Tick(port.Instant) {
 	if len(d.list) == 0 || d.env.Stopping() || d.env.Err() != nil {
 		return
@@ -102,11 +87,29 @@ func (d *Departures) Tick(port.Instant) {
 	}
 }
 
-var markFarewellFailed = mark.Rare("a leader's farewell to a removed member does not come into the log, or nobody knows")
+func (d *Departures) find(id port.MemberID) *departure {
+	for _, one := range d.list {
+		if one.peer.ID == id {
+			return one
+		}
+	}
+	return nil
+}
 
-// bid has the leader bid a removed member farewell.
+// open reports whether a member's farewell is not applied yet.
+func (d *Departures) open(one *departure) bool {
+	return slices.ContainsFunc(d.env.Machine().Departing(), func(m statemachine.MemberInfo) bool {
+		return port.MemberID(m.ID) == one.peer.ID
+	})
+}
+
+var markFarewellFailed = mark.Rare(
+	"a leader's farewell to a removed member does not come into the log, or nobody knows")
+
+// bid makes the leader propose a pending farewell, unless it has done so in this term.
 func (d *Departures) bid(one *departure) {
-	if !d.open(one) || one.asked == d.env.Term() || !d.env.IsLeaderIn(d.env.Term()) || !d.env.AppliedOwnTerm() {
+	if !d.open(one) || one.asked == d.env.Term() ||
+		!d.env.IsLeaderIn(d.env.Term()) || !d.env.AppliedOwnTerm() {
 		return
 	}
 	one.asked = d.env.Term()

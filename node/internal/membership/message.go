@@ -7,13 +7,22 @@ import (
 	"github.com/detcd/detcd/node/internal/wire"
 )
 
-// Probe is what a member with an empty disk asks the other founding members. life tells its run from any other of this member.
-type Probe struct{ Life uint64 }
+// In the layouts below, sizes are in bytes and numbers are little-endian.
+
+// Probe is the message with which an uninitialized member asks a peer about the cluster.
+//
+//	wire.KindProbe (1) | life (8)
+type Probe struct {
+	// Life is the sender's Config.Life, which identifies its run.
+	Life uint64
+}
 
 const newbornQuestionBytes = 1 + 8
 
+// Encode returns the probe as a peer message.
 func (q Probe) Encode() []byte {
-	return binary.LittleEndian.AppendUint64(append(make([]byte, 0, newbornQuestionBytes), wire.KindProbe), q.Life)
+	b := append(make([]byte, 0, newbornQuestionBytes), wire.KindProbe)
+	return binary.LittleEndian.AppendUint64(b, q.Life)
 }
 
 func decodeNewbornQuestion(b []byte) (Probe, error) {
@@ -23,21 +32,25 @@ func decodeNewbornQuestion(b []byte) (Probe, error) {
 	return Probe{Life: binary.LittleEndian.Uint64(b[1:])}, nil
 }
 
-// ProbeResp is what it is told.
+// ProbeResp is the response to a Probe.
+//
+//	wire.KindProbeResp (1) | life (8) | flags (1) | term (8) | admitted at (8)
 type ProbeResp struct {
+	// Life is that of the probe.
 	Life uint64
-	// knows: the one who answers knows that the one who asks has taken part in this cluster.
+	// knows is set if the prober is known to have participated in this cluster. It is flag 1.
 	knows bool
-	// written: the one who answers has entries beyond those that found the cluster.
+	// Bootstrapped is set if the responder has entries beyond the bootstrap entries. It is flag 2.
 	Bootstrapped bool
-	// Term is the highest that the one who answers knows of; where it vouches, the one in which it leads.
+	// Term is the responder's term. If a leader admits the prober, it is the term of the admission.
 	Term uint64
-	// AdmittedAt is the index of the entry by which a leader vouches for the one who asks; 0: it does not.
+	// AdmittedAt is the index at which the prober is admitted, or 0 if it is not.
 	AdmittedAt uint64
 }
 
 const newbornAnswerBytes = 1 + 8 + 1 + 8 + 8
 
+// Encode returns the response as a peer message.
 func (a ProbeResp) Encode() []byte {
 	b := append(make([]byte, 0, newbornAnswerBytes), wire.KindProbeResp)
 	b = binary.LittleEndian.AppendUint64(b, a.Life)
@@ -52,15 +65,39 @@ func (a ProbeResp) Encode() []byte {
 	return binary.LittleEndian.AppendUint64(b, a.AdmittedAt)
 }
 
+// DecodeProbeResp is the inverse of ProbeResp.Encode. It does not check the message kind.
 func DecodeProbeResp(b []byte) (ProbeResp, error) {
 	if len(b) < newbornAnswerBytes {
 		return ProbeResp{}, wire.ErrShortMessage
 	}
-	return ProbeResp{Life: binary.LittleEndian.Uint64(b[1:]), knows: b[9]&1 != 0, Bootstrapped: b[9]&2 != 0,
-		Term: binary.LittleEndian.Uint64(b[10:]), AdmittedAt: binary.LittleEndian.Uint64(b[18:])}, nil
+	return ProbeResp{
+		Life:         binary.LittleEndian.Uint64(b[1:]),
+		knows:        b[9]&1 != 0,
+		Bootstrapped: b[9]&2 != 0,
+		Term:         binary.LittleEndian.Uint64(b[10:]),
+		AdmittedAt:   binary.LittleEndian.Uint64(b[18:]),
+	}, nil
 }
 
-// readyQuestion asks the leader whether a learner keeps up.
+// DescribeProbeResp renders an encoded ProbeResp for traces.
+func DescribeProbeResp(payload []byte) (string, error) {
+	a, err := DecodeProbeResp(payload)
+	return a.text(), err
+}
+
+func (a *ProbeResp) text() string {
+	text := fmt.Sprintf("I know you: %v; the cluster lives: %v; the newest term is %d",
+		a.knows, a.Bootstrapped, a.Term)
+	if a.AdmittedAt != 0 {
+		text += fmt.Sprintf("; I lead, and vouch for you in entry %d", a.AdmittedAt)
+	}
+	return text
+}
+
+// readyQuestion asks the leader whether the learner member has caught up. The sender's incarnation
+// and batch number identify the request.
+//
+//	wire.KindLearnerCheck (1) | incarnation (8) | number (8) | member (8)
 type readyQuestion struct{ incarnation, number, member uint64 }
 
 const readyQuestionBytes = 1 + 3*8
@@ -81,7 +118,9 @@ func decodeReadyQuestion(b []byte) (readyQuestion, error) {
 	return readyQuestion{incarnation: u(0), number: u(1), member: u(2)}, nil
 }
 
-// readyAnswer is what the leader says of it.
+// readyAnswer is the leader's response to a readyQuestion.
+//
+//	wire.KindLearnerCheckResp (1) | incarnation (8) | number (8) | ready (1)
 type readyAnswer struct {
 	incarnation, number uint64
 	ready               bool
@@ -103,19 +142,9 @@ func decodeReadyAnswer(b []byte) (readyAnswer, error) {
 	if len(b) < readyAnswerBytes {
 		return readyAnswer{}, wire.ErrShortMessage
 	}
-	return readyAnswer{incarnation: binary.LittleEndian.Uint64(b[1:]), number: binary.LittleEndian.Uint64(b[9:]), ready: b[17] == 1}, nil
-}
-
-func (a *ProbeResp) text() string {
-	text := fmt.Sprintf("I know you: %v; the cluster lives: %v; the newest term is %d", a.knows, a.Bootstrapped, a.Term)
-	if a.AdmittedAt != 0 {
-		text += fmt.Sprintf("; I lead, and vouch for you in entry %d", a.AdmittedAt)
-	}
-	return text
-}
-
-// DescribeProbeResp renders a response to an uninitialized member for traces.
-func DescribeProbeResp(payload []byte) (string, error) {
-	a, err := DecodeProbeResp(payload)
-	return a.text(), err
+	return readyAnswer{
+		incarnation: binary.LittleEndian.Uint64(b[1:]),
+		number:      binary.LittleEndian.Uint64(b[9:]),
+		ready:       b[17] == 1,
+	}, nil
 }

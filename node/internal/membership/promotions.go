@@ -7,18 +7,28 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Promotions is the duty to let learners vote that have kept up for a while, where Config.PromoteLearners asks for that. The leader does it. An operator may still promote them,
-// too: the log makes a voter of a learner once.
+// Promotions makes the leader promote learners that stay in sync, if Config.PromoteLearners is set.
+// An operator may still promote them too: only the first promotion takes effect.
 //
-// A learner keeps up while it has what this leader had applied an election timeout ago. It must do so for Config.HealthyAfter, be connected for that long, and have published
-// itself, which it does when it serves clients. One learner is promoted at a time. A cluster with one member more bears the loss of as many members as before, or of one more.
+// A learner is in sync while it has the entries that the leader had applied an election timeout
+// ago. It must be in sync and connected for Config.HealthyAfter. It must also have published
+// itself, which it does when it serves clients. One learner is promoted at a time. An additional
+// voter never reduces the number of failures that the cluster tolerates.
 type Promotions struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
+	env    *core.Env
+	ports  *Ports
 	change func(c Change, done func(core.Applied, error))
-	paces  map[uint64]*pace // of the learners that are connected; looked up, never ranged over
-	asked  bool             // a promotion is under way
+
+	paces map[uint64]*pace // of the connected learners; never iterated
+	asked bool             // a promotion is in flight
+}
+
+// pace tracks whether a learner stays in sync.
+type pace struct {
+	ticks int    // how long it has been in sync
+	goal  uint64 // the index that it must reach next
+	age   int    // ticks since that index was the leader's applied index
 }
 
 // NewPromotions returns the task that promotes learners.
@@ -26,24 +36,21 @@ func NewPromotions(c *core.Env, ports *Ports, ch *Changes) *Promotions {
 	return &Promotions{env: c, ports: ports, change: ch.Request}
 }
 
-// pace is how a learner keeps up.
-type pace struct {
-	ticks int    // for which it has
-	goal  uint64 // the entry that it is to have next
-	age   int    // ticks since this leader had applied that one
-}
-
-// BeginTerm forgets what was seen as leader of another term.
+// BeginTerm discards the progress that was observed in the previous term.
 func (p *Promotions) BeginTerm(uint64) { clear(p.paces) }
 
-var markPromotes = mark.New("a leader promotes a learner that has kept up for a while")
-
+// Tick promotes the first learner that has been in sync for long enough.
 func (p *Promotions) Tick(port.Instant) {
-	if !p.env.Config().PromoteLearners || !p.env.IsLeader() || p.asked || p.env.Stopping() || p.env.Err() != nil || !p.env.AppliedOwnTerm() {
+	if !p.env.Config().PromoteLearners || !p.env.IsLeader() || p.asked ||
+		p.env.Stopping() || p.env.Err() != nil || !p.env.AppliedOwnTerm() {
 		return
 	}
 	for _, m := range p.env.Machine().Members() {
-		if m.Learner && p.keptUp(&m) {
+		if !m.Learner {
+			continue
+		}
+		ready := p.keptUp(&m)
+		if ready {
 			p.promote(m.ID)
 			return
 		}
@@ -52,9 +59,10 @@ func (p *Promotions) Tick(port.Instant) {
 
 var markFallsBehind = mark.Staged("a learner that kept up falls behind, and is not promoted yet")
 
-// keptUp looks at a learner, once a tick. It says whether the learner has kept up for long enough.
+// keptUp advances a learner's progress by one tick, and reports whether it may be promoted.
 func (p *Promotions) keptUp(m *statemachine.MemberInfo) bool {
-	if m.Name == "" || p.ports.Network.ConnectedFor(port.MemberID(m.ID)) <= p.env.Config().HealthyAfter {
+	config := p.env.Config()
+	if m.Name == "" || p.ports.Network.ConnectedFor(port.MemberID(m.ID)) <= config.HealthyAfter {
 		delete(p.paces, m.ID)
 		return false
 	}
@@ -71,25 +79,34 @@ func (p *Promotions) keptUp(m *statemachine.MemberInfo) bool {
 	one.age++
 	switch {
 	case p.env.MatchIndex(port.MemberID(m.ID)) >= one.goal:
-		one.goal, one.age = applied, 0
-		return one.ticks >= int(p.env.Config().HealthyAfter/p.env.Config().TickInterval)
-	case one.age >= p.env.Config().ElectionTicks:
+		one.goal = applied
+		one.age = 0
+		return one.ticks >= int(config.HealthyAfter/config.TickInterval)
+	case one.age >= config.ElectionTicks:
 		markFallsBehind.HitIf(one.ticks > one.age)
 		*one = pace{goal: applied}
 	}
 	return false
 }
 
+var markPromotes = mark.New("a leader promotes a learner that has kept up for a while")
+
 func (p *Promotions) promote(id uint64) {
 	markPromotes.Hit()
-	p.env.Log(port.Info, "promoting a learner that is in sync with the leader", "learner", port.MemberID(id), "while", p.env.Config().HealthyAfter)
+	p.env.Log(port.Info, "promoting a learner that is in sync with the leader",
+		"learner", port.MemberID(id), "while", p.env.Config().HealthyAfter)
 	p.asked = true
-	delete(p.paces, id) // if nothing comes of it, the learner has to keep up for as long again
-	promotion := statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: id}, By: statemachine.Itself}
+	delete(p.paces, id) // if the promotion fails, the learner must qualify again
+	promotion := statemachine.MemberChange{
+		Kind:   statemachine.Promote,
+		Member: statemachine.MemberInfo{ID: id},
+		By:     statemachine.Itself,
+	}
 	p.change(Change{MemberChange: promotion, Strict: true}, func(_ core.Applied, err error) {
 		p.asked = false
 		if err != nil {
-			p.env.Log(port.Warn, "failed to promote a learner that is in sync with the leader", "learner", port.MemberID(id), "error", err)
+			p.env.Log(port.Warn, "failed to promote a learner that is in sync with the leader",
+				"learner", port.MemberID(id), "error", err)
 		}
 	})
 }

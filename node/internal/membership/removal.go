@@ -9,34 +9,40 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// ErrRemoved is what a member fails with when the cluster has removed it. Its id is never used again: it can come back as a new member only.
+// ErrRemoved halts a member that the cluster has removed. Its id is never reused, so it can return
+// only as a new member.
 var ErrRemoved = errors.New("node: this member has been removed from the cluster")
 
-// Removal ends a member that has been removed. There are two ways to learn of it.
+// Removal stops this member after it is removed. The member learns of its removal in two ways.
 //
-// Another member says so (Dismissed): then this one ends at once. It may have been down, or cut off, when it was removed, and every other member may have been started
-// anew since: they know it from the replicated state. They say so once this one is needed no more (departures).
+// If a peer dismisses it (node.Member.Dismissed), it exits at once. Peers do so once its vote is
+// not needed; see Departures. They know of the removal from the replicated state, so this works
+// even if the member was down or partitioned at the time, and all peers have restarted since.
 //
-// Or it has applied its removal itself. Then it does not end at once, as the others may not know yet that the removal is committed. To them it is still a member, whose vote
-// they may need. Where an odd number of voters is left, a majority of these can be one vote short of a majority of the members before: of 3 that were 4, 2 are enough now,
-// and 3 were needed before. So it stays until somebody tells it to go, and tells the others that its removal is committed (hints). Where an even number is left, any majority of these is one of the members before, too, and it goes soon.
+// If it applies the removal itself, it keeps running. Its peers may not know that the removal is
+// committed, and may still need its vote. If an odd number of voters remains, their quorum is one
+// vote short of the old one: 2 of 3, against 3 of 4. The member then waits to be dismissed, and
+// tells its peers of the commit by commit hints. If an even number remains, every new quorum is
+// also an old one, and the member exits soon.
 //
-// Meanwhile it has no part in the cluster as far as clients go: it sends them elsewhere.
+// Until it exits, the member redirects its clients to other members.
 type Removal struct {
-	env *core.Env
 	core.NopTask
-	// knows is acquaintance.knows.
+	env *core.Env
+	// knows is Admission.HasStarted.
 	knows func(port.MemberID) bool
-	// retire sends clients elsewhere.
+	// retire redirects the clients.
 	retire func()
-	looked uint64 // the entry after which it was last looked for
-	gone   bool   // the removal is applied here
-	ticks  int    // since then
-	// owed are the answers to those who have asked this member for its removal. They are given when it ends: then the others know.
+
+	looked uint64 // the applied index at the last check for the removal
+	gone   bool   // the removal is applied
+	ticks  int    // since the removal was applied
+	// owed holds the responses to the clients that requested the removal at this member. They are
+	// sent when it exits, as its peers know of the removal by then.
 	owed []func()
 }
 
-// NewRemoval returns the task that stops a removed member. retire sends its clients elsewhere.
+// NewRemoval returns the task that stops a removed member. retire redirects its clients.
 func NewRemoval(c *core.Env, a *Admission, retire func()) *Removal {
 	return &Removal{env: c, knows: a.HasStarted, retire: retire}
 }
@@ -44,11 +50,13 @@ func NewRemoval(c *core.Env, a *Admission, retire func()) *Removal {
 // Retired reports whether the member has applied its own removal.
 func (r *Removal) Retired() bool { return r.gone }
 
+// AfterApply retires the member if it has applied its own removal.
 func (r *Removal) AfterApply(index uint64) {
 	if r.gone || r.env.Err() != nil || index == r.looked {
 		return
 	}
-	if r.looked = index; !r.env.Machine().Removed(uint64(r.env.ID())) {
+	r.looked = index
+	if !r.env.Machine().Removed(uint64(r.env.ID())) {
 		return
 	}
 	r.gone = true
@@ -57,41 +65,46 @@ func (r *Removal) AfterApply(index uint64) {
 	r.env.RequestTurn()
 }
 
-// OnExit has an answer be given when the member ends.
+// OnExit defers a response until Exit.
 func (r *Removal) OnExit(answer func()) { r.owed = append(r.owed, answer) }
 
-var markStaysRemoved = mark.Rare("a removed member stays for longer, as those who are left may need its vote")
+var markStaysRemoved = mark.Rare(
+	"a removed member stays for longer, as those who are left may need its vote")
 
+// Tick makes a retired member exit after an election timeout, unless its vote may be needed.
 func (r *Removal) Tick(port.Instant) {
 	if !r.gone || r.env.Stopping() || r.env.Err() != nil {
 		return
 	}
 	r.ticks++
-	if late := r.ticks >= r.env.Config().ElectionTicks; late && r.needless() {
+	if r.ticks < r.env.Config().ElectionTicks {
+		return
+	}
+	if r.needless() {
 		r.Exit()
 		return
-	} else if late {
-		markStaysRemoved.Hit()
-		if every := newbornWarnTimeouts * r.env.Config().ElectionTicks; r.ticks%every == 0 && core.IsPowerOfTwo(r.ticks/every) {
-			r.env.Log(port.Warn, "this member has been removed, and is waiting for the remaining "+
-				"members to learn of it; check that they are running and reachable")
-		}
+	}
+	markStaysRemoved.Hit()
+	every := newbornWarnTimeouts * r.env.Config().ElectionTicks
+	if r.ticks%every == 0 && core.IsPowerOfTwo(r.ticks/every) {
+		r.env.Log(port.Warn, "this member has been removed, and is waiting for the remaining "+
+			"members to learn of it; check that they are running and reachable")
 	}
 }
 
-// needless says whether those who are left can elect a leader, also if they don't know of the removal.
-// A voter that has not begun gives no vote.
-func (r *Removal) needless() bool {
-	voters := r.env.ConfState().GetVoters()
-	return len(voters)%2 == 0 &&
-		!slices.ContainsFunc(voters, func(id uint64) bool { return !r.knows(port.MemberID(id)) })
-}
-
-// Exit ends the member.
+// Exit sends the deferred responses, and halts the member with ErrRemoved.
 func (r *Removal) Exit() {
 	for _, answer := range r.owed {
 		answer()
 	}
 	r.owed = nil
 	r.env.Halt(ErrRemoved)
+}
+
+// needless reports whether the remaining voters can elect a leader even if they do not know of the
+// removal. An uninitialized voter does not vote.
+func (r *Removal) needless() bool {
+	voters := r.env.ConfState().GetVoters()
+	unstarted := func(id uint64) bool { return !r.knows(port.MemberID(id)) }
+	return len(voters)%2 == 0 && !slices.ContainsFunc(voters, unstarted)
 }

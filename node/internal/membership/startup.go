@@ -13,22 +13,32 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Startup is the duty to make a member ready for clients, once in each run. Ports.Joined switches
-// it on, and is told of its end.
+// claimTicks is the delay between two requests of a learner for its own promotion. The leader
+// rejects them while the learner lags.
+const claimTicks = 5
+
+// Startup makes a member ready for clients, once per run, and then calls Ports.Joined. It does
+// nothing if that port is nil.
 //
-// The member publishes its name and client URLs, which takes a quorum. It waits for the cluster
-// version, by which clients decide what they can do, and for a key for tokens that nobody else can
-// make (tokenKeys). Once it has joined, a learner asks for its vote if Config.ClaimVote says so.
+// The member publishes its name and client URLs, which requires a quorum. It then waits for the
+// cluster version, from which clients infer the supported features, and for a secret token signing
+// key (see TokenKeys). Afterwards a learner requests its own promotion if Config.ClaimVote is set.
 type Startup struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
+	env     *core.Env
+	ports   *Ports
 	propose func(rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error))
 	change  func(c Change, done func(core.Applied, error))
-	asked   bool // a request is under way
-	// published, joined and votes are the steps that are done.
-	published, joined, votes bool
-	claims, pause            int // how often the vote was asked for; ticks until the next time
+
+	asked bool // a request is in flight
+
+	// The completed steps.
+	published bool
+	joined    bool
+	votes     bool
+
+	claims int // promotion requests so far
+	pause  int // ticks until the next one
 }
 
 // NewStartup returns the task that makes a member ready for clients.
@@ -40,26 +50,25 @@ func NewStartup(c *core.Env, ports *Ports, p core.Proposer, ch *Changes) *Startu
 // recent.
 func (j *Startup) Published() bool { return j.published }
 
-// claimTicks is the pause between two claims of a vote. The leader refuses while a learner lags.
-const claimTicks = 5
-
-// Pending says that the member has yet to join. Until then its state may be far behind.
+// Pending reports whether the member has yet to join. Until then its state may be far behind.
 func (j *Startup) Pending() bool { return j.ports.Joined != nil && !j.joined }
 
-// BeginTerm spares a start the wait for its first tick.
+// BeginTerm publishes the member without waiting for the first tick.
 func (j *Startup) BeginTerm(uint64) { j.publish() }
 
+// Tick sends or retries the request of the current step.
 func (j *Startup) Tick(port.Instant) {
 	j.publish()
 	j.claimVote()
 }
 
+// AfterApply calls Ports.Joined at the end of the turn in which the member becomes ready.
 func (j *Startup) AfterApply(uint64) {
 	if !j.published || j.joined {
 		return
 	}
-	if v := j.env.Machine().Published(); v.ClusterVersion() != "" && !hasRestoredKey(v) &&
-		!j.env.ShadowPending() {
+	v := j.env.Machine().Published()
+	if v.ClusterVersion() != "" && !hasRestoredKey(v) && !j.env.ShadowPending() {
 		j.joined = true
 		j.env.Later(j.ports.Joined)
 	}
@@ -67,26 +76,34 @@ func (j *Startup) AfterApply(uint64) {
 
 var markPublishesAgain = mark.Rare("a member's name and URLs are not published, or nobody knows")
 
+// publish proposes the member's name and client URLs, unless that is done or in flight.
 func (j *Startup) publish() {
 	if !j.Pending() || j.published || j.asked {
 		return
 	}
-	request := &pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
-		Member_ID:        uint64(j.env.ID()),
-		MemberAttributes: &membershippb.Attributes{Name: j.env.Config().Name, ClientUrls: j.env.Config().ClientURLs},
-	}}
+	request := &pb.InternalRaftRequest{
+		ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
+			Member_ID: uint64(j.env.ID()),
+			MemberAttributes: &membershippb.Attributes{
+				Name:       j.env.Config().Name,
+				ClientUrls: j.env.Config().ClientURLs,
+			},
+		},
+	}
 	statemachine.Itself.Sign(request)
 	j.asked = true
 	j.propose(core.InternalRank, request, func(_ core.Applied, err error) {
 		switch {
-		case errors.Is(err, core.ErrStopped), errors.Is(err, core.ErrElsewhere): // it is not asked for again
+		case errors.Is(err, core.ErrStopped), errors.Is(err, core.ErrElsewhere):
+			// The member is stopping or removed, so the request is not retried.
 		case err != nil:
 			markPublishesAgain.Hit()
 			j.asked = false
 			j.env.Log(port.Warn, "failed to publish local member to cluster",
 				"local-member-id", j.env.ID(), "error", err)
 		default:
-			j.asked, j.published = false, true
+			j.asked = false
+			j.published = true
 			j.env.RequestTurn()
 			j.env.Log(port.Info, "published local member to cluster",
 				"local-member-id", j.env.ID(), "client-urls", j.env.Config().ClientURLs)
@@ -96,20 +113,32 @@ func (j *Startup) publish() {
 
 var markClaimsAgain = mark.Rare("a repaired member asks for its vote, and does not get it yet")
 
+// claimVote requests the promotion of a learner that has replaced a voter, once it serves clients.
 func (j *Startup) claimVote() {
-	if !j.env.Config().ClaimVote || !j.joined || j.votes || j.asked || j.env.Stopping() || j.env.Err() != nil {
+	if !j.env.Config().ClaimVote || !j.joined || j.votes || j.asked ||
+		j.env.Stopping() || j.env.Err() != nil {
 		return
 	}
-	if j.pause--; j.pause > 0 || j.ports.Serves != nil && !j.ports.Serves() {
+	j.pause--
+	if j.pause > 0 || j.ports.Serves != nil && !j.ports.Serves() {
 		return
 	}
-	self := statemachine.MemberInfo{ID: uint64(j.env.ID())}
-	claim := statemachine.MemberChange{Kind: statemachine.Promote, Member: self, By: statemachine.Itself}
-	j.asked, j.claims, j.pause = true, j.claims+1, claimTicks
-	j.change(Change{MemberChange: claim, Strict: j.env.Config().StrictReconfig}, func(_ core.Applied, err error) {
-		j.asked, j.votes = false, err == nil || errors.Is(err, rpctypes.ErrGRPCMemberNotLearner)
+	claim := Change{
+		MemberChange: statemachine.MemberChange{
+			Kind:   statemachine.Promote,
+			Member: statemachine.MemberInfo{ID: uint64(j.env.ID())},
+			By:     statemachine.Itself,
+		},
+		Strict: j.env.Config().StrictReconfig,
+	}
+	j.asked = true
+	j.claims++
+	j.pause = claimTicks
+	j.change(claim, func(_ core.Applied, err error) {
+		j.asked = false
+		j.votes = err == nil || errors.Is(err, rpctypes.ErrGRPCMemberNotLearner)
 		markClaimsAgain.HitIf(!j.votes)
-		if !j.votes && j.claims&(j.claims-1) == 0 { // ever more seldom
+		if !j.votes && j.claims&(j.claims-1) == 0 { // log at powers of two only
 			j.env.Log(port.Info, "this member was repaired, and is not a voting member yet",
 				"error", err)
 		}

@@ -11,12 +11,11 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// What etcd's --strict-reconfig-check refuses: a change after which the members that are there might not be a majority. This member judges by what it knows, and by
-// whom it can reach. So it is a guard against mistakes of operators; nothing that was promised rests on it.
-
-// endangers returns the error that refuses a change; nil: the cluster stands it.
+// endangers implements etcd's --strict-reconfig-check. It returns an error if the available members
+// might not form a quorum after the change. It relies on this member's state and connections, so it
+// only guards against operator mistakes: no safety property depends on it.
 func (ch *Changes) endangers(c *statemachine.MemberChange) error {
-	voters, started, connected := 0, 0, 0
+	var voters, started, connected int
 	var one statemachine.MemberInfo
 	for _, m := range ch.env.Machine().Members() {
 		if m.ID == c.Member.ID {
@@ -36,8 +35,9 @@ func (ch *Changes) endangers(c *statemachine.MemberChange) error {
 	majority := func(of int) int { return of/2 + 1 }
 	switch c.Kind {
 	case statemachine.AddVoter, statemachine.AddLearner:
-		// A member that is alone may always have a second one, though it must then wait for it.
-		if c.Kind == statemachine.AddVoter && started < majority(voters+1) && (started != 1 || voters != 1) {
+		// A sole voter may always add a second one, although it must then wait for it.
+		if c.Kind == statemachine.AddVoter && started < majority(voters+1) &&
+			(started != 1 || voters != 1) {
 			return statemachine.ErrNotEnoughStarted
 		}
 		if voters > 1 && connected < majority(voters+1) {
@@ -57,7 +57,7 @@ func (ch *Changes) endangers(c *statemachine.MemberChange) error {
 		if started < majority(voters-1) {
 			return statemachine.ErrNotEnoughStarted
 		}
-		// Who is not there is no loss.
+		// Removing an unreachable member does not reduce availability.
 		if ch.reaches(one.ID, 0) && connected-1 < majority(voters-1) {
 			return rpctypes.ErrGRPCUnhealthy
 		}
@@ -65,23 +65,27 @@ func (ch *Changes) endangers(c *statemachine.MemberChange) error {
 	return nil
 }
 
-// reaches says whether this member has been connected to another one, or to itself, for some time.
-func (ch *Changes) reaches(id uint64, longer time.Duration) bool {
-	return port.MemberID(id) == ch.env.ID() || ch.ports.Network.ConnectedFor(port.MemberID(id)) > longer
+// reaches reports whether id is this member, or has been connected for longer than d.
+func (ch *Changes) reaches(id uint64, d time.Duration) bool {
+	return port.MemberID(id) == ch.env.ID() || ch.ports.Network.ConnectedFor(port.MemberID(id)) > d
 }
 
 var markStrands = mark.Rare("a removal is refused, as those who have begun would be no majority")
 
-// strandsNewborns refuses, strict or not, the removal of a voter after which those who have a log
-// would be no majority. In etcd the others need only be started then. Here a leader has to let them
-// in, and none could ever be elected. Of two voters, one lets the other in.
+// strandsNewborns rejects the removal of a voter if the initialized voters would not form a quorum
+// after it, even without Change.Strict. In etcd it suffices to start the other voters. Here a
+// leader must admit them, and none could be elected. Two voters are exempt: one admits the other.
 func (ch *Changes) strandsNewborns(c *statemachine.MemberChange) error {
-	begun := func(id uint64) bool { return port.MemberID(id) == ch.env.ID() || ch.knows(port.MemberID(id)) }
+	begun := func(id uint64) bool {
+		return port.MemberID(id) == ch.env.ID() || ch.knows(port.MemberID(id))
+	}
 	voters := ch.env.ConfState().GetVoters()
-	if c.Kind != statemachine.Remove || !slices.Contains(voters, c.Member.ID) || !begun(c.Member.ID) {
+	if c.Kind != statemachine.Remove || !slices.Contains(voters, c.Member.ID) ||
+		!begun(c.Member.ID) {
 		return nil
 	}
-	left, unborn := len(voters)-1, 0
+	left := len(voters) - 1
+	unborn := 0
 	for _, id := range voters {
 		if !begun(id) {
 			unborn++

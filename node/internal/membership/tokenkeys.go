@@ -13,31 +13,28 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// RestoredKeyPrefix begins a key for tokens that was made of a backup. Whoever has the backup can
-// make that key, too.
+// RestoredKeyPrefix marks a token signing key that was derived from a backup. Such a key is not
+// secret: anyone with the backup can derive it.
 const RestoredKeyPrefix = "restored "
 
-func hasRestoredKey(v *statemachine.View) bool {
-	on, _ := v.Auth()
-	return on && bytes.HasPrefix(v.TokenKey(), []byte(RestoredKeyPrefix))
-}
-
-// TokenKeys is the duty to replace a restored key for tokens. Ports.TokenKey switches it on. No
-// member serves clients before it has seen the new key (joining).
+// TokenKeys replaces the token signing key of a restored cluster. It does nothing if Ports.TokenKey
+// is nil. No member serves clients before it has applied the new key; see Startup.
 //
-// The key changes only when authentication is switched on. So the duty switches it off and on in
-// one entry, and nobody sees it off. Such an entry must never come after the key was replaced: an
-// operator may have switched authentication off by then. So only a leader proposes it, which has
-// applied all entries of former terms, for its own term alone, and again only when it has
-// applied all that was in its log.
+// The key changes only when authentication is enabled. So TokenKeys disables and enables it in one
+// entry, and no client sees it disabled. That entry must never follow a replacement of the key, as
+// an operator may have disabled authentication by then. So only a leader that has applied all
+// entries of earlier terms proposes it, and only for its own term. The leader retries only after it
+// has applied all entries that were in its log.
 type TokenKeys struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
+	env    *core.Env
+	ports  *Ports
+	writer *raftlog.Log
+	// propose is core.Proposer.ProposePairInTerm.
 	propose func(first, second *pb.InternalRaftRequest, done func(core.Applied, error))
-	writer  *raftlog.Log
-	looked  uint64 // the last term in which this member, as leader, has looked at the key
-	again   uint64 // it looks again when this entry is applied; 0: it does not
+
+	looked uint64 // the last term in which this member checked the key as leader
+	again  uint64 // unless 0, the key is checked again once this index is applied
 }
 
 // NewTokenKeys returns the task that replaces a restored token signing key.
@@ -45,16 +42,21 @@ func NewTokenKeys(c *core.Env, ports *Ports, w *raftlog.Log, p core.Proposer) *T
 	return &TokenKeys{env: c, ports: ports, writer: w, propose: p.ProposePairInTerm}
 }
 
+// BeginTerm cancels the retry of the previous term.
 func (k *TokenKeys) BeginTerm(uint64) { k.again = 0 }
 
+// Tick allows a retry once the failed proposal can no longer be applied.
 func (k *TokenKeys) Tick(port.Instant) {
 	if applied, _ := k.env.Machine().Applied(); k.again != 0 && applied >= k.again {
-		k.looked, k.again = 0, 0
+		k.looked = 0
+		k.again = 0
 	}
 }
 
+// AfterApply makes the leader check the key once per term, and replace a restored one.
 func (k *TokenKeys) AfterApply(uint64) {
-	if k.ports.TokenKey == nil || k.looked == k.env.Term() || !k.env.IsLeader() || !k.env.AppliedOwnTerm() || k.env.Stopping() {
+	if k.ports.TokenKey == nil || k.looked == k.env.Term() ||
+		!k.env.IsLeader() || !k.env.AppliedOwnTerm() || k.env.Stopping() {
 		return
 	}
 	k.looked = k.env.Term()
@@ -69,9 +71,9 @@ var (
 	markKeyGivenUp  = mark.Staged("a leader gives up its proposal of a new key for tokens")
 )
 
-// replace replaces the key that there was at a revision of users and roles. Root switches
-// authentication off, with a proof of that revision. So that passes only where switching it on can,
-// which needs root. And it is void if a member of an older build has replaced the key first.
+// replace replaces the key that was current at an auth revision. It disables authentication as
+// root, with credentials of that revision. So disabling succeeds only if enabling can, which needs
+// root. It also has no effect if a member of an older build has replaced the key first.
 func (k *TokenKeys) replace(revision uint64) {
 	off := &pb.InternalRaftRequest{AuthDisable: &pb.AuthDisableRequest{}}
 	on := &pb.InternalRaftRequest{
@@ -86,14 +88,20 @@ func (k *TokenKeys) replace(revision uint64) {
 		case err == nil:
 			markKeyReplaced.Hit()
 		case a.Index == 0:
-			// The entry may be in the log, and then nobody tells what comes of it.
+			// The entry may be in the log, but its result will not be reported.
 			if k.env.IsLeaderIn(term) {
 				markKeyGivenUp.Hit()
 				k.again = k.writer.LastIndex()
 			}
 		case hasRestoredKey(k.env.Machine().Published()) && k.env.Err() == nil:
-			k.env.Halt(fmt.Errorf("the restored cluster failed to enable authentication with a new "+
-				"token signing key: %w. Nothing was served. Restore the backup again", err))
+			k.env.Halt(fmt.Errorf("the restored cluster failed to enable authentication with a "+
+				"new token signing key: %w. Nothing was served. Restore the backup again", err))
 		}
 	})
+}
+
+// hasRestoredKey reports whether authentication is enabled with a key derived from a backup.
+func hasRestoredKey(v *statemachine.View) bool {
+	on, _ := v.Auth()
+	return on && bytes.HasPrefix(v.TokenKey(), []byte(RestoredKeyPrefix))
 }

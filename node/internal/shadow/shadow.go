@@ -17,51 +17,34 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// FollowPorts are what a member of a shadow needs. All are required, and so are Ports.Calendar,
-// Ports.Joined and Ports.TokenKey.
+// ErrFollowFlag is wrapped by the error that halts a member whose flags do not match its cluster.
+var ErrFollowFlag = errors.New("the --follow setting does not match this cluster")
+
+// FollowPorts are the ports that a member of a shadow needs. All are required, and so are
+// Ports.Calendar, Ports.Joined and Ports.TokenKey of package node.
 type FollowPorts struct {
 	Source port.Source
 	// Endpoints are the client URLs of the source's members.
 	Endpoints []string
-	// Lane reads the source's snapshots, and hashes.
+	// Lane reads the source's snapshots, and computes hashes.
 	Lane port.Lane
 }
 
-// FollowStatus is how a member of a shadow stands. statemachine.Following has what all members
-// share.
+// FollowStatus is the status of one member of a shadow. statemachine.Following has the replicated
+// status.
 type FollowStatus struct {
 	Phase statemachine.Phase
-	// Stopped says that the shadow follows no more.
+	// Stopped is set if the shadow has stopped following.
 	Stopped bool
-	// TermOffset is statemachine.Following's.
+	// TermOffset is statemachine.Following.TermOffset.
 	TermOffset uint64
-	// SourceRevision is the highest that the source has told this member; 0: none.
+	// SourceRevision is the highest revision that the source has reported to this member, or 0.
 	SourceRevision int64
-	// Behind is how long ago the source was last known to have nothing that this member lacks. It
-	// grows while the source can't be asked.
+	// Behind is the time since this member was last known to be up to date with the source. It
+	// grows while the source is unreachable.
 	Behind time.Duration
-	// Problem is why this member's last question to the source has failed; empty: it has not.
+	// Problem is the error of this member's last request to the source, or empty if it succeeded.
 	Problem string
-}
-
-// ErrFollowFlag is what errors.Is finds where a member ends as its flags do not fit its cluster.
-var ErrFollowFlag = errors.New("the --follow setting does not match this cluster")
-
-// Shadow is the duty to follow another cluster: follow/DESIGN.md. The leader's work is
-// in package follow.
-type Shadow struct {
-	env     *core.Env
-	ports   *Ports
-	views   *state.Views
-	joining startup
-	propose func(*pb.InternalRaftRequest, func(core.Applied, error))
-
-	leader *follow.Leader // nil unless this member leads a shadow
-	fence  *follow.Fence  // nil until the cluster follows
-	asked  bool           // the request that begins it is on its way
-	// told is the phase and the reason for a stop that were last logged.
-	told        statemachine.Phase
-	toldStopped bool
 }
 
 // Ports are the ports of a shadow.
@@ -72,12 +55,30 @@ type Ports struct {
 	TokenKey func() string
 }
 
-// startup is how far the member has come in joining its own cluster.
+// startup reports the member's progress in joining its own cluster.
 type startup interface {
-	// Published reports that the member has committed an entry in this run.
+	// Published reports whether the member has committed an entry in this run.
 	Published() bool
-	// Pending reports that the member does not serve clients yet.
+	// Pending reports whether the member has yet to serve clients.
 	Pending() bool
+}
+
+// Shadow is the task that follows the source. It checks the member's flags, and drives a
+// follow.Fence at every member and a follow.Leader at the leader.
+type Shadow struct {
+	env     *core.Env
+	ports   *Ports
+	views   *state.Views
+	joining startup
+	// propose is core.Proposer.ProposeInTerm.
+	propose func(*pb.InternalRaftRequest, func(core.Applied, error))
+
+	leader *follow.Leader // nil unless this member leads a shadow
+	fence  *follow.Fence  // nil until the cluster follows
+	asked  bool           // a proposal of FollowBegin is in flight
+
+	told        statemachine.Phase // the phase that was logged last
+	toldStopped bool               // the stop was logged
 }
 
 // New returns the task that replicates the source cluster.
@@ -85,8 +86,10 @@ func New(c *core.Env, ports *Ports, v *state.Views, p core.Proposer, j startup) 
 	return &Shadow{env: c, ports: ports, views: v, propose: p.ProposeInTerm, joining: j}
 }
 
+// BeginTerm ends the replication of the previous term.
 func (s *Shadow) BeginTerm(uint64) { s.endTerm() }
 
+// Stop ends the replication and the fence.
 func (s *Shadow) Stop() {
 	s.endTerm()
 	if s.fence != nil {
@@ -94,19 +97,13 @@ func (s *Shadow) Stop() {
 	}
 }
 
-func (s *Shadow) endTerm() {
-	if s.leader != nil {
-		s.leader.End()
-		s.leader = nil
-	}
-}
-
+// Tick checks the flags and ticks the fence. At the leader it starts or continues the replication.
 func (s *Shadow) Tick(port.Instant) {
 	phase := s.env.Machine().Phase()
 	if s.ports.Follow == nil && !phase.Follows() || s.env.Stopping() || s.env.Err() != nil {
 		return
 	}
-	// Until then the state may be an old one.
+	// The state may be stale until the member has published itself.
 	if s.joining.Published() {
 		s.tell()
 		if err := s.misfit(); err != nil {
@@ -122,7 +119,8 @@ func (s *Shadow) Tick(port.Instant) {
 	}
 	switch {
 	case s.ports.Follow == nil || !s.env.IsLeader() || !s.env.AppliedOwnTerm():
-	case phase == statemachine.NoShadow && !s.asked && s.env.Machine().Format() >= format.Shadows:
+	case phase == statemachine.NoShadow && !s.asked &&
+		s.env.Machine().Format() >= format.Shadows:
 		s.asked = true
 		first := statemachine.Follow{Kind: statemachine.FollowBegin}
 		first.Source.Endpoints = s.ports.Follow.Endpoints
@@ -135,9 +133,18 @@ func (s *Shadow) Tick(port.Instant) {
 	}
 }
 
-// misfit refuses a member that would let clients take its cluster for what it is not.
+func (s *Shadow) endTerm() {
+	if s.leader != nil {
+		s.leader.End()
+		s.leader = nil
+	}
+}
+
+// misfit returns an error if the --follow flag contradicts the replicated state. Clients would
+// otherwise mistake a shadow for an ordinary cluster, or the reverse.
 func (s *Shadow) misfit() error {
-	switch v := s.env.Machine().Published(); {
+	v := s.env.Machine().Published()
+	switch {
 	case s.ports.Follow == nil:
 		return fmt.Errorf("%w: it is a shadow. Start this member with --follow=%s; to stop "+
 			"following, run `detcdctl follow promote`",
@@ -149,13 +156,13 @@ func (s *Shadow) misfit() error {
 	return nil
 }
 
-// tell logs what has changed.
+// tell logs a new phase, and a stop of the replication.
 func (s *Shadow) tell() {
 	f := s.env.Machine().Following()
 	if f.Phase != s.told {
 		s.told = f.Phase
-		s.env.Log(port.Info, "shadow phase changed", "phase", f.Phase, "revision",
-			s.env.Machine().Revision())
+		s.env.Log(port.Info, "shadow phase changed",
+			"phase", f.Phase, "revision", s.env.Machine().Revision())
 	}
 	if f.Stopped != "" && !s.toldStopped {
 		s.toldStopped = true
@@ -164,17 +171,30 @@ func (s *Shadow) tell() {
 	}
 }
 
+// wiring returns the arguments of follow.New and follow.NewFence.
 func (s *Shadow) wiring() (follow.Options, follow.Host) {
-	ports, limits := s.ports.Follow, &s.env.Config().Limits
-	return follow.Options{
-			Endpoints: ports.Endpoints, Look: limits.FollowInterval, PieceBytes: limits.FollowBytes,
-			Compare: cmp.Or(s.env.Config().FollowCompare, 10*time.Minute), Backlog: limits.FollowBacklog,
-		}, follow.Host{
-			Source: ports.Source, Lane: ports.Lane, Logger: s.env.Logger(), TokenKey: s.ports.TokenKey,
-			Now: s.env.Now, UnixMs: func() int64 { return s.ports.Calendar.Date().UnixMilli() }, Acquire: s.views.AcquireView, Fence: s.fence,
-			View: func() *statemachine.View { return s.env.Machine().Published() },
-			Propose: func(r *statemachine.Follow, done func(error)) {
-				s.propose(r.Request(), func(_ core.Applied, err error) { done(err) })
-			},
-		}
+	ports := s.ports.Follow
+	limits := &s.env.Config().Limits
+	options := follow.Options{
+		Endpoints:  ports.Endpoints,
+		Look:       limits.FollowInterval,
+		PieceBytes: limits.FollowBytes,
+		Compare:    cmp.Or(s.env.Config().FollowCompare, 10*time.Minute),
+		Backlog:    limits.FollowBacklog,
+	}
+	host := follow.Host{
+		Source:   ports.Source,
+		Lane:     ports.Lane,
+		Logger:   s.env.Logger(),
+		TokenKey: s.ports.TokenKey,
+		Now:      s.env.Now,
+		UnixMs:   func() int64 { return s.ports.Calendar.Date().UnixMilli() },
+		Acquire:  s.views.AcquireView,
+		Fence:    s.fence,
+		View:     func() *statemachine.View { return s.env.Machine().Published() },
+		Propose: func(r *statemachine.Follow, done func(error)) {
+			s.propose(r.Request(), func(_ core.Applied, err error) { done(err) })
+		},
+	}
+	return options, host
 }

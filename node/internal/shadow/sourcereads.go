@@ -17,38 +17,63 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// SourceReads are the linearizable reads of a shadow. Each takes three steps:
+// answersMost bounds the responses that a lagging member keeps. At the bound, a new response
+// replaces the latest one, and also covers its reads.
+const answersMost = 256
+
+// SourceReads serves the linearizable reads of a shadow, in three steps:
 //
-//  1. The source is asked for its revision, after the read began.
-//  2. This cluster is asked whether it still follows. After a promotion the source's word is void,
-//     and a frozen etcd goes on giving it.
-//  3. The read waits until this member has that revision.
+//  1. It requests the source's revision, after the read has begun.
+//  2. It confirms by a linearizable read in its own cluster that the cluster still follows. After a
+//     promotion the source's revision is meaningless, but a frozen etcd still reports one.
+//  3. It waits until this member has applied that revision.
 //
-// Reads that wait together share a question. One is also asked now and then without any read, to
-// tell how far behind the member is.
+// Reads that wait at the same time share a request. Requests are also sent periodically without any
+// read, to measure the replication lag.
 type SourceReads struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
+	env       *core.Env
+	ports     *Ports
 	views     *state.Views
 	joining   startup
 	linearize func(rank core.Rank, done func(*statemachine.View, error))
 
 	waiting []sourceRead // oldest first
-	// asked counts the questions; the last is under way if asking. The next is not before askAt,
-	// unless a read waits and none has failed.
-	asked   uint64
-	asking  bool
-	askAt   port.Instant
-	at      int // the place of the endpoint to ask
+
+	// asked is the sequence number of the last request.
+	asked uint64
+	// asking is set while that request is in step 1 or 2.
+	asking bool
+	// askAt is when the next request is due. A waiting read triggers it earlier, unless the last
+	// request failed.
+	askAt port.Instant
+	// at is the index of the current endpoint in FollowPorts.Endpoints.
+	at int
+	// problem is FollowStatus.Problem.
 	problem string
-	// answers are those whose revisions this member lacks, oldest first, and head is the highest.
+
+	// answers holds the confirmed responses whose revisions are not applied yet, oldest first.
 	answers []sourceAnswer
-	head    int64
-	// met is the last question whose answer this member has reached, and metAt when that was asked.
+	// head is the highest revision that the source has reported.
+	head int64
+	// met is the last request whose revision is applied. It was sent at metAt.
 	met   uint64
 	metAt port.Instant
 	begun bool // metAt is set
+}
+
+// sourceRead is a read that waits for a revision of the source.
+type sourceRead struct {
+	question uint64 // the first request that is sent after the read began
+	since    port.Instant
+	done     func(*statemachine.View, error)
+}
+
+// sourceAnswer is the source's response to a request.
+type sourceAnswer struct {
+	question uint64
+	at       port.Instant // when the request was sent
+	revision int64
 }
 
 // NewSourceReads returns the linearizable read path of a shadow. linearize reads in its own
@@ -60,41 +85,77 @@ func NewSourceReads(
 	return &SourceReads{env: c, ports: ports, views: v, joining: j, linearize: linearize}
 }
 
-type sourceRead struct {
-	question uint64 // the first whose answer will do
-	since    port.Instant
-	done     func(*statemachine.View, error)
-}
-
-type sourceAnswer struct {
-	question uint64
-	at       port.Instant
-	revision int64
-}
-
-// answersMost bounds the answers of a member that lags. The newest then stands for those before it.
-const answersMost = 256
-
-// Add takes a read that has found this cluster to be a shadow.
+// Add queues a read that has found this cluster to be a shadow. done gets an error, or a pinned
+// view that it must release.
 func (r *SourceReads) Add(done func(*statemachine.View, error)) {
 	if len(r.waiting) >= r.env.Config().MaxPendingRequests {
 		r.env.Later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
-	r.waiting = append(r.waiting, sourceRead{r.asked + 1, r.env.Now(), done})
+	r.waiting = append(r.waiting, sourceRead{question: r.asked + 1, since: r.env.Now(), done: done})
 }
 
+// Tick fails the reads that have timed out.
 func (r *SourceReads) Tick(now port.Instant) {
 	late := 0
-	for late < len(r.waiting) && now.Sub(r.waiting[late].since) >= r.env.Config().RequestTimeout {
+	timeout := r.env.Config().RequestTimeout
+	for late < len(r.waiting) && now.Sub(r.waiting[late].since) >= timeout {
 		late++
 	}
 	r.refuse(late, rpctypes.ErrGRPCTimeout)
 }
 
+// Stop fails all waiting reads.
 func (r *SourceReads) Stop() { r.refuse(len(r.waiting), core.ErrStopped) }
 
-// refuse answers the first n reads.
+var markReadPromoted = mark.Rare("a read waits for the source while its shadow is promoted")
+
+// AfterApply serves the reads that are ready, and sends the next request. After a promotion it
+// restarts the waiting reads as ordinary ones. If the shadow has stopped following, it fails them.
+func (r *SourceReads) AfterApply(uint64) {
+	if r.ports.Follow == nil && len(r.waiting) == 0 {
+		return
+	}
+	if !r.begun {
+		r.begun = true
+		r.metAt = r.env.Now()
+		r.askAt = r.env.Now()
+	}
+	f := r.env.Machine().Published().Following()
+	switch {
+	case !f.Phase.Follows():
+		markReadPromoted.HitIf(len(r.waiting) > 0)
+		for _, one := range r.waiting {
+			r.linearize(core.InternalRank, one.done)
+		}
+		r.waiting = nil
+		r.answers = nil
+	case f.Stopped != "":
+		r.refuse(len(r.waiting), status.Error(codes.FailedPrecondition, "detcd: this shadow has "+
+			"stopped following; its data is stale, and it serves only serializable reads: "+
+			f.Stopped))
+	case r.ports.Follow != nil && !r.env.Stopping():
+		r.serve()
+		r.ask()
+	}
+}
+
+// Status returns this member's status. It is zero if the cluster has never been a shadow.
+func (r *SourceReads) Status() FollowStatus {
+	if r.env.Machine().Phase() == statemachine.NoShadow {
+		return FollowStatus{}
+	}
+	f := r.env.Machine().Following()
+	s := FollowStatus{Phase: f.Phase, Stopped: f.Stopped != "", TermOffset: f.TermOffset}
+	if f.Phase.Follows() && r.begun {
+		s.SourceRevision = r.head
+		s.Problem = r.problem
+		s.Behind = r.env.Clock().Now().Sub(r.metAt)
+	}
+	return s
+}
+
+// refuse fails the n oldest reads.
 func (r *SourceReads) refuse(n int, err error) {
 	for _, one := range r.waiting[:n] {
 		r.env.Later(func() { one.done(nil, err) })
@@ -102,76 +163,64 @@ func (r *SourceReads) refuse(n int, err error) {
 	r.waiting = r.waiting[n:]
 }
 
-var markReadPromoted = mark.Rare("a read waits for the source while its shadow is promoted")
-
-func (r *SourceReads) AfterApply(uint64) {
-	if r.ports.Follow == nil && len(r.waiting) == 0 {
-		return
-	}
-	if !r.begun {
-		r.begun, r.metAt, r.askAt = true, r.env.Now(), r.env.Now()
-	}
-	switch f := r.env.Machine().Published().Following(); {
-	case !f.Phase.Follows():
-		markReadPromoted.HitIf(len(r.waiting) > 0)
-		for _, one := range r.waiting {
-			r.linearize(core.InternalRank, one.done)
-		}
-		r.waiting, r.answers = nil, nil
-	case f.Stopped != "":
-		r.refuse(len(r.waiting), status.Error(codes.FailedPrecondition, "detcd: this shadow has "+
-			"stopped following; its data is stale, and it serves only serializable reads: "+f.Stopped))
-	case r.ports.Follow != nil && !r.env.Stopping():
-		r.serve()
-		r.ask()
-	}
-}
-
-// serve answers the reads whose revision has come.
+// serve completes the reads whose revision is applied.
 func (r *SourceReads) serve() {
 	for len(r.answers) > 0 && r.answers[0].revision <= r.env.Machine().Revision() {
-		r.met, r.metAt, r.answers = r.answers[0].question, r.answers[0].at, r.answers[1:]
+		r.met = r.answers[0].question
+		r.metAt = r.answers[0].at
+		r.answers = r.answers[1:]
 	}
 	for len(r.waiting) > 0 && r.waiting[0].question <= r.met {
-		done, v := r.waiting[0].done, r.views.AcquireView()
+		done := r.waiting[0].done
+		v := r.views.AcquireView()
 		r.waiting = r.waiting[1:]
 		r.env.Later(func() { done(v, nil) })
 	}
 }
 
-// ask asks the source, if that is due.
+// ask requests the source's revision, if a request is due.
 func (r *SourceReads) ask() {
 	wanted := len(r.waiting) > 0 && r.waiting[len(r.waiting)-1].question > r.asked
 	if r.asking || r.env.Now() < r.askAt && (!wanted || r.problem != "") {
 		return
 	}
 	if !wanted && r.joining.Pending() {
-		return // the state may be one from before a promotion, and the endpoints somebody else's
+		// The state may predate a promotion, and the endpoints may belong to another cluster now.
+		return
 	}
-	r.asked, r.asking = r.asked+1, true
-	ports, had := r.ports.Follow, r.env.Machine().Revision()
-	answer, endpoint := sourceAnswer{question: r.asked, at: r.env.Now()}, ports.Endpoints[r.at]
+	r.asked++
+	r.asking = true
+	ports := r.ports.Follow
+	had := r.env.Machine().Revision()
+	answer := sourceAnswer{question: r.asked, at: r.env.Now()}
+	endpoint := ports.Endpoints[r.at]
 	ports.Source.Ask(endpoint, follow.HeadRequest(), func(m proto.Message, err error) {
 		response, _ := m.(*pb.RangeResponse)
 		if err == nil {
-			err = follow.CheckHead(response.GetHeader(), r.env.Machine().Published().Following(), had)
+			following := r.env.Machine().Published().Following()
+			err = follow.CheckHead(response.GetHeader(), following, had)
 		}
 		if err != nil {
 			r.at = (r.at + 1) % len(ports.Endpoints)
-			r.asking, r.problem = false, endpoint+": "+err.Error()
+			r.asking = false
+			r.problem = endpoint + ": " + err.Error()
 			r.askAt = r.env.Now().Add(r.env.Config().Limits.FollowInterval / 10)
 			return
 		}
 		answer.revision = response.GetHeader().GetRevision()
-		r.head, r.problem = max(r.head, answer.revision), ""
+		r.head = max(r.head, answer.revision)
+		r.problem = ""
 		r.confirm(answer)
 	})
 }
 
-// confirm counts an answer, once this member has all that its own cluster has done since.
+// confirm accepts a response after a linearizable read in this cluster, so that this member has
+// applied any promotion that preceded the response.
 func (r *SourceReads) confirm(answer sourceAnswer) {
 	r.linearize(core.InternalRank, func(v *statemachine.View, err error) {
-		if r.asking, r.askAt = false, r.env.Now(); err != nil {
+		r.asking = false
+		r.askAt = r.env.Now()
+		if err != nil {
 			return
 		}
 		v.Release()
@@ -182,17 +231,4 @@ func (r *SourceReads) confirm(answer sourceAnswer) {
 		}
 		r.answers = append(r.answers, answer)
 	})
-}
-
-func (r *SourceReads) Status() FollowStatus {
-	if r.env.Machine().Phase() == statemachine.NoShadow {
-		return FollowStatus{}
-	}
-	f := r.env.Machine().Following()
-	s := FollowStatus{Phase: f.Phase, Stopped: f.Stopped != "", TermOffset: f.TermOffset}
-	if f.Phase.Follows() && r.begun {
-		s.SourceRevision, s.Problem = r.head, r.problem
-		s.Behind = r.env.Clock().Now().Sub(r.metAt)
-	}
-	return s
 }

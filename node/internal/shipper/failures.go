@@ -22,6 +22,7 @@ const (
 	taskEtcd
 	taskPrune
 	taskFormat
+	// TaskIntact is the check that no uploaded object is missing. It indexes BackupStatus.Failing.
 	TaskIntact
 	taskCount
 )
@@ -48,21 +49,21 @@ func (b BackupStatus) Causes() iter.Seq2[string, bool] {
 	}
 }
 
-// taskFailures has the last error of each task, and how often in a row it has failed.
+// taskFailures has the last error of each task, and the number of its consecutive failures.
 type taskFailures struct {
 	problems [taskCount]string
 	streak   [taskCount]int
 }
 
-// report records the result of a task, and logs changes. It returns whether the task succeeded.
-func (f *taskFailures) report(c *core.Env, t task, err error) (ok bool) {
+// report records the result of a task. It logs the first failure, and the recovery.
+func (f *taskFailures) report(c *core.Env, t task, err error) {
 	if err == nil {
 		if f.streak[t] > 0 {
 			c.Log(port.Info, "the backup bucket is accessible again", "task", tasks[t].action)
 		}
 		f.problems[t] = ""
 		f.streak[t] = 0
-		return true
+		return
 	}
 	if f.streak[t] == 0 {
 		c.Log(port.Warn, "backups fail and will be retried; writes are not affected",
@@ -70,10 +71,9 @@ func (f *taskFailures) report(c *core.Env, t task, err error) (ok bool) {
 	}
 	f.problems[t] = "can't " + tasks[t].action + ": " + err.Error()
 	f.streak[t]++
-	return false
 }
 
-// backoff is the pause after a failure. It starts short, so that a single error raises no alert.
+// backoff returns the delay after a failure. It starts short, so that one error raises no alert.
 func (f *taskFailures) backoff(t task, first, limit time.Duration) time.Duration {
 	pause := first
 	for i := 1; i < f.streak[t] && pause < limit; i++ {

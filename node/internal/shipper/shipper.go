@@ -15,55 +15,34 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// BackupPorts are what a member needs to ship its log to a bucket. All are required, and so is
+// readTries is the number of failed WAL reads after which entries count as lost. The process may
+// briefly be out of file descriptors, and the tail of a WAL that is being written may look damaged.
+const readTries = 3
+
+// BackupPorts are the ports that a member needs for continuous backup. All are required, and so is
 // Ports.Calendar.
 type BackupPorts struct {
 	Bucket port.Bucket
-	// LogLane uploads the log. BaseLane uploads whole states and prunes, which may take long.
-	LogLane, BaseLane port.Lane
-	// NewHistory makes a name that no history has had: random letters and digits.
+	// LogLane uploads the log.
+	LogLane port.Lane
+	// BaseLane uploads full backups and prunes, which may take long.
+	BaseLane port.Lane
+	// NewHistory returns a unique name for a history, made of random letters and digits.
 	NewHistory func() string
 }
 
-// BackupStatus is how the backups stand.
+// BackupStatus is the status of continuous backup at one member.
 type BackupStatus struct {
-	// On says that this member was given a bucket. Else all other fields are zero.
+	// On is set if the member has a bucket. Otherwise all fields are zero.
 	On bool
-	// History is the name of the cluster's backups in the bucket; empty: it has none yet.
+	// History is the name of the cluster's backups in the bucket, or empty if there is none yet.
 	History string
-	// Unshipped is the age of the oldest entry that is not known to be in the bucket; 0: none is.
+	// Unshipped is the age of the oldest entry that is not known to be in the bucket, or 0.
 	Unshipped time.Duration
-	// Problem describes all current failures. Only a leader knows of any.
+	// Problem describes all current failures. Only the leader reports any.
 	Problem string
-
+	// Failing flags the tasks that currently fail. Causes names them.
 	Failing [taskCount]bool
-}
-
-// Shipper is the duty to ship committed entries to a bucket: see archive/DESIGN.md. The leader
-// ships. The others keep the log that is not shipped, and tell how old it is.
-type Shipper struct {
-	env    *core.Env
-	ports  *Ports
-	views  *state.Views
-	writer *raftlog.Log
-	// formatObstacle explains why the format version stays too old for backups.
-	formatObstacle func() error
-	propose        func(*statemachine.ShipNote, int64, func(core.Applied, error))
-
-	run   *shipRun // nil unless this member leads a cluster that has a history
-	bases bases
-	// blocked is why this leader can't start a run.
-	blocked taskFailures
-	// busy says that the log's lane has work, maybe of a run that is over. Nothing is queued
-	// behind it, so a bucket that hangs costs no memory.
-	busy bool
-	// noting says that a note is on its way into the log.
-	noting bool
-	// level is the last time at which nothing waited or more was shipped, or this member's first
-	// tick. shipped is the state's at the last tick.
-	level   port.Instant
-	shipped uint64
-	ticked  bool
 }
 
 // Ports are the ports of continuous backup.
@@ -73,12 +52,44 @@ type Ports struct {
 	Calendar port.Calendar
 }
 
-// Hooks are what continuous backup asks other layers.
+func (p *Ports) unixMs() int64 { return p.Calendar.Date().UnixMilli() }
+
+// Hooks are the queries that continuous backup makes of other layers.
 type Hooks struct {
 	// FormatObstacle explains why the format version stays too old for backups, or returns nil.
 	FormatObstacle func() error
 	// LowOnSpace reports that the member is not known to have space for more data.
 	LowOnSpace func() bool
+}
+
+// Shipper is the continuous backup task. The leader uploads. The other members retain the entries
+// that are not uploaded, and report their age.
+type Shipper struct {
+	env    *core.Env
+	ports  *Ports
+	views  *state.Views
+	writer *raftlog.Log
+	// formatObstacle is Hooks.FormatObstacle.
+	formatObstacle func() error
+	// propose is core.Proposer.ProposeBackupNote.
+	propose func(*statemachine.ShipNote, int64, func(core.Applied, error))
+
+	run   *shipRun // nil unless this member leads a cluster that has a history
+	bases bases
+	// blocked records why this leader cannot start a run.
+	blocked taskFailures
+	// busy is set while the log lane has a job, possibly of an earlier run. Nothing is queued
+	// behind that job, so a bucket that hangs costs no memory.
+	busy bool
+	// noting is set while the proposal of a note is in flight.
+	noting bool
+
+	// level is the last time at which the backups were up to date or advanced. Initially it is the
+	// time of the first tick.
+	level port.Instant
+	// shipped is statemachine.Shipping.Shipped as of the last tick.
+	shipped uint64
+	ticked  bool
 }
 
 // New returns the continuous backup task.
@@ -103,54 +114,69 @@ func (s *Shipper) RequestFullBackup() {
 	}
 }
 
-// Activity reports whether the log worker is busy, and whether a full backup pins a view.
-func (s *Shipper) Activity() (logBusy, pinsView bool) { return s.busy, s.bases.held != nil }
-
-// shipRun is what one leader knows of one history in one term.
-type shipRun struct {
-	history string
-	// Survey is what was found in the bucket, and what was put there since. Tip is what a restore
-	// reaches.
-	archive.Survey
-	surveyed bool
-	// sent is where the next object of the log begins. It is ahead of Tip while the base that
-	// follows a gap is on its way. Index 0: there is no log to go on with.
-	sent archive.Point
-	// offered is the last entry that this leader, or one before it, may have uploaded.
-	offered uint64
-	// forked says that the bucket has entries which this log has not had.
-	forked bool
-	// unnoted is where the bucket ended at first, if no leader had noted that. Mostly one has died
-	// before it could. But the entries may be of another log, so a base is to follow them.
-	unnoted uint64
-	// unread is how often in a row the log could not be read.
-	unread int
-
-	reader                  *wal.EntryReader // touched by the lane only
-	shipAt, surveyAt        port.Instant
-	baseAt, etcdAt, pruneAt port.Instant // not before then
-	probeAt                 port.Instant
-	missingUntil            port.Instant // missing objects are reported at least until then
-	taskFailures
+// Activity reports whether the log lane is busy, and whether a full backup pins a view.
+func (s *Shipper) Activity() (logBusy, pinsView bool) {
+	return s.busy, s.bases.held != nil
 }
 
+// NeedsAfter returns the index after which the backups need the WAL, or 0 if they do not need it.
+func (s *Shipper) NeedsAfter() uint64 {
+	switch {
+	case s.ports.Backup == nil:
+		return 0
+	case s.run != nil && s.run.surveyed:
+		return s.run.sent.Index
+	}
+	return s.env.Machine().Shipping().Shipped
+}
+
+// Status returns the status of the backups, as far as this member knows it.
+func (s *Shipper) Status() (b BackupStatus) {
+	b.On = s.ports.Backup != nil
+	if !b.On || !s.ticked {
+		return b
+	}
+	state := s.env.Machine().Shipping()
+	b.History = state.History
+	if b.History == "" || state.Behind() {
+		// The replicated timestamp survives a restart. The local one is used if there is none, or
+		// if it came from a clock that was ahead.
+		waited := s.ports.unixMs() - state.SinceUnixMs
+		if state.SinceUnixMs > 0 && waited >= 0 {
+			b.Unshipped = time.Duration(waited) * time.Millisecond
+		} else {
+			b.Unshipped = s.env.Clock().Now().Sub(s.level)
+		}
+	}
+	if s.run != nil {
+		s.run.describe(&b)
+	} else {
+		s.blocked.describe(&b)
+	}
+	return b
+}
+
+// BeginTerm ends the run of the previous term. Jobs that are on a lane continue.
 func (s *Shipper) BeginTerm(uint64) {
 	s.run = nil
 	s.blocked = taskFailures{}
 }
 
+// Stop ends the run, and tries to abort the full backup in flight.
 func (s *Shipper) Stop() {
 	s.run = nil
 	s.bases.giveUp()
 }
 
+// Tick tracks the progress of the backups. At the leader it also starts the work that is due.
 func (s *Shipper) Tick(now port.Instant) {
 	if s.ports.Backup == nil {
 		return
 	}
 	state := s.env.Machine().Shipping()
 	if !s.ticked || state.History != "" && !state.Behind() || state.Shipped > s.shipped {
-		s.level, s.ticked = now, true
+		s.level = now
+		s.ticked = true
 	}
 	s.shipped = state.Shipped
 	s.bases.watch()
@@ -164,26 +190,34 @@ func (s *Shipper) Tick(now port.Instant) {
 	}
 	s.blocked.report(s.env, taskFormat, nil)
 	if state.History == "" {
-		if s.run = nil; !s.noting {
+		s.run = nil
+		if !s.noting {
 			s.note(statemachine.ShipNote{History: s.ports.Backup.NewHistory()}, s.ports.unixMs())
 		}
 		return
 	}
 	if s.run == nil || s.run.history != state.History {
-		s.run = &shipRun{history: state.History, reader: s.writer.NewEntryReader(),
-			offered: s.writer.LastTermStart() - 1,
-			shipAt:  now, surveyAt: now, baseAt: now, etcdAt: now, pruneAt: now}
+		s.run = &shipRun{
+			history:  state.History,
+			reader:   s.writer.NewEntryReader(),
+			offered:  s.writer.LastTermStart() - 1,
+			shipAt:   now,
+			surveyAt: now,
+			baseAt:   now,
+			etcdAt:   now,
+			pruneAt:  now,
+		}
 	}
 	s.advance(s.run, now)
 }
 
-// advance begins what is due.
+// advance proposes a note and starts the jobs that are due.
 func (s *Shipper) advance(r *shipRun, now port.Instant) {
 	if r.forked {
 		s.note(statemachine.ShipNote{History: r.history, Ends: true}, s.ports.unixMs())
 		return
 	}
-	// A note would make the next leader trust entries for which this one still owes a base.
+	// A note would make the next leader trust entries that still need a full backup after them.
 	owesBase := r.Base.Index > 0 && r.Base.Index <= r.unnoted
 	if r.surveyed && !owesBase && r.Tip.Index != s.env.Machine().Shipping().Shipped {
 		at := r.Tip.UnixMs
@@ -195,7 +229,7 @@ func (s *Shipper) advance(r *shipRun, now port.Instant) {
 	switch {
 	case s.busy:
 	case now >= r.surveyAt && (!r.surveyed || !s.bases.busy && r.sent.Index > 0):
-		// Not between a gap and its base: the survey would lead back before the gap.
+		// No survey runs between a gap and its full backup: it would rewind to before the gap.
 		s.survey(r)
 	case r.surveyed && now >= r.shipAt:
 		s.ship(r, now)
@@ -203,14 +237,13 @@ func (s *Shipper) advance(r *shipRun, now port.Instant) {
 	if r.surveyed && r.Tip.Index > 0 && now >= r.pruneAt {
 		s.bases.prune(r)
 	}
-	if r.surveyed && r.Base.Index > 0 && now >= r.probeAt && (now < r.surveyAt || r.sent.Index == 0) {
+	if r.surveyed && r.Base.Index > 0 && now >= r.probeAt &&
+		(now < r.surveyAt || r.sent.Index == 0) {
 		s.bases.probe(r)
 	}
 }
 
-func (p *Ports) unixMs() int64 { return p.Calendar.Date().UnixMilli() }
-
-// note proposes a note, unless one is on its way. What comes to nothing is due again.
+// note proposes a note, unless one is in flight. If the proposal fails, a later tick repeats it.
 func (s *Shipper) note(n statemachine.ShipNote, unixMs int64) {
 	if !s.noting {
 		s.noting = true
@@ -224,32 +257,40 @@ var (
 	markReread = mark.Rare("entries are shipped from before what raft knows of the log")
 )
 
-// survey finds out where the backups end: at the beginning of a term, and then now and again, as
-// somebody may have removed objects.
+// survey lists the bucket to find where the backups end. It runs at the start of a term, and then
+// periodically, as objects may have been deleted.
 func (s *Shipper) survey(r *shipRun) {
-	bucket, history := s.ports.Backup.Bucket, r.history
+	bucket := s.ports.Backup.Bucket
+	history := r.history
 	var found archive.Survey
 	var err error
 	s.busy = true
 	s.ports.Backup.LogLane.Run(func() { found, err = archive.TakeSurvey(bucket, history) }, func() {
-		// From now: a list that takes long to fail must leave the log its turn.
-		s.busy, r.surveyAt = false, s.env.Now().Add(s.env.Config().Limits.ShipInterval)
-		if s.run != r || !r.report(s.env, taskSurvey, err) {
+		s.busy = false
+		// The delay starts now, so that a listing that fails slowly does not starve log uploads.
+		r.surveyAt = s.env.Now().Add(s.env.Config().Limits.ShipInterval)
+		if s.run != r {
 			return
 		}
-		// Either there is a later leader, and no note of this one is committed any more, or a
-		// cluster was started from copies of the disks.
-		if r.forked = found.Highest > r.offered; r.forked {
+		r.report(s.env, taskSurvey, err)
+		if err != nil {
+			return
+		}
+		r.forked = found.Highest > r.offered
+		if r.forked {
+			// Either there is a newer leader, and this one can commit no more notes, or a cluster
+			// was started from copies of the disks.
 			markForked.Hit()
-			s.env.Log(port.Warn, "the bucket has entries that are not in this leader's Raft log; if "+
-				"it is still the leader, backups continue as a new history", "history", history)
+			s.env.Log(port.Warn, "the bucket has entries that are not in this leader's Raft log; "+
+				"if it is still the leader, backups continue as a new history", "history", history)
 			return
 		}
 		if !r.surveyed && found.Tip.Index > s.env.Machine().Shipping().Shipped {
 			r.unnoted = found.Tip.Index
 		}
-		// The uploads that follow repair the newest state, not the past. So the problem stays for
-		// a survey interval, long enough for an alert, even if the next survey comes early.
+		// Later uploads make the latest state restorable again, but not earlier ones. So missing
+		// objects are reported for a survey interval, which is long enough for an alert, even if
+		// the next survey runs early.
 		uploaded := r.Tip.Index
 		if !r.surveyed {
 			uploaded = s.env.Machine().Shipping().Shipped
@@ -267,20 +308,8 @@ func (s *Shipper) survey(r *shipRun) {
 	})
 }
 
-// take goes on from what a survey has found. That may be an upload whose answer was lost: it is
-// not tried again, so its problem ends here.
-func (r *shipRun) take(c *core.Env, found archive.Survey) {
-	for t, arrived := range [...]bool{taskLog: found.Tip.Index > r.Tip.Index,
-		taskBase: found.Base.Index > r.Base.Index, taskEtcd: found.Etcd.Index > r.Etcd.Index} {
-		if arrived {
-			r.report(c, task(t), nil)
-		}
-	}
-	r.Survey, r.sent, r.surveyed = found, found.Tip, true
-}
-
-// ship uploads the entries up to the published state, and then that state if a base is due. Where
-// the log does not lead on from the backups, it begins with the base.
+// ship uploads the entries up to the published view, and then the view itself if that is due. After
+// a gap it starts with the full backup.
 func (s *Shipper) ship(r *shipRun, now port.Instant) {
 	if r.sent.Index > 0 && r.sent.Index < s.writer.Segments()[0].Before {
 		s.lose(r, wal.ErrGone)
@@ -305,36 +334,46 @@ func (s *Shipper) ship(r *shipRun, now port.Instant) {
 	}
 }
 
-// readTries is how often entries are read before they count as lost. The process may be out of
-// descriptors for a moment, and the end of a log that is being written may look damaged.
-const readTries = 3
-
-// uploadLog uploads the entries up to a point. held says that a state of that point is to follow:
-// only then, so that no leader finds a base with a gap before it that need not be.
+// uploadLog uploads the entries up to a point. held means that the state at that point is pinned.
+// It is uploaded only after the entries, so that no leader finds an avoidable gap before it.
 func (s *Shipper) uploadLog(r *shipRun, to archive.Point, stateHash uint64, held bool) {
 	from := r.sent
 	o := archive.Object{History: r.history, Kind: archive.Log, First: from.Index + 1, Point: to}
-	content := logContent{object: o, stateHash: stateHash, log: s.writer,
-		readBytes: int64(s.env.Config().Limits.ReadBackChunks * s.env.Config().ChunkBytes)}
+	content := logContent{
+		object:    o,
+		stateHash: stateHash,
+		log:       s.writer,
+		readBytes: int64(s.env.Config().Limits.ReadBackChunks * s.env.Config().ChunkBytes),
+	}
 	if from.Index >= s.writer.Floor() {
-		content.reader, content.terms = r.reader, s.writer.TermsFrom(from.Index)
+		content.reader = r.reader
+		content.terms = s.writer.TermsFrom(from.Index)
 	}
 	markReread.HitIf(content.reader == nil)
 	bucket := s.ports.Backup.Bucket
 	var err error
-	s.busy, r.offered = true, max(r.offered, to.Index)
-	s.ports.Backup.LogLane.Run(func() { o.Stored, err = bucket.Put(o.Name(), content.write) }, func() {
+	s.busy = true
+	r.offered = max(r.offered, to.Index)
+	s.ports.Backup.LogLane.Run(func() {
+		o.Stored, err = bucket.Put(o.Name(), content.write)
+	}, func() {
 		s.busy = false
 		var unread *unreadError
 		switch {
 		case s.run != r || r.sent != from:
 		case errors.As(err, &unread):
-			if r.unread++; r.unread >= readTries || errors.Is(unread.error, wal.ErrGone) {
+			r.unread++
+			if r.unread >= readTries || errors.Is(unread.error, wal.ErrGone) {
 				s.lose(r, unread.error)
 			}
-		case r.report(s.env, taskLog, err):
+		case err != nil:
+			r.report(s.env, taskLog, err)
+		default:
+			r.report(s.env, taskLog, nil)
 			r.unread = 0
-			if r.sent, r.LogStored = to, r.LogStored+o.Stored; r.Tip == from {
+			r.sent = to
+			r.LogStored += o.Stored
+			if r.Tip == from {
 				r.Tip = to
 			}
 			if held {
@@ -348,45 +387,73 @@ func (s *Shipper) uploadLog(r *shipRun, to archive.Point, stateHash uint64, held
 	})
 }
 
-// lose gives up the entries after those that were sent. The gap shows in the names of the objects.
+// lose skips the entries that are not uploaded, and makes a full backup due. The object names show
+// the gap.
 func (s *Shipper) lose(r *shipRun, why error) {
 	markGap.Hit()
-	s.env.Log(port.Warn, "the backups have a gap: entries were purged from the WAL before they were "+
-		"uploaded. A new full backup follows; `detcdutl backup list` shows what can be restored",
-		"after-revision", r.sent.Revision, "after-entry", r.sent.Index, "error", why)
-	r.sent, r.shipAt, r.baseAt = archive.Point{}, s.env.Now(), s.env.Now()
+	s.env.Log(port.Warn, "the backups have a gap: entries were purged from the WAL before they "+
+		"were uploaded. A new full backup follows; `detcdutl backup list` shows what can be "+
+		"restored", "after-revision", r.sent.Revision, "after-entry", r.sent.Index, "error", why)
+	r.sent = archive.Point{}
+	r.shipAt = s.env.Now()
+	r.baseAt = s.env.Now()
 }
 
-// NeedsAfter returns the index after which the log is wanted for the backups; 0: it is not.
-func (s *Shipper) NeedsAfter() uint64 {
-	switch {
-	case s.ports.Backup == nil:
-		return 0
-	case s.run != nil && s.run.surveyed:
-		return s.run.sent.Index
-	}
-	return s.env.Machine().Shipping().Shipped
+// shipRun is a leader's state for one history in one term.
+type shipRun struct {
+	// Survey is the last listing of the bucket, updated by the uploads since then. Its Tip is the
+	// last point that can be restored.
+	archive.Survey
+	taskFailures
+
+	history  string
+	surveyed bool
+	// sent is the point after which the next log object starts. It is ahead of Tip while the full
+	// backup after a gap is in flight. Its Index is 0 if there is no uploaded log to continue.
+	sent archive.Point
+	// offered is the last entry that this leader or an earlier one may have uploaded.
+	offered uint64
+	// forked is set if the bucket has entries that were never in this member's log.
+	forked bool
+	// unnoted is the Tip of the first survey, if no note covered it. Usually a leader crashed
+	// before its note. But the entries may be from another log, so a full backup must follow them.
+	unnoted uint64
+	// unread counts the consecutive failures to read the WAL.
+	unread int
+	// reader is used only on the lane.
+	reader *wal.EntryReader
+
+	// The earliest time for each job.
+	shipAt   port.Instant
+	surveyAt port.Instant
+	baseAt   port.Instant
+	etcdAt   port.Instant
+	pruneAt  port.Instant
+	probeAt  port.Instant
+
+	// missingUntil is the earliest time at which a report of missing objects is cleared.
+	missingUntil port.Instant
 }
 
-func (s *Shipper) Status() (b BackupStatus) {
-	if b.On = s.ports.Backup != nil; !b.On || !s.ticked {
-		return b
+// needsBase reports whether new writes count as backed up only after another full backup.
+func (r *shipRun) needsBase() bool {
+	return r.sent.Index == 0 || r.Base.Index <= r.unnoted
+}
+
+// take continues from the result of a survey. The survey may show an upload whose response was
+// lost. That upload is not retried, so its failure is cleared here.
+func (r *shipRun) take(c *core.Env, found archive.Survey) {
+	advanced := [...]bool{
+		taskLog:  found.Tip.Index > r.Tip.Index,
+		taskBase: found.Base.Index > r.Base.Index,
+		taskEtcd: found.Etcd.Index > r.Etcd.Index,
 	}
-	state := s.env.Machine().Shipping()
-	if b.History = state.History; b.History == "" || state.Behind() {
-		// The state's time outlasts a restart. This member's own serves where that has none, or
-		// where the clock that gave it was ahead.
-		waited := s.ports.unixMs() - state.SinceUnixMs
-		if state.SinceUnixMs > 0 && waited >= 0 {
-			b.Unshipped = time.Duration(waited) * time.Millisecond
-		} else {
-			b.Unshipped = s.env.Clock().Now().Sub(s.level)
+	for t, arrived := range advanced {
+		if arrived {
+			r.report(c, task(t), nil)
 		}
 	}
-	if s.run != nil {
-		s.run.describe(&b)
-	} else {
-		s.blocked.describe(&b)
-	}
-	return b
+	r.Survey = found
+	r.sent = found.Tip
+	r.surveyed = true
 }

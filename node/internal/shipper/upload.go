@@ -16,30 +16,30 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// This file has the contents of objects, as lanes write them into the bucket.
-
-// logContent is committed entries. They are read back from the disk, a piece at a time.
+// logContent produces a log object on a lane. It reads committed entries from the WAL in chunks.
 type logContent struct {
 	object    archive.Object
 	stateHash uint64
-	// reader goes on where it has stopped, but needs the entries' terms. It is nil where raft has
-	// forgotten these, as after a restart: then the segments on the disk are read from their start.
+	// reader resumes where it stopped, but needs the terms of the entries. It is nil if these are
+	// no longer known, as after a restart. The WAL is then replayed from its first segment.
 	reader    *wal.EntryReader
 	terms     func(index uint64) uint64
 	readBytes int64
 	log       *raftlog.Log
 }
 
-// unreadError says that entries can't be had from the log. It is no fault of the bucket.
+// unreadError is a failure to read entries from the WAL, as opposed to a failure of the bucket.
 type unreadError struct{ error }
 
+// errAllRead ends the read after the object's last entry.
 var errAllRead = errors.New("all entries are read")
 
 func (c *logContent) write(to io.Writer) error {
 	w := archive.NewLogWriter(to, c.object)
 	var unwritten error
 	err := c.read(func(e *raftpb.Entry) error {
-		if unwritten = w.Add(e); unwritten == nil && e.GetIndex() == c.object.Index {
+		unwritten = w.Add(e)
+		if unwritten == nil && e.GetIndex() == c.object.Index {
 			return errAllRead
 		}
 		return unwritten
@@ -53,7 +53,7 @@ func (c *logContent) write(to io.Writer) error {
 	return &unreadError{cmp.Or(err, wal.ErrGone)}
 }
 
-// read tells visit the entries until that returns an error.
+// read calls visit for each entry, until visit returns an error.
 func (c *logContent) read(visit func(*raftpb.Entry) error) error {
 	if c.reader == nil {
 		return c.log.Replay(c.object.First-1, visit)
@@ -70,42 +70,50 @@ func (c *logContent) read(visit func(*raftpb.Entry) error) error {
 	}
 }
 
-// stateContent is a whole state. A turn can take it away while the lane waits for the bucket.
+// stateContent produces a full backup or an etcd snapshot file on a lane. The event loop can revoke
+// its view while the lane waits for the bucket.
 type stateContent struct {
 	object archive.Object
-	// size and compacted are the view's.
+	// size and compacted are the size and the compaction revision of the view.
 	size, compacted int64
 
-	use      atomic.Uint32 // who has the rest
+	// use guards the fields below.
+	use      atomic.Uint32
 	view     *statemachine.View
 	snapshot *statemachine.SnapshotReader // pins the view
 	etcd     *backup.Writer
 }
 
-// Who has a stateContent.
+// The values of stateContent.use.
 const (
-	contentFree = iota
-	contentRead
-	contentRevoked
+	contentFree    = iota // the lane may read, or the event loop may revoke
+	contentRead           // the lane is reading
+	contentRevoked        // the view is released
 )
 
 var errRevoked = errors.New("full backup aborted: the bucket is too slow and the upload kept " +
 	"compacted revisions in memory, or the member is stopping")
 
 func newStateContent(o archive.Object, view *statemachine.View, l *core.Limits) *stateContent {
-	c := &stateContent{object: o, compacted: view.CompactRevision(), view: view,
-		snapshot: l.SnapshotOf(view)}
+	c := &stateContent{
+		object:    o,
+		compacted: view.CompactRevision(),
+		view:      view,
+		snapshot:  l.SnapshotOf(view),
+	}
 	c.size, _ = view.Sizes()
 	return c
 }
 
-// revoke lets go of the view, unless the lane reads it just now, or that was done.
+// revoke releases the view. It reports false if the lane is reading it, or it is already released.
 func (c *stateContent) revoke() bool {
 	if !c.use.CompareAndSwap(contentFree, contentRevoked) {
 		return false
 	}
 	_ = c.snapshot.Close() // never fails
-	c.view, c.snapshot, c.etcd = nil, nil, nil
+	c.view = nil
+	c.snapshot = nil
+	c.etcd = nil
 	return true
 }
 
@@ -130,16 +138,19 @@ func (c *stateContent) write(to io.Writer) error {
 	}
 }
 
+// read reads the next chunk of the object. The caller must have set contentRead.
 func (c *stateContent) read(piece []byte) (n int, err error) {
 	if c.object.Kind == archive.Base {
 		return c.snapshot.Read(piece)
 	}
 	if c.etcd == nil {
-		if c.etcd, err = backup.NewWriter(c.view); err != nil {
+		c.etcd, err = backup.NewWriter(c.view)
+		if err != nil {
 			return 0, err
 		}
 	}
-	if part := c.etcd.Next(len(piece)); part != nil {
+	part := c.etcd.Next(len(piece))
+	if part != nil {
 		return copy(piece, part), nil
 	}
 	return 0, cmp.Or(c.etcd.Err(), io.EOF)

@@ -1,0 +1,22 @@
+// Package shipper implements continuous backup: the leader uploads committed entries and periodic
+// full backups to a bucket, and prunes old ones. node/archive/DESIGN.md describes the design.
+//
+// The leader learns where the backups end from a survey, which lists the bucket. It records its
+// progress in the Raft log with notes. Followers use the notes to retain the entries that are not
+// uploaded, and to report their age. A full backup is called a base, as in package archive.
+//
+// # Invariants
+//
+// A note covers only entries that can be restored. A gap in the uploaded log is followed by a full
+// backup. A leader that finds foreign entries in the bucket starts a new history. The bucket never
+// blocks the member: each lane has at most one job, and a full backup is aborted if its view pins
+// too much memory.
+//
+// Package archive defines the objects and their names, package storage retains the WAL, and package
+// offline restores.
+//
+// # Concurrency
+//
+// All methods of [Shipper] run on the event loop. The bucket is accessed only on the two lanes of
+// [BackupPorts]. The event loop and a lane share the view of a full backup under an atomic flag.
+package shipper

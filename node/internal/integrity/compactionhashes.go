@@ -34,106 +34,106 @@ type CompactionHashes struct {
 	ports *Ports
 	views *state.Views
 
-	// before is a pinned view from before the last compaction of this turn, or nil.
-	before *statemachine.View
+	// pinned is a pinned view from before the last compaction of this turn, or nil.
+	pinned *statemachine.View
 	// hashing is set while the lane hashes a view.
 	hashing bool
-	// next is the view to hash afterwards, at revision nextTo, or nil. A later compaction replaces
-	// it, so some are skipped if compactions outpace the lane.
-	next   *statemachine.View
-	nextTo int64
+	// next is the view to hash afterwards, at revision nextRevision, or nil. A later compaction
+	// replaces it, so some are skipped if compactions outpace the lane.
+	next         *statemachine.View
+	nextRevision int64
 	// known is sorted by revision. It is never modified in place, as callers of Known retain it.
 	known []PointHash
 }
 
 // NewCompactionHashes returns the task that hashes the history at each compaction.
-func NewCompactionHashes(c *core.Env, ports *Ports, v *state.Views) *CompactionHashes {
-	return &CompactionHashes{env: c, ports: ports, views: v}
+func NewCompactionHashes(env *core.Env, ports *Ports, views *state.Views) *CompactionHashes {
+	return &CompactionHashes{env: env, ports: ports, views: views}
 }
 
 // Known returns the recorded hashes by ascending revision. Callers must not modify them.
-func (p *CompactionHashes) Known() []PointHash { return p.known }
+func (c *CompactionHashes) Known() []PointHash { return c.known }
 
 // BeforeCompaction pins the published view, which is that of the previous turn. It must be called
 // before each compaction is applied. A second compaction in the same turn is skipped.
-func (p *CompactionHashes) BeforeCompaction() {
-	p.settle()
-	v := p.views.AcquireView()
-	if v.CompactRevision() != p.env.Machine().CompactRevision() {
+func (c *CompactionHashes) BeforeCompaction() {
+	c.maybeHash()
+	v := c.views.AcquireView()
+	if v.CompactRevision() != c.env.Machine().CompactRevision() {
 		v.Release()
 		return
 	}
-	p.before = v
+	c.pinned = v
 }
 
 // AfterApply handles the last compaction of the turn. The state machine is still the one that
 // applied it: once Raft accepts a snapshot, nothing is applied until a later turn installs it.
-func (p *CompactionHashes) AfterApply(uint64) { p.settle() }
+func (c *CompactionHashes) AfterApply(uint64) { c.maybeHash() }
 
 // Stop releases the waiting views. A view that is being hashed is released when the lane is done.
-func (p *CompactionHashes) Stop() {
-	for _, v := range []*statemachine.View{p.before, p.next} {
+func (c *CompactionHashes) Stop() {
+	for _, v := range []*statemachine.View{c.pinned, c.next} {
 		if v != nil {
 			v.Release()
 		}
 	}
-	p.before = nil
-	p.next = nil
+	c.pinned = nil
+	c.next = nil
 }
 
-var markPointPassed = mark.Rare("a compaction is not hashed, as the next one has come")
+var markHashSkipped = mark.Rare("a compaction is not hashed, as the next one has come")
 
-// settle starts or queues the hash of the compaction that was applied last, if there is one.
-func (p *CompactionHashes) settle() {
-	v := p.before
-	to := p.env.Machine().CompactRevision()
-	p.before = nil
+// maybeHash starts or queues the hash of the compaction that was applied last, if there is one.
+func (c *CompactionHashes) maybeHash() {
+	v := c.pinned
+	revision := c.env.Machine().CompactRevision()
+	c.pinned = nil
 	if v == nil {
 		return
 	}
-	if v.Revision() < to || to <= 0 || p.env.Stopping() || p.env.Err() != nil {
+	if v.Revision() < revision || revision <= 0 || c.env.Stopping() || c.env.Err() != nil {
 		v.Release() // for example, the compaction's revision was created in this turn
 		return
 	}
-	if !p.hashing {
-		p.hash(v, to)
+	if !c.hashing {
+		c.hash(v, revision)
 		return
 	}
-	if p.next != nil {
-		markPointPassed.Hit()
-		p.next.Release()
+	if c.next != nil {
+		markHashSkipped.Hit()
+		c.next.Release()
 	}
-	p.next = v
-	p.nextTo = to
+	c.next = v
+	c.nextRevision = revision
 }
 
 // hash hashes v at a revision on the lane, releases v, and continues with the queued view.
-func (p *CompactionHashes) hash(v *statemachine.View, to int64) {
-	p.hashing = true
-	h := PointHash{Revision: to}
+func (c *CompactionHashes) hash(v *statemachine.View, revision int64) {
+	c.hashing = true
+	h := PointHash{Revision: revision}
 	var err error
-	p.ports.ScrubLane.Run(func() { h.Hash, h.Compacted, err = v.HashKV(to) }, func() {
+	c.ports.ScrubLane.Run(func() { h.Hash, h.Compacted, err = v.HashKV(revision) }, func() {
 		v.Release()
-		p.hashing = false
+		c.hashing = false
 		if err == nil {
-			p.remember(h)
+			c.record(h)
 		}
-		if next := p.next; next != nil {
-			p.next = nil
-			p.hash(next, p.nextTo)
+		if next := c.next; next != nil {
+			c.next = nil
+			c.hash(next, c.nextRevision)
 		}
 	})
 }
 
-func (p *CompactionHashes) remember(h PointHash) {
-	known := append(slices.Clone(p.known), h)
-	p.known = known[max(0, len(known)-MaxCompactionHashes):]
+func (c *CompactionHashes) record(h PointHash) {
+	known := append(slices.Clone(c.known), h)
+	c.known = known[max(0, len(known)-MaxCompactionHashes):]
 }
 
-// at returns the number that members compare for a compaction revision. It combines the hash with
-// the revision of the previous compaction.
-func (p *CompactionHashes) at(revision uint64) (hash uint64, known bool) {
-	for _, h := range p.known {
+// lookup returns the number that members compare for a compaction revision. It combines the hash
+// with the revision of the previous compaction.
+func (c *CompactionHashes) lookup(revision uint64) (hash uint64, known bool) {
+	for _, h := range c.known {
 		if uint64(h.Revision) == revision {
 			return uint64(uint32(h.Compacted))<<32 | uint64(h.Hash), true
 		}

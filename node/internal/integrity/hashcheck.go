@@ -23,9 +23,9 @@ const (
 	// HashRingSize is the number of state hashes that a member keeps. It covers the entries that
 	// are applied while a request is in transit.
 	HashRingSize = 1024
-	// comparisonIntervals is how long the leader waits for a member that has not applied the
+	// roundTimeoutIntervals is how long the leader waits for a member that has not applied the
 	// requested entry, in units of Config.CompareInterval.
-	comparisonIntervals = 10
+	roundTimeoutIntervals = 10
 )
 
 // HashCheck periodically compares the members' states. Members that have applied the same entries
@@ -47,75 +47,75 @@ const (
 // alarm would stop all of them.
 type HashCheck struct {
 	core.NopTask
-	env    *core.Env
-	ports  *Ports
-	points *CompactionHashes
+	env         *core.Env
+	ports       *Ports
+	compactions *CompactionHashes
 	// propose is core.Proposer.ProposeInTerm.
 	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
 
-	// past holds the state hashes of the latest applied entries, by index modulo HashRingSize.
-	past [HashRingSize]core.StateMark
-	// asker, unless 0, waits for the hash at awaited, which is not applied yet.
-	asker   port.MemberID
-	awaited uint64
+	// ring holds the state hashes of the latest applied entries, by index modulo HashRingSize.
+	ring [HashRingSize]core.StateMark
+	// requester, unless 0, waits for the hash at requestedIndex, which is not applied yet.
+	requester      port.MemberID
+	requestedIndex uint64
 
 	// round is the leader's current round, or nil.
-	round *comparison
-	// next is when the next round on state hashes is due.
-	next port.Instant
-	// level is the last entry at which all members had the same hash.
-	level uint64
-	// nextPoint is when the next round on compaction hashes is due.
-	nextPoint port.Instant
-	// levelPoint is the last compaction revision at which all members had the same hash.
-	levelPoint uint64
-	// proposing is set while a proposal to clear an alarm is in flight.
-	proposing bool
+	round *hashRound
+	// nextStateAt is when the next round on state hashes is due.
+	nextStateAt port.Instant
+	// verifiedIndex is the last entry at which all members had the same hash.
+	verifiedIndex uint64
+	// nextHistoryAt is when the next round on compaction hashes is due.
+	nextHistoryAt port.Instant
+	// verifiedRevision is the last compaction revision at which all members had the same hash.
+	verifiedRevision uint64
+	// clearing is set while a proposal to clear an alarm is in flight.
+	clearing bool
 }
 
 // NewHashCheck returns the task that compares the members' hashes.
 func NewHashCheck(
-	c *core.Env, ports *Ports, p core.Proposer, points *CompactionHashes,
+	env *core.Env, ports *Ports, p core.Proposer, compactions *CompactionHashes,
 ) *HashCheck {
-	return &HashCheck{env: c, ports: ports, propose: p.ProposeInTerm, points: points}
+	return &HashCheck{env: env, ports: ports, propose: p.ProposeInTerm, compactions: compactions}
 }
 
 // Invalidate causes another comparison even if no entry was applied since the last one.
-func (c *HashCheck) Invalidate() { c.level = 0 }
+func (c *HashCheck) Invalidate() { c.verifiedIndex = 0 }
 
 // Record stores the state hash at the entry that was just applied, or at which a state was loaded.
 func (c *HashCheck) Record(m core.StateMark) {
-	c.past[m.Index%HashRingSize] = m
-	if c.asker != 0 && m.Index >= c.awaited {
-		c.answer(c.asker, c.awaited)
+	c.ring[m.Index%HashRingSize] = m
+	if c.requester != 0 && m.Index >= c.requestedIndex {
+		c.respondState(c.requester, c.requestedIndex)
 	}
 }
 
 // Receive handles a message of kind wire.KindHash.
 func (c *HashCheck) Receive(from port.MemberID, payload []byte) error {
-	w, err := decodeHashWord(payload)
+	m, err := decodeHashMessage(payload)
 	if err != nil {
 		return err
 	}
-	switch w.what {
-	case hashAsked:
-		if applied, _ := c.env.Machine().Applied(); applied < w.index {
-			c.asker = from
-			c.awaited = w.index
+	switch m.op {
+	case hashReq:
+		if applied, _ := c.env.Machine().Applied(); applied < m.index {
+			c.requester = from
+			c.requestedIndex = m.index
 			return nil
 		}
-		c.answer(from, w.index)
-	case hashAsked | ofPoint:
-		c.answerPoint(from, w.index)
-	case hashIs, hashUnknown, hashIs | ofPoint, hashUnknown | ofPoint:
-		c.hear(uint64(from), w)
-	case hashRight:
-		if hash, known := c.at(w.index); known && hash != w.hash {
-			c.giveUp(false, w.index, hash, w.hash)
+		c.respondState(from, m.index)
+	case hashReq | historyFlag:
+		c.respondHistory(from, m.index)
+	case hashResp, hashUnknown, hashResp | historyFlag, hashUnknown | historyFlag:
+		c.handleResponse(uint64(from), m)
+	case hashMismatch:
+		if hash, known := c.lookup(m.index); known && hash != m.hash {
+			c.halt(false, m.index, hash, m.hash)
 		}
-	case hashRight | ofPoint:
-		if hash, known := c.points.at(w.index); known && hash != w.hash {
-			c.giveUp(true, w.index, hash, w.hash)
+	case hashMismatch | historyFlag:
+		if hash, known := c.compactions.lookup(m.index); known && hash != m.hash {
+			c.halt(true, m.index, hash, m.hash)
 		}
 	}
 	return nil
@@ -124,161 +124,162 @@ func (c *HashCheck) Receive(from port.MemberID, payload []byte) error {
 // BeginTerm abandons the round and the proposal of the previous term.
 func (c *HashCheck) BeginTerm(uint64) {
 	c.round = nil
-	c.proposing = false
+	c.clearing = false
 }
 
 // Tick makes the leader start a round that is due, or resend the requests of the current one.
 func (c *HashCheck) Tick(now port.Instant) {
-	if c.next == 0 {
-		c.next = now.Add(c.env.Config().CompareInterval)
+	if c.nextStateAt == 0 {
+		c.nextStateAt = now.Add(c.env.Config().CompareInterval)
 	}
 	if !c.env.IsLeader() || c.env.Stopping() || c.env.Err() != nil || !c.env.AppliedOwnTerm() ||
 		c.env.Machine().Format() < format.Comparison {
 		return
 	}
-	c.clear()
+	c.clearStaleAlarms()
 	r := c.round
 	if r == nil {
-		if now >= c.next {
-			c.ask(now)
+		if now >= c.nextStateAt {
+			c.maybeStartStateRound(now)
 		}
-		if c.round == nil && c.env.Config().CompareHistory > 0 && now >= c.nextPoint {
-			c.askPoint(now)
+		if c.round == nil && c.env.Config().CompareHistory > 0 && now >= c.nextHistoryAt {
+			c.maybeStartHistoryRound(now)
 		}
 		return
 	}
-	if now.Sub(r.sent) >= c.env.ElectionTimeout() {
-		c.send(now)
+	if now.Sub(r.sentAt) >= c.env.ElectionTimeout() {
+		c.sendRequests(now)
 	}
-	c.judge() // a member that has not responded may have disconnected
+	c.evaluate() // a member that has not responded may have disconnected
 }
 
-// at returns this member's state hash at an entry, if the ring still holds it.
-func (c *HashCheck) at(index uint64) (hash uint64, known bool) {
-	m := c.past[index%HashRingSize]
+// lookup returns this member's state hash at an entry, if the ring still holds it.
+func (c *HashCheck) lookup(index uint64) (hash uint64, known bool) {
+	m := c.ring[index%HashRingSize]
 	return m.Hash, index > 0 && m.Index == index
 }
 
-// answer sends the state hash at an applied entry.
-func (c *HashCheck) answer(to port.MemberID, index uint64) {
-	c.asker = 0
-	w := hashWord{what: hashUnknown, index: index}
-	if hash, known := c.at(index); known {
-		w.what = hashIs
-		w.hash = hash
+// respondState sends the state hash at an applied entry.
+func (c *HashCheck) respondState(to port.MemberID, index uint64) {
+	c.requester = 0
+	m := hashMessage{op: hashUnknown, index: index}
+	if hash, known := c.lookup(index); known {
+		m.op = hashResp
+		m.hash = hash
 	}
-	c.ports.Network.Send(to, port.Urgent, w.encode())
+	c.ports.Network.Send(to, port.Urgent, m.encode())
 }
 
-// answerPoint sends the hash of a compaction. It sends nothing if the hash may still be computed;
-// the leader then retries.
-func (c *HashCheck) answerPoint(to port.MemberID, revision uint64) {
-	w := hashWord{what: hashUnknown | ofPoint, index: revision}
-	if hash, known := c.points.at(revision); known {
-		w.what = hashIs | ofPoint
-		w.hash = hash
-	} else if c.points.hashing || c.env.Machine().CompactRevision() < int64(revision) {
+// respondHistory sends the hash of a compaction. It sends nothing if the hash may still be
+// computed; the leader then retries.
+func (c *HashCheck) respondHistory(to port.MemberID, revision uint64) {
+	m := hashMessage{op: hashUnknown | historyFlag, index: revision}
+	if hash, known := c.compactions.lookup(revision); known {
+		m.op = hashResp | historyFlag
+		m.hash = hash
+	} else if c.compactions.hashing || c.env.Machine().CompactRevision() < int64(revision) {
 		return
 	}
-	c.ports.Network.Send(to, port.Urgent, w.encode())
+	c.ports.Network.Send(to, port.Urgent, m.encode())
 }
 
-// giveUp halts this member, whose hash differs from the majority's.
-func (c *HashCheck) giveUp(point bool, index, own, right uint64) {
+// halt halts this member, whose hash differs from the majority's.
+func (c *HashCheck) halt(history bool, index, own, want uint64) {
 	c.env.Halt(fmt.Errorf("%w: at %s %d its hash is %016x, and a majority of the members has %016x",
-		ErrDiffers, placeWord(point), index, own, right))
+		ErrDiffers, indexUnit(history), index, own, want))
 }
 
-// ask starts a round at the last applied entry, unless that entry is already verified.
-func (c *HashCheck) ask(now port.Instant) {
+// maybeStartStateRound starts a round at the last applied entry, unless it is verified.
+func (c *HashCheck) maybeStartStateRound(now port.Instant) {
 	index, _ := c.env.Machine().Applied()
-	if index == c.level {
+	if index == c.verifiedIndex {
 		return
 	}
-	c.compare(now, false, index, c.env.Machine().StateHash())
+	c.startRound(now, false, index, c.env.Machine().StateHash())
 }
 
-// askPoint starts a round at the last hashed compaction, unless it is already verified.
-func (c *HashCheck) askPoint(now port.Instant) {
-	if len(c.points.known) == 0 {
+// maybeStartHistoryRound starts a round at the last hashed compaction, unless it is verified.
+func (c *HashCheck) maybeStartHistoryRound(now port.Instant) {
+	if len(c.compactions.known) == 0 {
 		return
 	}
-	revision := uint64(c.points.known[len(c.points.known)-1].Revision)
-	if revision != c.levelPoint {
-		own, _ := c.points.at(revision)
-		c.compare(now, true, revision, own)
+	revision := uint64(c.compactions.known[len(c.compactions.known)-1].Revision)
+	if revision != c.verifiedRevision {
+		own, _ := c.compactions.lookup(revision)
+		c.startRound(now, true, revision, own)
 	}
 }
 
-// compare starts a round. own is the leader's hash.
-func (c *HashCheck) compare(now port.Instant, point bool, index, own uint64) {
-	c.round = &comparison{
-		point:   point,
-		index:   index,
-		begun:   now,
-		said:    map[uint64]uint64{uint64(c.env.ID()): own},
-		without: map[uint64]bool{},
-		accused: map[uint64]bool{},
+// startRound starts a round. own is the leader's hash.
+func (c *HashCheck) startRound(now port.Instant, history bool, index, own uint64) {
+	c.round = &hashRound{
+		history:   history,
+		index:     index,
+		startedAt: now,
+		hashes:    map[uint64]uint64{uint64(c.env.ID()): own},
+		unknown:   map[uint64]bool{},
+		corrupt:   map[uint64]bool{},
 	}
-	c.send(now)
-	c.judge()
+	c.sendRequests(now)
+	c.evaluate()
 }
 
-// send sends the round's request to each member that has not responded.
-func (c *HashCheck) send(now port.Instant) {
-	c.round.sent = now
-	for _, id := range c.everybody() {
-		if _, said := c.round.said[id]; !said && !c.round.without[id] {
-			request := c.round.word(hashAsked, 0)
+// sendRequests sends the round's request to each member that has not responded.
+func (c *HashCheck) sendRequests(now port.Instant) {
+	c.round.sentAt = now
+	for _, id := range c.members() {
+		if _, ok := c.round.hashes[id]; !ok && !c.round.unknown[id] {
+			request := c.round.message(hashReq, 0)
 			c.ports.Network.Send(port.MemberID(id), port.Urgent, request.encode())
 		}
 	}
 }
 
-// everybody returns the voters, followed by the learners.
-func (c *HashCheck) everybody() []uint64 {
+// members returns the voters, followed by the learners.
+func (c *HashCheck) members() []uint64 {
 	return slices.Concat(c.env.ConfState().GetVoters(), c.env.ConfState().GetLearners())
 }
 
-// hear records a response in the current round.
-func (c *HashCheck) hear(from uint64, w hashWord) {
+// handleResponse records a response in the current round.
+func (c *HashCheck) handleResponse(from uint64, m hashMessage) {
 	r := c.round
-	if r == nil || r.index != w.index || r.point != (w.what&ofPoint != 0) ||
-		!slices.Contains(c.everybody(), from) {
+	if r == nil || r.index != m.index || r.history != (m.op&historyFlag != 0) ||
+		!slices.Contains(c.members(), from) {
 		return // stale
 	}
-	if w.what&^ofPoint == hashIs {
-		r.said[from] = w.hash
+	if m.op&^historyFlag == hashResp {
+		r.hashes[from] = m.hash
 	} else {
-		r.without[from] = true
+		r.unknown[from] = true
 	}
-	c.judge()
+	c.evaluate()
 }
 
 var (
-	markDiffers   = mark.Rare("a member's state is found to differ from that of the majority")
-	markUndecided = mark.Staged("the members' states differ, and no majority says which is right")
+	markHashMismatch = mark.Rare("a member's state is found to differ from that of the majority")
+	markNoMajority   = mark.Staged(
+		"the members' states differ, and no majority says which is right")
 )
 
-// judge compares the responses so far. It ends the round once all connected members have
+// evaluate compares the responses so far. It ends the round once all connected members have
 // responded, or on a timeout.
-func (c *HashCheck) judge() {
+func (c *HashCheck) evaluate() {
 	r := c.round
-	all := c.everybody()
-	right, decided := c.majority()
+	all := c.members()
+	want, decided := c.majority()
 	equal := 0
 	waiting := false
 	for _, id := range all {
-		hash, said := r.said[id]
+		hash, ok := r.hashes[id]
 		switch {
-		case !said:
+		case !ok:
 			waiting = waiting ||
-				!r.without[id] && c.ports.Network.ConnectedFor(port.MemberID(id)) > 0
-		case decided && hash == right:
+				!r.unknown[id] && c.ports.Network.ConnectedFor(port.MemberID(id)) > 0
+		case decided && hash == want:
 			equal++
-		case decided && !r.accused[id]:
-			r.accused[id] = true
-			c.accuse(id, hash, right)
+		case decided && !r.corrupt[id]:
+			r.corrupt[id] = true
+			c.handleMismatch(id, hash, want)
 			if c.env.Err() != nil {
 				return
 			}
@@ -286,192 +287,192 @@ func (c *HashCheck) judge() {
 	}
 	switch {
 	case equal < len(all):
-	case r.point:
-		c.levelPoint = r.index
+	case r.history:
+		c.verifiedRevision = r.index
 	default:
-		c.level = r.index
+		c.verifiedIndex = r.index
 	}
-	patience := comparisonIntervals * c.env.Config().CompareInterval
-	if r.point {
-		patience = c.env.Config().CompareInterval // a later round checks the revision again
+	timeout := roundTimeoutIntervals * c.env.Config().CompareInterval
+	if r.history {
+		timeout = c.env.Config().CompareInterval // a later round checks the revision again
 	}
 	now := c.env.Now()
-	if !waiting || now.Sub(r.begun) >= patience+c.env.ElectionTimeout() {
+	if !waiting || now.Sub(r.startedAt) >= timeout+c.env.ElectionTimeout() {
 		if !decided {
-			c.undecided()
+			c.handleNoMajority()
 		}
 		c.round = nil
-		if r.point {
-			c.nextPoint = now.Add(c.env.Config().CompareHistory)
+		if r.history {
+			c.nextHistoryAt = now.Add(c.env.Config().CompareHistory)
 		} else {
-			c.next = now.Add(c.env.Config().CompareInterval)
+			c.nextStateAt = now.Add(c.env.Config().CompareInterval)
 		}
 	}
 }
 
 // majority returns the hash that more than half of the voters have reported, if there is one.
-func (c *HashCheck) majority() (right uint64, decided bool) {
+func (c *HashCheck) majority() (want uint64, decided bool) {
 	voters := c.env.ConfState().GetVoters()
-	for _, one := range voters {
-		hash, said := c.round.said[one]
-		have := 0
+	for _, voter := range voters {
+		hash, ok := c.round.hashes[voter]
+		count := 0
 		for _, id := range voters {
-			if other, there := c.round.said[id]; there && other == hash {
-				have++
+			if other, found := c.round.hashes[id]; found && other == hash {
+				count++
 			}
 		}
-		if said && 2*have > len(voters) {
+		if ok && 2*count > len(voters) {
 			return hash, true
 		}
 	}
 	return 0, false
 }
 
-// undecided handles a round that ends without a majority. It logs an error if the reported hashes
-// differ, and also raises the alarm if all voters have responded.
-func (c *HashCheck) undecided() {
+// handleNoMajority handles a round that ends without a majority. It logs an error if the reported
+// hashes differ, and also raises the alarm if all voters have responded.
+func (c *HashCheck) handleNoMajority() {
 	r := c.round
 	voters := c.env.ConfState().GetVoters()
-	answers := 0
+	responses := 0
 	differ := false
 	for _, id := range voters {
-		if hash, said := r.said[id]; said {
-			answers++
-			differ = differ || hash != r.said[uint64(c.env.ID())]
+		if hash, ok := r.hashes[id]; ok {
+			responses++
+			differ = differ || hash != r.hashes[uint64(c.env.ID())]
 		}
 	}
 	switch {
 	case !differ:
-	case answers < len(voters):
+	case responses < len(voters):
 		c.env.Log(port.Error, "state hashes of members differ, and the members needed for a "+
 			"majority are not responding: start them",
-			"index", r.index, "answers", answers, "voters", len(voters))
+			"index", r.index, "answers", responses, "voters", len(voters))
 	default:
-		markUndecided.Hit()
+		markNoMajority.Hit()
 		c.env.Log(port.Error, "state hashes of members differ, and no majority agrees: the "+
 			"cluster rejects writes. Remove the members that you trust least, then clear the "+
 			"alarm (`detcdctl alarm disarm`). See docs/corruption.md#no-majority",
 			"index", r.index, "voters", len(voters))
-		c.raise(0, func() {})
+		c.raiseAlarm(0, func() {})
 	}
 }
 
-// accuse raises the alarm for a member whose hash differs from the majority's, and makes it exit.
-func (c *HashCheck) accuse(id, hash, right uint64) {
-	markDiffers.Hit()
+// handleMismatch raises the alarm for a member with a wrong hash, and makes it exit.
+func (c *HashCheck) handleMismatch(id, hash, want uint64) {
+	markHashMismatch.Hit()
 	r := c.round
 	c.env.Log(port.Error, "a member's state hash differs from the majority's; that member will "+
-		"exit and must be replaced", "member", port.MemberID(id), placeWord(r.point), r.index,
-		"hash", fmt.Sprintf("%016x", hash), "right-hash", fmt.Sprintf("%016x", right))
+		"exit and must be replaced", "member", port.MemberID(id), indexUnit(r.history), r.index,
+		"hash", fmt.Sprintf("%016x", hash), "right-hash", fmt.Sprintf("%016x", want))
 	if id != uint64(c.env.ID()) {
-		mismatch := r.word(hashRight, right)
+		mismatch := r.message(hashMismatch, want)
 		c.ports.Network.Send(port.MemberID(id), port.Urgent, mismatch.encode())
-		c.raise(id, func() {})
+		c.raiseAlarm(id, func() {})
 		return
 	}
-	c.raise(id, func() { c.giveUp(r.point, r.index, hash, right) })
+	c.raiseAlarm(id, func() { c.halt(r.history, r.index, hash, want) })
 }
 
-// raise raises the CORRUPT alarm for a member, or for the whole cluster if id is 0. It calls done
-// once the alarm is active or the proposal has failed.
-func (c *HashCheck) raise(id uint64, done func()) {
+// raiseAlarm raises the CORRUPT alarm for a member, or for the whole cluster if id is 0. It calls
+// done once the alarm is active or the proposal has failed.
+func (c *HashCheck) raiseAlarm(id uint64, done func()) {
 	if c.env.Machine().Corrupt(id) {
 		done()
 		return
 	}
-	c.alarm(pb.AlarmRequest_ACTIVATE, id, done)
+	c.proposeAlarm(pb.AlarmRequest_ACTIVATE, id, done)
 }
 
-var markAlarmOutlived = mark.Staged(
+var markAlarmCleared = mark.Staged(
 	"the alarm for corruption ends, as the member that it names was replaced")
 
-// clear clears the CORRUPT alarms of removed members, one at a time.
-func (c *HashCheck) clear() {
-	if c.proposing {
+// clearStaleAlarms clears the CORRUPT alarms of removed members, one at a time.
+func (c *HashCheck) clearStaleAlarms() {
+	if c.clearing {
 		return
 	}
 	for _, id := range c.env.Machine().CorruptMembers() {
 		if id != 0 && c.env.Machine().Removed(id) {
-			markAlarmOutlived.Hit()
-			c.proposing = true
-			c.alarm(pb.AlarmRequest_DEACTIVATE, id, func() { c.proposing = false })
+			markAlarmCleared.Hit()
+			c.clearing = true
+			c.proposeAlarm(pb.AlarmRequest_DEACTIVATE, id, func() { c.clearing = false })
 			return
 		}
 	}
 }
 
-func (c *HashCheck) alarm(action pb.AlarmRequest_AlarmAction, id uint64, done func()) {
+func (c *HashCheck) proposeAlarm(action pb.AlarmRequest_AlarmAction, id uint64, done func()) {
 	request := &pb.InternalRaftRequest{
 		Alarm: &pb.AlarmRequest{Action: action, MemberID: id, Alarm: pb.AlarmType_CORRUPT},
 	}
 	c.propose(request, func(core.Applied, error) { done() })
 }
 
-// comparison is one round of hash requests. Its maps are keyed by member id, and never iterated.
-type comparison struct {
-	// point is set if the round compares compaction hashes. index is then a revision.
-	point bool
-	index uint64
-	begun port.Instant
-	sent  port.Instant
-	// said holds the reported hashes.
-	said map[uint64]uint64
-	// without holds the members that no longer have the hash.
-	without map[uint64]bool
-	// accused holds the members whose hash was found to be wrong.
-	accused map[uint64]bool
+// hashRound is one round of hash requests. Its maps are keyed by member id, and never iterated.
+type hashRound struct {
+	// history is set if the round compares compaction hashes. index is then a revision.
+	history   bool
+	index     uint64
+	startedAt port.Instant
+	sentAt    port.Instant
+	// hashes holds the reported hashes.
+	hashes map[uint64]uint64
+	// unknown holds the members that no longer have the hash.
+	unknown map[uint64]bool
+	// corrupt holds the members whose hash was found to be wrong.
+	corrupt map[uint64]bool
 }
 
-// word returns a message for this round.
-func (r *comparison) word(what byte, hash uint64) hashWord {
-	if r.point {
-		what |= ofPoint
+// message returns a message for this round.
+func (r *hashRound) message(op byte, hash uint64) hashMessage {
+	if r.history {
+		op |= historyFlag
 	}
-	return hashWord{what: what, index: r.index, hash: hash}
+	return hashMessage{op: op, index: r.index, hash: hash}
 }
 
-// placeWord names the unit of a round's index, for logs and errors.
-func placeWord(point bool) string {
-	if point {
+// indexUnit names the unit of a round's index, for logs and errors.
+func indexUnit(history bool) string {
+	if history {
 		return "revision"
 	}
 	return "entry"
 }
 
-// The operations of a hashWord.
+// The operations of a hashMessage.
 const (
-	hashAsked   byte = iota // requests the hash at index
-	hashIs                  // reports the hash
-	hashUnknown             // reports that the sender no longer has the hash
-	hashRight               // carries the majority's hash, which differs from the receiver's
+	hashReq      byte = iota // requests the hash at index
+	hashResp                 // reports the hash
+	hashUnknown              // reports that the sender no longer has the hash
+	hashMismatch             // carries the majority's hash, which differs from the receiver's
 
-	// ofPoint is set in an operation if index is a compaction revision. Builds that do not know
+	// historyFlag is set in an operation if index is a compaction revision. Builds that do not know
 	// the flag do not respond.
-	ofPoint = 1 << 7
+	historyFlag = 1 << 7
 )
 
-// hashWord is a peer message of the hash check. Numbers are little-endian:
+// hashMessage is a peer message of the hash check. Numbers are little-endian:
 //
 //	wire.KindHash (1) | operation (1) | index (8) | hash (8)
-type hashWord struct {
-	what        byte
+type hashMessage struct {
+	op          byte
 	index, hash uint64
 }
 
-const hashWordBytes = 1 + 1 + 2*8
+const hashMessageBytes = 1 + 1 + 2*8
 
-func (w hashWord) encode() []byte {
-	b := append(make([]byte, 0, hashWordBytes), wire.KindHash, w.what)
-	b = binary.LittleEndian.AppendUint64(b, w.index)
-	return binary.LittleEndian.AppendUint64(b, w.hash)
+func (m hashMessage) encode() []byte {
+	b := append(make([]byte, 0, hashMessageBytes), wire.KindHash, m.op)
+	b = binary.LittleEndian.AppendUint64(b, m.index)
+	return binary.LittleEndian.AppendUint64(b, m.hash)
 }
 
-func decodeHashWord(b []byte) (hashWord, error) {
-	if len(b) < hashWordBytes {
-		return hashWord{}, wire.ErrShortMessage
+func decodeHashMessage(b []byte) (hashMessage, error) {
+	if len(b) < hashMessageBytes {
+		return hashMessage{}, wire.ErrShortMessage
 	}
-	return hashWord{
-		what:  b[1],
+	return hashMessage{
+		op:    b[1],
 		index: binary.LittleEndian.Uint64(b[2:]),
 		hash:  binary.LittleEndian.Uint64(b[10:]),
 	}, nil

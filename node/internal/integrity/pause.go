@@ -30,9 +30,9 @@ const MaxPauseTicks = 600
 // that the member can stop; they may advance a leader's commit index.
 type Pause struct {
 	core.NopTask
-	env     *core.Env
-	mending *ValueRepair
-	apply   func(entries []*raftpb.Entry, responses []*raftpb.Message)
+	env    *core.Env
+	repair *ValueRepair
+	apply  func(entries []*raftpb.Entry, responses []*raftpb.Message)
 
 	damage    []*statemachine.ValueError // the awaited values
 	entries   []*raftpb.Entry            // the blocked entry and those after it
@@ -42,80 +42,80 @@ type Pause struct {
 
 // NewPause returns the task that pauses a member. apply resumes the application of entries.
 func NewPause(
-	c *core.Env, repair *ValueRepair, apply func([]*raftpb.Entry, []*raftpb.Message),
+	env *core.Env, repair *ValueRepair, apply func([]*raftpb.Entry, []*raftpb.Message),
 ) *Pause {
-	return &Pause{env: c, mending: repair, apply: apply}
+	return &Pause{env: env, repair: repair, apply: apply}
 }
 
-var markStandstill = mark.Staged(
+var markPaused = mark.Staged(
 	"a member stands still, as an entry without findings depends on a damaged value")
 
 // MustWait reports whether e must wait for damaged values before it is applied. It need not if no
 // peer has the values or the pause has timed out: the branches that e takes may not read them.
-func (s *Pause) MustWait(e *statemachine.Envelope) bool {
-	overdue := s.ticks >= MaxPauseTicks
-	s.ticks = 0
+func (p *Pause) MustWait(e *statemachine.Envelope) bool {
+	overdue := p.ticks >= MaxPauseTicks
+	p.ticks = 0
 	if overdue {
 		return false
 	}
-	s.damage = slices.DeleteFunc(s.env.Machine().ReadAhead(e), s.mending.lost)
-	markStandstill.HitIf(len(s.damage) > 0)
-	return len(s.damage) > 0
+	p.damage = slices.DeleteFunc(p.env.Machine().ReadAhead(e), p.repair.lost)
+	markPaused.HitIf(len(p.damage) > 0)
+	return len(p.damage) > 0
 }
 
 // Hold pauses the member after MustWait, with the entries and responses that remain.
-func (s *Pause) Hold(entries []*raftpb.Entry, responses []*raftpb.Message) {
-	s.entries = entries
-	s.responses = responses
+func (p *Pause) Hold(entries []*raftpb.Entry, responses []*raftpb.Message) {
+	p.entries = entries
+	p.responses = responses
 }
 
 // Active reports whether the member is paused.
-func (s *Pause) Active() bool { return s.entries != nil }
+func (p *Pause) Active() bool { return p.entries != nil }
 
 // Drops reports whether a peer message of this kind must be dropped. A paused member still handles
 // lease renewals, because leases continue to expire.
-func (s *Pause) Drops(kind byte) bool {
-	return s.Active() && kind != wire.KindValue && kind != wire.KindLease
+func (p *Pause) Drops(kind byte) bool {
+	return p.Active() && kind != wire.KindValue && kind != wire.KindLease
 }
 
 // Tick resumes the member once every awaited value is repaired or lost, or after MaxPauseTicks.
-func (s *Pause) Tick(port.Instant) {
-	if !s.Active() || s.env.Err() != nil || s.env.Stopping() {
+func (p *Pause) Tick(port.Instant) {
+	if !p.Active() || p.env.Err() != nil || p.env.Stopping() {
 		return
 	}
-	before := len(s.damage)
-	s.damage = slices.DeleteFunc(s.damage, func(v *statemachine.ValueError) bool {
-		return !s.mending.asksFor(v) || s.mending.lost(v)
+	before := len(p.damage)
+	p.damage = slices.DeleteFunc(p.damage, func(v *statemachine.ValueError) bool {
+		return !p.repair.needsRepair(v) || p.repair.lost(v)
 	})
-	s.ticks++
-	if len(s.damage) < before {
-		s.ticks = 0
+	p.ticks++
+	if len(p.damage) < before {
+		p.ticks = 0
 	}
-	if len(s.damage) == 0 || s.ticks >= MaxPauseTicks {
-		entries := s.entries
-		responses := s.responses
-		s.damage = nil
-		s.entries = nil
-		s.responses = nil
-		s.apply(entries, responses)
+	if len(p.damage) == 0 || p.ticks >= MaxPauseTicks {
+		entries := p.entries
+		responses := p.responses
+		p.damage = nil
+		p.entries = nil
+		p.responses = nil
+		p.apply(entries, responses)
 	}
 }
 
 // Halt halts the member after an entry has needed a lost value. The state is known up to revision.
-func (s *Pause) Halt(lost *statemachine.ValueError, revision int64) {
-	if s.mending.goneOn(lost) {
+func (p *Pause) Halt(lost *statemachine.ValueError, revision int64) {
+	if p.repair.compactedByPeer(lost) {
 		// A peer has the state after the entry, so only this member needs repair.
-		s.env.Halt(fmt.Errorf("%w: %w, and the others have gone on: %w",
+		p.env.Halt(fmt.Errorf("%w: %w, and the others have gone on: %w",
 			ErrDiffers, ErrUndecided, lost))
 		return
 	}
-	first := ""
-	if silent := s.mending.silent(lost); len(silent) > 0 {
-		first = fmt.Sprintf("Members %v did not respond, and may have it: if possible, start one "+
+	advice := ""
+	if silent := p.repair.silentPeers(lost); len(silent) > 0 {
+		advice = fmt.Sprintf("Members %v did not respond, and may have it: if possible, start one "+
 			"of them, then restart this member. ", silent)
 	}
-	s.env.Halt(fmt.Errorf("%w: %w. %sThe state up to revision %d is known. To create a new "+
+	p.env.Halt(fmt.Errorf("%w: %w. %sThe state up to revision %d is known. To create a new "+
 		"cluster from it: `detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision "+
 		"%[4]d --drop-lost-keys` (see docs/disaster-recovery.md#salvage-a-damaged-member)",
-		ErrUndecided, lost, first, revision))
+		ErrUndecided, lost, advice, revision))
 }

@@ -27,30 +27,30 @@ const SizeCheckInterval = 2 * time.Second
 //     covers all entries before the new segment.
 //
 // If the member exits before the repair is complete, it detects the damage at startup, refuses to
-// start, and reports what to do. Large values are on disk only; see valueScrubs.
+// start, and reports what to do. Large values are on disk only; see valueScrubber.
 type Scrubber struct {
 	core.NopTask
 	env     *core.Env
 	ports   *Ports
-	writer  *raftlog.Log
+	log     *raftlog.Log
 	storage *storage.Storage
 
-	// begun is set by the first tick that finds an applied entry.
-	begun bool
-	// next is when the next read or repair step is due.
-	next port.Instant
-	// sizesAt is when to check the sizes of the closed segments.
-	sizesAt port.Instant
+	// started is set by the first tick that finds an applied entry.
+	started bool
+	// nextAt is when the next read or repair step is due.
+	nextAt port.Instant
+	// sizeCheckAt is when to check the sizes of the closed segments.
+	sizeCheckAt port.Instant
 
 	// A pass reads the segments, then the snapshots. The lane owns both while reading is set.
 	segments *wal.Scrubber
 	snapshot *snapshot.Scrubber
 	reading  bool
-	// atSnapshot is set once the pass has finished the WAL.
-	atSnapshot bool
-	// marked is the snapshot that is being read, or was read last.
-	marked core.SavedSnapshot
-	passes uint64
+	// walDone is set once the pass has finished the WAL.
+	walDone bool
+	// current is the snapshot that is being read, or was read last.
+	current core.SavedSnapshot
+	passes  uint64
 
 	// damage is the damage that is being repaired, or nil.
 	damage *wal.CorruptError
@@ -59,8 +59,8 @@ type Scrubber struct {
 }
 
 // NewScrubber returns the task that verifies the WAL and the snapshots.
-func NewScrubber(c *core.Env, ports *Ports, w *raftlog.Log, store *storage.Storage) *Scrubber {
-	return &Scrubber{env: c, ports: ports, writer: w, storage: store}
+func NewScrubber(env *core.Env, ports *Ports, log *raftlog.Log, store *storage.Storage) *Scrubber {
+	return &Scrubber{env: env, ports: ports, log: log, storage: store}
 }
 
 // Passes counts the completed passes over all files.
@@ -75,20 +75,20 @@ func (s *Scrubber) Tick(now port.Instant) {
 	if index == 0 || s.env.Err() != nil || s.env.Stopping() || s.reading {
 		return
 	}
-	if !s.begun {
-		s.begun = true
-		s.next = now.Add(s.env.Config().ScrubInterval) // startup has just read the files it needs
-		s.segments = s.writer.NewScrubber()
+	if !s.started {
+		s.started = true
+		s.nextAt = now.Add(s.env.Config().ScrubInterval) // startup has just read the files it needs
+		s.segments = s.log.NewScrubber()
 		s.snapshot = snapshot.NewScrubber(s.ports.SnapshotDisk, 0, 0)
 	}
 	switch {
-	case s.damage == nil && now >= s.sizesAt && len(s.writer.Segments()) > 1:
+	case s.damage == nil && now >= s.sizeCheckAt && len(s.log.Segments()) > 1:
 		s.checkSizes()
-	case now < s.next:
+	case now < s.nextAt:
 	case s.damage != nil:
-		s.mend()
+		s.repair()
 	default:
-		s.readOn()
+		s.readNext()
 	}
 }
 
@@ -98,88 +98,88 @@ func (s *Scrubber) checkSizes() {
 	var err error
 	s.ports.ScrubLane.Run(func() { err = s.segments.CheckSizes() }, func() {
 		s.reading = false
-		// With long ticks, the election timeout leaves some of them for readOn.
-		s.sizesAt = s.env.Now().Add(max(SizeCheckInterval, s.env.ElectionTimeout()))
+		// With long ticks, the election timeout leaves some of them for readNext.
+		s.sizeCheckAt = s.env.Now().Add(max(SizeCheckInterval, s.env.ElectionTimeout()))
 		if err != nil && s.env.Err() == nil && !s.env.Stopping() {
-			s.next = s.env.Now()
+			s.nextAt = s.env.Now()
 			s.rewind()
-			s.found(err)
+			s.handleDamage(err)
 		}
 	})
 }
 
-// readOn verifies the next Limits.ScrubBytes on the lane.
-func (s *Scrubber) readOn() {
+// readNext verifies the next Limits.ScrubBytes on the lane.
+func (s *Scrubber) readNext() {
 	s.reading = true
 	segments := s.segments
 	snap := s.snapshot
-	end := s.writer.Watermark()
+	end := s.log.Watermark()
 	limit := int64(s.env.Config().Limits.ScrubBytes)
-	atSnapshot := s.atSnapshot
+	walDone := s.walDone
 	var done bool
 	var err error
 	s.ports.ScrubLane.Run(func() {
-		if atSnapshot {
+		if walDone {
 			done, err = snap.Next(limit)
 		} else {
 			done, err = segments.Next(end, limit)
 		}
 	}, func() {
 		s.reading = false
-		s.next = s.env.Now().Add(s.env.Config().Limits.ScrubPause)
+		s.nextAt = s.env.Now().Add(s.env.Config().Limits.ScrubPause)
 		if s.env.Err() != nil || s.env.Stopping() {
 			return
 		}
 		switch {
 		case err != nil:
 			s.rewind() // the pass restarts after the repair
-			s.found(err)
+			s.handleDamage(err)
 		case done:
-			s.turnPage()
+			s.nextFile()
 		}
 	})
 }
 
-// turnPage moves from the WAL to the latest snapshot, and then to each older retained snapshot.
+// nextFile moves from the WAL to the latest snapshot, and then to each older retained snapshot.
 // After the oldest one it ends the pass.
-func (s *Scrubber) turnPage() {
-	next := s.writer.Snapshot()
-	if s.atSnapshot {
-		next = s.storage.SnapshotBefore(s.marked.Index)
+func (s *Scrubber) nextFile() {
+	next := s.log.Snapshot()
+	if s.walDone {
+		next = s.storage.SnapshotBefore(s.current.Index)
 	}
 	if next.Index > 0 {
-		s.marked = next
-		s.atSnapshot = true
+		s.current = next
+		s.walDone = true
 		s.snapshot.Again(next.Index, next.Term)
 		return
 	}
 	s.rewind()
 	s.passes++
-	s.next = s.env.Now().Add(s.env.Config().ScrubInterval)
+	s.nextAt = s.env.Now().Add(s.env.Config().ScrubInterval)
 }
 
 // rewind makes the next read start at the beginning of the WAL.
 func (s *Scrubber) rewind() {
 	s.segments.Again()
-	s.atSnapshot = false
+	s.walDone = false
 }
 
 var (
-	markScrubSnapshot = mark.Rare("a running member finds its snapshot damaged")
-	markScrubHistory  = mark.Rare(
+	markSnapshotDamaged   = mark.Rare("a running member finds its snapshot damaged")
+	markOldSegmentDamaged = mark.Rare(
 		"a running member finds a segment of its log damaged that only followers may want")
-	markScrubNeeded = mark.Rare(
+	markLiveSegmentDamaged = mark.Rare(
 		"a running member finds a segment of its log damaged that its next start needs")
 )
 
-// found reports damage and starts its repair. err must wrap a wal.CorruptError.
-func (s *Scrubber) found(err error) {
+// handleDamage reports damage and starts its repair. err must wrap a wal.CorruptError.
+func (s *Scrubber) handleDamage(err error) {
 	var damage *wal.CorruptError
 	if !errors.As(err, &damage) {
 		panic("node: a scrub fails without a place: " + err.Error())
 	}
-	if s.inSnapshot(damage) && s.marked != s.writer.Snapshot() &&
-		!s.storage.RetainsOld(s.marked.Index) {
+	if s.inSnapshot(damage) && s.current != s.log.Snapshot() &&
+		!s.storage.RetainsOld(s.current.Index) {
 		return // a newer snapshot has replaced it
 	}
 	s.damage = damage
@@ -187,23 +187,23 @@ func (s *Scrubber) found(err error) {
 	s.env.Log(port.Error, "data on this member's disk is damaged; rewriting it from memory",
 		"file", damage.File, "offset", damage.Offset, "reason", damage.Reason)
 	s.ports.Observer.Damaged(damage.File, damage.Offset, false)
-	s.mend()
+	s.repair()
 }
 
 // inSnapshot reports whether the damage is in the snapshot that was read last.
 func (s *Scrubber) inSnapshot(damage *wal.CorruptError) bool {
-	return s.marked.Index > 0 && damage.File == snapshot.Name(s.marked.Index, s.marked.Term)
+	return s.current.Index > 0 && damage.File == snapshot.Name(s.current.Index, s.current.Term)
 }
 
-// mend takes the next step of the repair. Tick calls it until the repair is complete.
-func (s *Scrubber) mend() {
-	mended := false
+// repair takes the next step of the repair. Tick calls it until the repair is complete.
+func (s *Scrubber) repair() {
+	repaired := false
 	if s.inSnapshot(s.damage) {
-		mended = s.mendSnapshot()
+		repaired = s.repairSnapshot()
 	} else {
-		mended = s.mendLog()
+		repaired = s.repairWAL()
 	}
-	if !mended {
+	if !repaired {
 		return
 	}
 	s.env.Log(port.Info, "the damaged data on this member's disk was rewritten or is no longer "+
@@ -212,23 +212,23 @@ func (s *Scrubber) mend() {
 	s.damage = nil
 }
 
-// mendSnapshot replaces the damaged snapshot if it is the latest, and deletes it otherwise.
-func (s *Scrubber) mendSnapshot() (mended bool) {
-	if s.storage.RetainsOld(s.marked.Index) {
-		s.storage.DropSnapshots(s.marked.Index)
+// repairSnapshot replaces the damaged snapshot if it is the latest, and deletes it otherwise.
+func (s *Scrubber) repairSnapshot() (repaired bool) {
+	if s.storage.RetainsOld(s.current.Index) {
+		s.storage.DropSnapshots(s.current.Index)
 		return false
 	}
-	if s.marked != s.writer.Snapshot() || s.storage.Rewritten(s.marked.Index) {
+	if s.current != s.log.Snapshot() || s.storage.Rewritten(s.current.Index) {
 		return true
 	}
-	markScrubSnapshot.Hit()
-	s.storage.ReplaceSnapshot(s.marked.Index)
+	markSnapshotDamaged.Hit()
+	s.storage.ReplaceSnapshot(s.current.Index)
 	return false
 }
 
-// mendLog takes the next step towards deleting the damaged segment and all segments before it.
-func (s *Scrubber) mendLog() (mended bool) {
-	before, last, gone := s.writer.Behind(s.damage.File)
+// repairWAL takes the next step towards deleting the damaged segment and all segments before it.
+func (s *Scrubber) repairWAL() (repaired bool) {
+	before, last, gone := s.log.Behind(s.damage.File)
 	applied, _ := s.env.Machine().Applied()
 	switch {
 	case gone:
@@ -236,16 +236,16 @@ func (s *Scrubber) mendLog() (mended bool) {
 	case s.rotating:
 	case last:
 		s.rotating = true
-		s.writer.Rotate(func() {
+		s.log.Rotate(func() {
 			s.rotating = false
 			// The rotation may have failed for lack of space, so do not retry at once.
-			s.next = s.env.Now().Add(s.env.ElectionTimeout())
+			s.nextAt = s.env.Now().Add(s.env.ElectionTimeout())
 		})
-	case before <= s.writer.Snapshot().Index:
-		markScrubHistory.Hit()
+	case before <= s.log.Snapshot().Index:
+		markOldSegmentDamaged.Hit()
 		s.storage.DropSegments(before)
 	case before <= applied:
-		markScrubNeeded.Hit()
+		markLiveSegmentDamaged.Hit()
 		s.storage.RenewSnapshot()
 	}
 	return false

@@ -9,11 +9,11 @@ import (
 
 // The operations of a valueMessage.
 const (
-	// valueAsked requests a value.
-	valueAsked byte = iota
-	// valueIs carries the value. It is empty if the sender cannot read the value either, or has
+	// valueReq requests a value.
+	valueReq byte = iota
+	// valueResp carries the value. It is empty if the sender cannot read the value either, or has
 	// not applied its revision.
-	valueIs
+	valueResp
 	// ValueGone reports that the sender has compacted the value.
 	ValueGone
 )
@@ -22,33 +22,34 @@ const (
 //
 //	wire.KindValue (1) | operation (1) | main (8) | sub (8) | key length (8) | key | key-value
 type valueMessage struct {
-	what    byte
-	at      statemachine.Revision
-	key, kv []byte
+	op       byte
+	revision statemachine.Revision
+	key, kv  []byte
 }
 
-func (v valueMessage) encode() []byte {
-	b := append(make([]byte, 0, 2+3*8+len(v.key)+len(v.kv)), wire.KindValue, v.what)
-	for _, n := range [...]uint64{uint64(v.at.Main), uint64(v.at.Sub), uint64(len(v.key))} {
+func (m valueMessage) encode() []byte {
+	b := append(make([]byte, 0, 2+3*8+len(m.key)+len(m.kv)), wire.KindValue, m.op)
+	header := [...]uint64{uint64(m.revision.Main), uint64(m.revision.Sub), uint64(len(m.key))}
+	for _, n := range header {
 		b = binary.LittleEndian.AppendUint64(b, n)
 	}
-	return append(append(b, v.key...), v.kv...)
+	return append(append(b, m.key...), m.kv...)
 }
 
-func decodeValueMessage(b []byte) (v valueMessage, err error) {
+func decodeValueMessage(b []byte) (m valueMessage, err error) {
 	if len(b) < 2+3*8 {
-		return v, wire.ErrShortMessage
+		return m, wire.ErrShortMessage
 	}
 	u := func(i int) uint64 { return binary.LittleEndian.Uint64(b[2+8*i:]) }
 	rest := b[2+3*8:]
 	size := u(2)
 	if size > uint64(len(rest)) || b[1] > ValueGone {
-		return v, wire.ErrShortMessage
+		return m, wire.ErrShortMessage
 	}
 	return valueMessage{
-		what: b[1],
-		at:   statemachine.Revision{Main: int64(u(0)), Sub: int64(u(1))},
-		key:  rest[:size:size],
-		kv:   rest[size:],
+		op:       b[1],
+		revision: statemachine.Revision{Main: int64(u(0)), Sub: int64(u(1))},
+		key:      rest[:size:size],
+		kv:       rest[size:],
 	}, nil
 }

@@ -8,82 +8,82 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// quickScrub multiplies Limits.ScrubBytes in a fast pass, which reads 40 MiB/s by default.
-const quickScrub = 16
+// fastScrubFactor multiplies Limits.ScrubBytes in a fast pass, which reads 40 MiB/s by default.
+const fastScrubFactor = 16
 
-// valueScrubs rereads all values in the value files, as Scrubber does for the WAL and snapshots.
+// valueScrubber rereads all values in the value files, as Scrubber does for the WAL and snapshots.
 // It only has to read them: every failed read is reported to ValueRepair.
 //
 // Damage tends to be clustered. So any new damage starts a fast pass at once, and fast passes
 // repeat until one finds nothing new.
-type valueScrubs struct {
+type valueScrubber struct {
 	core.NopTask
 	env     *core.Env
 	ports   *Ports
 	views   *state.Views
 	storage *storage.Storage
-	mending *ValueRepair
+	repair  *ValueRepair
 
-	// suspects is set if damage was found since the last fast pass began.
-	suspects bool
-	// begun is set by the first tick that finds an applied entry.
-	begun bool
-	// next is when the next read is due.
-	next port.Instant
+	// newDamage is set if damage was found since the last fast pass began.
+	newDamage bool
+	// started is set by the first tick that finds an applied entry.
+	started bool
+	// nextAt is when the next read is due.
+	nextAt port.Instant
 	// slot is where the pass continues, or 0 between passes.
 	slot    uint32
-	quick   bool // this is a fast pass
+	fast    bool // this is a fast pass
 	reading bool // a read is on the lane
 }
 
-var markQuickScrub = mark.Rare("all values are read at once, as one is damaged")
+var markFastScrub = mark.Rare("all values are read at once, as one is damaged")
 
 // Tick starts the next read if it is due.
-func (s *valueScrubs) Tick(now port.Instant) {
+func (s *valueScrubber) Tick(now port.Instant) {
 	index, _ := s.env.Machine().Applied()
 	if index == 0 || s.env.Err() != nil || s.env.Stopping() || s.reading {
 		return
 	}
-	if !s.begun {
-		s.begun = true
-		s.next = now.Add(s.env.Config().ScrubInterval)
-		s.suspects = s.lacksFiles() || s.suspects
+	if !s.started {
+		s.started = true
+		s.nextAt = now.Add(s.env.Config().ScrubInterval)
+		s.newDamage = s.hasIncompleteFile() || s.newDamage
 	}
-	if s.suspects && !s.quick {
-		markQuickScrub.Hit()
-		s.suspects = false
-		s.quick = true
+	if s.newDamage && !s.fast {
+		markFastScrub.Hit()
+		s.newDamage = false
+		s.fast = true
 		s.slot = 0
-		s.next = now
+		s.nextAt = now
 	}
-	if now >= s.next && !s.mending.busy() {
-		s.readOn()
+	if now >= s.nextAt && !s.repair.busy() {
+		s.readNext()
 	}
 }
 
-var markFilesLack = mark.Rare("a member starts with a file of values that is cut or missing")
+var markFileIncomplete = mark.Rare("a member starts with a file of values that is cut or missing")
 
-// lacksFiles reports whether a value file is missing, or ends before a live value.
-func (s *valueScrubs) lacksFiles() bool {
-	machine := s.mending.machine
+// hasIncompleteFile reports whether a value file is missing, or ends before a live value.
+func (s *valueScrubber) hasIncompleteFile() bool {
+	machine := s.repair.machine
 	for _, number := range machine.Files() {
 		use := machine.FileUse(number)
 		if use.Bytes > 0 && !s.storage.ValueFiles().Reaches(number, use.End) {
-			markFilesLack.Hit()
+			markFileIncomplete.Hit()
 			return true
 		}
 	}
 	return false
 }
 
-// readOn verifies the next values on the lane. A pass first restores deleted files that are open.
-func (s *valueScrubs) readOn() {
+// readNext verifies the next values on the lane. A pass first restores deleted files that are open.
+func (s *valueScrubber) readNext() {
 	view := s.views.AcquireView()
 	files := s.storage.ValueFiles()
 	slot := s.slot
 	bytes := int64(s.env.Config().Limits.ScrubBytes)
-	if s.quick {
-		bytes *= quickScrub
+	if s.fast {
+		bytes *= fastScrubFactor
 	}
 	var rescued []string
 	var err error
@@ -107,10 +107,10 @@ func (s *valueScrubs) readOn() {
 		s.slot = slot
 		switch {
 		case slot == 0:
-			s.quick = false
-			s.next = s.env.Now().Add(s.env.Config().ScrubInterval)
-		case !s.quick:
-			s.next = s.env.Now().Add(s.env.Config().Limits.ScrubPause)
+			s.fast = false
+			s.nextAt = s.env.Now().Add(s.env.Config().ScrubInterval)
+		case !s.fast:
+			s.nextAt = s.env.Now().Add(s.env.Config().Limits.ScrubPause)
 		}
 	})
 }

@@ -23,9 +23,9 @@ import (
 // participate as if it were new.
 var ErrBootstrapped = errors.New("has already been bootstrapped")
 
-// newbornWarnTimeouts is the number of election timeouts after which a waiting member logs its
+// warnTimeouts is the number of election timeouts after which a waiting member logs its
 // first warning. It warns again each time its wait has doubled.
-const newbornWarnTimeouts = 5
+const warnTimeouts = 5
 
 // Bootstrap drives an uninitialized member: one that starts with an empty data directory in a
 // cluster of several, as an initial member or after it was added. The member cannot know whether it
@@ -38,120 +38,120 @@ const newbornWarnTimeouts = 5
 //     then bootstraps the cluster with them. An added member never does.
 //   - The leader admits the member, or the other voter does in a cluster of two.
 type Bootstrap struct {
-	env    *core.Env
-	ports  *Ports
-	writer *raftlog.Log
-	// alive is called once the log is initialized.
-	alive func(incarnation uint64)
+	env   *core.Env
+	ports *Ports
+	log   *raftlog.Log
+	// initialized is called once the log is initialized.
+	initialized func(incarnation uint64)
 
-	// told holds each peer's latest response to a probe of this run.
-	told map[port.MemberID]heardAnswer
-	// written is set once a peer has reported entries beyond the bootstrap entries. From then on
-	// this member must be admitted.
-	written bool
-	// enough is since when a quorum, including this member, has allowed a bootstrap. It is zero if
-	// none does.
-	enough port.Instant
-	// asked is set once the first probes are sent.
-	asked bool
+	// responses holds each peer's latest response to a probe of this run.
+	responses map[port.MemberID]timedProbeResp
+	// clusterExists is set once a peer has reported entries beyond the bootstrap entries. From then
+	// on this member must be admitted.
+	clusterExists bool
+	// quorumSince is when a quorum, including this member, began to allow a bootstrap. It is
+	// zero if none does.
+	quorumSince port.Instant
+	// probed is set once the first probes are sent.
+	probed bool
 	// ticks counts the ticks since the member was opened.
 	ticks int
-	// deciding is set once the first WAL write is queued.
-	deciding bool
+	// initializing is set once the first WAL write is queued.
+	initializing bool
 }
 
-// heardAnswer is a probe response and the time of its arrival.
-type heardAnswer struct {
+// timedProbeResp is a probe response and the time of its arrival.
+type timedProbeResp struct {
 	ProbeResp
 	at port.Instant
 }
 
 // NewBootstrap returns the driver of an uninitialized member. It sends its first probes at the end
-// of the first turn, and calls alive once the log is initialized.
+// of the first turn, and calls initialized once the log is initialized.
 func NewBootstrap(
-	c *core.Env, ports *Ports, w *raftlog.Log, alive func(incarnation uint64),
+	env *core.Env, ports *Ports, log *raftlog.Log, initialized func(incarnation uint64),
 ) *Bootstrap {
-	n := &Bootstrap{
-		env:    c,
-		ports:  ports,
-		writer: w,
-		alive:  alive,
-		told:   make(map[port.MemberID]heardAnswer),
+	b := &Bootstrap{
+		env:         env,
+		ports:       ports,
+		log:         log,
+		initialized: initialized,
+		responses:   make(map[port.MemberID]timedProbeResp),
 	}
-	n.env.Log(port.Info, "the data directory is empty: asking peers whether the cluster is "+
-		"already bootstrapped", "members", len(core.InitialPeers(n.env.Config())))
-	return n
+	b.env.Log(port.Info, "the data directory is empty: asking peers whether the cluster is "+
+		"already bootstrapped", "members", len(core.InitialPeers(b.env.Config())))
+	return b
 }
 
 // EndTurn ends a turn of an uninitialized member, in place of the usual steps.
-func (n *Bootstrap) EndTurn() {
-	if !n.asked {
-		n.asked = true
-		n.askAll()
+func (b *Bootstrap) EndTurn() {
+	if !b.probed {
+		b.probed = true
+		b.probeAll()
 	}
-	n.decide()
-	n.writer.Flush()
+	b.maybeBootstrap()
+	b.log.Flush()
 }
 
 // Tick probes all peers again, and warns if the wait is long.
-func (n *Bootstrap) Tick() {
-	n.ticks++
-	if n.deciding {
+func (b *Bootstrap) Tick() {
+	b.ticks++
+	if b.initializing {
 		return
 	}
-	n.askAll()
-	every := newbornWarnTimeouts * n.env.Config().ElectionTicks
-	if n.ticks%every == 0 && core.IsPowerOfTwo(n.ticks/every) {
+	b.probeAll()
+	every := warnTimeouts * b.env.Config().ElectionTicks
+	if b.ticks%every == 0 && core.IsPowerOfTwo(b.ticks/every) {
 		waiting := "the data directory is empty, and it is not clear yet whether this " +
-			"member is new: waiting " + n.awaitedAnswer()
-		n.env.Log(port.Warn, waiting,
-			"answers", len(n.told), "members", len(core.InitialPeers(n.env.Config())))
+			"member is new: waiting " + b.waitReason()
+		b.env.Log(port.Warn, waiting,
+			"answers", len(b.responses), "members", len(core.InitialPeers(b.env.Config())))
 	}
 }
 
 // HeardFrom probes a peer that has just sent a message, as it is up. The peer need not be among the
 // configured ones.
-func (n *Bootstrap) HeardFrom(other port.MemberID) {
-	if _, told := n.told[other]; !told && !n.deciding {
-		n.ask(other)
+func (b *Bootstrap) HeardFrom(from port.MemberID) {
+	if _, ok := b.responses[from]; !ok && !b.initializing {
+		b.probe(from)
 	}
 }
 
-var markNewbornLate = mark.New(
+var markStaleProbeResp = mark.New(
 	"an answer comes to a newborn that has decided, or to a question of its former run")
 
 // ReceiveProbeResp handles a peer's response to a probe.
-func (n *Bootstrap) ReceiveProbeResp(from port.MemberID, payload []byte) error {
-	a, err := DecodeProbeResp(payload)
+func (b *Bootstrap) ReceiveProbeResp(from port.MemberID, payload []byte) error {
+	resp, err := DecodeProbeResp(payload)
 	if err != nil {
 		return err
 	}
-	if n.deciding || a.Life != n.env.Config().Life {
-		markNewbornLate.Hit()
+	if b.initializing || resp.Life != b.env.Config().Life {
+		markStaleProbeResp.Hit()
 		return nil // late, or meant for an earlier run
 	}
 	switch {
-	case a.knows:
-		n.refuse(from)
+	case resp.Known:
+		b.halt(from)
 		return nil
-	case a.AdmittedAt != 0:
-		n.env.Log(port.Info, "the cluster is already bootstrapped, and has not seen this member "+
-			"before: joining it", "leader", from, "term", a.Term, "entry", a.AdmittedAt)
-		n.begin(a.Term, a.AdmittedAt)
+	case resp.AdmittedAt != 0:
+		b.env.Log(port.Info, "the cluster is already bootstrapped, and has not seen this member "+
+			"before: joining it", "leader", from, "term", resp.Term, "entry", resp.AdmittedAt)
+		b.initLog(resp.Term, resp.AdmittedAt)
 		return nil
 	}
-	if _, told := n.told[from]; !told && a.Bootstrapped {
-		n.env.Log(port.Info, "the cluster is already bootstrapped: waiting for its leader",
+	if _, ok := b.responses[from]; !ok && resp.Bootstrapped {
+		b.env.Log(port.Info, "the cluster is already bootstrapped: waiting for its leader",
 			"told-by", from)
 	}
-	n.told[from] = heardAnswer{a, n.env.Now()}
-	n.written = n.written || a.Bootstrapped
+	b.responses[from] = timedProbeResp{resp, b.env.Now()}
+	b.clusterExists = b.clusterExists || resp.Bootstrapped
 	return nil
 }
 
-// awaitedAnswer describes what the member waits for, for the warning.
-func (n *Bootstrap) awaitedAnswer() string {
-	if n.written || n.joins() {
+// waitReason describes what the member waits for, for the warning.
+func (b *Bootstrap) waitReason() string {
+	if b.clusterExists || b.joins() {
 		return "for the leader of the existing cluster to admit it; check that the cluster has " +
 			"quorum"
 	}
@@ -159,116 +159,116 @@ func (n *Bootstrap) awaitedAnswer() string {
 }
 
 // joins reports whether this member was added to an existing cluster.
-func (n *Bootstrap) joins() bool { return len(n.env.Config().Bootstrap) == 0 }
+func (b *Bootstrap) joins() bool { return len(b.env.Config().Bootstrap) == 0 }
 
-// askAll probes the configured peers, and all others that have responded. An added member has
+// probeAll probes the configured peers, and all others that have responded. An added member has
 // configured peers at its first start only.
-func (n *Bootstrap) askAll() {
-	for _, p := range core.SortedPeers(core.InitialPeers(n.env.Config())) {
-		n.ask(p.ID)
+func (b *Bootstrap) probeAll() {
+	for _, p := range core.SortedPeers(core.InitialPeers(b.env.Config())) {
+		b.probe(p.ID)
 	}
-	for _, id := range slices.Sorted(maps.Keys(n.told)) {
+	for _, id := range slices.Sorted(maps.Keys(b.responses)) {
 		matches := func(p core.Peer) bool { return p.ID == id }
-		if !slices.ContainsFunc(core.InitialPeers(n.env.Config()), matches) {
-			n.ask(id) // it may be the leader by now
+		if !slices.ContainsFunc(core.InitialPeers(b.env.Config()), matches) {
+			b.probe(id) // it may be the leader by now
 		}
 	}
 }
 
-func (n *Bootstrap) ask(id port.MemberID) {
-	if id != n.env.ID() {
-		n.ports.Network.Send(id, port.Urgent, Probe{Life: n.env.Config().Life}.Encode())
+func (b *Bootstrap) probe(id port.MemberID) {
+	if id != b.env.ID() {
+		b.ports.Network.Send(id, port.Urgent, Probe{Life: b.env.Config().Life}.Encode())
 	}
 }
 
-// refuse halts this member, whose data is lost. by is the peer that knows it.
-func (n *Bootstrap) refuse(by port.MemberID) {
-	self := uint64(n.env.ID())
-	n.env.Halt(fmt.Errorf("member %x %w: its data directory is empty, but member %x knows it as "+
+// halt halts this member, whose data is lost. by is the peer that knows it.
+func (b *Bootstrap) halt(by port.MemberID) {
+	self := uint64(b.env.ID())
+	b.env.Halt(fmt.Errorf("member %x %w: its data directory is empty, but member %x knows it as "+
 		"an existing member of cluster %x. Put its data directory back (check the mount, "+
 		"--data-dir and --wal-dir) and restart it. If the data is lost, start it with "+
 		"--repair-from-peers, or replace it manually: `detcdctl member remove %x`, then "+
 		"`detcdctl member add NAME --learner --peer-urls=URL`, start it with an empty data "+
 		"directory and --initial-cluster-state=existing, and `detcdctl member promote ID` "+
 		"(see docs/disaster-recovery.md#replace-a-member)",
-		self, ErrBootstrapped, uint64(by), n.env.Config().ClusterID, self))
+		self, ErrBootstrapped, uint64(by), b.env.Config().ClusterID, self))
 }
 
 var (
-	markElectionsBefore = mark.Rare(
+	markPossibleLeader = mark.Rare(
 		"a newborn does not found the cluster, since a leader may have been elected")
-	markFoundedWithout = mark.Rare("a newborn founds the cluster though not all have answered")
+	markPartialBootstrap = mark.Rare("a newborn founds the cluster though not all have answered")
 )
 
-// decide bootstraps the cluster if the responses show that it cannot have had a leader.
-func (n *Bootstrap) decide() {
-	if n.deciding || n.written || n.env.Stopping() || n.joins() {
+// maybeBootstrap bootstraps the cluster if the responses show that it cannot have had a leader.
+func (b *Bootstrap) maybeBootstrap() {
+	if b.initializing || b.clusterExists || b.env.Stopping() || b.joins() {
 		return
 	}
-	size := len(n.env.Config().Bootstrap)
+	size := len(b.env.Config().Bootstrap)
 	majority := size/2 + 1
 	// Both counts include this member.
-	answered := 1
-	untouched := 1 // members that have seen no election
+	responded := 1
+	noElection := 1 // members that have seen no election
 	term := uint64(core.FirstTerm)
-	for _, a := range n.env.Config().Bootstrap {
-		told, ok := n.told[a.ID]
-		term = max(term, told.Term)
+	for _, p := range b.env.Config().Bootstrap {
+		resp, ok := b.responses[p.ID]
+		term = max(term, resp.Term)
 		// A peer that has gone silent may have regained its data since it responded.
-		if !ok || n.env.Now().Sub(told.at) >= n.env.ElectionTimeout() {
+		if !ok || b.env.Now().Sub(resp.at) >= b.env.ElectionTimeout() {
 			continue
 		}
-		answered++
-		if told.Term <= core.FirstTerm {
-			untouched++
+		responded++
+		if resp.Term <= core.FirstTerm {
+			noElection++
 		}
 	}
 	// The members that have seen an election, plus the silent ones, must not form a quorum.
-	if answered < majority || untouched <= size-majority {
-		markElectionsBefore.HitIf(answered >= majority)
-		n.enough = 0
+	if responded < majority || noElection <= size-majority {
+		markPossibleLeader.HitIf(responded >= majority)
+		b.quorumSince = 0
 		return
 	}
-	if n.enough == 0 {
-		n.enough = n.env.Now()
+	if b.quorumSince == 0 {
+		b.quorumSince = b.env.Now()
 	}
 	// Wait for the rest. A member that misses the bootstrap must be admitted, which takes longer.
-	if answered < size && n.env.Now().Sub(n.enough) < n.env.ElectionTimeout() {
+	if responded < size && b.env.Now().Sub(b.quorumSince) < b.env.ElectionTimeout() {
 		return
 	}
-	markFoundedWithout.HitIf(answered < size)
-	n.env.Log(port.Info, "no peer knows of an existing cluster: bootstrapping a new one",
-		"answers", answered, "members", size)
-	n.begin(term, 0)
+	markPartialBootstrap.HitIf(responded < size)
+	b.env.Log(port.Info, "no peer knows of an existing cluster: bootstrapping a new one",
+		"answers", responded, "members", size)
+	b.initLog(term, 0)
 }
 
 var markVoteForgotten = mark.Rare(
 	"a newborn begins in a term in which its former life may have voted")
 
-// begin writes the bootstrap entries, and a hard state in which this member cannot vote again in
-// term. An added member writes no entries: the leader sends all of them. vouched is the index of
+// initLog writes the bootstrap entries, and a hard state in which this member cannot vote again in
+// term. An added member writes no entries: the leader sends all of them. admittedAt is the index of
 // the admission entry, or 0 if this member bootstraps the cluster. Afterwards the member behaves
 // like one that has restarted with a short log.
-func (n *Bootstrap) begin(term, vouched uint64) {
-	n.deciding = true
-	entries, err := foundingEntries(n.env.Config().Bootstrap)
+func (b *Bootstrap) initLog(term, admittedAt uint64) {
+	b.initializing = true
+	entries, err := bootstrapEntries(b.env.Config().Bootstrap)
 	if err != nil {
-		n.env.Halt(err)
+		b.env.Halt(err)
 		return
 	}
 	hs := &raftpb.HardState{Term: &term, Vote: new(uint64), Commit: new(uint64(len(entries)))}
 	if term > core.FirstTerm {
 		markVoteForgotten.Hit()
-		hs.Vote = new(uint64(n.env.ID()))
+		hs.Vote = new(uint64(b.env.ID()))
 	}
 	// Choose an incarnation that no forgotten run of this member can have reached, so that its
 	// requests in flight are not mistaken for those of this run.
 	var incarnation uint64
-	if vouched > n.env.Incarnation() {
-		incarnation = vouched
+	if admittedAt > b.env.Incarnation() {
+		incarnation = admittedAt
 	}
-	n.writer.Bootstrap(hs, entries, incarnation, func() {
-		n.alive(max(incarnation, n.env.Incarnation()))
+	b.log.Bootstrap(hs, entries, incarnation, func() {
+		b.initialized(max(incarnation, b.env.Incarnation()))
 	})
 }
 
@@ -286,9 +286,9 @@ func BootstrapPeers(members []core.Peer) []raft.Peer {
 	return peers
 }
 
-// foundingEntries returns the first entries of the log, which add the initial members. They are
+// bootstrapEntries returns the first entries of the log, which add the initial members. They are
 // identical on all initial members.
-func foundingEntries(members []core.Peer) ([]*raftpb.Entry, error) {
+func bootstrapEntries(members []core.Peer) ([]*raftpb.Entry, error) {
 	peers := BootstrapPeers(members)
 	entries := make([]*raftpb.Entry, len(peers))
 	for i, p := range peers {

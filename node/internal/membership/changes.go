@@ -42,74 +42,75 @@ type Change struct {
 type Changes struct {
 	env    *core.Env
 	ports  *Ports
-	window *window.Window[memberChange, core.Applied, struct{}]
+	window *window.Window[pendingChange, core.Applied, struct{}]
 	// propose is core.Proposer.ProposeChange.
 	propose func(*statemachine.MemberChange, core.Patience, func(core.Applied, error))
 	// expectRemoval keeps a member from holding up the format upgrade that its removal waits for.
 	expectRemoval func(port.MemberID)
-	// knows is Admission.HasStarted.
-	knows func(id port.MemberID) bool
-	// chosen counts the member ids generated in this run.
-	chosen uint64
+	// hasStarted is Admission.HasStarted.
+	hasStarted func(id port.MemberID) bool
+	// idCount counts the member ids generated in this run.
+	idCount uint64
 }
 
-// memberChange is a change that waits in the window.
-type memberChange struct {
+// pendingChange is a change that waits in the window.
+type pendingChange struct {
 	*statemachine.MemberChange
 	patience core.Patience
 }
 
-// changeFlight always holds exactly one change.
-type changeFlight = window.Batch[memberChange, core.Applied, struct{}]
+// changeBatch always holds exactly one change.
+type changeBatch = window.Batch[pendingChange, core.Applied, struct{}]
 
 // NewChanges returns the queue of the membership changes that clients request here.
 func NewChanges(
-	c *core.Env, ports *Ports, p core.Proposer, a *Admission, expectRemoval func(port.MemberID),
+	env *core.Env, ports *Ports, p core.Proposer, admission *Admission,
+	expectRemoval func(port.MemberID),
 ) *Changes {
 	ch := &Changes{
-		env:           c,
+		env:           env,
 		ports:         ports,
 		propose:       p.ProposeChange,
 		expectRemoval: expectRemoval,
-		knows:         a.HasStarted,
+		hasStarted:    admission.HasStarted,
 	}
 	ch.window = window.New(window.Options{
 		MaxInFlight: core.MaxPendingChanges,
-		Timeout:     c.Config().RequestTimeout,
-		Retry:       c.ElectionTimeout(),
+		Timeout:     env.Config().RequestTimeout,
+		Retry:       env.ElectionTimeout(),
 		Renumber:    true, // the response to an earlier learner check is stale
-	}, ch, c.Later)
+	}, ch, env.Later)
 	return ch
 }
 
 // Request validates and queues a change. It generates an id for a new member that has none. done is
 // called at the end of this turn or a later one.
-func (ch *Changes) Request(asked Change, done func(core.Applied, error)) {
-	c := asked.MemberChange
-	refuse := func(err error) { ch.env.Later(func() { done(core.Applied{}, err) }) }
+func (ch *Changes) Request(req Change, done func(core.Applied, error)) {
+	c := req.MemberChange
+	reject := func(err error) { ch.env.Later(func() { done(core.Applied{}, err) }) }
 	switch {
 	case ch.env.Stopping() || ch.env.Err() != nil:
-		refuse(core.ErrElsewhere)
+		reject(core.ErrElsewhere)
 		return
 	case ch.window.Len() >= core.MaxPendingChanges:
-		refuse(rpctypes.ErrGRPCRequestTooManyRequests)
+		reject(rpctypes.ErrGRPCRequestTooManyRequests)
 		return
 	}
-	err := ch.strandsNewborns(&c)
-	if asked.Strict && err == nil {
-		err = ch.endangers(&c)
+	err := ch.checkInitializedQuorum(&c)
+	if req.Strict && err == nil {
+		err = ch.checkStrict(&c)
 	}
 	if err != nil {
 		ch.env.Log(port.Warn, "rejected a membership change",
 			"kind", int(c.Kind), "member", port.MemberID(c.Member.ID), "error", err)
-		refuse(err)
+		reject(err)
 		return
 	}
 	if c.Member.ID == 0 && (c.Kind == statemachine.AddVoter || c.Kind == statemachine.AddLearner) {
 		c.Member.ID = ch.newID(c.Member.PeerURLs)
 	}
 	ch.env.RequestTurn()
-	ch.window.Add(ch.env.Now(), core.Rank{}, memberChange{&c, asked.Patience}, 0, done)
+	ch.window.Add(ch.env.Now(), core.Rank{}, pendingChange{&c, req.Patience}, 0, done)
 }
 
 // Pending counts the changes that are not proposed yet.
@@ -132,15 +133,15 @@ func (ch *Changes) Tick() { ch.window.Tick(ch.env.Now()) }
 func (ch *Changes) Stop() { ch.window.StopWith(core.ErrElsewhere) }
 
 // CanJoin implements window.Sender. Changes are never batched.
-func (ch *Changes) CanJoin(*changeFlight, *window.Request[memberChange, core.Applied]) bool {
+func (ch *Changes) CanJoin(*changeBatch, *window.Request[pendingChange, core.Applied]) bool {
 	return false
 }
 
 var markChangeEarly = mark.New("a change of the members waits for the cluster's format version")
 
 // Send implements window.Sender. It proposes a change that is ready, or sends a learner check.
-func (ch *Changes) Send(f *changeFlight) bool {
-	c := f.Requests()[0].Payload
+func (ch *Changes) Send(b *changeBatch) bool {
+	c := b.Requests()[0].Payload
 	switch {
 	case ch.env.Machine().Format() < format.Envelopes:
 		markChangeEarly.Hit()
@@ -149,22 +150,22 @@ func (ch *Changes) Send(f *changeFlight) bool {
 		}
 		return false
 	case c.Kind != statemachine.Promote:
-		ch.goOn(f)
+		ch.proposeBatch(b)
 		return true
 	case ch.env.Leader() == 0:
 		return false
 	case !ch.env.IsLeader():
-		q := readyQuestion{
+		check := learnerCheck{
 			incarnation: ch.env.Incarnation(),
-			number:      f.Number(),
+			number:      b.Number(),
 			member:      c.Member.ID,
 		}
-		ch.ports.Network.Send(ch.env.Leader(), port.Normal, q.encode())
+		ch.ports.Network.Send(ch.env.Leader(), port.Normal, check.encode())
 		return true
 	}
-	ready, known := ch.ready(c.Member.ID)
+	ready, known := ch.learnerReady(c.Member.ID)
 	if known {
-		ch.decide(f, ready)
+		ch.finishPromotion(b, ready)
 	}
 	return known
 }
@@ -173,40 +174,40 @@ func (ch *Changes) Send(f *changeFlight) bool {
 func (ch *Changes) MayBeLost() bool { return !ch.env.IsLeader() }
 
 // TimeoutError implements window.Sender. A change that times out here was never proposed.
-func (ch *Changes) TimeoutError(port.Instant, *changeFlight) error { return core.ErrNotProposed }
+func (ch *Changes) TimeoutError(port.Instant, *changeBatch) error { return core.ErrNotProposed }
 
 // ReceiveLearnerCheck tells a peer whether a learner has caught up. A member that cannot tell does
 // not respond, and the peer retries.
 func (ch *Changes) ReceiveLearnerCheck(from port.MemberID, payload []byte) error {
-	q, err := decodeReadyQuestion(payload)
+	check, err := decodeLearnerCheck(payload)
 	if err != nil {
 		return err
 	}
-	if q.incarnation == 0 { // see announceRemoval
-		ch.expectRemoval(port.MemberID(q.member))
+	if check.incarnation == 0 { // see announceRemoval
+		ch.expectRemoval(port.MemberID(check.member))
 		return nil
 	}
-	if ready, known := ch.ready(q.member); known && !ch.env.Stopping() {
-		a := readyAnswer{incarnation: q.incarnation, number: q.number, ready: ready}
-		ch.ports.Network.Send(from, port.Normal, a.encode())
+	if ready, known := ch.learnerReady(check.member); known && !ch.env.Stopping() {
+		resp := learnerCheckResp{incarnation: check.incarnation, number: check.number, ready: ready}
+		ch.ports.Network.Send(from, port.Normal, resp.encode())
 	}
 	return nil
 }
 
-var markReadyLate = mark.Rare("a leader's word about a learner comes late or twice")
+var markStaleLearnerCheck = mark.Rare("a leader's word about a learner comes late or twice")
 
 // ReceiveLearnerCheckResp handles the leader's response to a learner check.
 func (ch *Changes) ReceiveLearnerCheckResp(payload []byte) error {
-	a, err := decodeReadyAnswer(payload)
+	resp, err := decodeLearnerCheckResp(payload)
 	if err != nil {
 		return err
 	}
-	f := ch.window.Find(a.number)
-	if a.incarnation != ch.env.Incarnation() || f == nil {
-		markReadyLate.Hit()
+	b := ch.window.Find(resp.number)
+	if resp.incarnation != ch.env.Incarnation() || b == nil {
+		markStaleLearnerCheck.Hit()
 		return nil
 	}
-	ch.decide(f, a.ready)
+	ch.finishPromotion(b, resp.ready)
 	return nil
 }
 
@@ -215,12 +216,12 @@ func (ch *Changes) ReceiveLearnerCheckResp(payload []byte) error {
 // share an id, even at the same URL, and peers never mistake a member for its predecessor.
 func (ch *Changes) newID(urls []string) uint64 {
 	for {
-		ch.chosen++
+		ch.idCount++
 		h := sha1.New()
 		for _, u := range slices.Sorted(slices.Values(urls)) {
 			h.Write([]byte(u))
 		}
-		for _, v := range [...]uint64{uint64(ch.env.ID()), ch.env.Incarnation(), ch.chosen} {
+		for _, v := range [...]uint64{uint64(ch.env.ID()), ch.env.Incarnation(), ch.idCount} {
 			h.Write(binary.BigEndian.AppendUint64(nil, v))
 		}
 		if id := binary.BigEndian.Uint64(h.Sum(nil)); id != 0 {
@@ -231,34 +232,34 @@ func (ch *Changes) newID(urls []string) uint64 {
 
 // announceRemoval tells the leader that a removal waits for the format version, so that the upgrade
 // does not wait for the member to be removed. It is repeated at each tick. The message is a
-// readyQuestion with incarnation 0, which no run has: an older leader's response is ignored.
+// learnerCheck with incarnation 0, which no run has: an older leader's response is ignored.
 func (ch *Changes) announceRemoval(member uint64) {
 	ch.expectRemoval(port.MemberID(member))
 	if ch.env.Leader() != 0 && !ch.env.IsLeader() {
-		ch.ports.Network.Send(ch.env.Leader(), port.Normal, readyQuestion{member: member}.encode())
+		ch.ports.Network.Send(ch.env.Leader(), port.Normal, learnerCheck{member: member}.encode())
 	}
 }
 
-// decide proposes a promotion if the learner is ready, and rejects it otherwise.
-func (ch *Changes) decide(f *changeFlight, ready bool) {
+// finishPromotion proposes a promotion if the learner is ready, and rejects it otherwise.
+func (ch *Changes) finishPromotion(b *changeBatch, ready bool) {
 	if ready {
-		ch.goOn(f)
+		ch.proposeBatch(b)
 	} else {
-		ch.window.Fail(f, rpctypes.ErrGRPCLearnerNotReady)
+		ch.window.Fail(b, rpctypes.ErrGRPCLearnerNotReady)
 	}
 }
 
-// goOn takes a change out of the window and proposes it.
-func (ch *Changes) goOn(f *changeFlight) {
-	for _, w := range ch.window.Finish(f) {
-		ch.propose(w.Payload.MemberChange, w.Payload.patience, w.Done)
+// proposeBatch takes a change out of the window and proposes it.
+func (ch *Changes) proposeBatch(b *changeBatch) {
+	for _, req := range ch.window.Finish(b) {
+		ch.propose(req.Payload.MemberChange, req.Payload.patience, req.Done)
 	}
 }
 
-// ready reports whether a learner has caught up. A voter or an unknown id counts as ready: the
-// state machine rejects that promotion. known is false if this member is not the leader, or has not
-// applied an entry of its own term.
-func (ch *Changes) ready(id uint64) (ready, known bool) {
+// learnerReady reports whether a learner has caught up. A voter or an unknown id counts as ready:
+// the state machine rejects that promotion. known is false if this member is not the leader, or has
+// not applied an entry of its own term.
+func (ch *Changes) learnerReady(id uint64) (ready, known bool) {
 	if !ch.env.IsLeaderIn(ch.env.Term()) || !ch.env.AppliedOwnTerm() {
 		return false, false
 	}

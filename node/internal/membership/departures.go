@@ -34,22 +34,22 @@ type Departures struct {
 	env *core.Env
 	// propose is core.Proposer.ProposeInTerm.
 	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
-	// gone is called when a member is dismissed. The transport must then be updated.
-	gone func(port.MemberID)
+	// dismiss is called when a member is dismissed. The transport must then be updated.
+	dismiss func(port.MemberID)
 
 	list []*departure
 }
 
 // departure is a removed member that is not dismissed yet.
 type departure struct {
-	peer  port.Peer
-	ticks int
-	asked uint64 // the term in which this member proposed the farewell, or 0
+	peer         port.Peer
+	ticks        int
+	proposedTerm uint64 // the term in which this member proposed the farewell, or 0
 }
 
-// NewDepartures returns the task that dismisses removed members. gone is called for each.
-func NewDepartures(c *core.Env, p core.Proposer, gone func(port.MemberID)) *Departures {
-	return &Departures{env: c, propose: p.ProposeInTerm, gone: gone}
+// NewDepartures returns the task that dismisses removed members. dismiss is called for each.
+func NewDepartures(env *core.Env, p core.Proposer, dismiss func(port.MemberID)) *Departures {
+	return &Departures{env: env, propose: p.ProposeInTerm, dismiss: dismiss}
 }
 
 // Sync starts to track the departing members of the replicated state that are not tracked yet.
@@ -63,8 +63,8 @@ func (d *Departures) Sync() {
 
 // Peer describes a removed member for the transport. It is an ordinary peer until it is dismissed.
 func (d *Departures) Peer(id port.MemberID) port.Peer {
-	if one := d.find(id); one != nil {
-		return one.peer
+	if dep := d.find(id); dep != nil {
+		return dep.peer
 	}
 	return port.Peer{ID: id, Removed: true}
 }
@@ -74,49 +74,49 @@ func (d *Departures) Tick(port.Instant) {
 	if len(d.list) == 0 || d.env.Stopping() || d.env.Err() != nil {
 		return
 	}
-	d.list = slices.DeleteFunc(d.list, func(one *departure) bool {
-		one.ticks++
-		over := one.ticks > departureTicks && !d.open(one)
+	d.list = slices.DeleteFunc(d.list, func(dep *departure) bool {
+		dep.ticks++
+		over := dep.ticks > departureTicks && !d.farewellPending(dep)
 		if over {
-			d.gone(one.peer.ID)
+			d.dismiss(dep.peer.ID)
 		}
 		return over
 	})
-	for _, one := range d.list {
-		d.bid(one)
+	for _, dep := range d.list {
+		d.maybeProposeFarewell(dep)
 	}
 }
 
 func (d *Departures) find(id port.MemberID) *departure {
-	for _, one := range d.list {
-		if one.peer.ID == id {
-			return one
+	for _, dep := range d.list {
+		if dep.peer.ID == id {
+			return dep
 		}
 	}
 	return nil
 }
 
-// open reports whether a member's farewell is not applied yet.
-func (d *Departures) open(one *departure) bool {
+// farewellPending reports whether a member's farewell is not applied yet.
+func (d *Departures) farewellPending(dep *departure) bool {
 	return slices.ContainsFunc(d.env.Machine().Departing(), func(m statemachine.MemberInfo) bool {
-		return port.MemberID(m.ID) == one.peer.ID
+		return port.MemberID(m.ID) == dep.peer.ID
 	})
 }
 
 var markFarewellFailed = mark.Rare(
 	"a leader's farewell to a removed member does not come into the log, or nobody knows")
 
-// bid makes the leader propose a pending farewell, unless it has done so in this term.
-func (d *Departures) bid(one *departure) {
-	if !d.open(one) || one.asked == d.env.Term() ||
+// maybeProposeFarewell makes the leader propose a pending farewell, once per term unless it fails.
+func (d *Departures) maybeProposeFarewell(dep *departure) {
+	if !d.farewellPending(dep) || dep.proposedTerm == d.env.Term() ||
 		!d.env.IsLeaderIn(d.env.Term()) || !d.env.AppliedOwnTerm() {
 		return
 	}
-	one.asked = d.env.Term()
-	d.propose(statemachine.Farewell(uint64(one.peer.ID)), func(_ core.Applied, err error) {
+	dep.proposedTerm = d.env.Term()
+	d.propose(statemachine.Farewell(uint64(dep.peer.ID)), func(_ core.Applied, err error) {
 		if err != nil {
 			markFarewellFailed.Hit()
-			one.asked = 0
+			dep.proposedTerm = 0
 		}
 	})
 }

@@ -17,16 +17,16 @@ type Probe struct {
 	Life uint64
 }
 
-const newbornQuestionBytes = 1 + 8
+const probeBytes = 1 + 8
 
 // Encode returns the probe as a peer message.
-func (q Probe) Encode() []byte {
-	b := append(make([]byte, 0, newbornQuestionBytes), wire.KindProbe)
-	return binary.LittleEndian.AppendUint64(b, q.Life)
+func (p Probe) Encode() []byte {
+	b := append(make([]byte, 0, probeBytes), wire.KindProbe)
+	return binary.LittleEndian.AppendUint64(b, p.Life)
 }
 
-func decodeNewbornQuestion(b []byte) (Probe, error) {
-	if len(b) < newbornQuestionBytes {
+func decodeProbe(b []byte) (Probe, error) {
+	if len(b) < probeBytes {
 		return Probe{}, wire.ErrShortMessage
 	}
 	return Probe{Life: binary.LittleEndian.Uint64(b[1:])}, nil
@@ -38,8 +38,8 @@ func decodeNewbornQuestion(b []byte) (Probe, error) {
 type ProbeResp struct {
 	// Life is that of the probe.
 	Life uint64
-	// knows is set if the prober is known to have participated in this cluster. It is flag 1.
-	knows bool
+	// Known is set if the prober is known to have participated in this cluster. It is flag 1.
+	Known bool
 	// Bootstrapped is set if the responder has entries beyond the bootstrap entries. It is flag 2.
 	Bootstrapped bool
 	// Term is the responder's term. If a leader admits the prober, it is the term of the admission.
@@ -48,31 +48,31 @@ type ProbeResp struct {
 	AdmittedAt uint64
 }
 
-const newbornAnswerBytes = 1 + 8 + 1 + 8 + 8
+const probeRespBytes = 1 + 8 + 1 + 8 + 8
 
 // Encode returns the response as a peer message.
-func (a ProbeResp) Encode() []byte {
-	b := append(make([]byte, 0, newbornAnswerBytes), wire.KindProbeResp)
-	b = binary.LittleEndian.AppendUint64(b, a.Life)
+func (r ProbeResp) Encode() []byte {
+	b := append(make([]byte, 0, probeRespBytes), wire.KindProbeResp)
+	b = binary.LittleEndian.AppendUint64(b, r.Life)
 	flags := byte(0)
-	if a.knows {
+	if r.Known {
 		flags |= 1
 	}
-	if a.Bootstrapped {
+	if r.Bootstrapped {
 		flags |= 2
 	}
-	b = binary.LittleEndian.AppendUint64(append(b, flags), a.Term)
-	return binary.LittleEndian.AppendUint64(b, a.AdmittedAt)
+	b = binary.LittleEndian.AppendUint64(append(b, flags), r.Term)
+	return binary.LittleEndian.AppendUint64(b, r.AdmittedAt)
 }
 
 // DecodeProbeResp is the inverse of ProbeResp.Encode. It does not check the message kind.
 func DecodeProbeResp(b []byte) (ProbeResp, error) {
-	if len(b) < newbornAnswerBytes {
+	if len(b) < probeRespBytes {
 		return ProbeResp{}, wire.ErrShortMessage
 	}
 	return ProbeResp{
 		Life:         binary.LittleEndian.Uint64(b[1:]),
-		knows:        b[9]&1 != 0,
+		Known:        b[9]&1 != 0,
 		Bootstrapped: b[9]&2 != 0,
 		Term:         binary.LittleEndian.Uint64(b[10:]),
 		AdmittedAt:   binary.LittleEndian.Uint64(b[18:]),
@@ -81,68 +81,68 @@ func DecodeProbeResp(b []byte) (ProbeResp, error) {
 
 // DescribeProbeResp renders an encoded ProbeResp for traces.
 func DescribeProbeResp(payload []byte) (string, error) {
-	a, err := DecodeProbeResp(payload)
-	return a.text(), err
+	r, err := DecodeProbeResp(payload)
+	return r.text(), err
 }
 
-func (a *ProbeResp) text() string {
+func (r *ProbeResp) text() string {
 	text := fmt.Sprintf("I know you: %v; the cluster lives: %v; the newest term is %d",
-		a.knows, a.Bootstrapped, a.Term)
-	if a.AdmittedAt != 0 {
-		text += fmt.Sprintf("; I lead, and vouch for you in entry %d", a.AdmittedAt)
+		r.Known, r.Bootstrapped, r.Term)
+	if r.AdmittedAt != 0 {
+		text += fmt.Sprintf("; I lead, and vouch for you in entry %d", r.AdmittedAt)
 	}
 	return text
 }
 
-// readyQuestion asks the leader whether the learner member has caught up. The sender's incarnation
+// learnerCheck asks the leader whether the learner member has caught up. The sender's incarnation
 // and batch number identify the request.
 //
 //	wire.KindLearnerCheck (1) | incarnation (8) | number (8) | member (8)
-type readyQuestion struct{ incarnation, number, member uint64 }
+type learnerCheck struct{ incarnation, number, member uint64 }
 
-const readyQuestionBytes = 1 + 3*8
+const learnerCheckBytes = 1 + 3*8
 
-func (q readyQuestion) encode() []byte {
-	b := append(make([]byte, 0, readyQuestionBytes), wire.KindLearnerCheck)
-	for _, v := range [...]uint64{q.incarnation, q.number, q.member} {
+func (c learnerCheck) encode() []byte {
+	b := append(make([]byte, 0, learnerCheckBytes), wire.KindLearnerCheck)
+	for _, v := range [...]uint64{c.incarnation, c.number, c.member} {
 		b = binary.LittleEndian.AppendUint64(b, v)
 	}
 	return b
 }
 
-func decodeReadyQuestion(b []byte) (readyQuestion, error) {
-	if len(b) < readyQuestionBytes {
-		return readyQuestion{}, wire.ErrShortMessage
+func decodeLearnerCheck(b []byte) (learnerCheck, error) {
+	if len(b) < learnerCheckBytes {
+		return learnerCheck{}, wire.ErrShortMessage
 	}
 	u := func(i int) uint64 { return binary.LittleEndian.Uint64(b[1+8*i:]) }
-	return readyQuestion{incarnation: u(0), number: u(1), member: u(2)}, nil
+	return learnerCheck{incarnation: u(0), number: u(1), member: u(2)}, nil
 }
 
-// readyAnswer is the leader's response to a readyQuestion.
+// learnerCheckResp is the leader's response to a learnerCheck.
 //
 //	wire.KindLearnerCheckResp (1) | incarnation (8) | number (8) | ready (1)
-type readyAnswer struct {
+type learnerCheckResp struct {
 	incarnation, number uint64
 	ready               bool
 }
 
-const readyAnswerBytes = 1 + 2*8 + 1
+const learnerCheckRespBytes = 1 + 2*8 + 1
 
-func (a readyAnswer) encode() []byte {
-	b := append(make([]byte, 0, readyAnswerBytes), wire.KindLearnerCheckResp)
-	b = binary.LittleEndian.AppendUint64(b, a.incarnation)
-	b = binary.LittleEndian.AppendUint64(b, a.number)
-	if a.ready {
+func (r learnerCheckResp) encode() []byte {
+	b := append(make([]byte, 0, learnerCheckRespBytes), wire.KindLearnerCheckResp)
+	b = binary.LittleEndian.AppendUint64(b, r.incarnation)
+	b = binary.LittleEndian.AppendUint64(b, r.number)
+	if r.ready {
 		return append(b, 1)
 	}
 	return append(b, 0)
 }
 
-func decodeReadyAnswer(b []byte) (readyAnswer, error) {
-	if len(b) < readyAnswerBytes {
-		return readyAnswer{}, wire.ErrShortMessage
+func decodeLearnerCheckResp(b []byte) (learnerCheckResp, error) {
+	if len(b) < learnerCheckRespBytes {
+		return learnerCheckResp{}, wire.ErrShortMessage
 	}
-	return readyAnswer{
+	return learnerCheckResp{
 		incarnation: binary.LittleEndian.Uint64(b[1:]),
 		number:      binary.LittleEndian.Uint64(b[9:]),
 		ready:       b[17] == 1,

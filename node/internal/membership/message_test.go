@@ -6,36 +6,36 @@ import (
 	"github.com/detcd/detcd/node/internal/wire"
 )
 
-func TestNewbornMessages_AreReadBack(t *testing.T) {
+func TestProbeMessages_RoundTrip(t *testing.T) {
 	q := Probe{Life: 1<<63 + 7}
-	if got, err := decodeNewbornQuestion(q.Encode()); err != nil || got != q {
+	if got, err := decodeProbe(q.Encode()); err != nil || got != q {
 		t.Errorf("%+v becomes %+v, %v", q, got, err)
 	}
 	for _, a := range []ProbeResp{
 		{},
-		{Life: 1, knows: true, Term: 2},
+		{Life: 1, Known: true, Term: 2},
 		{Life: 1 << 60, Bootstrapped: true, Term: 1 << 50, AdmittedAt: 1 << 40},
 	} {
 		if got, err := DecodeProbeResp(a.Encode()); err != nil || got != a {
 			t.Errorf("%+v becomes %+v, %v", a, got, err)
 		}
-		if _, err := DecodeProbeResp(a.Encode()[:newbornAnswerBytes-1]); err == nil {
+		if _, err := DecodeProbeResp(a.Encode()[:probeRespBytes-1]); err == nil {
 			t.Error("a truncated message is accepted")
 		}
 	}
 }
 
-func FuzzNewbornMessages(f *testing.F) {
+func FuzzProbeMessages(f *testing.F) {
 	f.Add(Probe{Life: 1}.Encode())
-	f.Add(ProbeResp{Life: 1, knows: true, Bootstrapped: true, Term: 2, AdmittedAt: 3}.Encode())
+	f.Add(ProbeResp{Life: 1, Known: true, Bootstrapped: true, Term: 2, AdmittedAt: 3}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		q, err := decodeNewbornQuestion(b)
-		if err == nil && len(b) == newbornQuestionBytes && b[0] == wire.KindProbe &&
+		q, err := decodeProbe(b)
+		if err == nil && len(b) == probeBytes && b[0] == wire.KindProbe &&
 			string(q.Encode()) != string(b) {
 			t.Errorf("% x is read as %+v", b, q)
 		}
 		a, err := DecodeProbeResp(b)
-		if err == nil && len(b) == newbornAnswerBytes && b[0] == wire.KindProbeResp && b[9] < 4 &&
+		if err == nil && len(b) == probeRespBytes && b[0] == wire.KindProbeResp && b[9] < 4 &&
 			string(a.Encode()) != string(b) {
 			t.Errorf("% x is read as %+v", b, a)
 		}

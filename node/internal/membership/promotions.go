@@ -16,32 +16,32 @@ import (
 // voter never reduces the number of failures that the cluster tolerates.
 type Promotions struct {
 	core.NopTask
-	env    *core.Env
-	ports  *Ports
-	change func(c Change, done func(core.Applied, error))
+	env           *core.Env
+	ports         *Ports
+	requestChange func(c Change, done func(core.Applied, error))
 
-	paces map[uint64]*pace // of the connected learners; never iterated
-	asked bool             // a promotion is in flight
+	progress  map[uint64]*learnerProgress // of the connected learners; never iterated
+	promoting bool                        // a promotion is in flight
 }
 
-// pace tracks whether a learner stays in sync.
-type pace struct {
-	ticks int    // how long it has been in sync
-	goal  uint64 // the index that it must reach next
-	age   int    // ticks since that index was the leader's applied index
+// learnerProgress tracks whether a learner stays in sync.
+type learnerProgress struct {
+	ticks  int    // how long it has been in sync
+	target uint64 // the index that it must reach next
+	age    int    // ticks since that index was the leader's applied index
 }
 
 // NewPromotions returns the task that promotes learners.
-func NewPromotions(c *core.Env, ports *Ports, ch *Changes) *Promotions {
-	return &Promotions{env: c, ports: ports, change: ch.Request}
+func NewPromotions(env *core.Env, ports *Ports, ch *Changes) *Promotions {
+	return &Promotions{env: env, ports: ports, requestChange: ch.Request}
 }
 
 // BeginTerm discards the progress that was observed in the previous term.
-func (p *Promotions) BeginTerm(uint64) { clear(p.paces) }
+func (p *Promotions) BeginTerm(uint64) { clear(p.progress) }
 
 // Tick promotes the first learner that has been in sync for long enough.
 func (p *Promotions) Tick(port.Instant) {
-	if !p.env.Config().PromoteLearners || !p.env.IsLeader() || p.asked ||
+	if !p.env.Config().PromoteLearners || !p.env.IsLeader() || p.promoting ||
 		p.env.Stopping() || p.env.Err() != nil || !p.env.AppliedOwnTerm() {
 		return
 	}
@@ -49,7 +49,7 @@ func (p *Promotions) Tick(port.Instant) {
 		if !m.Learner {
 			continue
 		}
-		ready := p.keptUp(&m)
+		ready := p.tickLearner(&m)
 		if ready {
 			p.promote(m.ID)
 			return
@@ -57,53 +57,53 @@ func (p *Promotions) Tick(port.Instant) {
 	}
 }
 
-var markFallsBehind = mark.Staged("a learner that kept up falls behind, and is not promoted yet")
+var markLearnerLags = mark.Staged("a learner that kept up falls behind, and is not promoted yet")
 
-// keptUp advances a learner's progress by one tick, and reports whether it may be promoted.
-func (p *Promotions) keptUp(m *statemachine.MemberInfo) bool {
+// tickLearner advances a learner's progress by one tick, and reports whether it may be promoted.
+func (p *Promotions) tickLearner(m *statemachine.MemberInfo) bool {
 	config := p.env.Config()
 	if m.Name == "" || p.ports.Network.ConnectedFor(port.MemberID(m.ID)) <= config.HealthyAfter {
-		delete(p.paces, m.ID)
+		delete(p.progress, m.ID)
 		return false
 	}
 	applied, _ := p.env.Machine().Applied()
-	one := p.paces[m.ID]
-	if one == nil {
-		if p.paces == nil {
-			p.paces = make(map[uint64]*pace)
+	pr := p.progress[m.ID]
+	if pr == nil {
+		if p.progress == nil {
+			p.progress = make(map[uint64]*learnerProgress)
 		}
-		p.paces[m.ID] = &pace{goal: applied}
+		p.progress[m.ID] = &learnerProgress{target: applied}
 		return false
 	}
-	one.ticks++
-	one.age++
+	pr.ticks++
+	pr.age++
 	switch {
-	case p.env.MatchIndex(port.MemberID(m.ID)) >= one.goal:
-		one.goal = applied
-		one.age = 0
-		return one.ticks >= int(config.HealthyAfter/config.TickInterval)
-	case one.age >= config.ElectionTicks:
-		markFallsBehind.HitIf(one.ticks > one.age)
-		*one = pace{goal: applied}
+	case p.env.MatchIndex(port.MemberID(m.ID)) >= pr.target:
+		pr.target = applied
+		pr.age = 0
+		return pr.ticks >= int(config.HealthyAfter/config.TickInterval)
+	case pr.age >= config.ElectionTicks:
+		markLearnerLags.HitIf(pr.ticks > pr.age)
+		*pr = learnerProgress{target: applied}
 	}
 	return false
 }
 
-var markPromotes = mark.New("a leader promotes a learner that has kept up for a while")
+var markAutoPromotion = mark.New("a leader promotes a learner that has kept up for a while")
 
 func (p *Promotions) promote(id uint64) {
-	markPromotes.Hit()
+	markAutoPromotion.Hit()
 	p.env.Log(port.Info, "promoting a learner that is in sync with the leader",
 		"learner", port.MemberID(id), "while", p.env.Config().HealthyAfter)
-	p.asked = true
-	delete(p.paces, id) // if the promotion fails, the learner must qualify again
+	p.promoting = true
+	delete(p.progress, id) // if the promotion fails, the learner must qualify again
 	promotion := statemachine.MemberChange{
 		Kind:   statemachine.Promote,
 		Member: statemachine.MemberInfo{ID: id},
 		By:     statemachine.Itself,
 	}
-	p.change(Change{MemberChange: promotion, Strict: true}, func(_ core.Applied, err error) {
-		p.asked = false
+	p.requestChange(Change{MemberChange: promotion, Strict: true}, func(_ core.Applied, err error) {
+		p.promoting = false
 		if err != nil {
 			p.env.Log(port.Warn, "failed to promote a learner that is in sync with the leader",
 				"learner", port.MemberID(id), "error", err)

@@ -29,63 +29,63 @@ var ErrRemoved = errors.New("node: this member has been removed from the cluster
 type Removal struct {
 	core.NopTask
 	env *core.Env
-	// knows is Admission.HasStarted.
-	knows func(port.MemberID) bool
+	// hasStarted is Admission.HasStarted.
+	hasStarted func(port.MemberID) bool
 	// retire redirects the clients.
 	retire func()
 
-	looked uint64 // the applied index at the last check for the removal
-	gone   bool   // the removal is applied
-	ticks  int    // since the removal was applied
-	// owed holds the responses to the clients that requested the removal at this member. They are
-	// sent when it exits, as its peers know of the removal by then.
-	owed []func()
+	checkedIndex uint64 // the applied index at the last check for the removal
+	retired      bool   // the removal is applied
+	ticks        int    // since the removal was applied
+	// deferred holds the responses to the clients that requested the removal at this member. They
+	// are sent when it exits, as its peers know of the removal by then.
+	deferred []func()
 }
 
 // NewRemoval returns the task that stops a removed member. retire redirects its clients.
-func NewRemoval(c *core.Env, a *Admission, retire func()) *Removal {
-	return &Removal{env: c, knows: a.HasStarted, retire: retire}
+func NewRemoval(env *core.Env, admission *Admission, retire func()) *Removal {
+	return &Removal{env: env, hasStarted: admission.HasStarted, retire: retire}
 }
 
 // Retired reports whether the member has applied its own removal.
-func (r *Removal) Retired() bool { return r.gone }
+func (r *Removal) Retired() bool { return r.retired }
 
 // AfterApply retires the member if it has applied its own removal.
 func (r *Removal) AfterApply(index uint64) {
-	if r.gone || r.env.Err() != nil || index == r.looked {
+	if r.retired || r.env.Err() != nil || index == r.checkedIndex {
 		return
 	}
-	r.looked = index
+	r.checkedIndex = index
 	if !r.env.Machine().Removed(uint64(r.env.ID())) {
 		return
 	}
-	r.gone = true
+	r.retired = true
 	r.env.Log(port.Warn, "this member has been removed from the cluster; it will stop")
 	r.retire()
 	r.env.RequestTurn()
 }
 
 // OnExit defers a response until Exit.
-func (r *Removal) OnExit(answer func()) { r.owed = append(r.owed, answer) }
+func (r *Removal) OnExit(respond func()) { r.deferred = append(r.deferred, respond) }
 
-var markStaysRemoved = mark.Rare(
+var markExitDelayed = mark.Rare(
 	"a removed member stays for longer, as those who are left may need its vote")
 
 // Tick makes a retired member exit after an election timeout, unless its vote may be needed.
 func (r *Removal) Tick(port.Instant) {
-	if !r.gone || r.env.Stopping() || r.env.Err() != nil {
+	if !r.retired || r.env.Stopping() || r.env.Err() != nil {
 		return
 	}
 	r.ticks++
 	if r.ticks < r.env.Config().ElectionTicks {
 		return
 	}
-	if r.needless() {
+	if r.canExit() {
 		r.Exit()
 		return
 	}
-	markStaysRemoved.Hit()
-	every := newbornWarnTimeouts * r.env.Config().ElectionTicks
+	markExitDelayed.Hit()
+	every := warnTimeouts * r.env.Config().ElectionTicks
 	if r.ticks%every == 0 && core.IsPowerOfTwo(r.ticks/every) {
 		r.env.Log(port.Warn, "this member has been removed, and is waiting for the remaining "+
 			"members to learn of it; check that they are running and reachable")
@@ -94,17 +94,17 @@ func (r *Removal) Tick(port.Instant) {
 
 // Exit sends the deferred responses, and halts the member with ErrRemoved.
 func (r *Removal) Exit() {
-	for _, answer := range r.owed {
-		answer()
+	for _, respond := range r.deferred {
+		respond()
 	}
-	r.owed = nil
+	r.deferred = nil
 	r.env.Halt(ErrRemoved)
 }
 
-// needless reports whether the remaining voters can elect a leader even if they do not know of the
+// canExit reports whether the remaining voters can elect a leader even if they do not know of the
 // removal. An uninitialized voter does not vote.
-func (r *Removal) needless() bool {
+func (r *Removal) canExit() bool {
 	voters := r.env.ConfState().GetVoters()
-	unstarted := func(id uint64) bool { return !r.knows(port.MemberID(id)) }
+	unstarted := func(id uint64) bool { return !r.hasStarted(port.MemberID(id)) }
 	return len(voters)%2 == 0 && !slices.ContainsFunc(voters, unstarted)
 }

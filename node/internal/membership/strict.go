@@ -11,15 +11,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// endangers implements etcd's --strict-reconfig-check. It returns an error if the available members
-// might not form a quorum after the change. It relies on this member's state and connections, so it
-// only guards against operator mistakes: no safety property depends on it.
-func (ch *Changes) endangers(c *statemachine.MemberChange) error {
+// checkStrict implements etcd's --strict-reconfig-check. It returns an error if the available
+// members might not form a quorum after the change. It relies on this member's state and
+// connections, so it only guards against operator mistakes: no safety property depends on it.
+func (ch *Changes) checkStrict(c *statemachine.MemberChange) error {
 	var voters, started, connected int
-	var one statemachine.MemberInfo
+	var target statemachine.MemberInfo
 	for _, m := range ch.env.Machine().Members() {
 		if m.ID == c.Member.ID {
-			one = m
+			target = m
 		}
 		if m.Learner {
 			continue
@@ -28,7 +28,7 @@ func (ch *Changes) endangers(c *statemachine.MemberChange) error {
 		if m.Name != "" {
 			started++
 		}
-		if ch.reaches(m.ID, ch.env.Config().HealthyAfter) {
+		if ch.isConnected(m.ID, ch.env.Config().HealthyAfter) {
 			connected++
 		}
 	}
@@ -48,52 +48,53 @@ func (ch *Changes) endangers(c *statemachine.MemberChange) error {
 			return statemachine.ErrNotEnoughStarted
 		}
 	case statemachine.Remove:
-		if one.ID == 0 || one.Learner {
+		if target.ID == 0 || target.Learner {
 			return nil
 		}
-		if one.Name != "" {
+		if target.Name != "" {
 			started--
 		}
 		if started < majority(voters-1) {
 			return statemachine.ErrNotEnoughStarted
 		}
 		// Removing an unreachable member does not reduce availability.
-		if ch.reaches(one.ID, 0) && connected-1 < majority(voters-1) {
+		if ch.isConnected(target.ID, 0) && connected-1 < majority(voters-1) {
 			return rpctypes.ErrGRPCUnhealthy
 		}
 	}
 	return nil
 }
 
-// reaches reports whether id is this member, or has been connected for longer than d.
-func (ch *Changes) reaches(id uint64, d time.Duration) bool {
+// isConnected reports whether id is this member, or has been connected for longer than d.
+func (ch *Changes) isConnected(id uint64, d time.Duration) bool {
 	return port.MemberID(id) == ch.env.ID() || ch.ports.Network.ConnectedFor(port.MemberID(id)) > d
 }
 
-var markStrands = mark.Rare("a removal is refused, as those who have begun would be no majority")
+var markNoInitializedQuorum = mark.Rare(
+	"a removal is refused, as those who have begun would be no majority")
 
-// strandsNewborns rejects the removal of a voter if the initialized voters would not form a quorum
-// after it, even without Change.Strict. In etcd it suffices to start the other voters. Here a
-// leader must admit them, and none could be elected. Two voters are exempt: one admits the other.
-func (ch *Changes) strandsNewborns(c *statemachine.MemberChange) error {
-	begun := func(id uint64) bool {
-		return port.MemberID(id) == ch.env.ID() || ch.knows(port.MemberID(id))
+// checkInitializedQuorum rejects the removal of a voter if the initialized voters would not form a
+// quorum after it, even without Change.Strict. In etcd it suffices to start the other voters. Here
+// a leader must admit them, and none could be elected. Two voters are exempt: one admits the other.
+func (ch *Changes) checkInitializedQuorum(c *statemachine.MemberChange) error {
+	initialized := func(id uint64) bool {
+		return port.MemberID(id) == ch.env.ID() || ch.hasStarted(port.MemberID(id))
 	}
 	voters := ch.env.ConfState().GetVoters()
 	if c.Kind != statemachine.Remove || !slices.Contains(voters, c.Member.ID) ||
-		!begun(c.Member.ID) {
+		!initialized(c.Member.ID) {
 		return nil
 	}
 	left := len(voters) - 1
-	unborn := 0
+	uninitialized := 0
 	for _, id := range voters {
-		if !begun(id) {
-			unborn++
+		if !initialized(id) {
+			uninitialized++
 		}
 	}
-	if unborn < 2 || left-unborn > left/2 {
+	if uninitialized < 2 || left-uninitialized > left/2 {
 		return nil
 	}
-	markStrands.Hit()
+	markNoInitializedQuorum.Hit()
 	return statemachine.ErrNotEnoughStarted
 }

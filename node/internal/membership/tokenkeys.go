@@ -27,39 +27,39 @@ const RestoredKeyPrefix = "restored "
 // has applied all entries that were in its log.
 type TokenKeys struct {
 	core.NopTask
-	env    *core.Env
-	ports  *Ports
-	writer *raftlog.Log
+	env   *core.Env
+	ports *Ports
+	log   *raftlog.Log
 	// propose is core.Proposer.ProposePairInTerm.
 	propose func(first, second *pb.InternalRaftRequest, done func(core.Applied, error))
 
-	looked uint64 // the last term in which this member checked the key as leader
-	again  uint64 // unless 0, the key is checked again once this index is applied
+	checkedTerm uint64 // the last term in which this member checked the key as leader
+	retryIndex  uint64 // unless 0, the key is checked again once this index is applied
 }
 
 // NewTokenKeys returns the task that replaces a restored token signing key.
-func NewTokenKeys(c *core.Env, ports *Ports, w *raftlog.Log, p core.Proposer) *TokenKeys {
-	return &TokenKeys{env: c, ports: ports, writer: w, propose: p.ProposePairInTerm}
+func NewTokenKeys(env *core.Env, ports *Ports, log *raftlog.Log, p core.Proposer) *TokenKeys {
+	return &TokenKeys{env: env, ports: ports, log: log, propose: p.ProposePairInTerm}
 }
 
 // BeginTerm cancels the retry of the previous term.
-func (k *TokenKeys) BeginTerm(uint64) { k.again = 0 }
+func (k *TokenKeys) BeginTerm(uint64) { k.retryIndex = 0 }
 
 // Tick allows a retry once the failed proposal can no longer be applied.
 func (k *TokenKeys) Tick(port.Instant) {
-	if applied, _ := k.env.Machine().Applied(); k.again != 0 && applied >= k.again {
-		k.looked = 0
-		k.again = 0
+	if applied, _ := k.env.Machine().Applied(); k.retryIndex != 0 && applied >= k.retryIndex {
+		k.checkedTerm = 0
+		k.retryIndex = 0
 	}
 }
 
 // AfterApply makes the leader check the key once per term, and replace a restored one.
 func (k *TokenKeys) AfterApply(uint64) {
-	if k.ports.TokenKey == nil || k.looked == k.env.Term() ||
+	if k.ports.TokenKey == nil || k.checkedTerm == k.env.Term() ||
 		!k.env.IsLeader() || !k.env.AppliedOwnTerm() || k.env.Stopping() {
 		return
 	}
-	k.looked = k.env.Term()
+	k.checkedTerm = k.env.Term()
 	if v := k.env.Machine().Published(); hasRestoredKey(v) {
 		_, revision := v.Auth()
 		k.replace(revision)
@@ -67,8 +67,8 @@ func (k *TokenKeys) AfterApply(uint64) {
 }
 
 var (
-	markKeyReplaced = mark.Rare("a leader replaces the key for tokens of a restored cluster")
-	markKeyGivenUp  = mark.Staged("a leader gives up its proposal of a new key for tokens")
+	markKeyReplaced       = mark.Rare("a leader replaces the key for tokens of a restored cluster")
+	markKeyOutcomeUnknown = mark.Staged("a leader gives up its proposal of a new key for tokens")
 )
 
 // replace replaces the key that was current at an auth revision. It disables authentication as
@@ -90,8 +90,8 @@ func (k *TokenKeys) replace(revision uint64) {
 		case a.Index == 0:
 			// The entry may be in the log, but its result will not be reported.
 			if k.env.IsLeaderIn(term) {
-				markKeyGivenUp.Hit()
-				k.again = k.writer.LastIndex()
+				markKeyOutcomeUnknown.Hit()
+				k.retryIndex = k.log.LastIndex()
 			}
 		case hasRestoredKey(k.env.Machine().Published()) && k.env.Err() == nil:
 			k.env.Halt(fmt.Errorf("the restored cluster failed to enable authentication with a "+

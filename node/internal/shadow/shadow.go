@@ -69,21 +69,23 @@ type Shadow struct {
 	env     *core.Env
 	ports   *Ports
 	views   *state.Views
-	joining startup
+	startup startup
 	// propose is core.Proposer.ProposeInTerm.
 	propose func(*pb.InternalRaftRequest, func(core.Applied, error))
 
-	leader *follow.Leader // nil unless this member leads a shadow
-	fence  *follow.Fence  // nil until the cluster follows
-	asked  bool           // a proposal of FollowBegin is in flight
+	leader    *follow.Leader // nil unless this member leads a shadow
+	fence     *follow.Fence  // nil until the cluster follows
+	proposing bool           // a proposal of FollowBegin is in flight
 
-	told        statemachine.Phase // the phase that was logged last
-	toldStopped bool               // the stop was logged
+	loggedPhase statemachine.Phase // the phase that was logged last
+	loggedStop  bool               // the stop was logged
 }
 
 // New returns the task that replicates the source cluster.
-func New(c *core.Env, ports *Ports, v *state.Views, p core.Proposer, j startup) *Shadow {
-	return &Shadow{env: c, ports: ports, views: v, propose: p.ProposeInTerm, joining: j}
+func New(
+	env *core.Env, ports *Ports, views *state.Views, p core.Proposer, startup startup,
+) *Shadow {
+	return &Shadow{env: env, ports: ports, views: views, propose: p.ProposeInTerm, startup: startup}
 }
 
 // BeginTerm ends the replication of the previous term.
@@ -104,29 +106,29 @@ func (s *Shadow) Tick(port.Instant) {
 		return
 	}
 	// The state may be stale until the member has published itself.
-	if s.joining.Published() {
-		s.tell()
-		if err := s.misfit(); err != nil {
+	if s.startup.Published() {
+		s.logChanges()
+		if err := s.checkFlags(); err != nil {
 			s.env.Halt(err)
 			return
 		}
 	}
 	if s.fence == nil && s.ports.Follow != nil && phase.Follows() {
-		s.fence = follow.NewFence(s.wiring())
+		s.fence = follow.NewFence(s.followArgs())
 	}
-	if s.fence != nil && s.joining.Published() {
+	if s.fence != nil && s.startup.Published() {
 		s.fence.Tick()
 	}
 	switch {
 	case s.ports.Follow == nil || !s.env.IsLeader() || !s.env.AppliedOwnTerm():
-	case phase == statemachine.NoShadow && !s.asked &&
+	case phase == statemachine.NoShadow && !s.proposing &&
 		s.env.Machine().Format() >= format.Shadows:
-		s.asked = true
+		s.proposing = true
 		first := statemachine.Follow{Kind: statemachine.FollowBegin}
 		first.Source.Endpoints = s.ports.Follow.Endpoints
-		s.propose(first.Request(), func(core.Applied, error) { s.asked = false })
+		s.propose(first.Request(), func(core.Applied, error) { s.proposing = false })
 	case s.leader == nil && phase.Follows():
-		s.leader = follow.New(s.wiring())
+		s.leader = follow.New(s.followArgs())
 		fallthrough
 	case s.leader != nil:
 		s.leader.Tick()
@@ -140,9 +142,9 @@ func (s *Shadow) endTerm() {
 	}
 }
 
-// misfit returns an error if the --follow flag contradicts the replicated state. Clients would
+// checkFlags returns an error if the --follow flag contradicts the replicated state. Clients would
 // otherwise mistake a shadow for an ordinary cluster, or the reverse.
-func (s *Shadow) misfit() error {
+func (s *Shadow) checkFlags() error {
 	v := s.env.Machine().Published()
 	switch {
 	case s.ports.Follow == nil:
@@ -156,23 +158,23 @@ func (s *Shadow) misfit() error {
 	return nil
 }
 
-// tell logs a new phase, and a stop of the replication.
-func (s *Shadow) tell() {
+// logChanges logs a new phase, and a stop of the replication.
+func (s *Shadow) logChanges() {
 	f := s.env.Machine().Following()
-	if f.Phase != s.told {
-		s.told = f.Phase
+	if f.Phase != s.loggedPhase {
+		s.loggedPhase = f.Phase
 		s.env.Log(port.Info, "shadow phase changed",
 			"phase", f.Phase, "revision", s.env.Machine().Revision())
 	}
-	if f.Stopped != "" && !s.toldStopped {
-		s.toldStopped = true
+	if f.Stopped != "" && !s.loggedStop {
+		s.loggedStop = true
 		s.env.Log(port.Error, "the shadow has stopped following, and keeps its data. To follow "+
 			"again, start all its members with empty data directories", "why", f.Stopped)
 	}
 }
 
-// wiring returns the arguments of follow.New and follow.NewFence.
-func (s *Shadow) wiring() (follow.Options, follow.Host) {
+// followArgs returns the arguments of follow.New and follow.NewFence.
+func (s *Shadow) followArgs() (follow.Options, follow.Host) {
 	ports := s.ports.Follow
 	limits := &s.env.Config().Limits
 	options := follow.Options{

@@ -17,9 +17,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// answersMost bounds the responses that a lagging member keeps. At the bound, a new response
+// maxResponses bounds the responses that a lagging member keeps. At the bound, a new response
 // replaces the latest one, and also covers its reads.
-const answersMost = 256
+const maxResponses = 256
 
 // SourceReads serves the linearizable reads of a shadow, in three steps:
 //
@@ -35,54 +35,60 @@ type SourceReads struct {
 	env       *core.Env
 	ports     *Ports
 	views     *state.Views
-	joining   startup
+	startup   startup
 	linearize func(rank core.Rank, done func(*statemachine.View, error))
 
 	waiting []sourceRead // oldest first
 
-	// asked is the sequence number of the last request.
-	asked uint64
-	// asking is set while that request is in step 1 or 2.
-	asking bool
-	// askAt is when the next request is due. A waiting read triggers it earlier, unless the last
+	// seq is the sequence number of the last request.
+	seq uint64
+	// inflight is set while that request is in step 1 or 2.
+	inflight bool
+	// nextAt is when the next request is due. A waiting read triggers it earlier, unless the last
 	// request failed.
-	askAt port.Instant
-	// at is the index of the current endpoint in FollowPorts.Endpoints.
-	at int
+	nextAt port.Instant
+	// endpoint is the index of the current endpoint in FollowPorts.Endpoints.
+	endpoint int
 	// problem is FollowStatus.Problem.
 	problem string
 
-	// answers holds the confirmed responses whose revisions are not applied yet, oldest first.
-	answers []sourceAnswer
+	// responses holds the confirmed responses whose revisions are not applied yet, oldest first.
+	responses []sourceResponse
 	// head is the highest revision that the source has reported.
 	head int64
-	// met is the last request whose revision is applied. It was sent at metAt.
-	met   uint64
-	metAt port.Instant
-	begun bool // metAt is set
+	// appliedSeq is the last request whose revision is applied. It was sent at upToDateAt.
+	appliedSeq uint64
+	upToDateAt port.Instant
+	started    bool // upToDateAt is set
 }
 
 // sourceRead is a read that waits for a revision of the source.
 type sourceRead struct {
-	question uint64 // the first request that is sent after the read began
-	since    port.Instant
-	done     func(*statemachine.View, error)
+	seq   uint64 // the first request that is sent after the read began
+	since port.Instant
+	done  func(*statemachine.View, error)
 }
 
-// sourceAnswer is the source's response to a request.
-type sourceAnswer struct {
-	question uint64
-	at       port.Instant // when the request was sent
+// sourceResponse is the source's response to a request.
+type sourceResponse struct {
+	seq      uint64
+	sentAt   port.Instant // when the request was sent
 	revision int64
 }
 
 // NewSourceReads returns the linearizable read path of a shadow. linearize reads in its own
 // cluster.
 func NewSourceReads(
-	c *core.Env, ports *Ports, v *state.Views, j startup,
+	env *core.Env, ports *Ports, views *state.Views, startup startup,
 	linearize func(core.Rank, func(*statemachine.View, error)),
 ) *SourceReads {
-	return &SourceReads{env: c, ports: ports, views: v, joining: j, linearize: linearize}
+	return &SourceReads{
+		env:       env,
+		ports:     ports,
+		views:     views,
+		startup:   startup,
+		linearize: linearize,
+	}
 }
 
 // Add queues a read that has found this cluster to be a shadow. done gets an error, or a pinned
@@ -92,21 +98,21 @@ func (r *SourceReads) Add(done func(*statemachine.View, error)) {
 		r.env.Later(func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
-	r.waiting = append(r.waiting, sourceRead{question: r.asked + 1, since: r.env.Now(), done: done})
+	r.waiting = append(r.waiting, sourceRead{seq: r.seq + 1, since: r.env.Now(), done: done})
 }
 
 // Tick fails the reads that have timed out.
 func (r *SourceReads) Tick(now port.Instant) {
-	late := 0
+	expired := 0
 	timeout := r.env.Config().RequestTimeout
-	for late < len(r.waiting) && now.Sub(r.waiting[late].since) >= timeout {
-		late++
+	for expired < len(r.waiting) && now.Sub(r.waiting[expired].since) >= timeout {
+		expired++
 	}
-	r.refuse(late, rpctypes.ErrGRPCTimeout)
+	r.fail(expired, rpctypes.ErrGRPCTimeout)
 }
 
 // Stop fails all waiting reads.
-func (r *SourceReads) Stop() { r.refuse(len(r.waiting), core.ErrStopped) }
+func (r *SourceReads) Stop() { r.fail(len(r.waiting), core.ErrStopped) }
 
 var markReadPromoted = mark.Rare("a read waits for the source while its shadow is promoted")
 
@@ -116,27 +122,27 @@ func (r *SourceReads) AfterApply(uint64) {
 	if r.ports.Follow == nil && len(r.waiting) == 0 {
 		return
 	}
-	if !r.begun {
-		r.begun = true
-		r.metAt = r.env.Now()
-		r.askAt = r.env.Now()
+	if !r.started {
+		r.started = true
+		r.upToDateAt = r.env.Now()
+		r.nextAt = r.env.Now()
 	}
 	f := r.env.Machine().Published().Following()
 	switch {
 	case !f.Phase.Follows():
 		markReadPromoted.HitIf(len(r.waiting) > 0)
-		for _, one := range r.waiting {
-			r.linearize(core.InternalRank, one.done)
+		for _, read := range r.waiting {
+			r.linearize(core.InternalRank, read.done)
 		}
 		r.waiting = nil
-		r.answers = nil
+		r.responses = nil
 	case f.Stopped != "":
-		r.refuse(len(r.waiting), status.Error(codes.FailedPrecondition, "detcd: this shadow has "+
+		r.fail(len(r.waiting), status.Error(codes.FailedPrecondition, "detcd: this shadow has "+
 			"stopped following; its data is stale, and it serves only serializable reads: "+
 			f.Stopped))
 	case r.ports.Follow != nil && !r.env.Stopping():
 		r.serve()
-		r.ask()
+		r.maybeRequest()
 	}
 }
 
@@ -147,30 +153,30 @@ func (r *SourceReads) Status() FollowStatus {
 	}
 	f := r.env.Machine().Following()
 	s := FollowStatus{Phase: f.Phase, Stopped: f.Stopped != "", TermOffset: f.TermOffset}
-	if f.Phase.Follows() && r.begun {
+	if f.Phase.Follows() && r.started {
 		s.SourceRevision = r.head
 		s.Problem = r.problem
-		s.Behind = r.env.Clock().Now().Sub(r.metAt)
+		s.Behind = r.env.Clock().Now().Sub(r.upToDateAt)
 	}
 	return s
 }
 
-// refuse fails the n oldest reads.
-func (r *SourceReads) refuse(n int, err error) {
-	for _, one := range r.waiting[:n] {
-		r.env.Later(func() { one.done(nil, err) })
+// fail fails the n oldest reads.
+func (r *SourceReads) fail(n int, err error) {
+	for _, read := range r.waiting[:n] {
+		r.env.Later(func() { read.done(nil, err) })
 	}
 	r.waiting = r.waiting[n:]
 }
 
 // serve completes the reads whose revision is applied.
 func (r *SourceReads) serve() {
-	for len(r.answers) > 0 && r.answers[0].revision <= r.env.Machine().Revision() {
-		r.met = r.answers[0].question
-		r.metAt = r.answers[0].at
-		r.answers = r.answers[1:]
+	for len(r.responses) > 0 && r.responses[0].revision <= r.env.Machine().Revision() {
+		r.appliedSeq = r.responses[0].seq
+		r.upToDateAt = r.responses[0].sentAt
+		r.responses = r.responses[1:]
 	}
-	for len(r.waiting) > 0 && r.waiting[0].question <= r.met {
+	for len(r.waiting) > 0 && r.waiting[0].seq <= r.appliedSeq {
 		done := r.waiting[0].done
 		v := r.views.AcquireView()
 		r.waiting = r.waiting[1:]
@@ -178,57 +184,57 @@ func (r *SourceReads) serve() {
 	}
 }
 
-// ask requests the source's revision, if a request is due.
-func (r *SourceReads) ask() {
-	wanted := len(r.waiting) > 0 && r.waiting[len(r.waiting)-1].question > r.asked
-	if r.asking || r.env.Now() < r.askAt && (!wanted || r.problem != "") {
+// maybeRequest requests the source's revision, if a request is due.
+func (r *SourceReads) maybeRequest() {
+	wanted := len(r.waiting) > 0 && r.waiting[len(r.waiting)-1].seq > r.seq
+	if r.inflight || r.env.Now() < r.nextAt && (!wanted || r.problem != "") {
 		return
 	}
-	if !wanted && r.joining.Pending() {
+	if !wanted && r.startup.Pending() {
 		// The state may predate a promotion, and the endpoints may belong to another cluster now.
 		return
 	}
-	r.asked++
-	r.asking = true
+	r.seq++
+	r.inflight = true
 	ports := r.ports.Follow
-	had := r.env.Machine().Revision()
-	answer := sourceAnswer{question: r.asked, at: r.env.Now()}
-	endpoint := ports.Endpoints[r.at]
+	applied := r.env.Machine().Revision()
+	resp := sourceResponse{seq: r.seq, sentAt: r.env.Now()}
+	endpoint := ports.Endpoints[r.endpoint]
 	ports.Source.Ask(endpoint, follow.HeadRequest(), func(m proto.Message, err error) {
-		response, _ := m.(*pb.RangeResponse)
+		head, _ := m.(*pb.RangeResponse)
 		if err == nil {
 			following := r.env.Machine().Published().Following()
-			err = follow.CheckHead(response.GetHeader(), following, had)
+			err = follow.CheckHead(head.GetHeader(), following, applied)
 		}
 		if err != nil {
-			r.at = (r.at + 1) % len(ports.Endpoints)
-			r.asking = false
+			r.endpoint = (r.endpoint + 1) % len(ports.Endpoints)
+			r.inflight = false
 			r.problem = endpoint + ": " + err.Error()
-			r.askAt = r.env.Now().Add(r.env.Config().Limits.FollowInterval / 10)
+			r.nextAt = r.env.Now().Add(r.env.Config().Limits.FollowInterval / 10)
 			return
 		}
-		answer.revision = response.GetHeader().GetRevision()
-		r.head = max(r.head, answer.revision)
+		resp.revision = head.GetHeader().GetRevision()
+		r.head = max(r.head, resp.revision)
 		r.problem = ""
-		r.confirm(answer)
+		r.confirm(resp)
 	})
 }
 
 // confirm accepts a response after a linearizable read in this cluster, so that this member has
 // applied any promotion that preceded the response.
-func (r *SourceReads) confirm(answer sourceAnswer) {
+func (r *SourceReads) confirm(resp sourceResponse) {
 	r.linearize(core.InternalRank, func(v *statemachine.View, err error) {
-		r.asking = false
-		r.askAt = r.env.Now()
+		r.inflight = false
+		r.nextAt = r.env.Now()
 		if err != nil {
 			return
 		}
 		v.Release()
-		r.askAt = r.env.Now().Add(r.env.Config().Limits.FollowInterval)
+		r.nextAt = r.env.Now().Add(r.env.Config().Limits.FollowInterval)
 		r.env.RequestTurn()
-		if len(r.answers) == answersMost {
-			r.answers = slices.Delete(r.answers, answersMost-1, answersMost)
+		if len(r.responses) == maxResponses {
+			r.responses = slices.Delete(r.responses, maxResponses-1, maxResponses)
 		}
-		r.answers = append(r.answers, answer)
+		r.responses = append(r.responses, resp)
 	})
 }

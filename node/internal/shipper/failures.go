@@ -56,17 +56,17 @@ type taskFailures struct {
 }
 
 // report records the result of a task. It logs the first failure, and the recovery.
-func (f *taskFailures) report(c *core.Env, t task, err error) {
+func (f *taskFailures) report(env *core.Env, t task, err error) {
 	if err == nil {
 		if f.streak[t] > 0 {
-			c.Log(port.Info, "the backup bucket is accessible again", "task", tasks[t].action)
+			env.Log(port.Info, "the backup bucket is accessible again", "task", tasks[t].action)
 		}
 		f.problems[t] = ""
 		f.streak[t] = 0
 		return
 	}
 	if f.streak[t] == 0 {
-		c.Log(port.Warn, "backups fail and will be retried; writes are not affected",
+		env.Log(port.Warn, "backups fail and will be retried; writes are not affected",
 			"task", tasks[t].action, "error", err)
 	}
 	f.problems[t] = "can't " + tasks[t].action + ": " + err.Error()
@@ -75,15 +75,15 @@ func (f *taskFailures) report(c *core.Env, t task, err error) {
 
 // backoff returns the delay after a failure. It starts short, so that one error raises no alert.
 func (f *taskFailures) backoff(t task, first, limit time.Duration) time.Duration {
-	pause := first
-	for i := 1; i < f.streak[t] && pause < limit; i++ {
-		pause = min(2*pause, limit)
+	delay := first
+	for i := 1; i < f.streak[t] && delay < limit; i++ {
+		delay = min(2*delay, limit)
 	}
-	return pause
+	return delay
 }
 
-// describe fills in the failures of a status.
-func (f *taskFailures) describe(b *BackupStatus) {
+// fillStatus fills in the failures of a status.
+func (f *taskFailures) fillStatus(b *BackupStatus) {
 	var problems []string
 	for t, problem := range f.problems {
 		if problem != "" {

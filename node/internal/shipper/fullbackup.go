@@ -12,38 +12,38 @@ import (
 )
 
 const (
-	// retryTimes is the minimum delay after a failed upload, as a multiple of the upload's
+	// retryDelayFactor is the minimum delay after a failed upload, as a multiple of the upload's
 	// duration. It bounds the CPU time that is wasted if the bucket rejects uploads at their end.
-	retryTimes = 2
-	// pruneObjects is the number of objects that are deleted before a full backup may use the lane.
-	pruneObjects = 200
+	retryDelayFactor = 2
+	// pruneBatchSize is the number of objects to delete before a full backup may use the lane.
+	pruneBatchSize = 200
 )
 
-// bases does the work of BackupPorts.BaseLane: it uploads full backups and etcd snapshot files,
-// checks that the latest full backup exists, and prunes.
-type bases struct {
+// baseUploader does the work of BackupPorts.BaseLane: it uploads full backups and etcd snapshot
+// files, checks that the latest full backup exists, and prunes.
+type baseUploader struct {
 	env        *core.Env
 	ports      *Ports
 	lowOnSpace func() bool
 
 	// busy is set while the lane has a job, or is reserved for one.
 	busy bool
-	// held is the pinned state, or nil.
-	held *stateContent
+	// pinned is the pinned state, or nil.
+	pinned *stateContent
 }
 
 // due returns the kind of object to upload for the state at a point, if one is due. written is the
 // last entry that is worth a backup, so an idle cluster uploads nothing.
-func (b *bases) due(r *shipRun, at archive.Point, written uint64) (archive.Kind, bool) {
-	limits := &b.env.Config().Limits
+func (u *baseUploader) due(r *run, at archive.Point, written uint64) (archive.Kind, bool) {
+	limits := &u.env.Config().Limits
 	outdated := func(o archive.Object) bool {
 		age := at.Time().Sub(o.Time()).Abs() // a clock may have been far ahead
 		return o.Index == 0 || o.Index < written && age >= limits.BaseInterval
 	}
 	grown := r.Base.Index < written && r.LogStored >= max(r.Base.Stored, limits.BaseAfterBytes)
-	now := b.env.Now()
+	now := u.env.Now()
 	switch {
-	case b.busy:
+	case u.busy:
 	case now >= r.baseAt && (r.needsBase() || grown || outdated(r.Base)):
 		return archive.Base, true
 	case now >= r.etcdAt && r.sent.Index > 0 && outdated(r.Etcd):
@@ -52,120 +52,120 @@ func (b *bases) due(r *shipRun, at archive.Point, written uint64) (archive.Kind,
 	return "", false
 }
 
-// hold pins a view and reserves the lane. The caller must then call upload or drop.
-func (b *bases) hold(kind archive.Kind, view *statemachine.View, at archive.Point) {
+// pin pins a view and reserves the lane. The caller must then call upload or release.
+func (u *baseUploader) pin(kind archive.Kind, view *statemachine.View, at archive.Point) {
 	o := archive.Object{History: view.Shipping().History, Kind: kind, Point: at}
-	b.busy = true
-	b.held = newStateContent(o, view, &b.env.Config().Limits)
+	u.busy = true
+	u.pinned = newStateContent(o, view, &u.env.Config().Limits)
 }
 
-// drop releases the pinned view and the lane. The lane must not be reading the view.
-func (b *bases) drop() {
-	b.giveUp()
-	b.busy = false
-	b.held = nil
+// release releases the pinned view and the lane. The lane must not be reading the view.
+func (u *baseUploader) release() {
+	u.abort()
+	u.busy = false
+	u.pinned = nil
 }
 
-// giveUp releases the pinned view, which makes its upload fail. It reports false if no view is
+// abort releases the pinned view, which makes its upload fail. It reports false if no view is
 // pinned, or the lane is reading it at this moment.
-func (b *bases) giveUp() bool { return b.held != nil && b.held.revoke() }
+func (u *baseUploader) abort() bool { return u.pinned != nil && u.pinned.revoke() }
 
-var markBaseGivenUp = mark.Staged("an upload is given up, as its state keeps too much from going")
+var markBaseAborted = mark.Staged("an upload is given up, as its state keeps too much from going")
 
-// watch aborts an upload whose view pins compacted versions, before they exhaust the memory or the
-// quota. Otherwise a slow bucket would stop writes.
-func (b *bases) watch() {
-	if b.held == nil || b.env.Machine().CompactRevision() <= b.held.compacted {
+// maybeAbort aborts an upload whose view pins compacted versions, before they exhaust the memory or
+// the quota. Otherwise a slow bucket would stop writes.
+func (u *baseUploader) maybeAbort() {
+	if u.pinned == nil || u.env.Machine().CompactRevision() <= u.pinned.compacted {
 		return
 	}
-	size, _ := b.env.Machine().Published().Sizes()
-	grown := size - b.held.size
-	most := max(b.env.Config().RetainBytes, b.held.size/4)
-	if quota := b.env.Config().AlarmQuota; quota > 0 {
-		most = min(most, (quota-b.held.size)/2)
+	size, _ := u.env.Machine().Published().Sizes()
+	grown := size - u.pinned.size
+	limit := max(u.env.Config().RetainBytes, u.pinned.size/4)
+	if quota := u.env.Config().AlarmQuota; quota > 0 {
+		limit = min(limit, (quota-u.pinned.size)/2)
 	}
-	if grown > most || b.lowOnSpace() {
-		aborted := b.giveUp()
-		markBaseGivenUp.HitIf(aborted)
+	if grown > limit || u.lowOnSpace() {
+		aborted := u.abort()
+		markBaseAborted.HitIf(aborted)
 	}
 }
 
 // upload uploads the pinned state.
-func (b *bases) upload(r *shipRun) {
-	content := b.held
-	bucket := b.ports.Backup.Bucket
-	began := b.env.Now()
+func (u *baseUploader) upload(r *run) {
+	content := u.pinned
+	bucket := u.ports.Backup.Bucket
+	began := u.env.Now()
 	o := content.object
 	logBefore := r.LogStored
 	afterGap := r.sent.Index == 0
-	r.offered = max(r.offered, o.Index)
+	r.maxUploaded = max(r.maxUploaded, o.Index)
 	if afterGap {
 		// Log uploads resume from this point, while the full backup is in flight.
 		r.sent = o.Point
-		r.unread = 0
+		r.readFailures = 0
 	}
 	var err error
-	b.ports.Backup.BaseLane.Run(func() {
+	u.ports.Backup.BaseLane.Run(func() {
 		o.Stored, err = bucket.Put(o.Name(), content.write)
 	}, func() {
-		b.drop()
+		u.release()
 		if o.Kind == archive.Etcd {
-			r.report(b.env, taskEtcd, err)
+			r.report(u.env, taskEtcd, err)
 			if err != nil {
-				r.etcdAt = b.retryAt(r, taskEtcd, began)
+				r.etcdAt = u.retryAt(r, taskEtcd, began)
 				return
 			}
 			r.Etcd = o
 			return
 		}
-		r.report(b.env, taskBase, err)
+		r.report(u.env, taskBase, err)
 		if err != nil {
 			if afterGap {
 				r.sent = archive.Point{}
 			}
-			r.baseAt = b.retryAt(r, taskBase, began)
+			r.baseAt = u.retryAt(r, taskBase, began)
 			return
 		}
-		b.env.Log(port.Info, "uploaded a full backup", "object", o.Name(), "bytes", o.Stored)
+		u.env.Log(port.Info, "uploaded a full backup", "object", o.Name(), "bytes", o.Stored)
 		r.Base = o
 		r.LogStored -= logBefore
 		if afterGap {
 			// The entries uploaded since then extend this backup, unless there is another gap.
 			r.Tip = cmp.Or(r.sent, o.Point)
-			r.report(b.env, taskLog, nil) // the entries that failed are not retried
+			r.report(u.env, taskLog, nil) // the entries that failed are not retried
 		}
 	})
 }
 
 // retryAt returns when to retry a failed upload of a state.
-func (b *bases) retryAt(r *shipRun, t task, began port.Instant) port.Instant {
-	limit := b.env.Config().Limits.SurveyInterval
+func (u *baseUploader) retryAt(r *run, t task, began port.Instant) port.Instant {
+	limit := u.env.Config().Limits.SurveyInterval
 	if t == taskBase && r.needsBase() {
-		limit = min(limit, b.probeInterval())
+		limit = min(limit, u.probeInterval())
 	}
-	pause := r.backoff(t, b.env.Config().Limits.ShipInterval, limit)
-	return b.env.Now().Add(max(pause, retryTimes*b.env.Now().Sub(began)))
+	delay := r.backoff(t, u.env.Config().Limits.ShipInterval, limit)
+	return u.env.Now().Add(max(delay, retryDelayFactor*u.env.Now().Sub(began)))
 }
 
 // probeInterval returns the time between two probes, which is a minute by default.
-func (b *bases) probeInterval() time.Duration {
-	return 12 * b.env.Config().Limits.ShipInterval
+func (u *baseUploader) probeInterval() time.Duration {
+	return 12 * u.env.Config().Limits.ShipInterval
 }
 
 // probe requests a survey unless the latest full backup is still listed. Uploads to an emptied
 // bucket succeed but restore nothing, and a survey costs too many requests to run this often.
-func (b *bases) probe(r *shipRun) {
-	if b.busy {
+func (u *baseUploader) probe(r *run) {
+	if u.busy {
 		return
 	}
-	bucket := b.ports.Backup.Bucket
+	bucket := u.ports.Backup.Bucket
 	name := r.Base.Name()
 	listed := false
 	inGap := r.sent.Index == 0 // no survey runs until the next full backup succeeds
 	uploaded := r.Tip.Index
 	var missing error
-	b.busy = true
-	b.ports.Backup.BaseLane.Run(func() {
+	u.busy = true
+	u.ports.Backup.BaseLane.Run(func() {
 		// If the error persists, the survey reports it.
 		_ = bucket.List(name, "", func(string, int64) bool {
 			listed = true
@@ -178,14 +178,14 @@ func (b *bases) probe(r *shipRun) {
 			}
 		}
 	}, func() {
-		b.busy = false
+		u.busy = false
 		if missing != nil {
-			r.report(b.env, TaskIntact, missing)
-			r.missingUntil = b.env.Now().Add(b.env.Config().Limits.SurveyInterval)
+			r.report(u.env, TaskIntact, missing)
+			r.missingUntil = u.env.Now().Add(u.env.Config().Limits.SurveyInterval)
 		}
-		r.probeAt = b.env.Now().Add(b.probeInterval())
+		r.probeAt = u.env.Now().Add(u.probeInterval())
 		if !listed {
-			r.surveyAt = b.env.Now()
+			r.surveyAt = u.env.Now()
 		}
 	})
 }
@@ -193,35 +193,35 @@ func (b *bases) probe(r *shipRun) {
 var markPruned = mark.Rare("old backups are removed")
 
 // prune deletes the backups that are older than Config.BackupKeep.
-func (b *bases) prune(r *shipRun) {
-	if b.busy || b.env.Config().BackupKeep == 0 {
+func (u *baseUploader) prune(r *run) {
+	if u.busy || u.env.Config().BackupKeep == 0 {
 		return
 	}
-	bucket := &removalRecorder{Bucket: b.ports.Backup.Bucket}
+	bucket := &removalRecorder{Bucket: u.ports.Backup.Bucket}
 	history := r.history
-	now := time.UnixMilli(b.ports.unixMs())
-	keep := b.env.Config().BackupKeep
+	now := time.UnixMilli(u.ports.unixMs())
+	keep := u.env.Config().BackupKeep
 	var removed int
 	var err error
-	b.busy = true
-	b.ports.Backup.BaseLane.Run(func() {
-		removed, err = archive.Prune(bucket, history, now, keep, pruneObjects)
+	u.busy = true
+	u.ports.Backup.BaseLane.Run(func() {
+		removed, err = archive.Prune(bucket, history, now, keep, pruneBatchSize)
 	}, func() {
 		markPruned.HitIf(removed > 0)
 		if removed > 0 {
-			b.env.Log(port.Info, "pruned backups older than --backup-keep",
+			u.env.Log(port.Info, "pruned backups older than --backup-keep",
 				"retention", keep.String(), "objects", removed,
 				"first", bucket.first, "last", bucket.last)
 		}
-		pause := b.env.Config().Limits.SurveyInterval
-		r.report(b.env, taskPrune, err)
+		delay := u.env.Config().Limits.SurveyInterval
+		r.report(u.env, taskPrune, err)
 		if err != nil {
-			pause = r.backoff(taskPrune, b.env.Config().Limits.ShipInterval, pause)
-		} else if removed == pruneObjects {
-			pause = b.env.Config().Limits.ShipInterval
+			delay = r.backoff(taskPrune, u.env.Config().Limits.ShipInterval, delay)
+		} else if removed == pruneBatchSize {
+			delay = u.env.Config().Limits.ShipInterval
 		}
-		b.busy = false
-		r.pruneAt = b.env.Now().Add(pause)
+		u.busy = false
+		r.pruneAt = u.env.Now().Add(delay)
 	})
 }
 

@@ -15,9 +15,10 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// readTries is the number of failed WAL reads after which entries count as lost. The process may
-// briefly be out of file descriptors, and the tail of a WAL that is being written may look damaged.
-const readTries = 3
+// maxReadFailures is the number of failed WAL reads after which entries count as lost. The process
+// may briefly be out of file descriptors, and the tail of a WAL that is being written may look
+// damaged.
+const maxReadFailures = 3
 
 // BackupPorts are the ports that a member needs for continuous backup. All are required, and so is
 // Ports.Calendar.
@@ -65,28 +66,28 @@ type Hooks struct {
 // Shipper is the continuous backup task. The leader uploads. The other members retain the entries
 // that are not uploaded, and report their age.
 type Shipper struct {
-	env    *core.Env
-	ports  *Ports
-	views  *state.Views
-	writer *raftlog.Log
+	env   *core.Env
+	ports *Ports
+	views *state.Views
+	log   *raftlog.Log
 	// formatObstacle is Hooks.FormatObstacle.
 	formatObstacle func() error
 	// propose is core.Proposer.ProposeBackupNote.
 	propose func(*statemachine.ShipNote, int64, func(core.Applied, error))
 
-	run   *shipRun // nil unless this member leads a cluster that has a history
-	bases bases
+	run   *run // nil unless this member leads a cluster that has a history
+	bases baseUploader
 	// blocked records why this leader cannot start a run.
 	blocked taskFailures
 	// busy is set while the log lane has a job, possibly of an earlier run. Nothing is queued
 	// behind that job, so a bucket that hangs costs no memory.
 	busy bool
-	// noting is set while the proposal of a note is in flight.
-	noting bool
+	// proposing is set while the proposal of a note is in flight.
+	proposing bool
 
-	// level is the last time at which the backups were up to date or advanced. Initially it is the
-	// time of the first tick.
-	level port.Instant
+	// progressAt is the last time at which the backups were up to date or advanced. Initially it is
+	// the time of the first tick.
+	progressAt port.Instant
 	// shipped is statemachine.Shipping.Shipped as of the last tick.
 	shipped uint64
 	ticked  bool
@@ -94,16 +95,16 @@ type Shipper struct {
 
 // New returns the continuous backup task.
 func New(
-	c *core.Env, ports *Ports, hooks Hooks, w *raftlog.Log, v *state.Views, p core.Proposer,
+	env *core.Env, ports *Ports, hooks Hooks, log *raftlog.Log, views *state.Views, p core.Proposer,
 ) *Shipper {
 	return &Shipper{
-		env:            c,
+		env:            env,
 		ports:          ports,
-		views:          v,
-		writer:         w,
+		views:          views,
+		log:            log,
 		formatObstacle: hooks.FormatObstacle,
 		propose:        p.ProposeBackupNote,
-		bases:          bases{env: c, ports: ports, lowOnSpace: hooks.LowOnSpace},
+		bases:          baseUploader{env: env, ports: ports, lowOnSpace: hooks.LowOnSpace},
 	}
 }
 
@@ -116,7 +117,7 @@ func (s *Shipper) RequestFullBackup() {
 
 // Activity reports whether the log lane is busy, and whether a full backup pins a view.
 func (s *Shipper) Activity() (logBusy, pinsView bool) {
-	return s.busy, s.bases.held != nil
+	return s.busy, s.bases.pinned != nil
 }
 
 // NeedsAfter returns the index after which the backups need the WAL, or 0 if they do not need it.
@@ -145,13 +146,13 @@ func (s *Shipper) Status() (b BackupStatus) {
 		if state.SinceUnixMs > 0 && waited >= 0 {
 			b.Unshipped = time.Duration(waited) * time.Millisecond
 		} else {
-			b.Unshipped = s.env.Clock().Now().Sub(s.level)
+			b.Unshipped = s.env.Clock().Now().Sub(s.progressAt)
 		}
 	}
 	if s.run != nil {
-		s.run.describe(&b)
+		s.run.fillStatus(&b)
 	} else {
-		s.blocked.describe(&b)
+		s.blocked.fillStatus(&b)
 	}
 	return b
 }
@@ -165,7 +166,7 @@ func (s *Shipper) BeginTerm(uint64) {
 // Stop ends the run, and tries to abort the full backup in flight.
 func (s *Shipper) Stop() {
 	s.run = nil
-	s.bases.giveUp()
+	s.bases.abort()
 }
 
 // Tick tracks the progress of the backups. At the leader it also starts the work that is due.
@@ -175,11 +176,11 @@ func (s *Shipper) Tick(now port.Instant) {
 	}
 	state := s.env.Machine().Shipping()
 	if !s.ticked || state.History != "" && !state.Behind() || state.Shipped > s.shipped {
-		s.level = now
+		s.progressAt = now
 		s.ticked = true
 	}
 	s.shipped = state.Shipped
-	s.bases.watch()
+	s.bases.maybeAbort()
 	if !s.env.IsLeader() || !s.env.AppliedOwnTerm() || s.env.Stopping() || s.env.Err() != nil ||
 		s.env.Machine().Phase() == statemachine.Copying {
 		return
@@ -191,40 +192,41 @@ func (s *Shipper) Tick(now port.Instant) {
 	s.blocked.report(s.env, taskFormat, nil)
 	if state.History == "" {
 		s.run = nil
-		if !s.noting {
-			s.note(statemachine.ShipNote{History: s.ports.Backup.NewHistory()}, s.ports.unixMs())
+		if !s.proposing {
+			note := statemachine.ShipNote{History: s.ports.Backup.NewHistory()}
+			s.proposeNote(note, s.ports.unixMs())
 		}
 		return
 	}
 	if s.run == nil || s.run.history != state.History {
-		s.run = &shipRun{
-			history:  state.History,
-			reader:   s.writer.NewEntryReader(),
-			offered:  s.writer.LastTermStart() - 1,
-			shipAt:   now,
-			surveyAt: now,
-			baseAt:   now,
-			etcdAt:   now,
-			pruneAt:  now,
+		s.run = &run{
+			history:     state.History,
+			reader:      s.log.NewEntryReader(),
+			maxUploaded: s.log.LastTermStart() - 1,
+			shipAt:      now,
+			surveyAt:    now,
+			baseAt:      now,
+			etcdAt:      now,
+			pruneAt:     now,
 		}
 	}
 	s.advance(s.run, now)
 }
 
 // advance proposes a note and starts the jobs that are due.
-func (s *Shipper) advance(r *shipRun, now port.Instant) {
+func (s *Shipper) advance(r *run, now port.Instant) {
 	if r.forked {
-		s.note(statemachine.ShipNote{History: r.history, Ends: true}, s.ports.unixMs())
+		s.proposeNote(statemachine.ShipNote{History: r.history, Ends: true}, s.ports.unixMs())
 		return
 	}
 	// A note would make the next leader trust entries that still need a full backup after them.
-	owesBase := r.Base.Index > 0 && r.Base.Index <= r.unnoted
+	owesBase := r.Base.Index > 0 && r.Base.Index <= r.unnotedTip
 	if r.surveyed && !owesBase && r.Tip.Index != s.env.Machine().Shipping().Shipped {
 		at := r.Tip.UnixMs
 		if r.Tip.Index == 0 {
 			at = s.ports.unixMs()
 		}
-		s.note(statemachine.ShipNote{History: r.history, Shipped: r.Tip.Index}, at)
+		s.proposeNote(statemachine.ShipNote{History: r.history, Shipped: r.Tip.Index}, at)
 	}
 	switch {
 	case s.busy:
@@ -243,23 +245,23 @@ func (s *Shipper) advance(r *shipRun, now port.Instant) {
 	}
 }
 
-// note proposes a note, unless one is in flight. If the proposal fails, a later tick repeats it.
-func (s *Shipper) note(n statemachine.ShipNote, unixMs int64) {
-	if !s.noting {
-		s.noting = true
-		s.propose(&n, unixMs, func(core.Applied, error) { s.noting = false })
+// proposeNote proposes a note, unless one is in flight. A later tick retries after a failure.
+func (s *Shipper) proposeNote(n statemachine.ShipNote, unixMs int64) {
+	if !s.proposing {
+		s.proposing = true
+		s.propose(&n, unixMs, func(core.Applied, error) { s.proposing = false })
 	}
 }
 
 var (
-	markForked = mark.Staged("a leader finds entries in the bucket that its log has not had")
-	markGap    = mark.Rare("entries leave the log before they are shipped: a new base follows")
-	markReread = mark.Rare("entries are shipped from before what raft knows of the log")
+	markForked      = mark.Staged("a leader finds entries in the bucket that its log has not had")
+	markGap         = mark.Rare("entries leave the log before they are shipped: a new base follows")
+	markReplayedWAL = mark.Rare("entries are shipped from before what raft knows of the log")
 )
 
 // survey lists the bucket to find where the backups end. It runs at the start of a term, and then
 // periodically, as objects may have been deleted.
-func (s *Shipper) survey(r *shipRun) {
+func (s *Shipper) survey(r *run) {
 	bucket := s.ports.Backup.Bucket
 	history := r.history
 	var found archive.Survey
@@ -276,7 +278,7 @@ func (s *Shipper) survey(r *shipRun) {
 		if err != nil {
 			return
 		}
-		r.forked = found.Highest > r.offered
+		r.forked = found.Highest > r.maxUploaded
 		if r.forked {
 			// Either there is a newer leader, and this one can commit no more notes, or a cluster
 			// was started from copies of the disks.
@@ -286,7 +288,7 @@ func (s *Shipper) survey(r *shipRun) {
 			return
 		}
 		if !r.surveyed && found.Tip.Index > s.env.Machine().Shipping().Shipped {
-			r.unnoted = found.Tip.Index
+			r.unnotedTip = found.Tip.Index
 		}
 		// Later uploads make the latest state restorable again, but not earlier ones. So missing
 		// objects are reported for a survey interval, which is long enough for an alert, even if
@@ -302,7 +304,7 @@ func (s *Shipper) survey(r *shipRun) {
 		} else if s.env.Now() >= r.missingUntil {
 			r.report(s.env, TaskIntact, nil)
 		}
-		r.take(s.env, found)
+		r.adoptSurvey(s.env, found)
 		r.probeAt = s.env.Now().Add(s.bases.probeInterval())
 		r.surveyAt = s.env.Now().Add(s.env.Config().Limits.SurveyInterval)
 	})
@@ -310,9 +312,9 @@ func (s *Shipper) survey(r *shipRun) {
 
 // ship uploads the entries up to the published view, and then the view itself if that is due. After
 // a gap it starts with the full backup.
-func (s *Shipper) ship(r *shipRun, now port.Instant) {
-	if r.sent.Index > 0 && r.sent.Index < s.writer.Segments()[0].Before {
-		s.lose(r, wal.ErrGone)
+func (s *Shipper) ship(r *run, now port.Instant) {
+	if r.sent.Index > 0 && r.sent.Index < s.log.Segments()[0].Before {
+		s.startGap(r, wal.ErrGone)
 	}
 	view := s.views.AcquireView()
 	defer view.Release()
@@ -322,85 +324,85 @@ func (s *Shipper) ship(r *shipRun, now port.Instant) {
 	switch {
 	case r.sent.Index == 0 || r.sent.Index >= index:
 		if due {
-			s.bases.hold(kind, view, at)
+			s.bases.pin(kind, view, at)
 			s.bases.upload(r)
 		}
 	case due || r.sent.Index < view.Shipping().Written:
 		if due {
-			s.bases.hold(kind, view, at)
+			s.bases.pin(kind, view, at)
 		}
 		r.shipAt = now.Add(s.env.Config().Limits.ShipInterval)
 		s.uploadLog(r, at, view.StateHash(), due)
 	}
 }
 
-// uploadLog uploads the entries up to a point. held means that the state at that point is pinned.
+// uploadLog uploads the entries up to a point. pinned means that the state at that point is pinned.
 // It is uploaded only after the entries, so that no leader finds an avoidable gap before it.
-func (s *Shipper) uploadLog(r *shipRun, to archive.Point, stateHash uint64, held bool) {
+func (s *Shipper) uploadLog(r *run, to archive.Point, stateHash uint64, pinned bool) {
 	from := r.sent
 	o := archive.Object{History: r.history, Kind: archive.Log, First: from.Index + 1, Point: to}
 	content := logContent{
 		object:    o,
 		stateHash: stateHash,
-		log:       s.writer,
+		log:       s.log,
 		readBytes: int64(s.env.Config().Limits.ReadBackChunks * s.env.Config().ChunkBytes),
 	}
-	if from.Index >= s.writer.Floor() {
+	if from.Index >= s.log.Floor() {
 		content.reader = r.reader
-		content.terms = s.writer.TermsFrom(from.Index)
+		content.terms = s.log.TermsFrom(from.Index)
 	}
-	markReread.HitIf(content.reader == nil)
+	markReplayedWAL.HitIf(content.reader == nil)
 	bucket := s.ports.Backup.Bucket
 	var err error
 	s.busy = true
-	r.offered = max(r.offered, to.Index)
+	r.maxUploaded = max(r.maxUploaded, to.Index)
 	s.ports.Backup.LogLane.Run(func() {
 		o.Stored, err = bucket.Put(o.Name(), content.write)
 	}, func() {
 		s.busy = false
-		var unread *unreadError
+		var readErr *walReadError
 		switch {
 		case s.run != r || r.sent != from:
-		case errors.As(err, &unread):
-			r.unread++
-			if r.unread >= readTries || errors.Is(unread.error, wal.ErrGone) {
-				s.lose(r, unread.error)
+		case errors.As(err, &readErr):
+			r.readFailures++
+			if r.readFailures >= maxReadFailures || errors.Is(readErr.error, wal.ErrGone) {
+				s.startGap(r, readErr.error)
 			}
 		case err != nil:
 			r.report(s.env, taskLog, err)
 		default:
 			r.report(s.env, taskLog, nil)
-			r.unread = 0
+			r.readFailures = 0
 			r.sent = to
 			r.LogStored += o.Stored
 			if r.Tip == from {
 				r.Tip = to
 			}
-			if held {
+			if pinned {
 				s.bases.upload(r)
 			}
 			return
 		}
-		if held {
-			s.bases.drop()
+		if pinned {
+			s.bases.release()
 		}
 	})
 }
 
-// lose skips the entries that are not uploaded, and makes a full backup due. The object names show
-// the gap.
-func (s *Shipper) lose(r *shipRun, why error) {
+// startGap skips the entries that are not uploaded, and makes a full backup due. The object names
+// show the gap.
+func (s *Shipper) startGap(r *run, cause error) {
 	markGap.Hit()
 	s.env.Log(port.Warn, "the backups have a gap: entries were purged from the WAL before they "+
 		"were uploaded. A new full backup follows; `detcdutl backup list` shows what can be "+
-		"restored", "after-revision", r.sent.Revision, "after-entry", r.sent.Index, "error", why)
+		"restored", "after-revision", r.sent.Revision, "after-entry", r.sent.Index, "error", cause)
 	r.sent = archive.Point{}
 	r.shipAt = s.env.Now()
 	r.baseAt = s.env.Now()
 }
 
-// shipRun is a leader's state for one history in one term.
-type shipRun struct {
+// run is a leader's state for one history in one term.
+type run struct {
 	// Survey is the last listing of the bucket, updated by the uploads since then. Its Tip is the
 	// last point that can be restored.
 	archive.Survey
@@ -411,15 +413,15 @@ type shipRun struct {
 	// sent is the point after which the next log object starts. It is ahead of Tip while the full
 	// backup after a gap is in flight. Its Index is 0 if there is no uploaded log to continue.
 	sent archive.Point
-	// offered is the last entry that this leader or an earlier one may have uploaded.
-	offered uint64
+	// maxUploaded is the last entry that this leader or an earlier one may have uploaded.
+	maxUploaded uint64
 	// forked is set if the bucket has entries that were never in this member's log.
 	forked bool
-	// unnoted is the Tip of the first survey, if no note covered it. Usually a leader crashed
+	// unnotedTip is the Tip of the first survey, if no note covered it. Usually a leader crashed
 	// before its note. But the entries may be from another log, so a full backup must follow them.
-	unnoted uint64
-	// unread counts the consecutive failures to read the WAL.
-	unread int
+	unnotedTip uint64
+	// readFailures counts the consecutive failures to read the WAL.
+	readFailures int
 	// reader is used only on the lane.
 	reader *wal.EntryReader
 
@@ -436,13 +438,13 @@ type shipRun struct {
 }
 
 // needsBase reports whether new writes count as backed up only after another full backup.
-func (r *shipRun) needsBase() bool {
-	return r.sent.Index == 0 || r.Base.Index <= r.unnoted
+func (r *run) needsBase() bool {
+	return r.sent.Index == 0 || r.Base.Index <= r.unnotedTip
 }
 
-// take continues from the result of a survey. The survey may show an upload whose response was
-// lost. That upload is not retried, so its failure is cleared here.
-func (r *shipRun) take(c *core.Env, found archive.Survey) {
+// adoptSurvey continues from the result of a survey. The survey may show an upload whose response
+// was lost. That upload is not retried, so its failure is cleared here.
+func (r *run) adoptSurvey(env *core.Env, found archive.Survey) {
 	advanced := [...]bool{
 		taskLog:  found.Tip.Index > r.Tip.Index,
 		taskBase: found.Base.Index > r.Base.Index,
@@ -450,7 +452,7 @@ func (r *shipRun) take(c *core.Env, found archive.Survey) {
 	}
 	for t, arrived := range advanced {
 		if arrived {
-			r.report(c, task(t), nil)
+			r.report(env, task(t), nil)
 		}
 	}
 	r.Survey = found

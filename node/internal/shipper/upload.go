@@ -28,29 +28,29 @@ type logContent struct {
 	log       *raftlog.Log
 }
 
-// unreadError is a failure to read entries from the WAL, as opposed to a failure of the bucket.
-type unreadError struct{ error }
+// walReadError is a failure to read entries from the WAL, as opposed to a failure of the bucket.
+type walReadError struct{ error }
 
 // errAllRead ends the read after the object's last entry.
 var errAllRead = errors.New("all entries are read")
 
 func (c *logContent) write(to io.Writer) error {
 	w := archive.NewLogWriter(to, c.object)
-	var unwritten error
+	var writeErr error
 	err := c.read(func(e *raftpb.Entry) error {
-		unwritten = w.Add(e)
-		if unwritten == nil && e.GetIndex() == c.object.Index {
+		writeErr = w.Add(e)
+		if writeErr == nil && e.GetIndex() == c.object.Index {
 			return errAllRead
 		}
-		return unwritten
+		return writeErr
 	})
 	switch {
 	case errors.Is(err, errAllRead):
 		return w.End(c.stateHash)
-	case unwritten != nil && !errors.Is(unwritten, archive.ErrOutOfOrder):
-		return unwritten
+	case writeErr != nil && !errors.Is(writeErr, archive.ErrOutOfOrder):
+		return writeErr
 	}
-	return &unreadError{cmp.Or(err, wal.ErrGone)}
+	return &walReadError{cmp.Or(err, wal.ErrGone)}
 }
 
 // read calls visit for each entry, until visit returns an error.
@@ -77,8 +77,8 @@ type stateContent struct {
 	// size and compacted are the size and the compaction revision of the view.
 	size, compacted int64
 
-	// use guards the fields below.
-	use      atomic.Uint32
+	// access guards the fields below.
+	access   atomic.Uint32
 	view     *statemachine.View
 	snapshot *statemachine.SnapshotReader // pins the view
 	etcd     *backup.Writer
@@ -86,8 +86,8 @@ type stateContent struct {
 
 // The values of stateContent.use.
 const (
-	contentFree    = iota // the lane may read, or the event loop may revoke
-	contentRead           // the lane is reading
+	contentIdle    = iota // the lane may read, or the event loop may revoke
+	contentReading        // the lane is reading
 	contentRevoked        // the view is released
 )
 
@@ -107,7 +107,7 @@ func newStateContent(o archive.Object, view *statemachine.View, l *core.Limits) 
 
 // revoke releases the view. It reports false if the lane is reading it, or it is already released.
 func (c *stateContent) revoke() bool {
-	if !c.use.CompareAndSwap(contentFree, contentRevoked) {
+	if !c.access.CompareAndSwap(contentIdle, contentRevoked) {
 		return false
 	}
 	_ = c.snapshot.Close() // never fails
@@ -118,19 +118,19 @@ func (c *stateContent) revoke() bool {
 }
 
 func (c *stateContent) write(to io.Writer) error {
-	const pieceBytes = 64 << 10
-	piece := make([]byte, pieceBytes)
+	const chunkBytes = 64 << 10
+	chunk := make([]byte, chunkBytes)
 	for {
-		if !c.use.CompareAndSwap(contentFree, contentRead) {
+		if !c.access.CompareAndSwap(contentIdle, contentReading) {
 			return errRevoked
 		}
-		n, err := c.read(piece)
-		c.use.Store(contentFree)
+		n, err := c.read(chunk)
+		c.access.Store(contentIdle)
 		if err == io.EOF {
 			return nil
 		}
 		if err == nil {
-			_, err = to.Write(piece[:n])
+			_, err = to.Write(chunk[:n])
 		}
 		if err != nil {
 			return err
@@ -138,10 +138,10 @@ func (c *stateContent) write(to io.Writer) error {
 	}
 }
 
-// read reads the next chunk of the object. The caller must have set contentRead.
-func (c *stateContent) read(piece []byte) (n int, err error) {
+// read reads the next chunk of the object. The caller must have set contentReading.
+func (c *stateContent) read(chunk []byte) (n int, err error) {
 	if c.object.Kind == archive.Base {
-		return c.snapshot.Read(piece)
+		return c.snapshot.Read(chunk)
 	}
 	if c.etcd == nil {
 		c.etcd, err = backup.NewWriter(c.view)
@@ -149,9 +149,9 @@ func (c *stateContent) read(piece []byte) (n int, err error) {
 			return 0, err
 		}
 	}
-	part := c.etcd.Next(len(piece))
+	part := c.etcd.Next(len(chunk))
 	if part != nil {
-		return copy(piece, part), nil
+		return copy(chunk, part), nil
 	}
 	return 0, cmp.Or(c.etcd.Err(), io.EOF)
 }

@@ -172,7 +172,8 @@ func ChangeEntry(c *statemachine.MemberChange, encoded []byte) *raftpb.Entry {
 // DecodeEntry returns what a Raft entry proposes, or nil if it has no effect. known is the newest
 // format version to accept.
 func DecodeEntry(e *raftpb.Entry, known format.Version) (*statemachine.Envelope, error) {
-	return core.DecodeEntry(e, known)
+	p, err := core.DecodeStrict(e, known, nil)
+	return p.Envelope, err
 }
 
 // MessageKind names the kind of a peer message, for traces.

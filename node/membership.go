@@ -1,14 +1,11 @@
 package node
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
@@ -20,26 +17,20 @@ import (
 const ClusterVersion = "3.7.0"
 
 // applyConfChange applies a change of the cluster's members.
-func (m *Member) applyConfChange(e *raftpb.Entry) {
-	cc := &raftpb.ConfChange{}
-	if err := proto.Unmarshal(e.GetData(), cc); err != nil {
-		panic(fmt.Sprintf("node: committed configuration change %d can't be read: %v", e.GetIndex(), err))
-	}
-	if !m.applyChange(e, cc) {
+func (m *Member) applyConfChange(index, term uint64, p core.Proposal) {
+	cc := p.ConfChange
+	if !m.applyChange(index, term, p.Envelope) {
 		cc = &raftpb.ConfChange{} // raft is told of every such entry, and of node 0 where nothing changes
-	}
-	if m.env.Err() != nil {
-		return
 	}
 	m.views.UpdateConfState()
 	m.configureRaft(cc)
 	m.peersChanged = true
-	m.tellConfiguration(e.GetIndex())
-	if e.GetIndex() > m.log.InitialHardState().GetCommit() { // not what a start applies again
+	m.tellConfiguration(index)
+	if index > m.log.InitialHardState().GetCommit() { // not what a start applies again
 		m.departures.Sync()
 		// After a crash this member might wait for the vote of one that is removed and gone, and
 		// there might be no leader to tell it again.
-		m.log.AfterCommitSync(e.GetIndex(), func() {})
+		m.log.AfterCommitSync(index, func() {})
 	}
 }
 
@@ -57,25 +48,14 @@ func (m *Member) tellConfiguration(index uint64) {
 }
 
 // applyChange applies the envelope of a configuration change. It reports whether that has changed anything.
-func (m *Member) applyChange(e *raftpb.Entry, cc *raftpb.ConfChange) bool {
-	index, term := e.GetIndex(), e.GetTerm()
-	envelope, err := statemachine.DecodeChange(core.ChangeKind(cc.GetType()), cc.GetNodeId(), cc.GetContext(), m.env.Config().KnownFormat)
-	switch {
-	case errors.Is(err, statemachine.ErrChangeDisagrees):
-		// Raft would do one thing, and the state another. It has no effect, on any member.
+func (m *Member) applyChange(index, term uint64, envelope *statemachine.Envelope) bool {
+	if envelope == nil {
 		m.machine.ApplyNothing(index, term)
-		return false
-	case err != nil:
-		m.unreadable(index, term, err)
-		return false
-	}
-	if m.proposals.FromOtherRun(envelope, term, cc.GetContext()) {
-		m.proposals.HaltAsStale(fmt.Sprintf("entry %d is a change of the members by this one (incarnation %d, number %d)", index, envelope.Incarnation, envelope.Sequence))
 		return false
 	}
 	results, fresh := m.machine.Apply(index, term, envelope, true)
 	m.appender.EntryApplied(envelope)
-	if fresh && envelope.Proposer == uint64(m.env.ID()) && envelope.Incarnation == m.env.Incarnation() {
+	if fresh && m.proposedHere(envelope) {
 		m.answerChange(envelope, index, results)
 	}
 	return fresh && results[0].Err == nil

@@ -182,25 +182,30 @@ func (m *Member) applyEntries(entries []*raftpb.Entry, responses []*raftpb.Messa
 	m.deliver(responses)
 }
 
-// apply applies one committed entry. It says false, and has changed nothing, if a standstill begins.
+// apply applies one committed entry. It returns false, and has changed nothing, if the member must
+// pause for a damaged value.
 func (m *Member) apply(e *raftpb.Entry) bool {
-	index, term, data := e.GetIndex(), e.GetTerm(), e.GetData()
-	var p decodedEntry
-	if e.GetType() == raftpb.EntryNormal && len(data) > 0 {
-		defer m.scratch.Forget()
-		if p = m.decodeProposed(data); p.err == nil && m.pause.MustWait(p.Envelope) {
-			return false
-		}
+	index := e.GetIndex()
+	term := e.GetTerm()
+	defer m.scratch.Forget()
+	p, err := core.Decode(e, m.env.Config().KnownFormat, &m.scratch)
+	if p.Envelope != nil && p.ConfChange == nil && m.pause.MustWait(p.Envelope) {
+		return false
 	}
 	m.assertNoSnapshotWaits(index)
-	m.ports.Observer.Committed(LogEntry{Index: index, Term: term, Data: data})
+	m.ports.Observer.Committed(LogEntry{Index: index, Term: term, Data: e.GetData()})
 	switch {
-	case e.GetType() != raftpb.EntryNormal:
-		m.applyConfChange(e)
-	case len(data) == 0:
+	case err != nil:
+		m.unreadable(index, term, err)
+	case p.Envelope != nil && m.proposals.FromOtherRun(p.Envelope, term, p.Encoded):
+		m.proposals.HaltAsStale(fmt.Sprintf("entry %d is a request of this member (incarnation "+
+			"%d, number %d)", index, p.Envelope.Incarnation, p.Envelope.Sequence))
+	case p.ConfChange != nil:
+		m.applyConfChange(index, term, p)
+	case p.Envelope == nil:
 		m.machine.ApplyNothing(index, term)
 	default:
-		m.applyEnvelope(index, term, data, p)
+		m.applyEnvelope(index, term, p.Envelope)
 	}
 	if m.env.Err() != nil {
 		return true
@@ -213,39 +218,18 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	return true
 }
 
-// decodedEntry is what a member has proposed, as an entry has it.
-type decodedEntry struct {
-	*statemachine.Envelope
-	err         error // it can't be read
-	own, leases bool  // whose it is, and whether it concerns leases
-	want        bool  // results
+// proposedHere reports whether this run of this member has proposed an envelope.
+func (m *Member) proposedHere(e *statemachine.Envelope) bool {
+	return e.Proposer == uint64(m.env.ID()) && e.Incarnation == m.env.Incarnation()
 }
 
-func (m *Member) decodeProposed(data []byte) (p decodedEntry) {
-	if p.Envelope, p.err = m.scratch.Decode(data, m.env.Config().KnownFormat); p.err == nil {
-		p.own = p.Proposer == uint64(m.env.ID()) && p.Incarnation == m.env.Incarnation()
-		p.leases = lease.Affects(p.Requests)
-		p.want = p.own || p.leases
-	}
-	return p
-}
-
-// applyEnvelope applies what a member has proposed, and answers where that is this one.
-func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) {
-	if e.err != nil {
-		m.unreadable(index, term, e.err)
-		return
-	}
-	if m.proposals.FromOtherRun(e.Envelope, term, data) {
-		m.proposals.HaltAsStale(fmt.Sprintf("entry %d is a request of this member (incarnation %d, number %d)", index, e.Incarnation, e.Sequence))
-		return
-	}
-	if e.Change != nil { // such a change is raft's too, and this entry is none of raft's
-		m.machine.ApplyNothing(index, term)
-		return
-	}
-	before, forced := m.machine.Revision(), m.machine.Following().Forced
-	results, fresh := m.machine.Apply(index, term, e.Envelope, e.want)
+// applyEnvelope applies a normal entry, and responds if it was proposed here.
+func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
+	own := m.proposedHere(e)
+	leases := lease.Affects(e.Requests)
+	before := m.machine.Revision()
+	forced := m.machine.Following().Forced
+	results, fresh := m.machine.Apply(index, term, e, own || leases)
 	if err := m.machine.Undecided(); err != nil {
 		m.pause.Halt(err.(*statemachine.ValueError), before)
 		return
@@ -256,14 +240,14 @@ func (m *Member) applyEnvelope(index, term uint64, data []byte, e decodedEntry) 
 	if m.machine.Following().Forced != forced {
 		m.views.ResetWatchers() // watchers may have seen revisions of the source that are lost
 	}
-	m.appender.EntryApplied(e.Envelope)
+	m.appender.EntryApplied(e)
 	if e.Raise != 0 && fresh {
 		m.formats.Upgraded()
 	}
-	if e.leases && fresh {
+	if leases && fresh {
 		m.leaseLeader.BatchApplied(e.Requests, results)
 	}
-	if e.own && fresh {
+	if own && fresh {
 		m.proposals.Respond(e.Sequence, index, results)
 	}
 }

@@ -136,9 +136,8 @@ func (c *tool) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 			doubt = cmp.Or(doubt, errReplaced)
 		}
 		last = e.GetIndex()
-		batch, err := node.DecodeEntry(e, c.config.KnownFormat)
+		batch, err := decodeEntry(e, c.config.KnownFormat)
 		switch {
-		case errors.Is(err, statemachine.ErrChangeDisagrees):
 		case err != nil:
 			return err
 		case batch == nil || len(batch.Requests) == 0:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/recovery"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
@@ -83,11 +84,8 @@ func (c *tool) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int
 
 // decodeEntry returns what an entry asks for; nil: nothing.
 func decodeEntry(e *raftpb.Entry, known format.Version) (*statemachine.Envelope, error) {
-	envelope, err := node.DecodeEntry(e, known)
-	if errors.Is(err, statemachine.ErrChangeDisagrees) {
-		return nil, nil
-	}
-	return envelope, err
+	p, err := core.Decode(e, known, nil)
+	return p.Envelope, err
 }
 
 // applyDecoded is applyTo for an entry that decodeEntry has read.

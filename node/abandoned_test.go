@@ -184,7 +184,9 @@ func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
 		s.stall(40 * time.Millisecond)
 	}
 	var again func(i int)
+	puts := 0
 	again = func(i int) {
+		puts++
 		f.member.Propose(Rank{Client: "busy"}, putValue(fmt.Sprint(i), string(make([]byte, 64<<10))), func(Applied, error) {
 			if !wanted.come() {
 				f.host.Do(hop, world.Client, func() { again(i) })
@@ -198,7 +200,7 @@ func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
 		}
 	})
 	c.until("the wanted put is answered", wanted.come)
-	if wanted.err != nil {
-		t.Error(wanted.err)
+	if wanted.err != nil || puts > 600 {
+		t.Errorf("answered after %d other puts, with error %v", puts, wanted.err)
 	}
 }

@@ -59,7 +59,7 @@ canary: ## check that the simulator catches a planted bug
 mutants: ## reintroduce known bugs and check that each is caught; writes sim/mutants/score.txt
 	$(GO) run ./sim/mutants -alone=40 -score=sim/mutants/score.txt $(MUTANTS)
 
-PKG ?= ./statemachine ./node/wal ./node/snapshot ./node/watch ./node/lessor ./node/call
+PKG ?= ./statemachine ./statemachine/internal/entry ./statemachine/internal/mvcc ./node/wal ./node/snapshot ./node/watch ./node/lessor ./node/call
 
 # FOR has its default in torture.mk.
 unit-mutants: ## mutation testing: list small code changes that no unit test notices (PKG=./node/wal FOR=10m)

@@ -14,21 +14,26 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// AlarmClearer is the duty to end the alarm for space once there is room again, as after a compaction. An operator need not do it (etcd-io/etcd 9992).
+// AlarmClearer is the task that clears the NOSPACE alarm once there is space again, as after a
+// compaction. With etcd, an operator must do that (etcd-io/etcd#9992).
 //
-// A member raises the alarm in its own name, by its own quota, and so it ends only its own. For all others the leader does it, by the leader's quota: for members that are away or were
-// removed, and for those of a former cluster of which this one was made. An alarm that names no member was raised by a person, who ends it, too.
+// A member raises the alarm in its own name and by its own quota, so it clears only its own alarm.
+// The leader also clears, by its own quota, the alarms of members that are unreachable, were
+// removed, or belonged to the cluster from which this one was restored. An alarm that names no
+// member was raised by an operator, who must clear it.
 type AlarmClearer struct {
-	env *core.Env
 	core.NopTask
+	env        *core.Env
 	lowOnSpace func() bool
-	propose    func(rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error))
-	// roomy counts for each alarm for space the ticks in a row in which there was room.
+	propose    func(core.Rank, *pb.InternalRaftRequest, func(core.Applied, error))
+
+	// roomy counts, for each member's alarm, the consecutive ticks with enough space.
 	roomy map[port.MemberID]int
-	asked bool // the end of an alarm is on its way
-	// silent counts the ticks in a row in which a member was not heard of. With each check of its quorum raft
-	// forgets who was, so a single tick says nothing.
+	// silent counts the consecutive ticks in which a member was inactive. A single tick proves
+	// nothing, because Raft resets RecentActive at each quorum check.
 	silent map[port.MemberID]int
+	// asked reports that a proposal to clear an alarm is in flight.
+	asked bool
 }
 
 // NewAlarmClearer returns the task that clears the NOSPACE alarm.
@@ -36,22 +41,18 @@ func NewAlarmClearer(c *core.Env, p core.Proposer, lowOnSpace func() bool) *Alar
 	return &AlarmClearer{env: c, propose: p.Propose, lowOnSpace: lowOnSpace}
 }
 
-// roomyTimeouts is for how many election timeouts there must be room. A large put is refused while
-// there is room for small ones, and whoever then lists the alarms is to find out why.
+// roomyTimeouts is the number of election timeouts for which there must be space. A large put can
+// raise the alarm while small ones would fit, and its client should have time to see the alarm.
 const roomyTimeouts = 3
-
-// spare is how many bytes below the quota there must be room: else the next request would raise the alarm again.
-func spare(quota int64) int64 { return min(quota/16, 2<<20) }
-
-// BelowQuota says whether there is room again, under a quota that was used up.
-func BelowQuota(stored, quota int64) bool { return stored < quota-spare(quota) }
 
 var (
 	markRelieved      = mark.New("the alarm for space ends by itself, as there is room again")
-	markRelievedOther = mark.Rare("a leader ends the alarm for space of a member that is not there")
-	markReliefFails   = mark.Rare("the end of an alarm comes to nothing, or nobody knows")
+	markRelievedOther = mark.Rare("a leader ends the alarm for space of a member that is not " +
+		"there")
+	markReliefFails = mark.Rare("the end of an alarm comes to nothing, or nobody knows")
 )
 
+// Tick clears at most one alarm.
 func (r *AlarmClearer) Tick(port.Instant) {
 	quota := r.env.Config().AlarmQuota
 	if quota <= 0 || r.asked || r.env.Stopping() || r.env.Err() != nil {
@@ -75,7 +76,8 @@ func (r *AlarmClearer) Tick(port.Instant) {
 		whose := port.MemberID(a.GetMemberID())
 		raised = append(raised, whose)
 		r.roomy[whose]++
-		if r.concerns(view, whose) && r.roomy[whose] > roomyTimeouts*r.env.Config().ElectionTicks {
+		responsible := r.concerns(view, whose)
+		if responsible && r.roomy[whose] > roomyTimeouts*r.env.Config().ElectionTicks {
 			r.relieve(a)
 			return
 		}
@@ -85,7 +87,8 @@ func (r *AlarmClearer) Tick(port.Instant) {
 	maps.DeleteFunc(r.roomy, ended)
 }
 
-// concerns says whether this member is to end another one's alarm, or its own.
+// concerns reports whether this member is responsible for clearing a member's alarm. It must be
+// called once per tick and alarm, because it counts that member's inactive ticks.
 func (r *AlarmClearer) concerns(view *statemachine.View, whose port.MemberID) bool {
 	if whose == r.env.ID() {
 		return true
@@ -100,7 +103,8 @@ func (r *AlarmClearer) concerns(view *statemachine.View, whose port.MemberID) bo
 	return away
 }
 
-// away says, as leader, whether a member was not heard of for as long as an election takes.
+// away counts a tick, and reports whether a member has been inactive for an election timeout. Only
+// the leader calls it.
 func (r *AlarmClearer) away(id port.MemberID) bool {
 	heard := false
 	r.env.Raft().WithProgress(func(of uint64, _ raft.ProgressType, pr tracker.Progress) {
@@ -117,18 +121,32 @@ func (r *AlarmClearer) away(id port.MemberID) bool {
 	return r.silent[id] > r.env.Config().ElectionTicks
 }
 
+// relieve proposes to clear an alarm.
 func (r *AlarmClearer) relieve(a *pb.AlarmMember) {
 	r.asked = true
-	request := &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.GetMemberID(), Alarm: a.GetAlarm()}}
+	request := &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{
+		Action:   pb.AlarmRequest_DEACTIVATE,
+		MemberID: a.GetMemberID(),
+		Alarm:    a.GetAlarm(),
+	}}
 	statemachine.Itself.Sign(request)
 	r.propose(core.InternalRank, request, func(_ core.Applied, err error) {
 		r.asked = false
 		if err != nil {
 			markReliefFails.Hit()
-			return // the next tick tries again
+			return // the next tick retries
 		}
 		markRelieved.Hit()
-		delete(r.roomy, port.MemberID(a.GetMemberID())) // it may be raised again before the next tick
-		r.env.Log(port.Info, "space is available again: cleared the NOSPACE alarm", "member", port.MemberID(a.GetMemberID()), "quota", r.env.Config().AlarmQuota)
+		id := port.MemberID(a.GetMemberID())
+		delete(r.roomy, id) // the alarm may be raised again before the next tick
+		r.env.Log(port.Info, "space is available again: cleared the NOSPACE alarm",
+			"member", id, "quota", r.env.Config().AlarmQuota)
 	})
 }
+
+// BelowQuota reports whether the stored bytes are far enough below quota to clear the alarm.
+func BelowQuota(stored, quota int64) bool { return stored < quota-spare(quota) }
+
+// spare returns how many bytes of the quota must be unused, so that the next request does not raise
+// the alarm again.
+func spare(quota int64) int64 { return min(quota/16, 2<<20) }

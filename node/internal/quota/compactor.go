@@ -12,24 +12,29 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// AutoCompactor is the duty to compact history by the clock. Only the leader does it, on etcd's schedule:
+// AutoCompactor is the task that compacts the history periodically. Only the leader proposes
+// compactions, on etcd's schedule:
 //
-//   - By time: a first compaction as soon as the member has run for History.Time, and then one in each History.Time, or in each hour if that is shorter. A tenth of that
-//     interval is the step in which the member notes its revision. It compacts to the newest revision that it had noted at least History.Time before.
-//   - By revisions: one every five minutes.
+//   - By time: first when the member has run for History.Time, and then once per History.Time, or
+//     once per hour if that is shorter. The member samples its revision ten times per interval,
+//     and compacts to the newest sample that is at least History.Time old.
+//   - By revisions: every five minutes.
 //
-// Every member notes revisions, so that a new leader knows how old they are. One that lags notes lower ones, and keeps more than it has to. Time is by the member's clock: where a
-// machine was suspended, more is kept, too.
+// Every member samples, so that a new leader knows the age of its revisions. Errors are on the safe
+// side: more history is kept if a member lags, or if its clock stood still in a suspended machine.
 type AutoCompactor struct {
-	env *core.Env
 	core.NopTask
-	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
-	// notes are the revisions of this member in the past, oldest first. The first one is the newest that is old enough to compact to, if one is.
+	env     *core.Env
+	propose func(*pb.InternalRaftRequest, func(core.Applied, error))
+
+	// notes are the samples, oldest first.
+	//
+	// Invariant: only the first can be old enough to compact to.
 	notes []revisionNote
-	// last is when the present interval has begun: at a compaction of this member, or as it started.
+	// last is the start of the current interval: this member's last compaction, or its first tick.
 	last  port.Instant
-	begun bool // last is set
-	asked bool // a compaction is on its way
+	begun bool // the first tick has passed
+	asked bool // a compaction proposal is in flight
 }
 
 // NewAutoCompactor returns the auto-compaction task.
@@ -37,15 +42,17 @@ func NewAutoCompactor(c *core.Env, p core.Proposer) *AutoCompactor {
 	return &AutoCompactor{env: c, propose: p.ProposeInTerm}
 }
 
-// revisionNote is a revision that was this member's newest one at a time.
+// revisionNote is the member's revision at a point in time.
 type revisionNote struct {
 	at       port.Instant
 	revision int64
 }
 
+// Tick implements core.Task.
 func (c *AutoCompactor) Tick(now port.Instant) {
 	if !c.begun {
-		c.last, c.begun = now, true
+		c.last = now
+		c.begun = true
 	}
 	switch h := &c.env.Config().History; {
 	case h.Time > 0:
@@ -56,7 +63,8 @@ func (c *AutoCompactor) Tick(now port.Instant) {
 	}
 }
 
-// byTime notes the revision, and compacts if the interval is over. What fails is tried again with the next note.
+// byTime samples the revision, and compacts if the interval has passed. A failed compaction is
+// retried at the next sample.
 func (c *AutoCompactor) byTime(now port.Instant, keep time.Duration) {
 	interval := min(keep, c.env.Config().Limits.CompactionInterval)
 	if n := len(c.notes); n > 0 && now.Sub(c.notes[n-1].at) < interval/10 {
@@ -73,19 +81,28 @@ func (c *AutoCompactor) byTime(now port.Instant, keep time.Duration) {
 
 var (
 	markCompactsByItself = mark.New("a leader compacts by itself")
-	markCompactionFails  = mark.Rare("a compaction that a leader makes by itself comes to nothing, or nobody knows")
+	markCompactionFails  = mark.Rare("a compaction that a leader makes by itself comes to " +
+		"nothing, or nobody knows")
 )
 
-// compact has the leader compact to a revision, unless that has been done. done is called when the compaction is applied.
+// compact proposes a compaction to a revision, if this member leads and the history is not yet
+// compacted that far. It calls done once the compaction is applied.
 func (c *AutoCompactor) compact(to int64, done func()) {
-	if !c.env.IsLeader() || c.asked || c.env.Stopping() || c.env.Err() != nil || !c.env.AppliedOwnTerm() ||
-		c.env.ShadowPending() || c.env.Machine().Phase().Follows() || to <= max(0, c.env.Machine().CompactRevision()) {
+	if !c.env.IsLeader() || !c.env.AppliedOwnTerm() || c.env.Stopping() || c.env.Err() != nil {
+		return
+	}
+	if c.env.ShadowPending() || c.env.Machine().Phase().Follows() {
+		return
+	}
+	if c.asked || to <= max(0, c.env.Machine().CompactRevision()) {
 		return
 	}
 	c.asked = true
-	c.propose(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: to}}, func(_ core.Applied, err error) {
+	request := &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: to}}
+	c.propose(request, func(_ core.Applied, err error) {
 		c.asked = false
-		if err != nil && !errors.Is(err, rpctypes.ErrGRPCCompacted) { // somebody else may have compacted further
+		// ErrGRPCCompacted is no failure: another request has compacted at least as far.
+		if err != nil && !errors.Is(err, rpctypes.ErrGRPCCompacted) {
 			markCompactionFails.Hit()
 			c.env.Log(port.Warn, "auto-compaction failed; will retry", "revision", to, "error", err)
 			return

@@ -7,9 +7,11 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Files that are being given back make the two differ, and a snapshot takes room as it is written.
+// The measurement does not change while a snapshot is being written, and it does not conclude from
+// a difference in free space that the disks are separate.
 func TestShortage_IsNotMisledByWorkOnTheDisk(t *testing.T) {
-	log, snapshots := emptyWAL{world.NewDisk()}, world.NewDisk()
+	log := emptyWAL{world.NewDisk()}
+	snapshots := world.NewDisk()
 	snapshots.Spare = 0
 	snapshots.Fill(1 << 20)
 	before := measureDisks(log, snapshots)

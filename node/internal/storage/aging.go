@@ -6,19 +6,21 @@ import (
 )
 
 const (
-	// HistoryKeepDivisor is the part of Limits.HistoryBytes that stays of a longer history. A short one stays
-	// whole, so that a small cluster's disk rests. Who reads a long one needs the disk in any case.
+	// HistoryKeepDivisor reduces Limits.HistoryBytes once the history has outgrown that limit. A
+	// short history stays in memory entirely, so that a small cluster's disk is idle. Readers of
+	// a long history need the disk in any case.
 	HistoryKeepDivisor = 4
-	// builtPart is the part of Limits.StoreBytes that history may take while a snapshot is read.
-	// Where there is memory, it is quicker to write it when the member serves.
+	// builtPart limits the history to 1/builtPart of Limits.StoreBytes while a snapshot is loaded.
+	// If memory allows, it is faster to write the history once the member serves.
 	builtPart = 4
 )
 
-// age moves small values of old history to the files, as far as history takes more memory than
+// age moves small values of old revisions to value files, while the history takes more memory than
 // Limits.HistoryBytes.
 //
-// It waits while a snapshot is written. A value that is replaced by now may be its key's newest in
-// the snapshot, which must have it whole: later entries read short values without findings.
+// It waits while a snapshot is being written. A value that has been replaced by now may be its
+// key's newest in that snapshot, which must then contain it inline: later entries read short
+// values without a read set.
 func (v *valueFiles) age() {
 	if !v.ready() || v.saving() {
 		return
@@ -31,7 +33,8 @@ func (v *valueFiles) age() {
 	if found == nil {
 		return
 	}
-	machine, files := v.machine, v.files
+	machine := v.machine
+	files := v.files
 	var pieces []statemachine.Piece
 	v.run("write old values to a file", func() (err error) {
 		pieces, err = writeAging(files, found)
@@ -39,7 +42,7 @@ func (v *valueFiles) age() {
 	}, func() { machine.Aged(found, pieces) })
 }
 
-// writeAging writes old values as they are: one by one, small values hardly compress. It blocks.
+// writeAging writes old values uncompressed, as a single small value hardly compresses. It blocks.
 func writeAging(files *values.Files, found *statemachine.Aging) ([]statemachine.Piece, error) {
 	kvs := found.KeyValues()
 	all := make([]values.Value, len(kvs))

@@ -11,53 +11,58 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// A snapshot of one's own is optional work: the log holds all that it would hold. So one that can't
-// be written does not end the member. It is tried again later, and meanwhile the log grows. What is
-// written to the log itself is another matter: where that fails, the member ends (writer).
-
-// setback is about the last snapshot that could not be written.
+// setback delays the next snapshot after one could not be written.
+//
+// A local snapshot is optional, because the WAL holds the same data. So a failure does not halt
+// the member, unlike a failed WAL write. The snapshot is retried, and the WAL grows meanwhile.
 type setback struct {
-	until port.Instant  // the next one waits until then
-	pause time.Duration // 0: the last one was written
-	bytes int64         // what the state took
+	until port.Instant  // the earliest time for the next attempt
+	pause time.Duration // 0 if the last attempt succeeded
+	bytes int64         // the size of the state at the failure
 }
 
-// The pause after a snapshot that could not be written is doubled each time. Where there was no room, there
-// may be soon, and the next try begins with a look at that.
-const setbackLeast, setbackFull, setbackMost = 5 * time.Second, 20 * time.Second, 5 * time.Minute
+// The pause doubles with each failure. Its limit is lower on a full disk: space may be freed soon,
+// and an attempt is cheap, as it checks the free space first.
+const (
+	setbackLeast = 5 * time.Second
+	setbackFull  = 20 * time.Second
+	setbackMost  = 5 * time.Minute
+)
 
-// holds says whether the next snapshot has to wait. It does not where a compaction has made the
-// state much smaller meanwhile.
+// holds reports whether the next snapshot must wait. It need not if a compaction has made the
+// state much smaller since the failure.
 func (b *setback) holds(now port.Instant, stored func() int64) bool {
 	return b.pause > 0 && now < b.until && stored() > b.bytes*shrunkPercent/100
 }
 
-// storedBytes is about what a snapshot takes.
-func (s *snapshots) storedBytes() int64 {
-	bytes, _ := s.env.Machine().Published().Sizes()
-	return bytes
-}
-
 var (
-	markSnapshotNoRoom = mark.New("there is no room for a snapshot: the member goes on, and tries again")
-	markSnapshotFails  = mark.New("a snapshot can't be written: the member goes on, and tries again")
+	markSnapshotNoRoom = mark.New("there is no room for a snapshot: the member goes on, and " +
+		"tries again")
+	markSnapshotFails = mark.New("a snapshot can't be written: the member goes on, and tries again")
 )
 
-// putOff is for a snapshot that could not be written. before is what was known before it was begun;
-// room, how much the disk has now, or -1.
+// putOff handles a snapshot that could not be written: it restores the counters from before, a copy
+// of s made when the snapshot began, and backs off. room is the disk's free space, or -1.
 func (s *snapshots) putOff(before snapshots, room int64, err error) {
-	s.busy, s.asked = false, s.asked || before.asked
+	s.busy = false
+	s.asked = s.asked || before.asked
 	s.bytesSince += before.bytesSince
 	s.entriesSince += before.entriesSince
-	s.bytesAtTick, s.compacted, s.outside = s.bytesSince, before.compacted, before.outside
+	s.bytesAtTick = s.bytesSince
+	s.compacted = before.compacted
+	s.outside = before.outside
 	s.whole = before.whole
 	s.failures++
-	b, most := &s.setback, setbackMost
+
+	b := &s.setback
+	most := setbackMost
 	if errors.Is(err, port.ErrNoSpace) {
 		most = setbackFull
 	}
 	b.pause = min(max(setbackLeast, 2*b.pause), most)
-	b.until, b.bytes = s.env.Now().Add(b.pause), s.storedBytes()
+	b.until = s.env.Now().Add(b.pause)
+	b.bytes = s.storedBytes()
+
 	if !errors.Is(err, port.ErrNoSpace) {
 		markSnapshotFails.Hit()
 		s.env.Log(port.Warn, "failed to write a snapshot; the member keeps running, and its WAL "+
@@ -74,11 +79,11 @@ func (s *snapshots) putOff(before snapshots, room int64, err error) {
 		"defragment", about...)
 }
 
-// megabytes rounds up.
+// megabytes converts bytes to MiB, rounding up.
 func megabytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
-// leastRoom refuses to begin where a disk has not even room for half of what a snapshot is expected
-// to take.
+// leastRoom returns port.ErrNoSpace if d has no space for even half of a snapshot of the expected
+// size.
 func leastRoom(d port.Disk, last int64) error {
 	if room := core.FreeBytes(d); room >= 0 && room < last/2 {
 		return fmt.Errorf("%d MB are left: %w", room>>20, port.ErrNoSpace)
@@ -87,28 +92,32 @@ func leastRoom(d port.Disk, last int64) error {
 }
 
 const (
-	// spareParts: a snapshot leaves the log this part of a segment, so that the log can go on in a
-	// smaller one.
+	// spareParts sets the space that a snapshot leaves to the WAL, as a fraction of a segment. The
+	// WAL can continue in a smaller segment.
 	spareParts = 4
-	// carefulBytes is after how much content the room is looked at again.
+	// carefulBytes is how much of a snapshot is written between two checks of the free space.
 	carefulBytes = 4 << 20
 )
 
-// oneDisk says whether two disks that have so much room are most likely one. Others may write to it
-// between the two looks.
+// oneDisk reports whether two disks with a and b free bytes are probably the same. Other writers
+// may change the free space between the two measurements.
 func oneDisk(a, b int64) bool { return a >= 0 && b >= 0 && max(a-b, b-a) <= carefulBytes }
 
-// careful is the content of a snapshot. It ends with an error before the snapshot takes the room
-// that the log on the same disk needs. Where there is little, the two have half of it each: a small
-// snapshot may be all that it takes to make room.
+// careful wraps the content of a snapshot. It fails before the snapshot takes the space that a WAL
+// on the same disk needs. If space is very low, each gets half of it: a small snapshot may be
+// enough to free more.
 type careful struct {
-	content        io.Reader
-	log, snapshots core.Volume
-	spare          int64
-	read, looked   int64
-	begun, shared  bool
+	content   io.Reader
+	log       core.Volume
+	snapshots core.Volume
+	spare     int64 // the bytes to leave to the WAL
+	read      int64
+	looked    int64 // the offset at which to check the free space again
+	begun     bool
+	shared    bool // the WAL is on the snapshot's disk
 }
 
+// Read implements io.Reader.
 func (c *careful) Read(p []byte) (int, error) {
 	if !c.begun {
 		c.begun = true
@@ -119,7 +128,8 @@ func (c *careful) Read(p []byte) (int, error) {
 	if c.shared && c.read >= c.looked {
 		c.looked = c.read + min(carefulBytes, c.spare)
 		if room := core.FreeBytes(c.log); room >= 0 && room < c.spare {
-			return 0, fmt.Errorf("%d MB are left, and the WAL needs them: %w", room>>20, port.ErrNoSpace)
+			return 0, fmt.Errorf("%d MB are left, and the WAL needs them: %w",
+				room>>20, port.ErrNoSpace)
 		}
 	}
 	n, err := c.content.Read(p)

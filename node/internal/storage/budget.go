@@ -5,15 +5,16 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// budget is the duty to tell the state how much memory it may take. That changes with the limit of
-// the member's container.
+// budget is the task that tells the state machine how much memory it may use. The budget changes
+// with the memory limit of the member's container.
 type budget struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
+	env    *core.Env
+	ports  *Ports
 	values *valueFiles
 }
 
+// Tick implements core.Task.
 func (b *budget) Tick(port.Instant) {
 	if b.ports.Budget != nil {
 		b.values.outside.Budget = b.ports.Budget()

@@ -15,68 +15,70 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// collector gives the disk back what nothing leads to: old snapshots, and files of values. Each
-// time it starts from the roots:
+// collector is the task that deletes unreferenced snapshots and value files. Each pass starts from
+// these roots:
 //
-//   - the present state, with its views in use;
-//   - former states that somebody still reads;
-//   - a state on its way in, and values that are being written;
-//   - the snapshots that are kept (past.go), each with the files that it names.
+//   - the current state, with its views in use;
+//   - replaced states that are still being read;
+//   - an incoming state, and values that are being written;
+//   - the retained snapshots, each with the files that it references.
 //
-// It also makes files lose their roots. It moves what is still needed out of files that are mostly
-// garbage. Where only the newest snapshot leads to much, it has another one taken. The copies take
-// room until then, and never the room of that snapshot.
+// The collector also makes files unreferenced. It cleans files that are mostly garbage, by copying
+// their live values to another file. If only the latest snapshot references much data, it requests
+// a new snapshot. The copies take space until that snapshot is written, but never the space that
+// the snapshot needs.
 //
-// Each look does a bounded part of each kind of work, in the snapshots' lane. So no load keeps any
-// of it waiting, and it needs no write of a client.
+// A pass does a bounded amount of each kind of work, on SnapshotLane. So no load starves any of
+// it, and it does not depend on client writes.
 type collector struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
-	machine    *state.Machine // is told where its values have moved
+	env        *core.Env
+	ports      *Ports
+	machine    *state.Machine
 	values     *valueFiles
 	past       *past
 	retention  *retention
 	snapshots  *snapshots
 	transfers  *Transfers
 	lowOnSpace func() bool
-	// former are this member's states of before it took over a received one.
+
+	// former are the states that received snapshots have replaced, while they have readers.
 	former []*statemachine.Machine
-	// ticks are left until the next look.
+	// ticks is the number of ticks until the next pass.
 	ticks int
-	// working counts the pieces of work that the lane has of the last look.
+	// working counts the unfinished jobs of the last pass.
 	working int
-	// unremoved: the last removal has failed.
+	// unremoved reports that the last deletion failed.
 	unremoved bool
-	// stuck are files with a value that can't be moved, as it is damaged.
+	// stuck are the files that cannot be cleaned, because a live value is damaged.
 	stuck []stuckFile
 }
 
-// stuckFile is a file that is left alone until then: by that time others have sent what is damaged.
+// stuckFile is a file that is not cleaned until peers have had time to repair its damaged values.
 type stuckFile struct {
 	number uint32
 	until  port.Instant
 }
 
 const (
-	// collectEvery is the number of ticks between two looks where there is nothing to do, and
-	// collectAgain after a removal that has failed.
-	collectEvery, collectAgain = 10, 100
-	// stuckTicks is how long a file with a damaged value is left alone, while peers supply it.
+	// collectEvery is the number of ticks between two passes of an idle collector.
+	collectEvery = 10
+	// collectAgain is the number of ticks until the next pass after a deletion failed.
+	collectAgain = 100
+	// stuckTicks is how long a file with a damaged value is skipped, while peers supply the value.
 	stuckTicks = 600
-	// restingPart is the part of a full file that is worth some work where the member is at rest.
+	// restingPart sets the garbage that an idle member tolerates, as a fraction of a full file.
 	restingPart = 16
-	// garbageLeast is more than a file's header, which each new file would have again.
+	// garbageLeast exceeds the size of a value file's header, which a new file would repeat.
 	garbageLeast = 64
 )
 
-// succeeded takes notice that a received state is about to take the present one's place.
-func (c *collector) succeeded() { c.former = append(c.former, c.machine.Machine) }
-
+// Tick implements core.Task.
 func (c *collector) Tick(port.Instant) { c.ticks = max(0, c.ticks-1) }
 
-// AfterApply looks, if it is time. Nobody knows yet what a snapshot names that is being written. But
-// there is a turn between any two, and in that the collector goes first.
+// AfterApply runs a pass if one is due. It waits while a snapshot is being written, because the
+// files that this snapshot references are not yet known. It cannot starve: there is a turn between
+// any two snapshots, and in that turn the collector runs first.
 func (c *collector) AfterApply(uint64) {
 	if c.ticks > 0 && !c.past.stale || c.working > 0 || c.env.Stopping() || c.snapshots.saving() {
 		return
@@ -85,7 +87,7 @@ func (c *collector) AfterApply(uint64) {
 	c.former = slices.DeleteFunc(c.former, (*statemachine.Machine).Retire)
 	var gone []uint32
 	var sparse []values.File
-	held := int64(0) // by the newest snapshot, and by no state
+	var held int64 // the size of the files that the latest snapshot references, but no state
 	for _, f := range c.settled() {
 		switch use := c.machine.FileUse(f.Number).Bytes; {
 		case use > 0 && 2*use <= f.Bytes:
@@ -108,8 +110,8 @@ func (c *collector) AfterApply(uint64) {
 	}
 	if old := c.past.unread(); old != nil {
 		c.read(old.SavedSnapshot)
-	} else if room := c.roomLacked(); room > 0 {
-		c.giveWay(room)
+	} else {
+		c.giveWay(c.roomLacked())
 	}
 	if held >= c.worthASnapshot(len(from) > 0) {
 		markSnapshotFrees.Hit()
@@ -117,24 +119,29 @@ func (c *collector) AfterApply(uint64) {
 	}
 }
 
-// settled are the files of whose content all states know: nobody is adding to them.
+// succeeded keeps the current state as a root. It is called before a received state replaces it.
+func (c *collector) succeeded() { c.former = append(c.former, c.machine.Machine) }
+
+// settled returns the files that are not being appended to. The states know all values in them.
 func (c *collector) settled() []values.File {
 	return slices.DeleteFunc(c.values.files.List(), func(f values.File) bool {
 		return c.values.mayAddTo(f.Number) || c.transfers.mayAddTo(f.Number)
 	})
 }
 
-// isRead says whether a former state has values in a file. It may be a backup on its way.
+// isRead reports whether a replaced state has values in a file. A backup may still be reading it.
 func (c *collector) isRead(number uint32) bool {
 	return slices.ContainsFunc(c.former, func(m *statemachine.Machine) bool {
 		return m.FileUse(number).Bytes > 0
 	})
 }
 
-var markSnapshotFrees = mark.New("a snapshot is due, as the last one keeps files of values from going")
+var markSnapshotFrees = mark.New("a snapshot is due, as the last one keeps files of values from " +
+	"going")
 
-// worthASnapshot is how many bytes of files a snapshot has to free: no fewer than it takes itself,
-// nor than a full file has. At rest less will do, unless cleaning is about to add to it.
+// worthASnapshot returns how many bytes of value files a snapshot must free to be worth its cost:
+// at least its own size, and at least one full file. Less is enough for an idle member, unless
+// cleaning is about to make more files unreferenced.
 func (c *collector) worthASnapshot(cleaning bool) int64 {
 	cost := c.snapshots.expectedBytes()
 	if c.snapshots.rests() && !cleaning {
@@ -143,56 +150,62 @@ func (c *collector) worthASnapshot(cleaning bool) int64 {
 	return max(c.fileBytes(), cost)
 }
 
+// fileBytes returns the size of a full value file.
 func (c *collector) fileBytes() int64 {
 	return int64(cmp.Or(c.env.Config().Limits.ValueFileBytes, values.DefaultFileBytes))
 }
 
-// littleBytes is how much garbage a member at rest puts up with.
+// littleBytes returns how much garbage an idle member tolerates.
 func (c *collector) littleBytes() int64 { return max(c.fileBytes()/restingPart, garbageLeast) }
 
-// run has the lane do a piece of work.
+// run runs work on SnapshotLane, and then done in the event loop unless the member has failed.
 func (c *collector) run(work, done func()) {
 	c.working++
 	c.ports.SnapshotLane.Run(work, func() {
-		if c.working--; c.env.Err() == nil {
+		c.working--
+		if c.env.Err() == nil {
 			done()
 		}
 	})
 }
 
-// goOn has the next tick look for more. Values that wait to be written have the lane until then.
+// goOn schedules the next pass for the next tick. Until then, pending values can use the lane.
 func (c *collector) goOn() { c.ticks = min(c.ticks, 1) }
 
 var markValuesRemoved = mark.New("a file of values is removed, as nothing in it is needed")
 
-// remove removes the snapshots that are not kept, and then files. So no snapshot on the disk ever
-// names a file that is gone, not even one that was written for nothing.
+// remove deletes the snapshots that are not retained, and then the given value files. In this
+// order no snapshot on disk ever references a deleted file, not even one that the WAL never
+// recorded.
 func (c *collector) remove(gone []uint32) {
 	markValuesRemoved.HitIf(len(gone) > 0)
-	removeSnapshots, files := c.past.removal(c.transfers.arriving()...), c.values.files
+	removeSnapshots := c.past.removal(c.transfers.arriving()...)
+	files := c.values.files
 	var err error
 	c.run(func() {
-		if err = removeSnapshots(); err == nil {
+		err = removeSnapshots()
+		if err == nil {
 			err = files.Remove(gone...)
 		}
 	}, func() {
-		if c.unremoved = err != nil; c.unremoved {
+		c.unremoved = err != nil
+		if c.unremoved {
 			c.ticks = collectAgain
-			c.env.Log(port.Warn, "failed to remove old snapshots or value files; will retry: check "+
-				"the disk", "error", err)
+			c.env.Log(port.Warn, "failed to remove old snapshots or value files; will retry: "+
+				"check the disk", "error", err)
 		}
 	})
 }
 
-// sparseFile is a file that is mostly garbage.
+// sparseFile is a value file that is mostly garbage.
 type sparseFile struct {
 	number uint32
-	use    int64 // bytes that are needed
-	named  bool  // by the newest snapshot, so it stays until the next one
+	use    int64 // the size of its live values
+	named  bool  // the latest snapshot references it, so it stays until the next snapshot
 }
 
-// toClean returns those of some files that may be cleaned now. One that is still filling waits for
-// rest: what is new often goes soon.
+// toClean returns the sparse files that may be cleaned now. The file that is still filling waits
+// until the member is idle, because new values are often replaced soon.
 func (c *collector) toClean(sparse []values.File) (from []sparseFile) {
 	c.stuck = slices.DeleteFunc(c.stuck, func(s stuckFile) bool { return c.env.Now() >= s.until })
 	newest := c.values.newest()
@@ -200,7 +213,9 @@ func (c *collector) toClean(sparse []values.File) (from []sparseFile) {
 		use := c.machine.FileUse(f.Number).Bytes
 		filling := f.Number == newest && f.Bytes < c.fileBytes()
 		waits := filling && (!c.snapshots.rests() || f.Bytes-use < c.littleBytes())
-		stuck := slices.ContainsFunc(c.stuck, func(s stuckFile) bool { return s.number == f.Number })
+		stuck := slices.ContainsFunc(c.stuck, func(s stuckFile) bool {
+			return s.number == f.Number
+		})
 		if !waits && !stuck && c.values.mayWrite() {
 			from = append(from, sparseFile{f.Number, use, c.past.newestNames(f.Number)})
 		}
@@ -208,9 +223,9 @@ func (c *collector) toClean(sparse []values.File) (from []sparseFile) {
 	return from
 }
 
-// fitting returns the first files whose copies fit into the room on a disk, as many as are cleaned
-// at once. If one of them stays until the next snapshot, all together leave the reserve for that.
-// A room of -1 is not known, and counts as enough.
+// fitting returns one batch of files whose copies fit in the free space. If the latest snapshot
+// references one of them, the batch leaves reserve bytes for the next snapshot. A free space of -1
+// is unknown, and counts as enough.
 func fitting(files []sparseFile, room, reserve int64) (from []uint32) {
 	var bytes, left int64
 	for _, f := range files {
@@ -219,7 +234,9 @@ func fitting(files []sparseFile, room, reserve int64) (from []uint32) {
 			leaves = reserve
 		}
 		if bytes < valuesAtOnce && (room < 0 || bytes+f.use+garbageLeast+leaves <= room) {
-			from, bytes, left = append(from, f.number), bytes+f.use+garbageLeast, leaves
+			from = append(from, f.number)
+			bytes += f.use + garbageLeast
+			left = leaves
 		}
 	}
 	return from
@@ -227,27 +244,37 @@ func fitting(files []sparseFile, room, reserve int64) (from []uint32) {
 
 var (
 	markValuesCleaned = mark.Rare("what is needed of a file of values moves to another one")
-	markValuesStuck   = mark.Rare("what is needed of a file of values can't move to another one, as it is damaged")
-	markValuesCramped = mark.Rare("what is needed of a file of values can't move to another one, for want of room")
+	markValuesStuck   = mark.Rare("what is needed of a file of values can't move to another " +
+		"one, as it is damaged")
+	markValuesCramped = mark.Rare("what is needed of a file of values can't move to another " +
+		"one, for want of room")
 )
 
-// clean moves what is still needed out of some of these files. held says that a snapshot would free
-// files. Then that comes first as soon as room is scarce. Else cleaning is the only way to more
-// room, and leaves just what the snapshot needs. The log since the last one may add much to that,
-// or nothing, and a compaction may have taken any part of it away: where such a doubt stands in the
-// way, a snapshot settles it.
+// clean copies the live values out of some of the sparse files.
+//
+// held reports that a snapshot would free files. In that case the snapshot takes priority as soon
+// as space is low. Otherwise cleaning is the only way to free space, and leaves just what the next
+// snapshot needs. That size is uncertain: the WAL since the last snapshot may add much or nothing,
+// and a compaction may have removed any part. If only this uncertainty prevents cleaning, clean
+// requests a snapshot, which resolves it.
 func (c *collector) clean(sparse []sparseFile, held bool) {
-	machine, files, view := c.machine.Machine, c.values.files, c.machine.Published()
-	disk, needed, ample := c.ports.SnapshotDisk, c.snapshots.roomNeeded(), c.past.roomWanted()
+	machine := c.machine.Machine
+	files := c.values.files
+	view := c.machine.Published()
+	disk := c.ports.SnapshotDisk
+	needed := c.snapshots.roomNeeded()
+	ample := c.past.roomWanted()
 	var room, least, reserve int64
 	var from []uint32
 	var moved moved
 	c.run(c.values.job("move values to another file", func() (err error) {
 		room = core.FreeBytes(disk)
-		if least, reserve = needed(room); held {
+		least, reserve = needed(room)
+		if held {
 			reserve = max(reserve, ample)
 		}
-		if from = fitting(sparse, room, reserve); len(from) > 0 {
+		from = fitting(sparse, room, reserve)
+		if len(from) > 0 {
 			moved, err = move(files, view.Pieces(from...))
 		}
 		return err
@@ -265,32 +292,35 @@ func (c *collector) clean(sparse []sparseFile, held bool) {
 		for _, u := range moved.unread {
 			markValuesStuck.Hit()
 			machine.Unread(u.Moving, u.err)
-			c.stuck = append(c.stuck, stuckFile{u.File, c.env.Now().Add(stuckTicks * c.env.Config().TickInterval)})
+			until := c.env.Now().Add(stuckTicks * c.env.Config().TickInterval)
+			c.stuck = append(c.stuck, stuckFile{u.File, until})
 		}
 		c.stuck = slices.Compact(c.stuck)
 		c.goOn()
 	}))
 }
 
-// moved are pieces that are in another file now, and those that can't be read.
+// moved is the result of copying values: from[i] is now at to[i].
 type moved struct {
 	from   []statemachine.Moving
 	to     []statemachine.Piece
 	unread []unmoved
 }
 
+// unmoved is a value that could not be copied, because it is damaged.
 type unmoved struct {
 	statemachine.Moving
 	err error
 }
 
-// move copies pieces to another file. Those that are damaged stay where they are. It blocks.
+// move copies values to another file. Damaged values stay where they are. It blocks.
 func move(files *values.Files, found []statemachine.Moving) (m moved, err error) {
 	old := make([]statemachine.Piece, len(found))
 	for i := range found {
 		old[i] = found[i].Piece
 	}
-	if m.to, err = files.Copy(old); !errors.Is(err, wal.ErrCorrupt) {
+	m.to, err = files.Copy(old)
+	if !errors.Is(err, wal.ErrCorrupt) {
 		m.from = found
 		return m, err
 	}
@@ -302,7 +332,8 @@ func move(files *values.Files, found []statemachine.Moving) (m moved, err error)
 		case err != nil:
 			return m, err
 		default:
-			m.from, m.to = append(m.from, found[i]), append(m.to, one...)
+			m.from = append(m.from, found[i])
+			m.to = append(m.to, one...)
 		}
 	}
 	return m, nil
@@ -310,16 +341,18 @@ func move(files *values.Files, found []statemachine.Moving) (m moved, err error)
 
 var markPastRead = mark.Rare("a snapshot of the past is read for the files that it names")
 
-// read finds out which files a snapshot of the past names. A start does not wait for that.
+// read determines which value files a snapshot of an earlier run references. This is done here so
+// that startup does not wait for it.
 func (c *collector) read(old core.SavedSnapshot) {
 	markPastRead.Hit()
-	disk, known := c.ports.SnapshotDisk, c.env.Config().KnownFormat
+	disk := c.ports.SnapshotDisk
+	known := c.env.Config().KnownFormat
 	var files []uint32
 	var err error
 	c.run(func() { files, err = snapshot.Files(disk, old.Index, old.Term, known) }, func() {
 		if err != nil {
-			c.env.Log(port.Warn, "failed to read an old snapshot; value files that it may reference "+
-				"are kept until it is removed: check the disk",
+			c.env.Log(port.Warn, "failed to read an old snapshot; value files that it may "+
+				"reference are kept until it is removed: check the disk",
 				"snapshot-index", old.Index, "error", err)
 		}
 		c.past.wasRead(old.Index, files, err == nil)
@@ -327,10 +360,12 @@ func (c *collector) read(old core.SavedSnapshot) {
 	})
 }
 
-// roomLacked is how much room the disk is to have, where somebody has found too little; 0: nobody
-// has. A snapshot makes room for itself, but under the alarm for space there may be none.
+// roomLacked returns how many bytes should be free, if an incoming snapshot or the space monitor
+// has found too few, and 0 otherwise. A local snapshot frees space for itself, but under the
+// NOSPACE alarm none may become due.
 func (c *collector) roomLacked() int64 {
-	if room := c.transfers.takeLack(); room > 0 {
+	room := c.transfers.takeLack()
+	if room > 0 {
 		return room + c.past.roomWanted()
 	}
 	if c.lowOnSpace() {
@@ -339,12 +374,17 @@ func (c *collector) roomLacked() int64 {
 	return 0
 }
 
-// giveWay has the past go until the disk has so much room, and then the log that only followers may
-// want.
+// giveWay deletes retained history, and then the WAL that is kept only for followers, until the
+// given number of bytes is free.
 func (c *collector) giveWay(room int64) {
+	if room <= 0 {
+		return
+	}
 	makeRoom, madeRoom := c.past.room(room)
-	c.run(func() { _ = makeRoom() }, func() { // what stays of a failed removal, remove tells of
-		if madeRoom(); len(c.past.saved) < 2 && !c.env.Stopping() {
+	// If a deletion fails, the next pass retries it and logs the error.
+	c.run(func() { _ = makeRoom() }, func() {
+		madeRoom()
+		if len(c.past.saved) < 2 && !c.env.Stopping() {
 			c.retention.makeRoom(room)
 		}
 	})

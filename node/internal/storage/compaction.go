@@ -9,41 +9,43 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// compactions is the physical part of compactions: what they made unreachable is removed in steps, beside other work.
+// compactions is the task that performs physical compaction: it frees the memory of compacted
+// revisions in small steps, between other work.
 type compactions struct {
-	env *core.Env
 	core.NopTask
-	machine *state.Machine // what is unreachable is removed from it
+	env     *core.Env
+	machine *state.Machine
 	views   *state.Views
-	resting bool // a step was made a moment ago
+
+	resting bool // the pause between two steps has not ended
 	waiting []removalWait
-	told    int64 // the last compaction that the log was told of
+	told    int64 // the revision of the last compaction that was logged as finished
 	ended   bool
 }
 
-// removalWait is a client that wants to hear of a compaction when what it made unreachable is gone.
+// removalWait is a client that waits for a physical compaction to finish.
 type removalWait struct {
 	revision int64
 	answer   func()
-	ticks    int // since nothing more can be removed
+	ticks    int // the ticks during which no step could make progress
 }
 
-// AfterApply goes on with the removal. Where more is left, a turn of its own follows soon. What it has removed changes the sizes, so that
-// a view that knows them is published in the same turn.
+// AfterApply performs one step. If work remains, a timer causes another turn soon. A step changes
+// the sizes of the state, so a new view is published in the same turn.
 func (c *compactions) AfterApply(uint64) {
 	if c.resting {
 		return
 	}
-	if c.machine.CompactStep(c.env.Config().Limits.CompactEvents) {
-		c.resting = true
+	c.resting = c.machine.CompactStep(c.env.Config().Limits.CompactEvents)
+	if c.resting {
 		c.env.Clock().After(c.env.Config().Limits.CompactPause, func() { c.resting = false })
 	}
 	if c.machine.Unpublished() {
 		c.views.Invalidate()
 		c.views.Publish()
 	}
-	// In etcd's words, which tests and scripts wait for, also after a restart in the middle of a
-	// compaction.
+	// The message is etcd's. Tests and scripts wait for it, also after a restart in the middle of
+	// a compaction.
 	if done := c.machine.CompactedTo(); done > c.told && done == c.machine.CompactRevision() {
 		c.told = done
 		c.env.Log(port.Info, "finished scheduled compaction", "compact-revision", done)
@@ -51,18 +53,11 @@ func (c *compactions) AfterApply(uint64) {
 	c.answerRemoved(func(w *removalWait) bool { return c.machine.CompactedTo() >= w.revision })
 }
 
-// await answers when what a compaction to revision made unreachable is removed. It is called when that is applied and published.
-func (c *compactions) await(revision int64, answer func()) {
-	if c.ended || c.machine.CompactedTo() >= revision {
-		answer()
-		return
-	}
-	c.waiting = append(c.waiting, removalWait{revision: revision, answer: answer})
-}
+var markRemovalGivenUp = mark.Rare("a client that waits for a physical compaction is answered " +
+	"though views in use hold it up")
 
-var markRemovalGivenUp = mark.Rare("a client that waits for a physical compaction is answered though views in use hold it up")
-
-// Tick gives up waiting for views in use.
+// Tick responds to the clients whose compaction has been blocked by views in use for longer than
+// Limits.RemovalTicks.
 func (c *compactions) Tick(port.Instant) {
 	if c.resting {
 		return
@@ -76,13 +71,24 @@ func (c *compactions) Tick(port.Instant) {
 	})
 }
 
-// Stop answers all that wait: their compactions are in the log, and the rest is nobody's concern any more.
+// Stop responds to all waiting clients. Their compactions are in the WAL, and the memory no longer
+// matters.
 func (c *compactions) Stop() {
 	c.ended = true
 	c.answerRemoved(func(*removalWait) bool { return true })
 }
 
-// answerRemoved answers those for whom due holds.
+// await calls answer once the physical compaction has reached revision. The compaction must be
+// applied and published.
+func (c *compactions) await(revision int64, answer func()) {
+	if c.ended || c.machine.CompactedTo() >= revision {
+		answer()
+		return
+	}
+	c.waiting = append(c.waiting, removalWait{revision: revision, answer: answer})
+}
+
+// answerRemoved responds to the waiting clients for which due returns true.
 func (c *compactions) answerRemoved(due func(*removalWait) bool) {
 	if len(c.waiting) == 0 {
 		return

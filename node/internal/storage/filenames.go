@@ -11,19 +11,20 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// fileNames is the duty to rename the files called *.log, once the cluster's format version rules
-// out a rollback to a build that needs those names. The directory's format is raised first. After a
-// crash the next start finds it raised (Config.NewFileNames), and renames the rest.
+// fileNames is the task that renames the files called *.log, once the cluster's format version
+// rules out a rollback to a build that needs those names. It raises the directory's format first.
+// After a crash, the next start finds the format raised (Config.NewFileNames), and renames the
+// remaining files.
 type fileNames struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
+	env    *core.Env
+	ports  *Ports
 	writer *raftlog.Log
 
 	begun   bool
 	retryAt port.Instant
-	// raised says that the directory's format was raised in this run. It belongs to the ReachLane,
-	// which writes the timeline.
+	// raised reports that the directory's format was raised in this run. Only ReachLane, which
+	// writes the timeline, accesses it.
 	raised bool
 }
 
@@ -32,14 +33,7 @@ const renameRetry = 5 * time.Second
 
 var markFilesRenamed = mark.New("a running member renames its WAL segments")
 
-// open finishes an interrupted renaming of the timeline. The WAL does that itself. It blocks.
-func (n *fileNames) open() error {
-	if !n.env.Config().NewFileNames {
-		return nil
-	}
-	return timeline.Rename(n.ports.SnapshotDisk)
-}
-
+// Tick implements core.Task.
 func (n *fileNames) Tick(now port.Instant) {
 	if n.env.Config().NewFileNames || n.ports.RaiseDirFormat == nil || n.begun || now < n.retryAt {
 		return
@@ -59,7 +53,8 @@ func (n *fileNames) Tick(now port.Instant) {
 		switch {
 		case n.ending():
 		case err != nil:
-			n.env.Log(port.Warn, "failed to rename the data files called *.log; will retry", "error", err)
+			n.env.Log(port.Warn, "failed to rename the data files called *.log; will retry",
+				"error", err)
 			n.begun = false
 			n.retryAt = n.env.Now().Add(renameRetry)
 		default:
@@ -68,14 +63,24 @@ func (n *fileNames) Tick(now port.Instant) {
 	})
 }
 
-func (n *fileNames) ending() bool { return n.env.Err() != nil || n.env.Stopping() || n.writer.Closed() }
+// open finishes an interrupted renaming of the timeline. The WAL finishes its own. It blocks.
+func (n *fileNames) open() error {
+	if !n.env.Config().NewFileNames {
+		return nil
+	}
+	return timeline.Rename(n.ports.SnapshotDisk)
+}
+
+func (n *fileNames) ending() bool {
+	return n.env.Err() != nil || n.env.Stopping() || n.writer.Closed()
+}
 
 func (n *fileNames) renamed() {
 	markFilesRenamed.Hit()
 	n.env.Log(port.Info, "upgraded the data directory's format; older builds can no longer open it")
 }
 
-// noteTimes appends to the timeline, under the names that the directory allows. It runs in the
+// noteTimes appends to the timeline, under the names that the directory allows. It runs on
 // ReachLane.
 func (n *fileNames) noteTimes(disk port.Disk, chapter uint64, marks []timeline.Mark) error {
 	if n.env.Config().NewFileNames || n.raised {

@@ -16,57 +16,114 @@ import (
 	"github.com/detcd/detcd/node/values"
 )
 
-// past keeps what it takes to wind the state back (see offline/moment.go): old snapshots, the log after the oldest of them, and notes of when entries were applied. With
-// Config.RetainLog unset it keeps the newest snapshot alone.
+// past is the task that retains the history for point-in-time recovery (see package offline): old
+// snapshots, the WAL after the oldest of them, and a timeline of when entries were applied. If
+// Config.RetainLog is not set, it retains only the latest snapshot.
 //
-// A snapshot goes once the next one is old enough to begin with. So the past is a little longer than was asked for, by what the log grows between two snapshots. Where the disk
-// is short of room, the past goes first.
+// A snapshot is dropped once its successor is old enough to start from. So the history is longer
+// than configured, by up to the WAL between two snapshots. If disk space is low, it is shorter.
 type past struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
+	env       *core.Env
+	ports     *Ports
 	writer    *raftlog.Log
 	fileNames *fileNames
-	// unused returns the files of values that the present state does not need.
+	// unused returns the value files that the current state does not reference.
 	unused func() []values.File
-	// stale: there may be snapshots on the disk that are not kept. The collector removes them.
+
+	// saved are the retained snapshots, oldest first. The first may have index 0, which stands
+	// for the beginning of the WAL.
+	//
+	// Invariant: the last is the latest snapshot that the WAL records.
+	saved []savedThen
+	// stale reports that the disk may hold snapshots that are not retained. The collector deletes
+	// them.
 	stale bool
-	// saved are the snapshots that are kept, oldest first. The first may stand for the beginning of
-	// the log, with index 0. Invariant: the last is the log's newest.
-	saved   []savedThen
-	damaged uint64 // the newest snapshot that was found damaged; nothing older is of use either. 0: none was
-	noted   uint64 // the entry that was noted last
-	notedAt port.Instant
-	notes   []timeline.Mark // that are not being written yet
-	writeAt port.Instant    // when to write them
-	busy    bool            // some are being written
+	// damaged is the index of the newest snapshot that was found damaged, or 0. Older snapshots
+	// are not retained either.
+	damaged uint64
+
+	noted   uint64          // the index of the last entry added to the timeline
+	notedAt port.Instant    // when it was added
+	notes   []timeline.Mark // the timeline records that wait to be written
+	writeAt port.Instant    // the earliest time to write them
+	busy    bool            // a write of the timeline is in flight
 }
 
-// savedThen is a snapshot, and when it was taken. Where nobody has noted that, it counts as taken at this run's start.
+// savedThen is a retained snapshot.
 type savedThen struct {
 	core.SavedSnapshot
+	// at is when the snapshot was taken or, if that was not recorded, when this run started.
 	at time.Time
-	// files are the files of values that it names, in order.
+	// files are the value files that the snapshot references, sorted.
 	files []uint32
-	// unread: it is of an earlier run. Until it is read, it may name any file that the start has
-	// found.
+	// unread reports that the snapshot is from an earlier run, and has not been read. Until it is,
+	// files lists all value files that existed at startup.
 	unread bool
 }
 
+// names reports whether the snapshot may reference a value file.
 func (s *savedThen) names(file uint32) bool {
 	_, is := slices.BinarySearch(s.files, file)
 	return is
 }
 
-// The last applied entry is noted each noteEvery, if there is a new one. A state can be wound back to a time with that precision. The notes are written each writeNotesEvery: a crash
-// loses no more.
+// takeFiles removes the files that the snapshot is known to reference from a list, and returns
+// their total size.
+func (s *savedThen) takeFiles(from *[]values.File) (bytes int64) {
+	*from = slices.DeleteFunc(*from, func(f values.File) bool {
+		is := !s.unread && s.names(f.Number)
+		if is {
+			bytes += f.Bytes
+		}
+		return is
+	})
+	return bytes
+}
+
 const (
-	TimelineInterval      = 200 * time.Millisecond
+	// TimelineInterval is how often the last applied entry is added to the timeline, if it has
+	// changed. It is the precision of a restore by time.
+	TimelineInterval = 200 * time.Millisecond
+	// TimelineFlushInterval is how often the timeline is written. A crash loses no more of it.
 	TimelineFlushInterval = time.Second
 )
 
+// Tick adds the last applied entry and the date to the timeline.
+func (p *past) Tick(now port.Instant) {
+	if !p.on() || p.ports.Calendar == nil || p.env.Stopping() || p.env.Err() != nil {
+		return
+	}
+	index, _ := p.env.Machine().Applied()
+	if index != p.noted && now.Sub(p.notedAt) >= TimelineInterval {
+		p.noted = index
+		p.notedAt = now
+		p.notes = append(p.notes, timeline.Mark{Index: index, At: p.date()})
+	}
+	if len(p.notes) == 0 || p.busy || now < p.writeAt {
+		return
+	}
+	p.beginWithLog()
+	disk := p.ports.SnapshotDisk
+	chapter := p.newest().Index
+	notes := p.notes
+	p.notes = nil
+	p.writeAt = now.Add(TimelineFlushInterval)
+	p.busy = true
+	var err error
+	p.ports.ReachLane.Run(func() { err = p.fileNames.noteTimes(disk, chapter, notes) }, func() {
+		p.busy = false
+		if err != nil && p.env.Err() == nil {
+			p.env.Log(port.Warn, "failed to record when entries were applied; this period can be "+
+				"restored by revision, but not by time", "entry", notes[0].Index, "error", err)
+		}
+	})
+}
+
+// on reports whether the member is configured to retain history.
 func (p *past) on() bool { return p.env.Config().RetainLog != core.Retained{} }
 
+// date returns the wall clock time, or zero if the member has no calendar.
 func (p *past) date() (date time.Time) {
 	if p.ports.Calendar != nil {
 		date = p.ports.Calendar.Date()
@@ -74,8 +131,8 @@ func (p *past) date() (date time.Time) {
 	return date
 }
 
-// open looks what there is before the newest snapshot, which a start has added. found are the files
-// of values. It blocks.
+// open finds the snapshots before the latest one, which must have been added. found are the value
+// files on disk. It blocks.
 func (p *past) open(found []values.File) error {
 	if !p.on() || len(p.saved) == 0 {
 		return nil
@@ -89,12 +146,17 @@ func (p *past) open(found []values.File) error {
 		files = append(files, f.Number)
 	}
 	newest := *p.newest()
-	if p.saved = nil; p.writer.Segments()[0].Before == 0 {
+	p.saved = nil
+	if p.writer.Segments()[0].Before == 0 {
 		p.saved = []savedThen{{}}
 	}
 	for _, i := range all {
-		if i.Index < newest.Index { // later ones are not the log's
-			p.saved = append(p.saved, savedThen{SavedSnapshot: core.SavedSnapshot{i.Index, i.Term, i.Bytes}, files: files, unread: files != nil})
+		if i.Index < newest.Index { // the WAL never recorded a later one
+			p.saved = append(p.saved, savedThen{
+				SavedSnapshot: core.SavedSnapshot{Index: i.Index, Term: i.Term, Bytes: i.Bytes},
+				files:         files,
+				unread:        files != nil,
+			})
 		}
 	}
 	p.saved = append(p.saved, newest)
@@ -104,39 +166,44 @@ func (p *past) open(found []values.File) error {
 	return nil
 }
 
-// takenAt reads when a snapshot of an earlier run was taken. It blocks.
+// takenAt reads when a snapshot of an earlier run was taken. If that is unknown it returns the
+// current date, so the snapshot is retained a little longer. It blocks.
 func (p *past) takenAt(index uint64) time.Time {
 	began, ok, err := timeline.Began(p.ports.SnapshotDisk, index)
-	if err != nil { // it counts as taken now, and stays a little longer
-		p.env.Log(port.Warn, "failed to read the creation time of an old snapshot; retaining it as "+
-			"if it were new", "snapshot-index", index, "error", err)
+	if err != nil {
+		p.env.Log(port.Warn, "failed to read the creation time of an old snapshot; retaining it "+
+			"as if it were new", "snapshot-index", index, "error", err)
 	} else if ok {
 		return began.At
 	}
 	return p.date()
 }
 
-// add takes notice of a new snapshot, to which the log points now, and of the files that it names.
+// add retains a new snapshot, which the WAL has recorded, and the value files that it references.
 func (p *past) add(s core.SavedSnapshot, files []uint32) {
 	if p.on() {
 		p.beginWithLog()
 	}
-	p.saved, p.stale = append(p.saved, savedThen{SavedSnapshot: s, at: p.date(), files: files}), true
+	p.saved = append(p.saved, savedThen{SavedSnapshot: s, at: p.date(), files: files})
+	p.stale = true
 }
 
-// newest is the snapshot to which the log points. There must be one.
+// newest returns the latest snapshot. There must be one.
 func (p *past) newest() *savedThen { return &p.saved[len(p.saved)-1] }
 
-// rewritten takes notice that the newest snapshot was written anew in its place.
+// rewritten records that the latest snapshot was rewritten in place.
 func (p *past) rewritten(bytes int64, files []uint32) {
 	s := p.newest()
-	if s.Bytes, s.files, p.stale = bytes, files, true; p.damaged == s.Index {
+	s.Bytes = bytes
+	s.files = files
+	p.stale = true
+	if p.damaged == s.Index {
 		p.damaged = 0
 	}
 }
 
-// mayName is for a snapshot whose writing has failed. Where it was to take the newest one's place,
-// nobody knows which of the two is there.
+// mayName records the files of a snapshot whose write failed. If it was to replace the latest
+// snapshot in place, either version may be on disk, so the files of both are retained.
 func (p *past) mayName(index uint64, files []uint32) {
 	if index == p.writer.Snapshot().Index {
 		s := p.newest()
@@ -144,7 +211,7 @@ func (p *past) mayName(index uint64, files []uint32) {
 	}
 }
 
-// unread returns a snapshot of which nobody knows yet what it names; nil: there is none.
+// unread returns the oldest snapshot whose value files are not yet known, or nil.
 func (p *past) unread() *savedThen {
 	if i := slices.IndexFunc(p.saved, func(s savedThen) bool { return s.unread }); i >= 0 {
 		return &p.saved[i]
@@ -152,24 +219,28 @@ func (p *past) unread() *savedThen {
 	return nil
 }
 
-// wasRead takes notice of the files that a snapshot names, if it could be read.
+// wasRead records the value files that a snapshot references. If it could not be read, ok is false
+// and all files that it may reference stay.
 func (p *past) wasRead(index uint64, files []uint32, ok bool) {
 	if s := p.unread(); s != nil && s.Index == index {
-		if s.unread = false; ok {
+		s.unread = false
+		if ok {
 			s.files = files
 		}
 	}
 }
 
-// names says whether a snapshot that is kept names a file of values.
+// names reports whether any retained snapshot references a value file.
 func (p *past) names(file uint32) bool {
 	return slices.ContainsFunc(p.saved, func(s savedThen) bool { return s.names(file) })
 }
 
-// newestNames says whether the newest snapshot names a file of values.
-func (p *past) newestNames(file uint32) bool { return len(p.saved) > 0 && p.newest().names(file) }
+// newestNames reports whether the latest snapshot references a value file.
+func (p *past) newestNames(file uint32) bool {
+	return len(p.saved) > 0 && p.newest().names(file)
+}
 
-// before returns the newest snapshot that is kept and older than one; none: index 0.
+// before returns the newest retained snapshot before index, or zero.
 func (p *past) before(index uint64) (older core.SavedSnapshot) {
 	for _, s := range p.saved {
 		if s.Index < index {
@@ -179,12 +250,12 @@ func (p *past) before(index uint64) (older core.SavedSnapshot) {
 	return older
 }
 
-// keeps says whether a snapshot is kept that is not the newest.
+// keeps reports whether the snapshot at index is retained, and is not the latest.
 func (p *past) keeps(index uint64) bool {
 	return index > 0 && p.before(index+1).Index == index && index != p.writer.Snapshot().Index
 }
 
-// beginWithLog notes that the past begins with the log, where there is no snapshot yet.
+// beginWithLog makes the history start at the beginning of the WAL, if there is no snapshot yet.
 func (p *past) beginWithLog() {
 	if len(p.saved) == 0 {
 		p.saved = []savedThen{{at: p.date()}}
@@ -194,28 +265,36 @@ func (p *past) beginWithLog() {
 var (
 	markPastAged   = mark.Rare("a snapshot of the past goes for its age")
 	markPastFilled = mark.Rare("a snapshot of the past goes for its size")
-	markPastCut    = mark.Rare("a snapshot of the past goes, as it is damaged, or the log after it is gone")
+	markPastCut    = mark.Rare("a snapshot of the past goes, as it is damaged, or the log after " +
+		"it is gone")
 )
 
-// oldest returns the place in saved of the oldest snapshot to keep.
+// oldest returns the position of the oldest snapshot that should still be retained.
 func (p *past) oldest() int {
 	if !p.on() || len(p.saved) < 2 {
 		return max(0, len(p.saved)-1)
 	}
-	want, date, spans, unused := p.env.Config().RetainLog, p.date(), p.writer.Segments(), p.unused()
-	i, span, bytes := len(p.saved)-1, len(spans), int64(0)
-	// grow counts a snapshot, its files, and the segments that have entries after it.
+	want := p.env.Config().RetainLog
+	date := p.date()
+	spans := p.writer.Segments()
+	unused := p.unused()
+	span := len(spans)
+	var bytes int64
+	// grow counts a snapshot, its value files, and the segments that have entries after it.
 	grow := func(s *savedThen) {
 		bytes += s.Bytes + s.takeFiles(&unused)
 		for ; span > 0 && (span == len(spans) || spans[span].Before > s.Index); span-- {
 			bytes += spans[span-1].Bytes
 		}
 	}
-	for grow(&p.saved[i]); i > 0; i-- {
-		grow(&p.saved[i-1])
+	i := len(p.saved) - 1
+	grow(&p.saved[i])
+	for ; i > 0; i-- {
+		older := &p.saved[i-1]
+		grow(older)
 		aged := want.For > 0 && date.Sub(p.saved[i].at) >= want.For
 		filled := want.Bytes > 0 && bytes > want.Bytes
-		cut := spans[0].Before > p.saved[i-1].Index || p.damaged > 0 && p.saved[i-1].Index <= p.damaged
+		cut := spans[0].Before > older.Index || p.damaged > 0 && older.Index <= p.damaged
 		markPastAged.HitIf(aged)
 		markPastFilled.HitIf(filled)
 		markPastCut.HitIf(cut)
@@ -226,20 +305,7 @@ func (p *past) oldest() int {
 	return i
 }
 
-// takeFiles takes the files out of a list that a snapshot is known to name, and returns their
-// bytes.
-func (s *savedThen) takeFiles(from *[]values.File) (bytes int64) {
-	*from = slices.DeleteFunc(*from, func(f values.File) bool {
-		is := !s.unread && s.names(f.Number)
-		if is {
-			bytes += f.Bytes
-		}
-		return is
-	})
-	return bytes
-}
-
-// keepAfter returns the index after which the log is kept.
+// keepAfter returns the index after which the history needs the WAL.
 func (p *past) keepAfter() uint64 {
 	if !p.on() || len(p.saved) == 0 {
 		return math.MaxUint64
@@ -247,14 +313,15 @@ func (p *past) keepAfter() uint64 {
 	return p.saved[p.oldest()].Index
 }
 
-// trim keeps no more than was asked for.
+// trim drops the snapshots that should no longer be retained.
 func (p *past) trim() {
 	if i := p.oldest(); i > 0 {
-		p.saved, p.stale = p.saved[i:], true
+		p.saved = p.saved[i:]
+		p.stale = true
 	}
 }
 
-// kept are the snapshots that are to stay on the disk.
+// kept lists the snapshots that must stay on disk.
 func (p *past) kept() (kept []snapshot.Info) {
 	for _, s := range p.saved {
 		kept = append(kept, snapshot.Info{Index: s.Index, Term: s.Term})
@@ -262,9 +329,12 @@ func (p *past) kept() (kept []snapshot.Info) {
 	return kept
 }
 
-// removal returns what removes all snapshots but those that are kept, and these. That blocks.
+// removal returns a blocking function that deletes all snapshots except the retained ones and the
+// given ones, and the timeline before the oldest retained snapshot.
 func (p *past) removal(but ...snapshot.Info) func() error {
-	disk, kept, noted := p.ports.SnapshotDisk, p.kept(), p.on() && len(p.saved) > 0
+	disk := p.ports.SnapshotDisk
+	kept := p.kept()
+	noted := p.on() && len(p.saved) > 0
 	p.stale = false
 	return func() error {
 		err := snapshot.RemoveOthers(disk, append(kept, but...)...)
@@ -275,33 +345,38 @@ func (p *past) removal(but ...snapshot.Info) func() error {
 	}
 }
 
-var markPastGivesWay = mark.Rare("a snapshot of the past gives way to a new one, for want of room on the disk")
+var markPastGivesWay = mark.Rare("a snapshot of the past gives way to a new one, for want of " +
+	"room on the disk")
 
-// roomWanted is the room in bytes to which the past and the old log give way: ample for the next
-// snapshot and the segments to come.
+// roomWanted returns the free space below which retained history and old WAL segments are deleted.
+// It is ample for the next snapshot and the next segments.
 func (p *past) roomWanted() int64 {
 	return p.writer.Snapshot().Bytes + p.writer.Snapshot().Bytes/4 + 2*p.env.Config().SegmentBytes
 }
 
-// room returns what makes room for so many bytes, and what to call in a turn after that. It removes
-// older snapshots, but for the newest, oldest first, and blocks. Files of values that only these
-// have named count as room: the collector removes them next.
+// room returns a blocking function that deletes old snapshots, oldest first, until need bytes are
+// free, and a function to call in the event loop afterwards. The latest snapshot stays. Value files
+// that only deleted snapshots reference count as free, because the collector deletes them next.
 func (p *past) room(need int64) (remove func() error, removed func()) {
 	if !p.on() || len(p.saved) < 2 {
 		return func() error { return nil }, func() {}
 	}
 	disk := p.ports.SnapshotDisk
-	left, frees, unused := slices.Clone(p.saved), make([]int64, len(p.saved)), p.unused()
+	left := slices.Clone(p.saved)
+	frees := make([]int64, len(p.saved))
+	unused := p.unused()
 	for i := range slices.Backward(left) {
 		frees[i] = left[i].takeFiles(&unused)
 	}
 	remove = func() error {
 		for len(left) > 1 {
 			if room, err := disk.Room(); err != nil || room >= need {
-				return nil // a disk that can't say how much room it has counts as one with enough
+				return nil // unknown free space counts as enough
 			}
 			markPastGivesWay.Hit()
-			need, left, frees = need-frees[0], left[1:], frees[1:]
+			need -= frees[0]
+			left = left[1:]
+			frees = frees[1:]
 			if err := snapshot.RemoveOlder(disk, left[0].Index); err != nil {
 				return fmt.Errorf("free disk space: %w", err)
 			}
@@ -310,31 +385,8 @@ func (p *past) room(need int64) (remove func() error, removed func()) {
 	}
 	return remove, func() {
 		p.stale = p.stale || p.saved[0].Index < left[0].Index
-		p.saved = slices.DeleteFunc(p.saved, func(s savedThen) bool { return s.Index < left[0].Index })
+		p.saved = slices.DeleteFunc(p.saved, func(s savedThen) bool {
+			return s.Index < left[0].Index
+		})
 	}
-}
-
-// Tick notes the last applied entry, and what time it is.
-func (p *past) Tick(now port.Instant) {
-	if !p.on() || p.ports.Calendar == nil || p.env.Stopping() || p.env.Err() != nil {
-		return
-	}
-	if index, _ := p.env.Machine().Applied(); index != p.noted && now.Sub(p.notedAt) >= TimelineInterval {
-		p.noted, p.notedAt = index, now
-		p.notes = append(p.notes, timeline.Mark{Index: index, At: p.date()})
-	}
-	if len(p.notes) == 0 || p.busy || now < p.writeAt {
-		return
-	}
-	p.beginWithLog()
-	disk, chapter, notes := p.ports.SnapshotDisk, p.saved[len(p.saved)-1].Index, p.notes
-	p.notes, p.writeAt, p.busy = nil, now.Add(TimelineFlushInterval), true
-	var err error
-	p.ports.ReachLane.Run(func() { err = p.fileNames.noteTimes(disk, chapter, notes) }, func() {
-		p.busy = false
-		if err != nil && p.env.Err() == nil {
-			p.env.Log(port.Warn, "failed to record when entries were applied; this period can be "+
-				"restored by revision, but not by time", "entry", notes[0].Index, "error", err)
-		}
-	})
 }

@@ -13,16 +13,17 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// offers are the snapshots that raft may have sent to followers: of the present state.
+// offers provides the snapshot that Raft may send to a follower, which is always the current state.
 type offers struct {
-	env *core.Env
 	core.NopTask
+	env   *core.Env
 	views *state.Views
-	// view is the one that raft was offered in this turn; nil: none. It is kept until the turn's end, as raft's message to that follower comes in the same turn.
+	// view is the state that was offered to Raft in this turn, or nil. It is held until the turn
+	// ends, because Raft emits its MsgSnap in the same turn.
 	view *statemachine.View
 }
 
-// AfterApply gives the view back.
+// AfterApply releases the offered view.
 func (o *offers) AfterApply(uint64) {
 	if o.view != nil {
 		o.view.Release()
@@ -30,7 +31,7 @@ func (o *offers) AfterApply(uint64) {
 	}
 }
 
-// of returns the view of the entry at index, if raft was offered it; nil otherwise. It stays the offers'.
+// of returns the offered view if it is at index, and nil otherwise. The caller must not release it.
 func (o *offers) of(index uint64) *statemachine.View {
 	if o.view == nil {
 		return nil
@@ -43,8 +44,7 @@ func (o *offers) of(index uint64) *statemachine.View {
 
 var markOffersTwo = mark.Rare("two followers are to be sent a snapshot in one turn")
 
-// offer tells raft which snapshot a follower could be sent: the present state. The view is kept for the rest of the turn, in
-// which raft's message to that follower comes.
+// offer describes the current state to Raft, and holds its view for the rest of the turn.
 func (o *offers) offer() (*raftpb.Snapshot, error) {
 	o.views.Publish()
 	view := o.views.AcquireView()
@@ -62,5 +62,6 @@ func (o *offers) offer() (*raftpb.Snapshot, error) {
 	if err := proto.Unmarshal(view.ConfState(), cs); err != nil {
 		panic(fmt.Sprintf("node: own configuration can't be read: %v", err))
 	}
-	return &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(index), Term: new(term), ConfState: cs}}, nil
+	metadata := &raftpb.SnapshotMetadata{Index: new(index), Term: new(term), ConfState: cs}
+	return &raftpb.Snapshot{Metadata: metadata}, nil
 }

@@ -14,48 +14,67 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// What the log on the disk keeps beyond what a restart needs, for followers that lag: as much as the state takes in a snapshot, since up
-// to there it is cheaper to send than the state; and whatever is wanted by someone who is being brought level just now.
-
+// The first two constants are multiples of retainBytes, which Config sets. So they are no options.
 const (
-	// retainEntriesTimes is how many times the usual bytes the entries may take that Config.CatchUpEntries asks to keep. It and the next are ratios of
-	// what Config bounds, and so no options.
+	// retainEntriesTimes limits the WAL that is kept for Config.CatchUpEntries, and for backups.
 	retainEntriesTimes = 4
-	// retainPinnedTimes is how many times the usual bytes are kept for those who are being brought level. It is far more than is ever written
-	// while a state is transferred, unless nothing can bring the follower level; and the room on the disk bounds it too.
+	// retainPinnedTimes limits the WAL that is kept for followers that are catching up. It is far
+	// more than is written during a snapshot transfer, unless the follower can never catch up.
+	// Free disk space limits it too.
 	retainPinnedTimes = 64
-	// AwaitedTicks is for how many ticks a follower is waited for that does not come on: as long as for one that is sent a snapshot.
+	// AwaitedTicks is how long the WAL is kept for a follower that makes no progress. It equals
+	// the timeout of a snapshot transfer.
 	AwaitedTicks = transfer.GiveUpTicks
 )
 
-// retention is how much of the log stays.
+// retention is the task that deletes old WAL segments.
+//
+// A restart needs only the WAL after the latest snapshot. For lagging followers, retention keeps as
+// many bytes as the state has, because up to that size entries are cheaper to send than a snapshot.
+// It keeps more for followers that are catching up, for backups, and for the retained history.
 type retention struct {
-	env *core.Env
 	core.NopTask
+	env    *core.Env
 	writer *raftlog.Log
 	past   *past
-	// awaited returns the indexes of the snapshots after which followers will want the log.
+	// awaited returns the indexes of the sent snapshots after which followers will need the WAL.
 	awaited func() []uint64
-	// unshipped returns the index after which the log is wanted for the backups; 0: it is not.
+	// unshipped is Hooks.BackedUp.
 	unshipped func() uint64
-	followers []follower // as of the last look at the log; none unless this member leads
-	releasing bool       // segments of the log are being removed
-	// spare has the log keep nothing for followers that may miss something some time, but once: see Member.Tidy. pending says that the snapshot for that is still to come.
-	spare   bool
+	// pending reports whether a snapshot has been requested or is being written.
 	pending func() bool
+
+	// followers is the progress as of the last release. It is empty unless the member leads.
+	followers []follower
+	// releasing reports that segments are being deleted.
+	releasing bool
+	// spare is set by Storage.Defragment, until its snapshot is written and the WAL before that is
+	// released. Meanwhile no WAL is kept for followers that are not catching up.
+	spare bool
 }
 
+// follower is a follower's match index, and the time at which it last made progress. Entries in
+// flight do not count, as they may be lost.
+type follower struct {
+	id    port.MemberID
+	match uint64
+	since port.Instant
+}
+
+// Tick implements core.Task.
 func (r *retention) Tick(port.Instant) { r.release() }
 
-// retainBytes is what the log keeps for followers in any case. A snapshot on the disk only names the
-// values that lie in files, and a follower is sent these, too.
+// retainBytes returns how much of the WAL is always kept for followers. It includes the value
+// files, which a local snapshot only references but a follower would be sent.
 func (r *retention) retainBytes() int64 {
-	return max(r.env.Config().RetainBytes, r.writer.Snapshot().Bytes+r.env.Machine().ValuesInFiles())
+	stateBytes := r.writer.Snapshot().Bytes + r.env.Machine().ValuesInFiles()
+	return max(r.env.Config().RetainBytes, stateBytes)
 }
 
 var markReleaseWaits = mark.New("more of the log can go while segments are being removed")
 
-// release lets go of the oldest part of the log that nobody should need. It looks once a tick, and when a snapshot is new.
+// release deletes the oldest segments, if they are no longer needed. It is called at each tick,
+// and after each new snapshot.
 func (r *retention) release() {
 	r.noteReleased()
 	r.tendFollowers()
@@ -69,23 +88,36 @@ func (r *retention) release() {
 	}
 	r.writer.Compact(spans[n].Before)
 	r.spare = r.spare && r.pending()
-	if keep = min(keep, r.past.keepAfter()); spansBefore(spans, keep) == 0 {
-		return // followers don't need it, but whoever winds the state back does
+	keep = min(keep, r.past.keepAfter())
+	if spansBefore(spans, keep) == 0 {
+		return // followers do not need the segments, but the retained history does
 	}
 	r.remove("remove old WAL segments", keep)
 }
 
-// remove removes the segments that hold no entry after an index, one at a time: what is to be written meanwhile does not wait for all of them.
+// drop deletes the damaged WAL up to index, even if it is wanted. The latest snapshot must cover
+// index.
+func (r *retention) drop(index uint64) {
+	if r.releasing {
+		return
+	}
+	r.writer.Compact(index)
+	r.remove("remove damaged WAL segments", index)
+}
+
+// remove deletes the segments that have no entry after index. It deletes one at a time, so that a
+// WAL write does not wait for all of them.
 func (r *retention) remove(what string, index uint64) {
 	r.releasing = true
 	r.writer.ReleaseOldest(what, index, func(more bool) {
-		if r.releasing = false; more && !r.writer.Closing() {
+		r.releasing = false
+		if more && !r.writer.Closing() {
 			r.remove(what, index)
 		}
 	})
 }
 
-// spansBefore returns how many segments hold no entry after an index.
+// spansBefore returns the number of segments that have no entry after index.
 func spansBefore(spans []wal.Span, index uint64) (n int) {
 	for n+1 < len(spans) && spans[n+1].Before <= index {
 		n++
@@ -95,16 +127,7 @@ func spansBefore(spans []wal.Span, index uint64) (n int) {
 
 var markKeptForFollower = mark.New("the log is kept for a follower that is being brought level")
 
-// drop lets go of the log up to an index now, whoever may want it: what is there is damaged. The newest snapshot must hold it all.
-func (r *retention) drop(index uint64) {
-	if r.releasing {
-		return
-	}
-	r.writer.Compact(index)
-	r.remove("remove damaged WAL segments", index)
-}
-
-// keepAfter returns the index after which all entries are kept.
+// keepAfter returns the index after which restarts, followers or backups need the WAL.
 func (r *retention) keepAfter() uint64 {
 	usual := r.retainBytes()
 	needed := min(r.writer.Snapshot().Index, r.backupsAfter(usual))
@@ -112,7 +135,8 @@ func (r *retention) keepAfter() uint64 {
 		return min(r.wantedAfter(), needed)
 	}
 	keep := r.beginsBefore(usual)
-	if wanted := r.writer.DurableIndex() - min(r.writer.DurableIndex(), r.env.Config().CatchUpEntries); wanted < keep {
+	last := r.writer.DurableIndex()
+	if wanted := last - min(last, r.env.Config().CatchUpEntries); wanted < keep {
 		keep = max(wanted, r.beginsBefore(retainEntriesTimes*usual))
 	}
 	if wanted := r.wantedAfter(); wanted < keep {
@@ -122,8 +146,8 @@ func (r *retention) keepAfter() uint64 {
 	return min(keep, needed)
 }
 
-// backupsAfter returns the index after which the log is kept for the backups. A bucket that is away
-// must not fill the disk: beyond some times the usual bytes, the backups get a gap.
+// backupsAfter returns the index after which the WAL is kept for backups. An unreachable bucket
+// must not fill the disk, so beyond a limit the WAL is released and the backups get a gap.
 func (r *retention) backupsAfter(usual int64) uint64 {
 	wanted := r.unshipped()
 	if wanted == 0 || wanted < r.beginsBefore(retainEntriesTimes*usual) {
@@ -132,7 +156,8 @@ func (r *retention) backupsAfter(usual int64) uint64 {
 	return wanted
 }
 
-// beginsBefore returns the index after which the log's full segments hold that many bytes, or a little more; 0 if all hold less.
+// beginsBefore returns the highest index after which the full segments hold at least the given
+// bytes, or 0 if all of them hold less.
 func (r *retention) beginsBefore(bytes int64) uint64 {
 	spans := r.writer.Segments()
 	for n := len(spans) - 1; n >= 0; n-- {
@@ -146,15 +171,16 @@ func (r *retention) beginsBefore(bytes int64) uint64 {
 	return 0
 }
 
-// wantedAfter returns the index after which the log is wanted by followers that are being brought level, with a snapshot or from the log: where
-// it grows faster than they come on, they would else be too far behind again in the end, and so for ever.
+// wantedAfter returns the index after which the WAL is needed by followers that are catching up,
+// by snapshot or from the WAL. Without it, a follower under a high write rate would be too far
+// behind again at the end of each transfer, and would never catch up.
 func (r *retention) wantedAfter() uint64 {
 	least := uint64(math.MaxUint64)
 	for _, index := range r.awaited() {
 		least = min(least, index)
 	}
 	for _, f := range r.followers {
-		// One that does not come on is not waited for.
+		// A follower that makes no progress pins nothing.
 		if r.env.Now().Sub(f.since) < AwaitedTicks*r.env.Config().TickInterval {
 			least = min(least, f.match)
 		}
@@ -162,15 +188,8 @@ func (r *retention) wantedAfter() uint64 {
 	return least
 }
 
-// follower is how far a follower's log is known to be this leader's, and since when it is no further. What is on its way to it does not
-// count: that may get lost.
-type follower struct {
-	id    port.MemberID
-	match uint64
-	since port.Instant
-}
-
-// tendFollowers notes how the followers come on. One that is level counts as coming on.
+// tendFollowers records the followers' progress. A follower that is caught up counts as making
+// progress.
 func (r *retention) tendFollowers() {
 	if r.env.Role() != core.Leader {
 		r.followers = nil
@@ -192,10 +211,10 @@ func (r *retention) tendFollowers() {
 	r.followers = followers
 }
 
-// noteReleased learns which segments the log has given up of itself, for want of room.
+// noteReleased stops serving the entries of segments that the WAL has deleted to free space.
 func (r *retention) noteReleased() { r.writer.Compact(r.writer.Segments()[0].Before) }
 
-// makeRoom has the log give up what only followers may want, until its disk has so much room.
+// makeRoom deletes segments that a restart does not need, until the given number of bytes is free.
 func (r *retention) makeRoom(bytes int64) {
 	r.writer.MakeRoom(bytes, r.noteReleased)
 }

@@ -10,205 +10,92 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
 )
 
-// snapshots are this member's own, on its disk: they let the log be shortened and a restart be quick.
+// snapshots is the task that writes local snapshots, which bound the WAL and the restart time.
 type snapshots struct {
-	env   *core.Env
-	ports *Ports
 	core.NopTask
+	env       *core.Env
+	ports     *Ports
 	views     *state.Views
 	writer    *raftlog.Log
 	retention *retention
 	past      *past
 	values    *valueFiles
-	// receiving says whether another member's snapshot is on its way here: then none is taken.
+	// receiving reports that the leader's snapshot is arriving. No local one begins meanwhile.
 	receiving func() bool
-	// lowOnMemory reports that a restart may lack the memory to replay the WAL.
+	// lowOnMemory is Hooks.LowOnMemory.
 	lowOnMemory func() bool
-	// bytesSince and entriesSince are what was applied since the last snapshot began. What a start applies again is counted too: a member that
-	// ends before a snapshot is due, time and again, takes one all the same, and its log does not grow without end.
+
+	// bytesSince and entriesSince count the entries applied since the last snapshot began. They
+	// include the entries replayed at startup. So a member that always exits before a snapshot is
+	// due still takes one eventually, and its WAL is bounded.
 	bytesSince   int64
 	entriesSince uint64
-	// bytesBefore is what bytesSince was when the last snapshot began.
+	// bytesBefore is the value of bytesSince when the last snapshot began.
 	bytesBefore int64
-	// compacted is the compacted revision of the state in the last snapshot.
-	compacted int64
-	// outside is how many bytes of values that state had outside of the blocks. The snapshot only
-	// names most of them.
-	outside int64
-	// bytesAtTick is bytesSince as of the last tick, and calmTicks for how many ticks hardly anything was applied.
+	// bytesAtTick is the value of bytesSince at the last tick.
 	bytesAtTick int64
-	calmTicks   int
-	// busy: one is being written, or the log is about to record it.
-	busy bool
-	// file is the one being written, or nil. Only the lane calls it, until the lanes have ended.
-	file *snapshot.Writer
-	// asked: one is to be taken whatever the log has grown by.
-	asked bool
-	// whole: the newest has many values whole that could lie in files, as an older build leaves
-	// it, or a full disk. Each start would write them again.
+	// calmTicks counts the consecutive ticks in which almost nothing was applied.
+	calmTicks int
+
+	// compacted is the compact revision of the state in the last snapshot.
+	compacted int64
+	// outside is the size of the values that this state kept outside the store's blocks. The
+	// snapshot only references most of them.
+	outside int64
+	// whole reports that the latest snapshot has many inline values that could be in files. An
+	// older build or a full disk causes this. Every restart would write these values again.
 	whole bool
-	// rewritten is the index of the snapshot that was last written anew in its old place (see renew).
+
+	// asked reports that a snapshot was requested, however little the WAL has grown.
+	asked bool
+	// busy reports that a snapshot is being written, or recorded in the WAL.
+	busy bool
+	// file is the snapshot being written, or nil. Only SnapshotLane calls it until the lanes end.
+	file *snapshot.Writer
+	// rewritten is the index of the last snapshot that was rewritten in place.
 	rewritten uint64
 	setback   setback
-	failures  uint64 // how many could not be written
-}
-
-// load makes the snapshot at mark the state.
-func (s *snapshots) load(mark wal.SnapshotMark) error {
-	machine, size, err := snapshot.LoadWith(s.ports.SnapshotDisk, mark, s.env.Config().KnownFormat, atStart(s.values.outside))
-	if err != nil {
-		return err
-	}
-	if again, err := s.values.files.Reserve(machine.LastNamedFile()); err != nil {
-		return err
-	} else if again {
-		return s.load(mark)
-	}
-	s.views.SetMachine(machine, s.values.outside)
-	// The newest files were written just now, of values that the snapshot has whole.
-	all := machine.Files()
-	named, _ := slices.BinarySearch(all, machine.LastNamedFile()+1)
-	s.beginWith(core.SavedSnapshot{mark.Index, mark.Term, size}, all[:named])
-	s.whole = s.whole || named < len(all)
-	return nil
-}
-
-// beginWith takes notice that the state is that of the newest snapshot, which names these files.
-func (s *snapshots) beginWith(saved core.SavedSnapshot, files []uint32) {
-	s.bytesSince, s.entriesSince, s.bytesAtTick = 0, 0, 0
-	s.compacted, s.outside = s.env.Machine().CompactRevision(), s.env.Machine().ValuesOutside()
-	s.whole = !s.values.fit()
-	s.past.add(saved, files)
-}
-
-// sweep removes what the log does not point at: older snapshots, and ones that were not finished.
-func (s *snapshots) sweep() error {
-	if err := s.past.open(s.values.files.List()); err != nil {
-		return err
-	}
-	s.past.stale = false
-	return snapshot.RemoveOthers(s.ports.SnapshotDisk, s.past.kept()...)
-}
-
-// saving says whether a snapshot is being written.
-func (s *snapshots) saving() bool { return s.busy }
-
-// writing is saving without the wait for the WAL, so it is false between back-to-back snapshots.
-func (s *snapshots) writing() bool { return s.file != nil }
-
-// pending says whether one is to be taken, or is being written.
-func (s *snapshots) pending() bool { return s.asked || s.busy }
-
-// toReplay is how many bytes of the log a start would apply. It needs those before a snapshot, too,
-// until that one is there.
-func (s *snapshots) toReplay() int64 {
-	if s.busy {
-		return s.bytesBefore + s.bytesSince
-	}
-	return s.bytesSince
-}
-
-// noteApplied counts an applied entry.
-func (s *snapshots) noteApplied(bytes int64) {
-	s.entriesSince++
-	s.bytesSince += bytes
+	// failures counts the snapshots that could not be written.
+	failures uint64
 }
 
 const (
-	// shrunkPercent is how much of what the last snapshot has a compaction must have left at most, for another one to be worth writing.
+	// shrunkPercent is the size, relative to the last snapshot, to which a compaction must shrink
+	// the state for a new snapshot to be worth writing.
 	shrunkPercent = 75
-	// restTicks is for how many ticks hardly anything must have been applied for the member to be at rest: in each less than restPart of the log that makes a snapshot due.
-	// Then earlyPart of that log is enough.
-	restTicks, restPart, earlyPart = 50, 1 << 10, 4
-	// Where large values are in files of their own, a snapshot costs little, and saves a start much: one is
-	// due when the log has grown by a quickPart-th of what makes it due otherwise, and by smallPart times
-	// what the last snapshot has.
-	quickPart, smallPart = 4, 8
+	// restTicks is the number of consecutive quiet ticks after which the member is idle.
+	restTicks = 50
+	// restPart defines a quiet tick: it applies at most dueBytes/restPart.
+	restPart = 1 << 10
+	// earlyPart divides the WAL growth that triggers a snapshot, if the member is idle or low on
+	// memory.
+	earlyPart = 4
+	// If most of the state is in value files, a snapshot is cheap and shortens a restart much. It
+	// is then due once the WAL has grown by both dueBytes/quickPart and smallPart times the size
+	// of the last snapshot.
+	quickPart = 4
+	smallPart = 8
 )
 
-// Tick notices when the member comes to rest.
+// Tick tracks whether the member is idle.
 func (s *snapshots) Tick(port.Instant) {
-	if s.calmTicks++; s.bytesSince-s.bytesAtTick > s.dueBytes()/restPart {
+	s.calmTicks++
+	if s.bytesSince-s.bytesAtTick > s.dueBytes()/restPart {
 		s.calmTicks = 0
 	}
 	s.bytesAtTick = s.bytesSince
 }
 
-// rests says whether hardly anything has been applied for a while.
-func (s *snapshots) rests() bool { return s.calmTicks >= restTicks }
-
-// expectedBytes is about what the next snapshot takes, unless the state has grown much.
-func (s *snapshots) expectedBytes() int64 { return min(s.writer.Snapshot().Bytes, s.storedBytes()) }
-
-// roomNeeded is the room on the disk that the next snapshot needs, if nothing or all of the log
-// since the last one adds to it. That includes what it leaves to a log on the same disk (see
-// careful). What it returns is given the room that there is, and blocks.
-func (s *snapshots) roomNeeded() func(room int64) (least, most int64) {
-	log, spare := s.writer, s.writer.SegmentBytes()/spareParts
-	least, most := s.expectedBytes(), min(s.writer.Snapshot().Bytes+s.bytesSince, s.storedBytes())
-	return func(room int64) (int64, int64) {
-		if !oneDisk(core.FreeBytes(log), room) {
-			return least, most
-		}
-		return least + min(least, spare), most + min(most, spare)
-	}
-}
-
-var (
-	markSnapshotShrunk = mark.Rare("a snapshot is taken, as a compaction has removed much of what the last one has")
-	markSnapshotAtRest = mark.Rare("a snapshot is taken early, as the member is at rest")
-)
-
-// due says whether a new snapshot is worth what it costs. A start reads the last one, and applies the log after it. To apply takes longer than to read, so the log may grow by as much as the
-// snapshot has. Three things make one due earlier, as it costs little then, or saves much: rest, a compaction, and
-// little memory.
-func (s *snapshots) due() bool {
-	grown := max(s.dueBytes(), s.writer.Snapshot().Bytes)
-	if size, _ := s.env.Machine().Published().Sizes(); s.env.Machine().ValuesOutside() > size/2 {
-		// Most of the state is in files of values, which a snapshot does not repeat.
-		grown = min(grown, max(s.dueBytes()/quickPart, smallPart*s.writer.Snapshot().Bytes))
-	}
-	if s.asked || s.bytesSince >= grown || s.env.Config().SnapshotEntries > 0 && s.entriesSince >= s.env.Config().SnapshotEntries || s.crowded(grown) {
-		return true
-	}
-	atRest, shrunk := s.rests() && s.bytesSince >= grown/earlyPart, s.shrunk()
-	markSnapshotAtRest.HitIf(atRest)
-	markSnapshotShrunk.HitIf(shrunk)
-	return atRest || shrunk
-}
-
-// compactedSince says whether a compaction has ended since the last snapshot.
-func (s *snapshots) compactedSince() bool {
-	return s.env.Machine().CompactRevision() > s.compacted && !s.env.Machine().Compacting()
-}
-
-// shrunk says whether a compaction has removed much of what the last snapshot has, and the memory for that is free.
-func (s *snapshots) shrunk() bool {
-	had := s.writer.Snapshot().Bytes + s.outside
-	if !s.compactedSince() || had < s.dueBytes() {
-		return false
-	}
-	size, _ := s.env.Machine().Published().Sizes()
-	return size <= had*shrunkPercent/100
-}
-
-var markSnapshotCrowded = mark.Rare("a snapshot is taken early, as a start may not have enough memory for the log after the last one")
-
-// crowded says whether a start may not have enough memory for the log after the last snapshot.
-func (s *snapshots) crowded(grown int64) bool {
-	is := s.bytesSince >= grown/earlyPart && s.lowOnMemory()
-	markSnapshotCrowded.HitIf(is)
-	return is
-}
-
 var (
 	markSnapshotWaits = mark.Rare("a snapshot is due while another member's is on its way here")
-	markSnapshotWhole = mark.New("a snapshot is due, as the last one has values whole that lie in files by now")
+	markSnapshotWhole = mark.New("a snapshot is due, as the last one has values whole that lie " +
+		"in files by now")
 )
 
-// AfterApply takes a snapshot when the log has grown enough.
+// AfterApply takes a snapshot if one is due.
 func (s *snapshots) AfterApply(uint64) {
 	if s.whole && s.values.allowed() && s.values.fit() {
 		markSnapshotWhole.Hit()
@@ -224,16 +111,140 @@ func (s *snapshots) AfterApply(uint64) {
 	s.take(false)
 }
 
-// renew takes a snapshot of the present state now, whether one is due or not, as soon as nothing else is being done with snapshots. If nothing was applied since the last one, the same is
-// written anew in its place.
-func (s *snapshots) renew() {
-	if !s.busy && !s.env.Stopping() && !s.receiving() && !s.setback.holds(s.env.Now(), s.storedBytes) {
-		s.take(true)
+// load makes the snapshot at mark the member's state. It blocks.
+func (s *snapshots) load(mark wal.SnapshotMark) error {
+	machine, size, err := snapshot.LoadWith(s.ports.SnapshotDisk, mark, s.env.Config().KnownFormat,
+		atStart(s.values.outside))
+	if err != nil {
+		return err
+	}
+	again, err := s.values.files.Reserve(machine.LastNamedFile())
+	if err != nil {
+		return err
+	}
+	if again {
+		return s.load(mark)
+	}
+	s.views.SetMachine(machine, s.values.outside)
+	// Files after the last referenced one were written just now, from the snapshot's inline values.
+	all := machine.Files()
+	named, _ := slices.BinarySearch(all, machine.LastNamedFile()+1)
+	s.beginWith(core.SavedSnapshot{Index: mark.Index, Term: mark.Term, Bytes: size}, all[:named])
+	s.whole = s.whole || named < len(all)
+	return nil
+}
+
+// replaced is called once a received snapshot, which references files, is recorded in the WAL and
+// has become the member's state.
+func (s *snapshots) replaced(files []uint32) {
+	s.beginWith(s.writer.Snapshot(), files)
+	s.retention.release()
+}
+
+// beginWith records that the state equals the latest snapshot, which references files.
+func (s *snapshots) beginWith(saved core.SavedSnapshot, files []uint32) {
+	s.bytesSince = 0
+	s.entriesSince = 0
+	s.bytesAtTick = 0
+	s.compacted = s.env.Machine().CompactRevision()
+	s.outside = s.env.Machine().ValuesOutside()
+	s.whole = !s.values.fit()
+	s.past.add(saved, files)
+}
+
+// sweep deletes the snapshots that are not retained, including unfinished ones. It blocks.
+func (s *snapshots) sweep() error {
+	if err := s.past.open(s.values.files.List()); err != nil {
+		return err
+	}
+	s.past.stale = false
+	return snapshot.RemoveOthers(s.ports.SnapshotDisk, s.past.kept()...)
+}
+
+// saving reports whether a snapshot is being written or recorded.
+func (s *snapshots) saving() bool { return s.busy }
+
+// writing is saving without the wait for the WAL, so it is false between back-to-back snapshots.
+func (s *snapshots) writing() bool { return s.file != nil }
+
+// pending reports whether a snapshot has been requested or is being saved.
+func (s *snapshots) pending() bool { return s.asked || s.busy }
+
+// toReplay returns how many bytes of entries a restart would apply. That includes the entries
+// before a snapshot that is still being saved.
+func (s *snapshots) toReplay() int64 {
+	if s.busy {
+		return s.bytesBefore + s.bytesSince
+	}
+	return s.bytesSince
+}
+
+// noteApplied counts an applied entry.
+func (s *snapshots) noteApplied(bytes int64) {
+	s.entriesSince++
+	s.bytesSince += bytes
+}
+
+// rests reports whether almost nothing has been applied for a while.
+func (s *snapshots) rests() bool { return s.calmTicks >= restTicks }
+
+// storedBytes returns the size of the state, including the values in files.
+func (s *snapshots) storedBytes() int64 {
+	bytes, _ := s.env.Machine().Published().Sizes()
+	return bytes
+}
+
+// expectedBytes estimates the size of the next snapshot, assuming the state has not grown much.
+func (s *snapshots) expectedBytes() int64 { return min(s.writer.Snapshot().Bytes, s.storedBytes()) }
+
+// roomNeeded returns a blocking function that computes, from the disk's free space, how much the
+// next snapshot needs: least if the WAL since the last snapshot adds nothing to it, and most if all
+// of it does. Both include the space that the snapshot leaves to a WAL on the same disk.
+func (s *snapshots) roomNeeded() func(room int64) (least, most int64) {
+	log := s.writer
+	spare := s.writer.SegmentBytes() / spareParts
+	least := s.expectedBytes()
+	most := min(s.writer.Snapshot().Bytes+s.bytesSince, s.storedBytes())
+	return func(room int64) (int64, int64) {
+		if !oneDisk(core.FreeBytes(log), room) {
+			return least, most
+		}
+		return least + min(least, spare), most + min(most, spare)
 	}
 }
 
-// dueBytes is what the log has to grow by for a snapshot. On a disk that has no room for segments of the usual size, a snapshot comes sooner,
-// so that the log stays within a few of the smaller ones.
+var (
+	markSnapshotShrunk = mark.Rare("a snapshot is taken, as a compaction has removed much of " +
+		"what the last one has")
+	markSnapshotAtRest = mark.Rare("a snapshot is taken early, as the member is at rest")
+)
+
+// due reports whether a new snapshot is worth its cost.
+//
+// A restart loads the latest snapshot and applies the WAL after it. Applying is slower than
+// loading, so the WAL may grow by the size of the snapshot. A snapshot is due earlier if it is
+// cheap or saves much: on an idle member, after a large compaction, and when memory is low.
+func (s *snapshots) due() bool {
+	grown := max(s.dueBytes(), s.writer.Snapshot().Bytes)
+	if s.env.Machine().ValuesOutside() > s.storedBytes()/2 {
+		// Most of the state is in value files, which a snapshot does not copy.
+		grown = min(grown, max(s.dueBytes()/quickPart, smallPart*s.writer.Snapshot().Bytes))
+	}
+	entries := s.env.Config().SnapshotEntries
+	if s.asked || s.bytesSince >= grown || entries > 0 && s.entriesSince >= entries ||
+		s.crowded(grown) {
+		return true
+	}
+	atRest := s.rests() && s.bytesSince >= grown/earlyPart
+	shrunk := s.shrunk()
+	markSnapshotAtRest.HitIf(atRest)
+	markSnapshotShrunk.HitIf(shrunk)
+	return atRest || shrunk
+}
+
+// dueBytes returns the WAL growth that triggers a snapshot of a small state. It is lower if the
+// disk has no space for segments of the configured size, so that the WAL stays within a few of the
+// smaller segments.
 func (s *snapshots) dueBytes() int64 {
 	if segment := s.writer.SegmentBytes(); segment < s.env.Config().SegmentBytes {
 		return min(s.env.Config().SnapshotBytes, 2*segment)
@@ -241,33 +252,92 @@ func (s *snapshots) dueBytes() int64 {
 	return s.env.Config().SnapshotBytes
 }
 
-// take streams the published state to the disk, in the background. again says that the last snapshot may be written anew.
+// compactedSince reports whether a physical compaction has finished since the last snapshot.
+func (s *snapshots) compactedSince() bool {
+	return s.env.Machine().CompactRevision() > s.compacted && !s.env.Machine().Compacting()
+}
+
+// shrunk reports whether a finished compaction has removed much of the last snapshot's content.
+func (s *snapshots) shrunk() bool {
+	had := s.writer.Snapshot().Bytes + s.outside
+	if !s.compactedSince() || had < s.dueBytes() {
+		return false
+	}
+	return s.storedBytes() <= had*shrunkPercent/100
+}
+
+var markSnapshotCrowded = mark.Rare("a snapshot is taken early, as a start may not have enough " +
+	"memory for the log after the last one")
+
+// crowded reports whether a snapshot is due early, because a restart may lack the memory to replay
+// the WAL. grown is the WAL growth that triggers a snapshot otherwise.
+func (s *snapshots) crowded(grown int64) bool {
+	is := s.bytesSince >= grown/earlyPart && s.lowOnMemory()
+	markSnapshotCrowded.HitIf(is)
+	return is
+}
+
+// renew takes a snapshot even if none is due. If nothing was applied since the latest snapshot, it
+// rewrites that one in place. It does nothing while a snapshot is being saved, received or backed
+// off, or while the member stops.
+func (s *snapshots) renew() {
+	if s.busy || s.env.Stopping() || s.receiving() || s.setback.holds(s.env.Now(), s.storedBytes) {
+		return
+	}
+	s.take(true)
+}
+
+// take streams the published state to disk, in the background. again allows it to rewrite the
+// latest snapshot in place.
 func (s *snapshots) take(again bool) {
-	before := *s // what counts again if this one fails
-	s.asked, s.bytesBefore = false, s.bytesSince
+	before := *s // restored in part if the snapshot fails
+	s.asked = false
+	s.bytesBefore = s.bytesSince
 	view := s.views.AcquireView()
 	index, term := view.Applied()
-	if index < s.writer.Snapshot().Index || index == s.writer.Snapshot().Index && !again || term == 0 {
+	latest := s.writer.Snapshot().Index
+	if index < latest || index == latest && !again || term == 0 {
 		view.Release()
 		return
 	}
-	s.busy, s.bytesSince, s.entriesSince, s.bytesAtTick, s.compacted = true, 0, 0, 0, view.CompactRevision()
-	s.outside, s.whole = s.env.Machine().ValuesOutside(), s.whole && !(s.values.allowed() && s.values.fit())
+	s.busy = true
+	s.bytesSince = 0
+	s.entriesSince = 0
+	s.bytesAtTick = 0
+	s.compacted = view.CompactRevision()
+	s.outside = s.env.Machine().ValuesOutside()
+	s.whole = s.whole && !(s.values.allowed() && s.values.fit())
 	s.retention.makeRoom(s.past.roomWanted())
+
 	mark := wal.SnapshotMark{Index: index, Term: term, ConfState: view.ConfState()}
-	reader := s.env.Config().Limits.SnapshotOf(view) // pins the view itself
+	reader := s.env.Config().Limits.SnapshotOf(view) // holds its own reference to the view
 	reader.Naming = s.values.allowed()
 	view.Release()
-	id, disk, options := s.env.Config().Identity(), s.ports.SnapshotDisk, snapshotFiles(&s.env.Config().Limits)
-	makeRoom, madeRoom := s.past.room(s.past.roomWanted())
-	content := &careful{content: named{reader, s.values.files}, log: s.writer, snapshots: disk, spare: s.writer.SegmentBytes() / spareParts}
+	s.write(mark, reader, before)
+}
+
+// write writes a snapshot file on SnapshotLane and closes reader. Then it records the snapshot in
+// the WAL, or backs off.
+func (s *snapshots) write(
+	mark wal.SnapshotMark, reader *statemachine.SnapshotReader, before snapshots,
+) {
+	disk := s.ports.SnapshotDisk
 	files := s.values.files
+	makeRoom, madeRoom := s.past.room(s.past.roomWanted())
+	content := &careful{
+		content:   named{reader, files},
+		log:       s.writer,
+		snapshots: disk,
+		spare:     s.writer.SegmentBytes() / spareParts,
+	}
+	last := s.expectedBytes()
+	options := snapshotFiles(&s.env.Config().Limits)
+	options.Expected = s.writer.Snapshot().Bytes
+	file := snapshot.NewWriter(disk, s.env.Config().Identity(), mark, content, options)
+	s.file = file
+
 	var size, room int64
 	var err, broken error
-	last := s.expectedBytes()
-	options.Expected = s.writer.Snapshot().Bytes
-	file := snapshot.NewWriter(disk, id, mark, content, options)
-	s.file = file
 	begun := false
 	s.inSteps(func() (more bool) {
 		if !begun {
@@ -281,7 +351,8 @@ func (s *snapshots) take(again bool) {
 			size, err = file.Step()
 		}
 		if err != nil {
-			room, broken = core.FreeBytes(disk), files.Broken()
+			room = core.FreeBytes(disk)
+			broken = files.Broken()
 		}
 		return size == 0 && err == nil
 	}, func() {
@@ -296,21 +367,22 @@ func (s *snapshots) take(again bool) {
 			return
 		}
 		if err != nil {
-			s.past.mayName(index, reader.Files())
+			s.past.mayName(mark.Index, reader.Files())
 			s.putOff(before, room, err)
 			return
 		}
 		s.setback = setback{}
-		s.env.Log(port.Info, "saved snapshot", "snapshot-index", index, "bytes", size)
+		s.env.Log(port.Info, "saved snapshot", "snapshot-index", mark.Index, "bytes", size)
 		s.mark(mark, size, reader.Files())
 	})
 }
 
 var markValuesBetweenSteps = mark.Rare("values are written between two steps of a snapshot")
 
-// inSteps queues step in the lane until it reports the end or the member fails, and then calls done.
-// Values get the lane between two steps. All members take a snapshot at about the same entry: if
-// values waited for its end, all followers would be swamped at once, and no write could commit.
+// inSteps runs step on SnapshotLane until it returns false or the member fails, and then calls
+// done. Values can be written between two steps. All members take a snapshot at about the same
+// index: if values waited for its end, all followers would apply backpressure at once, and no write
+// could commit.
 func (s *snapshots) inSteps(step func() (more bool), done func()) {
 	var more bool
 	s.ports.SnapshotLane.Run(func() { more = step() }, func() {
@@ -331,38 +403,34 @@ func (s *snapshots) abort() error {
 	return s.file.Abort()
 }
 
-// mark makes the log record a durable snapshot that names these files, and then lets go of what it
-// replaces.
+// mark records a durable snapshot, which references files, in the WAL. Then it releases the
+// segments that the snapshot makes unnecessary.
 func (s *snapshots) mark(mark wal.SnapshotMark, size int64, files []uint32) {
-	if again := s.writer.Snapshot(); mark.Index == again.Index && mark.Term == again.Term {
-		s.busy, s.rewritten = false, mark.Index
+	latest := s.writer.Snapshot()
+	if mark.Index == latest.Index && mark.Term == latest.Term {
+		s.busy = false
+		s.rewritten = mark.Index
 		s.writer.SnapshotRewritten(size)
 		s.past.rewritten(size, files)
 		return
 	}
-	if mark.Index <= s.writer.Snapshot().Index {
-		// None is begun while one is received, and both are written in one lane.
-		s.env.Panicf("an own snapshot of entry %d comes after one of entry %d", mark.Index, s.writer.Snapshot().Index)
+	if mark.Index <= latest.Index {
+		// No local snapshot begins while one is received, and both are written on the same lane.
+		s.env.Panicf("an own snapshot of entry %d comes after one of entry %d",
+			mark.Index, latest.Index)
 	}
 	s.writer.RecordSnapshot(mark, size, func() {
 		s.busy = false
-		s.past.add(core.SavedSnapshot{mark.Index, mark.Term, size}, files)
+		s.past.add(core.SavedSnapshot{Index: mark.Index, Term: mark.Term, Bytes: size}, files)
 		s.retention.release()
 		s.retention.makeRoom(s.past.roomWanted())
 	})
 }
 
-// replaced takes notice of another member's snapshot, to which the log points now. It names these
-// files.
-func (s *snapshots) replaced(files []uint32) {
-	s.beginWith(s.writer.Snapshot(), files)
-	s.retention.release()
-}
-
-// forget has a snapshot go that is kept for the past and damaged, and all before it.
+// forget stops retaining a damaged old snapshot, and all snapshots before it.
 func (s *snapshots) forget(index uint64) { s.past.damaged = max(s.past.damaged, index) }
 
-// snapshotFiles says how files of snapshots are written.
+// snapshotFiles returns the options for writing a snapshot file.
 func snapshotFiles(l *core.Limits) snapshot.Options {
 	return snapshot.Options{BlockBytes: l.SnapshotBlockBytes, SyncBytes: l.SnapshotSyncBytes}
 }

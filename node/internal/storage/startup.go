@@ -9,47 +9,29 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// start is what valueFiles knows of the member's start, until nothing of it is left in memory.
+// start is the state of valueFiles while the values that were replayed at startup are in memory.
 //
-// A start applies the log after the last snapshot, and all its values are in memory then. Most of them
-// were written long ago. So they go to files at once, and not after some seconds. Meanwhile the process
-// gives back what they have taken, and what it took to read the log.
+// A restart applies the WAL after the latest snapshot, which loads all its values into memory. Most
+// of them are old, so they move to files at once, and not after ValueResidency. Meanwhile the
+// process returns the memory that they and the reading of the WAL have taken.
 type start struct {
-	// last is the last entry that the log had, and values the newest value when that was applied. Both are
-	// 0 as long as they are not known.
-	last, values uint64
-	over         bool
+	// last is the index of the last entry in the WAL at startup, or 0 until it is known.
+	last uint64
+	// values is the newest value when that entry was applied, or 0 until it is known.
+	values uint64
+	over   bool
 }
 
-// atStart is Outside for the snapshot that a start reads. A full disk keeps no member from
-// starting: values stay in memory then.
-func atStart(o statemachine.Outside) statemachine.Outside {
-	o.Write, o.WriteAging = ifRoom(o.Write), ifRoom(o.WriteAging)
-	return o
-}
-
-var markStartWithoutRoom = mark.Staged("a start finds no room for values, and keeps them in memory")
-
-func ifRoom[T any](write func(T) ([]statemachine.Piece, error)) func(T) ([]statemachine.Piece, error) {
-	return func(found T) ([]statemachine.Piece, error) {
-		pieces, err := write(found)
-		if errors.Is(err, port.ErrNoSpace) {
-			markStartWithoutRoom.Hit()
-			return nil, nil
-		}
-		return pieces, err
-	}
-}
-
-// leavesMuch says whether a start under way leaves much more in memory than the member needs: most of
-// the state is in files. Else memory is better kept. It will be wanted again, and to give back what
-// lies between the small values would break up their large pages.
+// leavesMuch reports whether startup is in progress and holds much more memory than the member
+// needs, because most of the state is in files. Otherwise the memory is better kept: it will be
+// needed again, and returning the gaps between small values would split their huge pages.
 func (s *start) leavesMuch(machine *state.Machine) bool {
 	size, _ := machine.Published().Sizes()
 	return !s.over && machine.ValuesOutside() > size/2
 }
 
-// settle moves out what the start has brought, and ends it. It says whether it has begun to write.
+// settle moves the replayed values to files, and ends the startup phase when none is left. It
+// reports whether it has begun a write.
 func (v *valueFiles) settle(applied uint64) (begun bool) {
 	s := &v.start
 	if s.last == 0 {
@@ -61,7 +43,8 @@ func (v *valueFiles) settle(applied uint64) (begun bool) {
 	if s.values == 0 {
 		s.values = v.machine.LastValue()
 	}
-	if memory := int64(v.env.Config().Limits.ValueMemory); v.allowed() && v.machine.ValuesInMemory() > memory/valuesFew {
+	memory := int64(v.env.Config().Limits.ValueMemory)
+	if v.allowed() && v.machine.ValuesInMemory() > memory/valuesFew {
 		if v.env.Now() < v.tryAt {
 			return false
 		}
@@ -72,4 +55,28 @@ func (v *valueFiles) settle(applied uint64) (begun bool) {
 	}
 	s.over = true
 	return false
+}
+
+// atStart adapts o for the snapshot that is loaded at startup. A full disk must not prevent a
+// start, so values that cannot be written stay in memory.
+func atStart(o statemachine.Outside) statemachine.Outside {
+	o.Write = ifRoom(o.Write)
+	o.WriteAging = ifRoom(o.WriteAging)
+	return o
+}
+
+var markStartWithoutRoom = mark.Staged("a start finds no room for values, and keeps them in memory")
+
+// ifRoom wraps write so that it writes nothing, and succeeds, if the disk is full.
+func ifRoom[T any](
+	write func(T) ([]statemachine.Piece, error),
+) func(T) ([]statemachine.Piece, error) {
+	return func(found T) ([]statemachine.Piece, error) {
+		pieces, err := write(found)
+		if errors.Is(err, port.ErrNoSpace) {
+			markStartWithoutRoom.Hit()
+			return nil, nil
+		}
+		return pieces, err
+	}
 }

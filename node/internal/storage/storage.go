@@ -27,11 +27,17 @@ type Ports struct {
 	// and HistoryLane reads the state for followers.
 	SnapshotLane, ReachLane, HistoryLane port.Lane
 
-	Calendar       port.Calendar
+	// Calendar dates snapshots and applied entries.
+	Calendar port.Calendar
+	// RaiseDirFormat raises the data directory's format. It blocks.
 	RaiseDirFormat func() error
-	FreeMemory     func()
-	BothFit        func(bytes int64) error
-	Budget         func() int64
+	// FreeMemory returns unused memory to the operating system.
+	FreeMemory func()
+	// BothFit returns an error if the current state and an incoming one, which together take so
+	// many bytes, do not fit in memory. It is called on SnapshotLane.
+	BothFit func(bytes int64) error
+	// Budget returns the current value of Limits.StoreBytes.
+	Budget func() int64
 }
 
 // Hooks are the calls that Storage makes to other layers.
@@ -52,8 +58,13 @@ type Hooks struct {
 	ValueDamaged func(*statemachine.ValueError)
 }
 
-// Storage owns a member's snapshots and value files, and decides how much of the WAL stays. Its
-// parts depend on each other in cycles, so other layers see only this type.
+// Tasks are the background tasks of Storage. The event loop decides their order.
+type Tasks struct {
+	Offers, Transfers, Compactions, Collector, Snapshots, Values core.Applier
+	Past, Retention, Budget, FileNames                           core.Task
+}
+
+// Storage owns a member's snapshots and value files, and decides how much of the WAL is retained.
 type Storage struct {
 	views       *state.Views
 	damaged     func(*statemachine.ValueError)
@@ -91,7 +102,13 @@ func New(
 	s.transfers.open()
 	s.compactions = compactions{env: c, machine: machine, views: v}
 	s.fileNames = fileNames{env: c, ports: ports, writer: w}
-	s.past = past{env: c, ports: ports, writer: w, fileNames: &s.fileNames, unused: s.values.unused}
+	s.past = past{
+		env:       c,
+		ports:     ports,
+		writer:    w,
+		fileNames: &s.fileNames,
+		unused:    s.values.unused,
+	}
 	s.retention = retention{
 		env:       c,
 		writer:    w,
@@ -131,12 +148,6 @@ func New(
 	}
 	s.budget = budget{env: c, ports: ports, values: &s.values}
 	return s
-}
-
-// Tasks are the background tasks of Storage. The event loop decides their order.
-type Tasks struct {
-	Offers, Transfers, Compactions, Collector, Snapshots, Values core.Applier
-	Past, Retention, Budget, FileNames                           core.Task
 }
 
 // Tasks returns the background tasks.
@@ -211,7 +222,11 @@ func (s *Storage) Install(a *transfer.Arrived) {
 	s.views.SetMachine(a.Machine, s.values.outside)
 	s.views.Invalidate()
 	s.views.ResetWatchers()
-	s.snapshots.writer.InstallSnapshot(core.SavedSnapshot{a.Mark.Index, a.Mark.Term, a.Bytes})
+	s.snapshots.writer.InstallSnapshot(core.SavedSnapshot{
+		Index: a.Mark.Index,
+		Term:  a.Mark.Term,
+		Bytes: a.Bytes,
+	})
 	s.snapshots.replaced(a.Files)
 }
 
@@ -257,7 +272,7 @@ func (s *Storage) SnapshotBefore(index uint64) core.SavedSnapshot { return s.pas
 // RetainsOld reports whether the snapshot at index is retained, and is not the latest.
 func (s *Storage) RetainsOld(index uint64) bool { return s.past.keeps(index) }
 
-// DropSnapshots gives up a damaged old snapshot, and all before it.
+// DropSnapshots stops retaining a damaged old snapshot, and all snapshots before it.
 func (s *Storage) DropSnapshots(index uint64) { s.snapshots.forget(index) }
 
 // ReplaceSnapshot takes a snapshot in place of the latest one, which is damaged.
@@ -277,7 +292,7 @@ func (s *Storage) DropSegments(index uint64) { s.retention.drop(index) }
 
 // Stats describe the background work of Storage.
 type Stats struct {
-	// RetainBytes is how much of the WAL stays for followers.
+	// RetainBytes is how much of the WAL is retained for followers.
 	RetainBytes int64
 	// AppliedBytes were applied since the last snapshot began.
 	AppliedBytes int64

@@ -20,33 +20,37 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Transfers connect raft with the transfer of snapshots (package transfer): raft says which follower needs one and decides on one that has arrived.
+// Transfers connects Raft to package transfer, which sends and receives snapshots. Raft decides
+// which follower needs a snapshot, and whether to install one that has arrived.
 type Transfers struct {
-	env    *core.Env
-	ports  *Ports
-	offers *offers
-	writer *raftlog.Log
-	values *valueFiles
-	// newestOf is Hooks.PeerFormat.
-	newestOf func(port.MemberID) format.Version
+	env      *core.Env
+	ports    *Ports
+	offers   *offers
+	writer   *raftlog.Log
+	values   *valueFiles
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
-	// taken is the snapshot that the receiver has begun with last. Its values go to the file
-	// addsTo, or to newer ones.
-	taken  snapshot.Info
-	addsTo uint32
-	// lack is how much room on the disk the next try should find, after one had too little; 0: the
-	// collector has seen to that.
-	lack int64
-	// arrived is a snapshot that is durable, while raft decides on it.
-	arrived *transfer.Arrived
-	// saving says whether an own snapshot is being written.
+
+	// newestOf is Hooks.PeerFormat.
+	newestOf func(port.MemberID) format.Version
+	// saving reports whether a local snapshot is being written or recorded.
 	saving func() bool
-	// stepPeer steps raft with a message of another member, handleReady does at once what raft makes of it.
-	stepPeer    func(from port.MemberID, msg *raftpb.Message) error
+	// stepPeer is Hooks.StepPeer.
+	stepPeer func(from port.MemberID, msg *raftpb.Message) error
+	// handleReady is Hooks.HandleReady.
 	handleReady func()
-	// report tells raft how the way of a snapshot has ended.
+	// report tells Raft the outcome of a transfer.
 	report func(to port.MemberID, status raft.SnapshotStatus)
+
+	// taken is the last snapshot that the receiver began.
+	taken snapshot.Info
+	// addsTo is the oldest value file that may receive values of that snapshot.
+	addsTo uint32
+	// lack is how many bytes should be free for the next attempt, after one ran out of space. It
+	// is 0 once the collector has taken it.
+	lack int64
+	// arrived is a received, durable snapshot on which Raft is deciding.
+	arrived *transfer.Arrived
 }
 
 var (
@@ -54,38 +58,30 @@ var (
 	_ transfer.Follower = (*Transfers)(nil)
 )
 
-// open makes sender and receiver.
-func (t *Transfers) open() {
-	c := t.env.Config()
-	// HistoryLane has nothing else to do than to read for followers, a few MB at a time. In
-	// SnapshotLane a follower would wait behind snapshots and values, and in ScrubLane until
-	// all keys are hashed.
-	t.sender = transfer.NewSender(t, transfer.SenderOptions{ChunkBytes: c.ChunkBytes, TickInterval: c.TickInterval, Logger: t.env.Logger(),
-		Lane: t.ports.HistoryLane, Window: c.Limits.ChunksUnderWay, RetryTicks: c.Limits.ChunkRetryTicks, Begun: c.Limits.NumberedFrom})
-	t.receiver = transfer.NewReceiver(t, transfer.ReceiverOptions{Member: c.ID, TickInterval: c.TickInterval,
-		Lane: t.ports.SnapshotLane, Logger: t.env.Logger()})
-}
-
-// BeginTerm ends what this member sends when it leads no more.
+// BeginTerm stops all outgoing transfers if the member is not the leader.
 func (t *Transfers) BeginTerm(uint64) {
 	if t.env.Role() != core.Leader {
 		t.sender.Stop()
 	}
 }
 
+// Tick implements core.Task.
 func (t *Transfers) Tick(port.Instant) {
 	t.sender.Tick()
 	t.receiver.Tick()
 }
 
-// AfterApply goes on with what had to wait for an own snapshot.
+// AfterApply resumes an incoming transfer that waited for a local snapshot.
 func (t *Transfers) AfterApply(uint64) { t.receiver.Resume() }
 
+// Stop stops all outgoing transfers.
 func (t *Transfers) Stop() { t.sender.Stop() }
 
-// Start begins to send the snapshot that raft wants a follower to have. Raft was offered it in this turn.
+// Start begins the transfer that Raft requests with a MsgSnap. The snapshot must have been offered
+// in this turn; otherwise the transfer fails.
 func (t *Transfers) Start(msg *raftpb.Message) {
-	to, index := port.MemberID(msg.GetTo()), msg.GetSnapshot().GetMetadata().GetIndex()
+	to := port.MemberID(msg.GetTo())
+	index := msg.GetSnapshot().GetMetadata().GetIndex()
 	view := t.offers.of(index)
 	if view == nil || t.sender.Paused() {
 		t.report(to, raft.SnapshotFailure)
@@ -96,53 +92,45 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 		panic("node: snapshot message can't be encoded: " + err.Error())
 	}
 	t.ports.Observer.CatchingUp(to, true)
-	t.sender.Start(to, t.env.Incarnation(), transfer.Snapshot{Index: index, Message: encoded,
-		State: t.env.Config().Limits.SnapshotOf(view), Compress: t.mayFile(to)})
-}
-
-// mayFile says whether a follower may keep the values of this member's state in files. A restored
-// cluster has files before its format version says so, and can't raise that while a member is away.
-func (t *Transfers) mayFile(follower port.MemberID) bool {
-	return t.env.Machine().Format() >= format.ValueFiles ||
-		t.values.allowed() && t.newestOf(follower) >= format.ValueFiles
-}
-
-// awaited are the indexes of the snapshots after which followers will want the log.
-func (t *Transfers) awaited() []uint64 {
-	return t.sender.Awaited(func() map[port.MemberID]uint64 {
-		match := make(map[port.MemberID]uint64)
-		t.env.Raft().WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-			match[port.MemberID(id)] = pr.Match
-		})
-		return match
+	t.sender.Start(to, t.env.Incarnation(), transfer.Snapshot{
+		Index:    index,
+		Message:  encoded,
+		State:    t.env.Config().Limits.SnapshotOf(view),
+		Compress: t.mayFile(to),
 	})
 }
 
-var markRefusalOutdated = mark.Rare("a follower's refusal of entries comes after it got the snapshot that holds them")
+var (
+	markRefusalOutdated = mark.Rare("a follower's refusal of entries comes after it got the " +
+		"snapshot that holds them")
+	markAckOutdated = mark.Staged("a follower's acknowledgement of entries comes after it got " +
+		"the snapshot that holds them")
+)
 
-var markAckOutdated = mark.Staged("a follower's acknowledgement of entries comes after it got the snapshot that holds them")
-
-// Obsolete says whether a follower's answer to entries is older than the snapshot that it has
-// confirmed since. Raft can't tell: it would go back to these entries, and send another snapshot.
-// (Raft takes any message for lost that it is not told of.)
+// Obsolete reports whether a follower's MsgAppResp is older than a snapshot that the follower has
+// confirmed since. Raft cannot detect this: it would return to those entries, and send another
+// snapshot. Dropping the message is safe, as Raft tolerates the loss of any message.
 func (t *Transfers) Obsolete(from port.MemberID, msg *raftpb.Message) bool {
 	if msg.GetType() != raftpb.MsgAppResp {
 		return false
 	}
-	has, reached := msg.GetIndex(), markAckOutdated
+	has := msg.GetIndex()
+	reached := markAckOutdated
 	if msg.GetReject() {
-		has, reached = msg.GetRejectHint(), markRefusalOutdated
+		has = msg.GetRejectHint()
+		reached = markRefusalOutdated
 	}
 	outdated := t.sender.HasBeyond(from, has)
 	reached.HitIf(outdated)
 	return outdated
 }
 
-// Take returns the snapshot that raft has decided to install.
+// Take returns the snapshot that Raft has decided to install.
 func (t *Transfers) Take(index, term uint64) *transfer.Arrived {
 	a := t.arrived
 	if a == nil || a.Mark.Index != index || a.Mark.Term != term {
-		panic(fmt.Sprintf("node: raft installs a snapshot of entry %d (term %d) that did not arrive", index, term))
+		panic(fmt.Sprintf("node: raft installs a snapshot of entry %d (term %d) that did not "+
+			"arrive", index, term))
 	}
 	t.arrived = nil
 	return a
@@ -168,7 +156,8 @@ func (t *Transfers) Sent(to port.MemberID, there bool) {
 
 var (
 	markOfferStale    = mark.Rare("a snapshot is offered by a leader of the past")
-	markOfferNeedless = mark.Rare("a snapshot is offered to a follower that has come so far meanwhile")
+	markOfferNeedless = mark.Rare("a snapshot is offered to a follower that has come so far " +
+		"meanwhile")
 )
 
 // Judge implements transfer.Follower.
@@ -179,7 +168,8 @@ func (t *Transfers) Judge(o *transfer.Offer) (transfer.Verdict, error) {
 	}
 	if applied, _ := t.env.Machine().Applied(); o.Mark.Index <= applied {
 		markOfferNeedless.Hit()
-		return transfer.Needless, t.stepPeer(o.From, o.Message) // raft answers with where this member is
+		// Raft responds with this member's commit index.
+		return transfer.Needless, t.stepPeer(o.From, o.Message)
 	}
 	return transfer.Take, nil
 }
@@ -189,43 +179,32 @@ func (t *Transfers) Busy() bool { return t.saving() }
 
 // Begin implements transfer.Follower.
 func (t *Transfers) Begin(o *transfer.Offer) transfer.Intake {
-	t.taken, t.addsTo = snapshot.Info{Index: o.Mark.Index, Term: o.Mark.Term}, t.values.newest()
+	t.taken = snapshot.Info{Index: o.Mark.Index, Term: o.Mark.Term}
+	t.addsTo = t.values.newest()
 	t.values.outside.Filed = t.values.outside.Filed || o.Filed
 	outside := beside(t.values.machine.Memory(), t.values.outside, t.ports.BothFit)
-	return &intake{env: t.env, ports: t.ports, mark: o.Mark, files: t.values.files,
-		restorer: statemachine.NewRestorer(t.env.Config().KnownFormat, outside)}
+	return &intake{
+		env:      t.env,
+		ports:    t.ports,
+		mark:     o.Mark,
+		files:    t.values.files,
+		restorer: statemachine.NewRestorer(t.env.Config().KnownFormat, outside),
+	}
 }
 
-// NoRoom implements transfer.Follower. Nobody knows how much the state takes before it is all here.
-// So each try is to find twice the room of the last one, and the past loses little more than it must.
+// NoRoom implements transfer.Follower. The size of a state is unknown until it has arrived. So each
+// attempt should find twice the free space of the previous one, and little more retained history
+// is deleted than necessary.
 func (t *Transfers) NoRoom(of transfer.Intake) {
 	t.lack = 2 * min(max(1, of.(*intake).room), math.MaxInt64/4)
 }
 
-// takeLack returns lack, once.
-func (t *Transfers) takeLack() (bytes int64) {
-	bytes, t.lack = t.lack, 0
-	return bytes
-}
+var markArrivedForNothing = mark.Rare("a snapshot is received whole, and raft has no use for " +
+	"it any more")
 
-// mayAddTo says whether a file may have values of a state that is on its way in.
-func (t *Transfers) mayAddTo(number uint32) bool {
-	return t.receiver.Installing() && number >= t.addsTo
-}
-
-// arriving is the snapshot of that state, which may be on the disk by now; empty: there is none.
-func (t *Transfers) arriving() []snapshot.Info {
-	if !t.receiver.Installing() {
-		return nil
-	}
-	return []snapshot.Info{t.taken}
-}
-
-var markArrivedForNothing = mark.Rare("a snapshot is received whole, and raft has no use for it any more")
-
-// Arrived implements transfer.Follower: raft decides on the snapshot.
+// Arrived implements transfer.Follower. It lets Raft decide whether to install the snapshot.
 func (t *Transfers) Arrived(o *transfer.Offer, a *transfer.Arrived, settled func(there bool)) {
-	// A leader of an older build may name another configuration than the state's.
+	// A leader of an older build may send a ConfState that differs from the state's.
 	o.Message.Snapshot.Metadata.ConfState = core.ConfStateOf(a.Machine.Members())
 	t.arrived = a
 	if err := t.stepPeer(o.From, o.Message); err != nil {
@@ -252,7 +231,7 @@ func (t *Transfers) Fail(err error) {
 	t.env.Fail(err)
 }
 
-// HandleChunk takes a part of the leader's snapshot.
+// HandleChunk receives a chunk of the leader's snapshot.
 func (t *Transfers) HandleChunk(from port.MemberID, payload []byte) error {
 	return t.receiver.HandleChunk(from, payload)
 }
@@ -262,3 +241,64 @@ func (t *Transfers) Installing() bool { return t.receiver.Installing() }
 
 // Sender returns the leader's side of the transfers.
 func (t *Transfers) Sender() *transfer.Sender { return t.sender }
+
+// open creates the sender and the receiver.
+func (t *Transfers) open() {
+	c := t.env.Config()
+	t.sender = transfer.NewSender(t, transfer.SenderOptions{
+		ChunkBytes:   c.ChunkBytes,
+		TickInterval: c.TickInterval,
+		Logger:       t.env.Logger(),
+		// HistoryLane only reads for followers, a few MB at a time. On SnapshotLane a follower
+		// would wait behind snapshots and values, and on ScrubLane until all keys are hashed.
+		Lane:       t.ports.HistoryLane,
+		Window:     c.Limits.ChunksUnderWay,
+		RetryTicks: c.Limits.ChunkRetryTicks,
+		Begun:      c.Limits.NumberedFrom,
+	})
+	t.receiver = transfer.NewReceiver(t, transfer.ReceiverOptions{
+		Member:       c.ID,
+		TickInterval: c.TickInterval,
+		Lane:         t.ports.SnapshotLane,
+		Logger:       t.env.Logger(),
+	})
+}
+
+// mayFile reports whether a follower may store the values of this member's state in files. A
+// restored cluster has value files before its format version allows them, and cannot raise the
+// version while a member is absent.
+func (t *Transfers) mayFile(follower port.MemberID) bool {
+	return t.env.Machine().Format() >= format.ValueFiles ||
+		t.values.allowed() && t.newestOf(follower) >= format.ValueFiles
+}
+
+// awaited returns the indexes of the sent snapshots after which followers will need the WAL.
+func (t *Transfers) awaited() []uint64 {
+	return t.sender.Awaited(func() map[port.MemberID]uint64 {
+		match := make(map[port.MemberID]uint64)
+		t.env.Raft().WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+			match[port.MemberID(id)] = pr.Match
+		})
+		return match
+	})
+}
+
+// takeLack returns the free space that an incoming snapshot has asked for, and resets it.
+func (t *Transfers) takeLack() int64 {
+	bytes := t.lack
+	t.lack = 0
+	return bytes
+}
+
+// mayAddTo reports whether a value file may contain values of an incoming state.
+func (t *Transfers) mayAddTo(number uint32) bool {
+	return t.receiver.Installing() && number >= t.addsTo
+}
+
+// arriving returns the snapshot of the incoming state, if any. Its file may already exist.
+func (t *Transfers) arriving() []snapshot.Info {
+	if !t.receiver.Installing() {
+		return nil
+	}
+	return []snapshot.Info{t.taken}
+}

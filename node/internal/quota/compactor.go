@@ -27,88 +27,90 @@ type AutoCompactor struct {
 	env     *core.Env
 	propose func(*pb.InternalRaftRequest, func(core.Applied, error))
 
-	// notes are the samples, oldest first.
+	// samples are the samples, oldest first.
 	//
 	// Invariant: only the first can be old enough to compact to.
-	notes []revisionNote
-	// last is the start of the current interval: this member's last compaction, or its first tick.
-	last  port.Instant
-	begun bool // the first tick has passed
-	asked bool // a compaction proposal is in flight
+	samples []revisionSample
+	// intervalStart is the start of the current interval: this member's last compaction, or its
+	// first tick.
+	intervalStart port.Instant
+	started       bool // the first tick has passed
+	proposing     bool // a compaction proposal is in flight
 }
 
 // NewAutoCompactor returns the auto-compaction task.
-func NewAutoCompactor(c *core.Env, p core.Proposer) *AutoCompactor {
-	return &AutoCompactor{env: c, propose: p.ProposeInTerm}
+func NewAutoCompactor(env *core.Env, proposer core.Proposer) *AutoCompactor {
+	return &AutoCompactor{env: env, propose: proposer.ProposeInTerm}
 }
 
-// revisionNote is the member's revision at a point in time.
-type revisionNote struct {
+// revisionSample is the member's revision at a point in time.
+type revisionSample struct {
 	at       port.Instant
 	revision int64
 }
 
 // Tick implements core.Task.
 func (c *AutoCompactor) Tick(now port.Instant) {
-	if !c.begun {
-		c.last = now
-		c.begun = true
+	if !c.started {
+		c.intervalStart = now
+		c.started = true
 	}
 	switch h := &c.env.Config().History; {
 	case h.Time > 0:
-		c.byTime(now, h.Time)
-	case h.Revisions > 0 && now.Sub(c.last) >= c.env.Config().Limits.CompactionCheck:
-		c.last = now
+		c.compactByTime(now, h.Time)
+	case h.Revisions > 0 && now.Sub(c.intervalStart) >= c.env.Config().Limits.CompactionCheck:
+		c.intervalStart = now
 		c.compact(c.env.Machine().Revision()-h.Revisions, func() {})
 	}
 }
 
-// byTime samples the revision, and compacts if the interval has passed. A failed compaction is
-// retried at the next sample.
-func (c *AutoCompactor) byTime(now port.Instant, keep time.Duration) {
+// compactByTime samples the revision, and compacts if the interval has passed. A failed compaction
+// is retried at the next sample.
+func (c *AutoCompactor) compactByTime(now port.Instant, keep time.Duration) {
 	interval := min(keep, c.env.Config().Limits.CompactionInterval)
-	if n := len(c.notes); n > 0 && now.Sub(c.notes[n-1].at) < interval/10 {
+	if n := len(c.samples); n > 0 && now.Sub(c.samples[n-1].at) < interval/10 {
 		return
 	}
-	c.notes = append(c.notes, revisionNote{now, c.env.Machine().Revision()})
-	for len(c.notes) > 1 && now.Sub(c.notes[1].at) >= keep {
-		c.notes = c.notes[1:]
+	c.samples = append(c.samples, revisionSample{now, c.env.Machine().Revision()})
+	for len(c.samples) > 1 && now.Sub(c.samples[1].at) >= keep {
+		c.samples = c.samples[1:]
 	}
-	if oldest := c.notes[0]; now.Sub(oldest.at) >= keep && now.Sub(c.last) >= interval {
-		c.compact(oldest.revision, func() { c.last = now })
+	if oldest := c.samples[0]; now.Sub(oldest.at) >= keep && now.Sub(c.intervalStart) >= interval {
+		c.compact(oldest.revision, func() { c.intervalStart = now })
 	}
 }
 
 var (
-	markCompactsByItself = mark.New("a leader compacts by itself")
-	markCompactionFails  = mark.Rare("a compaction that a leader makes by itself comes to " +
+	markAutoCompacted   = mark.New("a leader compacts by itself")
+	markCompactionFails = mark.Rare("a compaction that a leader makes by itself comes to " +
 		"nothing, or nobody knows")
 )
 
 // compact proposes a compaction to a revision, if this member leads and the history is not yet
 // compacted that far. It calls done once the compaction is applied.
-func (c *AutoCompactor) compact(to int64, done func()) {
+func (c *AutoCompactor) compact(revision int64, done func()) {
 	if !c.env.IsLeader() || !c.env.AppliedOwnTerm() || c.env.Stopping() || c.env.Err() != nil {
 		return
 	}
 	if c.env.ShadowPending() || c.env.Machine().Phase().Follows() {
 		return
 	}
-	if c.asked || to <= max(0, c.env.Machine().CompactRevision()) {
+	if c.proposing || revision <= max(0, c.env.Machine().CompactRevision()) {
 		return
 	}
-	c.asked = true
-	request := &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: to}}
+	c.proposing = true
+	request := &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: revision}}
 	c.propose(request, func(_ core.Applied, err error) {
-		c.asked = false
+		c.proposing = false
 		// ErrGRPCCompacted is no failure: another request has compacted at least as far.
 		if err != nil && !errors.Is(err, rpctypes.ErrGRPCCompacted) {
 			markCompactionFails.Hit()
-			c.env.Log(port.Warn, "auto-compaction failed; will retry", "revision", to, "error", err)
+			c.env.Log(port.Warn, "auto-compaction failed; will retry",
+				"revision", revision, "error", err)
 			return
 		}
-		markCompactsByItself.Hit()
-		c.env.Log(port.Info, "completed auto-compaction", "revision", to)
+		markAutoCompacted.Hit()
+		c.env.Log(port.Info, "completed auto-compaction", "revision", revision)
 		done()
 	})
 }

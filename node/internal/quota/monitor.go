@@ -58,86 +58,86 @@ type SpaceMonitor struct {
 	core.NopTask
 	env     *core.Env
 	ports   *Ports
-	writer  *raftlog.Log
+	log     *raftlog.Log
 	hooks   Hooks
 	propose func(core.Rank, *pb.InternalRaftRequest, func(core.Applied, error))
 
-	short   bool   // see LowOnSpace
-	crowded bool   // see LowOnMemory
-	why     string // see Reason
-	asked   bool   // a proposal to raise the alarm is in flight
+	lowOnSpace  bool   // see LowOnSpace
+	lowOnMemory bool   // see LowOnMemory
+	reason      string // see Reason
+	proposing   bool   // a proposal to raise the alarm is in flight
 
 	// disks is the last measurement.
 	disks space.Disks
-	// index is the index of the latest snapshot when that measurement began. After a new snapshot
-	// the measurement is not used.
-	index     uint64
-	measured  bool         // disks is set
-	measuring bool         // a measurement is in flight
-	measureAt port.Instant // the time of the next measurement
-	judgeAt   port.Instant // the time of the next check
+	// snapshotIndex is the index of the latest snapshot when that measurement began. After a new
+	// snapshot the measurement is not used.
+	snapshotIndex uint64
+	measured      bool         // disks is set
+	measuring     bool         // a measurement is in flight
+	measureAt     port.Instant // the time of the next measurement
+	checkAt       port.Instant // the time of the next check
 }
 
 // NewSpaceMonitor returns the task that raises the NOSPACE alarm.
 func NewSpaceMonitor(
-	c *core.Env, ports *Ports, w *raftlog.Log, p core.Proposer, hooks Hooks,
+	env *core.Env, ports *Ports, log *raftlog.Log, proposer core.Proposer, hooks Hooks,
 ) *SpaceMonitor {
 	return &SpaceMonitor{
-		env:     c,
-		ports:   ports,
-		writer:  w,
-		hooks:   hooks,
-		propose: p.Propose,
-		short:   ports.Space != nil, // until it is measured
+		env:        env,
+		ports:      ports,
+		log:        log,
+		hooks:      hooks,
+		propose:    proposer.Propose,
+		lowOnSpace: ports.Space != nil, // until it is measured
 	}
 }
 
 // LowOnSpace reports that the member is not known to have space for more data.
-func (s *SpaceMonitor) LowOnSpace() bool { return s.short }
+func (m *SpaceMonitor) LowOnSpace() bool { return m.lowOnSpace }
 
 // LowOnMemory reports that a restart may lack the memory to replay the WAL.
-func (s *SpaceMonitor) LowOnMemory() bool { return s.crowded }
+func (m *SpaceMonitor) LowOnMemory() bool { return m.lowOnMemory }
 
 // Reason describes the shortage that was measured last, or is empty.
-func (s *SpaceMonitor) Reason() string { return s.why }
+func (m *SpaceMonitor) Reason() string { return m.reason }
 
 const (
-	// judgeEvery is the interval at which the size of the state is compared with the free space.
-	judgeEvery = 100 * time.Millisecond
-	// measureEvery is the interval at which the disks are measured.
-	measureEvery = time.Second
+	// checkInterval is the interval at which the size of the state is compared with the free space.
+	checkInterval = 100 * time.Millisecond
+	// measureInterval is the interval at which the disks are measured.
+	measureInterval = time.Second
 )
 
 // AfterApply measures the disks or checks the state against the last measurement, if either is due.
-func (s *SpaceMonitor) AfterApply(uint64) {
-	if s.ports.Space == nil || s.hooks.Joining() || s.env.Stopping() || s.env.Now() < s.judgeAt {
+func (m *SpaceMonitor) AfterApply(uint64) {
+	if m.ports.Space == nil || m.hooks.Joining() || m.env.Stopping() || m.env.Now() < m.checkAt {
 		return
 	}
-	s.judgeAt = s.env.Now().Add(judgeEvery)
-	current := s.measured && s.index == s.writer.Snapshot().Index
-	if !s.measuring && (!current || s.env.Now() >= s.measureAt) {
-		s.measure()
+	m.checkAt = m.env.Now().Add(checkInterval)
+	current := m.measured && m.snapshotIndex == m.log.Snapshot().Index
+	if !m.measuring && (!current || m.env.Now() >= m.measureAt) {
+		m.measure()
 	} else if current { // also while a measurement hangs
-		s.judge()
+		m.check()
 	}
 }
 
 // measure measures the disks on the lane, and then checks the state against the result.
-func (s *SpaceMonitor) measure() {
-	log := s.writer
-	snapshots := s.ports.SnapshotDisk
-	index := s.writer.Snapshot().Index
+func (m *SpaceMonitor) measure() {
+	log := m.log
+	snapshots := m.ports.SnapshotDisk
+	index := m.log.Snapshot().Index
 	var disks space.Disks
-	s.measuring = true
-	s.ports.Space.Lane.Run(func() { disks = measureDisks(log, snapshots) }, func() {
-		disks.Apart = s.ports.Space.Apart
-		s.disks = disks
-		s.index = index
-		s.measureAt = s.env.Now().Add(measureEvery)
-		s.measured = true
-		s.measuring = false
-		if !s.env.Stopping() && s.env.Err() == nil && index == s.writer.Snapshot().Index {
-			s.judge()
+	m.measuring = true
+	m.ports.Space.Lane.Run(func() { disks = measureDisks(log, snapshots) }, func() {
+		disks.Apart = m.ports.Space.Apart
+		m.disks = disks
+		m.snapshotIndex = index
+		m.measureAt = m.env.Now().Add(measureInterval)
+		m.measured = true
+		m.measuring = false
+		if !m.env.Stopping() && m.env.Err() == nil && index == m.log.Snapshot().Index {
+			m.check()
 		}
 	})
 }
@@ -152,9 +152,9 @@ func measureDisks(log walUsage, snapshots port.Disk) space.Disks {
 		}
 	}
 	all, _ := snapshot.List(snapshots)
-	for _, one := range all {
+	for _, info := range all {
 		d.Older += d.Snapshot
-		d.Snapshot = one.Bytes
+		d.Snapshot = info.Bytes
 	}
 	// The next snapshot is required to fit in full, so the part already written counts as free.
 	d.DataFree += snapshot.Unfinished(snapshots)
@@ -162,47 +162,47 @@ func measureDisks(log walUsage, snapshots port.Disk) space.Disks {
 	return d
 }
 
-// judge updates the verdict from the last measurement, and raises the alarm if space is low.
-func (s *SpaceMonitor) judge() {
-	v := s.env.Machine().Published()
-	limit := s.ports.Space.MemoryLimit()
+// check updates the verdict from the last measurement, and raises the alarm if space is low.
+func (m *SpaceMonitor) check() {
+	view := m.env.Machine().Published()
+	limit := m.ports.Space.MemoryLimit()
 	use := space.Use{
-		Keys:     int64(v.Keys()),
-		Memory:   s.hooks.StateMemory(),
-		Snapshot: s.disks.Snapshot,
-		Log:      s.hooks.ReplayBytes(),
-		Reserve:  s.disks.Reserve(limit),
+		Keys:     int64(view.Keys()),
+		Memory:   m.hooks.StateMemory(),
+		Snapshot: m.disks.Snapshot,
+		Log:      m.hooks.ReplayBytes(),
+		Reserve:  m.disks.Reserve(limit),
 	}
-	use.Stored, _ = v.Sizes()
-	was := s.why != ""
-	s.why = cmp.Or(limit.Shortage(&use, was), s.disks.Shortage(&use, was))
-	s.short = s.why != ""
-	s.crowded = limit.Crowded(&use)
-	if s.short && !s.asked && v.LacksAlarm(uint64(s.env.ID()), use.Reserve) {
-		s.raise(v, use.Reserve)
+	use.Stored, _ = view.Sizes()
+	wasLow := m.reason != ""
+	m.reason = cmp.Or(limit.Shortage(&use, wasLow), m.disks.Shortage(&use, wasLow))
+	m.lowOnSpace = m.reason != ""
+	m.lowOnMemory = limit.Crowded(&use)
+	if m.lowOnSpace && !m.proposing && view.LacksAlarm(uint64(m.env.ID()), use.Reserve) {
+		m.raiseAlarm(view, use.Reserve)
 	}
 }
 
-var markShortAlarm = mark.Rare("a member that is short of memory or disk raises the alarm for " +
+var markAlarmRaised = mark.Rare("a member that is short of memory or disk raises the alarm for " +
 	"space")
 
-// raise proposes the NOSPACE alarm. Under it the cluster stores no new keys, and at most reserve
-// bytes of updates.
-func (s *SpaceMonitor) raise(v *statemachine.View, reserve int64) {
-	markShortAlarm.Hit()
-	self := uint64(s.env.ID())
-	why := s.why
-	first := v.LacksAlarm(self, math.MaxInt64)
-	s.asked = true
-	request := statemachine.RaiseNoSpace(self, v.Format(), reserve)
-	s.propose(core.InternalRank, request, func(_ core.Applied, err error) {
-		s.asked = false
+// raiseAlarm proposes the NOSPACE alarm. Under it the cluster stores no new keys, and at most
+// reserve bytes of updates.
+func (m *SpaceMonitor) raiseAlarm(view *statemachine.View, reserve int64) {
+	markAlarmRaised.Hit()
+	self := uint64(m.env.ID())
+	reason := m.reason
+	first := view.LacksAlarm(self, math.MaxInt64)
+	m.proposing = true
+	request := statemachine.RaiseNoSpace(self, view.Format(), reserve)
+	m.propose(core.InternalRank, request, func(_ core.Applied, err error) {
+		m.proposing = false
 		if err != nil {
-			s.env.Log(port.Warn, "this member is low on memory or disk space, and rejects new "+
-				"data; failed to raise the NOSPACE alarm", "short-of", why, "error", err)
+			m.env.Log(port.Warn, "this member is low on memory or disk space, and rejects new "+
+				"data; failed to raise the NOSPACE alarm", "short-of", reason, "error", err)
 		} else if first {
-			s.env.Log(port.Warn, "this member is low on memory or disk space, and raised the "+
-				"NOSPACE alarm: new data is rejected until space is freed", "short-of", why)
+			m.env.Log(port.Warn, "this member is low on memory or disk space, and raised the "+
+				"NOSPACE alarm: new data is rejected until space is freed", "short-of", reason)
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 
 // The measurement does not change while a snapshot is being written, and it does not conclude from
 // a difference in free space that the disks are separate.
-func TestShortage_IsNotMisledByWorkOnTheDisk(t *testing.T) {
+func TestMeasureDisks_IgnoresUnfinishedSnapshot(t *testing.T) {
 	log := emptyWAL{world.NewDisk()}
 	snapshots := world.NewDisk()
 	snapshots.Spare = 0

@@ -10,19 +10,20 @@ const (
 	// short history stays in memory entirely, so that a small cluster's disk is idle. Readers of
 	// a long history need the disk in any case.
 	HistoryKeepDivisor = 4
-	// builtPart limits the history to 1/builtPart of Limits.StoreBytes while a snapshot is loaded.
-	// If memory allows, it is faster to write the history once the member serves.
-	builtPart = 4
+	// loadHistoryDivisor limits the history to 1/loadHistoryDivisor of Limits.StoreBytes while a
+	// snapshot is loaded. If memory allows, it is faster to write the history once the member
+	// serves.
+	loadHistoryDivisor = 4
 )
 
-// age moves small values of old revisions to value files, while the history takes more memory than
-// Limits.HistoryBytes.
+// moveOldHistory moves small values of old revisions to value files, while the history takes more
+// memory than Limits.HistoryBytes.
 //
 // It waits while a snapshot is being written. A value that has been replaced by now may be its
 // key's newest in that snapshot, which must then contain it inline: later entries read short
 // values without a read set.
-func (v *valueFiles) age() {
-	if !v.ready() || v.saving() {
+func (v *valueFiles) moveOldHistory() {
+	if !v.ready() || v.snapshotWriting() {
 		return
 	}
 	keep := v.env.Config().Limits.HistoryBytes
@@ -37,13 +38,14 @@ func (v *valueFiles) age() {
 	files := v.files
 	var pieces []statemachine.Piece
 	v.run("write old values to a file", func() (err error) {
-		pieces, err = writeAging(files, found)
+		pieces, err = writeOldHistory(files, found)
 		return err
 	}, func() { machine.Aged(found, pieces) })
 }
 
-// writeAging writes old values uncompressed, as a single small value hardly compresses. It blocks.
-func writeAging(files *values.Files, found *statemachine.Aging) ([]statemachine.Piece, error) {
+// writeOldHistory writes old values uncompressed, as a single small value hardly compresses. It
+// blocks.
+func writeOldHistory(files *values.Files, found *statemachine.Aging) ([]statemachine.Piece, error) {
 	kvs := found.KeyValues()
 	all := make([]values.Value, len(kvs))
 	for i, kv := range kvs {

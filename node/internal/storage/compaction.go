@@ -9,36 +9,36 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// compactions is the task that performs physical compaction: it frees the memory of compacted
+// compactionSweep is the task that performs physical compaction: it frees the memory of compacted
 // revisions in small steps, between other work.
-type compactions struct {
+type compactionSweep struct {
 	core.NopTask
 	env     *core.Env
 	machine *state.Machine
 	views   *state.Views
 
-	resting bool // the pause between two steps has not ended
-	waiting []removalWait
-	told    int64 // the revision of the last compaction that was logged as finished
-	ended   bool
+	paused  bool // the pause between two steps has not ended
+	waiters []compactionWaiter
+	logged  int64 // the revision of the last compaction that was logged as finished
+	stopped bool
 }
 
-// removalWait is a client that waits for a physical compaction to finish.
-type removalWait struct {
+// compactionWaiter is a client that waits for a physical compaction to finish.
+type compactionWaiter struct {
 	revision int64
-	answer   func()
+	done     func()
 	ticks    int // the ticks during which no step could make progress
 }
 
 // AfterApply performs one step. If work remains, a timer causes another turn soon. A step changes
 // the sizes of the state, so a new view is published in the same turn.
-func (c *compactions) AfterApply(uint64) {
-	if c.resting {
+func (c *compactionSweep) AfterApply(uint64) {
+	if c.paused {
 		return
 	}
-	c.resting = c.machine.CompactStep(c.env.Config().Limits.CompactEvents)
-	if c.resting {
-		c.env.Clock().After(c.env.Config().Limits.CompactPause, func() { c.resting = false })
+	c.paused = c.machine.CompactStep(c.env.Config().Limits.CompactEvents)
+	if c.paused {
+		c.env.Clock().After(c.env.Config().Limits.CompactPause, func() { c.paused = false })
 	}
 	if c.machine.Unpublished() {
 		c.views.Invalidate()
@@ -46,57 +46,57 @@ func (c *compactions) AfterApply(uint64) {
 	}
 	// The message is etcd's. Tests and scripts wait for it, also after a restart in the middle of
 	// a compaction.
-	if done := c.machine.CompactedTo(); done > c.told && done == c.machine.CompactRevision() {
-		c.told = done
+	if done := c.machine.CompactedTo(); done > c.logged && done == c.machine.CompactRevision() {
+		c.logged = done
 		c.env.Log(port.Info, "finished scheduled compaction", "compact-revision", done)
 	}
-	c.answerRemoved(func(w *removalWait) bool { return c.machine.CompactedTo() >= w.revision })
+	c.respond(func(w *compactionWaiter) bool { return c.machine.CompactedTo() >= w.revision })
 }
 
-var markRemovalGivenUp = mark.Rare("a client that waits for a physical compaction is answered " +
-	"though views in use hold it up")
+var markCompactionWaitTimedOut = mark.Rare("a client that waits for a physical compaction is " +
+	"answered though views in use hold it up")
 
 // Tick responds to the clients whose compaction has been blocked by views in use for longer than
 // Limits.RemovalTicks.
-func (c *compactions) Tick(port.Instant) {
-	if c.resting {
+func (c *compactionSweep) Tick(port.Instant) {
+	if c.paused {
 		return
 	}
-	for i := range c.waiting {
-		c.waiting[i].ticks++
+	for i := range c.waiters {
+		c.waiters[i].ticks++
 	}
-	c.answerRemoved(func(w *removalWait) bool {
-		markRemovalGivenUp.HitIf(w.ticks > c.env.Config().Limits.RemovalTicks)
+	c.respond(func(w *compactionWaiter) bool {
+		markCompactionWaitTimedOut.HitIf(w.ticks > c.env.Config().Limits.RemovalTicks)
 		return w.ticks > c.env.Config().Limits.RemovalTicks
 	})
 }
 
 // Stop responds to all waiting clients. Their compactions are in the WAL, and the memory no longer
 // matters.
-func (c *compactions) Stop() {
-	c.ended = true
-	c.answerRemoved(func(*removalWait) bool { return true })
+func (c *compactionSweep) Stop() {
+	c.stopped = true
+	c.respond(func(*compactionWaiter) bool { return true })
 }
 
 // await calls answer once the physical compaction has reached revision. The compaction must be
 // applied and published.
-func (c *compactions) await(revision int64, answer func()) {
-	if c.ended || c.machine.CompactedTo() >= revision {
-		answer()
+func (c *compactionSweep) await(revision int64, done func()) {
+	if c.stopped || c.machine.CompactedTo() >= revision {
+		done()
 		return
 	}
-	c.waiting = append(c.waiting, removalWait{revision: revision, answer: answer})
+	c.waiters = append(c.waiters, compactionWaiter{revision: revision, done: done})
 }
 
-// answerRemoved responds to the waiting clients for which due returns true.
-func (c *compactions) answerRemoved(due func(*removalWait) bool) {
-	if len(c.waiting) == 0 {
+// respond responds to the waiting clients for which due returns true.
+func (c *compactionSweep) respond(due func(*compactionWaiter) bool) {
+	if len(c.waiters) == 0 {
 		return
 	}
-	for i := range c.waiting {
-		if w := &c.waiting[i]; due(w) {
-			c.env.Later(w.answer)
+	for i := range c.waiters {
+		if w := &c.waiters[i]; due(w) {
+			c.env.Later(w.done)
 		}
 	}
-	c.waiting = slices.DeleteFunc(c.waiting, func(w removalWait) bool { return due(&w) })
+	c.waiters = slices.DeleteFunc(c.waiters, func(w compactionWaiter) bool { return due(&w) })
 }

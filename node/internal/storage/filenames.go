@@ -17,73 +17,76 @@ import (
 // remaining files.
 type fileNames struct {
 	core.NopTask
-	env    *core.Env
-	ports  *Ports
-	writer *raftlog.Log
+	env   *core.Env
+	ports *Ports
+	log   *raftlog.Log
 
-	begun   bool
+	started bool
 	retryAt port.Instant
 	// raised reports that the directory's format was raised in this run. Only ReachLane, which
 	// writes the timeline, accesses it.
 	raised bool
 }
 
-// renameRetry is the pause after a failure to raise the directory's format, as on a full disk.
-const renameRetry = 5 * time.Second
+// renameBackoff is the pause after a failure to raise the directory's format, as on a full disk.
+const renameBackoff = 5 * time.Second
 
 var markFilesRenamed = mark.New("a running member renames its WAL segments")
 
 // Tick implements core.Task.
-func (n *fileNames) Tick(now port.Instant) {
-	if n.env.Config().NewFileNames || n.ports.RaiseDirFormat == nil || n.begun || now < n.retryAt {
+func (f *fileNames) Tick(now port.Instant) {
+	if f.env.Config().NewFileNames || f.ports.RaiseDirFormat == nil {
 		return
 	}
-	if n.env.Machine().Format() < format.FileNames || n.ending() {
+	if f.started || now < f.retryAt {
 		return
 	}
-	n.begun = true
+	if f.env.Machine().Format() < format.FileNames || f.stopping() {
+		return
+	}
+	f.started = true
 	var err error
-	n.ports.ReachLane.Run(func() {
-		err = n.ports.RaiseDirFormat()
+	f.ports.ReachLane.Run(func() {
+		err = f.ports.RaiseDirFormat()
 		if err == nil {
-			n.raised = true
-			err = timeline.Rename(n.ports.SnapshotDisk)
+			f.raised = true
+			err = timeline.Rename(f.ports.SnapshotDisk)
 		}
 	}, func() {
 		switch {
-		case n.ending():
+		case f.stopping():
 		case err != nil:
-			n.env.Log(port.Warn, "failed to rename the data files called *.log; will retry",
+			f.env.Log(port.Warn, "failed to rename the data files called *.log; will retry",
 				"error", err)
-			n.begun = false
-			n.retryAt = n.env.Now().Add(renameRetry)
+			f.started = false
+			f.retryAt = f.env.Now().Add(renameBackoff)
 		default:
-			n.writer.RenameSegments(n.renamed)
+			f.log.RenameSegments(f.renamed)
 		}
 	})
 }
 
 // open finishes an interrupted renaming of the timeline. The WAL finishes its own. It blocks.
-func (n *fileNames) open() error {
-	if !n.env.Config().NewFileNames {
+func (f *fileNames) open() error {
+	if !f.env.Config().NewFileNames {
 		return nil
 	}
-	return timeline.Rename(n.ports.SnapshotDisk)
+	return timeline.Rename(f.ports.SnapshotDisk)
 }
 
-func (n *fileNames) ending() bool {
-	return n.env.Err() != nil || n.env.Stopping() || n.writer.Closed()
+func (f *fileNames) stopping() bool {
+	return f.env.Err() != nil || f.env.Stopping() || f.log.Closed()
 }
 
-func (n *fileNames) renamed() {
+func (f *fileNames) renamed() {
 	markFilesRenamed.Hit()
-	n.env.Log(port.Info, "upgraded the data directory's format; older builds can no longer open it")
+	f.env.Log(port.Info, "upgraded the data directory's format; older builds can no longer open it")
 }
 
-// noteTimes appends to the timeline, under the names that the directory allows. It runs on
+// appendTimeline appends to the timeline, under the names that the directory allows. It runs on
 // ReachLane.
-func (n *fileNames) noteTimes(disk port.Disk, chapter uint64, marks []timeline.Mark) error {
-	if n.env.Config().NewFileNames || n.raised {
+func (f *fileNames) appendTimeline(disk port.Disk, chapter uint64, marks []timeline.Mark) error {
+	if f.env.Config().NewFileNames || f.raised {
 		return timeline.NoteRenamed(disk, chapter, marks)
 	}
 	return timeline.Note(disk, chapter, marks)

@@ -11,30 +11,30 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// intake stores a snapshot stream from the leader in the local form. The stream contains all values
+// ingest stores a snapshot stream from the leader in the local form. The stream contains all values
 // inline. They are written to value files as they arrive, so they are never all in memory, and
 // never on disk twice. A snapshot that references them is written last. If the cluster's format
 // version allows no value files, that snapshot is the stream, byte for byte.
 //
-// An abandoned intake leaves unreferenced files, which the collector deletes. The methods block,
+// An abandoned ingest leaves unreferenced files, which the collector deletes. The methods block,
 // and run on SnapshotLane.
-type intake struct {
-	env      *core.Env
-	ports    *Ports
-	mark     wal.SnapshotMark
-	files    *values.Files
-	restorer *statemachine.Restorer
-	begun    bool
-	room     int64 // free bytes at the first Write, or -1 if unknown
+type ingest struct {
+	env         *core.Env
+	ports       *Ports
+	mark        wal.SnapshotMark
+	files       *values.Files
+	restorer    *statemachine.Restorer
+	started     bool
+	freeAtStart int64 // free bytes at the first Write, or -1 if unknown
 }
 
-var _ transfer.Intake = (*intake)(nil)
+var _ transfer.Intake = (*ingest)(nil)
 
 // Write implements transfer.Intake.
-func (in *intake) Write(p []byte) (int, error) {
-	if !in.begun {
-		in.begun = true
-		in.room = core.FreeBytes(in.ports.SnapshotDisk)
+func (in *ingest) Write(p []byte) (int, error) {
+	if !in.started {
+		in.started = true
+		in.freeAtStart = core.FreeBytes(in.ports.SnapshotDisk)
 		// Two states do not share a value file, because one of them will be deleted entirely.
 		if err := in.files.Rotate(); err != nil {
 			return 0, err
@@ -44,7 +44,7 @@ func (in *intake) Write(p []byte) (int, error) {
 }
 
 // Finish implements transfer.Intake.
-func (in *intake) Finish() (*transfer.Arrived, error) {
+func (in *ingest) Finish() (*transfer.Arrived, error) {
 	machine, err := in.restorer.Finish()
 	if err == nil {
 		err = snapshot.Holds(machine, in.mark)
@@ -70,9 +70,9 @@ func (in *intake) Finish() (*transfer.Arrived, error) {
 	}, nil
 }
 
-// beside adapts o for a state that is built while another state takes other bytes of memory. fit
-// is Ports.BothFit.
-func beside(other int64, o statemachine.Outside, fit func(int64) error) statemachine.Outside {
+// shareMemory adapts o for a state that is built while another state takes other bytes of memory.
+// fit is Ports.BothFit.
+func shareMemory(other int64, o statemachine.Outside, fit func(int64) error) statemachine.Outside {
 	if o.Budget > 0 {
 		o.Budget = max(1, o.Budget-other)
 		o.History = min(o.History, o.Budget)

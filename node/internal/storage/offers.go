@@ -31,8 +31,9 @@ func (o *offers) AfterApply(uint64) {
 	}
 }
 
-// of returns the offered view if it is at index, and nil otherwise. The caller must not release it.
-func (o *offers) of(index uint64) *statemachine.View {
+// viewAt returns the offered view if it is at index, and nil otherwise. The caller must not release
+// it.
+func (o *offers) viewAt(index uint64) *statemachine.View {
 	if o.view == nil {
 		return nil
 	}
@@ -42,7 +43,7 @@ func (o *offers) of(index uint64) *statemachine.View {
 	return o.view
 }
 
-var markOffersTwo = mark.Rare("two followers are to be sent a snapshot in one turn")
+var markTwoOffers = mark.Rare("two followers are to be sent a snapshot in one turn")
 
 // offer describes the current state to Raft, and holds its view for the rest of the turn.
 func (o *offers) offer() (*raftpb.Snapshot, error) {
@@ -54,7 +55,7 @@ func (o *offers) offer() (*raftpb.Snapshot, error) {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	if o.view != nil {
-		markOffersTwo.Hit()
+		markTwoOffers.Hit()
 		o.view.Release()
 	}
 	o.view = view

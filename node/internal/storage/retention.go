@@ -16,12 +16,12 @@ import (
 
 // The first two constants are multiples of retainBytes, which Config sets. So they are no options.
 const (
-	// retainEntriesTimes limits the WAL that is kept for Config.CatchUpEntries, and for backups.
-	retainEntriesTimes = 4
-	// retainPinnedTimes limits the WAL that is kept for followers that are catching up. It is far
+	// catchUpEntriesFactor limits the WAL that is kept for Config.CatchUpEntries, and for backups.
+	catchUpEntriesFactor = 4
+	// pinnedFactor limits the WAL that is kept for followers that are catching up. It is far
 	// more than is written during a snapshot transfer, unless the follower can never catch up.
 	// Free disk space limits it too.
-	retainPinnedTimes = 64
+	pinnedFactor = 64
 	// AwaitedTicks is how long the WAL is kept for a follower that makes no progress. It equals
 	// the timeout of a snapshot transfer.
 	AwaitedTicks = transfer.GiveUpTicks
@@ -34,31 +34,31 @@ const (
 // It keeps more for followers that are catching up, for backups, and for the retained history.
 type retention struct {
 	core.NopTask
-	env    *core.Env
-	writer *raftlog.Log
-	past   *past
+	env     *core.Env
+	log     *raftlog.Log
+	history *history
 	// awaited returns the indexes of the sent snapshots after which followers will need the WAL.
 	awaited func() []uint64
-	// unshipped is Hooks.BackedUp.
-	unshipped func() uint64
-	// pending reports whether a snapshot has been requested or is being written.
-	pending func() bool
+	// backedUp is Hooks.BackedUp.
+	backedUp func() uint64
+	// snapshotPending reports whether a snapshot has been requested or is being written.
+	snapshotPending func() bool
 
 	// followers is the progress as of the last release. It is empty unless the member leads.
-	followers []follower
+	followers []followerProgress
 	// releasing reports that segments are being deleted.
 	releasing bool
-	// spare is set by Storage.Defragment, until its snapshot is written and the WAL before that is
-	// released. Meanwhile no WAL is kept for followers that are not catching up.
-	spare bool
+	// defragmenting is set by Storage.Defragment, until its snapshot is written and the WAL before
+	// that is released. Meanwhile no WAL is kept for followers that are not catching up.
+	defragmenting bool
 }
 
-// follower is a follower's match index, and the time at which it last made progress. Entries in
-// flight do not count, as they may be lost.
-type follower struct {
-	id    port.MemberID
-	match uint64
-	since port.Instant
+// followerProgress is a follower's match index, and the time at which it last made progress.
+// Entries in flight do not count, as they may be lost.
+type followerProgress struct {
+	id         port.MemberID
+	match      uint64
+	progressAt port.Instant
 }
 
 // Tick implements core.Task.
@@ -67,7 +67,7 @@ func (r *retention) Tick(port.Instant) { r.release() }
 // retainBytes returns how much of the WAL is always kept for followers. It includes the value
 // files, which a local snapshot only references but a follower would be sent.
 func (r *retention) retainBytes() int64 {
-	stateBytes := r.writer.Snapshot().Bytes + r.env.Machine().ValuesInFiles()
+	stateBytes := r.log.Snapshot().Bytes + r.env.Machine().ValuesInFiles()
 	return max(r.env.Config().RetainBytes, stateBytes)
 }
 
@@ -76,20 +76,20 @@ var markReleaseWaits = mark.New("more of the log can go while segments are being
 // release deletes the oldest segments, if they are no longer needed. It is called at each tick,
 // and after each new snapshot.
 func (r *retention) release() {
-	r.noteReleased()
-	r.tendFollowers()
+	r.compactToFirstSegment()
+	r.trackFollowers()
 	keep := r.keepAfter()
-	spans := r.writer.Segments()
-	n := spansBefore(spans, keep)
+	segments := r.log.Segments()
+	n := segmentsBefore(segments, keep)
 	if n == 0 || r.releasing {
 		markReleaseWaits.HitIf(n > 0)
-		r.spare = r.spare && (n > 0 || r.pending())
+		r.defragmenting = r.defragmenting && (n > 0 || r.snapshotPending())
 		return
 	}
-	r.writer.Compact(spans[n].Before)
-	r.spare = r.spare && r.pending()
-	keep = min(keep, r.past.keepAfter())
-	if spansBefore(spans, keep) == 0 {
+	r.log.Compact(segments[n].Before)
+	r.defragmenting = r.defragmenting && r.snapshotPending()
+	keep = min(keep, r.history.keepAfter())
+	if segmentsBefore(segments, keep) == 0 {
 		return // followers do not need the segments, but the retained history does
 	}
 	r.remove("remove old WAL segments", keep)
@@ -101,25 +101,25 @@ func (r *retention) drop(index uint64) {
 	if r.releasing {
 		return
 	}
-	r.writer.Compact(index)
+	r.log.Compact(index)
 	r.remove("remove damaged WAL segments", index)
 }
 
 // remove deletes the segments that have no entry after index. It deletes one at a time, so that a
 // WAL write does not wait for all of them.
-func (r *retention) remove(what string, index uint64) {
+func (r *retention) remove(op string, index uint64) {
 	r.releasing = true
-	r.writer.ReleaseOldest(what, index, func(more bool) {
+	r.log.ReleaseOldest(op, index, func(more bool) {
 		r.releasing = false
-		if more && !r.writer.Closing() {
-			r.remove(what, index)
+		if more && !r.log.Closing() {
+			r.remove(op, index)
 		}
 	})
 }
 
-// spansBefore returns the number of segments that have no entry after index.
-func spansBefore(spans []wal.Span, index uint64) (n int) {
-	for n+1 < len(spans) && spans[n+1].Before <= index {
+// segmentsBefore returns the number of segments that have no entry after index.
+func segmentsBefore(segments []wal.Span, index uint64) (n int) {
+	for n+1 < len(segments) && segments[n+1].Before <= index {
 		n++
 	}
 	return n
@@ -129,81 +129,81 @@ var markKeptForFollower = mark.New("the log is kept for a follower that is being
 
 // keepAfter returns the index after which restarts, followers or backups need the WAL.
 func (r *retention) keepAfter() uint64 {
-	usual := r.retainBytes()
-	needed := min(r.writer.Snapshot().Index, r.backupsAfter(usual))
-	if r.spare {
-		return min(r.wantedAfter(), needed)
+	base := r.retainBytes()
+	needed := min(r.log.Snapshot().Index, r.backupsAfter(base))
+	if r.defragmenting {
+		return min(r.pinnedAfter(), needed)
 	}
-	keep := r.beginsBefore(usual)
-	last := r.writer.DurableIndex()
+	keep := r.indexForBytes(base)
+	last := r.log.DurableIndex()
 	if wanted := last - min(last, r.env.Config().CatchUpEntries); wanted < keep {
-		keep = max(wanted, r.beginsBefore(retainEntriesTimes*usual))
+		keep = max(wanted, r.indexForBytes(catchUpEntriesFactor*base))
 	}
-	if wanted := r.wantedAfter(); wanted < keep {
+	if wanted := r.pinnedAfter(); wanted < keep {
 		markKeptForFollower.Hit()
-		keep = max(wanted, r.beginsBefore(retainPinnedTimes*usual))
+		keep = max(wanted, r.indexForBytes(pinnedFactor*base))
 	}
 	return min(keep, needed)
 }
 
 // backupsAfter returns the index after which the WAL is kept for backups. An unreachable bucket
 // must not fill the disk, so beyond a limit the WAL is released and the backups get a gap.
-func (r *retention) backupsAfter(usual int64) uint64 {
-	wanted := r.unshipped()
-	if wanted == 0 || wanted < r.beginsBefore(retainEntriesTimes*usual) {
+func (r *retention) backupsAfter(base int64) uint64 {
+	wanted := r.backedUp()
+	if wanted == 0 || wanted < r.indexForBytes(catchUpEntriesFactor*base) {
 		return math.MaxUint64
 	}
 	return wanted
 }
 
-// beginsBefore returns the highest index after which the full segments hold at least the given
+// indexForBytes returns the highest index after which the full segments hold at least the given
 // bytes, or 0 if all of them hold less.
-func (r *retention) beginsBefore(bytes int64) uint64 {
-	spans := r.writer.Segments()
-	for n := len(spans) - 1; n >= 0; n-- {
+func (r *retention) indexForBytes(bytes int64) uint64 {
+	segments := r.log.Segments()
+	for n := len(segments) - 1; n >= 0; n-- {
 		if bytes <= 0 {
-			return spans[n].Before
+			return segments[n].Before
 		}
 		if n > 0 {
-			bytes -= spans[n-1].Bytes
+			bytes -= segments[n-1].Bytes
 		}
 	}
 	return 0
 }
 
-// wantedAfter returns the index after which the WAL is needed by followers that are catching up,
+// pinnedAfter returns the index after which the WAL is needed by followers that are catching up,
 // by snapshot or from the WAL. Without it, a follower under a high write rate would be too far
 // behind again at the end of each transfer, and would never catch up.
-func (r *retention) wantedAfter() uint64 {
+func (r *retention) pinnedAfter() uint64 {
 	least := uint64(math.MaxUint64)
 	for _, index := range r.awaited() {
 		least = min(least, index)
 	}
 	for _, f := range r.followers {
 		// A follower that makes no progress pins nothing.
-		if r.env.Now().Sub(f.since) < AwaitedTicks*r.env.Config().TickInterval {
+		if r.env.Now().Sub(f.progressAt) < AwaitedTicks*r.env.Config().TickInterval {
 			least = min(least, f.match)
 		}
 	}
 	return least
 }
 
-// tendFollowers records the followers' progress. A follower that is caught up counts as making
+// trackFollowers records the followers' progress. A follower that is caught up counts as making
 // progress.
-func (r *retention) tendFollowers() {
+func (r *retention) trackFollowers() {
 	if r.env.Role() != core.Leader {
 		r.followers = nil
 		return
 	}
-	followers := make([]follower, 0, len(r.followers))
+	followers := make([]followerProgress, 0, len(r.followers))
 	r.env.Raft().WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if port.MemberID(id) == r.env.ID() || pr.State == tracker.StateSnapshot {
 			return
 		}
-		f := follower{id: port.MemberID(id), match: pr.Match, since: r.env.Now()}
+		f := followerProgress{id: port.MemberID(id), match: pr.Match, progressAt: r.env.Now()}
 		for _, old := range r.followers {
-			if old.id == f.id && old.match == f.match && f.match < r.writer.DurableIndex() {
-				f.since = old.since
+			if old.id == f.id && old.match == f.match && f.match < r.log.DurableIndex() {
+				f.progressAt = old.progressAt
 			}
 		}
 		followers = append(followers, f)
@@ -211,10 +211,11 @@ func (r *retention) tendFollowers() {
 	r.followers = followers
 }
 
-// noteReleased stops serving the entries of segments that the WAL has deleted to free space.
-func (r *retention) noteReleased() { r.writer.Compact(r.writer.Segments()[0].Before) }
+// compactToFirstSegment stops serving the entries of segments that the WAL has deleted to free
+// space.
+func (r *retention) compactToFirstSegment() { r.log.Compact(r.log.Segments()[0].Before) }
 
-// makeRoom deletes segments that a restart does not need, until the given number of bytes is free.
-func (r *retention) makeRoom(bytes int64) {
-	r.writer.MakeRoom(bytes, r.noteReleased)
+// reclaim deletes segments that a restart does not need, until the given number of bytes is free.
+func (r *retention) reclaim(bytes int64) {
+	r.log.MakeRoom(bytes, r.compactToFirstSegment)
 }

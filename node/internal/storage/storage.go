@@ -66,87 +66,87 @@ type Tasks struct {
 
 // Storage owns a member's snapshots and value files, and decides how much of the WAL is retained.
 type Storage struct {
-	views       *state.Views
-	damaged     func(*statemachine.ValueError)
-	offers      offers
-	transfers   Transfers
-	compactions compactions
-	past        past
-	retention   retention
-	collector   collector
-	snapshots   snapshots
-	values      valueFiles
-	budget      budget
-	fileNames   fileNames
+	views        *state.Views
+	valueDamaged func(*statemachine.ValueError)
+	offers       offers
+	transfers    Transfers
+	compactions  compactionSweep
+	history      history
+	retention    retention
+	collector    collector
+	snapshots    snapshotter
+	values       valueFiles
+	budget       budget
+	fileNames    fileNames
 }
 
 // New returns a member's storage. Open must follow.
 func New(
-	c *core.Env, ports *Ports, hooks Hooks, raft *core.RawNode, w *raftlog.Log, v *state.Views,
-	machine *state.Machine,
+	env *core.Env, ports *Ports, hooks Hooks, raft *core.RawNode, log *raftlog.Log,
+	views *state.Views, machine *state.Machine,
 ) *Storage {
-	s := &Storage{views: v, damaged: hooks.ValueDamaged}
-	s.offers = offers{env: c, views: v}
+	s := &Storage{views: views, valueDamaged: hooks.ValueDamaged}
+	s.offers = offers{env: env, views: views}
 	s.transfers = Transfers{
-		env:         c,
+		env:         env,
 		ports:       ports,
 		offers:      &s.offers,
-		writer:      w,
+		log:         log,
 		values:      &s.values,
-		newestOf:    hooks.PeerFormat,
+		peerFormat:  hooks.PeerFormat,
 		saving:      s.snapshots.saving,
 		stepPeer:    hooks.StepPeer,
 		handleReady: hooks.HandleReady,
 		report:      raft.SnapshotSent,
 	}
 	s.transfers.open()
-	s.compactions = compactions{env: c, machine: machine, views: v}
-	s.fileNames = fileNames{env: c, ports: ports, writer: w}
-	s.past = past{
-		env:       c,
-		ports:     ports,
-		writer:    w,
-		fileNames: &s.fileNames,
-		unused:    s.values.unused,
+	s.compactions = compactionSweep{env: env, machine: machine, views: views}
+	s.fileNames = fileNames{env: env, ports: ports, log: log}
+	s.history = history{
+		env:         env,
+		ports:       ports,
+		log:         log,
+		fileNames:   &s.fileNames,
+		unusedFiles: s.values.unusedFiles,
 	}
 	s.retention = retention{
-		env:       c,
-		writer:    w,
-		past:      &s.past,
-		awaited:   s.transfers.awaited,
-		pending:   s.snapshots.pending,
-		unshipped: hooks.BackedUp,
+		env:             env,
+		log:             log,
+		history:         &s.history,
+		awaited:         s.transfers.awaited,
+		snapshotPending: s.snapshots.pending,
+		backedUp:        hooks.BackedUp,
 	}
 	s.values = valueFiles{
-		env:     c,
-		ports:   ports,
-		machine: machine,
-		writer:  w,
-		saving:  s.snapshots.writing,
+		env:             env,
+		ports:           ports,
+		machine:         machine,
+		log:             log,
+		snapshotWriting: s.snapshots.writing,
 	}
 	s.collector = collector{
-		env:        c,
+		env:        env,
 		ports:      ports,
 		machine:    machine,
 		values:     &s.values,
-		past:       &s.past,
+		history:    &s.history,
 		retention:  &s.retention,
 		snapshots:  &s.snapshots,
 		transfers:  &s.transfers,
 		lowOnSpace: hooks.LowOnSpace,
 	}
-	s.snapshots = snapshots{
-		env:         c,
+	s.snapshots = snapshotter{
+		env:         env,
 		ports:       ports,
-		views:       v,
-		writer:      w,
+		views:       views,
+		log:         log,
 		retention:   &s.retention,
-		past:        &s.past,
+		history:     &s.history,
 		values:      &s.values,
 		receiving:   s.transfers.receiver.Expecting,
 		lowOnMemory: hooks.LowOnMemory,
 	}
-	s.budget = budget{env: c, ports: ports, values: &s.values}
+	s.budget = budget{env: env, ports: ports, values: &s.values}
 	return s
 }
 
@@ -159,7 +159,7 @@ func (s *Storage) Tasks() Tasks {
 		Collector:   &s.collector,
 		Snapshots:   &s.snapshots,
 		Values:      &s.values,
-		Past:        &s.past,
+		Past:        &s.history,
 		Retention:   &s.retention,
 		Budget:      &s.budget,
 		FileNames:   &s.fileNames,
@@ -172,7 +172,7 @@ func (s *Storage) Open() error {
 		return err
 	}
 	s.values.outside = OutsideOf(&s.values.env.Config().Limits, s.values.files)
-	s.values.outside.Damaged = s.damaged
+	s.values.outside.Damaged = s.valueDamaged
 	return nil
 }
 
@@ -188,7 +188,7 @@ func (s *Storage) Load(mark *wal.SnapshotMark, fits func(int64) error) (core.Sav
 	if err := s.snapshots.load(*mark); err != nil {
 		return core.SavedSnapshot{}, err
 	}
-	return s.past.newest().SavedSnapshot, nil
+	return s.history.latest().SavedSnapshot, nil
 }
 
 // Undo deletes what Load has written, and closes the files, after a start was refused. It blocks.
@@ -217,24 +217,24 @@ func (s *Storage) OfferSnapshot() (*raftpb.Snapshot, error) { return s.offers.of
 
 // Install makes a received snapshot, which the WAL has recorded, the member's state.
 func (s *Storage) Install(a *transfer.Arrived) {
-	s.values.assertFilesAreKept(a.Machine)
-	s.collector.succeeded()
+	s.values.assertFilesExist(a.Machine)
+	s.collector.retireState()
 	s.views.SetMachine(a.Machine, s.values.outside)
 	s.views.Invalidate()
 	s.views.ResetWatchers()
-	s.snapshots.writer.InstallSnapshot(core.SavedSnapshot{
+	s.snapshots.log.InstallSnapshot(core.SavedSnapshot{
 		Index: a.Mark.Index,
 		Term:  a.Mark.Term,
 		Bytes: a.Bytes,
 	})
-	s.snapshots.replaced(a.Files)
+	s.snapshots.installed(a.Files)
 }
 
 // EntryApplied counts an entry towards the next snapshot.
-func (s *Storage) EntryApplied(e *raftpb.Entry) { s.snapshots.noteApplied(raftlog.EntryBytes(e)) }
+func (s *Storage) EntryApplied(e *raftpb.Entry) { s.snapshots.countEntry(raftlog.EntryBytes(e)) }
 
 // Backpressure reports that values arrive faster than the disk takes them.
-func (s *Storage) Backpressure() bool { return s.values.swamped() }
+func (s *Storage) Backpressure() bool { return s.values.backpressure() }
 
 // AwaitCompaction calls done once an applied compaction has freed its memory.
 func (s *Storage) AwaitCompaction(revision int64, done func()) {
@@ -243,9 +243,9 @@ func (s *Storage) AwaitCompaction(revision int64, done func()) {
 
 // Defragment requests a snapshot, and then releases the WAL that no follower needs now.
 func (s *Storage) Defragment() {
-	s.snapshots.asked = true
-	s.retention.spare = true
-	s.snapshots.setback.until = 0 // the operator may have freed space
+	s.snapshots.requested = true
+	s.retention.defragmenting = true
+	s.snapshots.backoff.until = 0 // the operator may have freed space
 }
 
 // RenewSnapshot takes a snapshot even if none is due, unless one is in progress or backed off.
@@ -255,29 +255,29 @@ func (s *Storage) RenewSnapshot() { s.snapshots.renew() }
 func (s *Storage) Saving() bool { return s.snapshots.saving() }
 
 // ReplayBytes returns how many bytes of entries a restart would apply.
-func (s *Storage) ReplayBytes() int64 { return s.snapshots.toReplay() }
+func (s *Storage) ReplayBytes() int64 { return s.snapshots.replayBytes() }
 
 // SnapshotFailures counts the snapshots that could not be written. overdue reports that the last
 // attempt failed.
 func (s *Storage) SnapshotFailures() (total uint64, overdue bool) {
-	return s.snapshots.failures, s.snapshots.setback.pause > 0
+	return s.snapshots.failures, s.snapshots.backoff.delay > 0
 }
 
 // ValueFiles returns the value files, for reading and verification.
 func (s *Storage) ValueFiles() *values.Files { return s.values.files }
 
 // SnapshotBefore returns the newest retained snapshot before index, or zero.
-func (s *Storage) SnapshotBefore(index uint64) core.SavedSnapshot { return s.past.before(index) }
+func (s *Storage) SnapshotBefore(index uint64) core.SavedSnapshot { return s.history.before(index) }
 
 // RetainsOld reports whether the snapshot at index is retained, and is not the latest.
-func (s *Storage) RetainsOld(index uint64) bool { return s.past.keeps(index) }
+func (s *Storage) RetainsOld(index uint64) bool { return s.history.retainsOld(index) }
 
 // DropSnapshots stops retaining a damaged old snapshot, and all snapshots before it.
-func (s *Storage) DropSnapshots(index uint64) { s.snapshots.forget(index) }
+func (s *Storage) DropSnapshots(index uint64) { s.history.damaged = max(s.history.damaged, index) }
 
 // ReplaceSnapshot takes a snapshot in place of the latest one, which is damaged.
 func (s *Storage) ReplaceSnapshot(index uint64) {
-	s.past.damaged = index
+	s.history.damaged = index
 	s.snapshots.renew()
 }
 
@@ -305,8 +305,8 @@ func (s *Storage) Stats() Stats {
 	return Stats{
 		RetainBytes:   s.retention.retainBytes(),
 		AppliedBytes:  s.snapshots.bytesSince,
-		Compacting:    s.compactions.resting,
+		Compacting:    s.compactions.paused,
 		Releasing:     s.retention.releasing,
-		Defragmenting: s.retention.spare || s.snapshots.pending(),
+		Defragmenting: s.retention.defragmenting || s.snapshots.pending(),
 	}
 }

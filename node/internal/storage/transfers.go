@@ -26,13 +26,13 @@ type Transfers struct {
 	env      *core.Env
 	ports    *Ports
 	offers   *offers
-	writer   *raftlog.Log
+	log      *raftlog.Log
 	values   *valueFiles
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
 
-	// newestOf is Hooks.PeerFormat.
-	newestOf func(port.MemberID) format.Version
+	// peerFormat is Hooks.PeerFormat.
+	peerFormat func(port.MemberID) format.Version
 	// saving reports whether a local snapshot is being written or recorded.
 	saving func() bool
 	// stepPeer is Hooks.StepPeer.
@@ -42,13 +42,13 @@ type Transfers struct {
 	// report tells Raft the outcome of a transfer.
 	report func(to port.MemberID, status raft.SnapshotStatus)
 
-	// taken is the last snapshot that the receiver began.
-	taken snapshot.Info
-	// addsTo is the oldest value file that may receive values of that snapshot.
-	addsTo uint32
-	// lack is how many bytes should be free for the next attempt, after one ran out of space. It
-	// is 0 once the collector has taken it.
-	lack int64
+	// incoming is the last snapshot that the receiver began.
+	incoming snapshot.Info
+	// firstFile is the oldest value file that may receive values of that snapshot.
+	firstFile uint32
+	// wantedFree is how many bytes should be free for the next attempt, after one ran out of space.
+	// It is 0 once the collector has taken it.
+	wantedFree int64
 	// arrived is a received, durable snapshot on which Raft is deciding.
 	arrived *transfer.Arrived
 }
@@ -82,7 +82,7 @@ func (t *Transfers) Stop() { t.sender.Stop() }
 func (t *Transfers) Start(msg *raftpb.Message) {
 	to := port.MemberID(msg.GetTo())
 	index := msg.GetSnapshot().GetMetadata().GetIndex()
-	view := t.offers.of(index)
+	view := t.offers.viewAt(index)
 	if view == nil || t.sender.Paused() {
 		t.report(to, raft.SnapshotFailure)
 		return
@@ -96,14 +96,14 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 		Index:    index,
 		Message:  encoded,
 		State:    t.env.Config().Limits.SnapshotOf(view),
-		Compress: t.mayFile(to),
+		Compress: t.allowsValueFiles(to),
 	})
 }
 
 var (
-	markRefusalOutdated = mark.Rare("a follower's refusal of entries comes after it got the " +
+	markRejectObsolete = mark.Rare("a follower's refusal of entries comes after it got the " +
 		"snapshot that holds them")
-	markAckOutdated = mark.Staged("a follower's acknowledgement of entries comes after it got " +
+	markAckObsolete = mark.Staged("a follower's acknowledgement of entries comes after it got " +
 		"the snapshot that holds them")
 )
 
@@ -114,15 +114,15 @@ func (t *Transfers) Obsolete(from port.MemberID, msg *raftpb.Message) bool {
 	if msg.GetType() != raftpb.MsgAppResp {
 		return false
 	}
-	has := msg.GetIndex()
-	reached := markAckOutdated
+	index := msg.GetIndex()
+	reached := markAckObsolete
 	if msg.GetReject() {
-		has = msg.GetRejectHint()
-		reached = markRefusalOutdated
+		index = msg.GetRejectHint()
+		reached = markRejectObsolete
 	}
-	outdated := t.sender.HasBeyond(from, has)
-	reached.HitIf(outdated)
-	return outdated
+	obsolete := t.sender.HasBeyond(from, index)
+	reached.HitIf(obsolete)
+	return obsolete
 }
 
 // Take returns the snapshot that Raft has decided to install.
@@ -145,10 +145,10 @@ func (t *Transfers) Send(to port.MemberID, class port.Class, payload []byte) {
 }
 
 // Sent implements transfer.Leader.
-func (t *Transfers) Sent(to port.MemberID, there bool) {
-	t.ports.Observer.SnapshotSent(to, there)
+func (t *Transfers) Sent(to port.MemberID, ok bool) {
+	t.ports.Observer.SnapshotSent(to, ok)
 	status := raft.SnapshotFailure
-	if there {
+	if ok {
 		status = raft.SnapshotFinish
 	}
 	t.report(to, status)
@@ -179,11 +179,11 @@ func (t *Transfers) Busy() bool { return t.saving() }
 
 // Begin implements transfer.Follower.
 func (t *Transfers) Begin(o *transfer.Offer) transfer.Intake {
-	t.taken = snapshot.Info{Index: o.Mark.Index, Term: o.Mark.Term}
-	t.addsTo = t.values.newest()
+	t.incoming = snapshot.Info{Index: o.Mark.Index, Term: o.Mark.Term}
+	t.firstFile = t.values.newest()
 	t.values.outside.Filed = t.values.outside.Filed || o.Filed
-	outside := beside(t.values.machine.Memory(), t.values.outside, t.ports.BothFit)
-	return &intake{
+	outside := shareMemory(t.values.machine.Memory(), t.values.outside, t.ports.BothFit)
+	return &ingest{
 		env:      t.env,
 		ports:    t.ports,
 		mark:     o.Mark,
@@ -195,15 +195,15 @@ func (t *Transfers) Begin(o *transfer.Offer) transfer.Intake {
 // NoRoom implements transfer.Follower. The size of a state is unknown until it has arrived. So each
 // attempt should find twice the free space of the previous one, and little more retained history
 // is deleted than necessary.
-func (t *Transfers) NoRoom(of transfer.Intake) {
-	t.lack = 2 * min(max(1, of.(*intake).room), math.MaxInt64/4)
+func (t *Transfers) NoRoom(failed transfer.Intake) {
+	t.wantedFree = 2 * min(max(1, failed.(*ingest).freeAtStart), math.MaxInt64/4)
 }
 
-var markArrivedForNothing = mark.Rare("a snapshot is received whole, and raft has no use for " +
+var markArrivedUnused = mark.Rare("a snapshot is received whole, and raft has no use for " +
 	"it any more")
 
 // Arrived implements transfer.Follower. It lets Raft decide whether to install the snapshot.
-func (t *Transfers) Arrived(o *transfer.Offer, a *transfer.Arrived, settled func(there bool)) {
+func (t *Transfers) Arrived(o *transfer.Offer, a *transfer.Arrived, done func(installed bool)) {
 	// A leader of an older build may send a ConfState that differs from the state's.
 	o.Message.Snapshot.Metadata.ConfState = core.ConfStateOf(a.Machine.Members())
 	t.arrived = a
@@ -211,11 +211,11 @@ func (t *Transfers) Arrived(o *transfer.Offer, a *transfer.Arrived, settled func
 		t.env.Log(port.Warn, "raft refused a snapshot", "from", o.From, "error", err)
 	}
 	t.handleReady()
-	markArrivedForNothing.HitIf(t.arrived != nil)
+	markArrivedUnused.HitIf(t.arrived != nil)
 	t.arrived = nil
 	if t.env.Err() == nil {
-		there := t.env.Raft().BasicStatus().GetCommit() >= o.Mark.Index
-		t.writer.AfterSync(func() { settled(there) })
+		installed := t.env.Raft().BasicStatus().GetCommit() >= o.Mark.Index
+		t.log.AfterSync(func() { done(installed) })
 	}
 }
 
@@ -264,12 +264,12 @@ func (t *Transfers) open() {
 	})
 }
 
-// mayFile reports whether a follower may store the values of this member's state in files. A
-// restored cluster has value files before its format version allows them, and cannot raise the
+// allowsValueFiles reports whether a follower may store the values of this member's state in files.
+// A restored cluster has value files before its format version allows them, and cannot raise the
 // version while a member is absent.
-func (t *Transfers) mayFile(follower port.MemberID) bool {
+func (t *Transfers) allowsValueFiles(follower port.MemberID) bool {
 	return t.env.Machine().Format() >= format.ValueFiles ||
-		t.values.allowed() && t.newestOf(follower) >= format.ValueFiles
+		t.values.allowed() && t.peerFormat(follower) >= format.ValueFiles
 }
 
 // awaited returns the indexes of the sent snapshots after which followers will need the WAL.
@@ -283,16 +283,16 @@ func (t *Transfers) awaited() []uint64 {
 	})
 }
 
-// takeLack returns the free space that an incoming snapshot has asked for, and resets it.
-func (t *Transfers) takeLack() int64 {
-	bytes := t.lack
-	t.lack = 0
+// takeWantedFree returns the free space that an incoming snapshot has asked for, and resets it.
+func (t *Transfers) takeWantedFree() int64 {
+	bytes := t.wantedFree
+	t.wantedFree = 0
 	return bytes
 }
 
-// mayAddTo reports whether a value file may contain values of an incoming state.
-func (t *Transfers) mayAddTo(number uint32) bool {
-	return t.receiver.Installing() && number >= t.addsTo
+// mayAppendTo reports whether a value file may contain values of an incoming state.
+func (t *Transfers) mayAppendTo(number uint32) bool {
+	return t.receiver.Installing() && number >= t.firstFile
 }
 
 // arriving returns the snapshot of the incoming state, if any. Its file may already exist.
@@ -300,5 +300,5 @@ func (t *Transfers) arriving() []snapshot.Info {
 	if !t.receiver.Installing() {
 		return nil
 	}
-	return []snapshot.Info{t.taken}
+	return []snapshot.Info{t.incoming}
 }

@@ -30,26 +30,27 @@ type valueFiles struct {
 	env     *core.Env
 	ports   *Ports
 	machine *state.Machine
-	writer  *raftlog.Log
+	log     *raftlog.Log
 	files   *values.Files
 	// outside tells a state machine where to keep its large values.
 	outside statemachine.Outside
-	// saving reports whether a snapshot file is being written.
-	saving func() bool
+	// snapshotWriting reports whether a snapshot file is being written.
+	snapshotWriting func() bool
 
 	// busy reports that values are being written.
 	busy bool
-	// addsTo is the oldest file that this write may append to.
-	addsTo uint32
-	start  start
-	// moved counts the bytes of values that have left memory since Ports.FreeMemory was called.
-	moved int64
-	// tryAt is the earliest time for a write, after the disk was full.
-	tryAt port.Instant
-	// last is the newest value at the last check for old values.
-	last uint64
-	// lookAt is the time of the next such check.
-	lookAt port.Instant
+	// firstFile is the oldest file that this write may append to.
+	firstFile uint32
+	startup   startupState
+	// movedBytes counts the bytes of values that have left memory since Ports.FreeMemory was
+	// called.
+	movedBytes int64
+	// retryAt is the earliest time for a write, after the disk was full.
+	retryAt port.Instant
+	// lastValue is the newest value at the last check for old values.
+	lastValue uint64
+	// checkAt is the time of the next such check.
+	checkAt port.Instant
 }
 
 const (
@@ -59,16 +60,17 @@ const (
 	// NoSpaceBackoff is how long no values are written after the disk was full.
 	NoSpaceBackoff = 10 * time.Second
 
-	// valuesAtOnce is how many bytes of values one job writes. Snapshots wait meanwhile.
-	valuesAtOnce = 4 << 20
-	// valuesFew sets the fraction of Limits.ValueMemory up to which values stay in memory
+	// valueBatchBytes is how many bytes of values one job writes. Snapshots wait meanwhile.
+	valueBatchBytes = 4 << 20
+	// residentDivisor sets the fraction of Limits.ValueMemory up to which values stay in memory
 	// indefinitely, so that a small cluster's disk is idle.
-	valuesFew = 32
-	// hurry is the multiple of Limits.ValueMemory above which values are not compressed.
-	hurry = 4
-	// freeAfter is the multiple of Limits.ValueMemory that must have moved to files before memory
-	// is returned to the operating system.
-	freeAfter = 4
+	residentDivisor = 32
+	// uncompressedFactor is the multiple of Limits.ValueMemory above which values are not
+	// compressed.
+	uncompressedFactor = 4
+	// freeMemoryFactor is the multiple of Limits.ValueMemory that must have moved to files before
+	// memory is returned to the operating system.
+	freeMemoryFactor = 4
 )
 
 // Tick starts at most one job: it moves old values to files, or else writes deltas.
@@ -76,25 +78,25 @@ func (v *valueFiles) Tick(now port.Instant) {
 	if !v.ready() {
 		return
 	}
-	begun := v.moveOld(now)
-	if !begun {
-		v.differ()
+	started := v.moveOld(now)
+	if !started {
+		v.writeDeltas()
 	}
 }
 
 // AfterApply moves values to files as soon as too many are in memory.
 func (v *valueFiles) AfterApply(index uint64) {
-	if !v.start.over {
-		begun := v.settle(index)
-		if begun {
+	if !v.startup.done {
+		started := v.moveReplayed(index)
+		if started {
 			return
 		}
 	}
-	if v.ready() && !v.fit() {
+	if v.ready() && !v.withinLimit() {
 		memory := int64(v.env.Config().Limits.ValueMemory)
-		v.moveOut(v.machine.Unwritten(memory*3/4, max(memory, valuesAtOnce)))
+		v.moveOut(v.machine.Unwritten(memory*3/4, max(memory, valueBatchBytes)))
 	}
-	v.age()
+	v.moveOldHistory()
 }
 
 // open opens the value files. It blocks.
@@ -106,15 +108,15 @@ func (v *valueFiles) open() (err error) {
 // allowed reports whether the format allows value files, which an older build cannot read.
 func (v *valueFiles) allowed() bool { return v.machine.Filed() }
 
-// fit reports whether the values in memory are within Limits.ValueMemory.
-func (v *valueFiles) fit() bool {
+// withinLimit reports whether the values in memory are within Limits.ValueMemory.
+func (v *valueFiles) withinLimit() bool {
 	return v.machine.ValuesInMemory() <= int64(v.env.Config().Limits.ValueMemory)
 }
 
-// swamped reports that values arrive faster than the disk takes them, as on a member that catches
-// up from the leader's WAL. It is false unless a write is in flight: on a full disk no values are
-// written, and replication must continue.
-func (v *valueFiles) swamped() bool {
+// backpressure reports that values arrive faster than the disk takes them, as on a member that
+// catches up from the leader's WAL. It is false unless a write is in flight: on a full disk no
+// values are written, and replication must continue.
+func (v *valueFiles) backpressure() bool {
 	l := &v.env.Config().Limits
 	return v.busy && v.machine.ValuesInMemory() > int64(l.ValueMemory)+int64(l.SwampedBytes)
 }
@@ -124,68 +126,69 @@ func (v *valueFiles) ready() bool { return !v.busy && v.mayWrite() }
 
 // mayWrite reports whether any task may write to the value files now.
 func (v *valueFiles) mayWrite() bool {
-	return !v.env.Stopping() && v.env.Err() == nil && v.env.Now() >= v.tryAt && v.allowed()
+	return !v.env.Stopping() && v.env.Err() == nil && v.env.Now() >= v.retryAt && v.allowed()
 }
 
 // moveOld moves the values to files that were already in memory at the previous check. It reports
 // whether it has begun a write.
-func (v *valueFiles) moveOld(now port.Instant) (begun bool) {
-	if now < v.lookAt {
+func (v *valueFiles) moveOld(now port.Instant) (started bool) {
+	if now < v.checkAt {
 		return false
 	}
-	v.lookAt = now.Add(ValueResidency)
+	v.checkAt = now.Add(ValueResidency)
 	var found []statemachine.Unwritten
-	if v.machine.ValuesInMemory() > int64(v.env.Config().Limits.ValueMemory)/valuesFew {
-		found = v.machine.UnwrittenUpTo(v.last, valuesAtOnce)
+	if v.machine.ValuesInMemory() > int64(v.env.Config().Limits.ValueMemory)/residentDivisor {
+		found = v.machine.UnwrittenUpTo(v.lastValue, valueBatchBytes)
 	}
-	v.last = v.machine.LastValue()
+	v.lastValue = v.machine.LastValue()
 	if len(found) > 0 {
 		v.moveOut(found)
 	}
 	return len(found) > 0
 }
 
-var markValuesHurry = mark.Rare("values come faster than they can be compressed")
+var markValuesUncompressed = mark.Rare("values come faster than they can be compressed")
 
 // moveOut writes values to a file, and then drops them from memory.
 func (v *valueFiles) moveOut(found []statemachine.Unwritten) {
-	plain := v.machine.ValuesInMemory() > hurry*int64(v.env.Config().Limits.ValueMemory)
-	markValuesHurry.HitIf(plain)
+	memory := int64(v.env.Config().Limits.ValueMemory)
+	uncompressed := v.machine.ValuesInMemory() > uncompressedFactor*memory
+	markValuesUncompressed.HitIf(uncompressed)
 	machine := v.machine
 	files := v.files
 	var pieces []statemachine.Piece
 	v.run("write values to a file", func() (err error) {
-		pieces, _, err = files.Write(keyValues(found), plain)
+		pieces, _, err = files.Write(keyValues(found), uncompressed)
 		return err
 	}, func() {
 		machine.Written(found, pieces)
 		for i := range found {
-			v.moved += int64(len(found[i].KeyValue))
+			v.movedBytes += int64(len(found[i].KeyValue))
 		}
-		v.giveBack()
+		v.maybeFreeMemory()
 	})
 }
 
-// giveBack returns memory to the operating system after many values have moved to files. Go's
-// garbage collector would wait until the heap has grown to the same size again.
-func (v *valueFiles) giveBack() {
+// maybeFreeMemory returns memory to the operating system after many values have moved to files.
+// Go's garbage collector would wait until the heap has grown to the same size again.
+func (v *valueFiles) maybeFreeMemory() {
 	memory := int64(v.env.Config().Limits.ValueMemory)
-	many := v.moved >= freeAfter*memory && v.fit()
-	if v.ports.FreeMemory != nil && (many || v.start.leavesMuch(v.machine)) {
-		v.moved = 0
+	many := v.movedBytes >= freeMemoryFactor*memory && v.withinLimit()
+	if v.ports.FreeMemory != nil && (many || v.startup.holdsExcessMemory(v.machine)) {
+		v.movedBytes = 0
 		v.ports.FreeMemory()
 	}
 }
 
-// replaced is an old version that is now stored as a delta against the next newer one.
-type replaced struct {
+// delta is an old version that is now stored as a delta against the next newer one.
+type delta struct {
 	statemachine.Replaced
 	piece statemachine.Piece
 }
 
-// differ stores replaced values as deltas against the values that replaced them.
-func (v *valueFiles) differ() {
-	if v.saving() {
+// writeDeltas stores replaced values as deltas against the values that replaced them.
+func (v *valueFiles) writeDeltas() {
+	if v.snapshotWriting() {
 		return // the snapshot cannot reference a delta against a newer value, and would inline it
 	}
 	found := v.machine.Replaced()
@@ -194,7 +197,7 @@ func (v *valueFiles) differ() {
 	}
 	machine := v.machine
 	files := v.files
-	var made []replaced
+	var deltas []delta
 	v.run("write value deltas to a file", func() error {
 		for _, r := range found {
 			kv, newer, err := r.Read()
@@ -202,27 +205,27 @@ func (v *valueFiles) differ() {
 				continue // a reader that needs the value reports the damage
 			}
 			value := values.Value{KeyValue: kv, Like: newer, OnlyDifference: true}
-			pieces, differs, err := files.Write([]values.Value{value}, false)
+			pieces, isDelta, err := files.Write([]values.Value{value}, false)
 			if err != nil {
 				return err
 			}
-			if differs[0] {
-				made = append(made, replaced{r, pieces[0]})
+			if isDelta[0] {
+				deltas = append(deltas, delta{r, pieces[0]})
 			}
 		}
 		return nil
 	}, func() {
-		for _, r := range made {
+		for _, r := range deltas {
 			machine.Differ(r.Replaced, r.piece)
 		}
 	})
 }
 
 // run runs write on SnapshotLane, and then done in the event loop if the write succeeded.
-func (v *valueFiles) run(what string, write func() error, done func()) {
+func (v *valueFiles) run(op string, write func() error, done func()) {
 	v.busy = true
-	v.addsTo = v.newest()
-	work, end := v.job(what, write, done)
+	v.firstFile = v.newest()
+	work, end := v.job(op, write, done)
 	v.ports.SnapshotLane.Run(work, func() {
 		v.busy = false
 		end()
@@ -231,19 +234,19 @@ func (v *valueFiles) run(what string, write func() error, done func()) {
 
 // job wraps a write to the value files for a lane. end handles the result in the event loop, and
 // calls done on success. If the disk is full, writes pause and the values stay where they are. Any
-// other error halts the member, and is prefixed with what.
-func (v *valueFiles) job(what string, write func() error, done func()) (work, end func()) {
+// other error halts the member, and is prefixed with op.
+func (v *valueFiles) job(op string, write func() error, done func()) (work, end func()) {
 	machine := v.machine.Machine
 	var err error
 	return func() { err = write() }, func() {
 		switch {
 		case v.env.Err() != nil:
 		case errors.Is(err, port.ErrNoSpace):
-			v.tryAt = v.env.Now().Add(NoSpaceBackoff)
+			v.retryAt = v.env.Now().Add(NoSpaceBackoff)
 			v.env.Log(port.Warn, "not enough disk space to move values out of memory; free disk "+
 				"space", "error", err)
 		case err != nil:
-			v.env.Fail(fmt.Errorf("%s: %w", what, err))
+			v.env.Fail(fmt.Errorf("%s: %w", op, err))
 		case machine == v.machine.Machine: // otherwise a received state made the write obsolete
 			done()
 		}
@@ -258,18 +261,19 @@ func (v *valueFiles) newest() uint32 {
 	return 0
 }
 
-// mayAddTo reports whether a file may contain values that the state machine does not yet know of.
-func (v *valueFiles) mayAddTo(number uint32) bool { return v.busy && number >= v.addsTo }
+// mayAppendTo reports whether a file may contain values that the state machine does not yet know
+// of.
+func (v *valueFiles) mayAppendTo(number uint32) bool { return v.busy && number >= v.firstFile }
 
-// unused returns the files that the current state does not reference.
-func (v *valueFiles) unused() []values.File {
+// unusedFiles returns the files that the current state does not reference.
+func (v *valueFiles) unusedFiles() []values.File {
 	return slices.DeleteFunc(v.files.List(), func(f values.File) bool {
 		return v.machine.FileUse(f.Number).Bytes > 0
 	})
 }
 
-// assertFilesAreKept panics if a received state references data that is not in the value files.
-func (v *valueFiles) assertFilesAreKept(machine *statemachine.Machine) {
+// assertFilesExist panics if a received state references data that is not in the value files.
+func (v *valueFiles) assertFilesExist(machine *statemachine.Machine) {
 	for _, number := range machine.Files() {
 		if !v.files.Reaches(number, machine.FileUse(number).End) {
 			v.env.Panicf("a received state needs %s, which is gone", values.Name(number))
@@ -297,9 +301,9 @@ func OutsideOf(l *core.Limits, files *values.Files) statemachine.Outside {
 		Filed:     files != nil && len(files.List()) > 0,
 		Memory:    int64(l.ValueMemory),
 		Write:     writeValues(files),
-		History:   max(l.HistoryBytes, l.StoreBytes/builtPart),
+		History:   max(l.HistoryBytes, l.StoreBytes/loadHistoryDivisor),
 		WriteAging: func(found *statemachine.Aging) ([]statemachine.Piece, error) {
-			return writeAging(files, found)
+			return writeOldHistory(files, found)
 		},
 	}
 }
@@ -319,7 +323,8 @@ func WriteRest(machine *statemachine.Machine, files *values.Files) error {
 func WriteSnapshot(
 	c *core.Config, disk port.Disk, mark wal.SnapshotMark, content io.Reader, files *values.Files,
 ) (int64, error) {
-	return snapshot.Write(disk, c.Identity(), mark, named{content, files}, snapshotFiles(&c.Limits))
+	content = syncingReader{content, files}
+	return snapshot.Write(disk, c.Identity(), mark, content, snapshotOptions(&c.Limits))
 }
 
 // writeValues returns a blocking function that writes the values of a state that is being built.
@@ -338,20 +343,20 @@ func keyValues(found []statemachine.Unwritten) []values.Value {
 	return all
 }
 
-// named wraps the content of a snapshot. It syncs the value files before it reports io.EOF, so the
-// values are durable before the snapshot that references them.
-type named struct {
+// syncingReader wraps the content of a snapshot. It syncs the value files before it reports io.EOF,
+// so the values are durable before the snapshot that references them.
+type syncingReader struct {
 	io.Reader
 	files *values.Files
 }
 
 // Read implements io.Reader.
-func (n named) Read(p []byte) (int, error) {
-	read, err := n.Reader.Read(p)
+func (r syncingReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
 	if err == io.EOF {
-		if synced := n.files.Sync(); synced != nil {
-			return read, synced
+		if syncErr := r.files.Sync(); syncErr != nil {
+			return n, syncErr
 		}
 	}
-	return read, err
+	return n, err
 }

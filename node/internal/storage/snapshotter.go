@@ -13,15 +13,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// snapshots is the task that writes local snapshots, which bound the WAL and the restart time.
-type snapshots struct {
+// snapshotter is the task that writes local snapshots, which bound the WAL and the restart time.
+type snapshotter struct {
 	core.NopTask
 	env       *core.Env
 	ports     *Ports
 	views     *state.Views
-	writer    *raftlog.Log
+	log       *raftlog.Log
 	retention *retention
-	past      *past
+	history   *history
 	values    *valueFiles
 	// receiving reports that the leader's snapshot is arriving. No local one begins meanwhile.
 	receiving func() bool
@@ -37,27 +37,28 @@ type snapshots struct {
 	bytesBefore int64
 	// bytesAtTick is the value of bytesSince at the last tick.
 	bytesAtTick int64
-	// calmTicks counts the consecutive ticks in which almost nothing was applied.
-	calmTicks int
+	// quietTicks counts the consecutive ticks in which almost nothing was applied.
+	quietTicks int
 
-	// compacted is the compact revision of the state in the last snapshot.
-	compacted int64
-	// outside is the size of the values that this state kept outside the store's blocks. The
+	// compactRevision is the compact revision of the state in the last snapshot.
+	compactRevision int64
+	// outsideBytes is the size of the values that this state kept outside the store's blocks. The
 	// snapshot only references most of them.
-	outside int64
-	// whole reports that the latest snapshot has many inline values that could be in files. An
-	// older build or a full disk causes this. Every restart would write these values again.
-	whole bool
+	outsideBytes int64
+	// hasInlineValues reports that the latest snapshot has many inline values that could be in
+	// files. An older build or a full disk causes this. Every restart would write these values
+	// again.
+	hasInlineValues bool
 
-	// asked reports that a snapshot was requested, however little the WAL has grown.
-	asked bool
+	// requested reports that a snapshot was requested, however little the WAL has grown.
+	requested bool
 	// busy reports that a snapshot is being written, or recorded in the WAL.
 	busy bool
 	// file is the snapshot being written, or nil. Only SnapshotLane calls it until the lanes end.
 	file *snapshot.Writer
 	// rewritten is the index of the last snapshot that was rewritten in place.
 	rewritten uint64
-	setback   setback
+	backoff   backoff
 	// failures counts the snapshots that could not be written.
 	failures uint64
 }
@@ -66,42 +67,43 @@ const (
 	// shrunkPercent is the size, relative to the last snapshot, to which a compaction must shrink
 	// the state for a new snapshot to be worth writing.
 	shrunkPercent = 75
-	// restTicks is the number of consecutive quiet ticks after which the member is idle.
-	restTicks = 50
-	// restPart defines a quiet tick: it applies at most dueBytes/restPart.
-	restPart = 1 << 10
-	// earlyPart divides the WAL growth that triggers a snapshot, if the member is idle or low on
+	// idleTicks is the number of consecutive quiet ticks after which the member is idle.
+	idleTicks = 50
+	// quietDivisor defines a quiet tick: it applies at most dueBytes/quietDivisor.
+	quietDivisor = 1 << 10
+	// earlyDivisor divides the WAL growth that triggers a snapshot, if the member is idle or low on
 	// memory.
-	earlyPart = 4
+	earlyDivisor = 4
 	// If most of the state is in value files, a snapshot is cheap and shortens a restart much. It
-	// is then due once the WAL has grown by both dueBytes/quickPart and smallPart times the size
-	// of the last snapshot.
-	quickPart = 4
-	smallPart = 8
+	// is then due once the WAL has grown by both dueBytes/cheapDivisor and cheapFactor times the
+	// size of the last snapshot.
+	cheapDivisor = 4
+	cheapFactor  = 8
 )
 
 // Tick tracks whether the member is idle.
-func (s *snapshots) Tick(port.Instant) {
-	s.calmTicks++
-	if s.bytesSince-s.bytesAtTick > s.dueBytes()/restPart {
-		s.calmTicks = 0
+func (s *snapshotter) Tick(port.Instant) {
+	s.quietTicks++
+	if s.bytesSince-s.bytesAtTick > s.dueBytes()/quietDivisor {
+		s.quietTicks = 0
 	}
 	s.bytesAtTick = s.bytesSince
 }
 
 var (
 	markSnapshotWaits = mark.Rare("a snapshot is due while another member's is on its way here")
-	markSnapshotWhole = mark.New("a snapshot is due, as the last one has values whole that lie " +
-		"in files by now")
+
+	markSnapshotInlineValues = mark.New("a snapshot is due, as the last one has values whole " +
+		"that lie in files by now")
 )
 
 // AfterApply takes a snapshot if one is due.
-func (s *snapshots) AfterApply(uint64) {
-	if s.whole && s.values.allowed() && s.values.fit() {
-		markSnapshotWhole.Hit()
+func (s *snapshotter) AfterApply(uint64) {
+	if s.hasInlineValues && s.values.allowed() && s.values.withinLimit() {
+		markSnapshotInlineValues.Hit()
 		s.renew()
 	}
-	if s.busy || s.env.Stopping() || s.setback.holds(s.env.Now(), s.storedBytes) || !s.due() {
+	if s.busy || s.env.Stopping() || s.backoff.active(s.env.Now(), s.storedBytes) || !s.due() {
 		return
 	}
 	if s.receiving() {
@@ -112,9 +114,9 @@ func (s *snapshots) AfterApply(uint64) {
 }
 
 // load makes the snapshot at mark the member's state. It blocks.
-func (s *snapshots) load(mark wal.SnapshotMark) error {
+func (s *snapshotter) load(mark wal.SnapshotMark) error {
 	machine, size, err := snapshot.LoadWith(s.ports.SnapshotDisk, mark, s.env.Config().KnownFormat,
-		atStart(s.values.outside))
+		forStartup(s.values.outside))
 	if err != nil {
 		return err
 	}
@@ -128,85 +130,85 @@ func (s *snapshots) load(mark wal.SnapshotMark) error {
 	s.views.SetMachine(machine, s.values.outside)
 	// Files after the last referenced one were written just now, from the snapshot's inline values.
 	all := machine.Files()
-	named, _ := slices.BinarySearch(all, machine.LastNamedFile()+1)
-	s.beginWith(core.SavedSnapshot{Index: mark.Index, Term: mark.Term, Bytes: size}, all[:named])
-	s.whole = s.whole || named < len(all)
+	referenced, _ := slices.BinarySearch(all, machine.LastNamedFile()+1)
+	s.reset(core.SavedSnapshot{Index: mark.Index, Term: mark.Term, Bytes: size}, all[:referenced])
+	s.hasInlineValues = s.hasInlineValues || referenced < len(all)
 	return nil
 }
 
-// replaced is called once a received snapshot, which references files, is recorded in the WAL and
+// installed is called once a received snapshot, which references files, is recorded in the WAL and
 // has become the member's state.
-func (s *snapshots) replaced(files []uint32) {
-	s.beginWith(s.writer.Snapshot(), files)
+func (s *snapshotter) installed(files []uint32) {
+	s.reset(s.log.Snapshot(), files)
 	s.retention.release()
 }
 
-// beginWith records that the state equals the latest snapshot, which references files.
-func (s *snapshots) beginWith(saved core.SavedSnapshot, files []uint32) {
+// reset records that the state equals the latest snapshot, which references files.
+func (s *snapshotter) reset(saved core.SavedSnapshot, files []uint32) {
 	s.bytesSince = 0
 	s.entriesSince = 0
 	s.bytesAtTick = 0
-	s.compacted = s.env.Machine().CompactRevision()
-	s.outside = s.env.Machine().ValuesOutside()
-	s.whole = !s.values.fit()
-	s.past.add(saved, files)
+	s.compactRevision = s.env.Machine().CompactRevision()
+	s.outsideBytes = s.env.Machine().ValuesOutside()
+	s.hasInlineValues = !s.values.withinLimit()
+	s.history.add(saved, files)
 }
 
 // sweep deletes the snapshots that are not retained, including unfinished ones. It blocks.
-func (s *snapshots) sweep() error {
-	if err := s.past.open(s.values.files.List()); err != nil {
+func (s *snapshotter) sweep() error {
+	if err := s.history.open(s.values.files.List()); err != nil {
 		return err
 	}
-	s.past.stale = false
-	return snapshot.RemoveOthers(s.ports.SnapshotDisk, s.past.kept()...)
+	s.history.hasGarbage = false
+	return snapshot.RemoveOthers(s.ports.SnapshotDisk, s.history.retained()...)
 }
 
 // saving reports whether a snapshot is being written or recorded.
-func (s *snapshots) saving() bool { return s.busy }
+func (s *snapshotter) saving() bool { return s.busy }
 
 // writing is saving without the wait for the WAL, so it is false between back-to-back snapshots.
-func (s *snapshots) writing() bool { return s.file != nil }
+func (s *snapshotter) writing() bool { return s.file != nil }
 
 // pending reports whether a snapshot has been requested or is being saved.
-func (s *snapshots) pending() bool { return s.asked || s.busy }
+func (s *snapshotter) pending() bool { return s.requested || s.busy }
 
-// toReplay returns how many bytes of entries a restart would apply. That includes the entries
+// replayBytes returns how many bytes of entries a restart would apply. That includes the entries
 // before a snapshot that is still being saved.
-func (s *snapshots) toReplay() int64 {
+func (s *snapshotter) replayBytes() int64 {
 	if s.busy {
 		return s.bytesBefore + s.bytesSince
 	}
 	return s.bytesSince
 }
 
-// noteApplied counts an applied entry.
-func (s *snapshots) noteApplied(bytes int64) {
+// countEntry counts an applied entry.
+func (s *snapshotter) countEntry(bytes int64) {
 	s.entriesSince++
 	s.bytesSince += bytes
 }
 
-// rests reports whether almost nothing has been applied for a while.
-func (s *snapshots) rests() bool { return s.calmTicks >= restTicks }
+// idle reports whether almost nothing has been applied for a while.
+func (s *snapshotter) idle() bool { return s.quietTicks >= idleTicks }
 
 // storedBytes returns the size of the state, including the values in files.
-func (s *snapshots) storedBytes() int64 {
+func (s *snapshotter) storedBytes() int64 {
 	bytes, _ := s.env.Machine().Published().Sizes()
 	return bytes
 }
 
 // expectedBytes estimates the size of the next snapshot, assuming the state has not grown much.
-func (s *snapshots) expectedBytes() int64 { return min(s.writer.Snapshot().Bytes, s.storedBytes()) }
+func (s *snapshotter) expectedBytes() int64 { return min(s.log.Snapshot().Bytes, s.storedBytes()) }
 
-// roomNeeded returns a blocking function that computes, from the disk's free space, how much the
+// spaceNeeded returns a blocking function that computes, from the disk's free space, how much the
 // next snapshot needs: least if the WAL since the last snapshot adds nothing to it, and most if all
 // of it does. Both include the space that the snapshot leaves to a WAL on the same disk.
-func (s *snapshots) roomNeeded() func(room int64) (least, most int64) {
-	log := s.writer
-	spare := s.writer.SegmentBytes() / spareParts
+func (s *snapshotter) spaceNeeded() func(free int64) (least, most int64) {
+	log := s.log
+	spare := s.log.SegmentBytes() / walReserveDivisor
 	least := s.expectedBytes()
-	most := min(s.writer.Snapshot().Bytes+s.bytesSince, s.storedBytes())
-	return func(room int64) (int64, int64) {
-		if !oneDisk(core.FreeBytes(log), room) {
+	most := min(s.log.Snapshot().Bytes+s.bytesSince, s.storedBytes())
+	return func(free int64) (int64, int64) {
+		if !sameDisk(core.FreeBytes(log), free) {
 			return least, most
 		}
 		return least + min(least, spare), most + min(most, spare)
@@ -216,7 +218,7 @@ func (s *snapshots) roomNeeded() func(room int64) (least, most int64) {
 var (
 	markSnapshotShrunk = mark.Rare("a snapshot is taken, as a compaction has removed much of " +
 		"what the last one has")
-	markSnapshotAtRest = mark.Rare("a snapshot is taken early, as the member is at rest")
+	markSnapshotIdle = mark.Rare("a snapshot is taken early, as the member is at rest")
 )
 
 // due reports whether a new snapshot is worth its cost.
@@ -224,79 +226,80 @@ var (
 // A restart loads the latest snapshot and applies the WAL after it. Applying is slower than
 // loading, so the WAL may grow by the size of the snapshot. A snapshot is due earlier if it is
 // cheap or saves much: on an idle member, after a large compaction, and when memory is low.
-func (s *snapshots) due() bool {
-	grown := max(s.dueBytes(), s.writer.Snapshot().Bytes)
+func (s *snapshotter) due() bool {
+	threshold := max(s.dueBytes(), s.log.Snapshot().Bytes)
 	if s.env.Machine().ValuesOutside() > s.storedBytes()/2 {
 		// Most of the state is in value files, which a snapshot does not copy.
-		grown = min(grown, max(s.dueBytes()/quickPart, smallPart*s.writer.Snapshot().Bytes))
+		cheap := max(s.dueBytes()/cheapDivisor, cheapFactor*s.log.Snapshot().Bytes)
+		threshold = min(threshold, cheap)
 	}
 	entries := s.env.Config().SnapshotEntries
-	if s.asked || s.bytesSince >= grown || entries > 0 && s.entriesSince >= entries ||
-		s.crowded(grown) {
+	if s.requested || s.bytesSince >= threshold || entries > 0 && s.entriesSince >= entries ||
+		s.dueForMemory(threshold) {
 		return true
 	}
-	atRest := s.rests() && s.bytesSince >= grown/earlyPart
+	idle := s.idle() && s.bytesSince >= threshold/earlyDivisor
 	shrunk := s.shrunk()
-	markSnapshotAtRest.HitIf(atRest)
+	markSnapshotIdle.HitIf(idle)
 	markSnapshotShrunk.HitIf(shrunk)
-	return atRest || shrunk
+	return idle || shrunk
 }
 
 // dueBytes returns the WAL growth that triggers a snapshot of a small state. It is lower if the
 // disk has no space for segments of the configured size, so that the WAL stays within a few of the
 // smaller segments.
-func (s *snapshots) dueBytes() int64 {
-	if segment := s.writer.SegmentBytes(); segment < s.env.Config().SegmentBytes {
+func (s *snapshotter) dueBytes() int64 {
+	if segment := s.log.SegmentBytes(); segment < s.env.Config().SegmentBytes {
 		return min(s.env.Config().SnapshotBytes, 2*segment)
 	}
 	return s.env.Config().SnapshotBytes
 }
 
 // compactedSince reports whether a physical compaction has finished since the last snapshot.
-func (s *snapshots) compactedSince() bool {
-	return s.env.Machine().CompactRevision() > s.compacted && !s.env.Machine().Compacting()
+func (s *snapshotter) compactedSince() bool {
+	return s.env.Machine().CompactRevision() > s.compactRevision && !s.env.Machine().Compacting()
 }
 
 // shrunk reports whether a finished compaction has removed much of the last snapshot's content.
-func (s *snapshots) shrunk() bool {
-	had := s.writer.Snapshot().Bytes + s.outside
+func (s *snapshotter) shrunk() bool {
+	had := s.log.Snapshot().Bytes + s.outsideBytes
 	if !s.compactedSince() || had < s.dueBytes() {
 		return false
 	}
 	return s.storedBytes() <= had*shrunkPercent/100
 }
 
-var markSnapshotCrowded = mark.Rare("a snapshot is taken early, as a start may not have enough " +
+var markSnapshotLowMemory = mark.Rare("a snapshot is taken early, as a start may not have enough " +
 	"memory for the log after the last one")
 
-// crowded reports whether a snapshot is due early, because a restart may lack the memory to replay
-// the WAL. grown is the WAL growth that triggers a snapshot otherwise.
-func (s *snapshots) crowded(grown int64) bool {
-	is := s.bytesSince >= grown/earlyPart && s.lowOnMemory()
-	markSnapshotCrowded.HitIf(is)
-	return is
+// dueForMemory reports whether a snapshot is due early, because a restart may lack the memory to
+// replay the WAL. threshold is the WAL growth that triggers a snapshot otherwise.
+func (s *snapshotter) dueForMemory(threshold int64) bool {
+	due := s.bytesSince >= threshold/earlyDivisor && s.lowOnMemory()
+	markSnapshotLowMemory.HitIf(due)
+	return due
 }
 
 // renew takes a snapshot even if none is due. If nothing was applied since the latest snapshot, it
 // rewrites that one in place. It does nothing while a snapshot is being saved, received or backed
 // off, or while the member stops.
-func (s *snapshots) renew() {
-	if s.busy || s.env.Stopping() || s.receiving() || s.setback.holds(s.env.Now(), s.storedBytes) {
+func (s *snapshotter) renew() {
+	if s.busy || s.env.Stopping() || s.receiving() || s.backoff.active(s.env.Now(), s.storedBytes) {
 		return
 	}
 	s.take(true)
 }
 
-// take streams the published state to disk, in the background. again allows it to rewrite the
+// take streams the published state to disk, in the background. rewrite allows it to rewrite the
 // latest snapshot in place.
-func (s *snapshots) take(again bool) {
+func (s *snapshotter) take(rewrite bool) {
 	before := *s // restored in part if the snapshot fails
-	s.asked = false
+	s.requested = false
 	s.bytesBefore = s.bytesSince
 	view := s.views.AcquireView()
 	index, term := view.Applied()
-	latest := s.writer.Snapshot().Index
-	if index < latest || index == latest && !again || term == 0 {
+	latest := s.log.Snapshot().Index
+	if index < latest || index == latest && !rewrite || term == 0 {
 		view.Release()
 		return
 	}
@@ -304,10 +307,10 @@ func (s *snapshots) take(again bool) {
 	s.bytesSince = 0
 	s.entriesSince = 0
 	s.bytesAtTick = 0
-	s.compacted = view.CompactRevision()
-	s.outside = s.env.Machine().ValuesOutside()
-	s.whole = s.whole && !(s.values.allowed() && s.values.fit())
-	s.retention.makeRoom(s.past.roomWanted())
+	s.compactRevision = view.CompactRevision()
+	s.outsideBytes = s.env.Machine().ValuesOutside()
+	s.hasInlineValues = s.hasInlineValues && !(s.values.allowed() && s.values.withinLimit())
+	s.retention.reclaim(s.history.targetFreeBytes())
 
 	mark := wal.SnapshotMark{Index: index, Term: term, ConfState: view.ConfState()}
 	reader := s.env.Config().Limits.SnapshotOf(view) // holds its own reference to the view
@@ -318,46 +321,46 @@ func (s *snapshots) take(again bool) {
 
 // write writes a snapshot file on SnapshotLane and closes reader. Then it records the snapshot in
 // the WAL, or backs off.
-func (s *snapshots) write(
-	mark wal.SnapshotMark, reader *statemachine.SnapshotReader, before snapshots,
+func (s *snapshotter) write(
+	mark wal.SnapshotMark, reader *statemachine.SnapshotReader, before snapshotter,
 ) {
 	disk := s.ports.SnapshotDisk
 	files := s.values.files
-	makeRoom, madeRoom := s.past.room(s.past.roomWanted())
-	content := &careful{
-		content:   named{reader, files},
-		log:       s.writer,
+	reclaim, reclaimed := s.history.reclaimJob(s.history.targetFreeBytes())
+	content := &spaceGuard{
+		content:   syncingReader{reader, files},
+		log:       s.log,
 		snapshots: disk,
-		spare:     s.writer.SegmentBytes() / spareParts,
+		reserve:   s.log.SegmentBytes() / walReserveDivisor,
 	}
-	last := s.expectedBytes()
-	options := snapshotFiles(&s.env.Config().Limits)
-	options.Expected = s.writer.Snapshot().Bytes
+	expected := s.expectedBytes()
+	options := snapshotOptions(&s.env.Config().Limits)
+	options.Expected = s.log.Snapshot().Bytes
 	file := snapshot.NewWriter(disk, s.env.Config().Identity(), mark, content, options)
 	s.file = file
 
-	var size, room int64
+	var size, free int64
 	var err, broken error
-	begun := false
-	s.inSteps(func() (more bool) {
-		if !begun {
-			begun = true
-			err = makeRoom()
+	started := false
+	s.runSteps(func() (more bool) {
+		if !started {
+			started = true
+			err = reclaim()
 			if err == nil {
-				err = leastRoom(disk, last)
+				err = checkFreeSpace(disk, expected)
 			}
 		}
 		if err == nil {
 			size, err = file.Step()
 		}
 		if err != nil {
-			room = core.FreeBytes(disk)
+			free = core.FreeBytes(disk)
 			broken = files.Broken()
 		}
 		return size == 0 && err == nil
 	}, func() {
 		_ = reader.Close() // never fails
-		madeRoom()
+		reclaimed()
 		if s.env.Err() != nil {
 			return
 		}
@@ -367,23 +370,23 @@ func (s *snapshots) write(
 			return
 		}
 		if err != nil {
-			s.past.mayName(mark.Index, reader.Files())
-			s.putOff(before, room, err)
+			s.history.mayReference(mark.Index, reader.Files())
+			s.backOff(before, free, err)
 			return
 		}
-		s.setback = setback{}
+		s.backoff = backoff{}
 		s.env.Log(port.Info, "saved snapshot", "snapshot-index", mark.Index, "bytes", size)
-		s.mark(mark, size, reader.Files())
+		s.record(mark, size, reader.Files())
 	})
 }
 
 var markValuesBetweenSteps = mark.Rare("values are written between two steps of a snapshot")
 
-// inSteps runs step on SnapshotLane until it returns false or the member fails, and then calls
+// runSteps runs step on SnapshotLane until it returns false or the member fails, and then calls
 // done. Values can be written between two steps. All members take a snapshot at about the same
 // index: if values waited for its end, all followers would apply backpressure at once, and no write
 // could commit.
-func (s *snapshots) inSteps(step func() (more bool), done func()) {
+func (s *snapshotter) runSteps(step func() (more bool), done func()) {
 	var more bool
 	s.ports.SnapshotLane.Run(func() { more = step() }, func() {
 		if !more || s.env.Err() != nil {
@@ -391,27 +394,27 @@ func (s *snapshots) inSteps(step func() (more bool), done func()) {
 			return
 		}
 		markValuesBetweenSteps.HitIf(s.values.busy)
-		s.inSteps(step, done)
+		s.runSteps(step, done)
 	})
 }
 
 // abort discards a snapshot between whose steps the member has stopped. The lanes must have ended.
-func (s *snapshots) abort() error {
+func (s *snapshotter) abort() error {
 	if s.file == nil {
 		return nil
 	}
 	return s.file.Abort()
 }
 
-// mark records a durable snapshot, which references files, in the WAL. Then it releases the
+// record records a durable snapshot, which references files, in the WAL. Then it releases the
 // segments that the snapshot makes unnecessary.
-func (s *snapshots) mark(mark wal.SnapshotMark, size int64, files []uint32) {
-	latest := s.writer.Snapshot()
+func (s *snapshotter) record(mark wal.SnapshotMark, size int64, files []uint32) {
+	latest := s.log.Snapshot()
 	if mark.Index == latest.Index && mark.Term == latest.Term {
 		s.busy = false
 		s.rewritten = mark.Index
-		s.writer.SnapshotRewritten(size)
-		s.past.rewritten(size, files)
+		s.log.SnapshotRewritten(size)
+		s.history.rewritten(size, files)
 		return
 	}
 	if mark.Index <= latest.Index {
@@ -419,18 +422,15 @@ func (s *snapshots) mark(mark wal.SnapshotMark, size int64, files []uint32) {
 		s.env.Panicf("an own snapshot of entry %d comes after one of entry %d",
 			mark.Index, latest.Index)
 	}
-	s.writer.RecordSnapshot(mark, size, func() {
+	s.log.RecordSnapshot(mark, size, func() {
 		s.busy = false
-		s.past.add(core.SavedSnapshot{Index: mark.Index, Term: mark.Term, Bytes: size}, files)
+		s.history.add(core.SavedSnapshot{Index: mark.Index, Term: mark.Term, Bytes: size}, files)
 		s.retention.release()
-		s.retention.makeRoom(s.past.roomWanted())
+		s.retention.reclaim(s.history.targetFreeBytes())
 	})
 }
 
-// forget stops retaining a damaged old snapshot, and all snapshots before it.
-func (s *snapshots) forget(index uint64) { s.past.damaged = max(s.past.damaged, index) }
-
-// snapshotFiles returns the options for writing a snapshot file.
-func snapshotFiles(l *core.Limits) snapshot.Options {
+// snapshotOptions returns the options for writing a snapshot file.
+func snapshotOptions(l *core.Limits) snapshot.Options {
 	return snapshot.Options{BlockBytes: l.SnapshotBlockBytes, SyncBytes: l.SnapshotSyncBytes}
 }

@@ -1,12 +1,13 @@
 // Package space says whether a member has room to store more: memory to load its state again at
 // the next start, and disk for the next snapshot and the log. It only calculates; others measure.
-// All sizes are in bytes.
+// All sizes are in bytes. The rules for disks are in node/internal/diskspace.
 package space
 
 import (
-	"cmp"
 	"fmt"
 	"math"
+
+	"github.com/detcd/detcd/node/internal/diskspace"
 )
 
 // Unbounded is the limit of a process that has none.
@@ -37,9 +38,6 @@ const (
 	unmeasured = 10
 	// deletionBytes is about what the deletion of a key takes in memory until a compaction.
 	deletionBytes = 80
-	// againPart is the part of what is needed that there must be beside it, before a member that was
-	// short of it has enough again. Else the alarm would come and go.
-	againPart = 16
 )
 
 func withMargin(bytes int64) int64 { return bytes / 100 * (100 + unmeasured) }
@@ -74,26 +72,19 @@ func (l Limit) cleared(u *Use) int64 {
 	return withMargin(u.Memory + u.Reserve + deletionBytes*u.Keys + min(beside, l.Bytes/2))
 }
 
-// lacks says whether there is too little room. was says that the member was short before.
-func lacks(need, room int64, was bool) bool {
-	if was {
-		need += need / againPart
-	}
-	return need > room
-}
-
 // Shortage says how memory is short, and what to do; empty: it is not. was says that the member
 // was short of something before.
 func (l Limit) Shortage(u *Use, was bool) string {
 	if l.Bytes == Unbounded {
 		return ""
 	}
-	if need := l.cleared(u); lacks(need, l.Bytes, was) {
+	if need := l.cleared(u); diskspace.Lacks(need, l.Bytes, was) {
 		return fmt.Sprintf("memory: the keys and their history use %s, restarting and deleting "+
 			"them needs up to %s, and %s. Delete unneeded keys and compact, or give the member %s",
 			MiB(u.Memory), MiB(need), l, l.More)
 	}
-	if need := l.restart(u) + 2*u.Reserve; lacks(need, l.Bytes, was) { // in the state, and in the log
+	// The reserve counts twice: in the state, and in the WAL.
+	if need := l.restart(u) + 2*u.Reserve; diskspace.Lacks(need, l.Bytes, was) {
 		return fmt.Sprintf("memory: a restart needs %s, because the WAL has grown by %s since "+
 			"the last snapshot, and %s. The next snapshot resolves this; at this write rate, "+
 			"give the member %s", MiB(need), MiB(u.Log), l, l.More)
@@ -121,26 +112,22 @@ type Disks struct {
 // (statemachine/reserve.go). So much is kept back, in memory and on the disk: a restart has to fit,
 // too, when the reserve is used up.
 func (d *Disks) Reserve(l Limit) int64 {
-	return min(l.Bytes/32, (d.DataFree+d.Snapshot+d.Older+d.Log)/32, 64<<20)
+	return min(l.Bytes/32, diskspace.Disks(*d).Reserve())
 }
 
-// Shortage is Limit.Shortage for the disks. There must be room for the next snapshot, after which
-// the log before it goes, and for another file of the log until then. What goes as soon as room is
-// short counts as room: older snapshots, and the log that only other members may want.
+// Shortage is Limit.Shortage for the disks.
 func (d *Disks) Shortage(u *Use, was bool) string {
-	next := min(u.Stored, u.Snapshot+u.Log) // it does not repeat the values that lie in files
-	history := max(0, d.Log-u.Log-2*d.Segment)
-	say := func(what string, need, room int64) string {
-		if !lacks(need, room, was) {
-			return ""
-		}
-		return fmt.Sprintf("disk: %s %s, but only %s are free. Free disk space, or delete "+
-			"unneeded keys and compact", what, MiB(need), MiB(room))
+	sizes := diskspace.Sizes{Snapshot: u.Snapshot, Replay: u.Log, Stored: u.Stored}
+	s, low := diskspace.Disks(*d).Shortage(sizes, u.Reserve, was)
+	if !low {
+		return ""
 	}
-	if !d.Apart {
-		return say("the next snapshot and the WAL until then need",
-			next+d.Segment+2*u.Reserve, d.DataFree+d.Older+history)
-	}
-	return cmp.Or(say("the next snapshot needs", next+u.Reserve, d.DataFree+d.Older),
-		say("the WAL needs", d.Segment+u.Reserve, d.LogFree+history))
+	return fmt.Sprintf("disk: %s %s, but only %s are free. Free disk space, or delete "+
+		"unneeded keys and compact", purposes[s.For], MiB(s.Need), MiB(s.Available))
+}
+
+var purposes = [...]string{
+	diskspace.ForSnapshotAndWAL: "the next snapshot and the WAL until then need",
+	diskspace.ForSnapshot:       "the next snapshot needs",
+	diskspace.ForWAL:            "the WAL needs",
 }

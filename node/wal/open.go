@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -88,7 +89,7 @@ func (f *Found) Close() error {
 // new incarnation. Found must not be used after that.
 func (f *Found) Begin() (*Log, error) {
 	p := f.replay
-	l := &Log{disk: f.disk, id: f.id, leastSegmentBytes: roundUp(f.options.SegmentBytes / leastShare), segments: append(f.history, p.segments...), state: p.state,
+	l := &Log{disk: f.disk, id: f.id, leastSegmentBytes: roundUp(diskspace.MinSegment(f.options.SegmentBytes)), segments: append(f.history, p.segments...), state: p.state,
 		incarnation: p.incarnation, file: p.file, offset: p.end, syncedEnd: p.end, chain: p.chain, batch: p.batch, synced: p.synced,
 		readBytes: f.options.ReadBytes}
 	l.segmentBytes.Store(f.options.SegmentBytes)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -234,7 +235,7 @@ var (
 )
 
 // fit makes the file of a segment, of the usual size, or larger if the next batch needs it. If the disk has no room for the usual size, this
-// segment and those after it are smaller: a fourth of what there is room for, as snapshots and the next segment need room, too.
+// segment and those after it are smaller: see diskspace.ShrunkSegment.
 func (l *Log) fit(h *header, least, need int64) (port.File, error) {
 	for {
 		h.size, h.first = roundUp(max(l.segmentBytes.Load(), least)), 0
@@ -251,7 +252,7 @@ func (l *Log) fit(h *header, least, need int64) (port.File, error) {
 			return nil, errors.Join(err, e)
 		}
 		markSmallSegment.Hit()
-		l.segmentBytes.Store(max(room/largeShare, l.leastSegmentBytes))
+		l.segmentBytes.Store(diskspace.ShrunkSegment(room, l.leastSegmentBytes))
 	}
 }
 

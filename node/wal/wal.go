@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -104,9 +105,6 @@ type Options struct {
 	// NewNames has Begin call Log.Rename before it writes. So does a segment that has a new name.
 	NewNames bool
 }
-
-// A segment has at least 1/leastShare of SegmentBytes, however full the disk is.
-const leastShare = 64
 
 // Log is an open WAL. It is used by one caller at a time, except for the counters, which any goroutine may read.
 type Log struct {
@@ -292,7 +290,7 @@ func (l *Log) MakeRoom(bytes int64) error {
 	}
 	for l.removable(math.MaxUint64) {
 		room, err := l.disk.Room()
-		if err != nil || room >= bytes {
+		if err != nil || diskspace.Enough(room, bytes) {
 			return nil
 		}
 		markRoomMade.Hit()
@@ -304,7 +302,7 @@ func (l *Log) MakeRoom(bytes int64) error {
 }
 
 // giveWay makes room for a new segment.
-func (l *Log) giveWay(size int64) error { return l.MakeRoom(size + size/2) }
+func (l *Log) giveWay(size int64) error { return l.MakeRoom(diskspace.FreeForSegment(size)) }
 
 // removable says whether the oldest segment can go: it holds no entry after index, and a restart does not need it.
 func (l *Log) removable(index uint64) bool {

@@ -14,8 +14,9 @@
 //
 // # Left to other packages
 //
-// Package space computes whether space is low. Package call enforces the storage quota, and the
-// state machine rejects writes under the alarm. Package storage deletes files to free space.
+// Packages space and diskspace compute whether memory and disk space are low. Package call enforces
+// the storage quota, and the state machine rejects writes under the alarm. Package storage deletes
+// files to free space.
 //
 // # Concurrency
 //

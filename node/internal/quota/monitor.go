@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
@@ -145,11 +146,9 @@ func (m *SpaceMonitor) measure() {
 // measureDisks measures the free space and the size of the files. Unreadable files count as empty,
 // and unknown free space counts as enough. It blocks.
 func measureDisks(log walUsage, snapshots port.Disk) space.Disks {
-	d := space.Disks{DataFree: core.FreeBytes(snapshots), LogFree: core.FreeBytes(log)}
-	for _, free := range []*int64{&d.DataFree, &d.LogFree} {
-		if *free < 0 || *free > math.MaxInt64/2 { // sums must not overflow
-			*free = math.MaxInt64 / 2
-		}
+	d := space.Disks{
+		DataFree: diskspace.Bounded(core.FreeBytes(snapshots)),
+		LogFree:  diskspace.Bounded(core.FreeBytes(log)),
 	}
 	all, _ := snapshot.List(snapshots)
 	for _, info := range all {

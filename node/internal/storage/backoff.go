@@ -8,6 +8,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -82,57 +83,53 @@ func (s *snapshotter) backOff(before snapshotter, free int64, err error) {
 // megabytes converts bytes to MiB, rounding up.
 func megabytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
-// checkFreeSpace returns port.ErrNoSpace if d has no space for even half of a snapshot of the
-// expected size.
-func checkFreeSpace(d port.Disk, expected int64) error {
-	if free := core.FreeBytes(d); free >= 0 && free < expected/2 {
+// disks are the two disks of a member, which may be the same.
+type disks struct {
+	data core.Volume
+	wal  core.Volume
+}
+
+// free measures both disks. It blocks.
+func (d disks) free() diskspace.Free {
+	return diskspace.Free{Data: core.FreeBytes(d.data), WAL: core.FreeBytes(d.wal)}
+}
+
+// checkFreeSpace returns port.ErrNoSpace if a snapshot is not worth attempting. It blocks.
+func checkFreeSpace(d port.Disk, sizes diskspace.Sizes) error {
+	if free := core.FreeBytes(d); !sizes.CanBeginSnapshot(free) {
 		return fmt.Errorf("%d MB are left: %w", free>>20, port.ErrNoSpace)
 	}
 	return nil
 }
 
-const (
-	// walReserveDivisor sets the space that a snapshot leaves to the WAL, as a fraction of a
-	// segment. The WAL can continue in a smaller segment.
-	walReserveDivisor = 4
-	// checkIntervalBytes is how much of a snapshot is written between two checks of the free space.
-	checkIntervalBytes = 4 << 20
-)
+// guardedReader wraps the content of a snapshot. It fails before the snapshot takes the space that
+// the WAL needs.
+type guardedReader struct {
+	content io.Reader
+	disks   disks
+	sizes   diskspace.Sizes
 
-// sameDisk reports whether two disks with a and b free bytes are probably the same. Other writers
-// may change the free space between the two measurements.
-func sameDisk(a, b int64) bool { return a >= 0 && b >= 0 && max(a-b, b-a) <= checkIntervalBytes }
-
-// spaceGuard wraps the content of a snapshot. It fails before the snapshot takes the space that a
-// WAL on the same disk needs. If space is very low, each gets half of it: a small snapshot may be
-// enough to free more.
-type spaceGuard struct {
-	content   io.Reader
-	log       core.Volume
-	snapshots core.Volume
-	reserve   int64 // the bytes to leave to the WAL
+	guard     diskspace.Guard
+	started   bool // guard is set
 	offset    int64
-	nextCheck int64 // the offset at which to check the free space again
-	begun     bool
-	shared    bool // the WAL is on the snapshot's disk
+	nextCheck int64 // the offset at which to measure the disks again
 }
 
 // Read implements io.Reader.
-func (g *spaceGuard) Read(p []byte) (int, error) {
-	if !g.begun {
-		g.begun = true
-		log := core.FreeBytes(g.log)
-		g.shared = sameDisk(log, core.FreeBytes(g.snapshots))
-		g.reserve = min(g.reserve, log/2)
-	}
-	if g.shared && g.offset >= g.nextCheck {
-		g.nextCheck = g.offset + min(checkIntervalBytes, g.reserve)
-		if free := core.FreeBytes(g.log); free >= 0 && free < g.reserve {
+func (r *guardedReader) Read(p []byte) (int, error) {
+	if r.offset >= r.nextCheck {
+		free := r.disks.free()
+		if !r.started {
+			r.started = true
+			r.guard = diskspace.NewGuard(r.sizes, free)
+		}
+		r.nextCheck = r.offset + r.guard.Interval()
+		if !r.guard.Allows(free) {
 			return 0, fmt.Errorf("%d MB are left, and the WAL needs them: %w",
-				free>>20, port.ErrNoSpace)
+				free.WAL>>20, port.ErrNoSpace)
 		}
 	}
-	n, err := g.content.Read(p)
-	g.offset += int64(n)
+	n, err := r.content.Read(p)
+	r.offset += int64(n)
 	return n, err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/internal/state"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
@@ -113,7 +114,7 @@ func (c *collector) AfterApply(uint64) {
 	if old := c.history.firstUnread(); old != nil {
 		c.readFileList(old.SavedSnapshot)
 	} else {
-		c.reclaim(c.freeBytesWanted())
+		c.reclaim()
 	}
 	if pinned >= c.snapshotThreshold(len(cleanable) > 0) {
 		markSnapshotFreesFiles.Hit()
@@ -146,7 +147,7 @@ var markSnapshotFreesFiles = mark.New("a snapshot is due, as the last one keeps 
 // cost: at least its own size, and at least one full file. Less is enough for an idle member,
 // unless cleaning is about to make more files unreferenced.
 func (c *collector) snapshotThreshold(cleaning bool) int64 {
-	cost := c.snapshots.expectedBytes()
+	cost := c.snapshots.sizes().MinSnapshot()
 	if c.snapshots.idle() && !cleaning {
 		return max(c.idleGarbageBytes(), cost/earlyDivisor)
 	}
@@ -203,16 +204,9 @@ func (c *collector) remove(garbage []uint32) {
 	})
 }
 
-// sparseFile is a value file that is mostly garbage.
-type sparseFile struct {
-	number     uint32
-	liveBytes  int64 // the size of its live values
-	inSnapshot bool  // the latest snapshot references it, so it stays until the next snapshot
-}
-
 // cleanable returns the sparse files that may be cleaned now. The file that is still filling waits
 // until the member is idle, because new values are often replaced soon.
-func (c *collector) cleanable(sparse []values.File) (from []sparseFile) {
+func (c *collector) cleanable(sparse []values.File) (from []diskspace.Candidate) {
 	c.stuck = slices.DeleteFunc(c.stuck, func(s stuckFile) bool { return c.env.Now() >= s.until })
 	newest := c.values.newest()
 	for _, f := range sparse {
@@ -223,27 +217,11 @@ func (c *collector) cleanable(sparse []values.File) (from []sparseFile) {
 			return s.number == f.Number
 		})
 		if !waits && !stuck && c.values.mayWrite() {
-			from = append(from, sparseFile{f.Number, live, c.history.latestReferences(f.Number)})
-		}
-	}
-	return from
-}
-
-// selectBatch returns one batch of files whose copies fit in the free space. If the latest snapshot
-// references one of them, the batch leaves reserve bytes for the next snapshot. A free space of -1
-// is unknown, and counts as enough.
-func selectBatch(files []sparseFile, free, reserve int64) (from []uint32) {
-	var bytes, left int64
-	for _, f := range files {
-		leaves := left
-		if f.inSnapshot {
-			leaves = reserve
-		}
-		fits := free < 0 || bytes+f.liveBytes+fileOverheadBytes+leaves <= free
-		if bytes < valueBatchBytes && fits {
-			from = append(from, f.number)
-			bytes += f.liveBytes + fileOverheadBytes
-			left = leaves
+			from = append(from, diskspace.Candidate{
+				Number:     f.Number,
+				CopyBytes:  live + fileOverheadBytes,
+				InSnapshot: c.history.latestReferences(f.Number),
+			})
 		}
 	}
 	return from
@@ -257,30 +235,24 @@ var (
 		"one, for want of room")
 )
 
-// clean copies the live values out of some of the sparse files.
-//
-// snapshotFrees reports that a snapshot would free files. In that case the snapshot takes priority
-// as soon as space is low. Otherwise cleaning is the only way to free space, and leaves just what
-// the next snapshot needs. That size is uncertain: the WAL since the last snapshot may add much or
-// nothing, and a compaction may have removed any part. If only this uncertainty prevents cleaning,
-// clean requests a snapshot, which resolves it.
-func (c *collector) clean(sparse []sparseFile, snapshotFrees bool) {
+// clean copies the live values out of as many candidates as the free space allows. If it allows
+// none, clean may request a snapshot. snapshotFrees reports that a snapshot would free files.
+func (c *collector) clean(candidates []diskspace.Candidate, snapshotFrees bool) {
 	machine := c.machine.Machine
 	files := c.values.files
 	view := c.machine.Published()
-	disk := c.ports.SnapshotDisk
-	needed := c.snapshots.spaceNeeded()
-	target := c.history.targetFreeBytes()
-	var free, least, reserve int64
+	disks := c.snapshots.disks()
+	sizes := c.snapshots.sizes()
+	cleaning := diskspace.Cleaning{
+		Candidates:    candidates,
+		BatchBytes:    valueBatchBytes,
+		SnapshotFrees: snapshotFrees,
+	}
 	var from []uint32
+	var snapshotHelps bool
 	var moved copyResult
 	c.run(c.values.job("move values to another file", func() (err error) {
-		free = core.FreeBytes(disk)
-		least, reserve = needed(free)
-		if snapshotFrees {
-			reserve = max(reserve, target)
-		}
-		from = selectBatch(sparse, free, reserve)
+		from, snapshotHelps = diskspace.PlanCopies(cleaning, sizes, disks.free())
 		if len(from) > 0 {
 			moved, err = copyValues(files, view.Pieces(from...))
 		}
@@ -288,8 +260,8 @@ func (c *collector) clean(sparse []sparseFile, snapshotFrees bool) {
 	}, func() {
 		if len(from) == 0 {
 			markCleaningNoSpace.Hit()
-			mayFit := len(selectBatch(sparse, free, least)) > 0
-			if snapshotFrees || c.snapshots.compactedSince() || mayFit {
+			// A compaction may have removed any part of the latest snapshot.
+			if snapshotHelps || c.snapshots.compactedSince() {
 				c.snapshots.renew()
 			}
 			return
@@ -368,32 +340,21 @@ func (c *collector) readFileList(old core.SavedSnapshot) {
 	})
 }
 
-// freeBytesWanted returns how many bytes should be free, if an incoming snapshot or the space
-// monitor has found too few, and 0 otherwise. A local snapshot frees space for itself, but under
-// the NOSPACE alarm none may become due.
-func (c *collector) freeBytesWanted() int64 {
-	free := c.transfers.takeWantedFree()
-	if free > 0 {
-		return free + c.history.targetFreeBytes()
-	}
-	if c.lowOnSpace() {
-		return c.history.targetFreeBytes()
-	}
-	return 0
-}
-
-// reclaim deletes retained history, and then the WAL that is kept only for followers, until the
-// given number of bytes is free.
-func (c *collector) reclaim(free int64) {
-	if free <= 0 {
+// reclaim deletes retained history and old WAL segments, if an incoming snapshot or the space
+// monitor has found too little free space. Old snapshots are deleted first, as they are useless
+// without the WAL after them.
+func (c *collector) reclaim() {
+	ingest := c.transfers.takeWantedFree()
+	target := c.snapshots.sizes().TargetBetweenSnapshots(ingest, c.lowOnSpace())
+	if target == 0 {
 		return
 	}
-	remove, removed := c.history.reclaimJob(free)
+	remove, removed := c.history.reclaimJob(target)
 	// If a deletion fails, the next pass retries it and logs the error.
 	c.run(func() { _ = remove() }, func() {
 		removed()
 		if len(c.history.snapshots) < 2 && !c.env.Stopping() {
-			c.retention.reclaim(free)
+			c.retention.reclaim(target)
 		}
 	})
 }

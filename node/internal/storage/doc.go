@@ -23,7 +23,8 @@
 //
 // Package raftlog writes and deletes WAL segments. Packages snapshot, values and timeline define
 // the file formats, and package transfer the protocol between peers. Package integrity finds and
-// repairs damage. Package quota raises the NOSPACE alarm.
+// repairs damage. Package diskspace decides what may be written to a nearly full disk, and how much
+// must be deleted. Package quota raises the NOSPACE alarm.
 //
 // # Concurrency
 //

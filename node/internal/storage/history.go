@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
@@ -357,12 +358,6 @@ func (h *history) removeJob(others ...snapshot.Info) func() error {
 var markHistoryReclaimed = mark.Rare("a snapshot of the past gives way to a new one, for want of " +
 	"room on the disk")
 
-// targetFreeBytes returns the free space below which retained history and old WAL segments are
-// deleted. It is ample for the next snapshot and the next segments.
-func (h *history) targetFreeBytes() int64 {
-	return h.log.Snapshot().Bytes + h.log.Snapshot().Bytes/4 + 2*h.env.Config().SegmentBytes
-}
-
 // reclaimJob returns a blocking function that deletes old snapshots, oldest first, until need bytes
 // are free, and a function to call in the event loop afterwards. The latest snapshot stays. Value
 // files that only deleted snapshots reference count as free, because the collector deletes them
@@ -380,8 +375,8 @@ func (h *history) reclaimJob(need int64) (remove func() error, removed func()) {
 	}
 	remove = func() error {
 		for len(left) > 1 {
-			if free, err := disk.Room(); err != nil || free >= need {
-				return nil // unknown free space counts as enough
+			if diskspace.Enough(core.FreeBytes(disk), need) {
+				return nil
 			}
 			markHistoryReclaimed.Hit()
 			need -= frees[0]

@@ -5,6 +5,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/internal/state"
 	"github.com/detcd/detcd/node/port"
@@ -196,24 +197,19 @@ func (s *snapshotter) storedBytes() int64 {
 	return bytes
 }
 
-// expectedBytes estimates the size of the next snapshot, assuming the state has not grown much.
-func (s *snapshotter) expectedBytes() int64 { return min(s.log.Snapshot().Bytes, s.storedBytes()) }
-
-// spaceNeeded returns a blocking function that computes, from the disk's free space, how much the
-// next snapshot needs: least if the WAL since the last snapshot adds nothing to it, and most if all
-// of it does. Both include the space that the snapshot leaves to a WAL on the same disk.
-func (s *snapshotter) spaceNeeded() func(free int64) (least, most int64) {
-	log := s.log
-	spare := s.log.SegmentBytes() / walReserveDivisor
-	least := s.expectedBytes()
-	most := min(s.log.Snapshot().Bytes+s.bytesSince, s.storedBytes())
-	return func(free int64) (int64, int64) {
-		if !sameDisk(core.FreeBytes(log), free) {
-			return least, most
-		}
-		return least + min(least, spare), most + min(most, spare)
+// sizes returns the current inputs of the disk space rules.
+func (s *snapshotter) sizes() diskspace.Sizes {
+	return diskspace.Sizes{
+		Snapshot:    s.log.Snapshot().Bytes,
+		Replay:      s.replayBytes(),
+		Stored:      s.storedBytes(),
+		Segment:     s.log.SegmentBytes(),
+		FullSegment: s.env.Config().SegmentBytes,
 	}
 }
+
+// disks returns the member's disks, for measuring.
+func (s *snapshotter) disks() disks { return disks{data: s.ports.SnapshotDisk, wal: s.log} }
 
 var (
 	markSnapshotShrunk = mark.Rare("a snapshot is taken, as a compaction has removed much of " +
@@ -245,14 +241,10 @@ func (s *snapshotter) due() bool {
 	return idle || shrunk
 }
 
-// dueBytes returns the WAL growth that triggers a snapshot of a small state. It is lower if the
-// disk has no space for segments of the configured size, so that the WAL stays within a few of the
-// smaller segments.
+// dueBytes returns the WAL growth that triggers a snapshot of a small state.
 func (s *snapshotter) dueBytes() int64 {
-	if segment := s.log.SegmentBytes(); segment < s.env.Config().SegmentBytes {
-		return min(s.env.Config().SnapshotBytes, 2*segment)
-	}
-	return s.env.Config().SnapshotBytes
+	c := s.env.Config()
+	return diskspace.SnapshotInterval(c.SnapshotBytes, s.log.SegmentBytes(), c.SegmentBytes)
 }
 
 // compactedSince reports whether a physical compaction has finished since the last snapshot.
@@ -310,7 +302,7 @@ func (s *snapshotter) take(rewrite bool) {
 	s.compactRevision = view.CompactRevision()
 	s.outsideBytes = s.env.Machine().ValuesOutside()
 	s.hasInlineValues = s.hasInlineValues && !(s.values.allowed() && s.values.withinLimit())
-	s.retention.reclaim(s.history.targetFreeBytes())
+	s.retention.reclaim(s.sizes().Target())
 
 	mark := wal.SnapshotMark{Index: index, Term: term, ConfState: view.ConfState()}
 	reader := s.env.Config().Limits.SnapshotOf(view) // holds its own reference to the view
@@ -326,14 +318,9 @@ func (s *snapshotter) write(
 ) {
 	disk := s.ports.SnapshotDisk
 	files := s.values.files
-	reclaim, reclaimed := s.history.reclaimJob(s.history.targetFreeBytes())
-	content := &spaceGuard{
-		content:   syncingReader{reader, files},
-		log:       s.log,
-		snapshots: disk,
-		reserve:   s.log.SegmentBytes() / walReserveDivisor,
-	}
-	expected := s.expectedBytes()
+	sizes := s.sizes()
+	reclaim, reclaimed := s.history.reclaimJob(sizes.Target())
+	content := &guardedReader{content: syncingReader{reader, files}, disks: s.disks(), sizes: sizes}
 	options := snapshotOptions(&s.env.Config().Limits)
 	options.Expected = s.log.Snapshot().Bytes
 	file := snapshot.NewWriter(disk, s.env.Config().Identity(), mark, content, options)
@@ -347,7 +334,7 @@ func (s *snapshotter) write(
 			started = true
 			err = reclaim()
 			if err == nil {
-				err = checkFreeSpace(disk, expected)
+				err = checkFreeSpace(disk, sizes)
 			}
 		}
 		if err == nil {
@@ -426,7 +413,7 @@ func (s *snapshotter) record(mark wal.SnapshotMark, size int64, files []uint32) 
 		s.busy = false
 		s.history.add(core.SavedSnapshot{Index: mark.Index, Term: mark.Term, Bytes: size}, files)
 		s.retention.release()
-		s.retention.reclaim(s.history.targetFreeBytes())
+		s.retention.reclaim(s.sizes().Target())
 	})
 }
 

@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"math"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
@@ -192,11 +192,9 @@ func (t *Transfers) Begin(o *transfer.Offer) transfer.Intake {
 	}
 }
 
-// NoRoom implements transfer.Follower. The size of a state is unknown until it has arrived. So each
-// attempt should find twice the free space of the previous one, and little more retained history
-// is deleted than necessary.
+// NoRoom implements transfer.Follower. It asks the collector to free space for the next attempt.
 func (t *Transfers) NoRoom(failed transfer.Intake) {
-	t.wantedFree = 2 * min(max(1, failed.(*ingest).freeAtStart), math.MaxInt64/4)
+	t.wantedFree = diskspace.IngestRetry(failed.(*ingest).freeAtStart)
 }
 
 var markArrivedUnused = mark.Rare("a snapshot is received whole, and raft has no use for " +

@@ -1,0 +1,67 @@
+package diskspace
+
+// Disks is a measurement of a member's disks and files. It has the fields of space.Disks.
+type Disks struct {
+	// DataFree and LogFree are the Bounded free space for snapshots and for the WAL.
+	DataFree, LogFree int64
+	// Apart reports that the WAL has a disk of its own.
+	Apart bool
+	// Snapshot is the size of the latest snapshot, and Older of all snapshots before it.
+	Snapshot, Older int64
+	// Log is the size of all WAL segments, and Segment of the last one.
+	Log, Segment int64
+}
+
+// Purpose says what space is needed for.
+type Purpose int
+
+const (
+	// ForSnapshotAndWAL is the need of a disk that holds both.
+	ForSnapshotAndWAL Purpose = iota
+	// ForSnapshot is the need of the data disk, if the WAL has a disk of its own.
+	ForSnapshot
+	// ForWAL is the need of that disk.
+	ForWAL
+)
+
+// Shortage is a reason to raise the NOSPACE alarm.
+type Shortage struct {
+	For Purpose
+	// Need is the space that must be available.
+	Need int64
+	// Available is the space that is free or reclaimable.
+	Available int64
+}
+
+// Reserve returns how much the disks allow to be stored under the alarm.
+func (d Disks) Reserve() int64 { return min((d.DataFree+d.Snapshot+d.Older+d.Log)/32, 64<<20) }
+
+// Shortage reports whether the member is low on disk space, and why. The segment sizes in s are not
+// used. reserve is the alarm's reserve, and wasLow the result of the previous check.
+func (d Disks) Shortage(s Sizes, reserve int64, wasLow bool) (_ Shortage, low bool) {
+	oldWAL := max(0, d.Log-s.Replay-2*d.Segment)
+	data := Shortage{For: ForSnapshot, Need: s.MaxSnapshot() + reserve}
+	data.Available = d.DataFree + d.Older
+	wal := Shortage{For: ForWAL, Need: d.Segment + reserve, Available: d.LogFree + oldWAL}
+	if !d.Apart {
+		data.For = ForSnapshotAndWAL
+		data.Need += wal.Need
+		data.Available += oldWAL
+	}
+	if Lacks(data.Need, data.Available, wasLow) {
+		return data, true
+	}
+	if d.Apart && Lacks(wal.Need, wal.Available, wasLow) {
+		return wal, true
+	}
+	return Shortage{}, false
+}
+
+// Lacks reports whether too little is available for the alarm to be off. wasLow is the result of
+// the previous check. Memory is judged in the same way, because it shares the alarm.
+func Lacks(need, available int64, wasLow bool) bool {
+	if wasLow {
+		need += need / 16
+	}
+	return need > available
+}

@@ -52,7 +52,7 @@ func (m *Member) listTasks() tasks {
 		store.Transfers,
 		m.compactionHashes,
 		store.Compactions, // after offers: a view that is in use holds on to what is to be removed
-		store.Past,
+		store.History,
 		m.shipper,
 		m.shadow,
 		m.sourceReads,

@@ -61,7 +61,7 @@ type Hooks struct {
 // Tasks are the background tasks of Storage. The event loop decides their order.
 type Tasks struct {
 	Offers, Transfers, Compactions, Collector, Snapshots, Values core.Applier
-	Past, Retention, Budget, FileNames                           core.Task
+	History, Retention, Budget, FileNames                        core.Task
 }
 
 // Storage owns a member's snapshots and value files, and decides how much of the WAL is retained.
@@ -159,7 +159,7 @@ func (s *Storage) Tasks() Tasks {
 		Collector:   &s.collector,
 		Snapshots:   &s.snapshots,
 		Values:      &s.values,
-		Past:        &s.history,
+		History:     &s.history,
 		Retention:   &s.retention,
 		Budget:      &s.budget,
 		FileNames:   &s.fileNames,

@@ -71,6 +71,12 @@
 //
 // # One disk or two
 //
-// The alarm is told whether the WAL has a disk of its own (Disks.Apart). The other rules infer it
-// from the free space of the two.
+// Disks.Apart is the only statement of whether the WAL has a disk of its own, and only the alarm
+// needs it, to add up needs and reclaimable data. It is never inferred: two measurements of one
+// disk can differ widely while a large file is being deleted.
+//
+// All other rules hold for both layouts. A snapshot is abandoned only if both disks are below the
+// WAL's reserve, and copies are planned by that same rule. So the WAL is protected even if a member
+// has no space monitor, or if its WAL directory turns out to be on the data disk. The price is that
+// two separate disks are treated as one while both are nearly full.
 package diskspace

@@ -13,10 +13,16 @@ type Free struct {
 	WAL int64
 }
 
-// shared reports whether both are probably one disk. Other writers may change the free space
-// between the two measurements.
-func (f Free) shared() bool {
-	return f.Data >= 0 && f.WAL >= 0 && max(f.Data-f.WAL, f.WAL-f.Data) <= checkBytes
+// after returns the free space once bytes were written to the data disk. It assumes the worst case,
+// in which that disk holds the WAL too.
+func (f Free) after(bytes int64) Free {
+	if f.Data != Unknown {
+		f.Data = max(0, f.Data-bytes)
+	}
+	if f.WAL != Unknown {
+		f.WAL = max(0, f.WAL-bytes)
+	}
+	return f
 }
 
 // Enough reports whether a disk with the given free space has the wanted bytes.

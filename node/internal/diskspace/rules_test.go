@@ -81,6 +81,9 @@ func TestGuard(t *testing.T) {
 		{"less than half is left", oneDisk(6 * mb), oneDisk(3*mb - 1), false, 3 * mb},
 		{"a full data disk", Free{200 * mb, 900 * mb}, Free{0, 900 * mb}, true, 4 * mb},
 		{"a full WAL disk", Free{900 * mb, 70 * mb}, Free{800 * mb, 0}, true, 4 * mb},
+		{"two full disks", Free{900 * mb, 70 * mb}, Free{mb, 6 * mb}, false, 4 * mb},
+		{"one disk that is deleting a segment", Free{200 * mb, 264 * mb}, oneDisk(15 * mb),
+			false, 4 * mb},
 		{"unknown from the start", oneDisk(Unknown), oneDisk(Unknown), true, 4 * mb},
 		{"unknown later", oneDisk(200 * mb), oneDisk(Unknown), true, 4 * mb},
 	} {

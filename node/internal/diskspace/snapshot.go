@@ -55,10 +55,7 @@ type Guard struct {
 
 // NewGuard returns the guard for a snapshot that begins with the given free space.
 func NewGuard(s Sizes, free Free) Guard {
-	if !free.shared() {
-		return Guard{}
-	}
-	return Guard{reserve: min(walReserve(s), free.WAL/2)}
+	return Guard{reserve: min(s.Segment/4, max(0, free.WAL)/2)}
 }
 
 // Interval returns how much of the snapshot may be written between two calls of Allows.
@@ -69,16 +66,15 @@ func (g Guard) Interval() int64 {
 	return min(checkBytes, g.reserve)
 }
 
-// Allows reports whether the snapshot may continue.
-func (g Guard) Allows(free Free) bool { return Enough(free.WAL, g.reserve) }
-
-func walReserve(s Sizes) int64 { return s.Segment / 4 }
+// Allows reports whether the snapshot may continue. If either disk has the reserve, the WAL has it
+// too, or is on another disk and would gain nothing from abandoning the snapshot.
+func (g Guard) Allows(free Free) bool {
+	return Enough(free.WAL, g.reserve) || Enough(free.Data, g.reserve)
+}
 
 // snapshotFits reports whether a snapshot of the given size can be written completely, after used
 // more bytes were written to the data disk.
 func snapshotFits(s Sizes, free Free, used, size int64) bool {
-	if free.shared() {
-		size += min(size, walReserve(s))
-	}
-	return Enough(free.Data, used+size)
+	guard := NewGuard(s, free.after(used))
+	return Enough(free.Data, used+size) && guard.Allows(free.after(used+size))
 }

@@ -52,9 +52,11 @@
 //
 // Reclaimable data:
 //
-//   - The target is 1.25 times the latest snapshot, as the state may have grown, and 2 segments for
-//     the WAL until the next snapshot is recorded (Sizes.Target). It is reclaimed before and after
-//     each snapshot, and while the member is low on space.
+//   - The target is the largest possible snapshot, so that the space which the alarm counts as free
+//     is really freed. It is at least 1.25 times the latest snapshot, as the state may grow before
+//     the next check. It includes 2 segments for the WAL until the next snapshot is recorded
+//     (Sizes.Target). It is reclaimed before and after each snapshot, and while the member is low
+//     on space.
 //   - The size of a snapshot from the leader is unknown until it has arrived. If one does not fit,
 //     the next attempt gets 2 times the free space, in addition to the target. So few attempts are
 //     needed, and little more is deleted than necessary (IngestRetry).

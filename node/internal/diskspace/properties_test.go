@@ -114,7 +114,7 @@ func TestProperty_AlarmPrecedesAFailedSnapshot(t *testing.T) {
 			return
 		}
 		reserve := m.disks().Reserve()
-		m.reclaim(Bounded(Unknown))
+		m.reclaim(m.sizes.Target())
 		if !m.writeSnapshot(m.sizes.MaxSnapshot()) {
 			t.Fatalf("no alarm, but the snapshot fails: %+v", m)
 		}

@@ -22,6 +22,8 @@ func oneDisk(free int64) Free { return Free{Data: free, WAL: free} }
 func TestMargins(t *testing.T) {
 	compacted := sizes
 	compacted.Stored = 30 * mb
+	grown := sizes
+	grown.Replay = 90 * mb
 	for _, c := range []struct {
 		name      string
 		got, want int64
@@ -38,6 +40,7 @@ func TestMargins(t *testing.T) {
 		{"smallest snapshot after a compaction", compacted.MinSnapshot(), 30 * mb},
 		{"largest snapshot after a compaction", compacted.MaxSnapshot(), 30 * mb},
 		{"target", sizes.Target(), 253 * mb},
+		{"target for a grown state", grown.Target(), 318 * mb},
 		{"no target between snapshots", sizes.TargetBetweenSnapshots(0, false), 0},
 		{"target when low", sizes.TargetBetweenSnapshots(0, true), 253 * mb},
 		{"target after an ingest", sizes.TargetBetweenSnapshots(7*mb, false), 260 * mb},

@@ -27,7 +27,9 @@ func (s Sizes) MaxSnapshot() int64 { return min(s.Snapshot+s.Replay, s.Stored) }
 func (s Sizes) CanBeginSnapshot(free int64) bool { return Enough(free, s.MinSnapshot()/2) }
 
 // Target returns the free space below which reclaimable data is deleted for the next snapshot.
-func (s Sizes) Target() int64 { return s.Snapshot + s.Snapshot/4 + 2*s.FullSegment }
+func (s Sizes) Target() int64 {
+	return max(s.Snapshot+s.Snapshot/4, s.MaxSnapshot()) + 2*s.FullSegment
+}
 
 // TargetBetweenSnapshots returns the free space below which reclaimable data is deleted while no
 // snapshot is being written, or 0. ingest is the result of IngestRetry if a snapshot from the

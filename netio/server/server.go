@@ -30,6 +30,7 @@ import (
 	"github.com/detcd/detcd/netio/door/services"
 	"github.com/detcd/detcd/netio/driver"
 	"github.com/detcd/detcd/netio/etcddir"
+	"github.com/detcd/detcd/netio/internal/volume"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/netio/server/metrics"
@@ -254,7 +255,7 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 		Observer: s.metrics.Observer(self, logger, s.tracer, trouble{s: s, repair: s.start.Healing()}),
 		Joined:   func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.start.Means.Scratch,
 		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit,
-			Apart: s.config.WALDir != ""},
+			Apart: volume.Separate(s.start.Dir.LogPath(), s.start.Dir.SnapshotPath())},
 		Serves: s.isReady, Backup: s.backupPorts(), Follow: s.followPorts(),
 		RaiseDirFormat: s.raiseDirFormat,
 	}

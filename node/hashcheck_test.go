@@ -188,3 +188,16 @@ func TestComparison_OfTheHistory(t *testing.T) {
 		c.until("the member whose history differs has ended", func() bool { return c.ended(wrong) })
 	}
 }
+
+// A leader that differs halts once its alarm is answered. Another halt answers that alarm too.
+func TestComparison_ALeaderThatDiffersHaltsOnce(t *testing.T) {
+	c := compared(t, 3)
+	c.mishear(1)
+	c.elect(2).apply(put("misheard", 0))
+	l := c.elect(1)
+	c.until("it proposes the alarm", func() bool { return l.member.Status().PendingProposals > 0 })
+	l.turn(func() { l.member.Dismissed(2) })
+	if !errors.Is(l.failed, ErrRemoved) || !errors.Is(l.member.Status().Failed, ErrRemoved) {
+		t.Errorf("the member halted again, with %v", l.failed)
+	}
+}

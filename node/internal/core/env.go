@@ -169,8 +169,12 @@ func (e *Env) Fail(err error) {
 	e.Halt(err)
 }
 
-// Halt stops the member permanently, and fails its pending requests. err must not be nil.
+// Halt stops the member permanently, and fails its pending requests. err must not be nil. Only the
+// first call counts: the callback of a failed request may call Halt again.
 func (e *Env) Halt(err error) {
+	if e.err != nil {
+		return
+	}
 	e.err = err
 	e.onHalt(err)
 }

@@ -58,11 +58,9 @@ type Formats struct {
 	handshakes map[port.MemberID]port.Formats // looked up, never ranged over
 	// proposed is the version that this leader is proposing in its term, or 0.
 	proposed format.Version
-	// logged is the newest version of an unapplied entry, or of a received snapshot that is not
-	// installed yet. It is 0 if none was newer than the cluster's version.
-	logged format.Version
-	// loggedIndex is the index at which that version first appears.
-	loggedIndex uint64
+	// upgrades are those in the log, or in a received snapshot, that were newer than the cluster's
+	// version when they arrived. They are in ascending order.
+	upgrades []upgrade
 	// replayed is the log's newest version at startup. An upgrade up to it is WAL replay, and is
 	// not reported again. The commit index cannot decide that, because it is persisted lazily.
 	replayed format.Version
@@ -75,6 +73,12 @@ type Formats struct {
 	announced port.Formats
 }
 
+// upgrade is a format version, and the index at which it first appears in the log.
+type upgrade struct {
+	version format.Version
+	index   uint64
+}
+
 // NewFormats returns the task that upgrades the cluster's format version.
 func NewFormats(env *core.Env, ports *Ports, p core.Proposer) *Formats {
 	return &Formats{env: env, ports: ports, propose: p.ProposeFormat}
@@ -85,7 +89,7 @@ func NewFormats(env *core.Env, ports *Ports, p core.Proposer) *Formats {
 func (f *Formats) Recover(entries []*raftpb.Entry) {
 	f.Announce()
 	f.NoteEntries(entries)
-	f.replayed = f.logged
+	f.replayed = f.logged()
 }
 
 // ExpectRemoval keeps a member that is about to be removed from holding up an upgrade.
@@ -165,20 +169,18 @@ func (f *Formats) NoteEntries(entries []*raftpb.Entry) {
 	if len(entries) == 0 {
 		return
 	}
-	if f.logged != 0 && entries[0].GetIndex() <= f.loggedIndex {
-		// The entry with the upgrade is overwritten.
+	overwritten := func(u upgrade) bool { return u.index >= entries[0].GetIndex() }
+	if i := slices.IndexFunc(f.upgrades, overwritten); i >= 0 {
 		markUpgradeOverwritten.Hit()
-		f.logged = 0
-		f.loggedIndex = 0
-		f.replayed = 0
+		f.upgrades = f.upgrades[:i]
+		f.replayed = min(f.replayed, f.logged())
 	}
 	for _, e := range entries {
 		if e.GetType() != raftpb.EntryNormal {
 			continue // the upgrade is a normal entry, and precedes all others of its version
 		}
-		if n := statemachine.Needs(e.GetData()); n > max(f.env.Machine().Format(), f.logged) {
-			f.logged = n
-			f.loggedIndex = e.GetIndex()
+		if n := statemachine.Needs(e.GetData()); n > max(f.env.Machine().Format(), f.logged()) {
+			f.upgrades = append(f.upgrades, upgrade{version: n, index: e.GetIndex()})
 		}
 	}
 	f.Announce()
@@ -186,21 +188,27 @@ func (f *Formats) NoteEntries(entries []*raftpb.Entry) {
 
 // NoteSnapshot records the format version of a snapshot that replaces the whole log.
 func (f *Formats) NoteSnapshot(version format.Version, index uint64) {
-	f.logged = 0
-	f.loggedIndex = 0
+	f.upgrades = nil
 	if version > f.env.Machine().Format() {
 		markUpgradeInSnapshot.Hit()
-		f.logged = version
-		f.loggedIndex = index
+		f.upgrades = []upgrade{{version: version, index: index}}
 	}
 	f.Announce()
+}
+
+// logged returns the newest version in f.upgrades, or 0.
+func (f *Formats) logged() format.Version {
+	if len(f.upgrades) == 0 {
+		return 0
+	}
+	return f.upgrades[len(f.upgrades)-1].version
 }
 
 // Announce tells the network which versions this member reads, and which one its peers must read.
 func (f *Formats) Announce() {
 	formats := port.Formats{
 		Reads: format.Range{Oldest: format.Oldest, Newest: f.env.Config().KnownFormat},
-		Needs: max(f.env.Machine().Format(), f.logged, f.proposed),
+		Needs: max(f.env.Machine().Format(), f.logged(), f.proposed),
 	}
 	if formats != f.announced {
 		f.announced = formats

@@ -49,6 +49,8 @@ type seat struct {
 	refused, unsynced error
 	// valuesMost is how many bytes of files of values the disk has room for; 0: any.
 	valuesMost int64
+	// walFree, unless 0, is the free space that the WAL sees, as if it had a disk of its own.
+	walFree int64
 	// size is how many bytes the disk has room for in all; 0: any. Only the log may go beyond it.
 	size    int64
 	member  *Member        // nil: it is down
@@ -161,6 +163,9 @@ func (s *seat) tryOpen() error {
 	s.c.lives++
 	config.Life = s.c.lives
 	ports := s.ports()
+	if s.walFree > 0 {
+		ports.WALDisk = smallDisk{ports.WALDisk, s.walFree}
+	}
 	if b := s.c.bucket; b != nil {
 		ports.Backup = &BackupPorts{Bucket: b,
 			LogLane: b.Lane(s.host, "log"), BaseLane: b.Lane(s.host, "bases"),

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/node/port"
 )
 
 // The state has doubled since the last snapshot. The next one fits only if history is deleted.
@@ -30,5 +32,38 @@ func TestSnapshot_ReclaimsSpaceForAGrownState(t *testing.T) {
 	if status := s.member.Status(); status.SnapshotIndex == before || status.SnapshotsFailed > 0 {
 		t.Errorf("the snapshot is at %d after %d failures, and %d bytes are free",
 			status.SnapshotIndex, status.SnapshotsFailed, s.room())
+	}
+}
+
+// smallDisk is a disk whose free space is fixed.
+type smallDisk struct {
+	port.Disk
+	free int64
+}
+
+func (d smallDisk) Room() (int64, error) { return d.free, nil }
+
+// The WAL has a disk of its own, with space for many segments but not for a snapshot.
+func TestSnapshot_ReclaimsNoWALWhileTheDataDiskHasSpace(t *testing.T) {
+	const segmentBytes = 8 << 10
+	c := newCluster(t, 1, func(c *Config) {
+		c.SegmentBytes = segmentBytes
+		c.RetainLog = Retained{For: time.Hour}
+	})
+	s := c.leader().raised()
+	for i := range 1000 {
+		s.apply(putValue(fmt.Sprint("k", i), incompressible(i, 90)))
+	}
+	s.kill()
+	s.walFree = 8 * segmentBytes
+	s.open()
+	c.leader()
+
+	s.save()
+	if s.bytesOf("snap-") <= s.walFree {
+		t.Fatalf("the snapshot has only %d bytes", s.bytesOf("snap-"))
+	}
+	if before := s.member.log.Segments()[0].Before; before > 0 {
+		t.Errorf("the retained history up to entry %d was deleted", before)
 	}
 }

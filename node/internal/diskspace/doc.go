@@ -79,6 +79,7 @@
 //
 // All other rules hold for both layouts. A snapshot is abandoned only if both disks are below the
 // WAL's reserve, and copies are planned by that same rule. So the WAL is protected even if a member
-// has no space monitor, or if its WAL directory turns out to be on the data disk. The price is that
-// two separate disks are treated as one while both are nearly full.
+// has no space monitor, or if its WAL directory turns out to be on the data disk. Likewise, old
+// segments are deleted for a snapshot only if both disks are below the target (WALTarget). The
+// price is that two separate disks are treated as one while both are nearly full.
 package diskspace

@@ -77,6 +77,7 @@ func (m *member) reclaim(target int64) {
 	m.oldSnapshots -= bytes
 	m.useData(-bytes)
 
+	target = WALTarget(target, m.sizes.FullSegment, m.free.Data)
 	bytes = min(m.oldWAL, max(0, target-m.free.WAL))
 	m.oldWAL -= bytes
 	m.free.WAL += bytes

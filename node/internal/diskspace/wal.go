@@ -3,6 +3,15 @@ package diskspace
 // FreeForSegment returns how much space the WAL reclaims before it creates a segment.
 func FreeForSegment(size int64) int64 { return size + size/2 }
 
+// WALTarget returns the free space below which old segments are deleted on the way to a target from
+// Sizes. If the data disk has that target, segments are deleted only for the WAL's part of it.
+func WALTarget(target, fullSegment, dataFree int64) int64 {
+	if Enough(dataFree, target) {
+		return min(target, 2*fullSegment)
+	}
+	return target
+}
+
 // MinSegment returns the size below which segments never shrink.
 func MinSegment(configured int64) int64 { return configured / 64 }
 

@@ -65,11 +65,11 @@ func (l *Log) ReleaseOldest(what string, index uint64, done func(more bool)) {
 	}, func() { done(more) })
 }
 
-// MakeRoom deletes segments that a restart does not need, until the disk has this many free bytes
-// or no such segment is left.
-func (l *Log) MakeRoom(bytes int64, done func()) {
+// MakeRoom deletes segments that a restart does not need, until the disk has the wanted free bytes
+// or no such segment is left. wanted is called on the WAL lane, and may block.
+func (l *Log) MakeRoom(wanted func() int64, done func()) {
 	l.runOnWAL("free disk space for a snapshot", func() error {
-		return l.wal.MakeRoom(bytes)
+		return l.wal.MakeRoom(wanted())
 	}, done)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/transfer"
@@ -35,6 +36,7 @@ const (
 type retention struct {
 	core.NopTask
 	env     *core.Env
+	ports   *Ports
 	log     *raftlog.Log
 	history *history
 	// awaited returns the indexes of the sent snapshots after which followers will need the WAL.
@@ -215,7 +217,11 @@ func (r *retention) trackFollowers() {
 // space.
 func (r *retention) compactToFirstSegment() { r.log.Compact(r.log.Segments()[0].Before) }
 
-// reclaim deletes segments that a restart does not need, until the given number of bytes is free.
-func (r *retention) reclaim(bytes int64) {
-	r.log.MakeRoom(bytes, r.compactToFirstSegment)
+// reclaim deletes segments that a restart does not need, as far as that helps to reach a target of
+// free bytes.
+func (r *retention) reclaim(target int64) {
+	disk := r.ports.SnapshotDisk
+	segment := r.env.Config().SegmentBytes
+	wanted := func() int64 { return diskspace.WALTarget(target, segment, core.FreeBytes(disk)) }
+	r.log.MakeRoom(wanted, r.compactToFirstSegment)
 }

@@ -111,6 +111,7 @@ func New(
 	}
 	s.retention = retention{
 		env:             env,
+		ports:           ports,
 		log:             log,
 		history:         &s.history,
 		awaited:         s.transfers.awaited,

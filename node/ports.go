@@ -19,8 +19,8 @@ type Ports struct {
 	RaiseDirFormat func() error
 	// FreeMemory gives memory that the process does not use back to the system, in its own time. It does not block. Nil: there is nothing to give back.
 	FreeMemory func()
-	// Joined is called once, in a turn, when the member may serve clients (joining.go). Nil: the
-	// member does not publish itself, and claims no vote.
+	// Joined is called once, in a turn, when the member may serve clients (membership.Startup). Nil:
+	// the member does not publish itself, and claims no vote.
 	Joined func()
 	// Serves says whether clients have been let in since, which may take further checks. Until then
 	// the member claims no vote. Nil: they are let in at once.
@@ -28,7 +28,8 @@ type Ports struct {
 	// TokenKey makes a key for tokens that nobody can guess (tokenkeys.go). Nil: as leader, this
 	// member leaves the key of a restored cluster as it is, and nobody joins.
 	TokenKey func() string
-	// Space is what the member finds out with whether it has room (shortage.go). Nil: it always has.
+	// Space is what the member finds out with whether it has room (quota.SpaceMonitor). Nil: it
+	// always has.
 	Space *SpacePorts
 	// LogFits and StateFits are told during a start how many bytes of memory the log after the snapshot
 	// takes so far, and then the state. An error of theirs refuses the start. Nil: all fits.

@@ -1,7 +1,7 @@
 package node
 
 // endOfTurn are the steps at the end of a turn, each with the reason for its place. A newborn has an
-// end of its own (newborn.endTurn).
+// end of its own (Bootstrap.EndTurn).
 var endOfTurn = []func(*Member){
 	// Before the proposals: its checkpoints go into this turn's batches.
 	func(m *Member) { m.leaseLeader.ResetCheckpoints() },
@@ -10,7 +10,7 @@ var endOfTurn = []func(*Member){
 	// Before raft: one Ready then takes all requests of the turn. After it they would wait for the
 	// next turn, which nobody has asked for.
 	func(m *Member) { m.proposals.Flush() },
-	// Before leases.prove: a leader's own questions are proved in the same round as the others'.
+	// Before ConfirmLeadership: a leader's own requests are confirmed in the others' round.
 	func(m *Member) { m.leaseClient.Flush() },
 	// Before the reads: the proof is a read, and joins this turn's round.
 	func(m *Member) { m.leaseLeader.ConfirmLeadership() },

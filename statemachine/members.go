@@ -86,7 +86,8 @@ func (m *Machine) learners() (n uint64) {
 }
 
 // awaited says whether somebody votes who has never proposed anything, as each member does when it starts. Such a one may have no log yet, and it gets one by the word of a
-// majority without it (package node, vouch.go). With two of them there might be none. etcd refuses only some of these changes, and only if it is to be strict.
+// majority without it (see membership.Admission). With two of them there might be none. etcd
+// refuses only some of these changes, and only if it is to be strict.
 func (m *Machine) awaited() (awaited bool) {
 	m.members.Scan(func(o MemberInfo) bool {
 		awaited = !o.Learner && !m.sessions.Has(session{proposer: o.ID})

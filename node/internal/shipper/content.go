@@ -84,7 +84,7 @@ type stateContent struct {
 	etcd     *backup.Writer
 }
 
-// The values of stateContent.use.
+// The values of stateContent.access.
 const (
 	contentIdle    = iota // the lane may read, or the event loop may revoke
 	contentReading        // the lane is reading

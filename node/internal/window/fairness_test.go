@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/detcd/detcd/node/internal/core"
 )
@@ -114,5 +115,29 @@ func TestWindow_RejectsOnlyTheFloodingClient(t *testing.T) {
 	}
 	if n := fill("second", 64<<10); n != 3 {
 		t.Errorf("another one has %d, want 3", n)
+	}
+}
+
+// Classes and round-robin can put an old request behind a new one in the same batch.
+func TestWindow_TimeoutIgnoresTheOrderInABatch(t *testing.T) {
+	for _, individually := range []bool{false, true} {
+		o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second, Retry: time.Hour,
+			ExpireIndividually: individually})
+		o.add(0)
+		o.endTurn()
+		o.addRanked(core.Rank{Client: "old"}, 1, 0)
+		o.advance(9 * time.Second)
+		o.addRanked(core.Rank{Client: "new", First: true}, 2, 0)
+		o.answer(o.Find(1))
+		o.endTurn()
+		o.wantSent(t, "1:[0]", "2:[2 1]")
+
+		o.advance(time.Second)
+		o.wantResults(t, 1, "too late")
+		if individually {
+			o.wantResults(t, 2)
+			o.advance(9 * time.Second)
+		}
+		o.wantResults(t, 2, "too late")
 	}
 }

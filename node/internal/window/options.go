@@ -40,7 +40,7 @@ type Options struct {
 	// Timeout is how long a request waits for its response.
 	Timeout time.Duration
 	// ExpireIndividually makes each request time out on its own. Otherwise a whole batch times out
-	// with its first request.
+	// with its oldest request.
 	ExpireIndividually bool
 	// Retry is the time after which a batch without a response is resent.
 	Retry time.Duration

@@ -59,38 +59,27 @@ var (
 		"state to reach it")
 )
 
-// expire fails the requests of a batch that have timed out.
+// expire fails the requests of a batch that have timed out. A batch is not in the order of arrival,
+// because it may mix clients and classes.
 func (w *Window[Q, A, S]) expire(now port.Instant, b *Batch[Q, A, S]) {
-	if b.finished || !w.Expired(now, b.requests[0]) {
+	if b.finished {
+		return
+	}
+	oldest := &b.requests[0]
+	for i := range b.requests {
+		if b.requests[i].Start < oldest.Start {
+			oldest = &b.requests[i]
+		}
+	}
+	if !w.Expired(now, *oldest) {
 		return
 	}
 	markParkedExpired.HitIf(b.parked)
+	err := w.sender.TimeoutError(oldest.Start, b)
 	if !w.options.ExpireIndividually {
-		w.Fail(b, w.sender.TimeoutError(b.requests[0].Start, b))
+		w.Fail(b, err)
 		return
 	}
-	b.requests = w.expirePrefix(now, b.requests, b)
-	if len(b.requests) == 0 {
-		w.end(b)
-	} else {
-		markPartlyExpired.Hit()
-	}
-}
-
-// expirePrefix fails the leading requests of list that have timed out, and returns the rest. It
-// assumes that list is in the order of arrival.
-func (w *Window[Q, A, S]) expirePrefix(
-	now port.Instant, list []Request[Q, A], b *Batch[Q, A, S],
-) []Request[Q, A] {
-	n := 0
-	for n < len(list) && w.Expired(now, list[n]) {
-		n++
-	}
-	if n > 0 {
-		w.failRequests(list[:n:n], w.sender.TimeoutError(list[0].Start, b))
-	}
-	if n == len(list) {
-		return nil
-	}
-	return list[n:]
+	w.FailSome(b, func(r Request[Q, A]) bool { return w.Expired(now, r) }, err)
+	markPartlyExpired.HitIf(!b.finished)
 }

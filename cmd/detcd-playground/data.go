@@ -8,6 +8,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -52,13 +53,18 @@ type function struct {
 	Text string `json:"text"`
 }
 
-// filmed are the packages whose functions run when a member does something that is filmed.
+// filmed are the packages whose functions run when a member does something that is filmed,
+// besides the layers under node/internal.
 var filmed = []string{"node", "node/call", "node/serve", "node/transfer"}
 
 // readCode returns their functions, by the names that film.Event.Code has.
 func readCode(root string) (map[string]function, error) {
+	layers, err := fs.Glob(os.DirFS(root), "node/internal/*")
+	if err != nil {
+		return nil, err
+	}
 	all := map[string]function{}
-	for _, pkg := range filmed {
+	for _, pkg := range append(layers, filmed...) {
 		files, err := os.ReadDir(filepath.Join(root, pkg))
 		for i := 0; i < len(files) && err == nil; i++ {
 			if name := files[i].Name(); strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") {

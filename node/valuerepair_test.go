@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/internal/integrity"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -118,5 +119,63 @@ func TestMending_LosesOnlyWhatAllHaveLost(t *testing.T) {
 		if got := fmt.Sprint(s.unreadable(stretch)); got != "[100 101]" {
 			t.Errorf("member %d can't read %s", s.id, got)
 		}
+	}
+}
+
+// The only member with intact values has a slow disk, and all others request them at once. Its
+// backlog is far longer than the timeout of a request.
+func TestMending_WaitsForABusyPeer(t *testing.T) {
+	const n = 40
+	c := newCluster(t, 5, func(c *Config) {
+		outsiding(c)
+		c.Limits.ValueFileBytes = 1 << 20
+	})
+	source := c.elect(1)
+	c.filled(n)
+	read := 2 * source.member.env.Config().TickInterval
+	source.member.ports.HistoryLane = source.host.Lane(read, read)
+	damaged := c.seats[1:]
+	for _, s := range damaged {
+		s.spoil(1)
+		s.unreadable(n) // reports the damage
+	}
+	c.until("all values are repaired", func() bool {
+		repaired := true
+		for _, s := range damaged {
+			if _, lost := s.member.valueRepair.Outstanding(); lost > 0 {
+				t.Fatalf("member %d has given up %d values", s.id, lost)
+			}
+			repaired = repaired && len(s.mended) == n
+		}
+		return repaired
+	})
+}
+
+// A peer keeps responding, but never about the damaged value. The attempt still ends.
+func TestMending_DoesNotWaitForeverForABusyPeer(t *testing.T) {
+	c := newCluster(t, 3, outsiding)
+	s := c.elect(1)
+	c.filled(1)
+	c.lose = func(_, _ port.MemberID, payload []byte) bool { return payload[0] == wire.KindValue }
+	s.spoil(1)
+	s.unreadable(1) // reports the damage
+	// A response about revision 0, with an empty key.
+	other := append([]byte{wire.KindValue, integrity.ValueGone}, make([]byte, 3*8)...)
+	for ticks := 0; ; ticks++ {
+		if _, lost := s.member.valueRepair.Outstanding(); lost > 0 {
+			if ticks < 500 {
+				t.Errorf("the value was given up after %d ticks", ticks)
+			}
+			return
+		}
+		if ticks > 700 {
+			t.Fatal("the attempt does not end")
+		}
+		s.turn(func() {
+			if err := s.member.valueRepair.Receive(2, other); err != nil {
+				t.Error(err)
+			}
+		})
+		c.run(s.member.env.Config().TickInterval)
 	}
 }

@@ -30,6 +30,9 @@ const (
 	maxRetryTicks = 600
 	// requestsPerPeer is the number of requests that a silent peer gets in one attempt.
 	requestsPerPeer = 3
+	// maxAttemptTicks bounds an attempt that waits for a busy peer. Such a peer may also be lagging:
+	// it then responds about older values only.
+	maxAttemptTicks = 600
 	// MaxLoggedValues bounds the values that the server log names in one incident. It applies to
 	// damaged, repaired and lost values separately.
 	MaxLoggedValues = 100
@@ -48,9 +51,9 @@ type ValueRepair struct {
 	ports    *Ports
 	machine  *state.Machine // receives the repaired values
 	log      *raftlog.Log
-	views    *state.Views
 	storage  *storage.Storage
 	scrubber *valueScrubber
+	server   *valueServer
 
 	// reports is a stack that any goroutine pushes to, and the event loop drains.
 	reports atomic.Pointer[damageReport]
@@ -136,11 +139,11 @@ func NewValueRepair(
 		env:     env,
 		ports:   ports,
 		log:     log,
-		views:   views,
 		machine: machine,
 		storage: store,
 	}
 	r.scrubber = &valueScrubber{env: env, ports: ports, views: views, storage: store, repair: r}
+	r.server = &valueServer{env: env, ports: ports, views: views}
 	return r
 }
 
@@ -195,7 +198,7 @@ func (r *ValueRepair) Receive(from port.MemberID, payload []byte) error {
 		return err
 	}
 	if m.op == valueReq {
-		r.handleRequest(from, m)
+		r.server.handleRequest(from, m)
 		return nil
 	}
 	if r.lastResponse == nil {
@@ -474,7 +477,7 @@ func (r *ValueRepair) sendRequest(d *damagedValue) {
 	candidates := slices.DeleteFunc(r.peers(), func(id port.MemberID) bool {
 		return slices.Contains(d.refused, id) || slices.Contains(r.unresponsive, id)
 	})
-	if d.timeouts >= requestsPerPeer*len(candidates) {
+	if d.timeouts >= requestsPerPeer*len(candidates) && !r.awaitsBusyPeer(d, candidates) {
 		r.failAttempt(d, candidates)
 		return
 	}
@@ -484,6 +487,23 @@ func (r *ValueRepair) sendRequest(d *damagedValue) {
 	r.setState(d, stateInflight)
 	request := valueMessage{op: valueReq, revision: d.Revision, key: d.Key}
 	r.ports.Network.Send(d.peer, port.Normal, request.encode())
+}
+
+var markPeerBusy = mark.Rare("requests for a value time out at a peer that responds about others")
+
+// awaitsBusyPeer reports whether an attempt continues although its requests have timed out. It does
+// if one of the peers has recently responded about another value: the request may be in its queue.
+func (r *ValueRepair) awaitsBusyPeer(d *damagedValue, peers []port.MemberID) bool {
+	now := r.env.Now()
+	if now >= r.after(d.since, maxAttemptTicks) {
+		return false
+	}
+	busy := slices.ContainsFunc(peers, func(id port.MemberID) bool {
+		last, ok := r.lastResponse[id]
+		return ok && now < r.after(last, requestsPerPeer*requestTimeoutTicks)
+	})
+	markPeerBusy.HitIf(busy)
+	return busy
 }
 
 var markValueLost = mark.Rare("a value is damaged on a disk, and no other member has it")
@@ -502,28 +522,6 @@ func (r *ValueRepair) failAttempt(d *damagedValue, silent []port.MemberID) {
 		r.countAndLog(&r.counts.lost, port.Error, "no peer has an intact copy of a value that is "+
 			"damaged on this member's disk; put the key again", d)
 	}
-}
-
-// handleRequest sends a requested value, or reports that this member lacks it. A member that has
-// not applied the revision does not respond while it has a leader, as it will catch up.
-func (r *ValueRepair) handleRequest(to port.MemberID, m valueMessage) {
-	view := r.views.AcquireView()
-	behind := view.Revision() < m.revision.Main
-	if behind && r.env.Leader() != 0 {
-		view.Release()
-		return
-	}
-	m.op = valueResp
-	var err error
-	r.ports.HistoryLane.Run(func() { m.kv, err = view.ValueAt(m.key, m.revision) }, func() {
-		view.Release()
-		if m.kv == nil && err == nil && !behind {
-			m.op = ValueGone
-		}
-		if r.env.Err() == nil && !r.env.Stopping() {
-			r.ports.Network.Send(to, port.Normal, m.encode())
-		}
-	})
 }
 
 // extendDeadlines gives a peer more time for the requests that follow the one it has answered. A

@@ -123,7 +123,7 @@ var allAdvice = []advice{
 	{"node/offline/versus.go", "--compare-with", "a cluster is begun with the data of one of several members", "cmd/detcdutl TestBeginningFromAMemberThatLags"},
 	{"node/internal/integrity/hashcheck.go", "detcdctl alarm disarm", "members differ, and none is in the majority", "netio/e2e TestPages_Corruption"},
 	{"node/internal/shipper/shipper.go", "detcdutl backup list", "entries have left the log unshipped", "cmd/detcdutl TestBackup_AGapIsListed"},
-	{"node/internal/shipper/failures.go", "detcdctl downgrade cancel", "the format is too old for backups", "node TestShipper_ReportsWhatHoldsTheFormat"},
+	{"node/internal/peer/formats.go", "detcdctl downgrade cancel", "the format is too old for backups", "node TestShipper_ReportsWhatHoldsTheFormat"},
 	{"node/offline/shipped.go", "--to-entry", "an object is bad or missing", "cmd/detcdutl TestBackup_OfARealMember"},
 	{"cmd/detcdutl/backuprestore.go", "--to-entry", "further members are to get the same state", "cmd/detcdutl TestBackup_OfARealMember"},
 	{"node/internal/peer/era.go", "--repair-from-peers", "one member was restored from a backup, and the others were not", "netio/server TestRestore_OfOneMemberIsRefusedByTheOthers"},

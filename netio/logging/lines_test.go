@@ -81,11 +81,13 @@ var composed = map[string]string{
 	`server.go: "serving on " + strings.Join(where, ", ") + ": " + ready`: "addresses of this member",
 	"rejections.go: r.message": "a fixed text, and the port's kind", "reports.go: r.text": "fixed texts",
 	"raftlogger.go: line": "raft's words: ids of members, terms and indexes",
-	"core.go: what":       "fixed texts", "receiver.go: why": "fixed texts", "verify.go: reach": "it is no line of a log",
-	"newborn.go: waiting": "fixed texts", "takeover.go: FrozenWarning": "a fixed text",
+	"receiver.go: why":    "fixed texts", "verify.go: reach": "it is no line of a log",
+	"bootstrap.go: waiting":      "fixed texts",
+	"takeover.go: FrozenWarning": "a fixed text",
 
 	// These pass a message on.
-	"transport.go: msg": "fixed texts", "gate.go: msg": "fixed texts", "core.go: msg": "fixed texts", "mending.go: msg": "fixed texts",
+	"transport.go: msg": "fixed texts", "gate.go: msg": "fixed texts", "env.go: msg": "fixed texts",
+	"logging.go: msg": "fixed texts", "valuerepair.go: msg": "fixed texts",
 	"startlog.go: msg": "what the member logs",
 }
 

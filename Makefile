@@ -141,6 +141,9 @@ interleave: ## explore goroutine interleavings (SCHEDULES=100000 per scenario; 0
 	$(GO) vet -tags detcd_interleave $(INTERLEAVED)
 	$(GO) test -tags detcd_interleave $(VETTED) -count=1 -run Interleave $(INTERLEAVED) -schedules=$(SCHEDULES)
 
+model: ## check bootstrap, membership and repair exhaustively, and print each rule's counterexample
+	$(GO) test -v -count=1 -timeout=2h ./node/internal/model -full
+
 # The page for browsers. What is built of it is committed, so that programs build with Go alone.
 PAGE := netio/ui/page
 
@@ -168,4 +171,4 @@ include netio/processtest/stock/stock.mk
 clean: ## remove build and test output
 	rm -rf $(BIN) tmp dist/playground
 
-.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e runbooks kube-test race fuzz fuzz-all interleave ui ui-test ui-check clean
+.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e runbooks kube-test race fuzz fuzz-all interleave model ui ui-test ui-check clean

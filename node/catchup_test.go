@@ -36,7 +36,7 @@ func level(a, b *seat) func() bool {
 func (c *cluster) countSnapshots() *int {
 	n, seen := 0, map[uint64]bool{}
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if payload[0] == wire.KindChunk {
+		if wire.Kind(payload) == wire.KindChunk {
 			if stream, err := transfer.Stream(payload); err == nil && !seen[stream] {
 				seen[stream] = true
 				n++
@@ -90,7 +90,7 @@ func TestCatchUp_OverALossyNetwork(t *testing.T) {
 	f.cut = false
 	n := 0
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
-		if payload[0] == wire.KindChunk {
+		if wire.Kind(payload) == wire.KindChunk {
 			t.Fatal("a snapshot is sent")
 		}
 		n++

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -133,7 +134,7 @@ func (s *seat) open() {
 // config is what the member is told.
 func (s *seat) config() Config {
 	config := s.c.config
-	config.ID, config.KnownFormat = s.id, s.known
+	config.ID, config.KnownFormat = s.id, cmp.Or(s.known, config.KnownFormat)
 	if len(s.joins) > 0 {
 		config.Bootstrap, config.Joins = nil, s.joins
 		if s.opened {
@@ -245,7 +246,7 @@ func (s *seat) turn(do func()) {
 func (c *cluster) rewire() {
 	for _, s := range c.seats {
 		if s.member != nil {
-			s.member.layers = splitPorts(&s.member.ports)
+			s.member.splitPorts()
 		}
 	}
 }
@@ -486,5 +487,23 @@ func (s *seat) revokes(id int64) (found []entry) {
 // isAppend says that a message brings entries of the log.
 func isAppend(payload []byte) bool {
 	msg := &raftpb.Message{}
-	return payload[0] == wire.KindRaft && proto.Unmarshal(payload[1:], msg) == nil && len(msg.GetEntries()) > 0
+	return wire.Kind(payload) == wire.KindRaft && proto.Unmarshal(payload[1:], msg) == nil && len(msg.GetEntries()) > 0
 }
+
+// receive hands the member a message, as if a member of its history had sent it.
+func (s *seat) receive(from port.MemberID, payload []byte) {
+	if history := s.member.Status().HistoryID; history != 0 {
+		payload = wire.Seal(payload, history)
+	}
+	s.turn(func() { s.member.Receive(from, payload) })
+}
+
+// counts waits until the member counts towards the quorum, as the leader sees it.
+func (s *seat) counts() {
+	s.c.t.Helper()
+	l := s.c.leader()
+	s.c.until("it counts", func() bool { return slices.Contains(l.voters(), uint64(s.id)) })
+}
+
+// format12 makes all members builds before format 13.
+func format12(c *Config) { c.KnownFormat = format.Shadows }

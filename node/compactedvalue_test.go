@@ -55,7 +55,7 @@ func TestMending_AsksForACompactedVersion(t *testing.T) {
 	s.findDamage()
 	gone := map[port.MemberID]bool{}
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
-		if payload[0] == wire.KindValue && payload[1] == integrity.ValueGone {
+		if wire.Kind(payload) == wire.KindValue && payload[1] == integrity.ValueGone {
 			gone[from] = true
 		}
 		return to == s.id && isAppend(payload)

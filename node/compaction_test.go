@@ -105,7 +105,7 @@ func TestMember_AWatchIsAttachedInATurnThatHasApplied(t *testing.T) {
 	var told []byte
 	c.lose = func(_, to port.MemberID, payload []byte) bool {
 		msg := &raftpb.Message{}
-		if to != f.id || payload[0] != wire.KindRaft || proto.Unmarshal(payload[1:], msg) != nil || msg.GetCommit() <= before {
+		if to != f.id || wire.Kind(payload) != wire.KindRaft || proto.Unmarshal(payload[1:], msg) != nil || msg.GetCommit() <= before {
 			return false
 		}
 		told = payload

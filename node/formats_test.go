@@ -80,7 +80,7 @@ func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 	handed := 0
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
 		msg := &raftpb.Message{}
-		lost := payload[0] == wire.KindRaft && proto.Unmarshal(payload[1:], msg) == nil && msg.GetType() == raftpb.MsgTimeoutNow
+		lost := wire.Kind(payload) == wire.KindRaft && proto.Unmarshal(payload[1:], msg) == nil && msg.GetType() == raftpb.MsgTimeoutNow
 		if lost {
 			handed++
 		}

@@ -32,7 +32,7 @@ func compared(t *testing.T, n int) *cluster {
 // mishear has a follower take the value of a put for another one, after all checksums were looked at: a fault of its memory.
 func (c *cluster) mishear(followers ...port.MemberID) {
 	c.lose = func(_, to port.MemberID, payload []byte) bool {
-		if at := bytes.Index(payload, []byte("misheard")); at >= 0 && payload[0] == wire.KindRaft && slices.Contains(followers, to) {
+		if at := bytes.Index(payload, []byte("misheard")); at >= 0 && wire.Kind(payload) == wire.KindRaft && slices.Contains(followers, to) {
 			payload[at] = 'M'
 		}
 		return false
@@ -137,7 +137,7 @@ func TestComparison_IsSilentAtRest(t *testing.T) {
 	c := compared(t, 3)
 	c.run(10 * time.Second)
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if payload[0] == wire.KindHash {
+		if wire.Kind(payload) == wire.KindHash {
 			t.Error("a member asks, or answers")
 		}
 		return false
@@ -153,7 +153,7 @@ func TestComparison_WaitsForTheFormatVersion(t *testing.T) {
 		s.open()
 	}
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if payload[0] == wire.KindHash {
+		if wire.Kind(payload) == wire.KindHash {
 			t.Error("a member is asked for a hash that may not know the question")
 		}
 		return false

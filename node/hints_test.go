@@ -97,7 +97,7 @@ func TestDepartures_OutliveARestart(t *testing.T) {
 		c.run(time.Second)
 		removal := one.member.log.LastIndex() + 1
 		c.lose = func(from, _ port.MemberID, p []byte) bool {
-			return from == 1 && (raftIn(p).GetCommit() >= removal || p[0] == wire.KindCommitHint)
+			return from == 1 && (raftIn(p).GetCommit() >= removal || wire.Kind(p) == wire.KindCommitHint)
 		}
 		one.changed(statemachine.Remove, 4)
 		c.run(tick)
@@ -141,7 +141,8 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 
 	isolated := func(id port.MemberID) bool { return id == 2 || id == 5 }
 	c.lose = func(from, to port.MemberID, p []byte) bool {
-		if from == 4 && p[0] == wire.KindCommitHint {
+		if from == 4 && wire.Kind(p) == wire.KindCommitHint {
+			p, _, _ = wire.Unseal(p)
 			sent, _ := peer.DecodeCommitHint(p)
 			removal.SenderTerm = sent.SenderTerm
 		}
@@ -155,7 +156,7 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 	c.until("4 is removed", func() bool { return four.member.removal.Retired() })
 	four.turn(func() { four.member.hints.Tick(four.member.env.Now()) })
 	// As if 4 had applied nothing beyond its removal yet.
-	five.turn(func() { five.member.Receive(4, removal.Encode()) })
+	five.receive(4, removal.Encode())
 	c.run(20 * hop)
 	if !five.member.machine.Removed(4) || two.member.env.Role() != Leader {
 		t.Fatal("not the schedule")
@@ -201,7 +202,7 @@ func TestHints_AreHeldToRaftsLog(t *testing.T) {
 	c.run(20 * hop)
 	c.campaign(one)
 	c.until("4 is removed", func() bool { return c.seat(4).member.removal.Retired() })
-	five.turn(func() { five.member.Receive(4, removal.Encode()) })
+	five.receive(4, removal.Encode())
 	log.release()
 	c.run(tick)
 	c.lose = nil

@@ -21,7 +21,7 @@ func TestPeers_AMessageForAnotherMemberIsDropped(t *testing.T) {
 		return wire.EncodeRaft(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: new(uint64(from)), To: new(uint64(to)), Term: new(l.member.env.Term())})
 	}
 	for name, message := range map[string][]byte{"for another": handOver(1, 2), "of another": handOver(2, 3)} {
-		f.turn(func() { f.member.Receive(1, message) })
+		f.receive(1, message)
 		if f.member.env.Role() != Follower || f.member.env.Leader() != 1 {
 			t.Errorf("%s: the member is a %v, its leader is %d", name, f.member.env.Role(), f.member.env.Leader())
 		}
@@ -29,7 +29,7 @@ func TestPeers_AMessageForAnotherMemberIsDropped(t *testing.T) {
 	if n := len(f.lines[port.Warn]); n != 2 {
 		t.Errorf("%d warnings, want 2: %q", n, f.lines[port.Warn])
 	}
-	f.turn(func() { f.member.Receive(1, handOver(1, 3)) })
+	f.receive(1, handOver(1, 3))
 	if f.member.env.Role() == Follower {
 		t.Error("the message does nothing even where it belongs, so that this test shows nothing")
 	}

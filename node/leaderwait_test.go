@@ -15,6 +15,7 @@ import (
 func TestLeaderless_WhatIsAnswered(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1)
+	c.run(time.Second)
 	for _, s := range c.seats {
 		s.cut = true
 	}

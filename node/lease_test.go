@@ -50,7 +50,7 @@ func TestLease_QuestionsOutliveALeadersTerm(t *testing.T) {
 	l.apply(grant(7, 60))
 	c.lose = func(from, _ port.MemberID, payload []byte) bool {
 		msg := &raftpb.Message{}
-		return from != 1 && payload[0] == wire.KindRaft && proto.Unmarshal(payload[1:], msg) == nil &&
+		return from != 1 && wire.Kind(payload) == wire.KindRaft && proto.Unmarshal(payload[1:], msg) == nil &&
 			(msg.GetType() == raftpb.MsgPreVote || msg.GetType() == raftpb.MsgVote)
 	}
 	l.cut = true
@@ -383,10 +383,10 @@ func TestLease_RepeatedAndLateMessages(t *testing.T) {
 	l.apply(grant(7, 30))
 	var questions, answers [][]byte
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
-		if payload[0] == wire.KindLease {
+		if wire.Kind(payload) == wire.KindLease {
 			questions = append(questions, payload)
 		}
-		if payload[0] == wire.KindLeaseResp {
+		if wire.Kind(payload) == wire.KindLeaseResp {
 			answers = append(answers, payload)
 		}
 		return false
@@ -438,7 +438,7 @@ func TestLease_LostMessagesAreSentAgain(t *testing.T) {
 	l.apply(grant(7, 60))
 	lost := map[byte]int{}
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if k := payload[0]; (k == wire.KindLease || k == wire.KindLeaseResp) && lost[k] == 0 {
+		if k := wire.Kind(payload); (k == wire.KindLease || k == wire.KindLeaseResp) && lost[k] == 0 {
 			lost[k]++
 			return true
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/identity"
 	"github.com/detcd/detcd/node/internal/integrity"
 	"github.com/detcd/detcd/node/internal/lease"
 	"github.com/detcd/detcd/node/internal/membership"
@@ -26,6 +27,8 @@ type Member struct {
 	env    *core.Owner
 	ports  Ports
 	layers layerPorts
+	// network seals messages with the history. Only it may send.
+	network port.Network
 	// Components that may change Raft or the state machine get a pointer to these.
 	raft    core.RawNode
 	machine state.Machine
@@ -54,6 +57,7 @@ type Member struct {
 	hashCheck        *integrity.HashCheck
 	compactionHashes *integrity.CompactionHashes
 
+	history    *membership.History
 	bootstrap  *membership.Bootstrap // nil once the log is initialized
 	admission  *membership.Admission
 	changes    *membership.Changes
@@ -105,24 +109,24 @@ func (m *Member) Receive(from port.MemberID, payload []byte) {
 
 // receive handles a message by its kind.
 func (m *Member) receive(from port.MemberID, payload []byte) error {
-	kind, newborn := payload[0], m.bootstrap
+	payload, history, err := wire.Unseal(payload)
+	if err != nil {
+		return err
+	}
+	kind := wire.Kind(payload)
 	switch {
+	case m.bootstrap != nil:
+		return m.receiveUninitialized(from, kind, payload)
 	case kind == wire.KindProbe:
-		if newborn != nil {
-			newborn.HeardFrom(from)
-		}
 		return m.admission.ReceiveProbe(from, payload)
-	case kind == wire.KindProbeResp && newborn != nil:
-		return newborn.ReceiveProbeResp(from, payload)
 	case kind == wire.KindProbeResp:
 		return nil // late
 	}
-	m.admission.HeardFrom(from)
-	if newborn != nil {
-		newborn.HeardFrom(from)
-		return nil // lost: it will be sent again
+	if !m.history.Accept(from, kind, identity.HistoryID(history)) {
+		return nil
 	}
-	if kind != wire.KindRaft && m.inbox.OtherHistory(from) || m.pause.Drops(kind) {
+	m.admission.HeardFrom(from)
+	if m.pause.Drops(kind) {
 		return nil
 	}
 	switch kind {
@@ -153,6 +157,17 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 		return m.valueRepair.Receive(from, payload)
 	}
 	return fmt.Errorf("unknown message type %d", kind)
+}
+
+func (m *Member) receiveUninitialized(from port.MemberID, kind byte, payload []byte) error {
+	switch kind {
+	case wire.KindProbe:
+		return m.bootstrap.ReceiveProbe(from, payload)
+	case wire.KindProbeResp:
+		return m.bootstrap.ReceiveProbeResp(from, payload)
+	}
+	m.bootstrap.HeardFrom(from)
+	return nil // the sender retries
 }
 
 // Stop ends the member's part in the cluster in good order: a leader hands leadership over if someone can take it, requests under way are

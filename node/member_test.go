@@ -7,10 +7,10 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/watch"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // Watchers on a member that receives a snapshot hear of the events that it brings, and of nothing when nothing is new.
@@ -136,12 +136,7 @@ func TestMember_EndsWhenItIsRemoved(t *testing.T) {
 	for _, id := range []uint64{1, 3} {
 		c := newCluster(t, 3, nil)
 		l := c.elect(1)
-		l.turn(func() {
-			kind := raftpb.ConfChangeRemoveNode
-			if err := l.member.raft.ProposeConfChange(&raftpb.ConfChange{Type: &kind, NodeId: &id}); err != nil {
-				t.Fatal(err)
-			}
-		})
+		l.change(statemachine.Remove, port.MemberID(id))
 		gone := c.seats[id-1]
 		c.until("the removed member ends", func() bool { return gone.failed != nil })
 		if !errors.Is(gone.failed, ErrRemoved) {

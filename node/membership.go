@@ -18,12 +18,9 @@ const ClusterVersion = "3.7.0"
 
 // applyConfChange applies a change of the cluster's members.
 func (m *Member) applyConfChange(index, term uint64, p core.Proposal) {
-	cc := p.ConfChange
-	if !m.applyChange(index, term, p.Envelope) {
-		cc = &raftpb.ConfChange{} // raft is told of every such entry, and of node 0 where nothing changes
-	}
+	m.applyChange(index, term, p.Envelope)
 	m.views.UpdateConfState()
-	m.configureRaft(cc)
+	m.configureRaft()
 	m.peersChanged = true
 	m.tellConfiguration(index)
 	if index > m.log.InitialHardState().GetCommit() { // not what a start applies again
@@ -34,10 +31,23 @@ func (m *Member) applyConfChange(index, term uint64, p core.Proposal) {
 	}
 }
 
-// configureRaft tells raft of a change that the state has.
-func (m *Member) configureRaft(cc *raftpb.ConfChange) {
-	m.assertStateIsWhole() // raft may ask for a snapshot within this call
-	m.raft.ApplyConfChange(cc)
+// configureRaft changes Raft's configuration to the state's members. One entry changes at most one
+// voter, though a repair also adds a learner.
+func (m *Member) configureRaft() {
+	m.assertStateIsWhole() // Raft may ask for a snapshot within these calls
+	has := m.env.RaftConfState()
+	want := m.env.ConfState()
+	apply := func(kind raftpb.ConfChangeType, ids, except []uint64) {
+		for _, id := range ids {
+			if !slices.Contains(except, id) {
+				m.raft.ApplyConfChange(&raftpb.ConfChange{Type: kind.Enum(), NodeId: &id})
+			}
+		}
+	}
+	apply(raftpb.ConfChangeAddNode, want.GetVoters(), has.GetVoters())
+	apply(raftpb.ConfChangeAddLearnerNode, want.GetLearners(), has.GetLearners())
+	apply(raftpb.ConfChangeRemoveNode, slices.Concat(has.GetVoters(), has.GetLearners()),
+		slices.Concat(want.GetVoters(), want.GetLearners()))
 	m.assertRaftHasTheMembers()
 }
 
@@ -47,18 +57,17 @@ func (m *Member) tellConfiguration(index uint64) {
 		Voters: cs.GetVoters(), Learners: cs.GetLearners()})
 }
 
-// applyChange applies the envelope of a configuration change. It reports whether that has changed anything.
-func (m *Member) applyChange(index, term uint64, envelope *statemachine.Envelope) bool {
+// applyChange applies the envelope of a configuration change.
+func (m *Member) applyChange(index, term uint64, envelope *statemachine.Envelope) {
 	if envelope == nil {
 		m.machine.ApplyNothing(index, term)
-		return false
+		return
 	}
 	results, fresh := m.machine.Apply(index, term, envelope, true)
 	m.appender.EntryApplied(envelope)
 	if fresh && m.proposedHere(envelope) {
 		m.answerChange(envelope, index, results)
 	}
-	return fresh && results[0].Err == nil
 }
 
 // answerChange answers whoever has asked this member for a change. The answer leaves once the disk says that the change is committed. Else the member could forget that

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -58,22 +57,4 @@ func TestMembership_AStoredConfigurationIsNotBelieved(t *testing.T) {
 			t.Errorf("raft's voters at %d are %v, want %v", s.id, got, want)
 		}
 	}
-}
-
-// Two of five founders have not started. Without one of the others, nobody could let them in.
-func TestMembership_ARemovalLeavesAMajorityThatHasBegun(t *testing.T) {
-	c := newSeats(t, 5, nil)
-	for _, s := range c.seats[:3] {
-		s.open()
-	}
-	l := c.elect(1)
-	o := l.change(statemachine.Remove, 3)
-	if c.until("it is answered", o.come); !errors.Is(o.err, statemachine.ErrNotEnoughStarted) {
-		t.Fatalf("the removal is answered %v", o.err)
-	}
-	c.seat(4).open()
-	c.until("4 is level", level(l, c.seat(4)))
-	c.seat(5).open()
-	l.changed(statemachine.Remove, 3)
-	l.apply(put("a", 0))
 }

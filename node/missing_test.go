@@ -136,7 +136,7 @@ func TestScrub_WritesADeletedFileAnew(t *testing.T) {
 func TestMending_AsksAgainSoonAfterSilence(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Newest)
 	spoilCold(l)
-	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindValue }
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return wire.Kind(p) == wire.KindValue }
 	o := l.propose(keepValue("cold"))
 	c.until("the value is given up", o.come)
 	c.lose = nil

@@ -47,6 +47,7 @@ func TestStandAlone_TheOthersAreNeverHeard(t *testing.T) {
 func TestStandAlone_KeepsWhatWasAcknowledged(t *testing.T) {
 	c := node.NewCluster(t, 3, nil)
 	lost, two := c.Elect(1).Raised(), c.Seat(2)
+	c.Run(time.Second) // the leader's own entries come first
 	last := lost.Apply(node.Put("a", 0)).Index
 	for _, s := range c.Seats() {
 		s.Kill()

@@ -51,7 +51,7 @@ func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 				seat.kill()
 			}
 			s.disk = old
-			c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindLastRun }
+			c.lose = func(_, _ port.MemberID, p []byte) bool { return wire.Kind(p) == wire.KindLastRun }
 			s.open()
 			// Asked before it hears of any leader, so that what was in the log before can be taken for the answer.
 			asked := []*outcome[Applied]{s.propose(put(x.ask+"0", 0)), s.propose(put(x.ask+"1", 0))}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/membership"
@@ -45,12 +46,26 @@ func Open(config Config, ports Ports) (*Member, error) {
 	if err := m.recover(recovered); err != nil {
 		return nil, errors.Join(err, m.storage.Undo(), found.Close())
 	}
+	base, uninitialized := membership.BaseOf(recovered, config.KnownFormat)
+	origin, err := m.log.RecoverLineage(recovered, uninitialized)
+	if err != nil {
+		return nil, errors.Join(err, m.storage.Undo(), found.Close())
+	}
 	// All fits. Only now anything on the disks is changed.
 	if err := m.log.Open(found); err != nil {
 		return nil, errors.Join(err, m.CloseFiles())
 	}
 	if err := m.storage.Start(); err != nil {
 		return nil, errors.Join(err, m.log.Abort(), m.CloseFiles())
+	}
+	if origin.Degraded {
+		m.log.RepairLineage(origin.Record)
+	}
+	if uninitialized {
+		m.bootstrap = membership.NewBootstrap(&m.env.Env, &m.layers.membership, m.log, m.history,
+			origin.Record, base, m.logInitialized)
+	} else {
+		m.history.Set(origin.Genesis)
 	}
 	m.views.Publish()
 	applied, _ := m.machine.Applied()
@@ -87,9 +102,6 @@ func (m *Member) recover(r *wal.Recovered) error {
 	m.log.Recover(r, from)
 	if err := m.startRaft(); err != nil {
 		return err
-	}
-	if r.Empty {
-		return m.initLog()
 	}
 	return nil
 }
@@ -138,29 +150,21 @@ func CheckRecovered(r *wal.Recovered, machine *statemachine.Machine) error {
 	return nil
 }
 
-// initLog makes the configuration changes that found a static cluster the first entries of the log, alike on every member. Who is not alone
-// asks the others first, and so does a member that joins a running cluster.
-func (m *Member) initLog() error {
-	if len(m.env.Config().Bootstrap) != 1 {
-		m.bootstrap = membership.NewBootstrap(&m.env.Env, &m.layers.membership, m.log, m.logInitialized)
-		return nil
-	}
-	if err := m.raft.Bootstrap(membership.BootstrapPeers(m.env.Config().Bootstrap)); err != nil {
-		return fmt.Errorf("bootstrap raft: %w", err)
-	}
-	m.env.SetStanding(Standing{Term: m.raft.BasicStatus().GetTerm()})
-	return nil
-}
-
-// logInitialized ends the time as a newborn: the log has begun.
-func (m *Member) logInitialized(incarnation uint64) {
+// logInitialized starts Raft on a log that was just initialized with these entries.
+func (m *Member) logInitialized(incarnation uint64, entries []*raftpb.Entry) {
 	m.bootstrap = nil
 	m.env.SetIncarnation(incarnation)
+	m.formats.NoteEntries(entries)
 	if err := m.startRaft(); err != nil {
 		m.env.Fail(err)
 		return
 	}
 	m.env.RequestTurn()
+	m.env.Clock().After(0, func() { // after that turn has applied the entries
+		if m.env.Err() == nil && !m.log.Closed() && m.env.Alone() {
+			m.campaignAlone()
+		}
+	})
 }
 
 // ReadLog reads and verifies a member's WAL. It changes nothing on either disk.

@@ -62,7 +62,7 @@ func TestTransfer_ALateAcknowledgementAsksForNoSecondSnapshot(t *testing.T) {
 	var late []byte
 	c.lose = func(from, _ port.MemberID, payload []byte) bool {
 		msg := &raftpb.Message{}
-		ack := from == f.id && payload[0] == wire.KindRaft && proto.Unmarshal(payload[1:], msg) == nil &&
+		ack := from == f.id && wire.Kind(payload) == wire.KindRaft && proto.Unmarshal(payload[1:], msg) == nil &&
 			msg.GetType() == raftpb.MsgAppResp && !msg.GetReject()
 		if ack && !f.cut {
 			late = slices.Clone(payload)

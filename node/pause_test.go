@@ -28,7 +28,7 @@ func TestStandstill_EndsWhenTheValueComes(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Authors)
 	f := c.seat(3)
 	spoilCold(f)
-	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 3 && p[0] == wire.KindValue }
+	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 3 && wire.Kind(p) == wire.KindValue }
 	l.apply(putIf(pb.Compare_EQUAL))
 	c.until("3 stands still", f.member.pause.Active)
 	before := f.member.raft.BasicStatus()
@@ -117,7 +117,7 @@ func TestStandstill_EndsWhereOthersHaveRemovedTheValue(t *testing.T) {
 func TestStandstill_AChangeWaitsForRaft(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Authors)
 	spoilCold(l)
-	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindValue }
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return wire.Kind(p) == wire.KindValue }
 	log := l.hang(&l.member.ports.WALLane)
 	l.propose(put("a", 0))
 	l.change(statemachine.AddLearner, 4)
@@ -250,7 +250,7 @@ func TestStandstill_AForwardedRenewalHoldsItsLease(t *testing.T) {
 	l.apply(grant(7, 3))
 	c.run(3*time.Second - 4*tick)
 	spoilCold(l)
-	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindValue }
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return wire.Kind(p) == wire.KindValue }
 	f := c.seat(2)
 	f.propose(putIf(pb.Compare_EQUAL))
 	c.until("the leader stands still", l.member.pause.Active)

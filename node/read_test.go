@@ -29,7 +29,7 @@ func (s *seat) read() *outcome[uint64] {
 }
 
 func isRaft(payload []byte, kind raftpb.MessageType) bool {
-	if payload[0] != wire.KindRaft {
+	if wire.Kind(payload) != wire.KindRaft {
 		return false
 	}
 	msg, err := wire.DecodeRaft(payload[1:])

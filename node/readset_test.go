@@ -103,7 +103,7 @@ func TestFindings_ALostValueStopsNobody(t *testing.T) {
 func TestFindings_OnlyTheProposerNeedsTheValue(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Newest)
 	spoilCold(c.seats[1:]...)
-	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindValue }
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return wire.Kind(p) == wire.KindValue }
 	l.apply(putIf(pb.Compare_EQUAL))
 	l.apply(keepValue("cold"))
 	c.run(time.Second)
@@ -269,7 +269,7 @@ func TestColdReads_AnAnswerInTheTurnOfAnInstall(t *testing.T) {
 func TestColdReads_ALostAnswerSaysThatTheWriteWasApplied(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Newest)
 	spoilCold(l)
-	c.lose = func(_, _ port.MemberID, p []byte) bool { return p[0] == wire.KindValue }
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return wire.Kind(p) == wire.KindValue }
 	o := l.propose(takeCold())
 	c.until("it is answered", o.come)
 	told := status.Convert(o.err)

@@ -113,7 +113,7 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 		}
 		m.log.AssertDurable(msg)
 		m.proposals.SendLastRun(msg)
-		m.ports.Network.Send(port.MemberID(msg.GetTo()), wire.RaftClass(msg), wire.EncodeRaft(msg))
+		m.network.Send(port.MemberID(msg.GetTo()), wire.RaftClass(msg), wire.EncodeRaft(msg))
 	}
 }
 

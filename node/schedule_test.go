@@ -57,7 +57,7 @@ func (s *seat) raised() *seat {
 
 // raftIn is raft's message in a payload; nil: it is of another kind.
 func raftIn(payload []byte) *raftpb.Message {
-	if payload[0] != wire.KindRaft {
+	if wire.Kind(payload) != wire.KindRaft {
 		return nil
 	}
 	msg, _ := wire.DecodeRaft(payload[1:])

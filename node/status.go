@@ -52,6 +52,11 @@ type Status struct {
 	// long keeps memory; OldestView is the log index of the oldest, the published one included.
 	PinnedViews int
 	OldestView  uint64
+	// HistoryID tells this cluster's data from that of another bootstrap or restore with the same
+	// cluster id. It is 0 until the log is initialized, and if the cluster began before format 13.
+	HistoryID uint64
+	// Foreign are the peers that were recently heard from another history.
+	Foreign []port.MemberID
 	// Corrupt says that this member's state is not that of the others: an alarm names it, or it has ended for that reason.
 	Corrupt bool
 	// Points are the hashes of the last revisions to which the history was compacted, in order. They are shared: don't change them.
@@ -78,7 +83,9 @@ func (m *Member) Status() Status {
 		ClusterID:        m.env.Config().ClusterID,
 		Standing:         Standing{Term: m.env.Term(), Leader: m.env.Leader(), Role: m.env.Role()},
 		ExpectsLeader:    m.leaderWait.Expected(),
-		Learner:          slices.Contains(m.env.ConfState().GetLearners(), uint64(m.env.ID())),
+		Learner:          m.isLearner(),
+		HistoryID:        uint64(m.history.ID()),
+		Foreign:          m.history.Foreign(),
 		Committed:        m.raft.BasicStatus().GetCommit(),
 		Applied:          applied,
 		PendingProposals: m.proposals.Pending() + m.changes.Pending() + m.appender.QueuedChanges(),
@@ -120,4 +127,13 @@ func (s *Status) PointHash(revision int64) (h PointHash, known bool) {
 		h = s.Points[i]
 	}
 	return h, known
+}
+
+// isLearner reports whether clients see this member as a learner. A pending voter is none.
+func (m *Member) isLearner() bool {
+	if !slices.Contains(m.env.ConfState().GetLearners(), uint64(m.env.ID())) {
+		return false
+	}
+	self, _ := m.machine.Member(uint64(m.env.ID()))
+	return self.Learner
 }

@@ -69,6 +69,7 @@ func (m *Member) listTasks() tasks {
 		m.leaderTransfers,
 		m.formats,
 		m.log.StallTask(),
+		m.admission,
 		m.promotions,
 		m.autoCompactor,
 		m.alarmClearer,

@@ -44,7 +44,7 @@ func TestTransfers_AnOlderBuildIsSentAPlainStream(t *testing.T) {
 		l.outpace()
 		sent := 0
 		c.lose = func(_, _ port.MemberID, payload []byte) bool {
-			if payload[0] != wire.KindChunk {
+			if wire.Kind(payload) != wire.KindChunk {
 				return false
 			}
 			compressed, err := transfer.Compressed(payload)

@@ -97,7 +97,9 @@ func (m *Member) tick() {
 func (m *Member) tickRaft() {
 	if m.bootstrap != nil {
 		m.bootstrap.Tick()
-	} else if !m.pause.Active() {
+		return
+	}
+	if !m.pause.Active() {
 		m.raft.Tick()
 	}
 	m.campaignAlone()

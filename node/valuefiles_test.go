@@ -126,7 +126,9 @@ func TestMending_AsksThoseWhoAreBack(t *testing.T) {
 	c := outsiders(t)
 	l, s := c.leader(), c.seat(1)
 	l.apply(putValue("k", strings.Repeat("value ", 100)))
-	c.until("the value has left the memory", func() bool { return s.member.machine.ValuesInMemory() == 0 })
+	c.until("the value has left the memory", func() bool {
+		return s.member.machine.Revision() == 2 && s.member.machine.ValuesInMemory() == 0
+	})
 	if s.spoil(1) != 1 {
 		t.Fatal("there is no such value in the first file")
 	}

@@ -35,8 +35,11 @@ type layerPorts struct {
 	shadow     shadow.Ports
 }
 
-func splitPorts(p *Ports) layerPorts {
-	return layerPorts{
+func (m *Member) splitPorts() {
+	p := m.ports
+	m.network = m.history.Network(p.Network)
+	p.Network = m.network
+	m.layers = layerPorts{
 		log: raftlog.Ports{
 			WALDisk:      p.WALDisk,
 			SnapshotDisk: p.SnapshotDisk,
@@ -83,7 +86,7 @@ func splitPorts(p *Ports) layerPorts {
 // newMember builds the layers, lowest first. A hook into a layer that is built later is a closure,
 // so that it finds that layer when it is called.
 func newMember(config Config, ports Ports) *Member {
-	m := &Member{ports: ports, layers: splitPorts(&ports)}
+	m := &Member{ports: ports}
 	m.env = core.NewOwner(config, ports.Clock, ports.Logger, ports.Follow != nil, m.stopServing)
 	c := &m.env.Env
 	m.views = state.New(m.env, &m.machine, func() { m.compactionHashes.BeforeCompaction() })
@@ -93,6 +96,8 @@ func newMember(config Config, ports Ports) *Member {
 		Snapshot: func() (*raftpb.Snapshot, error) { return m.storage.OfferSnapshot() },
 		Closed:   m.shutdown.closed,
 	})
+	m.history = membership.NewHistory(c, m.log)
+	m.splitPorts()
 	m.wireRequests(c)
 	m.wirePeers(c)
 	m.wireStorage(c)
@@ -141,6 +146,7 @@ func (m *Member) wirePeers(c *core.Env) {
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
 			return m.storage.Transfers().Obsolete(from, msg)
 		},
+		RejectEra:       m.history.RejectEra,
 		AnswerReadIndex: m.reads.AnswerReadIndex,
 		HandleReady:     m.handleReadyWithin,
 	})
@@ -178,7 +184,7 @@ func (m *Member) wireStorage(c *core.Env) {
 
 func (m *Member) wireMembership(c *core.Env) {
 	ports := &m.layers.membership
-	m.admission = membership.NewAdmission(c, ports, m.log, m.proposals)
+	m.admission = membership.NewAdmission(c, ports, m.log, m.history, m.proposals)
 	m.changes = membership.NewChanges(c, ports, m.proposals, m.admission, m.formats.ExpectRemoval)
 	m.removal = membership.NewRemoval(c, m.admission, m.retire)
 	m.departures = membership.NewDepartures(c, m.proposals, m.departed)

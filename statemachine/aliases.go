@@ -132,6 +132,10 @@ const (
 	Promote        = entry.Promote
 	Remove         = entry.Remove
 	UpdatePeerURLs = entry.UpdatePeerURLs
+	Bootstrap      = entry.Bootstrap
+	Admit          = entry.Admit
+	Activate       = entry.Activate
+	Replace        = entry.Replace
 )
 
 // Requests to a shadow.

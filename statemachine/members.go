@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/internal/entry"
@@ -19,9 +20,13 @@ import (
 // ErrNotEnoughStarted refuses a change of the membership after which too few members could vote. etcd has no code for it.
 var ErrNotEnoughStarted = status.Error(codes.Unknown, "etcdserver: re-configuration failed due to not enough started members")
 
-// change makes a change of the membership. An error in the result means that nothing is changed: raft must then be given a change that does
-// nothing. The response is the API's for the kind of change.
+// change applies a membership change. An error in the result means that nothing has changed. The
+// response is the API's for the kind of change.
 func (m *Machine) change(c *MemberChange) Result {
+	if c.Kind == Replace && m.isReplaced(c.Member.Replaces) {
+		markReplacedAgain.Hit()
+		return Result{Response: m.memberResponse(*c)}
+	}
 	if err := m.checkMember(*c); err != nil {
 		return Result{Err: err}
 	}
@@ -29,39 +34,64 @@ func (m *Machine) change(c *MemberChange) Result {
 	return Result{Response: m.memberResponse(*c)}
 }
 
+var markReplacedAgain = mark.Rare("a repair is requested again, and the state has its replacement")
+
+// isReplaced reports whether a member has a replacement that has not started yet. A repeated
+// request for that repair succeeds. Any other removed member stays out.
+func (m *Machine) isReplaced(id MemberID) bool {
+	return id != 0 && slices.ContainsFunc(m.members.Rows(), func(o MemberInfo) bool {
+		return o.Replaces == id && !m.HasProposed(o.ID)
+	})
+}
+
 func (m *Machine) checkMember(c MemberChange) error {
-	old, exists := m.members.Get(c.Member)
-	if m.removed.Has(c.Member.ID) {
+	if m.removed.Has(c.Member.ID) || c.Kind >= Bootstrap && m.format < format.Admission {
 		return rpctypes.ErrGRPCMemberNotFound
 	}
 	switch c.Kind {
 	case AddVoter, AddLearner:
-		if exists {
-			return rpctypes.ErrGRPCMemberExist
+		return m.checkAdd(c)
+	case Replace:
+		if err := m.checkMember(removalOf(c.Member.Replaces)); err != nil {
+			return err
 		}
-		if m.peerURLTaken(c.Member) {
-			return rpctypes.ErrGRPCPeerURLExist
-		}
-		if c.Kind == AddLearner && c.LearnersMax > 0 && m.learners() >= c.LearnersMax {
-			return rpctypes.ErrGRPCTooManyLearners
-		}
-		if c.Kind == AddVoter && m.term > foundingTerm && m.voters() > 1 && m.awaited() {
-			return ErrNotEnoughStarted
-		}
-		return nil
-	case Promote, Remove, UpdatePeerURLs:
-	default:
-		return rpctypes.ErrGRPCMemberNotFound
+		return m.checkAdd(c)
 	}
+	old, exists := m.members.Get(c.Member)
 	switch {
-	case !exists:
+	case !exists, c.Kind < AddVoter, c.Kind > Replace:
 		return rpctypes.ErrGRPCMemberNotFound
-	case c.Kind == Promote && !old.Learner:
+	case c.Kind == Promote && !old.Learner, c.Kind == Activate && !old.Pending:
 		return rpctypes.ErrGRPCMemberNotLearner
+	case (c.Kind == Promote || c.Kind == Activate) && old.Vacant:
+		return rpctypes.ErrGRPCLearnerNotReady
+	case c.Kind == Admit && (!old.Vacant || c.Member.Disk == 0):
+		return rpctypes.ErrGRPCMemberExist // one disk for each member, ever
+	case c.Kind == Bootstrap && (old.Vacant || old.Disk != 0):
+		return rpctypes.ErrGRPCMemberExist
 	case c.Kind == UpdatePeerURLs && m.peerURLTaken(c.Member):
 		return rpctypes.ErrGRPCPeerURLExist
-	case c.Kind == Remove && !old.Learner && m.voters() == 1:
+	case c.Kind == Remove && old.Votes() && m.voters() == 1:
 		return ErrNotEnoughStarted // nobody could ever change anything again
+	}
+	return nil
+}
+
+func removalOf(id MemberID) MemberChange {
+	return MemberChange{Kind: Remove, Member: MemberInfo{ID: id}}
+}
+
+func (m *Machine) checkAdd(c MemberChange) error {
+	switch {
+	case m.members.Has(c.Member):
+		return rpctypes.ErrGRPCMemberExist
+	case m.peerURLTaken(c.Member):
+		return rpctypes.ErrGRPCPeerURLExist
+	case c.Kind == AddLearner && c.LearnersMax > 0 && m.learners() >= c.LearnersMax:
+		return rpctypes.ErrGRPCTooManyLearners
+	case c.Kind == AddVoter && m.format < format.Admission && m.term > foundingTerm &&
+		m.voters() > 1 && m.awaited():
+		return ErrNotEnoughStarted
 	}
 	return nil
 }
@@ -69,7 +99,8 @@ func (m *Machine) checkMember(c MemberChange) error {
 // peerURLTaken says whether a peer URL of one is also another member's.
 func (m *Machine) peerURLTaken(one MemberInfo) (taken bool) {
 	m.members.Scan(func(o MemberInfo) bool {
-		taken = o.ID != one.ID && slices.ContainsFunc(one.PeerURLs, func(u string) bool { return slices.Contains(o.PeerURLs, u) })
+		taken = o.ID != one.ID && o.ID != one.Replaces &&
+			slices.ContainsFunc(one.PeerURLs, func(u string) bool { return slices.Contains(o.PeerURLs, u) })
 		return !taken
 	})
 	return taken
@@ -85,27 +116,46 @@ func (m *Machine) learners() (n uint64) {
 	return n
 }
 
-// awaited says whether somebody votes who has never proposed anything, as each member does when it starts. Such a one may have no log yet, and it gets one by the word of a
-// majority without it (see membership.Admission). With two of them there might be none. etcd
-// refuses only some of these changes, and only if it is to be strict.
-func (m *Machine) awaited() (awaited bool) {
-	m.members.Scan(func(o MemberInfo) bool {
-		awaited = !o.Learner && !m.sessions.Has(session{proposer: o.ID})
-		return !awaited
+// awaited reports whether a voter has never proposed anything, as each member does when it starts.
+// Before format.Admission it counts already, and only a quorum without it can admit it. With two
+// such voters there might be none.
+func (m *Machine) awaited() bool {
+	return slices.ContainsFunc(m.members.Rows(), func(o MemberInfo) bool {
+		return o.Votes() && !m.HasProposed(o.ID)
 	})
-	return awaited
 }
 
-func (m *Machine) voters() uint64 { return uint64(m.members.Len()) - m.learners() }
+// voters counts the members that count towards the quorum.
+func (m *Machine) voters() (n uint64) {
+	m.members.Scan(func(o MemberInfo) bool {
+		if o.Votes() {
+			n++
+		}
+		return true
+	})
+	return n
+}
 
 // setMember makes a change that checkMember has allowed.
 func (m *Machine) setMember(c MemberChange) {
 	one, _ := m.members.Get(c.Member)
 	switch c.Kind {
 	case AddVoter, AddLearner:
-		one = c.Member
-		one.PeerURLs, one.ClientURLs = slices.Clone(one.PeerURLs), slices.Clone(one.ClientURLs)
-		one.Learner = c.Kind == AddLearner
+		one = m.newMember(c.Member, c.Kind == AddLearner)
+	case Replace:
+		old, _ := m.members.Get(MemberInfo{ID: c.Member.Replaces})
+		m.setMember(removalOf(old.ID))
+		one = m.newMember(c.Member, old.Learner)
+		one.Replaces = old.ID
+	case Bootstrap:
+		one.Disk = c.Member.Disk
+		one.Vacant = one.Disk == 0
+		one.Pending = one.Vacant
+	case Admit:
+		one.Disk = c.Member.Disk
+		one.Vacant = false
+	case Activate:
+		one.Pending = false
 	case Promote:
 		one.Learner = false
 	case UpdatePeerURLs:
@@ -118,6 +168,20 @@ func (m *Machine) setMember(c MemberChange) {
 		return
 	}
 	m.members.Put(one)
+}
+
+// newMember returns the row of an added member.
+func (m *Machine) newMember(added MemberInfo, learner bool) MemberInfo {
+	vacant := m.format >= format.Admission
+	return MemberInfo{
+		ID:         added.ID,
+		Name:       added.Name,
+		PeerURLs:   slices.Clone(added.PeerURLs),
+		ClientURLs: slices.Clone(added.ClientURLs),
+		Learner:    learner,
+		Pending:    vacant && !learner,
+		Vacant:     vacant,
+	}
 }
 
 func (m *Machine) memberResponse(c MemberChange) proto.Message {

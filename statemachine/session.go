@@ -97,6 +97,9 @@ var markNoMember = mark.Rare("a batch comes of one who is no member any more")
 func (m *Machine) admit(e *Envelope) bool {
 	o := e.Origin
 	if o == (Origin{}) {
+		if e.Raise != 0 || e.Change != nil && e.Change.Kind == Bootstrap {
+			return m.term <= foundingTerm+1 // a restored state is as of the term after that
+		}
 		return e.Change != nil && (m.term == foundingTerm || m.format == format.Batches)
 	}
 	if m.members.Len() > 0 && !m.members.Has(MemberInfo{ID: o.Proposer}) {

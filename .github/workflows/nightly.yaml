@@ -45,6 +45,14 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - run: go run ./cmd/detcd-sim -keep-going -seeds=50000 -from=${{ github.run_number }}00000
+  model:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - run: make model
   runbooks:
     runs-on: ubuntu-latest
     timeout-minutes: 90

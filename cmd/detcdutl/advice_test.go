@@ -117,7 +117,7 @@ var allAdvice = []advice{
 	{"node/internal/core/errors.go", "--repair-from-peers", "the data is an old copy", "netio/e2e TestOldCopy_StaysRefusedAndLosesNoWrite"},
 	{"node/boot/repair.go", "--repair-from-peers", "a part of the data directory is gone", "netio/server TestRepairFromPeers_AfterRefusedStarts"},
 	{"node/boot/repair.go", "detcdctl member add", "a damaged member was removed by somebody", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
-	{"node/boot/repair.go", "detcdctl member list", "a repair was cut off, and its flag is dropped",
+	{"node/boot/legacy.go", "detcdctl member list", "a repair was cut off, and its flag is dropped",
 		"netio/server TestRepairFromPeers_CutOffBesideTheOldLog"},
 	{"node/boot/surgery.go", "--force-new-cluster", "the flag was carried out, and is to be dropped", "netio/e2e TestForceNewCluster"},
 	{"node/offline/versus.go", "--compare-with", "a cluster is begun with the data of one of several members", "cmd/detcdutl TestBeginningFromAMemberThatLags"},

@@ -39,7 +39,7 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, card []by
 	}
 	var result error
 	if err := s.driver.Begin(ctx, func(m call.Replica, done func()) func() {
-		call.Replace(m, call.Replacement{Old: old, PeerURLs: w.URLs, Again: w.Again, Strict: s.config.StrictReconfig}, func(err error) {
+		call.Replace(m, w.Replacement(old, s.config.StrictReconfig), func(err error) {
 			result = err
 			done()
 		})

@@ -52,6 +52,8 @@ func (p *twoPeers) AskToBeReplaced(url string, _ uint64, old port.MemberID, w Wi
 	switch {
 	case url == "http://a:1":
 		return fmt.Sprint("no leader; ", call.ErrUntouched), nil
+	case w.Recorded:
+		return call.ErrNoRepairRecords.Error(), nil
 	case p.now == nil && !w.Again:
 		return call.ErrRemovedBefore.Error(), nil
 	case p.now != nil && p.now.ID != uint64(old):

@@ -61,14 +61,14 @@ func (s *Start) RecordFailure(failure error) error {
 // recordLoss persists that peers know the member which a repair is about to replace, if its WAL is
 // empty. The repair may wait for a quorum, and be interrupted. Damage proves no loss, as the member
 // may never have had an entry, and it refuses the next start by itself.
-func (s *Start) recordLoss(r *repair, damage error) error {
+func (s *Start) recordLoss(cluster uint64, old port.MemberID, damage error) error {
 	if damage != nil || !s.emptyWAL() {
 		return nil
 	}
 	reason := fmt.Sprintf("member %x %v, and its data is missing. Put its data directory back, or "+
 		"start it with --repair-from-peers while a quorum of its cluster runs"+seeReplace,
-		uint64(r.old), node.ErrBootstrapped)
-	return s.writeVerdict(verdict{cluster: r.cluster, member: r.old, empty: true, reason: reason})
+		uint64(old), node.ErrBootstrapped)
+	return s.writeVerdict(verdict{cluster: cluster, member: old, empty: true, reason: reason})
 }
 
 func (s *Start) emptyWAL() bool { return !hasBegun(s.Machine.Disk(s.Dir.LogPath())) }
@@ -92,16 +92,6 @@ func readVerdictAt(m Machine, path string) (*verdict, error) {
 	header := fmt.Sprintf(verdictHeader, v.cluster, uint64(v.member), v.empty)
 	v.reason = strings.TrimSpace(strings.TrimPrefix(text, header))
 	return v, nil
-}
-
-// wipedMember returns this member's id if a verdict says that it has lost its data, and else 0.
-// self is 0 where the directory has no identity.
-func (s *Start) wipedMember(self port.MemberID) port.MemberID {
-	v, err := s.readVerdict() // enforceVerdict reports an unreadable one
-	if err != nil || !v.empty || self != 0 && self != v.member {
-		return 0
-	}
-	return v.member
 }
 
 // enforceVerdict refuses the start if an earlier one found this data stale. A verdict on data that

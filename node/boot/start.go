@@ -95,6 +95,8 @@ type Start struct {
 	unnoted bool // its log does, but not IDENTITY
 	round   int  // of a repair's questions
 
+	replaced port.MemberID // the member whose place this start has taken, or 0
+
 	opened Identity // the argument of Open
 }
 

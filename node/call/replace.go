@@ -9,8 +9,10 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/internal/identity"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // Replacement is what a member asks for whose data is lost or damaged: that a new member takes its place.
@@ -23,7 +25,19 @@ type Replacement struct {
 	Again bool
 	// Strict is Limits.StrictReconfig.
 	Strict bool
+	// Recorded asks for the repair of format 13, which needs no Again. The fields below are part
+	// of it.
+	Recorded bool
+	// HasData reports that the old member's disk may hold entries of the history History.
+	HasData bool
+	History uint64
 }
+
+// ErrOtherHistory refuses to replace a member whose data the cluster does not have.
+var ErrOtherHistory = errors.New("this member's data and the cluster's are of different histories")
+
+// ErrNoRepairRecords refuses Replacement.Recorded in a cluster before format 13.
+var ErrNoRepairRecords = errors.New("the cluster's format version does not record repairs")
 
 // ErrUntouched ends the text of a refusal that has certainly changed nothing. Who asks again after
 // it does so as for the first time.
@@ -37,8 +51,8 @@ var (
 	markReplacedHalf  = mark.Rare("a member that lost its data asks again, and was removed, but nobody was added")
 )
 
-// Replace removes a member that can't come back, and then adds a learner in its place. It does so by the same changes as MemberRemove and MemberAdd, so each step is
-// as safe as these. Whoever asks again gets what is missing of it. It is no call of a client's: the member itself asks, by the network of the members.
+// Replace gives a new member the place of one that cannot come back. The old member itself asks for
+// that, over the peer network. A repeated request has no further effect.
 //
 // It is called in one of m's turns, and done is called in the same turn or in a later one.
 func Replace(m Replica, r Replacement, done func(error)) {
@@ -48,37 +62,77 @@ func Replace(m Replica, r Replacement, done func(error)) {
 			return
 		}
 		defer v.Release()
-		_, there := v.Member(uint64(r.Old))
-		added, err := r.added(v)
+		remains := identity.Remains{
+			HasData: r.HasData || !r.Recorded, // an older build has no history id
+			History: identity.HistoryID(r.History),
+		}
 		switch {
-		case err != nil:
-			done(fmt.Errorf("%w; %w", err, ErrUntouched))
-		case added && !there:
-			markReplacedAgain.Hit()
-			done(nil)
-		case there:
-			remove := statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: uint64(r.Old)}, By: statemachine.Itself}
-			m.ChangeMembers(node.Change{MemberChange: remove, Strict: r.Strict}, func(_ node.Applied, err error) {
-				if err != nil && !errors.Is(err, rpctypes.ErrGRPCMemberNotFound) {
-					if node.CertainlyNotApplied(err) {
-						err = fmt.Errorf("%w; %w", err, ErrUntouched)
-					}
-					done(fmt.Errorf("remove member %x: %w", uint64(r.Old), err))
-					return
-				}
-				if added { // by somebody else, while the old one was still there
-					done(nil)
-					return
-				}
-				r.add(m, done)
-			})
-		case !r.Again:
-			done(ErrRemovedBefore)
+		case !identity.MayReplace(identity.HistoryID(m.Status().HistoryID), remains):
+			done(ErrOtherHistory)
+		case !r.Recorded:
+			r.removeAndAdd(m, v, done)
+		case v.Format() < format.Admission:
+			done(ErrNoRepairRecords)
 		default:
-			markReplacedHalf.Hit()
-			r.add(m, done)
+			r.replace(m, done)
 		}
 	})
+}
+
+// replace makes the repair one membership change, so the state machine decides on it.
+func (r *Replacement) replace(m Replica, done func(error)) {
+	c := statemachine.MemberChange{
+		Kind: statemachine.Replace,
+		Member: statemachine.MemberInfo{
+			PeerURLs: slices.Sorted(slices.Values(r.PeerURLs)),
+			Replaces: uint64(r.Old),
+		},
+		By: statemachine.Itself,
+	}
+	m.ChangeMembers(node.Change{MemberChange: c}, func(_ node.Applied, err error) {
+		switch {
+		case errors.Is(err, rpctypes.ErrGRPCMemberNotFound):
+			err = ErrRemovedBefore
+		case err != nil:
+			err = fmt.Errorf("replace member %x: %w", uint64(r.Old), err)
+		}
+		done(err)
+	})
+}
+
+// removeAndAdd is the repair before format 13: it removes the old member, and adds a learner. A
+// repeated request does what is missing of that.
+func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(error)) {
+	_, there := v.Member(uint64(r.Old))
+	added, err := r.added(v)
+	switch {
+	case err != nil:
+		done(fmt.Errorf("%w; %w", err, ErrUntouched))
+	case added && !there:
+		markReplacedAgain.Hit()
+		done(nil)
+	case there:
+		remove := statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: uint64(r.Old)}, By: statemachine.Itself}
+		m.ChangeMembers(node.Change{MemberChange: remove, Strict: r.Strict}, func(_ node.Applied, err error) {
+			if err != nil && !errors.Is(err, rpctypes.ErrGRPCMemberNotFound) {
+				if node.CertainlyNotApplied(err) {
+					err = fmt.Errorf("%w; %w", err, ErrUntouched)
+				}
+				done(fmt.Errorf("remove member %x: %w", uint64(r.Old), err))
+				return
+			}
+			if added { // by somebody else, while the old one was still there
+				done(nil)
+				return
+			}
+			r.add(m, done)
+		})
+	case !r.Again:
+		done(ErrRemovedBefore)
+	default:
+		markReplacedHalf.Hit()
+		r.add(m, done)
+	}
 }
 
 // added says whether the new member is there: one with these peer URLs that has not been started yet. An error: another member is there.

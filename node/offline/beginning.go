@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/internal/lineage"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -71,6 +72,10 @@ func writeFirst(config node.Config, to node.Ports, view *statemachine.View, cont
 	mark.Index, mark.Term = view.Applied()
 	if _, err := node.WriteSnapshot(&config, to.SnapshotDisk, mark, content, files); err != nil {
 		return fmt.Errorf("write a snapshot: %w", err)
+	}
+	// This tells a later repair that the data is of no history yet, and replaces any older record.
+	if err := lineage.Write(to.WALDisk, to.SnapshotDisk, lineage.Record{}); err != nil {
+		return fmt.Errorf("write the lineage: %w", err)
 	}
 	log, _, err := wal.Open(to.WALDisk, config.Identity(), wal.Options{SegmentBytes: config.SegmentBytes})
 	if err != nil {

@@ -77,7 +77,7 @@ func (h *Holdings) Whole(drop bool) (err error) {
 func votesAlone(members []statemachine.MemberInfo) bool {
 	voters := 0
 	for _, m := range members {
-		if !m.Learner {
+		if m.Votes() {
 			voters++
 		}
 	}

@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -13,6 +14,9 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/identity"
+	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/internal/membership"
 	"github.com/detcd/detcd/node/internal/recovery"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
@@ -135,7 +139,26 @@ func StandAlone(config node.Config, ports node.Ports) (left Remains, changed boo
 	batch := r.changeMembers(uint64(config.ID), changes)
 	markStandsAlone.Hit()
 	markTailCounts.HitIf(left.Index > left.Committed)
-	return left, true, finishLog(log, batch, ports.SnapshotDisk)
+	if err := finishLog(log, batch, ports.SnapshotDisk); err != nil {
+		return left, true, err
+	}
+	if r.machine.Format() < format.Admission {
+		return left, true, nil // members of an older build must be able to join
+	}
+	return left, true, beginHistory(&config, ports)
+}
+
+// beginHistory gives a forced member a history of its own: the others may go on with the old one.
+// After a crash just before this, only their removal keeps them apart.
+func beginHistory(config *node.Config, ports node.Ports) error {
+	found, _ := lineage.Read(ports.WALDisk, ports.SnapshotDisk) // it is replaced anyway
+	drawn := membership.NewDiskID(config)
+	return lineage.Write(ports.WALDisk, ports.SnapshotDisk, lineage.Record{
+		Sequence: found.Sequence + 1,
+		Disk:     cmp.Or(found.Disk, drawn),
+		Genesis:  identity.Alone(config.ID, drawn, 0),
+		Final:    true,
+	})
 }
 
 // changeIsOpen says whether the log has a change of the members that is not known to be committed.
@@ -152,6 +175,9 @@ func (r *remains) othersLeave(self uint64) (changes []statemachine.MemberChange)
 		switch {
 		case m.ID != self:
 			changes = append(changes, statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: m.ID}})
+		case m.Pending:
+			activate := statemachine.MemberChange{Kind: statemachine.Activate, Member: statemachine.MemberInfo{ID: m.ID}}
+			changes = slices.Insert(changes, 0, activate)
 		case m.Learner: // first, as somebody must vote at any time
 			changes = append([]statemachine.MemberChange{{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: m.ID}}}, changes...)
 		}
@@ -199,7 +225,7 @@ func (r *remains) changeMembers(self uint64, changes []statemachine.MemberChange
 		farewell := statemachine.NewBatch(next(), []*pb.InternalRaftRequest{statemachine.Farewell(m.ID)})
 		write(&raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: farewell.Encode(version)})
 	}
-	if members := r.machine.Members(); len(members) != 1 || members[0].Learner {
+	if members := r.machine.Members(); len(members) != 1 || !members[0].Votes() {
 		panic(fmt.Sprintf("node: member %x should be the only one after %d changes, but the members are %v", self, len(changes), members))
 	}
 	batch.HardState = &raftpb.HardState{Term: &term, Vote: new(self), Commit: &last}
@@ -296,6 +322,9 @@ func (r *Remains) refound(config node.Config, state *replay, term, incarnation u
 		return err
 	}
 	machine := state.machine
+	for i := range members[1:] { // they start again with empty disks
+		members[1+i].Vacant = machine.Format() >= format.Admission
+	}
 	machine.Refound(members, node.EncodeConfState(confState))
 	machine.SkipRevisions(how.RevisionBump) // first: nobody misses the history that it compacts
 	if r.Dropped, err = state.whole(how.DropLost); err != nil {
@@ -315,7 +344,7 @@ func (r *Remains) chosen(self uint64, how Refounding) (members []statemachine.Me
 		return nil, nil, fmt.Errorf("%w: it was removed from the old cluster, so its address is "+
 			"unknown: specify its peer URLs", ErrNotAlone)
 	}
-	one.ID, one.Learner = self, false
+	one.ID, one.Learner, one.Pending = self, false, false
 	members, cs = append(members, one), &raftpb.ConfState{Voters: []uint64{self}}
 	for _, name := range how.Keep {
 		o, err := r.FindMember(name)

@@ -61,8 +61,7 @@ func (b *start) AskToBeReplaced(url string, _ uint64, old port.MemberID, w boot.
 	if o == nil || c.World.Now() > b.until || b.seat.starting != b {
 		return "", errNobody
 	}
-	wish := call.Replacement{Old: old, PeerURLs: w.URLs, Again: w.Again,
-		Strict: c.Setup.Limits.StrictReconfig}
+	wish := w.Replacement(old, c.Setup.Limits.StrictReconfig)
 	answer, over := errNobody, false
 	end := func(err error) {
 		if !over {

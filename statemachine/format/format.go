@@ -55,8 +55,12 @@ const (
 	FileNames
 )
 
+// Admission has the state record which disk runs each member. A new voter counts only once it has
+// caught up, and a repair is one change (node/members.md). It is part of the same version.
+const Admission = FileNames
+
 const (
-	// Oldest is the oldest version that this build reads, and the one in which it founds a cluster.
+	// Oldest is the oldest version that this build reads, and the one of a cluster's first entries.
 	Oldest = Batches
 	// Newest is the newest version that this build reads. A build with the tag detcd_oldformat knows one version less, for
 	// clusters of two builds made by hand. Tests and the simulator use node.Config.KnownFormat for that.

@@ -13,7 +13,7 @@ import (
 func ConfStateOf(members []statemachine.MemberInfo) *raftpb.ConfState {
 	cs := &raftpb.ConfState{}
 	for _, m := range members {
-		if m.Learner {
+		if !m.Votes() {
 			cs.Learners = append(cs.Learners, m.ID)
 		} else {
 			cs.Voters = append(cs.Voters, m.ID)

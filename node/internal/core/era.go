@@ -27,3 +27,6 @@ func EraOf(term uint64) uint64 { return term / termsPerEra }
 func FirstTermOf(state *statemachine.View) uint64 {
 	return (1 + state.DataHash()%maxEra) * termsPerEra
 }
+
+// EraStart returns the first term of a term's era.
+func EraStart(term uint64) uint64 { return EraOf(term) * termsPerEra }

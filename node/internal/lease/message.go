@@ -162,7 +162,7 @@ func (r *response) text() string {
 
 // Describe renders a lease request or response for traces.
 func Describe(payload []byte) (string, error) {
-	if payload[0] == wire.KindLease {
+	if wire.Kind(payload) == wire.KindLease {
 		r, err := DecodeRequest(payload)
 		return r.text(), err
 	}

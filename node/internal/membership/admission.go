@@ -1,69 +1,61 @@
 package membership
 
 import (
-	"math"
-	"slices"
-
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/identity"
 	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
 )
 
-// Admission responds to the probes of uninitialized members. It tracks which members have
-// participated in the cluster, and admits those that have not.
+// Admission responds to the probes of uninitialized members. At the leader it gives each vacant
+// member id to the first disk that asks for it, and makes a pending voter count once it has caught
+// up. Both are membership changes, so the state machine decides.
 type Admission struct {
-	env   *core.Env
-	ports *Ports
-	log   *raftlog.Log
-	// propose is core.Proposer.ProposeInTerm.
-	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
+	core.NopTask
+	env      *core.Env
+	ports    *Ports
+	log      *raftlog.Log
+	history  *History
+	proposer core.Proposer
 
-	// seen holds the members that have sent a message in this run, other than a probe or its
-	// response. They had a log at that time. It is never iterated.
-	seen map[port.MemberID]bool
-	// entries holds the admission entry of each member that this leader admits. It is never
-	// iterated.
+	// changing holds the members for which a change is in flight. It is never iterated.
+	changing map[port.MemberID]bool
+
+	// seen and entries serve the rules before format 13, and are never iterated. seen holds the
+	// members that have sent a message in this run, other than a probe or its response.
+	seen    map[port.MemberID]bool
 	entries map[port.MemberID]*admissionEntry
 }
 
-// admissionEntry is an entry that a leader proposes in its own term, after it has received a probe.
-// It is committed by a quorum without the uninitialized member, so every later leader has it.
-type admissionEntry struct {
-	life  uint64 // Probe.Life
-	term  uint64
-	index uint64 // 0 until the entry is applied
-}
-
 // NewAdmission returns the component that responds to uninitialized members.
-func NewAdmission(env *core.Env, ports *Ports, log *raftlog.Log, p core.Proposer) *Admission {
-	return &Admission{env: env, ports: ports, log: log, propose: p.ProposeInTerm}
+func NewAdmission(
+	env *core.Env, ports *Ports, log *raftlog.Log, history *History, p core.Proposer,
+) *Admission {
+	return &Admission{
+		env:      env,
+		ports:    ports,
+		log:      log,
+		history:  history,
+		proposer: p,
+		changing: make(map[port.MemberID]bool),
+		seen:     make(map[port.MemberID]bool),
+	}
 }
 
 // HeardFrom records that a member has a log.
 func (a *Admission) HeardFrom(from port.MemberID) {
 	if !a.seen[from] {
-		if a.seen == nil {
-			a.seen = make(map[port.MemberID]bool)
-		}
 		a.seen[from] = true
 	}
 }
 
-// HasStarted reports whether a member is known to have participated in this cluster: it has sent a
-// message in this run, has proposed a request, or has published its client URLs.
+// HasStarted reports whether a member is known to have a disk that can vote.
 func (a *Admission) HasStarted(id port.MemberID) bool {
-	if a.seen[id] || a.env.Machine().HasProposed(uint64(id)) {
-		return true
-	}
-	for _, p := range a.env.Machine().Members() {
-		if p.ID == uint64(id) {
-			return len(p.ClientURLs) > 0
-		}
-	}
-	return false
+	m, _ := a.env.Machine().Member(uint64(id))
+	return m.Disk != 0 || len(m.ClientURLs) > 0 || a.seen[id] ||
+		a.env.Machine().HasProposed(uint64(id))
 }
 
 // ReceiveProbe responds to the probe of an uninitialized member.
@@ -72,92 +64,85 @@ func (a *Admission) ReceiveProbe(from port.MemberID, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	resp := ProbeResp{
-		Life:         probe.Life,
-		Known:        a.HasStarted(from),
-		Bootstrapped: a.log.LastTerm() > core.FirstTerm,
-		Term:         a.env.Raft().BasicStatus().GetTerm(),
+	verdict := a.respond(from, probe)
+	fits := probe.Disk != 0 && (probe.Base == 0 || probe.Base == a.base())
+	if verdict == identity.Vacant && fits {
+		admit := statemachine.MemberInfo{ID: uint64(from), Disk: uint64(probe.Disk)}
+		a.change(statemachine.Admit, admit, "admitted a new member", func() { a.respond(from, probe) })
 	}
-	switch {
-	case resp.Known || a.env.Stopping() || a.env.Machine().Removed(uint64(from)):
-		// Not admitted. A removed member learns of its removal from the transport.
-	case a.isOnlyOtherVoter(from):
-		resp.AdmittedAt = a.log.LastIndex() + 1
-	case a.env.Role() == core.Leader:
-		index := a.admit(from, probe.Life)
-		if index != 0 {
-			resp.AdmittedAt = index
-			resp.Term = a.env.Term()
-		}
-	}
-	a.ports.Network.Send(from, port.Urgent, resp.Encode())
 	return nil
 }
 
-var markAdmittedByPair = mark.Rare("the one other voter of a cluster of two lets a newborn in")
-
-// isOnlyOtherVoter reports whether this member and the uninitialized one are the only voters. No
-// admission entry can be committed then, but none is needed: every quorum included this member, so
-// it has all that the other may have lost. This holds unless a membership change is committed but
-// not applied here. Such a change needed both voters too, so it would be in this member's log.
-//
-// In a larger cluster the initialized members form a quorum once they are all up, because
-// statemachine.Machine adds no voter while another has not started.
-func (a *Admission) isOnlyOtherVoter(id port.MemberID) bool {
-	voters := a.env.ConfState().GetVoters()
-	if len(voters) != 2 || !slices.Contains(voters, uint64(id)) ||
-		!slices.Contains(voters, uint64(a.env.ID())) {
-		return false
+// base returns the backup with which this history began, or 0.
+func (a *Admission) base() identity.Base {
+	if a.history.id != 0 {
+		return a.history.genesis.Base
 	}
-	applied, _ := a.env.Machine().Applied()
-	if a.log.ConfChanges(applied, math.MaxUint64) > 0 {
-		return false
-	}
-	markAdmittedByPair.Hit()
-	return true
+	return identity.Base(core.EraStart(a.env.Term()))
 }
 
-var (
-	markAdmissionFailed = mark.Rare(
-		"a leader can't vouch for a newborn, since its term ends meanwhile")
-	markAdmissionRepeated = mark.Rare(
-		"a newborn asks again that was started anew, or of a new term's leader")
-)
+func (a *Admission) respond(to port.MemberID, probe Probe) identity.Verdict {
+	member, _ := a.env.Machine().Member(uint64(to))
+	verdict := identity.Judge(member, a.env.Machine().HasProposed(uint64(to)), probe.Disk)
+	if verdict == identity.Unrecorded && a.history.id != 0 {
+		verdict = identity.Unknown // the entry that records its disk is about to be applied
+	}
+	resp := ProbeResp{
+		Life:         probe.Life,
+		Known:        verdict == identity.Taken,
+		Bootstrapped: a.history.id != 0 || a.log.LastTerm() > core.FirstTerm,
+		Term:         a.env.Raft().BasicStatus().GetTerm(),
+	}
+	if verdict == identity.Unrecorded {
+		a.admitUnrecorded(to, &resp)
+	}
+	if !isLegacyBuild(a.env) {
+		resp.Lineage = &Lineage{
+			Initialized: true,
+			Verdict:     verdict,
+			Base:        a.base(),
+			Genesis:     a.history.genesis,
+		}
+	}
+	a.ports.Network.Send(to, port.Urgent, resp.Encode())
+	return verdict
+}
 
-// admit returns the index of a member's admission entry, and proposes the entry if necessary. It
-// returns 0 until the entry is applied, at which point the member is notified. The member does not
-// participate before that, so it is not part of the quorum that commits the entry.
-func (a *Admission) admit(id port.MemberID, life uint64) uint64 {
-	entry := a.entries[id]
-	if entry != nil && entry.life == life && entry.term == a.env.Term() {
-		return entry.index
+// Tick lets the leader activate the pending voters that have caught up.
+func (a *Admission) Tick(port.Instant) {
+	if !a.env.IsLeader() || len(a.env.ConfState().GetLearners()) == 0 {
+		return
 	}
-	markAdmissionRepeated.HitIf(entry != nil)
-	entry = &admissionEntry{life: life, term: a.env.Term()}
-	if a.entries == nil {
-		a.entries = make(map[port.MemberID]*admissionEntry)
+	applied, _ := a.env.Machine().Applied()
+	for _, m := range a.env.Machine().Members() {
+		id := port.MemberID(m.ID)
+		if m.Pending && !m.Vacant && a.ports.Network.ConnectedFor(id) > 0 &&
+			a.env.MatchIndex(id)*100 >= applied*readyPercent {
+			a.change(statemachine.Activate, statemachine.MemberInfo{ID: m.ID},
+				"a new voter has caught up, and now counts towards the quorum", func() {})
+		}
 	}
-	a.entries[id] = entry
-	a.env.Log(port.Info, "admitting an initial member that has an empty data directory and is not "+
-		"known to have participated", "member", id)
-	// An empty checkpoint changes nothing. It only yields an entry of this term, and a callback.
-	noop := &pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}
-	a.propose(noop, func(applied core.Applied, _ error) {
-		switch {
-		case a.entries[id] != entry:
-		case applied.Index == 0 || a.env.Role() != core.Leader || a.env.Term() != entry.term:
-			markAdmissionFailed.Hit()
-			delete(a.entries, id) // the member probes again
-		case !a.HasStarted(id):
-			entry.index = applied.Index
-			resp := ProbeResp{
-				Life:         life,
-				Bootstrapped: true,
-				Term:         entry.term,
-				AdmittedAt:   entry.index,
-			}
-			a.ports.Network.Send(id, port.Urgent, resp.Encode())
+}
+
+var markAdmissionRefused = mark.Rare("the admission or activation of a member fails")
+
+// change lets the leader propose a change, unless one for that member is in flight. A failed one is
+// retried at the next probe or tick.
+func (a *Admission) change(
+	kind statemachine.MemberChangeKind, m statemachine.MemberInfo, message string, applied func(),
+) {
+	id := port.MemberID(m.ID)
+	if a.changing[id] || !a.env.IsLeader() || !a.env.AppliedOwnTerm() || a.env.Stopping() {
+		return
+	}
+	a.changing[id] = true
+	change := &statemachine.MemberChange{Kind: kind, Member: m, By: statemachine.Itself}
+	a.proposer.ProposeChange(change, nil, func(_ core.Applied, err error) {
+		delete(a.changing, id)
+		markAdmissionRefused.HitIf(err != nil)
+		if err == nil && a.env.Err() == nil {
+			a.env.Log(port.Info, message, "member", id)
+			applied()
 		}
 	})
-	return 0
 }

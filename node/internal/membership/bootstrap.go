@@ -6,14 +6,15 @@ import (
 	"maps"
 	"slices"
 
-	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/identity"
+	"github.com/detcd/detcd/node/internal/lineage"
 	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -27,37 +28,31 @@ var ErrBootstrapped = errors.New("has already been bootstrapped")
 // first warning. It warns again each time its wait has doubled.
 const warnTimeouts = 5
 
-// Bootstrap drives an uninitialized member: one that starts with an empty data directory in a
-// cluster of several, as an initial member or after it was added. The member cannot know whether it
-// is new or has lost its data. So it writes no entries and ignores Raft messages until its log is
-// initialized (see "A member with an empty disk" in node/members.md). It probes its peers at each
-// tick, until one of these happens:
-//
-//   - A peer knows the member. It exits with ErrBootstrapped.
-//   - So many peers have seen no election that there cannot have been a leader. An initial member
-//     then bootstraps the cluster with them. An added member never does.
-//   - The leader admits the member, or the other voter does in a cluster of two.
+// Bootstrap drives an uninitialized member: one whose disk is empty, or has only a restored backup.
+// The member cannot know whether it is new or has lost its data. So it ignores Raft, and probes its
+// peers at each tick until identity.Decide lets it initialize its log, or refuses it.
 type Bootstrap struct {
-	env   *core.Env
-	ports *Ports
-	log   *raftlog.Log
-	// initialized is called once the log is initialized.
-	initialized func(incarnation uint64)
+	env     *core.Env
+	ports   *Ports
+	log     *raftlog.Log
+	history *History
+	// initialized is called once the log is initialized, with its incarnation and new entries.
+	initialized func(incarnation uint64, entries []*raftpb.Entry)
+
+	// record is what the disk says. Peers are told nothing that is not durable.
+	record lineage.Record
+	base   identity.Base
+	// writing is set while the lineage is written, and for good once the decision is made.
+	writing bool
 
 	// responses holds each peer's latest response to a probe of this run.
 	responses map[port.MemberID]timedProbeResp
-	// clusterExists is set once a peer has reported entries beyond the bootstrap entries. From then
-	// on this member must be admitted.
-	clusterExists bool
-	// quorumSince is when a quorum, including this member, began to allow a bootstrap. It is
-	// zero if none does.
+	// quorumSince is when a quorum began to allow a bootstrap without the rest, or zero.
 	quorumSince port.Instant
-	// probed is set once the first probes are sent.
-	probed bool
-	// ticks counts the ticks since the member was opened.
-	ticks int
-	// initializing is set once the first WAL write is queued.
-	initializing bool
+	// clusterExists is set once a peer has reported that there is a cluster to join.
+	clusterExists bool
+	probed        bool // the first probes are sent
+	ticks         int
 }
 
 // timedProbeResp is a probe response and the time of its arrival.
@@ -66,55 +61,314 @@ type timedProbeResp struct {
 	at port.Instant
 }
 
-// NewBootstrap returns the driver of an uninitialized member. It sends its first probes at the end
-// of the first turn, and calls initialized once the log is initialized.
+// BaseOf reports whether a recovered log is uninitialized, and which data it has.
+func BaseOf(r *wal.Recovered, known format.Version) (base identity.Base, uninitialized bool) {
+	term := r.HardState.GetTerm()
+	restored := r.Snapshot != nil && r.Snapshot.Term == core.RestoredEntryTerm &&
+		len(r.Entries) == 0 && term != 0 && term == core.EraStart(term) && r.HardState.GetVote() == 0
+	if restored && known >= format.Admission {
+		return identity.Base(term), true
+	}
+	return 0, r.Empty
+}
+
+// NewBootstrap returns the driver of an uninitialized member, whose disk has this record and base.
 func NewBootstrap(
-	env *core.Env, ports *Ports, log *raftlog.Log, initialized func(incarnation uint64),
+	env *core.Env, ports *Ports, log *raftlog.Log, history *History, record lineage.Record,
+	base identity.Base, initialized func(incarnation uint64, entries []*raftpb.Entry),
 ) *Bootstrap {
 	b := &Bootstrap{
 		env:         env,
 		ports:       ports,
 		log:         log,
+		history:     history,
+		record:      record,
+		base:        base,
 		initialized: initialized,
 		responses:   make(map[port.MemberID]timedProbeResp),
 	}
-	b.env.Log(port.Info, "the data directory is empty: asking peers whether the cluster is "+
-		"already bootstrapped", "members", len(core.InitialPeers(b.env.Config())))
+	if n := len(b.peers()); n > 0 {
+		b.env.Log(port.Info, b.condition()+": asking peers whether the cluster is already "+
+			"bootstrapped", "members", len(b.peers())+min(1, len(b.initial())))
+	}
 	return b
 }
 
+func (b *Bootstrap) condition() string {
+	if b.base != 0 {
+		return "the data directory was restored"
+	}
+	return "the data directory is empty"
+}
+
+// initial returns the initial members, or nil if this member was added to an existing cluster.
+func (b *Bootstrap) initial() (ids []port.MemberID) {
+	if b.base != 0 {
+		for _, m := range b.env.Machine().Members() {
+			ids = append(ids, port.MemberID(m.ID))
+		}
+		return ids
+	}
+	for _, p := range b.env.Config().Bootstrap {
+		ids = append(ids, p.ID)
+	}
+	return ids
+}
+
+// peers returns the configured peers, and all others that have responded: one of those may be the
+// leader by now.
+func (b *Bootstrap) peers() []port.MemberID {
+	ids := slices.AppendSeq(b.initial(), maps.Keys(b.responses))
+	for _, p := range b.env.Config().Joins {
+		ids = append(ids, p.ID)
+	}
+	slices.Sort(ids)
+	return slices.DeleteFunc(slices.Compact(ids), func(id port.MemberID) bool {
+		return id == b.env.ID()
+	})
+}
+
+// hasDiskID reports whether the member may talk to its peers. A build before format 13 needs no id.
+func (b *Bootstrap) hasDiskID() bool { return b.record.Disk != 0 || isLegacyBuild(b.env) }
+
 // EndTurn ends a turn of an uninitialized member, in place of the usual steps.
 func (b *Bootstrap) EndTurn() {
+	if !b.writing && !b.env.Stopping() {
+		b.advance()
+	}
+	b.log.Flush()
+}
+
+func (b *Bootstrap) advance() {
+	switch {
+	case isLegacyBuild(b.env):
+	case len(b.initial()) == 1: // there is nobody to ask
+		b.record.Disk = NewDiskID(b.env.Config())
+		b.found(identity.Alone(b.env.ID(), b.record.Disk, b.base))
+		return
+	case b.record.Disk == 0:
+		b.save(lineage.Record{Disk: NewDiskID(b.env.Config())})
+		return
+	}
 	if !b.probed {
 		b.probed = true
 		b.probeAll()
 	}
-	b.maybeBootstrap()
-	b.log.Flush()
+	if isLegacyBuild(b.env) {
+		b.advanceLegacy()
+		return
+	}
+	b.decide()
+}
+
+// NewDiskID derives a disk id from Config.Life, which is random.
+func NewDiskID(c *core.Config) identity.DiskID { return identity.DiskID(max(1, c.Life)) }
+
+var (
+	markPledgeReplaced   = mark.Rare("a candidate gives up its pledge for a higher one")
+	markPartialBootstrap = mark.Rare("a newborn founds the cluster though not all have answered")
+)
+
+func (b *Bootstrap) candidate() identity.Candidate {
+	return identity.Candidate{
+		Member:  b.env.ID(),
+		Disk:    b.record.Disk,
+		Base:    b.base,
+		Pledge:  b.record.Genesis,
+		Initial: b.initial(),
+	}
+}
+
+func (b *Bootstrap) decide() {
+	var answers []identity.Answer
+	for _, id := range slices.Sorted(maps.Keys(b.responses)) {
+		resp := b.responses[id]
+		answer := resp.answer(id)
+		answer.Recent = b.env.Now().Sub(resp.at) < b.env.ElectionTimeout()
+		answers = append(answers, answer)
+	}
+	d := identity.Decide(b.candidate(), answers, true)
+	if d.Action == identity.Wait {
+		// Wait for the rest, as a member that misses the bootstrap does not count until it starts.
+		without := identity.Decide(b.candidate(), answers, false)
+		waited := b.waitedForRest(without.Action == identity.Pledge)
+		if waited {
+			d = without
+		}
+	}
+	switch d.Action {
+	case identity.AwaitAdmission:
+		b.noteCluster(d.By)
+	case identity.Pledge:
+		markPledgeReplaced.HitIf(!b.record.Genesis.IsZero())
+		b.quorumSince = 0
+		b.save(lineage.Record{Disk: b.record.Disk, Genesis: d.Genesis})
+	case identity.Found:
+		b.found(d.Genesis)
+	case identity.Join:
+		b.env.Log(port.Info, "the cluster is already bootstrapped, and has admitted this member: "+
+			"joining it", "told-by", d.By)
+		b.initLog(d.Genesis, b.hardState(0), nil, 0)
+	case identity.Refuse:
+		b.halt(d.By)
+	case identity.UseLegacy:
+		b.advanceLegacy()
+	}
+}
+
+// waitedForRest reports whether a quorum has allowed a bootstrap for an election timeout.
+func (b *Bootstrap) waitedForRest(allowed bool) bool {
+	if !allowed {
+		b.quorumSince = 0
+		return false
+	}
+	if b.quorumSince == 0 {
+		b.quorumSince = b.env.Now()
+	}
+	return b.env.Now().Sub(b.quorumSince) >= b.env.ElectionTimeout()
+}
+
+func (b *Bootstrap) noteCluster(by port.MemberID) {
+	if !b.clusterExists && by != 0 {
+		b.clusterExists = true
+		b.env.Log(port.Info, "the cluster is already bootstrapped: waiting for its leader",
+			"told-by", by)
+	}
+}
+
+// save makes a disk id or a pledge durable, and then tells the peers.
+func (b *Bootstrap) save(r lineage.Record) {
+	r.Sequence = b.record.Sequence + 1
+	b.writing = true
+	b.log.SaveLineage(r, func() {
+		b.record = r
+		b.writing = false
+		b.probed = false
+	})
+}
+
+// found initializes the log as a founder of a history.
+func (b *Bootstrap) found(g identity.Genesis) {
+	initial := b.initial()
+	markPartialBootstrap.HitIf(len(g.Founders) < len(initial))
+	b.env.Log(port.Info, "no peer knows of an existing cluster: bootstrapping a new one",
+		"answers", len(g.Founders), "members", len(initial),
+		"history", fmt.Sprintf("%x", uint64(g.History())))
+	var entries []*raftpb.Entry
+	term := uint64(core.RestoredEntryTerm)
+	if b.base == 0 {
+		term = core.FirstTerm
+		entries = initialEntries(b.env.Config().Bootstrap)
+	}
+	for _, e := range g.Envelopes(initial) {
+		entries = append(entries, entryOf(e, format.Admission))
+	}
+	number(entries, b.log.LastIndex()+1, term)
+	b.initLog(g, b.hardState(len(entries)), entries, 0)
+}
+
+// hardState returns the first hard state of a log to which so many committed entries are added.
+func (b *Bootstrap) hardState(entries int) *raftpb.HardState {
+	return &raftpb.HardState{
+		Term:   new(max(core.FirstTerm, uint64(b.base))),
+		Vote:   new(uint64),
+		Commit: new(b.log.LastIndex() + uint64(entries)),
+	}
+}
+
+// initLog records the history, and then writes the start of the log. Afterwards the member behaves
+// like one that has restarted with a short log. A nonzero incarnation replaces the WAL's.
+func (b *Bootstrap) initLog(
+	g identity.Genesis, hs *raftpb.HardState, entries []*raftpb.Entry, incarnation uint64,
+) {
+	b.writing = true
+	write := func() {
+		b.log.Bootstrap(hs, entries, incarnation, func() {
+			b.history.Set(g)
+			b.initialized(max(incarnation, b.env.Incarnation()), entries)
+		})
+	}
+	if isLegacyBuild(b.env) {
+		write()
+		return
+	}
+	final := lineage.Record{
+		Sequence: b.record.Sequence + 1,
+		Disk:     b.record.Disk,
+		Genesis:  g,
+		Final:    true,
+	}
+	b.log.SaveLineage(final, func() {
+		if !b.log.Closing() {
+			write()
+		}
+	})
 }
 
 // Tick probes all peers again, and warns if the wait is long.
 func (b *Bootstrap) Tick() {
 	b.ticks++
-	if b.initializing {
+	if b.writing || !b.hasDiskID() {
 		return
 	}
 	b.probeAll()
 	every := warnTimeouts * b.env.Config().ElectionTicks
 	if b.ticks%every == 0 && core.IsPowerOfTwo(b.ticks/every) {
-		waiting := "the data directory is empty, and it is not clear yet whether this " +
-			"member is new: waiting " + b.waitReason()
-		b.env.Log(port.Warn, waiting,
-			"answers", len(b.responses), "members", len(core.InitialPeers(b.env.Config())))
+		b.env.Log(port.Warn, b.condition()+", and it is not clear yet whether this member is "+
+			"new: waiting "+b.waitReason(), "answers", len(b.responses), "peers", len(b.peers()))
 	}
+}
+
+// waitReason describes what the member waits for, for the warning.
+func (b *Bootstrap) waitReason() string {
+	if b.clusterExists || b.initial() == nil {
+		return "for the leader of the existing cluster to admit it; check that the cluster has " +
+			"quorum"
+	}
+	return "for more peers to respond; check that they are running and reachable"
 }
 
 // HeardFrom probes a peer that has just sent a message, as it is up. The peer need not be among the
 // configured ones.
 func (b *Bootstrap) HeardFrom(from port.MemberID) {
-	if _, ok := b.responses[from]; !ok && !b.initializing {
+	if _, ok := b.responses[from]; !ok && !b.writing && b.hasDiskID() {
 		b.probe(from)
 	}
+}
+
+func (b *Bootstrap) probeAll() {
+	for _, id := range b.peers() {
+		b.probe(id)
+	}
+}
+
+func (b *Bootstrap) probe(id port.MemberID) {
+	p := Probe{Life: b.env.Config().Life}
+	if !isLegacyBuild(b.env) {
+		p.Disk = b.record.Disk
+		p.Base = b.base
+	}
+	b.ports.Network.Send(id, port.Urgent, p.Encode())
+}
+
+// ReceiveProbe responds to another uninitialized member.
+func (b *Bootstrap) ReceiveProbe(from port.MemberID, payload []byte) error {
+	probe, err := decodeProbe(payload)
+	if err != nil || !b.hasDiskID() {
+		return err
+	}
+	b.HeardFrom(from)
+	resp := ProbeResp{
+		Life: probe.Life,
+		Term: b.env.Term(),
+		// This keeps an older build from bootstrapping with a member that may found a history.
+		Bootstrapped: b.base != 0 || !b.record.Genesis.IsZero(),
+	}
+	if !isLegacyBuild(b.env) {
+		resp.Lineage = &Lineage{Disk: b.record.Disk, Base: b.base, Genesis: b.record.Genesis}
+	}
+	b.ports.Network.Send(from, port.Urgent, resp.Encode())
+	return nil
 }
 
 var markStaleProbeResp = mark.New(
@@ -126,59 +380,22 @@ func (b *Bootstrap) ReceiveProbeResp(from port.MemberID, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	if b.initializing || resp.Life != b.env.Config().Life {
+	if resp.Life != b.env.Config().Life || b.writing {
 		markStaleProbeResp.Hit()
 		return nil // late, or meant for an earlier run
 	}
-	switch {
-	case resp.Known:
-		b.halt(from)
-		return nil
-	case resp.AdmittedAt != 0:
-		b.env.Log(port.Info, "the cluster is already bootstrapped, and has not seen this member "+
-			"before: joining it", "leader", from, "term", resp.Term, "entry", resp.AdmittedAt)
-		b.initLog(resp.Term, resp.AdmittedAt)
-		return nil
-	}
-	if _, ok := b.responses[from]; !ok && resp.Bootstrapped {
-		b.env.Log(port.Info, "the cluster is already bootstrapped: waiting for its leader",
-			"told-by", from)
+	if isLegacyBuild(b.env) {
+		resp.Lineage = nil
 	}
 	b.responses[from] = timedProbeResp{resp, b.env.Now()}
-	b.clusterExists = b.clusterExists || resp.Bootstrapped
+	answer := resp.answer(from)
+	if b.candidate().IsForeign(answer) {
+		b.history.noteForeign(from)
+	}
+	if answer.Legacy {
+		b.receiveLegacy(from, resp)
+	}
 	return nil
-}
-
-// waitReason describes what the member waits for, for the warning.
-func (b *Bootstrap) waitReason() string {
-	if b.clusterExists || b.joins() {
-		return "for the leader of the existing cluster to admit it; check that the cluster has " +
-			"quorum"
-	}
-	return "for more peers to respond; check that they are running and reachable"
-}
-
-// joins reports whether this member was added to an existing cluster.
-func (b *Bootstrap) joins() bool { return len(b.env.Config().Bootstrap) == 0 }
-
-// probeAll probes the configured peers, and all others that have responded. An added member has
-// configured peers at its first start only.
-func (b *Bootstrap) probeAll() {
-	for _, p := range core.SortedPeers(core.InitialPeers(b.env.Config())) {
-		b.probe(p.ID)
-	}
-	for _, id := range slices.Sorted(maps.Keys(b.responses)) {
-		matches := func(p core.Peer) bool { return p.ID == id }
-		if !slices.ContainsFunc(core.InitialPeers(b.env.Config()), matches) {
-			b.probe(id) // it may be the leader by now
-		}
-	}
-}
-
-func (b *Bootstrap) probe(id port.MemberID) {
-	if id != b.env.ID() {
-		b.ports.Network.Send(id, port.Urgent, Probe{Life: b.env.Config().Life}.Encode())
-	}
 }
 
 // halt halts this member, whose data is lost. by is the peer that knows it.
@@ -194,118 +411,29 @@ func (b *Bootstrap) halt(by port.MemberID) {
 		self, ErrBootstrapped, uint64(by), b.env.Config().ClusterID, self))
 }
 
-var (
-	markPossibleLeader = mark.Rare(
-		"a newborn does not found the cluster, since a leader may have been elected")
-	markPartialBootstrap = mark.Rare("a newborn founds the cluster though not all have answered")
-)
-
-// maybeBootstrap bootstraps the cluster if the responses show that it cannot have had a leader.
-func (b *Bootstrap) maybeBootstrap() {
-	if b.initializing || b.clusterExists || b.env.Stopping() || b.joins() {
-		return
-	}
-	size := len(b.env.Config().Bootstrap)
-	majority := size/2 + 1
-	// Both counts include this member.
-	responded := 1
-	noElection := 1 // members that have seen no election
-	term := uint64(core.FirstTerm)
-	for _, p := range b.env.Config().Bootstrap {
-		resp, ok := b.responses[p.ID]
-		term = max(term, resp.Term)
-		// A peer that has gone silent may have regained its data since it responded.
-		if !ok || b.env.Now().Sub(resp.at) >= b.env.ElectionTimeout() {
-			continue
-		}
-		responded++
-		if resp.Term <= core.FirstTerm {
-			noElection++
-		}
-	}
-	// The members that have seen an election, plus the silent ones, must not form a quorum.
-	if responded < majority || noElection <= size-majority {
-		markPossibleLeader.HitIf(responded >= majority)
-		b.quorumSince = 0
-		return
-	}
-	if b.quorumSince == 0 {
-		b.quorumSince = b.env.Now()
-	}
-	// Wait for the rest. A member that misses the bootstrap must be admitted, which takes longer.
-	if responded < size && b.env.Now().Sub(b.quorumSince) < b.env.ElectionTimeout() {
-		return
-	}
-	markPartialBootstrap.HitIf(responded < size)
-	b.env.Log(port.Info, "no peer knows of an existing cluster: bootstrapping a new one",
-		"answers", responded, "members", size)
-	b.initLog(term, 0)
-}
-
-var markVoteForgotten = mark.Rare(
-	"a newborn begins in a term in which its former life may have voted")
-
-// initLog writes the bootstrap entries, and a hard state in which this member cannot vote again in
-// term. An added member writes no entries: the leader sends all of them. admittedAt is the index of
-// the admission entry, or 0 if this member bootstraps the cluster. Afterwards the member behaves
-// like one that has restarted with a short log.
-func (b *Bootstrap) initLog(term, admittedAt uint64) {
-	b.initializing = true
-	entries, err := bootstrapEntries(b.env.Config().Bootstrap)
-	if err != nil {
-		b.env.Halt(err)
-		return
-	}
-	hs := &raftpb.HardState{Term: &term, Vote: new(uint64), Commit: new(uint64(len(entries)))}
-	if term > core.FirstTerm {
-		markVoteForgotten.Hit()
-		hs.Vote = new(uint64(b.env.ID()))
-	}
-	// Choose an incarnation that no forgotten run of this member can have reached, so that its
-	// requests in flight are not mistaken for those of this run.
-	var incarnation uint64
-	if admittedAt > b.env.Incarnation() {
-		incarnation = admittedAt
-	}
-	b.log.Bootstrap(hs, entries, incarnation, func() {
-		b.initialized(max(incarnation, b.env.Incarnation()))
-	})
-}
-
-// BootstrapPeers returns the initial members sorted by id, so that all logs begin alike. It encodes
-// them in the oldest format version, as other initial members may run an older build.
-func BootstrapPeers(members []core.Peer) []raft.Peer {
-	peers := make([]raft.Peer, 0, len(members))
+// initialEntries returns the changes that add the initial members, sorted by id so that all logs
+// begin alike. They are in the oldest format version, in which every cluster begins.
+func initialEntries(members []core.Peer) (entries []*raftpb.Entry) {
 	for _, p := range core.SortedPeers(members) {
-		e := statemachine.Envelope{Change: &statemachine.MemberChange{
+		e := &statemachine.Envelope{Change: &statemachine.MemberChange{
 			Kind:   statemachine.AddVoter,
 			Member: statemachine.MemberInfo{ID: uint64(p.ID), Name: p.Name, PeerURLs: p.PeerURLs},
 		}}
-		peers = append(peers, raft.Peer{ID: uint64(p.ID), Context: e.Encode(format.Oldest)})
+		entries = append(entries, entryOf(e, format.Oldest))
 	}
-	return peers
+	return entries
 }
 
-// bootstrapEntries returns the first entries of the log, which add the initial members. They are
-// identical on all initial members.
-func bootstrapEntries(members []core.Peer) ([]*raftpb.Entry, error) {
-	peers := BootstrapPeers(members)
-	entries := make([]*raftpb.Entry, len(peers))
-	for i, p := range peers {
-		data, err := proto.Marshal(&raftpb.ConfChange{
-			Type:    raftpb.ConfChangeAddNode.Enum(),
-			NodeId:  new(p.ID),
-			Context: p.Context,
-		})
-		if err != nil {
-			return nil, fmt.Errorf("encode initial member %x: %w", p.ID, err)
-		}
-		entries[i] = &raftpb.Entry{
-			Type:  raftpb.EntryConfChange.Enum(),
-			Term:  new(uint64(core.FirstTerm)),
-			Index: new(uint64(i + 1)),
-			Data:  data,
-		}
+func entryOf(e *statemachine.Envelope, in format.Version) *raftpb.Entry {
+	if e.Change != nil {
+		return core.ChangeEntry(e.Change, e.Encode(in))
 	}
-	return entries, nil
+	return &raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: e.Encode(in)}
+}
+
+func number(entries []*raftpb.Entry, first, term uint64) {
+	for i, e := range entries {
+		e.Index = new(first + uint64(i))
+		e.Term = new(term)
+	}
 }

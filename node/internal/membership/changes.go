@@ -106,7 +106,9 @@ func (ch *Changes) Request(req Change, done func(core.Applied, error)) {
 		reject(err)
 		return
 	}
-	if c.Member.ID == 0 && (c.Kind == statemachine.AddVoter || c.Kind == statemachine.AddLearner) {
+	adds := c.Kind == statemachine.AddVoter || c.Kind == statemachine.AddLearner ||
+		c.Kind == statemachine.Replace
+	if adds && c.Member.ID == 0 {
 		c.Member.ID = ch.newID(c.Member.PeerURLs)
 	}
 	ch.env.RequestTurn()

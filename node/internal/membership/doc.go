@@ -1,7 +1,8 @@
 // Package membership manages how members join and leave a cluster.
 //
-//   - [Bootstrap] decides how a member with an empty data directory initializes its log, and
-//     [Admission] responds to its probes at the other members.
+//   - [Bootstrap] decides how a member with an empty or restored data directory initializes its
+//     log, and [Admission] responds to its probes at the other members.
+//   - [History] keeps members with different data apart.
 //   - [Startup] makes a member ready for clients, and [TokenKeys] replaces the token signing key
 //     of a restored cluster.
 //   - [Changes] validates and proposes membership changes, and [Promotions] promotes learners.
@@ -10,7 +11,7 @@
 // # Invariants
 //
 // An uninitialized member sends no Raft messages and writes no entries, as it may have lost votes
-// and acknowledgements. It exits if a peer knows that it has participated before. A change that is
+// and acknowledgements. It exits if its member id belongs to another disk. A change that is
 // rejected here was never proposed. A removed member keeps running while the remaining members may
 // need its vote. node/members.md explains why these rules are safe.
 //

@@ -4,17 +4,22 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/detcd/detcd/node/internal/identity"
 	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/port"
 )
 
 // In the layouts below, sizes are in bytes and numbers are little-endian.
 
 // Probe is the message with which an uninitialized member asks a peer about the cluster.
 //
-//	wire.KindProbe (1) | life (8)
+//	wire.KindProbe (1) | life (8) | from format 13: disk (8) | base (8)
 type Probe struct {
 	// Life is the sender's Config.Life, which identifies its run.
 	Life uint64
+	// Disk and Base describe the sender's disk. Disk is 0 from a build before format 13.
+	Disk identity.DiskID
+	Base identity.Base
 }
 
 const probeBytes = 1 + 8
@@ -22,22 +27,34 @@ const probeBytes = 1 + 8
 // Encode returns the probe as a peer message.
 func (p Probe) Encode() []byte {
 	b := append(make([]byte, 0, probeBytes), wire.KindProbe)
-	return binary.LittleEndian.AppendUint64(b, p.Life)
+	b = binary.LittleEndian.AppendUint64(b, p.Life)
+	if p.Disk == 0 {
+		return b
+	}
+	b = binary.LittleEndian.AppendUint64(b, uint64(p.Disk))
+	return binary.LittleEndian.AppendUint64(b, uint64(p.Base))
 }
 
 func decodeProbe(b []byte) (Probe, error) {
 	if len(b) < probeBytes {
 		return Probe{}, wire.ErrShortMessage
 	}
-	return Probe{Life: binary.LittleEndian.Uint64(b[1:])}, nil
+	p := Probe{Life: binary.LittleEndian.Uint64(b[1:])}
+	if rest := b[probeBytes:]; len(rest) >= 2*8 {
+		p.Disk = identity.DiskID(binary.LittleEndian.Uint64(rest))
+		p.Base = identity.Base(binary.LittleEndian.Uint64(rest[8:]))
+	}
+	return p, nil
 }
 
 // ProbeResp is the response to a Probe.
 //
-//	wire.KindProbeResp (1) | life (8) | flags (1) | term (8) | admitted at (8)
+//	wire.KindProbeResp (1) | life (8) | flags (1) | term (8) | admitted at (8) | lineage
 type ProbeResp struct {
 	// Life is that of the probe.
 	Life uint64
+	// Lineage is nil from a build before format 13. The fields below serve such builds' rules.
+	Lineage *Lineage
 	// Known is set if the prober is known to have participated in this cluster. It is flag 1.
 	Known bool
 	// Bootstrapped is set if the responder has entries beyond the bootstrap entries. It is flag 2.
@@ -48,7 +65,62 @@ type ProbeResp struct {
 	AdmittedAt uint64
 }
 
-const probeRespBytes = 1 + 8 + 1 + 8 + 8
+// Lineage is the part of a ProbeResp that identity.Decide needs. identity.Answer describes it.
+//
+//	initialized (1) | verdict (1) | disk (8) | base (8) | genesis
+type Lineage struct {
+	Initialized bool
+	Verdict     identity.Verdict
+	Disk        identity.DiskID
+	Base        identity.Base
+	Genesis     identity.Genesis
+}
+
+const (
+	probeRespBytes = 1 + 8 + 1 + 8 + 8
+	lineageBytes   = 1 + 1 + 8 + 8
+)
+
+func (r ProbeResp) answer(from port.MemberID) identity.Answer {
+	l := r.Lineage
+	if l == nil {
+		return identity.Answer{From: from, Legacy: true}
+	}
+	return identity.Answer{
+		From:        from,
+		Disk:        l.Disk,
+		Initialized: l.Initialized,
+		Base:        l.Base,
+		Genesis:     l.Genesis,
+		Verdict:     l.Verdict,
+		Legacy:      l.Verdict == identity.Unrecorded,
+	}
+}
+
+func (l *Lineage) append(b []byte) []byte {
+	initialized := byte(0)
+	if l.Initialized {
+		initialized = 1
+	}
+	b = append(b, initialized, byte(l.Verdict))
+	b = binary.LittleEndian.AppendUint64(b, uint64(l.Disk))
+	b = binary.LittleEndian.AppendUint64(b, uint64(l.Base))
+	return l.Genesis.Append(b)
+}
+
+func decodeLineage(b []byte) (*Lineage, error) {
+	if len(b) < lineageBytes {
+		return nil, wire.ErrShortMessage
+	}
+	genesis, err := identity.DecodeGenesis(b[lineageBytes:])
+	return &Lineage{
+		Initialized: b[0] != 0,
+		Verdict:     identity.Verdict(b[1]),
+		Disk:        identity.DiskID(binary.LittleEndian.Uint64(b[2:])),
+		Base:        identity.Base(binary.LittleEndian.Uint64(b[10:])),
+		Genesis:     genesis,
+	}, err
+}
 
 // Encode returns the response as a peer message.
 func (r ProbeResp) Encode() []byte {
@@ -62,7 +134,11 @@ func (r ProbeResp) Encode() []byte {
 		flags |= 2
 	}
 	b = binary.LittleEndian.AppendUint64(append(b, flags), r.Term)
-	return binary.LittleEndian.AppendUint64(b, r.AdmittedAt)
+	b = binary.LittleEndian.AppendUint64(b, r.AdmittedAt)
+	if r.Lineage != nil {
+		b = r.Lineage.append(b)
+	}
+	return b
 }
 
 // DecodeProbeResp is the inverse of ProbeResp.Encode. It does not check the message kind.
@@ -70,13 +146,18 @@ func DecodeProbeResp(b []byte) (ProbeResp, error) {
 	if len(b) < probeRespBytes {
 		return ProbeResp{}, wire.ErrShortMessage
 	}
-	return ProbeResp{
+	r := ProbeResp{
 		Life:         binary.LittleEndian.Uint64(b[1:]),
 		Known:        b[9]&1 != 0,
 		Bootstrapped: b[9]&2 != 0,
 		Term:         binary.LittleEndian.Uint64(b[10:]),
 		AdmittedAt:   binary.LittleEndian.Uint64(b[18:]),
-	}, nil
+	}
+	var err error
+	if len(b) > probeRespBytes {
+		r.Lineage, err = decodeLineage(b[probeRespBytes:])
+	}
+	return r, err
 }
 
 // DescribeProbeResp renders an encoded ProbeResp for traces.
@@ -86,6 +167,17 @@ func DescribeProbeResp(payload []byte) (string, error) {
 }
 
 func (r *ProbeResp) text() string {
+	switch l := r.Lineage; {
+	case l == nil || l.Verdict == identity.Unrecorded:
+	case l.Initialized:
+		return fmt.Sprintf("my history is %x, and your member id is %v",
+			uint64(l.Genesis.History()), l.Verdict)
+	case l.Genesis.IsZero():
+		return "I am uninitialized too"
+	default:
+		return fmt.Sprintf("I have pledged history %x, with %d founders",
+			uint64(l.Genesis.History()), len(l.Genesis.Founders))
+	}
 	text := fmt.Sprintf("I know you: %v; the cluster lives: %v; the newest term is %d",
 		r.Known, r.Bootstrapped, r.Term)
 	if r.AdmittedAt != 0 {

@@ -1,8 +1,10 @@
 package membership
 
 import (
+	"reflect"
 	"testing"
 
+	"github.com/detcd/detcd/node/internal/identity"
 	"github.com/detcd/detcd/node/internal/wire"
 )
 
@@ -22,6 +24,27 @@ func TestProbeMessages_RoundTrip(t *testing.T) {
 		if _, err := DecodeProbeResp(a.Encode()[:probeRespBytes-1]); err == nil {
 			t.Error("a truncated message is accepted")
 		}
+	}
+}
+
+func TestProbeMessages_CarryTheLineage(t *testing.T) {
+	probe := Probe{Life: 1, Disk: 1 << 63, Base: 3}
+	if got, err := decodeProbe(probe.Encode()); err != nil || got != probe {
+		t.Errorf("%+v becomes %+v, %v", probe, got, err)
+	}
+	resp := ProbeResp{Life: 1, Lineage: &Lineage{
+		Initialized: true,
+		Verdict:     identity.Taken,
+		Disk:        4,
+		Base:        5,
+		Genesis:     identity.Alone(6, 7, 5),
+	}}
+	b := resp.Encode()
+	if got, err := DecodeProbeResp(b); err != nil || !reflect.DeepEqual(got, resp) {
+		t.Errorf("%+v becomes %+v, %v", resp, got, err)
+	}
+	if _, err := DecodeProbeResp(b[:len(b)-1]); err == nil {
+		t.Error("a truncated lineage is accepted")
 	}
 }
 

@@ -1,12 +1,10 @@
 package membership
 
 import (
-	"slices"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -68,33 +66,4 @@ func (ch *Changes) checkStrict(c *statemachine.MemberChange) error {
 // isConnected reports whether id is this member, or has been connected for longer than d.
 func (ch *Changes) isConnected(id uint64, d time.Duration) bool {
 	return port.MemberID(id) == ch.env.ID() || ch.ports.Network.ConnectedFor(port.MemberID(id)) > d
-}
-
-var markNoInitializedQuorum = mark.Rare(
-	"a removal is refused, as those who have begun would be no majority")
-
-// checkInitializedQuorum rejects the removal of a voter if the initialized voters would not form a
-// quorum after it, even without Change.Strict. In etcd it suffices to start the other voters. Here
-// a leader must admit them, and none could be elected. Two voters are exempt: one admits the other.
-func (ch *Changes) checkInitializedQuorum(c *statemachine.MemberChange) error {
-	initialized := func(id uint64) bool {
-		return port.MemberID(id) == ch.env.ID() || ch.hasStarted(port.MemberID(id))
-	}
-	voters := ch.env.ConfState().GetVoters()
-	if c.Kind != statemachine.Remove || !slices.Contains(voters, c.Member.ID) ||
-		!initialized(c.Member.ID) {
-		return nil
-	}
-	left := len(voters) - 1
-	uninitialized := 0
-	for _, id := range voters {
-		if !initialized(id) {
-			uninitialized++
-		}
-	}
-	if uninitialized < 2 || left-uninitialized > left/2 {
-		return nil
-	}
-	markNoInitializedQuorum.Hit()
-	return statemachine.ErrNotEnoughStarted
 }

@@ -5,7 +5,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
@@ -13,16 +12,13 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// promotionRetryTicks is the delay between two requests of a learner for its own promotion. The
-// leader rejects them while the learner lags.
-const promotionRetryTicks = 5
-
 // Startup makes a member ready for clients, once per run, and then calls Ports.Joined. It does
 // nothing if that port is nil.
 //
 // The member publishes its name and client URLs, which requires a quorum. It then waits for the
 // cluster version, from which clients infer the supported features, and for a secret token signing
-// key (see TokenKeys). Afterwards a learner requests its own promotion if Config.ClaimVote is set.
+// key (see TokenKeys). A new voter also waits until it counts towards the quorum, so that an
+// operator who sees it healthy can stop another member.
 type Startup struct {
 	core.NopTask
 	env           *core.Env
@@ -68,7 +64,8 @@ func (s *Startup) AfterApply(uint64) {
 		return
 	}
 	v := s.env.Machine().Published()
-	if v.ClusterVersion() != "" && !hasRestoredKey(v) && !s.env.ShadowPending() {
+	self, _ := v.Member(uint64(s.env.ID()))
+	if !self.Pending && v.ClusterVersion() != "" && !hasRestoredKey(v) && !s.env.ShadowPending() {
 		s.joined = true
 		s.env.Later(s.ports.Joined)
 	}
@@ -107,41 +104,6 @@ func (s *Startup) maybePublish() {
 			s.env.RequestTurn()
 			s.env.Log(port.Info, "published local member to cluster",
 				"local-member-id", s.env.ID(), "client-urls", s.env.Config().ClientURLs)
-		}
-	})
-}
-
-var markPromotionFailed = mark.Rare("a repaired member asks for its vote, and does not get it yet")
-
-// maybeRequestPromotion requests the promotion of a learner that has replaced a voter, once it
-// serves clients.
-func (s *Startup) maybeRequestPromotion() {
-	if !s.env.Config().ClaimVote || !s.joined || s.promoted || s.inflight ||
-		s.env.Stopping() || s.env.Err() != nil {
-		return
-	}
-	s.retryIn--
-	if s.retryIn > 0 || s.ports.Serves != nil && !s.ports.Serves() {
-		return
-	}
-	promotion := Change{
-		MemberChange: statemachine.MemberChange{
-			Kind:   statemachine.Promote,
-			Member: statemachine.MemberInfo{ID: uint64(s.env.ID())},
-			By:     statemachine.Itself,
-		},
-		Strict: s.env.Config().StrictReconfig,
-	}
-	s.inflight = true
-	s.attempts++
-	s.retryIn = promotionRetryTicks
-	s.requestChange(promotion, func(_ core.Applied, err error) {
-		s.inflight = false
-		s.promoted = err == nil || errors.Is(err, rpctypes.ErrGRPCMemberNotLearner)
-		markPromotionFailed.HitIf(!s.promoted)
-		if !s.promoted && s.attempts&(s.attempts-1) == 0 { // log at powers of two only
-			s.env.Log(port.Info, "this member was repaired, and is not a voting member yet",
-				"error", err)
 		}
 	})
 }

@@ -33,7 +33,6 @@ type Inbox struct {
 	env   *core.Env
 	raft  *core.RawNode
 	log   *raftlog.Log
-	eras  eraFilter
 	hooks Hooks
 	// logCheck is what leaders' messages have shown about the log with which this run started.
 	logCheck logCheck
@@ -49,6 +48,8 @@ type Hooks struct {
 	Obsolete func(from port.MemberID, msg *raftpb.Message) bool
 	// AnswerReadIndex answers a follower's MsgReadIndex without Raft, and reports whether it did.
 	AnswerReadIndex func(from port.MemberID, request *raftpb.Message) bool
+	// RejectEra reports that a message is from another history that began before format 13.
+	RejectEra func(from port.MemberID, msg *raftpb.Message) bool
 	// HandleReady processes Raft's Ready at once.
 	HandleReady func()
 }
@@ -70,13 +71,9 @@ func NewInbox(env *core.Env, raft *core.RawNode, log *raftlog.Log, hooks Hooks) 
 		env:   env,
 		raft:  raft,
 		log:   log,
-		eras:  eraFilter{env: env, log: log},
 		hooks: hooks,
 	}
 }
-
-// OtherHistory reports whether a peer has recently sent a Raft message from another history.
-func (in *Inbox) OtherHistory(id port.MemberID) bool { return in.eras.isForeign(id) }
 
 // LogSuspect reports that a leader assumed a longer log: the member lags, or is an old copy.
 func (in *Inbox) LogSuspect() bool { return in.logCheck == logSuspect }
@@ -127,7 +124,7 @@ func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 	if in.env.Err() != nil || in.hooks.Paused() {
 		return nil
 	}
-	rejected := in.eras.reject(from, msg)
+	rejected := in.hooks.RejectEra(from, msg)
 	if rejected {
 		return nil
 	}

@@ -45,7 +45,7 @@ func (t *LeaderTransfers) Request(to port.MemberID, done func(error)) {
 		respond(core.ErrStopped)
 	case !t.env.IsLeader():
 		respond(rpctypes.ErrGRPCNotLeader)
-	case !known || member.Learner:
+	case !known || !member.Votes():
 		respond(rpctypes.ErrGRPCBadLeaderTransferee)
 	case to == t.env.ID():
 		respond(nil)

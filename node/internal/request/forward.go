@@ -15,12 +15,13 @@ type forward struct {
 // ForwardedBatch returns the encoded batch in a message of the kind "forward", or nil if the
 // message is too short. It is for observers, such as the simulator.
 func ForwardedBatch(payload []byte) []byte {
+	payload, _, _ = wire.Unseal(payload)
 	f, _ := decodeForward(payload)
 	return f.batch
 }
 
 func (f forward) encode() []byte {
-	b := make([]byte, 0, 1+8+len(f.batch))
+	b := make([]byte, 0, 1+8+len(f.batch)+wire.SealBytes)
 	if f.term == 0 {
 		b = append(b, wire.KindForward)
 	} else {
@@ -32,7 +33,7 @@ func (f forward) encode() []byte {
 
 func decodeForward(b []byte) (forward, error) {
 	switch {
-	case b[0] == wire.KindForward:
+	case wire.Kind(b) == wire.KindForward:
 		return forward{batch: b[1:]}, nil
 	case len(b) < 1+8:
 		return forward{}, wire.ErrShortMessage

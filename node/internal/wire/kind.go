@@ -54,7 +54,7 @@ func MessageKind(payload []byte) string {
 	if len(payload) == 0 {
 		return "empty"
 	}
-	switch payload[0] {
+	switch Kind(payload) {
 	case KindRaft:
 		return "raft"
 	case KindForward, KindForwardIn:

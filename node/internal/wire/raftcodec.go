@@ -60,7 +60,7 @@ func EncodeRaft(m *raftpb.Message) []byte {
 		size += pbfield.MessageSize(entrySize(e))
 	}
 
-	b := append(make([]byte, 0, size), KindRaft)
+	b := append(make([]byte, 0, size+SealBytes), KindRaft)
 	if m.Type != nil {
 		b = appendVarintField(b, msgType, new(uint64(*m.Type)))
 	}

@@ -19,7 +19,32 @@ type MemberInfo struct {
 	PeerURLs   []string
 	ClientURLs []string // empty until the member has published its attributes
 	Learner    bool
+
+	// The remaining fields are zero for a member that was added before format.Admission.
+
+	// Pending marks a voter that does not count yet. The API lists it as a voter, and Raft treats it
+	// as a learner until it has caught up.
+	Pending bool
+	// Vacant reports that no disk has been admitted to run this member yet.
+	Vacant bool
+	// Disk identifies the only disk that may ever run this member.
+	Disk uint64
+	// Replaces is the member whose place this one took in a repair, or 0.
+	Replaces MemberID
 }
+
+// Votes reports whether the member counts towards the quorum.
+func (m MemberInfo) Votes() bool { return !m.Learner && !m.Pending }
+
+// The flags of an encoded member. Before format.Admission the byte is 0 or flagLearner.
+const (
+	flagLearner = 1 << iota
+	flagPending
+	flagVacant
+	flagDisk     // a varint follows
+	flagReplaces // a varint follows
+	flagsEnd
+)
 
 // AppendMember appends the encoding of m.
 func AppendMember(b []byte, m MemberInfo) []byte {
@@ -27,18 +52,48 @@ func AppendMember(b []byte, m MemberInfo) []byte {
 	b = codec.AppendString(b, m.Name)
 	b = codec.AppendStrings(b, m.PeerURLs)
 	b = codec.AppendStrings(b, m.ClientURLs)
-	return codec.AppendBool(b, m.Learner)
+	flags := flagIf(m.Learner, flagLearner) | flagIf(m.Pending, flagPending) |
+		flagIf(m.Vacant, flagVacant) | flagIf(m.Disk != 0, flagDisk) |
+		flagIf(m.Replaces != 0, flagReplaces)
+	b = append(b, flags)
+	if m.Disk != 0 {
+		b = binary.AppendUvarint(b, m.Disk)
+	}
+	if m.Replaces != 0 {
+		b = binary.AppendUvarint(b, m.Replaces)
+	}
+	return b
+}
+
+func flagIf(set bool, flag byte) byte {
+	if set {
+		return flag
+	}
+	return 0
 }
 
 // DecodeMember decodes the output of AppendMember.
 func DecodeMember(d *codec.Decoder) MemberInfo {
-	return MemberInfo{
+	m := MemberInfo{
 		ID:         d.Uvarint(),
 		Name:       d.Text(),
 		PeerURLs:   d.Texts(),
 		ClientURLs: d.Texts(),
-		Learner:    d.Bool(),
 	}
+	flags := d.Byte()
+	if flags >= flagsEnd {
+		d.Fail()
+	}
+	m.Learner = flags&flagLearner != 0
+	m.Pending = flags&flagPending != 0
+	m.Vacant = flags&flagVacant != 0
+	if flags&flagDisk != 0 {
+		m.Disk = d.Uvarint()
+	}
+	if flags&flagReplaces != 0 {
+		m.Replaces = d.Uvarint()
+	}
+	return m
 }
 
 // MemberChangeKind is the operation of a MemberChange.
@@ -51,6 +106,18 @@ const (
 	Promote
 	Remove
 	UpdatePeerURLs
+
+	// The kinds below need format.Admission.
+
+	// Bootstrap records the disk of an initial member at bootstrap. Without a Disk, the member was
+	// absent, and becomes vacant and pending.
+	Bootstrap
+	// Admit assigns a Disk to a vacant member.
+	Admit
+	// Activate makes a pending voter count.
+	Activate
+	// Replace removes the member Member.Replaces, and adds Member in its role.
+	Replace
 )
 
 // MemberChange is a membership change.
@@ -64,10 +131,16 @@ type MemberChange struct {
 	By Caller
 }
 
-// RaftKind returns the kind of the change as Raft sees it. To Raft, a promotion is an AddVoter.
+// RaftKind returns the kind of the change as Raft sees it. It only labels the entry: Raft's
+// configuration follows from the members after the change.
 func (c *MemberChange) RaftKind() MemberChangeKind {
-	if c.Kind == Promote {
+	switch c.Kind {
+	case Promote, Activate:
 		return AddVoter
+	case Bootstrap, Admit:
+		return UpdatePeerURLs
+	case Replace:
+		return AddLearner
 	}
 	return c.Kind
 }
@@ -109,7 +182,7 @@ func decodeMemberChange(d *codec.Decoder) MemberChange {
 		Member:      DecodeMember(d),
 		LearnersMax: d.Uvarint(),
 	}
-	if c.Kind < AddVoter || c.Kind > UpdatePeerURLs {
+	if c.Kind < AddVoter || c.Kind > Replace {
 		d.Fail()
 	}
 	return c

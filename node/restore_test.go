@@ -54,7 +54,7 @@ func (s *seat) tellK() string {
 }
 
 func (s *seat) saysApart() bool {
-	return slices.ContainsFunc(s.lines[port.Error], func(l string) bool { return strings.Contains(l, "restored from a backup") })
+	return slices.ContainsFunc(s.lines[port.Error], func(l string) bool { return strings.Contains(l, "a different history") })
 }
 
 // Some members of a cluster are restored with the ids that they had, and the others keep their data.
@@ -134,7 +134,7 @@ func TestEras_TwoHistoriesAreNotMixed(t *testing.T) {
 				c.until("the third has caught up", func() bool { return odd.tellK() == l.tellK() })
 				c.run(time.Minute)
 				for _, s := range majority {
-					if s.member.inbox.OtherHistory(odd.id) {
+					if slices.Contains(s.member.Status().Foreign, odd.id) {
 						t.Errorf("member %v still drops what the third says", s.id)
 					}
 				}
@@ -188,6 +188,8 @@ func TestEras_MembersOfOneBackupFormACluster(t *testing.T) {
 		}
 		c.seat(3).open()
 		c.until("the third has caught up", func() bool { return c.seat(3).tellK() == "second, version 2" })
+		c.seat(3).counts()
+		c.run(time.Second)
 		for _, s := range c.seats {
 			s.kill()
 			s.open()

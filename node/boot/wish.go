@@ -1,0 +1,79 @@
+package boot
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/port"
+)
+
+// Wish is a member's request to be replaced. As text, it has one word a line: "first", "again",
+// "empty" or "history=ID", and then the URLs.
+type Wish struct {
+	// Again reports that an earlier request has an unknown outcome. Only without Recorded.
+	Again bool
+	// URLs are the peer URLs of the new member.
+	URLs []string
+	// Recorded asks for the repair of format 13, which the replicated state records.
+	Recorded bool
+	// HasData reports that the member's disk may hold entries of History. Only with Recorded.
+	HasData bool
+	History uint64
+}
+
+const historyWord = "history=%x"
+
+var errMalformedWish = errors.New("malformed replacement request; check that both members run " +
+	"the same version")
+
+// Encode returns the text of w.
+func (w Wish) Encode() []byte {
+	first := "first"
+	switch {
+	case w.Recorded && w.HasData:
+		first = fmt.Sprintf(historyWord, w.History)
+	case w.Recorded:
+		first = "empty"
+	case w.Again:
+		first = "again"
+	}
+	return []byte(strings.Join(append([]string{first}, w.URLs...), "\n"))
+}
+
+// DecodeWish is the inverse of Encode.
+func DecodeWish(card []byte) (w Wish, err error) {
+	words := strings.Fields(string(card))
+	if len(words) < 2 {
+		return Wish{}, errMalformedWish
+	}
+	w.URLs = words[1:]
+	switch words[0] {
+	case "first":
+	case "again":
+		w.Again = true
+	case "empty":
+		w.Recorded = true
+	default:
+		if _, err := fmt.Sscanf(words[0], historyWord, &w.History); err != nil {
+			return Wish{}, errMalformedWish
+		}
+		w.Recorded = true
+		w.HasData = true
+	}
+	return w, nil
+}
+
+// Replacement returns the request with which a running member carries out the wish.
+func (w Wish) Replacement(old port.MemberID, strict bool) call.Replacement {
+	return call.Replacement{
+		Old:      old,
+		PeerURLs: w.URLs,
+		Again:    w.Again,
+		Strict:   strict,
+		Recorded: w.Recorded,
+		HasData:  w.HasData,
+		History:  w.History,
+	}
+}

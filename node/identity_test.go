@@ -1,0 +1,244 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// fillKeys writes the keys "0" to "9" and waits until all running members have them.
+func (s *seat) fillKeys() {
+	for i := range 10 {
+		s.apply(put(fmt.Sprint(i), 0))
+	}
+	s.c.run(time.Second)
+}
+
+// Two members lose their disks and bootstrap again while the third is down.
+func TestHistory_ASecondBootstrapLeavesTheSurvivorAlone(t *testing.T) {
+	for name, upgraded := range map[string]bool{"new cluster": false, "upgraded cluster": true} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 3, func(c *Config) {
+				c.CompareInterval = time.Second
+				if upgraded {
+					format12(c)
+				}
+			})
+			survivor := c.elect(1)
+			survivor.fillKeys()
+			c.config.KnownFormat = 0
+			for _, s := range c.seats {
+				s.kill()
+				s.open()
+			}
+			c.leader().raised().fillKeys()
+			hash := survivor.member.machine.Published().DataHash()
+
+			survivor.kill()
+			for _, s := range c.seats[1:] {
+				s.wipe()
+				s.open()
+			}
+			for range 50 { // a longer log than the survivor's
+				c.leader().apply(put("new", 0))
+			}
+			survivor.open()
+			c.run(time.Minute)
+
+			if survivor.failed != nil || survivor.member.machine.Published().DataHash() != hash {
+				t.Fatalf("the survivor's data has changed, or it has failed: %v", survivor.failed)
+			}
+			if got := survivor.member.Status().Foreign; len(got) == 0 || !survivor.saysApart() {
+				t.Errorf("the survivor reports the foreign peers %v", got)
+			}
+			for _, s := range c.seats[1:] {
+				foreign := s.member.Status().Foreign
+				if s.holds("9") || len(s.member.machine.CorruptMembers()) > 0 ||
+					!slices.Equal(foreign, []port.MemberID{1}) {
+					t.Errorf("member %v mixes with the survivor, or reports %v", s.id, foreign)
+				}
+			}
+		})
+	}
+}
+
+// A voter is added, an old member fails, and only then the new one starts.
+func TestAdmission_AVoterCountsOnlyOnceItHasStarted(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1)
+	added := c.addSeat()
+	l.changed(statemachine.AddVoter, added.id)
+	if m, _ := l.member.machine.Member(uint64(added.id)); m.Learner || m.Votes() {
+		t.Fatalf("the new member is %+v", m)
+	}
+	l.kill()
+	c.leader().fillKeys()
+	added.open()
+	added.counts()
+	if !added.holds("9") || added.member.Status().Learner {
+		t.Errorf("it counts without the data, or as a learner: %+v", added.member.Status())
+	}
+}
+
+func TestAdmission_ALateFounderCountsOnceItHasStarted(t *testing.T) {
+	c := newSeats(t, 5, nil)
+	for _, s := range c.seats[:3] {
+		s.open()
+	}
+	l := c.elect(1)
+	l.changed(statemachine.Remove, 3)
+	l.fillKeys()
+	for _, s := range c.seats[3:] {
+		s.open()
+		s.counts()
+	}
+	l.kill()
+	c.leader().apply(put("without the first", 0))
+}
+
+// No peer has heard from the member or seen a request of it, yet each knows its disk.
+func TestAdmission_AWipedMemberIsRefusedByAnyPeer(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1)
+	laggard, wiped := c.seat(2), c.seat(3)
+	laggard.cut = true
+	l.fillKeys()
+	l.kill()
+	laggard.kill()
+	wiped.wipe()
+	laggard.cut = false
+	laggard.open()
+	wiped.open()
+	c.until("the wiped member exits", func() bool { return wiped.failed != nil })
+	if !errors.Is(wiped.failed, ErrBootstrapped) {
+		t.Errorf("it exits with %v", wiped.failed)
+	}
+}
+
+func TestAdmission_SurvivesARestartOfTheNewMember(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1)
+	added := c.addSeat()
+	l.changed(statemachine.AddVoter, added.id)
+	c.lose = func(_, to port.MemberID, _ []byte) bool { return to == added.id }
+	added.open()
+	c.until("its disk is admitted", func() bool {
+		m, _ := l.member.machine.Member(uint64(added.id))
+		return m.Disk != 0
+	})
+	added.kill()
+	added.opened = false
+	c.lose = nil
+	added.open()
+	added.counts()
+}
+
+// Each message is lost with probability one half, and members restart, so that proposals compete.
+func TestBootstrap_CompetingProposalsEndInOneHistory(t *testing.T) {
+	mark.Named("a candidate gives up its pledge for a higher one").Expect(t)
+	for seed := range uint64(40) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		c := newCluster(t, 3+int(seed%3), nil)
+		for range 12 {
+			var blocked [6][6]bool
+			for from := range blocked {
+				for to := range blocked {
+					blocked[from][to] = random.IntN(2) == 0
+				}
+			}
+			c.lose = func(from, to port.MemberID, _ []byte) bool { return blocked[from][to] }
+			c.run(time.Duration(random.IntN(1500)) * time.Millisecond)
+			s := c.seats[random.IntN(len(c.seats))]
+			s.kill()
+			s.open()
+		}
+		c.lose = nil
+		l := c.leader()
+		for _, s := range c.seats {
+			s.counts()
+			if got, want := s.member.Status().HistoryID, l.member.Status().HistoryID; got != want {
+				t.Fatalf("seed %d: member %v has history %x, and the leader %x", seed, s.id, got, want)
+			}
+		}
+	}
+}
+
+// One initial member runs an older build, so the cluster must be one that it can take part in.
+func TestBootstrap_WithAnOlderBuild(t *testing.T) {
+	c := newSeats(t, 3, nil)
+	c.seat(3).known = format.Shadows
+	for _, s := range c.seats {
+		s.open()
+	}
+	c.elect(3).fillKeys()
+	for _, s := range c.seats {
+		if st := s.member.Status(); !s.holds("9") || st.HistoryID != 0 || st.Format != format.Shadows {
+			t.Errorf("member %v has history %x and format %d", s.id, st.HistoryID, st.Format)
+		}
+	}
+}
+
+// The same backup is restored a second time on two members, while the third goes on.
+func TestHistory_EachRestoreIsAnotherHistory(t *testing.T) {
+	c := newSeats(t, 3, nil)
+	for _, s := range c.seats {
+		s.restore("backup")
+		s.open()
+	}
+	c.leader().putK("later")
+	c.run(time.Second)
+	for _, s := range c.seats[:2] {
+		s.restore("backup")
+		s.open()
+		c.run(5 * time.Second)
+	}
+	c.run(time.Minute)
+	third := c.seat(3)
+	if third.failed != nil || third.tellK() != "later, version 2" {
+		t.Fatalf("the third has %q, and has failed with %v", third.tellK(), third.failed)
+	}
+	third.restore("backup")
+	third.open()
+	third.counts()
+	for _, s := range c.seats {
+		if s.failed != nil || s.tellK() != "backup, version 1" {
+			t.Errorf("member %v has %q, and has failed with %v", s.id, s.tellK(), s.failed)
+		}
+	}
+}
+
+func TestRepair_IsOneChangeThatTheStateRemembers(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1)
+	c.seat(3).wipe()
+	successor := c.addSeat()
+	replace := func(old, id port.MemberID) error {
+		o := &outcome[Applied]{}
+		member := statemachine.MemberInfo{
+			ID: uint64(id), PeerURLs: c.peer(old).PeerURLs, Replaces: uint64(old),
+		}
+		change := statemachine.MemberChange{Kind: statemachine.Replace, Member: member}
+		l.turn(func() { l.member.ChangeMembers(Change{MemberChange: change}, o.is(c)) })
+		c.until("the repair is answered", o.come)
+		return o.err
+	}
+	err := errors.Join(replace(3, successor.id), replace(3, 99))
+	members := l.member.machine.Members()
+	if err != nil || len(members) != 3 || !members[2].Pending || members[2].Replaces != 3 {
+		t.Fatalf("after two requests the members are %+v: %v", members, err)
+	}
+	l.changed(statemachine.Remove, successor.id)
+	if err := replace(3, 99); !errors.Is(err, rpctypes.ErrGRPCMemberNotFound) {
+		t.Errorf("after the operator's removal, the repair is answered %v", err)
+	}
+}

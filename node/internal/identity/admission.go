@@ -1,0 +1,49 @@
+package identity
+
+import "github.com/detcd/detcd/statemachine"
+
+// Verdict is what an initialized member's state says about an uninitialized disk that wants to run
+// a member id. Committed state only moves from Unknown towards Taken, so a lagging member's
+// verdict is never wrong, only early.
+type Verdict uint8
+
+// Verdicts. The values are on the wire.
+const (
+	// Unknown means that the state has no such member.
+	Unknown Verdict = iota
+	// Vacant means that the member has no disk yet. The leader admits the first that asks.
+	Vacant
+	// Admitted means that the member was given to this disk.
+	Admitted
+	// Taken means that the member has run on another disk, or on this one before it was emptied.
+	Taken
+	// Unrecorded means that the member was added before format 13, and is not known to have
+	// started. The rules of that format apply.
+	Unrecorded
+)
+
+func (v Verdict) String() string {
+	names := [...]string{"unknown", "vacant", "admitted", "taken", "unrecorded"}
+	if int(v) >= len(names) {
+		return "invalid"
+	}
+	return names[v]
+}
+
+// Judge returns the verdict on a disk. member is the zero value if the state has no such member.
+// started reports that the state has a request of that member.
+func Judge(member statemachine.MemberInfo, started bool, disk DiskID) Verdict {
+	switch {
+	case member.ID == 0:
+		return Unknown
+	case member.Vacant:
+		return Vacant
+	case started:
+		return Taken
+	case member.Disk == 0:
+		return Unrecorded
+	case DiskID(member.Disk) == disk:
+		return Admitted
+	}
+	return Taken
+}

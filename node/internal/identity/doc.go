@@ -1,0 +1,13 @@
+// Package identity decides which history a disk belongs to, and under which member id. It has only
+// pure functions, so that package model can explore them exhaustively. node/members.md explains
+// the protocol.
+//
+// # Invariants
+//
+//   - An empty disk draws a random DiskID, and persists it before it tells a peer.
+//   - A history is named after the disks that founded it, so no two histories share an id.
+//   - A disk initializes its log once: as a founder, or after the history has committed its
+//     admission. Each member id of a history is given to one disk, ever.
+//
+// No timeout is needed for any of these. Time only decides how long founders wait for a late one.
+package identity

@@ -1,0 +1,129 @@
+package identity
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// DiskID identifies a member's storage from its creation until it is lost. It is never 0.
+type DiskID uint64
+
+// HistoryID identifies a sequence of committed entries. A bootstrap, a restore and a forced start
+// each begin a new one. It is 0 for a cluster that began before format 13.
+type HistoryID uint64
+
+// Base identifies the data that an uninitialized disk has: 0 if it is empty, and otherwise the
+// first term of the restored backup, which follows from a hash of its data.
+type Base uint64
+
+// Founder is an initial member on a particular disk.
+type Founder struct {
+	Member port.MemberID
+	Disk   DiskID
+}
+
+// Genesis is a proposal to begin a history. The zero value is none.
+type Genesis struct {
+	// Epoch orders competing proposals. It is at least 1.
+	Epoch uint64
+	Base  Base
+	// Founders are a majority of the initial members, sorted by id.
+	Founders []Founder
+}
+
+// IsZero reports whether g is no proposal.
+func (g Genesis) IsZero() bool { return g.Epoch == 0 }
+
+// History returns the id of the history that g begins, or 0 if g is zero.
+func (g Genesis) History() HistoryID {
+	if g.IsZero() {
+		return 0
+	}
+	var buf [128]byte
+	return HistoryID(max(1, xxhash.Sum64(g.Append(buf[:0]))))
+}
+
+// DiskOf returns the disk with which a member is a founder, or 0.
+func (g Genesis) DiskOf(member port.MemberID) DiskID {
+	for _, f := range g.Founders {
+		if f.Member == member {
+			return f.Disk
+		}
+	}
+	return 0
+}
+
+// compare orders proposals. The zero Genesis is the lowest.
+func (g Genesis) compare(other Genesis) int {
+	return cmp.Or(
+		cmp.Compare(g.Epoch, other.Epoch),
+		cmp.Compare(len(g.Founders), len(other.Founders)),
+		slices.CompareFunc(g.Founders, other.Founders, compareFounders),
+		cmp.Compare(g.Base, other.Base),
+	)
+}
+
+func compareFounders(a, b Founder) int {
+	return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.Disk, b.Disk))
+}
+
+// Append appends g's encoding: epoch, base, and each founder's member and disk, as little-endian
+// 64-bit numbers.
+func (g Genesis) Append(b []byte) []byte {
+	b = binary.LittleEndian.AppendUint64(b, g.Epoch)
+	b = binary.LittleEndian.AppendUint64(b, uint64(g.Base))
+	for _, f := range g.Founders {
+		b = binary.LittleEndian.AppendUint64(b, uint64(f.Member))
+		b = binary.LittleEndian.AppendUint64(b, uint64(f.Disk))
+	}
+	return b
+}
+
+var errMalformed = errors.New("malformed bootstrap record")
+
+// DecodeGenesis decodes all of b, which Append has written.
+func DecodeGenesis(b []byte) (Genesis, error) {
+	const pair = 16
+	if len(b) < pair || len(b)%pair != 0 {
+		return Genesis{}, errMalformed
+	}
+	g := Genesis{
+		Epoch: binary.LittleEndian.Uint64(b),
+		Base:  Base(binary.LittleEndian.Uint64(b[8:])),
+	}
+	for b = b[pair:]; len(b) > 0; b = b[pair:] {
+		g.Founders = append(g.Founders, Founder{
+			Member: port.MemberID(binary.LittleEndian.Uint64(b)),
+			Disk:   DiskID(binary.LittleEndian.Uint64(b[8:])),
+		})
+	}
+	return g, nil
+}
+
+// Envelopes returns the entries that follow the initial members or the restored state in every
+// founder's log. They are committed from the start.
+func (g Genesis) Envelopes(initial []port.MemberID) []*statemachine.Envelope {
+	all := []*statemachine.Envelope{{Raise: format.Admission}}
+	for _, id := range slices.Sorted(slices.Values(initial)) {
+		change := &statemachine.MemberChange{
+			Kind:   statemachine.Bootstrap,
+			Member: statemachine.MemberInfo{ID: uint64(id), Disk: uint64(g.DiskOf(id))},
+			By:     statemachine.Itself,
+		}
+		all = append(all, statemachine.NewChange(statemachine.Origin{}, change, format.Admission))
+	}
+	return all
+}
+
+// Alone returns the genesis of a history that one member begins by itself.
+func Alone(member port.MemberID, disk DiskID, base Base) Genesis {
+	return Genesis{Epoch: 1, Base: base, Founders: []Founder{{Member: member, Disk: disk}}}
+}

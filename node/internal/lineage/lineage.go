@@ -1,0 +1,161 @@
+// Package lineage stores which disk a member's files are, and which history they belong to.
+//
+// The record is kept twice, beside the WAL and beside the snapshots. If either is lost, a repair can
+// still tell whose data remains. A directory from before format 13 has no record.
+//
+// The file "lineage" is replaced atomically. Its numbers are little-endian:
+//
+//	CRC-32C of the rest (4) | version (1) | final (1) | sequence (8) | disk (8) | genesis
+//
+// All functions block.
+package lineage
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/detcd/detcd/node/internal/identity"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+)
+
+// Name is the file's name on both disks.
+const Name = "lineage"
+
+const (
+	version     = 1
+	headerBytes = 4 + 1 + 1 + 8 + 8
+	maxBytes    = 1 << 16
+)
+
+// Record is the content of the file.
+type Record struct {
+	// Sequence grows with each write. It tells the newer copy after a crash between the two.
+	Sequence uint64
+	// Disk is 0 until the member's first start.
+	Disk identity.DiskID
+	// Genesis is the disk's pledge, or with Final its history.
+	Genesis identity.Genesis
+	// Final is set just before the log is initialized.
+	Final bool
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func (r Record) encode() []byte {
+	b := []byte{0, 0, 0, 0, version, 0}
+	if r.Final {
+		b[5] = 1
+	}
+	b = binary.LittleEndian.AppendUint64(b, r.Sequence)
+	b = binary.LittleEndian.AppendUint64(b, uint64(r.Disk))
+	b = r.Genesis.Append(b)
+	binary.LittleEndian.PutUint32(b, crc32.Checksum(b[4:], castagnoli))
+	return b
+}
+
+func corrupt(reason string) error { return &wal.CorruptError{File: Name, Reason: reason} }
+
+func decode(b []byte) (Record, error) {
+	if len(b) < headerBytes || binary.LittleEndian.Uint32(b) != crc32.Checksum(b[4:], castagnoli) {
+		return Record{}, corrupt("checksum mismatch")
+	}
+	genesis, err := identity.DecodeGenesis(b[headerBytes:])
+	if err != nil || b[4] != version {
+		return Record{}, corrupt("unknown layout")
+	}
+	return Record{
+		Final:    b[5] != 0,
+		Sequence: binary.LittleEndian.Uint64(b[6:]),
+		Disk:     identity.DiskID(binary.LittleEndian.Uint64(b[14:])),
+		Genesis:  genesis,
+	}, nil
+}
+
+// Found is the result of Read.
+type Found struct {
+	Record
+	// Exists reports that there is a record.
+	Exists bool
+	// Degraded reports that one copy is missing, damaged or outdated.
+	Degraded bool
+}
+
+// Read returns the newest intact copy. It fails if there is a copy but none is intact, or if the
+// two disks belong to different histories.
+func Read(walDisk, snapshotDisk port.Disk) (Found, error) {
+	a, errA := readCopy(walDisk)
+	b, errB := readCopy(snapshotDisk)
+	switch {
+	case errA == nil && errB == nil:
+		if a.Disk != b.Disk && a.Final && b.Final {
+			return Found{}, corrupt("the WAL and the snapshots are from different data directories")
+		}
+		if b.Sequence > a.Sequence {
+			a, b = b, a
+		}
+		return Found{Record: a, Exists: true, Degraded: a.Sequence != b.Sequence}, nil
+	case errA == nil:
+		return Found{Record: a, Exists: true, Degraded: true}, nil
+	case errB == nil:
+		return Found{Record: b, Exists: true, Degraded: true}, nil
+	case !errors.Is(errA, port.ErrNotExist):
+		return Found{}, errA
+	case !errors.Is(errB, port.ErrNotExist):
+		return Found{}, errB
+	}
+	return Found{}, nil
+}
+
+func readCopy(d port.Disk) (Record, error) {
+	f, err := d.Open(Name)
+	if err != nil {
+		return Record{}, err
+	}
+	defer f.Close() // it was only read
+	size, err := f.Size()
+	if err != nil {
+		return Record{}, err
+	}
+	if size < headerBytes || size > maxBytes {
+		return Record{}, corrupt(fmt.Sprintf("it has %d bytes", size))
+	}
+	b := make([]byte, size)
+	if n, err := f.ReadAt(b, 0); n < len(b) {
+		return Record{}, fmt.Errorf("read %s: %w", Name, err)
+	}
+	return decode(b)
+}
+
+// Write durably replaces both copies.
+func Write(walDisk, snapshotDisk port.Disk, r Record) error {
+	b := r.encode()
+	if err := writeCopy(walDisk, b); err != nil {
+		return err
+	}
+	return writeCopy(snapshotDisk, b)
+}
+
+func writeCopy(d port.Disk, b []byte) error {
+	const temporary = Name + ".new"
+	if err := d.Remove(temporary); err != nil && !errors.Is(err, port.ErrNotExist) {
+		return err
+	}
+	f, err := d.Create(temporary, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(b, 0)
+	if err == nil {
+		err = f.Sync()
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	if err := d.Rename(temporary, Name); err != nil {
+		return err
+	}
+	return d.SyncDir()
+}

@@ -1,0 +1,15 @@
+// Package model checks the protocols around Raft exhaustively: bootstrap, admission, membership
+// changes, the hash check and repair, under wiped and damaged disks. It consists of tests; `make
+// model` runs them with larger bounds.
+//
+// The decisions are the product's own: package identity's functions, and the state machine's rules
+// for membership changes. The rest is abstracted:
+//
+//   - Raft is one atomic step. A set of members that accept each other's messages, and hold a
+//     quorum of the longest log among them, append an entry to that log and copy it.
+//   - There is no clock. A candidate may get no answer from a peer, or any answer that the peer has
+//     ever had, also from a disk that is lost since.
+//   - A crash is a member that takes no steps for a while. All modelled state is durable.
+//
+// Restored backups, forced starts and old copies of a data directory are not modelled.
+package model

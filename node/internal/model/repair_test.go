@@ -1,0 +1,147 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/detcd/detcd/node/internal/identity"
+	"github.com/detcd/detcd/statemachine"
+)
+
+func (m *model) faultSteps(s state, host int, yield func(step)) {
+	d := s.disks[host]
+	if s.faults == m.bounds.faults || d.member == 0 {
+		return
+	}
+	s.faults++
+	if d.runs() {
+		next := s
+		next.disks[host].damaged = true
+		yield(step{to: next, text: func() string { return hostName(host) + "'s disk is damaged" }})
+	}
+	s.wiped |= 1 << host
+	s.early = s.early || slices.ContainsFunc(s.disks[:joiner], func(d disk) bool {
+		return d.id%10 == 0 && d.history == 0
+	})
+	if host == joiner {
+		s.replaceDisk(host, d.member, true) // it finds its id by its peer URLs
+	} else {
+		s.replaceDisk(host, uint16(initial[host]), false)
+	}
+	yield(step{to: s, text: func() string { return hostName(host) + " is wiped" }})
+}
+
+// repairSteps are the starts of a host with --repair-from-peers.
+func (m *model) repairSteps(s state, host int, yield func(step)) {
+	d := s.disks[host]
+	if d.member == 0 || d.runs() {
+		return
+	}
+	var seen []logID
+	for _, peer := range s.disks {
+		if !peer.runs() || peer.log == 0 || slices.Contains(seen, peer.log) {
+			continue
+		}
+		seen = append(seen, peer.log)
+		own := m.logs[peer.log].member(uint64(d.member))
+		other := m.logs[peer.log].memberAt(host)
+		if other.ID == own.ID {
+			other = statemachine.MemberInfo{}
+		}
+		facts := identity.RepairFacts{
+			Enabled:  true,
+			Disk:     identity.Empty,
+			Lost:     d.refused,
+			Answered: true,
+			Own:      m.listing(&s, own, d),
+			Other:    m.listing(&s, other, d),
+		}
+		if d.damaged {
+			facts.Disk = identity.Damaged
+		}
+		switch identity.DecideRepair(facts) {
+		case identity.ReplaceOwn:
+			m.replace(s, host, uint64(d.member), yield)
+		case identity.ReplaceOther:
+			m.replace(s, host, other.ID, yield)
+		case identity.JoinOther:
+			next := s
+			next.takeID(host, other.ID)
+			yield(step{to: next, text: func() string {
+				return fmt.Sprintf("%s takes the id %d", hostName(host), other.ID)
+			}})
+		}
+	}
+}
+
+// listing is how a member list shows a member. It has started if any other disk has run it.
+func (m *model) listing(s *state, member statemachine.MemberInfo, asker disk) identity.Listing {
+	ran := func(d disk) bool { return uint64(d.member) == member.ID && d.history != 0 }
+	switch {
+	case member.ID == 0:
+		return identity.Unlisted
+	case !member.Vacant && (ran(asker) || slices.ContainsFunc(s.lost[:], ran)):
+		return identity.Started
+	}
+	return identity.Unstarted
+}
+
+// takeID makes a host wait for its admission under a new id. The product gives it a new disk id.
+// The model keeps that of an empty disk, which no history has recorded for the new member id.
+func (s *state) takeID(host int, id uint64) {
+	if d := &s.disks[host]; d.history == 0 {
+		*d = disk{host: d.host, id: d.id, member: uint16(id), joins: true}
+		return
+	}
+	s.replaceDisk(host, uint16(id), true)
+}
+
+// replace asks each quorum to replace a member. The host may crash before it acts on the answer.
+func (m *model) replace(s state, host int, old uint64, yield func(step)) {
+	d := s.disks[host]
+	remains := identity.Remains{HasData: d.history != 0, History: m.tag(&d)}
+	for _, q := range m.quorums(&s) {
+		if !m.rules.noRepairHistoryCheck && !identity.MayReplace(m.tag(&s.disks[q.hosts[0]]), remains) {
+			continue
+		}
+		st, ok := m.commitRepair(s, q, host, old)
+		if !ok {
+			continue
+		}
+		l := m.logs[st.to.disks[q.hosts[0]].log]
+		if st.to.expelled&expelledBit(m.tipOf(&s, l.genesis), host) != 0 {
+			st.violates = removedStaysOut
+		}
+		yield(st)
+
+		committed := st.text
+		st.text = func() string { return committed() + "; " + hostName(host) + " discards its data" }
+		st.to.takeID(host, l.memberAt(host).ID)
+		if !m.hasCopy(&st.to, d.log) {
+			st.violates = lastCopyStays
+		}
+		yield(st)
+	}
+}
+
+func (m *model) commitRepair(s state, q quorum, host int, old uint64) (step, bool) {
+	add := op{kind: statemachine.AddVoter, member: m.newID(q.log), host: host}
+	if m.rules.format12 { // two changes, taken as one step
+		st, ok := m.commit(s, q, op{kind: statemachine.Remove, member: old})
+		if !ok {
+			return st, false
+		}
+		q.log = st.to.disks[q.hosts[0]].log
+		return m.commit(st.to, q, add)
+	}
+	if m.rules.noRepairRecord && m.logs[q.log].member(old).ID == 0 {
+		return m.commit(s, q, add)
+	}
+	return m.commit(s, q, op{kind: statemachine.Replace, member: add.member, replaces: old, host: host})
+}
+
+// hasCopy reports whether a disk has all committed entries of a log. A damaged one may be salvaged.
+func (m *model) hasCopy(s *state, id logID) bool {
+	return m.logs[id].length == 0 ||
+		slices.ContainsFunc(s.disks[:], func(d disk) bool { return m.isPrefix(id, d.log) })
+}

@@ -1,0 +1,45 @@
+package raftlog
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/detcd/detcd/node/internal/identity"
+	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+)
+
+// RecoverLineage reads the lineage of a recovered WAL, and changes nothing. uninitialized reports
+// that the log has yet to join a history. It blocks.
+func (l *Log) RecoverLineage(r *wal.Recovered, uninitialized bool) (lineage.Found, error) {
+	found, err := lineage.Read(l.ports.WALDisk, l.ports.SnapshotDisk)
+	switch {
+	case r.None, uninitialized && errors.Is(err, wal.ErrCorrupt):
+		// The record has outlived its WAL, or is unreadable. A new disk id is always safe.
+		return lineage.Found{Record: lineage.Record{Sequence: found.Sequence}}, nil
+	case err != nil:
+		return found, fmt.Errorf("read the data directory's lineage: %w", err)
+	case found.Exists && !found.Final && !uninitialized:
+		// An older build or an offline tool has initialized this log, so the pledge is void.
+		found.Genesis = identity.Genesis{}
+		found.Final = true
+		found.Sequence++
+		found.Degraded = true
+	}
+	return found, nil
+}
+
+// SaveLineage durably writes a lineage, and then calls done. An error halts the member.
+func (l *Log) SaveLineage(r lineage.Record, done func()) {
+	write := func() error { return lineage.Write(l.ports.WALDisk, l.ports.SnapshotDisk, r) }
+	l.runOnWAL("write the data directory's lineage", write, done)
+}
+
+// RepairLineage rewrites a degraded lineage. It blocks.
+func (l *Log) RepairLineage(r lineage.Record) {
+	if err := lineage.Write(l.ports.WALDisk, l.ports.SnapshotDisk, r); err != nil {
+		l.env.Log(port.Warn, "failed to rewrite a copy of the data directory's lineage; the next "+
+			"start retries", "error", err)
+	}
+}

@@ -97,12 +97,10 @@ func (c command) fault() {
 		c.r.Faults.ChangeBuild(x, c.name == "step-back")
 		x.Start(false)
 	case "files":
-		names, _ := c.seat(0).Host.Disk("wal").List()
-		c.r.Story.Say("%s has the WAL files %v", c.seat(0), names)
+		c.r.Story.Say("%s has the WAL files %v", c.seat(0), segments(c.seat(0)))
 	case "truncate":
 		x := c.seat(0)
-		names, _ := x.Host.Disk("wal").List()
-		x.MayBeDamaged = x.Host.Disk("wal").Truncate(names[0], 0)
+		x.MayBeDamaged = x.Host.Disk("wal").Truncate(segments(x)[0], 0)
 	case "disk":
 		c.disk()
 	case "damage":
@@ -266,4 +264,10 @@ func (c command) option(key string) (string, bool) {
 		}
 	}
 	return "", false
+}
+
+// segments lists a member's WAL segments.
+func segments(s *cluster.Seat) []string {
+	names, _ := s.Host.Disk("wal").List()
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "wal-") })
 }

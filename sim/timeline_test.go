@@ -60,7 +60,7 @@ func TestTimeline_ShowsTheStateAfterEachEvent(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantInOrder(t, Simulate(Options{Plan: p, Timeline: true}).Timeline,
-		`m\d +2 +3  m\d is elected leader`,
+		`m\d +2 +7  m\d is elected leader`,
 		` 5.0s  2/3  - +2 +\d+  m\d is paused for 6.0s`,
 		`2/3  m\d +\d +\d+  m\d is elected leader`,
 		`20.0s  3/3 .* partition for 2.0s: m1 \| m0 m2`,

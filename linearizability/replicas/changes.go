@@ -47,7 +47,8 @@ func (c *Changes) Now(index uint64, now Roster) *linearizability.Violation {
 }
 
 func (c *Changes) holds(a *acknowledged, index uint64, now *Roster) *linearizability.Violation {
-	votes, learns := slices.Contains(now.Voters, a.id), slices.Contains(now.Learners, a.id)
+	learns := now.ListsAsLearner(a.id)
+	votes := now.Has(a.id) && !learns
 	removed := slices.ContainsFunc(c.removals[a.id], func(by uint64) bool { return a.index < by && by <= index })
 	switch {
 	case votes == a.votes && learns == a.learns:

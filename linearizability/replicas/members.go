@@ -17,11 +17,20 @@ type Members struct {
 }
 
 // Roster is who votes and who learns, in order.
-type Roster struct{ Voters, Learners []uint64 }
+type Roster struct {
+	Voters, Learners []uint64
+	// Pending are the Learners that clients see as voters, and that count once they have caught up.
+	Pending []uint64
+}
 
 // Has says whether somebody is one of them.
 func (r *Roster) Has(id uint64) bool {
 	return slices.Contains(r.Voters, id) || slices.Contains(r.Learners, id)
+}
+
+// ListsAsLearner reports whether clients see a member as a learner.
+func (r *Roster) ListsAsLearner(id uint64) bool {
+	return slices.Contains(r.Learners, id) && !slices.Contains(r.Pending, id)
 }
 
 func (r *Roster) equal(o *Roster) bool {

@@ -126,6 +126,10 @@ func (c *Checks) committed(r *life, e node.LogEntry) {
 		c.Failf("the format version is raised before it is used", "entry %d is written in format version %d, and the cluster's is %d", e.Index, needs, c.format)
 	}
 	name := b.Origin
+	if name == (statemachine.Origin{}) && b.Raise != 0 { // a genesis has no proposer
+		c.format = b.Raise
+		return
+	}
 	if now := c.Rosters.Now(); !now.Has(b.Proposer) {
 		return // who was removed changes nothing any more
 	}
@@ -172,6 +176,9 @@ func (c *Checks) changed(e node.LogEntry) {
 	}
 	if b, err := statemachine.Decode(cc.GetContext(), format.Newest); err == nil {
 		c.removed.Proposed(e.Index, b.Proposer, c.Rosters.RemovedBy(b.Proposer))
+		if b.Change != nil && b.Change.Kind == statemachine.Replace {
+			c.Changes.Removes(b.Change.Member.Replaces, e.Index)
+		}
 	}
 }
 

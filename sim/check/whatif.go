@@ -186,7 +186,7 @@ func (c *memberCopy) voters() (ids []uint64) {
 	v := c.AcquireView()
 	defer v.Release()
 	for _, m := range v.Members() {
-		if !m.Learner {
+		if m.Votes() {
 			ids = append(ids, m.ID)
 		}
 	}
@@ -248,7 +248,7 @@ func (w *sideWorld) elects(without *cluster.Seat) {
 // or a voter has not begun, or is of a build without hints: then nothing is promised.
 func (w *sideWorld) startAll(without *cluster.Seat) bool {
 	for _, s := range w.run.Seats {
-		if s == without || s.Gone || s.Learner && !s.Began {
+		if s == without || s.Gone || (s.Learner || s.Pending) && !s.Began {
 			continue
 		}
 		if older := s.Reads; s.Unready() || s.LacksUpTo > 0 || s.WrongFrom > 0 ||

@@ -85,7 +85,7 @@ func (f *figures) status(s *cluster.Seat, r *pb.StatusResponse, wrong func(strin
 		wrong("its errors and its leader contradict each other")
 	case r.GetDbSizeQuota() != f.run.Gate.Limits.QuotaBytes:
 		wrong("its quota is %d", f.run.Gate.Limits.QuotaBytes)
-	case applied > 0 && r.GetIsLearner() != slices.Contains(now.Learners, uint64(s.Peer.ID)):
+	case applied > 0 && r.GetIsLearner() != now.ListsAsLearner(uint64(s.Peer.ID)):
 		wrong("it learns or votes")
 	}
 }
@@ -97,11 +97,7 @@ func (f *figures) members(from *cluster.Seat, r *pb.MemberListResponse, index ui
 		wrong("after entry %d there are voters %x and learners %x", index, now.Voters, now.Learners)
 	}
 	for _, m := range r.GetMembers() {
-		in := now.Voters
-		if m.GetIsLearner() {
-			in = now.Learners
-		}
-		if !slices.Contains(in, m.GetID()) {
+		if !now.Has(m.GetID()) || m.GetIsLearner() != now.ListsAsLearner(m.GetID()) {
 			wrong("after entry %d there are voters %x and learners %x", index, now.Voters, now.Learners)
 		}
 	}

@@ -133,10 +133,10 @@ func (c *Cluster) Present() []*Seat {
 		func(s *Seat) bool { return s.Absent || s.Removed })
 }
 
-// Voters are the seats of the members that vote, whether they have begun or not.
+// Voters are the seats of the members that count towards the quorum.
 func (c *Cluster) Voters() []*Seat {
 	return slices.DeleteFunc(slices.Clone(c.Seats),
-		func(s *Seat) bool { return s.Removed || s.Learner })
+		func(s *Seat) bool { return s.Removed || s.Learner || s.Pending })
 }
 
 // StartAll starts everyone who is down and is to come back.

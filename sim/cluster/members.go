@@ -71,10 +71,13 @@ func (p observer) Reconfigured(to node.Configuration) {
 	c := p.Seat.Cluster
 	change := Change{Configuration: to, Before: c.Rosters.Now()}
 	for _, m := range to.Members {
-		if m.Learner {
-			change.Now.Learners = append(change.Now.Learners, m.ID)
-		} else {
+		if m.Votes() {
 			change.Now.Voters = append(change.Now.Voters, m.ID)
+		} else {
+			change.Now.Learners = append(change.Now.Learners, m.ID)
+		}
+		if m.Pending {
+			change.Now.Pending = append(change.Now.Pending, m.ID)
 		}
 	}
 	ofRaft := replicas.Roster{
@@ -85,6 +88,12 @@ func (p observer) Reconfigured(to node.Configuration) {
 	c.Violated(v)
 	if change.Newest = newest; newest && c.MembersChange() {
 		c.follow(to.Members)
+	}
+	for _, m := range to.Members {
+		if s := c.seatOf(port.MemberID(m.ID)); newest && s != nil {
+			s.Pending = m.Pending
+			s.Admitted = m.Disk != 0
+		}
 	}
 	tell2(c.On.Reconfigured, p.Process, change)
 }

@@ -39,6 +39,8 @@ type Seat struct {
 	Joins []node.Peer
 	// Learner and Removed go by the member that has come furthest. Gone: it has found out.
 	Learner, Removed, Gone bool
+	// Pending: it is a voter that does not count yet. Admitted: the state has recorded its disk.
+	Pending, Admitted bool
 
 	Losses
 	// RefusalsAtStart are the Refusals before this life.

@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
@@ -171,6 +172,8 @@ func (b *start) begun(who boot.Identity, alive bool, err error) {
 	case err != nil:
 		tell2(c.On.Refused, s, err)
 		s.refused(err)
+	case who.Self != s.Peer.ID && b.hasOwnWAL():
+		b.open(who) // it refuses the WAL of its predecessor
 	case who.Self != s.Peer.ID:
 		s.becomes(who.Self)
 	case b.JoinExisting != s.Flags.JoinExisting:
@@ -182,6 +185,12 @@ func (b *start) begun(who boot.Identity, alive bool, err error) {
 		}
 		b.open(who)
 	}
+}
+
+// hasOwnWAL reports whether the WAL of the seat's member is still in place.
+func (b *start) hasOwnWAL() bool {
+	id, _, _, err := wal.Whose(b.Machine.Disk(b.Dir.LogPath()))
+	return err == nil && id.Member == uint64(b.seat.Peer.ID)
 }
 
 // becomes is told that the seat's machine has come to be another member's: by a repair, or as that

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
@@ -33,14 +34,19 @@ func (l letter) send()               { l.sealed.Send() }
 // isFor says whether a message is for the member of a seat.
 func (l letter) isFor(s *cluster.Seat) bool { return l.GetTo() == uint64(s.Peer.ID) }
 
-// encodeRaft writes one of raft's messages as members do (node/internal/wire/kind.go).
-func encodeRaft(m *raftpb.Message) []byte {
+// encodeRaft encodes a Raft message as a member of a history does (node/internal/wire).
+func encodeRaft(m *raftpb.Message, history uint64) []byte {
 	const kind = 1
 	b, err := proto.MarshalOptions{}.MarshalAppend([]byte{kind}, m)
 	if err != nil {
 		panic("sim: a message can't be encoded: " + err.Error())
 	}
-	return b
+	if history == 0 {
+		return b
+	}
+	const sealed, historyField = 0x80, 15
+	b[0] |= sealed
+	return protowire.AppendFixed64(protowire.AppendTag(b, historyField, protowire.Fixed64Type), history)
 }
 
 // undisturbed says whether all members are there, one of them leads, and no other fault keeps messages.

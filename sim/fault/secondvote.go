@@ -26,6 +26,7 @@ type secondVote struct {
 	known    bool
 	released bool
 	answered bool
+	history  uint64 // the cluster's, for forged messages
 }
 
 // secondVotes have a voter crash right after it has given its vote, and another member ask for it in the same term.
@@ -40,6 +41,7 @@ func keepNoLetters(r *Injector) { r.keepsLetter = nil }
 func strikeSecondVote(r *Injector, f *strike) {
 	chance := f.course("second vote")
 	v := &secondVote{run: r, chance: chance, voter: r.Leader(), known: chance.Permille(500)}
+	v.history = v.voter.Process.Member.Status().HistoryID
 	voters := r.Voters()
 	n := chance.Intn(len(voters))
 	for i, found := 0, 0; found < len(v.asks); i++ {
@@ -59,7 +61,7 @@ func strikeSecondVote(r *Injector, f *strike) {
 // campaign has the leader tell a member to stand for election, as it does when it hands leadership over.
 func (v *secondVote) campaign(s *cluster.Seat) {
 	now := &raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: new(uint64(v.voter.Peer.ID)), To: new(uint64(s.Peer.ID)), Term: new(v.voter.Process.Term)}
-	v.voter.Host.Network().Send(s.Peer.ID, port.Urgent, encodeRaft(now))
+	v.voter.Host.Network().Send(s.Peer.ID, port.Urgent, encodeRaft(now, v.history))
 }
 
 // keeps says whether a message is kept.
@@ -119,7 +121,7 @@ func (v *secondVote) askLate() {
 	vote := v.votes[0]
 	question := &raftpb.Message{Type: raftpb.MsgVote.Enum(), From: vote.From, To: vote.To, Term: vote.Term, Index: new(uint64), LogTerm: new(uint64)}
 	late := vote.sealed
-	late.Class, late.Payload = port.Urgent, encodeRaft(question)
+	late.Class, late.Payload = port.Urgent, encodeRaft(question, v.history)
 	late.Send()
 }
 

@@ -11,8 +11,10 @@ import (
 )
 
 func listenToWipes(r *Injector) {
-	r.On.Committed.Add(func(p *cluster.Process, e node.LogEntry) { applies(p.Seat, e.Index) })
-	r.On.Installed.Add(func(p *cluster.Process, s node.StateMark) { applies(p.Seat, s.Index) })
+	r.On.Committed.Add(func(p *cluster.Process, e node.LogEntry) {
+		applies(p.Seat, e.Index, e.Term > firstTerm)
+	})
+	r.On.Installed.Add(func(p *cluster.Process, s node.StateMark) { applies(p.Seat, s.Index, true) })
 	r.On.Removed.Add(func(*cluster.Seat) { keepValues(r.Cluster) })
 }
 
@@ -140,7 +142,8 @@ func (r *Injector) loses(s *cluster.Seat, restore func()) {
 	DisksOf(s).condemned = false
 	took := s.Began
 	s.PutBack = func() { restore(); s.Began = took }
-	s.Began, DisksOf(s).Known = false, r.checks.Newest[uint64(s.Peer.ID)] != 0
+	s.Began = false
+	DisksOf(s).Known = s.Admitted || r.checks.Newest[uint64(s.Peer.ID)] != 0
 	s.LacksUpTo = r.checks.Next
 	keepValues(r.Cluster)
 }
@@ -172,8 +175,8 @@ func PutDisksBack(s *cluster.Seat) {
 	keepValues(s.Cluster)
 }
 
-// applies notes that a member of this seat applies an entry.
-func applies(s *cluster.Seat, index uint64) {
+// applies notes that a member of this seat applies an entry, or one that bootstraps the cluster.
+func applies(s *cluster.Seat, index uint64, afterBootstrap bool) {
 	if s.PutBack != nil {
 		s.Cluster.Story.Say("%s has begun anew", s.Name)
 		s.Cluster.Counts.LetIn++
@@ -183,7 +186,7 @@ func applies(s *cluster.Seat, index uint64) {
 		}
 		s.PutBack = nil
 	}
-	s.Began = s.Began || index > uint64(len(s.Cluster.Seats))
+	s.Began = s.Began || afterBootstrap
 	if index >= s.Behind {
 		s.Behind = 0
 	}

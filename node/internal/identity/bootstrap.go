@@ -12,7 +12,8 @@ type Candidate struct {
 	Member port.MemberID
 	Disk   DiskID
 	Base   Base
-	// Pledge is the genesis that this disk durably supports. It only grows.
+	// Pledge is the genesis that this disk durably supports. It only grows. After a crash in the
+	// middle of a Join, it is that history's, which does not have this disk as a founder.
 	Pledge Genesis
 	// Initial are all initial members, or nil if this one joins a running cluster.
 	Initial []port.MemberID
@@ -71,7 +72,7 @@ func Decide(c Candidate, answers []Answer, patient bool) Decision {
 		return d
 	}
 	majority := len(c.Initial)/2 + 1
-	if !c.Pledge.IsZero() {
+	if c.Initial != nil && c.Pledge.DiskOf(c.Member) == c.Disk {
 		pledged, possible := c.support(answers)
 		if pledged >= majority {
 			return Decision{Action: Found, Genesis: c.Pledge}

@@ -90,6 +90,24 @@ func TestAdmission_AVoterCountsOnlyOnceItHasStarted(t *testing.T) {
 	}
 }
 
+// Of the voters that would remain, only one runs. The pending one could never be activated.
+func TestAdmission_APendingVoterDoesNotMakeUpForARemovedOne(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1)
+	added := c.addSeat()
+	l.changed(statemachine.AddVoter, added.id)
+	c.seat(3).cut = true
+	added.open()
+	c.until("it is connected", func() bool { return l.ConnectedFor(added.id) > 0 })
+	removal := statemachine.MemberChange{Kind: statemachine.Remove}
+	removal.Member.ID = 2
+	o := &outcome[Applied]{}
+	l.turn(func() { l.member.ChangeMembers(Change{MemberChange: removal, Strict: true}, o.is(c)) })
+	if c.until("the removal is answered", o.come); o.err != rpctypes.ErrGRPCUnhealthy {
+		t.Errorf("error %v", o.err)
+	}
+}
+
 func TestAdmission_ALateFounderCountsOnceItHasStarted(t *testing.T) {
 	c := newSeats(t, 5, nil)
 	for _, s := range c.seats[:3] {

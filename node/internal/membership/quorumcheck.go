@@ -19,7 +19,8 @@ func (ch *Changes) checkStrict(c *statemachine.MemberChange) error {
 		if m.ID == c.Member.ID {
 			target = m
 		}
-		if m.Learner {
+		// Only a quorum can activate a pending voter, so it cannot make up for a removed one.
+		if m.Learner || m.Pending && c.Kind == statemachine.Remove {
 			continue
 		}
 		voters++
@@ -46,7 +47,7 @@ func (ch *Changes) checkStrict(c *statemachine.MemberChange) error {
 			return statemachine.ErrNotEnoughStarted
 		}
 	case statemachine.Remove:
-		if target.ID == 0 || target.Learner {
+		if target.ID == 0 || !target.Votes() {
 			return nil
 		}
 		if target.Name != "" {

@@ -82,13 +82,14 @@ var composed = map[string]string{
 	"rejections.go: r.message": "a fixed text, and the port's kind", "reports.go: r.text": "fixed texts",
 	"raftlogger.go: line": "raft's words: ids of members, terms and indexes",
 	"receiver.go: why":    "fixed texts", "verify.go: reach": "it is no line of a log",
-	"bootstrap.go: waiting":      "fixed texts",
+	"bootstrap.go: asking": "fixed texts", "bootstrap.go: waiting": "fixed texts",
 	"takeover.go: FrozenWarning": "a fixed text",
 
 	// These pass a message on.
 	"transport.go: msg": "fixed texts", "gate.go: msg": "fixed texts", "env.go: msg": "fixed texts",
 	"logging.go: msg": "fixed texts", "valuerepair.go: msg": "fixed texts",
-	"startlog.go: msg": "what the member logs",
+	"admission.go: message": "fixed texts",
+	"startlog.go: msg":      "what the member logs",
 }
 
 // A report shows messages as they are. So whatever is asked of a server, or stored there, has to be in a field.

@@ -88,8 +88,8 @@ func NewBootstrap(
 		responses:   make(map[port.MemberID]timedProbeResp),
 	}
 	if n := len(b.peers()); n > 0 {
-		b.env.Log(port.Info, b.condition()+": asking peers whether the cluster is already "+
-			"bootstrapped", "members", len(b.peers())+min(1, len(b.initial())))
+		asking := b.condition() + ": asking peers whether the cluster is already bootstrapped"
+		b.env.Log(port.Info, asking, "members", len(b.peers())+min(1, len(b.initial())))
 	}
 	return b
 }
@@ -314,8 +314,9 @@ func (b *Bootstrap) Tick() {
 	b.probeAll()
 	every := warnTimeouts * b.env.Config().ElectionTicks
 	if b.ticks%every == 0 && core.IsPowerOfTwo(b.ticks/every) {
-		b.env.Log(port.Warn, b.condition()+", and it is not clear yet whether this member is "+
-			"new: waiting "+b.waitReason(), "answers", len(b.responses), "peers", len(b.peers()))
+		waiting := b.condition() + ", and it is not clear yet whether this member is new: waiting " +
+			b.waitReason()
+		b.env.Log(port.Warn, waiting, "answers", len(b.responses), "peers", len(b.peers()))
 	}
 }
 

@@ -94,6 +94,10 @@ const noResponse = "(no response)"
 
 // do sends the request of a line, and returns the responses as text that servers must agree on.
 func (s *fieldSession) do(line string) string {
+	if line == "StartAndKillAdded" {
+		s.startAndKillAdded()
+		return ""
+	}
 	line, count, _ := strings.Cut(line, " => ")
 	name, text, _ := strings.Cut(line, " ")
 	method := etcdMethods()[name]
@@ -194,4 +198,18 @@ func eachSetField(m protoreflect.Message,
 		visit(m, f)
 		return true
 	})
+}
+
+// startAndKillAdded makes the cluster lose its quorum. In detcd, adding a voter is not enough for
+// that: it counts only once it has started.
+func (s *fieldSession) startAndKillAdded() {
+	url := s.vars["PEER1"]
+	added := newCluster(s.t, 1, "--name=added", "--unsafe-no-fsync", "--listen-peer-urls="+url,
+		"--initial-advertise-peer-urls="+url, "--initial-cluster-state=existing",
+		"--advertise-client-urls="+s.vars["PEER2"], // responses are compared by the variable's name
+		"--initial-cluster=added="+url+","+s.member.name+"="+s.member.peerURL()).members[0]
+	added.command = s.member.command
+	added.start()
+	added.awaitServing()
+	added.kill()
 }

@@ -78,7 +78,7 @@ func TestQuarantine_TellsAndServesNobody(t *testing.T) {
 	moving.SetEndpoints(endpoints...)
 
 	// Another member says that a majority has another state. No fault of this one's memory can be made from outside.
-	s.driver.Receive(servers[1].self, wrongHash(s.driver.Status().Applied))
+	s.driver.Receive(servers[1].self, wrongHash(s.driver.Status()))
 	select {
 	case err := <-s.Failed():
 		if !errors.Is(err, node.ErrDiffers) {
@@ -119,12 +119,15 @@ func TestQuarantine_TellsAndServesNobody(t *testing.T) {
 	}
 }
 
-// wrongHash is the message that ends a member whose state hash at an entry is another one: see node/internal/wire/kind.go.
-func wrongHash(entry uint64) []byte {
+// wrongHash is the message that ends a member whose state hash at its last entry is another one:
+// see kind.go and seal.go in node/internal/wire.
+func wrongHash(of node.Status) []byte {
 	var kind byte
 	for node.MessageKind([]byte{kind}) != "hash" {
 		kind++
 	}
-	const hashRight = 3
-	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64([]byte{kind, hashRight}, entry), 1)
+	const hashRight, sealedFlag, sealTag = 3, 0x80, 15<<3 | 1
+	b := binary.LittleEndian.AppendUint64([]byte{kind | sealedFlag, hashRight}, of.Applied)
+	b = binary.LittleEndian.AppendUint64(b, 1)
+	return binary.LittleEndian.AppendUint64(append(b, sealTag), of.HistoryID)
 }

@@ -125,13 +125,15 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 }
 
 // A repair was cut off, and the old log is still in its --wal-dir. Only the flag makes it go on.
-// Until the others have done their part, the old files help, too.
+// Until the others have done their part, the old files help, too. Only a cluster that began before
+// format 13 has such repairs.
 func TestRepairFromPeers_CutOffBesideTheOldLog(t *testing.T) {
 	walDirs, aside := t.TempDir(), filepath.Join(t.TempDir(), "aside")
 	servers := startThree(t, func(c *Config) {
 		c.StrictReconfig = false
 		c.WALDir = filepath.Join(walDirs, c.Name)
 	})
+	restartWithoutHistory(t, servers)
 	s, client := servers[2], dial(t, servers[0])
 	c, old := s.config, uint64(s.self)
 	check := func(err error) {
@@ -204,4 +206,32 @@ func entriesOf(t *testing.T, dir string) (names []string) {
 		names = append(names, e.Name())
 	}
 	return names
+}
+
+// restartWithoutHistory gives a cluster the history id 0, as if it had begun before format 13.
+func restartWithoutHistory(t *testing.T, servers []*Server) {
+	t.Helper()
+	for _, s := range servers {
+		stop(t, s)
+		for _, dir := range []string{s.dir.LogPath(), s.dir.SnapshotPath()} {
+			if err := os.Remove(filepath.Join(dir, "lineage")); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for i, old := range servers {
+		s, err := Start(old.config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { s.Close(context.Background()) })
+		servers[i] = s
+	}
+	for _, s := range servers {
+		select {
+		case <-s.Ready():
+		case <-bounded(t).Done():
+			t.Fatal("a member does not become ready")
+		}
+	}
 }

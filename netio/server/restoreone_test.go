@@ -45,7 +45,9 @@ func TestRestore_OfOneMemberIsRefusedByTheOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer odd.Close(context.Background())
-	await(t, "refusal", func() bool { return lines.FilterMessageSnippet("restored from a backup").Len() > 0 })
+	await(t, "refusal", func() bool {
+		return lines.FilterMessageSnippet("#members-have-different-histories").Len() > 0
+	})
 	if status := odd.driver.Status(); status.Leader != 0 {
 		t.Errorf("it follows member %v", status.Leader)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -155,6 +156,10 @@ func dumps(t *testing.T, dir string) {
 	if strings.Contains(whole, "$2a$") {
 		t.Errorf("it shows the hash of a password:\n%s", whole)
 	}
+	disk := regexp.MustCompile(`bootstrap member 8e9e05c52164694d on disk \w+`).FindString(whole)
+	if disk == "" {
+		t.Errorf("it does not show the member's disk:\n%s", whole)
+	}
 	for _, one := range []struct {
 		flags []string
 		want  []string // what the lines end with
@@ -163,7 +168,7 @@ func dumps(t *testing.T, dir string) {
 		{[]string{"--key=t2"}, []string{"else [put t2=2]"}},
 		{[]string{"--prefix=a/"}, []string{"put a/b=x"}},
 		{[]string{"--key=k7", "--type=put"}, []string{"put k7=v7", "put k7=z"}},
-		{[]string{"--type=compaction,member"}, []string{"http://localhost:2380", "compact 8"}},
+		{[]string{"--type=compaction,member"}, []string{"http://localhost:2380", disk, "compact 8"}},
 	} {
 		out, err := run(append([]string{"wal", "dump", "--data-dir", dir}, one.flags...)...)
 		if err != nil {

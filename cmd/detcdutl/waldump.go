@@ -291,6 +291,18 @@ func changeText(c *statemachine.MemberChange) string {
 		return fmt.Sprintf("promote member %x", m.ID)
 	case statemachine.Remove:
 		return fmt.Sprintf("remove member %x", m.ID)
+	case statemachine.Bootstrap:
+		if m.Disk == 0 {
+			return fmt.Sprintf("bootstrap without member %x", m.ID)
+		}
+		return fmt.Sprintf("bootstrap member %x on disk %x", m.ID, m.Disk)
+	case statemachine.Admit:
+		return fmt.Sprintf("admit member %x on disk %x", m.ID, m.Disk)
+	case statemachine.Activate:
+		return fmt.Sprintf("activate voter %x", m.ID)
+	case statemachine.Replace:
+		return fmt.Sprintf("replace member %x by %x at %s", m.Replaces, m.ID,
+			strings.Join(m.PeerURLs, ","))
 	}
 	return fmt.Sprintf("member %x is at %s", m.ID, strings.Join(m.PeerURLs, ","))
 }

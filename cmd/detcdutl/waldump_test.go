@@ -48,3 +48,19 @@ func TestWALDump_ShowsWhatAShadowDoes(t *testing.T) {
 		}
 	}
 }
+
+func TestWALDump_NamesAdmissionsAndRepairs(t *testing.T) {
+	admitted := statemachine.MemberInfo{ID: 0xa, Disk: 0xd}
+	vacant := statemachine.MemberInfo{ID: 0xa, Replaces: 0xb, PeerURLs: []string{"URL"}}
+	for want, c := range map[string]statemachine.MemberChange{
+		"bootstrap member a on disk d": {Kind: statemachine.Bootstrap, Member: admitted},
+		"bootstrap without member a":   {Kind: statemachine.Bootstrap, Member: vacant},
+		"admit member a on disk d":     {Kind: statemachine.Admit, Member: admitted},
+		"activate voter a":             {Kind: statemachine.Activate, Member: admitted},
+		"replace member b by a at URL": {Kind: statemachine.Replace, Member: vacant},
+	} {
+		if got := changeText(&c); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -47,6 +47,11 @@ func verifiedText(dataDir string, v *offline.Verified) string {
 	if id := v.Identity; id.Member != 0 {
 		fmt.Fprintf(&b, "Member %x of cluster %x\n", id.Member, id.Cluster)
 	}
+	if v.History != nil {
+		fmt.Fprintf(&b, "History: %x\n", *v.History)
+	} else if v.Log != nil {
+		b.WriteString("History: not recorded\n")
+	}
 	if l := v.Log; l != nil {
 		fmt.Fprintf(&b, "Log: ends with entry %d of term %d; segments: %d, "+
 			"plus %d kept for lagging members\n",
@@ -95,6 +100,7 @@ func verifiedJSON(v *offline.Verified) any {
 		OK        bool             `json:"ok"`
 		Member    uint64           `json:"member"`
 		Cluster   uint64           `json:"cluster"`
+		History   *uint64          `json:"history,omitempty"`
 		LastIndex uint64           `json:"lastIndex"`
 		LastTerm  uint64           `json:"lastTerm"`
 		Revision  int64            `json:"revision"`
@@ -104,6 +110,7 @@ func verifiedJSON(v *offline.Verified) any {
 		Damages   []offline.Damage `json:"damages"`
 		Lost      []lost           `json:"lost,omitempty"`
 	}{OK: len(v.Damages) == 0, Member: v.Identity.Member, Cluster: v.Identity.Cluster, Snapshots: []snapshot{}, Damages: append([]offline.Damage{}, v.Damages...)}
+	out.History = v.History
 	if l := v.Log; l != nil {
 		out.LastIndex, out.LastTerm, out.TornBytes = l.LastIndex, l.LastTerm, l.TornBytes
 	}

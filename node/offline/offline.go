@@ -130,7 +130,7 @@ func (d *Data) Read(certain bool, others Others) (*Held, error) {
 		return nil, d.withIntact(fmt.Errorf("read the WAL in %s: %w", d.LogAt, err))
 	}
 	held := &Held{Identity: about.Identity, Corrupt: d.trusted(about.Identity), data: d}
-	if held.Compared, err = others.compare(d.Dir, about.Identity, about.End()); err != nil {
+	if held.Compared, err = others.compare(d, about.Identity, about.End()); err != nil {
 		return nil, err
 	}
 	held.Early, err = whatsThere(d.ports(), func(ports node.Ports) (err error) {

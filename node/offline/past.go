@@ -72,7 +72,7 @@ func (d *Data) checkPresent(id wal.Identity, when Moment) error {
 
 // Compare returns ErrLaterEntries if another member has later entries.
 func (p *Past) Compare(others Others) ([]Versus, error) {
-	return others.compare(p.data.Dir, p.id, p.end)
+	return others.compare(p.data, p.id, p.end)
 }
 
 // Refound writes the start of a new cluster. The member whose data it comes from is its only voter.

@@ -55,7 +55,7 @@ func (d *Data) Recover(how Refounding, others Others, fresh func() (node.Ports, 
 		return done, err
 	}
 	done.Member, done.Before, done.Cluster = port.MemberID(about.Identity.Member), about.Identity.Cluster, how.Cluster
-	if done.Compared, err = others.compare(d.Dir, about.Identity, about.End()); err != nil {
+	if done.Compared, err = others.compare(d, about.Identity, about.End()); err != nil {
 		return done, err
 	}
 	to, err := fresh()

@@ -36,6 +36,8 @@ type Verified struct {
 	Loss statemachine.Loss
 	// Advice says how to go on where the log can't be applied for want of a value.
 	Advice string
+	// History is node.Status.HistoryID. It is nil if the data has none yet, or it is unreadable.
+	History *uint64
 }
 
 // Note is what a note beside the data says of whose it is.
@@ -78,6 +80,7 @@ func (d *Data) Verify(note Note) (*Verified, error) {
 	if len(v.Damages) == v.spare() {
 		v.state(d)
 	}
+	v.lineage(d)
 	if err := d.trusted(v.Identity); err != nil {
 		v.found(d, d.NotesAt, CorruptName, err, false)
 	}

@@ -39,8 +39,9 @@ type Others struct {
 	Find func(path string) (log port.Disk, at string, err error)
 }
 
-// compare looks where their logs end. own is the end of the log in dataDir, whose is whose that is.
-func (o Others) compare(dataDir string, whose wal.Identity, own wal.LogEnd) (all []Versus, err error) {
+// compare looks where their logs end. own is the end of d's log, whose is whose that is.
+func (o Others) compare(d *Data, whose wal.Identity, own wal.LogEnd) (all []Versus, err error) {
+	dataDir := d.Dir
 	for _, path := range o.Paths {
 		log, at, err := o.Find(path)
 		if err != nil {
@@ -53,6 +54,9 @@ func (o Others) compare(dataDir string, whose wal.Identity, own wal.LogEnd) (all
 		end := its.End()
 		if its.Identity.Cluster != whose.Cluster {
 			return nil, fmt.Errorf("%s belongs to cluster %x, and %s to cluster %x: they can't be compared", path, its.Identity.Cluster, dataDir, whose.Cluster)
+		}
+		if err := d.refuseOtherHistory(path, log); err != nil {
+			return nil, err
 		}
 		if err := RefuseEarlier(dataDir, own, path, end); err != nil {
 			return nil, err

@@ -1,0 +1,59 @@
+package offline
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/detcd/detcd/node/internal/identity"
+	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/port"
+)
+
+// historyOn returns the history of the data on two disks, which may be the same. It is 0 for data
+// from before format 13. known is false if the record is unreadable, or names no history yet.
+func historyOn(log, snapshots port.Disk) (id identity.HistoryID, known bool) {
+	found, err := lineage.Read(log, snapshots)
+	if err != nil || found.Exists && !found.Final {
+		return 0, false
+	}
+	return found.Genesis.History(), true
+}
+
+// refuseOtherHistory refuses to compare with the WAL of another history. Its terms and indexes say
+// nothing about this one: an empty cluster may well have the later entries.
+func (d *Data) refuseOtherHistory(path string, log port.Disk) error {
+	own, ownKnown := historyOn(d.Log, d.Snapshots)
+	other, otherKnown := historyOn(log, log)
+	if !ownKnown || !otherKnown || own == other {
+		return nil
+	}
+	return fmt.Errorf("%s belongs to history %x, and %s to history %x: they can't be compared. "+
+		"See docs/disaster-recovery.md#members-have-different-histories",
+		path, uint64(other), d.Dir, uint64(own))
+}
+
+// lineage checks both copies of the lineage. A start needs one, and rewrites the other.
+func (v *Verified) lineage(d *Data) {
+	_, errBoth := lineage.Read(d.Log, d.Snapshots)
+	before := len(v.Damages)
+	report := func(at string, err error) {
+		v.Damages = append(v.Damages, Damage{
+			File:   filepath.Join(at, lineage.Name),
+			Reason: err.Error(),
+			Spare:  errBoth == nil,
+		})
+	}
+	if _, err := lineage.Read(d.Log, d.Log); err != nil {
+		report(d.LogAt, err)
+	}
+	if _, err := lineage.Read(d.Snapshots, d.Snapshots); err != nil {
+		report(d.SnapshotsAt, err)
+	}
+	if errBoth != nil && len(v.Damages) == before {
+		report(d.LogAt, errBoth) // each is intact, but they do not belong together
+	}
+	id, known := historyOn(d.Log, d.Snapshots)
+	if known {
+		v.History = new(uint64(id))
+	}
+}

@@ -34,6 +34,14 @@ groups:
           summary: Member {{ $labels.instance }} has no leader.
           description: It cannot serve writes or linearizable reads. Check for a network partition, quorum loss or a CORRUPT alarm.
 
+      # The range bridges restarts. Both sides fire, as neither can tell which one is right.
+      - alert: DetcdDifferentHistories
+        expr: max_over_time(detcd_foreign_peers{job="detcd"}[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Member {{ $labels.instance }} has peers with a different history.
+          description: Clients may be using an empty or outdated cluster. Do not delete any data directory. See docs/disaster-recovery.md#members-have-different-histories.
+
       - alert: DetcdLeaderChanges
         expr: max by (job) (increase(etcd_server_leader_changes_seen_total{job="detcd"}[15m])) > 3
         for: 5m

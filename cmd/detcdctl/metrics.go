@@ -116,6 +116,11 @@ func (o openMetrics) answers() (*pb.StatusResponse, *inspectpb.ActivityResponse)
 		}
 	}
 	a.Members = []*inspectpb.Peer{{Id: o.id(), Learner: s.IsLearner, Reached: true}}
+	if foreign, _ := o.value("detcd_foreign_peers"); foreign > 0 {
+		a.Problems = append(a.Problems, &inspectpb.Problem{
+			Text: "A peer" + differentHistory, Advice: chooseHistory, Urgent: true,
+		})
+	}
 	for _, peer := range o["etcd_network_active_peers"].GetMetric() {
 		id, _ := strconv.ParseUint(label(peer, "Remote"), 16, 64)
 		a.Members = append(a.Members, &inspectpb.Peer{Id: id, Reached: peer.GetGauge().GetValue() != 0})

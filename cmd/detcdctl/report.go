@@ -108,7 +108,7 @@ func (m *askedMembers) report() (r show.Report, wrong show.Top) {
 		{Name: "system", Value: runtime.GOOS + "/" + runtime.GOARCH},
 	}
 	r.Members = askAll(m, m.partOf)
-	r.Problems = m.problems()
+	r.Problems = m.problems(nil)
 	wrong.Problems = slices.Clone(r.Problems)
 	for i, one := range m.members {
 		part := &r.Members[i]

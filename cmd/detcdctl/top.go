@@ -104,7 +104,7 @@ func (m *askedMembers) top() (t show.Top) {
 			t.Shadow, t.ShadowBehindMs = true, max(t.ShadowBehindMs, a.GetShadowBehindMs())
 		}
 	}
-	t.Problems = append(m.problems(), problemsOf(all)...)
+	t.Problems = append(m.problems(pendingVoters(all)), problemsOf(all)...)
 	slices.SortStableFunc(t.Problems, func(a, b show.TopProblem) int {
 		return -cmp.Compare(urgency(a), urgency(b))
 	})

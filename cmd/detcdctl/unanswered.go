@@ -93,11 +93,11 @@ func codeOf(err error) codes.Code {
 }
 
 // problems says what follows from who has not answered the last greeting. A member itself takes
-// seconds to find out that the others hang.
-func (m *askedMembers) problems() (found []show.TopProblem) {
+// seconds to find out that the others hang. pending are the voters that are known not to count yet.
+func (m *askedMembers) problems(pending []uint64) (found []show.TopProblem) {
 	voters, down := 0, 0
 	for _, who := range m.known() {
-		if !who.GetIsLearner() {
+		if !who.GetIsLearner() && !slices.Contains(pending, who.GetID()) {
 			voters++
 			if m.isDown(who.GetID()) {
 				down++

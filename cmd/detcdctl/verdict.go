@@ -16,6 +16,10 @@ const (
 	startMissing  = "Start the missing members, or check the network."
 	restoreQuorum = startMissing +
 		" If they are permanently lost, see docs/disaster-recovery.md#recover-from-quorum-loss."
+	chooseHistory = "Do not delete any data directory: the side without a leader may have " +
+		"the only copy. See docs/disaster-recovery.md#members-have-different-histories."
+	// differentHistory ends the problem of a member that drops a peer's messages.
+	differentHistory = " has a different history than this member."
 )
 
 // census is what the responses to top show about the membership.
@@ -26,7 +30,7 @@ type census struct {
 	missing []string
 	// unqueried means that a missing member was not queried, so it may just be partitioned.
 	unqueried             bool
-	voters, missingVoters int
+	voters, missingVoters int // without pending ones
 }
 
 // takeCensus combines the responses. rows[i] belongs to all[i].
@@ -62,7 +66,8 @@ func takeCensus(all []memberAnswer, rows []show.TopMember) (c census) {
 		if p.GetId() == leader {
 			c.leader = name
 		}
-		if !p.GetLearner() {
+		votes := !p.GetLearner() && !p.GetPending()
+		if votes {
 			c.voters++
 		}
 		if alive[p.GetId()] {
@@ -70,7 +75,7 @@ func takeCensus(all []memberAnswer, rows []show.TopMember) (c census) {
 		}
 		c.missing = append(c.missing, name)
 		c.unqueried = c.unqueried || !queried[p.GetId()]
-		if !p.GetLearner() {
+		if votes {
 			c.missingVoters++
 		}
 	}
@@ -115,6 +120,14 @@ func verdictOf(all []memberAnswer, t show.Top) (v show.TopProblem, rest []show.T
 	switch {
 	case len(c.responding) == 0:
 		v.Text = "Unknown: no endpoint returned its status"
+	case slices.ContainsFunc(rest, isSplit): // one side may look healthy
+		v.Text = "Split: members have different histories"
+		v.Advice = chooseHistory
+		for i := range rest {
+			if isSplit(rest[i]) {
+				rest[i].Advice = "" // the verdict has it
+			}
+		}
 	case c.quorumLost():
 		v.Text = "Quorum lost: " + c.absence()
 		v.Advice = restoreQuorum
@@ -140,4 +153,19 @@ func verdictOf(all []memberAnswer, t show.Top) (v show.TopProblem, rest []show.T
 		v.Urgent = false
 	}
 	return v, rest
+}
+
+func isSplit(p show.TopProblem) bool { return strings.HasSuffix(p.Text, differentHistory) }
+
+// pendingVoters returns the members that any response shows as pending. etcd's member list has them
+// as voters.
+func pendingVoters(all []memberAnswer) (ids []uint64) {
+	for _, one := range all {
+		for _, p := range one.activity.GetMembers() {
+			if p.GetPending() {
+				ids = append(ids, p.GetId())
+			}
+		}
+	}
+	return ids
 }

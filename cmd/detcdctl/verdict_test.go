@@ -14,6 +14,7 @@ import (
 
 func TestTop_Verdict(t *testing.T) {
 	// m1 responds. The others are up, down, down and not queried (?), or firewalled from the client.
+	// A pending one was added, and has not started.
 	for _, c := range []struct {
 		others string
 		leader uint64
@@ -24,6 +25,8 @@ func TestTop_Verdict(t *testing.T) {
 		{"up down", 0, "No leader: m3 is down"},
 		{"down down", 0, "Quorum lost: m2 and m3 are down"},
 		{"up down down", 1, "Quorum lost: m3 and m4 are down"},
+		{"up down pending", 1, "Degraded: m3 and m4 are down"},
+		{"down pending", 0, "Quorum lost: m2 and m3 are down"},
 		{"? ?", 0, "Quorum lost: m2 and m3 are unreachable from m1"},
 		{"firewalled firewalled", 2, "Degraded: not all endpoints returned their status"},
 	} {
@@ -33,8 +36,9 @@ func TestTop_Verdict(t *testing.T) {
 		for i, state := range strings.Fields("up " + c.others) {
 			id := uint64(i + 1)
 			activity.Members = append(activity.Members, &inspectpb.Peer{
-				Id: id, Name: fmt.Sprint("m", id), Reached: state == "up" || state == "firewalled"})
-			if state == "down" || state == "firewalled" {
+				Id: id, Name: fmt.Sprint("m", id), Reached: state == "up" || state == "firewalled",
+				Pending: state == "pending"})
+			if state == "down" || state == "firewalled" || state == "pending" {
 				all = append(all, memberAnswer{failed: &unanswered{down: true}})
 				top.Members = append(top.Members, show.TopMember{ID: id})
 			}
@@ -42,6 +46,24 @@ func TestTop_Verdict(t *testing.T) {
 		if got, _ := verdictOf(all, top); got.Text != c.want {
 			t.Errorf("%s: got %q, want %q", c.others, got.Text, c.want)
 		}
+	}
+}
+
+// The side that has a leader looks healthy otherwise.
+func TestTop_VerdictOfDifferentHistories(t *testing.T) {
+	all := []memberAnswer{{
+		status:   &pb.StatusResponse{Leader: 1},
+		activity: &inspectpb.ActivityResponse{Members: []*inspectpb.Peer{{Id: 1, Reached: true}}},
+	}}
+	got, rest := verdictOf(all, show.Top{
+		Members:  []show.TopMember{{ID: 1, Name: "m1"}},
+		Problems: []show.TopProblem{{Text: "Member m2" + differentHistory, Advice: chooseHistory}},
+	})
+	if !strings.HasPrefix(got.Text, "Split") || !got.Urgent || got.Advice != chooseHistory {
+		t.Errorf("the verdict is %+v", got)
+	}
+	if len(rest) != 1 || rest[0].Advice != "" {
+		t.Errorf("want the peer's name without the same advice again, got %+v", rest)
 	}
 }
 

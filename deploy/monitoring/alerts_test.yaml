@@ -197,6 +197,17 @@ tests:
           - {labels: '{alertname="DetcdFilesAstray", instance="a"}', value: 1}
           - {labels: '{alertname="DetcdSnapshotOverdue", instance="b"}', value: 1}
 
+  - name: a different history alerts at once, and through a restart
+    interval: 1m
+    input_series:
+      - {series: 'detcd_foreign_peers{job="detcd", instance="a"}', values: 0x5 1x2 0 1x2 0x20}
+      - {series: 'detcd_foreign_peers{job="detcd", instance="b"}', values: 0x32}
+    promql_expr_test:
+      - {expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [{labels: '{alertname="DetcdDifferentHistories", instance="a"}', value: 1}]}
+      - {expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: [{labels: '{alertname="DetcdDifferentHistories", instance="a"}', value: 1}]}
+      - {expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: []}
+
   - name: backups of one member are enough, until they stop
     interval: 1m
     input_series:

@@ -17,7 +17,7 @@ import (
 var labels = map[string]bool{
 	"grpc_method": true, "grpc_service": true, "grpc_type": true, "grpc_code": true,
 	"type": true, "success": true, "op": true, "version": true, "dir": true, "port": true,
-	"alarm": true, "stage": true, "name": true, "commit": true, "cause": true,
+	"alarm": true, "stage": true, "name": true, "commit": true, "cause": true, "history": true,
 	"To": true, "From": true, "Local": true, "Remote": true, "server_id": true,
 	"server_version": true, "server_go_version": true, "cluster_version": true,
 }

@@ -1373,7 +1373,9 @@ type Peer struct {
 	// Something came from it within the last seconds.
 	Reached bool `protobuf:"varint,5,opt,name=reached,proto3" json:"reached,omitempty"`
 	// The last entry that it has; 0: only the leader knows.
-	Match         uint64 `protobuf:"varint,6,opt,name=match,proto3" json:"match,omitempty"`
+	Match uint64 `protobuf:"varint,6,opt,name=match,proto3" json:"match,omitempty"`
+	// It is listed as a voter, but does not count towards the quorum until it has caught up.
+	Pending       bool `protobuf:"varint,7,opt,name=pending,proto3" json:"pending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1448,6 +1450,13 @@ func (x *Peer) GetMatch() uint64 {
 		return x.Match
 	}
 	return 0
+}
+
+func (x *Peer) GetPending() bool {
+	if x != nil {
+		return x.Pending
+	}
+	return false
 }
 
 type ReportRequest struct {
@@ -2091,14 +2100,15 @@ const file_inspect_proto_rawDesc = "" +
 	"\x06urgent\x18\x03 \x01(\bR\x06urgent\"2\n" +
 	"\x04Busy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x16\n" +
-	"\x06writes\x18\x02 \x01(\x03R\x06writes\"\x8c\x01\n" +
+	"\x06writes\x18\x02 \x01(\x03R\x06writes\"\xa6\x01\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
 	"\x06leader\x18\x03 \x01(\bR\x06leader\x12\x18\n" +
 	"\alearner\x18\x04 \x01(\bR\alearner\x12\x18\n" +
 	"\areached\x18\x05 \x01(\bR\areached\x12\x14\n" +
-	"\x05match\x18\x06 \x01(\x04R\x05match\"\x0f\n" +
+	"\x05match\x18\x06 \x01(\x04R\x05match\x12\x18\n" +
+	"\apending\x18\a \x01(\bR\apending\"\x0f\n" +
 	"\rReportRequest\"\xd9\x01\n" +
 	"\x0eReportResponse\x12'\n" +
 	"\x05about\x18\x01 \x03(\v2\x11.detcd.v1.SettingR\x05about\x12-\n" +

@@ -258,7 +258,9 @@ func (t *Top) Troubles(width int) (lines []TopLine) {
 			kind = TopUrgent
 		}
 		add(kind, "", whose+Plain(p.Text))
-		add(TopPlain, "    ", Plain(p.Advice))
+		if p.Advice != "" {
+			add(TopPlain, "    ", Plain(p.Advice))
+		}
 	}
 	return lines
 }

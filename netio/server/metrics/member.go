@@ -119,6 +119,12 @@ func (m *Member) readStatus(s samples) {
 		"Number of old MVCC views still being read. Compaction cannot free their memory.")
 	s.gauge("detcd_format_version", int64(now.Format),
 		"The cluster's data format version, which every member must support.")
+	s.flag("detcd_history_info", true,
+		"The ID of this member's history, as a label. It is 0 before the member has joined one, "+
+			"and if the cluster began before format 13. Always 1.",
+		"history", fmt.Sprintf("%x", now.HistoryID))
+	s.gauge("detcd_foreign_peers", int64(len(now.Foreign)),
+		"Number of peers whose messages are dropped because they have a different history.")
 	if now.Backup.On {
 		s.add(prometheus.GaugeValue, "detcd_backup_unshipped_age_seconds",
 			now.Backup.Unshipped.Seconds(),

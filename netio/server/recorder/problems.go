@@ -10,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -73,6 +74,7 @@ func (r *Recorder) condition(hour []point, members []*inspectpb.Peer) *condition
 
 // problems says what is wrong, and what to do; the urgent ones first.
 func (c *condition) problems() []*inspectpb.Problem {
+	c.lookAtHistory()
 	c.lookAtCluster()
 	c.lookAtSpace()
 	c.lookAtDisk()
@@ -98,6 +100,16 @@ func (c *condition) urgent(advice, format string, args ...any) {
 
 func (c *condition) say(advice, format string, args ...any) {
 	c.found = append(c.found, &inspectpb.Problem{Text: fmt.Sprintf(format, args...), Advice: advice})
+}
+
+// lookAtHistory comes first, as a different history explains other problems, such as a missing
+// leader.
+func (c *condition) lookAtHistory() {
+	for _, id := range c.status.Foreign {
+		c.urgent("Do not delete any data directory: the side without a leader may have the only "+
+			"copy. See docs/disaster-recovery.md#members-have-different-histories.",
+			"%s has a different history than this member.", c.nameOf(uint64(id)))
+	}
 }
 
 func (c *condition) lookAtCluster() {
@@ -134,6 +146,12 @@ func (c *condition) lookAtCluster() {
 			"%s is quarantined: its data differs from the majority.", c.nameOf(a.GetMemberID()))
 	}
 	for _, m := range c.members {
+		// A member of another history never catches up, and is reported as that.
+		if m.GetPending() && !slices.Contains(c.status.Foreign, port.MemberID(m.GetId())) {
+			c.say("It counts once it has started and caught up with the leader. If it was added by "+
+				"mistake, remove it.",
+				"%s is a pending voter, and does not count towards the quorum.", c.nameOf(m.GetId()))
+		}
 		if !m.GetReached() {
 			c.say("Start it. If it is running, check the network, its peer URLs and its "+
 				"certificates. The server log has the connection error.",

@@ -180,8 +180,15 @@ func (r *Recorder) members() (all []*inspectpb.Peer) {
 	defer v.Release()
 	for _, m := range v.Members() {
 		id := port.MemberID(m.ID)
-		p := &inspectpb.Peer{Id: uint64(m.ID), Name: m.Name, Leader: now.Leader == id, Learner: m.Learner, Reached: reached[id], Match: matches[id]}
-		all = append(all, p)
+		all = append(all, &inspectpb.Peer{
+			Id:      m.ID,
+			Name:    m.Name,
+			Leader:  now.Leader == id,
+			Learner: m.Learner,
+			Pending: m.Pending,
+			Reached: reached[id],
+			Match:   matches[id],
+		})
 	}
 	return all
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -88,6 +89,11 @@ func TestProblems(t *testing.T) {
 		{"No leader: writes", true, func(c *condition) { c.status.Leader = 0 }},
 		{"stopped serving", true, func(c *condition) { c.status.Failed = node.ErrDiffers }},
 		{"Member m2 is unreachable", false, func(c *condition) { c.members[1].Reached = false }},
+		{"Member m2 is a pending voter", false, func(c *condition) { c.members[1].Pending = true }},
+		{"Member m2 has a different history", true, func(c *condition) {
+			c.status.Foreign = []port.MemberID{2}
+			c.members[1].Pending = true
+		}},
 		{"Member m2 is 20000 entries behind", false, func(c *condition) { c.members[1].Match = 30_000 }},
 		{"apply backlog of 20000 entries", false, set(behindEntries, 20_000)},
 		{"changed 4 times", false, func(c *condition) {

@@ -102,25 +102,7 @@ func TestQuorumLoss(t *testing.T) {
 		seen := s.Writer.Revision()
 		m[1].Sh("rm -r /var/lib/detcd")
 
-		r := s.Open("disaster-recovery.md#recover-from-quorum-loss")
-		r.Step(1).On(m[0])
-		r.Step(2).On(m[0])
-		if interrupted {
-			r.Step(3).InterruptAfter(1, m[0])
-		}
-		output := r.Step(3).On(m[0])
-		m[2].Sh("systemctl start --no-block detcd") // an old member returns with a longer log
-		r.Step(4).On(m[0])
-		s.Writer.Await(30)
-		r.Step(5).On(m[1], m[2])
-		kept := regexp.MustCompile(`--initial-cluster=(\S+)\. .* promote (\w+)`).
-			FindAllStringSubmatch(output, -1)
-		r.Fill("PEERS", kept[0][1])
-		r.Step(6).On(m[1], m[2])
-		for _, member := range kept {
-			r.Fill("ID", member[2])
-			r.Step(7).Until(m[0])
-		}
+		recoverFromQuorumLoss(s, m, interrupted)
 
 		// A watcher that saw the lost writes must reload, not resume in another history.
 		resumed := <-c[1].Client().Watch(s.T.Context(), "app/", clientv3.WithPrefix(),
@@ -129,6 +111,29 @@ func TestQuorumLoss(t *testing.T) {
 			s.T.Errorf("a watch resumed with %d events, error %v", len(resumed.Events), resumed.Err())
 		}
 	})
+}
+
+// recoverFromQuorumLoss follows the runbook with the first machine as the survivor.
+func recoverFromQuorumLoss(s *runbook.Site, m []*runbook.Machine, interrupted bool) {
+	r := s.Open("disaster-recovery.md#recover-from-quorum-loss")
+	r.Step(1).On(m[0])
+	r.Step(2).On(m[0])
+	if interrupted {
+		r.Step(3).InterruptAfter(1, m[0])
+	}
+	output := r.Step(3).On(m[0])
+	m[2].Sh("systemctl start --no-block detcd") // an old member returns with its data
+	r.Step(4).On(m[0])
+	s.Writer.Await(30)
+	r.Step(5).On(m[1], m[2])
+	kept := regexp.MustCompile(`--initial-cluster=(\S+)\. .* promote (\w+)`).
+		FindAllStringSubmatch(output, -1)
+	r.Fill("PEERS", kept[0][1])
+	r.Step(6).On(m[1], m[2])
+	for _, member := range kept {
+		r.Fill("ID", member[2])
+		r.Step(7).Until(m[0])
+	}
 }
 
 func TestForceNewCluster(t *testing.T) {
@@ -171,14 +176,20 @@ func TestSalvage(t *testing.T) {
 		s.Writer.Resume()
 		m[0].Sh("sed -i s/to-be-damaged/it-is-damaged/ /var/lib/detcd/member/wal/*.seg")
 
-		r := openAfterRefusal(s, c[0], "disaster-recovery.md#salvage-a-damaged-member")
-		output := r.Step(1).On(m[0])
-		r.Fill("REVISION", regexp.MustCompile(`up to revision (\d+)`).FindStringSubmatch(output)[1])
-		if interrupted {
-			r.Step(2).InterruptAfter(2, m[0])
-		}
-		r.Step(2).On(m[0])
-		r.Step(3).On(m[0])
-		r.Step(4).Do(func() { addWiped(s, m[1:]) })
+		salvage(s, openAfterRefusal(s, c[0], salvageRunbook), m, interrupted)
 	})
+}
+
+const salvageRunbook = "disaster-recovery.md#salvage-a-damaged-member"
+
+// salvage follows that runbook on the first machine.
+func salvage(s *runbook.Site, r *runbook.Runbook, m []*runbook.Machine, interrupted bool) {
+	output := r.Step(1).On(m[0])
+	r.Fill("REVISION", regexp.MustCompile(`up to revision (\d+)`).FindStringSubmatch(output)[1])
+	if interrupted {
+		r.Step(2).InterruptAfter(2, m[0])
+	}
+	r.Step(2).On(m[0])
+	r.Step(3).On(m[0])
+	r.Step(4).Do(func() { addWiped(s, m[1:]) })
 }

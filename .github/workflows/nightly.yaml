@@ -58,6 +58,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
+        with: {fetch-depth: 0} # an upgrade test builds an earlier commit
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - uses: mamba-org/setup-micromamba@v2 # installs etcd 3.4

@@ -15,6 +15,10 @@ type Ports struct {
 	WALLane, SnapshotLane, ReachLane, HistoryLane, ScrubLane, ValueLane port.Lane
 	Logger                                                              port.Logger
 	Observer                                                            Observer
+	// TraceRead is called when a linearizable read begins that needs a ReadIndex request. The
+	// function that it returns is called with the read index, if the read is confirmed. Both run
+	// on the event loop, and must not call the member. Nil: reads are not traced.
+	TraceRead func() (confirmed func(index uint64))
 	// RaiseDirFormat is datadir.Dir.RaiseFormat. It blocks. Nil: files keep their names.
 	RaiseDirFormat func() error
 	// FreeMemory gives memory that the process does not use back to the system, in its own time. It does not block. Nil: there is nothing to give back.

@@ -48,8 +48,13 @@ func (m *Member) splitPorts() {
 			HistoryLane:  p.HistoryLane,
 			Observer:     p.Observer,
 		},
-		request: request.Ports{Network: p.Network, ValueLane: p.ValueLane, Calendar: p.Calendar},
-		peer:    peer.Ports{Network: p.Network},
+		request: request.Ports{
+			Network:   p.Network,
+			ValueLane: p.ValueLane,
+			Calendar:  p.Calendar,
+			TraceRead: p.TraceRead,
+		},
+		peer: peer.Ports{Network: p.Network},
 		storage: storage.Ports{
 			Network:        p.Network,
 			Observer:       p.Observer,

@@ -32,6 +32,9 @@ func (c *Commits) Moved(member, term, from, to uint64, termOf func(uint64) uint6
 	return nil
 }
 
+// Highest returns the highest index that any member has committed.
+func (c *Commits) Highest() uint64 { return uint64(max(len(c.terms), 1) - 1) }
+
 // Elected looks at a member that has come to lead a term.
 func (c *Commits) Elected(member, term, last uint64, termOf func(uint64) uint64) *linearizability.Violation {
 	if len(c.terms) == 0 || term <= c.knownIn {

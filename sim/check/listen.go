@@ -21,6 +21,7 @@ func New(of *cluster.Cluster) *Checks {
 	c.listenToLives()
 	c.listenToTurns()
 	c.listenToLog()
+	c.listenToReads()
 	c.listenToBucket()
 	c.listenToFileNames()
 	return c

@@ -15,6 +15,8 @@ type Ports struct {
 	ValueLane port.Lane
 	// Calendar timestamps batches. It may be nil.
 	Calendar port.Calendar
+	// TraceRead is node.Ports.TraceRead. It may be nil.
+	TraceRead func() (confirmed func(index uint64))
 }
 
 // Hooks are the calls that the request layer makes to other layers.

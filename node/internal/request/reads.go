@@ -36,7 +36,7 @@ var (
 type Reads struct {
 	env              *core.Env
 	requestReadIndex func(context []byte) // passes a ReadIndex request to Raft
-	window           *window.Window[localRead, *statemachine.View, readBatchState]
+	window           *window.Window[readRequest, *statemachine.View, readBatchState]
 	views            *state.Views
 	ports            *Ports
 	log              *raftlog.Log
@@ -47,8 +47,11 @@ type Reads struct {
 	postponed bool
 }
 
-// localRead is the Rank.Local of a read.
-type localRead bool
+// readRequest is the payload of a read.
+type readRequest struct {
+	local     bool               // Rank.Local
+	confirmed func(index uint64) // from Ports.TraceRead, or nil
+}
 
 // readBatchState is the state of a batch of reads.
 type readBatchState struct {
@@ -56,8 +59,8 @@ type readBatchState struct {
 }
 
 type (
-	readBatch   = window.Batch[localRead, *statemachine.View, readBatchState]
-	pendingRead = window.Request[localRead, *statemachine.View]
+	readBatch   = window.Batch[readRequest, *statemachine.View, readBatchState]
+	pendingRead = window.Request[readRequest, *statemachine.View]
 )
 
 // NewReads returns the linearizable read path of a member.
@@ -103,7 +106,11 @@ func (r *Reads) Linearize(rank core.Rank, done func(*statemachine.View, error)) 
 		return
 	}
 	r.env.RequestTurn()
-	r.window.Add(r.env.Now(), rank, localRead(rank.Local), 0, done)
+	read := readRequest{local: rank.Local}
+	if r.ports.TraceRead != nil {
+		read.confirmed = r.ports.TraceRead()
+	}
+	r.window.Add(r.env.Now(), rank, read, 0, done)
 }
 
 // Flush sends one ReadIndex request for all queued reads, if the window allows.
@@ -140,9 +147,19 @@ func (r *Reads) Confirm(states []raft.ReadState) {
 		if b := r.findBatch(s.RequestCtx); b != nil {
 			b.State.index = s.Index
 			r.window.Park(b)
+			r.traceConfirmed(b)
 		} else {
 			markReadIndexLate.Hit()
 		}
+	}
+}
+
+func (r *Reads) traceConfirmed(b *readBatch) {
+	if r.ports.TraceRead == nil {
+		return
+	}
+	for _, read := range b.Requests() {
+		read.Payload.confirmed(b.State.index)
 	}
 }
 
@@ -240,7 +257,7 @@ func (r *Reads) canRequestIndex() bool {
 // returns the local reads, which need no such confirmation.
 func (r *Reads) forwardToSource(all []pendingRead) (local []pendingRead) {
 	for _, read := range all {
-		if read.Payload {
+		if read.Payload.local {
 			local = append(local, read)
 		} else {
 			r.readAtSource(read.Done)

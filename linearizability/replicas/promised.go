@@ -56,11 +56,21 @@ func (p *Promised) Acknowledged(term, index uint64, termOf func(uint64) uint64) 
 	}
 }
 
-// Check holds a disk to the promises.
+// Check holds a copy of a running member's disk to the promises.
 func (p *Promised) Check(member uint64, s Stored) *linearizability.Violation {
+	return p.check(member, s, "what a member has promised is on its disk",
+		"were member %x to lose its power now, it would start ")
+}
+
+// CheckRestart holds what a member has found at a real start to the promises of its previous run.
+func (p *Promised) CheckRestart(member uint64, s Stored) *linearizability.Violation {
+	return p.check(member, s, "a restart keeps all votes and acknowledgements",
+		"member %x restarts ")
+}
+
+func (p *Promised) check(member uint64, s Stored, promise, lead string) *linearizability.Violation {
 	broken := func(format string, args ...any) *linearizability.Violation {
-		return linearizability.Broken("what a member has promised is on its disk", nil,
-			"were member %x to lose its power now, it would start "+format, append([]any{member}, args...)...).
+		return linearizability.Broken(promise, nil, lead+format, append([]any{member}, args...)...).
 			About(linearizability.Subject{Members: []uint64{member}})
 	}
 	at := min(p.last, s.Last)

@@ -39,6 +39,9 @@ func TestPromised_HoldsADiskToWhatWasSaid(t *testing.T) {
 		if v := p.Check(1, c.disk); (v == nil) != c.kept {
 			t.Errorf("%s: %v", name, v)
 		}
+		if v := p.CheckRestart(1, c.disk); (v == nil) != c.kept {
+			t.Errorf("%s, at a restart: %v", name, v)
+		}
 	}
 }
 

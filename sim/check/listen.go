@@ -40,7 +40,7 @@ type life struct {
 	removed int64
 	// promised is what it has told others. committed is its commit index after the last turn, and
 	// led the last term in which it has led at the end of one.
-	promised       replicas.Promised
+	promised       *replicas.Promised
 	committed, led uint64
 	// syncs are those of its disks after the last turn, and step how far it was in a change of the
 	// members then, whose first step came with the entry changeFrom.
@@ -71,7 +71,7 @@ func (c *Checks) listenToLives() {
 		ports.WALLane = timedLane{ports.WALLane, l}
 		ports.SnapshotLane = timedLane{ports.SnapshotLane, l}
 	})
-	c.On.Started.Add(func(p *cluster.Process) { c.lifeOf(p).promised.Started(stored(p.Member)) })
+	c.On.Started.Add(func(p *cluster.Process) { c.lifeOf(p).checkStart() })
 	c.On.Damaged.Add(
 		func(p *cluster.Process, _ string, _ int64, _ bool) { c.lifeOf(p).disturb(stuckTicks) })
 	c.On.Cleaned.Add(func(p *cluster.Process, files []uint32) { c.lifeOf(p).cleaned(files) })

@@ -113,8 +113,12 @@ func removeData(r *Injector, s *cluster.Seat, m *mess, chance *prng.Source) bool
 	if !r.mayWipe(s) {
 		return false
 	}
+	keepPromises := check.SavePromises(s)
 	r.loses(s, s.Host.Save())
 	m.logStays = s.Flags.WALDir != ""
+	if m.logStays {
+		keepPromises()
+	}
 	return s.Host.Tree().RemoveAll([]string{s.Flags.DataDir, memberDir(s)}[chance.Intn(2)]) == nil
 }
 

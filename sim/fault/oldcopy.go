@@ -8,6 +8,7 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
@@ -20,6 +21,8 @@ type oldCopy struct {
 	seat   *cluster.Seat
 	wiped  uint64 // how often the seat had lost its disks then
 	images []*world.Image
+	// restorePromises resets the seat's promises to those of the copy.
+	restorePromises func()
 }
 
 // aged is what an old copy lacks.
@@ -59,7 +62,7 @@ func sound(s *cluster.Seat) bool {
 }
 
 func copyDisks(s *cluster.Seat) *oldCopy {
-	c := &oldCopy{seat: s, wiped: DisksOf(s).wiped}
+	c := &oldCopy{seat: s, wiped: DisksOf(s).wiped, restorePromises: check.SavePromises(s)}
 	for _, name := range cluster.DiskNames {
 		c.images = append(c.images, s.Host.Disk(name).Image())
 	}
@@ -134,6 +137,7 @@ func putBack(r *Injector, c *oldCopy, chance *prng.Source) {
 		for i, name := range cluster.DiskNames {
 			s.Host.Disk(name).Restore(c.images[i])
 		}
+		c.restorePromises()
 		DisksOf(s).forgot, s.Behind, DisksOf(s).older = max(DisksOf(s).forgot, at.lost), at.behind, nil
 		DisksOf(s).owed, s.LacksUpTo = nil, r.checks.Next
 		keepValues(r.Cluster)

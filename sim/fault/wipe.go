@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
 )
@@ -141,7 +142,13 @@ func (r *Injector) loses(s *cluster.Seat, restore func()) {
 	DisksOf(s).wiped++
 	DisksOf(s).condemned = false
 	took := s.Began
-	s.PutBack = func() { restore(); s.Began = took }
+	restorePromises := check.SavePromises(s)
+	check.ForgetPromises(s)
+	s.PutBack = func() {
+		restore()
+		restorePromises()
+		s.Began = took
+	}
 	s.Began = false
 	DisksOf(s).Known = s.Admitted || r.checks.Newest[uint64(s.Peer.ID)] != 0
 	s.LacksUpTo = r.checks.Next

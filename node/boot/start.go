@@ -164,12 +164,7 @@ func (s *Start) identify(damage error) (who Identity, err error) {
 	}
 	if known {
 		s.Logger.Log(port.Info, "server has already been initialized", "data-dir", s.DataDir)
-		// If the member died before its log began, it still has to found its cluster. Then the
-		// flags are the same as before.
-		if again, err := s.Founders(); err == nil && again.Self == who.Self && again.Cluster == who.Cluster {
-			return again, nil
-		}
-		return who, nil
+		return s.withInitialMembers(who), nil
 	}
 	if s.JoinExisting {
 		return s.acquaint()
@@ -179,6 +174,22 @@ func (s *Start) identify(damage error) (who Identity, err error) {
 	}
 	s.Logger.Log(port.Info, "starting a new member", "data-dir", s.DataDir, "initial-cluster", s.InitialCluster)
 	return who, nil
+}
+
+// withInitialMembers completes the identity of an initial member from the flags, as its log may
+// still be uninitialized. With --initial-cluster-state=existing they only say whom to ask: the
+// member may have lost its data, and its first start on the empty disk has written IDENTITY.
+func (s *Start) withInitialMembers(who Identity) Identity {
+	initial, err := s.Founders()
+	switch {
+	case err != nil || initial.Self != who.Self || initial.Cluster != who.Cluster:
+	case !s.JoinExisting:
+		return initial
+	case len(who.Joins) == 0:
+		isSelf := func(p node.Peer) bool { return p.ID == who.Self }
+		who.Joins = slices.DeleteFunc(initial.Founding, isSelf)
+	}
+	return who
 }
 
 // Open opens the member. Where it refuses, the error says what its operator can do. Once it is open,

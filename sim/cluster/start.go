@@ -48,7 +48,7 @@ func (s *Seat) Repair(damage error) {
 
 // flags names the members of today, for one who joins.
 func (s *Seat) flags(f boot.Flags) boot.Flags {
-	if !f.JoinExisting {
+	if !f.JoinExisting || s.Cluster.Members == nil { // they are still the initial ones
 		return f
 	}
 	own := s.Peer.PeerURLs

@@ -14,8 +14,8 @@ type Disks struct {
 	DiskFault bool
 	// Harm is damage that the next start is to find; nil: none.
 	Harm *Harm
-	// Known: when they were emptied, a request of this seat was in the log, so that every later
-	// leader knows it.
+	// Known: the member must never run on empty disks again. From format 13 on that holds once it
+	// has taken part in Raft; before, once a request of it is in the log.
 	Known bool
 
 	owed     *logState       // as Harm.Owed, when the last life ended with defects on its disks
@@ -29,6 +29,8 @@ type Disks struct {
 	// forgot is the newest incarnation of which an old copy knows nothing. A run with this number or
 	// a lower one is one that was lived before.
 	forgot uint64
+	// initialized: a member has taken part in Raft on the present disks.
+	initialized bool
 	// condemned: a member has found the present disks stale.
 	condemned bool
 }

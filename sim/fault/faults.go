@@ -31,6 +31,8 @@ type Injector struct {
 	// rigsVotes: members are held still for an election. perilous: see infancy.
 	rigsVotes, perilous bool
 	midChange           *midChange // nil: no leader is to die within a change
+	// quorumWiped: the members with disks may have lost their quorum.
+	quorumWiped bool
 }
 
 // New prepares faults for a cluster that has no seats yet. Scripts and the playground do by hand
@@ -157,6 +159,7 @@ func (r *Injector) Heal() {
 			f.mend()
 		}
 	}
+	restoreQuorum(r)
 	r.World.Net().SetWeather(r.Setup.Fair)
 	r.leaveOut()
 	r.StartAll()

@@ -161,6 +161,7 @@ func tidy(p *cluster.Process) {
 	s, d := p.Seat, DisksOf(p.Seat)
 	if d.mess != nil && d.mess.logStays {
 		s.PutBack, s.Began, s.LacksUpTo, d.Known = nil, true, 0, false
+		d.initialized = true
 	}
 	if s.PutBack == nil {
 		d.mess = nil

@@ -64,8 +64,8 @@ func (i *infancy) strike() {
 			untouched++
 		}
 	}
-	// Where so many have not even heard of the election, nobody may be left to tell (node/members.md, "A member with an empty disk").
-	if untouched > (len(r.Seats)-1)/2 {
+	// Before format 13, a majority that has not heard of the election may bootstrap again.
+	if untouched > (len(r.Seats)-1)/2 && !r.hasDiskIDs() {
 		return
 	}
 	away := i.chance.Duration(2*time.Second, 12*time.Second)

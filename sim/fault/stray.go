@@ -52,8 +52,7 @@ func (a *aimed) follow(m cluster.Message) {
 // newStrays has copies of messages come long after: of a former run of their sender, for a former run
 // of their receiver, of a term that is long over. Some come to another member than they were for.
 //
-// No member that lost its disk, or whose data is an old copy, is in such a run: it can't tell what is
-// of its forgotten life, and does not promise to (see messagesGone).
+// Such a run has no member that may repeat an incarnation: see forgets.
 func newStrays(r *Injector) actions {
 	if forgets(r) {
 		return actions{}
@@ -79,9 +78,11 @@ func newStrays(r *Injector) actions {
 	}}
 }
 
-// forgets says whether members may lose what they knew.
+// forgets reports whether a member may repeat an incarnation that it has forgotten, and so take a
+// late message for one of this run. An old copy may, and before format 13 so may a wiped member.
 func forgets(r *Injector) bool {
-	return r.Setup.Faults["wipe"] > 0 || r.Setup.Faults["old copy"] > 0 || r.perilous
+	wipes := r.Setup.Faults["wipe"] > 0 || r.perilous
+	return r.Setup.Faults["old copy"] > 0 || wipes && !r.hasDiskIDs()
 }
 
 // checksReceiver says whether a member looks whom such a message is for, or can't be harmed by one that is for another. Of the rest the network alone knows whom they are for.

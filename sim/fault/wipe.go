@@ -9,6 +9,7 @@ import (
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 func listenToWipes(r *Injector) {
@@ -17,6 +18,19 @@ func listenToWipes(r *Injector) {
 	})
 	r.On.Installed.Add(func(p *cluster.Process, s node.StateMark) { applies(p.Seat, s.Index, true) })
 	r.On.Removed.Add(func(*cluster.Seat) { keepValues(r.Cluster) })
+	r.On.Sending.Add(func(m cluster.Message) bool {
+		s := m.From.Seat
+		if !s.Began && node.MessageKind(m.Payload) == "raft" {
+			participates(s)
+		}
+		return false
+	})
+}
+
+// hasDiskIDs reports whether the cluster was bootstrapped in format 13 or later, so that all the
+// properties of node/members.md hold. Otherwise wipes stay within what the older rules promise.
+func (r *Injector) hasDiskIDs() bool {
+	return format.Newest >= format.Admission && r.checks.Older == 0
 }
 
 var emptyDisks = cluster.Excuse{
@@ -45,7 +59,7 @@ func newWipes(r *Injector) actions {
 	}}
 }
 
-// wipes empty the disks of members, of a minority at a time. Such a member must not come back as if
+// wipes empty the disks of members, mostly of a minority. Such a member must not come back as if
 // it were new. Often another member lags at that time and the leader goes down for a while, so that
 // the members that are there lack what was acknowledged. Some wipes come very early, when no
 // request of the member is in the log by which the others could know it.
@@ -61,6 +75,9 @@ func wipes(r *Injector, f *strike) bool {
 		n = firstUnknown(r, seats, n)
 	}
 	s, laggard := seats[n], seats[(n+1+next)%len(seats)]
+	if more := f.beside("quorum wipes"); more.yes("quorum", 200) && r.hasDiskIDs() {
+		return wipeQuorum(r, more, laggard, power)
+	}
 	if alone {
 		return r.Wipe(s, power)
 	}
@@ -96,35 +113,48 @@ func (r *Injector) Wipe(s *cluster.Seat, power bool) bool {
 	return may
 }
 
+// mayWipe reports whether a quorum is left without a member's disks.
 func (r *Injector) mayWipe(s *cluster.Seat) bool {
-	unready, voters := 1, r.Voters()
+	voters := r.Voters()
+	if !canBeWiped(s) || !slices.Contains(voters, s) {
+		return false
+	}
+	unready := 1
 	for _, o := range voters {
 		if o != s && o.Unready() {
 			unready++
 		}
+	}
+	if r.hasDiskIDs() {
+		return unready <= (len(voters)-1)/2
 	}
 	for _, o := range r.Seats {
 		if o.Removed && o.Joins == nil && !o.Gone && o.PutBack != nil {
 			unready++ // it would found the cluster anew, together with another one that has nothing
 		}
 	}
-	if unready > (len(voters)-1)/2 || !slices.Contains(voters, s) || s.PutBack != nil || s.Starts == 0 || DisksOf(s).DiskFault {
-		return false
-	}
-	return !couldFoundAnew(r, s) && DisksOf(s).mess == nil
+	return unready <= (len(voters)-1)/2 && !couldFoundAnew(r, s)
 }
 
-// couldFoundAnew says whether a majority of the founders would have nothing, if s lost its disks.
-// In a cluster that has grown they are a minority of the voters. But cut off from the others, they
-// can't tell that from their first start (node/members.md).
+// canBeWiped reports whether a seat has disks of its own, with which no other fault is busy.
+func canBeWiped(s *cluster.Seat) bool {
+	return s.PutBack == nil && s.Starts > 0 && !DisksOf(s).DiskFault && DisksOf(s).mess == nil
+}
+
+// couldFoundAnew reports whether a majority of the initial members could bootstrap a second history
+// if s lost its disks. In a cluster that has grown, they may be a minority of the voters.
 func couldFoundAnew(r *Injector, s *cluster.Seat) bool {
-	empty := 0
+	candidates := 0
 	for _, o := range r.Seats {
-		if o.Joins == nil && !o.Gone && (o == s || o.PutBack != nil || !o.Began) {
-			empty++
+		empty := o == s || !o.Began
+		if r.hasDiskIDs() {
+			empty = (o == s || !DisksOf(o).initialized) && !o.Flags.JoinExisting
+		}
+		if o.Joins == nil && !o.Gone && empty {
+			candidates++
 		}
 	}
-	return s.Joins == nil && empty > r.Setup.Members/2
+	return s.Joins == nil && candidates > r.Setup.Members/2
 }
 
 // Empty takes a seat's disks away, and starts the member again with empty ones.
@@ -137,22 +167,38 @@ func (r *Injector) Empty(s *cluster.Seat, power bool) {
 
 // loses notes that a seat's data is taken away, and what puts it back.
 func (r *Injector) loses(s *cluster.Seat, restore func()) {
+	d := DisksOf(s)
 	r.Counts.Wiped++
-	DisksOf(s).Harm, DisksOf(s).older = nil, nil
-	DisksOf(s).wiped++
-	DisksOf(s).condemned = false
-	took := s.Began
+	if r.hasDiskIDs() && !r.ByHand && r.forbidsBootstrap(s) {
+		r.Story.Say("%s will start with --initial-cluster-state=existing", s.Name)
+		s.Flags.JoinExisting = true
+	}
+	d.Harm = nil
+	d.older = nil
+	d.wiped++
+	d.condemned = false
+	d.Known = s.Admitted || r.checks.Newest[uint64(s.Peer.ID)] != 0 ||
+		d.initialized && r.hasDiskIDs()
+	began := s.Began
+	initialized := d.initialized
 	restorePromises := check.SavePromises(s)
-	check.ForgetPromises(s)
 	s.PutBack = func() {
 		restore()
 		restorePromises()
-		s.Began = took
+		s.Began = began
+		d.initialized = initialized
 	}
+	check.ForgetPromises(s)
 	s.Began = false
-	DisksOf(s).Known = s.Admitted || r.checks.Newest[uint64(s.Peer.ID)] != 0
+	d.initialized = false
 	s.LacksUpTo = r.checks.Next
 	keepValues(r.Cluster)
+}
+
+// forbidsBootstrap reports whether a member that is wiped now must be told that its cluster exists.
+// The checks know one history, and only that flag prevents a second one (node/members.md).
+func (r *Injector) forbidsBootstrap(s *cluster.Seat) bool {
+	return !s.Flags.JoinExisting && couldFoundAnew(r, s)
 }
 
 // refused is what follows when a member does not start because others know it: its operator has it
@@ -182,15 +228,23 @@ func PutDisksBack(s *cluster.Seat) {
 	keepValues(s.Cluster)
 }
 
+// participates notes that a member sends a Raft message or applies an entry.
+func participates(s *cluster.Seat) {
+	DisksOf(s).initialized = true
+	if s.PutBack != nil && DisksOf(s).Known {
+		s.Cluster.Failf("no member comes back without its data", "%s has lost its disks, and "+
+			"takes part in Raft again under the same id", s.Name)
+	}
+}
+
 // applies notes that a member of this seat applies an entry, or one that bootstraps the cluster.
 func applies(s *cluster.Seat, index uint64, afterBootstrap bool) {
+	if !s.Began {
+		participates(s)
+	}
 	if s.PutBack != nil {
 		s.Cluster.Story.Say("%s has begun anew", s.Name)
 		s.Cluster.Counts.LetIn++
-		if DisksOf(s).Known {
-			s.Cluster.Fail(&cluster.Failure{Promise: "no member comes back without its data", Story: s.Name +
-				" has lost its disks, and serves again as if it were new, though the others know it"})
-		}
 		s.PutBack = nil
 	}
 	s.Began = s.Began || afterBootstrap

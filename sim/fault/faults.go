@@ -177,7 +177,7 @@ func (r *Injector) leaveOut() {
 		absent = min(absent, (len(r.Seats)-1)/2)
 		// A member that has yet to get its disks back, or to begin at all, may need all the others.
 		for _, s := range r.Seats {
-			if s.Unready() || check.LacksValues(s) {
+			if s.Unready() || s.Pending || check.LacksValues(s) {
 				absent = max(0, absent-1)
 			}
 		}

@@ -2,7 +2,10 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/detcd/detcd/node/call"
 
@@ -48,13 +51,24 @@ var otherMembers = regexp.MustCompile(`error validating peerURLs|names no other 
 // rightMembers is the way out that it names.
 var rightMembers = regexp.MustCompile(`Start with --initial-cluster=(\S+)`)
 
+// mistakenForPredecessor reports whether a new member is refused as the removed one whose address
+// it has. With --repair-from-peers it takes a lagging peer's word for that, until one is current.
+func (s *Seat) mistakenForPredecessor(err error) bool {
+	if s.Starts > 0 || !errors.Is(err, node.ErrBootstrapped) {
+		return false
+	}
+	return slices.ContainsFunc(s.Cluster.Seats, func(o *Seat) bool {
+		return o.Removed && strings.HasPrefix(err.Error(), fmt.Sprintf("member %x ", uint64(o.Peer.ID)))
+	})
+}
+
 // notLetIn has a member try again that has to ask others who it is. That it comes in once all is
 // well is a promise of its own.
 var notLetIn = Excuse{
 	Why: "it has to ask others who it is, and they are away, lag, or know of its removal",
 	Applies: func(s *Seat, err error, starting bool) bool {
 		is := starting && (errors.Is(err, errImpatient) || errors.Is(err, call.ErrRemovedBefore) ||
-			otherMembers.MatchString(err.Error()))
+			otherMembers.MatchString(err.Error()) || s.mistakenForPredecessor(err))
 		if words := rightMembers.FindStringSubmatch(err.Error()); words != nil && s.Cluster.Healed {
 			s.advised = words[1]
 		}

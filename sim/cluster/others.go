@@ -61,6 +61,7 @@ func (b *start) AskToBeReplaced(url string, _ uint64, old port.MemberID, w boot.
 	if o == nil || c.World.Now() > b.until || b.seat.starting != b {
 		return "", errNobody
 	}
+	b.checkNeedsRepair(old)
 	wish := w.Replacement(old, c.Setup.Limits.StrictReconfig)
 	answer, over := errNobody, false
 	end := func(err error) {
@@ -94,6 +95,21 @@ func (b *start) Wait(d time.Duration) error {
 }
 
 func (b *start) Now() port.Instant { return port.Instant(b.seat.Cluster.Now()) }
+
+// checkNeedsRepair fails the run if a start asks to replace a member whose data is intact. It may
+// ask about a removed predecessor at its address, which a lagging peer still lists.
+func (b *start) checkNeedsRepair(old port.MemberID) {
+	s, c := b.seat, b.seat.Cluster
+	victim := c.seatOf(old)
+	lacksData := b.damage != nil || s.PutBack != nil || s.Starts == 0 && s.Removed
+	// A run may start a member at the address of a removed one whose machine still runs.
+	sameAddress := victim == s || s.Removed && victim.isAt(b.AdvertisePeerURLs[0])
+	if victim.Removed || lacksData && sameAddress {
+		return
+	}
+	c.Failf("only a member with lost or damaged data is replaced",
+		"%s asks to replace %s, whose data is intact", s.Name, victim.Name)
+}
 
 // wasReplaced holds an answer to its word: the old member belongs to the cluster no more, and there
 // is a new one at its place, or was.

@@ -25,6 +25,7 @@ type start struct {
 	boot.Start
 	seat   *Seat
 	mayDie bool
+	damage error         // why the start before it has failed, or nil
 	until  time.Duration // when its operator gives up
 
 	resume, stop func()
@@ -48,8 +49,8 @@ func (s *Seat) Repair(damage error) {
 
 // flags names the members of today, for one who joins.
 func (s *Seat) flags(f boot.Flags) boot.Flags {
-	if !f.JoinExisting || s.Cluster.Members == nil { // they are still the initial ones
-		return f
+	if !f.JoinExisting && s.Joins == nil || s.Cluster.Members == nil {
+		return f // it names the initial members
 	}
 	own := s.Peer.PeerURLs
 	if m, there := s.member(); there {
@@ -117,7 +118,7 @@ func (s *Seat) begin(mayDie bool, flags boot.Flags, damage error) {
 	}
 	tell(c.On.Starting, s) // which may call StartSoon
 	s.StartPlanned, s.RefusalsAtStart = false, s.Refusals()
-	b := &start{seat: s, mayDie: mayDie, until: c.World.Now() + startPatience}
+	b := &start{seat: s, mayDie: mayDie, damage: damage, until: c.World.Now() + startPatience}
 	b.Start = boot.Start{Flags: flags, Machine: s.Host.Tree(), Others: b, Logger: s.Logger(),
 		OpenDir:  func() (*datadir.Dir, error) { return s.OpenDir(false) },
 		CloseDir: func() error { return nil }}

@@ -118,6 +118,7 @@ func removeData(r *Injector, s *cluster.Seat, m *mess, chance *prng.Source) bool
 	m.logStays = s.Flags.WALDir != ""
 	if m.logStays {
 		keepPromises()
+		s.Flags.ForceNewCluster = false // the record of its use is lost, and the log is not
 	}
 	return s.Host.Tree().RemoveAll([]string{s.Flags.DataDir, memberDir(s)}[chance.Intn(2)]) == nil
 }

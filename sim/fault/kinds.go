@@ -107,6 +107,7 @@ var kinds = []kind{
 		lasts: span{200 * ms, 4 * sec}, new: newEchoes},
 	{name: "bucket", always: true, lasts: span{sec, 40 * sec},
 		new: stateless(troublesBucket, mendBucket)},
+	{name: "recovery flags", seeds: 300, every: span{10 * sec, 40 * sec}, new: newRecoveryFlags},
 }
 
 // Rates says of each kind which seeds have it, for setup.Draw.

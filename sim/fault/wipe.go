@@ -169,10 +169,7 @@ func (r *Injector) Empty(s *cluster.Seat, power bool) {
 func (r *Injector) loses(s *cluster.Seat, restore func()) {
 	d := DisksOf(s)
 	r.Counts.Wiped++
-	if r.hasDiskIDs() && !r.ByHand && r.forbidsBootstrap(s) {
-		r.Story.Say("%s will start with --initial-cluster-state=existing", s.Name)
-		s.Flags.JoinExisting = true
-	}
+	adjustFlagsToWipe(r, s)
 	d.Harm = nil
 	d.older = nil
 	d.wiped++
@@ -193,12 +190,6 @@ func (r *Injector) loses(s *cluster.Seat, restore func()) {
 	d.initialized = false
 	s.LacksUpTo = r.checks.Next
 	keepValues(r.Cluster)
-}
-
-// forbidsBootstrap reports whether a member that is wiped now must be told that its cluster exists.
-// The checks know one history, and only that flag prevents a second one (node/members.md).
-func (r *Injector) forbidsBootstrap(s *cluster.Seat) bool {
-	return !s.Flags.JoinExisting && couldFoundAnew(r, s)
 }
 
 // refused is what follows when a member does not start because others know it: its operator has it

@@ -49,7 +49,9 @@ func lastOnes(r *Run) {
 		r.Failf("durability", "entry %d was committed, and no member has it any more", r.Checks.Next-1)
 		return
 	}
-	if !forces {
+	if forces {
+		fault.RearmForce(left)
+	} else {
 		first := cmp.Or(long, r.Present()[chance.Intn(len(r.Present()))])
 		if left = refound(r, first, chance); left == nil {
 			return

@@ -157,7 +157,8 @@ func (q *sequel) damage(r *Run) {
 	}
 	q.begin(r, 1)
 	s := q.Seats[0]
-	s.Flags = from.Flags
+	s.Flags.DataDir = from.Flags.DataDir
+	s.Flags.WALDir = from.Flags.WALDir
 	for _, dir := range []string{s.Flags.DataDir, cmp.Or(s.Flags.WALDir, s.Flags.DataDir)} {
 		s.Host.Tree().Copy(from.Host.Tree(), dir, dir)
 	}

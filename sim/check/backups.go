@@ -44,7 +44,7 @@ func (c *Checks) Restorable(history string) (index uint64) {
 func (c *Checks) offers(history string, index uint64) bool {
 	spans := c.catalog(history).Spans()
 	return slices.ContainsFunc(spans, func(s archive.Span) bool {
-		return index <= s.To.Index && (index >= s.From.Index || c.outdated(s.Bases[0].Point))
+		return index <= s.To.Index && (index >= s.From.Index || c.beginsOutdated(s))
 	})
 }
 
@@ -55,10 +55,18 @@ func (c *Checks) catalog(history string) *archive.Catalog {
 	return c.backups.catalogs[history]
 }
 
-// outdated says whether a point is older than what is to be kept.
-func (c *Checks) outdated(p archive.Point) bool {
+// beginsOutdated reports whether all before a span is older than what is to be kept, by any
+// member's clock. Any of its bases proves that: the first may be dated far ahead.
+func (c *Checks) beginsOutdated(s archive.Span) bool {
 	keep := c.Setup.Node.BackupKeep
-	return keep > 0 && p.Time().Before(cluster.CalendarBegins.Add(c.World.Now()-keep+time.Millisecond))
+	limit := c.LatestDate().Add(time.Millisecond - keep)
+	bases := s.Bases[:1]
+	if c.WrongClocks {
+		bases = s.Bases
+	}
+	return keep > 0 && slices.ContainsFunc(bases, func(o archive.Object) bool {
+		return o.Time().Before(limit)
+	})
 }
 
 // noted sees a note of shipping that is committed. By it members let go of the log, and say that
@@ -90,7 +98,7 @@ func (c *Checks) bucketChanged(name string, stored int64, gone bool) {
 	for i, was := range before {
 		stays := func(s archive.Span) bool {
 			return s.To.Index >= was.To.Index &&
-				(s.From.Index <= was.From.Index || c.outdated(s.Bases[0].Point))
+				(s.From.Index <= was.From.Index || c.beginsOutdated(s))
 		}
 		if !slices.ContainsFunc(after, stays) {
 			c.Failf("pruning keeps what a kept moment needs", "without %s the span %d, from %v to %v, "+

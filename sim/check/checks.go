@@ -62,6 +62,8 @@ type ledger struct {
 	Signed []bool
 	// UnixMs is when an entry of requests was proposed, or 0. Led is when a leader last applied it.
 	UnixMs, Led map[uint64]int64
+	// ClockError is by how much UnixMs is ahead of the true time, where it is not 0.
+	ClockError map[uint64]time.Duration
 	// Tenures say when a leader applied entries of its own term. For Begun see leases.Bounds.
 	Tenures []leases.Tenure
 	Begun   []int64
@@ -74,7 +76,8 @@ type ledger struct {
 func newLedger(cluster uint64) ledger {
 	return ledger{Headers: replicas.Headers{Cluster: cluster}, steps: newSteps(), Next: 1,
 		format: format.Oldest, applied: map[statemachine.Origin]bool{}, Newest: map[uint64]uint64{},
-		UnixMs: map[uint64]int64{}, Led: map[uint64]int64{}, turns: turns{written: map[uint64]int64{}}}
+		ClockError: map[uint64]time.Duration{},
+		UnixMs:     map[uint64]int64{}, Led: map[uint64]int64{}, turns: turns{written: map[uint64]int64{}}}
 }
 
 // BeginAnew begins the checks of a new cluster, whose first state holds these requests.
@@ -120,6 +123,7 @@ func (c *Checks) committed(r *life, e node.LogEntry) {
 	}
 	if len(b.Requests) > 0 {
 		c.UnixMs[e.Index] = b.UnixMs
+		c.checkDate(e.Index, b)
 	}
 	c.removed.Proposed(e.Index, b.Proposer, c.Rosters.RemovedBy(b.Proposer))
 	if needs := statemachine.Needs(e.Data); b.Raise == 0 && needs > c.format {

@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/sim/cluster"
@@ -39,7 +40,8 @@ func (r *Clients) NoteAuthors(v *statemachine.View) {
 }
 
 // toldOfAuthors is what was noted, and what clients were told who asked for the history of a key.
-func (r *Clients) toldOfAuthors() []requests.Authored {
+// Each time is corrected by the error of the clock that it was read from.
+func (r *Clients) toldOfAuthors(t *linearizability.Truth) []requests.Authored {
 	all := slices.Clone(r.authored)
 	for _, o := range r.History {
 		answer, _ := o.Response.(*inspectpb.HistoryResponse)
@@ -48,6 +50,11 @@ func (r *Clients) toldOfAuthors() []requests.Authored {
 				Key: o.Request.(*inspectpb.HistoryRequest).GetKey(), Revision: v.GetModRevision(),
 				Known: v.Author != nil, User: v.GetAuthor().GetUser(), Time: trueTime(v.GetAuthor().GetUnixMs()),
 			})
+		}
+	}
+	for i := range all {
+		if place := t.PlaceOf(all[i].Revision); place != linearizability.Nowhere {
+			all[i].Time -= int64(r.Checks.ClockError[t.Log()[place].Index])
 		}
 	}
 	return all

@@ -59,7 +59,7 @@ func (r *Clients) Judge() (picture func(io.Writer) error) {
 		func() *linearizability.Violation { return locks.CheckPrompt(truth, r.Locks, r.Calm.Calm) },
 		func() *linearizability.Violation { return r.judgeAccess(truth) },
 		func() *linearizability.Violation {
-			return requests.CheckAuthors(truth, r.History, r.toldOfAuthors(), func(index uint64) bool { return c.Signed[index-1] })
+			return requests.CheckAuthors(truth, r.History, r.toldOfAuthors(truth), func(index uint64) bool { return c.Signed[index-1] })
 		},
 		func() *linearizability.Violation { return space.CheckHistory(truth, r.history()) },
 		func() *linearizability.Violation { return space.CheckReserve(truth, r.History) },

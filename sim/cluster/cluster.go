@@ -55,6 +55,10 @@ type Cluster struct {
 	// Failure is the first one; nil: all promises are kept so far.
 	Failure *Failure
 
+	// WrongClocks says that a wall clock has been wrong at some time.
+	WrongClocks bool
+	latestDate  time.Time // LatestDate, as of the last step of a wall clock
+
 	stamps uint64            // the last one
 	names  *strings.Replacer // of members, for their ids
 }

@@ -32,6 +32,7 @@ func (c *Cluster) newSeat(p node.Peer, drift int64) *Seat {
 		chance: w.Stream("boots " + p.Name), runs: w.Stream("runs " + p.Name),
 		fuses: w.Stream("fuses " + p.Name)}
 	s.Flags = s.firstFlags()
+	s.calendar = calendar{cluster: c, steps: []clockStep{{}}}
 	c.Story.Tracer.Name(uint64(p.ID), p.Name)
 	s.Host.Disk("wal").Tight(c.Setup.TightDisks)
 	if c.Setup.Joined > 0 {

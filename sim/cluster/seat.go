@@ -46,6 +46,7 @@ type Seat struct {
 	// RefusalsAtStart are the Refusals before this life.
 	RefusalsAtStart uint64
 
+	calendar calendar
 	starting *start       // the one that waits for other members; nil: none does
 	advised  string       // the --initial-cluster that a refusal has named for the next start
 	fuses    *prng.Source // draws where its host dies before the member is opened
@@ -130,7 +131,7 @@ func (p *Process) ports() node.Ports {
 		ValueLane:    s.Host.LaneApart("values", least, most),
 		Logger:       s.Logger(),
 		Observer:     observer{p},
-		Calendar:     calendar{c.World},
+		Calendar:     &s.calendar,
 	}
 	if s.Host.Lanes() != len(Lanes) {
 		panic(fmt.Sprintf("sim: a member has the lanes %v, and is given %d", Lanes, s.Host.Lanes()))
@@ -230,14 +231,6 @@ func (s *Seat) Refusals() (n uint64) {
 	}
 	return n
 }
-
-// CalendarBegins is the time of day at which a run begins: an odd one.
-var CalendarBegins = time.Date(2001, 2, 3, 4, 5, 6, 7, time.UTC)
-
-type calendar struct{ world *world.World }
-
-// Date implements port.Calendar.
-func (c calendar) Date() time.Time { return CalendarBegins.Add(c.world.Now()) }
 
 // Observer is for a tool that applies the member's log while it is down.
 func (s *Seat) Observer() node.Observer { return observer{&Process{Seat: s}} }

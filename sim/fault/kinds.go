@@ -108,6 +108,8 @@ var kinds = []kind{
 	{name: "bucket", always: true, lasts: span{sec, 40 * sec},
 		new: stateless(troublesBucket, mendBucket)},
 	{name: "recovery flags", seeds: 300, every: span{10 * sec, 40 * sec}, new: newRecoveryFlags},
+	{name: "wrong clock", always: true, seeds: 300, every: span{3 * sec, 30 * sec},
+		new: newWrongClocks},
 }
 
 // Rates says of each kind which seeds have it, for setup.Draw.

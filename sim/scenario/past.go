@@ -62,7 +62,7 @@ func windBack(r *Run, s *cluster.Seat, p node.Ports, at offline.Moment) {
 		wrong("it is that of revision %d", machine.Revision())
 	case at.Revision == 0 && known && hash != machine.StateHash():
 		wrong("after entry %d it was another one", index)
-	case !at.Time.IsZero():
+	case !at.Time.IsZero() && !r.WrongClocks: // else any state that there was will do
 		if why := otherTime(r, index, s.Process.Member.Status().Applied, at.Time); why != "" {
 			wrong("it is that of entry %d, but %s", index, why)
 		}
@@ -109,8 +109,9 @@ func owed(r *Run, s *cluster.Seat, d port.Disk, at offline.Moment) string {
 	if err != nil || len(snapshots) == 0 {
 		return "it has no snapshot yet, and so all of the log"
 	}
-	if applied := time.Duration(r.Checks.First[at.Index-1].Time); r.World.Now()-applied < keep {
-		return fmt.Sprintf("that was applied %v ago, and %v are kept", r.World.Now()-applied, keep)
+	applied := time.Duration(r.Checks.First[at.Index-1].Time)
+	if age := r.World.Now() - applied; age+s.ClockSpread() < keep {
+		return fmt.Sprintf("that was applied %v ago, and %v are kept", age, keep)
 	}
 	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -112,8 +113,8 @@ func ShippedLeads(r *Run) {
 				index := chance.Between(int64(s.From.Index), int64(s.To.Index))
 				restores(r, from, offline.Moment{Index: uint64(index)})
 				restores(r, from, offline.Moment{Revision: chance.Between(s.From.Revision, s.To.Revision)})
-				restores(r, from, offline.Moment{Time: time.UnixMilli(chance.Between(s.From.UnixMs,
-					s.To.UnixMs))})
+				ms := chance.Between(min(s.From.UnixMs, s.To.UnixMs), max(s.From.UnixMs, s.To.UnixMs))
+				restores(r, from, offline.Moment{Time: time.UnixMilli(ms)})
 			}
 		}
 		found, err := from.Verify(offline.Means{Limits: r.Setup.Node.Limits,
@@ -129,6 +130,9 @@ const restoresPromise = "each moment that is offered restores"
 // restores compares the state of a moment with the one that the cluster had.
 func restores(r *Run, from *offline.Shipped, at offline.Moment) {
 	machine, _, err := from.StateAt(at, statemachine.Outside{})
+	if err != nil && r.WrongClocks && strings.Contains(err.Error(), "a member's clock was wrong") {
+		return // it names the entries to choose from
+	}
 	if err != nil {
 		r.Failf(restoresPromise, "%v: %v", at, err)
 		return
@@ -146,7 +150,7 @@ func restores(r *Run, from *offline.Shipped, at offline.Moment) {
 		}
 	case !known || hash != machine.StateHash():
 		why = "the cluster's was another one"
-	case !at.Time.IsZero():
+	case !at.Time.IsZero() && !r.WrongClocks: // else any state that there was will do
 		timed := index
 		for timed > 0 && r.Checks.UnixMs[timed] == 0 { // what has no time counts with the last write
 			timed--

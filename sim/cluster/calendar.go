@@ -1,0 +1,69 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+)
+
+// CalendarBegins is the true time of day at which a run begins: an odd one.
+var CalendarBegins = time.Date(2001, 2, 3, 4, 5, 6, 7, time.UTC)
+
+// calendar is a machine's wall clock. It keeps all its steps, so that the checks can tell when it
+// showed a date.
+type calendar struct {
+	cluster *Cluster
+	steps   []clockStep // in order; the first is at time 0
+}
+
+// clockStep says that a wall clock is ahead by offset, from the true time at on.
+type clockStep struct{ at, offset time.Duration }
+
+// Date implements port.Calendar.
+func (c *calendar) Date() time.Time {
+	return CalendarBegins.Add(c.cluster.World.Now() + c.steps[len(c.steps)-1].offset)
+}
+
+// SetClockError steps a seat's wall clock so that it is ahead by offset, which may be negative. Its
+// monotonic clock is not affected.
+func (s *Seat) SetClockError(offset time.Duration) {
+	c := s.Cluster
+	c.latestDate = c.LatestDate()
+	c.WrongClocks = c.WrongClocks || offset != 0
+	s.calendar.steps = append(s.calendar.steps, clockStep{c.World.Now(), offset})
+}
+
+// ClockErrorAt returns by how much a seat's wall clock was ahead when it last showed a date, which
+// is rounded down to a millisecond. It reports false if the clock has never shown that date.
+func (s *Seat) ClockErrorAt(date time.Time) (offset time.Duration, shown bool) {
+	until := s.Cluster.World.Now()
+	for _, step := range slices.Backward(s.calendar.steps) {
+		at := date.Sub(CalendarBegins) - step.offset
+		if at > step.at-time.Millisecond && at <= until {
+			return step.offset, true
+		}
+		until = step.at
+	}
+	return 0, false
+}
+
+// ClockSpread bounds by how much a seat's wall clock can get an age wrong.
+func (s *Seat) ClockSpread() time.Duration {
+	var least, most time.Duration
+	for _, step := range s.calendar.steps {
+		least = min(least, step.offset)
+		most = max(most, step.offset)
+	}
+	return most - least
+}
+
+// LatestDate returns the latest date that any wall clock has shown. Retention by age may delete
+// what is old by that date.
+func (c *Cluster) LatestDate() time.Time {
+	latest := c.latestDate
+	for _, s := range c.Seats {
+		if date := s.calendar.Date(); date.After(latest) {
+			latest = date
+		}
+	}
+	return latest
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/detcd/detcd/node/internal/lineage"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
 )
 
@@ -84,6 +85,9 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 	if err := s.checkLegacyRepair(); err != nil || !s.RepairFromPeers {
 		return nil, err
 	}
+	if damage == nil && s.lostOnlyWAL() {
+		damage = node.ErrLogMissing
+	}
 	var removed []port.MemberID // though lagging peers still list them
 	announced := false
 	for s.round = 0; ; s.round++ {
@@ -138,6 +142,18 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 			return nil, err
 		}
 	}
+}
+
+// lostOnlyWAL reports whether the WAL is empty although the snapshot directory shows that it had
+// entries. Such a disk is damaged, not empty: its snapshots may be the last copy of their history.
+func (s *Start) lostOnlyWAL() bool {
+	if !s.emptyWAL() {
+		return false
+	}
+	disk := s.Machine.Disk(s.Dir.SnapshotPath())
+	reach, _ := wal.ReadReach(disk) // Open reports what cannot be read
+	snapshots, _ := snapshot.List(disk)
+	return reach != nil && reach.Last > 0 || len(snapshots) > 0
 }
 
 func removedBefore(old port.MemberID) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -133,5 +134,57 @@ func TestRepair_TheNewMemberDoesNotAskAgain(t *testing.T) {
 	}
 	if who, err := s.Begin(nil); err != nil || who.Self != newID {
 		t.Errorf("it is %+v: %v", who, err)
+	}
+}
+
+// otherHistory is a cluster that was bootstrapped again, and lists one member at e's address.
+type otherHistory struct {
+	twoPeers
+	wishes []Wish
+}
+
+func (p *otherHistory) AskToBeReplaced(_ string, _ uint64, _ port.MemberID, w Wish) (string, error) {
+	p.wishes = append(p.wishes, w)
+	if w.HasData {
+		return call.ErrOtherHistory.Error(), nil
+	}
+	return "", nil
+}
+
+// The snapshots may be the last copy, so a lost WAL does not make a disk empty.
+func TestRepair_SnapshotsWithoutAWALAreData(t *testing.T) {
+	urls := []string{"http://e:1"}
+	for name, listed := range map[string]*pb.Member{
+		"its own id has started": {ID: 2, PeerURLs: urls, ClientURLs: urls},
+		"another id is vacant":   {ID: 3, PeerURLs: urls},
+	} {
+		peers := &otherHistory{twoPeers: twoPeers{stale: listed, now: listed}}
+		host := world.New(1, nil).AddHost(1, 0)
+		host.Begin()
+		tree := host.Tree()
+		free := datadir.Options{Lock: func(string) error { return nil },
+			Unlock: func() error { return nil }}
+		s := Start{Machine: tree, Others: peers, Logger: peers, CloseDir: free.Unlock,
+			OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", free) },
+			Flags: Flags{Name: "e", DataDir: "/data", RepairFromPeers: true,
+				InitialCluster: "a=http://a:1,b=http://b:1,e=http://e:1"}}
+		if err := s.open(); err != nil {
+			t.Fatal(err)
+		}
+		who := Identity{Self: 2, Cluster: 7}
+		written := wal.Reach{Identity: who.OfLog(), Seq: 1, Last: 300}
+		reach, _, err := wal.OpenReach(tree.Disk(s.Dir.SnapshotPath()), written)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(reach.Close(), WriteIdentity(tree, s.Dir.Notes(), who)); err != nil {
+			t.Fatal(err)
+		}
+		_, err = s.Begin(nil)
+		now, _, _ := IdentityIn(tree, "/data")
+		if !errors.Is(err, call.ErrOtherHistory) || now.Self != who.Self {
+			t.Errorf("%s: it is member %d after the requests %+v: %v", name, now.Self,
+				peers.wishes, err)
+		}
 	}
 }

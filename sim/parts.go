@@ -81,6 +81,7 @@ var atTheEnd = []Part{
 	later("salvage", Strikes, scenario.Salvage),
 	later("anew", Strikes, scenario.BeginsAnew),
 	later("rest", Asks, scenario.Rest),
+	later("second history", Strikes, scenario.SecondHistory),
 	later("last ones", Strikes, scenario.TwistsOrLoses),
 	later("sequel", Strikes, scenario.Sequel),
 	later("move", Strikes, shadow.Move),

@@ -205,6 +205,7 @@ func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
 		{"floods", sum.Counts.Floods}, {"leaders killed in calm times", sum.Counts.Failovers},
 		{"sequels", sum.Counts.Sequels},
 		{"moves", sum.Counts.Moves},
+		{"second histories", sum.Counts.SecondHistories},
 		{"clusters that went on from their last member", sum.Counts.LastOnes}, {"states that were wound back", sum.Counts.WoundBack},
 		{"states that were saved from a damaged log", sum.Counts.Salvaged},
 		{"ranges in several chunks", sum.Counts.Chunks}, {"backups", sum.Counts.Backups}, {"alarms", sum.Counts.Alarms}, {"alarms for corruption", sum.Counts.Doubts}, {"seconds of calm", sum.Counts.Calm}, {"locks", sum.Counts.Locked}, {"elections won", sum.Counts.Elected},

@@ -37,7 +37,10 @@ func (r *Clients) PickMember(chance *prng.Source) *cluster.Seat {
 	n := chance.Intn(len(r.Seats))
 	if r.Setup.Asked > 0 {
 		n %= r.Setup.Asked
-		for r.Seats[n].Absent || r.Seats[n].Closed { // all that they know of may stay down
+		for range r.Seats { // all that they know of may stay down
+			if !r.Seats[n].Absent && !r.Seats[n].Closed {
+				break
+			}
 			n = (n + 1) % len(r.Seats)
 		}
 	}

@@ -59,6 +59,9 @@ type Cluster struct {
 	WrongClocks bool
 	latestDate  time.Time // LatestDate, as of the last step of a wall clock
 
+	// rival is the second history on this one's hosts, and origin the reverse. Mostly both are nil.
+	rival, origin *Cluster
+
 	stamps uint64            // the last one
 	names  *strings.Replacer // of members, for their ids
 }

@@ -27,6 +27,11 @@ type Failure struct {
 
 // Fail ends the run: the first failure counts.
 func (c *Cluster) Fail(f *Failure) {
+	if c.origin != nil {
+		f.Story = "in the second history: " + f.Story
+		c.origin.Fail(f)
+		return
+	}
 	if c.Failure == nil && f.Promise != c.Without {
 		f.Story, f.Judged = c.Named(f.Story), c.Judging
 		f.At, f.Event = c.World.Now(), c.World.Count()

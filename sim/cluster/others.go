@@ -32,8 +32,8 @@ func (b *start) at(url string) *Process {
 	s, net := b.seat, b.seat.Cluster.World.Net()
 	for _, o := range slices.Backward(s.Cluster.Seats) {
 		cut := net.Blocked(s.Host, o.Host) || net.Blocked(o.Host, s.Host)
-		if o.isAt(url) && !cut && o.Process != nil && !o.Process.Failed && !o.Host.Paused() {
-			return o.Process
+		if p := o.occupant(); o.isAt(url) && !cut && p != nil && !p.Failed && !o.Host.Paused() {
+			return p
 		}
 	}
 	return nil
@@ -101,7 +101,8 @@ func (b *start) Now() port.Instant { return port.Instant(b.seat.Cluster.Now()) }
 func (b *start) checkNeedsRepair(old port.MemberID) {
 	s, c := b.seat, b.seat.Cluster
 	victim := c.seatOf(old)
-	lacksData := b.damage != nil || s.PutBack != nil || s.Starts == 0 && s.Removed
+	lacksData := b.damage != nil || s.PutBack != nil ||
+		!b.hasOwnWAL() && (s.Starts > 0 || s.Removed)
 	// A run may start a member at the address of a removed one whose machine still runs.
 	sameAddress := victim == s || s.Removed && victim.isAt(b.AdvertisePeerURLs[0])
 	if victim.Removed || lacksData && sameAddress {

@@ -40,6 +40,7 @@ type Counts struct {
 	Sequels                 uint64 // clusters that began with what was left of a run's
 	Moves                   uint64 // pairs of a source and its shadow
 	LastOnes                uint64 // clusters that went on from one member, as all others were lost for good
+	SecondHistories         uint64 // wiped majorities that bootstrapped again
 	Late, Wiped             uint64 // members that started late; disks that were lost
 	Barred, LetIn           uint64 // members that did not start after that; members that began anew, as nobody knew them
 	// Upgraded and SteppedBack are members that were started with a newer or an older build; TooOld of the latter found that their cluster had gone on.

@@ -1,7 +1,9 @@
 package fault
 
 import (
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/check"
@@ -69,6 +71,26 @@ func inflict(s *cluster.Seat, h *Harm) bool {
 		}
 	}
 	return h.DamageLog(log)
+}
+
+// DamageFatally damages the disks of a stopped member for as long as the caller wants. It changes
+// nothing, and reports false, if a start would not be refused for the damage that it has drawn.
+func DamageFatally(s *cluster.Seat, chance *prng.Source) (undo func(), damaged bool) {
+	kinds := []HarmKind{FlipAny, CutShort, Zeroed, Garbled, LogGone, BesideGone}
+	h := &Harm{Kind: kinds[chance.Intn(len(kinds))], Chance: chance}
+	undo = s.Host.Save()
+	inflict(s, h)
+	disks := node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}
+	held, err := offline.Read(s.Config(), disks, false)
+	if err == nil {
+		held.Close()
+	}
+	if !boot.Repairable(s.Host.Tree(), err) {
+		undo()
+		return func() {}, false
+	}
+	s.Cluster.Story.Highlight("%s is stopped, and %s", s.Name, harmTexts[h.Kind])
+	return undo, true
 }
 
 // DamageLog damages a place in the log that holds a record.

@@ -25,8 +25,12 @@ import (
 // lastOnes has the cluster go on from one member, in some runs.
 func lastOnes(r *Run) {
 	chance := r.World.Stream("last ones")
-	if r.Failure != nil || !chance.Permille(300) || len(r.Present()) < 2 {
+	if r.Failure != nil || !chance.Permille(300) || len(r.Present()) < 2 || r.Counts.LastOnes > 0 {
 		return
+	}
+	var history uint64
+	if l := r.Leader(); l != nil {
+		history = l.Process.Member.Status().HistoryID
 	}
 	r.Clients.Quiet = false
 	w := &lastWrites{run: r, chance: chance}
@@ -44,18 +48,35 @@ func lastOnes(r *Run) {
 		s.Crash(chance.Permille(700))
 		s.StartPlanned = true
 	}
-	left, forces := lastOne(r, chance, long), chance.Permille(500)
+	w.over = true
+	left := goOnAlone(r, chance, long, history)
+	if left == nil {
+		return
+	}
+	r.Advance(r.World.Now()+client.ServeWithin, func() bool { return w.writing == 0 })
+	Recover(r, "after all other members were lost for good")
+	if left.Flags.ForceNewCluster && r.MembersChange() && r.Failure == nil {
+		flagStays(r, left)
+	}
+}
+
+// goOnAlone starts one of the stopped members as the only one, by --force-new-cluster or by
+// `detcdutl recover`. It looks at first before the others, unless that is nil. history is the
+// cluster's id of it so far. It returns that member, or nil if the run has failed.
+func goOnAlone(r *Run, chance *prng.Source, first *cluster.Seat, history uint64) *cluster.Seat {
+	left := lastOne(r, chance, first)
+	forces := chance.Permille(500)
 	if left == nil {
 		r.Failf("durability", "entry %d was committed, and no member has it any more", r.Checks.Next-1)
-		return
+		return nil
 	}
 	if forces {
 		fault.RearmForce(left)
 	} else {
-		first := cmp.Or(long, r.Present()[chance.Intn(len(r.Present()))])
-		if left = refound(r, first, chance); left == nil {
-			return
-		}
+		left = refound(r, cmp.Or(first, r.Present()[chance.Intn(len(r.Present()))]), chance)
+	}
+	if left == nil {
+		return nil
 	}
 	for _, s := range r.Seats {
 		if s != left {
@@ -65,15 +86,16 @@ func lastOnes(r *Run) {
 	left.Removed, left.Learner, left.Flags.ForceNewCluster = false, false, forces
 	r.Checks.Changes = replicas.Changes{} // the operator gives the others up
 	r.Counts.LastOnes++
-	w.over = true
 	r.On.Started.Add(func(*cluster.Process) { noteTerm(r, left) })
 	left.Start(true)
-	r.Advance(r.World.Now()+client.ServeWithin, func() bool { return w.writing == 0 })
-	Recover(r, "after all other members were lost for good")
-	if forces && r.MembersChange() && r.Failure == nil {
-		flagStays(r, left)
+	// A crash in the middle of the start may leave the old id (node/offline/surgery.go).
+	if p := left.Process; forces && p != nil && history != 0 && p.Member.Status().HistoryID == history {
+		r.Failf("a forced start begins a new history", "%s still has the history %x", left.Name, history)
 	}
+	return left
 }
+
+const promiseFlagIsUsedUp = "a flag that has done its work does nothing more"
 
 // flagStays adds a member, and starts the first one again with --force-new-cluster still given.
 func flagStays(r *Run, left *cluster.Seat) {
@@ -83,7 +105,7 @@ func flagStays(r *Run, left *cluster.Seat) {
 	left.Crash(false)
 	left.StartSoon()
 	if Recover(r, "with a flag that was not dropped"); r.Failure == nil && len(r.Present()) < 2 {
-		r.Failf("a flag that has done its work does nothing more",
+		r.Failf(promiseFlagIsUsedUp,
 			"%s has thrown out the member that was added since --force-new-cluster was given", left.Name)
 	}
 }

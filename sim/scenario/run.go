@@ -30,7 +30,7 @@ func New(s setup.Setup, tracer *world.Tracer, telling bool) *Run {
 	r.Checks = check.New(r.Cluster)
 	r.Clients = client.New(r.Checks)
 	r.Actors, r.Faults = actor.New(r.Clients), fault.New(r.Clients)
-	r.Excuses = append(r.Excuses, wrongState)
+	r.Excuses = append(r.Excuses, wrongState, damagedSurvivor)
 	r.On.Receiving.Add(mishears)
 	r.AddSeats()
 	return r

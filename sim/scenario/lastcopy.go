@@ -1,0 +1,79 @@
+package scenario
+
+import (
+	"errors"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
+)
+
+// A survivor with damaged disks starts with --repair-from-peers, and only the second history has a
+// quorum. What is left on those disks may be the last copy, so they must stay in place.
+
+const promiseLastCopy = "no repair replaces the data of another history"
+
+var markLastCopyKept = mark.Rare("a damaged survivor is not repaired from a second history")
+
+// lastCopy is the state of a damaged survivor.
+type lastCopy struct {
+	damaged bool
+	// refused reports that the second history has refused to replace it.
+	refused bool
+}
+
+// damage damages a survivor's disks so that it cannot start. It reports whether it did.
+func (p *split) damage(s *cluster.Seat) (undo func(), damaged bool) {
+	s.Crash(false)
+	restore, damaged := fault.DamageFatally(s, p.chance)
+	state := cluster.Local[lastCopy](s)
+	state.damaged = damaged
+	p.rival.On.Reconfigured.Add(func(_ *cluster.Process, c cluster.Change) {
+		if id := uint64(s.Peer.ID); c.Newest && c.Before.Has(id) && !c.Now.Has(id) {
+			p.Failf(promiseLastCopy, "the second history replaces %s", s.Name)
+		}
+	})
+	p.On.Starting.Add(func(starting *cluster.Seat) {
+		if starting == s && state.damaged {
+			p.checkInPlace(s)
+		}
+	})
+	return func() {
+		p.checkInPlace(s)
+		state.damaged = false
+		restore()
+	}, damaged
+}
+
+// checkInPlace fails the run if a survivor's data directory has become another member's.
+func (p *split) checkInPlace(s *cluster.Seat) {
+	who, known, _ := boot.IdentityIn(s.Host.Tree(), s.Flags.DataDir)
+	if known && who.Self != s.Peer.ID {
+		p.Failf(promiseLastCopy, "%s has moved its data aside, to join as %s", s.Name,
+			p.NameOf(who.Self))
+	}
+}
+
+// damagedSurvivor also does what the server does: after a refusal for damage it starts again, to
+// ask for a repair.
+var damagedSurvivor = cluster.Excuse{
+	Why: "its disks are damaged, and only another history could repair it",
+	Applies: func(s *cluster.Seat, err error, starting bool) bool {
+		state := cluster.Local[lastCopy](s)
+		switch {
+		case !starting || !state.damaged:
+			return false
+		case errors.Is(err, call.ErrOtherHistory):
+			markLastCopyKept.Hit()
+			state.refused = true
+			return true
+		case !boot.Repairable(s.Host.Tree(), err):
+			return false
+		}
+		s.StartPlanned = true
+		s.Cluster.After(0, func() { s.Repair(err) })
+		return true
+	},
+}

@@ -1,0 +1,244 @@
+package scenario
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// At the end of some runs a majority of the initial members is wiped while the survivors are away,
+// and bootstraps a second history under the same cluster id. Then the two sides meet (apart.go,
+// lastcopy.go). At last the operator recovers from a survivor. The run's ledger and clients go on
+// from there, so all their checks show whether anything was lost.
+
+var markUpgradedSurvivor = mark.Rare("a second history meets a cluster that began before format 13")
+
+// split is a run with two histories.
+type split struct {
+	*Run
+	chance    *prng.Source
+	rival     *cluster.Cluster
+	survivors []*cluster.Seat
+	// meeting is set while the two sides can reach each other.
+	meeting bool
+}
+
+// SecondHistory has wiped members bootstrap again, and the operator recover the first history.
+func SecondHistory(r *Run) {
+	chance := r.World.Stream("second history")
+	often := chance.Permille(400) || r.Checks.Older != 0 // few clusters are upgraded
+	if r.Failure != nil || !often || r.Setup.Members < 3 ||
+		!r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) {
+		return
+	}
+	p := &split{Run: r, chance: chance}
+	wiped := p.chooseSides()
+	if wiped == nil {
+		return
+	}
+	history := p.survivors[0].Process.Member.Status().HistoryID
+	markUpgradedSurvivor.HitIf(history == 0)
+	r.Counts.SecondHistories++
+	fault.MendValues(r.Cluster) // nobody could send what is damaged
+	isolated := chance.Permille(400)
+	p.separate(wiped, isolated)
+	defer p.rival.Close()
+	p.bootstrap()
+	if isolated {
+		p.isolate(false)
+	}
+	p.meet()
+	if r.Failure == nil {
+		p.recover(history, wiped)
+	}
+}
+
+// chooseSides picks the survivors, and returns the initial members to wipe. It returns nil if those
+// that are left are too few to bootstrap.
+func (p *split) chooseSides() (wiped []*cluster.Seat) {
+	voters := p.Voters()
+	if slices.ContainsFunc(voters, func(s *cluster.Seat) bool {
+		return s.Process == nil || s.Process.Member.Status().Format < format.Admission
+	}) {
+		return nil
+	}
+	p.chance.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
+	majority := p.Setup.Members/2 + 1
+	need := majority + p.chance.Intn(p.Setup.Members-majority)
+	for _, s := range voters {
+		if s.Joins == nil && len(wiped) < min(need, len(voters)-1) {
+			wiped = append(wiped, s)
+		} else if len(p.survivors) < max(1, (len(voters)-1)/2) {
+			p.survivors = append(p.survivors, s)
+		}
+	}
+	if len(wiped) < majority {
+		return nil
+	}
+	return wiped
+}
+
+// separate takes the survivors away, and gives the wiped members' machines to a rival cluster. All
+// other members are lost for good.
+func (p *split) separate(wiped []*cluster.Seat, isolated bool) {
+	p.Story.Highlight("%v are wiped and bootstrap again, while %v are away", wiped, p.survivors)
+	p.rival = p.NewRival()
+	p.rival.Setup.Publishing = true
+	check.New(p.rival)
+	repair := p.chance.Permille(500)
+	for _, s := range p.Seats {
+		switch {
+		case slices.Contains(wiped, s):
+			p.rival.Occupy(s).Flags.RepairFromPeers = repair
+		case !slices.Contains(p.survivors, s):
+			s.Gone = true
+			s.Absent = true
+			s.Crash(false)
+		case !isolated:
+			s.Absent = true
+			s.Crash(p.chance.Permille(500))
+		}
+	}
+	if isolated {
+		p.isolate(true)
+	}
+}
+
+func (p *split) isolate(cut bool) {
+	for _, s := range p.survivors {
+		s.Isolate(cut)
+	}
+}
+
+// bootstrap starts the wiped members, and lets their history grow: often far enough that it would
+// send a snapshot, or have a later term.
+func (p *split) bootstrap() {
+	for _, s := range p.rival.Seats {
+		p.After(s.Stagger(time.Second), func() { s.Start(true) })
+	}
+	p.awaitRivalLeader()
+	for range p.chance.Intn(3) {
+		p.restart(p.rival.Leader())
+		p.awaitRivalLeader()
+	}
+	for i := range p.chance.Intn(60) {
+		p.writeToRival(i)
+	}
+}
+
+func (p *split) awaitRivalLeader() {
+	waits := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Published == 0 }
+	if !p.Advance(p.World.Now()+client.ServeWithin, func() bool {
+		return !slices.ContainsFunc(p.rival.Seats, waits) && p.rival.Leader() != nil
+	}) {
+		p.Failf("liveness", "the second history has no leader after %v", client.ServeWithin)
+	}
+}
+
+func (p *split) restart(s *cluster.Seat) {
+	if s != nil {
+		s.Crash(p.chance.Permille(500))
+		s.StartSoon()
+	}
+}
+
+func (p *split) writeToRival(i int) {
+	if l := p.rival.Leader(); l != nil {
+		put := &pb.PutRequest{Key: fmt.Appendf(nil, "rival/%d", i%8), Value: []byte("second")}
+		request := &pb.InternalRaftRequest{Put: put}
+		member := l.Process.Member
+		l.Host.Do(0, world.Request, func() {
+			member.Propose(node.Rank{}, request, func(node.Applied, error) {})
+		})
+	}
+	p.Advance(p.World.Now()+2*p.Setup.DiskMost, nil)
+}
+
+// meet brings the survivors back, the first one often with damaged disks.
+func (p *split) meet() {
+	if p.Failure != nil {
+		return
+	}
+	p.Story.Highlight("the two histories meet")
+	p.checkApart()
+	undoDamage := func() {}
+	damaged := false
+	if p.chance.Permille(400) {
+		undoDamage, damaged = p.damage(p.survivors[0])
+	}
+	for _, s := range p.survivors {
+		s.Absent = false
+		s.Flags.RepairFromPeers = damaged || p.chance.Permille(500)
+		s.Start(false)
+	}
+	for i := range 1 + p.chance.Intn(8) {
+		p.writeToRival(i)
+		p.Advance(p.World.Now()+p.chance.Duration(0, p.Setup.ElectionTimeout()), nil)
+		if all := slices.Concat(p.survivors, p.rival.Seats); p.chance.Permille(200) {
+			p.restart(all[p.chance.Intn(len(all))])
+		}
+	}
+	p.awaitReports(damaged)
+	p.meeting = false
+	for _, s := range slices.Concat(p.survivors, p.rival.Seats) {
+		s.Absent = true
+		s.Crash(false)
+	}
+	undoDamage()
+}
+
+// recover follows the runbook: one survivor goes on alone, and the others rejoin as new members.
+func (p *split) recover(history uint64, wiped []*cluster.Seat) {
+	p.Story.Highlight("the operator stops all members, and recovers the first history")
+	// Starts that were planned come due, and find their seats absent.
+	p.Advance(p.World.Now()+time.Second, nil)
+	for _, s := range p.survivors {
+		s.Absent = false
+		s.StartPlanned = true
+	}
+	p.AllowChanges()
+	left := goOnAlone(p.Run, p.chance, p.survivors[0], history)
+	if left == nil {
+		return
+	}
+	Recover(p.Run, "after the recovery from a survivor")
+	for _, s := range wiped[:1+p.chance.Intn(2)] {
+		p.rejoin(s)
+	}
+	members := len(p.Present())
+	p.restart(left) // with the flags that it has
+	Recover(p.Run, "after the wiped members have rejoined")
+	if p.Failure == nil && len(p.Present()) < members {
+		p.Failf(promiseFlagIsUsedUp, "%s has removed members that have rejoined", left.Name)
+	}
+}
+
+// rejoin adds a voter at the address of a wiped member, and waits until it counts.
+func (p *split) rejoin(old *cluster.Seat) {
+	want := len(p.Voters()) + 1
+	add := statemachine.MemberChange{
+		Kind:   statemachine.AddVoter,
+		Member: statemachine.MemberInfo{PeerURLs: old.Peer.PeerURLs},
+	}
+	joined := func() bool { return len(p.Voters()) >= want }
+	for until := p.World.Now() + client.ServeWithin; p.Failure == nil && !joined(); {
+		if p.World.Now() > until {
+			p.Failf("liveness", "%s does not rejoin: %s", old.Name, p.Clients.Positions())
+		}
+		askForChange(p.Run, add) // a repeated one is refused for its address
+		p.Advance(p.World.Now()+p.Setup.RequestTimeout(), joined)
+	}
+}

@@ -35,6 +35,14 @@ func (c *Commits) Moved(member, term, from, to uint64, termOf func(uint64) uint6
 // Highest returns the highest index that any member has committed.
 func (c *Commits) Highest() uint64 { return uint64(max(len(c.terms), 1) - 1) }
 
+// TermOf returns the term of a committed entry, or 0 if no member has reported it.
+func (c *Commits) TermOf(index uint64) uint64 {
+	if index >= uint64(len(c.terms)) {
+		return 0
+	}
+	return c.terms[index]
+}
+
 // Elected looks at a member that has come to lead a term.
 func (c *Commits) Elected(member, term, last uint64, termOf func(uint64) uint64) *linearizability.Violation {
 	if len(c.terms) == 0 || term <= c.knownIn {

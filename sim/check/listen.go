@@ -64,6 +64,9 @@ func (c *Checks) Reached(p *cluster.Process) uint64 { return c.lifeOf(p).reached
 // Committed is a member's commit index after its last turn.
 func (c *Checks) Committed(p *cluster.Process) uint64 { return c.lifeOf(p).committed }
 
+// CommittedTerm is the term of a committed entry, or 0 if it is not known.
+func (c *Checks) CommittedTerm(index uint64) uint64 { return c.steps.commits.TermOf(index) }
+
 func (c *Checks) listenToLives() {
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
 		l := c.lifeOf(p)

@@ -22,10 +22,12 @@ type Disks struct {
 	older    *world.Image    // of the log, some time ago; nil: none yet
 	repaired map[string]bool // files whose defects the run has mended; looked up, never ranged
 	late     time.Duration   // by which its first start is later than the others'
-	wiped    uint64          // how often they were lost
 	losses   *prng.Source    // draws what the operator does when a member refuses empty ones
 	operator *prng.Source    // draws all else that he does
 	mess     *mess           // nil: he has made none
+	// era grows when earlier copies become unusable: at a wipe, and when the member is the only
+	// voter. A copy would lead at once on reaching that point, and no lost message could prevent it.
+	era uint64
 	// forgot is the newest incarnation of which an old copy knows nothing. A run with this number or
 	// a lower one is one that was lived before.
 	forgot uint64

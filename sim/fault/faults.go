@@ -41,6 +41,10 @@ func New(c *client.Clients) *Injector {
 	r := &Injector{Cluster: c.Cluster, checks: c.Checks, clients: c}
 	r.Excuses = append(r.Excuses, emptyDisks, anOldCopy, olderBuild, unreadSnapshot, refusingDisk, hurriedOperator)
 	r.On.Started.Add(tidy)
+	if r.Setup.Faults["old copy"] > 0 {
+		listenToEvidence(r)
+		listenToForgotten(r) // before any fault keeps a message, to send it past all listeners
+	}
 	r.On.Sending.Add(func(m cluster.Message) bool { return r.midChange.loses(m) || r.keeps(m) })
 	listenToWipes(r)
 	listenToVerdicts(r)

@@ -73,7 +73,7 @@ var kinds = []kind{
 		new: stateless(dozes, wakeAll)},
 	{name: "wipe", members: 3, new: newWipes},
 	{name: "old copy", stream: "old copies", members: 3, seeds: 250, every: span{5 * sec, 25 * sec},
-		new: stateless(oldCopies, endLull)},
+		new: stateless(oldCopies, mendOldCopies)},
 	{name: "lost vote", stream: "forgotten votes", members: 3, seeds: 150,
 		every: span{8 * sec, 25 * sec}, new: newLostVotes},
 	{name: "second vote", stream: "second votes", members: 3, seeds: 200,

@@ -2,6 +2,7 @@ package fault
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,38 +15,31 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-var markOldCopy = mark.New("the disks of a member are replaced by an old copy, while all members are down")
+var (
+	markOldCopy = mark.New(
+		"the disks of a member are replaced by an old copy, while all members are down")
+	markOldCopyLive = mark.New("the disks of a member are replaced by an old copy, while others run")
+)
 
 // oldCopy is what the disks of a seat held at one time.
 type oldCopy struct {
 	seat   *cluster.Seat
-	wiped  uint64 // how often the seat had lost its disks then
+	era    uint64 // Disks.era at that time
 	images []*world.Image
 	// restorePromises resets the seat's promises to those of the copy.
 	restorePromises func()
 }
 
-// aged is what an old copy lacks.
-type aged struct {
-	// lost is the newest incarnation of which the copy knows nothing. A run with this number or a lower one is one that was lived before.
-	lost uint64
-	// behind is where the others' logs ended when the copy was put there. Until the member has the log up to there, it lacks what it had
-	// acknowledged. 0: it lacks nothing.
-	behind uint64
-}
-
-// messagesGone is the longest time that messages are under way. An old copy is put back only after it. Otherwise a late message of a run that the copy
-// knows nothing of would reach the run that takes its place: members do not tell two runs of one incarnation apart, and do not promise to.
+// messagesGone is the longest time that messages are under way. A member stays down that long before
+// it gets an old copy: that repeats an incarnation, and would take a late response for its own.
 const messagesGone = 6 * time.Second
 
-// oldCopies copy a member's disks while it is down, and put the copy back later, while all members are down. No member remembers then what that
-// one had acknowledged. The others are level at that time, so nothing that the copy has forgotten was promised by this member alone, neither entries
-// nor votes: see fits. What is left is for the member to find out: that it lives a part of its life twice. It may end because of that. Its
-// next start is refused; then the verdict is erased, and it starts with what it has.
+// oldCopies copies a member's disks while it is down, and puts the copy back later. forgotten.go
+// has what a run excuses then, and evidence.go what the members still owe.
 func oldCopies(r *Injector, f *strike) bool {
 	s, later := f.anybody("who"), f.time("back", 2*time.Second, 15*time.Second)
 	course := f.course("old copy")
-	if !sound(s) {
+	if !sound(s) || len(r.Voters()) < 3 {
 		return false
 	}
 	r.Story.Highlight("%s is killed, and its disks are copied", s.Name)
@@ -62,7 +56,7 @@ func sound(s *cluster.Seat) bool {
 }
 
 func copyDisks(s *cluster.Seat) *oldCopy {
-	c := &oldCopy{seat: s, wiped: DisksOf(s).wiped, restorePromises: check.SavePromises(s)}
+	c := &oldCopy{seat: s, era: DisksOf(s).era, restorePromises: check.SavePromises(s)}
 	for _, name := range cluster.DiskNames {
 		c.images = append(c.images, s.Host.Disk(name).Image())
 	}
@@ -75,21 +69,37 @@ const (
 	levelPause = 200 * time.Millisecond
 )
 
-// returnTo waits until all members are level, stops them all, and puts a copy back.
+// returnTo stops the copy's member, or all members, and then puts the copy back. Either another
+// member lags, so that the old copy could elect it, or all are level, so that none notices a gap.
 func returnTo(r *Injector, c *oldCopy, chance *prng.Source) {
+	if r.Healed {
+		return
+	}
+	all := chance.Permille(600)
+	if all && chance.Permille(600) {
+		whenLevel(r, func() { stopForCopy(r, c, true, chance) })
+		return
+	}
+	laggard := r.Seats[chance.Intn(len(r.Seats))]
+	laggard.Isolate(true)
+	r.After(chance.Duration(0, 2*time.Second), func() {
+		laggard.Isolate(false)
+		stopForCopy(r, c, all, chance)
+	})
+}
+
+// whenLevel has clients pause, and calls then once all members are level, or after levelTries.
+func whenLevel(r *Injector, then func()) {
 	r.clients.QuietUntil = max(r.clients.QuietUntil, r.Now()+int64(levelTries*levelPause))
 	tries := levelTries
 	var wait func()
 	wait = func() {
 		tries--
-		switch {
-		case r.Healed || c.wiped != DisksOf(c.seat).wiped:
-		case allLevel(r):
-			stopAll(r, chance)
-			r.After(messagesGone+chance.Duration(0, 3*time.Second), func() { putBack(r, c, chance) })
-		case tries > 0:
-			r.After(levelPause, wait)
+		if tries == 0 || allLevel(r) {
+			then()
+			return
 		}
+		r.After(levelPause, wait)
 	}
 	r.After(2*levelPause, wait)
 }
@@ -97,7 +107,7 @@ func returnTo(r *Injector, c *oldCopy, chance *prng.Source) {
 // allLevel says whether all members live and know of the same, as far as they say.
 func allLevel(r *Injector) bool {
 	var first node.Status
-	for i, s := range r.Seats {
+	for i, s := range r.Present() {
 		if !sound(s) {
 			return false
 		}
@@ -112,88 +122,106 @@ func allLevel(r *Injector) bool {
 	return true
 }
 
-// stopAll ends all members. They stay down until putBack.
-func stopAll(r *Injector, chance *prng.Source) {
-	r.Story.Say("all members are stopped, for an old copy to be put back")
-	for _, s := range r.Seats {
+// stopForCopy stops the copy's member, or all, until putBack.
+func stopForCopy(r *Injector, c *oldCopy, all bool, chance *prng.Source) {
+	if r.Healed || !fits(r, c) {
+		return
+	}
+	stopped := []*cluster.Seat{c.seat}
+	if all {
+		stopped = r.Present()
+	}
+	r.Story.Say("%v are stopped, for an old copy of %s to be put back", stopped, c.seat.Name)
+	for _, s := range stopped {
 		s.Crash(chance.Permille(500))
 		s.StartPlanned = true
 	}
+	epoch := c.seat.Host.Epoch()
+	r.After(messagesGone+chance.Duration(0, 3*time.Second), func() {
+		if r.Healed {
+			return // all come back anyway
+		}
+		if c.seat.Host.Epoch() == epoch && fits(r, c) {
+			putBack(r, c, chance)
+		}
+		// It comes first, so that it gets requests before it hears of a leader.
+		c.seat.Start(false)
+		for _, s := range stopped {
+			if s != c.seat {
+				s.StartPlanned = false
+				s.StartSoon()
+			}
+		}
+	})
 }
 
-// putBack puts a copy in the place of what its member has, where that fits, and starts all members. Its member comes first, and is asked for
-// something before it hears of a leader. What it had may be put back later in the same way, as from an operator who sees the mistake.
+// fits reports whether the cluster still has all committed entries if a copy is put back.
+func fits(r *Injector, c *oldCopy) bool {
+	s, d := c.seat, DisksOf(c.seat)
+	if c.era != d.era || s.Removed || s.PutBack != nil || d.Harm != nil || d.mess != nil {
+		return false
+	}
+	forgets := func(o *cluster.Seat) bool {
+		// A wiped member that the old rules admit again has forgotten too.
+		return o != s && (o.Behind > 0 || o.Unready() && !r.hasDiskIDs())
+	}
+	return len(r.Voters()) >= 3 && !slices.ContainsFunc(r.Present(), forgets)
+}
+
+// putBack replaces the disks of a stopped member by a copy. An operator who sees the mistake may put
+// the newer ones back later, in the same way.
 func putBack(r *Injector, c *oldCopy, chance *prng.Source) {
-	again, later := chance.Permille(400), chance.Duration(2*time.Second, 15*time.Second)
-	if r.Healed {
-		return // all come back anyway
+	s, d := c.seat, DisksOf(c.seat)
+	had, err := wal.Verify(s.Host.Disk("wal").Durable())
+	if err != nil {
+		return
 	}
-	if at := fits(r, c.seat); at != nil {
-		s := c.seat
-		r.Story.Highlight("%s's disks revert to an old copy; it had reached incarnation %d",
-			s.Name, at.lost)
-		markOldCopy.Hit()
-		newest := copyDisks(s)
-		for i, name := range cluster.DiskNames {
-			s.Host.Disk(name).Restore(c.images[i])
-		}
-		c.restorePromises()
-		DisksOf(s).forgot, s.Behind, DisksOf(s).older = max(DisksOf(s).forgot, at.lost), at.behind, nil
-		DisksOf(s).owed, s.LacksUpTo = nil, r.checks.Next
-		keepValues(r.Cluster)
-		if again {
-			r.After(later, func() { returnTo(r, newest, chance) })
-		}
+	s.Crash(false) // a start may be waiting for its peers
+	r.Story.Highlight("%s's disks revert to an old copy; it had reached incarnation %d",
+		s.Name, had.Incarnation)
+	live := slices.ContainsFunc(r.Seats, func(o *cluster.Seat) bool { return o.Process != nil })
+	markOldCopy.HitIf(!live)
+	markOldCopyLive.HitIf(live)
+	newest := copyDisks(s)
+	for i, name := range cluster.DiskNames {
+		s.Host.Disk(name).Restore(c.images[i])
 	}
-	c.seat.StartPlanned = false
-	c.seat.Start(false)
+	c.restorePromises()
+	s.Behind = forget(r, s, had).Index
+	s.LacksUpTo = r.checks.Next
+	d.forgot = max(d.forgot, had.Incarnation)
+	d.older = nil
+	d.owed = nil
+	r.quorumWiped = r.quorumWiped || r.hasDiskIDs()
+	keepValues(r.Cluster)
+	if chance.Permille(400) {
+		r.After(chance.Duration(2*time.Second, 15*time.Second), func() { returnTo(r, newest, chance) })
+	}
+}
+
+// mendOldCopies restarts the leaders if an old copy has not caught up. Raft never resends entries
+// that a follower has acknowledged to the same leader.
+func mendOldCopies(r *Injector) {
+	endLull(r)
+	if !slices.ContainsFunc(r.Seats, func(s *cluster.Seat) bool { return s.Behind > 0 }) {
+		return
+	}
 	for _, s := range r.Seats {
-		if s != c.seat {
-			s.StartPlanned = false
-			s.StartSoon()
+		if s.Process != nil && s.Process.Role == node.Leader {
+			s.Crash(false)
 		}
 	}
 }
 
-// fits says whether an old copy may take the place of a seat's disks, so that raft can still keep all that was promised; nil: it may not.
-//
-// Entries: all other members have the same log, durably. A majority has one of them in it, so whatever may be committed is in all of them, and the
-// seat is one that lags. Votes: all members are in the same term, durably, and the others' logs end with an entry of it. So nobody campaigns in
-// that term or an earlier one but the seat, which gets no vote in it with a log that ends before that term.
-func fits(r *Injector, s *cluster.Seat) *aged {
-	var first *wal.Summary
-	var at aged
-	for _, o := range r.Seats {
-		if o.Host.Up() || o.Unready() || DisksOf(o).Harm != nil {
-			return nil
-		}
-		sum, err := wal.Verify(o.Host.Disk("wal").Durable())
-		if err != nil {
-			return nil
-		}
-		if first == nil {
-			first = sum
-		}
-		if sum.Term != first.Term {
-			return nil
-		}
-		if o == s {
-			at.lost = sum.Incarnation
-			continue
-		}
-		if at.behind == 0 {
-			at.behind = sum.LastIndex
-		}
-		if sum.LastTerm != sum.Term || sum.LastIndex != at.behind || sum.LastIndex+1 < r.checks.Next {
-			return nil
-		}
-	}
-	return &at
-}
-
-// outdated says whether a member may end with this error: its disks are an old copy, and this run of it is one that was lived before.
+// outdated reports whether a member may end with this error: its disks are an old copy, and it lacks
+// entries that it has acknowledged, or repeats an incarnation.
 func outdated(s *cluster.Seat, err error) bool {
-	if DisksOf(s).forgot == 0 || !errors.Is(err, node.ErrStaleData) || !strings.Contains(err.Error(), "its data directory is an old copy") {
+	switch {
+	case DisksOf(s).forgot == 0 || !errors.Is(err, node.ErrStaleData):
+		return false
+	case strings.Contains(err.Error(), "knows that this member had acknowledged"):
+		return s.Behind > 0
+	case !strings.Contains(err.Error(), "its data directory is an old copy"):
 		return false
 	}
 	sum, unread := wal.Verify(s.Host.Disk("wal").Durable())
@@ -203,11 +231,11 @@ func outdated(s *cluster.Seat, err error) bool {
 var markFoundOut = mark.New("a member finds out that its disks are an old copy, and ends")
 
 var anOldCopy = cluster.Excuse{
-	Why: "its disks are an old copy, and it lives a run twice",
+	Why: "its disks are an old copy, and it lives a run twice or lacks what it has acknowledged",
 	Applies: func(s *cluster.Seat, err error, starting bool) bool {
 		is := outdated(s, err) && DisksOf(s).condemned
 		if is && (starting || s.Cluster.Healed) {
-			eraseVerdict(s) // safe here: see fits
+			eraseVerdict(s) // safe here: see forgotten.go
 		}
 		markFoundOut.HitIf(is)
 		return is

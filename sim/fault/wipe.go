@@ -172,7 +172,7 @@ func (r *Injector) loses(s *cluster.Seat, restore func()) {
 	adjustFlagsToWipe(r, s)
 	d.Harm = nil
 	d.older = nil
-	d.wiped++
+	d.era++
 	d.condemned = false
 	d.Known = s.Admitted || r.checks.Newest[uint64(s.Peer.ID)] != 0 ||
 		d.initialized && r.hasDiskIDs()

@@ -68,8 +68,8 @@ func (c *Setup) pickPublishing() {
 	c.Publishing = prng.New(c.Seed, "publishing").Permille(500) && c.Asked == 0
 }
 
-// pickTurnover draws how often the members change, in most runs. Most of those in which old copies
-// are put back are left as they are: the two do not go together.
+// pickTurnover draws how often the members change, in most runs. It is rarer in those with old
+// copies, which need a member that stays.
 func (c *Setup) pickTurnover() {
 	s, more := prng.New(c.Seed, "tides"), prng.New(c.Seed, "members life")
 	if some, others := s.Permille(400), more.Permille(700) && c.Faults["old copy"] == 0; !some && !others {
@@ -83,8 +83,6 @@ func (c *Setup) pickTurnover() {
 		c.Faults["damage"] = d.Duration(5*time.Second, 30*time.Second)
 	}
 	c.Publishing = true // else no voter could be added after the first
-	// An old copy may be of a time when its member was alone: it would lead at once. Raft can't bear that.
-	delete(c.Faults, "old copy")
 	// Clients look for those who vote now, and not for the first few. The one that lags must be a founder.
 	c.Asked, c.Lag = 0, LagSetup{}
 }

@@ -1,0 +1,107 @@
+package fault
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/cluster"
+)
+
+// forgotten.go excuses only an old copy that no peer can expose. So a peer that has a request of it
+// must send that evidence before each election message, and the old copy must exit on it.
+
+const promiseExposed = "peers expose an old copy before it votes"
+
+var markEvidence = mark.Rare("an old copy receives evidence of a run that it has forgotten")
+
+// evidence is the entry up to which the log has a request of an old copy's member, or 0.
+type evidence uint64
+
+// witness is what the checks of evidence know of a process.
+type witness struct {
+	// lastRunTo is the receiver of its last message, if that was evidence.
+	lastRunTo port.MemberID
+	// incarnation is its own, if it runs on an old copy. hadLeader: it may have made requests.
+	incarnation uint64
+	hadLeader   bool
+	// exposed reports that it has received evidence against itself in this turn.
+	exposed bool
+}
+
+func noteEvidence(r *Injector, s *cluster.Seat) {
+	if r.checks.Newest[uint64(s.Peer.ID)] != 0 && r.hasDiskIDs() {
+		*cluster.Local[evidence](s) = evidence(r.checks.Next - 1)
+	}
+}
+
+func listenToEvidence(r *Injector) {
+	r.On.Started.Add(func(p *cluster.Process) {
+		if p.Seat.Behind == 0 {
+			return
+		}
+		if log, err := wal.Verify(p.Seat.Host.Disk("wal").Durable()); err == nil {
+			cluster.Local[witness](p).incarnation = log.Incarnation
+		}
+	})
+	r.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
+		w := cluster.Local[witness](p)
+		w.hadLeader = w.hadLeader || s.Leader != 0
+	})
+	r.On.Sending.Add(func(m cluster.Message) bool {
+		checkSendsEvidence(r, m)
+		return false
+	})
+	r.On.Receiving.Add(func(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
+		if node.MessageKind(payload) == "last-run" {
+			cluster.Local[witness](p).receives(payload)
+		}
+		return payload
+	})
+	r.On.TurnEnded.Add(func(p *cluster.Process) bool {
+		if p.Seat.Behind > 0 && cluster.Local[witness](p).exposed && !p.Failed && !p.Seat.Stopping {
+			r.Failf(promiseExposed, "%s goes on, though a peer has a request of a run that it has "+
+				"forgotten", p.Seat.Name)
+		}
+		return false
+	})
+}
+
+// receives reads the incarnation of a message of node/internal/request/lastrun.go.
+func (w *witness) receives(payload []byte) {
+	seen := binary.LittleEndian.Uint64(payload[9:])
+	if w.incarnation != 0 && (seen > w.incarnation || seen == w.incarnation && !w.hadLeader) {
+		markEvidence.Hit()
+		w.exposed = true
+	}
+}
+
+func checkSendsEvidence(r *Injector, m cluster.Message) {
+	w := cluster.Local[witness](m.From)
+	preceded := w.lastRunTo == m.To
+	w.lastRunTo = 0
+	if node.MessageKind(m.Payload) == "last-run" {
+		w.lastRunTo = m.To
+	}
+	election := check.RaftOf(m.Payload, raftpb.MsgPreVote, raftpb.MsgPreVoteResp, raftpb.MsgVote,
+		raftpb.MsgVoteResp)
+	// Without a handshake the sender cannot know that the receiver reads such a message.
+	if preceded || election == nil || !slices.Contains(*cluster.Local[handshakes](m.From), m.To) {
+		return
+	}
+	for _, s := range r.Seats {
+		if s.Peer.ID != m.To || s.Behind == 0 {
+			continue
+		}
+		if at := uint64(*cluster.Local[evidence](s)); at != 0 && r.checks.Reached(m.From) >= at {
+			r.Failf(promiseExposed, "%s has applied a request of %s, and sends it a %v without "+
+				"that evidence", m.From.Seat.Name, s.Name, election.GetType())
+		}
+	}
+}

@@ -156,7 +156,7 @@ func TestMending_DoesNotWaitForeverForABusyPeer(t *testing.T) {
 	c := newCluster(t, 3, outsiding)
 	s := c.elect(1)
 	c.filled(1)
-	c.lose = func(_, _ port.MemberID, payload []byte) bool { return payload[0] == wire.KindValue }
+	c.lose = func(_, _ port.MemberID, payload []byte) bool { return wire.Kind(payload) == wire.KindValue }
 	s.spoil(1)
 	s.unreadable(1) // reports the damage
 	// A response about revision 0, with an empty key.

@@ -45,6 +45,7 @@ func (c *cluster) Leader() *seat                     { return c.leader() }
 func (c *cluster) Run(d time.Duration)               { c.run(d) }
 func (c *cluster) Until(what string, so func() bool) { c.until(what, so) }
 func (c *cluster) Filled(n int)                      { c.filled(n) }
+func (c *cluster) AddSeat() *seat                    { return c.addSeat() }
 
 func (s *seat) T() *testing.T                { return s.c.t }
 func (s *seat) Cluster() *cluster            { return s.c }

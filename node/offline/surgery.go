@@ -122,7 +122,7 @@ func StandAlone(config node.Config, ports node.Ports) (left Remains, changed boo
 	}
 	defer r.close()
 	left = r.tell()
-	changes := r.othersLeave(uint64(config.ID))
+	changes := r.othersLeave(uint64(config.ID), membership.NewDiskID(&config))
 	if _, member := r.machine.Member(uint64(config.ID)); !member && !r.recovered.Empty {
 		return left, false, errors.Join(fmt.Errorf("%w: according to its WAL, which ends with "+
 			"entry %d, member %x is not in cluster %x", ErrNotAlone, left.Index,
@@ -169,8 +169,11 @@ func (r *remains) changeIsOpen(committed uint64) bool {
 	})
 }
 
-// othersLeave are the changes after which a member is the only one, and votes.
-func (r *remains) othersLeave(self uint64) (changes []statemachine.MemberChange) {
+// othersLeave are the changes after which a member is the only one, and votes. If its log ends
+// before its admission, disk is recorded for it.
+func (r *remains) othersLeave(
+	self uint64, disk identity.DiskID,
+) (changes []statemachine.MemberChange) {
 	for _, m := range r.machine.Members() {
 		switch {
 		case m.ID != self:
@@ -181,6 +184,11 @@ func (r *remains) othersLeave(self uint64) (changes []statemachine.MemberChange)
 		case m.Learner: // first, as somebody must vote at any time
 			changes = append([]statemachine.MemberChange{{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: m.ID}}}, changes...)
 		}
+	}
+	if m, _ := r.machine.Member(self); m.Vacant {
+		admitted := statemachine.MemberInfo{ID: self, Disk: uint64(disk)}
+		admit := statemachine.MemberChange{Kind: statemachine.Admit, Member: admitted}
+		changes = slices.Insert(changes, 0, admit)
 	}
 	return changes
 }
@@ -344,7 +352,10 @@ func (r *Remains) chosen(self uint64, how Refounding) (members []statemachine.Me
 		return nil, nil, fmt.Errorf("%w: it was removed from the old cluster, so its address is "+
 			"unknown: specify its peer URLs", ErrNotAlone)
 	}
-	one.ID, one.Learner, one.Pending = self, false, false
+	one.ID = self
+	one.Learner = false
+	one.Pending = false
+	one.Vacant = false
 	members, cs = append(members, one), &raftpb.ConfState{Voters: []uint64{self}}
 	for _, name := range how.Keep {
 		o, err := r.FindMember(name)

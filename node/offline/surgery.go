@@ -1,7 +1,6 @@
 package offline
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -152,11 +151,10 @@ func StandAlone(config node.Config, ports node.Ports) (left Remains, changed boo
 // After a crash just before this, only their removal keeps them apart.
 func beginHistory(config *node.Config, ports node.Ports) error {
 	found, _ := lineage.Read(ports.WALDisk, ports.SnapshotDisk) // it is replaced anyway
-	drawn := membership.NewDiskID(config)
 	return lineage.Write(ports.WALDisk, ports.SnapshotDisk, lineage.Record{
 		Sequence: found.Sequence + 1,
-		Disk:     cmp.Or(found.Disk, drawn),
-		Genesis:  identity.Alone(config.ID, drawn, 0),
+		Disk:     found.Disk, // the copies must agree on it after a crash between them
+		Genesis:  identity.Alone(config.ID, membership.NewDiskID(config), 0),
 		Final:    true,
 	})
 }

@@ -1,0 +1,24 @@
+package offline
+
+import (
+	"testing"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// The first start after `detcdutl recover` leaves a final record without a disk id.
+func TestBeginHistory_SurvivesACrashBetweenTheCopies(t *testing.T) {
+	log, snapshots := world.NewDisk(), world.NewDisk()
+	if err := lineage.Write(log, snapshots, lineage.Record{Sequence: 1, Final: true}); err != nil {
+		t.Fatal(err)
+	}
+	ports := node.Ports{WALDisk: log, SnapshotDisk: snapshots.Clone()}
+	if err := beginHistory(&node.Config{ID: 1, Life: 7}, ports); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := lineage.Read(log, snapshots); err != nil || found.Genesis.IsZero() {
+		t.Errorf("the next start finds %+v, %v", found, err)
+	}
+}

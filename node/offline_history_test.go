@@ -1,10 +1,13 @@
 package node_test
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/internal/lineage"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -56,5 +59,36 @@ func TestRefound_BeforeTheLogHasTheAdmission(t *testing.T) {
 	s.Open()
 	if members := s.View().Members(); len(members) != 1 || members[0].Vacant {
 		t.Errorf("the members are %+v", members)
+	}
+}
+
+// noLineage is a disk on which the lineage cannot be replaced.
+type noLineage struct{ port.Disk }
+
+var errInterrupted = errors.New("interrupted")
+
+func (d noLineage) Rename(from, to string) error {
+	if to == lineage.Name {
+		return errInterrupted
+	}
+	return d.Disk.Rename(from, to)
+}
+
+func TestStandAlone_BeginsAHistoryAfterAnInterruption(t *testing.T) {
+	c := node.NewCluster(t, 3, nil)
+	one := c.Elect(1)
+	old := one.Member().Status().HistoryID
+	one.Kill()
+	ports := one.Ports()
+	ports.WALDisk = noLineage{ports.WALDisk}
+	if _, _, err := offline.StandAlone(one.Config(), ports); !errors.Is(err, errInterrupted) {
+		t.Fatal(err)
+	}
+	if _, _, err := offline.StandAlone(one.Config(), one.Ports()); err != nil {
+		t.Fatal(err)
+	}
+	one.Open()
+	if one.Member().Status().HistoryID == old {
+		t.Error("the forced member shares its history with the others, which may go on")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/internal/lineage"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // The first start after `detcdutl recover` leaves a final record without a disk id.
@@ -15,7 +16,7 @@ func TestBeginHistory_SurvivesACrashBetweenTheCopies(t *testing.T) {
 		t.Fatal(err)
 	}
 	ports := node.Ports{WALDisk: log, SnapshotDisk: snapshots.Clone()}
-	if err := beginHistory(&node.Config{ID: 1, Life: 7}, ports); err != nil {
+	if err := beginHistory(&node.Config{ID: 1, Life: 7}, ports, format.Admission); err != nil {
 		t.Fatal(err)
 	}
 	if found, err := lineage.Read(log, snapshots); err != nil || found.Genesis.IsZero() {

@@ -109,8 +109,8 @@ var (
 
 // StandAlone makes a member that does not run the only one of its cluster. The ids of the member and of the cluster stay, and so does everything in the log. The other members are
 // removed by entries at its end, as if the cluster had done so: a member that comes back is told that it was removed. Of ports it uses the disks and the logger. Where the
-// member is the only one already and has no backups in a bucket, or its disks are empty, nothing is
-// changed, and changed is false.
+// member is the only one already and has no backups in a bucket, or its disks are empty, its log
+// stays as it is, and changed is false. From format 13 on, a member with data begins a new history.
 func StandAlone(config node.Config, ports node.Ports) (left Remains, changed bool, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return left, false, err
@@ -128,8 +128,13 @@ func StandAlone(config node.Config, ports node.Ports) (left Remains, changed boo
 			uint64(config.ID), config.ClusterID), r.found.Close())
 	}
 	shipped := r.machine.Shipping().History != ""
-	if r.recovered.Empty || len(changes) == 0 && !r.changeIsOpen(left.Committed) && !shipped {
+	if r.recovered.Empty {
 		return left, false, r.found.Close()
+	}
+	if len(changes) == 0 && !r.changeIsOpen(left.Committed) && !shipped {
+		// An earlier attempt may have ended before the new history was recorded.
+		err := beginHistory(&config, ports, r.machine.Format())
+		return left, false, errors.Join(err, r.found.Close())
 	}
 	log, err := r.found.Begin()
 	if err != nil {
@@ -141,15 +146,14 @@ func StandAlone(config node.Config, ports node.Ports) (left Remains, changed boo
 	if err := finishLog(log, batch, ports.SnapshotDisk); err != nil {
 		return left, true, err
 	}
-	if r.machine.Format() < format.Admission {
-		return left, true, nil // members of an older build must be able to join
-	}
-	return left, true, beginHistory(&config, ports)
+	return left, true, beginHistory(&config, ports, r.machine.Format())
 }
 
 // beginHistory gives a forced member a history of its own: the others may go on with the old one.
-// After a crash just before this, only their removal keeps them apart.
-func beginHistory(config *node.Config, ports node.Ports) error {
+func beginHistory(config *node.Config, ports node.Ports, version format.Version) error {
+	if version < format.Admission {
+		return nil // members of an older build must be able to join
+	}
 	found, _ := lineage.Read(ports.WALDisk, ports.SnapshotDisk) // it is replaced anyway
 	return lineage.Write(ports.WALDisk, ports.SnapshotDisk, lineage.Record{
 		Sequence: found.Sequence + 1,

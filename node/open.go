@@ -52,6 +52,11 @@ func Open(config Config, ports Ports) (*Member, error) {
 		return nil, errors.Join(err, m.storage.Undo(), found.Close())
 	}
 	// All fits. Only now anything on the disks is changed.
+	if recovered.None && origin.Exists {
+		if err := m.log.DiscardLineage(origin.Record); err != nil {
+			return nil, errors.Join(err, m.storage.Undo(), found.Close())
+		}
+	}
 	if err := m.log.Open(found); err != nil {
 		return nil, errors.Join(err, m.CloseFiles())
 	}

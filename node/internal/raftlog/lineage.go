@@ -17,7 +17,8 @@ func (l *Log) RecoverLineage(r *wal.Recovered, uninitialized bool) (lineage.Foun
 	switch {
 	case r.None, uninitialized && errors.Is(err, wal.ErrCorrupt):
 		// The record has outlived its WAL, or is unreadable. A new disk id is always safe.
-		return lineage.Found{Record: lineage.Record{Sequence: found.Sequence}}, nil
+		blank := lineage.Record{Sequence: found.Sequence + 1}
+		return lineage.Found{Record: blank, Exists: found.Exists}, nil
 	case err != nil:
 		return found, fmt.Errorf("read the data directory's lineage: %w", err)
 	case found.Exists && !found.Final && !uninitialized:
@@ -28,6 +29,15 @@ func (l *Log) RecoverLineage(r *wal.Recovered, uninitialized bool) (lineage.Foun
 		found.Degraded = true
 	}
 	return found, nil
+}
+
+// DiscardLineage replaces a lineage that has outlived its WAL by r. It must precede the creation of
+// the new WAL, which a later start could not tell from the old one. It blocks.
+func (l *Log) DiscardLineage(r lineage.Record) error {
+	if err := lineage.Write(l.ports.WALDisk, l.ports.SnapshotDisk, r); err != nil {
+		return fmt.Errorf("discard the lineage of a lost WAL: %w", err)
+	}
+	return nil
 }
 
 // SaveLineage durably writes a lineage, and then calls done. An error halts the member.

@@ -223,3 +223,25 @@ func TestEras_DoNotDependOnNames(t *testing.T) {
 		t.Errorf("terms %d and %d for one backup, and %d for another", a, b, other)
 	}
 }
+
+// All peers respond, so the warning must not blame the network.
+func TestRestore_MembersWithoutAQuorumOfOneBackupSayWhyTheyWait(t *testing.T) {
+	for name, backups := range map[string][]string{
+		"different backups": {"a", "b", "c"},
+		"one is restored":   {"a"},
+	} {
+		c := newSeats(t, 3, nil)
+		for i, backup := range backups {
+			c.seats[i].restore(backup)
+		}
+		for _, s := range c.seats {
+			s.open()
+		}
+		c.run(10 * time.Second)
+		for _, s := range c.seats {
+			if said := strings.Join(s.lines[port.Warn], "\n"); !strings.Contains(said, "same backup") {
+				t.Errorf("%s: member %v says %q", name, s.id, said)
+			}
+		}
+	}
+}

@@ -322,6 +322,13 @@ func (b *Bootstrap) Tick() {
 
 // waitReason describes what the member waits for, for the warning.
 func (b *Bootstrap) waitReason() string {
+	for _, id := range b.initial() {
+		if l := b.responses[id].Lineage; l != nil && !l.Initialized && l.Base != b.base {
+			return fmt.Sprintf("for a quorum of members that were restored from the same backup, "+
+				"as the data of member %x differs from this member's; see "+
+				"docs/backup-restore.md#if-not-all-members-were-restored", uint64(id))
+		}
+	}
 	if b.clusterExists || b.initial() == nil {
 		return "for the leader of the existing cluster to admit it; check that the cluster has " +
 			"quorum"

@@ -260,3 +260,18 @@ func TestRepair_IsOneChangeThatTheStateRemembers(t *testing.T) {
 		t.Errorf("after the operator's removal, the repair is answered %v", err)
 	}
 }
+
+// Clients see a voter, so they get etcd's answer for one. Tools retry "not in sync" forever.
+func TestPromote_APendingVoterIsNoLearner(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1)
+	added := c.addSeat()
+	l.changed(statemachine.AddVoter, added.id)
+	for _, at := range c.seats[:2] {
+		o := at.change(statemachine.Promote, added.id)
+		c.until("the promotion is answered", o.come)
+		if !errors.Is(o.err, rpctypes.ErrGRPCMemberNotLearner) {
+			t.Errorf("at member %v: error %v", at.id, o.err)
+		}
+	}
+}

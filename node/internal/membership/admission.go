@@ -113,11 +113,9 @@ func (a *Admission) Tick(port.Instant) {
 	if !a.env.IsLeader() || len(a.env.ConfState().GetLearners()) == 0 {
 		return
 	}
-	applied, _ := a.env.Machine().Applied()
 	for _, m := range a.env.Machine().Members() {
 		id := port.MemberID(m.ID)
-		if m.Pending && !m.Vacant && a.ports.Network.ConnectedFor(id) > 0 &&
-			a.env.MatchIndex(id)*100 >= applied*readyPercent {
+		if m.Pending && !m.Vacant && a.ports.Network.ConnectedFor(id) > 0 && hasCaughtUp(a.env, id) {
 			a.change(statemachine.Activate, statemachine.MemberInfo{ID: m.ID},
 				"a new voter has caught up, and now counts towards the quorum", func() {})
 		}

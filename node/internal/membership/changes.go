@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
@@ -265,12 +263,12 @@ func (ch *Changes) learnerReady(id uint64) (ready, known bool) {
 	if !ch.env.IsLeaderIn(ch.env.Term()) || !ch.env.AppliedOwnTerm() {
 		return false, false
 	}
-	ready = true
-	last, _ := ch.env.Machine().Applied()
-	ch.env.Raft().WithProgress(func(member uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if member == id && pr.IsLearner {
-			ready = pr.Match*100 >= last*readyPercent
-		}
-	})
-	return ready, true
+	m, _ := ch.env.Machine().Member(id)
+	return !m.Learner || hasCaughtUp(ch.env, port.MemberID(id)), true
+}
+
+// hasCaughtUp reports whether a member has enough of this leader's log to become a voter.
+func hasCaughtUp(env *core.Env, id port.MemberID) bool {
+	applied, _ := env.Machine().Applied()
+	return env.MatchIndex(id)*100 >= applied*readyPercent
 }

@@ -112,6 +112,21 @@ func TestStandstill_EndsWhereOthersHaveRemovedTheValue(t *testing.T) {
 	}
 }
 
+// A paused member applies no removal, so it searches its log for the peers that will never respond.
+func TestStandstill_TheLogShowsARepairAsARemoval(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1)
+	c.seat(3).wipe()
+	replace := statemachine.MemberChange{Kind: statemachine.Replace}
+	replace.Member = statemachine.MemberInfo{ID: 4, PeerURLs: c.peer(3).PeerURLs, Replaces: 3}
+	l.turn(func() { l.member.ChangeMembers(Change{MemberChange: replace}, func(Applied, error) {}) })
+	c.until("it is replaced", func() bool { return l.member.machine.Removed(3) })
+	log := l.member.log
+	if !log.Removes(3, log.LastIndex()) || log.Removes(4, log.LastIndex()) {
+		t.Error("the log does not show the removal of member 3 alone")
+	}
+}
+
 // A leader stands still, and raft counts the change before that entry as not applied. It would write
 // an empty entry for each try of the next one.
 func TestStandstill_AChangeWaitsForRaft(t *testing.T) {

@@ -6,10 +6,12 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // entryStore implements raft.Storage with the durable part of the log. The newest entries are in
@@ -192,10 +194,16 @@ func (s *entryStore) trim(applied, maxEntries uint64, maxBytes int64) {
 // removes reports whether an entry in memory, up to last, requests the removal of a member.
 func (s *entryStore) removes(id port.MemberID, last uint64) bool {
 	return slices.ContainsFunc(s.cache, func(e *raftpb.Entry) bool {
-		cc := &raftpb.ConfChange{}
-		return e.GetType() == raftpb.EntryConfChange && e.GetIndex() <= last &&
-			proto.Unmarshal(e.GetData(), cc) == nil &&
-			cc.GetType() == raftpb.ConfChangeRemoveNode && cc.GetNodeId() == uint64(id)
+		if e.GetType() != raftpb.EntryConfChange || e.GetIndex() > last {
+			return false
+		}
+		p, err := core.Decode(e, format.Newest, nil)
+		if err != nil || p.Envelope == nil {
+			return false
+		}
+		c := p.Envelope.Change
+		return c.Kind == statemachine.Remove && c.Member.ID == uint64(id) ||
+			c.Kind == statemachine.Replace && c.Member.Replaces == uint64(id)
 	})
 }
 

@@ -32,7 +32,7 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, card []by
 		return err
 	case !s.progress.open.Load():
 		return fmt.Errorf("this member is still starting; %w", call.ErrUntouched)
-	case s.peers.ConnectedFor(old) > 0:
+	case old == s.self || s.peers.ConnectedFor(old) > 0:
 		return fmt.Errorf("cannot replace member %x while it is running and connected. Check "+
 			"whether another process uses a copy of its data directory; %w",
 			uint64(old), call.ErrUntouched)

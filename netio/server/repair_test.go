@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/datadir"
 )
 
@@ -193,6 +194,17 @@ func TestRepairFromPeers_LeavesNewMembersAlone(t *testing.T) {
 		if err != nil || who.Self != s.self {
 			t.Errorf("member %d is %x, and was to be %x (error %v)", i, s.self, who.Self, err)
 		}
+	}
+}
+
+// A damaged copy of a running member's data directory asks each peer, including the original.
+func TestRepairFromPeers_ARunningMemberDoesNotReplaceItself(t *testing.T) {
+	servers := startThree(t, func(*Config) {})
+	s := servers[0]
+	wish := boot.Wish{Recorded: true, URLs: s.start.AdvertisePeerURLs}
+	err := s.replaceMember(bounded(t), s.self, wish.Encode())
+	if err == nil || !strings.Contains(err.Error(), "while it is running") {
+		t.Errorf("error %v", err)
 	}
 }
 

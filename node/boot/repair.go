@@ -186,7 +186,7 @@ func (s *Start) survey(
 	if err := s.surveyPeers(&v, removed); err != nil {
 		return v, err
 	}
-	if orphaned && v.Own == identity.Unlisted && v.Other == identity.Unstarted {
+	if orphaned && v.Other == identity.Unstarted && v.by.cluster == v.cluster {
 		v.Disk = identity.Damaged
 	}
 	return v, nil

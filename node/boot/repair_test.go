@@ -8,6 +8,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
@@ -186,5 +187,46 @@ func TestRepair_SnapshotsWithoutAWALAreData(t *testing.T) {
 			t.Errorf("%s: it is member %d after the requests %+v: %v", name, now.Self,
 				peers.wishes, err)
 		}
+	}
+}
+
+// addedByHand is a cluster to which the operator has added a member at e's address.
+type addedByHand struct{ twoPeers }
+
+func (*addedByHand) Inquire(string) (uint64, []*pb.Member, error) {
+	return 7, []*pb.Member{
+		{ID: 1, Name: "a", PeerURLs: []string{"http://a:1"}, ClientURLs: []string{"http://a:2"}},
+		{ID: newID, PeerURLs: []string{"http://e:1"}},
+	}, nil
+}
+
+func (*addedByHand) AskToBeReplaced(string, uint64, port.MemberID, Wish) (string, error) {
+	return call.ErrRemovedBefore.Error(), nil
+}
+
+// beginBesideOldWAL begins that member, whose data directory was emptied, but not its --wal-dir.
+func beginBesideOldWAL(t *testing.T, old Identity) (Identity, error) {
+	t.Helper()
+	s, _ := beginFounder(t, "/wal")
+	log, _, err := wal.Open(s.Machine.Disk(s.Dir.LogPath()), old.OfLog(),
+		wal.Options{SegmentBytes: 1 << 16})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = log.Write(wal.Batch{HardState: &raftpb.HardState{Term: new(uint64(2))}})
+	if err := errors.Join(err, log.Close()); err != nil {
+		t.Fatal(err)
+	}
+	s.Others = &addedByHand{}
+	s.Flags = Flags{Name: "e", DataDir: s.DataDir, WALDir: "/wal", JoinExisting: true,
+		RepairFromPeers: true, InitialCluster: "a=http://a:1,e=http://e:1"}
+	return s.Begin(nil)
+}
+
+// No peer can replace a member of another cluster. Open refuses its WAL, and says whose it is.
+func TestRepair_DoesNotWaitBesideAnotherClustersWAL(t *testing.T) {
+	who, err := beginBesideOldWAL(t, Identity{Self: 2, Cluster: 8})
+	if err != nil || who.Self != newID {
+		t.Errorf("it is %+v: %v", who, err)
 	}
 }

@@ -99,7 +99,7 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 		switch identity.DecideRepair(v.RepairFacts) {
 		case identity.Open:
 			if len(removed) > 0 && v.Own == identity.Unlisted {
-				return nil, removedBefore(removed[0])
+				return nil, s.removedBefore(removed[0])
 			}
 			return nil, nil
 		case identity.Retry:
@@ -134,7 +134,7 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 			removed = append(removed, old) // the operator may have added a member in its place
 			continue
 		case errors.Is(err, call.ErrRemovedBefore):
-			return nil, removedBefore(old)
+			return nil, s.removedBefore(old)
 		case err == nil:
 			err = s.waitForPeers(s.round+1, errors.Join(refusals, v.silence))
 		}
@@ -156,10 +156,18 @@ func (s *Start) lostOnlyWAL() bool {
 	return reach != nil && reach.Last > 0 || len(snapshots) > 0
 }
 
-func removedBefore(old port.MemberID) error {
+func (s *Start) removedBefore(old port.MemberID) error {
 	return fmt.Errorf("%w: the cluster no longer has member %x. To rejoin, add it as a new member "+
-		"(`detcdctl member add`), and start it with an empty data directory"+seeAdd,
-		call.ErrRemovedBefore, uint64(old))
+		"(`detcdctl member add`), and start it with an empty %s"+seeAdd,
+		call.ErrRemovedBefore, uint64(old), s.directories())
+}
+
+// directories names all that the operator must empty.
+func (s *Start) directories() string {
+	if s.WALDir != "" {
+		return "data directory and --wal-dir"
+	}
+	return "data directory"
 }
 
 func (s *Start) announceRepair(cluster uint64, old port.MemberID, damage error) error {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -228,5 +229,12 @@ func TestRepair_DoesNotWaitBesideAnotherClustersWAL(t *testing.T) {
 	who, err := beginBesideOldWAL(t, Identity{Self: 2, Cluster: 8})
 	if err != nil || who.Self != newID {
 		t.Errorf("it is %+v: %v", who, err)
+	}
+}
+
+func TestRepair_TheAdviceForARemovedMemberNamesTheWALDir(t *testing.T) {
+	_, err := beginBesideOldWAL(t, Identity{Self: 2, Cluster: 7})
+	if !errors.Is(err, call.ErrRemovedBefore) || !strings.Contains(err.Error(), "--wal-dir") {
+		t.Errorf("error %v", err)
 	}
 }

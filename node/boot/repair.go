@@ -197,6 +197,11 @@ func (s *Start) survey(
 	if orphaned && v.Other == identity.Unstarted && v.by.cluster == v.cluster {
 		v.Disk = identity.Damaged
 	}
+	if v.Disk == identity.Damaged && v.own == 0 && v.silence == nil {
+		return v, fmt.Errorf("no readable file says which member this is, and the peers list no "+
+			"started member at its peer URLs. Move the %s away, and start again"+seeAdd,
+			s.directories())
+	}
 	return v, nil
 }
 

@@ -238,3 +238,14 @@ func TestRepair_TheAdviceForARemovedMemberNamesTheWALDir(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 }
+
+// The peers cannot be asked to replace a member without an id.
+func TestRepair_DoesNotWaitWhenNoFileNamesTheMember(t *testing.T) {
+	s, _ := beginFounder(t, "")
+	s.Others = &addedByHand{}
+	s.Flags = Flags{Name: "e", DataDir: s.DataDir, JoinExisting: true, RepairFromPeers: true,
+		InitialCluster: "a=http://a:1,e=http://e:1"}
+	if _, err := s.Begin(wal.ErrCorrupt); !errors.Is(err, wal.ErrCorrupt) {
+		t.Errorf("error %v", err)
+	}
+}

@@ -2,6 +2,7 @@ package call_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // A member that can't write refuses what would be written, and serves reads. What a lock has left
@@ -53,4 +55,21 @@ func TestAstray_OnlyNewWritesAreRefused(t *testing.T) {
 	c.settle()
 	wantState(t, l, "etcdserver: request canceled")
 	wantKeys(t, c, "n/1")
+}
+
+// A pending voter serves no client, so the refusal gives the reason instead of a redirection.
+func TestAstray_DoesNotSendClientsToAPendingVoter(t *testing.T) {
+	m, g := newCluster(t, 1).members[0], newGate()
+	g.Astray = func() error { return errors.New("the files are gone") }
+	m.machine.Apply(2, 2, &statemachine.Envelope{
+		Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: 2},
+		Change: &statemachine.MemberChange{
+			Kind: statemachine.AddVoter, Member: statemachine.MemberInfo{ID: 2},
+		},
+	}, true)
+	m.publish(false)
+	err := unaryAt(&call.Put, &pb.PutRequest{Key: []byte("k")})(g, m, call.Caller{})
+	if err == nil || !strings.Contains(err.Error(), "the files are gone") {
+		t.Errorf("error %v", err)
+	}
 }

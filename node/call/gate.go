@@ -233,7 +233,8 @@ func (g *Gate) refuseWrite(way Kind, at Local) error {
 	markAstray.Hit()
 	v, self := at.AcquireView(), uint64(at.Status().ID)
 	defer v.Release()
-	if way != Tidy && slices.ContainsFunc(v.Members(), func(m statemachine.MemberInfo) bool { return m.ID != self && !m.Learner }) {
+	otherVoter := func(m statemachine.MemberInfo) bool { return m.ID != self && m.Votes() }
+	if way != Tidy && slices.ContainsFunc(v.Members(), otherVoter) {
 		return node.ErrElsewhere
 	}
 	return status.Error(codes.Unavailable, "detcd: "+why.Error())

@@ -53,7 +53,7 @@ func Open(config Config, ports Ports) (*Member, error) {
 	}
 	// All fits. Only now anything on the disks is changed.
 	if recovered.None && origin.Exists {
-		if err := m.log.DiscardLineage(origin.Record); err != nil {
+		if err := m.log.DiscardLineage(); err != nil {
 			return nil, errors.Join(err, m.storage.Undo(), found.Close())
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // The first start after `detcdutl recover` leaves a final record without a disk id.
 func TestBeginHistory_SurvivesACrashBetweenTheCopies(t *testing.T) {
 	log, snapshots := world.NewDisk(), world.NewDisk()
-	if err := lineage.Write(log, snapshots, lineage.Record{Sequence: 1, Final: true}); err != nil {
+	if err := lineage.Write(log, snapshots, lineage.Record{Final: true}); err != nil {
 		t.Fatal(err)
 	}
 	ports := node.Ports{WALDisk: log, SnapshotDisk: snapshots.Clone()}

@@ -156,10 +156,9 @@ func beginHistory(config *node.Config, ports node.Ports, version format.Version)
 	}
 	found, _ := lineage.Read(ports.WALDisk, ports.SnapshotDisk) // it is replaced anyway
 	return lineage.Write(ports.WALDisk, ports.SnapshotDisk, lineage.Record{
-		Sequence: found.Sequence + 1,
-		Disk:     found.Disk, // the copies must agree on it after a crash between them
-		Genesis:  identity.Alone(config.ID, membership.NewDiskID(config), 0),
-		Final:    true,
+		Disk:    found.Disk, // the copies must agree on it after a crash between them
+		Genesis: identity.Alone(config.ID, membership.NewDiskID(config), 0),
+		Final:   true,
 	})
 }
 

@@ -5,12 +5,13 @@
 //
 // The file "lineage" is replaced atomically. Its numbers are little-endian:
 //
-//	CRC-32C of the rest (4) | version (1) | final (1) | sequence (8) | disk (8) | genesis
+//	CRC-32C of the rest (4) | version (1) | final (1) | disk (8) | genesis
 //
 // All functions block.
 package lineage
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -26,14 +27,12 @@ const Name = "lineage"
 
 const (
 	version     = 1
-	headerBytes = 4 + 1 + 1 + 8 + 8
+	headerBytes = 4 + 1 + 1 + 8
 	maxBytes    = 1 << 16
 )
 
 // Record is the content of the file.
 type Record struct {
-	// Sequence grows with each write. It tells the newer copy after a crash between the two.
-	Sequence uint64
 	// Disk is 0 until the member's first start.
 	Disk identity.DiskID
 	// Genesis is the disk's pledge, or with Final its history.
@@ -49,7 +48,6 @@ func (r Record) encode() []byte {
 	if r.Final {
 		b[5] = 1
 	}
-	b = binary.LittleEndian.AppendUint64(b, r.Sequence)
 	b = binary.LittleEndian.AppendUint64(b, uint64(r.Disk))
 	b = r.Genesis.Append(b)
 	binary.LittleEndian.PutUint32(b, crc32.Checksum(b[4:], castagnoli))
@@ -67,10 +65,9 @@ func decode(b []byte) (Record, error) {
 		return Record{}, corrupt("unknown layout")
 	}
 	return Record{
-		Final:    b[5] != 0,
-		Sequence: binary.LittleEndian.Uint64(b[6:]),
-		Disk:     identity.DiskID(binary.LittleEndian.Uint64(b[14:])),
-		Genesis:  genesis,
+		Final:   b[5] != 0,
+		Disk:    identity.DiskID(binary.LittleEndian.Uint64(b[6:])),
+		Genesis: genesis,
 	}, nil
 }
 
@@ -83,8 +80,8 @@ type Found struct {
 	Degraded bool
 }
 
-// Read returns the newest intact copy. It fails if there is a copy but none is intact, or if the
-// two disks belong to different histories.
+// Read returns an intact copy, and prefers the WAL's, which is written first. It fails if there is
+// a copy but none is intact, or if the two disks belong to different data directories.
 func Read(walDisk, snapshotDisk port.Disk) (Found, error) {
 	a, errA := readCopy(walDisk)
 	b, errB := readCopy(snapshotDisk)
@@ -93,10 +90,7 @@ func Read(walDisk, snapshotDisk port.Disk) (Found, error) {
 		if a.Disk != b.Disk && a.Final && b.Final {
 			return Found{}, corrupt("the WAL and the snapshots are from different data directories")
 		}
-		if b.Sequence > a.Sequence {
-			a, b = b, a
-		}
-		return Found{Record: a, Exists: true, Degraded: a.Sequence != b.Sequence}, nil
+		return Found{Record: a, Exists: true, Degraded: !bytes.Equal(a.encode(), b.encode())}, nil
 	case errA == nil:
 		return Found{Record: a, Exists: true, Degraded: true}, nil
 	case errB == nil:

@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-var record = Record{Sequence: 2, Disk: 7, Genesis: identity.Alone(1, 7, 0), Final: true}
+var record = Record{Disk: 7, Genesis: identity.Alone(1, 7, 0), Final: true}
 
 func written(t *testing.T, r Record) [2]*world.Disk {
 	t.Helper()
@@ -39,16 +39,18 @@ func TestRead_NeedsOneIntactCopy(t *testing.T) {
 }
 
 func TestRead_ComparesTheCopies(t *testing.T) {
-	older := written(t, Record{Sequence: 1, Disk: 7})
+	older := written(t, Record{Disk: 7})
 	newer := written(t, record)
-	other := written(t, Record{Sequence: 2, Disk: 8, Final: true})
+	other := written(t, Record{Disk: 8, Final: true})
 	if found, err := Read(newer[0], newer[1]); err != nil || found.Degraded || !found.Exists {
 		t.Errorf("equal copies: %+v, %v", found, err)
 	}
-	for _, disks := range [][2]*world.Disk{{older[0], newer[1]}, {newer[0], older[1]}} {
-		if found, err := Read(disks[0], disks[1]); err != nil || !found.Final || !found.Degraded {
-			t.Errorf("after a crash between the copies: %+v, %v", found, err)
-		}
+	if found, err := Read(newer[0], older[1]); err != nil || !found.Final || !found.Degraded {
+		t.Errorf("after a crash between the copies: %+v, %v", found, err)
+	}
+	stray := written(t, Record{Disk: 9, Genesis: identity.Alone(1, 9, 0)})
+	if found, err := Read(newer[0], stray[1]); err != nil || found.Disk != 7 || !found.Degraded {
+		t.Errorf("beside the pledge of another directory: %+v, %v", found, err)
 	}
 	if _, err := Read(other[0], newer[1]); !errors.Is(err, wal.ErrCorrupt) {
 		t.Errorf("copies of two directories: %v", err)

@@ -238,7 +238,6 @@ func (b *Bootstrap) noteCluster(by port.MemberID) {
 
 // save makes a disk id or a pledge durable, and then tells the peers.
 func (b *Bootstrap) save(r lineage.Record) {
-	r.Sequence = b.record.Sequence + 1
 	b.writing = true
 	b.log.SaveLineage(r, func() {
 		b.record = r
@@ -292,12 +291,7 @@ func (b *Bootstrap) initLog(
 		write()
 		return
 	}
-	final := lineage.Record{
-		Sequence: b.record.Sequence + 1,
-		Disk:     b.record.Disk,
-		Genesis:  g,
-		Final:    true,
-	}
+	final := lineage.Record{Disk: b.record.Disk, Genesis: g, Final: true}
 	b.log.SaveLineage(final, func() {
 		if !b.log.Closing() {
 			write()

@@ -17,24 +17,22 @@ func (l *Log) RecoverLineage(r *wal.Recovered, uninitialized bool) (lineage.Foun
 	switch {
 	case r.None, uninitialized && errors.Is(err, wal.ErrCorrupt):
 		// The record has outlived its WAL, or is unreadable. A new disk id is always safe.
-		blank := lineage.Record{Sequence: found.Sequence + 1}
-		return lineage.Found{Record: blank, Exists: found.Exists}, nil
+		return lineage.Found{Exists: found.Exists}, nil
 	case err != nil:
 		return found, fmt.Errorf("read the data directory's lineage: %w", err)
 	case found.Exists && !found.Final && !uninitialized:
 		// An older build or an offline tool has initialized this log, so the pledge is void.
 		found.Genesis = identity.Genesis{}
 		found.Final = true
-		found.Sequence++
 		found.Degraded = true
 	}
 	return found, nil
 }
 
-// DiscardLineage replaces a lineage that has outlived its WAL by r. It must precede the creation of
-// the new WAL, which a later start could not tell from the old one. It blocks.
-func (l *Log) DiscardLineage(r lineage.Record) error {
-	if err := lineage.Write(l.ports.WALDisk, l.ports.SnapshotDisk, r); err != nil {
+// DiscardLineage blanks a lineage that has outlived its WAL. It must precede the creation of the
+// new WAL, which a later start could not tell from the old one. It blocks.
+func (l *Log) DiscardLineage() error {
+	if err := lineage.Write(l.ports.WALDisk, l.ports.SnapshotDisk, lineage.Record{}); err != nil {
 		return fmt.Errorf("discard the lineage of a lost WAL: %w", err)
 	}
 	return nil

@@ -88,7 +88,6 @@ func goOnAlone(r *Run, chance *prng.Source, first *cluster.Seat, history uint64)
 	r.Counts.LastOnes++
 	r.On.Started.Add(func(*cluster.Process) { noteTerm(r, left) })
 	left.Start(true)
-	// A crash in the middle of the start may leave the old id (node/offline/surgery.go).
 	if p := left.Process; forces && p != nil && history != 0 && p.Member.Status().HistoryID == history {
 		r.Failf("a forced start begins a new history", "%s still has the history %x", left.Name, history)
 	}

@@ -79,7 +79,7 @@ func (p *split) chooseSides() (wiped []*cluster.Seat) {
 	majority := p.Setup.Members/2 + 1
 	need := majority + p.chance.Intn(p.Setup.Members-majority)
 	for _, s := range voters {
-		if s.Joins == nil && len(wiped) < min(need, len(voters)-1) {
+		if p.atInitialAddress(s) && len(wiped) < min(need, len(voters)-1) {
 			wiped = append(wiped, s)
 		} else if len(p.survivors) < max(1, (len(voters)-1)/2) {
 			p.survivors = append(p.survivors, s)
@@ -89,6 +89,13 @@ func (p *split) chooseSides() (wiped []*cluster.Seat) {
 		return nil
 	}
 	return wiped
+}
+
+// atInitialAddress reports whether the flags of the very first start still fit a member.
+func (p *split) atInitialAddress(s *cluster.Seat) bool {
+	return s.Joins == nil && slices.ContainsFunc(p.Setup.Node.Bootstrap, func(first node.Peer) bool {
+		return first.ID == s.Peer.ID && slices.Equal(first.PeerURLs, s.Peer.PeerURLs)
+	})
 }
 
 // separate takes the survivors away, and gives the wiped members' machines to a rival cluster. All

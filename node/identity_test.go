@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -232,6 +233,25 @@ func TestHistory_EachRestoreIsAnotherHistory(t *testing.T) {
 		if s.failed != nil || s.tellK() != "backup, version 1" {
 			t.Errorf("member %v has %q, and has failed with %v", s.id, s.tellK(), s.failed)
 		}
+	}
+}
+
+// Before the first election, such a snapshot differs from the restored one only by its term.
+func TestHistory_AFounderThatSnapshotsAtOnceDoesNotFoundAgain(t *testing.T) {
+	c := newSeats(t, 3, func(c *Config) { c.SnapshotEntries = 1 })
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return wire.Kind(p) == wire.KindRaft }
+	for _, s := range c.seats {
+		s.restore("backup")
+		s.open()
+	}
+	c.run(5 * time.Second)
+	s := c.seat(1)
+	founded := s.member.Progress().Last
+	s.kill()
+	s.open()
+	c.run(5 * time.Second)
+	if last := s.member.Progress().Last; last != founded {
+		t.Errorf("the log ended at %d after the bootstrap, and ends at %d now", founded, last)
 	}
 }
 

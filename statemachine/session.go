@@ -98,7 +98,7 @@ func (m *Machine) admit(e *Envelope) bool {
 	o := e.Origin
 	if o == (Origin{}) {
 		if e.Raise != 0 || e.Change != nil && e.Change.Kind == Bootstrap {
-			return m.term <= foundingTerm+1 // a restored state is as of the term after that
+			return m.term <= foundingTerm+2 // they may follow a restored state, in the term between
 		}
 		return e.Change != nil && (m.term == foundingTerm || m.format == format.Batches)
 	}

@@ -254,7 +254,8 @@ func (b *Bootstrap) found(g identity.Genesis) {
 		"answers", len(g.Founders), "members", len(initial),
 		"history", fmt.Sprintf("%x", uint64(g.History())))
 	var entries []*raftpb.Entry
-	term := uint64(core.RestoredEntryTerm)
+	// A term of their own keeps BaseOf from taking a snapshot of these entries for the restored one.
+	term := uint64(core.RestoredEntryTerm + 1)
 	if b.base == 0 {
 		term = core.FirstTerm
 		entries = initialEntries(b.env.Config().Bootstrap)

@@ -102,6 +102,10 @@ func (p observer) Installed(s node.StateMark) {
 }
 
 func (p observer) reaches(s node.StateMark, listeners hook[func(*Process, node.StateMark)]) {
+	if s.Index > p.Seat.reached+1 { // the member may have ended just as it installed a snapshot
+		p.Seat.Installed = max(p.Seat.Installed, s.Index-1)
+	}
+	p.Seat.reached = max(p.Seat.reached, s.Index)
 	p.Seat.Cluster.World.Note(world.Applied, uint64(p.Seat.Peer.ID), s.Index, s.Hash)
 	if p.Seat.WrongFrom == 0 {
 		tell2(listeners, p.Process, s)

@@ -48,6 +48,7 @@ type Seat struct {
 
 	calendar calendar
 	starting *start       // the one that waits for other members; nil: none does
+	listedAt []string     // its peer URLs in the member list, at the last start that looked
 	advised  string       // the --initial-cluster that a refusal has named for the next start
 	fuses    *prng.Source // draws where its host dies before the member is opened
 	cutFrom  [][]*Seat    // whom it is cut off from, for each reason there is
@@ -75,6 +76,7 @@ type Losses struct {
 	FoundDamage bool
 	// Installed is the last entry of the snapshot that it has taken over last. It has no log before.
 	Installed uint64
+	reached   uint64 // the last entry that any of its runs has applied
 	// Closed keeps clients out. WrongFrom is the first entry that may be wrong here; 0: none.
 	Closed    bool
 	WrongFrom uint64

@@ -96,8 +96,8 @@ func steppedBack(s *cluster.Seat) *stepped { return cluster.Local[stepped](s) }
 // handshakes has the peers that have told a process which formats they read.
 type handshakes []port.MemberID
 
-// listenToBootstrap notes the members of the older build that a new cluster's leader has not heard
-// from. It raises the format without them, so they are in the position of one that stepped back.
+// listenToBootstrap notes the members of the older build that a new cluster's founders or leader
+// have not heard from. The format is raised without them, as if they had stepped back.
 func listenToBootstrap(r *Injector) {
 	r.On.Greeted.Add(func(p *cluster.Process, from port.MemberID) {
 		heard := cluster.Local[handshakes](p)
@@ -109,6 +109,17 @@ func listenToBootstrap(r *Injector) {
 		}
 		for _, s := range r.Seats {
 			if s.Reads != 0 && !slices.Contains(*cluster.Local[handshakes](p), s.Peer.ID) {
+				*steppedBack(s) = true
+			}
+		}
+	})
+	// Founders cannot withdraw their pledges for an older build that responds too late.
+	r.On.Reconfigured.Add(func(p *cluster.Process, _ cluster.Change) {
+		if r.checks.Serving() || p.Member == nil || p.Member.Status().HistoryID == 0 {
+			return
+		}
+		for _, s := range r.Seats {
+			if s.Reads != 0 {
 				*steppedBack(s) = true
 			}
 		}

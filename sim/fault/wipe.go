@@ -173,6 +173,7 @@ func (r *Injector) loses(s *cluster.Seat, restore func()) {
 	d.Harm = nil
 	d.older = nil
 	d.era++
+	condemned := d.condemned
 	d.condemned = false
 	d.Known = s.Admitted || r.checks.Newest[uint64(s.Peer.ID)] != 0 ||
 		d.initialized && r.hasDiskIDs()
@@ -184,6 +185,7 @@ func (r *Injector) loses(s *cluster.Seat, restore func()) {
 		restorePromises()
 		s.Began = began
 		d.initialized = initialized
+		d.condemned = condemned
 	}
 	check.ForgetPromises(s)
 	s.Began = false
@@ -214,7 +216,6 @@ func refused(s *cluster.Seat, chance *prng.Source) {
 func PutDisksBack(s *cluster.Seat) {
 	s.Cluster.Story.Say("%s gets its disks back", s.Name)
 	s.PutBack()
-	DisksOf(s).condemned = false
 	s.PutBack, DisksOf(s).Known, s.LacksUpTo = nil, false, 0
 	keepValues(s.Cluster)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -63,6 +64,12 @@ func (c *Checks) Reached(p *cluster.Process) uint64 { return c.lifeOf(p).reached
 
 // Committed is a member's commit index after its last turn.
 func (c *Checks) Committed(p *cluster.Process) uint64 { return c.lifeOf(p).committed }
+
+// CommittedEnd is the last entry that any member has committed.
+func (c *Checks) CommittedEnd() wal.LogEnd {
+	index := c.steps.commits.Highest()
+	return wal.LogEnd{Index: index, Term: c.CommittedTerm(index)}
+}
 
 // CommittedTerm is the term of a committed entry, or 0 if it is not known.
 func (c *Checks) CommittedTerm(index uint64) uint64 { return c.steps.commits.TermOf(index) }

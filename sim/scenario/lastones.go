@@ -161,6 +161,10 @@ func (w *lastWrites) outrun() *cluster.Seat {
 // lastOne picks a member that has all that was committed. It looks at first before the others, if there is one.
 func lastOne(r *Run, chance *prng.Source, first *cluster.Seat) *cluster.Seat {
 	committed := wal.LogEnd{Index: r.Checks.Next - 1, Term: r.Checks.Last}
+	// Two followers can commit an entry that their leader has neither written nor applied.
+	if end := r.Checks.CommittedEnd(); end.Later(committed) {
+		committed = end
+	}
 	n := chance.Intn(len(r.Seats))
 	if first != nil {
 		n = slices.Index(r.Seats, first)

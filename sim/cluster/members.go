@@ -94,6 +94,7 @@ func (p observer) Reconfigured(to node.Configuration) {
 		if s := c.seatOf(port.MemberID(m.ID)); newest && s != nil {
 			s.Pending = m.Pending
 			s.Admitted = m.Disk != 0
+			s.listedAt = m.PeerURLs
 		}
 	}
 	tell2(c.On.Reconfigured, p.Process, change)

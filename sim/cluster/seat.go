@@ -48,7 +48,7 @@ type Seat struct {
 
 	calendar calendar
 	starting *start       // the one that waits for other members; nil: none does
-	listedAt []string     // its peer URLs in the member list, at the last start that looked
+	listedAt []string     // its last peer URLs in the member list
 	advised  string       // the --initial-cluster that a refusal has named for the next start
 	fuses    *prng.Source // draws where its host dies before the member is opened
 	cutFrom  [][]*Seat    // whom it is cut off from, for each reason there is

@@ -50,17 +50,24 @@ func (s *Seat) Repair(damage error) {
 
 // flags names the members of today, for one who joins.
 func (s *Seat) flags(f boot.Flags) boot.Flags {
-	if !f.JoinExisting && s.Joins == nil || s.Cluster.Members == nil {
+	if !f.JoinExisting && s.Joins == nil {
 		return f // it names the initial members
 	}
 	own := s.Peer.PeerURLs
-	if m, there := s.member(); there {
-		s.listedAt = m.PeerURLs
-	}
 	if s.listedAt != nil {
 		own = s.listedAt // also after a repair that was interrupted
 	}
 	peers := []node.Peer{{Name: s.Name, PeerURLs: own}}
+	if s.Cluster.Members == nil { // the members never change, but their addresses may
+		if !slices.ContainsFunc(s.Cluster.Seats, (*Seat).hasMoved) {
+			return f
+		}
+		for _, o := range s.Cluster.Seats {
+			if o != s && o.listedAt != nil {
+				peers = append(peers, node.Peer{Name: o.Name, PeerURLs: o.listedAt})
+			}
+		}
+	}
 	for _, m := range s.Cluster.Members {
 		if !overlap(m.PeerURLs, own) {
 			peers = append(peers,
@@ -70,6 +77,11 @@ func (s *Seat) flags(f boot.Flags) boot.Flags {
 	f.AdvertisePeerURLs, f.InitialCluster = own, cmp.Or(s.advised, initialCluster(peers))
 	s.advised = ""
 	return f
+}
+
+// hasMoved reports whether the member list has other URLs for a seat than its first flags.
+func (s *Seat) hasMoved() bool {
+	return s.listedAt != nil && !slices.Equal(s.listedAt, s.Flags.AdvertisePeerURLs)
 }
 
 // firstFlags are those that a new seat has.

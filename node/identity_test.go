@@ -207,6 +207,28 @@ func TestBootstrap_WithAnOlderBuild(t *testing.T) {
 	}
 }
 
+// The older build bootstraps on the others' responses, while its own are still under way. They must
+// not found a history without it, which it could never join.
+func TestBootstrap_WithAnOlderBuildThatRespondsLate(t *testing.T) {
+	c := newSeats(t, 3, nil)
+	c.seat(3).known = format.Shadows
+	c.lose = func(from, _ port.MemberID, p []byte) bool {
+		return from == 3 && wire.Kind(p) != wire.KindProbe
+	}
+	for _, s := range c.seats {
+		s.open()
+	}
+	c.run(10 * time.Second)
+	c.lose = nil
+	c.leader().fillKeys()
+	c.run(10 * time.Second)
+	for _, s := range c.seats {
+		if s.failed != nil || !s.holds("9") {
+			t.Errorf("member %v has not joined; it has failed with %v", s.id, s.failed)
+		}
+	}
+}
+
 // The same backup is restored a second time on two members, while the third goes on.
 func TestHistory_EachRestoreIsAnotherHistory(t *testing.T) {
 	c := newSeats(t, 3, nil)

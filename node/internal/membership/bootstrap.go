@@ -44,6 +44,8 @@ type Bootstrap struct {
 	base   identity.Base
 	// writing is set while the lineage is written, and for good once the decision is made.
 	writing bool
+	// pledged is set once a pledge is being written.
+	pledged bool
 
 	// responses holds each peer's latest response to a probe of this run.
 	responses map[port.MemberID]timedProbeResp
@@ -202,6 +204,7 @@ func (b *Bootstrap) decide() {
 	case identity.Pledge:
 		markPledgeReplaced.HitIf(!b.record.Genesis.IsZero())
 		b.quorumSince = 0
+		b.pledged = true
 		b.save(lineage.Record{Disk: b.record.Disk, Genesis: d.Genesis})
 	case identity.Found:
 		b.found(d.Genesis)
@@ -361,11 +364,12 @@ func (b *Bootstrap) ReceiveProbe(from port.MemberID, payload []byte) error {
 		return err
 	}
 	b.HeardFrom(from)
+	b.noteLegacyProbe(from, probe)
 	resp := ProbeResp{
 		Life: probe.Life,
 		Term: b.env.Term(),
 		// This keeps an older build from bootstrapping with a member that may found a history.
-		Bootstrapped: b.base != 0 || !b.record.Genesis.IsZero(),
+		Bootstrapped: b.base != 0 || b.pledged || !b.record.Genesis.IsZero(),
 	}
 	if !isLegacyBuild(b.env) {
 		resp.Lineage = &Lineage{Disk: b.record.Disk, Base: b.base, Genesis: b.record.Genesis}

@@ -31,6 +31,15 @@ import (
 
 func isLegacyBuild(env *core.Env) bool { return env.Config().KnownFormat < format.Admission }
 
+// noteLegacyProbe keeps this member from pledging after it has responded to an older build, which
+// may bootstrap on that response. The placeholder counts for no quorum, and a response replaces it.
+func (b *Bootstrap) noteLegacyProbe(from port.MemberID, probe Probe) {
+	resp, responded := b.responses[from]
+	if probe.Disk == 0 && !isLegacyBuild(b.env) && (!responded || resp.Lineage != nil) {
+		b.responses[from] = timedProbeResp{ProbeResp: ProbeResp{Bootstrapped: true}}
+	}
+}
+
 // receiveLegacy handles the response of a peer to which the old rules apply.
 func (b *Bootstrap) receiveLegacy(from port.MemberID, resp ProbeResp) {
 	switch {

@@ -38,7 +38,10 @@ func twists(r *Run) bool {
 		s.Crash(false) // ends the streams of clients
 		s.StartSoon()
 	}
-	if !r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) || !settles(r) || slices.Contains(wrong, r.Leader()) { // a leader is told nothing that it could mishear
+	// A leader is told nothing that it could mishear, and a candidate may become one.
+	mayLead := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Role != node.Follower }
+	if !r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) ||
+		!settles(r) || slices.ContainsFunc(wrong, mayLead) {
 		for _, s := range wrong {
 			s.Closed = false
 		}

@@ -23,8 +23,7 @@ var (
 
 // isAt says whether an address is the member's first one, or the one that it was moved to.
 func (s *Seat) isAt(url string) bool {
-	m, _ := s.member()
-	return slices.Contains(m.PeerURLs, url) || slices.Contains(s.Peer.PeerURLs, url)
+	return !s.Removed && slices.Contains(s.listedAt, url) || slices.Contains(s.Peer.PeerURLs, url)
 }
 
 // at returns the member that answers at an address; nil: none does.

@@ -15,7 +15,6 @@ import (
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
 )
 
 // start is one start of a member, as a server makes it: package boot finds out who the member is,
@@ -103,16 +102,6 @@ func initialCluster(peers []node.Peer) string {
 
 func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(url string) bool { return slices.Contains(b, url) })
-}
-
-// member is the seat's member as the cluster has it now.
-func (s *Seat) member() (statemachine.MemberInfo, bool) {
-	for _, m := range s.Cluster.Members {
-		if m.ID == uint64(s.Peer.ID) {
-			return m, true
-		}
-	}
-	return statemachine.MemberInfo{}, false
 }
 
 // OpenDir opens the data directory that the flags name. anew is datadir.Options.Anew.

@@ -6,6 +6,7 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 )
@@ -67,6 +68,9 @@ var damagedSurvivor = cluster.Excuse{
 			return false
 		case errors.Is(err, call.ErrOtherHistory):
 			markLastCopyKept.Hit()
+			state.refused = true
+			return true
+		case errors.Is(err, datadir.ErrWALPlace): // the other history has never seen it start
 			state.refused = true
 			return true
 		case !boot.Repairable(s.Host.Tree(), err):

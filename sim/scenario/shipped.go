@@ -113,7 +113,10 @@ func ShippedLeads(r *Run) {
 				index := chance.Between(int64(s.From.Index), int64(s.To.Index))
 				restores(r, from, offline.Moment{Index: uint64(index)})
 				restores(r, from, offline.Moment{Revision: chance.Between(s.From.Revision, s.To.Revision)})
-				ms := chance.Between(min(s.From.UnixMs, s.To.UnixMs), max(s.From.UnixMs, s.To.UnixMs))
+				if r.WrongClocks && s.From.UnixMs > s.To.UnixMs {
+					continue // it offers no time
+				}
+				ms := chance.Between(s.From.UnixMs, s.To.UnixMs)
 				restores(r, from, offline.Moment{Time: time.UnixMilli(ms)})
 			}
 		}

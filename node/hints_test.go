@@ -88,6 +88,24 @@ func TestHints_ToAPromotedMember(t *testing.T) {
 	c.leader()
 }
 
+// Member 3 has campaigned alone for minutes, and has never heard of 4, which needs its vote.
+func TestHints_StopACandidateThatCannotWin(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.DisablePreVote = true })
+	one := c.elect(1).raised()
+	c.run(time.Second)
+	c.seat(3).cut = true
+	one.addLearner()
+	one.changed(statemachine.Promote, 4)
+	one.changed(statemachine.Remove, 2)
+	c.run(3 * time.Minute)
+	one.kill()
+	c.seat(2).kill()
+	c.seat(3).cut = false
+	if l := c.leader(); l.id != 4 {
+		t.Errorf("member %v leads", l.id)
+	}
+}
+
 // The leader alone knows that the removal is committed. It is restarted, hears the removed member
 // call, and dies. The other two need that one's vote.
 func TestDepartures_OutliveARestart(t *testing.T) {

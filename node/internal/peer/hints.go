@@ -14,8 +14,11 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-var markHintAccepted = mark.Rare(
-	"a member learns from one that does not lead that a change of the members is committed")
+var (
+	markHintAccepted = mark.Rare(
+		"a member learns from one that does not lead that a change of the members is committed")
+	markHopelessCandidate = mark.Rare("a candidate steps down, as it lacks a committed entry")
+)
 
 // CommitHints is the task that spreads the commit index while there is no leader.
 //
@@ -81,8 +84,19 @@ func (h *CommitHints) Tick(now port.Instant) {
 	}
 }
 
-// Receive passes a hint to Raft if it commits a membership change. Other hints are ignored, because
-// they would only delay elections.
+// outruns reports whether this member campaigns in a later term than a hint's sender. That happens
+// only without pre-votes.
+func outruns(s raft.BasicStatus, hint CommitHint) bool {
+	return s.RaftState == raft.StateCandidate && hint.SenderTerm != 0 &&
+		hint.SenderTerm < s.GetTerm() && core.EraOf(hint.SenderTerm) == core.EraOf(s.GetTerm())
+}
+
+// Receive passes a hint to Raft if it commits a membership change. Most other hints are ignored,
+// because they would only delay elections.
+//
+// The exception is a candidate that lacks the entry, and so cannot win. It may not know the sender
+// as a voter, and would then ignore its requests for a vote as stale forever. It steps down, and
+// Raft's rejection tells the sender its term.
 func (h *CommitHints) Receive(from port.MemberID, payload []byte) error {
 	hint, err := DecodeCommitHint(payload)
 	if err != nil {
@@ -90,14 +104,19 @@ func (h *CommitHints) Receive(from port.MemberID, payload []byte) error {
 	}
 	s := h.raft.BasicStatus()
 	term, err := h.log.Storage().Term(hint.Index)
-	if s.RaftState == raft.StateLeader || err != nil || term != hint.Term ||
-		h.log.ConfChanges(s.GetCommit(), hint.Index) == 0 {
+	has := err == nil && term == hint.Term
+	switch {
+	case s.RaftState == raft.StateLeader:
+		return nil
+	case core.EraOf(hint.SenderTerm) > core.EraOf(s.GetTerm()):
+		return nil // from another history
+	case has && h.log.ConfChanges(s.GetCommit(), hint.Index) > 0:
+		markHintAccepted.Hit()
+	case !has && hint.Index > s.GetCommit() && outruns(s, hint):
+		markHopelessCandidate.Hit()
+	default:
 		return nil
 	}
-	if core.EraOf(hint.SenderTerm) > core.EraOf(s.GetTerm()) {
-		return nil // from another history
-	}
-	markHintAccepted.Hit()
 	// Raft accepts a commit index only from a leader. So the sender poses as one, and is forgotten
 	// at once. The message is a MsgApp, not a heartbeat, so that Raft matches the entry against its
 	// own log: a write in flight may replace the entry that is on disk.

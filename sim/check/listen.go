@@ -3,6 +3,7 @@ package check
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node"
@@ -91,7 +92,9 @@ func (c *Checks) listenToLives() {
 		}
 	})
 	c.On.Failed.Add(func(p *cluster.Process, err error) {
-		if errors.Is(err, port.ErrNoSpace) && !p.Seat.Host.Disk("wal").Bounded() {
+		// An uninitialized member needs both disks, for its lineage.
+		if errors.Is(err, port.ErrNoSpace) && !p.Seat.Host.Disk("wal").Bounded() &&
+			!strings.Contains(err.Error(), "write the data directory's lineage") {
 			c.Failf("a member whose log has room does not end for want of room for a snapshot",
 				"%s: %v", p.Seat.Name, err)
 		}

@@ -50,7 +50,11 @@ func wipeQuorum(r *Injector, c *choices, survivor *cluster.Seat, power bool) boo
 // restoreQuorum puts wiped disks back when the faults end. The operator cannot wait for a refusal:
 // a lagging survivor may not know the wiped members, and then they wait for a leader.
 func restoreQuorum(r *Injector) {
-	if !r.quorumWiped {
+	// Before format 13 an added voter counts at once, though only a leader can admit it.
+	unborn := func(s *cluster.Seat) bool {
+		return s.Joins != nil && !s.Learner && !s.Pending && !s.Removed && !DisksOf(s).initialized
+	}
+	if !r.quorumWiped && !slices.ContainsFunc(r.Seats, unborn) {
 		return
 	}
 	for _, s := range r.Seats {

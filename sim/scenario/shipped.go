@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -130,11 +131,18 @@ func ShippedLeads(r *Run) {
 
 const restoresPromise = "each moment that is offered restores"
 
+// namesEntries reports whether a refused restore by time offers entries instead.
+func namesEntries(err error) bool {
+	var gap *offline.UnreachableError
+	return errors.As(err, &gap) && len(gap.Bad) == 0 && gap.Before.Index+gap.After.Index > 0 ||
+		strings.Contains(err.Error(), "a member's clock was wrong")
+}
+
 // restores compares the state of a moment with the one that the cluster had.
 func restores(r *Run, from *offline.Shipped, at offline.Moment) {
 	machine, _, err := from.StateAt(at, statemachine.Outside{})
-	if err != nil && r.WrongClocks && strings.Contains(err.Error(), "a member's clock was wrong") {
-		return // it names the entries to choose from
+	if err != nil && r.WrongClocks && !at.Time.IsZero() && namesEntries(err) {
+		return
 	}
 	if err != nil {
 		r.Failf(restoresPromise, "%v: %v", at, err)

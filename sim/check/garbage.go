@@ -127,9 +127,16 @@ func (r *life) noteDisturbances() {
 		r.disturb(noRoomTicks)
 	case g.lookedAt < slow, len(g.since) > 0 && g.since[0] < slow,
 		status.Installing, status.SnapshotOverdue, r.roots.slow != nil, s.Stopping, s.Removed, r.Failed,
-		r.lacksSpaceToCollect():
+		r.lacksSpaceToCollect(), r.isRestoredCandidate():
 		r.disturb(0)
 	}
+}
+
+// isRestoredCandidate reports whether the member has only a backup, and so runs no task yet.
+func (r *life) isRestoredCandidate() bool {
+	status := r.Member.Status()
+	return status.HistoryID == 0 && r.Member.TermOf(status.Applied) == node.RestoredEntryTerm &&
+		status.Term > node.RestoredEntryTerm && status.Leader == 0
 }
 
 // lacksSpaceToCollect reports whether there is garbage, but too little free space to delete any.

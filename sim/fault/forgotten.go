@@ -15,10 +15,7 @@ import (
 // forgotten. This file is the whole exemption: the network loses exactly those messages by which it
 // would. No check is switched off.
 
-var (
-	markForgottenVote = mark.Rare("an undetected old copy would vote against a forgotten promise")
-	markForgottenTail = mark.Staged("an undetected old copy would commit entries that were replaced")
-)
+var markForgottenVote = mark.Rare("an undetected old copy would vote against a forgotten promise")
 
 // forgotten is what a seat's member has promised on disks that were replaced by an old copy.
 type forgotten struct {
@@ -100,9 +97,7 @@ func (f *forgotten) losesReceived(r *Injector, member *node.Member, payload []by
 		// The leader trusts an acknowledgement of entries that the copy has from an earlier term.
 		has := member.TermOf(m.GetCommit())
 		want := r.checks.CommittedTerm(m.GetCommit())
-		lost := has != 0 && want != 0 && has != want
-		markForgottenTail.HitIf(lost)
-		return lost
+		return has != 0 && want != 0 && has != want
 	}
 	return false
 }

@@ -16,6 +16,12 @@ func repairs(s *cluster.Seat, damage error) bool {
 	}
 	c.Story.Say("%s is to start with --repair-from-peers", s.Name)
 	s.StartPlanned = true
-	c.After(chance.Duration(0, time.Second), func() { s.Repair(damage) })
+	era := DisksOf(s).era
+	c.After(chance.Duration(0, time.Second), func() {
+		if DisksOf(s).era != era {
+			damage = nil // it was on other disks
+		}
+		s.Repair(damage)
+	})
 	return true
 }

@@ -65,6 +65,9 @@ func LosesValue(r *Run) {
 		if r.Failure != nil {
 			return
 		}
+		if step.fails && err == nil && overwritten(s, lost) {
+			break // by a late request of the workload
+		}
 		var unread *statemachine.ValueError
 		if named := errors.As(err, &unread) && string(unread.Key) == string(lost.Key) && strings.Contains(err.Error(), fmt.Sprintf("%q", lost.Key)); named != step.fails {
 			r.Fail(&cluster.Failure{Promise: "a lost value costs nothing but itself",
@@ -74,6 +77,14 @@ func LosesValue(r *Run) {
 		}
 	}
 	fault.MendValues(r.Cluster) // older revisions still lack it
+}
+
+// overwritten reports whether a key no longer has a damaged value.
+func overwritten(s *cluster.Seat, lost *mvccpb.KeyValue) bool {
+	v := s.Process.Member.AcquireView()
+	defer v.Release()
+	now, err := v.Range(&pb.RangeRequest{Key: lost.Key, KeysOnly: true})
+	return err == nil && (now.Count != 1 || now.KeyValue(0).GetModRevision() != lost.ModRevision)
 }
 
 // clearAlarms lets the operator clear an alarm that the workload raised in its last moments.

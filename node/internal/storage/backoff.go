@@ -39,7 +39,7 @@ func (b *backoff) active(now port.Instant, stored func() int64) bool {
 var (
 	markSnapshotNoSpace = mark.New("there is no room for a snapshot: the member goes on, and " +
 		"tries again")
-	markSnapshotFails = mark.New("a snapshot can't be written: the member goes on, and tries again")
+	markSnapshotFails = mark.Rare("a snapshot can't be written: the member goes on, and tries again")
 )
 
 // backOff handles a snapshot that could not be written: it restores the counters from before, a

@@ -186,7 +186,7 @@ func TestBootstrap_CompetingProposalsEndInOneHistory(t *testing.T) {
 		for _, s := range c.seats {
 			s.counts()
 			if got, want := s.member.Status().HistoryID, l.member.Status().HistoryID; got != want {
-				t.Fatalf("seed %d: member %v has history %x, and the leader %x", seed, s.id, got, want)
+				t.Fatalf("seed %d: member %v has history %x, the leader %x", seed, s.id, got, want)
 			}
 		}
 	}
@@ -201,7 +201,8 @@ func TestBootstrap_WithAnOlderBuild(t *testing.T) {
 	}
 	c.elect(3).fillKeys()
 	for _, s := range c.seats {
-		if st := s.member.Status(); !s.holds("9") || st.HistoryID != 0 || st.Format != format.Shadows {
+		st := s.member.Status()
+		if !s.holds("9") || st.HistoryID != 0 || st.Format != format.Shadows {
 			t.Errorf("member %v has history %x and format %d", s.id, st.HistoryID, st.Format)
 		}
 	}

@@ -290,7 +290,12 @@ func (s *Start) askToBeReplaced(v *survey, old port.MemberID) (who *Identity, re
 	if err != nil {
 		return nil, nil, err
 	}
-	wish := Wish{URLs: v.urls, Recorded: true, HasData: remains.HasData, History: uint64(remains.History)}
+	wish := Wish{
+		URLs:     v.urls,
+		Recorded: true,
+		HasData:  remains.HasData,
+		History:  uint64(remains.History),
+	}
 	votes := false
 	for _, list := range v.lists {
 		for _, m := range list.members {
@@ -361,7 +366,8 @@ func (s *Start) askOne(
 	case answer == call.ErrOtherHistory.Error():
 		return nil, nil, fmt.Errorf("--repair-from-peers does not replace this member, as its data "+
 			"may be the last copy: %w (%s). See "+
-			"docs/disaster-recovery.md#members-have-different-histories", call.ErrOtherHistory, peer.url)
+			"docs/disaster-recovery.md#members-have-different-histories",
+			call.ErrOtherHistory, peer.url)
 	case answer != "":
 		return nil, errors.New(answer), nil
 	}

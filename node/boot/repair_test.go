@@ -145,7 +145,9 @@ type otherHistory struct {
 	wishes []Wish
 }
 
-func (p *otherHistory) AskToBeReplaced(_ string, _ uint64, _ port.MemberID, w Wish) (string, error) {
+func (p *otherHistory) AskToBeReplaced(
+	_ string, _ uint64, _ port.MemberID, w Wish,
+) (string, error) {
 	p.wishes = append(p.wishes, w)
 	if w.HasData {
 		return call.ErrOtherHistory.Error(), nil

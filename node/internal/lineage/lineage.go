@@ -1,7 +1,7 @@
 // Package lineage stores which disk a member's files are, and which history they belong to.
 //
-// The record is kept twice, beside the WAL and beside the snapshots. If either is lost, a repair can
-// still tell whose data remains. A directory from before format 13 has no record.
+// The record is kept twice, beside the WAL and beside the snapshots. If either is lost, a repair
+// can still tell whose data remains. A directory from before format 13 has no record.
 //
 // The file "lineage" is replaced atomically. Its numbers are little-endian:
 //

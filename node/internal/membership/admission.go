@@ -68,7 +68,8 @@ func (a *Admission) ReceiveProbe(from port.MemberID, payload []byte) error {
 	fits := probe.Disk != 0 && (probe.Base == 0 || probe.Base == a.base())
 	if verdict == identity.Vacant && fits {
 		admit := statemachine.MemberInfo{ID: uint64(from), Disk: uint64(probe.Disk)}
-		a.change(statemachine.Admit, admit, "admitted a new member", func() { a.respond(from, probe) })
+		respond := func() { a.respond(from, probe) }
+		a.change(statemachine.Admit, admit, "admitted a new member", respond)
 	}
 	return nil
 }

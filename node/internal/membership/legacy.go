@@ -171,7 +171,7 @@ var (
 		"a newborn asks again that was started anew, or of a new term's leader")
 )
 
-// admitByEntry returns the index of a member's admission entry, and proposes the entry if necessary. It
+// admitByEntry returns the index of a member's admission entry, and proposes it if necessary. It
 // returns 0 until the entry is applied, at which point the member is notified. The member does not
 // participate before that, so it is not part of the quorum that commits the entry.
 func (a *Admission) admitByEntry(id port.MemberID, life uint64) uint64 {

@@ -60,7 +60,8 @@ func (m *model) everyMajorityElects(s *state, tip *log) bool {
 	}
 	lacksDisk := func(host int) bool { return !m.hasItsDisk(s, tip, host) }
 	for _, set := range subsets {
-		if len(set) == voters/2+1 && !slices.ContainsFunc(set, lacksDisk) && !m.electsAlone(*s, set) {
+		if len(set) == voters/2+1 && !slices.ContainsFunc(set, lacksDisk) &&
+			!m.electsAlone(*s, set) {
 			return false
 		}
 	}

@@ -54,7 +54,8 @@ func restoreQuorum(r *Injector) {
 	unborn := func(s *cluster.Seat) bool {
 		return s.Joins != nil && !s.Learner && !s.Pending && !s.Removed && !DisksOf(s).initialized
 	}
-	if !r.quorumWiped && !slices.ContainsFunc(r.Seats, unborn) {
+	intact := slices.DeleteFunc(r.Voters(), func(s *cluster.Seat) bool { return s.PutBack != nil })
+	if !r.quorumWiped && len(intact) > len(r.Voters())/2 && !slices.ContainsFunc(r.Seats, unborn) {
 		return
 	}
 	for _, s := range r.Seats {

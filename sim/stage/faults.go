@@ -119,7 +119,8 @@ func (st *Stage) wipe(s *cluster.Seat) {
 	voters := slices.Clone(s.Cluster.Voters())
 	all := len(voters)
 	if len(slices.DeleteFunc(voters, func(o *cluster.Seat) bool { return o.PutBack != nil })) <= all/2 {
-		st.jury.excuse = "This is expected: no quorum of disks survived. Restore from a backup."
+		st.jury.excuse = "This is expected: no quorum of disks survived. " +
+			"Recover from a survivor, or restore a backup."
 	}
 }
 

@@ -23,6 +23,7 @@ else
   say "The compaction fails, because it shares one queue with the agent's writes."
   as operator put agent/enabled false
   given saw "return (refused|unknown) operator"
+  sleep 0.2
   given saw "apply $L"
   end "Disabling the agent also fails. The cluster is still applying writes, but the operator is locked out."
 fi

@@ -3,7 +3,7 @@
 # report: https://github.com/etcd-io/etcd/blob/main/Documentation/postmortems/v3.5-data-inconsistency.md
 # protection: the state and its applied index are persisted atomically
 # without: 652
-# set: Node.SnapshotEntries 12
+# set: Node.SnapshotEntries 16
 F=$(follower)
 recall "etcd 3.5.0 could persist its consistent index before the entry's changes. A member that crashed in between never applied that entry."
 before=$(of $L Last)

@@ -143,7 +143,9 @@ func TestMemberAdd_WaitsUntilTheMemberVotes(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- add.Wait() }()
 	eventually(t, "it waits", func() error {
-		if !strings.Contains(asides.String(), "joins has not started yet\n") {
+		// The two outputs are copied independently.
+		if !strings.Contains(asides.String(), "joins has not started yet\n") ||
+			!strings.Contains(said.String(), `ETCD_INITIAL_CLUSTER_STATE="existing"`) {
 			return fmt.Errorf("it says %q, and aside %q", said.String(), asides.String())
 		}
 		return nil

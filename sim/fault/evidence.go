@@ -96,7 +96,7 @@ func checkSendsEvidence(r *Injector, m cluster.Message) {
 		return
 	}
 	for _, s := range r.Seats {
-		if s.Peer.ID != m.To || s.Behind == 0 {
+		if s.Peer.ID != m.To || s.Behind == 0 || s.Removed { // a removal drops its session
 			continue
 		}
 		if at := uint64(*cluster.Local[evidence](s)); at != 0 && r.checks.Reached(m.From) >= at {

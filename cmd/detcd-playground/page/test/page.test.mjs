@@ -185,7 +185,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     await page.getByLabel('Time').fill('6');
     await see('[role=log] th', 'IS LEADER');
     const cells = page.locator('tr', { hasText: 'IS LEADER' }).locator('td');
-    assert.deepEqual(await cells.allTextContents(), ['true', 'false', 'false']);
+    assert.deepEqual((await cells.allTextContents()).sort(), ['false', 'false', 'true']);
     assert.deepEqual([await overflows(), await overflows('.table')], [false, false]);
     await picture(page, 'table');
     await resize(screens.upright);

@@ -47,6 +47,12 @@ func wipeQuorum(r *Injector, c *choices, survivor *cluster.Seat, power bool) boo
 	return len(victims) > 0
 }
 
+// wipesCostQuorum reports whether the voters that have their disks are no majority.
+func (r *Injector) wipesCostQuorum() bool {
+	intact := slices.DeleteFunc(r.Voters(), func(s *cluster.Seat) bool { return s.PutBack != nil })
+	return len(intact) <= len(r.Voters())/2
+}
+
 // restoreQuorum puts wiped disks back when the faults end. The operator cannot wait for a refusal:
 // a lagging survivor may not know the wiped members, and then they wait for a leader.
 func restoreQuorum(r *Injector) {
@@ -54,13 +60,13 @@ func restoreQuorum(r *Injector) {
 	unborn := func(s *cluster.Seat) bool {
 		return s.Joins != nil && !s.Learner && !s.Pending && !s.Removed && !DisksOf(s).initialized
 	}
-	intact := slices.DeleteFunc(r.Voters(), func(s *cluster.Seat) bool { return s.PutBack != nil })
-	if !r.quorumWiped && len(intact) > len(r.Voters())/2 && !slices.ContainsFunc(r.Seats, unborn) {
+	lost := r.wipesCostQuorum()
+	if !r.quorumWiped && !lost && !slices.ContainsFunc(r.Seats, unborn) {
 		return
 	}
 	for _, s := range r.Seats {
 		d := DisksOf(s)
-		if s.PutBack != nil && d.Known && d.mess == nil && !s.Removed {
+		if s.PutBack != nil && d.Known && (d.mess == nil || lost) && !s.Removed {
 			s.Crash(false)
 			PutDisksBack(s)
 		}

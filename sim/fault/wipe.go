@@ -17,7 +17,12 @@ func listenToWipes(r *Injector) {
 		applies(p.Seat, e.Index, e.Term > firstTerm)
 	})
 	r.On.Installed.Add(func(p *cluster.Process, s node.StateMark) { applies(p.Seat, s.Index, true) })
-	r.On.Removed.Add(func(*cluster.Seat) { keepValues(r.Cluster) })
+	r.On.Removed.Add(func(*cluster.Seat) {
+		keepValues(r.Cluster)
+		if r.Healed && !r.ByHand && r.wipesCostQuorum() { // a removal that was still under way
+			r.After(0, func() { restoreQuorum(r) })
+		}
+	})
 	r.On.Sending.Add(func(m cluster.Message) bool {
 		s := m.From.Seat
 		if !s.Began && node.MessageKind(m.Payload) == "raft" {

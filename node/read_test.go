@@ -62,6 +62,19 @@ func TestRead_IsNotConfirmedByTwoOfFive(t *testing.T) {
 	}
 }
 
+func TestRead_IsNotConfirmedByALearner(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	learner := c.elect(1).addLearner()
+	c.run(10 * work)
+	c.seat(2).cut = true
+	c.seat(3).cut = true
+	o := learner.read()
+	c.until("the read ends", o.come)
+	if o.err == nil {
+		t.Error("a leader and a learner have served a read, without another voter")
+	}
+}
+
 // The safety of answerAtOnce rests on this habit of raft.
 func TestRead_TakesNoAnswerOfAFormerLeader(t *testing.T) {
 	c := newCluster(t, 3, nil)

@@ -43,7 +43,7 @@ func noteEvidence(r *Injector, s *cluster.Seat) {
 
 func listenToEvidence(r *Injector) {
 	r.On.Started.Add(func(p *cluster.Process) {
-		if p.Seat.Behind == 0 {
+		if p.Seat.Behind == 0 || p.Seat.PutBack != nil { // an empty disk is no old copy
 			return
 		}
 		if log, err := wal.Verify(p.Seat.Host.Disk("wal").Durable()); err == nil {

@@ -47,9 +47,12 @@ func wipeQuorum(r *Injector, c *choices, survivor *cluster.Seat, power bool) boo
 	return len(victims) > 0
 }
 
-// wipesCostQuorum reports whether the voters that have their disks are no majority.
+// wipesCostQuorum reports whether the voters that have their disks are no majority. An old copy
+// that has not caught up does not count: a wiped disk may have the last copy of what it forgot.
 func (r *Injector) wipesCostQuorum() bool {
-	intact := slices.DeleteFunc(r.Voters(), func(s *cluster.Seat) bool { return s.PutBack != nil })
+	intact := slices.DeleteFunc(r.Voters(), func(s *cluster.Seat) bool {
+		return s.PutBack != nil || s.Behind > 0
+	})
 	return len(intact) <= len(r.Voters())/2
 }
 

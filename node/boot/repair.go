@@ -266,6 +266,7 @@ func (s *Start) surveyPeers(v *survey, removed []port.MemberID) error {
 			}
 		}
 	}
+	v.Claimed = (s.known || v.Lost) && v.by.cluster == v.cluster && !slices.Contains(removed, v.own)
 	// If lists disagree, one is outdated, and only a request tells which. Each gets its turn.
 	if v.Disk == identity.Empty && v.Other == identity.Started && s.round > 0 &&
 		v.by.url == v.lists[0].url {

@@ -139,6 +139,44 @@ func TestRepair_TheNewMemberDoesNotAskAgain(t *testing.T) {
 	}
 }
 
+// recorded is a cluster of format 13 that has removed every member but the one that it lists.
+type recorded struct{ twoPeers }
+
+func (p *recorded) AskToBeReplaced(_ string, _ uint64, _ port.MemberID, _ Wish) (string, error) {
+	return call.ErrRemovedBefore.Error(), nil
+}
+
+// A list cannot tell a predecessor from a successor, and the directory may be admitted already.
+func TestRepair_KeepsItsIDUntilItIsRemoved(t *testing.T) {
+	const own = 2
+	other := &pb.Member{ID: newID, PeerURLs: []string{"http://e:1"}}
+	peers := &recorded{twoPeers{stale: other, now: other}}
+	tree := world.New(1, nil).AddHost(1, 0).Tree()
+	free := datadir.Options{Lock: func(string) error { return nil },
+		Unlock: func() error { return nil }}
+	s := Start{Machine: tree, Others: peers, Logger: peers, CloseDir: free.Unlock,
+		OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", free) },
+		Flags: Flags{Name: "e", DataDir: "/data", RepairFromPeers: true, JoinExisting: true,
+			InitialCluster: "a=http://a:1,b=http://b:1,e=http://e:1"}}
+	if err := s.open(); err != nil {
+		t.Fatal(err)
+	}
+	if err := WriteIdentity(tree, s.Dir.Notes(), Identity{Self: own, Cluster: 7}); err != nil {
+		t.Fatal(err)
+	}
+	who, err := s.Begin(nil)
+	if err != nil || who.Self != own {
+		t.Fatalf("before a refusal it is %+v: %v", who, err)
+	}
+	s.opened = who
+	if err := s.RecordFailure(node.ErrRemoved); err != nil {
+		t.Fatal(err)
+	}
+	if who, err = s.Begin(nil); err != nil || who.Self != newID {
+		t.Errorf("after its removal it is %+v: %v", who, err)
+	}
+}
+
 // otherHistory is a cluster that was bootstrapped again, and lists one member at e's address.
 type otherHistory struct {
 	twoPeers

@@ -49,8 +49,12 @@ func (s *Start) RecordFailure(failure error) error {
 	case errors.Is(failure, node.ErrStaleData):
 	case errors.Is(failure, node.ErrBootstrapped):
 		v.empty = true
-	case errors.Is(failure, node.ErrRemoved) && len(s.opened.Founding) > 1 && s.emptyWAL():
+	case !errors.Is(failure, node.ErrRemoved) || !s.emptyWAL():
+		return nil
+	case len(s.opened.Founding) > 1:
 		v.empty = true // the flags name a member that has been replaced since
+	case s.RepairFromPeers:
+		v.empty = true // the next start may join as the member that was added in its place
 	default:
 		return nil
 	}

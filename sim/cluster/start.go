@@ -26,7 +26,6 @@ type start struct {
 	mayDie bool
 	damage error         // why the start before it has failed, or nil
 	until  time.Duration // when its operator gives up
-	before port.MemberID // whose directory it was before this start, or 0
 
 	resume, stop func()
 	yield        func(struct{}) bool
@@ -127,8 +126,6 @@ func (s *Seat) begin(mayDie bool, flags boot.Flags, damage error) {
 	b.Start = boot.Start{Flags: flags, Machine: s.Host.Tree(), Others: b, Logger: s.Logger(),
 		OpenDir:  func() (*datadir.Dir, error) { return s.OpenDir(false) },
 		CloseDir: func() error { return nil }}
-	before, _, _ := boot.IdentityIn(s.Host.Tree(), flags.DataDir)
-	b.before = before.Self
 	fuse := -1
 	if n, die := s.fuses.Intn(25), s.fuses.Permille(150); die && mayDie {
 		fuse = n
@@ -182,7 +179,7 @@ func (b *start) begun(who boot.Identity, alive bool, err error) {
 		s.refused(err)
 	case who.Self != s.Peer.ID && b.hasOwnWAL():
 		b.open(who) // it refuses the WAL of its predecessor
-	case who.Self != s.Peer.ID, b.returns(who):
+	case who.Self != s.Peer.ID:
 		s.becomes(who.Self)
 	case b.JoinExisting != s.Flags.JoinExisting:
 		c.Story.Say("%s finds nothing to repair", s.Name)
@@ -193,12 +190,6 @@ func (b *start) begun(who boot.Identity, alive bool, err error) {
 		}
 		b.open(who)
 	}
-}
-
-// returns reports that a repair has given the directory to a successor, and now takes the removed id
-// back from a lagging peer's list. A seat cannot have a second disk, so the run gives it up.
-func (b *start) returns(who boot.Identity) bool {
-	return b.seat.Removed && b.before != 0 && b.before != who.Self
 }
 
 // hasOwnWAL reports whether the WAL of the seat's member is still in place.

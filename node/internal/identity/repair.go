@@ -35,6 +35,9 @@ type RepairFacts struct {
 	// Own is how it shows the id that the data directory or the flags give. Other is how it shows
 	// another id at this member's peer URLs.
 	Own, Other Listing
+	// Claimed reports that the data directory has taken its id in the cluster that lists Other, and
+	// that the cluster has not yet said that this id was removed.
+	Claimed bool
 }
 
 // RepairAction is what a start does about its data.
@@ -67,7 +70,7 @@ func DecideRepair(f RepairFacts) RepairAction {
 		return Open // it may be a new cluster
 	case f.Own == Started:
 		return ReplaceOwn
-	case f.Other == Unstarted:
+	case f.Other == Unstarted && !f.Claimed: // a lagging peer may list a removed predecessor
 		return JoinOther
 	case f.Other == Started:
 		return ReplaceOther

@@ -4,7 +4,7 @@ import "testing"
 
 // allRepairFacts yields every combination of the inputs.
 func allRepairFacts(yield func(RepairFacts) bool) {
-	for bits := range 8 {
+	for bits := range 16 {
 		for disk := Intact; disk <= Damaged; disk++ {
 			for own := Unlisted; own <= Started; own++ {
 				for other := Unlisted; other <= Started; other++ {
@@ -12,6 +12,7 @@ func allRepairFacts(yield func(RepairFacts) bool) {
 						Enabled:  bits&1 != 0,
 						Lost:     bits&2 != 0,
 						Answered: bits&4 != 0,
+						Claimed:  bits&8 != 0,
 						Disk:     disk,
 						Own:      own,
 						Other:    other,
@@ -27,6 +28,7 @@ func allRepairFacts(yield func(RepairFacts) bool) {
 
 func TestDecideRepair_EveryCombination(t *testing.T) {
 	// For an empty disk, by Own and Other. Where the result is Open, Lost makes it ReplaceOwn.
+	// A claimed id is never given up for an unstarted one.
 	empty := [3][3]RepairAction{
 		Unlisted:  {Unlisted: Open, Unstarted: JoinOther, Started: ReplaceOther},
 		Unstarted: {Unlisted: Open, Unstarted: JoinOther, Started: ReplaceOther},
@@ -40,6 +42,9 @@ func TestDecideRepair_EveryCombination(t *testing.T) {
 			want = map[bool]RepairAction{false: Retry, true: ReplaceOwn}[f.Answered]
 		case f.Disk == Empty && f.Answered:
 			want = empty[f.Own][f.Other]
+			if want == JoinOther && f.Claimed {
+				want = Open
+			}
 			if want == Open && f.Lost {
 				want = ReplaceOwn
 			}

@@ -59,18 +59,27 @@ func (m *model) repairSteps(s state, host int, yield func(step)) {
 		if d.damaged {
 			facts.Disk = identity.Damaged
 		}
-		switch identity.DecideRepair(facts) {
-		case identity.ReplaceOwn:
-			m.replace(s, host, uint64(d.member), yield)
-		case identity.ReplaceOther:
-			m.replace(s, host, other.ID, yield)
-		case identity.JoinOther:
-			next := s
-			next.takeID(host, other.ID)
-			yield(step{to: next, text: func() string {
-				return fmt.Sprintf("%s takes the id %d", hostName(host), other.ID)
-			}})
+		// The model has no IDENTITY file, and no memory of a refusal, so it tries both values.
+		action := identity.DecideRepair(facts)
+		m.actOn(s, host, action, other.ID, yield)
+		facts.Claimed = true
+		if claimed := identity.DecideRepair(facts); claimed != action {
+			m.actOn(s, host, claimed, other.ID, yield)
 		}
+	}
+}
+
+func (m *model) actOn(s state, host int, a identity.RepairAction, other uint64, yield func(step)) {
+	switch a {
+	case identity.ReplaceOwn:
+		m.replace(s, host, uint64(s.disks[host].member), yield)
+	case identity.ReplaceOther:
+		m.replace(s, host, other, yield)
+	case identity.JoinOther:
+		s.takeID(host, other)
+		yield(step{to: s, text: func() string {
+			return fmt.Sprintf("%s takes the id %d", hostName(host), other)
+		}})
 	}
 }
 

@@ -1,0 +1,83 @@
+package call
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// This file is the serving side of a repair before format 13. boot/legacy.go is the requesting one.
+
+var (
+	markReplacedAgain = mark.Rare("a member that lost its data asks again, and was replaced already")
+	markReplacedHalf  = mark.Rare("a member that lost its data asks again, and was removed, but nobody was added")
+)
+
+// removeAndAdd is the repair before format 13: it removes the old member, and adds a learner. A
+// repeated request does what is missing of that.
+func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(error)) {
+	_, there := v.Member(uint64(r.Old))
+	added, err := r.added(v)
+	switch {
+	case err != nil:
+		done(fmt.Errorf("%w; %w", err, ErrUntouched))
+	case added && !there:
+		markReplacedAgain.Hit()
+		done(nil)
+	case there:
+		remove := statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: uint64(r.Old)}, By: statemachine.Itself}
+		m.ChangeMembers(node.Change{MemberChange: remove, Strict: r.Strict}, func(_ node.Applied, err error) {
+			if err != nil && !errors.Is(err, rpctypes.ErrGRPCMemberNotFound) {
+				if node.CertainlyNotApplied(err) {
+					err = fmt.Errorf("%w; %w", err, ErrUntouched)
+				}
+				done(fmt.Errorf("remove member %x: %w", uint64(r.Old), err))
+				return
+			}
+			if added { // by somebody else, while the old one was still there
+				done(nil)
+				return
+			}
+			r.add(m, done)
+		})
+	case !r.Again:
+		done(ErrRemovedBefore)
+	default:
+		markReplacedHalf.Hit()
+		r.add(m, done)
+	}
+}
+
+// added says whether the new member is there: one with these peer URLs that has not been started yet. An error: another member is there.
+func (r *Replacement) added(v *statemachine.View) (bool, error) {
+	urls := slices.Sorted(slices.Values(r.PeerURLs))
+	for _, o := range v.Members() {
+		switch {
+		case o.ID == uint64(r.Old) || !slices.ContainsFunc(o.PeerURLs, func(u string) bool { return slices.Contains(urls, u) }):
+		case len(o.ClientURLs) == 0 && slices.Equal(slices.Sorted(slices.Values(o.PeerURLs)), urls):
+			return true, nil
+		default:
+			return false, fmt.Errorf("member %x has one of the peer URLs %v: %w", o.ID, urls, rpctypes.ErrGRPCPeerURLExist)
+		}
+	}
+	return false, nil
+}
+
+// add adds a learner. The bound on learners does not count: the cluster has no more members than before.
+func (r *Replacement) add(m Replica, done func(error)) {
+	c := statemachine.MemberChange{
+		Kind: statemachine.AddLearner, Member: statemachine.MemberInfo{PeerURLs: slices.Sorted(slices.Values(r.PeerURLs))}, By: statemachine.Itself,
+	}
+	m.ChangeMembers(node.Change{MemberChange: c, Strict: r.Strict}, func(_ node.Applied, err error) {
+		if err != nil {
+			err = fmt.Errorf("add a replacement for member %x: %w", uint64(r.Old), err)
+		}
+		done(err)
+	})
+}

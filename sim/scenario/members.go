@@ -10,6 +10,7 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // DiesWithinChange has the leader of a calm cluster die for good while the number of voters goes from
@@ -22,7 +23,9 @@ func DiesWithinChange(r *Run) {
 	fault.MendValues(r.Cluster)
 	var dead *cluster.Seat
 	change, ready := nextChange(r, chance)
-	if !ready {
+	// Builds without commit hints can be left without a leader, as etcd can (peer/hints.go).
+	lacksHints := func(s *cluster.Seat) bool { return s.Reads != 0 && s.Reads < format.Departures }
+	if !ready || slices.ContainsFunc(r.Present(), lacksHints) {
 		return
 	}
 	r.Faults.KillWithinChange(chance, func(s *cluster.Seat) { dead, s.Absent = s, true })

@@ -120,6 +120,11 @@ func (s *Seat) begin(mayDie bool, flags boot.Flags, damage error) {
 	if s.Host.Up() || s.Absent || s.starting != nil {
 		return
 	}
+	if id, taken := s.takenByHeir(); taken {
+		s.StartPlanned = false
+		s.becomes(id)
+		return
+	}
 	tell(c.On.Starting, s) // which may call StartSoon
 	s.StartPlanned, s.RefusalsAtStart = false, s.Refusals()
 	b := &start{seat: s, mayDie: mayDie, damage: damage, until: c.World.Now() + startPatience}
@@ -148,6 +153,17 @@ func (s *Seat) begin(mayDie bool, flags boot.Flags, damage error) {
 		}
 	}
 	b.resume()
+}
+
+// takenByHeir reports that an interrupted repair has given the directory to a member which the run
+// has started on another host since. Outside the simulator the two are one machine.
+func (s *Seat) takenByHeir() (port.MemberID, bool) {
+	if !s.Removed {
+		return 0, false
+	}
+	who, _, _ := boot.IdentityIn(s.Host.Tree(), s.Flags.DataDir)
+	heir := s.Cluster.seatOf(who.Self)
+	return who.Self, heir != nil && heir != s && heir.Starts > 0
 }
 
 // giveUp ends a start that waits for others, if there is one.

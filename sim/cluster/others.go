@@ -60,6 +60,10 @@ func (b *start) AskToBeReplaced(url string, _ uint64, old port.MemberID, w boot.
 	if o == nil || c.World.Now() > b.until || b.seat.starting != b {
 		return "", errNobody
 	}
+	if id, taken := b.seat.takenByHeir(); taken {
+		b.seat.becomes(id)
+		return "", errNobody
+	}
 	b.checkNeedsRepair(old)
 	wish := w.Replacement(old, c.Setup.Limits.StrictReconfig)
 	answer, over := errNobody, false

@@ -120,11 +120,6 @@ func (s *Seat) begin(mayDie bool, flags boot.Flags, damage error) {
 	if s.Host.Up() || s.Absent || s.starting != nil {
 		return
 	}
-	if id, taken := s.takenByHeir(); taken {
-		s.StartPlanned = false
-		s.becomes(id)
-		return
-	}
 	tell(c.On.Starting, s) // which may call StartSoon
 	s.StartPlanned, s.RefusalsAtStart = false, s.Refusals()
 	b := &start{seat: s, mayDie: mayDie, damage: damage, until: c.World.Now() + startPatience}

@@ -197,7 +197,8 @@ func windBack(c *tool, begin snapshot.Info, at Moment) (r *replay, err error) {
 	if there() {
 		return r, nil
 	}
-	err = wal.Replay(c.ports.WALDisk, begin.Index, func(e *raftpb.Entry) error {
+	base := wal.LogEnd{Index: begin.Index, Term: begin.Term}
+	err = wal.ReplayAfter(c.ports.WALDisk, base, func(e *raftpb.Entry) error {
 		if last, _ := machine.Applied(); e.GetIndex() != last+1 {
 			return fmt.Errorf("entries %d to %d are missing, because a snapshot from another "+
 				"member replaced them: another member's data may have them", last+1, e.GetIndex()-1)

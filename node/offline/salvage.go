@@ -106,7 +106,8 @@ func (c *tool) salvageFrom(begin snapshot.Info, end *undecidedEntry) (_ *Salvage
 	}
 	machine := s.state.machine
 	var tried uint64 // the last entry that was
-	log, err := wal.Salvage(c.ports.WALDisk, begin.Index, func(e *raftpb.Entry) error {
+	base := wal.LogEnd{Index: begin.Index, Term: begin.Term}
+	log, err := wal.SalvageAfter(c.ports.WALDisk, base, func(e *raftpb.Entry) error {
 		if end != nil && e.GetIndex() >= end.index {
 			return nil // the rest of the log still tells terms
 		}

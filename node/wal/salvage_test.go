@@ -70,3 +70,31 @@ func TestSalvage_GoesOnBehindAnUnreadableEndOfASegment(t *testing.T) {
 		}
 	}
 }
+
+// The write that replaced the tail is lost, and a snapshot of the new leader's entry is left.
+func TestSalvageAfter_OmitsATailThatWasReplaced(t *testing.T) {
+	d := world.NewDisk()
+	l, _, err := Open(d, Identity{Cluster: 1, Member: 2}, Options{SegmentBytes: 8 << 10})
+	term := new(uint64(2))
+	for i := uint64(1); i <= 4 && err == nil; i++ {
+		state := &raftpb.HardState{Term: term, Commit: new(uint64(1))}
+		err = l.Write(Batch{Entries: []*raftpb.Entry{{Index: new(i), Term: term}}, HardState: state})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for base, want := range map[LogEnd]int{{Index: 2, Term: 2}: 2, {Index: 2, Term: 3}: 0} {
+		told := 0
+		count := func(*raftpb.Entry) error {
+			told++
+			return nil
+		}
+		if _, err := SalvageAfter(d, base, count); err != nil || told != want {
+			t.Errorf("salvage after %+v: %d entries, want %d; error %v", base, told, want, err)
+		}
+		told = 0
+		if err := ReplayAfter(d, base, count); err != nil || told != want {
+			t.Errorf("replay after %+v: %d entries, want %d; error %v", base, told, want, err)
+		}
+	}
+}

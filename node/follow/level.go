@@ -150,8 +150,14 @@ func (l *Leader) levelUsers(step uint64, done func(error)) {
 // authentication is enabled: AuthStatus crashes any etcd 3.4 member. It is for promotions only.
 func (c *client) askUsers(endpoint string, done func(error), next func(changed, blind bool)) {
 	if !c.allAtLeast(5) {
-		compare := func(enabled bool) { next(enabled != c.state().Users.Enabled, true) }
-		then(done, func() { c.askAuthEnabled(endpoint, done, compare) })(c.requireVersions())
+		c.askVersions(then(done, func() {
+			if c.allAtLeast(5) {
+				c.askUsers(endpoint, done, next)
+				return
+			}
+			compare := func(enabled bool) { next(enabled != c.state().Users.Enabled, true) }
+			c.askAuthEnabled(endpoint, done, compare)
+		}))
 		return
 	}
 	need(c, endpoint, &pb.AuthStatusRequest{}, done, func(r *pb.AuthStatusResponse) {

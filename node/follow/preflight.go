@@ -27,6 +27,27 @@ func (c *client) allAtLeast(minor int) bool {
 	})
 }
 
+// askVersions fetches the statuses that requireVersions lacks. A new leader's survey may have
+// missed a member, and no other survey follows once the source is frozen.
+func (c *client) askVersions(done func(error)) {
+	missing := c.requireVersions()
+	members := c.state().Source.Members
+	i := slices.IndexFunc(members, func(m statemachine.SourceMember) bool {
+		return m.Endpoint != "" && c.statuses[m.Endpoint] == nil
+	})
+	if missing == nil || i < 0 {
+		done(missing)
+		return
+	}
+	ask(c, members[i].Endpoint, &pb.StatusRequest{}, func(_ *pb.StatusResponse, err error) {
+		if err != nil {
+			done(fmt.Errorf("%w (%w)", missing, err))
+			return
+		}
+		c.askVersions(done)
+	})
+}
+
 // requireVersions fails if a member's version is unknown, unless another member is known to run
 // etcd 3.4. Only that excuses a promotion from checking the users.
 func (c *client) requireVersions() (err error) {

@@ -48,7 +48,9 @@ func (w *rowdy) burst() {
 	there, n := w.Delay(), 2+w.Chance.Intn(6)
 	w.Run.Story.SayOf(story.OfClients, "client %d asks %s for %d lists at once", w.ID, w.At.Name, n)
 	for range n {
-		e := w.Prepare(w.Chance.Duration(0, 2*time.Second), w.list(), func(client.Reply) {})
+		// A timeout below 1 ms is sent as 0, and the connection then answers in the member's place.
+		patience := max(w.Chance.Duration(0, 2*time.Second), time.Millisecond)
+		e := w.Prepare(patience, w.list(), func(client.Reply) {})
 		e.There, e.Hasty = there, true
 		e.SetOut()
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/wal"
 )
 
 // Excuse is a reason for which a member may end, or refuse to start. Whoever brings that about adds
@@ -37,7 +38,10 @@ func (s *Seat) excuse(err error, starting bool) *Excuse {
 var removal = Excuse{
 	Why: "it was removed",
 	Applies: func(s *Seat, err error, starting bool) bool {
-		if starting || !errors.Is(err, node.ErrRemoved) || !s.Removed {
+		// A first start that failed before it wrote IDENTITY has left a WAL. The next one finds a
+		// successor at its address, and rightly refuses that WAL.
+		succeeded := starting && !s.Began && errors.Is(err, wal.ErrIdentity)
+		if !s.Removed || !succeeded && (starting || !errors.Is(err, node.ErrRemoved)) {
 			return false
 		}
 		s.Gone, s.Absent = true, true

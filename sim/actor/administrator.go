@@ -13,6 +13,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
 	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
@@ -105,6 +106,14 @@ func (a *administrator) carryOut(steps []proto.Message, then func()) {
 	})
 }
 
+// heldBack reports that a member's build cannot store users. The refusal then takes a request
+// timeout, which may be longer than this client waits.
+func (a *administrator) heldBack() bool {
+	return slices.ContainsFunc(a.Run.Present(), func(s *cluster.Seat) bool {
+		return !s.Removed && s.Reads != 0 && s.Reads < format.Users
+	})
+}
+
 // ask makes one request.
 func (a *administrator) ask(m proto.Message, then func(certain bool)) {
 	if a.Chance.Permille(200) {
@@ -116,7 +125,7 @@ func (a *administrator) ask(m proto.Message, then func(certain bool)) {
 		o := &r.History[op]
 		if ok {
 			a.noted(m)
-		} else if client.Says(o.Err, olderBuilds) {
+		} else if client.Says(o.Err, olderBuilds) || r.Healed && a.heldBack() {
 			// There are no users then.
 			if a.settled = r.Healed; !a.settled {
 				a.rest()
